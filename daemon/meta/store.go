@@ -10,6 +10,7 @@
 //
 //	row      key → value, version     version = log index of the row's last write
 //	counter  key → int64              changed only by Add; read like a row (8 bytes, little-endian)
+//	sequence counter, n → value       rows that a counter numbers in commit order; see Txn.Append
 //
 // Keys are opaque bytes ordered bytewise. Rows and counters live in one key
 // space; the callers keep them apart by prefix.

@@ -172,7 +172,9 @@ func (s *shard) apply(txn *meta.Txn) answer {
 		writes[string(key)] = nil
 	}
 	for _, p := range txn.Puts {
-		writes[string(p.Key)] = &meta.Row{Key: p.Key, Value: p.Value, Version: s.index}
+		if txn.AppendsTo(p) < 0 {
+			writes[string(p.Key)] = &meta.Row{Key: p.Key, Value: p.Value, Version: s.index}
+		}
 	}
 	for _, a := range txn.Adds {
 		row, written := writes[string(a.Key)]
@@ -189,6 +191,13 @@ func (s *shard) apply(txn *meta.Txn) answer {
 		n := int64(binary.LittleEndian.Uint64(row.Value)) + a.Delta
 		value := binary.LittleEndian.AppendUint64(nil, uint64(n))
 		writes[string(a.Key)] = &meta.Row{Key: a.Key, Value: value, Version: s.index}
+	}
+	for _, p := range txn.Puts {
+		if i := txn.AppendsTo(p); i >= 0 {
+			counter := writes[string(txn.Adds[i].Key)]
+			key := meta.SequenceKey(counter.Key, binary.LittleEndian.Uint64(counter.Value))
+			writes[string(key)] = &meta.Row{Key: key, Value: p.Value, Version: s.index}
+		}
 	}
 	for key, row := range writes {
 		if row == nil {

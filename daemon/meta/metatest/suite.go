@@ -32,6 +32,7 @@ func Run(t *testing.T, open func(t *testing.T) meta.Store) {
 		{"LimitsHoldWithWhatIsAdded", (*suite).limitsHoldWithWhatIsAdded},
 		{"VersionsGrow", (*suite).versionsGrow},
 		{"Counters", (*suite).counters},
+		{"AppendsAreNumberedInCommitOrder", (*suite).appendsAreNumberedInCommitOrder},
 		{"OrderWithinTxn", (*suite).orderWithinTxn},
 		{"Idempotence", (*suite).idempotence},
 		{"ShardsAreApart", (*suite).shardsAreApart},

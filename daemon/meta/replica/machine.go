@@ -343,6 +343,9 @@ func (m *machine) write(b *applyBatch, index uint64) (outcome, error) {
 		m.hot.wrote(key, cell{deleted: true})
 	}
 	for _, p := range b.txn.Puts {
+		if i := b.txn.AppendsTo(p); i >= 0 {
+			p.Key = meta.SequenceKey(b.txn.Adds[i].Key, binary.LittleEndian.Uint64(sums[i]))
+		}
 		m.set(b, index, p.Key, p.Value)
 	}
 	for i, a := range b.txn.Adds {
