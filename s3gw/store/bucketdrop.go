@@ -246,7 +246,7 @@ func (s *Store) dropBucket(ctx context.Context, b *bucket) error {
 		if err := s.sweepParts(ctx, sl, sl.Header(row.KindPart)); err != nil {
 			return err
 		}
-		for _, kind := range []byte{row.KindDone, row.KindCounter, row.KindMark, row.KindClosed} {
+		for _, kind := range []byte{row.KindDone, row.KindCounter, row.KindSubscription, row.KindMark, row.KindClosed} {
 			if err := s.deleteRows(ctx, sl, kind); err != nil {
 				return err
 			}
@@ -265,10 +265,13 @@ func (s *Store) dropBucket(ctx context.Context, b *bucket) error {
 
 // deleteRows deletes all rows of a kind in a slot, a page at a time.
 func (s *Store) deleteRows(ctx context.Context, sl slot, kind byte) error {
-	start := sl.Header(kind)
+	return s.deletePrefix(ctx, sl.shard, sl.Header(kind))
+}
+
+func (s *Store) deletePrefix(ctx context.Context, shard ashlar.ShardID, start []byte) error {
 	end := row.Successor(start)
 	for start != nil {
-		page, err := s.scan(ctx, sl.shard, meta.ScanRequest{Start: start, End: end, Limit: sweepRows, KeysOnly: true})
+		page, err := s.scan(ctx, shard, meta.ScanRequest{Start: start, End: end, Limit: sweepRows, KeysOnly: true})
 		if err != nil {
 			return err
 		}
@@ -277,7 +280,7 @@ func (s *Store) deleteRows(ctx context.Context, sl slot, kind byte) error {
 			txn.Deletes = append(txn.Deletes, r.Key)
 		}
 		if len(txn.Deletes) > 0 {
-			if err := s.commit(ctx, sl.shard, txn); err != nil {
+			if err := s.commit(ctx, shard, txn); err != nil {
 				return err
 			}
 		}

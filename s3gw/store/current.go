@@ -123,6 +123,8 @@ type change struct {
 	owner      string         // of the bucket
 	byRule     bool           // a rule of the bucket wants it, and no client
 	told       []string       // the targets that it queues events for
+	expected   []*meta.Row    // what it has read beside cur, and depends on
+	written    []objectRow    // only where the slot has a feed
 }
 
 // The positions of the first conditions of every change.
@@ -184,6 +186,9 @@ func (s *Store) mutateFrom(ctx context.Context, b *bucket, key string, cur curre
 		marks = append(marks, life.cond(sl))
 		ch.Conds = append([]meta.Cond{{Key: sl.Header(row.KindOpen), Kind: meta.CondExists}, cond}, marks...)
 		err, quota := fn(ch), -1
+		if err == nil {
+			err = ch.record(ctx)
+		}
 		if err == nil {
 			ch.addCounts()
 			if ch.bounded {
@@ -347,6 +352,9 @@ func (ch *change) add(counter byte, delta int64) {
 }
 
 func (ch *change) store(key []byte, m row.Message) error {
+	if o, ok := m.(*row.Object); ok && ch.life.feed != nil {
+		ch.written = append(ch.written, objectRow{key, o})
+	}
 	value, err := row.Encode(m)
 	ch.Puts = append(ch.Puts, meta.Put{Key: key, Value: value})
 	return err

@@ -21,6 +21,7 @@ type ruleSet struct {
 	*lifecycle.Config        // nil: there were never any rules
 	version           uint64 // of the mark; 0: there is none
 	bucket, owner     string
+	feed              *row.Feed // nil: changes are not recorded
 }
 
 // cond is the condition that these rules still hold.
@@ -71,8 +72,10 @@ func (s *Store) rulesOf(ctx context.Context, b *bucket, sl slot) (ruleSet, error
 }
 
 // readRules reads the rules of a slot. Mark and rules are written together, so
-// they belong together if their versions are equal.
+// they belong together if their versions are equal. A restore may write them apart;
+// then they belong together if neither changes from one look to the next.
 func (s *Store) readRules(ctx context.Context, sl slot) (r ruleSet, err error) {
+	var before [2]uint64
 	for n := range attemptsMax {
 		mark, err := s.get(ctx, sl.shard, sl.Mark(row.MarkLifecycle))
 		if err != nil {
@@ -86,14 +89,17 @@ func (s *Store) readRules(ctx context.Context, sl slot) (r ruleSet, err error) {
 		if err != nil {
 			return r, err
 		}
-		if rules != nil && rules.Version == mark.Version {
+		if rules != nil && (rules.Version == mark.Version || before == [2]uint64{mark.Version, rules.Version}) {
 			var m row.LifecycleMark
 			if err := row.Decode(rules.Key, rules.Value, &m); err != nil {
 				return r, err
 			}
-			r = ruleSet{Config: lifecycleConfig(m.Lifecycle), version: mark.Version, bucket: m.Bucket, owner: m.Owner}
+			r = ruleSet{Config: lifecycleConfig(m.Lifecycle), version: mark.Version, bucket: m.Bucket, owner: m.Owner, feed: m.Feed}
 			s.rules.put(sl, r)
 			return r, nil
+		}
+		if rules != nil {
+			before = [2]uint64{mark.Version, rules.Version}
 		}
 		if !pause(ctx, n) {
 			break
@@ -131,34 +137,14 @@ func (s *Store) SetLifecycle(ctx context.Context, name string, c *lifecycle.Conf
 // markRules puts the rules of a bucket's record into a slot, and what makes the
 // worker enter what is there.
 func (s *Store) markRules(ctx context.Context, b *bucket, sl slot, rec *row.Bucket) error {
-	if rec.Lifecycle == nil { // only where there is something to take away
-		mark, err := s.get(ctx, sl.shard, sl.Mark(row.MarkLifecycle))
-		if err != nil || mark == nil {
-			return err
+	return s.changeRules(ctx, b, sl, func(m *row.LifecycleMark, txn *meta.Txn) error {
+		if m.Lifecycle = rec.Lifecycle; m.Lifecycle == nil {
+			return nil
 		}
-	}
-	txn := &meta.Txn{Conds: []meta.Cond{{Key: sl.Header(row.KindOpen), Kind: meta.CondExists}}}
-	rows := map[string]row.Message{
-		string(sl.Mark(row.MarkLifecycle)): &row.Mark{Format: row.Format},
-		string(sl.Mark(row.MarkRules)): &row.LifecycleMark{
-			Format: row.Format, Lifecycle: rec.Lifecycle, Bucket: b.Name, Owner: rec.Owner,
-		},
-	}
-	if rec.Lifecycle != nil {
-		rows[string(sl.Agenda(s.now().UnixNano(), row.AgendaBuild, ""))] = &row.Agenda{Format: row.Format}
-	}
-	for key, m := range rows {
-		value, err := row.Encode(m)
-		if err != nil {
-			return err
-		}
-		txn.Puts = append(txn.Puts, meta.Put{Key: []byte(key), Value: value})
-	}
-	err := s.commit(ctx, sl.shard, txn)
-	if _, _, closed := conditionAt(err); closed {
-		return s.revive(ctx, b)
-	}
-	return err
+		value, err := row.Encode(&row.Agenda{Format: row.Format})
+		txn.Puts = append(txn.Puts, meta.Put{Key: sl.Agenda(s.now().UnixNano(), row.AgendaBuild, ""), Value: value})
+		return err
+	})
 }
 
 // versionFor is a row as rules see it.

@@ -51,8 +51,7 @@ func (s *Store) listVersions(ctx context.Context, b *bucket, req VersionsRequest
 		if m, bad = decodeObject(e.row); bad != nil {
 			return false
 		}
-		o := object(b.ID, e.name, m, nil)
-		o.Version, o.Latest, o.DeleteMarker = versionOf(m), e.suffix[0] == 0, m.DeleteMarker
+		o := b.listed(e.name, m, e.suffix[0] == 0)
 		page.LastVersion = o.Version
 		page.Objects = append(page.Objects, o)
 		return true
@@ -61,6 +60,13 @@ func (s *Store) listVersions(ctx context.Context, b *bucket, req VersionsRequest
 		return bad
 	}
 	return err
+}
+
+// listed is a row as a listing of versions shows it.
+func (b *bucket) listed(key string, m *row.Object, latest bool) Object {
+	o := object(b.ID, key, m, nil)
+	o.Version, o.Latest, o.DeleteMarker = versionOf(m), latest, m.DeleteMarker
+	return o
 }
 
 // startVersions sets the walk to begin behind a version of a key.

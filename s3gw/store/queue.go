@@ -34,6 +34,8 @@ type Origin struct {
 	// Principal is who sent it, Source the address that it came from, Request its id
 	// and Host that of the gateway.
 	Principal, Source, Request, Host string
+	// Operation is S3's name of the request and Actor the ARN of its sender, for the feed.
+	Operation, Actor string
 }
 
 type originKey struct{}

@@ -78,6 +78,7 @@ type Store struct {
 	stats struct {
 		unknown, discarded, orphaned                 atomic.Uint64
 		expired, aborted, visits, unreadable, behind atomic.Int64
+		workerErrors                                 atomic.Int64
 	}
 
 	// background counts the goroutines that discard stripes; discards bounds them.
@@ -102,6 +103,8 @@ type Stats struct {
 	Unreadable int64
 	// Behind is how late the entry was that the worker took last.
 	Behind time.Duration
+	// FeedErrors is how often a worker of the change feed failed and was started again.
+	FeedErrors int64
 }
 
 // New returns a Store over the given metadata and stripes. The function maps
@@ -134,6 +137,7 @@ func (s *Store) Stats() Stats {
 		Expired:    s.stats.expired.Load(),
 		Aborted:    s.stats.aborted.Load(),
 		Visits:     s.stats.visits.Load(),
+		FeedErrors: s.stats.workerErrors.Load(),
 		Behind:     time.Duration(s.stats.behind.Load()),
 	}
 }

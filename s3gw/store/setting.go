@@ -45,20 +45,24 @@ func (s *Store) ChangeSetting(ctx context.Context, name, setting string, fn func
 		if err != nil {
 			return err
 		}
-		if len(value) > settingBytesMax {
-			return invalid("%s of %d bytes", setting, len(value))
-		}
-		at, found := slices.BinarySearchFunc(rec.Settings, setting, func(m *row.Setting, n string) int {
-			return strings.Compare(m.Name, n)
-		})
-		if found {
-			rec.Settings = slices.Delete(rec.Settings, at, at+1)
-		}
-		if value != nil {
-			rec.Settings = slices.Insert(rec.Settings, at, &row.Setting{Name: setting, Value: value})
-		}
-		return nil
+		return putSetting(rec, setting, value)
 	}))
+}
+
+func putSetting(rec *row.Bucket, setting string, value []byte) error {
+	if len(value) > settingBytesMax {
+		return invalid("%s of %d bytes", setting, len(value))
+	}
+	at, found := slices.BinarySearchFunc(rec.Settings, setting, func(m *row.Setting, n string) int {
+		return strings.Compare(m.Name, n)
+	})
+	if found {
+		rec.Settings = slices.Delete(rec.Settings, at, at+1)
+	}
+	if value != nil {
+		rec.Settings = slices.Insert(rec.Settings, at, &row.Setting{Name: setting, Value: value})
+	}
+	return nil
 }
 
 // SetTags replaces the tags of a version of an object; an empty version is the

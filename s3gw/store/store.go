@@ -161,6 +161,8 @@ type Object struct {
 	// Latest says that it is the current version, DeleteMarker that it has no
 	// content; both are set in listings of versions only.
 	Latest, DeleteMarker bool
+	// ReplicationStatus is PENDING, COMPLETED, FAILED or REPLICA; empty where no rule applies.
+	ReplicationStatus string
 }
 
 // Body is an upload on its way in. Read yields the decoded user bytes; where

@@ -363,7 +363,7 @@ func (ch *change) other(ctx context.Context, at []byte) (current, error) {
 // expect makes the transaction depend on a row as it was read. If it changed,
 // the change is decided again.
 func (ch *change) expect(r *meta.Row) {
-	ch.rows = append(ch.rows, len(ch.Conds))
+	ch.rows, ch.expected = append(ch.rows, len(ch.Conds)), append(ch.expected, r)
 	ch.Conds = append(ch.Conds, meta.Cond{Key: r.Key, Kind: meta.CondVersion, Version: r.Version})
 }
 

@@ -42,6 +42,10 @@
 //	'v'   H 4                                     LifecycleMark
 //	'q'   'q' target 0x00 bucket(16) slot(1) key 0x00 id(16)  Event  the key's shard
 //	'k'   'k' target 0x00 which(1)                counter   every shard
+//	'f'   H feed(8)                               counter   of the changes
+//	'f'   H feed(8) number(8)                     Change
+//	'r'   H reader                                Subscription
+//	'y'   H subscription(8) key                   its reader's own
 //	'a'   'a' due(8) what(1) bucket(16) slot(1) subject  Agenda  every shard
 //	'e'   'e' name                                Lease     every shard
 //	'i'   see s3gw/iam/directory                  its own   shard 0
@@ -148,6 +152,19 @@
 // Which notifications a bucket has is in its directory row alone: a gateway follows a
 // change within the time for which it keeps that row.
 //
+// # The change feed
+//
+// While mark 4 of a slot has a feed, each transaction that changes object rows appends a
+// Change (meta.Txn.Append), which has the rows before and after. Every write depends on
+// the version of the mark, so none is left out. Such a mark has format 2: a gateway of
+// the first release, which would not record its writes, cannot read it and refuses them.
+// The mark has format 1 again when the last reader has gone.
+//
+// Changes are numbered from 1 without gaps, so a reader knows when one is missing. The
+// counter is made with the feed and deleted with it. Rows 'f' and 'y' whose id the mark
+// does not name are garbage. Nothing depends on either: a reader that finds them gone
+// starts again from the object rows.
+//
 // # Extents
 //
 // The stripes of an object are those of its extents, in order; a zero-byte
@@ -175,7 +192,7 @@
 //	           'v' are zero, delete 'm' and put 'n' with g
 //	REOPENING  for each slot: replace 'm' or 'n' of generation g by 'm' of g+1
 //	DROPPING   for each slot: delete 'u' rows, throw the parts that are left on
-//	           the trash, delete 'd', 'c', 'v' and 'n' rows; then delete the
+//	           the trash, delete 'd', 'c', 'r', 'v' and 'n' rows; then delete the
 //	           directory row
 //
 // A marker is only ever changed by a transaction that names the version of the

@@ -280,7 +280,7 @@ func (x LifecycleRule_Form) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use LifecycleRule_Form.Descriptor instead.
 func (LifecycleRule_Form) EnumDescriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{10, 0}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{15, 0}
 }
 
 type Encryption_Mode int32
@@ -332,7 +332,7 @@ func (x Encryption_Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Encryption_Mode.Descriptor instead.
 func (Encryption_Mode) EnumDescriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{11, 0}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{16, 0}
 }
 
 // Kind is how S3 calls the target.
@@ -382,7 +382,7 @@ func (x NotificationRule_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use NotificationRule_Kind.Descriptor instead.
 func (NotificationRule_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{13, 0}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{18, 0}
 }
 
 // Bucket is the value of a directory row.
@@ -825,6 +825,7 @@ type LifecycleMark struct {
 	Lifecycle     *Lifecycle             `protobuf:"bytes,2,opt,name=lifecycle,proto3" json:"lifecycle,omitempty"` // without rules: it was removed
 	Bucket        string                 `protobuf:"bytes,3,opt,name=bucket,proto3" json:"bucket,omitempty"`       // its name
 	Owner         string                 `protobuf:"bytes,4,opt,name=owner,proto3" json:"owner,omitempty"`         // of the bucket, and of delete markers that expiry makes
+	Feed          *Feed                  `protobuf:"bytes,5,opt,name=feed,proto3" json:"feed,omitempty"`           // unset: changes are not recorded. With it the format is 2
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -887,6 +888,422 @@ func (x *LifecycleMark) GetOwner() string {
 	return ""
 }
 
+func (x *LifecycleMark) GetFeed() *Feed {
+	if x != nil {
+		return x.Feed
+	}
+	return nil
+}
+
+// Feed says that the changes of a slot are recorded, and for whom.
+type Feed struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"` // new at each start, never 0
+	StartedNs     int64                  `protobuf:"varint,2,opt,name=started_ns,json=startedNs,proto3" json:"started_ns,omitempty"`
+	Readers       []*Reader              `protobuf:"bytes,3,rep,name=readers,proto3" json:"readers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Feed) Reset() {
+	*x = Feed{}
+	mi := &file_s3gw_store_row_row_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Feed) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Feed) ProtoMessage() {}
+
+func (x *Feed) ProtoReflect() protoreflect.Message {
+	mi := &file_s3gw_store_row_row_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Feed.ProtoReflect.Descriptor instead.
+func (*Feed) Descriptor() ([]byte, []int) {
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Feed) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Feed) GetStartedNs() int64 {
+	if x != nil {
+		return x.StartedNs
+	}
+	return 0
+}
+
+func (x *Feed) GetReaders() []*Reader {
+	if x != nil {
+		return x.Readers
+	}
+	return nil
+}
+
+// Reader is one use of a feed.
+type Reader struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Id            uint64                 `protobuf:"fixed64,2,opt,name=id,proto3" json:"id,omitempty"`                                     // of its derived rows; new at each subscription
+	KeepNs        int64                  `protobuf:"varint,3,opt,name=keep_ns,json=keepNs,proto3" json:"keep_ns,omitempty"`                // the age and
+	KeepChanges   uint64                 `protobuf:"varint,4,opt,name=keep_changes,json=keepChanges,proto3" json:"keep_changes,omitempty"` // the number of this slot's changes that it may be behind
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Reader) Reset() {
+	*x = Reader{}
+	mi := &file_s3gw_store_row_row_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Reader) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Reader) ProtoMessage() {}
+
+func (x *Reader) ProtoReflect() protoreflect.Message {
+	mi := &file_s3gw_store_row_row_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Reader.ProtoReflect.Descriptor instead.
+func (*Reader) Descriptor() ([]byte, []int) {
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Reader) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Reader) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Reader) GetKeepNs() int64 {
+	if x != nil {
+		return x.KeepNs
+	}
+	return 0
+}
+
+func (x *Reader) GetKeepChanges() uint64 {
+	if x != nil {
+		return x.KeepChanges
+	}
+	return 0
+}
+
+// Subscription is the value of a reader's row in a slot.
+type Subscription struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
+	Bucket        string                 `protobuf:"bytes,2,opt,name=bucket,proto3" json:"bucket,omitempty"`                          // its name
+	Reader        *Reader                `protobuf:"bytes,3,opt,name=reader,proto3" json:"reader,omitempty"`                          // as it subscribed
+	DoneEpoch     uint64                 `protobuf:"fixed64,4,opt,name=done_epoch,json=doneEpoch,proto3" json:"done_epoch,omitempty"` // up to this cursor it needs the changes no more
+	DoneSeq       uint64                 `protobuf:"varint,5,opt,name=done_seq,json=doneSeq,proto3" json:"done_seq,omitempty"`
+	State         []byte                 `protobuf:"bytes,6,opt,name=state,proto3" json:"state,omitempty"` // the reader's own
+	Save          uint64                 `protobuf:"fixed64,7,opt,name=save,proto3" json:"save,omitempty"` // random: tells one write from another
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Subscription) Reset() {
+	*x = Subscription{}
+	mi := &file_s3gw_store_row_row_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Subscription) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Subscription) ProtoMessage() {}
+
+func (x *Subscription) ProtoReflect() protoreflect.Message {
+	mi := &file_s3gw_store_row_row_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Subscription.ProtoReflect.Descriptor instead.
+func (*Subscription) Descriptor() ([]byte, []int) {
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Subscription) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
+func (x *Subscription) GetBucket() string {
+	if x != nil {
+		return x.Bucket
+	}
+	return ""
+}
+
+func (x *Subscription) GetReader() *Reader {
+	if x != nil {
+		return x.Reader
+	}
+	return nil
+}
+
+func (x *Subscription) GetDoneEpoch() uint64 {
+	if x != nil {
+		return x.DoneEpoch
+	}
+	return 0
+}
+
+func (x *Subscription) GetDoneSeq() uint64 {
+	if x != nil {
+		return x.DoneSeq
+	}
+	return 0
+}
+
+func (x *Subscription) GetState() []byte {
+	if x != nil {
+		return x.State
+	}
+	return nil
+}
+
+func (x *Subscription) GetSave() uint64 {
+	if x != nil {
+		return x.Save
+	}
+	return 0
+}
+
+// Change is the value of a feed's row: one transaction on the versions of one key.
+type Change struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
+	Key           string                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	AtNs          int64                  `protobuf:"varint,3,opt,name=at_ns,json=atNs,proto3" json:"at_ns,omitempty"`
+	Edits         []*Edit                `protobuf:"bytes,4,rep,name=edits,proto3" json:"edits,omitempty"`
+	Operation     string                 `protobuf:"bytes,5,opt,name=operation,proto3" json:"operation,omitempty"` // as S3 names it
+	Actor         string                 `protobuf:"bytes,6,opt,name=actor,proto3" json:"actor,omitempty"`         // who did it
+	Source        string                 `protobuf:"bytes,7,opt,name=source,proto3" json:"source,omitempty"`       // the address that the request came from
+	Request       string                 `protobuf:"bytes,8,opt,name=request,proto3" json:"request,omitempty"`     // its id, and that of the gateway
+	Host          string                 `protobuf:"bytes,9,opt,name=host,proto3" json:"host,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Change) Reset() {
+	*x = Change{}
+	mi := &file_s3gw_store_row_row_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Change) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Change) ProtoMessage() {}
+
+func (x *Change) ProtoReflect() protoreflect.Message {
+	mi := &file_s3gw_store_row_row_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Change.ProtoReflect.Descriptor instead.
+func (*Change) Descriptor() ([]byte, []int) {
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Change) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
+func (x *Change) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *Change) GetAtNs() int64 {
+	if x != nil {
+		return x.AtNs
+	}
+	return 0
+}
+
+func (x *Change) GetEdits() []*Edit {
+	if x != nil {
+		return x.Edits
+	}
+	return nil
+}
+
+func (x *Change) GetOperation() string {
+	if x != nil {
+		return x.Operation
+	}
+	return ""
+}
+
+func (x *Change) GetActor() string {
+	if x != nil {
+		return x.Actor
+	}
+	return ""
+}
+
+func (x *Change) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *Change) GetRequest() string {
+	if x != nil {
+		return x.Request
+	}
+	return ""
+}
+
+func (x *Change) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+// Edit is what became of one version. The objects have no format, extents or data key.
+type Edit struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Before        *Object                `protobuf:"bytes,1,opt,name=before,proto3" json:"before,omitempty"` // unset: the version is new
+	After         *Object                `protobuf:"bytes,2,opt,name=after,proto3" json:"after,omitempty"`   // unset: it is gone, or the same
+	WasLatest     bool                   `protobuf:"varint,3,opt,name=was_latest,json=wasLatest,proto3" json:"was_latest,omitempty"`
+	Latest        bool                   `protobuf:"varint,4,opt,name=latest,proto3" json:"latest,omitempty"`
+	Same          bool                   `protobuf:"varint,5,opt,name=same,proto3" json:"same,omitempty"` // it only became, or ceased to be, the current one
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Edit) Reset() {
+	*x = Edit{}
+	mi := &file_s3gw_store_row_row_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Edit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Edit) ProtoMessage() {}
+
+func (x *Edit) ProtoReflect() protoreflect.Message {
+	mi := &file_s3gw_store_row_row_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Edit.ProtoReflect.Descriptor instead.
+func (*Edit) Descriptor() ([]byte, []int) {
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *Edit) GetBefore() *Object {
+	if x != nil {
+		return x.Before
+	}
+	return nil
+}
+
+func (x *Edit) GetAfter() *Object {
+	if x != nil {
+		return x.After
+	}
+	return nil
+}
+
+func (x *Edit) GetWasLatest() bool {
+	if x != nil {
+		return x.WasLatest
+	}
+	return false
+}
+
+func (x *Edit) GetLatest() bool {
+	if x != nil {
+		return x.Latest
+	}
+	return false
+}
+
+func (x *Edit) GetSame() bool {
+	if x != nil {
+		return x.Same
+	}
+	return false
+}
+
 // Agenda is the value of an agenda row.
 type Agenda struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -898,7 +1315,7 @@ type Agenda struct {
 
 func (x *Agenda) Reset() {
 	*x = Agenda{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[7]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -910,7 +1327,7 @@ func (x *Agenda) String() string {
 func (*Agenda) ProtoMessage() {}
 
 func (x *Agenda) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[7]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -923,7 +1340,7 @@ func (x *Agenda) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agenda.ProtoReflect.Descriptor instead.
 func (*Agenda) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{7}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Agenda) GetFormat() uint32 {
@@ -952,7 +1369,7 @@ type Lease struct {
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[8]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -964,7 +1381,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[8]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -977,7 +1394,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{8}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Lease) GetFormat() uint32 {
@@ -1012,7 +1429,7 @@ type Lifecycle struct {
 
 func (x *Lifecycle) Reset() {
 	*x = Lifecycle{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[9]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1024,7 +1441,7 @@ func (x *Lifecycle) String() string {
 func (*Lifecycle) ProtoMessage() {}
 
 func (x *Lifecycle) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[9]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1037,7 +1454,7 @@ func (x *Lifecycle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lifecycle.ProtoReflect.Descriptor instead.
 func (*Lifecycle) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{9}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Lifecycle) GetRules() []*LifecycleRule {
@@ -1081,7 +1498,7 @@ type LifecycleRule struct {
 
 func (x *LifecycleRule) Reset() {
 	*x = LifecycleRule{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[10]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1093,7 +1510,7 @@ func (x *LifecycleRule) String() string {
 func (*LifecycleRule) ProtoMessage() {}
 
 func (x *LifecycleRule) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[10]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1106,7 +1523,7 @@ func (x *LifecycleRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleRule.ProtoReflect.Descriptor instead.
 func (*LifecycleRule) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{10}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LifecycleRule) GetId() string {
@@ -1245,7 +1662,7 @@ type Encryption struct {
 
 func (x *Encryption) Reset() {
 	*x = Encryption{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[11]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1257,7 +1674,7 @@ func (x *Encryption) String() string {
 func (*Encryption) ProtoMessage() {}
 
 func (x *Encryption) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[11]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1270,7 +1687,7 @@ func (x *Encryption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Encryption.ProtoReflect.Descriptor instead.
 func (*Encryption) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{11}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Encryption) GetMode() Encryption_Mode {
@@ -1332,7 +1749,7 @@ type Notification struct {
 
 func (x *Notification) Reset() {
 	*x = Notification{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[12]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1344,7 +1761,7 @@ func (x *Notification) String() string {
 func (*Notification) ProtoMessage() {}
 
 func (x *Notification) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[12]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1357,7 +1774,7 @@ func (x *Notification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notification.ProtoReflect.Descriptor instead.
 func (*Notification) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{12}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Notification) GetRules() []*NotificationRule {
@@ -1382,7 +1799,7 @@ type NotificationRule struct {
 
 func (x *NotificationRule) Reset() {
 	*x = NotificationRule{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[13]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1394,7 +1811,7 @@ func (x *NotificationRule) String() string {
 func (*NotificationRule) ProtoMessage() {}
 
 func (x *NotificationRule) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[13]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1407,7 +1824,7 @@ func (x *NotificationRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationRule.ProtoReflect.Descriptor instead.
 func (*NotificationRule) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{13}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *NotificationRule) GetId() string {
@@ -1475,7 +1892,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[14]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1487,7 +1904,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[14]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1500,7 +1917,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{14}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Event) GetFormat() uint32 {
@@ -1605,7 +2022,7 @@ type Marker struct {
 
 func (x *Marker) Reset() {
 	*x = Marker{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[15]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1617,7 +2034,7 @@ func (x *Marker) String() string {
 func (*Marker) ProtoMessage() {}
 
 func (x *Marker) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[15]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1630,7 +2047,7 @@ func (x *Marker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Marker.ProtoReflect.Descriptor instead.
 func (*Marker) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{15}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Marker) GetFormat() uint32 {
@@ -1674,7 +2091,7 @@ type Object struct {
 
 func (x *Object) Reset() {
 	*x = Object{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[16]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1686,7 +2103,7 @@ func (x *Object) String() string {
 func (*Object) ProtoMessage() {}
 
 func (x *Object) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[16]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1699,7 +2116,7 @@ func (x *Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Object.ProtoReflect.Descriptor instead.
 func (*Object) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{16}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Object) GetFormat() uint32 {
@@ -1839,7 +2256,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[17]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1851,7 +2268,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[17]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1864,7 +2281,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{17}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Manifest) GetFormat() uint32 {
@@ -1901,7 +2318,7 @@ type Upload struct {
 
 func (x *Upload) Reset() {
 	*x = Upload{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[18]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1913,7 +2330,7 @@ func (x *Upload) String() string {
 func (*Upload) ProtoMessage() {}
 
 func (x *Upload) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[18]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1926,7 +2343,7 @@ func (x *Upload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upload.ProtoReflect.Descriptor instead.
 func (*Upload) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{18}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Upload) GetFormat() uint32 {
@@ -2023,7 +2440,7 @@ type Part struct {
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[19]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2035,7 +2452,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[19]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2048,7 +2465,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{19}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Part) GetFormat() uint32 {
@@ -2121,7 +2538,7 @@ type Done struct {
 
 func (x *Done) Reset() {
 	*x = Done{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[20]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2133,7 +2550,7 @@ func (x *Done) String() string {
 func (*Done) ProtoMessage() {}
 
 func (x *Done) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[20]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2146,7 +2563,7 @@ func (x *Done) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Done.ProtoReflect.Descriptor instead.
 func (*Done) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{20}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Done) GetFormat() uint32 {
@@ -2195,7 +2612,7 @@ type Checksum struct {
 
 func (x *Checksum) Reset() {
 	*x = Checksum{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[21]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2207,7 +2624,7 @@ func (x *Checksum) String() string {
 func (*Checksum) ProtoMessage() {}
 
 func (x *Checksum) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[21]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2220,7 +2637,7 @@ func (x *Checksum) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checksum.ProtoReflect.Descriptor instead.
 func (*Checksum) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{21}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Checksum) GetAlgorithm() string {
@@ -2263,7 +2680,7 @@ type Attributes struct {
 
 func (x *Attributes) Reset() {
 	*x = Attributes{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[22]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2275,7 +2692,7 @@ func (x *Attributes) String() string {
 func (*Attributes) ProtoMessage() {}
 
 func (x *Attributes) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[22]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2288,7 +2705,7 @@ func (x *Attributes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attributes.ProtoReflect.Descriptor instead.
 func (*Attributes) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{22}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Attributes) GetContentType() []byte {
@@ -2371,7 +2788,7 @@ type Tag struct {
 
 func (x *Tag) Reset() {
 	*x = Tag{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[23]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2383,7 +2800,7 @@ func (x *Tag) String() string {
 func (*Tag) ProtoMessage() {}
 
 func (x *Tag) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[23]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2396,7 +2813,7 @@ func (x *Tag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tag.ProtoReflect.Descriptor instead.
 func (*Tag) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{23}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Tag) GetKey() []byte {
@@ -2431,7 +2848,7 @@ type Extents struct {
 
 func (x *Extents) Reset() {
 	*x = Extents{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[24]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2443,7 +2860,7 @@ func (x *Extents) String() string {
 func (*Extents) ProtoMessage() {}
 
 func (x *Extents) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[24]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2456,7 +2873,7 @@ func (x *Extents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Extents.ProtoReflect.Descriptor instead.
 func (*Extents) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{24}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Extents) GetLayouts() []*Layout {
@@ -2522,7 +2939,7 @@ type Layout struct {
 
 func (x *Layout) Reset() {
 	*x = Layout{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[25]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2534,7 +2951,7 @@ func (x *Layout) String() string {
 func (*Layout) ProtoMessage() {}
 
 func (x *Layout) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[25]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2547,7 +2964,7 @@ func (x *Layout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Layout.ProtoReflect.Descriptor instead.
 func (*Layout) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{25}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Layout) GetStripeBytes() uint32 {
@@ -2658,12 +3075,49 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"\x1e\n" +
 	"\x04Mark\x12\x16\n" +
-	"\x06format\x18\x01 \x01(\rR\x06format\"\x8a\x01\n" +
+	"\x06format\x18\x01 \x01(\rR\x06format\"\xb0\x01\n" +
 	"\rLifecycleMark\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x123\n" +
 	"\tlifecycle\x18\x02 \x01(\v2\x15.ashlar.row.LifecycleR\tlifecycle\x12\x16\n" +
 	"\x06bucket\x18\x03 \x01(\tR\x06bucket\x12\x14\n" +
-	"\x05owner\x18\x04 \x01(\tR\x05owner\"6\n" +
+	"\x05owner\x18\x04 \x01(\tR\x05owner\x12$\n" +
+	"\x04feed\x18\x05 \x01(\v2\x10.ashlar.row.FeedR\x04feed\"c\n" +
+	"\x04Feed\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x1d\n" +
+	"\n" +
+	"started_ns\x18\x02 \x01(\x03R\tstartedNs\x12,\n" +
+	"\areaders\x18\x03 \x03(\v2\x12.ashlar.row.ReaderR\areaders\"h\n" +
+	"\x06Reader\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\x06R\x02id\x12\x17\n" +
+	"\akeep_ns\x18\x03 \x01(\x03R\x06keepNs\x12!\n" +
+	"\fkeep_changes\x18\x04 \x01(\x04R\vkeepChanges\"\xce\x01\n" +
+	"\fSubscription\x12\x16\n" +
+	"\x06format\x18\x01 \x01(\rR\x06format\x12\x16\n" +
+	"\x06bucket\x18\x02 \x01(\tR\x06bucket\x12*\n" +
+	"\x06reader\x18\x03 \x01(\v2\x12.ashlar.row.ReaderR\x06reader\x12\x1d\n" +
+	"\n" +
+	"done_epoch\x18\x04 \x01(\x06R\tdoneEpoch\x12\x19\n" +
+	"\bdone_seq\x18\x05 \x01(\x04R\adoneSeq\x12\x14\n" +
+	"\x05state\x18\x06 \x01(\fR\x05state\x12\x12\n" +
+	"\x04save\x18\a \x01(\x06R\x04save\"\xe9\x01\n" +
+	"\x06Change\x12\x16\n" +
+	"\x06format\x18\x01 \x01(\rR\x06format\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\x12\x13\n" +
+	"\x05at_ns\x18\x03 \x01(\x03R\x04atNs\x12&\n" +
+	"\x05edits\x18\x04 \x03(\v2\x10.ashlar.row.EditR\x05edits\x12\x1c\n" +
+	"\toperation\x18\x05 \x01(\tR\toperation\x12\x14\n" +
+	"\x05actor\x18\x06 \x01(\tR\x05actor\x12\x16\n" +
+	"\x06source\x18\a \x01(\tR\x06source\x12\x18\n" +
+	"\arequest\x18\b \x01(\tR\arequest\x12\x12\n" +
+	"\x04host\x18\t \x01(\tR\x04host\"\xa7\x01\n" +
+	"\x04Edit\x12*\n" +
+	"\x06before\x18\x01 \x01(\v2\x12.ashlar.row.ObjectR\x06before\x12(\n" +
+	"\x05after\x18\x02 \x01(\v2\x12.ashlar.row.ObjectR\x05after\x12\x1d\n" +
+	"\n" +
+	"was_latest\x18\x03 \x01(\bR\twasLatest\x12\x16\n" +
+	"\x06latest\x18\x04 \x01(\bR\x06latest\x12\x12\n" +
+	"\x04same\x18\x05 \x01(\bR\x04same\"6\n" +
 	"\x06Agenda\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\fR\x05after\"R\n" +
@@ -2865,7 +3319,7 @@ func file_s3gw_store_row_row_proto_rawDescGZIP() []byte {
 }
 
 var file_s3gw_store_row_row_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_s3gw_store_row_row_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_s3gw_store_row_row_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_s3gw_store_row_row_proto_goTypes = []any{
 	(Bucket_State)(0),          // 0: ashlar.row.Bucket.State
 	(Bucket_Versioning)(0),     // 1: ashlar.row.Bucket.Versioning
@@ -2881,65 +3335,76 @@ var file_s3gw_store_row_row_proto_goTypes = []any{
 	(*Setting)(nil),            // 11: ashlar.row.Setting
 	(*Mark)(nil),               // 12: ashlar.row.Mark
 	(*LifecycleMark)(nil),      // 13: ashlar.row.LifecycleMark
-	(*Agenda)(nil),             // 14: ashlar.row.Agenda
-	(*Lease)(nil),              // 15: ashlar.row.Lease
-	(*Lifecycle)(nil),          // 16: ashlar.row.Lifecycle
-	(*LifecycleRule)(nil),      // 17: ashlar.row.LifecycleRule
-	(*Encryption)(nil),         // 18: ashlar.row.Encryption
-	(*Notification)(nil),       // 19: ashlar.row.Notification
-	(*NotificationRule)(nil),   // 20: ashlar.row.NotificationRule
-	(*Event)(nil),              // 21: ashlar.row.Event
-	(*Marker)(nil),             // 22: ashlar.row.Marker
-	(*Object)(nil),             // 23: ashlar.row.Object
-	(*Manifest)(nil),           // 24: ashlar.row.Manifest
-	(*Upload)(nil),             // 25: ashlar.row.Upload
-	(*Part)(nil),               // 26: ashlar.row.Part
-	(*Done)(nil),               // 27: ashlar.row.Done
-	(*Checksum)(nil),           // 28: ashlar.row.Checksum
-	(*Attributes)(nil),         // 29: ashlar.row.Attributes
-	(*Tag)(nil),                // 30: ashlar.row.Tag
-	(*Extents)(nil),            // 31: ashlar.row.Extents
-	(*Layout)(nil),             // 32: ashlar.row.Layout
+	(*Feed)(nil),               // 14: ashlar.row.Feed
+	(*Reader)(nil),             // 15: ashlar.row.Reader
+	(*Subscription)(nil),       // 16: ashlar.row.Subscription
+	(*Change)(nil),             // 17: ashlar.row.Change
+	(*Edit)(nil),               // 18: ashlar.row.Edit
+	(*Agenda)(nil),             // 19: ashlar.row.Agenda
+	(*Lease)(nil),              // 20: ashlar.row.Lease
+	(*Lifecycle)(nil),          // 21: ashlar.row.Lifecycle
+	(*LifecycleRule)(nil),      // 22: ashlar.row.LifecycleRule
+	(*Encryption)(nil),         // 23: ashlar.row.Encryption
+	(*Notification)(nil),       // 24: ashlar.row.Notification
+	(*NotificationRule)(nil),   // 25: ashlar.row.NotificationRule
+	(*Event)(nil),              // 26: ashlar.row.Event
+	(*Marker)(nil),             // 27: ashlar.row.Marker
+	(*Object)(nil),             // 28: ashlar.row.Object
+	(*Manifest)(nil),           // 29: ashlar.row.Manifest
+	(*Upload)(nil),             // 30: ashlar.row.Upload
+	(*Part)(nil),               // 31: ashlar.row.Part
+	(*Done)(nil),               // 32: ashlar.row.Done
+	(*Checksum)(nil),           // 33: ashlar.row.Checksum
+	(*Attributes)(nil),         // 34: ashlar.row.Attributes
+	(*Tag)(nil),                // 35: ashlar.row.Tag
+	(*Extents)(nil),            // 36: ashlar.row.Extents
+	(*Layout)(nil),             // 37: ashlar.row.Layout
 }
 var file_s3gw_store_row_row_proto_depIdxs = []int32{
 	0,  // 0: ashlar.row.Bucket.state:type_name -> ashlar.row.Bucket.State
 	1,  // 1: ashlar.row.Bucket.versioning:type_name -> ashlar.row.Bucket.Versioning
 	11, // 2: ashlar.row.Bucket.settings:type_name -> ashlar.row.Setting
 	9,  // 3: ashlar.row.Bucket.default_lock:type_name -> ashlar.row.DefaultLock
-	16, // 4: ashlar.row.Bucket.lifecycle:type_name -> ashlar.row.Lifecycle
-	18, // 5: ashlar.row.Bucket.default_encryption:type_name -> ashlar.row.Encryption
+	21, // 4: ashlar.row.Bucket.lifecycle:type_name -> ashlar.row.Lifecycle
+	23, // 5: ashlar.row.Bucket.default_encryption:type_name -> ashlar.row.Encryption
 	8,  // 6: ashlar.row.Bucket.quota:type_name -> ashlar.row.Quota
-	19, // 7: ashlar.row.Bucket.notification:type_name -> ashlar.row.Notification
+	24, // 7: ashlar.row.Bucket.notification:type_name -> ashlar.row.Notification
 	2,  // 8: ashlar.row.DefaultLock.mode:type_name -> ashlar.row.Lock.Mode
 	2,  // 9: ashlar.row.Lock.mode:type_name -> ashlar.row.Lock.Mode
 	3,  // 10: ashlar.row.Lock.hold:type_name -> ashlar.row.Lock.Hold
-	16, // 11: ashlar.row.LifecycleMark.lifecycle:type_name -> ashlar.row.Lifecycle
-	17, // 12: ashlar.row.Lifecycle.rules:type_name -> ashlar.row.LifecycleRule
-	30, // 13: ashlar.row.LifecycleRule.tags:type_name -> ashlar.row.Tag
-	4,  // 14: ashlar.row.LifecycleRule.form:type_name -> ashlar.row.LifecycleRule.Form
-	5,  // 15: ashlar.row.Encryption.mode:type_name -> ashlar.row.Encryption.Mode
-	20, // 16: ashlar.row.Notification.rules:type_name -> ashlar.row.NotificationRule
-	6,  // 17: ashlar.row.NotificationRule.kind:type_name -> ashlar.row.NotificationRule.Kind
-	28, // 18: ashlar.row.Object.checksum:type_name -> ashlar.row.Checksum
-	29, // 19: ashlar.row.Object.attributes:type_name -> ashlar.row.Attributes
-	31, // 20: ashlar.row.Object.extents:type_name -> ashlar.row.Extents
-	10, // 21: ashlar.row.Object.lock:type_name -> ashlar.row.Lock
-	18, // 22: ashlar.row.Object.encryption:type_name -> ashlar.row.Encryption
-	31, // 23: ashlar.row.Manifest.extents:type_name -> ashlar.row.Extents
-	29, // 24: ashlar.row.Upload.attributes:type_name -> ashlar.row.Attributes
-	10, // 25: ashlar.row.Upload.lock:type_name -> ashlar.row.Lock
-	18, // 26: ashlar.row.Upload.encryption:type_name -> ashlar.row.Encryption
-	28, // 27: ashlar.row.Part.checksum:type_name -> ashlar.row.Checksum
-	31, // 28: ashlar.row.Part.extents:type_name -> ashlar.row.Extents
-	23, // 29: ashlar.row.Done.object:type_name -> ashlar.row.Object
-	30, // 30: ashlar.row.Attributes.user:type_name -> ashlar.row.Tag
-	30, // 31: ashlar.row.Attributes.tags:type_name -> ashlar.row.Tag
-	32, // 32: ashlar.row.Extents.layouts:type_name -> ashlar.row.Layout
-	33, // [33:33] is the sub-list for method output_type
-	33, // [33:33] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	21, // 11: ashlar.row.LifecycleMark.lifecycle:type_name -> ashlar.row.Lifecycle
+	14, // 12: ashlar.row.LifecycleMark.feed:type_name -> ashlar.row.Feed
+	15, // 13: ashlar.row.Feed.readers:type_name -> ashlar.row.Reader
+	15, // 14: ashlar.row.Subscription.reader:type_name -> ashlar.row.Reader
+	18, // 15: ashlar.row.Change.edits:type_name -> ashlar.row.Edit
+	28, // 16: ashlar.row.Edit.before:type_name -> ashlar.row.Object
+	28, // 17: ashlar.row.Edit.after:type_name -> ashlar.row.Object
+	22, // 18: ashlar.row.Lifecycle.rules:type_name -> ashlar.row.LifecycleRule
+	35, // 19: ashlar.row.LifecycleRule.tags:type_name -> ashlar.row.Tag
+	4,  // 20: ashlar.row.LifecycleRule.form:type_name -> ashlar.row.LifecycleRule.Form
+	5,  // 21: ashlar.row.Encryption.mode:type_name -> ashlar.row.Encryption.Mode
+	25, // 22: ashlar.row.Notification.rules:type_name -> ashlar.row.NotificationRule
+	6,  // 23: ashlar.row.NotificationRule.kind:type_name -> ashlar.row.NotificationRule.Kind
+	33, // 24: ashlar.row.Object.checksum:type_name -> ashlar.row.Checksum
+	34, // 25: ashlar.row.Object.attributes:type_name -> ashlar.row.Attributes
+	36, // 26: ashlar.row.Object.extents:type_name -> ashlar.row.Extents
+	10, // 27: ashlar.row.Object.lock:type_name -> ashlar.row.Lock
+	23, // 28: ashlar.row.Object.encryption:type_name -> ashlar.row.Encryption
+	36, // 29: ashlar.row.Manifest.extents:type_name -> ashlar.row.Extents
+	34, // 30: ashlar.row.Upload.attributes:type_name -> ashlar.row.Attributes
+	10, // 31: ashlar.row.Upload.lock:type_name -> ashlar.row.Lock
+	23, // 32: ashlar.row.Upload.encryption:type_name -> ashlar.row.Encryption
+	33, // 33: ashlar.row.Part.checksum:type_name -> ashlar.row.Checksum
+	36, // 34: ashlar.row.Part.extents:type_name -> ashlar.row.Extents
+	28, // 35: ashlar.row.Done.object:type_name -> ashlar.row.Object
+	35, // 36: ashlar.row.Attributes.user:type_name -> ashlar.row.Tag
+	35, // 37: ashlar.row.Attributes.tags:type_name -> ashlar.row.Tag
+	37, // 38: ashlar.row.Extents.layouts:type_name -> ashlar.row.Layout
+	39, // [39:39] is the sub-list for method output_type
+	39, // [39:39] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_s3gw_store_row_row_proto_init() }
@@ -2947,14 +3412,14 @@ func file_s3gw_store_row_row_proto_init() {
 	if File_s3gw_store_row_row_proto != nil {
 		return
 	}
-	file_s3gw_store_row_row_proto_msgTypes[18].OneofWrappers = []any{}
+	file_s3gw_store_row_row_proto_msgTypes[23].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_s3gw_store_row_row_proto_rawDesc), len(file_s3gw_store_row_row_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   26,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -9,7 +9,7 @@ import (
 )
 
 // Format is the version of every message that this code writes, and the only
-// one that it reads.
+// one that it reads; FormatOf has the exception.
 const Format = 1
 
 // InlineExtentsMax is the largest number of extents that an object row holds
@@ -24,9 +24,9 @@ type Message interface {
 
 // Encode returns the bytes of a row's value, whose format must be set.
 func Encode(m Message) ([]byte, error) {
-	if m.GetFormat() != Format {
+	if m.GetFormat() != FormatOf(m) {
 		return nil, ashlar.E("row: encode", string(m.ProtoReflect().Descriptor().Name()), ashlar.Internal,
-			fmt.Errorf("format is %d, want %d", m.GetFormat(), Format))
+			fmt.Errorf("format is %d, want %d", m.GetFormat(), FormatOf(m)))
 	}
 	return proto.MarshalOptions{Deterministic: true}.Marshal(m)
 }
@@ -38,7 +38,7 @@ func Decode(key, value []byte, m Message) error {
 	if err := proto.Unmarshal(value, m); err != nil {
 		return ashlar.E(op, fmt.Sprintf("key=%q", key), ashlar.Corrupt, err)
 	}
-	if m.GetFormat() != Format {
+	if m.GetFormat() != FormatOf(m) {
 		return ashlar.E(op, fmt.Sprintf("key=%q", key), ashlar.Invalid,
 			fmt.Errorf("format %d was written by a newer program; this one reads format %d", m.GetFormat(), Format))
 	}

@@ -1,0 +1,133 @@
+package store
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/store/row"
+)
+
+const (
+	trimEvery     = 30 * time.Second
+	trimLeaseName = "feed trim"
+	// trimRows is how many rows one transaction deletes.
+	trimRows = 1000
+	// trimGrace is how long a change is kept that a reader is done with: a query that began
+	// before may need it.
+	trimGrace = time.Minute
+)
+
+func (s *Store) runTrim(ctx context.Context, shard ashlar.ShardID) {
+	for sleep(ctx, trimEvery); ctx.Err() == nil; sleep(ctx, trimEvery) {
+		if err := s.trimShard(ctx, shard); err != nil && ctx.Err() == nil {
+			s.stats.workerErrors.Add(1)
+			s.log.Warn("store: old changes were not all removed; it is tried again", "shard", shard, "err", err)
+		}
+	}
+}
+
+// trimShard removes the changes that no reader needs, and the rows of feeds and subscriptions
+// that have ended.
+func (s *Store) trimShard(ctx context.Context, shard ashlar.ShardID) (failed error) {
+	for _, kind := range []byte{row.KindChange, row.KindDerived} {
+		for start := []byte{kind}; ; {
+			page, err := s.scan(ctx, shard, meta.ScanRequest{Start: start, End: []byte{kind + 1}, Limit: 1, KeysOnly: true})
+			if err != nil {
+				return err
+			}
+			if len(page.Rows) == 0 {
+				break
+			}
+			key := page.Rows[0].Key
+			if len(key) < row.SeriesBytes {
+				return ashlar.E("store: feed", fmt.Sprintf("key=%x", key), ashlar.Corrupt, nil)
+			}
+			if mine, err := s.takeLease(ctx, shard, trimLeaseName, leaseTurns*trimEvery); !mine {
+				return err
+			}
+			failed = errors.Join(failed, s.trimSeries(ctx, shard, key[:row.SeriesBytes]))
+			start = row.Successor(key[:row.SeriesBytes])
+		}
+	}
+	return failed
+}
+
+func (s *Store) trimSeries(ctx context.Context, shard ashlar.ShardID, series []byte) error {
+	at, rest, _ := row.CutHeader(series)
+	sl, id := slot{at, shard}, binary.BigEndian.Uint64(rest)
+	rules, err := s.readRules(ctx, sl)
+	switch {
+	case err != nil:
+		return err
+	case series[0] == row.KindChange && rules.feed.GetId() == id:
+		return s.trimFeed(ctx, sl, rules.feed)
+	case series[0] == row.KindDerived && slices.ContainsFunc(rules.feed.GetReaders(), func(r *row.Reader) bool { return r.Id == id }):
+		return nil
+	}
+	return s.deletePrefix(ctx, shard, series)
+}
+
+func (s *Store) trimFeed(ctx context.Context, sl slot, feed *row.Feed) error {
+	last, err := s.lastChange(ctx, sl, feed.Id)
+	if err != nil {
+		return err
+	}
+	needed, err := s.neededChanges(ctx, sl, feed, last)
+	if err != nil {
+		return err
+	}
+	series := sl.Series(row.KindChange, feed.Id)
+	// Usually the oldest change stays, so the first look is a short one.
+	req := meta.ScanRequest{Start: meta.SequenceKey(series, 1), End: meta.SequenceKey(series, last+1), Limit: 1}
+	for ; req.Start != nil; req.Limit = trimRows {
+		page, err := s.scan(ctx, sl.shard, req)
+		if err != nil {
+			return err
+		}
+		txn := &meta.Txn{}
+		req.Start = page.Next
+		for i, r := range page.Rows {
+			m, err := decodeChange(&page.Rows[i])
+			if err != nil {
+				return err
+			}
+			if needed(binary.BigEndian.Uint64(r.Key[row.SeriesBytes:]), fromNS(m.AtNs)) {
+				req.Start = nil
+				break
+			}
+			txn.Deletes = append(txn.Deletes, r.Key)
+		}
+		if len(txn.Deletes) > 0 {
+			if err := s.commit(ctx, sl.shard, txn); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// neededChanges returns what tells whether any reader wants a change kept.
+func (s *Store) neededChanges(ctx context.Context, sl slot, feed *row.Feed, last uint64) (func(seq uint64, at time.Time) bool, error) {
+	done, now := map[string]uint64{}, s.now()
+	for _, r := range feed.Readers {
+		m, _, err := s.readSubscription(ctx, sl, r.Name)
+		if err != nil && err != ErrNoFeed {
+			return nil, err
+		}
+		if m.GetDoneEpoch() == s.restored(feed.Id) {
+			done[r.Name] = m.GetDoneSeq()
+		}
+	}
+	return func(seq uint64, at time.Time) bool {
+		age := now.Sub(at)
+		return slices.ContainsFunc(feed.Readers, func(r *row.Reader) bool {
+			return (seq > done[r.Name] || age < trimGrace) && age < time.Duration(r.KeepNs) && last-seq < r.KeepChanges
+		})
+	}, nil
+}

@@ -1,0 +1,89 @@
+package store
+
+import (
+	"bytes"
+	"context"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"ashlar/s3gw/store/row"
+)
+
+// OperationLifecycle is the Origin.Operation of what a lifecycle rule does.
+const OperationLifecycle = "Lifecycle"
+
+// objectRow is an object row that a transaction writes.
+type objectRow struct {
+	key []byte
+	m   *row.Object
+}
+
+// record appends what the transaction does to object rows to the slot's feed, if it has one.
+// It looks at the writes themselves, so that no operation can be left out.
+func (ch *change) record(ctx context.Context) error {
+	if ch.life.feed == nil {
+		return nil
+	}
+	edits, err := ch.edits()
+	if err != nil || len(edits) == 0 {
+		return err
+	}
+	c := &row.Change{Format: row.Format, Key: ch.key, AtNs: ch.at.UnixNano(), Edits: edits}
+	if o, _ := ctx.Value(originKey{}).(*Origin); o != nil {
+		c.Operation, c.Actor, c.Source, c.Request, c.Host = o.Operation, o.Actor, o.Source, o.Request, o.Host
+	}
+	if ch.byRule {
+		c.Operation, c.Actor = OperationLifecycle, byS3
+	}
+	value, err := row.Encode(c)
+	ch.Append(ch.sl.Series(row.KindChange, ch.life.feed.Id), value)
+	return err
+}
+
+// edits pairs the rows that the transaction replaces or deletes with those that it writes.
+func (ch *change) edits() (edits []*row.Edit, err error) {
+	currentKey := ch.sl.Object(ch.key)
+	if ch.cur.row != nil && ch.touches(currentKey) {
+		edits = append(edits, &row.Edit{Before: image(ch.cur.row), WasLatest: true})
+	}
+	for _, r := range ch.expected {
+		if r.Key[0] == row.KindObject && ch.touches(r.Key) {
+			m, err := decodeObject(r)
+			if err != nil {
+				return nil, err
+			}
+			edits = append(edits, &row.Edit{Before: image(m)})
+		}
+	}
+	for _, w := range ch.written {
+		i := slices.IndexFunc(edits, func(e *row.Edit) bool { return e.Before != nil && versionOf(e.Before) == versionOf(w.m) })
+		if i < 0 {
+			i, edits = len(edits), append(edits, &row.Edit{})
+		}
+		e := edits[i]
+		e.After, e.Latest = image(w.m), bytes.Equal(w.key, currentKey)
+		if e.Same = e.Before != nil && proto.Equal(e.Before, e.After); e.Same {
+			e.After = nil
+		}
+	}
+	return slices.DeleteFunc(edits, func(e *row.Edit) bool { return e.Same && e.Latest == e.WasLatest }), nil
+}
+
+func (ch *change) touches(key []byte) bool {
+	return slices.ContainsFunc(ch.written, func(w objectRow) bool { return bytes.Equal(w.key, key) }) ||
+		slices.ContainsFunc(ch.Deletes, func(k []byte) bool { return bytes.Equal(k, key) })
+}
+
+// image is what the feed keeps of a row. It has neither extents nor data key, so that
+// the content of a deleted version cannot be read with it.
+func image(m *row.Object) *row.Object {
+	out := &row.Object{
+		Version: m.Version, NullVersion: m.NullVersion, DeleteMarker: m.DeleteMarker, Bytes: m.Bytes, ModifiedNs: m.ModifiedNs,
+		EtagMd5: m.EtagMd5, EtagParts: m.EtagParts, Checksum: m.Checksum, Attributes: m.Attributes, Owner: m.Owner, Lock: m.Lock, Acl: m.Acl,
+	}
+	if e := m.Encryption; e != nil {
+		out.Encryption = &row.Encryption{Mode: e.Mode, KeyId: e.KeyId, KeyNamed: e.KeyNamed, BucketKey: e.BucketKey}
+	}
+	return out
+}

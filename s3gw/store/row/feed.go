@@ -1,0 +1,45 @@
+package row
+
+import "encoding/binary"
+
+// The kinds of rows of the change feed.
+const (
+	KindChange       = 'f'
+	KindSubscription = 'r'
+	KindDerived      = 'y'
+)
+
+// FormatWithFeed is the format of a LifecycleMark that has a feed.
+const FormatWithFeed = 2
+
+// FormatOf returns the format that a message with this content has.
+func FormatOf(m Message) uint32 {
+	if mark, ok := m.(*LifecycleMark); ok && mark.Feed != nil {
+		return FormatWithFeed
+	}
+	return Format
+}
+
+// SeriesBytes is the length of a prefix that Series returns.
+const SeriesBytes = HeaderBytes + 8
+
+// Series is the prefix of the changes of a feed, which is the key of their counter too, or
+// of the rows that a reader derives from them.
+func (s Slot) Series(kind byte, id uint64) []byte {
+	return binary.BigEndian.AppendUint64(s.Header(kind), id)
+}
+
+// Subscription is the key of the row of a feed's reader.
+func (s Slot) Subscription(reader string) []byte {
+	return append(s.Header(KindSubscription), reader...)
+}
+
+// CutHeader returns the slot of a row's key, and what follows the header.
+func CutHeader(key []byte) (s Slot, rest []byte, ok bool) {
+	if len(key) < HeaderBytes {
+		return s, nil, false
+	}
+	copy(s.Bucket[:], key[1:])
+	s.Slot = key[HeaderBytes-1]
+	return s, key[HeaderBytes:], true
+}

@@ -1,0 +1,177 @@
+package store
+
+import (
+	"bytes"
+	"container/heap"
+	"context"
+	"fmt"
+	"io"
+
+	"google.golang.org/protobuf/proto"
+
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/store/row"
+)
+
+const (
+	// snapshotRows is how many rows or changes a snapshot reads at once.
+	snapshotRows = 2000
+	// undoBytesMax bounds what a snapshot remembers of rows that changed ahead of it;
+	// undoRowBytes is about what one costs beside its key and value.
+	undoBytesMax = 256 << 20
+	undoRowBytes = 100
+)
+
+// Snapshot lists the versions of one slot exactly as they were at a cursor: by key, under
+// a key the newest first. It holds nothing open in the metadata. It reads the live rows,
+// and takes back what the feed says was done to them since.
+type Snapshot struct {
+	f          *Feed
+	sl         slot
+	start, end []byte // of the rows still to read; start is nil at the end
+	seen       Cursor // the changes up to here are in undo
+	// undo holds, by row key, what rows that have changed were at the cursor: nil if absent.
+	undo      map[string][]byte
+	order     keyHeap // the keys of undo
+	undoBytes int
+}
+
+// Snapshot begins one of the keys that have the prefix and are greater than after.
+func (f *Feed) Snapshot(slot int, at Cursor, prefix, after string) *Snapshot {
+	sl := f.b.slot(slot)
+	s := &Snapshot{f: f, sl: sl, seen: at, undo: map[string][]byte{}, start: append(sl.Header(row.KindObject), prefix...)}
+	s.end = row.Successor(s.start)
+	if after != "" && after >= prefix {
+		s.start = append(append(sl.Header(row.KindObject), after...), 1)
+	}
+	return s
+}
+
+// Next returns the next versions, at least one, or io.EOF. Those of one key may come in
+// several calls. After an error of kind Unavailable it can be called again. Errors:
+// ErrCursorGone.
+func (s *Snapshot) Next(ctx context.Context) ([]Object, error) {
+	for s.start != nil {
+		if list, err := s.page(ctx); err != nil || len(list) > 0 {
+			return list, fail("snapshot", s.f.b.Name, err)
+		}
+	}
+	return nil, io.EOF
+}
+
+func (s *Snapshot) page(ctx context.Context) ([]Object, error) {
+	page, err := s.f.s.scan(ctx, s.sl.shard, meta.ScanRequest{Start: s.start, End: s.end, Limit: snapshotRows})
+	if err != nil {
+		return nil, err
+	}
+	if err := s.catchUp(ctx); err != nil { // after the scan: it must know every change that the page shows
+		return nil, err
+	}
+	rows := s.takeBack(page)
+	list := make([]Object, len(rows))
+	for i := range rows {
+		m, err := decodeObject(&rows[i])
+		if err != nil {
+			return nil, err
+		}
+		key, suffix, _ := row.UserKey(rows[i].Key)
+		list[i] = s.f.b.listed(key, m, len(suffix) == 1)
+	}
+	return list, nil
+}
+
+// takeBack merges a page with what undo has in its range, and moves start behind the result.
+func (s *Snapshot) takeBack(page meta.ScanPage) []meta.Row {
+	rows, live := make([]meta.Row, 0, len(page.Rows)), page.Rows
+	for len(s.order) > 0 && (page.Next == nil || s.order[0] < string(page.Next)) {
+		key := s.order[0]
+		for ; len(live) > 0 && string(live[0].Key) <= key; live = live[1:] {
+			if string(live[0].Key) != key {
+				rows = append(rows, live[0])
+			}
+		}
+		if len(rows) >= 2*snapshotRows { // much was deleted
+			s.start = []byte(key)
+			return rows
+		}
+		value := s.undo[key]
+		if value != nil {
+			rows = append(rows, meta.Row{Key: []byte(key), Value: value})
+		}
+		heap.Pop(&s.order)
+		delete(s.undo, key)
+		s.undoBytes -= undoRowBytes + len(key) + len(value)
+	}
+	s.start = page.Next
+	return append(rows, live...)
+}
+
+// catchUp reads the changes that were committed before the call.
+func (s *Snapshot) catchUp(ctx context.Context) error {
+	for goal := ^uint64(0); s.seen.Seq < goal; {
+		changes, last, err := s.f.read(ctx, s.sl, s.seen, snapshotRows)
+		if err != nil {
+			return err
+		}
+		goal = min(goal, last)
+		for _, c := range changes {
+			if err := s.note(c); err != nil {
+				return err
+			}
+			s.seen.Seq++
+		}
+		if s.undoBytes > undoBytesMax {
+			return fmt.Errorf("%w: more than %d MiB of rows changed during the snapshot", ErrCursorGone, undoBytesMax>>20)
+		}
+	}
+	return nil
+}
+
+// note remembers the rows that a change found, and that the others that it wrote were absent.
+func (s *Snapshot) note(c *row.Change) error {
+	for _, e := range c.Edits {
+		if e.Before != nil {
+			e.Before.Format = row.Format
+			value, err := proto.Marshal(e.Before)
+			if err != nil {
+				return err
+			}
+			s.remember(c.Key, e.Before, e.WasLatest, value)
+		}
+	}
+	for _, e := range c.Edits {
+		if e.Same {
+			s.remember(c.Key, e.Before, e.Latest, nil)
+		} else if e.After != nil {
+			s.remember(c.Key, e.After, e.Latest, nil)
+		}
+	}
+	return nil
+}
+
+func (s *Snapshot) remember(key string, m *row.Object, latest bool, value []byte) {
+	at := s.sl.Object(key)
+	if !latest {
+		at = s.sl.OldObject(key, row.VersionID(m.Version))
+	}
+	if _, known := s.undo[string(at)]; known || bytes.Compare(at, s.start) < 0 || bytes.Compare(at, s.end) >= 0 {
+		return
+	}
+	name := string(at)
+	s.undo[name] = value
+	heap.Push(&s.order, name)
+	s.undoBytes += undoRowBytes + len(name) + len(value)
+}
+
+type keyHeap []string
+
+func (h keyHeap) Len() int           { return len(h) }
+func (h keyHeap) Less(i, j int) bool { return h[i] < h[j] }
+func (h keyHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
+func (h *keyHeap) Push(key any)      { *h = append(*h, key.(string)) }
+
+func (h *keyHeap) Pop() any {
+	last := (*h)[len(*h)-1]
+	*h = (*h)[:len(*h)-1]
+	return last
+}
