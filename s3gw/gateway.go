@@ -349,6 +349,8 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	defer work.Wait()
 	defer cancel()
 	gateway := New(opt)
+	workers := gateway.feedWorkers(backend, &opt)
+	work.Go(func() { backend.RunFeeds(ctx, workers) })
 	served, end := context.WithCancel(context.WithoutCancel(ctx))
 	work.Go(func() { gateway.RunAccessLog(served) })
 	defer end() // when the last request is in the log

@@ -68,9 +68,9 @@ func (c *call) originate() {
 	if c.r.Method == http.MethodGet || c.r.Method == http.MethodHead {
 		return
 	}
-	o := &store.Origin{Principal: c.who.ID, Request: c.id, Host: c.s.hostID, Source: c.client.IP()}
+	o := &store.Origin{Principal: c.who.ID, Request: c.id, Host: c.s.hostID, Source: c.client.IP(), Operation: c.route.op, Actor: c.who.ARN}
 	if c.who.Kind == iam.Anonymous {
-		o.Principal = string(iam.Anonymous)
+		o.Principal, o.Actor = string(iam.Anonymous), string(iam.Anonymous)
 	}
 	c.ctx = store.WithOrigin(c.ctx, o)
 }

@@ -172,6 +172,8 @@ func (w *world) call(rt *route) testCall {
 		c.headers["X-Amz-Object-Attributes"] = "ETag"
 	case "PutBucketReads":
 		c.target += "=none"
+	case "SetBucketChanges":
+		c.target += "=start"
 	}
 	return c
 }

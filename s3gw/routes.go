@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"ashlar/s3gw/changes"
 	"ashlar/s3gw/s3"
 )
 
@@ -115,6 +116,8 @@ var routes = []route{
 
 	{op: "GetBucketReads", need: "ashlar:GetBucketReads", method: "GET", on: onBucket, sub: subReads, serve: getBucketReads},
 	{op: "PutBucketReads", need: "ashlar:PutBucketReads", method: "PUT", on: onBucket, sub: subReads, serve: putBucketReads},
+	{op: "SetBucketChanges", need: "ashlar:SetBucketChanges", method: "POST", on: onBucket, sub: changes.Subresource, serve: setChanges},
+	{op: "GetBucketChanges", need: "ashlar:GetBucketChanges", method: "GET", on: onBucket, sub: changes.Subresource, serve: getChanges},
 
 	{op: "ListTagsForResource", need: "s3:ListTagsForResource", method: "GET", on: onTags, serve: listResourceTags},
 	{op: "TagResource", need: "s3:TagResource", method: "POST", on: onTags, body: xmlBody, serve: tagResource},
@@ -150,7 +153,7 @@ var subresources = nameSet(`abac accelerate acl analytics annotation annotations
 	intelligent-tiering inventory legal-hold lifecycle list-type location logging metadataAnnotationTable metadataConfiguration
 	metadataInventoryTable metadataJournalTable metadataTable metrics notification object-lock ownershipControls policy
 	policyStatus publicAccessBlock renameObject replication requestPayment restore retention select session tagging torrent
-	uploadId uploads versioning versions website x-ashlar-reads x-ashlar-trace`)
+	uploadId uploads versioning versions website x-ashlar-changes x-ashlar-reads x-ashlar-trace`)
 
 // misspelled are the names that pick what is written or deleted, without regard to case: S3's are exact.
 var misspelled = func() map[string]string {

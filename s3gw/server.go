@@ -228,6 +228,7 @@ type Server struct {
 	ready    func() bool
 	stopping atomic.Bool
 	inflight atomic.Int64
+	streams  atomic.Int64 // answers in lines
 	idSeed   uint64
 	idNext   atomic.Uint64
 }

@@ -52,6 +52,7 @@ var bySentinel = []struct {
 	{store.ErrCustomerKey, InvalidRequest},
 	{store.ErrNoSuchEncryptionKey, KMSNotFoundException},
 	{store.ErrEncryptionBlocked, AccessDenied},
+	{store.ErrNoFeed, NoSuchConfiguration},
 }
 
 // byKind judges what has no word in S3. NotFound and Exists are here for

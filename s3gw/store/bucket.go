@@ -279,6 +279,9 @@ type BucketOptions struct {
 // SlotsMax is the largest number of slots of a bucket.
 const SlotsMax = row.SlotsMax
 
+// KeyBytesMax is the length of the longest key of an object.
+const KeyBytesMax = row.KeyBytesMax
+
 // CreateBucketWith is CreateBucket with options. Kinds besides: Invalid.
 func (s *Store) CreateBucketWith(ctx context.Context, owner, name, region string, opt BucketOptions) error {
 	if opt.Slots < 0 || opt.Slots > SlotsMax {

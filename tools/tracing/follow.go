@@ -11,20 +11,15 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
-	"encoding/xml"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
-	"strings"
 	"sync"
 	"time"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
-	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
-
 	"ashlar/s3gw/trace"
+	"ashlar/tools/signed"
 )
 
 const (
@@ -36,12 +31,10 @@ const (
 	retryEvery = time.Second
 	// lineBytesMax bounds one event.
 	lineBytesMax = 1 << 20
-
-	emptySHA256 = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
 )
 
 // Keys are those that requests are signed with.
-type Keys struct{ AccessKey, SecretKey, Token, Region string }
+type Keys = signed.Keys
 
 // Options say what is followed.
 type Options struct {
@@ -194,20 +187,8 @@ func (f *follower) read(ctx context.Context, gateway string, connected func()) e
 
 // ask sends the request and checks the head of the answer.
 func (f *follower) ask(ctx context.Context, gateway string) (*http.Response, error) {
-	k := &f.o.Keys
-	target, err := url.Parse(gateway)
-	if err != nil || target.Host == "" || target.Scheme != "http" && target.Scheme != "https" {
-		return nil, refusal{fmt.Errorf("%q is no address of a gateway: want http://HOST:PORT or https://HOST", gateway)}
-	}
-	target.Path, target.RawQuery = "/", query(&f.o.Filter).Encode()
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, target.String(), nil)
+	r, err := f.o.Keys.Request(ctx, http.MethodGet, gateway, "", query(&f.o.Filter))
 	if err != nil {
-		return nil, refusal{err}
-	}
-	r.Header.Set("X-Amz-Content-Sha256", emptySHA256)
-	keys := aws.Credentials{AccessKeyID: k.AccessKey, SecretAccessKey: k.SecretKey, SessionToken: k.Token}
-	plain := func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true }
-	if err := v4.NewSigner().SignHTTP(ctx, keys, r, emptySHA256, "s3", k.Region, time.Now(), plain); err != nil {
 		return nil, refusal{err}
 	}
 	resp, err := f.http.Do(r)
@@ -244,12 +225,8 @@ func judge(gateway string, resp *http.Response) error {
 	if resp.StatusCode/100 == 2 {
 		return refusal{fmt.Errorf("%s answers, but not with a trace: is it a gateway of Ashlar of this version?", gateway)}
 	}
-	var e struct{ Code, Message string }
-	text, _ := io.ReadAll(io.LimitReader(resp.Body, lineBytesMax)) // what came is what we can tell
-	if xml.Unmarshal(text, &e) != nil || e.Code == "" {
-		e.Code = resp.Status
-	}
-	err := fmt.Errorf("%s: %s", gateway, strings.TrimSuffix(e.Code+": "+e.Message, ": "))
+	e := signed.ErrorOf(resp)
+	err := fmt.Errorf("%s: %w", gateway, e)
 	switch {
 	case resp.StatusCode >= 500:
 		return err

@@ -1,0 +1,94 @@
+package s3gw
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+
+	"ashlar/s3gw/changes"
+	"ashlar/s3gw/s3"
+	"ashlar/s3gw/store"
+)
+
+// Feeds is a Backend that records the changes of buckets. Without one, nothing that is built
+// on the change feed can be switched on.
+type Feeds interface {
+	Subscribe(ctx context.Context, bucket string, r store.Reader, fn func(store.Access) ([]byte, error)) error
+	OpenFeed(ctx context.Context, bucket string) (*store.Feed, error)
+}
+
+// subscribe changes the setting of a reader of the bucket's feed; see store.Subscribe.
+func (c *call) subscribe(r store.Reader, fn func(store.Access) ([]byte, error)) (err error) {
+	if feeds, ok := c.s.backend.(Feeds); ok {
+		err = feeds.Subscribe(c.ctx, string(c.bucket), r, fn)
+	} else {
+		err = c.s.backend.ChangeSetting(c.ctx, string(c.bucket), r.Name, func(a store.Access) ([]byte, error) {
+			if value, err := fn(a); value == nil || err != nil {
+				return nil, err
+			}
+			return nil, s3.E(s3.NotImplemented, "The backend of this gateway has no change feed.")
+		})
+	}
+	if err != nil {
+		return withBucket(err, c.bucket)
+	}
+	return nil
+}
+
+// unsubscribe is the handler that removes a reader and its setting.
+func unsubscribe(reader string) func(*call) error {
+	return func(c *call) error {
+		if err := c.subscribe(store.Reader{Name: reader}, func(store.Access) ([]byte, error) { return nil, nil }); err != nil {
+			return err
+		}
+		return c.empty(http.StatusNoContent)
+	}
+}
+
+// feedOf opens the bucket's feed for a reader. If that is not subscribed, the answer is missing.
+func (c *call) feedOf(reader string, missing *s3.Error) (*store.Feed, error) {
+	if feeds, ok := c.s.backend.(Feeds); ok {
+		feed, err := feeds.OpenFeed(c.ctx, string(c.bucket))
+		if err != nil {
+			return nil, withBucket(err, c.bucket)
+		}
+		if b := feed.Bucket(); b.Setting(reader) != nil {
+			return feed, nil
+		}
+	}
+	return nil, missing.With("BucketName", string(c.bucket))
+}
+
+// setChanges starts or stops the recording. It is a POST because a gateway that does not
+// know the subresource would take a PUT or a DELETE for one of the bucket.
+func setChanges(c *call) error {
+	switch action := c.query.Value(changes.Subresource); action {
+	case "start":
+	case "stop":
+		return unsubscribe(changes.Reader)(c)
+	default:
+		return invalidArgument(changes.Subresource, action, "Want start or stop.")
+	}
+	r, err := changes.ParseReader(c.query)
+	if err != nil {
+		return s3.E(s3.InvalidArgument, err.Error())
+	}
+	setting := fmt.Appendf(nil, "keep=%v keep-changes=%d", r.Keep, r.KeepChanges)
+	if err := c.subscribe(r, func(store.Access) ([]byte, error) { return setting, nil }); err != nil {
+		return err
+	}
+	return c.empty(http.StatusNoContent)
+}
+
+func getChanges(c *call) error {
+	req, err := changes.ParseRequest(c.query)
+	if err != nil {
+		return s3.E(s3.InvalidArgument, err.Error())
+	}
+	feed, err := c.feedOf(changes.Reader, s3.E(s3.NoSuchConfiguration,
+		"The changes of this bucket are not recorded. Start that with `ashlar changes "+string(c.bucket)+" --start` or POST ?"+changes.Subresource+"=start."))
+	if err != nil {
+		return err
+	}
+	return c.answerLines(func(out *lines) error { return changes.Stream(c.ctx, feed, req, out) })
+}

@@ -1,0 +1,233 @@
+package changes
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"time"
+
+	"ashlar"
+	"ashlar/s3gw/store"
+)
+
+const (
+	// readChanges is how many changes are held at once, over all slots.
+	readChanges = 4096
+	// A reader that follows looks every pollMin, less often down to pollMax while nothing
+	// happens, and is told its position every beat.
+	pollMin = 20 * time.Millisecond
+	pollMax = 250 * time.Millisecond
+	beat    = 5 * time.Second
+	// followMax ends an answer that follows, so that its reader's rights are judged again.
+	followMax = 5 * time.Minute
+	// clockSlack is how far the times of changes may be out of commit order.
+	clockSlack = 5 * time.Minute
+	// snapshotRetries is how often in a row a snapshot waits for a shard that is away.
+	snapshotRetries = 3
+)
+
+// Output takes the lines of a stream.
+type Output interface {
+	Line(v any) error
+	// Flush sends what was gathered. An error ends the stream.
+	Flush() error
+}
+
+type stream struct {
+	feed *store.Feed
+	req  Request
+	out  Output
+	at   store.Position
+	told time.Time // when the last Position line was sent
+	gap  bool      // a Gap line was sent
+}
+
+// Stream writes what a request asks for, up to the changes that were acknowledged before the
+// call and an End line. One that follows ends without such a line after five minutes.
+// Errors: store.ErrNoFeed, and those of out.
+func Stream(ctx context.Context, feed *store.Feed, req Request, out Output) error {
+	s := &stream{feed: feed, req: req, out: out}
+	goal, err := feed.Position(ctx)
+	if err != nil {
+		return err
+	}
+	if err := s.begin(ctx, goal); err != nil {
+		return err
+	}
+	if req.Follow {
+		goal = nil
+	}
+	for pause, end := pollMin, time.Now().Add(followMax); time.Now().Before(end); pause = min(2*pause, pollMax) {
+		moved, err := s.changes(ctx, goal)
+		if errors.Is(err, store.ErrCursorGone) {
+			err = s.snapshot(ctx, "expired")
+		}
+		if err != nil {
+			return err
+		}
+		if !req.Follow {
+			return out.Line(&Line{Type: End, Position: s.at.String()})
+		}
+		if err := s.flush(); err != nil {
+			return err
+		}
+		if moved {
+			pause = pollMin
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(pause):
+		}
+	}
+	return nil
+}
+
+// begin finds the position to start from.
+func (s *stream) begin(ctx context.Context, head store.Position) (err error) {
+	reason := "new"
+	if s.req.From == Now {
+		s.at = slices.Clone(head)
+		return nil
+	}
+	if s.req.From != "" {
+		if s.at, err = store.ParsePosition(s.req.From); err != nil {
+			return err
+		}
+		if slices.EqualFunc(s.at, head, func(a, h store.Cursor) bool { return a.Epoch == h.Epoch && a.Seq <= h.Seq }) {
+			return nil
+		}
+		reason = "unknown"
+	}
+	if !s.req.History() {
+		return s.snapshot(ctx, reason)
+	}
+	s.at = make(store.Position, len(head))
+	for slot := range s.at {
+		_, whole, err := s.feed.Seek(ctx, slot, s.req.Since)
+		if err == nil && !whole {
+			err = s.tellGap()
+		}
+		if err == nil {
+			s.at[slot], _, err = s.feed.Seek(ctx, slot, s.req.Since.Add(-clockSlack))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *stream) tellGap() error {
+	if s.gap {
+		return nil
+	}
+	s.gap = true
+	return s.out.Line(&Line{Type: Gap, Reason: "the feed does not cover all of that time"})
+}
+
+func (s *stream) snapshot(ctx context.Context, reason string) (err error) {
+	if s.at, err = s.feed.Position(ctx); err != nil {
+		return err
+	}
+	if err := s.out.Line(&Line{Type: SnapshotBegin, Reason: reason}); err != nil {
+		return err
+	}
+	for slot, at := range s.at {
+		if err := s.objects(ctx, s.feed.Snapshot(slot, at, s.req.Prefix, "")); err != nil {
+			return err
+		}
+	}
+	s.told = time.Now()
+	return s.out.Line(&Line{Type: SnapshotEnd, Position: s.at.String()})
+}
+
+func (s *stream) objects(ctx context.Context, snapshot *store.Snapshot) error {
+	for failed := 0; ; {
+		list, err := snapshot.Next(ctx)
+		switch {
+		case err == io.EOF:
+			return nil
+		case ashlar.Is(err, ashlar.Unavailable) && failed < snapshotRetries:
+			failed++
+			continue
+		case err != nil:
+			return err
+		}
+		failed = 0
+		for i := range list {
+			if err := s.out.Line(&Line{Type: Object, Key: list[i].Key, Object: VersionOf(&list[i])}); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// changes writes the changes of all slots, merged by time: up to goal, or without one those
+// of about a second, so that no slot waits for a busy one.
+func (s *stream) changes(ctx context.Context, goal store.Position) (moved bool, err error) {
+	queues, dry := make([][]store.Change, len(s.at)), make([]bool, len(s.at))
+	for again := time.Now().Add(time.Second); ; moved = true {
+		next := -1
+		for slot := range queues {
+			if goal != nil && s.at[slot].Seq >= goal[slot].Seq {
+				continue
+			}
+			if len(queues[slot]) == 0 && !dry[slot] {
+				if goal == nil && moved && time.Now().After(again) {
+					return moved, nil
+				}
+				if queues[slot], err = s.read(ctx, slot); err != nil {
+					return moved, err
+				}
+				dry[slot] = len(queues[slot]) == 0
+			}
+			if !dry[slot] && (next < 0 || queues[slot][0].At.Before(queues[next][0].At)) {
+				next = slot
+			}
+		}
+		if next < 0 {
+			return moved, nil
+		}
+		c := &queues[next][0]
+		s.at[next], queues[next] = c.Cursor, queues[next][1:]
+		if s.req.wants(c) {
+			if err := s.out.Line(lineOf(c, s.at)); err != nil {
+				return moved, err
+			}
+		}
+	}
+}
+
+// read returns the next changes of a slot. A history goes on behind those that are gone.
+func (s *stream) read(ctx context.Context, slot int) ([]store.Change, error) {
+	for {
+		if err := s.flush(); err != nil {
+			return nil, err
+		}
+		at := s.at[slot]
+		list, err := s.feed.Read(ctx, slot, at, readChanges/len(s.at))
+		if !s.req.History() || !errors.Is(err, store.ErrCursorGone) {
+			return list, err
+		}
+		oldest, _, err := s.feed.Seek(ctx, slot, time.Time{})
+		if err = errors.Join(err, s.tellGap()); err != nil {
+			return nil, err
+		}
+		if oldest.Epoch == at.Epoch {
+			oldest.Seq = max(oldest.Seq, at.Seq+1)
+		}
+		s.at[slot] = oldest
+	}
+}
+
+func (s *stream) flush() error {
+	if time.Since(s.told) >= beat {
+		s.told = time.Now()
+		if err := s.out.Line(&Line{Type: Position, Position: s.at.String()}); err != nil {
+			return err
+		}
+	}
+	return s.out.Flush()
+}

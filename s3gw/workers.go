@@ -1,0 +1,8 @@
+package s3gw
+
+import "ashlar/s3gw/store"
+
+// feedWorkers returns what the gateway does for each reader of change feeds.
+func (s *Server) feedWorkers(backend *store.Store, opt *Options) map[string]store.Worker {
+	return map[string]store.Worker{}
+}

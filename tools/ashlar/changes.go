@@ -1,0 +1,125 @@
+package main
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"ashlar/s3gw/changes"
+	"ashlar/tools/feed"
+	"ashlar/tools/signed"
+)
+
+type changesFlags struct {
+	where       endpointFlags
+	req         changes.Request
+	start, stop bool
+	keep        string
+	keepChanges uint64
+}
+
+func changesCommand() *cobra.Command {
+	var o changesFlags
+	cmd := &cobra.Command{
+		Use:   "changes BUCKET",
+		Short: "Print the changes of a bucket in commit order, as lines of JSON",
+		Example: `  ashlar changes photos --follow
+  ashlar changes photos --from POSITION --follow
+  ashlar changes photos --since 2h --actor backup --gateway g2
+  ashlar changes photos --start --keep 30d`,
+		Long: `Print the changes of a bucket in commit order, as lines of JSON.
+
+Without --from, or with a position that the feed does not reach back to, a snapshot
+of all versions comes first. Store the position of the last line that you have
+processed, and give it to --from the next time.
+
+With --since, --until, --actor or --gateway it prints a history: who did what through
+which gateway, and no snapshot.
+
+Changes are recorded from the first reader on, or from --start, until --stop. Upgrade
+all gateways first: one of the first release refuses writes to a recorded bucket.`,
+		Args: exactArgs(1, "a bucket"),
+		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0]) },
+	}
+	f := cmd.Flags()
+	f.StringVar(&o.req.From, "from", "", "go on behind this `position`, or \"now\"")
+	f.BoolVarP(&o.req.Follow, "follow", "f", false, "wait for more changes")
+	f.StringVar(&o.req.Prefix, "prefix", "", "only keys that begin with this")
+	f.Var(momentFlag{&o.req.Since}, "since", "only changes from this time on, or from that long ago")
+	f.Var(momentFlag{&o.req.Until}, "until", "only changes before this time")
+	f.StringVar(&o.req.Actor, "actor", "", "only changes by this user or session, by `name` or ARN; root for an account's own key")
+	f.StringVar(&o.req.Gateway, "gateway", "", "only changes through the gateway of this `name`")
+	f.BoolVar(&o.start, "start", false, "start recording, or change how much is kept")
+	f.BoolVar(&o.stop, "stop", false, "stop recording, and drop what is kept")
+	f.StringVar(&o.keep, "keep", fmt.Sprintf("%.0fd", changes.KeepDefault.Hours()/24), "with --start: for how `long` changes are kept")
+	f.Uint64Var(&o.keepChanges, "keep-changes", changes.KeepChangesDefault, "with --start: how many are kept at most")
+	o.where.add(cmd)
+	return cmd
+}
+
+func (o *changesFlags) check(cmd *cobra.Command) error {
+	switch {
+	case o.start && o.stop, (o.start || o.stop) && o.req != changes.Request{}:
+		return errors.New("--start and --stop go neither together nor with the flags that read the feed")
+	case !o.start && slices.ContainsFunc([]string{"keep", "keep-changes"}, cmd.Flags().Changed):
+		return errors.New("--keep and --keep-changes go with --start")
+	}
+	return o.req.Check()
+}
+
+func (o *changesFlags) run(cmd *cobra.Command, arg string) error {
+	if err := o.check(cmd); err != nil {
+		return withCode(exitUsage, err)
+	}
+	c, bucket, err := o.where.bucketClient(arg)
+	switch {
+	case err != nil:
+		return err
+	case o.start:
+		return o.startFeed(cmd, c, bucket)
+	case o.stop:
+		if err = feed.Stop(cmd.Context(), c, bucket); err == nil {
+			fmt.Fprintf(cmd.ErrOrStderr(), "%s: changes are not kept for readers any more\n", bucket)
+		}
+		return err
+	}
+	printed, err := o.print(cmd, c, bucket)
+	if printed || !feed.NotRecorded(err) || o.req.History() {
+		return err
+	}
+	if err = o.startFeed(cmd, c, bucket); err == nil {
+		_, err = o.print(cmd, c, bucket)
+	}
+	return err
+}
+
+func (o *changesFlags) startFeed(cmd *cobra.Command, c *signed.Client, bucket string) error {
+	keep, err := changes.ParseSpan(o.keep)
+	if err != nil {
+		return withCode(exitUsage, fmt.Errorf("--keep: %w", err))
+	}
+	if err := feed.Start(cmd.Context(), c, bucket, keep, o.keepChanges); err != nil {
+		return fmt.Errorf("start recording: %w", err)
+	}
+	fmt.Fprintf(cmd.ErrOrStderr(), "%s: changes are recorded and kept for %s, %d at most; `ashlar changes %[1]s --stop` ends that\n", bucket, o.keep, o.keepChanges)
+	return nil
+}
+
+func (o *changesFlags) print(cmd *cobra.Command, c *signed.Client, bucket string) (printed bool, err error) {
+	out := bufio.NewWriterSize(cmd.OutOrStdout(), 64<<10)
+	interrupted := func(err error) { fmt.Fprintf(cmd.ErrOrStderr(), "ashlar: %v; trying again\n", err) }
+	err = feed.Read(cmd.Context(), c, bucket, o.req, interrupted, func(kind string, line []byte) error {
+		printed = true
+		if kind == changes.Position && !o.req.Follow {
+			return nil
+		}
+		if _, err := out.Write(line); err != nil || kind == changes.Object || !o.req.Follow {
+			return err
+		}
+		return out.Flush()
+	})
+	return printed, errors.Join(err, out.Flush())
+}
