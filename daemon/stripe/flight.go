@@ -199,8 +199,9 @@ func (f *flight) tell() {
 		f.quorum <- nil
 		f.grace = time.AfterFunc(f.c.cfg.StragglerTimeout, func() { f.cancel(errLate) })
 	case reachable < f.need:
+		// The causes are text only: that the flight was cancelled must not read as if the caller was.
 		f.quorum <- ashlar.E("stripe: write", f.stripe.ID.String(), lossKind(f.count(lost), n-f.need),
-			fmt.Errorf("%d of %d pieces cannot be stored, %d needed: %w", n-reachable, n, f.need, errors.Join(f.errs...)))
+			fmt.Errorf("%d of %d pieces cannot be stored, %d needed: %v", n-reachable, n, f.need, errors.Join(f.errs...)))
 	default:
 		return
 	}
