@@ -1,14 +1,15 @@
 package client
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io"
+	"runtime"
 	"slices"
 	"sync"
 
 	"ashlar"
+	"ashlar/daemon/buffer"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 )
@@ -24,12 +25,13 @@ const (
 // each call. That is a host of the home group of the object or part, in the
 // order of the group, those of the caller's zone first: such a host holds a
 // piece of what it is asked for. A host that is not available is passed over
-// for the next, as long as nothing of the body has been taken.
+// for the next, as long as all that it took of the body was kept (replay.go).
 type Stripes struct {
 	maps func() *topology.Map
 	dial func(ashlar.HostID) (wire.Stripes, error)
 	zone string
 	lags func(ashlar.HostID) bool
+	kept *buffer.Share // for bodies that may have to be sent again
 }
 
 var _ wire.Stripes = (*Stripes)(nil)
@@ -38,7 +40,10 @@ var _ wire.Stripes = (*Stripes)(nil)
 // is none. Dial returns a host as a coordinator (Hosts.Stripes) and must not
 // block. Zone may be empty.
 func NewStripes(maps func() *topology.Map, dial func(ashlar.HostID) (wire.Stripes, error), zone string) *Stripes {
-	return &Stripes{maps: maps, dial: dial, zone: zone, lags: func(ashlar.HostID) bool { return false }}
+	pool := buffer.NewPool()
+	s := &Stripes{maps: maps, dial: dial, zone: zone, lags: func(ashlar.HostID) bool { return false }, kept: pool.Share(keptBudgetBytes)}
+	runtime.AddCleanup(s.kept, (*buffer.Pool).Close, pool) // its memory is outside the heap
+	return s
 }
 
 // Avoid makes hosts for which lags holds the last to be tried.
@@ -78,7 +83,7 @@ func (s *Stripes) homes(op string, bucket ashlar.BucketID, key string, part uint
 }
 
 // try calls f with one host after another until one is available.
-func (s *Stripes) try(ctx context.Context, kind wire.StepKind, hosts []ashlar.HostID, again func() bool, f func(wire.Stripes) error) error {
+func (s *Stripes) try(ctx context.Context, kind wire.StepKind, hosts []ashlar.HostID, again func(error) bool, f func(wire.Stripes) error) error {
 	var err error
 	for i, id := range hosts {
 		var host wire.Stripes
@@ -90,7 +95,7 @@ func (s *Stripes) try(ctx context.Context, kind wire.StepKind, hosts []ashlar.Ho
 		if kind := ashlar.KindOf(err); err == nil || kind != ashlar.Unavailable && kind != ashlar.Busy {
 			return err
 		}
-		if ctx.Err() != nil || i+1 < len(hosts) && !again() {
+		if ctx.Err() != nil || i+1 < len(hosts) && !again(err) {
 			return err
 		}
 	}
@@ -104,7 +109,7 @@ func late(lags bool) int {
 	return 0
 }
 
-func always() bool { return true }
+func always(error) bool { return true }
 
 // WriteStripes implements wire.Stripes.
 func (s *Stripes) WriteStripes(ctx context.Context, req wire.WriteRequest, body io.Reader) (ashlar.Extent, error) {
@@ -126,8 +131,15 @@ func (s *Stripes) WriteStripes(ctx context.Context, req wire.WriteRequest, body 
 	if end != nil && end != io.EOF {
 		return ext, end
 	}
-	from := &touched{begin: begin[:n], rest: body, whole: short || end == io.EOF}
-	err = s.try(ctx, wire.StepBody, hosts, from.rewind, func(host wire.Stripes) (err error) {
+	if short {
+		end = io.EOF
+	}
+	from := &replay{begin: begin[:n], rest: body, end: end}
+	if req.Bytes <= keptBytesMax {
+		from.memory = s.kept
+	}
+	defer from.release()
+	err = s.try(ctx, wire.StepBody, hosts, from.again, func(host wire.Stripes) (err error) {
 		ext, err = host.WriteStripes(ctx, req, from.reader())
 		return err
 	})
@@ -155,31 +167,6 @@ func fill(dst []byte, body io.Reader) (n int, err error) {
 
 // emptyReadsMax is how often a body may return nothing without an error.
 const emptyReadsMax = 100
-
-// touched is a body whose beginning was read, and that knows whether somebody
-// has gone on from there.
-type touched struct {
-	begin []byte
-	rest  io.Reader
-	whole bool // begin is all there is
-	read  bool
-}
-
-func (t *touched) reader() io.Reader {
-	if t.whole {
-		return bytes.NewReader(t.begin)
-	}
-	return io.MultiReader(bytes.NewReader(t.begin), t)
-}
-
-// rewind reports whether another host can be given the body.
-func (t *touched) rewind() bool { return !t.read }
-
-// Read reads what follows the beginning.
-func (t *touched) Read(p []byte) (int, error) {
-	t.read = true
-	return t.rest.Read(p)
-}
 
 // DeleteStripes implements wire.Stripes.
 func (s *Stripes) DeleteStripes(ctx context.Context, bucket ashlar.BucketID, key string, extents []ashlar.Extent) error {

@@ -125,8 +125,8 @@ func TestReadsAndDeletesGoOnToTheNextHost(t *testing.T) {
 	}
 }
 
-func TestWritesGoOnOnlyWithAnUntouchedBody(t *testing.T) {
-	data := bytes.Repeat([]byte("x"), 1_000_000)
+func TestWritesGoOnOnlyWithTheWholeBody(t *testing.T) {
+	data := bytes.Repeat([]byte("x"), keptBytesMax+1)
 	for _, c := range []struct {
 		name  string
 		bytes int
@@ -135,7 +135,9 @@ func TestWritesGoOnOnlyWithAnUntouchedBody(t *testing.T) {
 	}{
 		{"large, refused at once", 1_000_000, 0, []int{1, 2}},
 		{"large, refused in its beginning", 1_000_000, 10, []int{1, 2}},
-		{"large, refused later", 1_000_000, replayMax + 10, []int{1}},
+		{"large, refused later", 1_000_000, replayMax + 10, []int{1, 2}},
+		{"too long to keep, refused in its beginning", keptBytesMax + 1, 10, []int{1, 2}},
+		{"too long to keep, refused later", keptBytesMax + 1, replayMax + 10, []int{1}},
 		{"small, refused later", replayMax, 10, []int{1, 2}},
 		{"empty", 0, 10, []int{1, 2}},
 	} {

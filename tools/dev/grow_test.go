@@ -17,8 +17,8 @@ import (
 	"ashlar/tools/dev/devtest"
 )
 
-// busy writes and reads until stop is called, which returns what was written. No request may
-// fail.
+// busy writes and reads until stop is called, which returns what was acknowledged. No request
+// may fail.
 func busy(t *testing.T, g *s3.Client, old []object) (stop func() []object) {
 	const writers = 3
 	end := make(chan struct{})
@@ -37,6 +37,8 @@ func busy(t *testing.T, g *s3.Client, old []object) (stop func() []object) {
 				ctx, done := bounded(t, requestBound, key)
 				if err := put(ctx, g, o); err != nil {
 					t.Errorf("PUT %s: %v", key, err)
+					done()
+					continue // or it would look like a lost object later
 				}
 				for _, o := range []object{o, old[n%len(old)]} {
 					if b, err := get(ctx, g, o.key, ""); err != nil || !bytes.Equal(b, o.b) {

@@ -20,7 +20,7 @@ import (
 
 // Budgets of resident memory: the buffers of a daemon and what it needs
 // besides (indexes, metadata, connections, garbage between collections). A
-// gateway and a placement member hold no bodies. Measured: 150, 50 and 50 MiB.
+// gateway keeps no bodies this long, a placement member none. Measured: 150, 50 and 50 MiB.
 var budgets = map[byte]int64{
 	'a': daemonBudget, 'b': daemonBudget, 'c': daemonBudget, 'g': 192 * ashlar.MiB, 'p': 192 * ashlar.MiB,
 }
