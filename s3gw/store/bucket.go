@@ -15,6 +15,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/notify"
+	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store/row"
 )
 
@@ -38,10 +39,11 @@ const (
 // bucket is a directory row as it was read.
 type bucket struct {
 	Bucket
-	rec     *row.Bucket
-	version uint64
-	life    *lifecycle.Config // nil: none is set
-	notes   *notify.Config    // nil: nobody is told of events
+	rec         *row.Bucket
+	version     uint64
+	life        *lifecycle.Config   // nil: none is set
+	notes       *notify.Config      // nil: nobody is told of events
+	replication *replication.Config // nil: none is set
 }
 
 // slot is one slot of a bucket and the shard that it lies on.
@@ -140,6 +142,10 @@ func decodeBucket(name string, r *meta.Row) (*bucket, error) {
 		Region: rec.Region, Shards: uint8(len(rec.Slots)), Versioning: versionings[rec.Versioning],
 		ObjectLock: rec.Versioning == row.Bucket_LOCKED, DefaultLock: defaultLock(rec.DefaultLock),
 		Encryption: encryption(rec.DefaultEncryption), Quota: quotaOf(rec.Quota),
+	}
+	var err error
+	if b.replication, err = replication.Decode(new(b.access()).Setting(replication.Setting)); err != nil {
+		return nil, ashlar.E("store: directory", name, ashlar.Corrupt, err)
 	}
 	return b, nil
 }

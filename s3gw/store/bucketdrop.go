@@ -265,11 +265,10 @@ func (s *Store) dropBucket(ctx context.Context, b *bucket) error {
 
 // deleteRows deletes all rows of a kind in a slot, a page at a time.
 func (s *Store) deleteRows(ctx context.Context, sl slot, kind byte) error {
-	return s.deletePrefix(ctx, sl.shard, sl.Header(kind))
+	return s.deleteRange(ctx, sl.shard, sl.Header(kind), row.Successor(sl.Header(kind)))
 }
 
-func (s *Store) deletePrefix(ctx context.Context, shard ashlar.ShardID, start []byte) error {
-	end := row.Successor(start)
+func (s *Store) deleteRange(ctx context.Context, shard ashlar.ShardID, start, end []byte) error {
 	for start != nil {
 		page, err := s.scan(ctx, shard, meta.ScanRequest{Start: start, End: end, Limit: sweepRows, KeysOnly: true})
 		if err != nil {

@@ -125,6 +125,9 @@ type change struct {
 	told       []string       // the targets that it queues events for
 	expected   []*meta.Row    // what it has read beside cur, and depends on
 	written    []objectRow    // only where the slot has a feed
+	unrecorded bool           // it is no change for the feed
+	of         *bucket
+	replica    *Replica // what put writes, if that comes from another bucket
 }
 
 // The positions of the first conditions of every change.
@@ -177,7 +180,7 @@ func (s *Store) mutateFrom(ctx context.Context, b *bucket, key string, cur curre
 		return err
 	}
 	for n := range attemptsMax {
-		ch := &change{s: s, bucket: b.Name, sl: sl, key: key, cur: cur, versioning: state, life: life, at: s.now(), notes: b.notes, owner: b.Owner}
+		ch := &change{s: s, of: b, bucket: b.Name, sl: sl, key: key, cur: cur, versioning: state, life: life, at: s.now(), notes: b.notes, owner: b.Owner}
 		cond := meta.Cond{Key: sl.Object(key), Kind: meta.CondAbsent}
 		if cur.row != nil {
 			cond.Kind, cond.Version = meta.CondVersion, cur.version
@@ -236,13 +239,29 @@ func (s *Store) mutateFrom(ctx context.Context, b *bucket, key string, cur curre
 // sums are the checksums of the parts of a multipart object, salts those of
 // encrypted extents; both may be nil.
 func (ch *change) put(ctx context.Context, m *row.Object, extents []ashlar.Extent, sums, salts []byte) error {
+	if ch.replica != nil {
+		return ch.putReplica(ctx, m, extents, sums, salts)
+	}
 	ch.stamp(m)
+	return ch.putOnTop(ctx, m, extents, sums, salts)
+}
+
+func (ch *change) putOnTop(ctx context.Context, m *row.Object, extents []ashlar.Extent, sums, salts []byte) error {
 	if err := ch.lock(ctx, m); err != nil {
 		return err
 	}
 	if err := ch.displace(ctx, m); err != nil {
 		return err
 	}
+	if err := ch.setContent(m, extents, sums, salts); err != nil {
+		return err
+	}
+	ch.tally(m, true, 1)
+	return ch.storeCurrent(m)
+}
+
+// setContent gives a new version its extents.
+func (ch *change) setContent(m *row.Object, extents []ashlar.Extent, sums, salts []byte) error {
 	columns := row.FromExtents(extents)
 	if columns != nil {
 		columns.PartSums, columns.Salts = sums, salts
@@ -250,16 +269,15 @@ func (ch *change) put(ctx context.Context, m *row.Object, extents []ashlar.Exten
 	m.Extents, m.Manifest = columns, nil
 	if len(extents) > row.InlineExtentsMax {
 		m.Extents, m.Manifest = nil, m.Version
+		if ch.replica != nil { // its sender may give the same id to another key
+			m.Manifest = new(row.NewVersionID(ch.at))[:]
+		}
 		if err := ch.store(ch.sl.Manifest(m.Manifest), &row.Manifest{Format: row.Format, Extents: columns}); err != nil {
 			return err
 		}
 	}
-	if err := checkExtents(m, extents); err != nil {
-		return err
-	}
-	ch.tally(m, true, 1)
 	ch.bounded = !m.DeleteMarker
-	return ch.storeCurrent(m)
+	return checkExtents(m, extents)
 }
 
 // stamp gives a new version its id and its time.

@@ -66,6 +66,7 @@ var kinds = map[error]ashlar.Kind{
 	ErrDeleteMarker: ashlar.NotFound, ErrCopyUnchanged: ashlar.Invalid, errNotFormed: ashlar.Unavailable,
 	ErrLocked: ashlar.Denied, ErrQuota: ashlar.Denied, ErrNoObjectLock: ashlar.Invalid, ErrBucketState: ashlar.Invalid,
 	ErrCustomerKey: ashlar.Invalid, ErrNoSuchEncryptionKey: ashlar.Invalid,
+	ErrReplicated: ashlar.Invalid, ErrReplicaExists: ashlar.Exists,
 	ErrNoFeed: ashlar.NotFound, ErrCursorGone: ashlar.Stale, ErrSubscriptionChanged: ashlar.Stale,
 	errContended: ashlar.Busy, errStale: ashlar.Busy, errBadKey: ashlar.Invalid,
 	errBadBucket: ashlar.Invalid, errBadPart: ashlar.Invalid, errBodyLength: ashlar.Invalid,

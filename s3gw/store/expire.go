@@ -300,6 +300,8 @@ func (ch *change) expire(ctx context.Context) (did visit, err error) {
 		switch {
 		case lone == 0 || int64(lone) > now:
 			next.add(int64(lone))
+		case ch.awaitsReplication(cur):
+			next.add(ch.at.Add(ch.s.dayOf()).UnixNano())
 		case old.drops > 0:
 			did.more = true // alone from the next transaction on
 		default:
@@ -375,6 +377,9 @@ func (ch *change) expireOne(ctx context.Context, r *meta.Row, m *row.Object, due
 			at = m.Lock.UntilNs
 		}
 		next.add(at)
+		return false, nil
+	case ch.awaitsReplication(m):
+		next.add(ch.at.Add(ch.s.dayOf()).UnixNano())
 		return false, nil
 	case x.drops == visitDrops:
 		x.more = true

@@ -32,9 +32,10 @@ func (s *Store) runTrim(ctx context.Context, shard ashlar.ShardID) {
 	}
 }
 
-// trimShard removes the changes that no reader needs, and the rows of feeds and subscriptions
-// that have ended.
-func (s *Store) trimShard(ctx context.Context, shard ashlar.ShardID) (failed error) {
+// trimShard removes the changes that no reader needs, the rows of feeds and subscriptions
+// that have ended, and old tombstones of replicas.
+func (s *Store) trimShard(ctx context.Context, shard ashlar.ShardID) error {
+	failed := s.deleteRange(ctx, shard, []byte{row.KindTombstone}, row.Tombstones(s.now().Add(-row.TombstonePeriod)))
 	for _, kind := range []byte{row.KindChange, row.KindDerived} {
 		for start := []byte{kind}; ; {
 			page, err := s.scan(ctx, shard, meta.ScanRequest{Start: start, End: []byte{kind + 1}, Limit: 1, KeysOnly: true})
@@ -70,7 +71,7 @@ func (s *Store) trimSeries(ctx context.Context, shard ashlar.ShardID, series []b
 	case series[0] == row.KindDerived && slices.ContainsFunc(rules.feed.GetReaders(), func(r *row.Reader) bool { return r.Id == id }):
 		return nil
 	}
-	return s.deletePrefix(ctx, shard, series)
+	return s.deleteRange(ctx, shard, series, row.Successor(series))
 }
 
 func (s *Store) trimFeed(ctx context.Context, sl slot, feed *row.Feed) error {

@@ -66,6 +66,7 @@ func (s *Store) listVersions(ctx context.Context, b *bucket, req VersionsRequest
 func (b *bucket) listed(key string, m *row.Object, latest bool) Object {
 	o := object(b.ID, key, m, nil)
 	o.Version, o.Latest, o.DeleteMarker = versionOf(m), latest, m.DeleteMarker
+	b.describeReplication(&o, m)
 	return o
 }
 

@@ -73,6 +73,7 @@ func (s *Store) putObject(ctx context.Context, req *PutRequest, body Body, name 
 		if err := r.fresh(); err != nil {
 			return err
 		}
+		ch.replica = req.Conditions.Replica
 		if err := ch.put(ctx, m, r.extents, nil, r.salt); err != nil {
 			return err
 		}
@@ -150,16 +151,25 @@ func (s *Store) headObject(ctx context.Context, bucketName, key, version string)
 		if found.row.DeleteMarker {
 			return &MarkerError{Version: versionOf(found.row), Modified: fromNS(found.row.ModifiedNs), Named: version != ""}
 		}
-		o = object(b.ID, key, found.row, found.extents)
-		o.Version = versionIn(b.rec.Versioning, found.row)
-		o.PartSums = partSums(&o, found.sums)
-		o.sealing = sealing{key: found.row.Encryption.GetKeyId(), sealed: found.row.Encryption.GetSealed(), salts: found.salts}
+		o = b.openable(key, found)
 		if version == "" {
 			foretell(b, &o)
 		}
 		return nil
 	})
 	return o, err
+}
+
+// openable is a version with all that OpenObject needs.
+func (b *bucket) openable(key string, found current) Object {
+	o := object(b.ID, key, found.row, found.extents)
+	o.Version, o.DeleteMarker = versionIn(b.rec.Versioning, found.row), found.row.DeleteMarker
+	o.PartSums = partSums(&o, found.sums)
+	o.sealing = sealing{key: found.row.Encryption.GetKeyId(), sealed: found.row.Encryption.GetSealed(), salts: found.salts}
+	if b.replication != nil || found.row.Replication != nil {
+		b.describeReplication(&o, found.row)
+	}
+	return o
 }
 
 // OpenObject streams length bytes from off of an object that HeadObject

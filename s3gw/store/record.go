@@ -22,7 +22,7 @@ type objectRow struct {
 // record appends what the transaction does to object rows to the slot's feed, if it has one.
 // It looks at the writes themselves, so that no operation can be left out.
 func (ch *change) record(ctx context.Context) error {
-	if ch.life.feed == nil {
+	if ch.life.feed == nil || ch.unrecorded {
 		return nil
 	}
 	edits, err := ch.edits()
@@ -81,6 +81,7 @@ func image(m *row.Object) *row.Object {
 	out := &row.Object{
 		Version: m.Version, NullVersion: m.NullVersion, DeleteMarker: m.DeleteMarker, Bytes: m.Bytes, ModifiedNs: m.ModifiedNs,
 		EtagMd5: m.EtagMd5, EtagParts: m.EtagParts, Checksum: m.Checksum, Attributes: m.Attributes, Owner: m.Owner, Lock: m.Lock, Acl: m.Acl,
+		Replication: m.Replication,
 	}
 	if e := m.Encryption; e != nil {
 		out.Encryption = &row.Encryption{Mode: e.Mode, KeyId: e.KeyId, KeyNamed: e.KeyNamed, BucketKey: e.BucketKey}

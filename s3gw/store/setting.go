@@ -104,6 +104,7 @@ func (s *Store) changeVersion(ctx context.Context, bucketName, key, version stri
 			if err := fn(ch, next); err != nil {
 				return err
 			}
+			ch.restamp(m, next)
 			changed = versionIn(ch.versioning, m)
 			if m == ch.cur.row {
 				return ch.storeCurrent(next)

@@ -40,6 +40,8 @@ var (
 	ErrNoObjectLock = errors.New("the bucket has no object lock")
 	// ErrBucketState: object lock needs versioning, and versioning stays with it.
 	ErrBucketState = errors.New("the versioning of the bucket does not allow that")
+	// ErrReplicated: replication needs versioning.
+	ErrReplicated = errors.New("the bucket has a replication configuration")
 	// ErrCustomerKey: the customer's key is missing, wrong, or not asked for.
 	ErrCustomerKey = errors.New("the object needs the customer's key that it was stored with")
 	// ErrNoSuchEncryptionKey: the keyring has no key of that name.
@@ -163,6 +165,7 @@ type Object struct {
 	Latest, DeleteMarker bool
 	// ReplicationStatus is PENDING, COMPLETED, FAILED or REPLICA; empty where no rule applies.
 	ReplicationStatus string
+	Replication       Replication
 }
 
 // Body is an upload on its way in. Read yields the decoded user bytes; where
@@ -201,6 +204,9 @@ type Conditions struct {
 	// PartSums has a CompleteUpload list the checksum of each part if the upload's is
 	// computed over them.
 	PartSums bool
+	// Replica makes the object of a PUT or a CompleteUpload a version of another bucket.
+	// Errors then: also those of PutMarkerReplica.
+	Replica *Replica
 }
 
 // PutRequest describes a PUT of an object.

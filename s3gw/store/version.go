@@ -106,7 +106,7 @@ func enabled(state row.Bucket_Versioning) bool {
 
 // SetVersioning enables or suspends versioning. When it returns, every later
 // write follows it, whatever gateway it goes through. Errors: ErrNoSuchBucket,
-// ErrBucketState (object lock keeps versioning enabled).
+// ErrBucketState (object lock keeps versioning enabled), ErrReplicated.
 func (s *Store) SetVersioning(ctx context.Context, name string, v Versioning) error {
 	state := row.Bucket_ENABLED
 	if v == VersioningSuspended {
@@ -118,6 +118,8 @@ func (s *Store) SetVersioning(ctx context.Context, name string, v Versioning) er
 			return ErrBucketState
 		case rec.Versioning == row.Bucket_LOCKED:
 			return nil
+		case b.replication != nil && state == row.Bucket_SUSPENDED:
+			return ErrReplicated
 		}
 		if err := s.markSlots(ctx, b, state); err != nil {
 			return err

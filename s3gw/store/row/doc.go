@@ -46,6 +46,7 @@
 //	'f'   H feed(8) number(8)                     Change
 //	'r'   H reader                                Subscription
 //	'y'   H subscription(8) key                   its reader's own
+//	'z'   'z' hour(4) bucket(16) version(16)      Mark      the key's shard
 //	'a'   'a' due(8) what(1) bucket(16) slot(1) subject  Agenda  every shard
 //	'e'   'e' name                                Lease     every shard
 //	'i'   see s3gw/iam/directory                  its own   shard 0
@@ -164,6 +165,13 @@
 // counter is made with the feed and deleted with it. Rows 'f' and 'y' whose id the mark
 // does not name are garbage. Nothing depends on either: a reader that finds them gone
 // starts again from the object rows.
+//
+// # Replicas
+//
+// A replica keeps the id of its source, so it may come to lie below the current version.
+// That transaction writes the current row again, which still decides every race. When
+// another cluster has a version deleted, rows 'z' for this hour and the next refuse a
+// replica of it that was delayed on its way.
 //
 // # Extents
 //

@@ -2085,6 +2085,7 @@ type Object struct {
 	DueNs         int64                  `protobuf:"varint,16,opt,name=due_ns,json=dueNs,proto3" json:"due_ns,omitempty"`   // on a current row: when its agenda row is due; 0: it has none
 	Encryption    *Encryption            `protobuf:"bytes,17,opt,name=encryption,proto3" json:"encryption,omitempty"`       // unset: the content is stored as it is
 	Acl           []byte                 `protobuf:"bytes,18,opt,name=acl,proto3" json:"acl,omitempty"`                     // grants as the gateway writes them; empty: all to the owner, nothing to others
+	Replication   *Replication           `protobuf:"bytes,19,opt,name=replication,proto3" json:"replication,omitempty"`     // unset: it is no replica, and nothing was sent
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2245,6 +2246,167 @@ func (x *Object) GetAcl() []byte {
 	return nil
 }
 
+func (x *Object) GetReplication() *Replication {
+	if x != nil {
+		return x.Replication
+	}
+	return nil
+}
+
+// Replication is what bucket replication knows of a version.
+type Replication struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Replica       bool                   `protobuf:"varint,1,opt,name=replica,proto3" json:"replica,omitempty"`             // it came from another bucket
+	TagsNs        int64                  `protobuf:"varint,2,opt,name=tags_ns,json=tagsNs,proto3" json:"tags_ns,omitempty"` // when these were set last; 0: with the version
+	RetentionNs   int64                  `protobuf:"varint,3,opt,name=retention_ns,json=retentionNs,proto3" json:"retention_ns,omitempty"`
+	HoldNs        int64                  `protobuf:"varint,4,opt,name=hold_ns,json=holdNs,proto3" json:"hold_ns,omitempty"`
+	Deliveries    []*Delivery            `protobuf:"bytes,5,rep,name=deliveries,proto3" json:"deliveries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Replication) Reset() {
+	*x = Replication{}
+	mi := &file_s3gw_store_row_row_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Replication) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Replication) ProtoMessage() {}
+
+func (x *Replication) ProtoReflect() protoreflect.Message {
+	mi := &file_s3gw_store_row_row_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Replication.ProtoReflect.Descriptor instead.
+func (*Replication) Descriptor() ([]byte, []int) {
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *Replication) GetReplica() bool {
+	if x != nil {
+		return x.Replica
+	}
+	return false
+}
+
+func (x *Replication) GetTagsNs() int64 {
+	if x != nil {
+		return x.TagsNs
+	}
+	return 0
+}
+
+func (x *Replication) GetRetentionNs() int64 {
+	if x != nil {
+		return x.RetentionNs
+	}
+	return 0
+}
+
+func (x *Replication) GetHoldNs() int64 {
+	if x != nil {
+		return x.HoldNs
+	}
+	return 0
+}
+
+func (x *Replication) GetDeliveries() []*Delivery {
+	if x != nil {
+		return x.Deliveries
+	}
+	return nil
+}
+
+// Delivery says how far a version has come to one destination.
+type Delivery struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Remote        uint64                 `protobuf:"fixed64,1,opt,name=remote,proto3" json:"remote,omitempty"`              // hash of target and bucket
+	Version       string                 `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`              // the id of the copy; empty: none was made
+	SentNs        int64                  `protobuf:"varint,3,opt,name=sent_ns,json=sentNs,proto3" json:"sent_ns,omitempty"` // when it was made
+	Digest        uint64                 `protobuf:"fixed64,4,opt,name=digest,proto3" json:"digest,omitempty"`              // of the tags and the lock that it has
+	Failed        bool                   `protobuf:"varint,5,opt,name=failed,proto3" json:"failed,omitempty"`               // the last attempt was refused
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Delivery) Reset() {
+	*x = Delivery{}
+	mi := &file_s3gw_store_row_row_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Delivery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Delivery) ProtoMessage() {}
+
+func (x *Delivery) ProtoReflect() protoreflect.Message {
+	mi := &file_s3gw_store_row_row_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
+func (*Delivery) Descriptor() ([]byte, []int) {
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *Delivery) GetRemote() uint64 {
+	if x != nil {
+		return x.Remote
+	}
+	return 0
+}
+
+func (x *Delivery) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+func (x *Delivery) GetSentNs() int64 {
+	if x != nil {
+		return x.SentNs
+	}
+	return 0
+}
+
+func (x *Delivery) GetDigest() uint64 {
+	if x != nil {
+		return x.Digest
+	}
+	return 0
+}
+
+func (x *Delivery) GetFailed() bool {
+	if x != nil {
+		return x.Failed
+	}
+	return false
+}
+
 // Manifest is the value of a manifest row.
 type Manifest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2256,7 +2418,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[22]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2268,7 +2430,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[22]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2281,7 +2443,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{22}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Manifest) GetFormat() uint32 {
@@ -2318,7 +2480,7 @@ type Upload struct {
 
 func (x *Upload) Reset() {
 	*x = Upload{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[23]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2330,7 +2492,7 @@ func (x *Upload) String() string {
 func (*Upload) ProtoMessage() {}
 
 func (x *Upload) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[23]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2343,7 +2505,7 @@ func (x *Upload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upload.ProtoReflect.Descriptor instead.
 func (*Upload) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{23}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Upload) GetFormat() uint32 {
@@ -2440,7 +2602,7 @@ type Part struct {
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[24]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2452,7 +2614,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[24]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2465,7 +2627,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{24}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Part) GetFormat() uint32 {
@@ -2538,7 +2700,7 @@ type Done struct {
 
 func (x *Done) Reset() {
 	*x = Done{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[25]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2550,7 +2712,7 @@ func (x *Done) String() string {
 func (*Done) ProtoMessage() {}
 
 func (x *Done) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[25]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2563,7 +2725,7 @@ func (x *Done) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Done.ProtoReflect.Descriptor instead.
 func (*Done) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{25}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Done) GetFormat() uint32 {
@@ -2612,7 +2774,7 @@ type Checksum struct {
 
 func (x *Checksum) Reset() {
 	*x = Checksum{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[26]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2624,7 +2786,7 @@ func (x *Checksum) String() string {
 func (*Checksum) ProtoMessage() {}
 
 func (x *Checksum) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[26]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2637,7 +2799,7 @@ func (x *Checksum) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checksum.ProtoReflect.Descriptor instead.
 func (*Checksum) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{26}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Checksum) GetAlgorithm() string {
@@ -2680,7 +2842,7 @@ type Attributes struct {
 
 func (x *Attributes) Reset() {
 	*x = Attributes{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[27]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2692,7 +2854,7 @@ func (x *Attributes) String() string {
 func (*Attributes) ProtoMessage() {}
 
 func (x *Attributes) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[27]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2705,7 +2867,7 @@ func (x *Attributes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attributes.ProtoReflect.Descriptor instead.
 func (*Attributes) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{27}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Attributes) GetContentType() []byte {
@@ -2788,7 +2950,7 @@ type Tag struct {
 
 func (x *Tag) Reset() {
 	*x = Tag{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[28]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2800,7 +2962,7 @@ func (x *Tag) String() string {
 func (*Tag) ProtoMessage() {}
 
 func (x *Tag) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[28]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2813,7 +2975,7 @@ func (x *Tag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tag.ProtoReflect.Descriptor instead.
 func (*Tag) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{28}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Tag) GetKey() []byte {
@@ -2848,7 +3010,7 @@ type Extents struct {
 
 func (x *Extents) Reset() {
 	*x = Extents{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[29]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2860,7 +3022,7 @@ func (x *Extents) String() string {
 func (*Extents) ProtoMessage() {}
 
 func (x *Extents) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[29]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2873,7 +3035,7 @@ func (x *Extents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Extents.ProtoReflect.Descriptor instead.
 func (*Extents) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{29}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Extents) GetLayouts() []*Layout {
@@ -2939,7 +3101,7 @@ type Layout struct {
 
 func (x *Layout) Reset() {
 	*x = Layout{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[30]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2951,7 +3113,7 @@ func (x *Layout) String() string {
 func (*Layout) ProtoMessage() {}
 
 func (x *Layout) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[30]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2964,7 +3126,7 @@ func (x *Layout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Layout.ProtoReflect.Descriptor instead.
 func (*Layout) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{30}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Layout) GetStripeBytes() uint32 {
@@ -3205,7 +3367,7 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
-	"generation\"\xde\x04\n" +
+	"generation\"\x99\x05\n" +
 	"\x06Object\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\fR\aversion\x12!\n" +
@@ -3231,7 +3393,22 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\n" +
 	"encryption\x18\x11 \x01(\v2\x16.ashlar.row.EncryptionR\n" +
 	"encryption\x12\x10\n" +
-	"\x03acl\x18\x12 \x01(\fR\x03acl\"Q\n" +
+	"\x03acl\x18\x12 \x01(\fR\x03acl\x129\n" +
+	"\vreplication\x18\x13 \x01(\v2\x17.ashlar.row.ReplicationR\vreplication\"\xb2\x01\n" +
+	"\vReplication\x12\x18\n" +
+	"\areplica\x18\x01 \x01(\bR\areplica\x12\x17\n" +
+	"\atags_ns\x18\x02 \x01(\x03R\x06tagsNs\x12!\n" +
+	"\fretention_ns\x18\x03 \x01(\x03R\vretentionNs\x12\x17\n" +
+	"\ahold_ns\x18\x04 \x01(\x03R\x06holdNs\x124\n" +
+	"\n" +
+	"deliveries\x18\x05 \x03(\v2\x14.ashlar.row.DeliveryR\n" +
+	"deliveries\"\x85\x01\n" +
+	"\bDelivery\x12\x16\n" +
+	"\x06remote\x18\x01 \x01(\x06R\x06remote\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\tR\aversion\x12\x17\n" +
+	"\asent_ns\x18\x03 \x01(\x03R\x06sentNs\x12\x16\n" +
+	"\x06digest\x18\x04 \x01(\x06R\x06digest\x12\x16\n" +
+	"\x06failed\x18\x05 \x01(\bR\x06failed\"Q\n" +
 	"\bManifest\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12-\n" +
 	"\aextents\x18\x02 \x01(\v2\x13.ashlar.row.ExtentsR\aextents\"\x89\x03\n" +
@@ -3319,7 +3496,7 @@ func file_s3gw_store_row_row_proto_rawDescGZIP() []byte {
 }
 
 var file_s3gw_store_row_row_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_s3gw_store_row_row_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_s3gw_store_row_row_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_s3gw_store_row_row_proto_goTypes = []any{
 	(Bucket_State)(0),          // 0: ashlar.row.Bucket.State
 	(Bucket_Versioning)(0),     // 1: ashlar.row.Bucket.Versioning
@@ -3350,15 +3527,17 @@ var file_s3gw_store_row_row_proto_goTypes = []any{
 	(*Event)(nil),              // 26: ashlar.row.Event
 	(*Marker)(nil),             // 27: ashlar.row.Marker
 	(*Object)(nil),             // 28: ashlar.row.Object
-	(*Manifest)(nil),           // 29: ashlar.row.Manifest
-	(*Upload)(nil),             // 30: ashlar.row.Upload
-	(*Part)(nil),               // 31: ashlar.row.Part
-	(*Done)(nil),               // 32: ashlar.row.Done
-	(*Checksum)(nil),           // 33: ashlar.row.Checksum
-	(*Attributes)(nil),         // 34: ashlar.row.Attributes
-	(*Tag)(nil),                // 35: ashlar.row.Tag
-	(*Extents)(nil),            // 36: ashlar.row.Extents
-	(*Layout)(nil),             // 37: ashlar.row.Layout
+	(*Replication)(nil),        // 29: ashlar.row.Replication
+	(*Delivery)(nil),           // 30: ashlar.row.Delivery
+	(*Manifest)(nil),           // 31: ashlar.row.Manifest
+	(*Upload)(nil),             // 32: ashlar.row.Upload
+	(*Part)(nil),               // 33: ashlar.row.Part
+	(*Done)(nil),               // 34: ashlar.row.Done
+	(*Checksum)(nil),           // 35: ashlar.row.Checksum
+	(*Attributes)(nil),         // 36: ashlar.row.Attributes
+	(*Tag)(nil),                // 37: ashlar.row.Tag
+	(*Extents)(nil),            // 38: ashlar.row.Extents
+	(*Layout)(nil),             // 39: ashlar.row.Layout
 }
 var file_s3gw_store_row_row_proto_depIdxs = []int32{
 	0,  // 0: ashlar.row.Bucket.state:type_name -> ashlar.row.Bucket.State
@@ -3380,31 +3559,33 @@ var file_s3gw_store_row_row_proto_depIdxs = []int32{
 	28, // 16: ashlar.row.Edit.before:type_name -> ashlar.row.Object
 	28, // 17: ashlar.row.Edit.after:type_name -> ashlar.row.Object
 	22, // 18: ashlar.row.Lifecycle.rules:type_name -> ashlar.row.LifecycleRule
-	35, // 19: ashlar.row.LifecycleRule.tags:type_name -> ashlar.row.Tag
+	37, // 19: ashlar.row.LifecycleRule.tags:type_name -> ashlar.row.Tag
 	4,  // 20: ashlar.row.LifecycleRule.form:type_name -> ashlar.row.LifecycleRule.Form
 	5,  // 21: ashlar.row.Encryption.mode:type_name -> ashlar.row.Encryption.Mode
 	25, // 22: ashlar.row.Notification.rules:type_name -> ashlar.row.NotificationRule
 	6,  // 23: ashlar.row.NotificationRule.kind:type_name -> ashlar.row.NotificationRule.Kind
-	33, // 24: ashlar.row.Object.checksum:type_name -> ashlar.row.Checksum
-	34, // 25: ashlar.row.Object.attributes:type_name -> ashlar.row.Attributes
-	36, // 26: ashlar.row.Object.extents:type_name -> ashlar.row.Extents
+	35, // 24: ashlar.row.Object.checksum:type_name -> ashlar.row.Checksum
+	36, // 25: ashlar.row.Object.attributes:type_name -> ashlar.row.Attributes
+	38, // 26: ashlar.row.Object.extents:type_name -> ashlar.row.Extents
 	10, // 27: ashlar.row.Object.lock:type_name -> ashlar.row.Lock
 	23, // 28: ashlar.row.Object.encryption:type_name -> ashlar.row.Encryption
-	36, // 29: ashlar.row.Manifest.extents:type_name -> ashlar.row.Extents
-	34, // 30: ashlar.row.Upload.attributes:type_name -> ashlar.row.Attributes
-	10, // 31: ashlar.row.Upload.lock:type_name -> ashlar.row.Lock
-	23, // 32: ashlar.row.Upload.encryption:type_name -> ashlar.row.Encryption
-	33, // 33: ashlar.row.Part.checksum:type_name -> ashlar.row.Checksum
-	36, // 34: ashlar.row.Part.extents:type_name -> ashlar.row.Extents
-	28, // 35: ashlar.row.Done.object:type_name -> ashlar.row.Object
-	35, // 36: ashlar.row.Attributes.user:type_name -> ashlar.row.Tag
-	35, // 37: ashlar.row.Attributes.tags:type_name -> ashlar.row.Tag
-	37, // 38: ashlar.row.Extents.layouts:type_name -> ashlar.row.Layout
-	39, // [39:39] is the sub-list for method output_type
-	39, // [39:39] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	29, // 29: ashlar.row.Object.replication:type_name -> ashlar.row.Replication
+	30, // 30: ashlar.row.Replication.deliveries:type_name -> ashlar.row.Delivery
+	38, // 31: ashlar.row.Manifest.extents:type_name -> ashlar.row.Extents
+	36, // 32: ashlar.row.Upload.attributes:type_name -> ashlar.row.Attributes
+	10, // 33: ashlar.row.Upload.lock:type_name -> ashlar.row.Lock
+	23, // 34: ashlar.row.Upload.encryption:type_name -> ashlar.row.Encryption
+	35, // 35: ashlar.row.Part.checksum:type_name -> ashlar.row.Checksum
+	38, // 36: ashlar.row.Part.extents:type_name -> ashlar.row.Extents
+	28, // 37: ashlar.row.Done.object:type_name -> ashlar.row.Object
+	37, // 38: ashlar.row.Attributes.user:type_name -> ashlar.row.Tag
+	37, // 39: ashlar.row.Attributes.tags:type_name -> ashlar.row.Tag
+	39, // 40: ashlar.row.Extents.layouts:type_name -> ashlar.row.Layout
+	41, // [41:41] is the sub-list for method output_type
+	41, // [41:41] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_s3gw_store_row_row_proto_init() }
@@ -3412,14 +3593,14 @@ func file_s3gw_store_row_row_proto_init() {
 	if File_s3gw_store_row_row_proto != nil {
 		return
 	}
-	file_s3gw_store_row_row_proto_msgTypes[23].OneofWrappers = []any{}
+	file_s3gw_store_row_row_proto_msgTypes[25].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_s3gw_store_row_row_proto_rawDesc), len(file_s3gw_store_row_row_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   31,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,213 @@
+package store
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/zeebo/xxh3"
+	"google.golang.org/protobuf/proto"
+
+	"ashlar/s3gw/replication"
+	"ashlar/s3gw/store/row"
+)
+
+// The sending side of replication: what each version knows of its copies. Taking replicas is
+// in replica.go.
+
+// VersionID is the id of a version. The null version has one too, which clients never see.
+type VersionID = row.VersionID
+
+// ParseVersionID reads what VersionID.String prints.
+func ParseVersionID(text string) (VersionID, bool) { return row.ParseVersionID(text) }
+
+// Stamps say when tags, retention and legal hold were last set, in nanoseconds; 0 is with the
+// version itself. They order changes that were made on two sites.
+type Stamps struct{ Tags, Retention, Hold int64 }
+
+// Replication is what replication knows of a version.
+type Replication struct {
+	ID VersionID
+	// Replica says that the version came from another bucket.
+	Replica    bool
+	Stamps     Stamps
+	Deliveries []Delivery
+}
+
+// Delivery says how far a version has come to one remote.
+type Delivery struct {
+	Remote uint64
+	// Version is the id of the copy, and Sent when that was made; empty if there is none.
+	Version string
+	Sent    time.Time
+	// Digest is the Object.Digest that the copy has.
+	Digest uint64
+	// Failed says that the last attempt was refused.
+	Failed bool
+}
+
+// Delivery returns that to a remote; it is otherwise zero if nothing was sent.
+func (r *Replication) Delivery(remote uint64) Delivery {
+	for _, d := range r.Deliveries {
+		if d.Remote == remote {
+			return d
+		}
+	}
+	return Delivery{Remote: remote}
+}
+
+// Digest changes whenever the copies of a version have to be brought up to date.
+func (o *Object) Digest(c *replication.Config) uint64 {
+	s := o.Replication.Stamps
+	return xxh3.HashString(fmt.Sprintf("%q %s %d %s %d %d %d %d", o.Tags, o.Lock.Mode, o.Lock.Until.UnixMilli(), o.Lock.Hold,
+		s.Tags, s.Retention, s.Hold, c.Resync.UnixMilli()))
+}
+
+// EncryptedBy reports whether the content is encrypted in that mode.
+func (o *Object) EncryptedBy(mode EncryptionMode) bool {
+	return o.Encryption != nil && o.Encryption.Mode == mode
+}
+
+// ReplicationRule returns the rule that selects the version for a remote, or nil.
+func (o *Object) ReplicationRule(c *replication.Config, remote int) *replication.Rule {
+	return c.Match(remote, &replication.Version{Key: o.Key, Tags: o.Tags, Modified: o.Modified, Marker: o.DeleteMarker, KMS: o.EncryptedBy(SSEKMS)})
+}
+
+// describeReplication fills in Replication and ReplicationStatus.
+func (b *bucket) describeReplication(o *Object, m *row.Object) {
+	r := m.Replication
+	o.Replication = Replication{ID: VersionID(m.Version), Replica: r.GetReplica(), Stamps: Stamps{r.GetTagsNs(), r.GetRetentionNs(), r.GetHoldNs()}}
+	for _, d := range r.GetDeliveries() {
+		o.Replication.Deliveries = append(o.Replication.Deliveries, Delivery{d.Remote, d.Version, fromNS(d.SentNs), d.Digest, d.Failed})
+	}
+	if r.GetReplica() {
+		o.ReplicationStatus = replication.Replica
+	} else if b.replication != nil {
+		o.ReplicationStatus = o.statusUnder(b.replication)
+	}
+}
+
+func (o *Object) statusUnder(c *replication.Config) (status string) {
+	for i := range c.Remotes {
+		switch d := o.Replication.Delivery(c.Remotes[i].ID()); {
+		case o.ReplicationRule(c, i) == nil:
+		case d.Failed, o.EncryptedBy(SSEC): // nobody here can read it
+			return replication.Failed
+		case d.Digest != o.Digest(c):
+			status = replication.Pending
+		case status == "":
+			status = replication.Completed
+		}
+	}
+	return status
+}
+
+// awaitsReplication reports whether a version has yet to be sent. Lifecycle rules spare it.
+func (ch *change) awaitsReplication(m *row.Object) bool {
+	if ch.of.replication == nil {
+		return false
+	}
+	o := ch.of.listed(ch.key, m, false)
+	return !o.EncryptedBy(SSEC) && (o.ReplicationStatus == replication.Pending || o.ReplicationStatus == replication.Failed)
+}
+
+// restamp notes what a client has changed, on versions that are or may be replicated.
+func (ch *change) restamp(old, next *row.Object) {
+	if next.Replication == nil {
+		if readerNamed(ch.life.feed, replication.Setting) == nil {
+			return
+		}
+		next.Replication = &row.Replication{}
+	}
+	set := func(stamp *int64, changed bool) {
+		if changed {
+			*stamp = max(*stamp+1, ch.at.UnixNano())
+		}
+	}
+	r := next.Replication
+	set(&r.TagsNs, compareTags(old.Attributes.GetTags(), next.Attributes.GetTags()) != 0)
+	set(&r.RetentionNs, old.Lock.GetMode() != next.Lock.GetMode() || old.Lock.GetUntilNs() != next.Lock.GetUntilNs())
+	set(&r.HoldNs, old.Lock.GetHold() != next.Lock.GetHold())
+}
+
+// byID finds a version, be it the null version or a delete marker, and makes the transaction
+// depend on it. errNothing says that there is none.
+func (ch *change) byID(ctx context.Context, id VersionID) (current, error) {
+	switch order := bytes.Compare(id[:], ch.cur.row.GetVersion()); {
+	case order > 0: // the current version has the highest id
+		return current{}, errNothing
+	case order == 0:
+		return ch.cur, nil
+	}
+	return ch.other(ctx, ch.sl.OldObject(ch.key, id))
+}
+
+// changeByID writes what fn makes of a copy of a version's row, if that differs. Errors:
+// ErrNoSuchVersion.
+func (s *Store) changeByID(ctx context.Context, b *bucket, key string, id VersionID, fn func(*change, *row.Object) error) error {
+	err := s.mutate(ctx, b, key, func(ch *change) error {
+		found, err := ch.byID(ctx, id)
+		if err != nil {
+			return err
+		}
+		next := proto.CloneOf(found.row)
+		if next.Replication == nil {
+			next.Replication = &row.Replication{}
+		}
+		switch err := fn(ch, next); {
+		case err != nil:
+			return err
+		case proto.Equal(next, found.row):
+			return errIdle
+		case found.row == ch.cur.row:
+			return ch.storeCurrent(next)
+		}
+		return ch.changeOther(ch.sl.OldObject(key, id), next)
+	})
+	switch err {
+	case errNothing:
+		return ErrNoSuchVersion
+	case errIdle:
+		return nil
+	}
+	return err
+}
+
+// Version returns a version or a delete marker as it is now, fit for OpenObject. The zero id is
+// the current one. Errors: ErrNoSuchVersion.
+func (f *Feed) Version(ctx context.Context, key string, id VersionID) (o Object, err error) {
+	err = f.s.mutate(ctx, f.b, key, func(ch *change) (err error) {
+		found := ch.cur
+		if id != (VersionID{}) || found.row == nil {
+			if found, err = ch.byID(ctx, id); err != nil {
+				return err
+			}
+		}
+		o = f.b.openable(key, found)
+		o.Latest = found.row == ch.cur.row
+		return errIdle
+	})
+	switch err {
+	case errNothing:
+		err = ErrNoSuchVersion
+	case errIdle:
+		err = nil
+	}
+	return o, fail("version", named(f.b.Name, key), err)
+}
+
+// SetDelivery notes how far a version has come to a remote. That is no change in the feed.
+// Errors: ErrNoSuchVersion.
+func (f *Feed) SetDelivery(ctx context.Context, key string, id VersionID, d Delivery) error {
+	next := &row.Delivery{Remote: d.Remote, Version: d.Version, Digest: d.Digest, Failed: d.Failed}
+	if !d.Sent.IsZero() {
+		next.SentNs = d.Sent.UnixNano()
+	}
+	return fail("set delivery", named(f.b.Name, key), f.s.changeByID(ctx, f.b, key, id, func(ch *change, m *row.Object) error {
+		others := slices.DeleteFunc(m.Replication.Deliveries, func(old *row.Delivery) bool { return old.Remote == d.Remote })
+		m.Replication.Deliveries, ch.unrecorded = append(others, next), true
+		return nil
+	}))
+}
