@@ -10,6 +10,7 @@ import (
 	secure "ashlar/placement/wire"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/oidc"
+	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3"
 )
 
@@ -84,6 +85,8 @@ func (c *Config) checkFiles() error {
 		_, err = openCertificate(c.TLSCertFile, c.TLSKeyFile, time.Now, nil)
 		judge(invalid("tls-cert-file", err))
 	}
+	_, err = replicator.Open(c.Replication)
+	judge(invalid("replication", withoutClosed(err)))
 	_, end, err := openTargets(c.Notify, c.Region)
 	if judge(err); err == nil {
 		end()

@@ -174,7 +174,7 @@ func (c *call) resourceKey(key string, r *right) ([]string, error) {
 
 // createsObject are the operations after which there is an object. Others need the same
 // right: those that begin an upload and bring its parts, which have no conditions.
-var createsObject = map[string]bool{"PutObject": true, "PostObject": true, "CopyObject": true, "CompleteMultipartUpload": true}
+var createsObject = map[string]bool{"PutObject": true, "PostObject": true, "CopyObject": true, "CompleteMultipartUpload": true, "PutReplica": true}
 
 // resourceAccount is whose the bucket is. What is not there yet, and the list of all
 // buckets, is the sender's.

@@ -24,6 +24,7 @@ import (
 	ring "ashlar/s3gw/keyring"
 	"ashlar/s3gw/notify/courier"
 	"ashlar/s3gw/peer"
+	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/textfile"
@@ -104,6 +105,9 @@ type Config struct {
 	// be the same on all gateways.
 	Notify         []courier.Config `toml:"notify,omitempty"`
 	NotifyQueueMax int              `toml:"notify-queue-max,omitempty"`
+	// Replication declares the targets that buckets may be replicated to. It must be the same
+	// on all gateways.
+	Replication []replicator.Config `toml:"replication,omitempty"`
 	// OIDCIssuers are the URLs of identity providers whose tokens AssumeRoleWithWebIdentity
 	// takes. The gateways fetch the keys from there, and from nowhere else; an account
 	// accepts a provider by CreateOpenIDConnectProvider.
@@ -240,6 +244,10 @@ func Main(ctx context.Context, cfg Config, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
+	remotes, err := replicator.Open(cfg.Replication)
+	if err != nil {
+		return invalid("replication", err)
+	}
 	identity, err := secure.OpenIdentity(cfg.TLSDir, cfg.TLSMode, secure.RoleGateway, log)
 	if err != nil {
 		return err
@@ -277,7 +285,7 @@ func Main(ctx context.Context, cfg Config, log *slog.Logger) error {
 	}
 	log.Info("gateway listens", "addr", strings.Join(names, " "))
 	defer tellSystemd(ctx, &opt, log, "serving S3 on "+strings.Join(names, " and "), func() bool { return accepts(doors) })()
-	opt.Credentials, opt.Keys, opt.Log = root, keys, log
+	opt.Credentials, opt.Keys, opt.Log, opt.Replication = root, keys, log, remotes
 	opt.Metrics, opt.Capacity, opt.Health = prometheus.DefaultRegisterer, place.Capacity, place.Status
 	opt.Quorum, opt.Placement, opt.Cluster = place.Refresh, cfg.Placement, place
 	return Run(ctx, doors, place.Map, registry, opt)
@@ -319,6 +327,7 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 		return err
 	}
 	defer closeTargets()
+	defer opt.Replication.Close()
 	watcher := watch(&opt, maps, rows)
 	opt.Backend, opt.Maps, opt.Ready = backend, maps, watcher.Ready
 	if accounts, ok := opt.Credentials.(*iam.Static); ok {

@@ -31,5 +31,9 @@ func TestManualNamesEveryMetric(t *testing.T) {
 	reg.MustRegister(clusterMetrics{func(context.Context) (health.Status, error) {
 		return health.Status{Scrub: &health.Scrub{}, Room: &health.Room{}}, nil
 	}})
+	site := newReplicaSite(t).start(someTarget(t)).withLock()
+	site.replicate(replicationRule("", ""))
+	site.await(upToDate)
+	reg.MustRegister(site.server.replicator)
 	metricstest.Check(t, reg, "../docs/monitoring.md", "### Gateways")
 }

@@ -48,6 +48,9 @@ var bucketFates = map[string]fates{
 	"PutBucketNotificationConfiguration": {
 		"NotificationConfiguration": judged("TestNotificationDocuments"), "SkipDestinationValidation": judged("TestTargetsAreDeclaredWell"),
 	},
+	"PutBucketReplication": {
+		"ReplicationConfiguration": judged("TestReplicationDocuments"), "Token": harmless("locked buckets can be replicated without one"),
+	},
 	"PutBucketEncryption": {"ServerSideEncryptionConfiguration": kept("GetBucketEncryption")},
 	"PutBucketLifecycleConfiguration": {
 		"LifecycleConfiguration":                                    kept("GetBucketLifecycleConfiguration"),
@@ -71,6 +74,11 @@ const noneIsThere = "there are no configurations to choose from"
 // samples are good requests, of operations that need more than a bucket and a key. Each
 // is made anew. Together they have every member that is kept.
 var samples = map[string]func(t *testing.T, g *gateway) []any{
+	"PutBucketReplication": func(*testing.T, *gateway) []any {
+		return []any{&awss3.PutBucketReplicationInput{Bucket: aws.String("bucket"), ReplicationConfiguration: &types.ReplicationConfiguration{
+			Role: aws.String(""), Rules: []types.ReplicationRule{{Status: "Enabled", Destination: &types.Destination{Bucket: aws.String("arn:aws:s3:::bucket")}}},
+		}}}
+	},
 	"CreateBucket": func(*testing.T, *gateway) []any {
 		return []any{&awss3.CreateBucketInput{Bucket: aws.String("made"), CreateBucketConfiguration: &types.CreateBucketConfiguration{
 			Tags: []types.Tag{{Key: aws.String("a"), Value: aws.String("b")}}}}}

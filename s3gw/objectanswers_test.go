@@ -407,7 +407,7 @@ func TestSmallAnswers(t *testing.T) {
 		{"PUT", "/bucket/k", "x", fields{"X-Amz-Tagging": "aws:a=b"}, 400, []string{"InvalidTag", "cannot be prefixed with aws:"}},
 		{"DELETE", "/bucket/k", "", fields{"If-Match": "other"}, 412, []string{"<Condition>If-Match<"}},
 		{"GET", "/bucket?encoding-type=", "", nil, 400, []string{"InvalidArgument"}},
-		{"PUT", "/bucket?replication", "x", nil, 501, []string{"NotImplemented", "PUT with ?replication is not implemented"}},
+		{"PUT", "/bucket?analytics", "x", nil, 501, []string{"NotImplemented", "PUT with ?analytics is not implemented"}},
 		{"GET", "/bucket?uploads&encoding-type=", "", nil, 400, []string{"InvalidArgument"}},
 		{"GET", "/bucket?uploads", "", nil, 200, []string{"<NextKeyMarker></NextKeyMarker>", "<NextUploadIdMarker>"}},
 		{"GET", "/bucket?list-type=2&continuation-token=", "", nil, 400, []string{"<ArgumentName>continuation-token</ArgumentName><Resource>"}},

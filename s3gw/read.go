@@ -210,6 +210,7 @@ func (c *call) objectHeaders(o *store.Object) {
 		{"Content-Encoding", o.ContentEncoding}, {"Content-Disposition", o.ContentDisposition},
 		{"Content-Language", o.ContentLanguage}, {"Cache-Control", o.CacheControl}, {"Expires", o.Expires},
 		{"X-Amz-Storage-Class", o.StorageClass}, {"X-Amz-Website-Redirect-Location", o.WebsiteRedirect},
+		{"X-Amz-Replication-Status", o.ReplicationStatus},
 	} {
 		if h.value != "" {
 			c.set(h.name, h.value)

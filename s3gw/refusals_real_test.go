@@ -49,7 +49,7 @@ func newWorld(t *testing.T) *world {
 		`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":["s3:DeleteObject","s3:DeleteObjectVersion","s3:PutObjectRetention"],"Resource":"*"}}`)}
 	w := &world{gateway: startReal(t, "plain", func(o *Options) {
 		o.Credentials, o.ObjectOwnership, o.Targets = known{who}, "ObjectWriter", []courier.Config{{Name: "hook", Kind: courier.KindWebhook}}
-		o.SignatureV2 = true
+		o.SignatureV2, o.Replication = true, someTarget(t)
 	})}
 	put := func(key, target, body string, headers ...string) answer {
 		t.Helper()
@@ -142,6 +142,7 @@ var documents = map[string]string{
 	"PutBucketWebsite":           "<WebsiteConfiguration><IndexDocument><Suffix>index.html</Suffix></IndexDocument></WebsiteConfiguration>",
 	"PutBucketNotificationConfiguration": "<NotificationConfiguration><QueueConfiguration><Queue>arn:ashlar:sqs::hook:webhook</Queue>" +
 		"<Event>s3:ObjectCreated:*</Event></QueueConfiguration></NotificationConfiguration>",
+	"PutBucketReplication":    replicationDoc(replicationRule("", "")),
 	"PutBucketLogging":        "<BucketLoggingStatus></BucketLoggingStatus>",
 	"PutBucketRequestPayment": "<RequestPaymentConfiguration><Payer>BucketOwner</Payer></RequestPaymentConfiguration>",
 	"PutBucketAbac":           "<AbacStatus><Status>Disabled</Status></AbacStatus>",
@@ -170,6 +171,8 @@ func (w *world) call(rt *route) testCall {
 	switch rt.op {
 	case "GetObjectAttributes":
 		c.headers["X-Amz-Object-Attributes"] = "ETag"
+	case "PutReplica":
+		c.target += "=put&id=0123456789abcdef0123456789abcdef"
 	case "PutBucketReads":
 		c.target += "=none"
 	case "SetBucketChanges":

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"ashlar/s3gw/changes"
+	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3"
 )
 
@@ -100,8 +101,12 @@ var routes = []route{
 	{op: "GetPublicAccessBlock", need: "s3:GetBucketPublicAccessBlock", method: "GET", on: onBucket, sub: "publicAccessBlock", serve: getSetting(settingPublicBlock, s3.NoSuchPublicAccessBlockConfiguration)},
 	{op: "PutPublicAccessBlock", need: "s3:PutBucketPublicAccessBlock", method: "PUT", on: onBucket, sub: "publicAccessBlock", body: xmlBody, serve: putSetting(settingPublicBlock, s3.CheckPublicAccessBlock)},
 	{op: "DeletePublicAccessBlock", need: "s3:PutBucketPublicAccessBlock", method: "DELETE", on: onBucket, sub: "publicAccessBlock", serve: deleteSetting(settingPublicBlock)},
-	{op: "GetBucketReplication", need: "s3:GetReplicationConfiguration", method: "GET", on: onBucket, sub: "replication", serve: notConfigured(s3.ReplicationConfigurationNotFoundError)},
-	{op: "DeleteBucketReplication", need: "s3:PutReplicationConfiguration", method: "DELETE", on: onBucket, sub: "replication", serve: nothingToDelete},
+	{op: "GetBucketReplication", need: "s3:GetReplicationConfiguration", method: "GET", on: onBucket, sub: "replication", serve: getReplication},
+	{op: "PutBucketReplication", need: "s3:PutReplicationConfiguration", method: "PUT", on: onBucket, sub: "replication", body: xmlBody, serve: putReplication},
+	{op: "GetReplicationStatus", need: "ashlar:GetReplicationStatus", method: "GET", on: onBucket, sub: replicator.SubresourceStatus, serve: getReplicationStatus},
+	{op: "VerifyReplication", need: "ashlar:VerifyReplication", method: "GET", on: onBucket, sub: replicator.SubresourceVerify, serve: verifyReplication},
+	{op: "ResyncReplication", need: "s3:PutReplicationConfiguration", method: "POST", on: onBucket, sub: replicator.SubresourceResync, serve: resyncReplication},
+	{op: "DeleteBucketReplication", need: "s3:PutReplicationConfiguration", method: "DELETE", on: onBucket, sub: "replication", serve: unsubscribe(replicator.Reader.Name)},
 	{op: "ListBucketAnalyticsConfigurations", need: "s3:GetAnalyticsConfiguration", method: "GET", on: onBucket, sub: "analytics", serve: noConfigurations("ListBucketAnalyticsConfigurationResult")},
 	{op: "DeleteBucketAnalyticsConfiguration", need: "s3:PutAnalyticsConfiguration", method: "DELETE", on: onBucket, sub: "analytics", serve: noSuchConfiguration},
 	{op: "ListBucketIntelligentTieringConfigurations", need: "s3:GetIntelligentTieringConfiguration", method: "GET", on: onBucket, sub: "intelligent-tiering", serve: noConfigurations("ListBucketIntelligentTieringConfigurationsOutput")},
@@ -138,6 +143,7 @@ var routes = []route{
 	{op: "PutObjectRetention", need: "s3:PutObjectRetention", method: "PUT", on: onObject, sub: "retention", body: xmlBody, serve: putRetention},
 	{op: "GetObjectLegalHold", need: "s3:GetObjectLegalHold", method: "GET", on: onObject, sub: "legal-hold", serve: getLegalHold},
 	{op: "PutObjectLegalHold", need: "s3:PutObjectLegalHold", method: "PUT", on: onObject, sub: "legal-hold", body: xmlBody, serve: putLegalHold},
+	{op: "PutReplica", need: "s3:ReplicateObject", method: "POST", on: onObject, sub: replicator.Subresource, body: dataBody, serve: putReplica},
 	{op: "CreateMultipartUpload", need: "s3:PutObject", method: "POST", on: onObject, sub: "uploads", serve: createUpload},
 	{op: "UploadPart", need: "s3:PutObject", method: "PUT", on: onObject, sub: "uploadId", body: dataBody, serve: uploadPart},
 	{op: "UploadPartCopy", need: "s3:PutObject", method: "PUT", on: onObject, sub: "uploadId", copy: true, serve: uploadPartCopy},
@@ -153,7 +159,8 @@ var subresources = nameSet(`abac accelerate acl analytics annotation annotations
 	intelligent-tiering inventory legal-hold lifecycle list-type location logging metadataAnnotationTable metadataConfiguration
 	metadataInventoryTable metadataJournalTable metadataTable metrics notification object-lock ownershipControls policy
 	policyStatus publicAccessBlock renameObject replication requestPayment restore retention select session tagging torrent
-	uploadId uploads versioning versions website x-ashlar-changes x-ashlar-reads x-ashlar-trace`)
+	uploadId uploads versioning versions website x-ashlar-changes x-ashlar-reads x-ashlar-trace
+	x-ashlar-replica x-ashlar-replication-resync x-ashlar-replication-status x-ashlar-replication-verify`)
 
 // misspelled are the names that pick what is written or deleted, without regard to case: S3's are exact.
 var misspelled = func() map[string]string {

@@ -54,6 +54,7 @@ import (
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/notify/courier"
 	"ashlar/s3gw/peer"
+	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/sigv4"
 	"ashlar/s3gw/store"
@@ -180,6 +181,9 @@ type Options struct {
 	Maps func() *topology.Map
 	// Targets are those whom clients may want told of events. Run sends to them.
 	Targets []courier.Config
+	// Replication are the targets that buckets may be replicated to. Run sends to them, and
+	// closes them.
+	Replication replicator.Targets
 	// QueueMax is how many events of a target a shard keeps; 100,000 if zero.
 	QueueMax int
 	// LifecycleDay is how long the lifecycle worker of Run takes a day to be; 24
@@ -220,6 +224,8 @@ type Server struct {
 	accesses   accessCache
 	capacity   *capacity // nil: it is not known
 	targets    []courier.Config
+	remotes    replicator.Targets
+	replicator *replicator.Replicator // nil unless the backend is a store
 	accessLog  *accessLog
 	operator   string
 	maps       func() *topology.Map // nil: there is none
@@ -270,6 +276,9 @@ func New(o Options) *Server {
 	}
 	if users, ok := o.Credentials.(*directory.Directory); ok {
 		s.identities = api.New(users, o.Issuers, o.Clock)
+	}
+	if source, ok := o.Backend.(*store.Store); ok {
+		s.remotes, s.replicator = o.Replication, replicator.New(source, o.Replication, o.Log)
 	}
 	if o.Rates != nil {
 		s.userRates, s.bucketRates = newLimiter(o.Rates.User, o.Rates.Users), newLimiter(o.Rates.Bucket, o.Rates.Buckets)

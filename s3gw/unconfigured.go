@@ -24,17 +24,6 @@ func emptyDocument(root string) func(*call) error {
 	}
 }
 
-// notConfigured answers with the error that AWS uses for a configuration that
-// nobody made.
-func notConfigured(code s3.Code) func(*call) error {
-	return func(c *call) error {
-		if _, err := c.s.backend.HeadBucket(c.ctx, string(c.bucket)); err != nil {
-			return withBucket(err, c.bucket)
-		}
-		return s3.E(code, "").With("BucketName", string(c.bucket))
-	}
-}
-
 // noConfigurations answers with an empty list of configurations, or, if the request asks
 // for one by its id, that it is not there.
 func noConfigurations(root string) func(*call) error {
@@ -58,14 +47,6 @@ func noSuchConfiguration(c *call) error {
 		return withBucket(err, c.bucket)
 	}
 	return s3.E(s3.NoSuchConfiguration, "")
-}
-
-// nothingToDelete answers that a configuration is gone that no bucket has.
-func nothingToDelete(c *call) error {
-	if _, err := c.s.backend.HeadBucket(c.ctx, string(c.bucket)); err != nil {
-		return withBucket(err, c.bucket)
-	}
-	return c.empty(http.StatusNoContent)
 }
 
 // onlyChoice answers with a configuration of one element that has the same value for every

@@ -78,7 +78,7 @@ func signVersion2(r *http.Request, f form, c testCall) {
 // client signs their subresource with it.
 var beyondVersion2 = []string{"TraceRequests", "GetBucketOwnershipControls", "PutBucketOwnershipControls", "DeleteBucketOwnershipControls", "GetBucketPolicyStatus",
 	"GetPublicAccessBlock", "PutPublicAccessBlock", "DeletePublicAccessBlock", "GetBucketReads", "PutBucketReads", "GetObjectAttributes",
-	"GetBucketChanges", "SetBucketChanges",
+	"GetBucketChanges", "SetBucketChanges", "GetReplicationStatus", "VerifyReplication", "ResyncReplication", "PutReplica",
 	"GetBucketAbac", "PutBucketAbac", "ListBucketIntelligentTieringConfigurations", "DeleteBucketIntelligentTieringConfiguration"}
 
 func withinVersion2(rt *route) bool { return !slices.Contains(beyondVersion2, rt.op) }

@@ -1,8 +1,16 @@
 package s3gw
 
-import "ashlar/s3gw/store"
+import (
+	"ashlar/s3gw/replication/replicator"
+	"ashlar/s3gw/store"
+)
 
 // feedWorkers returns what the gateway does for each reader of change feeds.
 func (s *Server) feedWorkers(backend *store.Store, opt *Options) map[string]store.Worker {
-	return map[string]store.Worker{}
+	if opt.Metrics != nil {
+		opt.Metrics.MustRegister(s.replicator)
+	}
+	return map[string]store.Worker{
+		replicator.Reader.Name: s.replicator.Work,
+	}
 }

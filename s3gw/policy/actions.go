@@ -20,9 +20,10 @@ const judgedActions = `
 	s3:PutBucketVersioning s3:PutBucketWebsite s3:PutEncryptionConfiguration s3:PutIntelligentTieringConfiguration
 	s3:PutInventoryConfiguration s3:PutLifecycleConfiguration s3:PutMetricsConfiguration s3:PutObject s3:PutObjectAcl
 	s3:PutObjectLegalHold s3:PutObjectRetention s3:PutObjectTagging s3:PutObjectVersionAcl s3:PutObjectVersionTagging
-	s3:PutReplicationConfiguration s3:TagResource s3:UntagResource
+	s3:PutReplicationConfiguration s3:ReplicateDelete s3:ReplicateObject s3:TagResource s3:UntagResource
 	ashlar:GetBucketChanges ashlar:SetBucketChanges
 	ashlar:GetBucketReads ashlar:PutBucketReads ashlar:TraceRequests ashlar:ViewConsole
+	ashlar:GetReplicationStatus ashlar:VerifyReplication
 	iam:AddClientIDToOpenIDConnectProvider iam:AddUserToGroup iam:AttachGroupPolicy iam:AttachRolePolicy iam:AttachUserPolicy
 	iam:CreateAccessKey iam:CreateGroup iam:CreateOpenIDConnectProvider iam:CreatePolicy iam:CreatePolicyVersion iam:CreateRole
 	iam:CreateUser iam:DeleteAccessKey iam:DeleteGroup iam:DeleteGroupPolicy iam:DeleteOpenIDConnectProvider iam:DeletePolicy
@@ -64,7 +65,7 @@ const otherActions = `
 	s3:PutAccessPointConfigurationForObjectLambda s3:PutAccessPointPolicy s3:PutAccessPointPolicyForObjectLambda
 	s3:PutAccessPointPublicAccessBlock s3:PutAccountPublicAccessBlock s3:PutJobTagging s3:PutMultiRegionAccessPointPolicy
 	s3:PutObjectAnnotation s3:PutObjectVersionAnnotation s3:PutStorageLensConfiguration s3:PutStorageLensConfigurationTagging
-	s3:ReplicateDelete s3:ReplicateObject s3:ReplicateObjectAnnotation s3:ReplicateTags s3:RestoreObject
+	s3:ReplicateObjectAnnotation s3:ReplicateTags s3:RestoreObject
 	s3:SubmitMultiRegionAccessPointRoutes s3:UpdateAccessGrantsLocation s3:UpdateBucketMetadataInventoryTableConfiguration
 	s3:UpdateBucketMetadataJournalTableConfiguration s3:UpdateJobPriority s3:UpdateJobStatus s3:UpdateObjectEncryption
 	s3:UpdateStorageLensGroup`

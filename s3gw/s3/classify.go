@@ -52,6 +52,7 @@ var bySentinel = []struct {
 	{store.ErrCustomerKey, InvalidRequest},
 	{store.ErrNoSuchEncryptionKey, KMSNotFoundException},
 	{store.ErrEncryptionBlocked, AccessDenied},
+	{store.ErrReplicated, InvalidBucketState},
 	{store.ErrNoFeed, NoSuchConfiguration},
 }
 
@@ -127,6 +128,8 @@ func Classify(err error) *Error {
 				e.Message = "The object was stored using a form of Server Side Encryption. The correct parameters must be provided to retrieve the object."
 			case store.ErrNoObjectLock:
 				e.Message = NoLockConfiguration
+			case store.ErrReplicated:
+				e.Message = "Versioning stays enabled while the bucket is replicated. Delete the replication configuration first."
 			case store.ErrCopyUnchanged:
 				e.Message = copyUnchanged
 			}

@@ -165,3 +165,11 @@ groups:
           summary: '{{ $value }} builds run side by side since yesterday'
           description: An upgrade has not come to its end.
           runbook_url: docs/status.md#ashlarversionsmixed
+      - alert: AshlarReplicationBehind
+        expr: max without (instance) (ashlar_replication_lag_seconds) > 3600
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.bucket }} is over an hour behind at {{ $labels.destination }}'
+          description: What was written since has no copy at that destination.
+          runbook_url: docs/status.md#ashlarreplicationbehind

@@ -92,6 +92,8 @@ ASHLAR_ACCESS_KEY and ASHLAR_SECRET_KEY; a new cluster makes its own otherwise.`
 	f.StringVar(&cfg.TLS, "tls", "", "one more address of the S3 endpoint, with TLS and a self-signed certificate in --dir/etc/tls.crt")
 	f.BoolVar(&cfg.TLSInside, "tls-inside", false, "give every service a certificate, in --dir/tls, which the others demand; a cluster that had them keeps them")
 	f.StringVar(&cfg.AccountsFile, "accounts", "", "TOML `file` of further accounts with their keys, [[accounts]] as in gateway.toml")
+	f.StringVar(&cfg.ReplicateTo, "replicate-to", "", "`URL` of an S3 endpoint with the same keys, that buckets may be replicated to")
+	f.BoolVar(&cfg.DeleteVersions, "delete-versions", false, "with --replicate-to: versions that are deleted here are deleted there")
 	f.StringVar(&cfg.Webhook, "webhook", "", "URL that buckets may have told of events, as "+dev.WebhookARN)
 	f.StringVar(&cfg.Answers, "answers", "", "aws, rgw or minio: whose answers are given where they differ (default aws)")
 	f.BoolVar(&cfg.AnyRegion, "any-region", false, "take what is signed for any region, for clients with another store's region in their code")

@@ -31,6 +31,7 @@ import (
 	"ashlar/s3gw"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/keyring"
+	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/store"
 	"ashlar/systemd/metrics"
 	"ashlar/tools/operate"
@@ -88,6 +89,7 @@ type Cluster struct {
 	registry *client.Hosts
 	doors    []s3gw.Door // S3 in the clear, then by TLS
 	console  []s3gw.Door
+	remotes  replicator.Targets
 	keys     *keyring.Ring
 	adm      net.Listener
 	served   bool // doors and adm belong to their servers
@@ -169,6 +171,9 @@ func (c *Cluster) openDoors() error {
 	}
 	c.doors = []s3gw.Door{{Listener: ln}}
 	if err := c.readKeys(); err != nil {
+		return err
+	}
+	if _, c.remotes, err = c.cfg.remotes(); err != nil {
 		return err
 	}
 	if c.cfg.TLS == "" {
@@ -311,7 +316,7 @@ func (c *Cluster) serve(run context.Context) {
 		defer close(ended)
 		if err := s3gw.Run(serving, c.doors, c.place.Map, c.registry, s3gw.Options{
 			Credentials: accounts, ObjectOwnership: c.cfg.ObjectOwnership, Answers: c.cfg.Answers, AnyRegion: c.cfg.AnyRegion, SignatureV2: c.cfg.SignatureV2,
-			DefaultEncryption: c.cfg.DefaultEncryption, Console: c.console, Cluster: c.place,
+			DefaultEncryption: c.cfg.DefaultEncryption, Console: c.console, Cluster: c.place, Replication: c.remotes,
 			HostID: "dev", Metrics: all, Log: c.log, Keys: c.keys, LifecycleDay: c.cfg.LifecycleDay, Capacity: c.place.Capacity,
 			WebsiteDomains: []string{websiteDomain}, Targets: c.cfg.targets(), Issuers: c.cfg.OIDCIssuers, TrustedProxies: c.cfg.proxies(),
 			Limits: s3gw.Limits{ShutdownDelay: c.cfg.ShutdownDelay, ShutdownGrace: max(c.cfg.ShutdownGrace, 1)}, // zero is the default of Limits

@@ -108,6 +108,10 @@ type Config struct {
 	ShutdownDelay, ShutdownGrace time.Duration
 	// Webhook is the URL of a target of notifications, WebhookARN; empty: there is none.
 	Webhook string
+	// ReplicateTo is the URL of an S3 endpoint with the same keys that buckets may be
+	// replicated to. With DeleteVersions, versions that are deleted here are deleted there.
+	ReplicateTo    string
+	DeleteVersions bool
 
 	added []addition
 }

@@ -184,6 +184,10 @@ func (p *Processes) startGateways(members []string) error {
 	if err != nil {
 		return err
 	}
+	remotes, _, err := p.cfg.remotes()
+	if err != nil {
+		return err
+	}
 	for i := range p.cfg.Gateways {
 		name := fmt.Sprintf("g%d", i+1)
 		want := "127.0.0.1:0"
@@ -197,8 +201,8 @@ func (p *Processes) startGateways(members []string) error {
 		p.s3 = append(p.s3, addr)
 		gw := s3gw.Config{Name: name, Listen: addr, Placement: members, RootAccessKey: p.cfg.AccessKey, RootSecretFile: secret,
 			LifecycleDay: s3gw.Duration(p.cfg.LifecycleDay), KeyringFile: keys, ObjectOwnership: p.cfg.ObjectOwnership, Answers: p.cfg.Answers, AnyRegion: p.cfg.AnyRegion, SignatureV2: p.cfg.SignatureV2,
-			DefaultEncryption: p.cfg.DefaultEncryption,
-			WebsiteDomains:    []string{websiteDomain}, Notify: p.cfg.targets(), OIDCIssuers: p.cfg.OIDCIssuers, TrustedProxies: p.cfg.proxies(),
+			DefaultEncryption: p.cfg.DefaultEncryption, Replication: remotes,
+			WebsiteDomains: []string{websiteDomain}, Notify: p.cfg.targets(), OIDCIssuers: p.cfg.OIDCIssuers, TrustedProxies: p.cfg.proxies(),
 			ShutdownDelay: (*s3gw.Duration)(&p.cfg.ShutdownDelay), ShutdownGrace: (*s3gw.Duration)(&p.cfg.ShutdownGrace)}
 		if gw.TLSDir, err = p.cfg.identityDir(wire.RoleGateway, name); err != nil {
 			return err

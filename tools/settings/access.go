@@ -38,6 +38,9 @@ func unreadable(path, service string, cfg any) (remarks []string) {
 		if c.Vault != nil {
 			files = append(files, c.Vault.CAFile)
 		}
+		for _, t := range c.Replication {
+			files = append(files, t.CAFile)
+		}
 		for _, t := range c.Notify {
 			files = append(files, t.CAFile)
 		}

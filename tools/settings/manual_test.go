@@ -109,10 +109,12 @@ func TestManualHasTheDefaults(t *testing.T) {
 	}
 	want := map[string]map[string]any{"daemon": daemonWant, "placement": newClusterDefaults(t), "gateway": {
 		"region": source(t, "s3gw/buckets.go", `const usEast1 = (.*)`), "any-region": false, "signature-v2": false,
-		"shutdown-delay":   time.Duration(source(t, "s3gw/gateway.go", `shutdownDelay = (.*)`).(int64)),
-		"shutdown-grace":   time.Duration(source(t, "s3gw/gateway.go", `shutdownGrace = (.*)`).(int64)),
-		"notify-queue-max": source(t, "s3gw/store/*.go", `queueMaxDefault += (.*)`),
-		"object-ownership": s3.OwnerEnforced, "answers": s3gw.AnswersAWS, "vault.mount": source(t, "s3gw/transit/transit.go", `cfg.Mount = (.*)`),
+		"shutdown-delay":     time.Duration(source(t, "s3gw/gateway.go", `shutdownDelay = (.*)`).(int64)),
+		"shutdown-grace":     time.Duration(source(t, "s3gw/gateway.go", `shutdownGrace = (.*)`).(int64)),
+		"notify-queue-max":   source(t, "s3gw/store/*.go", `queueMaxDefault += (.*)`),
+		"replication.region": "us-east-1", "replication.plain-http": false, "replication.delete-versions": false,
+		"replication.requests": source(t, "s3gw/replication/replicator/target.go", `requestsDefault = (.*)`),
+		"object-ownership":     s3.OwnerEnforced, "answers": s3gw.AnswersAWS, "vault.mount": source(t, "s3gw/transit/transit.go", `cfg.Mount = (.*)`),
 	}}
 	for service, keys := range manual(t) {
 		for key, written := range keys {

@@ -28,6 +28,9 @@ func secretsOf(c *s3gw.Config) (files []secretFile) {
 	if c.Vault != nil {
 		add("token-file", c.Vault.TokenFile)
 	}
+	for _, t := range c.Replication {
+		add("secret-file", t.SecretFile)
+	}
 	for _, t := range c.Notify {
 		add("token-file", t.TokenFile)
 		add("password-file", t.PasswordFile)

@@ -424,3 +424,21 @@ tests:
               summary: 'b1/d02: DISK_REPLACE'
               description: Nothing is at risk because of it. Replace the drive, or see to it, when convenient.
               runbook_url: docs/status.md#ashlardiskattention
+  - name: the slowest gateway decides how far replication is behind
+    interval: 1m
+    input_series:
+      - series: 'ashlar_verdict{instance="p1",job="ashlar",verdict="HEALTHY"}'
+        values: '1x90'
+      - series: 'ashlar_replication_lag_seconds{instance="g1",job="ashlar",bucket="photos",destination="west/photos"}'
+        values: '0+60x90'
+      - series: 'ashlar_replication_lag_seconds{instance="g2",job="ashlar",bucket="photos",destination="west/photos"}'
+        values: '0x90'
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 55m
+        exp_samples: []
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples:
+          - labels: '{alertname="AshlarReplicationBehind",severity="ticket"}'
+            value: 1

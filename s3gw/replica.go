@@ -1,0 +1,136 @@
+package s3gw
+
+import (
+	"errors"
+	"net/http"
+	"time"
+
+	"ashlar/s3gw/replication/replicator"
+	"ashlar/s3gw/s3"
+	"ashlar/s3gw/store"
+)
+
+// putReplica takes a version, or a change to one, from another cluster; package replicator
+// describes the requests.
+func putReplica(c *call) error {
+	backend, ok := c.s.backend.(*store.Store)
+	if !ok {
+		return s3.E(s3.NotImplemented, "The backend of this gateway takes no replicas.")
+	}
+	action, bucket, key := c.query.Value(replicator.Subresource), string(c.bucket), string(c.key)
+	r, err := c.replica(action)
+	if err != nil {
+		return err
+	}
+	switch action {
+	case replicator.ActionPut:
+		err = c.putReplicaContent(r)
+	case replicator.ActionComplete:
+		err = c.completeReplica(r)
+	case replicator.ActionMarker:
+		var own writes
+		if own, err = c.ownedBy(); err == nil {
+			err = backend.PutMarkerReplica(c.ctx, bucket, key, own.owner, r)
+		}
+	case replicator.ActionDelete:
+		err = backend.DeleteReplica(c.ctx, bucket, key, r.ID, c.bypass(c.key))
+	}
+	if action == replicator.ActionUpdate || errors.Is(err, store.ErrReplicaExists) {
+		err = backend.MergeReplica(c.ctx, bucket, key, r, c.bypass(c.key))
+	}
+	if errors.Is(err, store.ErrBucketState) {
+		return s3.E(s3.InvalidBucketState, "A bucket takes replicas only while its versioning is enabled.")
+	} else if err != nil {
+		return c.withKey(err)
+	}
+	c.set(replicator.NativeHeader, "1")
+	return c.empty(http.StatusNoContent)
+}
+
+// replicaActions are the rights that each action needs beside that of the route. Those of the
+// ordinary requests are among them, so that what a policy denies cannot be done this way.
+var replicaActions = map[string][]string{
+	replicator.ActionPut: {"s3:PutObject"}, replicator.ActionComplete: {"s3:PutObject"}, replicator.ActionUpdate: {},
+	replicator.ActionMarker: {"s3:ReplicateDelete", "s3:DeleteObject"},
+	replicator.ActionDelete: {"s3:ReplicateDelete", "s3:DeleteObjectVersion"},
+}
+
+// replica reads what the request says of the version, and demands the rights to that.
+func (c *call) replica(action string) (*store.Replica, error) {
+	needs, known := replicaActions[action]
+	switch {
+	case !known:
+		return nil, invalidArgument(replicator.Subresource, action, "Want put, complete, marker, update or delete.")
+	case action != replicator.ActionPut && action != replicator.ActionComplete && c.body.Bytes() != 0:
+		return nil, s3.E(s3.InvalidRequest, "The operation takes no body.")
+	}
+	r, err := replicator.ParseReplica(c.query)
+	if err != nil {
+		return nil, s3.E(s3.InvalidArgument, err.Error())
+	}
+	if r.Tags, err = s3.TagsOf(c.r.Header); err != nil {
+		return nil, err
+	}
+	if r.Lock, err = s3.LockOf(c.r.Header, time.Time{}); err != nil { // a retention may be over
+		return nil, err
+	}
+	tagged := len(r.Tags) > 0 || r.Stamps.Tags != 0
+	asked := map[string]bool{
+		"s3:PutObjectTagging": tagged, "s3:PutObjectVersionTagging": tagged, "s3:PutObjectAcl": c.hasACL(),
+		"s3:PutObjectRetention": r.Lock.Mode != "" || r.Stamps.Retention != 0, "s3:PutObjectLegalHold": r.Lock.Hold != "" || r.Stamps.Hold != 0,
+	}
+	for _, need := range needs {
+		asked[need] = true
+	}
+	for need, is := range asked {
+		if !is {
+			continue
+		}
+		if ok, err := c.judge(&right{action: need, bucket: c.bucket, key: c.key, version: r.ID.String()}); err != nil {
+			return nil, err
+		} else if !ok {
+			return nil, s3.E(s3.AccessDenied, "The replica needs the right "+need+".")
+		}
+	}
+	return r, nil
+}
+
+func (c *call) putReplicaContent(r *store.Replica) (err error) {
+	w := &store.PutRequest{Bucket: string(c.bucket), Key: string(c.key), Conditions: c.writeConditions()}
+	if w.Attributes, err = c.attributes(); err != nil {
+		return err
+	}
+	if w.Encryption, err = c.encryption(); err != nil {
+		return err
+	}
+	own, err := c.ownedBy()
+	if err != nil {
+		return err
+	}
+	w.Owner, w.ACL, w.Lock, w.Conditions.Replica = own.owner, own.acl, r.Lock, r
+	_, err = c.storeBody(w, c.body)
+	return err
+}
+
+func (c *call) completeReplica(r *store.Replica) error {
+	if n := c.body.Bytes(); n < 0 || n > s3.CompleteBytesMax {
+		return s3.E(s3.MalformedXML, "")
+	}
+	doc, err := c.document()
+	if err != nil {
+		return err
+	}
+	parts, err := s3.ParseComplete(doc)
+	if err != nil {
+		return err
+	}
+	upload, cond := c.query.Value(replicator.ParameterUpload), c.writeConditions()
+	cond.Replica = r
+	_, err = c.s.backend.CompleteUpload(c.ctx, string(c.bucket), string(c.key), upload, parts, nil, cond)
+	if errors.Is(err, store.ErrReplicaExists) {
+		if err := c.s.backend.AbortUpload(c.ctx, string(c.bucket), string(c.key), upload); err != nil {
+			return err
+		}
+	}
+	return err
+}

@@ -1,0 +1,138 @@
+package replicator
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"ashlar/s3gw/replication"
+	"ashlar/s3gw/store"
+)
+
+// job says that a version needs a look. What is sent is the version as it is then.
+type job struct {
+	Key   string
+	ID    store.VersionID
+	Bytes uint64
+	At    time.Time
+	// Remove says that the version is gone, and Copy is the id that its copy had.
+	Remove bool   `json:",omitempty"`
+	Copy   string `json:",omitempty"`
+	// Error is why the last attempt failed.
+	Error string `json:",omitempty"`
+}
+
+// sender brings the versions of a bucket to one remote.
+type sender struct {
+	*remote
+	feed   *store.Feed
+	config *replication.Config
+	index  int // of the remote in config
+}
+
+// rule returns the rule that sends a version, or nil.
+func (s *sender) rule(o *store.Object) *replication.Rule {
+	if o.EncryptedBy(store.SSEC) {
+		return nil
+	}
+	return o.ReplicationRule(s.config, s.index)
+}
+
+// ours reports whether the content is this bucket's to send. That of a replica is not, which
+// is why two buckets do not loop; a resync makes an exception of those that were there.
+func (s *sender) ours(o *store.Object) bool {
+	return !o.Replication.Replica || o.Modified.Before(s.config.Resync)
+}
+
+// due reports whether the remote lacks something of a version.
+func (s *sender) due(o *store.Object) bool {
+	rule := s.rule(o)
+	return rule != nil && o.Replication.Delivery(s.ID()).Digest != o.Digest(s.config) &&
+		(s.ours(o) || s.Native && o.Replication.Stamps != store.Stamps{} && rule.SendsModifications())
+}
+
+// removes reports whether the copy goes when a client deletes the version. That of a delete
+// marker always does: no content goes with it.
+func (s *sender) removes(o *store.Object) bool {
+	rule := s.rule(o)
+	return rule != nil && (o.DeleteMarker || s.target.DeleteVersions && !rule.DeleteReplication.Is(replication.Disabled))
+}
+
+func (s *sender) jobsOf(c *store.Change) (jobs []job) {
+	for _, e := range c.Edits {
+		switch {
+		case e.After == nil && c.Origin.Operation != store.OperationLifecycle && s.removes(e.Before):
+			r := &e.Before.Replication
+			jobs = append(jobs, job{Key: c.Key, ID: r.ID, At: c.At, Remove: true, Copy: r.Delivery(s.ID()).Version})
+		case e.After != nil && !e.Moved && s.due(e.After):
+			j := job{Key: c.Key, ID: e.After.Replication.ID, At: c.At}
+			if e.Before == nil && s.ours(e.After) {
+				j.Bytes = e.After.Bytes
+			}
+			jobs = append(jobs, j)
+		}
+	}
+	return jobs
+}
+
+func (s *sender) run(ctx context.Context, j *job) error {
+	if j.Remove {
+		return s.destination().remove(ctx, j.Key, j.ID, j.Copy)
+	}
+	o, err := s.feed.Version(ctx, j.Key, j.ID)
+	d := o.Replication.Delivery(s.ID())
+	if err == nil && s.due(&o) {
+		d, err = s.deliver(ctx, &o, d)
+	}
+	if err == nil && !s.Native && !o.Latest {
+		err = s.keepCurrent(ctx, j.Key, d.Sent)
+	}
+	if errors.Is(err, store.ErrNoSuchVersion) {
+		return nil
+	}
+	return err
+}
+
+// deliver updates the copy that d names, or makes one, and notes that in the version.
+func (s *sender) deliver(ctx context.Context, o *store.Object, d store.Delivery) (_ store.Delivery, err error) {
+	next, lacks := d, true
+	if d.Version != "" || s.Native && o.Replication.Replica {
+		err = s.destination().update(ctx, o, d.Version)
+		if lacks = absent(err); lacks {
+			err = nil
+		}
+	}
+	if lacks && s.ours(o) {
+		next.Version, err = s.destination().create(ctx, o, s.rule(o))
+		next.Sent = time.Now()
+	}
+	if err != nil {
+		if refused(err) && !d.Failed {
+			d.Failed, d.Digest = true, 0
+			err = errors.Join(err, s.feed.SetDelivery(ctx, o.Key, o.Replication.ID, d))
+		}
+		return d, err
+	}
+	next.Digest, next.Failed = o.Digest(s.config), false
+	err = s.feed.SetDelivery(ctx, o.Key, o.Replication.ID, next)
+	if errors.Is(err, store.ErrNoSuchVersion) && !s.Native && s.removes(o) { // its deletion does not know this copy
+		err = s.destination().remove(ctx, o.Key, o.Replication.ID, next.Version)
+	}
+	return next, err
+}
+
+// keepCurrent sends the current version to a plain remote again if the copy of an older one
+// was made after its own, and has covered it.
+func (s *sender) keepCurrent(ctx context.Context, key string, covered time.Time) error {
+	o, err := s.feed.Version(ctx, key, store.VersionID{})
+	d := o.Replication.Delivery(s.ID())
+	if err != nil || d.Sent.Unix() <= 0 || !d.Sent.Before(covered) || s.rule(&o) == nil || !s.ours(&o) {
+		return err
+	}
+	if _, err := s.deliver(ctx, &o, store.Delivery{Remote: d.Remote, Sent: d.Sent}); err != nil {
+		return err
+	}
+	// The first copy is a duplicate. It does no harm if it stays, as under a lock.
+	_ = s.destination().remove(ctx, key, o.Replication.ID, d.Version)
+	return nil
+}

@@ -1,0 +1,51 @@
+package replicator
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+
+	"ashlar/s3gw/replication"
+	"ashlar/s3gw/store"
+)
+
+// native is a bucket of Ashlar. Every request is safe to repeat, in any order.
+type native struct{ *remote }
+
+func (n native) post(ctx context.Context, key string, query url.Values, h http.Header, body content) error {
+	answer, err := n.do(ctx, request{method: http.MethodPost, key: key, query: query, header: withBypass(h), body: body})
+	if err == nil && answer.Get(NativeHeader) == "" {
+		err = fmt.Errorf("%s answers, but not as Ashlar does", n.target.Endpoint)
+	}
+	return err
+}
+
+func (n native) create(ctx context.Context, o *store.Object, rule *replication.Rule) (string, error) {
+	id := o.Replication.ID.String()
+	if o.DeleteMarker {
+		return id, n.post(ctx, o.Key, replicaQuery(ActionMarker, o), http.Header{}, content{})
+	}
+	if o.Bytes > heldBytesMax { // worth asking whether it is there
+		if err := n.update(ctx, o, id); !absent(err) {
+			return id, err
+		}
+	}
+	h := withState(creationHeaders(o, rule), o.Tags, o.Lock)
+	if o.PartBytes == nil {
+		return id, n.post(ctx, o.Key, replicaQuery(ActionPut, o), withChecksum(h, o.Checksum), n.content(ctx, o, 0, o.Bytes))
+	}
+	return id, n.upload(ctx, o, creationHeaders(o, rule), o.PartSums, func(upload string, list content) error {
+		q := replicaQuery(ActionComplete, o)
+		q.Set(ParameterUpload, upload)
+		return n.post(ctx, o.Key, q, h, list)
+	})
+}
+
+func (n native) update(ctx context.Context, o *store.Object, _ string) error {
+	return n.post(ctx, o.Key, replicaQuery(ActionUpdate, o), withState(http.Header{}, o.Tags, o.Lock), content{})
+}
+
+func (n native) remove(ctx context.Context, key string, id store.VersionID, _ string) error {
+	return n.post(ctx, key, url.Values{Subresource: {ActionDelete}, "id": {id.String()}}, http.Header{}, content{})
+}

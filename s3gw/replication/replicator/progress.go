@@ -1,0 +1,144 @@
+package replicator
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"log/slog"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/store"
+)
+
+// amount is work that waits, and since when.
+type amount struct {
+	Objects, Bytes int64
+	Since          time.Time `json:",omitzero"`
+}
+
+func (a *amount) add(b amount) {
+	a.Objects, a.Bytes = a.Objects+b.Objects, a.Bytes+b.Bytes
+	if a.Since.IsZero() || !b.Since.IsZero() && b.Since.Before(a.Since) {
+		a.Since = b.Since
+	}
+	if a.Objects <= 0 {
+		*a = amount{}
+	}
+}
+
+// count adds jobs, or with sign -1 takes them away.
+func (a *amount) count(jobs []job, sign int64) {
+	for _, j := range jobs {
+		a.add(amount{sign, sign * int64(j.Bytes), j.At})
+	}
+}
+
+// progress is how far a lane is.
+type progress struct {
+	// Config is the hash of the configuration that it works by.
+	Config uint64
+	// The changes up to Done are sent or among the failed jobs. Behind is the work in those
+	// from there up to Counted.
+	Done    store.Cursor
+	Counted uint64
+	Behind  amount
+	// Walk is an estimate of the versions behind the key WalkAfter; zero once all were visited.
+	Walk      amount
+	WalkAfter string `json:",omitempty"`
+	Failed    amount
+	// Error says why the remote is away.
+	Error string `json:",omitempty"`
+}
+
+func (p *progress) lag() (sum amount) {
+	for _, a := range []amount{p.Behind, p.Walk, p.Failed} {
+		sum.add(a)
+	}
+	return sum
+}
+
+// state is what a slot saves: the progress by name of remote.
+type state map[string]progress
+
+func stateOf(sub *store.Subscription) state {
+	var s state
+	if json.Unmarshal(sub.State, &s) != nil {
+		return nil // none yet; a walk finds what is missing
+	}
+	return s
+}
+
+// slot is the subscription that the lanes of one slot share.
+type slot struct {
+	bucket string
+	number int
+	log    *slog.Logger
+	state  atomic.Pointer[state] // replaced under mu
+	mu     struct {
+		sync.Mutex
+		sub *store.Subscription
+	}
+}
+
+func (s *slot) saveLocked(ctx context.Context, next state, puts []meta.Put, deletes [][]byte) error {
+	value, err := json.Marshal(next)
+	if err != nil {
+		return err
+	}
+	var done store.Cursor
+	for _, p := range next {
+		if done == (store.Cursor{}) || p.Done.Seq < done.Seq {
+			done = p.Done
+		}
+	}
+	if len(puts)+len(deletes) > 0 || !bytes.Equal(value, s.mu.sub.State) {
+		err = s.mu.sub.Save(ctx, done, value, puts, deletes)
+	}
+	if err == nil {
+		s.state.Store(&next)
+	}
+	return err
+}
+
+func (l *lane) progress() progress { return (*l.slot.state.Load())[l.String()] }
+
+// save changes the lane's progress. In the same transaction, jobs with an Error are put among
+// the failed ones and the others are taken out.
+func (l *lane) save(ctx context.Context, jobs []job, change func(*progress)) error {
+	l.slot.mu.Lock()
+	defer l.slot.mu.Unlock()
+	p, last := l.progress(), map[string]job{}
+	for _, j := range jobs {
+		last[string(j.rowKey(l.ID()))] = j
+	}
+	var puts []meta.Put
+	var deletes [][]byte
+	for key, j := range last {
+		old, _, err := readFailed(ctx, l.slot.mu.sub, l.ID(), []byte(key), 1)
+		if err != nil {
+			return err
+		}
+		if len(old) > 0 && old[0].Key == j.Key && old[0].ID == j.ID {
+			p.Failed.count(old, -1)
+			j.At, j.Bytes = old[0].At, old[0].Bytes
+		}
+		if j.Error == "" {
+			deletes = append(deletes, []byte(key))
+			continue
+		}
+		value, err := json.Marshal(j)
+		if err != nil {
+			return err
+		}
+		puts = append(puts, meta.Put{Key: []byte(key), Value: value})
+		p.Failed.count([]job{j}, 1)
+	}
+	change(&p)
+	next := maps.Clone(*l.slot.state.Load())
+	next[l.String()] = p
+	return l.slot.saveLocked(ctx, next, puts, deletes)
+}

@@ -1,0 +1,74 @@
+package replicator
+
+import (
+	"fmt"
+	"net/url"
+	"strconv"
+	"time"
+
+	"ashlar/s3gw/s3"
+	"ashlar/s3gw/store"
+)
+
+const (
+	// Subresource is the query parameter of the route that takes replicas. Its value is an action.
+	Subresource = "x-ashlar-replica"
+	// NativeHeader is in the answers of that route and of GetBucketVersioning, and says that
+	// the route is there.
+	NativeHeader = "X-Ashlar-Replicas"
+	// ParameterUpload names the multipart upload of ActionComplete.
+	ParameterUpload = "upload"
+)
+
+// The subresources of a bucket that operators ask.
+const (
+	SubresourceStatus = "x-ashlar-replication-status"
+	SubresourceVerify = "x-ashlar-replication-verify"
+	SubresourceResync = "x-ashlar-replication-resync"
+)
+
+// The actions of the route; the package comment describes them.
+const (
+	ActionPut      = "put"
+	ActionComplete = "complete"
+	ActionMarker   = "marker"
+	ActionUpdate   = "update"
+	ActionDelete   = "delete"
+)
+
+func replicaQuery(action string, o *store.Object) url.Values {
+	q := url.Values{Subresource: {action}, "id": {o.Replication.ID.String()}}
+	s := o.Replication.Stamps
+	for name, ns := range map[string]int64{"modified": o.Modified.UnixNano(), "tags-at": s.Tags, "retention-at": s.Retention, "hold-at": s.Hold} {
+		if ns != 0 {
+			q.Set(name, strconv.FormatInt(ns, 10))
+		}
+	}
+	if o.Version == store.NullVersion {
+		q.Set("null", "")
+	}
+	if !o.DeleteMarker && !o.EncryptedBy(store.SSEKMS) {
+		q.Set("etag", o.ETag)
+	}
+	return q
+}
+
+// ParseReplica reads what the query says of a replica. Tags and lock are in the headers.
+func ParseReplica(q s3.Query) (*store.Replica, error) {
+	id, ok := store.ParseVersionID(q.Value("id"))
+	if !ok || id == (store.VersionID{}) {
+		return nil, fmt.Errorf("id is %.40q: want the id of a version", q.Value("id"))
+	}
+	r, modified := &store.Replica{ID: id, Null: q.Has("null"), ETag: q.Value("etag")}, id.Time().UnixNano()
+	for name, ns := range map[string]*int64{"modified": &modified, "tags-at": &r.Stamps.Tags, "retention-at": &r.Stamps.Retention, "hold-at": &r.Stamps.Hold} {
+		if text, given := q.Get(name); given {
+			n, err := strconv.ParseUint(text, 10, 63)
+			if err != nil {
+				return nil, fmt.Errorf("%s is %.40q: want nanoseconds since 1970", name, text)
+			}
+			*ns = int64(n)
+		}
+	}
+	r.Modified = time.Unix(0, modified)
+	return r, nil
+}

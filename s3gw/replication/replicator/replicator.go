@@ -1,0 +1,181 @@
+// Package replicator sends the versions of buckets to the targets that the operator declared,
+// says how far that is, and compares both sides. The gateway runs it as a reader of the change
+// feed. What rules mean is in package replication, how replicas are stored in the store.
+//
+// The feed says which versions to look at; what is sent is each version as it is then, and the
+// version's row notes what was sent. So every step may be repeated, and a walk over all rows
+// stands in for changes that are gone. A version that fails alone is put among the
+// subscription's rows (remote id, key, 0x00, version id: JSON of job) and tried again. A remote
+// that fails as a whole is waited for.
+//
+// Other stores get ordinary requests. Ashlar gets POST /bucket/key?x-ashlar-replica=ACTION,
+// with id, times and ETag in the query and all else in the headers of PutObject:
+//
+//	put       the body is the content
+//	complete  the body lists the parts of an ordinary multipart upload
+//	marker    a delete marker
+//	update    tags and lock of a version that is there, else NoSuchVersion
+//	delete    the version goes
+//
+// The first three are an update where the version is there.
+package replicator
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/zeebo/xxh3"
+	"golang.org/x/sync/errgroup"
+
+	"ashlar/s3gw/replication"
+	"ashlar/s3gw/store"
+)
+
+// Reader is how replication is subscribed to a feed. A remote that is further behind catches up
+// by a walk.
+var Reader = store.Reader{Name: replication.Setting, Keep: 30 * 24 * time.Hour, KeepChanges: 1_000_000_000}
+
+// watchEvery is how often the lag is counted and the configuration looked at.
+const watchEvery = time.Second
+
+var errReconfigured = errors.New("the configuration has changed")
+
+// Replicator is one gateway's share of the sending. It is a prometheus.Collector.
+type Replicator struct {
+	source  *store.Store
+	targets Targets
+	log     *slog.Logger
+	slots   sync.Map // the *slot that are being worked on
+}
+
+// New returns a Replicator; Work is the store.Worker of Reader.
+func New(source *store.Store, targets Targets, log *slog.Logger) *Replicator {
+	return &Replicator{source: source, targets: targets, log: log}
+}
+
+// configOf returns the configuration that a feed was opened with, nil if none, and its bytes.
+func configOf(feed *store.Feed) (*replication.Config, []byte, error) {
+	b := feed.Bucket()
+	setting := b.Setting(replication.Setting)
+	c, err := replication.Decode(setting)
+	return c, setting, err
+}
+
+func (r *Replicator) sender(feed *store.Feed, c *replication.Config, index int) (sender, error) {
+	to := &remote{Remote: c.Remotes[index], target: r.targets[c.Remotes[index].Target], source: r.source}
+	if to.target == nil {
+		return sender{}, fmt.Errorf("the target %s is not declared: give all gateways the same [[replication]]", to.Target)
+	}
+	return sender{remote: to, feed: feed, config: c, index: index}, nil
+}
+
+// Work sends one slot of a bucket until ctx ends or its configuration changes.
+func (r *Replicator) Work(ctx context.Context, sub *store.Subscription) error {
+	c, setting, err := configOf(sub.Feed)
+	if c == nil || err != nil {
+		return err // the slots are subscribed before the setting is stored
+	}
+	name := sub.Feed.Bucket().Name
+	s := &slot{bucket: name, number: sub.Slot, log: r.log.With("bucket", name, "slot", sub.Slot)}
+	s.mu.sub = sub
+	lanes, err := r.lanes(ctx, s, c, xxh3.Hash(setting))
+	if err != nil {
+		return fmt.Errorf("bucket %s: %w", name, err)
+	}
+	r.slots.Store(s, nil)
+	defer r.slots.Delete(s)
+	group, ctx := errgroup.WithContext(ctx)
+	for _, l := range lanes {
+		group.Go(func() error { return l.work(ctx) })
+	}
+	group.Go(func() error { return r.watch(ctx, name, setting, lanes) })
+	if err := group.Wait(); err != errReconfigured {
+		return fmt.Errorf("bucket %s: %w", name, err)
+	}
+	return nil
+}
+
+// lanes brings the saved state in line with the configuration.
+func (r *Replicator) lanes(ctx context.Context, s *slot, c *replication.Config, hash uint64) (lanes []*lane, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	saved, next := stateOf(s.mu.sub), state{}
+	for i, to := range c.Remotes {
+		p, known := saved[to.String()]
+		if !c.Active(i) {
+			if known { // it keeps its place, so that no deletion is missed
+				next[to.String()] = progress{Done: p.Done}
+			}
+			continue
+		}
+		if p, err = r.resume(ctx, s.mu.sub, p, &to, hash); err != nil {
+			return nil, err
+		}
+		if sender, err := r.sender(s.mu.sub.Feed, c, i); err != nil {
+			p.Error = err.Error()
+			s.log.Error("replication stands still", "err", err)
+		} else {
+			lanes = append(lanes, &lane{sender: sender, slot: s})
+		}
+		next[to.String()] = p
+	}
+	return lanes, s.saveLocked(ctx, next, nil, nil)
+}
+
+// resume starts a walk where the configuration is new or the feed does not reach back.
+func (r *Replicator) resume(ctx context.Context, sub *store.Subscription, p progress, to *replication.Remote, hash uint64) (progress, error) {
+	_, err := sub.Feed.Read(ctx, sub.Slot, p.Done, 1)
+	if errors.Is(err, store.ErrCursorGone) {
+		// A new lane begins where it was configured: a walk would not see deletions since.
+		if p.Config = 0; p.Done == (store.Cursor{}) {
+			p.Done, _, err = sub.Feed.Seek(ctx, sub.Slot, to.Since)
+		} else {
+			p.Done, err = sub.Feed.Head(ctx, sub.Slot)
+		}
+	}
+	if err != nil || p.Config == hash {
+		return p, err
+	}
+	u, err := r.source.BucketUsage(ctx, sub.Feed.Bucket().Name)
+	if err != nil {
+		return p, err
+	}
+	slots := int64(sub.Feed.Slots())
+	walk := amount{Objects: max((u.Objects+u.Others)/slots, 1), Bytes: (u.Bytes + u.OtherBytes) / slots, Since: time.Now()}
+	walk.add(amount{Since: p.lag().Since})
+	p = progress{Config: hash, Done: p.Done, Counted: p.Done.Seq, Walk: walk}
+	for start := []byte(nil); ; {
+		var jobs []job
+		jobs, start, err = readFailed(ctx, sub, to.ID(), start, 0)
+		if p.Failed.count(jobs, 1); err != nil || start == nil {
+			return p, err
+		}
+	}
+}
+
+// watch keeps the lag up to date, also while lanes wait. It rides out errors of reads, so
+// that they do not break off transfers.
+func (r *Replicator) watch(ctx context.Context, bucket string, setting []byte, lanes []*lane) error {
+	for pause := watchEvery; sleep(ctx, pause); {
+		if b, err := r.source.Access(ctx, bucket); err == nil && !bytes.Equal(b.Setting(replication.Setting), setting) {
+			return errReconfigured
+		}
+		pause = watchEvery
+		for _, l := range lanes {
+			before := l.progress().Done
+			more, err := l.count(ctx)
+			if errors.Is(err, store.ErrSubscriptionChanged) || errors.Is(err, store.ErrCursorGone) && before == l.progress().Done {
+				return err
+			}
+			if more && err == nil {
+				pause = 0
+			}
+		}
+	}
+	return ctx.Err()
+}

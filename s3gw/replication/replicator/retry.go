@@ -1,0 +1,88 @@
+package replicator
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"ashlar/s3gw/store"
+	"ashlar/s3gw/store/row"
+)
+
+// The pause between two passes over the failed jobs grows while they keep failing.
+const (
+	retryMin = 2 * time.Second
+	retryMax = 5 * time.Minute
+)
+
+// retries is a lane's pass over its failed jobs.
+type retries struct {
+	next   []byte // where it goes on; nil between passes
+	at     time.Time
+	pause  time.Duration
+	oldest amount // of the jobs that failed again
+}
+
+// soon has new failures tried early, unless there are old ones that would be tried with them.
+func (r *retries) soon() {
+	if r.pause == 0 {
+		r.at = time.Now().Add(retryMin)
+		r.pause = retryMin
+	}
+}
+
+func failedPrefix(remote uint64) []byte { return binary.BigEndian.AppendUint64(nil, remote) }
+
+func (j *job) rowKey(remote uint64) []byte {
+	return slices.Concat(failedPrefix(remote), []byte(j.Key), []byte{0}, j.ID[:])
+}
+
+// readFailed reads failed jobs of a remote from a row on, or from the first one.
+func readFailed(ctx context.Context, sub *store.Subscription, remote uint64, start []byte, limit int) (jobs []job, next []byte, err error) {
+	if start == nil {
+		start = failedPrefix(remote)
+	}
+	page, err := sub.Scan(ctx, start, row.Successor(failedPrefix(remote)), limit)
+	jobs = make([]job, len(page.Rows))
+	for i := 0; i < len(jobs) && err == nil; i++ {
+		err = json.Unmarshal(page.Rows[i].Value, &jobs[i])
+	}
+	return jobs, page.Next, err
+}
+
+// retry runs the next failed jobs again.
+func (l *lane) retry(ctx context.Context) (busy bool, err error) {
+	r := &l.retries
+	if l.progress().Failed.Objects == 0 {
+		*r = retries{}
+		return false, nil
+	}
+	if r.next == nil && time.Now().Before(r.at) {
+		return false, nil
+	}
+	l.slot.mu.Lock()
+	jobs, next, err := readFailed(ctx, l.slot.mu.sub, l.ID(), r.next, batchJobs)
+	l.slot.mu.Unlock()
+	if err == nil {
+		err = l.runAll(ctx, jobs)
+	}
+	if err != nil {
+		return false, err
+	}
+	again := slices.DeleteFunc(slices.Clone(jobs), func(j job) bool { return j.Error == "" })
+	if r.oldest.count(again, 1); len(again) < len(jobs) {
+		r.pause = 0
+	}
+	since := r.oldest.Since
+	if r.next = next; next == nil {
+		pause := min(max(2*r.pause, retryMin), retryMax)
+		*r = retries{pause: pause, at: time.Now().Add(pause)}
+	}
+	return true, l.save(ctx, jobs, func(p *progress) {
+		if next == nil && !since.IsZero() {
+			p.Failed.Since = since
+		}
+	})
+}

@@ -1,0 +1,154 @@
+package replicator
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/zeebo/xxh3"
+
+	"ashlar/s3gw/replication"
+	"ashlar/s3gw/store"
+)
+
+// failuresShown bounds the failed versions that a status names.
+const failuresShown = 20
+
+// The states of a destination.
+const (
+	StateCurrent  = "up to date"
+	StateSending  = "sending"
+	StateFailing  = "failing"
+	StateAway     = "away"
+	StateDisabled = "disabled"
+)
+
+// Status says how far a bucket has come to one destination.
+type Status struct {
+	Destination string `json:"destination"`
+	State       string `json:"state"`
+	// Error says why it is away.
+	Error string `json:"error,omitempty"`
+	// Scanning says that what was there before is being looked at; the lag is an estimate then.
+	Scanning   bool    `json:"scanning"`
+	LagObjects int64   `json:"lag_objects"`
+	LagBytes   int64   `json:"lag_bytes"`
+	LagSeconds float64 `json:"lag_seconds"`
+	// Failed versions are among the lag, and are tried again. Failures are the first of them.
+	Failed   int64     `json:"failed"`
+	Failures []Failure `json:"failures,omitempty"`
+}
+
+// Failure is a version that could not be sent.
+type Failure struct {
+	Key     string `json:"key"`
+	Version string `json:"version"`
+	Error   string `json:"error"`
+}
+
+func (s *Status) add(p *progress) {
+	lag := p.lag()
+	s.LagObjects, s.LagBytes, s.Failed = s.LagObjects+lag.Objects, s.LagBytes+lag.Bytes, s.Failed+p.Failed.Objects
+	s.Error, s.Scanning = cmp.Or(s.Error, p.Error), s.Scanning || !p.Walk.Since.IsZero()
+	if !lag.Since.IsZero() {
+		s.LagSeconds = max(s.LagSeconds, time.Since(lag.Since).Round(time.Millisecond).Seconds())
+	}
+}
+
+// StatusOf reads what the workers of all gateways have saved. A destination is up to date only
+// if every change that was acknowledged before the call has been dealt with.
+func StatusOf(ctx context.Context, feed *store.Feed) ([]Status, error) {
+	c, setting, err := configOf(feed)
+	if c == nil || err != nil {
+		return nil, err
+	}
+	list := make([]Status, len(c.Remotes))
+	for i := range list {
+		s := &list[i]
+		if s.Destination, s.State = c.Remotes[i].String(), StateDisabled; !c.Active(i) {
+			continue
+		}
+		s.State = StateCurrent
+		for slot := range feed.Slots() {
+			if err := s.read(ctx, feed, slot, &c.Remotes[i], xxh3.Hash(setting)); errors.Is(err, store.ErrNoFeed) {
+				s.Error = "the configuration was half removed: put it again, or delete it again"
+			} else if err != nil {
+				return nil, err
+			}
+		}
+		switch {
+		case s.Error != "":
+			s.State = StateAway
+		case s.Failed > 0:
+			s.State = StateFailing
+		case s.Scanning:
+			s.State = StateSending
+		}
+	}
+	return list, nil
+}
+
+func (s *Status) read(ctx context.Context, feed *store.Feed, slot int, to *replication.Remote, hash uint64) error {
+	head, err := feed.Head(ctx, slot)
+	if err != nil {
+		return err
+	}
+	sub, err := feed.Subscription(ctx, replication.Setting, slot)
+	if err != nil {
+		return err
+	}
+	p := stateOf(sub)[to.String()]
+	if s.add(&p); p.Config != hash || p.Done.Epoch != head.Epoch {
+		s.Scanning = true
+	} else if p.Done.Seq < head.Seq {
+		s.State = StateSending
+	}
+	if p.Failed.Objects == 0 || len(s.Failures) == failuresShown {
+		return nil
+	}
+	jobs, _, err := readFailed(ctx, sub, to.ID(), nil, failuresShown-len(s.Failures))
+	for _, j := range jobs {
+		s.Failures = append(s.Failures, Failure{j.Key, j.ID.String(), j.Error})
+	}
+	return err
+}
+
+func gauge(name, help string) *prometheus.Desc {
+	return prometheus.NewDesc("ashlar_replication_"+name, help, []string{"bucket", "destination"}, nil)
+}
+
+var gauges = map[*prometheus.Desc]func(*Status) float64{
+	gauge("lag_objects", "Versions and changes to them that wait to be replicated by this gateway."): func(s *Status) float64 { return float64(s.LagObjects) },
+	gauge("lag_bytes", "Bytes that wait to be replicated by this gateway."):                          func(s *Status) float64 { return float64(s.LagBytes) },
+	gauge("lag_seconds", "Age of the oldest change that waits to be replicated by this gateway."):    func(s *Status) float64 { return s.LagSeconds },
+	gauge("failed_objects", "Versions that this gateway could not replicate, and tries again."):      func(s *Status) float64 { return float64(s.Failed) },
+	gauge("away", "1 while this gateway cannot send to the destination at all, else 0."):             func(s *Status) float64 { return float64(min(len(s.Error), 1)) },
+}
+
+// Describe implements prometheus.Collector.
+func (r *Replicator) Describe(ch chan<- *prometheus.Desc) {
+	for d := range gauges {
+		ch <- d
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (r *Replicator) Collect(ch chan<- prometheus.Metric) {
+	sums := map[[2]string]Status{}
+	for key := range r.slots.Range {
+		s := key.(*slot)
+		for remote, p := range *s.state.Load() {
+			labels := [2]string{s.bucket, remote}
+			sum := sums[labels]
+			sum.add(&p)
+			sums[labels] = sum
+		}
+	}
+	for labels, sum := range sums {
+		for d, value := range gauges {
+			ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value(&sum), labels[:]...)
+		}
+	}
+}

@@ -1,0 +1,113 @@
+package replicator
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"time"
+
+	"ashlar"
+	"ashlar/s3gw/notify"
+	"ashlar/s3gw/textfile"
+	"ashlar/s3gw/trust"
+)
+
+const (
+	// requestsDefault bounds what one gateway asks of a target at once.
+	requestsDefault = 32
+	requestsMax     = 1024
+	connectTimeout  = 10 * time.Second
+)
+
+// Config declares a target: an S3 endpoint that buckets may be replicated to.
+type Config struct {
+	// Name is what rules call it: 1 to 64 of a-z, 0-9 and "-".
+	Name     string `toml:"name"`
+	Endpoint string `toml:"endpoint"`
+	// Region is signed for; us-east-1 if empty.
+	Region    string `toml:"region,omitempty"`
+	AccessKey string `toml:"access-key"`
+	// SecretFile is read for each request.
+	SecretFile string `toml:"secret-file"`
+	// CAFile holds the certificates, in PEM, to trust instead of the system's.
+	CAFile string `toml:"ca-file,omitempty"`
+	// PlainHTTP allows an endpoint without TLS on another machine.
+	PlainHTTP bool `toml:"plain-http,omitempty"`
+	// Accounts are the ids of the accounts that may use it, beside that of the root key.
+	Accounts []string `toml:"allowed-accounts,omitempty"`
+	// DeleteVersions has a version that a client deletes for good deleted at the target too.
+	DeleteVersions bool `toml:"delete-versions,omitempty"`
+	// Requests is how many requests each gateway sends at once.
+	Requests int `toml:"requests,omitempty"`
+}
+
+// Target is an open target. It need not be reachable.
+type Target struct {
+	Config
+	base  *url.URL
+	http  *http.Client
+	slots chan struct{} // holds a token for each request under way
+}
+
+// Targets are the declared targets by name.
+type Targets map[string]*Target
+
+// Open opens what is declared. Errors have kind Invalid.
+func Open(list []Config) (Targets, error) {
+	targets := Targets{}
+	var errs []error
+	for _, c := range list {
+		t, err := open(c)
+		if err == nil && targets[c.Name] != nil {
+			err = errors.New("it is declared twice")
+		}
+		if err != nil {
+			errs = append(errs, ashlar.E("replication: target", c.Name, ashlar.Invalid, err))
+			continue
+		}
+		targets[c.Name] = t
+	}
+	return targets, errors.Join(errs...)
+}
+
+func open(c Config) (*Target, error) {
+	if err := notify.CheckName(c.Name); err != nil {
+		return nil, err
+	}
+	base, err := url.Parse(c.Endpoint)
+	switch {
+	case err != nil || base.Host == "" || base.Scheme != "http" && base.Scheme != "https" || base.User != nil || base.RequestURI() != "/":
+		return nil, errors.New("endpoint: want https://HOST or https://HOST:PORT, without keys and without a bucket")
+	case !c.PlainHTTP && !trust.Private(base):
+		return nil, errors.New("endpoint: objects would travel in the clear: use https, or set plain-http = true")
+	case c.AccessKey == "" || c.SecretFile == "":
+		return nil, errors.New("set access-key and secret-file")
+	case c.Requests < 0 || c.Requests > requestsMax:
+		return nil, fmt.Errorf("requests is %d: want 1 to %d", c.Requests, requestsMax)
+	}
+	if _, err := textfile.Secret(c.SecretFile); err != nil {
+		return nil, fmt.Errorf("secret-file: %w", err)
+	}
+	roots, err := trust.TLS(c.CAFile)
+	if err != nil {
+		return nil, fmt.Errorf("ca-file: %w", err)
+	}
+	c.Region, c.Requests = cmp.Or(c.Region, "us-east-1"), cmp.Or(c.Requests, requestsDefault)
+	return &Target{Config: c, base: base, slots: make(chan struct{}, c.Requests), http: &http.Client{
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		Transport: &http.Transport{
+			Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext, TLSClientConfig: roots,
+			TLSHandshakeTimeout: connectTimeout, MaxIdleConnsPerHost: c.Requests, IdleConnTimeout: 15 * time.Second, DisableCompression: true,
+		},
+	}}, nil
+}
+
+// Close closes the connections, once nothing is sent any more.
+func (ts Targets) Close() {
+	for _, t := range ts {
+		t.http.CloseIdleConnections()
+	}
+}

@@ -1,0 +1,159 @@
+package replicator
+
+import (
+	"cmp"
+	"context"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"ashlar/s3gw/store"
+)
+
+// The types of the lines of a comparison.
+const (
+	Missing = "missing" // the destination lacks a version
+	Pending = "pending" // it has not been sent yet
+	Extra   = "extra"   // only the destination has it
+	Differs = "differs"
+	// Summary follows the differences of a destination. It has an Error if not all was compared.
+	Summary = "summary"
+	// Alive is sent while there is nothing to say, and End when all destinations are done.
+	Alive = "alive"
+	End   = "end"
+)
+
+// Finding is one line of a comparison.
+type Finding struct {
+	Type        string `json:"type"`
+	Destination string `json:"destination,omitempty"`
+	Key         string `json:"key,omitempty"`
+	Version     string `json:"version,omitempty"`
+	Detail      string `json:"detail,omitempty"`
+	// Versions that were compared, and the Differences found, in a Summary.
+	Versions    int64  `json:"versions,omitempty"`
+	Differences int64  `json:"differences,omitempty"`
+	Error       string `json:"error,omitempty"`
+}
+
+// Verify compares the versions under a prefix with those of each destination: their lists, and
+// with deep also content, metadata, tags and locks. It calls found one call after the other.
+func (r *Replicator) Verify(ctx context.Context, feed *store.Feed, prefix string, deep bool, found func(Finding)) error {
+	c, _, err := configOf(feed)
+	if c == nil || err != nil {
+		return err
+	}
+	for i := range c.Remotes {
+		v := &verifier{deep: deep, found: found}
+		v.mu.summary = Finding{Type: Summary, Destination: c.Remotes[i].String()}
+		if !c.Active(i) {
+			continue
+		}
+		if v.sender, err = r.sender(feed, c, i); err == nil {
+			err = v.compare(ctx, store.VersionsRequest{Bucket: feed.Bucket().Name, Prefix: prefix, Max: store.ListMax})
+		}
+		if err != nil {
+			v.mu.summary.Error = err.Error()
+		}
+		found(v.mu.summary)
+	}
+	return nil
+}
+
+type verifier struct {
+	sender
+	deep  bool
+	found func(Finding)
+	mu    struct {
+		sync.Mutex
+		summary Finding
+	}
+}
+
+// report counts a version, and tells of it unless kind is empty.
+func (v *verifier) report(o *store.Object, kind, detail string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.mu.summary.Versions++; kind != "" {
+		v.mu.summary.Differences++
+		v.found(Finding{Type: kind, Destination: v.String(), Key: o.Key, Version: o.Version, Detail: detail})
+	}
+}
+
+func (v *verifier) compare(ctx context.Context, req store.VersionsRequest) error {
+	here, there := &listing{list: v.source.ListVersions, req: req}, &listing{list: v.listVersions, req: req}
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(keysAtOnce)
+	for {
+		own, copies, err := nextKey(ctx, here, there)
+		if err != nil || len(own)+len(copies) == 0 {
+			return cmp.Or(group.Wait(), err)
+		}
+		group.Go(func() error { return v.compareKey(ctx, own, copies) })
+	}
+}
+
+// nextKey returns the versions of the least key of two listings.
+func nextKey(ctx context.Context, here, there *listing) (own, copies []store.Object, err error) {
+	a, errHere := here.peek(ctx)
+	b, errThere := there.peek(ctx)
+	key := min(cmp.Or(a, b), cmp.Or(b, a))
+	if err = cmp.Or(errHere, errThere); err != nil || key == "" {
+		return nil, nil, err
+	}
+	if own, err = here.take(ctx, key); err == nil {
+		copies, err = there.take(ctx, key)
+	}
+	return own, copies, err
+}
+
+func (v *verifier) compareKey(ctx context.Context, own, copies []store.Object) error {
+	unmatched := map[string]*store.Object{}
+	for i := range copies {
+		unmatched[copies[i].Version] = &copies[i]
+	}
+	for i := range own {
+		o := &own[i]
+		theirs := v.copyOf(o, unmatched)
+		if theirs != nil {
+			delete(unmatched, theirs.Version)
+		}
+		switch {
+		case o.ReplicationRule(v.config, v.index) == nil:
+		case theirs != nil:
+			detail, err := v.difference(ctx, o, theirs)
+			if err != nil {
+				return err
+			}
+			v.report(o, map[bool]string{true: Differs}[detail != ""], detail)
+		case o.EncryptedBy(store.SSEC):
+			v.report(o, Missing, "encrypted with a customer's key, which the gateways do not have")
+		case o.Replication.Delivery(v.ID()).Failed:
+			v.report(o, Missing, "refused by the destination")
+		case !v.ours(o):
+			v.report(o, Missing, "a replica, which only a resync sends")
+		case v.due(o):
+			v.report(o, Pending, "")
+		default:
+			v.report(o, Missing, "it was sent, and is gone")
+		}
+	}
+	for i := range copies {
+		if o := &copies[i]; unmatched[o.Version] != nil && v.config.Covers(v.index, o.Key) {
+			v.report(o, Extra, "")
+		}
+	}
+	return nil
+}
+
+// copyOf finds the copy of a version. The null version of one bucket may have an id in the other.
+func (v *verifier) copyOf(o *store.Object, copies map[string]*store.Object) *store.Object {
+	if !v.Native {
+		return copies[o.Replication.Delivery(v.ID()).Version]
+	}
+	null := copies[store.NullVersion]
+	if null != nil && null.Modified.Unix() != o.Modified.Unix() || o.Version != store.NullVersion && !o.Replication.Replica {
+		null = nil
+	}
+	return cmp.Or(copies[o.Replication.ID.String()], null)
+}
