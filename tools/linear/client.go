@@ -51,9 +51,10 @@ func (s *S3) Close() { s.client.CloseIdleConnections() }
 
 // answer is what came back.
 type answer struct {
-	status int
-	etag   string
-	body   []byte
+	status  int
+	etag    string
+	version string
+	body    []byte
 }
 
 // call sends one request. Header pairs follow the body.
@@ -82,6 +83,7 @@ func (s *S3) call(ctx context.Context, method, path, query string, body []byte, 
 	}
 	defer resp.Body.Close()
 	a.status, a.etag = resp.StatusCode, strings.Trim(resp.Header.Get("ETag"), `"`)
+	a.version = resp.Header.Get("X-Amz-Version-Id")
 	a.body, err = io.ReadAll(resp.Body)
 	return a, err
 }

@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 
 // start brings up a cluster of processes: six hosts in three zones, three
 // members and two gateways.
-func start(t *testing.T, isolate bool) *dev.Processes {
+func start(t *testing.T, isolate bool, changes ...func(*dev.Config)) *dev.Processes {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("starts a cluster")
@@ -49,6 +49,9 @@ func start(t *testing.T, isolate bool) *dev.Processes {
 	cfg.S3, cfg.Admin, cfg.AccessKey, cfg.SecretKey = "127.0.0.1:0", "127.0.0.1:0", "tester", "a secret of the tests"
 	cfg.TrashGrace = 3 * time.Second // freeing a live piece must show
 	cfg.Dir = clusterDir(t)
+	for _, change := range changes {
+		change(&cfg)
+	}
 	p, err := dev.StartProcesses(t.Context(), cfg, dev.Options{Program: devtest.Program(t), Isolate: isolate})
 	if err != nil {
 		devtest.PrintLogs(t, cfg.Dir)
