@@ -150,7 +150,7 @@ func TestAlerts(t *testing.T) {
 // plain is a summary without what is filled in when the alert is raised.
 func plain(summary string) string {
 	s := regexp.MustCompile(`\{\{ with .*?\{\{ end \}\}`).ReplaceAllString(summary, "")
-	for from, to := range map[string]string{"{{ $labels.code }}": "*code*", "{{ $labels.subject }}": "*subject*", "{{ $value }}": "*n*", "{{ $value | humanizePercentage }}": "*n* %"} {
+	for from, to := range map[string]string{"{{ $labels.code }}": "*code*", "{{ $labels.subject }}": "*subject*", "{{ $labels.bucket }}": "*bucket*", "{{ $labels.destination }}": "*destination*", "{{ $value }}": "*n*", "{{ $value | humanizePercentage }}": "*n* %"} {
 		s = strings.ReplaceAll(s, from, to)
 	}
 	return s
