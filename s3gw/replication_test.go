@@ -278,3 +278,22 @@ func TestReplicationRights(t *testing.T) {
 	as("AKIDOTHER", "PUT", "/theirs?replication", doc).want(t, 200, "")
 	as("AKIDOTHER", "PUT", "/theirs?versioning", "<VersioningConfiguration><Status>Suspended</Status></VersioningConfiguration>").want(t, 409, "InvalidBucketState")
 }
+
+// MinIO answers so in buckets with versioning.
+func TestTargetKeepsNoVersionsOfFolders(t *testing.T) {
+	t.Parallel()
+	b := newReplicaSite(t).start(nil)
+	b.foreign = true
+	a := newReplicaSite(t).start(declare(t, true, b)).withLock()
+	first := a.must("PUT", "/bucket/folder/", "")
+	a.must("PUT", "/bucket/folder/", "")
+	a.must("DELETE", "/bucket/never", "")
+	a.replicate(replicationRule("", ""))
+	a.await(upToDate)
+	a.verify(3)
+	a.must("DELETE", "/bucket/folder/?versionId="+first, "")
+	a.await(upToDate)
+	a.verify(2)
+	a.must("PUT", "/bucket/content", "x")
+	a.await("failing 1 1")
+}

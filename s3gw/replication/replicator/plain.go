@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"strings"
 
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/s3"
@@ -28,13 +29,19 @@ func (p plain) create(ctx context.Context, o *store.Object, rule *replication.Ru
 			return err
 		})
 	}
-	id = answer.Get("X-Amz-Version-Id")
-	// Some stores make no marker where there is nothing to hide.
-	if err == nil && (id == "" && !o.DeleteMarker || id == store.NullVersion) {
-		err = errors.New("the destination bucket made no version: enable its versioning")
+	switch id = answer.Get("X-Amz-Version-Id"); {
+	case err != nil || versioned(id):
+		return id, err
+	case o.DeleteMarker: // MinIO makes none where there is nothing to hide
+		return "", nil
+	case o.Bytes == 0 && strings.HasSuffix(o.Key, "/"): // and keeps no versions of folders
+		return store.NullVersion, nil
 	}
-	return id, err
+	return "", errors.New("the destination bucket made no version: enable its versioning")
 }
+
+// versioned reports whether a copy is a version of its own.
+func versioned(copyID string) bool { return copyID != "" && copyID != store.NullVersion }
 
 func (p plain) update(ctx context.Context, o *store.Object, copyID string) error {
 	_, err := p.do(ctx, request{method: http.MethodHead, key: o.Key, query: url.Values{"versionId": {copyID}}})
@@ -63,7 +70,7 @@ func (p plain) update(ctx context.Context, o *store.Object, copyID string) error
 }
 
 func (p plain) remove(ctx context.Context, key string, _ store.VersionID, copyID string) error {
-	if copyID == "" {
+	if !versioned(copyID) {
 		return nil
 	}
 	q := request{method: http.MethodDelete, key: key, query: url.Values{"versionId": {copyID}}}

@@ -134,6 +134,8 @@ func (v *verifier) compareKey(ctx context.Context, own, copies []store.Object) e
 			v.report(o, Missing, "a replica, which only a resync sends")
 		case v.due(o):
 			v.report(o, Pending, "")
+		case !versioned(o.Replication.Delivery(v.ID()).Version) && (o.DeleteMarker || !o.Latest):
+			v.report(o, "", "") // the destination keeps nothing for it
 		default:
 			v.report(o, Missing, "it was sent, and is gone")
 		}
