@@ -1,0 +1,117 @@
+package search
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"ashlar/s3gw/changes"
+	"ashlar/s3gw/store"
+)
+
+const (
+	// These three are for one search, and dealt out to its slots; see bounds.
+	pageRowsMax  = 4096
+	heldBytesMax = 16 << 20
+	behindMax    = 50_000
+	// matchBytes is about what a Match costs beside its key.
+	matchBytes = 80
+	// slotsAtOnce is how many slots a search asks at a time.
+	slotsAtOnce = 8
+	// beat is how often a long search sends what it has.
+	beat = 2 * time.Second
+)
+
+// ErrOvertaken says that an answer cannot be made exact any more. A new search can succeed.
+var ErrOvertaken = errors.New("the index was dropped, or too much has changed, during the search")
+
+// bounds are those of the search of one slot.
+type bounds struct {
+	pageRows  int    // rows or changes that are read at once
+	heldBytes int    // of rows that are sorted, and again of keys that have changed
+	behind    uint64 // changes that an index may lack and still be used
+}
+
+// Answer writes the matches in the order of their keys and an End line, as of a position
+// behind every write that was acknowledged before the call; or only a Building line.
+// Errors: ErrOvertaken, ErrUnreadable, store.ErrNoFeed, and those of out.
+func Answer(ctx context.Context, feed *store.Feed, req *Request, out changes.Output) error {
+	n := feed.Slots()
+	err := answer(ctx, feed, req, bounds{pageRowsMax / n, heldBytesMax / n, uint64(behindMax / n)}, out)
+	if errors.Is(err, store.ErrCursorGone) {
+		return ErrOvertaken
+	}
+	return err
+}
+
+func answer(ctx context.Context, feed *store.Feed, req *Request, share bounds, out changes.Output) error {
+	slots := make([]*slot, feed.Slots())
+	err := forEach(len(slots), func(i int) error {
+		slots[i] = &slot{req: req, share: share}
+		return slots[i].open(ctx, feed, i)
+	})
+	if err != nil {
+		return err
+	}
+	progress, position := &Progress{Slots: len(slots)}, store.Position{}
+	for _, s := range slots {
+		behind := s.at.Seq - s.seen.Seq
+		progress.Indexed += s.state.objects
+		progress.Behind += behind
+		if s.state.built && behind <= share.behind {
+			progress.SlotsReady++
+		}
+		position = append(position, s.at)
+	}
+	if progress.SlotsReady < len(slots) {
+		return out.Line(&Line{Type: Building, Progress: progress})
+	}
+	if err := forEach(len(slots), func(i int) error { return slots[i].start(ctx) }); err != nil {
+		return err
+	}
+	summary, err := merge(ctx, slots, req.limit, out)
+	if err != nil {
+		return err
+	}
+	summary.Position = position.String()
+	return out.Line(&Line{Type: End, Summary: &summary})
+}
+
+func forEach(slots int, fn func(slot int) error) error {
+	var g errgroup.Group
+	g.SetLimit(slotsAtOnce)
+	for i := range slots {
+		g.Go(func() error { return fn(i) })
+	}
+	return g.Wait()
+}
+
+func merge(ctx context.Context, slots []*slot, limit uint64, out changes.Output) (sum Summary, err error) {
+	for told := time.Now(); err == nil; {
+		var first *slot
+		for _, s := range slots {
+			if (len(s.found) > 0 || !s.ended) && (first == nil || s.next() < first.next()) {
+				first = s
+			}
+		}
+		switch {
+		case first == nil:
+			return sum, nil
+		case len(first.found) == 0 && time.Since(told) > beat:
+			err = errors.Join(out.Line(&Line{Type: Working}), out.Flush())
+			told = time.Now()
+		case len(first.found) == 0:
+			err = first.advance(ctx)
+		case limit > 0 && sum.Matches == limit:
+			sum.Truncated = true
+			return sum, nil
+		default:
+			err = out.Line(&Line{Type: Object, Match: &first.found[0]})
+			first.found = first.found[1:]
+			sum.Matches++
+		}
+	}
+	return sum, err
+}
