@@ -1,0 +1,167 @@
+package main
+
+import (
+	"bufio"
+	"cmp"
+	"errors"
+	"fmt"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"ashlar/s3gw/search"
+	"ashlar/tools/find"
+	"ashlar/tools/signed"
+)
+
+// findProgressEvery is how often a search that waits says how far the index is.
+const findProgressEvery = 5 * time.Second
+
+type findFlags struct {
+	where                endpointFlags
+	tags, metadata       []string
+	since, until         time.Time
+	asJSON, noWait       bool
+	start, stop, rebuild bool
+}
+
+func findCommand() *cobra.Command {
+	var o findFlags
+	cmd := &cobra.Command{
+		Use:   "find BUCKET",
+		Short: "Find objects by prefix, size, time, tag, metadata and storage class",
+		Example: `  ashlar find photos --tag project=apollo
+  ashlar find photos --prefix raw/ --min-size 100MB --until 90d
+  ashlar find photos --meta camera --storage-class STANDARD_IA --json`,
+		Long: `Find the current objects of a bucket that meet all conditions, in the order of their keys.
+
+The answer includes every write that was acknowledged before, and names the position
+of the change feed for which it is exact.
+
+The first search starts the bucket's index and waits for it. It is kept until --stop.
+Upgrade all gateways first: one of the first release refuses writes to an indexed bucket.`,
+		Args: exactArgs(1, "a bucket"),
+		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0]) },
+	}
+	f := cmd.Flags()
+	f.String("prefix", "", "only keys that begin with this")
+	f.String("min-size", "", "only objects of this `size` or more, such as 100MB")
+	f.String("max-size", "", "only objects of this `size` or less; 0 finds empty ones")
+	f.Var(momentFlag{&o.since}, "since", "only objects modified from this time on, or from that long ago")
+	f.Var(momentFlag{&o.until}, "until", "only objects modified before this time")
+	f.StringArrayVar(&o.tags, "tag", nil, "only objects with this tag, `NAME[=VALUE]`; may be repeated")
+	f.StringArrayVar(&o.metadata, "meta", nil, "only objects with this user metadata, `NAME[=VALUE]`; may be repeated")
+	f.String("storage-class", "", "only objects of this `class`")
+	f.String("after", "", "only keys behind this `key`")
+	f.Uint64("limit", 0, "print at most this many objects; 0 is all")
+	f.BoolVar(&o.asJSON, "json", false, "print lines of JSON")
+	f.BoolVar(&o.noWait, "no-wait", false, "fail while the index is being built")
+	f.BoolVar(&o.start, "start", false, "start the index, without a search")
+	f.BoolVar(&o.stop, "stop", false, "drop the index")
+	f.BoolVar(&o.rebuild, "rebuild", false, "drop the index and build it anew")
+	o.where.add(cmd)
+	return cmd
+}
+
+// conditions returns the parameters of the route, which have the names of the flags.
+func (o *findFlags) conditions(cmd *cobra.Command) (url.Values, error) {
+	q := url.Values{"tag": o.tags, "meta": o.metadata}
+	for _, name := range []string{"prefix", "min-size", "max-size", "storage-class", "after", "limit"} {
+		if f := cmd.Flag(name); f.Changed {
+			q.Set(name, f.Value.String())
+		}
+	}
+	for _, name := range []string{"min-size", "max-size"} {
+		if !q.Has(name) {
+			continue
+		}
+		var size int64
+		if err := (sizeFlag{&size}).Set(q.Get(name)); err != nil && strings.TrimSuffix(q.Get(name), "B") != "0" {
+			return nil, fmt.Errorf("--%s: %w", name, err)
+		}
+		q.Set(name, fmt.Sprint(size))
+	}
+	for name, t := range map[string]time.Time{"since": o.since, "until": o.until} {
+		if cmd.Flag(name).Changed {
+			q.Set(name, t.UTC().Format(time.RFC3339Nano))
+		}
+	}
+	return q, nil
+}
+
+func (o *findFlags) run(cmd *cobra.Command, arg string) error {
+	q, err := o.conditions(cmd)
+	if err != nil {
+		return withCode(exitUsage, err)
+	}
+	var action string
+	for name, given := range map[string]bool{"start": o.start, "stop": o.stop, "rebuild": o.rebuild} {
+		if given && (action != "" || q.Encode() != "") {
+			return withCode(exitUsage, errors.New("--start, --stop and --rebuild go neither together nor with conditions"))
+		} else if given {
+			action = name
+		}
+	}
+	c, bucket, err := o.where.bucketClient(arg)
+	if err != nil {
+		return err
+	}
+	if action != "" {
+		return setSearchIndex(cmd, c, bucket, action)
+	}
+	waited, err := o.print(cmd, c, bucket, q)
+	if signed.HasCode(err, "InvalidArgument") {
+		return withCode(exitUsage, err)
+	}
+	if waited || !find.NoIndex(err) { // an index that somebody has just stopped is not started again
+		return err
+	}
+	if err = setSearchIndex(cmd, c, bucket, "start"); err == nil {
+		_, err = o.print(cmd, c, bucket, q)
+	}
+	return err
+}
+
+func setSearchIndex(cmd *cobra.Command, c *signed.Client, bucket, action string) error {
+	if err := find.Set(cmd.Context(), c, bucket, action); err != nil {
+		return fmt.Errorf("%s the search index: %w", action, err)
+	}
+	fmt.Fprintf(cmd.ErrOrStderr(), "%s: %s\n", bucket, map[string]string{
+		"start":   "a search index is kept; `ashlar find " + bucket + " --stop` drops it",
+		"stop":    "the search index is dropped",
+		"rebuild": "the search index is being built anew",
+	}[action])
+	return nil
+}
+
+func (o *findFlags) print(cmd *cobra.Command, c *signed.Client, bucket string, q url.Values) (waited bool, err error) {
+	out := bufio.NewWriter(cmd.OutOrStdout())
+	var told time.Time
+	err = find.Search(cmd.Context(), c, bucket, q, func(l *search.Line) (err error) {
+		switch {
+		case l.Type == search.Building:
+			text := fmt.Sprintf("%s: the index is being built: %d objects read, %d changes behind, %d of %d slots ready", bucket, l.Indexed, l.Behind, l.SlotsReady, l.Slots)
+			if o.noWait {
+				return errors.New(text + "; search again later")
+			}
+			if time.Since(told) >= findProgressEvery {
+				told = time.Now()
+				fmt.Fprintln(cmd.ErrOrStderr(), text)
+			}
+		case o.asJSON:
+			_, err = fmt.Fprintln(out, find.JSON(l))
+		case l.Type == search.Object:
+			_, err = fmt.Fprintln(out, find.Text(l.Match))
+		default:
+			err = out.Flush()
+			fmt.Fprintf(cmd.ErrOrStderr(), "%d found as of position %s\n", l.Matches, l.Position)
+			if l.Truncated {
+				fmt.Fprintln(cmd.ErrOrStderr(), "more objects match: raise --limit, or give the last key to --after")
+			}
+		}
+		return err
+	})
+	return !told.IsZero(), cmp.Or(err, out.Flush())
+}
