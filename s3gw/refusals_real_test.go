@@ -175,7 +175,7 @@ func (w *world) call(rt *route) testCall {
 		c.target += "=put&id=0123456789abcdef0123456789abcdef"
 	case "PutBucketReads":
 		c.target += "=none"
-	case "SetBucketChanges":
+	case "SetBucketChanges", "SetBucketSearch":
 		c.target += "=start"
 	}
 	return c

@@ -7,6 +7,7 @@ import (
 	"ashlar/s3gw/changes"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3"
+	"ashlar/s3gw/search"
 )
 
 // target says what a request names.
@@ -123,6 +124,8 @@ var routes = []route{
 	{op: "PutBucketReads", need: "ashlar:PutBucketReads", method: "PUT", on: onBucket, sub: subReads, serve: putBucketReads},
 	{op: "SetBucketChanges", need: "ashlar:SetBucketChanges", method: "POST", on: onBucket, sub: changes.Subresource, serve: setChanges},
 	{op: "GetBucketChanges", need: "ashlar:GetBucketChanges", method: "GET", on: onBucket, sub: changes.Subresource, serve: getChanges},
+	{op: "SetBucketSearch", need: "ashlar:SetBucketSearch", method: "POST", on: onBucket, sub: search.Subresource, serve: setSearch},
+	{op: "SearchBucket", need: "ashlar:SearchBucket", method: "GET", on: onBucket, sub: search.Subresource, serve: searchBucket},
 
 	{op: "ListTagsForResource", need: "s3:ListTagsForResource", method: "GET", on: onTags, serve: listResourceTags},
 	{op: "TagResource", need: "s3:TagResource", method: "POST", on: onTags, body: xmlBody, serve: tagResource},
@@ -160,6 +163,7 @@ var subresources = nameSet(`abac accelerate acl analytics annotation annotations
 	metadataInventoryTable metadataJournalTable metadataTable metrics notification object-lock ownershipControls policy
 	policyStatus publicAccessBlock renameObject replication requestPayment restore retention select session tagging torrent
 	uploadId uploads versioning versions website x-ashlar-changes x-ashlar-reads x-ashlar-trace
+	x-ashlar-search
 	x-ashlar-replica x-ashlar-replication-resync x-ashlar-replication-status x-ashlar-replication-verify`)
 
 // misspelled are the names that pick what is written or deleted, without regard to case: S3's are exact.

@@ -2,6 +2,7 @@ package s3gw
 
 import (
 	"ashlar/s3gw/replication/replicator"
+	"ashlar/s3gw/search"
 	"ashlar/s3gw/store"
 )
 
@@ -12,5 +13,6 @@ func (s *Server) feedWorkers(backend *store.Store, opt *Options) map[string]stor
 	}
 	return map[string]store.Worker{
 		replicator.Reader.Name: s.replicator.Work,
+		search.Reader.Name:     search.Keep,
 	}
 }

@@ -22,6 +22,7 @@ const judgedActions = `
 	s3:PutObjectLegalHold s3:PutObjectRetention s3:PutObjectTagging s3:PutObjectVersionAcl s3:PutObjectVersionTagging
 	s3:PutReplicationConfiguration s3:ReplicateDelete s3:ReplicateObject s3:TagResource s3:UntagResource
 	ashlar:GetBucketChanges ashlar:SetBucketChanges
+	ashlar:SearchBucket ashlar:SetBucketSearch
 	ashlar:GetBucketReads ashlar:PutBucketReads ashlar:TraceRequests ashlar:ViewConsole
 	ashlar:GetReplicationStatus ashlar:VerifyReplication
 	iam:AddClientIDToOpenIDConnectProvider iam:AddUserToGroup iam:AttachGroupPolicy iam:AttachRolePolicy iam:AttachUserPolicy

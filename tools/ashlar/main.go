@@ -39,6 +39,7 @@ func root() *cobra.Command {
 	cmd.AddCommand(daemonCommand(), placementCommand(), gatewayCommand(), devCommand(), statusCommand(),
 		diskCommand(), bucketCommand(), userCommand(), keyCommand(), policyCommand(), shardCommand(), backupCommand(), restoreCommand(), smartCommand(), gcCommand(), repairCommand(), durabilityCommand(), notifyCommand(), traceCommand(), inspectCommand(), bench.Command(), simCommand(), configCommand(), generateCommand(), versionCommand())
 	cmd.AddCommand(changesCommand(), replicationCommand())
+	cmd.AddCommand(findCommand())
 	refuseUnknown(cmd)
 	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return withCode(exitUsage, err) })
 	return cmd
