@@ -136,8 +136,8 @@ func (c *Client) Lines(ctx context.Context, bucket string, query url.Values, eac
 	if resp.Header.Get("Content-Type") != "application/x-ndjson" {
 		return fmt.Errorf("%s does not know this request: is it a gateway of Ashlar of this version?", c.Endpoint)
 	}
-	for in := bufio.NewReaderSize(resp.Body, lineBytesMax); ; silence.Reset(silenceMax) {
-		line, err := in.ReadSlice('\n')
+	for in := bufio.NewReaderSize(resp.Body, 64<<10); ; silence.Reset(silenceMax) {
+		line, err := readLine(in)
 		if err == io.EOF && len(line) == 0 {
 			return nil
 		}
@@ -149,4 +149,18 @@ func (c *Client) Lines(ctx context.Context, bucket string, query url.Values, eac
 			return err
 		}
 	}
+}
+
+// readLine copies only a line that is longer than the buffer.
+func readLine(in *bufio.Reader) ([]byte, error) {
+	var long []byte
+	line, err := in.ReadSlice('\n')
+	for err == bufio.ErrBufferFull && len(long) < lineBytesMax {
+		long = append(long, line...)
+		line, err = in.ReadSlice('\n')
+	}
+	if long != nil {
+		line = append(long, line...)
+	}
+	return line, err
 }
