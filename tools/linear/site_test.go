@@ -32,6 +32,10 @@ type site struct {
 	replay  replay
 }
 
+func clientOf(p *dev.Processes) *signed.Client {
+	return &signed.Client{Endpoint: p.S3(), Keys: signed.Keys{AccessKey: p.Config().AccessKey, SecretKey: p.Config().SecretKey, Region: region}}
+}
+
 type versionName struct{ key, id string }
 
 // replay is a map that knows nothing but the feed.

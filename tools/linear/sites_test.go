@@ -18,7 +18,6 @@ import (
 	"ashlar/daemon/wire"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
-	"ashlar/tools/signed"
 )
 
 var sitesDuration = flag.Duration("sites.duration", 15*time.Second, "how long TestTwoSites writes and breaks things")
@@ -53,8 +52,7 @@ func startSites(t *testing.T, tell func(*twoSites, meta.Store) meta.Store) *twoS
 			cfg.Hosts, cfg.Disks, cfg.Members = 1, 2, 1
 			cfg.ReplicateTo, cfg.DeleteVersions = "http://"+links[1-i].Addr().String(), true
 		})
-		keys := signed.Keys{AccessKey: p.Config().AccessKey, SecretKey: p.Config().SecretKey, Region: region}
-		s := &site{Processes: p, link: links[i], client: &signed.Client{Endpoint: p.S3(), Keys: keys}, nemesis: NewNemesis(p, r.seed+uint64(i), t.Logf)}
+		s := &site{Processes: p, link: links[i], client: clientOf(p), nemesis: NewNemesis(p, r.seed+uint64(i), t.Logf)}
 		t.Cleanup(func() { s.nemesis.hosts.Close() })
 		go s.link.serve(p.Gateways())
 		if tell != nil && i == 0 {
