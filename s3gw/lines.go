@@ -5,12 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"sync/atomic"
 
 	"ashlar/s3gw/s3"
 )
 
 const (
-	// streamsMax bounds the answers in lines that one gateway gives at once.
+	// streamsMax bounds the answers in lines that one gateway gives at once, for each operation.
 	streamsMax = 64
 	// linesBatchBytes is how much is gathered before it is written.
 	linesBatchBytes = 64 << 10
@@ -30,9 +31,11 @@ type lines struct {
 // answerLines answers with what write gives. An answer may end early, so its last line must
 // say that it is complete.
 func (c *call) answerLines(write func(*lines) error) error {
-	defer c.s.streams.Add(-1)
-	if c.s.streams.Add(1) > streamsMax {
-		return &s3.Error{Code: s3.SlowDown, Message: "This gateway serves as many feeds and searches as it may. Try again, or ask another one.", RetryAfterSeconds: 1}
+	counter, _ := c.s.streams.LoadOrStore(c.route.op, new(atomic.Int64))
+	streams := counter.(*atomic.Int64)
+	defer streams.Add(-1)
+	if streams.Add(1) > streamsMax {
+		return &s3.Error{Code: s3.SlowDown, Message: "This gateway serves as many requests of this kind as it may. Try again, or ask another one.", RetryAfterSeconds: 1}
 	}
 	l := &lines{c: c}
 	l.encoder = json.NewEncoder(&l.buf)

@@ -41,6 +41,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -234,7 +235,7 @@ type Server struct {
 	ready    func() bool
 	stopping atomic.Bool
 	inflight atomic.Int64
-	streams  atomic.Int64 // answers in lines
+	streams  sync.Map // by operation, an *atomic.Int64 of the answers in lines
 	idSeed   uint64
 	idNext   atomic.Uint64
 }

@@ -189,12 +189,15 @@ func TestSnapshotWhileRowsChange(t *testing.T) {
 		}
 	}
 	got = append(got, r.drain(t, s)...)
-	if !slices.Equal(keysOf(got), keys) || slices.ContainsFunc(got, func(o Object) bool { return o.Bytes > 0 }) || s.undoBytes != 0 {
-		t.Errorf("%d keys of %d, or newer ones; %d bytes remembered", len(got), n, s.undoBytes)
+	if !slices.Equal(keysOf(got), keys) || slices.ContainsFunc(got, func(o Object) bool { return o.Bytes > 0 }) || r.undoBytes.Load() != 0 {
+		t.Errorf("%d keys of %d, or newer ones; %d bytes remembered", len(got), n, r.undoBytes.Load())
 	}
 	if got := keysOf(r.drain(t, f.Snapshot(0, at, "010", "0106"))); !slices.Equal(got, keys[107:110]) {
 		t.Errorf("a range: %v", got)
 	}
+	r.undoBytes.Add(undoBytesAll)
+	_, err = f.Snapshot(0, at, "", "").Next(r.ctx)
+	want(t, err, ErrCursorGone)
 }
 
 func TestCursorIsGone(t *testing.T) {

@@ -18,9 +18,9 @@ const (
 	trimLeaseName = "feed trim"
 	// trimRows is how many rows one transaction deletes.
 	trimRows = 1000
-	// trimGrace is how long a change is kept that a reader is done with: a query that began
-	// before may need it.
-	trimGrace = time.Minute
+	// trimGrace is the age up to which a change is kept though its reader is done with it: a
+	// query that began before may need it.
+	trimGrace = 15 * time.Minute
 )
 
 func (s *Store) runTrim(ctx context.Context, shard ashlar.ShardID) {

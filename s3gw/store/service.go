@@ -72,6 +72,8 @@ type Store struct {
 	id      [16]byte // names this Store in leases
 	trouble trouble
 
+	undoBytes atomic.Int64 // of all snapshots
+
 	queues   queues
 	queueMax int64
 

@@ -6,6 +6,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"runtime"
+	"sync/atomic"
 
 	"google.golang.org/protobuf/proto"
 
@@ -16,8 +18,11 @@ import (
 const (
 	// snapshotRows is how many rows or changes a snapshot reads at once.
 	snapshotRows = 2000
-	// undoBytesMax bounds what a snapshot remembers of rows that changed ahead of it;
-	// undoRowBytes is about what one costs beside its key and value.
+	// undoBytesMax bounds what a snapshot remembers of rows that changed ahead of it. While
+	// all of a Store have undoBytesAll, none gets more than undoBytesMin. undoRowBytes is about
+	// what a row costs beside its key and value.
+	undoBytesAll = 1 << 30
+	undoBytesMin = 1 << 20
 	undoBytesMax = 256 << 20
 	undoRowBytes = 100
 )
@@ -33,13 +38,15 @@ type Snapshot struct {
 	// undo holds, by row key, what rows that have changed were at the cursor: nil if absent.
 	undo      map[string][]byte
 	order     keyHeap // the keys of undo
-	undoBytes int
+	undoBytes *atomic.Int64
 }
 
 // Snapshot begins one of the keys that have the prefix and are greater than after.
 func (f *Feed) Snapshot(slot int, at Cursor, prefix, after string) *Snapshot {
 	sl := f.b.slot(slot)
 	s := &Snapshot{f: f, sl: sl, seen: at, undo: map[string][]byte{}, start: append(sl.Header(row.KindObject), prefix...)}
+	s.undoBytes = new(atomic.Int64)
+	runtime.AddCleanup(s, func(left *atomic.Int64) { f.s.undoBytes.Add(-left.Load()) }, s.undoBytes) // it need not be read to its end
 	s.end = row.Successor(s.start)
 	if after != "" && after >= prefix {
 		s.start = append(append(sl.Header(row.KindObject), after...), 1)
@@ -100,7 +107,7 @@ func (s *Snapshot) takeBack(page meta.ScanPage) []meta.Row {
 		}
 		heap.Pop(&s.order)
 		delete(s.undo, key)
-		s.undoBytes -= undoRowBytes + len(key) + len(value)
+		s.account(-undoRowBytes - len(key) - len(value))
 	}
 	s.start = page.Next
 	return append(rows, live...)
@@ -120,8 +127,8 @@ func (s *Snapshot) catchUp(ctx context.Context) error {
 			}
 			s.seen.Seq++
 		}
-		if s.undoBytes > undoBytesMax {
-			return fmt.Errorf("%w: more than %d MiB of rows changed during the snapshot", ErrCursorGone, undoBytesMax>>20)
+		if own := s.undoBytes.Load(); own > undoBytesMax || own > undoBytesMin && s.f.s.undoBytes.Load() > undoBytesAll {
+			return fmt.Errorf("%w: %d MiB of rows changed during the snapshot", ErrCursorGone, own>>20)
 		}
 	}
 	return nil
@@ -160,7 +167,12 @@ func (s *Snapshot) remember(key string, m *row.Object, latest bool, value []byte
 	name := string(at)
 	s.undo[name] = value
 	heap.Push(&s.order, name)
-	s.undoBytes += undoRowBytes + len(name) + len(value)
+	s.account(undoRowBytes + len(name) + len(value))
+}
+
+func (s *Snapshot) account(bytes int) {
+	s.undoBytes.Add(int64(bytes))
+	s.f.s.undoBytes.Add(int64(bytes))
 }
 
 type keyHeap []string

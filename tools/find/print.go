@@ -6,10 +6,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf16"
-	"unicode/utf8"
 
 	"ashlar/s3gw/search"
+	"ashlar/tools/signed"
 )
 
 // Text is a match as one line for people.
@@ -28,15 +27,5 @@ func plain(text string) string {
 // JSON is a line for programs. It escapes the control characters, too, that JSON allows.
 func JSON(l *search.Line) string {
 	text, _ := json.Marshal(l) // it was decoded from JSON
-	out := make([]byte, 0, len(text))
-	for _, r := range string(text) {
-		if strconv.IsPrint(r) {
-			out = utf8.AppendRune(out, r)
-			continue
-		}
-		for _, unit := range utf16.AppendRune(nil, r) {
-			out = fmt.Appendf(out, `\u%04x`, unit)
-		}
-	}
-	return string(out)
+	return string(signed.Printable(text))
 }

@@ -122,7 +122,7 @@ func (c *Client) send(ctx context.Context, method, bucket string, query url.Valu
 }
 
 // Lines sends a GET and calls each with every whole line of the answer, newline included.
-// The line is valid during the call only.
+// The line is Printable, and valid during the call only.
 func (c *Client) Lines(ctx context.Context, bucket string, query url.Values, each func([]byte) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -145,7 +145,7 @@ func (c *Client) Lines(ctx context.Context, bucket string, query url.Values, eac
 			return broken{fmt.Errorf("the answer of %s broke off: %w", c.Endpoint, err)}
 		}
 		silence.Stop() // the caller may take long
-		if err := each(line); err != nil {
+		if err := each(Printable(line)); err != nil {
 			return err
 		}
 	}
