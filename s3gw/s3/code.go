@@ -29,6 +29,8 @@ const (
 	IDPCommunicationError
 	IllegalLocationConstraintException
 	IllegalVersioningConfigurationException
+	IDMismatch
+	InvalidS3DestinationBucket
 	IncompleteBody
 	InvalidAccessKeyID
 	InvalidAction
@@ -105,6 +107,7 @@ const (
 	SignatureDoesNotMatch
 	SlowDown
 	Throttling
+	TooManyConfigurations
 	UnexpectedContent
 	UnresolvableGrantByEmailAddress
 	ValidationError
@@ -199,6 +202,12 @@ var codes = [...]codeInfo{
 	RequestTimeout:               {"RequestTimeout", 400, "Your socket connection to the server was not read from or written to within the timeout period. Idle connections will be closed."},
 	InvalidBucketOwnerAWSAccountID: {"InvalidBucketOwnerAWSAccountID", 400,
 		"The value of the expected bucket owner parameter must be an AWS Account ID..."},
+	IDMismatch: {"IdMismatch", 400,
+		"The id of the request differs from that of the document."},
+	InvalidS3DestinationBucket: {"InvalidS3DestinationBucket", 400,
+		"The destination bucket cannot be used."},
+	TooManyConfigurations: {"TooManyConfigurations", 400,
+		"The bucket has as many configurations as it may have."},
 	NoSuchConfiguration: {"NoSuchConfiguration", 404,
 		"The specified configuration does not exist."},
 	InvalidBucketACLWithBlockPublicAccessError: {"InvalidBucketAclWithBlockPublicAccessError", 400,
