@@ -1,7 +1,6 @@
 package s3gw
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
@@ -172,11 +171,9 @@ func (l *accessLog) deliver(ctx context.Context, at bookOf, b *book) error {
 	if target.Owner != source.Owner || !l.s.mayDeliver(source, target, key) {
 		return s3.E(s3.AccessDenied, errNoDelivery.Error())
 	}
-	size := uint64(len(b.lines))
-	_, err = l.s.backend.PutObject(ctx, &store.PutRequest{
+	return l.s.putDelivered(ctx, &store.PutRequest{
 		Bucket: target.Name, Key: key, Owner: target.Owner, Attributes: store.Attributes{ContentType: "text/plain"},
-	}, newCopyBody(bytes.NewReader(b.lines), size, s3.AlgorithmOf(store.CRC64NVME)))
-	return err
+	}, b.lines)
 }
 
 // logKey is a new key for a log of source.

@@ -84,15 +84,7 @@ func (c *call) checkLogTarget(l *s3.Logging) error {
 
 // mayDeliver reports whether a log of source may be put under a key of target.
 func (s *Server) mayDeliver(source, target *access, key string) bool {
-	values := map[string]string{
-		"aws:sourcearn": s3ARN + source.Name, "aws:sourceaccount": s.accountID(source.Owner), "aws:principalisawsservice": "true",
-		"aws:principalservicename": logService, "aws:principalservicenameslist": logService, "aws:securetransport": "true", "aws:requestedregion": s.region,
-	}
-	q := policy.Request{
-		Principal: policy.Principal{ARNs: []string{logService}}, Action: "s3:PutObject", Resource: s3ARN + target.Name + "/" + key,
-		Values: func(name string) []string { return only(values[name]) },
-	}
-	switch target.policy.Evaluate(&q) {
+	switch target.policy.Evaluate(s.deliveryRequest(logService, &source.Bucket, target, key, nil)) {
 	case policy.Allow:
 		return true
 	case policy.Deny:
