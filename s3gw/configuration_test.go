@@ -82,7 +82,7 @@ func TestEmptyDocuments(t *testing.T) {
 func TestNobodyHasConfigured(t *testing.T) {
 	t.Parallel()
 	g := startReal(t, "bucket")
-	for _, sub := range []string{"analytics", "metrics", "inventory", "intelligent-tiering"} {
+	for _, sub := range []string{"analytics", "metrics", "intelligent-tiering"} {
 		if got := g.do(t, testCall{method: "GET", target: "/bucket?" + sub}).want(t, 200, ""); !strings.Contains(got.body, "<IsTruncated>false</IsTruncated>") || strings.Contains(got.body, "<Id>") {
 			t.Error(got.body)
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"ashlar/placement/health"
+	"ashlar/s3gw/inventory"
 	"ashlar/s3gw/store"
 	"ashlar/systemd/metrics/metricstest"
 )
@@ -25,6 +26,7 @@ func TestManualNamesEveryMetric(t *testing.T) {
 		}
 	}
 	reg := prometheus.NewRegistry()
+	inventory.NewMetrics(reg)
 	newMetrics(reg).observe("GetObject", "OK", time.Second)
 	reg.MustRegister(storeMetrics(s)...)
 	reg.MustRegister(queueMetrics(s, "lake")...)

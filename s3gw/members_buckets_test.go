@@ -61,7 +61,10 @@ var bucketFates = map[string]fates{
 	"PutBucketRequestPayment":            {"RequestPaymentConfiguration": kept("GetBucketRequestPayment")},
 	"PutBucketAbac":                      {"AbacStatus": kept("GetBucketAbac")},
 	"DeleteBucketAnalyticsConfiguration": {"Id": harmless(noneIsThere)}, "ListBucketAnalyticsConfigurations": {"ContinuationToken": harmless(noneIsThere)},
-	"DeleteBucketInventoryConfiguration": {"Id": harmless(noneIsThere)}, "ListBucketInventoryConfigurations": {"ContinuationToken": harmless(noneIsThere)},
+	"DeleteBucketInventoryConfiguration": {"Id": judged("TestInventoryConfigurations")}, "ListBucketInventoryConfigurations": {"ContinuationToken": refused("InvalidArgument")},
+	"PutBucketInventoryConfiguration": {
+		"Id": judged("TestInventoryRefusals"), "InventoryConfiguration": judged("TestInventoryConfigurations"),
+	},
 	"DeleteBucketMetricsConfiguration": {"Id": harmless(noneIsThere)}, "ListBucketMetricsConfigurations": {"ContinuationToken": harmless(noneIsThere)},
 	"DeleteBucketIntelligentTieringConfiguration": {"Id": harmless(noneIsThere)}, "ListBucketIntelligentTieringConfigurations": {"ContinuationToken": harmless(noneIsThere)},
 	"PutBucketLogging": {"BucketLoggingStatus": kept("GetBucketLogging"), "BucketLoggingStatus.LoggingEnabled.TargetGrants": refused("NotImplemented")},
@@ -137,6 +140,9 @@ var samples = map[string]func(t *testing.T, g *gateway) []any{
 	},
 	"PutBucketNotificationConfiguration": func(*testing.T, *gateway) []any {
 		return []any{&awss3.PutBucketNotificationConfigurationInput{Bucket: aws.String("bucket"), NotificationConfiguration: &types.NotificationConfiguration{}}}
+	},
+	"PutBucketInventoryConfiguration": func(*testing.T, *gateway) []any {
+		return []any{inventorySample("id")}
 	},
 	"PutBucketLogging": func(*testing.T, *gateway) []any {
 		return []any{&awss3.PutBucketLoggingInput{Bucket: aws.String("bucket"), BucketLoggingStatus: &types.BucketLoggingStatus{LoggingEnabled: &types.LoggingEnabled{

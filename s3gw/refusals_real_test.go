@@ -122,6 +122,8 @@ func (w *world) unchanged(t *testing.T, do func()) {
 
 // documents are good bodies of the routes that take one.
 var documents = map[string]string{
+	"PutBucketInventoryConfiguration": inventoryDocument("bucket"),
+
 	"CreateBucket":               "<CreateBucketConfiguration/>",
 	"DeleteObjects":              "<Delete><Object><Key>none</Key></Object></Delete>",
 	"PutBucketAcl":               ownerACL,
@@ -173,6 +175,8 @@ func (w *world) call(rt *route) testCall {
 		c.headers["X-Amz-Object-Attributes"] = "ETag"
 	case "PutReplica":
 		c.target += "=put&id=0123456789abcdef0123456789abcdef"
+	case "PutBucketInventoryConfiguration":
+		c.target += "&id=list"
 	case "PutBucketReads":
 		c.target += "=none"
 	case "SetBucketChanges", "SetBucketSearch":

@@ -1,6 +1,7 @@
 package s3gw
 
 import (
+	"ashlar/s3gw/inventory"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/search"
 	"ashlar/s3gw/store"
@@ -12,6 +13,7 @@ func (s *Server) feedWorkers(backend *store.Store, opt *Options) map[string]stor
 		opt.Metrics.MustRegister(s.replicator)
 	}
 	return map[string]store.Worker{
+		inventory.Reader.Name:  s.inventoryReporter(opt).Work,
 		replicator.Reader.Name: s.replicator.Work,
 		search.Reader.Name:     search.Keep,
 	}
