@@ -46,6 +46,7 @@ func (s *suite) checkAWS() {
 	s.check("s3 rm --recursive of the files", s.awsEmpty(url, len(s.files)))
 	s.awsExample(url)
 	s.awsSmall(bucket)
+	s.awsInventory(bucket)
 	s.awsSync(url)
 	_, err = s.s3("rb", url)
 	s.check("s3 rb", err)

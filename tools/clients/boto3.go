@@ -43,4 +43,5 @@ func (s *suite) checkBoto3() {
 		arguments = append(arguments, f.path)
 	}
 	s.checksOf(nil, python, arguments...)
+	s.boto3Inventory(python)
 }
