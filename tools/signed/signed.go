@@ -17,9 +17,6 @@ import (
 	"net/url"
 	"strings"
 	"time"
-
-	"github.com/aws/aws-sdk-go-v2/aws"
-	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 )
 
 const (
@@ -27,8 +24,6 @@ const (
 	silenceMax = time.Minute
 	// lineBytesMax bounds a line: one change may delete a hundred versions.
 	lineBytesMax = 16 << 20
-
-	emptySHA256 = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
 )
 
 // Keys are those that requests are signed with.
@@ -36,19 +31,7 @@ type Keys struct{ AccessKey, SecretKey, Token, Region string }
 
 // Request returns a signed request without a body. The bucket is empty for the service.
 func (k Keys) Request(ctx context.Context, method, gateway, bucket string, query url.Values) (*http.Request, error) {
-	target, err := url.Parse(gateway)
-	if err != nil || target.Host == "" || target.Scheme != "http" && target.Scheme != "https" {
-		return nil, fmt.Errorf("%q is no address of a gateway: want http://HOST:PORT or https://HOST", gateway)
-	}
-	target.Path, target.RawPath, target.RawQuery = "/"+bucket, "/"+url.PathEscape(bucket), query.Encode()
-	r, err := http.NewRequestWithContext(ctx, method, target.String(), nil)
-	if err != nil {
-		return nil, err
-	}
-	r.Header.Set("X-Amz-Content-Sha256", emptySHA256)
-	keys := aws.Credentials{AccessKeyID: k.AccessKey, SecretAccessKey: k.SecretKey, SessionToken: k.Token}
-	plain := func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true }
-	return r, v4.NewSigner().SignHTTP(ctx, keys, r, emptySHA256, "s3", k.Region, time.Now(), plain)
+	return k.sign(ctx, gateway, Call{Method: method, Bucket: bucket, Query: query})
 }
 
 // Error is what a gateway refused with.
@@ -63,7 +46,8 @@ func (e *Error) Error() string { return strings.TrimSuffix(e.Code+": "+e.Message
 func ErrorOf(resp *http.Response) *Error {
 	e := &Error{Status: resp.StatusCode}
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<20)) // what came is what we can tell
-	if xml.Unmarshal(text, e) != nil || e.Code == "" {
+	// A key with control characters ends the parsing, but only behind the code.
+	if _ = xml.Unmarshal(text, e); e.Code == "" {
 		e.Code = resp.Status
 	}
 	return e
@@ -98,15 +82,16 @@ type Client struct {
 func (c *Client) Do(ctx context.Context, method, bucket string, query url.Values) error {
 	ctx, cancel := context.WithTimeout(ctx, silenceMax)
 	defer cancel()
-	resp, err := c.send(ctx, method, bucket, query)
+	resp, err := c.Send(ctx, Call{Method: method, Bucket: bucket, Query: query})
 	if err != nil {
 		return err
 	}
 	return resp.Body.Close()
 }
 
-func (c *Client) send(ctx context.Context, method, bucket string, query url.Values) (*http.Response, error) {
-	r, err := c.Request(ctx, method, c.Endpoint, bucket, query)
+// Send returns an answer of success, whose body the caller closes. Only ctx bounds it.
+func (c *Client) Send(ctx context.Context, call Call) (*http.Response, error) {
+	r, err := c.sign(ctx, c.Endpoint, call)
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +101,7 @@ func (c *Client) send(ctx context.Context, method, bucket string, query url.Valu
 	}
 	if resp.StatusCode/100 != 2 {
 		defer resp.Body.Close()
-		return nil, fmt.Errorf("bucket %s: %w", bucket, ErrorOf(resp))
+		return nil, fmt.Errorf("bucket %s: %w", call.Bucket, ErrorOf(resp))
 	}
 	return resp, nil
 }
@@ -128,7 +113,7 @@ func (c *Client) Lines(ctx context.Context, bucket string, query url.Values, eac
 	defer cancel(nil)
 	silence := time.AfterFunc(silenceMax, func() { cancel(fmt.Errorf("silent for %v", silenceMax)) })
 	defer silence.Stop()
-	resp, err := c.send(ctx, http.MethodGet, bucket, query)
+	resp, err := c.Send(ctx, Call{Method: http.MethodGet, Bucket: bucket, Query: query})
 	if err != nil {
 		return err
 	}
