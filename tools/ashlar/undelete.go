@@ -1,0 +1,120 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"ashlar/tools/undelete"
+)
+
+type undeleteFlags struct {
+	undelete.Options
+	where  endpointFlags
+	asJSON bool
+}
+
+func undeleteCommand() *cobra.Command {
+	var o undeleteFlags
+	cmd := &cobra.Command{
+		Use:   "undelete BUCKET --since TIME",
+		Short: "Bring back what was deleted or overwritten in a bucket with versions",
+		Example: `  ashlar undelete photos --prefix trips/ --since 2h --dry-run
+  ashlar undelete photos --since 2h --until 1h --overwrites --actor backup`,
+		Long: `Bring back what was deleted or overwritten in a bucket with versions.
+
+It removes the delete markers of that time. With --overwrites it also copies the
+earlier version on top of what was written then. It destroys no content, skips keys
+that were changed again afterwards, and can be run again.
+
+--actor and --gateway need the history that "ashlar changes BUCKET --start" records.`,
+		Args: exactArgs(1, "a bucket"),
+		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0]) },
+	}
+	f := cmd.Flags()
+	f.StringVar(&o.Changes.Prefix, "prefix", "", "only keys that begin with this")
+	f.Var(momentFlag{&o.Changes.Since}, "since", "undo changes from this time on, or from that long ago")
+	f.Var(momentFlag{&o.Changes.Until}, "until", "only changes before this time (default now)")
+	f.StringVar(&o.Changes.Actor, "actor", "", "only changes by this user or session, by `name` or ARN; root for an account's own key")
+	f.StringVar(&o.Changes.Gateway, "gateway", "", "only changes through the gateway of this `name`")
+	f.BoolVar(&o.Overwrites, "overwrites", false, "undo overwrites too")
+	f.BoolVar(&o.DryRun, "dry-run", false, "say what would be done, and change nothing")
+	f.BoolVar(&o.asJSON, "json", false, "print a line of JSON for each key, and one with the sums")
+	o.where.add(cmd)
+	return cmd
+}
+
+func (o *undeleteFlags) check(cmd *cobra.Command) error {
+	c, given := &o.Changes, cmd.Flags().Changed
+	switch {
+	case c.Since.IsZero():
+		return errors.New("--since is missing: say from when on changes are undone, such as --since 2h")
+	case !c.Since.Before(c.Until):
+		return fmt.Errorf("--since is %s: want a time in the past and before --until", c.Since.Format(time.RFC3339))
+	case given("actor") && c.Actor == "", given("gateway") && c.Gateway == "":
+		return errors.New("--actor or --gateway is empty: give a name, or leave the flag out to undo everybody's changes")
+	}
+	return c.Check()
+}
+
+func (o *undeleteFlags) run(cmd *cobra.Command, arg string) error {
+	if now := time.Now(); o.Changes.Until.IsZero() || o.Changes.Until.After(now) {
+		o.Changes.Until = now // what is written during the run stays
+	}
+	if err := o.check(cmd); err != nil {
+		return withCode(exitUsage, err)
+	}
+	c, bucket, err := o.where.bucketClient(arg)
+	if err != nil {
+		return err
+	}
+	o.Bucket = bucket
+	sums := map[string]int{undelete.Undeleted: 0, undelete.Reverted: 0, undelete.Skipped: 0, undelete.Failed: 0}
+	err = undelete.Run(cmd.Context(), c, o.Options, func(r undelete.Result) error {
+		sums[r.Type]++
+		return o.printResult(cmd.OutOrStdout(), r)
+	})
+	if errors.Is(err, undelete.ErrRefused) {
+		return withCode(exitRefused, err)
+	}
+	if err == nil {
+		err = o.printSums(cmd.OutOrStdout(), sums)
+	}
+	if n := sums[undelete.Failed]; err == nil && n > 0 {
+		err = fmt.Errorf("%d of the keys failed: remove the cause and run it again with --since %s --until %s",
+			n, o.Changes.Since.Format(time.RFC3339Nano), o.Changes.Until.Format(time.RFC3339Nano))
+	}
+	return err
+}
+
+func (o *undeleteFlags) printResult(out io.Writer, r undelete.Result) error {
+	if o.asJSON {
+		return json.NewEncoder(out).Encode(r)
+	}
+	what, detail := r.Type, r.Reason
+	if r.Version != "" {
+		detail = "version " + r.Version
+		if o.DryRun {
+			what = "would be " + what
+		}
+	}
+	_, err := fmt.Fprintf(out, "%s %q: %s\n", what, r.Key, detail)
+	return err
+}
+
+func (o *undeleteFlags) printSums(out io.Writer, sums map[string]int) error {
+	if o.asJSON {
+		return json.NewEncoder(out).Encode(map[string]any{"type": "end", "keys": sums, "dry_run": o.DryRun, "since": o.Changes.Since, "until": o.Changes.Until})
+	}
+	note := ""
+	if o.DryRun {
+		note = " (dry run: nothing was changed)"
+	}
+	_, err := fmt.Fprintf(out, "%s to %s: %d undeleted, %d reverted, %d skipped, %d failed%s\n", o.Changes.Since.Format(time.RFC3339), o.Changes.Until.Format(time.RFC3339),
+		sums[undelete.Undeleted], sums[undelete.Reverted], sums[undelete.Skipped], sums[undelete.Failed], note)
+	return err
+}
