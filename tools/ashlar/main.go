@@ -38,8 +38,7 @@ func root() *cobra.Command {
 	cmd.AddCommand(clusterCommand(), planCommand(), applyCommand(), movesCommand(), hostCommand(), rackCommand(), eventsCommand(), roomCommand())
 	cmd.AddCommand(daemonCommand(), placementCommand(), gatewayCommand(), devCommand(), statusCommand(),
 		diskCommand(), bucketCommand(), userCommand(), keyCommand(), policyCommand(), shardCommand(), backupCommand(), restoreCommand(), smartCommand(), gcCommand(), repairCommand(), durabilityCommand(), notifyCommand(), traceCommand(), inspectCommand(), bench.Command(), simCommand(), configCommand(), generateCommand(), versionCommand())
-	cmd.AddCommand(changesCommand(), replicationCommand())
-	cmd.AddCommand(findCommand())
+	cmd.AddCommand(changesCommand(), replicationCommand(), findCommand(), undeleteCommand())
 	refuseUnknown(cmd)
 	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return withCode(exitUsage, err) })
 	return cmd
