@@ -48,11 +48,12 @@ func (g inventoryGateway) Source(ctx context.Context, bucket string) (*inventory
 	if err != nil {
 		return nil, err
 	}
-	rec, err := g.s.backend.Access(ctx, bucket)
+	feed, err := g.s.backend.(Feeds).OpenFeed(ctx, bucket) // only Feeds run workers
 	if err != nil {
 		return nil, err
 	}
-	return &inventory.Source{Access: rec, OwnerEnforced: g.s.accesses.of(rec).ownership == s3.OwnerEnforced, Lifecycle: rules}, nil
+	rec := feed.Bucket()
+	return &inventory.Source{Access: rec, Feed: feed, OwnerEnforced: g.s.accesses.of(rec).ownership == s3.OwnerEnforced, Lifecycle: rules}, nil
 }
 
 func (g inventoryGateway) Deliver(ctx context.Context, source *inventory.Source, v *s3.Inventory, f inventory.File) error {

@@ -17,6 +17,8 @@ import (
 // Source is what the rows of a report need to know of their bucket.
 type Source struct {
 	store.Access
+	// Feed is opened anew: its snapshots follow the replication rules of that moment.
+	Feed *store.Feed
 	// OwnerEnforced says that the bucket's owner owns all objects, whatever their ACLs say.
 	OwnerEnforced bool
 	Lifecycle     *lifecycle.Config

@@ -82,12 +82,12 @@ func (r *Reporter) Turn(ctx context.Context, feed *store.Feed) (tried bool, err 
 		return false, fmt.Errorf("inventory: the schedule of bucket %s: %w", source.Name, err)
 	}
 	v := plan.next(list, started)
-	if v == nil || !r.writing.TryLock() { // who waited for the lock would hold back the feed
+	if v == nil || !r.writing.TryLock() { // waiting would hold back the feed
 		return false, nil
 	}
 	defer r.writing.Unlock()
 	log := r.Log.With("bucket", source.Name, "id", v.ID, "destination", v.Target)
-	switch rows, err := r.write(ctx, feed, at, source, v, started); {
+	switch rows, err := r.write(ctx, at, source, v, started); {
 	case ctx.Err() != nil, errors.Is(err, errWithdrawn):
 		return true, ctx.Err()
 	case err != nil:
@@ -130,15 +130,15 @@ func release(ctx context.Context, feed *store.Feed, at store.Position) (sub *sto
 	return sub, err
 }
 
-func (r *Reporter) write(ctx context.Context, feed *store.Feed, at store.Position, source *Source, v *s3.Inventory, started time.Time) (rows int, err error) {
+func (r *Reporter) write(ctx context.Context, at store.Position, source *Source, v *s3.Inventory, started time.Time) (rows int, err error) {
 	out, err := newReport(source, v, func(f File) error {
-		return persist(ctx, func() error { return r.deliver(ctx, feed, v, f) })
+		return persist(ctx, func() error { return r.deliver(ctx, source.Feed, v, f) })
 	})
 	if err != nil {
 		return 0, err
 	}
 	for slot, cursor := range at {
-		if err := drain(ctx, feed.Snapshot(slot, cursor, v.Prefix, ""), out); err != nil {
+		if err := drain(ctx, source.Feed.Snapshot(slot, cursor, v.Prefix, ""), out); err != nil {
 			return 0, err
 		}
 	}
