@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -137,10 +138,11 @@ func (w *shardWorkers) work(ctx context.Context, sl slot, reader string) error {
 	if err != nil {
 		return err
 	}
-	if worker := w.workers[reader]; worker != nil {
-		return worker(ctx, sub)
+	if worker := w.workers[reader]; worker == nil {
+		sleep(ctx, trimEvery)
+	} else if err := worker(ctx, sub); err != nil {
+		return fmt.Errorf("bucket %s: %w", sub.Feed.b.Name, err)
 	}
-	sleep(ctx, trimEvery)
 	return nil
 }
 

@@ -85,7 +85,7 @@ func (r *Replicator) Work(ctx context.Context, sub *store.Subscription) error {
 	s.mu.sub = sub
 	lanes, err := r.lanes(ctx, s, c, xxh3.Hash(setting))
 	if err != nil {
-		return fmt.Errorf("bucket %s: %w", name, err)
+		return err
 	}
 	r.slots.Store(s, nil)
 	defer r.slots.Delete(s)
@@ -95,7 +95,7 @@ func (r *Replicator) Work(ctx context.Context, sub *store.Subscription) error {
 	}
 	group.Go(func() error { return r.watch(ctx, name, setting, lanes) })
 	if err := group.Wait(); err != errReconfigured {
-		return fmt.Errorf("bucket %s: %w", name, err)
+		return err
 	}
 	return nil
 }
