@@ -37,6 +37,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"sync"
 )
 
 // Sizes of the format.
@@ -142,20 +143,23 @@ type sealer struct {
 	aead    cipher.AEAD
 	aad     []byte
 	index   uint64
-	ahead   []byte // content of the next package
-	out     []byte // what is left of the package under way
-	buf     [2][]byte
+	ahead   []byte    // content of the next package
+	out     []byte    // what is left of the package under way
+	buf     *packages // nil before the first read and after the last
 	flip    int
-	sealed  []byte
 	srcDone error
 }
+
+// packages is the memory of a sealer: each is sealed where its content was read to.
+type packages [2][fullBytes]byte
+
+// idlePackages has those of streams that ended well; the others are left to the collector.
+var idlePackages = sync.Pool{New: func() any { return new(packages) }}
 
 // NewSealer returns a reader of the stream of src's content. Its errors are
 // those of src.
 func NewSealer(src io.Reader, data Key, salt, aad []byte) io.Reader {
-	s := &sealer{src: src, aead: aead(streamKey(data, salt)), aad: aad, sealed: make([]byte, 0, fullBytes)}
-	s.buf[0], s.buf[1] = make([]byte, PackageBytes), make([]byte, PackageBytes)
-	return s
+	return &sealer{src: src, aead: aead(streamKey(data, salt)), aad: aad}
 }
 
 // fill reads the content of one package.
@@ -163,7 +167,10 @@ func (s *sealer) fill() ([]byte, error) {
 	if s.srcDone != nil {
 		return nil, s.srcDone
 	}
-	b := s.buf[s.flip]
+	if s.buf == nil {
+		s.buf = idlePackages.Get().(*packages)
+	}
+	b := s.buf[s.flip][:PackageBytes]
 	s.flip ^= 1
 	n := 0
 	for n < len(b) && s.srcDone == nil {
@@ -194,12 +201,15 @@ func (s *sealer) Read(p []byte) (int, error) {
 			return 0, err
 		}
 		n := nonce(s.index, len(next) == 0)
-		s.sealed = s.aead.Seal(s.sealed[:0], n[:], cur, s.aad)
-		s.out, s.ahead = s.sealed, next
+		s.out, s.ahead = s.aead.Seal(cur[:0], n[:], cur, s.aad), next
 		s.index++
 	}
 	n := copy(p, s.out)
 	s.out = s.out[n:]
+	if len(s.out) == 0 && len(s.ahead) == 0 {
+		idlePackages.Put(s.buf)
+		s.buf, s.out, s.ahead = nil, nil, nil
+	}
 	return n, nil
 }
 
@@ -227,36 +237,44 @@ type opener struct {
 	aead  cipher.AEAD
 	aad   []byte
 	span  Span
-	buf   []byte
+	buf   []byte // made when a package does not fit the caller's slice
 	plain []byte
 	err   error
 }
 
 // NewOpener returns the content of a span that src yields. It closes src.
 func NewOpener(src io.ReadCloser, span Span, data Key, salt, aad []byte) io.ReadCloser {
-	return &opener{src: src, aead: aead(streamKey(data, salt)), aad: aad, span: span, buf: make([]byte, min(span.Length, fullBytes))}
+	return &opener{src: src, aead: aead(streamKey(data, salt)), aad: aad, span: span}
 }
 
 func (o *opener) Close() error { return o.src.Close() }
 
 func (o *opener) Read(p []byte) (int, error) {
 	for len(o.plain) == 0 && o.err == nil {
-		o.err = o.next()
+		o.err = o.next(p)
 	}
 	if o.err != nil {
 		return 0, o.err
 	}
-	n := copy(p, o.plain)
+	n := copy(p, o.plain) // moves nothing if they were opened there
 	o.plain = o.plain[n:]
 	return n, nil
 }
 
-func (o *opener) next() error {
+// next opens one package, in p if it fits: then all of its content does too.
+func (o *opener) next(p []byte) error {
 	s := &o.span
 	if s.want == 0 {
 		return io.EOF
 	}
-	b := o.buf[:min(s.Length, fullBytes)]
+	size := int(min(s.Length, fullBytes))
+	if len(p) < size {
+		if o.buf == nil {
+			o.buf = make([]byte, size) // no later one is longer
+		}
+		p = o.buf
+	}
+	b := p[:size]
 	if _, err := io.ReadFull(o.src, b); err != nil {
 		if err == io.EOF {
 			err = io.ErrUnexpectedEOF

@@ -287,7 +287,7 @@ func (r *sealedReader) Read(p []byte) (int, error) {
 			return 0, err
 		}
 	}
-	n, err := r.cur.Read(p[:min(uint64(len(p)), r.n)])
+	n, err := r.cur.Read(p) // which yields r.n bytes at most
 	r.n -= uint64(n)
 	r.left -= uint64(n)
 	switch {
