@@ -352,7 +352,7 @@ func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.
 	}
 	h.repairs.Store(repairs)
 	h.coord = stripe.New(stripe.Config{
-		Local: h.id, Maps: h.place.Map, Dial: h.registry.Pieces, Missed: repairs.Add, Memory: memory, Log: h.log,
+		Local: h.id, Maps: h.place.Map, Dial: h.disksOf, Missed: repairs.Add, Memory: memory, Log: h.log,
 	})
 	h.Stripes = h.coord
 	h.serving.Store(h.coord)
@@ -383,6 +383,14 @@ func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.
 	h.wg.Go(func() { h.reportGarbage(run, worker) })
 	h.wg.Go(func() { worker.Run(run) })
 	return nil
+}
+
+// disksOf returns the disks of a host, its own without a way through the network.
+func (h *Host) disksOf(id ashlar.HostID) (wire.Pieces, error) {
+	if h.own && id == h.id {
+		return h.Pieces, nil
+	}
+	return h.registry.Pieces(id)
 }
 
 // missed queues a piece for repair. What comes before there is a queue is
