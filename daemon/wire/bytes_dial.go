@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"bytes"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -18,10 +19,10 @@ import (
 
 // Bounds of a connection pool to one host. Each connection keeps two buffers.
 const (
-	idleConnsMax  = 16
+	idleConnsMax  = 64
 	connsMax      = 256
 	streamsMax    = 1024
-	connBufBytes  = 64 * ashlar.KiB
+	connBufBytes  = 16 * ashlar.KiB
 	keepAliveEach = 15 * time.Second
 )
 
@@ -149,10 +150,16 @@ func (l *lent) takeBack() {
 // caller closes. The context must have a deadline.
 func (b *bytesConn) call(ctx context.Context, name string, m message, payload []byte) (*http.Response, error) {
 	head := encode(func(c *codec) { d := left(ctx); c.timeout(&d); m(c) }, 0)
+	if len(head)+len(payload) <= connBufBytes {
+		return b.send(ctx, name, inMemory(append(head, payload...)), int64(len(head)+len(payload)))
+	}
 	body := &lent{head: head, data: payload}
 	defer body.takeBack()
 	return b.send(ctx, name, body, int64(len(head)+len(payload)))
 }
+
+// inMemory is a body that the transport sends in one write with the header. It keeps b.
+func inMemory(b []byte) io.ReadCloser { return io.NopCloser(bytes.NewReader(b)) }
 
 func left(ctx context.Context) time.Duration {
 	end, ok := ctx.Deadline()
@@ -311,7 +318,15 @@ func (b *bytesConn) WriteStripes(ctx context.Context, req WriteRequest, body io.
 	if req.Bytes < 0 || req.Bytes > frameBytes {
 		header = append(header, "Expect", "100-continue") // one frame is not worth asking for
 	}
-	resp, err := b.send(ctx, callWrite, guard, framed.length(), header...)
+	payload := io.ReadCloser(guard)
+	if n := framed.length(); n >= 0 && n <= connBufBytes {
+		frames := make([]byte, n)
+		if _, err := io.ReadFull(framed, frames); err != nil {
+			return ashlar.Extent{}, err
+		}
+		payload = inMemory(frames)
+	}
+	resp, err := b.send(ctx, callWrite, payload, framed.length(), header...)
 	guard.takeBack() // the caller's body is its own again
 	if err == nil {
 		b.peer.seen(guard.sending, framed.got, nil)
@@ -385,7 +400,8 @@ type readStream struct {
 	body   io.ReadCloser
 	stop   context.CancelFunc
 	left   uint64
-	rec    *Recorder // nil once the trailer was read, or if nobody watches
+	ended  bool
+	rec    *Recorder // nil if nobody watches
 	resp   *http.Response
 }
 
@@ -401,8 +417,8 @@ func (r *readStream) Read(p []byte) (int, error) {
 		return 0, r.frames.err
 	}
 	r.left -= uint64(n)
-	if r.left == 0 || err != nil {
-		r.hear()
+	if (r.left == 0 || err != nil) && !r.ended {
+		r.end()
 	}
 	return n, err
 }
@@ -411,19 +427,16 @@ func (r *readStream) tooMany() error {
 	return ashlar.E(r.frames.op, "", ashlar.Internal, errors.New("more bytes than were asked for"))
 }
 
-// hear reads what the host tells behind the last frame: the consumer of the bytes
-// need not get there.
-func (r *readStream) hear() {
-	if r.rec == nil {
-		return
-	}
+// end reads what follows the last byte, for its consumer need not get there: the
+// connection serves another call only after the end of the answer.
+func (r *readStream) end() {
+	r.ended = true
 	var past [1]byte
 	if n, _ := r.frames.Read(past[:]); n > 0 {
 		r.frames.err = r.tooMany()
 	}
 	_, _ = r.body.Read(past[:]) // at the end of the answer the trailer is there
 	r.rec.hear(r.resp.Trailer)
-	r.rec = nil
 }
 
 // Close drops the connection unless the stream was read to its end.
