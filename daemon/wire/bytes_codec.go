@@ -40,6 +40,9 @@ func (c *codec) uint(v *uint64) {
 func integer[T ~uint8 | ~uint32 | ~uint64 | ~int64](c *codec, v *T) {
 	u := uint64(*v)
 	c.uint(&u)
+	if !c.reading {
+		return // other calls may be sending the same value
+	}
 	if *v = T(u); uint64(*v) != u {
 		*v = 0
 		c.fail()
