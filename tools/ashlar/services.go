@@ -24,14 +24,16 @@ func daemonCommand() *cobra.Command {
 
 // runDaemon tells the daemon, which knows no objects, who refers to stripes.
 func runDaemon(ctx context.Context, cfg daemon.Config, log *slog.Logger) error {
-	return daemon.Main(ctx, cfg, daemon.Options{Log: log, Version: version, Referee: func(m meta.Store) trash.Referee { return store.NewReferences(m) }})
+	return withHeapFloor(func() error {
+		return daemon.Main(ctx, cfg, daemon.Options{Log: log, Version: version, Referee: func(m meta.Store) trash.Referee { return store.NewReferences(m) }})
+	})
 }
 
 func gatewayCommand() *cobra.Command {
 	return serviceCommand("gateway", "Run an S3 gateway", func(ctx context.Context, cfg s3gw.Config, log *slog.Logger) error {
 		prometheus.MustRegister(metrics.Build("gateway", version))
 		cfg.Version = version
-		return s3gw.Main(ctx, cfg, log)
+		return withHeapFloor(func() error { return s3gw.Main(ctx, cfg, log) })
 	})
 }
 
