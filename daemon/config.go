@@ -62,6 +62,8 @@ type Config struct {
 	SmartDir string `toml:"smart-dir"`
 	// BufferBytes bounds the memory of bodies on their way. 0 means BufferBytesDefault.
 	BufferBytes int64 `toml:"buffer-bytes"`
+	// NoReadCache makes every read ask the disks, however often the same is read.
+	NoReadCache bool `toml:"no-read-cache"`
 	// MetadataCache bounds the memory in which blocks of the metadata are kept; what is
 	// being written takes up to twice as much again, at most 256 MiB. 0 means MetadataCacheDefault.
 	MetadataCache int64 `toml:"metadata-cache-bytes"`
@@ -94,6 +96,16 @@ const (
 	// orphanMin leaves room behind the longest upload. Test clusters may have less.
 	orphanMin = stripe.UploadMax + 2*time.Hour
 )
+
+// arrivalsAndCache divides a quarter of BufferBytes between arriving pieces, of which the
+// longest must still fit, and the cache of what is read often.
+func (c *Config) arrivalsAndCache() (arrivalsBytes, cacheBytes int64) {
+	both := c.BufferBytes / 4
+	if !c.NoReadCache {
+		cacheBytes = max(0, min(both/4, both-segment.RecordDataMax))
+	}
+	return both - cacheBytes, cacheBytes
+}
 
 // duration is a time.Duration that reads "15m" from TOML.
 type duration time.Duration

@@ -342,7 +342,8 @@ func reportShards(r *placement.Report, shards *replica.Host) {
 // assemble puts the rooms together, from the disks upwards.
 func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.Share) (err error) {
 	memory := stripe.NewMemory(pool, h.cfg.BufferBytes/2)
-	h.arrivals = pool.Share(h.cfg.BufferBytes / 4)
+	arrivalsBytes, cacheBytes := h.cfg.arrivalsAndCache()
+	h.arrivals = pool.Share(arrivalsBytes)
 	repairs, err := repair.Open(repair.Config{
 		Dir: filepath.Join(h.cfg.Dir, "repair"), Maps: h.place.Map, Dial: h.registry.Pieces,
 		Memory: rebuild, Busy: h.busy, Refers: h.refers(), Owner: h.ownerOf(), Log: h.log,
@@ -352,7 +353,7 @@ func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.
 	}
 	h.repairs.Store(repairs)
 	h.coord = stripe.New(stripe.Config{
-		Local: h.id, Maps: h.place.Map, Dial: h.disksOf, Missed: repairs.Add, Memory: memory, Log: h.log,
+		Local: h.id, Maps: h.place.Map, Dial: h.disksOf, Missed: repairs.Add, Memory: memory, Cache: pool.Share(cacheBytes), Log: h.log,
 	})
 	h.Stripes = h.coord
 	h.serving.Store(h.coord)

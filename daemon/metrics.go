@@ -45,6 +45,7 @@ var (
 	stalledDesc    = metrics.Gauge("ashlar_moves_stalled", "1 while something keeps the host from moving pieces, else 0.", "host")
 	uploadsDesc    = metrics.Gauge("ashlar_uploads_under_way", "Bodies that are written through the host now.", "host")
 	readsDesc      = metrics.Gauge("ashlar_reads_under_way", "Bodies that are read through the host now.", "host")
+	cachedDesc     = metrics.Counter("ashlar_read_cache_served_bytes_total", "Bytes of bodies that the host read from its cache instead of from disks.", "host")
 	ledDesc        = metrics.Gauge("ashlar_metadata_shards_led", "Metadata shards that the host leads.", "host")
 	stateSizeDesc  = metrics.Gauge("ashlar_state_dir_size_bytes", "Size of the volume of the state directory.", "host")
 	stateFreeDesc  = metrics.Gauge("ashlar_state_dir_free_bytes", "Free bytes on the volume of the state directory.", "host")
@@ -63,7 +64,7 @@ type collector struct{ h *Host }
 func (collector) Describe(ch chan<- *prometheus.Desc) {
 	metrics.Describe(ch, stateDesc, infoDesc, capacityDesc, usedDesc, writableDesc, displacedDesc, ioDesc, ioBytesDesc, ioErrorsDesc, corruptDesc,
 		lostDesc, scrubbedDesc, oldestDesc, badDesc, heatDesc, wearDesc, sectorsDesc, queuedDesc, repairedDesc, repairBadDesc, movedDesc,
-		movesLeftDesc, stalledDesc, uploadsDesc, readsDesc, ledDesc, stateSizeDesc, stateFreeDesc, stateLeastDesc)
+		movesLeftDesc, stalledDesc, uploadsDesc, readsDesc, cachedDesc, ledDesc, stateSizeDesc, stateFreeDesc, stateLeastDesc)
 }
 
 // Collect implements prometheus.Collector.
@@ -97,6 +98,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		uploads, reads := coord.UnderWay()
 		uploadsDesc.Send(ch, float64(uploads), name)
 		readsDesc.Send(ch, float64(reads), name)
+		cachedDesc.Send(ch, float64(coord.ServedFromCache()), name)
 	}
 }
 

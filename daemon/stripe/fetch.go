@@ -69,14 +69,18 @@ type fetch struct {
 
 // fetch reads and verifies one unit. It tries again under a newer map if the first was
 // stale, and once all disks were asked if there were too few pieces.
-// The window's buffers are drawn from the lease.
+// The window's buffers are drawn from the lease, or are the cache's.
 func (c *Coordinator) fetch(ctx context.Context, lease *buffer.Lease, u unit) (*window, error) {
 	refetched, searched := false, false
 	m, err := c.formed("stripe: read")
 	for err == nil {
+		if w := c.cache.get(u, m.Epoch); w != nil {
+			return w, nil
+		}
 		w, f, errRead := c.fetchOnce(ctx, m, lease, u)
 		switch {
 		case errRead == nil:
+			c.cache.offer(u, m.Epoch, w)
 		case f.stale && !refetched:
 			refetched = true
 			if newer := c.newer(ctx, m.Epoch); newer != nil {

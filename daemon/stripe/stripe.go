@@ -21,7 +21,8 @@
 // is rebuilt from the same columns of k others. Every byte that leaves was
 // verified by the disk's room and, between hosts, by the wire. With fewer than k good
 // pieces where the map says, every disk of the cluster is asked for others; if that does
-// not help it is Unavailable, never NotFound, never wrong bytes.
+// not help it is Unavailable, never NotFound, never wrong bytes. What is read often is
+// served from memory for some seconds (cache.go).
 //
 // Memory. All buffers come from one pool, in three shares (Memory). The order
 // in which they may be waited for, which is why copying an object from and to
@@ -124,7 +125,10 @@ type Config struct {
 	Missed func(Missed)
 	// Memory is required.
 	Memory *Memory
-	Log    *slog.Logger
+	// Cache is the memory for copies of what is read often; nobody waits for it. With nil
+	// every read asks the disks.
+	Cache *buffer.Share
+	Log   *slog.Logger
 
 	// PieceTimeout bounds one write of a piece, ReadTimeout one read,
 	// DeleteTimeout one delete. Zero means the default.
@@ -145,6 +149,7 @@ type Coordinator struct {
 	late  *lateness
 	slow  *slowness
 	find  *locate.Finder
+	cache *cache
 
 	streams streams
 	uploads uploads
@@ -170,7 +175,10 @@ func New(cfg Config) *Coordinator {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	return &Coordinator{cfg: cfg, ctx: ctx, stop: stop, sweep: make(chan struct{}, sweepsMax), late: newLateness(), slow: newSlowness(time.Now), find: locate.NewFinder(cfg.Maps, cfg.Dial)}
+	return &Coordinator{
+		cfg: cfg, ctx: ctx, stop: stop, sweep: make(chan struct{}, sweepsMax), late: newLateness(), slow: newSlowness(time.Now),
+		find: locate.NewFinder(cfg.Maps, cfg.Dial), cache: newCache(cfg.Cache, time.Now),
+	}
 }
 
 func orDefault[T comparable](v, def T) T {
@@ -197,6 +205,7 @@ func (c *Coordinator) Close(ctx context.Context) {
 	c.stop()
 	<-done
 	c.find.Close()
+	c.cache.close()
 }
 
 // background runs f, owned by the coordinator; false means it is closing.

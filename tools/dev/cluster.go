@@ -546,7 +546,7 @@ func hostConfig(cfg *Config, spec hostSpec, members []string, bytes, rpc string)
 	h := daemon.Config{
 		Name: spec.Name, Zone: spec.Zone, Rack: spec.Name, Dir: filepath.Join(cfg.hostDir(spec.Name), "state"),
 		Listen: bytes, ListenRPC: rpc, Placement: members, BufferBytes: hostBufferBytes, MetadataCache: cfg.MetadataCache,
-		ClaimBlank: true, FaultDir: cfg.faultDir(),
+		ClaimBlank: true, FaultDir: cfg.faultDir(), NoReadCache: !cfg.ReadCache,
 	}
 	if cfg.TrashGrace > 0 {
 		_ = h.TrashGrace.UnmarshalText([]byte(cfg.TrashGrace.String())) // a Duration always reads back

@@ -56,6 +56,9 @@ type Config struct {
 	DiskBytes int64
 	// MetadataCache bounds what each host remembers of its metadata, in bytes.
 	MetadataCache int64
+	// ReadCache lets hosts serve from memory what is read often. Without it every read
+	// shows what the disks have, which tests rely on.
+	ReadCache bool
 	// Devices, if given, are used instead of files: Zones × Hosts × Disks of
 	// them, in the order of the hosts.
 	Devices []string
