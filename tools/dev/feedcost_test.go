@@ -34,7 +34,7 @@ import (
 )
 
 var (
-	feedCostKeys   = flag.Int("feedcost.keys", 300, "keys in the bucket of TestFeedCost, 100 or more")
+	feedCostKeys   = flag.Int("feedcost.keys", 300, "keys in the bucket of TestFeedCost and TestInventoryCost, 100 or more")
 	feedCostPuts   = flag.Int("feedcost.puts", 32, "PUTs of 4 KiB in a turn of TestFeedCost")
 	feedCostRounds = flag.Int("feedcost.rounds", 2, "rounds of TestFeedCost, each a turn with the feed and one without")
 )
@@ -48,9 +48,8 @@ type feedCost struct {
 	keys   int
 }
 
-// TestFeedCost prints, with -v, what the feed and search cost. It judges the answers, not the
-// times. CPU is that of this process: the cluster of `ashlar bench keys`, and the client.
-func TestFeedCost(t *testing.T) {
+// startFeedCost starts a cluster with a full bucket.
+func startFeedCost(t *testing.T) (*feedCost, *s3.Client) {
 	if *feedCostKeys < feedCostTagged || *feedCostPuts < 1 || *feedCostRounds < 1 {
 		t.Fatalf("want -feedcost.keys of %d or more, and -feedcost.puts and -feedcost.rounds above 0", feedCostTagged)
 	}
@@ -63,6 +62,14 @@ func TestFeedCost(t *testing.T) {
 	makeBucket(t, sdk)
 	c := &feedCost{t, &signed.Client{Endpoint: endpoint, Keys: signed.Keys{AccessKey: cfg.AccessKey, SecretKey: cfg.SecretKey, Region: "us-east-1"}}, *feedCostKeys}
 	c.report(fmt.Sprintf("fill of %d empty objects", c.keys), func() { c.fill(cluster.inspect().meta) })
+	return c, sdk
+}
+
+// TestFeedCost prints, with -v, what the feed and search cost. It judges the answers, not the
+// times. CPU is that of this process: the cluster of `ashlar bench keys`, and the client.
+func TestFeedCost(t *testing.T) {
+	t.Parallel()
+	c, sdk := startFeedCost(t)
 	for i := range feedCostTagged {
 		_, err := sdk.PutObject(t.Context(), &s3.PutObjectInput{Bucket: new(bucketName), Key: new(c.key(i)), Tagging: new("rare=yes")})
 		c.must(err)
