@@ -16,7 +16,7 @@ import (
 
 func diskCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "disk", Short: "Look at the devices of this host, claim and replace them, and empty disks of the cluster"}
-	cmd.AddCommand(diskListCommand(), diskClaimCommand(), diskReplaceCommand(), diskUdevCommand(), diskDrainCommand())
+	cmd.AddCommand(diskListCommand(), diskClaimCommand(), diskLocateCommand(), diskReplaceCommand(), diskUdevCommand(), diskDrainCommand())
 	return cmd
 }
 

@@ -1,0 +1,62 @@
+package diskmgr
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"ashlar/diskmgr/probe"
+)
+
+// Light is the locate LED of a slot in an enclosure. It works after the drive was pulled.
+type Light struct{ file string }
+
+// LightOf finds the light of a drive in the sysfs below root. It goes by the serial number
+// in the label, since the path of a dead drive may be that of a healthy one by now.
+func LightOf(root, serial string) (Light, error) {
+	if serial == "" {
+		return Light{}, errors.New("its serial number is not known")
+	}
+	devices, err := probe.Devices(os.DirFS(root))
+	if err != nil {
+		return Light{}, err
+	}
+	var drive *probe.Device
+	for _, d := range devices {
+		if clip(d.Serial) != serial {
+			continue
+		}
+		if drive != nil && (d.WWN == "" || d.WWN != drive.WWN) { // else two paths to one drive
+			return Light{}, fmt.Errorf("both %s and %s have this serial number", drive.Path, d.Path)
+		}
+		drive = &d
+	}
+	if drive == nil {
+		return Light{}, errors.New("this machine sees no drive with that serial number")
+	}
+	links, err := filepath.Glob(filepath.Join(root, "sys/block", drive.Name, "device/enclosure_device*/locate"))
+	if err != nil || len(links) == 0 {
+		return Light{}, fmt.Errorf("%s is in no enclosure that the kernel's ses driver knows", drive.Path)
+	}
+	file, err := filepath.EvalSymlinks(links[0])
+	return Light{file}, err
+}
+
+// Set switches the light. It needs root.
+func (l Light) Set(on bool) error {
+	want := "0"
+	if on {
+		want = "1"
+	}
+	if err := os.WriteFile(l.file, []byte(want), 0o644); err != nil {
+		return err
+	}
+	// The kernel reports success whatever the enclosure answers; a read asks the enclosure.
+	got, err := os.ReadFile(l.file)
+	if err == nil && strings.TrimSpace(string(got)) != want {
+		err = errors.New("the enclosure ignored the request")
+	}
+	return err
+}
