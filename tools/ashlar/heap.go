@@ -7,7 +7,7 @@ import (
 )
 
 // heapFloorBytes is how much garbage a service may make between two collections at least.
-// Bodies and indexes lie outside Go's heap, which is so small that the collector would run
+// Bodies lie outside Go's heap, which can be so small that the collector would run
 // many times a second. A higher GOGC would also multiply a heap that has grown large.
 const heapFloorBytes = 32 * ashlar.MiB
 
