@@ -24,6 +24,9 @@ var zoneCutDuration = flag.Duration("zonecut.duration", 20*time.Second, "how lon
 // seen to be down, and what was under way has ended.
 const noticeBound = 15 * time.Second
 
+// zoneCutRounds bounds what is written during a cut of any length, so that two zones can hold it.
+const zoneCutRounds = 200
+
 // TestZoneIsCutOff cuts one zone of three off while clients write and read objects of all
 // sizes. The zone's disks are never given up, so stripes go to others for a while; when the
 // network is back every piece comes to its seat.
@@ -113,6 +116,7 @@ func writeDuring(t *testing.T, g *s3.Client, old []object, d time.Duration) (rou
 		}
 	}
 	for n := 0; time.Since(began) < max(d, noticeBound+5*time.Second); n++ {
+		time.Sleep(time.Until(began.Add(d / zoneCutRounds * time.Duration(n))))
 		var round []object
 		for _, o := range samplesDuring(n) {
 			ctx, done := bounded(t, requestBound, "PUT "+o.key)
