@@ -316,6 +316,7 @@ func fromWire(req *wire.HeartbeatRequest) (state.Heartbeat, error) {
 		Ahead:         wire.Ahead(req.GetClockUnixNanos(), time.Now()),
 		Moves:         wire.ToMoves(req.GetMoves()),
 		Service:       wire.ToService(req.GetService()),
+		Number:        req.GetNumber(),
 	}
 	invalid := func(err error) (state.Heartbeat, error) {
 		return hb, ashlar.E("placement: heartbeat", req.GetName(), ashlar.Invalid, err)

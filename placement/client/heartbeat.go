@@ -118,6 +118,7 @@ type beat struct {
 	c        *Client
 	self     Self
 	at       int // the member to ask next
+	number   uint64
 	needFull bool
 	sent     map[ashlar.DiskID]Disk // as the scheduler knows them
 	pause    time.Duration
@@ -128,6 +129,7 @@ type beat struct {
 const behindMax = 3
 
 func (b *beat) send(ctx context.Context, r Report, full bool) error {
+	b.number++
 	req := b.request(r, full || b.needFull)
 	const op = "placement: heartbeat"
 	reply, at, err := hedge(ctx, b.c, op, b.at, func(ctx context.Context, m member) (*wire.HeartbeatReply, error) {
@@ -198,7 +200,7 @@ func (b *beat) request(r Report, full bool) *wire.HeartbeatRequest {
 		CheckedEpoch: uint64(r.Checked), RepairSurvives: wire.FromSurvival(r.RepairSurvives),
 		UnreadableStripes: r.UnreadableStripes, UnreadableObjects: r.UnreadableObjects, UnusedDevices: r.UnusedDevices,
 		StateSize: r.StateDir.Size, StateFree: r.StateDir.Free, StateReserve: r.StateDir.Reserve, ClockUnixNanos: time.Now().UnixNano(),
-		Moves: wire.FromMoves(r.Moves), Service: wire.FromService(b.c.self()),
+		Moves: wire.FromMoves(r.Moves), Service: wire.FromService(b.c.self()), Number: b.number,
 	}
 	for _, sh := range r.Shards {
 		req.Shards = append(req.Shards, &wire.ShardReport{

@@ -80,3 +80,32 @@ func TestDiskThatCameBackOlderIsInDoubt(t *testing.T) {
 	beat(0, 4, 80, since)
 	doubt("its daemon restarted on an older disk", true)
 }
+
+func TestLateHeartbeatIsNoSetBack(t *testing.T) {
+	for name, c := range map[string]struct {
+		after time.Duration
+		boot  byte
+		doubt bool
+	}{
+		"delayed in the network":           {time.Second, 1, false},
+		"restarted with an older disk":     {time.Second, 2, true},
+		"restored with its memory as well": {4 * time.Second, 1, true},
+	} {
+		now := time.Unix(2e9, 0)
+		s := New(Config{Cluster: ashlar.ClusterID{1}, ExpectHosts: 3, Settings: topology.Settings{DownAfter: 3 * time.Second}}, nil, now)
+		beat := func(at time.Time, boot byte, number uint64) {
+			a, err := s.Heartbeat(at, Heartbeat{
+				Name: "a", Zone: "a", Boot: ashlar.BootID{boot}, Number: number, Full: true,
+				Disks: []Disk{{ID: ashlar.DiskID{1}, Name: "a/d1", Bytes: 1 << 30, Sequence: 10 * number}},
+			})
+			if err != nil || a.Host == 0 {
+				t.Fatalf("%s: %+v, %v", name, a, err)
+			}
+		}
+		beat(now, 1, 9)
+		beat(now.Add(c.after), c.boot, 8)
+		if got := s.Map().Disks[0].Doubt != 0; got != c.doubt {
+			t.Errorf("%s: in doubt %v, want %v", name, got, c.doubt)
+		}
+	}
+}

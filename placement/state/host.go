@@ -20,6 +20,8 @@ func (s *Machine) Heartbeat(now time.Time, hb Heartbeat) (Answer, error) {
 		return Answer{}, err
 	}
 	switch {
+	case i >= 0 && s.stale(now, s.Map().Hosts[i], hb):
+		return Answer{Host: s.Map().Hosts[i].ID, NeedFull: true}, nil
 	case i >= 0:
 	case hb.Host != 0:
 		i = s.readmit(now, hb)
@@ -47,6 +49,7 @@ func (s *Machine) Heartbeat(now time.Time, hb Heartbeat) (Answer, error) {
 		mem = &heard{disks: map[ashlar.DiskID]bool{}}
 		s.heard[h.ID] = mem
 	}
+	mem.number = hb.Number
 	mem.at, mem.repairPieces, mem.checked = now, hb.RepairPieces, hb.Checked
 	mem.survives, mem.unreadable, mem.objects = hb.RepairSurvives, hb.Unreadable, hb.UnreadableObjects
 	mem.devices, mem.stateDir, mem.ahead = hb.UnusedDevices, hb.StateDir, hb.Ahead
@@ -56,6 +59,14 @@ func (s *Machine) Heartbeat(now time.Time, hb Heartbeat) (Answer, error) {
 	all := s.takeDisks(now, h.ID, mem, hb)
 	s.form(now)
 	return Answer{Host: h.ID, NeedFull: !mem.full || !all}, nil
+}
+
+// stale reports whether a later heartbeat arrived first, through another member or
+// connection. That holds for a short time only: a virtual machine that is restored with its
+// memory repeats numbers too, and must be heard.
+func (s *Machine) stale(now time.Time, h topology.Host, hb Heartbeat) bool {
+	mem := s.heard[h.ID]
+	return mem != nil && h.Boot == hb.Boot && hb.Number < mem.number && now.Sub(mem.at) <= s.Map().Settings.DownAfter
 }
 
 // judge refuses what no host of this cluster would say.

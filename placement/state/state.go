@@ -132,6 +132,8 @@ type Heartbeat struct {
 	Moves *health.Moves
 	// Service is what the host's daemon says of itself, zero if it is an older one.
 	Service health.Service
+	// Number counts the heartbeats of a boot, 0 from a host that does not count.
+	Number uint64
 }
 
 // Disk is the report of one disk.
@@ -193,6 +195,7 @@ type Machine struct {
 // heard is what this machine heard of a host.
 type heard struct {
 	at           time.Time
+	number       uint64
 	full         bool                   // a full list arrived
 	disks        map[ashlar.DiskID]bool // those of the last full list, and since
 	repairPieces uint64

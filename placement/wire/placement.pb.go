@@ -72,7 +72,9 @@ type HeartbeatRequest struct {
 	// seats that move.
 	Moves *Moves `protobuf:"bytes,26,opt,name=moves,proto3" json:"moves,omitempty"`
 	// What the host's daemon is. Missing from an older one.
-	Service       *Service `protobuf:"bytes,27,opt,name=service,proto3" json:"service,omitempty"`
+	Service *Service `protobuf:"bytes,27,opt,name=service,proto3" json:"service,omitempty"`
+	// Counts the heartbeats of this boot from 1; 0 from a host that does not count.
+	Number        uint64 `protobuf:"varint,28,opt,name=number,proto3" json:"number,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -294,6 +296,13 @@ func (x *HeartbeatRequest) GetService() *Service {
 		return x.Service
 	}
 	return nil
+}
+
+func (x *HeartbeatRequest) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
 }
 
 // Service is what a service says of itself.
@@ -4177,7 +4186,7 @@ var File_placement_proto protoreflect.FileDescriptor
 
 const file_placement_proto_rawDesc = "" +
 	"\n" +
-	"\x0fplacement.proto\x12\x13ashlar.placement.v1\"\xd0\a\n" +
+	"\x0fplacement.proto\x12\x13ashlar.placement.v1\"\xe8\a\n" +
 	"\x10HeartbeatRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -4209,7 +4218,8 @@ const file_placement_proto_rawDesc = "" +
 	"\x10clock_unix_nanos\x18\x18 \x01(\x03R\x0eclockUnixNanos\x12#\n" +
 	"\rlagging_hosts\x18\x19 \x03(\rR\flaggingHosts\x120\n" +
 	"\x05moves\x18\x1a \x01(\v2\x1a.ashlar.placement.v1.MovesR\x05moves\x126\n" +
-	"\aservice\x18\x1b \x01(\v2\x1c.ashlar.placement.v1.ServiceR\aservice\"\xc1\x01\n" +
+	"\aservice\x18\x1b \x01(\v2\x1c.ashlar.placement.v1.ServiceR\aservice\x12\x16\n" +
+	"\x06number\x18\x1c \x01(\x04R\x06number\"\xc1\x01\n" +
 	"\aService\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
