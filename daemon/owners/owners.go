@@ -13,6 +13,7 @@ package owners
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -23,7 +24,7 @@ const (
 	// askedMax bounds what one walk looks for. Whoever does not fit asks again.
 	askedMax = 100_000
 	// restMin is the least between two walks, and restFactor how many times as long
-	// as the last walk the next one waits.
+	// as a walk costs the next one waits.
 	restMin    = time.Second
 	restFactor = 10
 	// keepMin is how long an answer is kept at least.
@@ -78,6 +79,9 @@ func (f *Finder) Ask(write ashlar.WriteID, since time.Time) (Answer, bool) {
 
 // Run walks when something was asked, until ctx ends.
 func (f *Finder) Run(ctx context.Context) {
+	// The cost is the shortest of the last complete walks: the others may have waited for a
+	// shard, and repair needs its answers soon after an outage.
+	last := make([]time.Duration, 3)
 	for {
 		select {
 		case <-ctx.Done():
@@ -85,8 +89,10 @@ func (f *Finder) Run(ctx context.Context) {
 		case <-f.wake:
 		}
 		began := time.Now()
-		f.answer(ctx, began)
-		rest := time.NewTimer(max(restMin, restFactor*time.Since(began)))
+		if f.answer(ctx, began) {
+			last = append(last[1:], time.Since(began))
+		}
+		rest := time.NewTimer(max(restMin, time.Since(began), restFactor*slices.Min(last)))
 		select {
 		case <-ctx.Done():
 		case <-rest.C:
@@ -95,20 +101,20 @@ func (f *Finder) Run(ctx context.Context) {
 	}
 }
 
-func (f *Finder) answer(ctx context.Context, began time.Time) {
+func (f *Finder) answer(ctx context.Context, began time.Time) (walked bool) {
 	f.mu.Lock()
 	writes := f.asked
 	f.asked = map[ashlar.WriteID]bool{}
 	f.mu.Unlock()
 	if len(writes) == 0 {
-		return
+		return false
 	}
 	found, err := f.walk(ctx, writes)
 	if err != nil {
 		if ctx.Err() == nil { // whoever asked asks again
 			f.log.Warn("owners: the rows could not be walked through", "writes", len(writes), "err", err)
 		}
-		return
+		return false
 	}
 	f.log.Info("owners: looked for the owners of stripes without a readable record", "writes", len(writes), "found", len(found), "took", time.Since(began))
 	keep := max(keepMin, 2*restFactor*time.Since(began))
@@ -123,4 +129,5 @@ func (f *Finder) answer(ctx context.Context, began time.Time) {
 		owner, refers := found[w]
 		f.answers[w] = Answer{Owner: owner, Refers: refers, At: began}
 	}
+	return true
 }

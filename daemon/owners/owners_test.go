@@ -65,3 +65,44 @@ func TestAnswers(t *testing.T) {
 		<-done
 	})
 }
+
+func TestRestFollowsTheCostOfAWalkNotAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const usual, stalled = 3 * time.Second, 40 * time.Second
+		steps := []struct {
+			took time.Duration
+			err  error
+			rest time.Duration
+		}{
+			{stalled, errors.New("no leader"), stalled},
+			{stalled, nil, stalled},
+			{usual, nil, usual},
+			{usual, nil, 10 * usual},
+			{0, errors.New("refused"), 10 * usual},
+			{stalled, nil, stalled},
+			{stalled, nil, stalled},
+			{stalled, nil, 10 * stalled}, // there are more rows
+		}
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		var f *Finder
+		var ended time.Time
+		n := 0
+		f = New(func(context.Context, map[ashlar.WriteID]bool) (map[ashlar.WriteID]ashlar.Owner, error) {
+			if n > 0 && time.Since(ended) != steps[n-1].rest {
+				t.Errorf("rested %v after walk %d, want %v", time.Since(ended), n, steps[n-1].rest)
+			}
+			if n == len(steps) {
+				stop()
+				return nil, ctx.Err()
+			}
+			step := steps[n]
+			time.Sleep(step.took)
+			n, ended = n+1, time.Now()
+			f.Ask(ashlar.WriteID(n), time.Time{})
+			return nil, step.err
+		}, slog.New(slog.DiscardHandler))
+		f.Ask(0, time.Time{})
+		f.Run(ctx)
+	})
+}
