@@ -221,20 +221,47 @@ func (q *question) confirm(ctx context.Context, entries []*entry) {
 	}
 	pause(ctx, q.r.cfg.confirm)
 	q.call(ctx, all)
+	until := time.Now().Add(describeFor)
 	for _, a := range all {
-		if !a.told || a.has || !q.r.has(a.e.disk, a.e.key) {
+		if !a.told || a.has {
+			continue
+		}
+		miss := stripe.Missed{
+			PieceID: wire.PieceID{Stripe: a.e.key.Stripe, Index: uint8(a.seat)}, Code: a.e.code,
+			StripeBytes: a.e.bytes, Written: a.e.written,
+		}
+		// If the stripe is deleted while it waits for repair, only its owner's row can tell
+		// that from a loss. Without the owner all rows have to be read.
+		if time.Now().Before(until) {
+			if record, ok := q.describe(ctx, a.e.held); ok {
+				miss.Owner, miss.Written = record.Owner, record.Written
+			}
+		}
+		if !q.r.has(a.e.disk, a.e.key) {
 			continue
 		}
 		q.found++
 		q.r.missing.Add(1)
-		taken := q.r.cfg.Missing(stripe.Missed{
-			PieceID: wire.PieceID{Stripe: a.e.key.Stripe, Index: uint8(a.seat)}, Code: a.e.code,
-			StripeBytes: a.e.bytes, Written: a.e.written,
-		})
-		if !taken {
+		if !q.r.cfg.Missing(miss) {
 			q.broken = true
 		}
 	}
+}
+
+// describe reads the header of a local piece.
+func (q *question) describe(ctx context.Context, h held) (wire.Piece, bool) {
+	i := slices.IndexFunc(q.m.Disks, func(d topology.Disk) bool { return d.ID == h.disk })
+	if i < 0 {
+		return wire.Piece{}, false
+	}
+	host, err := q.r.cfg.Dial(q.m.Disks[i].Host)
+	if err != nil {
+		return wire.Piece{}, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, callMax)
+	defer cancel()
+	record, err := host.DescribePiece(ctx, wire.PieceRange{PieceID: wire.PieceID{Stripe: h.key.Stripe, Index: h.key.Piece}, Disk: h.disk, Epoch: q.m.Epoch})
+	return record, err == nil
 }
 
 // has reports whether a local disk still holds a piece.

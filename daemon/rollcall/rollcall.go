@@ -81,6 +81,9 @@ const (
 	callMax  = 15 * time.Second
 	// confirmAfter lies between the two looks at what is missing.
 	confirmAfter = 2 * time.Second
+	// describeFor bounds the time for reading the owners of a batch, so that the pieces of a
+	// whole disk are still found quickly.
+	describeFor = 2 * time.Second
 	// passGap is the least between two passes over the debts.
 	passGap   = 2 * time.Second
 	gapFactor = 4
@@ -104,7 +107,7 @@ type Config struct {
 	// Dial returns the disks of a host, of this one too. It must not block.
 	Dial func(ashlar.HostID) (wire.Pieces, error)
 	// Missing is told of every piece that is missing, perhaps again and again,
-	// with an Owner that is not known. It must not block. False means that it
+	// with an Owner that may be unknown. It must not block. False means that it
 	// could not be taken: the question is asked again.
 	Missing func(stripe.Missed) bool
 	// Ours, if set, is given the stripes that are this host's to look after, all of

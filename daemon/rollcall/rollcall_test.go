@@ -122,7 +122,7 @@ func (r *rig) put(t testing.TB, n uint64, written time.Time, without ...int) ash
 		}
 		err := r.stores[i].PutPiece(context.Background(), &wire.Piece{
 			PieceID: wire.PieceID{Stripe: id, Index: uint8(i)}, Disk: ashlar.DiskID{byte(i + 1)}, Epoch: r.m.Load().Epoch,
-			Code: code, StripeBytes: 40, Written: written, Data: make([]byte, 10),
+			Owner: ashlar.Owner{Bucket: ashlar.BucketID{1}, Key: fmt.Sprint(n)}, Code: code, StripeBytes: 40, Written: written, Data: make([]byte, 10),
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -223,6 +223,23 @@ func TestForgottenPiecesAreFoundOnce(t *testing.T) {
 	r.at(t, now.Add(90*time.Second))
 	if got := r.take(); len(got) != 0 {
 		t.Errorf("%d pieces asked for again without a reason", len(got))
+	}
+}
+
+func TestMissingPiecesAreReportedWithTheirOwner(t *testing.T) {
+	r := newRig(t)
+	now := time.Now()
+	r.quiet(t, now)
+	var owners []ashlar.Owner
+	for _, roll := range r.rolls {
+		roll.cfg.Missing = func(m stripe.Missed) bool { owners = append(owners, m.Owner); return true }
+	}
+	r.put(t, 7, now, 3)
+	r.restart(3)
+	r.at(t, now.Add(11*time.Second))
+	r.at(t, now.Add(80*time.Second))
+	if want := []ashlar.Owner{{Bucket: ashlar.BucketID{1}, Key: "7"}}; !slices.Equal(owners, want) {
+		t.Errorf("reported with the owners %+v, want %+v", owners, want)
 	}
 }
 
