@@ -138,7 +138,7 @@ var errToken = errors.New("the token is not known, was used, or is too old: make
 
 // Use ends a token. Of several who try only one succeeds.
 func Use(dir string, key [sha256.Size]byte) error {
-	err := os.Remove(tokenFile(dir, key))
+	err := wire.RemoveFile(tokenFile(dir, key))
 	if errors.Is(err, fs.ErrNotExist) {
 		return ashlar.E("pki: token", "", ashlar.Denied, errToken)
 	}
@@ -148,19 +148,23 @@ func Use(dir string, key [sha256.Size]byte) error {
 	return nil
 }
 
-// Forget removes tokens that are too old.
+// Forget removes tokens that are too old. Other processes may make and use tokens meanwhile.
 func Forget(dir string, now time.Time) error {
 	files, err := os.ReadDir(filepath.Join(dir, tokensDir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	for _, f := range files {
-		var key [sha256.Size]byte
-		if n, bad := hex.Decode(key[:], []byte(f.Name())[:min(len(f.Name()), 2*len(key))]); bad != nil || n != len(key) {
+		name, bad := hex.DecodeString(f.Name())
+		if bad != nil || len(name) != sha256.Size {
 			continue
 		}
-		if _, old := Offered(dir, key, now); ashlar.Is(old, ashlar.Denied) {
-			err = errors.Join(err, os.Remove(tokenFile(dir, key)))
+		key := [sha256.Size]byte(name)
+		if _, old := Offered(dir, key, now); !ashlar.Is(old, ashlar.Denied) {
+			continue
+		}
+		if failed := os.Remove(tokenFile(dir, key)); !errors.Is(failed, fs.ErrNotExist) {
+			err = errors.Join(err, failed)
 		}
 	}
 	return err

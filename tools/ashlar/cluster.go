@@ -152,7 +152,10 @@ func own(dir, name string) error {
 		if err != nil {
 			return err
 		}
-		return os.Lchown(path, uid, gid)
+		if err := os.Lchown(path, uid, gid); !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		return nil // a used token, or another command's temporary file
 	})
 }
 
