@@ -126,6 +126,7 @@ func TestRestoreOfABackupFromBeforeMoves(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)
 	cfg.Members, cfg.OutAfter = 1, 10*time.Second
+	attachLoops(t, &cfg)
 	c := startOne(t, cfg)
 	client := s3Client(t, c.S3(), cfg)
 	makeBucket(t, client)

@@ -20,6 +20,7 @@ func TestDisksDieForGood(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)
 	cfg.Members, cfg.OutAfter = 1, 10*time.Second
+	attachLoops(t, &cfg)
 	c := startOne(t, cfg)
 	g := s3Client(t, c.S3(), cfg)
 	makeBucket(t, g)
@@ -38,12 +39,14 @@ func TestDisksDieForGood(t *testing.T) {
 		c.awaitWhole(t, in, objects, v+" died")
 		checkAll(t, g, objects[:9], v+" died")
 	}
-	if err := c.Fault(t.Context(), ReplaceDisk, victims[0]); err != nil {
-		t.Fatal(err)
-	}
-	c.awaitWhole(t, in, objects, victims[0]+" was replaced")
-	if in.seatsOf(victims[0]) == 0 {
-		t.Errorf("the new %s holds nothing", victims[0])
+	if len(cfg.Devices) == 0 { // ashlar dev replaces files only
+		if err := c.Fault(t.Context(), ReplaceDisk, victims[0]); err != nil {
+			t.Fatal(err)
+		}
+		c.awaitWhole(t, in, objects, victims[0]+" was replaced")
+		if in.seatsOf(victims[0]) == 0 {
+			t.Errorf("the new %s holds nothing", victims[0])
+		}
 	}
 	host := c.cfg.layout()[5].Name
 	if err := c.Fault(t.Context(), KillHost, host); err != nil {

@@ -20,6 +20,7 @@ func TestMoverIsKilled(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)
 	cfg.Members, cfg.Gateways, cfg.OutAfter = 1, 1, 10*time.Second
+	attachLoops(t, &cfg)
 	p := startMany(t, cfg)
 	g := s3Client(t, p.S3(), cfg)
 	makeBucket(t, g)

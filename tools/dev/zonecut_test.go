@@ -36,6 +36,7 @@ func TestZoneIsCutOff(t *testing.T) {
 			t.Parallel()
 			cfg := testConfig(t)
 			cfg.Profile, cfg.Members, cfg.Gateways = code, 3, 1
+			attachLoops(t, &cfg)
 			p, err := StartProcesses(t.Context(), cfg, Options{Program: devtest.Program(t), Isolate: true})
 			if err != nil {
 				devtest.PrintLogs(t, cfg.Dir)
