@@ -13,6 +13,9 @@ import (
 // Hosts ask for the pieces of a disk that is gone some 40 s after it went.
 const stalledAfter = 2 * time.Minute
 
+// stalledByFullAfter is that time when a host reports failures and a target is full.
+const stalledByFullAfter = 10 * time.Second
+
 // Progress is how the pieces get on that are on their way to other disks. Fields are only
 // ever added.
 type Progress struct {
@@ -147,18 +150,23 @@ func stalled(m *topology.Map, f Facts, p *Progress) (why, remedy string) {
 		return f.Moves.Older + " is of an older release", "upgrade " + f.Moves.Older
 	case m.Settings.MovesPaused && len(p.Rebuilding) == 0:
 		return "moves are paused", "ashlar moves resume"
-	case f.Moves.Idle < stalledAfter:
+	}
+	long := f.Moves.Idle >= stalledAfter
+	if !long && (f.Moves.Idle < stalledByFullAfter || len(f.Moves.Stalled) == 0) {
 		return "", ""
 	}
 	for g := range m.Groups {
 		for _, fill := range m.Groups[g].Fills {
 			switch n := m.Groups[g].Disks[fill.Position]; {
-			case !m.Live(n):
+			case long && !m.Live(n):
 				return m.Disks[n].Name + ", which is to have them, does not answer", "bring it back, or wait until it is given up"
 			case f.Disks[n].Room.full():
 				return m.Disks[n].Name + ", which is to have them, is full", "add disks, or " + makeRoom
 			}
 		}
+	}
+	if !long {
+		return "", ""
 	}
 	if len(f.Moves.Stalled) > 0 {
 		s := f.Moves.Stalled[0]
