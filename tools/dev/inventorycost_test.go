@@ -23,6 +23,8 @@ func TestInventoryCost(t *testing.T) {
 	_, err = sdk.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: reports, Policy: new(`{"Version":"2012-10-17","Statement":{"Effect":"Allow",
 		"Principal":{"Service":"s3.amazonaws.com"},"Action":"s3:PutObject","Resource":"arn:aws:s3:::reports/*"}}`)})
 	c.must(err)
+	c.report("compaction after the fill", c.awaitIdle)
+	c.baseline("before the report", sdk)
 	_, err = sdk.PutBucketInventoryConfiguration(ctx, &s3.PutBucketInventoryConfigurationInput{Bucket: new(bucketName), Id: new("all"),
 		InventoryConfiguration: &types.InventoryConfiguration{
 			Id: new("all"), IsEnabled: new(true), IncludedObjectVersions: "Current", Schedule: &types.InventorySchedule{Frequency: "Weekly"},
@@ -44,8 +46,7 @@ func TestInventoryCost(t *testing.T) {
 			return slices.ContainsFunc(files, func(o types.Object) bool { return strings.HasSuffix(*o.Key, "manifest.checksum") })
 		})
 	})
-	end := time.Now().Add(time.Since(began) / 10)
-	c.latency("afterwards", sdk, func() bool { return time.Now().After(end) })
+	c.baseline("afterwards", sdk)
 
 	rows := 0
 	for _, f := range slices.DeleteFunc(files, func(o types.Object) bool { return !strings.HasSuffix(*o.Key, ".gz") }) {
@@ -61,6 +62,22 @@ func TestInventoryCost(t *testing.T) {
 	if rows != c.keys {
 		t.Errorf("%d rows for %d keys", rows, c.keys)
 	}
+}
+
+// awaitIdle waits until the process uses little CPU. The wait is bounded, since other tests may run in it.
+func (c *feedCost) awaitIdle() {
+	bound := time.Duration(c.keys) * 30 * time.Microsecond
+	for end := time.Now().Add(bound); time.Now().Before(end); {
+		if wall, cpu := c.measure(func() { time.Sleep(bound / 50) }); cpu < wall/5 {
+			return
+		}
+	}
+}
+
+// baseline measures without a report, for about a quarter of the time that one takes.
+func (c *feedCost) baseline(when string, sdk *s3.Client) {
+	end := time.Now().Add(time.Duration(c.keys) * 5 * time.Microsecond)
+	c.latency(when, sdk, func() bool { return time.Now().After(end) })
 }
 
 // latency writes and reads one object of 4 KiB after the other.
