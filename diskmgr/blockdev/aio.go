@@ -47,7 +47,7 @@ func newAIO(file *os.File) (*aio, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &aio{pread: pread{file}, event: os.NewFile(uintptr(fd), "eventfd"), tells: uint32(fd), ended: make(chan struct{})}
+	e := &aio{pread: pread{file: file}, event: os.NewFile(uintptr(fd), "eventfd"), tells: uint32(fd), ended: make(chan struct{})}
 	conn, err := e.event.SyscallConn()
 	if err == nil {
 		e.queue, err = newQueue(aioDepth)

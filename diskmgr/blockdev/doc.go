@@ -34,7 +34,8 @@
 // A thread in a system call keeps one of Go's processors from everybody else until the
 // runtime takes it away, up to 10 ms later. With pread, a few reads of disks hold up all who
 // serve the network, so EngineAuto is aio: a daemon answers small reads of 64 clients
-// with two thirds of the p99. A lone caller pays for being woken.
+// with two thirds of the p99. A lone caller pays for being woken. Writes and flushes hand
+// their processor over before they wait; see blocking.go.
 //
 // The thread of a uring submits what waits in one call. The kernel finishes an I/O in the
 // thread that submitted it, so a thread shared between devices would let a hung one stop the

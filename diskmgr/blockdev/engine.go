@@ -2,7 +2,9 @@ package blockdev
 
 import (
 	"fmt"
+	"io"
 	"os"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -86,15 +88,43 @@ func newEngine(file *os.File, direct bool, o Options) engine {
 			return e
 		}
 	}
-	return &pread{file}
+	return &pread{file: file}
 }
 
 // pread is the engine of plain system calls. The file's own count of users
 // keeps it open until the last call has returned.
-type pread struct{ file *os.File }
+type pread struct {
+	file            *os.File
+	writes, flushes blocking
+}
 
-func (e *pread) readAt(p []byte, off int64) (int, error)  { return e.file.ReadAt(p, off) }
-func (e *pread) writeAt(p []byte, off int64) (int, error) { return e.file.WriteAt(p, off) }
-func (e *pread) flush() error                             { return control(e.file, unix.Fdatasync) }
-func (e *pread) close()                                   {}
-func (e *pread) name() Engine                             { return EnginePread }
+func (e *pread) readAt(p []byte, off int64) (int, error) { return e.file.ReadAt(p, off) }
+func (e *pread) close()                                  {}
+func (e *pread) name() Engine                            { return EnginePread }
+
+// pwrite64 takes its offset in one argument only on 64-bit machines: others must not compile.
+const _ uintptr = 1 << 63
+
+func (e *pread) writeAt(p []byte, off int64) (done int, err error) {
+	err = control(e.file, func(fd int) error {
+		for done < len(p) {
+			n, err := e.writes.call(unix.SYS_PWRITE64, uintptr(fd), uintptr(unsafe.Pointer(&p[done])), uintptr(len(p)-done), uintptr(off+int64(done)))
+			if err != nil {
+				return err
+			}
+			if n == 0 {
+				return io.ErrUnexpectedEOF
+			}
+			done += n
+		}
+		return nil
+	})
+	return done, err
+}
+
+func (e *pread) flush() error {
+	return control(e.file, func(fd int) error {
+		_, err := e.flushes.call(unix.SYS_FDATASYNC, uintptr(fd), 0, 0, 0)
+		return err
+	})
+}

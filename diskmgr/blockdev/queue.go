@@ -30,13 +30,13 @@ func (q queue) submit(list []*aioControl) (int, error) {
 
 // reap takes in what has ended, at least that many. It waits for none if that is zero.
 func (q queue) reap(atLeast int, into []aioEvent) (int, error) {
-	var now unix.Timespec
-	var timeout *unix.Timespec
-	if atLeast == 0 {
-		timeout = &now
+	if atLeast > 0 {
+		var wait blocking // a new one always hands the processor over
+		return wait.call(unix.SYS_IO_GETEVENTS, uintptr(q), uintptr(atLeast), uintptr(len(into)), uintptr(unsafe.Pointer(unsafe.SliceData(into))))
 	}
-	n, _, errno := unix.Syscall6(unix.SYS_IO_GETEVENTS, uintptr(q), uintptr(atLeast), uintptr(len(into)),
-		uintptr(unsafe.Pointer(unsafe.SliceData(into))), uintptr(unsafe.Pointer(timeout)), 0)
+	var now unix.Timespec
+	n, _, errno := unix.Syscall6(unix.SYS_IO_GETEVENTS, uintptr(q), 0, uintptr(len(into)),
+		uintptr(unsafe.Pointer(unsafe.SliceData(into))), uintptr(unsafe.Pointer(&now)), 0)
 	if errno != 0 {
 		return 0, errno
 	}
