@@ -122,10 +122,23 @@ type Shard struct {
 	// Leaving are those that a change of the list took out and that may still
 	// vote: they keep their data until the change is known to be done.
 	Leaving []Replica
-	// Moved is the epoch at which a replica was last put into the list, 0 if none
-	// was since the cluster was formed. It orders the lists of a shard.
+	// Moved orders the lists of a shard: it is the epoch at which a replica was last put
+	// into the list. The first list has 0 until the shard has existed, and 1 from then on.
+	// No release starts a shard empty whose Moved is not 0.
 	Moved ashlar.Epoch
+	// Starting is set from the creation of the shard until it has existed. Meanwhile it
+	// accepts no write, so that no row is stored in a shard that could start empty again.
+	Starting bool
+	// Joining is the replica that was added to the list without replacing one, until it is
+	// known to vote; otherwise 0.
+	Joining ashlar.ReplicaID
 }
+
+// ShardReplicas is the number of replicas that a shard has where there are as many hosts.
+const ShardReplicas = 3
+
+// Existed reports whether the shard may hold rows, so that it must never start empty.
+func (s *Shard) Existed() bool { return s.Moved > 0 }
 
 // All returns the replicas that may hold the shard's data: those of the list,
 // then those that leave.
@@ -134,7 +147,7 @@ func (s *Shard) All() []Replica {
 }
 
 // Changing reports whether a change of the list is not known to be done.
-func (s *Shard) Changing() bool { return len(s.Leaving) > 0 }
+func (s *Shard) Changing() bool { return len(s.Leaving) > 0 || s.Joining != 0 }
 
 // Settings are the cluster-wide choices that everybody must share.
 type Settings struct {

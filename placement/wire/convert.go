@@ -36,7 +36,10 @@ func FromMap(m *topology.Map) *Map {
 		w.Groups[i] = &Group{Disks: disks, Moved: uint64(g.Moved), Fills: fromFills(g.Fills)}
 	}
 	for i, s := range m.Shards {
-		w.Shards[i] = &Shard{Replicas: fromReplicas(s.Replicas), Leaving: fromReplicas(s.Leaving), Moved: uint64(s.Moved)}
+		w.Shards[i] = &Shard{
+			Replicas: fromReplicas(s.Replicas), Leaving: fromReplicas(s.Leaving), Moved: uint64(s.Moved),
+			Starting: s.Starting, Joining: uint64(s.Joining),
+		}
 	}
 	return w
 }
@@ -149,6 +152,7 @@ func toTables(m *topology.Map, w *Map) error {
 	for i, s := range w.GetShards() {
 		m.Shards[i] = topology.Shard{
 			Replicas: toReplicas(s.GetReplicas()), Leaving: toReplicas(s.GetLeaving()), Moved: ashlar.Epoch(s.GetMoved()),
+			Starting: s.GetStarting(), Joining: ashlar.ReplicaID(s.GetJoining()),
 		}
 		for _, r := range m.Shards[i].All() {
 			if m.Host(r.Host) == nil {

@@ -74,9 +74,11 @@ type HeartbeatRequest struct {
 	// What the host's daemon is. Missing from an older one.
 	Service *Service `protobuf:"bytes,27,opt,name=service,proto3" json:"service,omitempty"`
 	// Counts the heartbeats of this boot from 1; 0 from a host that does not count.
-	Number        uint64 `protobuf:"varint,28,opt,name=number,proto3" json:"number,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Number uint64 `protobuf:"varint,28,opt,name=number,proto3" json:"number,omitempty"`
+	// The host's metadata replicas that know of no leader.
+	LeaderlessReplicas []uint64 `protobuf:"varint,29,rep,packed,name=leaderless_replicas,json=leaderlessReplicas,proto3" json:"leaderless_replicas,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *HeartbeatRequest) Reset() {
@@ -305,6 +307,13 @@ func (x *HeartbeatRequest) GetNumber() uint64 {
 	return 0
 }
 
+func (x *HeartbeatRequest) GetLeaderlessReplicas() []uint64 {
+	if x != nil {
+		return x.LeaderlessReplicas
+	}
+	return nil
+}
+
 // Service is what a service says of itself.
 type Service struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -314,10 +323,12 @@ type Service struct {
 	Name    string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Version string `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
 	// Its certificate and that of the authority which signed it. Missing in the clear.
-	Certificate   *Term `protobuf:"bytes,4,opt,name=certificate,proto3" json:"certificate,omitempty"`
-	Authority     *Term `protobuf:"bytes,5,opt,name=authority,proto3" json:"authority,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Certificate *Term `protobuf:"bytes,4,opt,name=certificate,proto3" json:"certificate,omitempty"`
+	Authority   *Term `protobuf:"bytes,5,opt,name=authority,proto3" json:"authority,omitempty"`
+	// The hosts that it cannot reach now.
+	UnreachableHosts []uint32 `protobuf:"varint,6,rep,packed,name=unreachable_hosts,json=unreachableHosts,proto3" json:"unreachable_hosts,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Service) Reset() {
@@ -381,6 +392,13 @@ func (x *Service) GetCertificate() *Term {
 func (x *Service) GetAuthority() *Term {
 	if x != nil {
 		return x.Authority
+	}
+	return nil
+}
+
+func (x *Service) GetUnreachableHosts() []uint32 {
+	if x != nil {
+		return x.UnreachableHosts
 	}
 	return nil
 }
@@ -644,7 +662,11 @@ type ShardReport struct {
 	// Voters that a joint change under way takes out.
 	Outgoing []uint64 `protobuf:"varint,5,rep,packed,name=outgoing,proto3" json:"outgoing,omitempty"`
 	// The leading replica.
-	Leader        uint64 `protobuf:"varint,6,opt,name=leader,proto3" json:"leader,omitempty"`
+	Leader uint64 `protobuf:"varint,6,opt,name=leader,proto3" json:"leader,omitempty"`
+	// Replicas that do not respond to the leader, or lack entries that are seconds old.
+	Lagging []uint64 `protobuf:"varint,7,rep,packed,name=lagging,proto3" json:"lagging,omitempty"`
+	// The first replicas have all started, or had the time for it.
+	Started       bool `protobuf:"varint,8,opt,name=started,proto3" json:"started,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -719,6 +741,20 @@ func (x *ShardReport) GetLeader() uint64 {
 		return x.Leader
 	}
 	return 0
+}
+
+func (x *ShardReport) GetLagging() []uint64 {
+	if x != nil {
+		return x.Lagging
+	}
+	return nil
+}
+
+func (x *ShardReport) GetStarted() bool {
+	if x != nil {
+		return x.Started
+	}
+	return false
 }
 
 type DiskReport struct {
@@ -3921,8 +3957,13 @@ type Shard struct {
 	Replicas []*Replica             `protobuf:"bytes,1,rep,name=replicas,proto3" json:"replicas,omitempty"`
 	// Taken out of the list by a change that is not known to be done.
 	Leaving []*Replica `protobuf:"bytes,2,rep,name=leaving,proto3" json:"leaving,omitempty"`
-	// The epoch at which a replica was last put into the list.
-	Moved         uint64 `protobuf:"varint,3,opt,name=moved,proto3" json:"moved,omitempty"`
+	// The epoch at which a replica was last put into the list; at least 1 once the shard has
+	// existed.
+	Moved uint64 `protobuf:"varint,3,opt,name=moved,proto3" json:"moved,omitempty"`
+	// The shard is new, and accepts no write until the map says that it has existed.
+	Starting bool `protobuf:"varint,4,opt,name=starting,proto3" json:"starting,omitempty"`
+	// The replica that was added to the list, replacing none, and is not known to vote yet.
+	Joining       uint64 `protobuf:"varint,5,opt,name=joining,proto3" json:"joining,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3974,6 +4015,20 @@ func (x *Shard) GetLeaving() []*Replica {
 func (x *Shard) GetMoved() uint64 {
 	if x != nil {
 		return x.Moved
+	}
+	return 0
+}
+
+func (x *Shard) GetStarting() bool {
+	if x != nil {
+		return x.Starting
+	}
+	return false
+}
+
+func (x *Shard) GetJoining() uint64 {
+	if x != nil {
+		return x.Joining
 	}
 	return 0
 }
@@ -4186,7 +4241,7 @@ var File_placement_proto protoreflect.FileDescriptor
 
 const file_placement_proto_rawDesc = "" +
 	"\n" +
-	"\x0fplacement.proto\x12\x13ashlar.placement.v1\"\xe8\a\n" +
+	"\x0fplacement.proto\x12\x13ashlar.placement.v1\"\x99\b\n" +
 	"\x10HeartbeatRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -4219,13 +4274,15 @@ const file_placement_proto_rawDesc = "" +
 	"\rlagging_hosts\x18\x19 \x03(\rR\flaggingHosts\x120\n" +
 	"\x05moves\x18\x1a \x01(\v2\x1a.ashlar.placement.v1.MovesR\x05moves\x126\n" +
 	"\aservice\x18\x1b \x01(\v2\x1c.ashlar.placement.v1.ServiceR\aservice\x12\x16\n" +
-	"\x06number\x18\x1c \x01(\x04R\x06number\"\xc1\x01\n" +
+	"\x06number\x18\x1c \x01(\x04R\x06number\x12/\n" +
+	"\x13leaderless_replicas\x18\x1d \x03(\x04R\x12leaderlessReplicas\"\xee\x01\n" +
 	"\aService\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\tR\aversion\x12;\n" +
 	"\vcertificate\x18\x04 \x01(\v2\x19.ashlar.placement.v1.TermR\vcertificate\x127\n" +
-	"\tauthority\x18\x05 \x01(\v2\x19.ashlar.placement.v1.TermR\tauthority\"X\n" +
+	"\tauthority\x18\x05 \x01(\v2\x19.ashlar.placement.v1.TermR\tauthority\x12+\n" +
+	"\x11unreachable_hosts\x18\x06 \x03(\rR\x10unreachableHosts\"X\n" +
 	"\x04Term\x12&\n" +
 	"\x0ffrom_unix_nanos\x18\x01 \x01(\x03R\rfromUnixNanos\x12(\n" +
 	"\x10until_unix_nanos\x18\x02 \x01(\x03R\x0euntilUnixNanos\"\x94\x01\n" +
@@ -4243,14 +4300,16 @@ const file_placement_proto_rawDesc = "" +
 	"\bSurvival\x12\x14\n" +
 	"\x05disks\x18\x01 \x01(\x11R\x05disks\x12\x14\n" +
 	"\x05hosts\x18\x02 \x01(\x11R\x05hosts\x12\x14\n" +
-	"\x05zones\x18\x03 \x01(\x11R\x05zones\"\xa1\x01\n" +
+	"\x05zones\x18\x03 \x01(\x11R\x05zones\"\xd5\x01\n" +
 	"\vShardReport\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x16\n" +
 	"\x06voters\x18\x03 \x03(\x04R\x06voters\x12\x1a\n" +
 	"\blearners\x18\x04 \x03(\x04R\blearners\x12\x1a\n" +
 	"\boutgoing\x18\x05 \x03(\x04R\boutgoing\x12\x16\n" +
-	"\x06leader\x18\x06 \x01(\x04R\x06leader\"\xc4\x05\n" +
+	"\x06leader\x18\x06 \x01(\x04R\x06leader\x12\x18\n" +
+	"\alagging\x18\a \x03(\x04R\alagging\x12\x18\n" +
+	"\astarted\x18\b \x01(\bR\astarted\"\xc4\x05\n" +
 	"\n" +
 	"DiskReport\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
@@ -4490,11 +4549,13 @@ const file_placement_proto_rawDesc = "" +
 	"\bposition\x18\x01 \x01(\rR\bposition\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\rR\x04from\x12\x14\n" +
 	"\x05since\x18\x03 \x01(\x04R\x05since\x12\x12\n" +
-	"\x04lost\x18\x04 \x01(\bR\x04lost\"\x8f\x01\n" +
+	"\x04lost\x18\x04 \x01(\bR\x04lost\"\xc5\x01\n" +
 	"\x05Shard\x128\n" +
 	"\breplicas\x18\x01 \x03(\v2\x1c.ashlar.placement.v1.ReplicaR\breplicas\x126\n" +
 	"\aleaving\x18\x02 \x03(\v2\x1c.ashlar.placement.v1.ReplicaR\aleaving\x12\x14\n" +
-	"\x05moved\x18\x03 \x01(\x04R\x05moved\"-\n" +
+	"\x05moved\x18\x03 \x01(\x04R\x05moved\x12\x1a\n" +
+	"\bstarting\x18\x04 \x01(\bR\bstarting\x12\x18\n" +
+	"\ajoining\x18\x05 \x01(\x04R\ajoining\"-\n" +
 	"\aReplica\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\rR\x04host\"=\n" +
