@@ -72,7 +72,7 @@ func (h *Host) reportGarbage(run context.Context, worker *trash.Worker) {
 		WalkPeriod: time.Duration(h.cfg.MissingPeriod),
 	}
 	var last orphan.Report
-	tick := time.NewTicker(reportEvery)
+	tick := ashlar.PollTicker(run, reportEvery)
 	defer tick.Stop()
 	for {
 		t, o, c := worker.Stats(), h.orphans.Stats(), h.roll.Stats()

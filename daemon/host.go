@@ -78,6 +78,8 @@ type Options struct {
 	Status func(string)
 	// Version of the build, for metrics and the cluster's status.
 	Version string
+	// Machine, if set, replaces the operating system. It excludes Registry.
+	Machine *Machine
 }
 
 // Host is a running daemon.
@@ -90,7 +92,8 @@ type Host struct {
 	log      *slog.Logger
 	place    *placement.Client
 	registry *client.Hosts
-	own      bool // registry is ours to close
+	own      bool    // registry is ours to close
+	machine  Machine // zero on a real one
 	id       ashlar.HostID
 	rows     meta.Store    // of all shards, wherever they are
 	referee  trash.Referee // nil: there is none
@@ -155,6 +158,9 @@ func Start(ctx context.Context, cfg Config, opt Options) (*Host, error) {
 	h := &Host{cfg: cfg, log: opt.Log.With("host", cfg.Name), registry: opt.Registry, failed: make(chan error, 4)}
 	run, stop := context.WithCancel(context.WithoutCancel(ctx))
 	h.stop = stop
+	if opt.Machine != nil {
+		h.machine = *opt.Machine
+	}
 	if err := h.start(ctx, run, opt); err != nil {
 		h.Kill()
 		return nil, err
@@ -170,18 +176,21 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	if err := h.serveMetrics(opt.Version, identity); err != nil {
 		return err
 	}
-	if h.state, err = statedir.Open(h.cfg.Dir, h.log); err != nil {
+	if h.machine.FS != nil {
+		h.state = statedir.Unwatched()
+	} else if h.state, err = statedir.Open(h.cfg.Dir, h.log); err != nil {
 		return err
+	} else {
+		h.wg.Go(func() { h.state.Run(run) })
 	}
-	h.wg.Go(func() { h.state.Run(run) })
 	self := health.Service{Role: string(secure.RoleStorage), Name: h.cfg.Name, Version: metrics.Release(opt.Version)}
-	if h.place, err = placement.New(placement.Config{Members: h.cfg.Placement, Log: h.log, Identity: identity, Service: self}); err != nil {
+	if h.place, err = placement.New(placement.Config{Members: h.cfg.Placement, Log: h.log, Identity: identity, Service: self, Dial: h.machine.Placement}); err != nil {
 		return err
 	}
 	h.wg.Go(func() { h.place.Run(run) })
 	h.wg.Go(func() { identity.Keep(run, h.place.Renew) })
 	if h.registry == nil {
-		h.registry, h.own = client.NewHosts(h.place.Map).Secure(identity), true
+		h.registry, h.own = client.NewHosts(h.place.Map).Secure(identity).Through(h.machine.Hosts), true
 	}
 	h.rows = client.NewMeta(h.place.Map, h.registry.Shards)
 	if opt.Referee != nil {
@@ -200,7 +209,7 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	h.roll = rollcall.New(rollcall.Config{
 		Dir: filepath.Join(h.cfg.Dir, "rollcall"), Maps: h.place.Map, Heard: h.place.Heard, Dial: h.registry.Pieces, Missing: h.forgotten,
 		Ours:   func(ctx context.Context, all []rollcall.Held) { h.orphans.Look(ctx, all) },
-		Settle: time.Duration(h.cfg.MissingAfter), Period: time.Duration(h.cfg.MissingPeriod), Log: h.log,
+		Settle: time.Duration(h.cfg.MissingAfter), Period: time.Duration(h.cfg.MissingPeriod), Log: h.log, FS: h.machine.FS,
 	})
 	h.census = h.newCensus()
 	pool := buffer.NewPool()
@@ -211,6 +220,10 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	h.orphans, h.leftover = orphan.New(search), h.searchLeftovers(search)
 	for {
 		h.disks = &disks{cfg: &h.cfg, cluster: m.Cluster, clusterName: m.Name, pieces: pieces, scrub: h.scrub, roll: h.roll, mover: h.mover, missing: h.forgotten, log: h.log, status: opt.Status}
+		if h.machine.OpenDisks != nil {
+			h.machine.OpenDisks(DiskSet{h.disks})
+			break
+		}
 		if err = openDisks(ctx, h.disks); err == nil {
 			break
 		}
@@ -227,6 +240,9 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	}
 	if !h.own {
 		h.registry.Direct(h.id, h)
+		return nil
+	}
+	if h.machine.Hosts != nil {
 		return nil
 	}
 	return h.listen(identity)
@@ -276,7 +292,7 @@ func (h *Host) join(ctx, run context.Context, cluster ashlar.ClusterID) error {
 		err := h.place.Heartbeat(run, self, heartbeatEvery, func() placement.Report {
 			now := time.Now()
 			h.lastBeat.Store(&now)
-			r := placement.Report{Disks: h.disks.report(), UnusedDevices: h.disks.unused(), Checked: max(h.roll.Checked(), 1)}
+			r := placement.Report{Disks: h.reportDisks(), UnusedDevices: h.disks.unused(), Checked: max(h.roll.Checked(), 1)}
 			if q := h.repairs.Load(); q != nil {
 				st := q.Stats()
 				r.RepairPieces, r.RepairSurvives = st.Queued, st.Survives
@@ -300,6 +316,9 @@ func (h *Host) join(ctx, run context.Context, cluster ashlar.ClusterID) error {
 		return err
 	case <-ctx.Done():
 		return ashlar.E("daemon: join", h.cfg.Name, ashlar.Unavailable, context.Cause(ctx))
+	}
+	if h.machine.OpenDisks != nil {
+		return nil
 	}
 	h.disks.setHost(h.id)
 	h.wg.Go(func() { h.disks.watchPlugs(run) })
@@ -346,7 +365,7 @@ func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.
 	h.arrivals = pool.Share(arrivalsBytes)
 	repairs, err := repair.Open(repair.Config{
 		Dir: filepath.Join(h.cfg.Dir, "repair"), Maps: h.place.Map, Dial: h.registry.Pieces,
-		Memory: rebuild, Busy: h.busy, Refers: h.refers(), Owner: h.ownerOf(), Log: h.log,
+		Memory: rebuild, Busy: h.busy, Refers: h.refers(), Owner: h.ownerOf(), Log: h.log, FS: h.machine.FS, Values: run,
 	})
 	if err != nil {
 		return err
@@ -366,7 +385,7 @@ func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.
 	h.metaDir = metaDir(m)
 	h.shards, err = replica.Open(replica.Config{
 		Host: h.id, Dir: filepath.Join(h.cfg.Dir, h.metaDir), Transport: h.link, Map: m, Log: h.log,
-		CacheBytes: h.cfg.MetadataCache, Room: h.state.Room,
+		CacheBytes: h.cfg.MetadataCache, Room: h.state.Room, FS: h.machine.FS, Values: run,
 	})
 	if err != nil {
 		return err

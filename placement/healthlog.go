@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"ashlar"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
@@ -64,7 +65,7 @@ func (r *raised) look(codes []health.Code) (begun []health.Code, ended []subject
 func (s *scheduler) tellHealth(ctx context.Context) {
 	r, took := &raised{told: map[subject]health.Severity{}}, time.Duration(0)
 	for {
-		if pause(ctx, max(healthEvery, healthShare*took)); ctx.Err() != nil {
+		if pause(ctx, ashlar.PollPause(ctx, max(healthEvery, healthShare*took))); ctx.Err() != nil {
 			return
 		}
 		begin := time.Now()

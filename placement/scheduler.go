@@ -84,7 +84,10 @@ func (m *Member) schedule() {
 	}
 }
 
-func (m *Member) leadsEngine() bool { return m.etcd.Server.Leader() == m.etcd.Server.MemberID() }
+// leadsEngine is always true without an engine: see LeadAlone.
+func (m *Member) leadsEngine() bool {
+	return m.etcd == nil || m.etcd.Server.Leader() == m.etcd.Server.MemberID()
+}
 
 // lead schedules until the lead is lost or a write fails.
 func (m *Member) lead(changed <-chan struct{}, term uint64) error {
@@ -93,6 +96,9 @@ func (m *Member) lead(changed <-chan struct{}, term uint64) error {
 	c, current, err := takeClaim(ctx, m.cli, m.cfg.Name, term)
 	if err != nil {
 		return err
+	}
+	if current != nil {
+		m.maps.put(current, c.encoded)
 	}
 	s := &scheduler{m: m, claim: c, queue: make(chan *beat, queueLenMax), orders: make(chan *order), ended: make(chan struct{})}
 	s.machine = state.New(m.stateConfig(), current, time.Now())
@@ -125,7 +131,7 @@ func (m *Member) stateConfig() state.Config {
 }
 
 func (s *scheduler) run(ctx context.Context, changed <-chan struct{}) error {
-	tick := time.NewTicker(tickEvery)
+	tick := ashlar.PollTicker(ctx, tickEvery)
 	defer tick.Stop()
 	for {
 		select {

@@ -82,7 +82,7 @@ func (s *service) Watch(req *wire.WatchRequest, stream wire.Placement_WatchServe
 	}
 	seen, sum, greet := req.GetEpoch(), req.GetSum(), req.GetChanges()
 	away := s.m.away.notice()
-	alive := time.NewTicker(wire.AliveEvery)
+	alive := ashlar.PollTicker(stream.Context(), wire.AliveEvery)
 	defer alive.Stop()
 	defer s.m.watchers.add(stream.Context(), req.GetService())()
 	for {

@@ -74,6 +74,9 @@ func (m *Member) makeRoom() error {
 
 // store returns the size of the member's store on disk, and what of it is in use.
 func (m *Member) store() (file, used int64) {
+	if m.etcd == nil {
+		return 0, 0
+	}
 	b := m.etcd.Server.Backend()
 	return b.Size(), b.SizeInUse()
 }

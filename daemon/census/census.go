@@ -171,7 +171,7 @@ func (c *Census) Run(ctx context.Context) {
 	}()
 	period := max(c.cfg.Period, periodMin)
 	due := time.Now().Add(min(period, firstAfter))
-	tick := time.NewTicker(min(lookEvery, period/4))
+	tick := ashlar.PollTicker(ctx, min(lookEvery, period/4))
 	defer tick.Stop()
 	for {
 		select {

@@ -71,7 +71,7 @@ func (f *follower) look(now time.Time, p *health.Progress) *Repaired {
 // followRepairs keeps the repairs that end while this host leads shard 0.
 func (c *Census) followRepairs(ctx context.Context) {
 	var f follower
-	tick := time.NewTicker(followEvery)
+	tick := ashlar.PollTicker(ctx, followEvery)
 	defer tick.Stop()
 	for {
 		select {

@@ -36,6 +36,7 @@ type Host interface {
 type Hosts struct {
 	maps     func() *topology.Map
 	identity *secure.Identity // nil: in the clear
+	dial     Dialer           // nil: sockets
 
 	mu     sync.Mutex
 	direct map[ashlar.HostID]Host
@@ -66,6 +67,15 @@ func NewHosts(maps func() *topology.Map) *Hosts {
 // Secure makes connections show who we are; nil speaks in the clear. Call it before any other.
 func (h *Hosts) Secure(identity *secure.Identity) *Hosts {
 	h.identity = identity
+	return h
+}
+
+// Dialer returns the two connections to a host. It must not block.
+type Dialer func(to topology.Host, peer wire.Peer) (wire.BytesConn, wire.ShardsConn)
+
+// Through makes connections with dial; nil uses sockets. Call it before the first call to a host.
+func (h *Hosts) Through(dial Dialer) *Hosts {
+	h.dial = dial
 	return h
 }
 
@@ -130,6 +140,12 @@ func (h *Hosts) find(id ashlar.HostID) (Host, *remote, error) {
 	}
 	if r != nil {
 		r.close()
+	}
+	if h.dial != nil {
+		r = &remote{addr: known.Addr, rpc: known.RPC}
+		r.bytes, r.shards = h.dial(*known, h.peer(id))
+		h.remote[id] = r
+		return nil, r, nil
 	}
 	shards, err := wire.DialShards(known.RPC, grpc.WithTransportCredentials(h.identity.Credentials(secure.RoleStorage)))
 	if err != nil {

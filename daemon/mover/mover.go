@@ -270,7 +270,7 @@ func (v *Mover) Run(ctx context.Context) {
 				})
 			}
 		}
-		t := time.NewTimer(pollMap)
+		t := time.NewTimer(ashlar.PollPause(ctx, pollMap))
 		select {
 		case <-ctx.Done():
 		case <-v.wake:

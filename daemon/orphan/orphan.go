@@ -260,7 +260,7 @@ func (s *Search) Run(ctx context.Context) {
 	if s.cfg.Referee == nil {
 		return
 	}
-	tick := time.NewTicker(min(lookEvery, max(s.cfg.Confirm/4, time.Millisecond)))
+	tick := ashlar.PollTicker(ctx, min(lookEvery, max(s.cfg.Confirm/4, time.Millisecond)))
 	defer tick.Stop()
 	for {
 		select {

@@ -35,17 +35,18 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/time/rate"
 
 	"ashlar"
@@ -97,6 +98,10 @@ type Config struct {
 	// looked is false until it knows. Nil: nobody knows.
 	Owner func(ashlar.StripeID) (owner ashlar.Owner, refers, looked bool)
 	Log   *slog.Logger
+	// FS holds Dir; nil is the operating system's. Values, if set, gives the worker's context
+	// its values.
+	FS     vfs.FS
+	Values context.Context
 }
 
 // Stats counts since the queue was opened, but for Queued, which is now.
@@ -167,6 +172,7 @@ func Open(cfg Config) (*Queue, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
+	cfg.FS = cmp.Or(cfg.FS, vfs.Default)
 	q := &Queue{
 		cfg: cfg, find: locate.NewFinder(cfg.Maps, cfg.Dial), done: make(chan struct{}), wake: make(chan struct{}, 1),
 		limit: rate.NewLimiter(rate.Limit(cfg.BytesPerSecond), cfg.BytesPerSecond),
@@ -174,14 +180,14 @@ func Open(cfg Config) (*Queue, error) {
 	if err := q.openStore(); err != nil {
 		// The list is expendable: whoever misses a piece is asked again.
 		cfg.Log.Error("repair: the list cannot be read and begins anew; every piece is asked for within a day", "dir", cfg.Dir, "cause", err)
-		if err = os.RemoveAll(cfg.Dir); err == nil {
+		if err = cfg.FS.RemoveAll(cfg.Dir); err == nil {
 			err = q.openStore()
 		}
 		if err != nil {
 			return nil, ashlar.E("repair: open", cfg.Dir, ashlar.Unavailable, err)
 		}
 	}
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(context.WithoutCancel(cmp.Or(cfg.Values, context.Background())))
 	q.cancel = cancel
 	go q.run(ctx) // ended and awaited by Close
 	return q, nil
@@ -192,7 +198,7 @@ func (q *Queue) openStore() error {
 	q.mu.waiting = waiting{}
 	q.mu.stripes, q.mu.unreadable, q.mu.pieces = map[ashlar.StripeID]*job{}, map[ashlar.StripeID]string{}, 0
 	db, err := pebble.Open(q.cfg.Dir, &pebble.Options{
-		MemTableSize: ashlar.MiB, CacheSize: ashlar.MiB, MaxOpenFiles: 32, Logger: quiet{},
+		FS: q.cfg.FS, MemTableSize: ashlar.MiB, CacheSize: ashlar.MiB, MaxOpenFiles: 32, Logger: quiet{},
 		// Named, so that a newer Pebble does not lock the release before out.
 		FormatMajorVersion: pebble.FormatValueSeparation,
 		EventListener: &pebble.EventListener{DataCorruption: func(info pebble.DataCorruptionInfo) { // the default ends the process

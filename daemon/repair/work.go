@@ -45,9 +45,9 @@ func (q *Queue) run(ctx context.Context) {
 
 // rest pauses. It reports true if something new ended the pause.
 func (q *Queue) rest(ctx context.Context, m *topology.Map, pause time.Duration) bool {
-	end := time.NewTimer(pause)
+	end := time.NewTimer(ashlar.PollPause(ctx, pause))
 	defer end.Stop()
-	poll := time.NewTicker(mapPoll)
+	poll := ashlar.PollTicker(ctx, mapPoll)
 	defer poll.Stop()
 	for {
 		select {

@@ -3,12 +3,14 @@ package rollcall
 import (
 	"encoding/json"
 	"errors"
+	"io"
 	"io/fs"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
 	"ashlar/daemon/wire"
@@ -47,9 +49,9 @@ const stateFile = "state.json"
 
 // load reads the debts. A file that is missing or makes no sense is the debt of
 // everything: Quiet is zero.
-func load(dir string, log *slog.Logger) state {
+func load(files vfs.FS, dir string, log *slog.Logger) state {
 	fresh := state{Version: stateVersion, Began: time.Now(), Debts: map[ashlar.DiskID]debt{}}
-	b, err := os.ReadFile(filepath.Join(dir, stateFile))
+	b, err := readFile(files, filepath.Join(dir, stateFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return fresh
 	}
@@ -80,21 +82,39 @@ func (r *Roll) save() {
 	}
 	r.mu.Unlock()
 	slices.SortFunc(s.List, func(a, b listed) int { return slices.Compare(a.Disk[:], b.Disk[:]) })
-	err := os.MkdirAll(r.cfg.Dir, 0o755)
+	err := r.cfg.FS.MkdirAll(r.cfg.Dir, 0o755)
 	var b []byte
 	if err == nil {
 		b, err = json.Marshal(s)
 	}
 	path := filepath.Join(r.cfg.Dir, stateFile)
 	if err == nil {
-		err = os.WriteFile(path+".new", b, 0o644)
+		err = writeFile(r.cfg.FS, path+".new", b)
 	}
 	if err == nil {
-		err = os.Rename(path+".new", path)
+		err = r.cfg.FS.Rename(path+".new", path)
 	}
 	if err != nil {
 		r.cfg.Log.Warn("rollcall: the debts are not saved; a restart asks about more", "dir", r.cfg.Dir, "cause", err)
 	}
+}
+
+func readFile(files vfs.FS, path string) ([]byte, error) {
+	f, err := files.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(f)
+}
+
+func writeFile(files vfs.FS, path string, b []byte) error {
+	f, err := files.Create(path, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(b)
+	return errors.Join(err, f.Close())
 }
 
 // follow makes debts of what changed since the last map, and reports whether it

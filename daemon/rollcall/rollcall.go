@@ -48,6 +48,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"ashlar"
 	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
@@ -119,6 +121,8 @@ type Config struct {
 	// PiecesPerSecond bounds the walk through everything. Zero means the default.
 	PiecesPerSecond int
 	Log             *slog.Logger
+	// FS holds Dir; nil is the operating system's.
+	FS vfs.FS
 
 	// For tests; zero: confirmAfter, time.Now.
 	confirm time.Duration
@@ -171,10 +175,13 @@ func New(cfg Config) *Roll {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
+	if cfg.FS == nil {
+		cfg.FS = vfs.Default
+	}
 	r := &Roll{cfg: cfg}
 	r.mu.logs = map[ashlar.DiskID]Log{}
 	r.mu.ring.since = cfg.now()
-	r.mu.state = load(cfg.Dir, cfg.Log)
+	r.mu.state = load(cfg.FS, cfg.Dir, cfg.Log)
 	return r
 }
 
@@ -223,7 +230,7 @@ func (r *Roll) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	wg.Go(func() { r.full(ctx) })
 	defer wg.Wait()
-	tick := time.NewTicker(pollEvery)
+	tick := ashlar.PollTicker(ctx, pollEvery)
 	defer tick.Stop()
 	var saved, next time.Time
 	for {
@@ -362,7 +369,7 @@ func (r *Roll) full(ctx context.Context) {
 		r.mu.Unlock()
 		m := r.cfg.Maps()
 		if !m.Formed() || time.Now().Before(due) {
-			pause(ctx, min(time.Minute, max(r.cfg.Period/16, 10*time.Millisecond)))
+			pause(ctx, ashlar.PollPause(ctx, min(time.Minute, max(r.cfg.Period/16, 10*time.Millisecond))))
 			continue
 		}
 		q := &question{r: r, m: m, ours: r.cfg.Ours, cut: time.Now().Add(-r.cfg.Settle), failed: map[ashlar.DiskID]bool{}}

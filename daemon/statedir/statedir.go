@@ -53,6 +53,13 @@ func Open(path string, log *slog.Logger) (*Dir, error) {
 	return d, nil
 }
 
+// Unwatched returns a Dir for files that are on no volume: it is never full.
+func Unwatched() *Dir {
+	d := &Dir{}
+	d.usage.Store(&health.Volume{})
+	return d
+}
+
 // Run looks at the volume until ctx ends.
 func (d *Dir) Run(ctx context.Context) {
 	tick := time.NewTicker(every)

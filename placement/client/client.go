@@ -61,6 +61,8 @@ type Config struct {
 	// Service has the role, the name and the version of the service that asks, for the
 	// cluster's status. It is zero for commands.
 	Service health.Service
+	// Dial, if set, connects to a member in place of a socket.
+	Dial func(addr string) grpc.ClientConnInterface
 }
 
 // Client follows the quorum.
@@ -99,6 +101,10 @@ func New(cfg Config) (*Client, error) {
 	}
 	c.mu.changed = make(chan struct{})
 	for _, addr := range cfg.Members {
+		if cfg.Dial != nil {
+			c.members = append(c.members, member{addr: addr, rpc: wire.NewPlacementClient(cfg.Dial(addr))})
+			continue
+		}
 		conn, err := grpc.NewClient("passthrough:///"+addr,
 			grpc.WithTransportCredentials(cfg.Identity.Credentials(wire.RolePlacement)),
 			grpc.WithConnectParams(grpc.ConnectParams{
@@ -135,7 +141,9 @@ func (c *Client) self() health.Service {
 // Close closes the connections. Calls that run fail.
 func (c *Client) Close() {
 	for _, m := range c.members {
-		m.conn.Close()
+		if m.conn != nil {
+			m.conn.Close()
+		}
 	}
 }
 

@@ -108,7 +108,7 @@ func (c *Client) Heartbeat(ctx context.Context, self Self, every time.Duration, 
 			c.log.Debug("placement heartbeat failed", "err", err)
 			wait = min(every, b.pause)
 		}
-		sleep(ctx, max(wait, pauseMin))
+		sleep(ctx, max(wait, pauseMin)+ashlar.PollPause(ctx, every)-every)
 	}
 	return nil
 }

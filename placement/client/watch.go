@@ -33,7 +33,7 @@ func (c *Client) Run(ctx context.Context) error {
 			c.log.Warn("a placement member takes no calls", "member", m.addr, "err", explained)
 		}
 		c.log.Debug("placement member lost", "member", m.addr, "err", err)
-		sleep(ctx, pause)
+		sleep(ctx, ashlar.PollPause(ctx, pause))
 		if n%len(c.members) == 0 { // nobody serves
 			pause = min(pause*2, pauseMax)
 		}

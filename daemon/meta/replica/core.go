@@ -77,7 +77,7 @@ type core struct {
 
 // run ends with ctx; whoever still waits is told by Host.wait.
 func (c *core) run(ctx context.Context) {
-	ticker := time.NewTicker(c.h.cfg.Tick)
+	ticker := ashlar.PollTicker(ctx, c.h.cfg.Tick)
 	defer ticker.Stop()
 	var events []event
 	for {

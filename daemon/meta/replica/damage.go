@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -132,7 +133,7 @@ func (h *Host) loadGone() error {
 }
 
 func (h *Host) openOnce() (*core, error) {
-	h.ctx, h.cancel = context.WithCancel(context.Background()) // a damage may be met at once
+	h.ctx, h.cancel = context.WithCancel(context.WithoutCancel(cmp.Or(h.cfg.Values, context.Background()))) // a damage may be met at once
 	if err := h.openPebble(); err != nil {
 		return nil, err
 	}

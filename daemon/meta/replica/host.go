@@ -69,6 +69,11 @@ type Config struct {
 	// Transactions that delete something are taken none the less.
 	Room func() error
 
+	// FS holds Dir; nil is the operating system's. Values, if set, gives the context of the
+	// host's goroutines its values.
+	FS     vfs.FS
+	Values context.Context
+
 	// For tests.
 	fs      vfs.FS
 	logKeep uint64 // instead of logKeepEntries
@@ -130,6 +135,9 @@ func Open(cfg Config) (*Host, error) {
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
+	}
+	if cfg.FS != nil {
+		cfg.fs = cfg.FS
 	}
 	if cfg.Tick == 0 {
 		cfg.Tick = defaultTick

@@ -104,7 +104,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	w.init()
 	for {
 		more := w.round(ctx)
-		pause := idle
+		pause := ashlar.PollPause(ctx, idle)
 		if more {
 			pause = 0
 		}

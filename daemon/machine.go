@@ -1,0 +1,70 @@
+package daemon
+
+import (
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"google.golang.org/grpc"
+
+	"ashlar"
+	"ashlar/daemon/client"
+	"ashlar/daemon/mover"
+	"ashlar/daemon/piece"
+	"ashlar/daemon/rollcall"
+	placement "ashlar/placement/client"
+)
+
+// Machine replaces what a host takes from the operating system, so that a simulation can run
+// it in memory. Such a host opens no file, device or socket, and does not scrub. Its callers
+// reach it through the methods of Host.
+type Machine struct {
+	// FS holds Config.Dir.
+	FS vfs.FS
+	// Placement connects to a placement member, Hosts to another host.
+	Placement func(addr string) grpc.ClientConnInterface
+	Hosts     client.Dialer
+	// OpenDisks is called once, at the start. The machine adds and removes disks from then on.
+	OpenDisks func(DiskSet)
+	// Disks reports the state of every disk for a heartbeat.
+	Disks func() []placement.Disk
+}
+
+// DiskLog is what a host needs of the log on a disk.
+type DiskLog interface {
+	piece.Log
+	rollcall.Log
+	mover.Log
+}
+
+// DiskSet is the disks that a host on a Machine uses.
+type DiskSet struct{ d *disks }
+
+// Add puts a disk into service.
+func (s DiskSet) Add(id ashlar.DiskID, log DiskLog) {
+	s.d.pieces.Add(id, log)
+	s.d.roll.Add(id, log)
+	s.d.mover.Add(id, log)
+}
+
+// Suspend rejects requests for a disk that hangs, until Resume.
+func (s DiskSet) Suspend(id ashlar.DiskID) { s.d.pieces.Remove(id) }
+
+// Resume accepts requests for a suspended disk again.
+func (s DiskSet) Resume(id ashlar.DiskID, log DiskLog) { s.d.pieces.Add(id, log) }
+
+// Remove takes a failed disk out of service.
+func (s DiskSet) Remove(id ashlar.DiskID) {
+	s.d.pieces.Remove(id)
+	s.d.roll.Remove(id)
+	s.d.mover.Remove(id)
+}
+
+// reportDisks reports the disks for the heartbeat.
+func (h *Host) reportDisks() []placement.Disk {
+	if h.machine.Disks == nil {
+		return h.disks.report()
+	}
+	all := h.machine.Disks()
+	for i := range all {
+		all[i].Displaced.Bytes, all[i].Displaced.Known = h.mover.Displaced(all[i].ID)
+	}
+	return all
+}
