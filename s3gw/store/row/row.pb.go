@@ -2261,6 +2261,8 @@ type Replication struct {
 	RetentionNs   int64                  `protobuf:"varint,3,opt,name=retention_ns,json=retentionNs,proto3" json:"retention_ns,omitempty"`
 	HoldNs        int64                  `protobuf:"varint,4,opt,name=hold_ns,json=holdNs,proto3" json:"hold_ns,omitempty"`
 	Deliveries    []*Delivery            `protobuf:"bytes,5,rep,name=deliveries,proto3" json:"deliveries,omitempty"`
+	ByLifecycle   bool                   `protobuf:"varint,6,opt,name=by_lifecycle,json=byLifecycle,proto3" json:"by_lifecycle,omitempty"` // a delete marker that a lifecycle rule made
+	BypassedNs    int64                  `protobuf:"varint,7,opt,name=bypassed_ns,json=bypassedNs,proto3" json:"bypassed_ns,omitempty"`    // retention_ns of the last change that bypassed a governance retention
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2330,6 +2332,20 @@ func (x *Replication) GetDeliveries() []*Delivery {
 	return nil
 }
 
+func (x *Replication) GetByLifecycle() bool {
+	if x != nil {
+		return x.ByLifecycle
+	}
+	return false
+}
+
+func (x *Replication) GetBypassedNs() int64 {
+	if x != nil {
+		return x.BypassedNs
+	}
+	return 0
+}
+
 // Delivery says how far a version has come to one destination.
 type Delivery struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2338,6 +2354,10 @@ type Delivery struct {
 	SentNs        int64                  `protobuf:"varint,3,opt,name=sent_ns,json=sentNs,proto3" json:"sent_ns,omitempty"` // when it was made
 	Digest        uint64                 `protobuf:"fixed64,4,opt,name=digest,proto3" json:"digest,omitempty"`              // of the tags and the lock that it has
 	Failed        bool                   `protobuf:"varint,5,opt,name=failed,proto3" json:"failed,omitempty"`               // the last attempt was refused
+	Generation    int64                  `protobuf:"varint,6,opt,name=generation,proto3" json:"generation,omitempty"`       // of the destination that has the copy; 0: not known, nor are the stamps
+	TagsNs        int64                  `protobuf:"varint,7,opt,name=tags_ns,json=tagsNs,proto3" json:"tags_ns,omitempty"` // the stamps of Replication that the copy has
+	RetentionNs   int64                  `protobuf:"varint,8,opt,name=retention_ns,json=retentionNs,proto3" json:"retention_ns,omitempty"`
+	HoldNs        int64                  `protobuf:"varint,9,opt,name=hold_ns,json=holdNs,proto3" json:"hold_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2405,6 +2425,34 @@ func (x *Delivery) GetFailed() bool {
 		return x.Failed
 	}
 	return false
+}
+
+func (x *Delivery) GetGeneration() int64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *Delivery) GetTagsNs() int64 {
+	if x != nil {
+		return x.TagsNs
+	}
+	return 0
+}
+
+func (x *Delivery) GetRetentionNs() int64 {
+	if x != nil {
+		return x.RetentionNs
+	}
+	return 0
+}
+
+func (x *Delivery) GetHoldNs() int64 {
+	if x != nil {
+		return x.HoldNs
+	}
+	return 0
 }
 
 // Manifest is the value of a manifest row.
@@ -3394,7 +3442,7 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"encryption\x18\x11 \x01(\v2\x16.ashlar.row.EncryptionR\n" +
 	"encryption\x12\x10\n" +
 	"\x03acl\x18\x12 \x01(\fR\x03acl\x129\n" +
-	"\vreplication\x18\x13 \x01(\v2\x17.ashlar.row.ReplicationR\vreplication\"\xb2\x01\n" +
+	"\vreplication\x18\x13 \x01(\v2\x17.ashlar.row.ReplicationR\vreplication\"\xf6\x01\n" +
 	"\vReplication\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\bR\areplica\x12\x17\n" +
 	"\atags_ns\x18\x02 \x01(\x03R\x06tagsNs\x12!\n" +
@@ -3402,13 +3450,22 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\ahold_ns\x18\x04 \x01(\x03R\x06holdNs\x124\n" +
 	"\n" +
 	"deliveries\x18\x05 \x03(\v2\x14.ashlar.row.DeliveryR\n" +
-	"deliveries\"\x85\x01\n" +
+	"deliveries\x12!\n" +
+	"\fby_lifecycle\x18\x06 \x01(\bR\vbyLifecycle\x12\x1f\n" +
+	"\vbypassed_ns\x18\a \x01(\x03R\n" +
+	"bypassedNs\"\xfa\x01\n" +
 	"\bDelivery\x12\x16\n" +
 	"\x06remote\x18\x01 \x01(\x06R\x06remote\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x17\n" +
 	"\asent_ns\x18\x03 \x01(\x03R\x06sentNs\x12\x16\n" +
 	"\x06digest\x18\x04 \x01(\x06R\x06digest\x12\x16\n" +
-	"\x06failed\x18\x05 \x01(\bR\x06failed\"Q\n" +
+	"\x06failed\x18\x05 \x01(\bR\x06failed\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x06 \x01(\x03R\n" +
+	"generation\x12\x17\n" +
+	"\atags_ns\x18\a \x01(\x03R\x06tagsNs\x12!\n" +
+	"\fretention_ns\x18\b \x01(\x03R\vretentionNs\x12\x17\n" +
+	"\ahold_ns\x18\t \x01(\x03R\x06holdNs\"Q\n" +
 	"\bManifest\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12-\n" +
 	"\aextents\x18\x02 \x01(\v2\x13.ashlar.row.ExtentsR\aextents\"\x89\x03\n" +
