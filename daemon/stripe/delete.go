@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -15,18 +16,25 @@ import (
 // deletesMax is the number of stripes of one call that are deleted at once.
 const deletesMax = 8
 
-// DeleteStripes deletes every piece of the extents; see wire.Stripes.
+// errSilentHost is the result of a delete that was not sent.
+var errSilentHost = errors.New("the host did not respond to an earlier delete")
+
+// silentHosts holds the ids of the hosts on which a delete of this call timed out. Without
+// it, every stripe would wait for them again.
+type silentHosts = sync.Map
+
+// DeleteStripes deletes every piece of the extents; see wire.Stripes. A disk that fails does
+// not keep the others from freeing their pieces.
 func (c *Coordinator) DeleteStripes(ctx context.Context, bucket ashlar.BucketID, key string, extents []ashlar.Extent) error {
-	all, ctx := errgroup.WithContext(ctx)
+	var all errgroup.Group
 	all.SetLimit(deletesMax)
+	var silent silentHosts
 	for _, e := range extents {
 		for s := range e.Stripes(bucket, key, 0, e.Bytes) {
-			all.Go(func() error {
-				if err := ctx.Err(); err != nil { // another stripe failed
-					return ashlar.E("stripe: delete", s.ID.String(), ashlar.Unavailable, context.Cause(ctx))
-				}
-				return c.deleteStripe(ctx, s)
-			})
+			if ctx.Err() != nil {
+				return errors.Join(all.Wait(), ashlar.E("stripe: delete", s.ID.String(), ashlar.Unavailable, context.Cause(ctx)))
+			}
+			all.Go(func() error { return c.deleteStripe(ctx, s, &silent) })
 		}
 	}
 	return all.Wait()
@@ -36,11 +44,11 @@ func (c *Coordinator) DeleteStripes(ctx context.Context, bucket ashlar.BucketID,
 // It returns nil only when every disk of its group has confirmed, those included that
 // had a seat before and live.
 func (c *Coordinator) DeleteStripe(ctx context.Context, id ashlar.StripeID, code ashlar.Code) error {
-	return c.deleteStripe(ctx, ashlar.Stripe{ID: id, Code: code})
+	return c.deleteStripe(ctx, ashlar.Stripe{ID: id, Code: code}, new(silentHosts))
 }
 
 // deleteStripe deletes the pieces of one stripe in parallel. All must confirm.
-func (c *Coordinator) deleteStripe(ctx context.Context, s ashlar.Stripe) error {
+func (c *Coordinator) deleteStripe(ctx context.Context, s ashlar.Stripe, silent *silentHosts) error {
 	errs := make([]error, s.Code.Pieces())
 	var wg sync.WaitGroup
 	for i := range errs {
@@ -52,7 +60,7 @@ func (c *Coordinator) deleteStripe(ctx context.Context, s ashlar.Stripe) error {
 		}
 		wg.Go(func() {
 			defer func() { <-c.sweep }()
-			errs[i] = c.deletePiece(ctx, wire.PieceID{Stripe: s.ID, Index: uint8(i)})
+			errs[i] = c.deletePiece(ctx, wire.PieceID{Stripe: s.ID, Index: uint8(i)}, silent)
 		})
 	}
 	wg.Wait()
@@ -62,12 +70,12 @@ func (c *Coordinator) deleteStripe(ctx context.Context, s ashlar.Stripe) error {
 	return nil
 }
 
-func (c *Coordinator) deletePiece(ctx context.Context, id wire.PieceID) error {
+func (c *Coordinator) deletePiece(ctx context.Context, id wire.PieceID, silent *silentHosts) error {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.DeleteTimeout)
 	defer cancel()
 	m, err := c.formed("stripe: delete")
 	for again := false; err == nil; again = true {
-		err := c.deleteUnder(ctx, m, id)
+		err := c.deleteUnder(ctx, m, id, silent)
 		if again || !ashlar.Is(err, ashlar.Stale) {
 			return err
 		}
@@ -85,22 +93,30 @@ func (c *Coordinator) deletePiece(ctx context.Context, id wire.PieceID) error {
 // the delete has yet to reach the seat, and finds the piece there; if not, the copy is
 // taken back. A disk before that is away is not waited for: its host asks the metadata
 // whether a piece is still wanted before it brings it.
-func (c *Coordinator) deleteUnder(ctx context.Context, m *topology.Map, id wire.PieceID) error {
+func (c *Coordinator) deleteUnder(ctx context.Context, m *topology.Map, id wire.PieceID, silent *silentHosts) error {
 	if before, ok := m.Before(id.Stripe, int(id.Index)); ok && before.Live {
-		if err := c.deleteAt(ctx, m, before, id); err != nil {
+		if err := c.deleteAt(ctx, m, before, id, silent); err != nil {
 			return err
 		}
 	}
-	return c.deleteAt(ctx, m, m.Seat(id.Stripe, int(id.Index)), id)
+	return c.deleteAt(ctx, m, m.Seat(id.Stripe, int(id.Index)), id, silent)
 }
 
-func (c *Coordinator) deleteAt(ctx context.Context, m *topology.Map, at topology.Seat, id wire.PieceID) error {
+func (c *Coordinator) deleteAt(ctx context.Context, m *topology.Map, at topology.Seat, id wire.PieceID, silent *silentHosts) error {
 	if !at.Live {
 		return ashlar.E("stripe: delete", at.Disk.String(), ashlar.Unavailable, errNotUp)
+	}
+	if _, ok := silent.Load(at.Host); ok {
+		return ashlar.E("stripe: delete", "host="+at.Host.String(), ashlar.Unavailable, errSilentHost)
 	}
 	host, err := c.cfg.Dial(at.Host)
 	if err != nil {
 		return ashlar.E("stripe: delete", "host="+at.Host.String(), ashlar.Unavailable, err)
 	}
-	return host.DeletePiece(ctx, at.Disk, m.Epoch, id)
+	began := time.Now()
+	err = host.DeletePiece(ctx, at.Disk, m.Epoch, id)
+	if err != nil && time.Since(began) > c.cfg.DeleteTimeout/2 {
+		silent.Store(at.Host, true)
+	}
+	return err
 }

@@ -49,6 +49,7 @@ type course struct {
 	late   bool             // others are there long since
 	full   bool             // the last disk was
 	stored bool
+	home   bool // stored at its own position, not only on a handoff disk
 	held   bool // the flight's own hold on the buffer
 }
 
@@ -60,8 +61,9 @@ type stray struct {
 
 // landing is the outcome of one call.
 type landing struct {
-	index int
-	err   error
+	index   int
+	handoff bool
+	err     error
 }
 
 // launch sends the pieces to their disks, owned by the coordinator. It keeps
@@ -82,7 +84,7 @@ func (c *Coordinator) launch(m *topology.Map, s ashlar.Stripe, owner ashlar.Owne
 		defer stop()
 		defer close(f.done)
 		f.run()
-		if f.count(durable) < len(f.courses) && u.stands() {
+		if f.count(atHome) < len(f.courses) && u.stands() {
 			f.report()
 		}
 	})
@@ -104,7 +106,7 @@ func (f *flight) run() {
 			f.failed(i, err)
 			continue
 		}
-		f.send(i, group.Disks[i], func(m *topology.Map) topology.Seat { return m.Seat(f.stripe.ID, i) })
+		f.send(i, group.Disks[i], false, func(m *topology.Map) topology.Seat { return m.Seat(f.stripe.ID, i) })
 	}
 	var late <-chan time.Time
 	for {
@@ -132,7 +134,7 @@ func (f *flight) run() {
 }
 
 // send puts a piece on a disk, whose seat under a given map at returns.
-func (f *flight) send(i int, on topology.DiskNum, at func(*topology.Map) topology.Seat) {
+func (f *flight) send(i int, on topology.DiskNum, handoff bool, at func(*topology.Map) topology.Seat) {
 	id, _ := f.m.Group(f.stripe.ID)
 	piece := &wire.Piece{
 		PieceID: wire.PieceID{Stripe: f.stripe.ID, Index: uint8(i)}, Group: id, Code: f.stripe.Code,
@@ -145,7 +147,7 @@ func (f *flight) send(i int, on topology.DiskNum, at func(*topology.Map) topolog
 	go func() { // ends with its call, which has the flight's deadline
 		err := f.c.put(f.ctx, f.m, piece, at, f.rec)
 		buf.Release()
-		f.landings <- landing{i, err}
+		f.landings <- landing{i, handoff, err}
 	}()
 }
 
@@ -157,7 +159,7 @@ func (f *flight) land(l landing) {
 		f.failed(l.index, l.err)
 		return
 	}
-	p.stored = true
+	p.stored, p.home = true, p.home || !l.handoff
 	f.free(l.index)
 }
 
@@ -175,6 +177,7 @@ func (f *flight) free(i int) {
 }
 
 func durable(p course) bool  { return p.stored }
+func atHome(p course) bool   { return p.home }
 func expected(p course) bool { return p.stored || p.calls > 0 && !p.late }
 func coming(p course) bool   { return p.stored || p.calls > 0 }
 func lost(p course) bool     { return !coming(p) && !p.full }
@@ -219,13 +222,17 @@ func lossKind(notFull, allowed int) ashlar.Kind {
 	return ashlar.Unavailable
 }
 
-// report tells of the pieces that are nowhere.
+// report tells of the pieces that are not at their positions.
 func (f *flight) report() {
 	for i, p := range f.courses {
-		if p.stored {
+		if p.home {
 			continue
 		}
-		f.c.cfg.Missed(Missed{
+		tell := f.c.cfg.Missed
+		if p.stored {
+			tell = f.c.cfg.HandedOff
+		}
+		tell(Missed{
 			PieceID: wire.PieceID{Stripe: f.stripe.ID, Index: uint8(i)}, Code: f.stripe.Code,
 			StripeBytes: f.stripe.Bytes, Owner: f.owner, Written: f.written,
 		})

@@ -4,6 +4,7 @@ package stripe
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/cespare/xxhash/v2"
@@ -55,7 +56,7 @@ func (f *flight) standIn() {
 			}
 			f.asked[n] = true
 			f.strays = append(f.strays, stray{uint8(i), locate.Disk(f.m, n)})
-			f.send(i, n, func(m *topology.Map) topology.Seat { return locate.Disk(m, n) })
+			f.send(i, n, true, func(m *topology.Map) topology.Seat { return locate.Disk(m, n) })
 		}
 	}
 }
@@ -111,14 +112,15 @@ func order(s ashlar.StripeID, d ashlar.DiskID) uint64 {
 }
 
 // deleteStrays takes back what a failed upload has left on stand-ins.
-func (c *Coordinator) deleteStrays(ctx context.Context, f *flight) error {
+func (c *Coordinator) deleteStrays(ctx context.Context, f *flight, silent *silentHosts) error {
 	m, err := c.formed("stripe: delete")
+	if err != nil {
+		return err
+	}
 	for _, s := range f.strays {
-		if err == nil {
-			ctx, cancel := context.WithTimeout(ctx, c.cfg.DeleteTimeout)
-			err = c.deleteAt(ctx, m, s.at, wire.PieceID{Stripe: f.stripe.ID, Index: s.index})
-			cancel()
-		}
+		ctx, cancel := context.WithTimeout(ctx, c.cfg.DeleteTimeout)
+		err = errors.Join(err, c.deleteAt(ctx, m, s.at, wire.PieceID{Stripe: f.stripe.ID, Index: s.index}, silent))
+		cancel()
 	}
 	return err
 }

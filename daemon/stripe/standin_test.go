@@ -144,3 +144,22 @@ func TestStandInsAreSpread(t *testing.T) {
 		}
 	}
 }
+
+func TestEveryPieceAwayFromItsPositionIsReported(t *testing.T) {
+	handedOff := make(chan Missed, ashlar.PiecesMax)
+	k := newCluster(t, 24, func(_ *topology.Settings, c *Config) { c.HandedOff = func(m Missed) { handedOff <- m } })
+	k.zone("z1", topology.HostDown)
+	data := randomBytes(1_000_000, 1)
+	if _, err := k.c.WriteStripes(t.Context(), wire.WriteRequest{Key: "k", Bytes: int64(len(data)), Ack: wire.AckAll}, bytes.NewReader(data)); err != nil {
+		t.Fatal(err)
+	}
+	k.close()
+	if len(handedOff) != 4 || len(k.missed) != 0 {
+		t.Fatalf("4 pieces are on handoff disks: %d reported so, %d as missing", len(handedOff), len(k.missed))
+	}
+	for range 4 {
+		if m := <-handedOff; k.m.Load().Seat(m.Stripe, int(m.Index)).Live {
+			t.Errorf("piece %d is at its position", m.Index)
+		}
+	}
+}

@@ -123,6 +123,8 @@ type Config struct {
 	// Missed is told of every piece that an acknowledged stripe lacks, and may
 	// be told of one more than once. It must not block for long. Nil drops them.
 	Missed func(Missed)
+	// HandedOff is told likewise of every piece that is stored on a handoff disk only.
+	HandedOff func(Missed)
 	// Memory is required.
 	Memory *Memory
 	// Cache is the memory for copies of what is read often; nobody waits for it. With nil
@@ -170,6 +172,9 @@ func New(cfg Config) *Coordinator {
 	cfg.WindowBytes = orDefault(cfg.WindowBytes, DefaultWindowBytes)
 	if cfg.Missed == nil {
 		cfg.Missed = func(Missed) {}
+	}
+	if cfg.HandedOff == nil {
+		cfg.HandedOff = func(Missed) {}
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)

@@ -243,10 +243,11 @@ func (u *upload) finish(kept bool) {
 		for _, f := range u.flights {
 			<-f.done
 		}
+		var silent silentHosts
 		for _, f := range u.flights {
 			// What cannot be deleted now is an orphan: its owner record names the
 			// upload, which no object refers to.
-			if err := errors.Join(u.c.deleteStripe(u.c.ctx, f.stripe), u.c.deleteStrays(u.c.ctx, f)); err != nil {
+			if err := errors.Join(u.c.deleteStripe(u.c.ctx, f.stripe, &silent), u.c.deleteStrays(u.c.ctx, f, &silent)); err != nil {
 				u.c.cfg.Log.Warn("stripe: pieces of a failed upload are left over", "stripe", f.stripe.ID, "err", err)
 			}
 		}

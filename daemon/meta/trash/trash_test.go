@@ -390,3 +390,24 @@ func TestNothingLiveIsFreed(t *testing.T) {
 		t.Errorf("left %v, freed %v when nothing refers to it any more", left, b.disks.deleted)
 	}
 }
+
+func TestAnUnreachableDiskDelaysNoOtherDelete(t *testing.T) {
+	b := newBench(t)
+	list := extents(20, 100*16<<20) // four calls
+	b.throw(t, 1, "huge", 2*time.Hour, list)
+	b.disks.fail = func(key string, call int) error {
+		if key == "huge" && call != 2 {
+			return ashlar.E("test", "", ashlar.Unavailable, nil)
+		}
+		return nil
+	}
+	b.round(t.Context())
+	if l := b.left(t, 1); b.disks.calls != 4 || len(l) != 1 || !reflect.DeepEqual(l[0].Extents, append(list[:5:5], list[10:]...)) {
+		t.Fatalf("%d calls left %v", b.disks.calls, l)
+	}
+	b.throw(t, 1, "next", time.Hour+1, extents(1, 1))
+	b.round(t.Context())
+	if b.disks.deleted["next"] != 1 || b.disks.calls != 5 {
+		t.Fatalf("during the pause after a failure: deleted %v in %d calls", b.disks.deleted, b.disks.calls)
+	}
+}

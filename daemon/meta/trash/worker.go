@@ -86,7 +86,9 @@ type Stats struct {
 type shardState struct {
 	// cursor is where the next pass starts; empty is the front. It moves past
 	// rows that fail, so that one dead disk does not hold up the rest.
-	cursor  []byte
+	cursor []byte
+	// untried is where the rows begin that no pass has reached. They do not wait for retryAt.
+	untried []byte
 	backoff time.Duration
 	retryAt time.Time
 }
@@ -137,7 +139,15 @@ func (w *Worker) round(ctx context.Context) (more bool) {
 			st = &shardState{}
 			w.shards[id] = st
 		}
-		if w.Clock().Before(st.retryAt) || ctx.Err() != nil {
+		if ctx.Err() != nil {
+			continue
+		}
+		if st.backoff > 0 && st.untried != nil {
+			fresh := shardState{cursor: st.untried, untried: st.untried}
+			left, _, _ := w.pass(ctx, id, &fresh) // what fails is retried, and logged, below
+			st.untried, more = fresh.untried, more || left
+		}
+		if w.Clock().Before(st.retryAt) {
 			continue
 		}
 		left, failed, err := w.pass(ctx, id, st)
@@ -180,6 +190,9 @@ func (w *Worker) pass(ctx context.Context, id ashlar.ShardID, st *shardState) (m
 		failed += n
 		if e != nil {
 			err = e
+		}
+		if n := len(page.Rows); n > 0 && bytes.Compare(page.Rows[n-1].Key, st.untried) >= 0 {
+			st.untried = append(bytes.Clone(page.Rows[n-1].Key), 0)
 		}
 		if page.Next == nil || ctx.Err() != nil {
 			st.cursor = nil
@@ -249,17 +262,21 @@ func (w *Worker) freeRow(ctx context.Context, row meta.Row) (e Entry, rest []ash
 	if err := w.look(ctx, e); err != nil {
 		return e, rest, err
 	}
+	var kept []ashlar.Extent
 	for len(rest) > 0 {
 		n := batch(rest)
 		if err := w.limit.Wait(ctx); err != nil {
-			return e, rest, err
+			return e, append(kept, rest...), err
 		}
-		if err := w.deleteStripes(ctx, e, rest[:n]); err != nil {
-			return e, rest, err
+		switch failure := w.deleteStripes(ctx, e, rest[:n]); {
+		case ashlar.Is(failure, ashlar.Unavailable): // some disk is; the others free their pieces
+			kept, err = append(kept, rest[:n]...), failure
+		case failure != nil:
+			return e, append(kept, rest...), failure
 		}
 		rest = rest[n:]
 	}
-	return e, nil, nil
+	return e, kept, err
 }
 
 // look refuses to free what something refers to.
