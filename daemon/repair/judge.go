@@ -4,8 +4,6 @@ import (
 	"slices"
 
 	"ashlar"
-	"ashlar/placement/health"
-	"ashlar/placement/topology"
 )
 
 // judge decides about a stripe that cannot be rebuilt: the metadata knows whether it was
@@ -92,18 +90,4 @@ func (q *Queue) objectsLocked() []string {
 	slices.Sort(all)
 	all = slices.Compact(all)
 	return slices.Clip(all[:min(len(all), ObjectsMax)])
-}
-
-// weigh finds out what the worst stripe on the queue can still lose.
-func (q *Queue) weigh(m *topology.Map) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.mu.survives = nil
-	for id, j := range q.mu.stripes {
-		s := health.Stripe(m, id, j.missed.Code, j.missing[:])
-		if q.mu.survives != nil {
-			s = s.Worst(*q.mu.survives)
-		}
-		q.mu.survives = &s
-	}
 }

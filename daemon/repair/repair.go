@@ -13,7 +13,8 @@
 //
 // and only then forgets it. A piece whose disk is down waits. One that the disk before
 // still has, while its seat is being filled, is not missing: it will be brought, and is
-// made again only if it cannot be read there.
+// made again only if it cannot be read there. One that is on a handoff disk stays queued until
+// it is at its position, so that health does not count on it.
 //
 // Of a stripe with fewer than k good pieces every disk of the cluster is asked for others.
 // If that does not help it was deleted or is lost: the metadata is asked which (judge.go).
@@ -120,8 +121,8 @@ type Stats struct {
 	// ObjectsMax of those that they belong to.
 	Unreadable uint64
 	Objects    []string
-	// Survives is what the worst stripe on the queue can still lose, as of the last look
-	// through the queue; nil if nothing waits.
+	// Survives is what the worst stripe on the queue can still lose under the newest map; nil
+	// if nothing waits.
 	Survives *health.Survival
 }
 
@@ -138,6 +139,7 @@ type Queue struct {
 	cancel context.CancelFunc
 	done   chan struct{} // closed when the worker has ended
 	wake   chan struct{} // of capacity 1: something was queued
+	doubt  chan struct{} // of capacity 1: a stripe at risk is to be looked up in the metadata
 
 	mu struct { // guards the rows on disk as well
 		sync.Mutex
@@ -146,7 +148,7 @@ type Queue struct {
 		closed  bool
 		// unreadable names the objects of stripes that cannot be rebuilt now.
 		unreadable map[ashlar.StripeID]string
-		survives   *health.Survival
+		risk       risk
 		waiting    waiting
 	}
 	stats struct {
@@ -160,8 +162,9 @@ type job struct {
 	missing [ashlar.PiecesMax]bool
 	count   int
 	// After a failure the stripe rests until next, for longer each time.
-	next time.Time
-	rest time.Duration
+	next   time.Time
+	rest   time.Duration
+	weight weight
 }
 
 // Open opens or makes the queue in Dir and starts its worker.
@@ -174,7 +177,7 @@ func Open(cfg Config) (*Queue, error) {
 	}
 	cfg.FS = cmp.Or(cfg.FS, vfs.Default)
 	q := &Queue{
-		cfg: cfg, find: locate.NewFinder(cfg.Maps, cfg.Dial), done: make(chan struct{}), wake: make(chan struct{}, 1),
+		cfg: cfg, find: locate.NewFinder(cfg.Maps, cfg.Dial), done: make(chan struct{}), wake: make(chan struct{}, 1), doubt: make(chan struct{}, 1),
 		limit: rate.NewLimiter(rate.Limit(cfg.BytesPerSecond), cfg.BytesPerSecond),
 	}
 	if err := q.openStore(); err != nil {
@@ -261,6 +264,7 @@ func (q *Queue) noteLocked(m stripe.Missed) bool {
 	j.missing[m.Index] = true
 	q.mu.waiting.add(m.Stripe, m.Index, 1)
 	j.count++
+	j.weight.epoch = 0
 	q.mu.pieces++
 	return true
 }
@@ -296,13 +300,11 @@ func (q *Queue) forget(id wire.PieceID) {
 		j.missing[id.Index] = false
 		q.mu.waiting.add(id.Stripe, id.Index, -1)
 		q.mu.pieces--
+		j.weight.epoch = 0
 		if j.count--; j.count == 0 {
 			delete(q.mu.stripes, id.Stripe)
 		}
 		delete(q.mu.unreadable, id.Stripe)
-		if q.mu.pieces == 0 {
-			q.mu.survives = nil
-		}
 	}
 	row, _ := encode(stripe.Missed{PieceID: id})
 	if err := q.db.Delete(row, pebble.NoSync); err != nil {
@@ -312,11 +314,11 @@ func (q *Queue) forget(id wire.PieceID) {
 
 // Stats returns the counters.
 func (q *Queue) Stats() Stats {
-	s := &q.stats
+	s, m := &q.stats, q.cfg.Maps()
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return Stats{
-		Unreadable: uint64(len(q.mu.unreadable)), Objects: q.objectsLocked(), Survives: q.mu.survives,
+		Unreadable: uint64(len(q.mu.unreadable)), Objects: q.objectsLocked(), Survives: q.weighLocked(m),
 		Queued: uint64(q.mu.pieces), Repaired: s.repaired.Load(), Present: s.present.Load(), Gone: s.gone.Load(),
 		Failed: s.failed.Load(), Dropped: s.dropped.Load(), Bytes: s.bytes.Load(),
 	}

@@ -11,6 +11,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/buffer"
+	"ashlar/daemon/locate"
 	"ashlar/daemon/wire"
 	"ashlar/ec"
 	"ashlar/placement/topology"
@@ -19,13 +20,15 @@ import (
 // run goes through the queue until ctx ends.
 func (q *Queue) run(ctx context.Context) {
 	defer close(q.done)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { q.confirmRisks(ctx) })
 	pause := pauseMin
 	for ctx.Err() == nil {
 		m := q.cfg.Maps()
 		if m.Formed() {
 			begin := time.Now()
 			jobs := q.snapshot(m)
-			q.weigh(m)
 			gap := max(gapMin, gapFactor*time.Since(begin))
 			if q.round(ctx, m, jobs) > 0 {
 				pause = pauseMin
@@ -68,7 +71,7 @@ func (q *Queue) rest(ctx context.Context, m *topology.Map, pause time.Duration) 
 // round tries every stripe once, in order, and returns the number of pieces that
 // left the queue.
 func (q *Queue) round(ctx context.Context, m *topology.Map, jobs []job) int {
-	before := q.Stats()
+	before := q.finished()
 	next := make(chan job)
 	var wg sync.WaitGroup
 	for range workers {
@@ -88,8 +91,11 @@ feed:
 	}
 	close(next)
 	wg.Wait()
-	after := q.Stats()
-	return int(after.Repaired + after.Present + after.Gone - before.Repaired - before.Present - before.Gone)
+	return int(q.finished() - before)
+}
+
+func (q *Queue) finished() uint64 {
+	return q.stats.repaired.Load() + q.stats.present.Load() + q.stats.gone.Load()
 }
 
 // snapshot returns the stripes that can be worked on, the ones most at risk first.
@@ -98,7 +104,9 @@ func (q *Queue) snapshot(m *topology.Map) []job {
 	now := time.Now()
 	q.mu.Lock()
 	for _, j := range q.mu.stripes {
-		if !now.Before(j.next) && j.possible(m) {
+		if !j.possible(m) {
+			delete(q.mu.unreadable, j.missed.Stripe) // no attempt would ever correct it
+		} else if !now.Before(j.next) {
 			jobs = append(jobs, *j)
 		}
 	}
@@ -207,6 +215,11 @@ func (w *work) run() error {
 		}
 		made, err = w.remake()
 	}
+	if err == nil {
+		w.q.mu.Lock()
+		delete(w.q.mu.unreadable, w.job.missed.Stripe)
+		w.q.mu.Unlock()
+	}
 	for n := 0; n < len(w.todo) && err == nil; n++ {
 		err = w.store(w.todo[n], made[n])
 	}
@@ -279,7 +292,15 @@ func (w *work) look(i int) error {
 	err, gone := w.check(i, w.seat(i)), false
 	if missing := err; ashlar.Is(err, ashlar.NotFound) {
 		places := w.places(i)
-		err = places.Ask(w.ctx, func(at topology.Seat) error { return w.check(i, at) })
+		mapped, handedOff := locate.Piece(w.m, w.job.missed.Stripe, i).Live, false
+		err = places.Ask(w.ctx, func(at topology.Seat) error {
+			handedOff = !slices.Contains(mapped, at)
+			return w.check(i, at)
+		})
+		if err == nil && handedOff { // its host moves it here
+			w.q.putOff(w.job.missed.Stripe)
+			return nil
+		}
 		switch gone = ashlar.Is(err, ashlar.NotFound); {
 		case err == nil: // it is there now, or only has to be brought
 		case ashlar.Is(err, ashlar.Unavailable) && !places.Away && w.job.rest < unreadableRest:
@@ -407,6 +428,19 @@ func (w *work) store(i int, data []byte) error {
 	})
 	if err == nil {
 		err = w.stands()
+	}
+	if errors.Is(err, errGone) && w.q.cfg.Refers != nil {
+		// A source may also be gone because it was lost: only the metadata can tell.
+		if miss.Owner == (ashlar.Owner{}) {
+			return err
+		}
+		_, refers, failure := w.q.cfg.Refers(ctx, id.Stripe, miss.Owner)
+		if failure != nil {
+			return failure
+		}
+		if refers {
+			err = nil
+		}
 	}
 	switch {
 	case err == nil:

@@ -1,0 +1,141 @@
+package repair
+
+// What the worst queued stripe survives.
+//
+// A stripe that is being deleted loses its pieces one by one and looks like one at risk. So
+// the queue reports that no further disk may fail only after the metadata has confirmed that
+// an object refers to such a stripe. One confirmed stripe is enough.
+
+import (
+	"context"
+	"time"
+
+	"ashlar"
+	"ashlar/placement/health"
+	"ashlar/placement/topology"
+)
+
+const (
+	// reconfirmAfter is how long a confirmed risk stands before it is confirmed again.
+	reconfirmAfter = 10 * time.Second
+	// lookupMax bounds a lookup. One that takes longer counts as a confirmation.
+	lookupMax = 3 * time.Second
+)
+
+// weight is what a queued stripe survives.
+type weight struct {
+	epoch    ashlar.Epoch // of the map that survives is computed for; 0: not computed
+	survives health.Survival
+	// rest is not zero if no row referred to the stripe. Its upload may still be committed, so
+	// it is looked up again at next.
+	rest time.Duration
+	next time.Time
+}
+
+func (w *weight) atRisk() bool { return w.epoch != 0 && w.survives.Disks <= 0 }
+
+// risk says whether an object is known to refer to a stripe at risk.
+type risk struct {
+	confirmed bool
+	at        time.Time
+}
+
+// weighLocked returns what the worst queued stripe survives, nil if there is none.
+func (q *Queue) weighLocked(m *topology.Map) (worst *health.Survival) {
+	if !m.Formed() {
+		return nil
+	}
+	type class struct {
+		group   ashlar.GroupID
+		code    ashlar.Code
+		missing [ashlar.PiecesMax]bool
+	}
+	known := map[class]health.Survival{}
+	now, some, due := time.Now(), false, false
+	for id, j := range q.mu.stripes {
+		w := &j.weight
+		if w.epoch != m.Epoch {
+			c := class{id.Group(m.Settings.GroupBits), j.missed.Code, j.missing}
+			if _, ok := known[c]; !ok {
+				known[c] = health.Stripe(m, id, c.code, c.missing[:])
+			}
+			w.epoch, w.survives = m.Epoch, known[c]
+		}
+		s := w.survives
+		if _, unreadable := q.mu.unreadable[id]; w.atRisk() && q.cfg.Refers != nil && !unreadable {
+			some, due = true, due || !now.Before(w.next)
+			if !q.mu.risk.confirmed || w.rest > 0 {
+				s = health.Survival{Disks: 1, Hosts: max(s.Hosts, 0), Zones: max(s.Zones, 0)}
+			}
+		}
+		if worst == nil {
+			worst = new(s)
+		}
+		*worst = worst.Worst(s)
+	}
+	if !some {
+		q.mu.risk = risk{}
+	}
+	if due && (!q.mu.risk.confirmed || now.Sub(q.mu.risk.at) >= reconfirmAfter) {
+		select {
+		case q.doubt <- struct{}{}:
+		default:
+		}
+	}
+	return worst
+}
+
+// confirmRisks looks up stripes at risk in the metadata, until ctx ends.
+func (q *Queue) confirmRisks(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-q.doubt:
+		}
+		confirmed := false
+		for _, j := range q.risky() {
+			if confirmed = q.confirm(ctx, j); confirmed {
+				break
+			}
+		}
+		q.mu.Lock()
+		q.mu.risk = risk{confirmed, time.Now()}
+		q.mu.Unlock()
+	}
+}
+
+// risky returns the stripes at risk that are due for a lookup.
+func (q *Queue) risky() (jobs []job) {
+	now := time.Now()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, j := range q.mu.stripes {
+		if j.weight.atRisk() && !now.Before(j.weight.next) {
+			jobs = append(jobs, *j)
+		}
+	}
+	return jobs
+}
+
+// confirm reports whether a row refers to a stripe, or may do so.
+func (q *Queue) confirm(ctx context.Context, j job) bool {
+	ctx, cancel := context.WithTimeout(ctx, lookupMax)
+	defer cancel()
+	refers := false
+	w := &work{q: q, m: q.cfg.Maps(), job: j, ctx: ctx}
+	if owner, known := w.owner(); known {
+		_, yes, err := q.cfg.Refers(ctx, j.missed.Stripe, owner)
+		refers = yes || err != nil
+	}
+	refers = refers || ctx.Err() != nil
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if j := q.mu.stripes[j.missed.Stripe]; j != nil && refers {
+		j.weight.rest = 0
+	} else if j != nil {
+		j.weight.rest = min(max(2*j.weight.rest, pauseMin), pauseMax)
+		j.weight.next = time.Now().Add(j.weight.rest)
+	}
+	return refers
+}
