@@ -70,6 +70,8 @@ func (h *Host) spend(ctx context.Context, bytes int) error {
 func (h *Host) moves() health.Moves {
 	r := h.mover.Moves()
 	r.Filled = append(r.Filled, h.roll.Filled(h.repairsWait)...)
+	r.Compares = true
+	r.Compared, r.ComparedAt = h.roll.Compared(h.repairsWait)
 	if q := h.repairs.Load(); q != nil {
 		r.Done += q.Stats().Bytes
 	}

@@ -96,10 +96,16 @@ func (q *question) enter(h held) *entry {
 		e.seats[i] = q.m.Seat(h.key.Stripe, i)
 		e.before[i], _ = q.m.Before(h.key.Stripe, i)
 	}
-	if e.seats[h.key.Piece].Disk != h.disk {
+	if e.seats[h.key.Piece].Disk != h.disk && (q.only == nil || e.before[h.key.Piece].Disk != h.disk) {
 		return nil
 	}
 	return e
+}
+
+// answersFor reports whether a stripe may be left to the host of position i, which has its
+// piece. A disk that is being filled may have got it after its host compared the group.
+func (q *question) answersFor(e *entry, i int) bool {
+	return q.only == nil || e.before[i] == topology.Seat{}
 }
 
 // before asks the seats before ours until one has its piece: the stripe is its.
@@ -122,7 +128,7 @@ func (q *question) before(ctx context.Context, entries []*entry) {
 			a.e.next++
 			switch {
 			case a.told && a.has:
-				a.e.left = true
+				a.e.left = q.answersFor(a.e, a.seat)
 			case a.told:
 				a.e.missing = append(a.e.missing, a.seat)
 			}
@@ -208,6 +214,9 @@ func (q *question) confirm(ctx context.Context, entries []*entry) {
 	for _, e := range entries {
 		if e.left || len(e.missing) == 0 {
 			continue // complete, or another's
+		}
+		if q.only != nil && !q.settled(e.written) {
+			continue // the piece may still be in flight
 		}
 		if len(e.missing) > int(e.code.M) { // deleted or lost: one piece is enough for repair to find out
 			e.missing = e.missing[:1]

@@ -15,6 +15,13 @@ type Moves struct {
 	Stalled string
 	// Filled seats are complete as far as the host can tell.
 	Filled []Filled
+	// Compares is false for an older release, which compares only positions whose previous
+	// disk is lost, and lists them in Filled.
+	Compares bool
+	// Compared positions lack no piece of a stripe on this host, other than those that the
+	// previous disk still has, as of the map of epoch ComparedAt.
+	Compared   []Filled
+	ComparedAt ashlar.Epoch
 }
 
 // MoveFacts is what a leader saw of seats that are being filled. All but Older and NoDisk

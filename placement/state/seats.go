@@ -25,10 +25,9 @@ import (
 //	    └── the disk is back before that: it gets the seat again, and what its successor
 //	        took meanwhile is brought to it
 //
-// Who must say that a seat is filled: the host of the disk before, if that lives, for it
-// knows what it had; else every host with a disk of the group, for each knows stripes
-// that need a piece there. Who says it too early does no harm: pieces that lie elsewhere
-// are brought to their seat whatever the map says of fills.
+// A position is filled when the previous disk, if it is up, has copied what it had, and every
+// host with a disk of the placement group has compared the position with its own stripes.
+// The previous disk alone cannot know: it lacks what was written to a target that died.
 //
 // Hosts and members of a release that knows no moving seats would lose what the map says
 // of them. While there are any, nothing moves.
@@ -259,7 +258,7 @@ func (s *Machine) endFills() {
 			continue
 		}
 		g := &s.Map().Groups[f.Group]
-		if fill := g.Fill(int(f.Position)); fill == nil || fill.Since != f.Since || !s.filled(g, fill, hosts) {
+		if fill := g.Fill(int(f.Position)); fill == nil || fill.Since != f.Since || !s.filled(f, fill, hosts) {
 			continue
 		}
 		g = &s.edit().Groups[f.Group]
@@ -267,21 +266,46 @@ func (s *Machine) endFills() {
 	}
 }
 
-// filled reports whether those who must say it are among the hosts.
-func (s *Machine) filled(g *topology.Group, f *topology.Fill, hosts []ashlar.HostID) bool {
+// filled reports whether a position has everything. Hosts are those that report it as filled.
+func (s *Machine) filled(key health.Filled, f *topology.Fill, hosts []ashlar.HostID) bool {
 	m := s.Map()
-	if !m.Live(g.Disks[f.Position]) {
+	g := &m.Groups[key.Group]
+	if to := g.Disks[f.Position]; !m.Live(to) || m.Disks[to].Doubt != 0 {
 		return false
 	}
-	if from := &m.Disks[f.From]; m.Live(f.From) && from.Doubt == 0 {
-		return slices.Contains(hosts, from.Host)
+	from := &m.Disks[f.From]
+	if m.Live(f.From) && !slices.Contains(hosts, from.Host) {
+		return false
 	}
-	for _, n := range g.Disks {
-		if m.Live(n) && !slices.Contains(hosts, m.Disks[n].Host) {
+	for _, n := range g.Holders() {
+		if !m.Live(n) {
+			continue
+		}
+		host := m.Disks[n].Host
+		switch mem := s.heard[host]; {
+		case mem == nil || mem.moves == nil:
+			return false
+		case mem.moves.Compares:
+			// A comparison from before a disk came or went may have relied on that disk.
+			if mem.moves.ComparedAt < s.stirred || !mem.compared(key) {
+				return false
+			}
+		case slices.Contains(g.Disks, n) && (!m.Live(f.From) || from.Doubt != 0) && !slices.Contains(hosts, host):
 			return false
 		}
 	}
 	return true
+}
+
+// compared reports whether the host has compared a position with its own stripes.
+func (h *heard) compared(key health.Filled) bool {
+	if h.comparedOf != h.moves {
+		h.comparedOf, h.comparedSet = h.moves, make(map[health.Filled]bool, len(h.moves.Compared))
+		for _, f := range h.moves.Compared {
+			h.comparedSet[f] = true
+		}
+	}
+	return h.comparedSet[key]
 }
 
 func one(b bool) int {

@@ -210,6 +210,9 @@ type heard struct {
 	lost         []ashlar.ReplicaID
 	moves        *health.Moves
 	service      health.Service
+	// comparedSet indexes the comparisons of the report comparedOf.
+	comparedOf  *health.Moves
+	comparedSet map[health.Filled]bool
 }
 
 // New takes over at a time, from the map that is in the quorum or from nil.

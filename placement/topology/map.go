@@ -300,6 +300,17 @@ func (g *Group) Fill(position int) *Fill {
 	return nil
 }
 
+// Holders returns the disks of the group and those that its positions are filled from, each once.
+func (g *Group) Holders() []DiskNum {
+	all := slices.Clone(g.Disks)
+	for _, f := range g.Fills {
+		if !slices.Contains(all, f.From) {
+			all = append(all, f.From)
+		}
+	}
+	return all
+}
+
 // Zone returns the zone of a disk.
 func (m *Map) Zone(n DiskNum) string {
 	if h := m.Host(m.Disks[n].Host); h != nil {

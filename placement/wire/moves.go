@@ -34,9 +34,15 @@ func toFills(w []*Fill, seats, disks int) ([]topology.Fill, error) {
 // FromMoves encodes what a host says of pieces that belong on other disks; never nil, for
 // that is what an older host sends.
 func FromMoves(m health.Moves) *Moves {
-	w := &Moves{BytesDone: m.Done, BytesLeft: m.Left, Stalled: m.Stalled}
-	for _, f := range m.Filled {
-		w.Filled = append(w.Filled, &Filled{Group: uint32(f.Group), Position: uint32(f.Position), Since: uint64(f.Since)})
+	return &Moves{
+		BytesDone: m.Done, BytesLeft: m.Left, Stalled: m.Stalled, Filled: fromFilled(m.Filled),
+		Compares: m.Compares, Compared: fromFilled(m.Compared), ComparedAt: uint64(m.ComparedAt),
+	}
+}
+
+func fromFilled(all []health.Filled) (w []*Filled) {
+	for _, f := range all {
+		w = append(w, &Filled{Group: uint32(f.Group), Position: uint32(f.Position), Since: uint64(f.Since)})
 	}
 	return w
 }
@@ -47,11 +53,17 @@ func ToMoves(w *Moves) *health.Moves {
 	if w == nil {
 		return nil
 	}
-	m := &health.Moves{Done: w.GetBytesDone(), Left: w.GetBytesLeft(), Stalled: w.GetStalled()}
-	for _, f := range w.GetFilled() {
-		m.Filled = append(m.Filled, health.Filled{
+	return &health.Moves{
+		Done: w.GetBytesDone(), Left: w.GetBytesLeft(), Stalled: w.GetStalled(), Filled: toFilled(w.GetFilled()),
+		Compares: w.GetCompares(), Compared: toFilled(w.GetCompared()), ComparedAt: ashlar.Epoch(w.GetComparedAt()),
+	}
+}
+
+func toFilled(w []*Filled) (all []health.Filled) {
+	for _, f := range w {
+		all = append(all, health.Filled{
 			Group: ashlar.GroupID(f.GetGroup()), Position: uint8(f.GetPosition()), Since: ashlar.Epoch(f.GetSince()),
 		})
 	}
-	return m
+	return all
 }

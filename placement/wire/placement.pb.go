@@ -465,7 +465,12 @@ type Moves struct {
 	// Why it does not go on, for people; empty if it does.
 	Stalled string `protobuf:"bytes,3,opt,name=stalled,proto3" json:"stalled,omitempty"`
 	// Seats that are filled as far as this host can tell.
-	Filled        []*Filled `protobuf:"bytes,4,rep,name=filled,proto3" json:"filled,omitempty"`
+	Filled []*Filled `protobuf:"bytes,4,rep,name=filled,proto3" json:"filled,omitempty"`
+	// The host compares every position that is being filled with its own disks. It lists those
+	// that lack only what the previous disk still has, as of the map of an epoch.
+	Compares      bool      `protobuf:"varint,5,opt,name=compares,proto3" json:"compares,omitempty"`
+	Compared      []*Filled `protobuf:"bytes,6,rep,name=compared,proto3" json:"compared,omitempty"`
+	ComparedAt    uint64    `protobuf:"varint,7,opt,name=compared_at,json=comparedAt,proto3" json:"compared_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -526,6 +531,27 @@ func (x *Moves) GetFilled() []*Filled {
 		return x.Filled
 	}
 	return nil
+}
+
+func (x *Moves) GetCompares() bool {
+	if x != nil {
+		return x.Compares
+	}
+	return false
+}
+
+func (x *Moves) GetCompared() []*Filled {
+	if x != nil {
+		return x.Compared
+	}
+	return nil
+}
+
+func (x *Moves) GetComparedAt() uint64 {
+	if x != nil {
+		return x.ComparedAt
+	}
+	return 0
 }
 
 type Filled struct {
@@ -4285,14 +4311,18 @@ const file_placement_proto_rawDesc = "" +
 	"\x11unreachable_hosts\x18\x06 \x03(\rR\x10unreachableHosts\"X\n" +
 	"\x04Term\x12&\n" +
 	"\x0ffrom_unix_nanos\x18\x01 \x01(\x03R\rfromUnixNanos\x12(\n" +
-	"\x10until_unix_nanos\x18\x02 \x01(\x03R\x0euntilUnixNanos\"\x94\x01\n" +
+	"\x10until_unix_nanos\x18\x02 \x01(\x03R\x0euntilUnixNanos\"\x8a\x02\n" +
 	"\x05Moves\x12\x1d\n" +
 	"\n" +
 	"bytes_done\x18\x01 \x01(\x04R\tbytesDone\x12\x1d\n" +
 	"\n" +
 	"bytes_left\x18\x02 \x01(\x04R\tbytesLeft\x12\x18\n" +
 	"\astalled\x18\x03 \x01(\tR\astalled\x123\n" +
-	"\x06filled\x18\x04 \x03(\v2\x1b.ashlar.placement.v1.FilledR\x06filled\"P\n" +
+	"\x06filled\x18\x04 \x03(\v2\x1b.ashlar.placement.v1.FilledR\x06filled\x12\x1a\n" +
+	"\bcompares\x18\x05 \x01(\bR\bcompares\x127\n" +
+	"\bcompared\x18\x06 \x03(\v2\x1b.ashlar.placement.v1.FilledR\bcompared\x12\x1f\n" +
+	"\vcompared_at\x18\a \x01(\x04R\n" +
+	"comparedAt\"P\n" +
 	"\x06Filled\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x1a\n" +
 	"\bposition\x18\x02 \x01(\rR\bposition\x12\x14\n" +
@@ -4674,70 +4704,71 @@ var file_placement_proto_depIdxs = []int32{
 	2,  // 5: ashlar.placement.v1.Service.certificate:type_name -> ashlar.placement.v1.Term
 	2,  // 6: ashlar.placement.v1.Service.authority:type_name -> ashlar.placement.v1.Term
 	4,  // 7: ashlar.placement.v1.Moves.filled:type_name -> ashlar.placement.v1.Filled
-	9,  // 8: ashlar.placement.v1.DiskReport.scrub:type_name -> ashlar.placement.v1.ScrubReport
-	8,  // 9: ashlar.placement.v1.DiskReport.smart:type_name -> ashlar.placement.v1.SmartReport
-	1,  // 10: ashlar.placement.v1.WatchRequest.service:type_name -> ashlar.placement.v1.Service
-	48, // 11: ashlar.placement.v1.WatchReply.map:type_name -> ashlar.placement.v1.Map
-	13, // 12: ashlar.placement.v1.WatchReply.change:type_name -> ashlar.placement.v1.MapChange
-	14, // 13: ashlar.placement.v1.MapChange.splices:type_name -> ashlar.placement.v1.Splice
-	48, // 14: ashlar.placement.v1.RestoreRequest.map:type_name -> ashlar.placement.v1.Map
-	29, // 15: ashlar.placement.v1.JoinReply.members:type_name -> ashlar.placement.v1.QuorumMember
-	1,  // 16: ashlar.placement.v1.PingReply.service:type_name -> ashlar.placement.v1.Service
-	1,  // 17: ashlar.placement.v1.PingReply.watchers:type_name -> ashlar.placement.v1.Service
-	50, // 18: ashlar.placement.v1.Map.settings:type_name -> ashlar.placement.v1.Settings
-	51, // 19: ashlar.placement.v1.Map.hosts:type_name -> ashlar.placement.v1.Host
-	52, // 20: ashlar.placement.v1.Map.disks:type_name -> ashlar.placement.v1.Disk
-	53, // 21: ashlar.placement.v1.Map.groups:type_name -> ashlar.placement.v1.Group
-	55, // 22: ashlar.placement.v1.Map.shards:type_name -> ashlar.placement.v1.Shard
-	49, // 23: ashlar.placement.v1.Map.restore:type_name -> ashlar.placement.v1.Restore
-	54, // 24: ashlar.placement.v1.Group.fills:type_name -> ashlar.placement.v1.Fill
-	56, // 25: ashlar.placement.v1.Shard.replicas:type_name -> ashlar.placement.v1.Replica
-	56, // 26: ashlar.placement.v1.Shard.leaving:type_name -> ashlar.placement.v1.Replica
-	0,  // 27: ashlar.placement.v1.Placement.Heartbeat:input_type -> ashlar.placement.v1.HeartbeatRequest
-	11, // 28: ashlar.placement.v1.Placement.Watch:input_type -> ashlar.placement.v1.WatchRequest
-	15, // 29: ashlar.placement.v1.Placement.Status:input_type -> ashlar.placement.v1.StatusRequest
-	46, // 30: ashlar.placement.v1.Placement.Ping:input_type -> ashlar.placement.v1.PingRequest
-	17, // 31: ashlar.placement.v1.Placement.MoveReplica:input_type -> ashlar.placement.v1.MoveReplicaRequest
-	19, // 32: ashlar.placement.v1.Placement.Shards:input_type -> ashlar.placement.v1.ShardsRequest
-	21, // 33: ashlar.placement.v1.Placement.Hosts:input_type -> ashlar.placement.v1.HostsRequest
-	23, // 34: ashlar.placement.v1.Placement.History:input_type -> ashlar.placement.v1.HistoryRequest
-	25, // 35: ashlar.placement.v1.Placement.Restore:input_type -> ashlar.placement.v1.RestoreRequest
-	27, // 36: ashlar.placement.v1.Placement.Join:input_type -> ashlar.placement.v1.JoinRequest
-	30, // 37: ashlar.placement.v1.Placement.Replace:input_type -> ashlar.placement.v1.ReplaceRequest
-	32, // 38: ashlar.placement.v1.Placement.DoubleGroups:input_type -> ashlar.placement.v1.DoubleGroupsRequest
-	34, // 39: ashlar.placement.v1.Placement.Plan:input_type -> ashlar.placement.v1.PlanRequest
-	36, // 40: ashlar.placement.v1.Placement.Apply:input_type -> ashlar.placement.v1.ApplyRequest
-	38, // 41: ashlar.placement.v1.Placement.Drain:input_type -> ashlar.placement.v1.DrainRequest
-	40, // 42: ashlar.placement.v1.Placement.RemoveHost:input_type -> ashlar.placement.v1.RemoveHostRequest
-	42, // 43: ashlar.placement.v1.Placement.Moves:input_type -> ashlar.placement.v1.MovesRequest
-	44, // 44: ashlar.placement.v1.Placement.SetMoves:input_type -> ashlar.placement.v1.SetMovesRequest
-	57, // 45: ashlar.placement.v1.Placement.Enroll:input_type -> ashlar.placement.v1.EnrollRequest
-	58, // 46: ashlar.placement.v1.Placement.Renew:input_type -> ashlar.placement.v1.RenewRequest
-	10, // 47: ashlar.placement.v1.Placement.Heartbeat:output_type -> ashlar.placement.v1.HeartbeatReply
-	12, // 48: ashlar.placement.v1.Placement.Watch:output_type -> ashlar.placement.v1.WatchReply
-	16, // 49: ashlar.placement.v1.Placement.Status:output_type -> ashlar.placement.v1.StatusReply
-	47, // 50: ashlar.placement.v1.Placement.Ping:output_type -> ashlar.placement.v1.PingReply
-	18, // 51: ashlar.placement.v1.Placement.MoveReplica:output_type -> ashlar.placement.v1.MoveReplicaReply
-	20, // 52: ashlar.placement.v1.Placement.Shards:output_type -> ashlar.placement.v1.ShardsReply
-	22, // 53: ashlar.placement.v1.Placement.Hosts:output_type -> ashlar.placement.v1.HostsReply
-	24, // 54: ashlar.placement.v1.Placement.History:output_type -> ashlar.placement.v1.HistoryReply
-	26, // 55: ashlar.placement.v1.Placement.Restore:output_type -> ashlar.placement.v1.RestoreReply
-	28, // 56: ashlar.placement.v1.Placement.Join:output_type -> ashlar.placement.v1.JoinReply
-	31, // 57: ashlar.placement.v1.Placement.Replace:output_type -> ashlar.placement.v1.ReplaceReply
-	33, // 58: ashlar.placement.v1.Placement.DoubleGroups:output_type -> ashlar.placement.v1.DoubleGroupsReply
-	35, // 59: ashlar.placement.v1.Placement.Plan:output_type -> ashlar.placement.v1.PlanReply
-	37, // 60: ashlar.placement.v1.Placement.Apply:output_type -> ashlar.placement.v1.ApplyReply
-	39, // 61: ashlar.placement.v1.Placement.Drain:output_type -> ashlar.placement.v1.DrainReply
-	41, // 62: ashlar.placement.v1.Placement.RemoveHost:output_type -> ashlar.placement.v1.RemoveHostReply
-	43, // 63: ashlar.placement.v1.Placement.Moves:output_type -> ashlar.placement.v1.MovesReply
-	45, // 64: ashlar.placement.v1.Placement.SetMoves:output_type -> ashlar.placement.v1.SetMovesReply
-	59, // 65: ashlar.placement.v1.Placement.Enroll:output_type -> ashlar.placement.v1.CertificateReply
-	59, // 66: ashlar.placement.v1.Placement.Renew:output_type -> ashlar.placement.v1.CertificateReply
-	47, // [47:67] is the sub-list for method output_type
-	27, // [27:47] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	4,  // 8: ashlar.placement.v1.Moves.compared:type_name -> ashlar.placement.v1.Filled
+	9,  // 9: ashlar.placement.v1.DiskReport.scrub:type_name -> ashlar.placement.v1.ScrubReport
+	8,  // 10: ashlar.placement.v1.DiskReport.smart:type_name -> ashlar.placement.v1.SmartReport
+	1,  // 11: ashlar.placement.v1.WatchRequest.service:type_name -> ashlar.placement.v1.Service
+	48, // 12: ashlar.placement.v1.WatchReply.map:type_name -> ashlar.placement.v1.Map
+	13, // 13: ashlar.placement.v1.WatchReply.change:type_name -> ashlar.placement.v1.MapChange
+	14, // 14: ashlar.placement.v1.MapChange.splices:type_name -> ashlar.placement.v1.Splice
+	48, // 15: ashlar.placement.v1.RestoreRequest.map:type_name -> ashlar.placement.v1.Map
+	29, // 16: ashlar.placement.v1.JoinReply.members:type_name -> ashlar.placement.v1.QuorumMember
+	1,  // 17: ashlar.placement.v1.PingReply.service:type_name -> ashlar.placement.v1.Service
+	1,  // 18: ashlar.placement.v1.PingReply.watchers:type_name -> ashlar.placement.v1.Service
+	50, // 19: ashlar.placement.v1.Map.settings:type_name -> ashlar.placement.v1.Settings
+	51, // 20: ashlar.placement.v1.Map.hosts:type_name -> ashlar.placement.v1.Host
+	52, // 21: ashlar.placement.v1.Map.disks:type_name -> ashlar.placement.v1.Disk
+	53, // 22: ashlar.placement.v1.Map.groups:type_name -> ashlar.placement.v1.Group
+	55, // 23: ashlar.placement.v1.Map.shards:type_name -> ashlar.placement.v1.Shard
+	49, // 24: ashlar.placement.v1.Map.restore:type_name -> ashlar.placement.v1.Restore
+	54, // 25: ashlar.placement.v1.Group.fills:type_name -> ashlar.placement.v1.Fill
+	56, // 26: ashlar.placement.v1.Shard.replicas:type_name -> ashlar.placement.v1.Replica
+	56, // 27: ashlar.placement.v1.Shard.leaving:type_name -> ashlar.placement.v1.Replica
+	0,  // 28: ashlar.placement.v1.Placement.Heartbeat:input_type -> ashlar.placement.v1.HeartbeatRequest
+	11, // 29: ashlar.placement.v1.Placement.Watch:input_type -> ashlar.placement.v1.WatchRequest
+	15, // 30: ashlar.placement.v1.Placement.Status:input_type -> ashlar.placement.v1.StatusRequest
+	46, // 31: ashlar.placement.v1.Placement.Ping:input_type -> ashlar.placement.v1.PingRequest
+	17, // 32: ashlar.placement.v1.Placement.MoveReplica:input_type -> ashlar.placement.v1.MoveReplicaRequest
+	19, // 33: ashlar.placement.v1.Placement.Shards:input_type -> ashlar.placement.v1.ShardsRequest
+	21, // 34: ashlar.placement.v1.Placement.Hosts:input_type -> ashlar.placement.v1.HostsRequest
+	23, // 35: ashlar.placement.v1.Placement.History:input_type -> ashlar.placement.v1.HistoryRequest
+	25, // 36: ashlar.placement.v1.Placement.Restore:input_type -> ashlar.placement.v1.RestoreRequest
+	27, // 37: ashlar.placement.v1.Placement.Join:input_type -> ashlar.placement.v1.JoinRequest
+	30, // 38: ashlar.placement.v1.Placement.Replace:input_type -> ashlar.placement.v1.ReplaceRequest
+	32, // 39: ashlar.placement.v1.Placement.DoubleGroups:input_type -> ashlar.placement.v1.DoubleGroupsRequest
+	34, // 40: ashlar.placement.v1.Placement.Plan:input_type -> ashlar.placement.v1.PlanRequest
+	36, // 41: ashlar.placement.v1.Placement.Apply:input_type -> ashlar.placement.v1.ApplyRequest
+	38, // 42: ashlar.placement.v1.Placement.Drain:input_type -> ashlar.placement.v1.DrainRequest
+	40, // 43: ashlar.placement.v1.Placement.RemoveHost:input_type -> ashlar.placement.v1.RemoveHostRequest
+	42, // 44: ashlar.placement.v1.Placement.Moves:input_type -> ashlar.placement.v1.MovesRequest
+	44, // 45: ashlar.placement.v1.Placement.SetMoves:input_type -> ashlar.placement.v1.SetMovesRequest
+	57, // 46: ashlar.placement.v1.Placement.Enroll:input_type -> ashlar.placement.v1.EnrollRequest
+	58, // 47: ashlar.placement.v1.Placement.Renew:input_type -> ashlar.placement.v1.RenewRequest
+	10, // 48: ashlar.placement.v1.Placement.Heartbeat:output_type -> ashlar.placement.v1.HeartbeatReply
+	12, // 49: ashlar.placement.v1.Placement.Watch:output_type -> ashlar.placement.v1.WatchReply
+	16, // 50: ashlar.placement.v1.Placement.Status:output_type -> ashlar.placement.v1.StatusReply
+	47, // 51: ashlar.placement.v1.Placement.Ping:output_type -> ashlar.placement.v1.PingReply
+	18, // 52: ashlar.placement.v1.Placement.MoveReplica:output_type -> ashlar.placement.v1.MoveReplicaReply
+	20, // 53: ashlar.placement.v1.Placement.Shards:output_type -> ashlar.placement.v1.ShardsReply
+	22, // 54: ashlar.placement.v1.Placement.Hosts:output_type -> ashlar.placement.v1.HostsReply
+	24, // 55: ashlar.placement.v1.Placement.History:output_type -> ashlar.placement.v1.HistoryReply
+	26, // 56: ashlar.placement.v1.Placement.Restore:output_type -> ashlar.placement.v1.RestoreReply
+	28, // 57: ashlar.placement.v1.Placement.Join:output_type -> ashlar.placement.v1.JoinReply
+	31, // 58: ashlar.placement.v1.Placement.Replace:output_type -> ashlar.placement.v1.ReplaceReply
+	33, // 59: ashlar.placement.v1.Placement.DoubleGroups:output_type -> ashlar.placement.v1.DoubleGroupsReply
+	35, // 60: ashlar.placement.v1.Placement.Plan:output_type -> ashlar.placement.v1.PlanReply
+	37, // 61: ashlar.placement.v1.Placement.Apply:output_type -> ashlar.placement.v1.ApplyReply
+	39, // 62: ashlar.placement.v1.Placement.Drain:output_type -> ashlar.placement.v1.DrainReply
+	41, // 63: ashlar.placement.v1.Placement.RemoveHost:output_type -> ashlar.placement.v1.RemoveHostReply
+	43, // 64: ashlar.placement.v1.Placement.Moves:output_type -> ashlar.placement.v1.MovesReply
+	45, // 65: ashlar.placement.v1.Placement.SetMoves:output_type -> ashlar.placement.v1.SetMovesReply
+	59, // 66: ashlar.placement.v1.Placement.Enroll:output_type -> ashlar.placement.v1.CertificateReply
+	59, // 67: ashlar.placement.v1.Placement.Renew:output_type -> ashlar.placement.v1.CertificateReply
+	48, // [48:68] is the sub-list for method output_type
+	28, // [28:48] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_placement_proto_init() }

@@ -1,0 +1,54 @@
+package state
+
+import (
+	"testing"
+	"time"
+
+	"ashlar"
+	"ashlar/placement/health"
+	"ashlar/placement/topology"
+)
+
+// compare lets hosts report every position as compared under the current map.
+func (c *crew) compare(hosts ...int) {
+	for _, h := range hosts {
+		filled := c.beats[h].Moves.Filled
+		c.fill(h)
+		c.beats[h].Moves = &health.Moves{Filled: filled, Compares: true, Compared: c.beats[h].Moves.Filled, ComparedAt: c.m().Epoch}
+	}
+}
+
+func (c *crew) drain(h, d int, on bool) {
+	c.t.Helper()
+	_, n := c.m().DiskByID(ashlar.DiskID{byte(h + 1), byte(d)})
+	if err := c.s.Drain([]topology.DiskNum{n}, on); err != nil {
+		c.t.Fatal(err)
+	}
+	c.pass(time.Second)
+}
+
+func TestFillEndsOnlyAfterComparison(t *testing.T) {
+	c := newCrew(t)
+	c.compare(0, 1, 2, 3, 4, 5)
+	has, _ := c.seats(1, 1)
+	c.drain(1, 1, true)
+	c.fill(1)
+	c.compare(1)
+	c.pass(time.Second)
+	c.want("copied, but not compared by the other hosts", 1, 1, 0, has)
+
+	c.beats[1].Moves = &health.Moves{}
+	c.compare(0, 1, 2, 3, 4, 5)
+	c.pass(time.Second)
+	c.want("compared, but not copied", 1, 1, 0, has)
+
+	c.fail(1, 1, true)
+	c.fill(1)
+	c.compare(1)
+	c.pass(time.Second)
+	c.want("compared while the previous disk was still up", 1, 1, 0, has)
+
+	c.compare(0, 1, 2, 3, 4, 5)
+	c.pass(time.Second)
+	c.want("compared without it", 1, 1, 0, 0)
+}
