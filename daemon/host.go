@@ -215,7 +215,7 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	pool := buffer.NewPool()
 	rebuild := pool.Share(h.cfg.BufferBytes / 4)
 	h.mover = h.newMover(rebuild)
-	pieces.Stored = h.stored
+	pieces.Stored, pieces.Releasing = h.stored, h.releasing
 	search := h.searchOrphans(pieces)
 	h.orphans, h.leftover = orphan.New(search), h.searchLeftovers(search)
 	for {

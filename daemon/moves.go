@@ -45,6 +45,10 @@ func (h *Host) stored(p *wire.Piece) {
 	h.mover.Stored(p)
 }
 
+func (h *Host) releasing(disk ashlar.DiskID, id wire.PieceID) bool {
+	return h.mover.Releasing(disk, id)
+}
+
 // repairsWait reports whether repair has pieces to make for a seat, or cannot say.
 func (h *Host) repairsWait(group ashlar.GroupID, position int) bool {
 	q := h.repairs.Load()

@@ -15,7 +15,8 @@
 //	tell the quorum that the seat is filled; the next map lets go of this disk
 //
 // So a piece is freed only after its successor was read, and after a map said so that
-// readers have. Readers with the map of before find it at one of the two disks.
+// readers have. Readers with the map of before find it at one of the two disks. release.go
+// says why two hosts with different maps never both delete their copy.
 //
 // A delete goes to the disk before first and then to the seat. The mover looks after each
 // copy whether its own piece is still there: if not, it deletes the copy. One of the two
@@ -99,6 +100,8 @@ type Mover struct {
 	cfg  Config
 	wake chan struct{} // of capacity 1
 	done atomic.Uint64 // bytes brought to their seats
+	// releasing holds the local copies that are being deleted.
+	releasing sync.Map // of localCopy
 
 	mu struct {
 		sync.Mutex
@@ -107,7 +110,7 @@ type Mover struct {
 		fresh map[ashlar.DiskID]bool
 		todo  map[place]*job
 		// ready holds the seats whose pieces of a disk are all there, and on which disk.
-		ready map[seat]ashlar.DiskID
+		ready map[seat]target
 		seen  *topology.Map
 	}
 }
@@ -124,10 +127,21 @@ type seat struct {
 	position uint8
 }
 
+// target is the disk that a position was copied to. It differs after the group has changed,
+// even if the position is back on the same disk.
+type target struct {
+	disk  topology.DiskNum
+	moved ashlar.Epoch
+}
+
+func targetOf(g *topology.Group, position uint8) target { return target{g.Disks[position], g.Moved} }
+
 // job is what is known about a place that has displaced pieces, or may have some.
 type job struct {
 	busy  bool
 	again bool // something changed while it was busy
+	// stale has a bit for each position that may have lacked a piece again while it was busy.
+	stale uint64
 	next  time.Time
 	pause time.Duration
 	left  uint64 // bytes that are not at their seats, as of the last visit
@@ -142,7 +156,7 @@ func New(cfg Config) *Mover {
 	cfg.Young = cmp.Or(cfg.Young, DefaultYoung)
 	v := &Mover{cfg: cfg, wake: make(chan struct{}, 1)}
 	v.mu.logs, v.mu.fresh = map[ashlar.DiskID]Log{}, map[ashlar.DiskID]bool{}
-	v.mu.todo, v.mu.ready = map[place]*job{}, map[seat]ashlar.DiskID{}
+	v.mu.todo, v.mu.ready = map[place]*job{}, map[seat]target{}
 	return v
 }
 
@@ -160,6 +174,11 @@ func (v *Mover) Remove(id ashlar.DiskID) {
 	defer v.mu.Unlock()
 	delete(v.mu.logs, id)
 	delete(v.mu.fresh, id)
+	for c := range v.releasing.Range {
+		if c.(localCopy).disk == id {
+			v.releasing.CompareAndDelete(c, uncertain)
+		}
+	}
 	for p := range v.mu.todo {
 		if p.disk == id {
 			delete(v.mu.todo, p)
@@ -174,6 +193,7 @@ func (v *Mover) Remove(id ashlar.DiskID) {
 
 // Stored is told of every piece that a local disk took.
 func (v *Mover) Stored(p *wire.Piece) {
+	v.releasing.CompareAndDelete(localCopy{p.Disk, p.PieceID}, uncertain) // the log keeps the order
 	m := v.cfg.Maps()
 	if !m.Formed() || m.Seat(p.Stripe, int(p.Index)).Disk == p.Disk {
 		return
@@ -181,10 +201,17 @@ func (v *Mover) Stored(p *wire.Piece) {
 	group, _ := m.Group(p.Stripe)
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	at := place{p.Disk, group}
-	delete(v.mu.ready, seat{at, p.Index})
-	v.visitLocked(at)
+	v.reopenLocked(seat{place{p.Disk, group}, p.Index})
 	v.hurry()
+}
+
+// reopenLocked forgets that a position was copied, and makes its place due.
+func (v *Mover) reopenLocked(s seat) {
+	delete(v.mu.ready, s)
+	v.visitLocked(s.place)
+	if j := v.mu.todo[s.place]; j != nil {
+		j.stale |= 1 << s.position
+	}
 }
 
 // visitLocked makes a place due.
@@ -222,13 +249,13 @@ func (v *Mover) Moves() health.Moves {
 	if !v.countsLocked(m) {
 		return r
 	}
-	for s, disk := range v.mu.ready {
+	for s, to := range v.mu.ready {
 		if int(s.group) >= len(m.Groups) {
 			continue
 		}
 		g := &m.Groups[s.group]
 		f := g.Fill(int(s.position))
-		if f != nil && m.Disks[f.From].ID == s.disk && m.Disks[g.Disks[s.position]].ID == disk {
+		if f != nil && m.Disks[f.From].ID == s.disk && targetOf(g, s.position) == to && !setBack(v.mu.seen, m, to.disk) {
 			r.Filled = append(r.Filled, health.Filled{Group: s.group, Position: s.position, Since: f.Since})
 		}
 	}
@@ -294,7 +321,8 @@ func (v *Mover) due(now time.Time) []place {
 		return cmp.Or(cmp.Compare(a.group, b.group), slices.Compare(a.disk[:], b.disk[:]))
 	})
 	for _, p := range all {
-		v.mu.todo[p].busy, v.mu.todo[p].again = true, false
+		j := v.mu.todo[p]
+		j.busy, j.again, j.stale = true, false, 0
 	}
 	return all
 }
@@ -339,6 +367,11 @@ func (v *Mover) countsLocked(m *topology.Map) bool {
 func (v *Mover) compareLocked(was, m *topology.Map) {
 	for g := range m.Groups {
 		a, b := &was.Groups[g], &m.Groups[g]
+		for _, f := range b.Fills {
+			if setBack(was, m, b.Disks[f.Position]) {
+				v.reopenLocked(seat{place{m.Disks[f.From].ID, ashlar.GroupID(g)}, f.Position})
+			}
+		}
 		if a.Moved == b.Moved && slices.Equal(a.Fills, b.Fills) {
 			continue
 		}
@@ -356,6 +389,11 @@ func (v *Mover) compareLocked(was, m *topology.Map) {
 			j.next = time.Time{}
 		}
 	}
+}
+
+// setBack reports whether a disk came back without some of its pieces between two maps.
+func setBack(was, m *topology.Map, n topology.DiskNum) bool {
+	return int(n) < len(was.Disks) && m.Disks[n].Doubt != 0 && m.Disks[n].Doubt != was.Disks[n].Doubt
 }
 
 // scan walks through the index of a disk for displaced pieces.

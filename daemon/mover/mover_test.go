@@ -75,7 +75,7 @@ func (r *rig) boot(i int) {
 		Leftover: func(_ context.Context, all []rollcall.Held) { r.left = append(r.left, all...) },
 	})
 	r.movers[i].Add(r.m.Disks[i].ID, r.logs[i])
-	r.stores[i].Stored = r.movers[i].Stored
+	r.stores[i].Stored, r.stores[i].Releasing = r.movers[i].Stored, r.movers[i].Releasing
 }
 
 type seen struct {

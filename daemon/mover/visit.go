@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"time"
 
 	"ashlar"
@@ -25,7 +24,10 @@ const (
 	columnBytes = 512 * ashlar.KiB
 )
 
-var errPaused = errors.New("moves are paused: `ashlar moves resume`")
+var (
+	errPaused = errors.New("moves are paused: `ashlar moves resume`")
+	errMoved  = errors.New("the placement group has changed")
+)
 
 // visit is the work on one place. It belongs to one goroutine.
 type visit struct {
@@ -34,6 +36,7 @@ type visit struct {
 	at  place
 	log Log
 
+	complete bool           // every displaced piece was tried
 	open     map[uint8]bool // positions with pieces that are not at their seats
 	leftover []rollcall.Held
 	err      error // the last thing that failed
@@ -81,11 +84,11 @@ func (r *visit) settle() {
 	if r.err != nil {
 		j.why = r.err.Error()
 	}
-	if r.err != errPaused && int(r.at.group) < len(r.m.Groups) {
+	if r.complete && int(r.at.group) < len(r.m.Groups) {
 		g := &r.m.Groups[r.at.group]
 		for _, f := range g.Fills {
-			if r.m.Disks[f.From].ID == r.at.disk && !r.open[f.Position] {
-				v.mu.ready[seat{r.at, f.Position}] = r.m.Disks[g.Disks[f.Position]].ID
+			if r.m.Disks[f.From].ID == r.at.disk && !r.open[f.Position] && j.stale&(1<<f.Position) == 0 {
+				v.mu.ready[seat{r.at, f.Position}] = targetOf(g, f.Position)
 			}
 		}
 	}
@@ -118,7 +121,8 @@ func (r *visit) run(ctx context.Context) {
 	}
 	r.note(left)
 	for i := range all {
-		if ctx.Err() != nil {
+		if err := r.interrupted(ctx); err != nil {
+			r.err = err
 			return
 		}
 		p := &all[i]
@@ -133,6 +137,18 @@ func (r *visit) run(ctx context.Context) {
 		}
 		r.note(left)
 	}
+	r.complete = true
+}
+
+// interrupted says why the visit must not continue with the map that it began with.
+func (r *visit) interrupted(ctx context.Context) error {
+	switch m := r.v.cfg.Maps(); {
+	case m.Settings.MovesPaused:
+		return errPaused
+	case len(m.Groups) != len(r.m.Groups) || m.Groups[r.at.group].Moved != r.m.Groups[r.at.group].Moved:
+		return errMoved
+	}
+	return ctx.Err()
 }
 
 func (r *visit) note(left uint64) {
@@ -214,14 +230,14 @@ func (r *visit) piece(ctx context.Context, p *displaced) error {
 	if p.before {
 		return nil
 	}
-	return r.log.Delete(ctx, p.Key)
+	return r.release(ctx, p)
 }
 
 // checked reports whether the pieces of the seat were read back in this run.
 func (r *visit) checked(p *displaced) bool {
 	r.v.mu.Lock()
 	defer r.v.mu.Unlock()
-	return r.v.countsLocked(r.m) && r.v.mu.ready[seat{r.at, p.Piece}] == p.seat.Disk
+	return r.v.countsLocked(r.m) && r.v.mu.ready[seat{r.at, p.Piece}] == targetOf(&r.m.Groups[r.at.group], p.Piece)
 }
 
 func (r *visit) name(id ashlar.DiskID) string {
@@ -301,7 +317,7 @@ func (r *visit) put(ctx context.Context, p *displaced, rec *segment.Record, data
 	if err := r.readBack(ctx, p, column, data); err != nil {
 		return err
 	}
-	if !r.log.Has(p.Key) {
+	if r.deleted(ctx, p, rec.Owner) {
 		return host.DeletePiece(call, p.seat.Disk, r.m.Epoch, id(p))
 	}
 	return nil
@@ -357,22 +373,4 @@ func (r *visit) hand(p *displaced, cause error) error {
 		return fmt.Errorf("a piece is damaged here and is made again: %w", cause)
 	}
 	return nil
-}
-
-// Free deletes the displaced pieces of a stripe on the local disks.
-func (v *Mover) Free(ctx context.Context, id ashlar.StripeID, code ashlar.Code) error {
-	m := v.cfg.Maps()
-	v.mu.Lock()
-	logs := maps.Clone(v.mu.logs)
-	v.mu.Unlock()
-	var errs []error
-	for disk, log := range logs {
-		for i := range code.Pieces() {
-			key := segment.Key{Stripe: id, Piece: uint8(i)}
-			if log.Has(key) && m.Seat(id, i).Disk != disk {
-				errs = append(errs, log.Delete(ctx, key))
-			}
-		}
-	}
-	return errors.Join(errs...)
 }

@@ -47,6 +47,9 @@ type Store struct {
 	// Stored, if set before the store is used, is told of every piece that a disk
 	// took. It must not block, and may not keep Data.
 	Stored func(*wire.Piece)
+	// Releasing, if set before the store is used, reports whether a piece is about to be
+	// deleted from a disk. HasPieces denies such a piece.
+	Releasing func(ashlar.DiskID, wire.PieceID) bool
 
 	mu    sync.RWMutex
 	disks map[ashlar.DiskID]Log // nil: known, but not serving
@@ -200,7 +203,8 @@ func (s *Store) HasPieces(ctx context.Context, disk ashlar.DiskID, ids []wire.Pi
 		if err := ctx.Err(); err != nil {
 			return nil, ashlar.E(op, "disk="+disk.String(), ashlar.Unavailable, err)
 		}
-		has[i] = log.Has(key(id))
+		// In this order: the mark is removed after the delete.
+		has[i] = (s.Releasing == nil || !s.Releasing(disk, id)) && log.Has(key(id))
 	}
 	return has, nil
 }

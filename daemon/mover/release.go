@@ -1,0 +1,119 @@
+package mover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+
+	"ashlar"
+	"ashlar/daemon/wire"
+	"ashlar/segment"
+)
+
+// Every delete of the mover.
+//
+// Two hosts with maps of different epochs can each take the other's copy of a piece for the
+// one that stays. So a host first marks its own copy, which hides it from HasPieces, then
+// asks for the other copy, then checks its newest map, and only then deletes. Of two hosts
+// that do this at the same time, at least one sees the other's mark and keeps its copy.
+
+// localCopy is a piece on a local disk.
+type localCopy struct {
+	disk ashlar.DiskID
+	id   wire.PieceID
+}
+
+// The values of Mover.releasing.
+const (
+	underWay = iota
+	// uncertain: the delete failed, but the log may still carry it out.
+	uncertain
+)
+
+// Releasing reports whether a local copy is being deleted, so that nobody may count on it.
+func (v *Mover) Releasing(disk ashlar.DiskID, id wire.PieceID) bool {
+	_, marked := v.releasing.Load(localCopy{disk, id})
+	return marked
+}
+
+// release deletes the local copy of a piece that was verified at its position.
+func (r *visit) release(ctx context.Context, p *displaced) error {
+	if !r.log.Has(p.Key) {
+		return nil // deleted with its stripe meanwhile
+	}
+	mark := localCopy{r.at.disk, id(p)}
+	was, marked := r.v.releasing.Swap(mark, underWay)
+	if err := r.confirm(ctx, p); err != nil {
+		if marked {
+			r.v.releasing.Store(mark, was)
+		} else {
+			r.v.releasing.Delete(mark)
+		}
+		return err
+	}
+	if err := r.log.Delete(ctx, p.Key); err != nil {
+		r.v.releasing.Store(mark, uncertain)
+		return err
+	}
+	r.v.releasing.Delete(mark)
+	return nil
+}
+
+// confirm checks that the copy at the position exists now, and that the newest map counts on it.
+func (r *visit) confirm(ctx context.Context, p *displaced) error {
+	host, err := r.v.cfg.Dial(p.seat.Host)
+	if err != nil {
+		return err
+	}
+	call, cancel := context.WithTimeout(ctx, callMax)
+	defer cancel()
+	has, err := host.HasPieces(call, p.seat.Disk, []wire.PieceID{id(p)})
+	if err != nil {
+		return err
+	}
+	if !has[0] {
+		return fmt.Errorf("%s no longer has a piece that was copied to it", r.name(p.seat.Disk))
+	}
+	m := r.v.cfg.Maps()
+	if _, g := m.Group(p.Stripe); g.Moved > r.m.Epoch || m.Seat(p.Stripe, int(p.Piece)) != p.seat {
+		return errMoved
+	}
+	return nil
+}
+
+// deleted reports whether a piece was deleted with its stripe while it was copied. A local
+// disk that fails proves nothing, and the new copy may then be the only one.
+func (r *visit) deleted(ctx context.Context, p *displaced, owner ashlar.Owner) bool {
+	if r.log.Has(p.Key) {
+		return false
+	}
+	if _, err := r.log.Describe(ctx, p.Key); !ashlar.Is(err, ashlar.NotFound) {
+		return false
+	}
+	if r.v.cfg.Refers == nil {
+		return true
+	}
+	call, cancel := context.WithTimeout(ctx, callMax)
+	defer cancel()
+	refers, err := r.v.cfg.Refers(call, p.Stripe, owner)
+	return err == nil && !refers
+}
+
+// Free deletes the displaced pieces of a stripe on the local disks.
+func (v *Mover) Free(ctx context.Context, id ashlar.StripeID, code ashlar.Code) error {
+	v.mu.Lock()
+	logs := maps.Clone(v.mu.logs)
+	v.mu.Unlock()
+	var errs []error
+	for disk, log := range logs {
+		for i := range code.Pieces() {
+			key := segment.Key{Stripe: id, Piece: uint8(i)}
+			// Each delete takes time, so each has the newest map.
+			if log.Has(key) && v.cfg.Maps().Seat(id, i).Disk != disk {
+				errs = append(errs, log.Delete(ctx, key))
+			}
+		}
+	}
+	return errors.Join(errs...)
+}

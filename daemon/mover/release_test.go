@@ -1,0 +1,167 @@
+package mover
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/wire"
+	"ashlar/placement/topology"
+	"ashlar/segment"
+)
+
+// hooked is a log that lets a test act at chosen moments.
+type hooked struct {
+	Log
+	onDelete func()
+	broken   error
+}
+
+func (h *hooked) Delete(ctx context.Context, key segment.Key) error {
+	if f := h.onDelete; f != nil {
+		h.onDelete = nil
+		f()
+	}
+	return h.Log.Delete(ctx, key)
+}
+
+func (h *hooked) Has(key segment.Key) bool { return h.broken == nil && h.Log.Has(key) }
+
+func (h *hooked) Describe(ctx context.Context, key segment.Key) (segment.Record, error) {
+	if h.broken != nil {
+		return segment.Record{}, h.broken
+	}
+	return h.Log.Describe(ctx, key)
+}
+
+func (h *hooked) EachFrom(ctx context.Context, from ashlar.StripeID, fn func(segment.Info) bool) error {
+	if h.broken != nil {
+		return h.broken
+	}
+	return h.Log.EachFrom(ctx, from, fn)
+}
+
+func (r *rig) hook(i int) *hooked {
+	h := &hooked{Log: r.logs[i]}
+	r.movers[i].Add(r.m.Disks[i].ID, h)
+	return h
+}
+
+// visit lets one mover work on group 0.
+func (r *rig) visit(i int) {
+	v := r.movers[i]
+	v.follow(r.t.Context(), v.cfg.Maps())
+	v.due(time.Now().Add(2 * leftoverPause))
+	v.visit(r.t.Context(), place{r.m.Disks[i].ID, 0})
+}
+
+// giveBack returns position 0 of group 0 to disk 0, as filled.
+func (r *rig) giveBack() {
+	r.edit(func(m *topology.Map) { m.Groups[0].Disks[0], m.Groups[0].Moved, m.Groups[0].Fills = 0, m.Epoch, nil })
+}
+
+func (r *rig) wantACopyOfEach(ids []ashlar.StripeID) {
+	r.t.Helper()
+	for _, id := range ids {
+		if len(r.where(id, 0)) == 0 {
+			r.t.Fatalf("both copies of piece 0 of %v were deleted", id)
+		}
+	}
+}
+
+// copied stores stripes in group 0 and moves their first piece to disk 4. Disk 0 has yet to
+// delete its copies.
+func (r *rig) copied() (ids []ashlar.StripeID) {
+	for n := range uint64(20) {
+		if id := r.put(n, time.Now()); id.Group(1) == 0 {
+			ids = append(ids, id)
+		}
+	}
+	r.move(0, 0, 4)
+	r.work()
+	return ids
+}
+
+func TestPositionReturnsDuringDelete(t *testing.T) {
+	r := newRig(t)
+	h := r.hook(0)
+	ids := r.copied()
+	h.onDelete = func() {
+		r.giveBack()
+		r.visit(4)
+	}
+	r.visit(0)
+	r.wantACopyOfEach(ids)
+	r.work()
+	for _, id := range ids {
+		r.want("in the end", id, 0, 0)
+	}
+}
+
+func TestHostWithAnOldMapKeepsTheLastCopy(t *testing.T) {
+	r := newRig(t)
+	h := r.hook(0)
+	ids := r.copied()
+	old := r.m
+	r.movers[0].cfg.Maps = func() *topology.Map { return old }
+	h.onDelete = func() {
+		r.giveBack()
+		r.visit(4)
+	}
+	r.visit(0)
+	r.wantACopyOfEach(ids)
+}
+
+func TestSecondMoveToADiskIsCopiedAgain(t *testing.T) {
+	r := newRig(t)
+	r.copied()
+	r.giveBack()
+	r.work()
+	r.move(0, 0, 4)
+	r.movers[0].follow(t.Context(), r.m)
+	if got := r.movers[0].Moves().Filled; len(got) != 0 {
+		t.Errorf("reported as filled before anything was copied: %v", got)
+	}
+}
+
+func TestTargetThatWasSetBackIsCopiedAgain(t *testing.T) {
+	r := newRig(t)
+	id := r.stripes(time.Now())
+	r.move(0, 0, 4)
+	r.visit(0)
+	r.check(r.logs[4].Delete(t.Context(), segment.Key{Stripe: id}))
+	r.edit(func(m *topology.Map) { m.Disks[4].Doubt = m.Epoch })
+	if got := r.movers[0].Moves().Filled; len(got) != 0 {
+		t.Errorf("still reported as filled: %v", got)
+	}
+	r.work()
+	r.want("afterwards", id, 0, 0, 4)
+}
+
+func TestSourceFailsDuringCopy(t *testing.T) {
+	r := newRig(t)
+	h := r.hook(0)
+	r.stripes(time.Now())
+	r.move(0, 0, 4)
+	var id ashlar.StripeID
+	r.before = func(p wire.Piece) { id, h.broken = p.Stripe, errors.New("the log is closed") }
+	r.visit(0)
+	r.want("the new copy stays", id, 0, 0, 4)
+	r.visit(0)
+	if got := r.movers[0].Moves().Filled; len(got) != 0 {
+		t.Errorf("reported as filled although the index cannot be read: %v", got)
+	}
+}
+
+func TestPauseStopsAVisit(t *testing.T) {
+	r := newRig(t)
+	r.stripes(time.Now())
+	r.move(0, 0, 4)
+	r.before = func(wire.Piece) { r.edit(func(m *topology.Map) { m.Settings.MovesPaused = true }) }
+	r.visit(0)
+	if n, filled := r.puts.Load(), r.movers[0].Moves().Filled; n != 1 || len(filled) != 0 {
+		t.Errorf("%d pieces were copied, and %v is reported as filled", n, filled)
+	}
+}
