@@ -86,13 +86,26 @@ New data goes elsewhere at once. Asking again is safe.`,
 				fmt.Fprint(cmd.OutOrStdout(), picture(d.Drain))
 			}
 			text := "Its data goes to other disks now. Do not pull it yet.\nNext:  ashlar moves\n"
-			if d.Safe, err = awaitEmpty(cmd, c, disks, wait); err != nil {
+			current := func() ([]topology.DiskNum, error) {
+				if err := c.Refresh(cmd.Context()); err != nil {
+					return nil, err
+				}
+				return kind.find(c.Map(), args[0])
+			}
+			d.Safe, err = awaitEmpty(cmd, c, d.Epoch, disks, wait)
+			if err == nil && d.Safe {
+				err = sameDisks(disks, current)
+			}
+			if errors.Is(err, errNotDraining) {
+				return withCode(exitRefused, fmt.Errorf("%s is not empty, do not pull it: %w; run the drain again to empty it", d.Name, err))
+			}
+			if err != nil {
 				return err
 			}
 			if d.Safe {
 				text = d.Name + " is empty: safe to pull.\n"
 				if kind.hosts {
-					text += metadataText(m, disks)
+					text += metadataText(c.Map(), disks)
 				}
 			}
 			return d.print(cmd, asJSON, text)
@@ -142,15 +155,42 @@ func picture(d plan.Drain) string {
 	return b.String()
 }
 
-// awaitEmpty reports whether disks may be pulled; if told so it waits until they may.
-func awaitEmpty(cmd *cobra.Command, c *placement.Client, disks []topology.DiskNum, wait bool) (bool, error) {
+var errNotDraining = errors.New("the drain was cancelled, or its disks have changed")
+
+// notEmpty returns the disks that may not be pulled yet. Only a disk that is listed as safe
+// is safe: one that is not listed is no longer being drained.
+func notEmpty(m plan.Moves, disks []topology.DiskNum) (rest []plan.Rest, err error) {
+	for _, n := range disks {
+		i := slices.IndexFunc(m.Drained, func(r plan.Rest) bool { return r.Num == n })
+		if i < 0 {
+			return nil, errNotDraining
+		}
+		if !m.Drained[i].Safe {
+			rest = append(rest, m.Drained[i])
+		}
+	}
+	return rest, nil
+}
+
+// sameDisks checks that a name covers no disk that was added during the drain.
+func sameDisks(drained []topology.DiskNum, current func() ([]topology.DiskNum, error)) error {
+	now, err := current()
+	if err == nil && slices.ContainsFunc(now, func(n topology.DiskNum) bool { return !slices.Contains(drained, n) }) {
+		return errNotDraining
+	}
+	return err
+}
+
+// awaitEmpty reports whether the disks of the drain that began in an epoch may be pulled; if
+// told so it waits until they may.
+func awaitEmpty(cmd *cobra.Command, c *placement.Client, began ashlar.Epoch, disks []topology.DiskNum, wait bool) (bool, error) {
 	printed := time.Now()
 	for {
 		m, err := moving(cmd.Context(), c)
-		if err == nil {
-			rest := slices.DeleteFunc(m.Drained, func(r plan.Rest) bool { return r.Safe || !slices.Contains(disks, r.Num) })
+		if err == nil && m.Epoch >= began {
+			rest, err := notEmpty(m, disks)
 			if len(rest) == 0 || !wait {
-				return len(rest) == 0, nil
+				return len(rest) == 0 && err == nil, err
 			}
 			if time.Since(printed) >= followEvery {
 				printed = time.Now()

@@ -79,3 +79,20 @@ func TestRefusedDrainSaysWhy(t *testing.T) {
 		t.Errorf("printed\n%s\nwant\n%s", got, want)
 	}
 }
+
+func TestSafeToPullNeedsEveryDiskListedAsSafe(t *testing.T) {
+	m := plan.Moves{Drained: []plan.Rest{{Num: 1, Safe: true}, {Num: 2, Fills: 3}}}
+	if rest, err := notEmpty(m, []topology.DiskNum{1}); len(rest) != 0 || err != nil {
+		t.Errorf("an empty disk: %v, %v", rest, err)
+	}
+	if rest, err := notEmpty(m, []topology.DiskNum{1, 2}); len(rest) != 1 || err != nil {
+		t.Errorf("one of two is empty: %v, %v", rest, err)
+	}
+	if _, err := notEmpty(m, []topology.DiskNum{1, 3}); err != errNotDraining {
+		t.Errorf("the drain of one disk was cancelled: %v", err)
+	}
+	grown := func() ([]topology.DiskNum, error) { return []topology.DiskNum{1, 4}, nil }
+	if err := sameDisks([]topology.DiskNum{1}, grown); err != errNotDraining {
+		t.Errorf("the host got another disk meanwhile: %v", err)
+	}
+}
