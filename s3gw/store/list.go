@@ -65,8 +65,13 @@ func newWalk(kind byte, prefix, delimiter string, b *bucket, limit int) *walk {
 	if len(delimiter) > row.KeyBytesMax || strings.IndexByte(delimiter, 0) >= 0 {
 		delimiter = "" // no key holds it
 	}
+	return &walk{kind: kind, prefix: prefix, delimiter: delimiter, pageRows: b.pageRows(limit), fullPageRows: b.pageRows(ListMax)}
+}
+
+// pageRows is how many rows each slot is asked for in a listing of limit entries.
+func (b *bucket) pageRows(limit int) int {
 	// Keys are spread evenly: a quarter more than the fair share of a slot
 	// suffices almost always, and where not, the slot is asked again.
 	fair := (limit + 1) / len(b.rec.Slots)
-	return &walk{kind: kind, prefix: prefix, delimiter: delimiter, pageRows: min(limit+1, fair+fair/4+16)}
+	return min(limit+1, fair+fair/4+16)
 }

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"strings"
 
 	"ashlar/s3gw/store/row"
 )
@@ -10,7 +11,8 @@ import (
 // bucket's objects: by key, under a key the newest first, which is the current
 // one. Keys that hold the Delimiter behind the prefix are rolled up into one
 // common prefix. Like ListObjects it shows every change that was acknowledged
-// before the call. Errors: ErrNoSuchBucket; kinds besides: Unavailable.
+// before the call. Successive pages list each version that exists throughout
+// them exactly once. Errors: ErrNoSuchBucket; kinds besides: Unavailable.
 func (s *Store) ListVersions(ctx context.Context, req VersionsRequest) (VersionsPage, error) {
 	var page VersionsPage
 	err := s.readingAt(ctx, req.Bucket, nil, func(ctx context.Context, b *bucket) error {
@@ -52,7 +54,7 @@ func (s *Store) listVersions(ctx context.Context, b *bucket, req VersionsRequest
 			return false
 		}
 		o := b.listed(e.name, m, e.suffix[0] == 0)
-		page.LastVersion = o.Version
+		page.LastVersion = versionMarker(m, o.Latest)
 		page.Objects = append(page.Objects, o)
 		return true
 	})
@@ -70,23 +72,47 @@ func (b *bucket) listed(key string, m *row.Object, latest bool) Object {
 	return o
 }
 
-// startVersions sets the walk to begin behind a version of a key.
+// versionMarker returns what continues a listing behind a version. "null" says nothing of
+// a position once that version is deleted or replaced, which matters where newer versions
+// were listed. There the marker is an id just below the version's own: unlike that one, older
+// gateways take it for a position too.
+func versionMarker(m *row.Object, latest bool) string {
+	if !m.NullVersion || latest {
+		return versionOf(m)
+	}
+	id := row.VersionID(m.Version)
+	for i := len(id) - 1; i >= 0; i-- {
+		if id[i]--; id[i] != 0xff {
+			break
+		}
+	}
+	return id.String()
+}
+
+// startVersions sets the walk to begin behind a version of a key, which need not exist.
 func (s *Store) startVersions(ctx context.Context, b *bucket, w *walk, req VersionsRequest) error {
-	w.startAfter(req.KeyAfter)
-	if _, common := w.delimited(req.KeyAfter); common || req.VersionAfter == "" || checkKey(req.KeyAfter) != nil {
+	key := req.KeyAfter
+	w.startAfter(key)
+	if _, common := w.delimited(key); common || checkKey(key) != nil || !strings.HasPrefix(key, w.prefix) {
 		return nil
 	}
-	sl := b.slotOf(req.KeyAfter)
-	cur, err := s.current(ctx, sl, req.KeyAfter)
-	if err != nil || cur.row == nil {
-		return err
+	sl := b.slotOf(key)
+	id, ok := row.ParseVersionID(req.VersionAfter)
+	if req.VersionAfter == NullVersion {
+		cur, err := s.currentRow(ctx, sl, key)
+		switch {
+		case err != nil:
+			return err
+		case cur.GetNullVersion():
+			id, ok = row.VersionID(cur.Version), true
+		case len(cur.GetNullAt()) > 0:
+			id, ok = row.VersionID(cur.NullAt), true
+		default: // it was deleted: any version that is left may be an older one
+			w.from = []byte(key)
+		}
 	}
-	if versionOf(cur.row) == req.VersionAfter {
-		w.from = append([]byte(req.KeyAfter), 0, 1)
-		return nil
-	}
-	if at := otherKey(sl, req.KeyAfter, cur.row, req.VersionAfter); at != nil {
-		w.from = append(at[row.HeaderBytes:], 0)
+	if ok {
+		w.from, w.behind = []byte(key), &versionPosition{sl.Slot, key, id}
 	}
 	return nil
 }

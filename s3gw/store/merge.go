@@ -43,8 +43,11 @@ type walk struct {
 	// current says that only the first row of a key is wanted, and only if it
 	// is no delete marker; otherwise every row is.
 	current bool
-	// pageRows is how many rows the first page of a slot asks for.
-	pageRows int
+	// behind is where a walk over all versions begins, if that is inside a key.
+	behind *versionPosition
+	// pageRows is how many rows the first page of a slot asks for, fullPageRows how many
+	// it would for the longest listing.
+	pageRows, fullPageRows int
 }
 
 // delimited returns the common prefix that key belongs to, if any.
@@ -82,8 +85,12 @@ type stream struct {
 	start, end []byte // of the next page; start is nil at the end
 	rows       []meta.Row
 	head       entry
-	done       bool
+	ready      bool // head has not been listed yet
 	limit      int
+	// behind is set while the next page begins inside the versions of a key.
+	behind *versionPosition
+	// passed says that the page had delete markers that are not listed.
+	passed bool
 	// collapsed says that the page shows only the first key of each common
 	// prefix.
 	collapsed bool
@@ -102,37 +109,35 @@ func newStream(s *Store, sl slot, w *walk) *stream {
 	if bytes.Compare(st.start, st.end) >= 0 {
 		st.start = nil
 	}
+	if w.behind != nil && w.behind.slot == sl.Slot {
+		st.behind = w.behind
+	}
 	return st
 }
 
-// next moves to the stream's next entry, or sets done.
-func (st *stream) next(ctx context.Context) error {
-	for {
-		for len(st.rows) > 0 {
-			r := st.rows[0]
-			st.rows = st.rows[1:]
-			e, err := st.entry(&r)
-			if err != nil {
-				return err
-			}
-			if e.prefix && st.head.prefix && e.name == st.head.name {
-				continue
-			}
-			if e.object != nil && e.object.DeleteMarker {
-				st.passMarker(&r, e.prefix)
-				continue
-			}
-			st.head = e
-			return nil
-		}
-		if st.start == nil {
-			st.done = true
-			return nil
-		}
-		if err := st.fetch(ctx); err != nil {
+// next moves to the next entry of the page. The stream is not ready if there is none.
+func (st *stream) next() error {
+	for st.ready = false; len(st.rows) > 0 && !st.ready; {
+		r := &st.rows[0]
+		st.rows = st.rows[1:]
+		e, err := st.entry(r)
+		switch {
+		case err != nil:
 			return err
+		case e.prefix && st.head.prefix && e.name == st.head.name:
+		case e.object != nil && e.object.DeleteMarker:
+			st.passMarker(r, e.prefix)
+		default:
+			st.head, st.ready = e, true
 		}
 	}
+	return nil
+}
+
+// mayPrecede reports whether rows that the stream has yet to read may be listed before the
+// head of least, which is nil if no stream is ready.
+func (st *stream) mayPrecede(least *stream) bool {
+	return !st.ready && st.start != nil && (least == nil || string(st.start[row.HeaderBytes:]) < least.head.name)
 }
 
 func (st *stream) entry(r *meta.Row) (entry, error) {
@@ -156,6 +161,7 @@ func (st *stream) entry(r *meta.Row) (entry, error) {
 // common prefix is not empty for that: where the page shows only the first key
 // of it, the rest is read once more, key by key.
 func (st *stream) passMarker(r *meta.Row, inPrefix bool) {
+	st.passed = true
 	if !inPrefix || !st.collapsed {
 		return
 	}
@@ -170,12 +176,18 @@ func (st *stream) fetch(ctx context.Context) error {
 	if st.head.prefix {
 		skip := row.Successor(append(st.sl.Header(st.w.kind), st.head.name...))
 		if bytes.Compare(skip, st.start) > 0 {
-			st.start, st.singly = skip, false
+			st.start, st.singly, st.behind = skip, false, nil
 		}
 		if bytes.Compare(st.start, st.end) >= 0 {
 			st.start = nil
 			return nil
 		}
+	}
+	if st.passed { // a small page would cost a call for every few markers
+		st.limit, st.passed = min(max(2*st.limit, st.w.fullPageRows), ListMax+1), false
+	}
+	if st.w.kind == row.KindObject && !st.w.current {
+		return st.fetchVersions(ctx)
 	}
 	req := meta.ScanRequest{Start: st.start, End: st.end, Limit: st.limit}
 	if st.w.current {
@@ -194,28 +206,18 @@ func (st *stream) fetch(ctx context.Context) error {
 }
 
 // list merges the slots of a bucket. It calls emit for every entry in order
-// until emit returns false or there are no more.
+// until emit returns false or there are no more. A slot is read only as far as
+// the listing has come, so delete markers beyond its end cost nothing.
 func (s *Store) list(ctx context.Context, b *bucket, w *walk, emit func(entry) bool) error {
-	slots := b.slots()
-	streams := make([]*stream, len(slots))
-	group, groupCtx := errgroup.WithContext(ctx)
-	for i, sl := range slots {
-		streams[i] = newStream(s, sl, w)
-		group.Go(func() error { return streams[i].next(groupCtx) })
-	}
-	if err := group.Wait(); err != nil {
-		return err
+	var streams []*stream
+	for _, sl := range b.slots() {
+		streams = append(streams, newStream(s, sl, w))
 	}
 	last := entry{}
 	for {
-		var least *stream
-		for _, st := range streams {
-			if !st.done && (least == nil || st.head.less(least.head)) {
-				least = st
-			}
-		}
+		least, err := leastOf(ctx, streams)
 		if least == nil {
-			return nil
+			return err
 		}
 		// A common prefix usually turns up in every slot.
 		if e := least.head; !e.prefix || !last.prefix || e.name != last.name {
@@ -223,9 +225,48 @@ func (s *Store) list(ctx context.Context, b *bucket, w *walk, emit func(entry) b
 				return nil
 			}
 			last = e
+			for _, st := range streams {
+				if e.prefix && !st.ready {
+					st.head = e // it need not look for the prefix any more
+				}
+			}
 		}
-		if err := least.next(ctx); err != nil {
+		if err := least.next(); err != nil {
 			return err
+		}
+	}
+}
+
+// leastOf returns the stream whose head is listed next, nil at the end. It reads pages,
+// concurrently, until that is certain.
+func leastOf(ctx context.Context, streams []*stream) (*stream, error) {
+	for {
+		var least *stream
+		for _, st := range streams {
+			if st.ready && (least == nil || st.head.less(least.head)) {
+				least = st
+			}
+		}
+		var due []*stream
+		for _, st := range streams {
+			if st.mayPrecede(least) {
+				due = append(due, st)
+			}
+		}
+		if len(due) == 0 {
+			return least, nil
+		}
+		group, ctx := errgroup.WithContext(ctx)
+		for _, st := range due {
+			group.Go(func() error {
+				if err := st.fetch(ctx); err != nil {
+					return err
+				}
+				return st.next()
+			})
+		}
+		if err := group.Wait(); err != nil {
+			return nil, err
 		}
 	}
 }

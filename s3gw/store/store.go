@@ -286,7 +286,8 @@ type VersionsPage struct {
 	Objects  []Object
 	Prefixes []string
 	// Truncated says that there is more after LastKey and LastVersion, which is
-	// empty if the page ends with a common prefix.
+	// empty if the page ends with a common prefix. LastVersion is a position, and
+	// not always the id of the last version.
 	Truncated            bool
 	LastKey, LastVersion string
 }

@@ -111,8 +111,9 @@ func (b *bucket) list(ctx context.Context, prefix string, each func(*version)) e
 	q := url.Values{"versions": {""}, "prefix": {prefix}, "encoding-type": {"url"}, "max-keys": {strconv.Itoa(b.pageVersions)}}
 	for {
 		var page struct {
-			IsTruncated bool
-			Elements    []*version `xml:",any"`
+			IsTruncated                        bool
+			NextKeyMarker, NextVersionIdMarker string
+			Elements                           []*version `xml:",any"`
 		}
 		_, err := b.do(ctx, signed.Call{Method: http.MethodGet, Query: q}, &page)
 		if err != nil {
@@ -125,13 +126,17 @@ func (b *bucket) list(ctx context.Context, prefix string, each func(*version)) e
 			if v.Key, err = url.QueryUnescape(v.Key); err != nil {
 				return fmt.Errorf("list versions: %w", err)
 			}
-			q.Set("key-marker", v.Key)
-			q.Set("version-id-marker", v.ID)
 			each(v)
 		}
 		if !page.IsTruncated {
 			return nil
 		}
+		key, err := url.QueryUnescape(page.NextKeyMarker)
+		if err != nil || key == "" {
+			return fmt.Errorf("list versions: a truncated page has the NextKeyMarker %q", page.NextKeyMarker)
+		}
+		q.Set("key-marker", key)
+		q.Set("version-id-marker", page.NextVersionIdMarker)
 	}
 }
 

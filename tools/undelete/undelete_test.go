@@ -196,3 +196,28 @@ func TestRefusals(t *testing.T) {
 	w.must(feed.Start(t.Context(), w.g1.client, "bucket", 24*time.Hour, 1000))
 	refused(w, "does not cover")
 }
+
+// The version at which a page ends is deleted before the next page is read.
+func TestListingSurvivesItsMarker(t *testing.T) {
+	for _, last := range []store.Versioning{store.VersioningEnabled, store.VersioningSuspended} {
+		w := newWorld(t, store.VersioningEnabled)
+		for i := range 6 { // pages have three versions
+			versioning := store.VersioningEnabled
+			if i == 3 {
+				versioning = last
+			}
+			w.must(w.store.SetVersioning(t.Context(), "bucket", versioning))
+			w.put(w.g1, "k", "content")
+		}
+		listed := 0
+		w.must(w.g1.list(t.Context(), "", func(v *version) {
+			if listed++; listed == 3 || last == store.VersioningEnabled {
+				_, err := w.g2.do(t.Context(), v.call("DELETE"), nil)
+				w.must(err)
+			}
+		}))
+		if listed != 6 {
+			t.Errorf("versioning %s: %d of 6 versions are listed", last, listed)
+		}
+	}
+}

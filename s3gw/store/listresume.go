@@ -1,0 +1,117 @@
+package store
+
+import (
+	"bytes"
+	"context"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/store/row"
+)
+
+// Continuing a listing inside the versions of one key. Their ids descend, but their rows move:
+// the newest one lies in the key's current row, whatever its id. So a row key is no position.
+
+// versionPosition lies behind all versions of a key whose id is not below id.
+type versionPosition struct {
+	slot row.Slot
+	key  string
+	id   row.VersionID
+}
+
+// currentRow reads the current version of a key without its extents, nil if there is none.
+func (s *Store) currentRow(ctx context.Context, sl slot, key string) (*row.Object, error) {
+	r, err := s.get(ctx, sl.shard, sl.Object(key))
+	if err != nil || r == nil {
+		return nil, err
+	}
+	return decodeObject(r)
+}
+
+// fetchVersions reads the next page of a walk over all versions.
+func (st *stream) fetchVersions(ctx context.Context) error {
+	page, err := st.scanVersions(ctx)
+	if err != nil {
+		return err
+	}
+	st.rows, st.start = page.Rows, page.Next
+	behind := st.behind
+	if behind != nil {
+		if st.rows, err = behind.trim(st.rows); err != nil {
+			return err
+		}
+	}
+	st.behind = nil
+	switch key, suffix, _ := row.UserKey(page.Next); {
+	case len(suffix) <= 1: // the next page begins with a key, or there is none
+	case len(st.rows) == 0:
+		st.behind = behind
+	default:
+		m, err := decodeObject(&st.rows[len(st.rows)-1])
+		if err != nil {
+			return err
+		}
+		st.behind = &versionPosition{st.sl.Slot, key, row.VersionID(m.Version)}
+	}
+	return nil
+}
+
+// scanVersions returns a page that misses no version behind the stream's position. It may
+// begin with versions before that.
+func (st *stream) scanVersions(ctx context.Context) (meta.ScanPage, error) {
+	s, sl, p := st.s, st.sl, st.behind
+	from := func(start []byte) (meta.ScanPage, error) {
+		return s.scan(ctx, sl.shard, meta.ScanRequest{Start: start, End: st.end, Limit: st.limit})
+	}
+	if p == nil {
+		return from(st.start)
+	}
+	for n := range attemptsMax {
+		newest, err := s.currentRow(ctx, sl, p.key)
+		if err != nil {
+			return meta.ScanPage{}, err
+		}
+		if bytes.Compare(newest.GetVersion(), p.id[:]) < 0 {
+			return from(sl.Object(p.key))
+		}
+		// As long as that version exists, none behind the position can be current.
+		page, err := from(append(sl.OldObject(p.key, p.id), 0))
+		if err != nil {
+			return page, err
+		}
+		if ok, err := s.stillExists(ctx, sl, p.key, newest.Version); ok || err != nil {
+			return page, err
+		}
+		if !pause(ctx, n) {
+			break
+		}
+	}
+	return meta.ScanPage{}, ashlar.E("store: list", p.key, ashlar.Busy, errContended)
+}
+
+// stillExists looks for a version that was current. It can miss one that moves meanwhile.
+func (s *Store) stillExists(ctx context.Context, sl slot, key string, id []byte) (bool, error) {
+	cur, err := s.currentRow(ctx, sl, key)
+	if err != nil || bytes.Equal(cur.GetVersion(), id) {
+		return err == nil, err
+	}
+	old, err := s.get(ctx, sl.shard, sl.OldObject(key, row.VersionID(id)))
+	return old != nil, err
+}
+
+// trim removes the rows before the position.
+func (p *versionPosition) trim(rows []meta.Row) ([]meta.Row, error) {
+	for ; len(rows) > 0; rows = rows[1:] {
+		if key, _, _ := row.UserKey(rows[0].Key); key != p.key {
+			break
+		}
+		m, err := decodeObject(&rows[0])
+		if err != nil {
+			return nil, err
+		}
+		if bytes.Compare(m.Version, p.id[:]) < 0 {
+			break
+		}
+	}
+	return rows, nil
+}
