@@ -12,6 +12,7 @@
 package lifecycle
 
 import (
+	"math"
 	"strings"
 	"time"
 )
@@ -86,7 +87,11 @@ func (c Clock) After(t time.Time, days int) time.Time {
 		}
 		return end
 	}
-	return t.Add(time.Duration(days) * c.Day)
+	// A Duration ends at 292 years, so seconds and their fraction are multiplied separately.
+	const secondsMax = 1 << 55
+	seconds, nanos := int64(c.Day/time.Second), int64(c.Day%time.Second)
+	n := min(int64(days), math.MaxInt32, secondsMax/max(seconds, 1))
+	return time.Unix(t.Unix()+n*seconds, int64(t.Nanosecond())+n*nanos).In(t.Location())
 }
 
 // Due is a moment at which a rule wants something. A Due without a time is never.
@@ -94,6 +99,9 @@ type Due struct {
 	At   time.Time
 	Rule string
 }
+
+// Reached reports whether the rule's action is due at now.
+func (d Due) Reached(now time.Time) bool { return !d.At.IsZero() && !d.At.After(now) }
 
 func (d *Due) earlier(at time.Time, r *Rule) {
 	if d.At.IsZero() || at.Before(d.At) {

@@ -95,7 +95,7 @@ func object(bucket ashlar.BucketID, key string, m *row.Object, extents []ashlar.
 	o := Object{
 		Bucket: bucket, Key: key, ETag: etag(m.EtagMd5, m.EtagParts), Bytes: m.Bytes,
 		Modified: fromNS(m.ModifiedNs), Attributes: attributes(m.Attributes),
-		Checksum: checksum(m.Checksum), Extents: extents, Owner: m.Owner, Lock: lock(m.Lock),
+		Checksum: checksum(m.Checksum), Extents: extents, Owner: m.Owner, Lock: lock(m.Lock, m.ModifiedNs),
 		Encryption: encryption(m.Encryption), ACL: m.Acl,
 	}
 	if m.EtagParts > 0 {
@@ -137,7 +137,7 @@ func upload(bucket, key string, id row.VersionID, m *row.Upload) Upload {
 	return Upload{
 		Bucket: bucket, Key: key, ID: id.String(), Owner: m.Owner, Started: fromNS(m.StartedNs),
 		Attributes: attributes(m.Attributes), ChecksumAlgorithm: m.ChecksumAlgorithm, Composite: m.Composite,
-		Lock: lock(m.Lock), Encryption: encryption(m.Encryption), ACL: m.Acl,
+		Lock: lock(m.Lock, m.StartedNs), Encryption: encryption(m.Encryption), ACL: m.Acl,
 	}
 }
 

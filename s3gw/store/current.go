@@ -382,7 +382,7 @@ func (ch *change) store(key []byte, m row.Message) error {
 // manifest. Whatever deletes or replaces a version passes here, so here it is
 // judged whether a lock forbids it.
 func (ch *change) drop(c current) error {
-	if err := ch.judgeLock(c.row.GetLock()); err != nil {
+	if err := ch.judgeLock(lock(c.row.GetLock(), c.row.GetModifiedNs())); err != nil {
 		return err
 	}
 	if c.row != nil && len(c.row.Manifest) > 0 {

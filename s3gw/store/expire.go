@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"errors"
+	"math"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -69,26 +70,40 @@ func (s *Store) Expire(ctx context.Context, lease time.Duration) error {
 	}
 	var errs []error
 	for shard := range m.Shards {
-		if err := s.expireShard(ctx, ashlar.ShardID(shard), lease); err != nil {
-			errs = append(errs, err)
+		for _, part := range []agendaPart{overflowedAgenda, dueAgenda} {
+			if err := s.expireShard(ctx, ashlar.ShardID(shard), lease, part); err != nil {
+				errs = append(errs, err)
+			}
 		}
 	}
 	return fail("lifecycle", "", errors.Join(errs...))
 }
 
-func (s *Store) expireShard(ctx context.Context, shard ashlar.ShardID, lease time.Duration) error {
+// agendaPart returns a range of agenda rows that are to be visited now.
+type agendaPart func(now time.Time) (start, end []byte)
+
+func dueAgenda(now time.Time) (start, end []byte) {
+	return []byte{row.KindAgenda}, row.AgendaEnd(now.UnixNano())
+}
+
+// overflowedAgenda has the negative due times that versions 1 and 2 stored. They sort last
+// and would never be reached.
+func overflowedAgenda(time.Time) (start, end []byte) {
+	return row.AgendaEnd(math.MaxInt64), row.Successor([]byte{row.KindAgenda})
+}
+
+func (s *Store) expireShard(ctx context.Context, shard ashlar.ShardID, lease time.Duration, part agendaPart) error {
 	for ctx.Err() == nil {
 		now := s.now()
-		page, err := s.scan(ctx, shard, meta.ScanRequest{
-			Start: []byte{row.KindAgenda}, End: row.AgendaEnd(now.UnixNano()), Limit: agendaRows,
-		})
+		start, end := part(now)
+		page, err := s.scan(ctx, shard, meta.ScanRequest{Start: start, End: end, Limit: agendaRows})
 		if err != nil || len(page.Rows) == 0 {
 			return err
 		}
 		if mine, err := s.takeLease(ctx, shard, leaseName, lease); err != nil || !mine {
 			return err
 		}
-		if first, ok := row.ParseAgenda(page.Rows[0].Key); ok {
+		if first, ok := row.ParseAgenda(page.Rows[0].Key); ok && first.Due > 0 {
 			s.stats.behind.Store(int64(now.Sub(fromNS(first.Due))))
 		}
 		var group errgroup.Group
@@ -277,14 +292,14 @@ type visit struct {
 func (ch *change) expire(ctx context.Context) (did visit, err error) {
 	cur, now := ch.cur.row, ch.at.UnixNano()
 	v := versionFor(ch.key, cur)
-	var next, expiry soonest
-	expiry.due(ch.life.Expiry(v, ch.s.days))
-	if expiry != 0 && int64(expiry) <= now {
+	expiry := ch.life.Expiry(v, ch.s.days)
+	if expiry.Reached(ch.at) {
 		// In a bucket with versions that is a delete marker, which a lock allows.
 		_, err = ch.deleteCurrent(ctx, ch.life.owner)
 		return visit{drops: 1, more: ch.versioning != row.Bucket_NEVER}, err
 	}
-	next.add(int64(expiry))
+	var next soonest
+	next.due(expiry)
 	old, err := ch.expireOld(ctx, &next)
 	if err != nil {
 		return did, err
@@ -295,13 +310,11 @@ func (ch *change) expire(ctx context.Context) (did visit, err error) {
 		m.NullAt = nil
 	}
 	if cur.DeleteMarker && old.left == 0 {
-		var lone soonest
-		lone.due(ch.life.Lone(v, ch.s.days))
-		switch {
-		case lone == 0 || int64(lone) > now:
-			next.add(int64(lone))
+		switch lone := ch.life.Lone(v, ch.s.days); {
+		case !lone.Reached(ch.at):
+			next.due(lone)
 		case ch.awaitsReplication(cur):
-			next.add(ch.at.Add(ch.s.dayOf()).UnixNano())
+			next.at(ch.at.Add(ch.s.dayOf()))
 		case old.drops > 0:
 			did.more = true // alone from the next transaction on
 		default:
@@ -365,21 +378,21 @@ func (ch *change) expireOld(ctx context.Context, next *soonest) (x expired, err 
 
 // expireOne deletes an older version if it is due and not locked.
 func (ch *change) expireOne(ctx context.Context, r *meta.Row, m *row.Object, due time.Time, next *soonest, x *expired) (gone bool, err error) {
-	switch {
+	switch l := lock(m.Lock, m.ModifiedNs); {
 	case due.IsZero():
 		return false, nil
 	case due.After(ch.at):
-		next.add(due.UnixNano())
+		next.at(due)
 		return false, nil
-	case ch.judgeLock(m.Lock) != nil:
-		at := ch.at.Add(ch.s.dayOf()).UnixNano() // a hold has no end: look again
-		if m.Lock.GetHold() != row.Lock_ON {
-			at = m.Lock.UntilNs
+	case ch.judgeLock(l) != nil:
+		at := ch.at.Add(ch.s.dayOf()) // a hold has no end: look again
+		if l.Hold != HoldOn {
+			at = l.Until
 		}
-		next.add(at)
+		next.at(at)
 		return false, nil
 	case ch.awaitsReplication(m):
-		next.add(ch.at.Add(ch.s.dayOf()).UnixNano())
+		next.at(ch.at.Add(ch.s.dayOf()))
 		return false, nil
 	case x.drops == visitDrops:
 		x.more = true
@@ -430,9 +443,8 @@ func (s *Store) replanUpload(ctx context.Context, b *bucket, sl slot, key string
 	if due != anyDue && m.DueNs != due {
 		return errNothing
 	}
-	var at soonest
-	at.due(life.Abort(key, fromNS(m.StartedNs), s.days))
-	if at != 0 && int64(at) <= s.now().UnixNano() {
+	abort := life.Abort(key, fromNS(m.StartedNs), s.days)
+	if abort.Reached(s.now()) {
 		switch err = s.abortUpload(ctx, b.Name, key, id.String(), life.cond(sl)); {
 		case err == nil:
 			s.stats.aborted.Add(1)
@@ -443,6 +455,8 @@ func (s *Store) replanUpload(ctx context.Context, b *bucket, sl slot, key string
 		}
 		return err
 	}
+	var at soonest
+	at.due(abort)
 	if int64(at) == m.DueNs {
 		return errIdle
 	}

@@ -159,15 +159,17 @@ type soonest int64
 
 func (s *soonest) add(ns int64) {
 	if ns != 0 && (*s == 0 || ns < int64(*s)) {
-		*s = soonest(ns)
+		*s = soonest(max(ns, 1))
 	}
 }
 
-func (s *soonest) due(d lifecycle.Due) {
-	if !d.At.IsZero() {
-		s.add(max(d.At.UnixNano(), 1))
+func (s *soonest) at(t time.Time) {
+	if !t.IsZero() {
+		s.add(max(saturatedNS(t), 1))
 	}
 }
+
+func (s *soonest) due(d lifecycle.Due) { s.at(d.At) }
 
 // storeCurrent writes the current row of the key, and with it the key's place
 // in the agenda.
@@ -255,12 +257,16 @@ func (s *Store) planUpload(txn *meta.Txn, sl slot, key string, id row.VersionID,
 // announces it: in days of 24 hours, whatever the worker takes a day to be.
 func foretell(b *bucket, o *Object) {
 	d := b.life.Expiry(&lifecycle.Version{Key: o.Key, Bytes: o.Bytes, Tags: o.Tags, Modified: o.Modified}, lifecycle.Clock{})
-	o.ExpiresAt, o.ExpiryRule = d.At, d.Rule
+	if !d.At.After(LastDate) { // clients cannot parse a later date
+		o.ExpiresAt, o.ExpiryRule = d.At, d.Rule
+	}
 }
 
 func foretellAbort(b *bucket, u *Upload) {
 	d := b.life.Abort(u.Key, u.Started, lifecycle.Clock{})
-	u.Aborts, u.AbortRule = d.At, d.Rule
+	if !d.At.After(LastDate) {
+		u.Aborts, u.AbortRule = d.At, d.Rule
+	}
 }
 
 func lifecycleConfig(m *row.Lifecycle) *lifecycle.Config {
@@ -270,8 +276,9 @@ func lifecycleConfig(m *row.Lifecycle) *lifecycle.Config {
 	c := &lifecycle.Config{MinimumSize: m.MinimumSize}
 	for _, r := range m.Rules {
 		rule := lifecycle.Rule{
-			ID: r.Id, Enabled: r.Enabled, Prefix: r.Prefix, Tags: tags(r.Tags), Form: lifecycle.Form(r.Form), Days: int(r.Days),
-			LoneMarkers: r.LoneMarkers, NoncurrentDays: int(r.NoncurrentDays), NoncurrentKeep: int(r.NoncurrentKeep), AbortDays: int(r.AbortDays),
+			ID: r.Id, Enabled: r.Enabled, Prefix: r.Prefix, Tags: tags(r.Tags), Form: lifecycle.Form(r.Form),
+			Days: joinDays(r.Days, r.FarDays), Date: ruleDate(r), LoneMarkers: r.LoneMarkers, AbortDays: joinDays(r.AbortDays, r.FarAbortDays),
+			NoncurrentDays: joinDays(r.NoncurrentDays, r.FarNoncurrentDays), NoncurrentKeep: int(r.NoncurrentKeep),
 			EmptyPrefix: r.EmptyPrefix, KeepMarkers: r.KeepMarkers,
 		}
 		if r.HasGreater {
@@ -279,9 +286,6 @@ func lifecycleConfig(m *row.Lifecycle) *lifecycle.Config {
 		}
 		if r.HasLess {
 			rule.Less = &r.LessBytes
-		}
-		if r.DateNs != 0 {
-			rule.Date = fromNS(r.DateNs)
 		}
 		c.Rules = append(c.Rules, rule)
 	}
@@ -295,18 +299,18 @@ func rowLifecycle(c *lifecycle.Config) *row.Lifecycle {
 	m := &row.Lifecycle{MinimumSize: c.MinimumSize}
 	for _, r := range c.Rules {
 		rule := &row.LifecycleRule{
-			Id: r.ID, Enabled: r.Enabled, Prefix: r.Prefix, Tags: rowTags(r.Tags), Form: row.LifecycleRule_Form(r.Form), Days: uint32(r.Days),
-			LoneMarkers: r.LoneMarkers, NoncurrentDays: uint32(r.NoncurrentDays), NoncurrentKeep: uint32(r.NoncurrentKeep),
-			AbortDays: uint32(r.AbortDays), EmptyPrefix: r.EmptyPrefix, KeepMarkers: r.KeepMarkers,
+			Id: r.ID, Enabled: r.Enabled, Prefix: r.Prefix, Tags: rowTags(r.Tags), Form: row.LifecycleRule_Form(r.Form),
+			LoneMarkers: r.LoneMarkers, NoncurrentKeep: uint32(r.NoncurrentKeep), EmptyPrefix: r.EmptyPrefix, KeepMarkers: r.KeepMarkers,
 		}
+		rule.Days, rule.FarDays = splitDays(r.Days)
+		rule.NoncurrentDays, rule.FarNoncurrentDays = splitDays(r.NoncurrentDays)
+		rule.AbortDays, rule.FarAbortDays = splitDays(r.AbortDays)
+		setRuleDate(rule, r.Date)
 		if r.Greater != nil {
 			rule.HasGreater, rule.GreaterBytes = true, *r.Greater
 		}
 		if r.Less != nil {
 			rule.HasLess, rule.LessBytes = true, *r.Less
-		}
-		if !r.Date.IsZero() {
-			rule.DateNs = r.Date.UnixNano()
 		}
 		m.Rules = append(m.Rules, rule)
 	}

@@ -55,15 +55,16 @@ func rowLock(l Lock) *row.Lock {
 	}
 	m := &row.Lock{Mode: rowModes[l.Mode], Hold: rowHolds[l.Hold]}
 	if m.Mode != row.Lock_NONE {
-		m.UntilNs = l.Until.UnixNano()
+		setRetainUntil(m, l.Until)
 	}
 	return m
 }
 
-func lock(m *row.Lock) (l Lock) {
+// lock reads the lock of a version or upload that was written at writtenNS.
+func lock(m *row.Lock, writtenNS int64) (l Lock) {
 	l.Mode, l.Hold = modes[m.GetMode()], holds[m.GetHold()]
 	if l.Mode != "" {
-		l.Until = fromNS(m.UntilNs)
+		l.Until = retainUntil(m, writtenNS)
 	}
 	return l
 }
@@ -112,18 +113,18 @@ func (ch *change) lock(ctx context.Context, m *row.Object) error {
 		m.Lock = &row.Lock{}
 	}
 	m.Lock.Mode = d.Mode
-	m.Lock.UntilNs = ch.at.AddDate(int(d.Years), 0, int(d.Days)).UnixNano()
+	setRetainUntil(m.Lock, ch.at.AddDate(int(d.Years), 0, int(d.Days)).Truncate(time.Millisecond))
 	return nil
 }
 
 // judgeLock says whether a version with this lock may be deleted.
-func (ch *change) judgeLock(l *row.Lock) error {
+func (ch *change) judgeLock(l Lock) error {
 	switch {
-	case l.GetHold() == row.Lock_ON:
+	case l.Hold == HoldOn:
 		return ErrLocked
-	case l.GetMode() == row.Lock_NONE, l.GetUntilNs() <= ch.at.UnixNano():
+	case l.Mode == "", !l.Until.After(ch.at):
 		return nil
-	case l.GetMode() == row.Lock_GOVERNANCE && ch.bypass:
+	case l.Mode == Governance && ch.bypass:
 		return nil
 	}
 	return ErrLocked
@@ -157,14 +158,11 @@ func (s *Store) SetObjectLock(ctx context.Context, name string, d *DefaultLock) 
 // only be extended in its mode; with bypass, one in governance mode can be
 // changed at will. Errors: those of HeadObject, ErrNoObjectLock, ErrLocked.
 func (s *Store) SetRetention(ctx context.Context, bucketName, key, version string, mode LockMode, until time.Time, bypass bool) error {
-	err := s.setLock(ctx, bucketName, key, version, func(ch *change, m *row.Lock) error {
+	err := s.setLock(ctx, bucketName, key, version, func(ch *change, l *Lock) error {
 		ch.bypass = bypass
-		was := &row.Lock{Mode: m.Mode, UntilNs: m.UntilNs}
-		m.Mode, m.UntilNs = rowModes[mode], 0
-		if mode != "" {
-			m.UntilNs = until.UnixNano()
-		}
-		if m.Mode == was.Mode && m.UntilNs >= was.UntilNs {
+		was := Lock{Mode: l.Mode, Until: l.Until}
+		l.Mode, l.Until = mode, until
+		if mode == was.Mode && !until.Before(was.Until) {
 			return nil
 		}
 		return ch.judgeLock(was)
@@ -175,17 +173,17 @@ func (s *Store) SetRetention(ctx context.Context, bucketName, key, version strin
 // SetLegalHold puts a legal hold on a version or takes it off. Errors: those of
 // HeadObject, ErrNoObjectLock.
 func (s *Store) SetLegalHold(ctx context.Context, bucketName, key, version string, on bool) error {
-	err := s.setLock(ctx, bucketName, key, version, func(_ *change, m *row.Lock) error {
-		m.Hold = row.Lock_OFF
+	err := s.setLock(ctx, bucketName, key, version, func(_ *change, l *Lock) error {
+		l.Hold = HoldOff
 		if on {
-			m.Hold = row.Lock_ON
+			l.Hold = HoldOn
 		}
 		return nil
 	})
 	return fail("set legal hold", named(bucketName, key), err)
 }
 
-func (s *Store) setLock(ctx context.Context, bucketName, key, version string, fn func(*change, *row.Lock) error) error {
+func (s *Store) setLock(ctx context.Context, bucketName, key, version string, fn func(*change, *Lock) error) error {
 	b, err := s.lookupFresh(ctx, bucketName)
 	if err != nil {
 		return err
@@ -194,15 +192,11 @@ func (s *Store) setLock(ctx context.Context, bucketName, key, version string, fn
 		return ErrNoObjectLock
 	}
 	_, err = s.changeVersion(ctx, bucketName, key, version, func(ch *change, m *row.Object) error {
-		if m.Lock == nil {
-			m.Lock = &row.Lock{}
-		}
-		if err := fn(ch, m.Lock); err != nil {
+		l := lock(m.Lock, m.ModifiedNs)
+		if err := fn(ch, &l); err != nil {
 			return err
 		}
-		if m.Lock.Mode == row.Lock_NONE && m.Lock.Hold == row.Lock_UNSET {
-			m.Lock = nil
-		}
+		m.Lock = rowLock(l)
 		return nil
 	})
 	return err

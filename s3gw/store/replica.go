@@ -154,7 +154,7 @@ func compareTags(a, b []*row.Tag) int {
 }
 
 func (ch *change) mergeLock(m *row.Object, r *Replica) error {
-	l, own := lock(m.Lock), m.Replication
+	l, own := lock(m.Lock, m.ModifiedNs), m.Replication
 	binding := func(l Lock) time.Time {
 		if l.Mode == Compliance && l.Until.After(ch.at) {
 			return l.Until
@@ -163,7 +163,7 @@ func (ch *change) mergeLock(m *row.Object, r *Replica) error {
 	}
 	if cmp.Or(binding(r.Lock).Compare(binding(l)), cmp.Compare(r.Stamps.Retention, own.RetentionNs), r.Lock.Until.Compare(l.Until)) > 0 {
 		if r.Lock.Until.Before(l.Until) {
-			if err := ch.judgeLock(rowLock(Lock{Mode: l.Mode, Until: l.Until})); err != nil {
+			if err := ch.judgeLock(Lock{Mode: l.Mode, Until: l.Until}); err != nil {
 				return err
 			}
 		}

@@ -128,7 +128,8 @@ func (ch *change) restamp(old, next *row.Object) {
 	}
 	r := next.Replication
 	set(&r.TagsNs, compareTags(old.Attributes.GetTags(), next.Attributes.GetTags()) != 0)
-	set(&r.RetentionNs, old.Lock.GetMode() != next.Lock.GetMode() || old.Lock.GetUntilNs() != next.Lock.GetUntilNs())
+	was, is := lock(old.Lock, old.ModifiedNs), lock(next.Lock, next.ModifiedNs)
+	set(&r.RetentionNs, was.Mode != is.Mode || !was.Until.Equal(is.Until))
 	set(&r.HoldNs, old.Lock.GetHold() != next.Lock.GetHold())
 }
 

@@ -134,6 +134,19 @@
 // rows are lost, setting the lifecycle again builds them anew. Leases only keep
 // two workers from doing the same work twice; correctness needs none.
 //
+// # Far dates
+//
+// Nanoseconds in 64 bits end in 2262, S3's dates in 9999. A retention therefore has its
+// exact end in Lock.until, and until_ns saturates: versions 1 and 2 read a lock until
+// 2262. A lifecycle action more than 200 years away, or with a date that date_ns cannot
+// hold, is stored only in the far_ fields: those versions see no action and delete
+// nothing. Due times saturate, which only makes a visit early.
+//
+// Versions 1 and 2 stored such dates modulo 2^64. That shifts the fraction of a second,
+// so readers recover the date from the rows as they are (store/dates.go); one that has
+// overflowed and cannot be recovered counts as the end of 9999. Agenda rows with a
+// negative time sort last and are due at once.
+//
 // # Events
 //
 // What happens to an object and is asked for by a notification of its bucket is a

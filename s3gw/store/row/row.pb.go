@@ -280,7 +280,7 @@ func (x LifecycleRule_Form) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use LifecycleRule_Form.Descriptor instead.
 func (LifecycleRule_Form) EnumDescriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{15, 0}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{16, 0}
 }
 
 type Encryption_Mode int32
@@ -332,7 +332,7 @@ func (x Encryption_Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Encryption_Mode.Descriptor instead.
 func (Encryption_Mode) EnumDescriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{16, 0}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{17, 0}
 }
 
 // Kind is how S3 calls the target.
@@ -382,7 +382,7 @@ func (x NotificationRule_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use NotificationRule_Kind.Descriptor instead.
 func (NotificationRule_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{18, 0}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{19, 0}
 }
 
 // Bucket is the value of a directory row.
@@ -662,8 +662,9 @@ func (x *DefaultLock) GetYears() uint32 {
 type Lock struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Mode          Lock_Mode              `protobuf:"varint,1,opt,name=mode,proto3,enum=ashlar.row.Lock_Mode" json:"mode,omitempty"`
-	UntilNs       int64                  `protobuf:"varint,2,opt,name=until_ns,json=untilNs,proto3" json:"until_ns,omitempty"` // end of the retention
+	UntilNs       int64                  `protobuf:"varint,2,opt,name=until_ns,json=untilNs,proto3" json:"until_ns,omitempty"` // end of the retention; the greatest value for a date after 2262
 	Hold          Lock_Hold              `protobuf:"varint,3,opt,name=hold,proto3,enum=ashlar.row.Lock_Hold" json:"hold,omitempty"`
+	Until         *Instant               `protobuf:"bytes,4,opt,name=until,proto3" json:"until,omitempty"` // the exact end; valid only while until_ns agrees with it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -719,6 +720,66 @@ func (x *Lock) GetHold() Lock_Hold {
 	return Lock_UNSET
 }
 
+func (x *Lock) GetUntil() *Instant {
+	if x != nil {
+		return x.Until
+	}
+	return nil
+}
+
+// Instant is a date of any year.
+type Instant struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Seconds       int64                  `protobuf:"varint,1,opt,name=seconds,proto3" json:"seconds,omitempty"` // since 1970, UTC
+	Nanos         uint32                 `protobuf:"varint,2,opt,name=nanos,proto3" json:"nanos,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Instant) Reset() {
+	*x = Instant{}
+	mi := &file_s3gw_store_row_row_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Instant) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Instant) ProtoMessage() {}
+
+func (x *Instant) ProtoReflect() protoreflect.Message {
+	mi := &file_s3gw_store_row_row_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Instant.ProtoReflect.Descriptor instead.
+func (*Instant) Descriptor() ([]byte, []int) {
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Instant) GetSeconds() int64 {
+	if x != nil {
+		return x.Seconds
+	}
+	return 0
+}
+
+func (x *Instant) GetNanos() uint32 {
+	if x != nil {
+		return x.Nanos
+	}
+	return 0
+}
+
 // Setting is a configuration of a bucket that the metadata does not look into:
 // tags, CORS rules and the like, in the form that the gateway chose.
 type Setting struct {
@@ -731,7 +792,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[4]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -743,7 +804,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[4]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -756,7 +817,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{4}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Setting) GetName() string {
@@ -783,7 +844,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[5]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -795,7 +856,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[5]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -808,7 +869,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{5}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Mark) GetFormat() uint32 {
@@ -832,7 +893,7 @@ type LifecycleMark struct {
 
 func (x *LifecycleMark) Reset() {
 	*x = LifecycleMark{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[6]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -844,7 +905,7 @@ func (x *LifecycleMark) String() string {
 func (*LifecycleMark) ProtoMessage() {}
 
 func (x *LifecycleMark) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[6]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -857,7 +918,7 @@ func (x *LifecycleMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleMark.ProtoReflect.Descriptor instead.
 func (*LifecycleMark) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{6}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *LifecycleMark) GetFormat() uint32 {
@@ -907,7 +968,7 @@ type Feed struct {
 
 func (x *Feed) Reset() {
 	*x = Feed{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[7]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -919,7 +980,7 @@ func (x *Feed) String() string {
 func (*Feed) ProtoMessage() {}
 
 func (x *Feed) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[7]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -932,7 +993,7 @@ func (x *Feed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Feed.ProtoReflect.Descriptor instead.
 func (*Feed) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{7}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Feed) GetId() uint64 {
@@ -969,7 +1030,7 @@ type Reader struct {
 
 func (x *Reader) Reset() {
 	*x = Reader{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[8]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -981,7 +1042,7 @@ func (x *Reader) String() string {
 func (*Reader) ProtoMessage() {}
 
 func (x *Reader) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[8]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -994,7 +1055,7 @@ func (x *Reader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reader.ProtoReflect.Descriptor instead.
 func (*Reader) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{8}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Reader) GetName() string {
@@ -1041,7 +1102,7 @@ type Subscription struct {
 
 func (x *Subscription) Reset() {
 	*x = Subscription{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[9]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1053,7 +1114,7 @@ func (x *Subscription) String() string {
 func (*Subscription) ProtoMessage() {}
 
 func (x *Subscription) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[9]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1066,7 +1127,7 @@ func (x *Subscription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscription.ProtoReflect.Descriptor instead.
 func (*Subscription) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{9}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Subscription) GetFormat() uint32 {
@@ -1136,7 +1197,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[10]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1148,7 +1209,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[10]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1161,7 +1222,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{10}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Change) GetFormat() uint32 {
@@ -1241,7 +1302,7 @@ type Edit struct {
 
 func (x *Edit) Reset() {
 	*x = Edit{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[11]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1253,7 +1314,7 @@ func (x *Edit) String() string {
 func (*Edit) ProtoMessage() {}
 
 func (x *Edit) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[11]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1266,7 +1327,7 @@ func (x *Edit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Edit.ProtoReflect.Descriptor instead.
 func (*Edit) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{11}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Edit) GetBefore() *Object {
@@ -1315,7 +1376,7 @@ type Agenda struct {
 
 func (x *Agenda) Reset() {
 	*x = Agenda{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[12]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1327,7 +1388,7 @@ func (x *Agenda) String() string {
 func (*Agenda) ProtoMessage() {}
 
 func (x *Agenda) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[12]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1340,7 +1401,7 @@ func (x *Agenda) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agenda.ProtoReflect.Descriptor instead.
 func (*Agenda) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{12}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Agenda) GetFormat() uint32 {
@@ -1369,7 +1430,7 @@ type Lease struct {
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[13]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1381,7 +1442,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[13]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1394,7 +1455,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{13}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Lease) GetFormat() uint32 {
@@ -1429,7 +1490,7 @@ type Lifecycle struct {
 
 func (x *Lifecycle) Reset() {
 	*x = Lifecycle{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[14]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1441,7 +1502,7 @@ func (x *Lifecycle) String() string {
 func (*Lifecycle) ProtoMessage() {}
 
 func (x *Lifecycle) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[14]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1454,7 +1515,7 @@ func (x *Lifecycle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lifecycle.ProtoReflect.Descriptor instead.
 func (*Lifecycle) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{14}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Lifecycle) GetRules() []*LifecycleRule {
@@ -1492,13 +1553,18 @@ type LifecycleRule struct {
 	Form           LifecycleRule_Form     `protobuf:"varint,15,opt,name=form,proto3,enum=ashlar.row.LifecycleRule_Form" json:"form,omitempty"`
 	EmptyPrefix    bool                   `protobuf:"varint,16,opt,name=empty_prefix,json=emptyPrefix,proto3" json:"empty_prefix,omitempty"` // the filter has a Prefix, which is empty
 	KeepMarkers    bool                   `protobuf:"varint,17,opt,name=keep_markers,json=keepMarkers,proto3" json:"keep_markers,omitempty"` // Expiration says that delete markers stay, and nothing else
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// These replace days, date_ns, noncurrent_days and abort_days where those would overflow.
+	FarDays           uint64   `protobuf:"varint,18,opt,name=far_days,json=farDays,proto3" json:"far_days,omitempty"`
+	FarDate           *Instant `protobuf:"bytes,19,opt,name=far_date,json=farDate,proto3" json:"far_date,omitempty"`
+	FarNoncurrentDays uint64   `protobuf:"varint,20,opt,name=far_noncurrent_days,json=farNoncurrentDays,proto3" json:"far_noncurrent_days,omitempty"`
+	FarAbortDays      uint64   `protobuf:"varint,21,opt,name=far_abort_days,json=farAbortDays,proto3" json:"far_abort_days,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *LifecycleRule) Reset() {
 	*x = LifecycleRule{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[15]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1510,7 +1576,7 @@ func (x *LifecycleRule) String() string {
 func (*LifecycleRule) ProtoMessage() {}
 
 func (x *LifecycleRule) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[15]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1523,7 +1589,7 @@ func (x *LifecycleRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleRule.ProtoReflect.Descriptor instead.
 func (*LifecycleRule) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{15}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *LifecycleRule) GetId() string {
@@ -1645,6 +1711,34 @@ func (x *LifecycleRule) GetKeepMarkers() bool {
 	return false
 }
 
+func (x *LifecycleRule) GetFarDays() uint64 {
+	if x != nil {
+		return x.FarDays
+	}
+	return 0
+}
+
+func (x *LifecycleRule) GetFarDate() *Instant {
+	if x != nil {
+		return x.FarDate
+	}
+	return nil
+}
+
+func (x *LifecycleRule) GetFarNoncurrentDays() uint64 {
+	if x != nil {
+		return x.FarNoncurrentDays
+	}
+	return 0
+}
+
+func (x *LifecycleRule) GetFarAbortDays() uint64 {
+	if x != nil {
+		return x.FarAbortDays
+	}
+	return 0
+}
+
 // Encryption says how content is encrypted; the package comment of ashlar/s3gw/sse
 // has the form.
 type Encryption struct {
@@ -1662,7 +1756,7 @@ type Encryption struct {
 
 func (x *Encryption) Reset() {
 	*x = Encryption{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[16]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1674,7 +1768,7 @@ func (x *Encryption) String() string {
 func (*Encryption) ProtoMessage() {}
 
 func (x *Encryption) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[16]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1687,7 +1781,7 @@ func (x *Encryption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Encryption.ProtoReflect.Descriptor instead.
 func (*Encryption) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{16}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Encryption) GetMode() Encryption_Mode {
@@ -1749,7 +1843,7 @@ type Notification struct {
 
 func (x *Notification) Reset() {
 	*x = Notification{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[17]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1761,7 +1855,7 @@ func (x *Notification) String() string {
 func (*Notification) ProtoMessage() {}
 
 func (x *Notification) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[17]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1774,7 +1868,7 @@ func (x *Notification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notification.ProtoReflect.Descriptor instead.
 func (*Notification) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{17}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Notification) GetRules() []*NotificationRule {
@@ -1799,7 +1893,7 @@ type NotificationRule struct {
 
 func (x *NotificationRule) Reset() {
 	*x = NotificationRule{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[18]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1811,7 +1905,7 @@ func (x *NotificationRule) String() string {
 func (*NotificationRule) ProtoMessage() {}
 
 func (x *NotificationRule) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[18]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1824,7 +1918,7 @@ func (x *NotificationRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationRule.ProtoReflect.Descriptor instead.
 func (*NotificationRule) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{18}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *NotificationRule) GetId() string {
@@ -1892,7 +1986,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[19]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1904,7 +1998,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[19]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1917,7 +2011,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{19}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Event) GetFormat() uint32 {
@@ -2022,7 +2116,7 @@ type Marker struct {
 
 func (x *Marker) Reset() {
 	*x = Marker{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[20]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2034,7 +2128,7 @@ func (x *Marker) String() string {
 func (*Marker) ProtoMessage() {}
 
 func (x *Marker) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[20]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2047,7 +2141,7 @@ func (x *Marker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Marker.ProtoReflect.Descriptor instead.
 func (*Marker) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{20}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Marker) GetFormat() uint32 {
@@ -2092,7 +2186,7 @@ type Object struct {
 
 func (x *Object) Reset() {
 	*x = Object{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[21]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2104,7 +2198,7 @@ func (x *Object) String() string {
 func (*Object) ProtoMessage() {}
 
 func (x *Object) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[21]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2117,7 +2211,7 @@ func (x *Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Object.ProtoReflect.Descriptor instead.
 func (*Object) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{21}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Object) GetFormat() uint32 {
@@ -2269,7 +2363,7 @@ type Replication struct {
 
 func (x *Replication) Reset() {
 	*x = Replication{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[22]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2281,7 +2375,7 @@ func (x *Replication) String() string {
 func (*Replication) ProtoMessage() {}
 
 func (x *Replication) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[22]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2294,7 +2388,7 @@ func (x *Replication) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replication.ProtoReflect.Descriptor instead.
 func (*Replication) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{22}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Replication) GetReplica() bool {
@@ -2364,7 +2458,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[23]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2376,7 +2470,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[23]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2389,7 +2483,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{23}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Delivery) GetRemote() uint64 {
@@ -2466,7 +2560,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[24]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2478,7 +2572,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[24]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2491,7 +2585,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{24}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Manifest) GetFormat() uint32 {
@@ -2528,7 +2622,7 @@ type Upload struct {
 
 func (x *Upload) Reset() {
 	*x = Upload{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[25]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2540,7 +2634,7 @@ func (x *Upload) String() string {
 func (*Upload) ProtoMessage() {}
 
 func (x *Upload) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[25]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2553,7 +2647,7 @@ func (x *Upload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upload.ProtoReflect.Descriptor instead.
 func (*Upload) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{25}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Upload) GetFormat() uint32 {
@@ -2650,7 +2744,7 @@ type Part struct {
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[26]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2662,7 +2756,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[26]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2675,7 +2769,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{26}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Part) GetFormat() uint32 {
@@ -2748,7 +2842,7 @@ type Done struct {
 
 func (x *Done) Reset() {
 	*x = Done{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[27]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2760,7 +2854,7 @@ func (x *Done) String() string {
 func (*Done) ProtoMessage() {}
 
 func (x *Done) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[27]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2773,7 +2867,7 @@ func (x *Done) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Done.ProtoReflect.Descriptor instead.
 func (*Done) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{27}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Done) GetFormat() uint32 {
@@ -2822,7 +2916,7 @@ type Checksum struct {
 
 func (x *Checksum) Reset() {
 	*x = Checksum{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[28]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2834,7 +2928,7 @@ func (x *Checksum) String() string {
 func (*Checksum) ProtoMessage() {}
 
 func (x *Checksum) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[28]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2847,7 +2941,7 @@ func (x *Checksum) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checksum.ProtoReflect.Descriptor instead.
 func (*Checksum) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{28}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Checksum) GetAlgorithm() string {
@@ -2890,7 +2984,7 @@ type Attributes struct {
 
 func (x *Attributes) Reset() {
 	*x = Attributes{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[29]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2902,7 +2996,7 @@ func (x *Attributes) String() string {
 func (*Attributes) ProtoMessage() {}
 
 func (x *Attributes) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[29]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2915,7 +3009,7 @@ func (x *Attributes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attributes.ProtoReflect.Descriptor instead.
 func (*Attributes) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{29}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Attributes) GetContentType() []byte {
@@ -2998,7 +3092,7 @@ type Tag struct {
 
 func (x *Tag) Reset() {
 	*x = Tag{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[30]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3010,7 +3104,7 @@ func (x *Tag) String() string {
 func (*Tag) ProtoMessage() {}
 
 func (x *Tag) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[30]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3023,7 +3117,7 @@ func (x *Tag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tag.ProtoReflect.Descriptor instead.
 func (*Tag) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{30}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Tag) GetKey() []byte {
@@ -3058,7 +3152,7 @@ type Extents struct {
 
 func (x *Extents) Reset() {
 	*x = Extents{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[31]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3070,7 +3164,7 @@ func (x *Extents) String() string {
 func (*Extents) ProtoMessage() {}
 
 func (x *Extents) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[31]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3083,7 +3177,7 @@ func (x *Extents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Extents.ProtoReflect.Descriptor instead.
 func (*Extents) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{31}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Extents) GetLayouts() []*Layout {
@@ -3149,7 +3243,7 @@ type Layout struct {
 
 func (x *Layout) Reset() {
 	*x = Layout{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[32]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3161,7 +3255,7 @@ func (x *Layout) String() string {
 func (*Layout) ProtoMessage() {}
 
 func (x *Layout) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[32]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3174,7 +3268,7 @@ func (x *Layout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Layout.ProtoReflect.Descriptor instead.
 func (*Layout) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{32}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Layout) GetStripeBytes() uint32 {
@@ -3266,11 +3360,12 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\vDefaultLock\x12)\n" +
 	"\x04mode\x18\x01 \x01(\x0e2\x15.ashlar.row.Lock.ModeR\x04mode\x12\x12\n" +
 	"\x04days\x18\x02 \x01(\rR\x04days\x12\x14\n" +
-	"\x05years\x18\x03 \x01(\rR\x05years\"\xcd\x01\n" +
+	"\x05years\x18\x03 \x01(\rR\x05years\"\xf8\x01\n" +
 	"\x04Lock\x12)\n" +
 	"\x04mode\x18\x01 \x01(\x0e2\x15.ashlar.row.Lock.ModeR\x04mode\x12\x19\n" +
 	"\buntil_ns\x18\x02 \x01(\x03R\auntilNs\x12)\n" +
-	"\x04hold\x18\x03 \x01(\x0e2\x15.ashlar.row.Lock.HoldR\x04hold\"0\n" +
+	"\x04hold\x18\x03 \x01(\x0e2\x15.ashlar.row.Lock.HoldR\x04hold\x12)\n" +
+	"\x05until\x18\x04 \x01(\v2\x13.ashlar.row.InstantR\x05until\"0\n" +
 	"\x04Mode\x12\b\n" +
 	"\x04NONE\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -3280,7 +3375,10 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\x04Hold\x12\t\n" +
 	"\x05UNSET\x10\x00\x12\x06\n" +
 	"\x02ON\x10\x01\x12\a\n" +
-	"\x03OFF\x10\x02\"3\n" +
+	"\x03OFF\x10\x02\"9\n" +
+	"\aInstant\x12\x18\n" +
+	"\aseconds\x18\x01 \x01(\x03R\aseconds\x12\x14\n" +
+	"\x05nanos\x18\x02 \x01(\rR\x05nanos\"3\n" +
 	"\aSetting\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"\x1e\n" +
@@ -3337,7 +3435,7 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\buntil_ns\x18\x03 \x01(\x03R\auntilNs\"_\n" +
 	"\tLifecycle\x12/\n" +
 	"\x05rules\x18\x01 \x03(\v2\x19.ashlar.row.LifecycleRuleR\x05rules\x12!\n" +
-	"\fminimum_size\x18\x02 \x01(\tR\vminimumSize\"\xe5\x04\n" +
+	"\fminimum_size\x18\x02 \x01(\tR\vminimumSize\"\x86\x06\n" +
 	"\rLifecycleRule\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aenabled\x18\x02 \x01(\bR\aenabled\x12\x16\n" +
@@ -3359,7 +3457,11 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"abort_days\x18\x0e \x01(\rR\tabortDays\x122\n" +
 	"\x04form\x18\x0f \x01(\x0e2\x1e.ashlar.row.LifecycleRule.FormR\x04form\x12!\n" +
 	"\fempty_prefix\x18\x10 \x01(\bR\vemptyPrefix\x12!\n" +
-	"\fkeep_markers\x18\x11 \x01(\bR\vkeepMarkers\"2\n" +
+	"\fkeep_markers\x18\x11 \x01(\bR\vkeepMarkers\x12\x19\n" +
+	"\bfar_days\x18\x12 \x01(\x04R\afarDays\x12.\n" +
+	"\bfar_date\x18\x13 \x01(\v2\x13.ashlar.row.InstantR\afarDate\x12.\n" +
+	"\x13far_noncurrent_days\x18\x14 \x01(\x04R\x11farNoncurrentDays\x12$\n" +
+	"\x0efar_abort_days\x18\x15 \x01(\x04R\ffarAbortDays\"2\n" +
 	"\x04Form\x12\n" +
 	"\n" +
 	"\x06FILTER\x10\x00\x12\a\n" +
@@ -3553,7 +3655,7 @@ func file_s3gw_store_row_row_proto_rawDescGZIP() []byte {
 }
 
 var file_s3gw_store_row_row_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_s3gw_store_row_row_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
+var file_s3gw_store_row_row_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_s3gw_store_row_row_proto_goTypes = []any{
 	(Bucket_State)(0),          // 0: ashlar.row.Bucket.State
 	(Bucket_Versioning)(0),     // 1: ashlar.row.Bucket.Versioning
@@ -3566,83 +3668,86 @@ var file_s3gw_store_row_row_proto_goTypes = []any{
 	(*Quota)(nil),              // 8: ashlar.row.Quota
 	(*DefaultLock)(nil),        // 9: ashlar.row.DefaultLock
 	(*Lock)(nil),               // 10: ashlar.row.Lock
-	(*Setting)(nil),            // 11: ashlar.row.Setting
-	(*Mark)(nil),               // 12: ashlar.row.Mark
-	(*LifecycleMark)(nil),      // 13: ashlar.row.LifecycleMark
-	(*Feed)(nil),               // 14: ashlar.row.Feed
-	(*Reader)(nil),             // 15: ashlar.row.Reader
-	(*Subscription)(nil),       // 16: ashlar.row.Subscription
-	(*Change)(nil),             // 17: ashlar.row.Change
-	(*Edit)(nil),               // 18: ashlar.row.Edit
-	(*Agenda)(nil),             // 19: ashlar.row.Agenda
-	(*Lease)(nil),              // 20: ashlar.row.Lease
-	(*Lifecycle)(nil),          // 21: ashlar.row.Lifecycle
-	(*LifecycleRule)(nil),      // 22: ashlar.row.LifecycleRule
-	(*Encryption)(nil),         // 23: ashlar.row.Encryption
-	(*Notification)(nil),       // 24: ashlar.row.Notification
-	(*NotificationRule)(nil),   // 25: ashlar.row.NotificationRule
-	(*Event)(nil),              // 26: ashlar.row.Event
-	(*Marker)(nil),             // 27: ashlar.row.Marker
-	(*Object)(nil),             // 28: ashlar.row.Object
-	(*Replication)(nil),        // 29: ashlar.row.Replication
-	(*Delivery)(nil),           // 30: ashlar.row.Delivery
-	(*Manifest)(nil),           // 31: ashlar.row.Manifest
-	(*Upload)(nil),             // 32: ashlar.row.Upload
-	(*Part)(nil),               // 33: ashlar.row.Part
-	(*Done)(nil),               // 34: ashlar.row.Done
-	(*Checksum)(nil),           // 35: ashlar.row.Checksum
-	(*Attributes)(nil),         // 36: ashlar.row.Attributes
-	(*Tag)(nil),                // 37: ashlar.row.Tag
-	(*Extents)(nil),            // 38: ashlar.row.Extents
-	(*Layout)(nil),             // 39: ashlar.row.Layout
+	(*Instant)(nil),            // 11: ashlar.row.Instant
+	(*Setting)(nil),            // 12: ashlar.row.Setting
+	(*Mark)(nil),               // 13: ashlar.row.Mark
+	(*LifecycleMark)(nil),      // 14: ashlar.row.LifecycleMark
+	(*Feed)(nil),               // 15: ashlar.row.Feed
+	(*Reader)(nil),             // 16: ashlar.row.Reader
+	(*Subscription)(nil),       // 17: ashlar.row.Subscription
+	(*Change)(nil),             // 18: ashlar.row.Change
+	(*Edit)(nil),               // 19: ashlar.row.Edit
+	(*Agenda)(nil),             // 20: ashlar.row.Agenda
+	(*Lease)(nil),              // 21: ashlar.row.Lease
+	(*Lifecycle)(nil),          // 22: ashlar.row.Lifecycle
+	(*LifecycleRule)(nil),      // 23: ashlar.row.LifecycleRule
+	(*Encryption)(nil),         // 24: ashlar.row.Encryption
+	(*Notification)(nil),       // 25: ashlar.row.Notification
+	(*NotificationRule)(nil),   // 26: ashlar.row.NotificationRule
+	(*Event)(nil),              // 27: ashlar.row.Event
+	(*Marker)(nil),             // 28: ashlar.row.Marker
+	(*Object)(nil),             // 29: ashlar.row.Object
+	(*Replication)(nil),        // 30: ashlar.row.Replication
+	(*Delivery)(nil),           // 31: ashlar.row.Delivery
+	(*Manifest)(nil),           // 32: ashlar.row.Manifest
+	(*Upload)(nil),             // 33: ashlar.row.Upload
+	(*Part)(nil),               // 34: ashlar.row.Part
+	(*Done)(nil),               // 35: ashlar.row.Done
+	(*Checksum)(nil),           // 36: ashlar.row.Checksum
+	(*Attributes)(nil),         // 37: ashlar.row.Attributes
+	(*Tag)(nil),                // 38: ashlar.row.Tag
+	(*Extents)(nil),            // 39: ashlar.row.Extents
+	(*Layout)(nil),             // 40: ashlar.row.Layout
 }
 var file_s3gw_store_row_row_proto_depIdxs = []int32{
 	0,  // 0: ashlar.row.Bucket.state:type_name -> ashlar.row.Bucket.State
 	1,  // 1: ashlar.row.Bucket.versioning:type_name -> ashlar.row.Bucket.Versioning
-	11, // 2: ashlar.row.Bucket.settings:type_name -> ashlar.row.Setting
+	12, // 2: ashlar.row.Bucket.settings:type_name -> ashlar.row.Setting
 	9,  // 3: ashlar.row.Bucket.default_lock:type_name -> ashlar.row.DefaultLock
-	21, // 4: ashlar.row.Bucket.lifecycle:type_name -> ashlar.row.Lifecycle
-	23, // 5: ashlar.row.Bucket.default_encryption:type_name -> ashlar.row.Encryption
+	22, // 4: ashlar.row.Bucket.lifecycle:type_name -> ashlar.row.Lifecycle
+	24, // 5: ashlar.row.Bucket.default_encryption:type_name -> ashlar.row.Encryption
 	8,  // 6: ashlar.row.Bucket.quota:type_name -> ashlar.row.Quota
-	24, // 7: ashlar.row.Bucket.notification:type_name -> ashlar.row.Notification
+	25, // 7: ashlar.row.Bucket.notification:type_name -> ashlar.row.Notification
 	2,  // 8: ashlar.row.DefaultLock.mode:type_name -> ashlar.row.Lock.Mode
 	2,  // 9: ashlar.row.Lock.mode:type_name -> ashlar.row.Lock.Mode
 	3,  // 10: ashlar.row.Lock.hold:type_name -> ashlar.row.Lock.Hold
-	21, // 11: ashlar.row.LifecycleMark.lifecycle:type_name -> ashlar.row.Lifecycle
-	14, // 12: ashlar.row.LifecycleMark.feed:type_name -> ashlar.row.Feed
-	15, // 13: ashlar.row.Feed.readers:type_name -> ashlar.row.Reader
-	15, // 14: ashlar.row.Subscription.reader:type_name -> ashlar.row.Reader
-	18, // 15: ashlar.row.Change.edits:type_name -> ashlar.row.Edit
-	28, // 16: ashlar.row.Edit.before:type_name -> ashlar.row.Object
-	28, // 17: ashlar.row.Edit.after:type_name -> ashlar.row.Object
-	22, // 18: ashlar.row.Lifecycle.rules:type_name -> ashlar.row.LifecycleRule
-	37, // 19: ashlar.row.LifecycleRule.tags:type_name -> ashlar.row.Tag
-	4,  // 20: ashlar.row.LifecycleRule.form:type_name -> ashlar.row.LifecycleRule.Form
-	5,  // 21: ashlar.row.Encryption.mode:type_name -> ashlar.row.Encryption.Mode
-	25, // 22: ashlar.row.Notification.rules:type_name -> ashlar.row.NotificationRule
-	6,  // 23: ashlar.row.NotificationRule.kind:type_name -> ashlar.row.NotificationRule.Kind
-	35, // 24: ashlar.row.Object.checksum:type_name -> ashlar.row.Checksum
-	36, // 25: ashlar.row.Object.attributes:type_name -> ashlar.row.Attributes
-	38, // 26: ashlar.row.Object.extents:type_name -> ashlar.row.Extents
-	10, // 27: ashlar.row.Object.lock:type_name -> ashlar.row.Lock
-	23, // 28: ashlar.row.Object.encryption:type_name -> ashlar.row.Encryption
-	29, // 29: ashlar.row.Object.replication:type_name -> ashlar.row.Replication
-	30, // 30: ashlar.row.Replication.deliveries:type_name -> ashlar.row.Delivery
-	38, // 31: ashlar.row.Manifest.extents:type_name -> ashlar.row.Extents
-	36, // 32: ashlar.row.Upload.attributes:type_name -> ashlar.row.Attributes
-	10, // 33: ashlar.row.Upload.lock:type_name -> ashlar.row.Lock
-	23, // 34: ashlar.row.Upload.encryption:type_name -> ashlar.row.Encryption
-	35, // 35: ashlar.row.Part.checksum:type_name -> ashlar.row.Checksum
-	38, // 36: ashlar.row.Part.extents:type_name -> ashlar.row.Extents
-	28, // 37: ashlar.row.Done.object:type_name -> ashlar.row.Object
-	37, // 38: ashlar.row.Attributes.user:type_name -> ashlar.row.Tag
-	37, // 39: ashlar.row.Attributes.tags:type_name -> ashlar.row.Tag
-	39, // 40: ashlar.row.Extents.layouts:type_name -> ashlar.row.Layout
-	41, // [41:41] is the sub-list for method output_type
-	41, // [41:41] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	11, // 11: ashlar.row.Lock.until:type_name -> ashlar.row.Instant
+	22, // 12: ashlar.row.LifecycleMark.lifecycle:type_name -> ashlar.row.Lifecycle
+	15, // 13: ashlar.row.LifecycleMark.feed:type_name -> ashlar.row.Feed
+	16, // 14: ashlar.row.Feed.readers:type_name -> ashlar.row.Reader
+	16, // 15: ashlar.row.Subscription.reader:type_name -> ashlar.row.Reader
+	19, // 16: ashlar.row.Change.edits:type_name -> ashlar.row.Edit
+	29, // 17: ashlar.row.Edit.before:type_name -> ashlar.row.Object
+	29, // 18: ashlar.row.Edit.after:type_name -> ashlar.row.Object
+	23, // 19: ashlar.row.Lifecycle.rules:type_name -> ashlar.row.LifecycleRule
+	38, // 20: ashlar.row.LifecycleRule.tags:type_name -> ashlar.row.Tag
+	4,  // 21: ashlar.row.LifecycleRule.form:type_name -> ashlar.row.LifecycleRule.Form
+	11, // 22: ashlar.row.LifecycleRule.far_date:type_name -> ashlar.row.Instant
+	5,  // 23: ashlar.row.Encryption.mode:type_name -> ashlar.row.Encryption.Mode
+	26, // 24: ashlar.row.Notification.rules:type_name -> ashlar.row.NotificationRule
+	6,  // 25: ashlar.row.NotificationRule.kind:type_name -> ashlar.row.NotificationRule.Kind
+	36, // 26: ashlar.row.Object.checksum:type_name -> ashlar.row.Checksum
+	37, // 27: ashlar.row.Object.attributes:type_name -> ashlar.row.Attributes
+	39, // 28: ashlar.row.Object.extents:type_name -> ashlar.row.Extents
+	10, // 29: ashlar.row.Object.lock:type_name -> ashlar.row.Lock
+	24, // 30: ashlar.row.Object.encryption:type_name -> ashlar.row.Encryption
+	30, // 31: ashlar.row.Object.replication:type_name -> ashlar.row.Replication
+	31, // 32: ashlar.row.Replication.deliveries:type_name -> ashlar.row.Delivery
+	39, // 33: ashlar.row.Manifest.extents:type_name -> ashlar.row.Extents
+	37, // 34: ashlar.row.Upload.attributes:type_name -> ashlar.row.Attributes
+	10, // 35: ashlar.row.Upload.lock:type_name -> ashlar.row.Lock
+	24, // 36: ashlar.row.Upload.encryption:type_name -> ashlar.row.Encryption
+	36, // 37: ashlar.row.Part.checksum:type_name -> ashlar.row.Checksum
+	39, // 38: ashlar.row.Part.extents:type_name -> ashlar.row.Extents
+	29, // 39: ashlar.row.Done.object:type_name -> ashlar.row.Object
+	38, // 40: ashlar.row.Attributes.user:type_name -> ashlar.row.Tag
+	38, // 41: ashlar.row.Attributes.tags:type_name -> ashlar.row.Tag
+	40, // 42: ashlar.row.Extents.layouts:type_name -> ashlar.row.Layout
+	43, // [43:43] is the sub-list for method output_type
+	43, // [43:43] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_s3gw_store_row_row_proto_init() }
@@ -3650,14 +3755,14 @@ func file_s3gw_store_row_row_proto_init() {
 	if File_s3gw_store_row_row_proto != nil {
 		return
 	}
-	file_s3gw_store_row_row_proto_msgTypes[25].OneofWrappers = []any{}
+	file_s3gw_store_row_row_proto_msgTypes[26].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_s3gw_store_row_row_proto_rawDesc), len(file_s3gw_store_row_row_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   33,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
