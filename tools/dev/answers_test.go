@@ -1,4 +1,4 @@
-package dev
+package dev_test
 
 import (
 	"io"
@@ -9,17 +9,19 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"ashlar/tools/dev/internal/clustertest"
 )
 
 // TestAnswers: a cluster of either form comes up with RGW's answers, and gives them, and takes
 // what is signed for another region or with Signature Version 2.
 func TestAnswers(t *testing.T) {
 	t.Parallel()
-	one, many := testConfig(t), testConfig(t)
+	one, many := clustertest.Config(t), clustertest.Config(t)
 	one.Answers, many.Answers = "rgw", "rgw"
 	one.AnyRegion, many.AnyRegion = true, true
 	one.SignatureV2, many.SignatureV2 = true, true
-	for _, c := range []interface{ S3() string }{startOne(t, one), startMany(t, many)} {
+	for _, c := range []interface{ S3() string }{clustertest.StartOne(t, one), clustertest.StartMany(t, many)} {
 		resp, err := http.Get(c.S3())
 		if err != nil {
 			t.Fatal(err)
@@ -29,7 +31,7 @@ func TestAnswers(t *testing.T) {
 		if err != nil || resp.StatusCode != http.StatusOK || !strings.Contains(string(body), "<Buckets></Buckets>") {
 			t.Errorf("%s: %s %q %v", c.S3(), resp.Status, body, err)
 		}
-		client := s3Client(t, c.S3(), one)
+		client := clustertest.S3Client(t, c.S3(), one)
 		if _, err := client.ListBuckets(t.Context(), &s3.ListBucketsInput{}, func(o *s3.Options) { o.Region = "mars-1" }); err != nil {
 			t.Errorf("%s: %v", c.S3(), err)
 		}
@@ -41,9 +43,9 @@ func TestAnswers(t *testing.T) {
 			t.Errorf("%s: %v", c.S3(), err)
 		}
 	}
-	wrong := testConfig(t)
+	wrong := clustertest.Config(t)
 	wrong.Answers = "gcs"
-	if _, err := wrong.readAccounts(); err == nil {
+	if _, err := wrong.ReadAccounts(); err == nil {
 		t.Error("answers that nobody has are taken")
 	}
 }

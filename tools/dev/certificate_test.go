@@ -1,4 +1,4 @@
-package dev
+package dev_test
 
 import (
 	"crypto/tls"
@@ -8,20 +8,23 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"ashlar/tools/dev"
+	"ashlar/tools/dev/internal/clustertest"
 )
 
 // TestTLS asks the gateway of both forms by TLS, trusting the cluster's own
 // certificate alone.
 func TestTLS(t *testing.T) {
 	t.Parallel()
-	one, many := testConfig(t), testConfig(t)
+	one, many := clustertest.Config(t), clustertest.Config(t)
 	one.TLS, many.TLS = "127.0.0.1:0", "127.0.0.1:0"
 	for _, c := range []interface {
 		SecureS3() string
-		Config() Config
-	}{startOne(t, one), startMany(t, many)} {
+		Config() dev.Config
+	}{clustertest.StartOne(t, one), clustertest.StartMany(t, many)} {
 		cfg := c.Config()
-		cert, _, err := cfg.certificate()
+		cert, _, err := cfg.Certificate()
 		if err != nil {
 			t.Fatal(err)
 		}

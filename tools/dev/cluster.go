@@ -16,7 +16,6 @@ import (
 	"sync"
 	"time"
 
-	"ashlar"
 	"ashlar/daemon"
 	"ashlar/daemon/client"
 	"ashlar/daemon/meta"
@@ -34,6 +33,7 @@ import (
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/store"
 	"ashlar/systemd/metrics"
+	"ashlar/tools/dev/internal/devspec"
 	"ashlar/tools/operate"
 )
 
@@ -545,7 +545,7 @@ func prepareDisks(cfg *Config, spec hostSpec) error {
 func hostConfig(cfg *Config, spec hostSpec, members []string, bytes, rpc string) daemon.Config {
 	h := daemon.Config{
 		Name: spec.Name, Zone: spec.Zone, Rack: spec.Name, Dir: filepath.Join(cfg.hostDir(spec.Name), "state"),
-		Listen: bytes, ListenRPC: rpc, Placement: members, BufferBytes: hostBufferBytes, MetadataCache: cfg.MetadataCache,
+		Listen: bytes, ListenRPC: rpc, Placement: members, BufferBytes: devspec.HostBufferBytes, MetadataCache: cfg.MetadataCache,
 		ClaimBlank: true, FaultDir: cfg.faultDir(), NoReadCache: !cfg.ReadCache,
 	}
 	if cfg.TrashGrace > 0 {
@@ -569,6 +569,3 @@ func hostConfig(cfg *Config, spec hostSpec, members []string, bytes, rpc string)
 	}
 	return h
 }
-
-// hostBufferBytes bounds the bodies on their way in one host of a dev cluster.
-const hostBufferBytes = 256 * ashlar.MiB

@@ -38,6 +38,7 @@ import (
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/notify/courier"
 	"ashlar/s3gw/peer"
+	"ashlar/tools/dev/internal/devspec"
 	"ashlar/tools/network"
 )
 
@@ -122,7 +123,7 @@ type Config struct {
 // WebhookARN is how clients name the target at Config.Webhook.
 var WebhookARN = notify.ARN(webhookName, courier.KindWebhook)
 
-const webhookName = "dev"
+const webhookName = devspec.WebhookName
 
 // targets declares what Webhook says.
 func (c *Config) targets() []courier.Config {
@@ -141,7 +142,7 @@ func (c *Config) proxies() peer.Proxies {
 // Bounds of a dev cluster: it is for one machine.
 const (
 	zonesMax, hostsMax, disksMax = 9, 64, 64
-	diskBytesMin                 = 64 * ashlar.MiB
+	diskBytesMin                 = devspec.DiskBytesMin
 	stateFile                    = "dev.json"
 	// websiteDomain ends in what browsers take for this machine without a name server.
 	websiteDomain = "website.localhost"
@@ -158,17 +159,10 @@ func Defaults() Config {
 	}
 }
 
-// hostSpec is one host of the layout.
-type hostSpec struct {
-	Name, Zone string
-	Disks      []diskSpec
-}
-
-// diskSpec is one disk of a host. Path is a device or a file; 0 bytes are Config.DiskBytes.
-type diskSpec struct {
-	Name, Path string
-	Bytes      int64
-}
+type (
+	hostSpec = devspec.Host
+	diskSpec = devspec.Disk
+)
 
 // layout names the hosts and disks: host b1 is the first of zone b, its disks
 // are b1/d01, b1/d02 and so on.

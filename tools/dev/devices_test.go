@@ -1,4 +1,4 @@
-package dev
+package dev_test
 
 import (
 	"bytes"
@@ -13,14 +13,16 @@ import (
 
 	"ashlar"
 	"ashlar/diskmgr/blockdev/looptest"
+	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
+	"ashlar/tools/dev/internal/clustertest"
 )
 
 // TestLoopDevices, fault 22: it runs a cluster on block devices: it takes blank ones only,
 // and knows its disks by their labels when their names have changed.
 func TestLoopDevices(t *testing.T) {
 	t.Parallel()
-	cfg := testConfig(t)
+	cfg := clustertest.Config(t)
 	cfg.Zones, cfg.Hosts, cfg.Disks, cfg.Members, cfg.Profile = 3, 1, 2, 1, ashlar.Code{K: 4, M: 2}
 	// The names are links, so that they can change what they mean, as sdb and
 	// sdc do at a boot.
@@ -42,7 +44,7 @@ func TestLoopDevices(t *testing.T) {
 	link(0, 1, 2, 3, 4, 5)
 	refuseForeign(t, cfg)
 
-	var objects []object
+	var objects []clustertest.Object
 	for i, order := range [][]int{
 		{0, 1, 2, 3, 4, 5}, // as they were claimed
 		{0, 1, 2, 3, 4, 5},
@@ -50,30 +52,30 @@ func TestLoopDevices(t *testing.T) {
 		{1, 2, 3, 0, 4, 5}, // disks moved to other hosts
 	} {
 		link(order...)
-		c, err := Start(t.Context(), cfg, Options{})
+		c, err := dev.Start(t.Context(), cfg, dev.Options{})
 		if err != nil {
 			t.Fatalf("devices %v: %v", order, err)
 		}
 		t.Cleanup(c.Close)
-		client := s3Client(t, c.S3(), cfg)
+		client := clustertest.S3Client(t, c.S3(), cfg)
 		if i == 0 {
-			makeBucket(t, client)
+			clustertest.MakeBucket(t, client)
 		}
-		devtest.AwaitHealthy(t, healBound, c.Status)
+		devtest.AwaitHealthy(t, clustertest.HealBound, c.Status)
 		when := fmt.Sprintf("start %d with devices %v", i+1, order)
-		checkAll(t, client, objects, when)
-		more := samples(8, when)
-		putAll(t, client, more)
+		clustertest.CheckAll(t, client, objects, when)
+		more := clustertest.Samples(8, when)
+		clustertest.PutAll(t, client, more)
 		objects = append(objects, more...)
-		checkAll(t, client, objects, when)
+		clustertest.CheckAll(t, client, objects, when)
 		t.Logf("%s: %v", when, diskNames(c))
 		c.Close()
 	}
 }
 
 // diskNames lists ids of disks with the names that the map gives them.
-func diskNames(c *Cluster) (names []string) {
-	for _, d := range c.place.Map().Disks {
+func diskNames(c *dev.Cluster) (names []string) {
+	for _, d := range c.Placement().Map().Disks {
 		names = append(names, d.Name+"="+d.ID.String()[:6])
 	}
 	slices.Sort(names)
@@ -83,7 +85,7 @@ func diskNames(c *Cluster) (names []string) {
 // refuseForeign puts a filesystem on one of the devices: the start is refused,
 // names the device and what it holds, and writes nothing to any of them: the
 // good ones serve the next cluster.
-func refuseForeign(t *testing.T, cfg Config) {
+func refuseForeign(t *testing.T, cfg dev.Config) {
 	cfg.Dir = t.TempDir() + "/refused"
 	cfg.Devices = slices.Clone(cfg.Devices)
 	device, _ := looptest.Device(t, 512*ashlar.MiB, 4096)
@@ -93,7 +95,7 @@ func refuseForeign(t *testing.T, cfg Config) {
 		t.Fatalf("mkfs.ext4: %v\n%s", err, out)
 	}
 	before, other := deviceSum(t, device), deviceSum(t, cfg.Devices[0])
-	c, err := Start(t.Context(), cfg, Options{})
+	c, err := dev.Start(t.Context(), cfg, dev.Options{})
 	if err == nil {
 		c.Close()
 		t.Fatal("a device with a filesystem was taken")
@@ -106,7 +108,7 @@ func refuseForeign(t *testing.T, cfg Config) {
 	}
 	twice := cfg
 	twice.Devices = append(slices.Clone(cfg.Devices[:5]), cfg.Devices[0])
-	if _, err := Start(t.Context(), twice, Options{}); err == nil || !strings.Contains(err.Error(), "twice") {
+	if _, err := dev.Start(t.Context(), twice, dev.Options{}); err == nil || !strings.Contains(err.Error(), "twice") {
 		t.Errorf("one device named twice: %v", err)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	placeclient "ashlar/placement/client"
 	"ashlar/placement/wire"
 	"ashlar/s3gw"
+	"ashlar/tools/dev/internal/devspec"
 )
 
 // Sizes of a dev cluster's tables: enough to spread, small enough to read.
@@ -63,8 +64,8 @@ func memberConfigs(cfg *Config, st *state) ([]placement.Config, error) {
 // Stripes of a dev cluster: the sizes that a cluster on SSDs has. A segment of
 // the smallest disk holds a piece of devPieceMax, and no longer one.
 const (
-	devSmallMax    = 128 << 10
-	devStripeBytes = 8 << 20
+	devSmallMax    = devspec.SmallMax
+	devStripeBytes = devspec.StripeBytes
 	devPieceMax    = 2 << 20
 )
 

@@ -1,4 +1,4 @@
-package dev
+package dev_test
 
 import (
 	"fmt"
@@ -8,13 +8,15 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
+	"ashlar/tools/dev/internal/clustertest"
 )
 
 // TestMetrics: the admin listener tells of all services, to those who have the key.
 func TestMetrics(t *testing.T) {
 	t.Parallel()
-	c := startOne(t, testConfig(t))
+	c := clustertest.StartOne(t, clustertest.Config(t))
 	get := func(secret string) (int, string) {
 		t.Helper()
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, c.Admin()+"/metrics", nil)
@@ -36,7 +38,7 @@ func TestMetrics(t *testing.T) {
 	if code, _ := get("wrong"); code != http.StatusForbidden {
 		t.Errorf("with another key: %d", code)
 	}
-	apply(t, c, KillDisk, "b1/d02")
+	clustertest.Apply(t, c, dev.KillDisk, "b1/d02")
 	devtest.Eventually(t, time.Minute, func() error {
 		_, text := get(c.Config().SecretKey)
 		for _, want := range []string{

@@ -1,4 +1,4 @@
-package dev
+package dev_test
 
 import (
 	"bytes"
@@ -15,6 +15,8 @@ import (
 	daemonwire "ashlar/daemon/wire"
 	placeclient "ashlar/placement/client"
 	"ashlar/placement/wire"
+	"ashlar/tools/dev"
+	"ashlar/tools/dev/internal/clustertest"
 	"ashlar/tools/ports"
 )
 
@@ -22,10 +24,10 @@ import (
 // listen on without one: only clients of S3 and browsers get an answer.
 func TestPorts(t *testing.T) {
 	t.Parallel()
-	cfg := testConfig(t)
+	cfg := clustertest.Config(t)
 	cfg.Hosts, cfg.Disks, cfg.Members, cfg.TLSInside = 1, 2, 3, true
-	p := startMany(t, cfg)
-	ctx, done := bounded(t, requestBound, "a status by TLS")
+	p := clustertest.StartMany(t, cfg)
+	ctx, done := clustertest.Bounded(t, clustertest.RequestBound, "a status by TLS")
 	defer done()
 	if _, err := p.Status(ctx); err != nil {
 		t.Error(err)
@@ -47,7 +49,7 @@ func TestPorts(t *testing.T) {
 
 // askPorts asks every port of the services without a certificate. Those that are open must
 // answer, and no others. It returns how many there are.
-func askPorts(t *testing.T, p *Processes, open func(name, addr string) bool) (asked int) {
+func askPorts(t *testing.T, p *dev.Processes, open func(name, addr string) bool) (asked int) {
 	t.Helper()
 	for name, pid := range p.PIDs() {
 		listening, err := ports.Listening(fmt.Sprintf("/proc/%d", pid))
@@ -67,9 +69,9 @@ func askPorts(t *testing.T, p *Processes, open func(name, addr string) bool) (as
 
 // gatewayIsKeptOut makes calls with the certificate of a gateway that are for hosts alone, and
 // stores and reads an object, which is for gateways.
-func gatewayIsKeptOut(t *testing.T, p *Processes) {
+func gatewayIsKeptOut(t *testing.T, p *dev.Processes) {
 	t.Helper()
-	dir, err := p.cfg.identityDir(wire.RoleGateway, "g1")
+	dir, err := p.Config().IdentityDir(wire.RoleGateway, "g1")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,9 +79,9 @@ func gatewayIsKeptOut(t *testing.T, p *Processes) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, done := bounded(t, requestBound, "calls of a gateway")
+	ctx, done := clustertest.Bounded(t, clustertest.RequestBound, "calls of a gateway")
 	defer done()
-	place, err := placeclient.New(placeclient.Config{Members: p.rpc, Identity: gateway})
+	place, err := placeclient.New(placeclient.Config{Members: p.Members(), Identity: gateway})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,16 +113,16 @@ func gatewayIsKeptOut(t *testing.T, p *Processes) {
 			t.Errorf("a gateway may %s: %v", call, err)
 		}
 	}
-	c := s3Client(t, p.S3(), p.Config())
-	if _, err := c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: aws.String(bucketName)}); err != nil {
+	c := clustertest.S3Client(t, p.S3(), p.Config())
+	if _, err := c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: aws.String(clustertest.BucketName)}); err != nil {
 		t.Fatal(err)
 	}
 	for _, size := range []int{1, 100_000, 5 << 20, 33<<20 + 7} {
-		key, body := aws.String(fmt.Sprint(size)), content(1, "ports", 1, size)
-		if _, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: aws.String(bucketName), Key: key, Body: bytes.NewReader(body)}); err != nil {
+		key, body := aws.String(fmt.Sprint(size)), clustertest.Content(1, "ports", 1, size)
+		if _, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: aws.String(clustertest.BucketName), Key: key, Body: bytes.NewReader(body)}); err != nil {
 			t.Fatal(err)
 		}
-		got, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: aws.String(bucketName), Key: key})
+		got, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: aws.String(clustertest.BucketName), Key: key})
 		if err != nil {
 			t.Fatal(err)
 		}

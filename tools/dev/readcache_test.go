@@ -1,11 +1,15 @@
-package dev
+package dev_test
 
-import "testing"
+import (
+	"testing"
+
+	"ashlar/tools/dev/internal/clustertest"
+)
 
 // Tests that damage disks and then read would prove nothing with a cache in between.
 func TestClustersOfTestsReadTheirDisks(t *testing.T) {
-	cfg := testConfig(t)
-	if !hostConfig(&cfg, hostSpec{}, nil, "", "").NoReadCache {
+	cfg := clustertest.Config(t)
+	if !cfg.HostConfig().NoReadCache {
 		t.Error("their hosts have a read cache")
 	}
 }

@@ -1,4 +1,4 @@
-package dev
+package dev_test
 
 import (
 	"bufio"
@@ -18,32 +18,34 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"ashlar"
+	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
+	"ashlar/tools/dev/internal/clustertest"
 )
 
 // TestRestart closes a cluster and starts it again on its directory.
 func TestRestart(t *testing.T) {
 	t.Parallel()
 	t.Run("one process", func(t *testing.T) {
-		restart(t, func(cfg Config) (running, error) { return Start(t.Context(), cfg, Options{}) })
+		restart(t, func(cfg dev.Config) (running, error) { return dev.Start(t.Context(), cfg, dev.Options{}) })
 	})
 	t.Run("processes", func(t *testing.T) {
-		restart(t, func(cfg Config) (running, error) {
-			return StartProcesses(t.Context(), cfg, Options{Program: devtest.Program(t)})
+		restart(t, func(cfg dev.Config) (running, error) {
+			return dev.StartProcesses(t.Context(), cfg, dev.Options{Program: devtest.Program(t)})
 		})
 	})
 }
 
 // running is a cluster of either form.
 type running interface {
-	target
+	dev.Target
 	S3() string
-	Config() Config
+	Config() dev.Config
 	Close()
 }
 
-func restart(t *testing.T, start func(Config) (running, error)) {
-	cfg := testConfig(t)
+func restart(t *testing.T, start func(dev.Config) (running, error)) {
+	cfg := clustertest.Config(t)
 	cfg.Zones, cfg.Hosts, cfg.Disks, cfg.Profile = 3, 1, 3, ashlar.Code{K: 2, M: 1}
 	if c, err := start(foreign(t, cfg)); err == nil {
 		c.Close()
@@ -55,10 +57,10 @@ func restart(t *testing.T, start func(Config) (running, error)) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	objects := samples(3, "restart")
-	client := s3Client(t, c.S3(), cfg)
-	makeBucket(t, client)
-	putAll(t, client, objects)
+	objects := clustertest.Samples(3, "restart")
+	client := clustertest.S3Client(t, c.S3(), cfg)
+	clustertest.MakeBucket(t, client)
+	clustertest.PutAll(t, client, objects)
 	before, err := c.Status(t.Context())
 	c.Close()
 	if err != nil {
@@ -66,7 +68,7 @@ func restart(t *testing.T, start func(Config) (running, error)) {
 	}
 
 	// Without flags and keys: everything is as it was.
-	again := Defaults()
+	again := dev.Defaults()
 	again.Dir, again.S3, again.Admin = cfg.Dir, cfg.S3, cfg.Admin
 	if c, err = start(again); err != nil {
 		t.Fatal(err)
@@ -76,66 +78,27 @@ func restart(t *testing.T, start func(Config) (running, error)) {
 	if got.Profile != cfg.Profile || got.Zones != 3 || got.Hosts != 1 || got.Disks != 3 || got.AccessKey != cfg.AccessKey || got.SecretKey != cfg.SecretKey {
 		t.Errorf("started again as %+v", got)
 	}
-	devtest.AwaitHealthy(t, healBound, c.Status)
+	devtest.AwaitHealthy(t, clustertest.HealBound, c.Status)
 	after, err := c.Status(t.Context())
 	if err != nil || after.Cluster != before.Cluster || after.Disks != before.Disks || after.Hosts != before.Hosts || after.Epoch < before.Epoch {
 		t.Errorf("status %+v, %v; before %+v", after, err, before)
 	}
-	client = s3Client(t, c.S3(), got)
-	checkAll(t, client, objects, "after the restart")
+	client = clustertest.S3Client(t, c.S3(), got)
+	clustertest.CheckAll(t, client, objects, "after the restart")
 	out, err := client.ListBuckets(t.Context(), &s3.ListBucketsInput{})
-	if err != nil || len(out.Buckets) != 1 || aws.ToString(out.Buckets[0].Name) != bucketName {
+	if err != nil || len(out.Buckets) != 1 || aws.ToString(out.Buckets[0].Name) != clustertest.BucketName {
 		t.Errorf("buckets %+v, %v", out, err)
 	}
-	putAll(t, client, samples(4, "later"))
+	clustertest.PutAll(t, client, clustertest.Samples(4, "later"))
 }
 
 // foreign makes a directory that holds something else.
-func foreign(t *testing.T, cfg Config) Config {
+func foreign(t *testing.T, cfg dev.Config) dev.Config {
 	cfg.Dir = t.TempDir()
 	if err := os.WriteFile(filepath.Join(cfg.Dir, "thesis.tex"), []byte("the only copy"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return cfg
-}
-
-// TestContradiction gives flags that the directory contradicts.
-func TestContradiction(t *testing.T) {
-	t.Parallel()
-	cfg := testConfig(t)
-	if _, _, err := open(cfg, formOne, func(string) bool { return false }); err != nil {
-		t.Fatal(err)
-	}
-	for flag, change := range map[string]func(*Config){
-		"profile":   func(c *Config) { c.Profile = ashlar.Code{K: 8, M: 4} },
-		"zones":     func(c *Config) { c.Zones++ },
-		"hosts":     func(c *Config) { c.Hosts++ },
-		"disks":     func(c *Config) { c.Disks++ },
-		"members":   func(c *Config) { c.Members = 3 },
-		"gateways":  func(c *Config) { c.Gateways++ },
-		"disk-size": func(c *Config) { c.DiskBytes *= 2 },
-		"devices":   func(c *Config) { c.Devices = []string{"/dev/nothing"} },
-	} {
-		bad := cfg
-		change(&bad)
-		_, _, err := open(bad, formOne, func(f string) bool { return f == flag })
-		if err == nil || !strings.Contains(err.Error(), "--"+flag) || !strings.Contains(err.Error(), "choose another --dir") {
-			t.Errorf("--%s: %v", flag, err)
-		}
-		got, _, err := open(bad, formOne, func(string) bool { return false })
-		if err != nil || got.Zones != cfg.Zones || got.DiskBytes != cfg.DiskBytes || got.Profile != cfg.Profile || len(got.Devices) != 0 {
-			t.Errorf("--%s is a default: %+v, %v", flag, got, err)
-		}
-	}
-	if _, _, err := open(cfg, formProcesses, func(string) bool { return false }); err == nil || !strings.Contains(err.Error(), "--dir") {
-		t.Errorf("the other form: %v", err)
-	}
-	if err := os.WriteFile(filepath.Join(cfg.Dir, stateFile), []byte("{"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if _, _, err := open(cfg, formOne, func(string) bool { return false }); err == nil || !strings.Contains(err.Error(), stateFile) {
-		t.Errorf("a damaged %s: %v", stateFile, err)
-	}
 }
 
 // TestKillAll runs the command itself, kills its whole tree with SIGKILL, and
@@ -144,22 +107,22 @@ func TestKillAll(t *testing.T) {
 	t.Parallel()
 	for _, form := range []string{"one process", "processes"} {
 		t.Run(form, func(t *testing.T) {
-			cfg := testConfig(t)
+			cfg := clustertest.Config(t)
 			args := []string{"dev", "--json", "--dir", cfg.Dir, "--s3", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--disk-size", "1GiB"}
 			if form == "processes" {
 				args = append(args, "--processes")
 			}
 			first := startCommand(t, cfg, args)
-			objects := samples(5, "killed")
-			client := s3Client(t, first.S3, cfg)
-			makeBucket(t, client)
-			putAll(t, client, objects)
+			objects := clustertest.Samples(5, "killed")
+			client := clustertest.S3Client(t, first.S3, cfg)
+			clustertest.MakeBucket(t, client)
+			clustertest.PutAll(t, client, objects)
 			first.killTree(t, form == "processes")
 
 			second := startCommand(t, cfg, args)
-			client = s3Client(t, second.S3, cfg)
-			checkAll(t, client, objects, "after kill -9 of everything")
-			putAll(t, client, samples(6, "later"))
+			client = clustertest.S3Client(t, second.S3, cfg)
+			clustertest.CheckAll(t, client, objects, "after kill -9 of everything")
+			clustertest.PutAll(t, client, clustertest.Samples(6, "later"))
 			second.killTree(t, form == "processes")
 		})
 	}
@@ -172,7 +135,7 @@ type command struct {
 	cmd   *exec.Cmd
 }
 
-func startCommand(t *testing.T, cfg Config, args []string) *command {
+func startCommand(t *testing.T, cfg dev.Config, args []string) *command {
 	t.Helper()
 	c := &command{cmd: exec.Command(devtest.Program(t), args...)}
 	c.cmd.Env = append(os.Environ(), "ASHLAR_ACCESS_KEY="+cfg.AccessKey, "ASHLAR_SECRET_KEY="+cfg.SecretKey)

@@ -1,4 +1,4 @@
-package dev
+package dev_test
 
 import (
 	"bytes"
@@ -8,8 +8,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -20,17 +20,19 @@ import (
 	placeclient "ashlar/placement/client"
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
+	"ashlar/tools/dev"
+	"ashlar/tools/dev/internal/clustertest"
 )
 
 // TestMoveOverToTLS gives the services of a running cluster certificates, one after the other,
 // as docs/security.md says, while objects are written and read.
 func TestMoveOverToTLS(t *testing.T) {
 	t.Parallel()
-	cfg := testConfig(t)
+	cfg := clustertest.Config(t)
 	cfg.Zones, cfg.Hosts, cfg.Disks, cfg.Members, cfg.Gateways, cfg.Profile = 3, 2, 1, 3, 2, ashlar.Code{K: 2, M: 1}
-	p := startMany(t, cfg)
-	p.cfg.TLSInside = true // from now on there are certificates, and nobody uses them
-	dir, err := p.cfg.identityDir(wire.RoleOperator, operatorName)
+	p := clustertest.StartMany(t, cfg)
+	cfg.TLSInside = true // from now on there are certificates, and nobody uses them
+	dir, err := cfg.IdentityDir(wire.RoleOperator, dev.OperatorName)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +40,7 @@ func TestMoveOverToTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	place, err := placeclient.New(placeclient.Config{Members: p.rpc, Identity: operator})
+	place, err := placeclient.New(placeclient.Config{Members: p.Members(), Identity: operator})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +69,7 @@ func TestMoveOverToTLS(t *testing.T) {
 		}
 	}
 	before := load.rounds()
-	for end := time.Now().Add(requestBound); load.rounds() < before+2; time.Sleep(pollEvery) {
+	for end := time.Now().Add(clustertest.RequestBound); load.rounds() < before+2; time.Sleep(dev.PollEvery) {
 		if time.Now().After(end) {
 			t.Fatal("objects are written no more")
 		}
@@ -77,13 +79,13 @@ func TestMoveOverToTLS(t *testing.T) {
 }
 
 // restartWith writes the keys into the service's file and waits until it serves again.
-func restartWith(t *testing.T, p *Processes, place *placeclient.Client, role wire.Role, name, mode string) {
+func restartWith(t *testing.T, p *dev.Processes, place *placeclient.Client, role wire.Role, name, mode string) {
 	t.Helper()
-	dir, err := p.cfg.identityDir(role, name)
+	dir, err := p.Config().IdentityDir(role, name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	path := filepath.Join(p.cfg.Dir, "etc", name+".toml")
+	path := filepath.Join(p.Config().Dir, "etc", name+".toml")
 	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -97,7 +99,7 @@ func restartWith(t *testing.T, p *Processes, place *placeclient.Client, role wir
 		t.Fatal(err)
 	}
 	old, boot := p.PIDs()[name], bootOf(place.Map(), name)
-	p.super.signal(name, syscall.SIGTERM)
+	p.Terminate(name)
 	serves := func() bool {
 		if pid := p.PIDs()[name]; pid == 0 || pid == old {
 			return false
@@ -105,17 +107,17 @@ func restartWith(t *testing.T, p *Processes, place *placeclient.Client, role wir
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		st, err := place.Status(ctx)
-		if err != nil || st.Placement.Voting != st.Placement.Members || !allUp(place.Map(), p.specs) {
+		if err != nil || st.Placement.Voting != st.Placement.Members || !dev.AllUp(place.Map(), p.Config().Layout()) {
 			return false
 		}
 		for i, gateway := range p.GatewayNames() {
-			if gateway == name && awaitS3(ctx, p.s3[i]) != nil {
+			if gateway == name && dev.AwaitS3(ctx, strings.TrimPrefix(p.Gateways()[i], "http://")) != nil {
 				return false
 			}
 		}
 		return role != wire.RoleStorage || bootOf(place.Map(), name) != boot
 	}
-	for end := time.Now().Add(healBound); !serves(); time.Sleep(10 * pollEvery) {
+	for end := time.Now().Add(clustertest.HealBound); !serves(); time.Sleep(10 * dev.PollEvery) {
 		if time.Now().After(end) {
 			t.Fatalf("%s does not serve with %s", name, mode)
 		}
@@ -141,12 +143,12 @@ type traffic struct {
 	done int
 }
 
-func newTraffic(t *testing.T, p *Processes) *traffic {
+func newTraffic(t *testing.T, p *dev.Processes) *traffic {
 	tr := &traffic{t: t}
 	for _, url := range p.Gateways() {
-		tr.clients = append(tr.clients, s3Client(t, url, p.Config()))
+		tr.clients = append(tr.clients, clustertest.S3Client(t, url, p.Config()))
 	}
-	makeBucket(t, tr.clients[0])
+	clustertest.MakeBucket(t, tr.clients[0])
 	return tr
 }
 
@@ -162,7 +164,7 @@ func (tr *traffic) run(ctx context.Context) {
 		if n%2 == 0 {
 			size = 3 << 20
 		}
-		if err := tr.round(ctx, n, key, content(1, key, n, size)); err != nil {
+		if err := tr.round(ctx, n, key, clustertest.Content(1, key, n, size)); err != nil {
 			if ctx.Err() == nil {
 				tr.t.Errorf("object %d: %v", n, err)
 			}
@@ -176,15 +178,15 @@ func (tr *traffic) run(ctx context.Context) {
 
 // round writes and reads one object. What a service that stops cuts off is tried again.
 func (tr *traffic) round(ctx context.Context, n int, key string, body []byte) error {
-	ctx, cancel := context.WithTimeout(ctx, requestBound)
+	ctx, cancel := context.WithTimeout(ctx, clustertest.RequestBound)
 	defer cancel()
 	var last error
 	for try := n; ctx.Err() == nil; try++ {
 		c := tr.clients[try%len(tr.clients)]
-		_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: aws.String(bucketName), Key: &key, Body: bytes.NewReader(body)})
+		_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: aws.String(clustertest.BucketName), Key: &key, Body: bytes.NewReader(body)})
 		if err == nil {
 			var got *s3.GetObjectOutput
-			if got, err = c.GetObject(ctx, &s3.GetObjectInput{Bucket: aws.String(bucketName), Key: &key}); err == nil {
+			if got, err = c.GetObject(ctx, &s3.GetObjectInput{Bucket: aws.String(clustertest.BucketName), Key: &key}); err == nil {
 				b, errR := io.ReadAll(got.Body)
 				got.Body.Close()
 				if errR == nil && !bytes.Equal(b, body) {
@@ -197,7 +199,7 @@ func (tr *traffic) round(ctx context.Context, n int, key string, body []byte) er
 			return nil
 		}
 		last = err
-		time.Sleep(5 * pollEvery)
+		time.Sleep(5 * dev.PollEvery)
 	}
 	return last
 }

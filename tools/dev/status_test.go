@@ -1,4 +1,4 @@
-package dev
+package dev_test
 
 import (
 	"context"
@@ -11,39 +11,41 @@ import (
 
 	placeclient "ashlar/placement/client"
 	"ashlar/placement/health"
+	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
+	"ashlar/tools/dev/internal/clustertest"
 )
 
 // TestStatus asks every placement member, the admin endpoint and the command
 // how the cluster is: all say the same, and it is right.
 func TestStatus(t *testing.T) {
 	t.Parallel()
-	cfg := testConfig(t)
-	p := startMany(t, cfg)
-	client := s3Client(t, p.S3(), cfg)
-	makeBucket(t, client)
-	putAll(t, client, samples(10, "status"))
+	cfg := clustertest.Config(t)
+	p := clustertest.StartMany(t, cfg)
+	client := clustertest.S3Client(t, p.S3(), cfg)
+	clustertest.MakeBucket(t, client)
+	clustertest.PutAll(t, client, clustertest.Samples(10, "status"))
 
 	same := func(want health.Verdict, reads, writes health.Survival, codes ...string) {
 		t.Helper()
-		devtest.Eventually(t, time.Minute, func() error { return p.sameStatus(t, want, reads, writes, codes) })
+		devtest.Eventually(t, time.Minute, func() error { return sameStatus(t, p, want, reads, writes, codes) })
 	}
 	same(health.Healthy, health.Survival{Disks: 2, Hosts: 1, Zones: 1}, health.Survival{Disks: 19, Hosts: 1, Zones: 1})
-	apply(t, p, KillDisk, "b1/d02")
+	clustertest.Apply(t, p, dev.KillDisk, "b1/d02")
 	same(health.Degraded, health.Survival{Disks: 1, Hosts: 1, Zones: 0}, health.Survival{Disks: 18, Hosts: 1, Zones: 1}, health.DiskFailed)
-	p.sameHosts(t, "b1/d02")
-	apply(t, p, KillHost, "c2")
+	sameHosts(t, p, "b1/d02")
+	clustertest.Apply(t, p, dev.KillHost, "c2")
 	same(health.AtRisk, health.Survival{Disks: 0, Hosts: 0, Zones: 0}, health.Survival{Disks: 14, Hosts: 0, Zones: 0},
 		health.HostDown, health.DiskFailed)
-	apply(t, p, ReviveHost, "c2")
-	apply(t, p, ReviveDisk, "b1/d02")
+	clustertest.Apply(t, p, dev.ReviveHost, "c2")
+	clustertest.Apply(t, p, dev.ReviveDisk, "b1/d02")
 	same(health.Healthy, health.Survival{Disks: 2, Hosts: 1, Zones: 1}, health.Survival{Disks: 19, Hosts: 1, Zones: 1})
 
 	// A member that is away is named, and the others still answer.
-	p.super.kill("p2")
+	p.StopProcess("p2")
 	devtest.Eventually(t, time.Minute, func() error {
 		s, err := p.Status(t.Context())
-		if err == nil && (s.Verdict != health.Degraded || !raised(s, health.QuorumDegraded, "p2")) {
+		if err == nil && (s.Verdict != health.Degraded || !clustertest.Raised(s, health.QuorumDegraded, "p2")) {
 			err = fmt.Errorf("%s, %v", s.Verdict, s.Codes)
 		}
 		return err
@@ -51,11 +53,11 @@ func TestStatus(t *testing.T) {
 }
 
 // sameStatus asks everybody and compares.
-func (p *Processes) sameStatus(t *testing.T, verdict health.Verdict, reads, writes health.Survival, codes []string) error {
+func sameStatus(t *testing.T, p *dev.Processes, verdict health.Verdict, reads, writes health.Survival, codes []string) error {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	first := ""
-	for _, ask := range p.askers(t) {
+	for _, ask := range askers(t, p) {
 		s, err := ask.status(ctx)
 		if err != nil {
 			return fmt.Errorf("%s: %w", ask.who, err)
@@ -77,7 +79,7 @@ func (p *Processes) sameStatus(t *testing.T, verdict health.Verdict, reads, writ
 				ask.who, s.Verdict, s.Reads, s.Writes, s.AsOf, verdict, reads, writes)
 		}
 		for _, code := range codes {
-			if !raised(s, code, "") {
+			if !clustertest.Raised(s, code, "") {
 				return fmt.Errorf("%s: %s is not raised: %v", ask.who, code, s.Codes)
 			}
 		}
@@ -87,16 +89,16 @@ func (p *Processes) sameStatus(t *testing.T, verdict health.Verdict, reads, writ
 
 // sameHosts asks every member for the disks: one has failed, and of all is known which
 // devices they are and how full. The console is there.
-func (p *Processes) sameHosts(t *testing.T, failed string) {
+func sameHosts(t *testing.T, p *dev.Processes, failed string) {
 	t.Helper()
-	for _, addr := range p.rpc {
+	for _, addr := range p.Members() {
 		c, err := placeclient.New(placeclient.Config{Members: []string{addr}})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer c.Close()
 		hosts, err := c.Hosts(t.Context())
-		if err != nil || len(hosts) != len(p.specs) {
+		if err != nil || len(hosts) != len(p.Config().Layout()) {
 			t.Fatalf("%s: %d hosts, %v", addr, len(hosts), err)
 		}
 		for _, h := range hosts {
@@ -117,16 +119,6 @@ func (p *Processes) sameHosts(t *testing.T, failed string) {
 	}
 }
 
-// raised reports whether a code is raised, for the subject if one is given.
-func raised(s health.Status, code, subject string) bool {
-	for _, c := range s.Codes {
-		if c.Code == code && (subject == "" || c.Subject == subject) {
-			return true
-		}
-	}
-	return false
-}
-
 type asker struct {
 	who    string
 	status func(context.Context) (health.Status, error)
@@ -134,26 +126,22 @@ type asker struct {
 
 // askers are all who can be asked: each member through a client of its own,
 // the admin endpoint, and the command with each member and with the directory.
-func (p *Processes) askers(t *testing.T) (all []asker) {
-	cfgs, err := memberConfigs(&p.cfg, p.st)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i, addr := range rpcAddrs(cfgs) {
-		all = append(all, asker{"member " + cfgs[i].Name, func(ctx context.Context) (health.Status, error) {
+func askers(t *testing.T, p *dev.Processes) (all []asker) {
+	for i, addr := range p.Members() {
+		all = append(all, asker{"member " + p.MemberNames()[i], func(ctx context.Context) (health.Status, error) {
 			c, err := placeclient.New(placeclient.Config{Members: []string{addr}})
 			if err != nil {
 				return health.Status{}, err
 			}
 			defer c.Close()
 			return c.Status(ctx)
-		}}, asker{"ashlar status --placement " + cfgs[i].Name, statusCommand(devtest.Program(t), "--placement", addr)})
+		}}, asker{"ashlar status --placement " + p.MemberNames()[i], statusCommand(devtest.Program(t), "--placement", addr)})
 	}
-	remote, err := Find(p.cfg.Dir)
+	remote, err := dev.Find(p.Config().Dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return append(all, asker{"the admin endpoint", remote.Status}, asker{"ashlar status --dir", statusCommand(devtest.Program(t), "--dir", p.cfg.Dir)})
+	return append(all, asker{"the admin endpoint", remote.Status}, asker{"ashlar status --dir", statusCommand(devtest.Program(t), "--dir", p.Config().Dir)})
 }
 
 // statusCommand runs `ashlar status`.

@@ -1,4 +1,4 @@
-package dev
+package dev_test
 
 import (
 	"bytes"
@@ -8,6 +8,9 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"ashlar/tools/dev"
+	"ashlar/tools/dev/internal/clustertest"
 )
 
 // TestStoppingLetsDownloadsEnd: of both forms, with the time that the configuration gives.
@@ -16,22 +19,22 @@ func TestStoppingLetsDownloadsEnd(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts two clusters")
 	}
-	one, many := testConfig(t), testConfig(t)
+	one, many := clustertest.Config(t), clustertest.Config(t)
 	one.ShutdownGrace, many.ShutdownGrace = time.Minute, time.Minute
 	for _, c := range []interface {
 		S3() string
-		Config() Config
+		Config() dev.Config
 		Close()
-	}{startOne(t, one), startMany(t, many)} {
-		client := s3Client(t, c.S3(), c.Config())
+	}{clustertest.StartOne(t, one), clustertest.StartMany(t, many)} {
+		client := clustertest.S3Client(t, c.S3(), c.Config())
 		body := bytes.Repeat([]byte("0123456789abcdef"), 4<<20)
-		if _, err := client.CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: aws.String(bucketName)}); err != nil {
+		if _, err := client.CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: aws.String(clustertest.BucketName)}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := client.PutObject(t.Context(), &s3.PutObjectInput{Bucket: aws.String(bucketName), Key: aws.String("film"), Body: bytes.NewReader(body)}); err != nil {
+		if _, err := client.PutObject(t.Context(), &s3.PutObjectInput{Bucket: aws.String(clustertest.BucketName), Key: aws.String("film"), Body: bytes.NewReader(body)}); err != nil {
 			t.Fatal(err)
 		}
-		o, err := client.GetObject(t.Context(), &s3.GetObjectInput{Bucket: aws.String(bucketName), Key: aws.String("film")})
+		o, err := client.GetObject(t.Context(), &s3.GetObjectInput{Bucket: aws.String(clustertest.BucketName), Key: aws.String("film")})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,4 +1,4 @@
-package dev
+package dev_test
 
 import (
 	"context"
@@ -15,6 +15,8 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
 	"ashlar/s3gw/trace"
+	"ashlar/tools/dev"
+	"ashlar/tools/dev/internal/clustertest"
 	"ashlar/tools/tracing"
 )
 
@@ -50,11 +52,10 @@ func (h slowHost) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Tx
 }
 
 // plant makes a host of the cluster as slow as h says.
-func (c *Cluster) plant(name string, h slowHost) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	h.Host = c.hosts[name]
-	c.registry.Direct(c.hosts[name].ID(), h)
+func plant(c *dev.Cluster, name string, h slowHost) {
+	host := c.Host(name)
+	h.Host = host
+	c.Registry().Direct(host.ID(), h)
 }
 
 // watching follows the traces of the gateways of a directory.
@@ -74,7 +75,7 @@ func watchTrace(t *testing.T, dir string) *watching {
 // followTrace follows until the test ends.
 func followTrace(t *testing.T, dir string, each func(*trace.Event) error) {
 	t.Helper()
-	urls, access, secret, err := GatewaysOf(dir)
+	urls, access, secret, err := dev.GatewaysOf(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,18 +125,18 @@ func of(e *trace.Event, what string) []trace.Step {
 // TestTraceNamesTheSlow: what is planted in disks and hosts stands in the trace with
 // its name and its time, no secret does, and a reader that does not read harms nobody.
 func TestTraceNamesTheSlow(t *testing.T) {
-	cfg := testConfig(t)
+	cfg := clustertest.Config(t)
 	cfg.Hosts, cfg.Disks, cfg.Members, cfg.Profile = 1, 1, 1, ashlar.Code{K: 2, M: 1}
-	c := startOne(t, cfg)
-	g := s3Client(t, c.S3(), cfg)
-	makeBucket(t, g)
+	c := clustertest.StartOne(t, cfg)
+	g := clustertest.S3Client(t, c.S3(), cfg)
+	clustertest.MakeBucket(t, g)
 	deaf, hear := context.WithCancel(context.Background())
 	followTrace(t, cfg.Dir, func(*trace.Event) error { <-deaf.Done(); return nil })
 	w := watchTrace(t, cfg.Dir)
 	t.Cleanup(hear) // before the readers are waited for
-	small := content(7, "small", 1, 4<<10)
+	small := clustertest.Content(7, "small", 1, 4<<10)
 	putting := func(key string) func() {
-		return func() { putAll(t, g, []object{{key, 1, small}}) }
+		return func() { clustertest.PutAll(t, g, []clustertest.Object{{Key: key, Seq: 1, Body: small}}) }
 	}
 	once := func(do func()) func() {
 		done := false
@@ -152,8 +153,8 @@ func TestTraceNamesTheSlow(t *testing.T) {
 	w.until(putting("warm"), named("warm", "PutObject"))
 	const delay = 300 * time.Millisecond
 
-	c.plant("b1", slowHost{pieces: delay})
-	c.plant("c1", slowHost{pieces: delay})
+	plant(c, "b1", slowHost{pieces: delay})
+	plant(c, "c1", slowHost{pieces: delay})
 	e := w.until(once(putting("pieces")), named("pieces", "PutObject"))
 	waited := slices.ContainsFunc(of(e, "write"), func(s trace.Step) bool {
 		return (s.Disk == "b1/d01" || s.Disk == "c1/d01") && s.Host+"/d01" == s.Disk && s.Longest >= trace.Duration(delay) && s.Late == 0
@@ -163,8 +164,8 @@ func TestTraceNamesTheSlow(t *testing.T) {
 	}
 
 	hold := make(chan struct{})
-	c.plant("b1", slowHost{hold: hold})
-	c.plant("c1", slowHost{})
+	plant(c, "b1", slowHost{hold: hold})
+	plant(c, "c1", slowHost{})
 	e = w.until(once(putting("late")), named("late", "PutObject"))
 	close(hold)
 	late := slices.ContainsFunc(of(e, "write"), func(s trace.Step) bool { return s.Disk == "b1/d01" && s.Late == 1 && s.Longest > 0 })
@@ -174,10 +175,10 @@ func TestTraceNamesTheSlow(t *testing.T) {
 
 	first := &atomic.Bool{}
 	for _, host := range []string{"a1", "b1", "c1"} {
-		c.plant(host, slowHost{first: first})
+		plant(c, host, slowHost{first: first})
 	}
 	e = w.until(once(func() {
-		if _, err := get(t.Context(), g, "late", ""); err != nil {
+		if _, err := clustertest.Get(t.Context(), g, "late", ""); err != nil {
 			t.Error(err)
 		}
 	}), named("late", "GetObject"))
@@ -187,7 +188,7 @@ func TestTraceNamesTheSlow(t *testing.T) {
 	}
 
 	for _, host := range []string{"a1", "b1", "c1"} {
-		c.plant(host, slowHost{commits: delay})
+		plant(c, host, slowHost{commits: delay})
 	}
 	e = w.until(once(putting("commit")), named("commit", "PutObject"))
 	waited = slices.ContainsFunc(of(e, "commit"), func(s trace.Step) bool {
@@ -197,7 +198,7 @@ func TestTraceNamesTheSlow(t *testing.T) {
 		t.Errorf("slow commits: %+v", e)
 	}
 	for _, host := range []string{"a1", "b1", "c1"} {
-		c.plant(host, slowHost{})
+		plant(c, host, slowHost{})
 	}
 	for _, secret := range []string{cfg.SecretKey, "Signature", "Credential"} {
 		if strings.Contains(w.text.String(), secret) {
@@ -210,31 +211,31 @@ func TestTraceNamesTheSlow(t *testing.T) {
 // did for a request, and one reader sees what all gateways serve.
 func TestTraceFollowsAllGateways(t *testing.T) {
 	t.Parallel()
-	cfg := testConfig(t)
+	cfg := clustertest.Config(t)
 	cfg.Hosts, cfg.Disks, cfg.Members, cfg.Gateways, cfg.Profile = 1, 1, 1, 2, ashlar.Code{K: 2, M: 1}
-	p := startMany(t, cfg)
-	makeBucket(t, s3Client(t, p.S3(), cfg))
+	p := clustertest.StartMany(t, cfg)
+	clustertest.MakeBucket(t, clustertest.S3Client(t, p.S3(), cfg))
 	w := watchTrace(t, cfg.Dir)
-	large := object{"large", 1, content(8, "large", 1, 777_777)}
+	large := clustertest.Object{Key: "large", Seq: 1, Body: clustertest.Content(8, "large", 1, 777_777)}
 	for i, url := range p.Gateways() {
-		g := s3Client(t, url, cfg)
+		g := clustertest.S3Client(t, url, cfg)
 		name := p.GatewayNames()[i]
-		e := w.until(func() { putAll(t, g, []object{large}) }, func(e *trace.Event) bool { return e.Gateway == name && e.Operation == "PutObject" && !e.StepsUnknown })
+		e := w.until(func() { clustertest.PutAll(t, g, []clustertest.Object{large}) }, func(e *trace.Event) bool { return e.Gateway == name && e.Operation == "PutObject" && !e.StepsUnknown })
 		disks := 0
 		for _, s := range of(e, "write") {
 			if s.Disk == s.Host+"/d01" && s.Calls == 1 {
 				disks++
 			}
 		}
-		if disks != 3 || len(of(e, "body")) != 1 || len(of(e, "commit")) == 0 || e.BytesIn < int64(len(large.b)) {
+		if disks != 3 || len(of(e, "body")) != 1 || len(of(e, "commit")) == 0 || e.BytesIn < int64(len(large.Body)) {
 			t.Errorf("PUT through %s: %+v", name, e)
 		}
 		e = w.until(func() {
-			if _, err := get(t.Context(), g, large.key, ""); err != nil {
+			if _, err := clustertest.Get(t.Context(), g, large.Key, ""); err != nil {
 				t.Error(err)
 			}
 		}, func(e *trace.Event) bool { return e.Gateway == name && e.Operation == "GetObject" })
-		if len(of(e, "read")) < 2 || len(of(e, "open")) != 1 || e.BytesOut != int64(len(large.b)) {
+		if len(of(e, "read")) < 2 || len(of(e, "open")) != 1 || e.BytesOut != int64(len(large.Body)) {
 			t.Errorf("GET through %s: %+v", name, e)
 		}
 	}

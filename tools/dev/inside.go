@@ -1,0 +1,31 @@
+package dev
+
+import (
+	"ashlar/daemon/client"
+	placeclient "ashlar/placement/client"
+	"ashlar/tools/dev/internal/devspec"
+)
+
+// Layout returns the hosts and their disks.
+func (c Config) Layout() []devspec.Host { return c.layout() }
+
+// HostDir returns the directory with the state and the disk files of a host.
+func (c Config) HostDir(name string) string { return c.hostDir(name) }
+
+// FaultDir returns the directory with a file for each disk that was killed.
+func (c Config) FaultDir() string { return c.faultDir() }
+
+// Placement returns the client that follows the cluster map.
+func (c *Cluster) Placement() *placeclient.Client { return c.place }
+
+// Registry returns the connections to the hosts.
+func (c *Cluster) Registry() *client.Hosts { return c.registry }
+
+// Placement returns the client that follows the cluster map.
+func (p *Processes) Placement() *placeclient.Client { return p.place }
+
+// StopProcess kills a process and, unlike Kill, keeps it down until StartProcess.
+func (p *Processes) StopProcess(name string) error { return p.super.kill(name) }
+
+// StartProcess starts a process unless it is running.
+func (p *Processes) StartProcess(name string) error { return p.super.start(name) }

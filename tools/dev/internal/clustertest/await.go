@@ -1,0 +1,76 @@
+package clustertest
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"testing"
+	"time"
+
+	"ashlar/placement/health"
+	"ashlar/tools/dev"
+	"ashlar/tools/dev/devtest"
+	"ashlar/tools/operate"
+)
+
+// HealBound is how long the cluster may take from its last fault to HEALTHY
+// with nothing to repair, on a busy machine.
+const HealBound = 90 * time.Second
+
+// AwaitStatus waits until the status is as wanted, and returns it.
+func AwaitStatus(t *testing.T, c *dev.Cluster, want func(health.Status) bool) (st health.Status) {
+	t.Helper()
+	devtest.Eventually(t, time.Minute, func() (err error) {
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		if st, err = c.Status(ctx); err == nil && !want(st) {
+			err = fmt.Errorf("%s, %+v, %v", st.Verdict, st.Room, st.Codes)
+		}
+		return err
+	})
+	return st
+}
+
+// Raised reports whether a code is raised, for the subject if one is given.
+func Raised(s health.Status, code, subject string) bool {
+	for _, c := range s.Codes {
+		if c.Code == code && (subject == "" || c.Subject == subject) {
+			return true
+		}
+	}
+	return false
+}
+
+// AwaitWhole waits until every piece is at a seat that lives and nothing is being filled.
+func AwaitWhole(t *testing.T, c *dev.Cluster, in *Inspector, objects []Object, when string) {
+	t.Helper()
+	began := time.Now()
+	devtest.Eventually(t, HealBound, func() error {
+		m := in.Place.Map()
+		for g := range m.Groups {
+			if n := len(m.Groups[g].Fills); n > 0 {
+				return fmt.Errorf("%s: group %d has %d seats that are being filled", when, g, n)
+			}
+			for _, n := range m.Groups[g].Disks {
+				if !m.Live(n) {
+					return fmt.Errorf("%s: group %d has a seat on %s, which is not up", when, g, m.Disks[n].Name)
+				}
+			}
+		}
+		return in.Whole(t.Context(), objects)
+	})
+	t.Logf("%s: whole after %.1f s", when, time.Since(began).Seconds())
+}
+
+// GarbageOf returns the status of the garbage collection.
+func GarbageOf(t *testing.T, c *dev.Cluster) (g operate.Garbage) {
+	t.Helper()
+	b, err := c.Ask(t.Context(), operate.GarbageStatus, nil)
+	if err == nil {
+		err = json.Unmarshal(b, &g)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return g
+}

@@ -1,0 +1,9 @@
+package cost
+
+import (
+	"testing"
+
+	"ashlar/tools/dev/internal/clustertest"
+)
+
+func TestMain(m *testing.M) { clustertest.Main(m) }

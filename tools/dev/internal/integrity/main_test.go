@@ -1,0 +1,9 @@
+package integrity
+
+import (
+	"testing"
+
+	"ashlar/tools/dev/internal/clustertest"
+)
+
+func TestMain(m *testing.M) { clustertest.Main(m) }

@@ -1,0 +1,9 @@
+package recovery
+
+import (
+	"testing"
+
+	"ashlar/tools/dev/internal/clustertest"
+)
+
+func TestMain(m *testing.M) { clustertest.Main(m) }
