@@ -182,13 +182,16 @@ func (c *call) authorize() error {
 			return c.orAbsent(&rights[i], err)
 		}
 	}
+	if err := c.checkDisclosures(); err != nil {
+		return err
+	}
 	return c.demandTags()
 }
 
 // demandTags asks for the rights to the tags that a copy takes along; that there
 // are some is known only when the source may be read.
 func (c *call) demandTags() error {
-	if c.route.op != "CopyObject" || c.s.rgw {
+	if c.route.op != "CopyObject" {
 		return nil
 	}
 	replace, err := c.directive("X-Amz-Tagging-Directive")
@@ -200,6 +203,11 @@ func (c *call) demandTags() error {
 		return err
 	}
 	source := right{action: actionOn("s3:GetObjectTagging", version), bucket: bucket, key: key, version: version}
+	if c.s.rgw { // the tags need no permission there, but a denial holds
+		if denied, err := c.denies(&disclosure{right: source}, nil); err != nil || !denied {
+			return err
+		}
+	}
 	if o, err := c.subject(&source); err != nil || o == nil || len(o.Tags) == 0 {
 		return err
 	}
@@ -212,7 +220,7 @@ func (c *call) demandTags() error {
 // orAbsent answers a reader that was refused: one who may list the bucket learns
 // that there is nothing to read.
 func (c *call) orAbsent(r *right, refused error) error {
-	if !c.readsKey() || s3.Classify(refused).Code != s3.AccessDenied || !c.mayProbe(r.key) {
+	if !c.readsKey() || c.route.op == "ListParts" || s3.Classify(refused).Code != s3.AccessDenied || !c.mayProbe(r.key) {
 		return refused
 	}
 	_, err := c.s.backend.HeadObject(c.ctx, string(r.bucket), string(r.key), r.version)
@@ -317,7 +325,23 @@ func (c *call) judge(r *right) (bool, error) {
 			return false, err
 		}
 	}
-	return c.aclAllows(a, r, o), nil
+	if allowed := c.aclAllows(a, r, o); !allowed || !ofInitiator[r.action] {
+		return allowed, nil
+	}
+	return c.isInitiator()
+}
+
+// ofInitiator are the actions that an ACL allows only to the account that began the upload.
+var ofInitiator = map[string]bool{"s3:AbortMultipartUpload": true, "s3:ListMultipartUploadParts": true}
+
+// isInitiator reports whether the sender's account began the upload that the request names.
+// It is true if there is no such upload, so that the handler says so.
+func (c *call) isInitiator() (bool, error) {
+	u, _, _, err := c.s.backend.ListParts(c.ctx, string(c.bucket), string(c.key), c.query.Value("uploadId"), store.PartsMax, 1)
+	if errors.Is(err, store.ErrNoSuchUpload) {
+		return true, nil
+	}
+	return err == nil && initiatorOf(&u) == c.who.Account.Canonical, err
 }
 
 // ofTheGateway are the actions that show what all accounts do. The others' root keys

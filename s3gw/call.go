@@ -42,6 +42,8 @@ type call struct {
 	api     *api.Request // of a request to IAM or STS, nil otherwise
 	site    *site        // of a request under a website domain, nil otherwise
 	who     *iam.Identity
+	// running is for how long a stream has run that is authorized again; see guard.
+	running time.Duration
 
 	// user is by whose rate the request is counted, admitted that it is being served.
 	user     string

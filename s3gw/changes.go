@@ -90,5 +90,40 @@ func getChanges(c *call) error {
 	if err != nil {
 		return err
 	}
-	return c.answerLines(func(out *lines) error { return changes.Stream(c.ctx, feed, req, out) })
+	return c.answerLines(func(out *lines) error { return changes.Stream(c.ctx, feed, req, feedLines{out}) })
 }
+
+// feedLines leaves out of a feed what policies deny its reader to know of single objects.
+type feedLines struct{ *lines }
+
+// Line implements changes.Output.
+func (f feedLines) Line(v any) error {
+	l := v.(*changes.Line)
+	versions := []*changes.Version{l.Object}
+	for _, e := range l.Versions {
+		versions = append(versions, e.Before, e.After)
+	}
+	for _, version := range versions {
+		if version == nil || version.DeleteMarker {
+			continue
+		}
+		reader, err := f.reader()
+		if err != nil {
+			return err
+		}
+		o := &store.Object{Key: l.Key, Version: version.ID, Attributes: store.Attributes{Tags: version.Tags}}
+		for _, part := range feedParts {
+			if denied, err := reader.deniesOn(o, part.actions...); err != nil {
+				return err
+			} else if denied {
+				version.Withhold(part.name)
+			}
+		}
+	}
+	return f.lines.Line(l)
+}
+
+var feedParts = []struct {
+	name    string
+	actions []string
+}{{changes.Metadata, readContent}, {changes.Tags, readTags}, {changes.Retention, readRetention}, {changes.LegalHold, readHold}}

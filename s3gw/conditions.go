@@ -111,7 +111,7 @@ func (c *call) requestKey(key string) []string {
 		switch {
 		case !signed:
 		case !c.auth.Time.IsZero():
-			return only(strconv.FormatInt(max(0, now.Sub(c.auth.Time).Milliseconds()), 10))
+			return only(strconv.FormatInt(max(0, (now.Sub(c.auth.Time)-c.running).Milliseconds()), 10))
 		case c.form != nil:
 			return only("0")
 		default: // presigned with version 2, nobody knows when: it is older than anything that a policy allows

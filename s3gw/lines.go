@@ -5,14 +5,17 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
-	"sync/atomic"
+	"sync"
 
 	"ashlar/s3gw/s3"
 )
 
 const (
-	// streamsMax bounds the answers in lines that one gateway gives at once, for each operation.
-	streamsMax = 64
+	// streamsMax is how many responses in lines one gateway gives to anybody at once, for each
+	// operation. As many again are reserved for users who have fewer than streamsAssured, and
+	// no account gets more than half of those.
+	streamsMax     = 64
+	streamsAssured = 4
 	// linesBatchBytes is how much is gathered before it is written.
 	linesBatchBytes = 64 << 10
 )
@@ -26,28 +29,51 @@ type lines struct {
 	c       *call
 	buf     bytes.Buffer
 	encoder *json.Encoder
+	guard   *guard
+	now     *call // see reader
 }
 
 // answerLines answers with what write gives. An answer may end early, so its last line must
 // say that it is complete.
 func (c *call) answerLines(write func(*lines) error) error {
-	counter, _ := c.s.streams.LoadOrStore(c.route.op, new(atomic.Int64))
-	streams := counter.(*atomic.Int64)
-	defer streams.Add(-1)
-	if streams.Add(1) > streamsMax {
+	reader := streamReader{c.route.op, c.who.Account.Canonical, c.payer()}
+	if !c.s.streams.open(reader) {
 		return &s3.Error{Code: s3.SlowDown, Message: "This gateway serves as many requests of this kind as it may. Try again, or ask another one.", RetryAfterSeconds: 1}
 	}
-	l := &lines{c: c}
+	defer c.s.streams.close(reader)
+	l := &lines{c: c, guard: c.guard()}
 	l.encoder = json.NewEncoder(&l.buf)
 	l.encoder.SetEscapeHTML(false)
 	err := write(l)
 	if err == nil {
 		err = l.Flush()
 	}
-	if err == nil || errors.Is(err, errStreamOver) || c.wrote && c.ctx.Err() != nil {
+	over := c.ctx.Err() != nil
+	switch rejection := l.guard.stop(); {
+	case err == nil:
+		return nil
+	case rejection != nil && !c.wrote:
+		return rejection
+	case rejection != nil:
+		c.failed = rejection // the reader learns why when it asks again
+		return nil
+	case errors.Is(err, errStreamOver), c.wrote && over:
 		return nil
 	}
 	return withBucket(err, c.bucket)
+}
+
+// reader returns the call that decides what the next line may disclose. It is renewed for
+// every batch.
+func (l *lines) reader() (now *call, err error) {
+	if l.now == nil || l.buf.Len() == 0 {
+		if now, err = l.guard.check(); err != nil {
+			return nil, err
+		}
+		l.now = now
+	}
+	clear(l.now.subjects.of)
+	return l.now, nil
 }
 
 // Line adds a value.
@@ -61,6 +87,11 @@ func (l *lines) Line(v any) error {
 // Flush sends what was gathered.
 func (l *lines) Flush() error {
 	c := l.c
+	if l.buf.Len() > 0 {
+		if _, err := l.guard.check(); err != nil {
+			return err
+		}
+	}
 	if !c.wrote {
 		c.set("Content-Type", "application/x-ndjson")
 		c.set("X-Content-Type-Options", "nosniff")
@@ -71,4 +102,46 @@ func (l *lines) Flush() error {
 		return errStreamOver
 	}
 	return nil
+}
+
+// streamReader is who reads a stream. Without a user it stands for the whole account, and
+// without an account for everybody.
+type streamReader struct{ op, account, user string }
+
+// streamCounts counts the open streams, so that no user can keep the others from theirs.
+type streamCounts struct {
+	mu sync.Mutex
+	of map[streamReader]int // guarded by mu
+}
+
+func (r streamReader) scopes() [3]streamReader {
+	return [...]streamReader{r, {op: r.op, account: r.account}, {op: r.op}}
+}
+
+// open counts a stream, or reports that there are too many.
+func (s *streamCounts) open(r streamReader) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	scopes := r.scopes()
+	user, account, all := s.of[scopes[0]], s.of[scopes[1]], s.of[scopes[2]]
+	if all >= streamsMax && (user >= streamsAssured || account >= streamsMax*3/2 || all >= streamsMax*2) {
+		return false
+	}
+	if s.of == nil {
+		s.of = map[streamReader]int{}
+	}
+	for _, scope := range scopes {
+		s.of[scope]++
+	}
+	return true
+}
+
+func (s *streamCounts) close(r streamReader) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, scope := range r.scopes() {
+		if s.of[scope]--; s.of[scope] == 0 {
+			delete(s.of, scope)
+		}
+	}
 }

@@ -1,6 +1,7 @@
 package s3gw
 
 import (
+	"cmp"
 	"hash"
 	"io"
 	"net/http"
@@ -17,6 +18,13 @@ func createUpload(c *call) error {
 		return err
 	}
 	u := store.Upload{Bucket: w.Bucket, Key: w.Key, Owner: w.Owner, ACL: w.ACL, Attributes: w.Attributes, Lock: w.Lock, Encryption: w.Encryption}
+	a, err := c.access(c.bucket)
+	if err != nil {
+		return withBucket(err, c.bucket)
+	}
+	if writer := c.writer(a); writer != u.Owner {
+		u.Initiator = writer
+	}
 	alg, err := s3.RequestedAlgorithm(c.r.Header, "X-Amz-Checksum-Algorithm")
 	if err != nil {
 		return err
@@ -45,6 +53,8 @@ func createUpload(c *call) error {
 		w.Close("InitiateMultipartUploadResult")
 	})
 }
+
+func initiatorOf(u *store.Upload) string { return cmp.Or(u.Initiator, u.Owner) }
 
 func typeName(composite bool) string {
 	if composite {
@@ -285,7 +295,7 @@ func listParts(c *call) error {
 		w.Text("Bucket", string(c.bucket))
 		w.Text("Key", string(c.key))
 		w.Text("UploadId", id)
-		w.Owner("Initiator", u.Owner)
+		w.Owner("Initiator", initiatorOf(&u))
 		w.Owner("Owner", u.Owner)
 		w.Raw("StorageClass", storageClass(u.StorageClass))
 		w.Int("PartNumberMarker", int64(after))
@@ -396,7 +406,7 @@ func writeUpload(w *s3.Writer, u *store.Upload, owned bool) {
 	w.Name("Key", u.Key)
 	w.Text("UploadId", u.ID)
 	if owned {
-		w.Owner("Initiator", u.Owner)
+		w.Owner("Initiator", initiatorOf(u))
 		w.Owner("Owner", u.Owner)
 		w.Raw("StorageClass", storageClass(u.StorageClass))
 	}

@@ -217,12 +217,13 @@ func (c *call) objectHeaders(o *store.Object) {
 		}
 	}
 	c.versionHeader(o.Version)
-	for _, f := range s3.LockHeaders(o.Lock) {
+	lock, tags := c.withoutDenied(o)
+	for _, f := range s3.LockHeaders(lock) {
 		c.set(f.Name, f.Value)
 	}
 	c.metadataHeaders(o.User)
-	if len(o.Tags) > 0 {
-		c.set("X-Amz-Tagging-Count", strconv.Itoa(len(o.Tags)))
+	if tags > 0 {
+		c.set("X-Amz-Tagging-Count", strconv.Itoa(tags))
 	}
 }
 

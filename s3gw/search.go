@@ -40,6 +40,21 @@ func searchBucket(c *call) error {
 		return err
 	}
 	return c.answerLines(func(out *lines) error {
+		req.Hide(func(key string, tags, metadata bool) (bool, error) {
+			reader, err := out.reader()
+			if err != nil {
+				return false, err
+			}
+			for action, tested := range map[string]bool{"s3:GetObjectTagging": tags, "s3:GetObject": metadata} {
+				if !tested {
+					continue
+				}
+				if denied, err := reader.denies(&disclosure{right: right{action: action, bucket: c.bucket, key: s3.Key(key)}}, nil); denied || err != nil {
+					return denied, err
+				}
+			}
+			return false, nil
+		})
 		err := search.Answer(c.ctx, feed, req, out)
 		switch {
 		case errors.Is(err, search.ErrOvertaken):

@@ -41,7 +41,6 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -235,7 +234,7 @@ type Server struct {
 	ready    func() bool
 	stopping atomic.Bool
 	inflight atomic.Int64
-	streams  sync.Map // by operation, an *atomic.Int64 of the answers in lines
+	streams  streamCounts
 	idSeed   uint64
 	idNext   atomic.Uint64
 }

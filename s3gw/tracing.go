@@ -2,6 +2,7 @@ package s3gw
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"net/http"
 	"sync/atomic"
@@ -31,6 +32,8 @@ const (
 const (
 	// traceBeat is the time between two signs of life.
 	traceBeat = 5 * time.Second
+	// traceLookup is how long a batch waits for the policies of its buckets.
+	traceLookup = 2 * time.Second
 	// traceBatchBytes is how much is gathered before it is written.
 	traceBatchBytes = 64 << 10
 )
@@ -120,11 +123,20 @@ func traceRequests(c *call) error {
 	c.writeHead(http.StatusOK)
 	beat := time.NewTicker(traceBeat)
 	defer beat.Stop()
-	out := &bytes.Buffer{}
+	guard := c.guard()
+	defer func() { c.failed = guard.stop() }()
+	out, keys := &bytes.Buffer{}, &traceKeys{}
 	for sent := c.sendTrace(out); sent; sent = c.sendTrace(out) { // the head goes at once
 		select {
 		case e := <-w.Events():
-			c.s.traceLines(out, w, e)
+			reader, err := guard.check()
+			if err != nil {
+				return nil
+			}
+			ctx, cancel := context.WithTimeout(reader.ctx, traceLookup)
+			reader.ctx = ctx
+			c.s.traceLines(out, w, e, func(e *trace.Event) { keys.withhold(reader, e) })
+			cancel()
 		case <-beat.C:
 			out.WriteByte('\n')
 		case <-end:
@@ -141,11 +153,39 @@ func traceRequests(c *call) error {
 	return nil // the client left, or takes nothing
 }
 
-// traceLines writes an event and what waits behind it.
-func (s *Server) traceLines(out *bytes.Buffer, w *trace.Watcher, e *trace.Event) {
+// traceKeys keeps the keys of a bucket from a reader who is denied its listing.
+type traceKeys struct {
+	// Until then all keys are withheld: a trace must go on while policies cannot be read.
+	unknown time.Time
+}
+
+func (k *traceKeys) withhold(reader *call, e *trace.Event) {
+	if e.Key == "" {
+		return
+	}
+	for _, d := range keysUnder(s3.Bucket(e.Bucket), e.Key) {
+		if time.Now().After(k.unknown) {
+			denied, err := reader.denies(&d, nil)
+			if err != nil {
+				k.unknown = time.Now().Add(traceBeat)
+			} else if !denied {
+				continue
+			}
+		}
+		e.WithholdKey()
+		return
+	}
+}
+
+// traceLines writes an event and what waits behind it, each after the edits.
+func (s *Server) traceLines(out *bytes.Buffer, w *trace.Watcher, e *trace.Event, edits ...func(*trace.Event)) {
 	names := s.traceNames()
 	for {
-		traceLine(out, e.Named(names))
+		e = e.Named(names) // a copy: other readers have the same event
+		for _, edit := range edits {
+			edit(e)
+		}
+		traceLine(out, e)
 		if out.Len() >= traceBatchBytes {
 			return
 		}

@@ -67,6 +67,31 @@ type Version struct {
 	LockMode     string            `json:"lock_mode,omitempty"`
 	RetainUntil  time.Time         `json:"retain_until,omitzero"`
 	LegalHold    string            `json:"legal_hold,omitempty"`
+	// Withheld names the parts that a policy denies the reader.
+	Withheld []string `json:"withheld,omitempty"`
+}
+
+// The parts of a Version that a listing does not have.
+const (
+	Metadata  = "metadata"
+	Tags      = "tags"
+	Retention = "retention"
+	LegalHold = "legal_hold"
+)
+
+// Withhold removes a part, and says so.
+func (v *Version) Withhold(part string) {
+	switch part {
+	case Metadata:
+		v.ContentType, v.Metadata = "", nil
+	case Tags:
+		v.Tags = nil
+	case Retention:
+		v.LockMode, v.RetainUntil = "", time.Time{}
+	case LegalHold:
+		v.LegalHold = ""
+	}
+	v.Withheld = append(v.Withheld, part)
 }
 
 // VersionOf is nil for nil.

@@ -19,7 +19,7 @@ const (
 	pollMin = 20 * time.Millisecond
 	pollMax = 250 * time.Millisecond
 	beat    = 5 * time.Second
-	// followMax ends an answer that follows, so that its reader's rights are judged again.
+	// followMax ends an answer that follows, so that readers spread over the gateways again.
 	followMax = 5 * time.Minute
 	// clockSlack is how far the times of changes may be out of commit order.
 	clockSlack = 5 * time.Minute

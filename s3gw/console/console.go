@@ -40,6 +40,7 @@ import (
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/peer"
+	"ashlar/s3gw/policy"
 	"ashlar/s3gw/sigv4"
 	"ashlar/s3gw/store"
 )
@@ -119,6 +120,19 @@ var pages = []page{
 	{"/users", "Users", "", (*Console).users},
 }
 
+// discloses are the requests whose results a page shows. A denial of one covers the page.
+var discloses = map[string][]struct {
+	action   string
+	resource func(*iam.Identity) string
+}{
+	"/buckets": {{"s3:ListAllMyBuckets", func(*iam.Identity) string { return allBuckets }}},
+	"/users":   {{"iam:ListUsers", allUsers}, {"iam:ListAccessKeys", allUsers}},
+}
+
+const allBuckets = "arn:aws:s3:::*"
+
+func allUsers(id *iam.Identity) string { return iam.ARN(id.Account, "user", "/", "*") }
+
 var (
 	//go:embed pages
 	files     embed.FS
@@ -183,7 +197,7 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		c.signOut(w, r)
 		return
 	}
-	who, err := c.visitor(r)
+	id, who, err := c.visitor(r)
 	switch {
 	case errors.Is(err, errSignIn):
 		http.Redirect(w, r, signInPath, http.StatusSeeOther)
@@ -193,6 +207,12 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		h.Set("Allow", "GET, HEAD")
 		c.render(w, http.StatusMethodNotAllowed, "error", frame{Title: "Refused", Who: who, Error: "Pages can only be read."})
 	default:
+		for _, d := range discloses[r.URL.Path] {
+			if c.decide(id, r, d.action, d.resource(id)) == policy.Deny {
+				c.render(w, http.StatusForbidden, "error", frame{Title: "Access denied", Who: who, Error: "A policy denies you " + d.action + ", and that denial covers this page too."})
+				return
+			}
+		}
 		c.show(w, r, who)
 	}
 }
@@ -256,7 +276,7 @@ const (
 
 // Serve answers on ln, which it owns, until ctx ends; in the clear if secure is nil.
 func (c *Console) Serve(ctx context.Context, ln net.Listener, secure *tls.Config) error {
-	ln = netutil.LimitListener(ln, connectionsMax)
+	ln = c.Proxies.Listen(netutil.LimitListener(ln, connectionsMax), headerTimeout)
 	if secure != nil {
 		ln = tls.NewListener(ln, secure) // last, for the server looks what it is given
 	}
@@ -264,7 +284,7 @@ func (c *Console) Serve(ctx context.Context, ln net.Listener, secure *tls.Config
 	protocols.SetHTTP1(true)
 	srv := &http.Server{
 		Handler: c, ReadHeaderTimeout: headerTimeout, ReadTimeout: answerTimeout, WriteTimeout: answerTimeout, IdleTimeout: answerTimeout,
-		MaxHeaderBytes: headerBytesMax, Protocols: &protocols, ErrorLog: slog.NewLogLogger(c.Log.Handler(), slog.LevelDebug),
+		MaxHeaderBytes: headerBytesMax, Protocols: &protocols, ConnContext: peer.WithConn, ErrorLog: slog.NewLogLogger(c.Log.Handler(), slog.LevelDebug),
 	}
 	defer context.AfterFunc(ctx, func() { srv.Close() })()
 	if err := srv.Serve(ln); !errors.Is(err, http.ErrServerClosed) {

@@ -90,16 +90,16 @@ var errSignIn = errors.New("sign in first")
 var errRight = errors.New("this key may not see the console: take the root key of gateway.toml, or a user of its account whom a policy allows " + viewConsole)
 
 // visitor returns whose session the request belongs to.
-func (c *Console) visitor(r *http.Request) (who string, err error) {
+func (c *Console) visitor(r *http.Request) (id *iam.Identity, who string, err error) {
 	cookie, err := r.Cookie(cookieName)
 	if err != nil {
-		return "", errSignIn
+		return nil, "", errSignIn
 	}
 	accessKey := c.sessions.find(cookie.Value, c.Clock())
 	if accessKey == "" {
-		return "", errSignIn
+		return nil, "", errSignIn
 	}
-	id, _, err := c.lookup(r.Context(), accessKey)
+	id, _, err = c.lookup(r.Context(), accessKey)
 	if err == nil && !c.mayView(id, r) {
 		err = errSignIn
 	}
@@ -107,12 +107,12 @@ func (c *Console) visitor(r *http.Request) (who string, err error) {
 		if errors.Is(err, errSignIn) {
 			c.sessions.end(cookie.Value)
 		}
-		return "", err
+		return nil, "", err
 	}
 	if id.Kind == iam.Root {
-		return "root key " + accessKey, nil
+		return id, "root key " + accessKey, nil
 	}
-	return id.Name, nil
+	return id, id.Name, nil
 }
 
 // lookup returns for whom a key acts, errSignIn if there is no such key.
@@ -130,15 +130,17 @@ func (c *Console) lookup(ctx context.Context, accessKey string) (*iam.Identity, 
 
 // mayView reports whether somebody may see the console.
 func (c *Console) mayView(id *iam.Identity, r *http.Request) bool {
-	if c.Operator == "" || id.Account.Canonical != c.Operator {
-		return false
-	}
+	return c.Operator != "" && id.Account.Canonical == c.Operator && c.decide(id, r, viewConsole, allBuckets) == policy.Allow
+}
+
+// decide evaluates the policies of a visitor.
+func (c *Console) decide(id *iam.Identity, r *http.Request, action, resource string) policy.Decision {
 	client, now := c.Proxies.Of(r), c.Clock().UTC()
 	about := map[string]string{
 		"aws:sourceip": client.IP(), "aws:securetransport": strconv.FormatBool(client.Secure), "aws:useragent": r.UserAgent(),
 		"aws:currenttime": now.Format(time.RFC3339), "aws:epochtime": strconv.FormatInt(now.Unix(), 10),
 	}
-	return policy.Allow == id.Judge(&policy.Request{Principal: id.Principal(), Action: viewConsole, Resource: "arn:aws:s3:::*",
+	return id.Judge(&policy.Request{Principal: id.Principal(), Action: action, Resource: resource,
 		Values: func(key string) []string {
 			if v := about[key]; v != "" {
 				return []string{v}

@@ -85,6 +85,17 @@ func knownAction(name string) bool {
 	return matchesAny(&p, judged) || matchesAny(&p, others)
 }
 
+// bucketAction reports whether a pattern matches one of our own actions on a bucket.
+func bucketAction(name string) bool {
+	p, _ := parsePattern(lower(name), true, nil)
+	for action := range judged {
+		if p.match(action, nil) && action != "ashlar:tracerequests" && action != "ashlar:viewconsole" {
+			return true
+		}
+	}
+	return false
+}
+
 func matchesAny(p *pattern, names map[string]bool) bool {
 	for name := range names {
 		if p.match(name, nil) {

@@ -396,7 +396,7 @@ func (b *builder) actions(v any) (out []pattern, unknown string, err error) {
 		}
 		switch b.kind {
 		case Bucket:
-			valid = valid && (service == "s3" || name == "*")
+			valid = valid && (service == "s3" || name == "*" || service == "ashlar" && bucketAction(name))
 		case Trust:
 			valid = valid && (service == "sts" || name == "*")
 		}

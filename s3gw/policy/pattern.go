@@ -123,6 +123,24 @@ func (p *pattern) match(text string, r *Request) bool {
 	return ok && glob(symbols, []rune(text))
 }
 
+// matchBelow reports whether some, and whether all, texts that begin with prefix match.
+func (p *pattern) matchBelow(prefix string, r *Request) (some, all bool) {
+	symbols, ok := p.symbols(r)
+	if !ok {
+		return false, false
+	}
+	text := []rune(prefix)
+	for i, c := range text {
+		if i < len(symbols) && symbols[i] == manyChars {
+			break
+		}
+		if i == len(symbols) || symbols[i] != oneChar && symbols[i] != c {
+			return false, false
+		}
+	}
+	return true, len(symbols) > 0 && symbols[len(symbols)-1] == manyChars && glob(symbols, text)
+}
+
 // fixed reports whether a pattern names one text: no wildcard, no variable.
 func (p *pattern) fixed() bool { return p.isText }
 

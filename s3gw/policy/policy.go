@@ -19,6 +19,8 @@
 //	public.go     whether a bucket policy makes a bucket public
 package policy
 
+import "strings"
+
 // Decision is what one document says about one request. The greater wins.
 type Decision uint8
 
@@ -57,6 +59,9 @@ type Request struct {
 	// Values returns the values of a condition key, given in lower case; nil for a
 	// key that the request does not have. Nil means that there are none at all.
 	Values func(key string) []string
+	// Below asks about every object whose ARN begins with Resource, whatever its tags and its
+	// version: a statement that could deny one of them denies. Only Deny is meaningful then.
+	Below bool
 }
 
 func (r *Request) values(key string) []string {
@@ -110,11 +115,11 @@ func (s *statement) judge(r *Request) Decision {
 	if d == None || anyMatch(s.actions, lower(r.Action), r) == s.notActions {
 		return None
 	}
-	if s.resources != nil && anyMatch(s.resources, r.Resource, r) == s.notResources {
+	if s.resources != nil && !s.covers(r) {
 		return None
 	}
 	for i := range s.conditions {
-		if !s.conditions[i].holds(r) {
+		if c := &s.conditions[i]; !(r.Below && s.deny && variesByObject(c.key)) && !c.holds(r) {
 			return None
 		}
 	}
@@ -122,6 +127,24 @@ func (s *statement) judge(r *Request) Decision {
 		return Deny
 	}
 	return d
+}
+
+// covers reports whether the statement is about the resource of the request.
+func (s *statement) covers(r *Request) bool {
+	if !r.Below || !s.deny {
+		return anyMatch(s.resources, r.Resource, r) != s.notResources
+	}
+	for i := range s.resources {
+		some, all := s.resources[i].matchBelow(r.Resource, r)
+		if s.notResources && all || !s.notResources && some {
+			return !s.notResources
+		}
+	}
+	return s.notResources
+}
+
+func variesByObject(key string) bool {
+	return key == "s3:versionid" || strings.HasPrefix(key, "s3:existingobjecttag/")
 }
 
 func anyMatch(list []pattern, text string, r *Request) bool {

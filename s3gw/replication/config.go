@@ -165,6 +165,16 @@ func (r *Rule) SendsModifications() bool {
 
 func (r *Rule) filter() *Filter { return &Filter{Prefix: r.Prefix, And: r.Filter} }
 
+// KeyPrefix returns what all keys that the rule selects begin with.
+func (r *Rule) KeyPrefix() (prefix string) {
+	for f := r.filter(); f != nil; f = f.And {
+		if f.Prefix != nil && len(*f.Prefix) > len(prefix) {
+			prefix = *f.Prefix
+		}
+	}
+	return prefix
+}
+
 func (r *Rule) priority() int32 {
 	if r.Priority == nil {
 		return 0

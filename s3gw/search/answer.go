@@ -104,12 +104,18 @@ func merge(ctx context.Context, slots []*slot, limit uint64, out changes.Output)
 			told = time.Now()
 		case len(first.found) == 0:
 			err = first.advance(ctx)
-		case limit > 0 && sum.Matches == limit:
-			sum.Truncated = true
-			return sum, nil
 		default:
-			err = out.Line(&Line{Type: Object, Match: &first.found[0]})
+			match := &first.found[0]
 			first.found = first.found[1:]
+			var hidden bool
+			if hidden, err = first.req.hides(match.Key); hidden || err != nil {
+				continue
+			}
+			if limit > 0 && sum.Matches == limit {
+				sum.Truncated = true
+				return sum, nil
+			}
+			err = out.Line(&Line{Type: Object, Match: match})
 			sum.Matches++
 		}
 	}

@@ -28,6 +28,22 @@ type Request struct {
 	class            string
 	terms            []term
 	limit            uint64 // 0 is none
+	hide             func(key string, tags, metadata bool) (bool, error)
+}
+
+// Hide has a search that tests tags or metadata ask fn about each match, and says which of
+// the two it tests. An object for which fn is true counts as no match.
+func (r *Request) Hide(fn func(key string, tags, metadata bool) (bool, error)) { r.hide = fn }
+
+func (r *Request) hides(key string) (bool, error) {
+	if r.hide == nil || len(r.terms) == 0 {
+		return false, nil
+	}
+	var tags, metadata bool
+	for _, t := range r.terms {
+		tags, metadata = tags || t.kind == kindTag, metadata || t.kind == kindUser
+	}
+	return r.hide(key, tags, metadata)
 }
 
 // term is a condition on a tag or on an item of metadata.

@@ -47,10 +47,11 @@ func (v *Verifier) mismatch(r *http.Request, q s3.Query, c *claim) error {
 const redacted = "REDACTED"
 
 // isSecret reports whether a header, or a parameter in its place, must not be repeated in
-// an answer that people copy into reports.
+// an answer that people copy into reports. Browsers add cookies and passwords by themselves,
+// and a page must not learn them this way.
 func isSecret(name string) bool {
 	low := strings.ToLower(name)
-	return low == "x-amz-security-token" || strings.HasSuffix(low, "-customer-key")
+	return low == "x-amz-security-token" || low == "cookie" || strings.HasSuffix(low, "authorization") || strings.HasSuffix(low, "-customer-key")
 }
 
 // withSigned adds what should have been signed as text and, for what a text hides, as bytes.

@@ -118,6 +118,23 @@ type Auth struct {
 	// Time is when the request was signed, zero if that is not known: of what is presigned
 	// with version 2, and of forms that are signed with it.
 	Time time.Time
+
+	token string
+}
+
+// Refresh returns a with what its key stands for now, for a response that runs long. a is
+// from Verify or AnonymousAuth. Every error is an *s3.Error.
+func (v *Verifier) Refresh(ctx context.Context, a *Auth) (*Auth, error) {
+	fresh := *a
+	if a.AccessKey == "" {
+		return &fresh, nil
+	}
+	found, err := v.Credentials.Lookup(ctx, a.AccessKey, a.token)
+	if err != nil {
+		return nil, lookupError(err, a.AccessKey)
+	}
+	fresh.Account, fresh.Holder = found.Account, found.Holder
+	return &fresh, nil
 }
 
 // Verify decides who sent r, whose parsed query is q. Every error is an
@@ -223,7 +240,7 @@ func (v *Verifier) judge(r *http.Request, q s3.Query, c *claim, payload Payload,
 		return nil, v.mismatch(r, q, c)
 	}
 	a := &Auth{AccessKey: c.accessKey, Account: found.Account, Holder: found.Holder, Service: c.service, Presigned: c.presigned,
-		Version2: c.version2, Time: c.time, Payload: payload}
+		Version2: c.version2, Time: c.time, Payload: payload, token: token}
 	if a.Payload.Signed() {
 		a.Payload.key, a.Payload.stamp, a.Payload.scope, a.Payload.seed = key, c.stamp, c.scope(), c.signature
 	}

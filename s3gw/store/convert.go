@@ -137,7 +137,7 @@ func upload(bucket, key string, id row.VersionID, m *row.Upload) Upload {
 	return Upload{
 		Bucket: bucket, Key: key, ID: id.String(), Owner: m.Owner, Started: fromNS(m.StartedNs),
 		Attributes: attributes(m.Attributes), ChecksumAlgorithm: m.ChecksumAlgorithm, Composite: m.Composite,
-		Lock: lock(m.Lock, m.StartedNs), Encryption: encryption(m.Encryption), ACL: m.Acl,
+		Lock: lock(m.Lock, m.StartedNs), Encryption: encryption(m.Encryption), ACL: m.Acl, Initiator: m.Initiator,
 	}
 }
 

@@ -319,6 +319,8 @@ type Upload struct {
 	// set in listings.
 	Aborts    time.Time
 	AbortRule string
+	// Initiator is the account that began it, if that is not Owner.
+	Initiator string
 }
 
 // Part is one stored part of an upload.

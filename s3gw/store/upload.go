@@ -69,7 +69,7 @@ func (s *Store) createUpload(ctx context.Context, up *Upload) (string, error) {
 		Encryption: enc, Covers: covers,
 		Format: row.Format, StartedNs: now.UnixNano(), Owner: up.Owner,
 		Attributes: rowAttributes(&up.Attributes), ChecksumAlgorithm: up.ChecksumAlgorithm, Composite: up.Composite,
-		Lock: rowLock(up.Lock), Acl: up.ACL,
+		Lock: rowLock(up.Lock), Acl: up.ACL, Initiator: up.Initiator,
 	}
 	for n := range attemptsMax {
 		txn := &meta.Txn{

@@ -63,6 +63,8 @@ type Event struct {
 	Bucket    string `json:"bucket,omitempty"`
 	// Key is cut where it is long, with … at its end.
 	Key string `json:"key,omitempty"`
+	// KeyWithheld says that the reader is denied the listing of the bucket, or may be.
+	KeyWithheld bool `json:"key_withheld,omitempty"`
 	// Status is that of HTTP, 0 if there was no answer. Code is S3's, empty if all is well.
 	Status int    `json:"status,omitempty"`
 	Code   string `json:"code,omitempty"`
@@ -150,6 +152,16 @@ func (e *Event) Named(name Names) *Event {
 		out.Steps = append(out.Steps, s)
 	}
 	return &out
+}
+
+// WithholdKey removes the key from what Named returned, and the reasons, which may quote it.
+func (e *Event) WithholdKey() {
+	e.Key, e.KeyWithheld = "", true
+	for i := range e.Steps {
+		if e.Steps[i].Reason != "" {
+			e.Steps[i].Reason = "withheld"
+		}
+	}
 }
 
 // CutKey returns a key as it is told.

@@ -42,6 +42,9 @@ func Render(w io.Writer, e *trace.Event, slow time.Duration) error {
 	if e.Key != "" {
 		what += "/" + shown(e.Key)
 	}
+	if e.KeyWithheld {
+		what += " (key withheld)"
+	}
 	if e.Code != "" {
 		what += " " + e.Code
 	}

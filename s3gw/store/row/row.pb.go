@@ -2616,6 +2616,7 @@ type Upload struct {
 	Encryption        *Encryption            `protobuf:"bytes,9,opt,name=encryption,proto3" json:"encryption,omitempty"`     // of its parts, and of the object that it will be
 	Acl               []byte                 `protobuf:"bytes,10,opt,name=acl,proto3" json:"acl,omitempty"`                  // of the object that it will be
 	Covers            []byte                 `protobuf:"bytes,11,opt,name=covers,proto3,oneof" json:"covers,omitempty"`      // the key's current version when it began, 16 bytes, or none; unset: not known
+	Initiator         string                 `protobuf:"bytes,12,opt,name=initiator,proto3" json:"initiator,omitempty"`      // the account that began it, if that is not the owner
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -2725,6 +2726,13 @@ func (x *Upload) GetCovers() []byte {
 		return x.Covers
 	}
 	return nil
+}
+
+func (x *Upload) GetInitiator() string {
+	if x != nil {
+		return x.Initiator
+	}
+	return ""
 }
 
 // Part is the value of a part row.
@@ -3570,7 +3578,7 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\ahold_ns\x18\t \x01(\x03R\x06holdNs\"Q\n" +
 	"\bManifest\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12-\n" +
-	"\aextents\x18\x02 \x01(\v2\x13.ashlar.row.ExtentsR\aextents\"\x89\x03\n" +
+	"\aextents\x18\x02 \x01(\v2\x13.ashlar.row.ExtentsR\aextents\"\xa7\x03\n" +
 	"\x06Upload\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x1d\n" +
 	"\n" +
@@ -3588,7 +3596,8 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"encryption\x12\x10\n" +
 	"\x03acl\x18\n" +
 	" \x01(\fR\x03acl\x12\x1b\n" +
-	"\x06covers\x18\v \x01(\fH\x00R\x06covers\x88\x01\x01B\t\n" +
+	"\x06covers\x18\v \x01(\fH\x00R\x06covers\x88\x01\x01\x12\x1c\n" +
+	"\tinitiator\x18\f \x01(\tR\tinitiatorB\t\n" +
 	"\a_covers\"\xf8\x01\n" +
 	"\x04Part\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x10\n" +
