@@ -95,6 +95,7 @@ type Host struct {
 	own      bool    // registry is ours to close
 	machine  Machine // zero on a real one
 	id       ashlar.HostID
+	boot     ashlar.BootID
 	rows     meta.Store    // of all shards, wherever they are
 	referee  trash.Referee // nil: there is none
 	disks    *disks
@@ -283,8 +284,9 @@ func (h *Host) awaitMap(ctx context.Context, what string, ok func(*topology.Map)
 // join starts the heartbeats and waits for the host's id.
 func (h *Host) join(ctx, run context.Context, cluster ashlar.ClusterID) error {
 	learned := make(chan ashlar.HostID, 1)
+	h.boot = ashlar.BootID(ashlar.NewID())
 	self := placement.Self{
-		Cluster: cluster, Name: h.cfg.Name, Zone: h.cfg.Zone, Rack: h.cfg.Rack, Boot: ashlar.BootID(ashlar.NewID()),
+		Cluster: cluster, Name: h.cfg.Name, Zone: h.cfg.Zone, Rack: h.cfg.Rack, Boot: h.boot,
 		Addr: h.cfg.Listen, RPC: h.cfg.ListenRPC,
 		Learned: func(id ashlar.HostID, _ ashlar.ClusterID) { learned <- id },
 	}
@@ -353,9 +355,10 @@ func reportShards(r *placement.Report, shards *replica.Host) {
 	for _, c := range shards.Configs() {
 		r.Shards = append(r.Shards, placement.Shard{
 			Shard: c.Shard, Index: c.Index, Leader: c.Leader, Voters: c.Voters, Learners: c.Learners, Outgoing: c.Outgoing,
+			Lagging: c.Lagging, Started: c.Started,
 		})
 	}
-	r.Lost = shards.Lost()
+	r.Lost, r.Leaderless = shards.Lost(), shards.Leaderless()
 }
 
 // assemble puts the rooms together, from the disks upwards.
@@ -386,7 +389,7 @@ func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.
 	h.metaDir = metaDir(m)
 	h.shards, err = replica.Open(replica.Config{
 		Host: h.id, Dir: filepath.Join(h.cfg.Dir, h.metaDir), Transport: h.link, Map: m, Log: h.log,
-		CacheBytes: h.cfg.MetadataCache, Room: h.state.Room, FS: h.machine.FS, Values: run,
+		CacheBytes: h.cfg.MetadataCache, Room: h.state.Room, Boot: h.boot, Started: h.place.BeatNow, FS: h.machine.FS, Values: run,
 	})
 	if err != nil {
 		return err

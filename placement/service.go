@@ -347,12 +347,13 @@ func fromWire(req *wire.HeartbeatRequest) (state.Heartbeat, error) {
 		hb.Shards = append(hb.Shards, state.ShardReport{
 			Shard: ashlar.ShardID(r.GetShard()), Index: r.GetIndex(), Leader: ashlar.ReplicaID(r.GetLeader()),
 			Voters: replicaIDs(r.GetVoters()), Learners: replicaIDs(r.GetLearners()), Outgoing: replicaIDs(r.GetOutgoing()),
+			Lagging: replicaIDs(r.GetLagging()), Started: r.GetStarted(),
 		})
 	}
 	for _, id := range req.GetLaggingHosts() {
 		hb.Lagging = append(hb.Lagging, ashlar.HostID(id))
 	}
-	hb.Lost = replicaIDs(req.GetLostReplicas())
+	hb.Lost, hb.Leaderless = replicaIDs(req.GetLostReplicas()), replicaIDs(req.GetLeaderlessReplicas())
 	return hb, nil
 }
 

@@ -73,6 +73,7 @@ type Client struct {
 	service  health.Service            // without its certificates
 	heard    atomic.Int64              // when a heartbeat was last answered, Unix ns
 	skewed   atomic.Pointer[time.Time] // when a clock that is off was last logged
+	beatNow  chan struct{}
 
 	mu struct {
 		sync.Mutex
@@ -95,7 +96,7 @@ func New(cfg Config) (*Client, error) {
 	if len(cfg.Members) == 0 {
 		return nil, ashlar.E(op, "", ashlar.Invalid, fmt.Errorf("no members"))
 	}
-	c := &Client{log: cfg.Log, identity: cfg.Identity, service: cfg.Service}
+	c := &Client{log: cfg.Log, identity: cfg.Identity, service: cfg.Service, beatNow: make(chan struct{}, 1)}
 	if c.log == nil {
 		c.log = slog.New(slog.DiscardHandler)
 	}

@@ -76,6 +76,8 @@ type Report struct {
 	// data is gone or cannot be trusted.
 	Shards []Shard
 	Lost   []ashlar.ReplicaID
+	// Leaderless are its replicas that know of no leader.
+	Leaderless []ashlar.ReplicaID
 	// Moves says how the pieces stand that belong on other disks.
 	Moves health.Moves
 }
@@ -89,6 +91,10 @@ type Shard struct {
 	Voters []uint64
 	// Learners do not vote yet, Outgoing will cease to.
 	Learners, Outgoing []uint64
+	// Lagging replicas do not respond, or lack entries that are seconds old.
+	Lagging []uint64
+	// Started: the first replicas have all started, or had the time for it.
+	Started bool
 }
 
 // Heartbeat sends report() every so often until ctx ends, and then returns
@@ -108,9 +114,22 @@ func (c *Client) Heartbeat(ctx context.Context, self Self, every time.Duration, 
 			c.log.Debug("placement heartbeat failed", "err", err)
 			wait = min(every, b.pause)
 		}
-		sleep(ctx, max(wait, pauseMin)+ashlar.PollPause(ctx, every)-every)
+		select {
+		case <-time.After(max(wait, pauseMin) + ashlar.PollPause(ctx, every) - every):
+		case <-c.beatNow:
+			sleep(ctx, pauseMin) // what else happens at this moment shares the heartbeat
+		case <-ctx.Done():
+		}
 	}
 	return nil
+}
+
+// BeatNow has the next heartbeat sent early. It does not block.
+func (c *Client) BeatNow() {
+	select {
+	case c.beatNow <- struct{}{}:
+	default:
+	}
 }
 
 // beat is the state of a heartbeat loop; its goroutine owns it.
@@ -205,7 +224,7 @@ func (b *beat) request(r Report, full bool) *wire.HeartbeatRequest {
 	for _, sh := range r.Shards {
 		req.Shards = append(req.Shards, &wire.ShardReport{
 			Shard: uint32(sh.Shard), Index: sh.Index, Leader: uint64(sh.Leader),
-			Voters: sh.Voters, Learners: sh.Learners, Outgoing: sh.Outgoing,
+			Voters: sh.Voters, Learners: sh.Learners, Outgoing: sh.Outgoing, Lagging: sh.Lagging, Started: sh.Started,
 		})
 	}
 	for _, id := range r.Lagging {
@@ -213,6 +232,9 @@ func (b *beat) request(r Report, full bool) *wire.HeartbeatRequest {
 	}
 	for _, id := range r.Lost {
 		req.LostReplicas = append(req.LostReplicas, uint64(id))
+	}
+	for _, id := range r.Leaderless {
+		req.LeaderlessReplicas = append(req.LeaderlessReplicas, uint64(id))
 	}
 	var changed []*wire.DiskReport
 	for _, d := range r.Disks {

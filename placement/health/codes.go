@@ -16,6 +16,7 @@ import (
 const (
 	StripesUnreadable  = "STRIPES_UNREADABLE"
 	GroupsUnreadable   = "GROUPS_UNREADABLE"
+	ShardsLost         = "SHARDS_LOST"
 	ShardsUnavailable  = "SHARDS_UNAVAILABLE"
 	Forming            = "FORMING"
 	QuorumLost         = "QUORUM_LOST"
@@ -49,6 +50,8 @@ const (
 	DiskDraining       = "DISK_DRAINING"
 	DiskUnused         = "DISK_UNUSED"
 	ReplicasLost       = "REPLICAS_LOST"
+	ReplicasLagging    = "REPLICAS_LAGGING"
+	ReplicasTooFew     = "REPLICAS_TOO_FEW"
 	ReplicasNoHost     = "REPLICAS_NO_HOST"
 	ReplicasMoving     = "REPLICAS_MOVING"
 	VersionsMixed      = "VERSIONS_MIXED"
@@ -59,6 +62,7 @@ func Names() []string {
 	return []string{
 		StripesUnreadable,
 		GroupsUnreadable,
+		ShardsLost,
 		ShardsUnavailable,
 		Forming,
 		QuorumLost,
@@ -92,6 +96,8 @@ func Names() []string {
 		DiskDraining,
 		DiskUnused,
 		ReplicasLost,
+		ReplicasLagging,
+		ReplicasTooFew,
 		ReplicasNoHost,
 		ReplicasMoving,
 		VersionsMixed,
@@ -163,8 +169,7 @@ func (r *raiser) service() {
 			"%s cannot be read: fewer than k of their disks answer.", plural(w.Unreadable, "group"))
 	}
 	if w.NoMajority > 0 {
-		r.add(ShardsUnavailable, "", "bring the hosts below back; no metadata was given up",
-			"%s without a majority: their keys are neither read nor written.", plural(w.NoMajority, "metadata shard"))
+		r.unavailableShards()
 	}
 	if !r.st.Formed && r.f.Heard {
 		r.add(Forming, "", "journalctl -u ashlar-daemon on the hosts that are missing",
@@ -241,31 +246,6 @@ func (r *raiser) lastOf(zone string) string {
 		}
 	}
 	return clock(last)
-}
-
-// replicas raises what the replicas of metadata shards suffer from.
-func (r *raiser) replicas() {
-	lost, moving := 0, 0
-	for i := range r.m.Shards {
-		sh := &r.m.Shards[i]
-		moving += one(sh.Changing())
-		for _, rep := range sh.Replicas {
-			lost += one(r.f.Replicas[rep.ID] == ReplicaLost)
-		}
-	}
-	if lost > 0 {
-		r.add(ReplicasLost, "", "ashlar shard list", "%s of metadata shards lost their data and stay silent; new ones take their place.",
-			plural(lost, "replica"))
-	}
-	if n := r.f.NoSeat; n > 0 {
-		r.add(ReplicasNoHost, "", "bring a host back or add one",
-			"%s a replica, and there is no host that could take it: each replica needs a host of its own.", misses(n, "metadata shard"))
-	}
-	if moving > 0 {
-		r.add(ReplicasMoving, "", "ashlar shard list", "%s being changed.", map[bool]string{
-			true: "The replicas of 1 metadata shard are", false: fmt.Sprintf("The replicas of %d metadata shards are", moving)}[moving == 1])
-		r.note()
-	}
 }
 
 // replicasOn says what becomes of the metadata replicas of a host that is out.

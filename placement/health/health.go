@@ -184,6 +184,8 @@ type Facts struct {
 	// replica for which there is no host.
 	Replicas map[ashlar.ReplicaID]ReplicaState
 	NoSeat   int
+	// Leaderless shards, ascending, have had no leader for longer than an election takes.
+	Leaderless []ashlar.ShardID
 	// Moves is what the leader saw of pieces on their way to other disks.
 	Moves MoveFacts
 	// Members are the placement members, Leader the name of theirs or empty.

@@ -3,6 +3,7 @@ package health
 import (
 	"fmt"
 	"io"
+	"slices"
 	"text/tabwriter"
 
 	"ashlar"
@@ -19,6 +20,7 @@ const (
 	ReplicaJoins  ReplicaState = "joins"  // new: it does not vote yet
 	ReplicaLeaves ReplicaState = "leaves" // replaced; it may vote until the change is done
 	ReplicaLost   ReplicaState = "lost"   // its data is gone; it stays silent
+	ReplicaLags   ReplicaState = "lags"   // it votes, but lacks recent writes or does not respond
 	ReplicaDown   ReplicaState = "down"   // its host is down or out
 )
 
@@ -58,9 +60,54 @@ func votersOf(f Facts, sh *topology.Shard) []topology.Replica {
 	return voters
 }
 
+// standing is how the voters of a shard are.
+type standing struct {
+	voters int
+	// current are those that are up and have the recent writes.
+	current    []topology.Replica
+	lost       int
+	leaderless bool
+}
+
+func standingOf(m *topology.Map, f Facts, i int) (s standing) {
+	_, s.leaderless = slices.BinarySearch(f.Leaderless, ashlar.ShardID(i))
+	for _, r := range votersOf(f, &m.Shards[i]) {
+		s.voters++
+		state := f.Replicas[r.ID]
+		s.lost += one(state == ReplicaLost)
+		if h := m.Host(r.Host); h != nil && h.State == topology.HostUp && state != ReplicaLost && state != ReplicaLags {
+			s.current = append(s.current, r)
+		}
+	}
+	return s
+}
+
+// spare is how many more replicas the shard can lose; it is negative if the shard is unavailable.
+func (s standing) spare() int {
+	if s.leaderless {
+		return -1
+	}
+	return len(s.current) - (s.voters/2 + 1)
+}
+
+// beyondRepair reports whether too few replicas have their data to elect a leader.
+func (s standing) beyondRepair() bool { return s.lost > 0 && s.voters-s.lost <= s.voters/2 }
+
+// replicasWanted is the number of replicas that the hosts allow a shard.
+func replicasWanted(m *topology.Map) int {
+	hosts := 0
+	for _, h := range m.Hosts {
+		hosts += one(h.State != topology.HostOut)
+	}
+	return min(hosts, topology.ShardReplicas)
+}
+
+// replicasOf is the number of replicas of a shard, without one that is still being added.
+func replicasOf(sh *topology.Shard) int { return len(sh.Replicas) - one(sh.Joining != 0) }
+
 // Shards lists every shard of the map.
 func Shards(m *topology.Map, f Facts) []Shard {
-	all := make([]Shard, 0, len(m.Shards))
+	all, wanted := make([]Shard, 0, len(m.Shards)), replicasWanted(m)
 	for i := range m.Shards {
 		sh := &m.Shards[i]
 		line := Shard{Shard: ashlar.ShardID(i), State: "ok"}
@@ -80,17 +127,15 @@ func Shards(m *topology.Map, f Facts) []Shard {
 			}
 			line.Replicas = append(line.Replicas, Replica{ID: r.ID, Host: h.Name, Zone: h.Zone, Rack: h.Rack, State: state})
 		}
-		voters, live := votersOf(f, sh), 0
-		for _, r := range voters {
-			live += one(m.Host(r.Host).State == topology.HostUp && f.Replicas[r.ID] != ReplicaLost)
-		}
-		switch {
-		case live <= len(voters)/2:
+		switch s := standingOf(m, f, i); {
+		case s.spare() < 0:
 			line.State = "unavailable"
-		case live < len(voters):
+		case len(s.current) < s.voters:
 			line.State = "degraded"
 		case sh.Changing():
 			line.State = "changing"
+		case replicasOf(sh) < wanted:
+			line.State = "degraded"
 		}
 		all = append(all, line)
 	}

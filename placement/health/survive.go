@@ -15,7 +15,7 @@ type census struct {
 	// atRisk: a group lost a disk and can lose none more, or lost two and can
 	// lose at most one more.
 	atRisk bool
-	// unhealed: a piece is missing, and no disk is being given it.
+	// unhealed: a piece is missing, and no disk is being given it; or a shard has too few replicas.
 	unhealed bool
 	// byLosses counts the groups by how many more pieces they can lose.
 	byLosses map[int]int
@@ -33,8 +33,10 @@ func count(m *topology.Map, f Facts) census {
 		c.group(m, &m.Groups[i], codes)
 	}
 	c.puts(m, codes)
+	wanted := replicasWanted(m)
 	for i := range m.Shards {
-		c.shard(m, f, &m.Shards[i])
+		c.shard(m, standingOf(m, f, i))
+		c.unhealed = c.unhealed || replicasOf(&m.Shards[i]) < wanted
 	}
 	return c
 }
@@ -113,17 +115,13 @@ func (c *census) group(m *topology.Map, g *topology.Group, codes []ashlar.Code) 
 
 // shard judges one metadata shard: it lives while a majority of its replicas
 // does. Its rows are on the hosts, not on the claimed disks.
-func (c *census) shard(m *topology.Map, f Facts, sh *topology.Shard) {
-	voters := votersOf(f, sh)
-	on := spread{}
-	for i, r := range voters {
-		if h := m.Host(r.Host); h != nil && h.State == topology.HostUp && f.Replicas[r.ID] != ReplicaLost {
-			on.live++
-			on.hosts.add(h.ID, i)
-			on.zones.add(h.Zone, i)
-		}
+func (c *census) shard(m *topology.Map, sh standing) {
+	on := spread{live: len(sh.current)}
+	for i, r := range sh.current {
+		on.hosts.add(r.Host, i)
+		on.zones.add(m.Host(r.Host).Zone, i)
 	}
-	left := on.live - (len(voters)/2 + 1)
+	left := sh.spare()
 	s := on.survives(left)
 	if left >= 0 {
 		s.Disks = c.reads.Disks // no disk holds it
@@ -134,7 +132,7 @@ func (c *census) shard(m *topology.Map, f Facts, sh *topology.Shard) {
 	}
 	c.writes = c.writes.Worst(s)
 	c.worst.NoMajority += one(left < 0)
-	c.worst.ShardsEdge += one(left == 0 && on.live < len(voters))
+	c.worst.ShardsEdge += one(left == 0 && on.live < sh.voters)
 }
 
 // holds reports whether a disk can be read and has what it should have.

@@ -86,13 +86,15 @@ func (s *Machine) layShards(n int) error {
 			hosts = append(hosts, h)
 		}
 	}
-	rows, err := layout.Replicas(hosts, n, shardReplicas)
+	rows, err := layout.Replicas(hosts, n, max(1, min(len(hosts), topology.ShardReplicas)))
 	if err != nil {
 		return err
 	}
 	m := s.edit()
 	m.Shards = make([]topology.Shard, len(rows))
+	s.laid = s.ticked
 	for i, row := range rows {
+		m.Shards[i].Starting = true
 		for _, host := range row {
 			m.Shards[i].Replicas = append(m.Shards[i].Replicas, topology.Replica{ID: m.NextReplica, Host: host})
 			m.NextReplica++

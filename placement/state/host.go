@@ -41,6 +41,7 @@ func (s *Machine) Heartbeat(now time.Time, hb Heartbeat) (Answer, error) {
 	if h.Boot != hb.Boot {
 		s.stirred = s.nextEpoch()
 		s.remember(h.ID)
+		s.rememberShards(h.ID)
 	}
 	set(s, func(m *topology.Map) *ashlar.BootID { return &m.Hosts[i].Boot }, hb.Boot)
 

@@ -20,6 +20,8 @@ import (
 // up, and swaps the two in one joint change. The leader reports the committed
 // configuration with its host's heartbeats; when that is the list of the map,
 // nothing more and nothing less, the change is done and nobody leaves any more.
+// A shard with fewer replicas than the hosts allow gets one more in the same way,
+// noted as joining.
 //
 // Why that is safe:
 //
@@ -47,6 +49,9 @@ const (
 	leavingMax = 8
 	// reportMax is the age up to which a leader's report counts.
 	reportMax = 5 * time.Second
+	// leaderlessAfter is how long a shard may be without such a report before it counts as
+	// unavailable: long enough for an election and a heartbeat.
+	leaderlessAfter = 10 * time.Second
 	// improveEvery is how often the balance is looked at.
 	improveEvery = 5 * time.Second
 )
@@ -60,18 +65,23 @@ type ShardReport struct {
 	Voters []ashlar.ReplicaID
 	// Learners do not vote yet, Outgoing will cease to.
 	Learners, Outgoing []ashlar.ReplicaID
+	// Lagging replicas do not respond, or lack entries that are seconds old.
+	Lagging []ashlar.ReplicaID
+	// Started: the first replicas have all started, or had the time for it.
+	Started bool
 }
 
 // shardHeard is the newest report of a shard.
 type shardHeard struct {
 	ShardReport
 	host ashlar.HostID
+	boot ashlar.BootID
 	at   time.Time
 }
 
 // hearShards takes in what a host says of metadata.
 func (s *Machine) hearShards(now time.Time, host ashlar.HostID, mem *heard, hb Heartbeat) {
-	mem.lost = mem.lost[:0]
+	mem.lost, mem.leaderless = mem.lost[:0], hb.Leaderless
 	for _, id := range hb.Lost {
 		for i := range s.Map().Shards {
 			if slices.Contains(s.Map().Shards[i].All(), topology.Replica{ID: id, Host: host}) {
@@ -81,7 +91,10 @@ func (s *Machine) hearShards(now time.Time, host ashlar.HostID, mem *heard, hb H
 	}
 	for _, r := range hb.Shards {
 		if known := s.shards[r.Shard]; int(r.Shard) < len(s.Map().Shards) && r.Index >= known.Index {
-			s.shards[r.Shard] = shardHeard{ShardReport: r, host: host, at: now}
+			s.shards[r.Shard] = shardHeard{ShardReport: r, host: host, boot: hb.Boot, at: now}
+			if r.Started {
+				s.recordShard(int(r.Shard))
+			}
 		}
 	}
 }
@@ -91,7 +104,8 @@ func (s *Machine) tendShards(now time.Time) {
 	changing := 0
 	for i := range s.Map().Shards {
 		if s.Map().Shards[i].Changing() && s.settled(i) {
-			s.edit().Shards[i].Leaving = nil
+			sh := &s.edit().Shards[i]
+			sh.Leaving, sh.Joining = nil, 0
 		}
 		if s.Map().Shards[i].Changing() {
 			changing++
@@ -107,6 +121,9 @@ func (s *Machine) tendShards(now time.Time) {
 	}
 	for i := range s.Map().Shards {
 		changing += s.heal(now, i, changing < changesMax)
+	}
+	for i := 0; i < len(s.Map().Shards) && changing < changesMax; i++ {
+		changing += s.grow(now, i)
 	}
 	if changing == 0 && now.Sub(s.improved) >= improveEvery {
 		s.improved = now
@@ -129,10 +146,74 @@ func (s *Machine) settled(i int) bool {
 	return true
 }
 
-// led reports whether somebody led the shard lately.
+// led reports whether somebody led the shard lately, and may still.
 func (s *Machine) led(now time.Time, i int) bool {
 	r, ok := s.shards[ashlar.ShardID(i)]
-	return ok && now.Sub(r.at) <= reportMax && s.hostIs(r.host, topology.HostUp)
+	return ok && now.Sub(r.at) <= reportMax && s.hostIs(r.host, topology.HostUp) && s.Map().Host(r.host).Boot == r.boot &&
+		!s.lost(topology.Replica{ID: r.Leader, Host: r.host})
+}
+
+// leaderless reports whether the shard has been without a leader for too long. A leader that
+// is cut off from the quorum alone reports nothing either, so silence is not enough unless
+// every replica's host is heard.
+func (s *Machine) leaderless(now time.Time, i int) bool {
+	for _, t := range []time.Time{s.shards[ashlar.ShardID(i)].at, s.listening, s.laid} {
+		if now.Sub(t) <= leaderlessAfter {
+			return false
+		}
+	}
+	sh := &s.Map().Shards[i]
+	silent := sh.Existed()
+	for _, r := range sh.All() {
+		mem := s.heard[r.Host]
+		switch {
+		case mem == nil || !s.hostIs(r.Host, topology.HostUp):
+			silent = false
+		case slices.Contains(mem.leaderless, r.ID) && !s.pending(i, r.ID):
+			return true
+		}
+	}
+	return silent
+}
+
+// lags reports whether the shard's leader last said that the replica lags.
+func (s *Machine) lags(i int, id ashlar.ReplicaID) bool {
+	return slices.Contains(s.shards[ashlar.ShardID(i)].Lagging, id)
+}
+
+// sound reports whether the shard has a leader, no change under way, and every replica current.
+func (s *Machine) sound(now time.Time, i int) bool {
+	sh := &s.Map().Shards[i]
+	return s.led(now, i) && s.settled(i) && !sh.Changing() && !sh.Starting && !slices.ContainsFunc(sh.Replicas, func(r topology.Replica) bool {
+		return !s.hostIs(r.Host, topology.HostUp) || s.lost(r) || s.lags(i, r.ID)
+	})
+}
+
+// grow adds a replica to a shard that has too few, if a host can hold it. It returns how many
+// changes began.
+func (s *Machine) grow(now time.Time, i int) int {
+	sh := &s.Map().Shards[i]
+	if len(sh.Replicas) >= min(len(s.Map().Hosts), topology.ShardReplicas) || !s.sound(now, i) {
+		return 0
+	}
+	host, ok := s.bestHost(sh, len(sh.Replicas))
+	if !ok {
+		return 0
+	}
+	m := s.edit()
+	sh = &m.Shards[i]
+	sh.Replicas = append(sh.Replicas, topology.Replica{ID: m.NextReplica, Host: host})
+	sh.Joining, sh.Moved = m.NextReplica, s.nextEpoch()
+	m.NextReplica++
+	return 1
+}
+
+// withdraw takes a replica that was being added off the list again.
+func (s *Machine) withdraw(i, at int) {
+	sh := &s.edit().Shards[i]
+	sh.Leaving = append(sh.Leaving, sh.Replicas[at])
+	sh.Replicas = slices.Delete(sh.Replicas, at, at+1)
+	sh.Joining, sh.Moved = 0, s.nextEpoch()
 }
 
 func (s *Machine) hostIs(id ashlar.HostID, state topology.HostState) bool {
@@ -167,6 +248,8 @@ func (s *Machine) heal(now time.Time, i int, may bool) int {
 		}
 		if host, ok := s.seat(i, at); ok {
 			s.replace(i, at, host)
+		} else if sh.Replicas[at].ID == sh.Joining {
+			s.withdraw(i, at)
 		}
 		return 0
 	}
@@ -192,13 +275,23 @@ func (s *Machine) pending(i int, id ashlar.ReplicaID) bool {
 // if that is possible, when that happens before it votes; else it is the host that
 // spreads the shard best, and of these the one with the fewest replicas.
 func (s *Machine) seat(i, at int) (ashlar.HostID, bool) {
-	m := s.Map()
-	sh := &m.Shards[i]
+	sh := &s.Map().Shards[i]
 	old := sh.Replicas[at]
 	if s.lost(old) && !s.pending(i, old.ID) {
 		return old.Host, true
 	}
-	load := s.load()
+	if host, ok := s.bestHost(sh, at); ok {
+		return host, true
+	}
+	if s.lost(old) && len(sh.Leaving) < leavingMax {
+		return old.Host, true // there is no other host: once more where it was
+	}
+	return 0, false
+}
+
+// bestHost chooses among the hosts without a replica of the shard one for position at.
+func (s *Machine) bestHost(sh *topology.Shard, at int) (ashlar.HostID, bool) {
+	m, load := s.Map(), s.load()
 	var best *topology.Host
 	better := func(a, b *topology.Host) bool {
 		return cmp.Or(s.crowd(sh, at, a).compare(s.crowd(sh, at, b)), load[a.ID]-load[b.ID], int(a.ID)-int(b.ID)) < 0
@@ -209,13 +302,10 @@ func (s *Machine) seat(i, at int) (ashlar.HostID, bool) {
 			best = h
 		}
 	}
-	switch {
-	case best != nil:
-		return best.ID, true
-	case s.lost(old) && len(sh.Leaving) < leavingMax:
-		return old.Host, true // there is no other host: once more where it was
+	if best == nil {
+		return 0, false
 	}
-	return 0, false
+	return best.ID, true
 }
 
 func holds(sh *topology.Shard, host ashlar.HostID) bool {
@@ -260,6 +350,9 @@ func (s *Machine) replace(i, at int, host ashlar.HostID) ashlar.ReplicaID {
 	sh := &m.Shards[i]
 	id := m.NextReplica
 	m.NextReplica++
+	if sh.Joining == sh.Replicas[at].ID {
+		sh.Joining = id
+	}
 	sh.Leaving = append(sh.Leaving, sh.Replicas[at])
 	sh.Replicas[at] = topology.Replica{ID: id, Host: host}
 	sh.Moved = s.nextEpoch()
@@ -306,7 +399,7 @@ func (s *Machine) improve(now time.Time) {
 	}
 	load, firsts := s.load(), s.firsts()
 	for i := range m.Shards {
-		if !s.led(now, i) || !s.settled(i) || slices.ContainsFunc(m.Shards[i].Replicas, s.gone) {
+		if !s.led(now, i) || !s.settled(i) || slices.ContainsFunc(m.Shards[i].Replicas, s.gone) || len(s.shards[ashlar.ShardID(i)].Lagging) > 0 {
 			continue
 		}
 		if at, host := s.betterSeat(i, load); host != 0 {
@@ -391,6 +484,9 @@ func (s *Machine) Move(now time.Time, shard ashlar.ShardID, from, to string) (Mo
 		if k != at && (!s.hostIs(r.Host, topology.HostUp) || s.lost(r)) {
 			return bad(ashlar.Denied, "its replica on %s does not answer: it would hang on a new one", m.Host(r.Host).Name)
 		}
+		if k != at && s.lags(i, r.ID) {
+			return bad(ashlar.Denied, "its replica on %s lags: wait until it has caught up", m.Host(r.Host).Name)
+		}
 	}
 	for _, h := range m.Hosts {
 		if s.suspected(h) {
@@ -418,24 +514,31 @@ func (s *Machine) shardFacts(f *health.Facts) {
 	f.Replicas = map[ashlar.ReplicaID]health.ReplicaState{}
 	for i := range s.Map().Shards {
 		sh := &s.Map().Shards[i]
-		if r, ok := s.shards[ashlar.ShardID(i)]; ok && s.hostIs(r.host, topology.HostUp) {
-			f.Replicas[r.Leader] = health.ReplicaLeads
+		if s.led(s.ticked, i) {
+			f.Replicas[s.shards[ashlar.ShardID(i)].Leader] = health.ReplicaLeads
+		}
+		if s.leaderless(s.ticked, i) {
+			f.Leaderless = append(f.Leaderless, ashlar.ShardID(i))
 		}
 		for _, r := range sh.Leaving {
 			switch {
 			case !slices.Contains(s.shards[ashlar.ShardID(i)].Voters, r.ID):
 			case s.lost(r):
 				f.Replicas[r.ID] = health.ReplicaLost
+			case s.lags(i, r.ID):
+				f.Replicas[r.ID] = health.ReplicaLags
 			case f.Replicas[r.ID] == "":
 				f.Replicas[r.ID] = health.ReplicaVotes
 			}
 		}
 		for at, r := range sh.Replicas {
 			switch {
-			case s.lost(r):
+			case s.lost(r) && (r.ID != sh.Joining || !s.pending(i, r.ID)):
 				f.Replicas[r.ID] = health.ReplicaLost
-			case s.pending(i, r.ID):
+			case s.pending(i, r.ID) || r.ID == sh.Joining && !s.led(s.ticked, i):
 				f.Replicas[r.ID] = health.ReplicaJoins
+			case s.lags(i, r.ID):
+				f.Replicas[r.ID] = health.ReplicaLags
 			}
 			if !s.gone(r) || sh.Changing() && !s.pending(i, r.ID) {
 				continue

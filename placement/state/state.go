@@ -47,7 +47,8 @@
 // # Metadata shards
 //
 // The replicas of a shard follow the hosts: one whose host is out, or whose data
-// its host reports lost, is replaced by a new one with a new id. shards.go says
+// its host reports lost, is replaced by a new one with a new id, and a shard gets more
+// until it has three. shards.go says
 // how a change is ordered, when it is known to be done, and why it is safe.
 //
 // # Seats of groups
@@ -79,8 +80,6 @@ const (
 	// sleepMax is the pause between ticks after which the machine takes itself
 	// to have been asleep.
 	sleepMax = time.Second
-	// shardReplicas is the number of replicas of a shard where three hosts are.
-	shardReplicas = 3
 )
 
 // Config is what a new cluster is made with.
@@ -128,6 +127,8 @@ type Heartbeat struct {
 	// data is gone or cannot be trusted.
 	Shards []ShardReport
 	Lost   []ashlar.ReplicaID
+	// Leaderless are its replicas that know of no leader.
+	Leaderless []ashlar.ReplicaID
 	// Moves is nil from a host that knows of no seats that move.
 	Moves *health.Moves
 	// Service is what the host's daemon says of itself, zero if it is an older one.
@@ -181,6 +182,7 @@ type Machine struct {
 	forming  string // what is missing before the cluster can be formed
 	shards   map[ashlar.ShardID]shardHeard
 	improved time.Time // when improve last looked
+	laid     time.Time // when this machine created the shards
 	// least is the epoch that the next map has at least: after a restore, and when
 	// hosts have seen newer ones.
 	least ashlar.Epoch
@@ -208,6 +210,7 @@ type heard struct {
 	lagging      []ashlar.HostID
 	checked      ashlar.Epoch
 	lost         []ashlar.ReplicaID
+	leaderless   []ashlar.ReplicaID
 	moves        *health.Moves
 	service      health.Service
 	// comparedSet indexes the comparisons of the report comparedOf.

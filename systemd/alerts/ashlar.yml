@@ -110,7 +110,7 @@ groups:
           description: Order disks, or delete.
           runbook_url: docs/status.md#ashlarnearfull
       - alert: AshlarRepairStalled
-        expr: max without (instance) (ashlar_health{code=~"MOVES_STALLED|GROUPS_NO_DISK|LAYOUT_BROKEN|REPLICAS_NO_HOST",severity="warning"}) > 0
+        expr: max without (instance) (ashlar_health{code=~"MOVES_STALLED|GROUPS_NO_DISK|LAYOUT_BROKEN|REPLICAS_NO_HOST|REPLICAS_TOO_FEW",severity="warning"}) > 0
         for: 30m
         labels: {severity: ticket}
         annotations:

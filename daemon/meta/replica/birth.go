@@ -55,6 +55,7 @@ func (c *core) follow(m *topology.Map) {
 			clear(rc.birth) // what was answered was about another list
 		}
 		rc.voters, rc.leaving, rc.moved = slices.Clone(voters), slices.Clone(sh.Leaving), sh.Moved
+		rc.changing = sh.Changing()
 		for _, v := range sh.All() {
 			rc.peers[v.ID] = v.Host
 		}
@@ -124,7 +125,7 @@ func (c *core) awaitBirth(r *replica) {
 			r.log.Warn("a replica waits until others of its shard have confirmed that its data is the newest",
 				"code", "meta-replica-waits", "answers", len(rc.birth), "replicas", len(rc.voters))
 		} else if r.lost.Load() {
-			r.log.Error("this replica took part before and its data is gone: it must not vote again; give the shard a new replica",
+			r.log.Error("this replica's data is gone, and it must not vote again; if the state directory is only not mounted, mount it and restart the daemon",
 				"code", "meta-replica-lost")
 		} else {
 			r.log.Warn("a new replica waits until every other one of its shard has answered",
@@ -166,7 +167,14 @@ func (c *core) tryBirth(r *replica) {
 		r.lost.Store(true)
 		return
 	}
-	voters, verdict := judgeBirth(r.id, birthList{idsOf(rc.voters), idsOf(rc.leaving), rc.moved > 0}, rc.birth)
+	if !c.current() {
+		return
+	}
+	list := birthList{idsOf(rc.voters), idsOf(rc.leaving), rc.moved > 0}
+	voters, verdict := judgeBirth(r.id, list, rc.birth)
+	if list.moved && (len(voters) > 0 || list.allEmpty(r.id, rc.birth)) {
+		verdict = birthLost
+	}
 	r.lost.Store(verdict == birthLost)
 	if verdict != birthNow {
 		return
@@ -177,6 +185,16 @@ func (c *core) tryBirth(r *replica) {
 	}
 	r.log.Info("replica started for the first time", "code", "meta-replica-born", "voters", len(voters))
 	c.mark(r)
+}
+
+// current reports whether the map was written after this run of the host began. An older
+// one may not know that a shard has existed.
+func (c *core) current() bool {
+	if c.h.cfg.Boot == (ashlar.BootID{}) {
+		return true
+	}
+	self := c.tm.Host(c.h.cfg.Host)
+	return self != nil && self.Boot == c.h.cfg.Boot
 }
 
 type birthVerdict uint8
@@ -190,8 +208,15 @@ const (
 // birthList is what the map says of the shard of a replica that is to be born.
 type birthList struct {
 	all, leaving []ashlar.ReplicaID
-	// moved: the list was changed since the shard was made.
+	// moved: the shard has existed.
 	moved bool
+}
+
+// allEmpty reports whether every other replica has said that it has no state.
+func (l birthList) allEmpty(self ashlar.ReplicaID, answers map[ashlar.ReplicaID]*wire.Birth) bool {
+	return !slices.ContainsFunc(slices.Concat(l.all, l.leaving), func(id ashlar.ReplicaID) bool {
+		return id != self && (answers[id] == nil || answers[id].Born)
+	})
 }
 
 // judgeBirth is the rule. Answers are those to our questions since the map

@@ -39,6 +39,9 @@ type cluster struct {
 	overGRPC bool
 	logKeep  uint64
 	room     func() error
+	boot     ashlar.BootID
+	// sendChunk, if set, is called in the place of send for each chunk of a snapshot.
+	sendChunk func(chunk *wire.SnapshotChunk, send func() error) error
 	// cacheBytes is small, for tests open many hosts.
 	cacheBytes int64
 	root       string
@@ -287,7 +290,10 @@ func (c *cluster) start(id ashlar.HostID) {
 		cfg.fs, cfg.Dir = n.fs, "/db"
 	}
 	n.link = NewLink(c.dialFrom(id), cfg.Log)
-	cfg.Transport = n.link
+	cfg.Transport, cfg.Boot = n.link, c.boot
+	if c.sendChunk != nil {
+		cfg.Transport = chunkLink{n.link, c}
+	}
 	h, err := Open(cfg)
 	if err != nil {
 		c.t.Fatalf("host %d: %v", id, err)
@@ -298,6 +304,16 @@ func (c *cluster) start(id ashlar.HostID) {
 	if c.overGRPC {
 		c.serve(n, h)
 	}
+}
+
+// chunkLink gives the chunks of snapshots to the cluster's sendChunk.
+type chunkLink struct {
+	*Link
+	c *cluster
+}
+
+func (l chunkLink) SendSnapshot(ctx context.Context, to ashlar.HostID, chunk *wire.SnapshotChunk) error {
+	return l.c.sendChunk(chunk, func() error { return l.Link.SendSnapshot(ctx, to, chunk) })
 }
 
 // kill drops everything that the host has in memory. On a real directory

@@ -112,6 +112,7 @@ func (c *core) guard(r *replica, do func()) {
 			r.leading.Store(false)
 			r.lead.Store(0)
 			r.core.node = nil
+			r.forgetFollowers()
 			r.log.Error("raft met something impossible; the replica is stopped", "code", "meta-replica-failed", "cause", fmt.Sprint(p))
 			c.failCalls(r)
 			c.failFollow(r, &wire.NoReplica{Shard: r.shard})
@@ -363,6 +364,7 @@ func (c *core) noteRole(r *replica) {
 	if was && (!leading || st.GetTerm() != rc.term) {
 		r.leading.Store(false)
 		r.lead.Store(uint32(rc.peers[ashlar.ReplicaID(st.Lead)]))
+		r.forgetFollowers()
 		c.failCalls(r)
 	}
 	if st.Lead != rc.lead || st.GetTerm() != rc.term {
@@ -474,13 +476,13 @@ func (c *core) finishReads(r *replica) {
 	}
 }
 
-// compact cuts the log when it has grown to twice what is kept. It waits for
-// snapshots that are being sent: who receives one needs what follows it.
+// compact cuts the log when it has grown to twice what is kept. It leaves what
+// the receiver of a snapshot has yet to replay.
 func (c *core) compact(r *replica) {
 	rc := &r.core
 	s := rc.store
 	count := s.last - s.truncIndex
-	if rc.snapsSending > 0 || count < 2*c.h.cfg.logKeep && s.bytes < 2*logKeepBytes {
+	if count < 2*c.h.cfg.logKeep && s.bytes < 2*logKeepBytes {
 		return
 	}
 	keep := min(c.h.cfg.logKeep, logKeepBytes/max(1, s.bytes/count))
@@ -488,6 +490,11 @@ func (c *core) compact(r *replica) {
 		return
 	}
 	index := s.applied - keep
+	if from, held := rc.heldFrom(); held && from < index {
+		if index = from; index < s.truncIndex+keep {
+			return // many short cuts are expensive for Pebble
+		}
+	}
 	term, err := s.Term(index)
 	if err != nil {
 		panic(err)

@@ -70,14 +70,16 @@
 //     nobody and waits for the leader's snapshot. While the list is changing it need
 //     not hear of each, only of a majority of the voters that it is to join: the
 //     change that would have let it vote was noted by a majority of them;
-//   - nobody is born, all name the same replicas, and the list never changed: they
-//     are born with those.
+//   - nobody is born, and all name the same replicas: they are born with those.
 //
 // The price is that a shard starts for the first time only when all its
-// replicas are up (a restart needs a majority only). What the rule cannot see
-// is the loss of every replica that heard the asker: then more was lost than
-// the code tolerates, and only a note in the map could tell. A shard with one
-// replica has nobody to ask and is born at once.
+// replicas are up (a restart needs a majority only).
+//
+// The others cannot tell when all that heard the asker were lost too. So the map
+// remembers that a shard has existed, and the shard accepts no write before it does.
+// From then on no replica is born as a first voter: it is lost. So is one that finds
+// all others empty. That is not written down: a directory that was only not mounted
+// serves again at the next start.
 //
 // # Coming back
 //
@@ -107,6 +109,13 @@
 // timeout, which turns its callers away as Unavailable. The first replica of
 // the map's list is preferred: it offers itself early, and other leaders hand
 // over to it once it keeps up. A clean stop hands leadership over first.
+//
+// # Catching up
+//
+// From the start of a snapshot the leader keeps the log behind it, until the receiver has
+// replayed that too. So one snapshot is enough for a shard of any size. A transfer has no
+// deadline as a whole; it is abandoned after two minutes without progress. A replica that
+// is catching up, or is five seconds behind, is reported as lagging (followers.go).
 //
 // # Bounds
 //

@@ -56,6 +56,12 @@ type Config struct {
 	Transport Transport
 	// Map names the shards; nil if none is known yet.
 	Map *topology.Map
+	// Boot names this run of the host. If it is set, a replica without state starts only
+	// from a map that names it.
+	Boot ashlar.BootID
+	// Started, if set, is called when Configs has a new shard to report whose writes wait
+	// for that report. It must not block.
+	Started func()
 	// Log takes events with a code; nil drops them.
 	Log *slog.Logger
 	// Tick is the unit of the raft clock: a leader beats every 2, an election
@@ -282,6 +288,7 @@ func (h *Host) Update(m *topology.Map) {
 				h.log.Error("the map names a replica of another shard", "code", "meta-map", "replica", peer.ID, "shard", shard, "is", r.shard)
 				continue
 			}
+			r.starting.Store(m.Shards[s].Starting)
 			shards[shard] = r
 		}
 	}
@@ -300,6 +307,9 @@ func (h *Host) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) 
 	ctx, cancel := bounded(ctx)
 	defer cancel()
 	r, err := h.leader(ctx, op, shard)
+	if err == nil && r.starting.Load() {
+		err = ashlar.E(op, r.String(), ashlar.Unavailable, errStarting)
+	}
 	if err == nil && h.cfg.Room != nil && len(txn.Deletes) == 0 {
 		err = h.cfg.Room()
 	}
@@ -382,7 +392,10 @@ func (h *Host) usable(ctx context.Context, op string) error {
 	return nil
 }
 
-var errStopped = errors.New("the host has stopped")
+var (
+	errStopped  = errors.New("the host has stopped")
+	errStarting = errors.New("the shard is new, and the placement quorum has not recorded it yet")
+)
 
 // wait returns what arrives on ch, or why nothing will.
 func (h *Host) wait(ctx context.Context, op string, r *replica, ch <-chan error) error {

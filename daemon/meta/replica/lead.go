@@ -24,6 +24,8 @@ const (
 	preferTicks = 27
 	// reconfTicks is how often a leader compares its voters with the map.
 	reconfTicks = 10
+	// changingTicks replaces it while the map waits for a change.
+	changingTicks = 3
 	// handOverMax bounds handing over on a clean stop, handOverPoll its polling.
 	handOverMax  = 3 * time.Second
 	handOverPoll = 10 * time.Millisecond
@@ -51,10 +53,14 @@ func (c *core) tick(r *replica) {
 		}
 	case r.leading.Load():
 		rc.leadTicks++
-		if !preferred && rc.leadTicks%preferTicks == 0 {
+		if rc.leadTicks%watchTicks == 0 || r.starting.Load() {
+			c.watchFollowers(r)
+		}
+		// Another leader would have to send the snapshot again.
+		if _, held := rc.heldFrom(); !preferred && !held && rc.leadTicks%preferTicks == 0 {
 			c.prefer(r)
 		}
-		if rc.leadTicks%reconfTicks == 0 {
+		if rc.leadTicks%reconfTicks == 0 || rc.changing && rc.leadTicks%changingTicks == 0 {
 			c.reconfigure(r)
 		}
 	}
@@ -179,7 +185,7 @@ func (c *core) reconfigure(r *replica) {
 	rc.node.WithProgress(func(id uint64, typ raft.ProgressType, pr tracker.Progress) {
 		have[id] = true
 		if typ == raft.ProgressTypeLearner && want[id] {
-			if pr.State != tracker.StateReplicate || pr.Match+inflightMax < last {
+			if pr.State != tracker.StateReplicate || pr.Match+inflightMax < last && !rc.keepsUp(id) {
 				caughtUp = false
 			}
 			add(raftpb.ConfChangeAddNode, id)

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -19,6 +20,18 @@ func (h *Host) Led() []ashlar.ShardID {
 	}
 	slices.Sort(led)
 	return led
+}
+
+// Leaderless returns the replicas of this host that know of no leader.
+func (h *Host) Leaderless() []ashlar.ReplicaID {
+	var ids []ashlar.ReplicaID
+	for id, r := range *h.byID.Load() {
+		if r.lead.Load() == 0 {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
 }
 
 // confSeen is the newest committed configuration and the index of its entry.
@@ -81,6 +94,10 @@ type ShardConfig struct {
 	// Index orders the configurations of a shard, whoever tells them.
 	Index                      uint64
 	Voters, Learners, Outgoing []uint64
+	// Lagging replicas do not respond, or lack entries that are seconds old.
+	Lagging []uint64
+	// Started: the first replicas have all started, or had the time for it.
+	Started bool
 }
 
 // Configs returns the configurations of the shards that this host leads. A shard is
@@ -96,8 +113,9 @@ func (h *Host) Configs() []ShardConfig {
 		if seen.final() && !seen.learnt {
 			continue
 		}
+		others := cmp.Or(r.followed.Load(), &followed{})
 		all = append(all, ShardConfig{
-			Shard: shard, Leader: r.id, Index: max(seen.index, applied),
+			Shard: shard, Leader: r.id, Index: max(seen.index, applied), Lagging: others.lagging, Started: others.started,
 			Voters: seen.conf.GetVoters(), Learners: slices.Concat(seen.conf.GetLearners(), seen.conf.GetLearnersNext()),
 			Outgoing: seen.conf.GetVotersOutgoing(),
 		})

@@ -16,6 +16,10 @@ import (
 // those that are not yet applied.
 const cacheBytesMax = 512 * ashlar.KiB
 
+// unappliedBytesMax bounds those that are not: a replica that catches up receives entries
+// faster than it applies them.
+const unappliedBytesMax = 64 * ashlar.MiB
+
 // logStore is the raft.Storage of one replica: the part of its log that is
 // durable. The core goroutine owns it; the log writer writes the same rows, and
 // the core is told when they are durable.
@@ -264,10 +268,10 @@ func (s *logStore) appended(ents []*raftpb.Entry) {
 	s.last = ents[len(ents)-1].GetIndex()
 }
 
-// trimCache drops the oldest entries that are applied and beyond the bound.
+// trimCache drops the oldest entries that are beyond the bounds.
 func (s *logStore) trimCache() {
 	n := 0
-	for n < len(s.cache) && s.cacheBytes > cacheBytesMax && s.cache[n].GetIndex() <= s.applied {
+	for n < len(s.cache) && (s.cacheBytes > unappliedBytesMax || s.cacheBytes > cacheBytesMax && s.cache[n].GetIndex() <= s.applied) {
 		s.cacheBytes -= int(entryBytes(s.cache[n]))
 		n++
 	}

@@ -30,6 +30,10 @@ type replica struct {
 	failed  atomic.Bool   // raft met something impossible and stopped
 	retired atomic.Bool   // the map names it no more; see retire.go
 	conf    atomic.Pointer[confSeen]
+	// starting: the map does not say yet that the shard has existed, but will.
+	starting atomic.Bool
+	// followed is what a leader knows of the others; nil until it has looked.
+	followed atomic.Pointer[followed]
 	// newestAt is when the state held all that was committed, as Host.uptime; zero
 	// if that is not known.
 	newestAt atomic.Int64
@@ -66,6 +70,7 @@ type replicaCore struct {
 	// change of the configuration followed.
 	leaving          []topology.Replica
 	moved, confMoved ashlar.Epoch
+	changing         bool // the map waits for a change of the list
 
 	dirty bool
 	term  uint64 // as of the last look
@@ -90,8 +95,9 @@ type replicaCore struct {
 	// handedOver: we gave the leadership away because the host stops.
 	handedOver bool
 
-	staged       *staged // handed to raft, not yet taken
-	snapsSending int
+	staged *staged // handed to raft, not yet taken
+	// followers are the other replicas, for as long as this one leads.
+	followers map[uint64]*follower
 }
 
 // proposal is a transaction on its way into the log.

@@ -35,6 +35,7 @@ func (c *core) retire(m *topology.Map) {
 		r.leading.Store(false)
 		r.lead.Store(0)
 		r.core.node, r.core.returning = nil, false
+		r.forgetFollowers()
 		c.failCalls(r)
 		c.failFollow(r, &wire.NoReplica{Shard: r.shard})
 		c.applies = append(c.applies, applyTask{r: r, retire: true})

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -22,9 +23,8 @@ const (
 	snapshotSendsMax = 2
 	// snapshotChunkBytes is about the size of a chunk; one row may be larger.
 	snapshotChunkBytes = 1 * ashlar.MiB
-	// snapshotChunkTimeout bounds the sending of one chunk, snapshotTimeout of all.
+	// snapshotChunkTimeout bounds one try at sending a chunk.
 	snapshotChunkTimeout = 20 * time.Second
-	snapshotTimeout      = 30 * time.Minute
 )
 
 // staged is a snapshot whose rows are on disk under a generation of their own,
@@ -43,30 +43,49 @@ type receiver struct {
 // startSnapshot sends the state to a replica that needs what the log has no
 // more. Raft is told how it ended; a refusal makes it try again later.
 func (c *core) startSnapshot(r *replica, m *raftpb.Message) {
-	to := m.GetTo()
-	host := r.core.peers[ashlar.ReplicaID(to)]
-	select {
-	case c.h.snapshotSends <- struct{}{}:
-	default:
-		host = 0
-	}
-	if host == 0 {
+	rc, to := &r.core, m.GetTo()
+	host := rc.peers[ashlar.ReplicaID(to)]
+	// The receiver ignores a snapshot whose configuration does not name it yet.
+	if host == 0 || r.machine.applied.Load() < r.conf.Load().index || !c.h.takeSnapshotSend() {
 		// Not from within the handling of this very message.
 		c.h.events.put(0, event{kind: eventCall, call: func(c *core) { c.snapshotEnded(r, to, errors.New("busy")) }})
 		return
 	}
-	r.core.snapsSending++
+	ctx, cancel := context.WithCancel(c.h.ctx)
+	f := rc.follower(to)
+	f.release()
+	up := &catchUp{index: m.GetSnapshot().GetMetadata().GetIndex(), progressAt: rc.ticks, cancel: cancel}
+	f.catchUp = up
+	sent := func(bytes int) {
+		c.h.events.put(0, event{kind: eventCall, call: func(*core) { up.bytes, up.progressAt = up.bytes+uint64(bytes), rc.ticks }})
+	}
+	r.log.Info("sending a snapshot", "code", "meta-snapshot", "to", host)
 	c.h.done.Go(func() {
-		err := c.h.sendSnapshot(r, host, m)
+		defer cancel()
+		err := c.h.sendSnapshot(ctx, r, host, m, sent)
 		<-c.h.snapshotSends
 		if err != nil {
 			r.log.Warn("a snapshot did not arrive", "code", "meta-snapshot-failed", "to", host, "err", err)
 		}
 		c.h.events.put(0, event{kind: eventCall, call: func(c *core) {
-			r.core.snapsSending--
-			c.snapshotEnded(r, to, err)
+			up.cancel = nil
+			if f.catchUp == up && err != nil {
+				f.release()
+			}
+			if rc.followers[to] == f && (f.catchUp == nil || f.catchUp == up) { // else raft waits for another one
+				c.snapshotEnded(r, to, err)
+			}
 		}})
 	})
+}
+
+func (h *Host) takeSnapshotSend() bool {
+	select {
+	case h.snapshotSends <- struct{}{}:
+		return true
+	default:
+		return false
+	}
 }
 
 func (c *core) snapshotEnded(r *replica, to uint64, err error) {
@@ -82,10 +101,8 @@ func (c *core) snapshotEnded(r *replica, to uint64, err error) {
 }
 
 // sendSnapshot reads the state at one moment, which may be later than the one
-// that raft named, and sends it in chunks. It ends with the host or its deadline.
-func (h *Host) sendSnapshot(r *replica, host ashlar.HostID, m *raftpb.Message) error {
-	ctx, cancel := context.WithTimeout(h.ctx, snapshotTimeout)
-	defer cancel()
+// that raft named, and sends it in chunks. Sent is told of each that has arrived.
+func (h *Host) sendSnapshot(ctx context.Context, r *replica, host ashlar.HostID, m *raftpb.Message, sent func(bytes int)) error {
 	snap := h.db.NewSnapshot()
 	defer snap.Close()
 	raw, closer, err := snap.Get(replicaKey(kindApplied, r.id))
@@ -97,35 +114,45 @@ func (h *Host) sendSnapshot(r *replica, host ashlar.HostID, m *raftpb.Message) e
 	if err != nil {
 		return err
 	}
-	prefix := machinePrefix(r.id, state.generation)
-	it, err := snap.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: successor(prefix)})
-	if err != nil {
-		return err
-	}
-	defer it.Close()
+	next := machinePrefix(r.id, state.generation)
+	end := successor(next)
 	chunk := &wire.SnapshotChunk{Shard: r.shard, From: r.id, To: ashlar.ReplicaID(m.GetTo()), ID: rand.Uint64()}
-	for ok := it.First(); ok; ok = it.Next() {
-		value, err := it.ValueAndErr()
-		if err != nil {
+	for ; next != nil; chunk.Seq++ {
+		if chunk.Rows, next, err = readChunk(snap, next, end); err != nil {
 			return err
 		}
-		chunk.Rows = appendBytes(appendBytes(chunk.Rows, it.Key()[machineBytes:]), value)
-		if len(chunk.Rows) < snapshotChunkBytes {
-			continue
+		if next == nil {
+			if chunk.Last, err = lastMessage(m, &state); err != nil {
+				return err
+			}
 		}
 		if err := h.sendChunk(ctx, host, chunk); err != nil {
 			return err
 		}
-		chunk.Seq++
-		chunk.Rows = nil
+		sent(len(chunk.Rows))
 	}
-	if err := it.Error(); err != nil {
-		return err
+	return nil
+}
+
+// readChunk returns the rows of one chunk, and the key of the next or nil. An iterator that
+// lived as long as the transfer would keep every file that compactions replace meanwhile.
+func readChunk(snap *pebble.Snapshot, start, end []byte) (rows, next []byte, err error) {
+	it, err := snap.NewIter(&pebble.IterOptions{LowerBound: start, UpperBound: end})
+	if err != nil {
+		return nil, nil, err
 	}
-	if chunk.Last, err = lastMessage(m, &state); err != nil {
-		return err
+	defer it.Close()
+	for ok := it.First(); ok; ok = it.Next() {
+		if len(rows) >= snapshotChunkBytes {
+			return rows, bytes.Clone(it.Key()), nil
+		}
+		value, err := it.ValueAndErr()
+		if err != nil {
+			return nil, nil, err
+		}
+		rows = appendBytes(appendBytes(rows, it.Key()[machineBytes:]), value)
 	}
-	return h.sendChunk(ctx, host, chunk)
+	return rows, nil, it.Error()
 }
 
 // lastMessage is raft's message, made to fit the state that was really sent.
@@ -141,10 +168,22 @@ func lastMessage(m *raftpb.Message, state *appliedState) (*raftpb.Message, error
 	return last, nil
 }
 
+// sendChunk repeats a chunk that may not have arrived, until ctx ends: the transfer of a large
+// shard must outlive a short interruption. The first one has nothing to lose.
 func (h *Host) sendChunk(ctx context.Context, host ashlar.HostID, chunk *wire.SnapshotChunk) error {
-	ctx, cancel := context.WithTimeout(ctx, snapshotChunkTimeout)
-	defer cancel()
-	return h.cfg.Transport.SendSnapshot(ctx, host, chunk)
+	for {
+		try, cancel := context.WithTimeout(ctx, snapshotChunkTimeout)
+		err := h.cfg.Transport.SendSnapshot(try, host, chunk)
+		cancel()
+		if chunk.Seq == 0 || !ashlar.Is(err, ashlar.Unavailable) && !errors.Is(err, context.DeadlineExceeded) {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return err
+		case <-time.After(watchTicks * h.cfg.Tick):
+		}
+	}
 }
 
 // InstallSnapshot implements wire.Shards: it puts the rows aside on disk and,
@@ -167,10 +206,19 @@ func (h *Host) InstallSnapshot(ctx context.Context, chunk *wire.SnapshotChunk) e
 	if r.retired.Load() {
 		return &wire.NoReplica{Shard: chunk.Shard}
 	}
+	if rv := &r.recv; chunk.Seq > 0 {
+		switch {
+		case rv.id == chunk.ID && rv.nextSeq == chunk.Seq+1:
+			return nil // the response was lost
+		case !rv.open || rv.id != chunk.ID || rv.nextSeq != chunk.Seq:
+			return ashlar.E(op, r.String(), ashlar.Stale, fmt.Errorf("chunk %d of transfer %x is out of order", chunk.Seq, chunk.ID))
+		}
+	}
 	if err := h.stage(r, chunk); err != nil {
 		r.recv.open = false
 		return ashlar.E(op, r.String(), ashlar.KindOf(err), err)
 	}
+	r.recv.nextSeq++
 	if chunk.Last == nil {
 		return nil
 	}
@@ -204,8 +252,7 @@ func (h *Host) stage(r *replica, chunk *wire.SnapshotChunk) error {
 	rv := &r.recv
 	batch := h.db.NewBatch()
 	defer batch.Close()
-	switch {
-	case chunk.Seq == 0:
+	if chunk.Seq == 0 {
 		h.applyMu.Lock()
 		current := r.machine.state.generation
 		h.applyMu.Unlock()
@@ -218,10 +265,7 @@ func (h *Host) stage(r *replica, chunk *wire.SnapshotChunk) error {
 		}
 		rv.id, rv.nextSeq, rv.open = chunk.ID, 0, true
 		rv.generation = max(rv.generation, current) + 1
-	case !rv.open || rv.id != chunk.ID || rv.nextSeq != chunk.Seq:
-		return ashlar.E("meta", "", ashlar.Stale, fmt.Errorf("chunk %d of transfer %x is out of order", chunk.Seq, chunk.ID))
 	}
-	rv.nextSeq++
 	d := decoder{rest: chunk.Rows}
 	for len(d.rest) > 0 {
 		key, value := d.bytes(), d.bytes()

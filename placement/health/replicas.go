@@ -1,0 +1,95 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"ashlar/placement/topology"
+)
+
+// unavailableShards raises the shards that serve nothing, with the remedy that fits the cause.
+func (r *raiser) unavailableShards() {
+	var lost, leaderless, hosts []string
+	away, survivors := false, false
+	for i := range r.m.Shards {
+		switch s := standingOf(r.m, r.f, i); {
+		case s.spare() >= 0:
+		case s.beyondRepair():
+			lost, survivors = append(lost, fmt.Sprint(i)), survivors || s.lost < s.voters
+			for _, rep := range r.m.Shards[i].All() {
+				if r.f.Replicas[rep.ID] == ReplicaLost {
+					hosts = append(hosts, r.hostName(rep.Host))
+				}
+			}
+		case len(s.current) > s.voters/2:
+			leaderless = append(leaderless, fmt.Sprint(i))
+		default:
+			away = true
+		}
+	}
+	var next []string
+	if away {
+		next = append(next, "bring the hosts below back")
+	}
+	if len(leaderless) > 0 {
+		next = append(next, "check the network between the hosts of shard "+list(leaderless)+", which are up but have no leader")
+	}
+	if len(lost) == 0 {
+		next = append(next, "no metadata was given up")
+	} else {
+		next = append(next, "see "+ShardsLost)
+		slices.Sort(hosts)
+		left := "No replica has the rows."
+		if survivors {
+			left = "The replicas that are left may lack the last writes, and cannot replace the others; keep their state directories."
+		}
+		r.add(ShardsLost, "", "if the state directories still exist, mount them and restart the daemons; otherwise `ashlar backup restore`",
+			"%s (%s) lost the data of too many replicas, on %s. %s Requests for their keys get 503, and unreferenced data is not freed.",
+			plural(len(lost), "metadata shard"), list(lost), list(slices.Compact(hosts)), left)
+	}
+	r.add(ShardsUnavailable, "", strings.Join(next, "; "),
+		"%s without a majority: their keys are neither read nor written.", plural(r.st.Worst.NoMajority, "metadata shard"))
+}
+
+// replicas raises what the replicas of metadata shards suffer from.
+func (r *raiser) replicas() {
+	lost, moving, few, wanted := 0, 0, 0, replicasWanted(r.m)
+	var lagging []string // the host of each
+	for i := range r.m.Shards {
+		sh := &r.m.Shards[i]
+		if standingOf(r.m, r.f, i).beyondRepair() {
+			continue // nothing replaces or adds a replica of it
+		}
+		moving += one(sh.Changing())
+		few += one(replicasOf(sh) < wanted)
+		for _, rep := range sh.Replicas {
+			lost += one(r.f.Replicas[rep.ID] == ReplicaLost)
+			if h := r.m.Host(rep.Host); r.f.Replicas[rep.ID] == ReplicaLags && h != nil && h.State == topology.HostUp {
+				lagging = append(lagging, h.Name)
+			}
+		}
+	}
+	if lost > 0 {
+		r.add(ReplicasLost, "", "ashlar shard list", "%s of metadata shards lost their data and stay silent; new ones take their place.",
+			plural(lost, "replica"))
+	}
+	if n := len(lagging); n > 0 {
+		slices.Sort(lagging)
+		r.add(ReplicasLagging, "", "ashlar shard list; if it lasts, check the network and the state volume of these hosts",
+			"%s not caught up, on %s. A replica does not count until it has.", has(n, "metadata replica"), list(slices.Compact(lagging)))
+	}
+	if few > 0 {
+		r.add(ReplicasTooFew, "", "keep every host running until `ashlar shard list` shows the new replicas",
+			"%s fewer than the %d replicas that the hosts allow. Ashlar adds them automatically.", has(few, "metadata shard"), wanted)
+	}
+	if n := r.f.NoSeat; n > 0 {
+		r.add(ReplicasNoHost, "", "bring a host back or add one",
+			"%s a replica, and there is no host that could take it: each replica needs a host of its own.", misses(n, "metadata shard"))
+	}
+	if moving > 0 {
+		r.add(ReplicasMoving, "", "ashlar shard list", "%s being changed.", map[bool]string{
+			true: "The replicas of 1 metadata shard are", false: fmt.Sprintf("The replicas of %d metadata shards are", moving)}[moving == 1])
+		r.note()
+	}
+}

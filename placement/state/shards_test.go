@@ -1,0 +1,197 @@
+package state
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"ashlar"
+	"ashlar/placement/health"
+	"ashlar/placement/topology"
+)
+
+// shardRig is a cluster with one shard, whose leader the test plays.
+type shardRig struct {
+	t     *testing.T
+	s     *Machine
+	now   time.Time
+	hosts []Heartbeat // those that run
+	// report is sent by the first host, unless it is nil.
+	report *ShardReport
+}
+
+func newShardRig(t *testing.T, hosts int) *shardRig {
+	r := &shardRig{t: t, now: time.Unix(2e9, 0)}
+	code := ashlar.Code{K: 1}
+	r.s = New(Config{Cluster: ashlar.ClusterID{1}, Shards: 1, ExpectHosts: hosts, ExpectDisks: 1, Settings: topology.Settings{
+		Large: code, Small: code, DownAfter: 3 * time.Second, OutAfter: time.Minute,
+	}}, nil, r.now)
+	r.join("h1")
+	r.hosts[0].Disks = []Disk{{ID: diskID("d"), Name: "h1/d", Bytes: 1 << 30}}
+	for _, name := range []string{"h2", "h3"}[:hosts-1] {
+		r.join(name)
+	}
+	r.run(time.Second)
+	return r
+}
+
+func (r *shardRig) join(name string) {
+	r.hosts = append(r.hosts, Heartbeat{Name: name, Zone: "a", Boot: ashlar.BootID{1}, Full: true})
+}
+
+func (r *shardRig) run(d time.Duration) {
+	for end := r.now.Add(d); r.now.Before(end); {
+		r.now = r.now.Add(500 * time.Millisecond)
+		for i, hb := range r.hosts {
+			if i == 0 && r.report != nil {
+				hb.Shards = []ShardReport{*r.report}
+			}
+			if _, err := r.s.Heartbeat(r.now, hb); err != nil {
+				r.t.Fatal(err)
+			}
+		}
+		r.s.Tick(r.now)
+		if r.s.Pending() != nil {
+			r.s.Written()
+		}
+	}
+}
+
+func (r *shardRig) shard() *topology.Shard { return &r.s.Current().Shards[0] }
+
+func (r *shardRig) replicaOn(host ashlar.HostID) ashlar.ReplicaID {
+	return r.shard().Replicas[slices.IndexFunc(r.shard().Replicas, func(v topology.Replica) bool { return v.Host == host })].ID
+}
+
+// settle has the leader report the map's list as the voters.
+func (r *shardRig) settle() {
+	r.report = &ShardReport{Leader: r.replicaOn(1), Started: true}
+	for _, v := range r.shard().Replicas {
+		r.report.Voters = append(r.report.Voters, v.ID)
+	}
+	r.run(time.Second)
+}
+
+func (r *shardRig) want(verdict health.Verdict, state string, codes ...string) health.Status {
+	r.t.Helper()
+	st := health.Judge(r.s.Current(), r.s.Facts())
+	var got []string
+	for _, c := range st.Codes {
+		if strings.HasPrefix(c.Code, "SHARDS_") || strings.HasPrefix(c.Code, "REPLICAS_") {
+			got = append(got, c.Code)
+		}
+	}
+	if sh := health.Shards(r.s.Current(), r.s.Facts())[0]; st.Verdict != verdict || sh.State != state || !slices.Equal(got, codes) {
+		r.t.Fatalf("%s, %+v, %+v; want %s, %s, %v", st.Verdict, sh, st.Codes, verdict, state, codes)
+	}
+	return st
+}
+
+func TestShardIsRecordedWhenItHasStarted(t *testing.T) {
+	r := newShardRig(t, 3)
+	r.hosts[1].Boot[0]++
+	r.run(time.Second)
+	if sh := r.shard(); sh.Existed() || !sh.Starting {
+		t.Fatalf("before it had a leader: %+v", sh)
+	}
+	r.settle()
+	if sh := r.shard(); sh.Moved != 1 || sh.Starting {
+		t.Fatalf("after it had one: %+v", sh)
+	}
+}
+
+func TestShardOfAnOlderReleaseIsRecordedWithTheRestartOfItsHost(t *testing.T) {
+	r := newShardRig(t, 1)
+	older := r.s.Current().Clone()
+	older.Shards[0].Starting = false
+	r.s = New(r.s.cfg, older, r.now)
+	r.hosts[0].Boot[0]++
+	if _, err := r.s.Heartbeat(r.now, r.hosts[0]); err != nil {
+		t.Fatal(err)
+	}
+	if m := r.s.Pending(); m == nil || m.Hosts[0].Boot != r.hosts[0].Boot || !m.Shards[0].Existed() {
+		t.Fatalf("%+v", m)
+	}
+}
+
+func TestShardWithoutItsMajorityIsLost(t *testing.T) {
+	for wiped := 2; wiped <= 3; wiped++ {
+		r := newShardRig(t, 3)
+		r.settle()
+		before := r.shard().Replicas
+		r.report = nil
+		for i := range wiped {
+			r.hosts[i].Boot[0]++
+			r.hosts[i].Lost = []ashlar.ReplicaID{r.replicaOn(ashlar.HostID(i + 1))}
+		}
+		r.run(time.Second)
+		r.want(health.Unavailable, "unavailable", health.ShardsLost, health.ShardsUnavailable)
+		if !slices.Equal(r.shard().Replicas, before) {
+			t.Errorf("replicas were replaced on the last report of a dead leader: %+v", r.shard())
+		}
+	}
+}
+
+func TestReportOfALeaderExpires(t *testing.T) {
+	r := newShardRig(t, 3)
+	r.settle()
+	r.report = nil
+	r.run(reportMax + time.Second)
+	if sh := health.Shards(r.s.Current(), r.s.Facts())[0]; sh.Leader != "" {
+		t.Errorf("%+v", sh)
+	}
+	r.run(leaderlessAfter - reportMax)
+	r.want(health.Unavailable, "unavailable", health.ShardsUnavailable)
+	r.settle()
+	r.want(health.Healthy, "ok")
+
+	// A leader that only the quorum cannot hear still leads.
+	r.report, r.hosts = nil, r.hosts[:2]
+	r.run(2 * leaderlessAfter)
+	r.want(health.Degraded, "degraded")
+	r.hosts[0].Leaderless = []ashlar.ReplicaID{r.replicaOn(1)}
+	r.run(time.Second)
+	r.want(health.Unavailable, "unavailable", health.ShardsUnavailable)
+}
+
+func TestLaggingReplicaIsShownAndNotCounted(t *testing.T) {
+	r := newShardRig(t, 3)
+	r.settle()
+	r.report.Lagging = []ashlar.ReplicaID{r.replicaOn(3)}
+	r.run(time.Second)
+	if st := r.want(health.Degraded, "degraded", health.ReplicasLagging); st.Worst.ShardsEdge != 1 {
+		t.Errorf("%+v", st.Worst)
+	}
+}
+
+func TestReplicasRiseToThree(t *testing.T) {
+	r := newShardRig(t, 1)
+	r.settle()
+	r.want(health.Healthy, "ok")
+	r.join("h2")
+	r.join("h3")
+	r.join("h4")
+	r.run(time.Second)
+	for n := 2; n <= 3; n++ {
+		r.run(time.Minute) // one at a time
+		if sh := r.shard(); len(sh.Replicas) != n || sh.Joining != sh.Replicas[n-1].ID {
+			t.Fatalf("%+v, want %d replicas", sh, n)
+		}
+		r.want(health.Degraded, "changing", health.ReplicasTooFew, health.ReplicasMoving)
+		r.settle()
+	}
+	r.want(health.Healthy, "ok")
+}
+
+func TestReplicaWhoseHostNeverCameIsWithdrawn(t *testing.T) {
+	r := newShardRig(t, 1)
+	r.settle()
+	r.join("h2")
+	r.run(time.Second)
+	r.hosts = r.hosts[:1]
+	r.run(2 * time.Minute)
+	if sh := r.shard(); len(sh.All()) != 1 || sh.Changing() {
+		t.Fatalf("%+v", sh)
+	}
+}
