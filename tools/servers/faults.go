@@ -66,7 +66,7 @@ func (c *cluster) replace(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	page, err := commands(disksPage, "When a disk or host is lost")
+	page, err := commands(disksPage, "Replace a failed disk")
 	if err != nil {
 		return err
 	}

@@ -37,11 +37,11 @@ func TestPagesHaveWhatIsFollowed(t *testing.T) {
 		starts        []string // of the first and last line of each block
 	}{
 		{installPage, "Install the package", []string{"go run ./tools/package", "apt install ./dist/"}},
-		{installPage, "Start in this order", []string{"cp /usr/share/ashlar/examples/placement.toml", "systemctl start", "ashlar disk list", "ashlar disk claim"}},
+		{installPage, "Configure and start the services", []string{"cp /usr/share/ashlar/examples/placement.toml", "systemctl start", "ashlar disk list", "ashlar disk claim"}},
 		{installPage, "Upgrade", []string{"systemctl restart ashlar-daemon ", "systemctl restart ashlar-daemon "}},
 		{securityPage, "A new cluster", []string{"ashlar cluster init", "ashlar cluster init", "ashlar cluster token --role placement", "ashlar cluster token"}},
-		{configurationPage, "Files of secrets", []string{"install ", "openssl rand"}},
-		{disksPage, "When a disk or host is lost", []string{"ashlar disk replace b1/d02", "ashlar disk replace"}},
+		{configurationPage, "Secret files", []string{"install ", "openssl rand"}},
+		{disksPage, "Replace a failed disk", []string{"ashlar disk replace b1/d02", "ashlar disk replace"}},
 	} {
 		blocks, err := commands(c.page, c.heading)
 		if err != nil {

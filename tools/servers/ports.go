@@ -50,7 +50,7 @@ func (c *cluster) strangers() error {
 	})
 }
 
-var answering = regexp.MustCompile(`(?m)^\| ([0-9, ]+) \|.*\| answers[^|]*\|$`)
+var answering = regexp.MustCompile(`(?m)^\| ([0-9, ]+) \|.*\| responds[^|]*\|$`)
 
 // openPorts are those that answer strangers, by the table of the page.
 func openPorts(page string) (open []string) {

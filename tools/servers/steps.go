@@ -56,7 +56,7 @@ func (c *cluster) install() error {
 // configure does on one server what the pages say for a service: its file, its certificate,
 // the commands that are its own, and the start.
 func (c *cluster) configure(s *server, service, role string, own []string) error {
-	start, err := commands(installPage, "Start in this order")
+	start, err := commands(installPage, "Configure and start the services")
 	if err != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ func (c *cluster) placement() error {
 }
 
 func (c *cluster) hosts() error {
-	start, err := commands(installPage, "Start in this order")
+	start, err := commands(installPage, "Configure and start the services")
 	if err != nil {
 		return err
 	}
@@ -133,7 +133,7 @@ func (c *cluster) gateways() error {
 
 // secrets makes the secret of the first access key on one gateway and copies it to the others.
 func (c *cluster) secrets(s *server) error {
-	page, err := commands(configurationPage, "Files of secrets")
+	page, err := commands(configurationPage, "Secret files")
 	if err != nil {
 		return err
 	}
