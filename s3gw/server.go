@@ -30,6 +30,23 @@
 // website domain leaves after the limits: website.go answers it, as nobody's.
 //
 // Handlers receive a call, and a call is made behind the verifier only.
+//
+// The files of this folder, by job:
+//
+//	start-up       gateway.go (configuration, Main), check.go, serve.go, door.go (listeners),
+//	               certificate.go, console.go, workers.go, backend.go (what the store must do)
+//	request path   server.go, call.go, routes.go, body.go, refused.go, form.go, presigned.go,
+//	               rates.go, answers.go (other stores' responses), lines.go (streamed responses)
+//	authorization  authorize.go, access.go, conditions.go, grants.go, query.go (IAM and STS)
+//	objects        read.go, write.go, attributes.go, multipart.go, complete.go, tagging.go,
+//	               objectlock.go, encryption.go, sosapi.go
+//	listings       list.go, versions.go
+//	buckets        buckets.go, settings.go, lifecycle.go, cors.go, website.go, reads.go,
+//	               control.go (S3 Control), unconfigured.go
+//	events, logs   notification.go, logging.go, accesslog.go, delivery.go
+//	change feed    changes.go, search.go, inventory.go, inventorydelivery.go
+//	replication    replication.go, replicationstatus.go, replica.go (the receiving side)
+//	observability  metrics.go, tracing.go
 package s3gw
 
 import (

@@ -73,7 +73,8 @@ func TestPackages(t *testing.T) {
 
 	dpkg("-i", deb)
 	for _, path := range []string{"/usr/bin/ashlar", "/usr/lib/udev/rules.d/65-ashlar.rules", "/usr/share/ashlar/examples/daemon.toml",
-		"/usr/share/ashlar/alerts/ashlar.yml", "/usr/share/man/man8/ashlar-daemon.8.gz", "/usr/share/doc/ashlar/copyright"} {
+		"/usr/share/ashlar/alerts/ashlar.yml", "/usr/share/man/man8/ashlar-daemon.8.gz", "/usr/share/doc/ashlar/copyright",
+		"/usr/share/doc/ashlar/README.md", "/usr/share/doc/ashlar/docs/status.md", "/usr/share/doc/ashlar/docs/images/architecture.svg"} {
 		if !there(path) {
 			t.Errorf("%s is not installed", path)
 		}

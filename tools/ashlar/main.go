@@ -32,6 +32,7 @@ func root() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:           "ashlar",
 		Short:         "S3-compatible object storage that owns its disks and can be checked",
+		Version:       versionLine(),
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
@@ -39,6 +40,8 @@ func root() *cobra.Command {
 	cmd.AddCommand(daemonCommand(), placementCommand(), gatewayCommand(), devCommand(), statusCommand(),
 		diskCommand(), bucketCommand(), userCommand(), keyCommand(), policyCommand(), shardCommand(), backupCommand(), restoreCommand(), smartCommand(), gcCommand(), repairCommand(), durabilityCommand(), notifyCommand(), traceCommand(), inspectCommand(), bench.Command(), simCommand(), configCommand(), generateCommand(), versionCommand())
 	cmd.AddCommand(changesCommand(), replicationCommand(), findCommand(), undeleteCommand())
+	cmd.SetVersionTemplate("{{.Version}}\n")
+	groupByTask(cmd)
 	refuseUnknown(cmd)
 	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return withCode(exitUsage, err) })
 	return cmd

@@ -13,8 +13,9 @@ func roomCommand() *cobra.Command {
 		asJSON bool
 	)
 	cmd := &cobra.Command{
-		Use:   "room",
-		Short: "Show how full the cluster was, and when it will be full",
+		Use:     "capacity",
+		Aliases: []string{"room"},
+		Short:   "Show how full the cluster was, and when it will be full",
 		Long: `Show how full the cluster was, and when it will be full.
 
 The placement quorum keeps samples of the last year, the newest an hour apart. A few of them are

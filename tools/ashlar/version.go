@@ -18,12 +18,16 @@ func versionCommand() *cobra.Command {
 		Short: "Print the version",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			revision := metrics.Revision()
-			if revision != "" {
-				revision = " " + revision
-			}
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "ashlar %s%s %s %s/%s\n", version, revision, runtime.Version(), runtime.GOOS, runtime.GOARCH)
+			_, err := fmt.Fprintln(cmd.OutOrStdout(), versionLine())
 			return err
 		},
 	}
+}
+
+func versionLine() string {
+	revision := metrics.Revision()
+	if revision != "" {
+		revision = " " + revision
+	}
+	return fmt.Sprintf("ashlar %s%s %s %s/%s", version, revision, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }

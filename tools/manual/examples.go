@@ -21,7 +21,7 @@ func examples(text string, files map[string][]byte) {
 		fence := regexp.MustCompile("(?s)```toml\n(.*?)```")
 		e.read(fence.FindStringSubmatch(rest)[1])
 		fmt.Fprintf(&e.out, "# Example for /etc/ashlar/%s.toml. ashlar-config(5) has more, and\n"+
-			"# \"ashlar config check\" judges what you write. Lines that begin with #KEY are defaults.\n", service)
+			"# \"ashlar config check\" validates your changes. Lines that begin with #KEY are defaults.\n", service)
 		e.write(strings.Replace(rest, fence.FindString(rest), "", 1))
 		files["examples/"+service+".toml"] = []byte(e.out.String())
 	}

@@ -4,7 +4,7 @@
 //	man/ashlar-….1, .8          a page for each command, from the command table; section 8
 //	                            has the services, as their units say
 //	man/ashlar-config.5         docs/configuration.md; ashlar-SERVICE.toml.5 lead to it
-//	man/ashlar-health.7         docs/status.md
+//	man/ashlar-health.7         docs/troubleshooting.md
 //	examples/SERVICE.toml       commented configurations, from docs/configuration.md
 //	completions/{bash,zsh,fish}/…   the files under the names that the shells look for
 //
@@ -34,7 +34,7 @@ var services = []string{"ashlar-daemon", "ashlar-gateway", "ashlar-placement"}
 // pages are those that come from the manual.
 var pages = []struct{ source, name, section, about string }{
 	{"configuration.md", "ashlar-config", "5", "configuration files of Ashlar"},
-	{"status.md", "ashlar-health", "7", "verdicts and health codes of Ashlar, and what to do"},
+	{"troubleshooting.md", "ashlar-health", "7", "health codes of Ashlar, with causes and remedies"},
 }
 
 // Write writes everything below dir. docs is the folder of the manual.
@@ -118,7 +118,7 @@ func commands(c *cobra.Command, date time.Time, files map[string][]byte) error {
 func more(c *cobra.Command, name string) string {
 	var text strings.Builder
 	if section(name) == "8" {
-		fmt.Fprintf(&text, "\n\n# FILES\n/etc/ashlar/%s.toml\n: described in ashlar-config(5); `ashlar config check` judges it\n", c.Name())
+		fmt.Fprintf(&text, "\n\n# FILES\n/etc/ashlar/%s.toml\n: described in ashlar-config(5); `ashlar config check` validates it\n", c.Name())
 	}
 	if c.HasParent() {
 		return text.String()
@@ -142,8 +142,8 @@ var exits = []struct {
 	code  int
 	means string
 }{
-	{0, "success"}, {1, "failed"}, {2, "wrong use, or a wrong configuration"}, {3, "refused for safety"},
-	{4, "the plan is not of today's cluster"}, {5, "waited too long"}, {10, "the cluster is degraded (`status --check`)"},
+	{0, "success"}, {1, "failed"}, {2, "invalid usage or configuration"}, {3, "rejected for safety"},
+	{4, "the plan is outdated"}, {5, "timed out"}, {10, "the cluster is degraded (`status --check`)"},
 	{11, "data is at risk (`status --check`)"}, {130, "interrupted"},
 }
 

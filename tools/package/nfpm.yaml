@@ -38,6 +38,9 @@ contents:
   - {src: "${OUT}/man/*.7.gz", dst: /usr/share/man/man7/, file_info: {mode: 0644}}
   - {src: "${OUT}/man/*.8.gz", dst: /usr/share/man/man8/, file_info: {mode: 0644}}
   - {src: "${OUT}/examples/*.toml", dst: /usr/share/ashlar/examples/, file_info: {mode: 0644}}
+  - {src: "*.md", dst: /usr/share/doc/ashlar/, file_info: {mode: 0644}}
+  - {src: "docs/*.md", dst: /usr/share/doc/ashlar/docs/, file_info: {mode: 0644}}
+  - {src: "docs/images/*", dst: /usr/share/doc/ashlar/docs/images/, file_info: {mode: 0644}}
   - {src: LICENSE, dst: /usr/share/doc/ashlar/copyright, file_info: {mode: 0644}}
   - {src: "${OUT}/third-party.gz", dst: /usr/share/doc/ashlar/third-party.gz, file_info: {mode: 0644}}
   - {dst: /etc/ashlar, type: dir, file_info: {mode: 0755}}

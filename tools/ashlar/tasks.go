@@ -1,0 +1,33 @@
+package main
+
+import (
+	"slices"
+
+	"github.com/spf13/cobra"
+)
+
+// tasks are the headings under which `ashlar --help` lists the commands.
+var tasks = []struct {
+	title    string
+	commands []string
+}{
+	{"Try and install", []string{"dev", "config", "cluster"}},
+	{"Run a service", []string{"daemon", "gateway", "placement", "smart"}},
+	{"Check the cluster", []string{"status", "capacity", "events", "repair", "durability", "inspect", "trace", "gc"}},
+	{"Manage disks and hosts", []string{"disk", "host", "rack", "plan", "apply", "moves", "shard"}},
+	{"Manage buckets and objects", []string{"bucket", "changes", "find", "undelete", "replication", "notify"}},
+	{"Manage access", []string{"user", "key", "policy"}},
+	{"Back up and restore", []string{"backup", "restore"}},
+	{"Measure and simulate", []string{"bench", "sim"}},
+}
+
+func groupByTask(root *cobra.Command) {
+	for _, task := range tasks {
+		root.AddGroup(&cobra.Group{ID: task.title, Title: task.title + ":"})
+		for _, cmd := range root.Commands() {
+			if slices.Contains(task.commands, cmd.Name()) {
+				cmd.GroupID = task.title
+			}
+		}
+	}
+}
