@@ -31,7 +31,7 @@ import (
 func Command() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "bench",
-		Short: "Measure an S3 endpoint or a device, and compare measurements",
+		Short: "Benchmark an S3 endpoint or a device, and compare results",
 		Args:  cobra.NoArgs,
 		RunE:  func(c *cobra.Command, _ []string) error { return c.Help() },
 	}

@@ -15,15 +15,15 @@ func keysCommand() *cobra.Command {
 	o := keys.Options{Checkpoints: []int{100_000, 1_000_000, 10_000_000}}
 	c := &cobra.Command{
 		Use:   "keys DIR",
-		Short: "Fill one bucket with very many keys, and measure listings, a kill and a full count",
+		Short: "Fill one bucket with many objects, then measure listings and a restart",
 		Long: `Start a cluster of three hosts in DIR, fill one bucket with keys by PUTs of empty
 objects over HTTP, and at each checkpoint measure listings through the gateway:
-pages of 1,000 behind random keys, and delimiter listings. At the end every
+pages of 1,000 after random keys, and delimiter listings. At the end every
 process gets SIGKILL, the cluster is started again, and a full listing must find
 every key that was acknowledged.
 
 10,000,000 keys need about 10 GB in DIR and 20 to 40 minutes on two cores. A run
-that was interrupted goes on when it is started again. DIR is left as it is.`,
+that was interrupted resumes when it is started again. DIR is left as it is.`,
 		Args:          cobra.ExactArgs(1),
 		SilenceUsage:  true,
 		SilenceErrors: true,

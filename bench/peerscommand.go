@@ -24,9 +24,9 @@ func peersCommand() *cobra.Command {
 	var page, save, from string
 	c := &cobra.Command{
 		Use:   "peers SERVERS.toml",
-		Short: "Compare S3 servers that you have started, in turns, and draw a page",
-		Long: `Compare S3 servers that run already. In each round every server runs each row once,
-one right after the other, so that a busy quarter of an hour hits all of them. The first
+		Short: "Compare running S3 servers in alternating rounds, and write a report",
+		Long: `Compare S3 servers that are already running. In each round every server runs each row once,
+back to back, so that a temporary slowdown affects all of them. The first
 server of the file is compared with each other one.
 
 SERVERS.toml has a table for each server:
@@ -40,7 +40,7 @@ SERVERS.toml has a table for each server:
   pids = [4242]                           # whose CPU time counts, with their children
   # region = "us-east-1"
   # ca-file = "ca.pem"                    # or insecure = true
-  # bucket = "bench"                      # if these keys may not make buckets
+  # bucket = "bench"                      # if these keys may not create buckets
 
 What is stored is removed after each turn, also when the run is interrupted.`,
 		Example: `  ashlar bench peers servers.toml --save peers.json
@@ -74,12 +74,12 @@ What is stored is removed after each turn, also when the run is interrupted.`,
 	}
 	f := c.Flags()
 	f.StringSliceVar(&rows, "row", defaultRows, "put or get, size of the objects, clients; repeatable")
-	f.IntVar(&o.Rounds, "rounds", 6, "rounds; ratios are judged from four on, and an even number lets each server be first equally often")
+	f.IntVar(&o.Rounds, "rounds", 6, "number of rounds; ratios are rated from four on, and an even number lets each server start equally often")
 	f.DurationVar(&o.Duration, "duration", 10*time.Second, "length of each turn")
-	f.IntVar(&o.Count, "count", 0, "end a turn after this many operations, whatever the time")
+	f.IntVar(&o.Count, "count", 0, "end a turn after this many operations, regardless of time")
 	f.DurationVar(&o.Warmup, "warmup", 2*time.Second, "work before each turn, not measured")
 	f.IntVar(&o.Objects, "objects", 0, "objects that get rows read from (default as many as make 1 GiB, at most 2000)")
-	f.DurationVar(&o.Timeout, "timeout", 30*time.Second, "longest wait for the next bytes of a request")
+	f.DurationVar(&o.Timeout, "timeout", 30*time.Second, "maximum wait for the next bytes of a request")
 	f.StringVar(&page, "page", "peers.html", "write the page to this `FILE`; empty for none")
 	f.StringVar(&save, "save", "", "write the comparison as JSON to this `FILE`")
 	f.StringVar(&from, "from", "", "show the comparison that was saved in this `FILE` instead of measuring")

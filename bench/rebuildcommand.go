@@ -16,13 +16,13 @@ func rebuildCommand() *cobra.Command {
 	var size, fileSize, engine string
 	c := &cobra.Command{
 		Use:   "rebuild DEVICE|FILE",
-		Short: "Measure how fast a lost index is rebuilt from a device, beside the device's own sequential read",
+		Short: "Measure how fast a lost index is rebuilt, compared with the device's sequential read rate",
 		Long: `Fill the log on a device, then open it with its index, without it from the footers of
 its segments, and from its records alone, every byte of which is then read and
 verified. Each time the pieces must be the same; if not, the command fails.
 
-DEVICE must be blank: it is claimed, so whatever carries anything is refused and
-not written to. Its labels are wiped afterwards. FILE must not exist: it is made,
+DEVICE must be blank: it is claimed, so a device that holds anything is rejected and
+not written to. Its labels are wiped afterwards. FILE must not exist: it is created,
 written through once, and removed.`,
 		Args:          cobra.ExactArgs(1),
 		SilenceUsage:  true,
@@ -64,10 +64,10 @@ written through once, and removed.`,
 	}
 	f := c.Flags()
 	f.StringVar(&size, "size", "64KiB", "length of a piece")
-	f.IntVar(&o.Percent, "percent", 80, "how full the log is made")
+	f.IntVar(&o.Percent, "percent", 80, "how full the log is, in percent")
 	f.IntVar(&o.Writers, "writers", 0, "open segments (default one per core)")
 	f.StringVar(&engine, "engine", string(blockdev.EngineAuto), "auto, aio, pread or uring")
 	f.StringVar(&fileSize, "file-size", "1GiB", "size of the scratch file")
-	f.StringVar(&o.IndexDir, "index-dir", "", "`DIR` for the index (default that for temporary files)")
+	f.StringVar(&o.IndexDir, "index-dir", "", "`DIR` for the index (default the temporary directory)")
 	return c
 }

@@ -20,17 +20,17 @@ func segmentCommand() *cobra.Command {
 	var fileSize, engine string
 	c := &cobra.Command{
 		Use:   "segment DEVICE|FILE",
-		Short: "Measure appends and reads of the log on a blank device, beside the bare device",
+		Short: "Measure appends and reads of the log on a blank device, compared with the raw device",
 		Long: `Measure appends and reads of the log on a device, and in the same run what the
 bare device does, so that the ratio means something on a busy machine.
 
-An append stores a record under a new key, and the log is begun anew, unmeasured,
+An append stores a record under a new key, and the log is reset, unmeasured,
 when three quarters of it are full. A replacement stores one over an older one, of
 which there is a quarter of the log, and gives its space back. Both include the index,
-whose price grows with the records in it: a small device flatters it.
+whose cost grows with the records in it: a small device flatters it.
 
-DEVICE must be blank: it is claimed, so whatever carries anything is refused and
-not written to. Its labels are wiped afterwards. FILE must not exist: it is made,
+DEVICE must be blank: it is claimed, so a device that holds anything is rejected and
+not written to. Its labels are wiped afterwards. FILE must not exist: it is created,
 written through once, and removed.`,
 		Args:          cobra.ExactArgs(1),
 		SilenceUsage:  true,
@@ -86,6 +86,6 @@ written through once, and removed.`,
 	f.IntVar(&o.Writers, "writers", 0, "open segments (default one per core)")
 	f.StringVar(&engine, "engine", string(blockdev.EngineAuto), "auto, aio, pread or uring")
 	f.StringVar(&fileSize, "file-size", "4GiB", "size of the scratch file")
-	f.StringVar(&o.IndexDir, "index-dir", "", "`DIR` for the index (default that for temporary files)")
+	f.StringVar(&o.IndexDir, "index-dir", "", "`DIR` for the index (default the temporary directory)")
 	return c
 }

@@ -20,7 +20,7 @@ import (
 )
 
 func backupCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "backup", Short: "Save the metadata of the whole cluster as of one moment"}
+	cmd := &cobra.Command{Use: "backup", Short: "Back up the cluster's metadata"}
 	cmd.AddCommand(backupCreateCommand(), backupVerifyCommand())
 	return cmd
 }
@@ -58,12 +58,12 @@ func backupCreateCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "create FILE",
-		Short: "Write a backup of all metadata shards and of the map",
-		Long: `Write a backup of all metadata shards and of the map, as of one moment.
+		Short: "Write a backup of all metadata shards and the cluster map",
+		Long: `Write a point-in-time backup of all metadata shards and the cluster map.
 
-Writes to metadata wait for some milliseconds while the moment is taken. The bytes of
-objects are not in it: they stay on the disks. --trash-grace is what the daemons are
-configured with; it says until when every object of the backup is whole.`,
+Metadata writes pause for a few milliseconds. The backup does not contain object data, which
+stays on the disks. Set --trash-grace to the daemons' value: it determines until when every
+object in the backup is guaranteed intact.`,
 		Args: exactArgs(1, "the file to write; it must not exist"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			place, hosts, err := quorum.connect(cmd)
@@ -112,7 +112,7 @@ func backupVerifyCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "verify FILE",
-		Short: "Read a backup to its end and check every sum",
+		Short: "Read a backup and verify every checksum",
 		Args:  exactArgs(1, "a backup"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f, err := os.Open(args[0])
@@ -138,14 +138,13 @@ func restoreCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
-		Short: "Bring a backup back into an empty cluster over the same disks",
-		Long: `Bring a backup back into an empty cluster over the same disks.
+		Short: "Restore a metadata backup into an empty cluster with the same disks",
+		Long: `Restore a metadata backup into an empty cluster with the same disks.
 
-For when the metadata is lost: start a new placement quorum on empty directories, run
-this, and start the daemons on their disks while it waits. Hosts are known again by
-their names, disks by their labels. A quorum that knows a host already is refused with
-exit code 3. If it was broken off, run it again. Metadata directories of before are
-left alone, under their old names.`,
+Start a new placement quorum with empty directories, run this command, and start the daemons
+while it waits. Hosts are recognized by name and disks by label. A quorum that already has a
+host is rejected with exit code 3. If the restore is interrupted, run it again. Previous
+metadata directories are kept.`,
 		Args: exactArgs(1, "a backup"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			place, hosts, err := quorum.connect(cmd)

@@ -43,7 +43,7 @@ func (e *endpointFlags) client() (*s3.Client, error) {
 }
 
 func bucketCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "bucket", Short: "Settings of a bucket that S3 has no words for", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "bucket", Short: "Manage a bucket's quota, write acknowledgement and read consistency", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() }}
 	cmd.AddCommand(bucketSetCommand(), bucketQuotaCommand(), bucketAckCommand())
 	return cmd
@@ -58,16 +58,16 @@ func bucketQuotaCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "quota BUCKET",
-		Short: "Say what a bucket may hold, or see what it does",
+		Short: "Show or set a bucket's quota",
 		Example: `  ashlar bucket quota photos
   ashlar bucket quota photos --bytes 10TB --objects 1000000
   ashlar bucket quota photos --none`,
-		Long: `Say what a bucket may hold, or see what it does.
+		Long: `Show or set a bucket's quota.
 
-A quota is exact: what would pass it is refused with QuotaExceeded (403), from the
-moment on that this command returns. All versions and the parts of uploads count;
-delete markers count as objects. What is there already stays, and deletes always go
-on. --bytes and --objects set both bounds: the one that is not named is none.`,
+A quota is exact: once this command returns, a write that would exceed it is rejected with
+QuotaExceeded (403). All versions and the parts of uploads count, and delete markers count as
+objects. Existing objects stay, and deletes always work. --bytes and --objects set both
+limits: one that you omit is removed.`,
 		Args: exactArgs(1, "a bucket"),
 	}
 	arguments := func(cmd *cobra.Command, args []string) ([]string, error) {
@@ -82,9 +82,9 @@ on. --bytes and --objects set both bounds: the one that is not named is none.`,
 	}
 	ask.command(cmd, operate.BucketQuota, arguments, func() rendered { return &operate.Filled{} })
 	f := cmd.Flags()
-	f.Var(sizeFlag{&bytes}, "bytes", "bytes that it may hold, for example 10TB")
-	f.Uint64Var(&objects, "objects", 0, "objects that it may hold")
-	f.BoolVar(&none, "none", false, "take the quota away")
+	f.Var(sizeFlag{&bytes}, "bytes", "maximum size, for example 10TB")
+	f.Uint64Var(&objects, "objects", 0, "maximum number of objects")
+	f.BoolVar(&none, "none", false, "remove the quota")
 	return cmd
 }
 
@@ -92,17 +92,17 @@ func bucketAckCommand() *cobra.Command {
 	var ask askFlags
 	cmd := &cobra.Command{
 		Use:   "ack BUCKET [all|quorum|fast]",
-		Short: "Say how safe an object is when its PUT is answered, or see it",
+		Short: "Show or set how many pieces are flushed before a PUT is acknowledged",
 		Example: `  ashlar bucket ack photos
   ashlar bucket ack photos fast`,
-		Long: `Say how safe an object is when its PUT is answered, or see it.
+		Long: `Show or set how many pieces are flushed before a PUT is acknowledged.
 
-all     every piece is on its disk, or on another one if that is away
-quorum  the data and half of the parity are; the others follow (the default)
-fast    as many are as the object needs to survive the loss of one disk
+all     every piece, on its own disk or on a handoff disk
+quorum  the data pieces and half of the parity pieces (the default)
+fast    enough pieces to survive the loss of one disk
 
-What is missing then follows within seconds, or is made again. Gateways follow a
-change within two seconds; objects that are there already are not affected.`,
+The remaining pieces follow within seconds or are rebuilt. Gateways apply a change within two
+seconds. Existing objects are not affected.`,
 	}
 	cmd.Args = func(_ *cobra.Command, args []string) error {
 		if len(args) < 1 || len(args) > 2 {
@@ -119,19 +119,19 @@ func bucketSetCommand() *cobra.Command {
 	var where endpointFlags
 	cmd := &cobra.Command{
 		Use:     "set BUCKET reads=none|follower|stale|follower,stale",
-		Short:   "Say which reads a bucket allows",
+		Short:   "Set a bucket's read consistency",
 		Example: "  ashlar bucket set photos reads=follower,stale",
-		Long: `Say which reads a bucket allows. Without any, every read sees every write that was
+		Long: `Set a bucket's read consistency. By default, every read sees every write that was
 acknowledged before it.
 
-follower  HEAD, GET and listings may be answered by any replica whose state is at
-          most one second old. A client that sends back the x-ashlar-session that
-          it got sees at least what it saw and wrote before.
-stale     While no leader can be reached, as on the minority side of a partition,
-          the last state that a replica knows is given instead of a 503.
+follower  Any replica that is at most one second behind may serve HEAD, GET and
+          listings. A client that sends back its x-ashlar-session header sees at
+          least what it has read and written before.
+stale     While no leader is reachable, as on the minority side of a partition,
+          a replica returns its last state instead of 503.
 
-Both say in x-ashlar-age-ms how old an answer may be. Gateways follow a change
-within two seconds.`,
+Responses state their maximum age in x-ashlar-age-ms. Gateways apply a change within two
+seconds.`,
 		Args: exactArgs(2, "a bucket and reads=…"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			words, ok := strings.CutPrefix(args[1], "reads=")

@@ -25,37 +25,36 @@ func changesCommand() *cobra.Command {
 	var o changesFlags
 	cmd := &cobra.Command{
 		Use:   "changes BUCKET",
-		Short: "Print the changes of a bucket in commit order, as lines of JSON",
+		Short: "Print a bucket's changes in commit order, as JSON lines",
 		Example: `  ashlar changes photos --follow
   ashlar changes photos --from POSITION --follow
   ashlar changes photos --since 2h --actor backup --gateway g2
   ashlar changes photos --start --keep 30d`,
-		Long: `Print the changes of a bucket in commit order, as lines of JSON.
+		Long: `Print a bucket's changes in commit order, as JSON lines.
 
-Without --from, or with a position that the feed does not reach back to, a snapshot
-of all versions comes first. Store the position of the last line that you have
-processed, and give it to --from the next time.
+Without --from, or with a position that has expired, a snapshot of all versions comes first.
+Store the position of the last line that you processed, and pass it to --from next time.
 
-With --since, --until, --actor or --gateway it prints a history: who did what through
-which gateway, and no snapshot.
+With --since, --until, --actor or --gateway, the command prints the history instead: who did
+what through which gateway.
 
-Changes are recorded from the first reader on, or from --start, until --stop. Upgrade
-all gateways first: one of the first release refuses writes to a recorded bucket.`,
+Changes are recorded from the first read or --start until --stop. Upgrade all gateways first:
+a version 1 gateway rejects writes to a bucket whose changes are recorded.`,
 		Args: exactArgs(1, "a bucket"),
 		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0]) },
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.req.From, "from", "", "go on behind this `position`, or \"now\"")
+	f.StringVar(&o.req.From, "from", "", "resume after this `position`, or \"now\"")
 	f.BoolVarP(&o.req.Follow, "follow", "f", false, "wait for more changes")
 	f.StringVar(&o.req.Prefix, "prefix", "", "only keys that begin with this")
-	f.Var(momentFlag{&o.req.Since}, "since", "only changes from this time on, or from that long ago")
+	f.Var(momentFlag{&o.req.Since}, "since", "only changes since this time or age")
 	f.Var(momentFlag{&o.req.Until}, "until", "only changes before this time")
 	f.StringVar(&o.req.Actor, "actor", "", "only changes by this user or session, by `name` or ARN; root for an account's own key")
 	f.StringVar(&o.req.Gateway, "gateway", "", "only changes through the gateway of this `name`")
 	f.BoolVar(&o.start, "start", false, "start recording, or change how much is kept")
 	f.BoolVar(&o.stop, "stop", false, "stop recording, and drop what is kept")
-	f.StringVar(&o.keep, "keep", fmt.Sprintf("%.0fd", changes.KeepDefault.Hours()/24), "with --start: for how `long` changes are kept")
-	f.Uint64Var(&o.keepChanges, "keep-changes", changes.KeepChangesDefault, "with --start: how many are kept at most")
+	f.StringVar(&o.keep, "keep", fmt.Sprintf("%.0fd", changes.KeepDefault.Hours()/24), "with --start: keep changes for this `duration`")
+	f.Uint64Var(&o.keepChanges, "keep-changes", changes.KeepChangesDefault, "with --start: maximum number of changes to keep")
 	o.where.add(cmd)
 	return cmd
 }

@@ -25,7 +25,7 @@ import (
 )
 
 func clusterCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "cluster", Short: "Give servers the certificates by which they know one another"}
+	cmd := &cobra.Command{Use: "cluster", Short: "Create and renew the certificates for internal TLS"}
 	cmd.AddCommand(clusterInitCommand(), clusterTokenCommand(), clusterJoinCommand(), clusterRenewCommand())
 	return cmd
 }
@@ -166,13 +166,13 @@ func clusterInitCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "init",
-		Short: "Make the cluster's authority, and the certificates of this placement member and of the operator",
-		Long: `Make the cluster's authority, and the certificates of this placement member and of the
-operator.
+		Short: "Create the cluster's certificate authority (CA) and its first certificates",
+		Long: `Create the cluster's certificate authority (CA), and the certificates of this placement member
+and of the operator.
 
-Run it on one placement member, once for a cluster. All other servers get theirs with a
-token: see ashlar cluster token. Nothing changes for a cluster that runs until tls-dir is
-set in the files of its services.`,
+Run this once per cluster, on one placement member. All other services obtain their
+certificates with a token: see ashlar cluster token. A running cluster is not affected until
+you set tls-dir in its configuration files.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			s, err := where.seat(wire.RolePlacement)
@@ -216,12 +216,12 @@ func clusterTokenCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "token --role ROLE",
-		Short: "Make a token with which one server gets its certificate",
-		Long: `Make a token with which one server gets its certificate.
+		Short: "Create a token with which one service obtains its certificate",
+		Long: `Create a token with which one service obtains its certificate.
 
-Run it on a placement member that has the authority's key. The token is good once, until its
-end, at the member on which it was made. Whoever has it can take the server's place: give it
-on as you would a password. One for the role placement also brings the authority's key.`,
+Run this on a placement member that has the CA key. The token is valid once, until it expires,
+and only at this member. Treat it as a password: its holder can impersonate the service. A
+token for the role placement also delivers the CA key.`,
 		Example: "  ashlar cluster token --role storage",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -253,7 +253,7 @@ on as you would a password. One for the role placement also brings the authority
 	}
 	where.add(cmd)
 	cmd.Flags().StringVar(&role, "role", "", "placement, storage, gateway or operator")
-	cmd.Flags().DurationVar(&life, "life", time.Hour, "how long the token is good")
+	cmd.Flags().DurationVar(&life, "life", time.Hour, "how long the token is valid")
 	return cmd
 }
 
@@ -267,11 +267,11 @@ func clusterJoinCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "join TOKEN ADDRESS",
-		Short: "Get this server's certificate with a token",
-		Long: `Get this server's certificate with a token of ashlar cluster token.
+		Short: "Obtain a certificate for this server with a token",
+		Long: `Obtain a certificate for this server with a token from ashlar cluster token.
 
-ADDRESS is that of the placement member on which the token was made. The member is known by
-the authority that the token names; the key of the certificate is made here and stays here.`,
+ADDRESS is that of the placement member that created the token. The token identifies the CA,
+which authenticates the member. The private key is generated here and never leaves this server.`,
 		Args: exactArgs(2, "a token and the address of a placement member"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			token, err := pki.ParseToken(args[0])
@@ -298,7 +298,7 @@ the authority that the token names; the key of the certificate is made here and 
 		},
 	}
 	where.add(cmd)
-	cmd.Flags().BoolVar(&replace, "replace", false, "put the new certificate in the place of one that is there")
+	cmd.Flags().BoolVar(&replace, "replace", false, "replace an existing certificate")
 	return cmd
 }
 
@@ -313,9 +313,10 @@ func clusterRenewCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "renew --role ROLE",
 		Short: "Renew a certificate of this server now",
-		Long: `Renew a certificate of this server now, and take over the authorities that placement members
-believe. Services do it by themselves after half of 90 days, and use what is new at once: this
-is for when an authority takes the place of another.`,
+		Long: `Renew a certificate of this server now, and adopt the CAs that the placement members trust.
+
+Services do this automatically after about 45 of 90 days, and need no restart. Use this command
+when you rotate the CA.`,
 		Example: "  ashlar cluster renew --role storage",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -19,13 +19,12 @@ func configCommand() *cobra.Command {
 func configCheckCommand(dir string) *cobra.Command {
 	return &cobra.Command{
 		Use:   "check [FILE...]",
-		Short: "Say what is wrong with configuration files, before a service reads them",
-		Long: `Read configuration files as the services do, and say what is wrong, on which line, and
-what was perhaps meant. Keys that have no effect are named too. Nothing is started, and no
-secret is printed.
+		Short: "Validate configuration files before a service reads them",
+		Long: `Validate configuration files as the services do. Each error has its line and a suggestion.
+Keys that have no effect are listed too. Nothing is started, and no secret is printed.
 
-Without FILE these files are checked, as far as they exist: placement.toml, daemon.toml and
-gateway.toml in ` + dir + `. Exit code 2 means that a service would refuse one of them.`,
+Without FILE, placement.toml, daemon.toml and gateway.toml in /etc/ashlar are checked if they
+exist. Exit code 2 means that a service would reject one of them.` + dir + `. Exit code 2 means that a service would refuse one of them.`,
 		RunE: func(cmd *cobra.Command, files []string) error {
 			if len(files) == 0 {
 				files = settings.Existing(dir)

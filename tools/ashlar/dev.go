@@ -36,12 +36,12 @@ func devCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "dev",
-		Short: "Run a whole cluster on this machine: placement quorum, hosts, disks and an S3 gateway",
-		Long: `Run a whole cluster on this machine, for trying out and for breaking things on purpose.
+		Short: "Run a complete test cluster on this machine",
+		Long: `Run a complete cluster on this machine, for evaluation and for fault tests.
 
-The disks are sparse files in --dir unless --devices names others. A directory that
-was used before is started again with its topology and its data. The keys come from
-ASHLAR_ACCESS_KEY and ASHLAR_SECRET_KEY; a new cluster makes its own otherwise.`,
+The disks are sparse files in --dir, unless --devices names others. An existing directory is
+restarted with its topology and data. The root access key comes from ASHLAR_ACCESS_KEY and
+ASHLAR_SECRET_KEY; without them, a new cluster generates one.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			log, err := (&serviceFlags{logLevel: logLevel}).logger()
@@ -81,30 +81,30 @@ ASHLAR_ACCESS_KEY and ASHLAR_SECRET_KEY; a new cluster makes its own otherwise.`
 	f.IntVar(&cfg.Disks, "disks", cfg.Disks, "disks per host")
 	f.IntVar(&cfg.Members, "members", cfg.Members, "members of the placement quorum: 1, 3, 5 or 7")
 	f.IntVar(&cfg.Gateways, "gateways", 2, "gateways; only with --processes")
-	f.Var(sizeFlag{&cfg.MetadataCache}, "metadata-cache", "what each host keeps of its metadata in memory, for example 1GiB")
-	f.BoolVar(&cfg.ReadCache, "read-cache", true, "serve what is read often from memory; with --read-cache=false every read asks the disks")
+	f.Var(sizeFlag{&cfg.MetadataCache}, "metadata-cache", "metadata cache of each host, for example 1GiB")
+	f.BoolVar(&cfg.ReadCache, "read-cache", true, "cache frequently read data; with --read-cache=false every read goes to the disks")
 	f.Var(sizeFlag{&cfg.DiskBytes}, "disk-size", "size of each disk that is a file, for example 4GiB")
 	f.StringSliceVar(&cfg.Devices, "devices", nil, "devices to use instead of files, zones × hosts × disks of them")
 	f.DurationVar(&cfg.ScrubPeriod, "scrub-period", 0, "time in which every byte of a disk is verified, for example 1m (default 336h)")
-	f.DurationVar(&cfg.OutAfter, "out-after", cfg.OutAfter, "how long a host may be down before its pieces are made again elsewhere; a disk gets a tenth of it")
-	f.StringSliceVar(&cfg.KMSKeys, "kms-keys", nil, "names of keys for SSE-KMS, made in --dir/etc/keyring when they are new")
-	f.DurationVar(&cfg.LifecycleDay, "lifecycle-day", 0, "how long a day of a lifecycle rule takes, for example 10s (default 24h)")
+	f.DurationVar(&cfg.OutAfter, "out-after", cfg.OutAfter, "how long a host may be down before it is marked out and its data is rebuilt; a disk gets a tenth of it")
+	f.StringSliceVar(&cfg.KMSKeys, "kms-keys", nil, "names of SSE-KMS encryption keys, created in --dir/etc/keyring when they are new")
+	f.DurationVar(&cfg.LifecycleDay, "lifecycle-day", 0, "length of a day for lifecycle rules, for example 10s (default 24h)")
 	f.StringVar(&cfg.S3, "s3", cfg.S3, "address of the S3 endpoint")
-	f.StringVar(&cfg.TLS, "tls", "", "one more address of the S3 endpoint, with TLS and a self-signed certificate in --dir/etc/tls.crt")
-	f.BoolVar(&cfg.TLSInside, "tls-inside", false, "give every service a certificate, in --dir/tls, which the others demand; a cluster that had them keeps them")
+	f.StringVar(&cfg.TLS, "tls", "", "additional HTTPS address of the S3 endpoint, with a self-signed certificate in --dir/etc/tls.crt")
+	f.BoolVar(&cfg.TLSInside, "tls-inside", false, "use TLS between the services, with certificates in --dir/tls; stays enabled for that directory")
 	f.StringVar(&cfg.AccountsFile, "accounts", "", "TOML `file` of further accounts with their keys, [[accounts]] as in gateway.toml")
-	f.StringVar(&cfg.ReplicateTo, "replicate-to", "", "`URL` of an S3 endpoint with the same keys, that buckets may be replicated to")
-	f.BoolVar(&cfg.DeleteVersions, "delete-versions", false, "with --replicate-to: versions that are deleted here are deleted there")
-	f.StringVar(&cfg.Webhook, "webhook", "", "URL that buckets may have told of events, as "+dev.WebhookARN)
-	f.StringVar(&cfg.Answers, "answers", "", "aws, rgw or minio: whose answers are given where they differ (default aws)")
-	f.BoolVar(&cfg.AnyRegion, "any-region", false, "take what is signed for any region, for clients with another store's region in their code")
-	f.BoolVar(&cfg.SignatureV2, "signature-v2", false, "take Signature Version 2 in headers too, which signs neither host nor body; presigned URLs of it are always taken")
+	f.StringVar(&cfg.ReplicateTo, "replicate-to", "", "`URL` of a replication target that has the same root access key")
+	f.BoolVar(&cfg.DeleteVersions, "delete-versions", false, "with --replicate-to: also replicate permanent deletions of versions")
+	f.StringVar(&cfg.Webhook, "webhook", "", "URL of a webhook for bucket notifications, as "+dev.WebhookARN)
+	f.StringVar(&cfg.Answers, "answers", "", "aws, rgw or minio: respond as that store does where they differ (default aws)")
+	f.BoolVar(&cfg.AnyRegion, "any-region", false, "accept requests signed for any region")
+	f.BoolVar(&cfg.SignatureV2, "signature-v2", false, "accept Signature Version 2 in headers, which signs neither host nor body; presigned URLs may always use it")
 	f.StringVar(&cfg.DefaultEncryption, "default-encryption", "", "encryption of new buckets, AES256 or none (default AES256)")
-	f.StringSliceVar(&cfg.OIDCIssuers, "oidc-issuers", nil, "`URLs` of OpenID Connect providers whose tokens AssumeRoleWithWebIdentity takes")
-	f.StringSliceVar(&cfg.TrustedProxies, "trusted-proxies", cfg.TrustedProxies, "`addresses` and networks of the proxies that are believed who their clients are; '' for none")
-	f.DurationVar(&cfg.ShutdownDelay, "shutdown-delay", 0, "how long a gateway goes on at its end while it tells balancers that it is not ready")
-	f.DurationVar(&cfg.ShutdownGrace, "shutdown-grace", cfg.ShutdownGrace, "how long requests that run may then take to end")
-	f.StringVar(&cfg.ObjectOwnership, "object-ownership", "", "mode of new buckets that ask for none (default BucketOwnerEnforced)")
+	f.StringSliceVar(&cfg.OIDCIssuers, "oidc-issuers", nil, "`URLs` of the OpenID Connect providers whose tokens AssumeRoleWithWebIdentity accepts")
+	f.StringSliceVar(&cfg.TrustedProxies, "trusted-proxies", cfg.TrustedProxies, "`addresses` and networks of proxies trusted to report the client's address; '' for none")
+	f.DurationVar(&cfg.ShutdownDelay, "shutdown-delay", 0, "how long a stopping gateway keeps serving while it reports that it is not ready")
+	f.DurationVar(&cfg.ShutdownGrace, "shutdown-grace", cfg.ShutdownGrace, "how long requests in flight may then run")
+	f.StringVar(&cfg.ObjectOwnership, "object-ownership", "", "default object ownership of new buckets (default BucketOwnerEnforced)")
 	f.StringVar(&cfg.Admin, "admin", cfg.Admin, "address of the admin endpoint")
 	f.StringVar(&cfg.Console, "console", cfg.Console, "address of the console for browsers; a port 0 is chosen once and stays, '' for none")
 	f.BoolVar(&processes, "processes", false, "run every service as a process of its own, from TOML files in --dir/etc")

@@ -15,7 +15,7 @@ import (
 )
 
 func diskCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "disk", Short: "Look at the devices of this host, claim and replace them, and empty disks of the cluster"}
+	cmd := &cobra.Command{Use: "disk", Short: "List, claim, locate, replace and drain disks"}
 	cmd.AddCommand(diskListCommand(), diskClaimCommand(), diskLocateCommand(), diskReplaceCommand(), diskUdevCommand(), diskDrainCommand())
 	return cmd
 }
@@ -25,11 +25,11 @@ func diskListCommand() *cobra.Command {
 	var smartDir string
 	cmd := &cobra.Command{
 		Use:   "list [FILE...]",
-		Short: "List the devices of this host, what they are to us, and why",
-		Long: `List the devices of this host, what they are to us, and why.
+		Short: "List this host's devices and whether Ashlar can use them",
+		Long: `List this host's devices and whether Ashlar can use them.
 
-Without --all only our disks and blank devices are listed. Regular files that stand
-for devices can be named.`,
+Without --all, only claimed and blank devices are listed. You can also name regular files that
+serve as devices.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			found, err := diskmgr.Discover(cmd.Context(), diskmgr.DiscoverOptions{Files: args})
 			if err != nil {
@@ -47,8 +47,8 @@ for devices can be named.`,
 			return printDisks(cmd.OutOrStdout(), rows)
 		},
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "also those that we cannot use, with the reason")
-	cmd.Flags().StringVar(&smartDir, "smart-dir", smart.Dir, "`DIR` where ashlar smart leaves its answers")
+	cmd.Flags().BoolVar(&all, "all", false, "also list unusable devices, with the reason")
+	cmd.Flags().StringVar(&smartDir, "smart-dir", smart.Dir, "`DIR` with the results of ashlar smart")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one line of JSON")
 	return cmd
 }

@@ -28,12 +28,12 @@ func diskClaimCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "claim DEVICE...",
-		Short: "Make devices disks of this host's cluster",
-		Long: `Make devices disks of this host's cluster: label them, so that the daemon takes them.
+		Short: "Add devices of this host to the cluster",
+		Long: `Add devices of this host to the cluster: label them, so that the daemon uses them.
 
-The devices must be among "disks" of the daemon's configuration. Each gets the next free
-name of its host (HOST/dNN), which stays with it for life. A device that carries anything is refused with the reason, and not one
-byte of it is written, unless --accept-data-loss names its serial.`,
+The devices must match "disks" in the daemon's configuration. Each gets the next free name on
+its host (HOST/dNN) and keeps it. A device that holds anything is rejected with the reason and
+left untouched, unless --accept-data-loss names its serial number.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg, err := loadConfig[daemon.Config](config)
 			if err != nil {
@@ -60,7 +60,7 @@ byte of it is written, unless --accept-data-loss names its serial.`,
 	f := cmd.Flags()
 	f.StringVar(&config, "config", "/etc/ashlar/daemon.toml", "configuration of the daemon on this host")
 	f.StringVar(&accept, "accept-data-loss", "", "serial (or name) of the device whose content may be destroyed")
-	f.DurationVar(&measure, "measure", 20*time.Second, "how long the disk is measured for its baseline; 0 does not")
+	f.DurationVar(&measure, "measure", 20*time.Second, "duration of the disk's baseline benchmark; 0 skips it")
 	f.BoolVar(&allBlank, "all-blank", false, "all devices of the configuration that are blank")
 	return cmd
 }

@@ -21,11 +21,11 @@ func diskLocateCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "locate DISK",
-		Short: "Say where a disk is, and light its slot",
-		Long: `Say where a disk is, and light its slot.
+		Short: "Show where a disk is, and turn on its drive bay's LED",
+		Long: `Show where a disk is, and turn on its drive bay's LED.
 
-The light needs root on the disk's host, and an enclosure with SCSI Enclosure Services.
-It is on while the command runs.`,
+The LED needs root on the disk's host and an enclosure with SCSI Enclosure Services. It stays
+on while the command runs.`,
 		Example: "  ashlar disk locate b1/d02",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -45,7 +45,7 @@ It is on while the command runs.`,
 		},
 	}
 	quorum.add(cmd)
-	cmd.Flags().DurationVar(&period, "for", 30*time.Minute, "how long the light stays on")
+	cmd.Flags().DurationVar(&period, "for", 30*time.Minute, "how long the LED stays on")
 	return cmd
 }
 

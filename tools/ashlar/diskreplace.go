@@ -28,12 +28,12 @@ func diskReplaceCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "replace DISK [DEVICE]",
-		Short: "Put a new drive in the place of a dead disk of this host",
-		Long: `Put a new drive in the place of a dead disk of this host.
+		Short: "Replace a failed disk of this host with a new drive",
+		Long: `Replace a failed disk of this host with a new drive.
 
-The drive is claimed under the name of the dead disk, the daemon takes it in while it runs,
-and it gets its share of the data. Without DEVICE the only blank one among "disks" of the
-daemon's configuration is taken. A disk that still serves is refused: drain it first.`,
+The drive is claimed under the failed disk's name and receives its share of the data, without
+a restart. DEVICE defaults to the only blank device that matches "disks" in the daemon's
+configuration. A disk that is still in service is rejected: drain it first.`,
 		Example: "  ashlar disk replace b1/d02",
 		Args:    cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -101,7 +101,7 @@ daemon's configuration is taken. A disk that still serves is refused: drain it f
 	f := cmd.Flags()
 	f.StringVar(&config, "config", "/etc/ashlar/daemon.toml", "configuration of the daemon on this host")
 	f.StringVar(&accept, "accept-data-loss", "", "serial (or name) of the device whose content may be destroyed")
-	f.DurationVar(&measure, "measure", 20*time.Second, "how long the disk is measured for its baseline; 0 does not")
+	f.DurationVar(&measure, "measure", 20*time.Second, "duration of the disk's baseline benchmark; 0 skips it")
 	return cmd
 }
 

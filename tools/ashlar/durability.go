@@ -13,11 +13,11 @@ func durabilityCommand() *cobra.Command {
 	var a operate.Assumed
 	cmd := ask.command(&cobra.Command{
 		Use:   "durability",
-		Short: "How likely objects are to be lost within a year, and what that is computed from",
-		Long: `How likely objects are to be lost within a year, and what that is computed from.
+		Short: "Estimate the probability of losing an object within a year",
+		Long: `Estimate the probability of losing an object within a year, and show the inputs.
 
-The layout, the age of the scrub, failed disks and the speed of the last repairs are the
-cluster's own. What it cannot know is stated, and said to be so. Flags replace inputs.`,
+The layout, the scrub age, past disk failures and recent rebuild speeds are measured. The other
+inputs are assumed and marked as such. Flags override inputs.`,
 		Example: "  ashlar durability --failure-rate 0.03 --repair-time 72h",
 		Args:    cobra.NoArgs,
 	}, operate.Durability, func(*cobra.Command, []string) ([]string, error) {
@@ -25,10 +25,10 @@ cluster's own. What it cannot know is stated, and said to be so. Flags replace i
 		return []string{string(b)}, err
 	}, func() rendered { return &operate.Durable{} })
 	f := cmd.Flags()
-	f.Float64Var(&a.FailureRate, "failure-rate", 0, "share of the disks that die in a year, for example 0.01")
-	f.DurationVar(&a.Repair, "repair-time", 0, "time from the death of a disk until its pieces are on others, for example 24h")
+	f.Float64Var(&a.FailureRate, "failure-rate", 0, "annual failure rate of disks, for example 0.01")
+	f.DurationVar(&a.Repair, "repair-time", 0, "time from a disk failure to the end of its rebuild, for example 24h")
 	f.DurationVar(&a.ScrubAge, "scrub-age", 0, "time since the oldest byte was verified, for example 336h")
-	f.Float64Var(&a.ZoneLossRate, "zone-loss-rate", 0, "chance that a given zone is destroyed within a year, for example 0.0001")
-	f.DurationVar(&a.ZoneRepair, "zone-repair-time", 0, "time until the pieces of a destroyed zone are elsewhere, for example 336h")
+	f.Float64Var(&a.ZoneLossRate, "zone-loss-rate", 0, "annual probability that a given zone is destroyed, for example 0.0001")
+	f.DurationVar(&a.ZoneRepair, "zone-repair-time", 0, "time to rebuild a destroyed zone, for example 336h")
 	return cmd
 }

@@ -15,11 +15,11 @@ func eventsCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "events",
-		Short: "Show what happened to the cluster lately",
-		Long: `Show what happened to the cluster lately, the newest first.
+		Short: "Show recent cluster events",
+		Long: `Show recent cluster events, newest first.
 
-These are health codes that were raised and are over, what became of disks and their data, and
-what operators ordered. The placement quorum keeps the last 300.`,
+Events are health codes that were raised or cleared, disk failures, rebuilds, moves and
+administrative commands. The placement quorum keeps the last 300.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := quorum.client(cmd.Context())

@@ -35,13 +35,13 @@ func findCommand() *cobra.Command {
 		Example: `  ashlar find photos --tag project=apollo
   ashlar find photos --prefix raw/ --min-size 100MB --until 90d
   ashlar find photos --meta camera --storage-class STANDARD_IA --json`,
-		Long: `Find the current objects of a bucket that meet all conditions, in the order of their keys.
+		Long: `Find the current objects of a bucket that meet all conditions, sorted by key.
 
-The answer includes every write that was acknowledged before, and names the position
-of the change feed for which it is exact.
+The result includes every previously acknowledged write, and names the change feed position
+for which it is exact.
 
-The first search starts the bucket's index and waits for it. It is kept until --stop.
-Upgrade all gateways first: one of the first release refuses writes to an indexed bucket.`,
+The first search creates the bucket's index and waits for it. The index is kept until --stop.
+Upgrade all gateways first: a version 1 gateway rejects writes to an indexed bucket.`,
 		Args: exactArgs(1, "a bucket"),
 		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0]) },
 	}
@@ -49,18 +49,18 @@ Upgrade all gateways first: one of the first release refuses writes to an indexe
 	f.String("prefix", "", "only keys that begin with this")
 	f.String("min-size", "", "only objects of this `size` or more, such as 100MB")
 	f.String("max-size", "", "only objects of this `size` or less; 0 finds empty ones")
-	f.Var(momentFlag{&o.since}, "since", "only objects modified from this time on, or from that long ago")
+	f.Var(momentFlag{&o.since}, "since", "only objects modified since this time or age")
 	f.Var(momentFlag{&o.until}, "until", "only objects modified before this time")
 	f.StringArrayVar(&o.tags, "tag", nil, "only objects with this tag, `NAME[=VALUE]`; may be repeated")
 	f.StringArrayVar(&o.metadata, "meta", nil, "only objects with this user metadata, `NAME[=VALUE]`; may be repeated")
 	f.String("storage-class", "", "only objects of this `class`")
 	f.String("after", "", "only keys behind this `key`")
 	f.Uint64("limit", 0, "print at most this many objects; 0 is all")
-	f.BoolVar(&o.asJSON, "json", false, "print lines of JSON")
+	f.BoolVar(&o.asJSON, "json", false, "print JSON lines")
 	f.BoolVar(&o.noWait, "no-wait", false, "fail while the index is being built")
-	f.BoolVar(&o.start, "start", false, "start the index, without a search")
+	f.BoolVar(&o.start, "start", false, "create the index without searching")
 	f.BoolVar(&o.stop, "stop", false, "drop the index")
-	f.BoolVar(&o.rebuild, "rebuild", false, "drop the index and build it anew")
+	f.BoolVar(&o.rebuild, "rebuild", false, "drop and rebuild the index")
 	o.where.add(cmd)
 	return cmd
 }

@@ -15,35 +15,33 @@ import (
 func gcCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "gc",
-		Short: "Say what garbage there is, and why space is held",
-		Long: `Say what garbage there is, and why space is held.
+		Short: "Show garbage, and why space is still in use",
+		Long: `Show garbage, and why space is still in use.
 
-What was deleted or replaced lies on the trash list of its metadata shard until
-trash-grace is over. What nothing refers to, because an upload died in between, is
-found by a walk over all pieces and freed after it was asked for twice.`,
+Deleted and replaced data stays in its metadata shard's trash for trash-grace. Orphans, such as
+the pieces of an interrupted upload, are found by a scan and freed after a second check.`,
 	}
 	var status, explain, release askFlags
 	cmd.AddCommand(
 		status.command(&cobra.Command{
 			Use:   "status",
-			Short: "Trash by shard, orphans by host, and the bounds",
+			Short: "Show trash by shard, orphans by host, and when they are freed",
 			Args:  cobra.NoArgs,
 		}, operate.GarbageStatus, nil, func() rendered { return &operate.Garbage{} }),
 		explain.command(&cobra.Command{
 			Use:     "explain BUCKET/KEY|STRIPE",
-			Short:   "Why space is held: by a version, an upload, the trash, or nothing",
+			Short:   "Show whether a version, an upload or the trash holds an object's space",
 			Example: "  ashlar gc explain photos/2026/stone.jpg\n  ashlar gc explain 2fba12c403e3909a7b4e31626446c8f4",
 			Args:    exactArgs(1, "BUCKET/KEY or the id of a stripe"),
 		}, operate.GarbageExplain, nil, func() rendered { return &operate.Held{} }),
 		release.command(&cobra.Command{
 			Use:   "release",
-			Short: "After a restore: let what is newer than the backup be freed",
-			Long: `After a restore: let what is newer than the backup be freed.
+			Short: "After a restore, allow data newer than the backup to be freed",
+			Long: `After a restore, allow data newer than the backup to be freed.
 
-A restore from a backup brings back the rows of the backup. Objects that were written
-later have none, but their pieces are on the disks: they are kept, and ` + "`ashlar gc status`" + `
-counts them, until this is run. From then on they are freed as garbage. There is no way
-back.`,
+Objects written after the backup have pieces but no metadata. They are kept, and counted by
+ashlar gc status, until you run this command. They are then freed as garbage. This cannot be
+undone.`,
 			Args: cobra.NoArgs,
 		}, operate.GarbageRelease, nil, func() rendered { return &operate.Restored{} }),
 	)

@@ -28,7 +28,7 @@ func placementGroupsCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "groups",
-		Short: "Show how many groups there are and how evenly they lie on the disks",
+		Short: "Show the number of placement groups and how evenly they are spread",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, m, err := quorum.formed(cmd.Context())
@@ -54,12 +54,12 @@ func placementGroupsDoubleCommand() *cobra.Command {
 	var quorum quorumFlags
 	cmd := &cobra.Command{
 		Use:   "double",
-		Short: "Double the number of groups, while the cluster runs",
-		Long: `Double the number of groups, while the cluster runs.
+		Short: "Double the number of placement groups while the cluster runs",
+		Long: `Double the number of placement groups while the cluster runs.
 
-Each group becomes two on the same disks. No data moves, and reads and writes go on.
-Smaller groups can be spread more evenly when disks are lost or added. The map of the
-cluster grows with them, and the number cannot be halved again.`,
+Each placement group becomes two on the same disks. No data moves, and reads and writes
+continue. Smaller groups can be spread more evenly when disks are lost or added. The cluster
+map grows accordingly, and the number cannot be halved again.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, m, err := quorum.formed(cmd.Context())

@@ -9,11 +9,11 @@ import (
 )
 
 func keyCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "key", Short: "Access keys of users: create, list, delete", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "key", Short: "Create, list and delete access keys", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() }}
 	var create, list, remove identityFlags
 	cmd.AddCommand(
-		create.command(&cobra.Command{Use: "create USER", Short: "Give a user an access key; its secret is shown once", Args: exactArgs(1, "a user")},
+		create.command(&cobra.Command{Use: "create USER", Short: "Create an access key for a user; its secret is shown once", Args: exactArgs(1, "a user")},
 			func(ctx context.Context, c *identity.Client, args []string) (rendered, error) {
 				return did(c.CreateKey(ctx, args[0]))
 			}),

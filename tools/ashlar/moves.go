@@ -17,11 +17,11 @@ import (
 func movesCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "moves",
-		Short: "Show what is on its way to other disks, pause it, or set its budget",
-		Long: `Show what is on its way to other disks, pause it, or set its budget.
+		Short: "Show, pause or throttle data movement",
+		Long: `Show, pause or throttle data movement.
 
-Data moves when a plan is applied, when disks are drained, and when disks or hosts are given
-up. Repairs share the budget. What a stripe lacks is made again also while moves are paused.`,
+Data moves when a plan is applied, when disks are drained, and when disks or hosts are marked
+out. Rebuilds share the budget, and continue while moves are paused.`,
 	}
 	movesOrder(cmd, func(context.Context, *placement.Client) error { return nil })
 	cmd.Args = cobra.NoArgs
@@ -31,9 +31,9 @@ up. Repairs share the budget. What a stripe lacks is made again also while moves
 			return err
 		}
 	}
-	stop := &cobra.Command{Use: "pause", Short: "Stop moving data; what is missing is made again all the same", Args: cobra.NoArgs}
+	stop := &cobra.Command{Use: "pause", Short: "Pause data movement; rebuilds continue", Args: cobra.NoArgs}
 	movesOrder(stop, pause(true))
-	goOn := &cobra.Command{Use: "resume", Short: "Go on moving data", Args: cobra.NoArgs}
+	goOn := &cobra.Command{Use: "resume", Short: "Resume data movement", Args: cobra.NoArgs}
 	movesOrder(goOn, pause(false))
 	cmd.AddCommand(stop, goOn, movesBudgetCommand())
 	return cmd
@@ -43,7 +43,7 @@ func movesBudgetCommand() *cobra.Command {
 	var bytes int64
 	cmd := &cobra.Command{
 		Use:     "budget SIZE|default",
-		Short:   "Set what each host may read and write in a second for moves and repairs, at once",
+		Short:   "Set each host's I/O limit per second for moves and rebuilds",
 		Example: "  ashlar moves budget 200MiB\n  ashlar moves budget default",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if err := exactArgs(1, "a size, for example 200MiB, or default")(cmd, args); err != nil || args[0] == "default" {

@@ -9,19 +9,19 @@ import (
 func notifyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "notify",
-		Short: "Say which events wait for whom, and which were lost",
+		Short: "Show queued and lost bucket notifications",
 		Args:  cobra.NoArgs,
 		RunE:  func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	var status askFlags
 	cmd.AddCommand(status.command(&cobra.Command{
 		Use:   "status",
-		Short: "Events that wait, and that were lost, by target",
-		Long: `Events that wait, and that were lost, by target.
+		Short: "Show queued and lost notifications by target",
+		Long: `Show queued and lost notifications by target.
 
-Gateways keep an event until its target has taken it, for at most seven days. When too
-many wait, or one waits for too long, events are lost: they are counted here, for ever.
-A target that no gateway declares any more is listed as well.`,
+An event is kept until its target accepts it, for at most seven days. Events are dropped when
+they exceed that age or the queue is full, and counted permanently. Targets that no gateway
+declares any more are listed too.`,
 		Args: cobra.NoArgs,
 	}, operate.NotifyStatus, nil, func() rendered { return &operate.Notifications{} }))
 	return cmd

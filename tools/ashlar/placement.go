@@ -18,14 +18,13 @@ func placementReplaceCommand() *cobra.Command {
 	var quorum quorumFlags
 	cmd := &cobra.Command{
 		Use:   "replace NAME",
-		Short: "Let a member of the quorum begin anew, on an empty directory",
-		Long: `Let a member of the quorum begin anew, on an empty directory.
+		Short: "Allow a member that lost its directory to rejoin the quorum",
+		Long: `Allow a member that lost its directory to rejoin the quorum.
 
-For when the directory or the machine of a member is lost, while a majority of the
-others runs. A member that lost its directory is refused until then: it has forgotten
-what it acknowledged. After this, start it (again), on the same machine or on another
-one under the same name: it receives everything from the others and then votes. The
-others learn its address from it. A member that runs is not replaced (exit code 3).`,
+Such a member is rejected until you run this, because it has forgotten what it acknowledged.
+A majority of the members must be running. Afterwards, start the member under the same name,
+on the same or another server. It copies the state from the others and then votes, and they
+learn its address. Replacing a running member is rejected with exit code 3.`,
 		Example: "  ashlar placement replace p3",
 		Args:    exactArgs(1, "the name of a member, for example p3"),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -27,12 +27,12 @@ func planCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "plan",
-		Short: "Show what would move if the data were spread evenly over all disks",
-		Long: `Show what would move if the data were spread evenly over all disks that there are now.
+		Short: "Show a plan that rebalances the data over all disks",
+		Long: `Show a plan that rebalances the data over all disks.
 
-For after disks, hosts, racks or zones were added, or disks were replaced by larger ones:
-they get data when a plan is applied. Nothing changes before that. A plan is named after
-what it does, so one that the cluster has outgrown is refused.`,
+Use this after adding disks, hosts, racks or zones, or after replacing disks with larger ones:
+they receive data only when a plan is applied. This command changes nothing. A plan's name
+identifies its content, so an outdated plan is rejected.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, _, err := quorum.formed(cmd.Context())
@@ -157,12 +157,12 @@ func applyCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "apply PLAN",
-		Short: "Carry out a plan",
-		Long: `Carry out a plan that ashlar plan has shown.
+		Short: "Start a rebalancing plan",
+		Long: `Start a plan that ashlar plan has shown.
 
-New data goes to the new disks at once, and what is there follows within the budget of
-ashlar moves. Reads and writes go on. If the cluster has changed so much that the plan would
-be another one, it is refused with exit code 4. Asking again is safe.`,
+New data goes to the new disks immediately, and existing data follows within the budget of
+ashlar moves. Reads and writes continue. An outdated plan is rejected with exit code 4. It is
+safe to repeat the command.`,
 		Example: "  ashlar apply plan-3f9a12bc --wait",
 		Args:    exactArgs(1, "the ID of a plan: `ashlar plan` shows it"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -197,7 +197,7 @@ be another one, it is refused with exit code 4. Asking again is safe.`,
 		},
 	}
 	quorum.add(cmd)
-	cmd.Flags().BoolVar(&wait, "wait", false, "return when all data is on its disks; progress goes to standard error")
+	cmd.Flags().BoolVar(&wait, "wait", false, "return when the plan is complete; progress goes to standard error")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one line of JSON")
 	return cmd
 }

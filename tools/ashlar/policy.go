@@ -10,11 +10,11 @@ import (
 )
 
 func policyCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "policy", Short: "Managed policies: create, list, show, delete, attach, detach", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "policy", Short: "Create, list, show, delete, attach and detach managed policies", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() }}
 	var create, list, show, remove identityFlags
 	cmd.AddCommand(
-		create.command(&cobra.Command{Use: "create NAME FILE", Short: "Make a policy of a file with AWS's JSON", Args: exactArgs(2, "a name and a file"),
+		create.command(&cobra.Command{Use: "create NAME FILE", Short: "Create a policy from a file in AWS's JSON format", Args: exactArgs(2, "a name and a file"),
 			Example: "  ashlar policy create photos-only photos.json"},
 			func(ctx context.Context, c *identity.Client, args []string) (rendered, error) {
 				text, err := textfile.Read(args[1])
@@ -23,15 +23,15 @@ func policyCommand() *cobra.Command {
 				}
 				return did(c.CreatePolicy(ctx, args[0], string(text)))
 			}),
-		list.command(&cobra.Command{Use: "list", Short: "List the policies, also those that every account has", Args: cobra.NoArgs},
+		list.command(&cobra.Command{Use: "list", Short: "List the policies, including the built-in ones", Args: cobra.NoArgs},
 			func(ctx context.Context, c *identity.Client, _ []string) (rendered, error) {
 				return did(c.ListPolicies(ctx))
 			}),
-		show.command(&cobra.Command{Use: "show NAME", Short: "Print the text of a policy", Args: exactArgs(1, "a name or an ARN")},
+		show.command(&cobra.Command{Use: "show NAME", Short: "Print a policy document", Args: exactArgs(1, "a name or an ARN")},
 			func(ctx context.Context, c *identity.Client, args []string) (rendered, error) {
 				return did(c.ShowPolicy(ctx, args[0]))
 			}),
-		remove.command(&cobra.Command{Use: "delete NAME", Short: "Delete a policy that is attached to nothing", Args: exactArgs(1, "a name or an ARN")},
+		remove.command(&cobra.Command{Use: "delete NAME", Short: "Delete an unattached policy", Args: exactArgs(1, "a name or an ARN")},
 			func(ctx context.Context, c *identity.Client, args []string) (rendered, error) {
 				return did(c.DeletePolicy(ctx, args[0]))
 			}),

@@ -17,10 +17,10 @@ import (
 func repairCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "repair",
-		Short: "Say how many of their pieces the stripes have, and what repair has left to do",
-		Long: `Say how many of their pieces the stripes have, and what repair has left to do.
+		Short: "Report missing pieces and repair progress",
+		Long: `Report missing pieces and repair progress.
 
-Repair needs no command: it begins by itself.`,
+Repairs start automatically.`,
 	}
 	cmd.AddCommand(repairReportCommand())
 	return cmd
@@ -31,15 +31,15 @@ func repairReportCommand() *cobra.Command {
 	var now, check bool
 	cmd := ask.command(&cobra.Command{
 		Use:   "report",
-		Short: "Stripes by the pieces that they have, objects that cannot be read, what is being repaired",
-		Long: `Stripes by the pieces that they have, objects that cannot be read, what is being repaired.
+		Short: "Count stripes by their pieces, and list unreadable objects and running repairs",
+		Long: `Count stripes by their pieces, and list unreadable objects and running repairs.
 
-The hosts count all stripes once a day; the answer says when. With --now they count again.
-Pieces that are found missing then are repaired.`,
+The hosts count all stripes once a day, and the report shows when. With --now they count again,
+and missing pieces are queued for repair.`,
 		Args: cobra.NoArgs,
 	}, operate.RepairReport, nil, nil)
 	cmd.Flags().BoolVar(&now, "now", false, "count now, and wait for the result")
-	cmd.Flags().BoolVar(&check, "check", false, "end with 10 if stripes lack pieces, and 11 if one can lose none or cannot be read, or was never counted")
+	cmd.Flags().BoolVar(&check, "check", false, "exit with 10 if stripes lack pieces, and 11 if one has no spare piece, is unreadable or was never counted")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		var args []string
 		if now {

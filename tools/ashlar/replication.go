@@ -19,7 +19,7 @@ import (
 )
 
 func replicationCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "replication", Short: "See how far buckets are replicated, and compare both sides"}
+	cmd := &cobra.Command{Use: "replication", Short: "Show replication progress, and compare source and destinations"}
 	cmd.AddCommand(replicationStatusCommand(), replicationVerifyCommand(), replicationResyncCommand())
 	return cmd
 }
@@ -51,7 +51,7 @@ func escaped(text string) string {
 func replicationStatusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "status BUCKET",
-		Short:   "Show what waits to be sent to each destination, and what fails",
+		Short:   "Show the backlog and the failures of each destination",
 		Example: "  ashlar replication status photos",
 	}
 	asJSON := cmd.Flags().Bool("json", false, "print JSON")
@@ -93,11 +93,11 @@ func printReplication(w io.Writer, bucket string, s *replicator.Status) {
 func replicationResyncCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "resync BUCKET",
-		Short: "Send again what the destinations lack, replicas too",
-		Long: `Send again what the destinations lack, replicas too.
+		Short: "Resend what the destinations lack, including replicas",
+		Long: `Resend what the destinations lack, including replicas.
 
-Each destination is asked for every version; only those that it lacks are sent. Use it
-after a destination has lost data, or to fill a new site from the one that is left.`,
+Every version is looked up at each destination, and only missing ones are sent. Use this after
+a destination has lost data, or to fill a new site from the surviving one.`,
 		Example: "  ashlar replication resync photos",
 	}
 	return onBucket(cmd, func(c *signed.Client, bucket string) error {
@@ -120,13 +120,13 @@ pending  it has not been sent yet
 extra    only the destination has it
 differs  size, content, or which version is current; with --deep also metadata, tags, lock
 
-What clients write meanwhile may be listed. It ends with 10 if anything differs.`,
+Concurrent writes may be listed too. The exit code is 10 if anything differs.`,
 		Example: `  ashlar replication verify photos
   ashlar replication verify photos --prefix raw/ --deep`,
 	}
 	f := cmd.Flags()
 	prefix, deep := f.String("prefix", "", "only keys that begin with this"), f.Bool("deep", false, "read every version on both sides")
-	asJSON := f.Bool("json", false, "print lines of JSON")
+	asJSON := f.Bool("json", false, "print JSON lines")
 	return onBucket(cmd, func(c *signed.Client, bucket string) error {
 		v := &comparison{out: cmd.OutOrStdout(), bucket: bucket, asJSON: *asJSON}
 		query := url.Values{replicator.SubresourceVerify: {""}, "prefix": {*prefix}, "deep": {strconv.FormatBool(*deep)}}

@@ -15,10 +15,10 @@ func roomCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "capacity",
 		Aliases: []string{"room"},
-		Short:   "Show how full the cluster was, and when it will be full",
-		Long: `Show how full the cluster was, and when it will be full.
+		Short:   "Show past usage, and when the cluster will be full",
+		Long: `Show past usage, and when the cluster will be full.
 
-The placement quorum keeps samples of the last year, the newest an hour apart. A few of them are
+The placement quorum keeps samples of the last year, the newest an hour apart. A few are
 printed; --json has all.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

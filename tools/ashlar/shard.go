@@ -17,7 +17,7 @@ import (
 )
 
 func shardCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "shard", Short: "Look at the metadata shards, and move their replicas"}
+	cmd := &cobra.Command{Use: "shard", Short: "List the metadata shards, and move their replicas"}
 	cmd.AddCommand(shardListCommand(), shardMoveCommand())
 	return cmd
 }
@@ -97,9 +97,9 @@ func shardMoveCommand() *cobra.Command {
 		Short: "Move a replica of a metadata shard to another host",
 		Long: `Move a replica of a metadata shard to another host.
 
-The new replica is filled first and then takes the place of the old one at one moment;
-reads and writes go on. A move that would make the shard less safe is refused with the
-reason and exit code 3. Asking again for the same move is safe.`,
+The new replica is filled first and then replaces the old one atomically. Reads and writes
+continue. A move that would make the shard less safe is rejected with the reason and exit
+code 3. It is safe to repeat the command.`,
 		Example: "  ashlar shard move 3 --from b1 --to b2 --wait",
 		Args:    exactArgs(1, "the number of a shard, for example 3"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -128,9 +128,9 @@ reason and exit code 3. Asking again for the same move is safe.`,
 		},
 	}
 	quorum.add(cmd)
-	cmd.Flags().StringVar(&from, "from", "", "name of the host that gives the replica up")
-	cmd.Flags().StringVar(&to, "to", "", "name of the host that gets it")
-	cmd.Flags().BoolVar(&wait, "wait", false, "return when the old replica votes no more")
+	cmd.Flags().StringVar(&from, "from", "", "host that has the replica")
+	cmd.Flags().StringVar(&to, "to", "", "host that receives it")
+	cmd.Flags().BoolVar(&wait, "wait", false, "return when the old replica has stopped voting")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one line of JSON")
 	return cmd
 }

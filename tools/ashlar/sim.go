@@ -16,7 +16,7 @@ import (
 )
 
 func simCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "sim", Short: "Ask what the cluster's own code would do in a cluster of another size"}
+	cmd := &cobra.Command{Use: "sim", Short: "Simulate data placement for a cluster of any size"}
 	cmd.AddCommand(simPlacementCommand())
 	return cmd
 }
@@ -27,16 +27,15 @@ func simPlacementCommand() *cobra.Command {
 	sizes, used, share, asJSON := []string{"16TB", "20TB"}, 70, 100, false
 	cmd := &cobra.Command{
 		Use:   "placement",
-		Short: "Show how even the data would lie, and what it takes to lay it anew",
-		Long: `Show how even the data would lie, and what it takes to lay it anew.
+		Short: "Show how evenly data would be spread, and how much moves after changes",
+		Long: `Show how evenly data would be spread, and how much moves after changes.
 
-A new cluster is laid out by the code that the placement quorum uses. Then disks, hosts
-and racks are lost or added, and the fewest seats of groups move to other disks. The
-time until everything is at full strength again follows from the rates that you give,
-for the busiest disk or network. A lost piece is made again from as many others as the
-code has data pieces.
+The placement quorum's own code lays out a new cluster. Then disks, hosts and racks are removed
+or added, and as few positions as possible move to other disks. The time to full redundancy
+follows from the rates that you give, for the busiest disk or network. Rebuilding a piece reads
+as many others as the erasure code has data pieces.
 
-This is arithmetic for planning. For a cluster that runs, "ashlar plan" shows what it would do.`,
+This is an estimate for planning. For a running cluster, use "ashlar plan".`,
 		Example: "  ashlar sim placement --hosts 12 --racks 6 --disks 144 --sizes 20TB --groups 4096",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -66,9 +65,9 @@ This is arithmetic for planning. For a cluster that runs, "ashlar plan" shows wh
 	f.IntVar(&c.Racks, "racks", c.Racks, "number of racks, in all zones")
 	f.IntVar(&c.Hosts, "hosts", c.Hosts, "number of hosts")
 	f.IntVar(&c.Disks, "disks", c.Disks, "number of disks")
-	f.StringSliceVar(&sizes, "sizes", sizes, "sizes of the disks, in turns")
-	f.IntVar(&c.Groups, "groups", c.Groups, "number of groups, a power of two")
-	f.Var(textFlag{&c.Large}, "code", "code of large objects")
+	f.StringSliceVar(&sizes, "sizes", sizes, "sizes of the disks, assigned in rotation")
+	f.IntVar(&c.Groups, "groups", c.Groups, "number of placement groups, a power of two")
+	f.Var(textFlag{&c.Large}, "code", "erasure code of large objects")
 	f.IntVar(&used, "used", used, "how full the disks are, in percent")
 	f.Var(sizeFlag{&rates.Disk}, "disk-rate", "bytes per second that a disk spends on moves")
 	f.Var(sizeFlag{&rates.Host}, "host-rate", "bytes per second of a host's network")
@@ -81,7 +80,9 @@ func renderPlacement(out io.Writer, r *sim.Report, rates sim.Rates) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(w, "%d disks on %d hosts, %d groups: planned in %s, the map has %s\n", r.Disks, r.Hosts, r.Groups, seconds(r.Table.Planned), report.Size(int64(r.MapBytes)))
 	fmt.Fprintf(w, "the fullest disk has %.3f of the mean for its size; %d groups break the zone rule\n", r.Table.Fullest, r.Table.Breaches)
-	fmt.Fprintf(w, "when one seat changes, each host and gateway is sent %d bytes\n\n", r.SeatBytes)
+	fmt.Fprintf(w, `when one position changes, each host and gateway is sent %d bytes
+
+`, r.SeatBytes)
 	fmt.Fprintf(w, "At %s/s of each disk and %s/s of each host's network:\n", report.Size(rates.Disk), report.Size(rates.Host))
 	fmt.Fprintln(w, "WHEN\tSEATS MOVE\tLEAST POSSIBLE\tBYTES\tDONE AFTER\tFULLEST\tBREACHES\tPLANNED IN")
 	for _, c := range r.Changes {

@@ -18,13 +18,13 @@ func smartCommand() *cobra.Command {
 	var dir string
 	cmd := &cobra.Command{
 		Use:   "smart",
-		Short: "Ask the claimed disks how they feel (SMART), for the daemon and `ashlar disk list`",
-		Long: `Ask every claimed disk of this host how it feels, with smartctl, and leave the answers
-where the daemon and ` + "`ashlar disk list`" + ` find them.
+		Short: "Read SMART data from the claimed disks",
+		Long: `Read SMART data from the claimed disks of this host with smartctl, and store it for the daemon
+and ashlar disk list.
 
-It needs the capabilities CAP_SYS_RAWIO and, for NVMe, CAP_SYS_ADMIN, which the daemon
-does not have; ashlar-smart.timer runs it. That smartctl (package smartmontools) is not
-installed, or that a disk has no SMART, is no error: nothing is known of it then.`,
+ashlar-smart.timer runs this command, because it needs CAP_SYS_RAWIO and, for NVMe,
+CAP_SYS_ADMIN, which the daemon does not have. It is not an error if smartctl (package
+smartmontools) is missing or a disk has no SMART data.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			tool, err := smart.Tool()
@@ -39,7 +39,7 @@ installed, or that a disk has no SMART, is no error: nothing is known of it then
 			return askAll(cmd.Context(), cmd.OutOrStdout(), tool, dir, found)
 		},
 	}
-	cmd.Flags().StringVar(&dir, "dir", smart.Dir, "`DIR` for the answers")
+	cmd.Flags().StringVar(&dir, "dir", smart.Dir, "`DIR` for the results")
 	return cmd
 }
 

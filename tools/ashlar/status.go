@@ -19,12 +19,12 @@ func statusCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Say how the cluster is and what it survives now",
-		Long: `Say how the cluster is and what it survives now.
+		Short: "Show the cluster's health and the failures that it survives",
+		Long: `Show the cluster's health and the failures that it survives.
 
-The placement quorum answers, so the answer is the same from any host. It is found
-through --placement, the dev cluster of --dir or --admin, or the configuration of a
-service on this host (/etc/ashlar/daemon.toml, gateway.toml or placement.toml).`,
+The status comes from the placement quorum, so it is the same on every server. The quorum is
+found through --placement, the dev cluster of --dir or --admin, or the configuration of a local
+service (/etc/ashlar/daemon.toml, gateway.toml or placement.toml).`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			s, err := askStatus(cmd.Context(), &where, members)
@@ -45,7 +45,7 @@ service on this host (/etc/ashlar/daemon.toml, gateway.toml or placement.toml).`
 	where.add(cmd)
 	cmd.Flags().StringSliceVar(&members, "placement", nil, "addresses of placement members")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one line of JSON")
-	cmd.Flags().BoolVar(&check, "check", false, "end with 10 if the cluster is degraded or full, or soon will be full, and 11 if data is at risk")
+	cmd.Flags().BoolVar(&check, "check", false, "exit with 10 if the cluster is degraded, full or nearly full, and 11 if data is at risk")
 	return cmd
 }
 

@@ -35,29 +35,25 @@ func traceCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "trace",
-		Short: "Show the requests of all gateways as they end, and where slow ones spend their time",
+		Short: "Show the gateways' requests live, and where slow ones spend their time",
 		Example: `  ashlar trace
   ashlar trace --slow 200ms
   ashlar trace --errors --bucket photos --json
   ashlar trace --gateway http://g1:9000,http://g2:9000 --for 1m`,
-		Long: `Show the requests of all gateways as they end, and where slow ones spend their time.
+		Long: `Show the gateways' requests live, and where slow ones spend their time.
 
-A line tells when a request began, on which gateway, its id (the x-amz-request-id that
-the client got), the status, how long it took in all and until the first byte of the
-answer, the bytes of both bodies, what it was and by which access key. Below requests that took
-as long as --slow (500ms without it) or failed in the store stands where the time
-went: at which metadata shard on which host, on which disk, and whether it waited for
-the client. LATE is a disk or host that the request did without: its time is how long
-it had been waited for, or was under way, by then.
+Each line has the start time, the gateway, the x-amz-request-id, the status, the total time and
+the time to first byte, the sizes of both bodies, the operation and the access key. Requests
+slower than --slow (default 500ms) and those that failed in the store also show the time spent
+on each metadata shard, host and disk, and waiting for the client. LATE marks a disk or host
+that the request completed without, with the time waited until then.
 
-The gateways are those of --gateway, or of the dev cluster in --dir, or the one that
-/etc/ashlar/gateway.toml describes, with the keys that are found there too. Give
---gateway the address of each gateway, not that of a balancer before them. The keys
-must be the root key, or those of a user of its account whom a policy allows
-ashlar:TraceRequests. Secrets, signatures and queries are never shown.
+The gateways are those of --gateway, of the dev cluster in --dir, or the one in
+/etc/ashlar/gateway.toml, with the access key found there. Pass each gateway's own address, not
+a load balancer's. You need the root access key, or a user of the root account with the
+permission ashlar:TraceRequests. Secrets, signatures and queries are never shown.
 
-A gateway never waits for its readers: what they do not take in time is not shown,
-and counted.`,
+A gateway never waits for a trace: requests that are not read in time are dropped and counted.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			o := tracing.Options{Gateways: gateways, Filter: filter, Note: func(s string) { fmt.Fprintln(cmd.ErrOrStderr(), "ashlar:", s) }}
@@ -78,11 +74,11 @@ and counted.`,
 		},
 	}
 	f := cmd.Flags()
-	f.DurationVar(&filter.Slow, "slow", 0, "only requests that took at least that long, for example 200ms")
-	f.BoolVar(&filter.Errors, "errors", false, "only requests that were answered with 4xx or 5xx, or not at all")
+	f.DurationVar(&filter.Slow, "slow", 0, "only requests at least this slow, for example 200ms")
+	f.BoolVar(&filter.Errors, "errors", false, "only requests with a 4xx or 5xx response, or none")
 	f.StringVar(&filter.Bucket, "bucket", "", "only requests of a bucket")
 	f.StringVar(&filter.ID, "request-id", "", "only the request with this x-amz-request-id")
-	f.DurationVar(&length, "for", 0, "end after that long (default: when it is interrupted)")
+	f.DurationVar(&length, "for", 0, "stop after this duration (default: when interrupted)")
 	f.StringSliceVar(&gateways, "gateway", gatewaysOfEnvironment(), "`URL`s of the gateways to follow (default from ASHLAR_GATEWAYS)")
 	f.StringVar(&dir, "dir", dev.Defaults().Dir, "directory of the dev cluster")
 	f.BoolVar(&asJSON, "json", false, "print one line of JSON for each request, with all its steps")

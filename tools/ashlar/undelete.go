@@ -22,14 +22,14 @@ func undeleteCommand() *cobra.Command {
 	var o undeleteFlags
 	cmd := &cobra.Command{
 		Use:   "undelete BUCKET --since TIME",
-		Short: "Bring back what was deleted or overwritten in a bucket with versions",
+		Short: "Revert deletions and overwrites in a versioned bucket",
 		Example: `  ashlar undelete photos --prefix trips/ --since 2h --dry-run
   ashlar undelete photos --since 2h --until 1h --overwrites --actor backup`,
-		Long: `Bring back what was deleted or overwritten in a bucket with versions.
+		Long: `Revert deletions and overwrites in a versioned bucket.
 
-It removes the delete markers of that time. With --overwrites it also copies the
-earlier version on top of what was written then. It destroys no content, skips keys
-that were changed again afterwards, and can be run again.
+The command removes the delete markers of the period. With --overwrites it also copies the
+earlier version on top of what was written then. It destroys no data, skips objects that
+changed again afterwards, and can be repeated.
 
 --actor and --gateway need the history that "ashlar changes BUCKET --start" records.`,
 		Args: exactArgs(1, "a bucket"),
@@ -37,13 +37,13 @@ that were changed again afterwards, and can be run again.
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.Changes.Prefix, "prefix", "", "only keys that begin with this")
-	f.Var(momentFlag{&o.Changes.Since}, "since", "undo changes from this time on, or from that long ago")
+	f.Var(momentFlag{&o.Changes.Since}, "since", "revert changes since this time or age")
 	f.Var(momentFlag{&o.Changes.Until}, "until", "only changes before this time (default now)")
 	f.StringVar(&o.Changes.Actor, "actor", "", "only changes by this user or session, by `name` or ARN; root for an account's own key")
 	f.StringVar(&o.Changes.Gateway, "gateway", "", "only changes through the gateway of this `name`")
 	f.BoolVar(&o.Overwrites, "overwrites", false, "undo overwrites too")
-	f.BoolVar(&o.DryRun, "dry-run", false, "say what would be done, and change nothing")
-	f.BoolVar(&o.asJSON, "json", false, "print a line of JSON for each key, and one with the sums")
+	f.BoolVar(&o.DryRun, "dry-run", false, "show what would be done, and change nothing")
+	f.BoolVar(&o.asJSON, "json", false, "print a JSON line for each object, and one with the totals")
 	o.where.add(cmd)
 	return cmd
 }

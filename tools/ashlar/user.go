@@ -67,17 +67,17 @@ func (e *endpointFlags) keys() (access, secret string, err error) {
 }
 
 func userCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "user", Short: "Users of an account: create, list, delete", Args: cobra.NoArgs,
-		Long: `Users of an account: create, list, delete.
+	cmd := &cobra.Command{Use: "user", Short: "Create, list and delete users", Args: cobra.NoArgs,
+		Long: `Create, list and delete users.
 
-The commands speak to the IAM API of a gateway with the keys of whoever runs them: the
-root's, or those of a user with the rights. Every client of IAM can do the same, for
-example aws iam create-user --endpoint-url URL.`,
+These commands call a gateway's IAM API with your access key: the root key, or that of a user
+with IAM permissions. Any IAM client can do the same, for example
+aws iam create-user --endpoint-url URL.`,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() }}
 	var create, list, remove identityFlags
 	var made identity.NewUser
 	creator := create.command(&cobra.Command{
-		Use: "create NAME", Short: "Make a user", Args: exactArgs(1, "a name"),
+		Use: "create NAME", Short: "Create a user", Args: exactArgs(1, "a name"),
 		Example: "  ashlar user create ann --policy AmazonS3ReadOnlyAccess --key",
 	}, func(ctx context.Context, c *identity.Client, args []string) (rendered, error) {
 		made.Name = args[0]
@@ -86,15 +86,15 @@ example aws iam create-user --endpoint-url URL.`,
 	creator.Flags().StringVar(&made.Path, "path", "", "path in the ARN, for example /staff/")
 	creator.Flags().StringSliceVar(&made.Policies, "policy", nil, "managed policies to attach, by name or ARN")
 	creator.Flags().StringSliceVar(&made.Groups, "group", nil, "groups to join")
-	creator.Flags().BoolVar(&made.Key, "key", false, "make an access key too")
+	creator.Flags().BoolVar(&made.Key, "key", false, "also create an access key")
 	var all bool
 	remover := remove.command(&cobra.Command{
 		Use: "delete NAME", Short: "Delete a user", Args: exactArgs(1, "a name"),
-		Long: "Delete a user. One that still has keys, policies or groups is refused, unless --all takes them first.",
+		Long: "Delete a user. A user with access keys, policies or groups is rejected, unless you pass --all.",
 	}, func(ctx context.Context, c *identity.Client, args []string) (rendered, error) {
 		return did(c.DeleteUser(ctx, args[0], all))
 	})
-	remover.Flags().BoolVar(&all, "all", false, "with its keys, policies and memberships")
+	remover.Flags().BoolVar(&all, "all", false, "also remove the user's access keys, policies and group memberships")
 	cmd.AddCommand(creator, remover, list.command(&cobra.Command{Use: "list", Short: "List the users", Args: cobra.NoArgs},
 		func(ctx context.Context, c *identity.Client, _ []string) (rendered, error) {
 			return did(c.ListUsers(ctx))

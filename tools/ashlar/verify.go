@@ -28,25 +28,25 @@ func verifyCommand() *cobra.Command {
 	var opt inspect.VerifyOptions
 	cmd := &cobra.Command{
 		Use:   "verify [DEVICE]...",
-		Short: "Read all disks, verify every checksum, and count the pieces that each stripe has",
-		Long: `Read all disks, verify every checksum, and count the pieces that each stripe has.
+		Short: "Read all disks, verify every checksum, and count each stripe's pieces",
+		Long: `Read all disks, verify every checksum, and count each stripe's pieces.
 
-Name the devices or images of all disks of a cluster, or a dev cluster with --dir. The
-disks may be in use; nothing is written. Of stripes with no more pieces than they need, the
-running cluster is asked whether an object refers to them, if --dir, --admin or --placement
-leads to one: others are left over from deletes and from uploads that ended early.
+Name the devices or images of all disks of a cluster, or a dev cluster with --dir. The disks
+may be in use; nothing is written. If --dir, --admin or --placement points to the running
+cluster, stripes without spare pieces are looked up in its metadata, to tell objects from the
+leftovers of deletes and interrupted uploads.
 
-It ends with 0 if everything is whole, with 10 if pieces are missing or damaged, and with 11
-if a stripe can lose no further piece, or has lost too many.`,
+The exit code is 0 if everything is intact, 10 if pieces are missing or damaged, and 11 if a
+stripe has no spare piece or is unreadable.`,
 		Example: "  ashlar inspect verify --dir ashlar-dev\n  ashlar inspect verify --part /dev/sdb /dev/sdc",
 	}
 	f := cmd.Flags()
 	ask.where.add(cmd)
 	f.StringSliceVar(&ask.members, "placement", nil, "addresses of placement members of the running cluster")
 	f.BoolVar(&ask.asJSON, "json", false, "print one line of JSON")
-	f.BoolVar(&opt.Part, "part", false, "the devices are only some disks of the cluster: judge what is on them, not what is missing")
+	f.BoolVar(&opt.Part, "part", false, "the devices are only some of the cluster's disks: verify checksums, but do not report missing pieces")
 	opt.MemoryBytes = inspect.MemoryBytesDefault
-	f.Var(sizeFlag{&opt.MemoryBytes}, "memory", "for the list of records, 40 bytes of each; with more records the lists are read several times")
+	f.Var(sizeFlag{&opt.MemoryBytes}, "memory", "memory for the list of records, 40 bytes each; with more records the lists are read several times")
 	f.DurationVar(&opt.Settle, "settle", inspect.SettleDefault, "age from which a stripe must have all its pieces")
 	cmd.RunE = func(cmd *cobra.Command, devices []string) (err error) {
 		here := len(devices) == 0

@@ -19,12 +19,12 @@ import (
 func Command() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "inspect",
-		Short: "Show what lies on a device, field by field, with every checksum verified",
-		Long: `Show what lies on a device, field by field, with every checksum verified.
+		Short: "Decode the contents of a device, and verify every checksum",
+		Long: `Decode the contents of a device field by field, and verify every checksum.
 
-This reader shares no code with the daemon: it was written from the format documents
-alone. It never writes, and it may be used on a disk that is in use; what is being
-written just then may look damaged for a moment.`,
+This reader shares no code with the daemon: it was written from the format documents alone. It
+never writes, and works on a disk that is in use. Data that is being written may briefly
+appear damaged.`,
 	}
 	cmd.AddCommand(labelCommand(), segmentCommand(), recordCommand())
 	return cmd
