@@ -114,7 +114,7 @@ var pages = []page{
 	{"/", "Overview", "", (*Console).overview},
 	{"/racks", "Racks", "", (*Console).racks},
 	{"/disk", "Disk", "/racks", (*Console).disk},
-	{"/room", "Room", "", (*Console).room},
+	{"/room", "Capacity", "", (*Console).room},
 	{"/events", "Events", "", (*Console).events},
 	{"/buckets", "Buckets", "", (*Console).buckets},
 	{"/users", "Users", "", (*Console).users},

@@ -284,7 +284,7 @@ func TestOverviewSaysWhatStatusSays(t *testing.T) {
 			}
 		}
 	}
-	for _, want := range []string{"25 % of what fits", "25 % of what has to go", `<rect width="25"`, "<b>warning</b>"} {
+	for _, want := range []string{"25 % of the capacity", "25 % of the data movement", `<rect width="25"`, "<b>warning</b>"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %s", want)
 		}

@@ -28,14 +28,14 @@ func grown(f *fixture, days int) {
 // TestRoomIsDrawn: the page has the forecast, the samples as a picture, and some as a table.
 func TestRoomIsDrawn(t *testing.T) {
 	f := start(t)
-	if page := f.page("/room"); !strings.Contains(page, "Nothing is known yet") || strings.Contains(page, "<svg") {
+	if page := f.page("/room"); !strings.Contains(page, "There are no samples yet") || strings.Contains(page, "<svg") {
 		t.Error(page)
 	}
 	grown(f, 100)
 	page := f.page("/room")
 	for _, want := range []string{
 		"Full in about 100 days at the rate of the last 30 days, 10.0 GiB a day.", "<div>2.0 TiB</div>", "<time>2026-01-02 03:04</time>", "<time>2026-04-12 03:04 UTC</time>",
-		`<td class="n" data-is="Stored">1000.0 GiB</td><td class="n" data-is="Usable">2.0 TiB</td><td class="n" data-is="Full">50 %</td>`, "ashlar room<",
+		`<td class="n" data-is="Stored">1000.0 GiB</td><td class="n" data-is="Usable">2.0 TiB</td><td class="n" data-is="Full">50 %</td>`, "ashlar capacity<",
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %s", want)
@@ -67,7 +67,7 @@ func TestRoomOfOneMoment(t *testing.T) {
 // TestEventsAreListed, the newest first, and names in them are text.
 func TestEventsAreListed(t *testing.T) {
 	f := start(t)
-	if page := f.page("/events"); !strings.Contains(page, "Nothing happened") {
+	if page := f.page("/events"); !strings.Contains(page, "No events have been recorded") {
 		t.Error(page)
 	}
 	f.past.Note(health.Event{At: f.now, Code: health.HostDown, Severity: health.Warning, Subject: "b1", Text: "b1 is down."})

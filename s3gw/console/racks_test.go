@@ -28,9 +28,9 @@ func TestRacksShowWhatIsBad(t *testing.T) {
 	f.hosts[1].Refused = []string{"/dev/sdz: it is read-only"}
 	page := f.page("/racks")
 	for _, want := range []string{
-		"2 of 5 disks are well. Not well:", `<a href="/disk?name=a1%2fd02">a1/d02</a>: failed`, `>a1/d03</a>: smart`, `>host b1</a>: down`,
+		"2 of 5 disks are healthy. Not well:", `<a href="/disk?name=a1%2fd02">a1/d02</a>: failed`, `>a1/d03</a>: smart`, `>host b1</a>: down`,
 		`<a class="" href="/disk?name=a1%2fd01"><b>d01</b>  <span>25 % full</span>`,
-		`<a class="away" href="/disk?name=a1%2fd02"><b>d02</b> <strong>failed</strong>`, `class="warning"`, `class="notice"`, `<strong>host down</strong> <span>fill unknown</span>`,
+		`<a class="away" href="/disk?name=a1%2fd02"><b>d02</b> <strong>failed</strong>`, `class="warning"`, `class="notice"`, `<strong>host down</strong> <span>usage unknown</span>`,
 		"<h2>Zone a</h2>", "<h2>Zone b</h2>", "<small>rack r1</small>",
 		`>host a2</a>: devices refused`, "</strong> /dev/sdz: it is read-only<",
 	} {
@@ -90,7 +90,7 @@ func TestRacksWithoutTheQuorum(t *testing.T) {
 		t.Error(a.Status)
 	}
 	f.last = &topology.Map{Epoch: 7, Hosts: []topology.Host{{ID: 1, Name: "a1", Zone: "a", Rack: "a1"}}, Disks: []topology.Disk{{Host: 1, Name: "a1/d01"}}}
-	if page := f.page("/racks"); !strings.Contains(page, "last map that the gateway has, epoch 7: nobody answers") || !strings.Contains(page, "fill unknown") {
+	if page := f.page("/racks"); !strings.Contains(page, "last map that the gateway has, epoch 7: nobody answers") || !strings.Contains(page, "usage unknown") {
 		t.Error(page)
 	}
 }
