@@ -17,11 +17,11 @@ import (
 
 const repository = "../.."
 
-// pages returns the text of the manual's pages by path.
+// pages returns the text of the manual's pages and of the journal catalog, by path.
 func pages(t *testing.T) map[string]string {
 	t.Helper()
 	texts := map[string]string{}
-	for _, pattern := range []string{"*.md", "docs/*.md"} {
+	for _, pattern := range []string{"*.md", "docs/*.md", "systemd/ashlar.catalog"} {
 		paths, err := filepath.Glob(filepath.Join(repository, pattern))
 		if err != nil || len(paths) == 0 {
 			t.Fatalf("no pages match %s: %v", pattern, err)
@@ -85,7 +85,7 @@ func TestManualLinks(t *testing.T) {
 		}
 	}
 	for path := range all {
-		if filepath.Base(path) != "README.md" && !inReadme[path] {
+		if filepath.Ext(path) == ".md" && filepath.Base(path) != "README.md" && !inReadme[path] {
 			t.Errorf("README.md does not link to %s", path)
 		}
 	}

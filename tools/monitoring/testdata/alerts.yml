@@ -275,7 +275,7 @@ tests:
     promql_expr_test:
       - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
         eval_time: 8h
-  - name: room runs out within a week
+  - name: free space is low within a week
     interval: 1m
     input_series:
       - series: 'ashlar_verdict{instance="p1",job="ashlar",verdict="HEALTHY"}'
@@ -392,9 +392,9 @@ tests:
         exp_alerts:
           - exp_labels: {job: ashlar, severity: page}
             exp_annotations:
-              summary: Certificates end within two weeks
-              description: The first one ends in 13d 23h 30m 0s. Then the others refuse its service.
-              runbook_url: docs/status.md#ashlarcertificateends
+              summary: Certificates expire within two weeks
+              description: The first one expires in 13d 23h 30m 0s. The other services then reject its service.
+              runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarcertificateends
   - name: an authority that ends pages too
     interval: 1m
     input_series:
@@ -422,8 +422,8 @@ tests:
           - exp_labels: {job: ashlar, code: DISK_REPLACE, severity: ticket, subject: b1/d02}
             exp_annotations:
               summary: 'b1/d02: DISK_REPLACE'
-              description: Nothing is at risk because of it. Replace the drive, or see to it, when convenient.
-              runbook_url: docs/status.md#ashlardiskattention
+              description: No data is at risk because of it. Replace or check the drive when convenient.
+              runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlardiskattention
   - name: the slowest gateway decides how far replication is behind
     interval: 1m
     input_series:
