@@ -18,12 +18,12 @@ func storeMetrics(s *store.Store) (list []prometheus.Collector) {
 			func() float64 { return float64(value(s.Stats())) }))
 	}
 	counter("ashlar_lifecycle_expired_total", "Versions that lifecycle rules expired.", func(st store.Stats) int64 { return st.Expired })
-	counter("ashlar_lifecycle_aborted_total", "Multipart uploads that lifecycle rules ended.", func(st store.Stats) int64 { return st.Aborted })
-	counter("ashlar_lifecycle_visits_total", "Keys and uploads that the lifecycle worker looked at.", func(st store.Stats) int64 { return st.Visits })
-	counter("ashlar_lifecycle_unreadable_total", "How often the lifecycle worker passed over a row that cannot be read.", func(st store.Stats) int64 { return st.Unreadable })
+	counter("ashlar_lifecycle_aborted_total", "Multipart uploads that lifecycle rules aborted.", func(st store.Stats) int64 { return st.Aborted })
+	counter("ashlar_lifecycle_visits_total", "Keys and uploads that the lifecycle worker examined.", func(st store.Stats) int64 { return st.Visits })
+	counter("ashlar_lifecycle_unreadable_total", "Unreadable rows that the lifecycle worker skipped.", func(st store.Stats) int64 { return st.Unreadable })
 	counter("ashlar_feed_errors_total", "How often a reader of change feeds, or their trimming, failed and was started again.", func(st store.Stats) int64 { return st.FeedErrors })
 	return append(list, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "ashlar_lifecycle_behind_seconds", Help: "How late the entry was that the lifecycle worker took last.",
+		Name: "ashlar_lifecycle_behind_seconds", Help: "Delay of the lifecycle worker's latest entry.",
 	}, func() float64 { return s.Stats().Behind.Seconds() }))
 }
 
@@ -39,10 +39,10 @@ const clusterTimeout = 5 * time.Second
 var (
 	healthDesc = prometheus.NewDesc("ashlar_health", "1 while the health code is raised, else 0.", []string{"code"}, nil)
 	storedDesc = prometheus.NewDesc("ashlar_stored_bytes", "User bytes stored, estimated from what the disks hold.", nil, nil)
-	usableDesc = prometheus.NewDesc("ashlar_usable_bytes", "User bytes that fit the cluster.", nil, nil)
-	roomDesc   = prometheus.NewDesc("ashlar_writable_bytes", "User bytes that fit until PUTs are refused because disks are full.", nil, nil)
+	usableDesc = prometheus.NewDesc("ashlar_usable_bytes", "Usable capacity, in user bytes.", nil, nil)
+	roomDesc   = prometheus.NewDesc("ashlar_writable_bytes", "User bytes that can be written before the cluster is full.", nil, nil)
 	scrubDesc  = prometheus.NewDesc("ashlar_scrub_oldest_seconds", "Age of the oldest byte that no scrub has verified since it was stored.", nil, nil)
-	againDesc  = prometheus.NewDesc("ashlar_reclaimable_bytes", "User bytes that fit on top when what was deleted is compacted.", nil, nil)
+	againDesc  = prometheus.NewDesc("ashlar_reclaimable_bytes", "User bytes that compaction will free.", nil, nil)
 )
 
 // Describe implements prometheus.Collector.
@@ -87,10 +87,10 @@ type counters struct {
 func newMetrics(r prometheus.Registerer) *counters {
 	m := &counters{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "ashlar_s3_requests_total", Help: "Requests answered, by operation and S3 code (OK if none).",
+			Name: "ashlar_s3_requests_total", Help: "Requests by operation and S3 error code (OK if none).",
 		}, []string{"operation", "code"}),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "ashlar_s3_request_seconds", Help: "Time from the header to the end of the answer.",
+			Name: "ashlar_s3_request_seconds", Help: "Time from the request header to the end of the response.",
 			Buckets: []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60},
 		}, []string{"operation"}),
 		unlogged: prometheus.NewCounter(prometheus.CounterOpts{

@@ -39,7 +39,7 @@ func TestExitCodes(t *testing.T) {
 		says string
 	}{
 		{"version", 0, "ashlar "},
-		{"--help", 0, "Available Commands"},
+		{"--help", 0, "Manage disks and hosts:"},
 		{"status --no-such-flag", exitUsage, "no-such-flag"},
 		{"status --dir " + dir, exitFailed, "no dev cluster in " + dir},
 		{"dev kill-disk", exitUsage, "wants the name of a disk"},
