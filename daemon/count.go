@@ -2,16 +2,22 @@ package daemon
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
+	"ashlar"
 	"ashlar/daemon/census"
 	"ashlar/daemon/rollcall"
 	"ashlar/daemon/wire"
+	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
 
-var _ wire.Counter = (*Host)(nil)
+var (
+	_ wire.Counter = (*Host)(nil)
+	_ wire.Checker = (*Host)(nil)
+)
 
 // ListPieces implements wire.Counter.
 func (h *Host) ListPieces(ctx context.Context, req wire.ListRequest) ([]wire.DiskList, error) {
@@ -21,6 +27,19 @@ func (h *Host) ListPieces(ctx context.Context, req wire.ListRequest) ([]wire.Dis
 // CountStripes implements wire.Counter.
 func (h *Host) CountStripes(ctx context.Context, req wire.CountRequest) (wire.Count, error) {
 	return h.census.CountStripes(ctx, req)
+}
+
+// CheckStripes implements wire.Checker.
+func (h *Host) CheckStripes(ctx context.Context, request []byte) ([]byte, error) {
+	return h.census.CheckStripes(ctx, request)
+}
+
+// tempSpace keeps temporary files from filling the state directory, which would stop writes.
+func (h *Host) tempSpace() error {
+	if u := h.state.Usage(); u.Free < 2*u.Reserve {
+		return fmt.Errorf("%s of %s has %s free: enlarge its volume", h.cfg.Dir, h.cfg.Name, health.Size(u.Free))
+	}
+	return nil
 }
 
 // newCensus makes what counts the pieces of stripes.
@@ -48,6 +67,11 @@ func (h *Host) newCensus() *census.Census {
 			}
 			return refers(ctx, id.Stripe, told.Owner)
 		}
+	}
+	if rows, ok := h.referee.(lister); ok {
+		cfg.Rows, cfg.Refers, cfg.Self = rows.Extents, h.refers(), func() ashlar.HostID { return h.id }
+		cfg.TempDir, cfg.TempSpace = h.cfg.Dir, h.tempSpace
+		cfg.Orphans = func(ctx context.Context, all []rollcall.Held) { h.orphans.Look(ctx, all) }
 	}
 	return census.New(cfg)
 }

@@ -8,7 +8,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta/trash"
 	"ashlar/daemon/orphan"
-	"ashlar/daemon/piece"
+	"ashlar/daemon/rollcall"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 )
@@ -18,12 +18,20 @@ const reportEvery = 15 * time.Second
 
 // searchOrphans configures the search. It looks at nothing before the roll call
 // hands stripes over, which is after the host was assembled.
-func (h *Host) searchOrphans(pieces *piece.Store) orphan.Config {
+func (h *Host) searchOrphans() orphan.Config {
 	return orphan.Config{
 		Store: h.rows, Referee: h.referee,
 		Shards: func() int { return len(h.place.Map().Shards) },
 		Describe: func(ctx context.Context, disk ashlar.DiskID, id wire.PieceID) (wire.Piece, error) {
 			m := h.place.Map()
+			d, _ := m.DiskByID(disk)
+			if d == nil {
+				return wire.Piece{}, ashlar.E("orphan: describe", disk.String(), ashlar.Unavailable, errors.New("the disk is not in the map"))
+			}
+			pieces, err := h.disksOf(d.Host)
+			if err != nil {
+				return wire.Piece{}, err
+			}
 			told, err := pieces.DescribePiece(ctx, wire.PieceRange{PieceID: id, Disk: disk, Epoch: m.Epoch})
 			if ashlar.Is(err, ashlar.Corrupt) {
 				return describeOther(ctx, m, h.registry.Pieces, id, err)
@@ -36,6 +44,13 @@ func (h *Host) searchOrphans(pieces *piece.Store) orphan.Config {
 		},
 		Restored: func() topology.Restore { return h.place.Map().Restore },
 		Grace:    time.Duration(h.cfg.OrphanGrace), Confirm: time.Duration(h.cfg.OrphanConfirm), Log: h.log,
+	}
+}
+
+// lookForOrphans looks up every stripe of the daily walk, unless the data check finds the orphans.
+func (h *Host) lookForOrphans(ctx context.Context, all []rollcall.Held) {
+	if !h.census.Swept() {
+		h.orphans.Look(ctx, all)
 	}
 }
 

@@ -209,7 +209,7 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	})
 	h.roll = rollcall.New(rollcall.Config{
 		Dir: filepath.Join(h.cfg.Dir, "rollcall"), Maps: h.place.Map, Heard: h.place.Heard, Dial: h.registry.Pieces, Missing: h.forgotten,
-		Ours:   func(ctx context.Context, all []rollcall.Held) { h.orphans.Look(ctx, all) },
+		Ours:   h.lookForOrphans,
 		Settle: time.Duration(h.cfg.MissingAfter), Period: time.Duration(h.cfg.MissingPeriod), Log: h.log, FS: h.machine.FS,
 	})
 	h.census = h.newCensus()
@@ -217,7 +217,7 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	rebuild := pool.Share(h.cfg.BufferBytes / 4)
 	h.mover = h.newMover(rebuild)
 	pieces.Stored, pieces.Releasing = h.stored, h.releasing
-	search := h.searchOrphans(pieces)
+	search := h.searchOrphans()
 	h.orphans, h.leftover = orphan.New(search), h.searchLeftovers(search)
 	for {
 		h.disks = &disks{cfg: &h.cfg, cluster: m.Cluster, clusterName: m.Name, pieces: pieces, scrub: h.scrub, roll: h.roll, mover: h.mover, missing: h.forgotten, log: h.log, status: opt.Status}
@@ -299,8 +299,9 @@ func (h *Host) join(ctx, run context.Context, cluster ashlar.ClusterID) error {
 				st := q.Stats()
 				r.RepairPieces, r.RepairSurvives = st.Queued, st.Survives
 				r.UnreadableStripes, r.UnreadableObjects = st.Unreadable, st.Objects
+				r.UnreadableIDs = st.UnreadableIDs
 			}
-			r.Moves = h.moves()
+			r.Moves, r.Check = h.moves(), h.census.Report(h.place.CheckWanted())
 			r.StateDir, r.Lagging = h.state.Usage(), h.registry.Lagging()
 			if shards := h.metadata.Load(); shards != nil {
 				reportShards(&r, shards)

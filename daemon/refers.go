@@ -18,6 +18,11 @@ type walker interface {
 	Owners(context.Context, map[ashlar.WriteID]bool) (map[ashlar.WriteID]ashlar.Owner, error)
 }
 
+// lister is what a Referee may know besides: the extents of all rows.
+type lister interface {
+	Extents(context.Context, []ashlar.ShardID, func(ashlar.BucketID, string, []ashlar.Extent) error) error
+}
+
 // findOwners makes what finds owners, nil where nobody knows the rows.
 func (h *Host) findOwners() *owners.Finder {
 	if w, ok := h.referee.(walker); ok {

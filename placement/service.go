@@ -47,7 +47,7 @@ func (s *service) Heartbeat(ctx context.Context, req *wire.HeartbeatRequest) (*w
 		}
 		return &wire.HeartbeatReply{
 			Host: uint32(r.answer.Host), NeedFull: r.answer.NeedFull, Epoch: uint64(r.m.Epoch),
-			Cluster: r.m.Cluster[:], Leader: s.m.cfg.RPC[s.m.cfg.Name],
+			Cluster: r.m.Cluster[:], Leader: s.m.cfg.RPC[s.m.cfg.Name], Check: wire.FromCheckRequest(r.answer.Check),
 		}, nil
 	}
 	leader, err := s.leader("placement: heartbeat", req.GetForwarded())
@@ -316,6 +316,8 @@ func fromWire(req *wire.HeartbeatRequest) (state.Heartbeat, error) {
 		Ahead:         wire.Ahead(req.GetClockUnixNanos(), time.Now()),
 		Moves:         wire.ToMoves(req.GetMoves()),
 		Service:       wire.ToService(req.GetService()),
+		Check:         wire.ToCheck(req.GetCheck()),
+		UnreadableIDs: req.GetUnreadableIds(),
 		Number:        req.GetNumber(),
 	}
 	invalid := func(err error) (state.Heartbeat, error) {

@@ -19,8 +19,25 @@
 // A stripe with no more pieces than it needs may be left over from a delete or from an
 // upload that ended early: the metadata is asked whether anything refers to it.
 //
-// The host that leads shard 0 has everything counted once in a Period. `ashlar repair
-// report` prints the result, and asks for a new one. It also keeps how long repairs took.
+// # The data check
+//
+// The disks cannot tell of a stripe that has no piece left. So a count begins with the rows:
+//
+//	sort     one host for each shard reads its rows and sorts their stripes by id (sort.go)
+//	merge    with the lists of the disks, each range takes in those of the rows (merge.go)
+//
+//	row, too few pieces   the row is read again; if it still refers to the stripe, its object
+//	                      is unreadable and is named
+//	row, pieces missing   they are queued for repair with their owner, and a position that is
+//	                      being filled is not confirmed
+//	pieces, no row        the search for orphans decides
+//
+// Only stripes that differ cost a lookup. If rows cannot be read the check is incomplete: it
+// confirms nothing, and clears nothing that an earlier one found (check.go).
+//
+// The host that leads shard 0 runs a check once in a Period and whenever the placement leader
+// asks, and reports the last result in its heartbeats (report.go). `ashlar repair report` prints
+// the count, and asks for a new one. That host also keeps how long repairs took.
 package census
 
 import (
@@ -32,6 +49,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/daemon/rollcall"
 	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
 	"ashlar/placement/health"
@@ -55,6 +73,19 @@ type Config struct {
 	// Whose names the object that a piece on a disk belongs to, and whether a row refers to
 	// its stripe. Nil: nobody knows.
 	Whose func(ctx context.Context, at topology.Seat, id wire.PieceID) (object string, refers bool, err error)
+	// Rows calls fn for every version and part on some shards. It continues past a shard that
+	// fails, and returns the error at the end. Nil: stripes are counted from the disks alone,
+	// and the next five fields are not used.
+	Rows func(ctx context.Context, shards []ashlar.ShardID, fn func(ashlar.BucketID, string, []ashlar.Extent) error) error
+	// Refers reports whether a row refers to a stripe now, and names the object.
+	Refers func(context.Context, ashlar.StripeID, ashlar.Owner) (object string, refers bool, err error)
+	// Self returns the id of this host.
+	Self func() ashlar.HostID
+	// TempDir takes temporary files for as long as TempSpace, if set, returns nil.
+	TempDir   string
+	TempSpace func() error
+	// Orphans, if set, is given the stripes that no row refers to. It may take its time.
+	Orphans func(context.Context, []rollcall.Held)
 	// Missing is told of pieces that are nowhere. It must not block.
 	Missing func(stripe.Missed) bool
 	// Store takes the result. Leads reports whether this host is the one that has
@@ -72,12 +103,16 @@ type Config struct {
 
 // Census counts for one host. It is safe for concurrent use.
 type Census struct {
-	cfg Config
+	cfg  Config
+	beat chan *health.CheckRequest // of capacity 1: a heartbeat of a leader of shard 0
 
 	mu struct {
 		sync.Mutex
-		ctx  context.Context // nil unless Run runs
-		runs map[wire.CountRequest]*run
+		ctx    context.Context // nil unless Run runs
+		runs   map[wire.CountRequest]*run
+		tables map[tableID]*table
+		report *health.Check // the stored result; nil unless this host leads shard 0 and has read it
+		swept  time.Time     // when this host last looked for orphans in its share
 	}
 	wg sync.WaitGroup // added to under mu, while ctx is set
 }
@@ -96,40 +131,57 @@ func New(cfg Config) *Census {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	c := &Census{cfg: cfg}
+	c := &Census{cfg: cfg, beat: make(chan *health.CheckRequest, 1)}
+	c.mu.tables = map[tableID]*table{}
 	c.mu.runs = map[wire.CountRequest]*run{}
 	return c
 }
 
 // CountStripes begins a count, or tells how far it is.
 func (c *Census) CountStripes(_ context.Context, req wire.CountRequest) (wire.Count, error) {
+	t, err := c.begin(req, nil, nil)
+	if err != nil {
+		return wire.Count{}, err
+	}
+	return t.count(), nil
+}
+
+var errNotRunning = errors.New("the host is starting or ending")
+
+// begin returns the tally of a count, which it starts if it is new. Rows is for a share that
+// merges them, awaited for a count of the whole cluster.
+func (c *Census) begin(req wire.CountRequest, rows *merge, awaited []health.Filled) (*tally, error) {
 	const op = "census: count"
 	m := c.cfg.Maps()
 	if !m.Formed() {
-		return wire.Count{}, ashlar.E(op, "", ashlar.Unavailable, errors.New("the cluster is not formed"))
+		return nil, ashlar.E(op, "", ashlar.Unavailable, errors.New("the cluster is not formed"))
+	}
+	if rows != nil && m.Epoch < rows.Epoch {
+		return nil, ashlar.E(op, "", ashlar.Unavailable, errors.New("this host has an older cluster map"))
 	}
 	if req.Parts > 0 && (req.Part >= req.Parts || req.Bits > 32) {
-		return wire.Count{}, ashlar.E(op, "", ashlar.Invalid, errors.New("no such part"))
+		return nil, ashlar.E(op, "", ashlar.Invalid, errors.New("no such part"))
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if r := c.mu.runs[req]; r != nil {
-		return r.tally.count(), nil
+		return r.tally, nil
 	}
 	if c.mu.ctx == nil {
-		return wire.Count{}, ashlar.E(op, "", ashlar.Unavailable, errors.New("the host is starting or ending"))
+		return nil, ashlar.E(op, "", ashlar.Unavailable, errNotRunning)
 	}
 	if !c.makeRoomLocked() {
-		return wire.Count{}, ashlar.E(op, "", ashlar.Busy, errors.New("other counts are under way: try again when they have ended"))
+		return nil, ashlar.E(op, "", ashlar.Busy, errors.New("other counts are under way: try again when they have ended"))
 	}
 	r := &run{tally: newTally(req.ID)}
 	c.mu.runs[req] = r
 	ctx := c.mu.ctx
 	c.wg.Go(func() {
+		defer close(r.tally.done)
 		if req.Parts == 0 {
-			c.cluster(ctx, m, req, r.tally)
+			c.cluster(ctx, m, req, awaited, r.tally)
 		} else {
-			c.share(ctx, m, req, r.tally)
+			c.share(ctx, m, req, rows, r.tally)
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -137,7 +189,7 @@ func (c *Census) CountStripes(_ context.Context, req wire.CountRequest) (wire.Co
 			delete(c.mu.runs, req)
 		}
 	})
-	return r.tally.count(), nil
+	return r.tally, nil
 }
 
 // makeRoomLocked forgets the count that ended first if there are many, and reports whether
@@ -162,6 +214,7 @@ func (c *Census) Run(ctx context.Context) {
 	c.mu.Lock()
 	c.mu.ctx = ctx
 	c.wg.Go(func() { c.followRepairs(ctx) })
+	c.wg.Go(func() { c.lead(ctx) })
 	c.mu.Unlock()
 	defer func() {
 		c.mu.Lock()

@@ -12,6 +12,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
+	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
 
@@ -38,31 +39,35 @@ func (c *Census) counter(id ashlar.HostID) (wire.Counter, error) {
 func filling(g topology.Group) bool { return len(g.Fills) > 0 }
 
 // cluster shares the work among the hosts that can count, and keeps the result.
-func (c *Census) cluster(ctx context.Context, m *topology.Map, req wire.CountRequest, t *tally) {
+func (c *Census) cluster(ctx context.Context, m *topology.Map, req wire.CountRequest, awaited []health.Filled, t *tally) {
 	able := c.able(ctx, m, t)
-	t.mu.Lock()
-	t.parts = make([]wire.Count, len(able))
-	t.mu.Unlock()
-	var wg sync.WaitGroup
-	for i, h := range able {
-		part := wire.CountRequest{ID: req.ID, Part: uint32(i), Parts: uint32(len(able)), Bits: m.Settings.GroupBits}
-		wg.Go(func() {
-			c.follow(ctx, h, part, func(p wire.Count) {
-				t.mu.Lock()
-				defer t.mu.Unlock()
-				t.parts[i] = p
-			})
-		})
+	if c.cfg.Rows != nil {
+		c.check(ctx, m, req.ID, able, awaited, t)
+	} else {
+		t.share(len(able))
+		var wg sync.WaitGroup
+		for i, h := range able {
+			part := wire.CountRequest{ID: req.ID, Part: uint32(i), Parts: uint32(len(able)), Bits: m.Settings.GroupBits}
+			wg.Go(func() { c.follow(ctx, h, part, func(p wire.Count) { t.tell(i, p) }) })
+		}
+		wg.Wait()
 	}
-	wg.Wait()
 	if ctx.Err() != nil {
 		return
 	}
+	found := t.findings()
+	t.add(func(own *wire.Count) {
+		own.RowsChecked, own.RowsError = c.cfg.Rows != nil && found.Error == "", found.Error
+	})
 	done := t.count()
 	done.Ended = time.Now().UTC()
 	ctx, cancel := context.WithTimeout(ctx, storeMax)
 	defer cancel()
-	if err := writeRow(ctx, c.cfg.Store, []byte{KindCount}, countRow{rowVersion, done}); err != nil {
+	err := writeRow(ctx, c.cfg.Store, []byte{KindCount}, countRow{rowVersion, done})
+	if err == nil && c.cfg.Rows != nil {
+		err = c.conclude(ctx, m, done, found)
+	}
+	if err != nil {
 		c.cfg.Log.Warn("census: the result is not kept", "cause", err)
 	}
 	t.add(func(own *wire.Count) { own.Ended = done.Ended })

@@ -1,20 +1,19 @@
 package census
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"maps"
 	"math/bits"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
 	"ashlar"
-	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 )
@@ -40,7 +39,6 @@ const (
 // share is the part of a count that one host makes.
 type share struct {
 	c     *Census
-	m     *topology.Map
 	tally *tally
 	limit *rate.Limiter
 	cut   time.Time // what was written later is young
@@ -51,6 +49,15 @@ type share struct {
 	again map[uint64]looked      // by range
 	kept  int                    // in again, ever
 	whose int
+
+	// The rest is for a share that merges rows.
+	merge        *merge
+	awaited      map[ashlar.GroupID]uint64 // a bit for each position
+	sweeps       bool
+	overflow     atomic.Bool
+	failed       map[source]bool           // under mu
+	answers      map[ashlar.WriteID]answer // under mu
+	lookupFailed bool                      // under mu
 }
 
 // looked is what there was of stripes that lack something: bit i is piece i.
@@ -60,13 +67,23 @@ type looked map[ashlar.StripeID]uint64
 type found struct {
 	wire.ListedPiece // one of them
 	at               topology.Seat
-	pieces, seated   uint64
+	// Mapped pieces are at their position or on its previous disk.
+	pieces, seated, mapped uint64
+	m                      *topology.Map // under which it was listed
+	row                    *row          // nil if none refers to it, or no rows are merged
+	owner                  *ashlar.Owner // nil until it is asked for
 }
 
-func (c *Census) share(ctx context.Context, m *topology.Map, req wire.CountRequest, t *tally) {
+func (c *Census) share(ctx context.Context, m *topology.Map, req wire.CountRequest, rows *merge, t *tally) {
 	s := &share{
-		c: c, m: m, tally: t, limit: rate.NewLimiter(piecesPerSecond, piecesPerSecond), cut: time.Now().Add(-c.cfg.Settle),
+		c: c, merge: rows, tally: t, limit: rate.NewLimiter(piecesPerSecond, piecesPerSecond), cut: time.Now().Add(-c.cfg.Settle),
 		deaf: map[ashlar.HostID]bool{}, old: map[ashlar.HostID]bool{}, again: map[uint64]looked{},
+	}
+	if rows != nil {
+		s.sweeps, s.awaited, s.failed, s.answers = c.sweeps(m), map[ashlar.GroupID]uint64{}, map[source]bool{}, map[ashlar.WriteID]answer{}
+		for _, f := range rows.Awaited {
+			s.awaited[f.Group] |= 1 << f.Position
+		}
 	}
 	var ranges []uint64
 	for n := uint64(req.Part); n < 1<<req.Bits; n += uint64(req.Parts) {
@@ -82,6 +99,13 @@ func (c *Census) share(ctx context.Context, m *topology.Map, req wire.CountReque
 		last := s.again
 		s.again = map[uint64]looked{}
 		s.each(ctx, slices.Collect(maps.Keys(last)), func(n uint64) { s.next(ctx, n, req.Bits, last[n], look == looksMax) })
+	}
+	if ctx.Err() != nil {
+		t.fail(errNotRunning.Error())
+	} else if s.sweeps && s.complete() {
+		c.mu.Lock()
+		c.mu.swept = time.Now()
+		c.mu.Unlock()
 	}
 	t.add(func(c *wire.Count) { c.Ended = time.Now().UTC() })
 }
@@ -101,9 +125,9 @@ func (s *share) each(ctx context.Context, ranges []uint64, do func(uint64)) {
 // first counts the stripes of a range that are whole, and remembers the others.
 func (s *share) first(ctx context.Context, n uint64, bits uint8) {
 	again := looked{}
-	s.walk(ctx, n, bits, func(f *found) {
+	s.walk(ctx, n, bits, true, func(f *found) {
 		s.mu.Lock()
-		keep := !f.whole() && s.kept < againMax
+		keep := !f.whole() && (f.row == nil || f.live()) && s.kept < againMax
 		if keep {
 			again[f.Stripe] = f.pieces
 			s.kept++
@@ -120,13 +144,13 @@ func (s *share) first(ctx context.Context, n uint64, bits uint8) {
 // its way: there, or away.
 func (s *share) next(ctx context.Context, n uint64, bits uint8, last looked, end bool) {
 	again := looked{}
-	s.walk(ctx, n, bits, func(f *found) {
+	s.walk(ctx, n, bits, false, func(f *found) {
 		was, ok := last[f.Stripe]
 		switch {
 		case !ok:
 		case f.whole() || f.pieces == was && !s.underway(f):
 			s.count(ctx, f)
-		case end && s.underway(f):
+		case end && s.underway(f) && !f.live():
 			s.tally.add(func(c *wire.Count) { c.Young++ })
 		case end:
 			s.count(ctx, f)
@@ -141,7 +165,7 @@ func (s *share) next(ctx context.Context, n uint64, bits uint8, last looked, end
 // disk that should have one answers.
 func (s *share) underway(f *found) bool {
 	for i := range f.Code.Pieces() {
-		if f.pieces&(1<<i) == 0 && s.m.Seat(f.Stripe, i).Live {
+		if f.pieces&(1<<i) == 0 && f.m.Seat(f.Stripe, i).Live {
 			return f.Written.After(s.cut)
 		}
 	}
@@ -169,19 +193,24 @@ func bounds(n uint64, bits uint8) (from, to ashlar.StripeID) {
 }
 
 // walk calls fn for every stripe of a range.
-func (s *share) walk(ctx context.Context, n uint64, bits uint8, fn func(*found)) {
+func (s *share) walk(ctx context.Context, n uint64, bits uint8, first bool, fn func(*found)) {
 	from, to := bounds(n, bits)
 	for more := true; more && ctx.Err() == nil; {
-		lists := s.list(ctx, wire.ListRequest{From: from, To: to, Max: listMax})
-		end := to
-		more = false
+		m := s.c.cfg.Maps()
+		rows, end := s.rows(ctx, from, to)
+		lists := s.list(ctx, m, wire.ListRequest{From: from, To: end, Max: listMax})
+		more = end != to
 		for _, l := range lists {
-			if last := len(l.Pieces) - 1; l.More && (end == ashlar.StripeID{} || bytes.Compare(l.Pieces[last].Stripe[:], end[:]) < 0) {
+			if last := len(l.Pieces) - 1; l.More && before(l.Pieces[last].Stripe, end) {
 				end, more = l.Pieces[last].Stripe, true
 			}
 		}
-		all := s.join(lists, end)
+		all := join(m, lists, end)
+		joinRows(m, all, rows, end)
 		s.askOld(ctx, all)
+		if first {
+			s.orphans(ctx, all)
+		}
 		for _, f := range all {
 			fn(f)
 		}
@@ -196,11 +225,11 @@ type placed struct {
 }
 
 // join puts the pieces before an id together by stripe.
-func (s *share) join(lists []placed, end ashlar.StripeID) map[ashlar.StripeID]*found {
+func join(m *topology.Map, lists []placed, end ashlar.StripeID) map[ashlar.StripeID]*found {
 	all := map[ashlar.StripeID]*found{}
 	for _, l := range lists {
 		for _, p := range l.Pieces {
-			if end != (ashlar.StripeID{}) && bytes.Compare(p.Stripe[:], end[:]) >= 0 {
+			if !before(p.Stripe, end) {
 				break
 			}
 			if int(p.Index) >= min(p.Code.Pieces(), ashlar.PiecesMax) {
@@ -208,12 +237,15 @@ func (s *share) join(lists []placed, end ashlar.StripeID) map[ashlar.StripeID]*f
 			}
 			f := all[p.Stripe]
 			if f == nil {
-				f = &found{ListedPiece: p, at: topology.Seat{Disk: l.Disk, Host: l.host, Live: true}}
+				f = &found{m: m, ListedPiece: p, at: topology.Seat{Disk: l.Disk, Host: l.host, Live: true}}
 				all[p.Stripe] = f
 			}
 			f.pieces |= 1 << p.Index
-			if s.m.Seat(p.Stripe, int(p.Index)).Disk == l.Disk {
+			if m.Seat(p.Stripe, int(p.Index)).Disk == l.Disk {
 				f.seated |= 1 << p.Index
+				f.mapped |= 1 << p.Index
+			} else if was, ok := m.Before(p.Stripe, int(p.Index)); ok && was.Disk == l.Disk {
+				f.mapped |= 1 << p.Index
 			}
 		}
 	}
@@ -231,7 +263,7 @@ func (s *share) askOld(ctx context.Context, all map[ashlar.StripeID]*found) {
 	ids := map[topology.Seat][]wire.PieceID{}
 	for _, f := range all {
 		for i := range f.Code.Pieces() {
-			if at := s.m.Seat(f.Stripe, i); f.pieces&(1<<i) == 0 && at.Live && old[at.Host] {
+			if at := f.m.Seat(f.Stripe, i); f.pieces&(1<<i) == 0 && at.Live && old[at.Host] {
 				ids[at] = append(ids[at], wire.PieceID{Stripe: f.Stripe, Index: uint8(i)})
 			}
 		}
@@ -249,6 +281,7 @@ func (s *share) askOld(ctx context.Context, all map[ashlar.StripeID]*found) {
 				if f := all[some[i].Stripe]; err == nil && has[i] {
 					f.pieces |= 1 << some[i].Index
 					f.seated |= 1 << some[i].Index
+					f.mapped |= 1 << some[i].Index
 				}
 			}
 		}
@@ -256,12 +289,12 @@ func (s *share) askOld(ctx context.Context, all map[ashlar.StripeID]*found) {
 }
 
 // list asks all hosts that are up what their disks hold.
-func (s *share) list(ctx context.Context, req wire.ListRequest) (all []placed) {
+func (s *share) list(ctx context.Context, m *topology.Map, req wire.ListRequest) (all []placed) {
 	var g errgroup.Group
 	g.SetLimit(hostsAtOnce)
 	var mu sync.Mutex
-	for i := range s.m.Hosts {
-		h := &s.m.Hosts[i]
+	for i := range m.Hosts {
+		h := &m.Hosts[i]
 		s.mu.Lock()
 		deaf := s.deaf[h.ID]
 		s.mu.Unlock()
@@ -337,8 +370,25 @@ func (s *share) count(ctx context.Context, f *found) {
 	has, n, k := bits.OnesCount64(f.pieces), f.Code.Pieces(), int(f.Code.K)
 	var object string
 	refers, known := true, false
-	if has < n && has <= k {
+	switch {
+	case has == n:
+	case f.row != nil && f.row.Trash:
+		refers = false
+	case has > k:
+	case f.live():
+		object, refers, known = s.confirm(ctx, f)
+	default:
 		object, refers, known = s.ask(ctx, f)
+		refers = refers && (known || !s.complete())
+	}
+	if has == 0 && !refers {
+		return // deleted since the rows were read
+	}
+	if has < k && refers && known {
+		s.tally.find(func(all *findings) { all.add(findings{Unreadable: 1, Objects: []string{object}}) })
+	}
+	if f.live() && refers {
+		s.compare(ctx, f)
 	}
 	s.tally.add(func(c *wire.Count) {
 		c.Pieces += uint64(has)
@@ -369,8 +419,8 @@ func (s *share) count(ctx context.Context, f *found) {
 			})
 		}
 	})
-	if has < n && refers {
-		s.miss(f)
+	if has > 0 && has < n && refers {
+		s.miss(ctx, f)
 	}
 }
 
@@ -393,7 +443,7 @@ func (s *share) ask(ctx context.Context, f *found) (object string, refers, known
 func (s *share) away(f *found) []string {
 	names := []string{}
 	add := func(at topology.Seat) {
-		if d, _ := s.m.DiskByID(at.Disk); d != nil && !at.Live {
+		if d, _ := f.m.DiskByID(at.Disk); d != nil && !at.Live {
 			names = append(names, d.Name)
 		}
 	}
@@ -401,9 +451,9 @@ func (s *share) away(f *found) []string {
 		if f.pieces&(1<<i) != 0 {
 			continue
 		}
-		add(s.m.Seat(f.Stripe, i))
-		if before, ok := s.m.Before(f.Stripe, i); ok {
-			add(before)
+		add(f.m.Seat(f.Stripe, i))
+		if was, ok := f.m.Before(f.Stripe, i); ok {
+			add(was)
 		}
 	}
 	slices.Sort(names)
@@ -412,21 +462,16 @@ func (s *share) away(f *found) []string {
 
 // miss gives to repair what disks lack that should have it. Of seats that are being filled
 // their hosts know, and of hosts that do not answer nobody does.
-func (s *share) miss(f *found) {
-	if s.c.cfg.Missing == nil {
-		return
-	}
+func (s *share) miss(ctx context.Context, f *found) {
 	for i := range f.Code.Pieces() {
-		_, filling := s.m.Before(f.Stripe, i)
-		at := s.m.Seat(f.Stripe, i)
+		_, filling := f.m.Before(f.Stripe, i)
+		at := f.m.Seat(f.Stripe, i)
 		s.mu.Lock()
 		silent := s.deaf[at.Host] && !s.old[at.Host]
 		s.mu.Unlock()
 		if f.pieces&(1<<i) != 0 || filling || silent || !at.Live {
 			continue
 		}
-		s.c.cfg.Missing(stripe.Missed{
-			PieceID: wire.PieceID{Stripe: f.Stripe, Index: uint8(i)}, Code: f.Code, StripeBytes: f.Bytes, Written: f.Written,
-		})
+		s.repair(ctx, f, i)
 	}
 }

@@ -15,13 +15,17 @@ const objectsMax = 100
 
 // tally is a count that grows.
 type tally struct {
+	began time.Time
+	done  chan struct{} // closed when the count has ended
+
 	mu    sync.Mutex
+	found findings
 	own   wire.Count
 	parts []wire.Count // of other hosts, as they told last
 }
 
 func newTally(id ashlar.ID) *tally {
-	return &tally{own: wire.Count{ID: id, Began: time.Now().UTC()}}
+	return &tally{began: time.Now(), done: make(chan struct{}), own: wire.Count{ID: id, Began: time.Now().UTC()}}
 }
 
 // add changes what was counted here.
@@ -31,6 +35,39 @@ func (t *tally) add(f func(*wire.Count)) {
 	f(&t.own)
 }
 
+// find changes what was found beyond the count.
+func (t *tally) find(f func(*findings)) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	f(&t.found)
+}
+
+// fail notes that not all rows are compared.
+func (t *tally) fail(why string) {
+	t.find(func(f *findings) { f.add(findings{Error: why}) })
+}
+
+// findings may be called once nothing more is found.
+func (t *tally) findings() findings {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.found
+}
+
+// share prepares for the parts of n hosts.
+func (t *tally) share(n int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.parts = make([]wire.Count, n)
+}
+
+// tell notes how far a part is.
+func (t *tally) tell(part int, p wire.Count) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.parts[part] = p
+}
+
 // count returns everything that was counted.
 func (t *tally) count() wire.Count {
 	t.mu.Lock()
@@ -38,7 +75,7 @@ func (t *tally) count() wire.Count {
 	sum := t.own
 	sum.Codes, sum.Objects = []wire.CodeCount{}, []wire.CountObject{}
 	sum.Silent, sum.Old = append([]string{}, t.own.Silent...), append([]string{}, t.own.Old...)
-	merge(&sum, t.own)
+	addLists(&sum, t.own)
 	for _, p := range t.parts {
 		sum.Done, sum.Ranges = sum.Done+p.Done, sum.Ranges+p.Ranges
 		sum.Stripes, sum.Lacking = sum.Stripes+p.Stripes, sum.Lacking+p.Lacking
@@ -46,7 +83,7 @@ func (t *tally) count() wire.Count {
 		sum.Leftover, sum.Young = sum.Leftover+p.Leftover, sum.Young+p.Young
 		sum.Pieces, sum.Displaced = sum.Pieces+p.Pieces, sum.Displaced+p.Displaced
 		sum.Silent, sum.Old = append(sum.Silent, p.Silent...), append(sum.Old, p.Old...)
-		merge(&sum, p)
+		addLists(&sum, p)
 	}
 	for _, names := range []*[]string{&sum.Silent, &sum.Old} {
 		slices.Sort(*names)
@@ -60,8 +97,8 @@ func (t *tally) count() wire.Count {
 	return sum
 }
 
-// merge adds the lists of one count to another.
-func merge(sum *wire.Count, p wire.Count) {
+// addLists adds the lists of one count to another.
+func addLists(sum *wire.Count, p wire.Count) {
 	for _, c := range p.Codes {
 		have := codeOf(sum, c.Code, len(c.Have))
 		for n, stripes := range c.Have {

@@ -5,8 +5,9 @@
 // that no object, part or trash row names. Every record on a disk says whose it
 // is, so the owner can be asked: the metadata shard of the key.
 //
-// The roll call walks through all pieces once in its period and hands over the
-// stripes that are this host's to look after. Of those that are older than Grace
+// The data check (daemon/census) hands over the stripes for which it saw no row. Where no
+// check has done so for a period, the roll call's walk hands over all stripes that are this
+// host's to look after. Of those that are older than Grace
 //
 //	the record is read for its owner
 //	the Referee is asked whether a version or a part refers to the write
@@ -77,7 +78,7 @@ const (
 	lookEvery  = time.Minute
 )
 
-// Stripe is a stripe to look at: a piece of it lies on a local disk.
+// Stripe is a stripe to look at: one of its pieces, and the disk that has it.
 type Stripe = rollcall.Held
 
 // Config is what the search needs of its host.
@@ -87,7 +88,7 @@ type Config struct {
 	Shards func() int
 	// Referee knows who refers to stripes. Nil: there is no search.
 	Referee trash.Referee
-	// Describe tells whose a stripe is, by its record on a local disk. Corrupt means that no
+	// Describe tells whose a stripe is, by its record on a disk. Corrupt means that no
 	// record of it can tell, on any disk.
 	Describe func(context.Context, ashlar.DiskID, wire.PieceID) (wire.Piece, error)
 	// Referred reports whether any row refers to a stripe that has no readable record, as of
@@ -337,6 +338,15 @@ func (s *Search) spareTrash(ctx context.Context, nobodys map[ashlar.WriteID][]ca
 func (s *Search) free(ctx context.Context, c candidate) {
 	ctx, cancel := context.WithTimeout(ctx, callMax)
 	defer cancel()
+	// Reading the trash and freeing the others may have taken hours.
+	switch refers, err := s.refers(ctx, c.PieceID.Stripe, c.owner, c.found.Add(s.cfg.Confirm)); {
+	case err != nil:
+		s.note(func(st *Stats) { st.Failed++ })
+		return
+	case refers || s.unnamed(c.Stripe):
+		s.forget(c, func(st *Stats) { st.Spared++ })
+		return
+	}
 	if err := s.cfg.Delete(ctx, c.PieceID.Stripe, c.Code); err != nil {
 		s.retry(c)
 		s.cfg.Log.Warn("orphan: not freed, will retry", "stripe", c.PieceID.Stripe, "tries", c.tries+1, "err", err)

@@ -279,3 +279,18 @@ func TestDamagedLeftovers(t *testing.T) {
 		t.Errorf("deleted: %v, want %v", r.deleted, id)
 	}
 }
+
+func TestTheRowsAreReadAgainBeforeEachDelete(t *testing.T) {
+	r := newRig()
+	r.seen(t, 1, 2*DefaultGrace)
+	r.seen(t, 2, 2*DefaultGrace)
+	free := r.cfg.Delete
+	r.cfg.Delete = func(ctx context.Context, id ashlar.StripeID, code ashlar.Code) error {
+		r.live[1], r.live[2] = true, true
+		return free(ctx, id, code)
+	}
+	r.later(t, DefaultConfirm)
+	if st := r.Stats(); len(r.deleted) != 1 || st.Spared != 1 {
+		t.Errorf("deleted %v; %+v", r.deleted, st)
+	}
+}

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"encoding/binary"
 	"slices"
 
 	"ashlar"
@@ -90,4 +91,16 @@ func (q *Queue) objectsLocked() []string {
 	slices.Sort(all)
 	all = slices.Compact(all)
 	return slices.Clip(all[:min(len(all), ObjectsMax)])
+}
+
+// idsMax bounds the digests of unreadable stripes in a heartbeat.
+const idsMax = 256
+
+// idsLocked returns the lowest digests of the unreadable stripes.
+func (q *Queue) idsLocked() (ids []uint64) {
+	for id := range q.mu.unreadable {
+		ids = append(ids, binary.BigEndian.Uint64(id[:8])^uint64(id.Write()))
+	}
+	slices.Sort(ids)
+	return slices.Clone(ids[:min(len(ids), idsMax)])
 }

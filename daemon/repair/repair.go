@@ -121,6 +121,8 @@ type Stats struct {
 	// ObjectsMax of those that they belong to.
 	Unreadable uint64
 	Objects    []string
+	// UnreadableIDs has a digest of some of them, so that several hosts' reports can be joined.
+	UnreadableIDs []uint64
 	// Survives is what the worst stripe on the queue can still lose under the newest map; nil
 	// if nothing waits.
 	Survives *health.Survival
@@ -318,7 +320,7 @@ func (q *Queue) Stats() Stats {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return Stats{
-		Unreadable: uint64(len(q.mu.unreadable)), Objects: q.objectsLocked(), Survives: q.weighLocked(m),
+		Unreadable: uint64(len(q.mu.unreadable)), Objects: q.objectsLocked(), UnreadableIDs: q.idsLocked(), Survives: q.weighLocked(m),
 		Queued: uint64(q.mu.pieces), Repaired: s.repaired.Load(), Present: s.present.Load(), Gone: s.gone.Load(),
 		Failed: s.failed.Load(), Dropped: s.dropped.Load(), Bytes: s.bytes.Load(),
 	}

@@ -91,6 +91,8 @@ func (h *bytesHandler) serve(call string, in *incoming) error {
 		return h.list(in)
 	case callCount:
 		return h.count(in)
+	case callCheck:
+		return h.check(in)
 	}
 	return ashlar.E("wire: serve", in.r.URL.Path, ashlar.Invalid, fmt.Errorf("no such call"))
 }

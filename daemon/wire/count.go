@@ -61,8 +61,8 @@ type Count struct {
 	AtRisk  uint64 `json:"stripes_at_risk"`
 	Lost    uint64 `json:"stripes_lost"`
 	Unknown uint64 `json:"stripes_lost_or_leftover"`
-	// Leftover stripes are in no other number: nothing refers to them, and they have no
-	// more pieces than they need. Young ones lack pieces too, and may be under way.
+	// Leftover stripes are in no other number: nothing refers to them, and they are in
+	// the trash or have no more pieces than they need. Young ones lack pieces too, and may be under way.
 	Leftover uint64 `json:"stripes_leftover"`
 	Young    uint64 `json:"stripes_young"`
 	// Pieces counts the different pieces, Displaced those that are on another disk than
@@ -76,6 +76,10 @@ type Count struct {
 	// such hosts alone were not seen.
 	Silent []string `json:"hosts_silent"`
 	Old    []string `json:"hosts_old"`
+	// RowsChecked: every metadata row was compared with the disks, so stripes without any piece
+	// are counted too. RowsError says why not; it is empty if an older release counted.
+	RowsChecked bool   `json:"rows_checked"`
+	RowsError   string `json:"rows_error,omitempty"`
 }
 
 // CodeCount counts the stripes of one code: Have[n] have n pieces.

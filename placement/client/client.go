@@ -69,8 +69,9 @@ type Config struct {
 type Client struct {
 	members  []member
 	log      *slog.Logger
-	identity *wire.Identity            // nil: in the clear
-	service  health.Service            // without its certificates
+	identity *wire.Identity // nil: in the clear
+	service  health.Service // without its certificates
+	check    atomic.Pointer[health.CheckRequest]
 	heard    atomic.Int64              // when a heartbeat was last answered, Unix ns
 	skewed   atomic.Pointer[time.Time] // when a clock that is off was last logged
 	beatNow  chan struct{}

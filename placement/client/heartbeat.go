@@ -80,6 +80,10 @@ type Report struct {
 	Leaderless []ashlar.ReplicaID
 	// Moves says how the pieces stand that belong on other disks.
 	Moves health.Moves
+	// UnreadableIDs are digests of some unreadable stripes.
+	UnreadableIDs []uint64
+	// Check is nil if the host takes no part in the data check.
+	Check *health.Check
 }
 
 // Shard is the committed configuration of a metadata shard, as its leader knows it.
@@ -132,6 +136,9 @@ func (c *Client) BeatNow() {
 	}
 }
 
+// CheckWanted returns the data check that the last heartbeat reply asked for, or nil.
+func (c *Client) CheckWanted() *health.CheckRequest { return c.check.Load() }
+
 // beat is the state of a heartbeat loop; its goroutine owns it.
 type beat struct {
 	c        *Client
@@ -161,6 +168,7 @@ func (b *beat) send(ctx context.Context, r Report, full bool) error {
 	}
 	b.at, b.pause = at, 0
 	b.c.heard.Store(time.Now().UnixNano())
+	b.c.check.Store(wire.ToCheckRequest(reply.GetCheck()))
 	b.needFull = reply.GetNeedFull()
 	b.sent = make(map[ashlar.DiskID]Disk, len(r.Disks))
 	for _, d := range r.Disks {
@@ -220,6 +228,7 @@ func (b *beat) request(r Report, full bool) *wire.HeartbeatRequest {
 		UnreadableStripes: r.UnreadableStripes, UnreadableObjects: r.UnreadableObjects, UnusedDevices: r.UnusedDevices,
 		StateSize: r.StateDir.Size, StateFree: r.StateDir.Free, StateReserve: r.StateDir.Reserve, ClockUnixNanos: time.Now().UnixNano(),
 		Moves: wire.FromMoves(r.Moves), Service: wire.FromService(b.c.self()), Number: b.number,
+		UnreadableIds: r.UnreadableIDs, Check: wire.FromCheck(r.Check),
 	}
 	for _, sh := range r.Shards {
 		req.Shards = append(req.Shards, &wire.ShardReport{

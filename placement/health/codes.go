@@ -276,6 +276,8 @@ func (r *raiser) piecesOn(id ashlar.HostID) string {
 		return "its pieces of " + plural(has, "group") + " are missing until other disks have their place"
 	case from > 0:
 		return "its pieces of " + plural(from, "group") + " are being made again on other disks"
+	case r.f.Check.Pending:
+		return "keep its disks until the data check has ended"
 	case !r.safe():
 		return "its pieces were rebuilt elsewhere, but keep its disks: there are stripes that lack pieces"
 	}

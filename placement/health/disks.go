@@ -137,6 +137,8 @@ func (r *raiser) replace(i int, why string) {
 	}
 	if r.safe() {
 		r.add(DiskReplace, d.Name, "put a new drive in its place, then on "+r.hostName(d.Host)+": ashlar disk replace "+d.Name, "%s (%s): %s; safe to pull.", d.Name, id, why)
+	} else if r.f.Check.Pending && r.st.Verdict != Unavailable && r.st.Verdict != AtRisk {
+		r.add(DiskReplace, d.Name, "wait until the data check has ended", "%s (%s): %s. Do not pull it yet: the data check has not ended.", d.Name, id, why)
 	} else {
 		r.add(DiskReplace, d.Name, "wait until all pieces are repaired", "%s (%s): %s. Do not pull it yet: there are stripes that lack pieces.", d.Name, id, why)
 	}
@@ -144,7 +146,9 @@ func (r *raiser) replace(i int, why string) {
 }
 
 // safe reports whether what is away may stay away.
-func (r *raiser) safe() bool { return r.st.Verdict != Unavailable && r.st.Verdict != AtRisk }
+func (r *raiser) safe() bool {
+	return r.st.Verdict != Unavailable && r.st.Verdict != AtRisk && r.f.Accounted()
+}
 
 // inTheWay says what a disk that is to be emptied still has.
 func (r *raiser) inTheWay(i int) string {

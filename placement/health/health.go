@@ -84,6 +84,10 @@ type Status struct {
 	UnreadableObjects []string `json:"unreadable_objects,omitempty"`
 	// HostsChecking still ask whether pieces are missing, after somebody came or went.
 	HostsChecking int `json:"hosts_checking"`
+	// CheckPending: the metadata has not been compared with the disks since the last failure.
+	// CheckError says why the last comparison was incomplete.
+	CheckPending bool   `json:"check_pending,omitempty"`
+	CheckError   string `json:"check_error,omitempty"`
 	// Scrub is nil if no disk that answers reports a scrub.
 	Scrub *Scrub `json:"scrub,omitempty"`
 	// Moves is nil if no piece is on its way to another disk.
@@ -160,7 +164,7 @@ type Facts struct {
 	Heard bool
 	// Disks that were reported, by number.
 	Disks map[topology.DiskNum]DiskFacts
-	// RepairPieces is the sum of what the hosts say.
+	// RepairPieces is the sum of what the hosts that are up say.
 	RepairPieces uint64
 	// RepairSurvives is what the worst of their stripes can still lose; nil: nothing waits,
 	// or nobody says. Unreadable stripes cannot be read now; some of their objects are named.
@@ -173,6 +177,8 @@ type Facts struct {
 	Hosts []HostFacts
 	// Unchecked hosts still ask whether pieces are missing.
 	Unchecked int
+	// Check is how the data check stands.
+	Check CheckFacts
 	// Suspected names the hosts that were lost together.
 	Suspected []string
 	// Outdated: shards have replicas that the map never knew.

@@ -11,7 +11,7 @@ func Judge(m *topology.Map, f Facts) Status {
 	st := Status{
 		Cluster: m.Name, Epoch: m.Epoch, Formed: m.Formed(), Code: m.Settings.Large.String(),
 		Groups: len(m.Groups), Shards: len(m.Shards), RepairPieces: f.RepairPieces, HostsChecking: f.Unchecked,
-		UnreadableStripes: f.Unreadable, UnreadableObjects: f.UnreadableObjects,
+		UnreadableStripes: f.Unreadable, UnreadableObjects: f.UnreadableObjects, CheckPending: f.Check.Pending, CheckError: f.Check.Error,
 		Placement: Placement{Members: len(f.Members), Leader: f.Leader}, Versions: versions(f.Services),
 	}
 	t := newSeats(m)
@@ -58,7 +58,7 @@ func verdict(st *Status, whole, atRisk, stateDirFull bool) Verdict {
 		return Degraded
 	case st.Room.near():
 		return IsNearFull
-	case st.RepairPieces > 0 || st.HostsChecking > 0 || st.Moves != nil:
+	case st.RepairPieces > 0 || st.HostsChecking > 0 || st.CheckPending || st.CheckError != "" || st.Moves != nil:
 		return Repairing
 	}
 	return Healthy

@@ -152,6 +152,15 @@ func stalled(m *topology.Map, f Facts, p *Progress) (why, remedy string) {
 		return "moves are paused", "ashlar moves resume"
 	}
 	long := f.Moves.Idle >= stalledAfter
+	switch {
+	case f.Check.Awaited < p.Seats:
+	case f.Unreadable > 0:
+		return "some stripes have too few pieces to be rebuilt", "bring the failed disks back, or delete the objects that `ashlar repair report` lists"
+	case long && f.Check.Error != "":
+		return "the data check is incomplete: " + f.Check.Error, "ashlar repair report --now"
+	default:
+		return "", ""
+	}
 	if !long && (f.Moves.Idle < stalledByFullAfter || len(f.Moves.Stalled) == 0) {
 		return "", ""
 	}

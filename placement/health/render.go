@@ -67,6 +67,9 @@ func (st Status) Lines() (lines []Line) {
 		line("Roll call", "%s whether pieces are missing since somebody came or went",
 			plural(n, "host")+map[bool]string{true: " asks", false: " ask"}[n == 1])
 	}
+	if text := st.checkLine(); text != "" {
+		line("Data check", "%s", text)
+	}
 	return lines
 }
 

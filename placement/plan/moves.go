@@ -59,7 +59,7 @@ func Moving(m *topology.Map, f health.Facts) Moves {
 			rest.DisplacedBytes = &there.Bytes
 		}
 		// Nobody reads from a disk that is given up: others have made what it had.
-		empty := rest.DisplacedBytes != nil && *rest.DisplacedBytes == 0 || state.Gone(m, rest.Num)
+		empty := rest.DisplacedBytes != nil && *rest.DisplacedBytes == 0 || state.Gone(m, rest.Num) && f.Accounted()
 		rest.Safe = rest.Seats == 0 && rest.Fills == 0 && empty
 		r.Drained = append(r.Drained, rest)
 	}

@@ -33,6 +33,7 @@ func (s *Machine) compare(i int, r Disk) {
 	at := &s.edit().Disks[i]
 	at.Sequence, at.Doubt = r.Sequence, s.nextEpoch()
 	s.stirred = s.nextEpoch()
+	s.needCheck()
 }
 
 // trust ends the doubt about disks when every host that is up has asked for what

@@ -41,6 +41,9 @@ func (s *Machine) Heartbeat(now time.Time, hb Heartbeat) (Answer, error) {
 	if h.Boot != hb.Boot {
 		s.stirred = s.nextEpoch()
 		s.remember(h.ID)
+		if h.State == topology.HostUp {
+			s.forgetQueue(h.ID)
+		}
 		s.rememberShards(h.ID)
 	}
 	set(s, func(m *topology.Map) *ashlar.BootID { return &m.Hosts[i].Boot }, hb.Boot)
@@ -59,7 +62,7 @@ func (s *Machine) Heartbeat(now time.Time, hb Heartbeat) (Answer, error) {
 	s.hearShards(now, h.ID, mem, hb)
 	all := s.takeDisks(now, h.ID, mem, hb)
 	s.form(now)
-	return Answer{Host: h.ID, NeedFull: !mem.full || !all}, nil
+	return Answer{Host: h.ID, NeedFull: !mem.full || !all, Check: s.hearCheck(mem, hb)}, nil
 }
 
 // stale reports whether a later heartbeat arrived first, through another member or
@@ -266,6 +269,9 @@ func (s *Machine) setDiskFailed(now time.Time, i int) {
 func (s *Machine) setDiskState(now time.Time, i int, to topology.DiskState) {
 	if d := s.Map().Disks[i]; d.State != to {
 		s.stirred = s.nextEpoch()
+		if d.State == topology.DiskUp {
+			s.needCheck()
+		}
 		d := &s.edit().Disks[i]
 		s.seats.returned = s.seats.returned || d.State == topology.DiskOut
 		d.State, d.Since = to, now.Round(0)

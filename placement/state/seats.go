@@ -258,7 +258,7 @@ func (s *Machine) endFills() {
 			continue
 		}
 		g := &s.Map().Groups[f.Group]
-		if fill := g.Fill(int(f.Position)); fill == nil || fill.Since != f.Since || !s.filled(f, fill, hosts) {
+		if fill := g.Fill(int(f.Position)); fill == nil || fill.Since != f.Since || !s.filled(f, fill, hosts) || !s.confirmed(f, fill) {
 			continue
 		}
 		g = &s.edit().Groups[f.Group]

@@ -135,6 +135,10 @@ type Heartbeat struct {
 	Service health.Service
 	// Number counts the heartbeats of a boot, 0 from a host that does not count.
 	Number uint64
+	// UnreadableIDs are digests of some unreadable stripes.
+	UnreadableIDs []uint64
+	// Check is nil from a host that takes no part in the data check.
+	Check *health.Check
 }
 
 // Disk is the report of one disk.
@@ -161,6 +165,8 @@ type Answer struct {
 	// NeedFull asks for a full list of disks: none came yet, or one disk of it
 	// still belongs to another host.
 	NeedFull bool
+	// Check is the data check that the host is to run, or nil.
+	Check *health.CheckRequest
 }
 
 // Machine is the state. It belongs to one goroutine.
@@ -191,6 +197,7 @@ type Machine struct {
 	pace      pace
 	seats     seats
 	progress  progress
+	check     check
 	urgent    bool // next may not wait
 }
 
@@ -204,6 +211,8 @@ type heard struct {
 	survives     *health.Survival
 	unreadable   uint64
 	objects      []string
+	stripes      []uint64 // digests of unreadable ones
+	checks       bool     // it takes part in the data check
 	devices      []string
 	stateDir     health.Volume
 	ahead        time.Duration
@@ -330,6 +339,7 @@ func (s *Machine) Tick(now time.Time) {
 	}
 	s.trust()
 	s.form(now)
+	s.tendCheck()
 	s.tendSeats(now)
 	s.tendShards(now)
 	s.watch(now)
@@ -360,6 +370,12 @@ func (s *Machine) setHostState(i int, to topology.HostState, now time.Time) {
 	s.stirred = s.nextEpoch()
 	h := &s.edit().Hosts[i]
 	s.seats.returned = s.seats.returned || h.State == topology.HostOut
+	if h.State == topology.HostUp {
+		s.forgetQueue(h.ID)
+	}
+	if to == topology.HostOut {
+		s.needCheck()
+	}
 	h.State, h.Since = to, now.Round(0)
 	if to == topology.HostDown {
 		s.downSince[h.ID] = now
@@ -400,18 +416,7 @@ func (s *Machine) Facts() health.Facts {
 				Displaced: r.Displaced, Absent: r.Failed && r.Reason == notSeen}
 		}
 	}
-	for _, h := range s.heard {
-		f.RepairPieces += h.repairPieces
-		f.Unreadable += h.unreadable
-		f.UnreadableObjects = append(f.UnreadableObjects, h.objects...)
-		switch {
-		case f.RepairSurvives == nil:
-			f.RepairSurvives = h.survives
-		case h.survives != nil:
-			worst := f.RepairSurvives.Worst(*h.survives)
-			f.RepairSurvives = &worst
-		}
-	}
+	s.repairFacts(&f)
 	for _, h := range m.Hosts {
 		if h.State == topology.HostUp && m.Formed() && s.unchecked(h.ID) {
 			f.Unchecked++
@@ -436,8 +441,6 @@ func (s *Machine) Facts() health.Facts {
 			f.Services = append(f.Services, service)
 		}
 	}
-	slices.Sort(f.UnreadableObjects)
-	f.UnreadableObjects = slices.Compact(f.UnreadableObjects)
 	s.shardFacts(&f)
 	f.Moves = s.moveFacts()
 	return f

@@ -132,6 +132,49 @@ func (r *References) Owners(ctx context.Context, writes map[ashlar.WriteID]bool)
 	return found, nil
 }
 
+// Extents calls fn with the extents of every part and version on some shards, until fn fails.
+// A shard that cannot be read does not keep the others from being read.
+func (r *References) Extents(ctx context.Context, shards []ashlar.ShardID, fn func(ashlar.BucketID, string, []ashlar.Extent) error) error {
+	buckets, err := r.directory(ctx)
+	if err != nil {
+		return fmt.Errorf("the list of buckets cannot be read: %w", err)
+	}
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	wanted := map[ashlar.ShardID]bool{}
+	for _, id := range shards {
+		wanted[id] = true
+	}
+	var failure error
+	for id, b := range buckets {
+		see := func(ref Reference) {
+			if ctx.Err() != nil {
+				return
+			}
+			if err := fn(id, ref.Key, ref.Extents); err != nil {
+				stop(err)
+			}
+		}
+		for n := range b.slots {
+			sl := b.slot(id, uint8(n))
+			if !wanted[sl.shard] {
+				continue
+			}
+			err := r.parts(ctx, sl, b.name, nil, nil, see)
+			if err == nil {
+				err = r.versions(ctx, sl, b.name, nil, see)
+			}
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			if err != nil {
+				wanted[sl.shard], failure = false, fmt.Errorf("metadata shard %d cannot be read: %w", sl.shard, err)
+			}
+		}
+	}
+	return failure
+}
+
 // bucket finds a bucket by its id, nil if there is none.
 func (r *References) bucket(ctx context.Context, id ashlar.BucketID) (*known, error) {
 	r.mu.Lock()

@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -23,6 +24,7 @@ const (
 	StripesAtRisk     = "AT RISK"    // a stripe can lose no further piece
 	StripesUnreadable = "UNREADABLE" // a stripe has fewer pieces on disks that answer than it needs
 	StripesUncounted  = "NOT COUNTED"
+	StripesIncomplete = "INCOMPLETE" // no stripe that was seen lacks a piece, but some rows could not be read
 )
 
 // Repairs is the answer to RepairReport. Fields are only ever added.
@@ -130,6 +132,8 @@ func (r *Repairs) judge() {
 		r.Verdict = StripesAtRisk
 	case c.Lacking > 0:
 		r.Verdict = StripesDegraded
+	case c.RowsError != "":
+		r.Verdict = StripesIncomplete
 	default:
 		r.Verdict = StripesWhole
 	}
@@ -178,6 +182,9 @@ func (r *Repairs) renderCount(w io.Writer, c *wire.Count) {
 		r.At.Sub(c.Ended).Round(time.Second), c.Ended.Sub(c.Began).Round(100*time.Millisecond))
 	if r.Stale {
 		fmt.Fprintln(w, "Disks or hosts came or went since then.")
+	}
+	if !c.RowsChecked {
+		fmt.Fprintf(w, "Stripes with no piece left may be missing from this count: %s.\n", cmp.Or(c.RowsError, "it was made by an older release"))
 	}
 	if len(c.Codes) > 0 {
 		fmt.Fprintln(w, "CODE\tPIECES THERE\tSTRIPES")

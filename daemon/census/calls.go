@@ -1,0 +1,130 @@
+package census
+
+// The messages between the hosts of a check. They travel as JSON; fields are only ever added.
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+
+	"ashlar"
+	"ashlar/daemon/internal/expected"
+	"ashlar/daemon/wire"
+	"ashlar/placement/health"
+)
+
+// request has at most one step set. Without any it asks whether the host takes part.
+type request struct {
+	Table   tableID
+	Sort    []ashlar.ShardID `json:",omitempty"`
+	Page    *pageRequest     `json:",omitempty"`
+	Owner   *ownerRequest    `json:",omitempty"`
+	Release bool             `json:",omitempty"`
+	Merge   *merge           `json:",omitempty"`
+}
+
+type pageRequest struct {
+	From, To ashlar.StripeID
+	Max      int
+}
+
+type ownerRequest struct {
+	Ref     uint64
+	Ordinal uint32
+}
+
+// merge is one host's share of the second step.
+type merge struct {
+	wire.CountRequest
+	// Epoch and GroupBits are those of the coordinator's map.
+	Epoch     ashlar.Epoch
+	GroupBits uint8
+	Sources   []source
+	// Complete: the sources have all rows.
+	Complete bool
+	// Awaited positions are reported as filled, so nobody else looks for what they lack.
+	Awaited []health.Filled
+}
+
+// source is a sorted list and the host that has it.
+type source struct {
+	Host ashlar.HostID
+	Task int
+}
+
+type reply struct {
+	Sorted sorted        `json:",omitzero"`
+	Page   []byte        `json:",omitempty"`
+	More   bool          `json:",omitempty"`
+	Owner  *ashlar.Owner `json:",omitempty"`
+	Count  *wire.Count   `json:",omitempty"`
+	Found  *findings     `json:",omitempty"` // once the count has ended
+}
+
+// CheckStripes implements wire.Checker.
+func (c *Census) CheckStripes(_ context.Context, b []byte) ([]byte, error) {
+	var req request
+	if err := json.Unmarshal(b, &req); err != nil {
+		return nil, ashlar.E("census: check", "", ashlar.Invalid, err)
+	}
+	r, err := c.serve(req)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(r)
+}
+
+func (c *Census) serve(req request) (r reply, err error) {
+	switch {
+	case c.cfg.Rows == nil:
+		err = ashlar.E("census: check", "", ashlar.Invalid, errors.New("this host cannot read rows"))
+	case req.Sort != nil:
+		r.Sorted, err = c.sortRows(req.Table, req.Sort)
+	case req.Page != nil:
+		err = c.read(req.Table, func(t *expected.Table) (err error) {
+			r.Page, r.More, err = t.Page(req.Page.From, req.Page.To, min(max(req.Page.Max, pageMin), pageMax))
+			return err
+		})
+	case req.Owner != nil:
+		err = c.read(req.Table, func(t *expected.Table) error {
+			owner, err := t.Owner(req.Owner.Ref, req.Owner.Ordinal)
+			r.Owner = &owner
+			return err
+		})
+	case req.Release:
+		c.releaseTable(req.Table)
+	case req.Merge != nil:
+		var t *tally
+		if t, err = c.begin(req.Merge.CountRequest, req.Merge, nil); err == nil {
+			if r.Count = new(t.count()); !r.Count.Ended.IsZero() {
+				r.Found = new(t.findings())
+			}
+		}
+	}
+	return r, err
+}
+
+// call sends a request to a host, which may be this one.
+func (c *Census) call(ctx context.Context, id ashlar.HostID, req request) (r reply, err error) {
+	if id == c.cfg.Self() {
+		return c.serve(req)
+	}
+	host, err := c.cfg.Dial(id)
+	if err != nil {
+		return r, err
+	}
+	checker, ok := host.(wire.Checker)
+	if !ok {
+		return r, ashlar.E("census: check", "host="+id.String(), ashlar.Invalid, errors.New("it cannot be asked"))
+	}
+	b, err := json.Marshal(req)
+	if err != nil {
+		return r, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, callMax)
+	defer cancel()
+	if b, err = checker.CheckStripes(ctx, b); err != nil {
+		return r, err
+	}
+	return r, json.Unmarshal(b, &r)
+}

@@ -1,0 +1,224 @@
+package census
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/metatest"
+	"ashlar/daemon/meta/trash"
+	"ashlar/daemon/rollcall"
+	"ashlar/daemon/stripe"
+	"ashlar/daemon/wire"
+	"ashlar/placement/health"
+	"ashlar/placement/topology"
+)
+
+// objects is a rig with rows on three shards. Host 1 leads shard 0.
+type objects struct {
+	*rig
+	store meta.Store
+
+	// Under rig.mu.
+	rows     map[string]ashlar.Extent
+	deleted  map[string]bool // after the rows were read
+	down     bool            // shard 1
+	lookups  int
+	queued   []stripe.Missed
+	orphaned []ashlar.StripeID
+}
+
+func newObjects(t *testing.T) *objects {
+	o := &objects{rig: newRig(t), store: metatest.NewModel(), rows: map[string]ashlar.Extent{}, deleted: map[string]bool{}}
+	synctest.Wait()
+	o.m.Shards = make([]topology.Shard, 3)
+	ctx, cancel := context.WithCancel(t.Context())
+	var wg sync.WaitGroup
+	t.Cleanup(func() { cancel(); wg.Wait() })
+	for id, h := range o.hosts {
+		cfg := h.(member).cfg
+		cfg.Store, cfg.Rows, cfg.Refers = o.store, o.each, o.refers
+		cfg.Self, cfg.Leads = func() ashlar.HostID { return id }, func() bool { return id == 1 }
+		cfg.Status = func(context.Context) (health.Status, error) { return health.Status{}, nil }
+		cfg.Whose = func(context.Context, topology.Seat, wire.PieceID) (string, bool, error) { return "", false, nil }
+		cfg.Missing = func(m stripe.Missed) bool {
+			o.mu.Lock()
+			defer o.mu.Unlock()
+			o.queued = append(o.queued, m)
+			return true
+		}
+		cfg.Orphans = func(_ context.Context, all []rollcall.Held) {
+			o.mu.Lock()
+			defer o.mu.Unlock()
+			for _, h := range all {
+				o.orphaned = append(o.orphaned, h.Stripe)
+			}
+		}
+		c := New(cfg)
+		o.hosts[id] = member{Census: c, r: o.rig, id: id}
+		wg.Go(func() { c.Run(ctx) })
+	}
+	synctest.Wait()
+	return o
+}
+
+func (o *objects) each(_ context.Context, shards []ashlar.ShardID, fn func(ashlar.BucketID, string, []ashlar.Extent) error) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.down && slices.Contains(shards, 1) {
+		return errors.New("shard 1 is down")
+	}
+	for key, x := range o.rows {
+		if slices.Contains(shards, ashlar.ShardID(x.Write%3)) {
+			if err := fn(ashlar.BucketID{}, key, []ashlar.Extent{x}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (o *objects) refers(_ context.Context, id ashlar.StripeID, owner ashlar.Owner) (string, bool, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.lookups++
+	return "b/" + owner.Key, o.rows[owner.Key].Write == id.Write() && !o.deleted[owner.Key], nil
+}
+
+// add stores an object of one 4+2 stripe without some of its pieces.
+func (o *objects) add(key string, without ...int) ashlar.StripeID {
+	x := ashlar.Extent{Write: ashlar.WriteID(len(o.rows) + 1), Bytes: 100, StripeBytes: 100, Large: ashlar.Code{K: 4, M: 2}}
+	o.rows[key] = x
+	id := x.Stripe(ashlar.BucketID{}, key, 0).ID
+	_, g := o.m.Group(id)
+	for i := range x.Large.Pieces() {
+		if !slices.Contains(without, i) {
+			o.put(id, x.Large, i, g.Disks[i], time.Time{})
+		}
+	}
+	return id
+}
+
+var everyPiece = []int{0, 1, 2, 3, 4, 5}
+
+// heartbeats lets the leader of shard 0 send some, and returns its last report.
+func (o *objects) heartbeats(n int, wanted *health.CheckRequest) (r *health.Check) {
+	o.sort()
+	for range n {
+		r = o.hosts[1].(member).Report(wanted)
+		time.Sleep(time.Second)
+	}
+	return r
+}
+
+func TestRowsAreMergedWithTheDisks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newObjects(t)
+		o.m.Settings.GroupBits, o.m.Groups = 0, o.m.Groups[:1] // many pages in one range
+		const intact = 5 * listMax
+		for n := range intact {
+			o.add(fmt.Sprint("intact", n))
+		}
+		o.add("lost", everyPiece...)
+		o.add("deleted", everyPiece...)
+		o.deleted["deleted"] = true
+		short, handedOff, orphan := o.add("short", 2), o.add("handed off", 4), o.add("orphan")
+		o.put(handedOff, ashlar.Code{K: 4, M: 2}, 4, 1, time.Time{})
+		o.add("in the trash", 0)
+		put, err := trash.Row(trash.Entry{Key: "in the trash", Extents: []ashlar.Extent{o.rows["in the trash"]}})
+		if err == nil {
+			err = o.store.Commit(t.Context(), 2, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{put}})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		delete(o.rows, "orphan")
+		delete(o.rows, "in the trash")
+		o.sort()
+
+		c := o.count(t, 3)
+		if !c.RowsChecked || c.Stripes != intact+4 || c.Lost != 1 || c.Lacking != 2 || c.Leftover != 1 || c.Codes[0].Have[0] != 1 ||
+			len(c.Objects) != 1 || c.Objects[0].Object != "b/lost" {
+			t.Errorf("%+v", c)
+		}
+		if o.lookups != 2 || !slices.Equal(o.orphaned, []ashlar.StripeID{orphan}) {
+			t.Errorf("%d lookups for 2 stripes without pieces; orphans %v", o.lookups, o.orphaned)
+		}
+		slices.SortFunc(o.queued, func(a, b stripe.Missed) int { return int(a.Index) - int(b.Index) })
+		if q := o.queued; len(q) != 2 || q[0].PieceID != (wire.PieceID{Stripe: short, Index: 2}) || q[0].Owner.Key != "short" ||
+			q[1].PieceID != (wire.PieceID{Stripe: handedOff, Index: 4}) {
+			t.Errorf("queued for repair: %+v", q)
+		}
+		if r := o.heartbeats(2, nil); !r.Leads || r.Epoch != 1 || r.Unreadable != 1 || !slices.Equal(r.Objects, []string{"b/lost"}) {
+			t.Errorf("the heartbeat has %+v", r)
+		}
+		for id, h := range o.hosts {
+			if c := h.(member); len(c.mu.tables) > 0 || !c.Swept() {
+				t.Errorf("host %v keeps %d lists; it looked for orphans: %v", id, len(c.mu.tables), c.Swept())
+			}
+		}
+	})
+}
+
+func TestOnlyPositionsWithEveryPieceAreConfirmed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newObjects(t)
+		o.add("intact")
+		id := o.add("short", 2)
+		group, g := o.m.Group(id)
+		g.Fills = []topology.Fill{{Position: 1, From: g.Disks[1] ^ 1, Since: 1}, {Position: 2, From: g.Disks[2] ^ 1, Since: 1}}
+		fills := []health.Filled{{Group: group, Position: 1, Since: 1}, {Group: group, Position: 2, Since: 1}}
+
+		if r := o.heartbeats(3, &health.CheckRequest{Epoch: 2}); r.Epoch != 0 {
+			t.Fatalf("a check began with a map that is too old: %+v", r)
+		}
+		if r := o.heartbeats(3, &health.CheckRequest{Epoch: 1}); !slices.Equal(r.Filled, fills[:1]) || len(o.queued) > 0 {
+			t.Fatalf("during the rebuild: %+v, queued %v", r, o.queued)
+		}
+		o.heartbeats(3, &health.CheckRequest{Epoch: 1, Filled: fills[1:]})
+		if len(o.queued) == 0 || o.queued[0].PieceID != (wire.PieceID{Stripe: id, Index: 2}) {
+			t.Fatalf("the rebuild has missed a piece: queued %v", o.queued)
+		}
+		o.put(id, ashlar.Code{K: 4, M: 2}, 2, g.Disks[2], time.Time{})
+		if r := o.heartbeats(10, &health.CheckRequest{Epoch: 1, Filled: fills[1:]}); !slices.Equal(r.Filled, fills) {
+			t.Fatalf("after its repair: %+v", r)
+		}
+	})
+}
+
+func TestAnIncompleteCheckProvesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newObjects(t)
+		o.add("lost", everyPiece...) // on shard 1
+		for n := range 30 {
+			o.add(fmt.Sprint("intact", n))
+		}
+		o.heartbeats(3, &health.CheckRequest{Epoch: 1})
+
+		o.down, o.m.Epoch = true, 2
+		o.m.Groups[0].Fills = []topology.Fill{{From: 1, Since: 2}}
+		r := o.heartbeats(3, &health.CheckRequest{Epoch: 2})
+		if r.Error == "" || r.Epoch != 1 || r.Unreadable != 1 || len(r.Filled) > 0 || len(o.orphaned) > 0 {
+			t.Fatalf("without shard 1: %+v, orphans %v", r, o.orphaned)
+		}
+
+		o.down, o.deleted["lost"] = false, true
+		third := o.hosts[3]
+		o.hosts[3] = gone{err: ashlar.E("test", "", ashlar.Unavailable, nil)}
+		if r := o.heartbeats(10, &health.CheckRequest{Epoch: 2}); r.Error != "no response from h3" || r.Epoch != 1 {
+			t.Fatalf("with a silent host: %+v", r)
+		}
+
+		o.hosts[3], o.hosts[2] = third, first{r: o.rig}
+		if r := o.heartbeats(40, &health.CheckRequest{Epoch: 2}); r.Error != "" || r.Epoch != 2 || r.Unreadable != 0 || len(r.Filled) != 1 {
+			t.Fatalf("with all hosts, one of an older release: %+v", r)
+		}
+	})
+}

@@ -1,0 +1,249 @@
+package census
+
+// The second step of a check: the sorted stripes of the rows join the lists of the disks.
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"math/bits"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"ashlar"
+	"ashlar/daemon/internal/expected"
+	"ashlar/daemon/rollcall"
+	"ashlar/daemon/stripe"
+	"ashlar/daemon/wire"
+	"ashlar/placement/topology"
+)
+
+const (
+	// pageMin and pageMax bound the stripes that a source lists at once.
+	pageMin = 64
+	pageMax = 2 * listMax
+	// answersMax bounds the remembered results of lookups: an upload has many stripes.
+	answersMax = 1 << 16
+)
+
+// row is a stripe that a row refers to, and who knows its owner.
+type row struct {
+	expected.Stripe
+	source source
+}
+
+// live reports whether a version or a part referred to the stripe when the rows were read.
+func (f *found) live() bool { return f.row != nil && !f.row.Trash }
+
+// complete reports whether all rows are merged so far, so that a stripe without one has none.
+func (s *share) complete() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.merge != nil && s.merge.Complete && len(s.failed) == 0
+}
+
+// fetch asks a source, twice if need be. One that fails is not asked again.
+func (s *share) fetch(ctx context.Context, from source, req request) (r reply, ok bool) {
+	s.mu.Lock()
+	failed := s.failed[from]
+	s.mu.Unlock()
+	if failed {
+		return r, false
+	}
+	req.Table = tableID{s.merge.ID, from.Task}
+	r, err := s.c.call(ctx, from.Host, req)
+	if err != nil {
+		r, err = s.c.call(ctx, from.Host, req)
+	}
+	if err != nil {
+		s.drop(from, err)
+	}
+	return r, err == nil
+}
+
+func (s *share) drop(from source, err error) {
+	s.mu.Lock()
+	s.failed[from] = true
+	s.mu.Unlock()
+	s.tally.fail(err.Error())
+}
+
+// rows returns stripes of the rows from one id on. All before end are among them; end is to
+// unless there are more.
+func (s *share) rows(ctx context.Context, from, to ashlar.StripeID) (all []row, end ashlar.StripeID) {
+	if end = to; s.merge == nil {
+		return nil, end
+	}
+	pages, more := make([][]expected.Stripe, len(s.merge.Sources)), make([]bool, len(s.merge.Sources))
+	var g errgroup.Group
+	g.SetLimit(hostsAtOnce)
+	for i, src := range s.merge.Sources {
+		g.Go(func() error {
+			r, _ := s.fetch(ctx, src, request{Page: &pageRequest{From: from, To: to, Max: pageMax / len(pages)}})
+			page, err := expected.Decode(r.Page)
+			if err != nil {
+				s.drop(src, err)
+			}
+			pages[i], more[i] = page, r.More && len(page) > 1
+			return nil
+		})
+	}
+	_ = g.Wait() // errors are noted by drop
+	for i, page := range pages {
+		for _, st := range page {
+			all = append(all, row{st, s.merge.Sources[i]})
+		}
+		if more[i] && before(page[len(page)-1].ID, end) {
+			end = page[len(page)-1].ID
+		}
+	}
+	return all, end
+}
+
+// before reports whether an id is before the end of a range; zero is no end.
+func before(id, end ashlar.StripeID) bool {
+	return end == ashlar.StripeID{} || bytes.Compare(id[:], end[:]) < 0
+}
+
+// joinRows adds the rows before an id to what the disks hold.
+func joinRows(m *topology.Map, all map[ashlar.StripeID]*found, rows []row, end ashlar.StripeID) {
+	for i := range rows {
+		r := &rows[i]
+		f := all[r.ID]
+		if !before(r.ID, end) || f == nil && r.Trash {
+			continue
+		}
+		if f == nil {
+			f = &found{m: m, ListedPiece: wire.ListedPiece{PieceID: wire.PieceID{Stripe: r.ID}, Code: r.Code, Bytes: r.Bytes}}
+			all[r.ID] = f
+		}
+		if !f.live() {
+			f.row = r
+		}
+	}
+}
+
+// owner returns whose a stripe with a row is, zero if its source is gone.
+func (s *share) owner(ctx context.Context, f *found) ashlar.Owner {
+	if f.owner == nil {
+		r, _ := s.fetch(ctx, f.row.source, request{Owner: &ownerRequest{f.row.Ref, f.row.Ordinal}})
+		if f.owner = r.Owner; f.owner == nil {
+			f.owner = &ashlar.Owner{}
+		}
+	}
+	return *f.owner
+}
+
+// answer is the result of a lookup.
+type answer struct {
+	object string
+	refers bool
+}
+
+// confirm reads the row of a stripe again, for its object may have been deleted since the
+// rows were sorted. A stripe that can still be read is not worth that beyond whoseMax.
+func (s *share) confirm(ctx context.Context, f *found) (object string, refers, known bool) {
+	readable := bits.OnesCount64(f.pieces) >= int(f.Code.K)
+	s.mu.Lock()
+	a, asked := s.answers[f.Stripe.Write()]
+	skip := s.lookupFailed || readable && s.whose >= whoseMax
+	s.whose++
+	s.mu.Unlock()
+	switch {
+	case asked && (readable || !a.refers):
+		return a.object, a.refers, true
+	case skip:
+		return "", true, false
+	}
+	owner := s.owner(ctx, f)
+	if owner == (ashlar.Owner{}) {
+		return "", true, false
+	}
+	call, cancel := context.WithTimeout(ctx, callMax)
+	defer cancel()
+	object, refers, err := s.c.cfg.Refers(call, f.Stripe, owner)
+	if ashlar.Is(err, ashlar.Busy) { // a version of the key was deleted meanwhile
+		object, refers, err = s.c.cfg.Refers(call, f.Stripe, owner)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err != nil {
+		s.lookupFailed = true // every further one would wait as long
+		s.tally.fail(fmt.Sprint("an object cannot be looked up: ", err))
+		return "", true, false
+	}
+	if len(s.answers) >= answersMax {
+		clear(s.answers)
+	}
+	s.answers[f.Stripe.Write()] = answer{object, refers}
+	return object, refers, true
+}
+
+// compare notes the positions that are being filled and lack their piece of a live stripe, and
+// gives to repair what nobody else looks for: pieces on handoff disks, and those missing at
+// positions that the hosts report as filled.
+func (s *share) compare(ctx context.Context, f *found) {
+	group, unfilled := f.Stripe.Group(s.merge.GroupBits), uint64(0)
+	for i := range f.Code.Pieces() {
+		bit := uint64(1) << i
+		if f.seated&bit != 0 {
+			continue
+		}
+		if _, filling := f.m.Before(f.Stripe, i); filling {
+			unfilled |= bit
+		}
+		handedOff := f.pieces&^f.mapped&bit != 0
+		if handedOff || f.pieces&bit == 0 && s.awaited[group]&bit != 0 && bits.OnesCount64(f.pieces) >= int(f.Code.K) {
+			s.repair(ctx, f, i)
+		}
+	}
+	if unfilled != 0 {
+		s.tally.find(func(all *findings) { all.add(findings{Unfilled: map[ashlar.GroupID]uint64{group: unfilled}}) })
+	}
+}
+
+// repair queues a piece, with its owner if a row tells.
+func (s *share) repair(ctx context.Context, f *found, i int) {
+	if s.c.cfg.Missing == nil {
+		return
+	}
+	miss := stripe.Missed{PieceID: wire.PieceID{Stripe: f.Stripe, Index: uint8(i)}, Code: f.Code, StripeBytes: f.Bytes, Written: f.Written}
+	if f.live() && !s.overflow.Load() {
+		miss.Owner = s.owner(ctx, f)
+	}
+	if !s.c.cfg.Missing(miss) && !s.overflow.Swap(true) {
+		s.tally.find(func(all *findings) { all.Overflow = true })
+	}
+}
+
+// orphans hands over the stripes at their positions that no row refers to.
+func (s *share) orphans(ctx context.Context, all map[ashlar.StripeID]*found) {
+	if !s.sweeps || !s.complete() {
+		return
+	}
+	var held []rollcall.Held
+	for _, f := range all {
+		if f.row == nil && f.seated != 0 {
+			held = append(held, rollcall.Held{PieceID: f.PieceID, Disk: f.at.Disk, Code: f.Code, Bytes: f.Bytes, Written: f.Written})
+		}
+	}
+	if len(held) > 0 {
+		s.c.cfg.Orphans(ctx, held)
+	}
+}
+
+// sweeps reports whether checks look for orphans under a map. They do not if they are rarer
+// than the configured period. Nor do they after a restore: then each stripe without a row must
+// always go to the same host, which counts it.
+func (c *Census) sweeps(m *topology.Map) bool {
+	return c.cfg.Orphans != nil && c.cfg.Period >= periodMin && m.Restore.Created.IsZero()
+}
+
+// Swept reports whether a check has looked for orphans within about one Period, so that
+// nobody needs to look up every stripe.
+func (c *Census) Swept() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !c.mu.swept.IsZero() && time.Since(c.mu.swept) < c.cfg.Period+c.cfg.Period/4
+}

@@ -1,0 +1,122 @@
+package census
+
+// The leader of shard 0 reports the last check in its heartbeats, and runs those that the
+// placement leader asks for.
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/wire"
+	"ashlar/placement/health"
+)
+
+const (
+	// reloadEvery is how soon the result of a check on another host is reported.
+	reloadEvery = 3 * time.Second
+	// A check that is requested again without a new cause waits from repeatMin up to repeatMax,
+	// and at least repeatFactor times as long as the last one took.
+	repeatMin    = 3 * time.Second
+	repeatMax    = 30 * time.Second
+	repeatFactor = 4
+)
+
+// Report returns what the heartbeat says of the data check, nil if this host cannot read
+// rows. Wanted is the check that the placement leader last asked for, or nil. It does not block.
+func (c *Census) Report(wanted *health.CheckRequest) *health.Check {
+	if c.cfg.Rows == nil {
+		return nil
+	}
+	m := c.cfg.Maps()
+	leads := m.Formed() && c.cfg.Leads()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !leads {
+		c.mu.report = nil
+		return &health.Check{}
+	}
+	select {
+	case c.beat <- wanted:
+	default:
+	}
+	if c.mu.report == nil {
+		return &health.Check{}
+	}
+	r := *c.mu.report
+	r.Leads = true
+	r.Filled = slices.DeleteFunc(slices.Clone(r.Filled), func(f health.Filled) bool {
+		return int(f.Group) >= len(m.Groups) || m.Groups[f.Group].Fill(int(f.Position)) == nil
+	})
+	return &r
+}
+
+// lead follows the heartbeats of a leader of shard 0 until ctx ends.
+func (c *Census) lead(ctx context.Context) {
+	var (
+		loaded  time.Time
+		running *tally
+		last    health.CheckRequest // what the last check was run for
+		ended   time.Time
+		took    time.Duration
+		rest    time.Duration
+	)
+	for {
+		var wanted *health.CheckRequest
+		var done <-chan struct{}
+		if running != nil {
+			done = running.done
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case wanted = <-c.beat:
+		case <-done:
+			ended, took = time.Now(), time.Since(running.began)
+			running, loaded = nil, time.Time{}
+		}
+		if time.Since(loaded) >= reloadEvery && c.load(ctx) {
+			loaded = time.Now()
+		}
+		if wanted == nil || running != nil || c.cfg.Maps().Epoch < wanted.Epoch {
+			continue
+		}
+		again := !ended.IsZero() && covers(last, *wanted)
+		if pause := time.Since(ended); pause < took || again && pause < max(rest, repeatFactor*took) {
+			continue
+		}
+		if rest = min(2*rest, repeatMax); !again {
+			rest = repeatMin
+		}
+		last = *wanted
+		running, _ = c.begin(wire.CountRequest{ID: ashlar.NewID()}, nil, wanted.Filled) // nil: the next heartbeat tries again
+	}
+}
+
+// covers reports whether a request asks for nothing beyond an earlier one.
+func covers(was, is health.CheckRequest) bool {
+	asked := make(map[health.Filled]bool, len(was.Filled))
+	for _, f := range was.Filled {
+		asked[f] = true
+	}
+	return is.Epoch <= was.Epoch && !slices.ContainsFunc(is.Filled, func(f health.Filled) bool { return !asked[f] })
+}
+
+// load reads the result of the last check. A row that cannot be decoded is reported as an
+// incomplete check, so that a new one replaces it.
+func (c *Census) load(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, storeMax)
+	defer cancel()
+	var row checkRow
+	_, err := readRow(ctx, c.cfg.Store, checkKey(), &row, &row.Version)
+	if ashlar.Is(err, ashlar.Corrupt) || ashlar.Is(err, ashlar.Invalid) {
+		row, err = checkRow{Check: health.Check{Error: err.Error()}}, nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.mu.report = &row.Check; err != nil {
+		c.mu.report = nil
+	}
+	return err == nil
+}

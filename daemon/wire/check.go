@@ -1,0 +1,42 @@
+package wire
+
+import (
+	"context"
+
+	"ashlar"
+)
+
+// Checker is a host that takes part in comparing the metadata rows with the disks. Request and
+// reply are messages of package census. A call to a host of an older release is Invalid.
+type Checker interface {
+	CheckStripes(ctx context.Context, request []byte) (reply []byte, err error)
+}
+
+const (
+	callCheck     = "check-stripes"
+	checkReplyMax = 64 * ashlar.MiB
+)
+
+func (h *bytesHandler) check(in *incoming) error {
+	checker, ok := h.cfg.Pieces.(Checker)
+	if !ok {
+		return ashlar.E(in.op, "", ashlar.Invalid, errNoCounter)
+	}
+	var request string
+	ctx, cancel, err := in.request(func(c *codec) { c.string(&request) })
+	if err != nil {
+		return err
+	}
+	defer cancel()
+	reply, err := checker.CheckStripes(ctx, []byte(request))
+	if err != nil {
+		return err
+	}
+	return in.ok(reply)
+}
+
+// CheckStripes implements Checker.
+func (b *bytesConn) CheckStripes(ctx context.Context, request []byte) ([]byte, error) {
+	text := string(request)
+	return b.simple(ctx, callCheck, func(c *codec) { c.string(&text) }, nil, checkReplyMax)
+}

@@ -1,0 +1,54 @@
+package health
+
+import "ashlar"
+
+// Check is what a host reports of the data check, which compares the metadata rows with the
+// indexes of the disks (daemon/census). A host of an older release reports none.
+type Check struct {
+	// Leads: the host runs the checks, because it leads metadata shard 0. Only then is the rest
+	// set.
+	Leads bool `json:"-"`
+	// Epoch is that of the map with which the last complete check began; 0 if there was none.
+	Epoch ashlar.Epoch `json:"epoch"`
+	// Filled positions, in a table of GroupBits, had a piece of every stripe that a row refers to.
+	Filled    []Filled `json:"filled,omitempty"`
+	GroupBits uint8    `json:"group_bits"`
+	// Unreadable stripes of objects had fewer pieces than they need. Objects names some.
+	Unreadable uint64   `json:"unreadable"`
+	Objects    []string `json:"objects,omitempty"`
+	// Error says why the last check was incomplete.
+	Error string `json:"error,omitempty"`
+}
+
+// CheckRequest is how the placement leader asks for a data check.
+type CheckRequest struct {
+	// Epoch is the oldest map with which the check may begin.
+	Epoch ashlar.Epoch
+	// Filled positions wait for nothing but the check.
+	Filled []Filled
+}
+
+// CheckFacts is how the data check stands.
+type CheckFacts struct {
+	// Pending: something failed, and no complete check has begun since.
+	Pending bool
+	// Awaited is the number of positions that are rebuilt, but not confirmed by a check.
+	Awaited int
+	// Error says why the last check was incomplete.
+	Error string
+}
+
+// Accounted reports whether every object is known to be readable without the disks that are
+// offline. Until then, any of those may hold the only copy of something.
+func (f Facts) Accounted() bool { return !f.Check.Pending && f.Unreadable == 0 }
+
+// checkLine says what the data check is doing, or nothing.
+func (st Status) checkLine() string {
+	switch {
+	case st.CheckError != "":
+		return "incomplete, and is repeated: " + st.CheckError
+	case st.CheckPending:
+		return "the metadata is being compared with the disks"
+	}
+	return ""
+}

@@ -1,0 +1,172 @@
+package state
+
+import (
+	"slices"
+
+	"ashlar"
+	"ashlar/placement/health"
+	"ashlar/placement/topology"
+)
+
+// The data check.
+//
+// Hosts find missing pieces by asking about the stripes that they hold. That cannot find a
+// stripe of which no piece is left, and what a host has queued for repair goes with it. So
+// after such a loss the machine asks the leader of shard 0 to compare the metadata rows with
+// the disks (daemon/census). Until a complete check has begun after the loss, the cluster is
+// not HEALTHY and no disk is safe to pull. A position whose previous disk is gone is filled
+// only once a check has seen every piece on it.
+//
+// While a host of an older release is up, nothing waits for a check: it may lead shard 0.
+
+// awaitedMax bounds the positions that one request names.
+const awaitedMax = 4096
+
+// check is what the machine knows of the data check.
+type check struct {
+	last   *health.Check // the newest report of a leader of shard 0; nil before the first
+	filled map[health.Filled]bool
+	after  ashlar.Epoch // a check has to begin with this epoch or a later one
+	// bound is the worst that hosts had queued for repair when they went silent. It stands
+	// until a check has queued those pieces elsewhere.
+	bound   *health.Survival
+	awaited []health.Filled
+	older   bool // a host that is up reports no check
+	// looked is the map in which unreadable placement groups were last looked for.
+	looked *topology.Map
+}
+
+func (c *check) pending() bool { return c.last == nil || c.last.Epoch < c.after }
+
+// needCheck asks for a check of the cluster as it is after the last change.
+func (s *Machine) needCheck() {
+	if s.Map().Formed() {
+		s.check.after = max(s.check.after, s.stirred)
+	}
+}
+
+// forgetQueue notes that what a host had queued for repair may be lost.
+func (s *Machine) forgetQueue(id ashlar.HostID) {
+	if mem := s.heard[id]; mem != nil && mem.repairPieces > 0 {
+		s.check.bound = worst(s.check.bound, mem.survives)
+		s.needCheck()
+	}
+}
+
+func worst(a, b *health.Survival) *health.Survival {
+	switch {
+	case a == nil:
+		return b
+	case b == nil:
+		return a
+	}
+	return new(a.Worst(*b))
+}
+
+// tendCheck asks for a check where the map alone shows that one is needed.
+func (s *Machine) tendCheck() {
+	c, m := &s.check, s.written
+	c.awaited = nil
+	if slices.ContainsFunc(s.Map().Hosts, func(h topology.Host) bool { return h.State == topology.HostUp }) {
+		c.older = slices.ContainsFunc(s.Map().Hosts, func(h topology.Host) bool {
+			return h.State == topology.HostUp && s.heard[h.ID] != nil && !s.heard[h.ID].checks
+		})
+	}
+	if !m.Formed() || m == c.looked {
+		return
+	}
+	first := c.looked == nil
+	c.looked = m
+	offline := false
+	for n, d := range m.Disks {
+		offline = offline || d.Doubt != 0 || m.Host(d.Host) != nil && !m.Live(topology.DiskNum(n))
+	}
+	// A new leader does not know what happened before it.
+	if offline && (first || c.after < s.stirred && slices.ContainsFunc(m.Groups, func(g topology.Group) bool { return unreadable(m, &g) })) {
+		s.needCheck()
+	}
+}
+
+// unreadable reports whether a placement group has too few live disks for some erasure code.
+func unreadable(m *topology.Map, g *topology.Group) bool {
+	for _, code := range [2]ashlar.Code{m.Settings.Large, m.Settings.Small} {
+		live := 0
+		for i, n := range g.Disks[:min(code.Pieces(), len(g.Disks))] {
+			f := g.Fill(i)
+			live += one(m.Live(n) && (f == nil || m.Live(f.From)))
+		}
+		if live < int(code.K) {
+			return true
+		}
+	}
+	return false
+}
+
+// hearCheck takes in a host's report, and returns the check that it is to run, if any.
+func (s *Machine) hearCheck(mem *heard, hb Heartbeat) *health.CheckRequest {
+	c := &s.check
+	mem.checks, mem.stripes = hb.Check != nil, hb.UnreadableIDs
+	c.older = c.older || !mem.checks
+	if hb.Unreadable > 0 {
+		s.needCheck() // only a check counts them exactly
+	}
+	if hb.Check == nil || !hb.Check.Leads {
+		return nil
+	}
+	c.last, c.filled = hb.Check, make(map[health.Filled]bool, len(hb.Check.Filled))
+	for _, f := range hb.Check.Filled {
+		c.filled[f] = true
+	}
+	if !c.pending() {
+		c.bound = nil
+	}
+	switch {
+	case c.last.Unreadable > 0 || c.last.Error != "": // disks may return, and objects be deleted
+		return &health.CheckRequest{Epoch: max(c.after, s.stirred), Filled: c.awaited[:min(len(c.awaited), awaitedMax)]}
+	case c.pending() || len(c.awaited) > 0:
+		return &health.CheckRequest{Epoch: c.after, Filled: c.awaited[:min(len(c.awaited), awaitedMax)]}
+	}
+	return nil
+}
+
+// confirmed reports whether a position that the hosts report as filled needs no check, or has
+// had one. If not, it asks for one.
+func (s *Machine) confirmed(key health.Filled, f *topology.Fill) bool {
+	c, m := &s.check, s.Map()
+	if c.older || m.Live(f.From) && m.Disks[f.From].Doubt == 0 || c.filled[key] && c.last.GroupBits == m.Settings.GroupBits {
+		return true
+	}
+	c.awaited = append(c.awaited, key)
+	return false
+}
+
+// repairFacts adds what waits for repair and what cannot be read. Only hosts that are up
+// count, and a stripe that several of them report counts once.
+func (s *Machine) repairFacts(f *health.Facts) {
+	stripes := map[uint64]bool{}
+	for _, h := range s.Map().Hosts {
+		mem := s.heard[h.ID]
+		if mem == nil || h.State != topology.HostUp {
+			continue
+		}
+		f.RepairPieces += mem.repairPieces
+		f.RepairSurvives = worst(f.RepairSurvives, mem.survives)
+		f.Unreadable = max(f.Unreadable, mem.unreadable)
+		f.UnreadableObjects = append(f.UnreadableObjects, mem.objects...)
+		for _, id := range mem.stripes {
+			stripes[id] = true
+		}
+	}
+	c := &s.check
+	if c.last != nil {
+		f.Unreadable, f.Check.Error = max(f.Unreadable, c.last.Unreadable), c.last.Error
+		f.UnreadableObjects = append(f.UnreadableObjects, c.last.Objects...)
+	}
+	if !c.older && s.Map().Formed() {
+		f.Check.Pending, f.Check.Awaited = c.pending(), len(c.awaited)
+		f.RepairSurvives = worst(f.RepairSurvives, c.bound)
+	}
+	slices.Sort(f.UnreadableObjects)
+	f.UnreadableObjects = slices.Compact(f.UnreadableObjects)
+	f.Unreadable = max(f.Unreadable, uint64(len(stripes)), uint64(len(f.UnreadableObjects)))
+}

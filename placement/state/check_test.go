@@ -1,0 +1,138 @@
+package state
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+	"time"
+
+	"ashlar/placement/health"
+	"ashlar/placement/topology"
+)
+
+// newCheckingCrew returns a crew whose first host runs the data check.
+func newCheckingCrew(t *testing.T) *crew {
+	c := newCrew(t)
+	for h := range c.beats {
+		c.beats[h].Check = &health.Check{Leads: h == 0}
+	}
+	c.pass(time.Second)
+	return c
+}
+
+// request returns the check that the first host is asked for.
+func (c *crew) request() *health.CheckRequest {
+	c.t.Helper()
+	a, err := c.s.Heartbeat(c.now, c.beats[0])
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return a.Check
+}
+
+// checked reports a check under the current map.
+func (c *crew) checked(r health.Check) {
+	r.Leads, r.Epoch, r.GroupBits = true, c.m().Epoch, c.m().Settings.GroupBits
+	c.beats[0].Check = &r
+	c.pass(time.Second)
+}
+
+func (c *crew) safeToPull() bool {
+	var b bytes.Buffer
+	if err := health.Judge(c.m(), c.s.Facts()).Render(&b); err != nil {
+		c.t.Fatal(err)
+	}
+	return bytes.Contains(b.Bytes(), []byte("safe to pull"))
+}
+
+func TestRebuildEndsOnlyAfterTheDataCheck(t *testing.T) {
+	c := newCheckingCrew(t)
+	if r := c.request(); r != nil || c.s.Facts().Check.Pending {
+		t.Fatalf("nothing has failed, and %+v is requested", r)
+	}
+	has, _ := c.seats(1, 1)
+	c.fail(1, 1, true)
+	c.pass(12 * time.Second)
+	c.fill(0, 1, 2, 3, 4, 5)
+	c.pass(time.Second)
+	c.want("rebuilt, but not checked", 1, 1, 0, has)
+	r := c.request()
+	if r == nil || len(r.Filled) != has {
+		t.Fatalf("%d positions wait, and %+v is requested", has, r)
+	}
+
+	c.checked(health.Check{Filled: r.Filled[1:], Unreadable: 2, Objects: []string{"b/k"}})
+	c.want("one position lacks a piece", 1, 1, 0, 1)
+	st := health.Judge(c.m(), c.s.Facts())
+	if st.Verdict != health.Unavailable || st.UnreadableStripes != 2 || !slices.Equal(st.UnreadableObjects, []string{"b/k"}) || c.safeToPull() || c.request() == nil {
+		t.Fatalf("two stripes are lost: %+v", st)
+	}
+
+	c.checked(health.Check{Filled: r.Filled[:1]})
+	c.want("the object is deleted", 1, 1, 0, 0)
+	if !c.safeToPull() || c.request() != nil {
+		t.Fatalf("nothing is lost: %+v", c.s.Facts().Check)
+	}
+
+	c.s = New(c.cfg, c.s.Current(), c.now)
+	c.beats[0].Check = &health.Check{}
+	c.pass(time.Second)
+	if c.safeToPull() {
+		t.Fatal("a new leader has not heard of any check")
+	}
+}
+
+func TestAFailedDiskWithoutPositionsIsCheckedToo(t *testing.T) {
+	c := newCheckingCrew(t)
+	c.beats[1].Disks = append(c.beats[1].Disks, Disk{ID: [16]byte{2, 3}, Name: "b3", Bytes: 1 << 40})
+	c.pass(time.Second)
+	c.fail(1, 3, true)
+	c.pass(time.Second)
+	if c.safeToPull() || c.request() == nil {
+		t.Fatal("it may have been a handoff disk")
+	}
+	if c.checked(health.Check{}); !c.safeToPull() {
+		t.Fatal("the check found nothing missing")
+	}
+}
+
+func TestNothingWaitsForACheckBesideAnOlderHost(t *testing.T) {
+	c := newCheckingCrew(t)
+	c.beats[4].Check = nil
+	c.fail(1, 1, true)
+	c.pass(12 * time.Second)
+	c.fill(0, 1, 2, 3, 4, 5)
+	c.pass(time.Second)
+	c.want("rebuilt", 1, 1, 0, 0)
+}
+
+func TestASilentHostStopsCounting(t *testing.T) {
+	c := newCheckingCrew(t)
+	hb := &c.beats[2]
+	hb.RepairPieces, hb.RepairSurvives, hb.Unreadable, hb.UnreadableObjects = 7, &health.Survival{Disks: 1}, 1, []string{"b/k"}
+	c.pass(time.Second)
+	c.checked(health.Check{})
+	c.away[2] = true
+	c.pass(5 * time.Second)
+	f := c.s.Facts()
+	if c.m().Hosts[2].State != topology.HostDown || f.RepairPieces != 0 || f.Unreadable != 0 || f.UnreadableObjects != nil {
+		t.Fatalf("%d pieces wait, %d stripes are unreadable", f.RepairPieces, f.Unreadable)
+	}
+	if f.RepairSurvives == nil || !f.Check.Pending || c.request() == nil {
+		t.Fatal("its queue is forgotten before a check has replaced it")
+	}
+	if c.checked(health.Check{}); c.s.Facts().RepairSurvives != nil {
+		t.Fatal("its queue still counts after a check")
+	}
+}
+
+func TestUnreadableStripesCountOnce(t *testing.T) {
+	c := newCheckingCrew(t)
+	for h, ids := range [][]uint64{{1, 2, 3}, {2, 3, 4}, {1, 4}} {
+		c.beats[h].Unreadable, c.beats[h].UnreadableIDs = uint64(len(ids)), ids
+	}
+	c.checked(health.Check{Unreadable: 3})
+	if n := c.s.Facts().Unreadable; n != 4 {
+		t.Errorf("4 stripes are counted as %d", n)
+	}
+}
