@@ -44,7 +44,7 @@ var lockedOut, _ = policy.Parse([]byte(`{"Statement":{"Effect":"Deny","Principal
 func newAccess(a store.Access) *access {
 	out := &access{Access: a, block: s3.ParsePublicAccessBlock(a.Setting(settingPublicBlock))}
 	if doc := a.Setting(settingPolicy); doc != nil {
-		p, err := policy.Parse(doc, policy.Bucket, a.Name)
+		p, err := policy.ParseMinIO(doc, policy.Bucket, a.Name)
 		if err != nil {
 			p = lockedOut
 		}

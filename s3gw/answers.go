@@ -26,6 +26,7 @@ import (
 //	a part number beyond the last    400 InvalidPart instead of 416 InvalidPartNumber
 //	X-Amz-Expires out of bounds      403 AccessDenied instead of 400
 //	x-amz-copy-source                has a plus for a plus, not for a blank
+//	a wrong key of SSE-C             400 InvalidRequest instead of 403 AccessDenied
 //	CompleteMultipartUpload of nothing MalformedXML instead of InvalidRequest
 //	CompleteMultipartUpload of SSE-C needs the customer's key if parts have checksums
 //
@@ -35,6 +36,9 @@ import (
 //	CreateMultipartUpload and copies need no credentials where the policy allows them to everybody
 //	listings with metadata=true      have UserMetadata and UserTags of what the sender may read
 //	ListMultipartUploads             has no owners, and key-marker alone begins with that key's uploads
+//	lifecycle rules                  need no filter, and NewerNoncurrentVersions no NoncurrentDays
+//	policies                         may have ID, and statements for admin: and kms: without a resource
+//	/minio/health/…                  live, ready, cluster and cluster/read are health checks
 //
 // Both:
 //

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/base64"
+	"encoding/hex"
 	"errors"
 	"hash"
 	"io"
@@ -319,7 +320,7 @@ func (b *body) end() error {
 	}
 	b.md5.Sum(b.gotMD5[:0])
 	if b.wantMD5 != nil && b.gotMD5 != *b.wantMD5 {
-		return s3.E(s3.BadDigest, "").With("ExpectedDigest", base64.StdEncoding.EncodeToString(b.wantMD5[:])).
+		return s3.E(s3.BadDigest, "").With("ExpectedDigest", hex.EncodeToString(b.wantMD5[:])).
 			With("CalculatedDigest", base64.StdEncoding.EncodeToString(b.gotMD5[:]))
 	}
 	if err := b.checkTrailer(); err != nil || b.alg == nil {

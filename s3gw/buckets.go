@@ -243,10 +243,12 @@ func getBucketLocation(c *call) error {
 		return withBucket(err, c.bucket)
 	}
 	return c.xml(http.StatusOK, func(w *s3.Writer) {
-		w.Begin("LocationConstraint")
-		if b.Region != usEast1 {
-			w.B = append(w.B, b.Region...)
+		if b.Region == usEast1 {
+			w.Empty("LocationConstraint")
+			return
 		}
+		w.Begin("LocationConstraint")
+		w.B = append(w.B, b.Region...)
 		w.Close("LocationConstraint")
 	})
 }

@@ -226,6 +226,9 @@ func (c *call) fail(err error) {
 	if c.api != nil {
 		e = api.Error(e)
 	}
+	if e.Code == s3.NoSuchBucket && c.isControl() {
+		e = &s3.Error{Code: s3.NoSuchResource, Err: err}
+	}
 	c.failed = e
 	if e.Code == s3.InternalError {
 		c.s.log.LogAttrs(c.ctx, slog.LevelError, "request failed", slog.String("id", c.id), slog.Any("cause", e.Err))
@@ -241,6 +244,9 @@ func (c *call) fail(err error) {
 	clear(c.w.Header()) // an object's headers say nothing about an error
 	c.identify()
 	c.setCORS()
+	if c.api == nil && c.site == nil && e.Code != s3.NoSuchBucket && e.Code != s3.NoSuchResource { // SDKs take the header as proof that the bucket exists
+		c.set("X-Amz-Bucket-Region", c.s.region)
+	}
 	for _, h := range e.Headers {
 		c.set(h.Name, h.Value)
 	}

@@ -1,6 +1,7 @@
 package s3gw
 
 import (
+	"bytes"
 	"errors"
 	"net/http"
 	"strconv"
@@ -27,11 +28,16 @@ func completeUpload(c *call) error {
 	if err != nil {
 		return err
 	}
-	if len(doc) == 0 {
-		return s3.E(s3.InvalidRequest, "You must specify at least one part").OnRGW(s3.MalformedXML)
-	}
 	parts, err := s3.ParseComplete(doc)
+	if len(doc) == 0 {
+		err = s3.E(s3.InvalidRequest, "You must specify at least one part").OnRGW(s3.MalformedXML)
+	}
 	if err != nil {
+		if !bytes.Contains(doc, []byte("Part")) { // without parts, an unknown upload is reported first
+			if _, _, _, unknown := c.s.backend.ListParts(c.ctx, string(c.bucket), string(c.key), id, store.PartsMax, 1); errors.Is(unknown, store.ErrNoSuchUpload) {
+				err = unknown
+			}
+		}
 		return c.withKey(err)
 	}
 	if err := c.checkObjectSize(id, parts); err != nil {

@@ -210,7 +210,7 @@ func (c *call) requestTags() map[string]string {
 	switch {
 	case c.form != nil:
 		if doc := c.form.fields["tagging"]; doc != "" {
-			tags, err = s3.ParseTagging([]byte(doc), s3.ObjectTagsMax)
+			tags, err = s3.ParseFormTagging([]byte(doc))
 		}
 	case c.route.op == "PutObjectTagging":
 		doc, failed := c.document()

@@ -56,7 +56,8 @@ func TestEmptyDocuments(t *testing.T) {
 	t.Parallel()
 	g := startReal(t, "bucket")
 	g.do(t, testCall{method: "PUT", target: "/bucket/some/key", body: "x"}).want(t, 200, "")
-	other := map[string]string{"CreateBucket": "", "PutBucketAcl": "MissingSecurityHeader", "PutObjectAcl": "MissingSecurityHeader", "PutBucketPolicy": "MalformedPolicy"}
+	other := map[string]string{"CreateBucket": "", "PutBucketAcl": "MissingSecurityHeader", "PutObjectAcl": "MissingSecurityHeader", "PutBucketPolicy": "MalformedPolicy",
+		"PutObjectLegalHold": "MalformedXML"}
 	asked := 0
 	for i := range routes {
 		rt := &routes[i]
@@ -178,7 +179,7 @@ func TestTagsByS3Control(t *testing.T) {
 	send("POST", target, add("one", "more")).want(t, 400, "BadRequest")
 	send("POST", target, "<x/>").want(t, 400, "MalformedXML")
 	send("DELETE", target, "").want(t, 400, "InvalidArgument")
-	send("GET", controlTags+"arn%3Aaws%3As3%3A%3A%3Anobody", "").want(t, 404, "NoSuchBucket")
+	send("GET", controlTags+"arn%3Aaws%3As3%3A%3A%3Anobody", "").want(t, 404, "NoSuchResource")
 	send("GET", controlTags+"arn%3Aaws%3As3%3Aus-east-1%3A1%3Aaccesspoint/x", "").want(t, 501, "NotImplemented")
 	account[controlAccount] = otherAccount.ID
 	send("GET", target, "").want(t, 403, "AccessDenied")

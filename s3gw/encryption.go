@@ -1,6 +1,8 @@
 package s3gw
 
 import (
+	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"strings"
@@ -129,4 +131,14 @@ func deleteBucketEncryption(c *call) error {
 		return withBucket(err, c.bucket)
 	}
 	return c.empty(http.StatusNoContent)
+}
+
+// isEmptyContext reports whether an encryption context, JSON in base64, asks for nothing.
+func isEmptyContext(header string) bool {
+	if header == "" {
+		return true
+	}
+	doc, err := base64.StdEncoding.DecodeString(header)
+	var pairs map[string]json.RawMessage
+	return err == nil && json.Unmarshal(doc, &pairs) == nil && len(pairs) == 0
 }

@@ -99,7 +99,7 @@ func TestEncryptionHeaders(t *testing.T) {
 	}
 	// The key of SSE-C: needed, checked, and refused where it does not belong.
 	g.do(t, testCall{method: "GET", target: "/bucket/k"}).want(t, 400, "InvalidRequest")
-	g.do(t, testCall{method: "GET", target: "/bucket/k", headers: wrong}).want(t, 400, "InvalidRequest")
+	g.do(t, testCall{method: "GET", target: "/bucket/k", headers: wrong}).want(t, 403, "AccessDenied")
 	g.do(t, testCall{method: "HEAD", target: "/bucket/k"}).want(t, 400, "")
 	g.do(t, testCall{method: "GET", target: "/bucket/k?attributes", headers: map[string]string{"X-Amz-Object-Attributes": "ETag"}}).want(t, 400, "InvalidRequest")
 	g.do(t, testCall{method: "PUT", target: "/bucket/plain", body: "x"}).want(t, 200, "")

@@ -225,7 +225,7 @@ func postObject(c *call) error {
 		return err
 	}
 	if doc := f.fields["tagging"]; doc != "" {
-		if w.Tags, err = s3.ParseTagging([]byte(doc), s3.ObjectTagsMax); err != nil {
+		if w.Tags, err = s3.ParseFormTagging([]byte(doc)); err != nil {
 			return err
 		}
 	}

@@ -57,7 +57,8 @@ type Config struct {
 	// of it.
 	TLSDir  string `toml:"tls-dir,omitempty"`
 	TLSMode string `toml:"tls-mode,omitempty"`
-	Region  string `toml:"region"`
+	// Region is the one that clients must sign for. Empty accepts any, and answers us-east-1.
+	Region string `toml:"region"`
 	// AnyRegion takes what is signed for any region, and buckets that are to be in one: for
 	// clients with another store's region in their code. GetBucketLocation says Region.
 	AnyRegion bool `toml:"any-region,omitempty"`
@@ -334,7 +335,7 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 		if root := accounts.Operator(); root != nil && opt.Operator == "" {
 			opt.Operator = root.Canonical
 		}
-		opt.Credentials = directory.New(rows, accounts, directory.Options{Keys: opt.Keys, Clock: opt.Clock})
+		opt.Credentials = directory.New(rows, accounts, directory.Options{Keys: opt.Keys, Clock: opt.Clock, MinIO: opt.Answers == AnswersMinIO})
 	}
 	if opt.Metrics != nil {
 		opt.Metrics.MustRegister(storeMetrics(backend)...)

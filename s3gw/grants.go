@@ -3,6 +3,7 @@ package s3gw
 import (
 	"errors"
 	"net/http"
+	"strconv"
 
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/policy"
@@ -109,6 +110,8 @@ func (c *call) putACL(a *access, owner string, ofBucket bool) (s3.ACL, error) {
 	}
 	acl, given, err := c.headerACL(owner, a.Owner, ofBucket)
 	switch {
+	case err != nil && !s3.HasGrants(c.r.Header): // a canned ACL that does not exist
+		return nil, err
 	case a.unasked && !given && len(doc) > 0:
 		// s3cmd puts the ACL of the source behind every copy; see ownedBy.
 		if acl, err = s3.ParseACLDocument(doc, owner, finder{c.s}); err != nil || acl.Text(owner) != nil {
@@ -252,7 +255,7 @@ func (s *Server) blocksNewBuckets() bool {
 // made.
 func (c *call) newBucketSettings() (map[string][]byte, error) {
 	mode := c.header("X-Amz-Object-Ownership")
-	asked := mode != ""
+	_, asked := c.r.Header["X-Amz-Object-Ownership"]
 	if asked {
 		if err := s3.CheckOwnership(mode); err != nil {
 			return nil, err
@@ -304,8 +307,15 @@ func putBucketPolicy(c *call) error {
 	if err != nil {
 		return err
 	}
-	p, err := policy.Parse(doc, policy.Bucket, string(c.bucket))
+	parse := policy.Parse
+	if c.s.minio {
+		parse = policy.ParseMinIO
+	}
+	p, err := parse(doc, policy.Bucket, string(c.bucket))
+	var syntax *policy.SyntaxError
 	switch {
+	case errors.As(err, &syntax):
+		return s3.E(s3.MalformedPolicy, err.Error()).With("Line", strconv.Itoa(syntax.Line)).With("Column", strconv.Itoa(syntax.Column)).With("Cause", syntax.Cause)
 	case errors.Is(err, policy.ErrTooLarge):
 		return s3.E(s3.MalformedPolicy, "Policies must not exceed 20 KB.")
 	case err != nil:

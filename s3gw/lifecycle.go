@@ -26,7 +26,11 @@ func putLifecycle(c *call) error {
 	if err != nil {
 		return err
 	}
-	config, err := s3.ParseLifecycle(doc)
+	parse := s3.ParseLifecycle
+	if c.s.minio {
+		parse = s3.ParseLifecycleMinIO
+	}
+	config, err := parse(doc)
 	if err != nil {
 		return err
 	}

@@ -79,7 +79,7 @@ var ofWrites = joined(customersKey, fates{
 	"CacheControl": judged("TestWritesKeepWhatTheySay"), "ContentDisposition": judged("TestWritesKeepWhatTheySay"), "ContentEncoding": judged("TestWritesKeepWhatTheySay"),
 	"ContentLanguage": judged("TestWritesKeepWhatTheySay"), "ContentType": judged("TestWritesKeepWhatTheySay"), "Expires": judged("TestWritesKeepWhatTheySay"),
 	"Metadata": judged("TestWritesKeepWhatTheySay"), "Tagging": judged("TestWritesKeepWhatTheySay"), "WebsiteRedirectLocation": judged("TestWritesKeepWhatTheySay"),
-	"StorageClass":                    refuses("InvalidStorageClass", "GLACIER"),
+	"StorageClass":                    refuses("InvalidStorageClass", "OUTPOSTS"),
 	"ObjectLockMode":                  refuses("InvalidArgument", "GOVERNANCE"), // without a date
 	"ObjectLockRetainUntilDate":       refused("InvalidArgument"),               // without a mode
 	"ObjectLockLegalHoldStatus":       refuses("InvalidRequest", "ON"),          // without object lock

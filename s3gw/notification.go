@@ -52,7 +52,7 @@ func putNotification(c *call) error {
 // checkTarget refuses an ARN that is none of a target of this gateway.
 func (c *call) checkTarget(arn string) error {
 	region, name, kind, err := notify.ParseARN(arn)
-	if err == nil && (region == "" || region == c.s.region) {
+	if err == nil && (region == "" || region == c.s.region || c.s.anyRegion) {
 		for i := range c.s.targets {
 			if t := &c.s.targets[i]; t.Name == name && t.Kind == kind {
 				return nil

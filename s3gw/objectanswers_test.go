@@ -105,20 +105,24 @@ func TestMetadataOutsideASCII(t *testing.T) {
 	}
 }
 
-// TestStorageClasses: what cannot be kept as it says is refused, with the remedy. Objects
+// TestStorageClasses: what cannot be kept as it says is refused. Objects
 // that say they are archived can be read, and clients are told so.
 func TestStorageClasses(t *testing.T) {
 	t.Parallel()
 	g := startReal(t, "bucket")
 	g.ask(t, "PUT", "/bucket/k", "x", nil, 200)
-	for _, class := range []string{"GLACIER", "DEEP_ARCHIVE", "OUTPOSTS", "SNOW", "EXPRESS_ONEZONE", "standard"} {
+	for _, class := range []string{"OUTPOSTS", "SNOW", "EXPRESS_ONEZONE", "standard"} {
 		h := fields{"X-Amz-Storage-Class": class}
 		for _, a := range []answer{g.ask(t, "PUT", "/bucket/k", "x", h, 400), g.ask(t, "POST", "/bucket/k?uploads", "", h, 400),
 			g.ask(t, "PUT", "/bucket/k", "", fields{"X-Amz-Storage-Class": class, "X-Amz-Copy-Source": "bucket/k"}, 400)} {
-			if a.want(t, 400, "InvalidStorageClass"); store.IsArchive(class) != strings.Contains(a.body, "GLACIER_IR") {
-				t.Errorf("%s: %s", class, a.body)
-			}
+			a.want(t, 400, "InvalidStorageClass")
 		}
+	}
+	for _, class := range []string{"GLACIER", "DEEP_ARCHIVE"} {
+		g.ask(t, "PUT", "/bucket/k", "x", fields{"X-Amz-Storage-Class": class}, 200)
+		g.ask(t, "PUT", "/bucket/k", "", fields{"X-Amz-Storage-Class": class, "X-Amz-Copy-Source": "bucket/k"}, 200)
+		g.ask(t, "POST", "/bucket/k?uploads", "", fields{"X-Amz-Storage-Class": class}, 200)
+		g.ask(t, "GET", "/bucket", "", nil, 200, "<StorageClass>GLACIER_IR<")
 	}
 	for _, class := range []string{"STANDARD_IA", "GLACIER_IR"} {
 		g.ask(t, "PUT", "/bucket/k", "x", fields{"X-Amz-Storage-Class": class}, 200)
@@ -304,7 +308,7 @@ func TestCompletionRefusals(t *testing.T) {
 	complete(id, nil, completion(parts...), 400, "EntityTooSmall", "<PartNumber>1<", "<ProposedSize>3<", "<MinSizeAllowed>5242880<", "<ETag>"+md5Hex("one")+"<")
 	complete(id, nil, completion(parts[1], parts[0]), 400, "InvalidPartOrder", upload)
 	complete(id, nil, completion("<PartNumber>7</PartNumber><ETag>x</ETag>"), 400, "InvalidPart", "<PartNumber>7<", "<ETag>x<", upload)
-	complete(id, nil, completion(parts[0]+sum("CRC32", crc32Of("two"))), 400, "BadDigest", "The crc32 you specified for part 1 did not match")
+	complete(id, nil, completion(parts[0]+sum("CRC32", crc32Of("two"))), 400, "InvalidPart", "<PartNumber>1<", upload)
 	complete(id, nil, completion(parts[0]+sum("SHA256", "ungWv48Bz+pBQUDeXa4iI7ADYaOWF3qctBD/YfIAFa0=")), 400, "BadDigest", "The sha256 you specified for part 1 did not match")
 	complete(id, fields{"X-Amz-Checksum-Type": "COMPOSITE"}, completion(parts[0]), 400, "InvalidRequest", "created using the FULL_OBJECT checksum mode")
 	complete(id, nil, completion(parts[0]), 200)
@@ -402,7 +406,7 @@ func TestSmallAnswers(t *testing.T) {
 	}{
 		{"PUT", "/bucket/k", "x", fields{"If-None-Match": "*"}, 412, []string{"<Condition>If-None-Match<", "pre-conditions you specified did not hold</Message>"}},
 		{"PUT", "/bucket/k", "x", fields{"Content-Md5": "nonsense"}, 400, []string{"InvalidDigest", "<Content-MD5>nonsense</Content-MD5>"}},
-		{"PUT", "/bucket/k", "x", fields{"Content-Md5": md5Base64("y")}, 400, []string{"BadDigest", "<ExpectedDigest>" + md5Base64("y"), "<CalculatedDigest>" + md5Base64("x")}},
+		{"PUT", "/bucket/k", "x", fields{"Content-Md5": md5Base64("y")}, 400, []string{"BadDigest", "<ExpectedDigest>" + md5Hex("y"), "<CalculatedDigest>" + md5Base64("x")}},
 		{"PUT", "/bucket/k", "x", fields{"X-Amz-Tagging": "a=b,c=d"}, 400, []string{"InvalidArgument", "<ArgumentValue>a=b,c=d<"}},
 		{"PUT", "/bucket/k", "x", fields{"X-Amz-Tagging": "aws:a=b"}, 400, []string{"InvalidTag", "cannot be prefixed with aws:"}},
 		{"DELETE", "/bucket/k", "", fields{"If-Match": "other"}, 412, []string{"<Condition>If-Match<"}},

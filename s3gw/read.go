@@ -150,7 +150,7 @@ func (c *call) answerObject(o *store.Object, open func(s3.Range) (io.ReadCloser,
 		return err
 	}
 	if strings.EqualFold(c.header("X-Amz-Checksum-Mode"), "ENABLED") {
-		c.readChecksum(o, partial)
+		c.readChecksum(o, rng)
 	}
 	c.set("Content-Length", strconv.FormatUint(rng.Length, 10))
 	status := http.StatusOK
@@ -170,15 +170,14 @@ func (c *call) answerObject(o *store.Object, open func(s3.Range) (io.ReadCloser,
 	return c.stream(status, src, rng.Length)
 }
 
-// readChecksum sets the checksum of what is answered: that of the object, or of
-// the part that was asked for by its number. Other ranges have none.
-func (c *call) readChecksum(o *store.Object, partial bool) {
-	if !partial {
-		c.checksumHeaders(o.Checksum)
-		return
-	}
+// readChecksum sets the checksum of what is answered: that of the part that was asked for
+// by its number, or that of the object if all of it is. Other ranges have none.
+func (c *call) readChecksum(o *store.Object, rng s3.Range) {
 	n, err := strconv.Atoi(c.query.Value("partNumber"))
 	if err != nil || n < 1 || n > len(o.PartSums) {
+		if rng.Length == o.Bytes {
+			c.checksumHeaders(o.Checksum)
+		}
 		return
 	}
 	if a := s3.AlgorithmOf(o.Checksum.Algorithm); a != nil {

@@ -209,7 +209,7 @@ func TestTagging(t *testing.T) {
 		put(doc("x=1", "y=&lt;2")).want(t, 400, "InvalidTag")
 		put(doc("x=1", "x=2")).want(t, 400, "InvalidTag")
 		put(doc(strings.Repeat("k", 129)+"=")).want(t, 400, "InvalidTag")
-		put("<Tagging/>").want(t, 400, "MalformedXML")
+		put("<Tagging><Tags/></Tagging>").want(t, 400, "MalformedXML")
 		put("<Tagging><TagSet><Tag><Key>a</Key></Tag></TagSet></Tagging>").want(t, 400, "MalformedXML")
 		g.do(t, testCall{method: "DELETE", target: target}).want(t, 204, "")
 	}

@@ -404,7 +404,7 @@ func TestHeaderLimits(t *testing.T) {
 		{"redirect elsewhere", H{"X-Amz-Website-Redirect-Location": "ftp://example.test/"}, 400, "InvalidRedirectLocation"},
 		{"long redirect", H{"X-Amz-Website-Redirect-Location": "/" + strings.Repeat("x", 2048)}, 400, "InvalidRedirectLocation"},
 		{"encryption", H{"X-Amz-Server-Side-Encryption": "rot13"}, 400, "InvalidArgument"},
-		{"encryption context", H{"X-Amz-Server-Side-Encryption-Context": "e30="}, 501, "NotImplemented"},
+		{"encryption context", H{"X-Amz-Server-Side-Encryption-Context": "eyJhIjoiYiJ9"}, 501, "NotImplemented"},
 		{"customer key", H{"X-Amz-Server-Side-Encryption-Customer-Algorithm": "AES256"}, 400, "InvalidArgument"},
 		{"append", H{"X-Amz-Write-Offset-Bytes": "0"}, 501, "NotImplemented"},
 		{"lock", H{"X-Amz-Object-Lock-Mode": "COMPLIANCE"}, 400, "InvalidArgument"},

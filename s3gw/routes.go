@@ -297,7 +297,6 @@ var steering = []struct {
 	allowed []string
 	code    s3.Code
 }{
-	{"X-Amz-Server-Side-Encryption-Context", nil, s3.NotImplemented},
 	{"X-Amz-Write-Offset-Bytes", nil, s3.NotImplemented},
 	{"X-Amz-Rename-Source", nil, s3.NotImplemented},
 	{"X-Amz-Object-Annotation-Directive", []string{"COPY", "EXCLUDE"}, s3.NotImplemented}, // no object has any
@@ -320,6 +319,9 @@ func (c *call) checkSteering() error {
 		if len(values) > 1 && !mayRepeat(name) {
 			return invalidArgument(strings.ToLower(name), strings.Join(values, ","), "The header "+strings.ToLower(name)+" must not be repeated.")
 		}
+	}
+	if !isEmptyContext(c.header("X-Amz-Server-Side-Encryption-Context")) {
+		return s3.E(s3.NotImplemented, "The header x-amz-server-side-encryption-context is not implemented, except for an empty context.")
 	}
 	for i := range steering {
 		st := &steering[i]

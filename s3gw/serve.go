@@ -23,6 +23,9 @@ import (
 // like its first part.
 const ReadyPath = "/-/ready"
 
+// minioLive is where MinIO says that its process runs, ready or not.
+const minioLive = "/minio/health/live"
+
 // asksIfReady reports whether a request is the question of a balancer: for ReadyPath, or
 // for what is no request of S3 and balancers send by default, HEAD / and OPTIONS / without
 // credentials and without an origin. Under the host name of a bucket these paths are its
@@ -33,6 +36,11 @@ func (s *Server) asksIfReady(r *http.Request) bool {
 	}
 	switch r.URL.EscapedPath() {
 	case ReadyPath:
+	case minioLive, "/minio/health/ready", "/minio/health/cluster", "/minio/health/cluster/read":
+		// With a query MinIO says whether a server may be taken down, which a gateway cannot know.
+		if !s.minio || r.URL.RawQuery != "" && r.URL.RawQuery != "maintenance=false" || r.Header.Get("Authorization") != "" {
+			return false
+		}
 	case "/", "*":
 		if r.Method == http.MethodGet || r.URL.RawQuery != "" || r.Header.Get("Authorization") != "" || r.Header.Get("Origin") != "" {
 			return false
@@ -48,9 +56,11 @@ func (s *Server) asksIfReady(r *http.Request) bool {
 }
 
 // sayIfReady answers with 200 or 503 and nothing more: anybody may ask.
-func (s *Server) sayIfReady(w http.ResponseWriter) {
+func (s *Server) sayIfReady(w http.ResponseWriter, r *http.Request) {
 	status, text := http.StatusOK, "ready\n"
-	if s.stopping.Load() || !s.ready() {
+	if r.URL.Path == minioLive {
+		text = "live\n"
+	} else if s.stopping.Load() || !s.ready() {
 		status, text = http.StatusServiceUnavailable, "not ready\n"
 	}
 	w.Header().Set("Content-Type", "text/plain")

@@ -129,7 +129,7 @@ func setDefault[T int | time.Duration](v *T, to T) {
 type Options struct {
 	Backend     Backend           // required
 	Credentials sigv4.Credentials // required; a *directory.Directory serves IAM and STS too
-	// Region is the one that clients must sign for. us-east-1 if empty.
+	// Region is the one that clients must sign for. Empty accepts any, and answers us-east-1.
 	Region string
 	// AnyRegion takes what is signed for any region, and buckets that are to be in one:
 	// for clients with another store's region in their code, as MinIO takes them.
@@ -262,7 +262,7 @@ func New(o Options) *Server {
 		panic("s3gw: New without Backend or Credentials")
 	}
 	if o.Region == "" {
-		o.Region = "us-east-1"
+		o.Region, o.AnyRegion = usEast1, true
 	}
 	if o.Clock == nil {
 		o.Clock = time.Now
@@ -340,7 +340,7 @@ func (s *Server) newRequestID() string {
 // serveHTTP runs one request through the stations of the package comment.
 func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	if s.asksIfReady(r) {
-		s.sayIfReady(w)
+		s.sayIfReady(w, r)
 		return
 	}
 	c := &call{s: s, w: w, r: r, ctx: r.Context(), id: s.newRequestID(), started: time.Now(), client: s.proxies.Of(r)}

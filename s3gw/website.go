@@ -143,6 +143,10 @@ func (c *call) pageMissing(asked string, directory bool, cause error) error {
 // errorDocument answers with the website's own document for an error.
 func (c *call) errorDocument(e *s3.Error, status int) error {
 	o, err := c.webPage(c.site.Error)
+	if err == nil && o.WebsiteRedirect != "" {
+		c.set("Location", o.WebsiteRedirect)
+		return c.empty(http.StatusMovedPermanently)
+	}
 	var src io.ReadCloser
 	if err == nil && o.Bytes > 0 && c.r.Method != http.MethodHead {
 		src, err = c.s.backend.OpenObject(c.ctx, o, 0, o.Bytes)

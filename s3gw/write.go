@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"net/http"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -275,11 +276,28 @@ func each(n, atOnce int, do func(i int)) {
 
 // copySource reads x-amz-copy-source. For RGW a plus in it is no blank.
 func (c *call) copySource() (bucket s3.Bucket, key s3.Key, version string, err error) {
-	source := c.header("X-Amz-Copy-Source")
+	source := c.s.withoutOrigin(c.header("X-Amz-Copy-Source"))
 	if c.s.rgw {
 		source = strings.ReplaceAll(source, "+", "%2B")
 	}
 	return s3.ParseCopySource(source)
+}
+
+// copyOrigin is the scheme and the host of a copy source that is a URL. SDKs escape it.
+var copyOrigin = regexp.MustCompile(`^/?(?i:https?(?::|%3A)(?:/|%2F){2}(.+?)(?:/|%2F))`)
+
+// withoutOrigin turns a copy source that is a URL into bucket and key. The host counts only
+// where it names a bucket: behind proxies a gateway does not know all its names.
+func (s *Server) withoutOrigin(source string) string {
+	m := copyOrigin.FindStringSubmatch(source)
+	if m == nil {
+		return source
+	}
+	host, _ := s3.Unescape(m[1], false)
+	if bucket, virtual := s.bucketOfHost(&http.Request{Host: host}); virtual {
+		return bucket + "/" + source[len(m[0]):]
+	}
+	return source[len(m[0]):]
 }
 
 // sourceError is the answer to a copy that failed: the names in it are those of the source,

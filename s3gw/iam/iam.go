@@ -140,8 +140,12 @@ func (id *Identity) Value(key string) []string {
 	return []string{v}
 }
 
-// claim answers for PROVIDER:claim, with or without a slash at the end of the provider.
+// claim answers for PROVIDER:claim, with or without a slash at the end of the provider, and
+// for jwt:claim, as MinIO writes it.
 func (id *Identity) claim(key string) []string {
+	if name, ok := strings.CutPrefix(key, "jwt:"); ok && id.Claims[name] != nil {
+		return id.Claims[name]
+	}
 	at := strings.LastIndexByte(key, ':')
 	_, provider, ok := strings.Cut(strings.ToLower(id.Provider), ":oidc-provider/")
 	if !ok || at < 0 || strings.TrimSuffix(key[:at], "/") != strings.TrimSuffix(provider, "/") {

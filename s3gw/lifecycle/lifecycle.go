@@ -57,7 +57,7 @@ type Rule struct {
 	// KeepMarkers: Expiration was written with LoneMarkers as false, and asks for nothing.
 	KeepMarkers bool
 	// NoncurrentDays deletes versions that are not current for so long, but
-	// never the NoncurrentKeep newest of them.
+	// never the NoncurrentKeep newest of them. With NoncurrentKeep alone the others are due at once.
 	NoncurrentDays, NoncurrentKeep int
 	// AbortDays ends multipart uploads that were started so long ago.
 	AbortDays int
@@ -188,8 +188,12 @@ func (c *Config) Lone(v *Version, clock Clock) (d Due) {
 // has so many newer ones that are not current either.
 func (c *Config) Noncurrent(v *Version, since time.Time, newer int, clock Clock) (d Due) {
 	c.each(v, func(r *Rule) {
-		if r.NoncurrentDays > 0 && newer >= r.NoncurrentKeep {
+		switch {
+		case newer < r.NoncurrentKeep:
+		case r.NoncurrentDays > 0:
 			d.earlier(clock.After(since, r.NoncurrentDays), r)
+		case r.NoncurrentKeep > 0:
+			d.earlier(since, r)
 		}
 	})
 	return d

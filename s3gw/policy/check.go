@@ -71,7 +71,7 @@ func (s *statement) answers(key string) bool {
 	case s.resources == nil:
 		return s.principals.federates(provider)
 	}
-	return s.principals == nil && sessionClaims[claim] && strings.ContainsAny(provider, ".:")
+	return s.principals == nil && sessionClaims[claim] && (provider == "jwt" || strings.ContainsAny(provider, ".:"))
 }
 
 // unansweredIn returns the first variable that never has a value.

@@ -103,4 +103,4 @@ func claimKey(name string) (provider, claim string, ok bool) {
 }
 
 // sessionClaims are those that a session keeps, for the policies of its role.
-var sessionClaims = words("aud sub amr email")
+var sessionClaims = words("aud sub amr email preferred_username")

@@ -5,9 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
-	"unicode/utf8"
 )
 
 // Bounds of a document.
@@ -59,8 +57,19 @@ func Solid(doc []byte) (n int) {
 // Parse reads a document. bucket is the name of the bucket that a Bucket policy
 // is for. The error says what is wrong in words for the one who wrote it.
 func Parse(doc []byte, kind Kind, bucket string) (*Policy, error) {
+	return builder{kind: kind, bucket: bucket}.parse(doc)
+}
+
+// ParseMinIO is Parse for documents that may have MinIO's forms too: the element ID, and
+// statements without a resource about MinIO's own services, which allow and deny nothing
+// here. Stored documents are read with it, whichever gateway accepted them.
+func ParseMinIO(doc []byte, kind Kind, bucket string) (*Policy, error) {
+	return builder{kind: kind, bucket: bucket, minio: true}.parse(doc)
+}
+
+func (b builder) parse(doc []byte) (*Policy, error) {
 	size, bound := len(doc), BucketBytesMax
-	if kind != Bucket {
+	if b.kind != Bucket {
 		size, bound = Solid(doc), IdentityBytesMax
 	}
 	if size > bound || len(doc) > spacedBytesMax {
@@ -74,7 +83,6 @@ func Parse(doc []byte, kind Kind, bucket string) (*Policy, error) {
 	if !ok {
 		return nil, errNoObject
 	}
-	b := builder{kind: kind, bucket: bucket}
 	return b.policy(members)
 }
 
@@ -89,22 +97,14 @@ type member struct {
 // parseJSON reads one value and refuses names that are there twice: two readers
 // would take different ones.
 func parseJSON(doc []byte) (any, error) {
-	if !utf8.Valid(doc) {
-		return nil, errors.New("policies must be UTF-8")
+	if err := checkSyntax(doc); err != nil {
+		return nil, err
 	}
 	d := json.NewDecoder(bytes.NewReader(doc))
 	d.UseNumber()
 	v, err := parseValue(d, 0)
-	ended := false
-	if err == nil {
-		_, err = d.Token()
-		ended = err == io.EOF
-	}
-	if !ended {
-		if !bytes.HasPrefix(bytes.TrimSpace(doc), []byte("{")) {
-			return nil, errNoObject
-		}
-		return nil, errInvalidJSON
+	if err != nil {
+		return nil, syntaxErrorAt(doc, int(d.InputOffset()), errInvalidJSON.Error(), err.Error())
 	}
 	return v, nil
 }
@@ -137,12 +137,12 @@ func parseValue(d *json.Decoder, depth int) (any, error) {
 			if err != nil {
 				return nil, err
 			}
+			if seen[name.(string)] {
+				return nil, fmt.Errorf("%q is there twice", name)
+			}
 			v, err := parseValue(d, depth+1)
 			if err != nil {
 				return nil, err
-			}
-			if seen[name.(string)] {
-				return nil, fmt.Errorf("%q is there twice", name)
 			}
 			seen[name.(string)] = true
 			o = append(o, member{name.(string), v})
@@ -157,6 +157,7 @@ func parseValue(d *json.Decoder, depth int) (any, error) {
 type builder struct {
 	kind   Kind
 	bucket string
+	minio  bool
 	// variables is nil in a document without them.
 	variables func(name string) bool
 }
@@ -180,7 +181,10 @@ func (b *builder) policy(members object) (*Policy, error) {
 			if text == "2012-10-17" { // before it, ${…} meant nothing
 				b.variables = b.knows
 			}
-		case "Id":
+		case "Id", "ID":
+			if m.name == "ID" && !b.minio {
+				return nil, errors.New(`unknown element "ID" of the policy: write "Id"`)
+			}
 			if !isText {
 				return nil, errors.New("Id must be text")
 			}
@@ -269,12 +273,22 @@ func (b *builder) statement(o object) (*statement, string, error) {
 		return nil, "", fmt.Errorf("S3 has no action %q: it can only be allowed", unknown)
 	case (s.principals == nil) != (b.kind == Identity):
 		return nil, "", errors.New("missing required field Principal, or one where it cannot stand")
-	case (s.resources == nil) != (b.kind == Trust):
+	case (s.resources == nil) != (b.kind == Trust) && !(b.minio && b.kind == Identity && s.administersMinIO()):
 		return nil, "", errors.New("missing required field Resource, or one where it cannot stand")
 	case s.notPrincipals && b.kind == Trust:
 		return nil, "", errors.New("NotPrincipal cannot stand in a trust policy")
 	}
 	return s, sid, nil
+}
+
+// administersMinIO reports whether all actions are of services that only MinIO has.
+func (s *statement) administersMinIO() bool {
+	for i := range s.actions {
+		if service, _, _ := strings.Cut(s.actions[i].plain, ":"); service != "admin" && service != "kms" {
+			return false
+		}
+	}
+	return !s.notActions
 }
 
 // texts reads a text or a list of texts, at least one.

@@ -12,6 +12,7 @@
 // the gateway do that.
 //
 //	parse.go      JSON to Policy, and everything that is malformed
+//	syntax.go     where a document stops being JSON, and why
 //	pattern.go    wildcards and policy variables
 //	condition.go  operators
 //	keys.go       the condition keys that there are    actions.go    the actions

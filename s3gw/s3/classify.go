@@ -49,6 +49,7 @@ var bySentinel = []struct {
 	{store.ErrQuota, QuotaExceeded},
 	{store.ErrNoObjectLock, InvalidRequest},
 	{store.ErrBucketState, InvalidBucketState},
+	{store.ErrWrongCustomerKey, AccessDenied},
 	{store.ErrCustomerKey, InvalidRequest},
 	{store.ErrNoSuchEncryptionKey, KMSNotFoundException},
 	{store.ErrEncryptionBlocked, AccessDenied},
@@ -124,6 +125,8 @@ func Classify(err error) *Error {
 				e.Message = "Access Denied because object protected by object lock."
 			case store.ErrEncryptionBlocked:
 				e.Message = "The bucket blocks server-side encryption with customer-provided keys (SSE-C)."
+			case store.ErrWrongCustomerKey:
+				e.Message, e.RGW = "Requests specifying Server Side Encryption with Customer provided keys must provide the correct secret key.", InvalidRequest
 			case store.ErrCustomerKey:
 				e.Message = "The object was stored using a form of Server Side Encryption. The correct parameters must be provided to retrieve the object."
 			case store.ErrNoObjectLock:

@@ -112,6 +112,10 @@ const (
 	UnresolvableGrantByEmailAddress
 	ValidationError
 	XAmzContentSHA256Mismatch
+
+	// New codes go here, at the end: programs may have stored the numbers.
+
+	NoSuchResource
 )
 
 type codeInfo struct {
@@ -232,6 +236,7 @@ var codes = [...]codeInfo{
 	MalformedPolicyDocument:         {"MalformedPolicyDocument", 400, "The policy document was malformed."},
 	MissingAuthenticationToken:      {"MissingAuthenticationToken", 403, "Request is missing Authentication Token"},
 	NoSuchEntity:                    {"NoSuchEntity", 404, "The request was rejected because it referenced a resource that does not exist."},
+	NoSuchResource:                  {"NoSuchResource", 404, "The specified resource doesn't exist."},
 	PackedPolicyTooLarge:            {"PackedPolicyTooLarge", 400, "The session policies are larger than allowed."},
 	Throttling:                      {"Throttling", 400, "Rate exceeded"},
 	ValidationError:                 {"ValidationError", 400, "The input fails to satisfy the constraints."},

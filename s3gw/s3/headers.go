@@ -75,8 +75,8 @@ func badTagging(raw string) *Error {
 		With("ArgumentName", "x-amz-tagging").With("ArgumentValue", printable(raw))
 }
 
-// storageClasses are those of objects that can be read at once. The others of S3 are
-// archives, from which an object must be restored first, and other places.
+// storageClasses are those of objects that can be read at once. Those of archives are
+// accepted too and read as store.InstantArchive. The others of S3 are other places.
 var storageClasses = []string{"STANDARD", "REDUCED_REDUNDANCY", "STANDARD_IA", "ONEZONE_IA", "INTELLIGENT_TIERING", "GLACIER_IR"}
 
 // StorageClass judges x-amz-storage-class; STANDARD is returned as empty.
@@ -90,11 +90,10 @@ func StorageClass(h http.Header) (string, error) {
 			return c, nil
 		}
 	}
-	why := ""
 	if store.IsArchive(c) {
-		why = "The storage class you specified is not valid: nothing is archived here. Use " + store.InstantArchive + ", which can be read at once, or no class."
+		return c, nil
 	}
-	return "", E(InvalidStorageClass, why).With("StorageClassRequested", printable(c))
+	return "", E(InvalidStorageClass, "").With("StorageClassRequested", printable(c))
 }
 
 // redirectBytesMax is AWS's bound.

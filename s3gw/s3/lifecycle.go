@@ -25,7 +25,13 @@ const (
 // predicates outside of And, which S3 refuses, means all of them: nothing is
 // matched that any reading of it would spare. Transitions are refused, because
 // there is no other storage class that they could move anything to.
-func ParseLifecycle(doc []byte) (*lifecycle.Config, error) {
+func ParseLifecycle(doc []byte) (*lifecycle.Config, error) { return parseLifecycle(doc, false) }
+
+// ParseLifecycleMinIO also accepts what MinIO does: a rule without a filter, which is for all
+// objects, and NewerNoncurrentVersions without NoncurrentDays, which does not wait.
+func ParseLifecycleMinIO(doc []byte) (*lifecycle.Config, error) { return parseLifecycle(doc, true) }
+
+func parseLifecycle(doc []byte, minio bool) (*lifecycle.Config, error) {
 	root, err := parseXML(doc)
 	if err != nil {
 		return nil, err
@@ -42,7 +48,7 @@ func ParseLifecycle(doc []byte) (*lifecycle.Config, error) {
 		if n.name != "Rule" {
 			return nil, malformed("element " + n.name)
 		}
-		r, err := parseRule(n)
+		r, err := parseRule(n, minio)
 		if err != nil {
 			return nil, err
 		}
@@ -59,7 +65,7 @@ func ParseLifecycle(doc []byte) (*lifecycle.Config, error) {
 	return c, nil
 }
 
-func parseRule(n *node) (r lifecycle.Rule, err error) {
+func parseRule(n *node, minio bool) (r lifecycle.Rule, err error) {
 	seen := map[string]bool{}
 	for _, c := range n.children {
 		repeats := c.name == "Transition" || c.name == "NoncurrentVersionTransition"
@@ -67,14 +73,17 @@ func parseRule(n *node) (r lifecycle.Rule, err error) {
 			return r, malformed("two of " + c.name)
 		}
 		seen[c.name] = true
-		if err := parseRuleElement(&r, c); err != nil {
+		if err := parseRuleElement(&r, c, minio); err != nil {
 			return r, err
 		}
+	}
+	if minio && !seen["Prefix"] && !seen["Filter"] {
+		r.Form, seen["Filter"] = lifecycle.Empty, true
 	}
 	return r, checkRule(&r, seen)
 }
 
-func parseRuleElement(r *lifecycle.Rule, c *node) (err error) {
+func parseRuleElement(r *lifecycle.Rule, c *node, minio bool) (err error) {
 	switch c.name {
 	case "ID":
 		if r.ID, err = c.value(); err == nil && len(r.ID) > ruleIDMax {
@@ -97,7 +106,7 @@ func parseRuleElement(r *lifecycle.Rule, c *node) (err error) {
 	case "Expiration":
 		err = parseExpiration(r, c)
 	case "NoncurrentVersionExpiration":
-		err = parseNoncurrent(r, c)
+		err = parseNoncurrent(r, c, minio)
 	case "AbortIncompleteMultipartUpload":
 		v, bad := c.values("DaysAfterInitiation")
 		if bad != nil {
@@ -106,6 +115,8 @@ func parseRuleElement(r *lifecycle.Rule, c *node) (err error) {
 		r.AbortDays, err = positive(v["DaysAfterInitiation"], "'DaysAfterInitiation' for AbortIncompleteMultipartUpload action must be a positive integer")
 	case "Transition", "NoncurrentVersionTransition":
 		err = refuseTransition(c)
+	case "DelMarkerExpiration", "AllVersionsExpiration":
+		err = noAllVersions(c.name)
 	default:
 		err = malformed("element " + c.name)
 	}
@@ -224,10 +235,15 @@ func positive(text, message string) (int, error) {
 }
 
 func parseExpiration(r *lifecycle.Rule, n *node) error {
-	v, err := n.values("Days", "Date", "ExpiredObjectDeleteMarker")
+	const all = "ExpiredObjectAllVersions"
+	v, err := n.values("Days", "Date", "ExpiredObjectDeleteMarker", all)
 	if err != nil {
 		return err
 	}
+	if text, given := v[all]; given && text != "false" {
+		return noAllVersions(all)
+	}
+	delete(v, all)
 	if len(v) != 1 {
 		return malformed("an expiration has one of days, date and marker")
 	}
@@ -261,19 +277,27 @@ func midnight(text string) (time.Time, error) {
 	return t.UTC(), nil
 }
 
-func parseNoncurrent(r *lifecycle.Rule, n *node) error {
+func parseNoncurrent(r *lifecycle.Rule, n *node, minio bool) error {
 	v, err := n.values("NoncurrentDays", "NewerNoncurrentVersions")
 	if err != nil {
 		return err
 	}
-	r.NoncurrentDays, err = positive(v["NoncurrentDays"], "'NoncurrentDays' for NoncurrentVersionExpiration action must be a positive integer")
-	if keep, given := v["NewerNoncurrentVersions"]; given && err == nil {
+	keep, given := v["NewerNoncurrentVersions"]
+	if days, waits := v["NoncurrentDays"]; !minio || !given || waits && days != "0" {
+		r.NoncurrentDays, err = positive(days, "'NoncurrentDays' for NoncurrentVersionExpiration action must be a positive integer")
+	}
+	if given && err == nil {
 		const message = "'NewerNoncurrentVersions' for NoncurrentVersionExpiration action must be between 1 and 100"
 		if r.NoncurrentKeep, err = positive(keep, message); err == nil && r.NoncurrentKeep > noncurrentKeepMax {
 			err = E(InvalidArgument, message)
 		}
 	}
 	return err
+}
+
+// noAllVersions rejects MinIO's actions that delete all versions of a key at once.
+func noAllVersions(element string) error {
+	return E(NotImplemented, "MinIO's "+element+" is not implemented. Use Expiration together with NoncurrentVersionExpiration.")
 }
 
 func refuseTransition(n *node) error {
@@ -339,9 +363,11 @@ func (w *Writer) rule(r *lifecycle.Rule) {
 		}
 		w.Close("Expiration")
 	}
-	if r.NoncurrentDays > 0 {
+	if r.NoncurrentDays > 0 || r.NoncurrentKeep > 0 {
 		w.Open("NoncurrentVersionExpiration")
-		w.Int("NoncurrentDays", int64(r.NoncurrentDays))
+		if r.NoncurrentDays > 0 {
+			w.Int("NoncurrentDays", int64(r.NoncurrentDays))
+		}
 		if r.NoncurrentKeep > 0 {
 			w.Int("NewerNoncurrentVersions", int64(r.NoncurrentKeep))
 		}

@@ -136,6 +136,8 @@ func parseKeyFilter(n *node) (prefix, suffix string, err error) {
 		}
 		name, value := strings.ToLower(texts["Name"]), texts["Value"]
 		switch {
+		case len(texts) != 2:
+			return "", "", malformed("a FilterRule has a Name and a Value")
 		case name != "prefix" && name != "suffix":
 			return "", "", notificationArgument("FilterRule.Name", texts["Name"], "filter rule name must be either prefix or suffix")
 		case seen[name]:

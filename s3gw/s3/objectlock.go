@@ -171,7 +171,7 @@ func ParseRetention(doc []byte, now time.Time) (mode store.LockMode, until time.
 
 // ParseLegalHold reads a LegalHold.
 func ParseLegalHold(doc []byte) (on bool, err error) {
-	root, err := parseXML(doc)
+	root, err := parseXMLOf(doc, XMLBytesMax)
 	if err != nil {
 		return false, err
 	}

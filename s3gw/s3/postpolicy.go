@@ -171,6 +171,9 @@ func (p *PostPolicy) add(raw json.RawMessage) error {
 	case "content-length-range":
 		from, okFrom := length(list[1])
 		to, okTo := length(list[2])
+		if isWord(list[1]) || isWord(list[2]) {
+			return E(AccessDenied, "Invalid according to Policy: Policy Condition failed: "+printable(string(raw)))
+		}
 		if !okFrom || !okTo || from > to {
 			return badPolicy("content-length-range.")
 		}
@@ -189,6 +192,13 @@ func (p *PostPolicy) add(raw json.RawMessage) error {
 		return nil
 	}
 	return badPolicy("unknown operator.")
+}
+
+// isWord reports whether a value is a string that is no number.
+func isWord(v any) bool {
+	text, ok := v.(string)
+	_, err := strconv.ParseFloat(text, 64)
+	return ok && errors.Is(err, strconv.ErrSyntax)
 }
 
 // length reads a number of bytes, which some clients write as text.

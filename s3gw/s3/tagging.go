@@ -68,10 +68,23 @@ func ParseTagging(doc []byte, max int) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	if root.name == "Tagging" && len(root.children) == 0 {
+		return map[string]string{}, nil
+	}
 	if root.name != "Tagging" || len(root.children) != 1 || root.children[0].name != "TagSet" {
 		return nil, malformed("want Tagging with one TagSet")
 	}
 	return parseTags(root.children[0], max)
+}
+
+// ParseFormTagging reads the field tagging of a form. As on S3, XML without a TagSet in a
+// Tagging element gives no tags.
+func ParseFormTagging(doc []byte) (map[string]string, error) {
+	root, err := parseXML(doc)
+	if err != nil || root.name != "Tagging" || !slices.ContainsFunc(root.children, func(n *node) bool { return n.name == "TagSet" }) {
+		return nil, err
+	}
+	return ParseTagging(doc, ObjectTagsMax)
 }
 
 // ParseResourceTags reads the TagResourceRequest of S3 Control.

@@ -38,6 +38,12 @@ func (w *Writer) BeginIn(root, space string) {
 	w.B = append(w.B, '"', '>')
 }
 
+// Empty writes a document whose root is one empty tag.
+func (w *Writer) Empty(root string) {
+	w.Begin(root)
+	w.B = append(w.B[:len(w.B)-1], '/', '>')
+}
+
 // BeginPlain writes the declaration and opens a root that AWS puts into no
 // namespace.
 func (w *Writer) BeginPlain(root string) {

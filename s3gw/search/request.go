@@ -103,6 +103,9 @@ func (r *Request) set(name, text string) (err error) {
 		if _, err := s3.StorageClass(http.Header{"X-Amz-Storage-Class": {r.class}}); err != nil || text == "" {
 			return errors.New("want a class that a PUT accepts, such as STANDARD, STANDARD_IA or GLACIER_IR")
 		}
+		if store.IsArchive(r.class) { // as such objects are listed
+			r.class = store.InstantArchive
+		}
 	default:
 		return errors.New("the parameters are prefix, min-size, max-size, since, until, tag, meta, storage-class, after and limit")
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"ashlar/s3gw/s3"
 )
@@ -27,10 +28,14 @@ func appendCanonical(b []byte, r *http.Request, q s3.Query, c *claim, path strin
 		name, rest, _ = strings.Cut(rest, ";")
 		b = append(b, name...)
 		b = append(b, ':')
+		start := len(b)
 		if value, ok := c.headerInQuery(r, q, name); ok {
 			b = appendTrimmed(b, value)
 		} else {
 			b = appendHeader(b, r, name)
+		}
+		if c.blank != nil {
+			b = append(b[:start], bytes.Join(bytes.FieldsFunc(b[start:], c.blank), []byte(" "))...)
 		}
 		b = append(b, '\n')
 	}
@@ -39,6 +44,10 @@ func appendCanonical(b []byte, r *http.Request, q s3.Query, c *claim, path strin
 	b = append(b, '\n')
 	return append(b, c.payload...)
 }
+
+// otherBlanks are what signers fold into one space, where the specification folds spaces only:
+// also tabs, or every blank of Unicode, as minio-go and botocore do.
+var otherBlanks = []func(rune) bool{func(c rune) bool { return c == ' ' || c == '\t' }, unicode.IsSpace}
 
 // headerInQuery returns an x-amz-* header that a presigned request signs and has in its
 // query: some SDKs sign it in both places, and the client need not send it then.

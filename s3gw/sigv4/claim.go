@@ -20,13 +20,15 @@ type claim struct {
 	time                    time.Time
 	presigned               bool
 	expires                 time.Duration
-	until                   time.Time // the end of its life, if presigned
-	payload                 string    // the x-amz-content-sha256 that was signed
+	until                   time.Time       // the end of its life, if presigned
+	payload                 string          // the x-amz-content-sha256 that was signed
+	blank                   func(rune) bool // one of otherBlanks, nil for the specification's
 
 	// Of Signature Version 2, which has no region, no service and no list of headers.
 	version2 bool
 	timeText string // what is signed as the time
 	headers  []header2
+	unusable error // why the request is rejected even if the signature is good
 }
 
 func (c *claim) scope() string {
@@ -200,7 +202,7 @@ func validSignature(s string) bool {
 // old clients find the right one in these words, with these quotes.
 func (v *Verifier) wrongRegion(region string) string {
 	switch {
-	case region == v.Region, v.AnyRegion && s3.IsRegion(region):
+	case region == v.Region, v.AnyRegion && (region == "" || s3.IsRegion(region)):
 		return ""
 	case v.AnyRegion:
 		return "the region must be " + s3.RegionForm + "; '" + v.Region + "' is this endpoint's"

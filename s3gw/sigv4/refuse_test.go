@@ -333,7 +333,7 @@ func TestAnyRegion(t *testing.T) {
 	o.AnyRegion = true
 	any := New(o)
 	for form, judged := range regionsOf {
-		for _, region := range []string{testRegion, "mars-1", "US", "my_store.example", strings.Repeat("x", 64)} {
+		for _, region := range []string{testRegion, "", "mars-1", "US", "my_store.example", strings.Repeat("x", 64)} {
 			if err := judged(t, any, region); err != nil {
 				t.Errorf("%s, %s: %v", form, region, err)
 			}
@@ -341,9 +341,9 @@ func TestAnyRegion(t *testing.T) {
 				t.Errorf("%s, %s, where one region is right: %v", form, region, err)
 			}
 		}
-		for _, region := range []string{"", "mars 1", "mars\x07", "m\xe4rs", "<b>", "mars~", strings.Repeat("x", 65)} {
+		for _, region := range []string{"mars 1", "mars\x07", "m\xe4rs", "<b>", "mars~", strings.Repeat("x", 65)} {
 			err := judged(t, any, region)
-			if err == nil || !strings.Contains(err.Error(), s3.RegionForm) || region != "" && strings.Contains(err.Error(), region) {
+			if err == nil || !strings.Contains(err.Error(), s3.RegionForm) || strings.Contains(err.Error(), region) {
 				t.Errorf("%s, %q: %v", form, region, err)
 			}
 		}

@@ -239,6 +239,9 @@ func (v *Verifier) judge(r *http.Request, q s3.Query, c *claim, payload Payload,
 	if !good {
 		return nil, v.mismatch(r, q, c)
 	}
+	if c.unusable != nil {
+		return nil, c.unusable
+	}
 	a := &Auth{AccessKey: c.accessKey, Account: found.Account, Holder: found.Holder, Service: c.service, Presigned: c.presigned,
 		Version2: c.version2, Time: c.time, Payload: payload, token: token}
 	if a.Payload.Signed() {
@@ -255,13 +258,19 @@ func (v *Verifier) signedWith(secret string, r *http.Request, q s3.Query, c *cla
 	}
 	name := keyName{c.accessKey, c.date, c.region, c.service}
 	key := v.keys.get(name, secret)
-	good := v.matches(r, func(b []byte, path string) ([]byte, bool) {
+	signed := func(b []byte, path string) ([]byte, bool) {
 		b = appendCanonical(b, r, q, c, path)
 		got := key.sign(algorithm, c.stamp, c.scope(), b)
 		var text [64]byte
 		hex.Encode(text[:], got[:])
 		return b, subtle.ConstantTimeCompare(text[:], []byte(c.signature)) == 1
-	})
+	}
+	good := v.matches(r, signed)
+	for i := 0; !good && i < len(otherBlanks); i++ {
+		c.blank = otherBlanks[i]
+		good = v.matches(r, signed)
+	}
+	c.blank = nil
 	if good {
 		v.keys.keep(name, key)
 	}

@@ -178,8 +178,12 @@ func (v *Verifier) readVersion2(r *http.Request, q s3.Query, c *claim) error {
 			continue
 		}
 		if c.payload = h.values[0]; len(h.values) > 1 || strings.HasPrefix(c.payload, "STREAMING-") {
-			return s3.E(s3.InvalidRequest, "Signature Version 2 has no "+strings.ToValidUTF8(strings.Join(h.values, ","), "?")+
+			c.unusable = s3.E(s3.InvalidRequest, "Signature Version 2 has no "+strings.ToValidUTF8(strings.Join(h.values, ","), "?")+
 				": the body is not signed in chunks and has no trailers. "+why)
+			if !c.presigned || len(r.Header[contentSHA256]) == 0 {
+				return c.unusable
+			}
+			c.payload = unsignedPayload // the sender may have added the header: then the signature is wrong
 		}
 	}
 	return nil

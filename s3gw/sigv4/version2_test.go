@@ -265,9 +265,9 @@ func TestVersion2Refusals(t *testing.T) {
 		{"a parameter in a value", query("uploadId", "u&versionId=1"), "InvalidRequest", "InvalidRequest"},
 		{"a token of a key that has none", setHeader("X-Amz-Security-Token", "t"), "InvalidToken", "InvalidToken"},
 		{"a token in the query", param("x-amz-security-token=t"), "InvalidToken", "InvalidToken"},
-		{"signed chunks", setHeader("X-Amz-Content-Sha256", streamSigned), "InvalidRequest", "InvalidRequest"},
-		{"trailers", setHeader("X-Amz-Content-Sha256", streamUnsignedTrailer), "InvalidRequest", "InvalidRequest"},
-		{"chunks of version 4A", setHeader("X-Amz-Content-Sha256", streamECDSA), "InvalidRequest", "InvalidRequest"},
+		{"signed chunks", setHeader("X-Amz-Content-Sha256", streamSigned), "InvalidRequest", "SignatureDoesNotMatch"},
+		{"trailers", setHeader("X-Amz-Content-Sha256", streamUnsignedTrailer), "InvalidRequest", "SignatureDoesNotMatch"},
+		{"chunks of version 4A", setHeader("X-Amz-Content-Sha256", streamECDSA), "InvalidRequest", "SignatureDoesNotMatch"},
 		{"a hash that is none", setHeader("X-Amz-Content-Sha256", "abc"), "InvalidArgument", "InvalidArgument"},
 	} {
 		for presign, want := range map[bool]string{false: c.header, true: c.link} {

@@ -220,7 +220,7 @@ func (c *CompletePart) judge(up *openUpload, p storedPart, stored, last bool) er
 	switch {
 	case !stored || c.ETag != p.ETag:
 		bad.Err = ErrInvalidPart
-	case !same && up.ChecksumAlgorithm != "":
+	case !same && up.ChecksumAlgorithm != "" && c.Checksum.Algorithm != up.ChecksumAlgorithm:
 		bad.Err = ErrBadDigest
 	case !same:
 		bad.Err = ErrInvalidPart

@@ -39,7 +39,7 @@ const InstantArchive = "GLACIER_IR"
 // IsArchive reports whether S3 must restore objects of a storage class before it reads them.
 func IsArchive(class string) bool { return class == "GLACIER" || class == "DEEP_ARCHIVE" }
 
-// readable returns the storage class that an object is told with. Older rows may say that it
+// readable returns the storage class that an object is told with. A row may say that it
 // is archived; it can be read at once all the same, and clients would not try.
 func readable(class string) string {
 	if IsArchive(class) {

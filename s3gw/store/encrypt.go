@@ -189,6 +189,9 @@ func (s *Store) unlock(ctx context.Context, o *Object, customerKey []byte) (err 
 		return nil // opened when it is read
 	}
 	o.sealing.data, err = s.openKey(ctx, o.Encryption.Mode, o.sealing.key, o.sealing.sealed, sealedFor(o.Bucket, o.Key), customerKey)
+	if errors.Is(err, ErrCustomerKey) && o.Encryption.Mode == SSEC && customerKey != nil {
+		return ErrWrongCustomerKey
+	}
 	return err
 }
 

@@ -14,6 +14,9 @@ var (
 	// ErrPartChecksum: the checksum of an upload is made of those of its parts, and a
 	// part was listed without.
 	ErrPartChecksum = errors.New("a part was listed without its checksum")
+	// ErrWrongCustomerKey: an object was to be read with another key than its own. It is an
+	// ErrCustomerKey too.
+	ErrWrongCustomerKey = fmt.Errorf("%w, not another", ErrCustomerKey)
 	// ErrCopyUnchanged: an object was copied onto itself and nothing would change.
 	ErrCopyUnchanged = errors.New("the copy onto itself would change nothing")
 )

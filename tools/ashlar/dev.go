@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -97,7 +98,8 @@ ASHLAR_SECRET_KEY; without them, a new cluster generates one.`,
 	f.BoolVar(&cfg.DeleteVersions, "delete-versions", false, "with --replicate-to: also replicate permanent deletions of versions")
 	f.StringVar(&cfg.Webhook, "webhook", "", "URL of a webhook for bucket notifications, as "+dev.WebhookARN)
 	f.StringVar(&cfg.Answers, "answers", "", "aws, rgw or minio: respond as that store does where they differ (default aws)")
-	f.BoolVar(&cfg.AnyRegion, "any-region", false, "accept requests signed for any region")
+	f.StringVar(&cfg.Region, "region", "", "region that clients must sign for; without it any is accepted, and buckets are in us-east-1")
+	f.BoolVar(&cfg.AnyRegion, "any-region", false, "with --region: accept requests signed for other regions too")
 	f.BoolVar(&cfg.SignatureV2, "signature-v2", false, "accept Signature Version 2 in headers, which signs neither host nor body; presigned URLs may always use it")
 	f.StringVar(&cfg.DefaultEncryption, "default-encryption", "", "encryption of new buckets, AES256 or none (default AES256)")
 	f.StringSliceVar(&cfg.OIDCIssuers, "oidc-issuers", nil, "`URLs` of the OpenID Connect providers whose tokens AssumeRoleWithWebIdentity accepts")
@@ -168,10 +170,10 @@ func announce(w io.Writer, c running, asJSON bool) error {
 		fmt.Fprintf(w, "  console     %s  (sign in with the keys below)\n", url)
 	}
 	_, err := fmt.Fprintf(w, `  admin       %s
-  export AWS_ENDPOINT_URL=%s AWS_ACCESS_KEY_ID=%s AWS_SECRET_ACCESS_KEY=%s AWS_DEFAULT_REGION=us-east-1
+  export AWS_ENDPOINT_URL=%s AWS_ACCESS_KEY_ID=%s AWS_SECRET_ACCESS_KEY=%s AWS_DEFAULT_REGION=%s
 Next:  aws s3 mb s3://hello && aws s3 cp README.md s3://hello/     then  ashlar dev kill-disk b1/d02%s
 Ctrl-C stops it; the same command starts it again with its data.
-`, c.Admin(), c.S3(), cfg.AccessKey, cfg.SecretKey, dir)
+`, c.Admin(), c.S3(), cfg.AccessKey, cfg.SecretKey, cmp.Or(cfg.Region, "us-east-1"), dir)
 	return err
 }
 

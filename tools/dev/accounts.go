@@ -19,6 +19,9 @@ func (c *Config) readAccounts() ([]iam.AccountConfig, error) {
 	if c.ObjectOwnership != "" && s3.CheckOwnership(c.ObjectOwnership) != nil {
 		return nil, fmt.Errorf("--object-ownership %s: want %s, %s or %s", c.ObjectOwnership, s3.OwnerEnforced, s3.OwnerPreferred, s3.ObjectWriter)
 	}
+	if c.Region != "" && !s3.IsRegion(c.Region) {
+		return nil, fmt.Errorf("--region %q: want %s", c.Region, s3.RegionForm)
+	}
 	if err := s3gw.CheckAnswers(c.Answers); err != nil {
 		return nil, err
 	}

@@ -19,6 +19,7 @@ func TestAnswers(t *testing.T) {
 	t.Parallel()
 	one, many := clustertest.Config(t), clustertest.Config(t)
 	one.Answers, many.Answers = "rgw", "rgw"
+	one.Region, many.Region = "home-1", "home-1"
 	one.AnyRegion, many.AnyRegion = true, true
 	one.SignatureV2, many.SignatureV2 = true, true
 	for _, c := range []interface{ S3() string }{clustertest.StartOne(t, one), clustertest.StartMany(t, many)} {
@@ -30,6 +31,9 @@ func TestAnswers(t *testing.T) {
 		resp.Body.Close()
 		if err != nil || resp.StatusCode != http.StatusOK || !strings.Contains(string(body), "<Buckets></Buckets>") {
 			t.Errorf("%s: %s %q %v", c.S3(), resp.Status, body, err)
+		}
+		if resp, err = http.Head(c.S3() + "/bucket?versionId=%zz"); err != nil || resp.Header.Get("X-Amz-Bucket-Region") != "home-1" {
+			t.Errorf("%s: a rejection without the region: %v %v", c.S3(), resp, err)
 		}
 		client := clustertest.S3Client(t, c.S3(), one)
 		if _, err := client.ListBuckets(t.Context(), &s3.ListBucketsInput{}, func(o *s3.Options) { o.Region = "mars-1" }); err != nil {

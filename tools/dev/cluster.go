@@ -315,7 +315,7 @@ func (c *Cluster) serve(run context.Context) {
 	c.wg.Go(func() {
 		defer close(ended)
 		if err := s3gw.Run(serving, c.doors, c.place.Map, c.registry, s3gw.Options{
-			Credentials: accounts, ObjectOwnership: c.cfg.ObjectOwnership, Answers: c.cfg.Answers, AnyRegion: c.cfg.AnyRegion, SignatureV2: c.cfg.SignatureV2,
+			Credentials: accounts, ObjectOwnership: c.cfg.ObjectOwnership, Answers: c.cfg.Answers, Region: c.cfg.Region, AnyRegion: c.cfg.AnyRegion, SignatureV2: c.cfg.SignatureV2,
 			DefaultEncryption: c.cfg.DefaultEncryption, Console: c.console, Cluster: c.place, Replication: c.remotes,
 			HostID: "dev", Metrics: all, Log: c.log, Keys: c.keys, LifecycleDay: c.cfg.LifecycleDay, Capacity: c.place.Capacity,
 			WebsiteDomains: []string{websiteDomain}, Targets: c.cfg.targets(), Issuers: c.cfg.OIDCIssuers, TrustedProxies: c.cfg.proxies(),

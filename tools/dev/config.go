@@ -102,6 +102,8 @@ type Config struct {
 	DefaultEncryption string
 	// Answers is aws, rgw or minio, as in gateway.toml; empty is aws.
 	Answers string
+	// Region is region of gateway.toml; empty accepts any.
+	Region string
 	// AnyRegion and SignatureV2 are any-region and signature-v2 of gateway.toml.
 	AnyRegion, SignatureV2 bool
 	// OIDCIssuers are oidc-issuers of gateway.toml.

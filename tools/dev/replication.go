@@ -21,7 +21,7 @@ func (c *Config) remotes() ([]replicator.Config, replicator.Targets, error) {
 		return nil, nil, err
 	}
 	list := []replicator.Config{{
-		Name: replicationTarget, Endpoint: c.ReplicateTo, AccessKey: c.AccessKey, SecretFile: secret, PlainHTTP: true, DeleteVersions: c.DeleteVersions,
+		Name: replicationTarget, Endpoint: c.ReplicateTo, Region: c.Region, AccessKey: c.AccessKey, SecretFile: secret, PlainHTTP: true, DeleteVersions: c.DeleteVersions,
 	}}
 	targets, err := replicator.Open(list)
 	if err != nil {

@@ -75,7 +75,8 @@ const keptBytesMax = 512
 
 // sessionClaims are the claims that the policies of a role may ask for in its sessions.
 func sessionClaims(t *oidc.Token) map[string][]string {
-	kept := map[string][]string{"sub": {t.Subject}, "aud": t.Claims["aud"], "amr": t.Claims["amr"], "email": t.Claims["email"]}
+	kept := map[string][]string{"sub": {t.Subject}, "aud": t.Claims["aud"], "amr": t.Claims["amr"], "email": t.Claims["email"],
+		"preferred_username": t.Claims["preferred_username"]}
 	if len(kept["aud"]) > 1 {
 		kept["aud"] = []string{t.Audience}
 	}

@@ -68,6 +68,8 @@ type Options struct {
 	Clock func() time.Time
 	// Keys seals the secrets of access keys. Nil leaves them as they are.
 	Keys store.Keys
+	// MinIO accepts identity policies in the forms of policy.ParseMinIO.
+	MinIO bool
 }
 
 // Directory answers for the accounts of a configuration: their root keys and all that
@@ -77,6 +79,7 @@ type Directory struct {
 	meta  meta.Store
 	clock func() time.Time
 	keys  store.Keys
+	minio bool
 	cache cache
 	texts parsed
 	vault vault
@@ -84,7 +87,7 @@ type Directory struct {
 
 // New returns the directory of the accounts in the metadata.
 func New(m meta.Store, accounts *iam.Static, opt Options) *Directory {
-	d := &Directory{Static: accounts, meta: m, clock: opt.Clock, keys: opt.Keys}
+	d := &Directory{Static: accounts, meta: m, clock: opt.Clock, keys: opt.Keys, minio: opt.MinIO}
 	if d.clock == nil {
 		d.clock = time.Now
 	}

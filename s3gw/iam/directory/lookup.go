@@ -339,7 +339,7 @@ func (m *parsed) parse(text string) *policy.Policy {
 	if p := m.of[text]; p != nil {
 		return p
 	}
-	p, err := policy.Parse([]byte(text), policy.Identity, "")
+	p, err := policy.ParseMinIO([]byte(text), policy.Identity, "")
 	if err != nil {
 		p = lockedOut
 	}

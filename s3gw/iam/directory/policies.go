@@ -190,7 +190,7 @@ func (d *Directory) Detach(ctx context.Context, a *iam.Account, sort Sort, name,
 
 // CreatePolicy makes a managed policy.
 func (d *Directory) CreatePolicy(ctx context.Context, a *iam.Account, name, path, description, text string) (*Policy, error) {
-	if err := cmpErr(checkName("PolicyName", name, otherNameMax), checkPath(path), checkDocument(text, policy.Identity, managedMax)); err != nil {
+	if err := cmpErr(checkName("PolicyName", name, otherNameMax), checkPath(path), checkDocument(text, policy.Identity, d.minio, managedMax)); err != nil {
 		return nil, err
 	}
 	if len(description) > descriptionMax {
@@ -270,7 +270,7 @@ func (d *Directory) alterPolicy(ctx context.Context, a *iam.Account, arn string,
 // AddVersion gives a policy another version and returns it; current makes it the one
 // that holds.
 func (d *Directory) AddVersion(ctx context.Context, a *iam.Account, arn, text string, current bool) (made *PolicyVersion, err error) {
-	if err := checkDocument(text, policy.Identity, managedMax); err != nil {
+	if err := checkDocument(text, policy.Identity, d.minio, managedMax); err != nil {
 		return nil, err
 	}
 	err = d.alterPolicy(ctx, a, arn, func(p *Policy) error {
@@ -331,11 +331,18 @@ func (p *Policy) Version(number uint32) *PolicyVersion {
 func limitText(format string, args ...any) string { return fmt.Sprintf(format, args...) }
 
 // checkDocument judges a policy before it is kept.
-func checkDocument(text string, kind policy.Kind, bytesMax int) error {
+func checkDocument(text string, kind policy.Kind, minio bool, bytesMax int) error {
 	if policy.Solid([]byte(text)) > bytesMax {
 		return s3.E(s3.LimitExceeded, limitText("Cannot exceed quota for PolicySize: %d", bytesMax))
 	}
-	p, err := policy.Parse([]byte(text), kind, "")
+	parse := policy.Parse
+	if minio {
+		parse = policy.ParseMinIO
+	}
+	p, err := parse([]byte(text), kind, "")
+	if syntax, ok := errors.AsType[*policy.SyntaxError](err); ok {
+		return s3.E(s3.MalformedPolicyDocument, syntax.Detail())
+	}
 	if errors.Is(err, policy.ErrTooLarge) {
 		return s3.E(s3.LimitExceeded, err.Error())
 	}

@@ -60,7 +60,7 @@ const (
 )
 
 func checkRole(p *Principal) error {
-	if err := checkDocument(p.Trust, policy.Trust, trustMax); err != nil {
+	if err := checkDocument(p.Trust, policy.Trust, false, trustMax); err != nil {
 		return err
 	}
 	if p.SessionSecondsMax < SessionSecondsDefault || p.SessionSecondsMax > SessionSecondsMax {
@@ -251,7 +251,7 @@ func (d *Directory) PutInline(ctx context.Context, a *iam.Account, sort Sort, na
 	if err := checkName("PolicyName", policyName, otherNameMax); err != nil {
 		return err
 	}
-	if err := checkDocument(text, policy.Identity, inlineMax[sort]); err != nil {
+	if err := checkDocument(text, policy.Identity, d.minio, inlineMax[sort]); err != nil {
 		return err
 	}
 	return d.alter(ctx, a, sort, name, func(_ *change, p *Principal) error {

@@ -35,7 +35,7 @@ func (d *Directory) Scope(ctx context.Context, a *iam.Account, c *session.Claims
 		if len(text) > scopeBytesMax {
 			return s3.E(s3.PackedPolicyTooLarge, "")
 		}
-		if err := checkDocument(text, policy.Identity, scopeBytesMax); err != nil {
+		if err := checkDocument(text, policy.Identity, d.minio, scopeBytesMax); err != nil {
 			return err
 		}
 		c.Scope = []string{text}

@@ -1,0 +1,106 @@
+package policy
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// SyntaxError says where a document stops being JSON.
+type SyntaxError struct {
+	// Line and Column count from 1; a column is a character.
+	Line, Column int
+	Cause        string
+
+	sentence string // as S3 words it
+	bare     bool
+}
+
+// Error is Detail, but for a document of one line without a typical editing mistake. Programs
+// send those, and compare S3's sentence.
+func (e *SyntaxError) Error() string {
+	if e.bare {
+		return e.sentence
+	}
+	return e.Detail()
+}
+
+// Detail is S3's sentence followed by the position and the cause.
+func (e *SyntaxError) Detail() string {
+	return fmt.Sprintf("%s: line %d, column %d: %s", e.sentence, e.Line, e.Column, e.Cause)
+}
+
+func syntaxErrorAt(doc []byte, at int, sentence, cause string) *SyntaxError {
+	before := doc[:at]
+	return &SyntaxError{
+		Line: bytes.Count(before, []byte("\n")) + 1, Column: utf8.RuneCount(before[bytes.LastIndexByte(before, '\n')+1:]) + 1,
+		Cause: cause, sentence: sentence,
+	}
+}
+
+const jsonSpace = " \t\r\n"
+
+// checkSyntax returns a *SyntaxError unless doc is one JSON value in UTF-8.
+func checkSyntax(doc []byte) error {
+	for at, c := range string(doc) {
+		if c == utf8.RuneError && !bytes.HasPrefix(doc[at:], []byte("\uFFFD")) {
+			return syntaxErrorAt(doc, at, "policies must be UTF-8", "save the file in that encoding")
+		}
+	}
+	// The added byte is valid nowhere, so that an early end is an error at the end.
+	var failed *json.SyntaxError
+	if json.Valid(doc) || !errors.As(json.Unmarshal(append(bytes.Clone(doc), 0), new(json.RawMessage)), &failed) {
+		return nil
+	}
+	sentence := errInvalidJSON.Error()
+	if !bytes.HasPrefix(bytes.TrimLeft(doc, jsonSpace), []byte("{")) {
+		sentence = errNoObject.Error()
+	}
+	at := int(failed.Offset) - 1
+	if at, cause := typicalMistake(doc, at); cause != "" {
+		return syntaxErrorAt(doc, at, sentence, cause)
+	}
+	e := syntaxErrorAt(doc, at, sentence, failed.Error())
+	if c, _ := utf8.DecodeRune(doc[at:]); at == len(doc) {
+		e.Cause = "the document ends too early: look for a missing quote, ] or }"
+	} else if c >= utf8.RuneSelf {
+		e.Cause = fmt.Sprintf("unexpected character %#U", c)
+	}
+	e.bare = !bytes.Contains(bytes.Trim(doc, jsonSpace), []byte("\n"))
+	return e
+}
+
+const curlyQuotes = "“”„‟‘’‚«»"
+
+// typicalMistake names what editors and web pages put into documents, if that explains an
+// error at a position. It returns where the mistake is.
+func typicalMistake(doc []byte, at int) (int, string) {
+	const curly = `a curly quote (%c): use a straight one (")`
+	c, _ := utf8.DecodeRune(doc[at:])
+	before := bytes.TrimRight(doc[:at], jsonSpace)
+	switch {
+	case strings.ContainsRune(curlyQuotes, c):
+		return at, fmt.Sprintf(curly, c)
+	case c == '\u00a0', c == '\u202f', c == '\u2007':
+		return at, fmt.Sprintf("a no-break space (%U): use an ordinary space", c)
+	case c == '\ufeff':
+		return at, "a byte order mark: save the file as UTF-8 without one"
+	case c >= utf8.RuneSelf && (unicode.IsSpace(c) || unicode.Is(unicode.Cf, c)):
+		return at, fmt.Sprintf("an invisible character (%U): remove it", c)
+	case (c == '}' || c == ']') && bytes.HasSuffix(before, []byte(",")):
+		return len(before) - 1, fmt.Sprintf("a trailing comma before %c: remove it", c)
+	}
+	// A curly quote that should have closed a string is noticed only later in the line.
+	line := bytes.LastIndexByte(doc[:at], '\n') + 1
+	if i := bytes.LastIndexAny(doc[line:at], curlyQuotes); i >= 0 {
+		c, size := utf8.DecodeRune(doc[line+i:])
+		if rest := bytes.TrimLeft(doc[line+i+size:], jsonSpace); len(rest) > 0 && strings.IndexByte(":,]}", rest[0]) >= 0 {
+			return line + i, fmt.Sprintf(curly, c)
+		}
+	}
+	return at, ""
+}

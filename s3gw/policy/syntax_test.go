@@ -1,0 +1,54 @@
+package policy
+
+import (
+	"errors"
+	"strings"
+	"testing"
+)
+
+func TestSyntaxErrorsSayWhereAndWhy(t *testing.T) {
+	for doc, want := range map[string]string{
+		"{\n  \"Id\": \"ä\",\n}":          "line 2, column 12: a trailing comma before }",
+		`{"Statement": [{}, ]}`:           "line 1, column 18: a trailing comma before ]",
+		"{\r\n  “Id”: \"a\"}":             "line 2, column 3: a curly quote (“)",
+		"{\n\"Id\": \"a”,\n\"b\": 1}":     "line 2, column 9: a curly quote (”)",
+		`{"Id”: "a"}`:                     "line 1, column 5: a curly quote (”)",
+		"{\n\u00a0\"Id\": 1}":             "line 2, column 1: a no-break space (U+00A0)",
+		"\u00a0{}":                        "line 1, column 1: a no-break space",
+		"{\u200b}":                        "line 1, column 2: an invisible character (U+200B)",
+		"\ufeff{}":                        "line 1, column 1: a byte order mark",
+		"{\n\"Id\": \"\xe4\"}":            "line 2, column 8: save the file",
+		"{\"Id\": \"“a”\"\n\"b\": 1}":     "line 2, column 1: invalid character '\"'",
+		"{\n\"Id\": 1":                    "line 2, column 8: the document ends too early",
+		"{}\n}":                           "line 2, column 1: invalid character '}'",
+		"{\"Id\": \"a\",\n\"Id\": \"b\"}": "line 2, column 5: \"Id\" is there twice",
+	} {
+		if _, err := Parse([]byte(doc), Identity, ""); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: %v, want %s", doc, err, want)
+		}
+	}
+	for doc, column := range map[string]int{``: 1, `{"a" 1}`: 6} {
+		_, err := Parse([]byte(doc), Bucket, "b")
+		if e, ok := errors.AsType[*SyntaxError](err); !ok || e.Line != 1 || e.Column != column || !strings.Contains(e.Detail(), "line 1") {
+			t.Errorf("%q: %#v", doc, err)
+		}
+	}
+}
+
+func TestMinIOsForms(t *testing.T) {
+	for doc, accepted := range map[string]bool{
+		`{"ID":"","Statement":{"Effect":"Allow","Action":"s3:PutObject","Resource":"*"}}`: true,
+		`{"Statement":{"Effect":"Allow","Action":["admin:*","kms:Status"]}}`:              true,
+		`{"Statement":{"Effect":"Allow","Action":["admin:*","s3:GetObject"]}}`:            false,
+		`{"Statement":{"Effect":"Allow","NotAction":"admin:*"}}`:                          false,
+		`{"Statement":{"Effect":"Allow","Action":"*"}}`:                                   false,
+	} {
+		if _, err := Parse([]byte(doc), Identity, ""); err == nil {
+			t.Errorf("Parse accepts %s", doc)
+		}
+		p, err := ParseMinIO([]byte(doc), Identity, "")
+		if (err == nil) != accepted || p.Evaluate(&Request{Action: "s3:GetObject", Resource: "arn:aws:s3:::b/k"}) != None {
+			t.Errorf("%s: %v", doc, err)
+		}
+	}
+}
