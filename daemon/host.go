@@ -193,7 +193,8 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	if h.registry == nil {
 		h.registry, h.own = client.NewHosts(h.place.Map).Secure(identity).Through(h.machine.Hosts), true
 	}
-	h.rows = client.NewMeta(h.place.Map, h.registry.Shards)
+	h.rows = client.NewMeta(h.place.Map, h.registry.Shards).Over(h.registry)
+	h.place.ReportUnreachable(h.registry.Unreachable)
 	if opt.Referee != nil {
 		h.referee = opt.Referee(h.rows)
 	}
@@ -395,7 +396,7 @@ func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.
 	if err != nil {
 		return err
 	}
-	h.Shards = h.shards
+	h.Shards = h.registry.Relay(h.id, h.shards)
 	h.metadata.Store(h.shards)
 	h.wg.Go(func() { h.followMap(run) })
 	worker := &trash.Worker{

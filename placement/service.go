@@ -318,6 +318,7 @@ func fromWire(req *wire.HeartbeatRequest) (state.Heartbeat, error) {
 		Service:       wire.ToService(req.GetService()),
 		Check:         wire.ToCheck(req.GetCheck()),
 		UnreadableIDs: req.GetUnreadableIds(),
+		Unreachable:   wire.ToUnreachable(req.GetService()),
 		Number:        req.GetNumber(),
 	}
 	invalid := func(err error) (state.Heartbeat, error) {

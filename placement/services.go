@@ -43,6 +43,22 @@ func (w *watchers) list() []*wire.Service {
 	return slices.Clone(w.all)
 }
 
+// links adds the links that gateways report as down to those of the hosts.
+func (s *scheduler) links(ofHosts []health.Link) []health.Link {
+	all, watching := slices.Clone(ofHosts), s.m.watchers.list()
+	s.pings.Lock()
+	for _, reply := range s.pings.reply {
+		watching = append(watching, reply.GetWatchers()...)
+	}
+	s.pings.Unlock()
+	for _, w := range watching {
+		if to := wire.ToUnreachable(w); len(to) > 0 {
+			all = append(all, health.Link{From: wire.ToService(w), To: to})
+		}
+	}
+	return all
+}
+
 func hostOnly(addr string) string {
 	if host, _, err := net.SplitHostPort(addr); err == nil {
 		return host

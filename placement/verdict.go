@@ -46,6 +46,7 @@ func (s *scheduler) judge() (*judged, error) {
 	j.facts.Now = now
 	j.facts.Members, j.facts.Leader = s.members(now), s.m.cfg.Name
 	j.facts.Services = s.services(j.facts.Services, j.m)
+	j.facts.Links = s.links(j.facts.Links)
 	j.status = health.Judge(j.m, j.facts)
 	var err error
 	if j.reply, err = encodeStatus(j.status); err != nil {

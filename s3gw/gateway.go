@@ -280,6 +280,7 @@ func Main(ctx context.Context, cfg Config, log *slog.Logger) error {
 	}
 	registry := hosts.NewHosts(place.Map).Secure(identity)
 	defer registry.Close()
+	place.ReportUnreachable(registry.Unreachable)
 	var names []string
 	for _, d := range doors {
 		names = append(names, d.Addr().String())
@@ -317,7 +318,7 @@ func (c *Config) options() Options {
 // sets opt.Backend, and gives the accounts of opt.Credentials the users that the
 // metadata have.
 func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry *hosts.Hosts, opt Options) error {
-	rows := hosts.NewMeta(maps, registry.Shards)
+	rows := hosts.NewMeta(maps, registry.Shards).Over(registry)
 	backend := store.New(rows, hosts.NewStripes(maps, registry.Stripes, "").Avoid(registry.Lags), maps,
 		store.Options{Log: opt.Log, Region: opt.Region, Day: opt.LifecycleDay, Keys: opt.Keys, QueueMax: opt.QueueMax})
 	defer backend.Close()

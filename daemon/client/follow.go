@@ -10,7 +10,6 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
-	"ashlar/placement/topology"
 )
 
 // followAttemptMax bounds one attempt at one replica: the next one may know more.
@@ -58,15 +57,15 @@ func (m *Meta) any(ctx context.Context, op string, step wire.Step, seen *meta.Se
 	var last error
 	for _, up := range []bool{true, false} {
 		for _, i := range rand.Perm(len(replicas)) {
-			host := tm.Host(replicas[i].Host)
-			if (host != nil && host.State == topology.HostUp) != up {
+			host := replicas[i].Host
+			if (isUp(tm, host) && !m.unreachable(host)) != up {
 				continue
 			}
 			if err := ctx.Err(); err != nil {
 				return ashlar.E(op, fmt.Sprintf("shard=%d", shard), ashlar.Unavailable, errors.Join(err, last))
 			}
 			begin := time.Now()
-			err := m.attempt(ctx, step, replicas[i].Host, followAttemptMax, call)
+			err := m.attempt(ctx, step, host, host, followAttemptMax, call)
 			if _, again := retryable(err); !again {
 				seen.Age += time.Since(begin)
 				return err

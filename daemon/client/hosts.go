@@ -13,6 +13,7 @@ package client
 import (
 	"errors"
 	"sync"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -31,8 +32,8 @@ type Host interface {
 
 // Hosts reaches every host of the cluster: the hosts of this process by a
 // direct call, the others through pools of connections to the addresses in the
-// map, which are kept and shared. It is safe for concurrent use and starts
-// nothing: a connection is made by the first call that needs it.
+// map, which are kept and shared. It is safe for concurrent use. A connection
+// is made by the first call that needs it; a host that fails one is probed (links.go).
 type Hosts struct {
 	maps     func() *topology.Map
 	identity *secure.Identity // nil: in the clear
@@ -43,6 +44,7 @@ type Hosts struct {
 	remote map[ashlar.HostID]*remote
 
 	pulses pulses
+	links  links
 }
 
 // remote is what is kept about a host of another process. It is replaced when
@@ -61,7 +63,8 @@ func (r *remote) close() {
 // NewHosts returns a registry without hosts of this process. Maps returns the
 // newest map seen, nil if there is none yet.
 func NewHosts(maps func() *topology.Map) *Hosts {
-	return &Hosts{maps: maps, direct: map[ashlar.HostID]Host{}, remote: map[ashlar.HostID]*remote{}, pulses: pulses{hosts: map[ashlar.HostID]*pulse{}}}
+	return &Hosts{maps: maps, direct: map[ashlar.HostID]Host{}, remote: map[ashlar.HostID]*remote{}, pulses: pulses{hosts: map[ashlar.HostID]*pulse{}},
+		links: links{down: map[link]time.Time{}}}
 }
 
 // Secure makes connections show who we are; nil speaks in the clear. Call it before any other.
@@ -160,10 +163,11 @@ func unknown(id ashlar.HostID, cause error) error {
 	return ashlar.E("client: reach", "host="+id.String(), ashlar.Unavailable, cause)
 }
 
-// Close drops the connections. Hosts of this process stay.
+// Close drops the connections and ends the probes. Hosts of this process stay.
 func (h *Hosts) Close() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.links.close()
 	for id, r := range h.remote {
 		r.close()
 		delete(h.remote, id)

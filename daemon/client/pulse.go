@@ -69,8 +69,11 @@ func (p *pulses) lags(id ashlar.HostID, now time.Time) bool {
 	return h.bad >= lagsFrom && h.bad > h.all/2
 }
 
-// Lags reports whether most of the last calls to the host failed or took too long.
-func (h *Hosts) Lags(id ashlar.HostID) bool { return h.pulses.lags(id, time.Now()) }
+// Lags reports whether most of the last calls to the host failed or took too long, or it
+// cannot be reached.
+func (h *Hosts) Lags(id ashlar.HostID) bool {
+	return h.pulses.lags(id, time.Now()) || h.links.isDown(id, portBytes)
+}
 
 // Lagging lists the hosts that the map has up and that lag.
 func (h *Hosts) Lagging() []ashlar.HostID {
@@ -93,10 +96,16 @@ func (h *Hosts) Lagging() []ashlar.HostID {
 func (h *Hosts) peer(id ashlar.HostID) wire.Peer {
 	return wire.Peer{
 		Identity: h.identity,
-		Down: func() bool {
+		Down: func() bool { // asked about a stream that stands still
+			h.suspect(id)
 			known := h.maps().Host(id)
-			return known != nil && known.State != topology.HostUp
+			return known != nil && known.State != topology.HostUp || h.links.isDown(id, portBytes)
 		},
-		Seen: func(well bool) { h.pulses.note(id, well, time.Now()) },
+		Seen: func(well bool) {
+			h.pulses.note(id, well, time.Now())
+			if !well {
+				h.suspect(id)
+			}
+		},
 	}
 }

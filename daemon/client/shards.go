@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -30,10 +31,12 @@ const (
 // in the map, remembers who led it, follows hints, and tries again within the
 // caller's deadline. Trying again is safe: reads change nothing and a
 // transaction is idempotent by its id. When the deadline passes, the error is of
-// kind Unavailable. It holds no connections and starts no goroutines.
+// kind Unavailable. A leader that it cannot reach is called through another host.
+// It holds no connections and starts no goroutines.
 type Meta struct {
-	maps func() *topology.Map
-	dial func(ashlar.HostID) (wire.Shards, error)
+	maps  func() *topology.Map
+	dial  func(ashlar.HostID) (wire.Shards, error)
+	hosts *Hosts // nil: nobody knows which links are down
 
 	mu struct {
 		sync.Mutex
@@ -51,6 +54,31 @@ func NewMeta(maps func() *topology.Map, dial func(ashlar.HostID) (wire.Shards, e
 	m := &Meta{maps: maps, dial: dial}
 	m.mu.leaders = map[ashlar.ShardID]ashlar.HostID{}
 	return m
+}
+
+// Over makes it tell hosts of calls that fail, and go around the links that hosts finds down
+// without trying them first. Call it before any other.
+func (m *Meta) Over(hosts *Hosts) *Meta {
+	m.hosts = hosts
+	return m
+}
+
+func (m *Meta) unreachable(host ashlar.HostID) bool {
+	return m.hosts != nil && m.hosts.links.isDown(host, portShards)
+}
+
+// detour returns a host through which to call one that is unreachable, or that one itself.
+func (m *Meta) detour(to ashlar.HostID) ashlar.HostID {
+	if !m.unreachable(to) {
+		return to
+	}
+	all := m.maps().Hosts
+	for i, first := 0, rand.IntN(max(1, len(all))); i < len(all); i++ {
+		if h := &all[(first+i)%len(all)]; h.State == topology.HostUp && !m.unreachable(h.ID) {
+			return h.ID
+		}
+	}
+	return to
 }
 
 // Get implements meta.Store.
@@ -123,10 +151,11 @@ func (m *Meta) do(ctx context.Context, op string, step wire.Step, call func(cont
 	return ashlar.E(op, fmt.Sprintf("shard=%d", step.Shard), ashlar.Unavailable, last)
 }
 
-// round asks each candidate once, and whom they hint at first. It reports
-// whether the answer is final.
+// round asks each candidate once, and whom they hint at first. One that did not respond is
+// asked once more through the replica that hints at it. It reports whether the answer is final.
 func (m *Meta) round(ctx context.Context, step wire.Step, hosts []ashlar.HostID, patience time.Duration, call func(context.Context, wire.Shards) error) (final bool, last error) {
 	asked := map[ashlar.HostID]bool{}
+	var silent []ashlar.HostID
 	for len(hosts) > 0 && ctx.Err() == nil {
 		host := hosts[0]
 		hosts = hosts[1:]
@@ -134,8 +163,16 @@ func (m *Meta) round(ctx context.Context, step wire.Step, hosts []ashlar.HostID,
 			continue
 		}
 		asked[host] = true
-		err := m.attempt(ctx, step, host, patience, call)
+		via := m.detour(host)
+		err := m.attempt(ctx, step, host, via, patience, call)
 		hint, again := retryable(err)
+		if i := slices.Index(silent, hint); i >= 0 && isUp(m.maps(), hint) {
+			silent, host = slices.Delete(silent, i, i+1), hint
+			err = m.attempt(ctx, step, host, via, patience, call)
+			hint, again = retryable(err)
+		} else if ashlar.Is(err, ashlar.Unavailable) {
+			silent = append(silent, host)
+		}
 		if !again {
 			m.remember(step.Shard, host)
 			return true, err
@@ -149,16 +186,23 @@ func (m *Meta) round(ctx context.Context, step wire.Step, hosts []ashlar.HostID,
 	return false, last
 }
 
-func (m *Meta) attempt(ctx context.Context, step wire.Step, host ashlar.HostID, patience time.Duration, call func(context.Context, wire.Shards) error) error {
-	s, err := m.dial(host)
+// attempt calls host, through via if that is another one.
+func (m *Meta) attempt(ctx context.Context, step wire.Step, host, via ashlar.HostID, patience time.Duration, call func(context.Context, wire.Shards) error) error {
+	s, err := m.dial(via)
 	if err != nil {
-		return ashlar.E("meta: dial", "host="+host.String(), ashlar.Unavailable, err)
+		return ashlar.E("meta: dial", "host="+via.String(), ashlar.Unavailable, err)
+	}
+	if via != host {
+		ctx = wire.WithRelay(ctx, host)
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	step.Host = host
 	tell := wire.RecorderOf(ctx).Begin(step)
 	err = call(ctx, s)
+	if m.hosts != nil && ashlar.Is(err, ashlar.Unavailable) && !errors.Is(ctx.Err(), context.Canceled) {
+		m.hosts.suspect(via)
+	}
 	if _, again := retryable(err); again {
 		tell.End(err)
 	} else { // an answer, if not always the one that was hoped for

@@ -26,7 +26,7 @@ type Peer struct {
 	// Identity is shown to the host; nil speaks in the clear.
 	Identity *secure.Identity
 
-	// Down reports whether the map has the host down.
+	// Down reports whether the map has the host down, or it cannot be reached.
 	Down func() bool
 	// Seen is told of every call that told something of the link: whether it was answered
 	// in time.

@@ -76,6 +76,8 @@ type Client struct {
 	skewed   atomic.Pointer[time.Time] // when a clock that is off was last logged
 	beatNow  chan struct{}
 
+	unreachable atomic.Pointer[func() []ashlar.HostID]
+
 	mu struct {
 		sync.Mutex
 		current *topology.Map
@@ -137,6 +139,21 @@ func (c *Client) Heard() time.Time {
 func (c *Client) self() health.Service {
 	s := c.service
 	s.Certificate, s.Authority = c.identity.Terms()
+	return s
+}
+
+// ReportUnreachable has the quorum told which hosts the service cannot reach. List returns
+// them in order; it is called every second and must not block.
+func (c *Client) ReportUnreachable(list func() []ashlar.HostID) { c.unreachable.Store(&list) }
+
+// describe is self for the wire, with the hosts that cannot be reached.
+func (c *Client) describe() *wire.Service {
+	s := wire.FromService(c.self())
+	if list := c.unreachable.Load(); list != nil {
+		for _, id := range (*list)() {
+			s.UnreachableHosts = append(s.UnreachableHosts, uint32(id))
+		}
+	}
 	return s
 }
 

@@ -227,7 +227,7 @@ func (b *beat) request(r Report, full bool) *wire.HeartbeatRequest {
 		CheckedEpoch: uint64(r.Checked), RepairSurvives: wire.FromSurvival(r.RepairSurvives),
 		UnreadableStripes: r.UnreadableStripes, UnreadableObjects: r.UnreadableObjects, UnusedDevices: r.UnusedDevices,
 		StateSize: r.StateDir.Size, StateFree: r.StateDir.Free, StateReserve: r.StateDir.Reserve, ClockUnixNanos: time.Now().UnixNano(),
-		Moves: wire.FromMoves(r.Moves), Service: wire.FromService(b.c.self()), Number: b.number,
+		Moves: wire.FromMoves(r.Moves), Service: b.c.describe(), Number: b.number,
 		UnreadableIds: r.UnreadableIDs, Check: wire.FromCheck(r.Check),
 	}
 	for _, sh := range r.Shards {

@@ -6,8 +6,9 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"ashlar"
-	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 )
@@ -59,8 +60,8 @@ func (c *Client) watch(ctx context.Context, m member) error {
 			return ashlar.E(op, m.addr, wire.Kind(err), err)
 		}
 		silence.Reset(silenceTimeout)
-		if f.told != c.self() {
-			return ashlar.E(op, m.addr, ashlar.Stale, errors.New("the certificate was renewed, and the quorum is to know"))
+		if !proto.Equal(f.told, c.describe()) {
+			return ashlar.E(op, m.addr, ashlar.Stale, errors.New("the certificate or a link has changed, and the quorum is to know"))
 		}
 	}
 }
@@ -70,15 +71,15 @@ type feed struct {
 	c      *Client
 	from   member
 	stream wire.Placement_WatchClient
-	have   []byte         // the map that its changes belong to, encoded
-	told   health.Service // who we said to be
+	have   []byte        // the map that its changes belong to, encoded
+	told   *wire.Service // who we said to be
 }
 
 // follow asks a member for what is newer than the map that there is.
 func (c *Client) follow(ctx context.Context, m member) (*feed, error) {
+	told := c.describe()
 	c.mu.Lock()
-	told := c.self()
-	have, req := c.mu.encoded, &wire.WatchRequest{Changes: true, Service: wire.FromService(told)}
+	have, req := c.mu.encoded, &wire.WatchRequest{Changes: true, Service: told}
 	if c.mu.current != nil {
 		req.Epoch = uint64(c.mu.current.Epoch)
 	}

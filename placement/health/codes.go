@@ -38,6 +38,7 @@ const (
 	QuorumNearFull     = "QUORUM_NEARFULL"
 	QuorumOutdated     = "QUORUM_OUTDATED"
 	StateDirFull       = "STATE_DIR_FULL"
+	LinkDown           = "LINK_DOWN"
 	HostSlow           = "HOST_SLOW"
 	ClockSkew          = "CLOCK_SKEW"
 	CertificateEnds    = "CERTIFICATE_ENDS"
@@ -84,6 +85,7 @@ func Names() []string {
 		QuorumNearFull,
 		QuorumOutdated,
 		StateDirFull,
+		LinkDown,
 		HostSlow,
 		ClockSkew,
 		CertificateEnds,
@@ -119,6 +121,7 @@ func raise(m *topology.Map, f Facts, t *seats, st *Status) []Code {
 	}
 	r.hosts()
 	r.volumes()
+	r.links()
 	r.slow()
 	r.clocks()
 	r.certificates()

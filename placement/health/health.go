@@ -199,6 +199,8 @@ type Facts struct {
 	Leader  string
 	// Services are those that answer, with what they say of themselves.
 	Services []Service
+	// Links are those that services report as down.
+	Links []Link
 }
 
 // HostFacts is what a host reported of itself. Ahead is how far its clock is before the

@@ -58,6 +58,7 @@ func (s *Machine) Heartbeat(now time.Time, hb Heartbeat) (Answer, error) {
 	mem.survives, mem.unreadable, mem.objects = hb.RepairSurvives, hb.Unreadable, hb.UnreadableObjects
 	mem.devices, mem.stateDir, mem.ahead = hb.UnusedDevices, hb.StateDir, hb.Ahead
 	mem.lagging, mem.moves, mem.service = hb.Lagging, hb.Moves, hb.Service
+	mem.unreachable = hb.Unreachable
 	s.progress.hear(now, h.ID, hb.Boot, hb.Moves)
 	s.hearShards(now, h.ID, mem, hb)
 	all := s.takeDisks(now, h.ID, mem, hb)

@@ -118,6 +118,8 @@ type Heartbeat struct {
 	Ahead    time.Duration
 	// Lagging hosts did not answer most of this one's last calls in time.
 	Lagging []ashlar.HostID
+	// Unreachable hosts do not respond to it at all.
+	Unreachable []ashlar.HostID
 	// Checked is the epoch up to which the host's roll call owes nothing, 0
 	// without one.
 	Checked ashlar.Epoch
@@ -217,6 +219,7 @@ type heard struct {
 	stateDir     health.Volume
 	ahead        time.Duration
 	lagging      []ashlar.HostID
+	unreachable  []ashlar.HostID
 	checked      ashlar.Epoch
 	lost         []ashlar.ReplicaID
 	leaderless   []ashlar.ReplicaID
@@ -439,6 +442,9 @@ func (s *Machine) Facts() health.Facts {
 			service := mem.service
 			service.Role, service.Name = "storage", h.Name
 			f.Services = append(f.Services, service)
+			if len(mem.unreachable) > 0 {
+				f.Links = append(f.Links, health.Link{From: service, To: mem.unreachable})
+			}
 		}
 	}
 	s.shardFacts(&f)

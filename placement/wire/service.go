@@ -3,6 +3,7 @@ package wire
 import (
 	"time"
 
+	"ashlar"
 	"ashlar/placement/health"
 )
 
@@ -44,4 +45,12 @@ func fromTerm(t health.Term) *Term {
 
 func toTerm(w *Term) health.Term {
 	return health.Term{From: Time(w.GetFromUnixNanos()), Until: Time(w.GetUntilUnixNanos())}
+}
+
+// ToUnreachable returns the hosts that a service cannot reach.
+func ToUnreachable(w *Service) (hosts []ashlar.HostID) {
+	for _, id := range w.GetUnreachableHosts() {
+		hosts = append(hosts, ashlar.HostID(id))
+	}
+	return hosts
 }

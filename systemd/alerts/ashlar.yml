@@ -126,7 +126,7 @@ groups:
           description: No data is at risk because of it. Replace or check the drive when convenient.
           runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlardiskattention
       - alert: AshlarHostAttention
-        expr: max without (instance) (ashlar_health{code=~"HOST_DOWN|HOST_OUT|ZONE_DOWN|HOST_SLOW|CLOCK_SKEW|PARTITION_SUSPECTED",severity!=""}) > 0
+        expr: max without (instance) (ashlar_health{code=~"HOST_DOWN|HOST_OUT|ZONE_DOWN|LINK_DOWN|HOST_SLOW|CLOCK_SKEW|PARTITION_SUSPECTED",severity!=""}) > 0
         for: 30m
         labels: {severity: ticket}
         annotations:

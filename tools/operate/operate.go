@@ -118,5 +118,5 @@ func DialAs(ctx context.Context, members []string, identity *secure.Identity) (*
 		end()
 		return nil, nil, fmt.Errorf("no map of a formed cluster from %v: %w", members, err)
 	}
-	return &Cluster{Maps: place.Map, Meta: client.NewMeta(place.Map, hosts.Shards), Pieces: hosts.Pieces, Release: place.Release, Status: place.Status}, end, nil
+	return &Cluster{Maps: place.Map, Meta: client.NewMeta(place.Map, hosts.Shards).Over(hosts), Pieces: hosts.Pieces, Release: place.Release, Status: place.Status}, end, nil
 }
