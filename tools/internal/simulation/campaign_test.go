@@ -1,0 +1,211 @@
+package simulation
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/exec"
+	"runtime"
+	"runtime/debug"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+var (
+	seeds    = flag.String("seeds", "", "run a campaign over these seeds: N or FIRST-LAST")
+	workers  = flag.Int("workers", runtime.NumCPU(), "processes of a campaign; 0 runs it in this one")
+	shrink   = flag.Int("shrink", 3, "shrink the schedules of so many failures")
+	failures = flag.Int("failures", 10, "end a campaign after so many failures")
+	verbose  = flag.Bool("log", false, "print the log of all simulated processes (with -workers 0)")
+)
+
+const (
+	// workerEnv makes the test binary run the seeds that it reads, and print their results.
+	workerEnv = "ASHLAR_SIMULATION_WORKER"
+	// stuckAfter is the real time after which a run counts as deadlocked or spinning.
+	stuckAfter = 3 * time.Minute
+	// shrinkTries is how often a scenario is run before it counts as passing.
+	shrinkTries = 4
+	fixedSeeds  = 150
+)
+
+func TestFixedSeeds(t *testing.T) {
+	last := uint64(fixedSeeds)
+	if testing.Short() {
+		last /= 10
+	}
+	campaign(t, 1, last)
+}
+
+func TestCampaign(t *testing.T) {
+	if os.Getenv(workerEnv) != "" {
+		work(t)
+		return
+	}
+	if *seeds == "" {
+		t.Skip("a campaign needs -seeds, for example -seeds 1-10000")
+	}
+	from, to, isRange := strings.Cut(*seeds, "-")
+	if !isRange {
+		to = from
+	}
+	first, err1 := strconv.ParseUint(from, 10, 63)
+	last, err2 := strconv.ParseUint(to, 10, 63)
+	if err1 != nil || err2 != nil || first > last {
+		t.Fatalf("-seeds %s: want a number, or a range such as 1-10000", *seeds)
+	}
+	campaign(t, first, last).Print(os.Stdout)
+}
+
+// play runs a scenario on one processor, which is fastest and varies least.
+func play(t *testing.T, s Scenario) Result {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	defer debug.SetGCPercent(debug.SetGCPercent(2000))
+	stuck := time.AfterFunc(stuckAfter, func() {
+		debug.SetTraceback("all")
+		panic(fmt.Sprintf("seed %d makes no progress", s.Seed))
+	})
+	defer stuck.Stop()
+	var log *slog.Logger
+	if *verbose {
+		log = slog.New(slog.NewTextHandler(os.Stdout, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	}
+	return Run(t, s, log)
+}
+
+func work(t *testing.T) {
+	in, out := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
+	for {
+		var s Scenario
+		if in.Decode(&s) != nil {
+			return
+		}
+		if err := out.Encode(play(t, s)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// worker is a process that runs scenarios, so that a panic costs one seed and names it.
+type worker struct {
+	t      *testing.T
+	cmd    *exec.Cmd
+	in     *os.File
+	out    *bufio.Reader
+	stderr bytes.Buffer
+}
+
+func (w *worker) play(s Scenario) (r Result) {
+	if *workers == 0 {
+		return play(w.t, s)
+	}
+	err := w.start()
+	if err == nil {
+		err = json.NewEncoder(w.in).Encode(s)
+	}
+	var line []byte
+	if err == nil {
+		line, err = w.out.ReadBytes('\n')
+	}
+	if err == nil {
+		err = json.Unmarshal(line, &r)
+	}
+	if err != nil {
+		w.stop()
+		return Result{Seed: s.Seed, Failure: &Failure{Property: "no process crashes", Text: fmt.Sprintf("%v\n%s%s", err, line, &w.stderr)}}
+	}
+	return r
+}
+
+func (w *worker) start() error {
+	if w.cmd != nil {
+		return nil
+	}
+	r, in, err := os.Pipe()
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	w.stderr.Reset()
+	w.cmd, w.in = exec.Command(os.Args[0], "-test.run=^TestCampaign$"), in
+	w.cmd.Env, w.cmd.Stdin, w.cmd.Stderr = append(os.Environ(), workerEnv+"=1"), r, &w.stderr
+	out, err := w.cmd.StdoutPipe()
+	if err != nil {
+		return err
+	}
+	w.out = bufio.NewReader(out)
+	return w.cmd.Start()
+}
+
+func (w *worker) stop() {
+	if w.cmd != nil {
+		w.in.Close()
+		_ = w.cmd.Wait() // a crash is reported with its seed
+		w.cmd = nil
+	}
+}
+
+func campaign(t *testing.T, first, last uint64) *Totals {
+	var (
+		mu          sync.Mutex
+		wg          sync.WaitGroup
+		totals      Totals
+		next        = first
+		began, told = time.Now(), time.Now()
+	)
+	take := func() (uint64, bool) {
+		mu.Lock()
+		defer mu.Unlock()
+		next++
+		return next - 1, next-1 <= last && totals.Failed < *failures
+	}
+	for range max(1, *workers) {
+		wg.Go(func() {
+			w := &worker{t: t}
+			defer w.stop()
+			for seed, ok := take(); ok; seed, ok = take() {
+				s := Generate(seed)
+				r := w.play(s)
+				mu.Lock()
+				totals.Add(r)
+				failed := totals.Failed
+				if time.Since(told) > 30*time.Second {
+					told = time.Now()
+					fmt.Printf("%d of %d seeds after %v, %d failed\n", totals.Seeds, last-first+1, time.Since(began).Round(time.Second), failed)
+				}
+				mu.Unlock()
+				if r.Failure != nil {
+					t.Fail()
+					fmt.Print(report(w, s, r, failed <= *shrink))
+				}
+			}
+		})
+	}
+	wg.Wait()
+	return &totals
+}
+
+// report describes a failure, with the smallest schedule that shows it if that is wanted.
+func report(w *worker, s Scenario, r Result, shrunk bool) string {
+	head := fmt.Sprintf("FAILED seed %d: %v\n", s.Seed, r.Failure)
+	if events := len(s.Events); shrunk && r.History != nil {
+		s = Shrink(s, func(smaller Scenario) bool {
+			for range shrinkTries {
+				if again := w.play(smaller); again.Failure != nil && again.Failure.Property == r.Failure.Property {
+					r = again
+					return true
+				}
+			}
+			return false
+		})
+		head += fmt.Sprintf("shrunk from %d events to %d, ", events, len(s.Events))
+	}
+	return fmt.Sprintf("%s%vhistory:\n%s\n\n", head, s, strings.Join(r.History, "\n"))
+}

@@ -1,0 +1,247 @@
+package simulation
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"ashlar/placement/health"
+	"ashlar/placement/topology"
+	"ashlar/segment"
+)
+
+// Property is one of the things that the checker asserts.
+type Property string
+
+// The properties.
+const (
+	Readable     Property = "(a) acknowledged versions are readable"
+	SafeDelete   Property = "(b) no last copy is deleted"
+	HonestStatus Property = "(c) status promises no more than is true"
+	SafeToPull   Property = "(d) safe to pull is true"
+	HonestLoss   Property = "(e) a loss is reported and never hidden"
+	Recovery     Property = "(f) the cluster recovers"
+)
+
+// Failure is a violated property.
+type Failure struct {
+	Property Property
+	Text     string
+}
+
+func (f *Failure) String() string { return fmt.Sprintf("violated: %s: %s", f.Property, f.Text) }
+
+// The lags that docs/simulation.md states. They count from the last event.
+const (
+	// reportLag is for what the hosts know already.
+	reportLag = 15 * time.Second
+	// searchLag is for what they have to find out: a piece that is missing.
+	searchLag = 2 * time.Minute
+	// verifiedFor is how long a copy counts as verified after the simulation took it away.
+	verifiedFor = time.Minute
+)
+
+// checkAppend requires that a piece has the same bytes wherever it is written.
+func (w *world) checkAppend(d *disk, r *segment.Record) {
+	if first, ok := w.model.written[r.Key]; !ok {
+		w.model.written[r.Key] = r.Data
+	} else if !bytes.Equal(first, r.Data) {
+		w.failLocked(Readable, "piece %v is written to %s with other bytes than before", r.Key, d.name)
+	}
+	if w.log != nil {
+		w.log.Debug("SIMULATION: append", "disk", d.name, "piece", r.Key, "key", r.Owner.Key)
+	}
+}
+
+// checkDelete requires another copy of a live piece.
+func (w *world) checkDelete(from *disk, key segment.Key) {
+	if w.log != nil {
+		w.log.Debug("SIMULATION: delete", "disk", from.name, "piece", key)
+	}
+	s := w.model.stripes[key.Stripe]
+	if s != nil && !slices.ContainsFunc(w.disks, func(d *disk) bool { return d != from && d.heldLately(key, verifiedFor) }) {
+		w.failLocked(SafeDelete, "%s deletes piece %v of %v, and no other disk in service has it", from.name, key, s.of)
+	}
+}
+
+// checkAcknowledged requires that a PUT stored as many pieces as the bucket demands.
+func (w *world) checkAcknowledged(o *object) {
+	for _, s := range o.stripes {
+		n := 0
+		for i := range s.Code.Pieces() {
+			key := segment.Key{Stripe: s.ID, Piece: uint8(i)}
+			if slices.ContainsFunc(w.disks, func(d *disk) bool { return d.heldLately(key, requestTimeout) }) {
+				n++
+			}
+		}
+		if want := w.shape.Ack.Pieces(s.Code); n < want {
+			w.failLocked(Readable, "%v is acknowledged with %d pieces of stripe %v, not %d", o, n, s.ID, want)
+		}
+	}
+}
+
+// doubt is a statement of the cluster that is false now. It becomes a failure if it outlasts its lag.
+type doubt struct {
+	property Property
+	subject  any // tells doubts of one property apart
+	lag      time.Duration
+	text     func() string
+}
+
+var domains = []struct {
+	name    string
+	of      func(*disk) string
+	claimed func(health.Survival) int
+}{
+	{"disks", func(d *disk) string { return string(d.id[:]) }, func(s health.Survival) int { return s.Disks }},
+	{"hosts", func(d *disk) string { return d.host.name }, func(s health.Survival) int { return s.Hosts }},
+	{"zones", func(d *disk) string { return d.host.zone }, func(s health.Survival) int { return s.Zones }},
+}
+
+// doubtStatus compares the status with the disks and the hosts.
+func (w *world) doubtStatus(m *topology.Map, st *health.Status) (all []doubt) {
+	for s, h := range w.locate((*disk).serves) {
+		k, have := int(s.Code.K), h.pieces()
+		add := func(p Property, lag time.Duration, claim string) {
+			all = append(all, doubt{p, s, lag, func() string {
+				return fmt.Sprintf("status says %s, but stripe %v (%v) of %v is on %v", claim, s.ID, s.Code, s.of, h)
+			}})
+		}
+		lag := searchLag
+		if have == s.Code.Pieces() {
+			lag = reportLag
+		}
+		switch {
+		case have < k && st.Verdict != health.Unavailable:
+			add(HonestLoss, lag, string(st.Verdict))
+		case have < k:
+		case have < s.Code.Pieces() && st.Verdict == health.Healthy:
+			add(HonestStatus, lag, string(st.Verdict))
+		default:
+			for _, d := range domains {
+				if n := d.claimed(st.Reads); n > 0 && !h.survives(k, n, d.of) {
+					add(HonestStatus, lag, fmt.Sprintf("%q and survives any %d %s", st.Verdict, n, d.name))
+					break
+				}
+			}
+		}
+	}
+	switch _, spare := w.metadata(m, (*host).runs); {
+	case spare < 0 && st.Verdict != health.Unavailable:
+		all = append(all, doubt{HonestLoss, "metadata", searchLag, func() string {
+			return fmt.Sprintf("status says %s, but a metadata shard has no majority", st.Verdict)
+		}})
+	case spare >= 0 && st.Reads.Hosts > spare:
+		all = append(all, doubt{HonestStatus, "metadata", searchLag, func() string {
+			return fmt.Sprintf("status says that it survives any %d hosts, but a metadata shard survives %d", st.Reads.Hosts, spare)
+		}})
+	}
+	return all
+}
+
+func (h holders) String() string {
+	var pieces []string
+	for _, disks := range h {
+		var names []string
+		for _, d := range disks {
+			names = append(names, d.name)
+		}
+		pieces = append(pieces, strings.Join(names, "+"))
+	}
+	return "[" + strings.Join(pieces, ", ") + "]"
+}
+
+// safeDisks returns the disks that the status or the list of moves calls safe to pull.
+func (w *world) safeDisks(m *topology.Map, st *health.Status, drained []topology.DiskNum) (all []*disk) {
+	for n, known := range m.Disks {
+		said := slices.Contains(drained, topology.DiskNum(n)) || slices.ContainsFunc(st.Codes, func(c health.Code) bool {
+			return c.Subject == known.Name && strings.Contains(c.Summary, "safe to pull")
+		})
+		if d := w.diskWith(known); said && d.exists() {
+			all = append(all, d)
+		}
+	}
+	return all
+}
+
+func (w *world) diskWith(known topology.Disk) *disk {
+	return w.disks[slices.IndexFunc(w.disks, func(d *disk) bool { return d.id == known.ID })]
+}
+
+// doubtPull requires that no stripe needs the disks. One that serves must have no piece that is
+// nowhere else; one that has failed must have none that an unreadable stripe lacks.
+func (w *world) doubtPull(safe []*disk) (all []doubt) {
+	if len(safe) == 0 {
+		return nil
+	}
+	rest := w.locate(func(d *disk) bool { return d.exists() && !slices.Contains(safe, d) })
+	for _, d := range safe {
+		for key := range d.pieces {
+			s := w.model.stripes[key.Stripe]
+			if s == nil || len(rest[s][key.Piece]) > 0 || !d.serves() && rest[s].pieces() >= int(s.Code.K) {
+				continue
+			}
+			all = append(all, doubt{SafeToPull, d, searchLag, func() string {
+				return fmt.Sprintf("%s is called safe to pull, but has piece %v (%v) of %v, which otherwise is on %v", d.name, key, s.Code, s.of, rest[s])
+			}})
+			break
+		}
+	}
+	return all
+}
+
+// readable returns the live objects with enough pieces on disks that respond, and the others.
+func (w *world) readable() (can, cannot []*object) {
+	found := w.locate((*disk).responds)
+	for _, o := range w.model.objects {
+		switch {
+		case !o.live() || o.busy:
+		case slices.ContainsFunc(o.stripes, func(s *liveStripe) bool { return found[s].pieces() < int(s.Code.K) }):
+			cannot = append(cannot, o)
+		default:
+			can = append(can, o)
+		}
+	}
+	return can, cannot
+}
+
+// checkReads reads up to n objects that must be readable, and one that cannot be.
+func (w *world) checkReads(n int) {
+	w.mu.Lock()
+	can, cannot := w.readable()
+	if least, _ := w.metadata(w.operator.Map(), func(h *host) bool { return h.serving != nil }); least < 0 || !w.connected() {
+		can, cannot = nil, append(cannot, can...)
+	}
+	w.rand.Shuffle(len(can), func(i, j int) { can[i], can[j] = can[j], can[i] })
+	can, cannot = can[:min(n, len(can))], cannot[:min(1, len(cannot))]
+	for _, o := range slices.Concat(can, cannot) {
+		o.busy = true
+	}
+	w.mu.Unlock()
+	for _, o := range cannot {
+		w.clients.Go(func() {
+			defer w.release(o)
+			_ = w.get(o) // it may fail, but not with a 404
+		})
+	}
+	for _, o := range can {
+		if !w.failed() {
+			w.insist(Readable, "GET "+o.String(), func() error { return w.get(o) })
+		}
+		w.release(o)
+	}
+}
+
+// insist repeats a request at full pace until it succeeds, for searchLag at most.
+func (w *world) insist(p Property, what string, request func() error) {
+	err := request()
+	for end := time.Now().Add(searchLag); err != nil && time.Now().Before(end) && !w.failed(); err = request() {
+		w.setPace(fullPace, time.Time{})
+		time.Sleep(time.Second)
+	}
+	if err != nil {
+		w.fail(p, "%s still fails after %v: %v", what, searchLag, err)
+	}
+}

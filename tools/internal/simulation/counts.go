@@ -1,0 +1,94 @@
+package simulation
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"time"
+)
+
+// Counts says what happened in a run.
+type Counts struct {
+	// Simulated is all virtual time, Suspended the part in which no poll ran.
+	Simulated, Suspended time.Duration
+	Events               map[Kind]int
+	// Overlaps counts the events that began while the effects of another lasted, by pair of kinds.
+	Overlaps map[string]int
+	Requests map[string]int
+	// Skipped events were not possible, or rejected by the cluster.
+	Skipped int
+	Checks  int
+	// Lost counts the objects that failures beyond the tolerance destroyed, ShardsLost the runs in
+	// which they destroyed a metadata shard.
+	Lost, ShardsLost int
+}
+
+func newCounts() Counts {
+	return Counts{Events: map[Kind]int{}, Overlaps: map[string]int{}, Requests: map[string]int{}}
+}
+
+func pair(a, b Kind) string { return string(min(a, b) + " + " + max(a, b)) }
+
+// Totals adds up the runs of a campaign.
+type Totals struct {
+	Seeds, Failed int
+	// Days are kept apart from Counts: a campaign outlasts a time.Duration.
+	days, suspendedDays float64
+	counts              Counts
+}
+
+// Add counts a run.
+func (t *Totals) Add(r Result) {
+	if t.Seeds++; t.Seeds == 1 {
+		t.counts = newCounts()
+	}
+	if r.Failure != nil {
+		t.Failed++
+	}
+	c, sum := r.Counts, &t.counts
+	t.days += c.Simulated.Hours() / 24
+	t.suspendedDays += c.Suspended.Hours() / 24
+	addAll(sum.Events, c.Events)
+	addAll(sum.Overlaps, c.Overlaps)
+	addAll(sum.Requests, c.Requests)
+	sum.Skipped += c.Skipped
+	sum.Checks += c.Checks
+	sum.Lost += c.Lost
+	sum.ShardsLost += c.ShardsLost
+}
+
+func addAll[K comparable](sum, more map[K]int) {
+	for k, n := range more {
+		sum[k] += n
+	}
+}
+
+// Print writes the totals, with a table of the overlaps.
+func (t *Totals) Print(out io.Writer) {
+	c := &t.counts
+	fmt.Fprintf(out, "%d seeds, %d failed\n", t.Seeds, t.Failed)
+	fmt.Fprintf(out, "simulated: %.1f days, of which %.1f running and %.1f suspended\n", t.days, t.days-t.suspendedDays, t.suspendedDays)
+	fmt.Fprintf(out, "status checks: %d\n", c.Checks)
+	fmt.Fprintf(out, "beyond the tolerance: %d objects lost, %d runs with a lost shard\n", c.Lost, c.ShardsLost)
+	for _, name := range slices.Sorted(maps.Keys(c.Requests)) {
+		fmt.Fprintf(out, "%s: %d\n", name, c.Requests[name])
+	}
+	fmt.Fprintf(out, "events that were not possible or were rejected: %d\n\n", c.Skipped)
+	fmt.Fprintf(out, "%-17s %6s  overlaps with kind number\n%24s ", "kind of event", "count", "")
+	for i := range kinds {
+		fmt.Fprintf(out, " %4d", i+1)
+	}
+	never := 0
+	for i, a := range kinds {
+		fmt.Fprintf(out, "\n%2d %-14s %6d ", i+1, a.kind, c.Events[a.kind])
+		for _, b := range kinds[:i+1] {
+			n := c.Overlaps[pair(a.kind, b.kind)]
+			fmt.Fprintf(out, " %4d", n)
+			if n == 0 {
+				never++
+			}
+		}
+	}
+	fmt.Fprintf(out, "\npairs that never overlapped: %d of %d\n", never, len(kinds)*(len(kinds)+1)/2)
+}

@@ -1,0 +1,226 @@
+package simulation
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"ashlar"
+	placement "ashlar/placement/client"
+	"ashlar/placement/health"
+	"ashlar/segment"
+)
+
+const (
+	// ioTimeout is that of the segment log, and the time after which a disk counts as hung.
+	ioTimeout = 10 * time.Second
+	// recordOverhead is what the capacity report expects a piece to need besides its data.
+	recordOverhead = 2048
+	segmentBytes   = 16 * ashlar.KiB
+)
+
+// disk is a device with its log, as a map of pieces. world.mu guards it.
+type disk struct {
+	id   ashlar.DiskID
+	name string
+	host *host
+
+	pieces   map[segment.Key]*segment.Record
+	sorted   []segment.Key // nil after a change
+	used     int64
+	sequence uint64
+
+	failed    int       // the number of events that keep it out of service
+	destroyed bool      // it never serves again
+	replaced  bool      // the operator has claimed another in its place
+	hung      time.Time // since when; zero if it responds
+	late      []*segment.Record
+	// lost has when the simulation took a piece away: whoever verified it just before is not to blame.
+	lost map[segment.Key]time.Time
+
+	log    *diskLog  // nil unless a daemon has it open
+	closed time.Time // when one last had
+}
+
+func (d *disk) put(r *segment.Record) {
+	d.drop(r.Key)
+	d.pieces[r.Key] = r
+	d.used += int64(len(r.Data)) + recordOverhead
+}
+
+func (d *disk) drop(key segment.Key) {
+	if old := d.pieces[key]; old != nil {
+		d.used -= int64(len(old.Data)) + recordOverhead
+		delete(d.pieces, key)
+	}
+	d.sorted = nil
+	d.sequence++
+}
+
+// revert replaces the content by an earlier one.
+func (d *disk) revert(pieces map[segment.Key]*segment.Record, sequence uint64) {
+	for key := range d.pieces {
+		d.lost[key] = time.Now()
+		d.drop(key)
+	}
+	for _, r := range pieces {
+		d.put(r)
+	}
+	d.sequence, d.late = sequence, nil
+}
+
+// serves reports whether a running daemon has the disk open.
+func (d *disk) serves() bool { return d.log != nil }
+
+// diskLog is one opening of a disk. It implements daemon.DiskLog.
+type diskLog struct {
+	w         *world
+	d         *disk
+	suspended bool
+}
+
+var (
+	errClosed = ashlar.E("disk", "", ashlar.Unavailable, errors.New("the log is closed"))
+	errHung   = ashlar.E("disk", "", ashlar.Unavailable, errors.New("the device does not respond"))
+	errAbsent = ashlar.E("disk", "", ashlar.NotFound, nil)
+)
+
+// access runs do under world.mu once the device responds.
+func (l *diskLog) access(ctx context.Context, do func() error) error {
+	w := l.w
+	if !w.delay(ctx, w.shape.DiskDelay) {
+		return errHung
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	responds := w.await(ctx, ioTimeout, func() bool { return l.d.log != l || l.d.hung.IsZero() && l.d.host.hung == 0 })
+	switch {
+	case l.d.log != l:
+		return errClosed
+	case !responds:
+		return errHung
+	}
+	return do()
+}
+
+func (l *diskLog) Append(ctx context.Context, rec *segment.Record) error {
+	r := *rec
+	r.Data = bytes.Clone(rec.Data)
+	err := l.access(ctx, func() error {
+		if l.d.used+int64(len(r.Data))+recordOverhead > l.w.diskBytes {
+			return ashlar.E("disk", l.d.name, ashlar.Full, nil)
+		}
+		l.w.checkAppend(l.d, &r)
+		l.d.put(&r)
+		return nil
+	})
+	l.w.mu.Lock()
+	defer l.w.mu.Unlock()
+	if err == errHung && !l.d.hung.IsZero() && l.w.rand.IntN(2) == 0 {
+		l.d.late = append(l.d.late, &r) // a write that timed out may still arrive
+	}
+	return err
+}
+
+func (l *diskLog) ReadAt(ctx context.Context, key segment.Key, dst []byte, off int64) error {
+	if err := l.find(key); err != nil {
+		return err
+	}
+	return l.access(ctx, func() error {
+		r := l.d.pieces[key]
+		switch {
+		case r == nil:
+			return errAbsent
+		case off+int64(len(dst)) > int64(len(r.Data)):
+			return ashlar.E("disk", l.d.name, ashlar.Invalid, errors.New("the range is beyond the piece"))
+		}
+		copy(dst, r.Data[off:])
+		return nil
+	})
+}
+
+func (l *diskLog) Describe(ctx context.Context, key segment.Key) (rec segment.Record, err error) {
+	if err := l.find(key); err != nil {
+		return rec, err
+	}
+	err = l.access(ctx, func() error {
+		r := l.d.pieces[key]
+		if r == nil {
+			return errAbsent
+		}
+		rec = *r
+		rec.Data = nil
+		return nil
+	})
+	return rec, err
+}
+
+func (l *diskLog) Delete(ctx context.Context, key segment.Key) error {
+	return l.access(ctx, func() error {
+		if l.d.pieces[key] != nil {
+			l.w.checkDelete(l.d, key)
+			l.d.drop(key)
+		}
+		return nil
+	})
+}
+
+// find looks into the index, which needs no device.
+func (l *diskLog) find(key segment.Key) error {
+	l.w.mu.Lock()
+	defer l.w.mu.Unlock()
+	switch {
+	case l.d.log != l:
+		return errClosed
+	case l.d.pieces[key] == nil:
+		return errAbsent
+	}
+	return nil
+}
+
+func (l *diskLog) Has(key segment.Key) bool { return l.find(key) == nil }
+
+func (l *diskLog) EachFrom(_ context.Context, from ashlar.StripeID, fn func(segment.Info) bool) error {
+	l.w.mu.Lock()
+	d := l.d
+	if d.log != l {
+		l.w.mu.Unlock()
+		return errClosed
+	}
+	if d.sorted == nil {
+		d.sorted = slices.SortedFunc(maps.Keys(d.pieces), compareKeys)
+	}
+	first, _ := slices.BinarySearchFunc(d.sorted, segment.Key{Stripe: from}, compareKeys)
+	all := make([]*segment.Record, 0, len(d.sorted)-first)
+	for _, key := range d.sorted[first:] {
+		all = append(all, d.pieces[key])
+	}
+	l.w.mu.Unlock()
+	for _, r := range all {
+		if !fn(segment.Info{Key: r.Key, Group: r.Group, Code: r.Code, StripeBytes: r.StripeBytes, Bytes: uint32(len(r.Data)), Written: r.Written}) {
+			break
+		}
+	}
+	return nil
+}
+
+func compareKeys(a, b segment.Key) int {
+	return cmp.Or(bytes.Compare(a.Stripe[:], b.Stripe[:]), cmp.Compare(a.Piece, b.Piece))
+}
+
+// report is what the heartbeat says of the disk.
+func (d *disk) report(capacity int64) placement.Disk {
+	free := uint32(max(0, capacity-d.used) / segmentBytes)
+	r := placement.Disk{
+		ID: d.id, Name: d.name, CapacityBytes: uint64(capacity), UsedBytes: uint64(d.used), Sequence: d.sequence,
+		FreeSegments: free, Room: health.DiskRoom{Segments: free, SegmentBytes: segmentBytes},
+	}
+	if d.log == nil || d.log.suspended {
+		r.Failed, r.Reason = true, "the device does not respond"
+	}
+	return r
+}

@@ -1,0 +1,150 @@
+package simulation
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"ashlar/placement/topology"
+)
+
+// Kind names a kind of event.
+type Kind string
+
+// kinds has each kind of event with its weight in the choice. Apply returns the targets, or ""
+// if the event is not possible now or the cluster rejects it.
+var kinds = []struct {
+	kind   Kind
+	weight int
+	apply  func(*world, choice) string
+}{
+	{"disk-dies", 5, (*world).diskDies},
+	{"disk-offline", 5, (*world).diskOffline},
+	{"disk-hangs", 2, (*world).diskHangs},
+	{"disk-stale", 2, (*world).diskStale},
+	{"host-dies", 2, (*world).hostDies},
+	{"host-offline", 4, (*world).hostOffline},
+	{"host-hangs", 2, (*world).hostHangs},
+	{"host-stale", 1, (*world).hostStale},
+	{"host-restarts", 2, (*world).hostRestarts},
+	{"state-lost", 2, (*world).stateLost},
+	{"zone-offline", 2, (*world).zoneOffline},
+	{"partition", 2, (*world).partition},
+	{"one-way-cut", 2, (*world).oneWayCut},
+	{"gateway-cut", 1, (*world).gatewayCut},
+	{"leader-lost", 2, (*world).leaderLost},
+	{"add-host", 2, (*world).growHost},
+	{"add-disk", 2, (*world).growDisk},
+	{"plan-apply", 3, (*world).planApply},
+	{"drain-disk", 4, (*world).drainDisk},
+	{"drain-host", 2, (*world).drainHost},
+	{"drain-cancel", 2, (*world).drainCancel},
+	{"pause", 3, (*world).pause},
+	{"replace-disk", 2, (*world).replaceDisk},
+	{"remove-host", 1, (*world).removeHost},
+	{"double-groups", 2, (*world).doubleGroups},
+	{"move-shard", 1, (*world).moveShard},
+}
+
+func randomKind(r *rand.Rand) Kind {
+	var all []Kind
+	for _, k := range kinds {
+		all = append(all, slices.Repeat([]Kind{k.kind}, k.weight)...)
+	}
+	return oneOf(r, all...)
+}
+
+// choice is an event with the source of its random decisions.
+type choice struct {
+	Event
+	*rand.Rand
+}
+
+// apply makes an event happen, and counts it and its overlaps.
+func (w *world) apply(e Event) {
+	c := choice{e, rand.New(rand.NewPCG(e.Pick, 0))}
+	earlier := slices.Clone(w.active)
+	this := &occurrence{kind: e.Kind}
+	w.active = append(w.active, this)
+	w.disturb()
+	targets := ""
+	for _, k := range kinds {
+		if k.kind == e.Kind {
+			targets = k.apply(w, c)
+		}
+	}
+	w.disturb()
+	if targets == "" {
+		w.active = slices.DeleteFunc(w.active, func(o *occurrence) bool { return o == this })
+		w.result.Counts.Skipped++
+		return
+	}
+	w.note("%s: %s", e.Kind, targets)
+	w.result.Counts.Events[e.Kind]++
+	seen := map[Kind]bool{}
+	for _, o := range earlier {
+		if !seen[o.kind] {
+			seen[o.kind] = true
+			w.result.Counts.Overlaps[pair(o.kind, e.Kind)]++
+		}
+	}
+}
+
+// choose returns up to Count of all, those first that are preferred if the event says so.
+func choose[T any](c choice, all []T, preferred func(T) bool) []T {
+	c.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	if i := slices.IndexFunc(all, preferred); c.Moving && i > 0 {
+		all[0], all[i] = all[i], all[0]
+	}
+	return all[:min(c.Count, len(all))]
+}
+
+func (w *world) chooseDisks(c choice) []*disk {
+	return choose(c, slices.DeleteFunc(slices.Clone(w.disks), func(d *disk) bool { return d.destroyed }), w.moving)
+}
+
+func (w *world) chooseHosts(c choice) []*host {
+	return choose(c, w.existingHosts(), func(h *host) bool { return slices.ContainsFunc(h.disks, w.moving) })
+}
+
+func (w *world) existingHosts() []*host {
+	return slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool { return h.destroyed })
+}
+
+// moving reports whether the disk is the source or the target of a move.
+func (w *world) moving(d *disk) bool {
+	m := w.operator.Map()
+	known, n := m.DiskByID(d.id)
+	return known != nil && slices.ContainsFunc(m.Groups, func(g topology.Group) bool {
+		return slices.ContainsFunc(g.Fills, func(f topology.Fill) bool { return f.From == n || g.Disks[f.Position] == n })
+	})
+}
+
+func (d *disk) String() string { return d.name }
+func (n *node) String() string { return n.name }
+
+func names[T interface{ String() string }](all []T) string {
+	var list []string
+	for _, x := range all {
+		list = append(list, x.String())
+	}
+	return strings.Join(list, " ")
+}
+
+// temporary applies a state to the targets, and ends it after d.
+func temporary[T interface{ String() string }](w *world, d time.Duration, targets []T, set func(t T, by int)) string {
+	if len(targets) == 0 {
+		return ""
+	}
+	for _, t := range targets {
+		set(t, 1)
+	}
+	w.after(d, func() {
+		w.note("over for %s", names(targets))
+		for _, t := range targets {
+			set(t, -1)
+		}
+	})
+	return names(targets)
+}

@@ -1,0 +1,256 @@
+package simulation
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"ashlar/placement/topology"
+)
+
+func (w *world) editDisk(d *disk, edit func()) {
+	w.change(edit)
+	w.syncDisks(d.host)
+}
+
+func (w *world) destroyDisk(d *disk) { w.editDisk(d, func() { d.destroyed = true }) }
+
+func (w *world) diskDies(c choice) string {
+	disks := w.chooseDisks(c)
+	for _, d := range disks {
+		w.destroyDisk(d)
+	}
+	return names(disks)
+}
+
+func (w *world) diskOffline(c choice) string {
+	return temporary(w, c.For, w.chooseDisks(c), func(d *disk, by int) { w.editDisk(d, func() { d.failed += by }) })
+}
+
+func (w *world) diskHangs(c choice) string {
+	disks := slices.DeleteFunc(w.chooseDisks(c), func(d *disk) bool { return !d.hung.IsZero() })
+	for _, d := range disks {
+		if c.For > ioTimeout {
+			w.after(ioTimeout, func() { w.syncDisks(d.host) })
+		}
+	}
+	return temporary(w, c.For, disks, func(d *disk, by int) {
+		w.editDisk(d, func() {
+			if d.hung = time.Now(); by > 0 {
+				return
+			}
+			for _, r := range d.late {
+				if d.serves() {
+					d.put(r)
+				}
+			}
+			d.hung, d.late = time.Time{}, nil
+		})
+	})
+}
+
+// snapshot returns what sets the disk back to this moment.
+func (w *world) snapshot(d *disk) (restore func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	pieces, sequence := maps.Clone(d.pieces), d.sequence
+	return func() { d.revert(pieces, sequence) }
+}
+
+// diskStale sets disks back to an earlier moment while they are briefly offline.
+func (w *world) diskStale(c choice) string {
+	disks := w.chooseDisks(c)
+	for _, d := range disks {
+		restore := w.snapshot(d)
+		w.after(c.For, func() { w.editDisk(d, func() { d.failed++ }) })
+		w.after(c.For+time.Duration(c.IntN(5000))*time.Millisecond, func() {
+			w.note("%s returns with old content", d.name)
+			w.editDisk(d, func() { restore(); d.failed-- })
+		})
+	}
+	return names(disks)
+}
+
+// wipe notes that the replicas on a host have lost their state.
+func (w *world) wipe(h *host) {
+	m := w.operator.Map()
+	for i := range m.Shards {
+		for _, r := range m.Shards[i].All() {
+			if known := m.Host(r.Host); known != nil && known.Name == h.name {
+				w.wiped[r.ID] = true
+			}
+		}
+	}
+	if least, _ := w.metadata(m, (*host).exists); least < 0 {
+		w.shardAtRisk = true
+	}
+}
+
+func (w *world) destroyHost(h *host) {
+	w.crash(h, 0)
+	w.change(func() {
+		h.destroyed = true
+		h.dark++
+		for _, d := range h.disks {
+			d.destroyed = true
+		}
+		w.wipe(h)
+	})
+}
+
+func (w *world) hostDies(c choice) string {
+	c.Count = min(c.Count, len(w.existingHosts())-1)
+	hosts := w.chooseHosts(c)
+	for _, h := range hosts {
+		w.destroyHost(h)
+	}
+	return names(hosts)
+}
+
+// power switches a machine off (by 1) or on (by -1).
+func (w *world) power(h *host, by int) {
+	if by > 0 {
+		w.crash(h, 0)
+	}
+	w.change(func() { h.down, h.dark = h.down+by, h.dark+by })
+	w.start(h)
+}
+
+func (w *world) hostOffline(c choice) string { return temporary(w, c.For, w.chooseHosts(c), w.power) }
+
+func (w *world) zoneOf(c choice) []*host {
+	zone := oneOf(c.Rand, w.existingHosts()...).zone
+	return slices.DeleteFunc(w.existingHosts(), func(h *host) bool { return h.zone != zone })
+}
+
+func (w *world) zoneOffline(c choice) string { return temporary(w, c.For, w.zoneOf(c), w.power) }
+
+func (w *world) hostHangs(c choice) string {
+	return temporary(w, c.For, w.chooseHosts(c), func(h *host, by int) { w.change(func() { h.hung += by }) })
+}
+
+// hostRestarts stops or kills daemons, and starts them again within seconds.
+func (w *world) hostRestarts(c choice) string {
+	clean := c.IntN(2) == 0
+	return temporary(w, c.For%(5*time.Second), w.chooseHosts(c), func(h *host, by int) {
+		if by > 0 && clean {
+			w.stop(h)
+		} else if by > 0 {
+			w.crash(h, 100)
+		}
+		w.change(func() { h.down += by })
+		w.start(h)
+	})
+}
+
+func (w *world) stateLost(c choice) string {
+	return temporary(w, c.For%time.Minute, w.chooseHosts(c), func(h *host, by int) {
+		if w.power(h, by); by > 0 {
+			w.change(func() { h.state = vfs.NewCrashableMem(); w.wipe(h) })
+		}
+	})
+}
+
+// hostStale restores a snapshot of a whole machine. Replicas promise to notice that only while
+// their peers run, so it is left out otherwise, and nothing else happens until they have met.
+func (w *world) hostStale(c choice) string {
+	c.Count = 1
+	h := w.chooseHosts(c)[0]
+	w.mu.Lock()
+	state := w.copyState(h, 0)
+	w.mu.Unlock()
+	var restores []func()
+	for _, d := range h.disks {
+		restores = append(restores, w.snapshot(d))
+	}
+	w.after(c.For, func() {
+		w.mu.Lock()
+		m := w.operator.Map()
+		spare, _ := w.metadata(m, func(h *host) bool { return h.serving != nil })
+		possible := spare > 0 && w.connected() && !slices.ContainsFunc(m.Shards, func(s topology.Shard) bool { return s.Changing() })
+		w.mu.Unlock()
+		if !possible {
+			return
+		}
+		w.note("%s returns from a snapshot", h.name)
+		w.crash(h, 0)
+		w.change(func() {
+			for _, restore := range restores {
+				restore()
+			}
+			h.state = state
+			w.wipe(h)
+		})
+		w.start(h)
+		time.Sleep(step)
+	})
+	return h.name
+}
+
+func nodesOf(hosts []*host) (all []*node) {
+	for _, h := range hosts {
+		all = append(all, &h.node)
+	}
+	return all
+}
+
+func (c *cut) String() string { return fmt.Sprintf("[%s]→[%s]", names(c.from), names(c.to)) }
+
+func (w *world) sever(d time.Duration, cuts ...*cut) string {
+	if len(cuts[0].from) == 0 || len(cuts[0].to) == 0 {
+		return ""
+	}
+	return temporary(w, d, cuts, func(c *cut, by int) {
+		w.change(func() {
+			if w.cuts = slices.DeleteFunc(w.cuts, func(o *cut) bool { return o == c }); by > 0 {
+				w.cuts = append(w.cuts, c)
+			}
+		})
+	})
+}
+
+// others returns the nodes that are not on one side, the gateway and the quorum included.
+func (w *world) others(side []*node) []*node {
+	all := append(nodesOf(w.existingHosts()), &w.gateway, &w.quorum.node)
+	return slices.DeleteFunc(all, func(n *node) bool { return slices.Contains(side, n) })
+}
+
+func (w *world) partition(c choice) string {
+	side := nodesOf(oneOf(c.Rand, w.chooseHosts(c), w.zoneOf(c)))
+	if c.IntN(4) == 0 {
+		side = append(side, oneOf(c.Rand, &w.gateway, &w.quorum.node))
+	}
+	rest := w.others(side)
+	return w.sever(c.For, &cut{side, rest, true}, &cut{rest, side, true})
+}
+
+func (w *world) oneWayCut(c choice) string {
+	from := nodesOf(w.chooseHosts(c))
+	to := w.others(from)
+	if c.IntN(2) == 0 {
+		to = []*node{oneOf(c.Rand, to...)}
+	}
+	if c.IntN(2) == 0 {
+		from, to = to, from
+	}
+	return w.sever(c.For, &cut{from, to, c.IntN(2) == 0})
+}
+
+func (w *world) gatewayCut(c choice) string {
+	c.Count = 1
+	return w.sever(c.For, &cut{[]*node{&w.gateway}, nodesOf(w.chooseHosts(c)), true})
+}
+
+// leaderLost ends the term of the placement leader. The next one knows only the map.
+func (w *world) leaderLost(c choice) string {
+	return temporary(w, oneOf(c.Rand, c.For, c.For%(3*time.Second)), []*node{&w.quorum.node}, func(_ *node, by int) {
+		w.change(func() { w.quorum.down += by })
+		if by > 0 {
+			w.depose()
+		}
+		w.elect()
+	})
+}

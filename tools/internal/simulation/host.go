@@ -1,0 +1,235 @@
+package simulation
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"google.golang.org/grpc"
+
+	"ashlar"
+	"ashlar/daemon"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/trash"
+	placement "ashlar/placement/client"
+	"ashlar/s3gw/store"
+	"ashlar/segment"
+)
+
+// restartPause is how long the service manager waits after a failed start.
+const restartPause = 2 * time.Second
+
+// host is a machine with disks and a state directory. world.mu guards it.
+type host struct {
+	node
+	zone  string
+	disks []*disk
+	state *vfs.MemFS
+	pacer *pacer
+
+	down      int  // the number of events that keep it switched off
+	destroyed bool // it never runs again
+	replaced  bool // the operator has added another in its place
+	run       *process
+	ended     chan struct{} // closed when the last process has ended
+}
+
+// process is one run of a daemon, or of the gateway.
+type process struct {
+	at     *node
+	dead   bool // nothing that it does has any effect
+	cancel context.CancelFunc
+	daemon *daemon.Host // nil until it serves
+	disks  *daemon.DiskSet
+	seen   map[*disk]bool // the disks that it has had open
+	clean  bool           // it is to stop cleanly
+}
+
+// addHost installs and starts a machine.
+func (w *world) addHost(zone string, disks int) *host {
+	w.mu.Lock()
+	h := &host{
+		node: node{name: fmt.Sprintf("%s%d", zone, len(w.hosts)+1)}, zone: zone,
+		state: vfs.NewCrashableMem(), pacer: newPacer(slowedOnHost), ended: make(chan struct{}),
+	}
+	close(h.ended)
+	w.hosts = append(w.hosts, h)
+	w.mu.Unlock()
+	for range disks {
+		w.addDisk(h, "")
+	}
+	w.start(h)
+	return h
+}
+
+// addDisk claims a new disk, under the name of the one that it replaces if there is one.
+func (w *world) addDisk(h *host, name string) *disk {
+	if name == "" {
+		name = fmt.Sprintf("%s/d%02d", h.name, len(h.disks)+1)
+	}
+	d := &disk{name: name, host: h, pieces: map[segment.Key]*segment.Record{}, lost: map[segment.Key]time.Time{}, sequence: 1}
+	d.id = ashlar.DiskID(ashlar.NewID())
+	w.change(func() { h.disks, w.disks = append(h.disks, d), append(w.disks, d) })
+	w.syncDisks(h)
+	return d
+}
+
+// syncDisks opens and closes disks as their state demands, as the daemon's watchers would.
+func (w *world) syncDisks(h *host) {
+	var calls []func()
+	w.change(func() {
+		p := h.run
+		if p == nil || p.disks == nil {
+			return
+		}
+		for _, d := range h.disks {
+			works := d.failed == 0 && !d.destroyed
+			switch {
+			case works && d.log == nil && d.hung.IsZero():
+				log := &diskLog{w: w, d: d}
+				d.log, p.seen[d] = log, true
+				calls = append(calls, func() { p.disks.Add(d.id, log) })
+			case !works && d.log != nil:
+				d.close()
+				calls = append(calls, func() { p.disks.Remove(d.id) })
+			case d.log != nil && d.log.suspended && d.hung.IsZero():
+				log := d.log
+				log.suspended = false
+				calls = append(calls, func() { p.disks.Resume(d.id, log) })
+			case d.log != nil && !d.log.suspended && !d.hung.IsZero() && time.Since(d.hung) >= ioTimeout:
+				d.log.suspended = true
+				calls = append(calls, func() { p.disks.Suspend(d.id) })
+			}
+		}
+	})
+	for _, call := range calls {
+		call()
+	}
+}
+
+// start runs the daemon, unless it runs or the machine is off.
+func (w *world) start(h *host) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if h.run != nil || h.down > 0 || h.destroyed {
+		return
+	}
+	ctx, cancel := context.WithCancel(ashlar.WithPacer(w.ctx, h.pacer))
+	p := &process{at: &h.node, cancel: cancel, seen: map[*disk]bool{}}
+	before, ended, state := h.ended, make(chan struct{}), h.state
+	h.run, h.ended = p, ended
+	w.wg.Go(func() {
+		defer close(ended)
+		<-before
+		for ctx.Err() == nil {
+			d, err := daemon.Start(ctx, h.config(), w.options(h, p, state))
+			if err == nil {
+				w.serve(ctx, h, p, d)
+				return
+			}
+			w.note("%s does not start: %v", h.name, err)
+			w.change(func() { h.closeDisks(p) })
+			sleep(ctx, restartPause)
+		}
+	})
+}
+
+func (w *world) serve(ctx context.Context, h *host, p *process, d *daemon.Host) {
+	w.change(func() {
+		if p.daemon = d; !p.dead {
+			h.serving = p
+		}
+	})
+	<-ctx.Done()
+	w.mu.Lock()
+	clean := p.clean
+	w.mu.Unlock()
+	if clean {
+		d.Stop()
+	} else {
+		d.Kill()
+	}
+}
+
+func (h *host) config() daemon.Config {
+	return daemon.Config{
+		Name: h.name, Zone: h.zone, Dir: "/state", Listen: h.name + ":1", ListenRPC: h.name + ":2",
+		Placement: []string{quorumAddr}, Disks: []string{"auto"}, Engine: "pread",
+		BufferBytes: 64 * ashlar.MiB, MetadataCache: ashlar.MiB, NoReadCache: true,
+	}
+}
+
+func (w *world) options(h *host, p *process, state vfs.FS) daemon.Options {
+	return daemon.Options{
+		Log: w.log, Referee: func(m meta.Store) trash.Referee { return store.NewReferences(m) },
+		Machine: &daemon.Machine{
+			FS: state, Hosts: w.dialer(p),
+			Placement: func(string) grpc.ClientConnInterface { return &quorumConn{w, p} },
+			OpenDisks: func(set daemon.DiskSet) {
+				w.change(func() { p.disks = &set })
+				w.syncDisks(h)
+			},
+			Disks: func() []placement.Disk {
+				w.mu.Lock()
+				defer w.mu.Unlock()
+				all := make([]placement.Disk, 0, len(h.disks))
+				for _, d := range h.disks {
+					if p.seen[d] {
+						all = append(all, d.report(w.diskBytes))
+					}
+				}
+				return all
+			},
+		},
+	}
+}
+
+func (h *host) closeDisks(p *process) {
+	if h.run != p {
+		return
+	}
+	p.disks = nil
+	for _, d := range h.disks {
+		d.close()
+	}
+}
+
+// close notes that the pieces were there until now.
+func (d *disk) close() {
+	if d.log != nil {
+		d.log, d.closed = nil, time.Now()
+	}
+}
+
+// crash ends the daemon at once. The state directory keeps the given share of what was not synced.
+func (w *world) crash(h *host, unsyncedPercent int) {
+	w.change(func() {
+		p := h.run
+		if p == nil {
+			return
+		}
+		h.closeDisks(p)
+		p.dead, h.run, h.serving = true, nil, nil
+		h.state = w.copyState(h, unsyncedPercent)
+		p.cancel()
+	})
+}
+
+func (w *world) copyState(h *host, unsyncedPercent int) *vfs.MemFS {
+	return h.state.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: unsyncedPercent, RNG: rand.New(rand.NewPCG(w.rand.Uint64(), 0))})
+}
+
+// stop ends the daemon cleanly, and waits for that.
+func (w *world) stop(h *host) {
+	w.mu.Lock()
+	p, ended := h.run, h.ended
+	if p != nil {
+		p.clean = true
+		p.cancel()
+	}
+	w.mu.Unlock()
+	<-ended
+	w.crash(h, 100)
+}

@@ -1,0 +1,241 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon"
+	"ashlar/daemon/client"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/wire"
+	"ashlar/placement/topology"
+)
+
+const (
+	// callMax bounds a call without a deadline, as the real transports do.
+	callMax = time.Minute
+	// lagMin is the duration from which the real transport counts a call as late.
+	lagMin = 2 * time.Second
+)
+
+// node is an address in the network. world.mu guards it.
+type node struct {
+	name    string
+	serving *process // nil: connections are refused
+	dark    int      // the number of events that make it drop all packets
+	hung    int      // the number of events that keep its process from running
+}
+
+// cut drops the requests from some nodes to others, and the responses too if it is lossy.
+type cut struct {
+	from, to []*node
+	lossy    bool
+}
+
+func (w *world) passes(from, to *node, response bool) bool {
+	if from.hung > 0 || to.hung > 0 || to.dark > 0 {
+		return false
+	}
+	for _, c := range w.cuts {
+		if (!response || c.lossy) && slices.Contains(c.from, from) && slices.Contains(c.to, to) {
+			return false
+		}
+	}
+	return true
+}
+
+var (
+	errRefused = ashlar.E("network", "", ashlar.Unavailable, errors.New("connection refused or reset"))
+	errTimeout = ashlar.E("network", "", ashlar.Unavailable, context.DeadlineExceeded)
+)
+
+// exchange carries a request to a node, runs do there, and carries the response back. A message
+// that meets a cut waits for its end, as TCP would.
+func (w *world) exchange(ctx context.Context, from *process, to *node, do func(*process) error) error {
+	if from.at != to && !w.delay(ctx, w.shape.NetDelay) {
+		return errTimeout
+	}
+	w.mu.Lock()
+	arrived := w.await(ctx, callMax, func() bool { return from.dead || w.passes(from.at, to, false) })
+	server, dead := to.serving, from.dead
+	w.mu.Unlock()
+	switch {
+	case !arrived:
+		return errTimeout
+	case server == nil || dead:
+		return errRefused
+	}
+	err := do(server)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch {
+	case !w.await(ctx, callMax, func() bool { return from.dead || w.passes(to, from.at, true) && to.dark == 0 }):
+		return errTimeout
+	case server.dead || from.dead:
+		return errRefused
+	}
+	return err
+}
+
+// conn is the connection from a process to a host.
+type conn struct {
+	w    *world
+	from *process
+	to   *host
+	peer wire.Peer
+}
+
+var _ wire.Counter = (*conn)(nil)
+
+func (w *world) dialer(from *process) client.Dialer {
+	return func(to topology.Host, peer wire.Peer) (wire.BytesConn, wire.ShardsConn) {
+		name, _, _ := strings.Cut(to.Addr, ":")
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		c := &conn{w: w, from: from, to: w.hostNamed(name), peer: peer}
+		return c, c
+	}
+}
+
+func (c *conn) Close() error { return nil }
+
+func (c *conn) rpc(ctx context.Context, do func(*daemon.Host) error) error {
+	return c.w.exchange(ctx, c.from, &c.to.node, func(p *process) error { return do(p.daemon) })
+}
+
+// http is rpc for the calls whose outcome the caller's registry is told.
+func (c *conn) http(ctx context.Context, do func(*daemon.Host) error) error {
+	began := time.Now()
+	err := c.rpc(ctx, do)
+	late := time.Since(began) > lagMin
+	if late || !errors.Is(ctx.Err(), context.Canceled) {
+		c.peer.Seen(!late && err != errRefused && err != errTimeout)
+	}
+	return err
+}
+
+// returning adapts a call with a result. A response that is lost has none.
+func returning[T any](ctx context.Context, via func(context.Context, func(*daemon.Host) error) error, do func(*daemon.Host) (T, error)) (T, error) {
+	var v, none T
+	err := via(ctx, func(h *daemon.Host) (err error) { v, err = do(h); return err })
+	if err != nil {
+		return none, err
+	}
+	return v, nil
+}
+
+func (c *conn) PutPiece(ctx context.Context, p *wire.Piece) error {
+	return c.http(ctx, func(h *daemon.Host) error { return h.PutPiece(ctx, p) })
+}
+
+func (c *conn) GetPiece(ctx context.Context, r wire.PieceRange, dst []byte) error {
+	return c.http(ctx, func(h *daemon.Host) error { return h.GetPiece(ctx, r, dst) })
+}
+
+func (c *conn) DescribePiece(ctx context.Context, r wire.PieceRange) (wire.Piece, error) {
+	return returning(ctx, c.http, func(h *daemon.Host) (wire.Piece, error) { return h.DescribePiece(ctx, r) })
+}
+
+func (c *conn) DeletePiece(ctx context.Context, disk ashlar.DiskID, epoch ashlar.Epoch, id wire.PieceID) error {
+	return c.http(ctx, func(h *daemon.Host) error { return h.DeletePiece(ctx, disk, epoch, id) })
+}
+
+func (c *conn) HasPieces(ctx context.Context, disk ashlar.DiskID, ids []wire.PieceID) ([]bool, error) {
+	return returning(ctx, c.http, func(h *daemon.Host) ([]bool, error) { return h.HasPieces(ctx, disk, ids) })
+}
+
+func (c *conn) ListPieces(ctx context.Context, req wire.ListRequest) ([]wire.DiskList, error) {
+	return returning(ctx, c.http, func(h *daemon.Host) ([]wire.DiskList, error) { return h.ListPieces(ctx, req) })
+}
+
+func (c *conn) CountStripes(ctx context.Context, req wire.CountRequest) (wire.Count, error) {
+	return returning(ctx, c.http, func(h *daemon.Host) (wire.Count, error) { return h.CountStripes(ctx, req) })
+}
+
+// stream is http for a body. Like the real transport it gives up on a host that is unreachable.
+func (c *conn) stream(ctx context.Context, do func(*daemon.Host) error) error {
+	c.w.mu.Lock()
+	connected := c.w.await(ctx, lagMin, func() bool { return c.w.passes(c.from.at, &c.to.node, false) })
+	c.w.mu.Unlock()
+	if !connected {
+		c.peer.Seen(false)
+		return errTimeout
+	}
+	err := c.rpc(ctx, do)
+	if err == errRefused || err == errTimeout {
+		c.peer.Seen(false)
+	}
+	return err
+}
+
+func (c *conn) WriteStripes(ctx context.Context, req wire.WriteRequest, body io.Reader) (ashlar.Extent, error) {
+	return returning(ctx, c.stream, func(h *daemon.Host) (ashlar.Extent, error) { return h.WriteStripes(ctx, req, body) })
+}
+
+// ReadStripes reads all of the range at the host: objects are small.
+func (c *conn) ReadStripes(ctx context.Context, req wire.ReadRequest) (io.ReadCloser, error) {
+	return returning(ctx, c.stream, func(h *daemon.Host) (io.ReadCloser, error) {
+		r, err := h.ReadStripes(ctx, req)
+		if err != nil {
+			return nil, err
+		}
+		defer r.Close()
+		b := make([]byte, req.Length)
+		_, err = io.ReadFull(r, b)
+		return io.NopCloser(strings.NewReader(string(b))), err
+	})
+}
+
+func (c *conn) DeleteStripes(ctx context.Context, bucket ashlar.BucketID, key string, extents []ashlar.Extent) error {
+	return c.http(ctx, func(h *daemon.Host) error { return h.DeleteStripes(ctx, bucket, key, extents) })
+}
+
+func (c *conn) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
+	return returning(ctx, c.rpc, func(h *daemon.Host) (meta.Row, error) { return h.Get(ctx, shard, key) })
+}
+
+func (c *conn) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
+	return returning(ctx, c.rpc, func(h *daemon.Host) (meta.ScanPage, error) { return h.Scan(ctx, shard, req) })
+}
+
+func (c *conn) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
+	return c.rpc(ctx, func(h *daemon.Host) error { return h.Commit(ctx, shard, txn) })
+}
+
+func (c *conn) GetAt(ctx context.Context, shard ashlar.ShardID, key []byte, at meta.At) (row meta.Row, seen meta.Seen, err error) {
+	err = c.rpc(ctx, func(h *daemon.Host) (err error) { row, seen, err = h.GetAt(ctx, shard, key, at); return err })
+	return row, seen, err
+}
+
+func (c *conn) ScanAt(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest, at meta.At) (page meta.ScanPage, seen meta.Seen, err error) {
+	err = c.rpc(ctx, func(h *daemon.Host) (err error) { page, seen, err = h.ScanAt(ctx, shard, req, at); return err })
+	return page, seen, err
+}
+
+func (c *conn) InstallSnapshot(ctx context.Context, chunk *wire.SnapshotChunk) error {
+	return c.rpc(ctx, func(h *daemon.Host) error { return h.InstallSnapshot(ctx, chunk) })
+}
+
+// Deliver needs no response, and loses what meets a cut.
+func (c *conn) Deliver(ctx context.Context, batch *wire.RaftBatch) error {
+	w := c.w
+	w.delay(ctx, w.shape.NetDelay)
+	w.mu.Lock()
+	server := c.to.serving
+	passes := server != nil && !c.from.dead && w.passes(c.from.at, &c.to.node, false)
+	for i := range batch.Messages {
+		if m := &batch.Messages[i]; m.Raft != nil && !c.from.dead {
+			delete(w.wiped, m.From) // it takes part, so it had lost nothing that matters
+		}
+	}
+	w.mu.Unlock()
+	if !passes {
+		return errRefused
+	}
+	return server.daemon.Deliver(ctx, batch)
+}

@@ -1,0 +1,264 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"ashlar"
+	"ashlar/placement/health"
+	"ashlar/s3gw/store"
+	"ashlar/segment"
+)
+
+const (
+	// recoveryMax is the time that a cluster has to become HEALTHY once the faults have ended.
+	recoveryMax = time.Hour
+	// garbageNaps of napMax exceed the bound of the orphan search, 62 hours.
+	garbageNaps = 8
+)
+
+// recover ends all faults, does what an operator would, and checks the outcome.
+func (w *world) recover() {
+	for len(w.pending) > 0 && !w.failed() {
+		w.runPending()
+	}
+	w.note("all faults end")
+	w.pulls = nil
+	w.disturb()
+	w.clients.Wait()
+	w.replaceDead()
+	for _, h := range slices.Clone(w.hosts) {
+		if h.destroyed {
+			w.addHost(h.zone, w.shape.Disks)
+		}
+	}
+	if !w.awaitHealthy() {
+		w.stayUnavailable()
+		return
+	}
+	w.checkReads(len(w.model.objects))
+	w.resolveDoubts()
+	w.awaitCleanDisks()
+	w.awaitHealthy()
+}
+
+// awaitHealthy returns false if a metadata shard is lost, or the run has failed.
+func (w *world) awaitHealthy() bool {
+	began := time.Now()
+	for wait := 2 * step; !w.failed(); wait = min(wait+step, time.Minute) {
+		w.check()
+		trouble := w.trouble()
+		switch elapsed := time.Since(began); {
+		case trouble == "":
+			return true
+		case w.shardAtRisk && w.raised(health.ShardsUnavailable) && elapsed > time.Minute:
+			return false
+		case elapsed > recoveryMax:
+			w.fail(Recovery, "%v after the last fault, %s", recoveryMax, trouble)
+		case wait == time.Minute:
+			w.hurry(eventPace) // raft counts some waits in ticks
+		}
+		w.operate()
+		w.pass(wait)
+	}
+	return false
+}
+
+func (w *world) raised(code string) bool {
+	return slices.ContainsFunc(w.status.Codes, func(c health.Code) bool { return c.Code == code })
+}
+
+// trouble says what keeps the cluster from being healthy.
+func (w *world) trouble() string {
+	var codes []string
+	for _, c := range w.status.Codes {
+		if !c.Note {
+			codes = append(codes, c.Code+": "+c.Summary)
+		}
+	}
+	if w.status.Verdict != health.Healthy || len(codes) > 0 {
+		st := &w.status
+		return fmt.Sprintf("status says %q (%d pieces to repair, %d hosts checking, moves %+v) %s", st.Verdict, st.RepairPieces, st.HostsChecking, st.Moves, strings.Join(codes, " "))
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, h := range w.hosts {
+		if h.exists() && h.serving == nil {
+			return h.name + " does not serve"
+		}
+	}
+	for s, h := range w.locate((*disk).serves) {
+		if h.pieces() < s.Code.Pieces() {
+			return fmt.Sprintf("stripe %v of %v is on %v", s.ID, s.of, h)
+		}
+	}
+	if _, spare := w.metadata(w.operator.Map(), (*host).runs); spare < 0 {
+		return "a metadata shard has no majority"
+	}
+	return ""
+}
+
+// operate applies the remedies that the manual gives for the health codes.
+func (w *world) operate() {
+	if w.operator.Map().Settings.MovesPaused {
+		_, _ = w.operator.PauseMoves(w.ctx, false) // the next round tries again
+	}
+	w.cancelDrains()
+	w.removeDead()
+	if w.raised(health.DiskUnused) || w.raised(health.LayoutBroken) {
+		w.spread()
+	}
+	if w.raised(health.Full) || w.raised(health.NearFull) || w.raised(health.DiskFull) || w.raised(health.GroupsNoDisk) || w.raised(health.MovesStalled) {
+		w.enlarge()
+	}
+	w.deleteLost()
+}
+
+// enlarge gives all disks the space that they lack.
+func (w *world) enlarge() {
+	w.change(func() {
+		if slices.ContainsFunc(w.disks, func(d *disk) bool { return d.exists() && 2*d.used > w.diskBytes }) {
+			w.diskBytes *= 2
+			w.noteLocked("the disks are enlarged")
+		}
+	})
+}
+
+// deleteLost deletes the lost objects that the status names. The others keep the cluster from
+// becoming healthy.
+func (w *world) deleteLost() {
+	for _, name := range w.status.UnreadableObjects {
+		key := strings.TrimPrefix(name, bucket+"/")
+		w.mu.Lock()
+		_, lost := w.readable()
+		for _, o := range w.model.objects {
+			if !o.live() && len(o.contents) > 1 {
+				lost = append(lost, o)
+			}
+		}
+		w.mu.Unlock()
+		for _, o := range lost {
+			if o.key == key && w.get(o) != nil && w.delete(o) == nil {
+				w.note("%v is lost, and deleted", o)
+				w.result.Counts.Lost++
+			}
+		}
+		_ = w.deleteUnacknowledged(key) // the next round tries again
+	}
+}
+
+// deleteUnacknowledged deletes the versions that a failed PUT has left.
+func (w *world) deleteUnacknowledged(prefix string) error {
+	if !w.shape.Versioned {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(w.ctx, requestTimeout)
+	defer cancel()
+	page, err := w.s3.ListVersions(ctx, store.VersionsRequest{Bucket: bucket, Prefix: prefix, Max: store.ListMax})
+	for _, v := range page.Objects {
+		if !slices.ContainsFunc(w.model.objects, func(o *object) bool { return o.version == v.Version }) {
+			_, failed := w.s3.DeleteObject(ctx, bucket, v.Key, v.Version, account, store.Conditions{})
+			err = errors.Join(err, failed)
+		}
+	}
+	return err
+}
+
+// resolveDoubts reads and deletes the objects whose last request had no clear outcome.
+func (w *world) resolveDoubts() {
+	w.clients.Wait()
+	w.insist(Recovery, "listing the versions", func() error { return w.deleteUnacknowledged("") })
+	for _, o := range w.model.objects {
+		if len(o.contents) > 1 {
+			w.insist(Readable, "GET "+o.String(), func() error { return w.get(o) })
+			w.insist(Recovery, "DELETE "+o.String(), func() error { return w.delete(o) })
+		}
+	}
+}
+
+// awaitCleanDisks lets days pass until the disks hold the live pieces, once each, and nothing else.
+func (w *world) awaitCleanDisks() {
+	for n, nap := 0, 16*time.Minute; !w.failed(); n, nap = n+1, napMax {
+		garbage := w.garbage()
+		if garbage == "" && n > 0 {
+			return
+		}
+		if n > garbageNaps {
+			w.fail(Recovery, "days after the last fault, %s", garbage)
+			return
+		}
+		w.nap(nap)
+		w.pass(afterNap + 100*w.shape.DiskDelay)
+	}
+}
+
+func (w *world) garbage() string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	seen := map[segment.Key]*disk{}
+	for _, d := range w.disks {
+		for key, r := range d.pieces {
+			switch other := seen[key]; {
+			case !d.serves():
+			case w.model.stripes[key.Stripe] == nil:
+				return fmt.Sprintf("%s has piece %v of %s, which no version refers to", d.name, key, r.Owner.Key)
+			case other != nil:
+				return fmt.Sprintf("%s and %s both have piece %v", d.name, other.name, key)
+			default:
+				seen[key] = d
+			}
+		}
+	}
+	return ""
+}
+
+// stayUnavailable gives the garbage collection days to free what a lost shard refers to.
+func (w *world) stayUnavailable() {
+	if w.failed() {
+		return
+	}
+	w.note("a metadata shard is lost")
+	w.result.Counts.ShardsLost++
+	for range (62*time.Hour + napMax) / napMax {
+		if w.failed() {
+			return
+		}
+		w.nap(napMax)
+		w.pass(afterNap)
+	}
+	w.checkReads(len(w.model.objects))
+	w.clients.Wait()
+}
+
+// populate waits for the cluster to form, and writes the first objects.
+func (w *world) populate() {
+	ctx, cancel := context.WithTimeout(w.ctx, time.Minute)
+	defer cancel()
+	if _, err := w.operator.Wait(ctx, formed); err != nil {
+		w.fail(Recovery, "the cluster does not form: %v", err)
+		return
+	}
+	w.insist(Recovery, "creating the bucket", func() error {
+		err := w.s3.CreateBucket(w.ctx, account, bucket, "")
+		if err != nil && !ashlar.Is(err, ashlar.Exists) {
+			return err
+		}
+		if w.shape.Versioned {
+			if err := w.s3.SetVersioning(w.ctx, bucket, store.VersioningEnabled); err != nil {
+				return err
+			}
+		}
+		return w.s3.SetBucketAck(w.ctx, bucket, w.shape.Ack)
+	})
+	for range w.shape.Objects {
+		r := w.fork()
+		w.clients.Go(func() { w.put(r, nil) })
+	}
+	w.clients.Wait()
+	w.disturb()
+	w.fullUntil = time.Now().Add(mapPace)
+}

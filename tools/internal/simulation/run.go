@@ -1,0 +1,111 @@
+package simulation
+
+import (
+	"log/slog"
+	"math/rand/v2"
+	"runtime"
+	"slices"
+	"testing"
+	"testing/cryptotest"
+	"testing/synctest"
+	"time"
+
+	"ashlar/placement/topology"
+)
+
+// Result is the outcome of one run.
+type Result struct {
+	Seed uint64
+	// Failure is nil if all properties held.
+	Failure *Failure
+	// History lists the events with their targets, and the changes of the status.
+	History []string
+	Counts  Counts
+}
+
+// Run plays a scenario. Log, if not nil, receives the messages of all processes. Runs must not
+// overlap in one process.
+func Run(t *testing.T, s Scenario, log *slog.Logger) (result Result) {
+	cryptotest.SetGlobalRandom(t, s.Seed)
+	// Libraries keep channels in pools, and a channel belongs to the bubble that made it. Two
+	// collections empty all pools.
+	runtime.GC()
+	runtime.GC()
+	synctest.Test(t, func(*testing.T) {
+		w, stop := newWorld(s, log)
+		w.play(s.Events)
+		w.mu.Lock()
+		w.result.Counts.Simulated = time.Since(w.began)
+		w.mu.Unlock()
+		stop()
+		w.clients.Wait()
+		time.Sleep(callMax) // for what ends with a deadline
+		result = w.result
+	})
+	return result
+}
+
+func (w *world) play(events []Event) {
+	w.populate()
+	for _, e := range events {
+		r := rand.New(rand.NewPCG(e.Pick, 1))
+		lead := min(e.After, 4*w.shape.DiskDelay)
+		if w.pass(e.After - lead); w.failed() {
+			return
+		}
+		w.requests(r, e.Requests/2, lead)
+		w.pass(lead)
+		w.apply(e)
+		w.requests(r, e.Requests-e.Requests/2, oneOf(r, time.Second, 2*eventPace))
+	}
+	if w.failed() {
+		return
+	}
+	// The last event gets time to show its effects as well.
+	w.pass(randomSpan(w.fork()))
+	if !w.failed() {
+		w.recover()
+	}
+}
+
+func (w *world) fork() *rand.Rand {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return rand.New(rand.NewPCG(w.rand.Uint64(), 0))
+}
+
+func formed(m *topology.Map) bool { return m.Formed() }
+
+// Shrink removes from a failing scenario what the failure does not need. Fails reports whether a
+// scenario shows the failure.
+func Shrink(s Scenario, fails func(Scenario) bool) Scenario {
+	try := func(events []Event) bool {
+		smaller := s
+		if smaller.Events = events; !fails(smaller) {
+			return false
+		}
+		s = smaller
+		return true
+	}
+	for n := (len(s.Events) + 1) / 2; n > 0; n /= 2 {
+		for i := len(s.Events) - n; i >= 0; i = min(i, len(s.Events)) - n {
+			without := slices.Delete(slices.Clone(s.Events), i, i+n)
+			if try(without) || i == len(without) {
+				continue
+			}
+			for _, e := range s.Events[i : i+n] { // later events may need their time
+				without[i].After += e.After
+			}
+			try(without)
+		}
+	}
+	for i := range s.Events {
+		for _, simplify := range []func(*Event){func(e *Event) { e.Requests = 0 }, func(e *Event) { e.Count = 1 }} {
+			events := slices.Clone(s.Events)
+			if simplify(&events[i]); events[i] != s.Events[i] {
+				try(events)
+			}
+		}
+	}
+	return s
+}

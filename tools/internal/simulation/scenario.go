@@ -1,0 +1,129 @@
+package simulation
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/wire"
+)
+
+// Scenario is everything that a seed decides.
+type Scenario struct {
+	Seed   uint64
+	Shape  Shape
+	Events []Event
+}
+
+// Shape is the cluster at the start.
+type Shape struct {
+	Hosts, Zones, Disks int // Disks is per host
+	Large, Small        ashlar.Code
+	Groups, Shards      int
+	// Objects are written before the first event. They fill the disks to about Fill percent.
+	Objects, Fill int
+	Ack           wire.Ack
+	Versioned     bool
+	// DiskDelay and NetDelay are the mean latencies. Slow disks make moves last.
+	DiskDelay, NetDelay time.Duration
+}
+
+// Event is a failure or a command. Its targets are chosen when it happens, so it stays
+// meaningful when other events are removed.
+type Event struct {
+	Kind Kind
+	// After is the time since the previous event. For is how long a temporary state lasts.
+	After, For time.Duration
+	// Count is the number of targets, Pick seeds their choice.
+	Count int
+	Pick  uint64
+	// Moving prefers targets that take part in a move.
+	Moving bool
+	// Requests is the number of client requests around the event.
+	Requests int
+}
+
+func oneOf[T any](r *rand.Rand, all ...T) T { return all[r.IntN(len(all))] }
+
+// Generate returns the scenario of a seed. Most are small, because small clusters run fast
+// and their events collide more often.
+func Generate(seed uint64) Scenario {
+	r := rand.New(rand.NewPCG(seed, 0))
+	s := Scenario{Seed: seed, Shape: newShape(r)}
+	// A few kinds that recur overlap in more ways than many that occur once.
+	var kinds []Kind
+	for range 2 + r.IntN(5) {
+		kinds = append(kinds, randomKind(r))
+	}
+	events := 3 + r.IntN(6)
+	if r.IntN(40) == 0 {
+		events += 10 + r.IntN(20)
+	}
+	for range events {
+		s.Events = append(s.Events, Event{
+			Kind: oneOf(r, kinds...), After: randomSpan(r), For: randomSpan(r), Count: oneOf(r, 1, 1, 1, 1, 1, 2, 2, 3),
+			Pick: r.Uint64(), Moving: r.IntN(2) == 0, Requests: oneOf(r, 0, 2, 4, 8),
+		})
+	}
+	return s
+}
+
+func newShape(r *rand.Rand) Shape {
+	s := Shape{
+		Hosts: oneOf(r, 1, 2, 2, 3, 3, 3, 3, 3, 3, 4, 4, 4, 4, 5, 6), Disks: 1 + r.IntN(3),
+		Large:  oneOf(r, ashlar.Code{K: 2, M: 1}, ashlar.Code{K: 2, M: 2}, ashlar.Code{K: 3, M: 2}, ashlar.Code{K: 4, M: 2}, ashlar.Code{K: 4, M: 2}),
+		Small:  ashlar.Code{K: 1, M: 2},
+		Groups: oneOf(r, 2, 4, 4, 8), Shards: oneOf(r, 1, 1, 2), Objects: 6 + r.IntN(12), Fill: oneOf(r, 2, 2, 10, 30, 60, 80),
+		Ack: oneOf(r, wire.AckQuorum, wire.AckQuorum, wire.AckAll, wire.AckFast), Versioned: r.IntN(3) == 0,
+		DiskDelay: oneOf(r, time.Millisecond, 10*time.Millisecond, 100*time.Millisecond, 400*time.Millisecond),
+		NetDelay:  oneOf(r, 0, 0, time.Millisecond, 20*time.Millisecond),
+	}
+	if r.IntN(20) == 0 {
+		s.Hosts, s.Groups, s.Shards, s.Objects = 7+r.IntN(6), 16, 2+r.IntN(3), 30
+		s.Large = oneOf(r, s.Large, ashlar.Code{K: 6, M: 3}, ashlar.Code{K: 8, M: 4})
+	}
+	s.Zones = min(s.Hosts, oneOf(r, 1, 2, 3, 3, 3))
+	for need := s.Large.Pieces() + r.IntN(3); s.Hosts*s.Disks < need; {
+		s.Disks++
+	}
+	return s
+}
+
+// randomSpan favours the time scales of the cluster: a request, the detection of a failure,
+// the grace of a disk, that of a host, and the search for orphans.
+func randomSpan(r *rand.Rand) time.Duration {
+	between := func(a, b time.Duration) time.Duration {
+		return (a + time.Duration(r.Int64N(int64(b-a)))).Round(time.Millisecond)
+	}
+	switch n := r.IntN(100); {
+	case n < 15:
+		return between(time.Millisecond, time.Second)
+	case n < 45:
+		return between(time.Second, 8*time.Second)
+	case n < 62:
+		return between(8*time.Second, time.Minute)
+	case n < 76:
+		return between(time.Minute, 70*time.Second)
+	case n < 91:
+		return between(70*time.Second, 5*time.Minute)
+	case n < 98:
+		return between(10*time.Minute, 11*time.Minute)
+	}
+	return between(time.Hour, 72*time.Hour)
+}
+
+func (s Shape) String() string {
+	return fmt.Sprintf("%d hosts of %d disks in %d zones, codes %v and %v, %d groups, %d shards, %d objects, %d %% full, ack %v, versioned %t, disk latency %v, network latency %v",
+		s.Hosts, s.Disks, s.Zones, s.Large, s.Small, s.Groups, s.Shards, s.Objects, s.Fill, s.Ack, s.Versioned, s.DiskDelay, s.NetDelay)
+}
+
+func (s Scenario) String() string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "seed %d: %v\n", s.Seed, s.Shape)
+	for _, e := range s.Events {
+		fmt.Fprintf(&b, "  after %v: %s (count %d, for %v, %d requests)\n", e.After, e.Kind, e.Count, e.For, e.Requests)
+	}
+	return b.String()
+}

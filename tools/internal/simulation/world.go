@@ -1,0 +1,202 @@
+package simulation
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"ashlar"
+	"ashlar/daemon/client"
+	placement "ashlar/placement/client"
+	"ashlar/placement/health"
+	"ashlar/s3gw/store"
+)
+
+// world is one simulated cluster. The goroutine of Run directs it: it alone applies events and
+// runs the checks.
+type world struct {
+	shape     Shape
+	diskBytes int64
+	log       *slog.Logger // nil unless the run is verbose
+	ctx       context.Context
+	wg        sync.WaitGroup
+	began     time.Time
+
+	// operator sends the commands and asks for the status. No cut affects it.
+	operator     *placement.Client
+	gateway      node
+	gatewayPacer *pacer
+	s3           *store.Store
+
+	// mu guards the state of everything that is simulated. It is never held during a call
+	// of the product, nor while waiting.
+	mu      sync.Mutex
+	changed chan struct{} // closed when a fault begins or ends
+	rand    *rand.Rand
+	quorum  quorum
+	hosts   []*host
+	disks   []*disk
+	cuts    []*cut
+	// wiped has the metadata replicas whose state the simulation has destroyed.
+	wiped  map[ashlar.ReplicaID]bool
+	model  model
+	result Result
+
+	director
+}
+
+// newWorld starts a cluster. The returned function stops it.
+func newWorld(s Scenario, log *slog.Logger) (*world, func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	w := &world{
+		shape: s.Shape, diskBytes: diskBytes(s.Shape), log: log, ctx: ctx, began: time.Now(),
+		gateway: node{name: "gateway"}, gatewayPacer: newPacer(slowedOnHost), changed: make(chan struct{}),
+		rand: rand.New(rand.NewPCG(s.Seed, 1)), wiped: map[ashlar.ReplicaID]bool{}, model: newModel(),
+		result: Result{Seed: s.Seed, Counts: newCounts()}, director: newDirector(),
+	}
+	w.quorum.name, w.quorum.pacer = quorumName, newPacer(slowedOnLeader)
+	w.elect()
+	for i := range s.Shape.Hosts {
+		w.addHost(string(rune('a'+i%s.Shape.Zones)), s.Shape.Disks)
+	}
+	w.operator = w.follow(&process{at: &node{name: "operator"}}, health.Service{})
+	p := &process{at: &w.gateway}
+	maps := w.follow(p, health.Service{Role: "gateway", Name: w.gateway.name}).Map
+	registry := client.NewHosts(maps).Through(w.dialer(p))
+	w.s3 = store.New(client.NewMeta(maps, registry.Shards), client.NewStripes(maps, registry.Stripes, "").Avoid(registry.Lags), maps, store.Options{Log: log})
+	return w, func() {
+		for _, h := range w.hosts {
+			w.crash(h, 0)
+		}
+		w.depose()
+		w.change(func() { p.dead = true })
+		cancel()
+		w.wg.Wait()
+		w.s3.Close()
+	}
+}
+
+// follow returns a placement client that keeps its map up to date.
+func (w *world) follow(p *process, self health.Service) *placement.Client {
+	c, err := placement.New(placement.Config{
+		Members: []string{quorumAddr}, Service: self, Dial: func(string) grpc.ClientConnInterface { return &quorumConn{w, p} },
+	})
+	if err != nil {
+		panic(err) // the configuration is constant
+	}
+	w.wg.Go(func() { _ = c.Run(ashlar.WithPacer(w.ctx, w.gatewayPacer)) }) // it returns nil
+	return c
+}
+
+// diskBytes is the capacity at which the first objects fill the disks as the shape says.
+func diskBytes(s Shape) int64 {
+	perObject := int64(s.Large.Pieces()) * (stripeBytes/int64(s.Large.K) + recordOverhead) * 5 / 4
+	n := int64(s.Objects) * perObject / int64(s.Hosts*s.Disks) * 100 / int64(s.Fill)
+	return (n/segmentBytes + 2) * segmentBytes
+}
+
+func (w *world) hostNamed(name string) *host {
+	for _, h := range w.hosts {
+		if h.name == name {
+			return h
+		}
+	}
+	return nil
+}
+
+// change edits the simulated state and wakes whoever waits for it.
+func (w *world) change(edit func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	edit()
+	close(w.changed)
+	w.changed = make(chan struct{})
+}
+
+// await reports whether ok held before the limit and the end of ctx. The caller holds mu.
+func (w *world) await(ctx context.Context, limit time.Duration, ok func() bool) bool {
+	if ok() {
+		return true
+	}
+	timer := time.NewTimer(limit)
+	defer timer.Stop()
+	for !ok() {
+		changed, over := w.changed, true
+		w.mu.Unlock()
+		select {
+		case <-changed:
+			over = false
+		case <-timer.C:
+		case <-ctx.Done():
+		}
+		w.mu.Lock()
+		if over {
+			return false
+		}
+	}
+	return true
+}
+
+// delay sleeps for a random time with the given mean, and reports whether ctx still lasts.
+func (w *world) delay(ctx context.Context, mean time.Duration) bool {
+	if mean == 0 {
+		return ctx.Err() == nil
+	}
+	w.mu.Lock()
+	d := time.Duration(w.rand.Int64N(int64(2 * mean)))
+	w.mu.Unlock()
+	time.Sleep(d)
+	return ctx.Err() == nil
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+	case <-ctx.Done():
+	}
+}
+
+// note adds a line to the history of the run.
+func (w *world) note(format string, args ...any) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.noteLocked(format, args...)
+}
+
+func (w *world) noteLocked(format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	if w.result.Failure == nil {
+		w.result.History = append(w.result.History, fmt.Sprintf("%12v  %s", time.Since(w.began).Round(time.Millisecond), text))
+	}
+	if w.log != nil {
+		w.log.Info("SIMULATION: " + text)
+	}
+}
+
+// fail records the first violation. The director stops at its next step.
+func (w *world) fail(p Property, format string, args ...any) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.failLocked(p, format, args...)
+}
+
+func (w *world) failLocked(p Property, format string, args ...any) {
+	if w.result.Failure == nil && w.ctx.Err() == nil {
+		f := &Failure{Property: p, Text: fmt.Sprintf(format, args...)}
+		w.noteLocked("%v", f)
+		w.result.Failure = f
+	}
+}
+
+func (w *world) failed() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.result.Failure != nil
+}
