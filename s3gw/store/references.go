@@ -22,6 +22,8 @@ import (
 // once by whoever asks for the parts and objects first and reads the trash after.
 type References struct {
 	meta meta.Store
+	// reading is held by whoever reads the directory. Others wait for it within their own deadline.
+	reading chan struct{}
 
 	mu    sync.Mutex
 	slots map[ashlar.BucketID]known
@@ -46,7 +48,9 @@ const (
 const parallelParts = 16
 
 // NewReferences returns References over the metadata.
-func NewReferences(m meta.Store) *References { return &References{meta: m} }
+func NewReferences(m meta.Store) *References {
+	return &References{meta: m, reading: make(chan struct{}, 1)}
+}
 
 // Reference is one row that refers to writes.
 type Reference struct {
@@ -177,19 +181,25 @@ func (r *References) Extents(ctx context.Context, shards []ashlar.ShardID, fn fu
 
 // bucket finds a bucket by its id, nil if there is none.
 func (r *References) bucket(ctx context.Context, id ashlar.BucketID) (*known, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if k, ok := r.slots[id]; ok {
-		return &k, nil
+	if k, ok := r.cached(id); ok {
+		return k, nil
 	}
-	if at, ok := r.gone[id]; ok && time.Since(at) < goneFor {
-		return nil, nil
+	select {
+	case r.reading <- struct{}{}:
+		defer func() { <-r.reading }()
+	case <-ctx.Done():
+		return nil, ashlar.E("store: find bucket", id.String(), ashlar.Unavailable, context.Cause(ctx))
+	}
+	if k, ok := r.cached(id); ok {
+		return k, nil
 	}
 	begin := time.Now()
 	slots, err := r.directory(ctx)
 	if err != nil {
 		return nil, err
 	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	r.slots = slots
 	if k, ok := slots[id]; ok {
 		return &k, nil
@@ -199,6 +209,17 @@ func (r *References) bucket(ctx context.Context, id ashlar.BucketID) (*known, er
 	}
 	r.gone[id] = begin
 	return nil, nil
+}
+
+// cached is bucket without a read; false if the id is not known.
+func (r *References) cached(id ashlar.BucketID) (*known, bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if k, ok := r.slots[id]; ok {
+		return &k, true
+	}
+	at, ok := r.gone[id]
+	return nil, ok && time.Since(at) < goneFor
 }
 
 // directory reads all buckets.
