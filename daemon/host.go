@@ -370,7 +370,7 @@ func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.
 	h.arrivals = pool.Share(arrivalsBytes)
 	repairs, err := repair.Open(repair.Config{
 		Dir: filepath.Join(h.cfg.Dir, "repair"), Maps: h.place.Map, Dial: h.registry.Pieces,
-		Memory: rebuild, Busy: h.busy, Refers: h.refers(), Owner: h.ownerOf(), Log: h.log, FS: h.machine.FS, Values: run,
+		Memory: rebuild, Busy: h.busy, Refers: h.refers(), Owner: h.ownerOf(), Log: h.log, FS: h.machine.FS, Pebble: h.machine.Pebble, Values: run,
 	})
 	if err != nil {
 		return err
@@ -391,7 +391,7 @@ func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.
 	h.metaDir = metaDir(m)
 	h.shards, err = replica.Open(replica.Config{
 		Host: h.id, Dir: filepath.Join(h.cfg.Dir, h.metaDir), Transport: h.link, Map: m, Log: h.log,
-		CacheBytes: h.cfg.MetadataCache, Room: h.state.Room, Boot: h.boot, Started: h.place.BeatNow, FS: h.machine.FS, Values: run,
+		CacheBytes: h.cfg.MetadataCache, Room: h.state.Room, Boot: h.boot, Started: h.place.BeatNow, FS: h.machine.FS, Pebble: h.machine.Pebble, Values: run,
 	})
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"google.golang.org/grpc"
 
@@ -18,6 +19,8 @@ import (
 type Machine struct {
 	// FS holds Config.Dir.
 	FS vfs.FS
+	// Pebble may change the options of each store before it is opened.
+	Pebble func(*pebble.Options)
 	// Placement connects to a placement member, Hosts to another host.
 	Placement func(addr string) grpc.ClientConnInterface
 	Hosts     client.Dialer

@@ -143,7 +143,7 @@ func (m *Meta) do(ctx context.Context, op string, step wire.Step, call func(cont
 		if err != nil {
 			last = err
 		}
-		sleep(ctx, pause/2+rand.N(pause))
+		sleep(ctx, ashlar.PollPause(ctx, pause/2+rand.N(pause)))
 	}
 	if last == nil || errors.Is(last, context.DeadlineExceeded) {
 		last = ctx.Err()

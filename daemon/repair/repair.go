@@ -103,6 +103,8 @@ type Config struct {
 	// its values.
 	FS     vfs.FS
 	Values context.Context
+	// Pebble, if set, may change the options of the store.
+	Pebble func(*pebble.Options)
 }
 
 // Stats counts since the queue was opened, but for Queued, which is now.
@@ -202,14 +204,18 @@ func Open(cfg Config) (*Queue, error) {
 func (q *Queue) openStore() error {
 	q.mu.waiting = waiting{}
 	q.mu.stripes, q.mu.unreadable, q.mu.pieces = map[ashlar.StripeID]*job{}, map[ashlar.StripeID]string{}, 0
-	db, err := pebble.Open(q.cfg.Dir, &pebble.Options{
+	opts := &pebble.Options{
 		FS: q.cfg.FS, MemTableSize: ashlar.MiB, CacheSize: ashlar.MiB, MaxOpenFiles: 32, Logger: quiet{},
 		// Named, so that a newer Pebble does not lock the release before out.
 		FormatMajorVersion: pebble.FormatValueSeparation,
 		EventListener: &pebble.EventListener{DataCorruption: func(info pebble.DataCorruptionInfo) { // the default ends the process
 			q.cfg.Log.Error("repair: the list is damaged; the next start begins it anew", "file", info.Path, "cause", info.Details)
 		}},
-	})
+	}
+	if q.cfg.Pebble != nil {
+		q.cfg.Pebble(opts)
+	}
+	db, err := pebble.Open(q.cfg.Dir, opts)
 	if err != nil {
 		return err
 	}

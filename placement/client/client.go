@@ -396,6 +396,15 @@ func hedgeWithin[T any](ctx context.Context, c *Client, op string, first int, ti
 		err   error
 	}
 	var none T
+	if len(c.members) == 1 { // there is nobody else to ask meanwhile
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		v, err := call(ctx, c.members[0])
+		if err != nil {
+			return none, 0, ashlar.E(op, c.members[0].addr, wire.Kind(err), c.identity.Explain(err))
+		}
+		return v, 0, nil
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // ends the calls that lost
 	results := make(chan result, len(c.members))

@@ -79,6 +79,8 @@ type Config struct {
 	// host's goroutines its values.
 	FS     vfs.FS
 	Values context.Context
+	// Pebble, if set, may change the options of the store.
+	Pebble func(*pebble.Options)
 
 	// For tests.
 	fs      vfs.FS
@@ -188,6 +190,9 @@ func (h *Host) openPebble() error {
 	}
 	for i := range opts.Levels {
 		opts.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
+	}
+	if h.cfg.Pebble != nil {
+		h.cfg.Pebble(opts)
 	}
 	db, err := pebble.Open(h.cfg.Dir, opts)
 	if err != nil {

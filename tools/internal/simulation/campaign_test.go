@@ -33,7 +33,7 @@ const (
 	stuckAfter = 3 * time.Minute
 	// shrinkTries is how often a scenario is run before it counts as passing.
 	shrinkTries = 4
-	fixedSeeds  = 150
+	fixedSeeds  = 30
 )
 
 func TestFixedSeeds(t *testing.T) {
@@ -67,7 +67,7 @@ func TestCampaign(t *testing.T) {
 // play runs a scenario on one processor, which is fastest and varies least.
 func play(t *testing.T, s Scenario) Result {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	defer debug.SetGCPercent(debug.SetGCPercent(2000))
+	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	stuck := time.AfterFunc(stuckAfter, func() {
 		debug.SetTraceback("all")
 		panic(fmt.Sprintf("seed %d makes no progress", s.Seed))

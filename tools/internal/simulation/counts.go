@@ -10,8 +10,8 @@ import (
 
 // Counts says what happened in a run.
 type Counts struct {
-	// Simulated is all virtual time, Suspended the part in which no poll ran.
-	Simulated, Suspended time.Duration
+	// Simulated is all virtual time, Slowed and Suspended its parts at those paces.
+	Simulated, Slowed, Suspended time.Duration
 	Events               map[Kind]int
 	// Overlaps counts the events that began while the effects of another lasted, by pair of kinds.
 	Overlaps map[string]int
@@ -34,7 +34,7 @@ func pair(a, b Kind) string { return string(min(a, b) + " + " + max(a, b)) }
 type Totals struct {
 	Seeds, Failed int
 	// Days are kept apart from Counts: a campaign outlasts a time.Duration.
-	days, suspendedDays float64
+	days, slowedDays, suspendedDays float64
 	counts              Counts
 }
 
@@ -48,6 +48,7 @@ func (t *Totals) Add(r Result) {
 	}
 	c, sum := r.Counts, &t.counts
 	t.days += c.Simulated.Hours() / 24
+	t.slowedDays += c.Slowed.Hours() / 24
 	t.suspendedDays += c.Suspended.Hours() / 24
 	addAll(sum.Events, c.Events)
 	addAll(sum.Overlaps, c.Overlaps)
@@ -68,7 +69,8 @@ func addAll[K comparable](sum, more map[K]int) {
 func (t *Totals) Print(out io.Writer) {
 	c := &t.counts
 	fmt.Fprintf(out, "%d seeds, %d failed\n", t.Seeds, t.Failed)
-	fmt.Fprintf(out, "simulated: %.1f days, of which %.1f running and %.1f suspended\n", t.days, t.days-t.suspendedDays, t.suspendedDays)
+	fmt.Fprintf(out, "simulated: %.1f days: %.1f hours at full pace, %.1f hours with slowed polls, the rest suspended\n",
+ t.days, 24*(t.days-t.slowedDays-t.suspendedDays), 24*t.slowedDays)
 	fmt.Fprintf(out, "status checks: %d\n", c.Checks)
 	fmt.Fprintf(out, "beyond the tolerance: %d objects lost, %d runs with a lost shard\n", c.Lost, c.ShardsLost)
 	for _, name := range slices.Sorted(maps.Keys(c.Requests)) {

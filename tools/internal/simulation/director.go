@@ -132,6 +132,7 @@ func (w *world) advance(most time.Duration) {
 	default:
 		w.setPace(slowPace, time.Time{})
 		time.Sleep(min(most, slowStep))
+		w.result.Counts.Slowed += min(most, slowStep)
 	}
 }
 

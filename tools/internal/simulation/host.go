@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"google.golang.org/grpc"
 
@@ -165,7 +166,7 @@ func (w *world) options(h *host, p *process, state vfs.FS) daemon.Options {
 	return daemon.Options{
 		Log: w.log, Referee: func(m meta.Store) trash.Referee { return store.NewReferences(m) },
 		Machine: &daemon.Machine{
-			FS: state, Hosts: w.dialer(p),
+			FS: state, Pebble: tunePebble, Hosts: w.dialer(p),
 			Placement: func(string) grpc.ClientConnInterface { return &quorumConn{w, p} },
 			OpenDisks: func(set daemon.DiskSet) {
 				w.change(func() { p.disks = &set })
@@ -184,6 +185,12 @@ func (w *world) options(h *host, p *process, state vfs.FS) daemon.Options {
 			},
 		},
 	}
+}
+
+// tunePebble removes a poll that would run ten times a second, and makes the store small.
+func tunePebble(o *pebble.Options) {
+	o.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
+	o.MemTableSize = 128 * ashlar.KiB
 }
 
 func (h *host) closeDisks(p *process) {

@@ -20,7 +20,7 @@ const (
 )
 
 const (
-	slowPoll      = 5 * time.Second
+	slowPoll      = 10 * time.Second
 	slowHeartbeat = 2500 * time.Millisecond
 	slowScheduler = 1250 * time.Millisecond
 )

@@ -4,13 +4,13 @@ import (
 	"context"
 	"io"
 	"path"
+	"reflect"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
 	"ashlar"
 	"ashlar/placement"
@@ -87,6 +87,9 @@ type quorumConn struct {
 	from *process
 }
 
+// assign copies a message. Its parts are shared: neither side changes them.
+func assign(to, from any) { reflect.ValueOf(to).Elem().Set(reflect.ValueOf(from).Elem()) }
+
 // call runs do at the leader, with a context that ends with the term.
 func (c *quorumConn) call(ctx context.Context, do func(wire.PlacementServer, context.Context) error) error {
 	w := c.w
@@ -112,9 +115,9 @@ func (c *quorumConn) Invoke(ctx context.Context, method string, args, reply any,
 			continue
 		}
 		return c.call(ctx, func(s wire.PlacementServer, _ context.Context) error {
-			out, err := m.Handler(s, ctx, func(in any) error { proto.Merge(in.(proto.Message), args.(proto.Message)); return nil }, nil)
+			out, err := m.Handler(s, ctx, func(in any) error { assign(in, args); return nil }, nil)
 			if err == nil {
-				proto.Merge(reply.(proto.Message), out.(proto.Message))
+				assign(reply, out)
 			}
 			return err
 		})
@@ -155,7 +158,7 @@ func (c *watchClient) RecvMsg(into any) error {
 		if !ok {
 			return io.EOF
 		}
-		proto.Merge(into.(proto.Message), reply)
+		assign(into, reply)
 		return nil
 	case <-c.ctx.Done():
 		return status.FromContextError(c.ctx.Err()).Err()
