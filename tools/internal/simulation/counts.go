@@ -12,7 +12,7 @@ import (
 type Counts struct {
 	// Simulated is all virtual time, Slowed and Suspended its parts at those paces.
 	Simulated, Slowed, Suspended time.Duration
-	Events               map[Kind]int
+	Events                       map[Kind]int
 	// Overlaps counts the events that began while the effects of another lasted, by pair of kinds.
 	Overlaps map[string]int
 	Requests map[string]int
@@ -35,7 +35,7 @@ type Totals struct {
 	Seeds, Failed int
 	// Days are kept apart from Counts: a campaign outlasts a time.Duration.
 	days, slowedDays, suspendedDays float64
-	counts              Counts
+	counts                          Counts
 }
 
 // Add counts a run.
@@ -70,7 +70,7 @@ func (t *Totals) Print(out io.Writer) {
 	c := &t.counts
 	fmt.Fprintf(out, "%d seeds, %d failed\n", t.Seeds, t.Failed)
 	fmt.Fprintf(out, "simulated: %.1f days: %.1f hours at full pace, %.1f hours with slowed polls, the rest suspended\n",
- t.days, 24*(t.days-t.slowedDays-t.suspendedDays), 24*t.slowedDays)
+		t.days, 24*(t.days-t.slowedDays-t.suspendedDays), 24*t.slowedDays)
 	fmt.Fprintf(out, "status checks: %d\n", c.Checks)
 	fmt.Fprintf(out, "beyond the tolerance: %d objects lost, %d runs with a lost shard\n", c.Lost, c.ShardsLost)
 	for _, name := range slices.Sorted(maps.Keys(c.Requests)) {

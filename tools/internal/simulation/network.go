@@ -90,7 +90,10 @@ type conn struct {
 	peer wire.Peer
 }
 
-var _ wire.Counter = (*conn)(nil)
+var (
+_ wire.Counter = (*conn)(nil)
+_ wire.Checker = (*conn)(nil)
+)
 
 func (w *world) dialer(from *process) client.Dialer {
 	return func(to topology.Host, peer wire.Peer) (wire.BytesConn, wire.ShardsConn) {
@@ -155,6 +158,10 @@ func (c *conn) ListPieces(ctx context.Context, req wire.ListRequest) ([]wire.Dis
 
 func (c *conn) CountStripes(ctx context.Context, req wire.CountRequest) (wire.Count, error) {
 	return returning(ctx, c.http, func(h *daemon.Host) (wire.Count, error) { return h.CountStripes(ctx, req) })
+}
+
+func (c *conn) CheckStripes(ctx context.Context, req []byte) ([]byte, error) {
+	return returning(ctx, c.http, func(h *daemon.Host) ([]byte, error) { return h.CheckStripes(ctx, req) })
 }
 
 // stream is http for a body. Like the real transport it gives up on a host that is unreachable.
