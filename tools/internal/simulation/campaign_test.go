@@ -173,6 +173,7 @@ func campaign(t *testing.T, first, last uint64) *Totals {
 			for seed, ok := take(); ok; seed, ok = take() {
 				s := Generate(seed)
 				r := w.play(s)
+				t.Logf("seed %d: %v at full pace, %v slowed", seed, (r.Counts.Simulated - r.Counts.Slowed - r.Counts.Suspended).Round(time.Second), r.Counts.Slowed.Round(time.Second))
 				mu.Lock()
 				totals.Add(r)
 				failed := totals.Failed

@@ -91,8 +91,8 @@ type conn struct {
 }
 
 var (
-_ wire.Counter = (*conn)(nil)
-_ wire.Checker = (*conn)(nil)
+	_ wire.Counter = (*conn)(nil)
+	_ wire.Checker = (*conn)(nil)
 )
 
 func (w *world) dialer(from *process) client.Dialer {
