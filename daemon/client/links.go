@@ -124,6 +124,9 @@ func (h *Hosts) probe(ctx context.Context, at link, patience time.Duration) (res
 		return true // closed
 	case at.port == portShards:
 		_, err = r.shards.Get(ctx, 0, nil) // rejected for its empty key
+	case h.dial != nil:
+		conn, _ := h.dial(topology.Host{ID: at.host, Addr: r.addr, RPC: r.rpc}, wire.Peer{})
+		err = conn.DeleteStripes(ctx, ashlar.BucketID{}, "", nil)
 	default:
 		// Not through the pool: that may be full of stalled calls, and counts them as slow.
 		conn := wire.DialPeer(r.addr, wire.Peer{Identity: h.identity})

@@ -116,7 +116,7 @@ func (c *conn) http(ctx context.Context, do func(*daemon.Host) error) error {
 	began := time.Now()
 	err := c.rpc(ctx, do)
 	late := time.Since(began) > lagMin
-	if late || !errors.Is(ctx.Err(), context.Canceled) {
+	if c.peer.Seen != nil && (late || !errors.Is(ctx.Err(), context.Canceled)) {
 		c.peer.Seen(!late && err != errRefused && err != errTimeout)
 	}
 	return err
@@ -173,6 +173,18 @@ func (c *conn) stream(ctx context.Context, do func(*daemon.Host) error) error {
 		c.peer.Seen(false)
 		return errTimeout
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		for sleep(ctx, lagMin); ctx.Err() == nil; sleep(ctx, time.Second) {
+			c.w.mu.Lock()
+			stalled := !c.w.passes(c.from.at, &c.to.node, false) || !c.w.passes(&c.to.node, c.from.at, true)
+			c.w.mu.Unlock()
+			if stalled && c.peer.Down() {
+				cancel()
+			}
+		}
+	}()
 	err := c.rpc(ctx, do)
 	if err == errRefused || err == errTimeout {
 		c.peer.Seen(false)

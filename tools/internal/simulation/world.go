@@ -66,9 +66,11 @@ func newWorld(s Scenario, log *slog.Logger) (*world, func()) {
 	}
 	w.operator = w.follow(&process{at: &node{name: "operator"}}, health.Service{})
 	p := &process{at: &w.gateway}
-	maps := w.follow(p, health.Service{Role: "gateway", Name: w.gateway.name}).Map
+	place := w.follow(p, health.Service{Role: "gateway", Name: w.gateway.name})
+	maps := place.Map
 	registry := client.NewHosts(maps).Through(w.dialer(p))
-	w.s3 = store.New(client.NewMeta(maps, registry.Shards), client.NewStripes(maps, registry.Stripes, "").Avoid(registry.Lags), maps, store.Options{Log: log})
+	place.ReportUnreachable(registry.Unreachable)
+	w.s3 = store.New(client.NewMeta(maps, registry.Shards).Over(registry), client.NewStripes(maps, registry.Stripes, "").Avoid(registry.Lags), maps, store.Options{Log: log})
 	return w, func() {
 		for _, h := range w.hosts {
 			w.crash(h, 0)
@@ -78,6 +80,7 @@ func newWorld(s Scenario, log *slog.Logger) (*world, func()) {
 		cancel()
 		w.wg.Wait()
 		w.s3.Close()
+		registry.Close()
 	}
 }
 
