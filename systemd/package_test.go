@@ -71,8 +71,10 @@ func TestPackages(t *testing.T) {
 		return strings.Count(string(out), "Ashlar: ")
 	}
 
+	put(t, root+"/usr/lib/systemd/system-preset/99-default.preset", []byte("disable *\n"), 0o644) // as on RHEL
 	dpkg("-i", deb)
-	for _, path := range []string{"/usr/bin/ashlar", "/usr/lib/udev/rules.d/65-ashlar.rules", "/usr/share/ashlar/examples/daemon.toml",
+	for _, path := range []string{"/usr/bin/ashlar", "/etc/needrestart/conf.d/ashlar.conf", "/usr/lib/systemd/system/" + renewTimer,
+		"/usr/lib/udev/rules.d/65-ashlar.rules", "/usr/share/ashlar/examples/daemon.toml",
 		"/usr/share/ashlar/alerts/ashlar.yml", "/usr/share/man/man8/ashlar-daemon.8.gz", "/usr/share/doc/ashlar/copyright",
 		"/usr/share/doc/ashlar/README.md", "/usr/share/doc/ashlar/docs/status.md", "/usr/share/doc/ashlar/docs/images/architecture.svg"} {
 		if !there(path) {
@@ -123,6 +125,12 @@ func TestPackages(t *testing.T) {
 		if !there(path) {
 			t.Errorf("%s is gone", path)
 		}
+	}
+
+	put(t, root+"/etc/systemd/system-preset/10-site.preset", []byte("disable ashlar-gateway.service\n"), 0o644)
+	dpkg("-i", deb)
+	if there(wants+"ashlar-gateway.service") || !there(wants+"ashlar-daemon.service") {
+		t.Error("the installation ignores the administrator's preset")
 	}
 	sameFiles(t, deb, rpm)
 }

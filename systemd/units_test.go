@@ -18,8 +18,14 @@ const (
 	smartTimer   = "ashlar-smart.timer"
 )
 
+// These renew the operator certificate.
+const (
+	renewService = "ashlar-renew.service"
+	renewTimer   = "ashlar-renew.timer"
+)
+
 // sandboxed are all units that run a program.
-var sandboxed = append(slices.Clone(services), smartService)
+var sandboxed = append(slices.Clone(services), smartService, renewService)
 
 // exposureMaxTenths is the ceiling of systemd-analyze security, in tenths.
 const exposureMaxTenths = "20"
@@ -61,7 +67,7 @@ func ours(t *testing.T, name string) []byte {
 func image(t *testing.T) string {
 	t.Helper()
 	root := t.TempDir()
-	for _, name := range append(slices.Clone(sandboxed), "ashlar.target", smartTimer) {
+	for _, name := range append(slices.Clone(sandboxed), "ashlar.target", smartTimer, renewTimer) {
 		put(t, filepath.Join(root, "usr/lib/systemd/system", name), ours(t, name), 0o644)
 	}
 	put(t, filepath.Join(root, "usr/lib/sysusers.d/ashlar.conf"), ours(t, "ashlar.sysusers"), 0o644)
@@ -79,7 +85,7 @@ func image(t *testing.T) string {
 
 func verify(t *testing.T, root string) (string, error) {
 	t.Helper()
-	args := append([]string{"verify", "--man=no", "--root=" + root, "ashlar.target", smartTimer}, sandboxed...)
+	args := append([]string{"verify", "--man=no", "--root=" + root, "ashlar.target", smartTimer, renewTimer}, sandboxed...)
 	out, err := exec.Command(need(t, "systemd-analyze"), args...).CombinedOutput()
 	return string(out), err
 }

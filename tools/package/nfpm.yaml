@@ -24,6 +24,8 @@ contents:
   - {src: "systemd/*.service", dst: /usr/lib/systemd/system/, file_info: {mode: 0644}}
   - {src: "systemd/*.timer", dst: /usr/lib/systemd/system/, file_info: {mode: 0644}}
   - {src: "systemd/*.target", dst: /usr/lib/systemd/system/, file_info: {mode: 0644}}
+  - {src: systemd/ashlar.preset, dst: /usr/lib/systemd/system-preset/80-ashlar.preset, file_info: {mode: 0644}}
+  - {src: tools/package/needrestart.conf, dst: /etc/needrestart/conf.d/ashlar.conf, type: "config|noreplace", file_info: {mode: 0644}}
   - {src: systemd/ashlar.sysusers, dst: /usr/lib/sysusers.d/ashlar.conf, file_info: {mode: 0644}}
   - {src: systemd/ashlar.tmpfiles, dst: /usr/lib/tmpfiles.d/ashlar.conf, file_info: {mode: 0644}}
   - {src: systemd/65-ashlar.rules, dst: /usr/lib/udev/rules.d/65-ashlar.rules, file_info: {mode: 0644}}

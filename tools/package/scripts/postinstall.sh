@@ -14,11 +14,11 @@ journalctl --root="$root" --update-catalog || echo "ashlar: journalctl -x does n
 
 if [ $first = yes ]; then
 	# A service starts only where its file is in /etc/ashlar.
-	systemctl --root="$root" --quiet enable ashlar.target ashlar-placement.service ashlar-daemon.service \
+	systemctl --root="$root" --quiet preset ashlar.target ashlar-placement.service ashlar-daemon.service \
 		ashlar-gateway.service ashlar-smart.timer
 fi
 
-for unit in ashlar-placement.service ashlar-daemon.service ashlar-gateway.service ashlar-smart.service ashlar-smart.timer ashlar.target; do
+for unit in ashlar-placement.service ashlar-daemon.service ashlar-gateway.service ashlar-smart.service ashlar-smart.timer ashlar-renew.service ashlar-renew.timer ashlar.target; do
 	if [ -f "$root/etc/systemd/system/$unit" ]; then
 		echo "ashlar: /etc/systemd/system/$unit hides the unit of this package. Remove it, unless you changed it on purpose."
 	fi
@@ -35,6 +35,9 @@ if [ -S /run/udev/control ]; then # not in containers, which see the devices of 
 		udevadm trigger --subsystem-match=block
 	fi
 fi
+if systemctl --quiet is-active ashlar.target; then # it was started before it wanted this timer
+	systemctl start ashlar-renew.timer || echo "ashlar: the operator certificate is not renewed until ashlar-renew.timer runs."
+fi
 running=
 for service in ashlar-daemon ashlar-placement ashlar-gateway; do
 	if systemctl --quiet is-active $service; then
@@ -42,6 +45,7 @@ for service in ashlar-daemon ashlar-placement ashlar-gateway; do
 	fi
 done
 if [ -n "$running" ]; then
-	echo "ashlar: still running the version of before:$running"
-	echo "ashlar: on one host after the other, run 'systemctl restart$running' and wait until 'ashlar status' says HEALTHY."
+	echo "ashlar: still running the previous version:$running"
+	echo "ashlar: restart ashlar-daemon on all servers first, then ashlar-placement, then ashlar-gateway."
+	echo "ashlar: restart one service on one server at a time, and wait until 'ashlar status' says HEALTHY before the next."
 fi
