@@ -170,7 +170,7 @@ func Start(ctx context.Context, cfg Config, opt Options) (*Host, error) {
 }
 
 func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
-	identity, err := secure.OpenIdentity(h.cfg.TLSDir, h.cfg.TLSMode, secure.RoleStorage, h.log)
+	identity, err := secure.OpenRenewable(h.cfg.TLSDir, h.cfg.TLSMode, secure.RoleStorage, h.log)
 	if err != nil {
 		return err
 	}

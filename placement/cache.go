@@ -18,13 +18,14 @@ const (
 
 // cache is the newest map of this member, decoded and encoded.
 type cache struct {
-	mu      sync.Mutex
-	m       *topology.Map
-	now     edition
-	past    []edition                  // the latest last
-	made    map[uint64]*wire.MapChange // from the edition with that sum to now
-	whole   func() *wire.Map           // now, for those who take no changes
-	changed chan struct{}              // closed when m changes
+	mu       sync.Mutex
+	m        *topology.Map
+	now      edition
+	past     []edition                  // the latest last
+	made     map[uint64]*wire.MapChange // from the edition with that sum to now
+	whole    func() *wire.Map           // now, for those who take no changes
+	changed  chan struct{}              // closed when m changes
+	identity *wire.Identity             // enforces the revocations of each map; set before the first
 }
 
 // edition is a map as it was stored.
@@ -34,6 +35,7 @@ type edition struct {
 }
 
 func (c *cache) put(m *topology.Map, encoded []byte) {
+	c.identity.Enforce(m)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.m != nil && m.Epoch <= c.m.Epoch {

@@ -113,7 +113,7 @@ func (m *Member) begin(joined []*wire.QuorumMember) (err error) {
 	}
 	m.cli = v3client.New(m.etcd.Server)
 	close(m.entered)
-	for _, run := range []func(){m.follow, m.schedule, m.guard, m.tend, m.keepCertificate} {
+	for _, run := range []func(){m.follow, m.schedule, m.guard, m.tend, m.keepCertificate, m.countDays} {
 		m.wg.Go(run)
 	}
 	return nil

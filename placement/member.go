@@ -180,7 +180,7 @@ func (m *Member) open() (err error) {
 	if err := os.MkdirAll(m.cfg.Dir, 0o700); err != nil {
 		return err
 	}
-	if m.cfg.identity, err = wire.OpenIdentity(m.cfg.TLSDir, m.cfg.TLSMode, wire.RolePlacement, m.log); err != nil {
+	if err := m.openIdentity(); err != nil {
 		return err
 	}
 	if m.lis = m.cfg.RPCListener; m.lis == nil {

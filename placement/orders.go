@@ -149,13 +149,16 @@ func drainEvent(m *topology.Map, disks []topology.DiskNum, cancel bool) (subject
 // RemoveHost lets the machine judge the order: all that it needs to know is in the map.
 func (s *service) RemoveHost(ctx context.Context, req *wire.RemoveHostRequest) (*wire.RemoveHostReply, error) {
 	return atLeader(ctx, s, "placement: remove host", req.GetForwarded(), forwardTimeout, func(sched *scheduler) (*wire.RemoveHostReply, error) {
+		if r := req.GetRevoke(); r != nil {
+			return sched.revoke(ctx, r)
+		}
 		epoch, err := sched.obeyOperator(ctx, req.GetName(), "the host is removed", func(m *state.Machine) error { return m.RemoveHost(req.GetName()) })
 		if e := (*ashlar.Error)(nil); errors.As(err, &e) && e.Kind == ashlar.Denied && e.Err != nil {
 			return &wire.RemoveHostReply{Refused: e.Err.Error()}, nil
 		}
 		return &wire.RemoveHostReply{Epoch: uint64(epoch)}, err
 	}, func(ctx context.Context, leader wire.PlacementClient) (*wire.RemoveHostReply, error) {
-		return leader.RemoveHost(ctx, &wire.RemoveHostRequest{Name: req.GetName(), Forwarded: true})
+		return leader.RemoveHost(ctx, &wire.RemoveHostRequest{Name: req.GetName(), Revoke: req.GetRevoke(), Forwarded: true})
 	})
 }
 

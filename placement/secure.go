@@ -36,6 +36,7 @@ var rules = func() wire.Rules {
 // secure returns what makes the gRPC server keep the rules.
 func (m *Member) secure() []grpc.ServerOption {
 	if m.cfg.identity != nil {
+		m.cfg.identity.Renews = true
 		m.cfg.identity.Joiner = func(key [32]byte) bool {
 			_, err := pki.Offered(m.cfg.TLSDir, key, time.Now())
 			return err == nil
@@ -75,7 +76,8 @@ func (s *service) Enroll(ctx context.Context, req *wire.EnrollRequest) (*wire.Ce
 	if err != nil {
 		return nil, wire.Status(err)
 	}
-	reply, err := certify(authority, asked.PublicKey, role, req.GetName())
+	reply := &wire.CertificateReply{Authorities: authority.Certificates()}
+	reply.Certificate, err = authority.Enroll(asked.PublicKey, role, req.GetName(), s.m.revokedUntil(role, req.GetName()), time.Now())
 	if err == nil && role == wire.RolePlacement {
 		reply.AuthorityKey, err = authority.Key()
 	}
@@ -92,28 +94,6 @@ func (s *service) Enroll(ctx context.Context, req *wire.EnrollRequest) (*wire.Ce
 func certify(authority *pki.Authority, key any, role wire.Role, name string) (*wire.CertificateReply, error) {
 	cert, err := authority.Sign(key, role, name, time.Now(), pki.Life)
 	return &wire.CertificateReply{Certificate: cert, Authorities: authority.Certificates()}, err
-}
-
-// Renew certifies the key and the name that the caller has shown.
-func (s *service) Renew(ctx context.Context, _ *wire.RenewRequest) (*wire.CertificateReply, error) {
-	state := wire.Caller(ctx)
-	if state == nil {
-		return nil, wire.Refuse(ashlar.Denied, "a certificate is renewed over TLS only")
-	}
-	authority, err := s.m.authority()
-	if err != nil {
-		return nil, wire.Status(err)
-	}
-	cert := state.PeerCertificates[0]
-	who, err := wire.SubjectOf(cert)
-	if err == nil && !authority.Signed(cert) {
-		err = errors.New("the certificate is of an authority that another one has replaced: join again with a token of `ashlar cluster token`")
-	}
-	if err != nil {
-		return nil, wire.Status(ashlar.E("placement: renew", "", ashlar.Denied, err))
-	}
-	reply, err := certify(authority, cert.PublicKey, who.Role, who.Name)
-	return reply, wire.Status(err)
 }
 
 // keepCertificate renews the member's own certificate: it has the authority's key.

@@ -36,6 +36,7 @@ type service struct {
 
 // Heartbeat answers as the scheduler does, or passes the call on to the leader.
 func (s *service) Heartbeat(ctx context.Context, req *wire.HeartbeatRequest) (*wire.HeartbeatReply, error) {
+	noteCertificate(ctx, req)
 	if sched := s.m.sched.Load(); sched != nil {
 		hb, err := fromWire(req)
 		if err != nil {
@@ -307,7 +308,7 @@ func encodeStatus(st health.Status) (*wire.StatusReply, error) {
 // fromWire reads a heartbeat. An error has kind Invalid.
 func fromWire(req *wire.HeartbeatRequest) (state.Heartbeat, error) {
 	hb := state.Heartbeat{
-		Name: req.GetName(), Host: ashlar.HostID(req.GetHost()), Zone: req.GetZone(), Rack: req.GetRack(),
+		Name: req.GetName(), Host: ashlar.HostID(req.GetHost()), Zone: req.GetZone(), Rack: req.GetRack(), Certified: req.GetCertified(),
 		Addr: req.GetAddr(), RPC: req.GetRpc(), Full: req.GetFull(), RepairPieces: req.GetRepairPieces(),
 		Checked: ashlar.Epoch(req.GetCheckedEpoch()), Seen: ashlar.Epoch(req.GetEpochSeen()), RepairSurvives: wire.ToSurvival(req.GetRepairSurvives()),
 		Unreadable: req.GetUnreadableStripes(), UnreadableObjects: req.GetUnreadableObjects(),

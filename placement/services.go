@@ -70,6 +70,7 @@ func hostOnly(addr string) string {
 func (m *Member) self() health.Service {
 	s := health.Service{Role: string(wire.RolePlacement), Name: m.cfg.Name, Version: metrics.Release(m.cfg.Version)}
 	s.Certificate, s.Authority = m.cfg.identity.Terms()
+	s.TLSOptional = m.cfg.identity.Optional()
 	return s
 }
 

@@ -249,7 +249,7 @@ func Main(ctx context.Context, cfg Config, log *slog.Logger) error {
 	if err != nil {
 		return invalid("replication", err)
 	}
-	identity, err := secure.OpenIdentity(cfg.TLSDir, cfg.TLSMode, secure.RoleGateway, log)
+	identity, err := secure.OpenRenewable(cfg.TLSDir, cfg.TLSMode, secure.RoleGateway, log)
 	if err != nil {
 		return err
 	}

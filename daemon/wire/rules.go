@@ -20,6 +20,6 @@ var bytesRules = secure.Rules{
 // ShardsRules say whose certificate opens which call of the Shards service.
 var ShardsRules = secure.Rules{
 	"Deliver": hosts, "InstallSnapshot": hosts,
-	"Backup": looking,
+	"Backup": {secure.RoleOperator},
 	"Get":    serving, "Scan": serving, "Commit": serving,
 }

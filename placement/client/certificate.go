@@ -18,11 +18,34 @@ import (
 	"ashlar/placement/wire"
 )
 
-// Renew gets the certificate that the caller has with a later end.
+// Renew gets the certificate that the caller has with a later end. It uses connections of its
+// own, which an expired certificate may make too.
 func (c *Client) Renew(ctx context.Context) (*wire.CertificateReply, error) {
-	return order(ctx, c, "placement: renew", func(ctx context.Context, m wire.PlacementClient) (*wire.CertificateReply, error) {
+	cfg := Config{Log: c.log, Identity: c.identity}
+	for _, m := range c.members {
+		cfg.Members = append(cfg.Members, m.addr)
+	}
+	renewal, err := withCredentials(cfg, c.identity.RenewalCredentials())
+	if err != nil {
+		return nil, err
+	}
+	defer renewal.Close()
+	return order(ctx, renewal, "placement: renew", func(ctx context.Context, m wire.PlacementClient) (*wire.CertificateReply, error) {
 		return m.Renew(ctx, &wire.RenewRequest{})
 	})
+}
+
+// Revoke invalidates the certificates of a role and name that were issued until now. It returns
+// the epoch of the map that says so.
+func (c *Client) Revoke(ctx context.Context, role wire.Role, name string) (ashlar.Epoch, error) {
+	const op = "placement: revoke"
+	reply, err := order(ctx, c, op, func(ctx context.Context, m wire.PlacementClient) (*wire.RemoveHostReply, error) {
+		return m.RemoveHost(ctx, &wire.RemoveHostRequest{Revoke: &wire.Revocation{Role: string(role), Name: name}})
+	})
+	if err == nil && !reply.GetRevoked() {
+		err = ashlar.E(op, name, ashlar.Unavailable, errors.New("a placement member is of an older release: upgrade all members first"))
+	}
+	return ashlar.Epoch(reply.GetEpoch()), err
 }
 
 // Join gets the files of a new server with a token, from the placement member at addr. The

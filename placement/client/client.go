@@ -28,6 +28,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
@@ -95,6 +96,10 @@ type member struct {
 
 // New makes a client. It does not connect yet. An error has kind Invalid.
 func New(cfg Config) (*Client, error) {
+	return withCredentials(cfg, cfg.Identity.Credentials(wire.RolePlacement))
+}
+
+func withCredentials(cfg Config, creds credentials.TransportCredentials) (*Client, error) {
 	const op = "placement: client"
 	if len(cfg.Members) == 0 {
 		return nil, ashlar.E(op, "", ashlar.Invalid, fmt.Errorf("no members"))
@@ -110,7 +115,7 @@ func New(cfg Config) (*Client, error) {
 			continue
 		}
 		conn, err := grpc.NewClient("passthrough:///"+addr,
-			grpc.WithTransportCredentials(cfg.Identity.Credentials(wire.RolePlacement)),
+			grpc.WithTransportCredentials(creds),
 			grpc.WithConnectParams(grpc.ConnectParams{
 				Backoff:           backoff.Config{BaseDelay: pauseMin, Multiplier: 1.6, Jitter: 0.2, MaxDelay: pauseMax},
 				MinConnectTimeout: callTimeout,
@@ -139,6 +144,7 @@ func (c *Client) Heard() time.Time {
 func (c *Client) self() health.Service {
 	s := c.service
 	s.Certificate, s.Authority = c.identity.Terms()
+	s.TLSOptional = c.identity.Optional()
 	return s
 }
 
@@ -222,6 +228,7 @@ func (c *Client) take(m *topology.Map, encoded []byte) bool {
 	if cur := c.mu.current; cur != nil && (m.Epoch <= cur.Epoch || m.Cluster != cur.Cluster && len(cur.Hosts) > 0) {
 		return false
 	}
+	c.identity.Enforce(m)
 	c.mu.current, c.mu.encoded = m, encoded
 	close(c.mu.changed)
 	c.mu.changed = make(chan struct{})

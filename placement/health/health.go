@@ -96,6 +96,8 @@ type Status struct {
 	// answer is not in it.
 	Versions []Version `json:"versions,omitempty"`
 	Codes    []Code    `json:"codes"`
+	// Unauthenticated is nil if all services that respond require TLS.
+	Unauthenticated *Unauthenticated `json:"unauthenticated,omitempty"`
 	// AsOf is empty when the scheduler answered; otherwise it says whose and
 	// how old this view is.
 	AsOf string `json:"as_of,omitempty"`

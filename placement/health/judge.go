@@ -14,6 +14,7 @@ func Judge(m *topology.Map, f Facts) Status {
 		UnreadableStripes: f.Unreadable, UnreadableObjects: f.UnreadableObjects, CheckPending: f.Check.Pending, CheckError: f.Check.Error,
 		Placement: Placement{Members: len(f.Members), Leader: f.Leader}, Versions: versions(f.Services),
 	}
+	st.Unauthenticated = unauthenticated(f.Services)
 	t := newSeats(m)
 	st.Capacity, st.Room = capacity(m, f, t)
 	for _, member := range f.Members {

@@ -70,6 +70,9 @@ func (st Status) Lines() (lines []Line) {
 	if text := st.checkLine(); text != "" {
 		line("Data check", "%s", text)
 	}
+	if st.Unauthenticated != nil {
+		line("Warning", "%s", st.Unauthenticated)
+	}
 	return lines
 }
 

@@ -18,6 +18,8 @@ type Service struct {
 	// Certificate is the one that it shows to others, Authority the one that signed it. Both
 	// are zero in the clear.
 	Certificate, Authority Term
+	// TLSOptional is set by tls-mode = "prefer".
+	TLSOptional bool
 }
 
 // Term is the time in which a certificate is good.

@@ -7,6 +7,7 @@
 //	ca.key    its key, on placement members only, mode 0600
 //	tls.crt   who this service is: ashlar://CLUSTER/ROLE/NAME
 //	tls.key   its key, which never leaves the server
+//	days      on placement members: the last days on which it ran; see GraceDays
 //
 // A certificate is good for 90 days and is renewed after half of them by a call that shows
 // it. The first one is given for a token, which is used once; see Token. What a certificate
@@ -27,6 +28,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -40,7 +42,7 @@ const (
 	Life          = 90 * 24 * time.Hour
 	authorityLife = 30 * 365 * 24 * time.Hour
 	// earlier is by how much clocks may be apart.
-	earlier = 10 * time.Minute
+	earlier = wire.Backdate
 )
 
 // Authority signs the certificates of a cluster.
@@ -146,12 +148,18 @@ func (a *Authority) Certificate() *x509.Certificate { return a.cert }
 
 // Sign certifies that a public key belongs to a service, in PEM.
 func (a *Authority) Sign(public any, role wire.Role, name string, now time.Time, life time.Duration) ([]byte, error) {
+	return a.sign(public, role, name, now, now, life)
+}
+
+// sign is Sign for a service that got its first certificate at the time first.
+func (a *Authority) sign(public any, role wire.Role, name string, first, now time.Time, life time.Duration) ([]byte, error) {
 	who := wire.Subject{Cluster: a.Cluster(), Role: role, Name: name}
 	if err := checkName(name); err != nil {
 		return nil, ashlar.E("pki: sign", string(role), ashlar.Invalid, err)
 	}
 	template := &x509.Certificate{
-		Subject: pkix.Name{CommonName: who.Name, OrganizationalUnit: []string{string(who.Role)}}, URIs: []*url.URL{who.URL()},
+		Subject:   pkix.Name{CommonName: who.Name, OrganizationalUnit: []string{string(who.Role)}, SerialNumber: strconv.FormatInt(first.UnixNano(), 10)},
+		URIs:      []*url.URL{who.URL()},
 		NotBefore: now.Add(-min(earlier, life)), NotAfter: now.Add(life), KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}, BasicConstraintsValid: true,
 	}

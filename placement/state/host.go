@@ -38,6 +38,7 @@ func (s *Machine) Heartbeat(now time.Time, hb Heartbeat) (Answer, error) {
 	set(s, func(m *topology.Map) *string { return &m.Hosts[i].Rack }, hb.Rack)
 	set(s, func(m *topology.Map) *string { return &m.Hosts[i].Addr }, hb.Addr)
 	set(s, func(m *topology.Map) *string { return &m.Hosts[i].RPC }, hb.RPC)
+	s.noteCertificate(i, hb)
 	if h.Boot != hb.Boot {
 		s.stirred = s.nextEpoch()
 		s.remember(h.ID)

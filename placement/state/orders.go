@@ -53,7 +53,8 @@ func older(op, who string) error {
 	return ashlar.E(op, "", ashlar.Unavailable, fmt.Errorf("%s knows of no seats that move, or was not heard yet: upgrade it, or ask again", who))
 }
 
-// RemoveHost takes a host that is gone for good out of the map. Its disks keep their numbers
+// RemoveHost takes a host that is gone for good out of the map and revokes its certificate.
+// Its disks keep their numbers
 // there, without a host, until one of them is found on another. A host that is still needed
 // is Denied. One that is not there is no error: it may have been removed before.
 func (s *Machine) RemoveHost(name string) error {
@@ -64,7 +65,7 @@ func (s *Machine) RemoveHost(name string) error {
 	if why := s.needed(h); why != "" {
 		return ashlar.E("placement: remove host", name, ashlar.Denied, errors.New(why))
 	}
-	id, m := h.ID, s.edit()
+	id, certified, m := h.ID, h.CertificateName(), s.edit()
 	m.Hosts = slices.DeleteFunc(m.Hosts, func(h topology.Host) bool { return h.ID == id })
 	for i := range m.Disks {
 		if d := &m.Disks[i]; d.Host == id {
@@ -72,6 +73,8 @@ func (s *Machine) RemoveHost(name string) error {
 			delete(s.reports, d.ID)
 		}
 	}
+	s.revokeUnused(s.ticked, name)
+	s.revokeUnused(s.ticked, certified)
 	delete(s.heard, id)
 	delete(s.downSince, id)
 	return nil

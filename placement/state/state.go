@@ -141,6 +141,8 @@ type Heartbeat struct {
 	UnreadableIDs []uint64
 	// Check is nil from a host that takes no part in the data check.
 	Check *health.Check
+	// Certified is the name in the host's certificate, empty if it is not known.
+	Certified string
 }
 
 // Disk is the report of one disk.
@@ -201,6 +203,8 @@ type Machine struct {
 	progress  progress
 	check     check
 	urgent    bool // next may not wait
+	// revokedRemoved is set once revokeRemoved has run.
+	revokedRemoved bool
 }
 
 // heard is what this machine heard of a host.
@@ -341,6 +345,7 @@ func (s *Machine) Tick(now time.Time) {
 		}
 	}
 	s.trust()
+	s.revokeRemoved(now)
 	s.form(now)
 	s.tendCheck()
 	s.tendSeats(now)

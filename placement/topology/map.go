@@ -67,6 +67,8 @@ type Host struct {
 	State     HostState
 	// Since is when State was last changed.
 	Since time.Time
+	// Certified is the name in the host's certificate if that is not Name; otherwise empty.
+	Certified string
 }
 
 // Disk is one claimed device.
@@ -186,6 +188,8 @@ type Map struct {
 	NextReplica ashlar.ReplicaID
 	// Restore is zero unless the map came from a backup.
 	Restore Restore
+	// Revoked are the certificates that no service accepts.
+	Revoked []Revocation
 }
 
 // Restore says how a map that came from a backup stands.
@@ -333,6 +337,7 @@ func (m *Map) Clone() *Map {
 	c := *m
 	c.Hosts = slices.Clone(m.Hosts)
 	c.Disks = slices.Clone(m.Disks)
+	c.Revoked = slices.Clone(m.Revoked)
 	c.Groups = slices.Clone(m.Groups)
 	for i := range c.Groups {
 		c.Groups[i].Disks = slices.Clone(m.Groups[i].Disks)

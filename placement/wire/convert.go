@@ -17,7 +17,7 @@ func FromMap(m *topology.Map) *Map {
 		Cluster: bytes16(m.Cluster), Name: m.Name, Epoch: uint64(m.Epoch),
 		Settings: fromSettings(m.Settings),
 		NextHost: uint32(m.NextHost), NextReplica: uint64(m.NextReplica), Restore: fromRestore(m.Restore),
-		Hosts:  fromHosts(m),
+		Hosts: fromHosts(m), Revoked: fromRevoked(m.Revoked),
 		Disks:  make([]*Disk, len(m.Disks)),
 		Groups: make([]*Group, len(m.Groups)),
 		Shards: make([]*Shard, len(m.Shards)),
@@ -75,7 +75,7 @@ func ToMap(w *Map) (*topology.Map, error) {
 
 func toMap(w *Map) (*topology.Map, error) {
 	m := &topology.Map{
-		Name: w.GetName(), Epoch: ashlar.Epoch(w.GetEpoch()),
+		Name: w.GetName(), Epoch: ashlar.Epoch(w.GetEpoch()), Revoked: toRevoked(w.GetRevoked()),
 		NextHost: ashlar.HostID(w.GetNextHost()), NextReplica: ashlar.ReplicaID(w.GetNextReplica()),
 	}
 	var err error
@@ -99,7 +99,7 @@ func toTree(m *topology.Map, w *Map) error {
 	last := ashlar.HostID(0)
 	for _, h := range w.GetHosts() {
 		next := topology.Host{
-			ID: ashlar.HostID(h.GetId()), Name: h.GetName(), Zone: h.GetZone(), Rack: h.GetRack(),
+			ID: ashlar.HostID(h.GetId()), Name: h.GetName(), Zone: h.GetZone(), Rack: h.GetRack(), Certified: h.GetCertified(),
 			Addr: h.GetAddr(), RPC: h.GetRpc(), State: topology.HostState(h.GetState()), Since: Time(h.GetSinceUnixNanos()),
 		}
 		if err := into16(next.Boot[:], h.GetBoot()); err != nil {

@@ -18,7 +18,7 @@ func fromHosts(m *topology.Map) []*Host {
 	all := make([]*Host, 0, len(m.Hosts))
 	for _, h := range m.Hosts {
 		all = append(all, &Host{
-			Id: uint32(h.ID), Name: h.Name, Zone: h.Zone, Rack: h.Rack, Addr: h.Addr, Rpc: h.RPC,
+			Id: uint32(h.ID), Name: h.Name, Zone: h.Zone, Rack: h.Rack, Addr: h.Addr, Rpc: h.RPC, Certified: h.Certified,
 			Boot: bytes16(h.Boot), State: uint32(h.State), SinceUnixNanos: nanos(h.Since),
 		})
 	}

@@ -48,6 +48,11 @@ type Identity struct {
 	// before the identity is used.
 	Joiner func(key [sha256.Size]byte) bool
 
+	// Renews makes the server accept connections for renewals; see ForRenewal. Set it before
+	// the identity is used.
+	Renews bool
+
+	peers    peers
 	server   *tls.Config
 	sessions tls.ClientSessionCache
 
@@ -83,6 +88,10 @@ func CheckTLS(dir, mode string) error {
 // what the certificate must say, or empty for any. Renewed files are taken while it is used. An error has kind
 // Invalid and names the file and the remedy.
 func OpenIdentity(dir, mode string, role Role, log *slog.Logger) (*Identity, error) {
+	return openIdentity(dir, mode, role, log, false)
+}
+
+func openIdentity(dir, mode string, role Role, log *slog.Logger, renewable bool) (*Identity, error) {
 	const op = "tls"
 	if err := CheckTLS(dir, mode); err != nil {
 		return nil, ashlar.E(op, "tls-mode", ashlar.Invalid, err)
@@ -98,7 +107,9 @@ func OpenIdentity(dir, mode string, role Role, log *slog.Logger) (*Identity, err
 	if err == nil && role != "" && h.self.Role != role {
 		err = fmt.Errorf("%s is for the role %s, not %s: get one with `ashlar cluster token --role %s`", id.file(CertificateFile), h.self.Role, role, role)
 	}
-	if err == nil {
+	if err == nil && renewable {
+		err = id.usableAt(h, lastValid(h.pair.Leaf, id.now()))
+	} else if err == nil {
 		err = id.usable(h)
 	}
 	if err != nil {
@@ -107,6 +118,9 @@ func OpenIdentity(dir, mode string, role Role, log *slog.Logger) (*Identity, err
 	id.held.Store(h)
 	id.mu.looked = id.now()
 	id.server = id.serverConfig()
+	if id.mixed {
+		log.Warn(`tls-mode = "prefer": internal traffic is unauthenticated until that key is removed`)
+	}
 	return id, nil
 }
 
@@ -117,6 +131,9 @@ func (id *Identity) Dir() string { return id.dir }
 
 // Required reports whether nothing is said in the clear.
 func (id *Identity) Required() bool { return id != nil && !id.mixed }
+
+// Optional reports whether there is a certificate, but connections without one are accepted too.
+func (id *Identity) Optional() bool { return id != nil && id.mixed }
 
 // Self is whom the certificate names.
 func (id *Identity) Self() Subject { return id.current().self }
@@ -228,8 +245,10 @@ func ParseCertificates(b []byte) (all []*x509.Certificate, err error) {
 }
 
 // usable says why the own certificate would be refused by everybody, nil if it would not.
-func (id *Identity) usable(h *held) error {
-	_, err := h.verify([]*x509.Certificate{h.pair.Leaf}, id.now())
+func (id *Identity) usable(h *held) error { return id.usableAt(h, id.now()) }
+
+func (id *Identity) usableAt(h *held, at time.Time) error {
+	_, err := h.verify([]*x509.Certificate{h.pair.Leaf}, at)
 	if err != nil {
 		return fmt.Errorf("%s: %w", id.file(CertificateFile), err)
 	}
@@ -257,7 +276,7 @@ func Verify(cert *x509.Certificate, authorities []*x509.Certificate, now time.Ti
 		return Subject{}, fmt.Errorf("the certificate of %q is valid from %s, and the clock of this machine says %s: set the clocks",
 			cert.Subject.CommonName, cert.NotBefore.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	case now.After(cert.NotAfter):
-		return Subject{}, fmt.Errorf("the certificate of %q expired on %s, by the clock of this machine, which says %s: join that server again, with a token of `ashlar cluster token`",
+		return Subject{}, fmt.Errorf("the certificate of %q expired on %s, by the clock of this machine, which says %s: run `ashlar cluster renew` on that server, or join it again with a token of `ashlar cluster token`",
 			cert.Subject.CommonName, cert.NotAfter.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	case errors.As(err, &unknown):
 		return Subject{}, fmt.Errorf("the certificate of %q is of another authority than that of this cluster: is it a server of another cluster?", cert.Subject.CommonName)

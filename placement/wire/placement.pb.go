@@ -80,7 +80,9 @@ type HeartbeatRequest struct {
 	// Digests of some unreadable stripes, so that one that several hosts report counts once.
 	UnreadableIds []uint64 `protobuf:"fixed64,40,rep,packed,name=unreadable_ids,json=unreadableIds,proto3" json:"unreadable_ids,omitempty"`
 	// The data check. Missing from a host that takes no part in it.
-	Check         *Check `protobuf:"bytes,41,opt,name=check,proto3" json:"check,omitempty"`
+	Check *Check `protobuf:"bytes,41,opt,name=check,proto3" json:"check,omitempty"`
+	// The name in the host's certificate, set by the member that received the heartbeat.
+	Certified     string `protobuf:"bytes,30,opt,name=certified,proto3" json:"certified,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -332,6 +334,13 @@ func (x *HeartbeatRequest) GetCheck() *Check {
 	return nil
 }
 
+func (x *HeartbeatRequest) GetCertified() string {
+	if x != nil {
+		return x.Certified
+	}
+	return ""
+}
+
 // Service is what a service says of itself.
 type Service struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -345,8 +354,10 @@ type Service struct {
 	Authority   *Term `protobuf:"bytes,5,opt,name=authority,proto3" json:"authority,omitempty"`
 	// The hosts that it cannot reach now.
 	UnreachableHosts []uint32 `protobuf:"varint,6,rep,packed,name=unreachable_hosts,json=unreachableHosts,proto3" json:"unreachable_hosts,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// It has tls-mode = "prefer".
+	TlsOptional   bool `protobuf:"varint,7,opt,name=tls_optional,json=tlsOptional,proto3" json:"tls_optional,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Service) Reset() {
@@ -419,6 +430,13 @@ func (x *Service) GetUnreachableHosts() []uint32 {
 		return x.UnreachableHosts
 	}
 	return nil
+}
+
+func (x *Service) GetTlsOptional() bool {
+	if x != nil {
+		return x.TlsOptional
+	}
+	return false
 }
 
 // Term is the time in which a certificate is good.
@@ -3009,9 +3027,12 @@ func (x *DrainReply) GetEpoch() uint64 {
 }
 
 type RemoveHostRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Forwarded     bool                   `protobuf:"varint,2,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Name      string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Forwarded bool                   `protobuf:"varint,2,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
+	// Set instead of name: only this certificate is revoked, as of now. It is no call of its own
+	// because that would add a method to exported interfaces.
+	Revoke        *Revocation `protobuf:"bytes,3,opt,name=revoke,proto3" json:"revoke,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3060,12 +3081,21 @@ func (x *RemoveHostRequest) GetForwarded() bool {
 	return false
 }
 
+func (x *RemoveHostRequest) GetRevoke() *Revocation {
+	if x != nil {
+		return x.Revoke
+	}
+	return nil
+}
+
 type RemoveHostReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The epoch of a map without it.
 	Epoch uint64 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// Why it has to stay; then nothing was changed.
-	Refused       string `protobuf:"bytes,2,opt,name=refused,proto3" json:"refused,omitempty"`
+	Refused string `protobuf:"bytes,2,opt,name=refused,proto3" json:"refused,omitempty"`
+	// The leader knows the field revoke, and has acted on it.
+	Revoked       bool `protobuf:"varint,3,opt,name=revoked,proto3" json:"revoked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3112,6 +3142,13 @@ func (x *RemoveHostReply) GetRefused() string {
 		return x.Refused
 	}
 	return ""
+}
+
+func (x *RemoveHostReply) GetRevoked() bool {
+	if x != nil {
+		return x.Revoked
+	}
+	return false
 }
 
 type MovesRequest struct {
@@ -3483,7 +3520,8 @@ type Map struct {
 	NextHost    uint32                 `protobuf:"varint,9,opt,name=next_host,json=nextHost,proto3" json:"next_host,omitempty"`
 	NextReplica uint64                 `protobuf:"varint,10,opt,name=next_replica,json=nextReplica,proto3" json:"next_replica,omitempty"`
 	// Missing unless the map came from a backup.
-	Restore       *Restore `protobuf:"bytes,11,opt,name=restore,proto3" json:"restore,omitempty"`
+	Restore       *Restore      `protobuf:"bytes,11,opt,name=restore,proto3" json:"restore,omitempty"`
+	Revoked       []*Revocation `protobuf:"bytes,12,rep,name=revoked,proto3" json:"revoked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3591,6 +3629,13 @@ func (x *Map) GetNextReplica() uint64 {
 func (x *Map) GetRestore() *Restore {
 	if x != nil {
 		return x.Restore
+	}
+	return nil
+}
+
+func (x *Map) GetRevoked() []*Revocation {
+	if x != nil {
+		return x.Revoked
 	}
 	return nil
 }
@@ -3800,6 +3845,67 @@ func (x *Settings) GetMovesPaused() bool {
 
 // A host without a name that is out was removed: the entry stays for its disks, whose numbers
 // never change.
+// Revocation invalidates the certificates of a role and name that were first issued until a time.
+type Revocation struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Role           string                 `protobuf:"bytes,1,opt,name=role,proto3" json:"role,omitempty"`
+	Name           string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	UntilUnixNanos int64                  `protobuf:"varint,3,opt,name=until_unix_nanos,json=untilUnixNanos,proto3" json:"until_unix_nanos,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *Revocation) Reset() {
+	*x = Revocation{}
+	mi := &file_placement_proto_msgTypes[53]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Revocation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Revocation) ProtoMessage() {}
+
+func (x *Revocation) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[53]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Revocation.ProtoReflect.Descriptor instead.
+func (*Revocation) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{53}
+}
+
+func (x *Revocation) GetRole() string {
+	if x != nil {
+		return x.Role
+	}
+	return ""
+}
+
+func (x *Revocation) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Revocation) GetUntilUnixNanos() int64 {
+	if x != nil {
+		return x.UntilUnixNanos
+	}
+	return 0
+}
+
 type Host struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Id             uint32                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -3811,13 +3917,15 @@ type Host struct {
 	Boot           []byte                 `protobuf:"bytes,7,opt,name=boot,proto3" json:"boot,omitempty"`
 	State          uint32                 `protobuf:"varint,8,opt,name=state,proto3" json:"state,omitempty"`
 	SinceUnixNanos int64                  `protobuf:"varint,9,opt,name=since_unix_nanos,json=sinceUnixNanos,proto3" json:"since_unix_nanos,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The name in its certificate, if that is not its own.
+	Certified     string `protobuf:"bytes,10,opt,name=certified,proto3" json:"certified,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Host) Reset() {
 	*x = Host{}
-	mi := &file_placement_proto_msgTypes[53]
+	mi := &file_placement_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3829,7 +3937,7 @@ func (x *Host) String() string {
 func (*Host) ProtoMessage() {}
 
 func (x *Host) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[53]
+	mi := &file_placement_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3842,7 +3950,7 @@ func (x *Host) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Host.ProtoReflect.Descriptor instead.
 func (*Host) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{53}
+	return file_placement_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Host) GetId() uint32 {
@@ -3908,6 +4016,13 @@ func (x *Host) GetSinceUnixNanos() int64 {
 	return 0
 }
 
+func (x *Host) GetCertified() string {
+	if x != nil {
+		return x.Certified
+	}
+	return ""
+}
+
 type Disk struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Id             []byte                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -3929,7 +4044,7 @@ type Disk struct {
 
 func (x *Disk) Reset() {
 	*x = Disk{}
-	mi := &file_placement_proto_msgTypes[54]
+	mi := &file_placement_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3941,7 +4056,7 @@ func (x *Disk) String() string {
 func (*Disk) ProtoMessage() {}
 
 func (x *Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[54]
+	mi := &file_placement_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3954,7 +4069,7 @@ func (x *Disk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disk.ProtoReflect.Descriptor instead.
 func (*Disk) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{54}
+	return file_placement_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Disk) GetId() []byte {
@@ -4032,7 +4147,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_placement_proto_msgTypes[55]
+	mi := &file_placement_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4044,7 +4159,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[55]
+	mi := &file_placement_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4057,7 +4172,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{55}
+	return file_placement_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Group) GetDisks() []uint32 {
@@ -4095,7 +4210,7 @@ type Fill struct {
 
 func (x *Fill) Reset() {
 	*x = Fill{}
-	mi := &file_placement_proto_msgTypes[56]
+	mi := &file_placement_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4107,7 +4222,7 @@ func (x *Fill) String() string {
 func (*Fill) ProtoMessage() {}
 
 func (x *Fill) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[56]
+	mi := &file_placement_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4120,7 +4235,7 @@ func (x *Fill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fill.ProtoReflect.Descriptor instead.
 func (*Fill) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{56}
+	return file_placement_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Fill) GetPosition() uint32 {
@@ -4169,7 +4284,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_placement_proto_msgTypes[57]
+	mi := &file_placement_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4181,7 +4296,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[57]
+	mi := &file_placement_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4194,7 +4309,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{57}
+	return file_placement_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Shard) GetReplicas() []*Replica {
@@ -4242,7 +4357,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_placement_proto_msgTypes[58]
+	mi := &file_placement_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4254,7 +4369,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[58]
+	mi := &file_placement_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4267,7 +4382,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{58}
+	return file_placement_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Replica) GetId() uint64 {
@@ -4296,7 +4411,7 @@ type EnrollRequest struct {
 
 func (x *EnrollRequest) Reset() {
 	*x = EnrollRequest{}
-	mi := &file_placement_proto_msgTypes[59]
+	mi := &file_placement_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4308,7 +4423,7 @@ func (x *EnrollRequest) String() string {
 func (*EnrollRequest) ProtoMessage() {}
 
 func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[59]
+	mi := &file_placement_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4321,7 +4436,7 @@ func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnrollRequest.ProtoReflect.Descriptor instead.
 func (*EnrollRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{59}
+	return file_placement_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *EnrollRequest) GetName() string {
@@ -4346,7 +4461,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_placement_proto_msgTypes[60]
+	mi := &file_placement_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4358,7 +4473,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[60]
+	mi := &file_placement_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4371,7 +4486,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{60}
+	return file_placement_proto_rawDescGZIP(), []int{61}
 }
 
 type CertificateReply struct {
@@ -4387,7 +4502,7 @@ type CertificateReply struct {
 
 func (x *CertificateReply) Reset() {
 	*x = CertificateReply{}
-	mi := &file_placement_proto_msgTypes[61]
+	mi := &file_placement_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4399,7 +4514,7 @@ func (x *CertificateReply) String() string {
 func (*CertificateReply) ProtoMessage() {}
 
 func (x *CertificateReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[61]
+	mi := &file_placement_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4412,7 +4527,7 @@ func (x *CertificateReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateReply.ProtoReflect.Descriptor instead.
 func (*CertificateReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{61}
+	return file_placement_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *CertificateReply) GetCertificate() []byte {
@@ -4440,7 +4555,7 @@ var File_placement_proto protoreflect.FileDescriptor
 
 const file_placement_proto_rawDesc = "" +
 	"\n" +
-	"\x0fplacement.proto\x12\x13ashlar.placement.v1\"\xf2\b\n" +
+	"\x0fplacement.proto\x12\x13ashlar.placement.v1\"\x90\t\n" +
 	"\x10HeartbeatRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -4476,14 +4591,16 @@ const file_placement_proto_rawDesc = "" +
 	"\x06number\x18\x1c \x01(\x04R\x06number\x12/\n" +
 	"\x13leaderless_replicas\x18\x1d \x03(\x04R\x12leaderlessReplicas\x12%\n" +
 	"\x0eunreadable_ids\x18( \x03(\x06R\runreadableIds\x120\n" +
-	"\x05check\x18) \x01(\v2\x1a.ashlar.placement.v1.CheckR\x05check\"\xee\x01\n" +
+	"\x05check\x18) \x01(\v2\x1a.ashlar.placement.v1.CheckR\x05check\x12\x1c\n" +
+	"\tcertified\x18\x1e \x01(\tR\tcertified\"\x91\x02\n" +
 	"\aService\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\tR\aversion\x12;\n" +
 	"\vcertificate\x18\x04 \x01(\v2\x19.ashlar.placement.v1.TermR\vcertificate\x127\n" +
 	"\tauthority\x18\x05 \x01(\v2\x19.ashlar.placement.v1.TermR\tauthority\x12+\n" +
-	"\x11unreachable_hosts\x18\x06 \x03(\rR\x10unreachableHosts\"X\n" +
+	"\x11unreachable_hosts\x18\x06 \x03(\rR\x10unreachableHosts\x12!\n" +
+	"\ftls_optional\x18\a \x01(\bR\vtlsOptional\"X\n" +
 	"\x04Term\x12&\n" +
 	"\x0ffrom_unix_nanos\x18\x01 \x01(\x03R\rfromUnixNanos\x12(\n" +
 	"\x10until_unix_nanos\x18\x02 \x01(\x03R\x0euntilUnixNanos\"\x8a\x02\n" +
@@ -4674,13 +4791,15 @@ const file_placement_proto_rawDesc = "" +
 	"\n" +
 	"DrainReply\x12\x14\n" +
 	"\x05drain\x18\x01 \x01(\fR\x05drain\x12\x14\n" +
-	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"E\n" +
+	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"~\n" +
 	"\x11RemoveHostRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
-	"\tforwarded\x18\x02 \x01(\bR\tforwarded\"A\n" +
+	"\tforwarded\x18\x02 \x01(\bR\tforwarded\x127\n" +
+	"\x06revoke\x18\x03 \x01(\v2\x1f.ashlar.placement.v1.RevocationR\x06revoke\"[\n" +
 	"\x0fRemoveHostReply\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x18\n" +
-	"\arefused\x18\x02 \x01(\tR\arefused\",\n" +
+	"\arefused\x18\x02 \x01(\tR\arefused\x12\x18\n" +
+	"\arevoked\x18\x03 \x01(\bR\arevoked\",\n" +
 	"\fMovesRequest\x12\x1c\n" +
 	"\tforwarded\x18\x01 \x01(\bR\tforwarded\"\"\n" +
 	"\n" +
@@ -4707,7 +4826,7 @@ const file_placement_proto_rawDesc = "" +
 	"\x06secure\x18\b \x01(\bR\x06secure\x126\n" +
 	"\aservice\x18\t \x01(\v2\x1c.ashlar.placement.v1.ServiceR\aservice\x128\n" +
 	"\bwatchers\x18\n" +
-	" \x03(\v2\x1c.ashlar.placement.v1.ServiceR\bwatchers\"\xc6\x03\n" +
+	" \x03(\v2\x1c.ashlar.placement.v1.ServiceR\bwatchers\"\x81\x04\n" +
 	"\x03Map\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -4720,7 +4839,8 @@ const file_placement_proto_rawDesc = "" +
 	"\tnext_host\x18\t \x01(\rR\bnextHost\x12!\n" +
 	"\fnext_replica\x18\n" +
 	" \x01(\x04R\vnextReplica\x126\n" +
-	"\arestore\x18\v \x01(\v2\x1c.ashlar.placement.v1.RestoreR\arestore\"\xc5\x01\n" +
+	"\arestore\x18\v \x01(\v2\x1c.ashlar.placement.v1.RestoreR\arestore\x129\n" +
+	"\arevoked\x18\f \x03(\v2\x1f.ashlar.placement.v1.RevocationR\arevoked\"\xc5\x01\n" +
 	"\aRestore\x12\x16\n" +
 	"\x06backup\x18\x01 \x01(\fR\x06backup\x12\x10\n" +
 	"\x03run\x18\x02 \x01(\fR\x03run\x12\x16\n" +
@@ -4741,7 +4861,12 @@ const file_placement_proto_rawDesc = "" +
 	"\n" +
 	"move_bytes\x18\t \x01(\x04R\tmoveBytes\x12!\n" +
 	"\fmoves_paused\x18\n" +
-	" \x01(\bR\vmovesPaused\"\xcc\x01\n" +
+	" \x01(\bR\vmovesPaused\"^\n" +
+	"\n" +
+	"Revocation\x12\x12\n" +
+	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12(\n" +
+	"\x10until_unix_nanos\x18\x03 \x01(\x03R\x0euntilUnixNanos\"\xea\x01\n" +
 	"\x04Host\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -4751,7 +4876,9 @@ const file_placement_proto_rawDesc = "" +
 	"\x03rpc\x18\x06 \x01(\tR\x03rpc\x12\x12\n" +
 	"\x04boot\x18\a \x01(\fR\x04boot\x12\x14\n" +
 	"\x05state\x18\b \x01(\rR\x05state\x12(\n" +
-	"\x10since_unix_nanos\x18\t \x01(\x03R\x0esinceUnixNanos\"\xdc\x01\n" +
+	"\x10since_unix_nanos\x18\t \x01(\x03R\x0esinceUnixNanos\x12\x1c\n" +
+	"\tcertified\x18\n" +
+	" \x01(\tR\tcertified\"\xdc\x01\n" +
 	"\x04Disk\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\rR\x04host\x12\x12\n" +
@@ -4823,7 +4950,7 @@ func file_placement_proto_rawDescGZIP() []byte {
 	return file_placement_proto_rawDescData
 }
 
-var file_placement_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
+var file_placement_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
 var file_placement_proto_goTypes = []any{
 	(*HeartbeatRequest)(nil),    // 0: ashlar.placement.v1.HeartbeatRequest
 	(*Service)(nil),             // 1: ashlar.placement.v1.Service
@@ -4878,15 +5005,16 @@ var file_placement_proto_goTypes = []any{
 	(*Map)(nil),                 // 50: ashlar.placement.v1.Map
 	(*Restore)(nil),             // 51: ashlar.placement.v1.Restore
 	(*Settings)(nil),            // 52: ashlar.placement.v1.Settings
-	(*Host)(nil),                // 53: ashlar.placement.v1.Host
-	(*Disk)(nil),                // 54: ashlar.placement.v1.Disk
-	(*Group)(nil),               // 55: ashlar.placement.v1.Group
-	(*Fill)(nil),                // 56: ashlar.placement.v1.Fill
-	(*Shard)(nil),               // 57: ashlar.placement.v1.Shard
-	(*Replica)(nil),             // 58: ashlar.placement.v1.Replica
-	(*EnrollRequest)(nil),       // 59: ashlar.placement.v1.EnrollRequest
-	(*RenewRequest)(nil),        // 60: ashlar.placement.v1.RenewRequest
-	(*CertificateReply)(nil),    // 61: ashlar.placement.v1.CertificateReply
+	(*Revocation)(nil),          // 53: ashlar.placement.v1.Revocation
+	(*Host)(nil),                // 54: ashlar.placement.v1.Host
+	(*Disk)(nil),                // 55: ashlar.placement.v1.Disk
+	(*Group)(nil),               // 56: ashlar.placement.v1.Group
+	(*Fill)(nil),                // 57: ashlar.placement.v1.Fill
+	(*Shard)(nil),               // 58: ashlar.placement.v1.Shard
+	(*Replica)(nil),             // 59: ashlar.placement.v1.Replica
+	(*EnrollRequest)(nil),       // 60: ashlar.placement.v1.EnrollRequest
+	(*RenewRequest)(nil),        // 61: ashlar.placement.v1.RenewRequest
+	(*CertificateReply)(nil),    // 62: ashlar.placement.v1.CertificateReply
 }
 var file_placement_proto_depIdxs = []int32{
 	9,  // 0: ashlar.placement.v1.HeartbeatRequest.disks:type_name -> ashlar.placement.v1.DiskReport
@@ -4910,62 +5038,64 @@ var file_placement_proto_depIdxs = []int32{
 	16, // 18: ashlar.placement.v1.MapChange.splices:type_name -> ashlar.placement.v1.Splice
 	50, // 19: ashlar.placement.v1.RestoreRequest.map:type_name -> ashlar.placement.v1.Map
 	31, // 20: ashlar.placement.v1.JoinReply.members:type_name -> ashlar.placement.v1.QuorumMember
-	1,  // 21: ashlar.placement.v1.PingReply.service:type_name -> ashlar.placement.v1.Service
-	1,  // 22: ashlar.placement.v1.PingReply.watchers:type_name -> ashlar.placement.v1.Service
-	52, // 23: ashlar.placement.v1.Map.settings:type_name -> ashlar.placement.v1.Settings
-	53, // 24: ashlar.placement.v1.Map.hosts:type_name -> ashlar.placement.v1.Host
-	54, // 25: ashlar.placement.v1.Map.disks:type_name -> ashlar.placement.v1.Disk
-	55, // 26: ashlar.placement.v1.Map.groups:type_name -> ashlar.placement.v1.Group
-	57, // 27: ashlar.placement.v1.Map.shards:type_name -> ashlar.placement.v1.Shard
-	51, // 28: ashlar.placement.v1.Map.restore:type_name -> ashlar.placement.v1.Restore
-	56, // 29: ashlar.placement.v1.Group.fills:type_name -> ashlar.placement.v1.Fill
-	58, // 30: ashlar.placement.v1.Shard.replicas:type_name -> ashlar.placement.v1.Replica
-	58, // 31: ashlar.placement.v1.Shard.leaving:type_name -> ashlar.placement.v1.Replica
-	0,  // 32: ashlar.placement.v1.Placement.Heartbeat:input_type -> ashlar.placement.v1.HeartbeatRequest
-	13, // 33: ashlar.placement.v1.Placement.Watch:input_type -> ashlar.placement.v1.WatchRequest
-	17, // 34: ashlar.placement.v1.Placement.Status:input_type -> ashlar.placement.v1.StatusRequest
-	48, // 35: ashlar.placement.v1.Placement.Ping:input_type -> ashlar.placement.v1.PingRequest
-	19, // 36: ashlar.placement.v1.Placement.MoveReplica:input_type -> ashlar.placement.v1.MoveReplicaRequest
-	21, // 37: ashlar.placement.v1.Placement.Shards:input_type -> ashlar.placement.v1.ShardsRequest
-	23, // 38: ashlar.placement.v1.Placement.Hosts:input_type -> ashlar.placement.v1.HostsRequest
-	25, // 39: ashlar.placement.v1.Placement.History:input_type -> ashlar.placement.v1.HistoryRequest
-	27, // 40: ashlar.placement.v1.Placement.Restore:input_type -> ashlar.placement.v1.RestoreRequest
-	29, // 41: ashlar.placement.v1.Placement.Join:input_type -> ashlar.placement.v1.JoinRequest
-	32, // 42: ashlar.placement.v1.Placement.Replace:input_type -> ashlar.placement.v1.ReplaceRequest
-	34, // 43: ashlar.placement.v1.Placement.DoubleGroups:input_type -> ashlar.placement.v1.DoubleGroupsRequest
-	36, // 44: ashlar.placement.v1.Placement.Plan:input_type -> ashlar.placement.v1.PlanRequest
-	38, // 45: ashlar.placement.v1.Placement.Apply:input_type -> ashlar.placement.v1.ApplyRequest
-	40, // 46: ashlar.placement.v1.Placement.Drain:input_type -> ashlar.placement.v1.DrainRequest
-	42, // 47: ashlar.placement.v1.Placement.RemoveHost:input_type -> ashlar.placement.v1.RemoveHostRequest
-	44, // 48: ashlar.placement.v1.Placement.Moves:input_type -> ashlar.placement.v1.MovesRequest
-	46, // 49: ashlar.placement.v1.Placement.SetMoves:input_type -> ashlar.placement.v1.SetMovesRequest
-	59, // 50: ashlar.placement.v1.Placement.Enroll:input_type -> ashlar.placement.v1.EnrollRequest
-	60, // 51: ashlar.placement.v1.Placement.Renew:input_type -> ashlar.placement.v1.RenewRequest
-	12, // 52: ashlar.placement.v1.Placement.Heartbeat:output_type -> ashlar.placement.v1.HeartbeatReply
-	14, // 53: ashlar.placement.v1.Placement.Watch:output_type -> ashlar.placement.v1.WatchReply
-	18, // 54: ashlar.placement.v1.Placement.Status:output_type -> ashlar.placement.v1.StatusReply
-	49, // 55: ashlar.placement.v1.Placement.Ping:output_type -> ashlar.placement.v1.PingReply
-	20, // 56: ashlar.placement.v1.Placement.MoveReplica:output_type -> ashlar.placement.v1.MoveReplicaReply
-	22, // 57: ashlar.placement.v1.Placement.Shards:output_type -> ashlar.placement.v1.ShardsReply
-	24, // 58: ashlar.placement.v1.Placement.Hosts:output_type -> ashlar.placement.v1.HostsReply
-	26, // 59: ashlar.placement.v1.Placement.History:output_type -> ashlar.placement.v1.HistoryReply
-	28, // 60: ashlar.placement.v1.Placement.Restore:output_type -> ashlar.placement.v1.RestoreReply
-	30, // 61: ashlar.placement.v1.Placement.Join:output_type -> ashlar.placement.v1.JoinReply
-	33, // 62: ashlar.placement.v1.Placement.Replace:output_type -> ashlar.placement.v1.ReplaceReply
-	35, // 63: ashlar.placement.v1.Placement.DoubleGroups:output_type -> ashlar.placement.v1.DoubleGroupsReply
-	37, // 64: ashlar.placement.v1.Placement.Plan:output_type -> ashlar.placement.v1.PlanReply
-	39, // 65: ashlar.placement.v1.Placement.Apply:output_type -> ashlar.placement.v1.ApplyReply
-	41, // 66: ashlar.placement.v1.Placement.Drain:output_type -> ashlar.placement.v1.DrainReply
-	43, // 67: ashlar.placement.v1.Placement.RemoveHost:output_type -> ashlar.placement.v1.RemoveHostReply
-	45, // 68: ashlar.placement.v1.Placement.Moves:output_type -> ashlar.placement.v1.MovesReply
-	47, // 69: ashlar.placement.v1.Placement.SetMoves:output_type -> ashlar.placement.v1.SetMovesReply
-	61, // 70: ashlar.placement.v1.Placement.Enroll:output_type -> ashlar.placement.v1.CertificateReply
-	61, // 71: ashlar.placement.v1.Placement.Renew:output_type -> ashlar.placement.v1.CertificateReply
-	52, // [52:72] is the sub-list for method output_type
-	32, // [32:52] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	53, // 21: ashlar.placement.v1.RemoveHostRequest.revoke:type_name -> ashlar.placement.v1.Revocation
+	1,  // 22: ashlar.placement.v1.PingReply.service:type_name -> ashlar.placement.v1.Service
+	1,  // 23: ashlar.placement.v1.PingReply.watchers:type_name -> ashlar.placement.v1.Service
+	52, // 24: ashlar.placement.v1.Map.settings:type_name -> ashlar.placement.v1.Settings
+	54, // 25: ashlar.placement.v1.Map.hosts:type_name -> ashlar.placement.v1.Host
+	55, // 26: ashlar.placement.v1.Map.disks:type_name -> ashlar.placement.v1.Disk
+	56, // 27: ashlar.placement.v1.Map.groups:type_name -> ashlar.placement.v1.Group
+	58, // 28: ashlar.placement.v1.Map.shards:type_name -> ashlar.placement.v1.Shard
+	51, // 29: ashlar.placement.v1.Map.restore:type_name -> ashlar.placement.v1.Restore
+	53, // 30: ashlar.placement.v1.Map.revoked:type_name -> ashlar.placement.v1.Revocation
+	57, // 31: ashlar.placement.v1.Group.fills:type_name -> ashlar.placement.v1.Fill
+	59, // 32: ashlar.placement.v1.Shard.replicas:type_name -> ashlar.placement.v1.Replica
+	59, // 33: ashlar.placement.v1.Shard.leaving:type_name -> ashlar.placement.v1.Replica
+	0,  // 34: ashlar.placement.v1.Placement.Heartbeat:input_type -> ashlar.placement.v1.HeartbeatRequest
+	13, // 35: ashlar.placement.v1.Placement.Watch:input_type -> ashlar.placement.v1.WatchRequest
+	17, // 36: ashlar.placement.v1.Placement.Status:input_type -> ashlar.placement.v1.StatusRequest
+	48, // 37: ashlar.placement.v1.Placement.Ping:input_type -> ashlar.placement.v1.PingRequest
+	19, // 38: ashlar.placement.v1.Placement.MoveReplica:input_type -> ashlar.placement.v1.MoveReplicaRequest
+	21, // 39: ashlar.placement.v1.Placement.Shards:input_type -> ashlar.placement.v1.ShardsRequest
+	23, // 40: ashlar.placement.v1.Placement.Hosts:input_type -> ashlar.placement.v1.HostsRequest
+	25, // 41: ashlar.placement.v1.Placement.History:input_type -> ashlar.placement.v1.HistoryRequest
+	27, // 42: ashlar.placement.v1.Placement.Restore:input_type -> ashlar.placement.v1.RestoreRequest
+	29, // 43: ashlar.placement.v1.Placement.Join:input_type -> ashlar.placement.v1.JoinRequest
+	32, // 44: ashlar.placement.v1.Placement.Replace:input_type -> ashlar.placement.v1.ReplaceRequest
+	34, // 45: ashlar.placement.v1.Placement.DoubleGroups:input_type -> ashlar.placement.v1.DoubleGroupsRequest
+	36, // 46: ashlar.placement.v1.Placement.Plan:input_type -> ashlar.placement.v1.PlanRequest
+	38, // 47: ashlar.placement.v1.Placement.Apply:input_type -> ashlar.placement.v1.ApplyRequest
+	40, // 48: ashlar.placement.v1.Placement.Drain:input_type -> ashlar.placement.v1.DrainRequest
+	42, // 49: ashlar.placement.v1.Placement.RemoveHost:input_type -> ashlar.placement.v1.RemoveHostRequest
+	44, // 50: ashlar.placement.v1.Placement.Moves:input_type -> ashlar.placement.v1.MovesRequest
+	46, // 51: ashlar.placement.v1.Placement.SetMoves:input_type -> ashlar.placement.v1.SetMovesRequest
+	60, // 52: ashlar.placement.v1.Placement.Enroll:input_type -> ashlar.placement.v1.EnrollRequest
+	61, // 53: ashlar.placement.v1.Placement.Renew:input_type -> ashlar.placement.v1.RenewRequest
+	12, // 54: ashlar.placement.v1.Placement.Heartbeat:output_type -> ashlar.placement.v1.HeartbeatReply
+	14, // 55: ashlar.placement.v1.Placement.Watch:output_type -> ashlar.placement.v1.WatchReply
+	18, // 56: ashlar.placement.v1.Placement.Status:output_type -> ashlar.placement.v1.StatusReply
+	49, // 57: ashlar.placement.v1.Placement.Ping:output_type -> ashlar.placement.v1.PingReply
+	20, // 58: ashlar.placement.v1.Placement.MoveReplica:output_type -> ashlar.placement.v1.MoveReplicaReply
+	22, // 59: ashlar.placement.v1.Placement.Shards:output_type -> ashlar.placement.v1.ShardsReply
+	24, // 60: ashlar.placement.v1.Placement.Hosts:output_type -> ashlar.placement.v1.HostsReply
+	26, // 61: ashlar.placement.v1.Placement.History:output_type -> ashlar.placement.v1.HistoryReply
+	28, // 62: ashlar.placement.v1.Placement.Restore:output_type -> ashlar.placement.v1.RestoreReply
+	30, // 63: ashlar.placement.v1.Placement.Join:output_type -> ashlar.placement.v1.JoinReply
+	33, // 64: ashlar.placement.v1.Placement.Replace:output_type -> ashlar.placement.v1.ReplaceReply
+	35, // 65: ashlar.placement.v1.Placement.DoubleGroups:output_type -> ashlar.placement.v1.DoubleGroupsReply
+	37, // 66: ashlar.placement.v1.Placement.Plan:output_type -> ashlar.placement.v1.PlanReply
+	39, // 67: ashlar.placement.v1.Placement.Apply:output_type -> ashlar.placement.v1.ApplyReply
+	41, // 68: ashlar.placement.v1.Placement.Drain:output_type -> ashlar.placement.v1.DrainReply
+	43, // 69: ashlar.placement.v1.Placement.RemoveHost:output_type -> ashlar.placement.v1.RemoveHostReply
+	45, // 70: ashlar.placement.v1.Placement.Moves:output_type -> ashlar.placement.v1.MovesReply
+	47, // 71: ashlar.placement.v1.Placement.SetMoves:output_type -> ashlar.placement.v1.SetMovesReply
+	62, // 72: ashlar.placement.v1.Placement.Enroll:output_type -> ashlar.placement.v1.CertificateReply
+	62, // 73: ashlar.placement.v1.Placement.Renew:output_type -> ashlar.placement.v1.CertificateReply
+	54, // [54:74] is the sub-list for method output_type
+	34, // [34:54] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_placement_proto_init() }
@@ -4981,7 +5111,7 @@ func file_placement_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_placement_proto_rawDesc), len(file_placement_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   62,
+			NumMessages:   63,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

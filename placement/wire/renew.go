@@ -17,8 +17,9 @@ import (
 const (
 	renewEvery    = time.Hour // how often it is tried
 	renewTimeout  = 30 * time.Second
-	renewFraction = 100         // a short life is looked at so many times
-	keepEvery     = time.Minute // how often it is looked whether there is a new one, or has to be
+	renewFraction = 100             // a short life is looked at so many times
+	keepEvery     = time.Minute     // how often it is looked whether there is a new one, or has to be
+	expiredEvery  = 2 * time.Second // how often it is tried once the certificate has expired
 )
 
 // Keep renews the certificate in time until ctx ends: renew gets a new one. Until it
@@ -28,16 +29,22 @@ func (id *Identity) Keep(ctx context.Context, renew func(context.Context) (*Cert
 		return
 	}
 	jitter := rand.Float64() / 7 // 1/2 + 1/7 is less than two thirds
-	for tried := (time.Time{}); ; {
+	for tried, logged := (time.Time{}), (time.Time{}); ; {
 		from, until := id.Valid()
 		life := until.Sub(from)
-		if id.now().Sub(from) >= life/2+time.Duration(jitter*float64(life)) && time.Since(tried) >= min(renewEvery, life/renewFraction) {
+		pause, retry := min(keepEvery, life/renewFraction), min(renewEvery, life/renewFraction)
+		expired := id.Expired()
+		if expired { // the service is waiting, perhaps only for the members to start
+			pause, retry = expiredEvery, 0
+		}
+		if id.now().Sub(from) >= life/2+time.Duration(jitter*float64(life)) && time.Since(tried) >= retry {
 			tried = time.Now()
-			if err := id.renew(ctx, renew); err != nil && ctx.Err() == nil {
+			if err := id.renew(ctx, renew); err != nil && ctx.Err() == nil && (!expired || time.Since(logged) >= keepEvery) {
+				logged = time.Now()
 				id.log.Error("the certificate could not be renewed: it is tried again", "dir", id.dir, "expires", until.UTC(), "cause", err)
 			}
 		}
-		timer := time.NewTimer(min(keepEvery, life/renewFraction))
+		timer := time.NewTimer(pause)
 		select {
 		case <-timer.C:
 		case <-ctx.Done():

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -78,6 +79,9 @@ func (r Rules) Check(call string, state *tls.ConnectionState) error {
 		return nil
 	}
 	who, err := callerOf(state)
+	if err == nil && ForRenewal(state) && call != "Renew" {
+		err = errors.New("the connection is only for renewing a certificate")
+	}
 	if err == nil && !slices.Contains(r[call], who.Role) {
 		err = fmt.Errorf("the call is for certificates of the role %s, and that of the caller is %s", list(r[call]), who)
 	}

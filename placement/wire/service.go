@@ -28,12 +28,12 @@ func (id *Identity) Ends() (certificate, authority time.Time) {
 
 // FromService encodes what a service says of itself.
 func FromService(s health.Service) *Service {
-	return &Service{Role: s.Role, Name: s.Name, Version: s.Version, Certificate: fromTerm(s.Certificate), Authority: fromTerm(s.Authority)}
+	return &Service{Role: s.Role, Name: s.Name, Version: s.Version, Certificate: fromTerm(s.Certificate), Authority: fromTerm(s.Authority), TlsOptional: s.TLSOptional}
 }
 
 // ToService is the inverse of FromService. A service that says nothing is the zero one.
 func ToService(w *Service) health.Service {
-	return health.Service{Role: w.GetRole(), Name: w.GetName(), Version: w.GetVersion(), Certificate: toTerm(w.GetCertificate()), Authority: toTerm(w.GetAuthority())}
+	return health.Service{Role: w.GetRole(), Name: w.GetName(), Version: w.GetVersion(), Certificate: toTerm(w.GetCertificate()), Authority: toTerm(w.GetAuthority()), TLSOptional: w.GetTlsOptional()}
 }
 
 func fromTerm(t health.Term) *Term {

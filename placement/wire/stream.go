@@ -122,6 +122,7 @@ func (s *stream) flushLocked() error {
 type secureConn struct {
 	*tls.Conn
 	below *stream
+	peers *peers // that track it, if any
 }
 
 // recordBytes is the most that TLS encrypts at once.

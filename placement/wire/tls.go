@@ -30,7 +30,7 @@ const (
 )
 
 // errClear is a peer that does not know TLS.
-var errClear = errors.New("it speaks in the clear: set tls-dir there too, or tls-mode = \"prefer\" here until all have it")
+var errClear = errors.New("it speaks in the clear: set tls-dir there too, or follow docs/security.md to move a running cluster to TLS")
 
 // serverConfig is one for the whole life of the identity: sessions are resumed by its keys.
 func (id *Identity) serverConfig() *tls.Config {
@@ -45,8 +45,14 @@ func (id *Identity) serverConfig() *tls.Config {
 				}
 				return errors.New("the token is not known, was used, or is too old: make a new one with `ashlar cluster token`")
 			}
-			_, err := id.current().verify(state.PeerCertificates, id.now())
-			return err
+			if id.Renews && ForRenewal(&state) {
+				_, err := id.current().verify(state.PeerCertificates, lastValid(cert, id.now()))
+				return err
+			}
+			if _, err := id.current().verify(state.PeerCertificates, id.now()); err != nil {
+				return err
+			}
+			return id.peers.check(cert)
 		},
 	}
 }
@@ -96,7 +102,13 @@ func (id *Identity) accept(raw net.Conn) (conn net.Conn, state *tls.ConnectionSt
 		return nil, nil, id.refused(raw, err)
 	}
 	now := secure.ConnectionState()
-	return &secureConn{secure, begun}, &now, nil
+	accepted := &secureConn{Conn: secure, below: begun}
+	if !id.Renews || !ForRenewal(&now) {
+		if err := id.peers.add(accepted, now.PeerCertificates[0]); err != nil {
+			return nil, nil, id.refused(raw, err)
+		}
+	}
+	return accepted, &now, nil
 }
 
 func (id *Identity) refused(conn net.Conn, err error) error {
@@ -114,15 +126,18 @@ func (id *Identity) refused(conn net.Conn, err error) error {
 }
 
 // begin makes a connection to addr that may be used, of a raw one that it owns.
-func (id *Identity) begin(ctx context.Context, raw net.Conn, addr string, roles []Role) (net.Conn, *tls.ConnectionState, error) {
+func (id *Identity) begin(ctx context.Context, raw net.Conn, addr string, config *tls.Config) (net.Conn, *tls.ConnectionState, error) {
 	below := &stream{Conn: raw}
-	secure := tls.Client(below, id.clientConfig(roles))
+	secure := tls.Client(below, config)
 	ctx, cancel := context.WithTimeout(ctx, handshakeMax)
 	defer cancel()
 	err := secure.HandshakeContext(ctx)
 	if err == nil {
 		state := secure.ConnectionState()
-		return &secureConn{secure, below}, &state, nil
+		conn := &secureConn{Conn: secure, below: below}
+		if err = id.peers.add(conn, state.PeerCertificates[0]); err == nil {
+			return conn, &state, nil
+		}
 	}
 	raw.Close()
 	if !speaksClear(err) {
@@ -158,7 +173,7 @@ func (id *Identity) Client(ctx context.Context, raw net.Conn, addr string, roles
 	if id == nil {
 		return raw, nil
 	}
-	conn, _, err := id.begin(ctx, raw, addr, roles)
+	conn, _, err := id.begin(ctx, raw, addr, id.clientConfig(roles))
 	return conn, err
 }
 
@@ -180,8 +195,9 @@ func (id *Identity) ServerOptions(rules Rules) []grpc.ServerOption {
 
 // grpcTLS lets gRPC make and take connections as the identity does.
 type grpcTLS struct {
-	id    *Identity
-	roles []Role // of the servers that a client wants
+	id      *Identity
+	roles   []Role // of the servers that a client wants
+	renewal bool
 }
 
 func info(state *tls.ConnectionState) credentials.AuthInfo {
@@ -192,7 +208,11 @@ func info(state *tls.ConnectionState) credentials.AuthInfo {
 }
 
 func (g *grpcTLS) ClientHandshake(ctx context.Context, addr string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	conn, state, err := g.id.begin(ctx, raw, addr, g.roles)
+	config := g.id.clientConfig(g.roles)
+	if g.renewal {
+		config = g.id.renewalConfig()
+	}
+	conn, state, err := g.id.begin(ctx, raw, addr, config)
 	return conn, info(state), err
 }
 

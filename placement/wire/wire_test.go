@@ -25,7 +25,7 @@ func sample() *topology.Map {
 			MoveBytes: 1 << 26, MovesPaused: true,
 		},
 		Hosts: []topology.Host{
-			{ID: 1, Name: "b1", Zone: "a", Rack: "r", Addr: "10.0.0.1:1", RPC: "10.0.0.1:2", Boot: ashlar.BootID{9}, Since: since},
+			{ID: 1, Name: "b1", Zone: "a", Rack: "r", Addr: "10.0.0.1:1", RPC: "10.0.0.1:2", Boot: ashlar.BootID{9}, Since: since, Certified: "b1.test"},
 			{ID: 2, Name: "b2", Zone: "b", State: topology.HostOut},
 		},
 		Disks: []topology.Disk{
@@ -37,6 +37,7 @@ func sample() *topology.Map {
 			Replicas: []topology.Replica{{ID: 1, Host: 1}, {ID: 3, Host: 2}},
 			Leaving:  []topology.Replica{{ID: 2, Host: 2}}, Moved: 6, Starting: true, Joining: 3,
 		}},
+		Revoked: []topology.Revocation{{Role: "storage", Name: "b0", Until: since}},
 		Restore: topology.Restore{Backup: ashlar.ID{3}, Run: ashlar.ID{4}, Shards: 1, Importing: true, Created: time.Unix(5, 6).UTC(), Adopted: time.Unix(7, 8).UTC()},
 	}
 }

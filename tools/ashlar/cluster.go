@@ -26,7 +26,7 @@ import (
 
 func clusterCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "cluster", Short: "Create and renew the certificates for internal TLS"}
-	cmd.AddCommand(clusterInitCommand(), clusterTokenCommand(), clusterJoinCommand(), clusterRenewCommand())
+	cmd.AddCommand(clusterInitCommand(), clusterTokenCommand(), clusterJoinCommand(), clusterRenewCommand(), clusterRevokeCommand())
 	return cmd
 }
 
@@ -125,14 +125,18 @@ func (s seat) keep(out io.Writer, files pki.Files, role wire.Role, replace bool)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "%s has its certificate in %s. It is good until %s and is renewed by itself.\n", who, s.TLSDir, certs[0].NotAfter.Format(time.DateOnly))
+	renewed := "The service renews it."
+	if role == wire.RoleOperator {
+		renewed = "Commands renew it, and so does ashlar-renew.timer in " + operatorDir + "."
+	}
+	fmt.Fprintf(out, "%s has its certificate in %s. It is good until %s. %s\n", who, s.TLSDir, certs[0].NotAfter.Format(time.DateOnly), renewed)
 	if role != wire.RoleOperator && !s.says {
 		file := s.path
 		if file == "" {
 			file = filepath.Join(configDir, places[role].service+".toml")
 		}
 		fmt.Fprintf(out, "Write this into %s, above the first [table], and restart the service:\n\n  tls-dir = %q\n\n"+
-			"While other services of the cluster have no certificate yet, write tls-mode = %q below it.\n", file, s.TLSDir, wire.TLSPrefer)
+			"If the cluster already runs without certificates, follow \"Enable TLS in a running cluster\" in docs/security.md.\n", file, s.TLSDir)
 	}
 	return nil
 }
@@ -316,7 +320,8 @@ func clusterRenewCommand() *cobra.Command {
 		Long: `Renew a certificate of this server now, and adopt the CAs that the placement members trust.
 
 Services do this automatically after about 45 of 90 days, and need no restart. Use this command
-when you rotate the CA.`,
+when you rotate the CA. An expired certificate is renewed too, until the cluster has run for 30
+days after the expiry. A placement member signs its own.`,
 		Example: "  ashlar cluster renew --role storage",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -328,24 +333,16 @@ when you rotate the CA.`,
 			if err != nil {
 				return err
 			}
-			id, err := wire.OpenIdentity(s.TLSDir, "", r, nil)
-			if err != nil {
-				return err
+			revived := false
+			if r == wire.RolePlacement { // no member may be running; if this fails, the others are asked
+				revived, _ = pki.ReviveMember(s.TLSDir, time.Now())
 			}
-			members := s.members()
-			if len(members) == 0 {
-				if members, err = configuredMembers(); err != nil {
-					return err
-				}
+			id, err := wire.OpenRenewable(s.TLSDir, "", r, nil)
+			if err == nil && !revived {
+				err = renewAt(cmd.Context(), s.members(), id)
 			}
-			c, err := placement.New(placement.Config{Members: members, Identity: id})
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			reply, err := c.Renew(cmd.Context())
-			if err == nil {
-				err = errors.Join(id.Take(reply), own(s.TLSDir, places[r].user))
+			if id != nil {
+				err = errors.Join(err, own(s.TLSDir, places[r].user))
 			}
 			if err != nil {
 				return err

@@ -21,10 +21,11 @@ func configCheckCommand(dir string) *cobra.Command {
 		Use:   "check [FILE...]",
 		Short: "Validate configuration files before a service reads them",
 		Long: `Validate configuration files as the services do. Each error has its line and a suggestion.
-Keys that have no effect are listed too. Nothing is started, and no secret is printed.
+Keys that have no effect are listed too, and there are warnings for unauthenticated internal
+traffic and unencrypted buckets. Nothing is started, and no secret is printed.
 
 Without FILE, placement.toml, daemon.toml and gateway.toml in /etc/ashlar are checked if they
-exist. Exit code 2 means that a service would reject one of them.` + dir + `. Exit code 2 means that a service would refuse one of them.`,
+exist. Exit code 2 means that a service would reject one of them.`,
 		RunE: func(cmd *cobra.Command, files []string) error {
 			if len(files) == 0 {
 				files = settings.Existing(dir)
@@ -45,6 +46,11 @@ exist. Exit code 2 means that a service would reject one of them.` + dir + `. Ex
 				}
 				for _, remark := range remarks {
 					fmt.Fprintf(cmd.OutOrStdout(), "%s, %s\n", path, remark)
+				}
+				if warnings, err := settings.Warnings(path); err == nil { // Check has reported the error
+					for _, warning := range warnings {
+						fmt.Fprintf(cmd.OutOrStdout(), "%s: warning: %s\n", path, warning)
+					}
 				}
 			}
 			if err := errors.Join(errs...); err != nil {

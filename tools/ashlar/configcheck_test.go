@@ -31,6 +31,7 @@ func TestConfigCheck(t *testing.T) {
 		says string
 	}{
 		{"listen = ':9000'\nplacement = ['p:1']\nnotify-queue-max = 5", 0, gateway + ", line 3: notify-queue-max has no effect"},
+		{"listen = ':9000'\nplacement = ['p:1']", 0, gateway + ": warning: new buckets are not encrypted"},
 		{"listen = ':9000'\nplacment = ['p:1']", exitUsage, gateway + ", line 2: unknown key placment: did you mean placement?"},
 	} {
 		if err := os.WriteFile(gateway, []byte(c.text), 0o600); err != nil {

@@ -101,6 +101,9 @@ func (f *askFlags) ask(ctx context.Context, question string, args []string) ([]b
 		}
 	}
 	id, err := ownIdentity()
+	if err == nil {
+		err = renewOperator(ctx, members, id)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"ashlar"
 	"ashlar/placement/topology"
+	"ashlar/placement/wire"
 )
 
 func hostCommand() *cobra.Command {
@@ -36,7 +37,9 @@ func hostRemoveCommand() *cobra.Command {
 		Short: "Take a host that is gone for good out of the cluster",
 		Long: `Take a host that is gone for good out of the cluster.
 
-Its name may be used again afterwards. It is refused with exit code 3 and the reason while the
+Its storage certificate is revoked, and its name may be used again with a new one.
+
+It is refused with exit code 3 and the reason while the
 host answers, while its data is not on other disks yet, and while a metadata shard has a replica
 there. If one of its disks is found on another host later, it is taken in with what it has.`,
 		Example: "  ashlar host remove a1",
@@ -59,6 +62,10 @@ there. If one of its disks is found on another host later, it is taken in with w
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(r)
 			}
 			text := r.Host + " is removed.\n"
+			if r.Found && quorum.identity != nil {
+				_ = c.Refresh(cmd.Context()) // without the new map, the text does not claim the revocation
+				text += accessAfterRemoval(m, c.Map(), r.Host)
+			}
 			if !r.Found {
 				text = fmt.Sprintf("There is no host %s: the cluster has %s.\n", r.Host, someOf(hostNames(m)))
 			}
@@ -69,6 +76,22 @@ there. If one of its disks is found on another host later, it is taken in with w
 	quorum.add(cmd)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one line of JSON")
 	return cmd
+}
+
+// accessAfterRemoval says which access a removed host has lost, and what is left to do.
+func accessAfterRemoval(before, after *topology.Map, host string) string {
+	name := before.Hosts[slices.IndexFunc(before.Hosts, func(h topology.Host) bool { return h.Name == host })].CertificateName()
+	text := fmt.Sprintf("Its storage certificate is NOT known to be revoked. Run `ashlar cluster revoke --role storage %s` once all placement members are upgraded.\n", name)
+	if i := slices.IndexFunc(after.Hosts, func(h topology.Host) bool { return h.Name != host && h.CertificateName() == name }); i >= 0 {
+		text = fmt.Sprintf("Its storage certificate is NOT revoked, because host %s uses one of the same name. Give that host a certificate of its own name, "+
+			"then run `ashlar cluster revoke --role storage %s`.\n", after.Hosts[i].Name, name)
+	} else if slices.ContainsFunc(after.Revoked, func(r topology.Revocation) bool {
+		return r.Role == string(wire.RoleStorage) && r.Name == name && !slices.Contains(before.Revoked, r)
+	}) {
+		text = "Its storage certificate is revoked.\n"
+	}
+	return text + "If the server also had a gateway or operator certificate, revoke that with `ashlar cluster revoke`.\n" +
+		"If it was a placement member, it has the CA's key: erase its system disk or rotate the CA (docs/security.md).\n"
 }
 
 func hostNames(m *topology.Map) (names []string) {

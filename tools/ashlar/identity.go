@@ -83,30 +83,86 @@ func ownIdentity() (*wire.Identity, error) {
 	case mode == "":
 		mode = cfg.TLSMode
 	}
-	return wire.OpenIdentity(dir, mode, "", nil)
+	return wire.OpenRenewable(dir, mode, "", nil)
 }
 
 // connectTo makes a client of the quorum that shows who we are, and renews the operator's
 // certificate if that is due.
 func connectTo(ctx context.Context, members []string, id *wire.Identity) (*placement.Client, error) {
-	c, err := placement.New(placement.Config{Members: members, Log: slog.New(slog.DiscardHandler), Identity: id})
-	if err != nil || id == nil || id.Self().Role != wire.RoleOperator {
-		return c, err
+	if err := renewOperator(ctx, members, id); err != nil {
+		return nil, err
 	}
-	if from, until := id.Valid(); time.Since(from) > until.Sub(from)/2 {
-		ctx, cancel := context.WithTimeout(ctx, renewMax)
-		defer cancel()
-		if reply, err := c.Renew(ctx); err == nil {
-			_ = id.Take(reply) // the next command tries again
-		}
-	}
-	return c, nil
+	return placement.New(placement.Config{Members: members, Log: slog.New(slog.DiscardHandler), Identity: id})
 }
 
-// renewMax bounds what a command spends on its certificate.
-const renewMax = 3 * time.Second
+// Limits of the time that a command spends on its certificate.
+const (
+	renewMax        = 3 * time.Second
+	renewExpiredMax = 30 * time.Second
+)
+
+var errOperatorExpired = errors.New("the operator certificate has expired and could not be renewed")
+
+// renewOperator renews an operator's certificate after half of its life. A failure matters
+// only once it has expired: until then the next command tries again.
+func renewOperator(ctx context.Context, members []string, id *wire.Identity) error {
+	if id == nil || id.Self().Role != wire.RoleOperator {
+		return nil
+	}
+	if from, until := id.Valid(); time.Since(from) <= until.Sub(from)/2 {
+		return nil
+	}
+	limit := renewMax
+	if id.Expired() {
+		limit = renewExpiredMax
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	if err := renewAt(ctx, members, id); err != nil && id.Expired() {
+		return fmt.Errorf("%s: %w: %w", id.Dir(), errOperatorExpired, err)
+	}
+	return nil
+}
+
+// renewAt renews a certificate at the members, or at those that this machine is configured with.
+func renewAt(ctx context.Context, members []string, id *wire.Identity) (err error) {
+	if len(members) == 0 {
+		if members, err = configuredMembers(); err != nil {
+			return err
+		}
+	}
+	c, err := placement.New(placement.Config{Members: members, Identity: id})
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	reply, err := c.Renew(ctx)
+	if err != nil {
+		return err
+	}
+	return id.Take(reply)
+}
+
+// connectForStatus is connectTo for calls that every role may make. If the operator's certificate
+// is beyond renewal, it uses that of a service on this machine.
+func connectForStatus(ctx context.Context, members []string, id *wire.Identity) (*placement.Client, error) {
+	c, err := connectTo(ctx, members, id)
+	if !errors.Is(err, errOperatorExpired) || os.Getenv(identityVar) != "" {
+		return c, err
+	}
+	cfg, _ := configured() // ownIdentity has reported the error
+	if cfg == nil || cfg.TLSDir == "" {
+		return nil, err
+	}
+	service, failed := wire.OpenIdentity(cfg.TLSDir, cfg.TLSMode, "", nil)
+	if failed != nil {
+		return nil, err
+	}
+	fmt.Fprintln(os.Stderr, "warning:", err)
+	return connectTo(ctx, members, service)
+}
 
 // devIdentity is that of the operator of a dev cluster, nil if it speaks in the clear.
 func devIdentity(dir string) (*wire.Identity, error) {
-	return wire.OpenIdentity(dev.OperatorDir(dir), "", wire.RoleOperator, nil)
+	return wire.OpenRenewable(dev.OperatorDir(dir), "", wire.RoleOperator, nil)
 }

@@ -76,7 +76,7 @@ func askStatus(ctx context.Context, where *whereFlags, members []string) (health
 	if err != nil {
 		return health.Status{}, err
 	}
-	c, err := connectTo(ctx, members, id)
+	c, err := connectForStatus(ctx, members, id)
 	if err != nil {
 		return health.Status{}, err
 	}

@@ -144,6 +144,9 @@ func (c *Cluster) start(ctx, run context.Context, st *state, p *progress) error 
 	if err := p.placement(ctx, c.place); err != nil {
 		return err
 	}
+	if err := c.cfg.readmit(ctx, c.place, c.specs); err != nil {
+		return err
+	}
 	if err := c.bringUp(ctx); err != nil {
 		return err
 	}

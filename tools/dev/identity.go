@@ -1,6 +1,7 @@
 package dev
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,7 +10,9 @@ import (
 	"time"
 
 	"ashlar"
+	placeclient "ashlar/placement/client"
 	"ashlar/placement/pki"
+	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 )
 
@@ -49,7 +52,10 @@ func (c *Config) identityDir(role wire.Role, name string) (string, error) {
 	}
 	dir := filepath.Join(root, name)
 	if _, err := os.Stat(dir); err == nil {
-		return dir, nil
+		if role == wire.RoleOperator { // services renew their own, but this one is needed to start them
+			_, err = authority.Revive(dir, time.Now())
+		}
+		return dir, err
 	}
 	return dir, issue(authority, dir, role, name)
 }
@@ -69,4 +75,25 @@ func (c *Config) operator() (*wire.Identity, error) {
 		return nil, err
 	}
 	return wire.OpenIdentity(dir, "", wire.RoleOperator, nil)
+}
+
+// readmit discards the revoked certificates of hosts, so that they get new ones: a dev cluster
+// always starts with all hosts of its layout, also with those that were removed.
+func (c *Config) readmit(ctx context.Context, place *placeclient.Client, hosts []hostSpec) error {
+	if OperatorDir(c.Dir) == "" {
+		return nil
+	}
+	m, err := place.Wait(ctx, func(m *topology.Map) bool { return m != nil })
+	if err != nil {
+		return err
+	}
+	for _, h := range hosts {
+		dir := filepath.Join(identityRoot(c.Dir), h.Name)
+		if cert, err := pki.ReadCertificate(dir); err == nil && wire.CheckRevoked(m.Revoked, cert) != nil {
+			if err := os.RemoveAll(dir); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }

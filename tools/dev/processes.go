@@ -88,6 +88,9 @@ func (p *Processes) start(ctx, run context.Context, opt Options, out *progress) 
 		return err
 	}
 	p.wg.Go(func() { p.place.Run(run) })
+	if err := p.cfg.readmit(ctx, p.place, p.specs); err != nil {
+		return fmt.Errorf("%w; see %s", err, filepath.Join(p.cfg.Dir, "log"))
+	}
 	if err := p.startHosts(members); err != nil {
 		return err
 	}

@@ -104,7 +104,7 @@ func checkIdentity(dir, mode string, role secure.Role) error {
 	if secure.CheckTLS(dir, mode) != nil {
 		return nil // was said
 	}
-	_, err := secure.OpenIdentity(dir, mode, role, nil)
+	_, err := secure.OpenRenewable(dir, mode, role, nil)
 	if e := (*ashlar.Error)(nil); errors.As(err, &e) && !errors.Is(err, fs.ErrPermission) {
 		return ashlar.E("settings: config", e.Subject, ashlar.Invalid, e.Err)
 	}

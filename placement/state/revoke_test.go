@@ -1,0 +1,48 @@
+package state
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"ashlar"
+	"ashlar/placement/topology"
+)
+
+func revokedNames(m *topology.Map) (names []string) {
+	for _, r := range m.Revoked {
+		names = append(names, r.Name)
+	}
+	return names
+}
+
+func TestSharedCertificateIsRevokedWithItsLastHost(t *testing.T) {
+	s := New(Config{}, &topology.Map{Hosts: []topology.Host{
+		{ID: 1, Name: "a", State: topology.HostOut}, {ID: 2, Name: "b", Certified: "a", State: topology.HostOut},
+	}}, time.Unix(2e9, 0))
+	if err := s.RemoveHost("a"); err != nil || len(s.Map().Revoked) > 0 {
+		t.Fatalf("%v; revoked %v, which host b uses", err, revokedNames(s.Map()))
+	}
+	if err := s.RemoveHost("b"); err != nil || !slices.Equal(revokedNames(s.Map()), []string{"b", "a"}) {
+		t.Errorf("%v; revoked %v", err, revokedNames(s.Map()))
+	}
+}
+
+func TestHostRemovedByAnOlderReleaseIsRevoked(t *testing.T) {
+	now := time.Unix(2e9, 0)
+	s := New(Config{ExpectHosts: 9, ExpectDisks: 9}, &topology.Map{
+		Settings: topology.Settings{DownAfter: time.Second, OutAfter: time.Hour},
+		Hosts:    []topology.Host{{ID: 4, Name: "again", State: topology.HostOut}},
+		Disks: []topology.Disk{
+			{ID: ashlar.DiskID{1}, Host: 1, Name: "gone/d01"}, {ID: ashlar.DiskID{2}, Host: 1, Name: "gone/d02"},
+			{ID: ashlar.DiskID{3}, Host: 2, Name: "again/d01"}, {ID: ashlar.DiskID{4}, Host: 3, Name: "renamed/d01" + replacedMark},
+		},
+	}, now)
+	for range 8 {
+		now = now.Add(250 * time.Millisecond)
+		s.Tick(now)
+	}
+	if got := revokedNames(s.Map()); !slices.Equal(got, []string{"gone"}) {
+		t.Errorf("revoked %v", got)
+	}
+}
