@@ -322,11 +322,11 @@ func (q *Queue) forget(id wire.PieceID) {
 
 // Stats returns the counters.
 func (q *Queue) Stats() Stats {
-	s, m := &q.stats, q.cfg.Maps()
+	s := &q.stats
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return Stats{
-		Unreadable: uint64(len(q.mu.unreadable)), Objects: q.objectsLocked(), UnreadableIDs: q.idsLocked(), Survives: q.weighLocked(m),
+		Unreadable: uint64(len(q.mu.unreadable)), Objects: q.objectsLocked(), UnreadableIDs: q.idsLocked(), Survives: q.weighLocked(),
 		Queued: uint64(q.mu.pieces), Repaired: s.repaired.Load(), Present: s.present.Load(), Gone: s.gone.Load(),
 		Failed: s.failed.Load(), Dropped: s.dropped.Load(), Bytes: s.bytes.Load(),
 	}

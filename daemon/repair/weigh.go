@@ -12,7 +12,6 @@ import (
 
 	"ashlar"
 	"ashlar/placement/health"
-	"ashlar/placement/topology"
 )
 
 const (
@@ -41,7 +40,12 @@ type risk struct {
 }
 
 // weighLocked returns what the worst queued stripe survives, nil if there is none.
-func (q *Queue) weighLocked(m *topology.Map) (worst *health.Survival) {
+func (q *Queue) weighLocked() (worst *health.Survival) {
+	if len(q.mu.stripes) == 0 {
+		q.mu.risk = risk{}
+		return nil
+	}
+	m := q.cfg.Maps()
 	if !m.Formed() {
 		return nil
 	}
