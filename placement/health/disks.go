@@ -18,13 +18,13 @@ func (r *raiser) disks() {
 			r.add(DiskSetBack, d.Name, "wait until the check is done; find out why the disk was set back",
 				"%s came back without what it had stored before it went. Every piece of it is being asked for.", d.Name)
 		}
-		if facts.Lost > 0 {
+		if facts.Lost > 0 && live {
 			r.add(DiskLostData, d.Name, "switch its write cache off or replace it: it says flushed before it is",
 				"%s did not have %s that it had acknowledged as flushed. They are being made again.", d.Name, plural(int(facts.Lost), "record"))
 		}
 		taken := facts.UsedBytes * 100 / max(1, d.Bytes)
 		switch {
-		case d.State != topology.DiskUp || r.st.Room != nil && r.st.Room.GroupsFull > 0: // FULL names them
+		case !live || r.st.Room != nil && r.st.Room.GroupsFull > 0: // FULL names them
 		case taken >= fullPercent || facts.Room.full():
 			switch full++; {
 			case full > perCodeMax:

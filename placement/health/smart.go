@@ -28,7 +28,7 @@ func (r *raiser) smart() {
 		lines := 0
 		for i, d := range r.m.Disks {
 			s := r.f.Disks[topology.DiskNum(i)].Smart
-			if s.Concern == "" || s.Failing != failing || d.State != topology.DiskUp {
+			if s.Concern == "" || s.Failing != failing || !r.m.Live(topology.DiskNum(i)) {
 				continue
 			}
 			if lines++; lines > perCodeMax {

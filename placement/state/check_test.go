@@ -136,3 +136,22 @@ func TestUnreadableStripesCountOnce(t *testing.T) {
 		t.Errorf("4 stripes are counted as %d", n)
 	}
 }
+
+func TestWarningsOfASilentHostEnd(t *testing.T) {
+	c := newCrew(t)
+	d := &c.beats[2].Disks[0]
+	d.Used, d.Lost, d.Smart = d.Bytes/100*96, 3, health.DiskSmart{Concern: "it expects to fail", Failing: true}
+	warnings := func() (n int) {
+		for _, code := range health.Judge(c.m(), c.s.Facts()).Codes {
+			n += one(code.Subject == d.Name)
+		}
+		return n
+	}
+	if c.pass(time.Second); warnings() != 3 {
+		t.Fatalf("%d warnings while its host is up", warnings())
+	}
+	c.away[2] = true
+	if c.pass(5 * time.Second); warnings() != 0 {
+		t.Fatalf("%d warnings while its host is down", warnings())
+	}
+}

@@ -1,10 +1,15 @@
 package store
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
 	"testing"
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/meta"
 	"ashlar/s3gw/store/row"
 )
 
@@ -75,5 +80,59 @@ func TestOwnersOfWrites(t *testing.T) {
 		if o := found[w]; o.Key != key || o.Bucket != first.Bucket {
 			t.Errorf("%v, want %s", o, key)
 		}
+	}
+}
+
+// shardDown fails every scan of one shard.
+type shardDown struct {
+	meta.Store
+	down ashlar.ShardID
+}
+
+func (s shardDown) Scan(ctx context.Context, id ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
+	if id == s.down {
+		return meta.ScanPage{}, errors.New("no leader")
+	}
+	return s.Store.Scan(ctx, id, req)
+}
+
+func TestExtentsOfShards(t *testing.T) {
+	r := newRig(t)
+	b, err := r.lookup(r.ctx, "b")
+	if err != nil {
+		t.Fatal(err)
+	}
+	refs := NewReferences(r.meta)
+	for n := range 50 {
+		r.put(t, "b", fmt.Sprint("k", n), "content")
+	}
+	r.putMany(t, b, "many", row.InlineExtentsMax+1)
+	r.part(t, "open", r.upload(t, "open", Upload{}), 7, "a part", nil)
+	directory, err := refs.directory(r.ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var shards []ashlar.ShardID
+	var last ashlar.ShardID
+	for _, k := range directory {
+		for _, id := range k.slots {
+			shards, last = append(shards, ashlar.ShardID(id)), max(last, ashlar.ShardID(id))
+		}
+	}
+	list := func(refs *References, shards ...ashlar.ShardID) (map[string]int, error) {
+		found := map[string]int{}
+		return found, refs.Extents(r.ctx, shards, func(_ ashlar.BucketID, key string, extents []ashlar.Extent) error {
+			found[key] += len(extents)
+			return nil
+		})
+	}
+	all, err := list(refs, shards...)
+	if err != nil || len(all) != 52 || all["many"] != row.InlineExtentsMax+1 || all["open"] != 1 {
+		t.Fatalf("%v, %v", all, err)
+	}
+	one, _ := list(refs, last)
+	maps.DeleteFunc(all, func(key string, _ int) bool { return one[key] > 0 })
+	if rest, err := list(NewReferences(shardDown{r.meta, last}), shards...); err == nil || len(one) == 0 || !maps.Equal(rest, all) {
+		t.Errorf("without shard %d, which has %d keys: %d of %d keys, %v", last, len(one), len(rest), len(all), err)
 	}
 }

@@ -34,7 +34,7 @@ type Repairs struct {
 	// Count is the last count of all stripes, nil if there was none. While a new one goes on
 	// it has no end, and nothing else is told.
 	Count *wire.Count `json:"count"`
-	// Stale: disks or hosts came or went since the count.
+	// Stale: disks or hosts came or went since the count began.
 	Stale bool `json:"count_stale"`
 	// RepairPieces wait on the hosts' repair lists, HostsChecking still ask what is missing.
 	RepairPieces  uint64 `json:"repair_pieces"`
@@ -82,7 +82,7 @@ func (c *Cluster) repairs(ctx context.Context, args []string) (r *Repairs, err e
 			r.GroupsFilling++
 		}
 	}
-	changed := func(at time.Time) { r.Stale = r.Stale || r.Count != nil && at.After(r.Count.Ended) }
+	changed := func(at time.Time) { r.Stale = r.Stale || r.Count != nil && at.After(r.Count.Began) }
 	for _, h := range m.Hosts {
 		changed(h.Since)
 	}
