@@ -1,0 +1,58 @@
+package integrity
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"ashlar/placement/health"
+	"ashlar/tools/dev"
+	"ashlar/tools/dev/internal/clustertest"
+)
+
+// TestAnObjectWithNoPieceLeftIsNamed fails the three disks of a small object twice. The warning
+// ends when they return, and when the object is deleted.
+func TestAnObjectWithNoPieceLeftIsNamed(t *testing.T) {
+	t.Parallel()
+	cfg := clustertest.Config(t)
+	cfg.Members, cfg.OutAfter, cfg.TrashGrace = 1, 10*time.Second, time.Second
+	c := clustertest.StartOne(t, cfg)
+	g := clustertest.S3Client(t, c.S3(), cfg)
+	clustertest.MakeBucket(t, g)
+	objects := []clustertest.Object{{Key: "small", Body: clustertest.Content(1, "small", 0, 1000)}}
+	clustertest.PutAll(t, g, objects)
+	in := clustertest.Inspect(c)
+	safe := func(s health.Status) bool {
+		return slices.ContainsFunc(s.Codes, func(c health.Code) bool { return strings.Contains(c.Summary, "safe to pull") })
+	}
+	lose := func() []string {
+		clustertest.AwaitWhole(t, c, in, objects, "before the loss")
+		disks := in.DisksOf(t, "small")
+		for _, name := range disks {
+			clustertest.Apply(t, c, dev.KillDisk, name)
+		}
+		st := clustertest.AwaitStatus(t, c, func(s health.Status) bool {
+			return s.UnreadableStripes > 0 && s.Moves != nil && s.Moves.Stalled != ""
+		})
+		if st.Verdict != health.Unavailable || st.UnreadableStripes != 1 || safe(st) || !slices.Equal(st.UnreadableObjects, []string{clustertest.BucketName + "/small"}) {
+			t.Fatalf("%s, %d stripes of %v: %v", st.Verdict, st.UnreadableStripes, st.UnreadableObjects, st.Codes)
+		}
+		return disks
+	}
+
+	for _, name := range lose() {
+		clustertest.Apply(t, c, dev.ReviveDisk, name)
+	}
+	clustertest.AwaitStatus(t, c, func(s health.Status) bool { return s.Verdict == health.Healthy })
+	clustertest.CheckAll(t, g, objects, "after the disks returned")
+
+	lose()
+	if _, err := g.DeleteObject(t.Context(), &s3.DeleteObjectInput{Bucket: aws.String(clustertest.BucketName), Key: aws.String("small")}); err != nil {
+		t.Fatal(err)
+	}
+	clustertest.AwaitStatus(t, c, func(s health.Status) bool { return s.Verdict == health.Healthy && safe(s) })
+}
