@@ -360,7 +360,7 @@ func reportShards(r *placement.Report, shards *replica.Host) {
 			Lagging: c.Lagging, Started: c.Started,
 		})
 	}
-	r.Lost, r.Leaderless = shards.Lost(), shards.Leaderless()
+	r.Lost, r.Leaderless, r.Outdated = shards.Lost(), shards.Leaderless(), shards.Outdated()
 }
 
 // assemble puts the rooms together, from the disks upwards.

@@ -256,7 +256,7 @@ func (s *scheduler) leaveWhole(ctx context.Context) {
 	done := make(chan struct{})
 	s.m.wg.Go(func() { // ends with the scheduler
 		defer close(done)
-		if _, err := s.obey(ctx, func(*state.Machine) error { s.ending = true; return nil }); err != nil {
+		if _, err := s.obey(ctx, func(m *state.Machine) error { s.ending = true; m.RecordCommitted(); return nil }); err != nil {
 			s.m.log.Debug("the map was left as it is", "err", err)
 		}
 	})

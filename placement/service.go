@@ -218,7 +218,11 @@ func (s *service) Restore(ctx context.Context, req *wire.RestoreRequest) (*wire.
 		return nil, wire.Status(ashlar.E("placement: restore", "", ashlar.Invalid, err))
 	}
 	text, do := "all rows of the backup are back", func(m *state.Machine) error { return m.Restored(backup) }
-	if req.GetRelease() {
+	if req.AcceptRollback != nil {
+		shard := ashlar.ShardID(req.GetAcceptRollback())
+		text = fmt.Sprintf("metadata shard %d continues from replicas that were rolled back", shard)
+		do = func(m *state.Machine) error { return m.AcceptRollback(shard) }
+	} else if req.GetRelease() {
 		text = "what is newer than the backup, and has no row, may be freed"
 		do = func(m *state.Machine) error { return m.Release(backup) }
 	} else if w := req.GetMap(); w != nil {
@@ -357,6 +361,7 @@ func fromWire(req *wire.HeartbeatRequest) (state.Heartbeat, error) {
 	for _, id := range req.GetLaggingHosts() {
 		hb.Lagging = append(hb.Lagging, ashlar.HostID(id))
 	}
+	hb.Outdated = replicaIDs(req.GetOutdatedReplicas())
 	hb.Lost, hb.Leaderless = replicaIDs(req.GetLostReplicas()), replicaIDs(req.GetLeaderlessReplicas())
 	return hb, nil
 }

@@ -362,6 +362,16 @@ func (c *Client) Release(ctx context.Context, backup ashlar.ID) error {
 	return c.restore(ctx, &wire.RestoreRequest{Backup: backup[:], Release: true})
 }
 
+// AcceptRollback lets a shard continue from replicas that were rolled back. Asking again is
+// safe. It is Denied unless the shard waits for that.
+func (c *Client) AcceptRollback(ctx context.Context, shard ashlar.ShardID) error {
+	err := c.restore(ctx, &wire.RestoreRequest{AcceptRollback: new(uint32(shard))})
+	if e := (*ashlar.Error)(nil); refused(err) && errors.As(err, &e) && e.Err != nil {
+		return ashlar.E("placement", "", e.Kind, errors.New(status.Convert(e.Err).Message()))
+	}
+	return err
+}
+
 func (c *Client) restore(ctx context.Context, req *wire.RestoreRequest) error {
 	_, _, err := hedgeWithin(ctx, c, "placement: restore", 0, mapTimeout, mapHedgeAfter, func(ctx context.Context, m member) (*wire.RestoreReply, error) {
 		return m.rpc.Restore(ctx, req)

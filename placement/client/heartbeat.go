@@ -76,8 +76,9 @@ type Report struct {
 	// data is gone or cannot be trusted.
 	Shards []Shard
 	Lost   []ashlar.ReplicaID
-	// Leaderless are its replicas that know of no leader.
-	Leaderless []ashlar.ReplicaID
+	// Leaderless are its replicas that know of no leader; Outdated those of them that lack
+	// entries which the map knows as committed.
+	Leaderless, Outdated []ashlar.ReplicaID
 	// Moves says how the pieces stand that belong on other disks.
 	Moves health.Moves
 	// UnreadableIDs are digests of some unreadable stripes.
@@ -244,6 +245,9 @@ func (b *beat) request(r Report, full bool) *wire.HeartbeatRequest {
 	}
 	for _, id := range r.Leaderless {
 		req.LeaderlessReplicas = append(req.LeaderlessReplicas, uint64(id))
+	}
+	for _, id := range r.Outdated {
+		req.OutdatedReplicas = append(req.OutdatedReplicas, uint64(id))
 	}
 	var changed []*wire.DiskReport
 	for _, d := range r.Disks {

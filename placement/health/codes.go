@@ -17,6 +17,7 @@ const (
 	StripesUnreadable  = "STRIPES_UNREADABLE"
 	GroupsUnreadable   = "GROUPS_UNREADABLE"
 	ShardsLost         = "SHARDS_LOST"
+	ShardsRolledBack   = "SHARDS_ROLLED_BACK"
 	ShardsUnavailable  = "SHARDS_UNAVAILABLE"
 	Forming            = "FORMING"
 	QuorumLost         = "QUORUM_LOST"
@@ -64,6 +65,7 @@ func Names() []string {
 		StripesUnreadable,
 		GroupsUnreadable,
 		ShardsLost,
+		ShardsRolledBack,
 		ShardsUnavailable,
 		Forming,
 		QuorumLost,

@@ -10,7 +10,7 @@ import (
 
 // unavailableShards raises the shards that serve nothing, with the remedy that fits the cause.
 func (r *raiser) unavailableShards() {
-	var lost, leaderless, hosts []string
+	var lost, rolledBack, leaderless, hosts []string
 	away, survivors := false, false
 	for i := range r.m.Shards {
 		switch s := standingOf(r.m, r.f, i); {
@@ -22,6 +22,8 @@ func (r *raiser) unavailableShards() {
 					hosts = append(hosts, r.hostName(rep.Host))
 				}
 			}
+		case s.rolledBack():
+			rolledBack = append(rolledBack, fmt.Sprint(i))
 		case len(s.current) > s.voters/2:
 			leaderless = append(leaderless, fmt.Sprint(i))
 		default:
@@ -33,18 +35,25 @@ func (r *raiser) unavailableShards() {
 		next = append(next, "bring the hosts below back")
 	}
 	if len(leaderless) > 0 {
-		next = append(next, "check the network between the hosts of shard "+list(leaderless)+", which are up but have no leader")
+		next = append(next, "check the network and the journals of the hosts of shard "+list(leaderless)+", which are up but have no leader")
 	}
-	if len(lost) == 0 {
+	if len(lost)+len(rolledBack)+len(leaderless) == 0 {
 		next = append(next, "no metadata was given up")
-	} else {
+	}
+	if len(rolledBack) > 0 {
+		next = append(next, "see "+ShardsRolledBack)
+		r.add(ShardsRolledBack, "", "bring back the newest state directories; if they are gone, `ashlar shard accept-rollback "+rolledBack[0]+"`",
+			"%s (%s) lost acknowledged writes: the state directories are old copies. Requests for their keys get 503, and unreferenced data is not freed.",
+			plural(len(rolledBack), "metadata shard"), list(rolledBack))
+	}
+	if len(lost) > 0 {
 		next = append(next, "see "+ShardsLost)
 		slices.Sort(hosts)
 		left := "No replica has the rows."
 		if survivors {
 			left = "The replicas that are left may lack the last writes, and cannot replace the others; keep their state directories."
 		}
-		r.add(ShardsLost, "", "if the state directories still exist, mount them and restart the daemons; otherwise `ashlar backup restore`",
+		r.add(ShardsLost, "", "if the state directories still exist, mount them and restart the daemons; otherwise `ashlar restore BACKUP`",
 			"%s (%s) lost the data of too many replicas, on %s. %s Requests for their keys get 503, and unreferenced data is not freed.",
 			plural(len(lost), "metadata shard"), list(lost), list(slices.Compact(hosts)), left)
 	}

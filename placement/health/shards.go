@@ -22,6 +22,8 @@ const (
 	ReplicaLost   ReplicaState = "lost"   // its data is gone; it stays silent
 	ReplicaLags   ReplicaState = "lags"   // it votes, but lacks recent writes or does not respond
 	ReplicaDown   ReplicaState = "down"   // its host is down or out
+	// ReplicaOutdated lacks committed writes, and has no leader to get them from.
+	ReplicaOutdated ReplicaState = "outdated"
 )
 
 // Shard is one metadata shard as `ashlar shard list` shows it. Fields are only
@@ -64,9 +66,9 @@ func votersOf(f Facts, sh *topology.Shard) []topology.Replica {
 type standing struct {
 	voters int
 	// current are those that are up and have the recent writes.
-	current    []topology.Replica
-	lost       int
-	leaderless bool
+	current        []topology.Replica
+	lost, outdated int
+	leaderless     bool
 }
 
 func standingOf(m *topology.Map, f Facts, i int) (s standing) {
@@ -75,7 +77,8 @@ func standingOf(m *topology.Map, f Facts, i int) (s standing) {
 		s.voters++
 		state := f.Replicas[r.ID]
 		s.lost += one(state == ReplicaLost)
-		if h := m.Host(r.Host); h != nil && h.State == topology.HostUp && state != ReplicaLost && state != ReplicaLags {
+		s.outdated += one(state == ReplicaOutdated)
+		if h := m.Host(r.Host); h != nil && h.State == topology.HostUp && !slices.Contains([]ReplicaState{ReplicaLost, ReplicaLags, ReplicaOutdated}, state) {
 			s.current = append(s.current, r)
 		}
 	}
@@ -92,6 +95,14 @@ func (s standing) spare() int {
 
 // beyondRepair reports whether too few replicas have their data to elect a leader.
 func (s standing) beyondRepair() bool { return s.lost > 0 && s.voters-s.lost <= s.voters/2 }
+
+// rolledBack reports whether a majority lacks committed writes, and no replica that is up has them.
+func (s standing) rolledBack() bool { return s.outdated > s.voters/2 && len(s.current) == 0 }
+
+// RolledBack reports whether a shard has no leader because its replicas are old copies.
+func RolledBack(m *topology.Map, f Facts, shard ashlar.ShardID) bool {
+	return standingOf(m, f, int(shard)).rolledBack()
+}
 
 // replicasWanted is the number of replicas that the hosts allow a shard.
 func replicasWanted(m *topology.Map) int {

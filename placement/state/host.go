@@ -46,6 +46,7 @@ func (s *Machine) Heartbeat(now time.Time, hb Heartbeat) (Answer, error) {
 			s.forgetQueue(h.ID)
 		}
 		s.rememberShards(h.ID)
+		s.RecordCommitted()
 	}
 	set(s, func(m *topology.Map) *ashlar.BootID { return &m.Hosts[i].Boot }, hb.Boot)
 

@@ -81,7 +81,7 @@ type shardHeard struct {
 
 // hearShards takes in what a host says of metadata.
 func (s *Machine) hearShards(now time.Time, host ashlar.HostID, mem *heard, hb Heartbeat) {
-	mem.lost, mem.leaderless = mem.lost[:0], hb.Leaderless
+	mem.lost, mem.leaderless, mem.outdated = mem.lost[:0], hb.Leaderless, hb.Outdated
 	for _, id := range hb.Lost {
 		for i := range s.Map().Shards {
 			if slices.Contains(s.Map().Shards[i].All(), topology.Replica{ID: id, Host: host}) {
@@ -101,6 +101,9 @@ func (s *Machine) hearShards(now time.Time, host ashlar.HostID, mem *heard, hb H
 
 // tendShards ends changes that are done and begins those that are due.
 func (s *Machine) tendShards(now time.Time) {
+	if now.Sub(s.recorded) >= recordEvery {
+		s.RecordCommitted()
+	}
 	changing := 0
 	for i := range s.Map().Shards {
 		if s.Map().Shards[i].Changing() && s.settled(i) {
@@ -537,6 +540,8 @@ func (s *Machine) shardFacts(f *health.Facts) {
 				f.Replicas[r.ID] = health.ReplicaLost
 			case s.pending(i, r.ID) || r.ID == sh.Joining && !s.led(s.ticked, i):
 				f.Replicas[r.ID] = health.ReplicaJoins
+			case s.outdated(r) && !s.led(s.ticked, i):
+				f.Replicas[r.ID] = health.ReplicaOutdated
 			case s.lags(i, r.ID):
 				f.Replicas[r.ID] = health.ReplicaLags
 			}

@@ -195,3 +195,37 @@ func TestReplicaWhoseHostNeverCameIsWithdrawn(t *testing.T) {
 		t.Fatalf("%+v", sh)
 	}
 }
+
+func TestRollbackWaitsForTheOperator(t *testing.T) {
+	r := newShardRig(t, 1)
+	r.settle()
+	r.report.Index = 40
+	r.run(recordEvery)
+	if r.shard().Committed != 40 {
+		t.Errorf("after an hour: %+v", r.shard())
+	}
+	if err := r.s.AcceptRollback(0); !ashlar.Is(err, ashlar.Denied) {
+		t.Errorf("a shard that is intact: %v", err)
+	}
+	if err := r.s.AcceptRollback(1); !ashlar.Is(err, ashlar.Invalid) {
+		t.Errorf("a shard that does not exist: %v", err)
+	}
+	r.report.Index = 50
+	r.run(time.Second)
+	r.report, r.hosts[0].Outdated = nil, []ashlar.ReplicaID{r.replicaOn(1)}
+	r.hosts[0].Boot[0]++
+	r.run(time.Second)
+	if r.shard().Committed != 50 {
+		t.Errorf("after a restart: %+v", r.shard())
+	}
+	r.want(health.Unavailable, "unavailable", health.ShardsRolledBack, health.ShardsUnavailable)
+	for range 2 {
+		if err := r.s.AcceptRollback(0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	r.hosts[0].Outdated = nil
+	r.settle()
+	r.run(2 * leaderlessAfter)
+	r.want(health.Healthy, "ok")
+}

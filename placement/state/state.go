@@ -129,8 +129,9 @@ type Heartbeat struct {
 	// data is gone or cannot be trusted.
 	Shards []ShardReport
 	Lost   []ashlar.ReplicaID
-	// Leaderless are its replicas that know of no leader.
-	Leaderless []ashlar.ReplicaID
+	// Leaderless are its replicas that know of no leader; Outdated those of them that lack
+	// entries which the map knows as committed.
+	Leaderless, Outdated []ashlar.ReplicaID
 	// Moves is nil from a host that knows of no seats that move.
 	Moves *health.Moves
 	// Service is what the host's daemon says of itself, zero if it is an older one.
@@ -192,6 +193,7 @@ type Machine struct {
 	forming  string // what is missing before the cluster can be formed
 	shards   map[ashlar.ShardID]shardHeard
 	improved time.Time // when improve last looked
+	recorded time.Time // when RecordCommitted last ran
 	laid     time.Time // when this machine created the shards
 	// least is the epoch that the next map has at least: after a restore, and when
 	// hosts have seen newer ones.
@@ -226,6 +228,7 @@ type heard struct {
 	unreachable  []ashlar.HostID
 	checked      ashlar.Epoch
 	lost         []ashlar.ReplicaID
+	outdated     []ashlar.ReplicaID
 	leaderless   []ashlar.ReplicaID
 	moves        *health.Moves
 	service      health.Service
@@ -239,7 +242,7 @@ func New(cfg Config, m *topology.Map, now time.Time) *Machine {
 	s := &Machine{
 		cfg: cfg, written: m, heard: map[ashlar.HostID]*heard{}, reports: map[ashlar.DiskID]Disk{},
 		listening: now, ticked: now, suspectedAt: map[ashlar.HostID]time.Time{},
-		shards: map[ashlar.ShardID]shardHeard{}, improved: now, pace: newPace(now),
+		shards: map[ashlar.ShardID]shardHeard{}, improved: now, recorded: now, pace: newPace(now),
 		seats: seats{failedSince: map[ashlar.DiskID]time.Time{}}, progress: newProgress(),
 	}
 	if m != nil {
@@ -392,6 +395,7 @@ func (s *Machine) setHostState(i int, to topology.HostState, now time.Time) {
 	}
 	if to != topology.HostUp {
 		s.remember(h.ID)
+		s.RecordCommitted()
 	}
 }
 

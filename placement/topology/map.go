@@ -134,6 +134,9 @@ type Shard struct {
 	// Joining is the replica that was added to the list without replacing one, until it is
 	// known to vote; otherwise 0.
 	Joining ashlar.ReplicaID
+	// Committed is a log index that is known to be committed. A replica with a shorter log does
+	// not stand for election, so that old copies of all replicas do not pass for the shard.
+	Committed uint64
 }
 
 // ShardReplicas is the number of replicas that a shard has where there are as many hosts.

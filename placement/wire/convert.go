@@ -38,7 +38,7 @@ func FromMap(m *topology.Map) *Map {
 	for i, s := range m.Shards {
 		w.Shards[i] = &Shard{
 			Replicas: fromReplicas(s.Replicas), Leaving: fromReplicas(s.Leaving), Moved: uint64(s.Moved),
-			Starting: s.Starting, Joining: uint64(s.Joining),
+			Starting: s.Starting, Joining: uint64(s.Joining), Committed: s.Committed,
 		}
 	}
 	return w
@@ -152,7 +152,7 @@ func toTables(m *topology.Map, w *Map) error {
 	for i, s := range w.GetShards() {
 		m.Shards[i] = topology.Shard{
 			Replicas: toReplicas(s.GetReplicas()), Leaving: toReplicas(s.GetLeaving()), Moved: ashlar.Epoch(s.GetMoved()),
-			Starting: s.GetStarting(), Joining: ashlar.ReplicaID(s.GetJoining()),
+			Starting: s.GetStarting(), Joining: ashlar.ReplicaID(s.GetJoining()), Committed: s.GetCommitted(),
 		}
 		for _, r := range m.Shards[i].All() {
 			if m.Host(r.Host) == nil {

@@ -82,9 +82,11 @@ type HeartbeatRequest struct {
 	// The data check. Missing from a host that takes no part in it.
 	Check *Check `protobuf:"bytes,41,opt,name=check,proto3" json:"check,omitempty"`
 	// The name in the host's certificate, set by the member that received the heartbeat.
-	Certified     string `protobuf:"bytes,30,opt,name=certified,proto3" json:"certified,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Certified string `protobuf:"bytes,30,opt,name=certified,proto3" json:"certified,omitempty"`
+	// Its leaderless replicas that lack entries which the map knows as committed.
+	OutdatedReplicas []uint64 `protobuf:"varint,42,rep,packed,name=outdated_replicas,json=outdatedReplicas,proto3" json:"outdated_replicas,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *HeartbeatRequest) Reset() {
@@ -339,6 +341,13 @@ func (x *HeartbeatRequest) GetCertified() string {
 		return x.Certified
 	}
 	return ""
+}
+
+func (x *HeartbeatRequest) GetOutdatedReplicas() []uint64 {
+	if x != nil {
+		return x.OutdatedReplicas
+	}
+	return nil
 }
 
 // Service is what a service says of itself.
@@ -2230,9 +2239,11 @@ type RestoreRequest struct {
 	// As of when the backup is; with the map.
 	CreatedUnixNanos int64 `protobuf:"varint,5,opt,name=created_unix_nanos,json=createdUnixNanos,proto3" json:"created_unix_nanos,omitempty"`
 	// What nothing refers to may be freed although it is newer than the backup.
-	Release       bool `protobuf:"varint,6,opt,name=release,proto3" json:"release,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Release bool `protobuf:"varint,6,opt,name=release,proto3" json:"release,omitempty"`
+	// This shard may continue from replicas that were rolled back. No backup is involved.
+	AcceptRollback *uint32 `protobuf:"varint,7,opt,name=accept_rollback,json=acceptRollback,proto3,oneof" json:"accept_rollback,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RestoreRequest) Reset() {
@@ -2305,6 +2316,13 @@ func (x *RestoreRequest) GetRelease() bool {
 		return x.Release
 	}
 	return false
+}
+
+func (x *RestoreRequest) GetAcceptRollback() uint32 {
+	if x != nil && x.AcceptRollback != nil {
+		return *x.AcceptRollback
+	}
+	return 0
 }
 
 type RestoreReply struct {
@@ -4277,7 +4295,9 @@ type Shard struct {
 	// The shard is new, and accepts no write until the map says that it has existed.
 	Starting bool `protobuf:"varint,4,opt,name=starting,proto3" json:"starting,omitempty"`
 	// The replica that was added to the list, replacing none, and is not known to vote yet.
-	Joining       uint64 `protobuf:"varint,5,opt,name=joining,proto3" json:"joining,omitempty"`
+	Joining uint64 `protobuf:"varint,5,opt,name=joining,proto3" json:"joining,omitempty"`
+	// A log index that is known to be committed.
+	Committed     uint64 `protobuf:"varint,6,opt,name=committed,proto3" json:"committed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4343,6 +4363,13 @@ func (x *Shard) GetStarting() bool {
 func (x *Shard) GetJoining() uint64 {
 	if x != nil {
 		return x.Joining
+	}
+	return 0
+}
+
+func (x *Shard) GetCommitted() uint64 {
+	if x != nil {
+		return x.Committed
 	}
 	return 0
 }
@@ -4555,7 +4582,7 @@ var File_placement_proto protoreflect.FileDescriptor
 
 const file_placement_proto_rawDesc = "" +
 	"\n" +
-	"\x0fplacement.proto\x12\x13ashlar.placement.v1\"\x90\t\n" +
+	"\x0fplacement.proto\x12\x13ashlar.placement.v1\"\xbd\t\n" +
 	"\x10HeartbeatRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -4592,7 +4619,8 @@ const file_placement_proto_rawDesc = "" +
 	"\x13leaderless_replicas\x18\x1d \x03(\x04R\x12leaderlessReplicas\x12%\n" +
 	"\x0eunreadable_ids\x18( \x03(\x06R\runreadableIds\x120\n" +
 	"\x05check\x18) \x01(\v2\x1a.ashlar.placement.v1.CheckR\x05check\x12\x1c\n" +
-	"\tcertified\x18\x1e \x01(\tR\tcertified\"\x91\x02\n" +
+	"\tcertified\x18\x1e \x01(\tR\tcertified\x12+\n" +
+	"\x11outdated_replicas\x18* \x03(\x04R\x10outdatedReplicas\"\x91\x02\n" +
 	"\aService\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -4742,14 +4770,16 @@ const file_placement_proto_rawDesc = "" +
 	"\x05hosts\x18\x01 \x01(\fR\x05hosts\"\x10\n" +
 	"\x0eHistoryRequest\"(\n" +
 	"\fHistoryReply\x12\x18\n" +
-	"\ahistory\x18\x01 \x01(\fR\ahistory\"\xcc\x01\n" +
+	"\ahistory\x18\x01 \x01(\fR\ahistory\"\x8e\x02\n" +
 	"\x0eRestoreRequest\x12\x16\n" +
 	"\x06backup\x18\x01 \x01(\fR\x06backup\x12\x10\n" +
 	"\x03run\x18\x02 \x01(\fR\x03run\x12*\n" +
 	"\x03map\x18\x03 \x01(\v2\x18.ashlar.placement.v1.MapR\x03map\x12\x1c\n" +
 	"\tforwarded\x18\x04 \x01(\bR\tforwarded\x12,\n" +
 	"\x12created_unix_nanos\x18\x05 \x01(\x03R\x10createdUnixNanos\x12\x18\n" +
-	"\arelease\x18\x06 \x01(\bR\arelease\"$\n" +
+	"\arelease\x18\x06 \x01(\bR\arelease\x12,\n" +
+	"\x0faccept_rollback\x18\a \x01(\rH\x00R\x0eacceptRollback\x88\x01\x01B\x12\n" +
+	"\x10_accept_rollback\"$\n" +
 	"\fRestoreReply\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\"K\n" +
 	"\vJoinRequest\x12\x12\n" +
@@ -4897,13 +4927,14 @@ const file_placement_proto_rawDesc = "" +
 	"\bposition\x18\x01 \x01(\rR\bposition\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\rR\x04from\x12\x14\n" +
 	"\x05since\x18\x03 \x01(\x04R\x05since\x12\x12\n" +
-	"\x04lost\x18\x04 \x01(\bR\x04lost\"\xc5\x01\n" +
+	"\x04lost\x18\x04 \x01(\bR\x04lost\"\xe3\x01\n" +
 	"\x05Shard\x128\n" +
 	"\breplicas\x18\x01 \x03(\v2\x1c.ashlar.placement.v1.ReplicaR\breplicas\x126\n" +
 	"\aleaving\x18\x02 \x03(\v2\x1c.ashlar.placement.v1.ReplicaR\aleaving\x12\x14\n" +
 	"\x05moved\x18\x03 \x01(\x04R\x05moved\x12\x1a\n" +
 	"\bstarting\x18\x04 \x01(\bR\bstarting\x12\x18\n" +
-	"\ajoining\x18\x05 \x01(\x04R\ajoining\"-\n" +
+	"\ajoining\x18\x05 \x01(\x04R\ajoining\x12\x1c\n" +
+	"\tcommitted\x18\x06 \x01(\x04R\tcommitted\"-\n" +
 	"\aReplica\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\rR\x04host\"=\n" +
@@ -5104,6 +5135,7 @@ func file_placement_proto_init() {
 		return
 	}
 	file_placement_proto_msgTypes[9].OneofWrappers = []any{}
+	file_placement_proto_msgTypes[27].OneofWrappers = []any{}
 	file_placement_proto_msgTypes[46].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

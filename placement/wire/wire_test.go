@@ -35,7 +35,7 @@ func sample() *topology.Map {
 		Groups: []topology.Group{{Disks: []topology.DiskNum{0, 1}, Moved: 5, Fills: []topology.Fill{{Position: 1, From: 0, Since: 4, Lost: true}}}, {Disks: []topology.DiskNum{1, 0}, Moved: 7}},
 		Shards: []topology.Shard{{
 			Replicas: []topology.Replica{{ID: 1, Host: 1}, {ID: 3, Host: 2}},
-			Leaving:  []topology.Replica{{ID: 2, Host: 2}}, Moved: 6, Starting: true, Joining: 3,
+			Leaving:  []topology.Replica{{ID: 2, Host: 2}}, Moved: 6, Starting: true, Joining: 3, Committed: 9,
 		}},
 		Revoked: []topology.Revocation{{Role: "storage", Name: "b0", Until: since}},
 		Restore: topology.Restore{Backup: ashlar.ID{3}, Run: ashlar.ID{4}, Shards: 1, Importing: true, Created: time.Unix(5, 6).UTC(), Adopted: time.Unix(7, 8).UTC()},

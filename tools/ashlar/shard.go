@@ -18,7 +18,7 @@ import (
 
 func shardCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "shard", Short: "List the metadata shards, and move their replicas"}
-	cmd.AddCommand(shardListCommand(), shardMoveCommand())
+	cmd.AddCommand(shardListCommand(), shardMoveCommand(), shardAcceptRollbackCommand())
 	return cmd
 }
 

@@ -106,7 +106,7 @@ func promtool(t *testing.T, args ...string) {
 var notAlerted = map[string]string{
 	health.StripesUnreadable: "AshlarUnreadable", health.GroupsUnreadable: "AshlarUnreadable", health.ShardsUnavailable: "AshlarUnreadable",
 	health.QuorumLost: "AshlarQuorumLost", health.DiskFailed: "what is left of the redundancy", health.Forming: "whoever installs it",
-	health.ShardsLost: "AshlarUnreadable", health.ReplicasLagging: "AshlarMetadataAtEdge",
+	health.ShardsLost: "AshlarUnreadable", health.ShardsRolledBack: "AshlarUnreadable", health.ReplicasLagging: "AshlarMetadataAtEdge",
 	health.ReplicasLost: "AshlarMetadataAtEdge", health.ReplicasMoving: "nobody: it ends by itself",
 	health.DiskDraining: "whoever wanted it", health.DiskUnused: "whoever added it", health.VersionsMixed: "AshlarVersionsMixed",
 }

@@ -55,7 +55,7 @@ func (c *core) follow(m *topology.Map) {
 			clear(rc.birth) // what was answered was about another list
 		}
 		rc.voters, rc.leaving, rc.moved = slices.Clone(voters), slices.Clone(sh.Leaving), sh.Moved
-		rc.changing = sh.Changing()
+		rc.changing, rc.committed = sh.Changing(), sh.Committed
 		for _, v := range sh.All() {
 			rc.peers[v.ID] = v.Host
 		}
@@ -192,6 +192,9 @@ func (c *core) tryBirth(r *replica) {
 func (c *core) current() bool {
 	if c.h.cfg.Boot == (ashlar.BootID{}) {
 		return true
+	}
+	if c.tm == nil {
+		return false
 	}
 	self := c.tm.Host(c.h.cfg.Host)
 	return self != nil && self.Boot == c.h.cfg.Boot

@@ -217,7 +217,7 @@ func (c *core) respond(r *replica, responses []*raftpb.Message) {
 }
 
 func (c *core) step(r *replica, m *raftpb.Message) {
-	if r.core.node == nil {
+	if r.core.node == nil || c.barred(r, m) {
 		return
 	}
 	c.mark(r)

@@ -100,7 +100,8 @@
 // one: those of before may be gone for good. The bound of what is noticed: an
 // old copy gets through only if whoever saw it further is away for all of that
 // start, or was cut off itself before it wrote that down. That takes
-// two faults at once; one is always noticed.
+// two faults at once; one is always noticed. Old copies of all replicas are noticed by
+// the map (outdated.go).
 //
 // # Leadership
 //

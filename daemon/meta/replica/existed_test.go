@@ -106,3 +106,32 @@ func TestReplicasAreAdded(t *testing.T) {
 	c.kill(1)
 	mustRead(t, store, "k", "v")
 }
+
+func TestOldCopiesOfAllReplicasElectNoLeader(t *testing.T) {
+	for _, replicas := range []int{1, 3} {
+		c := newCluster(t, replicas, 1, replicas, true)
+		c.startAll()
+		store := c.store()
+		mustCommit(t, store, simplePut("k", "old"))
+		copies := map[ashlar.HostID]*vfs.MemFS{}
+		for id := range c.hosts {
+			c.kill(id)
+			copies[id] = c.hosts[id].fs.CrashClone(crashAll)
+		}
+		c.startAll()
+		txn := simplePut("k", "new")
+		mustCommit(t, store, txn)
+		c.editShard(func(_ *topology.Map, sh *topology.Shard) { sh.Moved, sh.Committed = 1, txn.Seen })
+		for id := range c.hosts {
+			c.kill(id)
+			c.hosts[id].fs = copies[id]
+		}
+		c.startAll()
+		c.eventually("it is reported", func() bool { return len(c.host(1).Outdated()) == 1 })
+		if row, err := store.Get(testCtx(t, 4*electionTicks*testTick), 0, []byte("k")); !ashlar.Is(err, ashlar.Unavailable) {
+			t.Errorf("%d replicas: %q, %v", replicas, row.Value, err)
+		}
+		c.editShard(func(_ *topology.Map, sh *topology.Shard) { sh.Committed = 0 })
+		mustRead(t, store, "k", "old")
+	}
+}

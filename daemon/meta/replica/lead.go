@@ -40,6 +40,7 @@ func (c *core) tick(r *replica) {
 		}
 		return
 	}
+	r.outdated.Store(rc.outdated())
 	rc.node.Tick()
 	c.mark(r)
 	rc.follow.due = rc.follow.due || (uint64(rc.ticks)+uint64(r.id))%followTicks == 0

@@ -30,6 +30,8 @@ type replica struct {
 	failed  atomic.Bool   // raft met something impossible and stopped
 	retired atomic.Bool   // the map names it no more; see retire.go
 	conf    atomic.Pointer[confSeen]
+	// outdated: its log is shorter than what the map knows as committed.
+	outdated atomic.Bool
 	// starting: the map does not say yet that the shard has existed, but will.
 	starting atomic.Bool
 	// followed is what a leader knows of the others; nil until it has looked.
@@ -70,7 +72,8 @@ type replicaCore struct {
 	// change of the configuration followed.
 	leaving          []topology.Replica
 	moved, confMoved ashlar.Epoch
-	changing         bool // the map waits for a change of the list
+	changing         bool   // the map waits for a change of the list
+	committed        uint64 // as far as the map knows; see outdated.go
 
 	dirty bool
 	term  uint64 // as of the last look

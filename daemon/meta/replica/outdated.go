@@ -1,0 +1,32 @@
+package replica
+
+import (
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"ashlar"
+)
+
+// If a majority of a shard is rolled back together, no replica remembers that the others were
+// further. The map does: it has an index that was committed. A replica whose log ends before
+// that never leads. An intact shard loses nothing by this, because every majority of it has a
+// replica with all committed entries.
+
+func (rc *replicaCore) outdated() bool { return rc.store.last < rc.committed }
+
+// barred reports whether a message would let the replica stand for an election that it must not
+// win. After a start it waits a while for a map that knows of the run before.
+func (c *core) barred(r *replica, m *raftpb.Message) bool {
+	if t := m.GetType(); t != raftpb.MsgPreVoteResp && t != raftpb.MsgTimeoutNow {
+		return false
+	}
+	return r.core.outdated() || r.core.ticks < returnTicks && !c.current()
+}
+
+// Outdated returns the replicas of this host that know of no leader, and lack entries that the
+// map knows as committed.
+func (h *Host) Outdated() []ashlar.ReplicaID {
+	byID := *h.byID.Load()
+	return slices.DeleteFunc(h.Leaderless(), func(id ashlar.ReplicaID) bool { return byID[id] == nil || !byID[id].outdated.Load() })
+}

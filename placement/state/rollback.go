@@ -1,0 +1,58 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"ashlar"
+	"ashlar/placement/health"
+	"ashlar/placement/topology"
+)
+
+// A shard that was rolled back.
+//
+// State directories that come back from an old copy lack rows, and the pieces of those objects
+// would be freed as garbage. So the map keeps how far each shard's log was committed: whenever
+// a host goes down or restarts, when the leader of the quorum stops, and every recordEvery.
+// Replicas with less elect no leader until an operator accepts the loss.
+const recordEvery = time.Hour
+
+// RecordCommitted writes into the map how far the shards were last reported to be.
+func (s *Machine) RecordCommitted() {
+	s.recorded = s.ticked
+	for i := range s.Map().Shards {
+		if index := s.shards[ashlar.ShardID(i)].Index; index > s.Map().Shards[i].Committed {
+			s.edit().Shards[i].Committed = index
+		}
+	}
+}
+
+// outdated reports whether the replica's host says that it lacks committed entries and has no
+// leader to get them from.
+func (s *Machine) outdated(r topology.Replica) bool {
+	mem := s.heard[r.Host]
+	return mem != nil && s.hostIs(r.Host, topology.HostUp) && slices.Contains(mem.outdated, r.ID)
+}
+
+// AcceptRollback forgets how far a shard was, so that its replicas elect a leader with what they
+// have. Errors: Invalid (no such shard), Denied (it was not rolled back).
+func (s *Machine) AcceptRollback(shard ashlar.ShardID) error {
+	bad := func(kind ashlar.Kind, format string, args ...any) error {
+		return ashlar.E("accept rollback", fmt.Sprintf("shard=%d", shard), kind, fmt.Errorf(format, args...))
+	}
+	m := s.Map()
+	if int(shard) >= len(m.Shards) {
+		return bad(ashlar.Invalid, "there are %d shards, numbered from 0", len(m.Shards))
+	}
+	if m.Shards[shard].Committed == 0 {
+		return nil
+	}
+	var f health.Facts
+	if s.shardFacts(&f); !health.RolledBack(m, f, shard) {
+		return bad(ashlar.Denied, "it is not waiting for that: `ashlar status` names such shards with %s", health.ShardsRolledBack)
+	}
+	s.edit().Shards[shard].Committed = 0
+	delete(s.shards, shard)
+	return nil
+}
