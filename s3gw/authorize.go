@@ -31,6 +31,10 @@ type right struct {
 	with string
 	// probed is the key whose presence is asked for, of a ListBucket that stands for that.
 	probed s3.Key
+	// prefix makes key the prefix of all objects that the right is needed for.
+	prefix bool
+	// named counts only statements that allow the action without a wildcard.
+	named bool
 }
 
 const s3ARN = "arn:aws:s3:::"
@@ -39,7 +43,7 @@ func (r *right) resource() string {
 	switch {
 	case r.bucket == "":
 		return s3ARN + "*"
-	case r.key == "":
+	case r.key == "" && !r.prefix:
 		return s3ARN + string(r.bucket)
 	}
 	return s3ARN + string(r.bucket) + "/" + string(r.key)
@@ -272,6 +276,7 @@ func (c *call) demand(r *right) error {
 func (c *call) judge(r *right) (bool, error) {
 	var unknown error
 	q := policy.Request{Principal: c.who.Principal(), Action: r.action, Resource: r.resource(), Values: c.conditions(r, &unknown)}
+	q.Below, q.Named = r.prefix, r.named
 	own := c.who.Judge(&q)
 	switch {
 	case unknown != nil:
@@ -360,7 +365,7 @@ var aboutObject = map[string]bool{
 
 // subject returns the object that a right is about, nil if there is none.
 func (c *call) subject(r *right) (*store.Object, error) {
-	if r.key == "" || r.with != "" {
+	if r.key == "" || r.with != "" || r.prefix {
 		return nil, nil
 	}
 	memo := subjectOf{r.bucket, r.key, r.version}

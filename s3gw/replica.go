@@ -36,6 +36,7 @@ func putReplica(c *call) error {
 		err = backend.DeleteReplica(c.ctx, bucket, key, r.ID, c.bypass(c.key))
 	}
 	if action == replicator.ActionUpdate || errors.Is(err, store.ErrReplicaExists) {
+		r.KeepLonger = c.header("X-Amz-Bypass-Governance-Retention") == ""
 		err = backend.MergeReplica(c.ctx, bucket, key, r, c.bypass(c.key))
 	}
 	if errors.Is(err, store.ErrBucketState) {
@@ -43,8 +44,33 @@ func putReplica(c *call) error {
 	} else if err != nil {
 		return c.withKey(err)
 	}
-	c.set(replicator.NativeHeader, "1")
+	a, err := c.access(c.bucket)
+	if err != nil {
+		return withBucket(err, c.bucket)
+	}
+	c.identifyBucket(&a.Bucket)
 	return c.empty(http.StatusNoContent)
+}
+
+// identifyBucket tells a sender of replicas that this is Ashlar, and which bucket.
+func (c *call) identifyBucket(b *store.Bucket) {
+	c.set(replicator.NativeHeader, "1")
+	if backend, ok := c.s.backend.(*store.Store); ok {
+		c.set(replicator.IdentityHeader, backend.Identity(b))
+	}
+}
+
+// demandReplicator keeps out users who have s3:* on a prefix only: a replica chooses its own
+// date, and the bucket's rules do not send it.
+func (c *call) demandReplicator() error {
+	ok, err := c.judge(&right{action: c.route.need, bucket: c.bucket, key: c.key, named: true})
+	if !ok && err == nil {
+		ok, err = c.judge(&right{action: c.route.need, bucket: c.bucket, prefix: true})
+	}
+	if !ok && err == nil {
+		err = s3.E(s3.AccessDenied, "A policy must allow s3:ReplicateObject by name, or on all objects of the bucket.")
+	}
+	return err
 }
 
 // replicaActions are the rights that each action needs beside that of the route. Those of the
@@ -63,6 +89,9 @@ func (c *call) replica(action string) (*store.Replica, error) {
 		return nil, invalidArgument(replicator.Subresource, action, "Want put, complete, marker, update or delete.")
 	case action != replicator.ActionPut && action != replicator.ActionComplete && c.body.Bytes() != 0:
 		return nil, s3.E(s3.InvalidRequest, "The operation takes no body.")
+	}
+	if err := c.demandReplicator(); err != nil {
+		return nil, err
 	}
 	r, err := replicator.ParseReplica(c.query)
 	if err != nil {

@@ -1,27 +1,22 @@
 package s3gw
 
 import (
-	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
+	"ashlar/s3gw/iam"
+	"ashlar/s3gw/policy"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )
 
-const (
-	// remotesMax bounds the destinations of a bucket: each version notes every one.
-	remotesMax = 8
-	// probeTimeout bounds the look at a new destination.
-	probeTimeout = 20 * time.Second
-)
+// remotesMax bounds the destinations of a bucket: each version notes every one.
+const remotesMax = 8
 
 func noReplication() *s3.Error { return s3.E(s3.ReplicationConfigurationNotFoundError, "") }
 
@@ -54,25 +49,42 @@ func putReplication(c *call) error {
 		return err
 	}
 	err = c.subscribe(replicator.Reader, func(b store.Access) ([]byte, error) {
-		if b.Versioning != store.VersioningEnabled {
+		switch {
+		case b.Versioning != store.VersioningEnabled:
 			return nil, s3.E(s3.InvalidRequest, "Versioning must be 'Enabled' on the bucket to apply a replication configuration")
+		case c.s.replicator == nil:
+			return nil, s3.E(s3.NotImplemented, "The backend of this gateway cannot replicate.")
 		}
 		if err := c.findRemotes(config, b.Owner); err != nil {
 			return nil, err
 		}
-		old, err := replication.Decode(b.Setting(replication.Setting))
-		if err == nil {
-			err = c.probeRemotes(config, old)
-		}
-		if err != nil {
-			return nil, err
-		}
-		return json.Marshal(config)
+		return c.s.replicator.Configure(c.ctx, &b, config, c.replicationAuthor(b.Owner), c.s.now())
 	})
 	if err != nil {
 		return err
 	}
 	return c.empty(http.StatusOK)
+}
+
+func (c *call) replicationAuthor(owner string) *replicator.Author {
+	return &replicator.Author{
+		Account: c.s.accountID(owner), Root: c.who.Kind == iam.Root && c.who.Account.Canonical == owner,
+		Operator: c.s.operator != "" && c.who.Account.Canonical == c.s.operator,
+		MayRead: func(prefix string) (ok bool, err error) {
+			for _, action := range readContent {
+				if ok, err = c.judge(&right{action: action, bucket: c.bucket, key: s3.Key(prefix), prefix: true}); !ok {
+					break
+				}
+			}
+			return ok, err
+		},
+		MayWrite: func(prefix string) bool {
+			var unknown error
+			r := &right{action: "s3:ReplicateObject"}
+			q := policy.Request{Principal: c.who.Principal(), Action: r.action, Resource: s3ARN + prefix, Below: true, Values: c.conditions(r, &unknown)}
+			return c.who.Account.Canonical == owner && c.who.Judge(&q) == policy.Allow && unknown == nil
+		},
+	}
 }
 
 // findRemotes resolves the destinations of the rules among the targets that an account may use.
@@ -119,26 +131,4 @@ func remoteOf(arn, role string, usable []string) (to replication.Remote, err err
 		err = invalidArgument("Bucket", arn, "Name the target as in arn:aws:s3:TARGET::"+to.Bucket+". Declared are: "+strings.Join(usable, ", ")+".")
 	}
 	return to, err
-}
-
-// probeRemotes checks the destinations that are new. The others may be away meanwhile.
-func (c *call) probeRemotes(config, old *replication.Config) (err error) {
-	if old == nil {
-		old = &replication.Config{}
-	}
-	config.Resync = old.Resync
-	ctx, cancel := context.WithTimeout(c.ctx, probeTimeout)
-	defer cancel()
-	for i := range config.Remotes {
-		to := &config.Remotes[i]
-		if known := slices.IndexFunc(old.Remotes, func(r replication.Remote) bool { return r.ID() == to.ID() }); known >= 0 {
-			*to = old.Remotes[known]
-			continue
-		}
-		to.Since = c.s.now().UTC()
-		if to.Native, err = c.s.remotes[to.Target].Probe(ctx, to.Bucket); err != nil {
-			return s3.E(s3.InvalidRequest, fmt.Sprintf("The destination %s cannot be used: %v.", to, err))
-		}
-	}
-	return nil
 }

@@ -28,13 +28,15 @@ type replicaSite struct {
 	foreign  bool // it does not say that it is Ashlar
 	away     atomic.Bool
 	refuses  atomic.Pointer[func(*http.Request) bool]
-	contents atomic.Int64 // requests with a body
+	instead  atomic.Pointer[func(http.ResponseWriter, *http.Request) bool] // responds, if it reports true
+	contents atomic.Int64                                                  // requests with a body
 }
 
 func newReplicaSite(t *testing.T) *replicaSite {
 	s := &replicaSite{t: t}
 	s.door = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch refuses := s.refuses.Load(); {
+		switch refuses, instead := s.refuses.Load(), s.instead.Load(); {
+		case instead != nil && (*instead)(w, r):
 		case s.away.Load():
 			w.WriteHeader(http.StatusBadGateway)
 		case refuses != nil && (*refuses)(r):
@@ -117,12 +119,19 @@ func replicationDoc(rules ...string) string {
 // replicate sets the rules and starts the workers.
 func (s *replicaSite) replicate(rules ...string) {
 	s.must("PUT", "/bucket?replication", replicationDoc(rules...))
+	s.work(s.server.replicator)
+}
+
+// work runs the workers of a gateway until the test ends or stop is called.
+func (s *replicaSite) work(r *replicator.Replicator) (stop func()) {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		s.server.backend.(*store.Store).RunFeeds(ctx, map[string]store.Worker{replicator.Reader.Name: s.server.replicator.Work})
+		s.server.backend.(*store.Store).RunFeeds(ctx, map[string]store.Worker{replicator.Reader.Name: r.Work})
 	})
-	s.t.Cleanup(func() { cancel(); wg.Wait() })
+	stop = func() { cancel(); wg.Wait() }
+	s.t.Cleanup(stop)
+	return stop
 }
 
 func decodeLines[T any](t *testing.T, a answer) (list []T) {

@@ -236,6 +236,9 @@ func TestReplicationDocuments(t *testing.T) {
 		"ReplicationTime":     {"</Bucket>", "</Bucket><ReplicationTime><Status>Enabled</Status></ReplicationTime>"},
 		"InvalidStorageClass": {"</Bucket>", "</Bucket><StorageClass>COLD</StorageClass>"},
 		"must be unique":      {"<Rule>", replicationRule("t0", "<ID>x</ID>") + "<Rule><ID>x</ID>"},
+		"longer than 1024":    {"<Status>", "<Prefix>" + strings.Repeat("p", 1025) + "</Prefix><Status>"},
+		"into an And":         {"<Status>", "<Filter><Prefix>p</Prefix><Tag><Key>a</Key><Value>b</Value></Tag></Filter>" + noMarkers + "<Status>"},
+		"64 KiB":              {"<Rule>", strings.Repeat(replicationRule("t0", "<Prefix>"+strings.Repeat("p", 600)+"</Prefix>"), 99) + "<Rule>"},
 		"101 rules":           {"<Rule>", strings.Repeat(replicationRule("t0", ""), 100) + "<Rule>"},
 	} {
 		refused(strings.Replace(good, edit[0], edit[1], 1), says)
@@ -296,4 +299,6 @@ func TestTargetKeepsNoVersionsOfFolders(t *testing.T) {
 	a.verify(2)
 	a.must("PUT", "/bucket/content", "x")
 	a.await("failing 1 1")
+	a.must("PUT", "/bucket/folder/", "xy")
+	awaitTrue(t, "the advice fits the key", func() bool { return strings.Contains(fmt.Sprint(a.await("failing 2 3")), "rename the object") })
 }

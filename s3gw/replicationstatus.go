@@ -19,7 +19,7 @@ func getReplicationStatus(c *call) error {
 	if err != nil {
 		return err
 	}
-	list, err := replicator.StatusOf(c.ctx, feed)
+	list, err := c.s.replicator.Status(c.ctx, feed)
 	if err != nil {
 		return err
 	}

@@ -296,6 +296,7 @@ func New(o Options) *Server {
 	}
 	if source, ok := o.Backend.(*store.Store); ok {
 		s.remotes, s.replicator = o.Replication, replicator.New(source, o.Replication, o.Log)
+		s.replicator.AccountID = s.accountID
 	}
 	if o.Rates != nil {
 		s.userRates, s.bucketRates = newLimiter(o.Rates.User, o.Rates.Users), newLimiter(o.Rates.Bucket, o.Rates.Buckets)

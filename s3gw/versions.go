@@ -4,7 +4,6 @@ import (
 	"errors"
 	"net/http"
 
-	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )
@@ -14,7 +13,7 @@ func getBucketVersioning(c *call) error {
 	if err != nil {
 		return withBucket(err, c.bucket)
 	}
-	c.set(replicator.NativeHeader, "1")
+	c.identifyBucket(&b)
 	return c.xml(http.StatusOK, func(w *s3.Writer) {
 		w.Begin("VersioningConfiguration")
 		if b.Versioning != "" {

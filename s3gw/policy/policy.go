@@ -20,7 +20,10 @@
 //	public.go     whether a bucket policy makes a bucket public
 package policy
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // Decision is what one document says about one request. The greater wins.
 type Decision uint8
@@ -61,8 +64,11 @@ type Request struct {
 	// key that the request does not have. Nil means that there are none at all.
 	Values func(key string) []string
 	// Below asks about every object whose ARN begins with Resource, whatever its tags and its
-	// version: a statement that could deny one of them denies. Only Deny is meaningful then.
+	// version: a statement that could deny one of them denies. Only a statement that allows
+	// all of them allows.
 	Below bool
+	// Named ignores statements that allow the action only through a wildcard.
+	Named bool
 }
 
 func (r *Request) values(key string) []string {
@@ -116,11 +122,12 @@ func (s *statement) judge(r *Request) Decision {
 	if d == None || anyMatch(s.actions, lower(r.Action), r) == s.notActions {
 		return None
 	}
-	if s.resources != nil && !s.covers(r) {
+	if s.resources != nil && !s.covers(r) || r.Named && !s.deny && !s.names(lower(r.Action)) {
 		return None
 	}
 	for i := range s.conditions {
-		if c := &s.conditions[i]; !(r.Below && s.deny && variesByObject(c.key)) && !c.holds(r) {
+		c := &s.conditions[i]
+		if varies := r.Below && variesByObject(c.key); varies && !s.deny || !varies && !c.holds(r) {
 			return None
 		}
 	}
@@ -132,16 +139,21 @@ func (s *statement) judge(r *Request) Decision {
 
 // covers reports whether the statement is about the resource of the request.
 func (s *statement) covers(r *Request) bool {
-	if !r.Below || !s.deny {
+	if !r.Below {
 		return anyMatch(s.resources, r.Resource, r) != s.notResources
 	}
 	for i := range s.resources {
 		some, all := s.resources[i].matchBelow(r.Resource, r)
-		if s.notResources && all || !s.notResources && some {
+		if all || some && s.deny != s.notResources {
 			return !s.notResources
 		}
 	}
 	return s.notResources
+}
+
+// names reports whether the statement lists an action without a wildcard.
+func (s *statement) names(action string) bool {
+	return !s.notActions && slices.ContainsFunc(s.actions, func(p pattern) bool { return p.isText && p.plain == action })
 }
 
 func variesByObject(key string) bool {

@@ -100,6 +100,32 @@ type Remote struct {
 	Native bool
 	// Since is when it was first named.
 	Since time.Time
+	// Identity tells the bucket from others of its name: Ashlar's id of it, or else its
+	// creation time. It is empty if the target reports neither.
+	Identity string `json:",omitempty"`
+	// Renewed is when the remote was added, or another bucket was found under its name. Copies
+	// that were made before then are checked again.
+	Renewed time.Time `json:",omitzero"`
+}
+
+// Generation changes with Renewed, and is never 0.
+func (r *Remote) Generation() int64 {
+	if r.Renewed.IsZero() {
+		return 1
+	}
+	return r.Renewed.UnixNano()
+}
+
+// PortableKey reports whether other stores keep an object key as it is. Stores on file systems
+// clean up paths: they would put the object under another key, or into another bucket.
+func PortableKey(key string) bool {
+	for segment := range strings.SplitSeq(strings.TrimSuffix(key, "/"), "/") {
+		// MinIO stores "a/" under the name "a__XLDIR__".
+		if segment == "" || segment == "." || segment == ".." || strings.HasSuffix(segment, "__XLDIR__") {
+			return false
+		}
+	}
+	return !strings.Contains(key, `\`)
 }
 
 func (r *Remote) String() string { return r.Target + "/" + r.Bucket }

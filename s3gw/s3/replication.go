@@ -13,9 +13,10 @@ import (
 )
 
 const (
-	replicationRoot     = "ReplicationConfiguration"
-	replicationRulesMax = 100
-	replicationIDMax    = 255
+	replicationRoot      = "ReplicationConfiguration"
+	replicationRulesMax  = 100
+	replicationIDMax     = 255
+	replicationPrefixMax = 1024
 )
 
 // replicationElements are the children that each element may have; * marks those that repeat.
@@ -88,6 +89,10 @@ func checkReplicationRule(r *replication.Rule, before []replication.Rule) error 
 		return refuse(MalformedXML, "it needs a Status and a Destination with a Bucket.")
 	case r.Filter != nil && r.Prefix != nil:
 		return refuse(MalformedXML, "put the Prefix into the Filter.")
+	case filterParts(r.Filter) > 1:
+		return refuse(MalformedXML, "a Filter has one Prefix, one Tag or one And. Put several conditions into an And.")
+	case len(r.KeyPrefix()) > replicationPrefixMax:
+		return refuse(InvalidArgument, "the Prefix is longer than 1024 bytes, so no object key can match it.")
 	case len(r.ID) > replicationIDMax || slices.ContainsFunc(before, func(b replication.Rule) bool { return b.ID == r.ID }):
 		return refuse(InvalidArgument, "the ID must be unique, and at most 255 bytes long.")
 	case r.Priority != nil && slices.ContainsFunc(before, func(b replication.Rule) bool {
@@ -107,6 +112,19 @@ func checkReplicationRule(r *replication.Rule, before []replication.Rule) error 
 		return err
 	}
 	return nil
+}
+
+// filterParts counts the children of a Filter. minio-go writes all three, the unused ones empty.
+func filterParts(f *replication.Filter) (n int) {
+	if f == nil {
+		return 0
+	}
+	for _, part := range []replication.Filter{{Prefix: f.Prefix}, {Tags: f.Tags}, {And: f.And}} {
+		if r := (replication.Rule{Filter: &part}); part.HasTags() || r.KeyPrefix() != "" {
+			n++
+		}
+	}
+	return n
 }
 
 // ReplicationDocument is the configuration as clients read it.

@@ -18,6 +18,8 @@ import (
 const (
 	// keepEvery can be long, because answers do not wait for the worker.
 	keepEvery = time.Second
+	// idleMax bounds the wait for a change.
+	idleMax = time.Minute
 	// readChanges is how many changes are read at once.
 	readChanges = 1000
 	// A transaction is sent once it has saveRows or saveBytes: clients' writes wait behind it.
@@ -38,6 +40,7 @@ func Keep(ctx context.Context, sub *store.Subscription) error {
 		if more {
 			continue
 		}
+		sub.Await(ctx, sub.Done, idleMax)
 		select {
 		case <-ctx.Done():
 			return nil

@@ -35,6 +35,8 @@ type Replica struct {
 	Tags   map[string]string
 	Lock   Lock
 	Stamps Stamps
+	// KeepLonger has MergeReplica keep a longer governance retention instead of failing.
+	KeepLonger bool
 }
 
 func (ch *change) checkReplica(r *Replica) error {
@@ -162,12 +164,21 @@ func (ch *change) mergeLock(m *row.Object, r *Replica) error {
 		return time.Time{}
 	}
 	if cmp.Or(binding(r.Lock).Compare(binding(l)), cmp.Compare(r.Stamps.Retention, own.RetentionNs), r.Lock.Until.Compare(l.Until)) > 0 {
+		var locked error
 		if r.Lock.Until.Before(l.Until) {
-			if err := ch.judgeLock(Lock{Mode: l.Mode, Until: l.Until}); err != nil {
-				return err
-			}
+			locked = ch.judgeLock(Lock{Mode: l.Mode, Until: l.Until})
 		}
-		l.Mode, l.Until, own.RetentionNs = r.Lock.Mode, r.Lock.Until, r.Stamps.Retention
+		switch {
+		case locked == nil:
+			if ch.bypass && l.Governed(ch.at) {
+				own.BypassedNs = r.Stamps.Retention
+			}
+			l.Mode, l.Until, own.RetentionNs = r.Lock.Mode, r.Lock.Until, r.Stamps.Retention
+		case r.KeepLonger: // it becomes the later change, so that two sites agree on it
+			own.RetentionNs = max(own.RetentionNs, r.Stamps.Retention) + 1
+		default:
+			return locked
+		}
 	}
 	if cmp.Or(cmp.Compare(r.Stamps.Hold, own.HoldNs), cmp.Compare(r.Lock.Hold, l.Hold)) > 0 { // ON sorts last
 		l.Hold, own.HoldNs = r.Lock.Hold, r.Stamps.Hold

@@ -147,3 +147,18 @@ func TestLifecycleWaitsForReplication(t *testing.T) {
 	_, err = f.Version(r.ctx, "k", id)
 	want(t, err, ErrNoSuchVersion)
 }
+
+func TestLifecycleMarkerIsNotPending(t *testing.T) {
+	r := daily(t)
+	want(t, r.SetVersioning(r.ctx, "b", VersioningEnabled), nil)
+	r.rule(t, lifecycle.Rule{ID: "r", Enabled: true, Days: 1})
+	r.put(t, "b", "k", "x")
+	r.pass(t, 3)
+	c := &replication.Config{Rules: []replication.Rule{{Status: replication.Enabled}}, Remotes: []replication.Remote{{Target: "t", Bucket: "b"}}}
+	want(t, r.Subscribe(r.ctx, "b", Reader{Name: replication.Setting}, func(Access) ([]byte, error) { return json.Marshal(c) }), nil)
+	page, err := r.ListVersions(r.ctx, VersionsRequest{Bucket: "b", Max: 2})
+	want(t, err, nil)
+	if marker, old := page.Objects[0], page.Objects[1]; !marker.Replication.ByLifecycle || marker.ReplicationStatus != "" || old.ReplicationStatus != replication.Pending {
+		t.Errorf("%+v", page.Objects)
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/zeebo/xxh3"
 	"google.golang.org/protobuf/proto"
 
+	"ashlar/daemon/meta"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store/row"
 )
@@ -34,6 +35,10 @@ type Replication struct {
 	Replica    bool
 	Stamps     Stamps
 	Deliveries []Delivery
+	// ByLifecycle says that the version is a delete marker that a lifecycle rule made.
+	ByLifecycle bool
+	// Bypassed is Stamps.Retention of the last change that bypassed a governance retention.
+	Bypassed int64
 }
 
 // Delivery says how far a version has come to one remote.
@@ -46,6 +51,10 @@ type Delivery struct {
 	Digest uint64
 	// Failed says that the last attempt was refused.
 	Failed bool
+	// Generation is that of the remote, and Stamps are those that the copy has. Both are zero
+	// if version 2 made the delivery.
+	Generation int64
+	Stamps     Stamps
 }
 
 // Delivery returns that to a remote; it is otherwise zero if nothing was sent.
@@ -65,6 +74,22 @@ func (o *Object) Digest(c *replication.Config) uint64 {
 		s.Tags, s.Retention, s.Hold, c.Resync.UnixMilli()))
 }
 
+// Delivered reports whether the bucket that a remote is now has the version as it is now.
+func (o *Object) Delivered(c *replication.Config, remote int) bool {
+	to := &c.Remotes[remote]
+	switch d := o.Replication.Delivery(to.ID()); {
+	case d.Digest != o.Digest(c):
+		return false
+	case d.Generation != 0:
+		return d.Generation == to.Generation()
+	default:
+		return !d.Sent.Before(to.Renewed) && (to.Native || replication.PortableKey(o.Key))
+	}
+}
+
+// Governed reports whether the lock has a governance retention that is in force at a moment.
+func (l Lock) Governed(at time.Time) bool { return l.Mode == Governance && l.Until.After(at) }
+
 // EncryptedBy reports whether the content is encrypted in that mode.
 func (o *Object) EncryptedBy(mode EncryptionMode) bool {
 	return o.Encryption != nil && o.Encryption.Mode == mode
@@ -79,8 +104,11 @@ func (o *Object) ReplicationRule(c *replication.Config, remote int) *replication
 func (b *bucket) describeReplication(o *Object, m *row.Object) {
 	r := m.Replication
 	o.Replication = Replication{ID: VersionID(m.Version), Replica: r.GetReplica(), Stamps: Stamps{r.GetTagsNs(), r.GetRetentionNs(), r.GetHoldNs()}}
+	o.Replication.ByLifecycle, o.Replication.Bypassed = r.GetByLifecycle(), r.GetBypassedNs()
 	for _, d := range r.GetDeliveries() {
-		o.Replication.Deliveries = append(o.Replication.Deliveries, Delivery{d.Remote, d.Version, fromNS(d.SentNs), d.Digest, d.Failed})
+		o.Replication.Deliveries = append(o.Replication.Deliveries, Delivery{
+			d.Remote, d.Version, fromNS(d.SentNs), d.Digest, d.Failed, d.Generation, Stamps{d.TagsNs, d.RetentionNs, d.HoldNs},
+		})
 	}
 	if r.GetReplica() {
 		o.ReplicationStatus = replication.Replica
@@ -93,9 +121,10 @@ func (o *Object) statusUnder(c *replication.Config) (status string) {
 	for i := range c.Remotes {
 		switch d := o.Replication.Delivery(c.Remotes[i].ID()); {
 		case o.ReplicationRule(c, i) == nil:
+		case o.Replication.ByLifecycle && !o.Delivered(c, i): // only some targets ask for it
 		case d.Failed, o.EncryptedBy(SSEC): // nobody here can read it
 			return replication.Failed
-		case d.Digest != o.Digest(c):
+		case !o.Delivered(c, i):
 			status = replication.Pending
 		case status == "":
 			status = replication.Completed
@@ -131,6 +160,9 @@ func (ch *change) restamp(old, next *row.Object) {
 	was, is := lock(old.Lock, old.ModifiedNs), lock(next.Lock, next.ModifiedNs)
 	set(&r.RetentionNs, was.Mode != is.Mode || !was.Until.Equal(is.Until))
 	set(&r.HoldNs, old.Lock.GetHold() != next.Lock.GetHold())
+	if was.Governed(ch.at) && (is.Mode != was.Mode || is.Until.Before(was.Until)) {
+		r.BypassedNs = r.RetentionNs
+	}
 }
 
 // byID finds a version, be it the null version or a delete marker, and makes the transaction
@@ -202,7 +234,10 @@ func (f *Feed) Version(ctx context.Context, key string, id VersionID) (o Object,
 // SetDelivery notes how far a version has come to a remote. That is no change in the feed.
 // Errors: ErrNoSuchVersion.
 func (f *Feed) SetDelivery(ctx context.Context, key string, id VersionID, d Delivery) error {
-	next := &row.Delivery{Remote: d.Remote, Version: d.Version, Digest: d.Digest, Failed: d.Failed}
+	next := &row.Delivery{
+		Remote: d.Remote, Version: d.Version, Digest: d.Digest, Failed: d.Failed,
+		Generation: d.Generation, TagsNs: d.Stamps.Tags, RetentionNs: d.Stamps.Retention, HoldNs: d.Stamps.Hold,
+	}
 	if !d.Sent.IsZero() {
 		next.SentNs = d.Sent.UnixNano()
 	}
@@ -211,4 +246,37 @@ func (f *Feed) SetDelivery(ctx context.Context, key string, id VersionID, d Deli
 		m.Replication.Deliveries, ch.unrecorded = append(others, next), true
 		return nil
 	}))
+}
+
+// SetByLifecycle flags a delete marker that a lifecycle rule made on a gateway of version 2.
+// That is no change in the feed. Errors: ErrNoSuchVersion.
+func (f *Feed) SetByLifecycle(ctx context.Context, key string, id VersionID) error {
+	return fail("flag marker", named(f.b.Name, key), f.s.changeByID(ctx, f.b, key, id, func(ch *change, m *row.Object) error {
+		m.Replication.ByLifecycle, ch.unrecorded = m.DeleteMarker, true
+		return nil
+	}))
+}
+
+// Identity tells a bucket from every other one, in any cluster. A restore of the metadata
+// changes it, because the bucket then lacks what was written after the backup.
+func (s *Store) Identity(b *Bucket) string {
+	return fmt.Sprintf("%x-%x", b.ID[:], s.restored(0))
+}
+
+// EachBucket calls fn for the buckets of all accounts.
+func (s *Store) EachBucket(ctx context.Context, fn func(*Access) error) error {
+	for start := []byte{row.KindBucket}; start != nil; {
+		page, err := s.scan(ctx, directoryShard, meta.ScanRequest{Start: start, End: []byte{row.KindBucket + 1}, Limit: directoryScan})
+		for i := 0; i < len(page.Rows) && err == nil; i++ {
+			var b *bucket
+			if b, err = decodeBucket(string(page.Rows[i].Key[1:]), &page.Rows[i]); err == nil && b.exists() {
+				err = fn(new(b.access()))
+			}
+		}
+		if err != nil {
+			return fail("list buckets", "", err)
+		}
+		start = page.Next
+	}
+	return nil
 }

@@ -71,6 +71,7 @@ type Store struct {
 	days    lifecycle.Clock
 	id      [16]byte // names this Store in leases
 	trouble trouble
+	idle    idleReaders
 
 	undoBytes atomic.Int64 // of all snapshots
 

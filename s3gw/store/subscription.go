@@ -28,7 +28,9 @@ type Reader struct {
 // not nil. When it returns, every later write is recorded, whatever gateway it goes through.
 // A reader that was subscribed keeps what it saved.
 func (s *Store) Subscribe(ctx context.Context, name string, r Reader, fn func(Access) ([]byte, error)) error {
-	return fail("subscribe", name, s.changeBucket(ctx, name, func(b *bucket, rec *row.Bucket) error {
+	feed := &Feed{s: s}
+	err := s.changeBucket(ctx, name, func(b *bucket, rec *row.Bucket) error {
+		feed.b = b
 		value, err := fn(b.access())
 		if err != nil {
 			return err
@@ -49,7 +51,11 @@ func (s *Store) Subscribe(ctx context.Context, name string, r Reader, fn func(Ac
 			}
 		}
 		return nil
-	}))
+	})
+	if err == nil {
+		feed.Wake(ctx)
+	}
+	return fail("subscribe", name, err)
 }
 
 func newSeriesID() uint64 { return uint64(ashlar.NewWriteID()) | 1 }

@@ -267,6 +267,9 @@ func (ch *change) deleteCurrent(ctx context.Context, owner string) (Deleted, err
 		}
 	}
 	m := &row.Object{DeleteMarker: true, Owner: owner}
+	if ch.byRule {
+		m.Replication = &row.Replication{ByLifecycle: true}
+	}
 	err := ch.put(ctx, m, nil, nil, nil)
 	if err == nil {
 		err = ch.tellRemoved(ctx, m, true)

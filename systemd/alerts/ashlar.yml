@@ -173,3 +173,11 @@ groups:
           summary: '{{ $labels.bucket }} is over an hour behind at {{ $labels.destination }}'
           description: Newer writes have no copy at that destination.
           runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarreplicationbehind
+      - alert: AshlarReplicationStopped
+        expr: ashlar_replication_away == 1
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.instance }} cannot replicate {{ $labels.bucket }} to {{ $labels.destination }}'
+          description: The destination is offline or missing, or this gateway's configuration lacks the target.
+          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarreplicationstopped

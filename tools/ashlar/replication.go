@@ -55,20 +55,30 @@ func replicationStatusCommand() *cobra.Command {
 		Example: "  ashlar replication status photos",
 	}
 	asJSON := cmd.Flags().Bool("json", false, "print JSON")
+	check := cmd.Flags().Bool("check", false, "exit with 10 if a destination is away or versions have failed")
 	return onBucket(cmd, func(c *signed.Client, bucket string) error {
 		return c.Lines(cmd.Context(), bucket, url.Values{replicator.SubresourceStatus: {""}}, func(line []byte) error {
-			if *asJSON {
-				_, err := cmd.OutOrStdout().Write(line)
-				return err
-			}
-			var list []replicator.Status
-			err := json.Unmarshal(line, &list)
-			for i := range list {
-				printReplication(cmd.OutOrStdout(), bucket, &list[i])
-			}
-			return err
+			return reportReplication(cmd.OutOrStdout(), bucket, line, *asJSON, *check)
 		})
 	})
+}
+
+func reportReplication(w io.Writer, bucket string, line []byte, asJSON, check bool) error {
+	var list []replicator.Status
+	err := json.Unmarshal(line, &list)
+	if asJSON {
+		_, err = w.Write(line)
+	}
+	for i := range list {
+		s := &list[i]
+		if !asJSON {
+			printReplication(w, bucket, s)
+		}
+		if check && err == nil && (s.State == replicator.StateAway || s.State == replicator.StateFailing) {
+			err = withCode(exitDegraded, fmt.Errorf("replication to %s is %s", s.Destination, s.State))
+		}
+	}
+	return err
 }
 
 func printReplication(w io.Writer, bucket string, s *replicator.Status) {

@@ -113,6 +113,7 @@ func TestManualHasTheDefaults(t *testing.T) {
 		"shutdown-grace":     time.Duration(source(t, "s3gw/gateway.go", `shutdownGrace = (.*)`).(int64)),
 		"notify-queue-max":   source(t, "s3gw/store/*.go", `queueMaxDefault += (.*)`),
 		"replication.region": "us-east-1", "replication.plain-http": false, "replication.delete-versions": false,
+		"replication.only-allowed-destinations": false, "replication.lifecycle-markers": false, "replication.verbatim-keys": false,
 		"replication.requests": source(t, "s3gw/replication/replicator/target.go", `requestsDefault = (.*)`),
 		"object-ownership":     s3.OwnerEnforced, "answers": s3gw.AnswersAWS, "vault.mount": source(t, "s3gw/transit/transit.go", `cfg.Mount = (.*)`),
 	}}

@@ -53,7 +53,7 @@ func (v *verifier) readBoth(ctx context.Context, listed *store.Object, copyID st
 	if err := v.content(ctx, &o, 0, o.Bytes).copyTo(here); err != nil {
 		return "", err
 	}
-	h, err := v.do(ctx, request{method: http.MethodGet, key: o.Key, query: url.Values{"versionId": {copyID}}, sink: there})
+	h, err := v.do(ctx, request{method: http.MethodGet, key: o.Key, query: url.Values{"versionId": {copyID}}, header: http.Header{"X-Amz-Checksum-Mode": {"ENABLED"}}, sink: there})
 	if err != nil {
 		return "", err
 	}
@@ -73,7 +73,7 @@ func (v *verifier) readBoth(ctx context.Context, listed *store.Object, copyID st
 		same bool
 	}{
 		{"content", bytes.Equal(here.Sum(nil), there.Sum(nil))}, {"metadata", sameAttributes(attributeHeaders(&o), h)},
-		{"tags", maps.Equal(o.Tags, tags)}, {"lock", sameLock(o.Lock, h)},
+		{"tags", maps.Equal(o.Tags, tags)}, {"lock", sameLock(o.Lock, h)}, {"checksum", sameChecksum(&o, h)},
 	} {
 		if !part.same {
 			differ = append(differ, part.name)
@@ -91,6 +91,16 @@ func sameAttributes(sent, got http.Header) bool {
 	a, errSent := s3.DecodedMetadata(sent)
 	b, errGot := s3.DecodedMetadata(got)
 	return errSent == nil && errGot == nil && maps.Equal(a, b)
+}
+
+// sameChecksum allows a copy without the checksum: not all stores keep one.
+func sameChecksum(o *store.Object, h http.Header) bool {
+	for name, own := range withChecksum(http.Header{}, o.Checksum) {
+		if theirs := h.Get(name); theirs != "" && theirs != own[0] {
+			return false
+		}
+	}
+	return true
 }
 
 // sameLock allows a retention where the source has none: the destination's default gives one.

@@ -6,6 +6,8 @@ import (
 	"net/url"
 	"strings"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/s3"
@@ -30,6 +32,16 @@ func attributeHeaders(o *store.Object) http.Header {
 	set(h, "X-Amz-Website-Redirect-Location", o.WebsiteRedirect)
 	for name, value := range o.User {
 		h.Set("X-Amz-Meta-"+name, s3.EncodeMetadata(value))
+	}
+	return h
+}
+
+// withRawMetadata puts user metadata in UTF-8 where a header can carry that. It is shorter.
+func withRawMetadata(h http.Header, o *store.Object) http.Header {
+	for name, value := range o.User {
+		if utf8.ValidString(value) && !strings.ContainsFunc(value, unicode.IsControl) && strings.TrimSpace(value) == value {
+			h.Set("X-Amz-Meta-"+name, value)
+		}
 	}
 	return h
 }
@@ -78,8 +90,10 @@ func inForce(l store.Lock) store.Lock {
 }
 
 // withBypass asks to pass a retention in governance mode, as the client at the source did.
-func withBypass(h http.Header) http.Header {
-	h.Set("X-Amz-Bypass-Governance-Retention", "true")
+func withBypass(h http.Header, bypass bool) http.Header {
+	if bypass {
+		h.Set("X-Amz-Bypass-Governance-Retention", "true")
+	}
 	return h
 }
 

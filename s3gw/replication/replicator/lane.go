@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net/http"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -17,10 +19,12 @@ const (
 	// keys are sent side by side.
 	batchJobs  = 256
 	keysAtOnce = 16
-	// An idle lane looks at the feed every idleMin, and less often down to idleMax.
-	idleMin = 50 * time.Millisecond
-	idleMax = time.Second
-	// awayMax is the longest pause between two looks at a remote that is away.
+	// An idle lane looks at the feed every idleMin, and less often down to idleMax. Then it waits
+	// for the store to wake it, but no longer than sleepMax.
+	idleMin  = 50 * time.Millisecond
+	idleMax  = time.Second
+	sleepMax = time.Minute
+	// awayMax is the longest pause between two looks at a remote.
 	awayMax = 15 * time.Second
 )
 
@@ -32,6 +36,8 @@ type lane struct {
 	sender
 	slot    *slot
 	retries retries
+	checked time.Time // when the remote was last identified
+	backlog uint64    // the newest change at the lane's start
 }
 
 func (l *lane) work(ctx context.Context) error {
@@ -49,16 +55,21 @@ func (l *lane) work(ctx context.Context) error {
 // await returns when the remote takes replicas.
 func (l *lane) await(ctx context.Context) error {
 	for pause := time.Second; ; pause = min(2*pause, awayMax) {
-		why := ""
-		if _, err := l.target.Probe(ctx, l.Bucket); ctx.Err() != nil {
-			return ctx.Err()
-		} else if err != nil {
-			why = err.Error()
+		why, was := "", l.progress().Endpoint
+		if away, err := l.check(ctx, was != "" && was != l.target.base.String(), awayMax); err != nil {
+			return err
+		} else if away != nil {
+			why = away.Error()
 		}
 		if why != "" && l.progress().Error == "" {
 			l.slot.log.Warn("replication waits for its destination", "destination", l.String(), "err", why)
 		}
-		if err := l.save(ctx, nil, func(p *progress) { p.Error = why }); err != nil || why == "" {
+		err := l.save(ctx, nil, func(p *progress) {
+			if p.Error = why; why == "" {
+				p.Endpoint, l.checked = l.target.base.String(), time.Now()
+			}
+		})
+		if err != nil || why == "" {
 			return err
 		}
 		sleep(ctx, pause)
@@ -69,19 +80,54 @@ func (l *lane) await(ctx context.Context) error {
 func (l *lane) send(ctx context.Context) error {
 	for pause := idleMin; ; {
 		idle := true
-		for _, step := range []func(context.Context) (bool, error){l.follow, l.walk, l.retry} {
+		for _, step := range []func(context.Context) (bool, error){l.identify, l.follow, l.walk, l.retry} {
 			busy, err := step(ctx)
 			if err != nil {
 				return err
 			}
 			idle = idle && !busy
 		}
-		if !idle {
+		switch start := time.Now(); {
+		case !idle:
 			pause = idleMin
-		} else if sleep(ctx, pause) {
-			pause = min(2*pause, idleMax)
+		case pause < idleMax:
+			sleep(ctx, pause)
+			pause *= 2
+		default:
+			l.slot.await(ctx, l.progress().Done, l.rest())
+			sleep(ctx, idleMin-time.Since(start))
 		}
 	}
+}
+
+// rest is how long an idle lane has nothing to do.
+func (l *lane) rest() time.Duration {
+	d := sleepMax
+	if l.slot.number == 0 {
+		d = awayMax - time.Since(l.checked)
+	}
+	if l.progress().Failed.Objects > 0 {
+		d = min(d, time.Until(l.retries.at))
+	}
+	return d
+}
+
+// identify notices that the remote was replaced even if no request fails. One slot does it for all.
+func (l *lane) identify(ctx context.Context) (busy bool, err error) {
+	if l.slot.number != 0 || time.Since(l.checked) < awayMax {
+		return false, nil
+	}
+	l.checked = time.Now()
+	return false, l.reachable(ctx)
+}
+
+// reachable fails with errAway or errReconfigured unless the remote still takes replicas.
+func (l *lane) reachable(ctx context.Context) error {
+	away, err := l.check(ctx, false, awayMax)
+	if err == nil && away != nil {
+		return errAway
+	}
+	return err
 }
 
 // follow sends the next changes. Where they are gone, the worker starts again with a walk.
@@ -92,7 +138,15 @@ func (l *lane) follow(ctx context.Context) (busy bool, err error) {
 	}
 	var jobs []job
 	for i := range changes {
-		jobs = append(jobs, l.jobsOf(&changes[i])...)
+		c := &changes[i]
+		for _, e := range c.Edits {
+			if unflagged(c, e) {
+				if err := l.feed.SetByLifecycle(ctx, c.Key, e.After.Replication.ID); err != nil && !errors.Is(err, store.ErrNoSuchVersion) {
+					return false, err
+				}
+			}
+		}
+		jobs = append(jobs, l.jobsOf(c)...)
 	}
 	return true, l.finish(ctx, jobs, func(p *progress) {
 		for i := range changes {
@@ -100,14 +154,17 @@ func (l *lane) follow(ctx context.Context) (busy bool, err error) {
 				p.Behind.count(l.jobsOf(&changes[i]), -1)
 			}
 		}
-		p.Counted = max(p.Counted, p.Done.Seq)
+		if p.Done.Seq >= p.Counted { // another gateway may have counted by other settings
+			p.Counted, p.Behind = p.Done.Seq, amount{}
+		}
 	})
 }
 
 // walk sends the next keys of those that were there before the lane's place in the feed.
 func (l *lane) walk(ctx context.Context) (busy bool, err error) {
 	p := l.progress()
-	if p.Walk.Since.IsZero() {
+	// The backlog comes first, because only the feed tells who made an unflagged delete marker.
+	if p.Walk.Since.IsZero() || p.Done.Seq < l.backlog {
 		return false, nil
 	}
 	head, err := l.feed.Head(ctx, l.slot.number)
@@ -158,7 +215,8 @@ func (l *lane) finish(ctx context.Context, jobs []job, advance func(*progress)) 
 	return l.save(ctx, failed, advance)
 }
 
-// runAll runs jobs, those of a key in order, and sets the Error of each. Errors: errAway.
+// runAll runs jobs, those of a key in order, and sets the Error of each. Errors: errAway,
+// errReconfigured.
 func (l *lane) runAll(parent context.Context, jobs []job) error {
 	byKey := map[string][]*job{}
 	for i := range jobs {
@@ -168,31 +226,39 @@ func (l *lane) runAll(parent context.Context, jobs []job) error {
 	// get it twice.
 	group, open := errgroup.WithContext(parent)
 	group.SetLimit(keysAtOnce)
+	var overloaded atomic.Bool
 	for _, list := range byKey {
 		group.Go(func() error {
 			for _, j := range list {
 				if open.Err() != nil {
 					return open.Err()
 				}
-				if err := l.runOne(parent, j); err != nil {
+				if err := l.runOne(parent, j, &overloaded); err != nil {
 					return err
 				}
 			}
 			return nil
 		})
 	}
-	return group.Wait()
+	err := group.Wait()
+	if err == nil && overloaded.Load() {
+		sleep(parent, time.Second) // once for all: versions that always fail must not hold back the others
+	}
+	return err
 }
 
-func (l *lane) runOne(ctx context.Context, j *job) error {
-	j.Error = ""
-	if err := l.run(ctx, j); err != nil {
-		if _, away := l.target.Probe(ctx, l.Bucket); away != nil {
-			return errAway
+func (l *lane) runOne(ctx context.Context, j *job, overloaded *atomic.Bool) error {
+	err := l.run(ctx, j)
+	if j.Error = ""; err == nil {
+		return nil
+	}
+	if !errors.Is(err, errKey) {
+		if err := l.reachable(ctx); err != nil {
+			return err
 		}
-		if j.Error = err.Error(); !refused(err) {
-			sleep(ctx, time.Second) // one side is overloaded or full
-		}
+	}
+	if j.Error = err.Error(); !refused(err) && statusOf(err) != http.StatusInternalServerError {
+		overloaded.Store(true) // or full, on either side
 	}
 	return nil
 }

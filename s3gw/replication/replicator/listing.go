@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -13,25 +14,76 @@ import (
 	"ashlar/s3gw/store"
 )
 
-// listing gives the versions of a bucket key by key.
+// restartsMax bounds how often a listing goes back to the start of a key without finding more.
+const restartsMax = 8
+
+// listing gives the versions of a bucket key by key. Stores skip versions after a version marker
+// that has been deleted. So it continues from the start of the last key, or, within a key that
+// fills a page, with an overlap that proves that nothing was skipped.
 type listing struct {
 	list  func(context.Context, store.VersionsRequest) (store.VersionsPage, error)
 	req   store.VersionsRequest
 	ahead []store.Object
 	ended bool
+	// key is the last key so far, before the one before it, and seen its versions.
+	key, before string
+	seen        map[string]bool
+	overlap     bool // the next page must repeat a version
+	restarts    int
+	// Keys inside gap were written after the listing had passed their place.
+	gap [2]string
+}
+
+// rewind continues at the start of the last key.
+func (l *listing) rewind() {
+	l.req.KeyAfter, l.req.VersionAfter, l.overlap, l.gap = l.before, "", false, [2]string{l.before, l.key}
+}
+
+func (l *listing) fetch(ctx context.Context) error {
+	var page store.VersionsPage
+	err := retry(ctx, 3, func() (err error) { page, err = l.list(ctx, l.req); return err })
+	repeats := func(o store.Object) bool { return o.Key == l.key && l.seen[o.Version] }
+	if l.overlap && (refused(err) || err == nil && !slices.ContainsFunc(page.Objects, repeats)) {
+		l.rewind()
+		if l.restarts++; l.restarts <= restartsMax {
+			return nil
+		}
+		return errors.New("a listing of versions keeps losing its position")
+	} else if err != nil {
+		return err
+	}
+	for _, o := range page.Objects {
+		if o.Key == "" || repeats(o) || l.gap[0] < o.Key && o.Key < l.gap[1] { // SeaweedFS lists the key "/" as empty
+			continue
+		}
+		if o.Key != l.key {
+			l.key, l.before, l.seen = o.Key, l.key, map[string]bool{}
+		}
+		l.seen[o.Version], l.ahead, l.restarts = true, append(l.ahead, o), 0
+	}
+	last := l.req
+	l.req.KeyAfter, l.req.VersionAfter, l.overlap, l.ended = page.LastKey, page.LastVersion, false, !page.Truncated
+	if slices.ContainsFunc(page.Objects, func(o store.Object) bool { return o.Key != "" && o.Key == l.before }) {
+		l.rewind()
+	} else if len(page.Objects) > 1 {
+		for _, o := range page.Objects {
+			if o.Key == l.key && o.Version != page.LastVersion {
+				l.req.KeyAfter, l.req.VersionAfter, l.overlap = l.key, o.Version, true
+			}
+		}
+	}
+	if page.Truncated && (l.req.KeyAfter == "" || l.req == last) {
+		return errors.New("a listing of versions does not advance")
+	}
+	return nil
 }
 
 // peek returns the next key, or "" at the end.
 func (l *listing) peek(ctx context.Context) (string, error) {
 	for len(l.ahead) == 0 && !l.ended {
-		var page store.VersionsPage
-		if err := retry(ctx, 3, func() (err error) { page, err = l.list(ctx, l.req); return err }); err != nil {
+		if err := l.fetch(ctx); err != nil {
 			return "", err
 		}
-		if page.Truncated && (page.LastKey == "" || page.LastKey == l.req.KeyAfter && page.LastVersion == l.req.VersionAfter) {
-			return "", errors.New("a listing of versions does not advance")
-		}
-		l.ahead, l.ended, l.req.KeyAfter, l.req.VersionAfter = page.Objects, !page.Truncated, page.LastKey, page.LastVersion
 	}
 	if len(l.ahead) == 0 {
 		return "", nil
@@ -73,6 +125,9 @@ func (r *remote) listVersions(ctx context.Context, req store.VersionsRequest) (s
 		if value != "" {
 			q.Set(name, value)
 		}
+	}
+	if req.Max > 0 {
+		q.Set("max-keys", strconv.Itoa(req.Max))
 	}
 	_, err := r.do(ctx, request{method: http.MethodGet, query: q, document: &doc})
 	decoded := func(key string) string {

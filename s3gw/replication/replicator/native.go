@@ -14,9 +14,13 @@ import (
 type native struct{ *remote }
 
 func (n native) post(ctx context.Context, key string, query url.Values, h http.Header, body content) error {
-	answer, err := n.do(ctx, request{method: http.MethodPost, key: key, query: query, header: withBypass(h), body: body})
-	if err == nil && answer.Get(NativeHeader) == "" {
+	answer, err := n.do(ctx, request{method: http.MethodPost, key: key, query: query, header: h, body: body})
+	switch id := answer.Get(IdentityHeader); {
+	case err != nil:
+	case answer.Get(NativeHeader) == "":
 		err = fmt.Errorf("%s answers, but not as Ashlar does", n.target.Endpoint)
+	case id != "" && n.Identity != "" && id != n.Identity:
+		err = fmt.Errorf("another bucket of the same name has responded at %s", n.target.Endpoint)
 	}
 	return err
 }
@@ -27,11 +31,11 @@ func (n native) create(ctx context.Context, o *store.Object, rule *replication.R
 		return id, n.post(ctx, o.Key, replicaQuery(ActionMarker, o), http.Header{}, content{})
 	}
 	if o.Bytes > heldBytesMax { // worth asking whether it is there
-		if err := n.update(ctx, o, id); !absent(err) {
+		if err := n.update(ctx, o, store.Delivery{}); !absent(err) {
 			return id, err
 		}
 	}
-	h := withState(creationHeaders(o, rule), o.Tags, o.Lock)
+	h := withBypass(withState(creationHeaders(o, rule), o.Tags, o.Lock), n.bypassed(o))
 	if o.PartBytes == nil {
 		return id, n.post(ctx, o.Key, replicaQuery(ActionPut, o), withChecksum(h, o.Checksum), n.content(ctx, o, 0, o.Bytes))
 	}
@@ -42,10 +46,10 @@ func (n native) create(ctx context.Context, o *store.Object, rule *replication.R
 	})
 }
 
-func (n native) update(ctx context.Context, o *store.Object, _ string) error {
-	return n.post(ctx, o.Key, replicaQuery(ActionUpdate, o), withState(http.Header{}, o.Tags, o.Lock), content{})
+func (n native) update(ctx context.Context, o *store.Object, _ store.Delivery) error {
+	return n.post(ctx, o.Key, replicaQuery(ActionUpdate, o), withBypass(withState(http.Header{}, o.Tags, o.Lock), n.bypassed(o)), content{})
 }
 
-func (n native) remove(ctx context.Context, key string, id store.VersionID, _ string) error {
-	return n.post(ctx, key, url.Values{Subresource: {ActionDelete}, "id": {id.String()}}, http.Header{}, content{})
+func (n native) remove(ctx context.Context, key string, id store.VersionID, _ string, bypass bool) error {
+	return n.post(ctx, key, url.Values{Subresource: {ActionDelete}, "id": {id.String()}}, withBypass(http.Header{}, bypass), content{})
 }

@@ -1,11 +1,14 @@
 package replicator
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
+	"time"
 
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/s3"
@@ -16,18 +19,74 @@ import (
 // made last is current.
 type plain struct{ *remote }
 
+var (
+	errKey = errors.New(`other stores may change a key with a backslash or an empty, "." or ".." segment, so it was not sent: ` +
+		"rename the object, or set verbatim-keys = true for a target that keeps such keys")
+	errFolder = errors.New(`the destination made no version of a key that ends in "/" and has content: rename the object`)
+)
+
+// checkKey keeps requests from reaching another key or bucket than they name.
+func (p plain) checkKey(ctx context.Context, key string) error {
+	if t := p.target; replication.PortableKey(key) || t.VerbatimKeys || t.amazon() || t.catalog(ctx, awayMax).ashlar {
+		return nil
+	}
+	return errKey
+}
+
+// put sends the content of a version, and leaves out what the target is found not to accept.
+func (p plain) put(ctx context.Context, o *store.Object, rule *replication.Rule) (http.Header, error) {
+	kind := ""
+	if o.Checksum != nil && (o.PartBytes == nil || o.PartSums != nil) {
+		kind = fmt.Sprint(o.Checksum.Algorithm, s3.ChecksumType(o.Checksum), o.PartBytes == nil)
+	}
+	_, rejected := p.target.noSums.Load(kind)
+	for sum, raw := kind != "" && !rejected, false; ; {
+		h := withState(creationHeaders(o, rule), o.Tags, inForce(o.Lock))
+		if raw {
+			h = withRawMetadata(h, o)
+		}
+		answer, err := p.send(ctx, o, h, sum)
+		switch code, status := codeOf(err), statusOf(err); {
+		case code == "MetadataTooLarge" && !raw: // MinIO counts the bytes before decoding
+			raw = true
+		case code == "RequestTimeout", code == "IncompleteBody", o.PartBytes == nil && (code == "BadDigest" || code == "XAmzContentChecksumMismatch"):
+			return answer, err
+		case sum && (status == http.StatusBadRequest || status == http.StatusNotImplemented):
+			sum = false
+		default:
+			if err == nil && !sum {
+				p.target.noSums.Store(kind, nil)
+			}
+			return answer, err
+		}
+	}
+}
+
+func (p plain) send(ctx context.Context, o *store.Object, h http.Header, withSum bool) (answer http.Header, err error) {
+	sum, partSums := o.Checksum, o.PartSums
+	if !withSum {
+		sum, partSums = nil, nil
+	}
+	if o.PartBytes == nil {
+		return p.do(ctx, request{method: http.MethodPut, key: o.Key, header: withChecksum(h, sum), body: p.content(ctx, o, 0, o.Bytes)})
+	}
+	err = p.upload(ctx, o, h, partSums, func(upload string, list content) (err error) {
+		answer, err = p.do(ctx, request{
+			method: http.MethodPost, key: o.Key, query: url.Values{"uploadId": {upload}}, header: withChecksum(http.Header{}, sum), body: list, document: &struct{}{},
+		})
+		return err
+	})
+	return answer, err
+}
+
 func (p plain) create(ctx context.Context, o *store.Object, rule *replication.Rule) (id string, err error) {
 	var answer http.Header
-	switch h := withState(creationHeaders(o, rule), o.Tags, inForce(o.Lock)); {
+	switch err = p.checkKey(ctx, o.Key); {
+	case err != nil:
 	case o.DeleteMarker:
 		answer, err = p.do(ctx, request{method: http.MethodDelete, key: o.Key})
-	case o.PartBytes == nil:
-		answer, err = p.do(ctx, request{method: http.MethodPut, key: o.Key, header: h, body: p.content(ctx, o, 0, o.Bytes)})
 	default:
-		err = p.upload(ctx, o, h, nil, func(upload string, list content) (err error) {
-			answer, err = p.do(ctx, request{method: http.MethodPost, key: o.Key, query: url.Values{"uploadId": {upload}}, body: list, document: &struct{}{}})
-			return err
-		})
+		answer, err = p.put(ctx, o, rule)
 	}
 	switch id = answer.Get("X-Amz-Version-Id"); {
 	case err != nil || versioned(id):
@@ -36,6 +95,8 @@ func (p plain) create(ctx context.Context, o *store.Object, rule *replication.Ru
 		return "", nil
 	case o.Bytes == 0 && strings.HasSuffix(o.Key, "/"): // and keeps no versions of folders
 		return store.NullVersion, nil
+	case strings.HasSuffix(o.Key, "/"):
+		return "", errFolder
 	}
 	return "", errors.New("the destination bucket made no version: enable its versioning")
 }
@@ -43,40 +104,60 @@ func (p plain) create(ctx context.Context, o *store.Object, rule *replication.Ru
 // versioned reports whether a copy is a version of its own.
 func versioned(copyID string) bool { return copyID != "" && copyID != store.NullVersion }
 
-func (p plain) update(ctx context.Context, o *store.Object, copyID string) error {
-	_, err := p.do(ctx, request{method: http.MethodHead, key: o.Key, query: url.Values{"versionId": {copyID}}})
-	if o.DeleteMarker && statusOf(err) == http.StatusMethodNotAllowed {
-		return nil // that is how S3 says that the marker is there
+func (p plain) update(ctx context.Context, o *store.Object, d store.Delivery) error {
+	if err := p.checkKey(ctx, o.Key); err != nil {
+		return err
 	}
-	put := func(stamp int64, sub, root string, h http.Header, inner func(*s3.Writer)) {
-		if err == nil && stamp != 0 {
-			_, err = p.do(ctx, request{method: http.MethodPut, key: o.Key, query: url.Values{sub: {""}, "versionId": {copyID}}, header: h, body: document(root, inner)})
+	head, err := p.do(ctx, request{method: http.MethodHead, key: o.Key, query: url.Values{"versionId": {d.Version}}})
+	stamps := o.Replication.Stamps
+	// Without a change to send, the copy is being checked after a resync or in a new generation.
+	recheck := d.Stamps == stamps
+	switch status := statusOf(err); {
+	case o.DeleteMarker && status == http.StatusMethodNotAllowed:
+		return nil // that is how S3 says that the marker is there
+	case status == http.StatusBadRequest, // the id is of another kind of store
+		status == http.StatusForbidden && recheck: // S3 hides a missing version from a key that may not list
+		return &refusal{status: http.StatusNotFound, Code: "NoSuchVersion"}
+	}
+	put := func(needed bool, sub, root string, h http.Header, inner func(*s3.Writer)) {
+		if err == nil && needed {
+			_, err = p.do(ctx, request{method: http.MethodPut, key: o.Key, query: url.Values{sub: {""}, "versionId": {d.Version}}, header: h, body: document(root, inner)})
 		}
 	}
-	stamps := o.Replication.Stamps
-	put(stamps.Tags, "tagging", "Tagging", nil, func(w *s3.Writer) {
+	put(stamps.Tags > d.Stamps.Tags || recheck && stamps.Tags != 0, "tagging", "Tagging", nil, func(w *s3.Writer) {
 		w.Open("TagSet")
 		w.TagList(o.Tags)
 		w.Close("TagSet")
 	})
-	put(stamps.Hold, "legal-hold", "LegalHold", nil, func(w *s3.Writer) { w.Raw("Status", o.Lock.Hold) })
-	put(stamps.Retention, "retention", "Retention", withBypass(http.Header{}), func(w *s3.Writer) {
-		if l := inForce(o.Lock); l.Mode != "" {
-			w.Raw("Mode", string(l.Mode))
-			w.Raw("RetainUntilDate", untilText(l))
+	own, bypass := inForce(o.Lock), p.bypassed(o)
+	put(stamps.Hold > d.Stamps.Hold || recheck && stamps.Hold != 0 && own.Hold != "", "legal-hold", "LegalHold", nil, func(w *s3.Writer) {
+		w.Raw("Status", cmp.Or(o.Lock.Hold, store.HoldOff))
+	})
+	theirs, _ := s3.LockOf(head, time.Time{})
+	stronger := own.Mode != "" && (own.Until.Unix() > theirs.Until.Unix() || own.Mode == store.Compliance && theirs.Mode != store.Compliance)
+	put(bypass || stronger && (stamps.Retention > d.Stamps.Retention || recheck && stamps.Retention != 0), "retention", "Retention", withBypass(http.Header{}, bypass), func(w *s3.Writer) {
+		if own.Mode != "" {
+			w.Raw("Mode", string(own.Mode))
+			w.Raw("RetainUntilDate", untilText(own))
 		}
 	})
 	return err
 }
 
-func (p plain) remove(ctx context.Context, key string, _ store.VersionID, copyID string) error {
+func (p plain) remove(ctx context.Context, key string, _ store.VersionID, copyID string, bypass bool) error {
 	if !versioned(copyID) {
 		return nil
 	}
+	if err := p.checkKey(ctx, key); err != nil {
+		return err
+	}
 	q := request{method: http.MethodDelete, key: key, query: url.Values{"versionId": {copyID}}}
 	_, err := p.do(ctx, q)
-	if refused(err) && !absent(err) { // not at first: buckets without object lock may refuse the header
-		q.header = withBypass(http.Header{})
+	if codeOf(err) == "InvalidArgument" { // the id is of another kind of store
+		return nil
+	}
+	if bypass && refused(err) && !absent(err) { // not at first: buckets without object lock may refuse the header
+		q.header = withBypass(http.Header{}, true)
 		_, err = p.do(ctx, q)
 	}
 	if absent(err) {

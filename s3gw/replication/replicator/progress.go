@@ -52,6 +52,12 @@ type progress struct {
 	Failed    amount
 	// Error says why the remote is away.
 	Error string `json:",omitempty"`
+	// Generation is that of the remote; it is 0 after version 2 has saved the progress.
+	Generation int64 `json:",omitempty"`
+	// Endpoint is where the remote last responded in this generation.
+	Endpoint string `json:",omitempty"`
+	// Markers is the target's LifecycleMarkers at the start of the last walk.
+	Markers bool `json:",omitempty"`
 }
 
 func (p *progress) lag() (sum amount) {
@@ -102,6 +108,11 @@ func (s *slot) saveLocked(ctx context.Context, next state, puts []meta.Put, dele
 		s.state.Store(&next)
 	}
 	return err
+}
+
+// await returns when the slot may have changes after a cursor, or a new configuration.
+func (s *slot) await(ctx context.Context, after store.Cursor, limit time.Duration) {
+	s.mu.sub.Await(ctx, after, limit) // it needs no lock
 }
 
 func (l *lane) progress() progress { return (*l.slot.state.Load())[l.String()] }

@@ -16,6 +16,8 @@ const (
 	// NativeHeader is in the answers of that route and of GetBucketVersioning, and says that
 	// the route is there.
 	NativeHeader = "X-Ashlar-Replicas"
+	// IdentityHeader comes with NativeHeader, and tells the bucket from all others of its name.
+	IdentityHeader = "X-Ashlar-Bucket-Identity"
 	// ParameterUpload names the multipart upload of ActionComplete.
 	ParameterUpload = "upload"
 )

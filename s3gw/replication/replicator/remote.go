@@ -2,6 +2,7 @@ package replicator
 
 import (
 	"context"
+	"encoding/base64"
 	"fmt"
 	"io"
 	"net/http"
@@ -27,9 +28,10 @@ const (
 type destination interface {
 	// create makes a copy and returns its version id.
 	create(ctx context.Context, o *store.Object, rule *replication.Rule) (string, error)
-	// update gives a copy the tags and the lock of o.
-	update(ctx context.Context, o *store.Object, copyID string) error
-	remove(ctx context.Context, key string, id store.VersionID, copyID string) error
+	// update gives a copy the changes to tags and lock that o has had since the delivery.
+	update(ctx context.Context, o *store.Object, d store.Delivery) error
+	// remove deletes a copy; with bypass, in spite of a governance retention.
+	remove(ctx context.Context, key string, id store.VersionID, copyID string, bypass bool) error
 }
 
 // remote is a bucket of a target, with what both kinds of destination share.
@@ -48,6 +50,12 @@ func (r *remote) destination() destination {
 		return native{r}
 	}
 	return plain{r}
+}
+
+// bypassed reports whether a client has bypassed the version's governance retention, and the
+// remote has not got that change yet.
+func (r *remote) bypassed(o *store.Object) bool {
+	return o.Replication.Bypassed > o.Replication.Delivery(r.ID()).Stamps.Retention
 }
 
 func (r *remote) content(ctx context.Context, o *store.Object, off, length uint64) content {
@@ -111,6 +119,9 @@ func (r *remote) parts(ctx context.Context, o *store.Object, upload string, sums
 			w.Open("Part")
 			w.Int("PartNumber", int64(i+1))
 			w.Text("ETag", `"`+etag+`"`)
+			if sums != nil {
+				w.Text(s3.AlgorithmOf(o.Checksum.Algorithm).Element, base64.StdEncoding.EncodeToString(sums[i]))
+			}
 			w.Close("Part")
 		}
 	}), nil

@@ -8,6 +8,10 @@
 // subscription's rows (remote id, key, 0x00, version id: JSON of job) and tried again. A remote
 // that fails as a whole is waited for.
 //
+// A note counts only for the generation of the remote that it was made in. A new generation
+// starts when a probe finds the remote gone or replaced (identity.go). Which bucket may write to
+// which destination is decided when rules are put (configure.go, binding.go).
+//
 // Other stores get ordinary requests. Ashlar gets POST /bucket/key?x-ashlar-replica=ACTION,
 // with id, times and ETag in the query and all else in the headers of PutObject:
 //
@@ -26,6 +30,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/url"
+	"slices"
 	"sync"
 	"time"
 
@@ -47,6 +53,9 @@ var errReconfigured = errors.New("the configuration has changed")
 
 // Replicator is one gateway's share of the sending. It is a prometheus.Collector.
 type Replicator struct {
+	// AccountID gives the id of the account that owns a bucket. Set it before the first use.
+	AccountID func(owner string) string
+
 	source  *store.Store
 	targets Targets
 	log     *slog.Logger
@@ -55,7 +64,7 @@ type Replicator struct {
 
 // New returns a Replicator; Work is the store.Worker of Reader.
 func New(source *store.Store, targets Targets, log *slog.Logger) *Replicator {
-	return &Replicator{source: source, targets: targets, log: log}
+	return &Replicator{source: source, targets: targets, log: log, AccountID: func(owner string) string { return owner }}
 }
 
 // configOf returns the configuration that a feed was opened with, nil if none, and its bytes.
@@ -66,12 +75,16 @@ func configOf(feed *store.Feed) (*replication.Config, []byte, error) {
 	return c, setting, err
 }
 
-func (r *Replicator) sender(feed *store.Feed, c *replication.Config, index int) (sender, error) {
+func (r *Replicator) sender(feed *store.Feed, c *replication.Config, index int) sender {
 	to := &remote{Remote: c.Remotes[index], target: r.targets[c.Remotes[index].Target], source: r.source}
+	s, b := sender{remote: to, feed: feed, config: c, index: index}, feed.Bucket()
 	if to.target == nil {
-		return sender{}, fmt.Errorf("the target %s is not declared: give all gateways the same [[replication]]", to.Target)
+		to.target = &Target{base: &url.URL{}} // enough to count the lag
+		s.blocked = fmt.Errorf("the target %s is not declared: give all gateways the same [[replication]]", to.Target)
+	} else if to.target.OnlyAllowed && !to.target.allows(r.AccountID(b.Owner), b.Name, to.Bucket) {
+		s.blocked = fmt.Errorf("the target %s lacks %q in its allowed-destinations", to.Target, b.Name+":"+to.Bucket)
 	}
-	return sender{remote: to, feed: feed, config: c, index: index}, nil
+	return s
 }
 
 // Work sends one slot of a bucket until ctx ends or its configuration changes.
@@ -80,7 +93,13 @@ func (r *Replicator) Work(ctx context.Context, sub *store.Subscription) error {
 	if c == nil || err != nil {
 		return err // the slots are subscribed before the setting is stored
 	}
-	name := sub.Feed.Bucket().Name
+	b := sub.Feed.Bucket()
+	if sub.Slot == 0 {
+		if err := r.bind(ctx, &b, c.Remotes); err != nil {
+			return err
+		}
+	}
+	name := b.Name
 	s := &slot{bucket: name, number: sub.Slot, log: r.log.With("bucket", name, "slot", sub.Slot)}
 	s.mu.sub = sub
 	lanes, err := r.lanes(ctx, s, c, xxh3.Hash(setting))
@@ -93,8 +112,8 @@ func (r *Replicator) Work(ctx context.Context, sub *store.Subscription) error {
 	for _, l := range lanes {
 		group.Go(func() error { return l.work(ctx) })
 	}
-	group.Go(func() error { return r.watch(ctx, name, setting, lanes) })
-	if err := group.Wait(); err != errReconfigured {
+	group.Go(func() error { return r.watch(ctx, s, setting, lanes) })
+	if err := group.Wait(); !errors.Is(err, errReconfigured) {
 		return err
 	}
 	return nil
@@ -104,23 +123,26 @@ func (r *Replicator) Work(ctx context.Context, sub *store.Subscription) error {
 func (r *Replicator) lanes(ctx context.Context, s *slot, c *replication.Config, hash uint64) (lanes []*lane, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	head, err := s.mu.sub.Feed.Head(ctx, s.number)
+	if err != nil {
+		return nil, err
+	}
 	saved, next := stateOf(s.mu.sub), state{}
 	for i, to := range c.Remotes {
 		p, known := saved[to.String()]
 		if !c.Active(i) {
 			if known { // it keeps its place, so that no deletion is missed
-				next[to.String()] = progress{Done: p.Done}
+				next[to.String()] = progress{Done: p.Done, Generation: p.Generation, Endpoint: p.Endpoint}
 			}
 			continue
 		}
-		if p, err = r.resume(ctx, s.mu.sub, p, &to, hash); err != nil {
+		l := &lane{sender: r.sender(s.mu.sub.Feed, c, i), slot: s, backlog: head.Seq}
+		if p, err = r.resume(ctx, s.mu.sub, p, &l.sender, hash); err != nil {
 			return nil, err
 		}
-		if sender, err := r.sender(s.mu.sub.Feed, c, i); err != nil {
-			p.Error = err.Error()
-			s.log.Error("replication stands still", "err", err)
-		} else {
-			lanes = append(lanes, &lane{sender: sender, slot: s})
+		if lanes = append(lanes, l); l.blocked != nil {
+			p.Error = l.blocked.Error()
+			s.log.Error("replication stands still", "err", l.blocked)
 		}
 		next[to.String()] = p
 	}
@@ -128,7 +150,7 @@ func (r *Replicator) lanes(ctx context.Context, s *slot, c *replication.Config, 
 }
 
 // resume starts a walk where the configuration is new or the feed does not reach back.
-func (r *Replicator) resume(ctx context.Context, sub *store.Subscription, p progress, to *replication.Remote, hash uint64) (progress, error) {
+func (r *Replicator) resume(ctx context.Context, sub *store.Subscription, p progress, to *sender, hash uint64) (progress, error) {
 	_, err := sub.Feed.Read(ctx, sub.Slot, p.Done, 1)
 	if errors.Is(err, store.ErrCursorGone) {
 		// A new lane begins where it was configured: a walk would not see deletions since.
@@ -138,7 +160,11 @@ func (r *Replicator) resume(ctx context.Context, sub *store.Subscription, p prog
 			p.Done, err = sub.Feed.Head(ctx, sub.Slot)
 		}
 	}
-	if err != nil || p.Config == hash {
+	if p.Generation != to.Generation() {
+		p.Config, p.Endpoint = 0, ""
+	}
+	markers := to.target.LifecycleMarkers
+	if err != nil || p.Config == hash && (p.Markers == markers || to.blocked != nil) {
 		return p, err
 	}
 	u, err := r.source.BucketUsage(ctx, sub.Feed.Bucket().Name)
@@ -148,7 +174,7 @@ func (r *Replicator) resume(ctx context.Context, sub *store.Subscription, p prog
 	slots := int64(sub.Feed.Slots())
 	walk := amount{Objects: max((u.Objects+u.Others)/slots, 1), Bytes: (u.Bytes + u.OtherBytes) / slots, Since: time.Now()}
 	walk.add(amount{Since: p.lag().Since})
-	p = progress{Config: hash, Done: p.Done, Counted: p.Done.Seq, Walk: walk}
+	p = progress{Config: hash, Done: p.Done, Counted: p.Done.Seq, Walk: walk, Generation: to.Generation(), Endpoint: p.Endpoint, Markers: markers}
 	for start := []byte(nil); ; {
 		var jobs []job
 		jobs, start, err = readFailed(ctx, sub, to.ID(), start, 0)
@@ -160,9 +186,9 @@ func (r *Replicator) resume(ctx context.Context, sub *store.Subscription, p prog
 
 // watch keeps the lag up to date, also while lanes wait. It rides out errors of reads, so
 // that they do not break off transfers.
-func (r *Replicator) watch(ctx context.Context, bucket string, setting []byte, lanes []*lane) error {
+func (r *Replicator) watch(ctx context.Context, s *slot, setting []byte, lanes []*lane) error {
 	for pause := watchEvery; sleep(ctx, pause); {
-		if b, err := r.source.Access(ctx, bucket); err == nil && !bytes.Equal(b.Setting(replication.Setting), setting) {
+		if b, err := r.source.Access(ctx, s.bucket); err == nil && !bytes.Equal(b.Setting(replication.Setting), setting) {
 			return errReconfigured
 		}
 		pause = watchEvery
@@ -175,6 +201,11 @@ func (r *Replicator) watch(ctx context.Context, bucket string, setting []byte, l
 			if more && err == nil {
 				pause = 0
 			}
+		}
+		if head, err := s.mu.sub.Feed.Head(ctx, s.number); err == nil && !slices.ContainsFunc(lanes, func(l *lane) bool { return l.progress().Counted != head.Seq }) {
+			start := time.Now()
+			s.await(ctx, head, sleepMax)
+			pause -= time.Since(start)
 		}
 	}
 	return ctx.Err()

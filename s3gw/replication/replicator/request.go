@@ -18,8 +18,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/minio/minio-go/v7/pkg/signer"
-
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/textfile"
 )
@@ -51,6 +49,15 @@ func statusOf(err error) int {
 	return 0
 }
 
+func codeOf(err error) string {
+	if e, ok := errors.AsType[*refusal](err); ok {
+		return e.Code
+	}
+	return ""
+}
+
+func denied(err error) bool { return codeOf(err) == "AccessDenied" }
+
 // absent reports whether the target says that it lacks the version, and not the bucket.
 func absent(err error) bool {
 	e, ok := errors.AsType[*refusal](err)
@@ -60,7 +67,7 @@ func absent(err error) bool {
 // refused reports whether the same request would get the same answer.
 func refused(err error) bool {
 	status := statusOf(err)
-	return status == http.StatusNotImplemented ||
+	return errors.Is(err, errKey) || errors.Is(err, errFolder) || status == http.StatusNotImplemented ||
 		status/100 == 4 && status != http.StatusRequestTimeout && status != http.StatusConflict && status != http.StatusTooManyRequests
 }
 
@@ -102,6 +109,17 @@ type request struct {
 
 // do sends a request and returns the headers of the answer.
 func (t *Target) do(ctx context.Context, bucket string, q request) (http.Header, error) {
+	allBlanks := t.allBlanks.Load()
+	h, err := t.attempt(ctx, bucket, q, allBlanks)
+	if codeOf(err) == "SignatureDoesNotMatch" && ambiguous(q.header) {
+		if h, err = t.attempt(ctx, bucket, q, !allBlanks); err == nil {
+			t.allBlanks.Store(!allBlanks)
+		}
+	}
+	return h, err
+}
+
+func (t *Target) attempt(ctx context.Context, bucket string, q request, allBlanks bool) (http.Header, error) {
 	select {
 	case t.slots <- struct{}{}:
 		defer func() { <-t.slots }()
@@ -110,7 +128,7 @@ func (t *Target) do(ctx context.Context, bucket string, q request) (http.Header,
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	r, err := t.signed(ctx, bucket, &q)
+	r, err := t.signed(ctx, bucket, &q, allBlanks)
 	if err != nil {
 		return nil, err
 	}
@@ -131,12 +149,12 @@ func (t *Target) do(ctx context.Context, bucket string, q request) (http.Header,
 	return resp.Header, q.read(resp.StatusCode, &watched{resp.Body, stall})
 }
 
-func (t *Target) signed(ctx context.Context, bucket string, q *request) (*http.Request, error) {
+func (t *Target) signed(ctx context.Context, bucket string, q *request, allBlanks bool) (*http.Request, error) {
 	u := *t.base
 	if u.Path = "/" + bucket; q.key != "" {
 		u.Path += "/" + q.key
 	}
-	u.RawPath, u.RawQuery = string(s3.AppendEscaped(nil, u.Path, true)), q.query.Encode()
+	u.RawPath, u.RawQuery = string(s3.AppendEscaped(nil, u.Path, true)), strings.ReplaceAll(q.query.Encode(), "+", "%20")
 	r, err := http.NewRequestWithContext(ctx, q.method, u.String(), nil)
 	if err != nil {
 		return nil, err
@@ -154,7 +172,6 @@ func (t *Target) signed(ctx context.Context, bucket string, q *request) (*http.R
 	}
 	maps.Copy(r.Header, q.header)
 	r.ContentLength = int64(q.body.bytes)
-	r.Header.Set("User-Agent", "ashlar-replication")
 	r.Header.Set("X-Amz-Content-Sha256", hex.EncodeToString(sha.Sum(nil)))
 	if q.method == http.MethodPut { // buckets with object lock demand it
 		r.Header.Set("Content-Md5", base64.StdEncoding.EncodeToString(sum.Sum(nil)))
@@ -163,7 +180,12 @@ func (t *Target) signed(ctx context.Context, bucket string, q *request) (*http.R
 	if err != nil {
 		return nil, err
 	}
-	return signer.SignV4(*r, t.AccessKey, secret, "", t.Region), nil
+	t.sign(r, secret, allBlanks, time.Now())
+	r.Header.Set("User-Agent", "ashlar-replication")
+	if q.body.bytes > 0 && ambiguous(q.header) { // an early rejection must not look like a broken connection
+		r.Header.Set("Expect", "100-continue")
+	}
+	return r, nil
 }
 
 func (q *request) read(status int, body io.Reader) error {
@@ -202,15 +224,4 @@ type watched struct {
 func (w *watched) Read(p []byte) (int, error) {
 	defer w.stall.Reset(stallMax)
 	return w.ReadCloser.Read(p)
-}
-
-// Probe checks that a bucket of the target can take replicas, and reports whether it takes
-// them under their own ids.
-func (t *Target) Probe(ctx context.Context, bucket string) (native bool, err error) {
-	var versioning struct{ Status string }
-	h, err := t.do(ctx, bucket, request{method: http.MethodGet, query: url.Values{"versioning": {""}}, document: &versioning})
-	if err == nil && versioning.Status != "Enabled" {
-		err = errors.New("the destination bucket must have versioning enabled")
-	}
-	return h.Get(NativeHeader) != "", err
 }

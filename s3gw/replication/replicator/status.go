@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -15,6 +16,8 @@ import (
 
 // failuresShown bounds the failed versions that a status names.
 const failuresShown = 20
+
+const statusProbeTimeout = 3 * time.Second
 
 // The states of a destination.
 const (
@@ -88,6 +91,33 @@ func StatusOf(ctx context.Context, feed *store.Feed) ([]Status, error) {
 		}
 	}
 	return list, nil
+}
+
+// Status is StatusOf, after checking that the destinations that are up to date have not been replaced.
+func (r *Replicator) Status(ctx context.Context, feed *store.Feed) ([]Status, error) {
+	list, err := StatusOf(ctx, feed)
+	if r == nil || err != nil {
+		return list, err
+	}
+	c, _, err := configOf(feed)
+	ctx, cancel := context.WithTimeout(ctx, statusProbeTimeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	for i := range list {
+		if s, to := &list[i], r.sender(feed, c, i); s.State == StateCurrent {
+			wg.Go(func() {
+				switch away, err := to.check(ctx, false, 0); {
+				case ctx.Err() != nil: // the target may only be busy
+				case away != nil:
+					s.State, s.Error = StateAway, away.Error()
+				case err != nil:
+					s.State, s.Scanning = StateSending, true
+				}
+			})
+		}
+	}
+	wg.Wait()
+	return list, err
 }
 
 func (s *Status) read(ctx context.Context, feed *store.Feed, slot int, to *replication.Remote, hash uint64) error {

@@ -7,6 +7,8 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"ashlar"
@@ -38,6 +40,14 @@ type Config struct {
 	PlainHTTP bool `toml:"plain-http,omitempty"`
 	// Accounts are the ids of the accounts that may use it, beside that of the root key.
 	Accounts []string `toml:"allowed-accounts,omitempty"`
+	// Destinations are pairs [ACCOUNT/]SOURCE:DESTINATION, with * as a wildcard, that need no
+	// other permission. With OnlyAllowed no other pair is replicated.
+	Destinations []string `toml:"allowed-destinations,omitempty"`
+	OnlyAllowed  bool     `toml:"only-allowed-destinations,omitempty"`
+	// LifecycleMarkers has the delete markers that lifecycle rules make sent too.
+	LifecycleMarkers bool `toml:"lifecycle-markers,omitempty"`
+	// VerbatimKeys says that the store keeps object keys such as "/a" and "a/../b" as they are.
+	VerbatimKeys bool `toml:"verbatim-keys,omitempty"`
 	// DeleteVersions has a version that a client deletes for good deleted at the target too.
 	DeleteVersions bool `toml:"delete-versions,omitempty"`
 	// Requests is how many requests each gateway sends at once.
@@ -50,6 +60,10 @@ type Target struct {
 	base  *url.URL
 	http  *http.Client
 	slots chan struct{} // holds a token for each request under way
+
+	listed    atomic.Pointer[catalog]
+	allBlanks atomic.Bool // it folds all white space in signed headers
+	noSums    sync.Map    // the kinds of checksum that it has rejected
 }
 
 // Targets are the declared targets by name.
@@ -88,6 +102,11 @@ func open(c Config) (*Target, error) {
 	case c.Requests < 0 || c.Requests > requestsMax:
 		return nil, fmt.Errorf("requests is %d: want 1 to %d", c.Requests, requestsMax)
 	}
+	for _, entry := range c.Destinations {
+		if err := checkDestination(entry); err != nil {
+			return nil, err
+		}
+	}
 	if _, err := textfile.Secret(c.SecretFile); err != nil {
 		return nil, fmt.Errorf("secret-file: %w", err)
 	}
@@ -101,6 +120,7 @@ func open(c Config) (*Target, error) {
 		Transport: &http.Transport{
 			Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext, TLSClientConfig: roots,
 			TLSHandshakeTimeout: connectTimeout, MaxIdleConnsPerHost: c.Requests, IdleConnTimeout: 15 * time.Second, DisableCompression: true,
+			ExpectContinueTimeout: time.Second,
 		},
 	}}, nil
 }

@@ -14,15 +14,16 @@ func TestOpenNamesWhatIsWrong(t *testing.T) {
 	}
 	good := Config{Name: "west", Endpoint: "https://west.example/", AccessKey: "k", SecretFile: secret}
 	for says, spoil := range map[string]func(*Config){
-		"declared twice":   func(*Config) {},
-		"want https":       func(c *Config) { c.Endpoint = "west.example:9000" },
-		"without a bucket": func(c *Config) { c.Endpoint += "photos" },
-		"without keys":     func(c *Config) { c.Endpoint = "https://k:hidden@west.example" },
-		"plain-http":       func(c *Config) { c.Endpoint = "http://west.example" },
-		"access-key":       func(c *Config) { c.AccessKey = "" },
-		"secret-file":      func(c *Config) { c.SecretFile += ".none" },
-		"ca-file":          func(c *Config) { c.CAFile = secret },
-		"requests":         func(c *Config) { c.Requests = -1 },
+		"declared twice":     func(*Config) {},
+		"want https":         func(c *Config) { c.Endpoint = "west.example:9000" },
+		"without a bucket":   func(c *Config) { c.Endpoint += "photos" },
+		"without keys":       func(c *Config) { c.Endpoint = "https://k:hidden@west.example" },
+		"plain-http":         func(c *Config) { c.Endpoint = "http://west.example" },
+		"access-key":         func(c *Config) { c.AccessKey = "" },
+		"secret-file":        func(c *Config) { c.SecretFile += ".none" },
+		"ca-file":            func(c *Config) { c.CAFile = secret },
+		"requests":           func(c *Config) { c.Requests = -1 },
+		"SOURCE:DESTINATION": func(c *Config) { c.Destinations = []string{"1/a*:b", "photos"} },
 	} {
 		bad := good
 		spoil(&bad)

@@ -49,7 +49,8 @@ func (r *Replicator) Verify(ctx context.Context, feed *store.Feed, prefix string
 		if !c.Active(i) {
 			continue
 		}
-		if v.sender, err = r.sender(feed, c, i); err == nil {
+		v.sender = r.sender(feed, c, i)
+		if err = v.identify(ctx); err == nil {
 			err = v.compare(ctx, store.VersionsRequest{Bucket: feed.Bucket().Name, Prefix: prefix, Max: store.ListMax})
 		}
 		if err != nil {
@@ -68,6 +69,20 @@ type verifier struct {
 		sync.Mutex
 		summary Finding
 	}
+}
+
+// identify makes sure that the comparison is with the bucket that the name leads to now.
+func (v *verifier) identify(ctx context.Context) error {
+	if v.blocked != nil {
+		return v.blocked
+	}
+	b := v.feed.Bucket()
+	now, err := v.target.identify(ctx, v.Remote, sighting{own: v.source.Identity(&b.Bucket)})
+	v.Native = now.Native
+	if err == errSelf {
+		return err
+	}
+	return nil // the listing reports the other errors
 }
 
 // report counts a version, and tells of it unless kind is empty.
@@ -119,7 +134,7 @@ func (v *verifier) compareKey(ctx context.Context, own, copies []store.Object) e
 			delete(unmatched, theirs.Version)
 		}
 		switch {
-		case o.ReplicationRule(v.config, v.index) == nil:
+		case o.ReplicationRule(v.config, v.index) == nil, v.withholds(o):
 		case theirs != nil:
 			detail, err := v.difference(ctx, o, theirs)
 			if err != nil {
@@ -128,6 +143,8 @@ func (v *verifier) compareKey(ctx context.Context, own, copies []store.Object) e
 			v.report(o, map[bool]string{true: Differs}[detail != ""], detail)
 		case o.EncryptedBy(store.SSEC):
 			v.report(o, Missing, "encrypted with a customer's key, which the gateways do not have")
+		case !v.Native && (plain{v.remote}).checkKey(ctx, o.Key) != nil:
+			v.report(o, Missing, "the destination may change its key")
 		case o.Replication.Delivery(v.ID()).Failed:
 			v.report(o, Missing, "refused by the destination")
 		case !v.ours(o):

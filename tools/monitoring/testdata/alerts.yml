@@ -424,6 +424,24 @@ tests:
               summary: 'b1/d02: DISK_REPLACE'
               description: No data is at risk because of it. Replace or check the drive when convenient.
               runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlardiskattention
+  - name: one gateway that cannot replicate raises an alert without any lag
+    interval: 1m
+    input_series:
+      - series: 'ashlar_verdict{instance="p1",job="ashlar",verdict="HEALTHY"}'
+        values: '1x30'
+      - series: 'ashlar_replication_away{instance="g1",job="ashlar",bucket="photos",destination="west/photos"}'
+        values: '1x30'
+      - series: 'ashlar_replication_away{instance="g2",job="ashlar",bucket="photos",destination="west/photos"}'
+        values: '0x30'
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - labels: '{alertname="AshlarReplicationStopped",severity="ticket"}'
+            value: 1
   - name: the slowest gateway decides how far replication is behind
     interval: 1m
     input_series:

@@ -1,0 +1,138 @@
+package store
+
+import (
+	"bytes"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/store/row"
+)
+
+// idleLook is how often the feeds of a shard are checked on behalf of their idle readers.
+const idleLook = time.Second
+
+// idleReaders lets all idle readers of a shard share one scan.
+type idleReaders struct {
+	mu      sync.Mutex
+	byShard map[ashlar.ShardID]*idleShard
+}
+
+type idleShard struct {
+	readers map[*idleReader]bool // guarded by idleReaders.mu
+	stop    context.CancelFunc
+}
+
+type idleReader struct {
+	counter string // the key of the feed's counter
+	version uint64
+	wake    context.CancelFunc
+}
+
+// Await returns when the slot has changes after a cursor, the reader's setting or subscription
+// has changed, or the limit has passed. It may return early. Waiting costs no request for each
+// slot. Unlike the other methods it may run beside Save.
+func (u *Subscription) Await(ctx context.Context, after Cursor, limit time.Duration) {
+	s, sl, name := u.Feed.s, u.Feed.b.slot(u.Slot), u.reader.GetName()
+	key := sl.Series(row.KindChange, s.restored(after.Epoch))
+	r, err := s.get(ctx, sl.shard, key)
+	if err != nil || r == nil {
+		return
+	}
+	if last, err := counter(r); err != nil || uint64(last) != after.Seq {
+		return
+	}
+	// These are read after the counter, because Wake touches the counter after they change.
+	b, err := s.lookupFresh(ctx, u.Feed.b.Name)
+	if err != nil || !bytes.Equal(new(b.access()).Setting(name), new(u.Feed.Bucket()).Setting(name)) {
+		return
+	}
+	if m, _, err := s.readSubscription(ctx, sl, name); err != nil || m.Reader.GetId() != u.reader.GetId() {
+		return
+	}
+	ctx, wake := context.WithTimeout(ctx, limit)
+	defer wake()
+	w := &idleReader{string(key), r.Version, wake}
+	s.addIdle(sl.shard, w)
+	defer s.removeIdle(sl.shard, w)
+	<-ctx.Done()
+}
+
+// Wake ends Await for the readers of the bucket, on all gateways. Call it after changing a
+// reader's setting. A slot that cannot be reached is left to the limit of Await.
+func (f *Feed) Wake(ctx context.Context) {
+	for _, sl := range f.b.slots() {
+		if rules, err := f.s.readRules(ctx, sl); err == nil && rules.feed != nil {
+			key := sl.Series(row.KindChange, rules.feed.Id)
+			_ = f.s.commit(ctx, sl.shard, &meta.Txn{Conds: []meta.Cond{{Key: key, Kind: meta.CondExists}}, Adds: []meta.Add{{Key: key}}})
+		}
+	}
+}
+
+// addIdle registers a reader, and starts the shard's poller if it is the first.
+func (s *Store) addIdle(shard ashlar.ShardID, w *idleReader) {
+	s.idle.mu.Lock()
+	defer s.idle.mu.Unlock()
+	if s.idle.byShard == nil {
+		s.idle.byShard = map[ashlar.ShardID]*idleShard{}
+	}
+	if s.idle.byShard[shard] == nil {
+		ctx, stop := context.WithCancel(context.Background())
+		i := &idleShard{readers: map[*idleReader]bool{}, stop: stop}
+		s.idle.byShard[shard] = i
+		go s.pollIdle(ctx, shard, i)
+	}
+	s.idle.byShard[shard].readers[w] = true
+}
+
+// removeIdle stops the poller with the last reader.
+func (s *Store) removeIdle(shard ashlar.ShardID, w *idleReader) {
+	s.idle.mu.Lock()
+	defer s.idle.mu.Unlock()
+	i := s.idle.byShard[shard]
+	if delete(i.readers, w); len(i.readers) == 0 {
+		i.stop()
+		delete(s.idle.byShard, shard)
+	}
+}
+
+func (s *Store) pollIdle(ctx context.Context, shard ashlar.ShardID, i *idleShard) {
+	for sleep(ctx, idleLook); ctx.Err() == nil; sleep(ctx, idleLook) {
+		s.idle.mu.Lock()
+		readers := slices.Collect(maps.Keys(i.readers))
+		s.idle.mu.Unlock()
+		versions, err := s.counterVersions(ctx, shard)
+		for _, w := range readers {
+			if err == nil && versions[w.counter] != w.version {
+				w.wake()
+			}
+		}
+	}
+}
+
+// counterVersions returns the row versions of the counters of all feeds of a shard.
+func (s *Store) counterVersions(ctx context.Context, shard ashlar.ShardID) (map[string]uint64, error) {
+	versions := map[string]uint64{}
+	// The number of every change begins with a zero byte, so one seek skips a feed's changes.
+	req := meta.ScanRequest{
+		Start: []byte{row.KindChange}, End: []byte{row.KindChange + 1}, KeysOnly: true,
+		Collapse: []meta.Collapse{{Delim: []byte{0}, From: row.SeriesBytes}},
+	}
+	for req.Start != nil {
+		page, err := s.scan(ctx, shard, req)
+		if err != nil {
+			return nil, err
+		}
+		for _, r := range page.Rows {
+			if len(r.Key) == row.SeriesBytes {
+				versions[string(r.Key)] = r.Version
+			}
+		}
+		req.Start = page.Next
+	}
+	return versions, nil
+}

@@ -1,0 +1,67 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+)
+
+type countedReads struct {
+	meta.Store
+	n atomic.Int64
+}
+
+func (c *countedReads) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
+	c.n.Add(1)
+	return c.Store.Get(ctx, shard, key)
+}
+
+func (c *countedReads) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
+	c.n.Add(1)
+	return c.Store.Scan(ctx, shard, req)
+}
+
+func TestIdleReadersShareOneScan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := bareRig(t.Context())
+		reads := &countedReads{Store: r.meta}
+		other := New(reads, r.stripes, testMap, Options{Clock: r.clock.Now})
+		var woken atomic.Int64
+		for i := range 20 {
+			name := fmt.Sprint("b", i)
+			want(t, r.CreateBucket(r.ctx, "me", name, ""), nil)
+			r.feed(t, name, testReader)
+			r.put(t, name, "earlier", "x")
+			f, err := other.OpenFeed(r.ctx, name)
+			want(t, err, nil)
+			for slot, head := range r.position(t, f) {
+				sub, err := f.Subscription(r.ctx, testReader.Name, slot)
+				want(t, err, nil)
+				go func() { sub.Await(r.ctx, head, time.Hour); woken.Add(1) }()
+			}
+		}
+		synctest.Wait()
+		reads.n.Store(0)
+		after := func(d time.Duration, what string, n int64) {
+			time.Sleep(d)
+			synctest.Wait()
+			if got := woken.Swap(0); got != n {
+				t.Errorf("%s woke %d readers, want %d", what, got, n)
+			}
+		}
+		after(time.Minute, "a minute", 0)
+		if n := reads.n.Load(); n > 60*testShards {
+			t.Errorf("%d reads in a minute", n)
+		}
+		r.put(t, "b3", "k", "x")
+		after(idleLook, "a write", 1)
+		want(t, r.Subscribe(r.ctx, "b4", testReader, func(Access) ([]byte, error) { return []byte("new"), nil }), nil)
+		after(idleLook, "a new setting", 4)
+	})
+}
