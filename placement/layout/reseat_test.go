@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -339,5 +341,24 @@ func TestPlannedSize(t *testing.T) {
 	}
 	if v := Check(m); len(v) > 0 || math.IsNaN(worst) {
 		t.Errorf("%d breaches, first: %v", len(v), v[0])
+	}
+}
+
+// With as many disks as pieces there is no free disk to move a piece to.
+func TestRebalanceRestoresTheOrderOfZones(t *testing.T) {
+	m := uniform(3, 1, 1, 2).build(ashlar.Code{K: 4, M: 2}, 3, equal)
+	form(t, m)
+	for g := range m.Groups {
+		row := m.Groups[g].Disks
+		slices.SortFunc(row, func(a, b topology.DiskNum) int { return strings.Compare(m.Zone(a), m.Zone(b)) })
+	}
+	assertFound(t, m, "order")
+	changes, err := Rebalance(Disks(m), tableOf(m))
+	if err != nil {
+		t.Fatal(err)
+	}
+	apply(t, m, changes)
+	if broken := Check(m); len(broken) > 0 {
+		t.Errorf("after the plan: %v", broken)
 	}
 }
