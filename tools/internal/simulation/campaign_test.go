@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -29,8 +30,8 @@ var (
 const (
 	// workerEnv makes the test binary run the seeds that it reads, and print their results.
 	workerEnv = "ASHLAR_SIMULATION_WORKER"
-	// stuckAfter is the real time after which a run counts as deadlocked or spinning.
-	stuckAfter = 3 * time.Minute
+	// spinningAfter is the CPU time after which a run counts as endless.
+	spinningAfter = 2 * time.Minute
 	// shrinkTries is how often a scenario is run before it counts as passing.
 	shrinkTries = 4
 	fixedSeeds  = 30
@@ -68,16 +69,42 @@ func TestCampaign(t *testing.T) {
 func play(t *testing.T, s Scenario) Result {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
-	stuck := time.AfterFunc(stuckAfter, func() {
-		debug.SetTraceback("all")
-		panic(fmt.Sprintf("seed %d makes no progress", s.Seed))
-	})
-	defer stuck.Stop()
+	done := make(chan struct{})
+	defer close(done)
+	go watch(s.Seed, done)
 	var log *slog.Logger
 	if *verbose {
 		log = slog.New(slog.NewTextHandler(os.Stdout, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}
 	return Run(t, s, log)
+}
+
+// watch panics if a run spins, or uses no CPU: virtual time stands still while a goroutine waits
+// for a mutex whose holder sleeps. CPU time does not depend on the load of the machine.
+func watch(seed uint64, done <-chan struct{}) {
+	began := cpuTime()
+	for last, idle := began, 0; idle < 3 && last-began < spinningAfter; {
+		select {
+		case <-done:
+			return
+		case <-time.After(5 * time.Second):
+		}
+		now := cpuTime()
+		if idle++; now-last > time.Millisecond {
+			idle = 0
+		}
+		last = now
+	}
+	debug.SetTraceback("all")
+	panic(fmt.Sprintf("seed %d makes no progress", seed))
+}
+
+func cpuTime() time.Duration {
+	var u syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
+		panic(err)
+	}
+	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
 func work(t *testing.T) {
