@@ -235,7 +235,9 @@ func (p *reseat) spread() {
 			best, at, cost := (*node)(nil), 0, have
 			for i, d := range row {
 				row[i] = noDisk
-				helps := p.breaches(row)-costTwice < have
+				// With one piece fewer in its zone the caps may be lower, and the breach no smaller.
+				without := p.breaches(row) - costTwice
+				helps := without < have || have >= costRack && without/costRack == have/costRack
 				row[i] = d
 				if !helps || p.pinned(ashlar.GroupID(g), i) {
 					continue

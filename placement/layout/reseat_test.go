@@ -362,3 +362,19 @@ func TestRebalanceRestoresTheOrderOfZones(t *testing.T) {
 		t.Errorf("after the plan: %v", broken)
 	}
 }
+
+func TestMendSpreadsOverASecondHostOfAZone(t *testing.T) {
+	m := uniform(2, 1, 1, 4).build(ashlar.Code{K: 4, M: 2}, 3, equal)
+	form(t, m)
+	add(m, m.Hosts[1].Zone, "new", 4, equal(0))
+	changes, err := MendExcept(Disks(m), tableOf(m), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	apply(t, m, changes)
+	for g, group := range m.Groups {
+		if !slices.ContainsFunc(group.Disks, func(n topology.DiskNum) bool { return m.Disks[n].Host == m.Hosts[2].ID }) {
+			t.Errorf("group %d keeps three pieces on one host: %v", g, group.Disks)
+		}
+	}
+}
