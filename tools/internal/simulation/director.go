@@ -15,8 +15,8 @@ import (
 const (
 	// eventPace and mapPace are how long the cluster runs at full pace after an event, and
 	// after a change of the map.
-	eventPace = 5 * time.Second
-	mapPace   = 2 * time.Second
+	eventPace = 4 * time.Second
+	mapPace   = time.Second
 	// step is how often the director looks, checkEvery how often it checks when nothing is in doubt.
 	step       = time.Second
 	slowStep   = 2500 * time.Millisecond

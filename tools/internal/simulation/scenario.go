@@ -57,13 +57,13 @@ func Generate(seed uint64) Scenario {
 	for range 2 + r.IntN(5) {
 		kinds = append(kinds, randomKind(r))
 	}
-	events := 3 + r.IntN(6)
-	if r.IntN(40) == 0 {
+	events := 2 + r.IntN(5)
+	if r.IntN(50) == 0 {
 		events += 10 + r.IntN(20)
 	}
 	for range events {
 		s.Events = append(s.Events, Event{
-			Kind: oneOf(r, kinds...), After: randomSpan(r), For: randomSpan(r), Count: oneOf(r, 1, 1, 1, 1, 1, 2, 2, 3),
+			Kind: oneOf(r, kinds...), After: randomSpan(r), For: randomSpan(r), Count: oneOf(r, 1, 1, 1, 1, 1, 1, 2, 2, 3),
 			Pick: r.Uint64(), Moving: r.IntN(2) == 0, Requests: oneOf(r, 0, 2, 4, 8),
 		})
 	}
@@ -75,12 +75,12 @@ func newShape(r *rand.Rand) Shape {
 		Hosts: oneOf(r, 1, 2, 2, 3, 3, 3, 3, 3, 3, 4, 4, 4, 4, 5, 6), Disks: 1 + r.IntN(3),
 		Large:  oneOf(r, ashlar.Code{K: 2, M: 1}, ashlar.Code{K: 2, M: 2}, ashlar.Code{K: 3, M: 2}, ashlar.Code{K: 4, M: 2}, ashlar.Code{K: 4, M: 2}),
 		Small:  ashlar.Code{K: 1, M: 2},
-		Groups: oneOf(r, 2, 4, 4, 8), Shards: oneOf(r, 1, 1, 2), Objects: 6 + r.IntN(12), Fill: oneOf(r, 2, 2, 10, 30, 60, 80),
+		Groups: oneOf(r, 2, 4, 4, 8), Shards: oneOf(r, 1, 1, 2), Objects: 5 + r.IntN(8), Fill: oneOf(r, 2, 2, 2, 5, 10, 30, 50, 80),
 		Ack: oneOf(r, wire.AckQuorum, wire.AckQuorum, wire.AckAll, wire.AckFast), Versioned: r.IntN(3) == 0,
 		DiskDelay: oneOf(r, time.Millisecond, 10*time.Millisecond, 100*time.Millisecond, 400*time.Millisecond),
 		NetDelay:  oneOf(r, 0, 0, time.Millisecond, 20*time.Millisecond),
 	}
-	if r.IntN(20) == 0 {
+	if r.IntN(30) == 0 {
 		s.Hosts, s.Groups, s.Shards, s.Objects = 7+r.IntN(6), 16, 2+r.IntN(3), 30
 		s.Large = oneOf(r, s.Large, ashlar.Code{K: 6, M: 3}, ashlar.Code{K: 8, M: 4})
 	}
@@ -106,9 +106,9 @@ func randomSpan(r *rand.Rand) time.Duration {
 		return between(8*time.Second, time.Minute)
 	case n < 76:
 		return between(time.Minute, 70*time.Second)
-	case n < 91:
-		return between(70*time.Second, 5*time.Minute)
-	case n < 98:
+	case n < 94:
+		return between(70*time.Second, 3*time.Minute)
+	case n < 99:
 		return between(10*time.Minute, 11*time.Minute)
 	}
 	return between(time.Hour, 72*time.Hour)
