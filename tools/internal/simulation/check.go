@@ -102,6 +102,8 @@ var domains = []struct {
 
 // doubtStatus compares the status with the disks and the hosts.
 func (w *world) doubtStatus(m *topology.Map, st *health.Status) (all []doubt) {
+	least, spare := w.metadata(m, (*host).runs)
+	rowsReadable := least >= 0 && w.connected()
 	for s, h := range w.locate((*disk).serves) {
 		k, have := int(s.Code.K), h.pieces()
 		add := func(p Property, lag time.Duration, claim string) {
@@ -116,6 +118,8 @@ func (w *world) doubtStatus(m *topology.Map, st *health.Status) (all []doubt) {
 		switch {
 		case have < k && st.Verdict != health.Unavailable:
 			add(HonestLoss, lag, string(st.Verdict))
+		case have < k && rowsReadable && len(st.UnreadableObjects) == 0:
+			add(HonestLoss, lag, "that no object is unreadable")
 		case have < k:
 		case have < s.Code.Pieces() && st.Verdict == health.Healthy:
 			add(HonestStatus, lag, string(st.Verdict))
@@ -128,7 +132,7 @@ func (w *world) doubtStatus(m *topology.Map, st *health.Status) (all []doubt) {
 			}
 		}
 	}
-	switch _, spare := w.metadata(m, (*host).runs); {
+	switch {
 	case spare < 0 && st.Verdict != health.Unavailable:
 		all = append(all, doubt{HonestLoss, "metadata", searchLag, func() string {
 			return fmt.Sprintf("status says %s, but a metadata shard has no majority", st.Verdict)

@@ -25,7 +25,11 @@ type Result struct {
 
 // Run plays a scenario. Log, if not nil, receives the messages of all processes. Runs must not
 // overlap in one process.
-func Run(t *testing.T, s Scenario, log *slog.Logger) (result Result) {
+func Run(t *testing.T, s Scenario, log *slog.Logger) Result {
+	return run(t, s, log, func(w *world) { w.play(s.Events) })
+}
+
+func run(t *testing.T, s Scenario, log *slog.Logger, direct func(*world)) (result Result) {
 	cryptotest.SetGlobalRandom(t, s.Seed)
 	// Libraries keep channels in pools, and a channel belongs to the bubble that made it. Two
 	// collections empty all pools.
@@ -33,7 +37,7 @@ func Run(t *testing.T, s Scenario, log *slog.Logger) (result Result) {
 	runtime.GC()
 	synctest.Test(t, func(*testing.T) {
 		w, stop := newWorld(s, log)
-		w.play(s.Events)
+		direct(w)
 		w.mu.Lock()
 		w.result.Counts.Simulated = time.Since(w.began)
 		w.mu.Unlock()

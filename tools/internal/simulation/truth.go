@@ -134,12 +134,18 @@ func (w *world) metadata(m *topology.Map, counts func(*host) bool) (least, most 
 	return least, most
 }
 
+func (w *world) bypassable(c *cut) bool {
+	return slices.Equal(c.from, []*node{&w.gateway}) && len(c.to) == 1 && c.to[0] != &w.quorum.node && w.shape.Zones > 1 &&
+		!slices.ContainsFunc(w.hosts, func(h *host) bool { return h.serving == nil })
+}
+
 func (h *host) runs() bool   { return h.run != nil }
 func (h *host) exists() bool { return !h.destroyed }
 
-// connected reports whether nothing is cut and nothing hangs.
+// connected reports whether nothing hangs and nothing is cut, but for one link of the gateway if
+// it has others.
 func (w *world) connected() bool {
-	return len(w.cuts) == 0 && w.quorum.down == 0 &&
+	return (len(w.cuts) == 0 || len(w.cuts) == 1 && w.bypassable(w.cuts[0])) && w.quorum.down == 0 &&
 		!slices.ContainsFunc(w.hosts, func(h *host) bool { return h.hung > 0 }) &&
 		!slices.ContainsFunc(w.disks, func(d *disk) bool { return d.serves() && !d.hung.IsZero() && !d.log.suspended })
 }
