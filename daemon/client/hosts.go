@@ -11,6 +11,7 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"time"
@@ -76,9 +77,10 @@ func (h *Hosts) Secure(identity *secure.Identity) *Hosts {
 // Dialer returns the two connections to a host. It must not block.
 type Dialer func(to topology.Host, peer wire.Peer) (wire.BytesConn, wire.ShardsConn)
 
-// Through makes connections with dial; nil uses sockets. Call it before the first call to a host.
-func (h *Hosts) Through(dial Dialer) *Hosts {
-	h.dial = dial
+// Through makes connections with dial; nil uses sockets. Probes of links end with ctx. Call it
+// before the first call to a host.
+func (h *Hosts) Through(ctx context.Context, dial Dialer) *Hosts {
+	h.dial, h.links.parent = dial, ctx
 	return h
 }
 

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -38,6 +39,7 @@ type links struct {
 	down   map[link]time.Time
 	ctx    context.Context // nil while nothing has been probed since the last Close
 	cancel context.CancelFunc
+	parent context.Context // of ctx; may be nil
 }
 
 type link struct {
@@ -79,7 +81,7 @@ func (h *Hosts) suspect(id ashlar.HostID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.ctx == nil {
-		l.ctx, l.cancel = context.WithCancel(context.Background())
+		l.ctx, l.cancel = context.WithCancel(cmp.Or(l.parent, context.Background()))
 	}
 	for _, at := range []link{{id, portBytes}, {id, portShards}} {
 		if _, probed := l.down[at]; !probed {
@@ -101,7 +103,7 @@ func (h *Hosts) probeUntilUp(ctx context.Context, at link) {
 	if !h.probe(ctx, at, probeMax) {
 		for ctx.Err() == nil && isUp(h.maps(), at.host) && !h.probe(ctx, at, 2*probeMax) {
 			note(began)
-			sleep(ctx, probeEvery)
+			sleep(ctx, ashlar.PollPause(ctx, probeEvery))
 		}
 		note(time.Time{})
 	}

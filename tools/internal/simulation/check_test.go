@@ -76,6 +76,7 @@ func TestCheckerNotices(t *testing.T) {
 				if w.failed() {
 					t.Error("it failed too early")
 				}
+				w.disturb()
 				tc.do(w)
 				w.pass(3 * searchLag)
 			})

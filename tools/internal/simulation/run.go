@@ -42,7 +42,6 @@ func run(t *testing.T, s Scenario, log *slog.Logger, direct func(*world)) (resul
 		w.result.Counts.Simulated = time.Since(w.began)
 		w.mu.Unlock()
 		stop()
-		w.clients.Wait()
 		time.Sleep(callMax) // for what ends with a deadline
 		result = w.result
 	})

@@ -68,7 +68,7 @@ func newWorld(s Scenario, log *slog.Logger) (*world, func()) {
 	p := &process{at: &w.gateway}
 	place := w.follow(p, health.Service{Role: "gateway", Name: w.gateway.name})
 	maps := place.Map
-	registry := client.NewHosts(maps).Through(w.dialer(p))
+	registry := client.NewHosts(maps).Through(ashlar.WithPacer(ctx, w.gatewayPacer), w.dialer(p))
 	place.ReportUnreachable(registry.Unreachable)
 	w.s3 = store.New(client.NewMeta(maps, registry.Shards).Over(registry), client.NewStripes(maps, registry.Stripes, "").Avoid(registry.Lags), maps, store.Options{Log: log})
 	return w, func() {
@@ -79,6 +79,7 @@ func newWorld(s Scenario, log *slog.Logger) (*world, func()) {
 		w.change(func() { p.dead = true })
 		cancel()
 		w.wg.Wait()
+		w.clients.Wait()
 		w.s3.Close()
 		registry.Close()
 	}
