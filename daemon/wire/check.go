@@ -12,10 +12,7 @@ type Checker interface {
 	CheckStripes(ctx context.Context, request []byte) (reply []byte, err error)
 }
 
-const (
-	callCheck     = "check-stripes"
-	checkReplyMax = 64 * ashlar.MiB
-)
+const checkReplyMax = 64 * ashlar.MiB
 
 func (h *bytesHandler) check(in *incoming) error {
 	checker, ok := h.cfg.Pieces.(Checker)

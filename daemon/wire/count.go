@@ -108,6 +108,7 @@ type Counter interface {
 const (
 	callList  = "list-pieces"
 	callCount = "count-stripes"
+	callCheck = "check-stripes"
 
 	listAnswerMax  = 64 * ashlar.MiB
 	countAnswerMax = 4 * ashlar.MiB

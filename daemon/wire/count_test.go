@@ -29,6 +29,10 @@ func (a *abacus) CountStripes(_ context.Context, req CountRequest) (Count, error
 	return Count{ID: req.ID, Stripes: 7, Codes: []CodeCount{{"4+2", []uint64{0, 1}}}}, nil
 }
 
+func (a *abacus) CheckStripes(_ context.Context, request []byte) ([]byte, error) {
+	return append([]byte("re: "), request...), nil
+}
+
 // TestCountingCalls carries lists and counts over the network, and tells a host of the first
 // version from one that fails.
 func TestCountingCalls(t *testing.T) {
@@ -61,7 +65,13 @@ func TestCountingCalls(t *testing.T) {
 	if err != nil || a.count != req || count.ID != req.ID || count.Stripes != 7 || count.Codes[0].Have[1] != 1 {
 		t.Errorf("%v: %+v, asked for %+v", err, count, a.count)
 	}
+	if reply, err := conn.(Checker).CheckStripes(t.Context(), []byte("sort")); err != nil || string(reply) != "re: sort" {
+		t.Errorf("%q, %v", reply, err)
+	}
 	old := serve(t, &recorder{})
+	if _, err := old.(Checker).CheckStripes(t.Context(), nil); !ashlar.Is(err, ashlar.Invalid) {
+		t.Errorf("a host that does not check: %v", err)
+	}
 	if _, err := old.(Counter).ListPieces(t.Context(), list); !ashlar.Is(err, ashlar.Invalid) {
 		t.Errorf("a host that does not count: %v", err)
 	}
