@@ -35,7 +35,7 @@ func ParseCode(s string) (Code, error) {
 	left, right, ok := strings.Cut(s, "+")
 	k, errK := strconv.Atoi(left)
 	m, errM := strconv.Atoi(right)
-	if !ok || errK != nil || errM != nil || k < 1 || m < 0 || k+m > PiecesMax {
+	if !ok || errK != nil || errM != nil || k < 1 || m < 0 || m > PiecesMax-k {
 		return Code{}, fmt.Errorf("code %q: want k+m with k ≥ 1, m ≥ 0 and k+m ≤ %d, for example 8+4", s, PiecesMax)
 	}
 	return Code{K: uint8(k), M: uint8(m)}, nil

@@ -153,8 +153,10 @@ func (c *Config) Check() error {
 		return ashlar.E("daemon: config", "writers", ashlar.Invalid,
 			fmt.Errorf("writers = %d: want 0, which chooses by the kind of disk, to %d", c.Writers, segment.WritersMax))
 	}
-	if c.MetadataCache < 0 {
-		return ashlar.E("daemon: config", "metadata-cache-bytes", ashlar.Invalid, fmt.Errorf("metadata-cache-bytes must not be negative"))
+	for key, v := range map[string]int64{"metadata-cache-bytes": c.MetadataCache, "buffer-bytes": c.BufferBytes, "trash-grace": int64(c.TrashGrace)} {
+		if v < 0 {
+			return ashlar.E("daemon: config", key, ashlar.Invalid, fmt.Errorf("%s must not be negative", key))
+		}
 	}
 	if c.ScrubPeriod < 0 || c.ScrubBytes < 0 {
 		return ashlar.E("daemon: config", "scrub", ashlar.Invalid, fmt.Errorf("scrub-period and scrub-bytes-per-second must not be negative"))

@@ -123,7 +123,9 @@ func (c NewCluster) withDefaults() NewCluster {
 	c.Shards = orElse(c.Shards, 16)
 	c.BucketShards = orElse(c.BucketShards, min(4, c.Shards))
 	c.ExpectHosts = orElse(c.ExpectHosts, 3)
-	c.ExpectDisks = max(c.ExpectDisks, c.Large.Pieces(), c.Small.Pieces())
+	if c.ExpectDisks >= 0 {
+		c.ExpectDisks = max(c.ExpectDisks, c.Large.Pieces(), c.Small.Pieces())
+	}
 	c.DownAfter = orElse(c.DownAfter, Duration(3*time.Second))
 	c.OutAfter = orElse(c.OutAfter, Duration(10*time.Minute))
 	return c
@@ -161,7 +163,13 @@ func (c NewCluster) check() error {
 		return fmt.Errorf("large = %v, small = %v: want k ≥ 1", c.Large, c.Small)
 	case c.StripeSize < 4*ashlar.KiB:
 		return fmt.Errorf("stripe-bytes = %d: want at least %d", c.StripeSize, 4*ashlar.KiB)
-	case c.DownAfter < 0 || c.OutAfter < c.DownAfter:
+	case c.ExpectHosts < 0:
+		return fmt.Errorf("expect-hosts = %d: want 1 or more", c.ExpectHosts)
+	case c.ExpectDisks < 0:
+		return fmt.Errorf("expect-disks = %d: want 1 or more", c.ExpectDisks)
+	case c.DownAfter < 0:
+		return fmt.Errorf("down-after = %v: want a time above 0", time.Duration(c.DownAfter))
+	case c.OutAfter < c.DownAfter:
 		return fmt.Errorf("out-after = %v is shorter than down-after = %v", time.Duration(c.OutAfter), time.Duration(c.DownAfter))
 	}
 	return nil

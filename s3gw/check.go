@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"time"
 
 	"ashlar"
@@ -52,8 +53,27 @@ func (c *Config) check() error {
 		judge("oidc-issuers", oidc.CheckURL(u))
 	}
 	judge("website-domains", c.checkDomains())
+	for key, d := range map[string]*Duration{"shutdown-delay": c.ShutdownDelay, "shutdown-grace": c.ShutdownGrace} {
+		if d != nil && *d < 0 { // a number without quotes does not pass UnmarshalText
+			judge(key, errors.New("must not be negative"))
+		}
+	}
+	judge("lifecycle-day", CheckLifecycleDay(time.Duration(c.LifecycleDay)))
+	if c.NotifyQueueMax < 0 {
+		judge("notify-queue-max", errors.New("must not be negative"))
+	}
 	judge("rates", c.Rates.check()...)
 	return errors.Join(all...)
+}
+
+// CheckLifecycleDay rejects a length of a day that lifecycle rules and weekly inventory
+// reports cannot count with. Zero is 24 hours.
+func CheckLifecycleDay(day time.Duration) error {
+	const longest = math.MaxInt64 / 7 / time.Hour * time.Hour
+	if day < 0 || day > longest {
+		return fmt.Errorf("want a time such as 10s, up to %dh", longest/time.Hour)
+	}
+	return nil
 }
 
 func (c *Config) checkDoors() error {

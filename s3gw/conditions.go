@@ -277,7 +277,8 @@ func (c *call) requestedRetention(key string) []string {
 	case key == "s3:object-lock-mode":
 		return only(string(l.Mode))
 	case key == "s3:object-lock-retain-until-date":
-		return only(l.Until.UTC().Format(time.RFC3339))
+		return only(l.Until.UTC().Format(time.RFC3339Nano))
 	}
-	return only(strconv.FormatInt(int64(l.Until.Sub(c.s.now())/(24*time.Hour)), 10))
+	const dayMillis = 24 * 60 * 60 * 1000 // a time.Duration ends at 292 years
+	return only(strconv.FormatInt((l.Until.UnixMilli()-c.s.now().UnixMilli())/dayMillis, 10))
 }

@@ -80,7 +80,7 @@ func getRetention(c *call) error {
 	return c.xml(http.StatusOK, func(w *s3.Writer) {
 		w.Begin("Retention")
 		w.Raw("Mode", string(o.Lock.Mode))
-		w.Raw("RetainUntilDate", s3.Timestamp(o.Lock.Until))
+		w.Raw("RetainUntilDate", s3.RetainUntil(o.Lock))
 		w.Close("Retention")
 	})
 }

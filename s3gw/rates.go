@@ -38,9 +38,10 @@ func (r *Rates) check() (wrong []error) {
 		return nil
 	}
 	bad := func(name string, rate Rate) {
-		for _, v := range []float64{rate.RequestsPerSecond, rate.BytesPerSecond} {
+		for i, v := range []float64{rate.RequestsPerSecond, rate.BytesPerSecond} {
 			if v < 0 || math.IsNaN(v) || math.IsInf(v, 0) {
-				wrong = append(wrong, fmt.Errorf("%s: a rate is a number above 0, or 0 for no bound", name))
+				key := []string{"requests-per-second", "bytes-per-second"}[i]
+				wrong = append(wrong, fmt.Errorf("%s: a rate is a number above 0, or 0 for no bound, but %s is %v", name, key, v))
 				return
 			}
 		}

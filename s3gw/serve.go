@@ -167,7 +167,7 @@ func tellSystemd(ctx context.Context, opt *Options, log *slog.Logger, status str
 	notify.Status(log)("waiting for the cluster")
 	started, over, told := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	opt.Started = func() { close(started) }
-	within := opt.Limits.ShutdownDelay + opt.Limits.ShutdownGrace + logTimeout
+	within := ashlar.SumDurations(opt.Limits.ShutdownDelay, opt.Limits.ShutdownGrace, logTimeout)
 	go func() {
 		defer close(told)
 		select {

@@ -309,7 +309,7 @@ func nanos(t time.Time) int64 {
 	if t.IsZero() {
 		return 0
 	}
-	return t.UnixNano()
+	return int64(t.Sub(time.Unix(0, 0))) // saturates where UnixNano wraps, as for a scrub that is due in centuries
 }
 
 // Time reads nanoseconds since 1970 off the wire. 0 is read as the zero time.

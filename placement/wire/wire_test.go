@@ -169,6 +169,9 @@ func TestScrubSurvives(t *testing.T) {
 	if got := ToScrub(FromScrub(health.DiskScrub{})); got != (health.DiskScrub{}) {
 		t.Errorf("no scrub became %+v", got)
 	}
+	if got := ToScrub(FromScrub(health.DiskScrub{Period: time.Hour, Due: at.AddDate(290, 0, 0)})); got.Due.Year() != 2262 {
+		t.Errorf("a scrub that is due in centuries is due %v", got.Due)
+	}
 }
 
 // TestSmartSurvives sets every field of what a disk says of itself.

@@ -81,7 +81,7 @@ func ParseRequest(q Parameters) (r Request, err error) {
 	}
 	for name, t := range map[string]*time.Time{"since": &r.Since, "until": &r.Until} {
 		if text := q.Value(name); text != "" {
-			if *t, err = time.Parse(time.RFC3339Nano, text); err != nil {
+			if *t, err = time.Parse(time.RFC3339Nano, text); err != nil || t.IsZero() {
 				return r, fmt.Errorf("%s is %.40q: want a time such as 2030-01-31T12:00:00Z", name, text)
 			}
 		}
@@ -108,12 +108,12 @@ func ParseReader(q Parameters) (r store.Reader, err error) {
 	r = store.Reader{Name: Reader, Keep: KeepDefault, KeepChanges: KeepChangesDefault}
 	if text := q.Value("keep"); text != "" {
 		if r.Keep, err = ParseSpan(text); err != nil || r.Keep < keepMin {
-			return r, fmt.Errorf("keep is %.40q: want a minute or more, such as 12h or 30d", text)
+			return r, fmt.Errorf("keep is %.40q: want a minute to 106751d, such as 12h or 30d", text)
 		}
 	}
 	if text := q.Value("keep-changes"); text != "" {
 		if r.KeepChanges, err = strconv.ParseUint(text, 10, 63); err != nil || r.KeepChanges == 0 {
-			return r, fmt.Errorf("keep-changes is %.40q: want a number above 0", text)
+			return r, fmt.Errorf("keep-changes is %.40q: want a number from 1 to 9223372036854775807", text)
 		}
 	}
 	return r, nil

@@ -173,7 +173,9 @@ func parseDate(s string) (time.Time, bool) {
 	if !ok || !n.IsInt() || !n.Num().IsInt64() {
 		return time.Time{}, false
 	}
-	return time.Unix(n.Num().Int64(), 0), true
+	// A time.Time overflows near the ends of int64. The bound compares alike with every real date.
+	const secondsMax = 1 << 62
+	return time.Unix(min(max(n.Num().Int64(), -secondsMax), secondsMax), 0), true
 }
 
 // arnLike compares colon by colon: a wildcard does not cross one, but in the

@@ -73,7 +73,10 @@ func parseCORSRule(n *node) (CORSRule, error) {
 			r.Expose = append(r.Expose, v)
 		case "MaxAgeSeconds":
 			age, err := strconv.ParseInt(v, 10, 32)
-			if err != nil || r.MaxAgeSeconds != nil {
+			if err != nil {
+				return r, badValue(c.name, v, "a whole number up to 2147483647")
+			}
+			if r.MaxAgeSeconds != nil {
 				return r, malformed("MaxAgeSeconds")
 			}
 			seconds := int32(age)

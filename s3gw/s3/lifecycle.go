@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ashlar/s3gw/lifecycle"
+	"ashlar/s3gw/store"
 )
 
 // Bounds of a lifecycle configuration.
@@ -112,7 +113,7 @@ func parseRuleElement(r *lifecycle.Rule, c *node, minio bool) (err error) {
 		if bad != nil {
 			return bad
 		}
-		r.AbortDays, err = positive(v["DaysAfterInitiation"], "'DaysAfterInitiation' for AbortIncompleteMultipartUpload action must be a positive integer")
+		r.AbortDays, err = positive("DaysAfterInitiation", v["DaysAfterInitiation"], "'DaysAfterInitiation' for AbortIncompleteMultipartUpload action must be a positive integer")
 	case "Transition", "NoncurrentVersionTransition":
 		err = refuseTransition(c)
 	case "DelMarkerExpiration", "AllVersionsExpiration":
@@ -184,9 +185,9 @@ func parsePredicates(r *lifecycle.Rule, n *node, inAnd bool) error {
 			r.Prefix = max(r.Prefix, v) // of two such prefixes the longer one
 			r.EmptyPrefix = r.Prefix == ""
 		case "ObjectSizeGreaterThan":
-			r.Greater, err = sizeBound(v)
+			r.Greater, err = sizeBound(c.name, v)
 		case "ObjectSizeLessThan":
-			if r.Less, err = sizeBound(v); err == nil && *r.Less == 0 {
+			if r.Less, err = sizeBound(c.name, v); err == nil && *r.Less == 0 {
 				err = E(InvalidRequest, "'ObjectSizeLessThan' must be a positive integer.")
 			}
 		default:
@@ -215,18 +216,18 @@ func addTag(r *lifecycle.Rule, t Tag) error {
 	return nil
 }
 
-func sizeBound(text string) (*uint64, error) {
+func sizeBound(element, text string) (*uint64, error) {
 	n, err := strconv.ParseUint(strings.TrimSpace(text), 10, 63)
 	if err != nil {
-		return nil, malformed("size")
+		return nil, badValue(element, text, wantBytes)
 	}
 	return &n, nil
 }
 
-func positive(text, message string) (int, error) {
+func positive(element, text, message string) (int, error) {
 	n, err := strconv.ParseInt(text, 10, 32)
 	if err != nil {
-		return 0, malformed("number of days")
+		return 0, badValue(element, text, "a whole number from 1 to 2147483647")
 	}
 	if n <= 0 {
 		return 0, E(InvalidArgument, message)
@@ -250,7 +251,7 @@ func parseExpiration(r *lifecycle.Rule, n *node) error {
 	for name, text := range v {
 		switch name {
 		case "Days":
-			r.Days, err = positive(text, "'Days' for Expiration action must be a positive integer")
+			r.Days, err = positive(name, text, "'Days' for Expiration action must be a positive integer")
 		case "Date":
 			r.Date, err = midnight(text)
 		default:
@@ -268,11 +269,16 @@ func midnight(text string) (time.Time, error) {
 	t, err := time.Parse(time.RFC3339, text)
 	if err != nil {
 		if t, err = time.Parse(time.DateOnly, text); err != nil {
-			return t, malformed("date")
+			return t, badValue("Date", text, wantDate)
 		}
 	}
-	if !t.Equal(t.UTC().Truncate(24 * time.Hour)) {
+	switch {
+	case !t.Equal(t.UTC().Truncate(24 * time.Hour)):
 		return t, E(InvalidArgument, "'Date' must be at midnight GMT")
+	case t.After(store.LastDate):
+		return t, E(InvalidArgument, tooLate("'Date'"))
+	case !t.After(time.Time{}): // which stands for no date
+		return t, E(InvalidArgument, "'Date' must be later than 0001-01-01.")
 	}
 	return t.UTC(), nil
 }
@@ -284,11 +290,11 @@ func parseNoncurrent(r *lifecycle.Rule, n *node, minio bool) error {
 	}
 	keep, given := v["NewerNoncurrentVersions"]
 	if days, waits := v["NoncurrentDays"]; !minio || !given || waits && days != "0" {
-		r.NoncurrentDays, err = positive(days, "'NoncurrentDays' for NoncurrentVersionExpiration action must be a positive integer")
+		r.NoncurrentDays, err = positive("NoncurrentDays", days, "'NoncurrentDays' for NoncurrentVersionExpiration action must be a positive integer")
 	}
 	if given && err == nil {
 		const message = "'NewerNoncurrentVersions' for NoncurrentVersionExpiration action must be between 1 and 100"
-		if r.NoncurrentKeep, err = positive(keep, message); err == nil && r.NoncurrentKeep > noncurrentKeepMax {
+		if r.NoncurrentKeep, err = positive("NewerNoncurrentVersions", keep, message); err == nil && r.NoncurrentKeep > noncurrentKeepMax {
 			err = E(InvalidArgument, message)
 		}
 	}

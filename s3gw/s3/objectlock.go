@@ -104,7 +104,7 @@ func parseDefaultLock(n *node) (*store.DefaultLock, error) {
 	}
 	count, err := strconv.Atoi(days + years)
 	if err != nil {
-		return nil, malformed("days or years")
+		return nil, badValue("Days or Years", days+years, "a whole number, up to 36500 days or 100 years")
 	}
 	d := &store.DefaultLock{Mode: mode, Days: count}
 	top := lockDaysMax
@@ -160,11 +160,15 @@ func ParseRetention(doc []byte, now time.Time) (mode store.LockMode, until time.
 	}
 	mode, ok := lockMode(v["Mode"])
 	until, err = time.Parse(time.RFC3339, v["RetainUntilDate"])
-	if !ok || err != nil {
+	switch {
+	case !ok || v["RetainUntilDate"] == "":
 		return "", until, malformed("mode or date of a retention")
-	}
-	if !until.After(now) {
+	case err != nil:
+		return "", until, badValue("RetainUntilDate", v["RetainUntilDate"], wantDate)
+	case !until.After(now):
 		return "", until, E(InvalidArgument, needFuture)
+	case until.After(store.LastDate):
+		return "", until, E(InvalidArgument, tooLate("RetainUntilDate"))
 	}
 	return mode, until, nil
 }
@@ -221,6 +225,9 @@ func LockOf(h http.Header, now time.Time) (l store.Lock, err error) {
 		if !l.Until.After(now) {
 			return bad(needFuture)
 		}
+		if l.Until.After(store.LastDate) {
+			return bad(tooLate("The retain until date"))
+		}
 	}
 	if hold := h[headerLockHold]; len(hold) > 0 {
 		header = headerLockHold
@@ -234,7 +241,7 @@ func LockOf(h http.Header, now time.Time) (l store.Lock, err error) {
 // LockHeaders returns the headers that tell of a lock.
 func LockHeaders(l store.Lock) (fields []Field) {
 	if l.Mode != "" {
-		fields = append(fields, Field{headerLockMode, string(l.Mode)}, Field{headerLockUntil, Timestamp(l.Until)})
+		fields = append(fields, Field{headerLockMode, string(l.Mode)}, Field{headerLockUntil, RetainUntil(l)})
 	}
 	if l.Hold != "" {
 		fields = append(fields, Field{headerLockHold, l.Hold})

@@ -45,7 +45,7 @@ func ParseReplication(doc []byte) (*replication.Config, error) {
 	}
 	c := &replication.Config{}
 	if err := xml.Unmarshal(doc, c); err != nil {
-		return nil, E(MalformedXML, "Priority and Minutes must be whole numbers.")
+		return nil, E(MalformedXML, "Priority and Minutes must be whole numbers from -2147483648 to 2147483647.")
 	}
 	if len(c.Rules) == 0 || len(c.Rules) > replicationRulesMax {
 		return nil, E(MalformedXML, fmt.Sprintf("The configuration has %d rules: want 1 to %d.", len(c.Rules), replicationRulesMax))

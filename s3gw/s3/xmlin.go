@@ -244,13 +244,13 @@ func parseDeleteKey(n *node) (k DeleteKey, err error) {
 		case "Size":
 			n, err := strconv.ParseUint(strings.TrimSpace(v), 10, 63)
 			if err != nil {
-				return k, malformed("size")
+				return k, badValue(c.name, v, wantBytes)
 			}
 			k.Bytes = &n
 		case "LastModifiedTime":
 			t, err := ParseDate(strings.TrimSpace(v))
 			if err != nil {
-				return k, malformed("time")
+				return k, badValue(c.name, v, wantDate)
 			}
 			k.Modified = &t
 		default:
@@ -307,7 +307,7 @@ func parseCompletePart(n *node) (p store.CompletePart, err error) {
 		case "PartNumber":
 			numbered = true
 			if p.Number, err = strconv.Atoi(v); err != nil {
-				return p, malformed("part number")
+				return p, badValue(c.name, v, "a whole number from 1 to 10000")
 			}
 		case "ETag":
 			p.ETag = CleanETag(v)

@@ -3,11 +3,14 @@ package main
 import (
 	"encoding"
 	"fmt"
+	"math"
+	"math/big"
 	"reflect"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"ashlar"
 )
@@ -33,9 +36,11 @@ func (f textFlag) String() string {
 // sizeFlag reads a number of bytes with a unit: 4GiB, 500MB, 1T.
 type sizeFlag struct{ v *int64 }
 
+const sizeMax = 1 << 60
+
 var sizeUnits = []struct {
 	suffix string
-	bytes  float64
+	bytes  int64
 }{
 	{"KiB", ashlar.KiB}, {"MiB", ashlar.MiB}, {"GiB", ashlar.GiB}, {"TiB", ashlar.TiB},
 	{"KB", 1e3}, {"MB", 1e6}, {"GB", 1e9}, {"TB", 1e12},
@@ -48,14 +53,24 @@ func (f sizeFlag) Set(s string) error {
 		if !ok {
 			continue
 		}
-		n, err := strconv.ParseFloat(strings.TrimSpace(number), 64)
-		if err != nil || n <= 0 || n*u.bytes > 1<<60 {
+		// A float64 has too few digits for the value, but it bounds the exponent.
+		number = strings.TrimSpace(number)
+		if rough, err := strconv.ParseFloat(number, 64); err != nil || rough <= 0 {
 			break
 		}
-		*f.v = int64(n * u.bytes)
+		n, ok := new(big.Rat).SetString(number)
+		if !ok || u.bytes == 1 && !n.IsInt() {
+			break
+		}
+		n.Mul(n, big.NewRat(u.bytes, 1))
+		bytes := new(big.Int).Quo(n.Num(), n.Denom()) // 1.1GiB is no whole number of bytes
+		if bytes.Sign() == 0 || bytes.Cmp(big.NewInt(sizeMax)) > 0 {
+			break
+		}
+		*f.v = bytes.Int64()
 		return nil
 	}
-	return fmt.Errorf("size %q: want a number and a unit, for example 4GiB or 500MB", s)
+	return fmt.Errorf("size %q: want a number and a unit, for example 4GiB or 500MB, from 1 byte to %dTiB", s, sizeMax/ashlar.TiB)
 }
 
 func (f sizeFlag) Type() string { return "size" }
@@ -65,11 +80,29 @@ func (f sizeFlag) String() string {
 		return ""
 	}
 	for i := 3; i >= 0; i-- {
-		if unit := int64(sizeUnits[i].bytes); *f.v >= unit && *f.v%unit == 0 {
+		if unit := sizeUnits[i].bytes; *f.v >= unit && *f.v%unit == 0 {
 			return fmt.Sprintf("%d%s", *f.v/unit, sizeUnits[i].suffix)
 		}
 	}
 	return strconv.FormatInt(*f.v, 10)
+}
+
+// checkNumbers rejects what no flag means: a negative count or duration, NaN and infinity.
+func checkNumbers(cmd *cobra.Command, _ []string) (err error) {
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		text, bad := f.Value.String(), false
+		switch f.Value.Type() {
+		case "int", "int64", "intSlice", "duration":
+			bad = strings.Contains(text, "-")
+		case "float64":
+			v, _ := strconv.ParseFloat(text, 64) // it was printed from one
+			bad = v < 0 || math.IsNaN(v) || math.IsInf(v, 0)
+		}
+		if bad {
+			err = withCode(exitUsage, fmt.Errorf("--%s %s: want a finite value that is not negative", f.Name, text))
+		}
+	})
+	return err
 }
 
 // exactArgs refuses a wrong number of arguments and says what is wanted.

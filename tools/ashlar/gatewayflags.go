@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -8,6 +9,7 @@ import (
 
 	"ashlar/s3gw/changes"
 	"ashlar/s3gw/s3"
+	"ashlar/s3gw/store"
 	"ashlar/tools/signed"
 )
 
@@ -34,7 +36,7 @@ func (f momentFlag) String() string {
 	if f.at == nil || f.at.IsZero() {
 		return ""
 	}
-	return f.at.Format(time.RFC3339)
+	return f.at.Format(time.RFC3339Nano)
 }
 
 func (f momentFlag) Set(text string) error {
@@ -44,6 +46,9 @@ func (f momentFlag) Set(text string) error {
 	}
 	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
 		if at, err := time.ParseInLocation(layout, strings.Replace(text, " ", "T", 1), time.Local); err == nil {
+			if !at.After(time.Time{}) || at.After(store.LastDate) { // the zero time stands for none
+				return errors.New("want a time after 0001-01-01T00:00:00Z and up to the year 9999, in UTC")
+			}
 			*f.at = at
 			return nil
 		}

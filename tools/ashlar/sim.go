@@ -49,7 +49,8 @@ This is an estimate for planning. For a running cluster, use "ashlar plan".`,
 			if share < 1 || share > 100 {
 				return withCode(exitUsage, fmt.Errorf("--share %d: want 1 to 100 percent", share))
 			}
-			rates := sim.Rates{Disk: rates.Disk * int64(share) / 100, Host: rates.Host * int64(share) / 100}
+			shared := func(rate int64) int64 { return rate/100*int64(share) + rate%100*int64(share)/100 } // rate*share may overflow
+			rates := sim.Rates{Disk: shared(rates.Disk), Host: shared(rates.Host)}
 			r, err := sim.Placement(c, float64(used)/100, rates)
 			if err != nil {
 				return withCode(exitUsage, err)

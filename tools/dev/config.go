@@ -34,6 +34,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/s3gw"
 	"ashlar/s3gw/iam/oidc"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/notify/courier"
@@ -212,6 +213,9 @@ func (c *Config) check() error {
 	if _, err := peer.ParseProxies(c.TrustedProxies); err != nil {
 		return fmt.Errorf("--trusted-proxies: %w", err)
 	}
+	if err := s3gw.CheckLifecycleDay(c.LifecycleDay); err != nil {
+		return fmt.Errorf("--lifecycle-day %v: %w", c.LifecycleDay, err)
+	}
 	width := max(c.Profile.Pieces(), smallCode.Pieces())
 	total := c.Zones * c.Hosts * c.Disks
 	switch {
@@ -223,8 +227,6 @@ func (c *Config) check() error {
 		return fmt.Errorf("--disks %d: want 1 to %d disks per host", c.Disks, disksMax)
 	case c.Members != 1 && c.Members != 3 && c.Members != 5 && c.Members != 7:
 		return fmt.Errorf("--members %d: a quorum has 1, 3, 5 or 7 members", c.Members)
-	case c.LifecycleDay < 0:
-		return fmt.Errorf("--lifecycle-day %v: want a time such as 10s", c.LifecycleDay)
 	case c.ShutdownDelay < 0 || c.ShutdownGrace < 0:
 		return fmt.Errorf("--shutdown-delay %v, --shutdown-grace %v: want times such as 30s", c.ShutdownDelay, c.ShutdownGrace)
 	case c.ScrubPeriod < 0:

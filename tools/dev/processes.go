@@ -10,6 +10,7 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
+	"ashlar"
 	placeclient "ashlar/placement/client"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
@@ -54,7 +55,7 @@ func StartProcesses(ctx context.Context, cfg Config, opt Options) (*Processes, e
 			return nil, err
 		}
 	}
-	p.super.stopTimeout += cfg.ShutdownDelay + cfg.ShutdownGrace
+	p.super.stopTimeout = ashlar.SumDurations(p.super.stopTimeout, cfg.ShutdownDelay, cfg.ShutdownGrace)
 	run, stop := context.WithCancel(context.Background())
 	p.stop = stop
 	begin, cancel := context.WithTimeout(ctx, startTimeout)

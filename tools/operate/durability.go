@@ -192,7 +192,7 @@ func (d *Durable) repairTime(m *topology.Map, s health.Status, repaired []census
 	source := "as given"
 	if a.Repair == 0 {
 		rate, how := repairRate(m, s, repaired)
-		grace := m.Settings.DownAfter + m.Settings.OutAfter
+		grace := ashlar.SumDurations(m.Settings.DownAfter, m.Settings.OutAfter)
 		a.Repair = durability.RepairTime(grace, bytes, rate)
 		source = fmt.Sprintf("%v until a disk is given up, then %.1f GB, the largest disk as if it were full, at %.0f MB/s, %s", grace, float64(bytes)/1e9, float64(rate)/1e6, how)
 	}

@@ -121,7 +121,7 @@ func (g *Garbage) Render(w io.Writer) error {
 	}
 	for _, h := range g.Hosts {
 		_, err := fmt.Fprintf(w, "\nTrash is freed %v after it was dropped; orphans within %v (age %v, a walk every %v, a second look %v later).\n",
-			h.TrashGrace, h.OrphanGrace+h.WalkPeriod+h.OrphanConfirm, h.OrphanGrace, h.WalkPeriod, h.OrphanConfirm)
+			h.TrashGrace, ashlar.SumDurations(h.OrphanGrace, h.WalkPeriod, h.OrphanConfirm), h.OrphanGrace, h.WalkPeriod, h.OrphanConfirm)
 		return err // the hosts of a cluster are configured alike
 	}
 	_, err := fmt.Fprintln(w, "\nNo host has reported yet.")
