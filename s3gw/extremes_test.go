@@ -145,7 +145,7 @@ func bucketExtremes() (list []extreme) {
 		append([]string{"0001-01-01T00:00:00Z", "2030-01-01T00:00:00.001Z"}, afterDates...))
 	rule("NoncurrentVersionExpiration.NoncurrentDays", "<Filter/><NoncurrentVersionExpiration>%s</NoncurrentVersionExpiration>", days, badDays)
 	rule("NoncurrentVersionExpiration.NewerNoncurrentVersions",
-		"<Filter/><NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays>%s</NoncurrentVersionExpiration>", []string{"1", "100"}, append([]string{"101"}, badDays...))
+		"<Filter/><NoncurrentVersionExpiration><NoncurrentDays>99999</NoncurrentDays>%s</NoncurrentVersionExpiration>", []string{"1", "100"}, append([]string{"101"}, badDays...))
 	rule("AbortIncompleteMultipartUpload.DaysAfterInitiation", "<Filter/><AbortIncompleteMultipartUpload>%s</AbortIncompleteMultipartUpload>", days, badDays)
 	for path, filter := range map[string]string{"Filter.": "%s", "Filter.And.": "<And>%s</And>"} {
 		doc := "<Filter>" + filter + "</Filter><Expiration><Days>1</Days></Expiration>"

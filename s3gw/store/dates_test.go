@@ -139,9 +139,9 @@ func TestOlderGatewaysDeleteNothingEarly(t *testing.T) {
 		t.Errorf("a lock that they have changed ends %v", retainUntil(m, 0))
 	}
 	rules := rowLifecycle(&lifecycle.Config{Rules: []lifecycle.Rule{
-		{Days: 99999, Date: far, NoncurrentDays: 86500, AbortDays: math.MaxInt32}, {Days: 36500, Date: near, NoncurrentDays: 1, AbortDays: 7},
+		{Days: 99999, Date: far, NoncurrentDays: 86500, NoncurrentKeep: 3, AbortDays: math.MaxInt32}, {Days: 36500, Date: near, NoncurrentDays: 1, AbortDays: 7},
 	}}).Rules
-	if r := rules[0]; r.Days != 0 || r.DateNs != 0 || r.NoncurrentDays != 0 || r.AbortDays != 0 {
+	if r := rules[0]; r.Days != 0 || r.DateNs != 0 || r.NoncurrentDays != 0 || r.NoncurrentKeep != 0 || r.AbortDays != 0 {
 		t.Errorf("they read an action that they would overflow: %v", r)
 	}
 	if r := rules[1]; r.Days != 36500 || r.DateNs != near.UnixNano() || r.NoncurrentDays != 1 || r.AbortDays != 7 {

@@ -278,7 +278,7 @@ func lifecycleConfig(m *row.Lifecycle) *lifecycle.Config {
 		rule := lifecycle.Rule{
 			ID: r.Id, Enabled: r.Enabled, Prefix: r.Prefix, Tags: tags(r.Tags), Form: lifecycle.Form(r.Form),
 			Days: joinDays(r.Days, r.FarDays), Date: ruleDate(r), LoneMarkers: r.LoneMarkers, AbortDays: joinDays(r.AbortDays, r.FarAbortDays),
-			NoncurrentDays: joinDays(r.NoncurrentDays, r.FarNoncurrentDays), NoncurrentKeep: int(r.NoncurrentKeep),
+			NoncurrentDays: joinDays(r.NoncurrentDays, r.FarNoncurrentDays), NoncurrentKeep: int(max(r.NoncurrentKeep, r.FarNoncurrentKeep)),
 			EmptyPrefix: r.EmptyPrefix, KeepMarkers: r.KeepMarkers,
 		}
 		if r.HasGreater {
@@ -304,6 +304,9 @@ func rowLifecycle(c *lifecycle.Config) *row.Lifecycle {
 		}
 		rule.Days, rule.FarDays = splitDays(r.Days)
 		rule.NoncurrentDays, rule.FarNoncurrentDays = splitDays(r.NoncurrentDays)
+		if rule.FarNoncurrentDays != 0 {
+			rule.NoncurrentKeep, rule.FarNoncurrentKeep = 0, rule.NoncurrentKeep
+		}
 		rule.AbortDays, rule.FarAbortDays = splitDays(r.AbortDays)
 		setRuleDate(rule, r.Date)
 		if r.Greater != nil {

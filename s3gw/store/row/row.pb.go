@@ -1558,6 +1558,8 @@ type LifecycleRule struct {
 	FarDate           *Instant `protobuf:"bytes,19,opt,name=far_date,json=farDate,proto3" json:"far_date,omitempty"`
 	FarNoncurrentDays uint64   `protobuf:"varint,20,opt,name=far_noncurrent_days,json=farNoncurrentDays,proto3" json:"far_noncurrent_days,omitempty"`
 	FarAbortDays      uint64   `protobuf:"varint,21,opt,name=far_abort_days,json=farAbortDays,proto3" json:"far_abort_days,omitempty"`
+	// With far_noncurrent_days. An older gateway may drop that, and noncurrent_keep alone deletes at once.
+	FarNoncurrentKeep uint32 `protobuf:"varint,22,opt,name=far_noncurrent_keep,json=farNoncurrentKeep,proto3" json:"far_noncurrent_keep,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -1735,6 +1737,13 @@ func (x *LifecycleRule) GetFarNoncurrentDays() uint64 {
 func (x *LifecycleRule) GetFarAbortDays() uint64 {
 	if x != nil {
 		return x.FarAbortDays
+	}
+	return 0
+}
+
+func (x *LifecycleRule) GetFarNoncurrentKeep() uint32 {
+	if x != nil {
+		return x.FarNoncurrentKeep
 	}
 	return 0
 }
@@ -3443,7 +3452,7 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\buntil_ns\x18\x03 \x01(\x03R\auntilNs\"_\n" +
 	"\tLifecycle\x12/\n" +
 	"\x05rules\x18\x01 \x03(\v2\x19.ashlar.row.LifecycleRuleR\x05rules\x12!\n" +
-	"\fminimum_size\x18\x02 \x01(\tR\vminimumSize\"\x86\x06\n" +
+	"\fminimum_size\x18\x02 \x01(\tR\vminimumSize\"\xb6\x06\n" +
 	"\rLifecycleRule\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aenabled\x18\x02 \x01(\bR\aenabled\x12\x16\n" +
@@ -3469,7 +3478,8 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\bfar_days\x18\x12 \x01(\x04R\afarDays\x12.\n" +
 	"\bfar_date\x18\x13 \x01(\v2\x13.ashlar.row.InstantR\afarDate\x12.\n" +
 	"\x13far_noncurrent_days\x18\x14 \x01(\x04R\x11farNoncurrentDays\x12$\n" +
-	"\x0efar_abort_days\x18\x15 \x01(\x04R\ffarAbortDays\"2\n" +
+	"\x0efar_abort_days\x18\x15 \x01(\x04R\ffarAbortDays\x12.\n" +
+	"\x13far_noncurrent_keep\x18\x16 \x01(\rR\x11farNoncurrentKeep\"2\n" +
 	"\x04Form\x12\n" +
 	"\n" +
 	"\x06FILTER\x10\x00\x12\a\n" +
