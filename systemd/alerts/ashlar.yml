@@ -178,6 +178,6 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: '{{ $labels.instance }} cannot replicate {{ $labels.bucket }} to {{ $labels.destination }}'
+          summary: 'A gateway cannot replicate {{ $labels.bucket }} to {{ $labels.destination }}'
           description: The destination is offline or missing, or this gateway's configuration lacks the target.
           runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarreplicationstopped
