@@ -65,6 +65,8 @@ type Disk struct {
 	Weight     uint64 // capacity in bytes; not zero
 	// Closed: it gets no seats that it does not have, for instance because it is nearly full.
 	Closed bool
+	// Spare, unless it is zero, is how many more seats fit on it.
+	Spare int
 }
 
 // Disks returns the leaves of a map: every disk that is not given up, on a

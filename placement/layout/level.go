@@ -143,7 +143,7 @@ func (p *reseat) levelOnce(all []*node) (moved bool) {
 			if from.up.up.up != to.up.up.up && !p.uneven(from.up.up.up, to.up.up.up) {
 				continue
 			}
-			for p.worthwhile(p.load[from], p.load[to]) && p.give(from, to) {
+			for !to.disk.Closed && p.worthwhile(p.load[from], p.load[to]) && p.give(from, to) {
 				moved = true
 			}
 		}

@@ -195,6 +195,21 @@ func (p *reseat) put(g, position int, to *node) {
 	p.count(g, p.leaf[p.table[g][position]], -1)
 	p.table[g][position] = to.disk.Num
 	p.count(g, to, 1)
+	if to.disk.Spare > 0 && !slices.Contains(p.old[g], to.disk.Num) {
+		if to.disk.Spare--; to.disk.Spare == 0 {
+			p.close(to)
+		}
+	}
+}
+
+// close takes a disk that has become full out of what the nodes above it count.
+func (p *reseat) close(leaf *node) {
+	leaf.disk.Closed, leaf.open = true, 0
+	for n := leaf.up; n != nil; n = n.up {
+		n.open--
+		p.load[n].seats -= p.load[leaf].seats
+		p.load[n].target -= p.load[leaf].target
+	}
 }
 
 // vacate fills the seats of disks that are gone.
@@ -252,6 +267,7 @@ func (p *reseat) spread() {
 			p.put(g, at, best)
 			have = cost
 		}
+		p.reorder(g)
 	}
 }
 
