@@ -34,6 +34,9 @@ type Progress struct {
 	SecondsLeft    int64  `json:"seconds_left"`
 	// Stalled says why it does not go on; empty if it does.
 	Stalled string `json:"stalled,omitempty"`
+	// FullTarget names a disk that is being filled and has no free space, so that the end
+	// cannot be predicted.
+	FullTarget string `json:"full_target,omitempty"`
 
 	remedy string // of Stalled
 }
@@ -125,7 +128,8 @@ func (t *seats) progress(m *topology.Map, f Facts) *Progress {
 	all := (empty + uint64(f.Moves.Filled)) * seat
 	p.BytesLeft = min(all-min(p.BytesDone, all), empty*seat)
 	p.Stalled, p.remedy = stalled(m, f, p)
-	if p.BytesPerSecond > 0 && p.Stalled == "" {
+	p.FullTarget = fullTarget(m, f)
+	if p.BytesPerSecond > 0 && p.Stalled == "" && p.FullTarget == "" {
 		p.SecondsLeft = int64(p.BytesLeft / p.BytesPerSecond)
 	}
 	return p
@@ -141,6 +145,17 @@ func (t *seats) seatBytes(m *topology.Map, f Facts) uint64 {
 		}
 	}
 	return bytes / max(1, full-min(full, uint64(t.filling)))
+}
+
+func fullTarget(m *topology.Map, f Facts) string {
+	for g := range m.Groups {
+		for _, fill := range m.Groups[g].Fills {
+			if n := m.Groups[g].Disks[fill.Position]; m.Live(n) && f.Disks[n].Room.full() {
+				return m.Disks[n].Name
+			}
+		}
+	}
+	return ""
 }
 
 // stalled says why seats are not filled, and what helps.
@@ -234,7 +249,9 @@ func (p *Progress) String() string {
 		fmt.Fprintf(&b, "%s done, ", Size(p.BytesDone))
 	}
 	b.WriteString(left)
-	if p.BytesLeft > 0 && p.BytesPerSecond > 0 {
+	if p.FullTarget != "" {
+		fmt.Fprintf(&b, "; it cannot finish while %s is full", p.FullTarget)
+	} else if p.BytesLeft > 0 && p.BytesPerSecond > 0 {
 		fmt.Fprintf(&b, ", %s/s, ready in %s", Size(p.BytesPerSecond), span(max(1, p.SecondsLeft)))
 	}
 	return b.String()

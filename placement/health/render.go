@@ -110,6 +110,8 @@ func (st Status) goOn() string {
 	var only []string
 	if n := st.Worst.Unwritable; n > 0 {
 		only = append(only, fmt.Sprintf("in %d of %s", st.Groups-n, plural(st.Groups, "group")))
+	} else if st.Room != nil && st.Room.Handoff {
+		only = append(only, "with handoff disks")
 	} else if st.Room != nil && st.Room.GroupsFull > 0 {
 		only = append(only, fmt.Sprintf("in %d of %s", st.Groups-st.Room.GroupsFull, plural(st.Groups, "group")))
 	}

@@ -38,9 +38,11 @@ type Room struct {
 	ReclaimableBytes uint64 `json:"reclaimable_bytes"`
 	// UsedPercent is the share of what fits that is taken, and will be after compaction.
 	UsedPercent int `json:"used_percent"`
-	// DisksFull take no more pieces; GroupsFull take no PUT because of that.
+	// DisksFull take no more pieces; GroupsFull have too few others for a PUT.
 	DisksFull  int `json:"disks_full"`
 	GroupsFull int `json:"groups_full"`
+	// Handoff: enough other disks have free space, so those groups still accept PUTs.
+	Handoff bool `json:"puts_use_handoff_disks,omitempty"`
 }
 
 // rooms is what is needed to judge how full a cluster is.
@@ -151,6 +153,7 @@ func (r *rooms) room(usable uint64) *Room {
 	if worst < 0 { // a zone is away: what comes is spread over other disks than it will stay on
 		return nil
 	}
+	room.Handoff = room.GroupsFull > 0 && r.handoff()
 	room.WritableBytes = r.userBytes(worst)
 	all := r.userBytes(max(worstLater, 0))
 	room.ReclaimableBytes = all - room.WritableBytes
@@ -193,13 +196,26 @@ func (r *rooms) groupFull(g *topology.Group) bool {
 	return false
 }
 
+// handoff reports whether the cluster has enough disks with free space for a PUT of either
+// erasure code, in whatever groups they are.
+func (r *rooms) handoff() bool {
+	free := 0
+	for i := range r.m.Disks {
+		n := topology.DiskNum(i)
+		free += one(r.m.Live(n) && !r.f.Disks[n].Room.full())
+	}
+	return free >= max(r.m.Settings.Large.Quorum(), r.m.Settings.Small.Quorum())
+}
+
 // near reports whether there is reason to act before PUTs are refused.
 func (r *Room) near() bool { return r != nil && r.UsedPercent >= nearFullPercent }
 
 // of says in words how much can still be written to so many groups.
 func (r *Room) of(groups int) string {
 	s := Size(r.WritableBytes) + " more can be written"
-	if r.GroupsFull > 0 {
+	if r.Handoff {
+		s = fmt.Sprintf("%d of %s can be written only with handoff disks", r.GroupsFull, plural(groups, "group"))
+	} else if r.GroupsFull > 0 {
 		s = fmt.Sprintf("nothing more can be written to %d of %s", r.GroupsFull, plural(groups, "group"))
 	}
 	if r.ReclaimableBytes > 0 {
@@ -222,6 +238,12 @@ func (r *raiser) room() {
 			if r.seats.has[i] > 0 && r.m.Live(topology.DiskNum(i)) && r.f.Disks[topology.DiskNum(i)].Room.full() {
 				names = append(names, d.Name)
 			}
+		}
+		if room.Handoff {
+			r.add(Full, "", makeRoom, "%d of %s have too few disks with free space: %d of %s are full (%s). "+
+				"New objects there go to handoff disks and survive fewer failures. When those are full too, PUTs get 503.", room.GroupsFull,
+				plural(len(r.m.Groups), "group"), room.DisksFull, plural(len(r.m.Disks), "disk"), list(names))
+			return
 		}
 		r.add(Full, "", makeRoom, "PUTs to %d of %s get 503: %d of %s are full (%s). Reads and deletes go on.", room.GroupsFull,
 			plural(len(r.m.Groups), "group"), room.DisksFull, plural(len(r.m.Disks), "disk"), list(names))

@@ -2,6 +2,7 @@ package health
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -101,5 +102,23 @@ func TestRoomOfOlderHosts(t *testing.T) {
 	}
 	if st := Judge(m, f); st.Verdict != Healthy || st.Room != nil {
 		t.Errorf("with older hosts only: %s, %+v", st.Verdict, st.Room)
+	}
+}
+
+// TestFullGroupsUseHandoffDisks: status must not say that PUTs fail while they succeed.
+func TestFullGroupsUseHandoffDisks(t *testing.T) {
+	m, f := cluster(t, 3, 2, 4, ashlar.Code{K: 4, M: 2}), facts("p2")
+	vacate(t, m, true, 8)
+	f.Moves.Rate = 1 << 20
+	for free, want := range map[int]string{8: "handoff disks", 4: "PUTs to"} {
+		roomy(m, &f, func(n int) uint32 { return uint32(one(n < free)) })
+		st := Judge(m, f)
+		i := slices.IndexFunc(st.Codes, func(c Code) bool { return c.Code == Full })
+		if i < 0 || !strings.Contains(st.Codes[i].Summary, want) {
+			t.Errorf("%d disks have free space: %v", free, st.Codes)
+		}
+		if line := st.Moves.String(); st.Moves.SecondsLeft != 0 || !strings.Contains(line, "cannot finish") {
+			t.Errorf("a move to full disks: %s", line)
+		}
 	}
 }
