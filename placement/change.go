@@ -42,33 +42,24 @@ func newest(kv *mvccpb.KeyValue, whole *[]byte) ([]byte, error) {
 }
 
 // plan returns how the next map is written, and what the claim knows once that is done.
-func (c *claim) plan(value []byte) (done func(rev int64), ops []clientv3.Op, err error) {
+func (c *claim) plan(value []byte) (done func(rev int64), ops []clientv3.Op, asChange bool, err error) {
 	if c.wholeMax >= 0 && len(c.whole) > c.wholeMax {
 		change, err := proto.Marshal(wire.Change(c.whole, value))
 		if err != nil {
-			return nil, nil, ashlar.E("placement: write map", c.member, ashlar.Internal, err)
+			return nil, nil, false, ashlar.E("placement: write map", c.member, ashlar.Internal, err)
 		}
 		if c.changed+len(change) < len(c.whole) {
 			ops = append(ops, clientv3.OpPut(keyChange, string(change)))
-			if c.changeRev == 0 {
-				ops = append(ops, clientv3.OpPut(keyScheduler, changesPrefix+c.text(c.member)))
-			}
 			return func(rev int64) {
-				if c.changeRev == 0 {
-					c.schedulerRev = rev
-				}
 				c.changeRev, c.encoded, c.changed = rev, value, c.changed+len(change)
-			}, ops, nil
+			}, ops, true, nil
 		}
 	}
 	ops = append(ops, clientv3.OpPut(keyMap, string(value)))
 	if c.changeRev != 0 {
-		ops = append(ops, clientv3.OpDelete(keyChange), clientv3.OpPut(keyScheduler, c.text(c.member)))
+		ops = append(ops, clientv3.OpDelete(keyChange))
 	}
 	return func(rev int64) {
-		if c.changeRev != 0 {
-			c.schedulerRev = rev
-		}
 		c.mapRev, c.changeRev, c.encoded, c.whole, c.changed = rev, 0, value, value, 0
-	}, ops, nil
+	}, ops, false, nil
 }

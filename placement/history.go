@@ -1,7 +1,6 @@
 package placement
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -151,7 +150,8 @@ func putHistory(ctx context.Context, cli *clientv3.Client, term uint64, value []
 	if len(seen.Kvs) == 0 {
 		return stale
 	}
-	if m, err := parseMandate(bytes.TrimPrefix(seen.Kvs[0].Value, []byte(changesPrefix))); err != nil || m.term != term {
+	_, text := cutFormat(seen.Kvs[0].Value)
+	if m, err := parseMandate(text); err != nil || m.term != term {
 		return stale
 	}
 	txn, err := cli.Txn(ctx).

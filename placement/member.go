@@ -196,6 +196,7 @@ func (m *Member) open() (err error) {
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingMin, PermitWithoutStream: true}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}))...)
 	wire.RegisterPlacementServer(m.server, &service{m: m})
+	wire.RegisterMaintenanceServer(m.server, &service{m: m})
 	state, err := hasState(&m.cfg)
 	if err != nil {
 		return err

@@ -196,6 +196,11 @@ func (s *service) SetMoves(ctx context.Context, req *wire.SetMovesRequest) (*wir
 		return nil, wire.Refuse(ashlar.Invalid, "%d bytes in a second are too few for repairs, which share them: want 1MiB or more", n)
 	}
 	return atLeader(ctx, s, "placement: set moves", req.GetForwarded(), forwardTimeout, func(sched *scheduler) (*wire.SetMovesReply, error) {
+		if req.GetPaused() || req.GetBytes() != 0 {
+			if err := sched.requireFormat("placement: set moves", topology.FormatMoves); err != nil {
+				return nil, err
+			}
+		}
 		epoch, err := sched.obeyOperator(ctx, "", movesEvent(req), func(m *state.Machine) error {
 			now := m.Map().Settings
 			if req.Bytes != nil {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"ashlar"
 	"ashlar/placement/health"
@@ -77,6 +78,23 @@ func TestOrders(t *testing.T) {
 	if moves, err = c.Moves(ctx); err != nil || moves.BudgetBytes != 200<<20 || moves.BudgetIsDefault || !moves.Paused {
 		t.Errorf("%+v, %v", moves, err)
 	}
+
+	host := []string{m.Hosts[0].Name}
+	if stop, err := follower.OkToStop(ctx, host); err != nil || !slices.Equal(stop.Hosts, host) || stop.OK != (len(stop.Reasons) == 0) {
+		t.Errorf("ok to stop: %+v, %v", stop, err)
+	}
+	if _, err := follower.DeclareLost(ctx, host, true); !ashlar.Is(err, ashlar.Denied) {
+		t.Errorf("a host that is up is declared lost: %v", err)
+	}
+	if _, err := follower.Maintain(ctx, host, time.Hour); err != nil {
+		t.Error(err)
+	}
+	if _, err := follower.SetOutAfter(ctx, time.Hour); err != nil {
+		t.Error(err)
+	}
+	wait(t, c, "the map has both", func(m *topology.Map) bool {
+		return !m.Hosts[0].Maintenance.IsZero() && m.Settings.OutAfter == time.Hour
+	})
 
 	// The quorum remembers the orders, also when the member that had them written is gone.
 	remembers := func() bool {

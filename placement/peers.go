@@ -27,6 +27,14 @@ type peer struct {
 
 // peer returns the calls of another member.
 func (m *Member) peer(name string) (wire.PlacementClient, error) {
+	conn, err := m.peerConn(name)
+	if err != nil {
+		return nil, err
+	}
+	return wire.NewPlacementClient(conn), nil
+}
+
+func (m *Member) peerConn(name string) (*grpc.ClientConn, error) {
 	addr := m.rpcAddr(name)
 	m.peers.mu.Lock()
 	defer m.peers.mu.Unlock()
@@ -35,7 +43,7 @@ func (m *Member) peer(name string) (wire.PlacementClient, error) {
 	}
 	p, known := m.peers.conns[name]
 	if known && p.addr == addr {
-		return wire.NewPlacementClient(p.conn), nil
+		return p.conn, nil
 	}
 	conn, err := grpc.NewClient("passthrough:///"+addr,
 		grpc.WithTransportCredentials(m.cfg.identity.Credentials(wire.RolePlacement)),
@@ -52,7 +60,7 @@ func (m *Member) peer(name string) (wire.PlacementClient, error) {
 		p.conn.Close()
 	}
 	m.peers.conns[name] = peer{addr, conn}
-	return wire.NewPlacementClient(conn), nil
+	return conn, nil
 }
 
 func (p *peers) close() {

@@ -99,6 +99,7 @@ func (m *Member) lead(changed <-chan struct{}, term uint64) error {
 	}
 	if current != nil {
 		m.maps.put(current, c.encoded)
+		c.mapFormat = current.Format()
 	}
 	s := &scheduler{m: m, claim: c, queue: make(chan *beat, queueLenMax), orders: make(chan *order), ended: make(chan struct{})}
 	s.machine = state.New(m.stateConfig(), current, time.Now())
@@ -228,7 +229,9 @@ func (s *scheduler) commit(ctx context.Context) error {
 	}
 	next := s.machine.Pending()
 	if next == nil {
-		if s.claim.changeRev != 0 && (s.claim.wholeMax < 0 || time.Since(s.wrote) > quiet) {
+		// Version 2 leaves a map with moves in it under a claim of the first format.
+		unfenced := s.claim.claimFormat != s.claim.needs(s.claim.changeRev != 0)
+		if unfenced || s.claim.changeRev != 0 && (s.claim.wholeMax < 0 || time.Since(s.wrote) > quiet) {
 			s.claim.wholeMax = -1
 			if err := s.claim.put(ctx, s.claim.encoded); err != nil {
 				return err
@@ -237,6 +240,7 @@ func (s *scheduler) commit(ctx context.Context) error {
 		}
 		return nil
 	}
+	s.claim.mapFormat = next.Format()
 	if err := s.claim.write(ctx, next); err != nil {
 		return err
 	}

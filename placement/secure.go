@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
+	"maps"
 	"time"
 
 	"google.golang.org/grpc"
@@ -33,6 +34,15 @@ var rules = func() wire.Rules {
 	return r
 }()
 
+// allRules adds the maintenance service, all of whose calls are commands of operators.
+func allRules() wire.Rules {
+	all := maps.Clone(rules)
+	for _, call := range wire.Maintenance_ServiceDesc.Methods {
+		all[call.MethodName] = []wire.Role{wire.RoleOperator, wire.RolePlacement}
+	}
+	return all
+}
+
 // secure returns what makes the gRPC server keep the rules.
 func (m *Member) secure() []grpc.ServerOption {
 	if m.cfg.identity != nil {
@@ -42,7 +52,7 @@ func (m *Member) secure() []grpc.ServerOption {
 			return err == nil
 		}
 	}
-	return m.cfg.identity.ServerOptions(rules)
+	return m.cfg.identity.ServerOptions(allRules())
 }
 
 func (m *Member) authority() (*pki.Authority, error) {

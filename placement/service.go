@@ -12,6 +12,7 @@ import (
 	"ashlar"
 	"ashlar/placement/health"
 	"ashlar/placement/state"
+	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 )
 
@@ -31,6 +32,7 @@ var (
 // service answers the calls of package wire.
 type service struct {
 	wire.UnimplementedPlacementServer
+	wire.UnimplementedMaintenanceServer
 	m *Member
 }
 
@@ -123,6 +125,7 @@ func (s *service) Watch(req *wire.WatchRequest, stream wire.Placement_WatchServe
 // Ping says whom this member follows.
 func (s *service) Ping(context.Context, *wire.PingRequest) (*wire.PingReply, error) {
 	reply := &wire.PingReply{Name: s.m.cfg.Name, Leader: s.m.Leader(), ClockUnixNanos: time.Now().UnixNano(), Moves: true, Changes: s.m.cfg.wholeMax >= 0, Secure: s.m.cfg.identity != nil}
+	reply.MapFormat = topology.FormatMaintenance
 	if s.m.engine() != nil {
 		file, _ := s.m.store()
 		reply.StoreBytes, reply.StoreBytesMax = uint64(file), uint64(s.m.cfg.storeBytesMax())

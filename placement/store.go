@@ -1,7 +1,6 @@
 package placement
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -63,6 +62,8 @@ type claim struct {
 	changed                         int    // bytes of changes that were written since
 	// wholeMax is the size from which on a map is written as a change, negative for never.
 	wholeMax int
+	// mapFormat is that of the scheduler's map, claimFormat the one that keyScheduler names.
+	mapFormat, claimFormat int
 }
 
 // takeClaim makes this member the one that may write, unless a later term has
@@ -82,20 +83,19 @@ func takeClaim(ctx context.Context, cli *clientv3.Client, name string, term uint
 	if err != nil {
 		return nil, nil, ashlar.E(op, name, ashlar.Unavailable, err)
 	}
-	rev, now, prefix := int64(0), seen.Header.GetRaftTerm(), ""
+	rev, now, format := int64(0), seen.Header.GetRaftTerm(), topology.FormatFirst
 	if len(seen.Kvs) > 0 {
 		rev = seen.Kvs[0].ModRevision
-		if b, ok := bytes.CutPrefix(seen.Kvs[0].Value, []byte(changesPrefix)); ok {
-			prefix, seen.Kvs[0].Value = changesPrefix, b
-		}
-		other, err := parseMandate(seen.Kvs[0].Value)
+		var text []byte
+		format, text = cutFormat(seen.Kvs[0].Value)
+		other, err := parseMandate(text)
 		if err != nil || other.term > term && other.raft <= now {
 			return nil, nil, ashlar.E(op, name, ashlar.Stale, fmt.Errorf("term %d, but %q rules", term, seen.Kvs[0].Value))
 		}
 	}
 	txn, err := cli.Txn(ctx).
 		If(clientv3.Compare(clientv3.ModRevision(keyScheduler), "=", rev)).
-		Then(clientv3.OpPut(keyScheduler, prefix+mandate{term, now}.text(name)), clientv3.OpGet(keyMap, clientv3.WithPrefix())).
+		Then(clientv3.OpPut(keyScheduler, mandate{term, now}.value(name, format)), clientv3.OpGet(keyMap, clientv3.WithPrefix())).
 		Commit()
 	if err != nil {
 		return nil, nil, ashlar.E(op, name, ashlar.Unavailable, err)
@@ -104,6 +104,7 @@ func takeClaim(ctx context.Context, cli *clientv3.Client, name string, term uint
 		return nil, nil, ashlar.E(op, name, ashlar.Stale, fmt.Errorf("another member claimed it"))
 	}
 	c := &claim{cli: cli, member: name, mandate: mandate{term, now}, schedulerRev: txn.Header.Revision, wholeMax: -1}
+	c.mapFormat, c.claimFormat = topology.FormatFirst, format
 	for _, kv := range txn.Responses[1].GetResponseRange().Kvs {
 		if c.encoded, err = newest(kv, &c.whole); err != nil {
 			return nil, nil, err
@@ -136,9 +137,13 @@ func (c *claim) put(ctx context.Context, value []byte) error {
 	const op = "placement: write map"
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout+time.Duration(len(value))*time.Second/storeBytesPerSecond)
 	defer cancel()
-	next, ops, err := c.plan(value)
+	next, ops, asChange, err := c.plan(value)
 	if err != nil {
 		return err
+	}
+	format := c.needs(asChange)
+	if format != c.claimFormat {
+		ops = append(ops, clientv3.OpPut(keyScheduler, c.value(c.member, format)))
 	}
 	txn, err := c.cli.Txn(ctx).
 		If(clientv3.Compare(clientv3.ModRevision(keyScheduler), "=", c.schedulerRev),
@@ -153,6 +158,9 @@ func (c *claim) put(ctx context.Context, value []byte) error {
 		return ashlar.E(op, c.member, ashlar.Stale, fmt.Errorf("another member schedules now"))
 	}
 	next(txn.Header.Revision)
+	if format != c.claimFormat {
+		c.claimFormat, c.schedulerRev = format, txn.Header.Revision
+	}
 	return nil
 }
 

@@ -89,9 +89,10 @@ type Client struct {
 }
 
 type member struct {
-	addr string
-	conn *grpc.ClientConn
-	rpc  wire.PlacementClient
+	addr        string
+	conn        *grpc.ClientConn
+	rpc         wire.PlacementClient
+	maintenance wire.MaintenanceClient
 }
 
 // New makes a client. It does not connect yet. An error has kind Invalid.
@@ -111,7 +112,8 @@ func withCredentials(cfg Config, creds credentials.TransportCredentials) (*Clien
 	c.mu.changed = make(chan struct{})
 	for _, addr := range cfg.Members {
 		if cfg.Dial != nil {
-			c.members = append(c.members, member{addr: addr, rpc: wire.NewPlacementClient(cfg.Dial(addr))})
+			conn := cfg.Dial(addr)
+			c.members = append(c.members, member{addr: addr, rpc: wire.NewPlacementClient(conn), maintenance: wire.NewMaintenanceClient(conn)})
 			continue
 		}
 		conn, err := grpc.NewClient("passthrough:///"+addr,
@@ -126,7 +128,7 @@ func withCredentials(cfg Config, creds credentials.TransportCredentials) (*Clien
 			c.Close()
 			return nil, ashlar.E(op, addr, ashlar.Invalid, err)
 		}
-		c.members = append(c.members, member{addr: addr, conn: conn, rpc: wire.NewPlacementClient(conn)})
+		c.members = append(c.members, member{addr: addr, conn: conn, rpc: wire.NewPlacementClient(conn), maintenance: wire.NewMaintenanceClient(conn)})
 	}
 	return c, nil
 }

@@ -19,9 +19,12 @@ import (
 // order asks the leader through any member, with time for a plan. What a member answers is
 // meant for people as it is.
 func order[T any](ctx context.Context, c *Client, op string, call func(context.Context, wire.PlacementClient) (T, error)) (T, error) {
-	reply, _, err := hedgeWithin(ctx, c, op, 0, mapTimeout, mapHedgeAfter, func(ctx context.Context, m member) (T, error) {
-		return call(ctx, m.rpc)
-	})
+	return orderVia(ctx, c, op, func(ctx context.Context, m member) (T, error) { return call(ctx, m.rpc) })
+}
+
+// orderVia is order for any service of a member.
+func orderVia[T any](ctx context.Context, c *Client, op string, call func(context.Context, member) (T, error)) (T, error) {
+	reply, _, err := hedgeWithin(ctx, c, op, 0, mapTimeout, mapHedgeAfter, call)
 	if e := (*ashlar.Error)(nil); errors.As(err, &e) && e.Err != nil {
 		said := status.Convert(e.Err)
 		if said.Code() == codes.Unimplemented {

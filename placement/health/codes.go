@@ -48,6 +48,7 @@ const (
 	StateDirNearFull   = "STATE_DIR_NEARFULL"
 	DiskFull           = "DISK_FULL"
 	ScrubOverdue       = "SCRUB_OVERDUE"
+	HostMaintenance    = "HOST_MAINTENANCE"
 	DiskReplace        = "DISK_REPLACE"
 	DiskDraining       = "DISK_DRAINING"
 	DiskUnused         = "DISK_UNUSED"
@@ -96,6 +97,7 @@ func Names() []string {
 		StateDirNearFull,
 		DiskFull,
 		ScrubOverdue,
+		HostMaintenance,
 		DiskReplace,
 		DiskDraining,
 		DiskUnused,
@@ -122,6 +124,7 @@ func raise(m *topology.Map, f Facts, t *seats, st *Status) []Code {
 		r.room() // what helps stands first
 	}
 	r.hosts()
+	r.maintenance()
 	r.volumes()
 	r.links()
 	r.slow()
@@ -189,7 +192,13 @@ func (r *raiser) service() {
 // hosts raises what is silent: whole zones, then single hosts.
 func (r *raiser) hosts() {
 	if n := len(r.f.Suspected); n > 0 {
-		r.add(PartitionSuspected, "", "check the network between the zones first",
+		next := "check the network between the zones first"
+		if slices.ContainsFunc(r.m.Hosts, func(h topology.Host) bool {
+			return h.Name == r.f.Suspected[0] && r.f.Now.Sub(h.Since) > r.m.Settings.OutAfter
+		}) {
+			next += "; if the hosts are destroyed: ashlar host declare-lost " + strings.Join(r.f.Suspected, " ")
+		}
+		r.add(PartitionSuspected, "", next,
 			"%s went down together (%s): taken for a cut network, none of them is given up.", plural(n, "host"), list(r.f.Suspected))
 	}
 	up, first := map[string]bool{}, map[string]topology.Host{}
@@ -202,7 +211,7 @@ func (r *raiser) hosts() {
 	lines := 0
 	for _, h := range r.m.Hosts {
 		if !up[h.Zone] && first[h.Zone].ID == h.ID {
-			r.add(ZoneDown, h.Zone, "check power and network of the zone", "Zone %s: none of its %s answers; the last went down %s.",
+			r.add(ZoneDown, h.Zone, "check power and network of the zone", "Zone %s: none of its %s answers; the last %s.",
 				h.Zone, plural(r.hostsIn(h.Zone), "host"), r.lastOf(h.Zone))
 			if !slices.ContainsFunc(r.m.Hosts, func(o topology.Host) bool { return o.Zone == h.Zone && !r.seats.replaced(r.m, o) }) {
 				r.note()
@@ -242,15 +251,21 @@ func (r *raiser) hostsIn(zone string) int {
 	return n
 }
 
-// lastOf is when the last host of a zone went.
+// lastOf says when the last host of a zone went.
 func (r *raiser) lastOf(zone string) string {
 	var last topology.Host
 	for _, h := range r.m.Hosts {
+		if !h.DownSince.IsZero() {
+			h.State, h.Since = topology.HostDown, h.DownSince
+		}
 		if h.Zone == zone && !h.Since.Before(last.Since) {
 			last = h
 		}
 	}
-	return clock(last)
+	if last.State == topology.HostOut { // by a release that did not record when it went down
+		return "was marked out " + clock(last)
+	}
+	return "went down " + clock(last)
 }
 
 // replicasOn says what becomes of the metadata replicas of a host that is out.
@@ -305,7 +320,7 @@ func (r *raiser) tables() {
 			code, code.Quorum(), r.m.Settings.Small, r.m.Settings.Small.Quorum())
 	}
 	if broken := layout.Check(r.m); len(broken) > 0 {
-		r.add(LayoutBroken, "", "ashlar status --json",
+		r.add(LayoutBroken, "", "ashlar plan, when no data is moving; if it has nothing to move, add hosts or zones",
 			"%s of the placement rules, the first: %v.", plural(len(broken), "breach"), broken[0])
 	}
 	if r.f.Outdated {

@@ -2,7 +2,9 @@ package health
 
 import (
 	"cmp"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -58,6 +60,22 @@ func (r *raiser) volumes() {
 			"The volume of %s's state directory has %s free of %s. Below %s new metadata is refused.",
 			h.Name, Size(h.StateDir.Free), Size(h.StateDir.Size), Size(h.StateDir.Reserve))
 	})
+}
+
+// maintenance raises the hosts whose rebuild is held off, one line for each end time.
+func (r *raiser) maintenance() {
+	names := map[int64][]string{}
+	for _, h := range r.m.Hosts {
+		if h.Maintenance.After(r.f.Now) {
+			names[h.Maintenance.Unix()] = append(names[h.Maintenance.Unix()], h.Name)
+		}
+	}
+	for _, until := range slices.Sorted(maps.Keys(names)) {
+		hosts := names[until]
+		r.add(HostMaintenance, strings.Join(hosts, ","), "ashlar host maintenance "+strings.Join(hosts, " ")+" --end, when the work is done",
+			"%s: in maintenance until %s UTC. Ashlar does not rebuild data from there before then.", list(hosts), time.Unix(until, 0).UTC().Format(time.DateTime))
+		r.note()
+	}
 }
 
 // slow raises hosts that do not answer their peers in time.

@@ -3,7 +3,6 @@ package plan
 import (
 	"errors"
 	"fmt"
-	"slices"
 
 	"ashlar"
 	"ashlar/placement/health"
@@ -28,55 +27,72 @@ type Drain struct {
 	Less bool `json:"less_redundancy"`
 }
 
-// Empty judges what happens if the seats of some disks go to others.
+// Empty judges what happens if the seats of some disks go to others. It starts from the table
+// as it will be when the disks that are leaving already have given their seats away.
 func Empty(m *topology.Map, f health.Facts, disks []topology.DiskNum) Drain {
 	var d Drain
 	leaves := set(m, disks)
+	m = settled(m, f, leaves)
 	after := m.Clone()
 	for _, n := range disks {
 		d.Disks = append(d.Disks, m.Disks[n].Name)
 		after.Disks[n].Drain = true
 	}
-	open := places(after, f)
-	changes, err := layout.VacateExcept(open, state.Table(m), state.Pinned(m))
+	changes, err := vacate(after, f, func(n topology.DiskNum) bool { return leaves[n] })
 	if err != nil {
 		d.Refused = cause(err)
 		return d
 	}
-	changes = slices.DeleteFunc(changes, func(c layout.Change) bool { return !leaves[c.From] })
 	after = with(after, changes)
 	d.Cost = cost(m, f, changes)
 	d.UsableBytes, d.Survives = compare(m, after, f)
 	d.Less = d.Survives.Less()
 	d.fullest(m, f, changes)
-	left, filling := 0, 0
+	left := 0
 	for g := range after.Groups {
-		for i, n := range after.Groups[g].Disks {
-			if leaves[n] {
-				left++
-				filling += one(after.Groups[g].Fill(i) != nil)
-			}
+		for _, n := range after.Groups[g].Disks {
+			left += one(leaves[n])
 		}
 	}
 	switch {
-	case left > filling:
-		d.Refused = fmt.Sprintf("for %d of %d seats there is no other disk that is up, has room, and is not in the group already", left-filling, left+len(changes))
+	case left > 0:
+		d.Refused = fmt.Sprintf("for %d of %d seats there is no other disk that is up, has room, and is not in the group already", left, left+len(changes))
 	case d.FullestPercent > state.FullShare:
 		d.Refused = fmt.Sprintf("the other disks cannot hold the data: %s would be %d %% full, and at %d %% a disk takes no more", d.Fullest, d.FullestPercent, state.FullShare)
 	}
 	return d
 }
 
+// vacate finds other disks for the seats of those that leave. A seat that is still being
+// filled counts too: it moves when that is done.
+func vacate(m *topology.Map, f health.Facts, leaves func(topology.DiskNum) bool) ([]layout.Change, error) {
+	return layout.VacateExcept(places(m, f), state.Table(m), func(g ashlar.GroupID, position int) bool {
+		return !leaves(m.Groups[g].Disks[position])
+	})
+}
+
+// settled returns the map after the changes that are due anyway, but for those of some disks.
+func settled(m *topology.Map, f health.Facts, except []bool) *topology.Map {
+	changes, err := vacate(m, f, func(n topology.DiskNum) bool { return !except[n] })
+	if err != nil || len(changes) == 0 {
+		return m
+	}
+	after := with(m, changes)
+	for _, c := range changes {
+		if g := &after.Groups[c.Group]; g.Fill(c.Position) == nil {
+			g.Fills = append(g.Fills, topology.Fill{Position: uint8(c.Position), From: c.From})
+		}
+	}
+	return after
+}
+
 // fullest finds the disk with the least room once it has what the others give it.
 func (d *Drain) fullest(m *topology.Map, f health.Facts, changes []layout.Change) {
-	seats := seatsOf(m)
-	used := make([]uint64, len(m.Disks))
-	for i := range used {
-		used[i] = f.Disks[topology.DiskNum(i)].UsedBytes
-	}
+	usage := state.Project(m, func(n topology.DiskNum) uint64 { return f.Disks[n].UsedBytes })
+	used := usage.Bytes
 	gets := map[topology.DiskNum]bool{}
 	for _, c := range changes {
-		used[c.To] += f.Disks[c.From].UsedBytes / uint64(max(seats[c.From], 1))
+		used[c.To] += usage.PositionBytes
 		gets[c.To] = true
 	}
 	for n := range gets {

@@ -96,7 +96,7 @@ func Make(m *topology.Map, f health.Facts) (Plan, error) {
 	p.Zones = zones(m, after)
 	p.Limits = limits(after)
 	p.Nothing = p.ID != "" && p.UsableBytes.After <= p.UsableBytes.Now+p.UsableBytes.Now/100 &&
-		p.Survives.After.Worst(p.Survives.Now) == p.Survives.After
+		p.Survives.After.Worst(p.Survives.Now) == p.Survives.After && len(layout.Check(after)) >= len(layout.Check(m))
 	return p, nil
 }
 

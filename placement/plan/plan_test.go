@@ -194,3 +194,16 @@ func TestSafeToPull(t *testing.T) {
 		}
 	}
 }
+
+// TestSecondDrain is planned before the first has got its new disks, and while those are filled.
+func TestSecondDrain(t *testing.T) {
+	m := cluster(t, 64, wide, 1, 1, 1)
+	f := filled(m, 1<<30)
+	m.Disks[0].Drain = true
+	for _, m := range []*topology.Map{m, settled(m, f, set(m, nil))} {
+		d := Empty(m, f, []topology.DiskNum{4})
+		if d.Refused != "" || d.Less || d.BetweenZones != 0 || d.Seats != seatsOf(m)[4] {
+			t.Errorf("%+v", d)
+		}
+	}
+}

@@ -85,6 +85,9 @@ func (s *Machine) judge(hb Heartbeat) error {
 		return refuse(hb.Name, ashlar.Invalid, "%d disks, at most %d are allowed", len(hb.Disks), DisksPerHostMax)
 	case hb.Cluster != (ashlar.ClusterID{}) && hb.Cluster != s.Map().Cluster:
 		return refuse(hb.Name, ashlar.Denied, "the host's disks belong to cluster %v, this is %v", hb.Cluster, s.Map().Cluster)
+	case hb.Moves == nil && s.Map().Filling():
+		return refuse(hb.Name, ashlar.Denied, "data is moving between disks, and this host runs version 1, which would not find it: "+
+			"upgrade the host, or wait until `ashlar moves` shows no moves")
 	}
 	for _, d := range hb.Disks {
 		if d.ID == (ashlar.DiskID{}) || d.Name == "" {

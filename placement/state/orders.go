@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"ashlar"
 	"ashlar/placement/layout"
@@ -14,7 +15,7 @@ import (
 // (placement/plan); here it is refused only if it cannot be carried out.
 
 // Drain lets other disks have the seats of these, or ends that: then the disks keep the
-// seats that they still have. Repeating it is no error.
+// seats that they still have, and get back those that are not filled yet. Repeating it is no error.
 func (s *Machine) Drain(disks []topology.DiskNum, on bool) error {
 	for _, n := range disks {
 		if int(n) >= len(s.Map().Disks) {
@@ -24,9 +25,13 @@ func (s *Machine) Drain(disks []topology.DiskNum, on bool) error {
 	if who := s.mixed(); on && who != "" {
 		return older("placement: drain", who)
 	}
+	stopped := map[topology.DiskNum]bool{}
 	for _, n := range disks {
+		stopped[n] = stopped[n] || !on && s.Map().Disks[n].Drain
 		set(s, func(m *topology.Map) *bool { return &m.Disks[n].Drain }, on)
 	}
+	s.stopDrain(stopped)
+	s.seats.tried = time.Time{}
 	return nil
 }
 

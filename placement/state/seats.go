@@ -30,7 +30,7 @@ import (
 // The previous disk alone cannot know: it lacks what was written to a target that died.
 //
 // Hosts and members of a release that knows no moving seats would lose what the map says
-// of them. While there are any, nothing moves.
+// of them. While there are any, nothing moves, and while something moves such hosts are rejected.
 
 // diskGraceShare of OutAfter is the time for which a failed disk may come back.
 const diskGraceShare = 10
@@ -94,7 +94,7 @@ func (s *Machine) giveUpDisks(now time.Time) {
 	for i := range s.Map().Disks {
 		d := s.Map().Disks[i]
 		h := s.Map().Host(d.Host)
-		if d.State != topology.DiskFailed || h == nil || h.State != topology.HostUp {
+		if d.State != topology.DiskFailed || h == nil || h.State != topology.HostUp || inMaintenance(h, now) {
 			continue
 		}
 		grace := s.Map().Settings.OutAfter
@@ -118,20 +118,46 @@ func Gone(m *topology.Map, n topology.DiskNum) bool {
 	return d.State == topology.DiskOut || h == nil || h.State == topology.HostOut
 }
 
-// giveBack returns seats that are not filled yet to disks that were given up and are back.
+// giveBack returns positions that are not filled yet to their previous disks, if these were
+// marked out and are back, or if the new disks are to be emptied themselves.
 func (s *Machine) giveBack() {
 	for g := range s.Map().Groups {
 		for i := range s.Map().Groups[g].Fills {
 			m := s.Map()
 			f := m.Groups[g].Fills[i]
-			if !f.Lost || !m.Live(f.From) || m.Disks[f.From].Drain {
-				continue
+			if (f.Lost || m.Disks[m.Groups[g].Disks[f.Position]].Drain) && m.Live(f.From) && !m.Disks[f.From].Drain {
+				s.reverse(g, i)
 			}
-			group, epoch := &s.edit().Groups[g], s.nextEpoch()
-			successor := group.Disks[f.Position]
-			group.Disks[f.Position] = f.From
-			group.Fills[i] = topology.Fill{Position: f.Position, From: successor, Since: epoch}
-			group.Moved = epoch
+		}
+	}
+}
+
+// reverse turns fill i of a group round: the previous disk has the position again, and gets
+// what was written to the other one meanwhile.
+func (s *Machine) reverse(g, i int) {
+	f := s.Map().Groups[g].Fills[i]
+	if slices.Contains(s.Map().Groups[g].Disks, f.From) {
+		return // it has another position of the group by now
+	}
+	group, epoch := &s.edit().Groups[g], s.nextEpoch()
+	successor := group.Disks[f.Position]
+	group.Disks[f.Position] = f.From
+	group.Fills[i] = topology.Fill{Position: f.Position, From: successor, Since: epoch}
+	group.Moved = epoch
+}
+
+// stopDrain returns the positions that are still being filled from disks. A disk that is
+// offline gets them when it is back, unless they were rebuilt by then.
+func (s *Machine) stopDrain(disks map[topology.DiskNum]bool) {
+	for g := range s.Map().Groups {
+		for i := range s.Map().Groups[g].Fills {
+			switch f := s.Map().Groups[g].Fills[i]; {
+			case !disks[f.From]:
+			case s.Map().Live(f.From):
+				s.reverse(g, i)
+			case !f.Lost:
+				s.edit().Groups[g].Fills[i].Lost = true
+			}
 		}
 	}
 }
@@ -165,15 +191,14 @@ func (s *Machine) vacate(now time.Time) {
 		return
 	}
 	s.give(changes)
-	s.seats.homeless, s.seats.why = homeless-len(changes), "no other disk may take them"
+	s.seats.homeless, s.seats.why = homeless-len(changes), "no other disk is up, outside their group, and has the free space"
 }
 
 // mend brings groups back to the zone rule that had to leave it while a host was out. What
 // is new in the cluster waits for a plan.
 func (s *Machine) mend(now time.Time) {
 	m := s.Map()
-	moving := slices.ContainsFunc(m.Groups, func(g topology.Group) bool { return len(g.Fills) > 0 })
-	if !s.seats.returned || moving || now.Sub(s.seats.tried) < replanAfter {
+	if !s.seats.returned || m.Filling() || now.Sub(s.seats.tried) < replanAfter {
 		return
 	}
 	s.seats.returned, s.seats.tried = false, now
@@ -198,9 +223,21 @@ func Pinned(m *topology.Map) layout.Pinned {
 const FullShare = 90
 
 // Places lists the disks that may have seats. Those that do not answer now, and those
-// that are nearly full, keep what they have and get nothing.
+// that are nearly full, keep what they have and get nothing. No disk gets more than fits.
 func (s *Machine) Places() []layout.Disk {
-	return Places(s.Map(), func(n topology.DiskNum) uint64 { return s.reports[s.Map().Disks[n].ID].Used })
+	m := s.Map()
+	used := func(n topology.DiskNum) uint64 { return s.reports[m.Disks[n].ID].Used }
+	all, u := Places(m, used), Project(m, used)
+	for i := range all {
+		d := &all[i]
+		if u.PositionBytes == 0 || d.Closed {
+			continue
+		}
+		limit := m.Disks[d.Num].Bytes / 100 * FullShare
+		d.Spare = int((limit - min(limit, u.Bytes[d.Num])) / u.PositionBytes)
+		d.Closed = d.Spare == 0
+	}
+	return all
 }
 
 // Places is the same for a map and the bytes in use on its disks.

@@ -41,7 +41,7 @@ import (
 //     sure that a majority knows: whichever host is lost then, those who are left
 //     need nobody who is gone. As ids are not used twice and lists do not go
 //     back, it is never asked to vote again.
-//   - While many hosts are lost at once nothing is planned.
+//   - While many hosts are lost at once nothing is planned, except for hosts declared lost.
 const (
 	// changesMax bounds the changes under way in the cluster.
 	changesMax = 8
@@ -117,13 +117,14 @@ func (s *Machine) tendShards(now time.Time) {
 	if s.forgotReplicas() {
 		return
 	}
-	for _, h := range s.Map().Hosts {
-		if s.suspected(h) {
-			return
+	partition := slices.ContainsFunc(s.Map().Hosts, s.suspected)
+	for i := range s.Map().Shards {
+		if !partition || slices.ContainsFunc(s.Map().Shards[i].Replicas, s.declaredLost) {
+			changing += s.heal(now, i, changing < changesMax)
 		}
 	}
-	for i := range s.Map().Shards {
-		changing += s.heal(now, i, changing < changesMax)
+	if partition {
+		return
 	}
 	for i := 0; i < len(s.Map().Shards) && changing < changesMax; i++ {
 		changing += s.grow(now, i)

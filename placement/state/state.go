@@ -42,7 +42,8 @@
 // If more than PartitionShare of the hosts (and at least two) fell silent
 // within PartitionWindow of one another, that is taken for a cut network: they
 // are down, so that callers avoid them, but never marked out. Health says so.
-// When enough of them are back the rest get the whole grace anew.
+// When enough of them are back the rest get the whole grace anew. An operator overrules
+// the suspicion by declaring hosts lost or draining them; see maintenance.go.
 //
 // # Metadata shards
 //
@@ -207,6 +208,7 @@ type Machine struct {
 	urgent    bool // next may not wait
 	// revokedRemoved is set once revokeRemoved has run.
 	revokedRemoved bool
+	expected       expected
 }
 
 // heard is what this machine heard of a host.
@@ -312,6 +314,7 @@ func (s *Machine) nextEpoch() ashlar.Epoch {
 
 // edit returns the map to be changed.
 func (s *Machine) edit() *topology.Map {
+	s.expected = expected{}
 	if s.next == nil {
 		s.next = s.written.Clone()
 	}
@@ -343,10 +346,11 @@ func (s *Machine) Tick(now time.Time) {
 		h := s.Map().Hosts[i]
 		if s.suspected(h) {
 			s.suspectedAt[h.ID] = now
-		} else if h.State == topology.HostDown && now.Sub(s.graceFrom(h)) > s.Map().Settings.OutAfter {
+		} else if h.State == topology.HostDown && !inMaintenance(&h, now) && now.Sub(s.graceFrom(h)) > s.Map().Settings.OutAfter {
 			s.setHostState(i, topology.HostOut, now)
 		}
 	}
+	s.endMaintenance(now)
 	s.trust()
 	s.revokeRemoved(now)
 	s.form(now)
@@ -384,7 +388,9 @@ func (s *Machine) setHostState(i int, to topology.HostState, now time.Time) {
 	if h.State == topology.HostUp {
 		s.forgetQueue(h.ID)
 	}
+	h.DownSince, h.Lost = time.Time{}, false
 	if to == topology.HostOut {
+		h.DownSince, h.Maintenance = h.Since, time.Time{}
 		s.needCheck()
 	}
 	h.State, h.Since = to, now.Round(0)
@@ -405,13 +411,17 @@ func (s *Machine) suspected(h topology.Host) bool {
 	if h.State != topology.HostDown {
 		return false
 	}
+	expected := s.expectedDown()
+	if expected[h.ID] {
+		return false
+	}
 	lost, all, since := 0, 0, s.downSince[h.ID]
 	for _, other := range s.Map().Hosts {
 		if other.State == topology.HostOut {
 			continue
 		}
 		all++
-		if other.State == topology.HostDown && s.downSince[other.ID].Sub(since).Abs() <= PartitionWindow {
+		if other.State == topology.HostDown && !expected[other.ID] && s.downSince[other.ID].Sub(since).Abs() <= PartitionWindow {
 			lost++
 		}
 	}

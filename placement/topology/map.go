@@ -69,6 +69,13 @@ type Host struct {
 	Since time.Time
 	// Certified is the name in the host's certificate if that is not Name; otherwise empty.
 	Certified string
+	// DownSince is when a host that is out went down; zero if that is not known.
+	DownSince time.Time
+	// Maintenance is the time before which neither the host nor its disks are marked out.
+	// It stays set afterwards while the host is down.
+	Maintenance time.Time
+	// Lost: the host is out because an operator declared it lost.
+	Lost bool
 }
 
 // Disk is one claimed device.

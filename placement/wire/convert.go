@@ -101,6 +101,7 @@ func toTree(m *topology.Map, w *Map) error {
 		next := topology.Host{
 			ID: ashlar.HostID(h.GetId()), Name: h.GetName(), Zone: h.GetZone(), Rack: h.GetRack(), Certified: h.GetCertified(),
 			Addr: h.GetAddr(), RPC: h.GetRpc(), State: topology.HostState(h.GetState()), Since: Time(h.GetSinceUnixNanos()),
+			DownSince: Time(h.GetDownSinceUnixNanos()), Maintenance: Time(h.GetMaintenanceUnixNanos()), Lost: h.GetLost(),
 		}
 		if err := into16(next.Boot[:], h.GetBoot()); err != nil {
 			return fmt.Errorf("host %d: boot: %w", h.GetId(), err)

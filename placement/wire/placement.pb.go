@@ -3169,6 +3169,331 @@ func (x *RemoveHostReply) GetRevoked() bool {
 	return false
 }
 
+type OkToStopRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Hosts         []string               `protobuf:"bytes,1,rep,name=hosts,proto3" json:"hosts,omitempty"`
+	Forwarded     bool                   `protobuf:"varint,2,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OkToStopRequest) Reset() {
+	*x = OkToStopRequest{}
+	mi := &file_placement_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OkToStopRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OkToStopRequest) ProtoMessage() {}
+
+func (x *OkToStopRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OkToStopRequest.ProtoReflect.Descriptor instead.
+func (*OkToStopRequest) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *OkToStopRequest) GetHosts() []string {
+	if x != nil {
+		return x.Hosts
+	}
+	return nil
+}
+
+func (x *OkToStopRequest) GetForwarded() bool {
+	if x != nil {
+		return x.Forwarded
+	}
+	return false
+}
+
+type OkToStopReply struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A plan.Stop as JSON.
+	Stop          []byte `protobuf:"bytes,1,opt,name=stop,proto3" json:"stop,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OkToStopReply) Reset() {
+	*x = OkToStopReply{}
+	mi := &file_placement_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OkToStopReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OkToStopReply) ProtoMessage() {}
+
+func (x *OkToStopReply) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OkToStopReply.ProtoReflect.Descriptor instead.
+func (*OkToStopReply) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *OkToStopReply) GetStop() []byte {
+	if x != nil {
+		return x.Stop
+	}
+	return nil
+}
+
+type MaintainRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Hosts []string               `protobuf:"bytes,1,rep,name=hosts,proto3" json:"hosts,omitempty"`
+	// From now, by the leader's clock; 0 ends the maintenance.
+	DurationNanos int64 `protobuf:"varint,2,opt,name=duration_nanos,json=durationNanos,proto3" json:"duration_nanos,omitempty"`
+	Forwarded     bool  `protobuf:"varint,3,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MaintainRequest) Reset() {
+	*x = MaintainRequest{}
+	mi := &file_placement_proto_msgTypes[46]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MaintainRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MaintainRequest) ProtoMessage() {}
+
+func (x *MaintainRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[46]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MaintainRequest.ProtoReflect.Descriptor instead.
+func (*MaintainRequest) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{46}
+}
+
+func (x *MaintainRequest) GetHosts() []string {
+	if x != nil {
+		return x.Hosts
+	}
+	return nil
+}
+
+func (x *MaintainRequest) GetDurationNanos() int64 {
+	if x != nil {
+		return x.DurationNanos
+	}
+	return 0
+}
+
+func (x *MaintainRequest) GetForwarded() bool {
+	if x != nil {
+		return x.Forwarded
+	}
+	return false
+}
+
+type DeclareLostRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Hosts []string               `protobuf:"bytes,1,rep,name=hosts,proto3" json:"hosts,omitempty"`
+	// Continue even if data is unreadable without them.
+	AcceptDataLoss bool `protobuf:"varint,2,opt,name=accept_data_loss,json=acceptDataLoss,proto3" json:"accept_data_loss,omitempty"`
+	Forwarded      bool `protobuf:"varint,3,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *DeclareLostRequest) Reset() {
+	*x = DeclareLostRequest{}
+	mi := &file_placement_proto_msgTypes[47]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeclareLostRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeclareLostRequest) ProtoMessage() {}
+
+func (x *DeclareLostRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[47]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeclareLostRequest.ProtoReflect.Descriptor instead.
+func (*DeclareLostRequest) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *DeclareLostRequest) GetHosts() []string {
+	if x != nil {
+		return x.Hosts
+	}
+	return nil
+}
+
+func (x *DeclareLostRequest) GetAcceptDataLoss() bool {
+	if x != nil {
+		return x.AcceptDataLoss
+	}
+	return false
+}
+
+func (x *DeclareLostRequest) GetForwarded() bool {
+	if x != nil {
+		return x.Forwarded
+	}
+	return false
+}
+
+type SetOutAfterRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	DurationNanos int64                  `protobuf:"varint,1,opt,name=duration_nanos,json=durationNanos,proto3" json:"duration_nanos,omitempty"`
+	Forwarded     bool                   `protobuf:"varint,2,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetOutAfterRequest) Reset() {
+	*x = SetOutAfterRequest{}
+	mi := &file_placement_proto_msgTypes[48]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetOutAfterRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetOutAfterRequest) ProtoMessage() {}
+
+func (x *SetOutAfterRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[48]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetOutAfterRequest.ProtoReflect.Descriptor instead.
+func (*SetOutAfterRequest) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{48}
+}
+
+func (x *SetOutAfterRequest) GetDurationNanos() int64 {
+	if x != nil {
+		return x.DurationNanos
+	}
+	return 0
+}
+
+func (x *SetOutAfterRequest) GetForwarded() bool {
+	if x != nil {
+		return x.Forwarded
+	}
+	return false
+}
+
+type HostOrderReply struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The epoch of a map with the change.
+	Epoch uint64 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// Why the command was rejected; then nothing was changed.
+	Rejected      string `protobuf:"bytes,2,opt,name=rejected,proto3" json:"rejected,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HostOrderReply) Reset() {
+	*x = HostOrderReply{}
+	mi := &file_placement_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HostOrderReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HostOrderReply) ProtoMessage() {}
+
+func (x *HostOrderReply) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HostOrderReply.ProtoReflect.Descriptor instead.
+func (*HostOrderReply) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *HostOrderReply) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *HostOrderReply) GetRejected() string {
+	if x != nil {
+		return x.Rejected
+	}
+	return ""
+}
+
 type MovesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Forwarded     bool                   `protobuf:"varint,1,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
@@ -3178,7 +3503,7 @@ type MovesRequest struct {
 
 func (x *MovesRequest) Reset() {
 	*x = MovesRequest{}
-	mi := &file_placement_proto_msgTypes[44]
+	mi := &file_placement_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3190,7 +3515,7 @@ func (x *MovesRequest) String() string {
 func (*MovesRequest) ProtoMessage() {}
 
 func (x *MovesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[44]
+	mi := &file_placement_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3203,7 +3528,7 @@ func (x *MovesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovesRequest.ProtoReflect.Descriptor instead.
 func (*MovesRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{44}
+	return file_placement_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *MovesRequest) GetForwarded() bool {
@@ -3223,7 +3548,7 @@ type MovesReply struct {
 
 func (x *MovesReply) Reset() {
 	*x = MovesReply{}
-	mi := &file_placement_proto_msgTypes[45]
+	mi := &file_placement_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3235,7 +3560,7 @@ func (x *MovesReply) String() string {
 func (*MovesReply) ProtoMessage() {}
 
 func (x *MovesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[45]
+	mi := &file_placement_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3248,7 +3573,7 @@ func (x *MovesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovesReply.ProtoReflect.Descriptor instead.
 func (*MovesReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{45}
+	return file_placement_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *MovesReply) GetMoves() []byte {
@@ -3270,7 +3595,7 @@ type SetMovesRequest struct {
 
 func (x *SetMovesRequest) Reset() {
 	*x = SetMovesRequest{}
-	mi := &file_placement_proto_msgTypes[46]
+	mi := &file_placement_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3282,7 +3607,7 @@ func (x *SetMovesRequest) String() string {
 func (*SetMovesRequest) ProtoMessage() {}
 
 func (x *SetMovesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[46]
+	mi := &file_placement_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3295,7 +3620,7 @@ func (x *SetMovesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMovesRequest.ProtoReflect.Descriptor instead.
 func (*SetMovesRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{46}
+	return file_placement_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SetMovesRequest) GetBytes() uint64 {
@@ -3328,7 +3653,7 @@ type SetMovesReply struct {
 
 func (x *SetMovesReply) Reset() {
 	*x = SetMovesReply{}
-	mi := &file_placement_proto_msgTypes[47]
+	mi := &file_placement_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3340,7 +3665,7 @@ func (x *SetMovesReply) String() string {
 func (*SetMovesReply) ProtoMessage() {}
 
 func (x *SetMovesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[47]
+	mi := &file_placement_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3353,7 +3678,7 @@ func (x *SetMovesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMovesReply.ProtoReflect.Descriptor instead.
 func (*SetMovesReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{47}
+	return file_placement_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SetMovesReply) GetEpoch() uint64 {
@@ -3371,7 +3696,7 @@ type PingRequest struct {
 
 func (x *PingRequest) Reset() {
 	*x = PingRequest{}
-	mi := &file_placement_proto_msgTypes[48]
+	mi := &file_placement_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3383,7 +3708,7 @@ func (x *PingRequest) String() string {
 func (*PingRequest) ProtoMessage() {}
 
 func (x *PingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[48]
+	mi := &file_placement_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3396,7 +3721,7 @@ func (x *PingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingRequest.ProtoReflect.Descriptor instead.
 func (*PingRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{48}
+	return file_placement_proto_rawDescGZIP(), []int{54}
 }
 
 type PingReply struct {
@@ -3420,14 +3745,16 @@ type PingReply struct {
 	Service *Service `protobuf:"bytes,9,opt,name=service,proto3" json:"service,omitempty"`
 	// The gateways that watch through this member. Those of an older release do not say who
 	// they are: their names are addresses, and they have no role.
-	Watchers      []*Service `protobuf:"bytes,10,rep,name=watchers,proto3" json:"watchers,omitempty"`
+	Watchers []*Service `protobuf:"bytes,10,rep,name=watchers,proto3" json:"watchers,omitempty"`
+	// The newest format of the map that the member knows; 0 from versions 1 and 2.
+	MapFormat     uint32 `protobuf:"varint,20,opt,name=map_format,json=mapFormat,proto3" json:"map_format,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PingReply) Reset() {
 	*x = PingReply{}
-	mi := &file_placement_proto_msgTypes[49]
+	mi := &file_placement_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3439,7 +3766,7 @@ func (x *PingReply) String() string {
 func (*PingReply) ProtoMessage() {}
 
 func (x *PingReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[49]
+	mi := &file_placement_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3452,7 +3779,7 @@ func (x *PingReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingReply.ProtoReflect.Descriptor instead.
 func (*PingReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{49}
+	return file_placement_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *PingReply) GetName() string {
@@ -3525,6 +3852,13 @@ func (x *PingReply) GetWatchers() []*Service {
 	return nil
 }
 
+func (x *PingReply) GetMapFormat() uint32 {
+	if x != nil {
+		return x.MapFormat
+	}
+	return 0
+}
+
 type Map struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Cluster     []byte                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -3546,7 +3880,7 @@ type Map struct {
 
 func (x *Map) Reset() {
 	*x = Map{}
-	mi := &file_placement_proto_msgTypes[50]
+	mi := &file_placement_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3558,7 +3892,7 @@ func (x *Map) String() string {
 func (*Map) ProtoMessage() {}
 
 func (x *Map) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[50]
+	mi := &file_placement_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3571,7 +3905,7 @@ func (x *Map) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Map.ProtoReflect.Descriptor instead.
 func (*Map) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{50}
+	return file_placement_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Map) GetCluster() []byte {
@@ -3674,7 +4008,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_placement_proto_msgTypes[51]
+	mi := &file_placement_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3686,7 +4020,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[51]
+	mi := &file_placement_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3699,7 +4033,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{51}
+	return file_placement_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Restore) GetBackup() []byte {
@@ -3763,7 +4097,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_placement_proto_msgTypes[52]
+	mi := &file_placement_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3775,7 +4109,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[52]
+	mi := &file_placement_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3788,7 +4122,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{52}
+	return file_placement_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Settings) GetLarge() string {
@@ -3875,7 +4209,7 @@ type Revocation struct {
 
 func (x *Revocation) Reset() {
 	*x = Revocation{}
-	mi := &file_placement_proto_msgTypes[53]
+	mi := &file_placement_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3887,7 +4221,7 @@ func (x *Revocation) String() string {
 func (*Revocation) ProtoMessage() {}
 
 func (x *Revocation) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[53]
+	mi := &file_placement_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3900,7 +4234,7 @@ func (x *Revocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocation.ProtoReflect.Descriptor instead.
 func (*Revocation) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{53}
+	return file_placement_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Revocation) GetRole() string {
@@ -3936,14 +4270,20 @@ type Host struct {
 	State          uint32                 `protobuf:"varint,8,opt,name=state,proto3" json:"state,omitempty"`
 	SinceUnixNanos int64                  `protobuf:"varint,9,opt,name=since_unix_nanos,json=sinceUnixNanos,proto3" json:"since_unix_nanos,omitempty"`
 	// The name in its certificate, if that is not its own.
-	Certified     string `protobuf:"bytes,10,opt,name=certified,proto3" json:"certified,omitempty"`
+	Certified string `protobuf:"bytes,10,opt,name=certified,proto3" json:"certified,omitempty"`
+	// When a host that is out went down; 0 if that is not known.
+	DownSinceUnixNanos int64 `protobuf:"varint,13,opt,name=down_since_unix_nanos,json=downSinceUnixNanos,proto3" json:"down_since_unix_nanos,omitempty"`
+	// The end of its maintenance; 0 if it has none.
+	MaintenanceUnixNanos int64 `protobuf:"varint,11,opt,name=maintenance_unix_nanos,json=maintenanceUnixNanos,proto3" json:"maintenance_unix_nanos,omitempty"`
+	// It is out because an operator declared it lost.
+	Lost          bool `protobuf:"varint,12,opt,name=lost,proto3" json:"lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Host) Reset() {
 	*x = Host{}
-	mi := &file_placement_proto_msgTypes[54]
+	mi := &file_placement_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3955,7 +4295,7 @@ func (x *Host) String() string {
 func (*Host) ProtoMessage() {}
 
 func (x *Host) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[54]
+	mi := &file_placement_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3968,7 +4308,7 @@ func (x *Host) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Host.ProtoReflect.Descriptor instead.
 func (*Host) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{54}
+	return file_placement_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Host) GetId() uint32 {
@@ -4041,6 +4381,27 @@ func (x *Host) GetCertified() string {
 	return ""
 }
 
+func (x *Host) GetDownSinceUnixNanos() int64 {
+	if x != nil {
+		return x.DownSinceUnixNanos
+	}
+	return 0
+}
+
+func (x *Host) GetMaintenanceUnixNanos() int64 {
+	if x != nil {
+		return x.MaintenanceUnixNanos
+	}
+	return 0
+}
+
+func (x *Host) GetLost() bool {
+	if x != nil {
+		return x.Lost
+	}
+	return false
+}
+
 type Disk struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Id             []byte                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -4062,7 +4423,7 @@ type Disk struct {
 
 func (x *Disk) Reset() {
 	*x = Disk{}
-	mi := &file_placement_proto_msgTypes[55]
+	mi := &file_placement_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4074,7 +4435,7 @@ func (x *Disk) String() string {
 func (*Disk) ProtoMessage() {}
 
 func (x *Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[55]
+	mi := &file_placement_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4087,7 +4448,7 @@ func (x *Disk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disk.ProtoReflect.Descriptor instead.
 func (*Disk) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{55}
+	return file_placement_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Disk) GetId() []byte {
@@ -4165,7 +4526,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_placement_proto_msgTypes[56]
+	mi := &file_placement_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4177,7 +4538,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[56]
+	mi := &file_placement_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4190,7 +4551,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{56}
+	return file_placement_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Group) GetDisks() []uint32 {
@@ -4228,7 +4589,7 @@ type Fill struct {
 
 func (x *Fill) Reset() {
 	*x = Fill{}
-	mi := &file_placement_proto_msgTypes[57]
+	mi := &file_placement_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4240,7 +4601,7 @@ func (x *Fill) String() string {
 func (*Fill) ProtoMessage() {}
 
 func (x *Fill) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[57]
+	mi := &file_placement_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4253,7 +4614,7 @@ func (x *Fill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fill.ProtoReflect.Descriptor instead.
 func (*Fill) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{57}
+	return file_placement_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Fill) GetPosition() uint32 {
@@ -4304,7 +4665,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_placement_proto_msgTypes[58]
+	mi := &file_placement_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4316,7 +4677,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[58]
+	mi := &file_placement_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4329,7 +4690,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{58}
+	return file_placement_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Shard) GetReplicas() []*Replica {
@@ -4384,7 +4745,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_placement_proto_msgTypes[59]
+	mi := &file_placement_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4396,7 +4757,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[59]
+	mi := &file_placement_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4409,7 +4770,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{59}
+	return file_placement_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Replica) GetId() uint64 {
@@ -4438,7 +4799,7 @@ type EnrollRequest struct {
 
 func (x *EnrollRequest) Reset() {
 	*x = EnrollRequest{}
-	mi := &file_placement_proto_msgTypes[60]
+	mi := &file_placement_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4450,7 +4811,7 @@ func (x *EnrollRequest) String() string {
 func (*EnrollRequest) ProtoMessage() {}
 
 func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[60]
+	mi := &file_placement_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4463,7 +4824,7 @@ func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnrollRequest.ProtoReflect.Descriptor instead.
 func (*EnrollRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{60}
+	return file_placement_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *EnrollRequest) GetName() string {
@@ -4488,7 +4849,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_placement_proto_msgTypes[61]
+	mi := &file_placement_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4500,7 +4861,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[61]
+	mi := &file_placement_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4513,7 +4874,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{61}
+	return file_placement_proto_rawDescGZIP(), []int{67}
 }
 
 type CertificateReply struct {
@@ -4529,7 +4890,7 @@ type CertificateReply struct {
 
 func (x *CertificateReply) Reset() {
 	*x = CertificateReply{}
-	mi := &file_placement_proto_msgTypes[62]
+	mi := &file_placement_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4541,7 +4902,7 @@ func (x *CertificateReply) String() string {
 func (*CertificateReply) ProtoMessage() {}
 
 func (x *CertificateReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[62]
+	mi := &file_placement_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4554,7 +4915,7 @@ func (x *CertificateReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateReply.ProtoReflect.Descriptor instead.
 func (*CertificateReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{62}
+	return file_placement_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *CertificateReply) GetCertificate() []byte {
@@ -4829,7 +5190,26 @@ const file_placement_proto_rawDesc = "" +
 	"\x0fRemoveHostReply\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x18\n" +
 	"\arefused\x18\x02 \x01(\tR\arefused\x12\x18\n" +
-	"\arevoked\x18\x03 \x01(\bR\arevoked\",\n" +
+	"\arevoked\x18\x03 \x01(\bR\arevoked\"E\n" +
+	"\x0fOkToStopRequest\x12\x14\n" +
+	"\x05hosts\x18\x01 \x03(\tR\x05hosts\x12\x1c\n" +
+	"\tforwarded\x18\x02 \x01(\bR\tforwarded\"#\n" +
+	"\rOkToStopReply\x12\x12\n" +
+	"\x04stop\x18\x01 \x01(\fR\x04stop\"l\n" +
+	"\x0fMaintainRequest\x12\x14\n" +
+	"\x05hosts\x18\x01 \x03(\tR\x05hosts\x12%\n" +
+	"\x0eduration_nanos\x18\x02 \x01(\x03R\rdurationNanos\x12\x1c\n" +
+	"\tforwarded\x18\x03 \x01(\bR\tforwarded\"r\n" +
+	"\x12DeclareLostRequest\x12\x14\n" +
+	"\x05hosts\x18\x01 \x03(\tR\x05hosts\x12(\n" +
+	"\x10accept_data_loss\x18\x02 \x01(\bR\x0eacceptDataLoss\x12\x1c\n" +
+	"\tforwarded\x18\x03 \x01(\bR\tforwarded\"Y\n" +
+	"\x12SetOutAfterRequest\x12%\n" +
+	"\x0eduration_nanos\x18\x01 \x01(\x03R\rdurationNanos\x12\x1c\n" +
+	"\tforwarded\x18\x02 \x01(\bR\tforwarded\"B\n" +
+	"\x0eHostOrderReply\x12\x14\n" +
+	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x1a\n" +
+	"\brejected\x18\x02 \x01(\tR\brejected\",\n" +
 	"\fMovesRequest\x12\x1c\n" +
 	"\tforwarded\x18\x01 \x01(\bR\tforwarded\"\"\n" +
 	"\n" +
@@ -4843,7 +5223,7 @@ const file_placement_proto_rawDesc = "" +
 	"\a_paused\"%\n" +
 	"\rSetMovesReply\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\"\r\n" +
-	"\vPingRequest\"\xe4\x02\n" +
+	"\vPingRequest\"\x83\x03\n" +
 	"\tPingReply\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x1f\n" +
@@ -4856,7 +5236,9 @@ const file_placement_proto_rawDesc = "" +
 	"\x06secure\x18\b \x01(\bR\x06secure\x126\n" +
 	"\aservice\x18\t \x01(\v2\x1c.ashlar.placement.v1.ServiceR\aservice\x128\n" +
 	"\bwatchers\x18\n" +
-	" \x03(\v2\x1c.ashlar.placement.v1.ServiceR\bwatchers\"\x81\x04\n" +
+	" \x03(\v2\x1c.ashlar.placement.v1.ServiceR\bwatchers\x12\x1d\n" +
+	"\n" +
+	"map_format\x18\x14 \x01(\rR\tmapFormat\"\x81\x04\n" +
 	"\x03Map\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -4896,7 +5278,7 @@ const file_placement_proto_rawDesc = "" +
 	"Revocation\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12(\n" +
-	"\x10until_unix_nanos\x18\x03 \x01(\x03R\x0euntilUnixNanos\"\xea\x01\n" +
+	"\x10until_unix_nanos\x18\x03 \x01(\x03R\x0euntilUnixNanos\"\xe7\x02\n" +
 	"\x04Host\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -4908,7 +5290,10 @@ const file_placement_proto_rawDesc = "" +
 	"\x05state\x18\b \x01(\rR\x05state\x12(\n" +
 	"\x10since_unix_nanos\x18\t \x01(\x03R\x0esinceUnixNanos\x12\x1c\n" +
 	"\tcertified\x18\n" +
-	" \x01(\tR\tcertified\"\xdc\x01\n" +
+	" \x01(\tR\tcertified\x121\n" +
+	"\x15down_since_unix_nanos\x18\r \x01(\x03R\x12downSinceUnixNanos\x124\n" +
+	"\x16maintenance_unix_nanos\x18\v \x01(\x03R\x14maintenanceUnixNanos\x12\x12\n" +
+	"\x04lost\x18\f \x01(\bR\x04lost\"\xdc\x01\n" +
 	"\x04Disk\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\rR\x04host\x12\x12\n" +
@@ -4967,7 +5352,12 @@ const file_placement_proto_rawDesc = "" +
 	"\x05Moves\x12!.ashlar.placement.v1.MovesRequest\x1a\x1f.ashlar.placement.v1.MovesReply\x12T\n" +
 	"\bSetMoves\x12$.ashlar.placement.v1.SetMovesRequest\x1a\".ashlar.placement.v1.SetMovesReply\x12S\n" +
 	"\x06Enroll\x12\".ashlar.placement.v1.EnrollRequest\x1a%.ashlar.placement.v1.CertificateReply\x12Q\n" +
-	"\x05Renew\x12!.ashlar.placement.v1.RenewRequest\x1a%.ashlar.placement.v1.CertificateReplyB\x17Z\x15ashlar/placement/wireb\x06proto3"
+	"\x05Renew\x12!.ashlar.placement.v1.RenewRequest\x1a%.ashlar.placement.v1.CertificateReply2\xf4\x02\n" +
+	"\vMaintenance\x12T\n" +
+	"\bOkToStop\x12$.ashlar.placement.v1.OkToStopRequest\x1a\".ashlar.placement.v1.OkToStopReply\x12U\n" +
+	"\bMaintain\x12$.ashlar.placement.v1.MaintainRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12[\n" +
+	"\vDeclareLost\x12'.ashlar.placement.v1.DeclareLostRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12[\n" +
+	"\vSetOutAfter\x12'.ashlar.placement.v1.SetOutAfterRequest\x1a#.ashlar.placement.v1.HostOrderReplyB\x17Z\x15ashlar/placement/wireb\x06proto3"
 
 var (
 	file_placement_proto_rawDescOnce sync.Once
@@ -4981,7 +5371,7 @@ func file_placement_proto_rawDescGZIP() []byte {
 	return file_placement_proto_rawDescData
 }
 
-var file_placement_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
+var file_placement_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
 var file_placement_proto_goTypes = []any{
 	(*HeartbeatRequest)(nil),    // 0: ashlar.placement.v1.HeartbeatRequest
 	(*Service)(nil),             // 1: ashlar.placement.v1.Service
@@ -5027,25 +5417,31 @@ var file_placement_proto_goTypes = []any{
 	(*DrainReply)(nil),          // 41: ashlar.placement.v1.DrainReply
 	(*RemoveHostRequest)(nil),   // 42: ashlar.placement.v1.RemoveHostRequest
 	(*RemoveHostReply)(nil),     // 43: ashlar.placement.v1.RemoveHostReply
-	(*MovesRequest)(nil),        // 44: ashlar.placement.v1.MovesRequest
-	(*MovesReply)(nil),          // 45: ashlar.placement.v1.MovesReply
-	(*SetMovesRequest)(nil),     // 46: ashlar.placement.v1.SetMovesRequest
-	(*SetMovesReply)(nil),       // 47: ashlar.placement.v1.SetMovesReply
-	(*PingRequest)(nil),         // 48: ashlar.placement.v1.PingRequest
-	(*PingReply)(nil),           // 49: ashlar.placement.v1.PingReply
-	(*Map)(nil),                 // 50: ashlar.placement.v1.Map
-	(*Restore)(nil),             // 51: ashlar.placement.v1.Restore
-	(*Settings)(nil),            // 52: ashlar.placement.v1.Settings
-	(*Revocation)(nil),          // 53: ashlar.placement.v1.Revocation
-	(*Host)(nil),                // 54: ashlar.placement.v1.Host
-	(*Disk)(nil),                // 55: ashlar.placement.v1.Disk
-	(*Group)(nil),               // 56: ashlar.placement.v1.Group
-	(*Fill)(nil),                // 57: ashlar.placement.v1.Fill
-	(*Shard)(nil),               // 58: ashlar.placement.v1.Shard
-	(*Replica)(nil),             // 59: ashlar.placement.v1.Replica
-	(*EnrollRequest)(nil),       // 60: ashlar.placement.v1.EnrollRequest
-	(*RenewRequest)(nil),        // 61: ashlar.placement.v1.RenewRequest
-	(*CertificateReply)(nil),    // 62: ashlar.placement.v1.CertificateReply
+	(*OkToStopRequest)(nil),     // 44: ashlar.placement.v1.OkToStopRequest
+	(*OkToStopReply)(nil),       // 45: ashlar.placement.v1.OkToStopReply
+	(*MaintainRequest)(nil),     // 46: ashlar.placement.v1.MaintainRequest
+	(*DeclareLostRequest)(nil),  // 47: ashlar.placement.v1.DeclareLostRequest
+	(*SetOutAfterRequest)(nil),  // 48: ashlar.placement.v1.SetOutAfterRequest
+	(*HostOrderReply)(nil),      // 49: ashlar.placement.v1.HostOrderReply
+	(*MovesRequest)(nil),        // 50: ashlar.placement.v1.MovesRequest
+	(*MovesReply)(nil),          // 51: ashlar.placement.v1.MovesReply
+	(*SetMovesRequest)(nil),     // 52: ashlar.placement.v1.SetMovesRequest
+	(*SetMovesReply)(nil),       // 53: ashlar.placement.v1.SetMovesReply
+	(*PingRequest)(nil),         // 54: ashlar.placement.v1.PingRequest
+	(*PingReply)(nil),           // 55: ashlar.placement.v1.PingReply
+	(*Map)(nil),                 // 56: ashlar.placement.v1.Map
+	(*Restore)(nil),             // 57: ashlar.placement.v1.Restore
+	(*Settings)(nil),            // 58: ashlar.placement.v1.Settings
+	(*Revocation)(nil),          // 59: ashlar.placement.v1.Revocation
+	(*Host)(nil),                // 60: ashlar.placement.v1.Host
+	(*Disk)(nil),                // 61: ashlar.placement.v1.Disk
+	(*Group)(nil),               // 62: ashlar.placement.v1.Group
+	(*Fill)(nil),                // 63: ashlar.placement.v1.Fill
+	(*Shard)(nil),               // 64: ashlar.placement.v1.Shard
+	(*Replica)(nil),             // 65: ashlar.placement.v1.Replica
+	(*EnrollRequest)(nil),       // 66: ashlar.placement.v1.EnrollRequest
+	(*RenewRequest)(nil),        // 67: ashlar.placement.v1.RenewRequest
+	(*CertificateReply)(nil),    // 68: ashlar.placement.v1.CertificateReply
 }
 var file_placement_proto_depIdxs = []int32{
 	9,  // 0: ashlar.placement.v1.HeartbeatRequest.disks:type_name -> ashlar.placement.v1.DiskReport
@@ -5064,28 +5460,28 @@ var file_placement_proto_depIdxs = []int32{
 	10, // 13: ashlar.placement.v1.DiskReport.smart:type_name -> ashlar.placement.v1.SmartReport
 	5,  // 14: ashlar.placement.v1.HeartbeatReply.check:type_name -> ashlar.placement.v1.CheckRequest
 	1,  // 15: ashlar.placement.v1.WatchRequest.service:type_name -> ashlar.placement.v1.Service
-	50, // 16: ashlar.placement.v1.WatchReply.map:type_name -> ashlar.placement.v1.Map
+	56, // 16: ashlar.placement.v1.WatchReply.map:type_name -> ashlar.placement.v1.Map
 	15, // 17: ashlar.placement.v1.WatchReply.change:type_name -> ashlar.placement.v1.MapChange
 	16, // 18: ashlar.placement.v1.MapChange.splices:type_name -> ashlar.placement.v1.Splice
-	50, // 19: ashlar.placement.v1.RestoreRequest.map:type_name -> ashlar.placement.v1.Map
+	56, // 19: ashlar.placement.v1.RestoreRequest.map:type_name -> ashlar.placement.v1.Map
 	31, // 20: ashlar.placement.v1.JoinReply.members:type_name -> ashlar.placement.v1.QuorumMember
-	53, // 21: ashlar.placement.v1.RemoveHostRequest.revoke:type_name -> ashlar.placement.v1.Revocation
+	59, // 21: ashlar.placement.v1.RemoveHostRequest.revoke:type_name -> ashlar.placement.v1.Revocation
 	1,  // 22: ashlar.placement.v1.PingReply.service:type_name -> ashlar.placement.v1.Service
 	1,  // 23: ashlar.placement.v1.PingReply.watchers:type_name -> ashlar.placement.v1.Service
-	52, // 24: ashlar.placement.v1.Map.settings:type_name -> ashlar.placement.v1.Settings
-	54, // 25: ashlar.placement.v1.Map.hosts:type_name -> ashlar.placement.v1.Host
-	55, // 26: ashlar.placement.v1.Map.disks:type_name -> ashlar.placement.v1.Disk
-	56, // 27: ashlar.placement.v1.Map.groups:type_name -> ashlar.placement.v1.Group
-	58, // 28: ashlar.placement.v1.Map.shards:type_name -> ashlar.placement.v1.Shard
-	51, // 29: ashlar.placement.v1.Map.restore:type_name -> ashlar.placement.v1.Restore
-	53, // 30: ashlar.placement.v1.Map.revoked:type_name -> ashlar.placement.v1.Revocation
-	57, // 31: ashlar.placement.v1.Group.fills:type_name -> ashlar.placement.v1.Fill
-	59, // 32: ashlar.placement.v1.Shard.replicas:type_name -> ashlar.placement.v1.Replica
-	59, // 33: ashlar.placement.v1.Shard.leaving:type_name -> ashlar.placement.v1.Replica
+	58, // 24: ashlar.placement.v1.Map.settings:type_name -> ashlar.placement.v1.Settings
+	60, // 25: ashlar.placement.v1.Map.hosts:type_name -> ashlar.placement.v1.Host
+	61, // 26: ashlar.placement.v1.Map.disks:type_name -> ashlar.placement.v1.Disk
+	62, // 27: ashlar.placement.v1.Map.groups:type_name -> ashlar.placement.v1.Group
+	64, // 28: ashlar.placement.v1.Map.shards:type_name -> ashlar.placement.v1.Shard
+	57, // 29: ashlar.placement.v1.Map.restore:type_name -> ashlar.placement.v1.Restore
+	59, // 30: ashlar.placement.v1.Map.revoked:type_name -> ashlar.placement.v1.Revocation
+	63, // 31: ashlar.placement.v1.Group.fills:type_name -> ashlar.placement.v1.Fill
+	65, // 32: ashlar.placement.v1.Shard.replicas:type_name -> ashlar.placement.v1.Replica
+	65, // 33: ashlar.placement.v1.Shard.leaving:type_name -> ashlar.placement.v1.Replica
 	0,  // 34: ashlar.placement.v1.Placement.Heartbeat:input_type -> ashlar.placement.v1.HeartbeatRequest
 	13, // 35: ashlar.placement.v1.Placement.Watch:input_type -> ashlar.placement.v1.WatchRequest
 	17, // 36: ashlar.placement.v1.Placement.Status:input_type -> ashlar.placement.v1.StatusRequest
-	48, // 37: ashlar.placement.v1.Placement.Ping:input_type -> ashlar.placement.v1.PingRequest
+	54, // 37: ashlar.placement.v1.Placement.Ping:input_type -> ashlar.placement.v1.PingRequest
 	19, // 38: ashlar.placement.v1.Placement.MoveReplica:input_type -> ashlar.placement.v1.MoveReplicaRequest
 	21, // 39: ashlar.placement.v1.Placement.Shards:input_type -> ashlar.placement.v1.ShardsRequest
 	23, // 40: ashlar.placement.v1.Placement.Hosts:input_type -> ashlar.placement.v1.HostsRequest
@@ -5098,32 +5494,40 @@ var file_placement_proto_depIdxs = []int32{
 	38, // 47: ashlar.placement.v1.Placement.Apply:input_type -> ashlar.placement.v1.ApplyRequest
 	40, // 48: ashlar.placement.v1.Placement.Drain:input_type -> ashlar.placement.v1.DrainRequest
 	42, // 49: ashlar.placement.v1.Placement.RemoveHost:input_type -> ashlar.placement.v1.RemoveHostRequest
-	44, // 50: ashlar.placement.v1.Placement.Moves:input_type -> ashlar.placement.v1.MovesRequest
-	46, // 51: ashlar.placement.v1.Placement.SetMoves:input_type -> ashlar.placement.v1.SetMovesRequest
-	60, // 52: ashlar.placement.v1.Placement.Enroll:input_type -> ashlar.placement.v1.EnrollRequest
-	61, // 53: ashlar.placement.v1.Placement.Renew:input_type -> ashlar.placement.v1.RenewRequest
-	12, // 54: ashlar.placement.v1.Placement.Heartbeat:output_type -> ashlar.placement.v1.HeartbeatReply
-	14, // 55: ashlar.placement.v1.Placement.Watch:output_type -> ashlar.placement.v1.WatchReply
-	18, // 56: ashlar.placement.v1.Placement.Status:output_type -> ashlar.placement.v1.StatusReply
-	49, // 57: ashlar.placement.v1.Placement.Ping:output_type -> ashlar.placement.v1.PingReply
-	20, // 58: ashlar.placement.v1.Placement.MoveReplica:output_type -> ashlar.placement.v1.MoveReplicaReply
-	22, // 59: ashlar.placement.v1.Placement.Shards:output_type -> ashlar.placement.v1.ShardsReply
-	24, // 60: ashlar.placement.v1.Placement.Hosts:output_type -> ashlar.placement.v1.HostsReply
-	26, // 61: ashlar.placement.v1.Placement.History:output_type -> ashlar.placement.v1.HistoryReply
-	28, // 62: ashlar.placement.v1.Placement.Restore:output_type -> ashlar.placement.v1.RestoreReply
-	30, // 63: ashlar.placement.v1.Placement.Join:output_type -> ashlar.placement.v1.JoinReply
-	33, // 64: ashlar.placement.v1.Placement.Replace:output_type -> ashlar.placement.v1.ReplaceReply
-	35, // 65: ashlar.placement.v1.Placement.DoubleGroups:output_type -> ashlar.placement.v1.DoubleGroupsReply
-	37, // 66: ashlar.placement.v1.Placement.Plan:output_type -> ashlar.placement.v1.PlanReply
-	39, // 67: ashlar.placement.v1.Placement.Apply:output_type -> ashlar.placement.v1.ApplyReply
-	41, // 68: ashlar.placement.v1.Placement.Drain:output_type -> ashlar.placement.v1.DrainReply
-	43, // 69: ashlar.placement.v1.Placement.RemoveHost:output_type -> ashlar.placement.v1.RemoveHostReply
-	45, // 70: ashlar.placement.v1.Placement.Moves:output_type -> ashlar.placement.v1.MovesReply
-	47, // 71: ashlar.placement.v1.Placement.SetMoves:output_type -> ashlar.placement.v1.SetMovesReply
-	62, // 72: ashlar.placement.v1.Placement.Enroll:output_type -> ashlar.placement.v1.CertificateReply
-	62, // 73: ashlar.placement.v1.Placement.Renew:output_type -> ashlar.placement.v1.CertificateReply
-	54, // [54:74] is the sub-list for method output_type
-	34, // [34:54] is the sub-list for method input_type
+	50, // 50: ashlar.placement.v1.Placement.Moves:input_type -> ashlar.placement.v1.MovesRequest
+	52, // 51: ashlar.placement.v1.Placement.SetMoves:input_type -> ashlar.placement.v1.SetMovesRequest
+	66, // 52: ashlar.placement.v1.Placement.Enroll:input_type -> ashlar.placement.v1.EnrollRequest
+	67, // 53: ashlar.placement.v1.Placement.Renew:input_type -> ashlar.placement.v1.RenewRequest
+	44, // 54: ashlar.placement.v1.Maintenance.OkToStop:input_type -> ashlar.placement.v1.OkToStopRequest
+	46, // 55: ashlar.placement.v1.Maintenance.Maintain:input_type -> ashlar.placement.v1.MaintainRequest
+	47, // 56: ashlar.placement.v1.Maintenance.DeclareLost:input_type -> ashlar.placement.v1.DeclareLostRequest
+	48, // 57: ashlar.placement.v1.Maintenance.SetOutAfter:input_type -> ashlar.placement.v1.SetOutAfterRequest
+	12, // 58: ashlar.placement.v1.Placement.Heartbeat:output_type -> ashlar.placement.v1.HeartbeatReply
+	14, // 59: ashlar.placement.v1.Placement.Watch:output_type -> ashlar.placement.v1.WatchReply
+	18, // 60: ashlar.placement.v1.Placement.Status:output_type -> ashlar.placement.v1.StatusReply
+	55, // 61: ashlar.placement.v1.Placement.Ping:output_type -> ashlar.placement.v1.PingReply
+	20, // 62: ashlar.placement.v1.Placement.MoveReplica:output_type -> ashlar.placement.v1.MoveReplicaReply
+	22, // 63: ashlar.placement.v1.Placement.Shards:output_type -> ashlar.placement.v1.ShardsReply
+	24, // 64: ashlar.placement.v1.Placement.Hosts:output_type -> ashlar.placement.v1.HostsReply
+	26, // 65: ashlar.placement.v1.Placement.History:output_type -> ashlar.placement.v1.HistoryReply
+	28, // 66: ashlar.placement.v1.Placement.Restore:output_type -> ashlar.placement.v1.RestoreReply
+	30, // 67: ashlar.placement.v1.Placement.Join:output_type -> ashlar.placement.v1.JoinReply
+	33, // 68: ashlar.placement.v1.Placement.Replace:output_type -> ashlar.placement.v1.ReplaceReply
+	35, // 69: ashlar.placement.v1.Placement.DoubleGroups:output_type -> ashlar.placement.v1.DoubleGroupsReply
+	37, // 70: ashlar.placement.v1.Placement.Plan:output_type -> ashlar.placement.v1.PlanReply
+	39, // 71: ashlar.placement.v1.Placement.Apply:output_type -> ashlar.placement.v1.ApplyReply
+	41, // 72: ashlar.placement.v1.Placement.Drain:output_type -> ashlar.placement.v1.DrainReply
+	43, // 73: ashlar.placement.v1.Placement.RemoveHost:output_type -> ashlar.placement.v1.RemoveHostReply
+	51, // 74: ashlar.placement.v1.Placement.Moves:output_type -> ashlar.placement.v1.MovesReply
+	53, // 75: ashlar.placement.v1.Placement.SetMoves:output_type -> ashlar.placement.v1.SetMovesReply
+	68, // 76: ashlar.placement.v1.Placement.Enroll:output_type -> ashlar.placement.v1.CertificateReply
+	68, // 77: ashlar.placement.v1.Placement.Renew:output_type -> ashlar.placement.v1.CertificateReply
+	45, // 78: ashlar.placement.v1.Maintenance.OkToStop:output_type -> ashlar.placement.v1.OkToStopReply
+	49, // 79: ashlar.placement.v1.Maintenance.Maintain:output_type -> ashlar.placement.v1.HostOrderReply
+	49, // 80: ashlar.placement.v1.Maintenance.DeclareLost:output_type -> ashlar.placement.v1.HostOrderReply
+	49, // 81: ashlar.placement.v1.Maintenance.SetOutAfter:output_type -> ashlar.placement.v1.HostOrderReply
+	58, // [58:82] is the sub-list for method output_type
+	34, // [34:58] is the sub-list for method input_type
 	34, // [34:34] is the sub-list for extension type_name
 	34, // [34:34] is the sub-list for extension extendee
 	0,  // [0:34] is the sub-list for field type_name
@@ -5136,16 +5540,16 @@ func file_placement_proto_init() {
 	}
 	file_placement_proto_msgTypes[9].OneofWrappers = []any{}
 	file_placement_proto_msgTypes[27].OneofWrappers = []any{}
-	file_placement_proto_msgTypes[46].OneofWrappers = []any{}
+	file_placement_proto_msgTypes[52].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_placement_proto_rawDesc), len(file_placement_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   63,
+			NumMessages:   69,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_placement_proto_goTypes,
 		DependencyIndexes: file_placement_proto_depIdxs,

@@ -920,3 +920,231 @@ var Placement_ServiceDesc = grpc.ServiceDesc{
 	},
 	Metadata: "placement.proto",
 }
+
+const (
+	Maintenance_OkToStop_FullMethodName    = "/ashlar.placement.v1.Maintenance/OkToStop"
+	Maintenance_Maintain_FullMethodName    = "/ashlar.placement.v1.Maintenance/Maintain"
+	Maintenance_DeclareLost_FullMethodName = "/ashlar.placement.v1.Maintenance/DeclareLost"
+	Maintenance_SetOutAfter_FullMethodName = "/ashlar.placement.v1.Maintenance/SetOutAfter"
+)
+
+// MaintenanceClient is the client API for Maintenance service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Maintenance has the commands about hosts that are down, or will be.
+type MaintenanceClient interface {
+	// OkToStop says whether hosts can be stopped together now. The leader responds.
+	OkToStop(ctx context.Context, in *OkToStopRequest, opts ...grpc.CallOption) (*OkToStopReply, error)
+	// Maintain starts or ends the maintenance of hosts. The leader does it.
+	Maintain(ctx context.Context, in *MaintainRequest, opts ...grpc.CallOption) (*HostOrderReply, error)
+	// DeclareLost marks hosts that are down out at once. Repeating it is safe. The leader does it.
+	DeclareLost(ctx context.Context, in *DeclareLostRequest, opts ...grpc.CallOption) (*HostOrderReply, error)
+	// SetOutAfter sets how long a host may be down before it is marked out. The leader does it.
+	SetOutAfter(ctx context.Context, in *SetOutAfterRequest, opts ...grpc.CallOption) (*HostOrderReply, error)
+}
+
+type maintenanceClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewMaintenanceClient(cc grpc.ClientConnInterface) MaintenanceClient {
+	return &maintenanceClient{cc}
+}
+
+func (c *maintenanceClient) OkToStop(ctx context.Context, in *OkToStopRequest, opts ...grpc.CallOption) (*OkToStopReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(OkToStopReply)
+	err := c.cc.Invoke(ctx, Maintenance_OkToStop_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *maintenanceClient) Maintain(ctx context.Context, in *MaintainRequest, opts ...grpc.CallOption) (*HostOrderReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(HostOrderReply)
+	err := c.cc.Invoke(ctx, Maintenance_Maintain_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *maintenanceClient) DeclareLost(ctx context.Context, in *DeclareLostRequest, opts ...grpc.CallOption) (*HostOrderReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(HostOrderReply)
+	err := c.cc.Invoke(ctx, Maintenance_DeclareLost_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *maintenanceClient) SetOutAfter(ctx context.Context, in *SetOutAfterRequest, opts ...grpc.CallOption) (*HostOrderReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(HostOrderReply)
+	err := c.cc.Invoke(ctx, Maintenance_SetOutAfter_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// MaintenanceServer is the server API for Maintenance service.
+// All implementations must embed UnimplementedMaintenanceServer
+// for forward compatibility.
+//
+// Maintenance has the commands about hosts that are down, or will be.
+type MaintenanceServer interface {
+	// OkToStop says whether hosts can be stopped together now. The leader responds.
+	OkToStop(context.Context, *OkToStopRequest) (*OkToStopReply, error)
+	// Maintain starts or ends the maintenance of hosts. The leader does it.
+	Maintain(context.Context, *MaintainRequest) (*HostOrderReply, error)
+	// DeclareLost marks hosts that are down out at once. Repeating it is safe. The leader does it.
+	DeclareLost(context.Context, *DeclareLostRequest) (*HostOrderReply, error)
+	// SetOutAfter sets how long a host may be down before it is marked out. The leader does it.
+	SetOutAfter(context.Context, *SetOutAfterRequest) (*HostOrderReply, error)
+	mustEmbedUnimplementedMaintenanceServer()
+}
+
+// UnimplementedMaintenanceServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedMaintenanceServer struct{}
+
+func (UnimplementedMaintenanceServer) OkToStop(context.Context, *OkToStopRequest) (*OkToStopReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method OkToStop not implemented")
+}
+func (UnimplementedMaintenanceServer) Maintain(context.Context, *MaintainRequest) (*HostOrderReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method Maintain not implemented")
+}
+func (UnimplementedMaintenanceServer) DeclareLost(context.Context, *DeclareLostRequest) (*HostOrderReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method DeclareLost not implemented")
+}
+func (UnimplementedMaintenanceServer) SetOutAfter(context.Context, *SetOutAfterRequest) (*HostOrderReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetOutAfter not implemented")
+}
+func (UnimplementedMaintenanceServer) mustEmbedUnimplementedMaintenanceServer() {}
+func (UnimplementedMaintenanceServer) testEmbeddedByValue()                     {}
+
+// UnsafeMaintenanceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to MaintenanceServer will
+// result in compilation errors.
+type UnsafeMaintenanceServer interface {
+	mustEmbedUnimplementedMaintenanceServer()
+}
+
+func RegisterMaintenanceServer(s grpc.ServiceRegistrar, srv MaintenanceServer) {
+	// If the following call panics, it indicates UnimplementedMaintenanceServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Maintenance_ServiceDesc, srv)
+}
+
+func _Maintenance_OkToStop_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(OkToStopRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MaintenanceServer).OkToStop(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Maintenance_OkToStop_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MaintenanceServer).OkToStop(ctx, req.(*OkToStopRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Maintenance_Maintain_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(MaintainRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MaintenanceServer).Maintain(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Maintenance_Maintain_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MaintenanceServer).Maintain(ctx, req.(*MaintainRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Maintenance_DeclareLost_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeclareLostRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MaintenanceServer).DeclareLost(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Maintenance_DeclareLost_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MaintenanceServer).DeclareLost(ctx, req.(*DeclareLostRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Maintenance_SetOutAfter_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetOutAfterRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MaintenanceServer).SetOutAfter(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Maintenance_SetOutAfter_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MaintenanceServer).SetOutAfter(ctx, req.(*SetOutAfterRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Maintenance_ServiceDesc is the grpc.ServiceDesc for Maintenance service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Maintenance_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "ashlar.placement.v1.Maintenance",
+	HandlerType: (*MaintenanceServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "OkToStop",
+			Handler:    _Maintenance_OkToStop_Handler,
+		},
+		{
+			MethodName: "Maintain",
+			Handler:    _Maintenance_Maintain_Handler,
+		},
+		{
+			MethodName: "DeclareLost",
+			Handler:    _Maintenance_DeclareLost_Handler,
+		},
+		{
+			MethodName: "SetOutAfter",
+			Handler:    _Maintenance_SetOutAfter_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "placement.proto",
+}

@@ -38,7 +38,7 @@
 // otherwise; bytes are a uvarint length and the bytes.
 //
 //	type  payload
-//	'H'   magic "ashlar backup" 0x0a, format version (1, now 1), backup id (16),
+//	'H'   magic "ashlar backup" 0x0a, format version (1; 1 or 2), backup id (16),
 //	      nanoseconds since 1970 (8), number of shards (4)
 //	'M'   the map, as placement/wire.Map
 //	'S'   shard (4), applied index (8): its rows follow
@@ -74,6 +74,8 @@ import (
 const (
 	magic         = "ashlar backup\n"
 	formatVersion = 1
+	// formatMoving has a map in which positions are being filled. Version 1 would drop them.
+	formatMoving  = 2
 	frameBytesMax = 64 * ashlar.MiB
 
 	frameHead  = 'H'
@@ -117,7 +119,11 @@ func (w *writer) frame(kind byte, payload []byte) error {
 }
 
 func (w *writer) begin(info Info) error {
-	b := append([]byte(magic), formatVersion)
+	version := byte(formatVersion)
+	if info.Map.Filling() {
+		version = formatMoving
+	}
+	b := append([]byte(magic), version)
 	b = append(b, info.ID[:]...)
 	b = binary.LittleEndian.AppendUint64(b, uint64(info.Created.UnixNano()))
 	b = binary.LittleEndian.AppendUint32(b, uint32(info.Shards))
@@ -246,8 +252,8 @@ func (d *reader) head() error {
 		return err
 	}
 	b = b[len(magic):]
-	if b[0] != formatVersion {
-		return invalid("a backup of format version %d; this ashlar knows %d", b[0], formatVersion)
+	if b[0] != formatVersion && b[0] != formatMoving {
+		return invalid("a backup of format version %d; this ashlar knows up to %d", b[0], formatMoving)
 	}
 	copy(d.info.ID[:], b[1:])
 	d.info.Created = time.Unix(0, int64(binary.LittleEndian.Uint64(b[17:]))).UTC()

@@ -3,6 +3,7 @@ package backup
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"flag"
 	"os"
 	"reflect"
@@ -98,5 +99,27 @@ func TestEveryChangeIsSeen(t *testing.T) {
 	}
 	if _, err := Read(bytes.NewReader(append(bytes.Clone(whole), 0)), Visitor{}); err == nil {
 		t.Error("a byte behind the end: nobody notices")
+	}
+}
+
+// TestBackupDuringAMoveHasVersion2: version 1 would restore it without the previous disks.
+func TestBackupDuringAMoveHasVersion2(t *testing.T) {
+	_, info, _ := image(t)
+	info.Map.Groups[0].Fills = []topology.Fill{{Since: 4}}
+	var out bytes.Buffer
+	w := newWriter(&out)
+	err := w.begin(info)
+	for shard := range uint32(2) {
+		head := binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint32(nil, shard), 0)
+		err = errors.Join(err, w.frame(frameShard, head), w.frame(frameEnd, head))
+	}
+	if err = errors.Join(err, w.end(0)); err != nil {
+		t.Fatal(err)
+	}
+	if version := out.Bytes()[5+len(magic)]; version != 2 {
+		t.Errorf("format version %d", version)
+	}
+	if back, err := Read(&out, Visitor{}); err != nil || !back.Map.Filling() {
+		t.Errorf("%+v, %v", back, err)
 	}
 }

@@ -1,0 +1,73 @@
+package placement
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+
+	"ashlar"
+	"ashlar/placement/topology"
+)
+
+// A member must not lead on a map of a format that it does not know: it would drop the
+// fields that it cannot read. Every release parses keyScheduler before it leads, so the format
+// is stored there, as a prefix that older releases fail to parse, in the transaction that
+// writes the map. They log the value, so it ends with the remedy.
+//
+//	format  prefix       leads
+//	1       none         every release
+//	2       "changes "   version 2 and later
+//	3       "format 3 "  this release and later
+var claimFormats = map[int]struct{ prefix, remedy string }{
+	topology.FormatMoves: {changesPrefix, "version 1 cannot use this cluster map: start a newer release, " +
+		"let moves finish, resume them, set their budget to the default, and cancel drains"},
+	topology.FormatMaintenance: {"format 3 ", "versions 1 and 2 cannot use this cluster map: start a newer release, " +
+		"and end the maintenance of all hosts"},
+}
+
+// cutFormat splits a value of keyScheduler into its format and the mandate.
+func cutFormat(value []byte) (format int, rest []byte) {
+	for format, f := range claimFormats {
+		if rest, ok := bytes.CutPrefix(value, []byte(f.prefix)); ok {
+			return format, rest
+		}
+	}
+	return topology.FormatFirst, value
+}
+
+// value is what keyScheduler holds for a format.
+func (m mandate) value(member string, format int) string {
+	f, ok := claimFormats[format]
+	if !ok {
+		return m.text(member)
+	}
+	return f.prefix + m.text(member) + "\n" + f.remedy
+}
+
+// needs returns the format that keyScheduler must name, with or without a keyChange.
+func (c *claim) needs(change bool) int {
+	if change {
+		return max(c.mapFormat, topology.FormatMoves)
+	}
+	return c.mapFormat
+}
+
+// requireFormat rejects a command whose effect a running member would forget.
+func (s *scheduler) requireFormat(op string, format int) error {
+	s.pings.Lock()
+	defer s.pings.Unlock()
+	var older []string
+	for name, reply := range s.pings.reply {
+		knows := max(int(reply.GetMapFormat()), topology.FormatFirst)
+		if reply.GetMoves() {
+			knows = max(knows, topology.FormatMoves)
+		}
+		if reply != nil && knows < format {
+			older = append(older, name)
+		}
+	}
+	if len(older) == 0 {
+		return nil
+	}
+	return ashlar.E(op, "", ashlar.Denied, fmt.Errorf("placement member %s runs an older release, which would forget this: upgrade it first", slices.Min(older)))
+}

@@ -1,0 +1,145 @@
+package placement
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"ashlar"
+	"ashlar/placement/health"
+	"ashlar/placement/plan"
+	"ashlar/placement/state"
+	"ashlar/placement/topology"
+	"ashlar/placement/wire"
+)
+
+// maintainAtLeader is atLeader for the calls of wire.MaintenanceServer.
+func maintainAtLeader[Reply any](ctx context.Context, s *service, op string, forwarded bool, timeout time.Duration,
+	do func(*scheduler) (*Reply, error), pass func(context.Context, wire.MaintenanceClient) (*Reply, error)) (*Reply, error) {
+	return atLeader(ctx, s, op, forwarded, timeout, do, func(ctx context.Context, _ wire.PlacementClient) (*Reply, error) {
+		conn, err := s.m.peerConn(s.m.Leader())
+		if err != nil {
+			return nil, wire.Status(ashlar.E(op, s.m.cfg.Name, ashlar.Unavailable, err))
+		}
+		return pass(ctx, wire.NewMaintenanceClient(conn))
+	})
+}
+
+// current returns a map and the facts of the same moment, as status is computed from them.
+// Unlike the status it is never cached.
+func (s *scheduler) current(op string) (*view, error) {
+	if _, err := s.formed(op); err != nil {
+		return nil, err
+	}
+	v := new(*s.view.Load())
+	v.facts.Now = time.Now()
+	v.facts.Members, v.facts.Leader = s.members(v.facts.Now), s.m.cfg.Name
+	return v, nil
+}
+
+// OkToStop evaluates the cluster without the hosts.
+func (s *service) OkToStop(ctx context.Context, req *wire.OkToStopRequest) (*wire.OkToStopReply, error) {
+	const op = "placement: ok to stop"
+	return maintainAtLeader(ctx, s, op, req.GetForwarded(), forwardPlanTimeout, func(sched *scheduler) (*wire.OkToStopReply, error) {
+		v, err := sched.current(op)
+		if err != nil {
+			return nil, err
+		}
+		stop, err := plan.Stopping(v.m, v.facts, req.GetHosts(), membersOn(v.m, req.GetHosts(), s.m.cfg.RPC))
+		if err != nil {
+			return nil, err
+		}
+		b, err := json.Marshal(stop)
+		return &wire.OkToStopReply{Stop: b}, err
+	}, func(ctx context.Context, leader wire.MaintenanceClient) (*wire.OkToStopReply, error) {
+		return leader.OkToStop(ctx, &wire.OkToStopRequest{Hosts: req.GetHosts(), Forwarded: true})
+	})
+}
+
+// membersOn returns the placement members that share a name or an address with one of the
+// hosts. A loopback address says nothing: a whole cluster may run there.
+func membersOn(m *topology.Map, hosts []string, rpc map[string]string) (members []string) {
+	machine := func(addr string) string {
+		host, _, _ := net.SplitHostPort(addr)
+		if host == "localhost" || net.ParseIP(host).IsLoopback() {
+			return ""
+		}
+		return host
+	}
+	for name, addr := range rpc {
+		at := machine(addr)
+		if slices.ContainsFunc(m.Hosts, func(h topology.Host) bool {
+			return slices.Contains(hosts, h.Name) && (h.Name == name || at != "" && (at == h.Name || at == machine(h.RPC)))
+		}) {
+			members = append(members, name)
+		}
+	}
+	return members
+}
+
+// hostOrder makes a response of the outcome of a command. A rejection is no error of the call,
+// so that it cannot be taken for a missing permission.
+func hostOrder(epoch ashlar.Epoch, err error) (*wire.HostOrderReply, error) {
+	if e := (*ashlar.Error)(nil); errors.As(err, &e) && e.Kind == ashlar.Denied && e.Err != nil {
+		return &wire.HostOrderReply{Rejected: e.Err.Error()}, nil
+	}
+	return &wire.HostOrderReply{Epoch: uint64(epoch)}, err
+}
+
+// Maintain starts or ends a maintenance.
+func (s *service) Maintain(ctx context.Context, req *wire.MaintainRequest) (*wire.HostOrderReply, error) {
+	const op = "placement: maintenance"
+	return maintainAtLeader(ctx, s, op, req.GetForwarded(), forwardTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
+		d, text := time.Duration(req.GetDurationNanos()), "maintenance ends"
+		if d != 0 {
+			text = fmt.Sprintf("maintenance begins, for %v", d)
+			if err := sched.requireFormat(op, topology.FormatMaintenance); err != nil {
+				return hostOrder(0, err)
+			}
+		}
+		return hostOrder(sched.obeyOperator(ctx, strings.Join(req.GetHosts(), ","), text, func(m *state.Machine) error {
+			return m.Maintain(time.Now(), req.GetHosts(), d)
+		}))
+	}, func(ctx context.Context, leader wire.MaintenanceClient) (*wire.HostOrderReply, error) {
+		req.Forwarded = true
+		return leader.Maintain(ctx, req)
+	})
+}
+
+// DeclareLost marks hosts out, unless their data cannot be rebuilt and the caller does not accept that.
+func (s *service) DeclareLost(ctx context.Context, req *wire.DeclareLostRequest) (*wire.HostOrderReply, error) {
+	const op = "placement: declare lost"
+	return maintainAtLeader(ctx, s, op, req.GetForwarded(), forwardPlanTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
+		v, err := sched.current(op)
+		if err != nil {
+			return hostOrder(0, err)
+		}
+		st := health.Judge(v.m, v.facts)
+		if !req.GetAcceptDataLoss() && (st.Worst.Unreadable > 0 || st.Worst.NoMajority > 0 || st.UnreadableStripes > 0) {
+			return &wire.HostOrderReply{Rejected: "some data is unreadable now and cannot be rebuilt from the hosts that are up (see `ashlar status`): " +
+				"bring hosts back, or pass --accept-data-loss"}, nil
+		}
+		return hostOrder(sched.obeyOperator(ctx, strings.Join(req.GetHosts(), ","), "declared lost", func(m *state.Machine) error {
+			return m.DeclareLost(time.Now(), req.GetHosts())
+		}))
+	}, func(ctx context.Context, leader wire.MaintenanceClient) (*wire.HostOrderReply, error) {
+		req.Forwarded = true
+		return leader.DeclareLost(ctx, req)
+	})
+}
+
+// SetOutAfter changes the setting that the cluster was formed with.
+func (s *service) SetOutAfter(ctx context.Context, req *wire.SetOutAfterRequest) (*wire.HostOrderReply, error) {
+	return maintainAtLeader(ctx, s, "placement: set out-after", req.GetForwarded(), forwardTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
+		d := time.Duration(req.GetDurationNanos())
+		return hostOrder(sched.obeyOperator(ctx, "", fmt.Sprintf("hosts are marked out after %v", d), func(m *state.Machine) error { return m.SetOutAfter(d) }))
+	}, func(ctx context.Context, leader wire.MaintenanceClient) (*wire.HostOrderReply, error) {
+		req.Forwarded = true
+		return leader.SetOutAfter(ctx, req)
+	})
+}

@@ -1,0 +1,81 @@
+package state
+
+import (
+	"testing"
+	"time"
+
+	"ashlar"
+	"ashlar/placement/health"
+	"ashlar/placement/topology"
+)
+
+func TestCancelStopsTheDrain(t *testing.T) {
+	c := newCrew(t)
+	before := c.m()
+	has, _ := c.seats(1, 1)
+	c.drain(1, 1, true)
+	c.fill(1)
+	c.beats[1].Moves.Filled = c.beats[1].Moves.Filled[:2]
+	c.pass(time.Second)
+	c.drain(1, 1, false)
+	c.want("cancelled after two positions had moved", 1, 1, has-2, 0)
+	if n := changed(before, c.m()); n != 2 || !c.m().Filling() {
+		t.Errorf("%d positions are elsewhere; newer pieces are fetched back: %v", n, c.m().Filling())
+	}
+	c.drain(1, 1, true)
+	c.want("drained again at once", 1, 1, 0, has-2)
+}
+
+func TestCancelWhileTheDiskIsOffline(t *testing.T) {
+	c := newCrew(t)
+	has, _ := c.seats(1, 1)
+	c.drain(1, 1, true)
+	c.away[1] = true
+	c.pass(5 * time.Second)
+	c.drain(1, 1, false)
+	c.want("offline", 1, 1, 0, has)
+	c.away[1] = false
+	c.pass(time.Second)
+	c.want("back", 1, 1, has, 0)
+}
+
+func TestRebuildLeavesFreeSpace(t *testing.T) {
+	c := newCrew(t)
+	const position = 1 << 40 / 100 * 8 // disks with 10 or 11 are 80 or 88 % full
+	for h := range c.beats {
+		for d := range c.beats[h].Disks {
+			has, _ := c.seats(h, d)
+			c.beats[h].Disks[d].Used = uint64(has) * position
+		}
+	}
+	c.away[0] = true
+	c.pass(3 * time.Minute) // several attempts
+	for h := 1; h < len(c.beats); h++ {
+		for d := range 3 {
+			if has, _ := c.seats(h, d); has > 11 {
+				t.Errorf("disk %d of host %d is to hold %d positions, 11 fit", d, h, has)
+			}
+		}
+	}
+	if !c.m().Filling() || c.code(health.GroupsNoDisk) == "" {
+		t.Errorf("what fits is rebuilt: %v; the rest is reported: %q", c.m().Filling(), c.code(health.GroupsNoDisk))
+	}
+}
+
+func TestVersion1HostIsRejectedWhileDataMoves(t *testing.T) {
+	c := newCrew(t)
+	c.drain(1, 1, true)
+	old := c.beats[5]
+	old.Moves = nil
+	if _, err := c.s.Heartbeat(c.now, old); !ashlar.Is(err, ashlar.Denied) {
+		t.Errorf("during a move: %v", err)
+	}
+	c.fill(1)
+	c.pass(time.Second)
+	if _, err := c.s.Heartbeat(c.now, old); err != nil {
+		t.Errorf("after it: %v", err)
+	}
+	if c.drain(1, 1, false); c.m().Format() != topology.FormatFirst {
+		t.Errorf("a map at rest has format %d", c.m().Format())
+	}
+}

@@ -1,0 +1,33 @@
+package topology
+
+import "slices"
+
+// The formats of a map. A map has the lowest one that can express it, so that a cluster at
+// rest can be rolled back.
+const (
+	// FormatFirst is understood by every release.
+	FormatFirst = 1
+	// FormatMoves adds positions that are being filled, drains, and the pause and budget of
+	// moves. Version 1 does not know them.
+	FormatMoves = 2
+	// FormatMaintenance adds hosts in maintenance, which versions 1 and 2 do not know.
+	FormatMaintenance = 3
+)
+
+// Format returns the format that a placement member must know to change this map.
+func (m *Map) Format() int {
+	switch {
+	case slices.ContainsFunc(m.Hosts, func(h Host) bool { return !h.Maintenance.IsZero() }):
+		return FormatMaintenance
+	case m.Settings.MovesPaused, m.Settings.MoveBytes != 0, m.Filling(),
+		slices.ContainsFunc(m.Disks, func(d Disk) bool { return d.Drain && m.Host(d.Host) != nil }):
+		return FormatMoves
+	}
+	return FormatFirst
+}
+
+// Filling reports whether any position is being filled. A release that does not know
+// FormatMoves would look for its pieces on the wrong disk.
+func (m *Map) Filling() bool {
+	return slices.ContainsFunc(m.Groups, func(g Group) bool { return len(g.Fills) > 0 })
+}
