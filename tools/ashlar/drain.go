@@ -1,10 +1,8 @@
 package main
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -18,8 +16,8 @@ import (
 )
 
 func rackCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "rack", Short: "Empty the disks of a rack"}
-	cmd.AddCommand(drainCommand(drainKind{noun: "rack", arg: "ZONE/RACK", example: "a/r1", hosts: true, find: rackDisks}))
+	cmd := &cobra.Command{Use: "rack", Short: "Maintain or drain the hosts of a rack"}
+	cmd.AddCommand(drainCommand(drainKind{noun: "rack", arg: "ZONE/RACK", example: "a/r1", hosts: true, find: rackDisks}), maintenanceCommand("rack", "ZONE/RACK", "a/r1"))
 	return cmd
 }
 
@@ -74,7 +72,7 @@ New data goes elsewhere at once. Asking again is safe.`,
 				if d.Epoch, err = c.CancelDrain(cmd.Context(), disks); err != nil {
 					return err
 				}
-				return d.print(cmd, asJSON, d.Name+" keeps the data that it still has. `ashlar plan` spreads the data evenly again.\n")
+				return d.print(cmd, asJSON, "The drain is stopped: "+d.Name+" keeps the data that it still has. Data that has finished moving stays on the other disks;\n`ashlar plan` spreads it evenly again.\n")
 			}
 			if d.Drain, d.Epoch, err = c.Drain(cmd.Context(), disks, acceptLess); err != nil {
 				return err
@@ -114,18 +112,14 @@ New data goes elsewhere at once. Asking again is safe.`,
 	quorum.add(cmd)
 	f := cmd.Flags()
 	f.BoolVar(&wait, "wait", false, "return when it is empty; progress goes to standard error")
-	f.BoolVar(&cancel, "cancel", false, "let it keep the data that it still has")
+	f.BoolVar(&cancel, "cancel", false, "stop the drain: it keeps the data that has not finished moving")
 	f.BoolVar(&acceptLess, "accept-less-redundancy", false, "go on if the cluster survives less without it")
 	f.BoolVar(&asJSON, "json", false, "print one line of JSON")
 	return cmd
 }
 
 func (d *drained) print(cmd *cobra.Command, asJSON bool, text string) error {
-	if asJSON {
-		return json.NewEncoder(cmd.OutOrStdout()).Encode(d)
-	}
-	_, err := io.WriteString(cmd.OutOrStdout(), text)
-	return err
+	return printResult(cmd, asJSON, d, text)
 }
 
 // refusal says why the order was not carried out, and what helps.

@@ -13,8 +13,9 @@ import (
 )
 
 func hostCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "host", Short: "Empty the disks of a host, or remove one that is gone"}
+	cmd := &cobra.Command{Use: "host", Short: "Stop, maintain, drain or remove hosts"}
 	cmd.AddCommand(drainCommand(drainKind{noun: "host", arg: "HOST", example: "a1", hosts: true, find: hostDisks}), hostRemoveCommand())
+	cmd.AddCommand(okToStopCommand(), maintenanceCommand("host", "HOST", "a1"), declareLostCommand(), outAfterCommand())
 	return cmd
 }
 
