@@ -67,7 +67,6 @@ func RebalanceExcept(disks []Disk, table [][]topology.DiskNum, pinned Pinned) ([
 	p.vacate()
 	p.spread()
 	p.level()
-	p.reorder()
 	return p.changes(), nil
 }
 
@@ -269,46 +268,6 @@ func (p *reseat) spread() {
 		}
 		p.reorder(g)
 	}
-}
-
-// reorder exchanges positions within the groups whose zones do not alternate. Where a group
-// has all disks of a zone, no single move can correct that.
-func (p *reseat) reorder() {
-	for g, row := range p.table {
-		pinned := func(i int) bool {
-			return p.pinned(ashlar.GroupID(g), i) || p.leaf[row[i]] == nil || p.leaf[row[i]].disk.Closed
-		}
-		for i := range row {
-			if j := p.dueAt(row, i); j > i && !pinned(i) && !pinned(j) {
-				row[i], row[j] = row[j], row[i]
-			}
-		}
-	}
-}
-
-// dueAt returns the position, from i on, of a disk whose zone is used least before i. It prefers
-// i, and then one that is out of order itself.
-func (p *reseat) dueAt(row []topology.DiskNum, i int) int {
-	leaves := make([]*node, len(row))
-	for j, d := range row {
-		if leaves[j] = p.leaf[d]; leaves[j] == nil {
-			return i
-		}
-	}
-	used := func(j int) int { return usedBefore(leaves[:i], leaves[j].up.up.up) }
-	best, cost := i, 0
-	for j := i + 1; j < len(row); j++ {
-		if used(j) >= used(i) || used(j) > used(best) {
-			continue
-		}
-		leaves[i], leaves[j] = leaves[j], leaves[i]
-		c := disorder(leaves)
-		leaves[i], leaves[j] = leaves[j], leaves[i]
-		if used(j) < used(best) || c < cost {
-			best, cost = j, c
-		}
-	}
-	return best
 }
 
 // successor returns the best disk for a seat, whoever has it now, and what the
