@@ -144,7 +144,7 @@ func holds(m *topology.Map, n topology.DiskNum) bool { return m.Live(n) && m.Dis
 func spreadOf(m *topology.Map, g *topology.Group, pieces []topology.DiskNum, missing []bool) (s spread) {
 	for i, n := range pieces {
 		f := g.Fill(i)
-		if missing != nil && missing[i] || !holds(m, n) || f != nil && !holds(m, f.From) {
+		if missing != nil && missing[i] || !holds(m, n) || f != nil && (f.Gap || !holds(m, f.From)) {
 			continue
 		}
 		s.live++

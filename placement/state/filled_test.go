@@ -1,6 +1,7 @@
 package state
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -51,4 +52,25 @@ func TestFillEndsOnlyAfterComparison(t *testing.T) {
 	c.compare(0, 1, 2, 3, 4, 5)
 	c.pass(time.Second)
 	c.want("compared without it", 1, 1, 0, 0)
+}
+
+func TestPiecesOfADeadTargetCountAsMissing(t *testing.T) {
+	c := newCrew(t)
+	c.compare(0, 1, 2, 3, 4, 5)
+	c.drain(0, 0, true)
+	g := slices.IndexFunc(c.m().Groups, func(g topology.Group) bool { return len(g.Fills) > 0 })
+	position := c.m().Groups[g].Fills[0].Position
+	id := c.m().Disks[c.m().Groups[g].Disks[position]].ID
+	c.fail(int(id[0])-1, int(id[1]), true)
+	c.pass(14 * time.Second)
+	stripe := ashlar.StripeID{byte(g << 3)}
+	survives := func() int { return health.Stripe(c.m(), stripe, c.cfg.Settings.Large, nil).Disks }
+	if !c.m().Live(c.m().Groups[g].Disks[position]) || survives() != 1 {
+		t.Errorf("with a new target, the group is said to survive %d disks", survives())
+	}
+	c.compare(0, 1, 2, 3, 4, 5)
+	c.pass(time.Second)
+	if c.m().Groups[g].Fill(int(position)) == nil || survives() != 2 {
+		t.Errorf("compared but not copied, the group is said to survive %d disks", survives())
+	}
 }

@@ -65,6 +65,7 @@ func (s *Machine) tendSeats(now time.Time) {
 		return
 	}
 	s.endFills()
+	s.closeGaps()
 	s.giveBack()
 	s.vacate(now)
 	s.mend(now)
@@ -142,7 +143,7 @@ func (s *Machine) reverse(g, i int) {
 	group, epoch := &s.edit().Groups[g], s.nextEpoch()
 	successor := group.Disks[f.Position]
 	group.Disks[f.Position] = f.From
-	group.Fills[i] = topology.Fill{Position: f.Position, From: successor, Since: epoch}
+	group.Fills[i] = topology.Fill{Position: f.Position, From: successor, Since: epoch, Gap: f.Gap}
 	group.Moved = epoch
 }
 
@@ -272,7 +273,7 @@ func (s *Machine) give(changes []layout.Change) {
 		next := topology.Fill{Position: uint8(c.Position), From: c.From, Since: epoch, Lost: Gone(m, c.From)}
 		if f := g.Fill(c.Position); f != nil {
 			// The successor is gone before it had everything: the disk before it had more.
-			f.Since = epoch
+			f.Since, f.Gap = epoch, true
 			continue
 		}
 		at, _ := slices.BinarySearchFunc(g.Fills, next.Position, func(f topology.Fill, p uint8) int { return int(f.Position) - int(p) })
@@ -314,12 +315,32 @@ func (s *Machine) filled(key health.Filled, f *topology.Fill, hosts []ashlar.Hos
 	if m.Live(f.From) && !slices.Contains(hosts, from.Host) {
 		return false
 	}
-	for _, n := range g.Holders() {
+	return s.comparedByAll(key, func(n topology.DiskNum) bool {
+		return !slices.Contains(g.Disks, n) || m.Live(f.From) && from.Doubt == 0 || slices.Contains(hosts, m.Disks[n].Host)
+	})
+}
+
+// closeGaps notes the positions that lack only what their previous disk has.
+func (s *Machine) closeGaps() {
+	for g := range s.Map().Groups {
+		for i, f := range s.Map().Groups[g].Fills {
+			key := health.Filled{Group: ashlar.GroupID(g), Position: f.Position, Since: f.Since}
+			if f.Gap && s.Map().Live(s.Map().Groups[g].Disks[f.Position]) && s.comparedByAll(key, func(topology.DiskNum) bool { return false }) {
+				s.edit().Groups[g].Fills[i].Gap = false
+			}
+		}
+	}
+}
+
+// comparedByAll reports whether the hosts of a group's live disks have compared a position with
+// their stripes. Older decides for a disk whose host runs a release that does not report that.
+func (s *Machine) comparedByAll(key health.Filled, older func(topology.DiskNum) bool) bool {
+	m := s.Map()
+	for _, n := range m.Groups[key.Group].Holders() {
 		if !m.Live(n) {
 			continue
 		}
-		host := m.Disks[n].Host
-		switch mem := s.heard[host]; {
+		switch mem := s.heard[m.Disks[n].Host]; {
 		case mem == nil || mem.moves == nil:
 			return false
 		case mem.moves.Compares:
@@ -327,7 +348,7 @@ func (s *Machine) filled(key health.Filled, f *topology.Fill, hosts []ashlar.Hos
 			if mem.moves.ComparedAt < s.stirred || !mem.compared(key) {
 				return false
 			}
-		case slices.Contains(g.Disks, n) && (!m.Live(f.From) || from.Doubt != 0) && !slices.Contains(hosts, host):
+		case !older(n):
 			return false
 		}
 	}

@@ -116,6 +116,9 @@ type Fill struct {
 	Since ashlar.Epoch
 	// Lost: the disk before was given up. If it comes back, it gets the seat again.
 	Lost bool
+	// Gap: an earlier successor was lost with the pieces that were written to it. The position
+	// counts as missing until those are found and rebuilt.
+	Gap bool
 }
 
 // Replica is one member of a shard's raft group.

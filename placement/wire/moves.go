@@ -11,7 +11,7 @@ import (
 func fromFills(fills []topology.Fill) []*Fill {
 	var out []*Fill
 	for _, f := range fills {
-		out = append(out, &Fill{Position: uint32(f.Position), From: uint32(f.From), Since: uint64(f.Since), Lost: f.Lost})
+		out = append(out, &Fill{Position: uint32(f.Position), From: uint32(f.From), Since: uint64(f.Since), Lost: f.Lost, Gap: f.Gap})
 	}
 	return out
 }
@@ -25,7 +25,7 @@ func toFills(w []*Fill, seats, disks int) ([]topology.Fill, error) {
 		}
 		out = append(out, topology.Fill{
 			Position: uint8(f.GetPosition()), From: topology.DiskNum(f.GetFrom()), Since: ashlar.Epoch(f.GetSince()),
-			Lost: f.GetLost(),
+			Lost: f.GetLost(), Gap: f.GetGap(),
 		})
 	}
 	return out, nil

@@ -4582,7 +4582,9 @@ type Fill struct {
 	From  uint32 `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"`
 	Since uint64 `protobuf:"varint,3,opt,name=since,proto3" json:"since,omitempty"`
 	// That disk was given up, and gets the seat again if it comes back.
-	Lost          bool `protobuf:"varint,4,opt,name=lost,proto3" json:"lost,omitempty"`
+	Lost bool `protobuf:"varint,4,opt,name=lost,proto3" json:"lost,omitempty"`
+	// An earlier successor was lost, and the pieces written to it are not all rebuilt.
+	Gap           bool `protobuf:"varint,5,opt,name=gap,proto3" json:"gap,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4641,6 +4643,13 @@ func (x *Fill) GetSince() uint64 {
 func (x *Fill) GetLost() bool {
 	if x != nil {
 		return x.Lost
+	}
+	return false
+}
+
+func (x *Fill) GetGap() bool {
+	if x != nil {
+		return x.Gap
 	}
 	return false
 }
@@ -5307,12 +5316,13 @@ const file_placement_proto_rawDesc = "" +
 	"\x05Group\x12\x14\n" +
 	"\x05disks\x18\x01 \x03(\rR\x05disks\x12\x14\n" +
 	"\x05moved\x18\x02 \x01(\x04R\x05moved\x12/\n" +
-	"\x05fills\x18\x03 \x03(\v2\x19.ashlar.placement.v1.FillR\x05fills\"`\n" +
+	"\x05fills\x18\x03 \x03(\v2\x19.ashlar.placement.v1.FillR\x05fills\"r\n" +
 	"\x04Fill\x12\x1a\n" +
 	"\bposition\x18\x01 \x01(\rR\bposition\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\rR\x04from\x12\x14\n" +
 	"\x05since\x18\x03 \x01(\x04R\x05since\x12\x12\n" +
-	"\x04lost\x18\x04 \x01(\bR\x04lost\"\xe3\x01\n" +
+	"\x04lost\x18\x04 \x01(\bR\x04lost\x12\x10\n" +
+	"\x03gap\x18\x05 \x01(\bR\x03gap\"\xe3\x01\n" +
 	"\x05Shard\x128\n" +
 	"\breplicas\x18\x01 \x03(\v2\x1c.ashlar.placement.v1.ReplicaR\breplicas\x126\n" +
 	"\aleaving\x18\x02 \x03(\v2\x1c.ashlar.placement.v1.ReplicaR\aleaving\x12\x14\n" +
