@@ -292,10 +292,11 @@ func (h *Host) join(ctx, run context.Context, cluster ashlar.ClusterID) error {
 		Learned: func(id ashlar.HostID, _ ashlar.ClusterID) { learned <- id },
 	}
 	h.wg.Go(func() {
+		sequences := setBacks{}
 		err := h.place.Heartbeat(run, self, heartbeatEvery, func() placement.Report {
 			now := time.Now()
 			h.lastBeat.Store(&now)
-			r := placement.Report{Disks: h.reportDisks(), UnusedDevices: h.disks.unused(), Checked: max(h.roll.Checked(), 1)}
+			r := placement.Report{Disks: sequences.replay(h.reportDisks(), h.place.Heard()), UnusedDevices: h.disks.unused(), Checked: max(h.roll.Checked(), 1)}
 			if q := h.repairs.Load(); q != nil {
 				st := q.Stats()
 				r.RepairPieces, r.RepairSurvives = st.Queued, st.Survives

@@ -37,21 +37,19 @@ const (
 	fixedSeeds  = 30
 )
 
-func TestFixedSeeds(t *testing.T) {
-	last := uint64(fixedSeeds)
-	if testing.Short() {
-		last /= 10
-	}
-	campaign(t, 1, last)
-}
-
+// TestCampaign runs the fixed seeds, or those of -seeds.
 func TestCampaign(t *testing.T) {
 	if os.Getenv(workerEnv) != "" {
 		work(t)
 		return
 	}
 	if *seeds == "" {
-		t.Skip("a campaign needs -seeds, for example -seeds 1-10000")
+		last := uint64(fixedSeeds)
+		if testing.Short() {
+			last /= 10
+		}
+		campaign(t, 1, last)
+		return
 	}
 	from, to, isRange := strings.Cut(*seeds, "-")
 	if !isRange {

@@ -60,13 +60,17 @@ func (w *world) snapshot(d *disk) (restore func()) {
 	return func() { d.revert(pieces, sequence) }
 }
 
+// reopenTime is the least that it takes to pull a disk, put it back and open it.
+const reopenTime = 2 * time.Second
+
 // diskStale sets disks back to an earlier moment while they are briefly offline.
 func (w *world) diskStale(c choice) string {
 	disks := w.chooseDisks(c)
 	for _, d := range disks {
 		restore := w.snapshot(d)
 		w.after(c.For, func() { w.editDisk(d, func() { d.failed++ }) })
-		w.after(c.For+time.Duration(c.IntN(5000))*time.Millisecond, func() {
+		w.after(c.For+reopenTime+time.Duration(c.IntN(3000))*time.Millisecond, func() {
+			time.Sleep(reopenTime - time.Since(d.closed)) // if the end of the run has brought this forward
 			w.note("%s returns with old content", d.name)
 			w.editDisk(d, func() { restore(); d.failed-- })
 		})

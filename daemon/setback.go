@@ -1,0 +1,44 @@
+package daemon
+
+import (
+	"time"
+
+	"ashlar"
+	placement "ashlar/placement/client"
+)
+
+// setBacks makes sure that the quorum sees the sequence of a disk go back, also if that happened
+// while it did not hear this host. It belongs to the goroutine of the heartbeats.
+type setBacks map[ashlar.DiskID]*setBack
+
+type setBack struct {
+	last   uint64
+	replay []uint64  // the sequences that the quorum has yet to hear, in order
+	heard  time.Time // the last response before replay[0] was reported
+}
+
+// replay edits a report. Heard is when the quorum last responded to one.
+func (s setBacks) replay(disks []placement.Disk, heard time.Time) []placement.Disk {
+	for i := range disks {
+		d := &disks[i]
+		b := s[d.ID]
+		if b == nil {
+			b = &setBack{}
+			s[d.ID] = b
+		}
+		if len(b.replay) > 0 && !heard.Equal(b.heard) {
+			b.replay = b.replay[1:]
+		}
+		b.heard = heard
+		if d.Failed {
+			continue
+		}
+		if d.Sequence < b.last && len(b.replay) == 0 {
+			b.replay = []uint64{b.last, d.Sequence}
+		}
+		if b.last = d.Sequence; len(b.replay) > 0 {
+			d.Sequence = b.replay[0]
+		}
+	}
+	return disks
+}
