@@ -218,9 +218,7 @@ func (q *question) confirm(ctx context.Context, entries []*entry) {
 		if q.only != nil && !q.settled(e.written) {
 			continue // the piece may still be in flight
 		}
-		if len(e.missing) > int(e.code.M) { // deleted or lost: one piece is enough for repair to find out
-			e.missing = e.missing[:1]
-		}
+		// All of them, also if they are more than the parity: some may be on handoff disks.
 		for _, i := range e.missing {
 			all = append(all, &asking{e: e, seat: i})
 		}

@@ -306,7 +306,7 @@ func TestPiecesOfSeatsThatMove(t *testing.T) {
 }
 
 // TestDeletedStripesStayDeleted leaves so few pieces that the stripe was deleted or is
-// lost: repair is told once and decides. Others are deleted between the two looks.
+// lost: repair is told of each and decides. Others are deleted between the two looks.
 func TestDeletedStripesStayDeleted(t *testing.T) {
 	r := newRig(t)
 	now := time.Now()
@@ -324,7 +324,7 @@ func TestDeletedStripesStayDeleted(t *testing.T) {
 		roll.cfg.confirm = 300 * time.Millisecond
 	}
 	r.at(t, now.Add(100*time.Second))
-	want := map[wire.PieceID]int{{Stripe: few, Index: 1}: 1, {Stripe: one, Index: 0}: 1}
+	want := map[wire.PieceID]int{{Stripe: few, Index: 1}: 1, {Stripe: few, Index: 2}: 1, {Stripe: few, Index: 3}: 1, {Stripe: one, Index: 0}: 1}
 	if got := r.take(); !maps.Equal(got, want) {
 		t.Errorf("reported %v, want %v", got, want)
 	}
