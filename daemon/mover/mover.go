@@ -23,8 +23,8 @@
 // sees the other.
 //
 // Work is done by group: the pieces of one lie together in the index of a disk. Which
-// groups have displaced pieces is found by a walk through the index when a disk is added,
-// and followed from map to map after that. Nothing is kept on disk: a restart looks again
+// groups have displaced pieces is found by a walk through the index when a disk is added and
+// once a day, and followed from map to map after that. Nothing is kept on disk: a restart looks again
 // and goes on with what is left.
 package mover
 
@@ -56,7 +56,9 @@ const (
 	// leftoverPause is the rest of pieces that no row refers to: an upload may still be
 	// completed.
 	leftoverPause = time.Hour
-	callMax       = 30 * time.Second
+	// rescanEvery bounds how long a piece stays unnoticed that a disk stored after the write timed out.
+	rescanEvery = 24 * time.Hour
+	callMax     = 30 * time.Second
 	// DefaultYoung is the age up to which a piece without a row may belong to an upload.
 	DefaultYoung = 24 * time.Hour
 )
@@ -110,8 +112,9 @@ type Mover struct {
 		fresh map[ashlar.DiskID]bool
 		todo  map[place]*job
 		// ready holds the seats whose pieces of a disk are all there, and on which disk.
-		ready map[seat]target
-		seen  *topology.Map
+		ready   map[seat]target
+		seen    *topology.Map
+		scanned time.Time // when all disks were last made fresh
 	}
 }
 
@@ -330,6 +333,12 @@ func (v *Mover) due(now time.Time) []place {
 // follow finds the places that a new map or a new disk makes due.
 func (v *Mover) follow(ctx context.Context, m *topology.Map) {
 	v.mu.Lock()
+	if time.Since(v.mu.scanned) >= rescanEvery {
+		v.mu.scanned = time.Now()
+		for id := range v.mu.logs {
+			v.mu.fresh[id] = true
+		}
+	}
 	was := v.mu.seen
 	if was != nil && was.Epoch == m.Epoch && len(v.mu.fresh) == 0 {
 		v.mu.Unlock()

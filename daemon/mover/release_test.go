@@ -165,3 +165,19 @@ func TestPauseStopsAVisit(t *testing.T) {
 		t.Errorf("%d pieces were copied, and %v is reported as filled", n, filled)
 	}
 }
+
+func TestPieceThatArrivedLateIsFound(t *testing.T) {
+	r := newRig(t)
+	id := r.put(1, time.Now())
+	r.work()
+	group, _ := r.m.Group(id)
+	other := r.m.Groups[1-group].Disks[0]
+	key, data := segment.Key{Stripe: id}, []byte("stripe 0001")
+	if err := r.logs[other].Append(t.Context(), &segment.Record{Key: key, Code: code, StripeBytes: uint32(len(data)), Data: data}); err != nil {
+		t.Fatal(err)
+	}
+	r.movers[other].mu.scanned = time.Now().Add(-rescanEvery)
+	if r.work(); r.logs[other].Has(key) {
+		t.Error("a copy that the mover was not told of stays")
+	}
+}
