@@ -36,7 +36,7 @@ func (f *Failure) String() string { return fmt.Sprintf("violated: %s: %s", f.Pro
 // The lags that docs/simulation.md states. They count from the last event.
 const (
 	// reportLag is for what the hosts know already.
-	reportLag = 15 * time.Second
+	reportLag = 10 * time.Second
 	// searchLag is for what they have to find out: a piece that is missing.
 	searchLag = 2 * time.Minute
 	// verifiedFor is how long a copy counts as verified after the simulation took it away.
@@ -194,6 +194,20 @@ func (w *world) doubtPull(safe []*disk) (all []doubt) {
 		}
 	}
 	return all
+}
+
+// checkStop requires that everything stays readable without the hosts.
+func (w *world) checkStop(hosts []*host) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for s, h := range w.locate(func(d *disk) bool { return d.serves() && !slices.Contains(hosts, d.host) }) {
+		if h.pieces() < int(s.Code.K) && time.Since(s.since) > reportLag {
+			w.failLocked(HonestStatus, "%s may be stopped, but stripe %v (%v) of %v is otherwise on %v", names(hosts), s.ID, s.Code, s.of, h)
+		}
+	}
+	if _, spare := w.metadata(w.operator.Map(), func(h *host) bool { return h.runs() && !slices.Contains(hosts, h) }); spare < 0 {
+		w.failLocked(HonestStatus, "%s may be stopped, but a metadata shard then has no majority", names(hosts))
+	}
 }
 
 // readable returns the live objects with enough pieces on disks that respond, and the others.

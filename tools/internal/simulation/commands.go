@@ -3,6 +3,7 @@ package simulation
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"ashlar"
@@ -212,4 +213,49 @@ func (w *world) moveShard(c choice) string {
 		}
 	}
 	return ""
+}
+
+// maintenance asks whether hosts can be stopped, and stops them if so.
+func (w *world) maintenance(c choice) string {
+	hosts := w.chooseHosts(c)
+	list := strings.Fields(names(hosts))
+	w.check()
+	if stop, err := w.operator.OkToStop(w.ctx, list); err != nil || !stop.OK {
+		return ""
+	}
+	if len(w.doubts) == 0 { // otherwise the response may lag, like the status
+		w.checkStop(hosts)
+	}
+	if _, err := w.operator.Maintain(w.ctx, list, oneOf(c.Rand, c.For/2, c.For+time.Minute)+time.Minute); err != nil {
+		return ""
+	}
+	return temporary(w, c.For, hosts, func(h *host, by int) {
+		if by > 0 {
+			w.stop(h)
+		}
+		w.power(h, by)
+	})
+}
+
+// giveUp declares hosts lost. They are only offline, and return.
+func (w *world) giveUp(c choice) string {
+	hosts := oneOf(c.Rand, w.chooseHosts(c), w.chooseHosts(c), w.zoneOf(c))
+	acceptLoss := c.IntN(2) == 0
+	w.after(eventPace, func() { w.declareLost(hosts, acceptLoss) })
+	return temporary(w, eventPace+c.For, hosts, w.power)
+}
+
+func (w *world) declareLost(hosts []*host, acceptLoss bool) {
+	var down []string
+	for _, known := range w.operator.Map().Hosts {
+		if known.State == topology.HostDown && slices.Contains(hosts, w.hostNamed(known.Name)) {
+			down = append(down, known.Name)
+		}
+	}
+	if len(down) == 0 {
+		return
+	}
+	if _, err := w.operator.DeclareLost(w.ctx, down, acceptLoss); err == nil {
+		w.note("declared lost: %s", strings.Join(down, " "))
+	}
 }

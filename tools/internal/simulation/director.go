@@ -24,6 +24,7 @@ const (
 	// quietAfter the last event every grace but those of garbage has run out, and longer waits
 	// pass suspended, in naps of at most napMax.
 	quietAfter = 11 * time.Minute
+	settledAfter = time.Minute // enough where no grace period runs
 	napMax     = 13 * time.Hour
 	// afterNap is the time for the work that became due during one.
 	afterNap = 20 * time.Second
@@ -50,6 +51,7 @@ type director struct {
 	pulls []*disk
 	// shardAtRisk: enough replicas of a shard were destroyed that it may be lost.
 	shardAtRisk bool
+	recovering bool // the faults have ended
 }
 
 type action struct {
@@ -96,13 +98,15 @@ func (w *world) hurry(d time.Duration) {
 }
 
 // pass lets d go by, with the pending actions and the checks.
-func (w *world) pass(d time.Duration) {
+func (w *world) pass(d time.Duration) { w.passUntil(d, func() bool { return false }) }
+
+func (w *world) passUntil(d time.Duration, enough func() bool) {
 	for end := time.Now().Add(d); !w.failed(); {
 		for len(w.pending) > 0 && !w.pending[0].at.After(time.Now()) {
 			w.runPending()
 		}
 		left := time.Until(end)
-		if left <= 0 {
+		if left <= 0 || enough() {
 			return
 		}
 		if len(w.pending) > 0 {
@@ -123,17 +127,25 @@ func (w *world) runPending() {
 
 // advance sleeps for one step, at the slowest pace that the situation allows.
 func (w *world) advance(most time.Duration) {
-	quiet := time.Since(w.disturbed) > quietAfter || w.status.Verdict == health.Healthy && w.checked.Sub(w.disturbed) > reportLag
 	switch {
 	case time.Now().Before(w.fullUntil):
 		time.Sleep(min(most, step))
-	case quiet && len(w.doubts) == 0 && most > 2*afterNap && time.Since(w.woke) >= afterNap:
+	case w.quiet() && len(w.doubts) == 0 && most > 2*afterNap && time.Since(w.woke) >= afterNap:
 		w.nap(min(most-afterNap, napMax))
 	default:
 		w.setPace(slowPace, time.Time{})
 		time.Sleep(min(most, slowStep))
 		w.result.Counts.Slowed += min(most, slowStep)
 	}
+}
+
+// quiet reports whether nothing is likely to happen for a long time. A grace period begins anew
+// when the leader has slept, so those have to run out first.
+func (w *world) quiet() bool {
+	m, seen := w.operator.Map(), w.checked.Sub(w.disturbed)
+	grace := slices.ContainsFunc(m.Hosts, func(h topology.Host) bool { return h.State == topology.HostDown }) && !w.raised(health.PartitionSuspected) ||
+		slices.ContainsFunc(m.Disks, func(d topology.Disk) bool { return d.State == topology.DiskFailed })
+	return !w.recovering && (seen > quietAfter || w.status.Verdict == health.Healthy && seen > reportLag || !grace && seen > settledAfter)
 }
 
 func (w *world) nap(d time.Duration) {

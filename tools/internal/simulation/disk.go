@@ -110,6 +110,9 @@ func (l *diskLog) access(ctx context.Context, do func() error) error {
 func (l *diskLog) Append(ctx context.Context, rec *segment.Record) error {
 	r := *rec
 	r.Data = bytes.Clone(rec.Data)
+	if time.Since(r.Written) > time.Second {
+		l.w.delay(ctx, l.w.shape.MoveDelay)
+	}
 	err := l.access(ctx, func() error {
 		if l.d.used+int64(len(r.Data))+recordOverhead > l.w.diskBytes {
 			return ashlar.E("disk", l.d.name, ashlar.Full, nil)
@@ -160,6 +163,9 @@ func (l *diskLog) Describe(ctx context.Context, key segment.Key) (rec segment.Re
 }
 
 func (l *diskLog) Delete(ctx context.Context, key segment.Key) error {
+	if l.Has(key) {
+		l.w.delay(ctx, l.w.shape.MoveDelay)
+	}
 	return l.access(ctx, func() error {
 		if l.d.pieces[key] != nil {
 			l.w.checkDelete(l.d, key)

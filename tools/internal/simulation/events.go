@@ -45,7 +45,12 @@ var kinds = []struct {
 	{"remove-host", 1, (*world).removeHost},
 	{"double-groups", 2, (*world).doubleGroups},
 	{"move-shard", 1, (*world).moveShard},
+	{"maintenance", 2, (*world).maintenance},
+	{"declare-lost", 2, (*world).giveUp},
 }
+
+// moveCauses are the kinds that start a move soon. Each scenario has one among its kinds.
+var moveCauses = []Kind{"drain-disk", "drain-disk", "drain-cancel", "add-disk", "add-host", "disk-offline", "disk-offline", "disk-dies", "declare-lost"}
 
 func randomKind(r *rand.Rand) Kind {
 	var all []Kind

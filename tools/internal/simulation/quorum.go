@@ -5,6 +5,7 @@ import (
 	"io"
 	"path"
 	"reflect"
+	"slices"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
@@ -87,6 +88,8 @@ type quorumConn struct {
 	from *process
 }
 
+var methods = slices.Concat(wire.Placement_ServiceDesc.Methods, wire.Maintenance_ServiceDesc.Methods)
+
 // assign copies a message. Its parts are shared: neither side changes them.
 func assign(to, from any) { reflect.ValueOf(to).Elem().Set(reflect.ValueOf(from).Elem()) }
 
@@ -110,7 +113,7 @@ func (c *quorumConn) call(ctx context.Context, do func(wire.PlacementServer, con
 
 func (c *quorumConn) Invoke(ctx context.Context, method string, args, reply any, _ ...grpc.CallOption) error {
 	name := path.Base(method)
-	for _, m := range wire.Placement_ServiceDesc.Methods {
+	for _, m := range methods {
 		if m.MethodName != name {
 			continue
 		}

@@ -27,7 +27,7 @@ func (w *world) recover() {
 		w.runPending()
 	}
 	w.note("all faults end")
-	w.pulls = nil
+	w.pulls, w.recovering = nil, true
 	w.disturb()
 	w.clients.Wait()
 	w.replaceDead()
@@ -108,6 +108,7 @@ func (w *world) operate() {
 		_, _ = w.operator.PauseMoves(w.ctx, false) // the next round tries again
 	}
 	w.cancelDrains()
+	w.declareLost(slices.DeleteFunc(slices.Clone(w.hosts), (*host).exists), true)
 	w.removeDead()
 	if w.raised(health.DiskUnused) || w.raised(health.LayoutBroken) {
 		w.spread()
@@ -192,7 +193,7 @@ func (w *world) awaitCleanDisks() {
 			return
 		}
 		w.nap(nap)
-		w.pass(afterNap + 100*w.shape.DiskDelay)
+		w.pass(afterNap + 100*w.shape.DiskDelay + 10*w.shape.MoveDelay)
 	}
 }
 
@@ -259,6 +260,9 @@ func (w *world) populate() {
 		w.clients.Go(func() { w.put(r, nil) })
 	}
 	w.clients.Wait()
+	if w.shape.Paused {
+		w.insist(Recovery, "pausing moves", func() error { _, err := w.operator.PauseMoves(w.ctx, true); return err })
+	}
 	w.disturb()
 	w.fullUntil = time.Now().Add(mapPace)
 }

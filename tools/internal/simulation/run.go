@@ -53,7 +53,7 @@ func (w *world) play(events []Event) {
 	for _, e := range events {
 		r := rand.New(rand.NewPCG(e.Pick, 1))
 		lead := min(e.After, 4*w.shape.DiskDelay)
-		if w.pass(e.After - lead); w.failed() {
+		if w.passUntil(e.After-lead, w.moveBegins(e)); w.failed() {
 			return
 		}
 		w.requests(r, e.Requests/2, lead)
@@ -69,6 +69,12 @@ func (w *world) play(events []Event) {
 	if !w.failed() {
 		w.recover()
 	}
+}
+
+// moveBegins returns whether an event is to come early, because a move has just begun.
+func (w *world) moveBegins(e Event) func() bool {
+	before := w.operator.Map().Filling()
+	return func() bool { return e.Moving && !before && w.operator.Map().Filling() }
 }
 
 func (w *world) fork() *rand.Rand {

@@ -26,8 +26,12 @@ type Shape struct {
 	Objects, Fill int
 	Ack           wire.Ack
 	Versioned     bool
-	// DiskDelay and NetDelay are the mean latencies. Slow disks make moves last.
+	// DiskDelay and NetDelay are the mean latencies.
 	DiskDelay, NetDelay time.Duration
+	// Real moves take hours. MoveDelay is added to each copy, rebuild and delete of a piece, and
+	// Paused holds all moves up until an event or the end of the run resumes them.
+	MoveDelay time.Duration
+	Paused    bool
 }
 
 // Event is a failure or a command. Its targets are chosen when it happens, so it stays
@@ -39,7 +43,7 @@ type Event struct {
 	// Count is the number of targets, Pick seeds their choice.
 	Count int
 	Pick  uint64
-	// Moving prefers targets that take part in a move.
+	// Moving prefers targets that take part in a move, and comes early if a move begins.
 	Moving bool
 	// Requests is the number of client requests around the event.
 	Requests int
@@ -53,8 +57,8 @@ func Generate(seed uint64) Scenario {
 	r := rand.New(rand.NewPCG(seed, 0))
 	s := Scenario{Seed: seed, Shape: newShape(r)}
 	// A few kinds that recur overlap in more ways than many that occur once.
-	var kinds []Kind
-	for range 2 + r.IntN(5) {
+	kinds := []Kind{randomKind(r), randomKind(r), oneOf(r, moveCauses...)}
+	for range r.IntN(3) {
 		kinds = append(kinds, randomKind(r))
 	}
 	events := 2 + r.IntN(5)
@@ -63,7 +67,7 @@ func Generate(seed uint64) Scenario {
 	}
 	for range events {
 		s.Events = append(s.Events, Event{
-			Kind: oneOf(r, kinds...), After: randomSpan(r), For: randomSpan(r), Count: oneOf(r, 1, 1, 1, 1, 1, 1, 2, 2, 3),
+			Kind: oneOf(r, kinds...), After: randomSpan(r), For: randomSpan(r), Count: oneOf(r, 1, 1, 1, 1, 1, 1, 2, 2, 3, 3),
 			Pick: r.Uint64(), Moving: r.IntN(2) == 0, Requests: oneOf(r, 0, 2, 4, 8),
 		})
 	}
@@ -77,8 +81,9 @@ func newShape(r *rand.Rand) Shape {
 		Small:  ashlar.Code{K: 1, M: 2},
 		Groups: oneOf(r, 2, 4, 4, 8), Shards: oneOf(r, 1, 1, 2), Objects: 5 + r.IntN(8), Fill: oneOf(r, 2, 2, 2, 5, 10, 30, 50, 80),
 		Ack: oneOf(r, wire.AckQuorum, wire.AckQuorum, wire.AckAll, wire.AckFast), Versioned: r.IntN(3) == 0,
-		DiskDelay: oneOf(r, time.Millisecond, 10*time.Millisecond, 100*time.Millisecond, 400*time.Millisecond),
+		DiskDelay: oneOf(r, time.Millisecond, 10*time.Millisecond, 10*time.Millisecond, 200*time.Millisecond),
 		NetDelay:  oneOf(r, 0, 0, time.Millisecond, 20*time.Millisecond),
+		MoveDelay: oneOf(r, 0, 0, time.Second, 4*time.Second), Paused: r.IntN(6) == 0,
 	}
 	if r.IntN(30) == 0 {
 		s.Hosts, s.Groups, s.Shards, s.Objects = 7+r.IntN(6), 16, 2+r.IntN(3), 30
@@ -106,17 +111,19 @@ func randomSpan(r *rand.Rand) time.Duration {
 		return between(8*time.Second, time.Minute)
 	case n < 76:
 		return between(time.Minute, 70*time.Second)
-	case n < 94:
+	case n < 88:
 		return between(70*time.Second, 3*time.Minute)
-	case n < 99:
+	case n < 93:
+		return between(3*time.Minute, 9*time.Minute)
+	case n < 98:
 		return between(10*time.Minute, 11*time.Minute)
 	}
 	return between(time.Hour, 72*time.Hour)
 }
 
 func (s Shape) String() string {
-	return fmt.Sprintf("%d hosts of %d disks in %d zones, codes %v and %v, %d groups, %d shards, %d objects, %d %% full, ack %v, versioned %t, disk latency %v, network latency %v",
-		s.Hosts, s.Disks, s.Zones, s.Large, s.Small, s.Groups, s.Shards, s.Objects, s.Fill, s.Ack, s.Versioned, s.DiskDelay, s.NetDelay)
+	return fmt.Sprintf("%d hosts of %d disks in %d zones, codes %v and %v, %d groups, %d shards, %d objects, %d %% full, ack %v, versioned %t, disk latency %v, network latency %v, move delay %v, paused %t",
+		s.Hosts, s.Disks, s.Zones, s.Large, s.Small, s.Groups, s.Shards, s.Objects, s.Fill, s.Ack, s.Versioned, s.DiskDelay, s.NetDelay, s.MoveDelay, s.Paused)
 }
 
 func (s Scenario) String() string {

@@ -50,6 +50,7 @@ type object struct {
 type liveStripe struct {
 	ashlar.Stripe
 	of *object
+	since time.Time
 }
 
 func (o *object) String() string { return bucket + "/" + o.key }
@@ -60,7 +61,7 @@ func (o *object) live() bool { return len(o.stripes) > 0 }
 func (m *model) protect(o *object, stored store.Object) {
 	for _, x := range stored.Extents {
 		for s := range x.Stripes(stored.Bucket, o.key, 0, x.Bytes) {
-			live := &liveStripe{s, o}
+			live := &liveStripe{s, o, time.Now()}
 			m.stripes[s.ID], o.stripes = live, append(o.stripes, live)
 		}
 	}
