@@ -325,6 +325,9 @@ func TestDeletedStripesStayDeleted(t *testing.T) {
 	}
 	r.at(t, now.Add(100*time.Second))
 	want := map[wire.PieceID]int{{Stripe: few, Index: 1}: 1, {Stripe: few, Index: 2}: 1, {Stripe: few, Index: 3}: 1, {Stripe: one, Index: 0}: 1}
+	for i := uint8(2); i < seats; i++ {
+		want[wire.PieceID{Stripe: one, Index: i}] = 1
+	}
 	if got := r.take(); !maps.Equal(got, want) {
 		t.Errorf("reported %v, want %v", got, want)
 	}

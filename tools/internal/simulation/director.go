@@ -23,9 +23,9 @@ const (
 	checkEvery = 20 * time.Second
 	// quietAfter the last event every grace but those of garbage has run out, and longer waits
 	// pass suspended, in naps of at most napMax.
-	quietAfter = 11 * time.Minute
+	quietAfter   = 11 * time.Minute
 	settledAfter = time.Minute // enough where no grace period runs
-	napMax     = 13 * time.Hour
+	napMax       = 13 * time.Hour
 	// afterNap is the time for the work that became due during one.
 	afterNap = 20 * time.Second
 )
@@ -51,7 +51,7 @@ type director struct {
 	pulls []*disk
 	// shardAtRisk: enough replicas of a shard were destroyed that it may be lost.
 	shardAtRisk bool
-	recovering bool // the faults have ended
+	recovering  bool // the faults have ended
 }
 
 type action struct {

@@ -49,7 +49,7 @@ type object struct {
 
 type liveStripe struct {
 	ashlar.Stripe
-	of *object
+	of    *object
 	since time.Time
 }
 
