@@ -43,6 +43,8 @@ type Room struct {
 	GroupsFull int `json:"groups_full"`
 	// Handoff: enough other disks have free space, so those groups still accept PUTs.
 	Handoff bool `json:"puts_use_handoff_disks,omitempty"`
+	// DisksTooSmall have segments that cannot hold a piece of a full stripe.
+	DisksTooSmall int `json:"disks_too_small,omitempty"`
 }
 
 // rooms is what is needed to judge how full a cluster is.
@@ -132,6 +134,7 @@ func (r *rooms) room(usable uint64) *Room {
 		}
 		said = said || r.known(i)
 		room.DisksFull += one(r.f.Disks[topology.DiskNum(i)].Room.full())
+		room.DisksTooSmall += one(r.known(i) && r.f.Disks[topology.DiskNum(i)].Room.SegmentBytes < r.record())
 		n, l := r.writable(i)
 		now[i], later[i] = float64(n)/float64(slots), float64(l)/float64(slots)
 	}
@@ -213,7 +216,10 @@ func (r *Room) near() bool { return r != nil && r.UsedPercent >= nearFullPercent
 // of says in words how much can still be written to so many groups.
 func (r *Room) of(groups int) string {
 	s := Size(r.WritableBytes) + " more can be written"
-	if r.Handoff {
+	if r.DisksTooSmall > 0 && r.WritableBytes == 0 {
+		s = fmt.Sprintf("large objects get 503: a piece of a full stripe does not fit the segments of %s; "+
+			"use larger disks, or form the cluster with a smaller stripe-bytes", plural(r.DisksTooSmall, "disk"))
+	} else if r.Handoff {
 		s = fmt.Sprintf("%d of %s can be written only with handoff disks", r.GroupsFull, plural(groups, "group"))
 	} else if r.GroupsFull > 0 {
 		s = fmt.Sprintf("nothing more can be written to %d of %s", r.GroupsFull, plural(groups, "group"))

@@ -122,3 +122,13 @@ func TestFullGroupsUseHandoffDisks(t *testing.T) {
 		}
 	}
 }
+
+func TestDisksTooSmallForAStripeAreNamed(t *testing.T) {
+	m := cluster(t, 3, 2, 1, ashlar.Code{K: 2, M: 2})
+	f := Facts{Disks: map[topology.DiskNum]DiskFacts{}}
+	roomy(m, &f, func(int) uint32 { return 3 })
+	m.Settings.StripeBytes = 2 * testSegment
+	if text := Judge(m, f).Room.of(len(m.Groups)); !strings.Contains(text, "does not fit the segments of 6 disks") {
+		t.Errorf("the free space is described as %q", text)
+	}
+}

@@ -32,9 +32,6 @@ import (
 // Hosts and members of a release that knows no moving seats would lose what the map says
 // of them. While there are any, nothing moves, and while something moves such hosts are rejected.
 
-// diskGraceShare of OutAfter is the time for which a failed disk may come back.
-const diskGraceShare = 10
-
 // replanAfter lies between two attempts to find successors where there were none.
 const replanAfter = 10 * time.Second
 
@@ -100,7 +97,7 @@ func (s *Machine) giveUpDisks(now time.Time) {
 		}
 		grace := s.Map().Settings.OutAfter
 		if n := failed[d.Host]; n == 1 || 2*n <= all[d.Host] {
-			grace /= diskGraceShare
+			grace = s.Map().Settings.DiskOutAfter()
 		}
 		from := s.listening
 		if t := s.seats.failedSince[d.ID]; t.After(from) {

@@ -363,3 +363,6 @@ func (m *Map) Clone() *Map {
 	}
 	return &c
 }
+
+// DiskOutAfter is how long a single failed disk may be offline before it is marked out.
+func (s Settings) DiskOutAfter() time.Duration { return s.OutAfter / 10 }

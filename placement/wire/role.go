@@ -83,7 +83,10 @@ func (r Rules) Check(call string, state *tls.ConnectionState) error {
 		err = errors.New("the connection is only for renewing a certificate")
 	}
 	if err == nil && !slices.Contains(r[call], who.Role) {
-		err = fmt.Errorf("the call is for certificates of the role %s, and that of the caller is %s", list(r[call]), who)
+		err = fmt.Errorf("this needs a certificate with the role %s, and the caller's is %s", list(r[call]), who)
+		if slices.Contains(r[call], RoleOperator) {
+			err = fmt.Errorf("%w. To obtain one, run `ashlar cluster token --role operator` on a placement member, and the printed command on this server", err)
+		}
 	}
 	if err != nil {
 		return ashlar.E(call, "", ashlar.Denied, err)

@@ -63,7 +63,7 @@ func backupCreateCommand() *cobra.Command {
 
 Metadata writes pause for a few milliseconds. The backup does not contain object data, which
 stays on the disks. Set --trash-grace to the daemons' value: it determines until when every
-object in the backup is guaranteed intact.`,
+object in the backup is guaranteed intact. FILE "-" is standard output.`,
 		Args: exactArgs(1, "the file to write; it must not exist"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			place, hosts, err := quorum.connect(cmd)
@@ -79,13 +79,13 @@ object in the backup is guaranteed intact.`,
 			if err := checkListening(m); err != nil {
 				return err
 			}
-			f, err := os.OpenFile(args[0], os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+			var info backup.Info
+			err = writeBackup(cmd, args[0], func(w io.Writer) (err error) {
+				info, err = backup.Create(cmd.Context(), backup.Cluster{Maps: place.Map, Dial: hosts.Shards}, w)
+				return err
+			})
 			if err != nil {
 				return err
-			}
-			info, err := backup.Create(cmd.Context(), backup.Cluster{Maps: place.Map, Dial: hosts.Shards}, f)
-			if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-				return errors.Join(err, os.Remove(args[0]))
 			}
 			until := info.Created.Add(grace)
 			return printBackup(cmd, info, &until, asJSON)
@@ -95,6 +95,24 @@ object in the backup is guaranteed intact.`,
 	cmd.Flags().DurationVar(&grace, "trash-grace", daemon.TrashGraceDefault, "trash-grace of the daemons")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one line of JSON")
 	return cmd
+}
+
+// writeBackup writes to a new file, which it removes on failure. For "-" it writes to standard
+// output, and diverts what the command prints afterwards to standard error.
+func writeBackup(cmd *cobra.Command, path string, write func(io.Writer) error) error {
+	if path == "-" {
+		out := cmd.OutOrStdout()
+		cmd.SetOut(cmd.ErrOrStderr())
+		return write(out)
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	if err = errors.Join(write(f), f.Sync(), f.Close()); err != nil {
+		return errors.Join(err, os.Remove(path))
+	}
+	return nil
 }
 
 // checkListening refuses a cluster in one process: its hosts call one another
@@ -112,15 +130,19 @@ func backupVerifyCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "verify FILE",
-		Short: "Read a backup and verify every checksum",
+		Short: `Read a backup and verify every checksum; FILE "-" is standard input`,
 		Args:  exactArgs(1, "a backup"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			f, err := os.Open(args[0])
-			if err != nil {
-				return err
+			in := cmd.InOrStdin()
+			if args[0] != "-" {
+				f, err := os.Open(args[0])
+				if err != nil {
+					return err
+				}
+				defer f.Close()
+				in = f
 			}
-			defer f.Close()
-			info, err := backup.Read(f, backup.Visitor{})
+			info, err := backup.Read(in, backup.Visitor{})
 			if err != nil {
 				return err
 			}

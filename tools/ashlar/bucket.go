@@ -18,11 +18,16 @@ import (
 const bucketTimeout = 30 * time.Second
 
 // endpointFlags say where a gateway is and who asks.
-type endpointFlags struct{ url, accessKey, secretKey, region string }
+type endpointFlags struct {
+	url, accessKey, secretKey, region string
+	// cmd is the command with the --endpoint flag, nil if there is none.
+	cmd *cobra.Command
+}
 
 func (e *endpointFlags) add(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringVar(&e.url, "endpoint", cmp.Or(os.Getenv("AWS_ENDPOINT_URL"), "http://127.0.0.1:9000"), "`URL` of a gateway (default from AWS_ENDPOINT_URL)")
+	f.StringVar(&e.url, "endpoint", cmp.Or(os.Getenv("AWS_ENDPOINT_URL"), "http://127.0.0.1:9000"), "`URL` of a gateway (default from AWS_ENDPOINT_URL, then "+gatewayFile+")")
+	e.cmd = cmd
 	e.addKeys(cmd)
 }
 

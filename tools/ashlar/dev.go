@@ -171,7 +171,7 @@ func announce(w io.Writer, c running, asJSON bool) error {
 	}
 	_, err := fmt.Fprintf(w, `  admin       %s
   export AWS_ENDPOINT_URL=%s AWS_ACCESS_KEY_ID=%s AWS_SECRET_ACCESS_KEY=%s AWS_DEFAULT_REGION=%s
-Next:  aws s3 mb s3://hello && aws s3 cp README.md s3://hello/     then  ashlar dev kill-disk b1/d02%s
+Next:  aws --endpoint-url "$AWS_ENDPOINT_URL" s3 mb s3://hello     then  ashlar dev kill-disk b1/d02%s
 Ctrl-C stops it; the same command starts it again with its data.
 `, c.Admin(), c.S3(), cfg.AccessKey, cfg.SecretKey, cmp.Or(cfg.Region, "us-east-1"), dir)
 	return err

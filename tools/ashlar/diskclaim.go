@@ -83,13 +83,19 @@ func clusterMap(ctx context.Context, members []string) (*topology.Map, error) {
 
 // awaitMap waits until the quorum has said a map that will do.
 func awaitMap(ctx context.Context, c *placement.Client, members []string, will func(*topology.Map) bool) (*topology.Map, error) {
-	ctx, cancel := context.WithTimeout(ctx, mapTimeout)
+	wait, cancel := context.WithTimeout(ctx, mapTimeout)
 	defer cancel()
-	m, err := c.Wait(ctx, will)
-	if err != nil {
-		return nil, fmt.Errorf("the placement quorum at %v does not answer, or too few hosts have joined: %w", members, err)
+	m, err := c.Wait(wait, will)
+	if err == nil || ctx.Err() != nil {
+		return m, err
 	}
-	return m, nil
+	// The watch retries silently; a single call tells why.
+	ask, cancel := context.WithTimeout(ctx, mapTimeout/3)
+	defer cancel()
+	if _, err := c.Status(ask); err != nil {
+		return nil, fmt.Errorf("cannot use the placement quorum at %v: %w\nIf the cluster uses TLS, run `ashlar cluster join` on this server and set tls-dir in the service's configuration", members, err)
+	}
+	return nil, fmt.Errorf("the placement quorum at %v responds, but the cluster is not ready for this: `ashlar status` shows what it waits for", members)
 }
 
 // claimAll claims one device after the other and says how each went. With

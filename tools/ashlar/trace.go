@@ -7,15 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"os"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"ashlar/s3gw"
-	"ashlar/s3gw/textfile"
 	"ashlar/s3gw/trace"
 	"ashlar/tools/dev"
 	"ashlar/tools/tracing"
@@ -109,11 +106,14 @@ func findGateways(o *tracing.Options, where *endpointFlags, dir string) error {
 		urls, a, s, err := dev.GatewaysOf(dir)
 		if err != nil {
 			notDev := err
-			var url string
-			if url, a, s, err = configuredGateway(); err != nil {
+			local, err := configuredGateway(gatewayFile)
+			if errors.Is(err, fs.ErrNotExist) {
+				err = fmt.Errorf("and no gateway is configured in %s: name gateways with --gateway", gatewayFile)
+			}
+			if err != nil {
 				return errors.Join(notDev, err)
 			}
-			urls = []string{url}
+			urls, a, s = []string{local.url}, local.accessKey, local.secretKey
 		}
 		o.Gateways, access, secret = urls, a, s
 	}
@@ -128,32 +128,4 @@ func findGateways(o *tracing.Options, where *endpointFlags, dir string) error {
 		o.Keys.Token = os.Getenv("AWS_SESSION_TOKEN")
 	}
 	return nil
-}
-
-// configuredGateway finds the gateway of this host. The keys are empty if they do not
-// stand in its configuration.
-func configuredGateway() (url, access, secret string, err error) {
-	const path = "/etc/ashlar/gateway.toml"
-	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		return "", "", "", fmt.Errorf("and no gateway is configured in %s: name gateways with --gateway", path)
-	}
-	cfg, err := loadConfig[s3gw.Config](path)
-	if err != nil {
-		return "", "", "", err
-	}
-	host, port, err := net.SplitHostPort(cfg.Listen)
-	if err != nil {
-		return "", "", "", fmt.Errorf("%s: the gateway does not listen in the clear: name it with --gateway https://NAME", path)
-	}
-	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
-		host = "127.0.0.1"
-	}
-	url = "http://" + net.JoinHostPort(host, port)
-	if cfg.RootSecretFile == "" {
-		return url, "", "", nil
-	}
-	if secret, err = textfile.Secret(cfg.RootSecretFile); err != nil {
-		return url, "", "", nil // it is the service's; keys can be given
-	}
-	return url, cfg.RootAccessKey, secret, nil
 }

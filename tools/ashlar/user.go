@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -54,16 +53,6 @@ func did[T rendered](answer T, err error) (rendered, error) {
 		return nil, err
 	}
 	return answer, nil
-}
-
-// keys finds the keys of whoever runs the command.
-func (e *endpointFlags) keys() (access, secret string, err error) {
-	access = cmp.Or(e.accessKey, os.Getenv("ASHLAR_ACCESS_KEY"), os.Getenv("AWS_ACCESS_KEY_ID"))
-	secret = cmp.Or(e.secretKey, os.Getenv("ASHLAR_SECRET_KEY"), os.Getenv("AWS_SECRET_ACCESS_KEY"))
-	if access == "" || secret == "" {
-		err = withCode(exitUsage, fmt.Errorf("no keys: set ASHLAR_ACCESS_KEY and ASHLAR_SECRET_KEY, or --access-key and --secret-key"))
-	}
-	return access, secret, err
 }
 
 func userCommand() *cobra.Command {

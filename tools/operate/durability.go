@@ -192,11 +192,29 @@ func (d *Durable) repairTime(m *topology.Map, s health.Status, repaired []census
 	source := "as given"
 	if a.Repair == 0 {
 		rate, how := repairRate(m, s, repaired)
-		grace := ashlar.SumDurations(m.Settings.DownAfter, m.Settings.OutAfter)
+		grace := m.Settings.DiskOutAfter()
+		until := "a disk is marked out"
+		if !hasSpareDisk(m) {
+			grace, until = replacementTime, "the drive is replaced (assumed: no disk is spare)"
+		}
 		a.Repair = durability.RepairTime(grace, bytes, rate)
-		source = fmt.Sprintf("%v until a disk is given up, then %.1f GB, the largest disk as if it were full, at %.0f MB/s, %s", grace, float64(bytes)/1e9, float64(rate)/1e6, how)
+		source = fmt.Sprintf("%v until %s, then %.1f GB, the largest disk as if it were full, at %.0f MB/s, %s", grace, until, float64(bytes)/1e9, float64(rate)/1e6, how)
 	}
 	d.input("its pieces are on others after", span(a.Repair), source)
+}
+
+// replacementTime is how long an operator is assumed to need to replace a failed drive.
+const replacementTime = 72 * time.Hour
+
+// hasSpareDisk reports whether a stripe still finds a disk for each piece after one more failure.
+func hasSpareDisk(m *topology.Map) bool {
+	usable := 0
+	for i, disk := range m.Disks {
+		if m.Live(topology.DiskNum(i)) && !disk.Drain {
+			usable++
+		}
+	}
+	return usable > max(m.Settings.Large.Pieces(), m.Settings.Small.Pieces())
 }
 
 // repairRate is how many bytes a second of a lost disk are made again.

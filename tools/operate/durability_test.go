@@ -77,11 +77,11 @@ func TestDurable(t *testing.T) {
 	}
 	// 16 TB at 18 hosts × 64 MiB/s / (8 read, 1 written, 1 read back).
 	used, why := sources(m, s)
-	if used.FailureRate != FailureRateStated || !near(used.Repair.Hours(), 36.96) || !strings.Contains(why, "stated; seen: 0 failed") || !strings.Contains(why, "computed") {
+	if used.FailureRate != FailureRateStated || !near(used.Repair.Hours(), 36.81) || !strings.Contains(why, "stated; seen: 0 failed") || !strings.Contains(why, "computed") {
 		t.Errorf("%+v, %s", used, why)
 	}
 	s.Moves = &health.Progress{Rebuilding: []string{"a1/d01"}, BytesPerSecond: 1e9}
-	if used, why = sources(m, s); !near(used.Repair.Hours(), 4.61) || !strings.Contains(why, "measured") {
+	if used, why = sources(m, s); !near(used.Repair.Hours(), 4.46) || !strings.Contains(why, "measured") {
 		t.Errorf("%+v, %s", used, why)
 	}
 	s.Moves = nil
@@ -98,5 +98,19 @@ func TestDurable(t *testing.T) {
 	}
 	if err := (&Assumed{FailureRate: 1.35}).check(); err == nil {
 		t.Error("a failure rate of 135 % is taken")
+	}
+}
+
+func TestDurabilityWithoutASpareDiskWaitsForTheReplacement(t *testing.T) {
+	m := wall(t, 6, time.Now())
+	s := health.Status{Hosts: health.Count{Up: 18}}
+	var spare, none Assumed
+	new(Durable).repairTime(m, s, nil, &spare, 0)
+	for i := range m.Disks[m.Settings.Large.Pieces():] {
+		m.Disks[i].State = topology.DiskFailed
+	}
+	new(Durable).repairTime(m, s, nil, &none, 0)
+	if spare.Repair != time.Minute || none.Repair != replacementTime {
+		t.Errorf("a rebuild starts after %v with a spare disk and after %v without one", spare.Repair, none.Repair)
 	}
 }
