@@ -43,7 +43,7 @@ that was interrupted resumes when it is started again. DIR is left as it is.`,
 			err = errors.Join(err, result.Print(c.OutOrStdout()))
 		}
 		if errors.Is(err, context.Canceled) {
-			return fmt.Errorf("%w: start it again to go on", ErrIncomplete)
+			return fmt.Errorf("%w: start it again to resume", ErrIncomplete)
 		}
 		return err
 	}

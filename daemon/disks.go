@@ -244,7 +244,7 @@ func (d *disks) giveLost(s *slot) {
 			return
 		}
 		if s.lost = s.lost[1:]; len(s.lost) == 0 {
-			d.log.Error("the disk lost records that it had acknowledged as flushed; they are made again", "disk", s.name, "records", len(s.wal.Lost()))
+			d.log.Error("the disk lost records that it had acknowledged as flushed; they are being rebuilt", "disk", s.name, "records", len(s.wal.Lost()))
 		}
 	}
 }
@@ -383,11 +383,11 @@ func (d *disks) leaveAlone(s *slot) {
 	switch {
 	case s.disk == nil || (s.hung != "") == s.away:
 	case s.away:
-		d.log.Info("the disk answers again", "disk", s.name)
+		d.log.Info("the disk responds again", "disk", s.name)
 		d.pieces.Add(s.id, s.wal)
 		s.away = false
 	default:
-		d.log.Warn("the disk does not answer", "disk", s.name, "why", s.hung)
+		d.log.Warn("the disk does not respond", "disk", s.name, "why", s.hung)
 		d.pieces.Remove(s.id)
 		s.away = true
 	}

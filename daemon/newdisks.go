@@ -78,13 +78,13 @@ func (d *disks) seekNew(ctx context.Context) (took []*slot) {
 		}
 		s := &slot{name: fmt.Sprintf("%s/d%02d", d.cfg.Name, len(d.all())+1), path: located[id]}
 		if err := d.open(ctx, s); err != nil {
-			d.log.Warn("new disk not taken yet", "path", s.path, "cause", err)
+			d.log.Warn("new disk not in service yet", "path", s.path, "cause", err)
 			continue
 		}
 		d.mu.Lock()
 		d.slots = append(d.slots, s)
 		d.mu.Unlock()
-		d.log.Info("new disk taken", "disk", s.name, "path", s.path)
+		d.log.Info("new disk in service", "disk", s.name, "path", s.path)
 		took = append(took, s)
 	}
 	return took
@@ -97,9 +97,9 @@ func (d *disks) claimed(ctx context.Context, s *slot) {
 			return
 		}
 		if err := d.open(ctx, s); err != nil {
-			d.log.Warn("new disk not taken yet", "path", s.path, "cause", err)
+			d.log.Warn("new disk not in service yet", "path", s.path, "cause", err)
 			return
 		}
-		d.log.Info("new disk taken", "disk", s.name, "path", s.path)
+		d.log.Info("new disk in service", "disk", s.name, "path", s.path)
 	}
 }

@@ -67,8 +67,8 @@ func (d *disks) seek(ctx context.Context, s *slot, n int) {
 	s.path, s.missed = at, false // one try for each time that it was put back
 	s.mu.Unlock()
 	if err := d.open(ctx, s); err != nil {
-		d.log.Error("disk not taken back", "disk", s.name, "path", at, "cause", err)
+		d.log.Error("disk not returned to service", "disk", s.name, "path", at, "cause", err)
 		return
 	}
-	d.log.Info("disk taken back", "disk", s.name, "path", at, "was", path)
+	d.log.Info("disk returned to service", "disk", s.name, "path", at, "was", path)
 }

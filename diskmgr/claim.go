@@ -43,7 +43,7 @@ type Refusal struct {
 	Why   string
 }
 
-func (r *Refusal) Error() string { return fmt.Sprintf("refused, it is %v: %s", r.Found.State, r.Why) }
+func (r *Refusal) Error() string { return fmt.Sprintf("rejected, it is %v: %s", r.Found.State, r.Why) }
 
 // Claim makes the device or file at path a disk of the cluster and holds it, as
 // Open would. It takes hold of the device first, looks for foreign signatures

@@ -146,7 +146,7 @@ func lookInTime(ctx context.Context, d probe.Device, cluster ashlar.ClusterID) F
 	case f := <-result:
 		return f
 	case <-ctx.Done():
-		return notOurs(d, ashlar.Unavailable, fmt.Sprintf("does not answer within %v", lookTimeout))
+		return notOurs(d, ashlar.Unavailable, fmt.Sprintf("does not respond within %v", lookTimeout))
 	}
 }
 
@@ -203,7 +203,7 @@ func used(d probe.Device) (Found, bool) {
 	case d.ReadOnly:
 		why, kind = "read-only", ashlar.Invalid
 	case d.Zoned:
-		why, kind = "host-managed zones: it takes writes in their order only", ashlar.Invalid
+		why, kind = "host-managed zones: it accepts only sequential writes", ashlar.Invalid
 	default:
 		return Found{}, false
 	}
@@ -281,10 +281,10 @@ func factsOf(root fs.FS, path string) (probe.Device, error) {
 		return d, nil
 	}
 	if _, err := fs.Stat(root, "sys/dev/block/"+number+"/partition"); err == nil {
-		return d, fmt.Errorf("%s is a partition; Ashlar takes whole disks", path)
+		return d, fmt.Errorf("%s is a partition; Ashlar needs entire disks", path)
 	}
 	if d.Name = filepath.Base(target); probe.Stacked(d.Name) {
-		return d, fmt.Errorf("%s is made of other devices (%s); Ashlar takes whole disks", path, d.Name)
+		return d, fmt.Errorf("%s is made of other devices (%s); Ashlar needs entire disks", path, d.Name)
 	}
 	if known, ok := probe.Lookup(root, d.Name); ok {
 		known.Path = path

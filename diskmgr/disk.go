@@ -127,7 +127,7 @@ func (d *Disk) CheckOwner() error {
 	if now.Disk == mine.Disk && now.OwnerEpoch == mine.OwnerEpoch && now.Owner == mine.Owner {
 		return nil
 	}
-	why := fmt.Sprintf("another owner took the disk: host %v, owner epoch %d", now.Host, now.OwnerEpoch)
+	why := fmt.Sprintf("another owner claimed the disk: host %v, owner epoch %d", now.Host, now.OwnerEpoch)
 	d.Fence(why)
 	return ashlar.E(op, d.path, ashlar.Stale, errors.New(why))
 }

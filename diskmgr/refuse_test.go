@@ -176,7 +176,7 @@ func TestADeviceWithPartitions(t *testing.T) {
 	if _, err := os.Stat(path + "p1"); err == nil {
 		_, err := diskmgr.Claim(t.Context(), path+"p1", options())
 		wantKind(t, err, ashlar.Invalid)
-		if !strings.Contains(err.Error(), "is a partition; Ashlar takes whole disks") {
+		if !strings.Contains(err.Error(), "is a partition; Ashlar needs entire disks") {
 			t.Error(err)
 		}
 	}

@@ -175,7 +175,7 @@ func TestMinorityCut(t *testing.T) {
 		t.Errorf("the minority has epoch %d, want the %d from before b6 went", m.Epoch, epoch)
 	}
 	st := status(t, alone)
-	if !strings.Contains(st.AsOf, "no leader answers it") || !raised(st, health.QuorumLost) || st.Epoch != epoch {
+	if !strings.Contains(st.AsOf, "no leader responds to it") || !raised(st, health.QuorumLost) || st.Epoch != epoch {
 		t.Errorf("the minority says %+v", st)
 	}
 

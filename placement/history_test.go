@@ -93,7 +93,7 @@ func TestHistoryOutlivesMembers(t *testing.T) {
 	for end := time.Now().Add(20 * time.Second); err != nil && time.Now().Before(end); h, err = c.History(t.Context()) {
 		time.Sleep(10 * time.Millisecond) // until the client has connected again
 	}
-	if err != nil || len(h.Events) != 2 || h.Events[0].Text != "moves are paused" || h.Events[1].Text != "moves go on" {
+	if err != nil || len(h.Events) != 2 || h.Events[0].Text != "moves are paused" || h.Events[1].Text != "moves are resumed" {
 		t.Errorf("%+v, %v", h, err)
 	}
 

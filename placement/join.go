@@ -200,7 +200,7 @@ func firstRelease(ctx context.Context, s standing, rpc wire.PlacementClient) sta
 	}
 	reply, err := stream.Recv()
 	if err == nil && len(reply.GetMap().GetHosts()) > 0 {
-		s.wait = "it runs an older version, which cannot say whether this member took part: upgrade it"
+		s.wait = "it runs an older version, which cannot say whether this member was in the quorum: upgrade it"
 		return s
 	}
 	s.blank = err == nil || status.Code(err) == codes.DeadlineExceeded // nothing to send
@@ -222,7 +222,7 @@ func (m *Member) join(ctx context.Context, by string) ([]*wire.QuorumMember, err
 	case err != nil:
 		return nil, err
 	case len(reply.GetMembers()) == 0:
-		return nil, errors.New(orElse(reply.GetWait(), "it did not take this member in"))
+		return nil, errors.New(orElse(reply.GetWait(), "it did not admit this member"))
 	}
 	m.log.Info("this member joins the quorum and receives its state", "by", by)
 	return reply.GetMembers(), nil

@@ -103,9 +103,9 @@ func (m *Member) remove(ctx context.Context, name string) error {
 		return wire.Refuse(ashlar.Denied, "%s runs and takes part: stop it first, with `systemctl stop ashlar-placement` on its machine", name)
 	}
 	if _, err := m.cli.MemberRemove(ctx, uint64(known.ID)); err != nil && !errors.Is(err, rpctypes.ErrMemberNotFound) {
-		return wire.Refuse(ashlar.Unavailable, "%s cannot be taken out of the quorum now: %v", name, err)
+		return wire.Refuse(ashlar.Unavailable, "%s cannot be removed from the quorum now: %v", name, err)
 	}
-	m.log.Info("a member was taken out of the quorum, for another one under its name", "name", name)
+	m.log.Info("a member was removed from the quorum, to be replaced under its name", "name", name)
 	return nil
 }
 

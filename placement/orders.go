@@ -86,7 +86,7 @@ func (s *service) Apply(ctx context.Context, req *wire.ApplyRequest) (*wire.Appl
 		if p.ID != req.GetId() {
 			return &wire.ApplyReply{Stale: "the cluster has changed since it was made, or it was carried out"}, nil
 		}
-		epoch, err := sched.obeyOperator(ctx, "", fmt.Sprintf("%s is applied: %d seats of groups go to other disks", p.ID, p.Seats), func(m *state.Machine) error { return m.Give(p.Changes) })
+		epoch, err := sched.obeyOperator(ctx, "", fmt.Sprintf("%s is applied: %d positions in placement groups move to other disks", p.ID, p.Seats), func(m *state.Machine) error { return m.Give(p.Changes) })
 		if ashlar.Is(err, ashlar.Stale) {
 			return &wire.ApplyReply{Stale: "the cluster has changed since it was made"}, nil
 		}
@@ -180,12 +180,12 @@ const moveBytesMin = ashlar.MiB
 func movesEvent(req *wire.SetMovesRequest) string {
 	var said []string
 	if req.Paused != nil {
-		said = append(said, map[bool]string{true: "moves are paused", false: "moves go on"}[req.GetPaused()])
+		said = append(said, map[bool]string{true: "moves are paused", false: "moves are resumed"}[req.GetPaused()])
 	}
 	if n := req.GetBytes(); n > 0 {
-		said = append(said, "moves and repairs may take "+health.Size(n)+"/s on each host")
+		said = append(said, "moves and rebuilds may use "+health.Size(n)+"/s on each host")
 	} else if req.Bytes != nil {
-		said = append(said, "moves and repairs may take the default on each host")
+		said = append(said, "moves and rebuilds may use the default budget on each host")
 	}
 	return strings.Join(said, "; ")
 }

@@ -99,7 +99,7 @@ func TestOrders(t *testing.T) {
 	// The quorum remembers the orders, also when the member that had them written is gone.
 	remembers := func() bool {
 		h, err := c.History(ctx)
-		said := []string{p.ID + " is applied", "the disk is to be emptied", "the disk is not to be emptied any more", "moves and repairs may take 200.0 MiB/s", "moves are paused"}
+		said := []string{p.ID + " is applied", "the disk is to be emptied", "the disk is not to be emptied any more", "moves and rebuilds may use 200.0 MiB/s", "moves are paused"}
 		for _, e := range h.Events {
 			if e.Code == health.OrderCode && len(said) > 0 && strings.HasPrefix(e.Text, said[0]) {
 				said = said[1:]

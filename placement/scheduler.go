@@ -327,9 +327,9 @@ func (s *scheduler) obeyOperator(ctx context.Context, subject, text string, do f
 	select {
 	case s.orders <- o:
 	case <-s.ended:
-		return 0, ashlar.E("placement: order", "", ashlar.Unavailable, errNotLeading)
+		return 0, ashlar.E("placement: command", "", ashlar.Unavailable, errNotLeading)
 	case <-ctx.Done():
-		return 0, ashlar.E("placement: order", "", ashlar.Unavailable, ctx.Err())
+		return 0, ashlar.E("placement: command", "", ashlar.Unavailable, ctx.Err())
 	}
 	<-o.done // the scheduler took it and bounds its write
 	return o.epoch, o.err

@@ -185,10 +185,10 @@ func TestJoinWithToken(t *testing.T) {
 	if err != nil || files.AuthorityKey != nil {
 		t.Fatalf("%v, with the authority's key: %v", err, files.AuthorityKey != nil)
 	}
-	if _, err := client.Join(ctx, q.addrs()[0], token, "b2"); !ashlar.Is(err, ashlar.Denied) || !strings.Contains(err.Error(), "was used") {
+	if _, err := client.Join(ctx, q.addrs()[0], token, "b2"); !ashlar.Is(err, ashlar.Denied) || !strings.Contains(err.Error(), "unknown, used or expired") {
 		t.Errorf("the token is good twice: %v", err)
 	}
-	if _, err := client.Join(ctx, q.addrs()[0], offer(wire.RoleGateway, 0), "g1"); !ashlar.Is(err, ashlar.Denied) || !strings.Contains(err.Error(), "too old") {
+	if _, err := client.Join(ctx, q.addrs()[0], offer(wire.RoleGateway, 0), "g1"); !ashlar.Is(err, ashlar.Denied) || !strings.Contains(err.Error(), "unknown, used or expired") {
 		t.Errorf("the token is good after its end: %v", err)
 	}
 	other, err := pki.NewAuthority("other", time.Now())

@@ -300,7 +300,7 @@ func (s *service) lastStatus(cause error) (*wire.StatusReply, error) {
 		facts.Members = append(facts.Members, health.Member{Name: name})
 	}
 	st := health.Judge(m, facts)
-	st.AsOf = fmt.Sprintf("the last map that %s holds, epoch %d: no leader answers it", s.m.cfg.Name, m.Epoch)
+	st.AsOf = fmt.Sprintf("the last map that %s holds, epoch %d: no leader responds to it", s.m.cfg.Name, m.Epoch)
 	return encodeStatus(st)
 }
 

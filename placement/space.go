@@ -32,7 +32,7 @@ func (m *Member) tend() {
 			m.log.Debug("the member does not vote yet", "err", err)
 		}
 		if err := m.makeRoom(); err != nil && m.ctx.Err() == nil {
-			m.log.Warn("no room could be made in the member's store", "err", err)
+			m.log.Warn("no space could be freed in the member's store", "err", err)
 		}
 		pause(m.ctx, tendEvery)
 	}
@@ -67,7 +67,7 @@ func (m *Member) makeRoom() error {
 		if _, err := m.cli.AlarmDisarm(ctx, (*clientv3.AlarmMember)(a)); err != nil {
 			return fmt.Errorf("disarm: %w", err)
 		}
-		m.log.Warn("the store was full; it takes writes again")
+		m.log.Warn("the store was full; it accepts writes again")
 	}
 	return nil
 }

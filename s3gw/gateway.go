@@ -133,7 +133,7 @@ func (d Duration) MarshalText() ([]byte, error) { return []byte(time.Duration(d)
 func (d *Duration) UnmarshalText(text []byte) error {
 	v, err := time.ParseDuration(string(text))
 	if err != nil || v < 0 {
-		return fmt.Errorf("%q is no span of time: want one such as 30s or 5m", text)
+		return fmt.Errorf("%q is not a duration: want one such as 30s or 5m", text)
 	}
 	*d = Duration(v)
 	return nil

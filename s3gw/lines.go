@@ -21,7 +21,7 @@ const (
 )
 
 // errStreamOver says that the client has left, or that the gateway is stopping.
-var errStreamOver = errors.New("the answer is over")
+var errStreamOver = errors.New("the response has ended")
 
 // lines is an answer of one JSON value a line. Its head is sent with the first flush, so an
 // early error is an ordinary answer of S3.

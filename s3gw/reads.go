@@ -25,7 +25,7 @@ const (
 func (c *call) openSession() (err error) {
 	token := c.header(sessionHeader)
 	if c.session, err = store.NewSession(token); err != nil {
-		return invalidArgument("x-ashlar-session", token, "The session token is not one that this store gave out; leave it away to begin anew.")
+		return invalidArgument("x-ashlar-session", token, "The session token is not one that this store issued; omit it to start a new session.")
 	}
 	c.session.Newest = c.r.Method != http.MethodGet && c.r.Method != http.MethodHead
 	c.ctx = store.WithSession(c.ctx, c.session)

@@ -15,7 +15,7 @@ import (
 func putReplica(c *call) error {
 	backend, ok := c.s.backend.(*store.Store)
 	if !ok {
-		return s3.E(s3.NotImplemented, "The backend of this gateway takes no replicas.")
+		return s3.E(s3.NotImplemented, "The backend of this gateway does not accept replicas.")
 	}
 	action, bucket, key := c.query.Value(replicator.Subresource), string(c.bucket), string(c.key)
 	r, err := c.replica(action)
@@ -40,7 +40,7 @@ func putReplica(c *call) error {
 		err = backend.MergeReplica(c.ctx, bucket, key, r, c.bypass(c.key))
 	}
 	if errors.Is(err, store.ErrBucketState) {
-		return s3.E(s3.InvalidBucketState, "A bucket takes replicas only while its versioning is enabled.")
+		return s3.E(s3.InvalidBucketState, "A bucket accepts replicas only while its versioning is enabled.")
 	} else if err != nil {
 		return c.withKey(err)
 	}
@@ -118,7 +118,7 @@ func (c *call) replica(action string) (*store.Replica, error) {
 		if ok, err := c.judge(&right{action: need, bucket: c.bucket, key: c.key, version: r.ID.String()}); err != nil {
 			return nil, err
 		} else if !ok {
-			return nil, s3.E(s3.AccessDenied, "The replica needs the right "+need+".")
+			return nil, s3.E(s3.AccessDenied, "The replica needs the permission "+need+".")
 		}
 	}
 	return r, nil

@@ -77,7 +77,7 @@ var routes = []route{
 	{op: "GetBucketRequestPayment", need: "s3:GetBucketRequestPayment", method: "GET", on: onBucket, sub: "requestPayment", serve: onlyChoice("RequestPaymentConfiguration", "Payer", "BucketOwner")},
 	{op: "PutBucketRequestPayment", need: "s3:PutBucketRequestPayment", method: "PUT", on: onBucket, sub: "requestPayment", body: xmlBody, serve: chooseOnly("RequestPaymentConfiguration", "Payer", "BucketOwner", "Requester", "nobody pays for requests.")},
 	{op: "GetBucketAbac", need: "s3:GetBucketAbac", method: "GET", on: onBucket, sub: "abac", serve: onlyChoice("AbacStatus", "Status", "Disabled")},
-	{op: "PutBucketAbac", need: "s3:PutBucketAbac", method: "PUT", on: onBucket, sub: "abac", body: xmlBody, serve: chooseOnly("AbacStatus", "Status", "Disabled", "Enabled", "no right depends on the tags of a bucket.")},
+	{op: "PutBucketAbac", need: "s3:PutBucketAbac", method: "PUT", on: onBucket, sub: "abac", body: xmlBody, serve: chooseOnly("AbacStatus", "Status", "Disabled", "Enabled", "no permission depends on the tags of a bucket.")},
 	{op: "GetBucketOwnershipControls", need: "s3:GetBucketOwnershipControls", method: "GET", on: onBucket, sub: "ownershipControls", serve: getOwnershipControls},
 	{op: "PutBucketOwnershipControls", need: "s3:PutBucketOwnershipControls", method: "PUT", on: onBucket, sub: "ownershipControls", body: xmlBody, serve: putOwnershipControls},
 	{op: "DeleteBucketOwnershipControls", need: "s3:PutBucketOwnershipControls", method: "DELETE", on: onBucket, sub: "ownershipControls", serve: deleteOwnershipControls},

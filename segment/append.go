@@ -128,7 +128,7 @@ func (l *Log) submit(ctx context.Context, op string, r *request, w *writer) erro
 			err = context.Cause(ctx)
 		case <-beat:
 			if beats++; beats > pulseBeats {
-				err = errors.New("no answer within the deadline")
+				err = errors.New("no response within the deadline")
 			}
 			select {
 			case <-w.ended:

@@ -413,7 +413,7 @@ func (l *Log) shutdown() error {
 			<-ended
 			l.closeIndex()
 		}()
-		return l.fail("close", "", ashlar.Unavailable, errors.New("the device did not answer"))
+		return l.fail("close", "", ashlar.Unavailable, errors.New("the device did not respond"))
 	}
 	return l.closeIndex()
 }

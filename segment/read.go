@@ -170,7 +170,7 @@ func (l *Log) fetch(ctx context.Context, off, n int64) (*buffer, []byte, error) 
 	case <-ctx.Done():
 		err = context.Cause(ctx)
 	case <-timer.C:
-		err = fmt.Errorf("no answer to a read at %#x: %w", low, context.DeadlineExceeded)
+		err = fmt.Errorf("no response to a read at %#x: %w", low, context.DeadlineExceeded)
 	}
 	go func() {
 		<-done

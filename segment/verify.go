@@ -105,7 +105,7 @@ func (l *Log) mendHeader(ctx context.Context, i int, life format.Life) error {
 			return nil
 		}
 	}
-	l.opt.Log.Warn("segment: the header is lost and written anew", "disk", l.opt.Disk, "segment", i)
+	l.opt.Log.Warn("segment: the header is lost and rewritten", "disk", l.opt.Disk, "segment", i)
 	head := aligned(2*l.block, l.block)
 	l.encodeHeader(head, i, life, format.Open)
 	if _, err := l.dev.WriteAt(head, l.offset(i)); err != nil {

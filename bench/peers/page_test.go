@@ -133,12 +133,12 @@ func TestPageOfLittle(t *testing.T) {
 			t.Error(out)
 		}
 	}
-	if out := printed(t, sample([]string{"one", "two"}, []float64{1, 2}, small())); strings.Contains(out, "not judged") {
+	if out := printed(t, sample([]string{"one", "two"}, []float64{1, 2}, small())); strings.Contains(out, "not rated") {
 		t.Error(out)
 	}
 	few := sample([]string{"one", "two"}, []float64{1, 2}, small())
 	few.Rows[0].Turns[1][0] = Turn{Failure: "refused"}
-	if out := printed(t, few); !strings.Contains(out, "not judged in 1 of 1 rows") || strings.Contains(out, `class="better"`) {
+	if out := printed(t, few); !strings.Contains(out, "not rated in 1 of 1 rows") || strings.Contains(out, `class="better"`) {
 		t.Error(out)
 	}
 	if out := printed(t, none); !strings.Contains(out, "no round has figures of both") {

@@ -105,7 +105,7 @@ func TestOthersGoOnWithoutADeadServer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for j, want := range []string{"", "away when the turn ended", "WRONG BYTES", "refused"} {
+	for j, want := range []string{"", "offline when the turn ended", "WRONG BYTES", "refused"} {
 		turn := c.Rows[0].Turns[j][0]
 		if (turn.Report != nil) != (want == "") || !strings.Contains(turn.Failure, want) || strings.Contains(turn.Failure, "\n") {
 			t.Errorf("%s: %+v", c.Servers[j].Name, turn)

@@ -95,7 +95,7 @@ func (o *Options) turn(ctx context.Context, s Server, row Row) (t Turn, left []r
 	if errors.Is(err, s3.ErrLeftover) {
 		left = []remains{{s, options}}
 		if rep != nil && rep.Failure == "" && s3.Status(err) == 0 {
-			rep.Failure = "the server was away when the turn ended"
+			rep.Failure = "the server was offline when the turn ended"
 		}
 	}
 	if rep != nil && rep.Failure == "" && rep.Rounds[0].Operations > 0 {

@@ -78,7 +78,7 @@ func wanted(key toml.Key) string {
 	case "server":
 		return "want [[server]], with two brackets, before the keys of each server"
 	}
-	return last + ": want a text in quotes, once"
+	return last + ": want a quoted string, once"
 }
 
 // checkServers refuses what would fail in every turn, before any of them.

@@ -104,7 +104,7 @@ func (c *Comparison) verdicts() (all []string) {
 		}
 		var parts []string
 		for _, v := range []struct{ verdict, words string }{{report.Better, "faster in %s"}, {report.Worse, "slower in %s"},
-			{report.Same, "the same within the noise in %s"}, {report.Unknown, "not judged in %s, which takes four rounds"}} {
+			{report.Same, "the same within the noise in %s"}, {report.Unknown, "not rated in %s, which needs four rounds"}} {
 			if n := count[v.verdict]; n > 0 && len(parts) == 0 {
 				parts = append(parts, fmt.Sprintf(v.words, fmt.Sprintf("%d of %d rows", n, len(c.Rows))))
 			} else if n > 0 {

@@ -202,7 +202,7 @@ func (c *conn) readHead(nc net.Conn) (answer, error) {
 		end := bytes.Index(buf, []byte("\r\n\r\n"))
 		if end < 0 {
 			if len(buf) >= headBytesMax {
-				return answer{}, errors.New("the head of the answer is longer than 64 KiB")
+				return answer{}, errors.New("the response header is longer than 64 KiB")
 			}
 			n, err := nc.Read(c.in[len(buf):])
 			if n == 0 && err != nil {
@@ -224,7 +224,7 @@ func (c *conn) readHead(nc net.Conn) (answer, error) {
 func parseHead(head []byte) (a answer, err error) {
 	line, rest, _ := bytes.Cut(head, []byte("\r\n"))
 	if len(line) < 12 || !bytes.HasPrefix(line, []byte("HTTP/1.")) {
-		return a, fmt.Errorf("not an HTTP/1 answer: %.40q", line)
+		return a, fmt.Errorf("not an HTTP/1 response: %.40q", line)
 	}
 	if a.status, err = strconv.Atoi(string(line[9:12])); err != nil {
 		return a, fmt.Errorf("not an HTTP status: %.40q", line)

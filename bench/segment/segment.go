@@ -186,7 +186,7 @@ func (b *bench) measure(ctx context.Context, size, callers int) (cases []Case, e
 		}
 		if ashlar.Is(err, ashlar.Full) {
 			err = ashlar.E("bench segment", b.Path, ashlar.Full, fmt.Errorf(
-				"%s of %d bytes by %d callers do not leave compaction enough room: name a larger device, fewer --callers, or a smaller --size", operation, size, callers))
+				"%s of %d bytes by %d callers do not leave compaction enough free space: name a larger device, fewer --callers, or a smaller --size", operation, size, callers))
 		}
 		if err != nil {
 			return cases, err

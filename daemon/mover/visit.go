@@ -370,7 +370,7 @@ func (r *visit) hand(p *displaced, cause error) error {
 		PieceID: id(p), Code: p.Code, StripeBytes: p.StripeBytes, Written: p.Written,
 	})
 	if !taken || r.v.cfg.Waits != nil && r.v.cfg.Waits(r.at.group, int(p.Piece)) {
-		return fmt.Errorf("a piece is damaged here and is made again: %w", cause)
+		return fmt.Errorf("a piece is damaged here and is being rebuilt: %w", cause)
 	}
 	return nil
 }

@@ -52,7 +52,7 @@ func (w *work) judge(cause error) error {
 	}
 	w.q.mu.Unlock()
 	if !told {
-		w.q.cfg.Log.Error("repair: a stripe cannot be read; it needs a disk that is away", "stripe", id, "object", object, "cause", cause)
+		w.q.cfg.Log.Error("repair: a stripe cannot be read; it needs a disk that is offline", "stripe", id, "object", object, "cause", cause)
 	}
 	return cause
 }

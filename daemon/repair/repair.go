@@ -186,7 +186,7 @@ func Open(cfg Config) (*Queue, error) {
 	}
 	if err := q.openStore(); err != nil {
 		// The list is expendable: whoever misses a piece is asked again.
-		cfg.Log.Error("repair: the list cannot be read and begins anew; every piece is asked for within a day", "dir", cfg.Dir, "cause", err)
+		cfg.Log.Error("repair: the queue cannot be read and is reset; every piece is checked within a day", "dir", cfg.Dir, "cause", err)
 		if err = cfg.FS.RemoveAll(cfg.Dir); err == nil {
 			err = q.openStore()
 		}
@@ -209,7 +209,7 @@ func (q *Queue) openStore() error {
 		// Named, so that a newer Pebble does not lock the release before out.
 		FormatMajorVersion: pebble.FormatValueSeparation,
 		EventListener: &pebble.EventListener{DataCorruption: func(info pebble.DataCorruptionInfo) { // the default ends the process
-			q.cfg.Log.Error("repair: the list is damaged; the next start begins it anew", "file", info.Path, "cause", info.Details)
+			q.cfg.Log.Error("repair: the queue is damaged; the next start resets it", "file", info.Path, "cause", info.Details)
 		}},
 	}
 	if q.cfg.Pebble != nil {

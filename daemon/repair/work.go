@@ -159,7 +159,7 @@ const columnBytes = 512 * ashlar.KiB
 
 var (
 	// errGone says that more pieces than the parity are gone from live disks.
-	errGone = errors.New("more pieces are gone than can be made again")
+	errGone = errors.New("more pieces are lost than can be rebuilt")
 	// errTooFew says that fewer than k pieces can be read.
 	errTooFew = errors.New("too few good pieces")
 	// errElsewhere says that pieces were found on disks where they do not belong.

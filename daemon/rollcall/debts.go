@@ -60,7 +60,7 @@ func load(files vfs.FS, dir string, log *slog.Logger) state {
 		err = json.Unmarshal(b, &s)
 	}
 	if err != nil || s.Version != stateVersion {
-		log.Warn("rollcall: the debts cannot be read; every stripe is asked about", "dir", dir, "version", s.Version, "cause", err)
+		log.Warn("rollcall: the pending consistency checks cannot be read; every stripe will be checked", "dir", dir, "version", s.Version, "cause", err)
 		return fresh
 	}
 	s.Debts = make(map[ashlar.DiskID]debt, len(s.List))
@@ -95,7 +95,7 @@ func (r *Roll) save() {
 		err = r.cfg.FS.Rename(path+".new", path)
 	}
 	if err != nil {
-		r.cfg.Log.Warn("rollcall: the debts are not saved; a restart asks about more", "dir", r.cfg.Dir, "cause", err)
+		r.cfg.Log.Warn("rollcall: the pending consistency checks were not saved; a restart will check more", "dir", r.cfg.Dir, "cause", err)
 	}
 }
 

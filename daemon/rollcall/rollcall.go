@@ -383,7 +383,7 @@ func (r *Roll) full(ctx context.Context) {
 		r.mu.Lock()
 		r.mu.state.LastFull = time.Now()
 		r.mu.Unlock()
-		r.cfg.Log.Info("rollcall: every piece was asked for", "missing", q.found, "disks that did not answer", len(q.failed))
+		r.cfg.Log.Info("rollcall: every piece was asked for", "missing", q.found, "disks that did not respond", len(q.failed))
 		r.save()
 	}
 }

@@ -281,7 +281,7 @@ func (d *disk) lookAgain(ctx context.Context) {
 		switch v {
 		case right:
 			d.pos.Now.Repaired++
-			d.log.Info("scrub: a piece is right again", "piece", key)
+			d.log.Info("scrub: a piece was repaired", "piece", key)
 		case absent:
 			d.pos.Now.Gone++
 		case damaged:

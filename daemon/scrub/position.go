@@ -140,7 +140,7 @@ func (d *disk) load() *position {
 		return p
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
-		d.log.Warn("scrub: the position is lost, a pass begins anew", "cause", err)
+		d.log.Warn("scrub: the position is lost, so the pass restarts", "cause", err)
 	}
 	return &position{Version: positionVersion, Disk: d.disk.ID, Segments: segments, Since: now, Pass: now}
 }

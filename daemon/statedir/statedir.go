@@ -99,7 +99,7 @@ func (d *Dir) look() error {
 	u.Reserve = min(u.Size/reserveShare, reserveMax)
 	old := d.usage.Swap(&u)
 	if u.Full() && (old == nil || !old.Full()) {
-		d.log.Error("the volume of the state directory is nearly full: no new metadata is taken, deletes go on",
+		d.log.Error("the volume of the state directory is nearly full: new metadata is rejected, deletes continue",
 			"dir", d.path, "free", u.Free, "reserve", u.Reserve)
 	}
 	return d.ballast(u)
@@ -112,7 +112,7 @@ func (d *Dir) ballast(u health.Volume) error {
 	_, err := os.Stat(path)
 	switch {
 	case err == nil && u.Free < want/4:
-		d.log.Error("the volume of the state directory is full: its ballast file is removed, so that deletes can go on", "dir", d.path, "bytes", want)
+		d.log.Error("the volume of the state directory is full: its ballast file is removed, so that deletes can continue", "dir", d.path, "bytes", want)
 		return os.Remove(path)
 	case errors.Is(err, fs.ErrNotExist) && u.Free >= u.Reserve+2*want:
 		return reserve(path, int64(want))

@@ -26,7 +26,7 @@ const (
 )
 
 // errReclaimed is Busy: the caller opens the rest anew when it wants it.
-var errReclaimed = ashlar.E("stripe: read", "", ashlar.Busy, errors.New("nobody took the bytes, and others needed the memory"))
+var errReclaimed = ashlar.E("stripe: read", "", ashlar.Busy, errors.New("the client stopped reading, and other requests needed the memory"))
 
 // streams are the reads under way. Clients that stop reading would otherwise
 // keep all of the read share, and everybody else out.

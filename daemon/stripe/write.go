@@ -17,8 +17,8 @@ import (
 var (
 	errNotFormed = errors.New("the cluster is not formed yet")
 	errClosing   = errors.New("the host is stopping")
-	errAborted   = errors.New("the upload was given up")
-	errTooLong   = errors.New("the body took longer than any may")
+	errAborted   = errors.New("the upload was aborted")
+	errTooLong   = errors.New("the request body exceeded its time limit")
 	errNotUp     = errors.New("the disk is not up")
 	errLate      = errors.New("the disk was too late for the others")
 )

@@ -253,7 +253,7 @@ func (b *bytesConn) GetPiece(ctx context.Context, r PieceRange, dst []byte) erro
 	defer resp.Body.Close()
 	sum, err := strconv.ParseUint(resp.Header.Get(sumHeader), 16, 32)
 	if err != nil || resp.ContentLength != int64(len(dst)) {
-		return ashlar.E(op, "host="+b.addr, ashlar.Internal, fmt.Errorf("an answer of %d bytes, not %d", resp.ContentLength, len(dst)))
+		return ashlar.E(op, "host="+b.addr, ashlar.Internal, fmt.Errorf("a response of %d bytes, not %d", resp.ContentLength, len(dst)))
 	}
 	if _, err := io.ReadFull(resp.Body, dst); err != nil {
 		b.peer.seen(time.Since(started), int64(len(dst)), err)
@@ -293,7 +293,7 @@ func (b *bytesConn) HasPieces(ctx context.Context, disk ashlar.DiskID, ids []Pie
 		return nil, err
 	}
 	if len(answer) != len(ids) {
-		return nil, ashlar.E(op, "host="+b.addr, ashlar.Internal, fmt.Errorf("%d answers for %d pieces", len(answer), len(ids)))
+		return nil, ashlar.E(op, "host="+b.addr, ashlar.Internal, fmt.Errorf("%d responses for %d pieces", len(answer), len(ids)))
 	}
 	has := make([]bool, len(ids))
 	for i, v := range answer {

@@ -133,7 +133,7 @@ func openFile(path string, regular, readOnly bool) (file *os.File, direct bool, 
 		return nil, false, err
 	}
 	if !regular {
-		return nil, false, fmt.Errorf("the device refuses O_DIRECT; Ashlar needs a driver that supports it: %w", err)
+		return nil, false, fmt.Errorf("the device rejects O_DIRECT; Ashlar needs a driver that supports it: %w", err)
 	}
 	file, err = os.OpenFile(path, flags|unix.O_CLOEXEC, 0)
 	return file, false, err

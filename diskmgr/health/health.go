@@ -156,7 +156,7 @@ func (m *Machine) judgeError(op Op, at place, outcome Outcome, now time.Time) {
 	case outcome == Gone:
 		m.worsen(Failed, "the device is gone", now)
 	case outcome == ReadOnly:
-		m.worsen(Fenced, "the device refuses writes: it is read-only", now)
+		m.worsen(Fenced, "the device rejects writes: it is read-only", now)
 	case op == Flush:
 		m.worsen(Fenced, "a flush failed; what was written since the last good one may be lost", now)
 	default:
@@ -246,7 +246,7 @@ func (m *Machine) judgeHang(now time.Time) {
 	case now.Sub(began) > m.limits.GiveUpAfter:
 		m.worsen(Failed, fmt.Sprintf("a %v has hung for %v", op, waited), now)
 	default:
-		m.hung = fmt.Sprintf("a %v hangs for %v; the disk serves again when it ends well", op, waited)
+		m.hung = fmt.Sprintf("a %v hangs for %v; the disk returns to service if it succeeds", op, waited)
 	}
 }
 

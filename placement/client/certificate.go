@@ -92,7 +92,7 @@ func Join(ctx context.Context, addr string, token pki.Token, name string) (files
 	switch kind := wire.Kind(err); {
 	case err == nil:
 	case kind == ashlar.Unavailable && ctx.Err() == nil: // the handshake was well, but for the token
-		return fail(ashlar.Denied, errors.New("the member refused the token: it is not known, was used, or is too old. Make a new one with `ashlar cluster token`"))
+		return fail(ashlar.Denied, errors.New("the member rejected the token: it is unknown, used or expired. Create a new one with `ashlar cluster token`"))
 	default:
 		return fail(kind, errors.New(status.Convert(err).Message()))
 	}

@@ -24,6 +24,6 @@ func (c *Client) compareClock(member string, unixNanos int64) {
 		return
 	}
 	c.skewed.Store(&now)
-	c.log.Error("this machine's clock differs from the placement quorum's: signed requests are refused from 15 minutes on; look at chronyc tracking",
+	c.log.Error("this server's clock differs from the placement quorum's: at 15 minutes, signed requests are rejected; check chronyc tracking",
 		"code", "clock-skew", "member", member, "ahead", ahead.Round(time.Second).String())
 }

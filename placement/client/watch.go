@@ -31,7 +31,7 @@ func (c *Client) Run(ctx context.Context) error {
 			pause = pauseMin
 		}
 		if explained := c.identity.Explain(err); explained != err && n%tellEvery == 1 {
-			c.log.Warn("a placement member takes no calls", "member", m.addr, "err", explained)
+			c.log.Warn("a placement member does not accept calls", "member", m.addr, "err", explained)
 		}
 		c.log.Debug("placement member lost", "member", m.addr, "err", err)
 		sleep(ctx, ashlar.PollPause(ctx, pause))
@@ -103,7 +103,7 @@ func (f *feed) next() error {
 		_, err = f.c.accept(reply.GetMap())
 	}
 	if err != nil {
-		f.c.log.Error("placement map refused", "member", f.from.addr, "err", err)
+		f.c.log.Error("placement map rejected", "member", f.from.addr, "err", err)
 	}
 	return err
 }

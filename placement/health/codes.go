@@ -173,8 +173,8 @@ func (r *raiser) service() {
 			"%s cannot be read: too few of their pieces are left%s.", plural(int(n), "stripe"), objects(r.st.UnreadableObjects))
 	}
 	if w.Unreadable > 0 {
-		r.add(GroupsUnreadable, "", "bring the hosts and disks below back; no data was given up",
-			"%s cannot be read: fewer than k of their disks answer.", plural(w.Unreadable, "group"))
+		r.add(GroupsUnreadable, "", "bring the hosts and disks below back; no data was discarded",
+			"%s cannot be read: fewer than k of their disks respond.", plural(w.Unreadable, "group"))
 	}
 	if w.NoMajority > 0 {
 		r.unavailableShards()
@@ -184,8 +184,8 @@ func (r *raiser) service() {
 			"The cluster is not formed yet: %s.", r.f.Forming)
 	}
 	if !r.f.Heard {
-		r.add(QuorumLost, "", "systemctl start ashlar-placement on the members that are away",
-			"The placement quorum has no leader. Reads and writes go on from the last map; hosts that come or go are not noticed.")
+		r.add(QuorumLost, "", "systemctl start ashlar-placement on the offline members",
+			"The placement quorum has no leader. Reads and writes continue with the last map; failures go unnoticed.")
 	}
 }
 
@@ -199,7 +199,7 @@ func (r *raiser) hosts() {
 			next += "; if the hosts are destroyed: ashlar host declare-lost " + strings.Join(r.f.Suspected, " ")
 		}
 		r.add(PartitionSuspected, "", next,
-			"%s went down together (%s): taken for a cut network, none of them is given up.", plural(n, "host"), list(r.f.Suspected))
+			"%s went down together (%s): this suggests a network partition, so none of them is marked out.", plural(n, "host"), list(r.f.Suspected))
 	}
 	up, first := map[string]bool{}, map[string]topology.Host{}
 	for _, h := range r.m.Hosts {
@@ -211,7 +211,7 @@ func (r *raiser) hosts() {
 	lines := 0
 	for _, h := range r.m.Hosts {
 		if !up[h.Zone] && first[h.Zone].ID == h.ID {
-			r.add(ZoneDown, h.Zone, "check power and network of the zone", "Zone %s: none of its %s answers; the last %s.",
+			r.add(ZoneDown, h.Zone, "check power and network of the zone", "Zone %s: none of its %s responds; the last %s.",
 				h.Zone, plural(r.hostsIn(h.Zone), "host"), r.lastOf(h.Zone))
 			if !slices.ContainsFunc(r.m.Hosts, func(o topology.Host) bool { return o.Zone == h.Zone && !r.seats.replaced(r.m, o) }) {
 				r.note()
@@ -228,7 +228,7 @@ func (r *raiser) hosts() {
 			if replaced && r.safe() {
 				next = "ashlar host remove " + h.Name + ", if it does not come back"
 			}
-			r.add(HostOut, h.Name, next, "%s (%s) is given up since %s. Its %s; %s.",
+			r.add(HostOut, h.Name, next, "%s (%s) has been marked out since %s. Its %s; %s.",
 				h.Name, place(h), clock(h), r.replicasOn(h.ID), r.piecesOn(h.ID))
 			if replaced {
 				r.note()
@@ -236,7 +236,7 @@ func (r *raiser) hosts() {
 			continue
 		}
 		r.add(HostDown, h.Name, "systemctl status ashlar-daemon on "+h.Name,
-			"%s (%s) is down since %s.", h.Name, place(h), clock(h))
+			"%s (%s) has been down since %s.", h.Name, place(h), clock(h))
 	}
 	if lines > perCodeMax {
 		r.add(HostDown, "", "ashlar status --json", "… and %s more.", plural(lines-perCodeMax, "host"))
@@ -293,9 +293,9 @@ func (r *raiser) piecesOn(id ashlar.HostID) string {
 	has, from = min(has, len(r.m.Groups)), min(from, len(r.m.Groups)) // a group may have had two of its disks
 	switch {
 	case has > 0:
-		return "its pieces of " + plural(has, "group") + " are missing until other disks have their place"
+		return "its pieces of " + plural(has, "group") + " are missing until they are rebuilt on other disks"
 	case from > 0:
-		return "its pieces of " + plural(from, "group") + " are being made again on other disks"
+		return "its pieces of " + plural(from, "group") + " are being rebuilt on other disks"
 	case r.f.Check.Pending:
 		return "keep its disks until the data check has ended"
 	case !r.safe():
@@ -325,7 +325,7 @@ func (r *raiser) tables() {
 	}
 	if r.f.Outdated {
 		r.add(QuorumOutdated, "", "restore the newest copy, or a backup: see docs/placement.md",
-			"The placement quorum was restored from a copy that is older than some metadata replicas. These are left where they are.")
+			"The placement quorum was restored from a copy that is older than some metadata replicas. These are not moved.")
 	}
 	if p := r.st.Placement; p.Voting < p.Members && r.f.Heard {
 		var away []string
@@ -335,12 +335,12 @@ func (r *raiser) tables() {
 			}
 		}
 		r.add(QuorumDegraded, strings.Join(away, ","), "systemctl status ashlar-placement on "+away[0],
-			"%d of %d placement members vote; %s away.", p.Voting, p.Members, list(away)+map[bool]string{true: " is", false: " are"}[len(away) == 1])
+			"%d of %d placement members vote; %s offline.", p.Voting, p.Members, list(away)+map[bool]string{true: " is", false: " are"}[len(away) == 1])
 	}
 	for _, member := range r.f.Members {
 		if member.StoreBytes > member.StoreBytesMax/2 {
 			r.add(QuorumNearFull, member.Name, "journalctl -u ashlar-placement on "+member.Name,
-				"The store of placement member %s has %s of %s; it should make room by itself. When it is full, hosts that come or go are not noticed.",
+				"The store of placement member %s has %s of %s; it should have been compacted automatically. When it is full, failures go unnoticed.",
 				member.Name, Size(member.StoreBytes), Size(member.StoreBytesMax))
 		}
 	}

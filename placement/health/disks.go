@@ -16,11 +16,11 @@ func (r *raiser) disks() {
 		facts, live := r.f.Disks[topology.DiskNum(i)], r.m.Live(topology.DiskNum(i))
 		if d.Doubt != 0 {
 			r.add(DiskSetBack, d.Name, "wait until the check is done; find out why the disk was set back",
-				"%s came back without what it had stored before it went. Every piece of it is being asked for.", d.Name)
+				"%s came back without its latest data. All its pieces are being checked.", d.Name)
 		}
 		if facts.Lost > 0 && live {
-			r.add(DiskLostData, d.Name, "switch its write cache off or replace it: it says flushed before it is",
-				"%s did not have %s that it had acknowledged as flushed. They are being made again.", d.Name, plural(int(facts.Lost), "record"))
+			r.add(DiskLostData, d.Name, "disable its write cache or replace it: it reports flushes that have not happened",
+				"%s did not have %s that it had acknowledged as flushed. They are being rebuilt.", d.Name, plural(int(facts.Lost), "record"))
 		}
 		taken := facts.UsedBytes * 100 / max(1, d.Bytes)
 		switch {
@@ -29,7 +29,7 @@ func (r *raiser) disks() {
 			switch full++; {
 			case full > perCodeMax:
 			case facts.Room.full():
-				r.add(DiskFull, d.Name, makeRoom, "%s is full: it takes no more pieces (%d %% of its bytes are in use).", d.Name, taken)
+				r.add(DiskFull, d.Name, makeRoom, "%s is full: it accepts no more pieces (%d %% of its bytes are in use).", d.Name, taken)
 			default:
 				r.add(DiskFull, d.Name, makeRoom, "%s is %d %% full.", d.Name, taken)
 			}
@@ -41,7 +41,7 @@ func (r *raiser) disks() {
 			r.add(DeviceRefused, "", "ashlar status --json", "… and %s more.", plural(len(r.f.UnusedDevices)-i, "device"))
 			break
 		}
-		r.add(DeviceRefused, d.Host, "ashlar disk list on "+d.Host+"; take it out of disks in daemon.toml, or replace or claim it",
+		r.add(DeviceRefused, d.Host, "ashlar disk list on "+d.Host+"; remove it from disks in daemon.toml, or replace or claim it",
 			"%s does not use %s.", d.Host, strings.TrimSuffix(d.Why, "."))
 	}
 	if full > perCodeMax {
@@ -49,7 +49,7 @@ func (r *raiser) disks() {
 	}
 	r.leaving()
 	if unused > 0 {
-		r.add(DiskUnused, "", "ashlar plan", "%s nothing: new, or others took over what was there. A plan gives %s a share.",
+		r.add(DiskUnused, "", "ashlar plan", "%s nothing: new, or replaced by other disks. A plan gives %s a share.",
 			map[bool]string{true: "1 disk holds", false: plural(unused, "disk") + " hold"}[unused == 1],
 			map[bool]string{true: "it", false: "them"}[unused == 1])
 		r.note()
@@ -69,9 +69,9 @@ func (r *raiser) failed() {
 		fate := ""
 		switch {
 		case r.seats.has[i] > 0:
-			fate = " " + has(r.seats.has[i], "group") + " one piece fewer until it is back or another disk has taken its place."
+			fate = " " + has(r.seats.has[i], "group") + " one piece fewer until it is back or its data is rebuilt."
 		case r.seats.from[i] > 0:
-			fate = " What it had for " + plural(r.seats.from[i], "group") + " is being made again on other disks."
+			fate = " Its data for " + plural(r.seats.from[i], "group") + " is being rebuilt on other disks."
 		}
 		r.add(DiskFailed, d.Name, "journalctl -u ashlar-daemon on "+r.hostName(d.Host), "%s: %s.%s", d.Name, r.whyFailed(i), fate)
 	}
@@ -100,7 +100,7 @@ func (r *raiser) leaving() {
 		switch dead := d.State != topology.DiskUp; {
 		case dead && r.seats.free(i):
 			if replace++; replace <= perCodeMax {
-				r.replace(i, r.whyFailed(i)+". What it had was rebuilt elsewhere")
+				r.replace(i, r.whyFailed(i)+". Its data was rebuilt elsewhere")
 			}
 		case dead || !d.Drain:
 		case r.seats.free(i) && facts.Displaced == Displaced{Known: true}:
@@ -130,7 +130,7 @@ func (r *raiser) replace(i int, why string) {
 	d := &r.m.Disks[i]
 	id, facts := "host "+r.hostName(d.Host), r.f.Disks[topology.DiskNum(i)]
 	if s := facts.Drive.Slot; s != "" {
-		id += ", slot " + s
+		id += ", drive bay " + s
 	}
 	if s := cmp.Or(facts.Drive.Serial, facts.Smart.Serial); s != "" {
 		id = "serial " + s + ", " + id
@@ -157,7 +157,7 @@ func (r *raiser) inTheWay(i int) string {
 	case n > 0:
 		return fmt.Sprintf("%s to go", plural(n, "group"))
 	case left.Bytes > 0:
-		return Size(left.Bytes) + " of pieces lie on it alone"
+		return Size(left.Bytes) + " of pieces exist only on it"
 	}
-	return "its host still looks whether pieces lie on it alone"
+	return "its host is still checking whether it has the only copy of any piece"
 }

@@ -273,7 +273,7 @@ func TestRender(t *testing.T) {
 			m, f := build(t)
 			st := Judge(m, f)
 			if name == "no-leader" {
-				st.AsOf = "the last map that p3 holds, epoch 14: no leader answers it"
+				st.AsOf = "the last map that p3 holds, epoch 14: no leader responds to it"
 			}
 			var got bytes.Buffer
 			if err := st.Render(&got); err != nil {

@@ -79,7 +79,7 @@ func (e Event) Word() string {
 // RenderEvents prints one line for each event.
 func RenderEvents(out io.Writer, events []Event) error {
 	if len(events) == 0 {
-		_, err := io.WriteString(out, "Nothing happened since the quorum began to keep events.\n")
+		_, err := io.WriteString(out, "No events have been recorded.\n")
 		return err
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)

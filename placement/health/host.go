@@ -51,13 +51,13 @@ func (r *raiser) volumes() {
 		}
 	}
 	each(r, StateDirFull, full, func(h HostFacts) {
-		r.add(StateDirFull, h.Name, "delete objects, or give the volume of /var/lib/ashlar on "+h.Name+" more room",
-			"%s takes no new metadata: the volume of its state directory has %s free of %s. PUTs get 503; deletes go on.",
+		r.add(StateDirFull, h.Name, "delete objects, or enlarge the volume of /var/lib/ashlar on "+h.Name,
+			"%s rejects new metadata: the volume of its state directory has %s free of %s. PUTs get 503; deletes continue.",
 			h.Name, Size(h.StateDir.Free), Size(h.StateDir.Size))
 	})
 	each(r, StateDirNearFull, near, func(h HostFacts) {
-		r.add(StateDirNearFull, h.Name, "give the volume of /var/lib/ashlar on "+h.Name+" more room",
-			"The volume of %s's state directory has %s free of %s. Below %s new metadata is refused.",
+		r.add(StateDirNearFull, h.Name, "enlarge the volume of /var/lib/ashlar on "+h.Name,
+			"The volume of %s's state directory has %s free of %s. Below %s new metadata is rejected.",
 			h.Name, Size(h.StateDir.Free), Size(h.StateDir.Size), Size(h.StateDir.Reserve))
 	})
 }
@@ -83,7 +83,7 @@ func (r *raiser) slow() {
 	slow := slices.DeleteFunc(slices.Clone(r.f.Hosts), func(h HostFacts) bool { return !h.Lags })
 	each(r, HostSlow, slow, func(h HostFacts) {
 		r.add(HostSlow, h.Name, "check the network of "+h.Name+": ip -s link, ethtool, the switch port",
-			"%s answers the placement quorum, but not its peers in time. Gateways ask it last.", h.Name)
+			"%s reaches the placement quorum, but responds to its peers too slowly. Gateways use it last.", h.Name)
 	})
 }
 

@@ -162,7 +162,7 @@ func fullTarget(m *topology.Map, f Facts) string {
 func stalled(m *topology.Map, f Facts, p *Progress) (why, remedy string) {
 	switch {
 	case f.Moves.Older != "":
-		return f.Moves.Older + " is of an older release", "upgrade " + f.Moves.Older
+		return f.Moves.Older + " runs an older release", "upgrade " + f.Moves.Older
 	case m.Settings.MovesPaused && len(p.Rebuilding) == 0:
 		return "moves are paused", "ashlar moves resume"
 	}
@@ -183,9 +183,9 @@ func stalled(m *topology.Map, f Facts, p *Progress) (why, remedy string) {
 		for _, fill := range m.Groups[g].Fills {
 			switch n := m.Groups[g].Disks[fill.Position]; {
 			case long && !m.Live(n):
-				return m.Disks[n].Name + ", which is to have them, does not answer", "bring it back, or wait until it is given up"
+				return m.Disks[n].Name + ", the target, does not respond", "bring it back, or wait until it is marked out"
 			case f.Disks[n].Room.full():
-				return m.Disks[n].Name + ", which is to have them, is full", "add disks, or " + makeRoom
+				return m.Disks[n].Name + ", the target, is full", "add disks, or " + makeRoom
 			}
 		}
 	}
@@ -196,24 +196,24 @@ func stalled(m *topology.Map, f Facts, p *Progress) (why, remedy string) {
 		s := f.Moves.Stalled[0]
 		return s.Host + " says: " + s.Why, "journalctl -u ashlar-daemon on " + s.Host
 	}
-	return "nothing was done for " + span(int64(f.Moves.Idle/time.Second)), "journalctl -u ashlar-daemon on the hosts"
+	return "no progress for " + span(int64(f.Moves.Idle/time.Second)), "journalctl -u ashlar-daemon on the hosts"
 }
 
 // moves raises what keeps seats from being filled, or from finding a disk.
 func (r *raiser) moves() {
 	p, f := r.st.Moves, r.f.Moves
 	if r.seats.waiting > 0 && f.NoDisk != "" {
-		r.add(GroupsNoDisk, "", "add a disk or a host, or make room on those that there are",
-			"Pieces of %s have to go to another disk and find none: %s.", plural(r.seats.waiting, "group"), f.NoDisk)
+		r.add(GroupsNoDisk, "", "add a disk or a host, or free space on the existing ones",
+			"Pieces of %s must move, but no disk is eligible: %s.", plural(r.seats.waiting, "group"), f.NoDisk)
 	}
 	switch {
 	case p != nil && p.Stalled != "":
-		r.add(MovesStalled, "", p.remedy, "Pieces do not get to their new disks: %s.", p.Stalled)
+		r.add(MovesStalled, "", p.remedy, "Data movement has stalled: %s.", p.Stalled)
 		if m := r.m; m.Settings.MovesPaused && len(p.Rebuilding) == 0 {
 			r.note()
 		}
 	case p == nil && r.seats.waiting > 0 && f.Older != "":
-		r.add(MovesStalled, "", "upgrade "+f.Older, "%s should get other disks; nothing moves while %s is of an older release.",
+		r.add(MovesStalled, "", "upgrade "+f.Older, "%s should get other disks; nothing moves while %s runs an older release.",
 			plural(r.seats.waiting, "group"), f.Older)
 	}
 }

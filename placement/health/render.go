@@ -46,12 +46,12 @@ func (st Status) Lines() (lines []Line) {
 	}
 	if st.Formed {
 		line("Survives now", "%s", st.survivesNow())
-		line("Writes go on", "%s", st.goOn())
+		line("New writes", "%s", st.goOn())
 	}
 	c := st.Capacity
 	line("Capacity", "%s stored of %s usable (%s raw, %s)", Size(c.StoredBytes), Size(c.UsableBytes), Size(c.RawBytes), st.Code)
 	if st.Room != nil {
-		line("Room", "%s", st.Room.of(st.Groups))
+		line("Free space", "%s", st.Room.of(st.Groups))
 	}
 	line("Placement", "%s", st.Placement)
 	if st.Scrub != nil {
@@ -64,8 +64,8 @@ func (st Status) Lines() (lines []Line) {
 		line("Activity", "%s to repair", plural(int(st.RepairPieces), "piece"))
 	}
 	if n := st.HostsChecking; n > 0 {
-		line("Roll call", "%s whether pieces are missing since somebody came or went",
-			plural(n, "host")+map[bool]string{true: " asks", false: " ask"}[n == 1])
+		line("Consistency", "%s for missing pieces after a host or disk changed state",
+			plural(n, "host")+map[bool]string{true: " checks", false: " check"}[n == 1])
 	}
 	if text := st.checkLine(); text != "" {
 		line("Data check", "%s", text)
@@ -120,11 +120,16 @@ func (st Status) goOn() string {
 	}
 	switch {
 	case len(only) > 0:
-		return strings.Join(only, ", ") + " only"
+		return "accepted " + strings.Join(only, ", ") + " only"
 	case st.Writes.Disks == 0:
-		return "now, but " + st.survives(st.Writes) + " may go"
+		return "accepted now, but " + st.survives(st.Writes) + " may fail"
 	}
-	return "after " + st.survives(st.Writes)
+	// PUTs can outlast the stored data, by using handoff disks. Showing that would promise too much.
+	writes := st.Writes
+	if st.Reads.Disks > 0 {
+		writes.Disks = min(writes.Disks, st.Reads.Disks)
+	}
+	return "accepted after losing " + st.survives(writes)
 }
 
 // survivesNow is the second line: what may still be lost, and why not more.

@@ -38,7 +38,7 @@ func (r *raiser) unavailableShards() {
 		next = append(next, "check the network and the journals of the hosts of shard "+list(leaderless)+", which are up but have no leader")
 	}
 	if len(lost)+len(rolledBack)+len(leaderless) == 0 {
-		next = append(next, "no metadata was given up")
+		next = append(next, "no metadata was discarded")
 	}
 	if len(rolledBack) > 0 {
 		next = append(next, "see "+ShardsRolledBack)
@@ -80,7 +80,7 @@ func (r *raiser) replicas() {
 		}
 	}
 	if lost > 0 {
-		r.add(ReplicasLost, "", "ashlar shard list", "%s of metadata shards lost their data and stay silent; new ones take their place.",
+		r.add(ReplicasLost, "", "ashlar shard list", "%s of metadata shards lost their data and do not vote; they are replaced automatically.",
 			plural(lost, "replica"))
 	}
 	if n := len(lagging); n > 0 {
@@ -94,7 +94,7 @@ func (r *raiser) replicas() {
 	}
 	if n := r.f.NoSeat; n > 0 {
 		r.add(ReplicasNoHost, "", "bring a host back or add one",
-			"%s a replica, and there is no host that could take it: each replica needs a host of its own.", misses(n, "metadata shard"))
+			"%s a replica, and there is no host that could hold it: each replica needs a host of its own.", misses(n, "metadata shard"))
 	}
 	if moving > 0 {
 		r.add(ReplicasMoving, "", "ashlar shard list", "%s being changed.", map[bool]string{

@@ -225,7 +225,7 @@ func (r *Room) of(groups int) string {
 		s = fmt.Sprintf("nothing more can be written to %d of %s", r.GroupsFull, plural(groups, "group"))
 	}
 	if r.ReclaimableBytes > 0 {
-		s += fmt.Sprintf("; %s on top when what was deleted is compacted", Size(r.ReclaimableBytes))
+		s += fmt.Sprintf("; %s more after compaction", Size(r.ReclaimableBytes))
 	}
 	return s
 }
@@ -251,9 +251,9 @@ func (r *raiser) room() {
 				plural(len(r.m.Groups), "group"), room.DisksFull, plural(len(r.m.Disks), "disk"), list(names))
 			return
 		}
-		r.add(Full, "", makeRoom, "PUTs to %d of %s get 503: %d of %s are full (%s). Reads and deletes go on.", room.GroupsFull,
+		r.add(Full, "", makeRoom, "PUTs to %d of %s get 503: %d of %s are full (%s). Reads and deletes continue.", room.GroupsFull,
 			plural(len(r.m.Groups), "group"), room.DisksFull, plural(len(r.m.Disks), "disk"), list(names))
 	case room.near():
-		r.add(NearFull, "", makeRoom, "%d %% of what fits is stored: %s. Then PUTs are refused.", room.UsedPercent, room.of(len(r.m.Groups)))
+		r.add(NearFull, "", makeRoom, "%d %% of the capacity is used: %s. Then PUTs are rejected.", room.UsedPercent, room.of(len(r.m.Groups)))
 	}
 }

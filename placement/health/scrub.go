@@ -142,7 +142,7 @@ func (r *raiser) scrubs() {
 		if overdue++; overdue <= perCodeMax {
 			host := r.hostName(d.Host)
 			r.add(ScrubOverdue, d.Name, "journalctl -u ashlar-daemon on "+host+"; raise scrub-bytes-per-second there if it is too low",
-				"%s holds bytes that nobody verified for %s; a pass should take %s.", d.Name,
+				"%s holds data that no scrub has verified for %s; a pass should take %s.", d.Name,
 				span(int64(r.f.Now.Sub(s.Oldest)/time.Second)), span(int64(s.Period/time.Second)))
 		}
 	}

@@ -146,13 +146,13 @@ func (t Trend) Forecast() string {
 	rate := fmt.Sprintf("at the rate of the last %s, %s a day", plural(t.TrendDays, "day"), Size(t.GrowthBytesPerDay))
 	switch {
 	case t.Full:
-		return "Full now: PUTs are refused."
+		return "Full now: PUTs are rejected."
 	case t.FullInDays > 0:
 		return "Full in about " + plural(t.FullInDays, "day") + " " + rate + "."
 	case t.TrendDays > 0:
 		return fmt.Sprintf("Not full within %s %s.", plural(trendReach*t.TrendDays, "day"), rate)
 	}
-	return "There is no forecast: that takes a week or more in which what is stored grows steadily."
+	return "There is no forecast: it needs at least a week of steady growth."
 }
 
 // Some returns up to n samples that are spread evenly over the time, the newest first.

@@ -38,7 +38,7 @@ func (a *Authority) Issue(role wire.Role, name string, now time.Time, life time.
 func (f Files) Save(dir string, replace bool) error {
 	const op = "pki: save"
 	if _, err := os.Stat(filepath.Join(dir, wire.CertificateFile)); !replace && !errors.Is(err, fs.ErrNotExist) {
-		return ashlar.E(op, dir, ashlar.Exists, fmt.Errorf("there is a certificate already: move it away, or name another directory"))
+		return ashlar.E(op, dir, ashlar.Exists, fmt.Errorf("there is a certificate already: rename it, or name another directory"))
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return ashlar.E(op, dir, ashlar.Invalid, err)

@@ -151,7 +151,7 @@ func TestRefusals(t *testing.T) {
 	a := authority(t, "c")
 	storage := identity(t, files(t, a, wire.RoleStorage, time.Now(), Life), "")
 	addr := serve(t, storage)
-	if _, _, err := ask(identity(t, files(t, authority(t, "other"), wire.RoleStorage, time.Now(), Life), ""), addr, "/put"); err == nil || !strings.Contains(err.Error(), "another authority") {
+	if _, _, err := ask(identity(t, files(t, authority(t, "other"), wire.RoleStorage, time.Now(), Life), ""), addr, "/put"); err == nil || !strings.Contains(err.Error(), "not from this cluster's CA") {
 		t.Errorf("another cluster's: %v", err)
 	}
 	// One who believes the server still has a certificate that the server does not believe.

@@ -16,7 +16,7 @@ import (
 func (a *Authority) Renew(cert *x509.Certificate, now time.Time) ([]byte, error) {
 	who, err := wire.SubjectOf(cert)
 	if err == nil && !a.Signed(cert) {
-		err = errors.New("the certificate is of an authority that another one has replaced: join again with a token of `ashlar cluster token`")
+		err = errors.New("the certificate is from a CA that has been replaced: join again with a token from `ashlar cluster token`")
 	}
 	if err != nil {
 		return nil, ashlar.E("placement: renew", "", ashlar.Denied, err)

@@ -54,7 +54,7 @@ func ParseToken(s string) (t Token, err error) {
 		t.Role, err = wire.ParseRole(role)
 	}
 	if !ok || err != nil || len(b) != len(t.Authority)+len(t.Secret) {
-		return t, fmt.Errorf("this is no whole token, which begins with %s: `ashlar cluster token` prints one", tokenPrefix)
+		return t, fmt.Errorf("this is not a complete token, which begins with %s: `ashlar cluster token` prints one", tokenPrefix)
 	}
 	copy(t.Authority[:], b)
 	copy(t.Secret[:], b[len(t.Authority):])

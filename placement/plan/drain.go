@@ -56,9 +56,9 @@ func Empty(m *topology.Map, f health.Facts, disks []topology.DiskNum) Drain {
 	}
 	switch {
 	case left > 0:
-		d.Refused = fmt.Sprintf("for %d of %d seats there is no other disk that is up, has room, and is not in the group already", left, left+len(changes))
+		d.Refused = fmt.Sprintf("for %d of %d positions there is no other disk that is up, has free space, and is not already in the placement group", left, left+len(changes))
 	case d.FullestPercent > state.FullShare:
-		d.Refused = fmt.Sprintf("the other disks cannot hold the data: %s would be %d %% full, and at %d %% a disk takes no more", d.Fullest, d.FullestPercent, state.FullShare)
+		d.Refused = fmt.Sprintf("the other disks cannot hold the data: %s would be %d %% full, and at %d %% a disk accepts no more", d.Fullest, d.FullestPercent, state.FullShare)
 	}
 	return d
 }

@@ -143,8 +143,8 @@ func TestDrain(t *testing.T) {
 		{"a host of four", []int{4, 4, 4}, 1 << 30, "", false},
 		{"the only one of its zone", []int{1, 1, 1}, 1 << 30, "", true},
 		{"too few disks are left", []int{2}, 1 << 30, "a group has 6 pieces on as many disks", false},
-		{"the others would be too full", []int{4, 4, 4}, 13 << 30, "a disk takes no more", false},
-		{"the others are too full", []int{4, 4, 4}, 18 << 30, "has room", false},
+		{"the others would be too full", []int{4, 4, 4}, 13 << 30, "a disk accepts no more", false},
+		{"the others are too full", []int{4, 4, 4}, 18 << 30, "has free space", false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			m := cluster(t, 512, wide, c.hosts...)

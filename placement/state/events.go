@@ -108,7 +108,7 @@ func (s *Machine) begun(m *topology.Map, n topology.DiskNum, j job, seats int) {
 	d := &m.Disks[n]
 	fields := []any{"disk", d.Name, "groups", seats, "bytes", s.reports[d.ID].Used}
 	if j.lost {
-		s.event(true, RepairBegun, "a disk is given up; its pieces are made again on others", fields...)
+		s.event(true, RepairBegun, "a disk is marked out; its pieces are being rebuilt on other disks", fields...)
 		return
 	}
 	s.event(false, DrainBegun, "a disk is being emptied", fields...)
@@ -126,7 +126,7 @@ func (s *Machine) ended(m *topology.Map, n topology.DiskNum, j job, now time.Tim
 		fields = append(fields, "bytes", bytes, "took", took.Round(time.Second), "bytes_per_second", uint64(float64(bytes)/max(took.Seconds(), 1)))
 	}
 	if j.lost {
-		s.event(false, RepairDone, "the pieces of a disk that was given up are on others", fields...)
+		s.event(false, RepairDone, "the pieces of a disk that was marked out have been rebuilt", fields...)
 		return
 	}
 	s.event(false, DrainDone, "the pieces of a disk that is to be emptied are on others", fields...)

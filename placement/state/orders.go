@@ -55,7 +55,7 @@ func (s *Machine) Give(changes []layout.Change) error {
 
 // older refuses an order because somebody would not follow it.
 func older(op, who string) error {
-	return ashlar.E(op, "", ashlar.Unavailable, fmt.Errorf("%s knows of no seats that move, or was not heard yet: upgrade it, or ask again", who))
+	return ashlar.E(op, "", ashlar.Unavailable, fmt.Errorf("%s does not support moving data, or has not reported yet: upgrade it, or retry", who))
 }
 
 // RemoveHost takes a host that is gone for good out of the map and revokes its certificate.
@@ -103,13 +103,13 @@ func (s *Machine) needed(h *topology.Host) string {
 	}
 	switch {
 	case h.State == topology.HostUp:
-		return fmt.Sprintf("it answers: empty it with `ashlar host drain %s`, then stop its daemon", h.Name)
+		return fmt.Sprintf("it is online: drain it with `ashlar host drain %s`, then stop its daemon", h.Name)
 	case seats > 0:
-		return fmt.Sprintf("its disks have seats of groups (%d): they go to other disks when it is given up", seats)
+		return fmt.Sprintf("its disks have positions in placement groups (%d): they move to other disks when it is marked out", seats)
 	case fills > 0:
-		return fmt.Sprintf("seats that its disks had lack data (%d): wait until `ashlar moves` shows none", fills)
+		return fmt.Sprintf("positions that its disks had lack data (%d): wait until `ashlar moves` shows none", fills)
 	case replicas > 0:
-		return fmt.Sprintf("metadata shards have a replica on it (%d): they get another one when it is given up; see `ashlar shard list`", replicas)
+		return fmt.Sprintf("metadata shards have a replica on it (%d): they get another one when it is marked out; see `ashlar shard list`", replicas)
 	}
 	return ""
 }

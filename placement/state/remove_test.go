@@ -23,10 +23,10 @@ func TestHostIsRemoved(t *testing.T) {
 			t.Fatalf("%v, want %q in it", err, why)
 		}
 	}
-	refused("it answers")
+	refused("it is online")
 	c.away[lost] = true
 	c.pass(10 * time.Second)
-	refused("seats of groups")
+	refused("positions in placement groups")
 	c.pass(100 * time.Second)
 	refused("lack data")
 	c.fill(slices.DeleteFunc([]int{0, 1, 2, 3, 4, 5}, func(h int) bool { return h == lost })...)

@@ -486,7 +486,7 @@ func (s *Machine) Move(now time.Time, shard ashlar.ShardID, from, to string) (Mo
 	}
 	for k, r := range sh.Replicas {
 		if k != at && (!s.hostIs(r.Host, topology.HostUp) || s.lost(r)) {
-			return bad(ashlar.Denied, "its replica on %s does not answer: it would hang on a new one", m.Host(r.Host).Name)
+			return bad(ashlar.Denied, "its replica on %s does not respond: the shard would depend on a new one", m.Host(r.Host).Name)
 		}
 		if k != at && s.lags(i, r.ID) {
 			return bad(ashlar.Denied, "its replica on %s lags: wait until it has caught up", m.Host(r.Host).Name)

@@ -22,7 +22,7 @@ func (id *Identity) Explain(err error) error {
 	}
 	switch {
 	case id != nil && has("remote error: tls:"):
-		return fmt.Errorf("%w: it refused the certificate in %s, and its log says why; so does `ashlar cluster renew` if it is expired or revoked", err, id.dir)
+		return fmt.Errorf("%w: it rejected the certificate in %s, and its log says why; so does `ashlar cluster renew` if it is expired or revoked", err, id.dir)
 	case id == nil && has("error reading server preface", "broken pipe", "connection reset by peer", "server closed idle connection", ": EOF"):
 		return fmt.Errorf("%w: it hung up at once. If the cluster demands certificates, this side needs one: see `ashlar cluster join --help`", err)
 	}

@@ -279,7 +279,7 @@ func Verify(cert *x509.Certificate, authorities []*x509.Certificate, now time.Ti
 		return Subject{}, fmt.Errorf("the certificate of %q expired on %s, by the clock of this machine, which says %s: run `ashlar cluster renew` on that server, or join it again with a token of `ashlar cluster token`",
 			cert.Subject.CommonName, cert.NotAfter.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	case errors.As(err, &unknown):
-		return Subject{}, fmt.Errorf("the certificate of %q is of another authority than that of this cluster: is it a server of another cluster?", cert.Subject.CommonName)
+		return Subject{}, fmt.Errorf("the certificate of %q is not from this cluster's CA: does that server belong to another cluster?", cert.Subject.CommonName)
 	}
 	return Subject{}, err
 }

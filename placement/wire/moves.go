@@ -21,7 +21,7 @@ func toFills(w []*Fill, seats, disks int) ([]topology.Fill, error) {
 	var out []topology.Fill
 	for _, f := range w {
 		if int(f.GetPosition()) >= seats || int(f.GetFrom()) >= disks {
-			return nil, fmt.Errorf("seat %d is filled from disk %d: there is no such seat or disk", f.GetPosition(), f.GetFrom())
+			return nil, fmt.Errorf("position %d is filled from disk %d: there is no such position or disk", f.GetPosition(), f.GetFrom())
 		}
 		out = append(out, topology.Fill{
 			Position: uint8(f.GetPosition()), From: topology.DiskNum(f.GetFrom()), Since: ashlar.Epoch(f.GetSince()),

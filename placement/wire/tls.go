@@ -30,7 +30,7 @@ const (
 )
 
 // errClear is a peer that does not know TLS.
-var errClear = errors.New("it speaks in the clear: set tls-dir there too, or follow docs/security.md to move a running cluster to TLS")
+var errClear = errors.New("it does not use TLS: set tls-dir there too, or follow docs/security.md to enable TLS in a running cluster")
 
 // serverConfig is one for the whole life of the identity: sessions are resumed by its keys.
 func (id *Identity) serverConfig() *tls.Config {
@@ -95,7 +95,7 @@ func (id *Identity) accept(raw net.Conn) (conn net.Conn, state *tls.ConnectionSt
 		if id.mixed {
 			return begun, nil, nil
 		}
-		return nil, nil, id.refused(raw, errors.New("it speaks in the clear, and this service requires TLS: set tls-dir there"))
+		return nil, nil, id.refused(raw, errors.New("it does not use TLS, which this service requires: set tls-dir there"))
 	}
 	secure := tls.Server(begun, id.server)
 	if err := secure.Handshake(); err != nil {
@@ -120,7 +120,7 @@ func (id *Identity) refused(conn net.Conn, err error) error {
 	}
 	id.mu.Unlock()
 	if say {
-		id.log.Warn("a connection was refused", "from", conn.RemoteAddr().String(), "cause", err)
+		id.log.Warn("a connection was rejected", "from", conn.RemoteAddr().String(), "cause", err)
 	}
 	return err
 }

@@ -129,5 +129,5 @@ func ParseSpan(text string) (time.Duration, error) {
 	} else if d, err := time.ParseDuration(text); err == nil && d >= 0 {
 		return d, nil
 	}
-	return 0, fmt.Errorf("%.40q is no span of time: want one such as 90m, 12h or 7d", text)
+	return 0, fmt.Errorf("%.40q is not a duration: want one such as 90m, 12h or 7d", text)
 }

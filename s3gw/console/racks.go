@@ -108,7 +108,7 @@ func (p *racks) add(h health.Host) {
 		p.Unwell = append(p.Unwell, part{Name: h.Name, Word: h.State})
 	}
 	if len(h.Refused) > 0 {
-		p.Unwell = append(p.Unwell, part{Name: h.Name, Word: "devices refused"})
+		p.Unwell = append(p.Unwell, part{Name: h.Name, Word: "devices rejected"})
 	}
 	for _, d := range h.Disks {
 		shown := disk{d}
@@ -160,19 +160,19 @@ func (c *Console) disk(r *http.Request) (any, error) {
 
 // Commands are what an operator may do about the disk.
 func (p diskPage) Commands() []command {
-	look := command{"See the devices of the host, their slots and what they say of themselves", "ashlar disk list", p.Host.Name}
+	look := command{"List the host's devices, with their drive bays and SMART data", "ashlar disk list", p.Host.Name}
 	switch p.Code {
 	case health.DiskFailed, health.DiskReplace:
 		return []command{{"Put a new drive in its place, once it is safe to pull", "ashlar disk replace " + p.Name, p.Host.Name},
 			{"See why it failed", "journalctl -u ashlar-daemon", p.Host.Name}, look}
 	case health.HostDown, health.HostOut:
-		return []command{{"See why the host does not answer", "systemctl status ashlar-daemon", p.Host.Name}}
+		return []command{{"See why the host does not respond", "systemctl status ashlar-daemon", p.Host.Name}}
 	case health.DiskDraining:
 		return []command{{"See how far that is", "ashlar moves", ""}, {"Let it keep the data that it still has", "ashlar disk drain " + p.Name + " --cancel", ""}, look}
 	case health.DiskUnused:
-		return []command{{"See what it would take", "ashlar plan", ""}, look}
+		return []command{{"See what it would receive", "ashlar plan", ""}, look}
 	}
-	return []command{{"Give its data to other disks, to take it out of service", "ashlar disk drain " + p.Name, ""}, look}
+	return []command{{"Drain it before you remove it", "ashlar disk drain " + p.Name, ""}, look}
 }
 
 // command is a line to type, on any machine that reaches the cluster if On is empty.

@@ -32,7 +32,7 @@ func TestRacksShowWhatIsBad(t *testing.T) {
 		`<a class="" href="/disk?name=a1%2fd01"><b>d01</b>  <span>25 % full</span>`,
 		`<a class="away" href="/disk?name=a1%2fd02"><b>d02</b> <strong>failed</strong>`, `class="warning"`, `class="notice"`, `<strong>host down</strong> <span>usage unknown</span>`,
 		"<h2>Zone a</h2>", "<h2>Zone b</h2>", "<small>rack r1</small>",
-		`>host a2</a>: devices refused`, "</strong> /dev/sdz: it is read-only<",
+		`>host a2</a>: devices rejected`, "</strong> /dev/sdz: it is read-only<",
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %s", want)

@@ -87,7 +87,7 @@ func (s *sessions) end(cookie string) {
 var errSignIn = errors.New("sign in first")
 
 // errRight is the answer to a good key that may not see the console.
-var errRight = errors.New("this key may not see the console: take the root key of gateway.toml, or a user of its account whom a policy allows " + viewConsole)
+var errRight = errors.New("this key may not use the console: sign in with the root key of gateway.toml, or a user of its account that has the permission " + viewConsole)
 
 // visitor returns whose session the request belongs to.
 func (c *Console) visitor(r *http.Request) (id *iam.Identity, who string, err error) {
@@ -159,7 +159,7 @@ func (c *Console) signIn(w http.ResponseWriter, r *http.Request) {
 	accessKey, secret := strings.TrimSpace(r.PostFormValue("key")), strings.TrimSpace(r.PostFormValue("secret"))
 	client := c.Proxies.Of(r)
 	if status, err := c.check(r, accessKey, secret, client); err != nil {
-		c.Log.Warn("a sign-in to the console was refused", "code", "s3gw-console-refused", "address", client.IP(), "error", err)
+		c.Log.Warn("a sign-in to the console was rejected", "code", "s3gw-console-refused", "address", client.IP(), "error", err)
 		c.render(w, status, "sign-in", frame{Title: "Sign in", Error: err.Error()})
 		return
 	}

@@ -131,7 +131,7 @@ func (w *Watcher) look(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, askTimeout)
 		defer cancel()
 		if err := w.Quorum(ctx); err != nil {
-			return &lack{"s3gw-no-quorum", "the placement quorum does not answer",
+			return &lack{"s3gw-no-quorum", "the placement quorum does not respond",
 				"start a majority of the placement members; placement in gateway.toml wants their addresses under [rpc] in placement.toml", err}
 		}
 		m = w.Maps()
@@ -180,6 +180,6 @@ func (w *Watcher) askAll(ctx context.Context, shards int) error {
 		}
 		last = a.err
 	}
-	return &lack{"s3gw-no-hosts", "no metadata shard answers",
+	return &lack{"s3gw-no-hosts", "no metadata shard responds",
 		"see that the hosts run, and that this machine reaches them at the addresses under listen-rpc in daemon.toml", last}
 }

@@ -21,8 +21,7 @@ const (
 
 // clusterFull is told with SlowDown. S3 has no word for it, as S3 is never full; the code
 // is one that every SDK backs off from and tries again.
-const clusterFull = "The cluster is full: its disks have no room for new data. Reads and deletes go on. " +
-	"Delete objects to make room; `ashlar status` says which disks are full."
+const clusterFull = "The cluster is full: its disks have no free space for new data. Reads and deletes continue. Delete objects to free space; `ashlar status` says which disks are full."
 
 var bySentinel = []struct {
 	err  error

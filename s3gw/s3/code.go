@@ -218,7 +218,7 @@ var codes = [...]codeInfo{
 		"Bucket cannot have public ACLs set with BlockPublicAccess enabled"},
 	ServerSideEncryptionConfigurationNotFoundError: {"ServerSideEncryptionConfigurationNotFoundError", 404,
 		"The server side encryption configuration was not found"},
-	ServiceUnavailable:              {"ServiceUnavailable", http.StatusServiceUnavailable, "The service cannot answer now. Please try again."},
+	ServiceUnavailable:              {"ServiceUnavailable", http.StatusServiceUnavailable, "The service is unavailable. Please try again."},
 	SignatureDoesNotMatch:           {"SignatureDoesNotMatch", 403, "The request signature we calculated does not match the signature you provided. Check your key and signing method."},
 	SlowDown:                        {"SlowDown", http.StatusServiceUnavailable, "Please reduce your request rate."},
 	UnexpectedContent:               {"UnexpectedContent", 400, "This request does not support content"},

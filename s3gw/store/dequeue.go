@@ -80,7 +80,7 @@ func (s *Store) sweepShardQueues(ctx context.Context, shard ashlar.ShardID, targ
 			}
 		}
 		for target, lost := range byTarget {
-			s.log.Error("store: events were given up that nobody sends", "target", target, "events", len(lost), "after", queueKeep)
+			s.log.Error("store: events for an undeclared target were dropped", "target", target, "events", len(lost), "after", queueKeep)
 			if err := s.dequeue(ctx, shard, target, nil, lost); err != nil {
 				return err
 			}

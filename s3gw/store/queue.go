@@ -237,7 +237,7 @@ func (s *Store) queueFull(ctx context.Context, shard ashlar.ShardID, target stri
 		s.queues.looks = map[shardQueue]look{}
 	}
 	if seen.full && !s.queues.looks[at].full {
-		s.log.Error("store: a queue of events is full: what happens is not told until there is room, but counted", "target", target, "shard", shard)
+		s.log.Error("store: an event queue is full: new events are dropped and counted until it has space", "target", target, "shard", shard)
 	}
 	s.queues.looks[at] = seen
 	return seen.full, nil

@@ -100,7 +100,7 @@ func (q *sender) turn(ctx context.Context, shard ashlar.ShardID, st *shardState,
 		}
 	}
 	if len(lost) > 0 {
-		q.s.log.Error("store: events were given up that could not be sent", "target", q.target, "events", len(lost), "after", queueKeep)
+		q.s.log.Error("store: events that could not be delivered were dropped", "target", q.target, "events", len(lost), "after", queueKeep)
 	}
 	return next, refusal, q.takeOff(ctx, shard, st, done, lost)
 }

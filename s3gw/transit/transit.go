@@ -82,7 +82,7 @@ func New(cfg Config) (*Vault, error) {
 	case err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http":
 		return nil, ashlar.E(op, "address", ashlar.Invalid, errors.New("want a URL such as https://vault.example:8200"))
 	case !trust.Private(u):
-		return nil, ashlar.E(op, "address", ashlar.Invalid, errors.New("the token and data keys may not travel in the clear: use https"))
+		return nil, ashlar.E(op, "address", ashlar.Invalid, errors.New("the token and data keys must not be sent unencrypted: use https"))
 	case cfg.TokenFile == "":
 		return nil, ashlar.E(op, "token-file", ashlar.Invalid, errors.New("name the file that holds the token"))
 	case cfg.SSES3Key == "" && len(cfg.KMSKeys) == 0:
@@ -156,7 +156,7 @@ func (v *Vault) Seal(ctx context.Context, mode store.EncryptionMode, name string
 		return "", nil, err
 	}
 	if !strings.HasPrefix(a.Ciphertext, prefix) {
-		return "", nil, v.fail("encrypt", used, ashlar.Unavailable, errors.New("the answer holds no ciphertext"))
+		return "", nil, v.fail("encrypt", used, ashlar.Unavailable, errors.New("the response holds no ciphertext"))
 	}
 	v.opened.keep(used, []byte(a.Ciphertext), aad, data)
 	return used, []byte(a.Ciphertext), nil
@@ -262,7 +262,7 @@ func (v *Vault) once(ctx context.Context, what, name string, body []byte) (a ans
 		Errors []string `json:"errors"`
 	}
 	if err := json.Unmarshal(text, &got); err != nil && resp.StatusCode == http.StatusOK {
-		return a, false, v.fail(what, name, ashlar.Unavailable, errors.New("the answer is no JSON: is that a Vault server?"))
+		return a, false, v.fail(what, name, ashlar.Unavailable, errors.New("the response is not JSON: is that a Vault server?"))
 	}
 	if resp.StatusCode == http.StatusOK {
 		return got.Data, false, nil

@@ -112,7 +112,7 @@ func Certificate(ends func() (service, authority time.Time)) prometheus.Collecto
 
 type certificate func() (service, authority time.Time)
 
-var endsDesc = Gauge("ashlar_certificate_end_timestamp_seconds", "When the certificate that the service shows to others ends, and when the authority that signed it does.", "certificate")
+var endsDesc = Gauge("ashlar_certificate_end_timestamp_seconds", "Expiry time of the service's certificate, and of the CA that signed it.", "certificate")
 
 // Describe implements prometheus.Collector.
 func (certificate) Describe(ch chan<- *prometheus.Desc) { Describe(ch, endsDesc) }

@@ -45,7 +45,9 @@ func printBackup(cmd *cobra.Command, info backup.Info, until *time.Time, asJSON 
 	_, err := fmt.Fprintf(cmd.OutOrStdout(), "backup %s of cluster %q: %d shards, %d rows, as of %s\n",
 		line.Backup, line.Cluster, line.Shards, line.Rows, line.Created.Format(time.RFC3339))
 	if err == nil && until != nil {
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "Every object of it is whole until %s (trash grace); of what is deleted or\noverwritten since, the pieces are freed after that.\n", until.Format(time.RFC3339))
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), `All its objects are intact until %s (trash grace). After that, the pieces of objects
+deleted or overwritten since the backup may be freed.
+`, until.Format(time.RFC3339))
 	}
 	return err
 }
@@ -177,7 +179,7 @@ metadata directories are kept.`,
 			defer hosts.Close()
 			info, err := backup.Restore(cmd.Context(), place, hosts.Shards, func() (io.ReadCloser, error) { return os.Open(args[0]) },
 				func() error {
-					_, err := fmt.Fprintln(cmd.ErrOrStderr(), "The quorum has the map. Start the daemons: the rest goes on when they are here.")
+					_, err := fmt.Fprintln(cmd.ErrOrStderr(), "The quorum has the cluster map. Start the daemons: the restore continues when they have joined.")
 					return err
 				})
 			if ashlar.Is(err, ashlar.Denied) {

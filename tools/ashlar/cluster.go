@@ -187,7 +187,7 @@ you set tls-dir in its configuration files.`,
 				return withCode(exitUsage, fmt.Errorf("there is no %s/placement.toml: write it first, or name it with --config", configDir))
 			}
 			if _, err := os.Stat(filepath.Join(operator, wire.CertificateFile)); err == nil {
-				return withCode(exitRefused, fmt.Errorf("%s has a certificate already: move it away, or name another directory with --operator-dir", operator))
+				return withCode(exitRefused, fmt.Errorf("%s has a certificate already: rename it, or name another directory with --operator-dir", operator))
 			}
 			now := time.Now()
 			authority, err := pki.NewAuthority(s.Cluster, now)
@@ -287,7 +287,7 @@ which authenticates the member. The private key is generated here and never leav
 				return err
 			}
 			if _, err := os.Stat(filepath.Join(s.TLSDir, wire.CertificateFile)); err == nil && !replace {
-				return withCode(exitRefused, fmt.Errorf("%s has a certificate already: --replace takes a new one, and the token was not used", s.TLSDir))
+				return withCode(exitRefused, fmt.Errorf("%s has a certificate already: --replace obtains a new one, and the token was not used", s.TLSDir))
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), joinMax)
 			defer cancel()

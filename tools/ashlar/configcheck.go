@@ -42,7 +42,7 @@ exist. Exit code 2 means that a service would reject one of them.`,
 				if err != nil {
 					errs = append(errs, err)
 				} else {
-					fmt.Fprintf(cmd.OutOrStdout(), "%s: the %s takes it\n", path, service)
+					fmt.Fprintf(cmd.OutOrStdout(), "%s: the %s loads it\n", path, service)
 				}
 				for _, remark := range remarks {
 					fmt.Fprintf(cmd.OutOrStdout(), "%s, %s\n", path, remark)

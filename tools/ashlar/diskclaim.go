@@ -126,7 +126,7 @@ func claimAll(ctx context.Context, out io.Writer, cfg *daemon.Config, m *topolog
 			fmt.Fprintf(out, "left     %s: it is in use\n", path)
 			err = nil
 		case errors.As(err, &refusal), ashlar.Is(err, ashlar.Denied):
-			fmt.Fprintf(out, "refused  %s: %v\n", path, err)
+			fmt.Fprintf(out, "rejected %s: %v\n", path, err)
 			refused++
 			err = nil
 		}
@@ -135,9 +135,9 @@ func claimAll(ctx context.Context, out io.Writer, cfg *daemon.Config, m *topolog
 		}
 	}
 	if refused > 0 {
-		return withCode(exitRefused, fmt.Errorf("%d of %d devices were refused; nothing was written to them", refused, len(paths)))
+		return withCode(exitRefused, fmt.Errorf("%d of %d devices were rejected; nothing was written to them", refused, len(paths)))
 	}
-	fmt.Fprintln(out, "The daemon takes them within seconds, if it runs.\nNext:  ashlar plan")
+	fmt.Fprintln(out, "A running daemon starts using them within seconds.\nNext:  ashlar plan")
 	return nil
 }
 

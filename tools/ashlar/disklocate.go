@@ -57,7 +57,7 @@ func locateDisk(ctx context.Context, out io.Writer, root string, hosts []health.
 				continue
 			}
 			serials = append(serials, d.Drive.Serial)
-			fmt.Fprintf(out, "%s: zone %s, rack %s, host %s, slot %s, serial %s, device %s\n", name, h.Zone, h.Rack, h.Name, dash(d.Drive.Slot), dash(d.Drive.Serial), dash(d.Drive.Path))
+			fmt.Fprintf(out, "%s: zone %s, rack %s, host %s, drive bay %s, serial %s, device %s\n", name, h.Zone, h.Rack, h.Name, dash(d.Drive.Slot), dash(d.Drive.Serial), dash(d.Drive.Path))
 			if d.Code == "" {
 				fmt.Fprintf(out, "It is in use. Before you pull it: ashlar disk drain %s\n", name)
 			} else {
@@ -84,7 +84,7 @@ func keepLit(ctx context.Context, out io.Writer, light diskmgr.Light, period tim
 		return fmt.Errorf("%w: run this as root", err)
 	} else if err != nil {
 		_ = light.Set(false) // a slow enclosure must not light up later
-		return fmt.Errorf("%w: find the drive by its slot and serial number", err)
+		return fmt.Errorf("%w: find the drive by its drive bay and serial number", err)
 	}
 	fmt.Fprintf(out, "Its light is on for %v, or until Ctrl-C. Check the serial number on the drive.\n", period)
 	select {

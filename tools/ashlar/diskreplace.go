@@ -93,7 +93,7 @@ configuration. A disk that is still in service is rejected: drain it first.`,
 				d, n := m.DiskByID(id)
 				return d != nil && m.Live(n)
 			}); err != nil {
-				return fmt.Errorf("the daemon of this host has not taken %s in after %v: journalctl -u ashlar-daemon", args[0], joinTimeout)
+				return fmt.Errorf("the daemon of this host has not started using %s after %v: journalctl -u ashlar-daemon", args[0], joinTimeout)
 			}
 			return refill(ctx, out, c)
 		},
@@ -154,7 +154,7 @@ func replacement(ctx context.Context, cfg *daemon.Config, m *topology.Map, named
 	}
 	switch len(blank) {
 	case 0:
-		return "", errors.New("there is no blank device among \"disks\" of the configuration: `ashlar disk list --all` says what is there, and why it is not taken")
+		return "", errors.New("there is no blank device among \"disks\" of the configuration: `ashlar disk list --all` shows all devices, and why they cannot be used")
 	case 1:
 		return blank[0], nil
 	}

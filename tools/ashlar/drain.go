@@ -49,12 +49,12 @@ func drainCommand(kind drainKind) *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "drain " + kind.arg,
-		Short: "Give the data of a " + kind.noun + " to other disks, to take it out of service",
-		Long: `Give the data of a ` + kind.noun + ` to other disks, to take it out of service.
+		Short: "Give the data of a " + kind.noun + " to other disks, so that it can be removed",
+		Long: `Give the data of a ` + kind.noun + ` to other disks, so that it can be removed.
 
-Reads and writes go on. It is refused with exit code 3 if the other disks cannot take the
-data, and without --accept-less-redundancy also if the cluster would survive less afterwards.
-New data goes elsewhere at once. Asking again is safe.`,
+Reads and writes continue. The drain is rejected with exit code 3 if the other disks cannot hold the
+data, and without --accept-less-redundancy also if the cluster would tolerate fewer failures.
+New data goes elsewhere immediately. It is safe to repeat the command.`,
 		Example: "  ashlar " + kind.noun + " drain " + kind.example + " --wait",
 		Args:    exactArgs(1, "the name of a "+kind.noun+", for example "+kind.example),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -113,7 +113,7 @@ New data goes elsewhere at once. Asking again is safe.`,
 	f := cmd.Flags()
 	f.BoolVar(&wait, "wait", false, "return when it is empty; progress goes to standard error")
 	f.BoolVar(&cancel, "cancel", false, "stop the drain: it keeps the data that has not finished moving")
-	f.BoolVar(&acceptLess, "accept-less-redundancy", false, "go on if the cluster survives less without it")
+	f.BoolVar(&acceptLess, "accept-less-redundancy", false, "proceed even if the cluster tolerates fewer failures without it")
 	f.BoolVar(&asJSON, "json", false, "print one line of JSON")
 	return cmd
 }
@@ -125,7 +125,7 @@ func (d *drained) print(cmd *cobra.Command, asJSON bool, text string) error {
 // refusal says why the order was not carried out, and what helps.
 func (d *drained) refusal() error {
 	if d.Refused != "" {
-		return fmt.Errorf("%s is not drained: %s; add disks or make room first", d.Name, d.Refused)
+		return fmt.Errorf("%s is not drained: %s; add disks or free space first", d.Name, d.Refused)
 	}
 	return fmt.Errorf("%s is not drained: the cluster would survive less without it; --accept-less-redundancy does it all the same", d.Name)
 }

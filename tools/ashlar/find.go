@@ -131,7 +131,7 @@ func setSearchIndex(cmd *cobra.Command, c *signed.Client, bucket, action string)
 	fmt.Fprintf(cmd.ErrOrStderr(), "%s: %s\n", bucket, map[string]string{
 		"start":   "a search index is kept; `ashlar find " + bucket + " --stop` drops it",
 		"stop":    "the search index is dropped",
-		"rebuild": "the search index is being built anew",
+		"rebuild": "the search index is being rebuilt",
 	}[action])
 	return nil
 }
@@ -142,7 +142,7 @@ func (o *findFlags) print(cmd *cobra.Command, c *signed.Client, bucket string, q
 	err = find.Search(cmd.Context(), c, bucket, q, func(l *search.Line) (err error) {
 		switch {
 		case l.Type == search.Building:
-			text := fmt.Sprintf("%s: the index is being built: %d objects read, %d changes behind, %d of %d slots ready", bucket, l.Indexed, l.Behind, l.SlotsReady, l.Slots)
+			text := fmt.Sprintf("%s: the index is being built: %d objects read, %d changes behind, %d of %d partitions ready", bucket, l.Indexed, l.Behind, l.SlotsReady, l.Slots)
 			if o.noWait {
 				return errors.New(text + "; search again later")
 			}

@@ -35,14 +35,14 @@ func hostRemoveCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "remove HOST",
-		Short: "Take a host that is gone for good out of the cluster",
-		Long: `Take a host that is gone for good out of the cluster.
+		Short: "Remove a permanently lost or drained host from the cluster",
+		Long: `Remove a permanently lost or drained host from the cluster.
 
 Its storage certificate is revoked, and its name may be used again with a new one.
 
-It is refused with exit code 3 and the reason while the
-host answers, while its data is not on other disks yet, and while a metadata shard has a replica
-there. If one of its disks is found on another host later, it is taken in with what it has.`,
+The command is rejected with exit code 3 and the reason while the host is online, while its data
+is not yet on other disks, and while it has a metadata replica. If one of its disks later
+appears in another host, it is accepted with its data.`,
 		Example: "  ashlar host remove a1",
 		Args:    exactArgs(1, "the name of a host, for example a1"),
 		RunE: func(cmd *cobra.Command, args []string) error {

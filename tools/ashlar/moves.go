@@ -110,7 +110,7 @@ func renderMoves(w io.Writer, m plan.Moves) error {
 		what = count(m.Filling, "seat") + " of groups are being filled."
 	}
 	if m.Paused {
-		what, next = what+" Moves are paused: only what is missing is made again.", "Next:  ashlar moves resume\n"
+		what, next = what+" Moves are paused: only missing pieces are rebuilt.", "Next:  ashlar moves resume\n"
 	}
 	budget := bytesText(m.BudgetBytes) + "/s on each host"
 	if m.BudgetIsDefault {
@@ -137,7 +137,7 @@ func restText(d plan.Rest) string {
 	case d.Fills > 0:
 		return fmt.Sprintf("%s are filled from it", count(d.Fills, "seat"))
 	case d.DisplacedBytes == nil:
-		return "its host still looks whether anything lies on it alone"
+		return "its host is still checking whether it has the only copy of anything"
 	}
-	return bytesText(*d.DisplacedBytes) + " lie on it alone"
+	return bytesText(*d.DisplacedBytes) + " exist only on it"
 }

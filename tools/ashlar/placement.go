@@ -42,7 +42,7 @@ learn its address. Replacing a running member is rejected with exit code 3.`,
 			case err != nil:
 				return err
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s may begin anew: start ashlar-placement on its machine, with an empty directory. `ashlar status` says when it votes.\n", args[0])
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s may rejoin: start ashlar-placement on its machine, with an empty directory. `ashlar status` says when it votes.\n", args[0])
 			return err
 		},
 	}

@@ -57,7 +57,7 @@ identifies its content, so an outdated plan is rejected.`,
 
 func renderPlan(out io.Writer, p plan.Plan) error {
 	if p.ID == "" {
-		fmt.Fprint(out, "Nothing to move: the data lies as evenly as it can.\n")
+		fmt.Fprint(out, "Nothing to move: the data is spread as evenly as possible.\n")
 		renderFilling(out, p.Filling)
 		return renderLimits(out, p.Limits)
 	}
@@ -110,7 +110,7 @@ func renderLimits(out io.Writer, zones []string) (err error) {
 
 func renderFilling(out io.Writer, seats int) {
 	if seats > 0 {
-		fmt.Fprintf(out, "  %d seats that were given away before stay where they are. Plan again when `ashlar moves` shows none.\n", seats)
+		fmt.Fprintf(out, "  %d positions that were reassigned earlier stay where they are. Plan again when `ashlar moves` shows none.\n", seats)
 	}
 }
 

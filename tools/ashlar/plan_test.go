@@ -45,8 +45,8 @@ Next:  ashlar apply plan-3f9a12bc
   Zone b is full first, as the smallest: more space comes from disks there, or in all zones.
 Next:  ashlar apply plan-3f9a12bc
 `},
-		{"nothing to do", func(p *plan.Plan) { *p = plan.Plan{Filling: 3} }, `Nothing to move: the data lies as evenly as it can.
-  3 seats that were given away before stay where they are. Plan again when ` + "`ashlar moves`" + ` shows none.
+		{"nothing to do", func(p *plan.Plan) { *p = plan.Plan{Filling: 3} }, `Nothing to move: the data is spread as evenly as possible.
+  3 positions that were reassigned earlier stay where they are. Plan again when ` + "`ashlar moves`" + ` shows none.
 `},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -66,7 +66,7 @@ func TestRenderMoves(t *testing.T) {
 		want string
 	}{
 		{plan.Moves{BudgetBytes: 64 << 20, BudgetIsDefault: true}, "Nothing moves.\n  budget   32 MiB/s on a host for each of its disks (default)\n"},
-		{plan.Moves{BudgetBytes: 200 << 20, Filling: 7, Paused: true, Drained: []plan.Rest{{Disk: "b1/d02", Fills: 7}}}, `7 seats of groups are being filled. Moves are paused: only what is missing is made again.
+		{plan.Moves{BudgetBytes: 200 << 20, Filling: 7, Paused: true, Drained: []plan.Rest{{Disk: "b1/d02", Fills: 7}}}, `7 seats of groups are being filled. Moves are paused: only missing pieces are rebuilt.
   budget   200 MiB/s on each host
   drained  b1/d02: 7 seats are filled from it
 Next:  ashlar moves resume

@@ -35,7 +35,7 @@ func policyCommand() *cobra.Command {
 			func(ctx context.Context, c *identity.Client, args []string) (rendered, error) {
 				return did(c.DeletePolicy(ctx, args[0]))
 			}),
-		attachCommand("attach", "Give a policy to a user, group or role", false), attachCommand("detach", "Take a policy from a user, group or role", true))
+		attachCommand("attach", "Give a policy to a user, group or role", false), attachCommand("detach", "Detach a policy from a user, group or role", true))
 	return cmd
 }
 

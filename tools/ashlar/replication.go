@@ -55,7 +55,7 @@ func replicationStatusCommand() *cobra.Command {
 		Example: "  ashlar replication status photos",
 	}
 	asJSON := cmd.Flags().Bool("json", false, "print JSON")
-	check := cmd.Flags().Bool("check", false, "exit with 10 if a destination is away or versions have failed")
+	check := cmd.Flags().Bool("check", false, "exit with 10 if a destination is offline or versions have failed")
 	return onBucket(cmd, func(c *signed.Client, bucket string) error {
 		return c.Lines(cmd.Context(), bucket, url.Values{replicator.SubresourceStatus: {""}}, func(line []byte) error {
 			return reportReplication(cmd.OutOrStdout(), bucket, line, *asJSON, *check)

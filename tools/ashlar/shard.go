@@ -119,7 +119,7 @@ code 3. It is safe to repeat the command.`,
 			if asJSON {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(moved)
 			}
-			word := "ordered; see `ashlar shard list`"
+			word := "requested; see `ashlar shard list`"
 			if moved.Done {
 				word = "done"
 			}
@@ -163,7 +163,7 @@ func moveReplica(ctx context.Context, c *placement.Client, shard ashlar.ShardID,
 		}
 		select {
 		case <-ctx.Done():
-			return out, withCode(exitTimedOut, fmt.Errorf("shard %d: the move is ordered and not done: see `ashlar shard list`", shard))
+			return out, withCode(exitTimedOut, fmt.Errorf("shard %d: the move was requested and is not complete: see `ashlar shard list`", shard))
 		case <-time.After(shardMovePoll):
 		}
 	}

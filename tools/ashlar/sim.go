@@ -85,7 +85,7 @@ func renderPlacement(out io.Writer, r *sim.Report, rates sim.Rates) error {
 
 `, r.SeatBytes)
 	fmt.Fprintf(w, "At %s/s of each disk and %s/s of each host's network:\n", report.Size(rates.Disk), report.Size(rates.Host))
-	fmt.Fprintln(w, "WHEN\tSEATS MOVE\tLEAST POSSIBLE\tBYTES\tDONE AFTER\tFULLEST\tBREACHES\tPLANNED IN")
+	fmt.Fprintln(w, "WHEN\tPOSITIONS MOVED\tLEAST POSSIBLE\tBYTES\tDONE AFTER\tFULLEST\tVIOLATIONS\tPLANNED IN")
 	for _, c := range r.Changes {
 		fmt.Fprintf(w, "%s\t%d\t%d\t%s\t%s\t%.3f\t%d\t%s\n", c.What, c.Moved, c.Least, report.Size(c.Bytes),
 			strings.TrimSuffix(max(c.Took.Round(time.Minute), time.Minute).String(), "0s"), c.Fullest, c.Breaches, seconds(c.Planned))

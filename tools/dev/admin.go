@@ -269,7 +269,7 @@ func (r *Remote) send(ctx context.Context, method, path string, body []byte) ([]
 	req.Header.Set("Authorization", "Bearer "+r.Secret)
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
-		return nil, fmt.Errorf("nothing answers at %s (%w): is the cluster running?", r.URL, err)
+		return nil, fmt.Errorf("nothing responds at %s (%w): is the cluster running?", r.URL, err)
 	}
 	defer resp.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(resp.Body, 16<<20))

@@ -68,7 +68,7 @@ func TestCertificatesExpireAndAreRevoked(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const wrongRole = "for certificates of the role operator"
+	const wrongRole = "a certificate with the role operator"
 	backup := func() string {
 		_, err := shards.(daemonwire.Backups).Backup(t.Context(), daemonwire.BackupRequest{})
 		return fmt.Sprint(err)

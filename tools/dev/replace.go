@@ -48,7 +48,7 @@ func replaceDisk(ctx context.Context, cfg *Config, place *placeclient.Client, sp
 		d, n := m.DiskByID(id)
 		return d != nil && m.Live(n)
 	}); err != nil {
-		return fmt.Errorf("the host of %s has not taken the new disk yet: %w", name, err)
+		return fmt.Errorf("the host of %s has not started using the new disk yet: %w", name, err)
 	}
 	_, err = place.Spread(ctx)
 	return err

@@ -48,11 +48,11 @@ func Search(ctx context.Context, c *signed.Client, bucket string, conditions url
 		case last.Summary != nil:
 			return nil
 		case last.Match != nil:
-			return errors.Join(fmt.Errorf("the answer is incomplete: search again, or go on after the key %q", last.Key), err)
+			return errors.Join(fmt.Errorf("the result is incomplete: search again, or continue after the key %q", last.Key), err)
 		case last.Progress != nil:
 			failed = 0
 		case failed == retriesMax:
-			return errors.Join(fmt.Errorf("the search of %s was not answered", bucket), err)
+			return errors.Join(fmt.Errorf("the search of %s got no response", bucket), err)
 		default:
 			failed++
 		}

@@ -70,7 +70,7 @@ func (c *Client) call(ctx context.Context, action string, p params, into any) er
 	}
 	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
-		return fmt.Errorf("nothing answers at %s (%w): is the gateway running?", c.URL, err)
+		return fmt.Errorf("nothing responds at %s (%w): is the gateway running?", c.URL, err)
 	}
 	defer resp.Body.Close()
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, answerBytesMax))
@@ -80,7 +80,7 @@ func (c *Client) call(ctx context.Context, action string, p params, into any) er
 	if resp.StatusCode != http.StatusOK {
 		e := &Error{}
 		if xml.Unmarshal(answer, e) != nil || e.Code == "" {
-			return fmt.Errorf("%s answers %s: is it a gateway of Ashlar?", c.URL, resp.Status)
+			return fmt.Errorf("%s responds with %s: is it an Ashlar gateway?", c.URL, resp.Status)
 		}
 		return e
 	}
@@ -229,7 +229,7 @@ func (c *Client) DeleteUser(ctx context.Context, name string, all bool) (*Done, 
 	if err := c.call(ctx, "DeleteUser", params{"UserName", name}, nil); err != nil {
 		return nil, err
 	}
-	return &Done{"deleted the user " + name + "; gateways refuse its keys within two seconds"}, nil
+	return &Done{"deleted the user " + name + "; gateways reject its keys within two seconds"}, nil
 }
 
 // strip takes everything from a user.
@@ -303,5 +303,5 @@ func (c *Client) DeleteKey(ctx context.Context, user, id string) (*Done, error) 
 	if err := c.call(ctx, "DeleteAccessKey", params{"UserName", user, "AccessKeyId", id}, nil); err != nil {
 		return nil, err
 	}
-	return &Done{"deleted the access key " + id + " of " + user + "; gateways refuse it within two seconds"}, nil
+	return &Done{"deleted the access key " + id + " of " + user + "; gateways reject it within two seconds"}, nil
 }

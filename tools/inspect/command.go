@@ -70,7 +70,7 @@ func labelCommand() *cobra.Command {
 }
 
 func segmentCommand() *cobra.Command {
-	cmd := subcommand("segment DEVICE [NUMBER]", "List the segments, or what lies in one", cobra.RangeArgs(1, 2), func(f *os.File, bytes int64, args []string) (*report, error) {
+	cmd := subcommand("segment DEVICE [NUMBER]", "List the segments, or the records in one", cobra.RangeArgs(1, 2), func(f *os.File, bytes int64, args []string) (*report, error) {
 		l, r, from, err := openLog(f, bytes)
 		if err != nil {
 			return nil, err

@@ -29,7 +29,7 @@ func Label(dev io.ReaderAt, bytes int64) (copies []Table, holds int, err error) 
 	d := bytes / mebi * mebi
 	holds = -1
 	if d < 2*mebi {
-		return nil, holds, fmt.Errorf("inspect: a device of %d bytes has no room for a label", bytes)
+		return nil, holds, fmt.Errorf("inspect: a device of %d bytes is too small for a label", bytes)
 	}
 	var best uint64
 	ends := d

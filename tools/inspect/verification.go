@@ -160,7 +160,7 @@ func (r *Verification) Render(out io.Writer) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(w, "%s   %d disks: %d pieces of %d stripes, %d bytes matched their checksums, in %.1f s\n", r.Verdict, r.Disks, r.Pieces, r.Stripes, r.Bytes, r.Seconds)
 	if r.Part {
-		fmt.Fprintln(w, "Not all disks of the cluster were given: what is missing was not judged.")
+		fmt.Fprintln(w, "Not all disks of the cluster were given: missing pieces were not counted.")
 	} else if len(r.Codes) > 0 {
 		fmt.Fprintln(w, "CODE\tPIECES THERE\tSTRIPES")
 		for _, c := range r.Codes {
@@ -183,7 +183,7 @@ func (r *Verification) Render(out io.Writer) error {
 		{r.Lost, "stripes have fewer pieces than they need: their objects cannot be read from these disks"},
 		{r.Unknown, "stripes have fewer pieces than they need: lost, or left over from a delete or an upload that ended early; the metadata was not asked, or could not tell"},
 		{r.Leftover, "stripes with few pieces belong to nothing: left over from a delete or an upload that ended early, and freed in time"},
-		{r.Young, "stripes were being written or deleted, and were not judged"},
+		{r.Young, "stripes were being written or deleted, and were not checked"},
 		{r.Twice, "pieces are there twice, as while their place moves to another disk"},
 	} {
 		if l.n > 0 {

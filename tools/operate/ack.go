@@ -46,7 +46,7 @@ func (c *Cluster) ack(ctx context.Context, args []string) (*Acknowledged, error)
 
 // Render prints it for people.
 func (a *Acknowledged) Render(w io.Writer) error {
-	_, err := fmt.Fprintf(w, "%s: %s. A PUT is answered when %s pieces of a large object are durable, %s of a small one.\n",
+	_, err := fmt.Fprintf(w, "%s: %s. A PUT is acknowledged when %s pieces of a large object are durable, %s of a small one.\n",
 		a.Bucket, a.Ack, a.Large, a.Small)
 	return err
 }

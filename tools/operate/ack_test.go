@@ -24,10 +24,10 @@ func TestBucketAck(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, w := range []struct{ word, says string }{
-		{"", "photos: quorum. A PUT is answered when 10 of 12 pieces of a large object are durable, 2 of 3 of a small one.\n"},
-		{"fast", "photos: fast. A PUT is answered when 9 of 12 pieces of a large object are durable, 2 of 3 of a small one.\n"},
-		{"all", "photos: all. A PUT is answered when 12 of 12 pieces of a large object are durable, 3 of 3 of a small one.\n"},
-		{"", "photos: all. A PUT is answered when 12 of 12 pieces of a large object are durable, 3 of 3 of a small one.\n"},
+		{"", "photos: quorum. A PUT is acknowledged when 10 of 12 pieces of a large object are durable, 2 of 3 of a small one.\n"},
+		{"fast", "photos: fast. A PUT is acknowledged when 9 of 12 pieces of a large object are durable, 2 of 3 of a small one.\n"},
+		{"all", "photos: all. A PUT is acknowledged when 12 of 12 pieces of a large object are durable, 3 of 3 of a small one.\n"},
+		{"", "photos: all. A PUT is acknowledged when 12 of 12 pieces of a large object are durable, 3 of 3 of a small one.\n"},
 	} {
 		var a Acknowledged
 		var out strings.Builder

@@ -220,7 +220,7 @@ func hasSpareDisk(m *topology.Map) bool {
 // repairRate is how many bytes a second of a lost disk are made again.
 func repairRate(m *topology.Map, s health.Status, repaired []census.Repaired) (rate uint64, how string) {
 	if s.Moves != nil && len(s.Moves.Rebuilding) > 0 && s.Moves.BytesPerSecond > 0 {
-		return s.Moves.BytesPerSecond, "measured in the repair that goes on"
+		return s.Moves.BytesPerSecond, "measured in the running rebuild"
 	}
 	sum, took := uint64(0), time.Duration(0)
 	for _, r := range repaired {
@@ -281,7 +281,7 @@ func (d *Durable) limits(m *topology.Map) {
 		}
 	}
 	if len(m.Zones()) < 2 {
-		d.NotCovered = append(d.NotCovered, "anything that takes the one zone")
+		d.NotCovered = append(d.NotCovered, "anything that destroys the only zone")
 	}
 	d.NotCovered = append(d.NotCovered,
 		"failures with one cause: a bad batch, firmware, power, heat",

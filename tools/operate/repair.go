@@ -155,7 +155,7 @@ func (r *Repairs) Render(out io.Writer) error {
 	line(int(r.RepairPieces), "pieces wait for repair")
 	line(r.HostsChecking, "hosts still ask which pieces are missing")
 	if r.SeatsFilling > 0 {
-		fmt.Fprintf(w, "%d seats of %d groups have a new disk that does not have everything yet\n", r.SeatsFilling, r.GroupsFilling)
+		fmt.Fprintf(w, "%d positions of %d groups have a new disk that does not have everything yet\n", r.SeatsFilling, r.GroupsFilling)
 	}
 	if n := len(r.Repaired); n > 0 {
 		last := r.Repaired[n-1]
@@ -163,7 +163,7 @@ func (r *Repairs) Render(out io.Writer) error {
 			last.Ended.Sub(last.Began).Round(time.Second), r.At.Sub(last.Ended).Round(time.Second))
 	}
 	if len(r.Away) > 0 {
-		fmt.Fprintf(w, "disks that do not answer: %s\n", strings.Join(r.Away, ", "))
+		fmt.Fprintf(w, "disks that do not respond: %s\n", strings.Join(r.Away, ", "))
 	}
 	if r.Scrub != nil {
 		fmt.Fprintf(w, "the oldest byte that nobody verified is %v old; scrub: %v\n", time.Duration(r.Scrub.OldestSeconds)*time.Second, r.Scrub)
@@ -201,11 +201,11 @@ func (r *Repairs) renderCount(w io.Writer, c *wire.Count) {
 		what string
 	}{
 		{c.AtRisk, "stripes can lose no further piece"},
-		{c.Lost, "stripes have fewer pieces on disks that answer than they need: their objects cannot be read"},
+		{c.Lost, "stripes have fewer pieces on responding disks than they need: their objects cannot be read"},
 		{c.Unknown, "stripes have fewer pieces than they need; whether anything refers to them is not known"},
 		{c.Leftover, "stripes with few pieces belong to nothing: left over from a delete or an upload that ended early, and freed in time"},
-		{c.Young, "stripes lacked pieces and were too young to be judged"},
-		{c.Displaced, "pieces are on another disk than their seat, and are brought there"},
+		{c.Young, "stripes lacked pieces and were too young to be checked"},
+		{c.Displaced, "pieces are not on their own disk yet, and are being moved there"},
 	} {
 		if l.n > 0 {
 			fmt.Fprintf(w, "%d %s\n", l.n, l.what)
@@ -215,7 +215,7 @@ func (r *Repairs) renderCount(w io.Writer, c *wire.Count) {
 		names []string
 		what  string
 	}{
-		{c.Silent, "hosts that did not answer, so that what their disks hold counts as missing"},
+		{c.Silent, "hosts that did not respond, so their disks count as missing"},
 		{c.Old, "hosts of an older version; stripes that are on such hosts alone were not seen"},
 	} {
 		if len(l.names) > 0 {
@@ -232,7 +232,7 @@ func (r *Repairs) renderCount(w io.Writer, c *wire.Count) {
 			name = "not known"
 		}
 		if away == "" {
-			away = "no disk that is known to be away"
+			away = "no disk that is known to be offline"
 		}
 		fmt.Fprintf(w, "%s\t%d of %s\t%s\t%s\n", name, o.Pieces, o.Code, o.Stripe, away)
 	}

@@ -77,13 +77,13 @@ func Of(ctx context.Context, store meta.Store, name string) (*Bucket, error) {
 		copy(slot.Bucket[:], rec.Id)
 		counters, rows, err := ofSlot(ctx, store, ashlar.ShardID(shard), slot)
 		if err != nil {
-			return nil, fmt.Errorf("slot %d on shard %d: %w", i, shard, err)
+			return nil, fmt.Errorf("partition %d on shard %d: %w", i, shard, err)
 		}
 		b.Counters.add(counters)
 		b.Rows.add(rows)
 		if counters != rows {
 			b.Slots = append(b.Slots, i)
-			b.what[i] = fmt.Sprintf("slot %d on shard %d: the counters say %v; the rows are %v", i, shard, counters, rows)
+			b.what[i] = fmt.Sprintf("partition %d on shard %d: the counters say %v; the rows are %v", i, shard, counters, rows)
 		}
 	}
 	return b, nil

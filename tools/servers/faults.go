@@ -90,7 +90,7 @@ func (c *cluster) replace(ctx context.Context) error {
 	}
 	err = until(ctx, 2*time.Minute, func() error {
 		_, err := s.sh(line) // says that the disk still serves, until the quorum knows that it is dead
-		if err != nil && strings.Contains(err.Error(), "certificates of the role operator") {
+		if err != nil && strings.Contains(err.Error(), "a certificate with the role operator") {
 			return nil
 		}
 		return fmt.Errorf("a server without the operator's certificate is not told so: %v", err)

@@ -133,8 +133,7 @@ func (f *File) Remarks(cfg any) (remarks []string) {
 			say("new-cluster", "has no effect on a cluster that is formed")
 		}
 		if code, up := c.New.WithoutOneHost(); !hasBegun(c.Dir) && up < code.Quorum() {
-			say("new-cluster", fmt.Sprintf("forms a cluster that may refuse PUTs while one host is away: %v needs %d disks that are up, and %d are left. "+
-				"Raise expect-disks to what there is, or take another code", code, code.Quorum(), up))
+			say("new-cluster", fmt.Sprintf("forms a cluster that may reject PUTs while one host is offline: %v needs %d disks that are up, and %d are left. Raise expect-disks to the real number, or choose another erasure code", code, code.Quorum(), up))
 		}
 		members = slices.Sorted(maps.Values(c.RPC))
 	case *daemon.Config:
@@ -159,7 +158,7 @@ func (f *File) Remarks(cfg any) (remarks []string) {
 
 func (f *File) daemonRemarks(c *daemon.Config, sayOn func(line int, text string, args ...any)) {
 	if c.BufferBytes > 0 && c.BufferBytes < bufferMin {
-		sayOn(f.line("buffer-bytes"), "buffer-bytes is too little for stripes of 16 MiB, whose uploads then fail: take %d or more", bufferMin)
+		sayOn(f.line("buffer-bytes"), "buffer-bytes is too small for stripes of 16 MiB, whose uploads then fail: use %d or more", bufferMin)
 	}
 	for _, pattern := range c.Disks {
 		if paths, _ := diskmgr.Places([]string{pattern}); !slices.ContainsFunc(paths, exists) && pattern != diskmgr.Auto {
@@ -180,7 +179,7 @@ func (f *File) gatewayRemarks(c *s3gw.Config, say func(key, text string)) {
 	switch {
 	case c.RootSecretFile != "":
 	case c.RootAccessKey != "":
-		say("root-access-key", "has no effect without root-secret-file: ASHLAR_ACCESS_KEY and ASHLAR_SECRET_KEY of the service are taken")
+		say("root-access-key", "has no effect without root-secret-file: ASHLAR_ACCESS_KEY and ASHLAR_SECRET_KEY of the service are used")
 	case os.Getenv("ASHLAR_ACCESS_KEY") == "":
 		say("root-secret-file", "is missing: the service does not start unless ASHLAR_ACCESS_KEY and ASHLAR_SECRET_KEY are set for it")
 	}

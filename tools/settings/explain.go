@@ -65,8 +65,8 @@ var mistakes = []struct {
 	{regexp.MustCompile(`not terminated|unterminated|cannot have new lines|incomplete`), "%s has no end: a quote or bracket is missing"},
 	{regexp.MustCompile(`escape|need a character after`), `%s: \ begins an escape in "…": write \\, or '…'`},
 	{regexp.MustCompile(`expected '=' after key`), "%s: want KEY = VALUE"},
-	{regexp.MustCompile(`expected newline`), "%s: only one value may stand on a line, and a text stands in quotes"},
-	{regexp.MustCompile(`must be quoted|start of value|expected keyword|expected value|expected digit|digit|leading zero`), "%s: a text stands in quotes"},
+	{regexp.MustCompile(`expected newline`), "%s: only one value is allowed on a line, and a string needs quotes"},
+	{regexp.MustCompile(`must be quoted|start of value|expected keyword|expected value|expected digit|digit|leading zero`), "%s: a string needs quotes"},
 	{regexp.MustCompile(`table name|close`), "%s: a [table] has no end"},
 }
 

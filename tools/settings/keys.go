@@ -177,13 +177,13 @@ func wants(key string, t reflect.Type) string {
 	case t == reflect.TypeFor[ashlar.Code]():
 		return `a code in quotes, such as "8+4"`
 	case span(t):
-		return `a span of time in quotes, such as "30s", "5m" or "24h"`
+		return `a quoted duration, such as "30s", "5m" or "24h"`
 	case reflect.PointerTo(t).Implements(textual):
 		return ""
 	}
 	switch t.Kind() {
 	case reflect.String:
-		return "a text in quotes"
+		return "a quoted string"
 	case reflect.Bool:
 		return "true or false, without quotes"
 	case reflect.Float64:

@@ -55,7 +55,7 @@ func (s secretFile) remark() string {
 	case strings.ContainsAny(secret, "\r\n"):
 		return "names a file with several lines, which are one secret together: leave one"
 	case s.key == "root-secret-file" && len(secret) < secretMin:
-		return fmt.Sprintf("names a secret of less than %d characters: take a longer one", secretMin)
+		return fmt.Sprintf("names a secret of less than %d characters: use a longer one", secretMin)
 	}
 	return ""
 }

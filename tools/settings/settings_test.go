@@ -73,8 +73,8 @@ func TestMistakesAreNamed(t *testing.T) {
 		{"daemon", "writers = \"two\"", "1", `writers = "two": want a whole number`},
 		{"daemon", "buffer-bytes = '512MiB'", "1", "want a number of bytes"},
 		{"daemon", "trash-grace = '15'", "1", `trash-grace = '15': want a span of time`},
-		{"daemon", "name = 5", "1", "name = 5: want a text in quotes"},
-		{"daemon", "name = a1", "1", "name: a text stands in quotes"},
+		{"daemon", "name = 5", "1", "name = 5: want a quoted string"},
+		{"daemon", "name = a1", "1", "name: a string needs quotes"},
 		{"daemon", "\nname = 'a1", "2", "name has no end: a quote or bracket is missing"},
 		{"daemon", "name = 'a1'\nname = 'a2'", "2", "name is there twice"},
 		{"daemon", "name = “a1”", "1", "“ is a typographic quote"},
@@ -89,7 +89,7 @@ func TestMistakesAreNamed(t *testing.T) {
 		{"placement", "[new-cluster]\nlarge = 8", "2", `large: code "8": want k+m`},
 		{"placement", "[new-cluster]\nlarge = '8x4'", "2", `want a code in quotes`},
 		{"gateway", "root-secret = '" + hidden + "'", "1", "did you mean root-secret-file?"},
-		{"gateway", "[[accounts]]\nid = 'a'\nkeys = [{access-key = 'k', secret-key = 4711" + "}]", "3", "want a text in quotes"},
+		{"gateway", "[[accounts]]\nid = 'a'\nkeys = [{access-key = 'k', secret-key = 4711" + "}]", "3", "want a quoted string"},
 		{"gateway", "[[accounts]]\nid = 'a'\n[[accounts.keys]]\nsecret-kye = '" + hidden + "'", "4", "did you mean secret-key?"},
 		{"gateway", "[[accounts]]\nid = 'a'\n[[accounts.keys]]\nsecret-key = " + hidden, "4", "quotes"},
 		{"gateway", "[[accounts]]\nid = 'a'\n[[accounts.keys]]\nsecret-key = '" + hidden, "4", "has no end"},
@@ -184,7 +184,7 @@ func TestWhatHasNoEffectIsSaid(t *testing.T) {
 	}
 	for _, c := range []struct{ file, text, says string }{
 		{"placement.toml", member, "line 6: new-cluster has no effect on a cluster that is formed"},
-		{"placement.toml", strings.NewReplacer(dir, "/nonexistent/p1", "4+2", "8+4").Replace(member), "line 6: new-cluster forms a cluster that may refuse PUTs while one host is away: 8+4 needs 10 disks that are up, and 8 are left"},
+		{"placement.toml", strings.NewReplacer(dir, "/nonexistent/p1", "4+2", "8+4").Replace(member), "line 6: new-cluster forms a cluster that may reject PUTs while one host is offline: 8+4 needs 10 disks that are up, and 8 are left"},
 		{"daemon.toml", host + "trash-grace = 15", "line 8: trash-grace is counted in nanoseconds"},
 		{"gateway.toml", gateway + "notify-queue-max = 5", "line 3: notify-queue-max has no effect without [[notify]]"},
 		{"daemon.toml", strings.Replace(host, "auto", "/nonexistent/ata-*", 1), "line 7: this machine has no device /nonexistent/ata-*"},

@@ -97,7 +97,7 @@ func (c *Client) Send(ctx context.Context, call Call) (*http.Response, error) {
 	}
 	resp, err := httpClient.Do(r)
 	if err != nil {
-		return nil, broken{fmt.Errorf("nothing answers at %s (%w): is the gateway running?", c.Endpoint, errors.Unwrap(err))}
+		return nil, broken{fmt.Errorf("nothing responds at %s (%w): is the gateway running?", c.Endpoint, errors.Unwrap(err))}
 	}
 	if resp.StatusCode/100 != 2 {
 		defer resp.Body.Close()
@@ -127,7 +127,7 @@ func (c *Client) Lines(ctx context.Context, bucket string, query url.Values, eac
 			return nil
 		}
 		if err != nil {
-			return broken{fmt.Errorf("the answer of %s broke off: %w", c.Endpoint, err)}
+			return broken{fmt.Errorf("the response of %s was interrupted: %w", c.Endpoint, err)}
 		}
 		silence.Stop() // the caller may take long
 		if err := each(Printable(line)); err != nil {

@@ -144,7 +144,7 @@ func (f *follower) follow(ctx context.Context, gateway string) error {
 	return nil
 }
 
-func again(err error) string { return err.Error() + "; it is asked again until it answers" }
+func again(err error) string { return err.Error() + "; retrying until it responds" }
 
 // read follows one connection to its end, which is always an error.
 func (f *follower) read(ctx context.Context, gateway string, connected func()) error {
@@ -193,7 +193,7 @@ func (f *follower) ask(ctx context.Context, gateway string) (*http.Response, err
 	}
 	resp, err := f.http.Do(r)
 	if err != nil {
-		return nil, fmt.Errorf("nothing answers at %s (%w): is the gateway running?", gateway, err)
+		return nil, fmt.Errorf("nothing responds at %s (%w): is the gateway running?", gateway, err)
 	}
 	if resp.StatusCode == http.StatusOK && resp.Header.Get("Content-Type") == "application/x-ndjson" {
 		return resp, nil
@@ -223,7 +223,7 @@ func query(f *trace.Filter) url.Values {
 // judge says what an answer that is no trace means.
 func judge(gateway string, resp *http.Response) error {
 	if resp.StatusCode/100 == 2 {
-		return refusal{fmt.Errorf("%s answers, but not with a trace: is it a gateway of Ashlar of this version?", gateway)}
+		return refusal{fmt.Errorf("%s responds, but not with a trace: is it an Ashlar gateway of this version?", gateway)}
 	}
 	e := signed.ErrorOf(resp)
 	err := fmt.Errorf("%s: %w", gateway, e)

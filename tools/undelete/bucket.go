@@ -85,7 +85,7 @@ func (b *bucket) attempt(ctx context.Context, call signed.Call, doc any) (http.H
 		err = xml.Unmarshal(text, doc)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the answer of %s cannot be read: %w", b.client.Endpoint, err)
+		return nil, fmt.Errorf("the response of %s cannot be read: %w", b.client.Endpoint, err)
 	}
 	return resp.Header, nil
 }

@@ -45,7 +45,7 @@ func readHistory(ctx context.Context, b *bucket, req changes.Request) (history, 
 			}
 		}
 		if len(h) > historyVersionsMax {
-			return refuse("more than %d versions match: take one longer --prefix after the other", historyVersionsMax)
+			return refuse("more than %d versions match: run the command for several longer prefixes", historyVersionsMax)
 		}
 		return nil
 	})

@@ -128,7 +128,7 @@ func (c *core) awaitBirth(r *replica) {
 			r.log.Error("this replica's data is gone, and it must not vote again; if the state directory is only not mounted, mount it and restart the daemon",
 				"code", "meta-replica-lost")
 		} else {
-			r.log.Warn("a new replica waits until every other one of its shard has answered",
+			r.log.Warn("a new replica waits until all other replicas of its shard have responded",
 				"code", "meta-replica-waits", "answers", len(rc.birth), "replicas", len(rc.voters))
 		}
 	}

@@ -93,7 +93,7 @@ func (h *Host) openStore() (*core, error) {
 		}
 		aside = fmt.Sprint(h.cfg.Dir, asideSuffix, "-", n)
 	}
-	h.log.Error("the metadata store is damaged; it is put aside, and its replicas are made again from those of other hosts",
+	h.log.Error("the metadata store is damaged; it is renamed, and its replicas are copied from other hosts",
 		"code", "meta-store-damaged", "dir", h.cfg.Dir, "kept", aside)
 	if err := fs.Rename(h.cfg.Dir, aside); err != nil {
 		return nil, err

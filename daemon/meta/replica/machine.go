@@ -530,7 +530,7 @@ func decodeAnswer(b []byte) (outcome, error) {
 		out.cond = int(d.uvarint())
 	}
 	if d.bad || out.code < answerApplied || out.code > answerNoCounter {
-		return out, errors.New("a remembered answer that does not decode")
+		return out, errors.New("a stored response that does not decode")
 	}
 	return out, nil
 }

@@ -89,7 +89,7 @@ func CheckURL(text string) error {
 func New(urls []string, now func() time.Time) *Verifier {
 	v := &Verifier{now: now, issuers: map[string]*issuer{}, client: &http.Client{
 		Timeout:       fetchMax,
-		CheckRedirect: func(*http.Request, []*http.Request) error { return errors.New("the provider answers with a redirect") },
+		CheckRedirect: func(*http.Request, []*http.Request) error { return errors.New("the provider responds with a redirect") },
 	}}
 	for _, u := range urls {
 		v.issuers[trim(u)] = &issuer{url: trim(u)}
@@ -290,7 +290,7 @@ func (v *Verifier) document(ctx context.Context, from string, into any) error {
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, answerBytesMax+1))
 	if err == nil && len(body) > answerBytesMax {
-		err = errors.New("the answer is too long")
+		err = errors.New("the response is too long")
 	}
 	if err == nil {
 		err = json.Unmarshal(body, into)

@@ -130,7 +130,7 @@ func serverURL(server string) (*url.URL, error) {
 	return url.Parse(server)
 }
 
-var errReadable = errors.New("a password or token would go in the clear to another machine: set tls = true")
+var errReadable = errors.New("a password or token would be sent unencrypted to another machine: set tls = true")
 
 // dial connects to a server. A connection that is closed drops what the server has not
 // taken yet, so that nothing of it arrives when others have sent newer events.

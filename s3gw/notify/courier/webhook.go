@@ -83,7 +83,7 @@ func (w *webhook) send(ctx context.Context, e *notify.Event, record []byte) erro
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode/100 != 2 {
-		return errors.New("the target answered " + strings.ToLower(resp.Status))
+		return errors.New("the target responded with " + strings.ToLower(resp.Status))
 	}
 	defer time.AfterFunc(answerWait, cancel).Stop()
 	_, _ = io.CopyN(io.Discard, resp.Body, answerBytesMax) // the status is all that counts

@@ -29,7 +29,7 @@ const (
 )
 
 // errAway says that the remote as a whole takes nothing. The lane waits where it is.
-var errAway = errors.New("the destination is away")
+var errAway = errors.New("the destination is offline")
 
 // lane sends one slot to one remote. Lanes do not wait for one another.
 type lane struct {

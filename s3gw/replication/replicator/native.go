@@ -18,7 +18,7 @@ func (n native) post(ctx context.Context, key string, query url.Values, h http.H
 	switch id := answer.Get(IdentityHeader); {
 	case err != nil:
 	case answer.Get(NativeHeader) == "":
-		err = fmt.Errorf("%s answers, but not as Ashlar does", n.target.Endpoint)
+		err = fmt.Errorf("%s responds, but not as Ashlar does", n.target.Endpoint)
 	case id != "" && n.Identity != "" && id != n.Identity:
 		err = fmt.Errorf("another bucket of the same name has responded at %s", n.target.Endpoint)
 	}

@@ -39,7 +39,7 @@ type refusal struct {
 }
 
 func (e *refusal) Error() string {
-	return fmt.Sprintf("the target answers %d %.60s: %.300s", e.status, e.Code, e.Message)
+	return fmt.Sprintf("the target responds with %d %.60s: %.300s", e.status, e.Code, e.Message)
 }
 
 func statusOf(err error) int {
@@ -143,7 +143,7 @@ func (t *Target) attempt(ctx context.Context, bucket string, q request, allBlank
 	}
 	resp, err := t.http.Do(r)
 	if err != nil {
-		return nil, fmt.Errorf("%s does not answer: %w", t.Endpoint, errors.Unwrap(err))
+		return nil, fmt.Errorf("%s does not respond: %w", t.Endpoint, errors.Unwrap(err))
 	}
 	defer resp.Body.Close()
 	return resp.Header, q.read(resp.StatusCode, &watched{resp.Body, stall})
@@ -209,7 +209,7 @@ func (q *request) read(status int, body io.Reader) error {
 		return &refusal{status, cmp.Or(e.Code, http.StatusText(status)), strings.TrimSuffix(e.Message, ".")}
 	case q.document != nil:
 		if err := xml.Unmarshal(doc, q.document); err != nil {
-			return fmt.Errorf("the answer is none of S3: %w", err)
+			return fmt.Errorf("the response is not an S3 response: %w", err)
 		}
 	}
 	return nil

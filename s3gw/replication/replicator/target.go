@@ -96,7 +96,7 @@ func open(c Config) (*Target, error) {
 	case err != nil || base.Host == "" || base.Scheme != "http" && base.Scheme != "https" || base.User != nil || base.RequestURI() != "/":
 		return nil, errors.New("endpoint: want https://HOST or https://HOST:PORT, without keys and without a bucket")
 	case !c.PlainHTTP && !trust.Private(base):
-		return nil, errors.New("endpoint: objects would travel in the clear: use https, or set plain-http = true")
+		return nil, errors.New("endpoint: objects would be sent unencrypted: use https, or set plain-http = true")
 	case c.AccessKey == "" || c.SecretFile == "":
 		return nil, errors.New("set access-key and secret-file")
 	case c.Requests < 0 || c.Requests > requestsMax:

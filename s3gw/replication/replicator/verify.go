@@ -146,7 +146,7 @@ func (v *verifier) compareKey(ctx context.Context, own, copies []store.Object) e
 		case !v.Native && (plain{v.remote}).checkKey(ctx, o.Key) != nil:
 			v.report(o, Missing, "the destination may change its key")
 		case o.Replication.Delivery(v.ID()).Failed:
-			v.report(o, Missing, "refused by the destination")
+			v.report(o, Missing, "rejected by the destination")
 		case !v.ours(o):
 			v.report(o, Missing, "a replica, which only a resync sends")
 		case v.due(o):

@@ -34,7 +34,7 @@ func (l scrubLog) Handle(_ context.Context, r slog.Record) error {
 	switch r.Message {
 	case "scrub: a piece is not what was written":
 		l.found.Add(1)
-	case "scrub: a piece is right again":
+	case "scrub: a piece was repaired":
 		l.right.Add(1)
 	}
 	return nil
