@@ -321,7 +321,7 @@ func (r *raiser) tables() {
 	}
 	if broken := layout.Check(r.m); len(broken) > 0 {
 		r.add(LayoutBroken, "", "ashlar plan, when no data is moving; if it has nothing to move, add hosts or zones",
-			"%s of the placement rules, the first: %v.", plural(len(broken), "breach"), broken[0])
+			"%s of the placement rules, the first: %v.", plural(len(broken), "violation"), broken[0])
 	}
 	if r.f.Outdated {
 		r.add(QuorumOutdated, "", "restore the newest copy, or a backup: see docs/placement.md",
@@ -391,9 +391,6 @@ func list(names []string) string {
 func plural(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun
-	}
-	if strings.HasSuffix(noun, "ch") {
-		noun += "e"
 	}
 	return fmt.Sprintf("%d %ss", n, noun)
 }

@@ -28,7 +28,7 @@ func TestRacksShowWhatIsBad(t *testing.T) {
 	f.hosts[1].Refused = []string{"/dev/sdz: it is read-only"}
 	page := f.page("/racks")
 	for _, want := range []string{
-		"2 of 5 disks are healthy. Not well:", `<a href="/disk?name=a1%2fd02">a1/d02</a>: failed`, `>a1/d03</a>: smart`, `>host b1</a>: down`,
+		"2 of 5 disks are healthy. Unhealthy:", `<a href="/disk?name=a1%2fd02">a1/d02</a>: failed`, `>a1/d03</a>: smart`, `>host b1</a>: down`,
 		`<a class="" href="/disk?name=a1%2fd01"><b>d01</b>  <span>25 % full</span>`,
 		`<a class="away" href="/disk?name=a1%2fd02"><b>d02</b> <strong>failed</strong>`, `class="warning"`, `class="notice"`, `<strong>host down</strong> <span>usage unknown</span>`,
 		"<h2>Zone a</h2>", "<h2>Zone b</h2>", "<small>rack r1</small>",
@@ -68,7 +68,7 @@ func TestDiskPage(t *testing.T) {
 		d.Smart = &health.DiskSmart{Concern: "9 sectors wait", Pending: 9, Temperature: 31, Wear: -1}
 		f.status.Codes = []health.Code{{Code: "MINE", Subject: "a1/d01"}, {Code: "ITS_HOST", Subject: "a1"}, {Code: "OTHERS", Subject: "a1/d02"}}
 		page := f.page("/disk?name=a1/d01")
-		for _, want := range []string{`<code class="command">` + command + "</code>", "ZL2A9XYZ", "slot 11", "/dev/sdk", "50 B in use of 200 B, 25 %", "9 sectors wait; 31 °C", "MINE", "ITS_HOST"} {
+		for _, want := range []string{`<code class="command">` + command + "</code>", "ZL2A9XYZ", "drive bay 11", "/dev/sdk", "50 B in use of 200 B, 25 %", "9 sectors wait; 31 °C", "MINE", "ITS_HOST"} {
 			if !strings.Contains(page, want) {
 				t.Errorf("%s: the page lacks %s", code, want)
 			}

@@ -60,7 +60,7 @@ func TestLocateLightsTheSlotOfTheSerialUntilItEnds(t *testing.T) {
 			interrupt()
 		}
 	}), root, hostWith("B"), "b1/d02", time.Minute)
-	if err != nil || during != "01" || lights() != "00" || !strings.Contains(said, "rack r2, host b1, slot 1, serial B") || !strings.Contains(said, "in use") {
+	if err != nil || during != "01" || lights() != "00" || !strings.Contains(said, "rack r2, host b1, drive bay 1, serial B") || !strings.Contains(said, "in use") {
 		t.Errorf("%v; lights %s, then %s\n%s", err, during, lights(), said)
 	}
 }

@@ -176,3 +176,24 @@ func TestTroubleshootingHasEveryHealthCode(t *testing.T) {
 		}
 	}
 }
+
+// discouraged matches terms that have a standard replacement; docs/concepts.md defines those.
+var discouraged = regexp.MustCompile(`(?i)\b(room|verdicts?|whole|seats?|stand-ins?|roll call|anew|made again|given up|for good|in the clear|` +
+	`called back|(is|are) away|gets? on|go(es)? on|believe[sd]?|judge[sd]?|refus(e[sd]?|als?)|answer(s|ed)?|slots?|rights|span of time)\b`)
+
+func TestManualAndHelpUseStandardTerms(t *testing.T) {
+	texts := pages(t)
+	delete(texts, filepath.Join(repository, "CHANGELOG.md")) // released entries stay as they were
+	for _, cmd := range allCommands(root()) {
+		flags := regexp.MustCompile(`--[a-z-]+`).ReplaceAllString(cmd.Flags().FlagUsages(), "")
+		texts[cmd.CommandPath()] = strings.Join([]string{cmd.Short, cmd.Long, flags}, "\n")
+	}
+	for name, text := range texts {
+		for line := range strings.Lines(withoutCode(text)) {
+			// WHOLE is a result that scripts read.
+			if term := discouraged.FindString(line); term != "" && term != "WHOLE" {
+				t.Errorf("%s: use the standard term for %q in: %s", name, term, line)
+			}
+		}
+	}
+}

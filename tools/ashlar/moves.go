@@ -107,7 +107,7 @@ func moving(ctx context.Context, c *placement.Client) (plan.Moves, error) {
 func renderMoves(w io.Writer, m plan.Moves) error {
 	what, next := "Nothing moves.", ""
 	if m.Filling > 0 {
-		what = count(m.Filling, "seat") + " of groups are being filled."
+		what = count(m.Filling, "position") + " of groups are being filled."
 	}
 	if m.Paused {
 		what, next = what+" Moves are paused: only missing pieces are rebuilt.", "Next:  ashlar moves resume\n"
@@ -133,9 +133,9 @@ func restText(d plan.Rest) string {
 	case d.Safe:
 		return "empty, safe to pull"
 	case d.Seats > 0:
-		return fmt.Sprintf("%s wait for another disk, %s are filled from it", count(d.Seats, "seat"), count(d.Fills, "other"))
+		return fmt.Sprintf("%s wait for another disk, %s are filled from it", count(d.Seats, "position"), count(d.Fills, "other"))
 	case d.Fills > 0:
-		return fmt.Sprintf("%s are filled from it", count(d.Fills, "seat"))
+		return fmt.Sprintf("%s are filled from it", count(d.Fills, "position"))
 	case d.DisplacedBytes == nil:
 		return "its host is still checking whether it has the only copy of anything"
 	}

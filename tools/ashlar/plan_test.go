@@ -66,9 +66,9 @@ func TestRenderMoves(t *testing.T) {
 		want string
 	}{
 		{plan.Moves{BudgetBytes: 64 << 20, BudgetIsDefault: true}, "Nothing moves.\n  budget   32 MiB/s on a host for each of its disks (default)\n"},
-		{plan.Moves{BudgetBytes: 200 << 20, Filling: 7, Paused: true, Drained: []plan.Rest{{Disk: "b1/d02", Fills: 7}}}, `7 seats of groups are being filled. Moves are paused: only missing pieces are rebuilt.
+		{plan.Moves{BudgetBytes: 200 << 20, Filling: 7, Paused: true, Drained: []plan.Rest{{Disk: "b1/d02", Fills: 7}}}, `7 positions of groups are being filled. Moves are paused: only missing pieces are rebuilt.
   budget   200 MiB/s on each host
-  drained  b1/d02: 7 seats are filled from it
+  drained  b1/d02: 7 positions are filled from it
 Next:  ashlar moves resume
 `},
 	} {

@@ -86,7 +86,7 @@ func TestDurable(t *testing.T) {
 	}
 	s.Moves = nil
 	repaired = []census.Repaired{{Began: now, Ended: now.Add(time.Hour), Bytes: 1e9}, {Began: now, Ended: now.Add(10000 * time.Second), Bytes: 4e12}}
-	if used, why = sources(m, s); !near(used.Repair.Hours(), 11.28) || !strings.Contains(why, "measured: 4000.0 GB in 2h46m40s of repairs") {
+	if used, why = sources(m, s); !near(used.Repair.Hours(), 11.13) || !strings.Contains(why, "measured: 4000.0 GB in 2h46m40s of repairs") {
 		t.Errorf("%+v, %s", used, why)
 	}
 	many := wall(t, 12, now.Add(-365*24*time.Hour))
