@@ -74,7 +74,7 @@ func isUp(m *topology.Map, id ashlar.HostID) bool {
 func (h *Hosts) suspect(id ashlar.HostID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.remote[id] == nil || !isUp(h.maps(), id) {
+	if h.remote[id] == nil || h.direct[id] != nil || !isUp(h.maps(), id) {
 		return
 	}
 	l := &h.links
@@ -118,12 +118,12 @@ func (h *Hosts) probe(ctx context.Context, at link, patience time.Duration) (res
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	h.mu.Lock()
-	r := h.remote[at.host]
+	r, direct := h.remote[at.host], h.direct[at.host]
 	h.mu.Unlock()
 	var err error
 	switch {
-	case r == nil:
-		return true // closed
+	case r == nil || direct != nil:
+		return true // closed, or it has started in this process since
 	case at.port == portShards:
 		_, err = r.shards.Get(ctx, 0, nil) // rejected for its empty key
 	case h.dial != nil:

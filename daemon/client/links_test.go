@@ -141,3 +141,22 @@ func TestCallsGoAroundALinkThatIsDown(t *testing.T) {
 	cut.Store(false)
 	unreachable()
 }
+
+// A host of this process opens no listener, but may have been dialled before it started.
+func TestHostOfThisProcessIsNotProbed(t *testing.T) {
+	m, closed := metaMap(), listen(t)
+	m.Hosts[0].Addr, m.Hosts[0].RPC = closed.Addr().String(), closed.Addr().String()
+	closed.Close()
+	hosts := NewHosts(func() *topology.Map { return m })
+	defer hosts.Close()
+	if _, err := hosts.Shards(1); err != nil {
+		t.Fatal(err)
+	}
+	if hosts.probe(t.Context(), link{1, portShards}, probeMax) {
+		t.Error("a closed port responds")
+	}
+	hosts.Direct(1, struct{ Host }{})
+	if !hosts.probe(t.Context(), link{1, portShards}, probeMax) {
+		t.Error("the link to a host of this process is down")
+	}
+}
