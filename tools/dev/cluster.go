@@ -150,7 +150,7 @@ func (c *Cluster) start(ctx, run context.Context, st *state, p *progress) error 
 	if err := c.bringUp(ctx); err != nil {
 		return err
 	}
-	if _, err := c.place.Wait(ctx, (*topology.Map).Formed); err != nil {
+	if _, err := c.place.Wait(ctx, writable); err != nil {
 		return fmt.Errorf("the cluster did not form: %w", err)
 	}
 	p.hosts(c.specs)
@@ -164,6 +164,11 @@ func (c *Cluster) start(ctx, run context.Context, st *state, p *progress) error 
 	}
 	p.gateway(c.S3())
 	return nil
+}
+
+// writable reports whether the cluster is formed and every metadata shard accepts writes.
+func writable(m *topology.Map) bool {
+	return m.Formed() && !slices.ContainsFunc(m.Shards, func(s topology.Shard) bool { return s.Starting })
 }
 
 // openDoors opens the listeners of the gateway.
