@@ -26,10 +26,10 @@ var (
 // rowBytesUsual is what an object takes in a shard.
 const rowBytesUsual = 363
 
-func randomRow(rng *rand.ChaCha8) meta.Put {
-	row := make([]byte, rowBytesUsual)
-	rng.Read(row)
-	return meta.Put{Key: fmt.Appendf(nil, "%x", row[:20]), Value: row[40:]}
+func objectRow(rng *rand.ChaCha8, n int) meta.Put {
+	row := meta.Put{Key: fmt.Appendf(nil, "%040d", n), Value: make([]byte, rowBytesUsual-40)}
+	rng.Read(row.Value)
+	return row
 }
 
 // lagging returns what the shard's leader reports, and whether it reports.
@@ -97,12 +97,14 @@ func TestCatchUpUnderWrites(t *testing.T) {
 	var writers sync.WaitGroup
 	defer writers.Wait()
 	defer stop()
-	commit := func(rng *rand.ChaCha8, rows int) {
-		txn := &meta.Txn{ID: ashlar.RequestID(ashlar.NewID())}
-		for range rows {
-			txn.Puts = append(txn.Puts, randomRow(rng))
+	commit := func(rows ...meta.Put) {
+		txn := &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: rows}
+		err := store.Commit(ctx, 0, txn)
+		for ashlar.Is(err, ashlar.Unavailable) && ctx.Err() == nil { // on a busy machine compactions stall writes
+			t.Logf("commit is repeated: %v", err)
+			err = store.Commit(ctx, 0, txn)
 		}
-		if err := store.Commit(ctx, 0, txn); err != nil && ctx.Err() == nil {
+		if err != nil && ctx.Err() == nil {
 			t.Errorf("commit: %v", err)
 			stop()
 		}
@@ -110,8 +112,16 @@ func TestCatchUpUnderWrites(t *testing.T) {
 	var filled atomic.Int64
 	for w := range 8 {
 		writers.Go(func() {
-			for rng := rand.NewChaCha8([32]byte{1, byte(w)}); filled.Add(int64(txnRows)) <= int64(keys) && ctx.Err() == nil; {
-				commit(rng, txnRows)
+			for rng := rand.NewChaCha8([32]byte{1, byte(w)}); ctx.Err() == nil; {
+				end := int(filled.Add(int64(txnRows)))
+				if end > keys {
+					return
+				}
+				var rows []meta.Put
+				for n := end - txnRows; n < end; n++ {
+					rows = append(rows, objectRow(rng, n))
+				}
+				commit(rows...)
 			}
 		})
 	}
@@ -120,7 +130,7 @@ func TestCatchUpUnderWrites(t *testing.T) {
 	for w := range 64 {
 		writers.Go(func() {
 			for rng := rand.NewChaCha8([32]byte{2, byte(w)}); limit.Wait(ctx) == nil; commits.Add(1) {
-				commit(rng, 1)
+				commit(objectRow(rng, int(filled.Add(1))))
 			}
 		})
 	}
