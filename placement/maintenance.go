@@ -42,17 +42,46 @@ func (s *scheduler) current(op string) (*view, error) {
 	return v, nil
 }
 
+// reportsWait bounds the wait for fresh reports. It exceeds the default of down-after.
+const reportsWait = 5 * time.Second
+
+// fresh is current, once every host and member has reported after the call began or counts as
+// down. Before that, one that was stopped a moment ago still counts as up.
+func (s *scheduler) fresh(ctx context.Context, op string) (v *view, complete bool, err error) {
+	for began := time.Now(); ; pause(ctx, tickEvery) {
+		if v, err = s.current(op); err != nil {
+			return nil, false, err
+		}
+		complete = !v.facts.OldestReport.Before(began) && s.votedSince(v.facts.Members, began)
+		if complete || time.Since(began) > reportsWait || ctx.Err() != nil {
+			return v, complete, nil
+		}
+	}
+}
+
+// votedSince reports whether the other members that count as voting have responded since then.
+func (s *scheduler) votedSince(members []health.Member, then time.Time) bool {
+	s.pings.Lock()
+	defer s.pings.Unlock()
+	return !slices.ContainsFunc(members, func(m health.Member) bool {
+		return m.Voting && m.Name != s.m.cfg.Name && s.pings.voted[m.Name].Before(then)
+	})
+}
+
 // OkToStop evaluates the cluster without the hosts.
 func (s *service) OkToStop(ctx context.Context, req *wire.OkToStopRequest) (*wire.OkToStopReply, error) {
 	const op = "placement: ok to stop"
 	return maintainAtLeader(ctx, s, op, req.GetForwarded(), forwardPlanTimeout, func(sched *scheduler) (*wire.OkToStopReply, error) {
-		v, err := sched.current(op)
+		v, complete, err := sched.fresh(ctx, op)
 		if err != nil {
 			return nil, err
 		}
 		stop, err := plan.Stopping(v.m, v.facts, req.GetHosts(), membersOn(v.m, req.GetHosts(), s.m.cfg.RPC))
 		if err != nil {
 			return nil, err
+		}
+		if !complete {
+			stop.OK, stop.Reasons = false, append(stop.Reasons, "a host has stopped reporting, and is not marked down yet: ask again")
 		}
 		b, err := json.Marshal(stop)
 		return &wire.OkToStopReply{Stop: b}, err

@@ -112,3 +112,21 @@ func TestOrders(t *testing.T) {
 	q.leader()
 	eventually(t, "the orders are still there", remembers)
 }
+
+func TestOkToStopKnowsOfAHostThatHasJustStopped(t *testing.T) {
+	t.Parallel()
+	hosts := sixHosts(startQuorum(t, 1, newCluster()))
+	c := hosts[0].c
+	wait(t, c, "the cluster is formed", (*topology.Map).Formed)
+	zone := []string{hosts[0].self.Name, hosts[1].self.Name}
+	eventually(t, "a zone can be stopped", func() bool {
+		stop, err := c.OkToStop(t.Context(), zone)
+		return err == nil && stop.OK
+	})
+	hosts[5].stop()
+	// A heartbeat may still be on its way.
+	time.Sleep(beatEvery)
+	if stop, err := c.OkToStop(t.Context(), zone); err != nil || stop.OK {
+		t.Errorf("a zone and a host: %+v, %v", stop, err)
+	}
+}

@@ -179,6 +179,8 @@ type Facts struct {
 	Hosts []HostFacts
 	// Unchecked hosts still ask whether pieces are missing.
 	Unchecked int
+	// OldestReport is when the host that has been silent longest last reported, of those that are up.
+	OldestReport time.Time
 	// Check is how the data check stands.
 	Check CheckFacts
 	// Suspected names the hosts that were lost together.

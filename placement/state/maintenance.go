@@ -50,6 +50,21 @@ func (s *Machine) expectedDown() map[ashlar.HostID]bool {
 	return hosts
 }
 
+// oldestReport is zero if a host that is up has not reported to this machine.
+func (s *Machine) oldestReport() time.Time {
+	oldest := s.ticked
+	for _, h := range s.Map().Hosts {
+		switch mem := s.heard[h.ID]; {
+		case h.State != topology.HostUp:
+		case mem == nil:
+			return time.Time{}
+		case mem.at.Before(oldest):
+			oldest = mem.at
+		}
+	}
+	return oldest
+}
+
 // positions finds hosts in the map by name.
 func (s *Machine) positions(op string, names []string) ([]int, error) {
 	if len(names) == 0 {

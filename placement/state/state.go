@@ -439,6 +439,7 @@ func (s *Machine) Facts() health.Facts {
 		}
 	}
 	s.repairFacts(&f)
+	f.OldestReport = s.oldestReport()
 	for _, h := range m.Hosts {
 		if h.State == topology.HostUp && m.Formed() && s.unchecked(h.ID) {
 			f.Unchecked++
