@@ -81,8 +81,9 @@ func (s *Machine) tendCheck() {
 	for n, d := range m.Disks {
 		offline = offline || d.Doubt != 0 || m.Host(d.Host) != nil && !m.Live(topology.DiskNum(n))
 	}
-	// A new leader does not know what happened before it.
-	if offline && (first || c.after < s.stirred && slices.ContainsFunc(m.Groups, func(g topology.Group) bool { return unreadable(m, &g) })) {
+	// A new leader does not know what happened before it. Restored rows may refer to pieces that
+	// were freed after the backup.
+	if first && !m.Restore.Created.IsZero() || offline && (first || c.after < s.stirred && slices.ContainsFunc(m.Groups, func(g topology.Group) bool { return unreadable(m, &g) })) {
 		s.needCheck()
 	}
 }

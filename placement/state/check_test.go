@@ -155,3 +155,20 @@ func TestWarningsOfASilentHostEnd(t *testing.T) {
 		t.Fatalf("%d warnings while its host is down", warnings())
 	}
 }
+
+func TestRestoredRowsAreChecked(t *testing.T) {
+	c := newCheckingCrew(t)
+	c.checked(health.Check{}) // this result is in the backup
+	restored := c.s.Current().Clone()
+	restored.Epoch += epochGap
+	restored.Restore.Created = c.now
+	c.s = New(c.cfg, restored, c.now)
+	c.pass(time.Second)
+	if c.request() == nil || !c.s.Facts().Check.Pending {
+		t.Fatal("the check from before the backup counts")
+	}
+	c.checked(health.Check{})
+	if c.request() != nil || c.s.Facts().Check.Pending {
+		t.Fatal("a check after the restore does not count")
+	}
+}

@@ -54,5 +54,8 @@ func (s *Machine) AcceptRollback(shard ashlar.ShardID) error {
 	}
 	s.edit().Shards[shard].Committed = 0
 	delete(s.shards, shard)
+	// The rows of deleted objects are back, but their pieces may be freed.
+	s.stirred = s.nextEpoch()
+	s.needCheck()
 	return nil
 }

@@ -218,6 +218,7 @@ func TestRollbackWaitsForTheOperator(t *testing.T) {
 	if r.shard().Committed != 50 {
 		t.Errorf("after a restart: %+v", r.shard())
 	}
+	r.hosts[0].Check = &health.Check{Leads: true, Epoch: r.s.Current().Epoch}
 	r.want(health.Unavailable, "unavailable", health.ShardsRolledBack, health.ShardsUnavailable)
 	for range 2 {
 		if err := r.s.AcceptRollback(0); err != nil {
@@ -227,5 +228,8 @@ func TestRollbackWaitsForTheOperator(t *testing.T) {
 	r.hosts[0].Outdated = nil
 	r.settle()
 	r.run(2 * leaderlessAfter)
+	r.want(health.Repairing, "ok") // until the old rows are compared with the disks
+	r.hosts[0].Check = &health.Check{Leads: true, Epoch: r.s.Current().Epoch}
+	r.run(time.Second)
 	r.want(health.Healthy, "ok")
 }
