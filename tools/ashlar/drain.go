@@ -209,7 +209,7 @@ const emptyPoll = 500 * time.Millisecond
 
 // metadataText tells of replicas of metadata shards on the hosts of some disks.
 func metadataText(m *topology.Map, disks []topology.DiskNum) string {
-	hosts, replicas, crowded := map[ashlar.HostID]bool{}, 0, false
+	hosts, replicas, crowded, needed := map[ashlar.HostID]bool{}, 0, false, false
 	for _, n := range disks {
 		hosts[m.Disks[n].Host] = true
 	}
@@ -221,11 +221,15 @@ func metadataText(m *topology.Map, disks []topology.DiskNum) string {
 			}
 		}
 		replicas += here
+		needed = needed || here > 0 && len(m.Shards[i].Replicas) < topology.ShardReplicas
 		crowded = crowded || here > (len(m.Shards[i].Replicas)-1)/2
 	}
 	switch {
 	case replicas == 0:
 		return ""
+	case needed:
+		return fmt.Sprintf("Do not switch it off or erase its state directory: it has %s of metadata shards that cannot work without it.\n"+
+			"Add hosts first, until `ashlar shard list` shows three replicas of each shard.\n", count(replicas, "replica"))
 	case crowded:
 		return fmt.Sprintf("Metadata is still there, in %s. Switch the hosts off one by one, each when `ashlar status` says that the last is not missed.\n", count(replicas, "replica"))
 	}

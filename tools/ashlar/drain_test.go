@@ -54,6 +54,10 @@ func TestMetadataStaysOnHosts(t *testing.T) {
 	if s := metadataText(m, []topology.DiskNum{0, 2}); !strings.Contains(s, "one by one") {
 		t.Errorf("two hosts with most replicas of a shard: %q", s)
 	}
+	m.Shards[0].Replicas = m.Shards[0].Replicas[1:]
+	if s := metadataText(m, []topology.DiskNum{4}); !strings.Contains(s, "Do not switch it off") {
+		t.Errorf("one of two replicas: %q", s)
+	}
 }
 
 func TestRefusedDrainSaysWhy(t *testing.T) {
