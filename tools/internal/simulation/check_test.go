@@ -60,6 +60,20 @@ func TestCheckerNotices(t *testing.T) {
 			_ = w.delete(&o)
 			w.checkReads(len(w.model.objects))
 		}},
+		{"an object reads back other bytes", Readable, func(w *world) {
+			w.change(func() {
+				for _, d := range w.disks {
+					for _, r := range d.pieces {
+						r.Data = make([]byte, len(r.Data))
+					}
+				}
+			})
+			w.checkReads(len(w.model.objects))
+		}},
+		{"pieces without a version stay", Recovery, func(w *world) {
+			w.change(func() { clear(w.model.stripes) })
+			w.awaitCleanDisks()
+		}},
 		{"a disk with data is called safe", SafeToPull, func(w *world) {
 			for range 2*searchLag/time.Minute + 1 {
 				d, _ := first(w)
