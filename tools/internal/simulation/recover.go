@@ -84,6 +84,9 @@ func (w *world) trouble() string {
 		st := &w.status
 		return fmt.Sprintf("status says %q (%d pieces to repair, %d hosts checking, moves %+v) %s", st.Verdict, st.RepairPieces, st.HostsChecking, st.Moves, strings.Join(codes, " "))
 	}
+	if w.operator.Map().Settings.MovesPaused {
+		return "moves are paused"
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, h := range w.hosts {
