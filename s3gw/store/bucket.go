@@ -27,8 +27,9 @@ const (
 	// cacheFor is how long a bucket record may be used without another look.
 	// It only decides which slots are asked; whether the bucket still exists is
 	// judged by its markers. A PUT through a record that another gateway made
-	// obsolete fails with ErrConflict, after its body; hence so short.
-	cacheFor = 2 * time.Second
+	// obsolete fails with ErrConflict, after its body; hence so short. It also
+	// leaves a stream the time to end within two seconds of a new policy.
+	cacheFor = 1750 * time.Millisecond
 	// cacheMax bounds the number of cached records.
 	cacheMax        = 4096
 	bucketNameMax   = 255
@@ -166,7 +167,7 @@ func (s *Store) lookup(ctx context.Context, name string) (b *bucket, err error) 
 }
 
 func (s *Store) lookupFresh(ctx context.Context, name string) (*bucket, error) {
-	since := s.buckets.since()
+	since, asked := s.buckets.since(), s.clock() // a slow read must not prolong an old policy
 	b, err := s.directory(ctx, name)
 	if err != nil {
 		return nil, err
@@ -175,7 +176,7 @@ func (s *Store) lookupFresh(ctx context.Context, name string) (*bucket, error) {
 		s.buckets.drop(name)
 		return nil, ErrNoSuchBucket
 	}
-	s.buckets.put(name, b, s.clock(), since)
+	s.buckets.put(name, b, asked, since)
 	return b, nil
 }
 

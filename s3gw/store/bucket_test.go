@@ -456,3 +456,22 @@ func TestOldRecordIsNotRemembered(t *testing.T) {
 		t.Errorf("after the change had returned the setting is %q", got)
 	}
 }
+
+func TestAnotherGatewaysChangeIsSeenWithinTwoSeconds(t *testing.T) {
+	r := newRig(t)
+	slow := &lateGet{Store: r.meta}
+	s := New(slow, r.stripes, testMap, Options{Clock: r.clock.Now})
+	defer s.Close()
+	slow.then = func() {
+		want(t, r.PutSetting(r.ctx, "b", "x", []byte("new")), nil)
+		r.clock.advance(time.Second)
+	}
+	_, err := s.Access(r.ctx, "b")
+	want(t, err, nil)
+	r.clock.advance(800 * time.Millisecond) // a stream needs the rest to notice
+	a, err := s.Access(r.ctx, "b")
+	want(t, err, nil)
+	if got := a.Setting("x"); string(got) != "new" {
+		t.Errorf("1.8 s after the change the setting is %q", got)
+	}
+}

@@ -196,7 +196,7 @@ func TestADeletedKeyStops(t *testing.T) {
 		if _, err := w.one.Lookup(t.Context(), key, ""); err != sigv4.ErrUnknownKey {
 			t.Errorf("%s, at the same gateway: %v", name, err)
 		}
-		w.pass(CacheFor)
+		w.pass(CacheFor - 200*time.Millisecond) // a stream needs the rest to notice
 		if _, err := w.two.Lookup(t.Context(), key, ""); err != sigv4.ErrUnknownKey {
 			t.Errorf("%s, at another gateway: %v", name, err)
 		}

@@ -18,6 +18,8 @@ import (
 const (
 	// CacheFor is how old what Lookup answers may be.
 	CacheFor = 2 * time.Second
+	// keepFor is less, so that a stream that is checked periodically also ends within CacheFor.
+	keepFor = CacheFor - 250*time.Millisecond
 	// cacheMax bounds what is remembered, loadsMax how many keys are read at a time:
 	// nobody needs credentials to make us look for a key.
 	cacheMax  = 8192
@@ -51,7 +53,7 @@ func (d *Directory) Lookup(ctx context.Context, accessKey, token string) (sigv4.
 	})
 }
 
-// cache remembers credentials, and which keys there are not, for CacheFor.
+// cache remembers credentials, and which keys there are not, for keepFor.
 type cache struct {
 	loads chan struct{}
 	mu    struct {
@@ -113,7 +115,7 @@ func (c *cache) get(ctx context.Context, clock func() time.Time, name string, lo
 
 func (c *cache) load(ctx context.Context, clock func() time.Time, name string, e *entry, load func(context.Context) (sigv4.Credential, time.Time, error)) (sigv4.Credential, error) {
 	defer close(e.done)
-	e.until = clock().Add(CacheFor) // from before the reads: what they found is no older
+	e.until = clock().Add(keepFor) // from before the reads: what they found is no older
 	// Others wait for this answer: it does not end with the one who asked first.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readTimeout)
 	defer cancel()
