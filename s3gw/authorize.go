@@ -33,7 +33,7 @@ type right struct {
 	probed s3.Key
 	// prefix makes key the prefix of all objects that the right is needed for.
 	prefix bool
-	// named counts only statements that allow the action without a wildcard.
+	// named is policy.Request.Named.
 	named bool
 }
 

@@ -115,18 +115,79 @@ func TestDestinationsAreConfined(t *testing.T) {
 	}
 }
 
+func TestDestinationThatCannotBeListedWaitsForTheOperator(t *testing.T) {
+	t.Parallel()
+	b := newReplicaSite(t).start(nil).withLock()
+	b.must("PUT", "/bucket/k", "kept")
+	unlisted := new(func(r *http.Request) bool { return r.URL.Query().Has("versions") })
+	b.refuses.Store(unlisted)
+	a := newReplicaSite(t)
+	a.gateway = startReal(t, "bucket", func(o *Options) { o.Credentials, o.Replication = known{cast(t)}, declare(t, false, b) })
+	target := a.server.remotes["t0"]
+	target.Accounts = []string{otherAccount.ID}
+	as := func(method, path, body string) answer {
+		return a.do(t, testCall{method: method, target: "/theirs" + path, body: body, key: "AKIDOTHER", secret: testSecret})
+	}
+	as("PUT", "", "").want(t, 200, "")
+	as("PUT", "?versioning", documents["PutBucketVersioning"]).want(t, 200, "")
+	as("PUT", "/k", "new").want(t, 200, "")
+	rules := replicationDoc(replicationRule("", ""))
+	as("PUT", "?replication", rules).want(t, 200, "")
+	stop := a.work(a.server.replicator)
+	awaitTrue(t, "the status names the remedy", func() bool {
+		return strings.Contains(as("GET", "?"+replicator.SubresourceStatus, "").body, "allowed-destinations")
+	})
+	stop()
+	b.has("k", "kept", "")
+
+	// The rules have not bound it.
+	b.refuses.Store(nil)
+	if got := as("GET", "?"+replicator.SubresourceVerify, "").body; strings.Contains(got, "extra") {
+		t.Error(got)
+	}
+	as("PUT", "?replication", rules).want(t, 400, "InvalidRequest")
+
+	b.refuses.Store(unlisted)
+	target.Destinations = []string{otherAccount.ID + "/theirs:bucket"}
+	a.work(a.server.replicator)
+	awaitTrue(t, "the version is sent", func() bool { return as("HEAD", "/k", "").header.Get("X-Amz-Replication-Status") == "COMPLETED" })
+}
+
 func TestReplicasNeedMoreThanAPrefix(t *testing.T) {
 	who := cast(t)
 	home := allowOn("s3:*", "bucket", "bucket/ann/*")
 	who["AKIDANN"], who["AKIDNAMED"], who["AKIDALL"] = userWith(t, home), userWith(t, home, allowOn("s3:ReplicateObject", "bucket/ann/*")), userWith(t, allowOn("s3:*", "bucket/*"))
+	who["AKIDFAMILY"], who["AKIDOBJECTS"] = userWith(t, home, allowOn("s3:Replicate*", "bucket/ann/*")), userWith(t, allowOn("s3:*Object", "bucket/ann/*"))
 	g := startReal(t, "bucket", func(o *Options) { o.Credentials = known{who} })
 	g.version(t, "Enabled")
 	id := g.do(t, testCall{method: "PUT", target: "/bucket/k"}).header.Get("X-Amz-Version-Id")
-	for key, want := range map[string]int{"AKIDANN": 403, "AKIDNAMED": 204, "AKIDALL": 204} {
+	for key, want := range map[string]int{"AKIDANN": 403, "AKIDNAMED": 204, "AKIDALL": 204, "AKIDFAMILY": 204, "AKIDOBJECTS": 403} {
 		if a := g.do(t, testCall{method: "POST", target: "/bucket/ann/k?x-ashlar-replica=put&modified=1500000000000000000&id=" + id, body: "x", key: key, secret: testSecret}); a.status != want {
 			t.Errorf("%s: %d %s", key, a.status, a.body)
 		}
 	}
+}
+
+// A target's key with s3:* on a prefix could send replicas to version 2. Now its versions wait.
+func TestRejectedReplicasNameTheRemedyAndFollowIt(t *testing.T) {
+	t.Parallel()
+	home, who := allowOn("s3:*", "bucket", "bucket/ann/*"), cast(t)
+	who["AKIDANN"], who["AKIDNAMED"] = userWith(t, home), userWith(t, home, allowOn("s3:ReplicateObject", "bucket/ann/*"))
+	b := newReplicaSite(t)
+	b.gateway = startReal(t, "bucket", func(o *Options) { o.Credentials = known{who} })
+	targets := declare(t, false, b.withLock())
+	targets["t0"].AccessKey = "AKIDANN"
+	a := newReplicaSite(t).start(targets).withLock()
+	a.must("PUT", "/bucket/ann/k", "x")
+	a.must("PUT", "/bucket?replication", replicationDoc(replicationRule("", "<Prefix>ann/</Prefix>")))
+	stop := a.work(a.server.replicator)
+	awaitTrue(t, "the status names the remedy", func() bool { return strings.Contains(fmt.Sprint(a.await("failing 1 1")), "s3:ReplicateObject by name") })
+	a.has("ann/k", "x", "FAILED")
+	stop()
+	targets["t0"].AccessKey = "AKIDNAMED"
+	a.work(a.server.replicator)
+	a.await(upToDate)
+	b.has("ann/k", "x", "REPLICA")
 }
 
 func TestReplacedDestinationIsFilled(t *testing.T) {

@@ -67,7 +67,8 @@ type Request struct {
 	// version: a statement that could deny one of them denies. Only a statement that allows
 	// all of them allows.
 	Below bool
-	// Named ignores statements that allow the action only through a wildcard.
+	// Named ignores statements that allow the action only through a wildcard that covers
+	// s3:PutObject too: s3:Replicate* counts, s3:* does not.
 	Named bool
 }
 
@@ -122,7 +123,7 @@ func (s *statement) judge(r *Request) Decision {
 	if d == None || anyMatch(s.actions, lower(r.Action), r) == s.notActions {
 		return None
 	}
-	if s.resources != nil && !s.covers(r) || r.Named && !s.deny && !s.names(lower(r.Action)) {
+	if s.resources != nil && !s.covers(r) || r.Named && !s.deny && !s.names(r) {
 		return None
 	}
 	for i := range s.conditions {
@@ -151,9 +152,11 @@ func (s *statement) covers(r *Request) bool {
 	return s.notResources
 }
 
-// names reports whether the statement lists an action without a wildcard.
-func (s *statement) names(action string) bool {
-	return !s.notActions && slices.ContainsFunc(s.actions, func(p pattern) bool { return p.isText && p.plain == action })
+// names reports whether the statement lists the action apart from ordinary writes.
+func (s *statement) names(r *Request) bool {
+	return !s.notActions && slices.ContainsFunc(s.actions, func(p pattern) bool {
+		return p.match(lower(r.Action), r) && !p.match("s3:putobject", r)
+	})
 }
 
 func variesByObject(key string) bool {

@@ -106,6 +106,9 @@ type Remote struct {
 	// Renewed is when the remote was added, or another bucket was found under its name. Copies
 	// that were made before then are checked again.
 	Renewed time.Time `json:",omitzero"`
+	// Unlisted says that the target's access key could not list the bucket when the rules were
+	// put. It may hold anybody's data, so nothing is sent unless the operator allows the pair.
+	Unlisted bool `json:",omitempty"`
 }
 
 // Generation changes with Renewed, and is never 0.

@@ -41,6 +41,12 @@ func (t *Target) allows(account, source, destination string) bool {
 	})
 }
 
+// awaitsOperator reports whether a destination of a bucket is neither bound nor allowed.
+func (r *Replicator) awaitsOperator(b *store.Access, to *replication.Remote) bool {
+	t := r.targets[to.Target]
+	return to.Unlisted && (t == nil || !t.allows(r.AccountID(b.Owner), b.Name, to.Bucket))
+}
+
 func bindingsOf(b *store.Access) (list []replication.Remote, err error) {
 	if setting := b.Setting(bindingsSetting); setting != nil {
 		err = json.Unmarshal(setting, &list)
@@ -65,8 +71,10 @@ func (r *Replicator) holders(ctx context.Context, source *store.Access, to *repl
 		c, errRules := replication.Decode(b.Setting(replication.Setting))
 		if c != nil {
 			for _, named := range c.Remotes {
-				named.Identity = "" // rules write to whichever bucket has the name
-				list = append(list, named)
+				if !r.awaitsOperator(b, &named) {
+					named.Identity = "" // rules write to whichever bucket has the name
+					list = append(list, named)
+				}
 			}
 		}
 		switch {
@@ -105,6 +113,9 @@ func (r *Replicator) bind(ctx context.Context, b *store.Access, list []replicati
 	have, err := bindingsOf(b)
 	var missing []replication.Remote
 	for _, to := range list {
+		if r.awaitsOperator(b, &to) {
+			continue
+		}
 		if to = (replication.Remote{Target: to.Target, Bucket: to.Bucket, Identity: to.Identity}); to.Identity != noBucket && !slices.Contains(have, to) {
 			missing = append(missing, to)
 		}

@@ -54,7 +54,7 @@ func (r *Replicator) Configure(ctx context.Context, b *store.Access, c *replicat
 	var added []replication.Remote
 	for i := range c.Remotes {
 		to := &c.Remotes[i]
-		if known := remoteIndex(old, to); known >= 0 {
+		if known := remoteIndex(old, to); known >= 0 && !r.awaitsOperator(b, &old.Remotes[known]) {
 			*to = old.Remotes[known]
 			continue
 		}
@@ -139,7 +139,9 @@ func (r *Replicator) admit(ctx context.Context, b *store.Access, to *replication
 		case rival != "":
 			why = fmt.Errorf("it is bound to the bucket %s; %s", rival, remedy)
 		case !bound && !operator:
-			why = r.checkEmpty(ctx, to, by)
+			if why = r.checkEmpty(ctx, to); by.Root && codeOf(why) == "AccessDenied" {
+				to.Unlisted, why = true, nil // the operator has named this account, and can still allow the pair
+			}
 		}
 	}
 	switch {
@@ -150,17 +152,15 @@ func (r *Replicator) admit(ctx context.Context, b *store.Access, to *replication
 	}
 	// Others must not learn which buckets the target has.
 	r.log.Info("a replication destination was rejected", "bucket", b.Name, "destination", to.String(), "reason", why)
-	return unusable(to, fmt.Errorf("it must be reachable, have versioning enabled, be empty and not be bound to another bucket. If it is in use, %s", remedy))
+	return unusable(to, fmt.Errorf("it must be reachable, have versioning enabled, be empty and not be bound to another bucket. "+
+		"If it is in use, or the target's access key may not list it, %s", remedy))
 }
 
-func (r *Replicator) checkEmpty(ctx context.Context, to *replication.Remote, by *Author) error {
+func (r *Replicator) checkEmpty(ctx context.Context, to *replication.Remote) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	page, err := (&remote{Remote: *to, target: r.targets[to.Target]}).listVersions(ctx, store.VersionsRequest{Max: 1})
-	switch {
-	case denied(err) && by.Root:
-		return nil // the operator has named this account, and has limited the target's access key by hand
-	case err == nil && (len(page.Objects) > 0 || page.Truncated):
+	if err == nil && (len(page.Objects) > 0 || page.Truncated) {
 		return errors.New("it is not empty")
 	}
 	return err

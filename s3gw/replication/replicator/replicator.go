@@ -83,6 +83,9 @@ func (r *Replicator) sender(feed *store.Feed, c *replication.Config, index int) 
 		s.blocked = fmt.Errorf("the target %s is not declared: give all gateways the same [[replication]]", to.Target)
 	} else if to.target.OnlyAllowed && !to.target.allows(r.AccountID(b.Owner), b.Name, to.Bucket) {
 		s.blocked = fmt.Errorf("the target %s lacks %q in its allowed-destinations", to.Target, b.Name+":"+to.Bucket)
+	} else if r.awaitsOperator(&b, &to.Remote) {
+		s.blocked = fmt.Errorf("the access key of the target %s may not list the destination, so it is not known to be empty: "+
+			"add %q to allowed-destinations, or allow s3:ListBucketVersions and put the rules again", to.Target, b.Name+":"+to.Bucket)
 	}
 	return s
 }

@@ -56,8 +56,6 @@ func codeOf(err error) string {
 	return ""
 }
 
-func denied(err error) bool { return codeOf(err) == "AccessDenied" }
-
 // absent reports whether the target says that it lacks the version, and not the bucket.
 func absent(err error) bool {
 	e, ok := errors.AsType[*refusal](err)
