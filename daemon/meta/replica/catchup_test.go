@@ -99,10 +99,10 @@ func TestCatchUpUnderWrites(t *testing.T) {
 	defer stop()
 	commit := func(rows ...meta.Put) {
 		txn := &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: rows}
-		err := store.Commit(ctx, 0, txn)
+		err := store.Commit(t.Context(), 0, txn)
 		for ashlar.Is(err, ashlar.Unavailable) && ctx.Err() == nil { // on a busy machine compactions stall writes
 			t.Logf("commit is repeated: %v", err)
-			err = store.Commit(ctx, 0, txn)
+			err = store.Commit(t.Context(), 0, txn)
 		}
 		if err != nil && ctx.Err() == nil {
 			t.Errorf("commit: %v", err)
@@ -156,6 +156,12 @@ func TestCatchUpUnderWrites(t *testing.T) {
 	}
 	stop()
 	writers.Wait()
+	// Reading a large shard takes so long that it is compared only once.
+	last := simplePut("last", "v")
+	mustCommit(t, store, last)
+	for id := range c.hosts {
+		c.eventually("all is applied", func() bool { return c.replicaOn(id, 0).machine.applied.Load() >= last.Seen })
+	}
 	waitSame(t, c, 0)
 }
 
