@@ -34,7 +34,7 @@ const (
 	spinningAfter = 2 * time.Minute
 	// shrinkTries is how often a scenario is run before it counts as passing.
 	shrinkTries = 4
-	fixedSeeds  = 30
+	fixedSeeds  = 150
 )
 
 // TestCampaign runs the fixed seeds, or those of -seeds.
@@ -198,7 +198,6 @@ func campaign(t *testing.T, first, last uint64) *Totals {
 			for seed, ok := take(); ok; seed, ok = take() {
 				s := Generate(seed)
 				r := w.play(s)
-				t.Logf("seed %d: %v at full pace, %v slowed", seed, (r.Counts.Simulated - r.Counts.Slowed - r.Counts.Suspended).Round(time.Second), r.Counts.Slowed.Round(time.Second))
 				mu.Lock()
 				totals.Add(r)
 				failed := totals.Failed
