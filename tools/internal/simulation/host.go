@@ -32,7 +32,6 @@ type host struct {
 
 	down      int  // the number of events that keep it switched off
 	destroyed bool // it never runs again
-	replaced  bool // the operator has added another in its place
 	run       *process
 	ended     chan struct{} // closed when the last process has ended
 }
