@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/minio/crc64nvme"
+
 	"ashlar"
 	"ashlar/segment/format"
 )
@@ -34,8 +36,8 @@ func (l *Log) Verify(ctx context.Context, i int) (Report, error) {
 
 // VerifyPaced is Verify for those who must not take the device from others: it
 // calls pace before each device read of the segment with the number of bytes,
-// about one window at a time. Each byte is read twice, for the records and for
-// the sum. A segment that compaction wants to free meanwhile is left, with an
+// about one window at a time. Each byte is read once, for the records and the
+// sum together, unless the sum does not match. A segment that compaction wants to free meanwhile is left, with an
 // empty report.
 func (l *Log) VerifyPaced(ctx context.Context, i int, pace func(bytes int)) (Report, error) {
 	if i < 0 || i >= len(l.table) {
@@ -48,16 +50,21 @@ func (l *Log) VerifyPaced(ctx context.Context, i int, pace func(bytes int)) (Rep
 	if !rep.Sealed && !s.is(segOpen) {
 		return Report{}, nil
 	}
-	entries, err := l.listed(ctx, i, rep.Sealed)
+	life := l.life(i)
+	var trailer format.Trailer // zero if there is none
+	if rep.Sealed {
+		if t, err := l.trailer(ctx, i); err == nil && t.Life == life {
+			trailer = t
+		}
+	}
+	entries, err := l.listed(ctx, i, &trailer)
 	if err != nil {
 		return rep, l.fail("verify", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, err)
 	}
-	life := l.life(i)
-	w := l.window(ctx, i)
-	read := w.read
-	w.read = func(p []byte, off int64) error {
-		pace(len(p))
-		return read(p, off)
+	sum := runningSum{end: int64(trailer.End)}
+	w := l.verifyWindow(ctx, i, entries, &sum, pace)
+	if sum.end > 0 {
+		_, _ = w.span(0, 1) // the sum begins before the first record; an error comes again below
 	}
 	for _, e := range entries {
 		if !s.is(segSealed) && !s.is(segOpen) {
@@ -81,14 +88,53 @@ func (l *Log) VerifyPaced(ctx context.Context, i int, pace func(bytes int)) (Rep
 			return rep, l.fail("verify", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, err)
 		}
 	}
-	if !rep.Sealed {
+	if sum.end == 0 || !s.is(segSealed) {
 		return rep, nil
 	}
-	if t, err := l.trailer(ctx, i); err == nil && t.Life == life && s.is(segSealed) {
-		sum, err := segmentSum(w, int64(t.End))
-		rep.SumMatches = err == nil && sum == t.SegmentSum
+	if rep.SumMatches = sum.at == sum.end && sum.sum == trailer.SegmentSum; !rep.SumMatches {
+		// Bytes were skipped behind a bad record, or changed on their way, or the header was mended.
+		w.view = nil
+		again, err := segmentSum(w, sum.end)
+		rep.SumMatches = err == nil && again == trailer.SegmentSum
 	}
 	return rep, nil
+}
+
+// verifyBytes is the length of one read of Verify: on a hard disk it takes longer than the seek.
+const verifyBytes = 4 * ashlar.MiB
+
+// verifyWindow is a view of the written part of a segment that feeds sum with what it reads.
+func (l *Log) verifyWindow(ctx context.Context, i int, entries []format.Entry, sum *runningSum, pace func(bytes int)) *window {
+	end := sum.end
+	for _, e := range entries {
+		end = max(end, int64(e.Offset)+e.TotalBytes())
+	}
+	end = min(format.AlignUp(end, int64(l.block)), l.segBytes)
+	read := l.segmentReader(ctx, i)
+	return &window{
+		block: int64(l.block), limit: end, buf: aligned(int(min(verifyBytes, end)), l.block), trust: l.opt.hooks.trust,
+		read: func(p []byte, off int64) error {
+			pace(len(p))
+			err := read(p, off)
+			if err == nil {
+				sum.add(p, off)
+			}
+			return err
+		},
+	}
+}
+
+// runningSum is the checksum of the bytes [0, at) of a segment, which end at end.
+type runningSum struct {
+	sum     uint64
+	at, end int64
+}
+
+// add takes of the bytes at off those that follow what is summed.
+func (s *runningSum) add(p []byte, off int64) {
+	if to := min(off+int64(len(p)), s.end); off <= s.at && s.at < to {
+		s.sum, s.at = crc64nvme.Update(s.sum, p[s.at-off:to-off]), to
+	}
 }
 
 // mendHeader writes the header of a segment with records anew if no copy of it is there.
@@ -117,13 +163,11 @@ func (l *Log) mendHeader(ctx context.Context, i int, life format.Life) error {
 // listed is the records that a segment should hold: those of its footer or, if
 // it is open or its footer damaged, those that the index knows of. A scan would
 // pass over the records whose headers are damaged as well.
-func (l *Log) listed(ctx context.Context, i int, sealed bool) ([]format.Entry, error) {
+func (l *Log) listed(ctx context.Context, i int, t *format.Trailer) ([]format.Entry, error) {
 	life := l.life(i)
-	if sealed {
-		if t, err := l.trailer(ctx, i); err == nil && t.Life == life {
-			if entries, err := l.footer(ctx, i, &t); err == nil {
-				return entries, nil
-			}
+	if t.Life == life {
+		if entries, err := l.footer(ctx, i, t); err == nil {
+			return entries, nil
 		}
 	}
 	l.use.RLock()

@@ -50,8 +50,7 @@ import (
 // Defaults of Config.
 const (
 	DefaultPeriod = 14 * 24 * time.Hour
-	// DefaultBytesPerSecond is twice what 14 days need for a disk of 20 TB of
-	// which each byte is read twice, less what is idle or dead.
+	// DefaultBytesPerSecond is four times what 14 days need for a full disk of 20 TB.
 	DefaultBytesPerSecond = 64 * ashlar.MiB
 )
 
