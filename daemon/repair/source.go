@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"ashlar"
 	"ashlar/daemon/locate"
@@ -73,36 +74,54 @@ func (w *work) holds(i int, at topology.Seat) error {
 	})
 }
 
-// sources reads one column range of k good pieces. A source that is gone or
+// sourceRead is the read of one source, and its result.
+type sourceRead struct {
+	piece   int
+	dst     []byte
+	changed bool // one of its disks has it corrupt
+	err     error
+}
+
+// readSource changes only r, so that several may run at once.
+func (w *work) readSource(r *sourceRead, off int) {
+	r.err = w.places(r.piece).Ask(w.ctx, func(at topology.Seat) error {
+		err := w.readAt(r.piece, at, off, r.dst)
+		r.changed = r.changed || ashlar.Is(err, ashlar.Corrupt)
+		return err
+	})
+}
+
+// sources reads one column range of k good pieces, in parallel. A source that is gone or
 // changed is queued itself, unless the stripe proves to be deleted.
 func (w *work) sources(lo, hi int) ([][]byte, error) {
 	code, have := w.job.missed.Code, 0
 	good := make([][]byte, code.Pieces())
 	var hurt []int
-	for _, i := range w.candidates() {
-		if have == int(code.K) {
-			break
-		}
-		dst := w.scratch[have][:hi-lo]
-		if err := w.spend(len(dst)); err != nil {
+	free := slices.Clone(w.scratch[:code.K])
+	for next := w.candidates(); len(free) > 0 && len(next) > 0; {
+		reads := make([]sourceRead, min(len(free), len(next)))
+		if err := w.spend(len(reads) * (hi - lo)); err != nil {
 			return nil, err
 		}
-		changed := false
-		err := w.places(i).Ask(w.ctx, func(at topology.Seat) error {
-			err := w.readAt(i, at, lo, dst)
-			changed = changed || ashlar.Is(err, ashlar.Corrupt)
-			return err
-		})
-		if changed || ashlar.Is(err, ashlar.NotFound) {
-			hurt = append(hurt, i)
+		var wg sync.WaitGroup
+		for n := range reads {
+			reads[n] = sourceRead{piece: next[n], dst: free[n][:hi-lo]}
+			wg.Go(func() { w.readSource(&reads[n], lo) })
 		}
-		if err != nil {
-			w.bad[i], w.gone[i] = true, ashlar.Is(err, ashlar.NotFound)
-			w.errs = append(w.errs, err)
-			continue
+		wg.Wait()
+		free, next = free[len(reads):], next[len(reads):]
+		for _, r := range reads {
+			if r.changed || ashlar.Is(r.err, ashlar.NotFound) {
+				hurt = append(hurt, r.piece)
+			}
+			if r.err != nil {
+				w.bad[r.piece], w.gone[r.piece] = true, ashlar.Is(r.err, ashlar.NotFound)
+				w.errs, free = append(w.errs, r.err), append(free, r.dst)
+				continue
+			}
+			good[r.piece], w.used[r.piece] = r.dst, true
+			have++
 		}
-		good[i], w.used[i] = dst, true
-		have++
 	}
 	gone := 0
 	for _, g := range w.gone {

@@ -154,9 +154,6 @@ func (q *Queue) putOff(id ashlar.StripeID) {
 	}
 }
 
-// columnBytes is how much of each piece is read at once, if there is memory.
-const columnBytes = 512 * ashlar.KiB
-
 var (
 	// errGone says that more pieces than the parity are gone from live disks.
 	errGone = errors.New("more pieces are lost than can be rebuilt")
@@ -176,7 +173,7 @@ type work struct {
 	lease  *buffer.Lease
 	held   []*buffer.Buf
 
-	column  int   // bytes of each piece that are read at once
+	column  int   // bytes of each piece that are read at once: all, if there is memory
 	room    int   // the most pieces that there is memory to make
 	todo    []int // the missing pieces that are made now
 	scratch [][]byte
@@ -253,9 +250,9 @@ func (w *work) space() (err error) {
 	weight := func() int64 {
 		return int64(k+1)*buffer.Size(min(w.column, size)) + int64(w.room)*buffer.Size(size)
 	}
-	w.column, w.room = columnBytes, w.job.count
+	w.column, w.room = size, w.job.count
 	for weight() > budget && w.column > ec.Cell { // a small host reads less at once
-		w.column /= 2
+		w.column = (w.column + 2*ec.Cell - 1) / (2 * ec.Cell) * ec.Cell
 	}
 	for weight() > budget && w.room > 1 { // and makes the other pieces in the next round
 		w.room--
