@@ -60,7 +60,8 @@ type Config struct {
 	// SmartDir is where ashlar-smart leaves what the disks say of themselves. Empty
 	// means smart.Dir.
 	SmartDir string `toml:"smart-dir"`
-	// BufferBytes bounds the memory of bodies on their way. 0 means BufferBytesDefault.
+	// BufferBytes bounds the memory of bodies on their way. With 0, Start chooses by the disks
+	// and the memory, from BufferBytesDefault.
 	BufferBytes int64 `toml:"buffer-bytes"`
 	// NoReadCache makes every read ask the disks, however often the same is read.
 	NoReadCache bool `toml:"no-read-cache"`

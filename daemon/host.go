@@ -22,6 +22,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -33,6 +34,7 @@ import (
 	"ashlar/daemon/buffer"
 	"ashlar/daemon/census"
 	"ashlar/daemon/client"
+	"ashlar/daemon/internal/hostmem"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/replica"
 	"ashlar/daemon/meta/trash"
@@ -46,6 +48,7 @@ import (
 	"ashlar/daemon/statedir"
 	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
+	"ashlar/diskmgr"
 	placement "ashlar/placement/client"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
@@ -150,6 +153,10 @@ func Main(ctx context.Context, cfg Config, opt Options) error {
 // id, and starts to serve. It returns when the host answers; the cluster need
 // not be formed by then. A failed start leaves nothing running.
 func Start(ctx context.Context, cfg Config, opt Options) (*Host, error) {
+	if cfg.BufferBytes == 0 {
+		places, _ := diskmgr.Places(cfg.Disks)
+		cfg.BufferBytes = hostmem.Buffers(os.DirFS("/"), len(places), BufferBytesDefault)
+	}
 	if err := cfg.Check(); err != nil {
 		return nil, err
 	}

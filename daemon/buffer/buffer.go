@@ -142,10 +142,14 @@ type Share struct {
 	budget int64
 	sem    *semaphore.Weighted
 	used   atomic.Int64
+	queued atomic.Int64
 }
 
 // Used returns the bytes that leases of the share hold now, Budget its bound.
 func (s *Share) Used() int64 { return s.used.Load() }
+
+// Contended reports whether anybody waits for a lease.
+func (s *Share) Contended() bool { return s.queued.Load() > 0 }
 
 // Budget returns the most bytes that the share gives out.
 func (s *Share) Budget() int64 { return s.budget }
@@ -158,6 +162,13 @@ func (s *Share) Lease(ctx context.Context, bytes int64) (*Lease, error) {
 	if bytes > s.budget {
 		return nil, ashlar.E(op, "", ashlar.Invalid, fmt.Errorf("%d bytes of a share of %d", bytes, s.budget))
 	}
+	if ctx.Err() == nil {
+		if l := s.TryLease(bytes); l != nil {
+			return l, nil
+		}
+	}
+	s.queued.Add(1)
+	defer s.queued.Add(-1)
 	if err := s.sem.Acquire(ctx, bytes); err != nil {
 		return nil, ashlar.E(op, "", ashlar.Busy, fmt.Errorf("no %d bytes of buffers free: %w", bytes, err))
 	}

@@ -14,27 +14,32 @@ import (
 )
 
 // deletesMax is the number of stripes of one call that are deleted at once.
-const deletesMax = 8
+const deletesMax = 32
 
 // errSilentHost is the result of a delete that was not sent.
 var errSilentHost = errors.New("the host did not respond to an earlier delete")
 
-// silentHosts holds the ids of the hosts on which a delete of this call timed out. Without
-// it, every stripe would wait for them again.
-type silentHosts = sync.Map
+// deletion is what the deletes of one call share.
+type deletion struct {
+	// batched deletes wait a moment for others of the same disk.
+	batched bool
+	// silent holds the ids of the hosts on which a delete timed out. Without it, every
+	// stripe would wait for them again.
+	silent sync.Map
+}
 
 // DeleteStripes deletes every piece of the extents; see wire.Stripes. A disk that fails does
 // not keep the others from freeing their pieces.
 func (c *Coordinator) DeleteStripes(ctx context.Context, bucket ashlar.BucketID, key string, extents []ashlar.Extent) error {
 	var all errgroup.Group
 	all.SetLimit(deletesMax)
-	var silent silentHosts
+	call := &deletion{batched: true}
 	for _, e := range extents {
 		for s := range e.Stripes(bucket, key, 0, e.Bytes) {
 			if ctx.Err() != nil {
 				return errors.Join(all.Wait(), ashlar.E("stripe: delete", s.ID.String(), ashlar.Unavailable, context.Cause(ctx)))
 			}
-			all.Go(func() error { return c.deleteStripe(ctx, s, &silent) })
+			all.Go(func() error { return c.deleteStripe(ctx, s, call) })
 		}
 	}
 	return all.Wait()
@@ -44,14 +49,19 @@ func (c *Coordinator) DeleteStripes(ctx context.Context, bucket ashlar.BucketID,
 // It returns nil only when every disk of its group has confirmed, those included that
 // had a seat before and live.
 func (c *Coordinator) DeleteStripe(ctx context.Context, id ashlar.StripeID, code ashlar.Code) error {
-	return c.deleteStripe(ctx, ashlar.Stripe{ID: id, Code: code}, new(silentHosts))
+	return c.deleteStripe(ctx, ashlar.Stripe{ID: id, Code: code}, new(deletion))
 }
 
 // deleteStripe deletes the pieces of one stripe in parallel. All must confirm.
-func (c *Coordinator) deleteStripe(ctx context.Context, s ashlar.Stripe, silent *silentHosts) error {
+func (c *Coordinator) deleteStripe(ctx context.Context, s ashlar.Stripe, call *deletion) error {
 	errs := make([]error, s.Code.Pieces())
 	var wg sync.WaitGroup
 	for i := range errs {
+		id := wire.PieceID{Stripe: s.ID, Index: uint8(i)}
+		if call.batched { // the batch takes the token
+			wg.Go(func() { errs[i] = c.deletePiece(ctx, id, call) })
+			continue
+		}
 		select {
 		case c.sweep <- struct{}{}:
 		case <-ctx.Done():
@@ -60,7 +70,7 @@ func (c *Coordinator) deleteStripe(ctx context.Context, s ashlar.Stripe, silent 
 		}
 		wg.Go(func() {
 			defer func() { <-c.sweep }()
-			errs[i] = c.deletePiece(ctx, wire.PieceID{Stripe: s.ID, Index: uint8(i)}, silent)
+			errs[i] = c.deletePiece(ctx, id, call)
 		})
 	}
 	wg.Wait()
@@ -70,12 +80,12 @@ func (c *Coordinator) deleteStripe(ctx context.Context, s ashlar.Stripe, silent 
 	return nil
 }
 
-func (c *Coordinator) deletePiece(ctx context.Context, id wire.PieceID, silent *silentHosts) error {
+func (c *Coordinator) deletePiece(ctx context.Context, id wire.PieceID, call *deletion) error {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.DeleteTimeout)
 	defer cancel()
 	m, err := c.formed("stripe: delete")
 	for again := false; err == nil; again = true {
-		err := c.deleteUnder(ctx, m, id, silent)
+		err := c.deleteUnder(ctx, m, id, call)
 		if again || !ashlar.Is(err, ashlar.Stale) {
 			return err
 		}
@@ -93,20 +103,20 @@ func (c *Coordinator) deletePiece(ctx context.Context, id wire.PieceID, silent *
 // the delete has yet to reach the seat, and finds the piece there; if not, the copy is
 // taken back. A disk before that is away is not waited for: its host asks the metadata
 // whether a piece is still wanted before it brings it.
-func (c *Coordinator) deleteUnder(ctx context.Context, m *topology.Map, id wire.PieceID, silent *silentHosts) error {
+func (c *Coordinator) deleteUnder(ctx context.Context, m *topology.Map, id wire.PieceID, call *deletion) error {
 	if before, ok := m.Before(id.Stripe, int(id.Index)); ok && before.Live {
-		if err := c.deleteAt(ctx, m, before, id, silent); err != nil {
+		if err := c.deleteAt(ctx, m, before, id, call); err != nil {
 			return err
 		}
 	}
-	return c.deleteAt(ctx, m, m.Seat(id.Stripe, int(id.Index)), id, silent)
+	return c.deleteAt(ctx, m, m.Seat(id.Stripe, int(id.Index)), id, call)
 }
 
-func (c *Coordinator) deleteAt(ctx context.Context, m *topology.Map, at topology.Seat, id wire.PieceID, silent *silentHosts) error {
+func (c *Coordinator) deleteAt(ctx context.Context, m *topology.Map, at topology.Seat, id wire.PieceID, call *deletion) error {
 	if !at.Live {
 		return ashlar.E("stripe: delete", at.Disk.String(), ashlar.Unavailable, errNotUp)
 	}
-	if _, ok := silent.Load(at.Host); ok {
+	if _, ok := call.silent.Load(at.Host); ok {
 		return ashlar.E("stripe: delete", "host="+at.Host.String(), ashlar.Unavailable, errSilentHost)
 	}
 	host, err := c.cfg.Dial(at.Host)
@@ -114,9 +124,13 @@ func (c *Coordinator) deleteAt(ctx context.Context, m *topology.Map, at topology
 		return ashlar.E("stripe: delete", "host="+at.Host.String(), ashlar.Unavailable, err)
 	}
 	began := time.Now()
-	err = host.DeletePiece(ctx, at.Disk, m.Epoch, id)
+	if call.batched {
+		err = c.deleteInBatch(ctx, host, batchKey{at.Host, at.Disk, m.Epoch}, id)
+	} else {
+		err = host.DeletePiece(ctx, at.Disk, m.Epoch, id)
+	}
 	if err != nil && time.Since(began) > c.cfg.DeleteTimeout/2 {
-		silent.Store(at.Host, true)
+		call.silent.Store(at.Host, true)
 	}
 	return err
 }

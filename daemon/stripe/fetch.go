@@ -314,7 +314,7 @@ func (f *fetch) widen(must bool) error {
 // leaseExtra takes the memory for rebuilding: k sources at most, and room for
 // the late reads whose buffers must be replaced. Nothing is waited for to hedge.
 func (f *fetch) leaseExtra(must bool) (bool, error) {
-	bytes := rebuildWeight(f.u.stripe.Code, f.cols.Len())
+	bytes := rebuildWeight(f.u)
 	if !must {
 		f.extra = f.c.cfg.Memory.Rebuild.TryLease(bytes)
 		return f.extra != nil, nil

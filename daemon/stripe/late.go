@@ -24,13 +24,15 @@ const (
 	decayAt = 4096
 	// smallRead separates reads that cost a seek from those that cost a transfer.
 	smallRead = 128 * ashlar.KiB
+	// longRead separates the pieces of full stripes from small objects.
+	longRead = ashlar.MiB
 )
 
 // lateness learns from finished reads how late is late: the 95th percentile of
 // the duration, by size class, in classes of a quarter of a power of two.
 type lateness struct {
 	mu     sync.Mutex
-	class  [2]histogram
+	class  [3]histogram
 	tokens int // in hedgeShare-ths of a hedge
 }
 
@@ -42,10 +44,13 @@ type histogram struct {
 func newLateness() *lateness { return &lateness{tokens: hedgeSaved * hedgeShare} }
 
 func sizeClass(n int) int {
-	if n <= smallRead {
+	switch {
+	case n <= smallRead:
 		return 0
+	case n <= longRead:
+		return 1
 	}
-	return 1
+	return 2
 }
 
 // bucket maps a duration to its class; bound is the upper end of a class.

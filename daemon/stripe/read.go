@@ -48,98 +48,31 @@ func (c *Coordinator) ReadStripes(ctx context.Context, req wire.ReadRequest) (io
 	return r, nil
 }
 
-// cursor walks a read request unit by unit.
-type cursor struct {
-	req  wire.ReadRequest
-	rows int // rows of a full unit
-	at   int // the extent
-	off  uint64
-	left uint64
-}
-
-func newCursor(req wire.ReadRequest, rows int) cursor {
-	q := cursor{req: req, rows: rows, off: req.Off, left: req.Length}
-	for q.at < len(req.Extents) && q.off >= req.Extents[q.at].Bytes {
-		q.off -= req.Extents[q.at].Bytes
-		q.at++
-	}
-	return q
-}
-
-// next returns the next unit. It ends at a row, so that the one after it starts
-// at one and no cell is read twice.
-func (q *cursor) next() (unit, bool) {
-	if q.left == 0 {
-		return unit{}, false
-	}
-	e := q.req.Extents[q.at]
-	s := e.Stripe(q.req.Bucket, q.req.Key, uint32(q.off/uint64(e.StripeBytes)))
-	off, row := int(q.off-s.Offset), ec.NewLayout(s.Code, int(s.Bytes)).RowBytes()
-	end := min(int(s.Bytes), off/row*row+rowsFor(s.Code, q.rows)*row)
-	n := int(min(uint64(end-off), q.left))
-	q.left -= uint64(n)
-	q.off += uint64(n)
-	for q.left > 0 && q.off >= q.req.Extents[q.at].Bytes {
-		q.off -= q.req.Extents[q.at].Bytes
-		q.at++
-	}
-	owner := ashlar.Owner{Bucket: q.req.Bucket, Key: q.req.Key, Part: e.Part, Offset: s.Offset}
-	return unit{stripe: s, owner: owner, off: off, n: n}, true
-}
-
-// rowsFor makes a unit of a narrow code as long as one of eight pieces.
-func rowsFor(code ashlar.Code, rows int) int { return max(1, rows*8/max(1, int(code.K))) }
-
-// weight is the most memory that any unit from here on needs.
-func (q cursor) weight() (read, rebuild int64) {
-	first, ok := q.next()
-	if !ok {
-		return 0, 0
-	}
-	if q.left == 0 {
-		return weightOf(first), rebuildWeight(first.stripe.Code, ec.NewLayout(first.stripe.Code, int(first.stripe.Bytes)).Columns(first.off, first.n).Len())
-	}
-	for _, e := range q.req.Extents {
-		for _, code := range [2]ashlar.Code{e.Large, e.Small} {
-			height := min(rowsFor(code, q.rows)*ec.Cell, ec.NewLayout(code, int(e.StripeBytes)).PieceBytes())
-			read = max(read, int64(code.K)*buffer.Size(height))
-			rebuild = max(rebuild, rebuildWeight(code, height))
-		}
-	}
-	return read, rebuild
-}
-
-// rebuildWeight is the memory to rebuild lost columns: all pieces may be asked for them, the
-// first reads of the data may be late and keep theirs, and what neither brought is made.
-func rebuildWeight(code ashlar.Code, columns int) int64 {
-	made := int(min(code.K, code.M))
-	if code.K == 1 {
-		made = 0 // copies are read
-	}
-	return int64(code.Pieces()+int(code.K)+made) * buffer.Size(columns)
-}
-
 // stream is one read under way. Its lease is taken before the first byte and
-// kept to the end, or until others need it more: it never waits for memory while
-// a consumer waits for it.
+// kept to the end, unless others wait for memory (admit.go, reclaim.go).
 type stream struct {
 	c      *Coordinator
 	ctx    context.Context
 	cancel context.CancelFunc
+	share  *buffer.Share
 	// idle is when the consumer got its last bytes, in Unix nanoseconds, or 0
 	// while it waits for some.
 	idle atomic.Int64
 
-	mu     sync.Mutex // held by the consumer's calls, but for its own writing, and by reclaim
-	cursor cursor
-	leases []*buffer.Lease // one, or two if there was memory for reading ahead
-	turn   int             // the lease that the next fetch uses
+	mu             sync.Mutex // held by the consumer's calls, but for its own writing, and by reclaim
+	cursor         cursor
+	narrow         bool  // the windows are those of a slow consumer
+	need, wideNeed int64 // the memory for a window, now and when they are not narrow
 
-	left  uint64 // bytes that the consumer has not got
-	now   *window
-	done  int          // bytes of now that were consumed
-	ahead chan fetched // the fetch under way, nil if none
-	err   error
+	lease           *buffer.Lease // pays for now; nil if there is none
+	leased, fetched time.Time     // when lease and now came
+
+	left       uint64 // bytes that the consumer has not got
+	now        *window
+	done       int          // bytes of now that were consumed
+	ahead      chan fetched // the fetch under way, nil if none
+	aheadLease *buffer.Lease
+	err        error
 }
 
 type fetched struct {
@@ -149,69 +82,27 @@ type fetched struct {
 
 // open leases memory and fetches the first window.
 func (r *stream) open(req wire.ReadRequest) error {
-	share := r.c.cfg.Memory.Read
+	r.share, r.cursor.req = r.c.cfg.Memory.Read, req
 	if req.Length <= wire.BriefBytesMax {
-		share = r.c.cfg.Memory.BriefRead
+		r.share = r.c.cfg.Memory.BriefRead
 	}
-	rows := max(1, r.c.cfg.WindowBytes/(8*ec.Cell))
-	if share.Used() > share.Budget()/2 {
-		rows = max(1, rows/4) // leave room for more streams than fit at full size
-	}
-	var need int64
-	for ; ; rows /= 2 { // as large as the budgets and the present use allow
-		r.cursor = newCursor(req, rows)
-		var rebuild int64
-		need, rebuild = r.cursor.weight()
-		if rebuild <= r.c.cfg.Memory.Rebuild.Budget() || rows == 1 {
-			if l := share.TryLease(need); l != nil {
-				r.leases = append(r.leases, l)
-				break
-			}
-		}
-		if rows == 1 {
-			tell := wire.RecorderOf(r.ctx).Begin(wire.Step{Kind: wire.StepMemory, Host: r.c.cfg.Local})
-			l, err := r.c.leaseRead(r.ctx, share, need)
-			tell.End(err)
-			if err != nil {
-				return err
-			}
-			r.leases = append(r.leases, l)
-			break
-		}
-	}
-	w, err := r.fetch()
-	if err != nil {
-		return err
-	}
-	r.now = w
-	if r.cursor.left > 0 {
-		if l := share.TryLease(need); l != nil {
-			r.leases = append(r.leases, l)
-			r.readAhead()
-		}
-	}
-	return nil
+	r.plan(false)
+	return r.advance()
 }
 
-func (r *stream) fetch() (*window, error) {
-	u, ok := r.cursor.next()
-	if !ok {
-		return nil, io.EOF
-	}
-	lease := r.leases[r.turn%len(r.leases)]
-	r.turn++
-	return r.c.fetch(r.ctx, lease, u)
-}
-
-// readAhead starts the fetch of the next window, which has a lease of its own.
+// readAhead starts the fetch of the next window, if there is memory to spare.
 func (r *stream) readAhead() {
-	if len(r.leases) < 2 || r.cursor.left == 0 {
+	if r.cursor.left == 0 || r.narrow || !r.plenty(r.need) {
 		return
 	}
-	ahead := make(chan fetched, 1)
-	r.ahead = ahead
+	lease := r.share.TryLease(r.need)
+	if lease == nil {
+		return
+	}
+	u, ahead := r.cursor.next(), make(chan fetched, 1)
+	r.ahead, r.aheadLease = ahead, lease
 	go func() { // ends with the fetch, which Close cancels
-		w, err := r.fetch()
+		w, err := r.c.fetch(r.ctx, lease, u)
 		ahead <- fetched{w, err}
 	}()
 }
@@ -226,7 +117,12 @@ func (r *stream) advance() error {
 		return io.EOF
 	}
 	if r.now != nil && r.done < r.now.n {
-		return nil
+		if !r.slow() {
+			return nil
+		}
+		r.c.streams.stalls.Add(1)
+		r.drop()
+		r.plan(true)
 	}
 	if r.now != nil {
 		r.now.release()
@@ -234,13 +130,15 @@ func (r *stream) advance() error {
 	}
 	r.done = 0
 	if r.ahead != nil {
+		r.lease.Close()
 		got := <-r.ahead
-		r.ahead = nil
+		r.lease, r.ahead, r.aheadLease = r.aheadLease, nil, nil
 		r.now, r.err = got.w, got.err
-	} else {
-		r.now, r.err = r.fetch()
+	} else if r.err = r.admit(); r.err == nil {
+		r.now, r.err = r.c.fetch(r.ctx, r.lease, r.cursor.next())
 	}
 	if r.err == nil {
+		r.fetched = time.Now()
 		r.readAhead()
 	}
 	return r.err
@@ -287,6 +185,9 @@ func (r *stream) WriteTo(w io.Writer) (int64, error) {
 			if err != nil {
 				return sum, err
 			}
+			if r.slow() {
+				break
+			}
 		}
 	}
 }
@@ -324,9 +225,15 @@ func (r *stream) Close() error {
 // free ends the reads and returns the memory.
 func (r *stream) free() {
 	r.cancel()
+	r.drop()
+}
+
+// drop returns the memory, once the fetch under way has ended.
+func (r *stream) drop() {
 	if r.ahead != nil {
 		got := <-r.ahead
-		r.ahead = nil
+		r.aheadLease.Close()
+		r.ahead, r.aheadLease = nil, nil
 		if got.w != nil {
 			got.w.release()
 		}
@@ -335,8 +242,9 @@ func (r *stream) free() {
 		r.now.release()
 		r.now = nil
 	}
-	for _, l := range r.leases {
-		l.Close()
+	if r.lease != nil {
+		r.lease.Close()
+		r.lease = nil
 	}
 }
 

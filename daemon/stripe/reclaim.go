@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/daemon/buffer"
 )
 
 const (
@@ -33,6 +32,8 @@ var errReclaimed = ashlar.E("stripe: read", "", ashlar.Busy, errors.New("the cli
 type streams struct {
 	mu  sync.Mutex
 	all map[*stream]struct{}
+	// stalls counts how often a slow or idle consumer had to give up memory.
+	stalls atomic.Uint64
 }
 
 func (s *streams) add(r *stream) {
@@ -68,27 +69,11 @@ func (s *streams) away(now time.Time) []*stream {
 	return list
 }
 
-// leaseRead waits for memory, and after a while takes it from streams that
-// nobody reads.
-func (c *Coordinator) leaseRead(ctx context.Context, share *buffer.Share, bytes int64) (*buffer.Lease, error) {
-	waiting, got := context.WithCancel(ctx)
-	defer got()
-	timer := time.AfterFunc(reclaimAfter, func() { c.reclaim(waiting, bytes) }) // ends with waiting
-	defer timer.Stop()
-	return share.Lease(ctx, bytes)
-}
-
-// reclaim frees at least that many bytes, if they can be had, now or later.
-func (c *Coordinator) reclaim(ctx context.Context, bytes int64) {
-	for ctx.Err() == nil {
-		for _, r := range c.streams.away(time.Now()) {
-			if bytes -= r.reclaim(); bytes <= 0 {
-				return
-			}
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(reclaimAfter):
+// reclaim frees at least that many bytes, if idle streams hold them.
+func (c *Coordinator) reclaim(bytes int64) {
+	for _, r := range c.streams.away(time.Now()) {
+		if bytes -= r.reclaim(); bytes <= 0 {
+			return
 		}
 	}
 }
@@ -103,9 +88,10 @@ func (r *stream) reclaim() (bytes int64) {
 	if at := r.idle.Load(); r.err != nil || r.left == 0 || at == 0 || time.Since(time.Unix(0, at)) < consumerAway {
 		return 0
 	}
-	for _, l := range r.leases {
-		bytes += l.Bytes()
+	if bytes = r.lease.Bytes(); r.ahead != nil {
+		bytes += r.aheadLease.Bytes()
 	}
+	r.c.streams.stalls.Add(1)
 	r.err = errReclaimed
 	r.free()
 	return bytes

@@ -112,14 +112,14 @@ func order(s ashlar.StripeID, d ashlar.DiskID) uint64 {
 }
 
 // deleteStrays takes back what a failed upload has left on stand-ins.
-func (c *Coordinator) deleteStrays(ctx context.Context, f *flight, silent *silentHosts) error {
+func (c *Coordinator) deleteStrays(ctx context.Context, f *flight, call *deletion) error {
 	m, err := c.formed("stripe: delete")
 	if err != nil {
 		return err
 	}
 	for _, s := range f.strays {
 		ctx, cancel := context.WithTimeout(ctx, c.cfg.DeleteTimeout)
-		err = errors.Join(err, c.deleteAt(ctx, m, s.at, wire.PieceID{Stripe: f.stripe.ID, Index: s.index}, silent))
+		err = errors.Join(err, c.deleteAt(ctx, m, s.at, wire.PieceID{Stripe: f.stripe.ID, Index: s.index}, call))
 		cancel()
 	}
 	return err

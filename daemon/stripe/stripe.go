@@ -16,8 +16,8 @@
 //	body ──► rows ──► parity, sums ──► k+m pieces ──► W durable ──► next
 //	                                        └── the rest ──► Missed
 //
-// Reading. A range is read window by window. Each window asks the data pieces
-// that hold it, once each; a piece that fails, or is later than most reads are,
+// Reading. A range is read window by window, normally one for each stripe. It asks the data
+// pieces that hold it, once each; a piece that fails, or is later than most reads are,
 // is rebuilt from the same columns of k others. Every byte that leaves was
 // verified by the disk's room and, between hosts, by the wire. With fewer than k good
 // pieces where the map says, every disk of the cluster is asked for others; if that does
@@ -31,8 +31,9 @@
 //
 //	write    held while a body is read, so while a reader feeds it; a body that hardly
 //	         moves loses it if others wait
-//	read     taken once, before the first byte; a started stream never waits for it again,
-//	         and loses it if nobody takes its bytes while others wait (reclaim.go)
+//	read     taken before the first byte; while others wait, a stream gives it up between
+//	         windows and queues again holding nothing (admit.go), and loses it if nobody takes
+//	         its bytes (reclaim.go)
 //	rebuild  held only while disks answer, never while a consumer is waited for
 //
 // Time. Every call to a host has a deadline (Config); everything that outlives
@@ -56,7 +57,7 @@ import (
 const (
 	// flightsMax is the number of stripes of one upload whose quorum is awaited.
 	flightsMax = 2
-	// sweepsMax bounds the deletes of pieces that run at once, of one call and
+	// sweepsMax bounds the deletes of pieces, or of batches of them, that run at once, of one call and
 	// of the background together.
 	sweepsMax = 64
 	// UploadMax bounds one body, however slowly it comes: the search for orphans
@@ -76,7 +77,8 @@ const (
 	// DefaultStragglerTimeout is short because stragglers hold memory: with one
 	// disk hung, a stream of uploads fills the write share with its pieces.
 	DefaultStragglerTimeout = 5 * time.Second
-	DefaultWindowBytes      = 4 * ashlar.MiB
+	// DefaultWindowBytes is four times the window of a slow consumer; others read a stripe at once.
+	DefaultWindowBytes = 4 * ashlar.MiB
 )
 
 // Missed is a piece that a stripe lacks although the stripe was acknowledged:
@@ -138,7 +140,7 @@ type Config struct {
 	// StragglerTimeout is what the pieces that are not stored yet have left once
 	// their stripe has its quorum. Zero means the default.
 	StragglerTimeout time.Duration
-	// WindowBytes is how much user data a stream fetches at once. Zero means the default.
+	// WindowBytes limits how much user data a stream fetches at once. Zero means a stripe.
 	WindowBytes int
 }
 
@@ -155,6 +157,7 @@ type Coordinator struct {
 
 	streams streams
 	uploads uploads
+	batches batches
 
 	mu     sync.Mutex
 	closed bool
@@ -169,7 +172,6 @@ func New(cfg Config) *Coordinator {
 	cfg.ReadTimeout = orDefault(cfg.ReadTimeout, DefaultReadTimeout)
 	cfg.DeleteTimeout = orDefault(cfg.DeleteTimeout, DefaultDeleteTimeout)
 	cfg.StragglerTimeout = orDefault(cfg.StragglerTimeout, DefaultStragglerTimeout)
-	cfg.WindowBytes = orDefault(cfg.WindowBytes, DefaultWindowBytes)
 	if cfg.Missed == nil {
 		cfg.Missed = func(Missed) {}
 	}
@@ -183,6 +185,7 @@ func New(cfg Config) *Coordinator {
 	return &Coordinator{
 		cfg: cfg, ctx: ctx, stop: stop, sweep: make(chan struct{}, sweepsMax), late: newLateness(), slow: newSlowness(time.Now),
 		find: locate.NewFinder(cfg.Maps, cfg.Dial), cache: newCache(cfg.Cache, time.Now),
+		batches: batches{queued: map[batchKey][]queuedDelete{}},
 	}
 }
 

@@ -50,6 +50,7 @@ func (c *Coordinator) WriteStripes(ctx context.Context, req wire.WriteRequest, b
 	if req.Bytes >= 0 && req.Bytes <= wire.BriefBytesMax {
 		u.memory = c.cfg.Memory.BriefWrite
 	}
+	u.allowForTags()
 	u.body = &source{r: body, got: &u.receiving.bytes}
 	u.interrupt, _ = body.(wire.Interrupter)
 	c.uploads.add(u)
@@ -92,6 +93,28 @@ type upload struct {
 	// verdict is closed by finish: only then do flights report what they missed.
 	verdict chan struct{}
 	kept    bool // written before verdict is closed
+}
+
+// pieceBytesMax is the longest piece that a disk stores.
+const pieceBytesMax = 32 * ashlar.MiB
+
+// allowForTags widens the extent's limits by what encryption adds, so that the body is cut
+// where its content would be. A limit stays if memory or disks could not take more.
+func (u *upload) allowForTags() {
+	widen := func(limit *uint32, code ashlar.Code) {
+		wide := u.req.WithTags(uint64(*limit))
+		need := weight(code, int(wide))
+		if u.req.Bytes < 0 {
+			need += buffer.Size(int(wide))
+		}
+		if need <= u.c.cfg.Memory.Write.Budget() && ec.NewLayout(code, int(wide)).PieceBytes() <= pieceBytesMax {
+			*limit = uint32(wide)
+		}
+	}
+	if u.ext.SmallMax < u.ext.StripeBytes { // else all stripes are small, and must remain so
+		widen(&u.ext.StripeBytes, u.ext.Large)
+		widen(&u.ext.SmallMax, u.ext.Small)
+	}
 }
 
 // known stores a body whose length was announced.
@@ -243,11 +266,11 @@ func (u *upload) finish(kept bool) {
 		for _, f := range u.flights {
 			<-f.done
 		}
-		var silent silentHosts
+		var call deletion
 		for _, f := range u.flights {
 			// What cannot be deleted now is an orphan: its owner record names the
 			// upload, which no object refers to.
-			if err := errors.Join(u.c.deleteStripe(u.c.ctx, f.stripe, &silent), u.c.deleteStrays(u.c.ctx, f, &silent)); err != nil {
+			if err := errors.Join(u.c.deleteStripe(u.c.ctx, f.stripe, &call), u.c.deleteStrays(u.c.ctx, f, &call)); err != nil {
 				u.c.cfg.Log.Warn("stripe: pieces of a failed upload are left over", "stripe", f.stripe.ID, "err", err)
 			}
 		}

@@ -46,6 +46,8 @@ const (
 	callWrite  = "write-stripes"
 	callRead   = "read-stripes"
 	callDrop   = "delete-stripes"
+
+	callPurge = "delete-pieces"
 )
 
 // Bounds of what is sent and accepted.

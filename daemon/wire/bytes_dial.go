@@ -315,6 +315,9 @@ func (b *bytesConn) WriteStripes(ctx context.Context, req WriteRequest, body io.
 	if req.Ack != AckQuorum {
 		header = append(header, ackHeader, req.Ack.String())
 	}
+	if req.TagBytes != 0 {
+		header = append(header, tagsHeader, strconv.Itoa(int(req.TagBytes)))
+	}
 	if req.Bytes < 0 || req.Bytes > frameBytes {
 		header = append(header, "Expect", "100-continue") // one frame is not worth asking for
 	}

@@ -79,6 +79,8 @@ func (h *bytesHandler) serve(call string, in *incoming) error {
 		return h.tell(in)
 	case callDelete:
 		return h.delete(in)
+	case callPurge:
+		return h.deleteMany(in)
 	case callHas:
 		return h.has(in)
 	case callWrite:
@@ -289,6 +291,9 @@ func (h *bytesHandler) write(in *incoming) error {
 	defer cancel()
 	if req.Ack, err = ParseAck(in.r.Header.Get(ackHeader)); err != nil {
 		req.Ack = AckQuorum // none, or one of a later version
+	}
+	if n, err := strconv.ParseUint(in.r.Header.Get(tagsHeader), 10, 8); err == nil {
+		req.TagBytes = uint8(n)
 	}
 	body := &interruptible{frameReader: frameReader{r: in.r.Body, op: in.op}, in: in}
 	body.tick = body.moving

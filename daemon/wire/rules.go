@@ -12,7 +12,7 @@ var (
 
 // bytesRules say whose certificate opens which call over HTTP.
 var bytesRules = secure.Rules{
-	callPut: hosts, callDelete: hosts, callCheck: hosts,
+	callPut: hosts, callDelete: hosts, callPurge: hosts, callCheck: hosts,
 	callGet: looking, callTell: looking, callHas: looking, callList: looking, callCount: looking,
 	callWrite: serving, callRead: serving, callDrop: serving,
 }

@@ -87,6 +87,9 @@ type WriteRequest struct {
 	Epoch ashlar.Epoch
 	// Ack is when the write counts as done.
 	Ack Ack
+	// TagBytes is what encryption has added to each TagInterval of the content. The limits
+	// of stripes and small objects apply to the content, so that round sizes stay within them.
+	TagBytes uint8
 }
 
 // BriefBytesMax is the length up to which a body is complete when it is sent: the

@@ -81,14 +81,16 @@ func (s *Store) receive(ctx context.Context, b *bucket, key string, part uint32,
 	var src io.Reader = w
 	var r received
 	length, stored := body.Bytes(), func() uint64 { return w.n }
+	var tagBytes uint8
 	if data != nil {
+		tagBytes = uint8(sse.SealedBytes(wire.TagInterval) - wire.TagInterval)
 		r.salt = sse.NewSalt()
 		src = sse.NewSealer(w, *data, r.salt, sealedFor(b.ID, key))
 		length, stored = sealedLength(length), func() uint64 { return sse.SealedBytes(w.n) }
 	}
 	if body.Bytes() != 0 {
 		extent, err = s.stripes.WriteStripes(ctx, wire.WriteRequest{
-			Bucket: b.ID, Key: key, Part: part, Bytes: length, Epoch: m.Epoch, Ack: b.ack(),
+			Bucket: b.ID, Key: key, Part: part, Bytes: length, Epoch: m.Epoch, Ack: b.ack(), TagBytes: tagBytes,
 		}, src)
 	}
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -25,6 +26,8 @@ const (
 	// stripesPerCall bounds the stripes of one call of DeleteStripes, but for a
 	// single extent that has more.
 	stripesPerCall = 512
+	// looksMax bounds the questions to the Referee that run at once.
+	looksMax = 8
 	// callsPerSecond bounds the calls of DeleteStripes of one host.
 	callsPerSecond = 500
 	callTimeout    = time.Minute
@@ -66,6 +69,7 @@ type Worker struct {
 		lagNS                     atomic.Int64
 	}
 	limit  *rate.Limiter
+	looks  chan struct{}                  // one token for each question to the Referee
 	shards map[ashlar.ShardID]*shardState // touched only by Run's goroutine
 }
 
@@ -126,6 +130,7 @@ func (w *Worker) init() {
 		w.Log = slog.New(slog.DiscardHandler)
 	}
 	w.limit = rate.NewLimiter(callsPerSecond, rowsPerPage)
+	w.looks = make(chan struct{}, looksMax)
 	w.shards = map[ashlar.ShardID]*shardState{}
 }
 
@@ -218,8 +223,18 @@ func (w *Worker) scan(ctx context.Context, id ashlar.ShardID, start, end []byte)
 func (w *Worker) free(ctx context.Context, id ashlar.ShardID, rows []meta.Row) (failed int, err error) {
 	txn := &meta.Txn{ID: ashlar.RequestID(ashlar.NewID())}
 	var done []Entry
-	for _, row := range rows {
-		e, rest, rowErr := w.freeRow(ctx, row)
+	results := make([]struct {
+		e    Entry
+		rest []ashlar.Extent
+		err  error
+	}, len(rows))
+	var wg sync.WaitGroup
+	for i, row := range rows { // all at once, so that their tombstones share flushes
+		wg.Go(func() { results[i].e, results[i].rest, results[i].err = w.freeRow(ctx, row) })
+	}
+	wg.Wait()
+	for i, row := range rows {
+		e, rest, rowErr := results[i].e, results[i].rest, results[i].err
 		if rowErr != nil {
 			w.stats.errors.Add(1)
 			failed++
@@ -284,6 +299,8 @@ func (w *Worker) look(ctx context.Context, e Entry) error {
 	if w.Referee == nil {
 		return nil
 	}
+	w.looks <- struct{}{}
+	defer func() { <-w.looks }()
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	refers, err := w.Referee.Refers(ctx, e.Bucket, e.Key, e.Extents)

@@ -1,0 +1,13 @@
+package wire
+
+// tagsHeader carries WriteRequest.TagBytes with write-stripes, unless it is zero. A host that
+// does not know the header cuts the body like any other, and the extent says how it did.
+const tagsHeader = "Ashlar-Tag-Bytes"
+
+// TagInterval is the length of content to which encryption adds one tag.
+const TagInterval = 64 << 10
+
+// WithTags returns the length of the body that holds so many bytes of content.
+func (r WriteRequest) WithTags(content uint64) uint64 {
+	return content + (content+TagInterval-1)/TagInterval*uint64(r.TagBytes)
+}
