@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -46,6 +47,9 @@ const (
 
 // parallelParts is up to how many parts are looked up one by one.
 const parallelParts = 16
+
+// leftoverRows is the length of a page in the search for parts of ended uploads.
+const leftoverRows = 32
 
 // NewReferences returns References over the metadata.
 func NewReferences(m meta.Store) *References {
@@ -256,16 +260,10 @@ func (r *References) parts(ctx context.Context, sl slot, bucket string, of []byt
 	if err != nil {
 		return err
 	}
-	err = r.scan(ctx, sl.shard, sl.Header(row.KindDone), func(rw meta.Row) error {
-		var d row.Done
-		if err := row.Decode(rw.Key, rw.Value, &d); err != nil {
-			return err
-		}
-		var id row.VersionID
-		if key := string(d.Key); (of == nil || key+"\x00" == string(of)) && copy(id[:], rw.Key[row.HeaderBytes:]) == len(id) {
+	err = r.leftovers(ctx, sl, func(id row.VersionID, key string) {
+		if of == nil || key+"\x00" == string(of) {
 			uploads[id] = key
 		}
-		return nil
 	})
 	if err != nil {
 		return err
@@ -276,6 +274,49 @@ func (r *References) parts(ctx context.Context, sl slot, bucket string, of []byt
 		}
 	}
 	return nil
+}
+
+// leftovers calls fn for at least those uploads of a slot that have ended and still have parts.
+// They are on two lists, neither ordered by key: the uploads that ended within a day, and the
+// uploads with parts. It reads both in turns until one ends, so the shorter decides the cost.
+func (r *References) leftovers(ctx context.Context, sl slot, fn func(id row.VersionID, key string)) error {
+	kinds := [2]byte{row.KindDone, row.KindPart}
+	starts := [2][]byte{sl.Header(kinds[0]), sl.Header(kinds[1])}
+	for turn, limit := 0, leftoverRows; ; turn = 1 - turn {
+		req := meta.ScanRequest{Start: starts[turn], End: row.Successor(sl.Header(kinds[turn])), Limit: leftoverRows}
+		if kinds[turn] == row.KindDone { // in growing pages, in case this is the list that ends first
+			req.Limit, limit = limit, min(2*limit, meta.ScanRowsMax)
+		}
+		call, cancel := bounded(ctx, metaTimeout)
+		page, err := r.meta.Scan(call, sl.shard, req)
+		cancel()
+		if err != nil {
+			return err
+		}
+		starts[turn] = page.Next
+		for _, rw := range page.Rows {
+			var id row.VersionID
+			if copy(id[:], rw.Key[row.HeaderBytes:]) != len(id) {
+				continue
+			}
+			var done row.Done
+			var part row.Part
+			if kinds[turn] == row.KindDone {
+				err = row.Decode(rw.Key, rw.Value, &done)
+				part.Key = done.Key
+			} else {
+				err = row.Decode(rw.Key, rw.Value, &part)
+				starts[turn] = row.Successor(sl.Parts(id)) // one part tells the key
+			}
+			if err != nil {
+				return err
+			}
+			fn(id, string(part.Key))
+		}
+		if page.Next == nil || bytes.Compare(starts[turn], req.End) >= 0 {
+			return nil
+		}
+	}
 }
 
 func (r *References) partsOf(ctx context.Context, sl slot, ref Reference, id row.VersionID, want map[uint32]bool, fn func(Reference)) error {

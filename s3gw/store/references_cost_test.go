@@ -1,0 +1,80 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"testing"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/store/row"
+)
+
+// rowCounter counts the rows that scans return.
+type rowCounter struct {
+	meta.Store
+	rows int
+}
+
+func (c *rowCounter) Scan(ctx context.Context, id ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
+	page, err := c.Store.Scan(ctx, id, req)
+	c.rows += len(page.Rows)
+	return page, err
+}
+
+// TestRefersDoesNotReadAllEndedUploads asks for a part that an ended upload left behind.
+func TestRefersDoesNotReadAllEndedUploads(t *testing.T) {
+	r := newRig(t)
+	bucket := r.put(t, "b", "other", "content").Bucket
+	r.part(t, "k", r.upload(t, "k", Upload{}), 7, "a part", nil)
+	counter := &rowCounter{Store: r.meta}
+	refs := NewReferences(counter)
+	var part ashlar.Extent
+	if err := refs.Each(r.ctx, bucket, "k", nil, func(ref Reference) { part = ref.Extents[0] }); err != nil {
+		t.Fatal(err)
+	}
+	b, err := refs.bucket(r.ctx, bucket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	sl := b.slot(bucket, row.SlotOf(bucket, "k", len(b.slots)))
+	commit := func(ch *change) {
+		t.Helper()
+		if err := r.commit(r.ctx, sl.shard, &ch.Txn); err != nil {
+			t.Fatal(err)
+		}
+	}
+	end := func(ch *change, id row.VersionID, key string) {
+		t.Helper()
+		if err := ch.store(sl.Done(id), &row.Done{Format: row.Format, Key: []byte(key)}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := refs.scan(r.ctx, sl.shard, sl.Header(row.KindUpload), func(rw meta.Row) error {
+		_, id, _ := row.UserKey(rw.Key)
+		ch := &change{}
+		ch.Deletes = append(ch.Deletes, rw.Key)
+		end(ch, row.VersionID(id), "k")
+		commit(ch)
+		return nil
+	}); err != nil {
+		t.Fatal(err)
+	}
+	var costs []int
+	for round := range 30 {
+		ch := &change{}
+		for n := range 100 {
+			end(ch, row.VersionID{0, 0, byte(round), byte(n)}, fmt.Sprint("k", n))
+		}
+		commit(ch)
+		counter.rows = 0
+		says, err := refs.Refers(r.ctx, bucket, "k", []ashlar.Extent{part, {Write: part.Write + 1, Part: 7}})
+		if err != nil || !says[0] || says[1] {
+			t.Fatalf("after %d uploads: %v, %v", 100*(round+1), says, err)
+		}
+		costs = append(costs, counter.rows)
+	}
+	if costs[0] != costs[29] {
+		t.Errorf("rows read after each 100 uploads: %v", costs)
+	}
+}
