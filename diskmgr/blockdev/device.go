@@ -13,6 +13,7 @@ import (
 	"time"
 	"unsafe"
 
+	"github.com/ncw/directio"
 	"golang.org/x/sys/unix"
 
 	"ashlar"
@@ -125,7 +126,7 @@ func openFile(path string, regular, readOnly bool) (file *os.File, direct bool, 
 	} else if !regular {
 		flags |= unix.O_EXCL
 	}
-	file, err = os.OpenFile(path, flags|unix.O_DIRECT|unix.O_CLOEXEC, 0)
+	file, err = directio.OpenFile(path, flags|unix.O_CLOEXEC, 0)
 	if err == nil {
 		return file, true, nil
 	}
@@ -382,8 +383,8 @@ func (d *Device) check(op string, p []byte, off int64) error {
 	if !within(off, int64(len(p)), d.bytes, d.block) {
 		return d.outside(op, off, int64(len(p)))
 	}
-	if len(p) > 0 && uintptr(unsafe.Pointer(unsafe.SliceData(p)))%uintptr(BlockBytesMin) != 0 {
-		return ashlar.E(op, d.path, ashlar.Invalid, fmt.Errorf("the buffer is not aligned to %d bytes; take it from a Pool or from Aligned", BlockBytesMin))
+	if len(p) > 0 && uintptr(unsafe.Pointer(unsafe.SliceData(p)))%directio.AlignSize != 0 {
+		return ashlar.E(op, d.path, ashlar.Invalid, fmt.Errorf("the buffer is not aligned to %d bytes; take it from a Pool or from Aligned", directio.AlignSize))
 	}
 	return nil
 }

@@ -3,7 +3,7 @@ package md5lanes
 import (
 	"math"
 
-	"golang.org/x/sys/cpu"
+	"github.com/klauspost/cpuid/v2"
 )
 
 func init() {
@@ -15,9 +15,9 @@ func init() {
 		}
 	}
 	switch {
-	case cpu.X86.HasAVX512F:
+	case cpuid.CPU.Supports(cpuid.AVX512F):
 		width = 16
-	case cpu.X86.HasAVX2:
+	case cpuid.CPU.Supports(cpuid.AVX2):
 		width = 8
 	}
 }

@@ -66,6 +66,7 @@ func Serve(ln net.Listener, from prometheus.Gatherer, healthy func() bool, log *
 func Registry(service, version string, of ...prometheus.Collector) *prometheus.Registry {
 	r := prometheus.NewRegistry()
 	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), Build(service, version))
+	r.MustRegister(SIMDInUse().Collector())
 	r.MustRegister(of...)
 	return r
 }

@@ -29,5 +29,5 @@ func versionLine() string {
 	if revision != "" {
 		revision = " " + revision
 	}
-	return fmt.Sprintf("ashlar %s%s %s %s/%s", version, revision, runtime.Version(), runtime.GOOS, runtime.GOARCH)
+	return fmt.Sprintf("ashlar %s%s %s %s/%s (SIMD: %v)", version, revision, runtime.Version(), runtime.GOOS, runtime.GOARCH, metrics.SIMDInUse())
 }
