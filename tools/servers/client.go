@@ -16,8 +16,12 @@ var objects = map[string]int{"large": 20 << 20, "small": 3000}
 
 // aws runs a command of aws-cli here, outside of the servers.
 func (c *cluster) aws(endpoint string, args ...string) error {
+	return c.awsAs("ADMIN", strings.TrimSpace(c.secret), endpoint, args...)
+}
+
+func (c *cluster) awsAs(accessKey, secret, endpoint string, args ...string) error {
 	cmd := exec.Command("aws", append([]string{"--endpoint-url", endpoint, "s3"}, args...)...)
-	cmd.Env = append(os.Environ(), "HOME="+c.dir, "AWS_ACCESS_KEY_ID=ADMIN", "AWS_SECRET_ACCESS_KEY="+strings.TrimSpace(c.secret),
+	cmd.Env = append(os.Environ(), "HOME="+c.dir, "AWS_ACCESS_KEY_ID="+accessKey, "AWS_SECRET_ACCESS_KEY="+secret,
 		"AWS_DEFAULT_REGION=us-east-1", "AWS_EC2_METADATA_DISABLED=true", "AWS_CA_BUNDLE="+c.certificate())
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("aws s3 %s at %s: %w\n%s", strings.Join(args, " "), endpoint, err, lastLines(string(out), 10))

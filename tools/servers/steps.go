@@ -21,6 +21,9 @@ func (c *cluster) steps(kind string) []step {
 	if kind == upgrade {
 		return append([]step{boot}, c.upgradeSteps()...)
 	}
+	if kind == example {
+		return append([]step{boot}, c.exampleSteps()...)
+	}
 	steps := []step{
 		boot,
 		{"the package is installed", func(context.Context) error { return c.install() }},

@@ -1,0 +1,134 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+const (
+	examplePage  = "docs/install-example.md"
+	identityPage = "docs/identity.md"
+)
+
+// exampleSteps follow the example installation, which has complete files instead of edited ones.
+func (c *cluster) exampleSteps() []step {
+	return []step{
+		{"the package is installed", func(context.Context) error { return c.install() }},
+		{"placement members start", func(context.Context) error { return c.exampleMembers() }},
+		{"hosts claim their disks and start", func(context.Context) error { return c.exampleHosts() }},
+		{"gateways start", func(context.Context) error { return c.exampleGateways() }},
+		{"ashlar status says HEALTHY, and what the cluster survives", c.exampleStatus},
+		{"objects are stored and read", func(context.Context) error { return c.store(c.servers[0].s3()) }},
+		{"a user is limited to one bucket", func(context.Context) error { return c.exampleUser() }},
+		{"a disk dies and is replaced, and the objects are read", c.replace},
+	}
+}
+
+// paste runs a block of the example on a server, with this rig's addresses and disks.
+func (c *cluster) paste(s *server, block []string) error {
+	script := fmt.Sprintf("set -e\nNAME=%c1 ADDRESS=%s\n%s", 'a'+c.number(s), s.ip, strings.Join(block, "\n"))
+	_, err := s.sh(strings.NewReplacer(`["auto"]`, `["/dev/loop*"]`,
+		"expect-disks = 12", fmt.Sprint("expect-disks = ", len(c.servers)*len(s.disks))).Replace(c.addresses(s, script)))
+	return err
+}
+
+// exampleService writes a service's file, obtains its certificate and starts it.
+func (c *cluster) exampleService(s *server, file []string, role string, start []string) error {
+	if err := c.paste(s, file); err != nil {
+		return err
+	}
+	if _, err := c.join(s, role); err != nil {
+		return err
+	}
+	return c.paste(s, start)
+}
+
+func (c *cluster) exampleMembers() error {
+	page, err := commands(examplePage, "1. Placement members")
+	if err != nil {
+		return err
+	}
+	for _, s := range c.servers {
+		if err := c.exampleService(s, page[0], "placement", page[1][1:]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *cluster) exampleHosts() error {
+	page, err := commands(examplePage, "2. Hosts")
+	if err != nil {
+		return err
+	}
+	return c.each(func(s *server) error { return c.exampleService(s, page[0], "storage", page[1]) })
+}
+
+func (c *cluster) exampleGateways() error {
+	page, err := commands(examplePage, "3. Gateways")
+	if err != nil {
+		return err
+	}
+	first := map[string]string{} // the secret files of the first server
+	for _, s := range c.servers {
+		if err := c.paste(s, page[0]); err != nil {
+			return err
+		}
+		for _, file := range []string{"/etc/ashlar/root.secret", "/etc/ashlar/keyring"} {
+			err := s.change(file, func(own string) (string, error) {
+				if first[file] == "" {
+					first[file] = own
+				}
+				return first[file], nil
+			})
+			if err != nil {
+				return err
+			}
+		}
+		if err := c.exampleService(s, page[1], "gateway", page[2]); err != nil {
+			return err
+		}
+	}
+	c.secret = first["/etc/ashlar/root.secret"]
+	return nil
+}
+
+func (c *cluster) exampleStatus(ctx context.Context) error {
+	if err := c.healthy(ctx); err != nil {
+		return err
+	}
+	out, err := c.servers[1].sh("ashlar status")
+	if err == nil && (!strings.Contains(out, "any 2 disks, any 1 host, or any 1 zone") || strings.Contains(out, "unauthenticated")) {
+		err = fmt.Errorf("the status differs from what %s promises:\n%s", examplePage, out)
+	}
+	return err
+}
+
+func (c *cluster) exampleUser() error {
+	page, err := commands(identityPage, "A user for one bucket")
+	if err != nil {
+		return err
+	}
+	s := c.servers[0]
+	if err := c.aws(s.s3(), "mb", "s3://photos"); err != nil {
+		return err
+	}
+	out, err := s.sh("set -e\n" + strings.Join(page[0], "\n"))
+	if err != nil {
+		return err
+	}
+	key := regexp.MustCompile(`(?s)AWS_ACCESS_KEY_ID=(\S+).*AWS_SECRET_ACCESS_KEY=(\S+)`).FindStringSubmatch(out)
+	if key == nil {
+		return fmt.Errorf("no access key was printed: %s", out)
+	}
+	if err := c.awsAs(key[1], key[2], s.s3(), "cp", examplePage, "s3://photos/"); err != nil {
+		return err
+	}
+	if err := c.awsAs(key[1], key[2], s.s3(), "ls", "s3://first/"); err == nil || !strings.Contains(err.Error(), "AccessDenied") {
+		return errors.Join(errors.New("the user is not denied another bucket"), err)
+	}
+	return nil
+}
