@@ -114,7 +114,8 @@ type Mover struct {
 		// ready holds the seats whose pieces of a disk are all there, and on which disk.
 		ready   map[seat]target
 		seen    *topology.Map
-		scanned time.Time // when all disks were last made fresh
+		told    ashlar.Epoch // the newest with which a displaced piece arrived
+		scanned time.Time    // when all disks were last made fresh
 	}
 }
 
@@ -204,6 +205,7 @@ func (v *Mover) Stored(p *wire.Piece) {
 	group, _ := m.Group(p.Stripe)
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	v.mu.told = max(v.mu.told, p.Epoch)
 	v.reopenLocked(seat{place{p.Disk, group}, p.Index})
 	v.hurry()
 }
@@ -277,7 +279,26 @@ func (v *Mover) Displaced(id ashlar.DiskID) (bytes uint64, known bool) {
 			known = known && !j.busy && j.pause > 0 && j.why == ""
 		}
 	}
-	return bytes, known
+	return bytes, known && (bytes > 0 || !v.drainsLocked(id))
+}
+
+// drainsLocked reports whether a disk is being drained and positions are still filled from it.
+// It keeps its copies until that ends, and only then verifies that they are not the last ones.
+func (v *Mover) drainsLocked(id ashlar.DiskID) bool {
+	if v.mu.seen == nil {
+		return false
+	}
+	d, n := v.mu.seen.DiskByID(id)
+	return d != nil && d.Drain && slices.ContainsFunc(v.mu.seen.Groups, func(g topology.Group) bool {
+		return slices.ContainsFunc(g.Fills, func(f topology.Fill) bool { return f.From == n })
+	})
+}
+
+// behind reports whether a piece was sent here under a newer map than m. It may belong here.
+func (v *Mover) behind(m *topology.Map) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return m.Epoch < v.mu.told
 }
 
 // Run works until ctx ends.

@@ -76,7 +76,7 @@ func (r *visit) confirm(ctx context.Context, p *displaced) error {
 		return fmt.Errorf("%s no longer has a piece that was copied to it", r.name(p.seat.Disk))
 	}
 	m := r.v.cfg.Maps()
-	if _, g := m.Group(p.Stripe); g.Moved > r.m.Epoch || m.Seat(p.Stripe, int(p.Piece)) != p.seat {
+	if _, g := m.Group(p.Stripe); g.Moved > r.m.Epoch || m.Seat(p.Stripe, int(p.Piece)) != p.seat || r.v.behind(m) {
 		return errMoved
 	}
 	return nil

@@ -181,3 +181,28 @@ func TestPieceThatArrivedLateIsFound(t *testing.T) {
 		t.Error("a copy that the mover was not told of stays")
 	}
 }
+
+func TestTargetWithAnOldMapKeepsWhatItWasSent(t *testing.T) {
+	r := newRig(t)
+	id := r.stripes(time.Now())
+	r.work()
+	old := r.m
+	r.movers[4].cfg.Maps = func() *topology.Map { return old }
+	r.move(0, 0, 4)
+	r.visit(0)
+	r.visit(4)
+	r.want("after the copy", id, 0, 0, 4)
+}
+
+func TestDrainedDiskIsEmptyOnlyAfterItsCopiesAreReleased(t *testing.T) {
+	r := newRig(t)
+	r.edit(func(m *topology.Map) { m.Disks[0].Drain = true })
+	r.copied()
+	if n, known := r.movers[0].Displaced(r.m.Disks[0].ID); known && n == 0 {
+		t.Error("it is reported as empty before its copies are released")
+	}
+	r.work()
+	if n, known := r.movers[0].Displaced(r.m.Disks[0].ID); !known || n != 0 {
+		t.Errorf("in the end: %d bytes, known %t", n, known)
+	}
+}
