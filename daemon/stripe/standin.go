@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -91,6 +92,12 @@ func (f *flight) next() (best topology.DiskNum, found bool) {
 		}
 		if !found || less(cost, least) {
 			best, least, found = n, cost, true
+		}
+	}
+	if found && f.m.Disks[best].Drain {
+		if emptied := f.m.Emptied(); emptied[best] {
+			maps.Copy(f.asked, emptied)
+			return f.next()
 		}
 	}
 	return best, found

@@ -3,6 +3,7 @@ package stripe
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -161,5 +162,25 @@ func TestEveryPieceAwayFromItsPositionIsReported(t *testing.T) {
 		if m := <-handedOff; k.m.Load().Seat(m.Stripe, int(m.Index)).Live {
 			t.Errorf("piece %d is at its position", m.Index)
 		}
+	}
+}
+
+func TestEmptiedDisksTakeNoHandoffs(t *testing.T) {
+	m := newCluster(t, 24).m.Load().Clone()
+	m.Groups = []topology.Group{{Disks: m.Groups[0].Disks[:12]}}
+	m.Settings.GroupBits = 0
+	for n := range m.Disks {
+		m.Disks[n].Drain = !slices.Contains(m.Groups[0].Disks, topology.DiskNum(n))
+	}
+	next := func() (topology.DiskNum, bool) {
+		return (&flight{m: m, courses: make([]course, len(m.Groups[0].Disks))}).next()
+	}
+	if n, ok := next(); ok {
+		t.Errorf("disk %d is safe to pull, and takes a piece", n)
+	}
+	last := topology.DiskNum(slices.IndexFunc(m.Disks, func(d topology.Disk) bool { return d.Drain }))
+	m.Groups[0].Fills = []topology.Fill{{From: last}}
+	if n, ok := next(); !ok || n != last {
+		t.Errorf("disk %d is still in use, but the handoff is %d, %t", last, n, ok)
 	}
 }

@@ -45,8 +45,9 @@ func count(m *topology.Map, f Facts) census {
 // one, so all live disks count.
 func (c *census) puts(m *topology.Map, codes []ashlar.Code) {
 	live, hosts, zones := 0, map[ashlar.HostID]int{}, map[string]int{}
+	emptied := m.Emptied()
 	for i := range m.Disks {
-		if n := topology.DiskNum(i); m.Live(n) {
+		if n := topology.DiskNum(i); m.Live(n) && !emptied[n] {
 			live++
 			hosts[m.Disks[n].Host]++
 			zones[m.Zone(n)]++

@@ -328,6 +328,26 @@ func (g *Group) Holders() []DiskNum {
 	return all
 }
 
+// Emptied returns the disks that are being drained and that no placement group needs any more.
+// They may be pulled at any moment.
+func (m *Map) Emptied() map[DiskNum]bool {
+	all := map[DiskNum]bool{}
+	for n := range m.Disks {
+		if m.Disks[n].Drain {
+			all[DiskNum(n)] = true
+		}
+	}
+	for g := 0; g < len(m.Groups) && len(all) > 0; g++ {
+		for _, n := range m.Groups[g].Disks {
+			delete(all, n)
+		}
+		for _, f := range m.Groups[g].Fills {
+			delete(all, f.From)
+		}
+	}
+	return all
+}
+
 // Zone returns the zone of a disk.
 func (m *Map) Zone(n DiskNum) string {
 	if h := m.Host(m.Disks[n].Host); h != nil {
