@@ -24,6 +24,7 @@ var (
 	workers  = flag.Int("workers", runtime.NumCPU(), "processes of a campaign; 0 runs it in this one")
 	shrink   = flag.Int("shrink", 3, "shrink the schedules of so many failures")
 	failures = flag.Int("failures", 10, "end a campaign after so many failures")
+	repeat = flag.Int("repeat", 1, "run each seed until it fails, at most so many times")
 	verbose  = flag.Bool("log", false, "print the log of all simulated processes (with -workers 0)")
 )
 
@@ -198,6 +199,9 @@ func campaign(t *testing.T, first, last uint64) *Totals {
 			for seed, ok := take(); ok; seed, ok = take() {
 				s := Generate(seed)
 				r := w.play(s)
+				for n := 1; n < *repeat && r.Failure == nil; n++ {
+					r = w.play(s)
+				}
 				mu.Lock()
 				totals.Add(r)
 				failed := totals.Failed

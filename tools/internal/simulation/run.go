@@ -26,7 +26,7 @@ type Result struct {
 // Run plays a scenario. Log, if not nil, receives the messages of all processes. Runs must not
 // overlap in one process.
 func Run(t *testing.T, s Scenario, log *slog.Logger) Result {
-	return run(t, s, log, func(w *world) { w.play(s.Events) })
+	return run(t, s, log, func(w *world) { w.play(s) })
 }
 
 func run(t *testing.T, s Scenario, log *slog.Logger, direct func(*world)) (result Result) {
@@ -48,9 +48,9 @@ func run(t *testing.T, s Scenario, log *slog.Logger, direct func(*world)) (resul
 	return result
 }
 
-func (w *world) play(events []Event) {
+func (w *world) play(s Scenario) {
 	w.populate()
-	for _, e := range events {
+	for _, e := range s.Events {
 		r := rand.New(rand.NewPCG(e.Pick, 1))
 		lead := min(e.After, 4*w.shape.DiskDelay)
 		if w.passUntil(e.After-lead, w.moveBegins(e)); w.failed() {
@@ -61,12 +61,7 @@ func (w *world) play(events []Event) {
 		w.apply(e)
 		w.requests(r, e.Requests-e.Requests/2, oneOf(r, time.Second, 2*eventPace))
 	}
-	if w.failed() {
-		return
-	}
-	// The last event gets time to show its effects as well.
-	w.pass(randomSpan(w.fork()))
-	if !w.failed() {
+	if w.pass(s.Tail); !w.failed() {
 		w.recover()
 	}
 }

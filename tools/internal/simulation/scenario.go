@@ -15,6 +15,8 @@ type Scenario struct {
 	Seed   uint64
 	Shape  Shape
 	Events []Event
+	// Tail is the time from the last event until all faults end.
+	Tail time.Duration
 }
 
 // Shape is the cluster at the start.
@@ -71,6 +73,7 @@ func Generate(seed uint64) Scenario {
 			Pick: r.Uint64(), Moving: r.IntN(2) == 0, Requests: oneOf(r, 0, 2, 4, 8),
 		})
 	}
+	s.Tail = randomSpan(r)
 	return s
 }
 
@@ -132,5 +135,6 @@ func (s Scenario) String() string {
 	for _, e := range s.Events {
 		fmt.Fprintf(&b, "  after %v: %s (count %d, for %v, %d requests)\n", e.After, e.Kind, e.Count, e.For, e.Requests)
 	}
+	fmt.Fprintf(&b, "  after %v: all faults end\n", s.Tail)
 	return b.String()
 }
