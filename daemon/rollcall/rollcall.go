@@ -147,6 +147,7 @@ type Roll struct {
 		sync.Mutex
 		logs  map[ashlar.DiskID]Log
 		ring  ring
+		late  []held // see late.go
 		state state
 		seen  *topology.Map // the newest map that debts were made of
 		fills map[fillKey]*fill
@@ -201,12 +202,12 @@ func (r *Roll) Remove(id ashlar.DiskID) {
 
 // Stored is told of every piece that a local disk took.
 func (r *Roll) Stored(p *wire.Piece) {
-	now := r.cfg.now()
+	now, m := r.cfg.now(), r.cfg.Maps()
+	h := held{disk: p.Disk, key: segment.Key{Stripe: p.Stripe, Piece: p.Index}, code: p.Code, bytes: p.StripeBytes, written: p.Written}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.mu.ring.add(now, held{
-		disk: p.Disk, key: segment.Key{Stripe: p.Stripe, Piece: p.Index}, code: p.Code, bytes: p.StripeBytes, written: p.Written,
-	})
+	r.mu.ring.add(now, h)
+	r.arrivedLocked(m, h, now)
 }
 
 // Checked is the newest epoch of which nothing is owed to a disk that answers:
@@ -232,7 +233,7 @@ func (r *Roll) Run(ctx context.Context) {
 	defer wg.Wait()
 	tick := ashlar.PollTicker(ctx, pollEvery)
 	defer tick.Stop()
-	var saved, next time.Time
+	var saved, next, nextLate time.Time
 	for {
 		select {
 		case <-ctx.Done():
@@ -250,6 +251,9 @@ func (r *Roll) Run(ctx context.Context) {
 			r.pay(ctx, m, now)
 			// A pass that could not pay everything is not repeated at once.
 			next, changed = time.Now().Add(max(passGap, gapFactor*time.Since(now))), true
+		}
+		if now.After(nextLate) && r.askLate(ctx, m, now) {
+			nextLate = time.Now().Add(passGap)
 		}
 		r.refill(ctx, m, now)
 		if changed || now.Sub(saved) >= saveEvery {
