@@ -24,7 +24,7 @@ var (
 	workers  = flag.Int("workers", runtime.NumCPU(), "processes of a campaign; 0 runs it in this one")
 	shrink   = flag.Int("shrink", 3, "shrink the schedules of so many failures")
 	failures = flag.Int("failures", 10, "end a campaign after so many failures")
-	repeat = flag.Int("repeat", 1, "run each seed until it fails, at most so many times")
+	repeat   = flag.Int("repeat", 1, "run each seed until it fails, at most so many times")
 	verbose  = flag.Bool("log", false, "print the log of all simulated processes (with -workers 0)")
 )
 
@@ -35,7 +35,7 @@ const (
 	spinningAfter = 2 * time.Minute
 	// shrinkTries is how often a scenario is run before it counts as passing.
 	shrinkTries = 4
-	fixedSeeds  = 150
+	fixedSeeds  = 200
 )
 
 // TestCampaign runs the fixed seeds, or those of -seeds.

@@ -91,6 +91,7 @@ func TestCheckerNotices(t *testing.T) {
 					t.Error("it failed too early")
 				}
 				w.disturb()
+				w.read = true // a read would find a missing piece, and have it rebuilt
 				tc.do(w)
 				w.pass(3 * searchLag)
 			})
