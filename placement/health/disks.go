@@ -14,7 +14,7 @@ func (r *raiser) disks() {
 	full, unused := 0, 0
 	for i, d := range r.m.Disks {
 		facts, live := r.f.Disks[topology.DiskNum(i)], r.m.Live(topology.DiskNum(i))
-		if d.Doubt != 0 {
+		if d.Doubt != 0 && live { // nothing checks a disk that is offline, and it may never return
 			r.add(DiskSetBack, d.Name, "wait until the check is done; find out why the disk was set back",
 				"%s came back without its latest data. All its pieces are being checked.", d.Name)
 		}

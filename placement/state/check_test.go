@@ -172,3 +172,24 @@ func TestRestoredRowsAreChecked(t *testing.T) {
 		t.Fatal("a check after the restore does not count")
 	}
 }
+
+func TestSetBackWarningEndsWithItsDisk(t *testing.T) {
+	c := newCrew(t)
+	raised := func() bool {
+		return slices.ContainsFunc(health.Judge(c.m(), c.s.Facts()).Codes, func(code health.Code) bool { return code.Code == health.DiskSetBack })
+	}
+	for h := range c.beats {
+		c.beats[h].Checked = 1 // they never finish asking
+	}
+	for _, sequence := range []uint64{100, 50} {
+		c.beats[1].Disks[1].Sequence = sequence
+		c.pass(time.Second)
+	}
+	if !raised() {
+		t.Fatal("no warning about a disk that was set back")
+	}
+	c.fail(1, 1, true)
+	if c.pass(time.Second); raised() {
+		t.Fatal("the warning outlasts the disk")
+	}
+}
