@@ -197,7 +197,7 @@ insecure = true
 		"":                                       "no server in it",
 		"[[server]]\nsecret = \"hidden\"":        "line 2: unknown key",
 		"[[server]]\nsecret-key = hidden":        "line 2",
-		"[[server]]\nsecret-key = 12345678":      "line 2: secret-key: want a text",
+		"[[server]]\nsecret-key = 12345678":      "line 2: secret-key: want a quoted string",
 		"[[server]]\npids = [\"hidden\"]":        "line 2: pids: want a list of numbers",
 		"[[server]]\npids = 12345678":            "pids: want a list of numbers",
 		"[[server]]\nendpoints = \"http://hid\"": "endpoints: want a list",

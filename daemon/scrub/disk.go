@@ -92,7 +92,11 @@ func (d *disk) step(ctx context.Context) time.Time {
 	d.publish()
 	d.saveNowAndThen()
 	if p.Next >= p.Segments {
-		return d.cfg.clock.now()
+		// The last read counts against the budget of this pass.
+		if now = d.cfg.clock.now(); d.free.After(now) {
+			return d.free
+		}
+		return now
 	}
 	return p.due(p.Next, d.cfg.Period)
 }
