@@ -10,8 +10,8 @@ import (
 
 // A piece that reaches its disk late, from a handoff disk or by repair, has missed the passes
 // over the debts. Other hosts may have left its stripe to it since, or no piece of the stripe was
-// at its position then. So its stripe is asked about once more. Positions that are being filled
-// have their own comparison (fills.go).
+// at its position then. So its stripe is asked about once more. Positions that are being rebuilt
+// are left out: the data check follows a rebuild.
 
 // lateMax bounds the pieces that wait for that; the daily pass asks about the others.
 const lateMax = ringLen
@@ -21,7 +21,7 @@ func (r *Roll) arrivedLocked(m *topology.Map, h held, now time.Time) {
 	if !m.Formed() || now.Sub(h.written) < r.cfg.Settle || len(r.mu.late) >= lateMax {
 		return
 	}
-	if _, filling := m.Before(h.key.Stripe, int(h.key.Piece)); !filling {
+	if from, filling := m.Before(h.key.Stripe, int(h.key.Piece)); !filling || from.Live {
 		r.mu.late = append(r.mu.late, h)
 	}
 }

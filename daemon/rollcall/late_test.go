@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ashlar/daemon/wire"
+	"ashlar/placement/topology"
 )
 
 func TestStripeOfALatePieceIsAskedAbout(t *testing.T) {
@@ -30,5 +31,21 @@ func TestStripeOfALatePieceIsAskedAbout(t *testing.T) {
 	}
 	if got := ask(); len(got) != 0 {
 		t.Errorf("reported %v again", got)
+	}
+}
+
+func TestLatePieceOfAMovingPositionIsAskedAbout(t *testing.T) {
+	r := newRig(t)
+	now := time.Now()
+	r.quiet(t, now)
+	r.edit(func(m *topology.Map) {
+		for g := range m.Groups {
+			m.Groups[g].Fills = []topology.Fill{{Position: 0, From: 1, Since: m.Epoch}}
+		}
+	})
+	late := r.put(t, 1, now.Add(-time.Hour), 3)
+	r.rolls[0].askLate(t.Context(), r.m.Load(), now)
+	if got, want := r.take(), (map[wire.PieceID]int{{Stripe: late, Index: 3}: 1}); !maps.Equal(got, want) {
+		t.Errorf("reported %v, want %v", got, want)
 	}
 }
