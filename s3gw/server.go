@@ -37,7 +37,8 @@
 //	               certificate.go, console.go, workers.go, backend.go (what the store must do)
 //	request path   server.go, call.go, routes.go, body.go, refused.go, form.go, presigned.go,
 //	               rates.go, answers.go (other stores' responses), lines.go (streamed responses)
-//	authorization  authorize.go, access.go, conditions.go, grants.go, query.go (IAM and STS)
+//	authorization  authorize.go, access.go, conditions.go, grants.go, query.go (IAM and STS),
+//	               disclosure.go (what a denial covers), guard.go (running streams)
 //	objects        read.go, write.go, attributes.go, multipart.go, complete.go, tagging.go,
 //	               objectlock.go, encryption.go, sosapi.go
 //	listings       list.go, versions.go
