@@ -108,7 +108,8 @@ var notAlerted = map[string]string{
 	health.QuorumLost: "AshlarQuorumLost", health.DiskFailed: "what is left of the redundancy", health.Forming: "whoever installs it",
 	health.ShardsLost: "AshlarUnreadable", health.ShardsRolledBack: "AshlarUnreadable", health.ReplicasLagging: "AshlarMetadataAtEdge",
 	health.ReplicasLost: "AshlarMetadataAtEdge", health.ReplicasMoving: "nobody: it ends by itself",
-	health.DiskDraining: "whoever wanted it", health.DiskUnused: "whoever added it", health.VersionsMixed: "AshlarVersionsMixed",
+	health.HostMaintenance: "whoever started it",
+	health.DiskDraining:    "whoever wanted it", health.DiskUnused: "whoever added it", health.VersionsMixed: "AshlarVersionsMixed",
 }
 
 func TestAlerts(t *testing.T) {
