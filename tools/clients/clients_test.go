@@ -14,6 +14,7 @@ import (
 
 // TestDevCluster lets the clients that are installed judge a cluster as the
 // README starts it: in one process, with its default code and shape.
+// aws-cli is in internal/awscli.
 func TestDevCluster(t *testing.T) {
 	cfg := dev.Defaults()
 	cfg.Dir = t.TempDir()
@@ -32,7 +33,6 @@ func TestDevCluster(t *testing.T) {
 		name, debian string
 		installed    func() bool
 	}{
-		{"aws", "awscli", inPath("aws")},
 		{"boto3", "python3-boto3", func() bool {
 			_, err := (&suite{ctx: t.Context(), out: io.Discard}).pythonWithBoto3()
 			return err == nil
@@ -59,7 +59,7 @@ func TestDevCluster(t *testing.T) {
 			}
 			failed, err := run(t.Context(), options{
 				endpoint: cluster.S3(), accessKey: cfg.AccessKey, secretKey: cfg.SecretKey,
-				aws: "aws", rclone: "rclone", treeFiles: 1010, only: client.name, queue: dev.WebhookARN,
+				rclone: "rclone", treeFiles: 1010, only: client.name, queue: dev.WebhookARN,
 			}, testLog{t})
 			if err != nil || failed > 0 {
 				t.Fatalf("%d checks failed, %v", failed, err)
