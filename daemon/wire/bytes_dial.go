@@ -179,6 +179,7 @@ func (b *bytesConn) send(ctx context.Context, name string, body io.ReadCloser, l
 	}
 	req.ContentLength = length
 	req.Header["User-Agent"] = nil
+	sendClass(ctx, req.Header)
 	for i := 0; i+1 < len(header); i += 2 {
 		req.Header.Set(header[i], header[i+1])
 	}

@@ -133,7 +133,7 @@ func (in *incoming) decode(b []byte, m message) (context.Context, context.Cancel
 	if err := decode(in.op, b, func(c *codec) { c.timeout(&timeout); m(c) }); err != nil {
 		return nil, nil, err
 	}
-	ctx := in.r.Context()
+	ctx := withSentClass(in.r.Context(), in.r.Header)
 	if in.rec != nil {
 		ctx = WithRecorder(ctx, in.rec)
 	}
