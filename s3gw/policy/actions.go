@@ -36,7 +36,7 @@ const judgedActions = `
 	iam:ListOpenIDConnectProviders iam:ListPolicies iam:ListPolicyVersions iam:ListRolePolicies iam:ListRoles iam:ListUserPolicies
 	iam:ListUsers iam:PutGroupPolicy iam:PutRolePermissionsBoundary iam:PutRolePolicy iam:PutUserPermissionsBoundary
 	iam:PutUserPolicy iam:RemoveClientIDFromOpenIDConnectProvider iam:RemoveUserFromGroup iam:SetDefaultPolicyVersion
-	iam:UpdateOpenIDConnectProviderThumbprint
+	iam:ImportAccessKey iam:UpdateOpenIDConnectProviderThumbprint
 	iam:UpdateAccessKey iam:UpdateAssumeRolePolicy iam:UpdateGroup iam:UpdateRole iam:UpdateUser
 	sts:AssumeRole sts:AssumeRoleWithWebIdentity sts:GetCallerIdentity sts:GetSessionToken`
 

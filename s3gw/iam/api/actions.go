@@ -72,6 +72,7 @@ var userActions = []action{
 	{name: "DeleteUser", params: "UserName!", on: onThe(directory.User), serve: deletePrincipal(directory.User)},
 	{name: "ListGroupsForUser", params: "UserName! Marker MaxItems", on: onThe(directory.User), serve: listGroupsForUser},
 	{name: "CreateAccessKey", params: "UserName", on: onSelf, serve: createAccessKey},
+	{name: "ImportAccessKey", params: "UserName AccessKeyId! SecretAccessKey! Status PolicyDocument Expiration", on: onSelf, serve: importAccessKey},
 	{name: "ListAccessKeys", params: "UserName Marker MaxItems", on: onSelf, serve: listAccessKeys},
 	{name: "UpdateAccessKey", params: "UserName AccessKeyId! Status!", on: onSelf, serve: updateAccessKey},
 	{name: "DeleteAccessKey", params: "UserName AccessKeyId!", on: onSelf, serve: deleteAccessKey},

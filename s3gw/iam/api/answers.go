@@ -46,7 +46,7 @@ func (q *query) writePrincipal(w *s3.Writer, s directory.Sort, element string, p
 
 func writeKey(w *s3.Writer, user, id string, k *directory.AccessKey) {
 	w.Text("UserName", user)
-	w.Raw("AccessKeyId", id)
+	w.Text("AccessKeyId", id)
 	w.Raw("Status", map[bool]string{true: "Active", false: "Inactive"}[k.Active])
 	w.Raw("CreateDate", queryTime(k.CreatedNs))
 }

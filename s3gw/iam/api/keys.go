@@ -1,7 +1,10 @@
 package api
 
 import (
+	"time"
+
 	"ashlar/s3gw/iam"
+	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/s3"
 )
 
@@ -37,6 +40,32 @@ func createAccessKey(q *query, w *s3.Writer) error {
 	return nil
 }
 
+// importAccessKey is Ashlar's own action: AWS never accepts a secret from a client.
+func importAccessKey(q *query, w *s3.Writer) error {
+	name, err := q.userName()
+	if err != nil {
+		return err
+	}
+	status := q.or("Status", "Active")
+	if status != "Active" && status != "Inactive" {
+		return s3.E(s3.ValidationError, "Status must be Active or Inactive.")
+	}
+	given := directory.ImportedKey{ID: q.get("AccessKeyId"), Secret: q.get("SecretAccessKey"), Inactive: status == "Inactive", Scope: q.get("PolicyDocument")}
+	if text, ok := q.values["Expiration"]; ok {
+		if given.Expires, err = time.Parse(time.RFC3339, text); err != nil || !given.Expires.After(q.now()) {
+			return s3.E(s3.ValidationError, "Expiration must be a future time such as 2035-01-31T12:00:00Z.")
+		}
+	}
+	k, err := q.directory.ImportKey(q.ctx, q.account, name, given)
+	if err != nil {
+		return err
+	}
+	w.Open("AccessKey")
+	writeKey(w, name, given.ID, k)
+	w.Close("AccessKey")
+	return nil
+}
+
 func listAccessKeys(q *query, w *s3.Writer) error {
 	name, err := q.userName()
 	if err != nil {
@@ -54,7 +83,7 @@ func listAccessKeys(q *query, w *s3.Writer) error {
 		w.Close("member")
 	}
 	w.Close("AccessKeyMetadata")
-	truncated(w, "") // there are two at most
+	truncated(w, "") // a user has few
 	return nil
 }
 

@@ -36,7 +36,8 @@
 // are sealed by the gateway's keyring where there is one, bound to the access key, and
 // else lie in the row as they are: then whoever can read the metadata can sign. They are
 // shown once, by CreateKey, and never listed or logged. The session secret is kept
-// likewise. Keys of a keyring that is gone cannot be used until it is back.
+// likewise. An imported secret has any length: it is encrypted with those 32 bytes.
+// Keys of a keyring that is gone cannot be used until it is back.
 //
 // # Age
 //
@@ -97,9 +98,10 @@ func New(m meta.Store, accounts *iam.Static, opt Options) *Directory {
 
 const (
 	shard ashlar.ShardID = 0
-	// format is the version of every message that this code writes, and the only one
-	// that it reads.
-	format = 1
+	// format is the version of every message but an imported access key, whose secret and
+	// limits an older release would not see.
+	format         = 1
+	importedFormat = 2
 
 	// attemptsMax bounds how often a change is decided anew because a row changed.
 	attemptsMax = 100
@@ -135,7 +137,7 @@ func decode(r *meta.Row, m record) error {
 	if err := proto.Unmarshal(r.Value, m); err != nil {
 		return ashlar.E("directory: read", string(r.Key[:2]), ashlar.Corrupt, err)
 	}
-	if m.GetFormat() != format {
+	if _, key := m.(*AccessKey); m.GetFormat() != format && !(key && m.GetFormat() == importedFormat) {
 		return ashlar.E("directory: read", string(r.Key[:2]), ashlar.Corrupt, errors.New("the row was written by a newer program"))
 	}
 	return nil

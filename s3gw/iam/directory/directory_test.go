@@ -515,7 +515,7 @@ func TestMetadataAway(t *testing.T) {
 // key cost one.
 func TestNobodyMakesUsRead(t *testing.T) {
 	w := newWorld(t)
-	for _, key := range []string{"", "x", "AKIA", "akia2222222222222222", "AKIA222222222222222!", "ASIA2222222222222222"} {
+	for _, key := range []string{"", "x", "AK", "AKIA 222222222222222", "AKIA222222222222222é", strings.Repeat("A", 129), "ASIA2222222222222222"} {
 		if _, err := w.one.Lookup(t.Context(), key, ""); err == nil {
 			t.Error(key)
 		}

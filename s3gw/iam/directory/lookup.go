@@ -172,7 +172,7 @@ func (d *Directory) loadKey(ctx context.Context, accessKey string) (cred sigv4.C
 		return cred, err
 	}
 	a := d.Account(hex.EncodeToString(k.Account))
-	if version == 0 || !k.Active || a == nil {
+	if version == 0 || !k.Active || a == nil || k.ExpiresS != 0 && d.clock().Unix() >= k.ExpiresS {
 		return cred, sigv4.ErrUnknownKey
 	}
 	u := &Principal{}
@@ -182,13 +182,16 @@ func (d *Directory) loadKey(ctx context.Context, accessKey string) (cred sigv4.C
 	if version == 0 || u.Id != k.UserId {
 		return cred, sigv4.ErrUnknownKey
 	}
-	raw, err := d.open(ctx, k.Secret, accessKey)
+	secret, err := d.secretOf(ctx, k, accessKey)
 	if err != nil {
 		return cred, err
 	}
 	who := &iam.Identity{Kind: iam.User, Account: a, ARN: iam.ARN(a, "user", u.Path, u.Name), Name: u.Name, ID: u.Id}
 	if err := d.empower(ctx, a, u, who); err != nil {
 		return cred, err
+	}
+	if k.Scope != "" {
+		who.Scope = []*policy.Policy{d.texts.parse(k.Scope)}
 	}
 	for _, name := range u.Groups {
 		g := &Principal{}
@@ -201,7 +204,7 @@ func (d *Directory) loadKey(ctx context.Context, accessKey string) (cred sigv4.C
 		}
 		who.Policies = append(who.Policies, list...)
 	}
-	return sigv4.Credential{Secret: secretText(raw), Account: a.Canonical, Holder: who}, nil
+	return sigv4.Credential{Secret: secret, Account: a.Canonical, Holder: who}, nil
 }
 
 // loadSession opens a token and reads what it stands for now.

@@ -95,7 +95,8 @@ func newAccessKey() string { return newID(permanent)[:keyLength] }
 // isAccessKey reports whether a text can be an access key of a user: no row is looked
 // for otherwise.
 func isAccessKey(s string) bool {
-	return len(s) == keyLength && strings.HasPrefix(s, permanent) && strings.Trim(s, "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567") == ""
+	return len(s) >= idLengthMin && len(s) <= idLengthMax &&
+		!strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r > '~' || r == ',' || r == '=' })
 }
 
 func invalid(format string, args ...any) error {

@@ -401,14 +401,18 @@ func (x *PolicyVersion) GetCreatedNs() int64 {
 
 // AccessKey is a permanent key of a user.
 type AccessKey struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
-	Account       []byte                 `protobuf:"bytes,2,opt,name=account,proto3" json:"account,omitempty"` // canonical id, 32 bytes
-	User          string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`       // name
-	UserId        string                 `protobuf:"bytes,4,opt,name=user_id,json=userId,proto3" json:"user_id,omitempty"`
-	Secret        *Sealed                `protobuf:"bytes,5,opt,name=secret,proto3" json:"secret,omitempty"`
-	Active        bool                   `protobuf:"varint,6,opt,name=active,proto3" json:"active,omitempty"`
-	CreatedNs     int64                  `protobuf:"varint,7,opt,name=created_ns,json=createdNs,proto3" json:"created_ns,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Format    uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
+	Account   []byte                 `protobuf:"bytes,2,opt,name=account,proto3" json:"account,omitempty"` // canonical id, 32 bytes
+	User      string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`       // name
+	UserId    string                 `protobuf:"bytes,4,opt,name=user_id,json=userId,proto3" json:"user_id,omitempty"`
+	Secret    *Sealed                `protobuf:"bytes,5,opt,name=secret,proto3" json:"secret,omitempty"`
+	Active    bool                   `protobuf:"varint,6,opt,name=active,proto3" json:"active,omitempty"`
+	CreatedNs int64                  `protobuf:"varint,7,opt,name=created_ns,json=createdNs,proto3" json:"created_ns,omitempty"`
+	// Format 2, an imported key:
+	GivenSecret   []byte `protobuf:"bytes,8,opt,name=given_secret,json=givenSecret,proto3" json:"given_secret,omitempty"` // the secret as a stream of package sse, under `secret` and without a salt
+	Scope         string `protobuf:"bytes,9,opt,name=scope,proto3" json:"scope,omitempty"`                                // a policy that limits the user's permissions for this key; empty: none
+	ExpiresS      int64  `protobuf:"varint,10,opt,name=expires_s,json=expiresS,proto3" json:"expires_s,omitempty"`        // since 1970, UTC; 0: never
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -488,6 +492,27 @@ func (x *AccessKey) GetActive() bool {
 func (x *AccessKey) GetCreatedNs() int64 {
 	if x != nil {
 		return x.CreatedNs
+	}
+	return 0
+}
+
+func (x *AccessKey) GetGivenSecret() []byte {
+	if x != nil {
+		return x.GivenSecret
+	}
+	return nil
+}
+
+func (x *AccessKey) GetScope() string {
+	if x != nil {
+		return x.Scope
+	}
+	return ""
+}
+
+func (x *AccessKey) GetExpiresS() int64 {
+	if x != nil {
+		return x.ExpiresS
 	}
 	return 0
 }
@@ -725,7 +750,7 @@ const file_s3gw_iam_directory_record_proto_rawDesc = "" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x1d\n" +
 	"\n" +
-	"created_ns\x18\x03 \x01(\x03R\tcreatedNs\"\xd3\x01\n" +
+	"created_ns\x18\x03 \x01(\x03R\tcreatedNs\"\xa9\x02\n" +
 	"\tAccessKey\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x18\n" +
 	"\aaccount\x18\x02 \x01(\fR\aaccount\x12\x12\n" +
@@ -734,7 +759,11 @@ const file_s3gw_iam_directory_record_proto_rawDesc = "" +
 	"\x06secret\x18\x05 \x01(\v2\x18.ashlar.directory.SealedR\x06secret\x12\x16\n" +
 	"\x06active\x18\x06 \x01(\bR\x06active\x12\x1d\n" +
 	"\n" +
-	"created_ns\x18\a \x01(\x03R\tcreatedNs\".\n" +
+	"created_ns\x18\a \x01(\x03R\tcreatedNs\x12!\n" +
+	"\fgiven_secret\x18\b \x01(\fR\vgivenSecret\x12\x14\n" +
+	"\x05scope\x18\t \x01(\tR\x05scope\x12\x1b\n" +
+	"\texpires_s\x18\n" +
+	" \x01(\x03R\bexpiresS\".\n" +
 	"\x06Sealed\x12\x14\n" +
 	"\x05value\x18\x01 \x01(\fR\x05value\x12\x0e\n" +
 	"\x02by\x18\x02 \x01(\tR\x02by\"\x93\x01\n" +

@@ -1,0 +1,139 @@
+package directory
+
+import (
+	"bytes"
+	"context"
+	"crypto/subtle"
+	"encoding/hex"
+	"io"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"ashlar"
+	"ashlar/s3gw/iam"
+	"ashlar/s3gw/iam/session"
+	"ashlar/s3gw/policy"
+	"ashlar/s3gw/s3"
+	"ashlar/s3gw/sigv4"
+	"ashlar/s3gw/sse"
+)
+
+// Limits of imported access keys. The lower ones are MinIO's.
+const (
+	idLengthMin, idLengthMax         = 3, 128
+	secretLengthMin, secretLengthMax = 8, 256
+	// importedKeysMax exceeds KeysMax because a user of MinIO has any number of service accounts.
+	importedKeysMax = 1000
+)
+
+// ImportedKey is an access key that was created elsewhere.
+type ImportedKey struct {
+	ID, Secret string
+	Inactive   bool
+	// Scope is a policy that limits the user's permissions for this key, empty for none.
+	Scope string
+	// Expires is zero for a key that never expires.
+	Expires time.Time
+}
+
+// ImportKey gives a user an access key with a given id and secret. If the user has exactly
+// this key, nothing changes, not even its status.
+func (d *Directory) ImportKey(ctx context.Context, a *iam.Account, user string, given ImportedKey) (*AccessKey, error) {
+	if err := d.checkImported(ctx, given); err != nil {
+		return nil, err
+	}
+	k, err := d.sealImported(ctx, a, user, given)
+	if err != nil {
+		return nil, err
+	}
+	var stored *AccessKey
+	err = d.alter(ctx, a, User, user, func(ch *change, p *Principal) error {
+		k.UserId, stored = p.Id, &AccessKey{}
+		there, err := ch.read(accessKeyRow(given.ID), stored)
+		switch {
+		case err != nil:
+			return err
+		case there:
+			return d.sameKey(ctx, stored, k, given)
+		case len(p.Keys) >= importedKeysMax:
+			return s3.E(s3.LimitExceeded, limitText("Cannot exceed quota for AccessKeysPerUser: %d", importedKeysMax))
+		}
+		p.Keys, stored = append(p.Keys, given.ID), k
+		return ch.put(accessKeyRow(given.ID), k)
+	})
+	if err != nil {
+		return nil, err
+	}
+	stored.Secret, stored.GivenSecret = nil, nil
+	return stored, nil
+}
+
+func (d *Directory) checkImported(ctx context.Context, given ImportedKey) error {
+	switch n := len(given.Secret); {
+	case !isAccessKey(given.ID):
+		return invalid("AccessKeyId must have %d to %d printable ASCII characters, without spaces, commas and equals signs.", idLengthMin, idLengthMax)
+	case strings.HasPrefix(given.ID, session.Prefix):
+		return invalid("AccessKeyId must not begin with %s, which marks temporary credentials.", session.Prefix)
+	case n < secretLengthMin || n > secretLengthMax || !utf8.ValidString(given.Secret) || strings.ContainsFunc(given.Secret, unicode.IsControl):
+		return invalid("SecretAccessKey must have %d to %d bytes of UTF-8, without control characters.", secretLengthMin, secretLengthMax)
+	}
+	if _, err := d.Static.Lookup(ctx, given.ID, ""); err != sigv4.ErrUnknownKey {
+		return errKeyTaken(given.ID)
+	}
+	if given.Scope == "" {
+		return nil
+	}
+	return checkDocument(given.Scope, policy.Identity, d.minio, managedMax)
+}
+
+func errKeyTaken(id string) error {
+	return s3.E(s3.EntityAlreadyExists, "The access key "+id+" belongs to another user or is a root key. Choose another id.")
+}
+
+func (d *Directory) sealImported(ctx context.Context, a *iam.Account, user string, given ImportedKey) (k *AccessKey, err error) {
+	k = &AccessKey{Format: importedFormat, User: user, Active: !given.Inactive, CreatedNs: d.clock().UnixNano(), Scope: given.Scope}
+	if !given.Expires.IsZero() {
+		k.ExpiresS = given.Expires.Unix()
+	}
+	if k.Account, err = hex.DecodeString(a.Canonical); err != nil {
+		return nil, err
+	}
+	raw := sse.NewKey() // encrypts this one stream, which therefore needs no salt
+	if k.Secret, err = d.seal(ctx, raw, given.ID); err != nil {
+		return nil, err
+	}
+	k.GivenSecret, err = io.ReadAll(sse.NewSealer(strings.NewReader(given.Secret), raw, nil, []byte(given.ID)))
+	return k, err
+}
+
+// sameKey returns nil if storing k would only repeat what is stored.
+func (d *Directory) sameKey(ctx context.Context, stored, k *AccessKey, given ImportedKey) error {
+	if stored.UserId != k.UserId {
+		return errKeyTaken(given.ID)
+	}
+	secret, err := d.secretOf(ctx, stored, given.ID)
+	if err != nil {
+		return err
+	}
+	if subtle.ConstantTimeCompare([]byte(secret), []byte(given.Secret)) == 0 || stored.Scope != k.Scope || stored.ExpiresS != k.ExpiresS {
+		return s3.E(s3.EntityAlreadyExists, "The user has the access key "+given.ID+" with another secret, policy or expiration. Delete it first.")
+	}
+	return nil
+}
+
+// secretOf returns the secret that clients sign with.
+func (d *Directory) secretOf(ctx context.Context, k *AccessKey, id string) (string, error) {
+	raw, err := d.open(ctx, k.Secret, id)
+	if err != nil || k.Format != importedFormat {
+		return secretText(raw), err
+	}
+	size := uint64(len(k.GivenSecret))
+	span := sse.SpanOf(size, 0, sse.PlainBytes(size))
+	secret, err := io.ReadAll(sse.NewOpener(io.NopCloser(bytes.NewReader(k.GivenSecret)), span, raw, nil, []byte(id)))
+	if err != nil || len(secret) < secretLengthMin {
+		return "", ashlar.E("directory: open secret", id, ashlar.Corrupt, err)
+	}
+	return string(secret), nil
+}

@@ -1,0 +1,37 @@
+package identity
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// ImportedKey is an access key with a given id and secret.
+type ImportedKey struct {
+	ID, Secret string
+	Inactive   bool
+	// Policy limits the user's permissions for this key; empty for no limit.
+	Policy string
+	// Expires is zero for a key that never expires.
+	Expires time.Time
+}
+
+// ImportKey gives a user an access key with a given id and secret. Repeating it changes
+// nothing. The result has no secret.
+func (c *Client) ImportKey(ctx context.Context, user string, k ImportedKey) (*Key, error) {
+	p := params{"UserName", user, "AccessKeyId", k.ID, "SecretAccessKey", k.Secret, "PolicyDocument", k.Policy}
+	if k.Inactive {
+		p = append(p, "Status", "Inactive")
+	}
+	if !k.Expires.IsZero() {
+		p = append(p, "Expiration", k.Expires.UTC().Format(time.RFC3339))
+	}
+	var made struct {
+		Key Key `xml:"ImportAccessKeyResult>AccessKey"`
+	}
+	err := c.call(ctx, "ImportAccessKey", p, &made)
+	if e, ok := errors.AsType[*Error](err); ok && e.Code == "InvalidAction" {
+		e.Message = "this gateway cannot import access keys: upgrade it first"
+	}
+	return &made.Key, err
+}
