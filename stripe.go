@@ -71,7 +71,7 @@ func NewWriteID() WriteID {
 	for {
 		var b [8]byte
 		rand.Read(b[:])
-		if w := WriteID(binary.LittleEndian.Uint64(b[:])); w != 0 {
+		if w := WriteID(binary.LittleEndian.Uint64(b[:])); w != 0 && w != JournalWrite {
 			return w
 		}
 	}
@@ -97,8 +97,8 @@ func NewStripeID(bucket BucketID, key string, part, ordinal uint32, write WriteI
 // Write is the write that the id was made of.
 func (s StripeID) Write() WriteID { return WriteID(binary.BigEndian.Uint64(s[8:])) }
 
-// Owner says whose bytes a piece holds, as far as the disk is concerned. With
-// it the namespace can be rebuilt from the raw disks alone.
+// Owner says whose bytes a piece holds, as far as the disk is concerned. The
+// rest of the namespace is in the metadata journal, whose stripes have JournalBucket.
 type Owner struct {
 	Bucket BucketID
 	Key    string

@@ -1,0 +1,166 @@
+// Package journal is the format in which the metadata is kept on the data disks.
+//
+// The journal consists of ordinary stripes with a reserved owner (ashlar.JournalBucket) and
+// write id (ashlar.JournalWrite). The owner's key names a stream:
+//
+//	shard-3/SESSION/changes        what changed; Owner.Part numbers the stripes from 0
+//	shard-3/SESSION/checkpoint-N   all rows, as they were before stripe N of those changes
+//	map/SESSION/EPOCH              the cluster map, as placement/wire.Map
+//
+// A session is one leadership of one shard. Its number, in hexadecimal, is the time at which
+// it began, but always above that of the session before. Each stripe names the session that
+// its own continues, and up to which stripe. A reader starts with the newest session and follows
+// these links, so it ignores what a deposed leader or an abandoned history wrote.
+//
+// A record takes one or more stripes. A checkpoint and a map are one record each, laid out as
+// one extent. A record of changes has every row that the log entries after From and up to To may
+// have written, as it was at To.
+//
+// # Stripe
+//
+// Numbers are little-endian.
+//
+//	offset  size  meaning
+//	     0     1  version, 1
+//	     1     1  flags: 1 first stripe of its record, 2 last stripe
+//	     2     4  CRC-32C of the owner's key, part (4) and offset (8), and of all that follows
+//	     6    16  cluster id
+//	    22     8  the session that this one continues; 0 if it begins a history
+//	    30     4  the number of that session's stripes of changes that count
+//	    34     8  From, a log index
+//	    42     8  To
+//	    50     8  time at which the state was read, in nanoseconds since 1970
+//	    58     …  bytes of the record
+//
+// # Rows
+//
+// Checkpoints and changes are rows in ascending order of their keys. A row is the length of its
+// key, the length of its value plus one (both uvarints), the key and the value. Zero in place of
+// the second number means that the row does not exist. A row may span stripes.
+package journal
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"strconv"
+	"strings"
+	"time"
+
+	"ashlar"
+)
+
+// Kind says what a stream holds.
+type Kind uint8
+
+// The kinds of streams.
+const (
+	Changes Kind = iota
+	Checkpoint
+	Map
+)
+
+// Stream names the stripes that share an owner's key.
+type Stream struct {
+	Kind Kind
+	// Shard is 0 for a map, which the leader of that shard writes.
+	Shard   ashlar.ShardID
+	Session uint64
+	// Number is N of a checkpoint and the epoch of a map.
+	Number uint64
+}
+
+// Key returns the key of the stream's owner.
+func (s Stream) Key() string {
+	switch s.Kind {
+	case Checkpoint:
+		return fmt.Sprintf("shard-%d/%016x/checkpoint-%d", s.Shard, s.Session, s.Number)
+	case Map:
+		return fmt.Sprintf("map/%016x/%d", s.Session, s.Number)
+	}
+	return fmt.Sprintf("shard-%d/%016x/changes", s.Shard, s.Session)
+}
+
+// ParseKey is the inverse of Key. It is false for a key that this release does not write.
+func ParseKey(key string) (Stream, bool) {
+	words := strings.Split(key, "/")
+	if len(words) != 3 {
+		return Stream{}, false
+	}
+	// What does not parse is zero, and then Key gives another text.
+	shard, _ := strconv.ParseUint(strings.TrimPrefix(words[0], "shard-"), 10, 32)
+	s := Stream{Shard: ashlar.ShardID(shard)}
+	s.Session, _ = strconv.ParseUint(words[1], 16, 64)
+	s.Number, _ = strconv.ParseUint(strings.TrimPrefix(words[2], "checkpoint-"), 10, 64)
+	switch {
+	case words[0] == "map":
+		s.Kind = Map
+	case words[2] != "changes":
+		s.Kind = Checkpoint
+	}
+	return s, s.Key() == key
+}
+
+// HeaderBytes is the length of an encoded Header.
+const HeaderBytes = 58
+
+const (
+	version   = 1
+	flagFirst = 1
+	flagLast  = 2
+)
+
+// Header begins every stripe.
+type Header struct {
+	First, Last bool
+	Cluster     ashlar.ClusterID
+	Parent      uint64
+	ParentEnd   uint32
+	From, To    uint64
+	Time        time.Time
+}
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+func checksum(owner ashlar.Owner, stripe []byte) uint32 {
+	name := binary.LittleEndian.AppendUint32([]byte(owner.Key), owner.Part)
+	name = binary.LittleEndian.AppendUint64(name, owner.Offset)
+	return crc32.Update(crc32.Checksum(name, castagnoli), castagnoli, stripe[6:])
+}
+
+// Seal fills the first HeaderBytes of a stripe whose other bytes are final.
+func (h Header) Seal(owner ashlar.Owner, stripe []byte) {
+	stripe[0], stripe[1] = version, 0
+	if h.First {
+		stripe[1] |= flagFirst
+	}
+	if h.Last {
+		stripe[1] |= flagLast
+	}
+	copy(stripe[6:], h.Cluster[:])
+	binary.LittleEndian.PutUint64(stripe[22:], h.Parent)
+	binary.LittleEndian.PutUint32(stripe[30:], h.ParentEnd)
+	binary.LittleEndian.PutUint64(stripe[34:], h.From)
+	binary.LittleEndian.PutUint64(stripe[42:], h.To)
+	binary.LittleEndian.PutUint64(stripe[50:], uint64(h.Time.UnixNano()))
+	binary.LittleEndian.PutUint32(stripe[2:], checksum(owner, stripe))
+}
+
+// Open verifies a stripe and returns its header and the bytes of its record. Kinds: Corrupt, and
+// Invalid for a newer format.
+func Open(owner ashlar.Owner, stripe []byte) (Header, []byte, error) {
+	const op = "journal: read"
+	switch {
+	case len(stripe) > 0 && stripe[0] > version:
+		return Header{}, nil, ashlar.E(op, owner.Key, ashlar.Invalid, fmt.Errorf("format version %d needs a newer release of ashlar", stripe[0]))
+	case len(stripe) < HeaderBytes || stripe[0] != version || binary.LittleEndian.Uint32(stripe[2:]) != checksum(owner, stripe):
+		return Header{}, nil, ashlar.E(op, owner.Key, ashlar.Corrupt, errors.New("a stripe does not match its checksum"))
+	}
+	return Header{
+		First: stripe[1]&flagFirst != 0, Last: stripe[1]&flagLast != 0, Cluster: ashlar.ClusterID(stripe[6:22]),
+		Parent: binary.LittleEndian.Uint64(stripe[22:]), ParentEnd: binary.LittleEndian.Uint32(stripe[30:]),
+		From: binary.LittleEndian.Uint64(stripe[34:]), To: binary.LittleEndian.Uint64(stripe[42:]),
+		Time: time.Unix(0, int64(binary.LittleEndian.Uint64(stripe[50:]))).UTC(),
+	}, stripe[HeaderBytes:], nil
+}

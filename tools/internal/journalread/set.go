@@ -1,0 +1,247 @@
+// Package journalread reads the metadata journal (daemon/meta/journal) from the pieces on a set
+// of disks. It needs no cluster map and no running service.
+//
+// The caller adds every piece that it finds to a Set. The Set lists the cluster maps, and for
+// each shard the newest checkpoint that can be read and the changes that follow it. It says up to
+// what time they are complete and where they are damaged, and streams the rows that result.
+//
+// Memory grows with the number of pieces, not with their bytes: one stripe is read at a time, and
+// changes are sorted in a temporary store.
+package journalread
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"ashlar"
+	"ashlar/daemon/meta/journal"
+	"ashlar/ec"
+	"ashlar/placement/topology"
+	"ashlar/placement/wire"
+)
+
+// Piece is a piece on a disk.
+type Piece struct {
+	Stripe      ashlar.StripeID
+	Index       uint8
+	Code        ashlar.Code
+	StripeBytes uint32
+	Owner       ashlar.Owner
+	// Read returns all its bytes, verified.
+	Read func(context.Context) ([]byte, error)
+}
+
+// Set is the journal's pieces on the disks of one cluster. The zero value is empty. It is not
+// safe for concurrent use.
+type Set struct {
+	streams map[journal.Stream]stream
+}
+
+// stream holds stripes by their number if they are changes, and otherwise by their offset.
+type stream map[uint64]*stripe
+
+type stripe struct {
+	owner  ashlar.Owner
+	code   ashlar.Code
+	bytes  uint32
+	pieces []piece
+}
+
+type piece struct {
+	index uint8
+	read  func(context.Context) ([]byte, error)
+}
+
+// Add adds a piece, unless it does not belong to the journal. A piece may be on several disks.
+func (s *Set) Add(p Piece) {
+	name, ok := journal.ParseKey(p.Owner.Key)
+	if !ok || !p.Stripe.IsJournal() || p.Owner.Bucket != ashlar.JournalBucket() || int(p.Index) >= p.Code.Pieces() {
+		return
+	}
+	if s.streams == nil {
+		s.streams = map[journal.Stream]stream{}
+	}
+	if s.streams[name] == nil {
+		s.streams[name] = stream{}
+	}
+	at := p.Owner.Offset
+	if name.Kind == journal.Changes {
+		at = uint64(p.Owner.Part)
+	}
+	st := s.streams[name][at]
+	if st == nil {
+		st = &stripe{owner: p.Owner, code: p.Code, bytes: p.StripeBytes}
+		s.streams[name][at] = st
+	}
+	st.pieces = append(st.pieces, piece{p.Index, p.Read})
+}
+
+// names returns the streams that keep selects, newest first.
+func (s *Set) names(keep func(journal.Stream) bool) []journal.Stream {
+	all := slices.DeleteFunc(slices.Collect(maps.Keys(s.streams)), func(n journal.Stream) bool { return !keep(n) })
+	slices.SortFunc(all, func(a, b journal.Stream) int {
+		return cmp.Or(cmp.Compare(b.Session, a.Session), cmp.Compare(b.Number, a.Number))
+	})
+	return all
+}
+
+// Shards returns the shards that have any piece, in order.
+func (s *Set) Shards() []ashlar.ShardID {
+	found := map[ashlar.ShardID]bool{}
+	for name := range s.streams {
+		if name.Kind != journal.Map {
+			found[name.Shard] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(found))
+}
+
+// Map is a cluster map in the journal.
+type Map struct {
+	// Map is nil if Err says why it cannot be read.
+	Map     *topology.Map
+	Epoch   ashlar.Epoch
+	Written time.Time
+	Err     error
+}
+
+// Maps returns the cluster maps, newest first. It fails only when ctx ends.
+func (s *Set) Maps(ctx context.Context) ([]Map, error) {
+	var all []Map
+	for _, name := range s.names(func(n journal.Stream) bool { return n.Kind == journal.Map }) {
+		r := s.extent(ctx, name)
+		b, err := io.ReadAll(r)
+		m, encoded := Map{Epoch: ashlar.Epoch(name.Number), Written: r.header.Time}, &wire.Map{}
+		if err == nil {
+			err = proto.Unmarshal(b, encoded)
+		}
+		if err == nil {
+			m.Map, err = wire.ToMap(encoded)
+		}
+		if m.Err = err; err != nil {
+			m.Map = nil
+		}
+		all = append(all, m)
+	}
+	return all, context.Cause(ctx)
+}
+
+func damaged(key, format string, args ...any) error {
+	return ashlar.E("journal: read", key, ashlar.Corrupt, fmt.Errorf(format, args...))
+}
+
+// read decodes the stripe from the first pieces that can be read.
+func (st *stripe) read(ctx context.Context) (journal.Header, []byte, error) {
+	coder, err := ec.For(st.code)
+	if err != nil {
+		return journal.Header{}, nil, damaged(st.owner.Key, "%w", err)
+	}
+	layout, k := ec.NewLayout(st.code, int(st.bytes)), int(st.code.K)
+	good, have := make([][]byte, st.code.Pieces()), 0
+	var failure error
+	for i := 0; i < len(st.pieces) && have < k; i++ {
+		if ctx.Err() != nil {
+			return journal.Header{}, nil, ashlar.E("journal: read", st.owner.Key, ashlar.Unavailable, context.Cause(ctx))
+		}
+		p := st.pieces[i]
+		if int(p.index) >= len(good) || good[p.index] != nil {
+			continue
+		}
+		b, err := p.read(ctx)
+		if err == nil && len(b) != layout.PieceBytes() {
+			err = errors.New("a piece has the wrong length")
+		}
+		if err == nil && k == 1 { // another copy may be right
+			_, _, err = journal.Open(st.owner, b)
+		}
+		if ashlar.Is(err, ashlar.Invalid) && len(b) > 0 {
+			return journal.Header{}, nil, err
+		}
+		if err != nil {
+			failure = err
+			continue
+		}
+		good[p.index] = b
+		have++
+	}
+	if have < k {
+		return journal.Header{}, nil, damaged(st.owner.Key, "stripe %d at offset %d has %d readable pieces and needs %d: %w",
+			st.owner.Part, st.owner.Offset, have, k, cmp.Or(failure, errors.New("the others are on none of these disks")))
+	}
+	want := make([][]byte, len(good))
+	for i := range k {
+		if good[i] == nil {
+			want[i] = make([]byte, layout.PieceBytes())
+		}
+	}
+	if err := coder.Reconstruct(good, want); err != nil {
+		return journal.Header{}, nil, damaged(st.owner.Key, "%w", err)
+	}
+	data := make([]byte, st.bytes)
+	for span := range layout.Spans(0, len(data)) {
+		from := good[span.Piece]
+		if from == nil {
+			from = want[span.Piece]
+		}
+		copy(data[span.At:], from[span.Off:span.Off+span.Bytes])
+	}
+	return journal.Open(st.owner, data)
+}
+
+// recordReader reads the bytes of one record.
+type recordReader struct {
+	ctx    context.Context
+	name   journal.Stream
+	stream stream
+	next   uint64         // the position of the next stripe
+	header journal.Header // of the last stripe that was read
+	rest   []byte
+	bytes  uint64 // of the stripes that were read
+	err    error
+}
+
+// extent reads a checkpoint or a map.
+func (s *Set) extent(ctx context.Context, name journal.Stream) *recordReader {
+	return &recordReader{ctx: ctx, name: name, stream: s.streams[name]}
+}
+
+func (r *recordReader) Read(p []byte) (int, error) {
+	for len(r.rest) == 0 {
+		if r.err != nil {
+			return 0, r.err
+		}
+		r.err = r.advance()
+	}
+	n := copy(p, r.rest)
+	r.rest = r.rest[n:]
+	return n, nil
+}
+
+func (r *recordReader) advance() error {
+	if r.header.Last {
+		return io.EOF
+	}
+	st := r.stream[r.next]
+	if st == nil {
+		return damaged(r.name.Key(), "it ends after %d bytes: the rest is on none of these disks, or was never written", r.bytes)
+	}
+	header, rest, err := st.read(r.ctx)
+	if err != nil {
+		return err
+	}
+	r.header, r.rest, r.bytes = header, rest, r.bytes+uint64(st.bytes)
+	if r.name.Kind == journal.Changes {
+		r.next++
+	} else {
+		r.next += uint64(st.bytes)
+	}
+	return nil
+}

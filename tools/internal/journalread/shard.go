@@ -1,0 +1,230 @@
+package journalread
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta/journal"
+)
+
+// Shard is what the journal holds of one shard.
+type Shard struct {
+	ID      ashlar.ShardID
+	Cluster ashlar.ClusterID
+	// Checkpoints are those that were examined, newest first. The last one is used.
+	Checkpoints []Checkpoint
+	// The journal is complete up to this log index and time. An idle shard writes nothing.
+	Index uint64
+	Until time.Time
+	// Records of changes follow the checkpoint up to then. Bytes includes the checkpoint.
+	Records int
+	Bytes   uint64
+	// Gaps follow Until. Last is the time of the last record that can be read.
+	Gaps []Gap
+	Last time.Time
+	// Superseded is when a newer history began that has no checkpoint yet; zero if none did.
+	Superseded time.Time
+
+	set     *Set
+	newest  uint64 // of all sessions
+	base    journal.Stream
+	records []record // the first Records of them have no gap
+}
+
+// Checkpoint is one copy of all rows.
+type Checkpoint struct {
+	Index       uint64
+	Written     time.Time
+	Rows, Bytes uint64
+	// Err says why it cannot be used.
+	Err error
+}
+
+// Gap is a period whose changes cannot be read. Before is zero if nothing follows it.
+type Gap struct {
+	After, Before time.Time
+	Err           error
+}
+
+// record is a record of changes, or with err a place where one cannot be read.
+type record struct {
+	stream journal.Stream
+	first  uint64
+	header journal.Header
+	bytes  uint64
+	err    error
+}
+
+// Shard reads and verifies everything that the shard's Rows will use. Kinds: NotFound, Corrupt if
+// there is no usable checkpoint, Invalid for a newer format.
+func (s *Set) Shard(ctx context.Context, id ashlar.ShardID) (*Shard, error) {
+	const op = "journal: read"
+	subject := fmt.Sprintf("shard=%d", id)
+	names := s.names(func(n journal.Stream) bool { return n.Kind != journal.Map && n.Shard == id })
+	if len(names) == 0 {
+		return nil, ashlar.E(op, subject, ashlar.NotFound, errors.New("these disks hold no journal of it"))
+	}
+	w := &walk{ctx: ctx, names: names, sh: &Shard{ID: id, set: s, newest: names[0].Session}}
+	found := w.run()
+	switch {
+	case ctx.Err() != nil:
+		return nil, ashlar.E(op, subject, ashlar.Unavailable, context.Cause(ctx))
+	case w.newer != nil:
+		return nil, w.newer
+	case found:
+		return w.sh, nil
+	}
+	cause := errors.New("none is on these disks")
+	if len(w.sh.Checkpoints) > 0 {
+		cause = w.sh.Checkpoints[0].Err
+	}
+	return nil, ashlar.E(op, subject, ashlar.Corrupt, fmt.Errorf("no usable checkpoint: %w", cause))
+}
+
+// walk follows the sessions of a shard from the newest back to a checkpoint.
+type walk struct {
+	ctx   context.Context
+	names []journal.Stream
+	sh    *Shard
+	newer error // a stripe has a newer format
+}
+
+func (w *walk) run() bool {
+	var records []record // after the session
+	linked := false      // a newer session continues this one
+	for session, end := w.sh.newest, uint64(math.MaxUint64); session != 0 && w.ctx.Err() == nil; {
+		changes := journal.Stream{Shard: w.sh.ID, Session: session}
+		if w.checkpoint(session, end) {
+			w.sh.follow(append(w.scan(changes, w.sh.base.Number, end), records...))
+			return true
+		}
+		own := w.scan(changes, 0, end)
+		records = append(own, records...)
+		i := slices.IndexFunc(own, func(r record) bool { return r.err == nil })
+		switch {
+		case i < 0 && (linked || w.trimmed(changes)):
+			return false
+		case i < 0: // it ended before its first record was complete
+			session = w.before(session)
+		case own[i].header.Parent != 0 && own[i].header.Parent < session:
+			session, end, linked = own[i].header.Parent, uint64(own[i].header.ParentEnd), true
+		case w.trimmed(changes):
+			return false
+		default:
+			w.sh.Superseded = own[i].header.Time
+			session, end, linked, records = w.before(session), math.MaxUint64, false, nil
+		}
+	}
+	return false
+}
+
+// trimmed reports whether the first changes of a session are gone, which takes a complete
+// checkpoint. What older sessions have left is then no substitute for that checkpoint.
+func (w *walk) trimmed(changes journal.Stream) bool { return w.sh.set.streams[changes][0] == nil }
+
+// before returns the newest session that is older than one, or 0.
+func (w *walk) before(session uint64) uint64 {
+	for _, n := range w.names {
+		if n.Session < session {
+			return n.Session
+		}
+	}
+	return 0
+}
+
+func (w *walk) note(err error) {
+	if ashlar.Is(err, ashlar.Invalid) {
+		w.newer = err
+	}
+}
+
+// checkpoint looks for the newest usable checkpoint of a session that end of its stripes precede at most.
+func (w *walk) checkpoint(session, end uint64) bool {
+	for _, name := range w.names {
+		if name.Kind != journal.Checkpoint || name.Session != session || name.Number > end {
+			continue
+		}
+		var c Checkpoint
+		r := w.sh.set.extent(w.ctx, name)
+		for rows := bufio.NewReader(r); ; c.Rows++ {
+			if _, _, c.Err = journal.ReadRow(rows); c.Err != nil {
+				break
+			}
+		}
+		if c.Index, c.Written, c.Bytes = r.header.To, r.header.Time, r.bytes; c.Err == io.EOF {
+			c.Err = nil
+		}
+		w.note(c.Err)
+		if w.sh.Checkpoints = append(w.sh.Checkpoints, c); c.Err == nil {
+			w.sh.base, w.sh.Cluster = name, r.header.Cluster
+			return true
+		}
+	}
+	return false
+}
+
+// scan lists the records in some stripes of changes. A record that ends with the stream before it is
+// complete was never acknowledged, and is left out.
+func (w *walk) scan(name journal.Stream, from, end uint64) (all []record) {
+	stripes := w.sh.set.streams[name]
+	var open *record
+	next := from
+	for _, n := range slices.Sorted(maps.Keys(stripes)) {
+		if n < from || n >= end {
+			continue
+		}
+		if n != next {
+			all, open = append(all, record{err: damaged(name.Key(), "stripes %d to %d are on none of these disks", next, n-1)}), nil
+		}
+		next = n + 1
+		header, _, err := stripes[n].read(w.ctx)
+		if w.note(err); err != nil {
+			all, open = append(all, record{err: err}), nil
+			continue
+		}
+		if header.First {
+			open = &record{stream: name, first: n, header: header}
+		}
+		if open == nil {
+			continue
+		}
+		if open.bytes += uint64(stripes[n].bytes); header.Last {
+			all, open = append(all, *open), nil
+		}
+	}
+	return all
+}
+
+// follow finds out how far the records after the checkpoint are complete.
+func (sh *Shard) follow(records []record) {
+	base := sh.Checkpoints[len(sh.Checkpoints)-1]
+	sh.Index, sh.Until, sh.Last, sh.Bytes = base.Index, base.Written, base.Written, base.Bytes
+	index := base.Index
+	var damage error
+	for _, r := range records {
+		if r.err != nil {
+			damage = cmp.Or(damage, r.err)
+			continue
+		}
+		if r.header.From != index {
+			missing := damaged(r.stream.Key(), "the changes from log index %d to %d are on none of these disks", index, r.header.From)
+			sh.Gaps = append(sh.Gaps, Gap{After: sh.Last, Before: r.header.Time, Err: cmp.Or(damage, missing)})
+		}
+		index, sh.Last, damage = r.header.To, r.header.Time, nil
+		if sh.records = append(sh.records, r); len(sh.Gaps) == 0 {
+			sh.Index, sh.Until, sh.Records, sh.Bytes = index, sh.Last, len(sh.records), sh.Bytes+r.bytes
+		}
+	}
+	if damage != nil {
+		sh.Gaps = append(sh.Gaps, Gap{After: sh.Last, Err: damage})
+	}
+}
