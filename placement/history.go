@@ -76,6 +76,9 @@ func (p *past) look(now time.Time, st *health.Status) {
 	if p.Measure(now, st) || len(begun)+len(ended) > 0 {
 		p.changed = true
 	}
+	if p.changed && st.Formed && p.Backups.Since.IsZero() { // not worth a write of its own
+		p.Backups.Since = now.UTC().Truncate(time.Second)
+	}
 }
 
 // forget takes a code out of those that are raised, and returns when it began.

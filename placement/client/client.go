@@ -78,6 +78,7 @@ type Client struct {
 	beatNow  chan struct{}
 
 	unreachable atomic.Pointer[func() []ashlar.HostID]
+	gateway     atomic.Pointer[func() health.GatewayReport]
 
 	mu struct {
 		sync.Mutex
@@ -147,6 +148,9 @@ func (c *Client) self() health.Service {
 	s := c.service
 	s.Certificate, s.Authority = c.identity.Terms()
 	s.TLSOptional = c.identity.Optional()
+	if report := c.gateway.Load(); report != nil {
+		s.Gateway = (*report)()
+	}
 	return s
 }
 

@@ -58,6 +58,12 @@ const (
 	ReplicasNoHost     = "REPLICAS_NO_HOST"
 	ReplicasMoving     = "REPLICAS_MOVING"
 	VersionsMixed      = "VERSIONS_MIXED"
+
+	SecretFileProblem    = "SECRET_FILE_PROBLEM"
+	KeyringsDiffer       = "KEYRINGS_DIFFER"
+	RootKeysDiffer       = "ROOT_KEYS_DIFFER"
+	HTTPSCertificateEnds = "HTTPS_CERTIFICATE_ENDS"
+	BackupOld            = "BACKUP_OLD"
 )
 
 // Names lists the codes, the gravest first.
@@ -93,10 +99,15 @@ func Names() []string {
 		ClockSkew,
 		CertificateEnds,
 		AuthorityEnds,
+		SecretFileProblem,
+		KeyringsDiffer,
+		RootKeysDiffer,
+		HTTPSCertificateEnds,
 		NearFull,
 		StateDirNearFull,
 		DiskFull,
 		ScrubOverdue,
+		BackupOld,
 		HostMaintenance,
 		DiskReplace,
 		DiskDraining,
@@ -139,6 +150,8 @@ func raise(m *topology.Map, f Facts, t *seats, st *Status) []Code {
 	r.scrubs()
 	r.replicas()
 	r.tables()
+	r.gateways()
+	r.backups()
 	r.versions()
 	return r.out
 }
@@ -162,7 +175,7 @@ func (r *raiser) note() { r.out[len(r.out)-1].Note = true }
 
 // wantsAction reports whether somebody should do something about a note, when convenient.
 func (c Code) wantsAction() bool {
-	return c.Code == HostOut || c.Code == DiskReplace || c.Code == DiskUnused || c.Code == MovesStalled || c.Code == VersionsMixed
+	return c.Code == HostOut || c.Code == DiskReplace || c.Code == DiskUnused || c.Code == MovesStalled || c.Code == VersionsMixed || c.Code == KeyringsDiffer
 }
 
 // service raises what stops the cluster from serving.

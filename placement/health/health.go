@@ -98,6 +98,10 @@ type Status struct {
 	Codes    []Code    `json:"codes"`
 	// Unauthenticated is nil if all services that respond require TLS.
 	Unauthenticated *Unauthenticated `json:"unauthenticated,omitempty"`
+	// Gateways are those that are online, by name.
+	Gateways []Gateway `json:"gateways,omitempty"`
+	// LastBackup is when the newest metadata backup was reported.
+	LastBackup time.Time `json:"last_backup,omitzero"`
 	// AsOf is empty when the scheduler answered; otherwise it says whose and
 	// how old this view is.
 	AsOf string `json:"as_of,omitempty"`
@@ -205,6 +209,8 @@ type Facts struct {
 	Services []Service
 	// Links are those that services report as down.
 	Links []Link
+	// Backups is what the history has.
+	Backups Backups
 }
 
 // HostFacts is what a host reported of itself. Ahead is how far its clock is before the

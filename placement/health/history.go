@@ -30,6 +30,7 @@ type History struct {
 	Raised []Event `json:"raised,omitempty"`
 	// Samples say how full the cluster was, by time: the longer ago, the fewer.
 	Samples []Sample `json:"samples"`
+	Backups Backups  `json:"backups,omitzero"`
 }
 
 // Event is something that happened to the cluster. Fields are only ever added.

@@ -15,6 +15,7 @@ func Judge(m *topology.Map, f Facts) Status {
 		Placement: Placement{Members: len(f.Members), Leader: f.Leader}, Versions: versions(f.Services),
 	}
 	st.Unauthenticated = unauthenticated(f.Services)
+	st.Gateways, st.LastBackup = gateways(f.Services), f.Backups.Last
 	t := newSeats(m)
 	st.Capacity, st.Room = capacity(m, f, t)
 	for _, member := range f.Members {

@@ -57,6 +57,9 @@ func (st Status) Lines() (lines []Line) {
 	if st.Scrub != nil {
 		line("Scrub", "%s", st.Scrub)
 	}
+	if !st.LastBackup.IsZero() {
+		line("Last backup", "%s", st.LastBackup.UTC().Format("2006-01-02 15:04:05 UTC"))
+	}
 	if p := st.Moves; p != nil {
 		line(p.label(), "%s", p)
 	}

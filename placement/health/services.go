@@ -20,6 +20,7 @@ type Service struct {
 	Certificate, Authority Term
 	// TLSOptional is set by tls-mode = "prefer".
 	TLSOptional bool
+	Gateway     GatewayReport
 }
 
 // Term is the time in which a certificate is good.

@@ -926,6 +926,7 @@ const (
 	Maintenance_Maintain_FullMethodName    = "/ashlar.placement.v1.Maintenance/Maintain"
 	Maintenance_DeclareLost_FullMethodName = "/ashlar.placement.v1.Maintenance/DeclareLost"
 	Maintenance_SetOutAfter_FullMethodName = "/ashlar.placement.v1.Maintenance/SetOutAfter"
+	Maintenance_BackedUp_FullMethodName    = "/ashlar.placement.v1.Maintenance/BackedUp"
 )
 
 // MaintenanceClient is the client API for Maintenance service.
@@ -942,6 +943,8 @@ type MaintenanceClient interface {
 	DeclareLost(ctx context.Context, in *DeclareLostRequest, opts ...grpc.CallOption) (*HostOrderReply, error)
 	// SetOutAfter sets how long a host may be down before it is marked out. The leader does it.
 	SetOutAfter(ctx context.Context, in *SetOutAfterRequest, opts ...grpc.CallOption) (*HostOrderReply, error)
+	// BackedUp records that a metadata backup was completed. The leader does it.
+	BackedUp(ctx context.Context, in *BackedUpRequest, opts ...grpc.CallOption) (*BackedUpReply, error)
 }
 
 type maintenanceClient struct {
@@ -992,6 +995,16 @@ func (c *maintenanceClient) SetOutAfter(ctx context.Context, in *SetOutAfterRequ
 	return out, nil
 }
 
+func (c *maintenanceClient) BackedUp(ctx context.Context, in *BackedUpRequest, opts ...grpc.CallOption) (*BackedUpReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(BackedUpReply)
+	err := c.cc.Invoke(ctx, Maintenance_BackedUp_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // MaintenanceServer is the server API for Maintenance service.
 // All implementations must embed UnimplementedMaintenanceServer
 // for forward compatibility.
@@ -1006,6 +1019,8 @@ type MaintenanceServer interface {
 	DeclareLost(context.Context, *DeclareLostRequest) (*HostOrderReply, error)
 	// SetOutAfter sets how long a host may be down before it is marked out. The leader does it.
 	SetOutAfter(context.Context, *SetOutAfterRequest) (*HostOrderReply, error)
+	// BackedUp records that a metadata backup was completed. The leader does it.
+	BackedUp(context.Context, *BackedUpRequest) (*BackedUpReply, error)
 	mustEmbedUnimplementedMaintenanceServer()
 }
 
@@ -1027,6 +1042,9 @@ func (UnimplementedMaintenanceServer) DeclareLost(context.Context, *DeclareLostR
 }
 func (UnimplementedMaintenanceServer) SetOutAfter(context.Context, *SetOutAfterRequest) (*HostOrderReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetOutAfter not implemented")
+}
+func (UnimplementedMaintenanceServer) BackedUp(context.Context, *BackedUpRequest) (*BackedUpReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method BackedUp not implemented")
 }
 func (UnimplementedMaintenanceServer) mustEmbedUnimplementedMaintenanceServer() {}
 func (UnimplementedMaintenanceServer) testEmbeddedByValue()                     {}
@@ -1121,6 +1139,24 @@ func _Maintenance_SetOutAfter_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Maintenance_BackedUp_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(BackedUpRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MaintenanceServer).BackedUp(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Maintenance_BackedUp_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MaintenanceServer).BackedUp(ctx, req.(*BackedUpRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Maintenance_ServiceDesc is the grpc.ServiceDesc for Maintenance service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -1143,6 +1179,10 @@ var Maintenance_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SetOutAfter",
 			Handler:    _Maintenance_SetOutAfter_Handler,
+		},
+		{
+			MethodName: "BackedUp",
+			Handler:    _Maintenance_BackedUp_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

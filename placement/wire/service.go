@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"strings"
 	"time"
 
 	"ashlar"
@@ -28,12 +29,26 @@ func (id *Identity) Ends() (certificate, authority time.Time) {
 
 // FromService encodes what a service says of itself.
 func FromService(s health.Service) *Service {
-	return &Service{Role: s.Role, Name: s.Name, Version: s.Version, Certificate: fromTerm(s.Certificate), Authority: fromTerm(s.Authority), TlsOptional: s.TLSOptional}
+	return &Service{Role: s.Role, Name: s.Name, Version: s.Version, Certificate: fromTerm(s.Certificate), Authority: fromTerm(s.Authority), TlsOptional: s.TLSOptional,
+		Gateway: fromGateway(s.Gateway)}
 }
 
 // ToService is the inverse of FromService. A service that says nothing is the zero one.
 func ToService(w *Service) health.Service {
-	return health.Service{Role: w.GetRole(), Name: w.GetName(), Version: w.GetVersion(), Certificate: toTerm(w.GetCertificate()), Authority: toTerm(w.GetAuthority()), TLSOptional: w.GetTlsOptional()}
+	return health.Service{Role: w.GetRole(), Name: w.GetName(), Version: w.GetVersion(), Certificate: toTerm(w.GetCertificate()), Authority: toTerm(w.GetAuthority()), TLSOptional: w.GetTlsOptional(),
+		Gateway: toGateway(w.GetGateway())}
+}
+
+func fromGateway(g health.GatewayReport) *GatewayReport {
+	if g == (health.GatewayReport{}) {
+		return nil
+	}
+	valid := func(s string) string { return strings.ToValidUTF8(s, "?") } // or the watch could not be encoded
+	return &GatewayReport{Keyring: g.Keyring, RootKey: g.RootKey, KeyNames: valid(g.KeyNames), Problem: valid(g.Problem), Waiting: valid(g.Waiting), Https: fromTerm(g.HTTPS)}
+}
+
+func toGateway(w *GatewayReport) health.GatewayReport {
+	return health.GatewayReport{Keyring: w.GetKeyring(), RootKey: w.GetRootKey(), KeyNames: w.GetKeyNames(), Problem: w.GetProblem(), Waiting: w.GetWaiting(), HTTPS: toTerm(w.GetHttps())}
 }
 
 func fromTerm(t health.Term) *Term {

@@ -141,6 +141,22 @@ groups:
           summary: '{{ $labels.code }}: certificates are not renewed automatically'
           description: Weeks remain to fix this. After expiry, the services reject each other.
           runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarcertificateends
+      - alert: AshlarGatewayAttention
+        expr: max without (instance) (ashlar_health{code=~"SECRET_FILE_PROBLEM|KEYRINGS_DIFFER|ROOT_KEYS_DIFFER|HTTPS_CERTIFICATE_ENDS",severity!=""}) > 0
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.code }}{{ with $labels.subject }}: {{ . }}{{ end }}'
+          description: The keyring, root key or HTTPS certificate of a gateway needs attention.
+          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlargatewayattention
+      - alert: AshlarBackupOld
+        expr: max without (instance) (ashlar_health{code="BACKUP_OLD",severity!=""}) > 0
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: The newest metadata backup is too old
+          description: The daily backup fails, or no server runs it.
+          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarbackupold
       - alert: AshlarScrubOverdue
         expr: max without (instance) (ashlar_health{code="SCRUB_OVERDUE",severity!=""}) > 0
         for: 1h

@@ -408,6 +408,25 @@ tests:
         exp_samples:
           - labels: '{alertname="AshlarCertificateEnds",severity="page"}'
             value: 1
+  - name: keyrings differ and the backup is old
+    interval: 1m
+    input_series:
+      - series: 'ashlar_verdict{instance="p1",job="ashlar",verdict="HEALTHY"}'
+        values: '1x90'
+      - series: 'ashlar_health{instance="p1",job="ashlar",code="KEYRINGS_DIFFER",severity="warning",subject=""}'
+        values: '1x90'
+      - series: 'ashlar_health{instance="p1",job="ashlar",code="BACKUP_OLD",severity="warning",subject=""}'
+        values: '1x90'
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples:
+          - labels: '{alertname="AshlarGatewayAttention",severity="ticket"}'
+            value: 1
+          - labels: '{alertname="AshlarBackupOld",severity="ticket"}'
+            value: 1
   - name: an alert names the disk
     interval: 1m
     input_series:

@@ -1,0 +1,22 @@
+package client
+
+import (
+	"context"
+	"time"
+
+	"ashlar/placement/health"
+	"ashlar/placement/wire"
+)
+
+// ReportGateway has the quorum told about a gateway's secrets. Report is called every second
+// and must not block.
+func (c *Client) ReportGateway(report func() health.GatewayReport) { c.gateway.Store(&report) }
+
+// BackedUp records that a backup was completed now. BACKUP_OLD is raised if no other follows
+// within maxAge.
+func (c *Client) BackedUp(ctx context.Context, maxAge time.Duration) error {
+	_, err := orderVia(ctx, c, "placement: record backup", func(ctx context.Context, m member) (*wire.BackedUpReply, error) {
+		return m.maintenance.BackedUp(ctx, &wire.BackedUpRequest{MaxAgeNanos: int64(maxAge)})
+	})
+	return err
+}

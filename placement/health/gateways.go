@@ -1,0 +1,108 @@
+package health
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// GatewayReport is what a gateway reports about its secrets. It is zero for other services
+// and for gateways of versions 1 and 2.
+type GatewayReport struct {
+	// Keyring and RootKey are digests. They are only compared, and appear in no status.
+	Keyring, RootKey string
+	// KeyNames lists the keys of the keyring.
+	KeyNames string
+	// Problem says what is wrong with the files, Waiting why a new key is not in use yet.
+	Problem, Waiting string
+	// HTTPS is the validity of the certificate for S3 clients; zero without one.
+	HTTPS Term
+}
+
+// Gateway is a gateway that is online. Fields are only ever added.
+type Gateway struct {
+	// Name is the address of a service of version 1, which may be a gateway.
+	Name string `json:"name"`
+	// ReportsKeys is false for versions 1 and 2.
+	ReportsKeys  bool      `json:"reports_keys"`
+	Keys         string    `json:"keys,omitempty"`
+	HTTPSExpires time.Time `json:"https_expires,omitzero"`
+}
+
+// gatewaysOf returns the services that are or may be gateways, by name.
+func gatewaysOf(all []Service) []Service {
+	gateways := slices.DeleteFunc(slices.Clone(all), func(s Service) bool { return s.Role != "gateway" && s.Role != "" })
+	slices.SortStableFunc(gateways, func(a, b Service) int { return cmp.Compare(a.Name, b.Name) })
+	return gateways
+}
+
+func gateways(all []Service) (list []Gateway) {
+	for _, s := range gatewaysOf(all) {
+		list = append(list, Gateway{Name: s.Name, ReportsKeys: s.Gateway.Keyring != "", Keys: s.Gateway.KeyNames, HTTPSExpires: s.Gateway.HTTPS.Until})
+	}
+	return list
+}
+
+// gateways raises the differences between the gateways' secrets, and their expiring certificates.
+func (r *raiser) gateways() {
+	all := slices.DeleteFunc(gatewaysOf(r.f.Services), func(s Service) bool { return s.Gateway.Keyring == "" })
+	having := func(is func(GatewayReport) bool) []Service {
+		return slices.DeleteFunc(slices.Clone(all), func(s Service) bool { return !is(s.Gateway) })
+	}
+	each(r, SecretFileProblem, having(func(g GatewayReport) bool { return g.Problem != "" }), func(s Service) {
+		r.add(SecretFileProblem, s.String(), "restore the file on "+s.Name+"; ashlar keyring status shows what needs each key", "Gateway %s: %s.", s.Name, oneLine(s.Gateway.Problem))
+	})
+	waiting := having(func(g GatewayReport) bool { return g.Waiting != "" })
+	if groups := groupBy(all, func(g GatewayReport) string { return g.Keyring }); len(groups) > 1 {
+		r.add(KeyringsDiffer, "", "copy the same keyring-file to all gateways; ashlar keyring status shows the differences", "Gateways have different keyrings: %s.",
+			describe(groups, func(g GatewayReport) string { return " (" + oneLine(g.KeyNames) + ")" }))
+	} else if len(waiting) > 0 {
+		r.add(KeyringsDiffer, "", "ashlar keyring status", "A new encryption key is not in use yet: %s.", oneLine(waiting[0].Gateway.Waiting))
+		r.note()
+	}
+	if groups := groupBy(all, func(g GatewayReport) string { return g.RootKey }); len(groups) > 1 {
+		r.add(RootKeysDiffer, "", "give all gateways the same root-access-key and root-secret-file", "Gateways have %d different root keys: %s.",
+			len(groups), describe(groups, func(GatewayReport) string { return "" }))
+	}
+	each(r, HTTPSCertificateEnds, having(func(g GatewayReport) bool { return g.HTTPS.overdue(r.f.Now) }), func(s Service) {
+		verb := "expires"
+		if s.Gateway.HTTPS.Until.Before(r.f.Now) {
+			verb = "expired"
+		}
+		r.add(HTTPSCertificateEnds, s.String(), "renew tls-cert-file and tls-key-file on "+s.Name+"; the gateway needs no restart",
+			"The HTTPS certificate of %s %s on %s.", s, verb, dateOf(s.Gateway.HTTPS.Until))
+	})
+}
+
+// httpsNotice is the longest notice of an HTTPS certificate's expiry.
+const httpsNotice = 21 * 24 * time.Hour
+
+// overdue leaves ACME clients time: they renew when a third of the validity is left.
+func (t Term) overdue(now time.Time) bool {
+	return !t.Until.IsZero() && !now.IsZero() && t.Until.Sub(now) < min(t.Until.Sub(t.From)/4, httpsNotice)
+}
+
+// groupBy returns the gateways that agree, the largest group first.
+func groupBy(all []Service, value func(GatewayReport) string) [][]Service {
+	groups := map[string][]Service{}
+	for _, s := range all {
+		groups[value(s.Gateway)] = append(groups[value(s.Gateway)], s)
+	}
+	return slices.SortedFunc(maps.Values(groups), func(a, b []Service) int {
+		return cmp.Or(cmp.Compare(len(b), len(a)), cmp.Compare(a[0].Name, b[0].Name), cmp.Compare(value(a[0].Gateway), value(b[0].Gateway)))
+	})
+}
+
+func describe(groups [][]Service, detail func(GatewayReport) string) string {
+	var parts []string
+	for _, group := range groups[:min(len(groups), perCodeMax)] {
+		var names []string
+		for _, s := range group {
+			names = append(names, s.Name)
+		}
+		parts = append(parts, "one on "+list(names)+detail(group[0].Gateway))
+	}
+	return strings.Join(parts, "; ")
+}
