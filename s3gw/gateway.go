@@ -3,13 +3,16 @@ package s3gw
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"os"
+	"os/signal"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -21,6 +24,7 @@ import (
 	secure "ashlar/placement/wire"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/internal/secrets"
 	ring "ashlar/s3gw/keyring"
 	"ashlar/s3gw/notify/courier"
 	"ashlar/s3gw/peer"
@@ -178,7 +182,7 @@ func (c *Config) accounts(root iam.KeyConfig) (*iam.Static, error) {
 // openKeys returns what seals data keys, nil if nothing is configured.
 func (c *Config) openKeys() (keys store.Keys, err error) {
 	if c.KeyringFile != "" {
-		r, err := ring.Read(c.KeyringFile)
+		r, err := ring.Follow(c.KeyringFile)
 		if err != nil {
 			return nil, invalid("keyring-file", err)
 		}
@@ -225,6 +229,35 @@ func (k vaultKeys) Open(ctx context.Context, mode store.EncryptionMode, name str
 	return k.Vault.Open(ctx, mode, name, sealed, aad)
 }
 
+// keyringOf returns the keyring among the keys. A gateway without one has an empty one, because
+// the other gateways must know that it lacks their keys.
+func (c *Config) keyringOf(keys store.Keys) *ring.Live {
+	if v, ok := keys.(vaultKeys); ok {
+		keys = v.before
+	}
+	live, ok := keys.(*ring.Live)
+	if !ok {
+		live, _ = ring.Follow("") // reads no file
+	}
+	live.Self = ring.Gateway{Name: c.service().Name, Listen: cmp.Or(c.Listen, c.TLSListen), Vault: c.Vault != nil}
+	return live
+}
+
+func (c *Config) watchSecrets(keyring *ring.Live, root iam.KeyConfig, accounts *iam.Static, https *tls.Config, log *slog.Logger) *secrets.Watcher {
+	w := secrets.New(secrets.Config{Keyring: keyring, Accounts: accounts, Root: root, HTTPS: https, Log: log,
+		ReadRoot: func() (iam.KeyConfig, error) {
+			root, err := c.rootKey()
+			if err == nil {
+				_, err = c.accounts(root) // as the next start will
+			}
+			return root, err
+		}})
+	if https != nil {
+		prometheus.MustRegister(w.Expiry())
+	}
+	return w
+}
+
 // Main runs a gateway until ctx ends. It listens at once; until it reaches a cluster that
 // is formed it answers 503, and systemd is not told that it is ready.
 func Main(ctx context.Context, cfg Config, log *slog.Logger) error {
@@ -245,6 +278,9 @@ func Main(ctx context.Context, cfg Config, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
+	reload := make(chan os.Signal, 1)
+	signal.Notify(reload, syscall.SIGHUP)
+	defer signal.Stop(reload)
 	remotes, err := replicator.Open(cfg.Replication)
 	if err != nil {
 		return invalid("replication", err)
@@ -259,8 +295,7 @@ func Main(ctx context.Context, cfg Config, log *slog.Logger) error {
 	}
 	prometheus.MustRegister(metrics.Certificate(identity.Ends))
 	defer place.Close()
-	go place.Run(serving)                  // ends with serving
-	go identity.Keep(serving, place.Renew) // the same
+	go identity.Keep(serving, place.Renew) // ends with serving
 
 	if cfg.MetricsListen != "" {
 		ln, err := net.Listen("tcp", cfg.MetricsListen)
@@ -278,6 +313,11 @@ func Main(ctx context.Context, cfg Config, log *slog.Logger) error {
 		closeDoors(doors)
 		return err
 	}
+	opt.Keyring = cfg.keyringOf(keys)
+	files := cfg.watchSecrets(opt.Keyring, key, root, doors[len(doors)-1].TLS, log)
+	place.ReportGateway(files.Report)
+	go place.Run(serving)         // ends with serving
+	go files.Run(serving, reload) // the same
 	registry := hosts.NewHosts(place.Map).Secure(identity)
 	defer registry.Close()
 	place.ReportUnreachable(registry.Unreachable)
@@ -349,6 +389,10 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	}
 	var work sync.WaitGroup
 	ctx, cancel := context.WithCancel(ctx)
+	if opt.Keyring != nil {
+		follow := opt.Keyring.Join(ring.Cluster{Meta: rows, Maps: maps, Status: opt.Health, Log: opt.Log})
+		work.Go(func() { follow(ctx) })
+	}
 	work.Go(func() { backend.RunLifecycle(ctx, lifecycleEvery(opt.LifecycleDay)) })
 	work.Go(func() { backend.RunQueues(ctx, targets) })
 	work.Go(func() { watcher.Run(ctx) })

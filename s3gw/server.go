@@ -70,6 +70,7 @@ import (
 	"ashlar/s3gw/console"
 	"ashlar/s3gw/iam/api"
 	"ashlar/s3gw/iam/directory"
+	ring "ashlar/s3gw/keyring"
 	"ashlar/s3gw/notify/courier"
 	"ashlar/s3gw/peer"
 	"ashlar/s3gw/replication/replicator"
@@ -169,6 +170,8 @@ type Options struct {
 	// Keys seals the data keys of SSE-S3 and SSE-KMS. Nil has none. Run gives them to the
 	// store.
 	Keys store.Keys
+	// Keyring, if set, is the keyring among Keys. Run has it follow its file and the other gateways.
+	Keyring *ring.Live
 	// DefaultEncryption is that of new buckets: AES256 (SSE-S3) if empty, as on AWS, where
 	// Keys has a key for it. EncryptNothing has none.
 	DefaultEncryption string

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"ashlar"
 	"ashlar/s3gw/sigv4"
@@ -31,7 +32,7 @@ type KeyConfig struct {
 	SecretKey string `toml:"secret-key"`
 }
 
-// Static are the accounts of a configuration. It never changes.
+// Static are the accounts of a configuration. Only the secrets of its keys can change.
 type Static struct {
 	keys        map[string]staticKey
 	byCanonical map[string]*Account
@@ -41,7 +42,7 @@ type Static struct {
 }
 
 type staticKey struct {
-	secret string
+	secret *atomic.Pointer[string]
 	who    *Identity
 }
 
@@ -54,7 +55,7 @@ func NewStatic(root KeyConfig, accounts []AccountConfig) (*Static, error) {
 			return nil, ashlar.E("iam: accounts", accounts[i].ID, ashlar.Invalid, err)
 		}
 	}
-	if k, listed := s.keys[root.AccessKey]; root.AccessKey != "" && (!listed || k.secret != root.SecretKey) {
+	if k, listed := s.keys[root.AccessKey]; root.AccessKey != "" && (!listed || *k.secret.Load() != root.SecretKey) {
 		err := s.add(&AccountConfig{ID: RootID, Name: "root", Keys: []KeyConfig{root}})
 		if err != nil {
 			return nil, ashlar.E("iam: accounts", RootID, ashlar.Invalid, err)
@@ -93,9 +94,17 @@ func (s *Static) add(c *AccountConfig) error {
 		if _, twice := s.keys[k.AccessKey]; twice || k.AccessKey == "" || k.SecretKey == "" {
 			return fmt.Errorf("the access key %q is empty, has no secret-key, or is there twice", k.AccessKey)
 		}
-		s.keys[k.AccessKey] = staticKey{k.SecretKey, who}
+		s.keys[k.AccessKey] = staticKey{new(atomic.Pointer[string]), who}
+		s.SetSecret(k)
 	}
 	return nil
+}
+
+// SetSecret replaces the secret of an access key. It ignores a key that no account has.
+func (s *Static) SetSecret(k KeyConfig) {
+	if known, ok := s.keys[k.AccessKey]; ok {
+		known.secret.Store(&k.SecretKey)
+	}
 }
 
 func validID(id string) bool {
@@ -117,7 +126,7 @@ func (s *Static) Lookup(_ context.Context, accessKey, token string) (sigv4.Crede
 	case token != "":
 		return sigv4.Credential{}, sigv4.ErrInvalidToken
 	}
-	return sigv4.Credential{Secret: k.secret, Account: k.who.Account.Canonical, Holder: k.who}, nil
+	return sigv4.Credential{Secret: *k.secret.Load(), Account: k.who.Account.Canonical, Holder: k.who}, nil
 }
 
 // Account returns the account of a canonical id, nil if there is none.

@@ -22,6 +22,20 @@
 //
 // with keyring-file = "credential:keyring" in gateway.toml, and in a drop-in of the unit
 // LoadCredentialEncrypted=keyring:/etc/ashlar/keyring.cred.
+//
+// # Rotation
+//
+// A gateway holds its keyring as a Live, which reloads the file. It opens with every key, but
+// seals with the last sse-s3 key that the Roster accepts. The roster is the row 'i' 'w' 0x00 of
+// shard 0, as JSON, and changes by compare-and-set. Older releases never read it.
+//
+// Each gateway enters the digests of its keys. A key is accepted when every entry has it, and
+// the placement quorum lists no gateway without an entry. Acceptance is never taken back, so a
+// gateway with a wrong file cannot return the others to an old key. An entry outlives its
+// gateway by RememberFor, so a gateway that restarts is not overlooked.
+//
+// A Live does not load a file that drops an accepted key, until a scan of the metadata has
+// marked that key as unused.
 package keyring
 
 import (
@@ -47,6 +61,7 @@ type Ring struct {
 	current     string // of master
 	fallback    string // of kms
 	first       string // of kms
+	keys        []Key
 }
 
 // managed is put before the name of a key of SSE-S3 that seals for SSE-KMS.
@@ -118,6 +133,7 @@ func (r *Ring) line(f []string) error {
 		return fmt.Errorf("the key %q is there twice", f[1])
 	}
 	keys[f[1]] = sse.Key(raw)
+	r.keys = append(r.keys, identify(f[0], f[1], sse.Key(raw)))
 	switch {
 	case f[0] == "sse-s3":
 		r.current = f[1]

@@ -297,9 +297,12 @@ func (ch *change) endUpload(up *openUpload, done *row.Done) error {
 // AbortUpload ends an upload and throws its parts away. Errors:
 // ErrNoSuchBucket, ErrNoSuchUpload; kinds besides: Unavailable (done or not).
 func (s *Store) AbortUpload(ctx context.Context, bucketName, key, uploadID string) error {
-	err := s.abortUpload(ctx, bucketName, key, uploadID)
+	err := errStale
+	for n := 0; err == errStale && n < attemptsMax; n++ { // its row is gone, or was only written again
+		err = s.abortUpload(ctx, bucketName, key, uploadID)
+	}
 	if err == errStale {
-		err = ErrNoSuchUpload // somebody else ended it
+		err = ErrConflict
 	}
 	return fail("abort upload", uploadSubject(bucketName, key, uploadID), err)
 }

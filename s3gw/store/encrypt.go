@@ -108,11 +108,8 @@ func (s *Store) newEncryption(ctx context.Context, b *bucket, key string, asked 
 	if s.keys == nil {
 		return nil, nil, ErrNoSuchEncryptionKey
 	}
-	var err error
-	m.KeyId, m.Sealed, err = s.keys.Seal(ctx, want.Mode, want.KeyID, data, aad)
-	if arn := keyARN(want.KeyID, m.KeyId); arn != m.KeyId {
-		m.KeyNamed = arn
-	}
+	used, sealed, err := s.keys.Seal(ctx, want.Mode, want.KeyID, data, aad)
+	setSeal(m, want.KeyID, used, sealed)
 	return m, &data, err
 }
 

@@ -73,6 +73,9 @@ func (s *Store) putObject(ctx context.Context, req *PutRequest, body Body, name 
 		if err := r.fresh(); err != nil {
 			return err
 		}
+		if err := s.renewSeal(ctx, b, req, enc, data); err != nil {
+			return err
+		}
 		ch.replica = req.Conditions.Replica
 		if err := ch.put(ctx, m, r.extents, nil, r.salt); err != nil {
 			return err

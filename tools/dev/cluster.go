@@ -90,7 +90,7 @@ type Cluster struct {
 	doors    []s3gw.Door // S3 in the clear, then by TLS
 	console  []s3gw.Door
 	remotes  replicator.Targets
-	keys     *keyring.Ring
+	keys     *keyring.Live
 	adm      net.Listener
 	served   bool // doors and adm belong to their servers
 
@@ -308,7 +308,10 @@ const inProcess = "127.0.0.1:0"
 func (c *Cluster) readKeys() error {
 	path, err := c.cfg.keyring()
 	if err == nil {
-		c.keys, err = keyring.Read(path)
+		c.keys, err = keyring.Follow(path)
+	}
+	if err == nil {
+		c.keys.Self.Name = "dev"
 	}
 	return err
 }
@@ -325,7 +328,7 @@ func (c *Cluster) serve(run context.Context) {
 		if err := s3gw.Run(serving, c.doors, c.place.Map, c.registry, s3gw.Options{
 			Credentials: accounts, ObjectOwnership: c.cfg.ObjectOwnership, Answers: c.cfg.Answers, Region: c.cfg.Region, AnyRegion: c.cfg.AnyRegion, SignatureV2: c.cfg.SignatureV2,
 			DefaultEncryption: c.cfg.DefaultEncryption, Console: c.console, Cluster: c.place, Replication: c.remotes,
-			HostID: "dev", Metrics: all, Log: c.log, Keys: c.keys, LifecycleDay: c.cfg.LifecycleDay, Capacity: c.place.Capacity,
+			HostID: "dev", Metrics: all, Log: c.log, Keys: c.keys, Keyring: c.keys, LifecycleDay: c.cfg.LifecycleDay, Capacity: c.place.Capacity,
 			WebsiteDomains: []string{websiteDomain}, Targets: c.cfg.targets(), Issuers: c.cfg.OIDCIssuers, TrustedProxies: c.cfg.proxies(),
 			Limits: s3gw.Limits{ShutdownDelay: c.cfg.ShutdownDelay, ShutdownGrace: max(c.cfg.ShutdownGrace, 1)}, // zero is the default of Limits
 		}); err != nil {

@@ -22,6 +22,7 @@
 //	'i' 'n' A 'g' L(name)     counter        members of a group
 //	'i' 'n' A 'p' L(name)     counter        how often a policy is attached, or a boundary
 //	'i' 's' 0                 SessionSecret  seals session tokens; made when first needed
+//	'i' 'w' 0                 see package keyring
 //
 // What is changed together is changed in one mini-transaction that depends on every
 // row that it was decided by. The counters change with what they count, and whatever

@@ -39,7 +39,7 @@ func (d *Directory) seal(ctx context.Context, secret sse.Key, of string) (*Seale
 	if d.keys == nil {
 		return &Sealed{Value: secret[:]}, nil
 	}
-	by, sealed, err := d.keys.Seal(ctx, store.SSES3, "", secret, []byte("ashlar identity "+of))
+	by, sealed, err := d.keys.Seal(ctx, store.SSES3, "", secret, boundTo(of))
 	if errors.Is(err, store.ErrNoSuchEncryptionKey) { // the keyring has no key for this
 		return &Sealed{Value: secret[:]}, nil
 	}
@@ -57,7 +57,7 @@ func (d *Directory) open(ctx context.Context, s *Sealed, of string) (secret sse.
 	case d.keys == nil:
 		return secret, ashlar.E(op, of, ashlar.Unavailable, errors.New("the gateway has no keyring: keyring-file must name the one that sealed it, "+s.By))
 	}
-	secret, err = d.keys.Open(ctx, store.SSES3, s.By, s.Value, []byte("ashlar identity "+of))
+	secret, err = d.keys.Open(ctx, store.SSES3, s.By, s.Value, boundTo(of))
 	if err != nil {
 		return secret, ashlar.E(op, of, ashlar.Unavailable, err)
 	}
@@ -159,7 +159,7 @@ func (d *Directory) sessionSecret(ctx context.Context, make bool) (session.Secre
 	if d.vault.secret != nil {
 		return *d.vault.secret, nil
 	}
-	const of = "session"
+	const of = sessionName
 	m := &SessionSecret{}
 	version, err := d.get(ctx, sessionRow(), m)
 	if err == nil && version == 0 && !make {

@@ -1,0 +1,70 @@
+package directory
+
+import (
+	"context"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/store"
+	"ashlar/s3gw/store/row"
+)
+
+// sessionName is what the session secret is bound to.
+const sessionName = "session"
+
+func boundTo(name string) []byte { return []byte("ashlar identity " + name) }
+
+// sealedRecord is an AccessKey or the SessionSecret.
+type sealedRecord interface {
+	record
+	GetSecret() *Sealed
+}
+
+// Reseal passes the secrets of all access keys and the session secret to fn, and stores what that
+// changes. The secrets themselves stay the same, so keys and sessions remain valid.
+func Reseal(ctx context.Context, m meta.Store, fn store.Resealer) (done store.Resealed, err error) {
+	d := New(m, nil, Options{})
+	for _, sort := range []byte{sortKey, sortSession} {
+		err := d.pages(ctx, []byte{row.KindIdentity, sort}, nil, func(r *meta.Row) (bool, error) {
+			changed, err := d.reseal(ctx, r, fn)
+			if ashlar.Is(err, ashlar.Corrupt) {
+				done.Unreadable++
+				return true, nil
+			}
+			if changed && err == nil {
+				done.Changed++
+			}
+			return true, err
+		})
+		if err != nil {
+			return done, err
+		}
+	}
+	return done, nil
+}
+
+func (d *Directory) reseal(ctx context.Context, r *meta.Row, fn store.Resealer) (changed bool, err error) {
+	var rec sealedRecord = &AccessKey{}
+	name := string(r.Key[2:])
+	if r.Key[1] == sortSession {
+		rec, name = &SessionSecret{}, sessionName
+	}
+	if err := decode(r, rec); err != nil {
+		return false, err
+	}
+	was := rec.GetSecret()
+	k := store.SealedKey{Row: row.KindIdentity, Subject: name, Mode: store.SSES3, KeyID: was.GetBy(), Sealed: was.GetValue(), AAD: boundTo(name)}
+	if changed, err = fn(&k); err != nil || !changed {
+		return false, err
+	}
+	err = d.change(ctx, func(ch *change) error {
+		there, err := ch.read(r.Key, rec)
+		// An imported key may have been deleted and created again, with another secret.
+		if changed = there && string(rec.GetSecret().GetValue()) == string(was.Value); err != nil || !changed {
+			return err
+		}
+		rec.GetSecret().By, rec.GetSecret().Value = k.KeyID, k.Sealed
+		return ch.put(r.Key, rec)
+	})
+	return changed, err
+}

@@ -1,0 +1,188 @@
+package keyring
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/store"
+	"ashlar/s3gw/store/row"
+)
+
+const (
+	rosterFormat  = 1
+	rosterTimeout = 6 * time.Second
+	attemptsMax   = 20
+	// RememberFor is how long a gateway that is offline holds back a new key.
+	RememberFor = 7 * 24 * time.Hour
+)
+
+var rosterKey = []byte{row.KindIdentity, 'w', 0}
+
+// Roster records which keys each gateway has, and which keys may seal. It holds no secret.
+type Roster struct {
+	// Format is zero if there is no roster yet.
+	Format   int        `json:"format"`
+	Accepted []Accepted `json:"accepted"`
+	Gateways []Gateway  `json:"gateways"`
+	// Keyrings are the gateways' files, by their digests.
+	Keyrings map[string][]Key `json:"keyrings"`
+}
+
+// Accepted is a key that may seal, because every gateway had it at one time.
+type Accepted struct {
+	Key
+	// Unused is when a scan of all metadata first found that nothing needs the key.
+	Unused time.Time `json:"unused,omitzero"`
+}
+
+// Gateway is the entry of one gateway.
+type Gateway struct {
+	// Name and Listen identify it.
+	Name   string `json:"name"`
+	Listen string `json:"listen,omitempty"`
+	// Keyring is empty for an older release, which other gateways have entered.
+	Keyring string `json:"keyring,omitempty"`
+	// Current seals for SSE-S3, Default for SSE-KMS. Both are zero if Vault seals.
+	Current Key  `json:"current,omitzero"`
+	Default Key  `json:"default,omitzero"`
+	Vault   bool `json:"vault,omitempty"`
+	// Switched is when Current or Default last changed. Seen is renewed every hour.
+	Switched time.Time `json:"switched,omitzero"`
+	Seen     time.Time `json:"seen"`
+}
+
+// Find returns nil if the key is not accepted.
+func (r *Roster) Find(k Key) *Accepted {
+	if i := slices.IndexFunc(r.Accepted, func(a Accepted) bool { return a.Key == k }); i >= 0 {
+		return &r.Accepted[i]
+	}
+	return nil
+}
+
+// Accept lets gateways seal with a key.
+func (r *Roster) Accept(k Key) {
+	if r.Find(k) == nil {
+		r.Accepted = append(r.Accepted, Accepted{Key: k})
+	}
+}
+
+// Lacking returns the gateways that are not known to have a key.
+func (r *Roster) Lacking(k Key) (all []Gateway) {
+	for _, g := range r.Gateways {
+		if !slices.Contains(r.Keyrings[g.Keyring], k) {
+			all = append(all, g)
+		}
+	}
+	return all
+}
+
+// Lacks says why a gateway that Lacking returned holds a key back.
+func (g Gateway) Lacks(k Key) string {
+	if g.Keyring == "" {
+		return fmt.Sprintf("gateway %s runs an older version, which cannot confirm that it has %s", g.Name, k)
+	}
+	return fmt.Sprintf("gateway %s does not have %s", g.Name, k)
+}
+
+// Resolve returns the kind and name of the key that a row or a bucket's setting names.
+func (r *Roster) Resolve(mode store.EncryptionMode, id string) Key {
+	if mode == store.SSES3 {
+		return Key{Kind: KindS3, Name: id}
+	}
+	name := store.KeyName(id)
+	master, isManaged := strings.CutPrefix(name, managed)
+	switch {
+	case name == id && !isManaged, r.hasKMS(id):
+		return Key{Kind: KindKMS, Name: id}
+	case isManaged && !r.hasKMS(name):
+		return Key{Kind: KindS3, Name: master}
+	}
+	return Key{Kind: KindKMS, Name: name}
+}
+
+func (r *Roster) hasKMS(name string) bool {
+	for _, keys := range r.Keyrings {
+		if slices.ContainsFunc(keys, func(k Key) bool { return k.Kind == KindKMS && k.Name == name }) {
+			return true
+		}
+	}
+	return false
+}
+
+// prune drops the keyrings of no gateway, and the unused keys of no keyring.
+func (r *Roster) prune() {
+	maps.DeleteFunc(r.Keyrings, func(digest string, _ []Key) bool {
+		return !slices.ContainsFunc(r.Gateways, func(g Gateway) bool { return g.Keyring == digest })
+	})
+	r.Accepted = slices.DeleteFunc(r.Accepted, func(a Accepted) bool {
+		return !a.Unused.IsZero() && len(r.Lacking(a.Key)) == len(r.Gateways)
+	})
+}
+
+// ReadRoster returns the roster as it is now.
+func ReadRoster(ctx context.Context, m meta.Store) (*Roster, error) {
+	r, _, err := readRoster(ctx, m)
+	return r, err
+}
+
+func readRoster(ctx context.Context, m meta.Store) (*Roster, meta.Row, error) {
+	ctx, cancel := context.WithTimeout(ctx, rosterTimeout)
+	defer cancel()
+	r := &Roster{Keyrings: map[string][]Key{}}
+	stored, err := m.Get(ctx, 0, rosterKey)
+	if ashlar.Is(err, ashlar.NotFound) {
+		return r, meta.Row{}, nil
+	}
+	if err != nil {
+		return nil, stored, err
+	}
+	if err := json.Unmarshal(stored.Value, r); err != nil {
+		return nil, stored, ashlar.E("keyring: read roster", "", ashlar.Corrupt, err)
+	}
+	if r.Format != rosterFormat {
+		return nil, stored, ashlar.E("keyring: read roster", "", ashlar.Invalid, errors.New("it was written by a newer version"))
+	}
+	return r, stored, nil
+}
+
+// UpdateRoster changes the roster by compare-and-set, and returns it as it is stored. Change
+// may run again; if it changes nothing, nothing is written.
+func UpdateRoster(ctx context.Context, m meta.Store, change func(*Roster) error) (*Roster, error) {
+	for range attemptsMax {
+		r, stored, err := readRoster(ctx, m)
+		if err != nil {
+			return nil, err
+		}
+		if err := change(r); err != nil {
+			return nil, err
+		}
+		r.prune()
+		value, err := json.Marshal(r)
+		if err != nil || r.Format == 0 || bytes.Equal(value, stored.Value) {
+			return r, err
+		}
+		cond := meta.Cond{Key: rosterKey, Kind: meta.CondAbsent}
+		if stored.Version != 0 {
+			cond.Kind, cond.Version = meta.CondVersion, stored.Version
+		}
+		call, cancel := context.WithTimeout(ctx, rosterTimeout)
+		err = m.Commit(call, 0, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Conds: []meta.Cond{cond}, Puts: []meta.Put{{Key: rosterKey, Value: value}}})
+		cancel()
+		if err == nil {
+			return r, nil
+		}
+		if conflict := (*meta.ConditionError)(nil); !errors.As(err, &conflict) {
+			return nil, err
+		}
+	}
+	return nil, ashlar.E("keyring: update roster", "", ashlar.Busy, errors.New("too many concurrent changes"))
+}

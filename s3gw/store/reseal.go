@@ -1,0 +1,244 @@
+package store
+
+import (
+	"bytes"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/sse"
+	"ashlar/s3gw/store/row"
+)
+
+const (
+	resealPageRows = 1000
+	// One transaction of Reseal has at most so many rows, and about so many bytes.
+	resealTxnRows  = 100
+	resealTxnBytes = ashlar.MiB
+	// resealAttempts bounds the work on a row that clients keep changing.
+	resealAttempts = 10
+)
+
+// SealedKey is a data key or a secret as a row holds it.
+type SealedKey struct {
+	// Row is the kind of that row: row.KindObject, KindUpload, KindDone or KindIdentity.
+	Row byte
+	// Subject is the object key or access key, for messages.
+	Subject string
+	Mode    EncryptionMode
+	// KeyID, Sealed and AAD are the arguments of Keys.Open. KeyID is empty for a secret that
+	// is stored unencrypted.
+	KeyID       string
+	Sealed, AAD []byte
+}
+
+// Resealer is given each sealed key. It may replace KeyID and Sealed, and reports whether it
+// did. It may see a key again that a client changed or moved meanwhile.
+type Resealer func(*SealedKey) (changed bool, err error)
+
+// Resealed counts the rows that were changed, and those that cannot be decoded.
+type Resealed struct{ Changed, Unreadable int64 }
+
+// Reseal passes the SSE-S3 and SSE-KMS data keys of one shard to fn, and stores what that
+// changes. Nothing else in a row changes, and no event or change is recorded.
+//
+// If fn changes nothing, it sees every key that exists throughout the call. A change to a
+// version that a client moves at that moment is dropped: a second call finds it.
+func Reseal(ctx context.Context, m meta.Store, shard ashlar.ShardID, fn Resealer) (Resealed, error) {
+	r := &resealing{s: New(m, nil, nil, Options{}), shard: shard, fn: fn}
+	for _, kind := range []byte{row.KindUpload, row.KindDone, row.KindObject} { // the order in which a data key moves
+		if err := r.walk(ctx, kind); err != nil {
+			return r.Resealed, err
+		}
+	}
+	return r.Resealed, nil
+}
+
+type resealing struct {
+	Resealed
+	s     *Store
+	shard ashlar.ShardID
+	fn    Resealer
+}
+
+// walk visits the rows of one kind. Each page begins with the last row of the one before. If
+// that row is gone, an older version may have become current behind the cursor, so the walk
+// returns to the first row of that object key.
+func (r *resealing) walk(ctx context.Context, kind byte) error {
+	start, end := []byte{kind}, []byte{kind + 1}
+	for overlaps := false; start != nil; {
+		page, err := r.s.scan(ctx, r.shard, meta.ScanRequest{Start: start, End: end, Limit: resealPageRows})
+		if err != nil {
+			return err
+		}
+		rows := page.Rows
+		if key, _, ok := row.UserKey(start); overlaps && kind == row.KindObject && ok && (len(rows) == 0 || !bytes.Equal(rows[0].Key, start)) {
+			start, overlaps = start[:row.HeaderBytes+len(key)+1], false
+			continue
+		}
+		if start, overlaps = page.Next, page.Next != nil && len(rows) > 1; overlaps {
+			start, rows = rows[len(rows)-1].Key, rows[:len(rows)-1]
+		}
+		if err := r.page(ctx, rows); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *resealing) page(ctx context.Context, rows []meta.Row) error {
+	var batch []meta.Row
+	size := 0
+	for _, old := range rows {
+		changed, err := r.change(old)
+		if err != nil {
+			return err
+		}
+		if changed == nil {
+			continue
+		}
+		if batch, size = append(batch, *changed), size+2*len(changed.Key)+len(changed.Value); len(batch) == resealTxnRows || size >= resealTxnBytes {
+			if err := r.commit(ctx, batch); err != nil {
+				return err
+			}
+			batch, size = nil, 0
+		}
+	}
+	return r.commit(ctx, batch)
+}
+
+// commit writes rows that still have the versions that were read. One that has changed is taken
+// out, so that a busy object does not hold up the others, and is tried alone.
+func (r *resealing) commit(ctx context.Context, batch []meta.Row) error {
+	for len(batch) > 0 {
+		at, there, err := r.put(ctx, batch)
+		if at < 0 {
+			return err
+		}
+		batch = slices.Delete(batch, at, at+1)
+		for n := 0; there != nil && n < resealAttempts; n++ {
+			again, err := r.change(*there)
+			if there = nil; again != nil {
+				_, there, err = r.put(ctx, []meta.Row{*again})
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// put returns the position of a row that has changed, or -1, and what is there now.
+func (r *resealing) put(ctx context.Context, batch []meta.Row) (conflict int, there *meta.Row, err error) {
+	txn := &meta.Txn{}
+	for _, one := range batch {
+		txn.Conds = append(txn.Conds, meta.Cond{Key: one.Key, Kind: meta.CondVersion, Version: one.Version})
+		txn.Puts = append(txn.Puts, meta.Put{Key: one.Key, Value: one.Value})
+	}
+	err = r.s.commit(ctx, r.shard, txn)
+	if at, there, refused := conditionAt(err); refused {
+		return at, there, nil
+	}
+	if err == nil {
+		r.Changed += int64(len(batch))
+	}
+	return -1, nil, err
+}
+
+// change returns the row with its new value, nil if it stays as it is.
+func (r *resealing) change(old meta.Row) (*meta.Row, error) {
+	m, e, key, ok := sealedRow(&old)
+	if !ok {
+		r.Unreadable++
+		return nil, nil
+	}
+	mode := encryptions[e.GetMode()]
+	if mode != SSES3 && mode != SSEKMS {
+		return nil, nil
+	}
+	k := SealedKey{Row: old.Key[0], Subject: key, Mode: mode, KeyID: e.KeyId, Sealed: e.Sealed, AAD: sealedFor(ashlar.BucketID(old.Key[1:row.HeaderBytes-1]), key)}
+	changed, err := r.fn(&k)
+	if err != nil || !changed {
+		return nil, err
+	}
+	setSeal(e, e.KeyNamed, k.KeyID, k.Sealed)
+	old.Value, err = row.Encode(m)
+	return &old, err
+}
+
+// sealedRow decodes a row that may hold a data key, and finds the object key that it is bound to.
+func sealedRow(r *meta.Row) (m row.Message, e *row.Encryption, key string, ok bool) {
+	key, _, ok = row.UserKey(r.Key)
+	var err error
+	switch r.Key[0] {
+	case row.KindObject:
+		o := &row.Object{}
+		err = row.Decode(r.Key, r.Value, o)
+		m, e = o, o.Encryption
+	case row.KindUpload:
+		u := &row.Upload{}
+		err = row.Decode(r.Key, r.Value, u)
+		m, e = u, u.Encryption
+	default:
+		d := &row.Done{}
+		err = row.Decode(r.Key, r.Value, d)
+		m, e, key, ok = d, d.Object.GetEncryption(), string(d.Key), len(r.Key) >= row.HeaderBytes
+	}
+	return m, e, key, ok && err == nil
+}
+
+// setSeal stores a sealed data key. Named is what the client called the key.
+func setSeal(e *row.Encryption, named, used string, sealed []byte) {
+	e.KeyId, e.Sealed, e.KeyNamed = used, sealed, ""
+	if arn := keyARN(named, used); arn != used {
+		e.KeyNamed = arn
+	}
+}
+
+// renewSeal seals a data key again if the keyring was rotated while the body arrived. Otherwise a
+// slow upload could commit a key that has been re-wrapped everywhere else, and removed.
+func (s *Store) renewSeal(ctx context.Context, b *bucket, req *PutRequest, e *row.Encryption, data *sse.Key) error {
+	keys, rotates := s.keys.(interface {
+		Selects(EncryptionMode, string) string
+	})
+	if !rotates || e == nil || e.Mode == row.Encryption_SSE_C {
+		return nil
+	}
+	mode, named := encryptions[e.Mode], b.wanted(req.Encryption).KeyID
+	if keys.Selects(mode, named) == e.KeyId {
+		return nil
+	}
+	used, sealed, err := s.keys.Seal(ctx, mode, named, *data, sealedFor(b.ID, req.Key))
+	if err == nil {
+		setSeal(e, named, used, sealed)
+	}
+	return err
+}
+
+// SampleKeys returns the names of the SSE-S3 keys that the first objects of each shard need.
+// Shards that do not respond are left out.
+func SampleKeys(ctx context.Context, m meta.Store, shards int) []string {
+	ctx, cancel := context.WithTimeout(ctx, metaTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	names := map[string]bool{}
+	for shard := range shards {
+		wg.Go(func() {
+			page, _ := m.Scan(ctx, ashlar.ShardID(shard), meta.ScanRequest{Start: []byte{row.KindObject}, End: []byte{row.KindObject + 1}, Limit: resealTxnRows})
+			mu.Lock()
+			defer mu.Unlock()
+			for i := range page.Rows {
+				if _, e, _, ok := sealedRow(&page.Rows[i]); ok && e.GetMode() == row.Encryption_SSE_S3 {
+					names[e.KeyId] = true
+				}
+			}
+		})
+	}
+	wg.Wait()
+	return slices.Sorted(maps.Keys(names))
+}
