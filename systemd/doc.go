@@ -7,6 +7,7 @@
 //	ashlar-placement.service   a member of the quorum      ashlar.sysusers users
 //	ashlar-gateway.service     S3                          ashlar.tmpfiles directories
 //	ashlar-smart.service, .timer  ask the disks now and then
+//	ashlar-backup.service, .timer  a daily backup of the metadata
 //	65-ashlar.rules            claimed disks to group ashlar, and visible as such
 //	ashlar.catalog             what messages of the journal mean, for journalctl -x
 //	alerts, dashboards         for Prometheus and Grafana; tools/monitoring has their tests

@@ -25,7 +25,7 @@ const (
 )
 
 // sandboxed are all units that run a program.
-var sandboxed = append(slices.Clone(services), smartService, renewService)
+var sandboxed = append(slices.Clone(services), smartService, renewService, "ashlar-backup.service")
 
 // exposureMaxTenths is the ceiling of systemd-analyze security, in tenths.
 const exposureMaxTenths = "20"
@@ -67,12 +67,13 @@ func ours(t *testing.T, name string) []byte {
 func image(t *testing.T) string {
 	t.Helper()
 	root := t.TempDir()
-	for _, name := range append(slices.Clone(sandboxed), "ashlar.target", smartTimer, renewTimer) {
+	for _, name := range append(slices.Clone(sandboxed), "ashlar.target", smartTimer, renewTimer, "ashlar-backup.timer") {
 		put(t, filepath.Join(root, "usr/lib/systemd/system", name), ours(t, name), 0o644)
 	}
 	put(t, filepath.Join(root, "usr/lib/sysusers.d/ashlar.conf"), ours(t, "ashlar.sysusers"), 0o644)
 	put(t, filepath.Join(root, "usr/lib/tmpfiles.d/ashlar.conf"), ours(t, "ashlar.tmpfiles"), 0o644)
 	put(t, filepath.Join(root, "usr/bin/ashlar"), []byte("#!/bin/sh\n"), 0o755)
+	put(t, filepath.Join(root, "bin/sh"), []byte("#!/bin/sh\n"), 0o755)
 	for _, name := range stock {
 		content, err := os.ReadFile(filepath.Join("/usr/lib/systemd/system", name+".target"))
 		if err != nil {
@@ -85,7 +86,7 @@ func image(t *testing.T) string {
 
 func verify(t *testing.T, root string) (string, error) {
 	t.Helper()
-	args := append([]string{"verify", "--man=no", "--root=" + root, "ashlar.target", smartTimer, renewTimer}, sandboxed...)
+	args := append([]string{"verify", "--man=no", "--root=" + root, "ashlar.target", smartTimer, renewTimer, "ashlar-backup.timer"}, sandboxed...)
 	out, err := exec.Command(need(t, "systemd-analyze"), args...).CombinedOutput()
 	return string(out), err
 }

@@ -16,6 +16,7 @@ import (
 	"ashlar/daemon/client"
 	"ashlar/daemon/meta/backup"
 	placement "ashlar/placement/client"
+	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
 
@@ -56,6 +57,8 @@ func backupCreateCommand() *cobra.Command {
 	var (
 		quorum quorumFlags
 		grace  time.Duration
+		maxAge time.Duration
+		keep   int
 		asJSON bool
 	)
 	cmd := &cobra.Command{
@@ -65,9 +68,15 @@ func backupCreateCommand() *cobra.Command {
 
 Metadata writes pause for a few milliseconds. The backup does not contain object data, which
 stays on the disks. Set --trash-grace to the daemons' value: it determines until when every
-object in the backup is guaranteed intact. FILE "-" is standard output.`,
+object in the backup is guaranteed intact. FILE "-" is standard output.
+
+With --keep, FILE is a directory: the backup gets a new name there and is verified, and this
+cluster's older backups beyond that number are removed. ashlar-backup.timer does this daily.`,
 		Args: exactArgs(1, "the file to write; it must not exist"),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("keep") && (keep < 1 || args[0] == "-") {
+				return withCode(exitUsage, errors.New("--keep needs a number from 1, and a directory"))
+			}
 			place, hosts, err := quorum.connect(cmd)
 			if err != nil {
 				return err
@@ -82,12 +91,27 @@ object in the backup is guaranteed intact. FILE "-" is standard output.`,
 				return err
 			}
 			var info backup.Info
-			err = writeBackup(cmd, args[0], func(w io.Writer) (err error) {
+			write := func(w io.Writer) (err error) {
 				info, err = backup.Create(cmd.Context(), backup.Cluster{Maps: place.Map, Dial: hosts.Shards}, w)
 				return err
-			})
+			}
+			if keep == 0 {
+				err = writeBackup(cmd, args[0], write)
+			} else {
+				var path string
+				path, err = keepBackup(args[0], m.Cluster.String(), keep, write, func(r io.Reader) error {
+					_, err := backup.Read(r, backup.Visitor{})
+					return err
+				})
+				if path != "" {
+					cmd.PrintErrln("wrote", path)
+				}
+			}
 			if err != nil {
 				return err
+			}
+			if err := place.BackedUp(cmd.Context(), maxAge); err != nil {
+				cmd.PrintErrln("warning: the backup is complete, but `ashlar status` will not know of it:", err)
 			}
 			until := info.Created.Add(grace)
 			return printBackup(cmd, info, &until, asJSON)
@@ -95,6 +119,8 @@ object in the backup is guaranteed intact. FILE "-" is standard output.`,
 	}
 	quorum.add(cmd)
 	cmd.Flags().DurationVar(&grace, "trash-grace", daemon.TrashGraceDefault, "trash-grace of the daemons")
+	cmd.Flags().IntVar(&keep, "keep", 0, "write into the directory FILE, and keep this many backups there")
+	cmd.Flags().DurationVar(&maxAge, "warn-after", health.BackupMaxAgeDefault, "raise BACKUP_OLD if no other backup follows within this time")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one line of JSON")
 	return cmd
 }

@@ -100,17 +100,21 @@ func (f *askFlags) ask(ctx context.Context, question string, args []string) ([]b
 			return nil, errors.Join(notDev, err)
 		}
 	}
-	id, err := ownIdentity()
-	if err == nil {
-		err = renewOperator(ctx, members, id)
-	}
-	if err != nil {
-		return nil, err
-	}
-	c, end, err := operate.DialAs(ctx, members, id)
+	c, end, err := dialOperator(ctx, members)
 	if err != nil {
 		return nil, err
 	}
 	defer end()
 	return operate.Do(ctx, c, question, args)
+}
+
+func dialOperator(ctx context.Context, members []string) (*operate.Cluster, func(), error) {
+	id, err := ownIdentity()
+	if err == nil {
+		err = renewOperator(ctx, members, id)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	return operate.DialAs(ctx, members, id)
 }

@@ -16,7 +16,7 @@ var tasks = []struct {
 	{"Check the cluster", []string{"status", "capacity", "events", "repair", "durability", "inspect", "trace", "gc"}},
 	{"Manage disks and hosts", []string{"disk", "host", "rack", "plan", "apply", "moves", "shard"}},
 	{"Manage buckets and objects", []string{"bucket", "changes", "find", "undelete", "replication", "notify"}},
-	{"Manage access", []string{"user", "key", "policy"}},
+	{"Manage access", []string{"user", "key", "policy", "keyring"}},
 	{"Back up and restore", []string{"backup", "restore"}},
 	{"Measure and simulate", []string{"bench", "sim"}},
 }

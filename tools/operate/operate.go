@@ -79,6 +79,8 @@ func Do(ctx context.Context, c *Cluster, question string, args []string) ([]byte
 		answer, err = c.repairs(ctx, args)
 	case question == Durability && len(args) <= 1:
 		answer, err = c.durability(ctx, args)
+	case question == Keyring && len(args) == 1:
+		answer, err = c.keyring(ctx, args[0])
 	case question == GarbageRelease:
 		answer, err = c.release(ctx)
 	default:

@@ -18,7 +18,7 @@ if [ $first = yes ]; then
 		ashlar-gateway.service ashlar-smart.timer
 fi
 
-for unit in ashlar-placement.service ashlar-daemon.service ashlar-gateway.service ashlar-smart.service ashlar-smart.timer ashlar-renew.service ashlar-renew.timer ashlar.target; do
+for unit in ashlar-placement.service ashlar-daemon.service ashlar-gateway.service ashlar-smart.service ashlar-smart.timer ashlar-renew.service ashlar-renew.timer ashlar-backup.service ashlar-backup.timer ashlar.target; do
 	if [ -f "$root/etc/systemd/system/$unit" ]; then
 		echo "ashlar: /etc/systemd/system/$unit hides the unit of this package. Remove it, unless you changed it on purpose."
 	fi
@@ -37,6 +37,7 @@ if [ -S /run/udev/control ]; then # not in containers, which see the devices of 
 fi
 if systemctl --quiet is-active ashlar.target; then # it was started before it wanted this timer
 	systemctl start ashlar-renew.timer || echo "ashlar: the operator certificate is not renewed until ashlar-renew.timer runs."
+	systemctl start ashlar-backup.timer || echo "ashlar: the metadata is not backed up until ashlar-backup.timer runs."
 fi
 running=
 for service in ashlar-daemon ashlar-placement ashlar-gateway; do

@@ -1,0 +1,256 @@
+// Package rewrap finds what needs each key of the keyring, and seals it again with the current one.
+//
+// It reads every object version, multipart upload and access key of the cluster. Object data
+// stays as it is: only the data keys in the metadata change. There is no saved progress, because
+// a row that is done needs no more work. A complete scan marks the keys that nothing needs in
+// the roster, which lets gateways load a file without them. `ashlar keyring` calls it.
+package rewrap
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/placement/health"
+	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/keyring"
+	"ashlar/s3gw/sse"
+	"ashlar/s3gw/store"
+	"ashlar/s3gw/transit"
+)
+
+const (
+	// settle exceeds the time that a gateway needs to commit a key that it has sealed.
+	settle = 25 * time.Second
+	// patience is how long gateways get to load and accept a file that was just copied.
+	patience  = 15 * time.Second
+	passesMax = 4
+)
+
+// Cluster is how the metadata and the quorum are reached.
+type Cluster struct {
+	Meta   meta.Store
+	Shards int
+	Status func(context.Context) (health.Status, error)
+	// Say is told of the progress, also concurrently.
+	Say func(format string, args ...any)
+}
+
+// Request is what to re-wrap with.
+type Request struct {
+	Ring *keyring.Ring
+	// Vault is nil unless the gateways seal with one.
+	Vault *transit.Vault
+	// KMS maps the names of SSE-KMS keys to their successors.
+	KMS map[string]string
+	// Force trusts that all gateways have the new keys.
+	Force bool
+}
+
+// Rewrap seals everything that needs an old key with the current one, and returns what is left.
+// It is Denied while a gateway may lack a new key.
+func (c *Cluster) Rewrap(ctx context.Context, req Request) (*Report, error) {
+	for deadline := time.Now().Add(patience); ; {
+		err := c.check(ctx, req)
+		if err == nil {
+			break
+		}
+		if !ashlar.Is(err, ashlar.Denied) || time.Now().After(deadline) || sleep(ctx, time.Second) != nil {
+			return nil, err
+		}
+	}
+	var total int64
+	for pass := 1; ; pass++ {
+		w := &wrapper{Request: req, ctx: ctx}
+		report, err := c.survey(ctx, w.wrap, pass > 1)
+		if err != nil {
+			return nil, fmt.Errorf("%w; run the command again to continue", err)
+		}
+		if total += report.Rewrapped; pass == passesMax || report.Rewrapped == 0 && (pass > 1 || report.Unsure == "") {
+			report.Rewrapped, report.Failed, report.FirstFailure = total, w.failed, w.first
+			return report, nil
+		}
+	}
+}
+
+// check makes sure that every gateway can open what Rewrap will write.
+func (c *Cluster) check(ctx context.Context, req Request) error {
+	reject := func(kind ashlar.Kind, format string, args ...any) error {
+		return ashlar.E("keyring: rewrap", "", kind, fmt.Errorf(format, args...))
+	}
+	targets := []keyring.Key{req.Ring.Selected(store.SSES3, "")}
+	for old, name := range req.KMS {
+		if _, chained := req.KMS[name]; chained || !req.Ring.Has(old) || req.Vault == nil && !req.Ring.Has(name) {
+			return reject(ashlar.Invalid, "--kms %s=%s: both must be kms keys of the keyring, and the second must not be replaced too", old, name)
+		}
+		targets = append(targets, req.Ring.Selected(store.SSEKMS, name))
+	}
+	targets = slices.DeleteFunc(targets, func(k keyring.Key) bool { return req.Vault != nil || k == keyring.Key{} })
+	stranger, err := c.stranger(ctx)
+	if err != nil {
+		return err
+	}
+	_, err = keyring.UpdateRoster(ctx, c.Meta, func(r *keyring.Roster) error {
+		if !slices.ContainsFunc(r.Gateways, func(g keyring.Gateway) bool { return g.Keyring != "" }) {
+			return reject(ashlar.Denied, "no gateway has reported its keys: start or upgrade one")
+		}
+		if why := stranger(r); why != "" && !req.Force {
+			return reject(ashlar.Denied, "%s: upgrade it, or pass --force if it has this keyring", why)
+		}
+		for _, g := range r.Gateways {
+			if g.Keyring != "" && g.Vault != (req.Vault != nil) {
+				return reject(ashlar.Denied, "only one of gateway %s and this server's gateway.toml has [vault]: configure all alike", g.Name)
+			}
+		}
+		for _, k := range targets {
+			for _, g := range r.Lacking(k) {
+				if g.Keyring != "" {
+					return reject(ashlar.Denied, "%s: copy the keyring there, or run `ashlar keyring forget --gateway %s` if it is gone", g.Lacks(k), g.Name)
+				}
+			}
+			r.Accept(k)
+		}
+		for _, g := range r.Gateways {
+			if want := req.Ring.Selected(store.SSES3, ""); g.Keyring != "" && req.Vault == nil && last(r.Keyrings[g.Keyring]) != want {
+				return reject(ashlar.Denied, "the last sse-s3 line of this keyring is not that of gateway %s: use the gateways' file", g.Name)
+			}
+		}
+		return nil
+	})
+	return err
+}
+
+func last(keys []keyring.Key) keyring.Key {
+	for _, k := range slices.Backward(keys) {
+		if k.Kind == keyring.KindS3 {
+			return k
+		}
+	}
+	return keyring.Key{}
+}
+
+// stranger returns a function that names a gateway whose keys a roster does not have.
+func (c *Cluster) stranger(ctx context.Context) (func(*keyring.Roster) string, error) {
+	st, err := c.Status(ctx)
+	if err == nil && st.AsOf != "" {
+		err = errors.New("the placement quorum has no leader, so the gateways are not known")
+	}
+	return func(r *keyring.Roster) string {
+		for _, o := range st.Gateways {
+			if !o.ReportsKeys || !slices.ContainsFunc(r.Gateways, func(g keyring.Gateway) bool { return g.Name == o.Name }) {
+				return "gateway " + o.Name + " does not report its keys"
+			}
+		}
+		if i := slices.IndexFunc(r.Gateways, func(g keyring.Gateway) bool { return g.Keyring == "" }); i >= 0 {
+			return "gateway " + r.Gateways[i].Name + " does not report its keys"
+		}
+		if len(st.Gateways) == 0 && slices.ContainsFunc(st.Versions, func(v health.Version) bool { return len(v.Services["gateway"]) > 0 }) {
+			return "the placement leader runs an older version"
+		}
+		return ""
+	}, err
+}
+
+// wrapper is the store.Resealer of one pass.
+type wrapper struct {
+	Request
+	ctx    context.Context
+	mu     sync.Mutex
+	failed int64
+	first  string
+}
+
+// successor returns the name to seal with, and whether the key needs that.
+func (w *wrapper) successor(k *store.SealedKey) (name string, due bool) {
+	if transit.Sealed(k.Sealed) {
+		return "", false
+	}
+	if name, ok := w.KMS[k.KeyID]; ok && k.Mode == store.SSEKMS {
+		return name, true
+	}
+	if k.Mode == store.SSEKMS && w.Ring.Selected(k.Mode, k.KeyID).Kind != keyring.KindS3 {
+		return "", false
+	}
+	if w.Vault != nil {
+		return "", w.Vault.Seals(k.Mode)
+	}
+	current := w.Ring.Selected(store.SSES3, "").Name
+	if name = current; k.Mode == store.SSEKMS {
+		name = "aws/s3/" + current
+	}
+	return name, current != "" && name != k.KeyID
+}
+
+func (w *wrapper) wrap(k *store.SealedKey) (bool, error) {
+	name, due := w.successor(k)
+	if !due {
+		return false, nil
+	}
+	data, err := w.Ring.Open(w.ctx, k.Mode, k.KeyID, k.Sealed, k.AAD)
+	if k.KeyID == "" && len(k.Sealed) == len(data) { // a secret from before the keyring
+		data, err = sse.Key(k.Sealed), nil
+	}
+	if err != nil {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if w.failed++; w.first == "" {
+			w.first = fmt.Sprintf("%q, sealed with %q: %v", k.Subject, k.KeyID, err)
+		}
+		return false, nil
+	}
+	var with store.Keys = w.Ring
+	if w.Vault != nil {
+		with = w.Vault
+	}
+	k.KeyID, k.Sealed, err = with.Seal(w.ctx, k.Mode, name, data, k.AAD)
+	return err == nil, err
+}
+
+// Forget drops gateways from the roster and marks keys as unused, both by name.
+func (c *Cluster) Forget(ctx context.Context, gateways, keys []string) error {
+	_, err := keyring.UpdateRoster(ctx, c.Meta, func(r *keyring.Roster) error {
+		unknown := map[string]bool{}
+		for _, name := range slices.Concat(gateways, keys) {
+			unknown[name] = true
+		}
+		r.Gateways = slices.DeleteFunc(r.Gateways, func(g keyring.Gateway) bool {
+			gone := slices.Contains(gateways, g.Name)
+			if gone {
+				delete(unknown, g.Name)
+			}
+			return gone
+		})
+		for i, a := range r.Accepted {
+			if slices.Contains(keys, a.Name) {
+				r.Accepted[i].Unused = time.Now().UTC().Truncate(time.Second)
+				delete(unknown, a.Name)
+			}
+		}
+		if len(unknown) > 0 {
+			return fmt.Errorf("%q is not known: `ashlar keyring status` lists the gateways and keys", slices.Sorted(maps.Keys(unknown))[0])
+		}
+		return nil
+	})
+	return err
+}
+
+func (c *Cluster) reseal(ctx context.Context, shard int, fn store.Resealer) (store.Resealed, error) {
+	if shard == c.Shards {
+		return directory.Reseal(ctx, c.Meta, fn)
+	}
+	return store.Reseal(ctx, c.Meta, ashlar.ShardID(shard), fn)
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err()
+}

@@ -1,0 +1,104 @@
+package rewrap
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta/metatest"
+	"ashlar/placement/health"
+	"ashlar/placement/topology"
+	"ashlar/s3gw/iam"
+	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/iam/session"
+	"ashlar/s3gw/keyring"
+	"ashlar/s3gw/store"
+)
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+// TestRotation takes two gateways, and for a while one of an older release, from one key to the next.
+func TestRotation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, dir := t.Context(), t.TempDir()
+		var online atomic.Pointer[[]health.Gateway]
+		both := []health.Gateway{{Name: "g1", ReportsKeys: true}, {Name: "g2", ReportsKeys: true}}
+		online.Store(&both)
+		c := &Cluster{Meta: metatest.NewModel(), Shards: 1, Say: t.Logf,
+			Status: func(context.Context) (health.Status, error) { return health.Status{Gateways: *online.Load()}, nil }}
+		maps := func() *topology.Map {
+			return &topology.Map{Epoch: 1, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 1), Settings: topology.Settings{BucketShards: 1}}
+		}
+		old, next := must(keyring.Append(nil, "sse-s3", "old")), must(keyring.Append(nil, "sse-s3", "new"))
+		full := []byte(string(old) + string(next))
+		write := func(name string, text []byte) {
+			must(0, os.WriteFile(filepath.Join(dir, name), text, 0o600))
+			time.Sleep(40 * time.Second)
+		}
+		start := func(name string) *keyring.Live {
+			write(name, old)
+			l := must(keyring.Follow(filepath.Join(dir, name)))
+			l.Self.Name = name
+			go l.Join(keyring.Cluster{Meta: c.Meta, Maps: maps, Status: c.Status})(ctx)
+			return l
+		}
+		g1, g2 := start("g1"), start("g2")
+		expect := func(when, key, report string) {
+			t.Helper()
+			r := g1.Report()
+			if a, b := g1.Selects(store.SSES3, ""), g2.Selects(store.SSES3, ""); a != key || b != key || !strings.Contains(r.Problem+r.Waiting, report) || report == "" && r.Problem+r.Waiting != "" {
+				t.Fatalf("%s: the gateways seal with %q and %q, want %q; g1 reports %+v", when, a, b, key, r)
+			}
+		}
+		accounts := must(iam.NewStatic(iam.KeyConfig{AccessKey: "root", SecretKey: "secret"}, nil))
+		users := func() *directory.Directory { return directory.New(c.Meta, accounts, directory.Options{Keys: g1}) }
+		token := must(users().Mint(ctx, session.Claims{Sort: session.OfRoot, Parent: "root", Account: accounts.Operator().Canonical, Expires: time.Now().Add(9 * time.Hour).Unix()}))
+		s := store.New(c.Meta, nil, maps, store.Options{Keys: g1})
+		must(0, s.CreateBucket(ctx, "me", "bucket", ""))
+		must(s.CreateUpload(ctx, &store.Upload{Bucket: "bucket", Key: "k", Encryption: &store.Encryption{Mode: store.SSEKMS}}))
+
+		write("g1", full)
+		expect("one has the file", "old", "g2 does not have sse-s3 new")
+		req := Request{Ring: must(keyring.Parse(full))}
+		if _, err := c.Rewrap(ctx, req); !ashlar.Is(err, ashlar.Denied) {
+			t.Fatalf("re-wrapped with a key that g2 lacks: %v", err)
+		}
+		online.Store(new(append([]health.Gateway{{Name: "g3"}}, both...)))
+		write("g2", full)
+		expect("beside an older release", "old", "g3 runs an older version")
+		online.Store(&both)
+		time.Sleep(time.Hour)
+		expect("that one is offline", "old", "g3 runs an older version")
+		must(0, c.Forget(ctx, []string{"g3"}, nil))
+		time.Sleep(time.Minute)
+		expect("all have the file", "new", "")
+
+		if u := must(c.Survey(ctx)).of(keyring.Key{Kind: "sse-s3", Name: "old"}); u.Uploads != 1 || u.Secrets != 1 || !u.UnusedSince.IsZero() {
+			t.Fatalf("%+v", u)
+		}
+		write("g1", next)
+		expect("removed too early", "new", "has lost or changed sse-s3 old")
+		must(users().Lookup(ctx, token.AccessKey, token.Token))
+		report := must(c.Rewrap(ctx, req))
+		if u := report.of(keyring.Key{Kind: "sse-s3", Name: "old"}); report.Rewrapped != 2 || u.UnusedSince.IsZero() {
+			t.Fatalf("%+v %+v", report, u)
+		}
+		write("g2", next)
+		expect("removed", "new", "")
+		if names := g1.Report().KeyNames; names != "sse-s3 new" {
+			t.Fatal(names)
+		}
+		must(users().Lookup(ctx, token.AccessKey, token.Token))
+	})
+}

@@ -1,0 +1,280 @@
+package rewrap
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+	"text/tabwriter"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/inventory"
+	"ashlar/s3gw/keyring"
+	"ashlar/s3gw/s3"
+	"ashlar/s3gw/store"
+	"ashlar/s3gw/store/row"
+	"ashlar/s3gw/transit"
+)
+
+const (
+	parallelShards = 4
+	progressEvery  = 10 * time.Second
+)
+
+// Report says what needs each key. Fields are only ever added.
+type Report struct {
+	Keys []*Usage `json:"keys"`
+	// Unsure says why no key can be called unused.
+	Unsure string `json:"unsure,omitempty"`
+	// Unencrypted counts the secrets that were stored without a keyring.
+	Unencrypted  int64  `json:"unencrypted_secrets"`
+	Rewrapped    int64  `json:"rewrapped"`
+	Failed       int64  `json:"failed"`
+	FirstFailure string `json:"first_failure,omitempty"`
+}
+
+// Usage is what needs one key.
+type Usage struct {
+	Kind     string `json:"kind"`
+	Name     string `json:"name"`
+	Versions int64  `json:"versions"`
+	Uploads  int64  `json:"uploads"`
+	// Secrets are those of access keys, and the one of all sessions.
+	Secrets int64 `json:"secrets"`
+	// Buckets name the key in their default encryption or an inventory.
+	Buckets []string `json:"buckets,omitempty"`
+	// CurrentOn are the gateways that seal with it, MissingOn those not known to have it.
+	CurrentOn []string `json:"current_on,omitempty"`
+	MissingOn []string `json:"missing_on,omitempty"`
+	// UnusedSince is set if the key may be removed from the gateways.
+	UnusedSince time.Time `json:"unused_since,omitzero"`
+}
+
+func (u *Usage) needed() bool {
+	return u.Versions+u.Uploads+u.Secrets > 0 || len(u.Buckets)+len(u.CurrentOn) > 0
+}
+
+func (r *Report) of(k keyring.Key) *Usage {
+	i, found := slices.BinarySearchFunc(r.Keys, k, func(u *Usage, k keyring.Key) int {
+		return cmp.Or(cmp.Compare(k.Kind, u.Kind), cmp.Compare(u.Name, k.Name))
+	})
+	if !found {
+		r.Keys = slices.Insert(r.Keys, i, &Usage{Kind: k.Kind, Name: k.Name})
+	}
+	return r.Keys[i]
+}
+
+// Survey counts what needs each key. It needs no key itself.
+func (c *Cluster) Survey(ctx context.Context) (*Report, error) {
+	return c.survey(ctx, func(*store.SealedKey) (bool, error) { return false, nil }, false)
+}
+
+// survey scans all metadata once. With wait it first lets gateways finish changing keys.
+func (c *Cluster) survey(ctx context.Context, fn store.Resealer, wait bool) (*Report, error) {
+	roster, err := keyring.ReadRoster(ctx, c.Meta)
+	for n := 0; err == nil && wait && n < passesMax && time.Since(switched(roster)) < settle; n++ {
+		c.Say("Waiting for writes that began with the previous key.")
+		if err = sleep(ctx, min(settle, settle-time.Since(switched(roster)))); err == nil {
+			roster, err = keyring.ReadRoster(ctx, c.Meta)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	stranger, err := c.stranger(ctx)
+	if err != nil {
+		return nil, err
+	}
+	began, report := time.Now(), &Report{Keys: []*Usage{}, Unsure: stranger(roster)}
+	if err := c.scan(ctx, roster, fn, report); err != nil {
+		return nil, err
+	}
+	if err := c.buckets(ctx, roster, report); err != nil {
+		return nil, err
+	}
+	counted := *report
+	_, err = keyring.UpdateRoster(ctx, c.Meta, func(r *keyring.Roster) error {
+		*report = counted
+		report.Keys = nil
+		for _, u := range counted.Keys {
+			report.Keys = append(report.Keys, new(*u))
+		}
+		report.Unsure = cmp.Or(report.Unsure, stranger(r))
+		if began.Sub(switched(r)) < settle {
+			report.Unsure = cmp.Or(report.Unsure, "a gateway changed its key a moment ago")
+		}
+		report.conclude(r)
+		return nil
+	})
+	return report, err
+}
+
+func switched(r *keyring.Roster) (latest time.Time) {
+	for _, g := range r.Gateways {
+		if g.Switched.After(latest) {
+			latest = g.Switched
+		}
+	}
+	return latest
+}
+
+func (c *Cluster) scan(ctx context.Context, roster *keyring.Roster, fn store.Resealer, report *Report) error {
+	var mu sync.Mutex
+	seen, told := 0, time.Now()
+	count := func(k *store.SealedKey) (bool, error) {
+		old := *k
+		changed, err := fn(k)
+		mu.Lock()
+		defer mu.Unlock()
+		if seen++; time.Since(told) > progressEvery {
+			told = time.Now()
+			c.Say("%d sealed keys read in this pass.", seen)
+		}
+		switch { // as it was: the change may be dropped
+		case transit.Sealed(old.Sealed), old.Row == row.KindDone: // that copy is never opened
+		case old.KeyID == "":
+			report.Unencrypted++
+		case old.Row == row.KindObject:
+			report.of(roster.Resolve(old.Mode, old.KeyID)).Versions++
+		case old.Row == row.KindUpload:
+			report.of(roster.Resolve(old.Mode, old.KeyID)).Uploads++
+		default:
+			report.of(roster.Resolve(old.Mode, old.KeyID)).Secrets++
+		}
+		return changed, err
+	}
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(parallelShards)
+	for shard := range c.Shards + 1 { // and the secrets
+		group.Go(func() error {
+			done, err := c.reseal(ctx, shard, count)
+			mu.Lock()
+			defer mu.Unlock()
+			if report.Rewrapped += done.Changed; done.Unreadable > 0 {
+				report.Unsure = "some metadata rows are damaged, or of a newer version"
+			}
+			return err
+		})
+	}
+	return group.Wait()
+}
+
+// buckets finds the settings that name a key of the keyring.
+func (c *Cluster) buckets(ctx context.Context, roster *keyring.Roster, report *Report) error {
+	if slices.ContainsFunc(roster.Gateways, func(g keyring.Gateway) bool { return g.Vault }) {
+		return nil // they name Vault's
+	}
+	for start := []byte{row.KindBucket}; start != nil; {
+		call, cancel := context.WithTimeout(ctx, time.Minute)
+		page, err := c.Meta.Scan(call, 0, meta.ScanRequest{Start: start, End: []byte{row.KindBucket + 1}})
+		cancel()
+		if err != nil {
+			return err
+		}
+		for _, r := range page.Rows {
+			var b row.Bucket
+			if err := row.Decode(r.Key, r.Value, &b); err != nil {
+				return err
+			}
+			named := []s3.Inventory{}
+			if i := slices.IndexFunc(b.Settings, func(s *row.Setting) bool { return s.Name == inventory.Reader.Name }); i >= 0 {
+				if err := json.Unmarshal(b.Settings[i].Value, &named); err != nil {
+					return fmt.Errorf("the inventory of bucket %s: %w", r.Key[1:], err)
+				}
+			}
+			for _, n := range append(named, s3.Inventory{KeyID: b.DefaultEncryption.GetKeyId()}) {
+				if k := roster.Resolve(store.SSEKMS, n.KeyID); k.Name != "" {
+					report.of(k).Buckets = slices.Compact(append(report.of(k).Buckets, string(r.Key[1:])))
+				}
+			}
+		}
+		start = page.Next
+	}
+	return nil
+}
+
+// conclude adds what the roster knows, and marks the unused keys in it.
+func (r *Report) conclude(roster *keyring.Roster) {
+	var known []keyring.Key
+	for _, a := range roster.Accepted {
+		known = append(known, a.Key)
+	}
+	for _, g := range roster.Gateways {
+		known = append(known, roster.Keyrings[g.Keyring]...)
+		for _, k := range slices.Compact([]keyring.Key{g.Current, g.Default}) {
+			if k.Name != "" {
+				r.of(k).CurrentOn = append(r.of(k).CurrentOn, g.Name)
+			}
+		}
+	}
+	for _, k := range known {
+		u := r.of(k)
+		for _, g := range roster.Lacking(k) {
+			if !slices.Contains(u.MissingOn, g.Name) {
+				u.MissingOn = append(u.MissingOn, g.Name)
+			}
+		}
+		switch a := roster.Find(k); {
+		case a == nil:
+		case u.needed():
+			a.Unused = time.Time{}
+		case r.Unsure == "":
+			a.Unused = cmp.Or(a.Unused, time.Now().UTC().Truncate(time.Second))
+			u.UnusedSince = a.Unused
+		}
+	}
+	for _, u := range r.Keys {
+		if !slices.ContainsFunc(known, func(k keyring.Key) bool { return k.Kind == u.Kind && k.Name == u.Name }) {
+			for _, g := range roster.Gateways {
+				u.MissingOn = append(u.MissingOn, g.Name)
+			}
+		}
+	}
+}
+
+// Render prints the report for people.
+func (r *Report) Render(out io.Writer) error {
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "KEY\tVERSIONS\tUPLOADS\tSECRETS\tBUCKETS\tSTATE\tNOT CONFIRMED ON")
+	var notes []string
+	note := func(format string, args ...any) { notes = append(notes, fmt.Sprintf(format, args...)) }
+	for _, u := range r.Keys {
+		state := "waiting"
+		switch {
+		case len(u.CurrentOn) > 0:
+			state = "current"
+		case u.needed():
+			state = "needed"
+		case !u.UnusedSince.IsZero():
+			state = "unused"
+			note("%s %s may be removed from the gateways. Keep a copy while you keep backups from before %s UTC.", u.Kind, u.Name, u.UnusedSince.Format(time.DateTime))
+		}
+		if state == "needed" && u.Kind == keyring.KindS3 && u.Versions+u.Uploads+u.Secrets > 0 {
+			note("%s %s is an old key: `ashlar keyring rewrap` replaces it.", u.Kind, u.Name)
+		}
+		if n := len(u.Buckets); n > 0 {
+			note("%s %s is named in the default encryption or inventory of %d buckets, such as %s.", u.Kind, u.Name, n, u.Buckets[0])
+		}
+		fmt.Fprintf(w, "%s %s\t%d\t%d\t%d\t%d\t%s\t%s\n", u.Kind, u.Name, u.Versions, u.Uploads, u.Secrets, len(u.Buckets), state, cmp.Or(strings.Join(u.MissingOn, ", "), "-"))
+	}
+	if r.Rewrapped > 0 {
+		note("Re-wrapped: %d.", r.Rewrapped)
+	}
+	if r.Unencrypted > 0 {
+		note("Secrets stored unencrypted: %d. With an sse-s3 key, `ashlar keyring rewrap` encrypts them.", r.Unencrypted)
+	}
+	if r.Unsure != "" {
+		note("Remove no key yet: %s.", r.Unsure)
+	}
+	for _, text := range notes {
+		fmt.Fprintln(w, text)
+	}
+	return w.Flush()
+}
