@@ -41,11 +41,12 @@ type sessions struct {
 
 type session struct {
 	accessKey string
+	secret    string // the session ends when this is replaced
 	until     time.Time
 }
 
 // begin opens a session. If there are too many, the one that ends first makes room.
-func (s *sessions) begin(accessKey string, now time.Time) (cookie string) {
+func (s *sessions) begin(accessKey, secret string, now time.Time) (cookie string) {
 	s.Lock()
 	defer s.Unlock()
 	if s.open == nil {
@@ -61,20 +62,20 @@ func (s *sessions) begin(accessKey string, now time.Time) (cookie string) {
 		delete(s.open, first)
 	}
 	cookie = rand.Text()
-	s.open[cookie] = session{accessKey, now.Add(sessionFor)}
+	s.open[cookie] = session{accessKey, secret, now.Add(sessionFor)}
 	return cookie
 }
 
-// find returns the access key of a session, empty if it is over.
-func (s *sessions) find(cookie string, now time.Time) string {
+// find returns the access key of a session and its secret, empty if it is over.
+func (s *sessions) find(cookie string, now time.Time) (accessKey, secret string) {
 	s.Lock()
 	defer s.Unlock()
 	one := s.open[cookie]
 	if !now.Before(one.until) {
 		delete(s.open, cookie)
-		return ""
+		return "", ""
 	}
-	return one.accessKey
+	return one.accessKey, one.secret
 }
 
 func (s *sessions) end(cookie string) {
@@ -95,12 +96,12 @@ func (c *Console) visitor(r *http.Request) (id *iam.Identity, who string, err er
 	if err != nil {
 		return nil, "", errSignIn
 	}
-	accessKey := c.sessions.find(cookie.Value, c.Clock())
+	accessKey, secret := c.sessions.find(cookie.Value, c.Clock())
 	if accessKey == "" {
 		return nil, "", errSignIn
 	}
-	id, _, err = c.lookup(r.Context(), accessKey)
-	if err == nil && !c.mayView(id, r) {
+	id, current, err := c.lookup(r.Context(), accessKey)
+	if err == nil && (!same(secret, current) || !c.mayView(id, r)) {
 		err = errSignIn
 	}
 	if err != nil {
@@ -164,7 +165,7 @@ func (c *Console) signIn(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	c.Log.Info("somebody signed in to the console", "access_key", accessKey, "address", client.IP())
-	http.SetCookie(w, cookie(c.sessions.begin(accessKey, c.Clock()), client, int(sessionFor/time.Second)))
+	http.SetCookie(w, cookie(c.sessions.begin(accessKey, secret, c.Clock()), client, int(sessionFor/time.Second)))
 	http.Redirect(w, r, "/", http.StatusSeeOther)
 }
 
