@@ -76,7 +76,7 @@ func (w *world) raised(code string) bool {
 func (w *world) trouble() string {
 	var codes []string
 	for _, c := range w.status.Codes {
-		if !c.Note {
+		if !c.Note && c.Code != health.BackupOld { // the simulated operator takes no backups
 			codes = append(codes, c.Code+": "+c.Summary)
 		}
 	}
