@@ -34,6 +34,9 @@ type Config struct {
 	Peers map[string]string `toml:"peers"`
 	// RPC maps the members' names to the host:port of their gRPC listeners.
 	RPC map[string]string `toml:"rpc"`
+	// JoinOnly keeps a member without state from forming a new quorum: Peers may lack members
+	// that were added later.
+	JoinOnly bool `toml:"join-only,omitempty"`
 	// Metrics is the address of /metrics, in the form of Prometheus, and /healthz, for
 	// whoever can reach it, for example 127.0.0.1:7103. Empty: none.
 	Metrics string `toml:"metrics,omitempty"`

@@ -106,7 +106,7 @@ func (m *Member) admission() ([]*wire.QuorumMember, error) {
 			if s.blank {
 				blank[s.name] = true
 			}
-			if s.may && !neverWas(len(m.cfg.Peers), len(blank)) {
+			if s.may && (m.cfg.JoinOnly || !neverWas(len(m.cfg.Peers), len(blank))) {
 				members, err := m.join(ctx, s.name)
 				if err == nil || refusal(err) {
 					return members, err
@@ -118,7 +118,8 @@ func (m *Member) admission() ([]*wire.QuorumMember, error) {
 		if len(others) == len(m.cfg.Peers)-1 && !anyState(others) {
 			seemsNew()
 		}
-		if neverWas(len(m.cfg.Peers), len(blank)) || !anyState(others) && len(blank) >= len(m.cfg.Peers)/2 && time.Since(began) >= birthPause {
+		isNew := neverWas(len(m.cfg.Peers), len(blank)) || !anyState(others) && len(blank) >= len(m.cfg.Peers)/2 && time.Since(began) >= birthPause
+		if isNew && !m.cfg.JoinOnly {
 			return nil, m.cfg.New.checkSize()
 		}
 		if time.Since(said) >= waitLogEvery {

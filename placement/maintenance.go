@@ -76,7 +76,7 @@ func (s *service) OkToStop(ctx context.Context, req *wire.OkToStopRequest) (*wir
 		if err != nil {
 			return nil, err
 		}
-		stop, err := plan.Stopping(v.m, v.facts, req.GetHosts(), membersOn(v.m, req.GetHosts(), s.m.cfg.RPC))
+		stop, err := plan.Stopping(v.m, v.facts, req.GetHosts(), membersOn(v.m, req.GetHosts(), s.m.rpcAddrs()))
 		if err != nil {
 			return nil, err
 		}

@@ -30,7 +30,8 @@
 // # Who takes part
 //
 // A member with state starts at once. One without asks the others first: if it
-// took part before, it is refused until Replace makes room for it; see join.go.
+// took part before, it is refused until Replace makes room for it; see join.go. Commands
+// add and remove members without a change of the others' files; see roster.go.
 //
 // # What is on disk
 //
@@ -122,7 +123,8 @@ type Member struct {
 	settled chan struct{} // closed when they will not change any more
 	newborn chan struct{} // closed when it seems that there is no quorum yet
 	removed atomic.Bool   // the quorum does not have this member any more
-	changes sync.Mutex    // held while this member changes who belongs to the quorum
+	roster  atomic.Pointer[roster]
+	changes sync.Mutex // held while this member changes who belongs to the quorum
 
 	ctx    context.Context // ends when the member stops
 	cancel context.CancelFunc
@@ -197,11 +199,16 @@ func (m *Member) open() (err error) {
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}))...)
 	wire.RegisterPlacementServer(m.server, &service{m: m})
 	wire.RegisterMaintenanceServer(m.server, &service{m: m})
+	wire.RegisterMembershipServer(m.server, &service{m: m})
 	state, err := hasState(&m.cfg)
 	if err != nil {
 		return err
 	}
 	m.blank.Store(!state)
+	if !state && m.cfg.JoinOnly && len(m.cfg.Peers) == 1 {
+		return ashlar.E("placement: start", m.cfg.Name, ashlar.Denied, fmt.Errorf("there is no state in %s, and join-only forbids a new quorum. "+
+			"Mount the directory, or list the other members in [peers] and [rpc]. If no member is left, remove join-only and restore a backup", m.cfg.Dir))
+	}
 	if !state && len(m.cfg.Peers) > 1 {
 		m.wg.Go(m.serve)
 		m.wg.Go(m.enter)

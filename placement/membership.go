@@ -30,11 +30,12 @@ func (s *service) Join(ctx context.Context, req *wire.JoinRequest) (*wire.JoinRe
 	case !held:
 		return wait("it starts")
 	}
-	if err := m.mayJoin(name); err != nil {
+	// Only a current roster shows that a name is unknown.
+	if err := m.mayJoin(name); err != nil && m.has(name) {
 		return nil, err
 	}
 	// A member that was behind may have missed that it took part.
-	if err := m.barrier(ctx); err != nil {
+	if err := m.readRoster(ctx); err != nil {
 		return wait("it has no quorum")
 	}
 	if err := m.mayJoin(name); err != nil {
@@ -52,8 +53,8 @@ func (s *service) Join(ctx context.Context, req *wire.JoinRequest) (*wire.JoinRe
 // mayJoin refuses a member that the quorum does not have, and one that took part
 // before: it published its address then.
 func (m *Member) mayJoin(name string) error {
-	if _, ok := m.cfg.Peers[name]; !ok {
-		return wire.Refuse(ashlar.Denied, "the quorum has no member %q, it has %s", name, strings.Join(m.cfg.names(), ", "))
+	if !m.has(name) {
+		return wire.Refuse(ashlar.Denied, "the quorum has no member %q, it has %s. `ashlar member add` adds one", name, strings.Join(m.names(), ", "))
 	}
 	if known := m.member(name); known != nil && len(known.ClientURLs) > 0 {
 		return wire.Refuse(ashlar.Denied, "%s took part in the quorum before: its directory was lost, or is not mounted. "+
@@ -163,8 +164,8 @@ func (m *Member) takePart() error {
 // starts without state under its name is taken in.
 func (s *service) Replace(ctx context.Context, req *wire.ReplaceRequest) (*wire.ReplaceReply, error) {
 	m, name := s.m, req.GetName()
-	if _, ok := m.cfg.Peers[name]; !ok {
-		return nil, wire.Refuse(ashlar.Invalid, "the quorum has no member %q, it has %s", name, strings.Join(m.cfg.names(), ", "))
+	if !m.has(name) {
+		return nil, wire.Refuse(ashlar.Invalid, "the quorum has no member %q, it has %s", name, strings.Join(m.names(), ", "))
 	}
 	if m.engine() == nil || m.barrier(ctx) != nil {
 		return nil, wire.Refuse(ashlar.Unavailable, "fewer than a majority of the members run: nothing can be changed")

@@ -80,7 +80,7 @@ func (m *Member) rpcAddr(name string) string {
 			return u.Host
 		}
 	}
-	return m.cfg.RPC[name]
+	return m.declared(name).RPC
 }
 
 // member returns what the quorum knows of a member, nil if it has none of that name.

@@ -101,8 +101,16 @@ func (m *Member) lead(changed <-chan struct{}, term uint64) error {
 		m.maps.put(current, c.encoded)
 		c.mapFormat = current.Format()
 	}
+	if m.etcd != nil {
+		if err := m.readRoster(ctx); err != nil {
+			return err
+		}
+	}
 	s := &scheduler{m: m, claim: c, queue: make(chan *beat, queueLenMax), orders: make(chan *order), ended: make(chan struct{})}
 	s.machine = state.New(m.stateConfig(), current, time.Now())
+	if m.cfg.New.checkSize() == nil {
+		s.machine.FollowConfig()
+	}
 	history, err := c.history(ctx)
 	if err != nil {
 		return err
@@ -350,7 +358,7 @@ type pings struct {
 func (s *scheduler) takeChanges() bool {
 	s.pings.Lock()
 	defer s.pings.Unlock()
-	return !slices.ContainsFunc(s.m.cfg.names(), func(name string) bool { return name != s.m.cfg.Name && !s.pings.changes[name] })
+	return !slices.ContainsFunc(s.m.names(), func(name string) bool { return name != s.m.cfg.Name && !s.pings.changes[name] })
 }
 
 // ping asks every other member, again and again, whom it follows. Its
@@ -360,17 +368,29 @@ func (s *scheduler) ping(ctx context.Context, wg *sync.WaitGroup) {
 	s.pings.reply = map[string]*wire.PingReply{}
 	s.pings.ahead = map[string]time.Duration{}
 	s.pings.changes = map[string]bool{}
-	for _, name := range s.m.cfg.names() {
-		if name == s.m.cfg.Name {
-			continue
-		}
-		wg.Go(func() {
-			for ctx.Err() == nil {
-				reply := s.pingOnce(ctx, name)
-				s.pings.note(name, reply, reply.GetLeader() == s.m.cfg.Name)
-				pause(ctx, pingEvery)
+	if s.m.etcd == nil {
+		return
+	}
+	wg.Go(func() {
+		for pinged := map[string]bool{s.m.cfg.Name: true}; ctx.Err() == nil; pause(ctx, pingEvery) {
+			for _, name := range s.m.names() {
+				if !pinged[name] {
+					pinged[name] = true
+					wg.Go(func() { s.pingMember(ctx, name) })
+				}
 			}
-		})
+		}
+	})
+}
+
+// pingMember goes on after a removal, because the name may be added again.
+func (s *scheduler) pingMember(ctx context.Context, name string) {
+	for ; ctx.Err() == nil; pause(ctx, pingEvery) {
+		var reply *wire.PingReply
+		if s.m.has(name) {
+			reply = s.pingOnce(ctx, name)
+		}
+		s.pings.note(name, reply, reply.GetLeader() == s.m.cfg.Name)
 	}
 }
 
@@ -422,10 +442,10 @@ func (s *scheduler) members(now time.Time) []health.Member {
 	s.pings.Lock()
 	defer s.pings.Unlock()
 	var all []health.Member
-	for _, name := range s.m.cfg.names() {
+	for _, name := range s.m.names() {
 		last, asked := s.pings.voted[name]
 		voting := name == s.m.cfg.Name || !asked || now.Sub(last) < votingWithin
-		if known := s.m.member(name); known != nil && known.IsLearner {
+		if known := s.m.member(name); known != nil && known.IsLearner || known == nil && s.m.currentRoster().Added[name].RPC != "" {
 			voting = false
 		}
 		reply := s.pings.reply[name]

@@ -40,6 +40,8 @@ func allRules() wire.Rules {
 	for _, call := range wire.Maintenance_ServiceDesc.Methods {
 		all[call.MethodName] = []wire.Role{wire.RoleOperator, wire.RolePlacement}
 	}
+	all["Members"], all["JoinServer"] = wire.Roles, []wire.Role{wire.RoleJoiner}
+	all["AddMember"], all["RemoveMember"] = []wire.Role{wire.RoleOperator}, []wire.Role{wire.RoleOperator}
 	return all
 }
 
@@ -49,6 +51,9 @@ func (m *Member) secure() []grpc.ServerOption {
 		m.cfg.identity.Renews = true
 		m.cfg.identity.Joiner = func(key [32]byte) bool {
 			_, err := pki.Offered(m.cfg.TLSDir, key, time.Now())
+			if err != nil {
+				_, err = pki.Invited(m.cfg.TLSDir, key, time.Now())
+			}
 			return err == nil
 		}
 	}

@@ -33,6 +33,7 @@ var (
 type service struct {
 	wire.UnimplementedPlacementServer
 	wire.UnimplementedMaintenanceServer
+	wire.UnimplementedMembershipServer
 	m *Member
 }
 
@@ -91,7 +92,7 @@ func (s *service) Watch(req *wire.WatchRequest, stream wire.Placement_WatchServe
 	for {
 		m, changed := s.m.maps.get()
 		if newer := m != nil && uint64(m.Epoch) > seen; newer || greet {
-			reply := &wire.WatchReply{ClockUnixNanos: time.Now().UnixNano()}
+			reply := &wire.WatchReply{ClockUnixNanos: time.Now().UnixNano(), Members: s.m.announced()}
 			switch {
 			case newer && req.GetChanges():
 				var now edition
@@ -109,7 +110,7 @@ func (s *service) Watch(req *wire.WatchRequest, stream wire.Placement_WatchServe
 		select {
 		case <-changed:
 		case <-alive.C:
-			if err := stream.Send(&wire.WatchReply{ClockUnixNanos: time.Now().UnixNano()}); err != nil {
+			if err := stream.Send(&wire.WatchReply{ClockUnixNanos: time.Now().UnixNano(), Members: s.m.announced()}); err != nil {
 				return err
 			}
 		case <-stream.Context().Done():
@@ -296,7 +297,7 @@ func (s *service) lastStatus(cause error) (*wire.StatusReply, error) {
 		return nil, wire.Status(cause)
 	}
 	facts := health.Facts{Members: make([]health.Member, 0, len(s.m.cfg.Peers))}
-	for _, name := range s.m.cfg.names() {
+	for _, name := range s.m.names() {
 		facts.Members = append(facts.Members, health.Member{Name: name})
 	}
 	st := health.Judge(m, facts)

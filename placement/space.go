@@ -28,6 +28,9 @@ const (
 // stops.
 func (m *Member) tend() {
 	for m.ctx.Err() == nil {
+		if err := m.readRoster(m.ctx, serializable); err != nil && m.ctx.Err() == nil {
+			m.log.Warn("the list of members cannot be read", "err", err)
+		}
 		if err := m.takePart(); err != nil && m.ctx.Err() == nil {
 			m.log.Debug("the member does not vote yet", "err", err)
 		}

@@ -22,7 +22,7 @@ import (
 // own, which an expired certificate may make too.
 func (c *Client) Renew(ctx context.Context) (*wire.CertificateReply, error) {
 	cfg := Config{Log: c.log, Identity: c.identity}
-	for _, m := range c.members {
+	for _, m := range c.members() {
 		cfg.Members = append(cfg.Members, m.addr)
 	}
 	renewal, err := withCredentials(cfg, c.identity.RenewalCredentials())
@@ -55,36 +55,12 @@ func Join(ctx context.Context, addr string, token pki.Token, name string) (files
 	fail := func(kind ashlar.Kind, err error) (pki.Files, error) {
 		return pki.Files{}, ashlar.E(op, addr, kind, err)
 	}
-	config, err := token.TLS(time.Now())
-	if err != nil {
-		return fail(ashlar.Internal, err)
-	}
-	// The handshake is made first: gRPC would hide why it failed.
-	conn, err := (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", addr)
+	member, end, err := dialWithToken(ctx, addr, token)
 	if err != nil {
 		return fail(ashlar.Unavailable, err)
 	}
-	defer conn.Close()
-	first := make(chan net.Conn, 1)
-	first <- conn
-	member, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithNoProxy(),
-		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) {
-			select {
-			case conn := <-first:
-				return conn, nil
-			default:
-				return nil, errors.New("the connection was closed")
-			}
-		}))
-	if err != nil {
-		return fail(ashlar.Invalid, err)
-	}
-	defer member.Close()
-	key, text, err := pki.NewKey()
-	if err != nil {
-		return fail(ashlar.Internal, err)
-	}
-	request, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
+	defer end()
+	text, request, err := newRequest()
 	if err != nil {
 		return fail(ashlar.Internal, err)
 	}
@@ -97,4 +73,42 @@ func Join(ctx context.Context, addr string, token pki.Token, name string) (files
 		return fail(kind, errors.New(status.Convert(err).Message()))
 	}
 	return pki.Files{Authorities: reply.GetAuthorities(), AuthorityKey: reply.GetAuthorityKey(), Certificate: reply.GetCertificate(), Key: text}, nil
+}
+
+// newRequest makes a key, in PEM, and a certificate request for it.
+func newRequest() (text, request []byte, err error) {
+	key, text, err := pki.NewKey()
+	if err != nil {
+		return nil, nil, err
+	}
+	request, err = x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
+	return text, request, err
+}
+
+// dialWithToken makes the handshake first: gRPC would hide why it failed.
+func dialWithToken(ctx context.Context, addr string, token pki.Token) (member *grpc.ClientConn, end func(), err error) {
+	config, err := token.TLS(time.Now())
+	if err != nil {
+		return nil, nil, err
+	}
+	conn, err := (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", addr)
+	if err != nil {
+		return nil, nil, err
+	}
+	first := make(chan net.Conn, 1)
+	first <- conn
+	member, err = grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithNoProxy(),
+		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) {
+			select {
+			case conn := <-first:
+				return conn, nil
+			default:
+				return nil, errors.New("the connection was closed")
+			}
+		}))
+	if err != nil {
+		conn.Close()
+		return nil, nil, err
+	}
+	return member, func() { member.Close(); conn.Close() }, nil
 }

@@ -68,7 +68,6 @@ type Config struct {
 
 // Client follows the quorum.
 type Client struct {
-	members  []member
 	log      *slog.Logger
 	identity *wire.Identity // nil: in the clear
 	service  health.Service // without its certificates
@@ -76,6 +75,12 @@ type Client struct {
 	heard    atomic.Int64              // when a heartbeat was last answered, Unix ns
 	skewed   atomic.Pointer[time.Time] // when a clock that is off was last logged
 	beatNow  chan struct{}
+
+	connect   func(addr string) (member, error)
+	known     atomic.Pointer[[]member]
+	announced atomic.Pointer[[]string] // as a member sent them last
+	meeting   sync.Mutex               // held while known grows; guards closed
+	closed    bool
 
 	unreachable atomic.Pointer[func() []ashlar.HostID]
 	gateway     atomic.Pointer[func() health.GatewayReport]
@@ -94,6 +99,7 @@ type member struct {
 	conn        *grpc.ClientConn
 	rpc         wire.PlacementClient
 	maintenance wire.MaintenanceClient
+	membership  wire.MembershipClient
 }
 
 // New makes a client. It does not connect yet. An error has kind Invalid.
@@ -111,11 +117,9 @@ func withCredentials(cfg Config, creds credentials.TransportCredentials) (*Clien
 		c.log = slog.New(slog.DiscardHandler)
 	}
 	c.mu.changed = make(chan struct{})
-	for _, addr := range cfg.Members {
+	c.connect = func(addr string) (member, error) {
 		if cfg.Dial != nil {
-			conn := cfg.Dial(addr)
-			c.members = append(c.members, member{addr: addr, rpc: wire.NewPlacementClient(conn), maintenance: wire.NewMaintenanceClient(conn)})
-			continue
+			return newMember(addr, cfg.Dial(addr)), nil
 		}
 		conn, err := grpc.NewClient("passthrough:///"+addr,
 			grpc.WithTransportCredentials(creds),
@@ -126,12 +130,26 @@ func withCredentials(cfg Config, creds credentials.TransportCredentials) (*Clien
 			grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepalivePing, Timeout: silenceTimeout}),
 			grpc.WithNoProxy(), grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(wire.MessageBytesMax)))
 		if err != nil {
-			c.Close()
-			return nil, ashlar.E(op, addr, ashlar.Invalid, err)
+			return member{}, ashlar.E(op, addr, ashlar.Invalid, err)
 		}
-		c.members = append(c.members, member{addr: addr, conn: conn, rpc: wire.NewPlacementClient(conn), maintenance: wire.NewMaintenanceClient(conn)})
+		m := newMember(addr, conn)
+		m.conn = conn
+		return m, nil
+	}
+	c.known.Store(new([]member))
+	err := c.meet(cfg.Members)
+	if err == nil && cfg.Identity != nil {
+		err = c.meet(Announced(cfg.Identity.Dir()))
+	}
+	if err != nil {
+		c.Close()
+		return nil, err
 	}
 	return c, nil
+}
+
+func newMember(addr string, conn grpc.ClientConnInterface) member {
+	return member{addr: addr, rpc: wire.NewPlacementClient(conn), maintenance: wire.NewMaintenanceClient(conn), membership: wire.NewMembershipClient(conn)}
 }
 
 // Heard is when the quorum last answered a heartbeat of this host, zero if it
@@ -171,7 +189,10 @@ func (c *Client) describe() *wire.Service {
 
 // Close closes the connections. Calls that run fail.
 func (c *Client) Close() {
-	for _, m := range c.members {
+	c.meeting.Lock()
+	defer c.meeting.Unlock()
+	c.closed = true
+	for _, m := range c.members() {
 		if m.conn != nil {
 			m.conn.Close()
 		}
@@ -418,34 +439,35 @@ func hedgeWithin[T any](ctx context.Context, c *Client, op string, first int, ti
 		at    int
 		err   error
 	}
+	members := c.members()
 	var none T
-	if len(c.members) == 1 { // there is nobody else to ask meanwhile
+	if len(members) == 1 { // there is nobody else to ask meanwhile
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		v, err := call(ctx, c.members[0])
+		v, err := call(ctx, members[0])
 		if err != nil {
-			return none, 0, ashlar.E(op, c.members[0].addr, wire.Kind(err), c.identity.Explain(err))
+			return none, 0, ashlar.E(op, members[0].addr, wire.Kind(err), c.identity.Explain(err))
 		}
 		return v, 0, nil
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // ends the calls that lost
-	results := make(chan result, len(c.members))
+	results := make(chan result, len(members))
 	next := time.NewTimer(0)
 	defer next.Stop()
 	var last error
-	for asked, failed := 0, 0; failed < len(c.members); {
+	for asked, failed := 0, 0; failed < len(members); {
 		select {
 		case <-next.C:
-			if asked == len(c.members) {
+			if asked == len(members) {
 				continue
 			}
-			at := (first + asked) % len(c.members)
+			at := (first + asked) % len(members)
 			asked++
 			go func() { // ends with ctx
 				cctx, cancel := context.WithTimeout(ctx, timeout)
 				defer cancel()
-				v, err := call(cctx, c.members[at])
+				v, err := call(cctx, members[at])
 				results <- result{v, at, err}
 			}()
 			next.Reset(after)
@@ -454,7 +476,7 @@ func hedgeWithin[T any](ctx context.Context, c *Client, op string, first int, ti
 				return r.value, r.at, nil
 			}
 			failed++
-			last = ashlar.E(op, c.members[r.at].addr, wire.Kind(r.err), c.identity.Explain(r.err))
+			last = ashlar.E(op, members[r.at].addr, wire.Kind(r.err), c.identity.Explain(r.err))
 			if refused(last) {
 				return none, r.at, last
 			}

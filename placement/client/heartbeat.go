@@ -107,7 +107,7 @@ type Shard struct {
 // refuses (another cluster, a name in use) gets the refusal as an error of
 // kind Invalid, Exists or Denied; everything else is tried again.
 func (c *Client) Heartbeat(ctx context.Context, self Self, every time.Duration, report func() Report) error {
-	b := &beat{c: c, self: self, needFull: true, at: rand.IntN(len(c.members))}
+	b := &beat{c: c, self: self, needFull: true, at: rand.IntN(len(c.members()))}
 	for n := 0; ctx.Err() == nil; n++ {
 		started := time.Now()
 		err := b.send(ctx, report(), n%fullEvery == 0)
@@ -175,7 +175,7 @@ func (b *beat) send(ctx context.Context, r Report, full bool) error {
 	for _, d := range r.Disks {
 		b.sent[d.ID] = d
 	}
-	for i, other := range b.c.members {
+	for i, other := range b.c.members() {
 		if other.addr == reply.GetLeader() {
 			b.at = i
 		}

@@ -20,8 +20,9 @@ const tellEvery = 100
 // is lost, or has no leader, is replaced by the next.
 func (c *Client) Run(ctx context.Context) error {
 	pause := pauseMin
-	for i, n := rand.IntN(len(c.members)), 1; ctx.Err() == nil; i, n = i+1, n+1 {
-		m := c.members[i%len(c.members)]
+	for i, n := rand.IntN(len(c.members())), 1; ctx.Err() == nil; i, n = i+1, n+1 {
+		members := c.members()
+		m := members[i%len(members)]
 		started := time.Now()
 		err := c.watch(ctx, m)
 		if ctx.Err() != nil {
@@ -35,7 +36,7 @@ func (c *Client) Run(ctx context.Context) error {
 		}
 		c.log.Debug("placement member lost", "member", m.addr, "err", err)
 		sleep(ctx, ashlar.PollPause(ctx, pause))
-		if n%len(c.members) == 0 { // nobody serves
+		if n%len(members) == 0 { // nobody serves
 			pause = min(pause*2, pauseMax)
 		}
 	}
@@ -96,6 +97,9 @@ func (f *feed) next() error {
 		return err
 	}
 	f.c.compareClock(f.from.addr, reply.GetClockUnixNanos())
+	if addrs := reply.GetMembers(); len(addrs) > 0 {
+		f.c.learnMembers(addrs)
+	}
 	switch {
 	case reply.GetChange() != nil:
 		err = f.change(reply.GetChange())
@@ -131,16 +135,17 @@ func (f *feed) change(change *wire.MapChange) error {
 func (c *Client) Refresh(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel() // ends the calls that still run
-	results := make(chan error, len(c.members))
-	for _, m := range c.members {
+	members := c.members()
+	results := make(chan error, len(members))
+	for _, m := range members {
 		go func() { results <- c.fetch(ctx, m) }() // ends with ctx
 	}
 	answered := 0
 	var last error
-	for range c.members {
+	for range members {
 		if err := <-results; err != nil {
 			last = err
-		} else if answered++; answered > len(c.members)/2 {
+		} else if answered++; answered > len(members)/2 {
 			return nil
 		}
 	}

@@ -43,6 +43,19 @@ func (s *Machine) form(now time.Time) {
 	s.forming = ""
 }
 
+// FollowConfig gives a cluster that is not formed yet the configured settings, which may have
+// been edited since its first map. The settings of a backup stay.
+func (s *Machine) FollowConfig() {
+	m := s.Map()
+	if len(m.Groups) > 0 || m.Restore.Importing {
+		return
+	}
+	want := s.cfg.Settings
+	want.MoveBytes, want.MovesPaused = m.Settings.MoveBytes, m.Settings.MovesPaused
+	set(s, func(m *topology.Map) *topology.Settings { return &m.Settings }, want)
+	set(s, func(m *topology.Map) *string { return &m.Name }, s.cfg.Name)
+}
+
 // reason is the innermost cause: what people need to know.
 func reason(err error) string {
 	var e *ashlar.Error

@@ -24,6 +24,476 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type MembersRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MembersRequest) Reset() {
+	*x = MembersRequest{}
+	mi := &file_placement_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MembersRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MembersRequest) ProtoMessage() {}
+
+func (x *MembersRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MembersRequest.ProtoReflect.Descriptor instead.
+func (*MembersRequest) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{0}
+}
+
+type MembersReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Members       []*MemberState         `protobuf:"bytes,1,rep,name=members,proto3" json:"members,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MembersReply) Reset() {
+	*x = MembersReply{}
+	mi := &file_placement_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MembersReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MembersReply) ProtoMessage() {}
+
+func (x *MembersReply) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MembersReply.ProtoReflect.Descriptor instead.
+func (*MembersReply) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *MembersReply) GetMembers() []*MemberState {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+type MemberState struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Its entries in placement.toml.
+	Peer          string `protobuf:"bytes,2,opt,name=peer,proto3" json:"peer,omitempty"`
+	Rpc           string `protobuf:"bytes,3,opt,name=rpc,proto3" json:"rpc,omitempty"`
+	Joined        bool   `protobuf:"varint,4,opt,name=joined,proto3" json:"joined,omitempty"`
+	Responds      bool   `protobuf:"varint,5,opt,name=responds,proto3" json:"responds,omitempty"`
+	Votes         bool   `protobuf:"varint,6,opt,name=votes,proto3" json:"votes,omitempty"`
+	Leads         bool   `protobuf:"varint,7,opt,name=leads,proto3" json:"leads,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MemberState) Reset() {
+	*x = MemberState{}
+	mi := &file_placement_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MemberState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MemberState) ProtoMessage() {}
+
+func (x *MemberState) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MemberState.ProtoReflect.Descriptor instead.
+func (*MemberState) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *MemberState) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *MemberState) GetPeer() string {
+	if x != nil {
+		return x.Peer
+	}
+	return ""
+}
+
+func (x *MemberState) GetRpc() string {
+	if x != nil {
+		return x.Rpc
+	}
+	return ""
+}
+
+func (x *MemberState) GetJoined() bool {
+	if x != nil {
+		return x.Joined
+	}
+	return false
+}
+
+func (x *MemberState) GetResponds() bool {
+	if x != nil {
+		return x.Responds
+	}
+	return false
+}
+
+func (x *MemberState) GetVotes() bool {
+	if x != nil {
+		return x.Votes
+	}
+	return false
+}
+
+func (x *MemberState) GetLeads() bool {
+	if x != nil {
+		return x.Leads
+	}
+	return false
+}
+
+type AddMemberRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Peer          string                 `protobuf:"bytes,2,opt,name=peer,proto3" json:"peer,omitempty"`
+	Rpc           string                 `protobuf:"bytes,3,opt,name=rpc,proto3" json:"rpc,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AddMemberRequest) Reset() {
+	*x = AddMemberRequest{}
+	mi := &file_placement_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AddMemberRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AddMemberRequest) ProtoMessage() {}
+
+func (x *AddMemberRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AddMemberRequest.ProtoReflect.Descriptor instead.
+func (*AddMemberRequest) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *AddMemberRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *AddMemberRequest) GetPeer() string {
+	if x != nil {
+		return x.Peer
+	}
+	return ""
+}
+
+func (x *AddMemberRequest) GetRpc() string {
+	if x != nil {
+		return x.Rpc
+	}
+	return ""
+}
+
+type RemoveMemberRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveMemberRequest) Reset() {
+	*x = RemoveMemberRequest{}
+	mi := &file_placement_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveMemberRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveMemberRequest) ProtoMessage() {}
+
+func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveMemberRequest.ProtoReflect.Descriptor instead.
+func (*RemoveMemberRequest) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *RemoveMemberRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type MembersChanged struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MembersChanged) Reset() {
+	*x = MembersChanged{}
+	mi := &file_placement_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MembersChanged) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MembersChanged) ProtoMessage() {}
+
+func (x *MembersChanged) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MembersChanged.ProtoReflect.Descriptor instead.
+func (*MembersChanged) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{5}
+}
+
+type JoinServerRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The addresses that it would have as a member.
+	Peer string `protobuf:"bytes,2,opt,name=peer,proto3" json:"peer,omitempty"`
+	Rpc  string `protobuf:"bytes,3,opt,name=rpc,proto3" json:"rpc,omitempty"`
+	// Certificate requests by role. Without any, nothing changes.
+	Requests      map[string][]byte `protobuf:"bytes,4,rep,name=requests,proto3" json:"requests,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JoinServerRequest) Reset() {
+	*x = JoinServerRequest{}
+	mi := &file_placement_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JoinServerRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JoinServerRequest) ProtoMessage() {}
+
+func (x *JoinServerRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JoinServerRequest.ProtoReflect.Descriptor instead.
+func (*JoinServerRequest) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *JoinServerRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *JoinServerRequest) GetPeer() string {
+	if x != nil {
+		return x.Peer
+	}
+	return ""
+}
+
+func (x *JoinServerRequest) GetRpc() string {
+	if x != nil {
+		return x.Rpc
+	}
+	return ""
+}
+
+func (x *JoinServerRequest) GetRequests() map[string][]byte {
+	if x != nil {
+		return x.Requests
+	}
+	return nil
+}
+
+type JoinServerReply struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The plan and the encrypted secrets of the invitation.
+	Plan    []byte `protobuf:"bytes,1,opt,name=plan,proto3" json:"plan,omitempty"`
+	Secrets []byte `protobuf:"bytes,2,opt,name=secrets,proto3" json:"secrets,omitempty"`
+	// The server runs a placement member.
+	Member       bool                         `protobuf:"varint,3,opt,name=member,proto3" json:"member,omitempty"`
+	Certificates map[string]*CertificateReply `protobuf:"bytes,4,rep,name=certificates,proto3" json:"certificates,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Members      []*MemberState               `protobuf:"bytes,5,rep,name=members,proto3" json:"members,omitempty"`
+	// How many more servers may use the token after this one.
+	ServersLeft   uint32 `protobuf:"varint,6,opt,name=servers_left,json=serversLeft,proto3" json:"servers_left,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JoinServerReply) Reset() {
+	*x = JoinServerReply{}
+	mi := &file_placement_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JoinServerReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JoinServerReply) ProtoMessage() {}
+
+func (x *JoinServerReply) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JoinServerReply.ProtoReflect.Descriptor instead.
+func (*JoinServerReply) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *JoinServerReply) GetPlan() []byte {
+	if x != nil {
+		return x.Plan
+	}
+	return nil
+}
+
+func (x *JoinServerReply) GetSecrets() []byte {
+	if x != nil {
+		return x.Secrets
+	}
+	return nil
+}
+
+func (x *JoinServerReply) GetMember() bool {
+	if x != nil {
+		return x.Member
+	}
+	return false
+}
+
+func (x *JoinServerReply) GetCertificates() map[string]*CertificateReply {
+	if x != nil {
+		return x.Certificates
+	}
+	return nil
+}
+
+func (x *JoinServerReply) GetMembers() []*MemberState {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+func (x *JoinServerReply) GetServersLeft() uint32 {
+	if x != nil {
+		return x.ServersLeft
+	}
+	return 0
+}
+
 type HeartbeatRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The cluster that the host's disks are labelled with; empty if none is yet.
@@ -91,7 +561,7 @@ type HeartbeatRequest struct {
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_placement_proto_msgTypes[0]
+	mi := &file_placement_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -103,7 +573,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[0]
+	mi := &file_placement_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -116,7 +586,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{0}
+	return file_placement_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *HeartbeatRequest) GetCluster() []byte {
@@ -373,7 +843,7 @@ type Service struct {
 
 func (x *Service) Reset() {
 	*x = Service{}
-	mi := &file_placement_proto_msgTypes[1]
+	mi := &file_placement_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -385,7 +855,7 @@ func (x *Service) String() string {
 func (*Service) ProtoMessage() {}
 
 func (x *Service) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[1]
+	mi := &file_placement_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -398,7 +868,7 @@ func (x *Service) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Service.ProtoReflect.Descriptor instead.
 func (*Service) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{1}
+	return file_placement_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Service) GetRole() string {
@@ -472,7 +942,7 @@ type GatewayReport struct {
 
 func (x *GatewayReport) Reset() {
 	*x = GatewayReport{}
-	mi := &file_placement_proto_msgTypes[2]
+	mi := &file_placement_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -484,7 +954,7 @@ func (x *GatewayReport) String() string {
 func (*GatewayReport) ProtoMessage() {}
 
 func (x *GatewayReport) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[2]
+	mi := &file_placement_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -497,7 +967,7 @@ func (x *GatewayReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GatewayReport.ProtoReflect.Descriptor instead.
 func (*GatewayReport) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{2}
+	return file_placement_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GatewayReport) GetKeyring() string {
@@ -553,7 +1023,7 @@ type Term struct {
 
 func (x *Term) Reset() {
 	*x = Term{}
-	mi := &file_placement_proto_msgTypes[3]
+	mi := &file_placement_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -565,7 +1035,7 @@ func (x *Term) String() string {
 func (*Term) ProtoMessage() {}
 
 func (x *Term) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[3]
+	mi := &file_placement_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -578,7 +1048,7 @@ func (x *Term) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Term.ProtoReflect.Descriptor instead.
 func (*Term) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{3}
+	return file_placement_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Term) GetFromUnixNanos() int64 {
@@ -616,7 +1086,7 @@ type Moves struct {
 
 func (x *Moves) Reset() {
 	*x = Moves{}
-	mi := &file_placement_proto_msgTypes[4]
+	mi := &file_placement_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -628,7 +1098,7 @@ func (x *Moves) String() string {
 func (*Moves) ProtoMessage() {}
 
 func (x *Moves) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[4]
+	mi := &file_placement_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -641,7 +1111,7 @@ func (x *Moves) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Moves.ProtoReflect.Descriptor instead.
 func (*Moves) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{4}
+	return file_placement_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Moves) GetBytesDone() uint64 {
@@ -709,7 +1179,7 @@ type Check struct {
 
 func (x *Check) Reset() {
 	*x = Check{}
-	mi := &file_placement_proto_msgTypes[5]
+	mi := &file_placement_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -721,7 +1191,7 @@ func (x *Check) String() string {
 func (*Check) ProtoMessage() {}
 
 func (x *Check) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[5]
+	mi := &file_placement_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -734,7 +1204,7 @@ func (x *Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Check.ProtoReflect.Descriptor instead.
 func (*Check) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{5}
+	return file_placement_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Check) GetLeads() bool {
@@ -797,7 +1267,7 @@ type CheckRequest struct {
 
 func (x *CheckRequest) Reset() {
 	*x = CheckRequest{}
-	mi := &file_placement_proto_msgTypes[6]
+	mi := &file_placement_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -809,7 +1279,7 @@ func (x *CheckRequest) String() string {
 func (*CheckRequest) ProtoMessage() {}
 
 func (x *CheckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[6]
+	mi := &file_placement_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -822,7 +1292,7 @@ func (x *CheckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRequest.ProtoReflect.Descriptor instead.
 func (*CheckRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{6}
+	return file_placement_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CheckRequest) GetEpoch() uint64 {
@@ -851,7 +1321,7 @@ type Filled struct {
 
 func (x *Filled) Reset() {
 	*x = Filled{}
-	mi := &file_placement_proto_msgTypes[7]
+	mi := &file_placement_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -863,7 +1333,7 @@ func (x *Filled) String() string {
 func (*Filled) ProtoMessage() {}
 
 func (x *Filled) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[7]
+	mi := &file_placement_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -876,7 +1346,7 @@ func (x *Filled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Filled.ProtoReflect.Descriptor instead.
 func (*Filled) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{7}
+	return file_placement_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Filled) GetGroup() uint32 {
@@ -912,7 +1382,7 @@ type Survival struct {
 
 func (x *Survival) Reset() {
 	*x = Survival{}
-	mi := &file_placement_proto_msgTypes[8]
+	mi := &file_placement_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -924,7 +1394,7 @@ func (x *Survival) String() string {
 func (*Survival) ProtoMessage() {}
 
 func (x *Survival) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[8]
+	mi := &file_placement_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -937,7 +1407,7 @@ func (x *Survival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Survival.ProtoReflect.Descriptor instead.
 func (*Survival) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{8}
+	return file_placement_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Survival) GetDisks() int32 {
@@ -984,7 +1454,7 @@ type ShardReport struct {
 
 func (x *ShardReport) Reset() {
 	*x = ShardReport{}
-	mi := &file_placement_proto_msgTypes[9]
+	mi := &file_placement_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -996,7 +1466,7 @@ func (x *ShardReport) String() string {
 func (*ShardReport) ProtoMessage() {}
 
 func (x *ShardReport) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[9]
+	mi := &file_placement_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1009,7 +1479,7 @@ func (x *ShardReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardReport.ProtoReflect.Descriptor instead.
 func (*ShardReport) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{9}
+	return file_placement_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ShardReport) GetShard() uint32 {
@@ -1108,7 +1578,7 @@ type DiskReport struct {
 
 func (x *DiskReport) Reset() {
 	*x = DiskReport{}
-	mi := &file_placement_proto_msgTypes[10]
+	mi := &file_placement_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1120,7 +1590,7 @@ func (x *DiskReport) String() string {
 func (*DiskReport) ProtoMessage() {}
 
 func (x *DiskReport) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[10]
+	mi := &file_placement_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1133,7 +1603,7 @@ func (x *DiskReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskReport.ProtoReflect.Descriptor instead.
 func (*DiskReport) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{10}
+	return file_placement_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DiskReport) GetId() []byte {
@@ -1296,7 +1766,7 @@ type SmartReport struct {
 
 func (x *SmartReport) Reset() {
 	*x = SmartReport{}
-	mi := &file_placement_proto_msgTypes[11]
+	mi := &file_placement_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1308,7 +1778,7 @@ func (x *SmartReport) String() string {
 func (*SmartReport) ProtoMessage() {}
 
 func (x *SmartReport) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[11]
+	mi := &file_placement_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1321,7 +1791,7 @@ func (x *SmartReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SmartReport.ProtoReflect.Descriptor instead.
 func (*SmartReport) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{11}
+	return file_placement_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SmartReport) GetSerial() string {
@@ -1409,7 +1879,7 @@ type ScrubReport struct {
 
 func (x *ScrubReport) Reset() {
 	*x = ScrubReport{}
-	mi := &file_placement_proto_msgTypes[12]
+	mi := &file_placement_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1421,7 +1891,7 @@ func (x *ScrubReport) String() string {
 func (*ScrubReport) ProtoMessage() {}
 
 func (x *ScrubReport) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[12]
+	mi := &file_placement_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1434,7 +1904,7 @@ func (x *ScrubReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubReport.ProtoReflect.Descriptor instead.
 func (*ScrubReport) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{12}
+	return file_placement_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ScrubReport) GetPeriodNanos() int64 {
@@ -1511,7 +1981,7 @@ type HeartbeatReply struct {
 
 func (x *HeartbeatReply) Reset() {
 	*x = HeartbeatReply{}
-	mi := &file_placement_proto_msgTypes[13]
+	mi := &file_placement_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1523,7 +1993,7 @@ func (x *HeartbeatReply) String() string {
 func (*HeartbeatReply) ProtoMessage() {}
 
 func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[13]
+	mi := &file_placement_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1536,7 +2006,7 @@ func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatReply.ProtoReflect.Descriptor instead.
 func (*HeartbeatReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{13}
+	return file_placement_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *HeartbeatReply) GetHost() uint32 {
@@ -1597,7 +2067,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_placement_proto_msgTypes[14]
+	mi := &file_placement_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1609,7 +2079,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[14]
+	mi := &file_placement_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1622,7 +2092,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{14}
+	return file_placement_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *WatchRequest) GetEpoch() uint64 {
@@ -1662,14 +2132,16 @@ type WatchReply struct {
 	ClockUnixNanos int64 `protobuf:"varint,2,opt,name=clock_unix_nanos,json=clockUnixNanos,proto3" json:"clock_unix_nanos,omitempty"`
 	// A newer map for a watcher that takes changes: what makes it of the one that was sent
 	// before, or that the watcher began with.
-	Change        *MapChange `protobuf:"bytes,3,opt,name=change,proto3" json:"change,omitempty"`
+	Change *MapChange `protobuf:"bytes,3,opt,name=change,proto3" json:"change,omitempty"`
+	// The members' addresses, once a command has added or removed one.
+	Members       []string `protobuf:"bytes,4,rep,name=members,proto3" json:"members,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WatchReply) Reset() {
 	*x = WatchReply{}
-	mi := &file_placement_proto_msgTypes[15]
+	mi := &file_placement_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1681,7 +2153,7 @@ func (x *WatchReply) String() string {
 func (*WatchReply) ProtoMessage() {}
 
 func (x *WatchReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[15]
+	mi := &file_placement_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1694,7 +2166,7 @@ func (x *WatchReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchReply.ProtoReflect.Descriptor instead.
 func (*WatchReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{15}
+	return file_placement_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *WatchReply) GetMap() *Map {
@@ -1718,6 +2190,13 @@ func (x *WatchReply) GetChange() *MapChange {
 	return nil
 }
 
+func (x *WatchReply) GetMembers() []string {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
 // MapChange makes the encoding of a map out of that of an older one, from its start to
 // its end.
 type MapChange struct {
@@ -1733,7 +2212,7 @@ type MapChange struct {
 
 func (x *MapChange) Reset() {
 	*x = MapChange{}
-	mi := &file_placement_proto_msgTypes[16]
+	mi := &file_placement_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1745,7 +2224,7 @@ func (x *MapChange) String() string {
 func (*MapChange) ProtoMessage() {}
 
 func (x *MapChange) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[16]
+	mi := &file_placement_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1758,7 +2237,7 @@ func (x *MapChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MapChange.ProtoReflect.Descriptor instead.
 func (*MapChange) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{16}
+	return file_placement_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *MapChange) GetSplices() []*Splice {
@@ -1794,7 +2273,7 @@ type Splice struct {
 
 func (x *Splice) Reset() {
 	*x = Splice{}
-	mi := &file_placement_proto_msgTypes[17]
+	mi := &file_placement_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1806,7 +2285,7 @@ func (x *Splice) String() string {
 func (*Splice) ProtoMessage() {}
 
 func (x *Splice) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[17]
+	mi := &file_placement_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1819,7 +2298,7 @@ func (x *Splice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Splice.ProtoReflect.Descriptor instead.
 func (*Splice) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{17}
+	return file_placement_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Splice) GetKeep() uint64 {
@@ -1852,7 +2331,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_placement_proto_msgTypes[18]
+	mi := &file_placement_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1864,7 +2343,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[18]
+	mi := &file_placement_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1877,7 +2356,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{18}
+	return file_placement_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *StatusRequest) GetForwarded() bool {
@@ -1897,7 +2376,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_placement_proto_msgTypes[19]
+	mi := &file_placement_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1909,7 +2388,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[19]
+	mi := &file_placement_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1922,7 +2401,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{19}
+	return file_placement_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *StatusReply) GetStatus() []byte {
@@ -1945,7 +2424,7 @@ type MoveReplicaRequest struct {
 
 func (x *MoveReplicaRequest) Reset() {
 	*x = MoveReplicaRequest{}
-	mi := &file_placement_proto_msgTypes[20]
+	mi := &file_placement_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1957,7 +2436,7 @@ func (x *MoveReplicaRequest) String() string {
 func (*MoveReplicaRequest) ProtoMessage() {}
 
 func (x *MoveReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[20]
+	mi := &file_placement_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1970,7 +2449,7 @@ func (x *MoveReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveReplicaRequest.ProtoReflect.Descriptor instead.
 func (*MoveReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{20}
+	return file_placement_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *MoveReplicaRequest) GetShard() uint32 {
@@ -2014,7 +2493,7 @@ type MoveReplicaReply struct {
 
 func (x *MoveReplicaReply) Reset() {
 	*x = MoveReplicaReply{}
-	mi := &file_placement_proto_msgTypes[21]
+	mi := &file_placement_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2026,7 +2505,7 @@ func (x *MoveReplicaReply) String() string {
 func (*MoveReplicaReply) ProtoMessage() {}
 
 func (x *MoveReplicaReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[21]
+	mi := &file_placement_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2039,7 +2518,7 @@ func (x *MoveReplicaReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveReplicaReply.ProtoReflect.Descriptor instead.
 func (*MoveReplicaReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{21}
+	return file_placement_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *MoveReplicaReply) GetEpoch() uint64 {
@@ -2072,7 +2551,7 @@ type ShardsRequest struct {
 
 func (x *ShardsRequest) Reset() {
 	*x = ShardsRequest{}
-	mi := &file_placement_proto_msgTypes[22]
+	mi := &file_placement_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2084,7 +2563,7 @@ func (x *ShardsRequest) String() string {
 func (*ShardsRequest) ProtoMessage() {}
 
 func (x *ShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[22]
+	mi := &file_placement_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2097,7 +2576,7 @@ func (x *ShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardsRequest.ProtoReflect.Descriptor instead.
 func (*ShardsRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{22}
+	return file_placement_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ShardsRequest) GetForwarded() bool {
@@ -2117,7 +2596,7 @@ type ShardsReply struct {
 
 func (x *ShardsReply) Reset() {
 	*x = ShardsReply{}
-	mi := &file_placement_proto_msgTypes[23]
+	mi := &file_placement_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2129,7 +2608,7 @@ func (x *ShardsReply) String() string {
 func (*ShardsReply) ProtoMessage() {}
 
 func (x *ShardsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[23]
+	mi := &file_placement_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2142,7 +2621,7 @@ func (x *ShardsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardsReply.ProtoReflect.Descriptor instead.
 func (*ShardsReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{23}
+	return file_placement_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ShardsReply) GetShards() []byte {
@@ -2161,7 +2640,7 @@ type HostsRequest struct {
 
 func (x *HostsRequest) Reset() {
 	*x = HostsRequest{}
-	mi := &file_placement_proto_msgTypes[24]
+	mi := &file_placement_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2173,7 +2652,7 @@ func (x *HostsRequest) String() string {
 func (*HostsRequest) ProtoMessage() {}
 
 func (x *HostsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[24]
+	mi := &file_placement_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2186,7 +2665,7 @@ func (x *HostsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostsRequest.ProtoReflect.Descriptor instead.
 func (*HostsRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{24}
+	return file_placement_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *HostsRequest) GetForwarded() bool {
@@ -2206,7 +2685,7 @@ type HostsReply struct {
 
 func (x *HostsReply) Reset() {
 	*x = HostsReply{}
-	mi := &file_placement_proto_msgTypes[25]
+	mi := &file_placement_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2218,7 +2697,7 @@ func (x *HostsReply) String() string {
 func (*HostsReply) ProtoMessage() {}
 
 func (x *HostsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[25]
+	mi := &file_placement_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2231,7 +2710,7 @@ func (x *HostsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostsReply.ProtoReflect.Descriptor instead.
 func (*HostsReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{25}
+	return file_placement_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *HostsReply) GetHosts() []byte {
@@ -2249,7 +2728,7 @@ type HistoryRequest struct {
 
 func (x *HistoryRequest) Reset() {
 	*x = HistoryRequest{}
-	mi := &file_placement_proto_msgTypes[26]
+	mi := &file_placement_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2261,7 +2740,7 @@ func (x *HistoryRequest) String() string {
 func (*HistoryRequest) ProtoMessage() {}
 
 func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[26]
+	mi := &file_placement_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2274,7 +2753,7 @@ func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRequest.ProtoReflect.Descriptor instead.
 func (*HistoryRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{26}
+	return file_placement_proto_rawDescGZIP(), []int{34}
 }
 
 type HistoryReply struct {
@@ -2287,7 +2766,7 @@ type HistoryReply struct {
 
 func (x *HistoryReply) Reset() {
 	*x = HistoryReply{}
-	mi := &file_placement_proto_msgTypes[27]
+	mi := &file_placement_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2299,7 +2778,7 @@ func (x *HistoryReply) String() string {
 func (*HistoryReply) ProtoMessage() {}
 
 func (x *HistoryReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[27]
+	mi := &file_placement_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2312,7 +2791,7 @@ func (x *HistoryReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryReply.ProtoReflect.Descriptor instead.
 func (*HistoryReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{27}
+	return file_placement_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *HistoryReply) GetHistory() []byte {
@@ -2342,7 +2821,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_placement_proto_msgTypes[28]
+	mi := &file_placement_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2354,7 +2833,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[28]
+	mi := &file_placement_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2367,7 +2846,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{28}
+	return file_placement_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RestoreRequest) GetBackup() []byte {
@@ -2428,7 +2907,7 @@ type RestoreReply struct {
 
 func (x *RestoreReply) Reset() {
 	*x = RestoreReply{}
-	mi := &file_placement_proto_msgTypes[29]
+	mi := &file_placement_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2440,7 +2919,7 @@ func (x *RestoreReply) String() string {
 func (*RestoreReply) ProtoMessage() {}
 
 func (x *RestoreReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[29]
+	mi := &file_placement_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2453,7 +2932,7 @@ func (x *RestoreReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreReply.ProtoReflect.Descriptor instead.
 func (*RestoreReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{29}
+	return file_placement_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RestoreReply) GetEpoch() uint64 {
@@ -2477,7 +2956,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_placement_proto_msgTypes[30]
+	mi := &file_placement_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2489,7 +2968,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[30]
+	mi := &file_placement_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2502,7 +2981,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{30}
+	return file_placement_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *JoinRequest) GetName() string {
@@ -2540,7 +3019,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_placement_proto_msgTypes[31]
+	mi := &file_placement_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2552,7 +3031,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[31]
+	mi := &file_placement_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2565,7 +3044,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{31}
+	return file_placement_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *JoinReply) GetBlank() bool {
@@ -2599,7 +3078,7 @@ type QuorumMember struct {
 
 func (x *QuorumMember) Reset() {
 	*x = QuorumMember{}
-	mi := &file_placement_proto_msgTypes[32]
+	mi := &file_placement_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2611,7 +3090,7 @@ func (x *QuorumMember) String() string {
 func (*QuorumMember) ProtoMessage() {}
 
 func (x *QuorumMember) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[32]
+	mi := &file_placement_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2624,7 +3103,7 @@ func (x *QuorumMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumMember.ProtoReflect.Descriptor instead.
 func (*QuorumMember) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{32}
+	return file_placement_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *QuorumMember) GetName() string {
@@ -2650,7 +3129,7 @@ type ReplaceRequest struct {
 
 func (x *ReplaceRequest) Reset() {
 	*x = ReplaceRequest{}
-	mi := &file_placement_proto_msgTypes[33]
+	mi := &file_placement_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2662,7 +3141,7 @@ func (x *ReplaceRequest) String() string {
 func (*ReplaceRequest) ProtoMessage() {}
 
 func (x *ReplaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[33]
+	mi := &file_placement_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2675,7 +3154,7 @@ func (x *ReplaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{33}
+	return file_placement_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ReplaceRequest) GetName() string {
@@ -2693,7 +3172,7 @@ type ReplaceReply struct {
 
 func (x *ReplaceReply) Reset() {
 	*x = ReplaceReply{}
-	mi := &file_placement_proto_msgTypes[34]
+	mi := &file_placement_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2705,7 +3184,7 @@ func (x *ReplaceReply) String() string {
 func (*ReplaceReply) ProtoMessage() {}
 
 func (x *ReplaceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[34]
+	mi := &file_placement_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2718,7 +3197,7 @@ func (x *ReplaceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceReply.ProtoReflect.Descriptor instead.
 func (*ReplaceReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{34}
+	return file_placement_proto_rawDescGZIP(), []int{42}
 }
 
 type DoubleGroupsRequest struct {
@@ -2731,7 +3210,7 @@ type DoubleGroupsRequest struct {
 
 func (x *DoubleGroupsRequest) Reset() {
 	*x = DoubleGroupsRequest{}
-	mi := &file_placement_proto_msgTypes[35]
+	mi := &file_placement_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2743,7 +3222,7 @@ func (x *DoubleGroupsRequest) String() string {
 func (*DoubleGroupsRequest) ProtoMessage() {}
 
 func (x *DoubleGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[35]
+	mi := &file_placement_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2756,7 +3235,7 @@ func (x *DoubleGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoubleGroupsRequest.ProtoReflect.Descriptor instead.
 func (*DoubleGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{35}
+	return file_placement_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DoubleGroupsRequest) GetGroups() uint32 {
@@ -2783,7 +3262,7 @@ type DoubleGroupsReply struct {
 
 func (x *DoubleGroupsReply) Reset() {
 	*x = DoubleGroupsReply{}
-	mi := &file_placement_proto_msgTypes[36]
+	mi := &file_placement_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2795,7 +3274,7 @@ func (x *DoubleGroupsReply) String() string {
 func (*DoubleGroupsReply) ProtoMessage() {}
 
 func (x *DoubleGroupsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[36]
+	mi := &file_placement_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2808,7 +3287,7 @@ func (x *DoubleGroupsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoubleGroupsReply.ProtoReflect.Descriptor instead.
 func (*DoubleGroupsReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{36}
+	return file_placement_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DoubleGroupsReply) GetEpoch() uint64 {
@@ -2827,7 +3306,7 @@ type PlanRequest struct {
 
 func (x *PlanRequest) Reset() {
 	*x = PlanRequest{}
-	mi := &file_placement_proto_msgTypes[37]
+	mi := &file_placement_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2839,7 +3318,7 @@ func (x *PlanRequest) String() string {
 func (*PlanRequest) ProtoMessage() {}
 
 func (x *PlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[37]
+	mi := &file_placement_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2852,7 +3331,7 @@ func (x *PlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRequest.ProtoReflect.Descriptor instead.
 func (*PlanRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{37}
+	return file_placement_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *PlanRequest) GetForwarded() bool {
@@ -2872,7 +3351,7 @@ type PlanReply struct {
 
 func (x *PlanReply) Reset() {
 	*x = PlanReply{}
-	mi := &file_placement_proto_msgTypes[38]
+	mi := &file_placement_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2884,7 +3363,7 @@ func (x *PlanReply) String() string {
 func (*PlanReply) ProtoMessage() {}
 
 func (x *PlanReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[38]
+	mi := &file_placement_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2897,7 +3376,7 @@ func (x *PlanReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanReply.ProtoReflect.Descriptor instead.
 func (*PlanReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{38}
+	return file_placement_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *PlanReply) GetPlan() []byte {
@@ -2917,7 +3396,7 @@ type ApplyRequest struct {
 
 func (x *ApplyRequest) Reset() {
 	*x = ApplyRequest{}
-	mi := &file_placement_proto_msgTypes[39]
+	mi := &file_placement_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2929,7 +3408,7 @@ func (x *ApplyRequest) String() string {
 func (*ApplyRequest) ProtoMessage() {}
 
 func (x *ApplyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[39]
+	mi := &file_placement_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2942,7 +3421,7 @@ func (x *ApplyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyRequest.ProtoReflect.Descriptor instead.
 func (*ApplyRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{39}
+	return file_placement_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ApplyRequest) GetId() string {
@@ -2971,7 +3450,7 @@ type ApplyReply struct {
 
 func (x *ApplyReply) Reset() {
 	*x = ApplyReply{}
-	mi := &file_placement_proto_msgTypes[40]
+	mi := &file_placement_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2983,7 +3462,7 @@ func (x *ApplyReply) String() string {
 func (*ApplyReply) ProtoMessage() {}
 
 func (x *ApplyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[40]
+	mi := &file_placement_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2996,7 +3475,7 @@ func (x *ApplyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyReply.ProtoReflect.Descriptor instead.
 func (*ApplyReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{40}
+	return file_placement_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ApplyReply) GetEpoch() uint64 {
@@ -3028,7 +3507,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_placement_proto_msgTypes[41]
+	mi := &file_placement_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3040,7 +3519,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[41]
+	mi := &file_placement_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3053,7 +3532,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{41}
+	return file_placement_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *DrainRequest) GetDisks() []uint32 {
@@ -3096,7 +3575,7 @@ type DrainReply struct {
 
 func (x *DrainReply) Reset() {
 	*x = DrainReply{}
-	mi := &file_placement_proto_msgTypes[42]
+	mi := &file_placement_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3108,7 +3587,7 @@ func (x *DrainReply) String() string {
 func (*DrainReply) ProtoMessage() {}
 
 func (x *DrainReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[42]
+	mi := &file_placement_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3121,7 +3600,7 @@ func (x *DrainReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainReply.ProtoReflect.Descriptor instead.
 func (*DrainReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{42}
+	return file_placement_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *DrainReply) GetDrain() []byte {
@@ -3151,7 +3630,7 @@ type RemoveHostRequest struct {
 
 func (x *RemoveHostRequest) Reset() {
 	*x = RemoveHostRequest{}
-	mi := &file_placement_proto_msgTypes[43]
+	mi := &file_placement_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3163,7 +3642,7 @@ func (x *RemoveHostRequest) String() string {
 func (*RemoveHostRequest) ProtoMessage() {}
 
 func (x *RemoveHostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[43]
+	mi := &file_placement_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3176,7 +3655,7 @@ func (x *RemoveHostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveHostRequest.ProtoReflect.Descriptor instead.
 func (*RemoveHostRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{43}
+	return file_placement_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RemoveHostRequest) GetName() string {
@@ -3214,7 +3693,7 @@ type RemoveHostReply struct {
 
 func (x *RemoveHostReply) Reset() {
 	*x = RemoveHostReply{}
-	mi := &file_placement_proto_msgTypes[44]
+	mi := &file_placement_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3226,7 +3705,7 @@ func (x *RemoveHostReply) String() string {
 func (*RemoveHostReply) ProtoMessage() {}
 
 func (x *RemoveHostReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[44]
+	mi := &file_placement_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3239,7 +3718,7 @@ func (x *RemoveHostReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveHostReply.ProtoReflect.Descriptor instead.
 func (*RemoveHostReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{44}
+	return file_placement_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RemoveHostReply) GetEpoch() uint64 {
@@ -3273,7 +3752,7 @@ type OkToStopRequest struct {
 
 func (x *OkToStopRequest) Reset() {
 	*x = OkToStopRequest{}
-	mi := &file_placement_proto_msgTypes[45]
+	mi := &file_placement_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3285,7 +3764,7 @@ func (x *OkToStopRequest) String() string {
 func (*OkToStopRequest) ProtoMessage() {}
 
 func (x *OkToStopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[45]
+	mi := &file_placement_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3298,7 +3777,7 @@ func (x *OkToStopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OkToStopRequest.ProtoReflect.Descriptor instead.
 func (*OkToStopRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{45}
+	return file_placement_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *OkToStopRequest) GetHosts() []string {
@@ -3325,7 +3804,7 @@ type OkToStopReply struct {
 
 func (x *OkToStopReply) Reset() {
 	*x = OkToStopReply{}
-	mi := &file_placement_proto_msgTypes[46]
+	mi := &file_placement_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3337,7 +3816,7 @@ func (x *OkToStopReply) String() string {
 func (*OkToStopReply) ProtoMessage() {}
 
 func (x *OkToStopReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[46]
+	mi := &file_placement_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3350,7 +3829,7 @@ func (x *OkToStopReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OkToStopReply.ProtoReflect.Descriptor instead.
 func (*OkToStopReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{46}
+	return file_placement_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *OkToStopReply) GetStop() []byte {
@@ -3372,7 +3851,7 @@ type MaintainRequest struct {
 
 func (x *MaintainRequest) Reset() {
 	*x = MaintainRequest{}
-	mi := &file_placement_proto_msgTypes[47]
+	mi := &file_placement_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3384,7 +3863,7 @@ func (x *MaintainRequest) String() string {
 func (*MaintainRequest) ProtoMessage() {}
 
 func (x *MaintainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[47]
+	mi := &file_placement_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3397,7 +3876,7 @@ func (x *MaintainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaintainRequest.ProtoReflect.Descriptor instead.
 func (*MaintainRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{47}
+	return file_placement_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *MaintainRequest) GetHosts() []string {
@@ -3433,7 +3912,7 @@ type DeclareLostRequest struct {
 
 func (x *DeclareLostRequest) Reset() {
 	*x = DeclareLostRequest{}
-	mi := &file_placement_proto_msgTypes[48]
+	mi := &file_placement_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3445,7 +3924,7 @@ func (x *DeclareLostRequest) String() string {
 func (*DeclareLostRequest) ProtoMessage() {}
 
 func (x *DeclareLostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[48]
+	mi := &file_placement_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3458,7 +3937,7 @@ func (x *DeclareLostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclareLostRequest.ProtoReflect.Descriptor instead.
 func (*DeclareLostRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{48}
+	return file_placement_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *DeclareLostRequest) GetHosts() []string {
@@ -3492,7 +3971,7 @@ type SetOutAfterRequest struct {
 
 func (x *SetOutAfterRequest) Reset() {
 	*x = SetOutAfterRequest{}
-	mi := &file_placement_proto_msgTypes[49]
+	mi := &file_placement_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3504,7 +3983,7 @@ func (x *SetOutAfterRequest) String() string {
 func (*SetOutAfterRequest) ProtoMessage() {}
 
 func (x *SetOutAfterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[49]
+	mi := &file_placement_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3517,7 +3996,7 @@ func (x *SetOutAfterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetOutAfterRequest.ProtoReflect.Descriptor instead.
 func (*SetOutAfterRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{49}
+	return file_placement_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SetOutAfterRequest) GetDurationNanos() int64 {
@@ -3545,7 +4024,7 @@ type BackedUpRequest struct {
 
 func (x *BackedUpRequest) Reset() {
 	*x = BackedUpRequest{}
-	mi := &file_placement_proto_msgTypes[50]
+	mi := &file_placement_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3557,7 +4036,7 @@ func (x *BackedUpRequest) String() string {
 func (*BackedUpRequest) ProtoMessage() {}
 
 func (x *BackedUpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[50]
+	mi := &file_placement_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3570,7 +4049,7 @@ func (x *BackedUpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackedUpRequest.ProtoReflect.Descriptor instead.
 func (*BackedUpRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{50}
+	return file_placement_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *BackedUpRequest) GetMaxAgeNanos() int64 {
@@ -3595,7 +4074,7 @@ type BackedUpReply struct {
 
 func (x *BackedUpReply) Reset() {
 	*x = BackedUpReply{}
-	mi := &file_placement_proto_msgTypes[51]
+	mi := &file_placement_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3607,7 +4086,7 @@ func (x *BackedUpReply) String() string {
 func (*BackedUpReply) ProtoMessage() {}
 
 func (x *BackedUpReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[51]
+	mi := &file_placement_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3620,7 +4099,7 @@ func (x *BackedUpReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackedUpReply.ProtoReflect.Descriptor instead.
 func (*BackedUpReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{51}
+	return file_placement_proto_rawDescGZIP(), []int{59}
 }
 
 type HostOrderReply struct {
@@ -3635,7 +4114,7 @@ type HostOrderReply struct {
 
 func (x *HostOrderReply) Reset() {
 	*x = HostOrderReply{}
-	mi := &file_placement_proto_msgTypes[52]
+	mi := &file_placement_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3647,7 +4126,7 @@ func (x *HostOrderReply) String() string {
 func (*HostOrderReply) ProtoMessage() {}
 
 func (x *HostOrderReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[52]
+	mi := &file_placement_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3660,7 +4139,7 @@ func (x *HostOrderReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostOrderReply.ProtoReflect.Descriptor instead.
 func (*HostOrderReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{52}
+	return file_placement_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *HostOrderReply) GetEpoch() uint64 {
@@ -3686,7 +4165,7 @@ type MovesRequest struct {
 
 func (x *MovesRequest) Reset() {
 	*x = MovesRequest{}
-	mi := &file_placement_proto_msgTypes[53]
+	mi := &file_placement_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3698,7 +4177,7 @@ func (x *MovesRequest) String() string {
 func (*MovesRequest) ProtoMessage() {}
 
 func (x *MovesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[53]
+	mi := &file_placement_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3711,7 +4190,7 @@ func (x *MovesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovesRequest.ProtoReflect.Descriptor instead.
 func (*MovesRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{53}
+	return file_placement_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *MovesRequest) GetForwarded() bool {
@@ -3731,7 +4210,7 @@ type MovesReply struct {
 
 func (x *MovesReply) Reset() {
 	*x = MovesReply{}
-	mi := &file_placement_proto_msgTypes[54]
+	mi := &file_placement_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3743,7 +4222,7 @@ func (x *MovesReply) String() string {
 func (*MovesReply) ProtoMessage() {}
 
 func (x *MovesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[54]
+	mi := &file_placement_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3756,7 +4235,7 @@ func (x *MovesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovesReply.ProtoReflect.Descriptor instead.
 func (*MovesReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{54}
+	return file_placement_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *MovesReply) GetMoves() []byte {
@@ -3778,7 +4257,7 @@ type SetMovesRequest struct {
 
 func (x *SetMovesRequest) Reset() {
 	*x = SetMovesRequest{}
-	mi := &file_placement_proto_msgTypes[55]
+	mi := &file_placement_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3790,7 +4269,7 @@ func (x *SetMovesRequest) String() string {
 func (*SetMovesRequest) ProtoMessage() {}
 
 func (x *SetMovesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[55]
+	mi := &file_placement_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3803,7 +4282,7 @@ func (x *SetMovesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMovesRequest.ProtoReflect.Descriptor instead.
 func (*SetMovesRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{55}
+	return file_placement_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SetMovesRequest) GetBytes() uint64 {
@@ -3836,7 +4315,7 @@ type SetMovesReply struct {
 
 func (x *SetMovesReply) Reset() {
 	*x = SetMovesReply{}
-	mi := &file_placement_proto_msgTypes[56]
+	mi := &file_placement_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3848,7 +4327,7 @@ func (x *SetMovesReply) String() string {
 func (*SetMovesReply) ProtoMessage() {}
 
 func (x *SetMovesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[56]
+	mi := &file_placement_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3861,7 +4340,7 @@ func (x *SetMovesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMovesReply.ProtoReflect.Descriptor instead.
 func (*SetMovesReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{56}
+	return file_placement_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SetMovesReply) GetEpoch() uint64 {
@@ -3879,7 +4358,7 @@ type PingRequest struct {
 
 func (x *PingRequest) Reset() {
 	*x = PingRequest{}
-	mi := &file_placement_proto_msgTypes[57]
+	mi := &file_placement_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3891,7 +4370,7 @@ func (x *PingRequest) String() string {
 func (*PingRequest) ProtoMessage() {}
 
 func (x *PingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[57]
+	mi := &file_placement_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3904,7 +4383,7 @@ func (x *PingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingRequest.ProtoReflect.Descriptor instead.
 func (*PingRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{57}
+	return file_placement_proto_rawDescGZIP(), []int{65}
 }
 
 type PingReply struct {
@@ -3937,7 +4416,7 @@ type PingReply struct {
 
 func (x *PingReply) Reset() {
 	*x = PingReply{}
-	mi := &file_placement_proto_msgTypes[58]
+	mi := &file_placement_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3949,7 +4428,7 @@ func (x *PingReply) String() string {
 func (*PingReply) ProtoMessage() {}
 
 func (x *PingReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[58]
+	mi := &file_placement_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3962,7 +4441,7 @@ func (x *PingReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingReply.ProtoReflect.Descriptor instead.
 func (*PingReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{58}
+	return file_placement_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *PingReply) GetName() string {
@@ -4063,7 +4542,7 @@ type Map struct {
 
 func (x *Map) Reset() {
 	*x = Map{}
-	mi := &file_placement_proto_msgTypes[59]
+	mi := &file_placement_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4075,7 +4554,7 @@ func (x *Map) String() string {
 func (*Map) ProtoMessage() {}
 
 func (x *Map) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[59]
+	mi := &file_placement_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4088,7 +4567,7 @@ func (x *Map) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Map.ProtoReflect.Descriptor instead.
 func (*Map) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{59}
+	return file_placement_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Map) GetCluster() []byte {
@@ -4191,7 +4670,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_placement_proto_msgTypes[60]
+	mi := &file_placement_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4203,7 +4682,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[60]
+	mi := &file_placement_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4216,7 +4695,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{60}
+	return file_placement_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Restore) GetBackup() []byte {
@@ -4280,7 +4759,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_placement_proto_msgTypes[61]
+	mi := &file_placement_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4292,7 +4771,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[61]
+	mi := &file_placement_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4305,7 +4784,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{61}
+	return file_placement_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Settings) GetLarge() string {
@@ -4392,7 +4871,7 @@ type Revocation struct {
 
 func (x *Revocation) Reset() {
 	*x = Revocation{}
-	mi := &file_placement_proto_msgTypes[62]
+	mi := &file_placement_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4404,7 +4883,7 @@ func (x *Revocation) String() string {
 func (*Revocation) ProtoMessage() {}
 
 func (x *Revocation) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[62]
+	mi := &file_placement_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4417,7 +4896,7 @@ func (x *Revocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocation.ProtoReflect.Descriptor instead.
 func (*Revocation) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{62}
+	return file_placement_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Revocation) GetRole() string {
@@ -4466,7 +4945,7 @@ type Host struct {
 
 func (x *Host) Reset() {
 	*x = Host{}
-	mi := &file_placement_proto_msgTypes[63]
+	mi := &file_placement_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4478,7 +4957,7 @@ func (x *Host) String() string {
 func (*Host) ProtoMessage() {}
 
 func (x *Host) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[63]
+	mi := &file_placement_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4491,7 +4970,7 @@ func (x *Host) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Host.ProtoReflect.Descriptor instead.
 func (*Host) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{63}
+	return file_placement_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Host) GetId() uint32 {
@@ -4606,7 +5085,7 @@ type Disk struct {
 
 func (x *Disk) Reset() {
 	*x = Disk{}
-	mi := &file_placement_proto_msgTypes[64]
+	mi := &file_placement_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4618,7 +5097,7 @@ func (x *Disk) String() string {
 func (*Disk) ProtoMessage() {}
 
 func (x *Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[64]
+	mi := &file_placement_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4631,7 +5110,7 @@ func (x *Disk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disk.ProtoReflect.Descriptor instead.
 func (*Disk) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{64}
+	return file_placement_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Disk) GetId() []byte {
@@ -4709,7 +5188,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_placement_proto_msgTypes[65]
+	mi := &file_placement_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4721,7 +5200,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[65]
+	mi := &file_placement_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4734,7 +5213,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{65}
+	return file_placement_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Group) GetDisks() []uint32 {
@@ -4774,7 +5253,7 @@ type Fill struct {
 
 func (x *Fill) Reset() {
 	*x = Fill{}
-	mi := &file_placement_proto_msgTypes[66]
+	mi := &file_placement_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4786,7 +5265,7 @@ func (x *Fill) String() string {
 func (*Fill) ProtoMessage() {}
 
 func (x *Fill) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[66]
+	mi := &file_placement_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4799,7 +5278,7 @@ func (x *Fill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fill.ProtoReflect.Descriptor instead.
 func (*Fill) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{66}
+	return file_placement_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Fill) GetPosition() uint32 {
@@ -4857,7 +5336,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_placement_proto_msgTypes[67]
+	mi := &file_placement_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4869,7 +5348,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[67]
+	mi := &file_placement_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4882,7 +5361,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{67}
+	return file_placement_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Shard) GetReplicas() []*Replica {
@@ -4937,7 +5416,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_placement_proto_msgTypes[68]
+	mi := &file_placement_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4949,7 +5428,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[68]
+	mi := &file_placement_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4962,7 +5441,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{68}
+	return file_placement_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Replica) GetId() uint64 {
@@ -4991,7 +5470,7 @@ type EnrollRequest struct {
 
 func (x *EnrollRequest) Reset() {
 	*x = EnrollRequest{}
-	mi := &file_placement_proto_msgTypes[69]
+	mi := &file_placement_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5003,7 +5482,7 @@ func (x *EnrollRequest) String() string {
 func (*EnrollRequest) ProtoMessage() {}
 
 func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[69]
+	mi := &file_placement_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5016,7 +5495,7 @@ func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnrollRequest.ProtoReflect.Descriptor instead.
 func (*EnrollRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{69}
+	return file_placement_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *EnrollRequest) GetName() string {
@@ -5041,7 +5520,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_placement_proto_msgTypes[70]
+	mi := &file_placement_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5053,7 +5532,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[70]
+	mi := &file_placement_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5066,7 +5545,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{70}
+	return file_placement_proto_rawDescGZIP(), []int{78}
 }
 
 type CertificateReply struct {
@@ -5082,7 +5561,7 @@ type CertificateReply struct {
 
 func (x *CertificateReply) Reset() {
 	*x = CertificateReply{}
-	mi := &file_placement_proto_msgTypes[71]
+	mi := &file_placement_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5094,7 +5573,7 @@ func (x *CertificateReply) String() string {
 func (*CertificateReply) ProtoMessage() {}
 
 func (x *CertificateReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[71]
+	mi := &file_placement_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5107,7 +5586,7 @@ func (x *CertificateReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateReply.ProtoReflect.Descriptor instead.
 func (*CertificateReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{71}
+	return file_placement_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *CertificateReply) GetCertificate() []byte {
@@ -5135,7 +5614,43 @@ var File_placement_proto protoreflect.FileDescriptor
 
 const file_placement_proto_rawDesc = "" +
 	"\n" +
-	"\x0fplacement.proto\x12\x13ashlar.placement.v1\"\xbd\t\n" +
+	"\x0fplacement.proto\x12\x13ashlar.placement.v1\"\x10\n" +
+	"\x0eMembersRequest\"J\n" +
+	"\fMembersReply\x12:\n" +
+	"\amembers\x18\x01 \x03(\v2 .ashlar.placement.v1.MemberStateR\amembers\"\xa7\x01\n" +
+	"\vMemberState\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04peer\x18\x02 \x01(\tR\x04peer\x12\x10\n" +
+	"\x03rpc\x18\x03 \x01(\tR\x03rpc\x12\x16\n" +
+	"\x06joined\x18\x04 \x01(\bR\x06joined\x12\x1a\n" +
+	"\bresponds\x18\x05 \x01(\bR\bresponds\x12\x14\n" +
+	"\x05votes\x18\x06 \x01(\bR\x05votes\x12\x14\n" +
+	"\x05leads\x18\a \x01(\bR\x05leads\"L\n" +
+	"\x10AddMemberRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04peer\x18\x02 \x01(\tR\x04peer\x12\x10\n" +
+	"\x03rpc\x18\x03 \x01(\tR\x03rpc\")\n" +
+	"\x13RemoveMemberRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\x10\n" +
+	"\x0eMembersChanged\"\xdc\x01\n" +
+	"\x11JoinServerRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04peer\x18\x02 \x01(\tR\x04peer\x12\x10\n" +
+	"\x03rpc\x18\x03 \x01(\tR\x03rpc\x12P\n" +
+	"\brequests\x18\x04 \x03(\v24.ashlar.placement.v1.JoinServerRequest.RequestsEntryR\brequests\x1a;\n" +
+	"\rRequestsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xfa\x02\n" +
+	"\x0fJoinServerReply\x12\x12\n" +
+	"\x04plan\x18\x01 \x01(\fR\x04plan\x12\x18\n" +
+	"\asecrets\x18\x02 \x01(\fR\asecrets\x12\x16\n" +
+	"\x06member\x18\x03 \x01(\bR\x06member\x12Z\n" +
+	"\fcertificates\x18\x04 \x03(\v26.ashlar.placement.v1.JoinServerReply.CertificatesEntryR\fcertificates\x12:\n" +
+	"\amembers\x18\x05 \x03(\v2 .ashlar.placement.v1.MemberStateR\amembers\x12!\n" +
+	"\fservers_left\x18\x06 \x01(\rR\vserversLeft\x1af\n" +
+	"\x11CertificatesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12;\n" +
+	"\x05value\x18\x02 \x01(\v2%.ashlar.placement.v1.CertificateReplyR\x05value:\x028\x01\"\xbd\t\n" +
 	"\x10HeartbeatRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -5293,12 +5808,13 @@ const file_placement_proto_rawDesc = "" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x18\n" +
 	"\achanges\x18\x02 \x01(\bR\achanges\x12\x10\n" +
 	"\x03sum\x18\x03 \x01(\x06R\x03sum\x126\n" +
-	"\aservice\x18\x04 \x01(\v2\x1c.ashlar.placement.v1.ServiceR\aservice\"\x9a\x01\n" +
+	"\aservice\x18\x04 \x01(\v2\x1c.ashlar.placement.v1.ServiceR\aservice\"\xb4\x01\n" +
 	"\n" +
 	"WatchReply\x12*\n" +
 	"\x03map\x18\x01 \x01(\v2\x18.ashlar.placement.v1.MapR\x03map\x12(\n" +
 	"\x10clock_unix_nanos\x18\x02 \x01(\x03R\x0eclockUnixNanos\x126\n" +
-	"\x06change\x18\x03 \x01(\v2\x1e.ashlar.placement.v1.MapChangeR\x06change\"j\n" +
+	"\x06change\x18\x03 \x01(\v2\x1e.ashlar.placement.v1.MapChangeR\x06change\x12\x18\n" +
+	"\amembers\x18\x04 \x03(\tR\amembers\"j\n" +
 	"\tMapChange\x125\n" +
 	"\asplices\x18\x01 \x03(\v2\x1b.ashlar.placement.v1.SpliceR\asplices\x12\x10\n" +
 	"\x03sum\x18\x02 \x01(\x06R\x03sum\x12\x14\n" +
@@ -5563,7 +6079,14 @@ const file_placement_proto_rawDesc = "" +
 	"\bMaintain\x12$.ashlar.placement.v1.MaintainRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12[\n" +
 	"\vDeclareLost\x12'.ashlar.placement.v1.DeclareLostRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12[\n" +
 	"\vSetOutAfter\x12'.ashlar.placement.v1.SetOutAfterRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12T\n" +
-	"\bBackedUp\x12$.ashlar.placement.v1.BackedUpRequest\x1a\".ashlar.placement.v1.BackedUpReplyB\x17Z\x15ashlar/placement/wireb\x06proto3"
+	"\bBackedUp\x12$.ashlar.placement.v1.BackedUpRequest\x1a\".ashlar.placement.v1.BackedUpReply2\xf3\x02\n" +
+	"\n" +
+	"Membership\x12Q\n" +
+	"\aMembers\x12#.ashlar.placement.v1.MembersRequest\x1a!.ashlar.placement.v1.MembersReply\x12W\n" +
+	"\tAddMember\x12%.ashlar.placement.v1.AddMemberRequest\x1a#.ashlar.placement.v1.MembersChanged\x12]\n" +
+	"\fRemoveMember\x12(.ashlar.placement.v1.RemoveMemberRequest\x1a#.ashlar.placement.v1.MembersChanged\x12Z\n" +
+	"\n" +
+	"JoinServer\x12&.ashlar.placement.v1.JoinServerRequest\x1a$.ashlar.placement.v1.JoinServerReplyB\x17Z\x15ashlar/placement/wireb\x06proto3"
 
 var (
 	file_placement_proto_rawDescOnce sync.Once
@@ -5577,173 +6100,196 @@ func file_placement_proto_rawDescGZIP() []byte {
 	return file_placement_proto_rawDescData
 }
 
-var file_placement_proto_msgTypes = make([]protoimpl.MessageInfo, 72)
+var file_placement_proto_msgTypes = make([]protoimpl.MessageInfo, 82)
 var file_placement_proto_goTypes = []any{
-	(*HeartbeatRequest)(nil),    // 0: ashlar.placement.v1.HeartbeatRequest
-	(*Service)(nil),             // 1: ashlar.placement.v1.Service
-	(*GatewayReport)(nil),       // 2: ashlar.placement.v1.GatewayReport
-	(*Term)(nil),                // 3: ashlar.placement.v1.Term
-	(*Moves)(nil),               // 4: ashlar.placement.v1.Moves
-	(*Check)(nil),               // 5: ashlar.placement.v1.Check
-	(*CheckRequest)(nil),        // 6: ashlar.placement.v1.CheckRequest
-	(*Filled)(nil),              // 7: ashlar.placement.v1.Filled
-	(*Survival)(nil),            // 8: ashlar.placement.v1.Survival
-	(*ShardReport)(nil),         // 9: ashlar.placement.v1.ShardReport
-	(*DiskReport)(nil),          // 10: ashlar.placement.v1.DiskReport
-	(*SmartReport)(nil),         // 11: ashlar.placement.v1.SmartReport
-	(*ScrubReport)(nil),         // 12: ashlar.placement.v1.ScrubReport
-	(*HeartbeatReply)(nil),      // 13: ashlar.placement.v1.HeartbeatReply
-	(*WatchRequest)(nil),        // 14: ashlar.placement.v1.WatchRequest
-	(*WatchReply)(nil),          // 15: ashlar.placement.v1.WatchReply
-	(*MapChange)(nil),           // 16: ashlar.placement.v1.MapChange
-	(*Splice)(nil),              // 17: ashlar.placement.v1.Splice
-	(*StatusRequest)(nil),       // 18: ashlar.placement.v1.StatusRequest
-	(*StatusReply)(nil),         // 19: ashlar.placement.v1.StatusReply
-	(*MoveReplicaRequest)(nil),  // 20: ashlar.placement.v1.MoveReplicaRequest
-	(*MoveReplicaReply)(nil),    // 21: ashlar.placement.v1.MoveReplicaReply
-	(*ShardsRequest)(nil),       // 22: ashlar.placement.v1.ShardsRequest
-	(*ShardsReply)(nil),         // 23: ashlar.placement.v1.ShardsReply
-	(*HostsRequest)(nil),        // 24: ashlar.placement.v1.HostsRequest
-	(*HostsReply)(nil),          // 25: ashlar.placement.v1.HostsReply
-	(*HistoryRequest)(nil),      // 26: ashlar.placement.v1.HistoryRequest
-	(*HistoryReply)(nil),        // 27: ashlar.placement.v1.HistoryReply
-	(*RestoreRequest)(nil),      // 28: ashlar.placement.v1.RestoreRequest
-	(*RestoreReply)(nil),        // 29: ashlar.placement.v1.RestoreReply
-	(*JoinRequest)(nil),         // 30: ashlar.placement.v1.JoinRequest
-	(*JoinReply)(nil),           // 31: ashlar.placement.v1.JoinReply
-	(*QuorumMember)(nil),        // 32: ashlar.placement.v1.QuorumMember
-	(*ReplaceRequest)(nil),      // 33: ashlar.placement.v1.ReplaceRequest
-	(*ReplaceReply)(nil),        // 34: ashlar.placement.v1.ReplaceReply
-	(*DoubleGroupsRequest)(nil), // 35: ashlar.placement.v1.DoubleGroupsRequest
-	(*DoubleGroupsReply)(nil),   // 36: ashlar.placement.v1.DoubleGroupsReply
-	(*PlanRequest)(nil),         // 37: ashlar.placement.v1.PlanRequest
-	(*PlanReply)(nil),           // 38: ashlar.placement.v1.PlanReply
-	(*ApplyRequest)(nil),        // 39: ashlar.placement.v1.ApplyRequest
-	(*ApplyReply)(nil),          // 40: ashlar.placement.v1.ApplyReply
-	(*DrainRequest)(nil),        // 41: ashlar.placement.v1.DrainRequest
-	(*DrainReply)(nil),          // 42: ashlar.placement.v1.DrainReply
-	(*RemoveHostRequest)(nil),   // 43: ashlar.placement.v1.RemoveHostRequest
-	(*RemoveHostReply)(nil),     // 44: ashlar.placement.v1.RemoveHostReply
-	(*OkToStopRequest)(nil),     // 45: ashlar.placement.v1.OkToStopRequest
-	(*OkToStopReply)(nil),       // 46: ashlar.placement.v1.OkToStopReply
-	(*MaintainRequest)(nil),     // 47: ashlar.placement.v1.MaintainRequest
-	(*DeclareLostRequest)(nil),  // 48: ashlar.placement.v1.DeclareLostRequest
-	(*SetOutAfterRequest)(nil),  // 49: ashlar.placement.v1.SetOutAfterRequest
-	(*BackedUpRequest)(nil),     // 50: ashlar.placement.v1.BackedUpRequest
-	(*BackedUpReply)(nil),       // 51: ashlar.placement.v1.BackedUpReply
-	(*HostOrderReply)(nil),      // 52: ashlar.placement.v1.HostOrderReply
-	(*MovesRequest)(nil),        // 53: ashlar.placement.v1.MovesRequest
-	(*MovesReply)(nil),          // 54: ashlar.placement.v1.MovesReply
-	(*SetMovesRequest)(nil),     // 55: ashlar.placement.v1.SetMovesRequest
-	(*SetMovesReply)(nil),       // 56: ashlar.placement.v1.SetMovesReply
-	(*PingRequest)(nil),         // 57: ashlar.placement.v1.PingRequest
-	(*PingReply)(nil),           // 58: ashlar.placement.v1.PingReply
-	(*Map)(nil),                 // 59: ashlar.placement.v1.Map
-	(*Restore)(nil),             // 60: ashlar.placement.v1.Restore
-	(*Settings)(nil),            // 61: ashlar.placement.v1.Settings
-	(*Revocation)(nil),          // 62: ashlar.placement.v1.Revocation
-	(*Host)(nil),                // 63: ashlar.placement.v1.Host
-	(*Disk)(nil),                // 64: ashlar.placement.v1.Disk
-	(*Group)(nil),               // 65: ashlar.placement.v1.Group
-	(*Fill)(nil),                // 66: ashlar.placement.v1.Fill
-	(*Shard)(nil),               // 67: ashlar.placement.v1.Shard
-	(*Replica)(nil),             // 68: ashlar.placement.v1.Replica
-	(*EnrollRequest)(nil),       // 69: ashlar.placement.v1.EnrollRequest
-	(*RenewRequest)(nil),        // 70: ashlar.placement.v1.RenewRequest
-	(*CertificateReply)(nil),    // 71: ashlar.placement.v1.CertificateReply
+	(*MembersRequest)(nil),      // 0: ashlar.placement.v1.MembersRequest
+	(*MembersReply)(nil),        // 1: ashlar.placement.v1.MembersReply
+	(*MemberState)(nil),         // 2: ashlar.placement.v1.MemberState
+	(*AddMemberRequest)(nil),    // 3: ashlar.placement.v1.AddMemberRequest
+	(*RemoveMemberRequest)(nil), // 4: ashlar.placement.v1.RemoveMemberRequest
+	(*MembersChanged)(nil),      // 5: ashlar.placement.v1.MembersChanged
+	(*JoinServerRequest)(nil),   // 6: ashlar.placement.v1.JoinServerRequest
+	(*JoinServerReply)(nil),     // 7: ashlar.placement.v1.JoinServerReply
+	(*HeartbeatRequest)(nil),    // 8: ashlar.placement.v1.HeartbeatRequest
+	(*Service)(nil),             // 9: ashlar.placement.v1.Service
+	(*GatewayReport)(nil),       // 10: ashlar.placement.v1.GatewayReport
+	(*Term)(nil),                // 11: ashlar.placement.v1.Term
+	(*Moves)(nil),               // 12: ashlar.placement.v1.Moves
+	(*Check)(nil),               // 13: ashlar.placement.v1.Check
+	(*CheckRequest)(nil),        // 14: ashlar.placement.v1.CheckRequest
+	(*Filled)(nil),              // 15: ashlar.placement.v1.Filled
+	(*Survival)(nil),            // 16: ashlar.placement.v1.Survival
+	(*ShardReport)(nil),         // 17: ashlar.placement.v1.ShardReport
+	(*DiskReport)(nil),          // 18: ashlar.placement.v1.DiskReport
+	(*SmartReport)(nil),         // 19: ashlar.placement.v1.SmartReport
+	(*ScrubReport)(nil),         // 20: ashlar.placement.v1.ScrubReport
+	(*HeartbeatReply)(nil),      // 21: ashlar.placement.v1.HeartbeatReply
+	(*WatchRequest)(nil),        // 22: ashlar.placement.v1.WatchRequest
+	(*WatchReply)(nil),          // 23: ashlar.placement.v1.WatchReply
+	(*MapChange)(nil),           // 24: ashlar.placement.v1.MapChange
+	(*Splice)(nil),              // 25: ashlar.placement.v1.Splice
+	(*StatusRequest)(nil),       // 26: ashlar.placement.v1.StatusRequest
+	(*StatusReply)(nil),         // 27: ashlar.placement.v1.StatusReply
+	(*MoveReplicaRequest)(nil),  // 28: ashlar.placement.v1.MoveReplicaRequest
+	(*MoveReplicaReply)(nil),    // 29: ashlar.placement.v1.MoveReplicaReply
+	(*ShardsRequest)(nil),       // 30: ashlar.placement.v1.ShardsRequest
+	(*ShardsReply)(nil),         // 31: ashlar.placement.v1.ShardsReply
+	(*HostsRequest)(nil),        // 32: ashlar.placement.v1.HostsRequest
+	(*HostsReply)(nil),          // 33: ashlar.placement.v1.HostsReply
+	(*HistoryRequest)(nil),      // 34: ashlar.placement.v1.HistoryRequest
+	(*HistoryReply)(nil),        // 35: ashlar.placement.v1.HistoryReply
+	(*RestoreRequest)(nil),      // 36: ashlar.placement.v1.RestoreRequest
+	(*RestoreReply)(nil),        // 37: ashlar.placement.v1.RestoreReply
+	(*JoinRequest)(nil),         // 38: ashlar.placement.v1.JoinRequest
+	(*JoinReply)(nil),           // 39: ashlar.placement.v1.JoinReply
+	(*QuorumMember)(nil),        // 40: ashlar.placement.v1.QuorumMember
+	(*ReplaceRequest)(nil),      // 41: ashlar.placement.v1.ReplaceRequest
+	(*ReplaceReply)(nil),        // 42: ashlar.placement.v1.ReplaceReply
+	(*DoubleGroupsRequest)(nil), // 43: ashlar.placement.v1.DoubleGroupsRequest
+	(*DoubleGroupsReply)(nil),   // 44: ashlar.placement.v1.DoubleGroupsReply
+	(*PlanRequest)(nil),         // 45: ashlar.placement.v1.PlanRequest
+	(*PlanReply)(nil),           // 46: ashlar.placement.v1.PlanReply
+	(*ApplyRequest)(nil),        // 47: ashlar.placement.v1.ApplyRequest
+	(*ApplyReply)(nil),          // 48: ashlar.placement.v1.ApplyReply
+	(*DrainRequest)(nil),        // 49: ashlar.placement.v1.DrainRequest
+	(*DrainReply)(nil),          // 50: ashlar.placement.v1.DrainReply
+	(*RemoveHostRequest)(nil),   // 51: ashlar.placement.v1.RemoveHostRequest
+	(*RemoveHostReply)(nil),     // 52: ashlar.placement.v1.RemoveHostReply
+	(*OkToStopRequest)(nil),     // 53: ashlar.placement.v1.OkToStopRequest
+	(*OkToStopReply)(nil),       // 54: ashlar.placement.v1.OkToStopReply
+	(*MaintainRequest)(nil),     // 55: ashlar.placement.v1.MaintainRequest
+	(*DeclareLostRequest)(nil),  // 56: ashlar.placement.v1.DeclareLostRequest
+	(*SetOutAfterRequest)(nil),  // 57: ashlar.placement.v1.SetOutAfterRequest
+	(*BackedUpRequest)(nil),     // 58: ashlar.placement.v1.BackedUpRequest
+	(*BackedUpReply)(nil),       // 59: ashlar.placement.v1.BackedUpReply
+	(*HostOrderReply)(nil),      // 60: ashlar.placement.v1.HostOrderReply
+	(*MovesRequest)(nil),        // 61: ashlar.placement.v1.MovesRequest
+	(*MovesReply)(nil),          // 62: ashlar.placement.v1.MovesReply
+	(*SetMovesRequest)(nil),     // 63: ashlar.placement.v1.SetMovesRequest
+	(*SetMovesReply)(nil),       // 64: ashlar.placement.v1.SetMovesReply
+	(*PingRequest)(nil),         // 65: ashlar.placement.v1.PingRequest
+	(*PingReply)(nil),           // 66: ashlar.placement.v1.PingReply
+	(*Map)(nil),                 // 67: ashlar.placement.v1.Map
+	(*Restore)(nil),             // 68: ashlar.placement.v1.Restore
+	(*Settings)(nil),            // 69: ashlar.placement.v1.Settings
+	(*Revocation)(nil),          // 70: ashlar.placement.v1.Revocation
+	(*Host)(nil),                // 71: ashlar.placement.v1.Host
+	(*Disk)(nil),                // 72: ashlar.placement.v1.Disk
+	(*Group)(nil),               // 73: ashlar.placement.v1.Group
+	(*Fill)(nil),                // 74: ashlar.placement.v1.Fill
+	(*Shard)(nil),               // 75: ashlar.placement.v1.Shard
+	(*Replica)(nil),             // 76: ashlar.placement.v1.Replica
+	(*EnrollRequest)(nil),       // 77: ashlar.placement.v1.EnrollRequest
+	(*RenewRequest)(nil),        // 78: ashlar.placement.v1.RenewRequest
+	(*CertificateReply)(nil),    // 79: ashlar.placement.v1.CertificateReply
+	nil,                         // 80: ashlar.placement.v1.JoinServerRequest.RequestsEntry
+	nil,                         // 81: ashlar.placement.v1.JoinServerReply.CertificatesEntry
 }
 var file_placement_proto_depIdxs = []int32{
-	10, // 0: ashlar.placement.v1.HeartbeatRequest.disks:type_name -> ashlar.placement.v1.DiskReport
-	9,  // 1: ashlar.placement.v1.HeartbeatRequest.shards:type_name -> ashlar.placement.v1.ShardReport
-	8,  // 2: ashlar.placement.v1.HeartbeatRequest.repair_survives:type_name -> ashlar.placement.v1.Survival
-	4,  // 3: ashlar.placement.v1.HeartbeatRequest.moves:type_name -> ashlar.placement.v1.Moves
-	1,  // 4: ashlar.placement.v1.HeartbeatRequest.service:type_name -> ashlar.placement.v1.Service
-	5,  // 5: ashlar.placement.v1.HeartbeatRequest.check:type_name -> ashlar.placement.v1.Check
-	3,  // 6: ashlar.placement.v1.Service.certificate:type_name -> ashlar.placement.v1.Term
-	3,  // 7: ashlar.placement.v1.Service.authority:type_name -> ashlar.placement.v1.Term
-	2,  // 8: ashlar.placement.v1.Service.gateway:type_name -> ashlar.placement.v1.GatewayReport
-	3,  // 9: ashlar.placement.v1.GatewayReport.https:type_name -> ashlar.placement.v1.Term
-	7,  // 10: ashlar.placement.v1.Moves.filled:type_name -> ashlar.placement.v1.Filled
-	7,  // 11: ashlar.placement.v1.Moves.compared:type_name -> ashlar.placement.v1.Filled
-	7,  // 12: ashlar.placement.v1.Check.filled:type_name -> ashlar.placement.v1.Filled
-	7,  // 13: ashlar.placement.v1.CheckRequest.filled:type_name -> ashlar.placement.v1.Filled
-	12, // 14: ashlar.placement.v1.DiskReport.scrub:type_name -> ashlar.placement.v1.ScrubReport
-	11, // 15: ashlar.placement.v1.DiskReport.smart:type_name -> ashlar.placement.v1.SmartReport
-	6,  // 16: ashlar.placement.v1.HeartbeatReply.check:type_name -> ashlar.placement.v1.CheckRequest
-	1,  // 17: ashlar.placement.v1.WatchRequest.service:type_name -> ashlar.placement.v1.Service
-	59, // 18: ashlar.placement.v1.WatchReply.map:type_name -> ashlar.placement.v1.Map
-	16, // 19: ashlar.placement.v1.WatchReply.change:type_name -> ashlar.placement.v1.MapChange
-	17, // 20: ashlar.placement.v1.MapChange.splices:type_name -> ashlar.placement.v1.Splice
-	59, // 21: ashlar.placement.v1.RestoreRequest.map:type_name -> ashlar.placement.v1.Map
-	32, // 22: ashlar.placement.v1.JoinReply.members:type_name -> ashlar.placement.v1.QuorumMember
-	62, // 23: ashlar.placement.v1.RemoveHostRequest.revoke:type_name -> ashlar.placement.v1.Revocation
-	1,  // 24: ashlar.placement.v1.PingReply.service:type_name -> ashlar.placement.v1.Service
-	1,  // 25: ashlar.placement.v1.PingReply.watchers:type_name -> ashlar.placement.v1.Service
-	61, // 26: ashlar.placement.v1.Map.settings:type_name -> ashlar.placement.v1.Settings
-	63, // 27: ashlar.placement.v1.Map.hosts:type_name -> ashlar.placement.v1.Host
-	64, // 28: ashlar.placement.v1.Map.disks:type_name -> ashlar.placement.v1.Disk
-	65, // 29: ashlar.placement.v1.Map.groups:type_name -> ashlar.placement.v1.Group
-	67, // 30: ashlar.placement.v1.Map.shards:type_name -> ashlar.placement.v1.Shard
-	60, // 31: ashlar.placement.v1.Map.restore:type_name -> ashlar.placement.v1.Restore
-	62, // 32: ashlar.placement.v1.Map.revoked:type_name -> ashlar.placement.v1.Revocation
-	66, // 33: ashlar.placement.v1.Group.fills:type_name -> ashlar.placement.v1.Fill
-	68, // 34: ashlar.placement.v1.Shard.replicas:type_name -> ashlar.placement.v1.Replica
-	68, // 35: ashlar.placement.v1.Shard.leaving:type_name -> ashlar.placement.v1.Replica
-	0,  // 36: ashlar.placement.v1.Placement.Heartbeat:input_type -> ashlar.placement.v1.HeartbeatRequest
-	14, // 37: ashlar.placement.v1.Placement.Watch:input_type -> ashlar.placement.v1.WatchRequest
-	18, // 38: ashlar.placement.v1.Placement.Status:input_type -> ashlar.placement.v1.StatusRequest
-	57, // 39: ashlar.placement.v1.Placement.Ping:input_type -> ashlar.placement.v1.PingRequest
-	20, // 40: ashlar.placement.v1.Placement.MoveReplica:input_type -> ashlar.placement.v1.MoveReplicaRequest
-	22, // 41: ashlar.placement.v1.Placement.Shards:input_type -> ashlar.placement.v1.ShardsRequest
-	24, // 42: ashlar.placement.v1.Placement.Hosts:input_type -> ashlar.placement.v1.HostsRequest
-	26, // 43: ashlar.placement.v1.Placement.History:input_type -> ashlar.placement.v1.HistoryRequest
-	28, // 44: ashlar.placement.v1.Placement.Restore:input_type -> ashlar.placement.v1.RestoreRequest
-	30, // 45: ashlar.placement.v1.Placement.Join:input_type -> ashlar.placement.v1.JoinRequest
-	33, // 46: ashlar.placement.v1.Placement.Replace:input_type -> ashlar.placement.v1.ReplaceRequest
-	35, // 47: ashlar.placement.v1.Placement.DoubleGroups:input_type -> ashlar.placement.v1.DoubleGroupsRequest
-	37, // 48: ashlar.placement.v1.Placement.Plan:input_type -> ashlar.placement.v1.PlanRequest
-	39, // 49: ashlar.placement.v1.Placement.Apply:input_type -> ashlar.placement.v1.ApplyRequest
-	41, // 50: ashlar.placement.v1.Placement.Drain:input_type -> ashlar.placement.v1.DrainRequest
-	43, // 51: ashlar.placement.v1.Placement.RemoveHost:input_type -> ashlar.placement.v1.RemoveHostRequest
-	53, // 52: ashlar.placement.v1.Placement.Moves:input_type -> ashlar.placement.v1.MovesRequest
-	55, // 53: ashlar.placement.v1.Placement.SetMoves:input_type -> ashlar.placement.v1.SetMovesRequest
-	69, // 54: ashlar.placement.v1.Placement.Enroll:input_type -> ashlar.placement.v1.EnrollRequest
-	70, // 55: ashlar.placement.v1.Placement.Renew:input_type -> ashlar.placement.v1.RenewRequest
-	45, // 56: ashlar.placement.v1.Maintenance.OkToStop:input_type -> ashlar.placement.v1.OkToStopRequest
-	47, // 57: ashlar.placement.v1.Maintenance.Maintain:input_type -> ashlar.placement.v1.MaintainRequest
-	48, // 58: ashlar.placement.v1.Maintenance.DeclareLost:input_type -> ashlar.placement.v1.DeclareLostRequest
-	49, // 59: ashlar.placement.v1.Maintenance.SetOutAfter:input_type -> ashlar.placement.v1.SetOutAfterRequest
-	50, // 60: ashlar.placement.v1.Maintenance.BackedUp:input_type -> ashlar.placement.v1.BackedUpRequest
-	13, // 61: ashlar.placement.v1.Placement.Heartbeat:output_type -> ashlar.placement.v1.HeartbeatReply
-	15, // 62: ashlar.placement.v1.Placement.Watch:output_type -> ashlar.placement.v1.WatchReply
-	19, // 63: ashlar.placement.v1.Placement.Status:output_type -> ashlar.placement.v1.StatusReply
-	58, // 64: ashlar.placement.v1.Placement.Ping:output_type -> ashlar.placement.v1.PingReply
-	21, // 65: ashlar.placement.v1.Placement.MoveReplica:output_type -> ashlar.placement.v1.MoveReplicaReply
-	23, // 66: ashlar.placement.v1.Placement.Shards:output_type -> ashlar.placement.v1.ShardsReply
-	25, // 67: ashlar.placement.v1.Placement.Hosts:output_type -> ashlar.placement.v1.HostsReply
-	27, // 68: ashlar.placement.v1.Placement.History:output_type -> ashlar.placement.v1.HistoryReply
-	29, // 69: ashlar.placement.v1.Placement.Restore:output_type -> ashlar.placement.v1.RestoreReply
-	31, // 70: ashlar.placement.v1.Placement.Join:output_type -> ashlar.placement.v1.JoinReply
-	34, // 71: ashlar.placement.v1.Placement.Replace:output_type -> ashlar.placement.v1.ReplaceReply
-	36, // 72: ashlar.placement.v1.Placement.DoubleGroups:output_type -> ashlar.placement.v1.DoubleGroupsReply
-	38, // 73: ashlar.placement.v1.Placement.Plan:output_type -> ashlar.placement.v1.PlanReply
-	40, // 74: ashlar.placement.v1.Placement.Apply:output_type -> ashlar.placement.v1.ApplyReply
-	42, // 75: ashlar.placement.v1.Placement.Drain:output_type -> ashlar.placement.v1.DrainReply
-	44, // 76: ashlar.placement.v1.Placement.RemoveHost:output_type -> ashlar.placement.v1.RemoveHostReply
-	54, // 77: ashlar.placement.v1.Placement.Moves:output_type -> ashlar.placement.v1.MovesReply
-	56, // 78: ashlar.placement.v1.Placement.SetMoves:output_type -> ashlar.placement.v1.SetMovesReply
-	71, // 79: ashlar.placement.v1.Placement.Enroll:output_type -> ashlar.placement.v1.CertificateReply
-	71, // 80: ashlar.placement.v1.Placement.Renew:output_type -> ashlar.placement.v1.CertificateReply
-	46, // 81: ashlar.placement.v1.Maintenance.OkToStop:output_type -> ashlar.placement.v1.OkToStopReply
-	52, // 82: ashlar.placement.v1.Maintenance.Maintain:output_type -> ashlar.placement.v1.HostOrderReply
-	52, // 83: ashlar.placement.v1.Maintenance.DeclareLost:output_type -> ashlar.placement.v1.HostOrderReply
-	52, // 84: ashlar.placement.v1.Maintenance.SetOutAfter:output_type -> ashlar.placement.v1.HostOrderReply
-	51, // 85: ashlar.placement.v1.Maintenance.BackedUp:output_type -> ashlar.placement.v1.BackedUpReply
-	61, // [61:86] is the sub-list for method output_type
-	36, // [36:61] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	2,  // 0: ashlar.placement.v1.MembersReply.members:type_name -> ashlar.placement.v1.MemberState
+	80, // 1: ashlar.placement.v1.JoinServerRequest.requests:type_name -> ashlar.placement.v1.JoinServerRequest.RequestsEntry
+	81, // 2: ashlar.placement.v1.JoinServerReply.certificates:type_name -> ashlar.placement.v1.JoinServerReply.CertificatesEntry
+	2,  // 3: ashlar.placement.v1.JoinServerReply.members:type_name -> ashlar.placement.v1.MemberState
+	18, // 4: ashlar.placement.v1.HeartbeatRequest.disks:type_name -> ashlar.placement.v1.DiskReport
+	17, // 5: ashlar.placement.v1.HeartbeatRequest.shards:type_name -> ashlar.placement.v1.ShardReport
+	16, // 6: ashlar.placement.v1.HeartbeatRequest.repair_survives:type_name -> ashlar.placement.v1.Survival
+	12, // 7: ashlar.placement.v1.HeartbeatRequest.moves:type_name -> ashlar.placement.v1.Moves
+	9,  // 8: ashlar.placement.v1.HeartbeatRequest.service:type_name -> ashlar.placement.v1.Service
+	13, // 9: ashlar.placement.v1.HeartbeatRequest.check:type_name -> ashlar.placement.v1.Check
+	11, // 10: ashlar.placement.v1.Service.certificate:type_name -> ashlar.placement.v1.Term
+	11, // 11: ashlar.placement.v1.Service.authority:type_name -> ashlar.placement.v1.Term
+	10, // 12: ashlar.placement.v1.Service.gateway:type_name -> ashlar.placement.v1.GatewayReport
+	11, // 13: ashlar.placement.v1.GatewayReport.https:type_name -> ashlar.placement.v1.Term
+	15, // 14: ashlar.placement.v1.Moves.filled:type_name -> ashlar.placement.v1.Filled
+	15, // 15: ashlar.placement.v1.Moves.compared:type_name -> ashlar.placement.v1.Filled
+	15, // 16: ashlar.placement.v1.Check.filled:type_name -> ashlar.placement.v1.Filled
+	15, // 17: ashlar.placement.v1.CheckRequest.filled:type_name -> ashlar.placement.v1.Filled
+	20, // 18: ashlar.placement.v1.DiskReport.scrub:type_name -> ashlar.placement.v1.ScrubReport
+	19, // 19: ashlar.placement.v1.DiskReport.smart:type_name -> ashlar.placement.v1.SmartReport
+	14, // 20: ashlar.placement.v1.HeartbeatReply.check:type_name -> ashlar.placement.v1.CheckRequest
+	9,  // 21: ashlar.placement.v1.WatchRequest.service:type_name -> ashlar.placement.v1.Service
+	67, // 22: ashlar.placement.v1.WatchReply.map:type_name -> ashlar.placement.v1.Map
+	24, // 23: ashlar.placement.v1.WatchReply.change:type_name -> ashlar.placement.v1.MapChange
+	25, // 24: ashlar.placement.v1.MapChange.splices:type_name -> ashlar.placement.v1.Splice
+	67, // 25: ashlar.placement.v1.RestoreRequest.map:type_name -> ashlar.placement.v1.Map
+	40, // 26: ashlar.placement.v1.JoinReply.members:type_name -> ashlar.placement.v1.QuorumMember
+	70, // 27: ashlar.placement.v1.RemoveHostRequest.revoke:type_name -> ashlar.placement.v1.Revocation
+	9,  // 28: ashlar.placement.v1.PingReply.service:type_name -> ashlar.placement.v1.Service
+	9,  // 29: ashlar.placement.v1.PingReply.watchers:type_name -> ashlar.placement.v1.Service
+	69, // 30: ashlar.placement.v1.Map.settings:type_name -> ashlar.placement.v1.Settings
+	71, // 31: ashlar.placement.v1.Map.hosts:type_name -> ashlar.placement.v1.Host
+	72, // 32: ashlar.placement.v1.Map.disks:type_name -> ashlar.placement.v1.Disk
+	73, // 33: ashlar.placement.v1.Map.groups:type_name -> ashlar.placement.v1.Group
+	75, // 34: ashlar.placement.v1.Map.shards:type_name -> ashlar.placement.v1.Shard
+	68, // 35: ashlar.placement.v1.Map.restore:type_name -> ashlar.placement.v1.Restore
+	70, // 36: ashlar.placement.v1.Map.revoked:type_name -> ashlar.placement.v1.Revocation
+	74, // 37: ashlar.placement.v1.Group.fills:type_name -> ashlar.placement.v1.Fill
+	76, // 38: ashlar.placement.v1.Shard.replicas:type_name -> ashlar.placement.v1.Replica
+	76, // 39: ashlar.placement.v1.Shard.leaving:type_name -> ashlar.placement.v1.Replica
+	79, // 40: ashlar.placement.v1.JoinServerReply.CertificatesEntry.value:type_name -> ashlar.placement.v1.CertificateReply
+	8,  // 41: ashlar.placement.v1.Placement.Heartbeat:input_type -> ashlar.placement.v1.HeartbeatRequest
+	22, // 42: ashlar.placement.v1.Placement.Watch:input_type -> ashlar.placement.v1.WatchRequest
+	26, // 43: ashlar.placement.v1.Placement.Status:input_type -> ashlar.placement.v1.StatusRequest
+	65, // 44: ashlar.placement.v1.Placement.Ping:input_type -> ashlar.placement.v1.PingRequest
+	28, // 45: ashlar.placement.v1.Placement.MoveReplica:input_type -> ashlar.placement.v1.MoveReplicaRequest
+	30, // 46: ashlar.placement.v1.Placement.Shards:input_type -> ashlar.placement.v1.ShardsRequest
+	32, // 47: ashlar.placement.v1.Placement.Hosts:input_type -> ashlar.placement.v1.HostsRequest
+	34, // 48: ashlar.placement.v1.Placement.History:input_type -> ashlar.placement.v1.HistoryRequest
+	36, // 49: ashlar.placement.v1.Placement.Restore:input_type -> ashlar.placement.v1.RestoreRequest
+	38, // 50: ashlar.placement.v1.Placement.Join:input_type -> ashlar.placement.v1.JoinRequest
+	41, // 51: ashlar.placement.v1.Placement.Replace:input_type -> ashlar.placement.v1.ReplaceRequest
+	43, // 52: ashlar.placement.v1.Placement.DoubleGroups:input_type -> ashlar.placement.v1.DoubleGroupsRequest
+	45, // 53: ashlar.placement.v1.Placement.Plan:input_type -> ashlar.placement.v1.PlanRequest
+	47, // 54: ashlar.placement.v1.Placement.Apply:input_type -> ashlar.placement.v1.ApplyRequest
+	49, // 55: ashlar.placement.v1.Placement.Drain:input_type -> ashlar.placement.v1.DrainRequest
+	51, // 56: ashlar.placement.v1.Placement.RemoveHost:input_type -> ashlar.placement.v1.RemoveHostRequest
+	61, // 57: ashlar.placement.v1.Placement.Moves:input_type -> ashlar.placement.v1.MovesRequest
+	63, // 58: ashlar.placement.v1.Placement.SetMoves:input_type -> ashlar.placement.v1.SetMovesRequest
+	77, // 59: ashlar.placement.v1.Placement.Enroll:input_type -> ashlar.placement.v1.EnrollRequest
+	78, // 60: ashlar.placement.v1.Placement.Renew:input_type -> ashlar.placement.v1.RenewRequest
+	53, // 61: ashlar.placement.v1.Maintenance.OkToStop:input_type -> ashlar.placement.v1.OkToStopRequest
+	55, // 62: ashlar.placement.v1.Maintenance.Maintain:input_type -> ashlar.placement.v1.MaintainRequest
+	56, // 63: ashlar.placement.v1.Maintenance.DeclareLost:input_type -> ashlar.placement.v1.DeclareLostRequest
+	57, // 64: ashlar.placement.v1.Maintenance.SetOutAfter:input_type -> ashlar.placement.v1.SetOutAfterRequest
+	58, // 65: ashlar.placement.v1.Maintenance.BackedUp:input_type -> ashlar.placement.v1.BackedUpRequest
+	0,  // 66: ashlar.placement.v1.Membership.Members:input_type -> ashlar.placement.v1.MembersRequest
+	3,  // 67: ashlar.placement.v1.Membership.AddMember:input_type -> ashlar.placement.v1.AddMemberRequest
+	4,  // 68: ashlar.placement.v1.Membership.RemoveMember:input_type -> ashlar.placement.v1.RemoveMemberRequest
+	6,  // 69: ashlar.placement.v1.Membership.JoinServer:input_type -> ashlar.placement.v1.JoinServerRequest
+	21, // 70: ashlar.placement.v1.Placement.Heartbeat:output_type -> ashlar.placement.v1.HeartbeatReply
+	23, // 71: ashlar.placement.v1.Placement.Watch:output_type -> ashlar.placement.v1.WatchReply
+	27, // 72: ashlar.placement.v1.Placement.Status:output_type -> ashlar.placement.v1.StatusReply
+	66, // 73: ashlar.placement.v1.Placement.Ping:output_type -> ashlar.placement.v1.PingReply
+	29, // 74: ashlar.placement.v1.Placement.MoveReplica:output_type -> ashlar.placement.v1.MoveReplicaReply
+	31, // 75: ashlar.placement.v1.Placement.Shards:output_type -> ashlar.placement.v1.ShardsReply
+	33, // 76: ashlar.placement.v1.Placement.Hosts:output_type -> ashlar.placement.v1.HostsReply
+	35, // 77: ashlar.placement.v1.Placement.History:output_type -> ashlar.placement.v1.HistoryReply
+	37, // 78: ashlar.placement.v1.Placement.Restore:output_type -> ashlar.placement.v1.RestoreReply
+	39, // 79: ashlar.placement.v1.Placement.Join:output_type -> ashlar.placement.v1.JoinReply
+	42, // 80: ashlar.placement.v1.Placement.Replace:output_type -> ashlar.placement.v1.ReplaceReply
+	44, // 81: ashlar.placement.v1.Placement.DoubleGroups:output_type -> ashlar.placement.v1.DoubleGroupsReply
+	46, // 82: ashlar.placement.v1.Placement.Plan:output_type -> ashlar.placement.v1.PlanReply
+	48, // 83: ashlar.placement.v1.Placement.Apply:output_type -> ashlar.placement.v1.ApplyReply
+	50, // 84: ashlar.placement.v1.Placement.Drain:output_type -> ashlar.placement.v1.DrainReply
+	52, // 85: ashlar.placement.v1.Placement.RemoveHost:output_type -> ashlar.placement.v1.RemoveHostReply
+	62, // 86: ashlar.placement.v1.Placement.Moves:output_type -> ashlar.placement.v1.MovesReply
+	64, // 87: ashlar.placement.v1.Placement.SetMoves:output_type -> ashlar.placement.v1.SetMovesReply
+	79, // 88: ashlar.placement.v1.Placement.Enroll:output_type -> ashlar.placement.v1.CertificateReply
+	79, // 89: ashlar.placement.v1.Placement.Renew:output_type -> ashlar.placement.v1.CertificateReply
+	54, // 90: ashlar.placement.v1.Maintenance.OkToStop:output_type -> ashlar.placement.v1.OkToStopReply
+	60, // 91: ashlar.placement.v1.Maintenance.Maintain:output_type -> ashlar.placement.v1.HostOrderReply
+	60, // 92: ashlar.placement.v1.Maintenance.DeclareLost:output_type -> ashlar.placement.v1.HostOrderReply
+	60, // 93: ashlar.placement.v1.Maintenance.SetOutAfter:output_type -> ashlar.placement.v1.HostOrderReply
+	59, // 94: ashlar.placement.v1.Maintenance.BackedUp:output_type -> ashlar.placement.v1.BackedUpReply
+	1,  // 95: ashlar.placement.v1.Membership.Members:output_type -> ashlar.placement.v1.MembersReply
+	5,  // 96: ashlar.placement.v1.Membership.AddMember:output_type -> ashlar.placement.v1.MembersChanged
+	5,  // 97: ashlar.placement.v1.Membership.RemoveMember:output_type -> ashlar.placement.v1.MembersChanged
+	7,  // 98: ashlar.placement.v1.Membership.JoinServer:output_type -> ashlar.placement.v1.JoinServerReply
+	70, // [70:99] is the sub-list for method output_type
+	41, // [41:70] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_placement_proto_init() }
@@ -5751,18 +6297,18 @@ func file_placement_proto_init() {
 	if File_placement_proto != nil {
 		return
 	}
-	file_placement_proto_msgTypes[10].OneofWrappers = []any{}
-	file_placement_proto_msgTypes[28].OneofWrappers = []any{}
-	file_placement_proto_msgTypes[55].OneofWrappers = []any{}
+	file_placement_proto_msgTypes[18].OneofWrappers = []any{}
+	file_placement_proto_msgTypes[36].OneofWrappers = []any{}
+	file_placement_proto_msgTypes[63].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_placement_proto_rawDesc), len(file_placement_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   72,
+			NumMessages:   82,
 			NumExtensions: 0,
-			NumServices:   2,
+			NumServices:   3,
 		},
 		GoTypes:           file_placement_proto_goTypes,
 		DependencyIndexes: file_placement_proto_depIdxs,
