@@ -3,6 +3,7 @@ package repair
 import (
 	"encoding/binary"
 	"slices"
+	"time"
 
 	"ashlar"
 )
@@ -39,8 +40,7 @@ func (w *work) judge(cause error) error {
 		return err
 	}
 	if !refers {
-		w.forgetStripe()
-		return nil
+		return w.unreferenced(cause)
 	}
 	if w.search() {
 		return errElsewhere
@@ -55,6 +55,26 @@ func (w *work) judge(cause error) error {
 		w.q.cfg.Log.Error("repair: a stripe cannot be read; it needs a disk that is offline", "stripe", id, "object", object, "cause", cause)
 	}
 	return cause
+}
+
+const (
+	// uploadMax is the age up to which a stripe without a row is searched for on handoff disks.
+	uploadMax = 24 * time.Hour
+	// commitMax is the age up to which it is kept while its disks do not respond.
+	commitMax = time.Minute
+)
+
+// unreferenced decides about a stripe that no row refers to. Its upload may still be committed.
+func (w *work) unreferenced(cause error) error {
+	age := time.Since(w.job.missed.Written)
+	if age < uploadMax && w.search() {
+		return errElsewhere
+	}
+	if age < commitMax && cause != errGone {
+		return cause
+	}
+	w.forgetStripe()
+	return nil
 }
 
 func (w *work) search() bool {

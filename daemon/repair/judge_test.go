@@ -126,3 +126,23 @@ func TestStripeWithoutAReadableRecord(t *testing.T) {
 		r.until(t, "the verdict", func(s Stats) bool { return s.Unreadable == 1 && slices.Equal(s.Objects, []string{"bucket/k0"}) })
 	}
 }
+
+// The row of an upload is committed after its stripes are stored.
+func TestStripeOnHandoffDisksWaitsForItsRow(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	s := r.settled(t)
+	r.referTo(t, func(string) bool { return false })
+	q := r.queue.Load()
+	for i := range 3 {
+		r.shift(t, s, i, i, disks-1)
+	}
+	r.shift(t, s, 3, 3, -1)
+	q.Add(stripe.Missed{
+		PieceID: wire.PieceID{Stripe: s.ID, Index: 3}, Code: s.Code, StripeBytes: s.Bytes, Owner: ashlar.Owner{Key: "k0"}, Written: time.Now(),
+	})
+	r.until(t, "a decision", func(st Stats) bool { return st.Gone+st.Repaired > 0 })
+	if st := q.Stats(); st.Gone > 0 || !r.logs[3].Has(segment.Key{Stripe: s.ID, Piece: 3}) {
+		t.Errorf("the missing piece was not rebuilt: %+v", st)
+	}
+}
