@@ -28,10 +28,14 @@ func (r *recovery) collectAll() error {
 	if r.anchor.Count > 0 || r.anchor.Run != 0 {
 		l.opt.Log.Warn("segment: rebuilding the index from the device", "disk", l.opt.Disk, "segments", len(l.table))
 	}
+	n, err := r.toExamine()
+	if err != nil {
+		return err
+	}
 	var silent []int
 	used := -1
-	tell := r.teller()
-	err := r.inOrder(func(i int, c *contents) error {
+	tell := r.teller(n)
+	err = r.inOrder(n, func(i int, c *contents) error {
 		defer tell(i + 1)
 		r.stats.unreadable += c.verdict.unreadable
 		if c.verdict.state == segLost {
@@ -56,18 +60,18 @@ func (r *recovery) collectAll() error {
 }
 
 // teller returns what says in the log, and to the owner, how far a rebuild has come.
-func (r *recovery) teller() func(done int) {
+func (r *recovery) teller(total int) func(done int) {
 	l := r.log
 	told, logged := time.Now(), time.Now()
 	return func(done int) {
 		now := time.Now()
-		if l.opt.Progress != nil && (done == len(l.table) || now.Sub(told) > tellEvery) {
+		if l.opt.Progress != nil && (done == total || now.Sub(told) > tellEvery) {
 			told = now
-			l.opt.Progress(done, len(l.table))
+			l.opt.Progress(done, total)
 		}
 		if now.Sub(logged) > progressEvery {
 			logged = now
-			l.opt.Log.Info("segment: rebuilding the index", "disk", l.opt.Disk, "segment", done, "of", len(l.table), "records", r.stats.records)
+			l.opt.Log.Info("segment: rebuilding the index", "disk", l.opt.Disk, "segment", done, "of", total, "records", r.stats.records)
 		}
 	}
 }
@@ -78,12 +82,12 @@ type loaded struct {
 	err error
 }
 
-// inOrder calls fn with the contents of every segment in ascending order, while
+// inOrder calls fn with the contents of the first n segments in ascending order, while
 // the next ones are being read.
-func (r *recovery) inOrder(fn func(i int, c *contents) error) error {
+func (r *recovery) inOrder(n int, fn func(i int, c *contents) error) error {
 	l := r.log
 	if l.opt.hooks.direct {
-		for i := range l.table {
+		for i := range n {
 			c := r.loadAny(r.ctx, i, nil)
 			if c.err != nil {
 				return c.err
@@ -96,14 +100,14 @@ func (r *recovery) inOrder(fn func(i int, c *contents) error) error {
 	}
 	ctx, cancel := context.WithCancel(r.ctx)
 	queue := make(chan chan loaded, aheadMax) // bounds what is read ahead; closed by produce
-	go r.produce(ctx, queue)                  // ends with ctx, or when all are read
+	go r.produce(ctx, n, queue)               // ends with ctx, or when all are read
 	defer func() {
 		cancel()
 		for c := range queue {
 			<-c // nobody reads any more when this returns
 		}
 	}()
-	for i := range l.table {
+	for i := range n {
 		next, ok := <-queue
 		if !ok {
 			return l.fail("open", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, context.Cause(ctx))
@@ -120,14 +124,14 @@ func (r *recovery) inOrder(fn func(i int, c *contents) error) error {
 }
 
 // produce puts one channel for each segment into the queue, which gets its contents.
-func (r *recovery) produce(ctx context.Context, queue chan<- chan loaded) {
+func (r *recovery) produce(ctx context.Context, n int, queue chan<- chan loaded) {
 	defer close(queue)
 	scanners := scannersMax
 	if r.log.opt.Writers == 1 { // the disk rotates, or is to be treated so
 		scanners = 1
 	}
 	scan := make(chan struct{}, scanners)
-	for i := range r.log.table {
+	for i := range n {
 		c := make(chan loaded, 1)
 		select {
 		case queue <- c:
