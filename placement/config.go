@@ -74,7 +74,7 @@ type NewCluster struct {
 	Small      ashlar.Code `toml:"small"`           // 1+2
 	SmallMax   uint32      `toml:"small-max-bytes"` // 1 MiB
 	StripeSize uint32      `toml:"stripe-bytes"`    // 16 MiB
-	// Groups is a power of two, 4096 by default.
+	// Groups is a power of two. By default it follows the number of disks, from 4096.
 	Groups int `toml:"groups"`
 	// Shards is the number of metadata shards of the cluster, 16 by default.
 	Shards int `toml:"shards"`
@@ -87,6 +87,8 @@ type NewCluster struct {
 	// DownAfter is 3 s, OutAfter 10 min by default.
 	DownAfter Duration `toml:"down-after"`
 	OutAfter  Duration `toml:"out-after"`
+
+	follow bool // Groups was not set
 }
 
 // Duration is a time.Duration that is written "3s" in a configuration file.
@@ -122,6 +124,7 @@ func (c NewCluster) withDefaults() NewCluster {
 	c.Small = orElse(c.Small, ashlar.Code{K: 1, M: 2})
 	c.SmallMax = orElse(c.SmallMax, ashlar.MiB)
 	c.StripeSize = orElse(c.StripeSize, 16*ashlar.MiB)
+	c.follow = c.follow || c.Groups == 0
 	c.Groups = orElse(c.Groups, 4096)
 	c.Shards = orElse(c.Shards, 16)
 	c.BucketShards = orElse(c.BucketShards, min(4, c.Shards))
@@ -182,12 +185,25 @@ func (c NewCluster) check() error {
 // names a disk for every piece. A map may use three quarters of the bound, for
 // the hosts and disks need room too.
 func (c NewCluster) checkSize() error {
-	group := 12 + 3*max(c.Large.Pieces(), c.Small.Pieces())
-	if most := min(wire.MapBytesMax/2*3/4/group, groupsMax); c.Groups > most {
+	if most := c.groupsFit(); c.Groups > most {
 		return ashlar.E("placement: config", "groups", ashlar.Invalid, fmt.Errorf(
-			"groups = %d with %d disks each make a map that is too large: want a power of two up to %d", c.Groups, (group-12)/3, most))
+			"groups = %d with %d disks each make a map that is too large: want a power of two up to %d", c.Groups, max(c.Large.Pieces(), c.Small.Pieces()), most))
 	}
 	return nil
+}
+
+// groupsFit is the most groups that a map has space for.
+func (c NewCluster) groupsFit() int {
+	return min(wire.MapBytesMax/2*3/4/(12+3*max(c.Large.Pieces(), c.Small.Pieces())), groupsMax)
+}
+
+// groupsFollow returns up to how many groups follow the disks, 0 if their number is configured.
+// The bound is that of the widest code: an existing cluster may have another than the configured.
+func (c NewCluster) groupsFollow() int {
+	if !c.follow {
+		return 0
+	}
+	return NewCluster{Large: ashlar.Code{K: ashlar.PiecesMax}}.groupsFit()
 }
 
 // Check refuses a configuration that Start would refuse, or with which the cluster could not

@@ -53,7 +53,8 @@ func MendExcept(disks []Disk, table [][]topology.DiskNum, pinned Pinned) ([]Chan
 
 // Rebalance returns the changes of Vacate and those that bring the table to the
 // zone rule and to an even load on the disks that there are now: after a disk, a
-// host, a rack or a zone was added, or a weight was changed.
+// host, a rack or a zone was added, or a weight was changed. It also spreads the halves
+// of doubled groups (scatter.go).
 func Rebalance(disks []Disk, table [][]topology.DiskNum) ([]Change, error) {
 	return RebalanceExcept(disks, table, nil)
 }
@@ -66,6 +67,7 @@ func RebalanceExcept(disks []Disk, table [][]topology.DiskNum, pinned Pinned) ([
 	}
 	p.vacate()
 	p.spread()
+	p.scatter()
 	p.level()
 	return p.changes(), nil
 }

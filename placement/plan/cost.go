@@ -3,7 +3,6 @@ package plan
 import (
 	"time"
 
-	"ashlar"
 	"ashlar/placement/health"
 	"ashlar/placement/layout"
 	"ashlar/placement/topology"
@@ -46,7 +45,7 @@ func cost(m *topology.Map, f health.Facts, changes []layout.Change) Cost {
 		return perSeat
 	}
 	gets, zoneGets := map[topology.DiskNum]int{}, map[string]int{}
-	spent := map[ashlar.HostID]uint64{}
+	traffic := NewTraffic(m)
 	for _, ch := range changes {
 		bytes := size(ch.From)
 		c.Bytes += bytes
@@ -57,22 +56,13 @@ func cost(m *topology.Map, f health.Facts, changes []layout.Change) Cost {
 			zoneGets[from]--
 			zoneGets[to]++
 		}
-		if m.Live(ch.From) {
-			spent[m.Disks[ch.From].Host] += 2 * bytes // read here, written there
-		} else {
-			spent[m.Disks[ch.To].Host] += uint64(m.Settings.Large.K+1) * bytes // made from k others
-		}
+		traffic.Add(ch, bytes)
 	}
 	mean := c.Bytes / uint64(max(c.Seats, 1))
 	c.Least, c.LeastBetweenZones = positive(gets)*mean, positive(zoneGets)*mean
-	last := 0.0
-	for host, bytes := range spent {
-		budget := m.MoveBudget(host)
-		if took := float64(bytes) / float64(budget); took > last {
-			last, c.BudgetBytes = took, budget
-		}
+	if last := traffic.Time(Rates{Budget: m.MoveBudget}); last.Took > 0 {
+		c.BudgetBytes, c.Seconds = m.MoveBudget(last.Host), seconds(last.Took)
 	}
-	c.Seconds = seconds(time.Duration(last * float64(time.Second)))
 	return c
 }
 

@@ -45,6 +45,9 @@ type Plan struct {
 	Nothing bool `json:"buys_nothing"`
 	// Filling seats stay where they are: they were given away lately.
 	Filling int `json:"seats_being_filled"`
+	// Twins are the placement groups that share their disks with their other half, now and after it.
+	Twins      int `json:"twin_groups,omitempty"`
+	TwinsAfter int `json:"twin_groups_after,omitempty"`
 
 	Changes []layout.Change `json:"-"`
 }
@@ -95,7 +98,9 @@ func Make(m *topology.Map, f health.Facts) (Plan, error) {
 	p.Cost = cost(m, f, p.Changes)
 	p.Zones = zones(m, after)
 	p.Limits = limits(after)
-	p.Nothing = p.ID != "" && p.UsableBytes.After <= p.UsableBytes.Now+p.UsableBytes.Now/100 &&
+	disks := len(places(m, f))
+	p.Twins, p.TwinsAfter = layout.Twins(disks, table), layout.Twins(disks, state.Table(after))
+	p.Nothing = p.ID != "" && p.TwinsAfter >= p.Twins && p.UsableBytes.After <= p.UsableBytes.Now+p.UsableBytes.Now/100 &&
 		p.Survives.After.Worst(p.Survives.Now) == p.Survives.After && len(layout.Check(after)) >= len(layout.Check(m))
 	return p, nil
 }

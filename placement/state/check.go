@@ -2,6 +2,7 @@ package state
 
 import (
 	"slices"
+	"time"
 
 	"ashlar"
 	"ashlar/placement/health"
@@ -22,6 +23,13 @@ import (
 // awaitedMax bounds the positions that one request names.
 const awaitedMax = 4096
 
+// Filled positions wait for the rest of a rebuild for holdMax at most, and only while it has
+// made progress within holdIdle.
+const (
+	holdMax  = time.Hour
+	holdIdle = 10 * time.Second
+)
+
 // check is what the machine knows of the data check.
 type check struct {
 	last   *health.Check // the newest report of a leader of shard 0; nil before the first
@@ -31,7 +39,8 @@ type check struct {
 	// until a check has queued those pieces elsewhere.
 	bound   *health.Survival
 	awaited []health.Filled
-	older   bool // a host that is up reports no check
+	held    time.Time // since when awaited positions wait for the rest of a rebuild
+	older   bool      // a host that is up reports no check
 	// looked is the map in which unreadable placement groups were last looked for.
 	looked *topology.Map
 }
@@ -66,6 +75,9 @@ func worst(a, b *health.Survival) *health.Survival {
 // tendCheck asks for a check where the map alone shows that one is needed.
 func (s *Machine) tendCheck() {
 	c, m := &s.check, s.written
+	if len(c.awaited) == 0 {
+		c.held = time.Time{}
+	}
 	c.awaited = nil
 	if slices.ContainsFunc(s.Map().Hosts, func(h topology.Host) bool { return h.State == topology.HostUp }) {
 		c.older = slices.ContainsFunc(s.Map().Hosts, func(h topology.Host) bool {
@@ -124,10 +136,20 @@ func (s *Machine) hearCheck(mem *heard, hb Heartbeat) *health.CheckRequest {
 	switch {
 	case c.last.Unreadable > 0 || c.last.Error != "": // disks may return, and objects be deleted
 		return &health.CheckRequest{Epoch: max(c.after, s.stirred), Filled: c.awaited[:min(len(c.awaited), awaitedMax)]}
-	case c.pending() || len(c.awaited) > 0:
+	case c.pending() || len(c.awaited) > 0 && !s.holdCheck():
 		return &health.CheckRequest{Epoch: c.after, Filled: c.awaited[:min(len(c.awaited), awaitedMax)]}
 	}
 	return nil
+}
+
+// holdCheck reports whether the positions that are filled should wait for others that are still
+// being rebuilt. A check reads all rows, and one that begins early only delays the last one.
+func (s *Machine) holdCheck() bool {
+	c, p := &s.check, &s.progress
+	if c.held.IsZero() {
+		c.held = s.ticked
+	}
+	return len(c.awaited) < p.rebuilt && s.ticked.Sub(p.copied) < holdIdle && s.ticked.Sub(c.held) < holdMax
 }
 
 // confirmed reports whether a position that the hosts report as filled needs no check, or has

@@ -193,3 +193,33 @@ func TestSetBackWarningEndsWithItsDisk(t *testing.T) {
 		t.Fatal("the warning outlasts the disk")
 	}
 }
+
+func TestOneCheckEndsARebuildThatMakesProgress(t *testing.T) {
+	c := newCheckingCrew(t)
+	c.fail(1, 1, true)
+	c.pass(12 * time.Second)
+	c.checked(health.Check{})
+	c.fill(0, 1, 2, 3, 4, 5)
+	var last health.Filled
+	for _, hb := range c.beats {
+		if len(hb.Moves.Filled) > 0 {
+			last = hb.Moves.Filled[0]
+		}
+	}
+	for range 2 {
+		for h := range c.beats {
+			moves := *c.beats[h].Moves
+			isLast := func(f health.Filled) bool { return f == last }
+			moves.Filled, moves.Compared = slices.DeleteFunc(slices.Clone(moves.Filled), isLast), slices.DeleteFunc(slices.Clone(moves.Compared), isLast)
+			moves.Done++
+			c.beats[h].Moves = &moves
+		}
+		c.pass(time.Second)
+	}
+	if r := c.request(); r != nil || c.s.Facts().Check.Awaited == 0 {
+		t.Fatalf("one position is still being rebuilt: %+v is requested, %+v", r, c.s.Facts().Check)
+	}
+	if c.pass(holdIdle); c.request() == nil {
+		t.Fatal("a position that makes no progress holds up the others")
+	}
+}

@@ -3,6 +3,7 @@ package state
 import (
 	"errors"
 	"fmt"
+	"math/bits"
 	"time"
 
 	"ashlar"
@@ -76,7 +77,8 @@ func (s *Machine) lay() error {
 			leaves = append(leaves, d)
 		}
 	}
-	table, err := layout.Build(leaves, 1<<set.GroupBits, width, set.Small.Pieces())
+	groups := max(1<<set.GroupBits, s.groupsFor(len(leaves), width))
+	table, err := layout.Build(leaves, groups, width, set.Small.Pieces())
 	if err != nil {
 		return err
 	}
@@ -84,6 +86,7 @@ func (s *Machine) lay() error {
 		return err
 	}
 	m, s.urgent = s.edit(), true
+	m.Settings.GroupBits = uint8(bits.Len(uint(groups)) - 1)
 	m.Groups = make([]topology.Group, len(table))
 	for g, disks := range table {
 		m.Groups[g] = topology.Group{Disks: disks, Moved: s.nextEpoch()}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 
 	"ashlar"
+	"ashlar/placement/layout"
+	"ashlar/placement/topology"
 )
 
 // Double gives the cluster so many groups, if that is twice as many as it has. Asking again
@@ -23,4 +25,29 @@ func (s *Machine) Double(groups int) error {
 	}
 	s.edit().Double(s.nextEpoch())
 	return nil
+}
+
+// groupsFor returns how many groups so many disks should have at least.
+func (s *Machine) groupsFor(disks, width int) int {
+	groups := layout.GroupsFor(disks, width)
+	for groups > s.cfg.GroupsMax {
+		groups /= 2
+	}
+	return groups
+}
+
+// growGroups doubles the groups of a cluster that has outgrown them. It waits for moves to end,
+// whose comparisons would start over.
+func (s *Machine) growGroups() {
+	m := s.Map()
+	if s.cfg.GroupsMax == 0 || !m.Formed() || s.next != nil {
+		return
+	}
+	disks := 0
+	for n := range m.Disks {
+		disks += one(m.Live(topology.DiskNum(n)) && !m.Disks[n].Drain)
+	}
+	if s.groupsFor(disks, len(m.Groups[0].Disks)) > len(m.Groups) && s.mixed() == "" && !m.Filling() {
+		s.edit().Double(s.nextEpoch())
+	}
 }

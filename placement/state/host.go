@@ -213,7 +213,9 @@ func (s *Machine) takeDisk(now time.Time, host ashlar.HostID, r Disk) bool {
 	if s.Map().Disks[i].Name != r.Name {
 		set(s, func(m *topology.Map) *string { return &m.Disks[i].Name }, s.nameOf(i, r.Name))
 	}
-	set(s, func(m *topology.Map) *uint64 { return &m.Disks[i].Bytes }, r.Bytes)
+	if !r.Failed || r.Bytes > 0 { // the size of a disk that is not open yet is unknown
+		set(s, func(m *topology.Map) *uint64 { return &m.Disks[i].Bytes }, r.Bytes)
+	}
 	s.compare(i, r)
 	if r.Failed {
 		s.setDiskFailed(now, i)

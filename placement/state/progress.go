@@ -36,6 +36,8 @@ type progress struct {
 	// returned seats are being filled, but had nearly everything from the start.
 	returned map[health.Filled]bool
 	last     time.Time // when a byte or a seat was last done
+	copied   time.Time // when a byte was
+	rebuilt  int       // of the seats, those whose previous disk is offline
 	jobs     map[topology.DiskNum]job
 	events   []Event
 }
@@ -69,7 +71,7 @@ func (p *progress) hear(now time.Time, id ashlar.HostID, boot ashlar.BootID, mov
 	}
 	if moves.Done > was.done {
 		p.bytes += moves.Done - was.done
-		p.last = now
+		p.last, p.copied = now, now
 	}
 }
 
@@ -91,10 +93,12 @@ func (s *Machine) watch(now time.Time) {
 
 // follow counts the seats that are being filled, and those that were.
 func (p *progress) follow(m *topology.Map, now time.Time) {
+	p.rebuilt = 0
 	seats, returned := 0, map[health.Filled]bool{}
 	for g := range m.Groups {
 		for _, f := range m.Groups[g].Fills {
 			seats++
+			p.rebuilt += one(!m.Live(f.From))
 			key := health.Filled{Group: ashlar.GroupID(g), Position: f.Position, Since: f.Since}
 			if p.returned[key] || p.gaveBack(m, g, f) {
 				returned[key] = true

@@ -92,6 +92,9 @@ type Config struct {
 	Shards   int
 	// The cluster is formed when this many hosts and disks are up.
 	ExpectHosts, ExpectDisks int
+	// GroupsMax, unless it is zero, lets the number of placement groups follow the disks, from
+	// that of Settings up to this one.
+	GroupsMax int
 }
 
 // Heartbeat is what a host says of itself.
@@ -356,6 +359,7 @@ func (s *Machine) Tick(now time.Time) {
 	s.form(now)
 	s.tendCheck()
 	s.tendSeats(now)
+	s.growGroups()
 	s.tendShards(now)
 	s.watch(now)
 }

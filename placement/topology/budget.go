@@ -20,3 +20,10 @@ func (m *Map) MoveBudget(host ashlar.HostID) uint64 {
 	}
 	return max(disks, 1) * MoveBytesPerDisk
 }
+
+// MoveWorkers is how many pieces a host copies to other disks at once.
+const MoveWorkers = 4
+
+// RebuildWorkers is how many stripes a host rebuilds at once with a budget in bytes per second:
+// two for each disk by default. More would only wait for the budget until they time out.
+func RebuildWorkers(budget uint64) int { return int(min(max(budget/(MoveBytesPerDisk/2), 2), 64)) }

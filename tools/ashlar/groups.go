@@ -59,7 +59,8 @@ func placementGroupsDoubleCommand() *cobra.Command {
 
 Each placement group becomes two on the same disks. No data moves, and reads and writes
 continue. Smaller groups can be spread more evenly when disks are lost or added. The cluster
-map grows accordingly, and the number cannot be halved again.`,
+map grows accordingly, and the number cannot be halved again. In a large cluster,
+"ashlar plan" then moves the halves apart, so that more disks share a rebuild.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, m, err := quorum.formed(cmd.Context())

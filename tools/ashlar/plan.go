@@ -79,6 +79,9 @@ func renderPlan(out io.Writer, p plan.Plan) error {
 		return err
 	}
 	renderCost(out, p.Cost)
+	if p.Twins > p.TwinsAfter {
+		fmt.Fprintf(out, "  Doubled placement groups move apart, so that more disks share a rebuild: %d share their disks now, %d afterwards.\n", p.Twins, p.TwinsAfter)
+	}
 	if p.Nothing {
 		fmt.Fprint(out, "  This buys nothing: the cluster can neither store nor survive more with it.\n")
 	}

@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -13,8 +14,10 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/census"
-	"ashlar/daemon/repair"
 	"ashlar/placement/health"
+	"ashlar/placement/layout"
+	"ashlar/placement/plan"
+	"ashlar/placement/state"
 	"ashlar/placement/topology"
 	"ashlar/tools/durability"
 )
@@ -31,9 +34,8 @@ const (
 	// more than the stated rate.
 	diskYearsMin = 100
 	failuresMin  = 3
-	// repairFactor is what repair reads and writes beside the k pieces that it reads: it
-	// writes the new one and reads it back.
-	repairFactor = 2
+	// diskRateStated is what a hard disk reads and writes for a rebuild, in bytes per second.
+	diskRateStated = 50e6
 	// repairedMin bytes tell how fast repairs are; smaller ones mostly wait.
 	repairedMin = 10e9
 )
@@ -231,12 +233,47 @@ func repairRate(m *topology.Map, s health.Status, repaired []census.Repaired) (r
 	if took > 0 {
 		return uint64(float64(sum) / took.Seconds()), fmt.Sprintf("measured: %.1f GB in %v of repairs", float64(sum)/1e9, took.Round(time.Second))
 	}
-	budget := m.Settings.MoveBytes
-	if budget == 0 {
-		budget = repair.DefaultBytesPerSecond
+	return computedRate(m)
+}
+
+// computedRate plays the loss of the largest disk, the one with the most positions among equals.
+func computedRate(m *topology.Map) (rate uint64, how string) {
+	positions := make([]int, len(m.Disks))
+	for _, g := range m.Groups {
+		for _, n := range g.Disks {
+			positions[n]++
+		}
 	}
-	return budget * uint64(s.Hosts.Up) / (uint64(m.Settings.Large.K) + repairFactor),
-		fmt.Sprintf("computed: %d hosts read and write %.0f MB/s each for repair, if disks and network keep up", s.Hosts.Up, float64(budget)/1e6)
+	lost := -1
+	for n, d := range m.Disks {
+		if positions[n] > 0 && (lost < 0 || cmp.Or(cmp.Compare(d.Bytes, m.Disks[lost].Bytes), positions[n]-positions[lost]) > 0) {
+			lost = n
+		}
+	}
+	if lost < 0 {
+		return diskRateStated / 2, "stated"
+	}
+	after := m.Clone()
+	after.Disks[lost].State = topology.DiskOut
+	changes, err := layout.Vacate(layout.Disks(after), state.Table(after))
+	changes = slices.DeleteFunc(changes, func(c layout.Change) bool { return int(c.From) != lost })
+	if err != nil || len(changes) == 0 { // no disk is spare: its replacement gets everything
+		changes = nil
+		for g := range m.Groups {
+			if i := slices.Index(m.Groups[g].Disks, topology.DiskNum(lost)); i >= 0 {
+				changes = append(changes, layout.Change{Group: ashlar.GroupID(g), Position: i, From: topology.DiskNum(lost), To: topology.DiskNum(lost)})
+			}
+		}
+	}
+	const positionBytes = 1 << 30 // any size gives the same rate
+	traffic, targets := plan.NewTraffic(after), map[topology.DiskNum]bool{}
+	for _, c := range changes {
+		traffic.Add(c, positionBytes)
+		targets[c.To] = true
+	}
+	limit := traffic.Time(plan.Rates{Disk: diskRateStated, Budget: after.MoveBudget})
+	return uint64(float64(len(changes)) * positionBytes / limit.Took.Seconds()),
+		fmt.Sprintf("computed: %d positions go to %d disks, within the move budget and a stated %.0f MB/s for each disk", len(changes), len(targets), diskRateStated/1e6)
 }
 
 func (d *Durable) scrubAge(s health.Status, a *Assumed) {

@@ -75,9 +75,15 @@ func TestDurable(t *testing.T) {
 		}
 		return d.Used, d.Inputs[0].Source + "; " + d.Inputs[1].Source
 	}
-	// 16 TB at 18 hosts × 64 MiB/s / (8 read, 1 written, 1 read back).
+	// 16 TB in 11 positions, of which 8/11 are read from each survivor. The disks, of 50 MB/s, are the
+	// limit: each target writes one position and reads it back, and a source serves up to 11.
 	used, why := sources(m, s)
-	if used.FailureRate != FailureRateStated || !near(used.Repair.Hours(), 36.81) || !strings.Contains(why, "stated; seen: 0 failed") || !strings.Contains(why, "computed") {
+	if used.FailureRate != FailureRateStated || used.Repair.Hours() < 16.1 || used.Repair.Hours() > 81 || !strings.Contains(why, "11 positions go to") || !strings.Contains(why, "stated; seen: 0 failed") || !strings.Contains(why, "computed") {
+		t.Errorf("%+v, %s", used, why)
+	}
+	slow := m.Clone()
+	slow.Settings.MoveBytes = 1e6 // 18 hosts at most spend 10 bytes for each one rebuilt
+	if used, why = sources(slow, s); used.Repair.Seconds() < 16e12*10/18e6 {
 		t.Errorf("%+v, %s", used, why)
 	}
 	s.Moves = &health.Progress{Rebuilding: []string{"a1/d01"}, BytesPerSecond: 1e9}

@@ -14,6 +14,7 @@ import (
 
 	"ashlar"
 	"ashlar/placement/layout"
+	"ashlar/placement/plan"
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 )
@@ -22,7 +23,13 @@ import (
 type Rates struct {
 	Disk int64 // reads and writes of one disk that are spent on moves
 	Host int64 // in each direction of a host's network
+	// Budget is what a host may read and write for each of its disks, as `ashlar moves budget`
+	// says for all of them. Zero is no limit.
+	Budget int64
 }
+
+// budgetMax is more than any disk can use.
+const budgetMax = 1 << 40
 
 // Report is the answer for one cluster.
 type Report struct {
@@ -56,6 +63,8 @@ type Change struct {
 	// Bytes are written, and full strength, or the new balance, is there after Took.
 	Bytes int64         `json:"bytes"`
 	Took  time.Duration `json:"took_ns"`
+	// Limit is what takes that long: a "disk", or a host's "network", "budget" or "workers".
+	Limit string `json:"limit"`
 }
 
 // Placement builds the cluster, fills that share of it, and lets each event happen to it.
@@ -138,27 +147,34 @@ func play(what string, before, m *topology.Map, perSeat int64, rates Rates) (*Ch
 		table[g] = m.Groups[g].Disks
 	}
 	disks, began := layout.Disks(m), time.Now()
-	plan := layout.Rebalance
+	reassign := layout.Rebalance
 	if len(disks) < len(m.Disks) {
-		plan = layout.Vacate
+		reassign = layout.Vacate
 	}
-	moves, err := plan(disks, table)
+	moves, err := reassign(disks, table)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}
 	planned := time.Since(began)
 	c := &Change{What: what, Moved: len(moves), Bytes: int64(len(moves)) * perSeat}
-	t := newTraffic(m, perSeat)
+	t := plan.NewTraffic(m)
 	for _, move := range moves {
 		if lost(m, move.From) || int(move.To) >= len(before.Disks) {
 			c.Least++
 		}
-		t.move(move)
+		t.Add(move, uint64(perSeat))
 	}
 	for _, move := range moves {
 		m.Groups[move.Group].Disks[move.Position] = move.To
 	}
-	c.Took, c.State = t.time(rates), state(m, planned)
+	bounds := plan.Rates{Disk: float64(rates.Disk), Network: float64(rates.Host)}
+	if rates.Budget > 0 {
+		bounds.Budget = func(id ashlar.HostID) uint64 {
+			return m.MoveBudget(id) / topology.MoveBytesPerDisk * uint64(min(rates.Budget, budgetMax))
+		}
+	}
+	limit := t.Time(bounds)
+	c.Took, c.Limit, c.State = limit.Took, limit.What, state(m, planned)
 	return c, nil
 }
 
@@ -176,57 +192,4 @@ func capacity(m *topology.Map) (bytes uint64) {
 // state measures a table.
 func state(m *topology.Map, planned time.Duration) State {
 	return State{Fullest: layout.Even(m).Fullest, Breaches: len(layout.Check(m)), Planned: planned}
-}
-
-// traffic adds up the bytes that moves cost each disk and each host.
-type traffic struct {
-	m       *topology.Map
-	perSeat int64
-	disk    map[topology.DiskNum]int64
-	in, out map[ashlar.HostID]int64
-}
-
-func newTraffic(m *topology.Map, perSeat int64) *traffic {
-	return &traffic{m: m, perSeat: perSeat, disk: map[topology.DiskNum]int64{}, in: map[ashlar.HostID]int64{}, out: map[ashlar.HostID]int64{}}
-}
-
-// move copies a piece where its disk lives. Else the host of the successor makes it from
-// as many others of the group as the code needs; over all stripes these share the work.
-func (t *traffic) move(c layout.Change) {
-	t.disk[c.To] += t.perSeat
-	if !lost(t.m, c.From) {
-		t.read(c.From, c.To, t.perSeat)
-		return
-	}
-	var alive []topology.DiskNum
-	for i, n := range t.m.Groups[c.Group].Disks {
-		if i != c.Position && !lost(t.m, n) {
-			alive = append(alive, n)
-		}
-	}
-	for _, n := range alive {
-		t.read(n, c.To, t.perSeat*int64(t.m.Settings.Large.K)/int64(len(alive)))
-	}
-}
-
-func (t *traffic) read(from, to topology.DiskNum, bytes int64) {
-	t.disk[from] += bytes
-	if a, b := t.m.Disks[from].Host, t.m.Disks[to].Host; a != b {
-		t.out[a] += bytes
-		t.in[b] += bytes
-	}
-}
-
-// time is that of the busiest disk or network.
-func (t *traffic) time(r Rates) time.Duration {
-	longest := 0.0
-	for _, bytes := range t.disk {
-		longest = max(longest, float64(bytes)/float64(r.Disk))
-	}
-	for _, host := range []map[ashlar.HostID]int64{t.in, t.out} {
-		for _, bytes := range host {
-			longest = max(longest, float64(bytes)/float64(r.Host))
-		}
-	}
-	return time.Duration(longest * float64(time.Second))
 }

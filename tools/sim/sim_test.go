@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"math"
 	"testing"
 	"time"
 
@@ -77,5 +78,26 @@ func TestOneDiskAmongMany(t *testing.T) {
 		if got.What == "a disk is added" && (got.Moved < seats-2 || got.Moved > seats+2 || got.Breaches > 0) {
 			t.Errorf("%+v: want about %d seats", got, seats)
 		}
+	}
+}
+
+// TestRebuildTime: a lost disk is rebuilt onto one disk for each of its positions, which writes
+// every byte and reads it back, unless the survivors' hosts run out of budget first.
+func TestRebuildTime(t *testing.T) {
+	c := Cluster{Zones: 3, Racks: 9, Hosts: 36, Disks: 360, Sizes: []int64{12e12}, Groups: 32, Large: ashlar.Code{K: 8, M: 4}}
+	lose := func(rates Rates) (Change, float64) {
+		r, err := Placement(c, 1, rates)
+		if err != nil {
+			t.Fatal(err)
+		}
+		lost := r.Changes[0]
+		return lost, float64(lost.Bytes) / float64(lost.Moved) / lost.Took.Seconds()
+	}
+	if lost, rate := lose(Rates{Disk: 100e6, Host: 1e9}); lost.Limit != "disk" || math.Abs(rate-50e6) > 1e3 {
+		t.Errorf("%.0f bytes a second for each position: %+v", rate, lost)
+	}
+	// Eleven hosts of ten disks spend ten bytes for each one rebuilt; one may have two shares.
+	if lost, rate := lose(Rates{Disk: 100e6, Host: 1e9, Budget: 1e6}); lost.Limit != "budget" || rate > 11.001e6 || rate < 5.499e6 {
+		t.Errorf("%.0f bytes a second for each position: %+v", rate, lost)
 	}
 }
