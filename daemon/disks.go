@@ -24,6 +24,7 @@ import (
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/blockdev"
 	diskhealth "ashlar/diskmgr/health"
+	"ashlar/diskmgr/label"
 	"ashlar/diskmgr/smart"
 	"ashlar/placement/client"
 	placehealth "ashlar/placement/health"
@@ -59,6 +60,7 @@ type disks struct {
 	slots       []*slot                  // grows while the host runs: read it by all
 	status      func(string)             // tells the service manager; nil where there is none
 	missing     func(stripe.Missed) bool // takes pieces that a disk lost; false: not yet
+	opening     opening
 
 	// For tests: nothing is looked at on a schedule, and when the kernel is listened to.
 	eventsOnly bool
@@ -72,6 +74,8 @@ type slot struct {
 	fault      blockdev.Fault
 	// The plugs at the last search and at the last reading of the label; the watcher's.
 	sought, probed uint64
+	// started is closed when the opening at the host's start has ended.
+	started chan struct{}
 
 	mu     sync.Mutex
 	id     ashlar.DiskID // zero until first opened
@@ -82,6 +86,7 @@ type slot struct {
 	hung   string // what hangs on the disk: until it ends, the disk is left alone
 	// rebuilt says how far the disk's index has been rebuilt, while it is.
 	rebuilt string
+	label   label.Label           // of the disk whose log is being opened, or was last
 	away    bool                  // taken out of the way of requests because it hangs
 	missed  bool                  // its label was seen to be away since it failed
 	lost    []segment.Info        // what its log lacked when it was opened, until repair has it
@@ -102,24 +107,11 @@ func openDisks(ctx context.Context, d *disks) error {
 		d.log.Warn("this kernel does not give the engine that is configured", "engine", d.cfg.Engine, "instead", use, "cause", why)
 	}
 	paths := d.places(ctx)
-	errs := make([]error, len(paths))
-	var wg sync.WaitGroup
 	for i, path := range paths {
 		s := &slot{name: fmt.Sprintf("%s/d%02d", d.cfg.Name, i+1), path: path}
 		d.slots = append(d.slots, s)
 	}
-	for i, s := range d.slots {
-		wg.Go(func() { errs[i] = d.open(ctx, s) })
-	}
-	wg.Wait()
-	opened := 0
-	for i, err := range errs {
-		if err == nil {
-			opened++
-			continue
-		}
-		d.log.Error("disk left out at start", "path", d.slots[i].path, "cause", err)
-	}
+	errs, opened := d.openAll(ctx)
 	if opened == 0 {
 		d.close()
 		return errors.Join(errs...)
@@ -192,6 +184,9 @@ func (d *disks) openDevice(ctx context.Context, s *slot) (*diskmgr.Disk, error) 
 
 func (d *disks) openLog(ctx context.Context, s *slot, disk *diskmgr.Disk) (*segment.Log, error) {
 	label := disk.Label()
+	s.mu.Lock()
+	s.label = label
+	s.mu.Unlock()
 	wal, err := segment.Open(ctx, disk.Device(), segment.Options{
 		Disk: label.Disk, IndexDir: filepath.Join(d.cfg.Dir, "index", label.Disk.String()),
 		SegmentBytes: label.Geometry.SegmentBytes, Writers: d.writers(label.Rotating), Log: d.log.With("name", s.name),
@@ -420,7 +415,10 @@ func (s *slot) report() (r client.Disk, known bool) {
 	if s.disk == nil {
 		r = s.last
 		r.ID, r.Name, r.Failed, r.Reason, r.Drive = s.id, s.name, true, s.reason, s.drive
-		return r, s.id != ashlar.DiskID{}
+		if s.id == (ashlar.DiskID{}) && s.rebuilt != "" {
+			r.ID, r.Name = s.label.Disk, cmp.Or(s.label.Name, s.name)
+		}
+		return r, r.ID != ashlar.DiskID{}
 	}
 	facts, usage := s.disk.Tick(diskhealth.Latency{}), s.wal.Usage()
 	if s.hung = facts.Hung; s.hung != "" && s.last.ID == s.id {
@@ -442,20 +440,25 @@ func (s *slot) report() (r client.Disk, known bool) {
 // setHost notes in every label whose disk it is.
 func (d *disks) setHost(id ashlar.HostID) {
 	for _, s := range d.all() {
-		s.mu.Lock()
-		disk := s.disk
-		s.mu.Unlock()
-		if disk == nil {
-			continue
-		}
-		if err := disk.SetHost(id); err != nil {
-			d.log.Warn("label not updated", "disk", s.name, "cause", err)
-		}
+		d.setHostOf(s, id)
+	}
+}
+
+func (d *disks) setHostOf(s *slot, id ashlar.HostID) {
+	s.mu.Lock()
+	disk := s.disk
+	s.mu.Unlock()
+	if disk == nil {
+		return
+	}
+	if err := disk.SetHost(id); err != nil {
+		d.log.Warn("label not updated", "disk", s.name, "cause", err)
 	}
 }
 
 // close lets all disks go. The watchers must have ended.
 func (d *disks) close() {
+	d.opening.end()
 	var wg sync.WaitGroup
 	for _, s := range d.all() {
 		wg.Go(func() { d.retire(s, "the host has stopped") })

@@ -49,7 +49,7 @@ func (h *Host) searchOrphans() orphan.Config {
 
 // lookForOrphans looks up every stripe of the daily walk, unless the data check finds the orphans.
 func (h *Host) lookForOrphans(ctx context.Context, all []rollcall.Held) {
-	if !h.census.Swept() {
+	if !h.census.SweptAnywhere(ctx) {
 		h.orphans.Look(ctx, all)
 	}
 }

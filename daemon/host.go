@@ -217,7 +217,7 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	})
 	h.roll = rollcall.New(rollcall.Config{
 		Dir: filepath.Join(h.cfg.Dir, "rollcall"), Maps: h.place.Map, Heard: h.place.Heard, Dial: h.registry.Pieces, Missing: h.forgotten,
-		Ours:   h.lookForOrphans,
+		Ours: h.lookForOrphans, Untried: h.untried, Shares: h.sharesRebuilds,
 		Settle: time.Duration(h.cfg.MissingAfter), Period: time.Duration(h.cfg.MissingPeriod), Log: h.log, FS: h.machine.FS,
 	})
 	h.census = h.newCensus()
@@ -305,8 +305,9 @@ func (h *Host) join(ctx, run context.Context, cluster ashlar.ClusterID) error {
 			h.lastBeat.Store(&now)
 			r := placement.Report{Disks: sequences.replay(h.reportDisks(), h.place.Heard()), UnusedDevices: h.disks.unused(), Checked: max(h.roll.Checked(), 1)}
 			if q := h.repairs.Load(); q != nil {
+				backlog := h.roll.Backlog() // first: its pieces move to the queue
 				st := q.Stats()
-				r.RepairPieces, r.RepairSurvives = st.Queued, st.Survives
+				r.RepairPieces, r.RepairSurvives = backlog+st.Queued, st.Survives
 				r.UnreadableStripes, r.UnreadableObjects = st.Unreadable, st.Objects
 				r.UnreadableIDs = st.UnreadableIDs
 			}
@@ -335,7 +336,7 @@ func (h *Host) join(ctx, run context.Context, cluster ashlar.ClusterID) error {
 	h.disks.setHost(h.id)
 	h.wg.Go(func() { h.disks.watchPlugs(run) })
 	for _, s := range h.disks.all() {
-		h.wg.Go(func() { h.disks.watch(run, s) })
+		h.wg.Go(func() { h.disks.watchStarted(run, s, h.id) })
 	}
 	h.wg.Go(func() {
 		h.disks.watchNew(run, func(s *slot) {

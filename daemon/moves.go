@@ -55,6 +55,20 @@ func (h *Host) repairsWait(group ashlar.GroupID, position int) bool {
 	return q == nil || q.Waits(group, position)
 }
 
+// untried counts the stripes that repair has not tried yet.
+func (h *Host) untried() map[ashlar.GroupID]int {
+	if q := h.repairs.Load(); q != nil {
+		return q.Untried()
+	}
+	return nil
+}
+
+// sharesRebuilds reports whether a host takes its share of a rebuild. The releases that do are
+// those that take part in the data check.
+func (h *Host) sharesRebuilds(ctx context.Context, id ashlar.HostID) bool {
+	return h.census.TakesPart(ctx, id)
+}
+
 // busy reports whether clients read or write through this host.
 func (h *Host) busy() bool {
 	c := h.serving.Load()

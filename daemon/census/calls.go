@@ -106,7 +106,7 @@ func (c *Census) serve(req request) (r reply, err error) {
 
 // call sends a request to a host, which may be this one.
 func (c *Census) call(ctx context.Context, id ashlar.HostID, req request) (r reply, err error) {
-	if id == c.cfg.Self() {
+	if c.cfg.Rows == nil || id == c.cfg.Self() {
 		return c.serve(req)
 	}
 	host, err := c.cfg.Dial(id)

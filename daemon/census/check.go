@@ -95,7 +95,7 @@ func (c *Census) checkers(ctx context.Context, able []ashlar.HostID) []ashlar.Ho
 	var wg sync.WaitGroup
 	for i, id := range able {
 		wg.Go(func() {
-			if _, err := c.call(ctx, id, request{}); err != nil {
+			if !c.TakesPart(ctx, id) {
 				hosts[i] = c.cfg.Self()
 			}
 		})
@@ -104,6 +104,12 @@ func (c *Census) checkers(ctx context.Context, able []ashlar.HostID) []ashlar.Ho
 	hosts = append(hosts, c.cfg.Self())
 	slices.Sort(hosts)
 	return slices.Compact(hosts)
+}
+
+// TakesPart reports whether a host responds that it takes part in checks.
+func (c *Census) TakesPart(ctx context.Context, id ashlar.HostID) bool {
+	_, err := c.call(ctx, id, request{})
+	return err == nil
 }
 
 // await repeats a request until its reply is done. If the host fails, this one takes over.

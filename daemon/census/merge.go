@@ -247,3 +247,21 @@ func (c *Census) Swept() bool {
 	defer c.mu.Unlock()
 	return !c.mu.swept.IsZero() && time.Since(c.mu.swept) < c.cfg.Period+c.cfg.Period/4
 }
+
+// SweptAnywhere is Swept, or the same by the stored result: a host that has restarted, or was
+// offline during the last check, has no memory of it.
+func (c *Census) SweptAnywhere(ctx context.Context) bool {
+	if swept := c.Swept(); swept || !c.sweeps(c.cfg.Maps()) {
+		return swept
+	}
+	ctx, cancel := context.WithTimeout(ctx, storeMax)
+	defer cancel()
+	last, err := Last(ctx, c.cfg.Store)
+	if err != nil || last == nil || !last.RowsChecked || last.Ended.After(time.Now()) {
+		return false
+	}
+	c.mu.Lock()
+	c.mu.swept = last.Ended
+	c.mu.Unlock()
+	return c.Swept()
+}

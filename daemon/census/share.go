@@ -195,10 +195,11 @@ func bounds(n uint64, bits uint8) (from, to ashlar.StripeID) {
 // walk calls fn for every stripe of a range.
 func (s *share) walk(ctx context.Context, n uint64, bits uint8, first bool, fn func(*found)) {
 	from, to := bounds(n, bits)
+	var holders map[ashlar.HostID]bool
 	for more := true; more && ctx.Err() == nil; {
 		m := s.c.cfg.Maps()
 		rows, end := s.rows(ctx, from, to)
-		lists := s.list(ctx, m, wire.ListRequest{From: from, To: end, Max: listMax})
+		lists := s.list(ctx, m, wire.ListRequest{From: from, To: end, Max: listMax}, holders)
 		more = end != to
 		for _, l := range lists {
 			if last := len(l.Pieces) - 1; l.More && before(l.Pieces[last].Stripe, end) {
@@ -214,7 +215,9 @@ func (s *share) walk(ctx context.Context, n uint64, bits uint8, first bool, fn f
 		for _, f := range all {
 			fn(f)
 		}
-		from = end
+		if from = end; more && holders == nil && bits >= m.Settings.GroupBits {
+			holders = s.holders(ctx, m, from, to)
+		}
 	}
 }
 
@@ -288,8 +291,9 @@ func (s *share) askOld(ctx context.Context, all map[ashlar.StripeID]*found) {
 	}
 }
 
-// list asks all hosts that are up what their disks hold.
-func (s *share) list(ctx context.Context, m *topology.Map, req wire.ListRequest) (all []placed) {
+// list asks the hosts that are up what their disks hold; see asked for holders.
+func (s *share) list(ctx context.Context, m *topology.Map, req wire.ListRequest, holders map[ashlar.HostID]bool) (all []placed) {
+	wanted := asked(m, req.From, holders)
 	var g errgroup.Group
 	g.SetLimit(hostsAtOnce)
 	var mu sync.Mutex
@@ -298,7 +302,7 @@ func (s *share) list(ctx context.Context, m *topology.Map, req wire.ListRequest)
 		s.mu.Lock()
 		deaf := s.deaf[h.ID]
 		s.mu.Unlock()
-		if h.State != topology.HostUp || deaf {
+		if h.State != topology.HostUp || deaf || !wanted(h.ID) {
 			continue
 		}
 		g.Go(func() error {

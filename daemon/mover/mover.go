@@ -49,7 +49,6 @@ import (
 )
 
 const (
-	workers  = 4
 	pollMap  = 250 * time.Millisecond
 	pauseMin = 500 * time.Millisecond
 	pauseMax = time.Minute
@@ -303,9 +302,10 @@ func (v *Mover) behind(m *topology.Map) bool {
 
 // Run works until ctx ends.
 func (v *Mover) Run(ctx context.Context) {
+	ctx = ashlar.WithIOClass(ctx, ashlar.IORepair)
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	free := make(chan struct{}, workers)
+	free := make(chan struct{}, topology.MoveWorkers)
 	for ctx.Err() == nil {
 		if m := v.cfg.Maps(); m.Formed() {
 			v.follow(ctx, m)

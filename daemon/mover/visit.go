@@ -2,9 +2,11 @@ package mover
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"ashlar"
@@ -20,7 +22,7 @@ import (
 const (
 	// askMax is how many pieces a disk is asked for in one call.
 	askMax = 4096
-	// columnBytes is how much of a piece is read back at once.
+	// columnBytes is how much of a piece is read back at once, at least.
 	columnBytes = 512 * ashlar.KiB
 )
 
@@ -48,6 +50,7 @@ type displaced struct {
 	seat topology.Seat
 	// there: the disk of the seat has it. before: the map names this disk as the one before.
 	there, before bool
+	offset        int64 // on the device
 }
 
 func (v *Mover) visit(ctx context.Context, p place) {
@@ -112,6 +115,7 @@ func (r *visit) run(ctx context.Context) {
 		r.err = err
 		return
 	}
+	r.sort(all)
 	r.ask(ctx, all)
 	var left uint64
 	for i := range all {
@@ -174,6 +178,18 @@ func (r *visit) list(ctx context.Context) (all []displaced, err error) {
 		return true
 	})
 	return all, err
+}
+
+// sort puts pieces in the order in which they lie on the device, if the log can tell.
+func (r *visit) sort(all []displaced) {
+	log, ok := r.log.(interface{ Position(segment.Key) int64 })
+	if !ok {
+		return
+	}
+	for i := range all {
+		all[i].offset = log.Position(all[i].Key)
+	}
+	slices.SortFunc(all, func(a, b displaced) int { return cmp.Compare(a.offset, b.offset) })
 }
 
 // ask finds out which pieces are at their seats.
@@ -272,7 +288,7 @@ func (r *visit) bring(ctx context.Context, p *displaced) (wanted bool, err error
 			return true, err
 		}
 	}
-	column := min(int(p.Bytes), columnBytes)
+	column := r.column(p)
 	lease, err := r.v.cfg.Memory.Lease(ctx, buffer.Size(int(p.Bytes))+buffer.Size(column))
 	if err != nil {
 		return true, err
@@ -323,9 +339,14 @@ func (r *visit) put(ctx context.Context, p *displaced, rec *segment.Record, data
 	return nil
 }
 
+// column returns how much of a piece is read back at once: all of it, unless memory is short.
+func (r *visit) column(p *displaced) int {
+	return int(min(int64(p.Bytes), max(columnBytes, r.v.cfg.Memory.Budget()/16)))
+}
+
 // check reads the piece at its seat.
 func (r *visit) check(ctx context.Context, p *displaced) error {
-	column := min(int(p.Bytes), columnBytes)
+	column := r.column(p)
 	lease, err := r.v.cfg.Memory.Lease(ctx, buffer.Size(column))
 	if err != nil {
 		return err

@@ -181,6 +181,7 @@ func (s *Search) Look(ctx context.Context, stripes []Stripe) {
 	if s.cfg.Referee == nil {
 		return
 	}
+	ctx = ashlar.WithIOClass(ctx, ashlar.IOScrub)
 	cut := s.cfg.clock().Add(-s.cfg.Grace)
 	looks := errgroup.Group{}
 	looks.SetLimit(lookersMax)

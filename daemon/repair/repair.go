@@ -3,7 +3,7 @@
 //
 // The queue is a small Pebble store of this host, one row for each piece, and
 // the same in memory. The worker goes through it in rounds, stripes with the
-// most missing pieces first. For a piece whose disk is up it
+// most missing pieces first, several at once (round.go). For a piece whose disk is up it
 //
 //	reads it     whole and verified: it may have arrived late, and a bit that
 //	             flipped on the way is no reason to write
@@ -28,7 +28,8 @@
 // Losing the queue loses no data and is tolerated: rows are written without
 // waiting for the disk (the last moments before a power cut are lost), and a
 // row beyond QueueMax is dropped and counted. A stripe that lacks a piece
-// without a row is found by the roll call, and by its reads.
+// without a row is found by the roll call, and by its reads. The pieces of a lost disk
+// are not all queued at once: the roll call adds them as the queue empties.
 //
 //	row     stripe id (16) | piece (1)
 //	value   version (1) = 1 | k, m (1, 1) | stripe bytes (4) | bucket (16) |
@@ -65,7 +66,6 @@ const (
 	// DefaultBytesPerSecond bounds what repair reads and writes.
 	DefaultBytesPerSecond = 64 * ashlar.MiB
 
-	workers  = 2
 	pauseMin = time.Second
 	pauseMax = 30 * time.Second
 	mapPoll  = 250 * time.Millisecond // how often a pause looks for a new map

@@ -18,7 +18,7 @@ import (
 
 // spend waits until that many bytes may be read or written.
 func (w *work) spend(n int) error {
-	if err := w.q.Spend(w.ctx, n, w.job.count >= int(w.job.missed.Code.M)); err != nil {
+	if err := w.q.Spend(w.ctx, n, w.urgent); err != nil {
 		return ashlar.E("repair: wait", "", ashlar.Unavailable, err)
 	}
 	return nil
@@ -145,10 +145,12 @@ func (w *work) sources(lo, hi int) ([][]byte, error) {
 }
 
 // candidates lists the pieces that may serve as sources, those that nobody has
-// reported missing first.
+// reported missing first. Each stripe begins at another position, so that all disks share the reads.
 func (w *work) candidates() (list []int) {
+	first, _ := locate.Rebuilder(w.m, w.job.missed.Stripe, w.job.missed.Code)
 	for _, missing := range [2]bool{false, true} {
-		for i := range w.job.missed.Code.Pieces() {
+		for n := range w.job.missed.Code.Pieces() {
+			i := (first + n) % w.job.missed.Code.Pieces()
 			if w.job.missing[i] == missing && !w.bad[i] && !slices.Contains(w.todo, i) && len(w.places(i).Live) > 0 {
 				list = append(list, i)
 			}

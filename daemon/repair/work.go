@@ -2,6 +2,7 @@ package repair
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,10 +28,8 @@ func (q *Queue) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		m := q.cfg.Maps()
 		if m.Formed() {
-			begin := time.Now()
-			jobs := q.snapshot(m)
-			gap := max(gapMin, gapFactor*time.Since(begin))
-			if q.round(ctx, m, jobs) > 0 {
+			finished, gap := q.round(ctx)
+			if finished > 0 {
 				pause = pauseMin
 			}
 			select {
@@ -68,74 +67,19 @@ func (q *Queue) rest(ctx context.Context, m *topology.Map, pause time.Duration) 
 	}
 }
 
-// round tries every stripe once, in order, and returns the number of pieces that
-// left the queue.
-func (q *Queue) round(ctx context.Context, m *topology.Map, jobs []job) int {
-	before := q.finished()
-	next := make(chan job)
-	var wg sync.WaitGroup
-	for range workers {
-		wg.Go(func() {
-			for j := range next {
-				q.attempt(ctx, m, j)
-			}
-		})
-	}
-feed:
-	for _, j := range jobs {
-		select {
-		case next <- j:
-		case <-ctx.Done():
-			break feed
-		}
-	}
-	close(next)
-	wg.Wait()
-	return int(q.finished() - before)
-}
-
 func (q *Queue) finished() uint64 {
 	return q.stats.repaired.Load() + q.stats.present.Load() + q.stats.gone.Load()
 }
 
-// snapshot returns the stripes that can be worked on, the ones most at risk first.
-func (q *Queue) snapshot(m *topology.Map) []job {
-	var jobs []job
-	now := time.Now()
-	q.mu.Lock()
-	for _, j := range q.mu.stripes {
-		if !j.possible(m) {
-			delete(q.mu.unreadable, j.missed.Stripe) // no attempt would ever correct it
-		} else if !now.Before(j.next) {
-			jobs = append(jobs, *j)
-		}
-	}
-	q.mu.Unlock()
-	slices.SortFunc(jobs, func(a, b job) int {
-		// What is left above the minimum decides, not what was there.
-		if d := (int(a.missed.Code.M) - a.count) - (int(b.missed.Code.M) - b.count); d != 0 {
-			return d
-		}
-		return a.missed.Written.Compare(b.missed.Written)
-	})
-	return jobs
-}
-
-// possible reports whether any of the missing pieces has a disk to go to.
-func (j *job) possible(m *topology.Map) bool {
-	for i := range j.missed.Code.Pieces() {
-		if j.missing[i] && m.Seat(j.missed.Stripe, i).Live {
-			return true
-		}
-	}
-	return false
-}
-
 // attempt repairs what can be repaired of a stripe.
 func (q *Queue) attempt(ctx context.Context, m *topology.Map, j job) {
-	ctx, cancel := context.WithTimeout(ctx, stripeMax)
+	urgent, class := j.margin(m) <= 0, ashlar.IORepair
+	if urgent {
+		class = ashlar.IOUrgentRepair
+	}
+	limited, cancel := context.WithTimeout(ashlar.WithIOClass(ctx, class), stripeMax)
 	defer cancel()
-	w := &work{q: q, m: m, job: j, ctx: ctx, layout: ec.NewLayout(j.missed.Code, int(j.missed.StripeBytes))}
+	w := &work{q: q, m: m, job: j, ctx: limited, urgent: urgent, layout: ec.NewLayout(j.missed.Code, int(j.missed.StripeBytes))}
 	defer w.release()
 	if err := w.run(); err != nil && ctx.Err() == nil {
 		q.stats.failed.Add(1)
@@ -169,6 +113,7 @@ type work struct {
 	m      *topology.Map
 	job    job
 	ctx    context.Context
+	urgent bool // the stripe can lose no further piece
 	layout ec.Layout
 	lease  *buffer.Lease
 	held   []*buffer.Buf
@@ -326,10 +271,11 @@ func (w *work) look(i int) error {
 // check reads all of a piece from one disk.
 func (w *work) check(i int, at topology.Seat) error {
 	err := w.columns(func(lo, hi int) error {
-		if err := w.spend(hi - lo); err != nil {
-			return err
+		err := w.readAt(i, at, lo, w.scratch[0][:hi-lo])
+		if !ashlar.Is(err, ashlar.NotFound) { // which read nothing
+			err = cmp.Or(w.spend(hi-lo), err)
 		}
-		return w.readAt(i, at, lo, w.scratch[0][:hi-lo])
+		return err
 	})
 	if err == nil {
 		_, err = w.describeAt(i, at)

@@ -25,6 +25,11 @@ type question struct {
 	owed map[ashlar.DiskID]debt
 	// only these positions are asked for; nil: all.
 	only map[int]bool
+	// shared: this host takes its share of a rebuild (backlog.go). Alone are the hosts that may not.
+	shared bool
+	alone  []ashlar.HostID
+	// postpone, if set, is offered each settled stripe that lacks pieces. What it takes is not reported.
+	postpone func(*entry) bool
 	// failed disks did not answer. Broken: this host could not look itself, or
 	// repair could not take what was found.
 	failed map[ashlar.DiskID]bool
@@ -49,6 +54,7 @@ type entry struct {
 	before  []topology.Seat // where pieces lie that are still to be brought to their seats
 	next    int             // the seat before ours that is asked next
 	left    bool
+	mine    bool // it is in this host's share of a rebuild
 	missing []int
 }
 
@@ -78,10 +84,16 @@ func (q *question) ask(ctx context.Context, batch []held) {
 			entries = append(entries, e)
 		}
 	}
+	if q.only != nil {
+		q.share(ctx, entries)
+	}
 	q.before(ctx, entries)
 	q.give(ctx, entries)
 	q.behind(ctx, entries)
 	q.unbrought(ctx, entries)
+	if q.only == nil {
+		q.leaveToRebuild(entries)
+	}
 	q.confirm(ctx, entries)
 }
 
@@ -99,6 +111,8 @@ func (q *question) enter(h held) *entry {
 	if e.seats[h.key.Piece].Disk != h.disk && (q.only == nil || e.before[h.key.Piece].Disk != h.disk) {
 		return nil
 	}
+	i, ok := q.rebuilder(e)
+	e.mine = ok && i == int(h.key.Piece)
 	return e
 }
 
@@ -116,7 +130,7 @@ func (q *question) before(ctx context.Context, entries []*entry) {
 			for e.next < int(e.key.Piece) && !e.seats[e.next].Live {
 				e.next++
 			}
-			if !e.left && e.next < int(e.key.Piece) {
+			if !e.left && !e.mine && e.next < int(e.key.Piece) {
 				all = append(all, &asking{e: e, seat: e.next})
 			}
 		}
@@ -152,12 +166,13 @@ func (q *question) give(ctx context.Context, entries []*entry) {
 	q.ours(ctx, ours)
 }
 
-// behind asks the seats after ours about the stripes that are ours.
+// behind asks the seats after ours about the stripes that are ours, and all others about
+// those of our share.
 func (q *question) behind(ctx context.Context, entries []*entry) {
 	var all []*asking
 	for _, e := range entries {
-		for i := int(e.key.Piece) + 1; !e.left && i < len(e.seats); i++ {
-			if e.seats[i].Live && q.owes(e, i) {
+		for i := 0; !e.left && i < len(e.seats); i++ {
+			if (i > int(e.key.Piece) || e.mine && i != int(e.key.Piece)) && e.seats[i].Live && q.owes(e, i) {
 				all = append(all, &asking{e: e, seat: i})
 			}
 		}
@@ -218,6 +233,9 @@ func (q *question) confirm(ctx context.Context, entries []*entry) {
 		if q.only != nil && !q.settled(e.written) {
 			continue // the piece may still be in flight
 		}
+		if q.postpone != nil && q.postpone(e) {
+			continue
+		}
 		// All of them, also if they are more than the parity: some may be on handoff disks.
 		for _, i := range e.missing {
 			all = append(all, &asking{e: e, seat: i})
@@ -230,23 +248,30 @@ func (q *question) confirm(ctx context.Context, entries []*entry) {
 	q.call(ctx, all)
 	until := time.Now().Add(describeFor)
 	for _, a := range all {
-		if !a.told || a.has {
-			continue
+		if a.told && !a.has {
+			q.report(ctx, a.e, []int{a.seat}, time.Now().Before(until))
 		}
-		miss := stripe.Missed{
-			PieceID: wire.PieceID{Stripe: a.e.key.Stripe, Index: uint8(a.seat)}, Code: a.e.code,
-			StripeBytes: a.e.bytes, Written: a.e.written,
+	}
+}
+
+// report hands missing pieces of a stripe to repair, unless the local one is gone too.
+func (q *question) report(ctx context.Context, e *entry, positions []int, withOwner bool) {
+	miss := stripe.Missed{PieceID: wire.PieceID{Stripe: e.key.Stripe}, Code: e.code, StripeBytes: e.bytes, Written: e.written}
+	// If the stripe is deleted while it waits for repair, only its owner's row can tell
+	// that from a loss. Without the owner all rows have to be read.
+	if withOwner {
+		began := time.Now()
+		if record, ok := q.describe(ctx, e.held); ok {
+			miss.Owner, miss.Written = record.Owner, record.Written
+		} else if time.Since(began) > callMax/2 {
+			q.failed[e.disk] = true
 		}
-		// If the stripe is deleted while it waits for repair, only its owner's row can tell
-		// that from a loss. Without the owner all rows have to be read.
-		if time.Now().Before(until) {
-			if record, ok := q.describe(ctx, a.e.held); ok {
-				miss.Owner, miss.Written = record.Owner, record.Written
-			}
-		}
-		if !q.r.has(a.e.disk, a.e.key) {
-			continue
-		}
+	}
+	if !q.r.has(e.disk, e.key) {
+		return
+	}
+	for _, i := range positions {
+		miss.Index = uint8(i)
 		q.found++
 		q.r.missing.Add(1)
 		if !q.r.cfg.Missing(miss) {
@@ -273,10 +298,15 @@ func (q *question) describe(ctx context.Context, h held) (wire.Piece, bool) {
 
 // has reports whether a local disk still holds a piece.
 func (r *Roll) has(disk ashlar.DiskID, key segment.Key) bool {
-	r.mu.Lock()
-	log := r.mu.logs[disk]
-	r.mu.Unlock()
+	log := r.log(disk)
 	return log != nil && log.Has(key)
+}
+
+// log returns that of a local disk, nil for any other.
+func (r *Roll) log(disk ashlar.DiskID) Log {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.mu.logs[disk]
 }
 
 // call asks every disk about its pieces, in one call each.

@@ -20,7 +20,7 @@ import (
 // target, or while it was offline. So every position is also compared with the rest of its
 // placement group: each host asks, for the stripes on its own disks, whether the new disk or
 // the previous one has the piece, and queues a repair if neither does. Groups that need a
-// rebuild come first.
+// rebuild come first; backlog.go says how their pieces get to repair.
 //
 // Hosts leave stripes to one another, so a comparison holds only while the same disks of
 // the group are up. After any change every host compares again.
@@ -30,10 +30,11 @@ type fillKey = health.Filled
 
 // fill is what this host asked about one.
 type fill struct {
-	seen  time.Time // stripes written until then must be asked about
-	basis basis
-	asked bool
-	next  time.Time
+	seen    time.Time // stripes written until then must be asked about
+	basis   basis
+	asked   bool
+	next    time.Time
+	backlog *backlog // of the last comparison, or nil
 }
 
 // basis is the state of a placement group that a comparison depends on. Each mask has one
@@ -41,6 +42,8 @@ type fill struct {
 type basis struct {
 	moved                     ashlar.Epoch
 	used, live, doubted, here uint64
+	// boots is a digest of the starts of their hosts: another release may not share a rebuild.
+	boots uint64
 }
 
 func (r *Roll) basisLocked(m *topology.Map, g *topology.Group) basis {
@@ -49,6 +52,9 @@ func (r *Roll) basisLocked(m *topology.Map, g *topology.Group) basis {
 		b.used |= bit
 		if m.Live(n) {
 			b.live |= bit
+		}
+		if h := m.Host(m.Disks[n].Host); h != nil && rebuilding(m, g) {
+			b.boots += binary.BigEndian.Uint64(h.Boot[8:])
 		}
 		if m.Disks[n].Doubt != 0 {
 			b.doubted |= bit
@@ -69,6 +75,11 @@ func (r *Roll) basisLocked(m *topology.Map, g *topology.Group) basis {
 // sourceLost reports whether a position is filled without help from its previous disk.
 func sourceLost(m *topology.Map, f *topology.Fill) bool {
 	return !m.Live(f.From) || m.Disks[f.From].Doubt != 0
+}
+
+// rebuilding reports whether that holds for any position of a placement group.
+func rebuilding(m *topology.Map, g *topology.Group) bool {
+	return slices.ContainsFunc(g.Fills, func(f topology.Fill) bool { return sourceLost(m, &f) })
 }
 
 // refill compares the positions that are being filled, as far as it is time to.
@@ -99,7 +110,7 @@ func (r *Roll) refill(ctx context.Context, m *topology.Map, now time.Time) {
 				f = &fill{seen: now, basis: b}
 			}
 			known[key] = f
-			if f.asked || now.Before(f.next) || !m.Live(group.Disks[at.Position]) {
+			if f.asked || f.backlog.openLocked() || now.Before(f.next) || !m.Live(group.Disks[at.Position]) {
 				continue
 			}
 			w.keys, w.next = append(w.keys, key), f.next
@@ -120,13 +131,13 @@ func (r *Roll) refill(ctx context.Context, m *topology.Map, now time.Time) {
 		if ctx.Err() != nil || r.cfg.Maps().Epoch != m.Epoch || w.lost == 0 && time.Since(began) > passGap {
 			return
 		}
-		r.refillGroup(ctx, m, w.group, w.keys, now)
+		r.refillGroup(ctx, m, w.group, w.keys, w.lost, now)
 	}
 }
 
 // refillGroup asks for the pieces of some positions, for each stripe that a local disk has.
-func (r *Roll) refillGroup(ctx context.Context, m *topology.Map, g ashlar.GroupID, keys []fillKey, now time.Time) {
-	q := &question{r: r, m: m, cut: now.Add(-r.cfg.Settle), failed: map[ashlar.DiskID]bool{}, only: map[int]bool{}}
+func (r *Roll) refillGroup(ctx context.Context, m *topology.Map, g ashlar.GroupID, keys []fillKey, lost int, now time.Time) {
+	q := &question{r: r, m: m, cut: now.Add(-r.cfg.Settle), failed: map[ashlar.DiskID]bool{}, only: map[int]bool{}, shared: true}
 	r.mu.Lock()
 	for _, key := range keys {
 		q.only[int(key.Position)] = true
@@ -135,7 +146,17 @@ func (r *Roll) refillGroup(ctx context.Context, m *topology.Map, g ashlar.GroupI
 		}
 	}
 	r.mu.Unlock()
-	r.walkGroup(ctx, q, g)
+	b := &backlog{group: g, lost: lost, asked: *q}
+	q.postpone = func(e *entry) bool {
+		if slices.ContainsFunc(e.missing, func(i int) bool { return !e.rebuilt(i) }) {
+			return false
+		}
+		b.left += len(e.missing)
+		return true
+	}
+	for c := (cursor{}); !c.ended && ctx.Err() == nil; {
+		q.ask(ctx, r.step(ctx, q, g, &c))
+	}
 	if ctx.Err() != nil {
 		return
 	}
@@ -149,43 +170,57 @@ func (r *Roll) refillGroup(ctx context.Context, m *topology.Map, g ashlar.GroupI
 		successor := m.Disks[m.Groups[g].Disks[key.Position]].ID
 		f.asked = !q.broken && !q.unsettled && !q.failed[successor]
 		f.next = time.Now().Add(passGap)
+		if b.left > 0 {
+			f.backlog = b
+		}
+	}
+	if b.left > 0 {
+		select {
+		case r.counted <- struct{}{}:
+		default:
+		}
 	}
 }
 
-// walkGroup asks about the pieces of a group that lie on local disks.
-func (r *Roll) walkGroup(ctx context.Context, q *question, g ashlar.GroupID) {
-	var from ashlar.StripeID
-	if bits := q.m.Settings.GroupBits; bits > 0 {
+// cursor is a place in a walk through the local pieces of a placement group.
+type cursor struct {
+	holder int             // among those of the group
+	next   ashlar.StripeID // zero before the holder's first piece
+	ended  bool
+}
+
+// step returns the next pieces of a group that lie on a local disk.
+func (r *Roll) step(ctx context.Context, q *question, g ashlar.GroupID, c *cursor) (batch []held) {
+	holders := q.m.Groups[g].Holders()
+	id, from := q.m.Disks[holders[c.holder]].ID, c.next
+	if bits := q.m.Settings.GroupBits; bits > 0 && from == (ashlar.StripeID{}) {
 		binary.BigEndian.PutUint64(from[:8], uint64(g)<<(64-bits))
 	}
-	for _, n := range q.m.Groups[g].Holders() {
-		id := q.m.Disks[n].ID
-		r.mu.Lock()
-		log := r.mu.logs[id]
-		r.mu.Unlock()
-		for next, more := from, log != nil; more && ctx.Err() == nil; {
-			var batch []held
-			more = false
-			err := log.EachFrom(ctx, next, func(i segment.Info) bool {
-				if group, _ := q.m.Group(i.Stripe); group != g {
-					return false
-				}
-				if len(batch) == batchLen {
-					next, more = i.Stripe, true
-					return false
-				}
-				if !i.Written.After(q.cut) || !i.Written.After(q.event) {
-					batch = append(batch, held{disk: id, key: i.Key, code: i.Code, bytes: i.StripeBytes, written: i.Written})
-				}
-				return true
-			})
-			if err != nil {
-				q.broken = true
-				return
+	c.next = ashlar.StripeID{}
+	if log := r.log(id); log != nil {
+		err := log.EachFrom(ctx, from, func(i segment.Info) bool {
+			if group, _ := q.m.Group(i.Stripe); group != g {
+				return false
 			}
-			q.ask(ctx, batch)
+			if len(batch) == batchLen {
+				c.next = i.Stripe
+				return false
+			}
+			if !i.Written.After(q.cut) || !i.Written.After(q.event) {
+				batch = append(batch, held{disk: id, key: i.Key, code: i.Code, bytes: i.StripeBytes, written: i.Written})
+			}
+			return true
+		})
+		if err != nil {
+			q.broken, c.ended = true, true
+			return nil
 		}
 	}
+	if c.next == (ashlar.StripeID{}) {
+		c.holder++
+		c.ended = c.holder == len(holders)
+	}
+	return batch
 }
 
 // Compared returns the positions that lack no piece of a stripe on this host, other than
@@ -203,7 +238,7 @@ func (r *Roll) Compared(waits func(group ashlar.GroupID, position int) bool) ([]
 
 func (r *Roll) comparedLocked(m *topology.Map, waits func(ashlar.GroupID, int) bool) (all []health.Filled) {
 	for key, f := range r.mu.fills {
-		if !f.asked || int(key.Group) >= len(m.Groups) {
+		if !f.asked || f.backlog.openLocked() || int(key.Group) >= len(m.Groups) {
 			continue
 		}
 		g := &m.Groups[key.Group]

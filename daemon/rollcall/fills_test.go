@@ -54,6 +54,7 @@ func (r *fillRig) compare(hosts []int, missing ...wire.PieceID) {
 	r.t.Helper()
 	for _, i := range hosts {
 		r.rolls[i].refill(r.t.Context(), r.m.Load(), r.now)
+		r.drain(i)
 	}
 	want := map[wire.PieceID]int{}
 	for _, id := range missing {
@@ -61,6 +62,13 @@ func (r *fillRig) compare(hosts []int, missing ...wire.PieceID) {
 	}
 	if got := r.take(); !maps.Equal(got, want) {
 		r.t.Fatalf("found missing %v, want %v", got, want)
+	}
+}
+
+// drain lets a host queue its backlog.
+func (r *fillRig) drain(host int) {
+	for fed := true; fed; {
+		fed, _ = r.rolls[host].feed(r.t.Context(), r.now)
 	}
 }
 

@@ -35,7 +35,7 @@ func (r *Roll) askLate(ctx context.Context, m *topology.Map, now time.Time) bool
 	if len(batch) == 0 {
 		return false
 	}
-	q := &question{r: r, m: m, cut: now, failed: map[ashlar.DiskID]bool{}}
+	q := &question{r: r, m: m, cut: now, shared: true, failed: map[ashlar.DiskID]bool{}}
 	q.ask(ctx, batch)
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -112,6 +112,12 @@ type Config struct {
 	// with an Owner that may be unknown. It must not block. False means that it
 	// could not be taken: the question is asked again.
 	Missing func(stripe.Missed) bool
+	// Untried counts the stripes of each placement group that repair has not tried yet. A
+	// rebuild gives it more only when few are left. Nil: as many as Missing takes.
+	Untried func() map[ashlar.GroupID]int
+	// Shares reports whether a host is known to take its share of a rebuild. Nil: none does,
+	// nor does this one.
+	Shares func(context.Context, ashlar.HostID) bool
 	// Ours, if set, is given the stripes that are this host's to look after, all of
 	// them once in a Period. It may take its time, and may not keep the slice.
 	Ours func(context.Context, []Held)
@@ -141,7 +147,9 @@ type Stats struct {
 
 // Roll is the roll call of one host. It is safe for concurrent use.
 type Roll struct {
-	cfg Config
+	cfg     Config
+	counted chan struct{} // of capacity 1: there is a new backlog
+	sharing sync.Map      // the ashlar.BootID with which a host was seen to share, by its id
 
 	mu struct {
 		sync.Mutex
@@ -179,7 +187,7 @@ func New(cfg Config) *Roll {
 	if cfg.FS == nil {
 		cfg.FS = vfs.Default
 	}
-	r := &Roll{cfg: cfg}
+	r := &Roll{cfg: cfg, counted: make(chan struct{}, 1)}
 	r.mu.logs = map[ashlar.DiskID]Log{}
 	r.mu.ring.since = cfg.now()
 	r.mu.state = load(cfg.FS, cfg.Dir, cfg.Log)
@@ -228,8 +236,10 @@ func (r *Roll) Stats() Stats {
 
 // Run asks until ctx ends.
 func (r *Roll) Run(ctx context.Context) {
+	ctx = ashlar.WithIOClass(ctx, ashlar.IORepair)
 	var wg sync.WaitGroup
 	wg.Go(func() { r.full(ctx) })
+	wg.Go(func() { r.feedRepair(ctx) })
 	defer wg.Wait()
 	tick := ashlar.PollTicker(ctx, pollEvery)
 	defer tick.Stop()

@@ -1,0 +1,34 @@
+package census
+
+// A range that lies within one placement group is on a few hosts, but may take a hundred pages.
+// Asking every host for every page would make a check grow with the square of the cluster.
+
+import (
+	"context"
+	"slices"
+
+	"ashlar"
+	"ashlar/daemon/wire"
+	"ashlar/placement/topology"
+)
+
+// holders returns the hosts that have a piece between two ids.
+func (s *share) holders(ctx context.Context, m *topology.Map, from, to ashlar.StripeID) map[ashlar.HostID]bool {
+	hosts := map[ashlar.HostID]bool{}
+	for _, l := range s.list(ctx, m, wire.ListRequest{From: from, To: to, Max: 1}, nil) {
+		if len(l.Pieces) > 0 {
+			hosts[l.host] = true
+		}
+	}
+	return hosts
+}
+
+// asked returns whether a host is asked for the page that begins at an id: it is among the
+// holders, or pieces may have moved to it since they were found. Nil holders are all hosts.
+func asked(m *topology.Map, from ashlar.StripeID, holders map[ashlar.HostID]bool) func(ashlar.HostID) bool {
+	_, g := m.Group(from)
+	disks := g.Holders()
+	return func(id ashlar.HostID) bool {
+		return holders == nil || holders[id] || slices.ContainsFunc(disks, func(n topology.DiskNum) bool { return m.Disks[n].Host == id })
+	}
+}

@@ -1,0 +1,89 @@
+package daemon
+
+// A disk that has lost its index reads the footers of all its segments, which takes a hard disk
+// up to half an hour. The host does not wait for that if it has another disk to serve.
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"ashlar"
+)
+
+// indexWait is how long a start waits for indexes that are being rebuilt.
+const indexWait = 5 * time.Second
+
+// opening is the first opening of the slots that a host starts with.
+type opening struct {
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+}
+
+// openAll opens all slots at once, and returns the errors and the number that have opened. Those
+// whose index is still being rebuilt continue until they are open or the disks are closed.
+func (d *disks) openAll(ctx context.Context) (errs []error, opened int) {
+	run, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer context.AfterFunc(ctx, cancel)()
+	d.opening.cancel = cancel
+	results := make(chan error, len(d.slots))
+	for _, s := range d.slots {
+		s.started = make(chan struct{})
+		d.opening.wg.Go(func() {
+			err := d.open(run, s)
+			if err != nil {
+				d.log.Error("disk left out at start", "path", s.path, "cause", err)
+			}
+			close(s.started)
+			results <- err
+		})
+	}
+	look := time.After(indexWait)
+	for left := len(d.slots); left > 0; {
+		select {
+		case err := <-results:
+			if left--; err != nil {
+				errs = append(errs, err)
+			} else {
+				opened++
+			}
+		case <-look:
+			if opened > 0 && d.indexing() == left {
+				d.log.Warn("the host starts without the disks whose index is being rebuilt; they join when that is done", "disks", left)
+				return errs, opened
+			}
+			look = time.After(watchEvery)
+		}
+	}
+	return errs, opened
+}
+
+// indexing counts the disks whose index is being rebuilt.
+func (d *disks) indexing() (n int) {
+	for _, s := range d.all() {
+		s.mu.Lock()
+		if s.rebuilt != "" {
+			n++
+		}
+		s.mu.Unlock()
+	}
+	return n
+}
+
+// watchStarted is watch for a slot that the host started with, which may not be open yet.
+func (d *disks) watchStarted(ctx context.Context, s *slot, host ashlar.HostID) {
+	select {
+	case <-s.started:
+		d.setHostOf(s, host)
+		d.watch(ctx, s)
+	case <-ctx.Done():
+	}
+}
+
+// end stops the openings that are still under way, and waits for them.
+func (o *opening) end() {
+	if o.cancel != nil {
+		o.cancel()
+	}
+	o.wg.Wait()
+}

@@ -1,0 +1,69 @@
+package repair
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"ashlar"
+	"ashlar/daemon/buffer"
+	"ashlar/daemon/stripe"
+	"ashlar/daemon/wire"
+	"ashlar/placement/topology"
+)
+
+// hung is disks whose reads never return. It counts them by disk and class.
+type hung struct {
+	wire.Pieces
+	mu      sync.Mutex
+	reads   map[ashlar.DiskID]int
+	classes map[ashlar.IOClass]int
+}
+
+func (h *hung) GetPiece(ctx context.Context, r wire.PieceRange, _ []byte) error {
+	h.mu.Lock()
+	h.reads[r.Disk]++
+	h.classes[ashlar.IOClassOf(ctx)]++
+	h.mu.Unlock()
+	<-ctx.Done()
+	return ashlar.E("test", "", ashlar.Unavailable, ctx.Err())
+}
+
+func TestAHungTargetHoldsUpOnlyItsOwnStripes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &topology.Map{Epoch: 1, Groups: []topology.Group{{Disks: []topology.DiskNum{0, 1, 2}}}, Shards: []topology.Shard{{}}, Hosts: []topology.Host{{ID: 1}}}
+		for i := range 3 {
+			m.Disks = append(m.Disks, topology.Disk{ID: ashlar.DiskID{byte(i)}, Host: 1})
+		}
+		h, pool := &hung{reads: map[ashlar.DiskID]int{}, classes: map[ashlar.IOClass]int{}}, buffer.NewPool()
+		defer pool.Close()
+		q, err := Open(Config{
+			Dir: "repair", FS: vfs.NewMem(), Maps: func() *topology.Map { return m }, Dial: func(ashlar.HostID) (wire.Pieces, error) { return h, nil },
+			Memory: pool.Share(64 * ashlar.MiB), BytesPerSecond: 12 * topology.MoveBytesPerDisk,
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer q.Close()
+		for position, code := range []ashlar.Code{{K: 1, M: 2}, {K: 1, M: 2}, {K: 2, M: 1}} {
+			for n := range 100 {
+				q.Add(stripe.Missed{PieceID: wire.PieceID{Stripe: ashlar.StripeID{byte(position), byte(n)}, Index: uint8(position)}, Code: code, StripeBytes: 10})
+			}
+			time.Sleep(2 * reorderAfter)
+		}
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		for _, d := range m.Disks {
+			if h.reads[d.ID] != perTarget {
+				t.Errorf("%d stripes of disk %v are repaired at once", h.reads[d.ID], d.ID)
+			}
+		}
+		if h.classes[ashlar.IORepair] != 2*perTarget || h.classes[ashlar.IOUrgentRepair] != perTarget || q.Untried()[0] != 300 {
+			t.Errorf("reads by class: %v; untried: %v", h.classes, q.Untried())
+		}
+	})
+}
