@@ -125,6 +125,8 @@ type Config struct {
 
 	// Version of the build, for the cluster's status.
 	Version string `toml:"-"`
+	// NewReader, if set, makes Options.Reader.
+	NewReader func(func() *topology.Map, *hosts.Hosts) hosts.Reader `toml:"-"`
 }
 
 // Duration is a span of time that a configuration writes as text, such as "10s".
@@ -321,6 +323,10 @@ func Main(ctx context.Context, cfg Config, log *slog.Logger) error {
 	registry := hosts.NewHosts(place.Map).Secure(identity)
 	defer registry.Close()
 	place.ReportUnreachable(registry.Unreachable)
+	if cfg.NewReader != nil {
+		opt.Reader = cfg.NewReader(place.Map, registry)
+		defer opt.Reader.Close()
+	}
 	var names []string
 	for _, d := range doors {
 		names = append(names, d.Addr().String())
@@ -359,7 +365,7 @@ func (c *Config) options() Options {
 // metadata have.
 func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry *hosts.Hosts, opt Options) error {
 	rows := hosts.NewMeta(maps, registry.Shards).Over(registry)
-	backend := store.New(rows, hosts.NewStripes(maps, registry.Stripes, "").Avoid(registry.Lags), maps,
+	backend := store.New(rows, hosts.NewStripes(maps, registry.Stripes, "").Avoid(registry.Lags).ReadWith(opt.Reader, registry), maps,
 		store.Options{Log: opt.Log, Region: opt.Region, Day: opt.LifecycleDay, Keys: opt.Keys, QueueMax: opt.QueueMax})
 	defer backend.Close()
 	targets, closeTargets, err := openTargets(opt.Targets, cmp.Or(opt.Region, usEast1))

@@ -65,6 +65,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"ashlar"
+	hosts "ashlar/daemon/client"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/console"
@@ -200,6 +201,8 @@ type Options struct {
 	Operator string
 	// Maps returns the newest map, for names in traces. Run sets it; nil has ids instead.
 	Maps func() *topology.Map
+	// Reader, if set, lets Run read objects without a coordinator.
+	Reader hosts.Reader
 	// Targets are those whom clients may want told of events. Run sends to them.
 	Targets []courier.Config
 	// Replication are the targets that buckets may be replicated to. Run sends to them, and

@@ -14,6 +14,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -46,6 +47,7 @@ type Hosts struct {
 
 	pulses pulses
 	links  links
+	older  atomic.Pointer[time.Time] // when a host last rejected a direct read
 }
 
 // remote is what is kept about a host of another process. It is replaced when

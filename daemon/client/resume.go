@@ -46,10 +46,16 @@ type resuming struct {
 	body io.ReadCloser    // nil between a failure, or being parked, and the next try
 	idle int              // times that it was opened without a byte since
 	last time.Time        // when Read returned
+	// relayed is set once a coordinator was asked, or the direct reader failed.
+	relayed bool
 }
 
 // open opens what is left.
 func (r *resuming) open() error {
+	if r.openDirect() {
+		return nil
+	}
+	r.relayed = true
 	part, off := uint32(0), r.req.Off
 	for _, e := range r.req.Extents {
 		if part = e.Part; off < e.Bytes {
@@ -122,6 +128,11 @@ func (r *resuming) ready() error {
 
 // resume prepares another try and reports whether there is to be one.
 func (r *resuming) resume(err error) bool {
+	if !r.relayed && err != io.EOF && r.req.Length > 0 && r.ctx.Err() == nil {
+		r.body.Close() // the direct reader's: a coordinator may do better, whatever the cause
+		r.body, r.relayed = nil, true
+		return true
+	}
 	kind := ashlar.KindOf(err)
 	if err == io.EOF || r.req.Length == 0 || r.idle == resumesMax || r.ctx.Err() != nil ||
 		kind != ashlar.Unavailable && kind != ashlar.Busy && kind != ashlar.Stale {

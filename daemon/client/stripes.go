@@ -32,6 +32,9 @@ type Stripes struct {
 	zone string
 	lags func(ashlar.HostID) bool
 	kept *buffer.Share // for bodies that may have to be sent again
+
+	direct Reader // nil: all reads go through coordinators
+	hosts  *Hosts // that direct asks
 }
 
 var _ wire.Stripes = (*Stripes)(nil)

@@ -72,6 +72,9 @@ func (r *stream) admit() error {
 	if r.lease = r.share.TryLease(r.need); r.lease != nil {
 		return nil
 	}
+	if r.c.direct != nil {
+		return errNotDirect
+	}
 	// A small object need not wait behind large ones.
 	if brief := r.c.cfg.Memory.BriefRead; r.cursor.req.Length <= 2*slowWindowBytes && brief.Used()+r.need <= brief.Budget()/2 {
 		if r.lease = brief.TryLease(r.need); r.lease != nil {

@@ -125,13 +125,7 @@ func (f *fetch) start(piece int, at locate.Places, r ec.Range, buf *buffer.Buf, 
 func (f *fetch) readAt(ctx context.Context, under *reading, at topology.Seat, piece int, r ec.Range, buf *buffer.Buf) error {
 	tell := f.rec.Begin(wire.Step{Kind: wire.StepRead, Host: at.Host, Disk: at.Disk})
 	under.now.Store(&asking{at.Disk, tell})
-	host, err := f.c.cfg.Dial(at.Host)
-	if err == nil {
-		err = host.GetPiece(ctx, wire.PieceRange{
-			PieceID: wire.PieceID{Stripe: f.u.stripe.ID, Index: uint8(piece)},
-			Disk:    at.Disk, Epoch: f.m.Epoch, Off: uint32(r.Lo),
-		}, buf.B)
-	}
+	err := f.getPiece(ctx, at, piece, r.Lo, buf.B)
 	if err != nil && f.ctx.Err() != nil { // nobody wants it any more
 		tell.Forget()
 	}

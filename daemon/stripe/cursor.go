@@ -58,7 +58,7 @@ func (q *cursor) next() unit {
 	e := q.req.Extents[q.at]
 	s := e.Stripe(q.req.Bucket, q.req.Key, uint32(q.off/uint64(e.StripeBytes)))
 	u := unit{
-		stripe: s, off: int(q.off - s.Offset),
+		stripe: s, extent: e, off: int(q.off - s.Offset),
 		owner: ashlar.Owner{Bucket: q.req.Bucket, Key: q.req.Key, Part: e.Part, Offset: s.Offset},
 	}
 	row := ec.NewLayout(s.Code, int(s.Bytes)).RowBytes()

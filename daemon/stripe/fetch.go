@@ -87,7 +87,7 @@ func (c *Coordinator) fetch(ctx context.Context, lease *buffer.Lease, u unit) (*
 				m = newer
 				continue
 			}
-		case f.few && !searched && c.find.Search(ctx, u.stripe.ID, u.stripe.Code.Pieces()):
+		case f.few && !searched && c.direct == nil && c.find.Search(ctx, u.stripe.ID, u.stripe.Code.Pieces()):
 			searched = true
 			m, err = c.formed("stripe: read")
 			continue

@@ -154,6 +154,8 @@ type Coordinator struct {
 	slow  *slowness
 	find  *locate.Finder
 	cache *cache
+	// direct replaces Config.Dial in a Reader.
+	direct readPieceFunc
 
 	streams streams
 	uploads uploads

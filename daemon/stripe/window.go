@@ -11,6 +11,9 @@ type unit struct {
 	stripe ashlar.Stripe
 	owner  ashlar.Owner
 	off, n int // in the stripe
+	extent ashlar.Extent
+	// piece, if not 0, makes off and n a range of piece number piece-1. Only the cache sees such units.
+	piece uint8
 }
 
 // window is a fetched unit: verified bytes, in the buffers of the data pieces.

@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -47,7 +48,8 @@ const (
 	callRead   = "read-stripes"
 	callDrop   = "delete-stripes"
 
-	callPurge = "delete-pieces"
+	callPurge  = "delete-pieces"
+	callDirect = "read-piece"
 )
 
 // Bounds of what is sent and accepted.
@@ -80,6 +82,17 @@ const (
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 func sumOf(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
+
+// readSummed fills dst and returns its sum, computed while the bytes are in the CPU's cache.
+func readSummed(r io.Reader, dst []byte) (sum uint32, err error) {
+	for part := range slices.Chunk(dst, frameBytes) {
+		if _, err := io.ReadFull(r, part); err != nil {
+			return 0, err
+		}
+		sum = crc32.Update(sum, castagnoli, part)
+	}
+	return sum, nil
+}
 
 var (
 	errSum  = errors.New("the bytes changed on the way: their sum differs")

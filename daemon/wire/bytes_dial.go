@@ -70,7 +70,7 @@ func newTransport(connections int, peer Peer) *http.Transport {
 // transport makes one system call for every 32 KiB.
 type bulkConn struct{ net.Conn }
 
-const bulkBytes = 256 * ashlar.KiB
+const bulkBytes = 4 * (frameHeader + frameBytes)
 
 var bulks = sync.Pool{New: func() any { return new([bulkBytes]byte) }}
 
@@ -242,12 +242,17 @@ func (b *bytesConn) PutPiece(ctx context.Context, p *Piece) error {
 
 // GetPiece implements Pieces.
 func (b *bytesConn) GetPiece(ctx context.Context, r PieceRange, dst []byte) error {
-	const op = "wire: " + callGet
+	return b.fetch(ctx, callGet, func(c *codec) { c.pieceRange(&r) }, dst)
+}
+
+// fetch does a call whose response is bytes of a piece.
+func (b *bytesConn) fetch(ctx context.Context, name string, m message, dst []byte) error {
+	op := "wire: " + name
 	ctx, cancel := withDeadline(ctx)
 	defer cancel()
 	n := uint32(len(dst))
 	started := time.Now()
-	resp, err := b.call(ctx, callGet, func(c *codec) { c.pieceRange(&r); integer(c, &n) }, nil)
+	resp, err := b.call(ctx, name, func(c *codec) { m(c); integer(c, &n) }, nil)
 	if err != nil {
 		return err
 	}
@@ -256,12 +261,13 @@ func (b *bytesConn) GetPiece(ctx context.Context, r PieceRange, dst []byte) erro
 	if err != nil || resp.ContentLength != int64(len(dst)) {
 		return ashlar.E(op, "host="+b.addr, ashlar.Internal, fmt.Errorf("a response of %d bytes, not %d", resp.ContentLength, len(dst)))
 	}
-	if _, err := io.ReadFull(resp.Body, dst); err != nil {
+	got, err := readSummed(resp.Body, dst)
+	if err != nil {
 		b.peer.seen(time.Since(started), int64(len(dst)), err)
 		return ashlar.E(op, "host="+b.addr, ashlar.Unavailable, errors.Join(errTorn, err))
 	}
 	b.peer.seen(time.Since(started), int64(len(dst)), nil)
-	if sumOf(dst) != uint32(sum) {
+	if got != uint32(sum) {
 		return ashlar.E(op, "host="+b.addr, ashlar.Corrupt, errSum)
 	}
 	return nil

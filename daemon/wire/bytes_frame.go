@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"ashlar"
 )
@@ -134,7 +135,8 @@ func (f *frameReader) torn(err error) error {
 // transport. If the body fails, the stream fails without an end.
 type framedBody struct {
 	body io.Reader
-	buf  []byte // one frame with its header
+	size int    // of a full frame with its header
+	buf  []byte // made when a frame does not fit the caller's slice
 	out  []byte // what of buf was not read yet
 	end  bool
 	err  error // of the body; io.EOF when it ended well
@@ -149,7 +151,7 @@ func newFramedBody(body io.Reader, want int64, tick func()) *framedBody {
 	if want >= 0 {
 		size = min(size, want+1) // one more shows that the body is too long
 	}
-	return &framedBody{body: body, want: want, buf: make([]byte, frameHeader+size), tick: tick}
+	return &framedBody{body: body, want: want, size: frameHeader + int(size), tick: tick}
 }
 
 // length is the length of the framed stream, -1 if it is not known.
@@ -160,28 +162,42 @@ func (f *framedBody) length() int64 {
 	return f.want + frameHeader*((f.want+frameBytes-1)/frameBytes+1)
 }
 
-func (f *framedBody) Read(p []byte) (int, error) {
-	for len(f.out) == 0 {
-		if f.end {
+// gatherFor is how long a Read goes on adding frames: those of a slow body leave one by one.
+const gatherFor = 2 * time.Millisecond
+
+// Read makes frames in p itself while they fit.
+func (f *framedBody) Read(p []byte) (n int, err error) {
+	for began := time.Now(); len(f.out) == 0; {
+		failed, fits := f.err != nil && f.err != io.EOF, len(p)-n >= f.size
+		switch {
+		case n > 0 && (f.end || failed || !fits || time.Since(began) > gatherFor):
+			return n, nil
+		case f.end:
 			return 0, io.EOF
-		}
-		if f.err != nil && f.err != io.EOF {
+		case failed:
 			return 0, f.err
 		}
 		f.tick()
-		f.fill()
+		if fits {
+			n += len(f.fill(p[n : n+f.size]))
+			continue
+		}
+		if f.buf == nil {
+			f.buf = make([]byte, f.size)
+		}
+		f.out = f.fill(f.buf)
 	}
-	n := copy(p, f.out)
+	n = copy(p, f.out)
 	f.out = f.out[n:]
 	return n, nil
 }
 
-// fill makes the next frame: what the body gives until the frame is full.
-func (f *framedBody) fill() {
+// fill makes the next frame in buf: what the body gives until the frame is full.
+func (f *framedBody) fill(buf []byte) []byte {
 	got := 0
-	for empty := 0; frameHeader+got < len(f.buf) && f.err == nil && empty < emptyReadsMax; empty++ {
+	for empty := 0; frameHeader+got < len(buf) && f.err == nil && empty < emptyReadsMax; empty++ {
 		var n int
-		if n, f.err = f.body.Read(f.buf[frameHeader+got:]); n > 0 {
+		if n, f.err = f.body.Read(buf[frameHeader+got:]); n > 0 {
 			got += n
 			empty = 0
 		}
@@ -192,16 +208,16 @@ func (f *framedBody) fill() {
 	f.got += int64(got)
 	if f.want >= 0 && (f.got > f.want || f.err == io.EOF && f.got < f.want) {
 		f.err = ashlar.E("wire: "+callWrite, "", ashlar.Invalid, fmt.Errorf("the body does not have the announced %d bytes", f.want))
-		return
+		return nil
 	}
 	if got == 0 && f.err != io.EOF {
-		return
+		return nil
 	}
-	payload := f.buf[frameHeader : frameHeader+got]
-	binary.LittleEndian.PutUint32(f.buf, uint32(got))
-	binary.LittleEndian.PutUint32(f.buf[4:], sumOf(payload))
-	f.out = f.buf[:frameHeader+got]
+	payload := buf[frameHeader : frameHeader+got]
+	binary.LittleEndian.PutUint32(buf, uint32(got))
+	binary.LittleEndian.PutUint32(buf[4:], sumOf(payload))
 	f.end = got == 0
+	return buf[:frameHeader+got]
 }
 
 // emptyReadsMax is how often a body may return nothing without an error.

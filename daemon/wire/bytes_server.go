@@ -1,9 +1,11 @@
 package wire
 
 import (
+	"bytes"
 	"context"
 	"encoding/base64"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -75,6 +77,8 @@ func (h *bytesHandler) serve(call string, in *incoming) error {
 		return h.put(in)
 	case callGet:
 		return h.get(in)
+	case callDirect:
+		return h.readPiece(in)
 	case callTell:
 		return h.tell(in)
 	case callDelete:
@@ -157,8 +161,20 @@ func (in *incoming) ok(b []byte) error {
 	in.moving()
 	in.answered = true
 	in.w.Header().Set("Content-Length", strconv.Itoa(len(b)))
-	_, err := in.w.Write(b)
-	return err
+	write := func() error { _, err := in.w.Write(b); return err }
+	if len(b) <= unsplitBytes {
+		return write()
+	}
+	return in.gathered(write)
+}
+
+// unsplitBytes is a body that net/http sends with its header in one write.
+const unsplitBytes = 2 * ashlar.KiB
+
+// gathered sends what write writes in few system calls. By itself net/http makes one for the
+// first 4 KiB after each small write, and another for the rest.
+func (in *incoming) gathered(write func() error) error {
+	return secure.Gather(in.r.Context(), func() error { return errors.Join(write(), in.control.Flush()) })
 }
 
 // space leases a buffer for a payload.
@@ -188,10 +204,11 @@ func (h *bytesHandler) put(in *incoming) error {
 	}
 	defer buf.Release()
 	in.moving()
-	if _, err := io.ReadFull(in.r.Body, buf.B); err != nil {
+	sum, err := readSummed(in.r.Body, buf.B)
+	if err != nil {
 		return ashlar.E(in.op, "", ashlar.Unavailable, errTorn)
 	}
-	if sumOf(buf.B) != p.Sum {
+	if sum != p.Sum {
 		return ashlar.E(in.op, p.Stripe.String(), ashlar.Corrupt, errSum)
 	}
 	p.Data = buf.B
@@ -203,8 +220,15 @@ func (h *bytesHandler) put(in *incoming) error {
 
 func (h *bytesHandler) get(in *incoming) error {
 	var r PieceRange
+	return h.servePiece(in, func(c *codec) { c.pieceRange(&r) }, func(ctx context.Context, dst []byte) error {
+		return h.cfg.Pieces.GetPiece(ctx, r, dst)
+	})
+}
+
+// servePiece responds with bytes of a piece. Their number follows m in the request.
+func (h *bytesHandler) servePiece(in *incoming, m message, read func(context.Context, []byte) error) error {
 	var n uint32
-	ctx, cancel, err := in.request(func(c *codec) { c.pieceRange(&r); integer(c, &n) })
+	ctx, cancel, err := in.request(func(c *codec) { m(c); integer(c, &n) })
 	if err != nil {
 		return err
 	}
@@ -214,7 +238,7 @@ func (h *bytesHandler) get(in *incoming) error {
 		return err
 	}
 	defer buf.Release()
-	if err := h.cfg.Pieces.GetPiece(ctx, r, buf.B); err != nil {
+	if err := read(ctx, buf.B); err != nil {
 		return err
 	}
 	in.w.Header().Set(sumHeader, strconv.FormatUint(uint64(sumOf(buf.B)), 16))
@@ -345,13 +369,26 @@ func (h *bytesHandler) read(in *incoming) error {
 		return err
 	}
 	defer body.Close()
+	send := func(to io.Writer) error {
+		out := &frameWriter{w: to}
+		_, err := io.Copy(onlyWriter{out}, body)
+		return out.end(err)
+	}
+	if req.Length <= BriefBytesMax { // with a Content-Length it needs no last chunk, and is one write
+		frames := briefs.Get().(*bytes.Buffer)
+		defer briefs.Put(frames)
+		frames.Reset()
+		_ = send(frames) // a failure is in the last frame
+		in.rec.tell(in.w.Header(), traceHeader)
+		return in.ok(frames.Bytes())
+	}
 	in.answered = true
-	out := &frameWriter{w: movingWriter{in}}
-	_, err = io.Copy(onlyWriter{out}, body)
-	err = out.end(err)
+	err = in.gathered(func() error { return send(movingWriter{in}) })
 	in.rec.tell(in.w.Header(), http.TrailerPrefix+traceHeader)
 	return err
 }
+
+var briefs = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
 // movingWriter pushes the deadline out whenever a frame is written.
 type movingWriter struct{ in *incoming }

@@ -26,6 +26,10 @@ const (
 	connWindowBytes   = 8 * ashlar.MiB
 )
 
+// callWorkers are goroutines that keep their grown stacks from call to call. When all are busy,
+// a call gets a new one.
+const callWorkers = 128
+
 // pingMin is how often clients may ping their connections.
 const pingMin = 5 * time.Second
 
@@ -35,6 +39,7 @@ func ShardsServerOptions() []grpc.ServerOption {
 	return []grpc.ServerOption{
 		grpc.MaxRecvMsgSize(ShardsMessageBytesMax), grpc.MaxSendMsgSize(ShardsMessageBytesMax),
 		grpc.InitialWindowSize(streamWindowBytes), grpc.InitialConnWindowSize(connWindowBytes),
+		grpc.NumStreamWorkers(callWorkers),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingMin, PermitWithoutStream: true}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}),
 	}

@@ -10,14 +10,17 @@ import (
 	"time"
 )
 
-type stateKey struct{}
+type (
+	stateKey struct{}
+	connKey  struct{}
+)
 
 // ConnContext is for http.Server: StateOf finds in the context of a request what the
 // connection's handshake brought.
 func ConnContext(ctx context.Context, conn net.Conn) context.Context {
 	if c, ok := conn.(*secureConn); ok {
 		state := c.ConnectionState()
-		return context.WithValue(ctx, stateKey{}, &state)
+		return context.WithValue(context.WithValue(ctx, connKey{}, c), stateKey{}, &state)
 	}
 	return ctx
 }

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"net"
@@ -80,14 +81,16 @@ func (s *stream) release() {
 func (s *stream) Write(p []byte) (int, error) {
 	s.out.Lock()
 	defer s.out.Unlock()
-	if s.out.b != nil && s.out.n+len(p) <= len(s.out.b) {
-		s.out.n += copy(s.out.b[s.out.n:], p)
-		return len(p), nil
+	if s.out.n+len(p) > blockBytes {
+		if err := s.flushLocked(); err != nil {
+			return 0, err
+		}
 	}
-	if err := s.flushLocked(); err != nil {
-		return 0, err
+	if s.out.b == nil || len(p) > blockBytes {
+		return s.Conn.Write(p)
 	}
-	return s.Conn.Write(p)
+	s.out.n += copy(s.out.b[s.out.n:], p)
+	return len(p), nil
 }
 
 func (s *stream) gather() {
@@ -121,8 +124,9 @@ func (s *stream) flushLocked() error {
 // secureConn is a connection with TLS. One goroutine writes at a time.
 type secureConn struct {
 	*tls.Conn
-	below *stream
-	peers *peers // that track it, if any
+	below     *stream
+	peers     *peers // that track it, if any
+	gathering bool   // Gather flushes, not Write
 }
 
 // recordBytes is the most that TLS encrypts at once.
@@ -130,7 +134,7 @@ const recordBytes = 16 * ashlar.KiB
 
 // Write implements net.Conn.
 func (c *secureConn) Write(p []byte) (int, error) {
-	if len(p) <= recordBytes {
+	if len(p) <= recordBytes || c.gathering {
 		return c.Conn.Write(p)
 	}
 	c.below.gather()
@@ -139,4 +143,20 @@ func (c *secureConn) Write(p []byte) (int, error) {
 		return 0, err
 	}
 	return n, nil
+}
+
+// Gather is for an HTTP handler whose server has ConnContext. What write sends over a connection
+// with TLS leaves in blocks of about 256 KiB, and the rest when write returns.
+func Gather(ctx context.Context, write func() error) (err error) {
+	c, ok := ctx.Value(connKey{}).(*secureConn)
+	if !ok {
+		return write()
+	}
+	c.below.gather()
+	c.gathering = true
+	defer func() {
+		c.gathering = false
+		err = errors.Join(err, c.below.flush())
+	}()
+	return write()
 }

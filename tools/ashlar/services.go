@@ -32,7 +32,7 @@ func runDaemon(ctx context.Context, cfg daemon.Config, log *slog.Logger) error {
 func gatewayCommand() *cobra.Command {
 	return serviceCommand("gateway", "Run an S3 gateway", func(ctx context.Context, cfg s3gw.Config, log *slog.Logger) error {
 		prometheus.MustRegister(metrics.Build("gateway", version), metrics.SIMDInUse().Collector())
-		cfg.Version = version
+		cfg.Version, cfg.NewReader = version, daemon.NewReader
 		return withHeapFloor(func() error { return s3gw.Main(ctx, cfg, log) })
 	})
 }

@@ -34,6 +34,12 @@ func Buffers(root fs.FS, disks int, usual int64) int64 {
 	return max(least, min(max(usual, int64(disks)*perDisk), limit/4, most))
 }
 
+// Gateway returns the bytes of buffers for a gateway's direct reads: an eighth of the memory,
+// at most 512 MiB.
+func Gateway(root fs.FS) int64 {
+	return min(min(ram(root), cgroupLimit(root))/8, 512*ashlar.MiB)
+}
+
 // ram returns the machine's memory, math.MaxInt64 if it is not known.
 func ram(root fs.FS) int64 {
 	for line := range strings.Lines(read(root, "proc/meminfo")) {

@@ -1,0 +1,65 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/wire"
+)
+
+// olderFor is how long reads go through coordinators after a host rejected a direct read.
+const olderFor = time.Minute
+
+// Reader reads objects from the hosts of their pieces, without a coordinator in between. It may
+// decline or fail any request.
+type Reader interface {
+	ReadStripes(context.Context, wire.ReadRequest) (io.ReadCloser, error)
+	Close()
+}
+
+// ReadWith makes reads try direct first, while hosts has seen no host of an older release. What
+// it does not deliver is read through a coordinator. A nil reader changes nothing.
+func (s *Stripes) ReadWith(direct Reader, hosts *Hosts) *Stripes {
+	s.direct, s.hosts = direct, hosts
+	return s
+}
+
+// openDirect reports whether the direct reader took what is left of the request.
+func (r *resuming) openDirect() bool {
+	if r.s.direct == nil || r.relayed {
+		return false
+	}
+	if seen := r.s.hosts.older.Load(); seen != nil && time.Since(*seen) < olderFor {
+		return false
+	}
+	body, err := r.s.direct.ReadStripes(r.ctx, r.req)
+	if err != nil {
+		return false
+	}
+	r.body = body
+	return true
+}
+
+// ReadPiece calls wire.PieceReader of a host. One that lags is Unavailable at once: parity
+// replaces its pieces, or a coordinator, which may have a better link to it, reads them.
+func (h *Hosts) ReadPiece(ctx context.Context, id ashlar.HostID, r wire.PieceRead, dst []byte) error {
+	if h.Lags(id) {
+		return unknown(id, errors.New("its responses are late or missing"))
+	}
+	host, err := h.Stripes(id)
+	if err != nil {
+		return err
+	}
+	reader, ok := host.(wire.PieceReader)
+	if !ok {
+		return unknown(id, errors.New("it does not serve pieces to gateways"))
+	}
+	if err = reader.ReadPiece(ctx, r, dst); ashlar.Is(err, ashlar.Invalid) || ashlar.Is(err, ashlar.Denied) {
+		now := time.Now()
+		h.older.Store(&now)
+	}
+	return err
+}
