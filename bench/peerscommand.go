@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ashlar/bench/internal/installed"
 	"ashlar/bench/peers"
 	"ashlar/bench/s3"
 )
@@ -22,6 +23,7 @@ func peersCommand() *cobra.Command {
 	o := peers.Options{}
 	var rows []string
 	var page, save, from string
+	var start installed.Options
 	c := &cobra.Command{
 		Use:   "peers SERVERS.toml",
 		Short: "Compare running S3 servers in alternating rounds, and write a report",
@@ -42,9 +44,14 @@ SERVERS.toml has a table for each server:
   # ca-file = "ca.pem"                    # or insecure = true
   # bucket = "bench"                      # if these keys may not create buckets
 
-What is stored is removed after each turn, also when the run is interrupted.`,
+What is stored is removed after each turn, also when the run is interrupted.
+
+With --start in place of SERVERS.toml, the command starts the servers itself, on files in a
+temporary directory: Ashlar as separate processes with TLS and encryption, the same cluster
+in one process, and the programs of --minio and --other-ashlar.`,
 		Example: `  ashlar bench peers servers.toml --save peers.json
   ashlar bench peers servers.toml --row put:4KiB:64 --row get:4KiB:64 --rounds 10
+  ashlar bench peers --start /var/tmp --minio /usr/local/bin/minio
   ashlar bench peers --from peers.json --page again.html`,
 		Args:          cobra.MaximumNArgs(1),
 		SilenceUsage:  true,
@@ -52,6 +59,16 @@ What is stored is removed after each turn, also when the run is interrupted.`,
 	}
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		switch {
+		case start.Dir == "" && start.MinIO+start.Other != "":
+			return errors.New("--minio and --other-ashlar need --start with a directory for the servers' data")
+		case start.Dir != "" && (len(args) > 0 || from != ""):
+			return errors.New("--start starts its own servers: it takes neither SERVERS.toml nor --from")
+		case start.Dir != "":
+			if o.Rows, err = parseRows(rows); err != nil {
+				return err
+			}
+			o.Command = typed()
+			return startPeers(c, start, o, page, save)
 		case from != "" && (len(args) > 0 || save != ""):
 			return errors.New("--from shows a saved comparison: it takes neither SERVERS.toml nor --save")
 		case from != "":
@@ -80,6 +97,9 @@ What is stored is removed after each turn, also when the run is interrupted.`,
 	f.DurationVar(&o.Warmup, "warmup", 2*time.Second, "work before each turn, not measured")
 	f.IntVar(&o.Objects, "objects", 0, "objects that get rows read from (default as many as make 1 GiB, at most 2000)")
 	f.DurationVar(&o.Timeout, "timeout", 30*time.Second, "maximum wait for the next bytes of a request")
+	f.StringVar(&start.Dir, "start", "", "start the servers, with their data in a temporary directory in `DIR`")
+	f.StringVar(&start.MinIO, "minio", "", "with --start: also run this `PROGRAM` as a MinIO of three nodes; needs root, for a network namespace")
+	f.StringVar(&start.Other, "other-ashlar", "", "with --start: also run this `PROGRAM`, another release of Ashlar")
 	f.StringVar(&page, "page", "peers.html", "write the page to this `FILE`; empty for none")
 	f.StringVar(&save, "save", "", "write the comparison as JSON to this `FILE`")
 	f.StringVar(&from, "from", "", "show the comparison that was saved in this `FILE` instead of measuring")
