@@ -140,6 +140,10 @@ func (c *conn) GetPiece(ctx context.Context, r wire.PieceRange, dst []byte) erro
 	return c.http(ctx, func(h *daemon.Host) error { return h.GetPiece(ctx, r, dst) })
 }
 
+func (c *conn) ReadPiece(ctx context.Context, r wire.PieceRead, dst []byte) error {
+	return c.http(ctx, func(h *daemon.Host) error { return h.ReadPiece(ctx, r, dst) })
+}
+
 func (c *conn) DescribePiece(ctx context.Context, r wire.PieceRange) (wire.Piece, error) {
 	return returning(ctx, c.http, func(h *daemon.Host) (wire.Piece, error) { return h.DescribePiece(ctx, r) })
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"ashlar"
+	"ashlar/daemon"
 	"ashlar/daemon/client"
 	placement "ashlar/placement/client"
 	"ashlar/placement/health"
@@ -70,7 +71,8 @@ func newWorld(s Scenario, log *slog.Logger) (*world, func()) {
 	maps := place.Map
 	registry := client.NewHosts(maps).Through(ashlar.WithPacer(ctx, w.gatewayPacer), w.dialer(p))
 	place.ReportUnreachable(registry.Unreachable)
-	w.s3 = store.New(client.NewMeta(maps, registry.Shards).Over(registry), client.NewStripes(maps, registry.Stripes, "").Avoid(registry.Lags), maps, store.Options{Log: log})
+	reader := daemon.NewReader(maps, registry)
+	w.s3 = store.New(client.NewMeta(maps, registry.Shards).Over(registry), client.NewStripes(maps, registry.Stripes, "").Avoid(registry.Lags).ReadWith(reader, registry), maps, store.Options{Log: log})
 	return w, func() {
 		for _, h := range w.hosts {
 			w.crash(h, 0)
@@ -81,6 +83,7 @@ func newWorld(s Scenario, log *slog.Logger) (*world, func()) {
 		w.wg.Wait()
 		w.clients.Wait()
 		w.s3.Close()
+		reader.Close()
 		registry.Close()
 	}
 }
