@@ -35,10 +35,13 @@ func (r *resuming) openDirect() bool {
 	if seen := r.s.hosts.older.Load(); seen != nil && time.Since(*seen) < olderFor {
 		return false
 	}
+	tell := wire.RecorderOf(r.ctx).Begin(wire.Step{Kind: wire.StepOpen})
 	body, err := r.s.direct.ReadStripes(r.ctx, r.req)
 	if err != nil {
+		tell.Forget() // reads that failed have steps of their own
 		return false
 	}
+	tell.End(nil)
 	r.body = body
 	return true
 }

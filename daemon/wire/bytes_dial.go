@@ -40,7 +40,8 @@ func DialBytes(addr string) BytesConn { return DialPeer(addr, Peer{}) }
 
 // DialPeer is DialBytes to a host of which more is known.
 func DialPeer(addr string, peer Peer) BytesConn {
-	return &bytesConn{addr: addr, peer: peer, calls: newTransport(connsMax, peer), streams: newTransport(streamsMax, peer)}
+	calls, streams := newTransport(connsMax, peer), newTransport(streamsMax, peer)
+	return &bytesConn{addr: addr, peer: peer, calls: calls, streams: streams, shortCalls: newInline(calls), shortStreams: newInline(streams)}
 }
 
 func newTransport(connections int, peer Peer) *http.Transport {
@@ -101,12 +102,16 @@ type bytesConn struct {
 	addr           string
 	peer           Peer
 	calls, streams *http.Transport
+	// These send the requests of up to connBufBytes.
+	shortCalls, shortStreams *inline
 }
 
 // Close drops the idle connections; calls under way go on.
 func (b *bytesConn) Close() error {
 	b.calls.CloseIdleConnections()
 	b.streams.CloseIdleConnections()
+	b.shortCalls.closeIdle(0)
+	b.shortStreams.closeIdle(0)
 	return nil
 }
 
@@ -183,13 +188,16 @@ func (b *bytesConn) send(ctx context.Context, name string, body io.ReadCloser, l
 	for i := 0; i+1 < len(header); i += 2 {
 		req.Header.Set(header[i], header[i+1])
 	}
-	transport := b.calls
+	transport, short := http.RoundTripper(b.calls), b.shortCalls
 	var rec *Recorder
 	if name == callRead || name == callWrite {
-		transport = b.streams
+		transport, short = b.streams, b.shortStreams
 		if rec = RecorderOf(ctx); rec != nil {
 			req.Header.Set(traceHeader, rec.id)
 		}
+	}
+	if length >= 0 && length <= connBufBytes {
+		transport = short
 	}
 	started := time.Now()
 	resp, err := transport.RoundTrip(req)
