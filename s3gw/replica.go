@@ -41,6 +41,8 @@ func putReplica(c *call) error {
 	}
 	if errors.Is(err, store.ErrBucketState) {
 		return s3.E(s3.InvalidBucketState, "A bucket accepts replicas only while its versioning is enabled.")
+	} else if errors.Is(err, store.ErrClientVersion) {
+		return s3.E(s3.PreconditionFailed, "A client has written this key at the destination, and an import does not replace that.")
 	} else if err != nil {
 		return c.withKey(err)
 	}
@@ -55,6 +57,7 @@ func putReplica(c *call) error {
 // identifyBucket tells a sender of replicas that this is Ashlar, and which bucket.
 func (c *call) identifyBucket(b *store.Bucket) {
 	c.set(replicator.NativeHeader, "1")
+	c.set(replicator.ImportHeader, "1")
 	if backend, ok := c.s.backend.(*store.Store); ok {
 		c.set(replicator.IdentityHeader, backend.Identity(b))
 	}
@@ -106,7 +109,7 @@ func (c *call) replica(action string) (*store.Replica, error) {
 	tagged := len(r.Tags) > 0 || r.Stamps.Tags != 0
 	asked := map[string]bool{
 		"s3:PutObjectTagging": tagged, "s3:PutObjectVersionTagging": tagged, "s3:PutObjectAcl": c.hasACL(),
-		"s3:PutObjectRetention": r.Lock.Mode != "" || r.Stamps.Retention != 0, "s3:PutObjectLegalHold": r.Lock.Hold != "" || r.Stamps.Hold != 0,
+		"s3:PutObjectRetention": r.Lock.Mode != "" || r.Stamps.Retention != 0 || r.Imported, "s3:PutObjectLegalHold": r.Lock.Hold != "" || r.Stamps.Hold != 0,
 	}
 	for _, need := range needs {
 		asked[need] = true

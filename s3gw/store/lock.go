@@ -101,7 +101,7 @@ func (ch *change) lock(ctx context.Context, m *row.Object) error {
 		return nil
 	case ch.versioning != row.Bucket_LOCKED:
 		return ErrNoObjectLock
-	case m.Lock.GetMode() != row.Lock_NONE:
+	case m.Lock.GetMode() != row.Lock_NONE, ch.replica != nil && ch.replica.Imported:
 		return nil
 	}
 	b, err := ch.s.directory(ctx, ch.bucket)

@@ -21,6 +21,9 @@ import (
 // ErrReplicaExists says that the bucket has a version of the replica's id.
 var ErrReplicaExists = errors.New("the bucket has the version already")
 
+// ErrClientVersion says that an imported version would cover or replace one that a client wrote.
+var ErrClientVersion = errors.New("a client has written the key")
+
 // replicaAheadMax bounds how far the clock of another site may be ahead.
 const replicaAheadMax = 24 * time.Hour
 
@@ -37,6 +40,10 @@ type Replica struct {
 	Stamps Stamps
 	// KeepLonger has MergeReplica keep a longer governance retention instead of failing.
 	KeepLonger bool
+	// Imported says that the version moves here from another store. It is no replica afterwards,
+	// gets no default retention, and never covers or replaces what a client wrote. As the null
+	// version it replaces an imported one, and needs no versioning.
+	Imported bool
 }
 
 func (ch *change) checkReplica(r *Replica) error {
@@ -49,7 +56,7 @@ func (ch *change) checkReplica(r *Replica) error {
 	return nil
 }
 
-// putReplica is put for a version that has its id. It takes nothing away.
+// putReplica is put for a version that has its id. It takes nothing away but an imported null version.
 func (ch *change) putReplica(ctx context.Context, m *row.Object, extents []ashlar.Extent, sums, salts []byte) error {
 	r, cur := ch.replica, ch.cur.row
 	if err := ch.admitReplica(ctx, m); err != nil {
@@ -57,9 +64,14 @@ func (ch *change) putReplica(ctx context.Context, m *row.Object, extents []ashla
 	}
 	m.Format, m.Version, m.ModifiedNs, m.NullAt, m.DueNs = row.Format, r.ID[:], r.Modified.UnixNano(), nil, 0
 	m.NullVersion = r.Null && !cur.GetNullVersion() && len(cur.GetNullAt()) == 0
-	m.Replication = &row.Replication{Replica: true, TagsNs: r.Stamps.Tags, RetentionNs: r.Stamps.Retention, HoldNs: r.Stamps.Hold}
+	m.Replication = &row.Replication{Replica: !r.Imported, Imported: r.Imported, TagsNs: r.Stamps.Tags, RetentionNs: r.Stamps.Retention, HoldNs: r.Stamps.Hold}
 	if !m.DeleteMarker {
 		m.Attributes.Tags, m.Lock = rowTags(r.Tags), rowLock(r.Lock)
+	}
+	if r.Imported {
+		if err := ch.placeImported(ctx, m); err != nil {
+			return err
+		}
 	}
 	if bytes.Compare(m.Version, cur.GetVersion()) > 0 {
 		return ch.putOnTop(ctx, m, extents, sums, salts)
@@ -82,9 +94,39 @@ func (ch *change) putReplica(ctx context.Context, m *row.Object, extents []ashla
 	return errors.Join(ch.storeCurrent(top), ch.store(ch.sl.OldObject(ch.key, r.ID), m))
 }
 
+// placeImported protects the versions of clients, and prepares to replace an imported null version.
+func (ch *change) placeImported(ctx context.Context, m *row.Object) error {
+	cur := ch.cur.row
+	if m.NullVersion = ch.replica.Null; cur == nil {
+		return nil
+	}
+	if m.NullVersion && cur.NullVersion {
+		m.Version = new(ch.replica.ID.Above(cur.Version))[:]
+	}
+	byClient := func(m *row.Object) bool { return !m.Replication.GetImported() && !m.Replication.GetByLifecycle() }
+	onTop := bytes.Compare(m.Version, cur.Version) > 0
+	if onTop && byClient(cur) {
+		return ErrClientVersion
+	}
+	at := otherKey(ch.sl, ch.key, cur, NullVersion)
+	if !m.NullVersion || at == nil {
+		return nil
+	}
+	switch old, err := ch.other(ctx, at); {
+	case err != nil:
+		return err
+	case byClient(old.row):
+		return ErrClientVersion
+	case onTop: // displace drops it
+		return nil
+	default:
+		return ch.dropOther(old, at)
+	}
+}
+
 func (ch *change) admitReplica(ctx context.Context, m *row.Object) error {
 	r := ch.replica
-	if !enabled(ch.versioning) {
+	if !enabled(ch.versioning) && !(r.Imported && (r.Null || ch.versioning == row.Bucket_SUSPENDED)) {
 		ch.s.buckets.drop(ch.bucket) // it may be out of date
 		return ErrBucketState
 	}

@@ -15,7 +15,7 @@ var tasks = []struct {
 	{"Run a service", []string{"daemon", "gateway", "placement", "smart"}},
 	{"Check the cluster", []string{"status", "capacity", "events", "repair", "durability", "inspect", "trace", "gc"}},
 	{"Manage disks and hosts", []string{"disk", "host", "rack", "plan", "apply", "moves", "shard"}},
-	{"Manage buckets and objects", []string{"bucket", "changes", "find", "undelete", "replication", "notify"}},
+	{"Manage buckets and objects", []string{"bucket", "changes", "find", "undelete", "import", "replication", "notify"}},
 	{"Manage access", []string{"user", "key", "policy", "keyring"}},
 	{"Back up and restore", []string{"backup", "restore"}},
 	{"Measure and simulate", []string{"bench", "sim"}},

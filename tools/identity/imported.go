@@ -35,3 +35,9 @@ func (c *Client) ImportKey(ctx context.Context, user string, k ImportedKey) (*Ke
 	}
 	return &made.Key, err
 }
+
+// Do sends any action, with names and values in turn, and decodes the response into a struct
+// whose tags begin below the root, unless that is nil.
+func (c *Client) Do(ctx context.Context, action string, into any, parameters ...string) error {
+	return c.call(ctx, action, parameters, into)
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"io"
 	"maps"
 	"net/http"
 	"net/url"
@@ -24,7 +25,23 @@ type Call struct {
 	Body                []byte
 }
 
+// Sign returns the request of a call. A stream is sent in place of the call's body, unsigned.
+func (k Keys) Sign(ctx context.Context, endpoint string, c Call, stream io.Reader, length int64) (*http.Request, error) {
+	if length == 0 {
+		return k.sign(ctx, endpoint, c)
+	}
+	r, err := k.signPayload(ctx, endpoint, c, "UNSIGNED-PAYLOAD")
+	if err == nil {
+		r.Body, r.GetBody, r.ContentLength = io.NopCloser(stream), nil, length
+	}
+	return r, err
+}
+
 func (k Keys) sign(ctx context.Context, gateway string, c Call) (*http.Request, error) {
+	return k.signPayload(ctx, gateway, c, fmt.Sprintf("%x", sha256.Sum256(c.Body)))
+}
+
+func (k Keys) signPayload(ctx context.Context, gateway string, c Call, sum string) (*http.Request, error) {
 	target, err := url.Parse(gateway)
 	if err != nil || target.Host == "" || target.Scheme != "http" && target.Scheme != "https" {
 		return nil, fmt.Errorf("%q is no address of a gateway: want http://HOST:PORT or https://HOST", gateway)
@@ -39,7 +56,6 @@ func (k Keys) sign(ctx context.Context, gateway string, c Call) (*http.Request, 
 		return nil, err
 	}
 	maps.Copy(r.Header, c.Header)
-	sum := fmt.Sprintf("%x", sha256.Sum256(c.Body))
 	r.Header.Set("X-Amz-Content-Sha256", sum)
 	keys := aws.Credentials{AccessKeyID: k.AccessKey, SecretAccessKey: k.SecretKey, SessionToken: k.Token}
 	plain := func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true }

@@ -20,6 +20,10 @@ const (
 	IdentityHeader = "X-Ashlar-Bucket-Identity"
 	// ParameterUpload names the multipart upload of ActionComplete.
 	ParameterUpload = "upload"
+	// ParameterImport sets store.Replica.Imported.
+	ParameterImport = "import"
+	// ImportHeader comes with NativeHeader from gateways that know ParameterImport.
+	ImportHeader = "X-Ashlar-Imports"
 )
 
 // The subresources of a bucket that operators ask.
@@ -61,7 +65,7 @@ func ParseReplica(q s3.Query) (*store.Replica, error) {
 	if !ok || id == (store.VersionID{}) {
 		return nil, fmt.Errorf("id is %.40q: want the id of a version", q.Value("id"))
 	}
-	r, modified := &store.Replica{ID: id, Null: q.Has("null"), ETag: q.Value("etag")}, id.Time().UnixNano()
+	r, modified := &store.Replica{ID: id, Null: q.Has("null"), ETag: q.Value("etag"), Imported: q.Has(ParameterImport)}, id.Time().UnixNano()
 	for name, ns := range map[string]*int64{"modified": &modified, "tags-at": &r.Stamps.Tags, "retention-at": &r.Stamps.Retention, "hold-at": &r.Stamps.Hold} {
 		if text, given := q.Get(name); given {
 			n, err := strconv.ParseUint(text, 10, 63)

@@ -1,0 +1,286 @@
+package importer
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"ashlar/s3gw/replication/replicator"
+	"ashlar/s3gw/s3"
+	"ashlar/s3gw/store"
+	"ashlar/tools/signed"
+)
+
+const (
+	partsAtOnce = 4
+	// partBytes is the size of parts where the source's are unknown.
+	partBytes        = 64 << 20
+	headerEncryption = "X-Amz-Server-Side-Encryption"
+)
+
+var (
+	etagForm   = regexp.MustCompile(`^([0-9a-f]{32})(?:-([1-9][0-9]{0,4}))?$`)
+	errLayout  = errors.New("the source does not report its parts")
+	errChanged = errors.New("it changed during the import: run the import again")
+)
+
+// read is a request for a version of the source.
+func (b *bucket) read(method string, p *pair) signed.Call {
+	c := signed.Call{Method: method, Bucket: b.name, Key: p.Key, Query: url.Values{}, Header: http.Header{}}
+	if b.versioned {
+		c.Query.Set("versionId", p.ID)
+	}
+	return c
+}
+
+// write is a request to the destination's route for replicas.
+func (b *bucket) write(action string, p *pair, h http.Header) signed.Call {
+	q := url.Values{replicator.Subresource: {action}, replicator.ParameterImport: {""}, "id": {p.id.String()},
+		"modified": {strconv.FormatInt(max(p.LastModified.UnixNano(), 0), 10)}}
+	if p.ID == store.NullVersion {
+		q.Set("null", "")
+	}
+	return signed.Call{Method: http.MethodPost, Bucket: b.name, Key: p.Key, Query: q, Header: h}
+}
+
+// copyVersion sends a version. The destination stores it only if the data has the source's ETag.
+func (b *bucket) copyVersion(ctx context.Context, p *pair) (err error) {
+	form := etagForm.FindStringSubmatch(p.ETag)
+	switch {
+	case p.marker():
+		_, _, err = b.to.do(ctx, b.write(replicator.ActionMarker, p, nil))
+	case form != nil && form[2] != "":
+		count, _ := strconv.Atoi(form[2])
+		if err = b.copyParts(ctx, p, count, 0); errors.Is(err, errLayout) {
+			err = b.copyRanges(ctx, p)
+		}
+	case p.Size > store.PutBytesMax:
+		err = b.copyRanges(ctx, p)
+	default:
+		err = retry(ctx, func() error { return b.copyObject(ctx, p) })
+	}
+	if signed.HasCode(err, "BadDigest") {
+		return errors.New("the data does not match its ETag or checksum: the source's copy is damaged, or its ETags are not MD5 digests (--ignore-etags)")
+	}
+	return err
+}
+
+// verifiable reports whether the ETag of a version is a digest of its data.
+func (b *bucket) verifiable(p *pair, source http.Header) bool {
+	return !b.opt.IgnoreETags && etagForm.MatchString(p.ETag) && !strings.HasPrefix(source.Get(headerEncryption), "aws:kms")
+}
+
+func (b *bucket) newETag(p *pair, why string) {
+	b.notice(Notice{Type: Changed, Bucket: b.name, Key: p.Key, Version: p.ID, Reason: "it has a new ETag, because " + why + "; --verify compares the data"})
+}
+
+// attributes returns the headers that recreate an object, without tags and lock.
+func attributes(source http.Header) http.Header {
+	h := http.Header{}
+	for name, values := range source {
+		switch name {
+		case "Content-Type", "Content-Encoding", "Content-Disposition", "Content-Language", "Cache-Control", "Expires", "X-Amz-Website-Redirect-Location":
+			h[name] = values
+		case headerEncryption: // the source's KMS keys do not exist here
+			h.Set(name, string(store.SSES3))
+		case "X-Amz-Storage-Class":
+			if class, err := s3.StorageClass(source); err == nil && !store.IsArchive(class) { // else it names a tier of MinIO
+				h[name] = values
+			}
+		default:
+			if strings.HasPrefix(name, "X-Amz-Meta-") {
+				h[name] = values
+			}
+		}
+	}
+	return h
+}
+
+// transfer opens a version, or a part of it, and passes it to send.
+func (b *bucket) transfer(ctx context.Context, p *pair, get signed.Call, send func(*http.Response) error) error {
+	select {
+	case b.slots <- struct{}{}:
+		defer func() { <-b.slots }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	resp, err := b.from.open(ctx, get, nil, 0)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if s3.CleanETag(resp.Header.Get("Etag")) != p.ETag {
+		return errChanged
+	}
+	body := &counted{ReadCloser: resp.Body, total: &b.Bytes}
+	resp.Body = body
+	if err = send(resp); err != nil {
+		b.Bytes.Add(-body.own.Load())
+	}
+	return err
+}
+
+// counted adds the bytes that are read to a total.
+type counted struct {
+	io.ReadCloser
+	own   atomic.Int64
+	total *atomic.Int64
+}
+
+func (c *counted) Read(p []byte) (int, error) {
+	n, err := c.ReadCloser.Read(p)
+	c.own.Add(int64(n))
+	c.total.Add(int64(n))
+	return n, err
+}
+
+func (b *bucket) copyObject(ctx context.Context, p *pair) error {
+	get := b.read(http.MethodGet, p)
+	get.Header.Set("X-Amz-Checksum-Mode", "ENABLED")
+	return b.transfer(ctx, p, get, func(source *http.Response) error {
+		if source.ContentLength >= 0 && source.ContentLength != p.Size {
+			return errChanged
+		}
+		h, err := state(ctx, b.from, b.read(http.MethodGet, p), source.Header)
+		if err != nil {
+			return err
+		}
+		maps.Copy(h, attributes(source.Header))
+		if a, sum, err := s3.ChecksumOf(source.Header); err == nil && sum != nil && sum.Parts == 0 {
+			h.Set(a.Header, s3.FormatChecksum(sum))
+		}
+		verifiable := b.verifiable(p, source.Header)
+		if digest, _ := hex.DecodeString(p.ETag); verifiable {
+			h.Set("Content-Md5", base64.StdEncoding.EncodeToString(digest))
+		}
+		resp, err := b.to.open(ctx, b.write(replicator.ActionPut, p, h), source.Body, p.Size)
+		if err != nil {
+			return err
+		}
+		if !verifiable && !b.opt.IgnoreETags {
+			b.newETag(p, "the source's is not a digest of the data")
+		}
+		return resp.Body.Close()
+	})
+}
+
+// copyRanges sends a version in parts of its own choice.
+func (b *bucket) copyRanges(ctx context.Context, p *pair) error {
+	size := max(partBytes, (p.Size+store.PartsMax-1)/store.PartsMax)
+	err := b.copyParts(ctx, p, int(max(1, (p.Size+size-1)/size)), size)
+	if err == nil {
+		b.newETag(p, errLayout.Error())
+	}
+	return err
+}
+
+// part is a part that was sent.
+type part struct {
+	etag        string
+	first, size int64
+}
+
+// copyParts sends the source's own parts, which reproduces the ETag, or else ranges of a size.
+func (b *bucket) copyParts(ctx context.Context, p *pair, count int, size int64) (err error) {
+	source, _, err := b.from.do(ctx, b.read(http.MethodHead, p))
+	if err != nil {
+		return err
+	}
+	h, err := state(ctx, b.from, b.read(http.MethodGet, p), source)
+	if err != nil {
+		return err
+	}
+	var upload struct {
+		ID string `xml:"UploadId"`
+	}
+	start := signed.Call{Method: http.MethodPost, Bucket: b.name, Key: p.Key, Query: url.Values{"uploads": {""}}, Header: attributes(source)}
+	if err := b.to.decode(ctx, start, &upload); err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+			defer cancel()
+			_, _, _ = b.to.do(ctx, signed.Call{Method: http.MethodDelete, Bucket: b.name, Key: p.Key, Query: optional("uploadId", upload.ID)}) // the first error matters
+		}
+	}()
+	parts := make([]part, count)
+	group, groupCtx := errgroup.WithContext(ctx)
+	group.SetLimit(partsAtOnce)
+	for i := 0; i < count && groupCtx.Err() == nil; i++ {
+		group.Go(func() error {
+			return retry(groupCtx, func() error { return b.copyPart(groupCtx, p, upload.ID, i+1, size, &parts[i]) })
+		})
+	}
+	if err := errors.Join(group.Wait(), ctx.Err()); err != nil {
+		return err
+	}
+	complete, verifiable := b.write(replicator.ActionComplete, p, h), size == 0 && b.verifiable(p, source)
+	complete.Query.Set(replicator.ParameterUpload, upload.ID)
+	if verifiable {
+		complete.Query.Set("etag", p.ETag)
+	}
+	if complete.Body, err = partList(parts, p.Size); err != nil {
+		return err
+	}
+	if _, _, err = b.to.do(ctx, complete); err == nil && size == 0 && !verifiable && !b.opt.IgnoreETags {
+		b.newETag(p, "the source's is not a digest of the data")
+	}
+	return err
+}
+
+// partList returns the document that completes an upload, if the parts cover the object exactly.
+func partList(parts []part, size int64) ([]byte, error) {
+	doc, end := []byte("<CompleteMultipartUpload>"), int64(0)
+	for i, part := range parts {
+		if part.first != end || part.size < store.PartBytesMin && i < len(parts)-1 {
+			return nil, errLayout
+		}
+		end += part.size
+		doc = fmt.Appendf(doc, "<Part><PartNumber>%d</PartNumber><ETag>%s</ETag></Part>", i+1, part.etag)
+	}
+	if end != size {
+		return nil, errLayout
+	}
+	return append(doc, "</CompleteMultipartUpload>"...), nil
+}
+
+func (b *bucket) copyPart(ctx context.Context, p *pair, upload string, number int, size int64, sent *part) error {
+	get := b.read(http.MethodGet, p)
+	if first := int64(number-1) * size; size == 0 {
+		get.Query.Set("partNumber", strconv.Itoa(number))
+	} else if size < p.Size {
+		get.Header.Set("Range", fmt.Sprintf("bytes=%d-%d", first, min(first+size, p.Size)-1))
+	}
+	opened := false
+	err := b.transfer(ctx, p, get, func(source *http.Response) error {
+		opened, *sent = true, part{size: source.ContentLength}
+		if _, err := fmt.Sscanf(source.Header.Get("Content-Range"), "bytes %d-", &sent.first); err != nil && number > 1 || sent.size < 0 || sent.size > store.PutBytesMax {
+			return errLayout
+		}
+		put := signed.Call{Method: http.MethodPut, Bucket: b.name, Key: p.Key, Query: optional("uploadId", upload, "partNumber", strconv.Itoa(number))}
+		resp, err := b.to.open(ctx, put, source.Body, sent.size)
+		if err != nil {
+			return err
+		}
+		sent.etag = resp.Header.Get("Etag")
+		return resp.Body.Close()
+	})
+	if s := statusOf(err); !opened && size == 0 && (s == http.StatusBadRequest || s == http.StatusRequestedRangeNotSatisfiable || s == http.StatusNotImplemented) {
+		return errLayout
+	}
+	return err
+}
