@@ -21,7 +21,8 @@
 //	update    tags and lock of a version that is there, else NoSuchVersion
 //	delete    the version goes
 //
-// The first three are an update where the version is there.
+// The first three are an update where the version is there. `ashlar import` sends the same
+// requests with ParameterImport.
 package replicator
 
 import (

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -98,7 +97,7 @@ func match(source, copies []version) (pairs []pair, extra map[string]*version) {
 		copy(p.id[8:], hash[:])
 		name := p.copyID()[len(p.copyID())/2:] // the hash
 		c := extra[name]
-		if c != nil && c.marker() == p.marker() && c.Size == p.Size && c.LastModified.Equal(p.LastModified.Truncate(time.Millisecond)) {
+		if c != nil && c.marker() == p.marker() && c.Size == p.Size && c.LastModified.Unix() == p.LastModified.Unix() {
 			if id, ok := store.ParseVersionID(c.ID); ok {
 				p.id, last = id, max(last, id.Time().UnixNano())
 			}

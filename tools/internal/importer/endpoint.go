@@ -98,8 +98,7 @@ func (e *endpoint) open(ctx context.Context, c signed.Call, stream io.Reader, le
 // do sends a request until it has a result, and returns the response.
 func (e *endpoint) do(ctx context.Context, c signed.Call) (h http.Header, doc []byte, err error) {
 	if c.Method == http.MethodPut && c.Body != nil {
-		sum := md5.Sum(c.Body)
-		c.Header = http.Header{"Content-Md5": {base64.StdEncoding.EncodeToString(sum[:])}}
+		c.Header = http.Header{"Content-Md5": {contentMD5(c.Body)}}
 	}
 	err = retry(ctx, func() error {
 		resp, err := e.open(ctx, c, nil, 0)
@@ -154,4 +153,9 @@ func optional(pairs ...string) url.Values {
 		}
 	}
 	return q
+}
+
+func contentMD5(body []byte) string {
+	sum := md5.Sum(body)
+	return base64.StdEncoding.EncodeToString(sum[:])
 }

@@ -1,0 +1,268 @@
+package importer
+
+import (
+	"archive/zip"
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"ashlar/tools/identity"
+	"ashlar/tools/internal/minioiam"
+)
+
+// run imports, and returns the notices in short.
+func run(ctx context.Context, from, to site, opt Options) (im *Import, notices []string, err error) {
+	opt.Source, opt.Destination, opt.Parallel = from.Client, to.Client, 4
+	im = New(opt, func(n Notice) { notices = append(notices, n.Type+" "+n.Bucket+"/"+n.Key+n.Item+": "+n.Reason) })
+	err = im.Run(ctx)
+	slices.Sort(notices)
+	return im, notices, err
+}
+
+func wantRun(t *testing.T, from, to site, opt Options, want ...string) *Import {
+	t.Helper()
+	im, notices, err := run(t.Context(), from, to, opt)
+	if must(t, err); !slices.EqualFunc(notices, want, strings.HasPrefix) {
+		t.Fatalf("notices %q, want %q", notices, want)
+	}
+	return im
+}
+
+// through passes a source's responses through fn, and fails the test on a write.
+func through(s site, fn func(*http.Response) error) site {
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s.address()})
+	proxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
+	proxy.Transport = &http.Transport{DisableCompression: true, DisableKeepAlives: true}
+	proxy.ModifyResponse = func(r *http.Response) error {
+		if m := r.Request.Method; m != "GET" && m != "HEAD" {
+			s.t.Errorf("the source received %s %s", m, r.Request.URL)
+		}
+		return fn(r)
+	}
+	server := httptest.NewServer(proxy)
+	s.t.Cleanup(server.Close)
+	s.Endpoint = server.URL
+	return s
+}
+
+func TestImportResumesAndCopiesTheDifference(t *testing.T) {
+	from, to := gateway(t, "minio"), gateway(t, "aws")
+	from.fill()
+	from.do("PUT", "plain|cors", "<CORSConfiguration><CORSRule><AllowedOrigin>*</AllowedOrigin><AllowedMethod>GET</AllowedMethod></CORSRule></CORSConfiguration>")
+	all := wantRun(t, from, to, Options{DryRun: true}).Copied.Load()
+	if _, _, err := to.try("HEAD", "photos", ""); statusOf(err) != 404 {
+		t.Fatalf("a dry run created a bucket: %v", err)
+	}
+	for _, stopAt := range []string{"/paused/a", "/photos/parts"} {
+		ctx, cancel := context.WithCancel(t.Context())
+		_, _, err := run(ctx, through(from, func(r *http.Response) error {
+			if r.Request.URL.Path == stopAt && r.Request.Method == "GET" {
+				cancel()
+			}
+			return nil
+		}), to, Options{})
+		if cancel(); err != context.Canceled {
+			t.Fatal(err)
+		}
+	}
+	if _, _, err := to.try("GET", "photos|lifecycle", ""); statusOf(err) != 404 {
+		t.Errorf("lifecycle rules on an incomplete bucket: %v", err)
+	}
+	const waits = "changed photos/lifecycle: NewerNoncurrentVersions"
+	if im := wantRun(t, from, to, Options{Verify: true}, waits); im.Present.Load() == 0 || im.Present.Load()+im.Copied.Load() != all {
+		t.Errorf("%d present and %d copied of %d", im.Present.Load(), im.Copied.Load(), all)
+	}
+	wantEqual(t, from, to)
+	to.do("GET", "plain|cors", "")
+	if im := wantRun(t, from, to, Options{}); im.Copied.Load()+im.Updated.Load()+im.Bytes.Load() != 0 {
+		t.Error("a repeated import copied something")
+	}
+
+	from.do("PUT", "plain/a", "replaced")
+	from.do("PUT", "paused/a", "replaced")
+	from.do("PUT", "photos/a", "new")
+	from.do("PUT", "photos/dir/x|tagging", "<Tagging><TagSet><Tag><Key>late</Key><Value>1</Value></Tag></TagSet></Tagging>")
+	from.do("PUT", "locked/free|legal-hold", "<LegalHold><Status>ON</Status></LegalHold>")
+	var ruled atomic.Bool
+	im := wantRun(t, through(from, func(r *http.Response) error {
+		if r.Request.URL.Path == "/photos/a" && r.Request.Method == "GET" && !r.Request.URL.Query().Has("tagging") {
+			_, _, err := to.try("GET", "photos|lifecycle", "")
+			ruled.Store(err == nil)
+		}
+		return nil
+	}), to, Options{}, waits)
+	if im.Copied.Load() != 3 || im.Updated.Load() != 2 || ruled.Load() {
+		t.Errorf("%d copied, %d updated, lifecycle rules meanwhile: %v", im.Copied.Load(), im.Updated.Load(), ruled.Load())
+	}
+	wantEqual(t, from, to)
+}
+
+func TestClientsWritesStay(t *testing.T) {
+	from, to := gateway(t, "minio"), gateway(t, "aws")
+	for _, bucket := range []string{"plain", "versions"} {
+		from.do("PUT", bucket, "")
+		if bucket != "plain" {
+			from.versioning(bucket, "Enabled")
+		}
+		from.do("PUT", bucket+"/a", "old")
+		from.do("PUT", bucket+"/tagged", "old")
+	}
+	wantRun(t, from, to, Options{})
+	for _, bucket := range []string{"plain", "versions"} {
+		to.do("PUT", bucket+"/a", "the client's")
+	}
+	time.Sleep(time.Until(time.Now().Add(time.Second).Truncate(time.Second))) // listings have whole seconds
+	for _, bucket := range []string{"plain", "versions"} {
+		from.do("PUT", bucket+"/a", "newer at the source")
+	}
+	to.do("PUT", "plain/tagged|tagging", "<Tagging><TagSet><Tag><Key>by</Key><Value>client</Value></Tag></TagSet></Tagging>")
+	const refused = "/a: the destination responds with PreconditionFailed: A client"
+	wantRun(t, from, to, Options{}, "changed plain/tagged", "extra versions/a", "failed plain"+refused, "failed versions"+refused)
+	if a, b := to.do("GET", "plain/a", ""), to.do("GET", "versions/a", ""); a != "the client's" || a != b || !strings.Contains(to.do("GET", "plain/tagged|tagging", ""), "client") {
+		t.Errorf("the destination has %q and %q, or lost the tag", a, b)
+	}
+	to.do("PUT", "plain|lifecycle", strings.Split(tenYears, "<Rule><ID>keep")[0]+"</LifecycleConfiguration>")
+	wantRun(t, from, to, Options{Buckets: []string{"plain"}, Quick: true}, "failed plain/: the destination has other lifecycle rules")
+}
+
+func TestDamagedDataIsNotStored(t *testing.T) {
+	from, to := gateway(t, "minio"), gateway(t, "minio")
+	from.fill()
+	damaged := through(from, func(r *http.Response) error {
+		if path := r.Request.URL.Path; r.Request.Method != "GET" || r.Request.URL.Query().Has("tagging") || path != "/photos/parts" && path != "/photos/dir/x" {
+			return nil
+		}
+		defer r.Body.Close()
+		data, err := io.ReadAll(r.Body)
+		if len(data) > 0 {
+			data[0]++
+		}
+		r.Body = io.NopCloser(bytes.NewReader(data))
+		return err
+	})
+	only := Options{Buckets: []string{"photos"}}
+	wantRun(t, damaged, to, only, "failed photos/dir/x: the data does not match", "failed photos/lifecycle: the rules are held back", "failed photos/parts: the data does not match")
+	if uploads := to.do("GET", "photos|uploads", ""); strings.Contains(uploads, "<Upload>") {
+		t.Error("an upload was left:", uploads)
+	}
+	wantRun(t, through(from, func(r *http.Response) error {
+		if r.Request.URL.Query().Has("partNumber") {
+			r.StatusCode = http.StatusNotImplemented
+		}
+		return nil
+	}), to, Options{Buckets: only.Buckets, Verify: true}, "changed photos/parts: it has a new ETag")
+	only.Verify = true
+	wantRun(t, damaged, to, only, "failed photos/dir/x: the data differs", "failed photos/parts: the data differs")
+}
+
+const (
+	annPolicy = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:*"],"Resource":["arn:aws:s3:::photos/*"]},{"Effect":"Allow","Action":["admin:ServerInfo"]},
+		{"Effect":"Deny","Action":["s3:GetObject"],"Resource":["arn:aws:s3:::photos/dir-*"]}]}`
+	readPolicy = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:GetObject"],"Resource":["arn:aws:s3:::*"]}]}`
+)
+
+// wantAccess checks the keys of the export. Each has the secret ID-secret.
+func wantAccess(t *testing.T, s site) {
+	t.Helper()
+	version := func(key string) string {
+		h, _, err := s.try("HEAD", key, "")
+		must(t, err)
+		return key + "|versionId=" + h.Get("X-Amz-Version-Id")
+	}
+	for _, c := range []struct {
+		key, method, target string
+		allowed             bool
+	}{
+		{"ann", "GET", "photos/dir/x", true}, {"ann", "GET", "photos", true}, {"ann", "GET", "plain/a", false}, {"ann", "GET", "locked/held", false},
+		{"ann", "GET", "photos/dir-x", false}, {"ann", "GET", version("photos/dir-x"), false},
+		{"app", "GET", version("photos/dir/x"), true}, {"app", "PUT", "photos/new", false}, {"app", "GET", "plain/a", false},
+		{"bob", "GET", "plain/a", true}, {"bob", "PUT", "plain/new", false}, {"off", "GET", "plain/a", false}, {"ops", "GET", "locked/held", true},
+	} {
+		if _, _, err := s.as(c.key, c.key+"-secret").try(c.method, c.target, ""); c.allowed && err != nil || !c.allowed && statusOf(err) != 403 {
+			t.Errorf("%s: %s %s as %s: %v, want allowed %v", s.Endpoint, c.method, c.target, c.key, err, c.allowed)
+		}
+	}
+}
+
+func TestUsers(t *testing.T) {
+	to := gateway(t, "minio")
+	to.fill()
+	client := func(s site) *identity.Client {
+		return &identity.Client{URL: s.Endpoint, Region: s.Region, AccessKey: s.AccessKey, SecretKey: s.SecretKey}
+	}
+	_, err := client(to).CreateUser(t.Context(), identity.NewUser{Name: "taken", Policies: []string{"AdministratorAccess"}})
+	must(t, err)
+	user := func(name, status string) string {
+		return fmt.Sprintf(`%q:{"secretKey":"%s-secret","status":%q}`, name, name, status)
+	}
+	files := map[string]string{
+		"policies": `{"photos":` + annPolicy + `,"read":` + readPolicy + `,"all":{"Statement":[{"Effect":"Allow","Action":["*"],"Resource":["*"]},
+			{"Effect":"Deny","Action":["s3:GetObject","s3:ForceDeleteBucket"],"Resource":["arn:aws:s3:::plain/*"],"Condition":{"StringEquals":{"ldap:user":["x"]}}}]}}`,
+		"users":  "{" + strings.Join([]string{user("ann", "enabled"), user("bob", "enabled"), user("eve", "enabled"), user("off", "disabled"), user("taken", "enabled")}, ",") + "}",
+		"groups": `{"readers":{"status":"enabled","members":["bob","off"]},"former":{"status":"disabled","members":["ann"]}}`,
+		"svcaccts": `{"app":{"parent":"ann","secretKey":"app-secret","status":"on","sessionPolicy":` + readPolicy + `},
+			"ops":{"parent":"admin","secretKey":"ops-secret","status":"on","claims":{"sa-policy":"inherited-policy"},"sessionPolicy":null,"expiration":"1970-01-01T00:00:00Z"},
+			"ldap":{"parent":"uid=x","secretKey":"ldap-secret","status":"on","claims":{"sa-policy":"inherited-policy"},"sessionPolicy":null}}`,
+		"user_mappings": `{"ann":{"policy":"photos,gone"},"eve":{"policy":"all"}}`, "group_mappings": `{"readers":{"policy":"read"},"former":{"policy":"read"}}`,
+	}
+	apply := func() {
+		var archive bytes.Buffer
+		w := zip.NewWriter(&archive)
+		for name, text := range files {
+			f, err := w.Create("iam-assets/" + name + ".json")
+			must(t, err)
+			_, err = io.WriteString(f, text)
+			must(t, err)
+		}
+		must(t, w.Close())
+		path := filepath.Join(t.TempDir(), "iam.zip")
+		must(t, os.WriteFile(path, archive.Bytes(), 0o600))
+		export, err := minioiam.Read(path)
+		must(t, err)
+		var failures []string
+		_, err = export.Apply(t.Context(), client(to), "admin", func(item, reason string, failed bool) {
+			if t.Log(item, reason); failed {
+				failures = append(failures, item)
+			}
+		})
+		if must(t, err); !slices.Equal(failures, []string{"service account ldap", "user taken"}) {
+			t.Fatal("failures:", failures)
+		}
+	}
+	denied := func(key, target string) {
+		t.Helper()
+		if _, _, err := to.as(key, key+"-secret").try("GET", target, ""); statusOf(err) != 403 {
+			t.Errorf("%s reads %s: %v", key, target, err)
+		}
+	}
+	apply()
+	apply()
+	wantAccess(t, to)
+	denied("taken", "plain/a")
+	denied("ldap", "plain/a")
+	if _, err := client(to.as("eve", "eve-secret")).ListUsers(t.Context()); err == nil || !strings.Contains(err.Error(), "AccessDenied") {
+		t.Errorf(`"Action": "*" administers users: %v`, err)
+	}
+	if _, _, err := to.as("bob", "bob-secret").try("POST", "plain/x|x-ashlar-replica=put&import&null&id="+strings.Repeat("01", 16), "x"); statusOf(err) != 403 {
+		t.Errorf("a reader imports a version: %v", err)
+	}
+
+	files["users"] = strings.Replace(files["users"], user("eve", "enabled")+",", "", 1)
+	files["user_mappings"], files["groups"] = "{}", `{"readers":{"status":"enabled"}}`
+	apply()
+	for _, key := range []string{"ann", "app", "bob", "eve"} {
+		denied(key, "photos/dir/x")
+	}
+}
