@@ -269,9 +269,10 @@ func (v *Mover) Moves() health.Moves {
 // Displaced returns the bytes on a local disk that are not at their seats, and whether
 // that is known: every group of it was looked at.
 func (v *Mover) Displaced(id ashlar.DiskID) (bytes uint64, known bool) {
+	m := v.cfg.Maps()
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	known = v.mu.logs[id] != nil && !v.mu.fresh[id]
+	known = v.mu.logs[id] != nil && !v.mu.fresh[id] && (!drained(m, id) || drained(v.mu.seen, id))
 	for p, j := range v.mu.todo {
 		if p.disk == id {
 			bytes += j.left
@@ -281,15 +282,23 @@ func (v *Mover) Displaced(id ashlar.DiskID) (bytes uint64, known bool) {
 	return bytes, known && (bytes > 0 || !v.drainsLocked(id))
 }
 
-// drainsLocked reports whether a disk is being drained and positions are still filled from it.
-// It keeps its copies until that ends, and only then verifies that they are not the last ones.
-func (v *Mover) drainsLocked(id ashlar.DiskID) bool {
-	if v.mu.seen == nil {
+func drained(m *topology.Map, id ashlar.DiskID) bool {
+	if m == nil {
 		return false
 	}
-	d, n := v.mu.seen.DiskByID(id)
-	return d != nil && d.Drain && slices.ContainsFunc(v.mu.seen.Groups, func(g topology.Group) bool {
-		return slices.ContainsFunc(g.Fills, func(f topology.Fill) bool { return f.From == n })
+	d, _ := m.DiskByID(id)
+	return d != nil && d.Drain
+}
+
+// drainsLocked reports whether a disk is being drained and still has positions, or fills some.
+// It keeps its copies until that ends, and only then verifies that they are not the last ones.
+func (v *Mover) drainsLocked(id ashlar.DiskID) bool {
+	if !drained(v.mu.seen, id) {
+		return false
+	}
+	_, n := v.mu.seen.DiskByID(id)
+	return slices.ContainsFunc(v.mu.seen.Groups, func(g topology.Group) bool {
+		return slices.Contains(g.Disks, n) || slices.ContainsFunc(g.Fills, func(f topology.Fill) bool { return f.From == n })
 	})
 }
 

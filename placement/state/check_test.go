@@ -223,3 +223,20 @@ func TestOneCheckEndsARebuildThatMakesProgress(t *testing.T) {
 		t.Fatal("a position that makes no progress holds up the others")
 	}
 }
+
+func TestReportFromBeforeADrainDoesNotCount(t *testing.T) {
+	c := newCheckingCrew(t)
+	c.beats[1].Disks[1].Displaced = health.Displaced{Known: true}
+	c.pass(time.Second)
+	_, n := c.m().DiskByID(c.beats[1].Disks[1].ID)
+	if err := c.s.Drain([]topology.DiskNum{n}, true); err != nil {
+		t.Fatal(err)
+	}
+	if c.pass(3 * time.Second); c.s.Facts().Disks[n].Displaced.Known {
+		t.Error("the disk counts as empty, but its host does not know of the drain")
+	}
+	c.beats[1].Seen = c.m().Epoch
+	if c.pass(3 * time.Second); !c.s.Facts().Disks[n].Displaced.Known {
+		t.Error("the host knows of the drain, but its report does not count")
+	}
+}

@@ -56,6 +56,7 @@ func (s *Machine) Heartbeat(now time.Time, hb Heartbeat) (Answer, error) {
 		s.heard[h.ID] = mem
 	}
 	mem.number = hb.Number
+	mem.reported, mem.seen = min(mem.seen, hb.Seen), hb.Seen // a host reads its epoch after its disks
 	mem.at, mem.repairPieces, mem.checked = now, hb.RepairPieces, hb.Checked
 	mem.survives, mem.unreadable, mem.objects = hb.RepairSurvives, hb.Unreadable, hb.UnreadableObjects
 	mem.devices, mem.stateDir, mem.ahead = hb.UnusedDevices, hb.StateDir, hb.Ahead

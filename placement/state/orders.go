@@ -28,6 +28,9 @@ func (s *Machine) Drain(disks []topology.DiskNum, on bool) error {
 	stopped := map[topology.DiskNum]bool{}
 	for _, n := range disks {
 		stopped[n] = stopped[n] || !on && s.Map().Disks[n].Drain
+		if on && !s.Map().Disks[n].Drain {
+			s.drained = s.nextEpoch()
+		}
 		set(s, func(m *topology.Map) *bool { return &m.Disks[n].Drain }, on)
 	}
 	s.stopDrain(stopped)

@@ -204,11 +204,13 @@ type Machine struct {
 	least ashlar.Epoch
 	// downSince is when the hosts that are down went, on the clock of now.
 	downSince map[ashlar.HostID]time.Time
-	pace      pace
-	seats     seats
-	progress  progress
-	check     check
-	urgent    bool // next may not wait
+	// drained is an epoch that has all drains.
+	drained  ashlar.Epoch
+	pace     pace
+	seats    seats
+	progress progress
+	check    check
+	urgent   bool // next may not wait
 	// revokedRemoved is set once revokeRemoved has run.
 	revokedRemoved bool
 	expected       expected
@@ -232,11 +234,13 @@ type heard struct {
 	lagging      []ashlar.HostID
 	unreachable  []ashlar.HostID
 	checked      ashlar.Epoch
-	lost         []ashlar.ReplicaID
-	outdated     []ashlar.ReplicaID
-	leaderless   []ashlar.ReplicaID
-	moves        *health.Moves
-	service      health.Service
+	// seen is the epoch in its last heartbeat. The reports of its disks are no older than reported.
+	seen, reported ashlar.Epoch
+	lost           []ashlar.ReplicaID
+	outdated       []ashlar.ReplicaID
+	leaderless     []ashlar.ReplicaID
+	moves          *health.Moves
+	service        health.Service
 	// comparedSet indexes the comparisons of the report comparedOf.
 	comparedOf  *health.Moves
 	comparedSet map[health.Filled]bool
@@ -251,7 +255,7 @@ func New(cfg Config, m *topology.Map, now time.Time) *Machine {
 		seats: seats{failedSince: map[ashlar.DiskID]time.Time{}}, progress: newProgress(),
 	}
 	if m != nil {
-		s.stirred = m.Epoch
+		s.stirred, s.drained = m.Epoch, m.Epoch
 	} else {
 		s.urgent = true
 		s.next = &topology.Map{
@@ -438,6 +442,9 @@ func (s *Machine) Facts() health.Facts {
 	m := s.Map()
 	for i, d := range m.Disks {
 		if r, ok := s.reports[d.ID]; ok {
+			if mem := s.heard[d.Host]; d.Drain && (mem == nil || mem.reported < s.drained) {
+				r.Displaced = health.Displaced{} // nothing was displaced before the drain
+			}
 			f.Disks[topology.DiskNum(i)] = health.DiskFacts{UsedBytes: r.Used, Room: r.Room, Reason: r.Reason, Scrub: r.Scrub, Smart: r.Smart, Drive: r.Drive, Lost: r.Lost,
 				Displaced: r.Displaced, Absent: r.Failed && r.Reason == notSeen}
 		}
