@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/placement/topology"
 )
 
 func TestALaggingHostIsAskedLastAndGetsAnotherChance(t *testing.T) {
@@ -47,5 +48,19 @@ func TestALaggingHostIsAskedLastAndGetsAnotherChance(t *testing.T) {
 	}
 	if len(after) != 3 || slices.Contains(after, before[0]) || after[0] != before[1] {
 		t.Errorf("%v, before %v", after, before)
+	}
+}
+
+func TestOtherHostsServeAGroupThatIsOffline(t *testing.T) {
+	m := sixHosts()
+	other := m.Hosts[0]
+	other.ID = 99
+	for i := range m.Hosts {
+		m.Hosts[i].State = topology.HostDown
+	}
+	m.Hosts = append(m.Hosts, other)
+	s, _ := router(m, "")
+	if _, hosts, err := s.homes("test", ashlar.BucketID{}, "key", 0); err != nil || !slices.Equal(hosts, []ashlar.HostID{99}) {
+		t.Errorf("hosts %v, error %v", hosts, err)
 	}
 }

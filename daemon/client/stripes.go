@@ -61,7 +61,7 @@ func (s *Stripes) homes(op string, bucket ashlar.BucketID, key string, part uint
 	if !m.Formed() {
 		return nil, nil, ashlar.E(op, "", ashlar.Unavailable, errors.New("the cluster is not formed yet"))
 	}
-	_, g := m.Group(ashlar.NewStripeID(bucket, key, part, 0, 0))
+	id, g := m.Group(ashlar.NewStripeID(bucket, key, part, 0, 0))
 	var near, far []ashlar.HostID
 	for _, n := range g.Disks {
 		if int(n) >= len(m.Disks) {
@@ -79,8 +79,13 @@ func (s *Stripes) homes(op string, bucket ashlar.BucketID, key string, part uint
 	}
 	all := append(near, far...)
 	slices.SortStableFunc(all, func(a, b ashlar.HostID) int { return late(s.lags(a)) - late(s.lags(b)) })
+	for i := 0; len(near)+len(far) == 0 && i < len(m.Hosts); i++ { // the pieces may be on handoff disks
+		if h := &m.Hosts[(int(id)+i)%len(m.Hosts)]; h.State == topology.HostUp {
+			all = append(all, h.ID)
+		}
+	}
 	if len(all) == 0 {
-		return nil, nil, ashlar.E(op, "", ashlar.Unavailable, errors.New("no host of the home group is up"))
+		return nil, nil, ashlar.E(op, "", ashlar.Unavailable, errors.New("no host is up"))
 	}
 	return m, all[:min(len(all), attemptsMax)], nil
 }
