@@ -29,6 +29,8 @@ const (
 	restFactor = 10
 	// keepMin is how long an answer is kept at least.
 	keepMin = 10 * time.Minute
+	// refreshAfter is the age at which an owner is looked for again: its object may be deleted.
+	refreshAfter = 12 * time.Hour
 )
 
 // Walk looks at all rows, and returns the owners of those writes that a row refers to.
@@ -64,7 +66,10 @@ func New(walk Walk, log *slog.Logger) *Finder {
 func (f *Finder) Ask(write ashlar.WriteID, since time.Time) (Answer, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if a, ok := f.answers[write]; ok && !a.At.Before(since) {
+	a, ok := f.answers[write]
+	if ok = ok && !a.At.Before(since); !ok {
+		a = Answer{}
+	} else if !a.Refers || time.Since(a.At) < refreshAfter {
 		return a, true
 	}
 	if len(f.asked) < askedMax {
@@ -74,7 +79,7 @@ func (f *Finder) Ask(write ashlar.WriteID, since time.Time) (Answer, bool) {
 	case f.wake <- struct{}{}:
 	default:
 	}
-	return Answer{}, false
+	return a, ok
 }
 
 // Run walks when something was asked, until ctx ends.

@@ -106,3 +106,22 @@ func TestRestFollowsTheCostOfAWalkNotAnOutage(t *testing.T) {
 		f.Run(ctx)
 	})
 }
+
+func TestOldOwnerIsLookedForAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		deleted := time.Now().Add(time.Hour)
+		f := New(func(context.Context, map[ashlar.WriteID]bool) (map[ashlar.WriteID]ashlar.Owner, error) {
+			if time.Now().After(deleted) {
+				return nil, nil
+			}
+			return map[ashlar.WriteID]ashlar.Owner{1: {Key: "k"}}, nil
+		}, slog.New(slog.DiscardHandler))
+		go f.Run(t.Context())
+		for day, want := range []bool{false, true, false} {
+			if a, _ := f.Ask(1, time.Time{}); a.Refers != want {
+				t.Errorf("day %d: referred to: %t", day, a.Refers)
+			}
+			time.Sleep(24 * time.Hour)
+		}
+	})
+}

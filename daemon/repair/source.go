@@ -161,8 +161,9 @@ func (w *work) candidates() (list []int) {
 
 // owned is what is known of the stripe. Where the report did not know whose it
 // is, because the header that said so is damaged, the sources are asked.
-func (w *work) owned() stripe.Missed {
-	miss := w.job.missed
+// A piece without an owner is hard to free, so a source that does not respond is an error at first.
+func (w *work) owned() (miss stripe.Missed, failure error) {
+	miss = w.job.missed
 	for i, used := range w.used {
 		if miss.Owner != (ashlar.Owner{}) {
 			break
@@ -172,9 +173,14 @@ func (w *work) owned() stripe.Missed {
 		}
 		if told, err := w.describe(i); err == nil {
 			miss.Owner, miss.Written = told.Owner, told.Written
+		} else if !ashlar.Is(err, ashlar.Corrupt) {
+			failure = err
 		}
 	}
-	return miss
+	if miss.Owner != (ashlar.Owner{}) || w.job.rest >= pauseMax {
+		return miss, nil
+	}
+	return miss, failure
 }
 
 // stands looks whether all the sources are still there. A delete takes every

@@ -148,3 +148,42 @@ func TestALostSourceIsNotTakenForADelete(t *testing.T) {
 		t.Error("the rebuilt piece was deleted, and only three are left")
 	}
 }
+
+// mute fails the first requests for a header.
+type mute struct {
+	wire.Pieces
+	left *atomic.Int32
+}
+
+func (m mute) DescribePiece(ctx context.Context, r wire.PieceRange) (wire.Piece, error) {
+	if m.left.Add(-1) >= 0 {
+		return wire.Piece{}, ashlar.E("describe", "", ashlar.Unavailable, nil)
+	}
+	return m.Pieces.DescribePiece(ctx, r)
+}
+
+func TestRebuiltPieceNamesItsOwner(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	s := r.settled(t)
+	r.shift(t, s, 5, 5, -1)
+	var left atomic.Int32
+	left.Store(int32(s.Code.K))
+	q, err := Open(Config{
+		Dir: t.TempDir(), Maps: r.m.Load, Memory: r.share,
+		Dial: func(h ashlar.HostID) (wire.Pieces, error) { return mute{r.stores[h-1], &left}, nil },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := r.queue.Swap(q).Close(); err != nil {
+		t.Fatal(err)
+	}
+	id := wire.PieceID{Stripe: s.ID, Index: 5}
+	q.Add(stripe.Missed{PieceID: id, Code: s.Code, StripeBytes: s.Bytes})
+	r.until(t, "the repair", func(s Stats) bool { return s.Repaired > 0 })
+	m := r.m.Load()
+	if p, err := r.stores[5].DescribePiece(t.Context(), wire.PieceRange{PieceID: id, Disk: m.Disks[5].ID, Epoch: m.Epoch}); err != nil || p.Owner.Key == "" {
+		t.Errorf("owner %+v, error %v", p.Owner, err)
+	}
+}

@@ -338,7 +338,11 @@ func (w *work) forgetStripe() {
 // store puts a piece that was made again, reads it back, and makes sure that
 // its stripe still stands.
 func (w *work) store(i int, data []byte) error {
-	at, id, miss := w.seat(i), w.id(i), w.owned()
+	miss, err := w.owned()
+	if err != nil {
+		return err
+	}
+	at, id := w.seat(i), w.id(i)
 	host, err := w.q.cfg.Dial(at.Host)
 	if err != nil {
 		return err
