@@ -187,7 +187,7 @@ func (w *world) doubtPull(safe []*disk) (all []doubt) {
 			if s == nil || len(rest[s][key.Piece]) > 0 || !d.serves() && rest[s].pieces() >= int(s.Code.K) {
 				continue
 			}
-			all = append(all, doubt{SafeToPull, d, searchLag, func() string {
+			all = append(all, doubt{SafeToPull, d, 0, func() string {
 				return fmt.Sprintf("%s is called safe to pull, but has piece %v (%v) of %v, which otherwise is on %v", d.name, key, s.Code, s.of, rest[s])
 			}})
 			break
