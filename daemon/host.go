@@ -236,7 +236,11 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 		if err = openDisks(ctx, h.disks); err == nil {
 			break
 		}
+		empty := len(m.Hosts) == 0
 		if m = h.otherCluster(ctx, m.Cluster); m == nil {
+			if empty && ashlar.Is(err, ashlar.Denied) {
+				err = fmt.Errorf("%w\nThe placement quorum is empty. If it has lost its state, see `ashlar recover --help`", err)
+			}
 			return err
 		}
 	}
@@ -349,6 +353,10 @@ func (h *Host) join(ctx, run context.Context, cluster ashlar.ClusterID) error {
 
 // Backup implements wire.Backups.
 func (h *Host) Backup(ctx context.Context, req wire.BackupRequest) (wire.BackupReply, error) {
+	if req.Step == wire.BackupMap {
+		b, err := secure.Encode(h.place.Map())
+		return wire.BackupReply{Page: meta.ScanPage{Rows: []meta.Row{{Value: b}}}}, err
+	}
 	return h.shards.Backup(ctx, req)
 }
 

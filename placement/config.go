@@ -60,6 +60,8 @@ type Config struct {
 
 	identity *wire.Identity // of TLSDir; nil: in the clear
 
+	alone bool // the engine drops all other members; see ContinueAlone
+
 	quota    int64 // for tests; zero: engineBytesMax
 	wholeMax int   // for tests; zero: wholeBytesMax, negative: a member that knows no changes
 }

@@ -72,6 +72,7 @@ func startEngine(ctx context.Context, cfg *Config, joined []*wire.QuorumMember, 
 	if joined != nil {
 		e.ClusterState = embed.ClusterStateFlagExisting
 	}
+	e.ForceNewCluster = cfg.alone
 	e.TickMs, e.ElectionMs = tickMillis, electionMillis
 	e.SnapshotCount, e.SnapshotCatchUpEntries = snapshotEvery, catchUpEntries
 	e.MaxRequestBytes, e.QuotaBackendBytes = wire.MessageBytesMax, cfg.storeBytesMax()

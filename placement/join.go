@@ -64,6 +64,8 @@ type standing struct {
 	may   bool   // there is a quorum, which may be joined
 	wait  string // what keeps it from saying
 	err   error  // a refusal
+	// established: it has the map of a cluster with hosts.
+	established bool
 }
 
 // enter starts the engine of a member without state once that is safe.
@@ -90,6 +92,8 @@ func (m *Member) admission() ([]*wire.QuorumMember, error) {
 		}
 	}
 	others, blank := map[string]standing{}, map[string]bool{}
+	// A member that continues alone is a quorum, however many others are blank.
+	established := m.cfg.JoinOnly
 	seemsNew := sync.OnceFunc(func() { close(m.newborn) })
 	began, said := time.Now(), time.Now().Add(birthPause-waitLogEvery)
 	look := time.NewTicker(askEvery)
@@ -106,7 +110,8 @@ func (m *Member) admission() ([]*wire.QuorumMember, error) {
 			if s.blank {
 				blank[s.name] = true
 			}
-			if s.may && (m.cfg.JoinOnly || !neverWas(len(m.cfg.Peers), len(blank))) {
+			established = established || s.established
+			if s.may && (established || !neverWas(len(m.cfg.Peers), len(blank))) {
 				members, err := m.join(ctx, s.name)
 				if err == nil || refusal(err) {
 					return members, err
@@ -118,8 +123,9 @@ func (m *Member) admission() ([]*wire.QuorumMember, error) {
 		if len(others) == len(m.cfg.Peers)-1 && !anyState(others) {
 			seemsNew()
 		}
-		isNew := neverWas(len(m.cfg.Peers), len(blank)) || !anyState(others) && len(blank) >= len(m.cfg.Peers)/2 && time.Since(began) >= birthPause
-		if isNew && !m.cfg.JoinOnly {
+		allAsked := len(others) == len(m.cfg.Peers)-1
+		isNew := allAsked && neverWas(len(m.cfg.Peers), len(blank)) || !anyState(others) && len(blank) >= len(m.cfg.Peers)/2 && time.Since(began) >= birthPause
+		if isNew && !established {
 			return nil, m.cfg.New.checkSize()
 		}
 		if time.Since(said) >= waitLogEvery {
@@ -186,7 +192,7 @@ func (m *Member) askOnce(ctx context.Context, name string, connect bool) standin
 		return firstRelease(ctx, s, rpc)
 	case err != nil: // silent
 	default:
-		s.blank, s.wait = reply.GetBlank(), reply.GetWait()
+		s.blank, s.wait, s.established = reply.GetBlank(), reply.GetWait(), reply.GetEstablished()
 		s.may = !s.blank && s.wait == ""
 	}
 	return s

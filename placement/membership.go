@@ -22,7 +22,7 @@ const runsTimeout = time.Second
 func (s *service) Join(ctx context.Context, req *wire.JoinRequest) (*wire.JoinReply, error) {
 	m, name := s.m, req.GetName()
 	wait := func(format string, args ...any) (*wire.JoinReply, error) {
-		return &wire.JoinReply{Wait: fmt.Sprintf(format, args...)}, nil
+		return &wire.JoinReply{Wait: fmt.Sprintf(format, args...), Established: m.established()}, nil
 	}
 	switch held := m.Map() != nil; {
 	case !held && m.blank.Load():
@@ -42,12 +42,17 @@ func (s *service) Join(ctx context.Context, req *wire.JoinRequest) (*wire.JoinRe
 		return nil, err
 	}
 	if !req.GetEnter() {
-		return &wire.JoinReply{}, nil
+		return &wire.JoinReply{Established: m.established()}, nil
 	}
 	if err := m.takeIn(ctx, name, req.GetPeer()); err != nil {
 		return wait("%s", message(err))
 	}
 	return &wire.JoinReply{Members: m.quorumMembers(name, req.GetPeer())}, nil
+}
+
+func (m *Member) established() bool {
+	held := m.Map()
+	return held != nil && len(held.Hosts) > 0
 }
 
 // mayJoin refuses a member that the quorum does not have, and one that took part

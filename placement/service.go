@@ -126,7 +126,7 @@ func (s *service) Watch(req *wire.WatchRequest, stream wire.Placement_WatchServe
 // Ping says whom this member follows.
 func (s *service) Ping(context.Context, *wire.PingRequest) (*wire.PingReply, error) {
 	reply := &wire.PingReply{Name: s.m.cfg.Name, Leader: s.m.Leader(), ClockUnixNanos: time.Now().UnixNano(), Moves: true, Changes: s.m.cfg.wholeMax >= 0, Secure: s.m.cfg.identity != nil}
-	reply.MapFormat = topology.FormatMaintenance
+	reply.MapFormat = topology.FormatRecovery
 	if s.m.engine() != nil {
 		file, _ := s.m.store()
 		reply.StoreBytes, reply.StoreBytesMax = uint64(file), uint64(s.m.cfg.storeBytesMax())
@@ -240,6 +240,9 @@ func (s *service) Restore(ctx context.Context, req *wire.RestoreRequest) (*wire.
 			return nil, wire.Status(err)
 		}
 		text = "the map of a backup of " + created.UTC().Format(time.DateTime) + " UTC is restored"
+		if created.Equal(topology.KeepAll) {
+			text = "the cluster map is recovered from the data disks"
+		}
 		do = func(m *state.Machine) error { return m.Restore(time.Now(), created, backup, run, saved) }
 	}
 	epoch, err := sched.obeyOperator(ctx, "", text, do)

@@ -233,6 +233,24 @@ func (s *share) orphans(ctx context.Context, all map[ashlar.StripeID]*found) {
 	}
 }
 
+// unnamed counts the stripes without a row that are kept after a restore or a recovery.
+func (s *share) unnamed(m *topology.Map, all map[ashlar.StripeID]*found) {
+	if m.Restore.Created.IsZero() || !s.complete() {
+		return
+	}
+	s.tally.add(func(c *wire.Count) {
+		for id, f := range all {
+			if f.row != nil || id.IsJournal() || !m.Restore.Unnamed(f.Written, time.Minute) {
+				continue
+			}
+			c.Unnamed, c.UnnamedBytes = c.Unnamed+1, c.UnnamedBytes+uint64(f.Bytes)
+			if len(c.UnnamedStripes) < objectsMax {
+				c.UnnamedStripes = append(c.UnnamedStripes, id.String())
+			}
+		}
+	})
+}
+
 // sweeps reports whether checks look for orphans under a map. They do not if they are rarer
 // than the configured period. Nor do they after a restore: then each stripe without a row must
 // always go to the same host, which counts it.

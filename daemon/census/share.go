@@ -211,6 +211,7 @@ func (s *share) walk(ctx context.Context, n uint64, bits uint8, first bool, fn f
 		s.askOld(ctx, all)
 		if first {
 			s.orphans(ctx, all)
+			s.unnamed(m, all)
 		}
 		for _, f := range all {
 			fn(f)

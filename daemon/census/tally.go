@@ -75,12 +75,14 @@ func (t *tally) count() wire.Count {
 	sum := t.own
 	sum.Codes, sum.Objects = []wire.CodeCount{}, []wire.CountObject{}
 	sum.Silent, sum.Old = append([]string{}, t.own.Silent...), append([]string{}, t.own.Old...)
+	sum.UnnamedStripes = nil
 	addLists(&sum, t.own)
 	for _, p := range t.parts {
 		sum.Done, sum.Ranges = sum.Done+p.Done, sum.Ranges+p.Ranges
 		sum.Stripes, sum.Lacking = sum.Stripes+p.Stripes, sum.Lacking+p.Lacking
 		sum.AtRisk, sum.Lost, sum.Unknown = sum.AtRisk+p.AtRisk, sum.Lost+p.Lost, sum.Unknown+p.Unknown
 		sum.Leftover, sum.Young = sum.Leftover+p.Leftover, sum.Young+p.Young
+		sum.Unnamed, sum.UnnamedBytes = sum.Unnamed+p.Unnamed, sum.UnnamedBytes+p.UnnamedBytes
 		sum.Pieces, sum.Displaced = sum.Pieces+p.Pieces, sum.Displaced+p.Displaced
 		sum.Silent, sum.Old = append(sum.Silent, p.Silent...), append(sum.Old, p.Old...)
 		addLists(&sum, p)
@@ -106,6 +108,7 @@ func addLists(sum *wire.Count, p wire.Count) {
 		}
 	}
 	sum.Objects = append(sum.Objects, p.Objects...)
+	sum.UnnamedStripes = append(sum.UnnamedStripes, p.UnnamedStripes[:min(len(p.UnnamedStripes), objectsMax-len(sum.UnnamedStripes))]...)
 }
 
 // codeOf returns what was counted of a code.

@@ -20,6 +20,9 @@ const (
 	BackupThaw                          // take transactions again
 	BackupExport                        // rows of the pinned state, from Start on
 	BackupRelease                       // forget the pinned state
+	// Any host responds to these, for a recovery.
+	BackupPosition // Index is the end of the log of its replica
+	BackupMap      // the only row has its cluster map
 )
 
 // BackupRequest is one step for one shard.

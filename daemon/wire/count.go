@@ -80,6 +80,11 @@ type Count struct {
 	// are counted too. RowsError says why not; it is empty if an older release counted.
 	RowsChecked bool   `json:"rows_checked"`
 	RowsError   string `json:"rows_error,omitempty"`
+	// Unnamed stripes, of UnnamedBytes of data, have no row and are not in the trash. They are
+	// counted only if RowsChecked. UnnamedStripes has the ids of some.
+	Unnamed        uint64   `json:"stripes_unnamed,omitempty"`
+	UnnamedBytes   uint64   `json:"unnamed_bytes,omitempty"`
+	UnnamedStripes []string `json:"unnamed_stripes,omitempty"`
 }
 
 // CodeCount counts the stripes of one code: Have[n] have n pieces.

@@ -197,7 +197,7 @@ func (r *raiser) service() {
 			"The cluster is not formed yet: %s.", r.f.Forming)
 	}
 	if !r.f.Heard {
-		r.add(QuorumLost, "", "systemctl start ashlar-placement on the offline members",
+		r.add(QuorumLost, "", "systemctl start ashlar-placement on the offline members; if their directories are lost, `ashlar recover quorum` on one that is left",
 			"The placement quorum has no leader. Reads and writes continue with the last map; failures go unnoticed.")
 	}
 }

@@ -10,11 +10,13 @@ import (
 
 // unavailableShards raises the shards that serve nothing, with the remedy that fits the cause.
 func (r *raiser) unavailableShards() {
-	var lost, rolledBack, leaderless, hosts []string
-	away, survivors := false, false
+	var lost, rolledBack, leaderless, hosts, away, recovering []string
+	survivors := false
 	for i := range r.m.Shards {
 		switch s := standingOf(r.m, r.f, i); {
 		case s.spare() >= 0:
+		case !r.m.Shards[i].Import.IsZero() || r.m.Shards[i].Survivor != 0:
+			recovering = append(recovering, fmt.Sprint(i))
 		case s.beyondRepair():
 			lost, survivors = append(lost, fmt.Sprint(i)), survivors || s.lost < s.voters
 			for _, rep := range r.m.Shards[i].All() {
@@ -27,22 +29,25 @@ func (r *raiser) unavailableShards() {
 		case len(s.current) > s.voters/2:
 			leaderless = append(leaderless, fmt.Sprint(i))
 		default:
-			away = true
+			away = append(away, fmt.Sprint(i))
 		}
 	}
 	var next []string
-	if away {
-		next = append(next, "bring the hosts below back")
+	if len(away) > 0 {
+		next = append(next, "bring the hosts below back, or if they are destroyed run `ashlar recover shard "+away[0]+"`")
+	}
+	if len(recovering) > 0 {
+		next = append(next, "shard "+list(recovering)+" is being recovered: if that was interrupted, run `ashlar recover` again")
 	}
 	if len(leaderless) > 0 {
 		next = append(next, "check the network and the journals of the hosts of shard "+list(leaderless)+", which are up but have no leader")
 	}
-	if len(lost)+len(rolledBack)+len(leaderless) == 0 {
+	if len(lost)+len(rolledBack)+len(leaderless)+len(recovering) == 0 {
 		next = append(next, "no metadata was discarded")
 	}
 	if len(rolledBack) > 0 {
 		next = append(next, "see "+ShardsRolledBack)
-		r.add(ShardsRolledBack, "", "bring back the newest state directories; if they are gone, `ashlar shard accept-rollback "+rolledBack[0]+"`",
+		r.add(ShardsRolledBack, "", "bring back the newest state directories; if they are gone, `ashlar recover shard "+rolledBack[0]+"`, or without a journal `ashlar shard accept-rollback "+rolledBack[0]+"`",
 			"%s (%s) lost acknowledged writes: the state directories are old copies. Requests for their keys get 503, and unreferenced data is not freed.",
 			plural(len(rolledBack), "metadata shard"), list(rolledBack))
 	}
@@ -51,9 +56,13 @@ func (r *raiser) unavailableShards() {
 		slices.Sort(hosts)
 		left := "No replica has the rows."
 		if survivors {
-			left = "The replicas that are left may lack the last writes, and cannot replace the others; keep their state directories."
+			left = "The replicas that are left may lack the last writes; keep their state directories."
 		}
-		r.add(ShardsLost, "", "if the state directories still exist, mount them and restart the daemons; otherwise `ashlar restore BACKUP`",
+		remedy := "ashlar recover"
+		if len(lost) == 1 {
+			remedy += " shard " + lost[0]
+		}
+		r.add(ShardsLost, "", "if the state directories still exist, mount them and restart the daemons; otherwise `"+remedy+"`",
 			"%s (%s) lost the data of too many replicas, on %s. %s Requests for their keys get 503, and unreferenced data is not freed.",
 			plural(len(lost), "metadata shard"), list(lost), list(slices.Compact(hosts)), left)
 	}

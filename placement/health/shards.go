@@ -73,6 +73,7 @@ type standing struct {
 
 func standingOf(m *topology.Map, f Facts, i int) (s standing) {
 	_, s.leaderless = slices.BinarySearch(f.Leaderless, ashlar.ShardID(i))
+	s.leaderless = s.leaderless || !m.Shards[i].Import.IsZero() || m.Shards[i].Survivor != 0
 	for _, r := range votersOf(f, &m.Shards[i]) {
 		s.voters++
 		state := f.Replicas[r.ID]
@@ -102,6 +103,11 @@ func (s standing) rolledBack() bool { return s.outdated > s.voters/2 && len(s.cu
 // RolledBack reports whether a shard has no leader because its replicas are old copies.
 func RolledBack(m *topology.Map, f Facts, shard ashlar.ShardID) bool {
 	return standingOf(m, f, int(shard)).rolledBack()
+}
+
+// ShardUnavailable reports whether a shard serves nothing.
+func ShardUnavailable(m *topology.Map, f Facts, shard ashlar.ShardID) bool {
+	return standingOf(m, f, int(shard)).spare() < 0
 }
 
 // replicasWanted is the number of replicas that the hosts allow a shard.

@@ -84,6 +84,9 @@ func (s *Machine) judge(hb Heartbeat) error {
 		return refuse(hb.Name, ashlar.Invalid, "a host must say its name and its zone")
 	case len(hb.Disks) > DisksPerHostMax:
 		return refuse(hb.Name, ashlar.Invalid, "%d disks, at most %d are allowed", len(hb.Disks), DisksPerHostMax)
+	case s.stranded(hb):
+		s.strandedAt = s.ticked
+		return refuse(hb.Name, ashlar.Unavailable, "the quorum is empty, and this host belongs to cluster %v: run `ashlar recover quorum`", hb.Cluster)
 	case hb.Cluster != (ashlar.ClusterID{}) && hb.Cluster != s.Map().Cluster:
 		return refuse(hb.Name, ashlar.Denied, "the host's disks belong to cluster %v, this is %v", hb.Cluster, s.Map().Cluster)
 	case hb.Moves == nil && s.Map().Filling():

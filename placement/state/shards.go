@@ -90,7 +90,7 @@ func (s *Machine) hearShards(now time.Time, host ashlar.HostID, mem *heard, hb H
 		}
 	}
 	for _, r := range hb.Shards {
-		if known := s.shards[r.Shard]; int(r.Shard) < len(s.Map().Shards) && r.Index >= known.Index {
+		if known := s.shards[r.Shard]; int(r.Shard) < len(s.Map().Shards) && r.Index >= known.Index && !s.superseded(r) {
 			s.shards[r.Shard] = shardHeard{ShardReport: r, host: host, boot: hb.Boot, at: now}
 			if r.Started {
 				s.recordShard(int(r.Shard))
@@ -106,6 +106,9 @@ func (s *Machine) tendShards(now time.Time) {
 	}
 	changing := 0
 	for i := range s.Map().Shards {
+		if s.Map().Shards[i].Survivor != 0 && s.settled(i) {
+			s.edit().Shards[i].Survivor = 0
+		}
 		if s.Map().Shards[i].Changing() && s.settled(i) {
 			sh := &s.edit().Shards[i]
 			sh.Leaving, sh.Joining = nil, 0

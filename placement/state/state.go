@@ -214,6 +214,8 @@ type Machine struct {
 	// revokedRemoved is set once revokeRemoved has run.
 	revokedRemoved bool
 	expected       expected
+	// strandedAt is when a running host of another cluster last called this empty quorum.
+	strandedAt time.Time
 }
 
 // heard is what this machine heard of a host.

@@ -12,11 +12,15 @@ const (
 	FormatMoves = 2
 	// FormatMaintenance adds hosts in maintenance, which versions 1 and 2 do not know.
 	FormatMaintenance = 3
+	// FormatRecovery adds shards that are being recovered.
+	FormatRecovery = 4
 )
 
 // Format returns the format that a placement member must know to change this map.
 func (m *Map) Format() int {
 	switch {
+	case slices.ContainsFunc(m.Shards, func(s Shard) bool { return !s.Import.IsZero() || s.Survivor != 0 }):
+		return FormatRecovery
 	case slices.ContainsFunc(m.Hosts, func(h Host) bool { return !h.Maintenance.IsZero() }):
 		return FormatMaintenance
 	case m.Settings.MovesPaused, m.Settings.MoveBytes != 0, m.Filling(),

@@ -147,6 +147,11 @@ type Shard struct {
 	// Committed is a log index that is known to be committed. A replica with a shorter log does
 	// not stand for election, so that old copies of all replicas do not pass for the shard.
 	Committed uint64
+	// Import names the recovery that is writing the shard's rows. Until it is zero again, the
+	// shard serves nobody else.
+	Import ashlar.ID
+	// Survivor is the replica that an operator told to continue without the others, until it has.
+	Survivor ashlar.ReplicaID
 }
 
 // ShardReplicas is the number of replicas that a shard has where there are as many hosts.
@@ -220,6 +225,9 @@ type Restore struct {
 	// Both are zero once an operator has released what was written in between.
 	Created, Adopted time.Time
 }
+
+// KeepAll is Restore.Created after a recovery without a backup: every older piece is kept.
+var KeepAll = time.Unix(1, 0).UTC()
 
 // Unnamed reports whether what was written at a time may have had its row in the
 // metadata that was lost: it is newer than the backup and older than the restore,

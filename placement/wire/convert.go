@@ -38,7 +38,10 @@ func FromMap(m *topology.Map) *Map {
 	for i, s := range m.Shards {
 		w.Shards[i] = &Shard{
 			Replicas: fromReplicas(s.Replicas), Leaving: fromReplicas(s.Leaving), Moved: uint64(s.Moved),
-			Starting: s.Starting, Joining: uint64(s.Joining), Committed: s.Committed,
+			Starting: s.Starting, Joining: uint64(s.Joining), Committed: s.Committed, Survivor: uint64(s.Survivor),
+		}
+		if !s.Import.IsZero() {
+			w.Shards[i].Import = s.Import[:]
 		}
 	}
 	return w
@@ -154,6 +157,10 @@ func toTables(m *topology.Map, w *Map) error {
 		m.Shards[i] = topology.Shard{
 			Replicas: toReplicas(s.GetReplicas()), Leaving: toReplicas(s.GetLeaving()), Moved: ashlar.Epoch(s.GetMoved()),
 			Starting: s.GetStarting(), Joining: ashlar.ReplicaID(s.GetJoining()), Committed: s.GetCommitted(),
+			Survivor: ashlar.ReplicaID(s.GetSurvivor()),
+		}
+		if err := into16(m.Shards[i].Import[:], s.GetImport()); err != nil {
+			return fmt.Errorf("shard %d: import: %w", i, err)
 		}
 		for _, r := range m.Shards[i].All() {
 			if m.Host(r.Host) == nil {

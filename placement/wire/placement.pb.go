@@ -3012,7 +3012,9 @@ type JoinReply struct {
 	// All members, once the one that asks is among them.
 	Members []*QuorumMember `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`
 	// Why the member that answers cannot say yet. It has state.
-	Wait          string `protobuf:"bytes,3,opt,name=wait,proto3" json:"wait,omitempty"`
+	Wait string `protobuf:"bytes,3,opt,name=wait,proto3" json:"wait,omitempty"`
+	// It has the map of a cluster with hosts, so no new quorum may form.
+	Established   bool `protobuf:"varint,4,opt,name=established,proto3" json:"established,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3066,6 +3068,13 @@ func (x *JoinReply) GetWait() string {
 		return x.Wait
 	}
 	return ""
+}
+
+func (x *JoinReply) GetEstablished() bool {
+	if x != nil {
+		return x.Established
+	}
+	return false
 }
 
 type QuorumMember struct {
@@ -4102,6 +4111,137 @@ func (*BackedUpReply) Descriptor() ([]byte, []int) {
 	return file_placement_proto_rawDescGZIP(), []int{59}
 }
 
+type RecoverShardRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Shard uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	// Names this recovery.
+	Run []byte `protobuf:"bytes,2,opt,name=run,proto3" json:"run,omitempty"`
+	// The replica that continues alone. 0: the shard gets empty replicas, for an import.
+	Survivor uint64 `protobuf:"varint,3,opt,name=survivor,proto3" json:"survivor,omitempty"`
+	// The import is complete.
+	Imported      bool `protobuf:"varint,4,opt,name=imported,proto3" json:"imported,omitempty"`
+	Forwarded     bool `protobuf:"varint,5,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecoverShardRequest) Reset() {
+	*x = RecoverShardRequest{}
+	mi := &file_placement_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecoverShardRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecoverShardRequest) ProtoMessage() {}
+
+func (x *RecoverShardRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecoverShardRequest.ProtoReflect.Descriptor instead.
+func (*RecoverShardRequest) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{60}
+}
+
+func (x *RecoverShardRequest) GetShard() uint32 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *RecoverShardRequest) GetRun() []byte {
+	if x != nil {
+		return x.Run
+	}
+	return nil
+}
+
+func (x *RecoverShardRequest) GetSurvivor() uint64 {
+	if x != nil {
+		return x.Survivor
+	}
+	return 0
+}
+
+func (x *RecoverShardRequest) GetImported() bool {
+	if x != nil {
+		return x.Imported
+	}
+	return false
+}
+
+func (x *RecoverShardRequest) GetForwarded() bool {
+	if x != nil {
+		return x.Forwarded
+	}
+	return false
+}
+
+type AdoptMapRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Map           *Map                   `protobuf:"bytes,1,opt,name=map,proto3" json:"map,omitempty"`
+	Forwarded     bool                   `protobuf:"varint,2,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AdoptMapRequest) Reset() {
+	*x = AdoptMapRequest{}
+	mi := &file_placement_proto_msgTypes[61]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AdoptMapRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AdoptMapRequest) ProtoMessage() {}
+
+func (x *AdoptMapRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[61]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AdoptMapRequest.ProtoReflect.Descriptor instead.
+func (*AdoptMapRequest) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{61}
+}
+
+func (x *AdoptMapRequest) GetMap() *Map {
+	if x != nil {
+		return x.Map
+	}
+	return nil
+}
+
+func (x *AdoptMapRequest) GetForwarded() bool {
+	if x != nil {
+		return x.Forwarded
+	}
+	return false
+}
+
 type HostOrderReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The epoch of a map with the change.
@@ -4114,7 +4254,7 @@ type HostOrderReply struct {
 
 func (x *HostOrderReply) Reset() {
 	*x = HostOrderReply{}
-	mi := &file_placement_proto_msgTypes[60]
+	mi := &file_placement_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4126,7 +4266,7 @@ func (x *HostOrderReply) String() string {
 func (*HostOrderReply) ProtoMessage() {}
 
 func (x *HostOrderReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[60]
+	mi := &file_placement_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4139,7 +4279,7 @@ func (x *HostOrderReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostOrderReply.ProtoReflect.Descriptor instead.
 func (*HostOrderReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{60}
+	return file_placement_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *HostOrderReply) GetEpoch() uint64 {
@@ -4165,7 +4305,7 @@ type MovesRequest struct {
 
 func (x *MovesRequest) Reset() {
 	*x = MovesRequest{}
-	mi := &file_placement_proto_msgTypes[61]
+	mi := &file_placement_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4177,7 +4317,7 @@ func (x *MovesRequest) String() string {
 func (*MovesRequest) ProtoMessage() {}
 
 func (x *MovesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[61]
+	mi := &file_placement_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4190,7 +4330,7 @@ func (x *MovesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovesRequest.ProtoReflect.Descriptor instead.
 func (*MovesRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{61}
+	return file_placement_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *MovesRequest) GetForwarded() bool {
@@ -4210,7 +4350,7 @@ type MovesReply struct {
 
 func (x *MovesReply) Reset() {
 	*x = MovesReply{}
-	mi := &file_placement_proto_msgTypes[62]
+	mi := &file_placement_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4222,7 +4362,7 @@ func (x *MovesReply) String() string {
 func (*MovesReply) ProtoMessage() {}
 
 func (x *MovesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[62]
+	mi := &file_placement_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4235,7 +4375,7 @@ func (x *MovesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovesReply.ProtoReflect.Descriptor instead.
 func (*MovesReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{62}
+	return file_placement_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *MovesReply) GetMoves() []byte {
@@ -4257,7 +4397,7 @@ type SetMovesRequest struct {
 
 func (x *SetMovesRequest) Reset() {
 	*x = SetMovesRequest{}
-	mi := &file_placement_proto_msgTypes[63]
+	mi := &file_placement_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4269,7 +4409,7 @@ func (x *SetMovesRequest) String() string {
 func (*SetMovesRequest) ProtoMessage() {}
 
 func (x *SetMovesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[63]
+	mi := &file_placement_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4282,7 +4422,7 @@ func (x *SetMovesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMovesRequest.ProtoReflect.Descriptor instead.
 func (*SetMovesRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{63}
+	return file_placement_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *SetMovesRequest) GetBytes() uint64 {
@@ -4315,7 +4455,7 @@ type SetMovesReply struct {
 
 func (x *SetMovesReply) Reset() {
 	*x = SetMovesReply{}
-	mi := &file_placement_proto_msgTypes[64]
+	mi := &file_placement_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4327,7 +4467,7 @@ func (x *SetMovesReply) String() string {
 func (*SetMovesReply) ProtoMessage() {}
 
 func (x *SetMovesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[64]
+	mi := &file_placement_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4340,7 +4480,7 @@ func (x *SetMovesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMovesReply.ProtoReflect.Descriptor instead.
 func (*SetMovesReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{64}
+	return file_placement_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SetMovesReply) GetEpoch() uint64 {
@@ -4358,7 +4498,7 @@ type PingRequest struct {
 
 func (x *PingRequest) Reset() {
 	*x = PingRequest{}
-	mi := &file_placement_proto_msgTypes[65]
+	mi := &file_placement_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4370,7 +4510,7 @@ func (x *PingRequest) String() string {
 func (*PingRequest) ProtoMessage() {}
 
 func (x *PingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[65]
+	mi := &file_placement_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4383,7 +4523,7 @@ func (x *PingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingRequest.ProtoReflect.Descriptor instead.
 func (*PingRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{65}
+	return file_placement_proto_rawDescGZIP(), []int{67}
 }
 
 type PingReply struct {
@@ -4416,7 +4556,7 @@ type PingReply struct {
 
 func (x *PingReply) Reset() {
 	*x = PingReply{}
-	mi := &file_placement_proto_msgTypes[66]
+	mi := &file_placement_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4428,7 +4568,7 @@ func (x *PingReply) String() string {
 func (*PingReply) ProtoMessage() {}
 
 func (x *PingReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[66]
+	mi := &file_placement_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4441,7 +4581,7 @@ func (x *PingReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingReply.ProtoReflect.Descriptor instead.
 func (*PingReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{66}
+	return file_placement_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *PingReply) GetName() string {
@@ -4542,7 +4682,7 @@ type Map struct {
 
 func (x *Map) Reset() {
 	*x = Map{}
-	mi := &file_placement_proto_msgTypes[67]
+	mi := &file_placement_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4554,7 +4694,7 @@ func (x *Map) String() string {
 func (*Map) ProtoMessage() {}
 
 func (x *Map) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[67]
+	mi := &file_placement_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4567,7 +4707,7 @@ func (x *Map) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Map.ProtoReflect.Descriptor instead.
 func (*Map) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{67}
+	return file_placement_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Map) GetCluster() []byte {
@@ -4670,7 +4810,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_placement_proto_msgTypes[68]
+	mi := &file_placement_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4682,7 +4822,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[68]
+	mi := &file_placement_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4695,7 +4835,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{68}
+	return file_placement_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Restore) GetBackup() []byte {
@@ -4759,7 +4899,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_placement_proto_msgTypes[69]
+	mi := &file_placement_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4771,7 +4911,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[69]
+	mi := &file_placement_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4784,7 +4924,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{69}
+	return file_placement_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Settings) GetLarge() string {
@@ -4871,7 +5011,7 @@ type Revocation struct {
 
 func (x *Revocation) Reset() {
 	*x = Revocation{}
-	mi := &file_placement_proto_msgTypes[70]
+	mi := &file_placement_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4883,7 +5023,7 @@ func (x *Revocation) String() string {
 func (*Revocation) ProtoMessage() {}
 
 func (x *Revocation) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[70]
+	mi := &file_placement_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4896,7 +5036,7 @@ func (x *Revocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocation.ProtoReflect.Descriptor instead.
 func (*Revocation) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{70}
+	return file_placement_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Revocation) GetRole() string {
@@ -4945,7 +5085,7 @@ type Host struct {
 
 func (x *Host) Reset() {
 	*x = Host{}
-	mi := &file_placement_proto_msgTypes[71]
+	mi := &file_placement_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4957,7 +5097,7 @@ func (x *Host) String() string {
 func (*Host) ProtoMessage() {}
 
 func (x *Host) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[71]
+	mi := &file_placement_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4970,7 +5110,7 @@ func (x *Host) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Host.ProtoReflect.Descriptor instead.
 func (*Host) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{71}
+	return file_placement_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Host) GetId() uint32 {
@@ -5085,7 +5225,7 @@ type Disk struct {
 
 func (x *Disk) Reset() {
 	*x = Disk{}
-	mi := &file_placement_proto_msgTypes[72]
+	mi := &file_placement_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5097,7 +5237,7 @@ func (x *Disk) String() string {
 func (*Disk) ProtoMessage() {}
 
 func (x *Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[72]
+	mi := &file_placement_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5110,7 +5250,7 @@ func (x *Disk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disk.ProtoReflect.Descriptor instead.
 func (*Disk) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{72}
+	return file_placement_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Disk) GetId() []byte {
@@ -5188,7 +5328,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_placement_proto_msgTypes[73]
+	mi := &file_placement_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5200,7 +5340,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[73]
+	mi := &file_placement_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5213,7 +5353,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{73}
+	return file_placement_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Group) GetDisks() []uint32 {
@@ -5253,7 +5393,7 @@ type Fill struct {
 
 func (x *Fill) Reset() {
 	*x = Fill{}
-	mi := &file_placement_proto_msgTypes[74]
+	mi := &file_placement_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5265,7 +5405,7 @@ func (x *Fill) String() string {
 func (*Fill) ProtoMessage() {}
 
 func (x *Fill) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[74]
+	mi := &file_placement_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5278,7 +5418,7 @@ func (x *Fill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fill.ProtoReflect.Descriptor instead.
 func (*Fill) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{74}
+	return file_placement_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Fill) GetPosition() uint32 {
@@ -5329,14 +5469,18 @@ type Shard struct {
 	// The replica that was added to the list, replacing none, and is not known to vote yet.
 	Joining uint64 `protobuf:"varint,5,opt,name=joining,proto3" json:"joining,omitempty"`
 	// A log index that is known to be committed.
-	Committed     uint64 `protobuf:"varint,6,opt,name=committed,proto3" json:"committed,omitempty"`
+	Committed uint64 `protobuf:"varint,6,opt,name=committed,proto3" json:"committed,omitempty"`
+	// The recovery that is importing its rows; empty if none is.
+	Import []byte `protobuf:"bytes,7,opt,name=import,proto3" json:"import,omitempty"`
+	// The replica that is told to continue without the others; 0 if none is.
+	Survivor      uint64 `protobuf:"varint,8,opt,name=survivor,proto3" json:"survivor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_placement_proto_msgTypes[75]
+	mi := &file_placement_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5348,7 +5492,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[75]
+	mi := &file_placement_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5361,7 +5505,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{75}
+	return file_placement_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Shard) GetReplicas() []*Replica {
@@ -5406,6 +5550,20 @@ func (x *Shard) GetCommitted() uint64 {
 	return 0
 }
 
+func (x *Shard) GetImport() []byte {
+	if x != nil {
+		return x.Import
+	}
+	return nil
+}
+
+func (x *Shard) GetSurvivor() uint64 {
+	if x != nil {
+		return x.Survivor
+	}
+	return 0
+}
+
 type Replica struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -5416,7 +5574,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_placement_proto_msgTypes[76]
+	mi := &file_placement_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5428,7 +5586,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[76]
+	mi := &file_placement_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5441,7 +5599,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{76}
+	return file_placement_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Replica) GetId() uint64 {
@@ -5470,7 +5628,7 @@ type EnrollRequest struct {
 
 func (x *EnrollRequest) Reset() {
 	*x = EnrollRequest{}
-	mi := &file_placement_proto_msgTypes[77]
+	mi := &file_placement_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5482,7 +5640,7 @@ func (x *EnrollRequest) String() string {
 func (*EnrollRequest) ProtoMessage() {}
 
 func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[77]
+	mi := &file_placement_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5495,7 +5653,7 @@ func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnrollRequest.ProtoReflect.Descriptor instead.
 func (*EnrollRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{77}
+	return file_placement_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *EnrollRequest) GetName() string {
@@ -5520,7 +5678,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_placement_proto_msgTypes[78]
+	mi := &file_placement_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5532,7 +5690,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[78]
+	mi := &file_placement_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5545,7 +5703,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{78}
+	return file_placement_proto_rawDescGZIP(), []int{80}
 }
 
 type CertificateReply struct {
@@ -5561,7 +5719,7 @@ type CertificateReply struct {
 
 func (x *CertificateReply) Reset() {
 	*x = CertificateReply{}
-	mi := &file_placement_proto_msgTypes[79]
+	mi := &file_placement_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5573,7 +5731,7 @@ func (x *CertificateReply) String() string {
 func (*CertificateReply) ProtoMessage() {}
 
 func (x *CertificateReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[79]
+	mi := &file_placement_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5586,7 +5744,7 @@ func (x *CertificateReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateReply.ProtoReflect.Descriptor instead.
 func (*CertificateReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{79}
+	return file_placement_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *CertificateReply) GetCertificate() []byte {
@@ -5862,11 +6020,12 @@ const file_placement_proto_rawDesc = "" +
 	"\vJoinRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04peer\x18\x02 \x01(\tR\x04peer\x12\x14\n" +
-	"\x05enter\x18\x03 \x01(\bR\x05enter\"r\n" +
+	"\x05enter\x18\x03 \x01(\bR\x05enter\"\x94\x01\n" +
 	"\tJoinReply\x12\x14\n" +
 	"\x05blank\x18\x01 \x01(\bR\x05blank\x12;\n" +
 	"\amembers\x18\x02 \x03(\v2!.ashlar.placement.v1.QuorumMemberR\amembers\x12\x12\n" +
-	"\x04wait\x18\x03 \x01(\tR\x04wait\"6\n" +
+	"\x04wait\x18\x03 \x01(\tR\x04wait\x12 \n" +
+	"\vestablished\x18\x04 \x01(\bR\vestablished\"6\n" +
 	"\fQuorumMember\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04peer\x18\x02 \x01(\tR\x04peer\"$\n" +
@@ -5926,7 +6085,16 @@ const file_placement_proto_rawDesc = "" +
 	"\x0fBackedUpRequest\x12\"\n" +
 	"\rmax_age_nanos\x18\x01 \x01(\x03R\vmaxAgeNanos\x12\x1c\n" +
 	"\tforwarded\x18\x02 \x01(\bR\tforwarded\"\x0f\n" +
-	"\rBackedUpReply\"B\n" +
+	"\rBackedUpReply\"\x93\x01\n" +
+	"\x13RecoverShardRequest\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x10\n" +
+	"\x03run\x18\x02 \x01(\fR\x03run\x12\x1a\n" +
+	"\bsurvivor\x18\x03 \x01(\x04R\bsurvivor\x12\x1a\n" +
+	"\bimported\x18\x04 \x01(\bR\bimported\x12\x1c\n" +
+	"\tforwarded\x18\x05 \x01(\bR\tforwarded\"[\n" +
+	"\x0fAdoptMapRequest\x12*\n" +
+	"\x03map\x18\x01 \x01(\v2\x18.ashlar.placement.v1.MapR\x03map\x12\x1c\n" +
+	"\tforwarded\x18\x02 \x01(\bR\tforwarded\"B\n" +
 	"\x0eHostOrderReply\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x1a\n" +
 	"\brejected\x18\x02 \x01(\tR\brejected\",\n" +
@@ -6033,14 +6201,16 @@ const file_placement_proto_rawDesc = "" +
 	"\x04from\x18\x02 \x01(\rR\x04from\x12\x14\n" +
 	"\x05since\x18\x03 \x01(\x04R\x05since\x12\x12\n" +
 	"\x04lost\x18\x04 \x01(\bR\x04lost\x12\x10\n" +
-	"\x03gap\x18\x05 \x01(\bR\x03gap\"\xe3\x01\n" +
+	"\x03gap\x18\x05 \x01(\bR\x03gap\"\x97\x02\n" +
 	"\x05Shard\x128\n" +
 	"\breplicas\x18\x01 \x03(\v2\x1c.ashlar.placement.v1.ReplicaR\breplicas\x126\n" +
 	"\aleaving\x18\x02 \x03(\v2\x1c.ashlar.placement.v1.ReplicaR\aleaving\x12\x14\n" +
 	"\x05moved\x18\x03 \x01(\x04R\x05moved\x12\x1a\n" +
 	"\bstarting\x18\x04 \x01(\bR\bstarting\x12\x18\n" +
 	"\ajoining\x18\x05 \x01(\x04R\ajoining\x12\x1c\n" +
-	"\tcommitted\x18\x06 \x01(\x04R\tcommitted\"-\n" +
+	"\tcommitted\x18\x06 \x01(\x04R\tcommitted\x12\x16\n" +
+	"\x06import\x18\a \x01(\fR\x06import\x12\x1a\n" +
+	"\bsurvivor\x18\b \x01(\x04R\bsurvivor\"-\n" +
 	"\aReplica\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\rR\x04host\"=\n" +
@@ -6073,13 +6243,15 @@ const file_placement_proto_rawDesc = "" +
 	"\x05Moves\x12!.ashlar.placement.v1.MovesRequest\x1a\x1f.ashlar.placement.v1.MovesReply\x12T\n" +
 	"\bSetMoves\x12$.ashlar.placement.v1.SetMovesRequest\x1a\".ashlar.placement.v1.SetMovesReply\x12S\n" +
 	"\x06Enroll\x12\".ashlar.placement.v1.EnrollRequest\x1a%.ashlar.placement.v1.CertificateReply\x12Q\n" +
-	"\x05Renew\x12!.ashlar.placement.v1.RenewRequest\x1a%.ashlar.placement.v1.CertificateReply2\xca\x03\n" +
+	"\x05Renew\x12!.ashlar.placement.v1.RenewRequest\x1a%.ashlar.placement.v1.CertificateReply2\x80\x05\n" +
 	"\vMaintenance\x12T\n" +
 	"\bOkToStop\x12$.ashlar.placement.v1.OkToStopRequest\x1a\".ashlar.placement.v1.OkToStopReply\x12U\n" +
 	"\bMaintain\x12$.ashlar.placement.v1.MaintainRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12[\n" +
 	"\vDeclareLost\x12'.ashlar.placement.v1.DeclareLostRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12[\n" +
 	"\vSetOutAfter\x12'.ashlar.placement.v1.SetOutAfterRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12T\n" +
-	"\bBackedUp\x12$.ashlar.placement.v1.BackedUpRequest\x1a\".ashlar.placement.v1.BackedUpReply2\xf3\x02\n" +
+	"\bBackedUp\x12$.ashlar.placement.v1.BackedUpRequest\x1a\".ashlar.placement.v1.BackedUpReply\x12]\n" +
+	"\fRecoverShard\x12(.ashlar.placement.v1.RecoverShardRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12U\n" +
+	"\bAdoptMap\x12$.ashlar.placement.v1.AdoptMapRequest\x1a#.ashlar.placement.v1.HostOrderReply2\xf3\x02\n" +
 	"\n" +
 	"Membership\x12Q\n" +
 	"\aMembers\x12#.ashlar.placement.v1.MembersRequest\x1a!.ashlar.placement.v1.MembersReply\x12W\n" +
@@ -6100,7 +6272,7 @@ func file_placement_proto_rawDescGZIP() []byte {
 	return file_placement_proto_rawDescData
 }
 
-var file_placement_proto_msgTypes = make([]protoimpl.MessageInfo, 82)
+var file_placement_proto_msgTypes = make([]protoimpl.MessageInfo, 84)
 var file_placement_proto_goTypes = []any{
 	(*MembersRequest)(nil),      // 0: ashlar.placement.v1.MembersRequest
 	(*MembersReply)(nil),        // 1: ashlar.placement.v1.MembersReply
@@ -6162,33 +6334,35 @@ var file_placement_proto_goTypes = []any{
 	(*SetOutAfterRequest)(nil),  // 57: ashlar.placement.v1.SetOutAfterRequest
 	(*BackedUpRequest)(nil),     // 58: ashlar.placement.v1.BackedUpRequest
 	(*BackedUpReply)(nil),       // 59: ashlar.placement.v1.BackedUpReply
-	(*HostOrderReply)(nil),      // 60: ashlar.placement.v1.HostOrderReply
-	(*MovesRequest)(nil),        // 61: ashlar.placement.v1.MovesRequest
-	(*MovesReply)(nil),          // 62: ashlar.placement.v1.MovesReply
-	(*SetMovesRequest)(nil),     // 63: ashlar.placement.v1.SetMovesRequest
-	(*SetMovesReply)(nil),       // 64: ashlar.placement.v1.SetMovesReply
-	(*PingRequest)(nil),         // 65: ashlar.placement.v1.PingRequest
-	(*PingReply)(nil),           // 66: ashlar.placement.v1.PingReply
-	(*Map)(nil),                 // 67: ashlar.placement.v1.Map
-	(*Restore)(nil),             // 68: ashlar.placement.v1.Restore
-	(*Settings)(nil),            // 69: ashlar.placement.v1.Settings
-	(*Revocation)(nil),          // 70: ashlar.placement.v1.Revocation
-	(*Host)(nil),                // 71: ashlar.placement.v1.Host
-	(*Disk)(nil),                // 72: ashlar.placement.v1.Disk
-	(*Group)(nil),               // 73: ashlar.placement.v1.Group
-	(*Fill)(nil),                // 74: ashlar.placement.v1.Fill
-	(*Shard)(nil),               // 75: ashlar.placement.v1.Shard
-	(*Replica)(nil),             // 76: ashlar.placement.v1.Replica
-	(*EnrollRequest)(nil),       // 77: ashlar.placement.v1.EnrollRequest
-	(*RenewRequest)(nil),        // 78: ashlar.placement.v1.RenewRequest
-	(*CertificateReply)(nil),    // 79: ashlar.placement.v1.CertificateReply
-	nil,                         // 80: ashlar.placement.v1.JoinServerRequest.RequestsEntry
-	nil,                         // 81: ashlar.placement.v1.JoinServerReply.CertificatesEntry
+	(*RecoverShardRequest)(nil), // 60: ashlar.placement.v1.RecoverShardRequest
+	(*AdoptMapRequest)(nil),     // 61: ashlar.placement.v1.AdoptMapRequest
+	(*HostOrderReply)(nil),      // 62: ashlar.placement.v1.HostOrderReply
+	(*MovesRequest)(nil),        // 63: ashlar.placement.v1.MovesRequest
+	(*MovesReply)(nil),          // 64: ashlar.placement.v1.MovesReply
+	(*SetMovesRequest)(nil),     // 65: ashlar.placement.v1.SetMovesRequest
+	(*SetMovesReply)(nil),       // 66: ashlar.placement.v1.SetMovesReply
+	(*PingRequest)(nil),         // 67: ashlar.placement.v1.PingRequest
+	(*PingReply)(nil),           // 68: ashlar.placement.v1.PingReply
+	(*Map)(nil),                 // 69: ashlar.placement.v1.Map
+	(*Restore)(nil),             // 70: ashlar.placement.v1.Restore
+	(*Settings)(nil),            // 71: ashlar.placement.v1.Settings
+	(*Revocation)(nil),          // 72: ashlar.placement.v1.Revocation
+	(*Host)(nil),                // 73: ashlar.placement.v1.Host
+	(*Disk)(nil),                // 74: ashlar.placement.v1.Disk
+	(*Group)(nil),               // 75: ashlar.placement.v1.Group
+	(*Fill)(nil),                // 76: ashlar.placement.v1.Fill
+	(*Shard)(nil),               // 77: ashlar.placement.v1.Shard
+	(*Replica)(nil),             // 78: ashlar.placement.v1.Replica
+	(*EnrollRequest)(nil),       // 79: ashlar.placement.v1.EnrollRequest
+	(*RenewRequest)(nil),        // 80: ashlar.placement.v1.RenewRequest
+	(*CertificateReply)(nil),    // 81: ashlar.placement.v1.CertificateReply
+	nil,                         // 82: ashlar.placement.v1.JoinServerRequest.RequestsEntry
+	nil,                         // 83: ashlar.placement.v1.JoinServerReply.CertificatesEntry
 }
 var file_placement_proto_depIdxs = []int32{
 	2,  // 0: ashlar.placement.v1.MembersReply.members:type_name -> ashlar.placement.v1.MemberState
-	80, // 1: ashlar.placement.v1.JoinServerRequest.requests:type_name -> ashlar.placement.v1.JoinServerRequest.RequestsEntry
-	81, // 2: ashlar.placement.v1.JoinServerReply.certificates:type_name -> ashlar.placement.v1.JoinServerReply.CertificatesEntry
+	82, // 1: ashlar.placement.v1.JoinServerRequest.requests:type_name -> ashlar.placement.v1.JoinServerRequest.RequestsEntry
+	83, // 2: ashlar.placement.v1.JoinServerReply.certificates:type_name -> ashlar.placement.v1.JoinServerReply.CertificatesEntry
 	2,  // 3: ashlar.placement.v1.JoinServerReply.members:type_name -> ashlar.placement.v1.MemberState
 	18, // 4: ashlar.placement.v1.HeartbeatRequest.disks:type_name -> ashlar.placement.v1.DiskReport
 	17, // 5: ashlar.placement.v1.HeartbeatRequest.shards:type_name -> ashlar.placement.v1.ShardReport
@@ -6208,88 +6382,93 @@ var file_placement_proto_depIdxs = []int32{
 	19, // 19: ashlar.placement.v1.DiskReport.smart:type_name -> ashlar.placement.v1.SmartReport
 	14, // 20: ashlar.placement.v1.HeartbeatReply.check:type_name -> ashlar.placement.v1.CheckRequest
 	9,  // 21: ashlar.placement.v1.WatchRequest.service:type_name -> ashlar.placement.v1.Service
-	67, // 22: ashlar.placement.v1.WatchReply.map:type_name -> ashlar.placement.v1.Map
+	69, // 22: ashlar.placement.v1.WatchReply.map:type_name -> ashlar.placement.v1.Map
 	24, // 23: ashlar.placement.v1.WatchReply.change:type_name -> ashlar.placement.v1.MapChange
 	25, // 24: ashlar.placement.v1.MapChange.splices:type_name -> ashlar.placement.v1.Splice
-	67, // 25: ashlar.placement.v1.RestoreRequest.map:type_name -> ashlar.placement.v1.Map
+	69, // 25: ashlar.placement.v1.RestoreRequest.map:type_name -> ashlar.placement.v1.Map
 	40, // 26: ashlar.placement.v1.JoinReply.members:type_name -> ashlar.placement.v1.QuorumMember
-	70, // 27: ashlar.placement.v1.RemoveHostRequest.revoke:type_name -> ashlar.placement.v1.Revocation
-	9,  // 28: ashlar.placement.v1.PingReply.service:type_name -> ashlar.placement.v1.Service
-	9,  // 29: ashlar.placement.v1.PingReply.watchers:type_name -> ashlar.placement.v1.Service
-	69, // 30: ashlar.placement.v1.Map.settings:type_name -> ashlar.placement.v1.Settings
-	71, // 31: ashlar.placement.v1.Map.hosts:type_name -> ashlar.placement.v1.Host
-	72, // 32: ashlar.placement.v1.Map.disks:type_name -> ashlar.placement.v1.Disk
-	73, // 33: ashlar.placement.v1.Map.groups:type_name -> ashlar.placement.v1.Group
-	75, // 34: ashlar.placement.v1.Map.shards:type_name -> ashlar.placement.v1.Shard
-	68, // 35: ashlar.placement.v1.Map.restore:type_name -> ashlar.placement.v1.Restore
-	70, // 36: ashlar.placement.v1.Map.revoked:type_name -> ashlar.placement.v1.Revocation
-	74, // 37: ashlar.placement.v1.Group.fills:type_name -> ashlar.placement.v1.Fill
-	76, // 38: ashlar.placement.v1.Shard.replicas:type_name -> ashlar.placement.v1.Replica
-	76, // 39: ashlar.placement.v1.Shard.leaving:type_name -> ashlar.placement.v1.Replica
-	79, // 40: ashlar.placement.v1.JoinServerReply.CertificatesEntry.value:type_name -> ashlar.placement.v1.CertificateReply
-	8,  // 41: ashlar.placement.v1.Placement.Heartbeat:input_type -> ashlar.placement.v1.HeartbeatRequest
-	22, // 42: ashlar.placement.v1.Placement.Watch:input_type -> ashlar.placement.v1.WatchRequest
-	26, // 43: ashlar.placement.v1.Placement.Status:input_type -> ashlar.placement.v1.StatusRequest
-	65, // 44: ashlar.placement.v1.Placement.Ping:input_type -> ashlar.placement.v1.PingRequest
-	28, // 45: ashlar.placement.v1.Placement.MoveReplica:input_type -> ashlar.placement.v1.MoveReplicaRequest
-	30, // 46: ashlar.placement.v1.Placement.Shards:input_type -> ashlar.placement.v1.ShardsRequest
-	32, // 47: ashlar.placement.v1.Placement.Hosts:input_type -> ashlar.placement.v1.HostsRequest
-	34, // 48: ashlar.placement.v1.Placement.History:input_type -> ashlar.placement.v1.HistoryRequest
-	36, // 49: ashlar.placement.v1.Placement.Restore:input_type -> ashlar.placement.v1.RestoreRequest
-	38, // 50: ashlar.placement.v1.Placement.Join:input_type -> ashlar.placement.v1.JoinRequest
-	41, // 51: ashlar.placement.v1.Placement.Replace:input_type -> ashlar.placement.v1.ReplaceRequest
-	43, // 52: ashlar.placement.v1.Placement.DoubleGroups:input_type -> ashlar.placement.v1.DoubleGroupsRequest
-	45, // 53: ashlar.placement.v1.Placement.Plan:input_type -> ashlar.placement.v1.PlanRequest
-	47, // 54: ashlar.placement.v1.Placement.Apply:input_type -> ashlar.placement.v1.ApplyRequest
-	49, // 55: ashlar.placement.v1.Placement.Drain:input_type -> ashlar.placement.v1.DrainRequest
-	51, // 56: ashlar.placement.v1.Placement.RemoveHost:input_type -> ashlar.placement.v1.RemoveHostRequest
-	61, // 57: ashlar.placement.v1.Placement.Moves:input_type -> ashlar.placement.v1.MovesRequest
-	63, // 58: ashlar.placement.v1.Placement.SetMoves:input_type -> ashlar.placement.v1.SetMovesRequest
-	77, // 59: ashlar.placement.v1.Placement.Enroll:input_type -> ashlar.placement.v1.EnrollRequest
-	78, // 60: ashlar.placement.v1.Placement.Renew:input_type -> ashlar.placement.v1.RenewRequest
-	53, // 61: ashlar.placement.v1.Maintenance.OkToStop:input_type -> ashlar.placement.v1.OkToStopRequest
-	55, // 62: ashlar.placement.v1.Maintenance.Maintain:input_type -> ashlar.placement.v1.MaintainRequest
-	56, // 63: ashlar.placement.v1.Maintenance.DeclareLost:input_type -> ashlar.placement.v1.DeclareLostRequest
-	57, // 64: ashlar.placement.v1.Maintenance.SetOutAfter:input_type -> ashlar.placement.v1.SetOutAfterRequest
-	58, // 65: ashlar.placement.v1.Maintenance.BackedUp:input_type -> ashlar.placement.v1.BackedUpRequest
-	0,  // 66: ashlar.placement.v1.Membership.Members:input_type -> ashlar.placement.v1.MembersRequest
-	3,  // 67: ashlar.placement.v1.Membership.AddMember:input_type -> ashlar.placement.v1.AddMemberRequest
-	4,  // 68: ashlar.placement.v1.Membership.RemoveMember:input_type -> ashlar.placement.v1.RemoveMemberRequest
-	6,  // 69: ashlar.placement.v1.Membership.JoinServer:input_type -> ashlar.placement.v1.JoinServerRequest
-	21, // 70: ashlar.placement.v1.Placement.Heartbeat:output_type -> ashlar.placement.v1.HeartbeatReply
-	23, // 71: ashlar.placement.v1.Placement.Watch:output_type -> ashlar.placement.v1.WatchReply
-	27, // 72: ashlar.placement.v1.Placement.Status:output_type -> ashlar.placement.v1.StatusReply
-	66, // 73: ashlar.placement.v1.Placement.Ping:output_type -> ashlar.placement.v1.PingReply
-	29, // 74: ashlar.placement.v1.Placement.MoveReplica:output_type -> ashlar.placement.v1.MoveReplicaReply
-	31, // 75: ashlar.placement.v1.Placement.Shards:output_type -> ashlar.placement.v1.ShardsReply
-	33, // 76: ashlar.placement.v1.Placement.Hosts:output_type -> ashlar.placement.v1.HostsReply
-	35, // 77: ashlar.placement.v1.Placement.History:output_type -> ashlar.placement.v1.HistoryReply
-	37, // 78: ashlar.placement.v1.Placement.Restore:output_type -> ashlar.placement.v1.RestoreReply
-	39, // 79: ashlar.placement.v1.Placement.Join:output_type -> ashlar.placement.v1.JoinReply
-	42, // 80: ashlar.placement.v1.Placement.Replace:output_type -> ashlar.placement.v1.ReplaceReply
-	44, // 81: ashlar.placement.v1.Placement.DoubleGroups:output_type -> ashlar.placement.v1.DoubleGroupsReply
-	46, // 82: ashlar.placement.v1.Placement.Plan:output_type -> ashlar.placement.v1.PlanReply
-	48, // 83: ashlar.placement.v1.Placement.Apply:output_type -> ashlar.placement.v1.ApplyReply
-	50, // 84: ashlar.placement.v1.Placement.Drain:output_type -> ashlar.placement.v1.DrainReply
-	52, // 85: ashlar.placement.v1.Placement.RemoveHost:output_type -> ashlar.placement.v1.RemoveHostReply
-	62, // 86: ashlar.placement.v1.Placement.Moves:output_type -> ashlar.placement.v1.MovesReply
-	64, // 87: ashlar.placement.v1.Placement.SetMoves:output_type -> ashlar.placement.v1.SetMovesReply
-	79, // 88: ashlar.placement.v1.Placement.Enroll:output_type -> ashlar.placement.v1.CertificateReply
-	79, // 89: ashlar.placement.v1.Placement.Renew:output_type -> ashlar.placement.v1.CertificateReply
-	54, // 90: ashlar.placement.v1.Maintenance.OkToStop:output_type -> ashlar.placement.v1.OkToStopReply
-	60, // 91: ashlar.placement.v1.Maintenance.Maintain:output_type -> ashlar.placement.v1.HostOrderReply
-	60, // 92: ashlar.placement.v1.Maintenance.DeclareLost:output_type -> ashlar.placement.v1.HostOrderReply
-	60, // 93: ashlar.placement.v1.Maintenance.SetOutAfter:output_type -> ashlar.placement.v1.HostOrderReply
-	59, // 94: ashlar.placement.v1.Maintenance.BackedUp:output_type -> ashlar.placement.v1.BackedUpReply
-	1,  // 95: ashlar.placement.v1.Membership.Members:output_type -> ashlar.placement.v1.MembersReply
-	5,  // 96: ashlar.placement.v1.Membership.AddMember:output_type -> ashlar.placement.v1.MembersChanged
-	5,  // 97: ashlar.placement.v1.Membership.RemoveMember:output_type -> ashlar.placement.v1.MembersChanged
-	7,  // 98: ashlar.placement.v1.Membership.JoinServer:output_type -> ashlar.placement.v1.JoinServerReply
-	70, // [70:99] is the sub-list for method output_type
-	41, // [41:70] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	72, // 27: ashlar.placement.v1.RemoveHostRequest.revoke:type_name -> ashlar.placement.v1.Revocation
+	69, // 28: ashlar.placement.v1.AdoptMapRequest.map:type_name -> ashlar.placement.v1.Map
+	9,  // 29: ashlar.placement.v1.PingReply.service:type_name -> ashlar.placement.v1.Service
+	9,  // 30: ashlar.placement.v1.PingReply.watchers:type_name -> ashlar.placement.v1.Service
+	71, // 31: ashlar.placement.v1.Map.settings:type_name -> ashlar.placement.v1.Settings
+	73, // 32: ashlar.placement.v1.Map.hosts:type_name -> ashlar.placement.v1.Host
+	74, // 33: ashlar.placement.v1.Map.disks:type_name -> ashlar.placement.v1.Disk
+	75, // 34: ashlar.placement.v1.Map.groups:type_name -> ashlar.placement.v1.Group
+	77, // 35: ashlar.placement.v1.Map.shards:type_name -> ashlar.placement.v1.Shard
+	70, // 36: ashlar.placement.v1.Map.restore:type_name -> ashlar.placement.v1.Restore
+	72, // 37: ashlar.placement.v1.Map.revoked:type_name -> ashlar.placement.v1.Revocation
+	76, // 38: ashlar.placement.v1.Group.fills:type_name -> ashlar.placement.v1.Fill
+	78, // 39: ashlar.placement.v1.Shard.replicas:type_name -> ashlar.placement.v1.Replica
+	78, // 40: ashlar.placement.v1.Shard.leaving:type_name -> ashlar.placement.v1.Replica
+	81, // 41: ashlar.placement.v1.JoinServerReply.CertificatesEntry.value:type_name -> ashlar.placement.v1.CertificateReply
+	8,  // 42: ashlar.placement.v1.Placement.Heartbeat:input_type -> ashlar.placement.v1.HeartbeatRequest
+	22, // 43: ashlar.placement.v1.Placement.Watch:input_type -> ashlar.placement.v1.WatchRequest
+	26, // 44: ashlar.placement.v1.Placement.Status:input_type -> ashlar.placement.v1.StatusRequest
+	67, // 45: ashlar.placement.v1.Placement.Ping:input_type -> ashlar.placement.v1.PingRequest
+	28, // 46: ashlar.placement.v1.Placement.MoveReplica:input_type -> ashlar.placement.v1.MoveReplicaRequest
+	30, // 47: ashlar.placement.v1.Placement.Shards:input_type -> ashlar.placement.v1.ShardsRequest
+	32, // 48: ashlar.placement.v1.Placement.Hosts:input_type -> ashlar.placement.v1.HostsRequest
+	34, // 49: ashlar.placement.v1.Placement.History:input_type -> ashlar.placement.v1.HistoryRequest
+	36, // 50: ashlar.placement.v1.Placement.Restore:input_type -> ashlar.placement.v1.RestoreRequest
+	38, // 51: ashlar.placement.v1.Placement.Join:input_type -> ashlar.placement.v1.JoinRequest
+	41, // 52: ashlar.placement.v1.Placement.Replace:input_type -> ashlar.placement.v1.ReplaceRequest
+	43, // 53: ashlar.placement.v1.Placement.DoubleGroups:input_type -> ashlar.placement.v1.DoubleGroupsRequest
+	45, // 54: ashlar.placement.v1.Placement.Plan:input_type -> ashlar.placement.v1.PlanRequest
+	47, // 55: ashlar.placement.v1.Placement.Apply:input_type -> ashlar.placement.v1.ApplyRequest
+	49, // 56: ashlar.placement.v1.Placement.Drain:input_type -> ashlar.placement.v1.DrainRequest
+	51, // 57: ashlar.placement.v1.Placement.RemoveHost:input_type -> ashlar.placement.v1.RemoveHostRequest
+	63, // 58: ashlar.placement.v1.Placement.Moves:input_type -> ashlar.placement.v1.MovesRequest
+	65, // 59: ashlar.placement.v1.Placement.SetMoves:input_type -> ashlar.placement.v1.SetMovesRequest
+	79, // 60: ashlar.placement.v1.Placement.Enroll:input_type -> ashlar.placement.v1.EnrollRequest
+	80, // 61: ashlar.placement.v1.Placement.Renew:input_type -> ashlar.placement.v1.RenewRequest
+	53, // 62: ashlar.placement.v1.Maintenance.OkToStop:input_type -> ashlar.placement.v1.OkToStopRequest
+	55, // 63: ashlar.placement.v1.Maintenance.Maintain:input_type -> ashlar.placement.v1.MaintainRequest
+	56, // 64: ashlar.placement.v1.Maintenance.DeclareLost:input_type -> ashlar.placement.v1.DeclareLostRequest
+	57, // 65: ashlar.placement.v1.Maintenance.SetOutAfter:input_type -> ashlar.placement.v1.SetOutAfterRequest
+	58, // 66: ashlar.placement.v1.Maintenance.BackedUp:input_type -> ashlar.placement.v1.BackedUpRequest
+	60, // 67: ashlar.placement.v1.Maintenance.RecoverShard:input_type -> ashlar.placement.v1.RecoverShardRequest
+	61, // 68: ashlar.placement.v1.Maintenance.AdoptMap:input_type -> ashlar.placement.v1.AdoptMapRequest
+	0,  // 69: ashlar.placement.v1.Membership.Members:input_type -> ashlar.placement.v1.MembersRequest
+	3,  // 70: ashlar.placement.v1.Membership.AddMember:input_type -> ashlar.placement.v1.AddMemberRequest
+	4,  // 71: ashlar.placement.v1.Membership.RemoveMember:input_type -> ashlar.placement.v1.RemoveMemberRequest
+	6,  // 72: ashlar.placement.v1.Membership.JoinServer:input_type -> ashlar.placement.v1.JoinServerRequest
+	21, // 73: ashlar.placement.v1.Placement.Heartbeat:output_type -> ashlar.placement.v1.HeartbeatReply
+	23, // 74: ashlar.placement.v1.Placement.Watch:output_type -> ashlar.placement.v1.WatchReply
+	27, // 75: ashlar.placement.v1.Placement.Status:output_type -> ashlar.placement.v1.StatusReply
+	68, // 76: ashlar.placement.v1.Placement.Ping:output_type -> ashlar.placement.v1.PingReply
+	29, // 77: ashlar.placement.v1.Placement.MoveReplica:output_type -> ashlar.placement.v1.MoveReplicaReply
+	31, // 78: ashlar.placement.v1.Placement.Shards:output_type -> ashlar.placement.v1.ShardsReply
+	33, // 79: ashlar.placement.v1.Placement.Hosts:output_type -> ashlar.placement.v1.HostsReply
+	35, // 80: ashlar.placement.v1.Placement.History:output_type -> ashlar.placement.v1.HistoryReply
+	37, // 81: ashlar.placement.v1.Placement.Restore:output_type -> ashlar.placement.v1.RestoreReply
+	39, // 82: ashlar.placement.v1.Placement.Join:output_type -> ashlar.placement.v1.JoinReply
+	42, // 83: ashlar.placement.v1.Placement.Replace:output_type -> ashlar.placement.v1.ReplaceReply
+	44, // 84: ashlar.placement.v1.Placement.DoubleGroups:output_type -> ashlar.placement.v1.DoubleGroupsReply
+	46, // 85: ashlar.placement.v1.Placement.Plan:output_type -> ashlar.placement.v1.PlanReply
+	48, // 86: ashlar.placement.v1.Placement.Apply:output_type -> ashlar.placement.v1.ApplyReply
+	50, // 87: ashlar.placement.v1.Placement.Drain:output_type -> ashlar.placement.v1.DrainReply
+	52, // 88: ashlar.placement.v1.Placement.RemoveHost:output_type -> ashlar.placement.v1.RemoveHostReply
+	64, // 89: ashlar.placement.v1.Placement.Moves:output_type -> ashlar.placement.v1.MovesReply
+	66, // 90: ashlar.placement.v1.Placement.SetMoves:output_type -> ashlar.placement.v1.SetMovesReply
+	81, // 91: ashlar.placement.v1.Placement.Enroll:output_type -> ashlar.placement.v1.CertificateReply
+	81, // 92: ashlar.placement.v1.Placement.Renew:output_type -> ashlar.placement.v1.CertificateReply
+	54, // 93: ashlar.placement.v1.Maintenance.OkToStop:output_type -> ashlar.placement.v1.OkToStopReply
+	62, // 94: ashlar.placement.v1.Maintenance.Maintain:output_type -> ashlar.placement.v1.HostOrderReply
+	62, // 95: ashlar.placement.v1.Maintenance.DeclareLost:output_type -> ashlar.placement.v1.HostOrderReply
+	62, // 96: ashlar.placement.v1.Maintenance.SetOutAfter:output_type -> ashlar.placement.v1.HostOrderReply
+	59, // 97: ashlar.placement.v1.Maintenance.BackedUp:output_type -> ashlar.placement.v1.BackedUpReply
+	62, // 98: ashlar.placement.v1.Maintenance.RecoverShard:output_type -> ashlar.placement.v1.HostOrderReply
+	62, // 99: ashlar.placement.v1.Maintenance.AdoptMap:output_type -> ashlar.placement.v1.HostOrderReply
+	1,  // 100: ashlar.placement.v1.Membership.Members:output_type -> ashlar.placement.v1.MembersReply
+	5,  // 101: ashlar.placement.v1.Membership.AddMember:output_type -> ashlar.placement.v1.MembersChanged
+	5,  // 102: ashlar.placement.v1.Membership.RemoveMember:output_type -> ashlar.placement.v1.MembersChanged
+	7,  // 103: ashlar.placement.v1.Membership.JoinServer:output_type -> ashlar.placement.v1.JoinServerReply
+	73, // [73:104] is the sub-list for method output_type
+	42, // [42:73] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_placement_proto_init() }
@@ -6299,14 +6478,14 @@ func file_placement_proto_init() {
 	}
 	file_placement_proto_msgTypes[18].OneofWrappers = []any{}
 	file_placement_proto_msgTypes[36].OneofWrappers = []any{}
-	file_placement_proto_msgTypes[63].OneofWrappers = []any{}
+	file_placement_proto_msgTypes[65].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_placement_proto_rawDesc), len(file_placement_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   82,
+			NumMessages:   84,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

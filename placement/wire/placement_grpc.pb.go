@@ -922,11 +922,13 @@ var Placement_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	Maintenance_OkToStop_FullMethodName    = "/ashlar.placement.v1.Maintenance/OkToStop"
-	Maintenance_Maintain_FullMethodName    = "/ashlar.placement.v1.Maintenance/Maintain"
-	Maintenance_DeclareLost_FullMethodName = "/ashlar.placement.v1.Maintenance/DeclareLost"
-	Maintenance_SetOutAfter_FullMethodName = "/ashlar.placement.v1.Maintenance/SetOutAfter"
-	Maintenance_BackedUp_FullMethodName    = "/ashlar.placement.v1.Maintenance/BackedUp"
+	Maintenance_OkToStop_FullMethodName     = "/ashlar.placement.v1.Maintenance/OkToStop"
+	Maintenance_Maintain_FullMethodName     = "/ashlar.placement.v1.Maintenance/Maintain"
+	Maintenance_DeclareLost_FullMethodName  = "/ashlar.placement.v1.Maintenance/DeclareLost"
+	Maintenance_SetOutAfter_FullMethodName  = "/ashlar.placement.v1.Maintenance/SetOutAfter"
+	Maintenance_BackedUp_FullMethodName     = "/ashlar.placement.v1.Maintenance/BackedUp"
+	Maintenance_RecoverShard_FullMethodName = "/ashlar.placement.v1.Maintenance/RecoverShard"
+	Maintenance_AdoptMap_FullMethodName     = "/ashlar.placement.v1.Maintenance/AdoptMap"
 )
 
 // MaintenanceClient is the client API for Maintenance service.
@@ -945,6 +947,10 @@ type MaintenanceClient interface {
 	SetOutAfter(ctx context.Context, in *SetOutAfterRequest, opts ...grpc.CallOption) (*HostOrderReply, error)
 	// BackedUp records that a metadata backup was completed. The leader does it.
 	BackedUp(ctx context.Context, in *BackedUpRequest, opts ...grpc.CallOption) (*BackedUpReply, error)
+	// RecoverShard gives a metadata shard without a majority a new start. Repeating it is safe.
+	RecoverShard(ctx context.Context, in *RecoverShardRequest, opts ...grpc.CallOption) (*HostOrderReply, error)
+	// AdoptMap makes an empty quorum continue with a map. Repeating it is safe.
+	AdoptMap(ctx context.Context, in *AdoptMapRequest, opts ...grpc.CallOption) (*HostOrderReply, error)
 }
 
 type maintenanceClient struct {
@@ -1005,6 +1011,26 @@ func (c *maintenanceClient) BackedUp(ctx context.Context, in *BackedUpRequest, o
 	return out, nil
 }
 
+func (c *maintenanceClient) RecoverShard(ctx context.Context, in *RecoverShardRequest, opts ...grpc.CallOption) (*HostOrderReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(HostOrderReply)
+	err := c.cc.Invoke(ctx, Maintenance_RecoverShard_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *maintenanceClient) AdoptMap(ctx context.Context, in *AdoptMapRequest, opts ...grpc.CallOption) (*HostOrderReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(HostOrderReply)
+	err := c.cc.Invoke(ctx, Maintenance_AdoptMap_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // MaintenanceServer is the server API for Maintenance service.
 // All implementations must embed UnimplementedMaintenanceServer
 // for forward compatibility.
@@ -1021,6 +1047,10 @@ type MaintenanceServer interface {
 	SetOutAfter(context.Context, *SetOutAfterRequest) (*HostOrderReply, error)
 	// BackedUp records that a metadata backup was completed. The leader does it.
 	BackedUp(context.Context, *BackedUpRequest) (*BackedUpReply, error)
+	// RecoverShard gives a metadata shard without a majority a new start. Repeating it is safe.
+	RecoverShard(context.Context, *RecoverShardRequest) (*HostOrderReply, error)
+	// AdoptMap makes an empty quorum continue with a map. Repeating it is safe.
+	AdoptMap(context.Context, *AdoptMapRequest) (*HostOrderReply, error)
 	mustEmbedUnimplementedMaintenanceServer()
 }
 
@@ -1045,6 +1075,12 @@ func (UnimplementedMaintenanceServer) SetOutAfter(context.Context, *SetOutAfterR
 }
 func (UnimplementedMaintenanceServer) BackedUp(context.Context, *BackedUpRequest) (*BackedUpReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method BackedUp not implemented")
+}
+func (UnimplementedMaintenanceServer) RecoverShard(context.Context, *RecoverShardRequest) (*HostOrderReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method RecoverShard not implemented")
+}
+func (UnimplementedMaintenanceServer) AdoptMap(context.Context, *AdoptMapRequest) (*HostOrderReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method AdoptMap not implemented")
 }
 func (UnimplementedMaintenanceServer) mustEmbedUnimplementedMaintenanceServer() {}
 func (UnimplementedMaintenanceServer) testEmbeddedByValue()                     {}
@@ -1157,6 +1193,42 @@ func _Maintenance_BackedUp_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Maintenance_RecoverShard_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RecoverShardRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MaintenanceServer).RecoverShard(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Maintenance_RecoverShard_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MaintenanceServer).RecoverShard(ctx, req.(*RecoverShardRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Maintenance_AdoptMap_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AdoptMapRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MaintenanceServer).AdoptMap(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Maintenance_AdoptMap_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MaintenanceServer).AdoptMap(ctx, req.(*AdoptMapRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Maintenance_ServiceDesc is the grpc.ServiceDesc for Maintenance service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -1183,6 +1255,14 @@ var Maintenance_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "BackedUp",
 			Handler:    _Maintenance_BackedUp_Handler,
+		},
+		{
+			MethodName: "RecoverShard",
+			Handler:    _Maintenance_RecoverShard_Handler,
+		},
+		{
+			MethodName: "AdoptMap",
+			Handler:    _Maintenance_AdoptMap_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

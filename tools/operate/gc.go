@@ -15,6 +15,7 @@ import (
 	"ashlar/daemon/meta/trash"
 	"ashlar/daemon/orphan"
 	"ashlar/daemon/wire"
+	"ashlar/placement/topology"
 	"ashlar/s3gw/store"
 )
 
@@ -35,6 +36,10 @@ type Restored struct {
 
 // Render prints it for people, when what is newer than the backup was released.
 func (r *Restored) Render(w io.Writer) error {
+	if r.Created.Equal(topology.KeepAll) {
+		_, err := fmt.Fprintln(w, "The pieces that were kept after the recovery and have no row are freed from the next walk on.")
+		return err
+	}
 	_, err := fmt.Fprintf(w, "What is newer than backup %s (%s) and has no row is freed from the next walk on.\n", r.Backup, r.Created.UTC().Format(time.DateTime))
 	return err
 }
@@ -136,6 +141,11 @@ func (g *Garbage) renderKept(w io.Writer) error {
 	var stripes, bytes uint64
 	for _, h := range g.Hosts {
 		stripes, bytes = stripes+h.Kept, bytes+h.KeptBytes
+	}
+	if g.Restored.Created.Equal(topology.KeepAll) {
+		_, err := fmt.Fprintf(w, "\nMetadata was recovered. Pieces that have no row are kept (%d stripes, %d bytes were found so far).\n"+
+			"`ashlar gc release` lets them be freed.\n", stripes, bytes)
+		return err
 	}
 	_, err := fmt.Fprintf(w, "\nThe cluster was restored from backup %s of %s. %d stripes, %d bytes, were found that are newer\n"+
 		"and have no row: they are kept, and may be all that is left of what was written since. `ashlar gc release`\nlets them be freed.\n",

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -61,6 +62,21 @@ func Import(ctx context.Context, c Cluster, in io.Reader) (Info, error) {
 		}
 	}
 	return info, nil
+}
+
+// ImportShard writes rows into a shard that the map has as being imported by run. Writing the
+// same rows again is safe. At the end it counts them.
+func ImportShard(ctx context.Context, c Cluster, shard ashlar.ShardID, run ashlar.ID, rows Source) error {
+	ctx = wire.WithImport(ctx, run)
+	im := &importer{store: client.NewMeta(c.Maps, c.Dial), room: make(chan struct{}, importersMax)}
+	im.ctx, im.cancel = context.WithCancelCause(ctx)
+	defer im.cancel(nil)
+	n, err := rows.pages(shard, func(page []meta.Row) error { return im.rows(shard, page) })
+	im.wg.Wait()
+	if err = cmp.Or(context.Cause(im.ctx), err); err != nil {
+		return err
+	}
+	return im.count(ctx, shard, n)
 }
 
 type importer struct {

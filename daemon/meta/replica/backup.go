@@ -74,6 +74,9 @@ func (h *Host) Backup(ctx context.Context, req wire.BackupRequest) (reply wire.B
 			return err
 		})
 		return reply, err
+	case wire.BackupPosition:
+		reply.Index, err = h.position(ctx, req.Shard)
+		return reply, err
 	case wire.BackupExport:
 		reply.Page, err = h.exportPinned(ctx, req)
 		return reply, err

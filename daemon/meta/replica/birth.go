@@ -56,6 +56,9 @@ func (c *core) follow(m *topology.Map) {
 		}
 		rc.voters, rc.leaving, rc.moved = slices.Clone(voters), slices.Clone(sh.Leaving), sh.Moved
 		rc.changing, rc.committed = sh.Changing(), sh.Committed
+		if rc.survivor = sh.Survivor == r.id; rc.survivor {
+			clear(rc.peers) // the others are not heard any more
+		}
 		for _, v := range sh.All() {
 			rc.peers[v.ID] = v.Host
 		}

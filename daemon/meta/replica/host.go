@@ -251,6 +251,7 @@ func (h *Host) load() (*core, error) {
 
 func (h *Host) newReplica(shard ashlar.ShardID, id ashlar.ReplicaID) *replica {
 	r := &replica{shard: shard, id: id, log: h.log.With("shard", shard, "replica", id)}
+	r.importing.Store(&ashlar.ID{})
 	r.waiters.byID = map[ashlar.RequestID][]chan error{}
 	r.core.peers = map[ashlar.ReplicaID]ashlar.HostID{}
 	r.core.peersSeen = newPeersSeen()
@@ -293,6 +294,7 @@ func (h *Host) Update(m *topology.Map) {
 				h.log.Error("the map names a replica of another shard", "code", "meta-map", "replica", peer.ID, "shard", shard, "is", r.shard)
 				continue
 			}
+			r.importing.Store(&m.Shards[s].Import)
 			r.starting.Store(m.Shards[s].Starting)
 			shards[shard] = r
 		}
@@ -372,7 +374,11 @@ func (h *Host) leader(ctx context.Context, op string, shard ashlar.ShardID) (*re
 func (h *Host) mayCall(ctx context.Context, op string, r *replica) error {
 	unavailable := func(why string) error { return ashlar.E(op, r.String(), ashlar.Unavailable, errors.New(why)) }
 	run, now := wire.ImportOf(ctx), h.restore.Load()
-	switch {
+	switch own := *r.importing.Load(); {
+	case !own.IsZero() && run == own:
+		return nil
+	case !own.IsZero():
+		return unavailable("the shard is being recovered")
 	case !run.IsZero() && run != now.Run:
 		return unavailable("this host does not know of that restore")
 	case run.IsZero() == !now.Importing:

@@ -41,6 +41,7 @@ func (c *core) tick(r *replica) {
 		return
 	}
 	r.outdated.Store(rc.outdated())
+	c.survive(r)
 	rc.node.Tick()
 	c.mark(r)
 	rc.follow.due = rc.follow.due || (uint64(rc.ticks)+uint64(r.id))%followTicks == 0
@@ -258,6 +259,12 @@ func (c *core) applyConf(r *replica, e *raftpb.Entry) (*raftpb.ConfState, ashlar
 	var moved ashlar.Epoch
 	if b := change.AsV2().GetContext(); len(b) == 8 {
 		moved = ashlar.Epoch(binary.LittleEndian.Uint64(b))
+	}
+	if b := change.AsV2().GetContext(); len(b) == aloneBytes {
+		return r.core.dropOthers(r.id), ashlar.Epoch(binary.LittleEndian.Uint64(b))
+	}
+	if c.alone(r) && moved <= r.core.moved {
+		return r.core.dropOthers(r.id), moved // a change from before the loss
 	}
 	return r.core.node.ApplyConfChange(change), moved
 }

@@ -34,6 +34,8 @@ type replica struct {
 	outdated atomic.Bool
 	// starting: the map does not say yet that the shard has existed, but will.
 	starting atomic.Bool
+	// importing is the map's Shard.Import.
+	importing atomic.Pointer[ashlar.ID]
 	// followed is what a leader knows of the others; nil until it has looked.
 	followed atomic.Pointer[followed]
 	// newestAt is when the state held all that was committed, as Host.uptime; zero
@@ -74,6 +76,7 @@ type replicaCore struct {
 	moved, confMoved ashlar.Epoch
 	changing         bool   // the map waits for a change of the list
 	committed        uint64 // as far as the map knows; see outdated.go
+	survivor         bool   // the map tells it to continue alone; see survivor.go
 
 	dirty bool
 	term  uint64 // as of the last look

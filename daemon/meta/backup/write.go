@@ -1,0 +1,58 @@
+package backup
+
+import (
+	"encoding/binary"
+	"io"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+)
+
+// Source calls fn for the rows of a shard in key order. Fn may keep the row.
+type Source func(shard ashlar.ShardID, fn func(meta.Row) error) error
+
+// pages hands the rows on in pages of about importBytes, and returns their number.
+func (s Source) pages(shard ashlar.ShardID, fn func([]meta.Row) error) (n uint64, err error) {
+	var page []meta.Row
+	size := 0
+	err = s(shard, func(r meta.Row) error {
+		n++
+		if page, size = append(page, r), size+len(r.Key)+len(r.Value); size < importBytes {
+			return nil
+		}
+		full := page
+		page, size = nil, 0
+		return fn(full)
+	})
+	if err == nil && len(page) > 0 {
+		err = fn(page)
+	}
+	return n, err
+}
+
+// Write makes a stream of rows that come from elsewhere than a running cluster. Info.Rows is
+// not used.
+func Write(out io.Writer, info Info, rows Source) error {
+	w := newWriter(out)
+	if err := w.begin(info); err != nil {
+		return err
+	}
+	var all uint64
+	for shard := range info.Shards {
+		numbered := func(n uint64) []byte {
+			return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint32(nil, uint32(shard)), n)
+		}
+		if err := w.frame(frameShard, numbered(0)); err != nil {
+			return err
+		}
+		n, err := rows.pages(ashlar.ShardID(shard), w.rows)
+		if err != nil {
+			return err
+		}
+		if err := w.frame(frameEnd, numbered(n)); err != nil {
+			return err
+		}
+		all += n
+	}
+	return w.end(all)
+}

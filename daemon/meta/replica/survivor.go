@@ -1,0 +1,85 @@
+package replica
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"ashlar"
+	"ashlar/daemon/wire"
+)
+
+// A shard that continues from one replica.
+//
+// Raft cannot remove a majority that is lost. When an operator has the map name a survivor, that
+// replica drops the others from its configuration in memory, elects itself and so commits its
+// whole log. Then it appends a change that does the same whenever it is replayed. No other
+// replica applies that entry: those that are added later start from a snapshot.
+
+// aloneBytes is the length of the context of that change: the order of the list, and a mark.
+const aloneBytes = 9
+
+// alone reports whether the replica is to continue without the others. A map from before this
+// run of the host, or before a later list, does not decide that.
+func (c *core) alone(r *replica) bool {
+	rc := &r.core
+	return rc.survivor && rc.confMoved <= rc.moved && rc.store.last > 0 && c.current()
+}
+
+// survive takes the next step of a survivor.
+func (c *core) survive(r *replica) {
+	rc := &r.core
+	if !c.alone(r) {
+		return
+	}
+	rc.dropOthers(r.id)
+	if r.leading.Load() && rc.confMoved < rc.moved && rc.leadTicks%changingTicks == 0 {
+		change := single(raftpb.ConfChangeAddNode, uint64(r.id))
+		change.Context = append(binary.LittleEndian.AppendUint64(nil, uint64(rc.moved)), 1)
+		if rc.node.ProposeConfChange(change) == nil { // else at a later tick
+			r.log.Warn("the replica continues without the others, as an operator commanded", "code", "meta-survivor", "last", rc.store.last)
+		}
+	}
+}
+
+func single(t raftpb.ConfChangeType, id uint64) *raftpb.ConfChangeV2 {
+	return &raftpb.ConfChangeV2{Changes: []*raftpb.ConfChangeSingle{{Type: t.Enum(), NodeId: new(id)}}}
+}
+
+// dropOthers makes self the only member.
+func (rc *replicaCore) dropOthers(self ashlar.ReplicaID) *raftpb.ConfState {
+	if len(rc.node.Status().Config.Voters[1]) > 0 {
+		rc.node.ApplyConfChange(&raftpb.ConfChangeV2{}) // leaves the joint configuration
+	}
+	conf := rc.node.ApplyConfChange(single(raftpb.ConfChangeAddNode, uint64(self)))
+	for _, id := range slices.Concat(conf.GetVoters(), conf.GetLearners()) {
+		if id != uint64(self) {
+			conf = rc.node.ApplyConfChange(single(raftpb.ConfChangeRemoveNode, id))
+		}
+	}
+	return conf
+}
+
+// position returns the end of the log of this host's replica, if the shard could continue from it.
+func (h *Host) position(ctx context.Context, shard ashlar.ShardID) (uint64, error) {
+	const op = "meta: position"
+	r := (*h.shards.Load())[shard]
+	if r == nil {
+		return 0, &wire.NoReplica{Shard: shard}
+	}
+	last := make(chan uint64, 1)
+	err := h.onCore(ctx, op, r, func(*core) error {
+		if !r.born.Load() || r.lost.Load() || r.failed.Load() || r.core.store.last == 0 || !r.importing.Load().IsZero() {
+			return ashlar.E(op, r.String(), ashlar.NotFound, errors.New("the replica has no usable state"))
+		}
+		last <- r.core.store.last
+		return nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	return <-last, nil
+}

@@ -1,0 +1,40 @@
+package client
+
+import (
+	"context"
+
+	"ashlar"
+	"ashlar/placement/topology"
+	"ashlar/placement/wire"
+)
+
+// ContinueShard makes one replica the only one of a shard that has no majority. Run names the
+// recovery. It is Denied if the shard needs none. Asking again is safe.
+func (c *Client) ContinueShard(ctx context.Context, shard ashlar.ShardID, run ashlar.ID, survivor ashlar.ReplicaID) (ashlar.Epoch, error) {
+	return c.recoverShard(ctx, &wire.RecoverShardRequest{Shard: uint32(shard), Run: run[:], Survivor: uint64(survivor)})
+}
+
+// ImportShard gives a shard that has no majority empty replicas, which serve only the import of
+// run. It is Denied if the shard needs no recovery. Asking again is safe.
+func (c *Client) ImportShard(ctx context.Context, shard ashlar.ShardID, run ashlar.ID) (ashlar.Epoch, error) {
+	return c.recoverShard(ctx, &wire.RecoverShardRequest{Shard: uint32(shard), Run: run[:]})
+}
+
+// Imported lets the shard serve. Asking again is safe.
+func (c *Client) Imported(ctx context.Context, shard ashlar.ShardID, run ashlar.ID) (ashlar.Epoch, error) {
+	return c.recoverShard(ctx, &wire.RecoverShardRequest{Shard: uint32(shard), Run: run[:], Imported: true})
+}
+
+func (c *Client) recoverShard(ctx context.Context, req *wire.RecoverShardRequest) (ashlar.Epoch, error) {
+	return c.hostOrder(ctx, "placement: recover shard", func(ctx context.Context, m member) (*wire.HostOrderReply, error) {
+		return m.maintenance.RecoverShard(ctx, req)
+	})
+}
+
+// Adopt makes an empty quorum continue with the map of a cluster whose shards are intact. A
+// quorum with other hosts is Denied. Asking again is safe.
+func (c *Client) Adopt(ctx context.Context, saved *topology.Map) (ashlar.Epoch, error) {
+	return c.hostOrder(ctx, "placement: adopt map", func(ctx context.Context, m member) (*wire.HostOrderReply, error) {
+		return m.maintenance.AdoptMap(ctx, &wire.AdoptMapRequest{Map: wire.FromMap(saved)})
+	})
+}

@@ -1,0 +1,53 @@
+package placement
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"ashlar"
+	"ashlar/placement/state"
+	"ashlar/placement/topology"
+	"ashlar/placement/wire"
+)
+
+// RecoverShard gives a shard without a majority a new start, or ends its import.
+func (s *service) RecoverShard(ctx context.Context, req *wire.RecoverShardRequest) (*wire.HostOrderReply, error) {
+	const op = "placement: recover shard"
+	return maintainAtLeader(ctx, s, op, req.GetForwarded(), forwardMapTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
+		shard := ashlar.ShardID(req.GetShard())
+		run, err := wire.ID(req.GetRun())
+		if err != nil || run.IsZero() {
+			return nil, ashlar.E(op, "", ashlar.Invalid, errors.New("the recovery has no id"))
+		}
+		if err := sched.requireFormat(op, topology.FormatRecovery); err != nil {
+			return hostOrder(0, err)
+		}
+		text, do := "is being recovered from the data disks", func(m *state.Machine) error { return m.ImportShard(time.Now(), shard, run) }
+		if survivor := ashlar.ReplicaID(req.GetSurvivor()); survivor != 0 {
+			text, do = "continues from one replica", func(m *state.Machine) error { return m.ContinueShard(time.Now(), shard, run, survivor) }
+		} else if req.GetImported() {
+			text, do = "is recovered", func(m *state.Machine) error { return m.Imported(shard, run) }
+		}
+		return hostOrder(sched.obeyOperator(ctx, "", fmt.Sprintf("metadata shard %d %s", shard, text), do))
+	}, func(ctx context.Context, leader wire.MaintenanceClient) (*wire.HostOrderReply, error) {
+		req.Forwarded = true
+		return leader.RecoverShard(ctx, req)
+	})
+}
+
+// AdoptMap makes an empty quorum continue with a map.
+func (s *service) AdoptMap(ctx context.Context, req *wire.AdoptMapRequest) (*wire.HostOrderReply, error) {
+	return maintainAtLeader(ctx, s, "placement: adopt map", req.GetForwarded(), forwardMapTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
+		saved, err := wire.ToMap(req.GetMap())
+		if err != nil {
+			return nil, err
+		}
+		text := fmt.Sprintf("the quorum continues with the recovered cluster map of epoch %d", saved.Epoch)
+		return hostOrder(sched.obeyOperator(ctx, "", text, func(m *state.Machine) error { return m.Adopt(time.Now(), saved) }))
+	}, func(ctx context.Context, leader wire.MaintenanceClient) (*wire.HostOrderReply, error) {
+		req.Forwarded = true
+		return leader.AdoptMap(ctx, req)
+	})
+}

@@ -1,0 +1,140 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"ashlar"
+	"ashlar/placement/health"
+	"ashlar/placement/layout"
+	"ashlar/placement/topology"
+)
+
+// Recovery of a shard that has lost its majority, and of a quorum that has lost its state.
+
+// recoverable returns the shard if an operator may give it a new start.
+func (s *Machine) recoverable(now time.Time, shard ashlar.ShardID) (*topology.Shard, error) {
+	m := s.Map()
+	switch {
+	case !m.Formed():
+		return nil, notRecovered(shard, ashlar.Denied, "the cluster is not formed")
+	case int(shard) >= len(m.Shards):
+		return nil, notRecovered(shard, ashlar.Invalid, "there are %d shards, numbered from 0", len(m.Shards))
+	case s.check.older:
+		return nil, notRecovered(shard, ashlar.Denied, "a host runs an older release: upgrade it first")
+	}
+	sh := &m.Shards[shard]
+	var f health.Facts
+	if s.shardFacts(&f); sh.Import.IsZero() && (s.led(now, int(shard)) || !health.ShardUnavailable(m, f, shard)) {
+		return nil, notRecovered(shard, ashlar.Denied, "shard %d has a leader or a majority of its replicas, and needs no recovery", shard)
+	}
+	return sh, nil
+}
+
+func notRecovered(shard ashlar.ShardID, kind ashlar.Kind, format string, args ...any) error {
+	return ashlar.E("recover", fmt.Sprintf("shard=%d", shard), kind, fmt.Errorf(format, args...))
+}
+
+// restart replaces the entry of a shard. Rows may be missing from now on, so pieces without a
+// row are kept until an operator releases them.
+func (s *Machine) restart(now time.Time, shard ashlar.ShardID, run ashlar.ID, sh topology.Shard) {
+	m := s.edit()
+	m.Shards[shard] = sh
+	if m.Restore.Backup.IsZero() {
+		m.Restore.Backup = run
+	}
+	m.Restore.Created, m.Restore.Adopted = topology.KeepAll, now.Round(0)
+	delete(s.shards, shard)
+	s.stirred, s.urgent = s.nextEpoch(), true
+	s.needCheck()
+}
+
+// ContinueShard makes one replica the only one of its shard. Errors: Invalid, Denied.
+func (s *Machine) ContinueShard(now time.Time, shard ashlar.ShardID, run ashlar.ID, survivor ashlar.ReplicaID) error {
+	if m := s.Map(); int(shard) < len(m.Shards) && m.Shards[shard].Survivor == survivor {
+		return nil
+	}
+	sh, err := s.recoverable(now, shard)
+	if err != nil {
+		return err
+	}
+	all := sh.All()
+	at := slices.IndexFunc(all, func(r topology.Replica) bool { return r.ID == survivor })
+	if at < 0 || !s.hostIs(all[at].Host, topology.HostUp) || s.lost(all[at]) || !sh.Import.IsZero() {
+		return notRecovered(shard, ashlar.Denied, "replica %d is not running with the shard's rows", survivor)
+	}
+	s.restart(now, shard, run, topology.Shard{Replicas: []topology.Replica{all[at]}, Moved: s.nextEpoch(), Survivor: survivor})
+	return nil
+}
+
+// ImportShard gives a shard empty replicas, which serve only the import of run until Imported.
+// Errors: Invalid, Denied.
+func (s *Machine) ImportShard(now time.Time, shard ashlar.ShardID, run ashlar.ID) error {
+	if m := s.Map(); int(shard) < len(m.Shards) && m.Shards[shard].Import == run {
+		return nil
+	}
+	if _, err := s.recoverable(now, shard); err != nil {
+		return err
+	}
+	hosts := slices.DeleteFunc(slices.Clone(s.Map().Hosts), func(h topology.Host) bool { return h.State != topology.HostUp })
+	rows, err := layout.Replicas(hosts, len(s.Map().Shards), max(1, min(len(hosts), topology.ShardReplicas)))
+	if err != nil {
+		return err
+	}
+	sh, m := topology.Shard{Starting: true, Import: run}, s.edit()
+	for _, host := range rows[shard] {
+		sh.Replicas = append(sh.Replicas, topology.Replica{ID: m.NextReplica, Host: host})
+		m.NextReplica++
+	}
+	s.restart(now, shard, run, sh)
+	return nil
+}
+
+// Imported lets a shard serve. It is Denied if another import has taken over.
+func (s *Machine) Imported(shard ashlar.ShardID, run ashlar.ID) error {
+	switch m := s.Map(); {
+	case int(shard) >= len(m.Shards):
+		return notRecovered(shard, ashlar.Invalid, "there are %d shards, numbered from 0", len(m.Shards))
+	case m.Shards[shard].Import == run:
+		s.edit().Shards[shard].Import, s.urgent = ashlar.ID{}, true
+	case !m.Shards[shard].Import.IsZero():
+		return notRecovered(shard, ashlar.Denied, "another recovery of shard %d has begun", shard)
+	}
+	return nil
+}
+
+// superseded reports whether a report is from a leader that a recovery has dropped.
+func (s *Machine) superseded(r ShardReport) bool {
+	m := s.Map()
+	sh := &m.Shards[r.Shard]
+	recovered := m.Restore.Created.Equal(topology.KeepAll) || sh.Survivor != 0 || !sh.Import.IsZero()
+	return recovered && r.Leader < m.NextReplica && !slices.ContainsFunc(sh.All(), func(v topology.Replica) bool { return v.ID == r.Leader })
+}
+
+// stranded reports whether a running host of another cluster calls a quorum that has none. The
+// host must keep running: it may have the last copy of the map.
+func (s *Machine) stranded(hb Heartbeat) bool {
+	return hb.Host != 0 && hb.Cluster != (ashlar.ClusterID{}) && hb.Cluster != s.Map().Cluster && len(s.Map().Hosts) == 0
+}
+
+// Adopt makes an empty quorum continue with the map of a cluster whose shards are intact. The
+// map may be outdated, as in recall.go. A quorum with other hosts is Denied.
+func (s *Machine) Adopt(now time.Time, m *topology.Map) error {
+	switch have := s.Map(); {
+	case have.Cluster == m.Cluster:
+		return nil
+	case len(have.Hosts) > 0 || have.Restore.Importing:
+		return ashlar.E("recover", "", ashlar.Denied, fmt.Errorf("the quorum is not empty: it has %d hosts of another cluster", len(have.Hosts)))
+	case !m.Formed():
+		return ashlar.E("recover", "", ashlar.Invalid, fmt.Errorf("the map is not that of a formed cluster"))
+	}
+	s.next, s.least, s.urgent, s.listening = m.Clone(), m.Epoch+1, true, now
+	s.stirred = s.nextEpoch()
+	s.recallDown(now)
+	s.numbers = make(map[ashlar.DiskID]int, len(m.Disks))
+	for i, d := range m.Disks {
+		s.numbers[d.ID] = i
+	}
+	return nil
+}
