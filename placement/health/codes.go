@@ -193,7 +193,7 @@ func (r *raiser) service() {
 		r.unavailableShards()
 	}
 	if !r.st.Formed && r.f.Heard {
-		r.add(Forming, "", "journalctl -u ashlar-daemon on the hosts that are missing",
+		r.add(Forming, "", "journalctl -u ashlar-daemon on the hosts that are missing; if a cluster has lost its state directories, `ashlar recover --help`",
 			"The cluster is not formed yet: %s.", r.f.Forming)
 	}
 	if !r.f.Heard {

@@ -156,11 +156,10 @@ func (r *resealing) change(old meta.Row) (*meta.Row, error) {
 		r.Unreadable++
 		return nil, nil
 	}
-	mode := encryptions[e.GetMode()]
-	if mode != SSES3 && mode != SSEKMS {
+	k, ok := sealedKey(old.Key, e, key)
+	if !ok {
 		return nil, nil
 	}
-	k := SealedKey{Row: old.Key[0], Subject: key, Mode: mode, KeyID: e.KeyId, Sealed: e.Sealed, AAD: sealedFor(ashlar.BucketID(old.Key[1:row.HeaderBytes-1]), key)}
 	changed, err := r.fn(&k)
 	if err != nil || !changed {
 		return nil, err
@@ -168,6 +167,26 @@ func (r *resealing) change(old meta.Row) (*meta.Row, error) {
 	setSeal(e, e.KeyNamed, k.KeyID, k.Sealed)
 	old.Value, err = row.Encode(m)
 	return &old, err
+}
+
+// SealedKeyOf returns the SSE-S3 or SSE-KMS data key in a row of any kind, if it has one.
+func SealedKeyOf(r meta.Row) (SealedKey, bool) {
+	if len(r.Key) == 0 || r.Key[0] != row.KindObject && r.Key[0] != row.KindUpload && r.Key[0] != row.KindDone {
+		return SealedKey{}, false
+	}
+	_, e, key, ok := sealedRow(&r)
+	if !ok {
+		return SealedKey{}, false
+	}
+	return sealedKey(r.Key, e, key)
+}
+
+func sealedKey(rowKey []byte, e *row.Encryption, key string) (SealedKey, bool) {
+	mode := encryptions[e.GetMode()]
+	if mode != SSES3 && mode != SSEKMS {
+		return SealedKey{}, false
+	}
+	return SealedKey{Row: rowKey[0], Subject: key, Mode: mode, KeyID: e.KeyId, Sealed: e.Sealed, AAD: sealedFor(ashlar.BucketID(rowKey[1:row.HeaderBytes-1]), key)}, true
 }
 
 // sealedRow decodes a row that may hold a data key, and finds the object key that it is bound to.

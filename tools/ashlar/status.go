@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ashlar"
 	"ashlar/placement/health"
 )
 
@@ -81,7 +82,11 @@ func askStatus(ctx context.Context, where *whereFlags, members []string) (health
 		return health.Status{}, err
 	}
 	defer c.Close()
-	return c.Status(ctx)
+	s, err := c.Status(ctx)
+	if ashlar.Is(err, ashlar.Unavailable) {
+		err = fmt.Errorf("%w\nNo placement member responds. Start them; if their directories are lost, see `ashlar recover quorum --help`", err)
+	}
+	return s, err
 }
 
 // configuredMembers finds the quorum in the configuration of a service.

@@ -17,7 +17,7 @@ var tasks = []struct {
 	{"Manage disks and hosts", []string{"disk", "host", "rack", "plan", "apply", "moves", "shard"}},
 	{"Manage buckets and objects", []string{"bucket", "changes", "find", "undelete", "import", "replication", "notify"}},
 	{"Manage access", []string{"user", "key", "policy", "keyring"}},
-	{"Back up and restore", []string{"backup", "restore"}},
+	{"Back up and restore", []string{"backup", "restore", "recover"}},
 	{"Measure and simulate", []string{"bench", "sim"}},
 }
 

@@ -286,16 +286,25 @@ func (c *Cluster) startHosts(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-func (c *Cluster) startHost(ctx context.Context, spec hostSpec) (*daemon.Host, error) {
+func (c *Cluster) daemonConfig(spec hostSpec) (cfg daemon.Config, err error) {
 	var members []string
 	for _, m := range c.members {
 		members = append(members, m.Addr())
 	}
-	cfg := hostConfig(&c.cfg, spec, members, inProcess, inProcess)
-	var err error
-	if cfg.TLSDir, err = c.cfg.identityDir(wire.RoleStorage, spec.Name); err != nil {
+	cfg = hostConfig(&c.cfg, spec, members, inProcess, inProcess)
+	cfg.TLSDir, err = c.cfg.identityDir(wire.RoleStorage, spec.Name)
+	return cfg, err
+}
+
+func (c *Cluster) startHost(ctx context.Context, spec hostSpec) (*daemon.Host, error) {
+	cfg, err := c.daemonConfig(spec)
+	if err != nil {
 		return nil, err
 	}
+	return c.runHost(ctx, cfg)
+}
+
+func (c *Cluster) runHost(ctx context.Context, cfg daemon.Config) (*daemon.Host, error) {
 	return daemon.Start(ctx, cfg,
 		daemon.Options{Log: c.log, Version: c.version, Registry: c.registry, Referee: func(m meta.Store) trash.Referee { return store.NewReferences(m) }})
 }

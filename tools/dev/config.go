@@ -121,6 +121,8 @@ type Config struct {
 	DeleteVersions bool
 
 	added []addition
+	// expectHosts, if set, replaces the number of hosts that a restore waits for.
+	expectHosts int
 }
 
 // WebhookARN is how clients name the target at Config.Webhook.

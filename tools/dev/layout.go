@@ -1,6 +1,7 @@
 package dev
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,7 +55,7 @@ func memberConfigs(cfg *Config, st *state) ([]placement.Config, error) {
 				Large: cfg.Profile, Small: smallCode, SmallMax: devSmallMax, StripeSize: stripeBytes(cfg.Profile),
 				Groups: devGroups, Shards: devShards, BucketShards: min(4, devShards),
 				OutAfter:    placement.Duration(cfg.OutAfter),
-				ExpectHosts: cfg.Zones * cfg.Hosts, ExpectDisks: cfg.Zones * cfg.Hosts * cfg.Disks,
+				ExpectHosts: cmp.Or(cfg.expectHosts, cfg.Zones*cfg.Hosts), ExpectDisks: cfg.Zones * cfg.Hosts * cfg.Disks,
 			},
 		})
 	}

@@ -43,17 +43,34 @@ func Reseal(ctx context.Context, m meta.Store, fn store.Resealer) (done store.Re
 	return done, nil
 }
 
-func (d *Directory) reseal(ctx context.Context, r *meta.Row, fn store.Resealer) (changed bool, err error) {
+// SealedKeyOf returns the secret in a row of any kind, if it has one.
+func SealedKeyOf(r meta.Row) (store.SealedKey, bool) {
+	if len(r.Key) < 2 || r.Key[0] != row.KindIdentity || r.Key[1] != sortKey && r.Key[1] != sortSession {
+		return store.SealedKey{}, false
+	}
+	_, k, err := sealedKey(&r)
+	return k, err == nil
+}
+
+func sealedKey(r *meta.Row) (sealedRecord, store.SealedKey, error) {
 	var rec sealedRecord = &AccessKey{}
 	name := string(r.Key[2:])
 	if r.Key[1] == sortSession {
 		rec, name = &SessionSecret{}, sessionName
 	}
 	if err := decode(r, rec); err != nil {
+		return nil, store.SealedKey{}, err
+	}
+	s := rec.GetSecret()
+	return rec, store.SealedKey{Row: row.KindIdentity, Subject: name, Mode: store.SSES3, KeyID: s.GetBy(), Sealed: s.GetValue(), AAD: boundTo(name)}, nil
+}
+
+func (d *Directory) reseal(ctx context.Context, r *meta.Row, fn store.Resealer) (changed bool, err error) {
+	rec, k, err := sealedKey(r)
+	if err != nil {
 		return false, err
 	}
 	was := rec.GetSecret()
-	k := store.SealedKey{Row: row.KindIdentity, Subject: name, Mode: store.SSES3, KeyID: was.GetBy(), Sealed: was.GetValue(), AAD: boundTo(name)}
 	if changed, err = fn(&k); err != nil || !changed {
 		return false, err
 	}

@@ -1,0 +1,194 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/backup"
+	"ashlar/placement/topology"
+)
+
+// The files in WorkDir.
+const (
+	backupFile   = "metadata.bak"
+	findingsFile = "findings.json"
+	sortDir      = "sort"
+)
+
+func (r *Run) file(name string) string { return filepath.Join(r.WorkDir, name) }
+
+// scratch returns an empty directory for sorting.
+func (r *Run) scratch() (Options, error) {
+	dir := r.file(sortDir)
+	return Options{TempDir: dir}, errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o700))
+}
+
+// Prepare reads the journal of a whole cluster into WorkDir, and prints the findings and the
+// plan. It changes neither a disk nor the quorum.
+func (r *Run) Prepare(ctx context.Context) (err error) {
+	ctx, release := context.WithCancel(ctx)
+	defer release()
+	f, set, err := r.gather(ctx)
+	if err != nil {
+		return err
+	}
+	r.say("Verifying the journal.")
+	if err := f.examineShards(ctx, set, func(done, all int) { r.progress("%d of %d shards verified", done, all) }); err != nil {
+		return err
+	}
+	if f.opt, err = r.scratch(); err != nil {
+		return err
+	}
+	defer func() {
+		os.RemoveAll(f.opt.TempDir)
+		if err != nil {
+			os.Remove(r.file(backupFile + ".new"))
+			os.Remove(r.WorkDir) // if it is empty
+		}
+	}()
+	keys, rows := &keyCheck{ring: r.Keyring, failed: map[string]int{}}, 0
+	f.see = func(shard ashlar.ShardID, row meta.Row) {
+		keys.see(ctx, row)
+		if rows++; rows%1024 == 0 {
+			r.progress("%d rows read, shard %d of %d", rows, shard+1, len(f.Shards))
+		}
+	}
+	if err := cmp.Or(writeFile(r.file(backupFile+".new"), func(w io.Writer) error { return f.WriteBackup(ctx, w) }), r.failed.check()); err != nil {
+		return err
+	}
+	problems := keys.problems()
+	f.Warnings = append(f.Warnings, problems...)
+	err = r.consent(f,
+		fmt.Sprintf("Give the cluster map of epoch %d to the empty placement quorum.", f.Map.Epoch),
+		"Wait for the daemons. They index their disks; previous metadata directories are kept.",
+		fmt.Sprintf("Write %d rows into %d new shards.", rows, len(f.Shards)),
+		"Compare the rows with the disks. Pieces without a row are kept.")
+	switch {
+	case err != nil:
+		return err
+	case len(problems) > 0 && !r.AcceptMissingKeys && r.Keyring == nil:
+		return refuse("nothing was changed, because the cluster has encrypted data and no keyring was found.\nName it with --keyring, or continue with --accept-missing-keys")
+	case len(problems) > 0 && !r.AcceptMissingKeys:
+		return refuse("nothing was changed, because the keyring is wrong or incomplete: %s.\nName the cluster's keyring with --keyring, or continue with --accept-missing-keys",
+			strings.Join(problems, "; "))
+	case keys.opened > 0:
+		r.say("The keyring opens %d sealed keys.", keys.opened)
+	}
+	if r.DryRun {
+		return ErrDryRun
+	}
+	if err := os.Rename(r.file(backupFile+".new"), r.file(backupFile)); err != nil {
+		return err
+	}
+	f.see, r.prepared = nil, f
+	for i := range f.Shards {
+		f.Shards[i].journal = nil // releases the list of pieces
+	}
+	return r.save(f)
+}
+
+func writeFile(path string, write func(io.Writer) error) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	return errors.Join(write(f), f.Sync(), f.Close())
+}
+
+// save keeps the findings for a run that continues this one.
+func (r *Run) save(f *Findings) error {
+	if err := writeFile(r.file(findingsFile+".new"), func(w io.Writer) error { return json.NewEncoder(w).Encode(f) }); err != nil {
+		return err
+	}
+	if err := os.Rename(r.file(findingsFile+".new"), r.file(findingsFile)); err != nil {
+		return err
+	}
+	dir, err := os.Open(r.WorkDir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}
+
+// load returns the findings of the recovery that the map comes from, nil if they are not here.
+func (r *Run) load(m *topology.Map) *Findings {
+	var f Findings
+	b, err := os.ReadFile(r.file(findingsFile))
+	if err != nil || json.Unmarshal(b, &f) != nil || f.ID != m.Restore.Backup || m.Restore.Created.IsZero() {
+		return nil
+	}
+	return &f
+}
+
+// restore restores the backup in WorkDir.
+func (r *Run) restore(ctx context.Context, f *Findings) (*Report, error) {
+	info, err := os.Stat(r.file(backupFile))
+	if err != nil {
+		return nil, fmt.Errorf("%w. To start over, stop all services, empty the placement members' directories and start those", err)
+	}
+	var read atomic.Int64
+	open := func() (io.ReadCloser, error) {
+		read.Store(0)
+		file, err := os.Open(r.file(backupFile))
+		return counted{file, &read}, err
+	}
+	watching, stop := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	_, err = backup.Restore(ctx, r.Place, r.Hosts.Shards, open, func() error {
+		r.say("The quorum has the cluster map. The recovery continues when the daemons have joined.")
+		if err := r.StartHosts(); err != nil {
+			return err
+		}
+		read.Store(0)
+		wg.Go(func() { r.watchImport(watching, &read, info.Size()) })
+		return nil
+	})
+	stop()
+	wg.Wait()
+	if ashlar.Is(err, ashlar.Denied) {
+		return nil, Refusal(err.Error())
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w\nRun the command again to continue", err)
+	}
+	return r.report(ctx, f)
+}
+
+func (r *Run) watchImport(ctx context.Context, read *atomic.Int64, size int64) {
+	for pause(ctx) == nil {
+		m := r.Place.Map()
+		if m.Laid() {
+			r.progress("%d %% of the rows written", 100*read.Load()/size)
+			continue
+		}
+		up := 0
+		for _, h := range m.Hosts {
+			if h.State == topology.HostUp {
+				up++
+			}
+		}
+		r.progress("%d hosts have joined; waiting for expect-hosts of placement.toml", up)
+	}
+}
+
+type counted struct {
+	io.ReadCloser
+	n *atomic.Int64
+}
+
+func (c counted) Read(p []byte) (int, error) {
+	n, err := c.ReadCloser.Read(p)
+	c.n.Add(int64(n))
+	return n, err
+}

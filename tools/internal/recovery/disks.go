@@ -1,0 +1,146 @@
+// Package recovery brings a cluster's metadata back without a backup: from the journal on the data
+// disks, from one surviving replica, or from the cluster map that running hosts have.
+//
+// For a whole cluster it turns the journal into an ordinary backup, which daemon/meta/backup then
+// restores. The disks are only read until then, and the backup file lets an interrupted recovery
+// continue. For one shard of a running cluster it reads the journal through the daemons. Either
+// way it ends with a data check, and pieces without a row are kept until an operator releases them.
+package recovery
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"ashlar"
+	"ashlar/daemon/wire"
+	"ashlar/diskmgr"
+	"ashlar/placement/topology"
+	"ashlar/tools/inspect"
+)
+
+// Disk is a data disk with the journal's pieces on it.
+type Disk struct {
+	ID      ashlar.DiskID
+	Cluster ashlar.ClusterID // zero if its label is lost
+	// Name is that in its label, Where its path or host.
+	Name, Where string
+	// Problem says why all or part of it cannot be read. ID is zero if nothing can.
+	Problem string
+	Pieces  []Piece
+
+	read func(ctx context.Context, piece int) ([]byte, error)
+}
+
+// Piece describes a piece of the journal.
+type Piece struct {
+	wire.PieceID
+	Code        ashlar.Code
+	StripeBytes uint32
+	Owner       ashlar.Owner
+}
+
+// disksAtOnce bounds the memory of a scan: a segment without a footer is read in one piece.
+const disksAtOnce = 4
+
+// Local reads the devices that paths or globs name, or "auto" finds. It writes nothing. The
+// devices stay open until ctx ends.
+func Local(ctx context.Context, patterns []string, progress func(done, all int)) ([]Disk, error) {
+	paths, named := diskmgr.Places(patterns)
+	found := make([]Disk, len(paths))
+	var mu sync.Mutex
+	done := 0
+	var g errgroup.Group
+	g.SetLimit(disksAtOnce)
+	for i, path := range paths {
+		g.Go(func() error {
+			found[i] = scan(ctx, path)
+			mu.Lock()
+			defer mu.Unlock()
+			done++
+			progress(done, len(paths))
+			return nil
+		})
+	}
+	_ = g.Wait() // a failure is the Problem of its disk
+	var all []Disk
+	for _, d := range found {
+		if d.ID != (ashlar.DiskID{}) || named[d.Where] {
+			all = append(all, d)
+		}
+	}
+	return all, context.Cause(ctx)
+}
+
+func scan(ctx context.Context, path string) Disk {
+	s, err := inspect.Select(ctx, path, func(id [16]byte) bool { return ashlar.StripeID(id).IsJournal() })
+	if err != nil {
+		return Disk{Where: path, Problem: err.Error()}
+	}
+	context.AfterFunc(ctx, s.Close)
+	d := Disk{ID: s.Disk, Cluster: s.Cluster, Name: s.Name, Where: path}
+	if s.Unread > 0 {
+		d.Problem = fmt.Sprintf("%d segments or record headers cannot be read", s.Unread)
+	}
+	for _, r := range s.Records {
+		d.Pieces = append(d.Pieces, Piece{
+			PieceID: wire.PieceID{Stripe: r.Stripe, Index: r.Piece}, Code: ashlar.Code{K: r.K, M: r.M}, StripeBytes: r.StripeBytes,
+			Owner: ashlar.Owner{Bucket: r.Bucket, Key: r.Key, Part: r.Part, Offset: r.ObjectOffset},
+		})
+	}
+	d.read = func(_ context.Context, i int) ([]byte, error) { return s.Read(&s.Records[i]) }
+	return d
+}
+
+// unreachable remembers that a host failed, which the journal's reader would take for damage.
+type unreachable struct {
+	mu  sync.Mutex
+	err error
+}
+
+func (u *unreachable) note(err error) error {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.err == nil {
+		u.err = err
+	}
+	return err
+}
+
+func (u *unreachable) check() error {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.err != nil {
+		return fmt.Errorf("a host stopped responding while the journal was read; run the command again: %w", u.err)
+	}
+	return nil
+}
+
+// missing returns the disks of a map that hold data and are not among those found, and the number
+// of placement groups that lack more of them than the large erasure code has parity.
+func missing(m *topology.Map, found map[ashlar.DiskID]bool) (names []string, groups int) {
+	absent := map[topology.DiskNum]bool{}
+	for _, g := range m.Groups {
+		n := 0
+		for i, num := range g.Disks {
+			if found[m.Disks[num].ID] {
+				continue
+			}
+			absent[num] = true
+			if i < m.Settings.Large.Pieces() {
+				n++
+			}
+		}
+		if n > int(m.Settings.Large.M) {
+			groups++
+		}
+	}
+	for num, d := range m.Disks {
+		if absent[topology.DiskNum(num)] {
+			names = append(names, d.Name)
+		}
+	}
+	return names, groups
+}

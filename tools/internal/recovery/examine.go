@@ -1,0 +1,165 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/backup"
+	"ashlar/placement/topology"
+	"ashlar/tools/internal/journalread"
+)
+
+// Options say where the journal's changes are sorted. A nil FS is the operating system's.
+type Options struct {
+	TempDir string
+	FS      vfs.FS
+}
+
+// Findings is what can be recovered.
+type Findings struct {
+	// ID names the recovery, and the backup that is made for it.
+	ID      ashlar.ID `json:"recovery"`
+	Cluster string    `json:"cluster"`
+	Shards  []Shard   `json:"shards"`
+	// DisksFound belong to the cluster. DisksMissing hold data and were not found.
+	DisksFound   int      `json:"disks_found"`
+	DisksMissing []string `json:"disks_missing"`
+	// Warnings cost no metadata. Losses do, and need the operator's consent.
+	Warnings []string `json:"warnings"`
+	Losses   []string `json:"losses"`
+
+	Map *topology.Map `json:"-"`
+
+	opt Options
+	// see, if set, is shown every row that is read.
+	see func(ashlar.ShardID, meta.Row)
+}
+
+// Shard is what can be recovered of one shard.
+type Shard struct {
+	Shard ashlar.ShardID `json:"shard"`
+	// Source is "journal", "replica on HOST" or "nothing".
+	Source string `json:"source"`
+	// Index is the last entry of the shard's log that the source has. Until is the time of the
+	// journal's last complete change.
+	Index uint64    `json:"index"`
+	Until time.Time `json:"complete_until,omitzero"`
+	// Exact: the source has every change that was acknowledged.
+	Exact bool `json:"exact"`
+	// Damaged: changes are missing that the source once had.
+	Damaged bool   `json:"damaged"`
+	Rows    uint64 `json:"rows"`
+
+	journal  *journalread.Shard
+	survivor ashlar.ReplicaID
+}
+
+const (
+	fromJournal = "journal"
+	fromNothing = "nothing"
+)
+
+func stamp(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05.000 UTC") }
+
+// Examine reads and verifies the newest cluster map and the journal of every shard. It writes nothing.
+func Examine(ctx context.Context, set *journalread.Set, opt Options) (*Findings, error) {
+	f := &Findings{ID: ashlar.NewID(), opt: opt}
+	if err := f.examineMap(ctx, set); err != nil {
+		return nil, err
+	}
+	return f, f.examineShards(ctx, set, func(int, int) {})
+}
+
+func (f *Findings) examineMap(ctx context.Context, set *journalread.Set) error {
+	maps, err := set.Maps(ctx)
+	if err != nil {
+		return err
+	}
+	for _, m := range maps {
+		if m.Err == nil && m.Map.Laid() {
+			f.Map, f.Cluster = m.Map, m.Map.Name
+			return nil
+		}
+		f.Warnings = append(f.Warnings, fmt.Sprintf("the cluster map of epoch %d cannot be read, so an older one is used: %v", m.Epoch, m.Err))
+	}
+	if len(maps) > 0 {
+		return fmt.Errorf("none of the %d cluster maps on these disks can be read (%w): add the disks that are missing", len(maps), cmp.Or(maps[0].Err, errors.New("it is not formed")))
+	}
+	return errors.New("these disks hold no cluster map: add the disks of the other hosts with --hosts. " +
+		"If the cluster never ran a release that writes the journal, only `ashlar restore` can bring it back")
+}
+
+func (f *Findings) examineShards(ctx context.Context, set *journalread.Set, progress func(done, all int)) error {
+	for i := range f.Map.Shards {
+		sh, warnings, losses, err := examineShard(ctx, set, f.Map, ashlar.ShardID(i))
+		if err != nil {
+			return err
+		}
+		f.Shards, f.Warnings, f.Losses = append(f.Shards, sh), append(f.Warnings, warnings...), append(f.Losses, losses...)
+		progress(i+1, len(f.Map.Shards))
+	}
+	return nil
+}
+
+func examineShard(ctx context.Context, set *journalread.Set, m *topology.Map, id ashlar.ShardID) (sh Shard, warnings, losses []string, err error) {
+	j, err := set.Shard(ctx, id)
+	switch {
+	case ctx.Err() != nil:
+		return sh, nil, nil, context.Cause(ctx)
+	case ashlar.Is(err, ashlar.NotFound), ashlar.Is(err, ashlar.Corrupt):
+		return Shard{Shard: id, Source: fromNothing, Damaged: true}, nil, []string{fmt.Sprintf("shard %d has no usable checkpoint, and would start empty: %v", id, err)}, nil
+	case err != nil:
+		return sh, nil, nil, err
+	}
+	for _, c := range j.Checkpoints {
+		if c.Err != nil {
+			warnings = append(warnings, fmt.Sprintf("shard %d: a checkpoint is damaged or incomplete, so an older one is used: %v", id, c.Err))
+		}
+	}
+	for _, g := range j.Gaps {
+		until := "its end"
+		if !g.Before.IsZero() {
+			until = stamp(g.Before)
+		}
+		losses = append(losses, fmt.Sprintf("shard %d: the journal is damaged between %s and %s: %v", id, stamp(g.After), until, g.Err))
+	}
+	if !j.Superseded.IsZero() {
+		losses = append(losses, fmt.Sprintf("shard %d: the journal since %s has no usable checkpoint, so the state before that is used", id, stamp(j.Superseded)))
+	}
+	sh = Shard{Shard: id, Source: fromJournal, Index: j.Index, Until: j.Until, Damaged: len(losses) > 0, journal: j}
+	sh.Exact = !sh.Damaged && len(m.Shards[id].Replicas) < topology.ShardReplicas
+	return sh, warnings, losses, nil
+}
+
+// rows is a backup.Source. Changes that follow damage are applied too.
+func (f *Findings) rows(ctx context.Context) backup.Source {
+	return func(id ashlar.ShardID, fn func(meta.Row) error) error {
+		for i := range f.Shards {
+			sh := &f.Shards[i]
+			if sh.Shard != id || sh.journal == nil {
+				continue
+			}
+			sh.Rows = 0
+			return sh.journal.Rows(ctx, journalread.Options{TempDir: f.opt.TempDir, FS: f.opt.FS, SkipGaps: true}, func(r meta.Row) error {
+				if sh.Rows++; f.see != nil {
+					f.see(id, r)
+				}
+				return fn(r)
+			})
+		}
+		return nil
+	}
+}
+
+// WriteBackup writes all shards and the map as a backup. Restoring it keeps every piece without a row.
+func (f *Findings) WriteBackup(ctx context.Context, w io.Writer) error {
+	return backup.Write(w, backup.Info{ID: f.ID, Created: topology.KeepAll, Shards: len(f.Shards), Map: f.Map}, f.rows(ctx))
+}

@@ -1,0 +1,51 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/keyring"
+	"ashlar/s3gw/store"
+	"ashlar/s3gw/transit"
+)
+
+// keyCheck tries a keyring on the sealed keys in rows. What a key server has sealed is left out.
+type keyCheck struct {
+	ring   *keyring.Ring // nil if there is none
+	opened int
+	failed map[string]int // by cause
+}
+
+func (k *keyCheck) see(ctx context.Context, r meta.Row) {
+	sealed, ok := store.SealedKeyOf(r)
+	if !ok {
+		sealed, ok = directory.SealedKeyOf(r)
+	}
+	if !ok || sealed.KeyID == "" || transit.Sealed(sealed.Sealed) {
+		return
+	}
+	err := store.ErrNoSuchEncryptionKey
+	if k.ring != nil {
+		_, err = k.ring.Open(ctx, sealed.Mode, sealed.KeyID, sealed.Sealed, sealed.AAD)
+	}
+	switch {
+	case err == nil:
+		k.opened++
+	case errors.Is(err, store.ErrNoSuchEncryptionKey):
+		k.failed[fmt.Sprintf("has no key %q", sealed.KeyID)]++
+	default:
+		k.failed[fmt.Sprintf("has a different key under the name %q", sealed.KeyID)]++
+	}
+}
+
+func (k *keyCheck) problems() (all []string) {
+	for _, cause := range slices.Sorted(maps.Keys(k.failed)) {
+		all = append(all, fmt.Sprintf("the keyring %s, which %d objects, uploads or access keys need", cause, k.failed[cause]))
+	}
+	return all
+}

@@ -1,0 +1,156 @@
+package recovery
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/client"
+	"ashlar/daemon/wire"
+	"ashlar/placement/topology"
+	"ashlar/tools/operate"
+)
+
+// Report is the result of a recovery. Fields are only ever added.
+type Report struct {
+	Findings
+	// Check compares the rows with the disks.
+	Check wire.Count `json:"check"`
+	// Unnamed are the owners of some stripes that no row names.
+	Unnamed []string `json:"unnamed"`
+}
+
+const (
+	namesMax = 20
+	// checkTries bounds the data checks: one is incomplete while a host is still starting.
+	checkTries = 5
+	// stuckMax bounds the time in which no host responds to the check.
+	stuckMax = time.Minute
+)
+
+func (r *Run) report(ctx context.Context, f *Findings) (*Report, error) {
+	if _, err := r.Place.Wait(ctx, (*topology.Map).Formed); err != nil {
+		return nil, err
+	}
+	if err := os.Remove(r.file(backupFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	r.say("The metadata is back, and the cluster can serve. Comparing the rows with the disks.")
+	c := &operate.Cluster{Maps: r.Place.Map, Meta: client.NewMeta(r.Place.Map, r.Hosts.Shards), Pieces: r.Hosts.Pieces, Status: r.Place.Status}
+	rep := &Report{Findings: *f}
+	for try := 0; try < checkTries && (!rep.Check.RowsChecked || len(rep.Check.Silent) > 0); try++ {
+		count, err := r.check(ctx, c)
+		if err != nil {
+			return nil, fmt.Errorf("the metadata is recovered, but the data check failed: %w\nRun the command again for the report", err)
+		}
+		if rep.Check = *count; len(r.Place.Map().Shards) > len(f.Shards) {
+			break // other shards may be unavailable
+		}
+	}
+	for _, id := range rep.Check.UnnamedStripes[:min(len(rep.Check.UnnamedStripes), namesMax)] {
+		var held operate.Held
+		if b, err := operate.Do(ctx, c, operate.GarbageExplain, []string{id}); err == nil && json.Unmarshal(b, &held) == nil {
+			rep.Unnamed = append(rep.Unnamed, fmt.Sprintf("bucket %s, key %q, written %s ago (stripe %s)", held.Bucket, held.Key, held.Age, id))
+		}
+	}
+	return rep, nil
+}
+
+func (r *Run) check(ctx context.Context, c *operate.Cluster) (*wire.Count, error) {
+	args := operate.NewCount(ashlar.NewID())
+	for heard := time.Now(); ; {
+		var answer operate.Repairs
+		b, err := operate.Do(ctx, c, operate.RepairReport, args)
+		if err == nil {
+			err = json.Unmarshal(b, &answer)
+		}
+		switch {
+		case err != nil && time.Since(heard) > stuckMax:
+			return nil, err
+		case err != nil:
+		case !answer.Count.Ended.IsZero():
+			return answer.Count, nil
+		default:
+			heard = time.Now()
+			r.progress("%d of %d ranges compared", answer.Count.Done, answer.Count.Ranges)
+		}
+		if err := pause(ctx); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// render prints the disks and the shards.
+func (f *Findings) render(out io.Writer) {
+	fmt.Fprintf(out, "Cluster %q: %d disks found", f.Cluster, f.DisksFound)
+	if n := len(f.DisksMissing); n > 0 {
+		fmt.Fprintf(out, ", %d missing: %s", n, strings.Join(f.DisksMissing[:min(n, namesMax)], ", "))
+	}
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "\nSHARD\tSOURCE\tROWS\tCOMPLETE UP TO\tMAY BE MISSING")
+	for _, sh := range f.Shards {
+		rows, until, missing := "-", "-", "later changes, from the last 5 s before the failure"
+		if sh.Rows > 0 {
+			rows = fmt.Sprint(sh.Rows)
+		}
+		if !sh.Until.IsZero() {
+			until = stamp(sh.Until)
+		}
+		switch {
+		case sh.Source == fromNothing:
+			missing = "everything"
+		case sh.Source != fromJournal:
+			missing = "writes that had not reached this replica"
+		case sh.Damaged:
+			missing = "any later change"
+		case sh.Exact:
+			missing = "nothing that was acknowledged"
+		}
+		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\n", sh.Shard, sh.Source, rows, until, missing)
+	}
+	w.Flush()
+}
+
+// Render prints the report for people.
+func (r *Report) Render(out io.Writer) error {
+	var b strings.Builder
+	c := r.Check
+	switch {
+	case c.Lost+c.Unknown > 0:
+		b.WriteString("\nRECOVERED, with unreadable objects\n")
+	case len(r.Losses) > 0:
+		b.WriteString("\nRECOVERED, with accepted losses\n")
+	default:
+		b.WriteString("\nRECOVERED\n")
+	}
+	r.render(&b)
+	for _, loss := range r.Losses {
+		fmt.Fprintf(&b, "Loss: %s\n", loss)
+	}
+	fmt.Fprintf(&b, "\nObjects that lack pieces: %d of %d stripes lack some and can be rebuilt, %d cannot be read.\n",
+		c.Lacking-c.Lost-c.Unknown, c.Stripes, c.Lost+c.Unknown)
+	for _, o := range c.Objects[:min(len(c.Objects), namesMax)] {
+		fmt.Fprintf(&b, "  %s: %d pieces of %s left (stripe %s)\n", o.Object, o.Pieces, o.Code, o.Stripe)
+	}
+	if len(c.Silent) > 0 {
+		fmt.Fprintf(&b, "  These hosts did not respond, and their pieces count as missing: %s\n", strings.Join(c.Silent, ", "))
+	}
+	if c.RowsChecked {
+		fmt.Fprintf(&b, "Pieces that no row names: %d stripes, %d bytes. They are kept until `ashlar gc release`.\n", c.Unnamed, c.UnnamedBytes)
+	} else {
+		fmt.Fprintf(&b, "Pieces that no row names are kept until `ashlar gc release`. They were not counted, because the check is incomplete: %s\n", c.RowsError)
+	}
+	for _, owner := range r.Unnamed {
+		fmt.Fprintf(&b, "  %s\n", owner)
+	}
+	_, err := io.WriteString(out, b.String())
+	return err
+}

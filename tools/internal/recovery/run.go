@@ -1,0 +1,263 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/client"
+	placement "ashlar/placement/client"
+	"ashlar/placement/topology"
+	secure "ashlar/placement/wire"
+	"ashlar/s3gw/keyring"
+	"ashlar/tools/internal/journalread"
+)
+
+// Run is one recovery.
+type Run struct {
+	// Place must be following the quorum. Prepare needs neither it nor Hosts.
+	Place    *placement.Client
+	Hosts    *client.Hosts
+	Identity *secure.Identity
+	// Devices on this server, and Servers that run Serve, have the disks while no daemon runs.
+	Devices, Servers []string
+	// Cluster is the start of the id of the cluster to recover. Empty: the one with most disks.
+	Cluster string
+	// Keyring is checked against the rows; nil if there is none.
+	Keyring *keyring.Ring
+	// WorkDir takes a copy of the metadata until the recovery is complete, and its findings.
+	WorkDir string
+	// StartHosts is called when the daemons can start.
+	StartHosts func() error
+	// Out takes findings, plan and progress.
+	Out io.Writer
+
+	DryRun, AcceptDataLoss, AcceptMissingKeys bool
+
+	prepared *Findings
+	failed   unreachable
+	told     time.Time // of progress
+}
+
+// Refusal is an error for which nothing was changed, and that the operator has to decide about.
+type Refusal string
+
+func (r Refusal) Error() string { return string(r) }
+
+func refuse(format string, args ...any) error { return Refusal(fmt.Sprintf(format, args...)) }
+
+// ErrDryRun ends a Run with DryRun before its first change.
+var ErrDryRun = errors.New("dry run: nothing was changed")
+
+const (
+	pollEvery     = 100 * time.Millisecond
+	progressEvery = 2 * time.Second
+)
+
+func (r *Run) say(format string, args ...any) { fmt.Fprintf(r.Out, format+"\n", args...) }
+
+// progress prints a line unless one was printed a moment ago.
+func (r *Run) progress(format string, args ...any) {
+	if time.Since(r.told) >= progressEvery {
+		r.told = time.Now()
+		r.say("  "+format, args...)
+	}
+}
+
+func pause(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-time.After(pollEvery):
+		return nil
+	}
+}
+
+// Recover recovers what the quorum's state calls for: everything if it is empty, and otherwise
+// the given shards, or without any all that are unavailable. It continues an interrupted recovery.
+func (r *Run) Recover(ctx context.Context, shards []ashlar.ShardID) (*Report, error) {
+	m, err := r.currentMap(ctx)
+	if err != nil {
+		return nil, err
+	}
+	switch last := r.load(m); {
+	case m.Formed():
+		return r.recoverShards(ctx, shards, last)
+	case len(shards) > 0:
+		return nil, refuse("the cluster is not formed, so no single shard can be recovered: run `ashlar recover`")
+	case m.Restore.Importing && last == nil:
+		return nil, refuse("the quorum is restoring metadata that is not in %s. Run the interrupted command again on its server. "+
+			"To start over, stop all services, empty the placement members' directories and start those", r.WorkDir)
+	case m.Restore.Importing:
+		r.say("Continuing the interrupted recovery of cluster %q.", last.Cluster)
+		if r.DryRun {
+			return nil, ErrDryRun
+		}
+		return r.restore(ctx, last)
+	case len(m.Hosts) > 0:
+		return nil, refuse("the quorum is not empty: %d hosts have joined it with other disks. "+
+			"Stop all services, empty the placement members' directories and start those", len(m.Hosts))
+	}
+	if r.prepared == nil {
+		if err := r.Prepare(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return r.restore(ctx, r.prepared)
+}
+
+// leaderMax bounds the wait for the quorum's leader.
+const leaderMax = 30 * time.Second
+
+// currentMap returns a map that is no older than the leader's.
+func (r *Run) currentMap(ctx context.Context) (*topology.Map, error) {
+	for began := time.Now(); ; {
+		st, err := r.Place.Status(ctx)
+		if m := r.Place.Map(); err == nil && st.Placement.Leader != "" && m != nil && m.Epoch >= ashlar.Epoch(st.Epoch) {
+			return m, nil
+		}
+		if time.Since(began) > leaderMax {
+			return nil, errors.Join(errors.New("the placement quorum has no leader: start its members, or see `ashlar recover quorum --help`"), err)
+		}
+		if err := pause(ctx); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// gather reads the disks while no daemon runs, and the newest cluster map on them.
+func (r *Run) gather(ctx context.Context) (*Findings, *journalread.Set, error) {
+	if len(r.Devices)+len(r.Servers) == 0 {
+		return nil, nil, errors.New("no disks are known: write daemon.toml on this server, or name the other servers with --hosts")
+	}
+	r.say("Reading the disks.")
+	disks, err := Local(ctx, r.Devices, func(done, all int) { r.progress("%d of %d devices read", done, all) })
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, addr := range r.Servers {
+		more, err := r.remote(ctx, addr)
+		if err != nil {
+			return nil, nil, err
+		}
+		disks = append(disks, more...)
+	}
+	cluster, err := r.choose(disks)
+	if err != nil {
+		return nil, nil, err
+	}
+	f := &Findings{ID: ashlar.NewID()}
+	var ours, unlabelled []Disk
+	for _, d := range disks {
+		switch {
+		case d.ID == ashlar.DiskID{}:
+			f.Warnings = append(f.Warnings, fmt.Sprintf("%s is left out: %s", d.Where, d.Problem))
+			continue
+		case d.Cluster == cluster:
+			ours = append(ours, d)
+		case d.Cluster == ashlar.ClusterID{}:
+			unlabelled = append(unlabelled, d)
+		default:
+			f.Warnings = append(f.Warnings, fmt.Sprintf("%s is disk %s of another cluster, %v: it is not used and not changed", d.Where, d.Name, d.Cluster))
+		}
+		if d.Problem != "" {
+			f.Warnings = append(f.Warnings, fmt.Sprintf("%s: %s", d.Where, d.Problem))
+		}
+	}
+	set := &journalread.Set{}
+	add(set, ours)
+	if err := errors.Join(f.examineMap(ctx, set), r.failed.check()); err != nil {
+		r.list("Warning", f.Warnings)
+		return nil, nil, err
+	}
+	for _, d := range unlabelled {
+		if known, _ := f.Map.DiskByID(d.ID); known != nil {
+			add(set, []Disk{d})
+			ours = append(ours, d)
+		}
+		f.Warnings = append(f.Warnings, d.Where+" has lost its label: no daemon will use it")
+	}
+	f.countDisks(ours)
+	return f, set, nil
+}
+
+// choose returns the cluster to recover.
+func (r *Run) choose(disks []Disk) (best ashlar.ClusterID, err error) {
+	count := map[ashlar.ClusterID]int{}
+	var problems, all []string
+	total := 0
+	for _, d := range disks {
+		if d.Cluster == (ashlar.ClusterID{}) {
+			problems = append(problems, "\n  "+d.Where+": "+d.Problem)
+		} else if strings.HasPrefix(d.Cluster.String(), r.Cluster) {
+			total++
+			if count[d.Cluster]++; count[d.Cluster] > count[best] {
+				best = d.Cluster
+			}
+		}
+	}
+	if total == 0 && r.Cluster != "" {
+		return best, fmt.Errorf("no disk belongs to a cluster whose id begins with %s", r.Cluster)
+	}
+	if total == 0 {
+		return best, fmt.Errorf("none of the devices is an Ashlar disk%s", strings.Join(problems, ""))
+	}
+	if 2*count[best] > total {
+		return best, nil
+	}
+	for id, n := range count {
+		all = append(all, fmt.Sprintf("%v (%d disks)", id, n))
+	}
+	return best, refuse("the disks belong to different clusters: %s. Choose one with --cluster", strings.Join(all, ", "))
+}
+
+func add(set *journalread.Set, disks []Disk) {
+	for _, d := range disks {
+		read := d.read
+		for i, p := range d.Pieces {
+			set.Add(journalread.Piece{Stripe: p.Stripe, Index: p.Index, Code: p.Code, StripeBytes: p.StripeBytes, Owner: p.Owner,
+				Read: func(ctx context.Context) ([]byte, error) { return read(ctx, i) }})
+		}
+	}
+}
+
+// countDisks compares the disks that were read with the map.
+func (f *Findings) countDisks(disks []Disk) {
+	found := map[ashlar.DiskID]bool{}
+	for _, d := range disks {
+		found[d.ID] = true
+	}
+	var groups int
+	f.DisksFound = len(found)
+	if f.DisksMissing, groups = missing(f.Map, found); groups > 0 {
+		f.Losses = append(f.Losses, fmt.Sprintf("%d placement groups lack more than %d disks: objects and the newest metadata in them may be lost",
+			groups, f.Map.Settings.Large.M))
+	}
+}
+
+// consent prints the findings and the plan, and stops where the operator has to decide.
+func (r *Run) consent(f *Findings, plan ...string) error {
+	r.say("")
+	f.render(r.Out)
+	r.list("Warning", f.Warnings)
+	r.list("Loss", f.Losses)
+	r.say("\nPlan")
+	for i, step := range plan {
+		r.say("  %d. %s", i+1, step)
+	}
+	r.say("")
+	if len(f.Losses) > 0 && !r.AcceptDataLoss {
+		return refuse("nothing was changed, because data may be lost: %s\nBring back what is missing, or continue with --accept-data-loss", f.Losses[0])
+	}
+	return nil
+}
+
+func (r *Run) list(label string, lines []string) {
+	for _, line := range lines {
+		r.say("%s: %s", label, line)
+	}
+}

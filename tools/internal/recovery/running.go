@@ -1,0 +1,119 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"ashlar"
+	"ashlar/daemon/wire"
+	"ashlar/ec"
+	"ashlar/placement/topology"
+)
+
+const (
+	hostsAtOnce = 16
+	listPieces  = 8192
+)
+
+// running returns the disks of the hosts that are up, through their daemons.
+func (r *Run) running(ctx context.Context, m *topology.Map) (all []Disk, err error) {
+	var mu sync.Mutex
+	var g errgroup.Group
+	g.SetLimit(hostsAtOnce)
+	for _, h := range m.Hosts {
+		if h.State != topology.HostUp {
+			continue
+		}
+		g.Go(func() error {
+			disks, err := r.disksOf(ctx, h)
+			if err != nil {
+				return fmt.Errorf("the pieces on host %s cannot be listed: %w", h.Name, err)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			all = append(all, disks...)
+			return nil
+		})
+	}
+	return all, g.Wait()
+}
+
+func (r *Run) disksOf(ctx context.Context, h topology.Host) ([]Disk, error) {
+	host, err := r.Hosts.Pieces(h.ID)
+	if err != nil {
+		return nil, err
+	}
+	lister, ok := host.(wire.Counter)
+	if !ok {
+		return nil, errors.New("it does not list them")
+	}
+	listed, err := journalPieces(ctx, lister)
+	if err != nil {
+		return nil, err
+	}
+	var disks []Disk
+	for id, ids := range listed {
+		at := func(p wire.PieceID) wire.PieceRange {
+			return wire.PieceRange{PieceID: p, Disk: id, Epoch: r.Place.Map().Epoch}
+		}
+		d := Disk{ID: id, Where: h.Name}
+		for _, p := range ids {
+			told, err := host.DescribePiece(ctx, at(p))
+			if absent(err) {
+				continue
+			}
+			if err != nil {
+				return nil, err
+			}
+			d.Pieces = append(d.Pieces, Piece{PieceID: p, Code: told.Code, StripeBytes: told.StripeBytes, Owner: told.Owner})
+		}
+		d.read = func(ctx context.Context, i int) ([]byte, error) {
+			p := d.Pieces[i]
+			b := make([]byte, ec.NewLayout(p.Code, int(p.StripeBytes)).PieceBytes())
+			err := host.GetPiece(ctx, at(p.PieceID), b)
+			if err != nil && !absent(err) {
+				return nil, r.failed.note(err)
+			}
+			if err != nil {
+				return nil, err
+			}
+			return b, nil
+		}
+		disks = append(disks, d)
+	}
+	return disks, nil
+}
+
+func absent(err error) bool { return ashlar.Is(err, ashlar.NotFound) || ashlar.Is(err, ashlar.Corrupt) }
+
+// journalPieces pages through the indexes of a host's disks.
+func journalPieces(ctx context.Context, host wire.Counter) (map[ashlar.DiskID][]wire.PieceID, error) {
+	all := map[ashlar.DiskID][]wire.PieceID{}
+	for from, more := (ashlar.StripeID{}), true; more; {
+		lists, err := host.ListPieces(ctx, wire.ListRequest{From: from, Max: listPieces})
+		if err != nil {
+			return nil, err
+		}
+		more = false
+		for _, l := range lists {
+			if last := len(l.Pieces) - 1; l.More && (!more || slices.Compare(l.Pieces[last].Stripe[:], from[:]) < 0) {
+				from, more = l.Pieces[last].Stripe, true
+			}
+		}
+		for _, l := range lists {
+			ids := all[l.Disk]
+			for _, p := range l.Pieces {
+				if p.Stripe.IsJournal() && (!more || slices.Compare(p.Stripe[:], from[:]) < 0) {
+					ids = append(ids, p.PieceID)
+				}
+			}
+			all[l.Disk] = ids
+		}
+	}
+	return all, nil
+}

@@ -1,0 +1,226 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/backup"
+	"ashlar/daemon/wire"
+	"ashlar/placement/health"
+	"ashlar/placement/topology"
+	"ashlar/tools/internal/journalread"
+)
+
+// electionMax is how long a shard that may still elect a leader is waited for.
+const electionMax = 20 * time.Second
+
+// unavailable returns those of the wanted shards that serve nothing. Without any, all are wanted.
+func (r *Run) unavailable(ctx context.Context, wanted []ashlar.ShardID) (down []ashlar.ShardID, err error) {
+	for began := time.Now(); ; {
+		shards, err := r.Place.Shards(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if len(wanted) > 0 && int(slices.Max(wanted)) >= len(shards) {
+			return nil, ashlar.E("recover", "", ashlar.Invalid, fmt.Errorf("there are %d shards, numbered from 0", len(shards)))
+		}
+		down = nil
+		certain := true
+		for _, sh := range shards {
+			switch {
+			case len(wanted) > 0 && !slices.Contains(wanted, sh.Shard):
+			case sh.State != "unavailable":
+				certain = certain && sh.Leader != ""
+			default:
+				down = append(down, sh.Shard)
+				able := slices.DeleteFunc(slices.Clone(sh.Replicas), func(v health.Replica) bool {
+					return v.State == health.ReplicaLost || v.State == health.ReplicaDown || v.State == health.ReplicaOutdated
+				})
+				importing := !r.Place.Map().Shards[sh.Shard].Import.IsZero()
+				certain = certain && (importing || sh.Leader == "" && 2*len(able) <= len(sh.Replicas))
+			}
+		}
+		if certain || time.Since(began) > electionMax {
+			return down, nil
+		}
+		if err := pause(ctx); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// recoverShards recovers shards of a formed cluster. Last is an earlier recovery of it, or nil.
+func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *Findings) (*Report, error) {
+	if err := r.StartHosts(); err != nil {
+		return nil, err
+	}
+	down, err := r.unavailable(ctx, wanted)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(down) == 0 && last != nil && !slices.ContainsFunc(wanted, func(id ashlar.ShardID) bool { return last.shard(id) == nil }):
+		r.say("The metadata has been recovered already.")
+		return r.report(ctx, last)
+	case len(down) == 0:
+		return nil, refuse("nothing needs recovery: the placement quorum has the cluster map, and the shards have a majority of their replicas")
+	}
+	m := r.Place.Map()
+	f, plan, err := r.examineRunning(ctx, m, down)
+	if err != nil {
+		return nil, err
+	}
+	if err := r.consent(f, append(plan, "Compare the rows with the disks. Pieces without a row are kept.")...); err != nil {
+		return nil, err
+	}
+	if r.DryRun {
+		return nil, ErrDryRun
+	}
+	if f.opt, err = r.scratch(); err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(f.opt.TempDir)
+	for i := range f.Shards {
+		if err := r.recoverShard(ctx, f, &f.Shards[i]); ashlar.Is(err, ashlar.Denied) {
+			return nil, Refusal(err.Error())
+		} else if err != nil {
+			return nil, fmt.Errorf("shard %d: %w\nRun the command again to continue", f.Shards[i].Shard, err)
+		}
+	}
+	f.ID = r.Place.Map().Restore.Backup // the quorum keeps the first id
+	if err := r.save(f); err != nil {
+		return nil, err
+	}
+	return r.report(ctx, f)
+}
+
+func (f *Findings) shard(id ashlar.ShardID) *Shard {
+	if i := slices.IndexFunc(f.Shards, func(s Shard) bool { return s.Shard == id }); i >= 0 {
+		return &f.Shards[i]
+	}
+	return nil
+}
+
+// examineRunning chooses for each shard between a surviving replica and the journal.
+func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []ashlar.ShardID) (f *Findings, plan []string, err error) {
+	r.say("Reading the journal through the daemons.")
+	disks, err := r.running(ctx, m)
+	if err != nil {
+		return nil, nil, err
+	}
+	set := &journalread.Set{}
+	add(set, disks)
+	f = &Findings{ID: ashlar.NewID(), Cluster: m.Name, Map: m}
+	f.countDisks(disks)
+	for _, id := range shards {
+		sh, warnings, losses, err := examineShard(ctx, set, m, id)
+		if err != nil {
+			return nil, nil, err
+		}
+		best, offline, err := r.survivor(ctx, m, id)
+		if err != nil {
+			return nil, nil, err
+		}
+		// Indexes compare only within one history of the shard.
+		newer := sh.journal != nil && sh.journal.Superseded.IsZero() && sh.Index > best.Index && !sh.Until.Before(m.Restore.Adopted)
+		switch {
+		case best.survivor != 0 && !newer:
+			if !sh.Until.Before(m.Restore.Adopted) {
+				best.Until = sh.Until
+			}
+			sh, warnings, losses = best, nil, nil
+			plan = append(plan, fmt.Sprintf("Continue shard %d from its %s, and drop the other replicas. Writes that only they had are lost.", id, sh.Source))
+		case best.survivor != 0:
+			plan = append(plan, fmt.Sprintf("Write shard %d from the journal into new replicas. The %s is older, and is erased.", id, best.Source))
+		default:
+			plan = append(plan, fmt.Sprintf("Write shard %d from the journal into new replicas, and drop the previous ones.", id))
+		}
+		for _, host := range offline {
+			losses = append(losses, fmt.Sprintf("shard %d has a replica on %s, which is offline. It may have newer writes, and is erased if the host returns", id, host))
+		}
+		f.Shards, f.Warnings, f.Losses = append(f.Shards, sh), append(f.Warnings, warnings...), append(f.Losses, losses...)
+	}
+	return f, plan, r.failed.check()
+}
+
+// survivor returns the replica with the longest log, if any has state, and the offline hosts
+// that have a replica.
+func (r *Run) survivor(ctx context.Context, m *topology.Map, id ashlar.ShardID) (best Shard, offline []string, err error) {
+	asked := map[ashlar.HostID]bool{}
+	for _, v := range m.Shards[id].All() {
+		h := m.Host(v.Host)
+		if asked[v.Host] || !m.Shards[id].Import.IsZero() {
+			continue
+		}
+		if asked[v.Host] = true; h.State != topology.HostUp {
+			offline = append(offline, h.Name)
+			continue
+		}
+		reply, err := r.ask(ctx, v.Host, wire.BackupRequest{Shard: id, Step: wire.BackupPosition})
+		if err != nil && !ashlar.Is(err, ashlar.NotFound) {
+			return best, nil, fmt.Errorf("host %s does not say what it has of shard %d: %w", h.Name, id, err)
+		}
+		if reply.Index > best.Index {
+			best = Shard{Shard: id, Source: "replica on " + h.Name, Index: reply.Index, survivor: v.ID}
+		}
+	}
+	return best, offline, nil
+}
+
+func (r *Run) ask(ctx context.Context, host ashlar.HostID, req wire.BackupRequest) (wire.BackupReply, error) {
+	shards, err := r.Hosts.Shards(host)
+	if err != nil {
+		return wire.BackupReply{}, err
+	}
+	return askHost(ctx, shards, req)
+}
+
+func askHost(ctx context.Context, host wire.Shards, req wire.BackupRequest) (wire.BackupReply, error) {
+	backups, ok := host.(wire.Backups)
+	if !ok {
+		return wire.BackupReply{}, ashlar.E("recover", "", ashlar.Invalid, nil)
+	}
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	return backups.Backup(ctx, req)
+}
+
+func (r *Run) recoverShard(ctx context.Context, f *Findings, sh *Shard) error {
+	// Each run imports into replicas of its own: an earlier one may have read another journal.
+	run := ashlar.NewID()
+	await := func(epoch ashlar.Epoch, err error) error {
+		if err == nil {
+			_, err = r.Place.Wait(ctx, func(m *topology.Map) bool { return m.Epoch >= epoch })
+		}
+		return err
+	}
+	if sh.survivor != 0 {
+		if err := await(r.Place.ContinueShard(ctx, sh.Shard, run, sh.survivor)); err != nil {
+			return err
+		}
+		r.say("Shard %d continues from its %s.", sh.Shard, sh.Source)
+		wait, cancel := context.WithTimeout(ctx, 2*time.Minute)
+		defer cancel()
+		_, err := r.Place.Wait(wait, func(m *topology.Map) bool { return m.Shards[sh.Shard].Survivor == 0 })
+		return err
+	}
+	if err := await(r.Place.ImportShard(ctx, sh.Shard, run)); err != nil {
+		return err
+	}
+	r.say("Writing shard %d.", sh.Shard)
+	f.see = func(ashlar.ShardID, meta.Row) {
+		if sh.Rows%1024 == 0 {
+			r.progress("%d rows written", sh.Rows)
+		}
+	}
+	err := backup.ImportShard(ctx, backup.Cluster{Maps: r.Place.Map, Dial: r.Hosts.Shards}, sh.Shard, run, f.rows(ctx))
+	if err = cmp.Or(err, r.failed.check()); err != nil {
+		return err
+	}
+	return await(r.Place.Imported(ctx, sh.Shard, run))
+}
