@@ -37,8 +37,8 @@
 //
 // Dir/etcd is an ordinary etcd data directory. The map is one key, ashlar/map,
 // encoded as wire.Map; a large one has what changed since in a second key, see
-// change.go. Older ones are compacted away. docs/placement.md says how
-// to go on from the directory of one member when the majority is lost.
+// change.go. Older ones are compacted away. ContinueAlone continues
+// from the directory of one member when the majority is lost.
 package placement
 
 import (

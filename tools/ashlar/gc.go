@@ -41,7 +41,7 @@ the pieces of an interrupted upload, are found by a scan and freed after a secon
 
 Objects written after the backup have pieces but no metadata. They are kept, and counted by
 ashlar gc status, until you run this command. They are then freed as garbage. This cannot be
-undone.`,
+undone. After ashlar recover, the same holds for all pieces without metadata.`,
 			Args: cobra.NoArgs,
 		}, operate.GarbageRelease, nil, func() rendered { return &operate.Restored{} }),
 	)
