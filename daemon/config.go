@@ -57,6 +57,8 @@ type Config struct {
 	// FaultDir is for test clusters: while it holds a file named after a disk
 	// (b1-d02 for b1/d02), all I/O of that disk fails. Empty: no such switches.
 	FaultDir string `toml:"fault-dir"`
+	// ModelHardDisks is for test clusters: every disk is as slow as a blockdev.HardDisk.
+	ModelHardDisks bool `toml:"model-hard-disks,omitempty"`
 	// SmartDir is where ashlar-smart leaves what the disks say of themselves. Empty
 	// means smart.Dir.
 	SmartDir string `toml:"smart-dir"`

@@ -72,6 +72,7 @@ type disks struct {
 type slot struct {
 	name, path string
 	fault      blockdev.Fault
+	model      blockdev.HardDisk // see Config.ModelHardDisks
 	// The plugs at the last search and at the last reading of the label; the watcher's.
 	sought, probed uint64
 	// started is closed when the opening at the host's start has ended.
@@ -161,6 +162,9 @@ func (d *disks) openDevice(ctx context.Context, s *slot) (*diskmgr.Disk, error) 
 	if d.cfg.FaultDir != "" {
 		opt.Wrap = s.fault.Wrap
 	}
+	if d.cfg.ModelHardDisks {
+		opt.Wrap = func(under blockdev.IO) blockdev.IO { return s.fault.Wrap(s.model.Wrap(under)) }
+	}
 	disk, err := diskmgr.Open(s.path, opt)
 	if err == nil && s.id != (ashlar.DiskID{}) && disk.Label().Disk != s.id {
 		other := ashlar.E("daemon: open disk", s.path, ashlar.Stale, fmt.Errorf("disk %v is there, not %v", disk.Label().Disk, s.id))
@@ -187,9 +191,10 @@ func (d *disks) openLog(ctx context.Context, s *slot, disk *diskmgr.Disk) (*segm
 	s.mu.Lock()
 	s.label = label
 	s.mu.Unlock()
+	rotating := label.Rotating || d.cfg.ModelHardDisks
 	wal, err := segment.Open(ctx, disk.Device(), segment.Options{
 		Disk: label.Disk, IndexDir: filepath.Join(d.cfg.Dir, "index", label.Disk.String()),
-		SegmentBytes: label.Geometry.SegmentBytes, Writers: d.writers(label.Rotating), Log: d.log.With("name", s.name),
+		SegmentBytes: label.Geometry.SegmentBytes, Writers: d.writers(rotating), Rotating: rotating, Log: d.log.With("name", s.name),
 		Progress: func(done, total int) { d.rebuilding(s, done, total) },
 	})
 	d.rebuilding(s, 0, 0)

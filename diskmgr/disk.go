@@ -26,6 +26,8 @@ type Disk struct {
 	label atomic.Pointer[label.Label]
 	// relabel serializes the writers of the label. It is held during I/O.
 	relabel sync.Mutex
+
+	labelReads atomic.Uint64
 }
 
 // Facts is what the heartbeat says of a disk. Which segments are in use the log
@@ -119,7 +121,7 @@ func (d *Disk) SetHost(host ashlar.HostID) error {
 // long as the device does; Tick notices when that is too long.
 func (d *Disk) CheckOwner() error {
 	const op = "diskmgr: check owner"
-	now, _, err := label.Read(d.monitor)
+	now, _, err := label.Read(countedReads{d.monitor, &d.labelReads})
 	if err != nil {
 		return ashlar.E(op, d.path, ashlar.KindOf(err), err)
 	}
@@ -130,6 +132,22 @@ func (d *Disk) CheckOwner() error {
 	why := fmt.Sprintf("another owner claimed the disk: host %v, owner epoch %d", now.Host, now.OwnerEpoch)
 	d.Fence(why)
 	return ashlar.E(op, d.path, ashlar.Stale, errors.New(why))
+}
+
+// LabelReads is how many of the disk's reads were those of CheckOwner.
+func (d *Disk) LabelReads() uint64 { return d.labelReads.Load() }
+
+type countedReads struct {
+	blockdev.IO
+	n *atomic.Uint64
+}
+
+func (c countedReads) ReadAt(p []byte, off int64) (int, error) {
+	n, err := c.IO.ReadAt(p, off)
+	if err == nil {
+		c.n.Add(1)
+	}
+	return n, err
 }
 
 // writeLocked makes next the label. The caller holds relabel.

@@ -112,6 +112,11 @@ func (l *Log) submit(ctx context.Context, op string, r *request, w *writer) erro
 		r.done()
 		return l.fail(op, key, ashlar.Unavailable, errors.New("the device hangs"))
 	}
+	if l.opt.Rotating {
+		class := ashlar.IOClassOf(ctx)
+		w.turns.enter(l.queue, class)
+		defer w.turns.leave(class)
+	}
 	beats := 0
 	if err := l.enqueue(ctx, op, r, w, &beats); err != nil {
 		r.done()

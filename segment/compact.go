@@ -63,7 +63,7 @@ func (c *compactor) run() {
 	for {
 		for {
 			asked := l.room.asked()
-			worked, err := c.step(ctx, true)
+			worked, err := c.step(c.classed(ctx), true)
 			if err != nil && ctx.Err() == nil && l.Err() == nil {
 				l.opt.Log.Warn("segment: compaction", "disk", l.opt.Disk, "error", err)
 			}
@@ -115,6 +115,14 @@ func (c *compactor) step(ctx context.Context, paced bool) (bool, error) {
 		return true, c.free(ctx, i)
 	}
 	return true, c.move(ctx, i, paced)
+}
+
+// classed makes compaction background work, unless writes may soon have to wait for it.
+func (c *compactor) classed(ctx context.Context) context.Context {
+	if c.short() {
+		return ashlar.WithIOClass(ctx, ashlar.IOClient)
+	}
+	return ashlar.WithIOClass(ctx, ashlar.IOScrub)
 }
 
 func (c *compactor) short() bool {

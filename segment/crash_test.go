@@ -15,6 +15,7 @@ import (
 
 	"ashlar"
 	"ashlar/segment/format"
+	"ashlar/segment/internal/sched"
 	"ashlar/segment/simdev"
 )
 
@@ -278,7 +279,7 @@ type recovered map[Key]row
 func recoverFrom(dev Device, w *workload, trust bool) (*Log, recovered, error) {
 	opt := w.options(nil, plant{trust: trust}).withDefaults()
 	opt.hooks.direct = true
-	l := &Log{dev: dev, opt: opt, block: dev.BlockBytes(), reads: make(chan struct{}, opt.ReadsMax)}
+	l := &Log{dev: dev, opt: opt, block: dev.BlockBytes(), queue: sched.New(false, opt.ReadsMax)}
 	found := recovered{}
 	r := recovery{log: l, ctx: context.Background()}
 	r.sink = func(i int, life format.Life, entries []format.Entry, _ *segRow) error {

@@ -18,6 +18,7 @@ import (
 
 	"ashlar"
 	"ashlar/segment/format"
+	"ashlar/segment/internal/sched"
 )
 
 // Defaults and bounds.
@@ -150,7 +151,7 @@ type Log struct {
 	pieces     atomic.Int64
 	stats      counters
 
-	reads   chan struct{} // a slot per device read in flight
+	queue   *sched.Queue // of reads and, on a rotating disk, of batches
 	compact compactor
 	room    room
 

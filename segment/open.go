@@ -14,6 +14,7 @@ import (
 
 	"ashlar"
 	"ashlar/segment/format"
+	"ashlar/segment/internal/sched"
 )
 
 // Sizes that are chosen when none is given.
@@ -48,7 +49,7 @@ func Open(ctx context.Context, dev Device, opt Options) (*Log, error) {
 	opt = opt.withDefaults()
 	l := &Log{
 		dev: dev, opt: opt, block: dev.BlockBytes(), hash: maphash.MakeSeed(),
-		reads: make(chan struct{}, opt.ReadsMax), closing: make(chan struct{}),
+		queue: sched.New(opt.Rotating, opt.ReadsMax), closing: make(chan struct{}),
 	}
 	if opt.Writers < 1 || opt.Writers > WritersMax || opt.IndexDir == "" {
 		return nil, l.fail("open", "", ashlar.Invalid, fmt.Errorf("%d writers, index in %q", opt.Writers, opt.IndexDir))

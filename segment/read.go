@@ -8,6 +8,7 @@ import (
 
 	"ashlar"
 	"ashlar/segment/format"
+	"ashlar/segment/internal/sched"
 )
 
 // lookup returns the current record of the key.
@@ -139,21 +140,14 @@ func (l *Log) fetch(ctx context.Context, off, n int64) (*buffer, []byte, error) 
 	length := format.AlignUp(off+n, block) - low
 	timer := time.NewTimer(l.opt.IOTimeout)
 	defer timer.Stop()
-	select {
-	case l.reads <- struct{}{}:
-	case <-ctx.Done():
-		return nil, nil, context.Cause(ctx)
-	case <-timer.C:
-		return nil, nil, errors.New("too many reads wait for the device")
+	turn := &sched.Request{Class: ashlar.IOClassOf(ctx), Off: low, Bytes: length, Divisible: true}
+	if err := l.queue.Wait(ctx, turn, timer.C); err != nil {
+		return nil, nil, err
 	}
 	buf := getBuffer(int(length))
 	got := buf.bytes[off-low : off-low+n]
 	done := make(chan error, 1)
-	read := func() { // ends when the device answers
-		_, err := l.dev.ReadAt(buf.bytes[:length], low)
-		<-l.reads
-		done <- err
-	}
+	read := func() { done <- l.readInTurns(ctx, turn, buf.bytes[:length]) } // ends when the device answers
 	if l.opt.hooks.direct {
 		read()
 	} else {

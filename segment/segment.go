@@ -161,6 +161,9 @@ type Options struct {
 	BatchBytes int
 	// ReadsMax bounds the device reads in flight. Zero means 64.
 	ReadsMax int
+	// Rotating says that the device seeks: it gets few requests at once, sorted by offset.
+	// On any device the ashlar.IOClass of a call's context decides who goes first.
+	Rotating bool
 	// CompactBytesPerSecond bounds what compaction writes while space is not
 	// short. Zero means 64 MiB/s; negative disables background compaction
 	// (Compact still works).

@@ -29,6 +29,7 @@ type writer struct {
 	// 0: new callers do not wait for a hung device.
 	busy  atomic.Int64
 	ended chan struct{} // closed by settle
+	turns turns
 
 	out, landed, back chan *flight // with room for all flights; closed by run, drive, nobody
 	aloft             atomic.Int32 // flights that have not been answered
@@ -358,7 +359,7 @@ func (w *writer) commit(batch []*request) {
 	}
 	total := w.layOut(f, start)
 	f.at, f.end = w.log.offset(w.open)+start, uint32(start+int64(total))
-	if total >= longBytes {
+	if total >= longBytes && !w.log.opt.Rotating { // there it waits for its turn, and is one request
 		f.start, f.wait = w.log.series()
 	}
 	began := time.Now()
@@ -379,7 +380,7 @@ func (w *writer) send(f *flight) {
 func (w *writer) drive() {
 	defer close(w.landed)
 	for f := range w.out {
-		f.err = w.store(f)
+		f.err = w.storeInTurn(f)
 		w.stays() // if it failed before the flush
 		w.landed <- f
 	}

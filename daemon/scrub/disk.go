@@ -40,6 +40,7 @@ func newDisk(cfg *Config, d Disk) *disk {
 
 // run scrubs until ctx ends.
 func (d *disk) run(ctx context.Context) {
+	ctx = ashlar.WithIOClass(ctx, ashlar.IOScrub)
 	for ctx.Err() == nil {
 		d.cfg.clock.wait(ctx, d.step(ctx))
 	}

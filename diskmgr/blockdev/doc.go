@@ -68,6 +68,7 @@
 //	Range    part of an IO, seen as an IO of its own
 //	Engine   how the bytes move
 //	Fault    a switch that makes an IO dead, for tests and for `ashlar dev`
+//	HardDisk the timing of a rotating disk, for measurements
 //	Pool     aligned buffers, as many as it was made with and not one more
 package blockdev
 

@@ -80,6 +80,8 @@ type Counters struct {
 	P50, P95, P99 Latency
 	// InFlight is the number of I/Os that have begun and not ended.
 	InFlight int
+	// Seeks counts the reads and writes that did not continue the one that ended before.
+	Seeks uint64
 }
 
 // Machine is the state of one disk. The zero value is not usable: see New. It is
@@ -99,6 +101,7 @@ type Machine struct {
 	window, total          [ops]histogram
 	counters               Counters
 	flight                 flight
+	head                   int64  // where the last read or write ended
 	hung                   string // what hangs; empty if nothing does
 }
 
@@ -127,6 +130,9 @@ func (m *Machine) Counters() Counters {
 	return c
 }
 
+// nearBytes is the longest gap that passes under a disk's head without a seek.
+const nearBytes = 128 << 10
+
 // Ticket names one I/O between Begin and End.
 type Ticket int
 
@@ -142,6 +148,12 @@ func (m *Machine) End(t Ticket, off int64, bytes int, outcome Outcome, now time.
 	m.counters.Ops[op]++
 	if outcome == OK {
 		m.counters.Bytes[op] += uint64(bytes)
+		if op != Flush {
+			if off < m.head || off-m.head > nearBytes {
+				m.counters.Seeks++
+			}
+			m.head = off + int64(bytes)
+		}
 		m.window[op].add(now.Sub(began))
 		m.total[op].add(now.Sub(began))
 		m.failing = m.failing[:0]

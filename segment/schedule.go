@@ -1,0 +1,70 @@
+package segment
+
+import (
+	"context"
+	"sync"
+
+	"ashlar"
+	"ashlar/segment/internal/sched"
+)
+
+// turns lets the batches of a writer wait for a rotating disk. Callers of all classes share a
+// writer and are served in order, so a batch has the class of the most important one that waits.
+type turns struct {
+	mu      sync.Mutex
+	callers [ashlar.IOScrub + 1]int
+	batch   *sched.Request // the last one
+}
+
+func (t *turns) enter(q *sched.Queue, class ashlar.IOClass) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.callers[class]++; t.batch != nil {
+		q.Promote(t.batch, class)
+	}
+}
+
+func (t *turns) leave(class ashlar.IOClass) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.callers[class]--
+}
+
+// take waits until the batch may be written and flushed.
+func (t *turns) take(q *sched.Queue, f *flight) *sched.Request {
+	r := &sched.Request{Off: f.at, Bytes: int64(len(f.bytes))}
+	t.mu.Lock()
+	for class, n := range t.callers {
+		if n > 0 {
+			r.Class = ashlar.IOClass(class)
+			break
+		}
+	}
+	t.batch = r
+	q.Add(r)
+	t.mu.Unlock()
+	_ = q.Await(context.Background(), r, nil) // nothing ends the wait: the callers have their own deadlines
+	return r
+}
+
+// storeInTurn is store, which on a rotating disk waits for the scheduler.
+func (w *writer) storeInTurn(f *flight) error {
+	if l := w.log; l.opt.Rotating {
+		defer l.queue.Done(w.turns.take(l.queue, f))
+	}
+	return w.store(f)
+}
+
+// readInTurns fills p for a request that has its first turn, and ends the request.
+func (l *Log) readInTurns(ctx context.Context, r *sched.Request, p []byte) error {
+	for {
+		_, err := l.dev.ReadAt(p[:r.Granted()], r.Off)
+		if p = p[r.Granted():]; err != nil || len(p) == 0 {
+			l.queue.Done(r)
+			return err
+		}
+		if err := l.queue.Next(ctx, r); err != nil {
+			return err
+		}
+	}
+}
