@@ -130,3 +130,17 @@ func TestLongDownloadsTakeTurns(t *testing.T) {
 		long.Wait()
 	})
 }
+
+func TestBusyDisksAreNotHedged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := installed(t, 512*ashlar.MiB)
+		data, ext := k.writeEncrypted(t, 16*ashlar.MiB)
+		for i, d := range k.disks {
+			d.set(fault{delay: time.Duration(4+i) * hedgeStart / 2})
+		}
+		k.download(t, data, ext, 0)
+		if got := k.takeReads(); got != 8 {
+			t.Errorf("%d reads where all disks are late, want 8", got)
+		}
+	})
+}

@@ -164,6 +164,7 @@ func (f *fetch) run() error {
 	}
 	hedge := time.NewTimer(f.c.late.after(f.cols.Len()))
 	defer hedge.Stop()
+	began, answered := time.Now(), time.Duration(0)
 	for !f.complete() {
 		if f.lost() > 0 {
 			if err := f.widen(true); err != nil {
@@ -177,9 +178,12 @@ func (f *fetch) run() error {
 		case a := <-f.answers:
 			f.flights--
 			f.take(a)
+			answered = time.Since(began)
 		case <-hedge.C:
-			if err := f.widen(false); err != nil {
-				return err
+			if f.straggles(time.Since(began), answered) {
+				if err := f.widen(false); err != nil {
+					return err
+				}
 			}
 			hedge.Reset(f.c.late.after(f.cols.Len()))
 		case <-f.ctx.Done():
@@ -187,6 +191,24 @@ func (f *fetch) run() error {
 		}
 	}
 	return nil
+}
+
+// stragglerFactor is how much longer than the other pieces of its stripe a long read may take.
+const stragglerFactor = 4
+
+// straggles reports whether a hedge would help a late fetch whose last answer came after
+// answered. When long reads are all about as late, the disks are busy, and more reads make it worse.
+func (f *fetch) straggles(waited, answered time.Duration) bool {
+	if f.u.stripe.Code.K == 1 || f.cols.Len() <= smallRead {
+		return true
+	}
+	out := 0
+	for i := range f.need {
+		if f.own[i] == flying {
+			out++
+		}
+	}
+	return out <= int(f.u.stripe.Code.M) && waited > stragglerFactor*answered
 }
 
 // take files one answer.
