@@ -7,6 +7,7 @@
 //	ashlar bench rebuild PATH  rebuild a lost index from a device (package bench/segment)
 //	ashlar bench compare A B   compare two saved reports (package bench/report)
 //	ashlar bench peers FILE    compare servers that run, in turns (package bench/peers)
+//	ashlar bench disks DIR     provide modelled hard disks (package bench/internal/harddisks)
 //
 // A command turns flags into the options of a library, prints its report, saves
 // it, and maps its error to the exit status. Interrupted once, a run removes what
@@ -37,8 +38,9 @@ func Command() *cobra.Command {
 	}
 	s3 := &cobra.Command{Use: "s3", Short: "Load an S3 endpoint with puts or gets", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() }}
-	s3.AddCommand(s3Command("put", "Store objects and measure"), s3Command("get", "Store a set of objects, read them and measure"))
-	root.AddCommand(s3, keysCommand(), segmentCommand(), rebuildCommand(), compareCommand(), peersCommand())
+	s3.AddCommand(s3Command("put", "Store objects and measure"), s3Command("get", "Store a set of objects, read them and measure"),
+		s3Command("mix", "Measure 95 % gets and 5 % puts"))
+	root.AddCommand(s3, keysCommand(), segmentCommand(), rebuildCommand(), compareCommand(), peersCommand(), disksCommand())
 	return root
 }
 

@@ -43,6 +43,8 @@ SERVERS.toml has a table for each server:
   # region = "us-east-1"
   # ca-file = "ca.pem"                    # or insecure = true
   # bucket = "bench"                      # if these keys may not create buckets
+  # metrics = ["http://127.0.0.1:7203/metrics"] # of Ashlar's daemons, to count device requests
+  # disks = "/var/tmp/minio"              # or the DIR of "ashlar bench disks"
 
 What is stored is removed after each turn, also when the run is interrupted.
 
@@ -90,7 +92,7 @@ in one process, and the programs of --minio and --other-ashlar.`,
 		return runPeers(c, o, page, save)
 	}
 	f := c.Flags()
-	f.StringSliceVar(&rows, "row", defaultRows, "put or get, size of the objects, clients; repeatable")
+	f.StringSliceVar(&rows, "row", defaultRows, "put, get or mix (95 % gets), size of the objects, clients; repeatable")
 	f.IntVar(&o.Rounds, "rounds", 6, "number of rounds; ratios are rated from four on, and an even number lets each server start equally often")
 	f.DurationVar(&o.Duration, "duration", 10*time.Second, "length of each turn")
 	f.IntVar(&o.Count, "count", 0, "end a turn after this many operations, regardless of time")
@@ -182,8 +184,8 @@ func writable(path string) error {
 func parseRows(texts []string) (rows []peers.Row, err error) {
 	for _, text := range texts {
 		parts := strings.Split(text, ":")
-		if len(parts) != 3 || parts[0] != s3.Put && parts[0] != s3.Get {
-			return nil, fmt.Errorf("--row %s: want put or get, a size and a number of clients, such as put:4KiB:64", text)
+		if len(parts) != 3 || parts[0] != s3.Put && parts[0] != s3.Get && parts[0] != s3.Mix {
+			return nil, fmt.Errorf("--row %s: want put or get (or mix), a size and a number of clients, such as put:4KiB:64", text)
 		}
 		row := peers.Row{Operation: parts[0]}
 		if row.ObjectBytes, err = parseSize(parts[1]); err != nil {

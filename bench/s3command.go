@@ -59,7 +59,9 @@ func s3Command(operation, short string) *cobra.Command {
 	f.StringVar(&flags.save, "save", "", "write the report as JSON to this `FILE` (default LABEL.json if a label is given)")
 	f.StringVar(&flags.caFile, "ca-file", "", "PEM `FILE` with the CA certificates of an https endpoint")
 	f.BoolVar(&flags.insecure, "insecure", false, "do not check the certificate of an https endpoint")
-	if operation == s3.Get {
+	f.StringSliceVar(&o.Metrics, "metrics", nil, "`URL` of a daemon's /metrics, to report device reads, writes, seeks and flushes; repeatable. For ashlar dev: http://:SECRET_KEY@127.0.0.1:9001/metrics")
+	f.StringVar(&o.Disks, "disks", "", "`DIR` of the server's modelled disks (ashlar bench disks), to report the same with a cold page cache")
+	if operation != s3.Put {
 		f.IntVar(&o.Objects, "objects", 0, "objects to read from (default as many as make 1 GiB, at most 2000)")
 	}
 	return c

@@ -117,8 +117,8 @@ func (o *Options) turnOptions(s Server, row Row) (s3.Options, error) {
 	options := s3.Options{Operation: row.Operation, Endpoints: s.Endpoints, AccessKey: s.AccessKey, SecretKey: s.SecretKey,
 		Region: s.Region, TLS: trust, Bucket: cmp.Or(s.Bucket, "ashlar-bench-"+id), Prefix: "ashlar-bench/" + id,
 		Bytes: row.ObjectBytes, Concurrent: row.Concurrent, Duration: o.Duration, Count: o.Count, Warmup: o.Warmup, Verify: true,
-		Timeout: o.Timeout, ServerPIDs: s.PIDs, ServerChildren: true}
-	if row.Operation == s3.Get {
+		Timeout: o.Timeout, ServerPIDs: s.PIDs, ServerChildren: true, Metrics: s.Metrics, Disks: s.Disks}
+	if row.Operation != s3.Put {
 		options.Objects = o.Objects
 	}
 	return options, nil

@@ -30,9 +30,12 @@ type Server struct {
 
 	// PIDs are its processes; what they have started counts too.
 	PIDs []int `toml:"pids" json:"pids,omitempty"`
+	// Metrics and Disks are those of s3.Options.
+	Metrics []string `toml:"metrics" json:"-"`
+	Disks   string   `toml:"disks" json:"-"`
 }
 
-const serverKeys = "name, about, endpoints, access-key, secret-key, region, ca-file, insecure, bucket, pids"
+const serverKeys = "name, about, endpoints, access-key, secret-key, region, ca-file, insecure, bucket, pids, metrics, disks"
 
 // ReadServers reads the file of servers. Its errors name the line and the key, never a
 // value, because there are secrets in the file.
@@ -71,6 +74,8 @@ func wanted(key toml.Key) string {
 	switch last {
 	case "endpoints":
 		return `endpoints: want a list: ["http://127.0.0.1:9000"]`
+	case "metrics":
+		return `metrics: want a list: ["http://127.0.0.1:7203/metrics"]`
 	case "pids":
 		return "pids: want a list of numbers: [1234, 1235]"
 	case "insecure":

@@ -69,6 +69,17 @@ func (c *Comparison) rowLines(row Row) (lines [][]string) {
 		}
 		lines = append(lines, line)
 	}
+	for j, turns := range row.Turns {
+		var rounds []*report.Round
+		for _, t := range turns {
+			if t.Report != nil {
+				rounds = append(rounds, &t.Report.Rounds[0])
+			}
+		}
+		if cost := report.DeviceCost(rounds...); cost != "" {
+			lines = append(lines, []string{"  " + plain(c.Servers[j].Name) + ": " + cost})
+		}
+	}
 	for j, cell := range cells {
 		if cell.trouble != "" {
 			lines = append(lines, []string{"  ! " + plain(c.Servers[j].Name+": "+cell.trouble)})

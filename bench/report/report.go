@@ -98,6 +98,8 @@ type Round struct {
 	ServerCPU      float64 `json:"server_cpu_seconds,omitempty"`
 	ServerResident int64   `json:"server_resident_bytes,omitempty"`
 	ClientCPU      float64 `json:"client_cpu_seconds"`
+	// Devices is nil where no disks were named.
+	Devices *Devices `json:"devices,omitempty"`
 }
 
 // BytesPerSecond is the throughput of the round.

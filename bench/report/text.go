@@ -44,6 +44,9 @@ func (d *Round) print(w io.Writer, s Setup, number, of int) {
 	if d.ServerCPU > 0 {
 		fmt.Fprintf(w, "  server cpu   %.2f s = %.3g s/GB, %.4g µs/op   memory %s\n", d.ServerCPU, d.ServerSecondsPerGB(), d.ServerMicrosPerOperation(), Size(d.ServerResident))
 	}
+	if cost := DeviceCost(d); cost != "" {
+		fmt.Fprintf(w, "  devices      %s\n", cost)
+	}
 	fmt.Fprintf(w, "  client cpu   %.2f s = %.3g s/GB, %.4g µs/op\n", d.ClientCPU, d.ClientCPU*1e9/max(d.Bytes, 1), d.ClientCPU*1e6/max(d.Operations, 1))
 	if s.Verify && s.Operation == "get" {
 		fmt.Fprintf(w, "  verified     %s, every byte\n", Size(d.VerifiedBytes))

@@ -20,6 +20,7 @@
 package s3
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -35,6 +36,7 @@ import (
 const (
 	Put = "put"
 	Get = "get"
+	Mix = "mix" // one operation in mixPeriod is a put, the others are gets
 )
 
 // Bounds of a run.
@@ -44,12 +46,13 @@ const (
 	errorsMax     = 1000           // a run with more has nothing to measure
 	setBytesMax   = 1 * ashlar.GiB // default size of the set that is read
 	setObjectsMax = 2000
+	mixPeriod     = 20
 )
 
 // Options describes one run. Endpoints, AccessKey and SecretKey must be given;
 // the zero value of every other field has a default.
 type Options struct {
-	Operation string // Put or Get
+	Operation string // Put, Get or Mix
 	// Endpoints are "http://host:port" or "https://…"; workers are spread over them.
 	Endpoints            []string
 	AccessKey, SecretKey string
@@ -90,6 +93,12 @@ type Options struct {
 	ServerPIDs []int
 	// ServerChildren counts what these processes have started too.
 	ServerChildren bool
+	// Metrics are the URLs of the metrics of Ashlar's daemons, whose device requests are reported.
+	Metrics []string
+	// Disks is instead the directory of the server's modelled disks. They take time only during
+	// a round, which begins with a cold page cache. A round that reads ends when it has read
+	// each object once, and has no warm-up.
+	Disks string
 	// Label is stored in the report.
 	Label string
 	// Progress is told what the run does now, in a few words; nil is allowed.
@@ -104,17 +113,20 @@ func (o Options) withDefaults() (Options, error) {
 	setDefault(&o.Repeats, 1)
 	setDefault(&o.Timeout, 60*time.Second)
 	setDefault(&o.CleanupTimeout, 10*time.Minute)
+	if o.Progress == nil {
+		o.Progress = func(string) {}
+	}
+	if o.reads() && o.Objects == 0 {
+		fit := int(min(setBytesMax/max(o.Bytes, 1), setObjectsMax))
+		o.Objects = max(fit, 2*o.Concurrent)
+	}
+	if o.cold() && o.Count >= 0 {
+		o.Count, o.Warmup = min(cmp.Or(o.Count, o.Objects), o.Objects), 0
+	}
 	if o.Count == 0 {
 		setDefault(&o.Duration, 10*time.Second)
 	} else {
 		o.Duration = 0
-	}
-	if o.Progress == nil {
-		o.Progress = func(string) {}
-	}
-	if o.Operation == Get && o.Objects == 0 {
-		fit := int(min(setBytesMax/max(o.Bytes, 1), setObjectsMax))
-		o.Objects = max(fit, 2*o.Concurrent)
 	}
 	return o, o.check()
 }
@@ -128,8 +140,8 @@ func setDefault[T comparable](field *T, value T) {
 
 func (o *Options) check() error {
 	switch {
-	case o.Operation != Put && o.Operation != Get:
-		return fmt.Errorf("operation %q: want %s or %s", o.Operation, Put, Get)
+	case o.Operation != Put && !o.reads():
+		return fmt.Errorf("operation %q: want %s, %s or %s", o.Operation, Put, Get, Mix)
 	case len(o.Endpoints) == 0:
 		return errors.New("no endpoint given")
 	case o.AccessKey == "" || o.SecretKey == "":

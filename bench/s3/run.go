@@ -9,9 +9,11 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ashlar"
+	"ashlar/bench/internal/devices"
 	"ashlar/bench/report"
 )
 
@@ -36,6 +38,8 @@ type run struct {
 	workers   []*worker
 	hashes    []uint64 // of the objects of the set that a Get run reads
 	report    *report.Report
+	order     []int        // in which a cold round reads the set
+	begun     atomic.Int64 // operations of the round
 
 	errors struct {
 		sync.Mutex
@@ -54,6 +58,13 @@ func Run(ctx context.Context, options Options) (rep *report.Report, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("bench s3: %w", err)
 	}
+	if _, err := r.deviceCounts(); err != nil {
+		return nil, fmt.Errorf("bench s3: %w", err)
+	}
+	if err := r.onDisks(devices.Modelled.Untimed); err != nil {
+		return nil, fmt.Errorf("bench s3: %w", err)
+	}
+	defer func() { err = errors.Join(err, r.onDisks(devices.Modelled.Timed)) }()
 	c := r.connection(0)
 	defer c.drop()
 	stop := context.AfterFunc(ctx, c.interrupt)
@@ -141,7 +152,7 @@ func (r *run) measure(ctx context.Context) error {
 		defer w.conn.drop()
 		w.tooMany = func() { cancel(errTooManyErrors) }
 	}
-	if r.Operation == Get {
+	if r.reads() {
 		if err := r.prepare(ctx); err != nil {
 			return err
 		}
@@ -155,7 +166,13 @@ func (r *run) measure(ctx context.Context) error {
 			break
 		}
 		r.Progress(fmt.Sprintf("measuring, round %d of %d", n+1, r.Repeats))
+		if err := r.onDisks(devices.Modelled.Evict, devices.Modelled.Timed); err != nil {
+			return err
+		}
 		r.report.Rounds = append(r.report.Rounds, r.stretch(ctx, r.Duration, r.Count))
+		if err := r.onDisks(devices.Modelled.Untimed); err != nil {
+			return err
+		}
 	}
 	r.report.Server = r.workers[0].server
 	if ctx.Err() != nil {
@@ -172,6 +189,7 @@ func (r *run) measure(ctx context.Context) error {
 func (r *run) prepare(ctx context.Context) error {
 	r.Progress(fmt.Sprintf("storing %d objects of %s to read", r.Objects, report.Size(r.Bytes)))
 	r.hashes = make([]uint64, r.Objects)
+	r.order = rand.New(rand.NewPCG(r.Seed, 0)).Perm(r.Objects)
 	failed := make([]error, len(r.workers))
 	r.everyWorker(func(w *worker) {
 		for n := w.number; n < r.Objects && ctx.Err() == nil; n += r.Concurrent {

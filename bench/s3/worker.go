@@ -97,8 +97,11 @@ func (w *worker) get(key string, want uint64, now time.Time) error {
 
 // next does one operation of the workload.
 func (w *worker) next(now time.Time) error {
-	if w.run.Operation == Get {
+	if turn := w.run.begun.Add(1) - 1; w.run.Operation == Get || w.run.Operation == Mix && turn%mixPeriod != mixPeriod/2 {
 		n := w.rng.IntN(w.run.Objects)
+		if w.run.cold() {
+			n = w.run.order[turn]
+		}
 		return w.get(w.run.setKey(n), w.run.hashes[n], now)
 	}
 	key := fmt.Sprintf("%sput/%04d/%09d", w.run.prefix, w.number, w.stored)
@@ -129,6 +132,7 @@ type tally struct {
 func (r *run) stretch(ctx context.Context, duration time.Duration, count int) report.Round {
 	var left atomic.Int64
 	left.Store(int64(count))
+	r.begun.Store(0)
 	before, start := r.usage(), time.Now()
 	var end time.Time
 	if count == 0 {
@@ -209,6 +213,8 @@ type usage struct {
 	at             time.Time
 	server, client measure.Usage
 	err            error
+	devices        *report.Devices
+	errDevices     error
 }
 
 func (r *run) usage() usage {
@@ -217,6 +223,7 @@ func (r *run) usage() usage {
 	u.server, u.err = r.serverUsage()
 	u.client, errClient = measure.ProcessUsage(os.Getpid())
 	u.err = errors.Join(u.err, errClient)
+	u.devices, u.errDevices = r.deviceCounts()
 	return u
 }
 
@@ -242,6 +249,11 @@ func (r *run) round(length time.Duration, tallies []*tally, before, after usage)
 	d.Slowest, d.Median, d.Fastest = slowest.Bytes, median.Bytes, fastest.Bytes
 	if r.Operation == Get && r.Verify {
 		d.VerifiedBytes = all.bytes
+	}
+	if err := errors.Join(before.errDevices, after.errDevices); err != nil {
+		r.failed(fmt.Errorf("device requests are unknown: %w", err), func() {})
+	} else if after.devices != nil {
+		d.Devices = new(after.devices.Since(*before.devices))
 	}
 	if before.err == nil && after.err == nil {
 		d.ServerCPU = (after.server.CPU - before.server.CPU).Seconds()

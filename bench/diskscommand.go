@@ -1,0 +1,45 @@
+package bench
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"ashlar"
+	"ashlar/bench/internal/harddisks"
+)
+
+func disksCommand() *cobra.Command {
+	var o harddisks.Options
+	var gib uint16
+	c := &cobra.Command{
+		Use:   "disks DIR",
+		Short: "Provide modelled hard disks as loop devices, for any server",
+		Long: `Provide loop devices that behave like 7,200 rpm disks: one head, 8 ms a seek, 200 MB/s, and a
+flush that waits for the write cache. They appear as DIR/d01, DIR/d02 and so on. It needs root.
+
+The disks and their data exist until the command is interrupted; stop the server first.
+Name DIR in "ashlar bench s3 --disks", or as disks in the file of "ashlar bench peers".`,
+		Example:       "  ashlar bench disks /var/tmp/raw\n  ashlar bench disks /var/tmp/minio --ext4",
+		Args:          cobra.ExactArgs(1),
+		SilenceUsage:  true,
+		SilenceErrors: true,
+		RunE: func(c *cobra.Command, args []string) error {
+			ctx, release := untilInterrupted(c.Context())
+			defer release()
+			o.Dir, o.Bytes = args[0], int64(gib)*ashlar.GiB
+			set, err := harddisks.Start(ctx, o)
+			if err != nil {
+				return fmt.Errorf("bench disks: %w", err)
+			}
+			fmt.Fprintln(c.OutOrStdout(), strings.Join(set.Devices(), ","))
+			<-ctx.Done()
+			return set.Close()
+		},
+	}
+	c.Flags().IntVar(&o.Count, "count", 12, "number of disks")
+	c.Flags().Uint16Var(&gib, "gib", 20, "size of each disk in GiB; DIR needs space only for what is written")
+	c.Flags().BoolVar(&o.Ext4, "ext4", false, "format each disk with ext4 and mount it")
+	return c
+}
