@@ -85,6 +85,10 @@ ASHLAR_SECRET_KEY; without them, a new cluster generates one.`,
 	f.Var(sizeFlag{&cfg.MetadataCache}, "metadata-cache", "metadata cache of each host, for example 1GiB")
 	f.BoolVar(&cfg.ReadCache, "read-cache", true, "cache frequently read data; with --read-cache=false every read goes to the disks")
 	f.Var(sizeFlag{&cfg.DiskBytes}, "disk-size", "size of each disk that is a file, for example 4GiB")
+	f.BoolVar(&cfg.HardDisks, "hard-disks", false, "make every disk as slow as a 7,200 rpm disk: one head, 8 ms a seek, 200 MB/s")
+	cfg.StripeBytes, cfg.SmallMax = 16<<20, 1<<20
+	f.Var(sizeFlag{&cfg.StripeBytes}, "stripe-size", "stripe size of a new cluster; less on disks whose segments are too small for it")
+	f.Var(sizeFlag{&cfg.SmallMax}, "small-max", "largest object that a new cluster stores as copies")
 	f.StringSliceVar(&cfg.Devices, "devices", nil, "devices to use instead of files, zones × hosts × disks of them")
 	f.DurationVar(&cfg.ScrubPeriod, "scrub-period", 0, "time in which every byte of a disk is verified, for example 1m (default 336h)")
 	f.DurationVar(&cfg.OutAfter, "out-after", cfg.OutAfter, "how long a host may be down before it is marked out and its data is rebuilt; a disk gets a tenth of it")

@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"ashlar"
 	"ashlar/daemon"
 	"ashlar/daemon/client"
 	"ashlar/daemon/meta"
@@ -566,7 +567,14 @@ func hostConfig(cfg *Config, spec hostSpec, members []string, bytes, rpc string)
 	h := daemon.Config{
 		Name: spec.Name, Zone: spec.Zone, Rack: spec.Name, Dir: filepath.Join(cfg.hostDir(spec.Name), "state"),
 		Listen: bytes, ListenRPC: rpc, Placement: members, BufferBytes: devspec.HostBufferBytes, MetadataCache: cfg.MetadataCache,
-		ClaimBlank: true, FaultDir: cfg.faultDir(), NoReadCache: !cfg.ReadCache,
+		ClaimBlank: true, FaultDir: cfg.faultDir(), NoReadCache: !cfg.ReadCache, ModelHardDisks: cfg.HardDisks,
+	}
+	switch {
+	case cfg.StripeBytes == 0:
+	case cfg.HardDisks || len(cfg.Devices) > 0:
+		h.BufferBytes = 0 // as on a real host
+	default: // reads of entire pieces need 27 stripes' worth
+		h.BufferBytes = max(h.BufferBytes, min(32*int64(cfg.stripeBytes()), 4*ashlar.GiB))
 	}
 	if cfg.TrashGrace > 0 {
 		_ = h.TrashGrace.UnmarshalText([]byte(cfg.TrashGrace.String())) // a Duration always reads back

@@ -61,6 +61,11 @@ type Config struct {
 	// ReadCache lets hosts serve from memory what is read often. Without it every read
 	// shows what the disks have, which tests rely on.
 	ReadCache bool
+	// HardDisks makes every disk as slow as a 7,200 rpm disk.
+	HardDisks bool
+	// StripeBytes and SmallMax are stripe-bytes and small-max-bytes of a new cluster. 0 means
+	// sizes below those of a real cluster, with which tests need less data.
+	StripeBytes, SmallMax int64
 	// Devices, if given, are used instead of files: Zones × Hosts × Disks of
 	// them, in the order of the hosts.
 	Devices []string
@@ -231,6 +236,8 @@ func (c *Config) check() error {
 		return fmt.Errorf("--members %d: a quorum has 1, 3, 5 or 7 members", c.Members)
 	case c.ShutdownDelay < 0 || c.ShutdownGrace < 0:
 		return fmt.Errorf("--shutdown-delay %v, --shutdown-grace %v: want times such as 30s", c.ShutdownDelay, c.ShutdownGrace)
+	case c.StripeBytes < 0 || c.StripeBytes > ashlar.GiB || c.SmallMax < 0 || c.SmallMax > ashlar.GiB:
+		return fmt.Errorf("--stripe-size %d, --small-max %d: want at most 1GiB", c.StripeBytes, c.SmallMax)
 	case c.ScrubPeriod < 0:
 		return fmt.Errorf("--scrub-period %v: want a time such as 1m", c.ScrubPeriod)
 	case c.DiskBytes < diskBytesMin:

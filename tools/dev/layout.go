@@ -52,7 +52,7 @@ func memberConfigs(cfg *Config, st *state) ([]placement.Config, error) {
 			TLSDir: identity,
 			Name:   name, Dir: cfg.memberDir(name), Cluster: "ashlar-dev", Peers: peers, RPC: rpc,
 			New: placement.NewCluster{
-				Large: cfg.Profile, Small: smallCode, SmallMax: devSmallMax, StripeSize: stripeBytes(cfg.Profile),
+				Large: cfg.Profile, Small: smallCode, SmallMax: uint32(cmp.Or(cfg.SmallMax, devSmallMax)), StripeSize: cfg.stripeBytes(),
 				Groups: devGroups, Shards: devShards, BucketShards: min(4, devShards),
 				OutAfter:    placement.Duration(cfg.OutAfter),
 				ExpectHosts: cmp.Or(cfg.expectHosts, cfg.Zones*cfg.Hosts), ExpectDisks: cfg.Zones * cfg.Hosts * cfg.Disks,
@@ -62,18 +62,28 @@ func memberConfigs(cfg *Config, st *state) ([]placement.Config, error) {
 	return cfgs, nil
 }
 
-// Stripes of a dev cluster: the sizes that a cluster on SSDs has. A segment of
-// the smallest disk holds a piece of devPieceMax, and no longer one.
+// Stripes of a dev cluster whose Config names none. A segment of the smallest
+// disk holds a piece of devPieceMax, and no longer one.
 const (
 	devSmallMax    = devspec.SmallMax
 	devStripeBytes = devspec.StripeBytes
 	devPieceMax    = 2 << 20
 )
 
-// stripeBytes is the length of a stripe: a narrow code has shorter ones, whose
-// pieces fit any disk.
-func stripeBytes(code ashlar.Code) uint32 {
-	return min(devStripeBytes, uint32(code.K)*devPieceMax)
+// stripeBytes is the length of a stripe. It is shortened until a segment holds two of its pieces.
+func (c *Config) stripeBytes() uint32 {
+	k := int64(c.Profile.K)
+	switch {
+	case c.StripeBytes == 0:
+		return uint32(min(devStripeBytes, k*devPieceMax))
+	case len(c.Devices) > 0:
+		return uint32(c.StripeBytes)
+	}
+	piece := int64(devPieceMax)
+	for piece < 32*ashlar.MiB && c.DiskBytes > 256*piece+4*ashlar.MiB { // a disk has 64 segments or more
+		piece *= 2
+	}
+	return uint32(min(c.StripeBytes, k*piece))
 }
 
 func rpcAddrs(cfgs []placement.Config) []string {

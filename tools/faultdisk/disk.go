@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"ashlar/diskmgr/blockdev"
 )
 
 const (
@@ -35,6 +37,7 @@ type Disk struct {
 	number int
 	file   string
 	path   string
+	model  blockdev.HardDisk
 
 	mu struct {
 		sync.Mutex
@@ -174,6 +177,9 @@ func (d *Disk) Counts() Counts {
 	c.Faults = maps.Clone(c.Faults)
 	return c
 }
+
+// Timing returns what the head did, in a rig of hard disks.
+func (d *Disk) Timing() blockdev.HardDiskCounts { return d.model.Counts() }
 
 // Events returns the log of faults, oldest first, at most ten thousand.
 func (d *Disk) Events() []Event {

@@ -65,6 +65,7 @@ func (f *filesystem) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.
 	d := f.disk(in.NodeId)
 	off := int64(in.Offset)
 	buf = buf[:max(0, min(int64(len(buf)), int64(in.Size), d.Bytes()-off))]
+	defer d.model.Read(off, int64(len(buf)))()
 	if errno := d.read(buf, off); errno != 0 {
 		return nil, fuse.Status(errno) // beside a result, go-fuse drops the status
 	}
@@ -76,11 +77,14 @@ func (f *filesystem) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (ui
 	if int64(in.Offset)+int64(len(data)) > d.Bytes() {
 		return 0, fuse.Status(syscall.EFBIG)
 	}
+	defer d.model.Write(int64(in.Offset), int64(len(data)))()
 	return uint32(len(data)), fuse.Status(d.write(data, int64(in.Offset)))
 }
 
 func (f *filesystem) Fsync(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
-	return fuse.Status(f.disk(in.NodeId).flush())
+	d := f.disk(in.NodeId)
+	d.model.Flush()() // first: until then a power cut may lose what is cached
+	return fuse.Status(d.flush())
 }
 
 // Flush is what close sends: it says nothing about durability.

@@ -26,6 +26,8 @@ type Options struct {
 	Seed uint64
 	// NoLoops leaves the loop devices out: Path is then the FUSE file itself.
 	NoLoops bool
+	// HardDisks gives every disk the timing of a blockdev.HardDisk.
+	HardDisks bool
 }
 
 // Rig is a set of faulty disks.
@@ -64,6 +66,7 @@ func New(t testing.TB, o Options) *Rig {
 		}
 		d.file = filepath.Join(r.dir, strconv.Itoa(i))
 		d.path = d.file
+		d.model.SetUntimed(!o.HardDisks)
 		r.disks = append(r.disks, d)
 	}
 	r.guard(t)
