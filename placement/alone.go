@@ -15,7 +15,7 @@ import (
 // service to serve and returns when ctx ends or a write fails. Terms must grow from one call
 // to the next. Config.Peers must name this member only.
 func LeadAlone(ctx context.Context, cfg Config, store clientv3.KV, term uint64, serve func(wire.PlacementServer)) error {
-	cfg.New = cfg.New.withDefaults()
+	cfg.fillDefaults()
 	if err := cfg.check(); err != nil {
 		return ashlar.E("placement: lead", cfg.Name, ashlar.Invalid, err)
 	}

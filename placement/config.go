@@ -59,6 +59,8 @@ type Config struct {
 	SharePorts bool `toml:"-"`
 
 	identity *wire.Identity // of TLSDir; nil: in the clear
+	// groupsFollow is up to how many groups follow the disks, 0 if their number is configured.
+	groupsFollow int
 
 	alone bool // the engine drops all other members; see ContinueAlone
 
@@ -89,8 +91,6 @@ type NewCluster struct {
 	// DownAfter is 3 s, OutAfter 10 min by default.
 	DownAfter Duration `toml:"down-after"`
 	OutAfter  Duration `toml:"out-after"`
-
-	follow bool // Groups was not set
 }
 
 // Duration is a time.Duration that is written "3s" in a configuration file.
@@ -126,7 +126,6 @@ func (c NewCluster) withDefaults() NewCluster {
 	c.Small = orElse(c.Small, ashlar.Code{K: 1, M: 2})
 	c.SmallMax = orElse(c.SmallMax, ashlar.MiB)
 	c.StripeSize = orElse(c.StripeSize, 16*ashlar.MiB)
-	c.follow = c.follow || c.Groups == 0
 	c.Groups = orElse(c.Groups, 4096)
 	c.Shards = orElse(c.Shards, 16)
 	c.BucketShards = orElse(c.BucketShards, min(4, c.Shards))
@@ -199,13 +198,13 @@ func (c NewCluster) groupsFit() int {
 	return min(wire.MapBytesMax/2*3/4/(12+3*max(c.Large.Pieces(), c.Small.Pieces())), groupsMax)
 }
 
-// groupsFollow returns up to how many groups follow the disks, 0 if their number is configured.
-// The bound is that of the widest code: an existing cluster may have another than the configured.
-func (c NewCluster) groupsFollow() int {
-	if !c.follow {
-		return 0
+// fillDefaults sets those of a new cluster. Groups follow the disks as far as the widest code
+// allows: an existing cluster may have another than the configured one.
+func (c *Config) fillDefaults() {
+	if c.New.Groups == 0 {
+		c.groupsFollow = NewCluster{Large: ashlar.Code{K: ashlar.PiecesMax}}.groupsFit()
 	}
-	return NewCluster{Large: ashlar.Code{K: ashlar.PiecesMax}}.groupsFit()
+	c.New = c.New.withDefaults()
 }
 
 // Check refuses a configuration that Start would refuse, or with which the cluster could not

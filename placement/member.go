@@ -147,7 +147,7 @@ type Member struct {
 // though it took part before is refused with kind Denied.
 func Start(ctx context.Context, cfg Config) (*Member, error) {
 	const op = "placement: start"
-	cfg.New = cfg.New.withDefaults()
+	cfg.fillDefaults()
 	if err := cfg.check(); err != nil {
 		return nil, ashlar.E(op, cfg.Name, ashlar.Invalid, err)
 	}
