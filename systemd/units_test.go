@@ -12,7 +12,7 @@ import (
 
 var services = []string{"ashlar-daemon.service", "ashlar-placement.service", "ashlar-gateway.service"}
 
-// smartUnits ask the disks; nothing else has a capability.
+// smartUnits ask the disks.
 const (
 	smartService = "ashlar-smart.service"
 	smartTimer   = "ashlar-smart.timer"
@@ -23,6 +23,9 @@ const (
 	renewService = "ashlar-renew.service"
 	renewTimer   = "ashlar-renew.timer"
 )
+
+// capabilities are all that units have: for SMART commands, and for port 443.
+var capabilities = map[string]string{smartService: "CAP_SYS_RAWIO CAP_SYS_ADMIN", "ashlar-gateway.service": "CAP_NET_BIND_SERVICE"}
 
 // sandboxed are all units that run a program.
 var sandboxed = append(slices.Clone(services), smartService, renewService, "ashlar-backup.service")
@@ -174,7 +177,7 @@ func TestTheServicesAreAlikeWhereTheyMust(t *testing.T) {
 		}
 		for _, want := range []string{
 			"Type=notify", "WatchdogSec=30s", "PartOf=ashlar.target", "WantedBy=ashlar.target",
-			"CapabilityBoundingSet=", "NoNewPrivileges=yes", "ProtectSystem=strict", "DevicePolicy=closed", "UMask=0077",
+			"CapabilityBoundingSet=" + capabilities[name], "AmbientCapabilities=" + capabilities[name], "NoNewPrivileges=yes", "ProtectSystem=strict", "DevicePolicy=closed", "UMask=0077",
 			"ExecStart=/usr/bin/ashlar " + verb + " --config /etc/ashlar/" + verb + ".toml",
 			"ConditionPathExists=/etc/ashlar/" + verb + ".toml",
 		} {
@@ -200,9 +203,9 @@ func TestOnlyTheHelperMayAskDisks(t *testing.T) {
 		return m[1]
 	}
 	for _, name := range sandboxed {
-		want := ""
-		if name == smartService {
-			want = "CAP_SYS_RAWIO CAP_SYS_ADMIN"
+		want := capabilities[name]
+		if want != "" && strings.Contains(string(ours(t, name)), "\nPrivateUsers=yes") {
+			t.Errorf("%s: its capabilities have no effect with PrivateUsers", name)
 		}
 		if got := line(name, "CapabilityBoundingSet"); got != want {
 			t.Errorf("%s: capabilities %q, want %q", name, got, want)

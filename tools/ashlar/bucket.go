@@ -48,9 +48,9 @@ func (e *endpointFlags) client() (*s3.Client, error) {
 }
 
 func bucketCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "bucket", Short: "Manage a bucket's quota, write acknowledgement and read consistency", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "bucket", Short: "Create, list, delete and configure buckets", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() }}
-	cmd.AddCommand(bucketSetCommand(), bucketQuotaCommand(), bucketAckCommand())
+	cmd.AddCommand(bucketCreateCommand(), bucketListCommand(), bucketDeleteCommand(), bucketSetCommand(), bucketQuotaCommand(), bucketAckCommand())
 	return cmd
 }
 

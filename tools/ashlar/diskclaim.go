@@ -50,7 +50,7 @@ left untouched, unless --accept-data-loss names its serial number.`,
 			case accept != "" && len(args) != 1:
 				return withCode(exitUsage, errors.New("--accept-data-loss goes with one device"))
 			}
-			m, err := clusterMap(cmd.Context(), cfg.Placement)
+			m, err := clusterMap(cmd.Context(), append(cfg.Placement, placement.Announced(cfg.TLSDir)...))
 			if err != nil {
 				return err
 			}

@@ -19,12 +19,17 @@ func (e *endpointFlags) bucketClient(arg string) (c *signed.Client, bucket strin
 	if _, err := s3.ParseBucket(bucket); err != nil {
 		return nil, "", withCode(exitUsage, fmt.Errorf("%q is no name of a bucket: want one such as photos, without a path", arg))
 	}
+	c, err = e.signedClient()
+	return c, bucket, err
+}
+
+func (e *endpointFlags) signedClient() (*signed.Client, error) {
 	access, secret, err := e.keys()
-	c = &signed.Client{Endpoint: e.url, Keys: signed.Keys{AccessKey: access, SecretKey: secret, Region: e.region}}
+	c := &signed.Client{Endpoint: e.url, Keys: signed.Keys{AccessKey: access, SecretKey: secret, Region: e.region}}
 	if c.AccessKey == os.Getenv("AWS_ACCESS_KEY_ID") {
 		c.Token = os.Getenv("AWS_SESSION_TOKEN")
 	}
-	return c, bucket, err
+	return c, err
 }
 
 // momentFlag is a time, local unless it names a zone, or how long ago it was.

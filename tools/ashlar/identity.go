@@ -52,6 +52,9 @@ func configured() (*serviceFiles, error) {
 		for _, addr := range cfg.RPC {
 			cfg.Placement = append(cfg.Placement, addr)
 		}
+		if cfg.Placement != nil {
+			cfg.Placement = append(cfg.Placement, placement.Announced(cfg.TLSDir)...)
+		}
 		return cfg, nil
 	}
 	return nil, nil

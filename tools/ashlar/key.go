@@ -11,12 +11,9 @@ import (
 func keyCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "key", Short: "Create, list and delete access keys", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() }}
-	var create, list, remove identityFlags
+	var list, remove identityFlags
 	cmd.AddCommand(
-		create.command(&cobra.Command{Use: "create USER", Short: "Create an access key for a user; its secret is shown once", Args: exactArgs(1, "a user")},
-			func(ctx context.Context, c *identity.Client, args []string) (rendered, error) {
-				return did(c.CreateKey(ctx, args[0]))
-			}),
+		keyCreateCommand(),
 		list.command(&cobra.Command{Use: "list USER", Short: "List the access keys of a user", Args: exactArgs(1, "a user")},
 			func(ctx context.Context, c *identity.Client, args []string) (rendered, error) {
 				return did(c.ListKeys(ctx, args[0]))

@@ -20,7 +20,7 @@ func (c *cluster) exampleSteps() []step {
 		{"placement members start", func(context.Context) error { return c.exampleMembers() }},
 		{"hosts claim their disks and start", func(context.Context) error { return c.exampleHosts() }},
 		{"gateways start", func(context.Context) error { return c.exampleGateways() }},
-		{"ashlar status says HEALTHY, and what the cluster survives", c.exampleStatus},
+		{"ashlar status says HEALTHY, and what the cluster survives", func(ctx context.Context) error { return c.exampleStatus(ctx, "any 2 disks, any 1 host, or any 1 zone") }},
 		{"objects are stored and read", func(context.Context) error { return c.store(c.servers[0].s3()) }},
 		{"a user is limited to one bucket", func(context.Context) error { return c.exampleUser() }},
 		{"a disk dies and is replaced, and the objects are read", c.replace},
@@ -96,13 +96,13 @@ func (c *cluster) exampleGateways() error {
 	return nil
 }
 
-func (c *cluster) exampleStatus(ctx context.Context) error {
+func (c *cluster) exampleStatus(ctx context.Context, survives string) error {
 	if err := c.healthy(ctx); err != nil {
 		return err
 	}
 	out, err := c.servers[1].sh("ashlar status")
-	if err == nil && (!strings.Contains(out, "any 2 disks, any 1 host, or any 1 zone") || strings.Contains(out, "unauthenticated")) {
-		err = fmt.Errorf("the status differs from what %s promises:\n%s", examplePage, out)
+	if err == nil && (!strings.Contains(out, survives) || strings.Contains(out, "unauthenticated")) {
+		err = fmt.Errorf("the status differs from what the manual promises:\n%s", out)
 	}
 	return err
 }

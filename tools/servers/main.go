@@ -5,6 +5,7 @@
 //	go run ./tools/servers -short       # installs, stores and reads: for .ci/run
 //	go run ./tools/servers -upgrade     # from the first release, set up by hand, to the package and to TLS
 //	go run ./tools/servers -example     # follows docs/install-example.md
+//	go run ./tools/servers -setup       # ashlar setup on one server, and on three others
 //
 // The servers boot systemd in containers of systemd-nspawn. Their disks are loop devices, and each
 // is placement member, host and gateway at once; HAProxy runs on the first. What is run on them
@@ -46,6 +47,7 @@ const (
 	short   = "short"
 	upgrade = "upgrade"
 	example = "example"
+	setup   = "setup"
 )
 
 func main() {
@@ -71,6 +73,7 @@ func command() error {
 	flag.BoolFunc("short", "install, store and read, and break nothing", func(string) error { kind = short; return nil })
 	flag.BoolFunc("upgrade", "take over servers that were set up by hand with the first release", func(string) error { kind = upgrade; return nil })
 	flag.BoolFunc("example", "follow the example installation, create a user and replace a disk", func(string) error { kind = example; return nil })
+	flag.BoolFunc("setup", "use ashlar setup on one server and on three others, and stop one of these", func(string) error { kind = setup; return nil })
 	flag.Parse()
 	if os.Geteuid() != 0 {
 		return errors.New("only root can boot servers")

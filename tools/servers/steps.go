@@ -15,11 +15,14 @@ type step struct {
 
 // steps are those of a kind of run.
 func (c *cluster) steps(kind string) []step {
-	boot := step{"three servers boot", func(ctx context.Context) error {
+	boot := step{"the servers boot", func(ctx context.Context) error {
 		return c.each(func(s *server) error { return s.boot(ctx, c.net, c.deb) })
 	}}
 	if kind == upgrade {
 		return append([]step{boot}, c.upgradeSteps()...)
+	}
+	if kind == setup {
+		return append([]step{boot}, c.setupSteps()...)
 	}
 	if kind == example {
 		return append([]step{boot}, c.exampleSteps()...)

@@ -33,7 +33,11 @@ func within(kind, root, deb, dir, first string) error {
 	if kind == short {
 		c.code, disks = "2+1", 1 // a disk is measured for 20 seconds when it is claimed
 	}
-	if err := c.build(root, disks); err != nil {
+	names := []string{"server1", "server2", "server3"}
+	if kind == setup {
+		names = append(names, "server4")
+	}
+	if err := c.build(root, names, disks); err != nil {
 		return err
 	}
 	passed := 0
@@ -62,7 +66,7 @@ func within(kind, root, deb, dir, first string) error {
 }
 
 // build makes the network and the servers, each with so many disks.
-func (c *cluster) build(root string, disks int) error {
+func (c *cluster) build(root string, names []string, disks int) error {
 	groups, err := cgroupRoot()
 	if err != nil {
 		return err
@@ -82,7 +86,6 @@ func (c *cluster) build(root string, disks int) error {
 			return err
 		}
 	}
-	names := []string{"server1", "server2", "server3"}
 	if c.net, err = network.New(names...); err != nil {
 		return err
 	}

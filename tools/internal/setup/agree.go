@@ -1,0 +1,261 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"regexp"
+	"strings"
+	"time"
+
+	"ashlar"
+	"ashlar/placement/client"
+	"ashlar/placement/pki"
+	"ashlar/placement/wire"
+	"ashlar/s3gw/keyring"
+	"ashlar/s3gw/store"
+	"ashlar/s3gw/textfile"
+)
+
+const (
+	serversMax  = 1000
+	joinTimeout = 30 * time.Second
+)
+
+var (
+	validName      = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,47}$`)
+	validAccessKey = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{2,127}$`)
+)
+
+// agree proposes what to do, asks, obtains the keys, and records all of it.
+func (r *run) agree(ctx context.Context) error {
+	if err := r.checkUnused(); err != nil {
+		return err
+	}
+	o := r.opt
+	if o.Name == "" {
+		host, err := os.Hostname()
+		if err != nil {
+			return err
+		}
+		o.Name, _, _ = strings.Cut(host, ".")
+	}
+	for flag, name := range map[string]string{"name": o.Name, "zone": cmp.Or(o.Zone, "a"), "cluster": cmp.Or(o.Cluster, "a")} {
+		if !validName.MatchString(name) {
+			return invalid("--%s %q: want up to 48 letters, digits, dots, dashes and underscores", flag, name)
+		}
+	}
+	r.record = &record{Name: o.Name, Patterns: o.Disks, Listen: cmp.Or(o.Listen, ":9000")}
+	if err := r.chooseHTTPS(); err != nil {
+		return err
+	}
+	agree := r.agreeFirst
+	if o.Join != "" {
+		agree = r.agreeToJoin
+	}
+	if err := agree(ctx); err != nil {
+		return err
+	}
+	return r.save()
+}
+
+// checkUnused rejects a server that was configured by hand or has the state of a cluster.
+func (r *run) checkUnused() error {
+	for _, s := range services {
+		if path := r.config(s.name + ".toml"); exists(path) {
+			return denied("%s exists, so this server was configured by hand: setup changes nothing. See \"Configure and start the services\" in install.md", path)
+		}
+		if state, _ := os.ReadDir(r.state(s.name)); len(state) > 0 {
+			return denied("%s has the state of an earlier installation: restore its configuration, or move the directory away if its objects are not needed", r.state(s.name))
+		}
+	}
+	if exists(r.config(operatorDir)) {
+		return denied("%s has the certificate of an earlier installation: move it away", r.config(operatorDir))
+	}
+	return nil
+}
+
+func (r *run) agreeFirst(ctx context.Context) (err error) {
+	o, rec := r.opt, r.record
+	servers := cmp.Or(o.Servers, 1)
+	if servers < 1 || servers > serversMax {
+		return invalid("--servers %d: want 1 to %d", servers, serversMax)
+	}
+	if err := r.chooseAddress(defaultAddress()); err != nil {
+		return err
+	}
+	if servers > 1 && o.Address == "" && net.ParseIP(rec.Address).IsLoopback() {
+		return invalid("this server has no address that others can reach: name it with --address")
+	}
+	keys, err := r.firstSecrets()
+	if err != nil {
+		return err
+	}
+	if _, err := r.chooseDisks(ctx, ashlar.ClusterID(ashlar.NewID())); err != nil {
+		return err
+	}
+	s := shape{servers, len(rec.Unclaimed)}
+	code := cmp.Or(o.Code, s.propose())
+	if code.Pieces() > s.servers*s.disks {
+		return invalid("--code %v needs %d disks, and there are %d: setup proposes %v", code, code.Pieces(), s.servers*s.disks, s.propose())
+	}
+	rec.First, rec.Member, rec.Zone, rec.Members = true, true, cmp.Or(o.Zone, "main"), []client.Member{r.self()}
+	rec.Plan = plan{
+		Cluster: cmp.Or(o.Cluster, "main"), Zone: rec.Zone, Servers: servers, Members: s.members(),
+		Large: code, Small: s.small(), DisksNeeded: s.disksNeeded(code),
+	}
+	r.say("Cluster       %s, with %s (--servers)", rec.Plan.Cluster, count(servers, "server"))
+	r.say("Erasure code  %v (--code): %d %% of the raw capacity is usable. It cannot be changed later.", code, 100*int(code.K)/code.Pieces())
+	r.say("Survives      %s", s.survives(code))
+	if servers > 1 {
+		r.say("Other servers need at least %s each.", count(rec.Plan.DisksNeeded, "blank disk"))
+	}
+	if err := r.confirm(); err != nil {
+		return err
+	}
+	now := time.Now()
+	authority, err := pki.NewAuthority(rec.Plan.Cluster, now)
+	if err != nil {
+		return err
+	}
+	fingerprint := wire.Fingerprint(authority.Certificate())
+	rec.Authority, rec.RootAccessKey = fingerprint[:], keys.RootAccessKey
+	rec.Unwritten = &credentials{Secrets: keys, Certificates: map[wire.Role]pki.Files{}}
+	for _, role := range wire.Roles {
+		if rec.Unwritten.Certificates[role], err = authority.Issue(role, rec.Name, now, pki.Life); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// firstSecrets keeps a keyring and a root secret that the operator has put in place.
+func (r *run) firstSecrets() (s secrets, err error) {
+	s.RootAccessKey = cmp.Or(r.opt.RootAccessKey, "ADMIN")
+	if !validAccessKey.MatchString(s.RootAccessKey) {
+		return s, invalid("--root-access-key: want 3 to 128 letters, digits, dots, dashes and underscores")
+	}
+	s.RootSecret, err = textfile.Secret(cmp.Or(r.opt.RootSecretFile, r.config(secretFile)))
+	switch {
+	case r.opt.RootSecretFile == "" && errors.Is(err, fs.ErrNotExist):
+		s.RootSecret = fmt.Sprintf("%x", random(20))
+	case err != nil:
+		return s, invalid("root secret: %w", err)
+	case len(s.RootSecret) < 8 || strings.ContainsAny(s.RootSecret, "\r\n"):
+		return s, invalid("the root secret must be one line of at least 8 characters")
+	case exists(r.config(secretFile)) && !sameSecret(cmp.Or(r.opt.RootSecretFile, r.config(secretFile)), r.config(secretFile)):
+		return s, denied("%s exists and differs from --root-secret-file: move it away", r.config(secretFile))
+	}
+	path := r.config(keyringFile)
+	if !exists(path) {
+		s.Keyring = fmt.Appendf(nil, "sse-s3 first %s\n", base64.StdEncoding.EncodeToString(random(32)))
+		return s, nil
+	}
+	if ring, err := keyring.Read(path); err != nil || !ring.Seals(store.SSES3) {
+		return s, invalid("%s exists, but has no usable sse-s3 key: correct it or move it away", path)
+	}
+	s.Keyring, err = os.ReadFile(path)
+	return s, err
+}
+
+func random(n int) []byte {
+	b := make([]byte, n)
+	rand.Read(b)
+	return b
+}
+
+func (r *run) agreeToJoin(ctx context.Context) error {
+	o, rec := r.opt, r.record
+	if o.Cluster != "" || o.Servers != 0 || o.Code != (ashlar.Code{}) || o.RootAccessKey != "" || o.RootSecretFile != "" {
+		return invalid("--cluster, --servers, --code and the root key have no effect with --join: the first server has decided them")
+	}
+	t, err := parseToken(o.Join)
+	if err != nil {
+		return err
+	}
+	for _, name := range []string{keyringFile, secretFile} {
+		if exists(r.config(name)) {
+			return denied("%s exists, and would be replaced by the cluster's: move it away", r.config(name))
+		}
+	}
+	if err := r.chooseAddress(addressTowards(t.member)); err != nil {
+		return err
+	}
+	ask := func(call func(context.Context, string, pki.Token, client.Member) (client.Admission, error)) (client.Admission, error) {
+		ctx, cancel := context.WithTimeout(ctx, joinTimeout)
+		defer cancel()
+		a, err := call(ctx, t.member, t.Token, r.self())
+		if ashlar.Is(err, ashlar.Unavailable) {
+			return a, fmt.Errorf("%w\nCheck that ashlar-placement runs on that server and that no firewall blocks the port. Nothing was changed here", err)
+		}
+		if err == nil {
+			err = json.Unmarshal(a.Plan, &rec.Plan)
+		}
+		return a, err
+	}
+	preview, err := ask(client.PreviewServer)
+	if err != nil {
+		return err
+	}
+	rec.Member, rec.Zone, rec.Authority = preview.Member, cmp.Or(o.Zone, rec.Plan.Zone), t.Authority[:]
+	owned, err := r.chooseDisks(ctx, rec.Plan.ID)
+	if err != nil {
+		return err
+	}
+	if n := owned + len(rec.Unclaimed); n < rec.Plan.DisksNeeded {
+		return denied("this server has %s, and the erasure code %v needs %d on each: add disks. The token was not used", count(n, "blank disk"), rec.Plan.Large, rec.Plan.DisksNeeded)
+	}
+	r.say("Cluster       %s at %s, erasure code %v", rec.Plan.Cluster, t.member, rec.Plan.Large)
+	if err := r.confirm(); err != nil {
+		return err
+	}
+	joined, err := ask(client.JoinServer)
+	if err != nil {
+		return err
+	}
+	rec.Member, rec.Members, rec.Unwritten = joined.Member, joined.Members, &credentials{Certificates: joined.Files}
+	if err := json.Unmarshal(joined.Secrets, &rec.Unwritten.Secrets); err != nil {
+		return err
+	}
+	rec.RootAccessKey = rec.Unwritten.Secrets.RootAccessKey
+	if joined.ServersLeft > 0 {
+		r.result.Token, r.result.TokenServers = t.String(), joined.ServersLeft
+	}
+	return nil
+}
+
+// confirm completes the proposal and asks.
+func (r *run) confirm() error {
+	rec := r.record
+	if err := r.checkPorts(); err != nil {
+		return err
+	}
+	runs := "daemon and S3 gateway"
+	if rec.Member {
+		runs = "placement member, " + runs
+	}
+	r.say("This server   %s (--name) at %s (--address) in zone %s: %s", rec.Name, rec.Address, rec.Zone, runs)
+	if rec.TLSKeyFile != "" {
+		r.say("HTTPS         at %s; the gateway gets read access to %s", rec.TLSListen, rec.TLSKeyFile)
+	}
+	r.say("Ashlar will use and overwrite the %s.", count(len(rec.Unclaimed), "blank disk"))
+	return r.opt.Confirm()
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+func sameSecret(a, b string) bool {
+	x, errA := textfile.Secret(a)
+	y, errB := textfile.Secret(b)
+	return errA == nil && errB == nil && x == y
+}

@@ -1,0 +1,174 @@
+package setup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"text/tabwriter"
+
+	"ashlar"
+	"ashlar/diskmgr"
+	"ashlar/placement/topology"
+)
+
+// disk is one that the operator agreed to. Paths may change with a reboot; the rest does not.
+type disk struct {
+	Path   string `json:"path"`
+	Serial string `json:"serial,omitempty"`
+	Bytes  int64  `json:"bytes"`
+}
+
+func (d disk) is(f diskmgr.Found) bool {
+	return f.Device.Serial == d.Serial && f.Device.Bytes == d.Bytes && f.Device.Path == d.Path
+}
+
+func resolve(path string) string {
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		return target
+	}
+	return path
+}
+
+// chooseDisks lists the devices and records the blank ones. It returns how many others belong
+// to the cluster already.
+func (r *run) chooseDisks(ctx context.Context, cluster ashlar.ClusterID) (owned int, err error) {
+	found, err := r.Devices(ctx, cluster)
+	if err != nil {
+		return 0, err
+	}
+	paths, named := diskmgr.Places(r.opt.Disks)
+	for _, path := range paths {
+		i := slices.IndexFunc(found, func(f diskmgr.Found) bool { return f.Device.Path == resolve(path) })
+		switch {
+		case !named[path]:
+		case i < 0:
+			return 0, invalid("--disk %s: this server has no such disk. Ashlar needs entire disks; `ashlar disk list --all` shows them", path)
+		case found[i].State != diskmgr.Blank && found[i].State != diskmgr.Ours:
+			return 0, denied("--disk %s is not blank, and setup claims blank disks only: %s", path, found[i].Why)
+		}
+	}
+	table, labelled := tabwriter.NewWriter(r.out, 0, 0, 2, ' ', 0), false
+	fmt.Fprintln(table, "DEVICE\tSIZE\tMODEL\tSERIAL\tSTATE")
+	for _, f := range found {
+		d, state := f.Device, "blank"
+		if len(r.opt.Disks) > 0 && !slices.ContainsFunc(paths, func(p string) bool { return resolve(p) == d.Path }) {
+			continue
+		}
+		switch {
+		case f.State == diskmgr.Ours:
+			owned, state = owned+1, "kept: "+f.Why
+		case f.State != diskmgr.Blank:
+			labelled, state = labelled || f.State == diskmgr.Foreign, "not used: "+f.Why
+		case d.Removable && len(r.opt.Disks) == 0:
+			state = "not used: removable; name it with --disk"
+		case d.WWN != "" && slices.ContainsFunc(found, func(o diskmgr.Found) bool {
+			return o.Device.WWN == d.WWN && o.Device.Serial == d.Serial && o.Device.Path < d.Path
+		}):
+			state = "not used: a second path to the same disk"
+		default:
+			r.record.Unclaimed = append(r.record.Unclaimed, disk{d.Path, d.Serial, d.Bytes})
+		}
+		fmt.Fprintf(table, "%s\t%.1f GB\t%s\t%s\t%s\n", d.Path, float64(d.Bytes)/1e9, d.Model, d.Serial, state)
+	}
+	fmt.Fprintln(table)
+	if err := table.Flush(); err != nil || owned+len(r.record.Unclaimed) > 0 {
+		return owned, err
+	}
+	if labelled {
+		return 0, denied("this server has no blank disk, but disks of an Ashlar cluster: to recover their objects, see backup.md")
+	}
+	return 0, denied("this server has no blank disk: add one, or erase one whose data you do not need. `ashlar dev` runs a trial cluster on files")
+}
+
+// configuredDisks is the value of "disks" in daemon.toml. A device is named by a link that
+// survives a reboot, if it has one.
+func (r *run) configuredDisks() []string {
+	if len(r.record.Patterns) == 0 {
+		return []string{diskmgr.Auto}
+	}
+	links, _ := filepath.Glob("/dev/disk/by-id/*")
+	var all []string
+	for _, pattern := range r.record.Patterns {
+		if abs, err := filepath.Abs(pattern); err == nil && pattern != diskmgr.Auto {
+			pattern = abs
+		}
+		if i := slices.IndexFunc(links, func(link string) bool { return resolve(link) == pattern }); i >= 0 {
+			pattern = links[i]
+		}
+		all = append(all, pattern)
+	}
+	return all
+}
+
+// claimDisks measures and labels the agreed disks, all at once.
+func (r *run) claimDisks(ctx context.Context) error {
+	if len(r.record.Unclaimed) == 0 {
+		return nil
+	}
+	m, err := r.clusterMap(ctx)
+	if err != nil {
+		return err
+	}
+	found, err := r.Devices(ctx, m.Cluster)
+	if err != nil {
+		return err
+	}
+	number := r.lastDiskNumber(m, found)
+	r.say("Claiming %s; the measurement takes %v.", count(len(r.record.Unclaimed), "disk"), r.opt.Measure)
+	errs := make([]error, len(r.record.Unclaimed))
+	var all sync.WaitGroup
+	for i, d := range r.record.Unclaimed {
+		at := slices.IndexFunc(found, d.is)
+		switch {
+		case at < 0:
+			errs[i] = denied("%s is no longer the disk that was agreed: put it back, or delete its entry in %s", d.Path, r.config(recordFile))
+		case found[at].State == diskmgr.Ours:
+			errs[i] = r.Give(d.Path, "", daemonService.user, 0o660)
+		default:
+			number++
+			name := fmt.Sprintf("%s/d%02d", r.record.Name, number)
+			all.Go(func() { errs[i] = r.claim(ctx, m, d.Path, name) })
+		}
+	}
+	all.Wait()
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	r.record.Unclaimed = nil
+	return r.save()
+}
+
+// claim gives no consent to destroy anything, so the device is checked again while it is held.
+func (r *run) claim(ctx context.Context, m *topology.Map, path, name string) error {
+	d, err := diskmgr.Claim(ctx, path, diskmgr.ClaimOptions{OpenOptions: diskmgr.OpenOptions{Cluster: m.Cluster}, ClusterName: m.Name, Name: name, Measure: r.opt.Measure})
+	if err != nil {
+		return fmt.Errorf("%w\nTo continue without %s, delete its entry in %s", err, path, r.config(recordFile))
+	}
+	// The udev rule does the same, but the daemon must not start with only some of its disks.
+	return errors.Join(d.Close(), r.Give(path, "", daemonService.user, 0o660))
+}
+
+func (r *run) lastDiskNumber(m *topology.Map, found []diskmgr.Found) (last int) {
+	var names []string
+	for _, d := range m.Disks {
+		names = append(names, d.Name)
+	}
+	for _, f := range found {
+		if f.State == diskmgr.Ours {
+			names = append(names, f.Label.Name)
+		}
+	}
+	for _, name := range names {
+		var n int
+		if rest, ok := strings.CutPrefix(name, r.record.Name+"/d"); ok {
+			if _, err := fmt.Sscanf(rest, "%d", &n); err == nil {
+				last = max(last, n)
+			}
+		}
+	}
+	return last
+}

@@ -1,0 +1,135 @@
+package setup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"ashlar"
+	"ashlar/diskmgr"
+	"ashlar/tools/internal/fileaccess"
+)
+
+// Machine is what setup needs of a server.
+type Machine struct {
+	ConfigDir, StateDir string
+	Ports               Ports
+	// Devices lists the disks, and which of them belong to the cluster.
+	Devices func(context.Context, ashlar.ClusterID) ([]diskmgr.Found, error)
+	// Give sets the owner, group and mode of a file. An empty owner and a zero mode stay.
+	Give func(path, owner, group string, mode fs.FileMode) error
+	// CheckVisible rejects a file that the gateway could not be given; LetGatewayRead gives it.
+	CheckVisible, LetGatewayRead func(path string) error
+	// Start starts a service without waiting. Ready fails with kind Denied if the service has
+	// failed, and with another error while it starts.
+	Start, Ready func(ctx context.Context, service string) error
+}
+
+func (m *Machine) config(name string) string { return filepath.Join(m.ConfigDir, name) }
+func (m *Machine) state(name string) string  { return filepath.Join(m.StateDir, name) }
+func (m *Machine) tlsDir(s service) string   { return filepath.Join(m.state(s.name), "tls") }
+
+func (m *Machine) lock() (unlock func(), err error) {
+	dir, err := os.Open(m.ConfigDir)
+	if err != nil {
+		return nil, err
+	}
+	if err := unix.Flock(int(dir.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		dir.Close()
+		return nil, denied("another `ashlar setup` is running on this server: %w", err)
+	}
+	return func() { dir.Close() }, nil
+}
+
+// Local returns this server, which must have the package and systemd.
+func Local() (*Machine, error) {
+	if os.Geteuid() != 0 {
+		return nil, invalid("only root can set a server up: run it with sudo")
+	}
+	if !exists("/run/systemd/system") {
+		return nil, invalid("systemd is not running here: `ashlar dev` runs a trial cluster without it")
+	}
+	for _, s := range services {
+		if _, err := user.Lookup(s.user); err != nil {
+			return nil, invalid("the user %s is missing: install the package first, as install.md describes", s.user)
+		}
+	}
+	gateway, err := fileaccess.Lookup(gatewayService.user)
+	if err != nil {
+		return nil, err
+	}
+	return &Machine{
+		ConfigDir: "/etc/ashlar", StateDir: "/var/lib/ashlar", Ports: Ports{Peer: 7101, Placement: 7102, Data: 7201, Daemon: 7202},
+		Devices: func(ctx context.Context, cluster ashlar.ClusterID) ([]diskmgr.Found, error) {
+			return diskmgr.Discover(ctx, diskmgr.DiscoverOptions{Cluster: cluster})
+		},
+		Give: give, CheckVisible: gateway.CheckGrantable, LetGatewayRead: gateway.Grant, Start: startUnit, Ready: unitReady,
+	}, nil
+}
+
+func give(path, owner, group string, mode fs.FileMode) error {
+	uid := -1
+	if owner != "" {
+		u, err := user.Lookup(owner)
+		if err != nil {
+			return err
+		}
+		uid, _ = strconv.Atoi(u.Uid) // decimal on Linux
+	}
+	g, err := user.LookupGroup(group)
+	if err != nil {
+		return err
+	}
+	gid, _ := strconv.Atoi(g.Gid)
+	if mode == 0 { // in a service's directory, where links must not be followed
+		return os.Lchown(path, uid, gid)
+	}
+	return errors.Join(os.Chown(path, uid, gid), os.Chmod(path, mode))
+}
+
+func systemctl(ctx context.Context, args ...string) (string, error) {
+	out, err := exec.CommandContext(ctx, "systemctl", args...).CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("systemctl %s: %w: %s", strings.Join(args, " "), err, out)
+	}
+	return string(out), nil
+}
+
+// startUnit starts the target with the last service, and so its timers.
+func startUnit(ctx context.Context, service string) error {
+	units := []string{"ashlar-" + service}
+	if service == gatewayService.name {
+		units = append(units, "ashlar.target")
+	}
+	if _, err := systemctl(ctx, append([]string{"enable", "--quiet"}, units...)...); err != nil {
+		return err
+	}
+	if ashlar.Is(unitReady(ctx, service), ashlar.Denied) { // from an earlier attempt
+		_, _ = systemctl(ctx, "stop", units[0]) // the start reports what matters
+		_, _ = systemctl(ctx, "reset-failed", units[0])
+	}
+	_, err := systemctl(ctx, append([]string{"start", "--no-block"}, units...)...)
+	return err
+}
+
+func unitReady(ctx context.Context, service string) error {
+	unit := "ashlar-" + service
+	state, err := systemctl(ctx, "show", "--property=SubState", "--value", unit)
+	if state = strings.TrimSpace(state); err != nil || state == "running" {
+		return err
+	}
+	if state != "failed" && state != "auto-restart" {
+		return fmt.Errorf("it is not ready: `journalctl -u %s` shows why", unit)
+	}
+	log, _ := exec.CommandContext(ctx, "journalctl", "--no-pager", "--output=cat", "--lines=8", "--unit", unit).Output() // the failure is reported anyway
+	return denied("%s has failed. The end of its log:\n%s", unit, strings.TrimSpace(string(log)))
+}

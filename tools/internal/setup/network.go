@@ -1,0 +1,145 @@
+package setup
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"ashlar/placement/client"
+	"ashlar/s3gw/textfile"
+)
+
+// Ports are those of the internal services.
+type Ports struct{ Peer, Placement, Data, Daemon int }
+
+func (r *run) at(port int) string { return net.JoinHostPort(r.record.Address, strconv.Itoa(port)) }
+
+// self is this server as a placement member.
+func (r *run) self() client.Member {
+	return client.Member{Name: r.record.Name, Peer: "http://" + r.at(r.Ports.Peer), RPC: r.at(r.Ports.Placement)}
+}
+
+func (r *run) chooseAddress(otherwise string) error {
+	text := cmp.Or(r.opt.Address, otherwise)
+	if addr, err := netip.ParseAddr(text); err != nil || addr.IsUnspecified() || addr.Zone() != "" {
+		return invalid("--address %q: want the IP address at which the other servers reach this one", text)
+	}
+	r.record.Address = text
+	return nil
+}
+
+// defaultAddress prefers the interface of the default route, and IPv4.
+func defaultAddress() string {
+	routes, _ := os.ReadFile("/proc/net/route") // without it, the first interface is taken
+	preferred := ""
+	for line := range strings.Lines(string(routes)) {
+		if f := strings.Fields(line); preferred == "" && len(f) > 7 && f[1] == "00000000" && f[7] == "00000000" {
+			preferred = f[0]
+		}
+	}
+	best, bestRank := "127.0.0.1", 0
+	interfaces, _ := net.Interfaces()
+	for _, i := range interfaces {
+		addrs, _ := i.Addrs()
+		for _, a := range addrs {
+			n, ok := a.(*net.IPNet)
+			if !ok || !n.IP.IsGlobalUnicast() || i.Flags&net.FlagUp == 0 {
+				continue
+			}
+			rank := 1
+			if n.IP.To4() != nil {
+				rank++
+			}
+			if i.Name == preferred {
+				rank += 2
+			}
+			if rank > bestRank {
+				best, bestRank = n.IP.String(), rank
+			}
+		}
+	}
+	return best
+}
+
+// addressTowards is the source address of the route to a member. No packet is sent.
+func addressTowards(member string) string {
+	conn, err := net.Dial("udp", member)
+	if err != nil {
+		return defaultAddress()
+	}
+	defer conn.Close()
+	host, _, _ := net.SplitHostPort(conn.LocalAddr().String())
+	return host
+}
+
+// checkPorts listens where the services will, all at once, so that equal ports show too.
+func (r *run) checkPorts() error {
+	rec := r.record
+	all := [][2]string{{r.at(r.Ports.Data), "--address"}, {r.at(r.Ports.Daemon), "--address"}, {rec.Listen, "--listen"}}
+	if rec.Member {
+		all = append(all, [2]string{r.at(r.Ports.Peer), "--address"}, [2]string{r.at(r.Ports.Placement), "--address"})
+	}
+	if rec.TLSListen != "" {
+		all = append(all, [2]string{rec.TLSListen, "--tls-listen"})
+	}
+	for _, one := range all {
+		ln, err := net.Listen("tcp", one[0])
+		if err != nil {
+			return invalid("%w: stop the program that uses the port, or pass another %s", err, one[1])
+		}
+		defer ln.Close()
+	}
+	return nil
+}
+
+func (r *run) chooseHTTPS() (err error) {
+	o, rec := r.opt, r.record
+	if o.TLSListen == "" && o.TLSCertFile == "" && o.TLSKeyFile == "" {
+		return nil
+	}
+	if !filepath.IsAbs(o.TLSCertFile) || !filepath.IsAbs(o.TLSKeyFile) {
+		return invalid("HTTPS needs --tls-cert-file and --tls-key-file, as absolute paths")
+	}
+	for _, path := range []string{o.TLSCertFile, o.TLSKeyFile} {
+		if err := r.CheckVisible(path); err != nil {
+			return invalid("%w", err)
+		}
+	}
+	rec.TLSListen, rec.TLSCertFile, rec.TLSKeyFile = cmp.Or(o.TLSListen, ":443"), o.TLSCertFile, o.TLSKeyFile
+	if _, err := readCertificate(o.TLSCertFile, o.TLSKeyFile); err != nil {
+		return invalid("--tls-cert-file and --tls-key-file: %w", err)
+	}
+	return nil
+}
+
+func readCertificate(certFile, keyFile string) (*x509.Certificate, error) {
+	cert, err := textfile.Read(certFile)
+	if err != nil {
+		return nil, err
+	}
+	key, err := textfile.Read(keyFile)
+	if err != nil {
+		return nil, err
+	}
+	pair, err := tls.X509KeyPair(cert, key)
+	return pair.Leaf, err
+}
+
+// endpoint is the URL of a listener, with host in place of an unspecified address.
+func endpoint(scheme, listen, host string) string {
+	bound, port, _ := net.SplitHostPort(listen)
+	if bound != "" && !net.ParseIP(bound).IsUnspecified() && scheme == "http" {
+		host = bound
+	}
+	address := net.JoinHostPort(host, port)
+	if scheme == "https" {
+		address = strings.TrimSuffix(address, ":443")
+	}
+	return scheme + "://" + address
+}

@@ -1,0 +1,115 @@
+package setup
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+
+	"ashlar"
+	"ashlar/placement/client"
+	"ashlar/placement/pki"
+	"ashlar/placement/wire"
+)
+
+const recordFile = "setup.json"
+
+// record is what the operator agreed to, and how far it is done.
+type record struct {
+	Plan plan `json:"plan"`
+	// Authority is the fingerprint of the cluster's CA.
+	Authority []byte `json:"authority"`
+	// First is the server that forms the quorum; Member any that runs a placement member.
+	First   bool            `json:"first"`
+	Member  bool            `json:"member"`
+	Members []client.Member `json:"members"`
+
+	Name     string   `json:"name"`
+	Address  string   `json:"address"`
+	Zone     string   `json:"zone"`
+	Patterns []string `json:"disk_patterns,omitempty"`
+	// Unclaimed are the agreed disks, until they are claimed.
+	Unclaimed []disk `json:"unclaimed,omitempty"`
+
+	Listen        string `json:"listen"`
+	TLSListen     string `json:"tls_listen,omitempty"`
+	TLSCertFile   string `json:"tls_cert_file,omitempty"`
+	TLSKeyFile    string `json:"tls_key_file,omitempty"`
+	RootAccessKey string `json:"root_access_key"`
+
+	// Unwritten holds the keys until they are in their own files.
+	Unwritten *credentials `json:"unwritten,omitempty"`
+	Done      bool         `json:"done"`
+}
+
+type credentials struct {
+	Secrets      secrets                 `json:"secrets"`
+	Certificates map[wire.Role]pki.Files `json:"certificates"`
+}
+
+func (m *Machine) readRecord() (*record, error) {
+	text, err := os.ReadFile(m.config(recordFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	rec := &record{}
+	if err == nil {
+		err = json.Unmarshal(text, rec)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s cannot be read: %w", m.config(recordFile), err)
+	}
+	return rec, nil
+}
+
+func (r *run) save() error {
+	text, err := json.MarshalIndent(r.record, "", "  ")
+	if err != nil {
+		return err
+	}
+	return wire.WriteFile(r.config(recordFile), append(text, '\n'), 0o600)
+}
+
+// checkSameAnswers rejects flags that a repeated run would have to ignore.
+func (r *run) checkSameAnswers() error {
+	o, rec := r.opt, r.record
+	if o.Join != "" {
+		t, err := parseToken(o.Join)
+		if err != nil {
+			return err
+		}
+		if !slices.Equal(t.Authority[:], rec.Authority) {
+			return denied("this server belongs to the cluster %q, and the token to another one", rec.Plan.Cluster)
+		}
+	}
+	for _, f := range []struct {
+		flag, file string
+		differs    bool
+	}{
+		{"cluster", "placement", differs(o.Cluster, rec.Plan.Cluster)},
+		{"servers", "placement", differs(o.Servers, rec.Plan.Servers)},
+		{"code", "placement", o.Code != ashlar.Code{} && o.Code != rec.Plan.Large},
+		{"name", "daemon", differs(o.Name, rec.Name)},
+		{"address", "daemon", differs(o.Address, rec.Address)},
+		{"zone", "daemon", differs(o.Zone, rec.Zone)},
+		{"disk", "daemon", len(o.Disks) > 0 && !slices.Equal(o.Disks, rec.Patterns)},
+		{"listen", "gateway", differs(o.Listen, rec.Listen)},
+		{"tls-listen", "gateway", differs(o.TLSListen, rec.TLSListen)},
+		{"tls-cert-file", "gateway", differs(o.TLSCertFile, rec.TLSCertFile)},
+		{"tls-key-file", "gateway", differs(o.TLSKeyFile, rec.TLSKeyFile)},
+		{"root-access-key", "gateway", differs(o.RootAccessKey, rec.RootAccessKey)},
+		{"root-secret-file", "gateway", o.RootSecretFile != "" && rec.Unwritten == nil && !sameSecret(o.RootSecretFile, r.config(secretFile))},
+	} {
+		if f.differs {
+			return denied("this server was set up with another --%s, and setup changes no configuration: edit %s and restart the service", f.flag, r.config(f.file+".toml"))
+		}
+	}
+	return nil
+}
+
+func differs[T comparable](given, recorded T) bool {
+	var zero T
+	return given != zero && given != recorded
+}

@@ -1,0 +1,130 @@
+// Package setup is `ashlar setup`: it takes one server from the installed package to running
+// services, as the first of a cluster or with the token of one.
+//
+// Nothing is changed before the operator agrees. What was agreed is then recorded in
+// setup.json, and the rest are steps that can be repeated: files, the placement member, the
+// claim of the disks, the daemon, the gateway. A later run continues from the record. It
+// never rewrites a configuration file, creates no second CA or keyring, and claims no disk
+// but those that were agreed.
+package setup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"ashlar"
+	"ashlar/placement/health"
+)
+
+// Options are the answers to all questions. An empty one means its default.
+type Options struct {
+	// Join is the token of a server that is not the first.
+	Join string
+	// Cluster, Servers, Code and the root key are for the first server.
+	Cluster                       string
+	Servers                       int
+	Code                          ashlar.Code
+	RootAccessKey, RootSecretFile string
+
+	Name, Address, Zone string
+	// Disks are paths or patterns. Without any, all blank disks are proposed.
+	Disks   []string
+	Measure time.Duration
+
+	Listen, TLSListen, TLSCertFile, TLSKeyFile string
+
+	// Confirm is called once, after the proposal was written. An error ends the setup.
+	Confirm func() error
+}
+
+// Result is what the operator needs afterwards.
+type Result struct {
+	Endpoint  string `json:"endpoint"`
+	AccessKey string `json:"access_key"`
+	SecretKey string `json:"secret_key"`
+	Keyring   string `json:"keyring_file"`
+	// Token lets TokenServers further servers join. It is empty on a server that cannot invite.
+	Token        string `json:"join_token,omitempty"`
+	TokenServers int    `json:"join_servers,omitempty"`
+	// Formed is false while the cluster waits for servers.
+	Formed bool `json:"formed"`
+	// Changed is false if an earlier run had done everything.
+	Changed bool `json:"changed"`
+	// Notes are what is left to do.
+	Notes []string `json:"notes,omitempty"`
+
+	status health.Status
+}
+
+// run is one invocation.
+type run struct {
+	*Machine
+	opt    Options
+	out    io.Writer
+	record *record
+	result Result
+}
+
+// Run sets the machine up and reports its progress to out. Errors of kind Invalid are the
+// caller's, those of kind Denied protect what exists.
+func Run(ctx context.Context, m *Machine, opt Options, out io.Writer) (*Result, error) {
+	r := &run{Machine: m, opt: opt, out: out}
+	unlock, err := m.lock()
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	if r.record, err = m.readRecord(); err != nil {
+		return nil, err
+	}
+	if r.record == nil {
+		err = r.agree(ctx)
+	} else {
+		err = r.checkSameAnswers()
+	}
+	if err != nil {
+		return nil, err
+	}
+	r.result.Changed = !r.record.Done
+	for _, step := range []func(context.Context) error{r.writeFiles, r.startMember, r.claimDisks, r.startServices, r.summarize} {
+		if err := step(ctx); err != nil {
+			return nil, fmt.Errorf("%w\nCorrect this and run `ashlar setup` again: it continues where it stopped", err)
+		}
+	}
+	return &r.result, nil
+}
+
+func (r *run) say(format string, args ...any) { fmt.Fprintf(r.out, format+"\n", args...) }
+
+func (r *run) note(format string, args ...any) {
+	r.result.Notes = append(r.result.Notes, fmt.Sprintf(format, args...))
+}
+
+func invalid(format string, args ...any) error {
+	return ashlar.E("setup", "", ashlar.Invalid, fmt.Errorf(format, args...))
+}
+
+func denied(format string, args ...any) error {
+	return ashlar.E("setup", "", ashlar.Denied, fmt.Errorf(format, args...))
+}
+
+// await repeats a check until it passes, fails with kind Denied, or the limit is reached.
+func await(ctx context.Context, limit time.Duration, what string, check func() error) error {
+	for end := time.Now().Add(limit); ; {
+		err := check()
+		if err == nil || ashlar.Is(err, ashlar.Denied) {
+			return err
+		}
+		if time.Now().After(end) {
+			return fmt.Errorf("waited %v for %s: %w", limit, what, err)
+		}
+		select {
+		case <-ctx.Done():
+			return errors.Join(ctx.Err(), err)
+		case <-time.After(200 * time.Millisecond):
+		}
+	}
+}

@@ -1,0 +1,103 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+
+	"ashlar/placement"
+	"ashlar/s3gw"
+	"ashlar/s3gw/textfile"
+	"ashlar/tools/settings"
+)
+
+// expectedHosts follows an edit of placement.toml.
+func (r *run) expectedHosts() int {
+	var cfg placement.Config
+	if _, err := settings.Read(r.config("placement.toml"), &cfg); err != nil {
+		return r.record.Plan.Servers
+	}
+	return cmp.Or(cfg.New.ExpectHosts, r.record.Plan.Servers)
+}
+
+// summarize reads the files as they are now.
+func (r *run) summarize(ctx context.Context) (err error) {
+	var gateway s3gw.Config
+	if _, err := settings.Read(r.config("gateway.toml"), &gateway); err != nil {
+		return err
+	}
+	res, p := &r.result, r.record.Plan
+	res.Endpoint, res.AccessKey, res.Keyring = endpoint("http", gateway.Listen, r.record.Address), gateway.RootAccessKey, gateway.KeyringFile
+	if cert, err := readCertificate(gateway.TLSCertFile, gateway.TLSKeyFile); err == nil {
+		names := slices.DeleteFunc(slices.Clone(cert.DNSNames), func(name string) bool { return strings.HasPrefix(name, "*") })
+		res.Endpoint = endpoint("https", gateway.TLSListen, append(names, r.record.Address)[0])
+	}
+	res.SecretKey, _ = textfile.Secret(gateway.RootSecretFile) // it may be a credential of the service by now
+	if res.status, err = r.status(ctx); err != nil {
+		return err
+	}
+	m, err := r.clusterMap(ctx)
+	if err != nil {
+		return err
+	}
+	res.Formed = res.status.Formed
+	missing := r.expectedHosts() - len(m.Hosts)
+	if !res.Formed {
+		r.note("The endpoint works when %s joined.", map[bool]string{true: "1 more server has", false: fmt.Sprint(missing, " more servers have")}[missing == 1])
+	}
+	if p.Formed && res.Changed {
+		r.note("To move data onto this server's disks, run: ashlar plan")
+	}
+	if len(p.GatewayKeys) > 0 && res.Changed {
+		r.note("Copy these settings from the other servers' gateway.toml, and restart ashlar-gateway: %s.", strings.Join(p.GatewayKeys, ", "))
+	}
+	if r.opt.Join != "" || !slices.Contains(r.ownServices(), placementService) {
+		return nil
+	}
+	p.ID, p.Large, p.Small, p.Formed, p.Servers, res.TokenServers = m.Cluster, m.Settings.Large, m.Settings.Small, res.Formed, r.expectedHosts(), max(1, missing)
+	if p.Formed {
+		p.DisksNeeded, res.TokenServers = 1, 1
+	}
+	if res.Token, err = r.invite(p, gateway, res.TokenServers); err != nil {
+		res.Token, res.TokenServers = "", 0
+		r.note("There is no token for further servers: %v.", err)
+	}
+	return nil
+}
+
+var plainWord = regexp.MustCompile(`^[A-Za-z0-9@%_+=:,./-]*$`)
+
+func shellWord(s string) string {
+	if plainWord.MatchString(s) {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}
+
+// Render prints the result for people.
+func (res *Result) Render(w io.Writer) error {
+	var b strings.Builder
+	if res.Formed {
+		fmt.Fprintf(&b, "\nThe cluster %s is ready: %s, %s, erasure code %s.\n", res.status.Cluster, count(res.status.Hosts.Total, "server"), count(res.status.Disks.Total, "disk"), res.status.Code)
+	}
+	fmt.Fprintf(&b, "\nThe endpoint and the root key, for aws-cli and other clients:\n\n  export AWS_ENDPOINT_URL=%s AWS_DEFAULT_REGION=us-east-1 AWS_ACCESS_KEY_ID=%s AWS_SECRET_ACCESS_KEY=%s\n\n",
+		shellWord(res.Endpoint), shellWord(res.AccessKey), shellWord(res.SecretKey))
+	if res.Keyring != "" {
+		fmt.Fprintf(&b, "Keep a copy of %s outside the cluster: objects cannot be read without it.\n", res.Keyring)
+	}
+	for _, note := range res.Notes {
+		fmt.Fprintln(&b, note)
+	}
+	if res.Token != "" {
+		fmt.Fprintf(&b, "\nThis line adds up to %s within an hour. Treat it as the root key:\n\n  ashlar setup --join %s\n", count(res.TokenServers, "more server"), res.Token)
+	}
+	if res.Formed {
+		fmt.Fprint(&b, "\nNext:  ashlar bucket create NAME\n")
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}

@@ -1,0 +1,149 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"time"
+)
+
+const singlePage = "docs/single-server.md"
+
+// certbot makes files as certbot does: links from live/ into archive/, both closed to all but root.
+const certbot = `set -e
+cd /etc && mkdir -p letsencrypt && cd letsencrypt && mkdir -m 700 live archive && mkdir {live,archive}/s3.example.org
+openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90 -subj /CN=s3 -addext subjectAltName=IP:%s \
+  -keyout archive/s3.example.org/privkey1.pem -out archive/s3.example.org/fullchain1.pem
+for f in privkey fullchain; do ln -s ../../archive/s3.example.org/${f}1.pem live/s3.example.org/$f.pem; done`
+
+var (
+	joinLine = regexp.MustCompile(`ashlar setup --join (\S+)`)
+	keysLine = regexp.MustCompile(`export AWS_ENDPOINT_URL=(\S+) .*AWS_SECRET_ACCESS_KEY=(\S+)`)
+)
+
+// setupSteps take the first server alone, and then three others, from the package to objects.
+func (c *cluster) setupSteps() []step {
+	all := c.servers
+	return []step{
+		{"the package is installed", func(context.Context) error { return c.install() }},
+		{"one server: setup changes nothing without consent", func(context.Context) error { return c.declined(all[0]) }},
+		{"one server: setup, with HTTPS from certbot's files, and the first objects", func(context.Context) error { return c.setupSingle(all[0]) }},
+		{"one server: setup again changes nothing", func(context.Context) error { return c.setupAgain(all[0]) }},
+		{"one server: a bucket and a key for it", func(context.Context) error { return c.bucketAndKey(all[0]) }},
+		{"three servers: setup, two joins, and the first objects", func(context.Context) error {
+			_, err := all[0].sh("systemctl stop --no-block ashlar.target")
+			c.servers = all[1:]
+			return errors.Join(err, c.setupThree())
+		}},
+		{"three servers: HEALTHY, with three members and three replicas", c.threeOfEach},
+		{"three servers: the first daemon starts without its own member", c.withoutOwnMember},
+		{"three servers: objects are read and written without the first server", c.withoutFirst},
+	}
+}
+
+// setup runs the page's command, agrees, and returns what it printed. The disks are in memory,
+// so they are measured briefly.
+func (c *cluster) setup(s *server, heading, page string, block int, token string) (string, error) {
+	blocks, err := commands(page, heading)
+	if err != nil {
+		return "", err
+	}
+	line, _, _ := strings.Cut(strings.Join(blocks[block], "\n"), "#")
+	out, err := s.sh("echo y | " + strings.Replace(strings.TrimSpace(line), "TOKEN", token, 1) + " --measure 1s")
+	if keys := keysLine.FindStringSubmatch(out); keys != nil {
+		c.secret = keys[2]
+	} else if err == nil {
+		err = errors.New("setup printed no keys: " + out)
+	}
+	return out, err
+}
+
+func (c *cluster) declined(s *server) error {
+	out, err := s.sh(`ashlar setup </dev/null; test $? = 3 && test -z "$(find /etc/ashlar /var/lib/ashlar -mindepth 1)"`)
+	if err == nil && !strings.Contains(out, "Erasure code  2+2") {
+		err = errors.New("no erasure code for four disks is proposed: " + out)
+	}
+	return err
+}
+
+func (c *cluster) setupSingle(s *server) error {
+	if _, err := s.sh(fmt.Sprintf(certbot, s.ip)); err != nil {
+		return err
+	}
+	out, err := c.setup(s, "HTTPS", singlePage, 0, "")
+	if err != nil {
+		return err
+	}
+	trusted, err := os.ReadFile(s.path("/etc/letsencrypt/archive/s3.example.org/fullchain1.pem"))
+	if err != nil {
+		return err
+	}
+	return errors.Join(os.WriteFile(c.certificate(), trusted, 0o600), c.store(keysLine.FindStringSubmatch(out)[1]), c.read("https://"+s.ip))
+}
+
+func (c *cluster) setupAgain(s *server) error {
+	const state = "sha256sum /etc/ashlar/{*.toml,keyring,root.secret}; systemctl show -p MainPID ashlar-{placement,daemon,gateway}"
+	_, err := s.sh(`before=$(` + state + `) && ashlar setup --json | grep '"changed":false' && test "$before" = "$(` + state + `)" && ashlar config check`)
+	return err
+}
+
+func (c *cluster) bucketAndKey(s *server) error {
+	page, err := commands(singlePage, "Buckets and keys")
+	if err != nil {
+		return err
+	}
+	out, err := s.sh("set -e\n" + strings.Join(page[0], "\n"))
+	key := regexp.MustCompile(`AWS_ACCESS_KEY_ID=(\S+) AWS_SECRET_ACCESS_KEY=(\S+)`).FindStringSubmatch(out)
+	if err != nil || key == nil {
+		return errors.Join(err, errors.New("no access key was printed: "+out))
+	}
+	if err := c.awsAs(key[1], key[2], s.s3(), "ls", "s3://first/"); err == nil || !strings.Contains(err.Error(), "AccessDenied") {
+		return errors.Join(errors.New("the key is not denied another bucket"), err)
+	}
+	return c.awsAs(key[1], key[2], s.s3(), "cp", singlePage, "s3://photos/")
+}
+
+func (c *cluster) setupThree() error {
+	const heading = "Set up the servers"
+	out, err := c.setup(c.servers[0], heading, installPage, 0, "")
+	token := joinLine.FindStringSubmatch(out)
+	if err != nil || token == nil {
+		return errors.Join(err, errors.New("no line for the next server was printed: "+out))
+	}
+	for _, s := range c.servers[1:] {
+		if _, err := c.setup(s, heading, installPage, 1, token[1]); err != nil {
+			return err
+		}
+	}
+	return c.store(c.servers[2].s3())
+}
+
+func (c *cluster) threeOfEach(ctx context.Context) error {
+	if err := c.exampleStatus(ctx, "any 1 host"); err != nil {
+		return err
+	}
+	_, err := c.servers[1].sh(`test $(ashlar member list | grep -cE 'leader|voting') = 3 && ashlar shard list | grep server2 | grep server3 | grep -c server4 | grep -x 16`)
+	return errors.Join(err, c.read(c.endpoints()...))
+}
+
+func (c *cluster) withoutOwnMember(ctx context.Context) error {
+	if _, err := c.servers[0].sh("systemctl stop ashlar-placement && timeout 120 systemctl restart ashlar-daemon && ashlar status && systemctl start ashlar-placement"); err != nil {
+		return err
+	}
+	return c.healthy(ctx)
+}
+
+func (c *cluster) withoutFirst(ctx context.Context) error {
+	if _, err := c.servers[0].sh("systemctl mask --runtime ashlar-{placement,daemon,gateway} && systemctl kill --signal STOP ashlar-{placement,daemon,gateway}"); err != nil {
+		return err
+	}
+	return until(ctx, 2*time.Minute, func() error {
+		if err := c.aws(c.servers[1].s3(), "cp", "--recursive", c.dir+"/objects", "s3://first/"); err != nil {
+			return err
+		}
+		return c.read(c.servers[2].s3())
+	})
+}
