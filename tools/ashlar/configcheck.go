@@ -25,7 +25,8 @@ Keys that have no effect are listed too, and there are warnings for unauthentica
 traffic and unencrypted buckets. Nothing is started, and no secret is printed.
 
 Without FILE, placement.toml, daemon.toml and gateway.toml in /etc/ashlar are checked if they
-exist. Exit code 2 means that a service would reject one of them.`,
+exist. Exit code 2 means that a service would reject one of them, or that a setting can have no
+effect. A service starts with such a setting, and logs a warning.`,
 		RunE: func(cmd *cobra.Command, files []string) error {
 			if len(files) == 0 {
 				files = settings.Existing(dir)

@@ -4,7 +4,6 @@ import (
 	"encoding"
 	"fmt"
 	"math"
-	"math/big"
 	"reflect"
 	"strconv"
 	"strings"
@@ -12,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"ashlar"
+	"ashlar/tools/internal/units"
 )
 
 // textFlag makes a flag of a pointer to anything that reads and prints text.
@@ -36,41 +35,12 @@ func (f textFlag) String() string {
 // sizeFlag reads a number of bytes with a unit: 4GiB, 500MB, 1T.
 type sizeFlag struct{ v *int64 }
 
-const sizeMax = 1 << 60
-
-var sizeUnits = []struct {
-	suffix string
-	bytes  int64
-}{
-	{"KiB", ashlar.KiB}, {"MiB", ashlar.MiB}, {"GiB", ashlar.GiB}, {"TiB", ashlar.TiB},
-	{"KB", 1e3}, {"MB", 1e6}, {"GB", 1e9}, {"TB", 1e12},
-	{"K", ashlar.KiB}, {"M", ashlar.MiB}, {"G", ashlar.GiB}, {"T", ashlar.TiB}, {"B", 1}, {"", 1},
-}
-
 func (f sizeFlag) Set(s string) error {
-	for _, u := range sizeUnits {
-		number, ok := strings.CutSuffix(s, u.suffix)
-		if !ok {
-			continue
-		}
-		// A float64 has too few digits for the value, but it bounds the exponent.
-		number = strings.TrimSpace(number)
-		if rough, err := strconv.ParseFloat(number, 64); err != nil || rough <= 0 {
-			break
-		}
-		n, ok := new(big.Rat).SetString(number)
-		if !ok || u.bytes == 1 && !n.IsInt() {
-			break
-		}
-		n.Mul(n, big.NewRat(u.bytes, 1))
-		bytes := new(big.Int).Quo(n.Num(), n.Denom()) // 1.1GiB is no whole number of bytes
-		if bytes.Sign() == 0 || bytes.Cmp(big.NewInt(sizeMax)) > 0 {
-			break
-		}
-		*f.v = bytes.Int64()
-		return nil
+	n, err := units.ParseSize(s)
+	if err == nil {
+		*f.v = n
 	}
-	return fmt.Errorf("size %q: want a number and a unit, for example 4GiB or 500MB, from 1 byte to %dTiB", s, sizeMax/ashlar.TiB)
+	return err
 }
 
 func (f sizeFlag) Type() string { return "size" }
@@ -79,12 +49,7 @@ func (f sizeFlag) String() string {
 	if f.v == nil {
 		return ""
 	}
-	for i := 3; i >= 0; i-- {
-		if unit := sizeUnits[i].bytes; *f.v >= unit && *f.v%unit == 0 {
-			return fmt.Sprintf("%d%s", *f.v/unit, sizeUnits[i].suffix)
-		}
-	}
-	return strconv.FormatInt(*f.v, 10)
+	return units.FormatSize(*f.v)
 }
 
 // checkNumbers rejects what no flag means: a negative count or duration, NaN and infinity.

@@ -67,6 +67,9 @@ func serviceCommand[T any](name, short string, run func(context.Context, T, *slo
 			for _, remark := range file.Remarks(&cfg) {
 				log.Info(remark, "file", file.Path)
 			}
+			if err := file.Ineffective(&cfg); err != nil {
+				log.Warn("the configuration has settings without effect", "err", err)
+			}
 			return file.Explain(run(cmd.Context(), cfg, log))
 		},
 	}

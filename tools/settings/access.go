@@ -2,14 +2,10 @@ package settings
 
 import (
 	"fmt"
-	"io/fs"
 	"os"
-	"os/user"
-	"slices"
-	"strconv"
-	"syscall"
 
 	"ashlar/s3gw"
+	"ashlar/tools/internal/fileaccess"
 )
 
 // accounts are the users that the units run the services as.
@@ -21,11 +17,7 @@ func unreadable(path, service string, cfg any) (remarks []string) {
 	if os.Geteuid() != 0 || path != "/etc/ashlar/"+service+".toml" {
 		return nil
 	}
-	u, err := user.Lookup(accounts[service])
-	if err != nil {
-		return nil
-	}
-	groups, err := u.GroupIds()
+	account, err := fileaccess.Lookup(accounts[service])
 	if err != nil {
 		return nil
 	}
@@ -46,25 +38,14 @@ func unreadable(path, service string, cfg any) (remarks []string) {
 		}
 	}
 	for _, file := range files {
-		info, err := os.Stat(file)
-		if err != nil || mayRead(info, u.Uid, groups) {
+		if _, err := os.Stat(file); err != nil {
 			continue
 		}
-		remarks = append(remarks, fmt.Sprintf("%s cannot be read by the user %s: run chgrp %s %s && chmod 640 %s", file, u.Username, u.Username, file, file))
+		if err := account.CheckGrantable(file); err != nil {
+			remarks = append(remarks, err.Error())
+		} else if advice := account.Advice(file); advice != "" {
+			remarks = append(remarks, fmt.Sprintf("%s cannot be read by the user %s: run %s", file, account.Name, advice))
+		}
 	}
 	return remarks
-}
-
-func mayRead(info fs.FileInfo, uid string, groups []string) bool {
-	owner, ok := info.Sys().(*syscall.Stat_t)
-	mode := info.Mode().Perm()
-	switch {
-	case !ok:
-		return true
-	case strconv.Itoa(int(owner.Uid)) == uid:
-		return mode&0o400 != 0
-	case slices.Contains(groups, strconv.Itoa(int(owner.Gid))):
-		return mode&0o040 != 0
-	}
-	return mode&0o004 != 0
 }

@@ -47,7 +47,7 @@ func check[T any](path, service string, judge func(*T) error) ([]string, error) 
 		return nil, err
 	}
 	remarks := append(f.Remarks(&cfg), unreadable(path, service, &cfg)...)
-	return remarks, f.Explain(errors.Join(judge(&cfg), checkDoors(doorsOf(&cfg))))
+	return remarks, errors.Join(f.Explain(errors.Join(judge(&cfg), checkDoors(doorsOf(&cfg)))), f.Ineffective(&cfg))
 }
 
 // Existing returns the files of services that a directory has.
@@ -130,9 +130,9 @@ func (f *File) Remarks(cfg any) (remarks []string) {
 	switch c := cfg.(type) {
 	case *placement.Config:
 		if hasBegun(c.Dir) && c.New != (placement.NewCluster{}) {
-			say("new-cluster", "has no effect on a cluster that is formed")
+			say("new-cluster", "has no effect on a cluster that is formed; until then, a change applies when all members have restarted")
 		}
-		if code, up := c.New.WithoutOneHost(); !hasBegun(c.Dir) && up < code.Quorum() {
+		if code, up := c.New.WithoutOneHost(); !hasBegun(c.Dir) && c.New.ExpectHosts != 1 && up < code.Quorum() {
 			say("new-cluster", fmt.Sprintf("forms a cluster that may reject PUTs while one host is offline: %v needs %d disks that are up, and %d are left. Raise expect-disks to the real number, or choose another erasure code", code, code.Quorum(), up))
 		}
 		members = slices.Sorted(maps.Values(c.RPC))

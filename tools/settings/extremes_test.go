@@ -58,7 +58,7 @@ func TestExtremeValues(t *testing.T) {
 		return ends{[]string{low, high}, append(beyond, "-1", "9223372036854775808", "1.5")}
 	}
 	duration := func(low, high string, beyond ...string) ends {
-		return ends{[]string{low, high}, append(beyond, "'-1s'", "-1", "'2562048h'", "'99999d'")}
+		return ends{[]string{low, high}, append(beyond, "'-1s'", "-1", "'2562048h'", "'106752d'")}
 	}
 	count, anyDuration := upTo("1", maxInt64), duration("'1ns'", longest)
 	code := ends{[]string{"'1+0'", "'8+4'"}, []string{"'0+1'", "'257+1'", "'" + maxInt64 + "+1'", "'1+" + maxInt64 + "'"}}

@@ -177,7 +177,7 @@ func wants(key string, t reflect.Type) string {
 	case t == reflect.TypeFor[ashlar.Code]():
 		return `a code in quotes, such as "8+4"`
 	case span(t):
-		return `a quoted duration, such as "30s", "5m" or "24h"`
+		return `a quoted duration, such as "30s", "5m" or "7d"`
 	case reflect.PointerTo(t).Implements(textual):
 		return ""
 	}
@@ -197,7 +197,7 @@ func wants(key string, t reflect.Type) string {
 		return "a table: [" + key + "]"
 	}
 	if strings.Contains(key, "bytes") {
-		return "a number of bytes, without quotes and unit"
+		return `a number of bytes, or a quoted size such as "512MiB"`
 	}
 	return "a whole number, without quotes"
 }

@@ -35,7 +35,7 @@ func Read(path string, into any) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &File{Path: path, text: text}
+	f := &File{Path: path, text: withoutUnits(text, reflect.TypeOf(into))}
 	err = toml.NewDecoder(bytes.NewReader(f.text)).DisallowUnknownFields().Decode(into)
 	var unknown *toml.StrictMissingError
 	var bad *toml.DecodeError
@@ -110,6 +110,9 @@ func (f *File) Explain(err error) error {
 		return err
 	}
 	if key, ok := strings.CutSuffix(cause.Error(), " is missing"); ok && f.line(key) > 0 {
+		if regexp.MustCompile(`=\s*(""|''|\[\s*\])\s*(#.*)?$`).MatchString(f.lines()[f.line(key)-1]) {
+			return f.at(f.line(key), fmt.Errorf("%s is empty: give it a value", key))
+		}
 		return f.at(f.line(key), fmt.Errorf("%s stands below a [table] and belongs to it: move it above the first one", key))
 	}
 	for inner, ok := cause.(*ashlar.Error); ok && inner.Err != nil; inner, ok = inner.Err.(*ashlar.Error) {

@@ -13,6 +13,7 @@ import (
 	"ashlar/daemon"
 	"ashlar/placement"
 	"ashlar/s3gw"
+	"ashlar/tools/internal/fileaccess"
 )
 
 const host = "name = 'a1'\nzone = 'a'\ndir = '/d'\nlisten = '10.0.0.1:1'\nlisten-rpc = '10.0.0.1:2'\nplacement = ['p:1']\ndisks = ['auto']\n"
@@ -71,7 +72,7 @@ func TestMistakesAreNamed(t *testing.T) {
 		{"daemon", hidden + "/ssecretsecretsecretsecretsecret = 5", "1", "KEY = VALUE"},
 		{"daemon", "'" + hidden + "/ssecretsecret' = 5", "1", "unknown key on this line"},
 		{"daemon", "writers = \"two\"", "1", `writers = "two": want a whole number`},
-		{"daemon", "buffer-bytes = '512MiB'", "1", "want a number of bytes"},
+		{"daemon", "buffer-bytes = '512 apples'", "1", "want a number of bytes"},
 		{"daemon", "trash-grace = '15'", "1", `trash-grace = '15': want a quoted duration`},
 		{"daemon", "name = 5", "1", "name = 5: want a quoted string"},
 		{"daemon", "name = a1", "1", "name: a string needs quotes"},
@@ -241,7 +242,7 @@ func TestWhoMayReadAFile(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := mayRead(info, c.uid, c.groups); got != c.may {
+		if got := (fileaccess.Account{UID: c.uid, Groups: c.groups}).May(info); got != c.may {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"ashlar"
 	"ashlar/daemon"
 	"ashlar/placement"
 	secure "ashlar/placement/wire"
@@ -22,7 +23,13 @@ func Warnings(path string) ([]string, error) {
 	case "placement":
 		var c placement.Config
 		_, err := Read(path, &c)
-		return tlsWarnings(c.TLSDir, c.TLSMode), err
+		warnings := tlsWarnings(c.TLSDir, c.TLSMode)
+		for _, code := range []ashlar.Code{c.New.Large, c.New.Small} {
+			if code.K > 0 && code.M == 0 {
+				return append(warnings, fmt.Sprintf("the erasure code %v has no parity: when a disk fails, objects are lost", code)), err
+			}
+		}
+		return warnings, err
 	case "daemon":
 		var c daemon.Config
 		_, err := Read(path, &c)

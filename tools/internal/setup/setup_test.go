@@ -1,0 +1,161 @@
+package setup
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"ashlar"
+	"ashlar/daemon"
+	"ashlar/diskmgr"
+	"ashlar/diskmgr/blockdev"
+	"ashlar/placement"
+	"ashlar/tools/settings"
+)
+
+func TestProposals(t *testing.T) {
+	for s, want := range map[shape]string{
+		{1, 1}: "1+0", {1, 2}: "1+1", {1, 3}: "1+1", {1, 4}: "2+2", {1, 6}: "4+2", {1, 12}: "4+2", {1, 13}: "8+4",
+		{2, 1}: "1+1", {2, 8}: "2+2", {3, 1}: "1+2", {3, 2}: "2+2", {3, 3}: "4+2", {3, 6}: "8+4", {4, 4}: "8+4", {6, 2}: "4+2",
+	} {
+		if got := s.propose(); got.String() != want {
+			t.Errorf("%+v: %v, want %s", s, got, want)
+		}
+	}
+	for servers := 3; servers < 20; servers++ {
+		for disks := 1; disks < 20; disks++ {
+			s := shape{servers, disks}
+			code := s.propose()
+			if left := (servers - 1) * s.disksNeeded(code); left < code.Quorum() || !strings.HasSuffix(s.survives(code), "any 1 server") {
+				t.Errorf("%+v with %v: %d disks are left, and it survives %s", s, code, left, s.survives(code))
+			}
+		}
+	}
+}
+
+// server runs its member and daemon in this process, on its own loopback address. Of the
+// gateway, only the file is checked.
+type server struct {
+	Machine
+	name, address string
+	files         []string
+	broken        string // a service that does not start
+}
+
+func newServer(t *testing.T, name string, disks int) *server {
+	s := &server{name: name, address: fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(250), rand.IntN(250), 1+rand.IntN(250))}
+	dir, running := t.TempDir(), map[string]bool{}
+	for i := range disks {
+		s.files = append(s.files, filepath.Join(dir, fmt.Sprint(i, ".disk")))
+		if err := blockdev.Create(s.files[i], 64*ashlar.MiB, true); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.Machine = Machine{
+		ConfigDir: t.TempDir(), StateDir: t.TempDir(), Ports: Ports{27101, 27102, 27201, 27202},
+		Devices: func(ctx context.Context, cluster ashlar.ClusterID) ([]diskmgr.Found, error) {
+			return diskmgr.Discover(ctx, diskmgr.DiscoverOptions{Cluster: cluster, Files: s.files, Root: fstest.MapFS{"sys/block": {Mode: fs.ModeDir}}})
+		},
+		Give:  func(string, string, string, fs.FileMode) error { return nil },
+		Ready: func(context.Context, string) error { return nil },
+		Start: func(ctx context.Context, service string) error {
+			path := s.config(service + ".toml")
+			if _, _, err := settings.Check(path); err != nil || running[service] {
+				return err
+			}
+			switch service {
+			case s.broken:
+				return errors.New("it does not start")
+			case "placement":
+				var cfg placement.Config
+				_, _ = settings.Read(path, &cfg) // checked above
+				m, err := placement.Start(ctx, cfg)
+				if err != nil {
+					return err
+				}
+				t.Cleanup(m.Kill)
+			case "daemon":
+				var cfg daemon.Config
+				_, _ = settings.Read(path, &cfg)
+				h, err := daemon.Start(ctx, cfg, daemon.Options{})
+				if err != nil {
+					return err
+				}
+				t.Cleanup(h.Kill)
+			}
+			running[service] = true
+			return nil
+		},
+	}
+	return s
+}
+
+func (s *server) run(t *testing.T, o Options) (*Result, error) {
+	o.Name, o.Address, o.Listen, o.Disks = s.name, s.address, s.address+":27900", []string{filepath.Join(filepath.Dir(s.files[0]), "*.disk")}
+	o.Confirm = func() error { return nil }
+	return Run(t.Context(), &s.Machine, o, t.Output())
+}
+
+func TestThreeServers(t *testing.T) {
+	first := newServer(t, "a", 3)
+	foreign, err := os.OpenFile(first.files[2], os.O_RDWR, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer foreign.Close()
+	if _, err := foreign.WriteAt([]byte("XFSB"), 0); err != nil {
+		t.Fatal(err)
+	}
+	first.broken = "placement"
+	if _, err := first.run(t, Options{Servers: 3}); err == nil || !strings.Contains(err.Error(), "run `ashlar setup` again") {
+		t.Fatalf("with a service that fails: %v", err)
+	}
+	first.broken = ""
+	res, err := first.run(t, Options{Servers: 3})
+	if err != nil || res.Formed || res.TokenServers != 2 {
+		t.Fatalf("%+v, %v", res, err)
+	}
+	if found, err := first.Devices(t.Context(), ashlar.ClusterID{}); err != nil || found[1].State != diskmgr.Ours || found[2].State != diskmgr.NotOurs {
+		t.Fatalf("disks: %+v, %v", found, err)
+	}
+	keyring, _ := os.ReadFile(first.config(keyringFile))
+	rejected := func(s *server, o Options, says string) {
+		t.Helper()
+		if _, err := s.run(t, o); err == nil || !strings.Contains(err.Error(), says) {
+			t.Errorf("want %q, got %v", says, err)
+		}
+	}
+	join := Options{Join: res.Token}
+	rejected(first, Options{Servers: 5}, "another --servers")
+	rejected(newServer(t, "a", 2), join, "already has a server named a")
+	rejected(newServer(t, "few", 1), join, "needs 2 on each")
+	rejected(newServer(t, "cut", 2), Options{Join: res.Token[:len(res.Token)-4]}, "not a complete token")
+	var last *Result
+	for _, name := range []string{"b", "c"} {
+		s := newServer(t, name, 2)
+		if last, err = s.run(t, join); err != nil {
+			t.Fatal(err)
+		}
+		if got, _ := os.ReadFile(s.config(keyringFile)); len(got) == 0 || !bytes.Equal(got, keyring) || last.SecretKey != res.SecretKey {
+			t.Errorf("%s has other keys than the first server", name)
+		}
+	}
+	if st := last.status; !last.Formed || st.Placement.Members != 3 || st.Code != "2+2" || st.Disks.Total != 6 {
+		t.Errorf("status: %+v", st)
+	}
+	rejected(newServer(t, "d", 2), join, "unknown, used or expired")
+	if again, err := first.run(t, Options{}); err != nil || again.Changed || again.SecretKey != res.SecretKey {
+		t.Errorf("again: %+v, %v", again, err)
+	}
+	if record, _ := os.ReadFile(first.config(recordFile)); bytes.Contains(record, []byte(res.SecretKey)) {
+		t.Error("the record keeps the root secret")
+	}
+}

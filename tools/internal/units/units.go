@@ -1,0 +1,62 @@
+// Package units reads and prints sizes as flags and configuration files have them.
+//
+// KiB, MiB, GiB and TiB are powers of two, and so are K, M, G and T. KB, MB, GB and TB are
+// powers of ten, as on the label of a disk. A fraction such as 1.5GiB is calculated exactly,
+// and then rounded down to whole bytes.
+package units
+
+import (
+	"fmt"
+	"math/big"
+	"strconv"
+	"strings"
+
+	"ashlar"
+)
+
+const sizeMax = 1 << 60
+
+var sizeUnits = []struct {
+	suffix string
+	bytes  int64
+}{
+	{"KiB", ashlar.KiB}, {"MiB", ashlar.MiB}, {"GiB", ashlar.GiB}, {"TiB", ashlar.TiB},
+	{"KB", 1e3}, {"MB", 1e6}, {"GB", 1e9}, {"TB", 1e12},
+	{"K", ashlar.KiB}, {"M", ashlar.MiB}, {"G", ashlar.GiB}, {"T", ashlar.TiB}, {"B", 1}, {"", 1},
+}
+
+// ParseSize reads a positive number of bytes, with or without a unit.
+func ParseSize(s string) (int64, error) {
+	for _, u := range sizeUnits {
+		number, ok := strings.CutSuffix(s, u.suffix)
+		if !ok {
+			continue
+		}
+		// A float64 has too few digits for the value, but it bounds the exponent.
+		number = strings.TrimSpace(number)
+		if rough, err := strconv.ParseFloat(number, 64); err != nil || rough <= 0 {
+			break
+		}
+		n, ok := new(big.Rat).SetString(number)
+		if !ok || u.bytes == 1 && !n.IsInt() {
+			break
+		}
+		n.Mul(n, big.NewRat(u.bytes, 1))
+		bytes := new(big.Int).Quo(n.Num(), n.Denom()) // 1.1GiB is no whole number of bytes
+		if bytes.Sign() == 0 || bytes.Cmp(big.NewInt(sizeMax)) > 0 {
+			break
+		}
+		return bytes.Int64(), nil
+	}
+	return 0, fmt.Errorf("size %q: want a number and a unit, for example 4GiB or 500MB, from 1 byte to %dTiB", s, sizeMax/ashlar.TiB)
+}
+
+// FormatSize uses the largest binary unit that is exact.
+func FormatSize(n int64) string {
+	for i := 3; i >= 0; i-- {
+		if unit := sizeUnits[i].bytes; n >= unit && n%unit == 0 {
+			return fmt.Sprintf("%d%s", n/unit, sizeUnits[i].suffix)
+		}
+	}
+	return strconv.FormatInt(n, 10)
+}
