@@ -19,7 +19,8 @@
 // ashlar.target` is the same on all. All are Type=notify with a watchdog: a service that does
 // not call notify.Ready never counts as started.
 //
-// No service has root, a capability, or a writable path outside its state
+// No service has root, a capability (except the gateway, to listen on port 443),
+// or a writable path outside its state
 // directory, but for ashlar-smart, which runs now and then, for seconds, without a
 // network, because smartctl needs capabilities: it leaves what disks say of
 // themselves in /run/ashlar/smart. `systemd-analyze security` must score each at 2.0 or below.

@@ -22,7 +22,7 @@ func TestBucketsAndTheirKeys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := &topology.Map{Shards: make([]topology.Shard, 4), Settings: topology.Settings{BucketShards: 1}}
+	m := &topology.Map{Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 4), Settings: topology.Settings{BucketShards: 1}}
 	backend := store.New(rows, nil, func() *topology.Map { return m }, store.Options{})
 	defer backend.Close()
 	gateway := httptest.NewServer(s3gw.New(s3gw.Options{Backend: backend, Credentials: directory.New(rows, accounts, directory.Options{})}).Handler())
