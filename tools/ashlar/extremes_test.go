@@ -17,6 +17,7 @@ func TestExtremeValues(t *testing.T) {
 	table := map[string]ends{
 		"int": count, "int64": count, "intSlice": count,
 		"uint64":   {[]string{"0", "18446744073709551615"}, []string{"-1", "18446744073709551616"}},
+		"uint16":   {[]string{"0", "65535"}, []string{"-1", "65536"}},
 		"float64":  {[]string{"0", "1e-300", "1e+300"}, []string{"-1", "NaN", "Inf", "1e999"}},
 		"duration": {[]string{"0s", "1ns", "2562047h47m16.854775807s"}, []string{"-1s", "2562048h"}},
 		"size": {[]string{"1", "9007199254740993", "1152921504606846975", "1048576TiB"},
