@@ -79,7 +79,7 @@ func (r *run) chooseDisks(ctx context.Context, cluster ashlar.ClusterID) (owned 
 		return owned, err
 	}
 	if labelled {
-		return 0, denied("this server has no blank disk, but disks of an Ashlar cluster: to recover their objects, see backup.md")
+		return 0, denied("this server has no blank disk, but disks of an Ashlar cluster: to recover their objects, see recovery.md")
 	}
 	return 0, denied("this server has no blank disk: add one, or erase one whose data you do not need. `ashlar dev` runs a trial cluster on files")
 }
