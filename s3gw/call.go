@@ -305,6 +305,14 @@ func (c *call) finish() {
 	}
 	took := time.Since(c.started)
 	s.metrics.observe(op, code, took)
+	status := c.status
+	if c.cut || !c.wrote {
+		status = http.StatusInternalServerError
+		if c.failed != nil {
+			status = c.failed.Code.Status()
+		}
+	}
+	s.traffic.Count(c.started.Add(took), op, status, c.received.bytes.Load(), c.bytesOut)
 	c.logLine(op, code, took)
 	c.tell(op, code, took)
 	s.accessLog.note(c)

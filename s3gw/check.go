@@ -44,6 +44,8 @@ func (c *Config) check() error {
 	}
 	judge("tls-mode", secure.CheckTLS(c.TLSDir, c.TLSMode))
 	judge("console", c.CheckConsole())
+	judge("console-mode", c.checkConsoleMode())
+	judge("console-s3-url", c.checkConsoleS3URL())
 	if c.ObjectOwnership != "" && s3.CheckOwnership(c.ObjectOwnership) != nil {
 		judge("object-ownership", fmt.Errorf("want %s, %s or %s", s3.OwnerEnforced, s3.OwnerPreferred, s3.ObjectWriter))
 	}

@@ -29,6 +29,36 @@ func (c *Config) CheckConsole() error {
 	return nil
 }
 
+func (c *Config) checkConsoleMode() error {
+	if c.Console == "" && console.ForUsers(c.ConsoleMode) {
+		return errors.New(`has no effect without a console: set console = "127.0.0.1:9002"`)
+	}
+	return console.CheckMode(c.ConsoleMode)
+}
+
+func (c *Config) checkConsoleS3URL() error {
+	switch {
+	case c.ConsoleS3URL == "":
+		return nil
+	case !console.ForUsers(c.ConsoleMode):
+		return fmt.Errorf("has no effect unless console-mode is %s or %s", console.ModeReadOnly, console.ModeReadWrite)
+	}
+	return console.CheckS3URL(c.ConsoleS3URL)
+}
+
+// forConsole returns what a console for users needs, nil if there is none. It must be called
+// before the gateway serves.
+func (s *Server) forConsole(o *Options, doors []Door) *console.Gateway {
+	if len(o.Console) == 0 || len(doors) == 0 || !console.ForUsers(o.ConsoleMode) {
+		return nil
+	}
+	s.traffic = new(console.Traffic)
+	door := doors[len(doors)-1] // the one with TLS, if there is one
+	quotas, _ := o.Backend.(console.Quotas)
+	return &console.Gateway{Handler: s.Handler(), Region: s.region, Writable: o.ConsoleMode == console.ModeReadWrite,
+		URL: o.ConsoleS3URL, Listen: door.Addr().String(), Secure: door.TLS != nil, Quotas: quotas, Traffic: s.traffic}
+}
+
 func isLocal(host string) bool {
 	ip, err := netip.ParseAddr(host)
 	return host == "localhost" || err == nil && ip.IsLoopback()
@@ -60,6 +90,7 @@ func (c *Config) openConsole(log *slog.Logger) ([]Door, error) {
 func (o *Options) serveConsole(ctx context.Context, d Door, users *directory.Directory) {
 	c := console.New(console.Options{
 		Cluster: o.Cluster, Buckets: o.Backend, Identities: users, Credentials: users, Operator: o.Operator, Proxies: o.TrustedProxies, Clock: o.Clock, Log: o.Log,
+		Gateway: o.consoleGateway,
 	})
 	if err := c.Serve(ctx, d.Listener, d.TLS); err != nil && o.Log != nil {
 		o.Log.Error("the console is not served any more", "code", "s3gw-console", "addr", d.Addr(), "error", err)

@@ -77,3 +77,29 @@ func TestConsoleByTLS(t *testing.T) {
 		t.Errorf("%s, %v", a.Status, c)
 	}
 }
+
+func TestConsoleModes(t *testing.T) {
+	for _, c := range []struct{ address, mode, url, want string }{
+		{"", "status", "", ""}, {"localhost:1", "read-only", "https://s3.test/", ""},
+		{"", "read-write", "", "without a console"}, {"localhost:1", "write", "", "want status"},
+		{"localhost:1", "", "https://s3.test", "has no effect"}, {"localhost:1", "read-write", "s3.test", "such as"},
+		{"localhost:1", "read-write", "https://s3.test/path", "without a path"},
+	} {
+		err := (&Config{Listen: "localhost:2", Placement: []string{"localhost:3"}, Console: c.address, ConsoleMode: c.mode, ConsoleS3URL: c.url}).check()
+		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	doors := []Door{{Listener: ln}}
+	for mode, want := range map[string][2]bool{"": {}, "status": {}, "read-only": {true, false}, "read-write": {true, true}} {
+		g := new(Server).forConsole(&Options{Console: doors, ConsoleMode: mode}, doors)
+		if got := [2]bool{g != nil, g != nil && g.Writable}; got != want {
+			t.Errorf("mode %q: for users and writable are %v", mode, got)
+		}
+	}
+}

@@ -53,6 +53,10 @@ type Config struct {
 	// Console is the address of the operators' pages for browsers; see package console. Other
 	// machines reach it by TLS only, with the certificate above. Empty: there is none.
 	Console string `toml:"console,omitempty"`
+	// ConsoleMode is status, which is taken if it is empty, read-only or read-write; see package
+	// console. ConsoleS3URL is the S3 endpoint in the presigned URLs that the console creates.
+	ConsoleMode  string `toml:"console-mode,omitempty"`
+	ConsoleS3URL string `toml:"console-s3-url,omitempty"`
 	// Placement lists the gRPC addresses of the placement members.
 	Placement []string `toml:"placement"`
 	// TLSDir has the gateway's certificate for the cluster's other services, its key and
@@ -354,8 +358,8 @@ func (c *Config) options() Options {
 	return Options{
 		ObjectOwnership: c.ObjectOwnership, Region: c.Region, AnyRegion: c.AnyRegion, SignatureV2: c.SignatureV2, Domains: c.Domains, WebsiteDomains: c.WebsiteDomains, HostID: c.Name,
 		LifecycleDay: time.Duration(c.LifecycleDay), PlainKeys: c.PlainCustomerKeys, TrustedProxies: c.TrustedProxies, Answers: c.Answers,
-		DefaultEncryption: c.DefaultEncryption,
-		Targets:           c.Notify, QueueMax: c.NotifyQueueMax, Issuers: c.OIDCIssuers, Rates: c.Rates, Limits: c.limits(),
+		DefaultEncryption: c.DefaultEncryption, ConsoleMode: c.ConsoleMode, ConsoleS3URL: c.ConsoleS3URL,
+		Targets: c.Notify, QueueMax: c.NotifyQueueMax, Issuers: c.OIDCIssuers, Rates: c.Rates, Limits: c.limits(),
 	}
 }
 
@@ -402,14 +406,15 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	work.Go(func() { backend.RunLifecycle(ctx, lifecycleEvery(opt.LifecycleDay)) })
 	work.Go(func() { backend.RunQueues(ctx, targets) })
 	work.Go(func() { watcher.Run(ctx) })
+	defer work.Wait()
+	defer cancel()
+	gateway := New(opt)
+	opt.consoleGateway = gateway.forConsole(&opt, doors)
 	if users, ok := opt.Credentials.(*directory.Directory); ok {
 		for _, d := range opt.Console {
 			work.Go(func() { opt.serveConsole(ctx, d, users) })
 		}
 	}
-	defer work.Wait()
-	defer cancel()
-	gateway := New(opt)
 	workers := gateway.feedWorkers(backend, &opt)
 	work.Go(func() { backend.RunFeeds(ctx, workers) })
 	served, end := context.WithCancel(context.WithoutCancel(ctx))

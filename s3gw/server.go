@@ -196,6 +196,9 @@ type Options struct {
 	// is what that asks. No doors: there is no console. It needs the accounts of an *iam.Static.
 	Console []Door
 	Cluster console.Cluster
+	// ConsoleMode and ConsoleS3URL are those of Config.
+	ConsoleMode, ConsoleS3URL string
+	consoleGateway            *console.Gateway // set by Run
 	// Operator is the canonical id of the account that may ask the gateway what all
 	// accounts do. Run takes that of the root key if it is empty; else nobody may.
 	Operator string
@@ -254,6 +257,7 @@ type Server struct {
 	operator   string
 	maps       func() *topology.Map // nil: there is none
 	trace      trace.Hub
+	traffic    *console.Traffic // nil unless a console shows it
 
 	ready    func() bool
 	stopping atomic.Bool

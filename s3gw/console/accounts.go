@@ -28,11 +28,13 @@ type accountPage[T any] struct {
 	Rows     []T
 	// Next is behind which name the next page begins, empty at the end.
 	Next string
+	// After is the same for this page.
+	After string
 }
 
 // newAccountPage takes the account that the request names, or the operator's.
 func newAccountPage[T any](c *Console, r *http.Request) (*accountPage[T], error) {
-	p := &accountPage[T]{Accounts: c.Identities.Accounts()}
+	p := &accountPage[T]{Accounts: c.Identities.Accounts(), After: r.URL.Query().Get("after")}
 	id := r.URL.Query().Get("account")
 	at := slices.IndexFunc(p.Accounts, func(a *iam.Account) bool { return a.ID == id || id == "" && a.Canonical == c.Operator })
 	if at < 0 {

@@ -1,22 +1,20 @@
-// Package console shows operators in a browser how the cluster is: what `ashlar status`
-// prints, and what is behind it.
+// Package console serves browsers. It shows operators the state of the cluster and, if it is
+// given a Gateway, lets anybody with an access key work with their buckets and keys.
 //
-// It only shows. There is no request that changes anything but the session, and wherever
-// something is to be done the page has the command line for it. The pages are made here,
-// with html/template, so that names that users chose are always text; a browser is told to
-// load nothing but the one stylesheet, and to run no scripts.
+// Pages are rendered here with html/template, so names that users chose are always text. The
+// only script is the one for uploads. Objects leave only as attachments.
 //
-// A request goes one way:
+// A request passes these steps:
 //
-//	origin    what another site's page posts is refused
+//	origin    a POST from another origin is rejected; every change is a POST
 //	session   without one there are the sign-in page and its stylesheet, nothing else
-//	right     the key behind the session is looked up each time: what is taken away from
-//	          it ends the session within seconds
-//	page      the table of pages in this file
+//	key       it is looked up each time, so a revoked key or secret ends the session
+//	page      the table of pages in this file, or of routes in visit.go
 //
-// Who signs in with an access key and its secret sees what all accounts have. So it takes a
-// root key of the operator's account, or a user of it whom a policy allows
-// ashlar:ViewConsole. Sessions are in the memory of this gateway and end with it.
+// The pages about the cluster show all accounts. They need a root key of the operator's account,
+// or a user of it with ashlar:ViewConsole. The routes have no authorization of their own, except
+// for quotas and traffic: they send signed S3 and IAM requests to the gateway's handler
+// (relay.go). Sessions are in the memory of this gateway and end with it.
 package console
 
 import (
@@ -77,6 +75,8 @@ type Options struct {
 	// Operator is the canonical id of the account whose keys may sign in.
 	Operator string
 	Proxies  peer.Proxies
+	// Gateway is nil for a console that only shows the cluster to operators.
+	Gateway *Gateway
 	// Clock is time.Now if nil, Log discards if nil.
 	Clock func() time.Time
 	Log   *slog.Logger
@@ -138,6 +138,7 @@ var (
 	files     embed.FS
 	templates = template.Must(template.New("").Funcs(words).ParseFS(files, "pages/*.html"))
 	style, _  = files.ReadFile("pages/style.css")
+	script, _ = files.ReadFile("pages/upload.mjs")
 )
 
 // words are what templates may call.
@@ -159,7 +160,11 @@ type frame struct {
 	Other  string
 	// Error says why there is nothing to show.
 	Error string
-	Data  any
+	// Back is where to go after an error.
+	Back string
+	// Writable shows the forms that change something, Quotas those for quotas.
+	Writable, Quotas bool
+	Data             any
 }
 
 // follow is the parameter of a page that is to be asked for again and again.
@@ -197,29 +202,37 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		c.signOut(w, r)
 		return
 	}
-	id, who, err := c.visitor(r)
+	v, err := c.visitor(w, r)
 	switch {
 	case errors.Is(err, errSignIn):
 		http.Redirect(w, r, signInPath, http.StatusSeeOther)
 	case err != nil:
 		c.render(w, http.StatusServiceUnavailable, "error", frame{Title: "Not now", Error: err.Error()})
+	case c.Gateway != nil && r.URL.Path == "/upload.mjs":
+		h.Set("Content-Type", "text/javascript; charset=utf-8")
+		_, _ = w.Write(script) // a client that left is seen by the server
+	case c.Gateway != nil && v.serveUser():
 	case r.Method != http.MethodGet && r.Method != http.MethodHead:
 		h.Set("Allow", "GET, HEAD")
-		c.render(w, http.StatusMethodNotAllowed, "error", frame{Title: "Refused", Who: who, Error: "Pages can only be read."})
+		f := v.frame("Refused")
+		f.Error = "Pages can only be read."
+		c.render(w, http.StatusMethodNotAllowed, "error", f)
 	default:
 		for _, d := range discloses[r.URL.Path] {
-			if c.decide(id, r, d.action, d.resource(id)) == policy.Deny {
-				c.render(w, http.StatusForbidden, "error", frame{Title: "Access denied", Who: who, Error: "A policy denies you " + d.action + ", and that denial covers this page too."})
+			if c.decide(v.id, r, d.action, d.resource(v.id)) == policy.Deny {
+				f := v.frame("Access denied")
+				f.Error = "A policy denies you " + d.action + ", and that denial covers this page too."
+				c.render(w, http.StatusForbidden, "error", f)
 				return
 			}
 		}
-		c.show(w, r, who)
+		c.show(w, r, v.frame("Not found"))
 	}
 }
 
 // show answers with the page of the path.
-func (c *Console) show(w http.ResponseWriter, r *http.Request, who string) {
-	f := frame{Title: "Not found", Who: who, Error: "There is no such page."}
+func (c *Console) show(w http.ResponseWriter, r *http.Request, f frame) {
+	f.Error = "There is no such page."
 	for _, p := range pages {
 		if p.path != r.URL.Path {
 			continue
@@ -253,7 +266,7 @@ func (c *Console) show(w http.ResponseWriter, r *http.Request, who string) {
 
 // render writes a page, or an error if it cannot be made.
 func (c *Console) render(w http.ResponseWriter, status int, name string, f frame) {
-	f.Pages, f.Now = pages, c.Clock().UTC()
+	f.Now = c.Clock().UTC()
 	var b bytes.Buffer
 	if err := templates.ExecuteTemplate(&b, name, f); err != nil {
 		c.Log.Error("a page of the console cannot be made", "code", "s3gw-console", "page", name, "error", err)
@@ -268,15 +281,21 @@ func (c *Console) render(w http.ResponseWriter, status int, name string, f frame
 // What a console spends on browsers.
 const (
 	connectionsMax = 64
-	headerBytesMax = 32 << 10
-	headerTimeout  = 10 * time.Second
-	pageTimeout    = 15 * time.Second
-	answerTimeout  = time.Minute
+	// userConnectionsMax is for a console that everybody may use, also for long transfers.
+	userConnectionsMax = 2048
+	headerBytesMax     = 32 << 10
+	headerTimeout      = 10 * time.Second
+	pageTimeout        = 15 * time.Second
+	answerTimeout      = time.Minute
 )
 
 // Serve answers on ln, which it owns, until ctx ends; in the clear if secure is nil.
 func (c *Console) Serve(ctx context.Context, ln net.Listener, secure *tls.Config) error {
-	ln = c.Proxies.Listen(netutil.LimitListener(ln, connectionsMax), headerTimeout)
+	connections := connectionsMax
+	if c.Gateway != nil {
+		connections = userConnectionsMax
+	}
+	ln = c.Proxies.Listen(netutil.LimitListener(ln, connections), headerTimeout)
 	if secure != nil {
 		ln = tls.NewListener(ln, secure) // last, for the server looks what it is given
 	}

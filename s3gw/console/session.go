@@ -1,13 +1,16 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/subtle"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -45,7 +48,8 @@ type session struct {
 	until     time.Time
 }
 
-// begin opens a session. If there are too many, the one that ends first makes room.
+// begin opens a session. If there are too many, the oldest of the key with the most sessions
+// ends, so that one user cannot sign out the others.
 func (s *sessions) begin(accessKey, secret string, now time.Time) (cookie string) {
 	s.Lock()
 	defer s.Unlock()
@@ -53,13 +57,17 @@ func (s *sessions) begin(accessKey, secret string, now time.Time) (cookie string
 		s.open = map[string]session{}
 	}
 	if len(s.open) >= sessionsMax {
-		first, end := "", time.Time{}
-		for id, one := range s.open {
-			if first == "" || one.until.Before(end) {
-				first, end = id, one.until
-			}
+		maps.DeleteFunc(s.open, func(_ string, one session) bool { return !now.Before(one.until) })
+	}
+	if len(s.open) >= sessionsMax {
+		count := map[string]int{}
+		for _, one := range s.open {
+			count[one.accessKey]++
 		}
-		delete(s.open, first)
+		delete(s.open, slices.MinFunc(slices.Collect(maps.Keys(s.open)), func(a, b string) int {
+			x, y := s.open[a], s.open[b]
+			return cmp.Or(count[y.accessKey]-count[x.accessKey], x.until.Compare(y.until))
+		}))
 	}
 	cookie = rand.Text()
 	s.open[cookie] = session{accessKey, secret, now.Add(sessionFor)}
@@ -91,29 +99,31 @@ var errSignIn = errors.New("sign in first")
 var errRight = errors.New("this key may not use the console: sign in with the root key of gateway.toml, or a user of its account that has the permission " + viewConsole)
 
 // visitor returns whose session the request belongs to.
-func (c *Console) visitor(r *http.Request) (id *iam.Identity, who string, err error) {
+func (c *Console) visitor(w http.ResponseWriter, r *http.Request) (*visit, error) {
 	cookie, err := r.Cookie(cookieName)
 	if err != nil {
-		return nil, "", errSignIn
+		return nil, errSignIn
 	}
 	accessKey, secret := c.sessions.find(cookie.Value, c.Clock())
 	if accessKey == "" {
-		return nil, "", errSignIn
+		return nil, errSignIn
 	}
 	id, current, err := c.lookup(r.Context(), accessKey)
-	if err == nil && (!same(secret, current) || !c.mayView(id, r)) {
+	operator := err == nil && c.mayView(id, r)
+	if err == nil && (!same(secret, current) || !operator && c.Gateway == nil) {
 		err = errSignIn
 	}
 	if err != nil {
 		if errors.Is(err, errSignIn) {
 			c.sessions.end(cookie.Value)
 		}
-		return nil, "", err
+		return nil, err
 	}
-	if id.Kind == iam.Root {
-		return id, "root key " + accessKey, nil
+	v := &visit{Console: c, w: w, r: r, query: r.URL.Query(), id: id, operator: operator, signer: sigv4.Signer{AccessKey: accessKey, Secret: secret}}
+	if c.Gateway != nil {
+		v.signer.Region = c.Gateway.Region
 	}
-	return id, id.Name, nil
+	return v, nil
 }
 
 // lookup returns for whom a key acts, errSignIn if there is no such key.
@@ -182,7 +192,7 @@ func (c *Console) check(r *http.Request, accessKey, secret string, client peer.C
 		return http.StatusForbidden, errors.New("there is no such access key, or its secret is another one")
 	case err != nil:
 		return http.StatusServiceUnavailable, err
-	case !c.mayView(id, r):
+	case c.Gateway == nil && !c.mayView(id, r):
 		return http.StatusForbidden, errRight
 	}
 	return 0, nil

@@ -135,3 +135,15 @@ func (p Proxies) Hosts(r *http.Request) (hosts []string) {
 	}
 	return hosts
 }
+
+// Relay returns a request that has the same client as r, and none of its other headers. It
+// is for a handler of this process that r's handler calls on the client's behalf.
+func Relay(r *http.Request) *http.Request {
+	next := (&http.Request{Proto: r.Proto, RemoteAddr: r.RemoteAddr, TLS: r.TLS, Header: http.Header{}}).WithContext(r.Context())
+	for _, name := range []string{"X-Forwarded-For", "X-Forwarded-Proto", "X-Real-Ip", "Forwarded"} {
+		if values := r.Header[name]; values != nil {
+			next.Header[name] = values
+		}
+	}
+	return next
+}

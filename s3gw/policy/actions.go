@@ -23,7 +23,7 @@ const judgedActions = `
 	s3:PutReplicationConfiguration s3:ReplicateDelete s3:ReplicateObject s3:TagResource s3:UntagResource
 	ashlar:GetBucketChanges ashlar:SetBucketChanges
 	ashlar:SearchBucket ashlar:SetBucketSearch
-	ashlar:GetBucketReads ashlar:PutBucketReads ashlar:TraceRequests ashlar:ViewConsole
+	ashlar:GetBucketReads ashlar:PutBucketReads ashlar:TraceRequests ashlar:ViewConsole ashlar:SetBucketQuota
 	ashlar:GetReplicationStatus ashlar:VerifyReplication
 	iam:AddClientIDToOpenIDConnectProvider iam:AddUserToGroup iam:AttachGroupPolicy iam:AttachRolePolicy iam:AttachUserPolicy
 	iam:CreateAccessKey iam:CreateGroup iam:CreateOpenIDConnectProvider iam:CreatePolicy iam:CreatePolicyVersion iam:CreateRole
@@ -89,7 +89,7 @@ func knownAction(name string) bool {
 func bucketAction(name string) bool {
 	p, _ := parsePattern(lower(name), true, nil)
 	for action := range judged {
-		if p.match(action, nil) && action != "ashlar:tracerequests" && action != "ashlar:viewconsole" {
+		if p.match(action, nil) && action != "ashlar:tracerequests" && action != "ashlar:viewconsole" && action != "ashlar:setbucketquota" {
 			return true
 		}
 	}

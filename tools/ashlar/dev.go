@@ -113,6 +113,7 @@ ASHLAR_SECRET_KEY; without them, a new cluster generates one.`,
 	f.StringVar(&cfg.ObjectOwnership, "object-ownership", "", "default object ownership of new buckets (default BucketOwnerEnforced)")
 	f.StringVar(&cfg.Admin, "admin", cfg.Admin, "address of the admin endpoint")
 	f.StringVar(&cfg.Console, "console", cfg.Console, "address of the console for browsers; a port 0 is chosen once and stays, '' for none")
+	f.StringVar(&cfg.ConsoleMode, "console-mode", cfg.ConsoleMode, "status, read-only or read-write: what the console allows")
 	f.BoolVar(&processes, "processes", false, "run every service as a process of its own, from TOML files in --dir/etc")
 	f.BoolVar(&asJSON, "json", false, "print one line of JSON when ready; progress goes to standard error")
 	f.StringVar(&logLevel, "log-level", "error", "debug, info, warn or error")

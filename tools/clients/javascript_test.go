@@ -1,13 +1,14 @@
 package main
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
 )
 
 // TestJavaScriptTypes checks the programs in JavaScript against the types of the
-// packages that they use.
+// packages that they use, and the console's script.
 func TestJavaScriptTypes(t *testing.T) {
 	t.Parallel()
 	if !inPath("npm")() {
@@ -15,6 +16,13 @@ func TestJavaScriptTypes(t *testing.T) {
 	}
 	dir := t.TempDir()
 	if err := prepareJavaScript(dir); err != nil {
+		t.Fatal(err)
+	}
+	script, err := os.ReadFile("../../s3gw/console/pages/upload.mjs")
+	if err == nil {
+		err = os.WriteFile(filepath.Join(dir, "upload.mjs"), script, 0o600)
+	}
+	if err != nil {
 		t.Fatal(err)
 	}
 	tsc := exec.CommandContext(t.Context(), filepath.Join(dir, "node_modules", ".bin", "tsc"))

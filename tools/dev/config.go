@@ -35,6 +35,7 @@ import (
 
 	"ashlar"
 	"ashlar/s3gw"
+	"ashlar/s3gw/console"
 	"ashlar/s3gw/iam/oidc"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/notify/courier"
@@ -96,6 +97,8 @@ type Config struct {
 	S3, Admin, TLS string
 	// Console is the address of the operators' console; a port that is left open stays.
 	Console string
+	// ConsoleMode is console-mode of gateway.toml.
+	ConsoleMode string
 	// TLSInside gives every service a certificate, which the others demand.
 	TLSInside bool
 	// AccessKey and SecretKey are the root credentials.
@@ -163,7 +166,7 @@ func Defaults() Config {
 	return Config{
 		Dir: "ashlar-dev", Profile: ashlar.Code{K: 4, M: 2},
 		Zones: 3, Hosts: 2, Disks: 4, Members: 5, Gateways: 1,
-		DiskBytes: 4 * ashlar.GiB, MetadataCache: 64 * ashlar.MiB, S3: "127.0.0.1:9000", Admin: "127.0.0.1:9001", Console: "127.0.0.1:0",
+		DiskBytes: 4 * ashlar.GiB, MetadataCache: 64 * ashlar.MiB, S3: "127.0.0.1:9000", Admin: "127.0.0.1:9001", Console: "127.0.0.1:0", ConsoleMode: console.ModeReadWrite,
 		TrustedProxies: []string{"127.0.0.0/8", "::1"}, ShutdownGrace: 10 * time.Second,
 		OutAfter: time.Minute, MissingAfter: 10 * time.Second,
 	}
@@ -212,6 +215,9 @@ func (c *Config) memberDir(name string) string { return filepath.Join(c.Dir, "pl
 
 // check refuses what cannot work, naming the flag and the remedy.
 func (c *Config) check() error {
+	if err := console.CheckMode(c.ConsoleMode); err != nil {
+		return ashlar.E("dev: config", "--console-mode", ashlar.Invalid, err)
+	}
 	for _, u := range c.OIDCIssuers {
 		if err := oidc.CheckURL(u); err != nil {
 			return fmt.Errorf("--oidc-issuers: %w", err)

@@ -227,7 +227,7 @@ func (p *Processes) startGateways(members []string) error {
 			if gw.Console, err = p.st.fixed(p.cfg.Dir, name+".console", p.cfg.Console); err != nil {
 				return err
 			}
-			p.console = gw.Console
+			p.console, gw.ConsoleMode = gw.Console, p.cfg.ConsoleMode
 		}
 		if err := p.run("gateway", name, gw); err != nil {
 			return err

@@ -1,0 +1,52 @@
+package console
+
+import (
+	"cmp"
+	"net/http"
+	"time"
+
+	"ashlar/s3gw/s3"
+)
+
+func (v *visit) download() error {
+	t, err := v.object()
+	if err != nil {
+		return err
+	}
+	a := &attachment{response: response{header: http.Header{}}, browser: v.w, name: cmp.Or(t.key[len(folderOf(t.key)):], "download")}
+	v.send(request{method: http.MethodGet, target: t, query: params("versionId", v.query.Get("version"))}, a)
+	return a.err()
+}
+
+// attachment streams an object to the browser as a file to save. None of the object's own
+// headers get there, so it can neither run nor be shown in the console's origin.
+type attachment struct {
+	response
+	browser http.ResponseWriter
+	name    string
+}
+
+func (a *attachment) WriteHeader(status int) {
+	if a.status = status; status != http.StatusOK {
+		return
+	}
+	h := a.browser.Header()
+	h.Set("Content-Type", "application/octet-stream")
+	h.Set("Content-Disposition", "attachment; filename*=UTF-8''"+string(s3.AppendEscaped(nil, a.name, false)))
+	h.Set("Content-Security-Policy", contentPolicy+"; sandbox")
+	h.Set("Cross-Origin-Resource-Policy", "same-origin")
+	h["Content-Length"] = a.header["Content-Length"]
+	a.browser.WriteHeader(status)
+}
+
+func (a *attachment) Write(p []byte) (int, error) {
+	if a.status != http.StatusOK {
+		return a.response.Write(p)
+	}
+	return a.browser.Write(p)
+}
+
+// SetWriteDeadline lets the gateway extend the deadline while bytes flow.
+func (a *attachment) SetWriteDeadline(t time.Time) error {
+	return http.NewResponseController(a.browser).SetWriteDeadline(t)
+}

@@ -1,0 +1,78 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"math/bits"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"ashlar/s3gw/policy"
+	"ashlar/s3gw/store"
+)
+
+// Quotas changes the quotas of buckets, as a *store.Store does.
+type Quotas interface {
+	SetQuota(ctx context.Context, name string, q store.Quota) error
+}
+
+// setBucketQuota is the permission to change a quota. S3 has no such request, and a bucket's owner
+// must not raise its own limit, so only the policies of the root account's users count.
+const setBucketQuota = "ashlar:SetBucketQuota"
+
+type unit struct {
+	Name  string
+	bytes uint64
+}
+
+// units are in descending order.
+var units = []unit{{"TiB", 1 << 40}, {"TB", 1e12}, {"GiB", 1 << 30}, {"GB", 1e9}, {"MiB", 1 << 20}, {"MB", 1e6}, {"B", 1}}
+
+type quotaForm struct {
+	Amount uint64
+	Unit   string
+	Units  []unit
+}
+
+// QuotaForm returns the size limit in the largest unit that keeps it exact.
+func (b bucket) QuotaForm() quotaForm {
+	if b.Quota.Bytes == 0 {
+		return quotaForm{0, "GiB", units}
+	}
+	u := units[slices.IndexFunc(units, func(u unit) bool { return b.Quota.Bytes%u.bytes == 0 })]
+	return quotaForm{b.Quota.Bytes / u.bytes, u.Name, units}
+}
+
+func (v *visit) setQuota() error {
+	b, err := bucketNamed(v.query.Get("bucket"))
+	if err != nil {
+		return err
+	}
+	decide := func(action string) policy.Decision { return v.decide(v.id, v.r, action, "arn:aws:s3:::"+b.bucket) }
+	if !v.operator || v.Gateway.Quotas == nil || decide(setBucketQuota) != policy.Allow ||
+		decide("s3:ListBucket") == policy.Deny || decide("s3:ListBucketVersions") == policy.Deny {
+		return denied("Changing a quota needs the permissions " + viewConsole + " and " + setBucketQuota + " in the root account, and no denial to list the bucket.")
+	}
+	number := func(field string) (uint64, bool) {
+		n, err := strconv.ParseUint(cmp.Or(strings.TrimSpace(v.r.PostFormValue(field)), "0"), 10, 63)
+		return n, err == nil
+	}
+	amount, amountOK := number("amount")
+	objects, objectsOK := number("objects")
+	at := slices.IndexFunc(units, func(u unit) bool { return u.Name == v.r.PostFormValue("unit") })
+	if !amountOK || !objectsOK || at < 0 {
+		return badRequest("A quota is a whole number with a unit from the list. Leave a field empty for no limit.")
+	}
+	overflow, size := bits.Mul64(amount, units[at].bytes)
+	if overflow != 0 || size > store.QuotaMax {
+		return badRequest("A quota must be below 8 EiB.")
+	}
+	if err := v.Gateway.Quotas.SetQuota(v.r.Context(), b.bucket, store.Quota{Bytes: size, Objects: objects}); err != nil {
+		return err
+	}
+	v.Log.Info("a quota was set in the console", "bucket", b.bucket, "bytes", size, "objects", objects,
+		"access_key", v.signer.AccessKey, "address", v.Proxies.Of(v.r).IP())
+	return v.redirect("/buckets?" + url.Values{"account": {v.query.Get("account")}, "after": {v.query.Get("after")}}.Encode())
+}
