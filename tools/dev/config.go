@@ -216,7 +216,7 @@ func (c *Config) memberDir(name string) string { return filepath.Join(c.Dir, "pl
 // check refuses what cannot work, naming the flag and the remedy.
 func (c *Config) check() error {
 	if err := console.CheckMode(c.ConsoleMode); err != nil {
-		return ashlar.E("dev: config", "--console-mode", ashlar.Invalid, err)
+		return fmt.Errorf("--console-mode: %w", err)
 	}
 	for _, u := range c.OIDCIssuers {
 		if err := oidc.CheckURL(u); err != nil {
