@@ -8,6 +8,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/census"
+	"ashlar/daemon/internal/journaling"
 	"ashlar/daemon/rollcall"
 	"ashlar/daemon/wire"
 	"ashlar/placement/health"
@@ -31,6 +32,9 @@ func (h *Host) CountStripes(ctx context.Context, req wire.CountRequest) (wire.Co
 
 // CheckStripes implements wire.Checker.
 func (h *Host) CheckStripes(ctx context.Context, request []byte) ([]byte, error) {
+	if string(request) == journaling.Probe {
+		return []byte("{}"), nil
+	}
 	return h.census.CheckStripes(ctx, request)
 }
 

@@ -20,7 +20,7 @@ const reportEvery = 15 * time.Second
 // hands stripes over, which is after the host was assembled.
 func (h *Host) searchOrphans() orphan.Config {
 	return orphan.Config{
-		Store: h.rows, Referee: h.referee,
+		Store: h.rows, Referee: h.withJournal(),
 		Shards: func() int { return len(h.place.Map().Shards) },
 		Describe: func(ctx context.Context, disk ashlar.DiskID, id wire.PieceID) (wire.Piece, error) {
 			m := h.place.Map()

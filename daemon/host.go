@@ -35,6 +35,7 @@ import (
 	"ashlar/daemon/census"
 	"ashlar/daemon/client"
 	"ashlar/daemon/internal/hostmem"
+	"ashlar/daemon/internal/journaling"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/replica"
 	"ashlar/daemon/meta/trash"
@@ -114,8 +115,9 @@ type Host struct {
 	repairs  atomic.Pointer[repair.Queue]       // nil until assembled; the heartbeat reads it
 	shards   *replica.Host
 	state    *statedir.Dir
-	metaDir  string                       // what the map called the directory of shards
-	metadata atomic.Pointer[replica.Host] // shards once assembled, for the heartbeat
+	metaDir  string                            // what the map called the directory of shards
+	metadata atomic.Pointer[replica.Host]      // shards once assembled, for the heartbeat
+	journal  atomic.Pointer[journaling.Writer] // nil until assembled
 	link     *replica.Link
 	arrivals *buffer.Share // pieces between the network and the disks
 	servers  []io.Closer
@@ -319,6 +321,7 @@ func (h *Host) join(ctx, run context.Context, cluster ashlar.ClusterID) error {
 			r.StateDir, r.Lagging = h.state.Usage(), h.registry.Lagging()
 			if shards := h.metadata.Load(); shards != nil {
 				reportShards(&r, shards)
+				h.reportJournals(r.Shards)
 			}
 			h.told.Store(&r)
 			return r
@@ -408,6 +411,7 @@ func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.
 	h.metaDir = metaDir(m)
 	h.shards, err = replica.Open(replica.Config{
 		Host: h.id, Dir: filepath.Join(h.cfg.Dir, h.metaDir), Transport: h.link, Map: m, Log: h.log,
+		Journal:    h.newJournal(pool),
 		CacheBytes: h.cfg.MetadataCache, Room: h.state.Room, Boot: h.boot, Started: h.place.BeatNow, FS: h.machine.FS, Pebble: h.machine.Pebble, Values: run,
 	})
 	if err != nil {
@@ -416,8 +420,9 @@ func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.
 	h.Shards = h.registry.Relay(h.id, h.shards)
 	h.metadata.Store(h.shards)
 	h.wg.Go(func() { h.followMap(run) })
+	h.wg.Go(func() { h.journal.Load().Run(run, h.shards) })
 	worker := &trash.Worker{
-		Store: h.rows, Stripes: h.coord, Referee: h.referee, Led: h.shards.Led, Grace: time.Duration(h.cfg.TrashGrace), Log: h.log,
+		Store: h.journal.Load().Journaled(), Stripes: h.coord, Referee: h.referee, Led: h.shards.Led, Grace: time.Duration(h.cfg.TrashGrace), Log: h.log,
 	}
 	if h.owners != nil {
 		h.wg.Go(func() { h.owners.Run(run) })
@@ -533,6 +538,7 @@ func (h *Host) ID() ashlar.HostID { return h.id }
 func (h *Host) Stop() {
 	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
+	h.flushJournal(ctx)
 	if h.shards != nil {
 		h.shards.Close(ctx) // while the others still reach us
 	}

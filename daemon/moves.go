@@ -21,9 +21,9 @@ func (h *Host) newMover(memory *buffer.Share) *mover.Mover {
 		Leftover: func(ctx context.Context, all []rollcall.Held) { h.leftover.Look(ctx, all) },
 		Young:    time.Duration(h.cfg.OrphanGrace), Log: h.log,
 	}
-	if h.referee != nil {
+	if referee := h.withJournal(); referee != nil {
 		cfg.Refers = func(ctx context.Context, id ashlar.StripeID, o ashlar.Owner) (bool, error) {
-			refers, err := h.referee.Refers(ctx, o.Bucket, o.Key, []ashlar.Extent{{Write: id.Write(), Part: o.Part}})
+			refers, err := referee.Refers(ctx, o.Bucket, o.Key, []ashlar.Extent{{Write: id.Write(), Part: o.Part}})
 			return err != nil || refers[0], err
 		}
 	}

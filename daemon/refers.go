@@ -37,6 +37,9 @@ func (h *Host) ownerOf() func(ashlar.StripeID) (ashlar.Owner, bool, bool) {
 		return nil
 	}
 	return func(id ashlar.StripeID) (ashlar.Owner, bool, bool) {
+		if id.IsJournal() {
+			return ashlar.Owner{}, false, true
+		}
 		a, looked := h.owners.Ask(id.Write(), time.Time{})
 		return a.Owner, a.Refers, looked
 	}
@@ -46,6 +49,9 @@ func (h *Host) ownerOf() func(ashlar.StripeID) (ashlar.Owner, bool, bool) {
 func (h *Host) referred(id ashlar.StripeID, since time.Time) (refers, looked bool) {
 	if h.owners == nil {
 		return true, true
+	}
+	if id.IsJournal() { // without a record that names it, no reader can use it
+		return false, true
 	}
 	a, looked := h.owners.Ask(id.Write(), since)
 	return a.Refers, looked
@@ -58,6 +64,9 @@ func (h *Host) refers() func(context.Context, ashlar.StripeID, ashlar.Owner) (st
 		return nil
 	}
 	return func(ctx context.Context, id ashlar.StripeID, o ashlar.Owner) (string, bool, error) {
+		if id.IsJournal() { // what cannot be rebuilt of it is replaced by a checkpoint
+			return "", false, nil
+		}
 		refers, err := h.referee.Refers(ctx, o.Bucket, o.Key, []ashlar.Extent{{Write: id.Write(), Part: o.Part}})
 		if err != nil || !refers[0] {
 			return "", false, err

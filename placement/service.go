@@ -362,7 +362,7 @@ func fromWire(req *wire.HeartbeatRequest) (state.Heartbeat, error) {
 		hb.Shards = append(hb.Shards, state.ShardReport{
 			Shard: ashlar.ShardID(r.GetShard()), Index: r.GetIndex(), Leader: ashlar.ReplicaID(r.GetLeader()),
 			Voters: replicaIDs(r.GetVoters()), Learners: replicaIDs(r.GetLearners()), Outgoing: replicaIDs(r.GetOutgoing()),
-			Lagging: replicaIDs(r.GetLagging()), Started: r.GetStarted(),
+			Lagging: replicaIDs(r.GetLagging()), Started: r.GetStarted(), Journal: wire.ToJournal(r.GetJournal()),
 		})
 	}
 	for _, id := range req.GetLaggingHosts() {

@@ -246,9 +246,18 @@ func (w *writer) fits(n int, bytes int64) bool {
 }
 
 // inReserve reports whether r is a piece and the open segment was taken from
-// the reserve for deletes, which pieces may not use up.
+// the reserve for deletes, which pieces may not use up. The journal may use its first half.
 func (w *writer) inReserve(r *request) bool {
+	if r.urgent() && w.pos+r.bytes <= w.log.segBytes/2 {
+		return false
+	}
 	return w.class == forDeletes && r.rec != nil && w.log.freeSegments() <= w.log.reserve()
+}
+
+// urgent reports whether r is a piece of the metadata journal that a full log still takes, because
+// deleting an object needs it: changes, and the first stripe of a checkpoint or a map.
+func (r *request) urgent() bool {
+	return r.rec != nil && r.key.Stripe.IsJournal() && r.rec.Owner.Offset == 0
 }
 
 // roll opens a new segment for r and writes the footer of the old one. The
@@ -261,6 +270,8 @@ func (w *writer) roll(r *request) error {
 	case w.id == len(l.partitions):
 		class = forCompaction
 	case r.rec == nil:
+		class = forDeletes
+	case r.urgent() && w.class != forDeletes && r.bytes <= l.segBytes/4 && l.freeSegments() <= l.reserve():
 		class = forDeletes
 	}
 	i, life, class, err := w.opened(class)

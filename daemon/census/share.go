@@ -127,7 +127,7 @@ func (s *share) first(ctx context.Context, n uint64, bits uint8) {
 	again := looked{}
 	s.walk(ctx, n, bits, true, func(f *found) {
 		s.mu.Lock()
-		keep := !f.whole() && (f.row == nil || f.live()) && s.kept < againMax
+		keep := !f.whole() && !(f.Stripe.IsJournal() && s.underway(f)) && (f.row == nil || f.live()) && s.kept < againMax
 		if keep {
 			again[f.Stripe] = f.pieces
 			s.kept++
@@ -373,6 +373,12 @@ func (f *found) whole() bool { return bits.OnesCount64(f.pieces) == f.Code.Piece
 // count adds a stripe.
 func (s *share) count(ctx context.Context, f *found) {
 	has, n, k := bits.OnesCount64(f.pieces), f.Code.Pieces(), int(f.Code.K)
+	if f.Stripe.IsJournal() { // it is repaired, but is no part of an object; its writer replaces what is lost
+		if has >= k && has < n && !s.underway(f) {
+			s.miss(ctx, f)
+		}
+		return
+	}
 	var object string
 	refers, known := true, false
 	switch {

@@ -170,6 +170,11 @@ func (s *Search) Stats() Stats {
 	defer s.mu.Unlock()
 	st := s.mu.stats
 	st.Candidates, st.Kept = uint64(len(s.mu.candidates)), uint64(len(s.mu.kept))
+	for id := range s.mu.candidates {
+		if id.IsJournal() {
+			st.Candidates--
+		}
+	}
 	for _, k := range s.mu.kept {
 		st.KeptBytes += uint64(k.Bytes)
 	}
@@ -222,6 +227,12 @@ func (s *Search) look(ctx context.Context, st Stripe) {
 		}
 		return
 	}
+	if st.PieceID.Stripe.IsJournal() { // they share their write id, and are not counted
+		if !refers {
+			s.mu.candidates[st.PieceID.Stripe] = candidate{Stripe: st, owner: rec.Owner, found: s.cfg.clock()}
+		}
+		return
+	}
 	s.mu.stats.Looked++
 	if !refers && s.unnamed(st) {
 		if len(s.mu.kept) < keptMax {
@@ -241,7 +252,9 @@ func (s *Search) look(ctx context.Context, st Stripe) {
 
 // unnamed reports whether the row of a stripe may have been lost with the metadata
 // before a restore.
-func (s *Search) unnamed(st Stripe) bool { return s.cfg.Restored().Unnamed(st.Written, s.cfg.Grace) }
+func (s *Search) unnamed(st Stripe) bool {
+	return !st.PieceID.Stripe.IsJournal() && s.cfg.Restored().Unnamed(st.Written, s.cfg.Grace)
+}
 
 // errLooking says that nobody knows yet whose a stripe is. The next look may.
 var errLooking = errors.New("the rows are being looked through")
@@ -381,5 +394,7 @@ func (s *Search) forget(c candidate, f func(*Stats)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.mu.candidates, c.PieceID.Stripe)
-	f(&s.mu.stats)
+	if !c.PieceID.Stripe.IsJournal() {
+		f(&s.mu.stats)
+	}
 }

@@ -1,6 +1,7 @@
 package stripe
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -72,7 +73,7 @@ func (c *Coordinator) launch(m *topology.Map, s ashlar.Stripe, owner ashlar.Owne
 	deadline, stop := context.WithTimeout(c.ctx, c.cfg.PieceTimeout)
 	ctx, cancel := context.WithCancelCause(deadline)
 	f := &flight{
-		c: c, m: m, stripe: s, owner: owner, written: time.Now(), need: u.req.Ack.Pieces(s.Code), rec: u.rec, p: p,
+		c: c, m: m, stripe: s, owner: owner, written: time.Now(), need: cmp.Or(u.need, u.req.Ack.Pieces(s.Code)), rec: u.rec, p: p,
 		quorum: make(chan error, 1), done: make(chan struct{}), ctx: ctx, cancel: cancel,
 		courses: make([]course, len(p.bufs)), landings: make(chan landing, len(p.bufs)),
 	}

@@ -83,6 +83,7 @@ type upload struct {
 	req  wire.WriteRequest
 	ext  ashlar.Extent
 	body *source
+	need int // durable pieces of each stripe; 0: as req says
 
 	memory    *buffer.Share
 	interrupt wire.Interrupter // of the body; nil if it has none

@@ -100,6 +100,7 @@ type Shard struct {
 	Lagging []uint64
 	// Started: the first replicas have all started, or had the time for it.
 	Started bool
+	Journal health.Journal
 }
 
 // Heartbeat sends report() every so often until ctx ends, and then returns
@@ -235,6 +236,7 @@ func (b *beat) request(r Report, full bool) *wire.HeartbeatRequest {
 		req.Shards = append(req.Shards, &wire.ShardReport{
 			Shard: uint32(sh.Shard), Index: sh.Index, Leader: uint64(sh.Leader),
 			Voters: sh.Voters, Learners: sh.Learners, Outgoing: sh.Outgoing, Lagging: sh.Lagging, Started: sh.Started,
+			Journal: wire.FromJournal(sh.Journal),
 		})
 	}
 	for _, id := range r.Lagging {

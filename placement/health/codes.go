@@ -63,6 +63,7 @@ const (
 	KeyringsDiffer       = "KEYRINGS_DIFFER"
 	RootKeysDiffer       = "ROOT_KEYS_DIFFER"
 	HTTPSCertificateEnds = "HTTPS_CERTIFICATE_ENDS"
+	JournalBehind        = "JOURNAL_BEHIND"
 	BackupOld            = "BACKUP_OLD"
 )
 
@@ -94,6 +95,7 @@ func Names() []string {
 		QuorumNearFull,
 		QuorumOutdated,
 		StateDirFull,
+		JournalBehind,
 		LinkDown,
 		HostSlow,
 		ClockSkew,
@@ -137,6 +139,7 @@ func raise(m *topology.Map, f Facts, t *seats, st *Status) []Code {
 	r.hosts()
 	r.maintenance()
 	r.volumes()
+	r.journal()
 	r.links()
 	r.slow()
 	r.clocks()

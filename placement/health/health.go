@@ -90,6 +90,8 @@ type Status struct {
 	CheckError   string `json:"check_error,omitempty"`
 	// Scrub is nil if no disk that answers reports a scrub.
 	Scrub *Scrub `json:"scrub,omitempty"`
+	// Journal is nil if no shard reports one.
+	Journal *Journals `json:"journal,omitempty"`
 	// Moves is nil if no piece is on its way to another disk.
 	Moves *Progress `json:"moves,omitempty"`
 	// Versions says which services run which build, the most common first. Who does not
@@ -187,6 +189,8 @@ type Facts struct {
 	OldestReport time.Time
 	// Check is how the data check stands.
 	Check CheckFacts
+	// Journals has one for each shard.
+	Journals []Journal
 	// Suspected names the hosts that were lost together.
 	Suspected []string
 	// Outdated: shards have replicas that the map never knew.

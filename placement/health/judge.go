@@ -22,7 +22,7 @@ func Judge(m *topology.Map, f Facts) Status {
 		st.Placement.Voting += one(member.Voting)
 	}
 	countTree(m, f, t, &st)
-	st.Scrub = scrub(m, f)
+	st.Scrub, st.Journal = scrub(m, f), journals(f.Journals)
 	if !st.Formed {
 		st.Verdict = Unavailable
 		st.Reads, st.Writes = Survival{-1, -1, -1}, Survival{-1, -1, -1}

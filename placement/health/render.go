@@ -54,6 +54,9 @@ func (st Status) Lines() (lines []Line) {
 		line("Free space", "%s", st.Room.of(st.Groups))
 	}
 	line("Placement", "%s", st.Placement)
+	if st.Journal != nil {
+		line("Journal", "%s", st.Journal)
+	}
 	if st.Scrub != nil {
 		line("Scrub", "%s", st.Scrub)
 	}

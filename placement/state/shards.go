@@ -69,6 +69,7 @@ type ShardReport struct {
 	Lagging []ashlar.ReplicaID
 	// Started: the first replicas have all started, or had the time for it.
 	Started bool
+	Journal health.Journal
 }
 
 // shardHeard is the newest report of a shard.
@@ -558,4 +559,15 @@ func (s *Machine) shardFacts(f *health.Facts) {
 			}
 		}
 	}
+}
+
+// journalFacts returns what the leaders of the shards said lately of their journals.
+func (s *Machine) journalFacts(now time.Time) []health.Journal {
+	all := make([]health.Journal, len(s.Map().Shards))
+	for i := range all {
+		if s.led(now, i) {
+			all[i] = s.shards[ashlar.ShardID(i)].Journal
+		}
+	}
+	return all
 }

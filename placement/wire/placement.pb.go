@@ -1447,7 +1447,8 @@ type ShardReport struct {
 	// Replicas that do not respond to the leader, or lack entries that are seconds old.
 	Lagging []uint64 `protobuf:"varint,7,rep,packed,name=lagging,proto3" json:"lagging,omitempty"`
 	// The first replicas have all started, or had the time for it.
-	Started       bool `protobuf:"varint,8,opt,name=started,proto3" json:"started,omitempty"`
+	Started       bool           `protobuf:"varint,8,opt,name=started,proto3" json:"started,omitempty"`
+	Journal       *JournalReport `protobuf:"bytes,9,opt,name=journal,proto3" json:"journal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1538,6 +1539,74 @@ func (x *ShardReport) GetStarted() bool {
 	return false
 }
 
+func (x *ShardReport) GetJournal() *JournalReport {
+	if x != nil {
+		return x.Journal
+	}
+	return nil
+}
+
+// The journal of a shard on the data disks; see health.Journal.
+type JournalReport struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	State         uint32                 `protobuf:"varint,1,opt,name=state,proto3" json:"state,omitempty"`
+	LagNanos      int64                  `protobuf:"varint,2,opt,name=lag_nanos,json=lagNanos,proto3" json:"lag_nanos,omitempty"`
+	Error         string                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JournalReport) Reset() {
+	*x = JournalReport{}
+	mi := &file_placement_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JournalReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JournalReport) ProtoMessage() {}
+
+func (x *JournalReport) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JournalReport.ProtoReflect.Descriptor instead.
+func (*JournalReport) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *JournalReport) GetState() uint32 {
+	if x != nil {
+		return x.State
+	}
+	return 0
+}
+
+func (x *JournalReport) GetLagNanos() int64 {
+	if x != nil {
+		return x.LagNanos
+	}
+	return 0
+}
+
+func (x *JournalReport) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
 type DiskReport struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Id     []byte                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1578,7 +1647,7 @@ type DiskReport struct {
 
 func (x *DiskReport) Reset() {
 	*x = DiskReport{}
-	mi := &file_placement_proto_msgTypes[18]
+	mi := &file_placement_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1590,7 +1659,7 @@ func (x *DiskReport) String() string {
 func (*DiskReport) ProtoMessage() {}
 
 func (x *DiskReport) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[18]
+	mi := &file_placement_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1603,7 +1672,7 @@ func (x *DiskReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskReport.ProtoReflect.Descriptor instead.
 func (*DiskReport) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{18}
+	return file_placement_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DiskReport) GetId() []byte {
@@ -1766,7 +1835,7 @@ type SmartReport struct {
 
 func (x *SmartReport) Reset() {
 	*x = SmartReport{}
-	mi := &file_placement_proto_msgTypes[19]
+	mi := &file_placement_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1778,7 +1847,7 @@ func (x *SmartReport) String() string {
 func (*SmartReport) ProtoMessage() {}
 
 func (x *SmartReport) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[19]
+	mi := &file_placement_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1791,7 +1860,7 @@ func (x *SmartReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SmartReport.ProtoReflect.Descriptor instead.
 func (*SmartReport) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{19}
+	return file_placement_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SmartReport) GetSerial() string {
@@ -1879,7 +1948,7 @@ type ScrubReport struct {
 
 func (x *ScrubReport) Reset() {
 	*x = ScrubReport{}
-	mi := &file_placement_proto_msgTypes[20]
+	mi := &file_placement_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1891,7 +1960,7 @@ func (x *ScrubReport) String() string {
 func (*ScrubReport) ProtoMessage() {}
 
 func (x *ScrubReport) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[20]
+	mi := &file_placement_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1904,7 +1973,7 @@ func (x *ScrubReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubReport.ProtoReflect.Descriptor instead.
 func (*ScrubReport) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{20}
+	return file_placement_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ScrubReport) GetPeriodNanos() int64 {
@@ -1981,7 +2050,7 @@ type HeartbeatReply struct {
 
 func (x *HeartbeatReply) Reset() {
 	*x = HeartbeatReply{}
-	mi := &file_placement_proto_msgTypes[21]
+	mi := &file_placement_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1993,7 +2062,7 @@ func (x *HeartbeatReply) String() string {
 func (*HeartbeatReply) ProtoMessage() {}
 
 func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[21]
+	mi := &file_placement_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2006,7 +2075,7 @@ func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatReply.ProtoReflect.Descriptor instead.
 func (*HeartbeatReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{21}
+	return file_placement_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *HeartbeatReply) GetHost() uint32 {
@@ -2067,7 +2136,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_placement_proto_msgTypes[22]
+	mi := &file_placement_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2079,7 +2148,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[22]
+	mi := &file_placement_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2092,7 +2161,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{22}
+	return file_placement_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *WatchRequest) GetEpoch() uint64 {
@@ -2141,7 +2210,7 @@ type WatchReply struct {
 
 func (x *WatchReply) Reset() {
 	*x = WatchReply{}
-	mi := &file_placement_proto_msgTypes[23]
+	mi := &file_placement_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2153,7 +2222,7 @@ func (x *WatchReply) String() string {
 func (*WatchReply) ProtoMessage() {}
 
 func (x *WatchReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[23]
+	mi := &file_placement_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2166,7 +2235,7 @@ func (x *WatchReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchReply.ProtoReflect.Descriptor instead.
 func (*WatchReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{23}
+	return file_placement_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *WatchReply) GetMap() *Map {
@@ -2212,7 +2281,7 @@ type MapChange struct {
 
 func (x *MapChange) Reset() {
 	*x = MapChange{}
-	mi := &file_placement_proto_msgTypes[24]
+	mi := &file_placement_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2224,7 +2293,7 @@ func (x *MapChange) String() string {
 func (*MapChange) ProtoMessage() {}
 
 func (x *MapChange) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[24]
+	mi := &file_placement_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2237,7 +2306,7 @@ func (x *MapChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MapChange.ProtoReflect.Descriptor instead.
 func (*MapChange) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{24}
+	return file_placement_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *MapChange) GetSplices() []*Splice {
@@ -2273,7 +2342,7 @@ type Splice struct {
 
 func (x *Splice) Reset() {
 	*x = Splice{}
-	mi := &file_placement_proto_msgTypes[25]
+	mi := &file_placement_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2285,7 +2354,7 @@ func (x *Splice) String() string {
 func (*Splice) ProtoMessage() {}
 
 func (x *Splice) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[25]
+	mi := &file_placement_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2298,7 +2367,7 @@ func (x *Splice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Splice.ProtoReflect.Descriptor instead.
 func (*Splice) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{25}
+	return file_placement_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Splice) GetKeep() uint64 {
@@ -2331,7 +2400,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_placement_proto_msgTypes[26]
+	mi := &file_placement_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2343,7 +2412,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[26]
+	mi := &file_placement_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2356,7 +2425,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{26}
+	return file_placement_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *StatusRequest) GetForwarded() bool {
@@ -2376,7 +2445,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_placement_proto_msgTypes[27]
+	mi := &file_placement_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2388,7 +2457,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[27]
+	mi := &file_placement_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2401,7 +2470,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{27}
+	return file_placement_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *StatusReply) GetStatus() []byte {
@@ -2424,7 +2493,7 @@ type MoveReplicaRequest struct {
 
 func (x *MoveReplicaRequest) Reset() {
 	*x = MoveReplicaRequest{}
-	mi := &file_placement_proto_msgTypes[28]
+	mi := &file_placement_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2436,7 +2505,7 @@ func (x *MoveReplicaRequest) String() string {
 func (*MoveReplicaRequest) ProtoMessage() {}
 
 func (x *MoveReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[28]
+	mi := &file_placement_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2449,7 +2518,7 @@ func (x *MoveReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveReplicaRequest.ProtoReflect.Descriptor instead.
 func (*MoveReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{28}
+	return file_placement_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *MoveReplicaRequest) GetShard() uint32 {
@@ -2493,7 +2562,7 @@ type MoveReplicaReply struct {
 
 func (x *MoveReplicaReply) Reset() {
 	*x = MoveReplicaReply{}
-	mi := &file_placement_proto_msgTypes[29]
+	mi := &file_placement_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2505,7 +2574,7 @@ func (x *MoveReplicaReply) String() string {
 func (*MoveReplicaReply) ProtoMessage() {}
 
 func (x *MoveReplicaReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[29]
+	mi := &file_placement_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2518,7 +2587,7 @@ func (x *MoveReplicaReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveReplicaReply.ProtoReflect.Descriptor instead.
 func (*MoveReplicaReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{29}
+	return file_placement_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *MoveReplicaReply) GetEpoch() uint64 {
@@ -2551,7 +2620,7 @@ type ShardsRequest struct {
 
 func (x *ShardsRequest) Reset() {
 	*x = ShardsRequest{}
-	mi := &file_placement_proto_msgTypes[30]
+	mi := &file_placement_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2563,7 +2632,7 @@ func (x *ShardsRequest) String() string {
 func (*ShardsRequest) ProtoMessage() {}
 
 func (x *ShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[30]
+	mi := &file_placement_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2576,7 +2645,7 @@ func (x *ShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardsRequest.ProtoReflect.Descriptor instead.
 func (*ShardsRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{30}
+	return file_placement_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ShardsRequest) GetForwarded() bool {
@@ -2596,7 +2665,7 @@ type ShardsReply struct {
 
 func (x *ShardsReply) Reset() {
 	*x = ShardsReply{}
-	mi := &file_placement_proto_msgTypes[31]
+	mi := &file_placement_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2608,7 +2677,7 @@ func (x *ShardsReply) String() string {
 func (*ShardsReply) ProtoMessage() {}
 
 func (x *ShardsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[31]
+	mi := &file_placement_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2621,7 +2690,7 @@ func (x *ShardsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardsReply.ProtoReflect.Descriptor instead.
 func (*ShardsReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{31}
+	return file_placement_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ShardsReply) GetShards() []byte {
@@ -2640,7 +2709,7 @@ type HostsRequest struct {
 
 func (x *HostsRequest) Reset() {
 	*x = HostsRequest{}
-	mi := &file_placement_proto_msgTypes[32]
+	mi := &file_placement_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2652,7 +2721,7 @@ func (x *HostsRequest) String() string {
 func (*HostsRequest) ProtoMessage() {}
 
 func (x *HostsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[32]
+	mi := &file_placement_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2665,7 +2734,7 @@ func (x *HostsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostsRequest.ProtoReflect.Descriptor instead.
 func (*HostsRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{32}
+	return file_placement_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *HostsRequest) GetForwarded() bool {
@@ -2685,7 +2754,7 @@ type HostsReply struct {
 
 func (x *HostsReply) Reset() {
 	*x = HostsReply{}
-	mi := &file_placement_proto_msgTypes[33]
+	mi := &file_placement_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2697,7 +2766,7 @@ func (x *HostsReply) String() string {
 func (*HostsReply) ProtoMessage() {}
 
 func (x *HostsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[33]
+	mi := &file_placement_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2710,7 +2779,7 @@ func (x *HostsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostsReply.ProtoReflect.Descriptor instead.
 func (*HostsReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{33}
+	return file_placement_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *HostsReply) GetHosts() []byte {
@@ -2728,7 +2797,7 @@ type HistoryRequest struct {
 
 func (x *HistoryRequest) Reset() {
 	*x = HistoryRequest{}
-	mi := &file_placement_proto_msgTypes[34]
+	mi := &file_placement_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2740,7 +2809,7 @@ func (x *HistoryRequest) String() string {
 func (*HistoryRequest) ProtoMessage() {}
 
 func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[34]
+	mi := &file_placement_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2753,7 +2822,7 @@ func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRequest.ProtoReflect.Descriptor instead.
 func (*HistoryRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{34}
+	return file_placement_proto_rawDescGZIP(), []int{35}
 }
 
 type HistoryReply struct {
@@ -2766,7 +2835,7 @@ type HistoryReply struct {
 
 func (x *HistoryReply) Reset() {
 	*x = HistoryReply{}
-	mi := &file_placement_proto_msgTypes[35]
+	mi := &file_placement_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2778,7 +2847,7 @@ func (x *HistoryReply) String() string {
 func (*HistoryReply) ProtoMessage() {}
 
 func (x *HistoryReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[35]
+	mi := &file_placement_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2791,7 +2860,7 @@ func (x *HistoryReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryReply.ProtoReflect.Descriptor instead.
 func (*HistoryReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{35}
+	return file_placement_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *HistoryReply) GetHistory() []byte {
@@ -2821,7 +2890,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_placement_proto_msgTypes[36]
+	mi := &file_placement_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2833,7 +2902,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[36]
+	mi := &file_placement_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2846,7 +2915,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{36}
+	return file_placement_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RestoreRequest) GetBackup() []byte {
@@ -2907,7 +2976,7 @@ type RestoreReply struct {
 
 func (x *RestoreReply) Reset() {
 	*x = RestoreReply{}
-	mi := &file_placement_proto_msgTypes[37]
+	mi := &file_placement_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2919,7 +2988,7 @@ func (x *RestoreReply) String() string {
 func (*RestoreReply) ProtoMessage() {}
 
 func (x *RestoreReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[37]
+	mi := &file_placement_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2932,7 +3001,7 @@ func (x *RestoreReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreReply.ProtoReflect.Descriptor instead.
 func (*RestoreReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{37}
+	return file_placement_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RestoreReply) GetEpoch() uint64 {
@@ -2956,7 +3025,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_placement_proto_msgTypes[38]
+	mi := &file_placement_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2968,7 +3037,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[38]
+	mi := &file_placement_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2981,7 +3050,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{38}
+	return file_placement_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *JoinRequest) GetName() string {
@@ -3021,7 +3090,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_placement_proto_msgTypes[39]
+	mi := &file_placement_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3033,7 +3102,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[39]
+	mi := &file_placement_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3046,7 +3115,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{39}
+	return file_placement_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *JoinReply) GetBlank() bool {
@@ -3087,7 +3156,7 @@ type QuorumMember struct {
 
 func (x *QuorumMember) Reset() {
 	*x = QuorumMember{}
-	mi := &file_placement_proto_msgTypes[40]
+	mi := &file_placement_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3099,7 +3168,7 @@ func (x *QuorumMember) String() string {
 func (*QuorumMember) ProtoMessage() {}
 
 func (x *QuorumMember) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[40]
+	mi := &file_placement_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3112,7 +3181,7 @@ func (x *QuorumMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumMember.ProtoReflect.Descriptor instead.
 func (*QuorumMember) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{40}
+	return file_placement_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *QuorumMember) GetName() string {
@@ -3138,7 +3207,7 @@ type ReplaceRequest struct {
 
 func (x *ReplaceRequest) Reset() {
 	*x = ReplaceRequest{}
-	mi := &file_placement_proto_msgTypes[41]
+	mi := &file_placement_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3150,7 +3219,7 @@ func (x *ReplaceRequest) String() string {
 func (*ReplaceRequest) ProtoMessage() {}
 
 func (x *ReplaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[41]
+	mi := &file_placement_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3163,7 +3232,7 @@ func (x *ReplaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{41}
+	return file_placement_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ReplaceRequest) GetName() string {
@@ -3181,7 +3250,7 @@ type ReplaceReply struct {
 
 func (x *ReplaceReply) Reset() {
 	*x = ReplaceReply{}
-	mi := &file_placement_proto_msgTypes[42]
+	mi := &file_placement_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3193,7 +3262,7 @@ func (x *ReplaceReply) String() string {
 func (*ReplaceReply) ProtoMessage() {}
 
 func (x *ReplaceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[42]
+	mi := &file_placement_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3206,7 +3275,7 @@ func (x *ReplaceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceReply.ProtoReflect.Descriptor instead.
 func (*ReplaceReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{42}
+	return file_placement_proto_rawDescGZIP(), []int{43}
 }
 
 type DoubleGroupsRequest struct {
@@ -3219,7 +3288,7 @@ type DoubleGroupsRequest struct {
 
 func (x *DoubleGroupsRequest) Reset() {
 	*x = DoubleGroupsRequest{}
-	mi := &file_placement_proto_msgTypes[43]
+	mi := &file_placement_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3231,7 +3300,7 @@ func (x *DoubleGroupsRequest) String() string {
 func (*DoubleGroupsRequest) ProtoMessage() {}
 
 func (x *DoubleGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[43]
+	mi := &file_placement_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3244,7 +3313,7 @@ func (x *DoubleGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoubleGroupsRequest.ProtoReflect.Descriptor instead.
 func (*DoubleGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{43}
+	return file_placement_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DoubleGroupsRequest) GetGroups() uint32 {
@@ -3271,7 +3340,7 @@ type DoubleGroupsReply struct {
 
 func (x *DoubleGroupsReply) Reset() {
 	*x = DoubleGroupsReply{}
-	mi := &file_placement_proto_msgTypes[44]
+	mi := &file_placement_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3283,7 +3352,7 @@ func (x *DoubleGroupsReply) String() string {
 func (*DoubleGroupsReply) ProtoMessage() {}
 
 func (x *DoubleGroupsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[44]
+	mi := &file_placement_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3296,7 +3365,7 @@ func (x *DoubleGroupsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoubleGroupsReply.ProtoReflect.Descriptor instead.
 func (*DoubleGroupsReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{44}
+	return file_placement_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DoubleGroupsReply) GetEpoch() uint64 {
@@ -3315,7 +3384,7 @@ type PlanRequest struct {
 
 func (x *PlanRequest) Reset() {
 	*x = PlanRequest{}
-	mi := &file_placement_proto_msgTypes[45]
+	mi := &file_placement_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3327,7 +3396,7 @@ func (x *PlanRequest) String() string {
 func (*PlanRequest) ProtoMessage() {}
 
 func (x *PlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[45]
+	mi := &file_placement_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3340,7 +3409,7 @@ func (x *PlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRequest.ProtoReflect.Descriptor instead.
 func (*PlanRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{45}
+	return file_placement_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *PlanRequest) GetForwarded() bool {
@@ -3360,7 +3429,7 @@ type PlanReply struct {
 
 func (x *PlanReply) Reset() {
 	*x = PlanReply{}
-	mi := &file_placement_proto_msgTypes[46]
+	mi := &file_placement_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3372,7 +3441,7 @@ func (x *PlanReply) String() string {
 func (*PlanReply) ProtoMessage() {}
 
 func (x *PlanReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[46]
+	mi := &file_placement_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3385,7 +3454,7 @@ func (x *PlanReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanReply.ProtoReflect.Descriptor instead.
 func (*PlanReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{46}
+	return file_placement_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *PlanReply) GetPlan() []byte {
@@ -3405,7 +3474,7 @@ type ApplyRequest struct {
 
 func (x *ApplyRequest) Reset() {
 	*x = ApplyRequest{}
-	mi := &file_placement_proto_msgTypes[47]
+	mi := &file_placement_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3417,7 +3486,7 @@ func (x *ApplyRequest) String() string {
 func (*ApplyRequest) ProtoMessage() {}
 
 func (x *ApplyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[47]
+	mi := &file_placement_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3430,7 +3499,7 @@ func (x *ApplyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyRequest.ProtoReflect.Descriptor instead.
 func (*ApplyRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{47}
+	return file_placement_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ApplyRequest) GetId() string {
@@ -3459,7 +3528,7 @@ type ApplyReply struct {
 
 func (x *ApplyReply) Reset() {
 	*x = ApplyReply{}
-	mi := &file_placement_proto_msgTypes[48]
+	mi := &file_placement_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3471,7 +3540,7 @@ func (x *ApplyReply) String() string {
 func (*ApplyReply) ProtoMessage() {}
 
 func (x *ApplyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[48]
+	mi := &file_placement_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3484,7 +3553,7 @@ func (x *ApplyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyReply.ProtoReflect.Descriptor instead.
 func (*ApplyReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{48}
+	return file_placement_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ApplyReply) GetEpoch() uint64 {
@@ -3516,7 +3585,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_placement_proto_msgTypes[49]
+	mi := &file_placement_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3528,7 +3597,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[49]
+	mi := &file_placement_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3541,7 +3610,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{49}
+	return file_placement_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *DrainRequest) GetDisks() []uint32 {
@@ -3584,7 +3653,7 @@ type DrainReply struct {
 
 func (x *DrainReply) Reset() {
 	*x = DrainReply{}
-	mi := &file_placement_proto_msgTypes[50]
+	mi := &file_placement_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3596,7 +3665,7 @@ func (x *DrainReply) String() string {
 func (*DrainReply) ProtoMessage() {}
 
 func (x *DrainReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[50]
+	mi := &file_placement_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3609,7 +3678,7 @@ func (x *DrainReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainReply.ProtoReflect.Descriptor instead.
 func (*DrainReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{50}
+	return file_placement_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *DrainReply) GetDrain() []byte {
@@ -3639,7 +3708,7 @@ type RemoveHostRequest struct {
 
 func (x *RemoveHostRequest) Reset() {
 	*x = RemoveHostRequest{}
-	mi := &file_placement_proto_msgTypes[51]
+	mi := &file_placement_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3651,7 +3720,7 @@ func (x *RemoveHostRequest) String() string {
 func (*RemoveHostRequest) ProtoMessage() {}
 
 func (x *RemoveHostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[51]
+	mi := &file_placement_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3664,7 +3733,7 @@ func (x *RemoveHostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveHostRequest.ProtoReflect.Descriptor instead.
 func (*RemoveHostRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{51}
+	return file_placement_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RemoveHostRequest) GetName() string {
@@ -3702,7 +3771,7 @@ type RemoveHostReply struct {
 
 func (x *RemoveHostReply) Reset() {
 	*x = RemoveHostReply{}
-	mi := &file_placement_proto_msgTypes[52]
+	mi := &file_placement_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3714,7 +3783,7 @@ func (x *RemoveHostReply) String() string {
 func (*RemoveHostReply) ProtoMessage() {}
 
 func (x *RemoveHostReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[52]
+	mi := &file_placement_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3727,7 +3796,7 @@ func (x *RemoveHostReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveHostReply.ProtoReflect.Descriptor instead.
 func (*RemoveHostReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{52}
+	return file_placement_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RemoveHostReply) GetEpoch() uint64 {
@@ -3761,7 +3830,7 @@ type OkToStopRequest struct {
 
 func (x *OkToStopRequest) Reset() {
 	*x = OkToStopRequest{}
-	mi := &file_placement_proto_msgTypes[53]
+	mi := &file_placement_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3773,7 +3842,7 @@ func (x *OkToStopRequest) String() string {
 func (*OkToStopRequest) ProtoMessage() {}
 
 func (x *OkToStopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[53]
+	mi := &file_placement_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3786,7 +3855,7 @@ func (x *OkToStopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OkToStopRequest.ProtoReflect.Descriptor instead.
 func (*OkToStopRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{53}
+	return file_placement_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *OkToStopRequest) GetHosts() []string {
@@ -3813,7 +3882,7 @@ type OkToStopReply struct {
 
 func (x *OkToStopReply) Reset() {
 	*x = OkToStopReply{}
-	mi := &file_placement_proto_msgTypes[54]
+	mi := &file_placement_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3825,7 +3894,7 @@ func (x *OkToStopReply) String() string {
 func (*OkToStopReply) ProtoMessage() {}
 
 func (x *OkToStopReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[54]
+	mi := &file_placement_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3838,7 +3907,7 @@ func (x *OkToStopReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OkToStopReply.ProtoReflect.Descriptor instead.
 func (*OkToStopReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{54}
+	return file_placement_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *OkToStopReply) GetStop() []byte {
@@ -3860,7 +3929,7 @@ type MaintainRequest struct {
 
 func (x *MaintainRequest) Reset() {
 	*x = MaintainRequest{}
-	mi := &file_placement_proto_msgTypes[55]
+	mi := &file_placement_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3872,7 +3941,7 @@ func (x *MaintainRequest) String() string {
 func (*MaintainRequest) ProtoMessage() {}
 
 func (x *MaintainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[55]
+	mi := &file_placement_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3885,7 +3954,7 @@ func (x *MaintainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaintainRequest.ProtoReflect.Descriptor instead.
 func (*MaintainRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{55}
+	return file_placement_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *MaintainRequest) GetHosts() []string {
@@ -3921,7 +3990,7 @@ type DeclareLostRequest struct {
 
 func (x *DeclareLostRequest) Reset() {
 	*x = DeclareLostRequest{}
-	mi := &file_placement_proto_msgTypes[56]
+	mi := &file_placement_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3933,7 +4002,7 @@ func (x *DeclareLostRequest) String() string {
 func (*DeclareLostRequest) ProtoMessage() {}
 
 func (x *DeclareLostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[56]
+	mi := &file_placement_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3946,7 +4015,7 @@ func (x *DeclareLostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclareLostRequest.ProtoReflect.Descriptor instead.
 func (*DeclareLostRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{56}
+	return file_placement_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *DeclareLostRequest) GetHosts() []string {
@@ -3980,7 +4049,7 @@ type SetOutAfterRequest struct {
 
 func (x *SetOutAfterRequest) Reset() {
 	*x = SetOutAfterRequest{}
-	mi := &file_placement_proto_msgTypes[57]
+	mi := &file_placement_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3992,7 +4061,7 @@ func (x *SetOutAfterRequest) String() string {
 func (*SetOutAfterRequest) ProtoMessage() {}
 
 func (x *SetOutAfterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[57]
+	mi := &file_placement_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4005,7 +4074,7 @@ func (x *SetOutAfterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetOutAfterRequest.ProtoReflect.Descriptor instead.
 func (*SetOutAfterRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{57}
+	return file_placement_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SetOutAfterRequest) GetDurationNanos() int64 {
@@ -4033,7 +4102,7 @@ type BackedUpRequest struct {
 
 func (x *BackedUpRequest) Reset() {
 	*x = BackedUpRequest{}
-	mi := &file_placement_proto_msgTypes[58]
+	mi := &file_placement_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4045,7 +4114,7 @@ func (x *BackedUpRequest) String() string {
 func (*BackedUpRequest) ProtoMessage() {}
 
 func (x *BackedUpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[58]
+	mi := &file_placement_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4058,7 +4127,7 @@ func (x *BackedUpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackedUpRequest.ProtoReflect.Descriptor instead.
 func (*BackedUpRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{58}
+	return file_placement_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *BackedUpRequest) GetMaxAgeNanos() int64 {
@@ -4083,7 +4152,7 @@ type BackedUpReply struct {
 
 func (x *BackedUpReply) Reset() {
 	*x = BackedUpReply{}
-	mi := &file_placement_proto_msgTypes[59]
+	mi := &file_placement_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4095,7 +4164,7 @@ func (x *BackedUpReply) String() string {
 func (*BackedUpReply) ProtoMessage() {}
 
 func (x *BackedUpReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[59]
+	mi := &file_placement_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4108,7 +4177,7 @@ func (x *BackedUpReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackedUpReply.ProtoReflect.Descriptor instead.
 func (*BackedUpReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{59}
+	return file_placement_proto_rawDescGZIP(), []int{60}
 }
 
 type RecoverShardRequest struct {
@@ -4127,7 +4196,7 @@ type RecoverShardRequest struct {
 
 func (x *RecoverShardRequest) Reset() {
 	*x = RecoverShardRequest{}
-	mi := &file_placement_proto_msgTypes[60]
+	mi := &file_placement_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4139,7 +4208,7 @@ func (x *RecoverShardRequest) String() string {
 func (*RecoverShardRequest) ProtoMessage() {}
 
 func (x *RecoverShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[60]
+	mi := &file_placement_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4152,7 +4221,7 @@ func (x *RecoverShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverShardRequest.ProtoReflect.Descriptor instead.
 func (*RecoverShardRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{60}
+	return file_placement_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RecoverShardRequest) GetShard() uint32 {
@@ -4200,7 +4269,7 @@ type AdoptMapRequest struct {
 
 func (x *AdoptMapRequest) Reset() {
 	*x = AdoptMapRequest{}
-	mi := &file_placement_proto_msgTypes[61]
+	mi := &file_placement_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4212,7 +4281,7 @@ func (x *AdoptMapRequest) String() string {
 func (*AdoptMapRequest) ProtoMessage() {}
 
 func (x *AdoptMapRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[61]
+	mi := &file_placement_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4225,7 +4294,7 @@ func (x *AdoptMapRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptMapRequest.ProtoReflect.Descriptor instead.
 func (*AdoptMapRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{61}
+	return file_placement_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *AdoptMapRequest) GetMap() *Map {
@@ -4254,7 +4323,7 @@ type HostOrderReply struct {
 
 func (x *HostOrderReply) Reset() {
 	*x = HostOrderReply{}
-	mi := &file_placement_proto_msgTypes[62]
+	mi := &file_placement_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4266,7 +4335,7 @@ func (x *HostOrderReply) String() string {
 func (*HostOrderReply) ProtoMessage() {}
 
 func (x *HostOrderReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[62]
+	mi := &file_placement_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4279,7 +4348,7 @@ func (x *HostOrderReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostOrderReply.ProtoReflect.Descriptor instead.
 func (*HostOrderReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{62}
+	return file_placement_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *HostOrderReply) GetEpoch() uint64 {
@@ -4305,7 +4374,7 @@ type MovesRequest struct {
 
 func (x *MovesRequest) Reset() {
 	*x = MovesRequest{}
-	mi := &file_placement_proto_msgTypes[63]
+	mi := &file_placement_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4317,7 +4386,7 @@ func (x *MovesRequest) String() string {
 func (*MovesRequest) ProtoMessage() {}
 
 func (x *MovesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[63]
+	mi := &file_placement_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4330,7 +4399,7 @@ func (x *MovesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovesRequest.ProtoReflect.Descriptor instead.
 func (*MovesRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{63}
+	return file_placement_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *MovesRequest) GetForwarded() bool {
@@ -4350,7 +4419,7 @@ type MovesReply struct {
 
 func (x *MovesReply) Reset() {
 	*x = MovesReply{}
-	mi := &file_placement_proto_msgTypes[64]
+	mi := &file_placement_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4362,7 +4431,7 @@ func (x *MovesReply) String() string {
 func (*MovesReply) ProtoMessage() {}
 
 func (x *MovesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[64]
+	mi := &file_placement_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4375,7 +4444,7 @@ func (x *MovesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovesReply.ProtoReflect.Descriptor instead.
 func (*MovesReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{64}
+	return file_placement_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *MovesReply) GetMoves() []byte {
@@ -4397,7 +4466,7 @@ type SetMovesRequest struct {
 
 func (x *SetMovesRequest) Reset() {
 	*x = SetMovesRequest{}
-	mi := &file_placement_proto_msgTypes[65]
+	mi := &file_placement_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4409,7 +4478,7 @@ func (x *SetMovesRequest) String() string {
 func (*SetMovesRequest) ProtoMessage() {}
 
 func (x *SetMovesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[65]
+	mi := &file_placement_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4422,7 +4491,7 @@ func (x *SetMovesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMovesRequest.ProtoReflect.Descriptor instead.
 func (*SetMovesRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{65}
+	return file_placement_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SetMovesRequest) GetBytes() uint64 {
@@ -4455,7 +4524,7 @@ type SetMovesReply struct {
 
 func (x *SetMovesReply) Reset() {
 	*x = SetMovesReply{}
-	mi := &file_placement_proto_msgTypes[66]
+	mi := &file_placement_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4467,7 +4536,7 @@ func (x *SetMovesReply) String() string {
 func (*SetMovesReply) ProtoMessage() {}
 
 func (x *SetMovesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[66]
+	mi := &file_placement_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4480,7 +4549,7 @@ func (x *SetMovesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMovesReply.ProtoReflect.Descriptor instead.
 func (*SetMovesReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{66}
+	return file_placement_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *SetMovesReply) GetEpoch() uint64 {
@@ -4498,7 +4567,7 @@ type PingRequest struct {
 
 func (x *PingRequest) Reset() {
 	*x = PingRequest{}
-	mi := &file_placement_proto_msgTypes[67]
+	mi := &file_placement_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4510,7 +4579,7 @@ func (x *PingRequest) String() string {
 func (*PingRequest) ProtoMessage() {}
 
 func (x *PingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[67]
+	mi := &file_placement_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4523,7 +4592,7 @@ func (x *PingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingRequest.ProtoReflect.Descriptor instead.
 func (*PingRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{67}
+	return file_placement_proto_rawDescGZIP(), []int{68}
 }
 
 type PingReply struct {
@@ -4556,7 +4625,7 @@ type PingReply struct {
 
 func (x *PingReply) Reset() {
 	*x = PingReply{}
-	mi := &file_placement_proto_msgTypes[68]
+	mi := &file_placement_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4568,7 +4637,7 @@ func (x *PingReply) String() string {
 func (*PingReply) ProtoMessage() {}
 
 func (x *PingReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[68]
+	mi := &file_placement_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4581,7 +4650,7 @@ func (x *PingReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingReply.ProtoReflect.Descriptor instead.
 func (*PingReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{68}
+	return file_placement_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *PingReply) GetName() string {
@@ -4682,7 +4751,7 @@ type Map struct {
 
 func (x *Map) Reset() {
 	*x = Map{}
-	mi := &file_placement_proto_msgTypes[69]
+	mi := &file_placement_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4694,7 +4763,7 @@ func (x *Map) String() string {
 func (*Map) ProtoMessage() {}
 
 func (x *Map) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[69]
+	mi := &file_placement_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4707,7 +4776,7 @@ func (x *Map) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Map.ProtoReflect.Descriptor instead.
 func (*Map) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{69}
+	return file_placement_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Map) GetCluster() []byte {
@@ -4810,7 +4879,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_placement_proto_msgTypes[70]
+	mi := &file_placement_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4822,7 +4891,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[70]
+	mi := &file_placement_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4835,7 +4904,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{70}
+	return file_placement_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Restore) GetBackup() []byte {
@@ -4899,7 +4968,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_placement_proto_msgTypes[71]
+	mi := &file_placement_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4911,7 +4980,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[71]
+	mi := &file_placement_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4924,7 +4993,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{71}
+	return file_placement_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Settings) GetLarge() string {
@@ -5011,7 +5080,7 @@ type Revocation struct {
 
 func (x *Revocation) Reset() {
 	*x = Revocation{}
-	mi := &file_placement_proto_msgTypes[72]
+	mi := &file_placement_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5023,7 +5092,7 @@ func (x *Revocation) String() string {
 func (*Revocation) ProtoMessage() {}
 
 func (x *Revocation) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[72]
+	mi := &file_placement_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5036,7 +5105,7 @@ func (x *Revocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocation.ProtoReflect.Descriptor instead.
 func (*Revocation) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{72}
+	return file_placement_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Revocation) GetRole() string {
@@ -5085,7 +5154,7 @@ type Host struct {
 
 func (x *Host) Reset() {
 	*x = Host{}
-	mi := &file_placement_proto_msgTypes[73]
+	mi := &file_placement_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5097,7 +5166,7 @@ func (x *Host) String() string {
 func (*Host) ProtoMessage() {}
 
 func (x *Host) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[73]
+	mi := &file_placement_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5110,7 +5179,7 @@ func (x *Host) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Host.ProtoReflect.Descriptor instead.
 func (*Host) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{73}
+	return file_placement_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Host) GetId() uint32 {
@@ -5225,7 +5294,7 @@ type Disk struct {
 
 func (x *Disk) Reset() {
 	*x = Disk{}
-	mi := &file_placement_proto_msgTypes[74]
+	mi := &file_placement_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5237,7 +5306,7 @@ func (x *Disk) String() string {
 func (*Disk) ProtoMessage() {}
 
 func (x *Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[74]
+	mi := &file_placement_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5250,7 +5319,7 @@ func (x *Disk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disk.ProtoReflect.Descriptor instead.
 func (*Disk) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{74}
+	return file_placement_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Disk) GetId() []byte {
@@ -5328,7 +5397,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_placement_proto_msgTypes[75]
+	mi := &file_placement_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5340,7 +5409,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[75]
+	mi := &file_placement_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5353,7 +5422,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{75}
+	return file_placement_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Group) GetDisks() []uint32 {
@@ -5393,7 +5462,7 @@ type Fill struct {
 
 func (x *Fill) Reset() {
 	*x = Fill{}
-	mi := &file_placement_proto_msgTypes[76]
+	mi := &file_placement_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5405,7 +5474,7 @@ func (x *Fill) String() string {
 func (*Fill) ProtoMessage() {}
 
 func (x *Fill) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[76]
+	mi := &file_placement_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5418,7 +5487,7 @@ func (x *Fill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fill.ProtoReflect.Descriptor instead.
 func (*Fill) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{76}
+	return file_placement_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Fill) GetPosition() uint32 {
@@ -5480,7 +5549,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_placement_proto_msgTypes[77]
+	mi := &file_placement_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5492,7 +5561,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[77]
+	mi := &file_placement_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5505,7 +5574,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{77}
+	return file_placement_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Shard) GetReplicas() []*Replica {
@@ -5574,7 +5643,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_placement_proto_msgTypes[78]
+	mi := &file_placement_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5586,7 +5655,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[78]
+	mi := &file_placement_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5599,7 +5668,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{78}
+	return file_placement_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Replica) GetId() uint64 {
@@ -5628,7 +5697,7 @@ type EnrollRequest struct {
 
 func (x *EnrollRequest) Reset() {
 	*x = EnrollRequest{}
-	mi := &file_placement_proto_msgTypes[79]
+	mi := &file_placement_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5640,7 +5709,7 @@ func (x *EnrollRequest) String() string {
 func (*EnrollRequest) ProtoMessage() {}
 
 func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[79]
+	mi := &file_placement_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5653,7 +5722,7 @@ func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnrollRequest.ProtoReflect.Descriptor instead.
 func (*EnrollRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{79}
+	return file_placement_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *EnrollRequest) GetName() string {
@@ -5678,7 +5747,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_placement_proto_msgTypes[80]
+	mi := &file_placement_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5690,7 +5759,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[80]
+	mi := &file_placement_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5703,7 +5772,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{80}
+	return file_placement_proto_rawDescGZIP(), []int{81}
 }
 
 type CertificateReply struct {
@@ -5719,7 +5788,7 @@ type CertificateReply struct {
 
 func (x *CertificateReply) Reset() {
 	*x = CertificateReply{}
-	mi := &file_placement_proto_msgTypes[81]
+	mi := &file_placement_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5731,7 +5800,7 @@ func (x *CertificateReply) String() string {
 func (*CertificateReply) ProtoMessage() {}
 
 func (x *CertificateReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[81]
+	mi := &file_placement_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5744,7 +5813,7 @@ func (x *CertificateReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateReply.ProtoReflect.Descriptor instead.
 func (*CertificateReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{81}
+	return file_placement_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *CertificateReply) GetCertificate() []byte {
@@ -5898,7 +5967,7 @@ const file_placement_proto_rawDesc = "" +
 	"\bSurvival\x12\x14\n" +
 	"\x05disks\x18\x01 \x01(\x11R\x05disks\x12\x14\n" +
 	"\x05hosts\x18\x02 \x01(\x11R\x05hosts\x12\x14\n" +
-	"\x05zones\x18\x03 \x01(\x11R\x05zones\"\xd5\x01\n" +
+	"\x05zones\x18\x03 \x01(\x11R\x05zones\"\x93\x02\n" +
 	"\vShardReport\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x16\n" +
@@ -5907,7 +5976,12 @@ const file_placement_proto_rawDesc = "" +
 	"\boutgoing\x18\x05 \x03(\x04R\boutgoing\x12\x16\n" +
 	"\x06leader\x18\x06 \x01(\x04R\x06leader\x12\x18\n" +
 	"\alagging\x18\a \x03(\x04R\alagging\x12\x18\n" +
-	"\astarted\x18\b \x01(\bR\astarted\"\xc4\x05\n" +
+	"\astarted\x18\b \x01(\bR\astarted\x12<\n" +
+	"\ajournal\x18\t \x01(\v2\".ashlar.placement.v1.JournalReportR\ajournal\"X\n" +
+	"\rJournalReport\x12\x14\n" +
+	"\x05state\x18\x01 \x01(\rR\x05state\x12\x1b\n" +
+	"\tlag_nanos\x18\x02 \x01(\x03R\blagNanos\x12\x14\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"\xc4\x05\n" +
 	"\n" +
 	"DiskReport\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
@@ -6272,7 +6346,7 @@ func file_placement_proto_rawDescGZIP() []byte {
 	return file_placement_proto_rawDescData
 }
 
-var file_placement_proto_msgTypes = make([]protoimpl.MessageInfo, 84)
+var file_placement_proto_msgTypes = make([]protoimpl.MessageInfo, 85)
 var file_placement_proto_goTypes = []any{
 	(*MembersRequest)(nil),      // 0: ashlar.placement.v1.MembersRequest
 	(*MembersReply)(nil),        // 1: ashlar.placement.v1.MembersReply
@@ -6292,79 +6366,80 @@ var file_placement_proto_goTypes = []any{
 	(*Filled)(nil),              // 15: ashlar.placement.v1.Filled
 	(*Survival)(nil),            // 16: ashlar.placement.v1.Survival
 	(*ShardReport)(nil),         // 17: ashlar.placement.v1.ShardReport
-	(*DiskReport)(nil),          // 18: ashlar.placement.v1.DiskReport
-	(*SmartReport)(nil),         // 19: ashlar.placement.v1.SmartReport
-	(*ScrubReport)(nil),         // 20: ashlar.placement.v1.ScrubReport
-	(*HeartbeatReply)(nil),      // 21: ashlar.placement.v1.HeartbeatReply
-	(*WatchRequest)(nil),        // 22: ashlar.placement.v1.WatchRequest
-	(*WatchReply)(nil),          // 23: ashlar.placement.v1.WatchReply
-	(*MapChange)(nil),           // 24: ashlar.placement.v1.MapChange
-	(*Splice)(nil),              // 25: ashlar.placement.v1.Splice
-	(*StatusRequest)(nil),       // 26: ashlar.placement.v1.StatusRequest
-	(*StatusReply)(nil),         // 27: ashlar.placement.v1.StatusReply
-	(*MoveReplicaRequest)(nil),  // 28: ashlar.placement.v1.MoveReplicaRequest
-	(*MoveReplicaReply)(nil),    // 29: ashlar.placement.v1.MoveReplicaReply
-	(*ShardsRequest)(nil),       // 30: ashlar.placement.v1.ShardsRequest
-	(*ShardsReply)(nil),         // 31: ashlar.placement.v1.ShardsReply
-	(*HostsRequest)(nil),        // 32: ashlar.placement.v1.HostsRequest
-	(*HostsReply)(nil),          // 33: ashlar.placement.v1.HostsReply
-	(*HistoryRequest)(nil),      // 34: ashlar.placement.v1.HistoryRequest
-	(*HistoryReply)(nil),        // 35: ashlar.placement.v1.HistoryReply
-	(*RestoreRequest)(nil),      // 36: ashlar.placement.v1.RestoreRequest
-	(*RestoreReply)(nil),        // 37: ashlar.placement.v1.RestoreReply
-	(*JoinRequest)(nil),         // 38: ashlar.placement.v1.JoinRequest
-	(*JoinReply)(nil),           // 39: ashlar.placement.v1.JoinReply
-	(*QuorumMember)(nil),        // 40: ashlar.placement.v1.QuorumMember
-	(*ReplaceRequest)(nil),      // 41: ashlar.placement.v1.ReplaceRequest
-	(*ReplaceReply)(nil),        // 42: ashlar.placement.v1.ReplaceReply
-	(*DoubleGroupsRequest)(nil), // 43: ashlar.placement.v1.DoubleGroupsRequest
-	(*DoubleGroupsReply)(nil),   // 44: ashlar.placement.v1.DoubleGroupsReply
-	(*PlanRequest)(nil),         // 45: ashlar.placement.v1.PlanRequest
-	(*PlanReply)(nil),           // 46: ashlar.placement.v1.PlanReply
-	(*ApplyRequest)(nil),        // 47: ashlar.placement.v1.ApplyRequest
-	(*ApplyReply)(nil),          // 48: ashlar.placement.v1.ApplyReply
-	(*DrainRequest)(nil),        // 49: ashlar.placement.v1.DrainRequest
-	(*DrainReply)(nil),          // 50: ashlar.placement.v1.DrainReply
-	(*RemoveHostRequest)(nil),   // 51: ashlar.placement.v1.RemoveHostRequest
-	(*RemoveHostReply)(nil),     // 52: ashlar.placement.v1.RemoveHostReply
-	(*OkToStopRequest)(nil),     // 53: ashlar.placement.v1.OkToStopRequest
-	(*OkToStopReply)(nil),       // 54: ashlar.placement.v1.OkToStopReply
-	(*MaintainRequest)(nil),     // 55: ashlar.placement.v1.MaintainRequest
-	(*DeclareLostRequest)(nil),  // 56: ashlar.placement.v1.DeclareLostRequest
-	(*SetOutAfterRequest)(nil),  // 57: ashlar.placement.v1.SetOutAfterRequest
-	(*BackedUpRequest)(nil),     // 58: ashlar.placement.v1.BackedUpRequest
-	(*BackedUpReply)(nil),       // 59: ashlar.placement.v1.BackedUpReply
-	(*RecoverShardRequest)(nil), // 60: ashlar.placement.v1.RecoverShardRequest
-	(*AdoptMapRequest)(nil),     // 61: ashlar.placement.v1.AdoptMapRequest
-	(*HostOrderReply)(nil),      // 62: ashlar.placement.v1.HostOrderReply
-	(*MovesRequest)(nil),        // 63: ashlar.placement.v1.MovesRequest
-	(*MovesReply)(nil),          // 64: ashlar.placement.v1.MovesReply
-	(*SetMovesRequest)(nil),     // 65: ashlar.placement.v1.SetMovesRequest
-	(*SetMovesReply)(nil),       // 66: ashlar.placement.v1.SetMovesReply
-	(*PingRequest)(nil),         // 67: ashlar.placement.v1.PingRequest
-	(*PingReply)(nil),           // 68: ashlar.placement.v1.PingReply
-	(*Map)(nil),                 // 69: ashlar.placement.v1.Map
-	(*Restore)(nil),             // 70: ashlar.placement.v1.Restore
-	(*Settings)(nil),            // 71: ashlar.placement.v1.Settings
-	(*Revocation)(nil),          // 72: ashlar.placement.v1.Revocation
-	(*Host)(nil),                // 73: ashlar.placement.v1.Host
-	(*Disk)(nil),                // 74: ashlar.placement.v1.Disk
-	(*Group)(nil),               // 75: ashlar.placement.v1.Group
-	(*Fill)(nil),                // 76: ashlar.placement.v1.Fill
-	(*Shard)(nil),               // 77: ashlar.placement.v1.Shard
-	(*Replica)(nil),             // 78: ashlar.placement.v1.Replica
-	(*EnrollRequest)(nil),       // 79: ashlar.placement.v1.EnrollRequest
-	(*RenewRequest)(nil),        // 80: ashlar.placement.v1.RenewRequest
-	(*CertificateReply)(nil),    // 81: ashlar.placement.v1.CertificateReply
-	nil,                         // 82: ashlar.placement.v1.JoinServerRequest.RequestsEntry
-	nil,                         // 83: ashlar.placement.v1.JoinServerReply.CertificatesEntry
+	(*JournalReport)(nil),       // 18: ashlar.placement.v1.JournalReport
+	(*DiskReport)(nil),          // 19: ashlar.placement.v1.DiskReport
+	(*SmartReport)(nil),         // 20: ashlar.placement.v1.SmartReport
+	(*ScrubReport)(nil),         // 21: ashlar.placement.v1.ScrubReport
+	(*HeartbeatReply)(nil),      // 22: ashlar.placement.v1.HeartbeatReply
+	(*WatchRequest)(nil),        // 23: ashlar.placement.v1.WatchRequest
+	(*WatchReply)(nil),          // 24: ashlar.placement.v1.WatchReply
+	(*MapChange)(nil),           // 25: ashlar.placement.v1.MapChange
+	(*Splice)(nil),              // 26: ashlar.placement.v1.Splice
+	(*StatusRequest)(nil),       // 27: ashlar.placement.v1.StatusRequest
+	(*StatusReply)(nil),         // 28: ashlar.placement.v1.StatusReply
+	(*MoveReplicaRequest)(nil),  // 29: ashlar.placement.v1.MoveReplicaRequest
+	(*MoveReplicaReply)(nil),    // 30: ashlar.placement.v1.MoveReplicaReply
+	(*ShardsRequest)(nil),       // 31: ashlar.placement.v1.ShardsRequest
+	(*ShardsReply)(nil),         // 32: ashlar.placement.v1.ShardsReply
+	(*HostsRequest)(nil),        // 33: ashlar.placement.v1.HostsRequest
+	(*HostsReply)(nil),          // 34: ashlar.placement.v1.HostsReply
+	(*HistoryRequest)(nil),      // 35: ashlar.placement.v1.HistoryRequest
+	(*HistoryReply)(nil),        // 36: ashlar.placement.v1.HistoryReply
+	(*RestoreRequest)(nil),      // 37: ashlar.placement.v1.RestoreRequest
+	(*RestoreReply)(nil),        // 38: ashlar.placement.v1.RestoreReply
+	(*JoinRequest)(nil),         // 39: ashlar.placement.v1.JoinRequest
+	(*JoinReply)(nil),           // 40: ashlar.placement.v1.JoinReply
+	(*QuorumMember)(nil),        // 41: ashlar.placement.v1.QuorumMember
+	(*ReplaceRequest)(nil),      // 42: ashlar.placement.v1.ReplaceRequest
+	(*ReplaceReply)(nil),        // 43: ashlar.placement.v1.ReplaceReply
+	(*DoubleGroupsRequest)(nil), // 44: ashlar.placement.v1.DoubleGroupsRequest
+	(*DoubleGroupsReply)(nil),   // 45: ashlar.placement.v1.DoubleGroupsReply
+	(*PlanRequest)(nil),         // 46: ashlar.placement.v1.PlanRequest
+	(*PlanReply)(nil),           // 47: ashlar.placement.v1.PlanReply
+	(*ApplyRequest)(nil),        // 48: ashlar.placement.v1.ApplyRequest
+	(*ApplyReply)(nil),          // 49: ashlar.placement.v1.ApplyReply
+	(*DrainRequest)(nil),        // 50: ashlar.placement.v1.DrainRequest
+	(*DrainReply)(nil),          // 51: ashlar.placement.v1.DrainReply
+	(*RemoveHostRequest)(nil),   // 52: ashlar.placement.v1.RemoveHostRequest
+	(*RemoveHostReply)(nil),     // 53: ashlar.placement.v1.RemoveHostReply
+	(*OkToStopRequest)(nil),     // 54: ashlar.placement.v1.OkToStopRequest
+	(*OkToStopReply)(nil),       // 55: ashlar.placement.v1.OkToStopReply
+	(*MaintainRequest)(nil),     // 56: ashlar.placement.v1.MaintainRequest
+	(*DeclareLostRequest)(nil),  // 57: ashlar.placement.v1.DeclareLostRequest
+	(*SetOutAfterRequest)(nil),  // 58: ashlar.placement.v1.SetOutAfterRequest
+	(*BackedUpRequest)(nil),     // 59: ashlar.placement.v1.BackedUpRequest
+	(*BackedUpReply)(nil),       // 60: ashlar.placement.v1.BackedUpReply
+	(*RecoverShardRequest)(nil), // 61: ashlar.placement.v1.RecoverShardRequest
+	(*AdoptMapRequest)(nil),     // 62: ashlar.placement.v1.AdoptMapRequest
+	(*HostOrderReply)(nil),      // 63: ashlar.placement.v1.HostOrderReply
+	(*MovesRequest)(nil),        // 64: ashlar.placement.v1.MovesRequest
+	(*MovesReply)(nil),          // 65: ashlar.placement.v1.MovesReply
+	(*SetMovesRequest)(nil),     // 66: ashlar.placement.v1.SetMovesRequest
+	(*SetMovesReply)(nil),       // 67: ashlar.placement.v1.SetMovesReply
+	(*PingRequest)(nil),         // 68: ashlar.placement.v1.PingRequest
+	(*PingReply)(nil),           // 69: ashlar.placement.v1.PingReply
+	(*Map)(nil),                 // 70: ashlar.placement.v1.Map
+	(*Restore)(nil),             // 71: ashlar.placement.v1.Restore
+	(*Settings)(nil),            // 72: ashlar.placement.v1.Settings
+	(*Revocation)(nil),          // 73: ashlar.placement.v1.Revocation
+	(*Host)(nil),                // 74: ashlar.placement.v1.Host
+	(*Disk)(nil),                // 75: ashlar.placement.v1.Disk
+	(*Group)(nil),               // 76: ashlar.placement.v1.Group
+	(*Fill)(nil),                // 77: ashlar.placement.v1.Fill
+	(*Shard)(nil),               // 78: ashlar.placement.v1.Shard
+	(*Replica)(nil),             // 79: ashlar.placement.v1.Replica
+	(*EnrollRequest)(nil),       // 80: ashlar.placement.v1.EnrollRequest
+	(*RenewRequest)(nil),        // 81: ashlar.placement.v1.RenewRequest
+	(*CertificateReply)(nil),    // 82: ashlar.placement.v1.CertificateReply
+	nil,                         // 83: ashlar.placement.v1.JoinServerRequest.RequestsEntry
+	nil,                         // 84: ashlar.placement.v1.JoinServerReply.CertificatesEntry
 }
 var file_placement_proto_depIdxs = []int32{
 	2,  // 0: ashlar.placement.v1.MembersReply.members:type_name -> ashlar.placement.v1.MemberState
-	82, // 1: ashlar.placement.v1.JoinServerRequest.requests:type_name -> ashlar.placement.v1.JoinServerRequest.RequestsEntry
-	83, // 2: ashlar.placement.v1.JoinServerReply.certificates:type_name -> ashlar.placement.v1.JoinServerReply.CertificatesEntry
+	83, // 1: ashlar.placement.v1.JoinServerRequest.requests:type_name -> ashlar.placement.v1.JoinServerRequest.RequestsEntry
+	84, // 2: ashlar.placement.v1.JoinServerReply.certificates:type_name -> ashlar.placement.v1.JoinServerReply.CertificatesEntry
 	2,  // 3: ashlar.placement.v1.JoinServerReply.members:type_name -> ashlar.placement.v1.MemberState
-	18, // 4: ashlar.placement.v1.HeartbeatRequest.disks:type_name -> ashlar.placement.v1.DiskReport
+	19, // 4: ashlar.placement.v1.HeartbeatRequest.disks:type_name -> ashlar.placement.v1.DiskReport
 	17, // 5: ashlar.placement.v1.HeartbeatRequest.shards:type_name -> ashlar.placement.v1.ShardReport
 	16, // 6: ashlar.placement.v1.HeartbeatRequest.repair_survives:type_name -> ashlar.placement.v1.Survival
 	12, // 7: ashlar.placement.v1.HeartbeatRequest.moves:type_name -> ashlar.placement.v1.Moves
@@ -6378,97 +6453,98 @@ var file_placement_proto_depIdxs = []int32{
 	15, // 15: ashlar.placement.v1.Moves.compared:type_name -> ashlar.placement.v1.Filled
 	15, // 16: ashlar.placement.v1.Check.filled:type_name -> ashlar.placement.v1.Filled
 	15, // 17: ashlar.placement.v1.CheckRequest.filled:type_name -> ashlar.placement.v1.Filled
-	20, // 18: ashlar.placement.v1.DiskReport.scrub:type_name -> ashlar.placement.v1.ScrubReport
-	19, // 19: ashlar.placement.v1.DiskReport.smart:type_name -> ashlar.placement.v1.SmartReport
-	14, // 20: ashlar.placement.v1.HeartbeatReply.check:type_name -> ashlar.placement.v1.CheckRequest
-	9,  // 21: ashlar.placement.v1.WatchRequest.service:type_name -> ashlar.placement.v1.Service
-	69, // 22: ashlar.placement.v1.WatchReply.map:type_name -> ashlar.placement.v1.Map
-	24, // 23: ashlar.placement.v1.WatchReply.change:type_name -> ashlar.placement.v1.MapChange
-	25, // 24: ashlar.placement.v1.MapChange.splices:type_name -> ashlar.placement.v1.Splice
-	69, // 25: ashlar.placement.v1.RestoreRequest.map:type_name -> ashlar.placement.v1.Map
-	40, // 26: ashlar.placement.v1.JoinReply.members:type_name -> ashlar.placement.v1.QuorumMember
-	72, // 27: ashlar.placement.v1.RemoveHostRequest.revoke:type_name -> ashlar.placement.v1.Revocation
-	69, // 28: ashlar.placement.v1.AdoptMapRequest.map:type_name -> ashlar.placement.v1.Map
-	9,  // 29: ashlar.placement.v1.PingReply.service:type_name -> ashlar.placement.v1.Service
-	9,  // 30: ashlar.placement.v1.PingReply.watchers:type_name -> ashlar.placement.v1.Service
-	71, // 31: ashlar.placement.v1.Map.settings:type_name -> ashlar.placement.v1.Settings
-	73, // 32: ashlar.placement.v1.Map.hosts:type_name -> ashlar.placement.v1.Host
-	74, // 33: ashlar.placement.v1.Map.disks:type_name -> ashlar.placement.v1.Disk
-	75, // 34: ashlar.placement.v1.Map.groups:type_name -> ashlar.placement.v1.Group
-	77, // 35: ashlar.placement.v1.Map.shards:type_name -> ashlar.placement.v1.Shard
-	70, // 36: ashlar.placement.v1.Map.restore:type_name -> ashlar.placement.v1.Restore
-	72, // 37: ashlar.placement.v1.Map.revoked:type_name -> ashlar.placement.v1.Revocation
-	76, // 38: ashlar.placement.v1.Group.fills:type_name -> ashlar.placement.v1.Fill
-	78, // 39: ashlar.placement.v1.Shard.replicas:type_name -> ashlar.placement.v1.Replica
-	78, // 40: ashlar.placement.v1.Shard.leaving:type_name -> ashlar.placement.v1.Replica
-	81, // 41: ashlar.placement.v1.JoinServerReply.CertificatesEntry.value:type_name -> ashlar.placement.v1.CertificateReply
-	8,  // 42: ashlar.placement.v1.Placement.Heartbeat:input_type -> ashlar.placement.v1.HeartbeatRequest
-	22, // 43: ashlar.placement.v1.Placement.Watch:input_type -> ashlar.placement.v1.WatchRequest
-	26, // 44: ashlar.placement.v1.Placement.Status:input_type -> ashlar.placement.v1.StatusRequest
-	67, // 45: ashlar.placement.v1.Placement.Ping:input_type -> ashlar.placement.v1.PingRequest
-	28, // 46: ashlar.placement.v1.Placement.MoveReplica:input_type -> ashlar.placement.v1.MoveReplicaRequest
-	30, // 47: ashlar.placement.v1.Placement.Shards:input_type -> ashlar.placement.v1.ShardsRequest
-	32, // 48: ashlar.placement.v1.Placement.Hosts:input_type -> ashlar.placement.v1.HostsRequest
-	34, // 49: ashlar.placement.v1.Placement.History:input_type -> ashlar.placement.v1.HistoryRequest
-	36, // 50: ashlar.placement.v1.Placement.Restore:input_type -> ashlar.placement.v1.RestoreRequest
-	38, // 51: ashlar.placement.v1.Placement.Join:input_type -> ashlar.placement.v1.JoinRequest
-	41, // 52: ashlar.placement.v1.Placement.Replace:input_type -> ashlar.placement.v1.ReplaceRequest
-	43, // 53: ashlar.placement.v1.Placement.DoubleGroups:input_type -> ashlar.placement.v1.DoubleGroupsRequest
-	45, // 54: ashlar.placement.v1.Placement.Plan:input_type -> ashlar.placement.v1.PlanRequest
-	47, // 55: ashlar.placement.v1.Placement.Apply:input_type -> ashlar.placement.v1.ApplyRequest
-	49, // 56: ashlar.placement.v1.Placement.Drain:input_type -> ashlar.placement.v1.DrainRequest
-	51, // 57: ashlar.placement.v1.Placement.RemoveHost:input_type -> ashlar.placement.v1.RemoveHostRequest
-	63, // 58: ashlar.placement.v1.Placement.Moves:input_type -> ashlar.placement.v1.MovesRequest
-	65, // 59: ashlar.placement.v1.Placement.SetMoves:input_type -> ashlar.placement.v1.SetMovesRequest
-	79, // 60: ashlar.placement.v1.Placement.Enroll:input_type -> ashlar.placement.v1.EnrollRequest
-	80, // 61: ashlar.placement.v1.Placement.Renew:input_type -> ashlar.placement.v1.RenewRequest
-	53, // 62: ashlar.placement.v1.Maintenance.OkToStop:input_type -> ashlar.placement.v1.OkToStopRequest
-	55, // 63: ashlar.placement.v1.Maintenance.Maintain:input_type -> ashlar.placement.v1.MaintainRequest
-	56, // 64: ashlar.placement.v1.Maintenance.DeclareLost:input_type -> ashlar.placement.v1.DeclareLostRequest
-	57, // 65: ashlar.placement.v1.Maintenance.SetOutAfter:input_type -> ashlar.placement.v1.SetOutAfterRequest
-	58, // 66: ashlar.placement.v1.Maintenance.BackedUp:input_type -> ashlar.placement.v1.BackedUpRequest
-	60, // 67: ashlar.placement.v1.Maintenance.RecoverShard:input_type -> ashlar.placement.v1.RecoverShardRequest
-	61, // 68: ashlar.placement.v1.Maintenance.AdoptMap:input_type -> ashlar.placement.v1.AdoptMapRequest
-	0,  // 69: ashlar.placement.v1.Membership.Members:input_type -> ashlar.placement.v1.MembersRequest
-	3,  // 70: ashlar.placement.v1.Membership.AddMember:input_type -> ashlar.placement.v1.AddMemberRequest
-	4,  // 71: ashlar.placement.v1.Membership.RemoveMember:input_type -> ashlar.placement.v1.RemoveMemberRequest
-	6,  // 72: ashlar.placement.v1.Membership.JoinServer:input_type -> ashlar.placement.v1.JoinServerRequest
-	21, // 73: ashlar.placement.v1.Placement.Heartbeat:output_type -> ashlar.placement.v1.HeartbeatReply
-	23, // 74: ashlar.placement.v1.Placement.Watch:output_type -> ashlar.placement.v1.WatchReply
-	27, // 75: ashlar.placement.v1.Placement.Status:output_type -> ashlar.placement.v1.StatusReply
-	68, // 76: ashlar.placement.v1.Placement.Ping:output_type -> ashlar.placement.v1.PingReply
-	29, // 77: ashlar.placement.v1.Placement.MoveReplica:output_type -> ashlar.placement.v1.MoveReplicaReply
-	31, // 78: ashlar.placement.v1.Placement.Shards:output_type -> ashlar.placement.v1.ShardsReply
-	33, // 79: ashlar.placement.v1.Placement.Hosts:output_type -> ashlar.placement.v1.HostsReply
-	35, // 80: ashlar.placement.v1.Placement.History:output_type -> ashlar.placement.v1.HistoryReply
-	37, // 81: ashlar.placement.v1.Placement.Restore:output_type -> ashlar.placement.v1.RestoreReply
-	39, // 82: ashlar.placement.v1.Placement.Join:output_type -> ashlar.placement.v1.JoinReply
-	42, // 83: ashlar.placement.v1.Placement.Replace:output_type -> ashlar.placement.v1.ReplaceReply
-	44, // 84: ashlar.placement.v1.Placement.DoubleGroups:output_type -> ashlar.placement.v1.DoubleGroupsReply
-	46, // 85: ashlar.placement.v1.Placement.Plan:output_type -> ashlar.placement.v1.PlanReply
-	48, // 86: ashlar.placement.v1.Placement.Apply:output_type -> ashlar.placement.v1.ApplyReply
-	50, // 87: ashlar.placement.v1.Placement.Drain:output_type -> ashlar.placement.v1.DrainReply
-	52, // 88: ashlar.placement.v1.Placement.RemoveHost:output_type -> ashlar.placement.v1.RemoveHostReply
-	64, // 89: ashlar.placement.v1.Placement.Moves:output_type -> ashlar.placement.v1.MovesReply
-	66, // 90: ashlar.placement.v1.Placement.SetMoves:output_type -> ashlar.placement.v1.SetMovesReply
-	81, // 91: ashlar.placement.v1.Placement.Enroll:output_type -> ashlar.placement.v1.CertificateReply
-	81, // 92: ashlar.placement.v1.Placement.Renew:output_type -> ashlar.placement.v1.CertificateReply
-	54, // 93: ashlar.placement.v1.Maintenance.OkToStop:output_type -> ashlar.placement.v1.OkToStopReply
-	62, // 94: ashlar.placement.v1.Maintenance.Maintain:output_type -> ashlar.placement.v1.HostOrderReply
-	62, // 95: ashlar.placement.v1.Maintenance.DeclareLost:output_type -> ashlar.placement.v1.HostOrderReply
-	62, // 96: ashlar.placement.v1.Maintenance.SetOutAfter:output_type -> ashlar.placement.v1.HostOrderReply
-	59, // 97: ashlar.placement.v1.Maintenance.BackedUp:output_type -> ashlar.placement.v1.BackedUpReply
-	62, // 98: ashlar.placement.v1.Maintenance.RecoverShard:output_type -> ashlar.placement.v1.HostOrderReply
-	62, // 99: ashlar.placement.v1.Maintenance.AdoptMap:output_type -> ashlar.placement.v1.HostOrderReply
-	1,  // 100: ashlar.placement.v1.Membership.Members:output_type -> ashlar.placement.v1.MembersReply
-	5,  // 101: ashlar.placement.v1.Membership.AddMember:output_type -> ashlar.placement.v1.MembersChanged
-	5,  // 102: ashlar.placement.v1.Membership.RemoveMember:output_type -> ashlar.placement.v1.MembersChanged
-	7,  // 103: ashlar.placement.v1.Membership.JoinServer:output_type -> ashlar.placement.v1.JoinServerReply
-	73, // [73:104] is the sub-list for method output_type
-	42, // [42:73] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	18, // 18: ashlar.placement.v1.ShardReport.journal:type_name -> ashlar.placement.v1.JournalReport
+	21, // 19: ashlar.placement.v1.DiskReport.scrub:type_name -> ashlar.placement.v1.ScrubReport
+	20, // 20: ashlar.placement.v1.DiskReport.smart:type_name -> ashlar.placement.v1.SmartReport
+	14, // 21: ashlar.placement.v1.HeartbeatReply.check:type_name -> ashlar.placement.v1.CheckRequest
+	9,  // 22: ashlar.placement.v1.WatchRequest.service:type_name -> ashlar.placement.v1.Service
+	70, // 23: ashlar.placement.v1.WatchReply.map:type_name -> ashlar.placement.v1.Map
+	25, // 24: ashlar.placement.v1.WatchReply.change:type_name -> ashlar.placement.v1.MapChange
+	26, // 25: ashlar.placement.v1.MapChange.splices:type_name -> ashlar.placement.v1.Splice
+	70, // 26: ashlar.placement.v1.RestoreRequest.map:type_name -> ashlar.placement.v1.Map
+	41, // 27: ashlar.placement.v1.JoinReply.members:type_name -> ashlar.placement.v1.QuorumMember
+	73, // 28: ashlar.placement.v1.RemoveHostRequest.revoke:type_name -> ashlar.placement.v1.Revocation
+	70, // 29: ashlar.placement.v1.AdoptMapRequest.map:type_name -> ashlar.placement.v1.Map
+	9,  // 30: ashlar.placement.v1.PingReply.service:type_name -> ashlar.placement.v1.Service
+	9,  // 31: ashlar.placement.v1.PingReply.watchers:type_name -> ashlar.placement.v1.Service
+	72, // 32: ashlar.placement.v1.Map.settings:type_name -> ashlar.placement.v1.Settings
+	74, // 33: ashlar.placement.v1.Map.hosts:type_name -> ashlar.placement.v1.Host
+	75, // 34: ashlar.placement.v1.Map.disks:type_name -> ashlar.placement.v1.Disk
+	76, // 35: ashlar.placement.v1.Map.groups:type_name -> ashlar.placement.v1.Group
+	78, // 36: ashlar.placement.v1.Map.shards:type_name -> ashlar.placement.v1.Shard
+	71, // 37: ashlar.placement.v1.Map.restore:type_name -> ashlar.placement.v1.Restore
+	73, // 38: ashlar.placement.v1.Map.revoked:type_name -> ashlar.placement.v1.Revocation
+	77, // 39: ashlar.placement.v1.Group.fills:type_name -> ashlar.placement.v1.Fill
+	79, // 40: ashlar.placement.v1.Shard.replicas:type_name -> ashlar.placement.v1.Replica
+	79, // 41: ashlar.placement.v1.Shard.leaving:type_name -> ashlar.placement.v1.Replica
+	82, // 42: ashlar.placement.v1.JoinServerReply.CertificatesEntry.value:type_name -> ashlar.placement.v1.CertificateReply
+	8,  // 43: ashlar.placement.v1.Placement.Heartbeat:input_type -> ashlar.placement.v1.HeartbeatRequest
+	23, // 44: ashlar.placement.v1.Placement.Watch:input_type -> ashlar.placement.v1.WatchRequest
+	27, // 45: ashlar.placement.v1.Placement.Status:input_type -> ashlar.placement.v1.StatusRequest
+	68, // 46: ashlar.placement.v1.Placement.Ping:input_type -> ashlar.placement.v1.PingRequest
+	29, // 47: ashlar.placement.v1.Placement.MoveReplica:input_type -> ashlar.placement.v1.MoveReplicaRequest
+	31, // 48: ashlar.placement.v1.Placement.Shards:input_type -> ashlar.placement.v1.ShardsRequest
+	33, // 49: ashlar.placement.v1.Placement.Hosts:input_type -> ashlar.placement.v1.HostsRequest
+	35, // 50: ashlar.placement.v1.Placement.History:input_type -> ashlar.placement.v1.HistoryRequest
+	37, // 51: ashlar.placement.v1.Placement.Restore:input_type -> ashlar.placement.v1.RestoreRequest
+	39, // 52: ashlar.placement.v1.Placement.Join:input_type -> ashlar.placement.v1.JoinRequest
+	42, // 53: ashlar.placement.v1.Placement.Replace:input_type -> ashlar.placement.v1.ReplaceRequest
+	44, // 54: ashlar.placement.v1.Placement.DoubleGroups:input_type -> ashlar.placement.v1.DoubleGroupsRequest
+	46, // 55: ashlar.placement.v1.Placement.Plan:input_type -> ashlar.placement.v1.PlanRequest
+	48, // 56: ashlar.placement.v1.Placement.Apply:input_type -> ashlar.placement.v1.ApplyRequest
+	50, // 57: ashlar.placement.v1.Placement.Drain:input_type -> ashlar.placement.v1.DrainRequest
+	52, // 58: ashlar.placement.v1.Placement.RemoveHost:input_type -> ashlar.placement.v1.RemoveHostRequest
+	64, // 59: ashlar.placement.v1.Placement.Moves:input_type -> ashlar.placement.v1.MovesRequest
+	66, // 60: ashlar.placement.v1.Placement.SetMoves:input_type -> ashlar.placement.v1.SetMovesRequest
+	80, // 61: ashlar.placement.v1.Placement.Enroll:input_type -> ashlar.placement.v1.EnrollRequest
+	81, // 62: ashlar.placement.v1.Placement.Renew:input_type -> ashlar.placement.v1.RenewRequest
+	54, // 63: ashlar.placement.v1.Maintenance.OkToStop:input_type -> ashlar.placement.v1.OkToStopRequest
+	56, // 64: ashlar.placement.v1.Maintenance.Maintain:input_type -> ashlar.placement.v1.MaintainRequest
+	57, // 65: ashlar.placement.v1.Maintenance.DeclareLost:input_type -> ashlar.placement.v1.DeclareLostRequest
+	58, // 66: ashlar.placement.v1.Maintenance.SetOutAfter:input_type -> ashlar.placement.v1.SetOutAfterRequest
+	59, // 67: ashlar.placement.v1.Maintenance.BackedUp:input_type -> ashlar.placement.v1.BackedUpRequest
+	61, // 68: ashlar.placement.v1.Maintenance.RecoverShard:input_type -> ashlar.placement.v1.RecoverShardRequest
+	62, // 69: ashlar.placement.v1.Maintenance.AdoptMap:input_type -> ashlar.placement.v1.AdoptMapRequest
+	0,  // 70: ashlar.placement.v1.Membership.Members:input_type -> ashlar.placement.v1.MembersRequest
+	3,  // 71: ashlar.placement.v1.Membership.AddMember:input_type -> ashlar.placement.v1.AddMemberRequest
+	4,  // 72: ashlar.placement.v1.Membership.RemoveMember:input_type -> ashlar.placement.v1.RemoveMemberRequest
+	6,  // 73: ashlar.placement.v1.Membership.JoinServer:input_type -> ashlar.placement.v1.JoinServerRequest
+	22, // 74: ashlar.placement.v1.Placement.Heartbeat:output_type -> ashlar.placement.v1.HeartbeatReply
+	24, // 75: ashlar.placement.v1.Placement.Watch:output_type -> ashlar.placement.v1.WatchReply
+	28, // 76: ashlar.placement.v1.Placement.Status:output_type -> ashlar.placement.v1.StatusReply
+	69, // 77: ashlar.placement.v1.Placement.Ping:output_type -> ashlar.placement.v1.PingReply
+	30, // 78: ashlar.placement.v1.Placement.MoveReplica:output_type -> ashlar.placement.v1.MoveReplicaReply
+	32, // 79: ashlar.placement.v1.Placement.Shards:output_type -> ashlar.placement.v1.ShardsReply
+	34, // 80: ashlar.placement.v1.Placement.Hosts:output_type -> ashlar.placement.v1.HostsReply
+	36, // 81: ashlar.placement.v1.Placement.History:output_type -> ashlar.placement.v1.HistoryReply
+	38, // 82: ashlar.placement.v1.Placement.Restore:output_type -> ashlar.placement.v1.RestoreReply
+	40, // 83: ashlar.placement.v1.Placement.Join:output_type -> ashlar.placement.v1.JoinReply
+	43, // 84: ashlar.placement.v1.Placement.Replace:output_type -> ashlar.placement.v1.ReplaceReply
+	45, // 85: ashlar.placement.v1.Placement.DoubleGroups:output_type -> ashlar.placement.v1.DoubleGroupsReply
+	47, // 86: ashlar.placement.v1.Placement.Plan:output_type -> ashlar.placement.v1.PlanReply
+	49, // 87: ashlar.placement.v1.Placement.Apply:output_type -> ashlar.placement.v1.ApplyReply
+	51, // 88: ashlar.placement.v1.Placement.Drain:output_type -> ashlar.placement.v1.DrainReply
+	53, // 89: ashlar.placement.v1.Placement.RemoveHost:output_type -> ashlar.placement.v1.RemoveHostReply
+	65, // 90: ashlar.placement.v1.Placement.Moves:output_type -> ashlar.placement.v1.MovesReply
+	67, // 91: ashlar.placement.v1.Placement.SetMoves:output_type -> ashlar.placement.v1.SetMovesReply
+	82, // 92: ashlar.placement.v1.Placement.Enroll:output_type -> ashlar.placement.v1.CertificateReply
+	82, // 93: ashlar.placement.v1.Placement.Renew:output_type -> ashlar.placement.v1.CertificateReply
+	55, // 94: ashlar.placement.v1.Maintenance.OkToStop:output_type -> ashlar.placement.v1.OkToStopReply
+	63, // 95: ashlar.placement.v1.Maintenance.Maintain:output_type -> ashlar.placement.v1.HostOrderReply
+	63, // 96: ashlar.placement.v1.Maintenance.DeclareLost:output_type -> ashlar.placement.v1.HostOrderReply
+	63, // 97: ashlar.placement.v1.Maintenance.SetOutAfter:output_type -> ashlar.placement.v1.HostOrderReply
+	60, // 98: ashlar.placement.v1.Maintenance.BackedUp:output_type -> ashlar.placement.v1.BackedUpReply
+	63, // 99: ashlar.placement.v1.Maintenance.RecoverShard:output_type -> ashlar.placement.v1.HostOrderReply
+	63, // 100: ashlar.placement.v1.Maintenance.AdoptMap:output_type -> ashlar.placement.v1.HostOrderReply
+	1,  // 101: ashlar.placement.v1.Membership.Members:output_type -> ashlar.placement.v1.MembersReply
+	5,  // 102: ashlar.placement.v1.Membership.AddMember:output_type -> ashlar.placement.v1.MembersChanged
+	5,  // 103: ashlar.placement.v1.Membership.RemoveMember:output_type -> ashlar.placement.v1.MembersChanged
+	7,  // 104: ashlar.placement.v1.Membership.JoinServer:output_type -> ashlar.placement.v1.JoinServerReply
+	74, // [74:105] is the sub-list for method output_type
+	43, // [43:74] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_placement_proto_init() }
@@ -6476,16 +6552,16 @@ func file_placement_proto_init() {
 	if File_placement_proto != nil {
 		return
 	}
-	file_placement_proto_msgTypes[18].OneofWrappers = []any{}
-	file_placement_proto_msgTypes[36].OneofWrappers = []any{}
-	file_placement_proto_msgTypes[65].OneofWrappers = []any{}
+	file_placement_proto_msgTypes[19].OneofWrappers = []any{}
+	file_placement_proto_msgTypes[37].OneofWrappers = []any{}
+	file_placement_proto_msgTypes[66].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_placement_proto_rawDesc), len(file_placement_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   84,
+			NumMessages:   85,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

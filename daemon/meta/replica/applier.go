@@ -102,6 +102,9 @@ func (h *Host) applySome(tasks []applyTask) (n int, err error) {
 			continue
 		}
 		t.r.machine.applied.Store(t.r.machine.state.index)
+		if tenure := t.r.tenure.Load(); tenure != nil {
+			tenure.applied()
+		}
 	}
 	for _, a := range told {
 		a.r.answer(a.id, a.out.err())

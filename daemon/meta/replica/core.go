@@ -109,7 +109,7 @@ func (c *core) guard(r *replica, do func()) {
 	defer func() {
 		if p := recover(); p != nil {
 			r.failed.Store(true)
-			r.leading.Store(false)
+			r.stopLeading()
 			r.lead.Store(0)
 			r.core.node = nil
 			r.forgetFollowers()
@@ -362,7 +362,7 @@ func (c *core) noteRole(r *replica) {
 	leading := st.RaftState == raft.StateLeader
 	was := r.leading.Load()
 	if was && (!leading || st.GetTerm() != rc.term) {
-		r.leading.Store(false)
+		r.stopLeading()
 		r.lead.Store(uint32(rc.peers[ashlar.ReplicaID(st.Lead)]))
 		r.forgetFollowers()
 		c.failCalls(r)
@@ -375,6 +375,7 @@ func (c *core) noteRole(r *replica) {
 	}
 	if leading && (!was || st.GetTerm() != rc.term) {
 		rc.learn.begin(false) // raft's own first entry of the term teaches
+		c.beginTenure(r, st.GetTerm())
 	}
 	rc.term, rc.lead = st.GetTerm(), st.Lead
 	r.lead.Store(uint32(rc.peers[ashlar.ReplicaID(st.Lead)]))
@@ -477,7 +478,7 @@ func (c *core) finishReads(r *replica) {
 }
 
 // compact cuts the log when it has grown to twice what is kept. It leaves what
-// the receiver of a snapshot has yet to replay.
+// the receiver of a snapshot has yet to replay, and what the journal may lack.
 func (c *core) compact(r *replica) {
 	rc := &r.core
 	s := rc.store
@@ -493,6 +494,11 @@ func (c *core) compact(r *replica) {
 	if from, held := rc.heldFrom(); held && from < index {
 		if index = from; index < s.truncIndex+keep {
 			return // many short cuts are expensive for Pebble
+		}
+	}
+	if end := r.machine.journal.journaled.Load(); c.h.cfg.Journal != nil && end >= max(s.truncIndex, 1) && end < index && s.bytes < journalLogBytes {
+		if index = end; index < s.truncIndex+keep {
+			return
 		}
 	}
 	term, err := s.Term(index)

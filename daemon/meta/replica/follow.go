@@ -197,7 +197,7 @@ func (h *Host) GetAt(ctx context.Context, shard ashlar.ShardID, key []byte, at m
 		return meta.Row{}, meta.Seen{}, err
 	}
 	newestAt := r.newestAt.Load()
-	row, err := h.row(op, r, key)
+	row, err := h.shownRow(ctx, op, r, key)
 	return row, h.seen(r, newestAt), err
 }
 
@@ -214,6 +214,6 @@ func (h *Host) ScanAt(ctx context.Context, shard ashlar.ShardID, req meta.ScanRe
 		return meta.ScanPage{}, meta.Seen{}, err
 	}
 	newestAt := r.newestAt.Load()
-	page, err := h.rows(ctx, op, r, &req)
+	page, err := h.shownRows(ctx, op, r, &req)
 	return page, h.seen(r, newestAt), err
 }

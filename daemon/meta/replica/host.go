@@ -74,6 +74,9 @@ type Config struct {
 	// Room, if set, returns why no new rows may come: the volume of Dir is nearly full.
 	// Transactions that delete something are taken none the less.
 	Room func() error
+	// Journal, if set, is given each leadership as it begins, and must not block. Shards with fewer
+	// than three voters then respond only with what their Tenure says is durable.
+	Journal func(*Tenure)
 
 	// FS holds Dir; nil is the operating system's. Values, if set, gives the context of the
 	// host's goroutines its values.
@@ -317,8 +320,8 @@ func (h *Host) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) 
 	if err == nil && r.starting.Load() {
 		err = ashlar.E(op, r.String(), ashlar.Unavailable, errStarting)
 	}
-	if err == nil && h.cfg.Room != nil && len(txn.Deletes) == 0 {
-		err = h.cfg.Room()
+	if err == nil {
+		err = h.admit(ctx, r, txn)
 	}
 	if err != nil {
 		return err
@@ -328,7 +331,7 @@ func (h *Host) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) 
 	if h.proposing.Add(int64(len(data))) > proposingBytesMax {
 		return ashlar.E(op, r.String(), ashlar.Busy, nil)
 	}
-	ch := r.await(txn.ID)
+	tenure, ch := r.tenure.Load(), r.await(txn.ID)
 	if !h.events.put(eventsMax, event{kind: eventPropose, r: r, prop: proposal{id: txn.ID, data: data}}) {
 		r.forget(txn.ID, ch)
 		return ashlar.E(op, r.String(), ashlar.Busy, nil)
@@ -337,7 +340,7 @@ func (h *Host) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) 
 	if ctx.Err() != nil {
 		r.forget(txn.ID, ch)
 	}
-	if err == nil {
+	if err = h.committed(ctx, r, tenure, txn, err); err == nil {
 		txn.Seen = r.machine.applying.Load()
 	}
 	return err

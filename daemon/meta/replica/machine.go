@@ -105,6 +105,8 @@ type machine struct {
 	// hot is what the applier need not look up again.
 	hot hotRows
 
+	journal progress
+
 	mu   sync.RWMutex // guards state.generation and gone against readers
 	gone bool         // the rows are removed
 }
@@ -336,6 +338,7 @@ func (m *machine) write(b *applyBatch, index uint64) (outcome, error) {
 	if err != nil || out.code != answerApplied {
 		return out, err
 	}
+	m.journal.note(&b.txn, index)
 	for _, key := range b.txn.Deletes {
 		full := m.rowKey(b, key)
 		b.batch.Delete(full, nil)
@@ -494,6 +497,9 @@ func (m *machine) remember(b *applyBatch, out outcome) {
 // from disk, if there is not too much to read.
 func (m *machine) loadSeen(db *pebble.DB) error {
 	m.seen, m.hot = [2]*idFilter{}, nil
+	if err := m.journal.load(db, m.id, &m.state); err != nil {
+		return err
+	}
 	for back := range uint64(2) {
 		if back > m.state.dedupe {
 			break

@@ -46,7 +46,7 @@ func (h *Host) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.
 	if err != nil {
 		return meta.Row{}, err
 	}
-	return h.row(op, r, key)
+	return h.shownRow(ctx, op, r, key)
 }
 
 // row reads what the replica has applied.
@@ -104,7 +104,7 @@ func (h *Host) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequ
 	if err != nil {
 		return meta.ScanPage{}, err
 	}
-	return h.rows(ctx, op, r, &req)
+	return h.shownRows(ctx, op, r, &req)
 }
 
 // rows scans what the replica has applied.

@@ -30,6 +30,7 @@ type replica struct {
 	failed  atomic.Bool   // raft met something impossible and stopped
 	retired atomic.Bool   // the map names it no more; see retire.go
 	conf    atomic.Pointer[confSeen]
+	tenure  atomic.Pointer[Tenure] // nil unless it leads and the host has a journal
 	// outdated: its log is shorter than what the map knows as committed.
 	outdated atomic.Bool
 	// starting: the map does not say yet that the shard has existed, but will.

@@ -32,7 +32,7 @@ func (c *core) retire(m *topology.Map) {
 			return false
 		}
 		r.retired.Store(true)
-		r.leading.Store(false)
+		r.stopLeading()
 		r.lead.Store(0)
 		r.core.node, r.core.returning = nil, false
 		r.forgetFollowers()

@@ -52,6 +52,7 @@
 //	'i'   see s3gw/iam/directory                  its own   shard 0
 //	't'   see daemon/meta/trash                   its own   every shard
 //	'g'   see daemon/orphan (reports of hosts)    its own   shard 0
+//	'j'   see daemon/meta/journal                 its own   every shard
 //	's'   see daemon/census (pieces of stripes)   its own   shard 0
 //
 // The values are the messages of row.proto; each begins with the version of its

@@ -49,12 +49,20 @@ type disk struct {
 func (d *disk) put(r *segment.Record) {
 	d.drop(r.Key)
 	d.pieces[r.Key] = r
-	d.used += int64(len(r.Data)) + recordOverhead
+	d.used += space(r)
+}
+
+// space is what a piece takes. The disks are sized for a few objects, so the journal is not counted.
+func space(r *segment.Record) int64 {
+	if r.Stripe.IsJournal() {
+		return 0
+	}
+	return int64(len(r.Data)) + recordOverhead
 }
 
 func (d *disk) drop(key segment.Key) {
 	if old := d.pieces[key]; old != nil {
-		d.used -= int64(len(old.Data)) + recordOverhead
+		d.used -= space(old)
 		delete(d.pieces, key)
 	}
 	d.sorted = nil
@@ -114,7 +122,7 @@ func (l *diskLog) Append(ctx context.Context, rec *segment.Record) error {
 		l.w.delay(ctx, l.w.shape.MoveDelay)
 	}
 	err := l.access(ctx, func() error {
-		if l.d.used+int64(len(r.Data))+recordOverhead > l.w.diskBytes {
+		if l.d.used+space(&r) > l.w.diskBytes {
 			return ashlar.E("disk", l.d.name, ashlar.Full, nil)
 		}
 		l.w.checkAppend(l.d, &r)

@@ -208,7 +208,7 @@ func (w *world) garbage() string {
 		for key, r := range d.pieces {
 			switch other := seen[key]; {
 			case !d.serves():
-			case w.model.stripes[key.Stripe] == nil:
+			case w.model.stripes[key.Stripe] == nil && !key.Stripe.IsJournal():
 				return fmt.Sprintf("%s has piece %v of %s, which no version refers to", d.name, key, r.Owner.Key)
 			case other != nil:
 				return fmt.Sprintf("%s and %s both have piece %v", d.name, other.name, key)

@@ -1,0 +1,244 @@
+package journaling
+
+// What a session does in the background: checkpoints, the map, and deleting what they replace.
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"ashlar"
+	"ashlar/daemon/meta/journal"
+	"ashlar/daemon/meta/replica"
+	"ashlar/placement/topology"
+	"ashlar/placement/wire"
+)
+
+const (
+	// A checkpoint is due when the changes weigh as much as the last one, and at least weightMin. A
+	// stripe weighs its bytes, and at least stripeWeight.
+	stripeWeight = 8 * ashlar.KiB
+	weightMin    = ashlar.MiB
+	// It is also due after so many sessions, which the head lists, and at this age, which ends any
+	// damage that went unnoticed.
+	sessionsMax   = 64
+	checkpointAge = 7 * 24 * time.Hour
+	// mapEvery is the least time between two maps.
+	mapEvery = 2 * time.Second
+	// retryMax bounds the pause after a chore that failed.
+	retryMax = 5 * time.Minute
+	// extentTries is how often a stripe of a checkpoint or a map is tried.
+	extentTries = 4
+	// deletesMax is the number of stripes of changes that are deleted in one call.
+	deletesMax = 512
+)
+
+// chore is a kind of job, of which one runs at a time.
+type chore struct {
+	busy      bool
+	notBefore time.Time
+	pause     time.Duration
+	err       error // of the last one
+}
+
+func (c *chore) ended(err error) {
+	c.busy, c.err, c.pause = false, err, min(max(2*c.pause, time.Second), retryMax)
+	if err == nil {
+		c.pause = 0
+	}
+	c.notBefore = time.Now().Add(c.pause)
+}
+
+type chores struct {
+	// checkpoint includes verification, whose result would be outdated by a checkpoint beside it.
+	checkpoint, mapping, trimming chore
+	// checkpointReady: the session holds a token of Writer.checkpoints, and needs a state to write.
+	checkpointReady bool
+	releaseToken    func()
+	epoch           ashlar.Epoch // of the last map that this session wrote
+	attempted       *extent      // a map that is not complete
+	// So many of the head's old changes and extents are committed as old, and may be deleted.
+	oldChanges, oldExtents int
+	verified               time.Time
+	disks                  uint64 // their fingerprint at that time
+	seenMap                *topology.Map
+	seenDisks              uint64 // the fingerprint of seenMap
+}
+
+// start runs a job. What it returns runs on the session's goroutine, unless the session has ended.
+func (s *session) start(ctx context.Context, c *chore, job func() func()) {
+	c.busy = true
+	s.jobs.Go(func() {
+		select {
+		case s.done <- job():
+		case <-ctx.Done():
+		}
+	})
+}
+
+func (s *session) startChores(ctx context.Context, wake *alarm) {
+	m, h := s.w.cfg.Maps(), &s.head
+	if m != s.seenMap {
+		before := s.seenDisks
+		if s.seenMap, s.seenDisks = m, fingerprint(m); s.seenDisks != before { // what failed may succeed now
+			soon := time.Now().Add(mapEvery)
+			for _, c := range []*chore{&s.checkpoint, &s.mapping} {
+				if c.notBefore.After(soon) {
+					c.notBefore = soon
+				}
+			}
+		}
+	}
+	switch {
+	case s.checkpoint.busy:
+	case s.checkpointDue() && wake.due(s.checkpoint.notBefore):
+		s.queueCheckpoint(ctx)
+	case h.usable() && wake.due(s.verifyAt()):
+		s.startVerify(ctx)
+	}
+	if s.l.Shard() == 0 && !s.mapping.busy && m.Epoch != s.epoch && wake.due(s.mapping.notBefore) {
+		s.startMap(ctx, m)
+	}
+	if !s.trimming.busy && s.oldChanges+s.oldExtents > 0 {
+		s.startTrim(ctx)
+	}
+}
+
+func (s *session) checkpointDue() bool {
+	h := &s.head
+	return !h.usable() || h.Weight >= max(h.Checkpoint.Extent.Bytes, weightMin) || len(h.Changes) > sessionsMax ||
+		time.Since(h.Checkpoint.Written) > checkpointAge
+}
+
+// queueCheckpoint waits for a token, and holds it until the checkpoint has ended.
+func (s *session) queueCheckpoint(ctx context.Context) {
+	s.checkpoint.busy = true
+	s.jobs.Go(func() {
+		select {
+		case s.w.checkpoints <- struct{}{}:
+		case <-ctx.Done():
+			return
+		}
+		held, release := context.WithCancel(ctx)
+		defer release()
+		select {
+		case s.done <- func() { s.checkpointReady, s.releaseToken = true, release }:
+		case <-ctx.Done():
+		}
+		<-held.Done()
+		<-s.w.checkpoints
+	})
+}
+
+// startCheckpoint writes and closes a view, up to which the changes have just been written.
+func (s *session) startCheckpoint(ctx context.Context, view *replica.View) {
+	s.checkpointReady = false
+	stream := journal.Stream{Kind: journal.Checkpoint, Shard: s.l.Shard(), Session: s.id, Number: uint64(s.next)}
+	header, weight, release := s.header, s.head.Weight, s.releaseToken
+	header.From, header.To, header.Time = view.Index, view.Index, view.Time
+	s.start(ctx, &s.checkpoint, func() func() {
+		defer release()
+		defer view.Close()
+		x, err := s.writeExtent(ctx, stream, header, view.All())
+		return func() {
+			if s.checkpoint.ended(err); err != nil {
+				s.log.Warn("journal: a checkpoint failed, will retry", "after", s.checkpoint.pause, "cause", err)
+				s.head.OldExtents = append(s.head.OldExtents, x)
+			} else {
+				s.head.replace(x, weight)
+			}
+			s.touch(true)
+		}
+	})
+}
+
+// startMap writes a map. Its name is used once: if the write fails it is repeated with the same bytes.
+func (s *session) startMap(ctx context.Context, m *topology.Map) {
+	stream := journal.Stream{Kind: journal.Map, Session: s.id, Number: uint64(m.Epoch)}
+	header := s.header
+	header.Time = time.Now()
+	if old := s.attempted; old != nil && old.Stream == stream {
+		header.Time = old.Written
+	} else if old != nil {
+		s.head.OldExtents = append(s.head.OldExtents, *old)
+	}
+	s.start(ctx, &s.mapping, func() func() {
+		x := extent{Stream: stream, Written: header.Time}
+		encoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(wire.FromMap(m))
+		if err == nil {
+			x, err = s.writeExtent(ctx, stream, header, func(b []byte, _ int) ([]byte, error) {
+				b, encoded = append(b, encoded...), nil
+				return b, nil
+			})
+		}
+		return func() {
+			if s.mapping.ended(err); err != nil {
+				s.attempted = &x
+				return
+			}
+			if old := s.head.Map; old != nil && old.Stream != stream {
+				s.head.OldExtents = append(s.head.OldExtents, *old)
+			}
+			s.touch(s.head.Map == nil)
+			s.head.Map, s.epoch, s.attempted, s.mapping.notBefore = &x, m.Epoch, nil, time.Now().Add(mapEvery)
+		}
+	})
+}
+
+// writeExtent writes a checkpoint or a map. After a failure the extent covers what may be on the disks.
+func (s *session) writeExtent(ctx context.Context, stream journal.Stream, header journal.Header, rows replica.Rows) (extent, error) {
+	x := extent{Stream: stream, Extent: s.layout.extent, Written: header.Time}
+	n := uint32(0)
+	err := cut(rows, int(x.Extent.StripeBytes), header, func(h journal.Header, data []byte) (err error) {
+		owner := ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: stream.Key(), Offset: x.Extent.Bytes}
+		h.Seal(owner, data)
+		x.Extent.Bytes += uint64(len(data))
+		stripe := x.Extent.Stripe(owner.Bucket, owner.Key, n)
+		n++
+		for try := 1; ; try++ {
+			err = s.w.cfg.Stripes.WriteJournal(ctx, stripe, owner, data, s.w.bulk)
+			if err == nil || try == extentTries || ashlar.Is(err, ashlar.Full) {
+				return err
+			}
+			select {
+			case <-time.After(pauseMin << (2 * try)):
+			case <-ctx.Done():
+				return err
+			}
+		}
+	})
+	return x, err
+}
+
+// startTrim deletes what is old, once. Pieces on disks that are offline are left to the orphan search.
+func (s *session) startTrim(ctx context.Context) {
+	changes, extents := slices.Clone(s.head.OldChanges[:s.oldChanges]), slices.Clone(s.head.OldExtents[:s.oldExtents])
+	s.start(ctx, &s.trimming, func() func() {
+		remove := func(stream journal.Stream, all ...ashlar.Extent) {
+			if err := s.w.cfg.Stripes.DeleteStripes(ctx, ashlar.JournalBucket(), stream.Key(), all); err != nil {
+				s.log.Debug("journal: old pieces are left to the orphan search", "key", stream.Key(), "cause", err)
+			}
+		}
+		// Checkpoints first: one without the changes that follow it would pass for an older state.
+		for _, x := range extents {
+			remove(x.Stream, x.Extent)
+		}
+		for _, old := range changes {
+			var some []ashlar.Extent
+			for n := old.From; n < old.End && ctx.Err() == nil; n++ {
+				if some = append(some, old.extent(n)); len(some) == deletesMax || n+1 == old.End {
+					remove(journal.Stream{Shard: s.l.Shard(), Session: old.Session}, some...)
+					some = nil
+				}
+			}
+		}
+		return func() {
+			s.trimming.ended(nil)
+			s.head.OldChanges, s.head.OldExtents = s.head.OldChanges[len(changes):], s.head.OldExtents[len(extents):]
+			s.oldChanges, s.oldExtents = s.oldChanges-len(changes), s.oldExtents-len(extents)
+			s.touch(false)
+		}
+	})
+}

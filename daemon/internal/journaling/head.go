@@ -1,0 +1,130 @@
+package journaling
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/journal"
+	"ashlar/placement/topology"
+)
+
+const headVersion = 1
+
+var headKey = []byte{journal.RowKind, 'h'}
+
+// head is the row that says what the journal of a shard consists of. Its value is JSON.
+type head struct {
+	Version int `json:"version"`
+	// Run is that of the map's last restore. A head with another one came with a backup.
+	Run ashlar.ID `json:"run"`
+	// Root is the first session since then.
+	Root uint64 `json:"root"`
+	// Changes follow the checkpoint, up to log index Index. The last span is that of the newest session,
+	// which may have written more. Weight is their cost, to compare with the bytes of a checkpoint.
+	Changes []span `json:"changes"`
+	Index   uint64 `json:"index"`
+	Weight  uint64 `json:"weight"`
+	// Checkpoint is nil until there is one. Map is only for shard 0.
+	Checkpoint *extent `json:"checkpoint"`
+	Map        *extent `json:"map"`
+	// Broken: the checkpoint and the changes do not add up to the shard.
+	Broken bool `json:"broken"`
+	// These are to be deleted.
+	OldChanges []span   `json:"old_changes"`
+	OldExtents []extent `json:"old_extents"`
+}
+
+// span is the stripes of a session's changes from one number on and before another.
+type span struct {
+	Session uint64      `json:"session"`
+	From    uint32      `json:"from"`
+	End     uint32      `json:"end"`
+	Code    ashlar.Code `json:"code"`
+}
+
+// extent is a checkpoint or a map.
+type extent struct {
+	Stream  journal.Stream `json:"stream"`
+	Extent  ashlar.Extent  `json:"extent"`
+	Written time.Time      `json:"written"`
+}
+
+// extent returns stripe n as an extent of its own. The length is not recorded, nor needed to name it.
+func (s span) extent(n uint32) ashlar.Extent {
+	return ashlar.Extent{Write: ashlar.JournalWrite, Part: n, Bytes: 1, StripeBytes: 1, Large: s.Code, Small: s.Code}
+}
+
+func (h *head) last() *span { return &h.Changes[len(h.Changes)-1] }
+
+// usable reports whether the shard can be recovered from what the head lists.
+func (h *head) usable() bool { return h.Checkpoint != nil && !h.Broken }
+
+// readHead returns the head of a shard, nil if its current history has none. Kind Invalid: a newer
+// release wrote it.
+func readHead(ctx context.Context, store meta.Store, m *topology.Map, shard ashlar.ShardID) (*head, error) {
+	row, err := store.Get(ctx, shard, headKey)
+	if ashlar.Is(err, ashlar.NotFound) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	var h head
+	err = json.Unmarshal(row.Value, &h)
+	if h.Version > headVersion {
+		return nil, ashlar.E("journal: head", fmt.Sprintf("shard=%d", shard), ashlar.Invalid, fmt.Errorf("version %d needs a newer release", h.Version))
+	}
+	if err != nil || len(h.Changes) == 0 || h.Run != m.Restore.Run {
+		return nil, nil // a new history replaces it
+	}
+	return &h, nil
+}
+
+// Needed reports whether the journal needs a stripe, or may. It is linearizable.
+func Needed(ctx context.Context, store meta.Store, m *topology.Map, owner ashlar.Owner) (bool, error) {
+	stream, ok := journal.ParseKey(owner.Key)
+	if !ok || int(stream.Shard) >= len(m.Shards) {
+		return true, nil
+	}
+	h, err := readHead(ctx, store, m, stream.Shard)
+	if err != nil || h == nil {
+		return true, err
+	}
+	// The journal of before a restore may be all that is left of what was written after the backup.
+	return h.needs(stream, owner.Part) || stream.Session < h.Root && !m.Restore.Created.IsZero(), nil
+}
+
+func (h *head) needs(stream journal.Stream, part uint32) bool {
+	newest := h.last()
+	if !h.usable() || stream.Session > newest.Session {
+		return true
+	}
+	if stream.Kind == journal.Changes {
+		return slices.ContainsFunc(h.Changes, func(s span) bool {
+			return s.Session == stream.Session && part >= s.From && (part < s.End || s.Session == newest.Session)
+		})
+	}
+	current := h.Checkpoint
+	if stream.Kind == journal.Map {
+		current = h.Map
+	}
+	return current == nil || stream == current.Stream ||
+		stream.Session == newest.Session && (current.Stream.Session < stream.Session || current.Stream.Number < stream.Number)
+}
+
+// replace makes a checkpoint of the newest session the current one. Weight is that of the changes before it.
+func (h *head) replace(c extent, weight uint64) {
+	if h.Checkpoint != nil {
+		h.OldExtents = append(h.OldExtents, *h.Checkpoint)
+	}
+	rest := *h.last()
+	rest.From = uint32(c.Stream.Number)
+	h.last().End = rest.From
+	h.OldChanges = append(h.OldChanges, h.Changes...)
+	h.Checkpoint, h.Changes, h.Weight, h.Broken = &c, []span{rest}, h.Weight-weight, false
+}

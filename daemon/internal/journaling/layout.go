@@ -1,0 +1,55 @@
+package journaling
+
+import (
+	"ashlar"
+	"ashlar/daemon/meta/journal"
+	"ashlar/daemon/meta/replica"
+	"ashlar/placement/topology"
+)
+
+const (
+	// stripeMin fits the smallest segment as a copy. What is no longer is always copied.
+	stripeMin = 16 * ashlar.KiB
+	// The longest stripes of changes and of checkpoints.
+	changeMax = 256 * ashlar.KiB
+	extentMax = 4 * ashlar.MiB
+)
+
+// layout is how a session cuts and encodes. Every stripe survives as many lost disks as the better
+// of the cluster's two codes, and no piece is longer than one of an object.
+type layout struct {
+	copies      ashlar.Code
+	changeBytes int
+	extent      ashlar.Extent // empty
+}
+
+func layoutOf(set topology.Settings) layout {
+	l := layout{copies: ashlar.Code{K: 1, M: max(set.Large.M, set.Small.M)}}
+	piece := max(set.StripeBytes/uint32(set.Large.K), min(set.SmallMax, set.StripeBytes)/uint32(set.Small.K))
+	l.changeBytes = int(min(max(piece, stripeMin), changeMax))
+	l.extent = ashlar.Extent{
+		Write: ashlar.JournalWrite, StripeBytes: min(max(set.StripeBytes, stripeMin), extentMax), SmallMax: stripeMin, Large: set.Large, Small: l.copies,
+	}
+	if set.Large.M < l.copies.M || set.Large.M > 4*set.Large.K {
+		l.extent.StripeBytes, l.extent.Large = uint32(l.changeBytes), l.copies
+	}
+	return l
+}
+
+// cut divides a record into stripes. Each has space for its header, and only the last is shorter than size.
+func cut(rows replica.Rows, size int, h journal.Header, store func(journal.Header, []byte) error) error {
+	b := make([]byte, journal.HeaderBytes, ashlar.KiB)
+	for h.First = true; !h.Last; h.First = false {
+		var err error
+		if b, err = rows(b, size); err != nil {
+			return err
+		}
+		n := min(len(b), size)
+		h.Last = n == len(b)
+		if err := store(h, b[:n]); err != nil {
+			return err
+		}
+		b = append(b[:journal.HeaderBytes], b[n:]...)
+	}
+	return nil
+}

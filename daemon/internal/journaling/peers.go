@@ -1,0 +1,209 @@
+package journaling
+
+// A host of a release without the journal would take its stripes for orphans. So no journal begins
+// while such a host is up. If one appears later, a trash row that is never due names the write id
+// of all journal stripes: those releases spare what the trash names.
+
+import (
+	"context"
+	"encoding/binary"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/replica"
+	"ashlar/daemon/meta/trash"
+	"ashlar/daemon/wire"
+	"ashlar/placement/health"
+	"ashlar/placement/topology"
+)
+
+// Probe is the request of wire.Checker to which every host that knows the journal responds.
+const Probe = `{"Journal":1}`
+
+const probesMax = 16
+
+// peers is what is known about the releases of the hosts.
+type peers struct {
+	wake chan struct{} // of capacity 1
+
+	mu      sync.Mutex
+	found   releases
+	changed chan struct{} // closed when found changes
+}
+
+type releases struct {
+	// ready: every host that is up knows the journal. all: so do the others.
+	ready, all bool
+	// older and silent each name a host that is up, if there is one.
+	older, silent string
+}
+
+func (p *peers) get() (releases, <-chan struct{}) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.found, p.changed
+}
+
+func (p *peers) set(found releases) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if found != p.found {
+		close(p.changed)
+		p.found, p.changed = found, make(chan struct{})
+	}
+}
+
+// awaitPeers returns when a journal may begin. Responses do not wait for that longer than a moment.
+func (s *session) awaitPeers(ctx context.Context) error {
+	patience := time.After(firstWait)
+	for {
+		found, changed := s.w.peers.get()
+		if found.ready {
+			s.l.update(func() { s.l.status, s.l.since = health.Journal{State: health.JournalStarting}, time.Now() })
+			return nil
+		}
+		if found.older != "" || patience == nil {
+			st := health.Journal{State: health.JournalWaiting, Error: found.older + " runs an older release"}
+			if found.older == "" {
+				st.Error = "the release of a host is not known: no response from " + found.silent
+			}
+			s.l.SetMode(replica.JournalOff)
+			s.l.update(func() { s.l.status = st })
+		}
+		select {
+		case <-changed:
+		case <-patience:
+			patience = nil
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// watchPeers asks each run of each host once, until ctx ends.
+func (w *Writer) watchPeers(ctx context.Context) {
+	knows := map[ashlar.BootID]bool{}
+	for pause := pauseMin; ; {
+		mapChanged := w.cfg.MapChanged()
+		var again <-chan time.Time
+		if m := w.cfg.Maps(); m.Formed() {
+			var found releases
+			found, knows = w.probe(ctx, m, knows)
+			w.peers.set(found)
+			if err := w.guard(ctx, m, found); err != nil || found.silent != "" {
+				if pause = min(2*pause, callMax); pause == callMax {
+					pause = ashlar.PollPause(ctx, pause)
+				}
+				again = time.After(pause)
+			} else {
+				pause = pauseMin
+			}
+		}
+		select {
+		case <-mapChanged:
+		case <-w.peers.wake:
+		case <-again:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (w *Writer) probe(ctx context.Context, m *topology.Map, before map[ashlar.BootID]bool) (releases, map[ashlar.BootID]bool) {
+	errs := make([]error, len(m.Hosts))
+	var g errgroup.Group
+	g.SetLimit(probesMax)
+	for i, h := range m.Hosts {
+		if _, asked := before[h.Boot]; !asked && h.State == topology.HostUp && h.ID != w.cfg.Self {
+			g.Go(func() error { errs[i] = w.ask(ctx, h.ID); return nil })
+		}
+	}
+	_ = g.Wait() // the errors are in errs
+	found, now := releases{all: true}, map[ashlar.BootID]bool{}
+	for i, h := range m.Hosts {
+		knows, asked := before[h.Boot]
+		up := h.State == topology.HostUp
+		if !asked && up {
+			knows = errs[i] == nil
+			asked = knows || ashlar.Is(errs[i], ashlar.Invalid)
+		}
+		if asked {
+			now[h.Boot] = knows
+		}
+		if found.all = found.all && knows; up && !knows && asked {
+			found.older = h.Name
+		} else if up && !knows {
+			found.silent = h.Name
+		}
+	}
+	found.ready = found.older == "" && found.silent == ""
+	return found, now
+}
+
+func (w *Writer) ask(ctx context.Context, id ashlar.HostID) error {
+	host, err := w.cfg.Dial(id)
+	if err != nil {
+		return err
+	}
+	checker, ok := host.(wire.Checker)
+	if !ok {
+		return ashlar.E("journal: probe", id.String(), ashlar.Invalid, nil)
+	}
+	ctx, cancel := context.WithTimeout(ctx, firstWait)
+	defer cancel()
+	_, err = checker.CheckStripes(ctx, []byte(Probe))
+	return err
+}
+
+// guardRow returns the trash row that keeps older releases from freeing the journal.
+func guardRow() (meta.Put, error) {
+	row, err := trash.Row(trash.Entry{
+		Bucket: ashlar.JournalBucket(), Key: "metadata journal", Extents: []ashlar.Extent{{Write: ashlar.JournalWrite}},
+	})
+	row.Key = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte{trash.Kind}, math.MaxInt64), 0)
+	return row, err
+}
+
+// guard adds that row if an older host meets a journal, and removes it when no such host is left.
+func (w *Writer) guard(ctx context.Context, m *topology.Map, found releases) error {
+	led := w.led()
+	if found.older == "" && (!found.all || len(led) == 0 || led[0].Shard() != 0) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, callMax)
+	defer cancel()
+	row, err := guardRow()
+	if err != nil {
+		return err
+	}
+	_, err = w.cfg.Store.Get(ctx, 0, row.Key)
+	if err != nil && !ashlar.Is(err, ashlar.NotFound) {
+		return err
+	}
+	txn := &meta.Txn{ID: ashlar.RequestID(ashlar.NewID())}
+	switch exists := err == nil; {
+	case exists == (found.older != ""):
+		return nil
+	case exists:
+		txn.Deletes = [][]byte{row.Key}
+	default:
+		h, err := readHead(ctx, w.cfg.Store, m, 0)
+		if err != nil || h == nil && !slices.ContainsFunc(led, (*leader).writes) {
+			return err
+		}
+		txn.Puts = []meta.Put{row}
+	}
+	return w.cfg.Store.Commit(ctx, 0, txn)
+}
+
+// writes reports whether a session has begun.
+func (l *leader) writes() (yes bool) {
+	l.update(func() { yes = l.claimed })
+	return yes
+}

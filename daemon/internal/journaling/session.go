@@ -1,0 +1,334 @@
+package journaling
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"math"
+	"sync"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/journal"
+	"ashlar/daemon/meta/replica"
+	"ashlar/placement/health"
+)
+
+const (
+	// writeEvery is how long changes are gathered that nobody waits for.
+	writeEvery = time.Second
+	// The head is committed after commitEvery or commitWeight, which bounds what a new leader writes again.
+	commitEvery  = 5 * time.Second
+	commitWeight = 4 * ashlar.MiB
+	// firstWait is how long responses wait for the first checkpoint. A new shard's takes a moment.
+	firstWait = 2 * time.Second
+)
+
+// session writes under one number. Only its goroutine touches it: jobs send what they have to say to done.
+type session struct {
+	w     *Writer
+	local meta.Store
+	l     *leader
+	log   *slog.Logger
+	done  chan func()
+	jobs  sync.WaitGroup
+
+	began  time.Time
+	header journal.Header // what all its stripes have in common
+	id     uint64
+	fence  meta.Cond // holds until another session begins
+	layout layout
+	head   head
+	next   uint32 // the number of the next stripe of changes
+
+	written time.Time
+	// The head has changed; commitAt is when that is due.
+	dirty       bool
+	commitAt    time.Time
+	uncommitted uint64 // weight
+
+	chores
+}
+
+// run returns when ctx ends, or when the session cannot continue.
+func (s *session) run(ctx context.Context) error {
+	defer s.jobs.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if err := s.begin(ctx); err != nil {
+		return err
+	}
+	timer := time.NewTimer(time.Hour)
+	defer timer.Stop()
+	for awaited := true; ; {
+		mapChanged := s.w.cfg.MapChanged()
+		wake, err := s.step(ctx, awaited)
+		if err != nil {
+			return err
+		}
+		changes := s.l.Changes()
+		if s.l.Behind(s.head.Index) {
+			changes = nil // one is enough to know
+			wake.at(s.written.Add(writeEvery))
+		}
+		timer.Reset(time.Until(wake.Time))
+		awaited = false
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-changes:
+		case <-s.l.Waiters():
+			awaited = true
+		case <-mapChanged:
+		case <-timer.C:
+		case result := <-s.done:
+			result()
+		}
+	}
+}
+
+// alarm is the time of the next step.
+type alarm struct{ time.Time }
+
+func (a *alarm) at(t time.Time) {
+	if t.Before(a.Time) {
+		a.Time = t
+	}
+}
+
+// due reports whether a time has come. If not, the alarm is set for it.
+func (a *alarm) due(t time.Time) bool {
+	if !time.Now().Before(t) {
+		return true
+	}
+	a.at(t)
+	return false
+}
+
+// step does what is due.
+func (s *session) step(ctx context.Context, awaited bool) (alarm, error) {
+	wake := alarm{time.Now().Add(verifyEvery)}
+	behind := s.l.Behind(s.head.Index)
+	if behind {
+		s.lagging(time.Now())
+	}
+	if s.next == 0 || s.checkpointReady || behind && (awaited || wake.due(s.written.Add(writeEvery))) {
+		if err := s.writeChanges(ctx); err != nil {
+			return wake, err
+		}
+	}
+	if s.head.Checkpoint != nil && (s.l.Shard() != 0 || s.head.Map != nil) || wake.due(s.began.Add(firstWait)) {
+		s.l.SetDurable(s.head.Index)
+	}
+	if s.dirty && wake.due(s.commitAt) {
+		if err := s.commit(ctx); err != nil {
+			return wake, err
+		}
+		if s.dirty {
+			wake.at(s.commitAt)
+		}
+	}
+	s.startChores(ctx, &wake)
+	s.report()
+	return wake, nil
+}
+
+// begin reads the head and claims a number.
+func (s *session) begin(ctx context.Context) error {
+	shard := s.l.Shard()
+	old, err := readHead(ctx, s.local, s.w.cfg.Maps(), shard)
+	if ashlar.Is(err, ashlar.Invalid) {
+		s.l.SetMode(replica.JournalOff)
+	}
+	if err == nil && old == nil {
+		err = s.awaitPeers(ctx)
+	}
+	if err == nil {
+		err = s.claim(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	m := s.w.cfg.Maps()
+	s.began, s.layout, s.header.Cluster = time.Now(), layoutOf(m.Settings), m.Cluster
+	if s.head = (head{Version: headVersion, Run: m.Restore.Run, Root: s.id}); old != nil {
+		s.head, s.header.Parent, s.header.ParentEnd = *old, old.last().Session, old.last().End
+	} else {
+		s.l.SetMode(replica.JournalOn)
+	}
+	s.head.Changes = append(s.head.Changes, span{Session: s.id, Code: s.layout.copies})
+	s.l.update(func() { s.l.keep, s.l.claimed = s.head.Broken, true })
+	poke(s.w.peers.wake)
+	return nil
+}
+
+func (s *session) claim(ctx context.Context) error {
+	key := journal.SessionRow(0).Key
+	last, err := s.local.Get(ctx, s.l.Shard(), key)
+	unchanged := meta.Cond{Key: key, Kind: meta.CondVersion, Version: last.Version}
+	if ashlar.Is(err, ashlar.NotFound) {
+		unchanged.Kind = meta.CondAbsent
+	} else if err != nil {
+		return err
+	}
+	if s.id = uint64(max(time.Now().UnixNano(), 1)); len(last.Value) == 8 {
+		s.id = max(s.id, binary.LittleEndian.Uint64(last.Value)+1)
+	}
+	claim := journal.SessionRow(s.id)
+	if err := s.local.Commit(ctx, s.l.Shard(), &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Conds: []meta.Cond{unchanged}, Puts: []meta.Put{claim}}); err != nil {
+		return err
+	}
+	row, err := s.local.Get(ctx, s.l.Shard(), key)
+	if err == nil && string(row.Value) != string(claim.Value) {
+		err = errors.New("another session has begun")
+	}
+	s.fence = meta.Cond{Key: key, Kind: meta.CondVersion, Version: row.Version}
+	return err
+}
+
+// writeChanges brings the journal up to date. A checkpoint that is ready starts from the same state.
+func (s *session) writeChanges(ctx context.Context) error {
+	view, err := s.l.View()
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if view != nil {
+			view.Close()
+		}
+	}()
+	rows, err := s.changes(view)
+	if err != nil {
+		return err
+	}
+	header := s.header
+	header.From, header.To, header.Time = s.head.Index, view.Index, view.Time
+	key := journal.Stream{Shard: s.l.Shard(), Session: s.id}.Key()
+	first, weight := s.next == 0, uint64(0)
+	err = cut(rows, s.layout.changeBytes, header, func(h journal.Header, data []byte) error {
+		if s.next == math.MaxUint32 {
+			return errors.New("the session has used up its numbers")
+		}
+		owner := ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: key, Part: s.next}
+		h.Seal(owner, data)
+		stripe := s.head.last().extent(s.next).Stripe(owner.Bucket, key, 0)
+		stripe.Bytes = uint32(len(data))
+		s.next, weight = s.next+1, weight+uint64(max(len(data), stripeWeight))
+		return s.store(ctx, stripe, owner, data)
+	})
+	if err != nil {
+		return err
+	}
+	s.head.Index, s.head.last().End, s.head.Weight = view.Index, s.next, s.head.Weight+weight
+	s.written, s.uncommitted = view.Time, s.uncommitted+weight
+	s.touch(first || s.uncommitted >= commitWeight)
+	s.l.SetMode(replica.JournalOn)
+	s.l.update(func() {
+		if s.l.since, s.l.cause = view.Time, ""; s.l.Changed() <= view.Index {
+			s.l.since = time.Time{}
+		}
+	})
+	if s.checkpointReady {
+		s.startCheckpoint(ctx, view)
+		view = nil
+	}
+	return nil
+}
+
+// changes returns the rows that the journal lacks. If the log cannot tell, a new history begins.
+func (s *session) changes(view *replica.View) (replica.Rows, error) {
+	if s.next == 0 && s.header.Parent == 0 {
+		s.head.Index = view.Index
+	}
+	rows, n, err := view.Since(s.head.Index)
+	if ashlar.Is(err, ashlar.NotFound) && s.next == 0 {
+		s.log.Warn("journal: writing a new checkpoint", "cause", err)
+		s.head.Index, s.head.Broken, s.header.Parent, s.header.ParentEnd = view.Index, true, 0, 0
+		s.l.update(func() { s.l.keep = true })
+		rows, _, err = view.Since(view.Index)
+	} else if err == nil && n == 0 && s.head.Checkpoint != nil {
+		s.l.SetDurable(view.Index) // reads need no disk that works
+	}
+	return rows, err
+}
+
+// store writes a stripe of changes, however long that takes.
+func (s *session) store(ctx context.Context, stripe ashlar.Stripe, owner ashlar.Owner, data []byte) error {
+	for failures := 0; ; failures++ {
+		mapChanged := s.w.cfg.MapChanged()
+		err := s.w.cfg.Stripes.WriteJournal(ctx, stripe, owner, data, s.w.changes)
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		if s.failed(err); ashlar.Is(err, ashlar.Full) {
+			s.l.SetMode(replica.JournalFull)
+		}
+		s.w.pause(ctx, s.l, mapChanged, failures)
+	}
+}
+
+// touch notes that the head has changed.
+func (s *session) touch(urgent bool) {
+	if urgent {
+		s.commitAt = time.Time{}
+	} else if !s.dirty {
+		s.commitAt = time.Now().Add(commitEvery)
+	}
+	s.dirty = true
+}
+
+// commit stores the head. It fails only if the session is over.
+func (s *session) commit(ctx context.Context) error {
+	value, err := json.Marshal(s.head)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, writeEvery)
+	defer cancel()
+	err = s.local.Commit(ctx, s.l.Shard(), &meta.Txn{
+		ID: ashlar.RequestID(ashlar.NewID()), Conds: []meta.Cond{s.fence},
+		Puts: []meta.Put{{Key: headKey, Value: value}, replica.JournaledRow(s.head.Index)},
+	})
+	if _, fenced := errors.AsType[*meta.ConditionError](err); fenced {
+		return err
+	}
+	if s.commitAt = time.Now().Add(writeEvery); err == nil {
+		s.dirty, s.uncommitted, s.oldChanges, s.oldExtents = false, 0, len(s.head.OldChanges), len(s.head.OldExtents)
+	}
+	return nil
+}
+
+// lagging notes that the journal lacks a change.
+func (s *session) lagging(now time.Time) {
+	s.l.update(func() {
+		if s.l.since.IsZero() {
+			s.l.since = now
+		}
+	})
+}
+
+// failed reports why changes are not written. It logs once for each outage.
+func (s *session) failed(err error) {
+	s.lagging(time.Now())
+	var first bool
+	s.l.update(func() { first, s.l.cause = s.l.cause == "", err.Error() })
+	if first && s.next > 0 {
+		s.log.Warn("journal: changes are not written, will retry", "cause", err)
+	}
+}
+
+func (s *session) report() {
+	st := health.Journal{State: health.JournalStarting}
+	if s.head.usable() && (s.l.Shard() != 0 || s.head.Map != nil) {
+		st.State = health.JournalComplete
+	}
+	for _, c := range []*chore{&s.mapping, &s.checkpoint} {
+		if c.pause > health.JournalLagMax {
+			st.Error = c.err.Error()
+		}
+	}
+	s.l.update(func() { s.l.status, s.l.keep = st, s.head.Broken && !ashlar.Is(s.checkpoint.err, ashlar.Full) })
+}

@@ -1,0 +1,259 @@
+// Package journaling keeps the metadata on the data disks, in the format of daemon/meta/journal.
+//
+// The leader of each shard runs a session. It writes the rows that changed once a second, or at
+// once if somebody waits for them. When the changes take as much space as the last checkpoint, it
+// writes another in the background, and then deletes what came before. The leader of shard 0 also
+// writes the cluster map.
+//
+// Two rows in the shard track its journal. A session first claims a number in one of them, which
+// fences the sessions before it. The other is the head (head.go): it lists the stripes that are
+// needed, and is committed every few seconds. A new leader continues from the head with the help of
+// the raft log, so a change of leader costs no checkpoint. Nothing is deleted before a committed head
+// has ceased to list it. What a crash leaves behind is found by the orphan search.
+//
+// The journal can always be written again from the shard. So its loss is not a loss of data: a
+// session checks that its stripes exist (verify.go), and writes a new checkpoint if one does not.
+package journaling
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/buffer"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/replica"
+	"ashlar/daemon/wire"
+	"ashlar/placement/health"
+	"ashlar/placement/topology"
+)
+
+const (
+	// checkpointsMax bounds the checkpoints that one host writes at once.
+	checkpointsMax = 2
+	// memoryBytes bounds the pieces on their way, of changes and of checkpoints each.
+	memoryBytes = 32 * ashlar.MiB
+	callMax     = 10 * time.Second
+	pauseMin    = 20 * time.Millisecond
+	pauseMax    = time.Second
+)
+
+// Stripes is what the journal needs of the host's coordinator.
+type Stripes interface {
+	WriteJournal(ctx context.Context, s ashlar.Stripe, owner ashlar.Owner, data []byte, memory *buffer.Share) error
+	DeleteStripes(ctx context.Context, bucket ashlar.BucketID, key string, extents []ashlar.Extent) error
+}
+
+// Config is what a Writer needs of its host.
+type Config struct {
+	Self ashlar.HostID
+	// Maps returns the newest map. The channel of MapChanged is closed when there is a newer one.
+	Maps       func() *topology.Map
+	MapChanged func() <-chan struct{}
+	// Store reaches all shards, Dial the disks of all hosts.
+	Store   meta.Store
+	Dial    func(ashlar.HostID) (wire.Pieces, error)
+	Stripes Stripes
+	Pool    *buffer.Pool
+	Log     *slog.Logger
+}
+
+// Writer writes the journals of the shards that one host leads. It is safe for concurrent use.
+type Writer struct {
+	cfg           Config
+	changes, bulk *buffer.Share
+	checkpoints   chan struct{} // one token for each that is being written
+	begun         chan struct{} // of capacity 1: there is a new leader
+	peers         peers
+
+	mu      sync.Mutex
+	leaders map[ashlar.ShardID]*leader
+}
+
+// leader is the journal of one shard for one tenure.
+type leader struct {
+	*replica.Tenure
+	started bool // belongs to Run
+
+	mu     sync.Mutex
+	status health.Journal // but for the lag
+	cause  string         // why changes are not written
+	since  time.Time      // of the oldest change that the journal lacks; zero if there is none
+	// keep: the journal on the disks is outdated, and a checkpoint that replaces it can be expected.
+	keep bool
+	// claimed: a session has begun.
+	claimed bool
+}
+
+func (l *leader) update(f func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	f()
+}
+
+// New returns a Writer, which writes while Run runs.
+func New(cfg Config) *Writer {
+	return &Writer{
+		cfg: cfg, changes: cfg.Pool.Share(memoryBytes), bulk: cfg.Pool.Share(memoryBytes),
+		checkpoints: make(chan struct{}, checkpointsMax), begun: make(chan struct{}, 1), leaders: map[ashlar.ShardID]*leader{},
+		peers: peers{wake: make(chan struct{}, 1), changed: make(chan struct{})},
+	}
+}
+
+// Lead is for replica.Config.Journal.
+func (w *Writer) Lead(t *replica.Tenure) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.leaders[t.Shard()] = &leader{Tenure: t, since: time.Now(), status: health.Journal{State: health.JournalStarting}}
+	poke(w.begun)
+}
+
+func poke(ch chan struct{}) {
+	select {
+	case ch <- struct{}{}:
+	default:
+	}
+}
+
+// led returns the current leaders in the order of their shards.
+func (w *Writer) led() []*leader {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	maps.DeleteFunc(w.leaders, func(_ ashlar.ShardID, l *leader) bool { return l.Context().Err() != nil })
+	return slices.SortedFunc(maps.Values(w.leaders), func(a, b *leader) int { return cmp.Compare(a.Shard(), b.Shard()) })
+}
+
+// Run writes until ctx ends. Local is the host's own replicas.
+func (w *Writer) Run(ctx context.Context, local meta.Store) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { w.watchPeers(ctx) })
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-w.begun:
+		}
+		for _, l := range w.led() {
+			if !l.started {
+				l.started = true
+				wg.Go(func() { w.lead(ctx, local, l) })
+			}
+		}
+	}
+}
+
+// lead runs sessions until the tenure ends.
+func (w *Writer) lead(ctx context.Context, local meta.Store, l *leader) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(l.Context(), cancel)()
+	for failures := 0; ctx.Err() == nil; failures++ {
+		changed := w.cfg.MapChanged()
+		if m := w.cfg.Maps(); !m.Formed() || int(l.Shard()) >= len(m.Shards) || m.Shards[l.Shard()].Starting {
+			select {
+			case <-changed:
+			case <-ctx.Done():
+			}
+			l.update(func() { l.since = time.Now() })
+			continue
+		}
+		s := &session{w: w, local: local, l: l, log: w.cfg.Log.With("shard", l.Shard()), done: make(chan func())}
+		err := s.run(ctx)
+		if s.next > 0 && time.Since(s.began) > time.Minute {
+			failures = 0
+		}
+		if ctx.Err() == nil {
+			s.failed(err)
+			w.pause(ctx, l, changed, failures)
+		}
+	}
+}
+
+// pause waits before something is tried again, but hardly at all if that is urgent.
+func (w *Writer) pause(ctx context.Context, l *leader, mapChanged <-chan struct{}, failures int) {
+	least := min(pauseMin<<min(failures, 8), pauseMax)
+	select {
+	case <-time.After(least):
+	case <-mapChanged:
+		return
+	case <-ctx.Done():
+	}
+	if least == pauseMax {
+		select {
+		case <-time.After(ashlar.PollPause(ctx, 2*pauseMax) - pauseMax):
+		case <-l.Waiters():
+		case <-mapChanged:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// Status returns the state of the journals that this host writes.
+func (w *Writer) Status() map[ashlar.ShardID]health.Journal {
+	all := map[ashlar.ShardID]health.Journal{}
+	for _, l := range w.led() {
+		l.update(func() {
+			st := l.status
+			if !l.since.IsZero() && st.State != health.JournalWaiting {
+				st.Lag = time.Since(l.since)
+			}
+			if st.Lag > health.JournalLagMax {
+				st.Error = cmp.Or(l.cause, st.Error)
+			}
+			all[l.Shard()] = st
+		})
+	}
+	return all
+}
+
+// Flush waits until the journals have every change so far, or ctx ends.
+func (w *Writer) Flush(ctx context.Context) {
+	var wg sync.WaitGroup
+	for _, l := range w.led() {
+		wg.Go(func() { _ = l.Await(ctx, l.Changed()) }) // the next leader writes what is left
+	}
+	wg.Wait()
+}
+
+// Journaled returns the store as the trash worker must see it: a scan returns only when the journal
+// has its rows. Otherwise a recovery could bring an object back whose pieces were freed.
+func (w *Writer) Journaled() meta.Store { return journaled{w.cfg.Store, w} }
+
+type journaled struct {
+	meta.Store
+	w *Writer
+}
+
+func (j journaled) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
+	page, err := j.Store.Scan(ctx, shard, req)
+	if err != nil || len(page.Rows) == 0 {
+		return page, err
+	}
+	var index uint64
+	for _, row := range page.Rows {
+		index = max(index, row.Version)
+	}
+	j.w.mu.Lock()
+	l := j.w.leaders[shard]
+	j.w.mu.Unlock()
+	if l == nil {
+		return meta.ScanPage{}, &wire.NotLeader{Shard: shard}
+	}
+	if err := l.Await(ctx, index); err != nil {
+		return meta.ScanPage{}, err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.keep && l.Mode() == replica.JournalOn {
+		return meta.ScanPage{}, ashlar.E("journal", fmt.Sprintf("shard=%d", shard), ashlar.Busy, errors.New("nothing is freed until the journal has a new checkpoint"))
+	}
+	return page, nil
+}

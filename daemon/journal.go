@@ -1,0 +1,66 @@
+package daemon
+
+import (
+	"context"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/buffer"
+	"ashlar/daemon/internal/journaling"
+	"ashlar/daemon/meta/replica"
+	"ashlar/daemon/meta/trash"
+	placement "ashlar/placement/client"
+)
+
+// flushMax bounds how long a clean stop waits for the journal.
+const flushMax = 2 * time.Second
+
+// newJournal makes what keeps the metadata on the data disks, and returns what the replicas tell it.
+func (h *Host) newJournal(pool *buffer.Pool) func(*replica.Tenure) {
+	w := journaling.New(journaling.Config{
+		Self: h.id, Maps: h.place.Map, MapChanged: h.place.Changed, Store: h.rows, Dial: h.disksOf, Stripes: h.coord, Pool: pool, Log: h.log,
+	})
+	h.journal.Store(w)
+	return w.Lead
+}
+
+// reportJournals adds the state of their journals to the shards that the host leads.
+func (h *Host) reportJournals(shards []placement.Shard) {
+	if w := h.journal.Load(); w != nil && len(shards) > 0 {
+		all := w.Status()
+		for i := range shards {
+			shards[i].Journal = all[shards[i].Shard]
+		}
+	}
+}
+
+// flushJournal lets the data disks of a cluster that was stopped cleanly hold everything.
+func (h *Host) flushJournal(ctx context.Context) {
+	if w := h.journal.Load(); w != nil {
+		ctx, cancel := context.WithTimeout(ctx, flushMax)
+		defer cancel()
+		w.Flush(ctx)
+	}
+}
+
+// withJournal returns the referee of those who move or free stripes: it knows the journal's too.
+// Nil where nobody knows the rows.
+func (h *Host) withJournal() trash.Referee {
+	if h.referee == nil {
+		return nil
+	}
+	return journalReferee{h}
+}
+
+type journalReferee struct{ h *Host }
+
+func (r journalReferee) Refers(ctx context.Context, bucket ashlar.BucketID, key string, extents []ashlar.Extent) (refers []bool, err error) {
+	if bucket != ashlar.JournalBucket() {
+		return r.h.referee.Refers(ctx, bucket, key, extents)
+	}
+	refers = make([]bool, len(extents))
+	for i := 0; i < len(extents) && err == nil; i++ {
+		refers[i], err = journaling.Needed(ctx, r.h.rows, r.h.place.Map(), ashlar.Owner{Bucket: bucket, Key: key, Part: extents[i].Part})
+	}
+	return refers, err
+}

@@ -1,0 +1,314 @@
+package replica
+
+// What the journal on the data disks (daemon/meta/journal) needs of a leader, and how responses
+// wait for it. A shard with fewer than three voters shows no state before the journal has it.
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/journal"
+	"ashlar/daemon/wire"
+	"ashlar/placement/topology"
+)
+
+const (
+	// journalLogBytes bounds the log that is kept because the journal may need it.
+	journalLogBytes = 128 * ashlar.MiB
+	// journalIdleEntries without a change make the journal advance, so that the log can be cut.
+	journalIdleEntries = 4096
+)
+
+var (
+	journaledKey = []byte{journal.RowKind, 'i'}
+
+	errJournalFull  = errors.New("the disks have no space for the metadata journal: delete objects or add disks")
+	errNotJournaled = errors.New("the metadata journal on the data disks is behind: see ashlar status")
+)
+
+// JournaledRow returns the row that tells all replicas from which index on a new leader needs the log.
+func JournaledRow(index uint64) meta.Put {
+	return meta.Put{Key: journaledKey, Value: binary.LittleEndian.AppendUint64(nil, index)}
+}
+
+// progress is what a state machine knows about the rows that the journal covers.
+type progress struct {
+	// changed and deleted are at least the indexes of the last write and the last deletion.
+	changed, deleted atomic.Uint64
+	// journaled is the value of JournaledRow, or 0.
+	journaled atomic.Uint64
+}
+
+// load forgets what was known of an earlier state.
+func (p *progress) load(db *pebble.DB, id ashlar.ReplicaID, state *appliedState) error {
+	p.changed.Store(state.index)
+	p.deleted.Store(state.index)
+	p.journaled.Store(0)
+	raw, closer, err := db.Get(append(append(machinePrefix(id, state.generation), partRows), journaledKey...))
+	if err == nil {
+		defer closer.Close()
+		if len(raw) == 16 {
+			p.journaled.Store(binary.LittleEndian.Uint64(raw[8:]))
+		}
+	} else if !errors.Is(err, pebble.ErrNotFound) {
+		return err
+	}
+	return nil
+}
+
+// note is told of a transaction before its effects are visible.
+func (p *progress) note(txn *meta.Txn, index uint64) {
+	if slices.ContainsFunc(txn.Deletes, journal.Covers) {
+		p.deleted.Store(index)
+	}
+	if writesCovered(txn) {
+		p.changed.Store(index)
+		return
+	}
+	for _, put := range txn.Puts {
+		if bytes.Equal(put.Key, journaledKey) && len(put.Value) == 8 {
+			p.journaled.Store(binary.LittleEndian.Uint64(put.Value))
+		}
+	}
+}
+
+func writesCovered(txn *meta.Txn) bool {
+	return slices.ContainsFunc(txn.Puts, func(p meta.Put) bool { return journal.Covers(p.Key) }) ||
+		slices.ContainsFunc(txn.Deletes, journal.Covers) ||
+		slices.ContainsFunc(txn.Adds, func(a meta.Add) bool { return journal.Covers(a.Key) })
+}
+
+// JournalMode says whether responses wait for the journal.
+type JournalMode uint8
+
+const (
+	// JournalOn is how every Tenure begins.
+	JournalOn JournalMode = iota
+	// JournalOff: the shard has no journal yet, and nothing waits.
+	JournalOff
+	// JournalFull: nothing waits, for only deletions make space. A shard whose responses would
+	// wait rejects transactions that delete nothing.
+	JournalFull
+)
+
+// Tenure is one leadership of a replica on this host. It is safe for concurrent use.
+type Tenure struct {
+	h    *Host
+	r    *replica
+	term uint64
+	ctx  context.Context
+	end  context.CancelFunc
+
+	changes, waiters chan struct{} // of capacity 1
+	durable          atomic.Uint64
+	mode             atomic.Uint32
+
+	mu       sync.Mutex
+	advanced chan struct{} // closed when durable or mode changes; nil while nobody waits
+}
+
+// beginTenure is called before the replica takes calls as the leader.
+func (c *core) beginTenure(r *replica, term uint64) {
+	if c.h.cfg.Journal == nil {
+		return
+	}
+	t := &Tenure{h: c.h, r: r, term: term, changes: make(chan struct{}, 1), waiters: make(chan struct{}, 1)}
+	t.ctx, t.end = context.WithCancel(c.h.ctx)
+	r.tenure.Store(t)
+	c.h.cfg.Journal(t)
+}
+
+// stopLeading ends the leadership of a replica, if it has one.
+func (r *replica) stopLeading() {
+	r.leading.Store(false)
+	if t := r.tenure.Swap(nil); t != nil {
+		t.end()
+	}
+}
+
+// Shard returns the shard that is led.
+func (t *Tenure) Shard() ashlar.ShardID { return t.r.shard }
+
+// Context ends with the leadership.
+func (t *Tenure) Context() context.Context { return t.ctx }
+
+// Changes receives when Behind may have become true.
+func (t *Tenure) Changes() <-chan struct{} { return t.changes }
+
+// Waiters receives when somebody begins to wait for the journal.
+func (t *Tenure) Waiters() <-chan struct{} { return t.waiters }
+
+// Changed returns at least the index of the last change that the journal covers.
+func (t *Tenure) Changed() uint64 { return t.r.machine.journal.changed.Load() }
+
+// Behind reports whether a journal that ends at an index has more to write.
+func (t *Tenure) Behind(index uint64) bool {
+	applied := t.r.machine.applied.Load()
+	return applied > index && t.Changed() > index || applied > index+journalIdleEntries
+}
+
+// SetDurable says that the journal has everything up to an index.
+func (t *Tenure) SetDurable(index uint64) {
+	if index > t.durable.Load() {
+		t.durable.Store(index)
+		t.announce()
+	}
+}
+
+// SetMode says whether responses wait from now on.
+func (t *Tenure) SetMode(mode JournalMode) {
+	if t.mode.Swap(uint32(mode)) != uint32(mode) {
+		t.announce()
+	}
+}
+
+// Mode returns what SetMode said last.
+func (t *Tenure) Mode() JournalMode { return JournalMode(t.mode.Load()) }
+
+func (t *Tenure) announce() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.advanced != nil {
+		close(t.advanced)
+		t.advanced = nil
+	}
+}
+
+func poke(ch chan struct{}) {
+	select {
+	case ch <- struct{}{}:
+	default:
+	}
+}
+
+func (t *Tenure) has(index uint64) bool { return t.durable.Load() >= index || t.Mode() != JournalOn }
+
+// Await returns nil when the journal has everything up to an index, or the mode is not JournalOn.
+func (t *Tenure) Await(ctx context.Context, index uint64) error {
+	for !t.has(index) {
+		t.mu.Lock()
+		if t.advanced == nil {
+			t.advanced = make(chan struct{})
+		}
+		advanced := t.advanced
+		t.mu.Unlock()
+		if t.has(index) {
+			break
+		}
+		poke(t.waiters)
+		select {
+		case <-advanced:
+		case <-t.ctx.Done():
+			return t.r.notLeader()
+		case <-ctx.Done():
+			return ashlar.E("meta: journal", t.r.String(), ashlar.Unavailable, errors.Join(errNotJournaled, ctx.Err()))
+		}
+	}
+	return nil
+}
+
+// applied is told when effects have become visible.
+func (t *Tenure) applied() {
+	if t.Behind(t.durable.Load()) {
+		poke(t.changes)
+	}
+}
+
+// synchronous reports whether the replica's responses wait for the journal. The import of a backup
+// does not: its rows are elsewhere too.
+func (h *Host) synchronous(ctx context.Context, r *replica) bool {
+	if h.cfg.Journal == nil {
+		return false
+	}
+	conf := r.conf.Load().conf
+	outgoing := len(conf.GetVotersOutgoing())
+	few := len(conf.GetVoters()) < topology.ShardReplicas || outgoing > 0 && outgoing < topology.ShardReplicas
+	return few && wire.ImportOf(ctx).IsZero()
+}
+
+// admit rejects a transaction for which there is no space.
+func (h *Host) admit(ctx context.Context, r *replica, txn *meta.Txn) error {
+	if len(txn.Deletes) > 0 || len(txn.Puts) > 0 && txn.Puts[0].Key[0] == journal.RowKind {
+		return nil
+	}
+	if t := r.tenure.Load(); t != nil && t.Mode() == JournalFull && h.synchronous(ctx, r) && writesCovered(txn) {
+		return ashlar.E("meta: commit", r.String(), ashlar.Full, errJournalFull)
+	}
+	if h.cfg.Room != nil {
+		return h.cfg.Room()
+	}
+	return nil
+}
+
+// journaled waits until the journal has the state up to an index. A follower does not learn of
+// that in time, and refers to the leader while there is one.
+func (h *Host) journaled(ctx context.Context, r *replica, index uint64) error {
+	if t := r.tenure.Load(); t != nil {
+		return t.Await(ctx, index)
+	}
+	if known := r.machine.journal.journaled.Load(); known != 0 && index > known && r.lead.Load() != 0 {
+		return r.notLeader()
+	}
+	return nil
+}
+
+// committed returns the outcome of a transaction once it may be told. A failed condition shows a row.
+func (h *Host) committed(ctx context.Context, r *replica, t *Tenure, txn *meta.Txn, outcome error) error {
+	if !h.synchronous(ctx, r) || !writesCovered(txn) {
+		return outcome
+	}
+	if _, refused := errors.AsType[*meta.ConditionError](outcome); outcome != nil && !refused {
+		return outcome
+	}
+	if t == nil {
+		return r.notLeader()
+	}
+	if err := t.Await(ctx, t.Changed()); err != nil {
+		return err
+	}
+	return outcome
+}
+
+// shownRow is row, once the journal has what the result shows.
+func (h *Host) shownRow(ctx context.Context, op string, r *replica, key []byte) (meta.Row, error) {
+	row, err := h.row(op, r, key)
+	if !h.synchronous(ctx, r) || !journal.Covers(key) || err != nil && !ashlar.Is(err, ashlar.NotFound) {
+		return row, err
+	}
+	index := row.Version
+	if err != nil {
+		index = r.machine.journal.deleted.Load()
+	}
+	if err := h.journaled(ctx, r, index); err != nil {
+		return meta.Row{}, err
+	}
+	return row, err
+}
+
+// shownRows is rows, once the journal has what the result shows.
+func (h *Host) shownRows(ctx context.Context, op string, r *replica, req *meta.ScanRequest) (meta.ScanPage, error) {
+	page, err := h.rows(ctx, op, r, req)
+	uncovered := len(req.Start) > 0 && !journal.Covers(req.Start) && len(req.End) > 0 && bytes.Compare(req.End, []byte{req.Start[0] + 1}) <= 0
+	if err != nil || uncovered || !h.synchronous(ctx, r) {
+		return page, err
+	}
+	index := r.machine.journal.deleted.Load()
+	for _, row := range page.Rows {
+		if journal.Covers(row.Key) {
+			index = max(index, row.Version)
+		}
+	}
+	if err := h.journaled(ctx, r, index); err != nil {
+		return meta.ScanPage{}, err
+	}
+	return page, nil
+}

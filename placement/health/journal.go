@@ -1,0 +1,98 @@
+package health
+
+import (
+	"fmt"
+	"time"
+)
+
+// JournalLagMax is how far the metadata journal on the data disks may be behind a shard.
+const JournalLagMax = 5 * time.Second
+
+// JournalState says whether a shard could be recovered from the data disks.
+type JournalState uint8
+
+// The numbers travel: append only.
+const (
+	JournalUnknown  JournalState = iota // the shard has no leader, or one of an older release
+	JournalWaiting                      // it begins when no host runs an older release
+	JournalStarting                     // it has no usable checkpoint yet
+	JournalComplete
+)
+
+// Journal is what the leader of a shard reports of its journal.
+type Journal struct {
+	State JournalState
+	// Lag is the age of the oldest change that the journal lacks.
+	Lag time.Duration
+	// Error says why it is waiting, or why something has not been written for some seconds.
+	Error string
+}
+
+// Journals is the state of the journals of all shards.
+type Journals struct {
+	// Complete shards can be recovered from the data disks, but for the changes of their last Lag.
+	Complete int           `json:"shards_complete"`
+	Starting int           `json:"shards_starting"`
+	Waiting  int           `json:"shards_waiting"`
+	Unknown  int           `json:"shards_unknown"`
+	Lag      time.Duration `json:"lag_ns"`
+	// Behind shards lag by more than JournalLagMax, or cannot write a checkpoint. Cause is that of one
+	// of them, or else why a shard is waiting.
+	Behind int    `json:"shards_behind"`
+	Cause  string `json:"cause,omitempty"`
+}
+
+// journals returns nil if no shard reports one.
+func journals(all []Journal) *Journals {
+	var sum Journals
+	for _, j := range all {
+		sum.Complete += one(j.State == JournalComplete)
+		sum.Starting += one(j.State == JournalStarting)
+		sum.Waiting += one(j.State == JournalWaiting)
+		sum.Lag = max(sum.Lag, j.Lag)
+		behind := j.Lag > JournalLagMax || j.State != JournalWaiting && j.Error != ""
+		if j.Error != "" && (behind || j.State == JournalWaiting && sum.Behind == 0) {
+			sum.Cause = j.Error
+		}
+		sum.Behind += one(behind)
+	}
+	if sum.Unknown = len(all) - sum.Complete - sum.Starting - sum.Waiting; sum.Unknown == len(all) {
+		return nil
+	}
+	return &sum
+}
+
+func (j *Journals) String() string {
+	all := j.Complete + j.Starting + j.Waiting + j.Unknown
+	if j.Complete == all {
+		return fmt.Sprintf("all metadata is on the data disks, lag %.1f s", j.Lag.Seconds())
+	}
+	s := fmt.Sprintf("%d of %s on the data disks, lag %.1f s", j.Complete, plural(all, "metadata shard"), j.Lag.Seconds())
+	if j.Starting > 0 {
+		s += fmt.Sprintf("; %d writing a checkpoint", j.Starting)
+	}
+	if j.Unknown > 0 {
+		s += fmt.Sprintf("; %d not reported", j.Unknown)
+	}
+	if j.Waiting > 0 {
+		s += fmt.Sprintf("; %d not begun: %s", j.Waiting, j.Cause)
+	}
+	return s
+}
+
+// journal raises shards whose latest changes a recovery from the data disks would lack.
+func (r *raiser) journal() {
+	j := r.st.Journal
+	if j == nil || j.Behind == 0 {
+		return
+	}
+	what := "cannot write a checkpoint"
+	if j.Lag > JournalLagMax {
+		what = fmt.Sprintf("is up to %v behind", j.Lag.Round(time.Second))
+	}
+	if j.Cause != "" {
+		what += ": " + j.Cause
+	}
+	r.add(JournalBehind, "", "bring failed disks and hosts back, or free space; meanwhile: ashlar backup create FILE",
+		"The journal of %s on the data disks %s.", plural(j.Behind, "metadata shard"), what)
+}
