@@ -452,7 +452,7 @@ func (s *Machine) Facts() health.Facts {
 		}
 	}
 	s.repairFacts(&f)
-	f.Journals = s.journalFacts(f.Now)
+	f.Journals = s.journalFacts(s.ticked)
 	f.OldestReport = s.oldestReport()
 	for _, h := range m.Hosts {
 		if h.State == topology.HostUp && m.Formed() && s.unchecked(h.ID) {
