@@ -84,6 +84,8 @@ type Options struct {
 	Version string
 	// Machine, if set, replaces the operating system. It excludes Registry.
 	Machine *Machine
+	// NoJournal keeps the metadata off the data disks. It is for measuring what the journal costs.
+	NoJournal bool
 }
 
 // Host is a running daemon.
@@ -92,35 +94,36 @@ type Host struct {
 	wire.Stripes
 	wire.Shards
 
-	cfg      Config
-	log      *slog.Logger
-	place    *placement.Client
-	registry *client.Hosts
-	own      bool    // registry is ours to close
-	machine  Machine // zero on a real one
-	id       ashlar.HostID
-	boot     ashlar.BootID
-	rows     meta.Store    // of all shards, wherever they are
-	referee  trash.Referee // nil: there is none
-	disks    *disks
-	scrub    *scrub.Scrubber
-	roll     *rollcall.Roll
-	orphans  *orphan.Search
-	mover    *mover.Mover
-	census   *census.Census
-	leftover *orphan.Search // among what the mover finds
-	owners   *owners.Finder // nil: nobody knows the rows
-	coord    *stripe.Coordinator
-	serving  atomic.Pointer[stripe.Coordinator] // coord once assembled, for repair
-	repairs  atomic.Pointer[repair.Queue]       // nil until assembled; the heartbeat reads it
-	shards   *replica.Host
-	state    *statedir.Dir
-	metaDir  string                            // what the map called the directory of shards
-	metadata atomic.Pointer[replica.Host]      // shards once assembled, for the heartbeat
-	journal  atomic.Pointer[journaling.Writer] // nil until assembled
-	link     *replica.Link
-	arrivals *buffer.Share // pieces between the network and the disks
-	servers  []io.Closer
+	cfg       Config
+	log       *slog.Logger
+	place     *placement.Client
+	registry  *client.Hosts
+	own       bool    // registry is ours to close
+	machine   Machine // zero on a real one
+	id        ashlar.HostID
+	boot      ashlar.BootID
+	rows      meta.Store    // of all shards, wherever they are
+	referee   trash.Referee // nil: there is none
+	disks     *disks
+	scrub     *scrub.Scrubber
+	roll      *rollcall.Roll
+	orphans   *orphan.Search
+	mover     *mover.Mover
+	census    *census.Census
+	leftover  *orphan.Search // among what the mover finds
+	owners    *owners.Finder // nil: nobody knows the rows
+	coord     *stripe.Coordinator
+	serving   atomic.Pointer[stripe.Coordinator] // coord once assembled, for repair
+	repairs   atomic.Pointer[repair.Queue]       // nil until assembled; the heartbeat reads it
+	shards    *replica.Host
+	state     *statedir.Dir
+	metaDir   string                            // what the map called the directory of shards
+	metadata  atomic.Pointer[replica.Host]      // shards once assembled, for the heartbeat
+	journal   atomic.Pointer[journaling.Writer] // nil until assembled
+	noJournal bool
+	link      *replica.Link
+	arrivals  *buffer.Share // pieces between the network and the disks
+	servers   []io.Closer
 
 	lastBeat atomic.Pointer[time.Time]        // on the monotonic clock, which nobody sets
 	told     atomic.Pointer[placement.Report] // what the last heartbeat said; nil before the first
@@ -165,7 +168,7 @@ func Start(ctx context.Context, cfg Config, opt Options) (*Host, error) {
 	if opt.Log == nil {
 		opt.Log = slog.New(slog.DiscardHandler)
 	}
-	h := &Host{cfg: cfg, log: opt.Log.With("host", cfg.Name), registry: opt.Registry, failed: make(chan error, 4)}
+	h := &Host{cfg: cfg, log: opt.Log.With("host", cfg.Name), registry: opt.Registry, noJournal: opt.NoJournal, failed: make(chan error, 4)}
 	run, stop := context.WithCancel(context.WithoutCancel(ctx))
 	h.stop = stop
 	if opt.Machine != nil {
@@ -420,9 +423,8 @@ func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.
 	h.Shards = h.registry.Relay(h.id, h.shards)
 	h.metadata.Store(h.shards)
 	h.wg.Go(func() { h.followMap(run) })
-	h.wg.Go(func() { h.journal.Load().Run(run, h.shards) })
 	worker := &trash.Worker{
-		Store: h.journal.Load().Journaled(), Stripes: h.coord, Referee: h.referee, Led: h.shards.Led, Grace: time.Duration(h.cfg.TrashGrace), Log: h.log,
+		Store: h.startJournal(run), Stripes: h.coord, Referee: h.referee, Led: h.shards.Led, Grace: time.Duration(h.cfg.TrashGrace), Log: h.log,
 	}
 	if h.owners != nil {
 		h.wg.Go(func() { h.owners.Run(run) })

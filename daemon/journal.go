@@ -7,6 +7,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/buffer"
 	"ashlar/daemon/internal/journaling"
+	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/replica"
 	"ashlar/daemon/meta/trash"
 	placement "ashlar/placement/client"
@@ -17,11 +18,24 @@ const flushMax = 2 * time.Second
 
 // newJournal makes what keeps the metadata on the data disks, and returns what the replicas tell it.
 func (h *Host) newJournal(pool *buffer.Pool) func(*replica.Tenure) {
+	if h.noJournal {
+		return nil
+	}
 	w := journaling.New(journaling.Config{
 		Self: h.id, Maps: h.place.Map, MapChanged: h.place.Changed, Store: h.rows, Dial: h.disksOf, Stripes: h.coord, Pool: pool, Log: h.log,
 	})
 	h.journal.Store(w)
 	return w.Lead
+}
+
+// startJournal returns the metadata as the trash worker must see it.
+func (h *Host) startJournal(run context.Context) meta.Store {
+	w := h.journal.Load()
+	if w == nil {
+		return h.rows
+	}
+	h.wg.Go(func() { w.Run(run, h.shards) })
+	return w.Journaled()
 }
 
 // reportJournals adds the state of their journals to the shards that the host leads.

@@ -157,6 +157,14 @@ groups:
           summary: The newest metadata backup is too old
           description: The daily backup fails, or no server runs it.
           runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarbackupold
+      - alert: AshlarJournalBehind
+        expr: max without (instance) (ashlar_health{code="JOURNAL_BEHIND",severity!=""}) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: The metadata journal on the data disks is behind
+          description: A recovery from the data disks would lack the latest changes.
+          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarjournalbehind
       - alert: AshlarScrubOverdue
         expr: max without (instance) (ashlar_health{code="SCRUB_OVERDUE",severity!=""}) > 0
         for: 1h

@@ -63,6 +63,8 @@ type Options struct {
 	// Restore, if not empty, is a backup that Start brings back before the cluster
 	// serves; its metadata must be lost.
 	Restore string
+	// NoJournal is that of daemon.Options.
+	NoJournal bool
 }
 
 func (o *Options) fill() {
@@ -79,21 +81,22 @@ func (o *Options) fill() {
 
 // Cluster is a cluster in this process.
 type Cluster struct {
-	cfg      Config
-	st       *state
-	restore  string
-	accounts *iam.Static
-	log      *slog.Logger
-	version  string
-	members  []*placement.Member
-	place    *placeclient.Client
-	registry *client.Hosts
-	doors    []s3gw.Door // S3 in the clear, then by TLS
-	console  []s3gw.Door
-	remotes  replicator.Targets
-	keys     *keyring.Live
-	adm      net.Listener
-	served   bool // doors and adm belong to their servers
+	noJournal bool
+	cfg       Config
+	st        *state
+	restore   string
+	accounts  *iam.Static
+	log       *slog.Logger
+	version   string
+	members   []*placement.Member
+	place     *placeclient.Client
+	registry  *client.Hosts
+	doors     []s3gw.Door // S3 in the clear, then by TLS
+	console   []s3gw.Door
+	remotes   replicator.Targets
+	keys      *keyring.Live
+	adm       net.Listener
+	served    bool // doors and adm belong to their servers
 
 	stop context.CancelFunc
 	wg   sync.WaitGroup
@@ -112,7 +115,7 @@ func Start(ctx context.Context, cfg Config, opt Options) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Cluster{cfg: cfg, st: st, restore: opt.Restore, log: opt.Log, version: opt.Version, specs: cfg.layout(), hosts: map[string]*daemon.Host{}}
+	c := &Cluster{cfg: cfg, st: st, restore: opt.Restore, log: opt.Log, version: opt.Version, noJournal: opt.NoJournal, specs: cfg.layout(), hosts: map[string]*daemon.Host{}}
 	run, stop := context.WithCancel(context.Background())
 	c.stop = stop
 	begin, cancel := context.WithTimeout(ctx, startTimeout)
@@ -307,7 +310,7 @@ func (c *Cluster) startHost(ctx context.Context, spec hostSpec) (*daemon.Host, e
 
 func (c *Cluster) runHost(ctx context.Context, cfg daemon.Config) (*daemon.Host, error) {
 	return daemon.Start(ctx, cfg,
-		daemon.Options{Log: c.log, Version: c.version, Registry: c.registry, Referee: func(m meta.Store) trash.Referee { return store.NewReferences(m) }})
+		daemon.Options{Log: c.log, Version: c.version, NoJournal: c.noJournal, Registry: c.registry, Referee: func(m meta.Store) trash.Referee { return store.NewReferences(m) }})
 }
 
 // inProcess is the address of a host that opens no listener: a call to it

@@ -36,7 +36,9 @@ func TestCheckerNotices(t *testing.T) {
 	first := func(w *world) (*disk, segment.Key) {
 		for _, d := range w.disks {
 			for key := range d.pieces {
-				return d, key
+				if !key.Stripe.IsJournal() {
+					return d, key
+				}
 			}
 		}
 		panic("no disk has a piece")

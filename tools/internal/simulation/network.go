@@ -165,6 +165,12 @@ func (c *conn) CountStripes(ctx context.Context, req wire.CountRequest) (wire.Co
 }
 
 func (c *conn) CheckStripes(ctx context.Context, req []byte) ([]byte, error) {
+	c.w.mu.Lock()
+	older := c.to.older
+	c.w.mu.Unlock()
+	if older {
+		return nil, ashlar.E("check-stripes", c.to.name, ashlar.Invalid, nil)
+	}
 	return returning(ctx, c.http, func(h *daemon.Host) ([]byte, error) { return h.CheckStripes(ctx, req) })
 }
 

@@ -13,6 +13,7 @@ import (
 	"ashlar"
 	"ashlar/daemon"
 	"ashlar/daemon/client"
+	"ashlar/daemon/meta"
 	placement "ashlar/placement/client"
 	"ashlar/placement/health"
 	"ashlar/s3gw/store"
@@ -33,6 +34,7 @@ type world struct {
 	gateway      node
 	gatewayPacer *pacer
 	s3           *store.Store
+	rows         meta.Store // as the gateway reaches them
 
 	// mu guards the state of everything that is simulated. It is never held during a call
 	// of the product, nor while waiting.
@@ -71,8 +73,9 @@ func newWorld(s Scenario, log *slog.Logger) (*world, func()) {
 	maps := place.Map
 	registry := client.NewHosts(maps).Through(ashlar.WithPacer(ctx, w.gatewayPacer), w.dialer(p))
 	place.ReportUnreachable(registry.Unreachable)
+	w.rows = client.NewMeta(maps, registry.Shards).Over(registry)
 	reader := daemon.NewReader(maps, registry)
-	w.s3 = store.New(client.NewMeta(maps, registry.Shards).Over(registry), client.NewStripes(maps, registry.Stripes, "").Avoid(registry.Lags).ReadWith(reader, registry), maps, store.Options{Log: log})
+	w.s3 = store.New(w.rows, client.NewStripes(maps, registry.Stripes, "").Avoid(registry.Lags).ReadWith(reader, registry), maps, store.Options{Log: log})
 	return w, func() {
 		for _, h := range w.hosts {
 			w.crash(h, 0)

@@ -427,6 +427,21 @@ tests:
             value: 1
           - labels: '{alertname="AshlarBackupOld",severity="ticket"}'
             value: 1
+  - name: the journal is behind
+    interval: 1m
+    input_series:
+      - series: 'ashlar_verdict{instance="p1",job="ashlar",verdict="HEALTHY"}'
+        values: '1x30'
+      - series: 'ashlar_health{instance="p1",job="ashlar",code="JOURNAL_BEHIND",severity="warning",subject=""}'
+        values: '1x30'
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - labels: '{alertname="AshlarJournalBehind",severity="ticket"}'
+            value: 1
   - name: an alert names the disk
     interval: 1m
     input_series:

@@ -1,0 +1,263 @@
+package simulation
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/journal"
+	"ashlar/daemon/meta/trash"
+	"ashlar/placement/health"
+	"ashlar/segment"
+	"ashlar/tools/internal/journalread"
+)
+
+var (
+	oneDisk    = Shape{Hosts: 1, Zones: 1, Disks: 1, Large: ashlar.Code{K: 1}, Small: ashlar.Code{K: 1}}
+	twoHosts   = Shape{Hosts: 2, Zones: 2, Disks: 1, Large: ashlar.Code{K: 1, M: 1}, Small: ashlar.Code{K: 1, M: 1}}
+	threeHosts = Shape{Hosts: 3, Zones: 3, Disks: 2, Large: ashlar.Code{K: 3, M: 3}, Small: ashlar.Code{K: 1, M: 1}}
+)
+
+// journalRun is a cluster with one shard. Its checks do not stop the run.
+type journalRun struct {
+	*world
+	t *testing.T
+	n int
+}
+
+func runJournal(t *testing.T, shape Shape, do func(*journalRun)) {
+	shape.Groups, shape.Shards, shape.Objects, shape.Fill, shape.DiskDelay = 2, 1, 3, 2, 10*time.Millisecond
+	r := run(t, Scenario{Shape: shape}, nil, func(w *world) {
+		w.populate()
+		do(&journalRun{world: w, t: t})
+	})
+	if r.Failure != nil || t.Failed() {
+		t.Error(strings.Join(r.History, "\n"))
+	}
+}
+
+// commit sends a put, a delete, an add and an append, and a transaction that is refused.
+func (j *journalRun) commit(valueBytes int) error {
+	j.n++
+	txn := &meta.Txn{
+		ID:      ashlar.RequestID(ashlar.NewID()),
+		Puts:    []meta.Put{{Key: fmt.Append(nil, "T", j.n%20), Value: bytes.Repeat([]byte{byte(j.n)}, valueBytes)}},
+		Deletes: [][]byte{fmt.Append(nil, "T", (j.n*7)%20)},
+		Adds:    []meta.Add{{Key: []byte("N"), Delta: 3}},
+	}
+	if j.n%5 == 0 {
+		txn.Adds = append(txn.Adds, meta.Add{Key: []byte("S"), Delta: 2})
+	}
+	txn.Append([]byte("S"), []byte{byte(j.n)})
+	txn.Append([]byte("R"), nil)
+	ctx, cancel := context.WithTimeout(j.ctx, requestTimeout)
+	defer cancel()
+	if err := j.rows.Commit(ctx, 0, txn); err != nil {
+		return err
+	}
+	refused := &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Conds: []meta.Cond{{Key: []byte("N"), Kind: meta.CondAbsent}}, Deletes: [][]byte{[]byte("N")}}
+	if err := j.rows.Commit(ctx, 0, refused); !ashlar.Is(err, ashlar.Stale) {
+		return fmt.Errorf("want a failed condition: %w", err)
+	}
+	return nil
+}
+
+func (j *journalRun) changes(n, valueBytes int) {
+	for range n {
+		if err := j.commit(valueBytes); err != nil {
+			j.t.Error(err)
+		}
+	}
+}
+
+// compare requires that the set gives the rows that the shard has.
+func (j *journalRun) compare(when string, set *journalread.Set) {
+	want, got := map[string]string{}, map[string]string{}
+	for start := []byte{1}; start != nil; {
+		page, err := j.rows.Scan(j.ctx, 0, meta.ScanRequest{Start: start})
+		if err != nil {
+			j.t.Errorf("%s: %v", when, err)
+		}
+		for _, row := range page.Rows {
+			want[string(row.Key)] = string(row.Value)
+		}
+		start = page.Next
+	}
+	maps.DeleteFunc(want, func(key, _ string) bool { return !journal.Covers([]byte(key)) })
+	sh, err := set.Shard(j.ctx, 0)
+	if err == nil {
+		err = sh.Rows(j.ctx, journalread.Options{FS: vfs.NewMem()}, func(row meta.Row) error {
+			if row.Key[0] != journal.RowKind {
+				got[string(row.Key)] = string(row.Value)
+			}
+			return nil
+		})
+	}
+	if err != nil || len(sh.Gaps) > 0 || !maps.Equal(got, want) {
+		j.t.Errorf("%s: the journal has %d rows that differ from the shard's %d: %v, %+v", when, len(got), len(want), err, sh)
+	}
+	if all, _ := set.Maps(j.ctx); len(all) == 0 || all[0].Err != nil {
+		j.t.Errorf("%s: maps %+v", when, all)
+	}
+}
+
+// pieces returns those of the journal whose owner's key contains a word.
+func (j *journalRun) pieces(word string) (all []*segment.Record) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, d := range j.disks {
+		for _, r := range d.pieces {
+			if r.Stripe.IsJournal() && strings.Contains(r.Owner.Key, word) {
+				all = append(all, r)
+			}
+		}
+	}
+	return all
+}
+
+func (j *journalRun) erase(all ...*segment.Record) {
+	j.change(func() {
+		for _, r := range all {
+			for _, d := range j.disks {
+				d.drop(r.Key)
+			}
+		}
+	})
+}
+
+func (j *journalRun) hang(since time.Time) {
+	j.change(func() {
+		for _, d := range j.disks {
+			d.hung = since
+		}
+	})
+}
+
+func TestJournalHasWhatFewReplicasShowed(t *testing.T) {
+	for _, shape := range []Shape{oneDisk, twoHosts} {
+		runJournal(t, shape, func(j *journalRun) {
+			for i := range 6 {
+				j.changes(1, i*10*ashlar.KiB)
+				j.compare("after a response", j.journal())
+			}
+			j.hang(time.Now())
+			j.clients.Go(func() { j.changes(1, 1) })
+			time.Sleep(time.Second)
+			ctx, cancel := context.WithTimeout(j.ctx, time.Second)
+			defer cancel()
+			if _, err := j.rows.Get(ctx, 0, []byte("N")); err == nil {
+				t.Error("a row is shown that the journal lacks")
+			}
+			j.hang(time.Time{})
+			j.clients.Wait()
+			for _, h := range j.hosts {
+				j.crash(h, 0)
+				j.start(h)
+			}
+			j.changes(1, 1)
+			j.compare("after a restart", j.journal())
+		})
+	}
+}
+
+func TestJournalFollowsLeadersAndStaysSmall(t *testing.T) {
+	runJournal(t, threeHosts, func(j *journalRun) {
+		time.Sleep(health.JournalLagMax)
+		first := j.pieces("checkpoint")[0].Owner.Key
+		for _, h := range j.hosts {
+			j.changes(7, 100)
+			j.crash(h, 0)
+			j.changes(3, 100)
+			j.start(h)
+			time.Sleep(health.JournalLagMax)
+			j.compare("after the loss of "+h.name, j.journal())
+		}
+		if len(j.pieces(first)) != len(j.pieces("checkpoint")) {
+			t.Error("a new leader wrote a checkpoint")
+		}
+		for range 30 {
+			j.changes(5, 30*ashlar.KiB)
+			time.Sleep(time.Second)
+		}
+		time.Sleep(time.Minute)
+		j.compare("without m disks", j.journal(j.disks[0], j.disks[2], j.disks[5]))
+		sum := 0
+		for _, r := range j.pieces("") {
+			sum += len(r.Data)
+		}
+		// 600 KiB of rows twice, and four copies of up to 1 MiB of changes. 4.4 MiB were written.
+		if len(j.pieces(first)) > 0 || sum > 5500*ashlar.KiB {
+			t.Errorf("the journal takes %d bytes, and %d pieces of its first checkpoint", sum, len(j.pieces(first)))
+		}
+		before := len(j.model.written)
+		time.Sleep(2 * time.Minute)
+		if n := len(j.model.written) - before; n > 0 {
+			t.Errorf("an idle cluster wrote %d pieces", n)
+		}
+	})
+}
+
+func TestDamagedJournalIsReportedAndReplaced(t *testing.T) {
+	runJournal(t, oneDisk, func(j *journalRun) {
+		j.changes(3, 1)
+		j.changes(1, 2)
+		time.Sleep(10 * time.Second)
+		all := j.pieces("changes")
+		slices.SortFunc(all, func(a, b *segment.Record) int { return b.Written.Compare(a.Written) })
+		j.erase(all[1])
+		if sh, err := j.journal().Shard(j.ctx, 0); err != nil || len(sh.Gaps) != 1 || !sh.Until.Before(sh.Last) {
+			t.Errorf("without a stripe of changes: %+v, %v", sh, err)
+		}
+		j.erase(j.pieces("checkpoint")...)
+		if _, err := j.journal().Shard(j.ctx, 0); !ashlar.Is(err, ashlar.Corrupt) {
+			t.Errorf("without a checkpoint: %v", err)
+		}
+		j.crash(j.hosts[0], 0)
+		j.start(j.hosts[0])
+		time.Sleep(10 * time.Second)
+		j.compare("after a restart", j.journal())
+	})
+}
+
+func TestJournalLagIsReported(t *testing.T) {
+	runJournal(t, threeHosts, func(j *journalRun) {
+		time.Sleep(health.JournalLagMax)
+		j.hang(time.Now())
+		j.changes(1, 1)
+		time.Sleep(health.JournalLagMax + 3*time.Second)
+		if j.check(); !j.raised(health.JournalBehind) || j.status.Journal.Lag <= health.JournalLagMax {
+			t.Errorf("while the disks hang: %+v", j.status.Journal)
+		}
+		j.hang(time.Time{})
+		time.Sleep(3 * time.Second)
+		if j.check(); j.raised(health.JournalBehind) || j.status.Journal.Complete != 1 {
+			t.Errorf("afterwards: %+v", j.status.Journal)
+		}
+	})
+}
+
+func TestOlderHostIsToldToSpareTheJournal(t *testing.T) {
+	runJournal(t, threeHosts, func(j *journalRun) {
+		for _, older := range []bool{true, false} {
+			h := j.hosts[2]
+			j.stop(h)
+			j.change(func() { h.older = older })
+			j.start(h)
+			time.Sleep(15 * time.Second)
+			spared := false
+			err := trash.Each(j.ctx, j.rows, 0, func(e trash.Entry) { spared = spared || e.Extents[0].Write == ashlar.JournalWrite })
+			if err != nil || spared != older {
+				t.Errorf("older %t: the trash names the journal: %t, %v", older, spared, err)
+			}
+		}
+	})
+}
