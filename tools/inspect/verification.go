@@ -40,6 +40,8 @@ type Verification struct {
 	// Young stripes are in no other number either: they were being written or deleted
 	// whenever they were looked at.
 	Young uint64 `json:"stripes_young"`
+	// Journal stripes hold metadata. They are in no other number, but their damaged pieces are.
+	Journal uint64 `json:"stripes_of_journal"`
 	// RowsAsked: it was necessary to ask the metadata what refers to stripes, and it told.
 	RowsAsked bool `json:"rows_asked"`
 	// Pieces are good, Twice are further good copies of pieces, as of a seat that moves.
@@ -106,6 +108,16 @@ func (r *Verification) count(f found) {
 func (r *Verification) pieces(f found) {
 	r.Pieces += uint64(f.has)
 	r.Twice += uint64(f.twice)
+	r.damage(f)
+}
+
+// journal adds a stripe of the metadata journal. Those are written and deleted all the time.
+func (r *Verification) journal(f found) {
+	r.Journal++
+	r.damage(f)
+}
+
+func (r *Verification) damage(f found) {
 	r.Damaged += uint64(f.damaged)
 	for _, disk := range f.on {
 		r.DamagedOn[disk]++
@@ -184,6 +196,7 @@ func (r *Verification) Render(out io.Writer) error {
 		{r.Unknown, "stripes have fewer pieces than they need: lost, or left over from a delete or an upload that ended early; the metadata was not asked, or could not tell"},
 		{r.Leftover, "stripes with few pieces belong to nothing: left over from a delete or an upload that ended early, and freed in time"},
 		{r.Young, "stripes were being written or deleted, and were not checked"},
+		{r.Journal, "more stripes hold the metadata journal"},
 		{r.Twice, "pieces are there twice, as while their place moves to another disk"},
 	} {
 		if l.n > 0 {

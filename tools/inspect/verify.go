@@ -9,6 +9,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"ashlar"
 )
 
 // Defaults of VerifyOptions.
@@ -153,6 +155,10 @@ func (v *verifier) within(ctx context.Context, n, ranges int) error {
 	var again [][16]byte
 	var needed []bool // by again: who owns them is of interest
 	v.stripes(all, func(f found) {
+		if ashlar.StripeID(f.stripe).IsJournal() {
+			v.result.journal(f)
+			return
+		}
 		if f.has == f.code.Pieces() && f.damaged == 0 || v.opt.Part {
 			v.result.count(f)
 			return

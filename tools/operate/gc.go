@@ -268,6 +268,10 @@ func (c *Cluster) explainStripe(ctx context.Context, id ashlar.StripeID) (*Held,
 		return err == nil && i >= rec.Code.Pieces()
 	})
 	h.Key, h.Bucket, h.Age = rec.Owner.Key, "id "+rec.Owner.Bucket.String(), time.Since(rec.Written).Round(time.Second).String()
+	if id.IsJournal() {
+		h.Why = []Why{{What: "it belongs to the metadata journal, and is freed after a later checkpoint", Bytes: uint64(rec.StripeBytes)}}
+		return h, nil
+	}
 	err := c.why(ctx, h, store.NewReferences(c.Meta), rec.Owner.Bucket, id.Write())
 	if err == nil && len(h.Why) == 0 {
 		h.Why = []Why{{What: "nothing refers to it: the search for orphans frees it when it is old enough", Bytes: uint64(rec.StripeBytes)}}

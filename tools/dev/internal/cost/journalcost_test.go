@@ -56,7 +56,7 @@ func journalCost(t *testing.T, hosts, disks int) {
 		}
 		for _, side := range []int{round % 2, 1 - round%2} {
 			c := sides[side]
-			requests := c.signPuts(clustertest.Bucket, round*(puts+inSequence), puts+inSequence, 4*ashlar.KiB)
+			requests := c.signPuts(clustertest.BucketName, round*(puts+inSequence), puts+inSequence, 4*ashlar.KiB)
 			for i := range inSequence {
 				took, _ := c.measure(func() { c.send(requests[i : i+1]) })
 				latency[side] = append(latency[side], took.Seconds()*1e3)

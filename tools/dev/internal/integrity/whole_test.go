@@ -169,7 +169,7 @@ func TestReportAndDisksAgree(t *testing.T) {
 	clustertest.CheckAll(t, g, objects[:9], "repaired")
 }
 
-// destroy deletes every piece on a disk but that of one stripe, and returns their number.
+// destroy deletes every piece on a disk but that of one stripe, and returns the number of those of objects.
 func destroy(t *testing.T, in *clustertest.Inspector, name string, but ashlar.StripeID) (n int) {
 	t.Helper()
 	m := in.Place.Map()
@@ -190,7 +190,9 @@ func destroy(t *testing.T, in *clustertest.Inspector, name string, but ashlar.St
 			if err := host.DeletePiece(t.Context(), l.Disk, m.Epoch, p.PieceID); err != nil {
 				t.Fatal(err)
 			}
-			n++
+			if !p.Stripe.IsJournal() {
+				n++
+			}
 		}
 	}
 	return n

@@ -1,0 +1,53 @@
+package segment_test
+
+import (
+	"encoding/binary"
+	"testing"
+
+	"ashlar"
+	"ashlar/segment"
+	"ashlar/segment/simdev"
+)
+
+func TestFullLogTakesTheJournalAndStillDeletes(t *testing.T) {
+	const segmentBytes = 256 * ashlar.KiB
+	log, err := segment.Open(t.Context(), simdev.New(16*segmentBytes, 512, 1), segment.Options{
+		Disk: ashlar.DiskID{1}, IndexDir: t.TempDir(), SegmentBytes: segmentBytes, CompactBytesPerSecond: -1,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	next := uint64(0)
+	fill := func(write ashlar.WriteID, offset uint64, bytes int) (keys []segment.Key) {
+		for {
+			next++
+			r := &segment.Record{Key: fullKey(next), Owner: ashlar.Owner{Offset: offset}, Data: make([]byte, bytes)}
+			binary.BigEndian.PutUint64(r.Stripe[8:], uint64(write))
+			if err := log.Append(t.Context(), r); ashlar.Is(err, ashlar.Full) {
+				return keys
+			} else if err != nil {
+				t.Fatal(err)
+			}
+			keys = append(keys, r.Key)
+		}
+	}
+	objects := append(fill(1, 0, 60*ashlar.KiB), fill(1, 0, ashlar.KiB)...)
+	if n := len(fill(ashlar.JournalWrite, 1, ashlar.KiB)); n > 0 {
+		t.Errorf("%d later stripes of a checkpoint took the reserve", n)
+	}
+	if n := len(fill(ashlar.JournalWrite, 0, ashlar.KiB)); n < 50 {
+		t.Errorf("a full log took %d pieces of the journal", n)
+	}
+	if n := len(fill(1, 0, ashlar.KiB)); n > 0 {
+		t.Errorf("%d pieces of objects took the reserve", n)
+	}
+	for _, key := range objects {
+		if err := log.Delete(t.Context(), key); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := log.Compact(t.Context()); err != nil || len(fill(1, 0, 60*ashlar.KiB)) == 0 {
+		t.Errorf("no space came back: %v", err)
+	}
+}
