@@ -64,6 +64,7 @@ func sameStatus(t *testing.T, p *dev.Processes, verdict health.Verdict, reads, w
 		}
 		s.Capacity = health.Capacity{}                                           // usage moves
 		s.Scrub.LastSeconds, s.Scrub.DueSeconds, s.Scrub.OldestSeconds = 0, 0, 0 // as time does
+		s.Journal = nil                                                          // and its lag
 		b, err := json.Marshal(s)
 		if err != nil {
 			return err

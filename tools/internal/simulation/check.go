@@ -23,6 +23,7 @@ const (
 	SafeToPull   Property = "(d) safe to pull is true"
 	HonestLoss   Property = "(e) a loss is reported and never hidden"
 	Recovery     Property = "(f) the cluster recovers"
+	Disaster     Property = "(g) the data disks alone suffice"
 )
 
 // Failure is a violated property.

@@ -1,10 +1,18 @@
 package simulation
 
 import (
+	"bytes"
 	"context"
+	"io"
 	"slices"
+	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"ashlar/daemon/meta/backup"
+	"ashlar/placement/health"
 	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery"
 )
 
 // journal returns what a recovery would find on the disks that exist, but for some.
@@ -24,4 +32,61 @@ func (w *world) journal(without ...*disk) *journalread.Set {
 		}
 	}
 	return set
+}
+
+// disasterEvery is how many seeds have one that ends with the loss of all metadata.
+const disasterEvery = 4
+
+// loseAllMetadata cuts the power of a healthy cluster, erases every state directory and the placement
+// quorum, and recovers from the journal on all disks but m. Every response must still be true.
+func (w *world) loseAllMetadata() {
+	m := w.operator.Map()
+	running := slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool { return !h.runs() })
+	if len(running) < w.shape.Hosts { // a restore waits for as many as the cluster was formed with
+		return
+	}
+	w.setPace(fullPace, time.Time{})
+	r := w.fork()
+	w.requests(r, 4, time.Second)
+	w.clients.Wait()
+	// The last pieces land meanwhile. The tests of the journal check shards that have no lag.
+	time.Sleep(health.JournalLagMax)
+	w.note("all metadata is lost")
+	w.change(func() { w.count("loss of all metadata", nil) })
+	w.depose()
+	for _, h := range running {
+		w.crash(h, 0)
+		w.change(func() { h.state = vfs.NewCrashableMem() })
+	}
+	w.quorum.store.erase()
+	var missing []*disk
+	for _, i := range r.Perm(len(w.disks))[:m.Settings.Large.M] {
+		missing = append(missing, w.disks[i])
+	}
+	ctx, cancel := context.WithTimeout(w.ctx, 2*searchLag)
+	defer cancel()
+	var stream bytes.Buffer
+	found, err := recovery.Examine(ctx, w.journal(missing...), recovery.Options{FS: vfs.NewMem()})
+	if err == nil {
+		err = found.WriteBackup(ctx, &stream)
+	}
+	if err == nil {
+		w.elect()
+		time.Sleep(time.Second)
+		open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(stream.Bytes())), nil }
+		_, err = backup.Restore(ctx, w.operator, w.registry.Shards, open, func() error {
+			for _, h := range running {
+				w.start(h)
+			}
+			return nil
+		})
+	}
+	if err != nil {
+		w.fail(Disaster, "without %v: %v", missing, err)
+	}
+	for _, o := range w.model.objects {
+		if !w.failed() {
+			w.insist(Disaster, "GET "+o.String(), func() error { return w.get(o) })
+		}
+	}
 }

@@ -43,7 +43,9 @@ func (w *world) recover() {
 	w.checkReads(len(w.model.objects))
 	w.resolveDoubts()
 	w.awaitCleanDisks()
-	w.awaitHealthy()
+	if w.awaitHealthy() && w.result.Seed%disasterEvery == 1 {
+		w.loseAllMetadata()
+	}
 }
 
 // awaitHealthy returns false if a metadata shard is lost, or the run has failed.

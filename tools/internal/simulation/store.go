@@ -70,3 +70,10 @@ func (s *memoryStore) Txn(ctx context.Context, req *pb.TxnRequest, _ ...grpc.Cal
 func (s *memoryStore) Compact(context.Context, *pb.CompactionRequest, ...grpc.CallOption) (*pb.CompactionResponse, error) {
 	return &pb.CompactionResponse{}, nil
 }
+
+// erase removes everything.
+func (s *memoryStore) erase() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.keys = nil
+}

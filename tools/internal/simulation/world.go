@@ -34,6 +34,7 @@ type world struct {
 	gateway      node
 	gatewayPacer *pacer
 	s3           *store.Store
+	registry     *client.Hosts
 	rows         meta.Store // as the gateway reaches them
 
 	// mu guards the state of everything that is simulated. It is never held during a call
@@ -73,6 +74,7 @@ func newWorld(s Scenario, log *slog.Logger) (*world, func()) {
 	maps := place.Map
 	registry := client.NewHosts(maps).Through(ashlar.WithPacer(ctx, w.gatewayPacer), w.dialer(p))
 	place.ReportUnreachable(registry.Unreachable)
+	w.registry = registry
 	w.rows = client.NewMeta(maps, registry.Shards).Over(registry)
 	reader := daemon.NewReader(maps, registry)
 	w.s3 = store.New(w.rows, client.NewStripes(maps, registry.Stripes, "").Avoid(registry.Lags).ReadWith(reader, registry), maps, store.Options{Log: log})
