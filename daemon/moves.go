@@ -69,10 +69,25 @@ func (h *Host) sharesRebuilds(ctx context.Context, id ashlar.HostID) bool {
 	return h.census.TakesPart(ctx, id)
 }
 
-// busy reports whether clients read or write through this host.
+// busy reports whether repair and moves should yield to clients that read or write through this
+// host. Hard disks need none of that: their scheduler lets clients go first.
 func (h *Host) busy() bool {
 	c := h.serving.Load()
-	return c != nil && c.Active()
+	return c != nil && c.Active() && !h.disks.rotate()
+}
+
+// rotate reports whether the host has disks in service, and all of them are hard disks.
+func (d *disks) rotate() (all bool) {
+	for _, s := range d.all() {
+		s.mu.Lock()
+		serves, rotating := s.disk != nil, s.label.Rotating || d.cfg.ModelHardDisks
+		s.mu.Unlock()
+		if serves && !rotating {
+			return false
+		}
+		all = all || serves
+	}
+	return all
 }
 
 // spend waits for the budget that repair has as well.
