@@ -37,3 +37,11 @@ func TestBuffersFollowMemoryAndDisks(t *testing.T) {
 		}
 	}
 }
+
+func TestGatewayBuffersFollowMemory(t *testing.T) {
+	for meminfo, mib := range map[string]int64{"": 512, "MemTotal: 268435456 kB\n": 512, "MemTotal: 1048576 kB\n": 128} {
+		if got := Gateway(fstest.MapFS{"proc/meminfo": {Data: []byte(meminfo)}}); got != mib*ashlar.MiB {
+			t.Errorf("%q: %d MiB, want %d", meminfo, got/ashlar.MiB, mib)
+		}
+	}
+}
