@@ -68,6 +68,9 @@ type Identity struct {
 	Scope    []*policy.Policy
 	// Issued is when the credentials of a session were made, zero for permanent ones.
 	Issued time.Time
+	// KeyImported tells access keys with the same id apart: the time of the import in
+	// nanoseconds, 0 for a generated key.
+	KeyImported int64
 	// Plain says that a session is only a copy of its maker's rights, from
 	// GetSessionToken: it cannot administer identities.
 	Plain bool

@@ -49,7 +49,7 @@ func getSessionToken(q *query, w *s3.Writer) error {
 	if err != nil {
 		return err
 	}
-	return q.mint(w, session.Claims{Sort: sort, Account: q.account.Canonical, Parent: q.AccessKey}, min(seconds, longest))
+	return q.mint(w, session.Claims{Sort: sort, Account: q.account.Canonical, Parent: q.AccessKey, ParentImported: q.Sender.KeyImported}, min(seconds, longest))
 }
 
 // mint makes credentials that hold from now on, and writes them.

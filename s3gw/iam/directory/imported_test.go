@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ashlar/s3gw/iam"
+	"ashlar/s3gw/iam/session"
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/sigv4"
 )
@@ -63,5 +64,39 @@ func TestImportKey(t *testing.T) {
 		if _, err := w.two.Lookup(ctx, id, ""); !errors.Is(err, sigv4.ErrUnknownKey) {
 			t.Errorf("%s: %v, want an unknown key", id, err)
 		}
+	}
+}
+
+func TestSessionEndsWithItsImportedKey(t *testing.T) {
+	w, ctx := newWorld(t), t.Context()
+	w.user(t, "ann")
+	w.user(t, "bob")
+	key := ImportedKey{ID: "backup", Secret: "12345678"}
+	if _, err := w.one.ImportKey(ctx, w.home, "ann", key); err != nil {
+		t.Fatal(err)
+	}
+	parent, err := w.one.Lookup(ctx, key.ID, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	cred, err := w.one.Mint(ctx, session.Claims{
+		Sort: session.OfUser, Account: w.home.Canonical, Parent: key.ID, ParentImported: parent.Holder.(*iam.Identity).KeyImported,
+		Expires: w.one.clock().Add(24 * time.Hour).Unix(),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := w.two.Lookup(ctx, cred.AccessKey, cred.Token); err != nil {
+		t.Fatal(err)
+	}
+	w.pass(time.Hour)
+	if err := w.one.DeleteKey(ctx, w.home, "ann", key.ID); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := w.one.ImportKey(ctx, w.home, "bob", key); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := w.two.Lookup(ctx, cred.AccessKey, cred.Token); !errors.Is(err, sigv4.ErrInvalidToken) {
+		t.Errorf("the session of the previous key: %v, want an invalid token", err)
 	}
 }

@@ -190,6 +190,9 @@ func (d *Directory) loadKey(ctx context.Context, accessKey string) (cred sigv4.C
 	if err := d.empower(ctx, a, u, who); err != nil {
 		return cred, err
 	}
+	if k.Format == importedFormat {
+		who.KeyImported = k.CreatedNs
+	}
 	if k.Scope != "" {
 		who.Scope = []*policy.Policy{d.texts.parse(k.Scope)}
 	}
@@ -254,7 +257,7 @@ func (d *Directory) claimed(ctx context.Context, a *iam.Account, claims *session
 		}
 		who = *parent.Holder.(*iam.Identity)
 		who.Plain = true
-		if who.Account != a {
+		if who.Account != a || who.KeyImported != claims.ParentImported {
 			return nil, sigv4.ErrInvalidToken
 		}
 	case session.OfRole:

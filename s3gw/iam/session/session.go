@@ -59,6 +59,8 @@ type Claims struct {
 	Session string `json:"r,omitempty"`
 	// Parent is the access key that the session of a user or of the root came from.
 	Parent string `json:"p,omitempty"`
+	// ParentImported is iam.Identity.KeyImported of that key.
+	ParentImported int64 `json:"c,omitempty"`
 	// Scoped says that the session has policies of its own, which bound it: Scope holds
 	// their text, Attached names managed ones.
 	Scoped   bool     `json:"b,omitempty"`
