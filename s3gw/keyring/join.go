@@ -223,6 +223,11 @@ func (m *member) enter(r *Roster, file *Ring, now time.Time) {
 			a.Unused = time.Time{}
 		}
 	}
+	for i, a := range r.Accepted {
+		if at, ok := m.named.Load(a.Key); ok && at.(time.Time).After(a.Unused) {
+			r.Accepted[i].Unused = time.Time{}
+		}
+	}
 	if now.Sub(g.Seen).Abs() >= seenEvery {
 		g.Seen = now
 	}

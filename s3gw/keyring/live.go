@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"ashlar"
 	"ashlar/placement/health"
@@ -26,6 +27,7 @@ type Live struct {
 	// known is closed when the roster was first read. It is nil before Join.
 	known chan struct{}
 	wake  chan struct{}
+	named sync.Map // of Key: when a client last selected it by name
 
 	mu struct {
 		sync.Mutex
@@ -80,6 +82,9 @@ func (l *Live) Seal(ctx context.Context, mode store.EncryptionMode, name string,
 		if why, ok := v.withheld[v.ring.Selected(mode, name)]; ok {
 			return "", nil, ashlar.E("keyring: seal", name, ashlar.Unavailable, errors.New(why))
 		}
+	}
+	if name != "" {
+		l.named.Store(v.ring.Selected(mode, name), time.Now())
 	}
 	return v.ring.Seal(ctx, mode, name, data, aad)
 }
