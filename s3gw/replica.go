@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"time"
 
+	"ashlar/s3gw/iam"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
@@ -99,6 +100,13 @@ func (c *call) replica(action string) (*store.Replica, error) {
 	r, err := replicator.ParseReplica(c.query)
 	if err != nil {
 		return nil, s3.E(s3.InvalidArgument, err.Error())
+	}
+	if r.Imported && c.who.Kind != iam.Root { // an import does not get the bucket's default retention
+		if ok, err := c.judge(&right{action: c.route.need, bucket: c.bucket, key: c.key, named: true}); err != nil {
+			return nil, err
+		} else if !ok {
+			return nil, s3.E(s3.AccessDenied, "An import needs a policy that allows s3:ReplicateObject by name.")
+		}
 	}
 	if r.Tags, err = s3.TagsOf(c.r.Header); err != nil {
 		return nil, err

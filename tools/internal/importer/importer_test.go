@@ -255,8 +255,10 @@ func TestUsers(t *testing.T) {
 	if _, err := client(to.as("eve", "eve-secret")).ListUsers(t.Context()); err == nil || !strings.Contains(err.Error(), "AccessDenied") {
 		t.Errorf(`"Action": "*" administers users: %v`, err)
 	}
-	if _, _, err := to.as("bob", "bob-secret").try("POST", "plain/x|x-ashlar-replica=put&import&null&id="+strings.Repeat("01", 16), "x"); statusOf(err) != 403 {
-		t.Errorf("a reader imports a version: %v", err)
+	for _, key := range []string{"bob", "eve"} { // a reader, and a user with s3:*
+		if _, _, err := to.as(key, key+"-secret").try("POST", "plain/x|x-ashlar-replica=put&import&null&id="+strings.Repeat("01", 16), "x"); statusOf(err) != 403 {
+			t.Errorf("%s imports a version: %v", key, err)
+		}
 	}
 
 	files["users"] = strings.Replace(files["users"], user("eve", "enabled")+",", "", 1)

@@ -291,7 +291,9 @@ func (r *run) importKeys(user string, keys []identity.ImportedKey) error {
 		r.count(&r.Keys, "access key "+k.ID, err)
 	}
 	for _, id := range slices.Sorted(maps.Keys(status)) {
-		if status[id] == "Active" && !strings.HasPrefix(id, "AKIA") { // else it was created here
+		if status[id] == "Active" && strings.HasPrefix(id, "AKIA") {
+			r.report("access key "+id, "it stays active although the export does not have it: delete it unless it was created here", false)
+		} else if status[id] == "Active" {
 			if err := r.disable(user, id); err != nil {
 				return err
 			}

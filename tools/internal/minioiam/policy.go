@@ -164,6 +164,9 @@ func BucketPolicy(doc []byte, bucket string, minio bool) (out []byte, notes []st
 	if err != nil {
 		return nil, nil, err
 	}
+	// MinIO applies bucket policies only to anonymous requests. Users must not meet its denials,
+	// nor get what it allows without them.
+	denies := slices.ContainsFunc(source, func(s statement) bool { return s.Effect == "Deny" })
 	var kept []statement
 	for _, s := range source {
 		if who := fmt.Sprint(s.Principal); s.NotPrincipal != nil && s.Effect == "Deny" {
@@ -181,11 +184,8 @@ func BucketPolicy(doc []byte, bucket string, minio bool) (out []byte, notes []st
 		if note != "" {
 			notes = append(notes, note)
 		}
-		if minio && s.Effect == "Deny" { // MinIO applies bucket policies only to anonymous requests
-			if more[0].Condition == nil {
-				more[0].Condition = map[string]map[string]any{}
-			}
-			more[0].Condition["StringEqualsIgnoreCaseIfExists"] = map[string]any{"aws:PrincipalType": "Anonymous"}
+		if minio && denies && len(more) > 0 {
+			limitToAnonymous(&more[0])
 		}
 		kept = append(kept, more...)
 	}
@@ -193,4 +193,15 @@ func BucketPolicy(doc []byte, bucket string, minio bool) (out []byte, notes []st
 		return nil, notes, nil
 	}
 	return document(kept...), notes, nil
+}
+
+func limitToAnonymous(s *statement) {
+	const operator = "StringEqualsIgnoreCaseIfExists"
+	if s.Condition == nil {
+		s.Condition = map[string]map[string]any{}
+	}
+	if s.Condition[operator] == nil {
+		s.Condition[operator] = map[string]any{}
+	}
+	s.Condition[operator]["aws:PrincipalType"] = "Anonymous"
 }
