@@ -4,12 +4,13 @@
 #   sudo ASHLAR=./ashlar MINIO=minio WEED=weed bench/hard-disks.sh [flags of ashlar bench peers]
 #
 # It needs 40 GB in $TMPDIR (/var/tmp), and the ports $PORT (9400) to $PORT + 19 on 127.0.0.1.
-# $ROWS replaces the workloads, and $STRIPE Ashlar's stripe size.
+# $ROWS replaces the workloads, $STRIPE Ashlar's stripe size, and $GIB the size of a disk, which
+# must grow with the rounds: Ashlar keeps deleted objects for 15 minutes.
 set -euo pipefail
 if [[ ${ASHLAR_OWN_MOUNTS-} != 1 ]]; then # the mounts end with this script, whatever ends it
 	ASHLAR_OWN_MOUNTS=1 exec unshare --mount "$0" "$@"
 fi
-: "${ASHLAR:=ashlar}" "${MINIO:=minio}" "${WEED:=weed}" "${PORT:=9400}" "${STRIPE:=32MiB}"
+: "${ASHLAR:=ashlar}" "${MINIO:=minio}" "${WEED:=weed}" "${PORT:=9400}" "${STRIPE:=32MiB}" "${GIB:=8}"
 : "${ROWS:=get:64KiB:32,put:64KiB:32,get:500KB:32,put:500KB:32,get:4MiB:16,put:4MiB:16,get:32MB:12,put:32MB:12,mix:32MB:12}"
 work=$(mktemp -d -p "${TMPDIR:-/var/tmp}")
 servers=() disks=()
@@ -34,7 +35,7 @@ await() {
 }
 
 for name in ashlar minio weed; do
-	"$ASHLAR" bench disks "$work/$name" --ext4="$([[ $name == ashlar ]] && echo false || echo true)" >"$work/$name.devices" 2>"$work/$name.log" &
+	"$ASHLAR" bench disks "$work/$name" --gib "$GIB" --ext4="$([[ $name == ashlar ]] && echo false || echo true)" >"$work/$name.devices" 2>"$work/$name.log" &
 	disks+=($!)
 	await "$work/$name.log" test -s "$work/$name.devices"
 done
@@ -54,7 +55,7 @@ mkdir "$work/meta"
 dirs=$(printf '%s,' "$work"/weed/d??)
 printf '[leveldb2]\nenabled = true\ndir = "%s"\n' "$work/meta/filer" >"$work/meta/filer.toml"
 (cd "$work/meta" && AWS_ACCESS_KEY_ID=$key AWS_SECRET_ACCESS_KEY=$secret exec "$WEED" -logtostderr server -ip 127.0.0.1 -ip.bind 127.0.0.1 \
-	-dir "${dirs%,}" -volume.max 8 -volume.dir.idx "$work/meta" -master.dir "$work/meta" -master.volumeSizeLimitMB 2000 -master.telemetry=false \
+	-dir "${dirs%,}" -volume.max 8 -volume.dir.idx "$work/meta" -master.dir "$work/meta" -master.volumeSizeLimitMB 1000 -master.telemetry=false \
 	-master.port $((PORT + 10)) -master.port.grpc $((PORT + 11)) -volume.port $((PORT + 12)) -volume.port.grpc $((PORT + 13)) \
 	-filer.port $((PORT + 14)) -filer.port.grpc $((PORT + 15)) -s3 -s3.port $((PORT + 16)) -s3.port.grpc $((PORT + 17)) \
 	-s3.port.iceberg 0) >"$work/weed.log" 2>&1 &
@@ -63,7 +64,7 @@ servers+=($!)
 await "$work/ashlar.log" grep -q Next: "$work/ashlar.log"
 await "$work/minio.log" curl -fs --noproxy '*' "http://127.0.0.1:$((PORT + 2))/minio/health/cluster"
 await "$work/weed.log" curl -s --noproxy '*' "http://127.0.0.1:$((PORT + 16))/"
-# Flush before acknowledging, as the others do, and use all disks.
+# Ask it to flush before it acknowledges, as the others do, and to use all disks.
 echo 'fs.configure -locationPrefix=/buckets/ -fsync -volumeGrowthCount=12 -apply' |
 	timeout 60 "$WEED" -logtostderr shell -master "127.0.0.1:$((PORT + 10)).$((PORT + 11))" -filer "127.0.0.1:$((PORT + 14)).$((PORT + 15))" >/dev/null
 
@@ -74,6 +75,6 @@ server() {
 {
 	server Ashlar "8+4, encrypted, twelve modelled hard disks" "$PORT" "${servers[0]}" "$work/ashlar"
 	server MinIO "EC:4, ext4 on twelve modelled hard disks" $((PORT + 2)) "${servers[1]}" "$work/minio"
-	server SeaweedFS "no redundancy, fsync, ext4 on twelve modelled hard disks" $((PORT + 16)) "${servers[2]}" "$work/weed"
+	server SeaweedFS "no redundancy, ext4 on twelve modelled hard disks" $((PORT + 16)) "${servers[2]}" "$work/weed"
 } >"$work/servers.toml"
 "$ASHLAR" bench peers "$work/servers.toml" --row "$ROWS" "$@"

@@ -21,7 +21,7 @@ func TestMixReportsDeviceRequests(t *testing.T) {
 		n := scrapes.Add(40)
 		for name, each := range map[string]int64{
 			`io_seconds_count{disk="a",op="read"}`: 9, `label_reads_total{disk="a"}`: 1, `io_seconds_count{disk="a",op="write"}`: 3,
-			`seeks_total{disk="a"}`: 2, `io_seconds_count{disk="a",op="flush"}`: 1, `io_seconds_sum{disk="a",op="read"}`: 77,
+			`seeks_total{disk="a"}`: 3, `io_seconds_count{disk="a",op="flush"}`: 1, `io_seconds_sum{disk="a",op="read"}`: 77,
 		} {
 			fmt.Fprintf(w, "ashlar_disk_%s %d\n", name, n*each)
 		}

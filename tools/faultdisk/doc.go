@@ -38,6 +38,8 @@
 // the place and the rule. With the same seed the same order of calls gives the
 // same bytes; under concurrency the order is the kernel's.
 //
+// With Options.HardDisks each call also takes the time of a blockdev.HardDisk.
+//
 // Cleaning up goes from the top down: rules are cleared (an I/O that hangs
 // cannot be killed, nor the process that waits for it), loop devices are
 // detached, the file system is unmounted. Should the test process itself die

@@ -324,3 +324,22 @@ func TestFaults(t *testing.T) {
 		t.Errorf("only %d events were logged", len(d.Events()))
 	}
 }
+
+func TestRigOfHardDisks(t *testing.T) {
+	d := faultdisk.New(t, faultdisk.Options{Disks: 1, Bytes: 16 << 20, NoLoops: true, HardDisks: true}).Disk(0)
+	fd, err := unix.Open(d.Path(), unix.O_RDWR|unix.O_CLOEXEC, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Close(fd)
+	began, block := time.Now(), make([]byte, 4096)
+	_, errWrite := unix.Pwrite(fd, block, 8<<20)
+	errFlush := unix.Fdatasync(fd)
+	_, errRead := unix.Pread(fd, block, 0)
+	if errWrite != nil || errFlush != nil || errRead != nil {
+		t.Fatal(errWrite, errFlush, errRead)
+	}
+	if c, took := d.Timing(), time.Since(began); c.Seeks != 2 || c.Flushes != 1 || took < 16*time.Millisecond {
+		t.Errorf("a flushed write and a read elsewhere took %v: %+v", took, c)
+	}
+}

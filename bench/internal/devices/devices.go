@@ -114,6 +114,7 @@ func add(sum *report.Devices, line string) {
 		sum.Reads += value
 	case "ashlar_disk_label_reads_total ":
 		sum.Reads -= value
+		sum.Seeks -= value // the copies of a label lie far apart
 	case "ashlar_disk_io_seconds_count write":
 		sum.Writes += value
 	case "ashlar_disk_io_seconds_count flush":

@@ -29,7 +29,7 @@ import (
 var (
 	hardDiskObjects = flag.Int("harddisk.objects", 1, "objects of 32 MB in TestHardDisks; from 8 on it also measures scrub, rebuild and deletion")
 	hardDiskStripe  = flag.Int64("harddisk.stripe", 16, "stripe size of TestHardDisks in MiB")
-	hardDiskTime    = flag.Duration("harddisk.time", 5*time.Second, "how long TestHardDisks measures latency, idle and during a scrub")
+	hardDiskTime    = flag.Duration("harddisk.time", 5*time.Second, "how long TestHardDisks measures latency, idle and during a scrub; 0 leaves out all background work")
 )
 
 const megabyte = 1_000_000
@@ -55,7 +55,7 @@ func TestHardDisks(t *testing.T) {
 	body := clustertest.Content(1, "large", 1, 32*megabyte)
 	h.count("PUT of 32 MB", n, 4, func(i int) error { return h.put("large", i, body) })
 	h.count("PUT of 1 MiB", 1, 1, func(i int) error { return h.put("round", i, body[:ashlar.MiB]) })
-	if got := h.count("GET of 1 MiB", 1, 1, func(i int) error { return h.get("round", i, "") }); got.bytesRead < ashlar.MiB || got.seeks < 1 {
+	if got := h.count("GET of 1 MiB", 1, 1, func(i int) error { return h.get("round", i, "") }); got.bytesRead < ashlar.MiB || got.reads < 1 {
 		t.Errorf("the disks counted %+v", got)
 	}
 	began := time.Now()
@@ -76,8 +76,10 @@ func TestHardDisks(t *testing.T) {
 	huge := bytes.Repeat(body[:25*megabyte], 8)
 	h.count("PUT of 200 MB", 1, 1, func(i int) error { return h.put("huge", i, huge) })
 	h.count("GET of 200 MB", 1, 1, func(i int) error { return h.get("huge", i, "") })
-	h.count("PUT of 0.5 MB", smallObjects, 8, func(i int) error { return h.put("small", i, body[:megabyte/2]) })
-	h.background(n)
+	if *hardDiskTime > 0 {
+		h.count("PUT of 0.5 MB", smallObjects, 8, func(i int) error { return h.put("small", i, body[:megabyte/2]) })
+		h.background(n)
+	}
 }
 
 const smallObjects = 128
@@ -96,8 +98,11 @@ func (h *hardDisks) background(n int) {
 	h.cfg.ScrubPeriod = 0
 	h.start()
 
-	h.rebuild("b1/d02", false)
-	h.rebuild("c1/d02", true)
+	h.rebuild("b1/d02", true)
+	if _, err := h.cluster.Placement().SetMoveBytes(h.Context(), 2*ashlar.GiB); err != nil { // so that the disks are the limit
+		h.Fatal(err)
+	}
+	h.rebuild("c1/d02", false)
 
 	before = h.counts()
 	var all []types.ObjectIdentifier
@@ -130,6 +135,8 @@ func (h *hardDisks) rebuild(disk string, withClients bool) {
 	h.Logf("rebuild, with clients %v: %.0f MB at %.1f MB/s", withClients, mb, mb/ended.Sub(began).Seconds())
 	if !withClients {
 		h.Logf("%-32s %v", "a rebuilt MB", got.per(mb))
+		moved := mb + got.bytesRead/megabyte
+		h.Logf("each of 13 disks moved %.0f MB/s, and %.0f MB per busy second", moved/13/ended.Sub(began).Seconds(), moved/got.seconds())
 	}
 }
 
@@ -309,6 +316,6 @@ func (h *hardDisks) counts() (c diskCounts) {
 			*sum += n
 		}
 	}
-	c.reads -= labelReads
+	c.reads, c.seeks, c.bytesRead = c.reads-labelReads, c.seeks-labelReads, c.bytesRead-4096*labelReads
 	return c
 }
