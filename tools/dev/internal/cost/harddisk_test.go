@@ -82,7 +82,7 @@ func TestHardDisks(t *testing.T) {
 	}
 }
 
-const smallObjects = 128
+const smallObjects = 128 // some for each disk
 
 func (h *hardDisks) background(n int) {
 	timed := func() { time.Sleep(*hardDiskTime) }
@@ -172,10 +172,13 @@ func (h *hardDisks) latencyUntil(when string, during func() time.Time) int {
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	all := map[time.Time]time.Duration{}
+	inFlight := make(chan struct{}, 32) // reached only on a machine that cannot keep up
 	wg.Go(func() {
 		for next := time.Now(); ctx.Err() == nil; time.Sleep(time.Until(next)) {
 			next = next.Add(time.Duration(rand.ExpFloat64() * float64(5*time.Millisecond)))
+			inFlight <- struct{}{}
 			wg.Go(func() {
+				defer func() { <-inFlight }()
 				began := time.Now()
 				if err := h.get("small", rand.IntN(smallObjects), ""); err != nil {
 					h.Error(err)
