@@ -19,11 +19,11 @@ import (
 	"ashlar/placement/topology"
 )
 
-// The files in WorkDir.
+// The files in WorkDir, which may hold files of the operator too.
 const (
-	backupFile   = "metadata.bak"
-	findingsFile = "findings.json"
-	sortDir      = "sort"
+	backupFile   = "recovered-metadata.bak"
+	findingsFile = "recovered-findings.json"
+	sortDir      = "recovered-changes"
 )
 
 func (r *Run) file(name string) string { return filepath.Join(r.WorkDir, name) }
