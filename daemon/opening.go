@@ -18,6 +18,9 @@ const indexWait = 5 * time.Second
 type opening struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
+	// all: the start waits for every disk. After a recovery all indexes are lost, and disks that
+	// joined late would count as missing and be rebuilt elsewhere.
+	all bool
 }
 
 // openAll opens all slots at once, and returns the errors and the number that have opened. Those
@@ -48,7 +51,7 @@ func (d *disks) openAll(ctx context.Context) (errs []error, opened int) {
 				opened++
 			}
 		case <-look:
-			if opened > 0 && d.indexing() == left {
+			if opened > 0 && !d.opening.all && d.indexing() == left {
 				d.log.Warn("the host starts without the disks whose index is being rebuilt; they join when that is done", "disks", left)
 				return errs, opened
 			}

@@ -134,16 +134,15 @@ func adoptMap(cmd *cobra.Command, quorum *quorumFlags, run *recovery.Run, fromDi
 	run.Place, run.Identity = place, quorum.identity
 	daemons := run.Servers
 	if fromDisks {
-		daemons, err = nil, ownDisks(run)
+		err = ownDisks(run)
 	} else if len(daemons) == 0 {
 		var cfg daemon.Config
-		if err = readIfThere("daemon", &cfg); err == nil && cfg.ListenRPC == "" {
-			err = withCode(exitUsage, errors.New("no daemon is configured on this server: name the listen-rpc address of one with --hosts"))
+		if err = readIfThere("daemon", &cfg); cfg.ListenRPC != "" {
+			daemons = []string{cfg.ListenRPC}
 		}
-		daemons = []string{cfg.ListenRPC}
 	}
 	if err == nil {
-		err = run.Quorum(cmd.Context(), daemons)
+		err = run.Quorum(cmd.Context(), daemons, fromDisks)
 	}
 	if err == nil {
 		_, err = fmt.Fprintln(cmd.OutOrStdout(), "The quorum has the cluster map.\nNext:  start the daemons that are not running; ashlar status")

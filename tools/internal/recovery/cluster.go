@@ -80,7 +80,7 @@ func (r *Run) Prepare(ctx context.Context) (err error) {
 	case len(problems) > 0 && !r.AcceptMissingKeys && r.Keyring == nil:
 		return refuse("nothing was changed, because the cluster has encrypted data and no keyring was found.\nName it with --keyring, or continue with --accept-missing-keys")
 	case len(problems) > 0 && !r.AcceptMissingKeys:
-		return refuse("nothing was changed, because the keyring is wrong or incomplete: %s.\nName the cluster's keyring with --keyring, or continue with --accept-missing-keys",
+		return refuse("nothing was changed, because %s.\nIt is wrong or incomplete. Name the cluster's keyring with --keyring, or continue with --accept-missing-keys",
 			strings.Join(problems, "; "))
 	case keys.opened > 0:
 		r.say("The keyring opens %d sealed keys.", keys.opened)

@@ -17,8 +17,8 @@ import (
 
 // Quorum gives an empty quorum the cluster map and leaves the shards as they are. It takes the
 // newest map of the running daemons, starting with those at the given listen-rpc addresses, or
-// without any the newest on the disks.
-func (r *Run) Quorum(ctx context.Context, daemons []string) error {
+// else the newest on the disks.
+func (r *Run) Quorum(ctx context.Context, daemons []string, fromDisks bool) error {
 	have, err := r.currentMap(ctx)
 	if err != nil {
 		return err
@@ -27,9 +27,12 @@ func (r *Run) Quorum(ctx context.Context, daemons []string) error {
 		return refuse("the placement quorum has a leader and %d hosts, and needs no recovery", len(have.Hosts))
 	}
 	var m *topology.Map
-	if len(daemons) > 0 {
+	switch {
+	case !fromDisks && len(daemons) == 0:
+		err = errors.New("no daemon is configured on this server: name the listen-rpc address of one with --hosts")
+	case !fromDisks:
 		m, err = r.newestOfHosts(ctx, daemons)
-	} else {
+	default:
 		var f *Findings
 		if f, _, err = r.gather(ctx); err == nil {
 			m = f.Map

@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/client"
 	"ashlar/daemon/wire"
+	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/tools/operate"
 )
@@ -43,17 +45,23 @@ func (r *Run) report(ctx context.Context, f *Findings) (*Report, error) {
 	if err := os.Remove(r.file(backupFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
+	rep := &Report{Findings: *f}
+	shards, err := r.Place.Shards(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if i := slices.IndexFunc(shards, func(s health.Shard) bool { return s.State == "unavailable" && f.shard(s.Shard) == nil }); i >= 0 {
+		rep.Check.RowsError = fmt.Sprintf("shard %d is unavailable too", i)
+		return rep, nil
+	}
 	r.say("The metadata is back, and the cluster can serve. Comparing the rows with the disks.")
 	c := &operate.Cluster{Maps: r.Place.Map, Meta: client.NewMeta(r.Place.Map, r.Hosts.Shards), Pieces: r.Hosts.Pieces, Status: r.Place.Status}
-	rep := &Report{Findings: *f}
 	for try := 0; try < checkTries && (!rep.Check.RowsChecked || len(rep.Check.Silent) > 0); try++ {
 		count, err := r.check(ctx, c)
 		if err != nil {
 			return nil, fmt.Errorf("the metadata is recovered, but the data check failed: %w\nRun the command again for the report", err)
 		}
-		if rep.Check = *count; len(r.Place.Map().Shards) > len(f.Shards) {
-			break // other shards may be unavailable
-		}
+		rep.Check = *count
 	}
 	for _, id := range rep.Check.UnnamedStripes[:min(len(rep.Check.UnnamedStripes), namesMax)] {
 		var held operate.Held
@@ -79,8 +87,9 @@ func (r *Run) check(ctx context.Context, c *operate.Cluster) (*wire.Count, error
 		case !answer.Count.Ended.IsZero():
 			return answer.Count, nil
 		default:
-			heard = time.Now()
-			r.progress("%d of %d ranges compared", answer.Count.Done, answer.Count.Ranges)
+			if heard = time.Now(); answer.Count.Done > 0 {
+				r.progress("%d of %d ranges compared", answer.Count.Done, answer.Count.Ranges)
+			}
 		}
 		if err := pause(ctx); err != nil {
 			return nil, err
@@ -135,8 +144,10 @@ func (r *Report) Render(out io.Writer) error {
 	for _, loss := range r.Losses {
 		fmt.Fprintf(&b, "Loss: %s\n", loss)
 	}
-	fmt.Fprintf(&b, "\nObjects that lack pieces: %d of %d stripes lack some and can be rebuilt, %d cannot be read.\n",
-		c.Lacking-c.Lost-c.Unknown, c.Stripes, c.Lost+c.Unknown)
+	if !c.Ended.IsZero() {
+		fmt.Fprintf(&b, "\nObjects that lack pieces: %d of %d stripes lack some and can be rebuilt, %d cannot be read.\n",
+			c.Lacking-c.Lost-c.Unknown, c.Stripes, c.Lost+c.Unknown)
+	}
 	for _, o := range c.Objects[:min(len(c.Objects), namesMax)] {
 		fmt.Fprintf(&b, "  %s: %d pieces of %s left (stripe %s)\n", o.Object, o.Pieces, o.Code, o.Stripe)
 	}
@@ -146,7 +157,7 @@ func (r *Report) Render(out io.Writer) error {
 	if c.RowsChecked {
 		fmt.Fprintf(&b, "Pieces that no row names: %d stripes, %d bytes. They are kept until `ashlar gc release`.\n", c.Unnamed, c.UnnamedBytes)
 	} else {
-		fmt.Fprintf(&b, "Pieces that no row names are kept until `ashlar gc release`. They were not counted, because the check is incomplete: %s\n", c.RowsError)
+		fmt.Fprintf(&b, "The data check is incomplete: %s\nPieces that no row names are kept until `ashlar gc release`.\n", c.RowsError)
 	}
 	for _, owner := range r.Unnamed {
 		fmt.Fprintf(&b, "  %s\n", owner)

@@ -40,7 +40,8 @@ type Run struct {
 
 	prepared *Findings
 	failed   unreachable
-	told     time.Time // of progress
+	told     time.Time // when progress last printed a line
+	line     string
 }
 
 // Refusal is an error for which nothing was changed, and that the operator has to decide about.
@@ -60,11 +61,14 @@ const (
 
 func (r *Run) say(format string, args ...any) { fmt.Fprintf(r.Out, format+"\n", args...) }
 
-// progress prints a line unless one was printed a moment ago.
+// progress prints a line unless it is the same as before, or one was printed a moment ago.
 func (r *Run) progress(format string, args ...any) {
-	if time.Since(r.told) >= progressEvery {
-		r.told = time.Now()
-		r.say("  "+format, args...)
+	if time.Since(r.told) < progressEvery {
+		return
+	}
+	if line := fmt.Sprintf(format, args...); line != r.line {
+		r.told, r.line = time.Now(), line
+		r.say("  %s", line)
 	}
 }
 

@@ -126,11 +126,11 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []ashl
 		if err != nil {
 			return nil, nil, err
 		}
-		// Indexes compare only within one history of the shard.
-		newer := sh.journal != nil && sh.journal.Superseded.IsZero() && sh.Index > best.Index && !sh.Until.Before(m.Restore.Adopted)
+		// Indexes compare only within one history of the shard, and a restored backup begins another.
+		current := sh.journal != nil && sh.journal.Superseded.IsZero() && (m.Restore.Created.Equal(topology.KeepAll) || !sh.Until.Before(m.Restore.Adopted))
 		switch {
-		case best.survivor != 0 && !newer:
-			if !sh.Until.Before(m.Restore.Adopted) {
+		case best.survivor != 0 && (!current || best.Index >= sh.Index):
+			if current {
 				best.Until = sh.Until
 			}
 			sh, warnings, losses = best, nil, nil
