@@ -112,7 +112,7 @@ func (h *hardDisks) background(n int) {
 	if _, err := h.client.DeleteObjects(h.Context(), &s3.DeleteObjectsInput{Bucket: aws.String(clustertest.BucketName), Delete: &types.Delete{Objects: all}}); err != nil {
 		h.Fatal(err)
 	}
-	h.awaitWrites(before)
+	h.await("the space to be freed", func(now diskCounts) bool { return before.used-now.used > float64(n)*32*megabyte })
 	h.awaitRest()
 	h.Logf("%-32s %v", "DELETE of 32 MB", h.counts().minus(before).per(float64(n)))
 }
@@ -122,7 +122,7 @@ func (h *hardDisks) rebuild(disk string, withClients bool) {
 	h.awaitRest()
 	before := h.counts()
 	clustertest.Apply(h, h.cluster, dev.KillDisk, disk)
-	h.awaitWrites(before)
+	h.await("the rebuild", func(now diskCounts) bool { return now.minus(before).bytesWritten > megabyte }) // more than the journal writes
 	began := time.Now()
 	var ended time.Time
 	if withClients {
@@ -140,10 +140,11 @@ func (h *hardDisks) rebuild(disk string, withClients bool) {
 	}
 }
 
-func (h *hardDisks) awaitWrites(before diskCounts) {
+func (h *hardDisks) await(what string, done func(diskCounts) bool) {
 	devtest.Eventually(h, 2*time.Minute, func() error {
-		if h.counts().writes == before.writes {
-			return fmt.Errorf("nothing is written")
+		if !done(h.counts()) {
+			time.Sleep(50 * time.Millisecond)
+			return fmt.Errorf("still waiting for %s", what)
 		}
 		return nil
 	})
@@ -265,14 +266,14 @@ func (h *hardDisks) count(what string, n, clients int, do func(i int) error) dis
 	return got
 }
 
-type diskCounts struct{ reads, writes, seeks, flushes, bytesRead, bytesWritten float64 }
+type diskCounts struct{ reads, writes, seeks, flushes, bytesRead, bytesWritten, used float64 }
 
 func (c diskCounts) minus(b diskCounts) diskCounts {
-	return diskCounts{c.reads - b.reads, c.writes - b.writes, c.seeks - b.seeks, c.flushes - b.flushes, c.bytesRead - b.bytesRead, c.bytesWritten - b.bytesWritten}
+	return diskCounts{c.reads - b.reads, c.writes - b.writes, c.seeks - b.seeks, c.flushes - b.flushes, c.bytesRead - b.bytesRead, c.bytesWritten - b.bytesWritten, c.used - b.used}
 }
 
 func (c diskCounts) per(n float64) diskCounts {
-	return diskCounts{c.reads / n, c.writes / n, c.seeks / n, c.flushes / n, c.bytesRead / n, c.bytesWritten / n}
+	return diskCounts{c.reads / n, c.writes / n, c.seeks / n, c.flushes / n, c.bytesRead / n, c.bytesWritten / n, c.used / n}
 }
 
 // seconds is the time of disks that others use too, so that each read and each flush costs a seek.
@@ -303,7 +304,7 @@ func (h *hardDisks) counts() (c diskCounts) {
 	}
 	var labelReads float64
 	sums := map[string]*float64{
-		"ashlar_disk_label_reads_total ":    &labelReads,
+		"ashlar_disk_label_reads_total ": &labelReads, "ashlar_disk_used_bytes ": &c.used,
 		"ashlar_disk_io_seconds_count read": &c.reads, "ashlar_disk_io_seconds_count write": &c.writes, "ashlar_disk_io_seconds_count flush": &c.flushes,
 		"ashlar_disk_seeks_total ": &c.seeks, "ashlar_disk_io_bytes_total read": &c.bytesRead, "ashlar_disk_io_bytes_total write": &c.bytesWritten,
 	}
