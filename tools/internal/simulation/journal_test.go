@@ -261,3 +261,23 @@ func TestOlderHostIsToldToSpareTheJournal(t *testing.T) {
 		}
 	})
 }
+
+func TestDeletesProceedWhenTheJournalHasNoSpace(t *testing.T) {
+	runJournal(t, oneDisk, func(j *journalRun) {
+		capacity := j.diskBytes
+		j.change(func() { j.diskBytes = 1 })
+		if err := j.delete(j.model.objects[0]); err != nil {
+			t.Error(err)
+		}
+		ctx, cancel := context.WithTimeout(j.ctx, requestTimeout)
+		defer cancel()
+		put := &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{{Key: []byte("T")}}}
+		if err := j.rows.Commit(ctx, 0, put); !ashlar.Is(err, ashlar.Full) {
+			t.Errorf("a write that cannot be journaled: %v", err)
+		}
+		j.change(func() { j.diskBytes = capacity })
+		time.Sleep(health.JournalLagMax)
+		j.changes(1, 1)
+		j.compare("with space again", j.journal())
+	})
+}
