@@ -22,7 +22,8 @@ import (
 
 func TestMain(m *testing.M) { clustertest.Main(m) }
 
-const patience = 3 * time.Minute
+// patience bounds every wait.
+const patience = 10 * time.Minute
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -60,8 +61,12 @@ func (p *process) output() string {
 	return p.all.String()
 }
 
-func start(t *testing.T, args ...string) *process {
+func start(t *testing.T, args ...string) *process { return startAs(t, "", args...) }
+
+// startAs uses the certificate in a directory.
+func startAs(t *testing.T, tlsDir string, args ...string) *process {
 	p := &process{cmd: exec.Command(devtest.Program(t), args...), done: make(chan struct{})}
+	p.cmd.Env = append(os.Environ(), "ASHLAR_TLS_DIR="+tlsDir)
 	if p.cmd.Stdout, p.cmd.Stderr = p, p; slices.Contains(args, "--json") {
 		p.cmd.Stdout = &p.stdout
 	}

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"ashlar/diskmgr/blockdev/looptest"
+	"ashlar/placement/pki"
+	"ashlar/placement/wire"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/internal/clustertest"
 	"ashlar/tools/internal/recovery"
@@ -24,7 +26,26 @@ const statedLag = 5 * time.Second
 
 func TestOneServer(t *testing.T) { loseAllButTheDisks(t, config(t, 1, 1, 6), 0) }
 
-func TestSixServers(t *testing.T) { loseAllButTheDisks(t, config(t, 3, 2, 2), statedLag) }
+func TestSixServers(t *testing.T) {
+	cfg := config(t, 3, 2, 2)
+	cfg.TLSInside = true
+	loseAllButTheDisks(t, cfg, statedLag)
+}
+
+// newAuthority gives the services certificates of a CA that the cluster has never had.
+func newAuthority(t *testing.T, cfg dev.Config, hosts []string) {
+	ca, err := pki.NewAuthority("another", time.Now())
+	must(t, err)
+	roles := map[string]wire.Role{"authority": wire.RolePlacement, "p1": wire.RolePlacement, "operator": wire.RoleOperator}
+	for _, host := range hosts {
+		roles[host] = wire.RoleStorage
+	}
+	for name, role := range roles {
+		files, err := ca.Issue(role, name, time.Now(), pki.Life)
+		must(t, err)
+		must(t, files.Save(filepath.Join(cfg.Dir, "tls", name), false))
+	}
+}
 
 func loseAllButTheDisks(t *testing.T, cfg dev.Config, lag time.Duration) {
 	// A drive bay is a link, so that another disk can be put into it.
@@ -70,6 +91,9 @@ func loseAllButTheDisks(t *testing.T, cfg dev.Config, lag time.Duration) {
 }
 
 func recoverByTheManual(t *testing.T, cfg dev.Config, was *dev.Processes) recovery.Report {
+	if cfg.TLSInside {
+		newAuthority(t, cfg, was.HostNames())
+	}
 	member := start(t, "placement", "--config", etc(cfg, "p1.toml"))
 	defer member.stop(syscall.SIGTERM)
 	args := []string{"recover", "--json", "--placement", was.Members()[0], "--keyring", etc(cfg, "keyring"), "--work-dir", t.TempDir(),
@@ -84,7 +108,7 @@ func recoverByTheManual(t *testing.T, cfg dev.Config, was *dev.Processes) recove
 		addr, _, _ := strings.Cut(rest, ". ")
 		serving, args = append(serving, serve), append(args, "--hosts", addr)
 	}
-	recovering := start(t, args...)
+	recovering := startAs(t, dev.OperatorDir(cfg.Dir), args...)
 	if !recovering.prints(t, "systemctl start ashlar-daemon") {
 		t.Fatal(recovering.output())
 	}

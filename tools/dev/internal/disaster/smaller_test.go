@@ -117,6 +117,13 @@ func TestQuorumFromOneMemberAndFromTheHosts(t *testing.T) {
 	for _, service := range slices.Concat(running, []*process{host, gateway}) {
 		service.stop(syscall.SIGKILL)
 	}
+
+	erase(t, cfg.Dir, "placement")
+	running = members()
+	start(t, "recover", "quorum", "--placement", strings.Join(p.Members(), ","), "--from-disks", "--disks", cfg.Dir+"/hosts/a1/*.disk").ends(t, 0, "Risk:")
+	for _, m := range running {
+		m.stop(syscall.SIGTERM)
+	}
 	p = clustertest.StartMany(t, cfg)
 	if h.check(t, c, time.Now()); p.Map().Cluster != cluster {
 		t.Error("the cluster has another id")
