@@ -115,7 +115,7 @@ func TestManualHasTheDefaults(t *testing.T) {
 		"replication.region": "us-east-1", "replication.plain-http": false, "replication.delete-versions": false,
 		"replication.only-allowed-destinations": false, "replication.lifecycle-markers": false, "replication.verbatim-keys": false,
 		"replication.requests": source(t, "s3gw/replication/replicator/target.go", `requestsDefault = (.*)`),
-		"object-ownership":     s3.OwnerEnforced, "answers": s3gw.AnswersAWS, "vault.mount": source(t, "s3gw/transit/transit.go", `cfg.Mount = (.*)`),
+		"object-ownership":     s3.OwnerEnforced, "answers": s3gw.AnswersAWS, "console-mode": source(t, "s3gw/console/mode.go", `ModeStatus = (.*)`), "vault.mount": source(t, "s3gw/transit/transit.go", `cfg.Mount = (.*)`),
 	}}
 	for service, keys := range manual(t) {
 		for key, written := range keys {

@@ -100,7 +100,7 @@ func (r *run) addedGatewayKeys() []string {
 	if text, err := os.ReadFile(r.config("gateway.toml")); err != nil || toml.Unmarshal(text, &all) != nil {
 		return nil
 	}
-	for _, key := range strings.Fields("name listen tls-listen tls-cert-file tls-key-file tls-dir placement root-access-key root-secret-file keyring-file console metrics-listen") {
+	for _, key := range strings.Fields("name listen tls-listen tls-cert-file tls-key-file tls-dir placement root-access-key root-secret-file keyring-file console console-mode console-s3-url metrics-listen") {
 		delete(all, key)
 	}
 	return slices.Sorted(maps.Keys(all))
