@@ -9,9 +9,10 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"ashlar"
 )
+
+// journalWrite ends the id of every stripe of the metadata journal.
+const journalWrite = "journal!"
 
 // Defaults of VerifyOptions.
 const (
@@ -155,7 +156,7 @@ func (v *verifier) within(ctx context.Context, n, ranges int) error {
 	var again [][16]byte
 	var needed []bool // by again: who owns them is of interest
 	v.stripes(all, func(f found) {
-		if ashlar.StripeID(f.stripe).IsJournal() {
+		if string(f.stripe[8:]) == journalWrite {
 			v.result.journal(f)
 			return
 		}
