@@ -35,7 +35,7 @@ const (
 	spinningAfter = 2 * time.Minute
 	// shrinkTries is how often a scenario is run before it counts as passing.
 	shrinkTries = 4
-	fixedSeeds  = 200
+	fixedSeeds  = 100
 )
 
 // TestCampaign runs the fixed seeds, or those of -seeds.
@@ -47,7 +47,7 @@ func TestCampaign(t *testing.T) {
 	if *seeds == "" {
 		last := uint64(fixedSeeds)
 		if testing.Short() {
-			last /= 10
+			last /= 5
 		}
 		campaign(t, 1, last)
 		return

@@ -3,8 +3,10 @@ package simulation
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -67,6 +69,9 @@ func (w *world) loseAllMetadata() {
 	defer cancel()
 	var stream bytes.Buffer
 	found, err := recovery.Examine(ctx, w.journal(missing...), recovery.Options{FS: vfs.NewMem()})
+	if err == nil && len(found.Losses) > 0 {
+		err = errors.New(strings.Join(found.Losses, "; "))
+	}
 	if err == nil {
 		err = found.WriteBackup(ctx, &stream)
 	}
