@@ -65,7 +65,7 @@ func (h *Host) newCensus() *census.Census {
 			if err != nil {
 				return "", false, err
 			}
-			told, err := host.DescribePiece(ctx, wire.PieceRange{PieceID: id, Disk: at.Disk, Epoch: h.place.Map().Epoch})
+			told, err := host.DescribePiece(ashlar.WithIOClass(ctx, ashlar.IORepair), wire.PieceRange{PieceID: id, Disk: at.Disk, Epoch: h.place.Map().Epoch})
 			if err != nil {
 				return "", false, err
 			}

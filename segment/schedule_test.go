@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"ashlar"
 	"ashlar/segment"
@@ -15,6 +16,7 @@ import (
 // heldDevice counts reads, and holds the next one until release is closed.
 type heldDevice struct {
 	segment.Device
+	head          sync.Mutex
 	reads         atomic.Int32
 	hold          atomic.Bool
 	held, release chan struct{}
@@ -25,6 +27,9 @@ func (d *heldDevice) ReadAt(p []byte, off int64) (int, error) {
 		close(d.held)
 		<-d.release
 	}
+	d.head.Lock()
+	defer d.head.Unlock()
+	time.Sleep(4 * time.Millisecond) // the scheduler treats a faster device as one that does not seek
 	return d.Device.ReadAt(p, off)
 }
 
@@ -49,7 +54,11 @@ func TestRotatingDiskServesClientsFirst(t *testing.T) {
 		}
 		return dev.reads.Load() - before
 	}
+	time.Sleep(1100 * time.Millisecond) // Open has read as a client
 	put(client, 0)
+	if n := reads(repair, 0); n != 1 {
+		t.Errorf("a repair took %d reads while no client reads, want one", n)
+	}
 	if whole, sliced := reads(client, 0), reads(repair, 0); whole != 1 || sliced < 2 {
 		t.Errorf("a client's piece took %d reads, and that of a repair after it %d; want one, and slices", whole, sliced)
 	}

@@ -38,7 +38,7 @@ const (
 	sweepMin = 8
 
 	sliceBytes = 512 * ashlar.KiB
-	// clientsLinger is how long after a client's request the next one is expected.
+	// clientsLinger is how long after a client's read the next one is expected.
 	clientsLinger = time.Second
 )
 
@@ -267,7 +267,9 @@ func (q *Queue) start(r *Request, owed bool, now time.Time) {
 	r.granted, r.running = r.Bytes, true
 	if r.Class == ashlar.IOClient {
 		q.clients++
-		q.lastClient = now
+		if r.Divisible { // a read: a write now and then, as of the journal, is not worth slices
+			q.lastClient = now
+		}
 	} else {
 		q.background++
 		if r.Divisible && !owed && q.seeks() && now.Sub(q.lastClient) < clientsLinger && r.Bytes > sliceBytes*3/2 {
