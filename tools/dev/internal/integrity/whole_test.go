@@ -136,6 +136,9 @@ func TestReportAndDisksAgree(t *testing.T) {
 	}
 
 	victim := c.Config().Layout()[2].Disks[1].Name
+	if victim == leftover.Disks[0] { // the hosts cannot count a piece on a dead disk
+		victim = c.Config().Layout()[2].Disks[2].Name
+	}
 	destroyed := destroy(t, in, victim, leftover.ID)
 	if err := c.Fault(t.Context(), dev.KillDisk, victim); err != nil {
 		t.Fatal(err)
