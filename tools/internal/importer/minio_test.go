@@ -1,3 +1,5 @@
+//go:build minio
+
 package importer
 
 import (
@@ -17,7 +19,7 @@ import (
 )
 
 var (
-	minioProgram = flag.String("minio", "", "run TestMinIO against this MinIO server program")
+	minioProgram = flag.String("minio", "minio", "MinIO's server program")
 	mcProgram    = flag.String("mc", "mc", "MinIO's client program")
 	turns        = flag.Int("rclone.turns", 0, "also time the import and rclone in this many alternating turns")
 )
@@ -44,9 +46,6 @@ func (s site) fillMany(bucket string, count, keys, size int) {
 
 // TestMinIO imports a real MinIO into a real cluster with the real command, and kills it twice.
 func TestMinIO(t *testing.T) {
-	if *minioProgram == "" {
-		t.Skip("needs -minio PROGRAM")
-	}
 	program, dir := devtest.Program(t), t.TempDir()
 	from, to := newSite(t, freeAddress(t), "minioadmin", "minioadmin"), newSite(t, freeAddress(t), "dev", "dev-secret")
 	env := []string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir, "MINIO_UPDATE=off", "MC_UPDATE=off", "MINIO_BROWSER=off", "MINIO_CALLHOME_ENABLE=off",

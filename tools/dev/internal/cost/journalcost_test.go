@@ -13,28 +13,26 @@ import (
 )
 
 var (
-	journalCostRounds = flag.Int("journalcost.rounds", 0, "rounds of TestJournalCost, each a turn with the journal and one without")
-	journalCostPuts   = flag.Int("journalcost.puts", 3000, "PUTs of 4 KiB in a turn of TestJournalCost")
+	journalCostRounds = flag.Int("journalcost.rounds", 1, "rounds of TestJournalCost, each a turn with the journal and one without")
+	journalCostPuts   = flag.Int("journalcost.puts", 20, "PUTs of 4 KiB in a turn of TestJournalCost")
 )
 
 // TestJournalCost prints what the metadata journal adds to a PUT of 4 KiB. Two clusters in this
 // process take turns, one with the journal and one without. CPU includes the client and the cluster
 // that is idle.
 func TestJournalCost(t *testing.T) {
-	if *journalCostRounds < 1 {
-		t.Skip("a measurement: set -journalcost.rounds")
+	if *journalCostRounds < 1 || *journalCostPuts < 1 {
+		t.Fatal("-journalcost.rounds and -journalcost.puts must be at least 1")
 	}
 	t.Run("three replicas", func(t *testing.T) { journalCost(t, 3, 2) })
 	t.Run("one replica", func(t *testing.T) { journalCost(t, 1, 6) })
 }
 
 func journalCost(t *testing.T, hosts, disks int) {
-	const (
-		// settle lets the journal write, and the last pieces land, within their turn.
-		settle = 1100 * time.Millisecond
-		// inSequence PUTs are sent one at a time, for the latency.
-		inSequence = 100
-	)
+	// settle lets the journal write, and the last pieces land, within their turn.
+	const settle = 1100 * time.Millisecond
+	// inSequence PUTs are sent one at a time, for the latency.
+	inSequence := min(100, *journalCostPuts)
 	var sides [2]*feedCost
 	for side := range sides {
 		cfg := clustertest.Config(t)
