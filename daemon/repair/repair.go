@@ -28,8 +28,8 @@
 // Losing the queue loses no data and is tolerated: rows are written without
 // waiting for the disk (the last moments before a power cut are lost), and a
 // row beyond QueueMax is dropped and counted. A stripe that lacks a piece
-// without a row is found by the roll call, and by its reads. The pieces of a lost disk
-// are not all queued at once: the roll call adds them as the queue empties.
+// without a row is found by the consistency check, and by its reads. The pieces of a lost disk
+// are not all queued at once: that check adds them as the queue empties.
 //
 //	row     stripe id (16) | piece (1)
 //	value   version (1) = 1 | k, m (1, 1) | stripe bytes (4) | bucket (16) |

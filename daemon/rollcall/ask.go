@@ -166,7 +166,7 @@ func (q *question) give(ctx context.Context, entries []*entry) {
 	q.ours(ctx, ours)
 }
 
-// behind asks the seats after ours about the stripes that are ours, and all others about
+// behind asks the positions after ours about the stripes that are ours, and all others about
 // those of our share.
 func (q *question) behind(ctx context.Context, entries []*entry) {
 	var all []*asking

@@ -37,7 +37,7 @@ type progress struct {
 	returned map[health.Filled]bool
 	last     time.Time // when a byte or a seat was last done
 	copied   time.Time // when a byte was
-	rebuilt  int       // of the seats, those whose previous disk is offline
+	rebuilt  int       // of the positions, those whose previous disk is offline
 	jobs     map[topology.DiskNum]job
 	events   []Event
 }
