@@ -121,6 +121,8 @@ type Extent struct {
 	SmallMax uint32
 	// Large codes stripes longer than SmallMax, Small the others.
 	Large, Small Code
+	// Table is that of the placement groups of its stripes.
+	Table uint8 `json:",omitempty"`
 }
 
 // Stripe is one stripe of an extent.
@@ -152,7 +154,7 @@ func (e Extent) Stripes(bucket BucketID, key string, off, length uint64) iter.Se
 func (e Extent) Stripe(bucket BucketID, key string, n uint32) Stripe {
 	off := uint64(n) * uint64(e.StripeBytes)
 	s := Stripe{
-		ID:     NewStripeID(bucket, key, e.Part, n, e.Write),
+		ID:     e.stripeID(bucket, key, n),
 		Code:   e.Large,
 		Offset: off,
 		Bytes:  uint32(min(uint64(e.StripeBytes), e.Bytes-off)),

@@ -28,6 +28,7 @@ import (
 	"ashlar/diskmgr/smart"
 	"ashlar/placement/client"
 	placehealth "ashlar/placement/health"
+	"ashlar/placement/topology"
 	"ashlar/segment"
 )
 
@@ -142,7 +143,10 @@ func (d *disks) open(ctx context.Context, s *slot) error {
 		s.name = cmp.Or(label.Name, s.name) // known by its label, in whatever order it is found
 	}
 	s.disk, s.wal, s.reason, s.missed, s.lost = disk, wal, "", false, wal.Lost()
-	s.opened, s.drive = disk, placehealth.Drive{Serial: disk.Label().Serial, Slot: where, Path: s.path}
+	s.opened, s.drive = disk, placehealth.Drive{Serial: disk.Label().Serial, Slot: where, Path: s.path, Medium: topology.MediumSSD}
+	if disk.Label().Rotating || d.cfg.ModelHardDisks {
+		s.drive.Medium = topology.MediumHDD
+	}
 	s.hung, s.away = "", false
 	d.pieces.Add(s.id, wal)
 	d.roll.Add(s.id, wal)

@@ -126,7 +126,7 @@ func (s *service) Watch(req *wire.WatchRequest, stream wire.Placement_WatchServe
 // Ping says whom this member follows.
 func (s *service) Ping(context.Context, *wire.PingRequest) (*wire.PingReply, error) {
 	reply := &wire.PingReply{Name: s.m.cfg.Name, Leader: s.m.Leader(), ClockUnixNanos: time.Now().UnixNano(), Moves: true, Changes: s.m.cfg.wholeMax >= 0, Secure: s.m.cfg.identity != nil}
-	reply.MapFormat = topology.FormatRecovery
+	reply.MapFormat = topology.FormatClasses
 	if s.m.engine() != nil {
 		file, _ := s.m.store()
 		reply.StoreBytes, reply.StoreBytesMax = uint64(file), uint64(s.m.cfg.storeBytesMax())
@@ -354,7 +354,7 @@ func fromWire(req *wire.HeartbeatRequest) (state.Heartbeat, error) {
 			ID: ashlar.DiskID(id), Name: d.GetName(), Failed: d.GetFailed(), Reason: d.GetReason(),
 			Bytes: d.GetCapacity(), Used: d.GetUsed(), Sequence: d.GetSequence(), Lost: d.GetLostRecords(),
 			Room: health.DiskRoom{Segments: d.GetWritableSegments(), SegmentBytes: d.GetSegmentRoom()}, Scrub: wire.ToScrub(d.GetScrub()), Smart: wire.ToSmart(d.GetSmart()),
-			Drive:     health.Drive{Serial: d.GetDriveSerial(), Slot: d.GetDriveSlot(), Path: d.GetDrivePath()},
+			Drive:     health.Drive{Serial: d.GetDriveSerial(), Slot: d.GetDriveSlot(), Path: d.GetDrivePath(), Medium: topology.Medium(d.GetMedium())},
 			Displaced: health.Displaced{Known: d.DisplacedBytes != nil, Bytes: d.GetDisplacedBytes()},
 		})
 	}

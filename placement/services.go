@@ -68,7 +68,7 @@ func hostOnly(addr string) string {
 
 // self is what the member says of itself.
 func (m *Member) self() health.Service {
-	s := health.Service{Role: string(wire.RolePlacement), Name: m.cfg.Name, Version: metrics.Release(m.cfg.Version)}
+	s := health.Service{Role: string(wire.RolePlacement), Name: m.cfg.Name, Version: metrics.Release(m.cfg.Version), MapFormat: topology.FormatClasses}
 	s.Certificate, s.Authority = m.cfg.identity.Terms()
 	s.TLSOptional = m.cfg.identity.Optional()
 	return s

@@ -26,8 +26,10 @@ func (s *share) holders(ctx context.Context, m *topology.Map, from, to ashlar.St
 // asked returns whether a host is asked for the page that begins at an id: it is among the
 // holders, or pieces may have moved to it since they were found. Nil holders are all hosts.
 func asked(m *topology.Map, from ashlar.StripeID, holders map[ashlar.HostID]bool) func(ashlar.HostID) bool {
-	_, g := m.Group(from)
-	disks := g.Holders()
+	var disks []topology.DiskNum
+	for g := int(from.Group(m.Settings.GroupBits)); g < len(m.Groups); g += m.TableLen() {
+		disks = append(disks, m.Groups[g].Holders()...)
+	}
 	return func(id ashlar.HostID) bool {
 		return holders == nil || holders[id] || slices.ContainsFunc(disks, func(n topology.DiskNum) bool { return m.Disks[n].Host == id })
 	}

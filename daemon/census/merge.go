@@ -184,7 +184,9 @@ func (s *share) confirm(ctx context.Context, f *found) (object string, refers, k
 // gives to repair what nobody else looks for: pieces on handoff disks, and those missing at
 // positions that the hosts report as filled.
 func (s *share) compare(ctx context.Context, f *found) {
-	group, unfilled := f.Stripe.Group(s.merge.GroupBits), uint64(0)
+	group, _ := f.m.Group(f.Stripe)
+	group = ashlar.GroupID(f.m.TableOf(group))<<s.merge.GroupBits | f.Stripe.Group(s.merge.GroupBits) // as the coordinator numbers it
+	unfilled := uint64(0)
 	for i := range f.Code.Pieces() {
 		bit := uint64(1) << i
 		if f.seated&bit != 0 {

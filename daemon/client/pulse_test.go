@@ -37,12 +37,12 @@ func TestALaggingHostIsAskedLastAndGetsAnotherChance(t *testing.T) {
 	}
 
 	s, _ := router(sixHosts(), "")
-	_, before, err := s.homes("test", ashlar.BucketID{}, "key", 0)
+	_, before, err := s.homes("test", ashlar.BucketID{}, "key", ashlar.Extent{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.Avoid(func(id ashlar.HostID) bool { return id == before[0] })
-	_, after, err := s.homes("test", ashlar.BucketID{}, "key", 0)
+	_, after, err := s.homes("test", ashlar.BucketID{}, "key", ashlar.Extent{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,7 +60,7 @@ func TestOtherHostsServeAGroupThatIsOffline(t *testing.T) {
 	}
 	m.Hosts = append(m.Hosts, other)
 	s, _ := router(m, "")
-	if _, hosts, err := s.homes("test", ashlar.BucketID{}, "key", 0); err != nil || !slices.Equal(hosts, []ashlar.HostID{99}) {
+	if _, hosts, err := s.homes("test", ashlar.BucketID{}, "key", ashlar.Extent{}); err != nil || !slices.Equal(hosts, []ashlar.HostID{99}) {
 		t.Errorf("hosts %v, error %v", hosts, err)
 	}
 }

@@ -56,14 +56,14 @@ func (r *resuming) open() error {
 		return nil
 	}
 	r.relayed = true
-	part, off := uint32(0), r.req.Off
+	first, off := ashlar.Extent{}, r.req.Off
 	for _, e := range r.req.Extents {
-		if part = e.Part; off < e.Bytes {
+		if first = e; off < e.Bytes {
 			break
 		}
 		off -= e.Bytes
 	}
-	m, hosts, err := r.s.homes("client: read", r.req.Bucket, r.req.Key, part)
+	m, hosts, err := r.s.homes("client: read", r.req.Bucket, r.req.Key, first)
 	if err != nil {
 		return err
 	}

@@ -56,12 +56,12 @@ func (s *Stripes) Avoid(lags func(ashlar.HostID) bool) *Stripes {
 }
 
 // homes returns the map and the hosts to try, best first.
-func (s *Stripes) homes(op string, bucket ashlar.BucketID, key string, part uint32) (*topology.Map, []ashlar.HostID, error) {
+func (s *Stripes) homes(op string, bucket ashlar.BucketID, key string, e ashlar.Extent) (*topology.Map, []ashlar.HostID, error) {
 	m := s.maps()
 	if !m.Formed() {
 		return nil, nil, ashlar.E(op, "", ashlar.Unavailable, errors.New("the cluster is not formed yet"))
 	}
-	id, g := m.Group(ashlar.NewStripeID(bucket, key, part, 0, 0))
+	id, g := m.Group(e.Stripe(bucket, key, 0).ID)
 	var near, far []ashlar.HostID
 	for _, n := range g.Disks {
 		if int(n) >= len(m.Disks) {
@@ -122,7 +122,7 @@ func always(error) bool { return true }
 // WriteStripes implements wire.Stripes.
 func (s *Stripes) WriteStripes(ctx context.Context, req wire.WriteRequest, body io.Reader) (ashlar.Extent, error) {
 	var ext ashlar.Extent
-	m, hosts, err := s.homes("client: write", req.Bucket, req.Key, req.Part)
+	m, hosts, err := s.homes("client: write", req.Bucket, req.Key, s.expect(req))
 	if err != nil {
 		return ext, err
 	}
@@ -154,6 +154,17 @@ func (s *Stripes) WriteStripes(ctx context.Context, req wire.WriteRequest, body 
 	return ext, err
 }
 
+// expect returns enough of the extent that a write will probably get to find its home group.
+func (s *Stripes) expect(req wire.WriteRequest) ashlar.Extent {
+	e := ashlar.Extent{Part: req.Part}
+	if m := s.maps(); m.Formed() {
+		class, _ := m.Class(req.Class)
+		e.Bytes, e.SmallMax, e.StripeBytes = uint64(req.Bytes), uint32(req.WithTags(uint64(class.SmallMax))), class.StripeBytes
+		e.Table = class.TableFor(e)
+	}
+	return e
+}
+
 // beginnings recycles the memory for what is read first of a body.
 var beginnings = sync.Pool{New: func() any { return new([replayMax + 1]byte) }}
 
@@ -181,7 +192,7 @@ func (s *Stripes) DeleteStripes(ctx context.Context, bucket ashlar.BucketID, key
 	if len(extents) == 0 {
 		return nil
 	}
-	_, hosts, err := s.homes("client: delete", bucket, key, extents[0].Part)
+	_, hosts, err := s.homes("client: delete", bucket, key, extents[0])
 	if err != nil {
 		return err
 	}

@@ -165,9 +165,11 @@ func (r *visit) note(left uint64) {
 
 // list returns the displaced pieces of the group.
 func (r *visit) list(ctx context.Context) (all []displaced, err error) {
-	err = r.log.EachFrom(ctx, first(r.at.group, r.m.Settings.GroupBits), func(i segment.Info) bool {
+	bits := r.m.Settings.GroupBits
+	from := first(r.at.group, bits)
+	err = r.log.EachFrom(ctx, from, func(i segment.Info) bool {
 		if group, _ := r.m.Group(i.Stripe); group != r.at.group {
-			return false
+			return i.Stripe.Group(bits) == from.Group(bits) // the tables share their ranges of ids
 		}
 		at := r.m.Seat(i.Stripe, int(i.Piece))
 		if int(i.Piece) >= i.Code.Pieces() || at.Disk == r.at.disk {

@@ -184,7 +184,8 @@ func (q *Queue) Untried() map[ashlar.GroupID]int {
 			continue
 		}
 		if _, ok := j.target(m); ok {
-			count[id.Group(m.Settings.GroupBits)]++
+			group, _ := m.Group(id)
+			count[group]++
 		}
 	}
 	return count

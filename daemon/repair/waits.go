@@ -1,11 +1,14 @@
 package repair
 
-import "ashlar"
+import (
+	"ashlar"
+	"ashlar/placement/topology"
+)
 
 // waiting counts the pieces on the queue by where they belong. A seat is known to
 // have everything only once nothing of it waits here.
 type waiting struct {
-	bits  uint8 // of the groups that count is for
+	m     *topology.Map // whose groups count is for
 	count map[place]int
 }
 
@@ -22,12 +25,12 @@ func (q *Queue) Waits(group ashlar.GroupID, position int) bool {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if w := &q.mu.waiting; w.count == nil || w.bits != m.Settings.GroupBits {
-		*w = waiting{bits: m.Settings.GroupBits, count: map[place]int{}}
+	if w := &q.mu.waiting; w.count == nil || len(w.m.Groups) != len(m.Groups) {
+		*w = waiting{m: m, count: map[place]int{}}
 		for id, j := range q.mu.stripes {
 			for i, missing := range j.missing {
 				if missing {
-					w.count[place{id.Group(w.bits), uint8(i)}]++
+					w.add(id, uint8(i), 1)
 				}
 			}
 		}
@@ -40,7 +43,8 @@ func (w *waiting) add(id ashlar.StripeID, index uint8, by int) {
 	if w.count == nil {
 		return
 	}
-	at := place{id.Group(w.bits), index}
+	group, _ := w.m.Group(id)
+	at := place{group, index}
 	if w.count[at] += by; w.count[at] == 0 {
 		delete(w.count, at)
 	}

@@ -59,7 +59,8 @@ func (q *Queue) weighLocked() (worst *health.Survival) {
 	for id, j := range q.mu.stripes {
 		w := &j.weight
 		if w.epoch != m.Epoch {
-			c := class{id.Group(m.Settings.GroupBits), j.missed.Code, j.missing}
+			group, _ := m.Group(id)
+			c := class{group, j.missed.Code, j.missing}
 			if _, ok := known[c]; !ok {
 				known[c] = health.Stripe(m, id, c.code, c.missing[:])
 			}

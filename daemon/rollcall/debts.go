@@ -160,11 +160,15 @@ func (r *Roll) inheritLocked(was, is *topology.Map) (made bool) {
 		return false
 	}
 	for g := range is.Groups {
-		now, before := &is.Groups[g], &was.Groups[g*len(was.Groups)/len(is.Groups)] // their number may have doubled
+		then := g * was.TableLen() / is.TableLen() // their number may have doubled
+		if then >= len(was.Groups) {
+			break // a new table
+		}
+		now, before := &is.Groups[g], &was.Groups[then]
 		if now.Moved == before.Moved {
 			continue
 		}
-		for i, n := range now.Disks {
+		for i, n := range now.Disks[:min(len(now.Disks), len(before.Disks))] {
 			heir, from := is.Disks[n].ID, was.Disks[before.Disks[i]].ID
 			old, owed := r.mu.state.Debts[from]
 			if d, ok := r.mu.state.Debts[heir]; !owed || heir == from || ok && !old.From.Before(d.From) && !old.Event.After(d.Event) {

@@ -193,14 +193,15 @@ type cursor struct {
 func (r *Roll) step(ctx context.Context, q *question, g ashlar.GroupID, c *cursor) (batch []held) {
 	holders := q.m.Groups[g].Holders()
 	id, from := q.m.Disks[holders[c.holder]].ID, c.next
-	if bits := q.m.Settings.GroupBits; bits > 0 && from == (ashlar.StripeID{}) {
+	bits := q.m.Settings.GroupBits
+	if bits > 0 && from == (ashlar.StripeID{}) {
 		binary.BigEndian.PutUint64(from[:8], uint64(g)<<(64-bits))
 	}
 	c.next = ashlar.StripeID{}
 	if log := r.log(id); log != nil {
 		err := log.EachFrom(ctx, from, func(i segment.Info) bool {
 			if group, _ := q.m.Group(i.Stripe); group != g {
-				return false
+				return i.Stripe.Group(bits) == from.Group(bits) // the tables share their ranges of ids
 			}
 			if len(batch) == batchLen {
 				c.next = i.Stripe

@@ -72,7 +72,7 @@ type fetch struct {
 // The window's buffers are drawn from the lease, or are the cache's.
 func (c *Coordinator) fetch(ctx context.Context, lease *buffer.Lease, u unit) (*window, error) {
 	refetched, searched := false, false
-	m, err := c.formed("stripe: read")
+	m, err := c.mapFor(ctx, u.stripe)
 	for err == nil {
 		if w := c.cache.get(u, m.Epoch); w != nil {
 			return w, nil

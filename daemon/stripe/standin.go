@@ -64,7 +64,7 @@ func (f *flight) standIn() {
 
 // next returns the stand-in to ask next: a live disk that is no seat of the stripe, on a
 // host and in a zone with as few of its pieces as possible. Among equals the stripe's id
-// decides, so that all disks get their share.
+// decides, so that all disks get their share. Disks of another medium come last.
 func (f *flight) next() (best topology.DiskNum, found bool) {
 	if f.asked == nil {
 		f.asked = map[topology.DiskNum]bool{}
@@ -80,6 +80,8 @@ func (f *flight) next() (best topology.DiskNum, found bool) {
 			zones[f.m.Zone(p.on)]++
 		}
 	}
+	group, _ := f.m.Group(f.stripe.ID)
+	medium := f.m.Table(f.m.TableOf(group)).Medium
 	var least [4]uint64
 	for i := range f.m.Disks {
 		n, d := topology.DiskNum(i), &f.m.Disks[i]
@@ -88,6 +90,8 @@ func (f *flight) next() (best topology.DiskNum, found bool) {
 		}
 		cost := [4]uint64{0, uint64(hosts[d.Host]), uint64(zones[f.m.Zone(n)]), order(f.stripe.ID, d.ID)}
 		if d.Drain {
+			cost[0] = 2
+		} else if !medium.Accepts(d.Medium) {
 			cost[0] = 1
 		}
 		if !found || less(cost, least) {

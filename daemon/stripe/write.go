@@ -12,6 +12,7 @@ import (
 	"ashlar/daemon/buffer"
 	"ashlar/daemon/wire"
 	"ashlar/ec"
+	"ashlar/placement/topology"
 )
 
 var (
@@ -32,7 +33,9 @@ func (c *Coordinator) WriteStripes(ctx context.Context, req wire.WriteRequest, b
 	if err != nil {
 		return ashlar.Extent{}, err
 	}
+	m, class := c.class(ctx, m, req)
 	u := &upload{
+		class:   class,
 		c:       c,
 		rec:     wire.RecorderOf(ctx),
 		req:     req,
@@ -41,10 +44,10 @@ func (c *Coordinator) WriteStripes(ctx context.Context, req wire.WriteRequest, b
 		ext: ashlar.Extent{
 			Write:       ashlar.NewWriteID(),
 			Part:        req.Part,
-			StripeBytes: m.Settings.StripeBytes,
-			SmallMax:    m.Settings.SmallMax,
-			Large:       m.Settings.Large,
-			Small:       m.Settings.Small,
+			StripeBytes: class.StripeBytes,
+			SmallMax:    class.SmallMax,
+			Large:       class.Large,
+			Small:       class.Small,
 		},
 	}
 	if req.Bytes >= 0 && req.Bytes <= wire.BriefBytesMax {
@@ -56,6 +59,7 @@ func (c *Coordinator) WriteStripes(ctx context.Context, req wire.WriteRequest, b
 	c.uploads.add(u)
 	if req.Bytes >= 0 {
 		u.ext.Bytes = uint64(req.Bytes)
+		u.ext.Table = class.TableFor(u.ext)
 		err = u.known(ctx)
 	} else {
 		err = u.unknown(ctx)
@@ -78,12 +82,13 @@ func (c *Coordinator) WriteStripes(ctx context.Context, req wire.WriteRequest, b
 
 // upload is one WriteStripes under way. It belongs to the caller's goroutine.
 type upload struct {
-	c    *Coordinator
-	rec  *wire.Recorder // nil if nobody watches
-	req  wire.WriteRequest
-	ext  ashlar.Extent
-	body *source
-	need int // durable pieces of each stripe; 0: as req says
+	c     *Coordinator
+	rec   *wire.Recorder // nil if nobody watches
+	req   wire.WriteRequest
+	class topology.Class
+	ext   ashlar.Extent
+	body  *source
+	need  int // durable pieces of each stripe; 0: as req says
 
 	memory    *buffer.Share
 	interrupt wire.Interrupter // of the body; nil if it has none
@@ -164,6 +169,7 @@ func (u *upload) gathered(ctx context.Context, n uint32) (bool, error) {
 		return false, nil
 	}
 	u.ext.Bytes += uint64(got)
+	u.ext.Table = u.class.TableFor(u.ext) // a small object ends with its first stripe
 	s := u.ext.Stripe(u.req.Bucket, u.req.Key, n)
 	return err == nil, u.send(ctx, s, &source{r: &sliceReader{gather.B[:got]}, got: new(atomic.Int64)}, lease)
 }
@@ -209,6 +215,9 @@ func weight(code ashlar.Code, bytes int) int64 {
 func (u *upload) send(ctx context.Context, s ashlar.Stripe, from *source, lease *buffer.Lease) error {
 	m, err := u.c.formed("stripe: write")
 	if err != nil {
+		return err
+	}
+	if err := u.placeable(m, s); err != nil {
 		return err
 	}
 	if err := canReach(m, s, u.req.Ack.Pieces(s.Code)); err != nil {

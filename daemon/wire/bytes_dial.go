@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"strconv"
 	"sync"
 	"time"
@@ -329,6 +330,9 @@ func (b *bytesConn) WriteStripes(ctx context.Context, req WriteRequest, body io.
 	header := []string{requestHeader, base64.StdEncoding.EncodeToString(head[4:])}
 	if req.Ack != AckQuorum {
 		header = append(header, ackHeader, req.Ack.String())
+	}
+	if req.Class != "" {
+		header = append(header, storageClassHeader, url.QueryEscape(req.Class))
 	}
 	if req.TagBytes != 0 {
 		header = append(header, tagsHeader, strconv.Itoa(int(req.TagBytes)))

@@ -10,6 +10,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
 	"sync"
@@ -318,6 +319,9 @@ func (h *bytesHandler) write(in *incoming) error {
 	}
 	if n, err := strconv.ParseUint(in.r.Header.Get(tagsHeader), 10, 8); err == nil {
 		req.TagBytes = uint8(n)
+	}
+	if req.Class, err = url.QueryUnescape(in.r.Header.Get(storageClassHeader)); err != nil {
+		return ashlar.E(in.op, "", ashlar.Invalid, err)
 	}
 	body := &interruptible{frameReader: frameReader{r: in.r.Body, op: in.op}, in: in}
 	body.tick = body.moving

@@ -4,6 +4,9 @@ package wire
 // does not know the header cuts the body like any other, and the extent says how it did.
 const tagsHeader = "Ashlar-Tag-Bytes"
 
+// storageClassHeader carries WriteRequest.Class. A cluster has classes only while all hosts know it.
+const storageClassHeader = "Ashlar-Storage-Class"
+
 // TagInterval is the length of content to which encryption adds one tag.
 const TagInterval = 64 << 10
 

@@ -90,6 +90,8 @@ type WriteRequest struct {
 	// TagBytes is what encryption has added to each TagInterval of the content. The limits
 	// of stripes and small objects apply to the content, so that round sizes stay within them.
 	TagBytes uint8
+	// Class is the storage class. One that is empty or not defined means STANDARD.
+	Class string
 }
 
 // BriefBytesMax is the length up to which a body is complete when it is sent: the

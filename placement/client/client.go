@@ -165,7 +165,7 @@ func (c *Client) Heard() time.Time {
 func (c *Client) self() health.Service {
 	s := c.service
 	s.Certificate, s.Authority = c.identity.Terms()
-	s.TLSOptional = c.identity.Optional()
+	s.TLSOptional, s.MapFormat = c.identity.Optional(), topology.FormatClasses
 	if report := c.gateway.Load(); report != nil {
 		s.Gateway = (*report)()
 	}

@@ -275,7 +275,7 @@ func report(d Disk) *wire.DiskReport {
 		FreeSegments: d.FreeSegments, WritableSegments: d.Room.Segments, SegmentRoom: d.Room.SegmentBytes, ReadErrors: d.ReadErrors, WriteErrors: d.WriteErrors, CorruptRecords: d.CorruptRecords,
 		Sequence: d.Sequence, LostRecords: d.LostRecords,
 		Scrub: wire.FromScrub(d.Scrub), Smart: wire.FromSmart(d.Smart),
-		DriveSerial: d.Drive.Serial, DriveSlot: d.Drive.Slot, DrivePath: d.Drive.Path,
+		DriveSerial: d.Drive.Serial, DriveSlot: d.Drive.Slot, DrivePath: d.Drive.Path, Medium: uint32(d.Drive.Medium),
 	}
 	if d.Displaced.Known {
 		w.DisplacedBytes = &d.Displaced.Bytes

@@ -47,6 +47,8 @@ type Drive struct {
 	Serial string `json:"serial,omitempty"`
 	Slot   string `json:"slot,omitempty"` // in its enclosure
 	Path   string `json:"path,omitempty"` // on its host
+	// Medium is what the disk was claimed as.
+	Medium topology.Medium `json:"-"`
 }
 
 // Hosts lists the hosts by zone, rack and name, each with its disks.

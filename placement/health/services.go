@@ -21,6 +21,8 @@ type Service struct {
 	// TLSOptional is set by tls-mode = "prefer".
 	TLSOptional bool
 	Gateway     GatewayReport
+	// MapFormat is the newest format of the map that it knows; 0 from versions 1 and 2.
+	MapFormat int
 }
 
 // Term is the time in which a certificate is good.

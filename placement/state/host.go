@@ -89,6 +89,8 @@ func (s *Machine) judge(hb Heartbeat) error {
 		return refuse(hb.Name, ashlar.Unavailable, "the quorum is empty, and this host belongs to cluster %v: run `ashlar recover quorum`", hb.Cluster)
 	case hb.Cluster != (ashlar.ClusterID{}) && hb.Cluster != s.Map().Cluster:
 		return refuse(hb.Name, ashlar.Denied, "the host's disks belong to cluster %v, this is %v", hb.Cluster, s.Map().Cluster)
+	case hb.Service.MapFormat < topology.FormatClasses && s.Map().Format() >= topology.FormatClasses:
+		return refuse(hb.Name, ashlar.Denied, "this host runs version 1 or 2, which would misread the cluster map: upgrade the host")
 	case hb.Moves == nil && s.Map().Filling():
 		return refuse(hb.Name, ashlar.Denied, "data is moving between disks, and this host runs version 1, which would not find it: "+
 			"upgrade the host, or wait until `ashlar moves` shows no moves")
@@ -219,6 +221,9 @@ func (s *Machine) takeDisk(now time.Time, host ashlar.HostID, r Disk) bool {
 	}
 	if !r.Failed || r.Bytes > 0 { // the size of a disk that is not open yet is unknown
 		set(s, func(m *topology.Map) *uint64 { return &m.Disks[i].Bytes }, r.Bytes)
+	}
+	if r.Drive.Medium != topology.MediumAny && !s.Map().Disks[i].MediumSet {
+		set(s, func(m *topology.Map) *topology.Medium { return &m.Disks[i].Medium }, r.Drive.Medium)
 	}
 	s.compare(i, r)
 	if r.Failed {

@@ -14,11 +14,15 @@ const (
 	FormatMaintenance = 3
 	// FormatRecovery adds shards that are being recovered.
 	FormatRecovery = 4
+	// FormatClasses adds storage classes and former erasure codes. Hosts must know it too.
+	FormatClasses = 5
 )
 
 // Format returns the format that a placement member must know to change this map.
 func (m *Map) Format() int {
 	switch {
+	case m.usesFormat5():
+		return FormatClasses
 	case slices.ContainsFunc(m.Shards, func(s Shard) bool { return !s.Import.IsZero() || s.Survivor != 0 }):
 		return FormatRecovery
 	case slices.ContainsFunc(m.Hosts, func(h Host) bool { return !h.Maintenance.IsZero() }):
@@ -28,6 +32,10 @@ func (m *Map) Format() int {
 		return FormatMoves
 	}
 	return FormatFirst
+}
+
+func (m *Map) usesFormat5() bool {
+	return len(m.Tables) > 0 || slices.ContainsFunc(m.Disks, func(d Disk) bool { return d.MediumSet })
 }
 
 // Filling reports whether any position is being filled. A release that does not know

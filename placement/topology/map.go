@@ -12,6 +12,7 @@
 //	 ├─ Hosts []Host    zone, rack, addresses, up / down / out
 //	 ├─ Disks []Disk    append-only; a disk's position is its DiskNum
 //	 ├─ Groups []Group  position = GroupID; the disks of a group, in order
+//	 ├─ Tables []Table  which storage class each range of Groups belongs to (class.go)
 //	 └─ Shards []Shard  position = ShardID; the replicas of a metadata shard
 //
 // The order of the disks inside a group alternates zones, so that the first
@@ -93,6 +94,9 @@ type Disk struct {
 	Doubt ashlar.Epoch
 	// Drain: its pieces are wanted on other disks.
 	Drain bool
+	// Medium is what its host reports, unless MediumSet says that an operator has set it.
+	Medium    Medium
+	MediumSet bool
 }
 
 // Group is a fixed set of disks; stripes of the group are laid on a prefix of it.
@@ -176,7 +180,7 @@ type Settings struct {
 	SmallMax     uint32
 	// StripeBytes is the most user data that one stripe holds.
 	StripeBytes uint32
-	// GroupBits is the binary logarithm of the number of groups.
+	// GroupBits is the binary logarithm of the number of groups in a table.
 	GroupBits uint8
 	// BucketShards is the number of shards that a new bucket is spread over.
 	BucketShards uint8
@@ -208,6 +212,8 @@ type Map struct {
 	Restore Restore
 	// Revoked are the certificates that no service accepts.
 	Revoked []Revocation
+	// Tables is empty while Settings says all about the only one. Use Table and SetTable.
+	Tables []Table
 }
 
 // Restore says how a map that came from a backup stands.
@@ -282,6 +288,11 @@ func (m *Map) Live(n DiskNum) bool {
 // Group returns the group that the stripe is laid on. The map must be formed.
 func (m *Map) Group(s ashlar.StripeID) (ashlar.GroupID, *Group) {
 	id := s.Group(m.Settings.GroupBits)
+	if len(m.Tables) > 1 {
+		if t := s.Table(); int(t) < len(m.Tables) {
+			id += ashlar.GroupID(t) << m.Settings.GroupBits
+		}
+	}
 	return id, &m.Groups[id]
 }
 
@@ -379,6 +390,10 @@ func (m *Map) Clone() *Map {
 	c.Hosts = slices.Clone(m.Hosts)
 	c.Disks = slices.Clone(m.Disks)
 	c.Revoked = slices.Clone(m.Revoked)
+	c.Tables = slices.Clone(m.Tables)
+	for i := range c.Tables {
+		c.Tables[i].Former = slices.Clone(m.Tables[i].Former)
+	}
 	c.Groups = slices.Clone(m.Groups)
 	for i := range c.Groups {
 		c.Groups[i].Disks = slices.Clone(m.Groups[i].Disks)

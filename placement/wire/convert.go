@@ -17,7 +17,7 @@ func FromMap(m *topology.Map) *Map {
 		Cluster: bytes16(m.Cluster), Name: m.Name, Epoch: uint64(m.Epoch),
 		Settings: fromSettings(m.Settings),
 		NextHost: uint32(m.NextHost), NextReplica: uint64(m.NextReplica), Restore: fromRestore(m.Restore),
-		Hosts: fromHosts(m), Revoked: fromRevoked(m.Revoked),
+		Hosts: fromHosts(m), Revoked: fromRevoked(m.Revoked), Tables: fromTables(m),
 		Disks:  make([]*Disk, len(m.Disks)),
 		Groups: make([]*Group, len(m.Groups)),
 		Shards: make([]*Shard, len(m.Shards)),
@@ -26,6 +26,7 @@ func FromMap(m *topology.Map) *Map {
 		w.Disks[i] = &Disk{
 			Id: bytes16(d.ID), Host: uint32(d.Host), Name: d.Name, Bytes: d.Bytes,
 			State: uint32(d.State), SinceUnixNanos: nanos(d.Since), Sequence: d.Sequence, Doubt: uint64(d.Doubt), Drain: d.Drain,
+			Medium: uint32(d.Medium), MediumSet: d.MediumSet,
 		}
 	}
 	for i, g := range m.Groups {
@@ -91,6 +92,9 @@ func toMap(w *Map) (*topology.Map, error) {
 	if m.Restore, err = toRestore(w.GetRestore()); err != nil {
 		return nil, err
 	}
+	if m.Tables, err = toClassTables(w.GetTables()); err != nil {
+		return nil, err
+	}
 	if err := toTree(m, w); err != nil {
 		return nil, err
 	}
@@ -122,6 +126,7 @@ func toTree(m *topology.Map, w *Map) error {
 			Host: ashlar.HostID(d.GetHost()), Name: d.GetName(), Bytes: d.GetBytes(),
 			State: topology.DiskState(d.GetState()), Since: Time(d.GetSinceUnixNanos()),
 			Sequence: d.GetSequence(), Doubt: ashlar.Epoch(d.GetDoubt()), Drain: d.GetDrain(),
+			Medium: topology.Medium(d.GetMedium()), MediumSet: d.GetMediumSet(),
 		}
 		if err := into16(m.Disks[i].ID[:], d.GetId()); err != nil {
 			return fmt.Errorf("disk %d: id: %w", i, err)
@@ -149,8 +154,8 @@ func toTables(m *topology.Map, w *Map) error {
 		}
 		m.Groups[i] = topology.Group{Disks: disks, Moved: ashlar.Epoch(g.GetMoved()), Fills: fills}
 	}
-	if n := len(m.Groups); n != 0 && n != 1<<m.Settings.GroupBits {
-		return fmt.Errorf("%d groups, want 2^%d", n, m.Settings.GroupBits)
+	if n := len(m.Groups); n != 0 && n != m.TableCount()<<m.Settings.GroupBits {
+		return fmt.Errorf("%d groups, want 2^%d in each of %d tables", n, m.Settings.GroupBits, m.TableCount())
 	}
 	m.Shards = make([]topology.Shard, len(w.GetShards()))
 	for i, s := range w.GetShards() {

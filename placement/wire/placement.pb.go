@@ -836,7 +836,9 @@ type Service struct {
 	// It has tls-mode = "prefer".
 	TlsOptional bool `protobuf:"varint,7,opt,name=tls_optional,json=tlsOptional,proto3" json:"tls_optional,omitempty"`
 	// Missing from other services, and from gateways of versions 1 and 2.
-	Gateway       *GatewayReport `protobuf:"bytes,8,opt,name=gateway,proto3" json:"gateway,omitempty"`
+	Gateway *GatewayReport `protobuf:"bytes,8,opt,name=gateway,proto3" json:"gateway,omitempty"`
+	// The newest format of the map that it knows; 0 from versions 1 and 2.
+	MapFormat     uint32 `protobuf:"varint,15,opt,name=map_format,json=mapFormat,proto3" json:"map_format,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -925,6 +927,13 @@ func (x *Service) GetGateway() *GatewayReport {
 		return x.Gateway
 	}
 	return nil
+}
+
+func (x *Service) GetMapFormat() uint32 {
+	if x != nil {
+		return x.MapFormat
+	}
+	return 0
 }
 
 // GatewayReport is a health.GatewayReport.
@@ -1165,16 +1174,20 @@ func (x *Moves) GetComparedAt() uint64 {
 
 // Check is the result of comparing the metadata rows with the disks; see health.Check.
 type Check struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Leads         bool                   `protobuf:"varint,1,opt,name=leads,proto3" json:"leads,omitempty"`
-	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Filled        []*Filled              `protobuf:"bytes,3,rep,name=filled,proto3" json:"filled,omitempty"`
-	GroupBits     uint32                 `protobuf:"varint,4,opt,name=group_bits,json=groupBits,proto3" json:"group_bits,omitempty"`
-	Unreadable    uint64                 `protobuf:"varint,5,opt,name=unreadable,proto3" json:"unreadable,omitempty"`
-	Objects       []string               `protobuf:"bytes,6,rep,name=objects,proto3" json:"objects,omitempty"`
-	Error         string                 `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Leads      bool                   `protobuf:"varint,1,opt,name=leads,proto3" json:"leads,omitempty"`
+	Epoch      uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Filled     []*Filled              `protobuf:"bytes,3,rep,name=filled,proto3" json:"filled,omitempty"`
+	GroupBits  uint32                 `protobuf:"varint,4,opt,name=group_bits,json=groupBits,proto3" json:"group_bits,omitempty"`
+	Unreadable uint64                 `protobuf:"varint,5,opt,name=unreadable,proto3" json:"unreadable,omitempty"`
+	Objects    []string               `protobuf:"bytes,6,rep,name=objects,proto3" json:"objects,omitempty"`
+	Error      string                 `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
+	// What the last complete check found, when it began and how long it took.
+	Stored         []*Stored `protobuf:"bytes,8,rep,name=stored,proto3" json:"stored,omitempty"`
+	BeganUnixNanos int64     `protobuf:"varint,9,opt,name=began_unix_nanos,json=beganUnixNanos,proto3" json:"began_unix_nanos,omitempty"`
+	TookNanos      int64     `protobuf:"varint,10,opt,name=took_nanos,json=tookNanos,proto3" json:"took_nanos,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Check) Reset() {
@@ -1256,6 +1269,104 @@ func (x *Check) GetError() string {
 	return ""
 }
 
+func (x *Check) GetStored() []*Stored {
+	if x != nil {
+		return x.Stored
+	}
+	return nil
+}
+
+func (x *Check) GetBeganUnixNanos() int64 {
+	if x != nil {
+		return x.BeganUnixNanos
+	}
+	return 0
+}
+
+func (x *Check) GetTookNanos() int64 {
+	if x != nil {
+		return x.TookNanos
+	}
+	return 0
+}
+
+// Stored is a health.Stored.
+type Stored struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Table         uint32                 `protobuf:"varint,1,opt,name=table,proto3" json:"table,omitempty"`
+	Code          string                 `protobuf:"bytes,2,opt,name=code,proto3" json:"code,omitempty"`
+	Stripes       uint64                 `protobuf:"varint,3,opt,name=stripes,proto3" json:"stripes,omitempty"`
+	Bytes         uint64                 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Others        uint64                 `protobuf:"varint,5,opt,name=others,proto3" json:"others,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Stored) Reset() {
+	*x = Stored{}
+	mi := &file_placement_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Stored) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Stored) ProtoMessage() {}
+
+func (x *Stored) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Stored.ProtoReflect.Descriptor instead.
+func (*Stored) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Stored) GetTable() uint32 {
+	if x != nil {
+		return x.Table
+	}
+	return 0
+}
+
+func (x *Stored) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *Stored) GetStripes() uint64 {
+	if x != nil {
+		return x.Stripes
+	}
+	return 0
+}
+
+func (x *Stored) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *Stored) GetOthers() uint64 {
+	if x != nil {
+		return x.Others
+	}
+	return 0
+}
+
 // CheckRequest asks for a data check; see health.CheckRequest.
 type CheckRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1267,7 +1378,7 @@ type CheckRequest struct {
 
 func (x *CheckRequest) Reset() {
 	*x = CheckRequest{}
-	mi := &file_placement_proto_msgTypes[14]
+	mi := &file_placement_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1279,7 +1390,7 @@ func (x *CheckRequest) String() string {
 func (*CheckRequest) ProtoMessage() {}
 
 func (x *CheckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[14]
+	mi := &file_placement_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1292,7 +1403,7 @@ func (x *CheckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRequest.ProtoReflect.Descriptor instead.
 func (*CheckRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{14}
+	return file_placement_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CheckRequest) GetEpoch() uint64 {
@@ -1321,7 +1432,7 @@ type Filled struct {
 
 func (x *Filled) Reset() {
 	*x = Filled{}
-	mi := &file_placement_proto_msgTypes[15]
+	mi := &file_placement_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1333,7 +1444,7 @@ func (x *Filled) String() string {
 func (*Filled) ProtoMessage() {}
 
 func (x *Filled) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[15]
+	mi := &file_placement_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1346,7 +1457,7 @@ func (x *Filled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Filled.ProtoReflect.Descriptor instead.
 func (*Filled) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{15}
+	return file_placement_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Filled) GetGroup() uint32 {
@@ -1382,7 +1493,7 @@ type Survival struct {
 
 func (x *Survival) Reset() {
 	*x = Survival{}
-	mi := &file_placement_proto_msgTypes[16]
+	mi := &file_placement_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1394,7 +1505,7 @@ func (x *Survival) String() string {
 func (*Survival) ProtoMessage() {}
 
 func (x *Survival) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[16]
+	mi := &file_placement_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1407,7 +1518,7 @@ func (x *Survival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Survival.ProtoReflect.Descriptor instead.
 func (*Survival) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{16}
+	return file_placement_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Survival) GetDisks() int32 {
@@ -1455,7 +1566,7 @@ type ShardReport struct {
 
 func (x *ShardReport) Reset() {
 	*x = ShardReport{}
-	mi := &file_placement_proto_msgTypes[17]
+	mi := &file_placement_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1467,7 +1578,7 @@ func (x *ShardReport) String() string {
 func (*ShardReport) ProtoMessage() {}
 
 func (x *ShardReport) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[17]
+	mi := &file_placement_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1480,7 +1591,7 @@ func (x *ShardReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardReport.ProtoReflect.Descriptor instead.
 func (*ShardReport) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{17}
+	return file_placement_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ShardReport) GetShard() uint32 {
@@ -1558,7 +1669,7 @@ type JournalReport struct {
 
 func (x *JournalReport) Reset() {
 	*x = JournalReport{}
-	mi := &file_placement_proto_msgTypes[18]
+	mi := &file_placement_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1570,7 +1681,7 @@ func (x *JournalReport) String() string {
 func (*JournalReport) ProtoMessage() {}
 
 func (x *JournalReport) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[18]
+	mi := &file_placement_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1583,7 +1694,7 @@ func (x *JournalReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalReport.ProtoReflect.Descriptor instead.
 func (*JournalReport) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{18}
+	return file_placement_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *JournalReport) GetState() uint32 {
@@ -1638,16 +1749,18 @@ type DiskReport struct {
 	// host does not know.
 	DisplacedBytes *uint64 `protobuf:"varint,17,opt,name=displaced_bytes,json=displacedBytes,proto3,oneof" json:"displaced_bytes,omitempty"`
 	// Which device it is, for people; each may be empty.
-	DriveSerial   string `protobuf:"bytes,18,opt,name=drive_serial,json=driveSerial,proto3" json:"drive_serial,omitempty"`
-	DriveSlot     string `protobuf:"bytes,19,opt,name=drive_slot,json=driveSlot,proto3" json:"drive_slot,omitempty"`
-	DrivePath     string `protobuf:"bytes,20,opt,name=drive_path,json=drivePath,proto3" json:"drive_path,omitempty"`
+	DriveSerial string `protobuf:"bytes,18,opt,name=drive_serial,json=driveSerial,proto3" json:"drive_serial,omitempty"`
+	DriveSlot   string `protobuf:"bytes,19,opt,name=drive_slot,json=driveSlot,proto3" json:"drive_slot,omitempty"`
+	DrivePath   string `protobuf:"bytes,20,opt,name=drive_path,json=drivePath,proto3" json:"drive_path,omitempty"`
+	// A topology.Medium.
+	Medium        uint32 `protobuf:"varint,25,opt,name=medium,proto3" json:"medium,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DiskReport) Reset() {
 	*x = DiskReport{}
-	mi := &file_placement_proto_msgTypes[19]
+	mi := &file_placement_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1659,7 +1772,7 @@ func (x *DiskReport) String() string {
 func (*DiskReport) ProtoMessage() {}
 
 func (x *DiskReport) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[19]
+	mi := &file_placement_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1672,7 +1785,7 @@ func (x *DiskReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskReport.ProtoReflect.Descriptor instead.
 func (*DiskReport) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{19}
+	return file_placement_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DiskReport) GetId() []byte {
@@ -1815,6 +1928,13 @@ func (x *DiskReport) GetDrivePath() string {
 	return ""
 }
 
+func (x *DiskReport) GetMedium() uint32 {
+	if x != nil {
+		return x.Medium
+	}
+	return 0
+}
+
 type SmartReport struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Serial string                 `protobuf:"bytes,1,opt,name=serial,proto3" json:"serial,omitempty"`
@@ -1835,7 +1955,7 @@ type SmartReport struct {
 
 func (x *SmartReport) Reset() {
 	*x = SmartReport{}
-	mi := &file_placement_proto_msgTypes[20]
+	mi := &file_placement_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1847,7 +1967,7 @@ func (x *SmartReport) String() string {
 func (*SmartReport) ProtoMessage() {}
 
 func (x *SmartReport) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[20]
+	mi := &file_placement_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1860,7 +1980,7 @@ func (x *SmartReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SmartReport.ProtoReflect.Descriptor instead.
 func (*SmartReport) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{20}
+	return file_placement_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SmartReport) GetSerial() string {
@@ -1948,7 +2068,7 @@ type ScrubReport struct {
 
 func (x *ScrubReport) Reset() {
 	*x = ScrubReport{}
-	mi := &file_placement_proto_msgTypes[21]
+	mi := &file_placement_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1960,7 +2080,7 @@ func (x *ScrubReport) String() string {
 func (*ScrubReport) ProtoMessage() {}
 
 func (x *ScrubReport) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[21]
+	mi := &file_placement_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1973,7 +2093,7 @@ func (x *ScrubReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubReport.ProtoReflect.Descriptor instead.
 func (*ScrubReport) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{21}
+	return file_placement_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ScrubReport) GetPeriodNanos() int64 {
@@ -2050,7 +2170,7 @@ type HeartbeatReply struct {
 
 func (x *HeartbeatReply) Reset() {
 	*x = HeartbeatReply{}
-	mi := &file_placement_proto_msgTypes[22]
+	mi := &file_placement_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2062,7 +2182,7 @@ func (x *HeartbeatReply) String() string {
 func (*HeartbeatReply) ProtoMessage() {}
 
 func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[22]
+	mi := &file_placement_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2075,7 +2195,7 @@ func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatReply.ProtoReflect.Descriptor instead.
 func (*HeartbeatReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{22}
+	return file_placement_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *HeartbeatReply) GetHost() uint32 {
@@ -2136,7 +2256,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_placement_proto_msgTypes[23]
+	mi := &file_placement_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2148,7 +2268,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[23]
+	mi := &file_placement_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2161,7 +2281,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{23}
+	return file_placement_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *WatchRequest) GetEpoch() uint64 {
@@ -2210,7 +2330,7 @@ type WatchReply struct {
 
 func (x *WatchReply) Reset() {
 	*x = WatchReply{}
-	mi := &file_placement_proto_msgTypes[24]
+	mi := &file_placement_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2222,7 +2342,7 @@ func (x *WatchReply) String() string {
 func (*WatchReply) ProtoMessage() {}
 
 func (x *WatchReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[24]
+	mi := &file_placement_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2235,7 +2355,7 @@ func (x *WatchReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchReply.ProtoReflect.Descriptor instead.
 func (*WatchReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{24}
+	return file_placement_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *WatchReply) GetMap() *Map {
@@ -2281,7 +2401,7 @@ type MapChange struct {
 
 func (x *MapChange) Reset() {
 	*x = MapChange{}
-	mi := &file_placement_proto_msgTypes[25]
+	mi := &file_placement_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2293,7 +2413,7 @@ func (x *MapChange) String() string {
 func (*MapChange) ProtoMessage() {}
 
 func (x *MapChange) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[25]
+	mi := &file_placement_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2306,7 +2426,7 @@ func (x *MapChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MapChange.ProtoReflect.Descriptor instead.
 func (*MapChange) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{25}
+	return file_placement_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *MapChange) GetSplices() []*Splice {
@@ -2342,7 +2462,7 @@ type Splice struct {
 
 func (x *Splice) Reset() {
 	*x = Splice{}
-	mi := &file_placement_proto_msgTypes[26]
+	mi := &file_placement_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2354,7 +2474,7 @@ func (x *Splice) String() string {
 func (*Splice) ProtoMessage() {}
 
 func (x *Splice) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[26]
+	mi := &file_placement_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2367,7 +2487,7 @@ func (x *Splice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Splice.ProtoReflect.Descriptor instead.
 func (*Splice) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{26}
+	return file_placement_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Splice) GetKeep() uint64 {
@@ -2400,7 +2520,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_placement_proto_msgTypes[27]
+	mi := &file_placement_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2412,7 +2532,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[27]
+	mi := &file_placement_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2425,7 +2545,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{27}
+	return file_placement_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *StatusRequest) GetForwarded() bool {
@@ -2445,7 +2565,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_placement_proto_msgTypes[28]
+	mi := &file_placement_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2457,7 +2577,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[28]
+	mi := &file_placement_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2470,7 +2590,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{28}
+	return file_placement_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *StatusReply) GetStatus() []byte {
@@ -2493,7 +2613,7 @@ type MoveReplicaRequest struct {
 
 func (x *MoveReplicaRequest) Reset() {
 	*x = MoveReplicaRequest{}
-	mi := &file_placement_proto_msgTypes[29]
+	mi := &file_placement_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2505,7 +2625,7 @@ func (x *MoveReplicaRequest) String() string {
 func (*MoveReplicaRequest) ProtoMessage() {}
 
 func (x *MoveReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[29]
+	mi := &file_placement_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2518,7 +2638,7 @@ func (x *MoveReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveReplicaRequest.ProtoReflect.Descriptor instead.
 func (*MoveReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{29}
+	return file_placement_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *MoveReplicaRequest) GetShard() uint32 {
@@ -2562,7 +2682,7 @@ type MoveReplicaReply struct {
 
 func (x *MoveReplicaReply) Reset() {
 	*x = MoveReplicaReply{}
-	mi := &file_placement_proto_msgTypes[30]
+	mi := &file_placement_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2574,7 +2694,7 @@ func (x *MoveReplicaReply) String() string {
 func (*MoveReplicaReply) ProtoMessage() {}
 
 func (x *MoveReplicaReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[30]
+	mi := &file_placement_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2587,7 +2707,7 @@ func (x *MoveReplicaReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveReplicaReply.ProtoReflect.Descriptor instead.
 func (*MoveReplicaReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{30}
+	return file_placement_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *MoveReplicaReply) GetEpoch() uint64 {
@@ -2620,7 +2740,7 @@ type ShardsRequest struct {
 
 func (x *ShardsRequest) Reset() {
 	*x = ShardsRequest{}
-	mi := &file_placement_proto_msgTypes[31]
+	mi := &file_placement_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2632,7 +2752,7 @@ func (x *ShardsRequest) String() string {
 func (*ShardsRequest) ProtoMessage() {}
 
 func (x *ShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[31]
+	mi := &file_placement_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2645,7 +2765,7 @@ func (x *ShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardsRequest.ProtoReflect.Descriptor instead.
 func (*ShardsRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{31}
+	return file_placement_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ShardsRequest) GetForwarded() bool {
@@ -2665,7 +2785,7 @@ type ShardsReply struct {
 
 func (x *ShardsReply) Reset() {
 	*x = ShardsReply{}
-	mi := &file_placement_proto_msgTypes[32]
+	mi := &file_placement_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2677,7 +2797,7 @@ func (x *ShardsReply) String() string {
 func (*ShardsReply) ProtoMessage() {}
 
 func (x *ShardsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[32]
+	mi := &file_placement_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2690,7 +2810,7 @@ func (x *ShardsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardsReply.ProtoReflect.Descriptor instead.
 func (*ShardsReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{32}
+	return file_placement_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ShardsReply) GetShards() []byte {
@@ -2709,7 +2829,7 @@ type HostsRequest struct {
 
 func (x *HostsRequest) Reset() {
 	*x = HostsRequest{}
-	mi := &file_placement_proto_msgTypes[33]
+	mi := &file_placement_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2721,7 +2841,7 @@ func (x *HostsRequest) String() string {
 func (*HostsRequest) ProtoMessage() {}
 
 func (x *HostsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[33]
+	mi := &file_placement_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2734,7 +2854,7 @@ func (x *HostsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostsRequest.ProtoReflect.Descriptor instead.
 func (*HostsRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{33}
+	return file_placement_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *HostsRequest) GetForwarded() bool {
@@ -2754,7 +2874,7 @@ type HostsReply struct {
 
 func (x *HostsReply) Reset() {
 	*x = HostsReply{}
-	mi := &file_placement_proto_msgTypes[34]
+	mi := &file_placement_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2766,7 +2886,7 @@ func (x *HostsReply) String() string {
 func (*HostsReply) ProtoMessage() {}
 
 func (x *HostsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[34]
+	mi := &file_placement_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2779,7 +2899,7 @@ func (x *HostsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostsReply.ProtoReflect.Descriptor instead.
 func (*HostsReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{34}
+	return file_placement_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *HostsReply) GetHosts() []byte {
@@ -2797,7 +2917,7 @@ type HistoryRequest struct {
 
 func (x *HistoryRequest) Reset() {
 	*x = HistoryRequest{}
-	mi := &file_placement_proto_msgTypes[35]
+	mi := &file_placement_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2809,7 +2929,7 @@ func (x *HistoryRequest) String() string {
 func (*HistoryRequest) ProtoMessage() {}
 
 func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[35]
+	mi := &file_placement_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2822,7 +2942,7 @@ func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRequest.ProtoReflect.Descriptor instead.
 func (*HistoryRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{35}
+	return file_placement_proto_rawDescGZIP(), []int{36}
 }
 
 type HistoryReply struct {
@@ -2835,7 +2955,7 @@ type HistoryReply struct {
 
 func (x *HistoryReply) Reset() {
 	*x = HistoryReply{}
-	mi := &file_placement_proto_msgTypes[36]
+	mi := &file_placement_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2847,7 +2967,7 @@ func (x *HistoryReply) String() string {
 func (*HistoryReply) ProtoMessage() {}
 
 func (x *HistoryReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[36]
+	mi := &file_placement_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2860,7 +2980,7 @@ func (x *HistoryReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryReply.ProtoReflect.Descriptor instead.
 func (*HistoryReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{36}
+	return file_placement_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *HistoryReply) GetHistory() []byte {
@@ -2890,7 +3010,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_placement_proto_msgTypes[37]
+	mi := &file_placement_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2902,7 +3022,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[37]
+	mi := &file_placement_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2915,7 +3035,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{37}
+	return file_placement_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RestoreRequest) GetBackup() []byte {
@@ -2976,7 +3096,7 @@ type RestoreReply struct {
 
 func (x *RestoreReply) Reset() {
 	*x = RestoreReply{}
-	mi := &file_placement_proto_msgTypes[38]
+	mi := &file_placement_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2988,7 +3108,7 @@ func (x *RestoreReply) String() string {
 func (*RestoreReply) ProtoMessage() {}
 
 func (x *RestoreReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[38]
+	mi := &file_placement_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3001,7 +3121,7 @@ func (x *RestoreReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreReply.ProtoReflect.Descriptor instead.
 func (*RestoreReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{38}
+	return file_placement_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RestoreReply) GetEpoch() uint64 {
@@ -3025,7 +3145,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_placement_proto_msgTypes[39]
+	mi := &file_placement_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3037,7 +3157,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[39]
+	mi := &file_placement_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3050,7 +3170,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{39}
+	return file_placement_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *JoinRequest) GetName() string {
@@ -3090,7 +3210,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_placement_proto_msgTypes[40]
+	mi := &file_placement_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3102,7 +3222,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[40]
+	mi := &file_placement_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3115,7 +3235,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{40}
+	return file_placement_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *JoinReply) GetBlank() bool {
@@ -3156,7 +3276,7 @@ type QuorumMember struct {
 
 func (x *QuorumMember) Reset() {
 	*x = QuorumMember{}
-	mi := &file_placement_proto_msgTypes[41]
+	mi := &file_placement_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3168,7 +3288,7 @@ func (x *QuorumMember) String() string {
 func (*QuorumMember) ProtoMessage() {}
 
 func (x *QuorumMember) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[41]
+	mi := &file_placement_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3181,7 +3301,7 @@ func (x *QuorumMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumMember.ProtoReflect.Descriptor instead.
 func (*QuorumMember) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{41}
+	return file_placement_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *QuorumMember) GetName() string {
@@ -3207,7 +3327,7 @@ type ReplaceRequest struct {
 
 func (x *ReplaceRequest) Reset() {
 	*x = ReplaceRequest{}
-	mi := &file_placement_proto_msgTypes[42]
+	mi := &file_placement_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3219,7 +3339,7 @@ func (x *ReplaceRequest) String() string {
 func (*ReplaceRequest) ProtoMessage() {}
 
 func (x *ReplaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[42]
+	mi := &file_placement_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3232,7 +3352,7 @@ func (x *ReplaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{42}
+	return file_placement_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ReplaceRequest) GetName() string {
@@ -3250,7 +3370,7 @@ type ReplaceReply struct {
 
 func (x *ReplaceReply) Reset() {
 	*x = ReplaceReply{}
-	mi := &file_placement_proto_msgTypes[43]
+	mi := &file_placement_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3262,7 +3382,7 @@ func (x *ReplaceReply) String() string {
 func (*ReplaceReply) ProtoMessage() {}
 
 func (x *ReplaceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[43]
+	mi := &file_placement_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3275,7 +3395,7 @@ func (x *ReplaceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceReply.ProtoReflect.Descriptor instead.
 func (*ReplaceReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{43}
+	return file_placement_proto_rawDescGZIP(), []int{44}
 }
 
 type DoubleGroupsRequest struct {
@@ -3288,7 +3408,7 @@ type DoubleGroupsRequest struct {
 
 func (x *DoubleGroupsRequest) Reset() {
 	*x = DoubleGroupsRequest{}
-	mi := &file_placement_proto_msgTypes[44]
+	mi := &file_placement_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3300,7 +3420,7 @@ func (x *DoubleGroupsRequest) String() string {
 func (*DoubleGroupsRequest) ProtoMessage() {}
 
 func (x *DoubleGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[44]
+	mi := &file_placement_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3313,7 +3433,7 @@ func (x *DoubleGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoubleGroupsRequest.ProtoReflect.Descriptor instead.
 func (*DoubleGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{44}
+	return file_placement_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DoubleGroupsRequest) GetGroups() uint32 {
@@ -3340,7 +3460,7 @@ type DoubleGroupsReply struct {
 
 func (x *DoubleGroupsReply) Reset() {
 	*x = DoubleGroupsReply{}
-	mi := &file_placement_proto_msgTypes[45]
+	mi := &file_placement_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3352,7 +3472,7 @@ func (x *DoubleGroupsReply) String() string {
 func (*DoubleGroupsReply) ProtoMessage() {}
 
 func (x *DoubleGroupsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[45]
+	mi := &file_placement_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3365,7 +3485,7 @@ func (x *DoubleGroupsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoubleGroupsReply.ProtoReflect.Descriptor instead.
 func (*DoubleGroupsReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{45}
+	return file_placement_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DoubleGroupsReply) GetEpoch() uint64 {
@@ -3384,7 +3504,7 @@ type PlanRequest struct {
 
 func (x *PlanRequest) Reset() {
 	*x = PlanRequest{}
-	mi := &file_placement_proto_msgTypes[46]
+	mi := &file_placement_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3396,7 +3516,7 @@ func (x *PlanRequest) String() string {
 func (*PlanRequest) ProtoMessage() {}
 
 func (x *PlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[46]
+	mi := &file_placement_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3409,7 +3529,7 @@ func (x *PlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRequest.ProtoReflect.Descriptor instead.
 func (*PlanRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{46}
+	return file_placement_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *PlanRequest) GetForwarded() bool {
@@ -3429,7 +3549,7 @@ type PlanReply struct {
 
 func (x *PlanReply) Reset() {
 	*x = PlanReply{}
-	mi := &file_placement_proto_msgTypes[47]
+	mi := &file_placement_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3441,7 +3561,7 @@ func (x *PlanReply) String() string {
 func (*PlanReply) ProtoMessage() {}
 
 func (x *PlanReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[47]
+	mi := &file_placement_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3454,7 +3574,7 @@ func (x *PlanReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanReply.ProtoReflect.Descriptor instead.
 func (*PlanReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{47}
+	return file_placement_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *PlanReply) GetPlan() []byte {
@@ -3474,7 +3594,7 @@ type ApplyRequest struct {
 
 func (x *ApplyRequest) Reset() {
 	*x = ApplyRequest{}
-	mi := &file_placement_proto_msgTypes[48]
+	mi := &file_placement_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3486,7 +3606,7 @@ func (x *ApplyRequest) String() string {
 func (*ApplyRequest) ProtoMessage() {}
 
 func (x *ApplyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[48]
+	mi := &file_placement_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3499,7 +3619,7 @@ func (x *ApplyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyRequest.ProtoReflect.Descriptor instead.
 func (*ApplyRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{48}
+	return file_placement_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ApplyRequest) GetId() string {
@@ -3528,7 +3648,7 @@ type ApplyReply struct {
 
 func (x *ApplyReply) Reset() {
 	*x = ApplyReply{}
-	mi := &file_placement_proto_msgTypes[49]
+	mi := &file_placement_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3540,7 +3660,7 @@ func (x *ApplyReply) String() string {
 func (*ApplyReply) ProtoMessage() {}
 
 func (x *ApplyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[49]
+	mi := &file_placement_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3553,7 +3673,7 @@ func (x *ApplyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyReply.ProtoReflect.Descriptor instead.
 func (*ApplyReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{49}
+	return file_placement_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ApplyReply) GetEpoch() uint64 {
@@ -3585,7 +3705,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_placement_proto_msgTypes[50]
+	mi := &file_placement_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3597,7 +3717,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[50]
+	mi := &file_placement_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3610,7 +3730,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{50}
+	return file_placement_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *DrainRequest) GetDisks() []uint32 {
@@ -3653,7 +3773,7 @@ type DrainReply struct {
 
 func (x *DrainReply) Reset() {
 	*x = DrainReply{}
-	mi := &file_placement_proto_msgTypes[51]
+	mi := &file_placement_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3665,7 +3785,7 @@ func (x *DrainReply) String() string {
 func (*DrainReply) ProtoMessage() {}
 
 func (x *DrainReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[51]
+	mi := &file_placement_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3678,7 +3798,7 @@ func (x *DrainReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainReply.ProtoReflect.Descriptor instead.
 func (*DrainReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{51}
+	return file_placement_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *DrainReply) GetDrain() []byte {
@@ -3708,7 +3828,7 @@ type RemoveHostRequest struct {
 
 func (x *RemoveHostRequest) Reset() {
 	*x = RemoveHostRequest{}
-	mi := &file_placement_proto_msgTypes[52]
+	mi := &file_placement_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3720,7 +3840,7 @@ func (x *RemoveHostRequest) String() string {
 func (*RemoveHostRequest) ProtoMessage() {}
 
 func (x *RemoveHostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[52]
+	mi := &file_placement_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3733,7 +3853,7 @@ func (x *RemoveHostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveHostRequest.ProtoReflect.Descriptor instead.
 func (*RemoveHostRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{52}
+	return file_placement_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RemoveHostRequest) GetName() string {
@@ -3771,7 +3891,7 @@ type RemoveHostReply struct {
 
 func (x *RemoveHostReply) Reset() {
 	*x = RemoveHostReply{}
-	mi := &file_placement_proto_msgTypes[53]
+	mi := &file_placement_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3783,7 +3903,7 @@ func (x *RemoveHostReply) String() string {
 func (*RemoveHostReply) ProtoMessage() {}
 
 func (x *RemoveHostReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[53]
+	mi := &file_placement_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3796,7 +3916,7 @@ func (x *RemoveHostReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveHostReply.ProtoReflect.Descriptor instead.
 func (*RemoveHostReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{53}
+	return file_placement_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RemoveHostReply) GetEpoch() uint64 {
@@ -3830,7 +3950,7 @@ type OkToStopRequest struct {
 
 func (x *OkToStopRequest) Reset() {
 	*x = OkToStopRequest{}
-	mi := &file_placement_proto_msgTypes[54]
+	mi := &file_placement_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3842,7 +3962,7 @@ func (x *OkToStopRequest) String() string {
 func (*OkToStopRequest) ProtoMessage() {}
 
 func (x *OkToStopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[54]
+	mi := &file_placement_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3855,7 +3975,7 @@ func (x *OkToStopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OkToStopRequest.ProtoReflect.Descriptor instead.
 func (*OkToStopRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{54}
+	return file_placement_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *OkToStopRequest) GetHosts() []string {
@@ -3882,7 +4002,7 @@ type OkToStopReply struct {
 
 func (x *OkToStopReply) Reset() {
 	*x = OkToStopReply{}
-	mi := &file_placement_proto_msgTypes[55]
+	mi := &file_placement_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3894,7 +4014,7 @@ func (x *OkToStopReply) String() string {
 func (*OkToStopReply) ProtoMessage() {}
 
 func (x *OkToStopReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[55]
+	mi := &file_placement_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3907,7 +4027,7 @@ func (x *OkToStopReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OkToStopReply.ProtoReflect.Descriptor instead.
 func (*OkToStopReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{55}
+	return file_placement_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *OkToStopReply) GetStop() []byte {
@@ -3929,7 +4049,7 @@ type MaintainRequest struct {
 
 func (x *MaintainRequest) Reset() {
 	*x = MaintainRequest{}
-	mi := &file_placement_proto_msgTypes[56]
+	mi := &file_placement_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3941,7 +4061,7 @@ func (x *MaintainRequest) String() string {
 func (*MaintainRequest) ProtoMessage() {}
 
 func (x *MaintainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[56]
+	mi := &file_placement_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3954,7 +4074,7 @@ func (x *MaintainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaintainRequest.ProtoReflect.Descriptor instead.
 func (*MaintainRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{56}
+	return file_placement_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *MaintainRequest) GetHosts() []string {
@@ -3990,7 +4110,7 @@ type DeclareLostRequest struct {
 
 func (x *DeclareLostRequest) Reset() {
 	*x = DeclareLostRequest{}
-	mi := &file_placement_proto_msgTypes[57]
+	mi := &file_placement_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4002,7 +4122,7 @@ func (x *DeclareLostRequest) String() string {
 func (*DeclareLostRequest) ProtoMessage() {}
 
 func (x *DeclareLostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[57]
+	mi := &file_placement_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4015,7 +4135,7 @@ func (x *DeclareLostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclareLostRequest.ProtoReflect.Descriptor instead.
 func (*DeclareLostRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{57}
+	return file_placement_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *DeclareLostRequest) GetHosts() []string {
@@ -4049,7 +4169,7 @@ type SetOutAfterRequest struct {
 
 func (x *SetOutAfterRequest) Reset() {
 	*x = SetOutAfterRequest{}
-	mi := &file_placement_proto_msgTypes[58]
+	mi := &file_placement_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4061,7 +4181,7 @@ func (x *SetOutAfterRequest) String() string {
 func (*SetOutAfterRequest) ProtoMessage() {}
 
 func (x *SetOutAfterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[58]
+	mi := &file_placement_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4074,7 +4194,7 @@ func (x *SetOutAfterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetOutAfterRequest.ProtoReflect.Descriptor instead.
 func (*SetOutAfterRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{58}
+	return file_placement_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SetOutAfterRequest) GetDurationNanos() int64 {
@@ -4102,7 +4222,7 @@ type BackedUpRequest struct {
 
 func (x *BackedUpRequest) Reset() {
 	*x = BackedUpRequest{}
-	mi := &file_placement_proto_msgTypes[59]
+	mi := &file_placement_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4114,7 +4234,7 @@ func (x *BackedUpRequest) String() string {
 func (*BackedUpRequest) ProtoMessage() {}
 
 func (x *BackedUpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[59]
+	mi := &file_placement_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4127,7 +4247,7 @@ func (x *BackedUpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackedUpRequest.ProtoReflect.Descriptor instead.
 func (*BackedUpRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{59}
+	return file_placement_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *BackedUpRequest) GetMaxAgeNanos() int64 {
@@ -4152,7 +4272,7 @@ type BackedUpReply struct {
 
 func (x *BackedUpReply) Reset() {
 	*x = BackedUpReply{}
-	mi := &file_placement_proto_msgTypes[60]
+	mi := &file_placement_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4164,7 +4284,7 @@ func (x *BackedUpReply) String() string {
 func (*BackedUpReply) ProtoMessage() {}
 
 func (x *BackedUpReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[60]
+	mi := &file_placement_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4177,7 +4297,7 @@ func (x *BackedUpReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackedUpReply.ProtoReflect.Descriptor instead.
 func (*BackedUpReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{60}
+	return file_placement_proto_rawDescGZIP(), []int{61}
 }
 
 type RecoverShardRequest struct {
@@ -4196,7 +4316,7 @@ type RecoverShardRequest struct {
 
 func (x *RecoverShardRequest) Reset() {
 	*x = RecoverShardRequest{}
-	mi := &file_placement_proto_msgTypes[61]
+	mi := &file_placement_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4208,7 +4328,7 @@ func (x *RecoverShardRequest) String() string {
 func (*RecoverShardRequest) ProtoMessage() {}
 
 func (x *RecoverShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[61]
+	mi := &file_placement_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4221,7 +4341,7 @@ func (x *RecoverShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverShardRequest.ProtoReflect.Descriptor instead.
 func (*RecoverShardRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{61}
+	return file_placement_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RecoverShardRequest) GetShard() uint32 {
@@ -4259,6 +4379,190 @@ func (x *RecoverShardRequest) GetForwarded() bool {
 	return false
 }
 
+type SetClassRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A state.ClassChange as JSON.
+	Change        []byte `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
+	Forwarded     bool   `protobuf:"varint,2,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetClassRequest) Reset() {
+	*x = SetClassRequest{}
+	mi := &file_placement_proto_msgTypes[63]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetClassRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetClassRequest) ProtoMessage() {}
+
+func (x *SetClassRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[63]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetClassRequest.ProtoReflect.Descriptor instead.
+func (*SetClassRequest) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{63}
+}
+
+func (x *SetClassRequest) GetChange() []byte {
+	if x != nil {
+		return x.Change
+	}
+	return nil
+}
+
+func (x *SetClassRequest) GetForwarded() bool {
+	if x != nil {
+		return x.Forwarded
+	}
+	return false
+}
+
+type SetMediumRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The disks by their numbers in the map.
+	Disks []uint32 `protobuf:"varint,1,rep,packed,name=disks,proto3" json:"disks,omitempty"`
+	// A topology.Medium; 0: what their hosts report.
+	Medium        uint32 `protobuf:"varint,2,opt,name=medium,proto3" json:"medium,omitempty"`
+	Forwarded     bool   `protobuf:"varint,3,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetMediumRequest) Reset() {
+	*x = SetMediumRequest{}
+	mi := &file_placement_proto_msgTypes[64]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetMediumRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetMediumRequest) ProtoMessage() {}
+
+func (x *SetMediumRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[64]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetMediumRequest.ProtoReflect.Descriptor instead.
+func (*SetMediumRequest) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{64}
+}
+
+func (x *SetMediumRequest) GetDisks() []uint32 {
+	if x != nil {
+		return x.Disks
+	}
+	return nil
+}
+
+func (x *SetMediumRequest) GetMedium() uint32 {
+	if x != nil {
+		return x.Medium
+	}
+	return 0
+}
+
+func (x *SetMediumRequest) GetForwarded() bool {
+	if x != nil {
+		return x.Forwarded
+	}
+	return false
+}
+
+// What is 0 stays as it is.
+type SetSettingsRequest struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	BucketShards   uint32                 `protobuf:"varint,1,opt,name=bucket_shards,json=bucketShards,proto3" json:"bucket_shards,omitempty"`
+	DownAfterNanos int64                  `protobuf:"varint,2,opt,name=down_after_nanos,json=downAfterNanos,proto3" json:"down_after_nanos,omitempty"`
+	OutAfterNanos  int64                  `protobuf:"varint,3,opt,name=out_after_nanos,json=outAfterNanos,proto3" json:"out_after_nanos,omitempty"`
+	Forwarded      bool                   `protobuf:"varint,4,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *SetSettingsRequest) Reset() {
+	*x = SetSettingsRequest{}
+	mi := &file_placement_proto_msgTypes[65]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetSettingsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetSettingsRequest) ProtoMessage() {}
+
+func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[65]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetSettingsRequest.ProtoReflect.Descriptor instead.
+func (*SetSettingsRequest) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{65}
+}
+
+func (x *SetSettingsRequest) GetBucketShards() uint32 {
+	if x != nil {
+		return x.BucketShards
+	}
+	return 0
+}
+
+func (x *SetSettingsRequest) GetDownAfterNanos() int64 {
+	if x != nil {
+		return x.DownAfterNanos
+	}
+	return 0
+}
+
+func (x *SetSettingsRequest) GetOutAfterNanos() int64 {
+	if x != nil {
+		return x.OutAfterNanos
+	}
+	return 0
+}
+
+func (x *SetSettingsRequest) GetForwarded() bool {
+	if x != nil {
+		return x.Forwarded
+	}
+	return false
+}
+
 type AdoptMapRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Map           *Map                   `protobuf:"bytes,1,opt,name=map,proto3" json:"map,omitempty"`
@@ -4269,7 +4573,7 @@ type AdoptMapRequest struct {
 
 func (x *AdoptMapRequest) Reset() {
 	*x = AdoptMapRequest{}
-	mi := &file_placement_proto_msgTypes[62]
+	mi := &file_placement_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4281,7 +4585,7 @@ func (x *AdoptMapRequest) String() string {
 func (*AdoptMapRequest) ProtoMessage() {}
 
 func (x *AdoptMapRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[62]
+	mi := &file_placement_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4294,7 +4598,7 @@ func (x *AdoptMapRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptMapRequest.ProtoReflect.Descriptor instead.
 func (*AdoptMapRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{62}
+	return file_placement_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *AdoptMapRequest) GetMap() *Map {
@@ -4323,7 +4627,7 @@ type HostOrderReply struct {
 
 func (x *HostOrderReply) Reset() {
 	*x = HostOrderReply{}
-	mi := &file_placement_proto_msgTypes[63]
+	mi := &file_placement_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4335,7 +4639,7 @@ func (x *HostOrderReply) String() string {
 func (*HostOrderReply) ProtoMessage() {}
 
 func (x *HostOrderReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[63]
+	mi := &file_placement_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4348,7 +4652,7 @@ func (x *HostOrderReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostOrderReply.ProtoReflect.Descriptor instead.
 func (*HostOrderReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{63}
+	return file_placement_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *HostOrderReply) GetEpoch() uint64 {
@@ -4374,7 +4678,7 @@ type MovesRequest struct {
 
 func (x *MovesRequest) Reset() {
 	*x = MovesRequest{}
-	mi := &file_placement_proto_msgTypes[64]
+	mi := &file_placement_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4386,7 +4690,7 @@ func (x *MovesRequest) String() string {
 func (*MovesRequest) ProtoMessage() {}
 
 func (x *MovesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[64]
+	mi := &file_placement_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4399,7 +4703,7 @@ func (x *MovesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovesRequest.ProtoReflect.Descriptor instead.
 func (*MovesRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{64}
+	return file_placement_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *MovesRequest) GetForwarded() bool {
@@ -4419,7 +4723,7 @@ type MovesReply struct {
 
 func (x *MovesReply) Reset() {
 	*x = MovesReply{}
-	mi := &file_placement_proto_msgTypes[65]
+	mi := &file_placement_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4431,7 +4735,7 @@ func (x *MovesReply) String() string {
 func (*MovesReply) ProtoMessage() {}
 
 func (x *MovesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[65]
+	mi := &file_placement_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4444,7 +4748,7 @@ func (x *MovesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovesReply.ProtoReflect.Descriptor instead.
 func (*MovesReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{65}
+	return file_placement_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *MovesReply) GetMoves() []byte {
@@ -4466,7 +4770,7 @@ type SetMovesRequest struct {
 
 func (x *SetMovesRequest) Reset() {
 	*x = SetMovesRequest{}
-	mi := &file_placement_proto_msgTypes[66]
+	mi := &file_placement_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4478,7 +4782,7 @@ func (x *SetMovesRequest) String() string {
 func (*SetMovesRequest) ProtoMessage() {}
 
 func (x *SetMovesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[66]
+	mi := &file_placement_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4491,7 +4795,7 @@ func (x *SetMovesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMovesRequest.ProtoReflect.Descriptor instead.
 func (*SetMovesRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{66}
+	return file_placement_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *SetMovesRequest) GetBytes() uint64 {
@@ -4524,7 +4828,7 @@ type SetMovesReply struct {
 
 func (x *SetMovesReply) Reset() {
 	*x = SetMovesReply{}
-	mi := &file_placement_proto_msgTypes[67]
+	mi := &file_placement_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4536,7 +4840,7 @@ func (x *SetMovesReply) String() string {
 func (*SetMovesReply) ProtoMessage() {}
 
 func (x *SetMovesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[67]
+	mi := &file_placement_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4549,7 +4853,7 @@ func (x *SetMovesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMovesReply.ProtoReflect.Descriptor instead.
 func (*SetMovesReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{67}
+	return file_placement_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *SetMovesReply) GetEpoch() uint64 {
@@ -4567,7 +4871,7 @@ type PingRequest struct {
 
 func (x *PingRequest) Reset() {
 	*x = PingRequest{}
-	mi := &file_placement_proto_msgTypes[68]
+	mi := &file_placement_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4579,7 +4883,7 @@ func (x *PingRequest) String() string {
 func (*PingRequest) ProtoMessage() {}
 
 func (x *PingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[68]
+	mi := &file_placement_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4592,7 +4896,7 @@ func (x *PingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingRequest.ProtoReflect.Descriptor instead.
 func (*PingRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{68}
+	return file_placement_proto_rawDescGZIP(), []int{72}
 }
 
 type PingReply struct {
@@ -4625,7 +4929,7 @@ type PingReply struct {
 
 func (x *PingReply) Reset() {
 	*x = PingReply{}
-	mi := &file_placement_proto_msgTypes[69]
+	mi := &file_placement_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4637,7 +4941,7 @@ func (x *PingReply) String() string {
 func (*PingReply) ProtoMessage() {}
 
 func (x *PingReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[69]
+	mi := &file_placement_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4650,7 +4954,7 @@ func (x *PingReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingReply.ProtoReflect.Descriptor instead.
 func (*PingReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{69}
+	return file_placement_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *PingReply) GetName() string {
@@ -4743,15 +5047,17 @@ type Map struct {
 	NextHost    uint32                 `protobuf:"varint,9,opt,name=next_host,json=nextHost,proto3" json:"next_host,omitempty"`
 	NextReplica uint64                 `protobuf:"varint,10,opt,name=next_replica,json=nextReplica,proto3" json:"next_replica,omitempty"`
 	// Missing unless the map came from a backup.
-	Restore       *Restore      `protobuf:"bytes,11,opt,name=restore,proto3" json:"restore,omitempty"`
-	Revoked       []*Revocation `protobuf:"bytes,12,rep,name=revoked,proto3" json:"revoked,omitempty"`
+	Restore *Restore      `protobuf:"bytes,11,opt,name=restore,proto3" json:"restore,omitempty"`
+	Revoked []*Revocation `protobuf:"bytes,12,rep,name=revoked,proto3" json:"revoked,omitempty"`
+	// The groups are divided evenly among them. Missing: there is one, for any medium.
+	Tables        []*Table `protobuf:"bytes,15,rep,name=tables,proto3" json:"tables,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Map) Reset() {
 	*x = Map{}
-	mi := &file_placement_proto_msgTypes[70]
+	mi := &file_placement_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4763,7 +5069,7 @@ func (x *Map) String() string {
 func (*Map) ProtoMessage() {}
 
 func (x *Map) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[70]
+	mi := &file_placement_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4776,7 +5082,7 @@ func (x *Map) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Map.ProtoReflect.Descriptor instead.
 func (*Map) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{70}
+	return file_placement_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Map) GetCluster() []byte {
@@ -4863,6 +5169,166 @@ func (x *Map) GetRevoked() []*Revocation {
 	return nil
 }
 
+func (x *Map) GetTables() []*Table {
+	if x != nil {
+		return x.Tables
+	}
+	return nil
+}
+
+// Table is a topology.Table. The first has only a medium and former codes.
+type Table struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Class         string                 `protobuf:"bytes,1,opt,name=class,proto3" json:"class,omitempty"`
+	ForSmall      bool                   `protobuf:"varint,2,opt,name=for_small,json=forSmall,proto3" json:"for_small,omitempty"`
+	Medium        uint32                 `protobuf:"varint,3,opt,name=medium,proto3" json:"medium,omitempty"`
+	Large         string                 `protobuf:"bytes,4,opt,name=large,proto3" json:"large,omitempty"`
+	Small         string                 `protobuf:"bytes,5,opt,name=small,proto3" json:"small,omitempty"`
+	SmallMax      uint32                 `protobuf:"varint,6,opt,name=small_max,json=smallMax,proto3" json:"small_max,omitempty"`
+	StripeBytes   uint32                 `protobuf:"varint,7,opt,name=stripe_bytes,json=stripeBytes,proto3" json:"stripe_bytes,omitempty"`
+	Former        []*FormerCode          `protobuf:"bytes,8,rep,name=former,proto3" json:"former,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Table) Reset() {
+	*x = Table{}
+	mi := &file_placement_proto_msgTypes[75]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Table) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Table) ProtoMessage() {}
+
+func (x *Table) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[75]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Table.ProtoReflect.Descriptor instead.
+func (*Table) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{75}
+}
+
+func (x *Table) GetClass() string {
+	if x != nil {
+		return x.Class
+	}
+	return ""
+}
+
+func (x *Table) GetForSmall() bool {
+	if x != nil {
+		return x.ForSmall
+	}
+	return false
+}
+
+func (x *Table) GetMedium() uint32 {
+	if x != nil {
+		return x.Medium
+	}
+	return 0
+}
+
+func (x *Table) GetLarge() string {
+	if x != nil {
+		return x.Large
+	}
+	return ""
+}
+
+func (x *Table) GetSmall() string {
+	if x != nil {
+		return x.Small
+	}
+	return ""
+}
+
+func (x *Table) GetSmallMax() uint32 {
+	if x != nil {
+		return x.SmallMax
+	}
+	return 0
+}
+
+func (x *Table) GetStripeBytes() uint32 {
+	if x != nil {
+		return x.StripeBytes
+	}
+	return 0
+}
+
+func (x *Table) GetFormer() []*FormerCode {
+	if x != nil {
+		return x.Former
+	}
+	return nil
+}
+
+type FormerCode struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Code          string                 `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
+	Since         uint64                 `protobuf:"varint,2,opt,name=since,proto3" json:"since,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FormerCode) Reset() {
+	*x = FormerCode{}
+	mi := &file_placement_proto_msgTypes[76]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FormerCode) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FormerCode) ProtoMessage() {}
+
+func (x *FormerCode) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[76]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FormerCode.ProtoReflect.Descriptor instead.
+func (*FormerCode) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{76}
+}
+
+func (x *FormerCode) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *FormerCode) GetSince() uint64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
 type Restore struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Backup    []byte                 `protobuf:"bytes,1,opt,name=backup,proto3" json:"backup,omitempty"`
@@ -4879,7 +5345,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_placement_proto_msgTypes[71]
+	mi := &file_placement_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4891,7 +5357,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[71]
+	mi := &file_placement_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4904,7 +5370,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{71}
+	return file_placement_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Restore) GetBackup() []byte {
@@ -4968,7 +5434,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_placement_proto_msgTypes[72]
+	mi := &file_placement_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4980,7 +5446,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[72]
+	mi := &file_placement_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4993,7 +5459,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{72}
+	return file_placement_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Settings) GetLarge() string {
@@ -5080,7 +5546,7 @@ type Revocation struct {
 
 func (x *Revocation) Reset() {
 	*x = Revocation{}
-	mi := &file_placement_proto_msgTypes[73]
+	mi := &file_placement_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5092,7 +5558,7 @@ func (x *Revocation) String() string {
 func (*Revocation) ProtoMessage() {}
 
 func (x *Revocation) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[73]
+	mi := &file_placement_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5105,7 +5571,7 @@ func (x *Revocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocation.ProtoReflect.Descriptor instead.
 func (*Revocation) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{73}
+	return file_placement_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Revocation) GetRole() string {
@@ -5154,7 +5620,7 @@ type Host struct {
 
 func (x *Host) Reset() {
 	*x = Host{}
-	mi := &file_placement_proto_msgTypes[74]
+	mi := &file_placement_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5166,7 +5632,7 @@ func (x *Host) String() string {
 func (*Host) ProtoMessage() {}
 
 func (x *Host) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[74]
+	mi := &file_placement_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5179,7 +5645,7 @@ func (x *Host) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Host.ProtoReflect.Descriptor instead.
 func (*Host) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{74}
+	return file_placement_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Host) GetId() uint32 {
@@ -5287,14 +5753,17 @@ type Disk struct {
 	// asked for.
 	Doubt uint64 `protobuf:"varint,8,opt,name=doubt,proto3" json:"doubt,omitempty"`
 	// Its pieces are wanted on other disks.
-	Drain         bool `protobuf:"varint,9,opt,name=drain,proto3" json:"drain,omitempty"`
+	Drain bool `protobuf:"varint,9,opt,name=drain,proto3" json:"drain,omitempty"`
+	// A topology.Medium, and whether an operator has set it.
+	Medium        uint32 `protobuf:"varint,10,opt,name=medium,proto3" json:"medium,omitempty"`
+	MediumSet     bool   `protobuf:"varint,11,opt,name=medium_set,json=mediumSet,proto3" json:"medium_set,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Disk) Reset() {
 	*x = Disk{}
-	mi := &file_placement_proto_msgTypes[75]
+	mi := &file_placement_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5306,7 +5775,7 @@ func (x *Disk) String() string {
 func (*Disk) ProtoMessage() {}
 
 func (x *Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[75]
+	mi := &file_placement_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5319,7 +5788,7 @@ func (x *Disk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disk.ProtoReflect.Descriptor instead.
 func (*Disk) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{75}
+	return file_placement_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Disk) GetId() []byte {
@@ -5385,6 +5854,20 @@ func (x *Disk) GetDrain() bool {
 	return false
 }
 
+func (x *Disk) GetMedium() uint32 {
+	if x != nil {
+		return x.Medium
+	}
+	return 0
+}
+
+func (x *Disk) GetMediumSet() bool {
+	if x != nil {
+		return x.MediumSet
+	}
+	return false
+}
+
 type Group struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Disks []uint32               `protobuf:"varint,1,rep,packed,name=disks,proto3" json:"disks,omitempty"`
@@ -5397,7 +5880,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_placement_proto_msgTypes[76]
+	mi := &file_placement_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5409,7 +5892,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[76]
+	mi := &file_placement_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5422,7 +5905,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{76}
+	return file_placement_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Group) GetDisks() []uint32 {
@@ -5462,7 +5945,7 @@ type Fill struct {
 
 func (x *Fill) Reset() {
 	*x = Fill{}
-	mi := &file_placement_proto_msgTypes[77]
+	mi := &file_placement_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5474,7 +5957,7 @@ func (x *Fill) String() string {
 func (*Fill) ProtoMessage() {}
 
 func (x *Fill) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[77]
+	mi := &file_placement_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5487,7 +5970,7 @@ func (x *Fill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fill.ProtoReflect.Descriptor instead.
 func (*Fill) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{77}
+	return file_placement_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Fill) GetPosition() uint32 {
@@ -5549,7 +6032,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_placement_proto_msgTypes[78]
+	mi := &file_placement_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5561,7 +6044,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[78]
+	mi := &file_placement_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5574,7 +6057,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{78}
+	return file_placement_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Shard) GetReplicas() []*Replica {
@@ -5643,7 +6126,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_placement_proto_msgTypes[79]
+	mi := &file_placement_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5655,7 +6138,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[79]
+	mi := &file_placement_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5668,7 +6151,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{79}
+	return file_placement_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Replica) GetId() uint64 {
@@ -5697,7 +6180,7 @@ type EnrollRequest struct {
 
 func (x *EnrollRequest) Reset() {
 	*x = EnrollRequest{}
-	mi := &file_placement_proto_msgTypes[80]
+	mi := &file_placement_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5709,7 +6192,7 @@ func (x *EnrollRequest) String() string {
 func (*EnrollRequest) ProtoMessage() {}
 
 func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[80]
+	mi := &file_placement_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5722,7 +6205,7 @@ func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnrollRequest.ProtoReflect.Descriptor instead.
 func (*EnrollRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{80}
+	return file_placement_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *EnrollRequest) GetName() string {
@@ -5747,7 +6230,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_placement_proto_msgTypes[81]
+	mi := &file_placement_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5759,7 +6242,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[81]
+	mi := &file_placement_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5772,7 +6255,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{81}
+	return file_placement_proto_rawDescGZIP(), []int{87}
 }
 
 type CertificateReply struct {
@@ -5788,7 +6271,7 @@ type CertificateReply struct {
 
 func (x *CertificateReply) Reset() {
 	*x = CertificateReply{}
-	mi := &file_placement_proto_msgTypes[82]
+	mi := &file_placement_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5800,7 +6283,7 @@ func (x *CertificateReply) String() string {
 func (*CertificateReply) ProtoMessage() {}
 
 func (x *CertificateReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[82]
+	mi := &file_placement_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5813,7 +6296,7 @@ func (x *CertificateReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateReply.ProtoReflect.Descriptor instead.
 func (*CertificateReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{82}
+	return file_placement_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *CertificateReply) GetCertificate() []byte {
@@ -5915,7 +6398,7 @@ const file_placement_proto_rawDesc = "" +
 	"\x0eunreadable_ids\x18( \x03(\x06R\runreadableIds\x120\n" +
 	"\x05check\x18) \x01(\v2\x1a.ashlar.placement.v1.CheckR\x05check\x12\x1c\n" +
 	"\tcertified\x18\x1e \x01(\tR\tcertified\x12+\n" +
-	"\x11outdated_replicas\x18* \x03(\x04R\x10outdatedReplicas\"\xcf\x02\n" +
+	"\x11outdated_replicas\x18* \x03(\x04R\x10outdatedReplicas\"\xee\x02\n" +
 	"\aService\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -5924,7 +6407,9 @@ const file_placement_proto_rawDesc = "" +
 	"\tauthority\x18\x05 \x01(\v2\x19.ashlar.placement.v1.TermR\tauthority\x12+\n" +
 	"\x11unreachable_hosts\x18\x06 \x03(\rR\x10unreachableHosts\x12!\n" +
 	"\ftls_optional\x18\a \x01(\bR\vtlsOptional\x12<\n" +
-	"\agateway\x18\b \x01(\v2\".ashlar.placement.v1.GatewayReportR\agateway\"\xc6\x01\n" +
+	"\agateway\x18\b \x01(\v2\".ashlar.placement.v1.GatewayReportR\agateway\x12\x1d\n" +
+	"\n" +
+	"map_format\x18\x0f \x01(\rR\tmapFormat\"\xc6\x01\n" +
 	"\rGatewayReport\x12\x18\n" +
 	"\akeyring\x18\x01 \x01(\tR\akeyring\x12\x19\n" +
 	"\broot_key\x18\x02 \x01(\tR\arootKey\x12\x1b\n" +
@@ -5945,7 +6430,7 @@ const file_placement_proto_rawDesc = "" +
 	"\bcompares\x18\x05 \x01(\bR\bcompares\x127\n" +
 	"\bcompared\x18\x06 \x03(\v2\x1b.ashlar.placement.v1.FilledR\bcompared\x12\x1f\n" +
 	"\vcompared_at\x18\a \x01(\x04R\n" +
-	"comparedAt\"\xd7\x01\n" +
+	"comparedAt\"\xd5\x02\n" +
 	"\x05Check\x12\x14\n" +
 	"\x05leads\x18\x01 \x01(\bR\x05leads\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x123\n" +
@@ -5956,7 +6441,18 @@ const file_placement_proto_rawDesc = "" +
 	"unreadable\x18\x05 \x01(\x04R\n" +
 	"unreadable\x12\x18\n" +
 	"\aobjects\x18\x06 \x03(\tR\aobjects\x12\x14\n" +
-	"\x05error\x18\a \x01(\tR\x05error\"Y\n" +
+	"\x05error\x18\a \x01(\tR\x05error\x123\n" +
+	"\x06stored\x18\b \x03(\v2\x1b.ashlar.placement.v1.StoredR\x06stored\x12(\n" +
+	"\x10began_unix_nanos\x18\t \x01(\x03R\x0ebeganUnixNanos\x12\x1d\n" +
+	"\n" +
+	"took_nanos\x18\n" +
+	" \x01(\x03R\ttookNanos\"z\n" +
+	"\x06Stored\x12\x14\n" +
+	"\x05table\x18\x01 \x01(\rR\x05table\x12\x12\n" +
+	"\x04code\x18\x02 \x01(\tR\x04code\x12\x18\n" +
+	"\astripes\x18\x03 \x01(\x04R\astripes\x12\x14\n" +
+	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\x12\x16\n" +
+	"\x06others\x18\x05 \x01(\x04R\x06others\"Y\n" +
 	"\fCheckRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x123\n" +
 	"\x06filled\x18\x02 \x03(\v2\x1b.ashlar.placement.v1.FilledR\x06filled\"P\n" +
@@ -5981,7 +6477,7 @@ const file_placement_proto_rawDesc = "" +
 	"\rJournalReport\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\rR\x05state\x12\x1b\n" +
 	"\tlag_nanos\x18\x02 \x01(\x03R\blagNanos\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"\xc4\x05\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"\xdc\x05\n" +
 	"\n" +
 	"DiskReport\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
@@ -6007,7 +6503,8 @@ const file_placement_proto_rawDesc = "" +
 	"\n" +
 	"drive_slot\x18\x13 \x01(\tR\tdriveSlot\x12\x1d\n" +
 	"\n" +
-	"drive_path\x18\x14 \x01(\tR\tdrivePathB\x12\n" +
+	"drive_path\x18\x14 \x01(\tR\tdrivePath\x12\x16\n" +
+	"\x06medium\x18\x19 \x01(\rR\x06mediumB\x12\n" +
 	"\x10_displaced_bytes\"\x9b\x02\n" +
 	"\vSmartReport\x12\x16\n" +
 	"\x06serial\x18\x01 \x01(\tR\x06serial\x12\x18\n" +
@@ -6165,7 +6662,19 @@ const file_placement_proto_rawDesc = "" +
 	"\x03run\x18\x02 \x01(\fR\x03run\x12\x1a\n" +
 	"\bsurvivor\x18\x03 \x01(\x04R\bsurvivor\x12\x1a\n" +
 	"\bimported\x18\x04 \x01(\bR\bimported\x12\x1c\n" +
-	"\tforwarded\x18\x05 \x01(\bR\tforwarded\"[\n" +
+	"\tforwarded\x18\x05 \x01(\bR\tforwarded\"G\n" +
+	"\x0fSetClassRequest\x12\x16\n" +
+	"\x06change\x18\x01 \x01(\fR\x06change\x12\x1c\n" +
+	"\tforwarded\x18\x02 \x01(\bR\tforwarded\"^\n" +
+	"\x10SetMediumRequest\x12\x14\n" +
+	"\x05disks\x18\x01 \x03(\rR\x05disks\x12\x16\n" +
+	"\x06medium\x18\x02 \x01(\rR\x06medium\x12\x1c\n" +
+	"\tforwarded\x18\x03 \x01(\bR\tforwarded\"\xa9\x01\n" +
+	"\x12SetSettingsRequest\x12#\n" +
+	"\rbucket_shards\x18\x01 \x01(\rR\fbucketShards\x12(\n" +
+	"\x10down_after_nanos\x18\x02 \x01(\x03R\x0edownAfterNanos\x12&\n" +
+	"\x0fout_after_nanos\x18\x03 \x01(\x03R\routAfterNanos\x12\x1c\n" +
+	"\tforwarded\x18\x04 \x01(\bR\tforwarded\"[\n" +
 	"\x0fAdoptMapRequest\x12*\n" +
 	"\x03map\x18\x01 \x01(\v2\x18.ashlar.placement.v1.MapR\x03map\x12\x1c\n" +
 	"\tforwarded\x18\x02 \x01(\bR\tforwarded\"B\n" +
@@ -6200,7 +6709,7 @@ const file_placement_proto_rawDesc = "" +
 	"\bwatchers\x18\n" +
 	" \x03(\v2\x1c.ashlar.placement.v1.ServiceR\bwatchers\x12\x1d\n" +
 	"\n" +
-	"map_format\x18\x14 \x01(\rR\tmapFormat\"\x81\x04\n" +
+	"map_format\x18\x14 \x01(\rR\tmapFormat\"\xb5\x04\n" +
 	"\x03Map\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -6214,7 +6723,21 @@ const file_placement_proto_rawDesc = "" +
 	"\fnext_replica\x18\n" +
 	" \x01(\x04R\vnextReplica\x126\n" +
 	"\arestore\x18\v \x01(\v2\x1c.ashlar.placement.v1.RestoreR\arestore\x129\n" +
-	"\arevoked\x18\f \x03(\v2\x1f.ashlar.placement.v1.RevocationR\arevoked\"\xc5\x01\n" +
+	"\arevoked\x18\f \x03(\v2\x1f.ashlar.placement.v1.RevocationR\arevoked\x122\n" +
+	"\x06tables\x18\x0f \x03(\v2\x1a.ashlar.placement.v1.TableR\x06tables\"\xf7\x01\n" +
+	"\x05Table\x12\x14\n" +
+	"\x05class\x18\x01 \x01(\tR\x05class\x12\x1b\n" +
+	"\tfor_small\x18\x02 \x01(\bR\bforSmall\x12\x16\n" +
+	"\x06medium\x18\x03 \x01(\rR\x06medium\x12\x14\n" +
+	"\x05large\x18\x04 \x01(\tR\x05large\x12\x14\n" +
+	"\x05small\x18\x05 \x01(\tR\x05small\x12\x1b\n" +
+	"\tsmall_max\x18\x06 \x01(\rR\bsmallMax\x12!\n" +
+	"\fstripe_bytes\x18\a \x01(\rR\vstripeBytes\x127\n" +
+	"\x06former\x18\b \x03(\v2\x1f.ashlar.placement.v1.FormerCodeR\x06former\"6\n" +
+	"\n" +
+	"FormerCode\x12\x12\n" +
+	"\x04code\x18\x01 \x01(\tR\x04code\x12\x14\n" +
+	"\x05since\x18\x02 \x01(\x04R\x05since\"\xc5\x01\n" +
 	"\aRestore\x12\x16\n" +
 	"\x06backup\x18\x01 \x01(\fR\x06backup\x12\x10\n" +
 	"\x03run\x18\x02 \x01(\fR\x03run\x12\x16\n" +
@@ -6255,7 +6778,7 @@ const file_placement_proto_rawDesc = "" +
 	" \x01(\tR\tcertified\x121\n" +
 	"\x15down_since_unix_nanos\x18\r \x01(\x03R\x12downSinceUnixNanos\x124\n" +
 	"\x16maintenance_unix_nanos\x18\v \x01(\x03R\x14maintenanceUnixNanos\x12\x12\n" +
-	"\x04lost\x18\f \x01(\bR\x04lost\"\xdc\x01\n" +
+	"\x04lost\x18\f \x01(\bR\x04lost\"\x93\x02\n" +
 	"\x04Disk\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\rR\x04host\x12\x12\n" +
@@ -6265,7 +6788,11 @@ const file_placement_proto_rawDesc = "" +
 	"\x10since_unix_nanos\x18\x06 \x01(\x03R\x0esinceUnixNanos\x12\x1a\n" +
 	"\bsequence\x18\a \x01(\x04R\bsequence\x12\x14\n" +
 	"\x05doubt\x18\b \x01(\x04R\x05doubt\x12\x14\n" +
-	"\x05drain\x18\t \x01(\bR\x05drain\"d\n" +
+	"\x05drain\x18\t \x01(\bR\x05drain\x12\x16\n" +
+	"\x06medium\x18\n" +
+	" \x01(\rR\x06medium\x12\x1d\n" +
+	"\n" +
+	"medium_set\x18\v \x01(\bR\tmediumSet\"d\n" +
 	"\x05Group\x12\x14\n" +
 	"\x05disks\x18\x01 \x03(\rR\x05disks\x12\x14\n" +
 	"\x05moved\x18\x02 \x01(\x04R\x05moved\x12/\n" +
@@ -6317,7 +6844,7 @@ const file_placement_proto_rawDesc = "" +
 	"\x05Moves\x12!.ashlar.placement.v1.MovesRequest\x1a\x1f.ashlar.placement.v1.MovesReply\x12T\n" +
 	"\bSetMoves\x12$.ashlar.placement.v1.SetMovesRequest\x1a\".ashlar.placement.v1.SetMovesReply\x12S\n" +
 	"\x06Enroll\x12\".ashlar.placement.v1.EnrollRequest\x1a%.ashlar.placement.v1.CertificateReply\x12Q\n" +
-	"\x05Renew\x12!.ashlar.placement.v1.RenewRequest\x1a%.ashlar.placement.v1.CertificateReply2\x80\x05\n" +
+	"\x05Renew\x12!.ashlar.placement.v1.RenewRequest\x1a%.ashlar.placement.v1.CertificateReply2\x8d\a\n" +
 	"\vMaintenance\x12T\n" +
 	"\bOkToStop\x12$.ashlar.placement.v1.OkToStopRequest\x1a\".ashlar.placement.v1.OkToStopReply\x12U\n" +
 	"\bMaintain\x12$.ashlar.placement.v1.MaintainRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12[\n" +
@@ -6325,7 +6852,10 @@ const file_placement_proto_rawDesc = "" +
 	"\vSetOutAfter\x12'.ashlar.placement.v1.SetOutAfterRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12T\n" +
 	"\bBackedUp\x12$.ashlar.placement.v1.BackedUpRequest\x1a\".ashlar.placement.v1.BackedUpReply\x12]\n" +
 	"\fRecoverShard\x12(.ashlar.placement.v1.RecoverShardRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12U\n" +
-	"\bAdoptMap\x12$.ashlar.placement.v1.AdoptMapRequest\x1a#.ashlar.placement.v1.HostOrderReply2\xf3\x02\n" +
+	"\bAdoptMap\x12$.ashlar.placement.v1.AdoptMapRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12U\n" +
+	"\bSetClass\x12$.ashlar.placement.v1.SetClassRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12W\n" +
+	"\tSetMedium\x12%.ashlar.placement.v1.SetMediumRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12[\n" +
+	"\vSetSettings\x12'.ashlar.placement.v1.SetSettingsRequest\x1a#.ashlar.placement.v1.HostOrderReply2\xf3\x02\n" +
 	"\n" +
 	"Membership\x12Q\n" +
 	"\aMembers\x12#.ashlar.placement.v1.MembersRequest\x1a!.ashlar.placement.v1.MembersReply\x12W\n" +
@@ -6346,7 +6876,7 @@ func file_placement_proto_rawDescGZIP() []byte {
 	return file_placement_proto_rawDescData
 }
 
-var file_placement_proto_msgTypes = make([]protoimpl.MessageInfo, 85)
+var file_placement_proto_msgTypes = make([]protoimpl.MessageInfo, 91)
 var file_placement_proto_goTypes = []any{
 	(*MembersRequest)(nil),      // 0: ashlar.placement.v1.MembersRequest
 	(*MembersReply)(nil),        // 1: ashlar.placement.v1.MembersReply
@@ -6362,86 +6892,92 @@ var file_placement_proto_goTypes = []any{
 	(*Term)(nil),                // 11: ashlar.placement.v1.Term
 	(*Moves)(nil),               // 12: ashlar.placement.v1.Moves
 	(*Check)(nil),               // 13: ashlar.placement.v1.Check
-	(*CheckRequest)(nil),        // 14: ashlar.placement.v1.CheckRequest
-	(*Filled)(nil),              // 15: ashlar.placement.v1.Filled
-	(*Survival)(nil),            // 16: ashlar.placement.v1.Survival
-	(*ShardReport)(nil),         // 17: ashlar.placement.v1.ShardReport
-	(*JournalReport)(nil),       // 18: ashlar.placement.v1.JournalReport
-	(*DiskReport)(nil),          // 19: ashlar.placement.v1.DiskReport
-	(*SmartReport)(nil),         // 20: ashlar.placement.v1.SmartReport
-	(*ScrubReport)(nil),         // 21: ashlar.placement.v1.ScrubReport
-	(*HeartbeatReply)(nil),      // 22: ashlar.placement.v1.HeartbeatReply
-	(*WatchRequest)(nil),        // 23: ashlar.placement.v1.WatchRequest
-	(*WatchReply)(nil),          // 24: ashlar.placement.v1.WatchReply
-	(*MapChange)(nil),           // 25: ashlar.placement.v1.MapChange
-	(*Splice)(nil),              // 26: ashlar.placement.v1.Splice
-	(*StatusRequest)(nil),       // 27: ashlar.placement.v1.StatusRequest
-	(*StatusReply)(nil),         // 28: ashlar.placement.v1.StatusReply
-	(*MoveReplicaRequest)(nil),  // 29: ashlar.placement.v1.MoveReplicaRequest
-	(*MoveReplicaReply)(nil),    // 30: ashlar.placement.v1.MoveReplicaReply
-	(*ShardsRequest)(nil),       // 31: ashlar.placement.v1.ShardsRequest
-	(*ShardsReply)(nil),         // 32: ashlar.placement.v1.ShardsReply
-	(*HostsRequest)(nil),        // 33: ashlar.placement.v1.HostsRequest
-	(*HostsReply)(nil),          // 34: ashlar.placement.v1.HostsReply
-	(*HistoryRequest)(nil),      // 35: ashlar.placement.v1.HistoryRequest
-	(*HistoryReply)(nil),        // 36: ashlar.placement.v1.HistoryReply
-	(*RestoreRequest)(nil),      // 37: ashlar.placement.v1.RestoreRequest
-	(*RestoreReply)(nil),        // 38: ashlar.placement.v1.RestoreReply
-	(*JoinRequest)(nil),         // 39: ashlar.placement.v1.JoinRequest
-	(*JoinReply)(nil),           // 40: ashlar.placement.v1.JoinReply
-	(*QuorumMember)(nil),        // 41: ashlar.placement.v1.QuorumMember
-	(*ReplaceRequest)(nil),      // 42: ashlar.placement.v1.ReplaceRequest
-	(*ReplaceReply)(nil),        // 43: ashlar.placement.v1.ReplaceReply
-	(*DoubleGroupsRequest)(nil), // 44: ashlar.placement.v1.DoubleGroupsRequest
-	(*DoubleGroupsReply)(nil),   // 45: ashlar.placement.v1.DoubleGroupsReply
-	(*PlanRequest)(nil),         // 46: ashlar.placement.v1.PlanRequest
-	(*PlanReply)(nil),           // 47: ashlar.placement.v1.PlanReply
-	(*ApplyRequest)(nil),        // 48: ashlar.placement.v1.ApplyRequest
-	(*ApplyReply)(nil),          // 49: ashlar.placement.v1.ApplyReply
-	(*DrainRequest)(nil),        // 50: ashlar.placement.v1.DrainRequest
-	(*DrainReply)(nil),          // 51: ashlar.placement.v1.DrainReply
-	(*RemoveHostRequest)(nil),   // 52: ashlar.placement.v1.RemoveHostRequest
-	(*RemoveHostReply)(nil),     // 53: ashlar.placement.v1.RemoveHostReply
-	(*OkToStopRequest)(nil),     // 54: ashlar.placement.v1.OkToStopRequest
-	(*OkToStopReply)(nil),       // 55: ashlar.placement.v1.OkToStopReply
-	(*MaintainRequest)(nil),     // 56: ashlar.placement.v1.MaintainRequest
-	(*DeclareLostRequest)(nil),  // 57: ashlar.placement.v1.DeclareLostRequest
-	(*SetOutAfterRequest)(nil),  // 58: ashlar.placement.v1.SetOutAfterRequest
-	(*BackedUpRequest)(nil),     // 59: ashlar.placement.v1.BackedUpRequest
-	(*BackedUpReply)(nil),       // 60: ashlar.placement.v1.BackedUpReply
-	(*RecoverShardRequest)(nil), // 61: ashlar.placement.v1.RecoverShardRequest
-	(*AdoptMapRequest)(nil),     // 62: ashlar.placement.v1.AdoptMapRequest
-	(*HostOrderReply)(nil),      // 63: ashlar.placement.v1.HostOrderReply
-	(*MovesRequest)(nil),        // 64: ashlar.placement.v1.MovesRequest
-	(*MovesReply)(nil),          // 65: ashlar.placement.v1.MovesReply
-	(*SetMovesRequest)(nil),     // 66: ashlar.placement.v1.SetMovesRequest
-	(*SetMovesReply)(nil),       // 67: ashlar.placement.v1.SetMovesReply
-	(*PingRequest)(nil),         // 68: ashlar.placement.v1.PingRequest
-	(*PingReply)(nil),           // 69: ashlar.placement.v1.PingReply
-	(*Map)(nil),                 // 70: ashlar.placement.v1.Map
-	(*Restore)(nil),             // 71: ashlar.placement.v1.Restore
-	(*Settings)(nil),            // 72: ashlar.placement.v1.Settings
-	(*Revocation)(nil),          // 73: ashlar.placement.v1.Revocation
-	(*Host)(nil),                // 74: ashlar.placement.v1.Host
-	(*Disk)(nil),                // 75: ashlar.placement.v1.Disk
-	(*Group)(nil),               // 76: ashlar.placement.v1.Group
-	(*Fill)(nil),                // 77: ashlar.placement.v1.Fill
-	(*Shard)(nil),               // 78: ashlar.placement.v1.Shard
-	(*Replica)(nil),             // 79: ashlar.placement.v1.Replica
-	(*EnrollRequest)(nil),       // 80: ashlar.placement.v1.EnrollRequest
-	(*RenewRequest)(nil),        // 81: ashlar.placement.v1.RenewRequest
-	(*CertificateReply)(nil),    // 82: ashlar.placement.v1.CertificateReply
-	nil,                         // 83: ashlar.placement.v1.JoinServerRequest.RequestsEntry
-	nil,                         // 84: ashlar.placement.v1.JoinServerReply.CertificatesEntry
+	(*Stored)(nil),              // 14: ashlar.placement.v1.Stored
+	(*CheckRequest)(nil),        // 15: ashlar.placement.v1.CheckRequest
+	(*Filled)(nil),              // 16: ashlar.placement.v1.Filled
+	(*Survival)(nil),            // 17: ashlar.placement.v1.Survival
+	(*ShardReport)(nil),         // 18: ashlar.placement.v1.ShardReport
+	(*JournalReport)(nil),       // 19: ashlar.placement.v1.JournalReport
+	(*DiskReport)(nil),          // 20: ashlar.placement.v1.DiskReport
+	(*SmartReport)(nil),         // 21: ashlar.placement.v1.SmartReport
+	(*ScrubReport)(nil),         // 22: ashlar.placement.v1.ScrubReport
+	(*HeartbeatReply)(nil),      // 23: ashlar.placement.v1.HeartbeatReply
+	(*WatchRequest)(nil),        // 24: ashlar.placement.v1.WatchRequest
+	(*WatchReply)(nil),          // 25: ashlar.placement.v1.WatchReply
+	(*MapChange)(nil),           // 26: ashlar.placement.v1.MapChange
+	(*Splice)(nil),              // 27: ashlar.placement.v1.Splice
+	(*StatusRequest)(nil),       // 28: ashlar.placement.v1.StatusRequest
+	(*StatusReply)(nil),         // 29: ashlar.placement.v1.StatusReply
+	(*MoveReplicaRequest)(nil),  // 30: ashlar.placement.v1.MoveReplicaRequest
+	(*MoveReplicaReply)(nil),    // 31: ashlar.placement.v1.MoveReplicaReply
+	(*ShardsRequest)(nil),       // 32: ashlar.placement.v1.ShardsRequest
+	(*ShardsReply)(nil),         // 33: ashlar.placement.v1.ShardsReply
+	(*HostsRequest)(nil),        // 34: ashlar.placement.v1.HostsRequest
+	(*HostsReply)(nil),          // 35: ashlar.placement.v1.HostsReply
+	(*HistoryRequest)(nil),      // 36: ashlar.placement.v1.HistoryRequest
+	(*HistoryReply)(nil),        // 37: ashlar.placement.v1.HistoryReply
+	(*RestoreRequest)(nil),      // 38: ashlar.placement.v1.RestoreRequest
+	(*RestoreReply)(nil),        // 39: ashlar.placement.v1.RestoreReply
+	(*JoinRequest)(nil),         // 40: ashlar.placement.v1.JoinRequest
+	(*JoinReply)(nil),           // 41: ashlar.placement.v1.JoinReply
+	(*QuorumMember)(nil),        // 42: ashlar.placement.v1.QuorumMember
+	(*ReplaceRequest)(nil),      // 43: ashlar.placement.v1.ReplaceRequest
+	(*ReplaceReply)(nil),        // 44: ashlar.placement.v1.ReplaceReply
+	(*DoubleGroupsRequest)(nil), // 45: ashlar.placement.v1.DoubleGroupsRequest
+	(*DoubleGroupsReply)(nil),   // 46: ashlar.placement.v1.DoubleGroupsReply
+	(*PlanRequest)(nil),         // 47: ashlar.placement.v1.PlanRequest
+	(*PlanReply)(nil),           // 48: ashlar.placement.v1.PlanReply
+	(*ApplyRequest)(nil),        // 49: ashlar.placement.v1.ApplyRequest
+	(*ApplyReply)(nil),          // 50: ashlar.placement.v1.ApplyReply
+	(*DrainRequest)(nil),        // 51: ashlar.placement.v1.DrainRequest
+	(*DrainReply)(nil),          // 52: ashlar.placement.v1.DrainReply
+	(*RemoveHostRequest)(nil),   // 53: ashlar.placement.v1.RemoveHostRequest
+	(*RemoveHostReply)(nil),     // 54: ashlar.placement.v1.RemoveHostReply
+	(*OkToStopRequest)(nil),     // 55: ashlar.placement.v1.OkToStopRequest
+	(*OkToStopReply)(nil),       // 56: ashlar.placement.v1.OkToStopReply
+	(*MaintainRequest)(nil),     // 57: ashlar.placement.v1.MaintainRequest
+	(*DeclareLostRequest)(nil),  // 58: ashlar.placement.v1.DeclareLostRequest
+	(*SetOutAfterRequest)(nil),  // 59: ashlar.placement.v1.SetOutAfterRequest
+	(*BackedUpRequest)(nil),     // 60: ashlar.placement.v1.BackedUpRequest
+	(*BackedUpReply)(nil),       // 61: ashlar.placement.v1.BackedUpReply
+	(*RecoverShardRequest)(nil), // 62: ashlar.placement.v1.RecoverShardRequest
+	(*SetClassRequest)(nil),     // 63: ashlar.placement.v1.SetClassRequest
+	(*SetMediumRequest)(nil),    // 64: ashlar.placement.v1.SetMediumRequest
+	(*SetSettingsRequest)(nil),  // 65: ashlar.placement.v1.SetSettingsRequest
+	(*AdoptMapRequest)(nil),     // 66: ashlar.placement.v1.AdoptMapRequest
+	(*HostOrderReply)(nil),      // 67: ashlar.placement.v1.HostOrderReply
+	(*MovesRequest)(nil),        // 68: ashlar.placement.v1.MovesRequest
+	(*MovesReply)(nil),          // 69: ashlar.placement.v1.MovesReply
+	(*SetMovesRequest)(nil),     // 70: ashlar.placement.v1.SetMovesRequest
+	(*SetMovesReply)(nil),       // 71: ashlar.placement.v1.SetMovesReply
+	(*PingRequest)(nil),         // 72: ashlar.placement.v1.PingRequest
+	(*PingReply)(nil),           // 73: ashlar.placement.v1.PingReply
+	(*Map)(nil),                 // 74: ashlar.placement.v1.Map
+	(*Table)(nil),               // 75: ashlar.placement.v1.Table
+	(*FormerCode)(nil),          // 76: ashlar.placement.v1.FormerCode
+	(*Restore)(nil),             // 77: ashlar.placement.v1.Restore
+	(*Settings)(nil),            // 78: ashlar.placement.v1.Settings
+	(*Revocation)(nil),          // 79: ashlar.placement.v1.Revocation
+	(*Host)(nil),                // 80: ashlar.placement.v1.Host
+	(*Disk)(nil),                // 81: ashlar.placement.v1.Disk
+	(*Group)(nil),               // 82: ashlar.placement.v1.Group
+	(*Fill)(nil),                // 83: ashlar.placement.v1.Fill
+	(*Shard)(nil),               // 84: ashlar.placement.v1.Shard
+	(*Replica)(nil),             // 85: ashlar.placement.v1.Replica
+	(*EnrollRequest)(nil),       // 86: ashlar.placement.v1.EnrollRequest
+	(*RenewRequest)(nil),        // 87: ashlar.placement.v1.RenewRequest
+	(*CertificateReply)(nil),    // 88: ashlar.placement.v1.CertificateReply
+	nil,                         // 89: ashlar.placement.v1.JoinServerRequest.RequestsEntry
+	nil,                         // 90: ashlar.placement.v1.JoinServerReply.CertificatesEntry
 }
 var file_placement_proto_depIdxs = []int32{
 	2,  // 0: ashlar.placement.v1.MembersReply.members:type_name -> ashlar.placement.v1.MemberState
-	83, // 1: ashlar.placement.v1.JoinServerRequest.requests:type_name -> ashlar.placement.v1.JoinServerRequest.RequestsEntry
-	84, // 2: ashlar.placement.v1.JoinServerReply.certificates:type_name -> ashlar.placement.v1.JoinServerReply.CertificatesEntry
+	89, // 1: ashlar.placement.v1.JoinServerRequest.requests:type_name -> ashlar.placement.v1.JoinServerRequest.RequestsEntry
+	90, // 2: ashlar.placement.v1.JoinServerReply.certificates:type_name -> ashlar.placement.v1.JoinServerReply.CertificatesEntry
 	2,  // 3: ashlar.placement.v1.JoinServerReply.members:type_name -> ashlar.placement.v1.MemberState
-	19, // 4: ashlar.placement.v1.HeartbeatRequest.disks:type_name -> ashlar.placement.v1.DiskReport
-	17, // 5: ashlar.placement.v1.HeartbeatRequest.shards:type_name -> ashlar.placement.v1.ShardReport
-	16, // 6: ashlar.placement.v1.HeartbeatRequest.repair_survives:type_name -> ashlar.placement.v1.Survival
+	20, // 4: ashlar.placement.v1.HeartbeatRequest.disks:type_name -> ashlar.placement.v1.DiskReport
+	18, // 5: ashlar.placement.v1.HeartbeatRequest.shards:type_name -> ashlar.placement.v1.ShardReport
+	17, // 6: ashlar.placement.v1.HeartbeatRequest.repair_survives:type_name -> ashlar.placement.v1.Survival
 	12, // 7: ashlar.placement.v1.HeartbeatRequest.moves:type_name -> ashlar.placement.v1.Moves
 	9,  // 8: ashlar.placement.v1.HeartbeatRequest.service:type_name -> ashlar.placement.v1.Service
 	13, // 9: ashlar.placement.v1.HeartbeatRequest.check:type_name -> ashlar.placement.v1.Check
@@ -6449,102 +6985,111 @@ var file_placement_proto_depIdxs = []int32{
 	11, // 11: ashlar.placement.v1.Service.authority:type_name -> ashlar.placement.v1.Term
 	10, // 12: ashlar.placement.v1.Service.gateway:type_name -> ashlar.placement.v1.GatewayReport
 	11, // 13: ashlar.placement.v1.GatewayReport.https:type_name -> ashlar.placement.v1.Term
-	15, // 14: ashlar.placement.v1.Moves.filled:type_name -> ashlar.placement.v1.Filled
-	15, // 15: ashlar.placement.v1.Moves.compared:type_name -> ashlar.placement.v1.Filled
-	15, // 16: ashlar.placement.v1.Check.filled:type_name -> ashlar.placement.v1.Filled
-	15, // 17: ashlar.placement.v1.CheckRequest.filled:type_name -> ashlar.placement.v1.Filled
-	18, // 18: ashlar.placement.v1.ShardReport.journal:type_name -> ashlar.placement.v1.JournalReport
-	21, // 19: ashlar.placement.v1.DiskReport.scrub:type_name -> ashlar.placement.v1.ScrubReport
-	20, // 20: ashlar.placement.v1.DiskReport.smart:type_name -> ashlar.placement.v1.SmartReport
-	14, // 21: ashlar.placement.v1.HeartbeatReply.check:type_name -> ashlar.placement.v1.CheckRequest
-	9,  // 22: ashlar.placement.v1.WatchRequest.service:type_name -> ashlar.placement.v1.Service
-	70, // 23: ashlar.placement.v1.WatchReply.map:type_name -> ashlar.placement.v1.Map
-	25, // 24: ashlar.placement.v1.WatchReply.change:type_name -> ashlar.placement.v1.MapChange
-	26, // 25: ashlar.placement.v1.MapChange.splices:type_name -> ashlar.placement.v1.Splice
-	70, // 26: ashlar.placement.v1.RestoreRequest.map:type_name -> ashlar.placement.v1.Map
-	41, // 27: ashlar.placement.v1.JoinReply.members:type_name -> ashlar.placement.v1.QuorumMember
-	73, // 28: ashlar.placement.v1.RemoveHostRequest.revoke:type_name -> ashlar.placement.v1.Revocation
-	70, // 29: ashlar.placement.v1.AdoptMapRequest.map:type_name -> ashlar.placement.v1.Map
-	9,  // 30: ashlar.placement.v1.PingReply.service:type_name -> ashlar.placement.v1.Service
-	9,  // 31: ashlar.placement.v1.PingReply.watchers:type_name -> ashlar.placement.v1.Service
-	72, // 32: ashlar.placement.v1.Map.settings:type_name -> ashlar.placement.v1.Settings
-	74, // 33: ashlar.placement.v1.Map.hosts:type_name -> ashlar.placement.v1.Host
-	75, // 34: ashlar.placement.v1.Map.disks:type_name -> ashlar.placement.v1.Disk
-	76, // 35: ashlar.placement.v1.Map.groups:type_name -> ashlar.placement.v1.Group
-	78, // 36: ashlar.placement.v1.Map.shards:type_name -> ashlar.placement.v1.Shard
-	71, // 37: ashlar.placement.v1.Map.restore:type_name -> ashlar.placement.v1.Restore
-	73, // 38: ashlar.placement.v1.Map.revoked:type_name -> ashlar.placement.v1.Revocation
-	77, // 39: ashlar.placement.v1.Group.fills:type_name -> ashlar.placement.v1.Fill
-	79, // 40: ashlar.placement.v1.Shard.replicas:type_name -> ashlar.placement.v1.Replica
-	79, // 41: ashlar.placement.v1.Shard.leaving:type_name -> ashlar.placement.v1.Replica
-	82, // 42: ashlar.placement.v1.JoinServerReply.CertificatesEntry.value:type_name -> ashlar.placement.v1.CertificateReply
-	8,  // 43: ashlar.placement.v1.Placement.Heartbeat:input_type -> ashlar.placement.v1.HeartbeatRequest
-	23, // 44: ashlar.placement.v1.Placement.Watch:input_type -> ashlar.placement.v1.WatchRequest
-	27, // 45: ashlar.placement.v1.Placement.Status:input_type -> ashlar.placement.v1.StatusRequest
-	68, // 46: ashlar.placement.v1.Placement.Ping:input_type -> ashlar.placement.v1.PingRequest
-	29, // 47: ashlar.placement.v1.Placement.MoveReplica:input_type -> ashlar.placement.v1.MoveReplicaRequest
-	31, // 48: ashlar.placement.v1.Placement.Shards:input_type -> ashlar.placement.v1.ShardsRequest
-	33, // 49: ashlar.placement.v1.Placement.Hosts:input_type -> ashlar.placement.v1.HostsRequest
-	35, // 50: ashlar.placement.v1.Placement.History:input_type -> ashlar.placement.v1.HistoryRequest
-	37, // 51: ashlar.placement.v1.Placement.Restore:input_type -> ashlar.placement.v1.RestoreRequest
-	39, // 52: ashlar.placement.v1.Placement.Join:input_type -> ashlar.placement.v1.JoinRequest
-	42, // 53: ashlar.placement.v1.Placement.Replace:input_type -> ashlar.placement.v1.ReplaceRequest
-	44, // 54: ashlar.placement.v1.Placement.DoubleGroups:input_type -> ashlar.placement.v1.DoubleGroupsRequest
-	46, // 55: ashlar.placement.v1.Placement.Plan:input_type -> ashlar.placement.v1.PlanRequest
-	48, // 56: ashlar.placement.v1.Placement.Apply:input_type -> ashlar.placement.v1.ApplyRequest
-	50, // 57: ashlar.placement.v1.Placement.Drain:input_type -> ashlar.placement.v1.DrainRequest
-	52, // 58: ashlar.placement.v1.Placement.RemoveHost:input_type -> ashlar.placement.v1.RemoveHostRequest
-	64, // 59: ashlar.placement.v1.Placement.Moves:input_type -> ashlar.placement.v1.MovesRequest
-	66, // 60: ashlar.placement.v1.Placement.SetMoves:input_type -> ashlar.placement.v1.SetMovesRequest
-	80, // 61: ashlar.placement.v1.Placement.Enroll:input_type -> ashlar.placement.v1.EnrollRequest
-	81, // 62: ashlar.placement.v1.Placement.Renew:input_type -> ashlar.placement.v1.RenewRequest
-	54, // 63: ashlar.placement.v1.Maintenance.OkToStop:input_type -> ashlar.placement.v1.OkToStopRequest
-	56, // 64: ashlar.placement.v1.Maintenance.Maintain:input_type -> ashlar.placement.v1.MaintainRequest
-	57, // 65: ashlar.placement.v1.Maintenance.DeclareLost:input_type -> ashlar.placement.v1.DeclareLostRequest
-	58, // 66: ashlar.placement.v1.Maintenance.SetOutAfter:input_type -> ashlar.placement.v1.SetOutAfterRequest
-	59, // 67: ashlar.placement.v1.Maintenance.BackedUp:input_type -> ashlar.placement.v1.BackedUpRequest
-	61, // 68: ashlar.placement.v1.Maintenance.RecoverShard:input_type -> ashlar.placement.v1.RecoverShardRequest
-	62, // 69: ashlar.placement.v1.Maintenance.AdoptMap:input_type -> ashlar.placement.v1.AdoptMapRequest
-	0,  // 70: ashlar.placement.v1.Membership.Members:input_type -> ashlar.placement.v1.MembersRequest
-	3,  // 71: ashlar.placement.v1.Membership.AddMember:input_type -> ashlar.placement.v1.AddMemberRequest
-	4,  // 72: ashlar.placement.v1.Membership.RemoveMember:input_type -> ashlar.placement.v1.RemoveMemberRequest
-	6,  // 73: ashlar.placement.v1.Membership.JoinServer:input_type -> ashlar.placement.v1.JoinServerRequest
-	22, // 74: ashlar.placement.v1.Placement.Heartbeat:output_type -> ashlar.placement.v1.HeartbeatReply
-	24, // 75: ashlar.placement.v1.Placement.Watch:output_type -> ashlar.placement.v1.WatchReply
-	28, // 76: ashlar.placement.v1.Placement.Status:output_type -> ashlar.placement.v1.StatusReply
-	69, // 77: ashlar.placement.v1.Placement.Ping:output_type -> ashlar.placement.v1.PingReply
-	30, // 78: ashlar.placement.v1.Placement.MoveReplica:output_type -> ashlar.placement.v1.MoveReplicaReply
-	32, // 79: ashlar.placement.v1.Placement.Shards:output_type -> ashlar.placement.v1.ShardsReply
-	34, // 80: ashlar.placement.v1.Placement.Hosts:output_type -> ashlar.placement.v1.HostsReply
-	36, // 81: ashlar.placement.v1.Placement.History:output_type -> ashlar.placement.v1.HistoryReply
-	38, // 82: ashlar.placement.v1.Placement.Restore:output_type -> ashlar.placement.v1.RestoreReply
-	40, // 83: ashlar.placement.v1.Placement.Join:output_type -> ashlar.placement.v1.JoinReply
-	43, // 84: ashlar.placement.v1.Placement.Replace:output_type -> ashlar.placement.v1.ReplaceReply
-	45, // 85: ashlar.placement.v1.Placement.DoubleGroups:output_type -> ashlar.placement.v1.DoubleGroupsReply
-	47, // 86: ashlar.placement.v1.Placement.Plan:output_type -> ashlar.placement.v1.PlanReply
-	49, // 87: ashlar.placement.v1.Placement.Apply:output_type -> ashlar.placement.v1.ApplyReply
-	51, // 88: ashlar.placement.v1.Placement.Drain:output_type -> ashlar.placement.v1.DrainReply
-	53, // 89: ashlar.placement.v1.Placement.RemoveHost:output_type -> ashlar.placement.v1.RemoveHostReply
-	65, // 90: ashlar.placement.v1.Placement.Moves:output_type -> ashlar.placement.v1.MovesReply
-	67, // 91: ashlar.placement.v1.Placement.SetMoves:output_type -> ashlar.placement.v1.SetMovesReply
-	82, // 92: ashlar.placement.v1.Placement.Enroll:output_type -> ashlar.placement.v1.CertificateReply
-	82, // 93: ashlar.placement.v1.Placement.Renew:output_type -> ashlar.placement.v1.CertificateReply
-	55, // 94: ashlar.placement.v1.Maintenance.OkToStop:output_type -> ashlar.placement.v1.OkToStopReply
-	63, // 95: ashlar.placement.v1.Maintenance.Maintain:output_type -> ashlar.placement.v1.HostOrderReply
-	63, // 96: ashlar.placement.v1.Maintenance.DeclareLost:output_type -> ashlar.placement.v1.HostOrderReply
-	63, // 97: ashlar.placement.v1.Maintenance.SetOutAfter:output_type -> ashlar.placement.v1.HostOrderReply
-	60, // 98: ashlar.placement.v1.Maintenance.BackedUp:output_type -> ashlar.placement.v1.BackedUpReply
-	63, // 99: ashlar.placement.v1.Maintenance.RecoverShard:output_type -> ashlar.placement.v1.HostOrderReply
-	63, // 100: ashlar.placement.v1.Maintenance.AdoptMap:output_type -> ashlar.placement.v1.HostOrderReply
-	1,  // 101: ashlar.placement.v1.Membership.Members:output_type -> ashlar.placement.v1.MembersReply
-	5,  // 102: ashlar.placement.v1.Membership.AddMember:output_type -> ashlar.placement.v1.MembersChanged
-	5,  // 103: ashlar.placement.v1.Membership.RemoveMember:output_type -> ashlar.placement.v1.MembersChanged
-	7,  // 104: ashlar.placement.v1.Membership.JoinServer:output_type -> ashlar.placement.v1.JoinServerReply
-	74, // [74:105] is the sub-list for method output_type
-	43, // [43:74] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	16, // 14: ashlar.placement.v1.Moves.filled:type_name -> ashlar.placement.v1.Filled
+	16, // 15: ashlar.placement.v1.Moves.compared:type_name -> ashlar.placement.v1.Filled
+	16, // 16: ashlar.placement.v1.Check.filled:type_name -> ashlar.placement.v1.Filled
+	14, // 17: ashlar.placement.v1.Check.stored:type_name -> ashlar.placement.v1.Stored
+	16, // 18: ashlar.placement.v1.CheckRequest.filled:type_name -> ashlar.placement.v1.Filled
+	19, // 19: ashlar.placement.v1.ShardReport.journal:type_name -> ashlar.placement.v1.JournalReport
+	22, // 20: ashlar.placement.v1.DiskReport.scrub:type_name -> ashlar.placement.v1.ScrubReport
+	21, // 21: ashlar.placement.v1.DiskReport.smart:type_name -> ashlar.placement.v1.SmartReport
+	15, // 22: ashlar.placement.v1.HeartbeatReply.check:type_name -> ashlar.placement.v1.CheckRequest
+	9,  // 23: ashlar.placement.v1.WatchRequest.service:type_name -> ashlar.placement.v1.Service
+	74, // 24: ashlar.placement.v1.WatchReply.map:type_name -> ashlar.placement.v1.Map
+	26, // 25: ashlar.placement.v1.WatchReply.change:type_name -> ashlar.placement.v1.MapChange
+	27, // 26: ashlar.placement.v1.MapChange.splices:type_name -> ashlar.placement.v1.Splice
+	74, // 27: ashlar.placement.v1.RestoreRequest.map:type_name -> ashlar.placement.v1.Map
+	42, // 28: ashlar.placement.v1.JoinReply.members:type_name -> ashlar.placement.v1.QuorumMember
+	79, // 29: ashlar.placement.v1.RemoveHostRequest.revoke:type_name -> ashlar.placement.v1.Revocation
+	74, // 30: ashlar.placement.v1.AdoptMapRequest.map:type_name -> ashlar.placement.v1.Map
+	9,  // 31: ashlar.placement.v1.PingReply.service:type_name -> ashlar.placement.v1.Service
+	9,  // 32: ashlar.placement.v1.PingReply.watchers:type_name -> ashlar.placement.v1.Service
+	78, // 33: ashlar.placement.v1.Map.settings:type_name -> ashlar.placement.v1.Settings
+	80, // 34: ashlar.placement.v1.Map.hosts:type_name -> ashlar.placement.v1.Host
+	81, // 35: ashlar.placement.v1.Map.disks:type_name -> ashlar.placement.v1.Disk
+	82, // 36: ashlar.placement.v1.Map.groups:type_name -> ashlar.placement.v1.Group
+	84, // 37: ashlar.placement.v1.Map.shards:type_name -> ashlar.placement.v1.Shard
+	77, // 38: ashlar.placement.v1.Map.restore:type_name -> ashlar.placement.v1.Restore
+	79, // 39: ashlar.placement.v1.Map.revoked:type_name -> ashlar.placement.v1.Revocation
+	75, // 40: ashlar.placement.v1.Map.tables:type_name -> ashlar.placement.v1.Table
+	76, // 41: ashlar.placement.v1.Table.former:type_name -> ashlar.placement.v1.FormerCode
+	83, // 42: ashlar.placement.v1.Group.fills:type_name -> ashlar.placement.v1.Fill
+	85, // 43: ashlar.placement.v1.Shard.replicas:type_name -> ashlar.placement.v1.Replica
+	85, // 44: ashlar.placement.v1.Shard.leaving:type_name -> ashlar.placement.v1.Replica
+	88, // 45: ashlar.placement.v1.JoinServerReply.CertificatesEntry.value:type_name -> ashlar.placement.v1.CertificateReply
+	8,  // 46: ashlar.placement.v1.Placement.Heartbeat:input_type -> ashlar.placement.v1.HeartbeatRequest
+	24, // 47: ashlar.placement.v1.Placement.Watch:input_type -> ashlar.placement.v1.WatchRequest
+	28, // 48: ashlar.placement.v1.Placement.Status:input_type -> ashlar.placement.v1.StatusRequest
+	72, // 49: ashlar.placement.v1.Placement.Ping:input_type -> ashlar.placement.v1.PingRequest
+	30, // 50: ashlar.placement.v1.Placement.MoveReplica:input_type -> ashlar.placement.v1.MoveReplicaRequest
+	32, // 51: ashlar.placement.v1.Placement.Shards:input_type -> ashlar.placement.v1.ShardsRequest
+	34, // 52: ashlar.placement.v1.Placement.Hosts:input_type -> ashlar.placement.v1.HostsRequest
+	36, // 53: ashlar.placement.v1.Placement.History:input_type -> ashlar.placement.v1.HistoryRequest
+	38, // 54: ashlar.placement.v1.Placement.Restore:input_type -> ashlar.placement.v1.RestoreRequest
+	40, // 55: ashlar.placement.v1.Placement.Join:input_type -> ashlar.placement.v1.JoinRequest
+	43, // 56: ashlar.placement.v1.Placement.Replace:input_type -> ashlar.placement.v1.ReplaceRequest
+	45, // 57: ashlar.placement.v1.Placement.DoubleGroups:input_type -> ashlar.placement.v1.DoubleGroupsRequest
+	47, // 58: ashlar.placement.v1.Placement.Plan:input_type -> ashlar.placement.v1.PlanRequest
+	49, // 59: ashlar.placement.v1.Placement.Apply:input_type -> ashlar.placement.v1.ApplyRequest
+	51, // 60: ashlar.placement.v1.Placement.Drain:input_type -> ashlar.placement.v1.DrainRequest
+	53, // 61: ashlar.placement.v1.Placement.RemoveHost:input_type -> ashlar.placement.v1.RemoveHostRequest
+	68, // 62: ashlar.placement.v1.Placement.Moves:input_type -> ashlar.placement.v1.MovesRequest
+	70, // 63: ashlar.placement.v1.Placement.SetMoves:input_type -> ashlar.placement.v1.SetMovesRequest
+	86, // 64: ashlar.placement.v1.Placement.Enroll:input_type -> ashlar.placement.v1.EnrollRequest
+	87, // 65: ashlar.placement.v1.Placement.Renew:input_type -> ashlar.placement.v1.RenewRequest
+	55, // 66: ashlar.placement.v1.Maintenance.OkToStop:input_type -> ashlar.placement.v1.OkToStopRequest
+	57, // 67: ashlar.placement.v1.Maintenance.Maintain:input_type -> ashlar.placement.v1.MaintainRequest
+	58, // 68: ashlar.placement.v1.Maintenance.DeclareLost:input_type -> ashlar.placement.v1.DeclareLostRequest
+	59, // 69: ashlar.placement.v1.Maintenance.SetOutAfter:input_type -> ashlar.placement.v1.SetOutAfterRequest
+	60, // 70: ashlar.placement.v1.Maintenance.BackedUp:input_type -> ashlar.placement.v1.BackedUpRequest
+	62, // 71: ashlar.placement.v1.Maintenance.RecoverShard:input_type -> ashlar.placement.v1.RecoverShardRequest
+	66, // 72: ashlar.placement.v1.Maintenance.AdoptMap:input_type -> ashlar.placement.v1.AdoptMapRequest
+	63, // 73: ashlar.placement.v1.Maintenance.SetClass:input_type -> ashlar.placement.v1.SetClassRequest
+	64, // 74: ashlar.placement.v1.Maintenance.SetMedium:input_type -> ashlar.placement.v1.SetMediumRequest
+	65, // 75: ashlar.placement.v1.Maintenance.SetSettings:input_type -> ashlar.placement.v1.SetSettingsRequest
+	0,  // 76: ashlar.placement.v1.Membership.Members:input_type -> ashlar.placement.v1.MembersRequest
+	3,  // 77: ashlar.placement.v1.Membership.AddMember:input_type -> ashlar.placement.v1.AddMemberRequest
+	4,  // 78: ashlar.placement.v1.Membership.RemoveMember:input_type -> ashlar.placement.v1.RemoveMemberRequest
+	6,  // 79: ashlar.placement.v1.Membership.JoinServer:input_type -> ashlar.placement.v1.JoinServerRequest
+	23, // 80: ashlar.placement.v1.Placement.Heartbeat:output_type -> ashlar.placement.v1.HeartbeatReply
+	25, // 81: ashlar.placement.v1.Placement.Watch:output_type -> ashlar.placement.v1.WatchReply
+	29, // 82: ashlar.placement.v1.Placement.Status:output_type -> ashlar.placement.v1.StatusReply
+	73, // 83: ashlar.placement.v1.Placement.Ping:output_type -> ashlar.placement.v1.PingReply
+	31, // 84: ashlar.placement.v1.Placement.MoveReplica:output_type -> ashlar.placement.v1.MoveReplicaReply
+	33, // 85: ashlar.placement.v1.Placement.Shards:output_type -> ashlar.placement.v1.ShardsReply
+	35, // 86: ashlar.placement.v1.Placement.Hosts:output_type -> ashlar.placement.v1.HostsReply
+	37, // 87: ashlar.placement.v1.Placement.History:output_type -> ashlar.placement.v1.HistoryReply
+	39, // 88: ashlar.placement.v1.Placement.Restore:output_type -> ashlar.placement.v1.RestoreReply
+	41, // 89: ashlar.placement.v1.Placement.Join:output_type -> ashlar.placement.v1.JoinReply
+	44, // 90: ashlar.placement.v1.Placement.Replace:output_type -> ashlar.placement.v1.ReplaceReply
+	46, // 91: ashlar.placement.v1.Placement.DoubleGroups:output_type -> ashlar.placement.v1.DoubleGroupsReply
+	48, // 92: ashlar.placement.v1.Placement.Plan:output_type -> ashlar.placement.v1.PlanReply
+	50, // 93: ashlar.placement.v1.Placement.Apply:output_type -> ashlar.placement.v1.ApplyReply
+	52, // 94: ashlar.placement.v1.Placement.Drain:output_type -> ashlar.placement.v1.DrainReply
+	54, // 95: ashlar.placement.v1.Placement.RemoveHost:output_type -> ashlar.placement.v1.RemoveHostReply
+	69, // 96: ashlar.placement.v1.Placement.Moves:output_type -> ashlar.placement.v1.MovesReply
+	71, // 97: ashlar.placement.v1.Placement.SetMoves:output_type -> ashlar.placement.v1.SetMovesReply
+	88, // 98: ashlar.placement.v1.Placement.Enroll:output_type -> ashlar.placement.v1.CertificateReply
+	88, // 99: ashlar.placement.v1.Placement.Renew:output_type -> ashlar.placement.v1.CertificateReply
+	56, // 100: ashlar.placement.v1.Maintenance.OkToStop:output_type -> ashlar.placement.v1.OkToStopReply
+	67, // 101: ashlar.placement.v1.Maintenance.Maintain:output_type -> ashlar.placement.v1.HostOrderReply
+	67, // 102: ashlar.placement.v1.Maintenance.DeclareLost:output_type -> ashlar.placement.v1.HostOrderReply
+	67, // 103: ashlar.placement.v1.Maintenance.SetOutAfter:output_type -> ashlar.placement.v1.HostOrderReply
+	61, // 104: ashlar.placement.v1.Maintenance.BackedUp:output_type -> ashlar.placement.v1.BackedUpReply
+	67, // 105: ashlar.placement.v1.Maintenance.RecoverShard:output_type -> ashlar.placement.v1.HostOrderReply
+	67, // 106: ashlar.placement.v1.Maintenance.AdoptMap:output_type -> ashlar.placement.v1.HostOrderReply
+	67, // 107: ashlar.placement.v1.Maintenance.SetClass:output_type -> ashlar.placement.v1.HostOrderReply
+	67, // 108: ashlar.placement.v1.Maintenance.SetMedium:output_type -> ashlar.placement.v1.HostOrderReply
+	67, // 109: ashlar.placement.v1.Maintenance.SetSettings:output_type -> ashlar.placement.v1.HostOrderReply
+	1,  // 110: ashlar.placement.v1.Membership.Members:output_type -> ashlar.placement.v1.MembersReply
+	5,  // 111: ashlar.placement.v1.Membership.AddMember:output_type -> ashlar.placement.v1.MembersChanged
+	5,  // 112: ashlar.placement.v1.Membership.RemoveMember:output_type -> ashlar.placement.v1.MembersChanged
+	7,  // 113: ashlar.placement.v1.Membership.JoinServer:output_type -> ashlar.placement.v1.JoinServerReply
+	80, // [80:114] is the sub-list for method output_type
+	46, // [46:80] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_placement_proto_init() }
@@ -6552,16 +7097,16 @@ func file_placement_proto_init() {
 	if File_placement_proto != nil {
 		return
 	}
-	file_placement_proto_msgTypes[19].OneofWrappers = []any{}
-	file_placement_proto_msgTypes[37].OneofWrappers = []any{}
-	file_placement_proto_msgTypes[66].OneofWrappers = []any{}
+	file_placement_proto_msgTypes[20].OneofWrappers = []any{}
+	file_placement_proto_msgTypes[38].OneofWrappers = []any{}
+	file_placement_proto_msgTypes[70].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_placement_proto_rawDesc), len(file_placement_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   85,
+			NumMessages:   91,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -929,6 +929,9 @@ const (
 	Maintenance_BackedUp_FullMethodName     = "/ashlar.placement.v1.Maintenance/BackedUp"
 	Maintenance_RecoverShard_FullMethodName = "/ashlar.placement.v1.Maintenance/RecoverShard"
 	Maintenance_AdoptMap_FullMethodName     = "/ashlar.placement.v1.Maintenance/AdoptMap"
+	Maintenance_SetClass_FullMethodName     = "/ashlar.placement.v1.Maintenance/SetClass"
+	Maintenance_SetMedium_FullMethodName    = "/ashlar.placement.v1.Maintenance/SetMedium"
+	Maintenance_SetSettings_FullMethodName  = "/ashlar.placement.v1.Maintenance/SetSettings"
 )
 
 // MaintenanceClient is the client API for Maintenance service.
@@ -951,6 +954,12 @@ type MaintenanceClient interface {
 	RecoverShard(ctx context.Context, in *RecoverShardRequest, opts ...grpc.CallOption) (*HostOrderReply, error)
 	// AdoptMap makes an empty quorum continue with a map. Repeating it is safe.
 	AdoptMap(ctx context.Context, in *AdoptMapRequest, opts ...grpc.CallOption) (*HostOrderReply, error)
+	// SetClass creates or changes a storage class. Repeating it is safe. The leader does it.
+	SetClass(ctx context.Context, in *SetClassRequest, opts ...grpc.CallOption) (*HostOrderReply, error)
+	// SetMedium overrules what hosts report as the medium of disks. The leader does it.
+	SetMedium(ctx context.Context, in *SetMediumRequest, opts ...grpc.CallOption) (*HostOrderReply, error)
+	// SetSettings changes settings of the cluster. The leader does it.
+	SetSettings(ctx context.Context, in *SetSettingsRequest, opts ...grpc.CallOption) (*HostOrderReply, error)
 }
 
 type maintenanceClient struct {
@@ -1031,6 +1040,36 @@ func (c *maintenanceClient) AdoptMap(ctx context.Context, in *AdoptMapRequest, o
 	return out, nil
 }
 
+func (c *maintenanceClient) SetClass(ctx context.Context, in *SetClassRequest, opts ...grpc.CallOption) (*HostOrderReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(HostOrderReply)
+	err := c.cc.Invoke(ctx, Maintenance_SetClass_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *maintenanceClient) SetMedium(ctx context.Context, in *SetMediumRequest, opts ...grpc.CallOption) (*HostOrderReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(HostOrderReply)
+	err := c.cc.Invoke(ctx, Maintenance_SetMedium_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *maintenanceClient) SetSettings(ctx context.Context, in *SetSettingsRequest, opts ...grpc.CallOption) (*HostOrderReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(HostOrderReply)
+	err := c.cc.Invoke(ctx, Maintenance_SetSettings_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // MaintenanceServer is the server API for Maintenance service.
 // All implementations must embed UnimplementedMaintenanceServer
 // for forward compatibility.
@@ -1051,6 +1090,12 @@ type MaintenanceServer interface {
 	RecoverShard(context.Context, *RecoverShardRequest) (*HostOrderReply, error)
 	// AdoptMap makes an empty quorum continue with a map. Repeating it is safe.
 	AdoptMap(context.Context, *AdoptMapRequest) (*HostOrderReply, error)
+	// SetClass creates or changes a storage class. Repeating it is safe. The leader does it.
+	SetClass(context.Context, *SetClassRequest) (*HostOrderReply, error)
+	// SetMedium overrules what hosts report as the medium of disks. The leader does it.
+	SetMedium(context.Context, *SetMediumRequest) (*HostOrderReply, error)
+	// SetSettings changes settings of the cluster. The leader does it.
+	SetSettings(context.Context, *SetSettingsRequest) (*HostOrderReply, error)
 	mustEmbedUnimplementedMaintenanceServer()
 }
 
@@ -1081,6 +1126,15 @@ func (UnimplementedMaintenanceServer) RecoverShard(context.Context, *RecoverShar
 }
 func (UnimplementedMaintenanceServer) AdoptMap(context.Context, *AdoptMapRequest) (*HostOrderReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method AdoptMap not implemented")
+}
+func (UnimplementedMaintenanceServer) SetClass(context.Context, *SetClassRequest) (*HostOrderReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetClass not implemented")
+}
+func (UnimplementedMaintenanceServer) SetMedium(context.Context, *SetMediumRequest) (*HostOrderReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetMedium not implemented")
+}
+func (UnimplementedMaintenanceServer) SetSettings(context.Context, *SetSettingsRequest) (*HostOrderReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetSettings not implemented")
 }
 func (UnimplementedMaintenanceServer) mustEmbedUnimplementedMaintenanceServer() {}
 func (UnimplementedMaintenanceServer) testEmbeddedByValue()                     {}
@@ -1229,6 +1283,60 @@ func _Maintenance_AdoptMap_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Maintenance_SetClass_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetClassRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MaintenanceServer).SetClass(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Maintenance_SetClass_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MaintenanceServer).SetClass(ctx, req.(*SetClassRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Maintenance_SetMedium_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetMediumRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MaintenanceServer).SetMedium(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Maintenance_SetMedium_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MaintenanceServer).SetMedium(ctx, req.(*SetMediumRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Maintenance_SetSettings_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetSettingsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MaintenanceServer).SetSettings(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Maintenance_SetSettings_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MaintenanceServer).SetSettings(ctx, req.(*SetSettingsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Maintenance_ServiceDesc is the grpc.ServiceDesc for Maintenance service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -1263,6 +1371,18 @@ var Maintenance_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "AdoptMap",
 			Handler:    _Maintenance_AdoptMap_Handler,
+		},
+		{
+			MethodName: "SetClass",
+			Handler:    _Maintenance_SetClass_Handler,
+		},
+		{
+			MethodName: "SetMedium",
+			Handler:    _Maintenance_SetMedium_Handler,
+		},
+		{
+			MethodName: "SetSettings",
+			Handler:    _Maintenance_SetSettings_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

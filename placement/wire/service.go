@@ -30,13 +30,13 @@ func (id *Identity) Ends() (certificate, authority time.Time) {
 // FromService encodes what a service says of itself.
 func FromService(s health.Service) *Service {
 	return &Service{Role: s.Role, Name: s.Name, Version: s.Version, Certificate: fromTerm(s.Certificate), Authority: fromTerm(s.Authority), TlsOptional: s.TLSOptional,
-		Gateway: fromGateway(s.Gateway)}
+		Gateway: fromGateway(s.Gateway), MapFormat: uint32(s.MapFormat)}
 }
 
 // ToService is the inverse of FromService. A service that says nothing is the zero one.
 func ToService(w *Service) health.Service {
 	return health.Service{Role: w.GetRole(), Name: w.GetName(), Version: w.GetVersion(), Certificate: toTerm(w.GetCertificate()), Authority: toTerm(w.GetAuthority()), TLSOptional: w.GetTlsOptional(),
-		Gateway: toGateway(w.GetGateway())}
+		Gateway: toGateway(w.GetGateway()), MapFormat: int(w.GetMapFormat())}
 }
 
 func fromGateway(g health.GatewayReport) *GatewayReport {

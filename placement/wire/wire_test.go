@@ -21,7 +21,7 @@ func sample() *topology.Map {
 		Cluster: ashlar.ClusterID{1, 2}, Name: "prod", Epoch: 7, NextHost: 3, NextReplica: 4,
 		Settings: topology.Settings{
 			Large: ashlar.Code{K: 8, M: 4}, Small: ashlar.Code{K: 1, M: 2}, SmallMax: 1 << 20, StripeBytes: 16 << 20,
-			GroupBits: 1, BucketShards: 4, DownAfter: 3 * time.Second, OutAfter: 10 * time.Minute,
+			BucketShards: 4, DownAfter: 3 * time.Second, OutAfter: 10 * time.Minute,
 			MoveBytes: 1 << 26, MovesPaused: true,
 		},
 		Hosts: []topology.Host{
@@ -29,7 +29,7 @@ func sample() *topology.Map {
 			{ID: 2, Name: "b2", Zone: "b", State: topology.HostOut},
 		},
 		Disks: []topology.Disk{
-			{ID: ashlar.DiskID{1}, Host: 1, Name: "b1/d01", Bytes: 1 << 40, Since: since},
+			{ID: ashlar.DiskID{1}, Host: 1, Name: "b1/d01", Bytes: 1 << 40, Since: since, Medium: topology.MediumSSD, MediumSet: true},
 			{ID: ashlar.DiskID{2}, Host: 2, Name: "b2/d01", Bytes: 1 << 41, State: topology.DiskFailed, Drain: true},
 		},
 		Groups: []topology.Group{{Disks: []topology.DiskNum{0, 1}, Moved: 5, Fills: []topology.Fill{{Position: 1, From: 0, Since: 4, Lost: true}}}, {Disks: []topology.DiskNum{1, 0}, Moved: 7}},
@@ -37,6 +37,10 @@ func sample() *topology.Map {
 			Replicas: []topology.Replica{{ID: 1, Host: 1}, {ID: 3, Host: 2}},
 			Leaving:  []topology.Replica{{ID: 2, Host: 2}}, Moved: 6, Starting: true, Joining: 3, Committed: 9,
 		}},
+		Tables: []topology.Table{
+			{Medium: topology.MediumHDD, Former: []topology.Former{{Code: ashlar.Code{K: 2, M: 2}, Since: 3}}},
+			{Class: "STANDARD", ForSmall: true, Medium: topology.MediumSSD, Large: ashlar.Code{K: 1, M: 1}, Small: ashlar.Code{K: 1, M: 1}, SmallMax: 5, StripeBytes: 6},
+		},
 		Revoked: []topology.Revocation{{Role: "storage", Name: "b0", Until: since}},
 		Restore: topology.Restore{Backup: ashlar.ID{3}, Run: ashlar.ID{4}, Shards: 1, Importing: true, Created: time.Unix(5, 6).UTC(), Adopted: time.Unix(7, 8).UTC()},
 	}
@@ -84,17 +88,18 @@ func TestRemovedHostLeavesItsDisks(t *testing.T) {
 
 func TestBadMapIsRefused(t *testing.T) {
 	for name, spoil := range map[string]func(*Map){
-		"short cluster":     func(w *Map) { w.Cluster = w.Cluster[:3] },
-		"hosts unordered":   func(w *Map) { w.Hosts[0].Id = 5 },
-		"host zero":         func(w *Map) { w.Hosts[0].Id = 0 },
-		"disk of nobody":    func(w *Map) { w.Disks[0].Host = 9 },
-		"group beyond":      func(w *Map) { w.Groups[0].Disks[1] = 2 },
-		"fill beyond":       func(w *Map) { w.Groups[0].Fills[0].Position = 2 },
-		"fill from nowhere": func(w *Map) { w.Groups[0].Fills[0].From = 2 },
-		"half a table":      func(w *Map) { w.Groups = w.Groups[:1] },
-		"replica on nobody": func(w *Map) { w.Shards[0].Replicas[0].Host = 9 },
-		"no code":           func(w *Map) { w.Settings.Large = "" },
-		"no settings":       func(w *Map) { w.Settings = nil },
+		"short cluster":      func(w *Map) { w.Cluster = w.Cluster[:3] },
+		"hosts unordered":    func(w *Map) { w.Hosts[0].Id = 5 },
+		"host zero":          func(w *Map) { w.Hosts[0].Id = 0 },
+		"disk of nobody":     func(w *Map) { w.Disks[0].Host = 9 },
+		"group beyond":       func(w *Map) { w.Groups[0].Disks[1] = 2 },
+		"fill beyond":        func(w *Map) { w.Groups[0].Fills[0].Position = 2 },
+		"fill from nowhere":  func(w *Map) { w.Groups[0].Fills[0].From = 2 },
+		"half a table":       func(w *Map) { w.Groups = w.Groups[:1] },
+		"replica on nobody":  func(w *Map) { w.Shards[0].Replicas[0].Host = 9 },
+		"table without code": func(w *Map) { w.Tables[1].Small = "" },
+		"no code":            func(w *Map) { w.Settings.Large = "" },
+		"no settings":        func(w *Map) { w.Settings = nil },
 	} {
 		w := FromMap(sample())
 		spoil(w)

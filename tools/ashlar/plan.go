@@ -220,9 +220,9 @@ func filledSince(epoch ashlar.Epoch) func(*topology.Map) int {
 					}
 				}
 			}
-			groups = len(m.Groups)
+			groups = m.TableLen()
 		}
-		halves := len(m.Groups) / groups // their number may double meanwhile
+		halves := m.TableLen() / groups // their number may double meanwhile
 		for _, s := range seats {
 			if slices.ContainsFunc(m.Groups[s.group*halves:(s.group+1)*halves], func(g topology.Group) bool { return g.Fill(s.position) != nil }) {
 				left++

@@ -11,7 +11,7 @@
 //	             0     1  't'
 //	             1     8  when it was dropped, ns since 1970, big-endian
 //	             9     8  random
-//	value   Row of trash.proto, format 1
+//	value   Row of trash.proto, format 1, or 2 with an extent outside table 0
 //
 // Rows are in order of time, so the worker reads from the front and stops at
 // the first that is too young. The time is that of the writer's clock: the
@@ -30,6 +30,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"math"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -44,8 +45,9 @@ import (
 const Kind = 't'
 
 const (
-	format   = 1
-	keyBytes = 1 + 8 + 8
+	format          = 1
+	formatWithTable = 2
+	keyBytes        = 1 + 8 + 8
 )
 
 // Entry is what one trash row holds: extents of one key that are to be freed.
@@ -62,8 +64,11 @@ type Entry struct {
 func Row(e Entry) (meta.Put, error) {
 	m := &trashpb.Row{Format: format, Bucket: e.Bucket[:], Key: []byte(e.Key)}
 	for _, x := range e.Extents {
+		if x.Table != 0 {
+			m.Format = formatWithTable
+		}
 		m.Extents = append(m.Extents, &trashpb.Extent{
-			Write: uint64(x.Write), Part: x.Part, Bytes: x.Bytes,
+			Write: uint64(x.Write), Part: x.Part, Bytes: x.Bytes, Table: uint32(x.Table),
 			StripeBytes: x.StripeBytes, SmallMax: x.SmallMax,
 			LargeK: uint32(x.Large.K), LargeM: uint32(x.Large.M),
 			SmallK: uint32(x.Small.K), SmallM: uint32(x.Small.M),
@@ -92,7 +97,7 @@ func Decode(row meta.Row) (Entry, error) {
 	if err := proto.Unmarshal(row.Value, &m); err != nil {
 		return Entry{}, ashlar.E(op, subject, ashlar.Corrupt, err)
 	}
-	if m.Format != format {
+	if m.Format != format && m.Format != formatWithTable {
 		return Entry{}, ashlar.E(op, subject, ashlar.Invalid, fmt.Errorf("format %d is unknown", m.Format))
 	}
 	e := Entry{Key: string(m.Key), Dropped: time.Unix(0, int64(binary.BigEndian.Uint64(row.Key[1:9]))).UTC()}
@@ -100,11 +105,11 @@ func Decode(row meta.Row) (Entry, error) {
 		return Entry{}, ashlar.E(op, subject, ashlar.Corrupt, fmt.Errorf("bucket id of %d bytes", len(m.Bucket)))
 	}
 	for _, x := range m.Extents {
-		if max(x.LargeK, x.LargeM, x.SmallK, x.SmallM) > ashlar.PiecesMax {
+		if max(x.LargeK, x.LargeM, x.SmallK, x.SmallM) > ashlar.PiecesMax || x.Table > math.MaxUint8 {
 			return Entry{}, ashlar.E(op, subject, ashlar.Corrupt, fmt.Errorf("impossible code"))
 		}
 		e.Extents = append(e.Extents, ashlar.Extent{
-			Write: ashlar.WriteID(x.Write), Part: x.Part, Bytes: x.Bytes,
+			Write: ashlar.WriteID(x.Write), Part: x.Part, Bytes: x.Bytes, Table: uint8(x.Table),
 			StripeBytes: x.StripeBytes, SmallMax: x.SmallMax,
 			Large: ashlar.Code{K: uint8(x.LargeK), M: uint8(x.LargeM)},
 			Small: ashlar.Code{K: uint8(x.SmallK), M: uint8(x.SmallM)},

@@ -49,6 +49,18 @@ func TestRowRoundTrip(t *testing.T) {
 	}
 }
 
+func TestRowWithAnotherTableHasItsOwnFormat(t *testing.T) {
+	e := Entry{Key: "k", Extents: extents(2, 5), Dropped: time.Unix(1, 0).UTC()}
+	e.Extents[1].Table = 3
+	put, err := Row(e)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := Decode(meta.Row{Key: put.Key, Value: put.Value}); err != nil || !reflect.DeepEqual(got, e) || put.Value[1] != formatWithTable {
+		t.Errorf("got %+v in format %d: %v", got, put.Value[1], err)
+	}
+}
+
 func TestDecodeRefuses(t *testing.T) {
 	good, err := Row(Entry{Key: "k", Extents: extents(1, 1)})
 	if err != nil {
@@ -61,7 +73,7 @@ func TestDecodeRefuses(t *testing.T) {
 		"key":    {meta.Row{Key: good.Key[:16], Value: good.Value}, ashlar.Corrupt},
 		"kind":   {meta.Row{Key: append([]byte{'o'}, good.Key[1:]...), Value: good.Value}, ashlar.Corrupt},
 		"noise":  {meta.Row{Key: good.Key, Value: []byte{0xff}}, ashlar.Corrupt},
-		"format": {meta.Row{Key: good.Key, Value: append([]byte{}, 0x08, 2)}, ashlar.Invalid},
+		"format": {meta.Row{Key: good.Key, Value: append([]byte{}, 0x08, 3)}, ashlar.Invalid},
 		"empty":  {meta.Row{Key: good.Key}, ashlar.Invalid},
 		"bucket": {meta.Row{Key: good.Key, Value: []byte{0x08, 1}}, ashlar.Corrupt},
 	} {

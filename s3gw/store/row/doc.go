@@ -56,7 +56,8 @@
 //	's'   see daemon/census (pieces of stripes)   its own   shard 0
 //
 // The values are the messages of row.proto; each begins with the version of its
-// meaning (format = 1), and a reader refuses one that it does not know.
+// meaning (format = 1), and a reader refuses one that it does not know. A row
+// with an extent outside table 0 of the placement groups has format 2.
 //
 // A key is 1 to 1,024 bytes of UTF-8 and holds no 0x00. The terminator 0x00 therefore
 // keeps the byte order of keys ("a" < "a/b" < "a0"), and a scan that collapses

@@ -17,6 +17,9 @@ func FormatOf(m Message) uint32 {
 	if mark, ok := m.(*LifecycleMark); ok && mark.Feed != nil {
 		return FormatWithFeed
 	}
+	if inOtherTable(m) {
+		return FormatWithTable
+	}
 	return Format
 }
 

@@ -3262,6 +3262,7 @@ type Layout struct {
 	LargeM        uint32                 `protobuf:"varint,4,opt,name=large_m,json=largeM,proto3" json:"large_m,omitempty"`
 	SmallK        uint32                 `protobuf:"varint,5,opt,name=small_k,json=smallK,proto3" json:"small_k,omitempty"`
 	SmallM        uint32                 `protobuf:"varint,6,opt,name=small_m,json=smallM,proto3" json:"small_m,omitempty"`
+	Table         uint32                 `protobuf:"varint,7,opt,name=table,proto3" json:"table,omitempty"` // of placement groups; unless it is 0, the row has format 2
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3334,6 +3335,13 @@ func (x *Layout) GetSmallK() uint32 {
 func (x *Layout) GetSmallM() uint32 {
 	if x != nil {
 		return x.SmallM
+	}
+	return 0
+}
+
+func (x *Layout) GetTable() uint32 {
+	if x != nil {
+		return x.Table
 	}
 	return 0
 }
@@ -3661,14 +3669,15 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\x05bytes\x18\x04 \x03(\x04R\x05bytes\x12\x16\n" +
 	"\x06layout\x18\x05 \x03(\rR\x06layout\x12\x14\n" +
 	"\x05salts\x18\a \x01(\fR\x05salts\x12\x1b\n" +
-	"\tpart_sums\x18\x06 \x01(\fR\bpartSums\"\xac\x01\n" +
+	"\tpart_sums\x18\x06 \x01(\fR\bpartSums\"\xc2\x01\n" +
 	"\x06Layout\x12!\n" +
 	"\fstripe_bytes\x18\x01 \x01(\rR\vstripeBytes\x12\x1b\n" +
 	"\tsmall_max\x18\x02 \x01(\rR\bsmallMax\x12\x17\n" +
 	"\alarge_k\x18\x03 \x01(\rR\x06largeK\x12\x17\n" +
 	"\alarge_m\x18\x04 \x01(\rR\x06largeM\x12\x17\n" +
 	"\asmall_k\x18\x05 \x01(\rR\x06smallK\x12\x17\n" +
-	"\asmall_m\x18\x06 \x01(\rR\x06smallMB\x17Z\x15ashlar/s3gw/store/rowb\x06proto3"
+	"\asmall_m\x18\x06 \x01(\rR\x06smallM\x12\x14\n" +
+	"\x05table\x18\a \x01(\rR\x05tableB\x17Z\x15ashlar/s3gw/store/rowb\x06proto3"
 
 var (
 	file_s3gw_store_row_row_proto_rawDescOnce sync.Once

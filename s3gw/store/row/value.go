@@ -2,6 +2,7 @@ package row
 
 import (
 	"fmt"
+	"math"
 
 	"google.golang.org/protobuf/proto"
 
@@ -24,7 +25,7 @@ type Message interface {
 
 // Encode returns the bytes of a row's value, whose format must be set.
 func Encode(m Message) ([]byte, error) {
-	if m.GetFormat() != FormatOf(m) {
+	if m = withFormatOfExtents(m); m.GetFormat() != FormatOf(m) {
 		return nil, ashlar.E("row: encode", string(m.ProtoReflect().Descriptor().Name()), ashlar.Internal,
 			fmt.Errorf("format is %d, want %d", m.GetFormat(), FormatOf(m)))
 	}
@@ -60,7 +61,7 @@ func FromExtents(list []ashlar.Extent) *Extents {
 			n = uint32(len(out.Layouts))
 			seen[l] = n
 			out.Layouts = append(out.Layouts, &Layout{
-				StripeBytes: l[0], SmallMax: l[1], LargeK: l[2], LargeM: l[3], SmallK: l[4], SmallM: l[5],
+				StripeBytes: l[0], SmallMax: l[1], LargeK: l[2], LargeM: l[3], SmallK: l[4], SmallM: l[5], Table: l[6],
 			})
 		}
 		varied = varied || n != 0
@@ -76,11 +77,11 @@ func FromExtents(list []ashlar.Extent) *Extents {
 }
 
 // layout is what extents of one object usually share, as a map key.
-type layout [6]uint32
+type layout [7]uint32
 
 func layoutOf(e ashlar.Extent) layout {
 	return layout{e.StripeBytes, e.SmallMax,
-		uint32(e.Large.K), uint32(e.Large.M), uint32(e.Small.K), uint32(e.Small.M)}
+		uint32(e.Large.K), uint32(e.Large.M), uint32(e.Small.K), uint32(e.Small.M), uint32(e.Table)}
 }
 
 // List turns the columns back into extents. Columns of different lengths or an
@@ -106,12 +107,12 @@ func (x *Extents) List() ([]ashlar.Extent, error) {
 			return nil, bad("unknown layout")
 		}
 		l := x.Layouts[at]
-		if max(l.LargeK, l.LargeM, l.SmallK, l.SmallM) > ashlar.PiecesMax {
+		if max(l.LargeK, l.LargeM, l.SmallK, l.SmallM) > ashlar.PiecesMax || l.Table > math.MaxUint8 {
 			return nil, bad("impossible code")
 		}
 		out[i] = ashlar.Extent{
 			Write: ashlar.WriteID(x.Write[i]), Part: x.Part[i], Bytes: x.Bytes[i],
-			StripeBytes: l.StripeBytes, SmallMax: l.SmallMax,
+			StripeBytes: l.StripeBytes, SmallMax: l.SmallMax, Table: uint8(l.Table),
 			Large: ashlar.Code{K: uint8(l.LargeK), M: uint8(l.LargeM)},
 			Small: ashlar.Code{K: uint8(l.SmallK), M: uint8(l.SmallM)},
 		}

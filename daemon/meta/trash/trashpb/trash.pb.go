@@ -103,6 +103,7 @@ type Extent struct {
 	LargeM        uint32                 `protobuf:"varint,7,opt,name=large_m,json=largeM,proto3" json:"large_m,omitempty"`
 	SmallK        uint32                 `protobuf:"varint,8,opt,name=small_k,json=smallK,proto3" json:"small_k,omitempty"`
 	SmallM        uint32                 `protobuf:"varint,9,opt,name=small_m,json=smallM,proto3" json:"small_m,omitempty"`
+	Table         uint32                 `protobuf:"varint,10,opt,name=table,proto3" json:"table,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -200,6 +201,13 @@ func (x *Extent) GetSmallM() uint32 {
 	return 0
 }
 
+func (x *Extent) GetTable() uint32 {
+	if x != nil {
+		return x.Table
+	}
+	return 0
+}
+
 var File_daemon_meta_trash_trash_proto protoreflect.FileDescriptor
 
 const file_daemon_meta_trash_trash_proto_rawDesc = "" +
@@ -209,7 +217,7 @@ const file_daemon_meta_trash_trash_proto_rawDesc = "" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x16\n" +
 	"\x06bucket\x18\x02 \x01(\fR\x06bucket\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\fR\x03key\x12.\n" +
-	"\aextents\x18\x04 \x03(\v2\x14.ashlar.trash.ExtentR\aextents\"\xec\x01\n" +
+	"\aextents\x18\x04 \x03(\v2\x14.ashlar.trash.ExtentR\aextents\"\x82\x02\n" +
 	"\x06Extent\x12\x14\n" +
 	"\x05write\x18\x01 \x01(\x06R\x05write\x12\x12\n" +
 	"\x04part\x18\x02 \x01(\rR\x04part\x12\x14\n" +
@@ -219,7 +227,9 @@ const file_daemon_meta_trash_trash_proto_rawDesc = "" +
 	"\alarge_k\x18\x06 \x01(\rR\x06largeK\x12\x17\n" +
 	"\alarge_m\x18\a \x01(\rR\x06largeM\x12\x17\n" +
 	"\asmall_k\x18\b \x01(\rR\x06smallK\x12\x17\n" +
-	"\asmall_m\x18\t \x01(\rR\x06smallMB\"Z ashlar/daemon/meta/trash/trashpbb\x06proto3"
+	"\asmall_m\x18\t \x01(\rR\x06smallM\x12\x14\n" +
+	"\x05table\x18\n" +
+	" \x01(\rR\x05tableB\"Z ashlar/daemon/meta/trash/trashpbb\x06proto3"
 
 var (
 	file_daemon_meta_trash_trash_proto_rawDescOnce sync.Once
