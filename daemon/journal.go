@@ -22,7 +22,8 @@ func (h *Host) newJournal(pool *buffer.Pool) func(*replica.Tenure) {
 		return nil
 	}
 	w := journaling.New(journaling.Config{
-		Self: h.id, Maps: h.place.Map, MapChanged: h.place.Changed, Store: h.rows, Dial: h.disksOf, Stripes: h.coord, Pool: pool, Log: h.log,
+		Self: h.id, Maps: h.place.Map, MapChanged: h.place.Changed, Store: h.rows, Dial: h.disksOf, Stripes: h.coord,
+		Missing: h.missed, Pool: pool, Log: h.log,
 	})
 	h.journal.Store(w)
 	return w.Lead

@@ -235,13 +235,18 @@ func (f *Finder) sweep(batch []*search) {
 }
 
 func (f *Finder) ask(ctx context.Context, d *topology.Disk, ids []wire.PieceID) []bool {
-	host, err := f.dial(d.Host)
+	ctx, cancel := context.WithTimeout(ctx, callMax)
+	defer cancel()
+	return Has(ctx, f.dial, topology.Seat{Disk: d.ID, Host: d.Host}, ids)
+}
+
+// Has asks a disk which of some pieces it has. It returns nil if the disk does not respond.
+func Has(ctx context.Context, dial func(ashlar.HostID) (wire.Pieces, error), at topology.Seat, ids []wire.PieceID) []bool {
+	host, err := dial(at.Host)
 	if err != nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, callMax)
-	defer cancel()
-	has, err := host.HasPieces(ctx, d.ID, ids)
+	has, err := host.HasPieces(ctx, at.Disk, ids)
 	if err != nil || len(has) != len(ids) {
 		return nil
 	}

@@ -3,6 +3,7 @@ package stripe
 import (
 	"context"
 	"sync/atomic"
+	"time"
 
 	"ashlar"
 	"ashlar/daemon/buffer"
@@ -11,7 +12,7 @@ import (
 
 // WriteJournal stores one stripe of the metadata journal with the given memory, which no upload
 // competes for. It waits for a quorum of the pieces, or for one on each disk if fewer are up: deletes
-// must not need more disks than the data has left.
+// must not need more disks than the data has left. Then it gives the other pieces a moment.
 //
 // A failed write removes nothing, so that it can be repeated with the same bytes.
 func (c *Coordinator) WriteJournal(ctx context.Context, s ashlar.Stripe, owner ashlar.Owner, data []byte, memory *buffer.Share) error {
@@ -26,7 +27,6 @@ func (c *Coordinator) WriteJournal(ctx context.Context, s ashlar.Stripe, owner a
 		}
 	}
 	u := &upload{c: c, verdict: make(chan struct{}), need: max(live, int(s.Code.K))}
-	defer close(u.verdict)
 	if err := canReach(m, s, u.need); err != nil {
 		return err
 	}
@@ -50,5 +50,31 @@ func (c *Coordinator) WriteJournal(ctx context.Context, s ashlar.Stripe, owner a
 	u.flights = []*flight{f}
 	err = u.settle(ctx, 0)
 	u.kept = err == nil
+	if close(u.verdict); u.kept {
+		c.linger(ctx, f)
+	}
 	return err
+}
+
+const (
+	// The pieces beyond the quorum get lingerMin, and twice as long again as the quorum took.
+	lingerMin = 100 * time.Millisecond
+	// lingerPause is how long nothing waits for them after one was too late.
+	lingerPause = 10 * time.Second
+)
+
+// linger waits for the remaining pieces, unless a disk is slow. A write is acknowledged right after
+// its journal stripe, which survives m lost disks only once all have arrived.
+func (c *Coordinator) linger(ctx context.Context, f *flight) {
+	if late := c.journalLate.Load(); late != nil && time.Since(*late) < lingerPause {
+		return
+	}
+	timer := time.NewTimer(lingerMin + 2*time.Since(f.written))
+	defer timer.Stop()
+	select {
+	case <-f.done:
+	case <-ctx.Done():
+	case <-timer.C:
+		c.journalLate.Store(new(time.Now()))
+	}
 }

@@ -44,6 +44,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ashlar"
@@ -160,6 +161,8 @@ type Coordinator struct {
 	streams streams
 	uploads uploads
 	batches batches
+	// journalLate is when a piece of the journal last took too long.
+	journalLate atomic.Pointer[time.Time]
 
 	mu     sync.Mutex
 	closed bool

@@ -17,6 +17,7 @@ const (
 	JournalWaiting                      // it begins when no host runs an older release
 	JournalStarting                     // it has no usable checkpoint yet
 	JournalComplete
+	JournalUnconfirmed // its pieces have not been found yet on disks that respond
 )
 
 // Journal is what the leader of a shard reports of its journal.
@@ -36,6 +37,8 @@ type Journals struct {
 	Waiting  int           `json:"shards_waiting"`
 	Unknown  int           `json:"shards_unknown"`
 	Lag      time.Duration `json:"lag_ns"`
+	// Unconfirmed shards were written, but their pieces have not been found yet on disks that respond.
+	Unconfirmed int `json:"shards_unconfirmed"`
 	// Behind shards lag by more than JournalLagMax, or cannot write a checkpoint. Cause is that of one
 	// of them, or else why a shard is waiting.
 	Behind int    `json:"shards_behind"`
@@ -49,6 +52,7 @@ func journals(all []Journal) *Journals {
 		sum.Complete += one(j.State == JournalComplete)
 		sum.Starting += one(j.State == JournalStarting)
 		sum.Waiting += one(j.State == JournalWaiting)
+		sum.Unconfirmed += one(j.State == JournalUnconfirmed)
 		sum.Lag = max(sum.Lag, j.Lag)
 		behind := j.Lag > JournalLagMax || j.State != JournalWaiting && j.Error != ""
 		if j.Error != "" && (behind || j.State == JournalWaiting && sum.Behind == 0) {
@@ -56,20 +60,23 @@ func journals(all []Journal) *Journals {
 		}
 		sum.Behind += one(behind)
 	}
-	if sum.Unknown = len(all) - sum.Complete - sum.Starting - sum.Waiting; sum.Unknown == len(all) {
+	if sum.Unknown = len(all) - sum.Complete - sum.Starting - sum.Waiting - sum.Unconfirmed; sum.Unknown == len(all) {
 		return nil
 	}
 	return &sum
 }
 
 func (j *Journals) String() string {
-	all := j.Complete + j.Starting + j.Waiting + j.Unknown
+	all := j.Complete + j.Starting + j.Waiting + j.Unconfirmed + j.Unknown
 	if j.Complete == all {
 		return fmt.Sprintf("all metadata is on the data disks, lag %.1f s", j.Lag.Seconds())
 	}
 	s := fmt.Sprintf("%d of %s on the data disks, lag %.1f s", j.Complete, plural(all, "metadata shard"), j.Lag.Seconds())
 	if j.Starting > 0 {
 		s += fmt.Sprintf("; %d writing a checkpoint", j.Starting)
+	}
+	if j.Unconfirmed > 0 {
+		s += fmt.Sprintf("; %d not confirmed by the disks", j.Unconfirmed)
 	}
 	if j.Unknown > 0 {
 		s += fmt.Sprintf("; %d not reported", j.Unknown)

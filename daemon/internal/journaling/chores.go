@@ -25,6 +25,10 @@ const (
 	// damage that went unnoticed.
 	sessionsMax   = 64
 	checkpointAge = 7 * 24 * time.Hour
+	// A recovery needs memory and a seek for each stripe, so stripesMax of changes make one due at
+	// stripesAge. The age spares a large shard that writes for every request.
+	stripesMax = 16384
+	stripesAge = 4 * time.Hour
 	// mapEvery is the least time between two maps.
 	mapEvery = 2 * time.Second
 	// retryMax bounds the pause after a chore that failed.
@@ -61,8 +65,7 @@ type chores struct {
 	attempted       *extent      // a map that is not complete
 	// So many of the head's old changes and extents are committed as old, and may be deleted.
 	oldChanges, oldExtents int
-	verified               time.Time
-	disks                  uint64 // their fingerprint at that time
+	verified               verification
 	seenMap                *topology.Map
 	seenDisks              uint64 // the fingerprint of seenMap
 }
@@ -93,7 +96,7 @@ func (s *session) startChores(ctx context.Context, wake *alarm) {
 	}
 	switch {
 	case s.checkpoint.busy:
-	case s.checkpointDue() && wake.due(s.checkpoint.notBefore):
+	case h.checkpointDue() && wake.due(s.checkpoint.notBefore):
 		s.queueCheckpoint(ctx)
 	case h.usable() && wake.due(s.verifyAt()):
 		s.startVerify(ctx)
@@ -106,10 +109,16 @@ func (s *session) startChores(ctx context.Context, wake *alarm) {
 	}
 }
 
-func (s *session) checkpointDue() bool {
-	h := &s.head
-	return !h.usable() || h.Weight >= max(h.Checkpoint.Extent.Bytes, weightMin) || len(h.Changes) > sessionsMax ||
-		time.Since(h.Checkpoint.Written) > checkpointAge
+func (h *head) checkpointDue() bool {
+	if !h.usable() {
+		return true
+	}
+	age, stripes := time.Since(h.Checkpoint.Written), uint64(0)
+	for _, c := range h.Changes {
+		stripes += uint64(c.End - c.From)
+	}
+	return h.Weight >= max(h.Checkpoint.Extent.Bytes, weightMin) || len(h.Changes) > sessionsMax ||
+		age > checkpointAge || age > stripesAge && stripes >= stripesMax
 }
 
 // queueCheckpoint waits for a token, and holds it until the checkpoint has ended.
@@ -148,6 +157,7 @@ func (s *session) startCheckpoint(ctx context.Context, view *replica.View) {
 				s.head.OldExtents = append(s.head.OldExtents, x)
 			} else {
 				s.head.replace(x, weight)
+				s.verified.latest = s.verified.earliest
 			}
 			s.touch(true)
 		}
@@ -188,17 +198,18 @@ func (s *session) startMap(ctx context.Context, m *topology.Map) {
 }
 
 // writeExtent writes a checkpoint or a map. After a failure the extent covers what may be on the disks.
+//
+// The first stripe is written last. A full disk still takes it, from the space that it keeps for changes,
+// and the attempts at an extent that does not fit would use that up.
 func (s *session) writeExtent(ctx context.Context, stream journal.Stream, header journal.Header, rows replica.Rows) (extent, error) {
 	x := extent{Stream: stream, Extent: s.layout.extent, Written: header.Time}
-	n := uint32(0)
-	err := cut(rows, int(x.Extent.StripeBytes), header, func(h journal.Header, data []byte) (err error) {
-		owner := ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: stream.Key(), Offset: x.Extent.Bytes}
-		h.Seal(owner, data)
-		x.Extent.Bytes += uint64(len(data))
-		stripe := x.Extent.Stripe(owner.Bucket, owner.Key, n)
-		n++
+	owner := func(offset uint64) ashlar.Owner {
+		return ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: stream.Key(), Offset: offset}
+	}
+	write := func(offset uint64, data []byte) error {
+		stripe := x.Extent.Stripe(ashlar.JournalBucket(), stream.Key(), uint32(offset/uint64(x.Extent.StripeBytes)))
 		for try := 1; ; try++ {
-			err = s.w.cfg.Stripes.WriteJournal(ctx, stripe, owner, data, s.w.bulk)
+			err := s.w.cfg.Stripes.WriteJournal(ctx, stripe, owner(offset), data, s.w.bulk)
 			if err == nil || try == extentTries || ashlar.Is(err, ashlar.Full) {
 				return err
 			}
@@ -208,7 +219,20 @@ func (s *session) writeExtent(ctx context.Context, stream journal.Stream, header
 				return err
 			}
 		}
+	}
+	var first []byte
+	err := cut(rows, int(x.Extent.StripeBytes), header, func(h journal.Header, data []byte) error {
+		offset := x.Extent.Bytes
+		h.Seal(owner(offset), data)
+		if x.Extent.Bytes += uint64(len(data)); h.First {
+			first = slices.Clone(data)
+			return nil
+		}
+		return write(offset, data)
 	})
+	if err == nil {
+		err = write(0, first)
+	}
 	return x, err
 }
 

@@ -160,7 +160,7 @@ func (s *session) begin(ctx context.Context) error {
 		s.l.SetMode(replica.JournalOn)
 	}
 	s.head.Changes = append(s.head.Changes, span{Session: s.id, Code: s.layout.copies})
-	s.l.update(func() { s.l.keep, s.l.claimed = s.head.Broken, true })
+	s.l.update(func() { s.l.unusable, s.l.claimed = !s.head.usable(), true })
 	poke(s.w.peers.wake)
 	return nil
 }
@@ -247,7 +247,7 @@ func (s *session) changes(view *replica.View) (replica.Rows, error) {
 	if ashlar.Is(err, ashlar.NotFound) && s.next == 0 {
 		s.log.Warn("journal: writing a new checkpoint", "cause", err)
 		s.head.Index, s.head.Broken, s.header.Parent, s.header.ParentEnd = view.Index, true, 0, 0
-		s.l.update(func() { s.l.keep = true })
+		s.l.update(func() { s.l.unusable = true })
 		rows, _, err = view.Since(view.Index)
 	} else if err == nil && n == 0 && s.head.Checkpoint != nil {
 		s.l.SetDurable(view.Index) // reads need no disk that works
@@ -323,12 +323,19 @@ func (s *session) failed(err error) {
 func (s *session) report() {
 	st := health.Journal{State: health.JournalStarting}
 	if s.head.usable() && (s.l.Shard() != 0 || s.head.Map != nil) {
-		st.State = health.JournalComplete
+		if st.State = health.JournalUnconfirmed; s.verified.confirmed {
+			st.State = health.JournalComplete
+		}
 	}
 	for _, c := range []*chore{&s.mapping, &s.checkpoint} {
 		if c.pause > health.JournalLagMax {
 			st.Error = c.err.Error()
 		}
 	}
-	s.l.update(func() { s.l.status, s.l.keep = st, s.head.Broken && !ashlar.Is(s.checkpoint.err, ashlar.Full) })
+	s.l.update(func() {
+		s.l.status, s.l.unusable = st, !s.head.usable()
+		if s.l.noSpace = s.l.unusable && ashlar.Is(s.checkpoint.err, ashlar.Full); !s.l.noSpace {
+			s.l.blocked = time.Time{}
+		}
+	})
 }

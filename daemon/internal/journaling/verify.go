@@ -1,27 +1,46 @@
 package journaling
 
-// The data check of the journal: a stripe that has no piece left is known to nobody but the head.
+// The data check of the journal. Only the head knows which stripes should exist: nobody else misses
+// one that has no piece left, and the data check of objects leaves young ones out.
 
 import (
 	"context"
 	"iter"
 	"slices"
+	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"ashlar"
+	"ashlar/daemon/locate"
 	"ashlar/daemon/meta/journal"
+	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 )
 
 const (
-	// The stripes are looked for at the start of a session, every verifyEvery, and when disks were
-	// replaced or lost data, but not within verifyPause of the last time.
+	// The stripes are looked for at the start of a session, every verifyEvery, when disks have changed,
+	// and until a check leaves nothing open. Between two checks lie verifyPause, and verifyRest times
+	// the duration of the first.
 	verifyEvery = 6 * time.Hour
 	verifyPause = 10 * time.Second
-	// verifyMax stripes are looked for at once.
-	verifyMax = 1024
+	verifyRest  = 4
+	// verifyMax stripes are looked for at once, on askedMax disks at a time.
+	verifyMax = 4096
+	askedMax  = 16
 )
+
+// verification is what a session knows from its last check.
+type verification struct {
+	// confirmed: disks that responded had enough pieces of every stripe.
+	confirmed bool
+	disks     uint64 // their fingerprint when it began
+	// The next is due at earliest if the disks have changed, and otherwise at latest.
+	earliest, latest time.Time
+	pause            time.Duration // grows while checks leave something open
+}
 
 // fingerprint changes when pieces may have been lost, or their loss may have become known.
 func fingerprint(m *topology.Map) (sum uint64) {
@@ -37,113 +56,179 @@ func fingerprint(m *topology.Map) (sum uint64) {
 }
 
 func (s *session) verifyAt() time.Time {
-	if s.seenDisks != s.disks {
-		return s.verified.Add(verifyPause)
+	if s.seenDisks != s.verified.disks {
+		return s.verified.earliest
 	}
-	return s.verified.Add(verifyEvery)
+	return s.verified.latest
 }
 
 func (s *session) startVerify(ctx context.Context) {
-	s.disks = s.seenDisks
+	began, v := time.Now(), &s.verified
+	v.disks = s.seenDisks
 	changes, checkpoint, cluster := slices.Clone(s.head.Changes), s.head.Checkpoint, s.head.Map
 	s.start(ctx, &s.checkpoint, func() func() {
-		broken := s.w.lacks(ctx, checkpoint.stripes())
-		for _, c := range changes {
-			broken = broken || s.w.lacks(ctx, c.stripes(s.l.Shard()))
+		rows, maps := s.w.newCheck(), s.w.newCheck()
+		rows.look(ctx, func(yield func(ashlar.Stripe) bool) {
+			for st := range checkpoint.stripes() {
+				if !yield(st) {
+					return
+				}
+			}
+			for _, c := range changes {
+				key := journal.Stream{Shard: s.l.Shard(), Session: c.Session}.Key()
+				for n := c.From; n < c.End; n++ {
+					if !yield(c.extent(n).Stripe(ashlar.JournalBucket(), key, 0)) {
+						return
+					}
+				}
+			}
+		})
+		if cluster != nil {
+			maps.look(ctx, cluster.stripes())
 		}
-		mapLost := cluster != nil && s.w.lacks(ctx, cluster.stripes())
 		return func() {
-			s.checkpoint.busy, s.verified = false, time.Now()
-			if broken {
+			if s.checkpoint.busy = false; rows.lost {
 				s.log.Warn("journal: writing a new checkpoint", "cause", "a stripe has too few pieces")
 				s.head.Broken = true
 				s.touch(true)
 			}
-			if mapLost && s.head.Map == cluster && !s.mapping.busy && cluster.Stream.Session == s.id {
+			current := s.head.Map == cluster // else it may have been deleted meanwhile
+			if maps.lost && current && !s.mapping.busy && cluster.Stream.Session == s.id {
 				s.epoch, s.attempted = 0, nil
 				if cluster.Stream.Number == uint64(s.w.cfg.Maps().Epoch) {
 					s.attempted = cluster
 				}
 			}
+			v.confirmed = !rows.short && !(maps.short && current)
+			v.ended(began, rows.open || maps.open || !v.confirmed)
 		}
 	})
+}
+
+// ended schedules the next check.
+func (v *verification) ended(began time.Time, open bool) {
+	now, rest := time.Now(), max(verifyPause, verifyRest*time.Since(began))
+	wait := verifyEvery
+	if v.pause = min(max(2*v.pause, verifyPause), retryMax); open {
+		wait = v.pause
+	} else {
+		v.pause = 0
+	}
+	v.earliest, v.latest = now.Add(rest), now.Add(max(rest, wait))
 }
 
 func (x *extent) stripes() iter.Seq[ashlar.Stripe] {
 	return x.Extent.Stripes(ashlar.JournalBucket(), x.Stream.Key(), 0, x.Extent.Bytes)
 }
 
-func (s span) stripes(shard ashlar.ShardID) iter.Seq[ashlar.Stripe] {
-	return func(yield func(ashlar.Stripe) bool) {
-		key := journal.Stream{Shard: shard, Session: s.Session}.Key()
-		for n := s.From; n < s.End && yield(s.extent(n).Stripe(ashlar.JournalBucket(), key, 0)); n++ {
-		}
-	}
+// check looks for pieces where the map says, and hands those that are missing to repair.
+type check struct {
+	w *Writer
+	// A stripe is short if too few of its pieces were found, and lost if the disks that did not respond
+	// cannot have the rest. Open: such a disk is up, or repair has work to do.
+	short, lost, open bool
+
+	mu     sync.Mutex
+	silent map[ashlar.DiskID]bool // these are not asked again
 }
 
-// lacks reports whether a stripe has too few pieces where the map says. A disk that does not respond
-// is assumed to have its pieces until it is replaced.
-func (w *Writer) lacks(ctx context.Context, all iter.Seq[ashlar.Stripe]) bool {
+func (w *Writer) newCheck() *check { return &check{w: w, silent: map[ashlar.DiskID]bool{}} }
+
+func (c *check) look(ctx context.Context, all iter.Seq[ashlar.Stripe]) {
 	var some []ashlar.Stripe
 	for s := range all {
 		if some = append(some, s); len(some) == verifyMax {
-			if w.lacksAny(ctx, some) {
-				return true
+			if c.batch(ctx, some); c.lost || ctx.Err() != nil {
+				return
 			}
 			some = some[:0]
 		}
 	}
-	return w.lacksAny(ctx, some)
+	c.batch(ctx, some)
 }
 
-// lacksAny asks position by position, and only for the stripes that do not have enough pieces yet.
-func (w *Writer) lacksAny(ctx context.Context, stripes []ashlar.Stripe) bool {
-	m := w.cfg.Maps()
-	found := map[ashlar.StripeID]int{}
-	for index := 0; ctx.Err() == nil; index++ {
-		stripes = slices.DeleteFunc(stripes, func(s ashlar.Stripe) bool { return found[s.ID] >= int(s.Code.K) })
-		if len(stripes) == 0 {
-			break
-		}
-		ask := map[topology.Seat][]wire.PieceID{}
-		for _, s := range stripes {
-			if index == s.Code.Pieces() {
-				return true
+func (c *check) batch(ctx context.Context, stripes []ashlar.Stripe) {
+	m := c.w.cfg.Maps()
+	found := c.find(ctx, m, stripes)
+	for _, s := range stripes {
+		var holder wire.PieceID
+		var have, unknown int
+		var missing []uint8
+		for i := range s.Code.Pieces() {
+			id, at := wire.PieceID{Stripe: s.ID, Index: uint8(i)}, m.Seat(s.ID, i)
+			before, filling := m.Before(s.ID, i)
+			switch _, there := found[id]; {
+			case there:
+				holder, have = id, have+1
+			case !at.Live || c.silent[at.Disk] || c.silent[before.Disk]:
+				unknown++
+			case !filling: // else a move or a rebuild brings it, and its end causes another check
+				missing = append(missing, id.Index)
 			}
-			id, at := wire.PieceID{Stripe: s.ID, Index: uint8(index)}, m.Seat(s.ID, index)
-			ask[at] = append(ask[at], id)
-			if before, ok := m.Before(s.ID, index); ok && before.Live {
-				ask[before] = append(ask[before], id)
-			}
 		}
-		present := map[ashlar.StripeID]bool{}
-		for at, ids := range ask {
-			has := w.has(ctx, at, ids)
-			for i, id := range ids {
-				if !present[id.Stripe] && (has == nil || has[i]) {
-					present[id.Stripe] = true
-					found[id.Stripe]++
+		if have < int(s.Code.K) {
+			c.short, c.lost = true, c.lost || have+unknown < int(s.Code.K)
+		} else if len(missing) > 0 {
+			c.repair(ctx, m, found[holder], holder, missing)
+		}
+	}
+	c.open = c.open || len(c.silent) > 0
+}
+
+// find returns a disk for each piece that one has.
+func (c *check) find(ctx context.Context, m *topology.Map, stripes []ashlar.Stripe) map[wire.PieceID]topology.Seat {
+	ask := map[topology.Seat][]wire.PieceID{}
+	for _, s := range stripes {
+		for i := range s.Code.Pieces() {
+			for _, at := range locate.Piece(m, s.ID, i).Live {
+				if !c.silent[at.Disk] {
+					ask[at] = append(ask[at], wire.PieceID{Stripe: s.ID, Index: uint8(i)})
 				}
 			}
 		}
 	}
-	return false
+	found := map[wire.PieceID]topology.Seat{}
+	var g errgroup.Group
+	g.SetLimit(askedMax)
+	for at, ids := range ask {
+		g.Go(func() error {
+			ctx, cancel := context.WithTimeout(ctx, callMax)
+			defer cancel()
+			has := locate.Has(ctx, c.w.cfg.Dial, at, ids)
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			if has == nil {
+				c.silent[at.Disk] = true
+			}
+			for i, yes := range has {
+				if yes {
+					found[ids[i]] = at
+				}
+			}
+			return nil
+		})
+	}
+	_ = g.Wait() // the failures are in silent
+	return found
 }
 
-// has returns nil if the disk does not respond.
-func (w *Writer) has(ctx context.Context, at topology.Seat, ids []wire.PieceID) []bool {
-	if !at.Live {
-		return nil
-	}
-	host, err := w.cfg.Dial(at.Host)
-	if err != nil {
-		return nil
+// repair queues pieces. It reads the header of another, because the head lacks the lengths of changes.
+func (c *check) repair(ctx context.Context, m *topology.Map, at topology.Seat, other wire.PieceID, missing []uint8) {
+	c.open = true
+	host, err := c.w.cfg.Dial(at.Host)
+	if err != nil || c.silent[at.Disk] {
+		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, callMax)
 	defer cancel()
-	has, err := host.HasPieces(ctx, at.Disk, ids)
-	if err != nil || len(has) != len(ids) {
-		return nil
+	p, err := host.DescribePiece(ctx, wire.PieceRange{PieceID: other, Disk: at.Disk, Epoch: m.Epoch})
+	if err != nil {
+		c.silent[at.Disk] = ctx.Err() != nil
+		return
 	}
-	return has
+	for _, i := range missing {
+		c.w.cfg.Missing(stripe.Missed{
+			PieceID: wire.PieceID{Stripe: other.Stripe, Index: i}, Code: p.Code, StripeBytes: p.StripeBytes, Owner: p.Owner, Written: p.Written,
+		})
+	}
 }

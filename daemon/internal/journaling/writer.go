@@ -12,14 +12,13 @@
 // has ceased to list it. What a crash leaves behind is found by the orphan search.
 //
 // The journal can always be written again from the shard. So its loss is not a loss of data: a
-// session checks that its stripes exist (verify.go), and writes a new checkpoint if one does not.
+// session checks that its stripes exist (verify.go), has missing pieces repaired, and writes a new
+// checkpoint if a stripe is lost.
 package journaling
 
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -30,6 +29,7 @@ import (
 	"ashlar/daemon/buffer"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/replica"
+	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
@@ -61,6 +61,8 @@ type Config struct {
 	Store   meta.Store
 	Dial    func(ashlar.HostID) (wire.Pieces, error)
 	Stripes Stripes
+	// Missing queues a piece for repair.
+	Missing func(stripe.Missed)
 	Pool    *buffer.Pool
 	Log     *slog.Logger
 }
@@ -86,8 +88,10 @@ type leader struct {
 	status health.Journal // but for the lag
 	cause  string         // why changes are not written
 	since  time.Time      // of the oldest change that the journal lacks; zero if there is none
-	// keep: the journal on the disks is outdated, and a checkpoint that replaces it can be expected.
-	keep bool
+	// unusable: the journal needs a checkpoint. noSpace: the disks are too full for that.
+	unusable, noSpace bool
+	// blocked is since when the trash has waited for a journal that has no space.
+	blocked time.Time
 	// claimed: a session has begun.
 	claimed bool
 }
@@ -221,39 +225,4 @@ func (w *Writer) Flush(ctx context.Context) {
 		wg.Go(func() { _ = l.Await(ctx, l.Changed()) }) // the next leader writes what is left
 	}
 	wg.Wait()
-}
-
-// Journaled returns the store as the trash worker must see it: a scan returns only when the journal
-// has its rows. Otherwise a recovery could bring an object back whose pieces were freed.
-func (w *Writer) Journaled() meta.Store { return journaled{w.cfg.Store, w} }
-
-type journaled struct {
-	meta.Store
-	w *Writer
-}
-
-func (j journaled) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
-	page, err := j.Store.Scan(ctx, shard, req)
-	if err != nil || len(page.Rows) == 0 {
-		return page, err
-	}
-	var index uint64
-	for _, row := range page.Rows {
-		index = max(index, row.Version)
-	}
-	j.w.mu.Lock()
-	l := j.w.leaders[shard]
-	j.w.mu.Unlock()
-	if l == nil {
-		return meta.ScanPage{}, &wire.NotLeader{Shard: shard}
-	}
-	if err := l.Await(ctx, index); err != nil {
-		return meta.ScanPage{}, err
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.keep && l.Mode() == replica.JournalOn {
-		return meta.ScanPage{}, ashlar.E("journal", fmt.Sprintf("shard=%d", shard), ashlar.Busy, errors.New("nothing is freed until the journal has a new checkpoint"))
-	}
-	return page, nil
 }

@@ -164,6 +164,9 @@ func (t *Tenure) SetDurable(index uint64) {
 	}
 }
 
+// Durable returns what SetDurable said last.
+func (t *Tenure) Durable() uint64 { return t.durable.Load() }
+
 // SetMode says whether responses wait from now on.
 func (t *Tenure) SetMode(mode JournalMode) {
 	if t.mode.Swap(uint32(mode)) != uint32(mode) {
