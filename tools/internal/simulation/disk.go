@@ -125,6 +125,11 @@ func (l *diskLog) Append(ctx context.Context, rec *segment.Record) error {
 		if l.d.used+space(&r) > l.w.diskBytes {
 			return ashlar.E("disk", l.d.name, ashlar.Full, nil)
 		}
+		if l.w.reject != nil {
+			if err := l.w.reject(&r); err != nil {
+				return err
+			}
+		}
 		l.w.checkAppend(l.d, &r)
 		l.d.put(&r)
 		return nil

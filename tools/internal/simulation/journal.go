@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"ashlar"
 	"ashlar/daemon/meta/backup"
 	"ashlar/placement/health"
 	"ashlar/tools/internal/journalread"
@@ -34,6 +35,27 @@ func (w *world) journal(without ...*disk) *journalread.Set {
 		}
 	}
 	return set
+}
+
+// weakestStripe returns the disks of the readable journal stripe that lacks the most pieces, if one lacks any.
+func (w *world) weakestStripe() (weakest []*disk) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	holders, codes := map[ashlar.StripeID][]*disk{}, map[ashlar.StripeID]ashlar.Code{}
+	for _, d := range w.disks {
+		for key, r := range d.pieces {
+			if key.Stripe.IsJournal() && !d.destroyed && !slices.Contains(holders[key.Stripe], d) {
+				holders[key.Stripe], codes[key.Stripe] = append(holders[key.Stripe], d), r.Code
+			}
+		}
+	}
+	most := 0
+	for id, disks := range holders {
+		if lacks := codes[id].Pieces() - len(disks); lacks > most && lacks <= int(codes[id].M) {
+			weakest, most = disks, lacks
+		}
+	}
+	return weakest
 }
 
 // disasterEvery is how many seeds have one that ends with the loss of all metadata.
@@ -61,10 +83,13 @@ func (w *world) loseAllMetadata() {
 		w.change(func() { h.state = vfs.NewCrashableMem() })
 	}
 	w.quorum.store.erase()
-	var missing []*disk
-	for _, i := range r.Perm(len(w.disks))[:m.Settings.Large.M] {
-		missing = append(missing, w.disks[i])
+	missing := w.weakestStripe()
+	for _, i := range r.Perm(len(w.disks)) {
+		if !slices.Contains(missing, w.disks[i]) {
+			missing = append(missing, w.disks[i])
+		}
 	}
+	missing = missing[:m.Settings.Large.M]
 	ctx, cancel := context.WithTimeout(w.ctx, 2*searchLag)
 	defer cancel()
 	var stream bytes.Buffer

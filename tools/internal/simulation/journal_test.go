@@ -3,6 +3,7 @@ package simulation
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -228,6 +229,152 @@ func TestDamagedJournalIsReportedAndReplaced(t *testing.T) {
 	})
 }
 
+func TestResponsesWaitForAllCopies(t *testing.T) {
+	runJournal(t, Shape{Hosts: 1, Zones: 1, Disks: 3, Large: ashlar.Code{K: 1, M: 2}, Small: ashlar.Code{K: 1, M: 2}}, func(j *journalRun) {
+		for range 5 {
+			j.commitOnce()
+			sets := []*journalread.Set{j.journal(j.disks[:2]...), j.journal(j.disks[1:]...), j.journal(j.disks[0], j.disks[2])}
+			for _, set := range sets {
+				j.compare("without m disks", set)
+			}
+		}
+		j.change(func() { j.disks[0].hung = time.Now() })
+		began := time.Now()
+		if j.changes(20, 1); time.Since(began) > 2*time.Second {
+			t.Errorf("20 writes beside a disk that hangs took %v", time.Since(began))
+		}
+		j.hang(time.Time{})
+	})
+}
+
+// commitOnce returns at the moment of a response.
+func (j *journalRun) commitOnce() {
+	j.n++
+	txn := &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{{Key: fmt.Append(nil, "T", j.n)}}}
+	if err := j.rows.Commit(j.ctx, 0, txn); err != nil {
+		j.t.Error(err)
+	}
+}
+
+// Nothing tells the consistency check of this loss, and the data check leaves young stripes out.
+func TestMissingPieceOfTheJournalIsRepaired(t *testing.T) {
+	runJournal(t, threeHosts, func(j *journalRun) {
+		j.changes(3, 1)
+		j.pass(10 * time.Second)
+		newest := slices.MaxFunc(j.pieces("changes"), func(a, b *segment.Record) int { return a.Written.Compare(b.Written) })
+		var other *disk
+		j.change(func() {
+			other = j.disks[slices.IndexFunc(j.disks, func(d *disk) bool { return d.pieces[newest.Key] == nil })]
+		})
+		j.erase(newest)
+		j.destroyDisk(other) // any change of the disks makes the leader look
+		j.pass(30 * time.Second)
+		if !slices.ContainsFunc(j.pieces("changes"), func(r *segment.Record) bool { return r.Key == newest.Key }) {
+			t.Error("the piece is still missing")
+		}
+	})
+}
+
+func TestJournalOnOfflineDisksIsNotCalledComplete(t *testing.T) {
+	runJournal(t, threeHosts, func(j *journalRun) {
+		for _, by := range []int{1, -1} {
+			for _, d := range j.disks {
+				j.editDisk(d, func() { d.failed += by })
+			}
+			time.Sleep(20 * time.Second)
+			if j.check(); (j.status.Journal.Complete == 1) != (by < 0) {
+				t.Errorf("disks offline %t: %v", by > 0, j.status.Journal)
+			}
+		}
+	})
+}
+
+func TestTrashWaitsForTheJournal(t *testing.T) {
+	for _, kind := range []ashlar.Kind{ashlar.Unavailable, ashlar.Full} {
+		runJournal(t, threeHosts, func(j *journalRun) {
+			journaled, late := j.model.objects[0], j.model.objects[1]
+			stored := func(o *object) (there bool) {
+				j.change(func() {
+					for _, d := range j.disks {
+						for _, r := range d.pieces {
+							there = there || r.Owner.Key == o.key
+						}
+					}
+				})
+				return there
+			}
+			err := j.delete(journaled)
+			time.Sleep(health.JournalLagMax)
+			j.change(func() { j.reject = func(*segment.Record) error { return ashlar.E("disk", "", kind, nil) } })
+			if err = errors.Join(err, j.delete(late)); err != nil {
+				t.Error(err)
+			}
+			time.Sleep(health.JournalLagMax)
+			j.nap(15 * time.Minute)
+			j.pass(time.Minute)
+			if !stored(late) || kind == ashlar.Full && stored(journaled) {
+				t.Errorf("%v: the deletion that the journal lacks is freed: %t, the other: %t", kind, !stored(late), !stored(journaled))
+			}
+			j.pass(5 * time.Minute)
+			if stored(late) == (kind == ashlar.Full) {
+				t.Errorf("%v: minutes later it is freed: %t", kind, !stored(late))
+			}
+			j.change(func() { j.reject = nil })
+			j.pass(4 * time.Minute)
+			if j.compare("afterwards", j.journal()); stored(late) || stored(journaled) {
+				t.Errorf("%v: the trash is not freed", kind)
+			}
+		})
+	}
+}
+
+func TestCheckpointThatDoesNotFitSparesTheReserve(t *testing.T) {
+	runJournal(t, oneDisk, func(j *journalRun) {
+		time.Sleep(health.JournalLagMax)
+		taken := 0
+		j.change(func() {
+			j.reject = func(r *segment.Record) error { // as a full log does
+				if r.Owner.Offset > 0 {
+					return ashlar.E("disk", "", ashlar.Full, nil)
+				}
+				if strings.Contains(r.Owner.Key, "checkpoint") {
+					taken++
+				}
+				return nil
+			}
+		})
+		j.changes(40, 30*ashlar.KiB)
+		j.pass(time.Minute)
+		if j.check(); !j.raised(health.JournalBehind) || taken > 0 {
+			t.Errorf("failed checkpoints stored %d pieces; %v", taken, j.status.Journal)
+		}
+		j.compare("without a new checkpoint", j.journal())
+	})
+}
+
+func TestOldJournalIsKeptUntilReleased(t *testing.T) {
+	runJournal(t, oneDisk, func(j *journalRun) {
+		time.Sleep(health.JournalLagMax)
+		old := j.pieces("checkpoint")[0].Owner.Key
+		j.loseAllMetadata()
+		for _, released := range []bool{false, true} {
+			if released {
+				if err := j.operator.Release(j.ctx, j.operator.Map().Restore.Backup); err != nil {
+					t.Error(err)
+				}
+			}
+			for range garbageNaps {
+				j.nap(napMax)
+				j.pass(afterNap)
+			}
+			if kept := len(j.pieces(old)) > 0; kept == released {
+				t.Errorf("released %t, and the previous checkpoint is kept: %t", released, kept)
+			}
+			j.compare("days after a recovery", j.journal())
+		}
+	})
+}
+
 func TestJournalLagIsReported(t *testing.T) {
 	runJournal(t, threeHosts, func(j *journalRun) {
 		time.Sleep(health.JournalLagMax)
@@ -247,11 +394,13 @@ func TestJournalLagIsReported(t *testing.T) {
 
 func TestOlderHostIsToldToSpareTheJournal(t *testing.T) {
 	runJournal(t, threeHosts, func(j *journalRun) {
+		time.Sleep(health.JournalLagMax) // until the journal has begun
 		for _, older := range []bool{true, false} {
-			h := j.hosts[2]
-			j.stop(h)
-			j.change(func() { h.older = older })
-			j.start(h)
+			for _, h := range j.hosts[1:] { // a single one would not take itself for older, and remove the row
+				j.stop(h)
+				j.change(func() { h.older = older })
+				j.start(h)
+			}
 			time.Sleep(15 * time.Second)
 			spared := false
 			err := trash.Each(j.ctx, j.rows, 0, func(e trash.Entry) { spared = spared || e.Extents[0].Write == ashlar.JournalWrite })

@@ -17,6 +17,7 @@ import (
 	placement "ashlar/placement/client"
 	"ashlar/placement/health"
 	"ashlar/s3gw/store"
+	"ashlar/segment"
 )
 
 // world is one simulated cluster. The goroutine of Run directs it: it alone applies events and
@@ -24,7 +25,8 @@ import (
 type world struct {
 	shape     Shape
 	diskBytes int64
-	log       *slog.Logger // nil unless the run is verbose
+	reject    func(*segment.Record) error // if set, disks store only what it accepts
+	log       *slog.Logger                // nil unless the run is verbose
 	ctx       context.Context
 	wg        sync.WaitGroup
 	began     time.Time
