@@ -210,7 +210,9 @@ func (w *Writer) Status() map[ashlar.ShardID]health.Journal {
 				st.Lag = time.Since(l.since)
 			}
 			if st.Lag > health.JournalLagMax {
-				st.Error = cmp.Or(l.cause, st.Error)
+				if st.Error = cmp.Or(l.cause, st.Error); st.State == health.JournalComplete {
+					st.State = health.JournalUnconfirmed // a session that cannot write checks nothing
+				}
 			}
 			all[l.Shard()] = st
 		})
