@@ -381,10 +381,11 @@ func reportShards(r *placement.Report, shards *replica.Host) {
 	for _, c := range shards.Configs() {
 		r.Shards = append(r.Shards, placement.Shard{
 			Shard: c.Shard, Index: c.Index, Leader: c.Leader, Voters: c.Voters, Learners: c.Learners, Outgoing: c.Outgoing,
-			Lagging: c.Lagging, Started: c.Started,
+			Lagging: c.Lagging, Started: c.Started, Bytes: shards.Bytes(c.Shard),
 		})
 	}
 	r.Lost, r.Leaderless, r.Outdated = shards.Lost(), shards.Leaderless(), shards.Outdated()
+	r.ShardsHeld = shards.ShardsHeld()
 }
 
 // assemble puts the rooms together, from the disks upwards.

@@ -109,7 +109,7 @@ func (d Duration) MarshalText() ([]byte, error) { return []byte(time.Duration(d)
 // Bounds of a configuration.
 const (
 	membersMax = 9
-	shardsMax  = 4096
+	shardsMax  = topology.ShardsMax
 	groupsMax  = 1 << 20
 )
 

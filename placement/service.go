@@ -362,13 +362,13 @@ func fromWire(req *wire.HeartbeatRequest) (state.Heartbeat, error) {
 		hb.Shards = append(hb.Shards, state.ShardReport{
 			Shard: ashlar.ShardID(r.GetShard()), Index: r.GetIndex(), Leader: ashlar.ReplicaID(r.GetLeader()),
 			Voters: replicaIDs(r.GetVoters()), Learners: replicaIDs(r.GetLearners()), Outgoing: replicaIDs(r.GetOutgoing()),
-			Lagging: replicaIDs(r.GetLagging()), Started: r.GetStarted(), Journal: wire.ToJournal(r.GetJournal()),
+			Lagging: replicaIDs(r.GetLagging()), Started: r.GetStarted(), Journal: wire.ToJournal(r.GetJournal()), Bytes: r.GetBytes(),
 		})
 	}
 	for _, id := range req.GetLaggingHosts() {
 		hb.Lagging = append(hb.Lagging, ashlar.HostID(id))
 	}
-	hb.Outdated = replicaIDs(req.GetOutdatedReplicas())
+	hb.Outdated, hb.ShardsHeld = replicaIDs(req.GetOutdatedReplicas()), int(req.GetShardsHeld())
 	hb.Lost, hb.Leaderless = replicaIDs(req.GetLostReplicas()), replicaIDs(req.GetLeaderlessReplicas())
 	return hb, nil
 }

@@ -85,6 +85,8 @@ type Report struct {
 	UnreadableIDs []uint64
 	// Check is nil if the host takes no part in the data check.
 	Check *health.Check
+	// ShardsHeld is one more than the highest metadata shard that the host has state of.
+	ShardsHeld int
 }
 
 // Shard is the committed configuration of a metadata shard, as its leader knows it.
@@ -101,6 +103,8 @@ type Shard struct {
 	// Started: the first replicas have all started, or had the time for it.
 	Started bool
 	Journal health.Journal
+	// Bytes is what its rows take on the leader's disk.
+	Bytes uint64
 }
 
 // Heartbeat sends report() every so often until ctx ends, and then returns
@@ -230,13 +234,13 @@ func (b *beat) request(r Report, full bool) *wire.HeartbeatRequest {
 		UnreadableStripes: r.UnreadableStripes, UnreadableObjects: r.UnreadableObjects, UnusedDevices: r.UnusedDevices,
 		StateSize: r.StateDir.Size, StateFree: r.StateDir.Free, StateReserve: r.StateDir.Reserve, ClockUnixNanos: time.Now().UnixNano(),
 		Moves: wire.FromMoves(r.Moves), Service: b.c.describe(), Number: b.number,
-		UnreadableIds: r.UnreadableIDs, Check: wire.FromCheck(r.Check),
+		UnreadableIds: r.UnreadableIDs, Check: wire.FromCheck(r.Check), ShardsHeld: uint32(r.ShardsHeld),
 	}
 	for _, sh := range r.Shards {
 		req.Shards = append(req.Shards, &wire.ShardReport{
 			Shard: uint32(sh.Shard), Index: sh.Index, Leader: uint64(sh.Leader),
 			Voters: sh.Voters, Learners: sh.Learners, Outgoing: sh.Outgoing, Lagging: sh.Lagging, Started: sh.Started,
-			Journal: wire.FromJournal(sh.Journal),
+			Journal: wire.FromJournal(sh.Journal), Bytes: sh.Bytes,
 		})
 	}
 	for _, id := range r.Lagging {

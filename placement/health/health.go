@@ -189,6 +189,8 @@ type Facts struct {
 	OldestReport time.Time
 	// Check is how the data check stands.
 	Check CheckFacts
+	// ShardBytes is what the leader of each shard last said of its size.
+	ShardBytes []uint64
 	// Journals has one for each shard.
 	Journals []Journal
 	// Suspected names the hosts that were lost together.

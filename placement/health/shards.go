@@ -34,6 +34,8 @@ type Shard struct {
 	State    string    `json:"state"`
 	Leader   string    `json:"leader"` // name of its host, empty if not known
 	Replicas []Replica `json:"replicas"`
+	// Bytes is what its rows take on the leader's disk; 0 if that is not known.
+	Bytes uint64 `json:"bytes"`
 }
 
 // Replica is one replica of a shard.
@@ -128,6 +130,9 @@ func Shards(m *topology.Map, f Facts) []Shard {
 	for i := range m.Shards {
 		sh := &m.Shards[i]
 		line := Shard{Shard: ashlar.ShardID(i), State: "ok"}
+		if i < len(f.ShardBytes) {
+			line.Bytes = f.ShardBytes[i]
+		}
 		for k, r := range sh.All() {
 			h := m.Host(r.Host)
 			state := f.Replicas[r.ID]

@@ -46,8 +46,13 @@ func (s *Machine) readmit(now time.Time, hb Heartbeat) int {
 }
 
 // forgotReplicas reports whether shards have replicas whose ids this map never
-// gave out.
+// gave out, or hosts have shards that it lacks.
 func (s *Machine) forgotReplicas() bool {
+	for _, mem := range s.heard {
+		if s.Map().Laid() && mem.shardsHeld > len(s.Map().Shards) {
+			return true
+		}
+	}
 	for _, r := range s.shards {
 		for _, ids := range [][]ashlar.ReplicaID{r.Voters, r.Learners, r.Outgoing} {
 			if len(ids) > 0 && slices.Max(ids) >= s.Map().NextReplica {

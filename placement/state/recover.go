@@ -104,11 +104,11 @@ func (s *Machine) Imported(shard ashlar.ShardID, run ashlar.ID) error {
 	return nil
 }
 
-// superseded reports whether a report is from a leader that a recovery has dropped.
+// superseded reports whether a report is from a leader that a recovery, or a new start, has dropped.
 func (s *Machine) superseded(r ShardReport) bool {
 	m := s.Map()
 	sh := &m.Shards[r.Shard]
-	recovered := m.Restore.Created.Equal(topology.KeepAll) || sh.Survivor != 0 || !sh.Import.IsZero()
+	recovered := m.Restore.Created.Equal(topology.KeepAll) || sh.Survivor != 0 || !sh.Import.IsZero() || sh.Starting
 	return recovered && r.Leader < m.NextReplica && !slices.ContainsFunc(sh.All(), func(v topology.Replica) bool { return v.ID == r.Leader })
 }
 

@@ -70,6 +70,8 @@ type ShardReport struct {
 	// Started: the first replicas have all started, or had the time for it.
 	Started bool
 	Journal health.Journal
+	// Bytes is what its rows take on the leader's disk.
+	Bytes uint64
 }
 
 // shardHeard is the newest report of a shard.
@@ -83,6 +85,7 @@ type shardHeard struct {
 // hearShards takes in what a host says of metadata.
 func (s *Machine) hearShards(now time.Time, host ashlar.HostID, mem *heard, hb Heartbeat) {
 	mem.lost, mem.leaderless, mem.outdated = mem.lost[:0], hb.Leaderless, hb.Outdated
+	mem.shardsHeld = hb.ShardsHeld
 	for _, id := range hb.Lost {
 		for i := range s.Map().Shards {
 			if slices.Contains(s.Map().Shards[i].All(), topology.Replica{ID: id, Host: host}) {
@@ -519,9 +522,10 @@ func (s *Machine) hostNamed(name string) *topology.Host {
 
 // shardFacts tells health what the map does not show of shards.
 func (s *Machine) shardFacts(f *health.Facts) {
-	f.Replicas = map[ashlar.ReplicaID]health.ReplicaState{}
+	f.Replicas, f.ShardBytes = map[ashlar.ReplicaID]health.ReplicaState{}, make([]uint64, len(s.Map().Shards))
 	for i := range s.Map().Shards {
 		sh := &s.Map().Shards[i]
+		f.ShardBytes[i] = s.shards[ashlar.ShardID(i)].Bytes
 		if s.led(s.ticked, i) {
 			f.Replicas[s.shards[ashlar.ShardID(i)].Leader] = health.ReplicaLeads
 		}

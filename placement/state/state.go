@@ -136,6 +136,8 @@ type Heartbeat struct {
 	// Leaderless are its replicas that know of no leader; Outdated those of them that lack
 	// entries which the map knows as committed.
 	Leaderless, Outdated []ashlar.ReplicaID
+	// ShardsHeld is one more than the highest shard that the host has state of.
+	ShardsHeld int
 	// Moves is nil from a host that knows of no seats that move.
 	Moves *health.Moves
 	// Service is what the host's daemon says of itself, zero if it is an older one.
@@ -241,6 +243,7 @@ type heard struct {
 	lost           []ashlar.ReplicaID
 	outdated       []ashlar.ReplicaID
 	leaderless     []ashlar.ReplicaID
+	shardsHeld     int
 	moves          *health.Moves
 	service        health.Service
 	// comparedSet indexes the comparisons of the report comparedOf.
@@ -367,6 +370,7 @@ func (s *Machine) Tick(now time.Time) {
 	s.tendSeats(now)
 	s.growGroups()
 	s.tendShards(now)
+	s.growShards(now)
 	s.watch(now)
 }
 

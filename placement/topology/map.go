@@ -161,6 +161,9 @@ type Shard struct {
 // ShardReplicas is the number of replicas that a shard has where there are as many hosts.
 const ShardReplicas = 3
 
+// ShardsMax bounds the number of metadata shards.
+const ShardsMax = 4096
+
 // Existed reports whether the shard may hold rows, so that it must never start empty.
 func (s *Shard) Existed() bool { return s.Moved > 0 }
 
@@ -248,6 +251,19 @@ func (m *Map) Formed() bool { return m.Laid() && !m.Restore.Importing }
 
 // Laid reports whether the group table and the shards exist, be they filled or not.
 func (m *Map) Laid() bool { return m != nil && len(m.Groups) > 0 && len(m.Shards) > 0 }
+
+// StartedShards returns how many shards, from the first on, can take new rows. It is at least 1.
+func (m *Map) StartedShards() int {
+	if m.Shards[0].Starting { // the cluster is new, and all start together
+		return len(m.Shards)
+	}
+	for i := range m.Shards {
+		if m.Shards[i].Starting && m.Shards[i].Import.IsZero() {
+			return i
+		}
+	}
+	return len(m.Shards)
+}
 
 // Host returns the host with the given id, or nil: disks may be left of a host that was
 // removed.

@@ -927,6 +927,7 @@ const (
 	Maintenance_DeclareLost_FullMethodName  = "/ashlar.placement.v1.Maintenance/DeclareLost"
 	Maintenance_SetOutAfter_FullMethodName  = "/ashlar.placement.v1.Maintenance/SetOutAfter"
 	Maintenance_BackedUp_FullMethodName     = "/ashlar.placement.v1.Maintenance/BackedUp"
+	Maintenance_AddShards_FullMethodName    = "/ashlar.placement.v1.Maintenance/AddShards"
 	Maintenance_RecoverShard_FullMethodName = "/ashlar.placement.v1.Maintenance/RecoverShard"
 	Maintenance_AdoptMap_FullMethodName     = "/ashlar.placement.v1.Maintenance/AdoptMap"
 	Maintenance_SetClass_FullMethodName     = "/ashlar.placement.v1.Maintenance/SetClass"
@@ -950,6 +951,8 @@ type MaintenanceClient interface {
 	SetOutAfter(ctx context.Context, in *SetOutAfterRequest, opts ...grpc.CallOption) (*HostOrderReply, error)
 	// BackedUp records that a metadata backup was completed. The leader does it.
 	BackedUp(ctx context.Context, in *BackedUpRequest, opts ...grpc.CallOption) (*BackedUpReply, error)
+	// AddShards gives the cluster a number of metadata shards. Repeating it is safe. The leader does it.
+	AddShards(ctx context.Context, in *AddShardsRequest, opts ...grpc.CallOption) (*HostOrderReply, error)
 	// RecoverShard gives a metadata shard without a majority a new start. Repeating it is safe.
 	RecoverShard(ctx context.Context, in *RecoverShardRequest, opts ...grpc.CallOption) (*HostOrderReply, error)
 	// AdoptMap makes an empty quorum continue with a map. Repeating it is safe.
@@ -1014,6 +1017,16 @@ func (c *maintenanceClient) BackedUp(ctx context.Context, in *BackedUpRequest, o
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(BackedUpReply)
 	err := c.cc.Invoke(ctx, Maintenance_BackedUp_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *maintenanceClient) AddShards(ctx context.Context, in *AddShardsRequest, opts ...grpc.CallOption) (*HostOrderReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(HostOrderReply)
+	err := c.cc.Invoke(ctx, Maintenance_AddShards_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1086,6 +1099,8 @@ type MaintenanceServer interface {
 	SetOutAfter(context.Context, *SetOutAfterRequest) (*HostOrderReply, error)
 	// BackedUp records that a metadata backup was completed. The leader does it.
 	BackedUp(context.Context, *BackedUpRequest) (*BackedUpReply, error)
+	// AddShards gives the cluster a number of metadata shards. Repeating it is safe. The leader does it.
+	AddShards(context.Context, *AddShardsRequest) (*HostOrderReply, error)
 	// RecoverShard gives a metadata shard without a majority a new start. Repeating it is safe.
 	RecoverShard(context.Context, *RecoverShardRequest) (*HostOrderReply, error)
 	// AdoptMap makes an empty quorum continue with a map. Repeating it is safe.
@@ -1120,6 +1135,9 @@ func (UnimplementedMaintenanceServer) SetOutAfter(context.Context, *SetOutAfterR
 }
 func (UnimplementedMaintenanceServer) BackedUp(context.Context, *BackedUpRequest) (*BackedUpReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method BackedUp not implemented")
+}
+func (UnimplementedMaintenanceServer) AddShards(context.Context, *AddShardsRequest) (*HostOrderReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method AddShards not implemented")
 }
 func (UnimplementedMaintenanceServer) RecoverShard(context.Context, *RecoverShardRequest) (*HostOrderReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method RecoverShard not implemented")
@@ -1247,6 +1265,24 @@ func _Maintenance_BackedUp_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Maintenance_AddShards_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AddShardsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MaintenanceServer).AddShards(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Maintenance_AddShards_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MaintenanceServer).AddShards(ctx, req.(*AddShardsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Maintenance_RecoverShard_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(RecoverShardRequest)
 	if err := dec(in); err != nil {
@@ -1363,6 +1399,10 @@ var Maintenance_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "BackedUp",
 			Handler:    _Maintenance_BackedUp_Handler,
+		},
+		{
+			MethodName: "AddShards",
+			Handler:    _Maintenance_AddShards_Handler,
 		},
 		{
 			MethodName: "RecoverShard",

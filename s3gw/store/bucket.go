@@ -337,7 +337,7 @@ func (s *Store) tryCreate(ctx context.Context, owner, name, region string, opt B
 	id := ashlar.BucketID(ashlar.NewID())
 	b := &bucket{Bucket: Bucket{ID: id}, rec: &row.Bucket{
 		Format: row.Format, Id: id[:], Owner: owner, CreatedNs: s.now().UnixNano(), Region: region,
-		Slots: row.SpreadSlots(id, min(slots, row.SlotsMax), len(m.Shards)), Generation: generationFirst,
+		Slots: row.SpreadSlots(id, min(slots, row.SlotsMax), s.startedShards(ctx)), Generation: generationFirst,
 		Versioning: state, DefaultEncryption: defaultEncryption(opt.Encryption),
 	}}
 	for _, name := range slices.Sorted(maps.Keys(opt.Settings)) {
@@ -378,6 +378,18 @@ func (s *Store) tryCreate(ctx context.Context, owner, name, region string, opt B
 		})
 	}
 	return err
+}
+
+// startedShards returns how many shards a new bucket can use. Shards start within seconds,
+// unless one of their hosts has failed.
+func (s *Store) startedShards(ctx context.Context) int {
+	ctx, cancel := context.WithTimeout(ctx, metaTimeout)
+	defer cancel()
+	for n := 0; ; n++ {
+		if m := s.maps(); m.StartedShards() == len(m.Shards) || !pause(ctx, n) {
+			return m.StartedShards()
+		}
+	}
 }
 
 // eachShard commits one transaction on every shard that holds slots of the

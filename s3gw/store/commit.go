@@ -44,6 +44,9 @@ func (s *Store) commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn)
 	ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline)
 	defer cancel()
 
+	if err := s.awaitShard(ctx, shard); err != nil {
+		return err
+	}
 	txn.ID = ashlar.RequestID(ashlar.NewID())
 	unknown := false
 	for n := 0; ; n++ {
@@ -97,6 +100,9 @@ func pause(ctx context.Context, n int) bool {
 func (s *Store) get(ctx context.Context, shard ashlar.ShardID, key []byte) (*meta.Row, error) {
 	ctx, cancel := bounded(ctx, metaTimeout)
 	defer cancel()
+	if err := s.awaitShard(ctx, shard); err != nil {
+		return nil, err
+	}
 	r, err := s.getRow(ctx, shard, key)
 	if ashlar.Is(err, ashlar.NotFound) {
 		return nil, nil
@@ -110,7 +116,23 @@ func (s *Store) get(ctx context.Context, shard ashlar.ShardID, key []byte) (*met
 func (s *Store) scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
 	ctx, cancel := bounded(ctx, metaTimeout)
 	defer cancel()
+	if err := s.awaitShard(ctx, shard); err != nil {
+		return meta.ScanPage{}, err
+	}
 	return s.scanRows(ctx, shard, req)
+}
+
+// awaitShard waits for a map that has the shard: another gateway may have learnt of it earlier.
+func (s *Store) awaitShard(ctx context.Context, shard ashlar.ShardID) error {
+	for n := 0; shard != directoryShard && s.maps != nil; n++ {
+		if m := s.maps(); !m.Formed() || int(shard) < len(m.Shards) {
+			break
+		}
+		if !pause(ctx, n) {
+			return ashlar.E("store", "", ashlar.Unavailable, fmt.Errorf("this gateway's cluster map has no shard %d", shard))
+		}
+	}
+	return nil
 }
 
 // conditionAt returns the index of the condition that did not hold and the row

@@ -17,8 +17,8 @@ import (
 )
 
 func shardCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "shard", Short: "List the metadata shards, and move their replicas"}
-	cmd.AddCommand(shardListCommand(), shardMoveCommand(), shardAcceptRollbackCommand())
+	cmd := &cobra.Command{Use: "shard", Short: "List and add metadata shards, and move their replicas"}
+	cmd.AddCommand(shardListCommand(), shardAddCommand(), shardMoveCommand(), shardAcceptRollbackCommand())
 	return cmd
 }
 

@@ -39,14 +39,14 @@ func Create(ctx context.Context, c Cluster, out io.Writer) (Info, error) {
 	if !m.Formed() {
 		return Info{}, ashlar.E("backup: create", "", ashlar.Unavailable, errors.New("the cluster is not formed"))
 	}
-	info := Info{ID: ashlar.NewID(), Shards: len(m.Shards), Map: m.Clone()}
-	info.Map.Restore = topology.Restore{}
-	t := &taking{c: c, m: m, token: ashlar.RequestID(ashlar.NewID()), at: make([]ashlar.HostID, len(m.Shards)), index: make([]uint64, len(m.Shards))}
+	t := &taking{c: c, m: m, token: ashlar.RequestID(ashlar.NewID())}
 	defer t.release()
-	if err := t.moment(ctx); err != nil {
+	err := t.moment(ctx)
+	info := Info{ID: ashlar.NewID(), Shards: len(t.m.Shards), Map: t.m.Clone(), Created: t.created}
+	info.Map.Restore = topology.Restore{}
+	if err != nil {
 		return info, ashlar.E("backup: create", "", ashlar.KindOf(err), err)
 	}
-	info.Created = t.created
 	w := newWriter(out)
 	if err := w.begin(info); err != nil {
 		return info, err
@@ -75,6 +75,9 @@ type taking struct {
 func (t *taking) moment(ctx context.Context) error {
 	var last error
 	for range pinRounds {
+		if added := len(t.m.Shards) - len(t.at); added > 0 {
+			t.at, t.index = append(t.at, make([]ashlar.HostID, added)...), append(t.index, make([]uint64, added)...)
+		}
 		err := t.each(ctx, t.freeze)
 		if err == nil {
 			t.created = time.Now().UTC().Round(0)
@@ -83,6 +86,9 @@ func (t *taking) moment(ctx context.Context) error {
 		thaw, cancel := context.WithTimeout(context.WithoutCancel(ctx), callMax)
 		_ = t.each(thaw, t.step(wire.BackupThaw)) // those that it does not reach thaw by themselves
 		cancel()
+		if err == nil && len(t.c.Maps().Shards) > len(t.at) {
+			err = ashlar.E("backup", "", ashlar.Busy, errors.New("shards are being added"))
+		}
 		if err == nil {
 			return nil
 		}

@@ -174,6 +174,7 @@ func Open(cfg Config) (*Host, error) {
 	h.done.Go(func() { h.writeLogs(h.ctx) })
 	h.done.Go(func() { h.applyLogs(h.ctx) })
 	h.done.Go(func() { core.run(h.ctx) })
+	h.done.Go(func() { h.measure(h.ctx) })
 	h.Update(cfg.Map)
 	return h, nil
 }

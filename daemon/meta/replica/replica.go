@@ -24,6 +24,7 @@ type replica struct {
 	// What other goroutines may look at.
 	born    atomic.Bool
 	leading atomic.Bool
+	size    atomic.Uint64 // of its rows, as measure found it last
 	lead    atomic.Uint32 // host that leads, or zero
 	lost    atomic.Bool   // refused to start: see birth.go
 	gone    bool          // it was here before and its store was damaged; never changes

@@ -86,7 +86,7 @@ func (f *Findings) examineMap(ctx context.Context, set *journalread.Set) error {
 	for _, m := range maps {
 		if m.Err == nil && m.Map.Laid() {
 			f.Map, f.Cluster = m.Map, m.Map.Name
-			return nil
+			return f.addShards(ctx, set, m.Written)
 		}
 		f.Warnings = append(f.Warnings, fmt.Sprintf("the cluster map of epoch %d cannot be read, so an older one is used: %v", m.Epoch, m.Err))
 	}
@@ -95,6 +95,23 @@ func (f *Findings) examineMap(ctx context.Context, set *journalread.Set) error {
 	}
 	return errors.New("these disks hold no cluster map: add the disks of the other hosts with --hosts. " +
 		"If the cluster never ran a release that writes the journal, only `ashlar restore` can bring it back")
+}
+
+// addShards adds the shards that are newer than the map. An older journal of a shard that the
+// map lacks is from before a restore.
+func (f *Findings) addShards(ctx context.Context, set *journalread.Set, mapWritten time.Time) error {
+	for _, id := range set.Shards() {
+		if int(id) < len(f.Map.Shards) {
+			continue
+		}
+		if j, err := set.Shard(ctx, id); err == nil && j.Until.After(mapWritten) {
+			f.Warnings = append(f.Warnings, fmt.Sprintf("shard %d is newer than the cluster map, and is added to it", id))
+			for len(f.Map.Shards) <= int(id) {
+				f.Map.Shards = append(f.Map.Shards, topology.Shard{Replicas: f.Map.Shards[0].Replicas, Moved: 1})
+			}
+		}
+	}
+	return ctx.Err()
 }
 
 func (f *Findings) examineShards(ctx context.Context, set *journalread.Set, progress func(done, all int)) error {

@@ -44,6 +44,7 @@ var kinds = []struct {
 	{"replace-disk", 2, (*world).replaceDisk},
 	{"remove-host", 1, (*world).removeHost},
 	{"double-groups", 2, (*world).doubleGroups},
+	{"add-shards", 2, (*world).addShards},
 	{"move-shard", 1, (*world).moveShard},
 	{"maintenance", 2, (*world).maintenance},
 	{"declare-lost", 2, (*world).giveUp},

@@ -1,0 +1,53 @@
+package replica
+
+import (
+	"context"
+	"time"
+
+	"ashlar"
+)
+
+const measureEvery = 30 * time.Second
+
+// measure keeps the sizes of the led shards up to date. An estimate reads from the disk, so no
+// heartbeat waits for it.
+func (h *Host) measure(ctx context.Context) {
+	tick := ashlar.PollTicker(ctx, measureEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		for _, r := range *h.shards.Load() {
+			if !r.leading.Load() {
+				continue
+			}
+			r.machine.mu.RLock()
+			rows := append(machinePrefix(r.id, r.machine.state.generation), partRows)
+			r.machine.mu.RUnlock()
+			if n, err := h.db.EstimateDiskUsage(rows, successor(rows)); err == nil {
+				r.size.Store(n)
+			}
+		}
+	}
+}
+
+// Bytes returns about what the rows of a shard took on the disk when this host last led it.
+func (h *Host) Bytes(shard ashlar.ShardID) uint64 {
+	if r := (*h.shards.Load())[shard]; r != nil {
+		return r.size.Load()
+	}
+	return 0
+}
+
+// ShardsHeld returns one more than the highest shard that this host has state of.
+func (h *Host) ShardsHeld() (n int) {
+	for _, r := range *h.byID.Load() {
+		if r.born.Load() {
+			n = max(n, int(r.shard)+1)
+		}
+	}
+	return n
+}

@@ -1,0 +1,22 @@
+package client
+
+import (
+	"context"
+	"fmt"
+
+	"ashlar"
+	"ashlar/placement/topology"
+	"ashlar/placement/wire"
+)
+
+// AddShards gives the cluster a total number of metadata shards, and returns the epoch that has
+// them. Asking again is safe. Errors: Invalid, Denied, Unavailable.
+func (c *Client) AddShards(ctx context.Context, total int) (ashlar.Epoch, error) {
+	const op = "placement: add shards"
+	if total < 1 || total > topology.ShardsMax {
+		return 0, ashlar.E(op, "", ashlar.Invalid, fmt.Errorf("%d shards: want 1 to %d", total, topology.ShardsMax))
+	}
+	return c.hostOrder(ctx, op, func(ctx context.Context, m member) (*wire.HostOrderReply, error) {
+		return m.maintenance.AddShards(ctx, &wire.AddShardsRequest{Total: uint32(total)})
+	})
+}
