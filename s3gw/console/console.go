@@ -206,6 +206,8 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case errors.Is(err, errSignIn):
 		http.Redirect(w, r, signInPath, http.StatusSeeOther)
+	case errors.Is(err, errSecondCookie):
+		c.render(w, http.StatusBadRequest, "error", frame{Title: "Two sessions", Error: err.Error()})
 	case err != nil:
 		c.render(w, http.StatusServiceUnavailable, "error", frame{Title: "Not now", Error: err.Error()})
 	case c.Gateway != nil && r.URL.Path == "/upload.mjs":

@@ -159,3 +159,13 @@ func TestTraffic(t *testing.T) {
 	s.root.get("/traffic").want(200, "Requests</b>: 3, at most 2", `<rect x="0" width=".85" height="50"/><rect x="59" width=".85" height="100"/>`,
 		`"Rejected">1<`, `"Server errors">1<`).without("Replaced", "TooOld")
 }
+
+// A page on the S3 port can set a cookie for the console's host name.
+func TestPlantedCookieDoesNotReplaceTheSession(t *testing.T) {
+	s := newSite(t)
+	author := s.user("author", `{"Effect":"Allow","Action":"s3:*","Resource":"*"}`)
+	visitor := s.user("visitor", `{"Effect":"Deny","Action":"s3:*","Resource":"*"}`)
+	visitor.header.Set("Cookie", author.header.Get("Cookie")+"; "+visitor.header.Get("Cookie"))
+	visitor.upload("private", "text", "").want(400, "two session cookies")
+	s.root.get("/download" + object("private")).want(404)
+}

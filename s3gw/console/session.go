@@ -95,15 +95,23 @@ func (s *sessions) end(cookie string) {
 // errSignIn says that there is no session, or that its key is not good any more.
 var errSignIn = errors.New("sign in first")
 
+// A stored page on another port of this host name can add a cookie for a longer path, which
+// browsers send first. The visitor would then upload as that page's author.
+var errSecondCookie = errors.New("the browser sent two session cookies, so another page of this host name has set one: delete the site's cookies and sign in again")
+
 // errRight is the answer to a good key that may not see the console.
 var errRight = errors.New("this key may not use the console: sign in with the root key of gateway.toml, or a user of its account that has the permission " + viewConsole)
 
 // visitor returns whose session the request belongs to.
 func (c *Console) visitor(w http.ResponseWriter, r *http.Request) (*visit, error) {
-	cookie, err := r.Cookie(cookieName)
-	if err != nil {
+	cookies := r.CookiesNamed(cookieName)
+	switch {
+	case len(cookies) == 0:
 		return nil, errSignIn
+	case len(cookies) > 1:
+		return nil, errSecondCookie
 	}
+	cookie := cookies[0]
 	accessKey, secret := c.sessions.find(cookie.Value, c.Clock())
 	if accessKey == "" {
 		return nil, errSignIn
