@@ -33,8 +33,9 @@ survives. After you agree, it creates the CA, the keyring and the root key, writ
 the command for the other servers.
 
 A disk that is not blank is never claimed. Running setup again is safe: it continues after a
-failure, changes no configuration, and prints the keys and a new token.`,
+failure, changes no configuration except for --console, and prints the keys and a new token.`,
 		Example: `  ashlar setup
+  ashlar setup --console
   ashlar setup --servers 3
   ashlar setup --join TOKEN
   ashlar setup --yes --json --disk /dev/sdb --disk /dev/sdc`,
@@ -91,6 +92,7 @@ failure, changes no configuration, and prints the keys and a new token.`,
 	f.StringVar(&o.TLSListen, "tls-listen", "", "address of S3 over HTTPS (default :443, with the two files)")
 	f.StringVar(&o.TLSCertFile, "tls-cert-file", "", "PEM `FILE` with the certificate chain for HTTPS")
 	f.StringVar(&o.TLSKeyFile, "tls-key-file", "", "PEM `FILE` with its private key")
+	f.BoolVar(&o.Console, "console", false, "turn on the web console on port 9002, also in a later run; without HTTPS, on loopback only")
 	f.BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	f.BoolVar(&asJSON, "json", false, "print the result as one line of JSON, and the progress to standard error")
 	return cmd

@@ -52,7 +52,7 @@ func (r *run) agree(ctx context.Context) error {
 			return invalid("--%s %q: want up to 48 letters, digits, dots, dashes and underscores", flag, name)
 		}
 	}
-	r.record = &record{Name: o.Name, Patterns: o.Disks, Listen: cmp.Or(o.Listen, ":9000")}
+	r.record = &record{Name: o.Name, Patterns: o.Disks, Listen: cmp.Or(o.Listen, ":9000"), Console: o.Console}
 	if err := r.chooseHTTPS(); err != nil {
 		return err
 	}
@@ -242,6 +242,9 @@ func (r *run) confirm() error {
 		runs = "placement member, " + runs
 	}
 	r.say("This server   %s (--name) at %s (--address) in zone %s: %s", rec.Name, rec.Address, rec.Zone, runs)
+	if r.opt.Zone != "" && rec.Plan.Servers > 1 {
+		r.say("Zones         Use three of similar size, or one. With two, the cluster may not survive the loss of a server.")
+	}
 	if rec.TLSKeyFile != "" {
 		r.say("HTTPS         at %s; the gateway gets read access to %s", rec.TLSListen, rec.TLSKeyFile)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"ashlar"
 	"ashlar/diskmgr"
+	"ashlar/diskmgr/blockdev"
 	"ashlar/placement/topology"
 )
 
@@ -22,8 +23,41 @@ type disk struct {
 	Bytes  int64  `json:"bytes"`
 }
 
-func (d disk) is(f diskmgr.Found) bool {
-	return f.Device.Serial == d.Serial && f.Device.Bytes == d.Bytes && f.Device.Path == d.Path
+// index finds the disk at its path, or at another if its serial number is unique. It is -1 otherwise.
+func (d disk) index(found []diskmgr.Found) int {
+	var alike []int
+	for i, f := range found {
+		if f.Device.Serial != d.Serial || f.Device.Bytes != d.Bytes {
+			continue
+		}
+		if f.Device.Path == d.Path {
+			return i
+		}
+		alike = append(alike, i)
+	}
+	if d.Serial == "" || len(alike) != 1 {
+		return -1
+	}
+	return alike[0]
+}
+
+// leftovers looks at the start of a disk that has no known signature. Encrypted volumes without
+// a header look random; a file system after wipefs does not.
+func leftovers(path string) (some, random bool) {
+	dev, err := blockdev.OpenReadOnly(path)
+	if err != nil {
+		return false, false // the claim will fail too
+	}
+	defer dev.Close()
+	start := blockdev.Aligned(ashlar.MiB)
+	if _, err := dev.ReadAt(start, 0); err != nil {
+		return false, false
+	}
+	var counts [256]int
+	for _, b := range start[:4*ashlar.KiB] {
+		counts[b]++
+	}
+	return slices.Max(start) > 0, slices.Max(counts[:]) < 64 // 16 of each value are expected
 }
 
 func resolve(path string) string {
@@ -70,36 +104,57 @@ func (r *run) chooseDisks(ctx context.Context, cluster ashlar.ClusterID) (owned 
 		}):
 			state = "not used: a second path to the same disk"
 		default:
+			some, random := leftovers(d.Path)
+			if random && len(r.opt.Disks) == 0 {
+				state = "not used: looks encrypted or shredded; name it with --disk"
+				break
+			}
+			if some {
+				state = "blank, but not empty: it has data in no known format"
+			}
 			r.record.Unclaimed = append(r.record.Unclaimed, disk{d.Path, d.Serial, d.Bytes})
 		}
 		fmt.Fprintf(table, "%s\t%.1f GB\t%s\t%s\t%s\n", d.Path, float64(d.Bytes)/1e9, d.Model, d.Serial, state)
 	}
 	fmt.Fprintln(table)
-	if err := table.Flush(); err != nil || owned+len(r.record.Unclaimed) > 0 {
-		return owned, err
+	if err := table.Flush(); err != nil {
+		return 0, err
 	}
-	if labelled {
-		return 0, denied("this server has no blank disk, but disks of an Ashlar cluster: to recover their objects, see recovery.md")
+	usable := owned+len(r.record.Unclaimed) > 0
+	// After a reinstallation, an empty cluster on a spare disk would take the place of the real one.
+	if labelled && (!usable || r.opt.Join == "") {
+		return 0, denied("this server has disks of an Ashlar cluster: to recover their objects, see recovery.md. To set up another cluster beside them, name blank disks with --disk")
+	}
+	if usable {
+		return owned, nil
 	}
 	return 0, denied("this server has no blank disk: add one, or erase one whose data you do not need. `ashlar dev` runs a trial cluster on files")
 }
 
 // configuredDisks is the value of "disks" in daemon.toml. A device is named by a link that
-// survives a reboot, if it has one.
-func (r *run) configuredDisks() []string {
+// survives a reboot, if it has one in linkDir.
+func (r *run) configuredDisks(linkDir string) []string {
 	if len(r.record.Patterns) == 0 {
 		return []string{diskmgr.Auto}
 	}
-	links, _ := filepath.Glob("/dev/disk/by-id/*")
+	links, _ := filepath.Glob(linkDir + "/*")
+	stable := func(path string) string {
+		if i := slices.IndexFunc(links, func(link string) bool { return resolve(link) == path }); i >= 0 {
+			return links[i]
+		}
+		return path
+	}
 	var all []string
 	for _, pattern := range r.record.Patterns {
 		if abs, err := filepath.Abs(pattern); err == nil && pattern != diskmgr.Auto {
 			pattern = abs
 		}
-		if i := slices.IndexFunc(links, func(link string) bool { return resolve(link) == pattern }); i >= 0 {
-			pattern = links[i]
+		all = append(all, stable(pattern))
+		for _, d := range r.record.Unclaimed { // after a reboot, /dev/sd[b-e] may miss some
+			if matches, _ := filepath.Match(pattern, d.Path); matches && stable(d.Path) != d.Path && !slices.Contains(all, stable(d.Path)) {
+				all = append(all, stable(d.Path))
+			}
 		}
-		all = append(all, pattern)
 	}
 	return all
 }
@@ -122,16 +177,16 @@ func (r *run) claimDisks(ctx context.Context) error {
 	errs := make([]error, len(r.record.Unclaimed))
 	var all sync.WaitGroup
 	for i, d := range r.record.Unclaimed {
-		at := slices.IndexFunc(found, d.is)
+		at := d.index(found)
 		switch {
 		case at < 0:
 			errs[i] = denied("%s is no longer the disk that was agreed: put it back, or delete its entry in %s", d.Path, r.config(recordFile))
 		case found[at].State == diskmgr.Ours:
-			errs[i] = r.Give(d.Path, "", daemonService.user, 0o660)
+			errs[i] = r.Give(found[at].Device.Path, "", daemonService.user, 0o660)
 		default:
 			number++
 			name := fmt.Sprintf("%s/d%02d", r.record.Name, number)
-			all.Go(func() { errs[i] = r.claim(ctx, m, d.Path, name) })
+			all.Go(func() { errs[i] = r.claim(ctx, m, found[at].Device.Path, name) })
 		}
 	}
 	all.Wait()

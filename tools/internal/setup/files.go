@@ -104,7 +104,7 @@ func (r *run) render(s service) ([]byte, error) {
 	var text bytes.Buffer
 	err := templates.ExecuteTemplate(&text, s.name+".toml", map[string]any{
 		"Server": r.record, "Plan": r.record.Plan, "Dir": r.state(s.name), "TLSDir": r.tlsDir(s), "Placement": placement,
-		"Data": r.at(r.Ports.Data), "Daemon": r.at(r.Ports.Daemon), "Disks": r.configuredDisks(),
+		"Data": r.at(r.Ports.Data), "Daemon": r.at(r.Ports.Daemon), "Disks": r.configuredDisks("/dev/disk/by-id"),
 		"ExpectDisks": r.record.Plan.Servers * r.record.Plan.DisksNeeded,
 		"SecretFile":  r.config(secretFile), "KeyringFile": r.config(keyringFile),
 	})

@@ -32,6 +32,8 @@ type Machine struct {
 	// Start starts a service without waiting. Ready fails with kind Denied if the service has
 	// failed, and with another error while it starts.
 	Start, Ready func(ctx context.Context, service string) error
+	// Stop returns when a service has stopped.
+	Stop func(ctx context.Context, service string) error
 }
 
 func (m *Machine) config(name string) string { return filepath.Join(m.ConfigDir, name) }
@@ -68,11 +70,15 @@ func Local() (*Machine, error) {
 		return nil, err
 	}
 	return &Machine{
-		ConfigDir: "/etc/ashlar", StateDir: "/var/lib/ashlar", Ports: Ports{Peer: 7101, Placement: 7102, Data: 7201, Daemon: 7202},
+		ConfigDir: "/etc/ashlar", StateDir: "/var/lib/ashlar", Ports: usualPorts,
 		Devices: func(ctx context.Context, cluster ashlar.ClusterID) ([]diskmgr.Found, error) {
 			return diskmgr.Discover(ctx, diskmgr.DiscoverOptions{Cluster: cluster})
 		},
 		Give: give, CheckVisible: gateway.CheckGrantable, LetGatewayRead: gateway.Grant, Start: startUnit, Ready: unitReady,
+		Stop: func(ctx context.Context, service string) error {
+			_, err := systemctl(ctx, "stop", "ashlar-"+service)
+			return err
+		},
 	}, nil
 }
 

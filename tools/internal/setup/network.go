@@ -15,8 +15,10 @@ import (
 	"ashlar/s3gw/textfile"
 )
 
-// Ports are those of the internal services.
-type Ports struct{ Peer, Placement, Data, Daemon int }
+// Ports are those that no flag sets.
+type Ports struct{ Peer, Placement, Data, Daemon, Console int }
+
+var usualPorts = Ports{Peer: 7101, Placement: 7102, Data: 7201, Daemon: 7202, Console: 9002}
 
 func (r *run) at(port int) string { return net.JoinHostPort(r.record.Address, strconv.Itoa(port)) }
 
@@ -87,6 +89,9 @@ func (r *run) checkPorts() error {
 	}
 	if rec.TLSListen != "" {
 		all = append(all, [2]string{rec.TLSListen, "--tls-listen"})
+	}
+	if rec.Console {
+		all = append(all, [2]string{r.consoleAddress(rec.TLSCertFile), "--listen, or omit --console"})
 	}
 	for _, one := range all {
 		ln, err := net.Listen("tcp", one[0])

@@ -9,9 +9,11 @@ import (
 	"slices"
 
 	"ashlar"
+	"ashlar/daemon"
 	"ashlar/placement/client"
 	"ashlar/placement/pki"
 	"ashlar/placement/wire"
+	"ashlar/tools/settings"
 )
 
 const recordFile = "setup.json"
@@ -37,6 +39,7 @@ type record struct {
 	TLSListen     string `json:"tls_listen,omitempty"`
 	TLSCertFile   string `json:"tls_cert_file,omitempty"`
 	TLSKeyFile    string `json:"tls_key_file,omitempty"`
+	Console       bool   `json:"console,omitempty"`
 	RootAccessKey string `json:"root_access_key"`
 
 	// Unwritten holds the keys until they are in their own files.
@@ -70,6 +73,15 @@ func (r *run) save() error {
 		return err
 	}
 	return wire.WriteFile(r.config(recordFile), append(text, '\n'), 0o600)
+}
+
+// checkState rejects a configuration that was restored without the state directories.
+func (r *run) checkState(remedy string) error {
+	var cfg daemon.Config
+	if _, err := settings.Read(r.config("daemon.toml"), &cfg); err != nil || r.record.Unwritten != nil || exists(cfg.Dir) {
+		return nil // a later step reports a file that cannot be read
+	}
+	return denied("this server was set up, but its metadata in %s is missing: mount or restore that directory. If it is lost, %s", cfg.Dir, remedy)
 }
 
 // checkSameAnswers rejects flags that a repeated run would have to ignore.

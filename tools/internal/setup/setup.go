@@ -4,8 +4,8 @@
 // Nothing is changed before the operator agrees. What was agreed is then recorded in
 // setup.json, and the rest are steps that can be repeated: files, the placement member, the
 // claim of the disks, the daemon, the gateway. A later run continues from the record. It
-// never rewrites a configuration file, creates no second CA or keyring, and claims no disk
-// but those that were agreed.
+// changes no configuration file except to turn the console on, creates no second CA or keyring,
+// and claims no disk but those that were agreed.
 package setup
 
 import (
@@ -35,6 +35,8 @@ type Options struct {
 	Measure time.Duration
 
 	Listen, TLSListen, TLSCertFile, TLSKeyFile string
+	// Console turns the console on, also in a later run.
+	Console bool
 
 	// Confirm is called once, after the proposal was written. An error ends the setup.
 	Confirm func() error
@@ -51,12 +53,17 @@ type Result struct {
 	TokenServers int    `json:"join_servers,omitempty"`
 	// Formed is false while the cluster waits for servers.
 	Formed bool `json:"formed"`
+	// Health is that of `ashlar status`, once the cluster is formed.
+	Health health.Verdict `json:"health,omitempty"`
+	// Console is a URL, if the console is on.
+	Console string `json:"console,omitempty"`
 	// Changed is false if an earlier run had done everything.
 	Changed bool `json:"changed"`
 	// Notes are what is left to do.
 	Notes []string `json:"notes,omitempty"`
 
 	status health.Status
+	tunnel string // the command that reaches a console on loopback
 }
 
 // run is one invocation.
@@ -82,14 +89,14 @@ func Run(ctx context.Context, m *Machine, opt Options, out io.Writer) (*Result, 
 	}
 	if r.record == nil {
 		err = r.agree(ctx)
-	} else {
+	} else if err = r.checkState("see recovery.md"); err == nil {
 		err = r.checkSameAnswers()
 	}
 	if err != nil {
 		return nil, err
 	}
 	r.result.Changed = !r.record.Done
-	for _, step := range []func(context.Context) error{r.writeFiles, r.startMember, r.claimDisks, r.startServices, r.summarize} {
+	for _, step := range []func(context.Context) error{r.writeFiles, r.startMember, r.claimDisks, r.enableConsole, r.startServices, r.summarize} {
 		if err := step(ctx); err != nil {
 			return nil, fmt.Errorf("%w\nCorrect this and run `ashlar setup` again: it continues where it stopped", err)
 		}

@@ -18,6 +18,8 @@ import (
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/blockdev"
 	"ashlar/placement"
+	"ashlar/placement/health"
+	"ashlar/s3gw"
 	"ashlar/tools/settings"
 )
 
@@ -48,6 +50,7 @@ type server struct {
 	name, address string
 	files         []string
 	broken        string // a service that does not start
+	stopped       []string
 }
 
 func newServer(t *testing.T, name string, disks int) *server {
@@ -60,12 +63,16 @@ func newServer(t *testing.T, name string, disks int) *server {
 		}
 	}
 	s.Machine = Machine{
-		ConfigDir: t.TempDir(), StateDir: t.TempDir(), Ports: Ports{27101, 27102, 27201, 27202},
+		ConfigDir: t.TempDir(), StateDir: t.TempDir(), Ports: Ports{27101, 27102, 27201, 27202, 0},
 		Devices: func(ctx context.Context, cluster ashlar.ClusterID) ([]diskmgr.Found, error) {
 			return diskmgr.Discover(ctx, diskmgr.DiscoverOptions{Cluster: cluster, Files: s.files, Root: fstest.MapFS{"sys/block": {Mode: fs.ModeDir}}})
 		},
 		Give:  func(string, string, string, fs.FileMode) error { return nil },
 		Ready: func(context.Context, string) error { return nil },
+		Stop: func(_ context.Context, service string) error {
+			s.stopped = append(s.stopped, service)
+			return nil
+		},
 		Start: func(ctx context.Context, service string) error {
 			path := s.config(service + ".toml")
 			if _, _, err := settings.Check(path); err != nil || running[service] {
@@ -157,5 +164,58 @@ func TestThreeServers(t *testing.T) {
 	}
 	if record, _ := os.ReadFile(first.config(recordFile)); bytes.Contains(record, []byte(res.SecretKey)) {
 		t.Error("the record keeps the root secret")
+	}
+
+	first.stopped = nil
+	for _, changed := range []bool{true, false} {
+		res, err := first.run(t, Options{Console: true})
+		if err != nil || res.Changed != changed || res.Console != "http://127.0.0.1:0" || len(first.stopped) != 1 {
+			t.Fatalf("--console: %+v, %v, stopped %v", res, err, first.stopped)
+		}
+	}
+	var gateway s3gw.Config
+	if _, err := settings.Read(first.config("gateway.toml"), &gateway); err != nil || gateway.ConsoleMode != "read-write" {
+		t.Errorf("console-mode %q, %v", gateway.ConsoleMode, err)
+	}
+}
+
+func TestSetKey(t *testing.T) {
+	for text, want := range map[string]string{
+		"#console = 'x'\n#console-mode = 'y'\n": "console = \"new\"\n#console-mode = 'y'\n",
+		"#console = 'x'\n console = ''\n":       "#console = 'x'\nconsole = \"new\"\n",
+		"[rates]\n#console = 'x'\n":             "console = \"new\"\n[rates]\n#console = 'x'\n",
+	} {
+		if got := setKey([]byte(text), "console", "new"); string(got) != want {
+			t.Errorf("%q: %q", text, got)
+		}
+	}
+}
+
+func TestSummaryFollowsTheStatus(t *testing.T) {
+	for want, st := range map[string]health.Status{
+		"main is AT RISK":                  {Verdict: health.AtRisk},
+		"main is ready":                    {Verdict: health.Repairing},
+		"any 2 disks, but NOT of a server": {Verdict: health.Healthy, Reads: health.Survival{Disks: 2}},
+		"any 2 disks or of any 1 server":   {Verdict: health.Healthy, Reads: health.Survival{Disks: 2, Hosts: 1}},
+	} {
+		var text strings.Builder
+		st.Cluster = "main"
+		if err := (&Result{Formed: true, status: st}).Render(&text); err != nil || !strings.Contains(text.String(), want) {
+			t.Errorf("want %q: %s%v", want, &text, err)
+		}
+	}
+}
+
+func TestRestoredConfigurationWithoutState(t *testing.T) {
+	s := newServer(t, "a", 1)
+	s.broken = "placement"
+	if _, err := s.run(t, Options{}); err == nil {
+		t.Fatal("the member has started")
+	}
+	if err := os.RemoveAll(s.StateDir); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.run(t, Options{}); !ashlar.Is(err, ashlar.Denied) || !strings.Contains(err.Error(), "recovery.md") {
+		t.Error(err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"ashlar/placement"
+	"ashlar/placement/health"
 	"ashlar/s3gw"
 	"ashlar/s3gw/textfile"
 	"ashlar/tools/settings"
@@ -32,10 +33,13 @@ func (r *run) summarize(ctx context.Context) (err error) {
 	}
 	res, p := &r.result, r.record.Plan
 	res.Endpoint, res.AccessKey, res.Keyring = endpoint("http", gateway.Listen, r.record.Address), gateway.RootAccessKey, gateway.KeyringFile
+	certified := r.record.Address
 	if cert, err := readCertificate(gateway.TLSCertFile, gateway.TLSKeyFile); err == nil {
 		names := slices.DeleteFunc(slices.Clone(cert.DNSNames), func(name string) bool { return strings.HasPrefix(name, "*") })
-		res.Endpoint = endpoint("https", gateway.TLSListen, append(names, r.record.Address)[0])
+		certified = append(names, certified)[0]
+		res.Endpoint = endpoint("https", gateway.TLSListen, certified)
 	}
+	res.Console, res.tunnel = r.consoleURL(&gateway, certified)
 	res.SecretKey, _ = textfile.Secret(gateway.RootSecretFile) // it may be a credential of the service by now
 	if res.status, err = r.status(ctx); err != nil {
 		return err
@@ -46,7 +50,9 @@ func (r *run) summarize(ctx context.Context) (err error) {
 	}
 	res.Formed = res.status.Formed
 	missing := r.expectedHosts() - len(m.Hosts)
-	if !res.Formed {
+	if res.Formed {
+		res.Health = res.status.Verdict
+	} else {
 		r.note("The endpoint works when %s joined.", map[bool]string{true: "1 more server has", false: fmt.Sprint(missing, " more servers have")}[missing == 1])
 	}
 	if p.Formed && res.Changed {
@@ -81,11 +87,33 @@ func shellWord(s string) string {
 // Render prints the result for people.
 func (res *Result) Render(w io.Writer) error {
 	var b strings.Builder
-	if res.Formed {
-		fmt.Fprintf(&b, "\nThe cluster %s is ready: %s, %s, erasure code %s.\n", res.status.Cluster, count(res.status.Hosts.Total, "server"), count(res.status.Disks.Total, "disk"), res.status.Code)
+	next := "ashlar bucket create NAME"
+	if st := res.status; res.Formed {
+		state := "ready"
+		if st.Verdict != health.Healthy && st.Verdict != health.Repairing {
+			state, next = string(st.Verdict), "ashlar status"
+		}
+		fmt.Fprintf(&b, "\nThe cluster %s is %s: %s, %s, erasure code %s.\n", st.Cluster, state, count(st.Hosts.Total, "server"), count(st.Disks.Total, "disk"), st.Code)
+		// Zones and unequal servers can make this less than the proposal said.
+		switch disks := count(st.Reads.Disks, "disk"); {
+		case st.Reads.Disks <= 0:
+			fmt.Fprintln(&b, "Now it does NOT survive the loss of a disk.")
+		case st.Reads.Hosts <= 0:
+			fmt.Fprintf(&b, "Now it survives the loss of any %s, but NOT of a server.\n", disks)
+		default:
+			fmt.Fprintf(&b, "Now it survives the loss of any %s or of any %s.\n", disks, count(st.Reads.Hosts, "server"))
+		}
 	}
 	fmt.Fprintf(&b, "\nThe endpoint and the root key, for aws-cli and other clients:\n\n  export AWS_ENDPOINT_URL=%s AWS_DEFAULT_REGION=us-east-1 AWS_ACCESS_KEY_ID=%s AWS_SECRET_ACCESS_KEY=%s\n\n",
 		shellWord(res.Endpoint), shellWord(res.AccessKey), shellWord(res.SecretKey))
+	switch {
+	case res.Console == "":
+		fmt.Fprintln(&b, "`ashlar setup --console` turns on the web console.")
+	case res.tunnel != "":
+		fmt.Fprintf(&b, "The console is at %s. From another machine, first run: %s\n", res.Console, res.tunnel)
+	default:
+		fmt.Fprintf(&b, "The console is at %s\n", res.Console)
+	}
 	if res.Keyring != "" {
 		fmt.Fprintf(&b, "Keep a copy of %s outside the cluster: objects cannot be read without it.\n", res.Keyring)
 	}
@@ -96,7 +124,7 @@ func (res *Result) Render(w io.Writer) error {
 		fmt.Fprintf(&b, "\nThis line adds up to %s within an hour. Treat it as the root key:\n\n  ashlar setup --join %s\n", count(res.TokenServers, "more server"), res.Token)
 	}
 	if res.Formed {
-		fmt.Fprint(&b, "\nNext:  ashlar bucket create NAME\n")
+		fmt.Fprintf(&b, "\nNext:  %s\n", next)
 	}
 	_, err := io.WriteString(w, b.String())
 	return err

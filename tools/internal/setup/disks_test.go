@@ -1,0 +1,91 @@
+package setup
+
+import (
+	"errors"
+	"io"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"ashlar"
+	"ashlar/diskmgr"
+	"ashlar/diskmgr/probe"
+)
+
+func overwrite(t *testing.T, path string, text []byte) {
+	t.Helper()
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = f.WriteAt(text, 0)
+	if err := errors.Join(err, f.Close()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Plain dm-crypt and VeraCrypt have no signature.
+func TestEncryptedDiskIsClaimedOnlyByName(t *testing.T) {
+	s := newServer(t, "a", 3)
+	noise := make([]byte, ashlar.MiB)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(noise) // never fails
+	overwrite(t, s.files[0], noise)
+	overwrite(t, s.files[1], []byte("what wipefs leaves"))
+	for want, named := range map[int][]string{2: nil, 3: s.files} {
+		var table strings.Builder
+		r := &run{Machine: &s.Machine, opt: Options{Disks: named}, out: &table, record: &record{}}
+		if _, err := r.chooseDisks(t.Context(), ashlar.ClusterID(ashlar.NewID())); err != nil || len(r.record.Unclaimed) != want {
+			t.Errorf("with --disk %v: %v, %v", named, r.record.Unclaimed, err)
+		}
+		if !strings.Contains(table.String(), "not empty") {
+			t.Errorf("old data is not mentioned:\n%s", &table)
+		}
+	}
+}
+
+func TestReinstalledServerFormsNoClusterOnASpare(t *testing.T) {
+	s := newServer(t, "a", 2)
+	d, err := diskmgr.Claim(t.Context(), s.files[0], diskmgr.ClaimOptions{OpenOptions: diskmgr.OpenOptions{Cluster: ashlar.ClusterID(ashlar.NewID())}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.Close()
+	for want, named := range map[bool][]string{false: nil, true: s.files[1:]} {
+		r := &run{Machine: &s.Machine, opt: Options{Disks: named}, out: io.Discard, record: &record{}}
+		if _, err := r.chooseDisks(t.Context(), ashlar.ClusterID(ashlar.NewID())); (err == nil) != want || !want && !strings.Contains(err.Error(), "recovery.md") {
+			t.Errorf("with --disk %v: %v", named, err)
+		}
+	}
+}
+
+func TestAgreedDiskIsFoundAfterAReboot(t *testing.T) {
+	var found []diskmgr.Found
+	for _, d := range [][2]string{{"/dev/sda", "B"}, {"/dev/sdb", "A"}, {"/dev/sdc", "same"}, {"/dev/sdd", "same"}, {"/dev/vda", ""}} {
+		found = append(found, diskmgr.Found{Device: probe.Device{Path: d[0], Serial: d[1], Bytes: 1}})
+	}
+	for d, want := range map[disk]int{
+		{"/dev/sda", "A", 1}: 1, {"/dev/sda", "A", 2}: -1, {"/dev/sdd", "same", 1}: 3, {"/dev/sde", "same", 1}: -1, {"/dev/vda", "", 1}: 4, {"/dev/vdb", "", 1}: -1,
+	} {
+		if got := d.index(found); got != want {
+			t.Errorf("%+v: %d, want %d", d, got, want)
+		}
+	}
+}
+
+func TestPatternsOfKernelNamesGetStableLinks(t *testing.T) {
+	s, links := newServer(t, "a", 2), t.TempDir()
+	link := filepath.Join(links, "ata-X")
+	if err := os.Symlink(s.files[1], link); err != nil {
+		t.Fatal(err)
+	}
+	pattern := filepath.Join(filepath.Dir(s.files[0]), "[01].disk")
+	for given, want := range map[string][]string{pattern: {pattern, link}, s.files[1]: {link}, links + "/ata-*": {links + "/ata-*"}} {
+		r := &run{record: &record{Patterns: []string{given}, Unclaimed: []disk{{Path: s.files[1]}}}}
+		if got := r.configuredDisks(links); !slices.Equal(got, want) {
+			t.Errorf("%s: %v, want %v", given, got, want)
+		}
+	}
+}
