@@ -19,7 +19,7 @@ func packages(t *testing.T) (deb, rpm string) {
 	dir := t.TempDir()
 	for _, args := range [][]string{
 		{"build", "-o", dir + "/ashlar", "./tools/ashlar"},
-		{"run", "./tools/package", "-binary", dir + "/ashlar", "-version", "1.2", "-out", dir},
+		{"run", "./tools/package", "-binary", dir + "/ashlar", "-formats", "deb,rpm", "-version", "1.2", "-out", dir},
 	} {
 		cmd := exec.Command("go", args...)
 		cmd.Dir, cmd.Env = "..", append(os.Environ(), "CGO_ENABLED=0")

@@ -43,7 +43,7 @@ func configuredGateway(path string) (localGateway, error) {
 func (e *endpointFlags) keys() (access, secret string, err error) { return e.resolve(gatewayFile) }
 
 // resolve uses the gateway configured in path unless the caller named an endpoint. The root key
-// of that file is used only for that gateway, and only if the caller gave no key.
+// of that file is used only for that gateway, and only if the caller gave no secret and no other key.
 func (e *endpointFlags) resolve(path string) (access, secret string, err error) {
 	access = cmp.Or(e.accessKey, os.Getenv("ASHLAR_ACCESS_KEY"), os.Getenv("AWS_ACCESS_KEY_ID"))
 	secret = cmp.Or(e.secretKey, os.Getenv("ASHLAR_SECRET_KEY"), os.Getenv("AWS_SECRET_ACCESS_KEY"))
@@ -58,7 +58,7 @@ func (e *endpointFlags) resolve(path string) (access, secret string, err error) 
 			if !e.cmd.Flags().Changed("region") {
 				e.region = cmp.Or(local.region, e.region)
 			}
-			if access == "" && secret == "" {
+			if secret == "" && (access == "" || access == local.accessKey) {
 				access, secret = local.accessKey, local.secretKey
 			}
 		}

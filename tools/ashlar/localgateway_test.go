@@ -29,6 +29,7 @@ func TestCommandsFindTheLocalGateway(t *testing.T) {
 		{config, "--access-key ann --secret-key hers", "http://127.0.0.1:9123 north ann hers"},
 		{config, "--endpoint http://127.0.0.1:9200", "no keys"},
 		{config, "--access-key ann", "no keys"},
+		{config, "--access-key ADMIN", "http://127.0.0.1:9123 north ADMIN root-secret"},
 		{filepath.Join(dir, "none.toml"), "--access-key ann --secret-key hers", "http://127.0.0.1:9000 us-east-1 ann hers"},
 	} {
 		var e endpointFlags

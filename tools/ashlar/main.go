@@ -41,7 +41,7 @@ func root() *cobra.Command {
 		diskCommand(), bucketCommand(), userCommand(), keyCommand(), policyCommand(), shardCommand(), backupCommand(), restoreCommand(), recoverCommand(), smartCommand(), gcCommand(), repairCommand(), durabilityCommand(), notifyCommand(), traceCommand(), inspectCommand(), bench.Command(), simCommand(), configCommand(), generateCommand(), versionCommand())
 	cmd.AddCommand(changesCommand(), replicationCommand(), findCommand(), undeleteCommand(), importCommand())
 	cmd.AddCommand(keyringCommand())
-	cmd.AddCommand(setupCommand(), memberCommand())
+	cmd.AddCommand(setupCommand(), containerCommand(), memberCommand())
 	cmd.SetVersionTemplate("{{.Version}}\n")
 	groupByTask(cmd)
 	refuseUnknown(cmd)

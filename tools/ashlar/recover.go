@@ -28,6 +28,8 @@ type recoverFlags struct {
 	run     recovery.Run
 	keyring string
 	asJSON  bool
+	// startDaemon is nil where the operator starts the daemons.
+	startDaemon func() error
 }
 
 func (f *recoverFlags) add(cmd *cobra.Command) {
@@ -124,6 +126,10 @@ func (f *recoverFlags) recover(cmd *cobra.Command, shards []ashlar.ShardID) erro
 	if err != nil {
 		return recoveryError(cmd, err)
 	}
+	return f.report(cmd, report, next)
+}
+
+func (f *recoverFlags) report(cmd *cobra.Command, report *recovery.Report, next string) (err error) {
 	if f.asJSON {
 		err = json.NewEncoder(cmd.OutOrStdout()).Encode(report)
 	} else if err = report.Render(cmd.OutOrStdout()); err == nil {
@@ -166,6 +172,9 @@ func (f *recoverFlags) inCluster(cmd *cobra.Command, shards []ashlar.ShardID) (*
 	r := &f.run
 	r.Place, r.Hosts, r.Identity = place, hosts, f.quorum.identity
 	r.StartHosts = func() error {
+		if f.startDaemon != nil {
+			return f.startDaemon()
+		}
 		if m := place.Map(); m.Formed() {
 			return checkListening(m)
 		}

@@ -12,7 +12,7 @@ var tasks = []struct {
 	commands []string
 }{
 	{"Try and install", []string{"setup", "dev", "config", "cluster"}},
-	{"Run a service", []string{"daemon", "gateway", "placement", "smart"}},
+	{"Run a service", []string{"daemon", "gateway", "placement", "container", "smart"}},
 	{"Check the cluster", []string{"status", "capacity", "events", "repair", "durability", "inspect", "trace", "gc"}},
 	{"Manage disks and hosts", []string{"disk", "host", "rack", "plan", "apply", "moves", "shard", "member"}},
 	{"Manage buckets and objects", []string{"bucket", "changes", "find", "undelete", "import", "replication", "notify"}},

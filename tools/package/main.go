@@ -1,9 +1,10 @@
-// Command package builds the deb and the rpm package of Ashlar:
+// Command package builds the deb and the rpm package of Ashlar, and its container image:
 //
 //	go run ./tools/package                     # into dist/, for this machine's architecture
 //	go run ./tools/package -arch arm64 -version 2
+//	go run ./tools/package -formats image      # see image.go; needs no Docker
 //
-// nfpm.yaml says what is in them, scripts/ what happens when they are installed, upgraded
+// nfpm.yaml says what is in the packages, scripts/ what happens when they are installed, upgraded
 // and removed. The binary, the man pages, the completions and the example configurations
 // are made from the sources around it. The same commit and Go release give the same bytes.
 //
@@ -21,6 +22,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -33,14 +35,20 @@ func main() {
 	version := flag.String("version", "", "version; without it the last release and the commit")
 	binary := flag.String("binary", "", "an ashlar that was built already, instead of building it")
 	out := flag.String("out", "dist", "directory for the packages")
+	formats := flag.String("formats", "deb,rpm,image", "what to build; rootfs is the image's files, for the Dockerfile")
 	flag.Parse()
-	if err := build(*arch, *version, *binary, *out); err != nil {
+	if err := build(*arch, *version, *binary, *out, strings.Split(*formats, ",")); err != nil {
 		fmt.Fprintln(os.Stderr, "package:", err)
 		os.Exit(1)
 	}
 }
 
-func build(arch, version, binary, out string) error {
+func build(arch, version, binary, out string, formats []string) error {
+	for _, format := range formats {
+		if !slices.Contains([]string{"deb", "rpm", "image", "rootfs"}, format) {
+			return fmt.Errorf("-formats %q: want deb, rpm, image or rootfs", format)
+		}
+	}
 	if _, err := os.Stat(settings); err != nil {
 		return fmt.Errorf("%w: run this at the top of the repository", err)
 	}
@@ -69,14 +77,25 @@ func build(arch, version, binary, out string) error {
 	if err != nil {
 		return err
 	}
-	if err := generate(stage, arch, date); err != nil {
-		return err
+	if slices.Contains(formats, "deb") || slices.Contains(formats, "rpm") {
+		if err := generate(stage, arch, date); err != nil {
+			return err
+		}
 	}
 	if err := licences(stage); err != nil {
 		return err
 	}
-	for _, format := range []string{"deb", "rpm"} {
-		if err := pack(format, arch, version, stage, out, date); err != nil {
+	for _, format := range formats {
+		archive := filepath.Join(out, fmt.Sprintf("ashlar-%s_%s_%s.tar", format, version, arch))
+		switch format {
+		case "image":
+			err = image(archive, arch, version, stage, date)
+		case "rootfs":
+			err = rootFS(archive, arch, stage, date)
+		default:
+			err = pack(format, arch, version, stage, out, date)
+		}
+		if err != nil {
 			return fmt.Errorf("%s: %w", format, err)
 		}
 	}

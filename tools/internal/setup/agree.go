@@ -25,8 +25,9 @@ import (
 )
 
 const (
-	serversMax  = 1000
-	joinTimeout = 30 * time.Second
+	serversMax    = 1000
+	defaultListen = ":9000"
+	joinTimeout   = 30 * time.Second
 )
 
 var (
@@ -52,7 +53,7 @@ func (r *run) agree(ctx context.Context) error {
 			return invalid("--%s %q: want up to 48 letters, digits, dots, dashes and underscores", flag, name)
 		}
 	}
-	r.record = &record{Name: o.Name, Patterns: o.Disks, Listen: cmp.Or(o.Listen, ":9000"), Console: o.Console}
+	r.record = &record{Name: o.Name, Patterns: o.Disks, Listen: cmp.Or(o.Listen, defaultListen), Console: o.Console}
 	if err := r.chooseHTTPS(); err != nil {
 		return err
 	}
@@ -120,7 +121,12 @@ func (r *run) agreeFirst(ctx context.Context) (err error) {
 	if err := r.confirm(); err != nil {
 		return err
 	}
-	now := time.Now()
+	return r.createAuthority(keys)
+}
+
+// createAuthority records the CA, the certificates and the keys that writeFiles will write.
+func (r *run) createAuthority(keys secrets) error {
+	rec, now := r.record, time.Now()
 	authority, err := pki.NewAuthority(rec.Plan.Cluster, now)
 	if err != nil {
 		return err
@@ -144,6 +150,8 @@ func (r *run) firstSecrets() (s secrets, err error) {
 	}
 	s.RootSecret, err = textfile.Secret(cmp.Or(r.opt.RootSecretFile, r.config(secretFile)))
 	switch {
+	case r.opt.rootSecret != "":
+		s.RootSecret = r.opt.rootSecret
 	case r.opt.RootSecretFile == "" && errors.Is(err, fs.ErrNotExist):
 		s.RootSecret = fmt.Sprintf("%x", random(20))
 	case err != nil:

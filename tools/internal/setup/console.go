@@ -64,7 +64,10 @@ func (r *run) enableConsole(ctx context.Context) error {
 		return err
 	}
 	r.result.Changed = true
-	return r.Stop(ctx, gatewayService.name) // startServices follows
+	if err := r.Stop(ctx, gatewayService.name); err != nil || !r.record.Done {
+		return err
+	}
+	return r.Start(ctx, gatewayService.name)
 }
 
 var firstTable = regexp.MustCompile(`(?m)^[ \t]*\[`)

@@ -173,7 +173,9 @@ func (r *run) claimDisks(ctx context.Context) error {
 		return err
 	}
 	number := r.lastDiskNumber(m, found)
-	r.say("Claiming %s; the measurement takes %v.", count(len(r.record.Unclaimed), "disk"), r.opt.Measure)
+	if r.opt.Measure > 0 {
+		r.say("Claiming %s; the measurement takes %v.", count(len(r.record.Unclaimed), "disk"), r.opt.Measure)
+	}
 	errs := make([]error, len(r.record.Unclaimed))
 	var all sync.WaitGroup
 	for i, d := range r.record.Unclaimed {

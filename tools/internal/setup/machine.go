@@ -40,8 +40,8 @@ func (m *Machine) config(name string) string { return filepath.Join(m.ConfigDir,
 func (m *Machine) state(name string) string  { return filepath.Join(m.StateDir, name) }
 func (m *Machine) tlsDir(s service) string   { return filepath.Join(m.state(s.name), "tls") }
 
-func (m *Machine) lock() (unlock func(), err error) {
-	dir, err := os.Open(m.ConfigDir)
+func lock(path string) (unlock func(), err error) {
+	dir, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}

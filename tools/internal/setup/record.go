@@ -45,6 +45,8 @@ type record struct {
 	// Unwritten holds the keys until they are in their own files.
 	Unwritten *credentials `json:"unwritten,omitempty"`
 	Done      bool         `json:"done"`
+
+	Container *containerState `json:"container,omitempty"`
 }
 
 type credentials struct {

@@ -6,6 +6,8 @@
 // claim of the disks, the daemon, the gateway. A later run continues from the record. It
 // changes no configuration file except to turn the console on, creates no second CA or keyring,
 // and claims no disk but those that were agreed.
+//
+// `ashlar container` runs the same steps on a volume: see Container.
 package setup
 
 import (
@@ -40,6 +42,8 @@ type Options struct {
 
 	// Confirm is called once, after the proposal was written. An error ends the setup.
 	Confirm func() error
+
+	rootSecret string // from a container's environment
 }
 
 // Result is what the operator needs afterwards.
@@ -79,7 +83,7 @@ type run struct {
 // caller's, those of kind Denied protect what exists.
 func Run(ctx context.Context, m *Machine, opt Options, out io.Writer) (*Result, error) {
 	r := &run{Machine: m, opt: opt, out: out}
-	unlock, err := m.lock()
+	unlock, err := lock(m.ConfigDir)
 	if err != nil {
 		return nil, err
 	}

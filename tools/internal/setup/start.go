@@ -149,7 +149,9 @@ func (r *run) startServices(ctx context.Context) error {
 	if err != nil || r.record.Done {
 		return err
 	}
-	r.say("The services are running, and start with every boot.")
+	if r.record.Container == nil {
+		r.say("The services are running, and start with every boot.")
+	}
 	r.record.Done = true
 	return r.save()
 }

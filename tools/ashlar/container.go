@@ -1,0 +1,123 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"ashlar/placement/health"
+	"ashlar/tools/internal/recovery"
+	"ashlar/tools/internal/setup"
+)
+
+func containerCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "container",
+		Short: "Run a single-server store in the container image",
+		Long: `Run a single-server store in the container image. This is the image's default command.
+
+The first start creates the store on the devices in /dev/ashlar or, without any, in a file on
+the volume at /data. The environment configures it:
+
+  ASHLAR_ACCESS_KEY, ASHLAR_SECRET_KEY   the root key; or ASHLAR_SECRET_KEY_FILE
+  ASHLAR_BUCKETS                         buckets to create, separated by commas
+  ASHLAR_CAPACITY                        size of the objects' file on the volume (default 10GiB)
+  ASHLAR_CODE                            erasure code (default: proposed for the devices)
+  ASHLAR_GATEWAY_CONFIG                  further lines of gateway.toml`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return withKindCode(thisContainer(cmd).Serve(cmd.Context()))
+		},
+	}
+	cmd.AddCommand(containerHealthCommand(), containerRecoverCommand())
+	return cmd
+}
+
+func thisContainer(cmd *cobra.Command) *setup.Container {
+	return &setup.Container{Getenv: os.Getenv, Out: cmd.OutOrStdout(), Command: func(ctx context.Context, args ...string) error {
+		inner := root()
+		inner.SetArgs(args)
+		return inner.ExecuteContext(ctx)
+	}}
+}
+
+func containerHealthCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "health",
+		Short: "Check that the container serves its objects",
+		Long: `Check that the container serves its objects.
+
+The exit code is 0 when the buckets are created, the gateway is ready, and the health status is
+not UNAVAILABLE. Otherwise it is 1. A store with a failed disk passes while it can serve, so
+monitor it with "ashlar status --check".`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx, cancel := context.WithTimeout(cmd.Context(), 8*time.Second)
+			defer cancel()
+			verdict, err := containerHealth(ctx)
+			if err != nil {
+				return withCode(exitFailed, err) // Docker reserves the other exit codes
+			}
+			_, err = fmt.Fprintln(cmd.OutOrStdout(), verdict)
+			return err
+		},
+	}
+}
+
+func containerHealth(ctx context.Context) (health.Verdict, error) {
+	if !setup.ContainerStarted() {
+		return "", errors.New("the store has not started: see the container's log")
+	}
+	gateway, err := configuredGateway(gatewayFile)
+	if err != nil {
+		return "", err
+	}
+	if err := setup.GatewayReady(ctx, gateway.url); err != nil {
+		return "", err
+	}
+	members, err := configuredMembers()
+	if err != nil {
+		return "", err
+	}
+	st, err := askStatus(ctx, nil, members)
+	if err == nil && st.Verdict == health.Unavailable {
+		err = fmt.Errorf("%s: see `ashlar status`", st.Verdict)
+	}
+	return st.Verdict, err
+}
+
+func containerRecoverCommand() *cobra.Command {
+	var f recoverFlags
+	cmd := &cobra.Command{
+		Use:   "recover",
+		Short: "Rebuild a container's lost volume from its devices",
+		Long: `Rebuild a container's lost volume from its devices.
+
+Run this in place of the default command, with an empty volume, the store's devices and a copy
+of its keyring. It does the steps of "ashlar recover", and ends. Then start the container as
+usual. If it is interrupted, run it again.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var report *recovery.Report
+			f.run.Out, f.run.WorkDir = cmd.OutOrStdout(), "/var/lib/ashlar/recover"
+			err := thisContainer(cmd).Recover(cmd.Context(), f.keyring, func(ctx context.Context, startDaemon func() error) (err error) {
+				cmd.SetContext(ctx)
+				f.startDaemon = startDaemon
+				report, err = f.inCluster(cmd, nil)
+				return err
+			})
+			if err != nil {
+				return withKindCode(recoveryError(cmd, err))
+			}
+			return f.report(cmd, report, "start the container as usual")
+		},
+	}
+	cmd.Flags().StringVar(&f.keyring, "keyring", "", "`file` with the store's encryption keys (default: the volume's)")
+	cmd.Flags().BoolVar(&f.run.AcceptDataLoss, "accept-data-loss", false, "continue despite the losses that the findings list")
+	cmd.Flags().BoolVar(&f.run.AcceptMissingKeys, "accept-missing-keys", false, "continue although the keyring does not open everything")
+	return cmd
+}

@@ -1,0 +1,282 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"ashlar"
+	"ashlar/s3gw"
+	"ashlar/tools/signed"
+)
+
+// Container is one server without systemd and root: the same steps set it up on a volume, from
+// the environment, and its services run in this process.
+type Container struct {
+	Getenv func(string) string
+	// Command runs an ashlar command in this process.
+	Command func(ctx context.Context, args ...string) error
+	Out     io.Writer
+}
+
+// containerState is the part of the record that only a container has.
+type containerState struct {
+	// Files are the disks on the volume, and FileBytes is their total size.
+	Files     int   `json:"files,omitempty"`
+	FileBytes int64 `json:"file_bytes,omitempty"`
+	// Buckets were created once, and may have been deleted since.
+	Buckets []string `json:"buckets,omitempty"`
+	// Gateway is the SHA-256 of gateway.toml as it was written.
+	Gateway []byte `json:"gateway,omitempty"`
+	// Recovering keeps the daemon from joining the empty quorum of an unfinished recovery.
+	Recovering bool `json:"recovering,omitempty"`
+}
+
+// container is one run of a Container.
+type container struct {
+	run
+	command   func(ctx context.Context, args ...string) error
+	env       environment
+	gateway   s3gw.Config
+	fileBytes int64 // of the disk file that the first start has created
+}
+
+// with holds the volume while f runs, and then stops the services that f has started.
+func (o *Container) with(parent context.Context, f func(context.Context, *container) error) (err error) {
+	ctx, fail := context.WithCancelCause(parent)
+	defer fail(nil)
+	services := &supervisor{fail: fail, run: func(ctx context.Context, service string) error { return o.Command(ctx, service) }}
+	c := &container{command: o.Command, run: run{out: o.Out, Machine: &Machine{
+		ConfigDir: volumeConfigDir, StateDir: volumeStateDir, Ports: usualPorts, Devices: examineContainerDisks, Start: services.start,
+		Give:  func(string, string, string, fs.FileMode) error { return nil }, // one user owns everything
+		Ready: func(context.Context, string) error { return nil },             // a failure ends ctx
+	}}}
+	if c.env, err = readEnvironment(o.Getenv); err != nil {
+		return err
+	}
+	if err := c.openVolume(); err != nil {
+		return err
+	}
+	unlock, err := lock(volumeDiskDir) // `ashlar keyring` locks the configuration directory
+	if ashlar.Is(err, ashlar.Denied) {
+		return denied("another container uses the volume at %s: stop it first", volumeDir)
+	} else if err != nil {
+		return err
+	}
+	defer unlock()
+	if c.record, err = c.readRecord(); err != nil {
+		return err
+	}
+	if c.record != nil && c.record.Container == nil {
+		return denied("%s was written by `ashlar setup` on a server, and cannot be used in a container", c.config(recordFile))
+	}
+	c.opt = Options{Name: "container", Address: "127.0.0.1", Disks: containerDisks, Code: c.env.code, RootAccessKey: c.env.accessKey, rootSecret: c.env.secret}
+	if err = f(ctx, c); ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	if stopped := services.stop(); stopped != nil {
+		return stopped
+	}
+	return err
+}
+
+// Serve sets the store up if the volume is new, and runs it until ctx ends.
+func (o *Container) Serve(ctx context.Context) error {
+	err := o.with(ctx, func(ctx context.Context, c *container) error {
+		for _, step := range []func(context.Context) error{c.prepare, c.configure, c.start, c.awaitGateway, c.createBuckets, c.serve} {
+			if err := step(ctx); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
+		_, err = fmt.Fprintln(o.Out, "Stopped.")
+	}
+	return err
+}
+
+const seeRecover = `see "Recover" in container.md`
+
+func (c *container) prepare(ctx context.Context) error {
+	if c.record != nil {
+		if c.record.Container.Recovering {
+			return denied("a recovery has not finished: run `ashlar container recover` again")
+		}
+		if err := c.checkState(seeRecover); err != nil {
+			return err
+		}
+		return c.checkStorage(ctx)
+	}
+	if err := c.chooseStorage(ctx); err != nil {
+		return err
+	}
+	c.opt.Confirm = func() error {
+		if c.record.Container = (&containerState{FileBytes: c.fileBytes}); c.fileBytes > 0 {
+			c.record.Container.Files = 1
+		}
+		return nil
+	}
+	out := c.out
+	c.out = io.Discard // the proposal names flags, and nobody is asked
+	err := c.agree(ctx)
+	if c.out = out; err == nil {
+		code, disks := c.record.Plan.Large, len(c.record.Unclaimed)
+		survives := strings.Replace(shape{1, disks}.survives(code), "system disk needs `ashlar", "volume needs `ashlar container", 1)
+		c.say("Creating a store on %s with the erasure code %v. It survives %s.", count(disks, "disk"), code, survives)
+	}
+	return err
+}
+
+func (c *container) configure(ctx context.Context) error {
+	if err := c.writeFiles(ctx); err != nil {
+		return err
+	}
+	if err := c.followRootKey(); err != nil {
+		return err
+	}
+	return c.writeGateway()
+}
+
+// start sets no time limit for a store that exists: rebuilding an index can take half an hour.
+func (c *container) start(ctx context.Context) error {
+	if err := c.startMember(ctx); err != nil {
+		return err
+	}
+	if err := c.claimDisks(ctx); err != nil {
+		return err
+	}
+	if !c.record.Done {
+		if err := c.rememberCluster(ctx); err != nil {
+			return err
+		}
+		return c.startServices(ctx)
+	}
+	return errors.Join(c.Start(ctx, daemonService.name), c.Start(ctx, gatewayService.name))
+}
+
+// rememberCluster lets later starts tell their own disks from those of another store.
+func (c *container) rememberCluster(ctx context.Context) error {
+	m, err := c.clusterMap(ctx)
+	if err == nil {
+		c.record.Plan.ID = m.Cluster
+	}
+	if err == nil && m.Formed() {
+		c.record.Plan.Large, c.record.Plan.Small = m.Settings.Large, m.Settings.Small
+	}
+	return err
+}
+
+func (c *container) endpoint() string { return endpoint("http", c.gateway.Listen, "127.0.0.1") }
+
+// GatewayReady asks the gateway at a URL whether it can serve.
+func GatewayReady(ctx context.Context, url string) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodHead, url+s3gw.ReadyPath, nil)
+	if err != nil {
+		return err
+	}
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return err
+	}
+	if resp.Body.Close(); resp.StatusCode != http.StatusOK {
+		return errors.New("the gateway is not ready")
+	}
+	return nil
+}
+
+func pause(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+	return ctx.Err()
+}
+
+func (c *container) awaitGateway(ctx context.Context) error {
+	for GatewayReady(ctx, c.endpoint()) != nil { // the services log what they wait for
+		if err := pause(ctx, 100*time.Millisecond); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// createBuckets keeps trying, because a store that cannot write must still serve reads.
+func (c *container) createBuckets(ctx context.Context) error {
+	state := c.record.Container
+	client := &signed.Client{Endpoint: c.endpoint(), Keys: signed.Keys{AccessKey: c.env.accessKey, SecretKey: c.env.secret, Region: cmp.Or(c.gateway.Region, "us-east-1")}}
+	for _, name := range c.env.buckets {
+		for wait := time.Second; !slices.Contains(state.Buckets, name); wait = min(2*wait, time.Minute) {
+			attempt, cancel := context.WithTimeout(ctx, time.Minute)
+			err := client.Do(attempt, http.MethodHead, name, nil)
+			if err != nil {
+				err = client.Do(attempt, http.MethodPut, name, nil)
+			}
+			if cancel(); err == nil || signed.HasCode(err, "BucketAlreadyOwnedByYou") {
+				state.Buckets = append(state.Buckets, name)
+				err = c.save()
+			} else if ctx.Err() == nil {
+				c.say("ASHLAR_BUCKETS: %s was not created yet: %v", name, err)
+				err = pause(ctx, wait)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// serve locks the state directory for ContainerStarted, and stands in for ashlar-backup.timer.
+// A backup also renews the operator's certificate.
+func (c *container) serve(ctx context.Context) error {
+	started, err := os.Open(c.StateDir)
+	if err != nil {
+		return err
+	}
+	defer started.Close()
+	if err := unix.Flock(int(started.Fd()), unix.LOCK_EX); err != nil {
+		return err
+	}
+	c.say("S3 is served at %s. Keep a copy of %s elsewhere: objects cannot be read without it.", c.gateway.Listen, c.config(keyringFile))
+	for dir := c.state("backup"); ; {
+		if backupDue(dir, time.Now()) {
+			if err := c.command(ctx, "backup", "create", "--keep", "7", dir); err != nil && ctx.Err() == nil {
+				c.say("The metadata backup failed, and is tried again in an hour: %v", err)
+			}
+		}
+		if err := pause(ctx, time.Hour); err != nil {
+			return err
+		}
+	}
+}
+
+func backupDue(dir string, now time.Time) bool {
+	backups, _ := filepath.Glob(dir + "/*.bak")
+	return !slices.ContainsFunc(backups, func(path string) bool {
+		info, err := os.Stat(path)
+		return err == nil && now.Sub(info.ModTime()).Abs() < 24*time.Hour
+	})
+}
+
+// ContainerStarted reports whether Serve has started the services and created the buckets.
+func ContainerStarted() bool {
+	dir, err := os.Open(volumeStateDir)
+	if err != nil {
+		return false
+	}
+	defer dir.Close()
+	return errors.Is(unix.Flock(int(dir.Fd()), unix.LOCK_SH|unix.LOCK_NB), unix.EWOULDBLOCK)
+}

@@ -1,0 +1,110 @@
+package setup
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"ashlar"
+	"ashlar/diskmgr"
+	"ashlar/placement/client"
+	"ashlar/placement/wire"
+	"ashlar/s3gw/keyring"
+	"ashlar/s3gw/textfile"
+)
+
+// Recover gives a volume the configuration and the placement member that rebuild needs, which
+// is `ashlar recover`. After its success, the keyring at keyringPath becomes the store's.
+func (o *Container) Recover(ctx context.Context, keyringPath string, rebuild func(ctx context.Context, startDaemon func() error) error) error {
+	return o.with(ctx, func(ctx context.Context, c *container) (err error) {
+		var ring []byte
+		if keyringPath != "" {
+			if _, err = keyring.Read(keyringPath); err == nil {
+				ring, err = textfile.Read(keyringPath)
+			}
+			if err != nil {
+				return invalid("--keyring: %w", err)
+			}
+		}
+		if c.record == nil {
+			err = c.agreeToRecover(ctx)
+		} else {
+			err = c.checkState("move " + c.ConfigDir + " away too, and name its keyring with --keyring")
+		}
+		if err != nil {
+			return err
+		}
+		for _, step := range []func(context.Context) error{c.configure, c.startMember} {
+			if err := step(ctx); err != nil {
+				return err
+			}
+		}
+		if _, err := c.clusterMap(ctx); err != nil {
+			return err
+		}
+		if err := rebuild(ctx, func() error { return c.Start(ctx, daemonService.name) }); err != nil {
+			return err
+		}
+		if err := c.adoptKeyring(ring); err != nil {
+			return err
+		}
+		if err := c.rememberCluster(ctx); err != nil {
+			return err
+		}
+		c.record.Container.Recovering, c.record.Done = false, true
+		return c.save()
+	})
+}
+
+// agreeToRecover claims nothing. The erasure codes come from the disks later.
+func (c *container) agreeToRecover(ctx context.Context) error {
+	if err := c.checkUnused(); err != nil {
+		return denied("%s and %s must be empty: move their content away, and name the keyring with --keyring", c.ConfigDir, c.StateDir)
+	}
+	found, err := c.Devices(ctx, ashlar.ClusterID{})
+	if err != nil {
+		return err
+	}
+	state := &containerState{Recovering: true}
+	for _, f := range found {
+		var number int
+		if f.State != diskmgr.Ours {
+			c.say("Warning: %s.", problem(f))
+		} else if _, err := fmt.Sscanf(f.Device.Path, volumeDiskDir+"/%d.disk", &number); err == nil {
+			state.Files, state.FileBytes = max(state.Files, number), state.FileBytes+f.Device.Bytes
+		}
+	}
+	if !slices.ContainsFunc(found, func(f diskmgr.Found) bool { return f.State == diskmgr.Ours }) {
+		return denied("there is no disk of a store in %s or %s", deviceDir, volumeDiskDir)
+	}
+	keys, err := c.firstSecrets()
+	if err != nil {
+		return err
+	}
+	one := ashlar.Code{K: 1}
+	c.record = &record{
+		Plan:  plan{Cluster: "main", Zone: "main", Servers: 1, Large: one, Small: one, DisksNeeded: 1},
+		First: true, Member: true, Name: c.opt.Name, Address: c.opt.Address, Zone: "main", Patterns: c.opt.Disks, Listen: defaultListen, Container: state,
+	}
+	c.record.Members = []client.Member{c.self()}
+	if err := c.createAuthority(keys); err != nil {
+		return err
+	}
+	return c.save()
+}
+
+// adoptKeyring keeps the previous keyring beside the new one.
+func (c *container) adoptKeyring(ring []byte) error {
+	path := c.config(keyringFile)
+	old, err := os.ReadFile(path)
+	if err != nil || ring == nil || bytes.Equal(old, ring) {
+		return err
+	}
+	if err := wire.WriteFile(fmt.Sprintf("%s.before-%d", path, time.Now().Unix()), old, 0o600); err != nil {
+		return err
+	}
+	return wire.WriteFile(path, ring, 0o600)
+}

@@ -1,0 +1,235 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"ashlar"
+	"ashlar/diskmgr"
+	"ashlar/diskmgr/blockdev"
+	"ashlar/placement/health"
+	"ashlar/tools/internal/units"
+)
+
+// Places in a container. The image links /etc/ashlar and /var/lib/ashlar to the volume, so that
+// all commands find the configuration.
+const (
+	volumeDir       = "/data"
+	volumeConfigDir = volumeDir + "/config"
+	volumeStateDir  = volumeDir + "/state"
+	volumeDiskDir   = volumeDir + "/disks"
+	deviceDir       = "/dev/ashlar"
+)
+
+var containerDisks = []string{deviceDir + "/*", volumeDiskDir + "/*.disk"}
+
+const (
+	// diskBytesMin gives a disk segments that hold an entire stripe.
+	diskBytesMin    = 3 * ashlar.GiB
+	capacityDefault = 10 * ashlar.GiB
+	// metadataReserve stays free on the volume when a disk file is created.
+	metadataReserve = ashlar.GiB
+)
+
+// openVolume rejects a place where the data would not outlive the container.
+func (c *container) openVolume() error {
+	if target, _ := os.Readlink("/etc/ashlar"); target != volumeConfigDir {
+		return invalid("this command runs in the container image only: on a server, use `ashlar setup`")
+	}
+	var volume, root unix.Stat_t
+	var about unix.Statfs_t
+	if err := errors.Join(unix.Stat(volumeDir, &volume), unix.Stat("/", &root), unix.Statfs(volumeDir, &about)); err != nil {
+		return err
+	}
+	var mount unix.Statx_t
+	_ = unix.Statx(unix.AT_FDCWD, volumeDir, 0, 0, &mount) // before Linux 5.8, the device tells
+	if volume.Dev == root.Dev && mount.Attributes&unix.STATX_ATTR_MOUNT_ROOT == 0 {
+		return invalid("%s is not a volume, so the objects would be lost with the container: mount one, for example with -v ashlar:%[1]s", volumeDir)
+	}
+	if about.Type == unix.TMPFS_MAGIC {
+		c.say("Warning: %s is in memory. All objects are lost when it is unmounted.", volumeDir)
+	}
+	for _, dir := range []string{volumeConfigDir, volumeStateDir, volumeDiskDir} {
+		err := os.MkdirAll(dir, 0o700)
+		if err == nil {
+			err = unix.Access(dir, unix.R_OK|unix.W_OK|unix.X_OK)
+		}
+		if errors.Is(err, unix.EROFS) {
+			return invalid("the volume at %s is read-only: mount it writable", volumeDir)
+		} else if errors.Is(err, os.ErrPermission) {
+			return invalid("the user %d cannot write to %s: run `chown -R %[1]d:%[3]d` on the volume's directory, or run the container as its owner with --user. With SELinux, add :Z to the mount",
+				os.Geteuid(), dir, os.Getegid())
+		} else if err != nil {
+			return err
+		}
+	}
+	return syncDir(volumeDir)
+}
+
+func syncDir(path string) error {
+	dir, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}
+
+func examineContainerDisks(ctx context.Context, cluster ashlar.ClusterID) ([]diskmgr.Found, error) {
+	paths, _ := diskmgr.Places(containerDisks)
+	for i := range paths {
+		paths[i] = resolve(paths[i])
+	}
+	return diskmgr.Examine(ctx, paths, cluster), ctx.Err()
+}
+
+// problem says why a device cannot be used.
+func problem(f diskmgr.Found) string {
+	var st unix.Stat_t
+	if path := f.Device.Path; unix.Stat(path, &st) == nil && unix.Access(path, unix.R_OK|unix.W_OK) != nil {
+		return fmt.Sprintf("the user %d cannot read and write %s: add its group with --group-add %d, which needs the mode 660", os.Geteuid(), path, st.Gid)
+	}
+	return f.Device.Path + ": " + cmp.Or(f.Why, "it is blank; `ashlar disk claim` adds it")
+}
+
+// chooseStorage prepares the first start. All devices must be usable, because the erasure code
+// follows their number and is permanent. Without any, it creates the first disk file.
+func (c *container) chooseStorage(ctx context.Context) error {
+	found, err := c.Devices(ctx, ashlar.ClusterID{})
+	if err != nil {
+		return err
+	}
+	seen := map[uint64]string{}
+	for _, f := range found {
+		var st unix.Stat_t
+		path := f.Device.Path
+		switch err := unix.Stat(path, &st); {
+		case f.State == diskmgr.Ours || f.State == diskmgr.Foreign:
+			return denied("%s is a disk of a store whose configuration is not on this volume: mount that store's volume at %s. If it is lost, see \"Recover\" in container.md", path, volumeDir)
+		case f.State != diskmgr.Blank || err != nil || unix.Access(path, unix.W_OK) != nil:
+			return denied("%s. No device was changed", problem(f))
+		case f.Device.Bytes < diskBytesMin:
+			return invalid("%s is smaller than %s", path, units.FormatSize(diskBytesMin))
+		case st.Rdev != 0 && seen[st.Rdev] != "":
+			return invalid("%s and %s are the same device", seen[st.Rdev], path)
+		}
+		seen[st.Rdev] = path
+	}
+	if c.env.code.Pieces() > max(1, len(found)) {
+		return invalid("ASHLAR_CODE: %v needs %d devices in %s", c.env.code, c.env.code.Pieces(), deviceDir)
+	}
+	if devices, _ := filepath.Glob(deviceDir + "/*"); len(devices) > 0 {
+		return c.checkNoCapacity()
+	}
+	if others, _ := filepath.Glob("/dev/*"); c.env.capacity == 0 {
+		if i := slices.IndexFunc(others, isBlockDevice); i >= 0 {
+			return invalid("only devices in %s are used: pass %s with --device %[2]s:%[1]s/1, or set ASHLAR_CAPACITY to store objects on the volume", deviceDir, others[i])
+		}
+	}
+	if len(found) > 0 { // of a start that was interrupted
+		if err := os.Remove(diskFile(1)); err != nil {
+			return err
+		}
+	}
+	c.fileBytes = cmp.Or(c.env.capacity, max(diskBytesMin, min(capacityDefault, freeBytes()/2)))
+	_, err = createDiskFile(1, c.fileBytes)
+	return err
+}
+
+func (c *container) checkNoCapacity() error {
+	if c.env.capacity != 0 {
+		return invalid("ASHLAR_CAPACITY has no effect, because the objects are on the devices in %s: remove it", deviceDir)
+	}
+	return nil
+}
+
+func isBlockDevice(path string) bool {
+	info, err := os.Lstat(path)
+	return err == nil && info.Mode().Type() == os.ModeDevice
+}
+
+func freeBytes() int64 {
+	var about unix.Statfs_t
+	_ = unix.Statfs(volumeDir, &about) // openVolume has checked it
+	return int64(about.Bavail) * int64(about.Bsize)
+}
+
+func diskFile(number int) string { return fmt.Sprintf("%s/%d.disk", volumeDiskDir, number) }
+
+// createDiskFile allocates all its space, so that a full volume does not fail the disk.
+func createDiskFile(number int, bytes int64) (disk, error) {
+	d, partial := disk{Path: diskFile(number), Bytes: bytes - bytes%ashlar.MiB}, volumeDiskDir+"/partial"
+	if bytes < diskBytesMin {
+		return d, invalid("ASHLAR_CAPACITY must be at least %s, and must grow by at least as much", units.FormatSize(diskBytesMin))
+	}
+	if exists(d.Path) {
+		return d, denied("%s exists, but is not in %s: move it away", d.Path, recordFile)
+	}
+	_ = os.Remove(partial) // Create reports one that stays
+	if free := freeBytes(); free < d.Bytes+metadataReserve {
+		return d, invalid("the volume has %s free, and needs %s for objects and %s for metadata: free some space, or lower ASHLAR_CAPACITY",
+			health.Size(uint64(free)), health.Size(uint64(d.Bytes)), health.Size(metadataReserve))
+	}
+	if err := blockdev.Create(partial, d.Bytes, false); err != nil {
+		return d, fmt.Errorf("%w: the volume must be a local file system that supports fallocate", err)
+	}
+	if err := os.Rename(partial, d.Path); err != nil {
+		return d, err
+	}
+	return d, syncDir(volumeDiskDir)
+}
+
+// checkStorage is for later starts. The store runs without some of its disks, but not without all.
+func (c *container) checkStorage(ctx context.Context) error {
+	if c.env.code != (ashlar.Code{}) && c.env.code != c.record.Plan.Large {
+		return denied("ASHLAR_CODE is %v, but the erasure code of this store is %v and cannot be changed", c.env.code, c.record.Plan.Large)
+	}
+	found, err := c.Devices(ctx, c.record.Plan.ID)
+	if err != nil || !c.record.Done {
+		return err
+	}
+	usable := 0
+	for _, f := range found {
+		if f.State == diskmgr.Ours && unix.Access(f.Device.Path, unix.W_OK) == nil {
+			usable++
+		} else if c.record.Unclaimed == nil {
+			c.say("Warning: %s.", problem(f))
+		}
+	}
+	if usable == 0 {
+		return denied("none of this store's disks is usable in %s or %s: pass the same devices and volume as before", deviceDir, volumeDiskDir)
+	}
+	return c.growVolume(found)
+}
+
+// growVolume adds a disk file for a larger ASHLAR_CAPACITY.
+func (c *container) growVolume(found []diskmgr.Found) error {
+	state := c.record.Container
+	switch {
+	case state.Files == 0:
+		return c.checkNoCapacity()
+	case c.env.capacity == 0 || c.env.capacity/ashlar.MiB == state.FileBytes/ashlar.MiB:
+		return nil
+	case c.env.capacity < state.FileBytes:
+		return denied("ASHLAR_CAPACITY is less than the %s that this store has, and it cannot shrink", health.Size(uint64(state.FileBytes)))
+	}
+	next := diskFile(state.Files + 1)
+	if slices.ContainsFunc(found, func(f diskmgr.Found) bool { return f.Device.Path == next && f.State == diskmgr.Blank }) {
+		if err := os.Remove(next); err != nil { // of a start that was interrupted
+			return err
+		}
+	}
+	d, err := createDiskFile(state.Files+1, c.env.capacity-state.FileBytes)
+	if err != nil {
+		return err
+	}
+	state.Files, state.FileBytes, c.record.Unclaimed = state.Files+1, c.env.capacity, append(c.record.Unclaimed, d)
+	c.say("Added %s. To use its space, run `ashlar plan` and `ashlar apply` in the container.", d.Path)
+	return c.save()
+}

@@ -1,0 +1,21 @@
+# Builds the same files as "go run ./tools/package", without Go on the machine.
+# At the top of the repository:
+#
+#   docker build -f tools/package/Dockerfile -t localhost/ashlar .
+FROM --platform=$BUILDPLATFORM docker.io/library/golang:1.26 AS build
+ARG TARGETARCH
+ARG VERSION=source
+ARG SOURCE_DATE_EPOCH=0
+WORKDIR /src
+COPY . .
+RUN go run ./tools/package -formats rootfs -arch "$TARGETARCH" -version "$VERSION" -out /out && mkdir /rootfs && tar -xpf /out/*.tar -C /rootfs
+
+FROM scratch
+COPY --from=build /rootfs /
+USER 65532:65532
+ENV PATH=/usr/bin
+VOLUME /data
+EXPOSE 9000
+HEALTHCHECK --interval=10s --timeout=10s --start-period=30m --retries=3 CMD ["/usr/bin/ashlar","container","health"]
+ENTRYPOINT ["/usr/bin/ashlar"]
+CMD ["container"]
