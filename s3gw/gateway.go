@@ -29,6 +29,7 @@ import (
 	"ashlar/s3gw/notify/courier"
 	"ashlar/s3gw/peer"
 	"ashlar/s3gw/replication/replicator"
+	"ashlar/s3gw/rewrite"
 	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/textfile"
@@ -404,6 +405,10 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 		work.Go(func() { follow(ctx) })
 	}
 	work.Go(func() { backend.RunLifecycle(ctx, lifecycleEvery(opt.LifecycleDay)) })
+	if status := opt.status(); status != nil {
+		rewrites := &rewrite.Cluster{Store: backend, Meta: rows, Maps: maps, Status: status, Log: opt.Log}
+		work.Go(func() { rewrites.Run(ctx, lifecycleEvery(opt.LifecycleDay)) })
+	}
 	work.Go(func() { backend.RunQueues(ctx, targets) })
 	work.Go(func() { watcher.Run(ctx) })
 	defer work.Wait()

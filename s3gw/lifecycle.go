@@ -26,11 +26,7 @@ func putLifecycle(c *call) error {
 	if err != nil {
 		return err
 	}
-	parse := s3.ParseLifecycle
-	if c.s.minio {
-		parse = s3.ParseLifecycleMinIO
-	}
-	config, err := parse(doc)
+	config, err := s3.ParseLifecycleFor(doc, c.s.minio, c.s.classes())
 	if err != nil {
 		return err
 	}

@@ -29,7 +29,7 @@ func setSearch(c *call) error {
 }
 
 func searchBucket(c *call) error {
-	req, err := search.ParseRequest(c.query)
+	req, err := search.ParseRequestFor(c.query, c.s.classes())
 	if err != nil {
 		return s3.E(s3.InvalidArgument, err.Error())
 	}

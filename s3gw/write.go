@@ -30,7 +30,7 @@ func (c *call) attributes() (a store.Attributes, err error) {
 	if a.WebsiteRedirect, err = s3.WebsiteRedirect(c.r.Header); err != nil {
 		return a, err
 	}
-	if a.StorageClass, err = s3.StorageClass(c.r.Header); err != nil {
+	if a.StorageClass, err = c.storageClass(); err != nil {
 		return a, err
 	}
 	metadata := s3.DecodedMetadata

@@ -33,7 +33,7 @@ const (
 type Config struct {
 	Rules []Rule
 	// MinimumSize says from which size on objects change their storage class, in S3's
-	// words; empty is S3's default. There is one class, so it is only kept.
+	// words; empty is S3's default.
 	MinimumSize string
 }
 
@@ -61,6 +61,8 @@ type Rule struct {
 	NoncurrentDays, NoncurrentKeep int
 	// AbortDays ends multipart uploads that were started so long ago.
 	AbortDays int
+	// Transitions move versions to other storage classes.
+	Transitions []Transition
 }
 
 // Version is what a rule looks at.
@@ -69,7 +71,8 @@ type Version struct {
 	Bytes    uint64
 	Tags     map[string]string
 	Modified time.Time
-	Marker   bool // a delete marker: it has neither tags nor bytes
+	Marker   bool   // a delete marker: it has neither tags nor bytes
+	Class    string // its storage class; empty is STANDARD
 }
 
 // Clock says how long a day is. The zero Clock has days of 24 hours and is due
@@ -206,7 +209,7 @@ func (c *Config) Counts(key string) bool {
 		return false
 	}
 	for i := range c.Rules {
-		if r := &c.Rules[i]; r.Enabled && r.NoncurrentKeep > 0 && strings.HasPrefix(key, r.Prefix) {
+		if r := &c.Rules[i]; r.Enabled && r.keeps() && strings.HasPrefix(key, r.Prefix) {
 			return true
 		}
 	}

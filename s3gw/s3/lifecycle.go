@@ -24,15 +24,19 @@ const (
 
 // ParseLifecycle reads a LifecycleConfiguration. A filter with several
 // predicates outside of And, which S3 refuses, means all of them: nothing is
-// matched that any reading of it would spare. Transitions are refused, because
-// there is no other storage class that they could move anything to.
-func ParseLifecycle(doc []byte) (*lifecycle.Config, error) { return parseLifecycle(doc, false) }
+// matched that any reading of it would spare. Transitions are rejected; see
+// ParseLifecycleFor.
+func ParseLifecycle(doc []byte) (*lifecycle.Config, error) { return ParseLifecycleFor(doc, false, nil) }
 
 // ParseLifecycleMinIO also accepts what MinIO does: a rule without a filter, which is for all
 // objects, and NewerNoncurrentVersions without NoncurrentDays, which does not wait.
-func ParseLifecycleMinIO(doc []byte) (*lifecycle.Config, error) { return parseLifecycle(doc, true) }
+func ParseLifecycleMinIO(doc []byte) (*lifecycle.Config, error) {
+	return ParseLifecycleFor(doc, true, nil)
+}
 
-func parseLifecycle(doc []byte, minio bool) (*lifecycle.Config, error) {
+// ParseLifecycleFor is ParseLifecycle or ParseLifecycleMinIO, and accepts transitions to the
+// given storage classes.
+func ParseLifecycleFor(doc []byte, minio bool, classes []string) (*lifecycle.Config, error) {
 	root, err := parseXML(doc)
 	if err != nil {
 		return nil, err
@@ -49,7 +53,7 @@ func parseLifecycle(doc []byte, minio bool) (*lifecycle.Config, error) {
 		if n.name != "Rule" {
 			return nil, malformed("element " + n.name)
 		}
-		r, err := parseRule(n, minio)
+		r, err := parseRule(n, minio, classes)
 		if err != nil {
 			return nil, err
 		}
@@ -66,7 +70,7 @@ func parseLifecycle(doc []byte, minio bool) (*lifecycle.Config, error) {
 	return c, nil
 }
 
-func parseRule(n *node, minio bool) (r lifecycle.Rule, err error) {
+func parseRule(n *node, minio bool, classes []string) (r lifecycle.Rule, err error) {
 	seen := map[string]bool{}
 	for _, c := range n.children {
 		repeats := c.name == "Transition" || c.name == "NoncurrentVersionTransition"
@@ -74,7 +78,7 @@ func parseRule(n *node, minio bool) (r lifecycle.Rule, err error) {
 			return r, malformed("two of " + c.name)
 		}
 		seen[c.name] = true
-		if err := parseRuleElement(&r, c, minio); err != nil {
+		if err := parseRuleElement(&r, c, minio, classes); err != nil {
 			return r, err
 		}
 	}
@@ -84,7 +88,7 @@ func parseRule(n *node, minio bool) (r lifecycle.Rule, err error) {
 	return r, checkRule(&r, seen)
 }
 
-func parseRuleElement(r *lifecycle.Rule, c *node, minio bool) (err error) {
+func parseRuleElement(r *lifecycle.Rule, c *node, minio bool, classes []string) (err error) {
 	switch c.name {
 	case "ID":
 		if r.ID, err = c.value(); err == nil && len(r.ID) > ruleIDMax {
@@ -115,7 +119,7 @@ func parseRuleElement(r *lifecycle.Rule, c *node, minio bool) (err error) {
 		}
 		r.AbortDays, err = positive("DaysAfterInitiation", v["DaysAfterInitiation"], "'DaysAfterInitiation' for AbortIncompleteMultipartUpload action must be a positive integer")
 	case "Transition", "NoncurrentVersionTransition":
-		err = refuseTransition(c)
+		err = parseTransition(r, c, classes)
 	case "DelMarkerExpiration", "AllVersionsExpiration":
 		err = noAllVersions(c.name)
 	default:
@@ -129,7 +133,7 @@ func checkRule(r *lifecycle.Rule, seen map[string]bool) error {
 	switch {
 	case !seen["Status"], seen["Prefix"] == seen["Filter"]:
 		return malformed("a rule has a status, and a filter or a prefix")
-	case !seen["Expiration"] && !seen["NoncurrentVersionExpiration"] && !seen["AbortIncompleteMultipartUpload"]:
+	case !seen["Expiration"] && !seen["NoncurrentVersionExpiration"] && !seen["AbortIncompleteMultipartUpload"] && len(r.Transitions) == 0:
 		return E(InvalidRequest, "At least one action needs to be specified in a rule")
 	case r.LoneMarkers && len(r.Tags) > 0:
 		return E(InvalidRequest, "ExpiredObjectDeleteMarker cannot be specified with Tags.")
@@ -142,7 +146,7 @@ func checkRule(r *lifecycle.Rule, seen map[string]bool) error {
 	case len(r.Prefix) > 1024:
 		return E(InvalidRequest, "The maximum size of a prefix is 1024.")
 	}
-	return nil
+	return checkTransitions(r)
 }
 
 // parsePredicates reads the children of a Filter or of its And.
@@ -306,20 +310,6 @@ func noAllVersions(element string) error {
 	return E(NotImplemented, "MinIO's "+element+" is not implemented. Use Expiration together with NoncurrentVersionExpiration.")
 }
 
-func refuseTransition(n *node) error {
-	v, err := n.values("Days", "Date", "StorageClass", "NoncurrentDays", "NewerNoncurrentVersions")
-	if err != nil {
-		return err
-	}
-	if date, given := v["Date"]; given {
-		if _, err := midnight(date); err != nil {
-			return err
-		}
-	}
-	return E(NotImplemented, "Transitions are not implemented: there is one storage class, so nothing could move.").
-		With("StorageClass", printable(v["StorageClass"]))
-}
-
 // MinimumSizeDefault is what S3 answers where nothing was said of the sizes of objects
 // that change their storage class.
 const MinimumSizeDefault = "all_storage_classes_128K"
@@ -332,7 +322,7 @@ func MinimumSizeOf(h http.Header) (string, error) {
 	switch v, given := h[HeaderMinimumSize]; {
 	case !given:
 		return "", nil
-	case v[0] == MinimumSizeDefault, v[0] == "varies_by_storage_class":
+	case v[0] == MinimumSizeDefault, v[0] == lifecycle.MinimumSizeVaries:
 		return v[0], nil
 	default:
 		return "", E(InvalidRequest, "Invalid TransitionDefaultMinimumObjectSize found: "+printable(v[0]))
@@ -369,6 +359,7 @@ func (w *Writer) rule(r *lifecycle.Rule) {
 		}
 		w.Close("Expiration")
 	}
+	w.transitions(r)
 	if r.NoncurrentDays > 0 || r.NoncurrentKeep > 0 {
 		w.Open("NoncurrentVersionExpiration")
 		if r.NoncurrentDays > 0 {

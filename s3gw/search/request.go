@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -55,7 +56,10 @@ type term struct {
 
 // ParseRequest reads a request. An error names the parameter. Unknown ones are refused,
 // because a condition that is passed over finds too much.
-func ParseRequest(q s3.Query) (*Request, error) {
+func ParseRequest(q s3.Query) (*Request, error) { return ParseRequestFor(q, nil) }
+
+// ParseRequestFor also accepts the names of the operator's storage classes.
+func ParseRequestFor(q s3.Query, classes []string) (*Request, error) {
 	r, seen := &Request{sizeMax: math.MaxUint64}, map[string]bool{}
 	for _, p := range q {
 		if strings.HasPrefix(strings.ToLower(p.Name), "x-") {
@@ -65,7 +69,7 @@ func ParseRequest(q s3.Query) (*Request, error) {
 			return nil, fmt.Errorf("%s is given twice: only tag and meta may be repeated", p.Name)
 		}
 		seen[p.Name] = p.Name != "tag" && p.Name != "meta"
-		if err := r.set(p.Name, p.Value); err != nil {
+		if err := r.set(p.Name, p.Value, classes); err != nil {
 			return nil, fmt.Errorf("%.40q is %.40q: %w", p.Name, p.Value, err)
 		}
 	}
@@ -78,7 +82,7 @@ func ParseRequest(q s3.Query) (*Request, error) {
 	return r, nil
 }
 
-func (r *Request) set(name, text string) (err error) {
+func (r *Request) set(name, text string, classes []string) (err error) {
 	switch name {
 	case "prefix":
 		r.prefix, err = text, checkKey(text)
@@ -100,7 +104,7 @@ func (r *Request) set(name, text string) (err error) {
 		return r.addTerm(kindUser, text)
 	case "storage-class":
 		r.class = strings.ToUpper(text)
-		if _, err := s3.StorageClass(http.Header{"X-Amz-Storage-Class": {r.class}}); err != nil || text == "" {
+		if _, err := s3.StorageClass(http.Header{"X-Amz-Storage-Class": {r.class}}); err != nil && !slices.Contains(classes, r.class) || text == "" {
 			return errors.New("want a class that a PUT accepts, such as STANDARD, STANDARD_IA or GLACIER_IR")
 		}
 		if store.IsArchive(r.class) { // as such objects are listed

@@ -158,7 +158,7 @@ func (r *rig) putMany(t *testing.T, b *bucket, key string, n int) {
 	t.Helper()
 	var list []ashlar.Extent
 	for range n {
-		got, err := r.receive(r.ctx, b, key, 0, body([]byte("x")), 10, nil)
+		got, err := r.receive(r.ctx, b, key, "", 0, body([]byte("x")), 10, nil)
 		want(t, err, nil)
 		list = append(list, got.extents...)
 	}

@@ -158,6 +158,7 @@ func (s *Store) assemble(ctx context.Context, up *openUpload, list []CompletePar
 		EtagParts: uint32(len(list)), Attributes: rowAttributes(&up.Attributes), Owner: up.Owner,
 		Lock: rowLock(up.Lock), Encryption: up.enc, Acl: up.ACL,
 	}}
+	a.object.Attributes.StorageClass = []byte(up.class)
 	digests := md5.New()
 	var plain []Part
 	for i, want := range list {

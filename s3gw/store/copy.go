@@ -137,6 +137,9 @@ func (s *Store) rewriteObject(ctx context.Context, req *CopyRequest, source *Obj
 			if enabled(ch.versioning) || !old.NullVersion || !req.keepsSeal(encryption(old.Encryption), b) {
 				return errVersioned
 			}
+			if m := s.maps(); writeClass(m, classOf(old)) != writeClass(m, req.Put.StorageClass) { // the data must move
+				return errVersioned
+			}
 			if (source.ETag != ch.cur.etag() || !source.Modified.Equal(fromNS(old.ModifiedNs))) && (req.Found != nil || parted || old.EtagParts > 0) {
 				return ErrConflict
 			}

@@ -232,7 +232,7 @@ func (s *Store) openSealed(ctx context.Context, o *Object, off, length uint64) (
 	if len(o.sealing.salts) != len(o.Extents)*sse.SaltBytes {
 		return nil, ashlar.E("store: encryption", o.Key, ashlar.Corrupt, errors.New("salts and extents differ in number"))
 	}
-	r := &sealedReader{s: s, ctx: ctx, o: o, off: off, left: length}
+	r := &sealedReader{s: s, ctx: ctx, o: o, extents: o.Extents, off: off, left: length}
 	if err := r.open(); err != nil { // so that what cannot be read is an error, and no broken answer
 		return nil, err
 	}
@@ -250,20 +250,24 @@ type sealedReader struct {
 	left uint64
 	cur  io.ReadCloser
 	n    uint64 // that cur has still to give
+
+	extents []ashlar.Extent // those of o, or what a rewrite made of them
+	stored  uint64          // bytes of those before next
 }
 
 // open opens the next extent that holds bytes of the range.
 func (r *sealedReader) open() error {
 	for ; r.next < len(r.o.Extents); r.next++ {
 		x := r.o.Extents[r.next]
-		n := sse.PlainBytes(x.Bytes)
+		n, begin := sse.PlainBytes(x.Bytes), r.stored
+		r.stored += x.Bytes
 		if r.off >= n {
 			r.off -= n
 			continue
 		}
 		r.n = min(n-r.off, r.left)
 		span := sse.SpanOf(x.Bytes, r.off, r.n)
-		src, err := r.s.readExtents(r.ctx, r.o, r.o.Extents[r.next:r.next+1], span.Off, span.Length)
+		src, err := r.s.readExtents(r.ctx, r.o, &r.extents, begin+span.Off, span.Length)
 		if err != nil {
 			return err
 		}

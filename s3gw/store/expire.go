@@ -304,6 +304,14 @@ func (ch *change) expire(ctx context.Context) (did visit, err error) {
 	if err != nil {
 		return did, err
 	}
+	move := ch.life.Transition(v, ch.at, ch.s.days)
+	next.at(move.Next)
+	moves := old.moves || move.Changes(v)
+	if moves {
+		if err := ch.store(row.TransitionKey(ch.sl.Bucket, ch.key), &row.Mark{Format: row.Format}); err != nil {
+			return did, err
+		}
+	}
 	did.drops, did.more = old.drops, old.more
 	m := proto.CloneOf(cur)
 	if old.nullGone {
@@ -327,7 +335,7 @@ func (ch *change) expire(ctx context.Context) (did visit, err error) {
 	if did.more {
 		next.add(now)
 	}
-	if did.drops == 0 && int64(next) == cur.DueNs {
+	if did.drops == 0 && !moves && int64(next) == cur.DueNs {
 		return did, errIdle
 	}
 	ch.visited, ch.next = true, next
@@ -339,6 +347,7 @@ type expired struct {
 	drops, left int
 	nullGone    bool
 	more        bool
+	moves       bool // one is due for another storage class
 }
 
 // expireOld deletes older versions that are due, up to visitDrops of them, and
@@ -361,7 +370,9 @@ func (ch *change) expireOld(ctx context.Context, next *soonest) (x expired, err 
 			if err != nil {
 				return x, err
 			}
-			due := ch.life.Noncurrent(versionFor(ch.key, m), since, newer, ch.s.days).At
+			v := versionFor(ch.key, m)
+			due := ch.life.Noncurrent(v, since, newer, ch.s.days).At
+			move := ch.life.NoncurrentTransition(v, since, newer, ch.at, ch.s.days)
 			since, newer = fromNS(m.ModifiedNs), newer+1
 			gone, err := ch.expireOne(ctx, r, m, due, next, &x)
 			if err != nil {
@@ -369,6 +380,8 @@ func (ch *change) expireOld(ctx context.Context, next *soonest) (x expired, err 
 			}
 			if !gone {
 				x.left++
+				x.moves = x.moves || move.Changes(v)
+				next.at(move.Next)
 			}
 		}
 		start = page.Next

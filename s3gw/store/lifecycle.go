@@ -151,6 +151,7 @@ func (s *Store) markRules(ctx context.Context, b *bucket, sl slot, rec *row.Buck
 func versionFor(key string, m *row.Object) *lifecycle.Version {
 	return &lifecycle.Version{
 		Key: key, Bytes: m.Bytes, Tags: tags(m.Attributes.GetTags()), Modified: fromNS(m.ModifiedNs), Marker: m.DeleteMarker,
+		Class: classOf(m),
 	}
 }
 
@@ -206,6 +207,7 @@ func (ch *change) nextDue(m *row.Object) (at soonest) {
 	v := versionFor(ch.key, m)
 	at.due(ch.life.Expiry(v, ch.s.days))
 	at.due(ch.life.Lone(v, ch.s.days))
+	at.move(ch.life.Transition(v, ch.at, ch.s.days), ch.at)
 	cur := ch.cur.row
 	if cur == nil || ch.versioning == row.Bucket_NEVER {
 		return at
@@ -216,6 +218,7 @@ func (ch *change) nextDue(m *row.Object) (at soonest) {
 	if string(cur.Version) != string(m.Version) {
 		const all = 1 << 30
 		at.due(ch.life.Noncurrent(versionFor(ch.key, cur), v.Modified, all, ch.s.days))
+		at.move(ch.life.NoncurrentTransition(versionFor(ch.key, cur), v.Modified, all, ch.at, ch.s.days), ch.at)
 		if ch.life.Counts(ch.key) {
 			at.add(ch.at.UnixNano())
 		}
@@ -279,7 +282,7 @@ func lifecycleConfig(m *row.Lifecycle) *lifecycle.Config {
 			ID: r.Id, Enabled: r.Enabled, Prefix: r.Prefix, Tags: tags(r.Tags), Form: lifecycle.Form(r.Form),
 			Days: joinDays(r.Days, r.FarDays), Date: ruleDate(r), LoneMarkers: r.LoneMarkers, AbortDays: joinDays(r.AbortDays, r.FarAbortDays),
 			NoncurrentDays: joinDays(r.NoncurrentDays, r.FarNoncurrentDays), NoncurrentKeep: int(max(r.NoncurrentKeep, r.FarNoncurrentKeep)),
-			EmptyPrefix: r.EmptyPrefix, KeepMarkers: r.KeepMarkers,
+			EmptyPrefix: r.EmptyPrefix, KeepMarkers: r.KeepMarkers, Transitions: transitions(r.Transitions),
 		}
 		if r.HasGreater {
 			rule.Greater = &r.GreaterBytes
@@ -309,6 +312,7 @@ func rowLifecycle(c *lifecycle.Config) *row.Lifecycle {
 		}
 		rule.AbortDays, rule.FarAbortDays = splitDays(r.AbortDays)
 		setRuleDate(rule, r.Date)
+		rule.Transitions = rowTransitions(r.Transitions)
 		if r.Greater != nil {
 			rule.HasGreater, rule.GreaterBytes = true, *r.Greater
 		}

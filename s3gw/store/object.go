@@ -53,7 +53,7 @@ func (s *Store) putObject(ctx context.Context, req *PutRequest, body Body, name 
 	if err != nil {
 		return Object{}, err
 	}
-	r, err := s.receive(ctx, b, req.Key, 0, body, PutBytesMax, data)
+	r, err := s.receive(ctx, b, req.Key, req.StorageClass, 0, body, PutBytesMax, data)
 	if err != nil {
 		return Object{}, err
 	}
@@ -90,7 +90,7 @@ func (s *Store) putObject(ctx context.Context, req *PutRequest, body Body, name 
 		return Object{}, err
 	}
 	o := object(b.ID, req.Key, m, r.extents)
-	o.Version = version
+	o.Version, o.bucketName = version, b.Name
 	foretell(b, &o)
 	return o, nil
 }
@@ -167,7 +167,7 @@ func (s *Store) headObject(ctx context.Context, bucketName, key, version string)
 func (b *bucket) openable(key string, found current) Object {
 	o := object(b.ID, key, found.row, found.extents)
 	o.Version, o.DeleteMarker = versionIn(b.rec.Versioning, found.row), found.row.DeleteMarker
-	o.PartSums = partSums(&o, found.sums)
+	o.PartSums, o.bucketName = partSums(&o, found.sums), b.Name
 	o.sealing = sealing{key: found.row.Encryption.GetKeyId(), sealed: found.row.Encryption.GetSealed(), salts: found.salts}
 	if b.replication != nil || found.row.Replication != nil {
 		b.describeReplication(&o, found.row)
@@ -194,19 +194,18 @@ func (s *Store) openObject(ctx context.Context, o *Object, off, length uint64) (
 	if length == 0 {
 		return io.NopCloser(bytes.NewReader(nil)), nil
 	}
-	extents, off := overlapping(o.Extents, off, length)
-	return s.readExtents(ctx, o, extents, off, length)
+	return s.readExtents(ctx, o, new(o.Extents), off, length)
 }
 
-// readExtents streams bytes of extents as they are stored.
-func (s *Store) readExtents(ctx context.Context, o *Object, extents []ashlar.Extent, off, length uint64) (io.ReadCloser, error) {
+// readStripes streams bytes of extents as they are stored.
+func (s *Store) readStripes(ctx context.Context, bucket ashlar.BucketID, key string, extents []ashlar.Extent, off, length uint64) (io.ReadCloser, error) {
 	for n := 0; ; n++ {
 		m, err := s.formed()
 		if err != nil {
 			return nil, err
 		}
 		r, err := s.stripes.ReadStripes(ctx, wire.ReadRequest{
-			Bucket: o.Bucket, Key: o.Key, Extents: extents, Off: off, Length: length, Epoch: m.Epoch,
+			Bucket: bucket, Key: key, Extents: extents, Off: off, Length: length, Epoch: m.Epoch,
 		})
 		if !ashlar.Is(err, ashlar.Stale) || n == readAttempts-1 {
 			return r, err

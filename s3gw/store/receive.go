@@ -68,7 +68,7 @@ func (w *watched) finish() error {
 // error nothing is left behind.
 //
 // With a data key, what is stored is sealed; the digests are those of the content.
-func (s *Store) receive(ctx context.Context, b *bucket, key string, part uint32, body Body, max uint64, data *sse.Key) (received, error) {
+func (s *Store) receive(ctx context.Context, b *bucket, key, class string, part uint32, body Body, max uint64, data *sse.Key) (received, error) {
 	m, err := s.formed()
 	if err != nil {
 		return received{}, err
@@ -90,7 +90,7 @@ func (s *Store) receive(ctx context.Context, b *bucket, key string, part uint32,
 	}
 	if body.Bytes() != 0 {
 		extent, err = s.stripes.WriteStripes(ctx, wire.WriteRequest{
-			Bucket: b.ID, Key: key, Part: part, Bytes: length, Epoch: m.Epoch, Ack: b.ack(), TagBytes: tagBytes,
+			Bucket: b.ID, Key: key, Part: part, Bytes: length, Epoch: m.Epoch, Ack: b.ack(), TagBytes: tagBytes, Class: writeClass(m, class),
 		}, src)
 	}
 	if err != nil {

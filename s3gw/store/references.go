@@ -362,11 +362,16 @@ func (r *References) versions(ctx context.Context, sl slot, bucket string, of []
 		}
 		columns := m.Extents
 		if len(m.Manifest) > 0 {
-			ctx, cancel := bounded(ctx, metaTimeout)
-			mr, err := r.meta.Get(ctx, sl.shard, sl.Manifest(m.Manifest))
+			call, cancel := bounded(ctx, metaTimeout)
+			mr, err := r.meta.Get(call, sl.shard, sl.Manifest(m.Manifest))
 			cancel()
 			if ashlar.Is(err, ashlar.NotFound) && of == nil {
-				return nil // its version was deleted meanwhile: among all keys some always are
+				// Its version was deleted meanwhile, or rewritten, which may keep some extents.
+				return r.versions(ctx, sl, bucket, append([]byte(key), 0), func(ref Reference) {
+					if ref.Version == row.VersionID(m.Version).String() {
+						fn(ref)
+					}
+				})
 			}
 			if ashlar.Is(err, ashlar.NotFound) {
 				// It went with its version, between the two reads: look again.

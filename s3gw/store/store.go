@@ -151,6 +151,7 @@ type Object struct {
 	// are those of the content, Extents those of what is stored.
 	Encryption *Encryption
 	sealing    sealing
+	bucketName string // set where it can be opened
 	// ACL are its grants, in the gateway's words; nil for none.
 	ACL []byte
 	// ExpiresAt is when the rule ExpiryRule will expire it; zero: none will. It is

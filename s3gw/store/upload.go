@@ -118,6 +118,7 @@ type openUpload struct {
 	version uint64
 	due     int64 // of its agenda row; 0: it has none
 	enc     *row.Encryption
+	class   string // as it is stored; Upload has an archive class as it is reported
 	covers  []byte // the current version when it began, empty for none; nil: not known
 }
 
@@ -139,7 +140,8 @@ func (s *Store) findUpload(ctx context.Context, b *bucket, key, uploadID string)
 	if err := row.Decode(r.Key, r.Value, &m); err != nil {
 		return nil, err
 	}
-	return &openUpload{Upload: upload(b.Name, key, id, &m), id: id, sl: sl, version: r.Version, due: m.DueNs, enc: m.Encryption, covers: m.Covers}, nil
+	return &openUpload{Upload: upload(b.Name, key, id, &m), id: id, sl: sl, version: r.Version, due: m.DueNs, enc: m.Encryption, covers: m.Covers,
+		class: string(m.Attributes.GetStorageClass())}, nil
 }
 
 // withUpload runs fn on an open upload of the right incarnation of the bucket.
@@ -188,7 +190,7 @@ func (s *Store) putPart(ctx context.Context, b *bucket, up *openUpload, number i
 		own = NewHash(algorithm)
 		body = &summed{body, own}
 	}
-	r, err := s.receive(ctx, b, up.Key, uint32(number), body, PartBytesMax, data)
+	r, err := s.receive(ctx, b, up.Key, up.class, uint32(number), body, PartBytesMax, data)
 	if err != nil {
 		return Part{}, err
 	}

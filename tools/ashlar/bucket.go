@@ -50,7 +50,7 @@ func (e *endpointFlags) client() (*s3.Client, error) {
 func bucketCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "bucket", Short: "Create, list, delete and configure buckets", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() }}
-	cmd.AddCommand(bucketCreateCommand(), bucketListCommand(), bucketDeleteCommand(), bucketSetCommand(), bucketQuotaCommand(), bucketAckCommand())
+	cmd.AddCommand(bucketCreateCommand(), bucketListCommand(), bucketDeleteCommand(), bucketSetCommand(), bucketQuotaCommand(), bucketAckCommand(), bucketClassCommand())
 	return cmd
 }
 

@@ -12,6 +12,7 @@ import (
 	placement "ashlar/placement/client"
 	"ashlar/placement/plan"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/rewrite"
 )
 
 func movesCommand() *cobra.Command {
@@ -21,7 +22,8 @@ func movesCommand() *cobra.Command {
 		Long: `Show, pause or throttle data movement.
 
 Data moves when a plan is applied, when disks are drained, and when disks or hosts are marked
-out. Rebuilds share the budget, and continue while moves are paused.`,
+out. Rewrites and lifecycle transitions count as moves. Rebuilds share the budget, and continue
+while moves are paused.`,
 	}
 	movesOrder(cmd, func(context.Context, *placement.Client) error { return nil })
 	cmd.Args = cobra.NoArgs
@@ -72,6 +74,7 @@ func movesOrder(cmd *cobra.Command, do func(context.Context, *placement.Client) 
 		asJSON bool
 	)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		where := quorum
 		c, err := quorum.client(cmd.Context())
 		if err != nil {
 			return err
@@ -84,10 +87,14 @@ func movesOrder(cmd *cobra.Command, do func(context.Context, *placement.Client) 
 		if err != nil {
 			return err
 		}
-		if asJSON {
-			return json.NewEncoder(cmd.OutOrStdout()).Encode(m)
+		all := allMoves{Moves: m}
+		if c.Refresh(cmd.Context()) == nil {
+			all.Rewrite = rewriteReport(cmd, where, c.Map())
 		}
-		return renderMoves(cmd.OutOrStdout(), m)
+		if asJSON {
+			return json.NewEncoder(cmd.OutOrStdout()).Encode(all)
+		}
+		return renderMoves(cmd.OutOrStdout(), all)
 	}
 	quorum.add(cmd)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one line of JSON")
@@ -104,8 +111,17 @@ func moving(ctx context.Context, c *placement.Client) (plan.Moves, error) {
 	return m, err
 }
 
-func renderMoves(w io.Writer, m plan.Moves) error {
+// allMoves is the answer of `ashlar moves --json`.
+type allMoves struct {
+	plan.Moves
+	Rewrite *rewrite.Report `json:"rewrite,omitempty"`
+}
+
+func renderMoves(w io.Writer, m allMoves) error {
 	what, next := "Nothing moves.", ""
+	if r := m.Rewrite; r != nil && (r.State == rewrite.Running || r.State == rewrite.Paused) {
+		what = "Stored data is being rewritten."
+	}
 	if m.Filling > 0 {
 		what = count(m.Filling, "position") + " of groups are being filled."
 	}
@@ -119,6 +135,9 @@ func renderMoves(w io.Writer, m plan.Moves) error {
 	fmt.Fprintf(w, "%s\n  budget   %s\n", what, budget)
 	if m.Progress != nil {
 		fmt.Fprintf(w, "  moving   %s\n", m.Progress)
+	}
+	if m.Rewrite != nil {
+		fmt.Fprintf(w, "  rewrite  %s\n", rewriteText(m.Rewrite))
 	}
 	for _, d := range m.Drained {
 		fmt.Fprintf(w, "  drained  %s: %s\n", d.Disk, restText(d))

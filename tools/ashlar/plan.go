@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -18,6 +19,8 @@ import (
 	"ashlar/placement/health"
 	"ashlar/placement/plan"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/rewrite"
+	"ashlar/tools/operate"
 )
 
 func planCommand() *cobra.Command {
@@ -27,15 +30,17 @@ func planCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "plan",
-		Short: "Show a plan that rebalances the data over all disks",
-		Long: `Show a plan that rebalances the data over all disks.
+		Short: "Show a plan that rebalances the data and rewrites it to its erasure code",
+		Long: `Show a plan that rebalances the data and rewrites it to its erasure code.
 
 Use this after adding disks, hosts, racks or zones, or after replacing disks with larger ones:
-they receive data only when a plan is applied. This command changes nothing. A plan's name
+they receive data only when a plan is applied. After a class got another erasure code, the plan
+also rewrites the stored versions. This command changes nothing. A plan's name
 identifies its content, so an outdated plan is rejected.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, _, err := quorum.formed(cmd.Context())
+			where := quorum
+			c, m, err := quorum.formed(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -44,10 +49,14 @@ identifies its content, so an outdated plan is rejected.`,
 			if err != nil {
 				return err
 			}
-			if asJSON {
-				return json.NewEncoder(cmd.OutOrStdout()).Encode(p)
+			full := fullPlan{Plan: p, ID: p.ID, Rewrite: planRewrite(cmd, where, m), BetterCodes: betterCodes(m)}
+			if full.Rewrite != nil {
+				full.ID = joinPlans(p.ID, full.Rewrite.ID)
 			}
-			return renderPlan(cmd.OutOrStdout(), p)
+			if asJSON {
+				return json.NewEncoder(cmd.OutOrStdout()).Encode(full)
+			}
+			return renderPlan(cmd.OutOrStdout(), full)
 		},
 	}
 	quorum.add(cmd)
@@ -55,13 +64,36 @@ identifies its content, so an outdated plan is rejected.`,
 	return cmd
 }
 
-func renderPlan(out io.Writer, p plan.Plan) error {
+// fullPlan is the answer of `ashlar plan --json`.
+type fullPlan struct {
+	// ID applies the rebalancing and the rewrite.
+	ID string `json:"id"`
+	plan.Plan
+	Rewrite     *rewrite.Plan `json:"rewrite,omitempty"`
+	BetterCodes []betterCode  `json:"better_codes,omitempty"`
+}
+
+func renderPlan(out io.Writer, p fullPlan) (err error) {
 	if p.ID == "" {
 		fmt.Fprint(out, "Nothing to move: the data is spread as evenly as possible.\n")
-		renderFilling(out, p.Filling)
-		return renderLimits(out, p.Limits)
+	} else {
+		fmt.Fprintf(out, "%s (from epoch %d; nothing has changed yet)\n", p.ID, p.Epoch)
 	}
-	fmt.Fprintf(out, "%s (from epoch %d; nothing has changed yet)\n", p.ID, p.Epoch)
+	if p.Plan.ID != "" {
+		err = renderRebalancing(out, p.Plan)
+	} else {
+		renderFilling(out, p.Filling)
+		err = renderLimits(out, p.Limits)
+	}
+	renderRewritePlan(out, p.Rewrite)
+	renderBetterCodes(out, p.BetterCodes)
+	if err == nil && p.ID != "" {
+		_, err = fmt.Fprintf(out, "Next:  ashlar apply %s\n", p.ID)
+	}
+	return err
+}
+
+func renderRebalancing(out io.Writer, p plan.Plan) error {
 	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(w, "  \tnow\tafter")
 	row := func(what, now, after string) {
@@ -89,8 +121,7 @@ func renderPlan(out io.Writer, p plan.Plan) error {
 		return err
 	}
 	renderFilling(out, p.Filling)
-	_, err := fmt.Fprintf(out, "Next:  ashlar apply %s\n", p.ID)
-	return err
+	return nil
 }
 
 // renderCost prints what moves, and for how long.
@@ -149,7 +180,7 @@ func timeText(d time.Duration) string {
 type appliedPlan struct {
 	ID    string       `json:"id"`
 	Epoch ashlar.Epoch `json:"epoch"`
-	// Done: every seat of the plan has all its pieces.
+	// Done: every seat of the plan has all its pieces, and its rewrite has finished.
 	Done bool `json:"done"`
 }
 
@@ -160,40 +191,56 @@ func applyCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "apply PLAN",
-		Short: "Start a rebalancing plan",
+		Short: "Start a plan that rebalances or rewrites data",
 		Long: `Start a plan that ashlar plan has shown.
 
 New data goes to the new disks immediately, and existing data follows within the budget of
-ashlar moves. Reads and writes continue. An outdated plan is rejected with exit code 4. It is
-safe to repeat the command.`,
+ashlar moves. A rewrite follows the rebalancing, and is done by the gateways. Reads and writes
+continue. An outdated plan is rejected with exit code 4. It is safe to repeat the command.`,
 		Example: "  ashlar apply plan-3f9a12bc --wait",
 		Args:    exactArgs(1, "the ID of a plan: `ashlar plan` shows it"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, _, err := quorum.formed(cmd.Context())
+			where := quorum
+			c, m, err := quorum.formed(cmd.Context())
 			if err != nil {
 				return err
 			}
 			defer c.Close()
-			done := appliedPlan{ID: args[0]}
-			done.Epoch, err = c.Apply(cmd.Context(), args[0])
+			done := appliedPlan{ID: args[0], Epoch: m.Epoch}
+			moves, rewrites, current := splitPlan(args[0], m)
+			if !current {
+				return withCode(exitStale, errors.New("the storage classes have changed since the plan was made: `ashlar plan` makes a new one"))
+			}
+			if moves != "" || rewrites == "" {
+				done.Epoch, err = c.Apply(cmd.Context(), moves)
+			}
+			if err == nil && rewrites != "" {
+				err = where.askRewrite(cmd.Context(), operate.RewriteApply, new(rewrite.Report), rewrites)
+			}
 			if ashlar.Is(err, ashlar.Stale) {
 				return withCode(exitStale, fmt.Errorf("%w: `ashlar plan` makes a new one", err))
+			}
+			if err == nil && wait && moves != "" {
+				err = follow(cmd, c, done.Epoch, filledSince(done.Epoch))
+			}
+			if err == nil && wait && rewrites != "" {
+				err = followRewrite(cmd, where, rewrites)
 			}
 			if err != nil {
 				return err
 			}
-			if wait {
-				if err := follow(cmd, c, done.Epoch, filledSince(done.Epoch)); err != nil {
-					return err
-				}
-				done.Done = true
-			}
+			done.Done = wait
 			if asJSON {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(done)
 			}
-			if done.Done {
+			switch {
+			case done.Done && rewrites != "":
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is done: all data is on its disks, with the erasure code of its class.\nNext:  ashlar backup create FILE\n", done.ID)
+			case done.Done:
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is done: all data is on its disks.\n", done.ID)
-			} else {
+			case moves == "":
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: the gateways rewrite the stored versions.\nNext:  ashlar moves\n", done.ID)
+			default:
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), "epoch %d: new data goes to the new disks, the old follows.\nNext:  ashlar moves\n", done.Epoch)
 			}
 			return err

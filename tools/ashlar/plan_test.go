@@ -53,7 +53,7 @@ Next:  ashlar apply plan-3f9a12bc
 			var b strings.Builder
 			p := p
 			c.edit(&p)
-			if err := renderPlan(&b, p); err != nil || b.String() != c.want {
+			if err := renderPlan(&b, fullPlan{ID: p.ID, Plan: p}); err != nil || b.String() != c.want {
 				t.Errorf("%v; printed\n%s\nwant\n%s", err, b.String(), c.want)
 			}
 		})
@@ -73,7 +73,7 @@ Next:  ashlar moves resume
 `},
 	} {
 		var b strings.Builder
-		if err := renderMoves(&b, c.m); err != nil || b.String() != c.want {
+		if err := renderMoves(&b, allMoves{Moves: c.m}); err != nil || b.String() != c.want {
 			t.Errorf("%v; printed\n%s\nwant\n%s", err, b.String(), c.want)
 		}
 	}

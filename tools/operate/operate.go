@@ -71,6 +71,10 @@ func Do(ctx context.Context, c *Cluster, question string, args []string) ([]byte
 		answer, err = c.quota(ctx, args)
 	case question == BucketAck && (len(args) == 1 || len(args) == 2):
 		answer, err = c.ack(ctx, args)
+	case question == BucketClass && (len(args) == 1 || len(args) == 2):
+		answer, err = c.class(ctx, args)
+	case question == RewritePlan, question == RewriteStatus, question == RewriteApply && len(args) == 1:
+		answer, err = c.rewrite(ctx, question, args)
 	case question == NotifyStatus:
 		answer, err = c.notifications(ctx)
 	case question == StripeRefers && len(args) == 1:

@@ -50,6 +50,9 @@ func withRawMetadata(h http.Header, o *store.Object) http.Header {
 func creationHeaders(o *store.Object, rule *replication.Rule) http.Header {
 	h, d := attributeHeaders(o), &rule.Destination
 	set(h, "X-Amz-Storage-Class", cmp.Or(d.StorageClass, o.StorageClass))
+	if _, err := s3.StorageClass(h); err != nil { // the operator's own name means nothing at the destination
+		h.Del("X-Amz-Storage-Class")
+	}
 	set(h, "X-Amz-Expected-Bucket-Owner", d.Account)
 	if d.AccessControlTranslation != nil {
 		h.Set("X-Amz-Acl", "bucket-owner-full-control")

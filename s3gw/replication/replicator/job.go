@@ -80,6 +80,7 @@ func (s *sender) jobsOf(c *store.Change) (jobs []job) {
 	for _, e := range c.Edits {
 		switch {
 		case unflagged(c, e) && !s.target.LifecycleMarkers:
+		case e.Before != nil && e.After != nil && c.Origin.Operation == store.OperationLifecycle: // a transition
 		case e.After == nil && c.Origin.Operation != store.OperationLifecycle && s.removes(e.Before):
 			r := &e.Before.Replication
 			bypass := e.Before.Lock.Governed(c.At) || s.bypassed(e.Before)

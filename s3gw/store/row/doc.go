@@ -49,6 +49,8 @@
 //	'z'   'z' hour(4) bucket(16) version(16)      Mark      the key's shard
 //	'a'   'a' due(8) what(1) bucket(16) slot(1) subject  Agenda  every shard
 //	'e'   'e' name                                Lease     every shard
+//	'w'   'w' 't' bucket(16) key                  Mark      every shard
+//	'w'   others: see s3gw/rewrite                its own   every shard
 //	'i'   see s3gw/iam/directory                  its own   shard 0
 //	't'   see daemon/meta/trash                   its own   every shard
 //	'g'   see daemon/orphan (reports of hosts)    its own   shard 0
@@ -135,6 +137,17 @@
 // The agenda of a bucket that is gone is thrown away when it is due. If agenda
 // rows are lost, setting the lifecycle again builds them anew. Leases only keep
 // two workers from doing the same work twice; correctness needs none.
+//
+// # Transitions and rewrites
+//
+// A visit that finds a transition due only enters the key in its shard's transition queue,
+// so that copying does not delay expiry. The row names no slot and may lie on any shard. It is
+// deleted when no version of the key has anything left to move. A mark 4 with transitions has
+// format 3: an older gateway would not plan them.
+//
+// A rewrite replaces extents of a version by copies of the same stored bytes, and puts the old
+// ones on the trash list in the same transaction. A manifest gets a new id. A large object takes
+// several transactions; a transition changes its storage class in the first.
 //
 // # Far dates
 //

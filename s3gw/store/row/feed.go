@@ -14,7 +14,11 @@ const FormatWithFeed = 2
 
 // FormatOf returns the format that a message with this content has.
 func FormatOf(m Message) uint32 {
-	if mark, ok := m.(*LifecycleMark); ok && mark.Feed != nil {
+	mark, ok := m.(*LifecycleMark)
+	if ok && mark.Lifecycle.hasTransitions() {
+		return FormatWithTransitions
+	}
+	if ok && mark.Feed != nil {
 		return FormatWithFeed
 	}
 	if inOtherTable(m) {

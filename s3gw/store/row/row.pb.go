@@ -332,7 +332,7 @@ func (x Encryption_Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Encryption_Mode.Descriptor instead.
 func (Encryption_Mode) EnumDescriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{17, 0}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{18, 0}
 }
 
 // Kind is how S3 calls the target.
@@ -382,7 +382,7 @@ func (x NotificationRule_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use NotificationRule_Kind.Descriptor instead.
 func (NotificationRule_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{19, 0}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{20, 0}
 }
 
 // Bucket is the value of a directory row.
@@ -1559,7 +1559,8 @@ type LifecycleRule struct {
 	FarNoncurrentDays uint64   `protobuf:"varint,20,opt,name=far_noncurrent_days,json=farNoncurrentDays,proto3" json:"far_noncurrent_days,omitempty"`
 	FarAbortDays      uint64   `protobuf:"varint,21,opt,name=far_abort_days,json=farAbortDays,proto3" json:"far_abort_days,omitempty"`
 	// With far_noncurrent_days. An older gateway may drop that, and noncurrent_keep alone deletes at once.
-	FarNoncurrentKeep uint32 `protobuf:"varint,22,opt,name=far_noncurrent_keep,json=farNoncurrentKeep,proto3" json:"far_noncurrent_keep,omitempty"`
+	FarNoncurrentKeep uint32        `protobuf:"varint,22,opt,name=far_noncurrent_keep,json=farNoncurrentKeep,proto3" json:"far_noncurrent_keep,omitempty"`
+	Transitions       []*Transition `protobuf:"bytes,23,rep,name=transitions,proto3" json:"transitions,omitempty"` // with any, a LifecycleMark has format 3
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -1748,6 +1749,90 @@ func (x *LifecycleRule) GetFarNoncurrentKeep() uint32 {
 	return 0
 }
 
+func (x *LifecycleRule) GetTransitions() []*Transition {
+	if x != nil {
+		return x.Transitions
+	}
+	return nil
+}
+
+// Transition is an action of a rule: it moves versions to a storage class.
+type Transition struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	StorageClass  string                 `protobuf:"bytes,1,opt,name=storage_class,json=storageClass,proto3" json:"storage_class,omitempty"`
+	Noncurrent    bool                   `protobuf:"varint,2,opt,name=noncurrent,proto3" json:"noncurrent,omitempty"`
+	Days          uint32                 `protobuf:"varint,3,opt,name=days,proto3" json:"days,omitempty"` // may be 0
+	Date          *Instant               `protobuf:"bytes,4,opt,name=date,proto3" json:"date,omitempty"`  // instead of days
+	Keep          uint32                 `protobuf:"varint,5,opt,name=keep,proto3" json:"keep,omitempty"` // newest noncurrent versions that stay
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Transition) Reset() {
+	*x = Transition{}
+	mi := &file_s3gw_store_row_row_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Transition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Transition) ProtoMessage() {}
+
+func (x *Transition) ProtoReflect() protoreflect.Message {
+	mi := &file_s3gw_store_row_row_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Transition.ProtoReflect.Descriptor instead.
+func (*Transition) Descriptor() ([]byte, []int) {
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *Transition) GetStorageClass() string {
+	if x != nil {
+		return x.StorageClass
+	}
+	return ""
+}
+
+func (x *Transition) GetNoncurrent() bool {
+	if x != nil {
+		return x.Noncurrent
+	}
+	return false
+}
+
+func (x *Transition) GetDays() uint32 {
+	if x != nil {
+		return x.Days
+	}
+	return 0
+}
+
+func (x *Transition) GetDate() *Instant {
+	if x != nil {
+		return x.Date
+	}
+	return nil
+}
+
+func (x *Transition) GetKeep() uint32 {
+	if x != nil {
+		return x.Keep
+	}
+	return 0
+}
+
 // Encryption says how content is encrypted; the package comment of ashlar/s3gw/sse
 // has the form.
 type Encryption struct {
@@ -1765,7 +1850,7 @@ type Encryption struct {
 
 func (x *Encryption) Reset() {
 	*x = Encryption{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[17]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1777,7 +1862,7 @@ func (x *Encryption) String() string {
 func (*Encryption) ProtoMessage() {}
 
 func (x *Encryption) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[17]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1790,7 +1875,7 @@ func (x *Encryption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Encryption.ProtoReflect.Descriptor instead.
 func (*Encryption) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{17}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Encryption) GetMode() Encryption_Mode {
@@ -1852,7 +1937,7 @@ type Notification struct {
 
 func (x *Notification) Reset() {
 	*x = Notification{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[18]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1864,7 +1949,7 @@ func (x *Notification) String() string {
 func (*Notification) ProtoMessage() {}
 
 func (x *Notification) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[18]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1877,7 +1962,7 @@ func (x *Notification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notification.ProtoReflect.Descriptor instead.
 func (*Notification) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{18}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Notification) GetRules() []*NotificationRule {
@@ -1902,7 +1987,7 @@ type NotificationRule struct {
 
 func (x *NotificationRule) Reset() {
 	*x = NotificationRule{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[19]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1914,7 +1999,7 @@ func (x *NotificationRule) String() string {
 func (*NotificationRule) ProtoMessage() {}
 
 func (x *NotificationRule) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[19]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1927,7 +2012,7 @@ func (x *NotificationRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationRule.ProtoReflect.Descriptor instead.
 func (*NotificationRule) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{19}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *NotificationRule) GetId() string {
@@ -1995,7 +2080,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[20]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2007,7 +2092,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[20]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2020,7 +2105,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{20}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Event) GetFormat() uint32 {
@@ -2125,7 +2210,7 @@ type Marker struct {
 
 func (x *Marker) Reset() {
 	*x = Marker{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[21]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2137,7 +2222,7 @@ func (x *Marker) String() string {
 func (*Marker) ProtoMessage() {}
 
 func (x *Marker) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[21]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2150,7 +2235,7 @@ func (x *Marker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Marker.ProtoReflect.Descriptor instead.
 func (*Marker) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{21}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Marker) GetFormat() uint32 {
@@ -2195,7 +2280,7 @@ type Object struct {
 
 func (x *Object) Reset() {
 	*x = Object{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[22]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2207,7 +2292,7 @@ func (x *Object) String() string {
 func (*Object) ProtoMessage() {}
 
 func (x *Object) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[22]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2220,7 +2305,7 @@ func (x *Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Object.ProtoReflect.Descriptor instead.
 func (*Object) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{22}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Object) GetFormat() uint32 {
@@ -2373,7 +2458,7 @@ type Replication struct {
 
 func (x *Replication) Reset() {
 	*x = Replication{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[23]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2385,7 +2470,7 @@ func (x *Replication) String() string {
 func (*Replication) ProtoMessage() {}
 
 func (x *Replication) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[23]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2398,7 +2483,7 @@ func (x *Replication) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replication.ProtoReflect.Descriptor instead.
 func (*Replication) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{23}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Replication) GetReplica() bool {
@@ -2475,7 +2560,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[24]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2487,7 +2572,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[24]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2500,7 +2585,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{24}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Delivery) GetRemote() uint64 {
@@ -2577,7 +2662,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[25]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2589,7 +2674,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[25]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2602,7 +2687,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{25}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Manifest) GetFormat() uint32 {
@@ -2640,7 +2725,7 @@ type Upload struct {
 
 func (x *Upload) Reset() {
 	*x = Upload{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[26]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2652,7 +2737,7 @@ func (x *Upload) String() string {
 func (*Upload) ProtoMessage() {}
 
 func (x *Upload) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[26]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2665,7 +2750,7 @@ func (x *Upload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upload.ProtoReflect.Descriptor instead.
 func (*Upload) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{26}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Upload) GetFormat() uint32 {
@@ -2769,7 +2854,7 @@ type Part struct {
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[27]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2781,7 +2866,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[27]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2794,7 +2879,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{27}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Part) GetFormat() uint32 {
@@ -2867,7 +2952,7 @@ type Done struct {
 
 func (x *Done) Reset() {
 	*x = Done{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[28]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2879,7 +2964,7 @@ func (x *Done) String() string {
 func (*Done) ProtoMessage() {}
 
 func (x *Done) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[28]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2892,7 +2977,7 @@ func (x *Done) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Done.ProtoReflect.Descriptor instead.
 func (*Done) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{28}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Done) GetFormat() uint32 {
@@ -2941,7 +3026,7 @@ type Checksum struct {
 
 func (x *Checksum) Reset() {
 	*x = Checksum{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[29]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2953,7 +3038,7 @@ func (x *Checksum) String() string {
 func (*Checksum) ProtoMessage() {}
 
 func (x *Checksum) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[29]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2966,7 +3051,7 @@ func (x *Checksum) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checksum.ProtoReflect.Descriptor instead.
 func (*Checksum) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{29}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Checksum) GetAlgorithm() string {
@@ -3009,7 +3094,7 @@ type Attributes struct {
 
 func (x *Attributes) Reset() {
 	*x = Attributes{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[30]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3021,7 +3106,7 @@ func (x *Attributes) String() string {
 func (*Attributes) ProtoMessage() {}
 
 func (x *Attributes) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[30]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3034,7 +3119,7 @@ func (x *Attributes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attributes.ProtoReflect.Descriptor instead.
 func (*Attributes) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{30}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Attributes) GetContentType() []byte {
@@ -3117,7 +3202,7 @@ type Tag struct {
 
 func (x *Tag) Reset() {
 	*x = Tag{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[31]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3129,7 +3214,7 @@ func (x *Tag) String() string {
 func (*Tag) ProtoMessage() {}
 
 func (x *Tag) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[31]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3142,7 +3227,7 @@ func (x *Tag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tag.ProtoReflect.Descriptor instead.
 func (*Tag) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{31}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Tag) GetKey() []byte {
@@ -3177,7 +3262,7 @@ type Extents struct {
 
 func (x *Extents) Reset() {
 	*x = Extents{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[32]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3189,7 +3274,7 @@ func (x *Extents) String() string {
 func (*Extents) ProtoMessage() {}
 
 func (x *Extents) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[32]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3202,7 +3287,7 @@ func (x *Extents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Extents.ProtoReflect.Descriptor instead.
 func (*Extents) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{32}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Extents) GetLayouts() []*Layout {
@@ -3269,7 +3354,7 @@ type Layout struct {
 
 func (x *Layout) Reset() {
 	*x = Layout{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[33]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3281,7 +3366,7 @@ func (x *Layout) String() string {
 func (*Layout) ProtoMessage() {}
 
 func (x *Layout) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[33]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3294,7 +3379,7 @@ func (x *Layout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Layout.ProtoReflect.Descriptor instead.
 func (*Layout) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{33}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Layout) GetStripeBytes() uint32 {
@@ -3468,7 +3553,7 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\buntil_ns\x18\x03 \x01(\x03R\auntilNs\"_\n" +
 	"\tLifecycle\x12/\n" +
 	"\x05rules\x18\x01 \x03(\v2\x19.ashlar.row.LifecycleRuleR\x05rules\x12!\n" +
-	"\fminimum_size\x18\x02 \x01(\tR\vminimumSize\"\xb6\x06\n" +
+	"\fminimum_size\x18\x02 \x01(\tR\vminimumSize\"\xf0\x06\n" +
 	"\rLifecycleRule\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aenabled\x18\x02 \x01(\bR\aenabled\x12\x16\n" +
@@ -3495,14 +3580,24 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\bfar_date\x18\x13 \x01(\v2\x13.ashlar.row.InstantR\afarDate\x12.\n" +
 	"\x13far_noncurrent_days\x18\x14 \x01(\x04R\x11farNoncurrentDays\x12$\n" +
 	"\x0efar_abort_days\x18\x15 \x01(\x04R\ffarAbortDays\x12.\n" +
-	"\x13far_noncurrent_keep\x18\x16 \x01(\rR\x11farNoncurrentKeep\"2\n" +
+	"\x13far_noncurrent_keep\x18\x16 \x01(\rR\x11farNoncurrentKeep\x128\n" +
+	"\vtransitions\x18\x17 \x03(\v2\x16.ashlar.row.TransitionR\vtransitions\"2\n" +
 	"\x04Form\x12\n" +
 	"\n" +
 	"\x06FILTER\x10\x00\x12\a\n" +
 	"\x03AND\x10\x01\x12\n" +
 	"\n" +
 	"\x06PREFIX\x10\x02\x12\t\n" +
-	"\x05EMPTY\x10\x03\"\x92\x02\n" +
+	"\x05EMPTY\x10\x03\"\xa2\x01\n" +
+	"\n" +
+	"Transition\x12#\n" +
+	"\rstorage_class\x18\x01 \x01(\tR\fstorageClass\x12\x1e\n" +
+	"\n" +
+	"noncurrent\x18\x02 \x01(\bR\n" +
+	"noncurrent\x12\x12\n" +
+	"\x04days\x18\x03 \x01(\rR\x04days\x12'\n" +
+	"\x04date\x18\x04 \x01(\v2\x13.ashlar.row.InstantR\x04date\x12\x12\n" +
+	"\x04keep\x18\x05 \x01(\rR\x04keep\"\x92\x02\n" +
 	"\n" +
 	"Encryption\x12/\n" +
 	"\x04mode\x18\x01 \x01(\x0e2\x1b.ashlar.row.Encryption.ModeR\x04mode\x12\x15\n" +
@@ -3692,7 +3787,7 @@ func file_s3gw_store_row_row_proto_rawDescGZIP() []byte {
 }
 
 var file_s3gw_store_row_row_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_s3gw_store_row_row_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_s3gw_store_row_row_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_s3gw_store_row_row_proto_goTypes = []any{
 	(Bucket_State)(0),          // 0: ashlar.row.Bucket.State
 	(Bucket_Versioning)(0),     // 1: ashlar.row.Bucket.Versioning
@@ -3718,23 +3813,24 @@ var file_s3gw_store_row_row_proto_goTypes = []any{
 	(*Lease)(nil),              // 21: ashlar.row.Lease
 	(*Lifecycle)(nil),          // 22: ashlar.row.Lifecycle
 	(*LifecycleRule)(nil),      // 23: ashlar.row.LifecycleRule
-	(*Encryption)(nil),         // 24: ashlar.row.Encryption
-	(*Notification)(nil),       // 25: ashlar.row.Notification
-	(*NotificationRule)(nil),   // 26: ashlar.row.NotificationRule
-	(*Event)(nil),              // 27: ashlar.row.Event
-	(*Marker)(nil),             // 28: ashlar.row.Marker
-	(*Object)(nil),             // 29: ashlar.row.Object
-	(*Replication)(nil),        // 30: ashlar.row.Replication
-	(*Delivery)(nil),           // 31: ashlar.row.Delivery
-	(*Manifest)(nil),           // 32: ashlar.row.Manifest
-	(*Upload)(nil),             // 33: ashlar.row.Upload
-	(*Part)(nil),               // 34: ashlar.row.Part
-	(*Done)(nil),               // 35: ashlar.row.Done
-	(*Checksum)(nil),           // 36: ashlar.row.Checksum
-	(*Attributes)(nil),         // 37: ashlar.row.Attributes
-	(*Tag)(nil),                // 38: ashlar.row.Tag
-	(*Extents)(nil),            // 39: ashlar.row.Extents
-	(*Layout)(nil),             // 40: ashlar.row.Layout
+	(*Transition)(nil),         // 24: ashlar.row.Transition
+	(*Encryption)(nil),         // 25: ashlar.row.Encryption
+	(*Notification)(nil),       // 26: ashlar.row.Notification
+	(*NotificationRule)(nil),   // 27: ashlar.row.NotificationRule
+	(*Event)(nil),              // 28: ashlar.row.Event
+	(*Marker)(nil),             // 29: ashlar.row.Marker
+	(*Object)(nil),             // 30: ashlar.row.Object
+	(*Replication)(nil),        // 31: ashlar.row.Replication
+	(*Delivery)(nil),           // 32: ashlar.row.Delivery
+	(*Manifest)(nil),           // 33: ashlar.row.Manifest
+	(*Upload)(nil),             // 34: ashlar.row.Upload
+	(*Part)(nil),               // 35: ashlar.row.Part
+	(*Done)(nil),               // 36: ashlar.row.Done
+	(*Checksum)(nil),           // 37: ashlar.row.Checksum
+	(*Attributes)(nil),         // 38: ashlar.row.Attributes
+	(*Tag)(nil),                // 39: ashlar.row.Tag
+	(*Extents)(nil),            // 40: ashlar.row.Extents
+	(*Layout)(nil),             // 41: ashlar.row.Layout
 }
 var file_s3gw_store_row_row_proto_depIdxs = []int32{
 	0,  // 0: ashlar.row.Bucket.state:type_name -> ashlar.row.Bucket.State
@@ -3742,9 +3838,9 @@ var file_s3gw_store_row_row_proto_depIdxs = []int32{
 	12, // 2: ashlar.row.Bucket.settings:type_name -> ashlar.row.Setting
 	9,  // 3: ashlar.row.Bucket.default_lock:type_name -> ashlar.row.DefaultLock
 	22, // 4: ashlar.row.Bucket.lifecycle:type_name -> ashlar.row.Lifecycle
-	24, // 5: ashlar.row.Bucket.default_encryption:type_name -> ashlar.row.Encryption
+	25, // 5: ashlar.row.Bucket.default_encryption:type_name -> ashlar.row.Encryption
 	8,  // 6: ashlar.row.Bucket.quota:type_name -> ashlar.row.Quota
-	25, // 7: ashlar.row.Bucket.notification:type_name -> ashlar.row.Notification
+	26, // 7: ashlar.row.Bucket.notification:type_name -> ashlar.row.Notification
 	2,  // 8: ashlar.row.DefaultLock.mode:type_name -> ashlar.row.Lock.Mode
 	2,  // 9: ashlar.row.Lock.mode:type_name -> ashlar.row.Lock.Mode
 	3,  // 10: ashlar.row.Lock.hold:type_name -> ashlar.row.Lock.Hold
@@ -3754,37 +3850,39 @@ var file_s3gw_store_row_row_proto_depIdxs = []int32{
 	16, // 14: ashlar.row.Feed.readers:type_name -> ashlar.row.Reader
 	16, // 15: ashlar.row.Subscription.reader:type_name -> ashlar.row.Reader
 	19, // 16: ashlar.row.Change.edits:type_name -> ashlar.row.Edit
-	29, // 17: ashlar.row.Edit.before:type_name -> ashlar.row.Object
-	29, // 18: ashlar.row.Edit.after:type_name -> ashlar.row.Object
+	30, // 17: ashlar.row.Edit.before:type_name -> ashlar.row.Object
+	30, // 18: ashlar.row.Edit.after:type_name -> ashlar.row.Object
 	23, // 19: ashlar.row.Lifecycle.rules:type_name -> ashlar.row.LifecycleRule
-	38, // 20: ashlar.row.LifecycleRule.tags:type_name -> ashlar.row.Tag
+	39, // 20: ashlar.row.LifecycleRule.tags:type_name -> ashlar.row.Tag
 	4,  // 21: ashlar.row.LifecycleRule.form:type_name -> ashlar.row.LifecycleRule.Form
 	11, // 22: ashlar.row.LifecycleRule.far_date:type_name -> ashlar.row.Instant
-	5,  // 23: ashlar.row.Encryption.mode:type_name -> ashlar.row.Encryption.Mode
-	26, // 24: ashlar.row.Notification.rules:type_name -> ashlar.row.NotificationRule
-	6,  // 25: ashlar.row.NotificationRule.kind:type_name -> ashlar.row.NotificationRule.Kind
-	36, // 26: ashlar.row.Object.checksum:type_name -> ashlar.row.Checksum
-	37, // 27: ashlar.row.Object.attributes:type_name -> ashlar.row.Attributes
-	39, // 28: ashlar.row.Object.extents:type_name -> ashlar.row.Extents
-	10, // 29: ashlar.row.Object.lock:type_name -> ashlar.row.Lock
-	24, // 30: ashlar.row.Object.encryption:type_name -> ashlar.row.Encryption
-	30, // 31: ashlar.row.Object.replication:type_name -> ashlar.row.Replication
-	31, // 32: ashlar.row.Replication.deliveries:type_name -> ashlar.row.Delivery
-	39, // 33: ashlar.row.Manifest.extents:type_name -> ashlar.row.Extents
-	37, // 34: ashlar.row.Upload.attributes:type_name -> ashlar.row.Attributes
-	10, // 35: ashlar.row.Upload.lock:type_name -> ashlar.row.Lock
-	24, // 36: ashlar.row.Upload.encryption:type_name -> ashlar.row.Encryption
-	36, // 37: ashlar.row.Part.checksum:type_name -> ashlar.row.Checksum
-	39, // 38: ashlar.row.Part.extents:type_name -> ashlar.row.Extents
-	29, // 39: ashlar.row.Done.object:type_name -> ashlar.row.Object
-	38, // 40: ashlar.row.Attributes.user:type_name -> ashlar.row.Tag
-	38, // 41: ashlar.row.Attributes.tags:type_name -> ashlar.row.Tag
-	40, // 42: ashlar.row.Extents.layouts:type_name -> ashlar.row.Layout
-	43, // [43:43] is the sub-list for method output_type
-	43, // [43:43] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	24, // 23: ashlar.row.LifecycleRule.transitions:type_name -> ashlar.row.Transition
+	11, // 24: ashlar.row.Transition.date:type_name -> ashlar.row.Instant
+	5,  // 25: ashlar.row.Encryption.mode:type_name -> ashlar.row.Encryption.Mode
+	27, // 26: ashlar.row.Notification.rules:type_name -> ashlar.row.NotificationRule
+	6,  // 27: ashlar.row.NotificationRule.kind:type_name -> ashlar.row.NotificationRule.Kind
+	37, // 28: ashlar.row.Object.checksum:type_name -> ashlar.row.Checksum
+	38, // 29: ashlar.row.Object.attributes:type_name -> ashlar.row.Attributes
+	40, // 30: ashlar.row.Object.extents:type_name -> ashlar.row.Extents
+	10, // 31: ashlar.row.Object.lock:type_name -> ashlar.row.Lock
+	25, // 32: ashlar.row.Object.encryption:type_name -> ashlar.row.Encryption
+	31, // 33: ashlar.row.Object.replication:type_name -> ashlar.row.Replication
+	32, // 34: ashlar.row.Replication.deliveries:type_name -> ashlar.row.Delivery
+	40, // 35: ashlar.row.Manifest.extents:type_name -> ashlar.row.Extents
+	38, // 36: ashlar.row.Upload.attributes:type_name -> ashlar.row.Attributes
+	10, // 37: ashlar.row.Upload.lock:type_name -> ashlar.row.Lock
+	25, // 38: ashlar.row.Upload.encryption:type_name -> ashlar.row.Encryption
+	37, // 39: ashlar.row.Part.checksum:type_name -> ashlar.row.Checksum
+	40, // 40: ashlar.row.Part.extents:type_name -> ashlar.row.Extents
+	30, // 41: ashlar.row.Done.object:type_name -> ashlar.row.Object
+	39, // 42: ashlar.row.Attributes.user:type_name -> ashlar.row.Tag
+	39, // 43: ashlar.row.Attributes.tags:type_name -> ashlar.row.Tag
+	41, // 44: ashlar.row.Extents.layouts:type_name -> ashlar.row.Layout
+	45, // [45:45] is the sub-list for method output_type
+	45, // [45:45] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_s3gw_store_row_row_proto_init() }
@@ -3792,14 +3890,14 @@ func file_s3gw_store_row_row_proto_init() {
 	if File_s3gw_store_row_row_proto != nil {
 		return
 	}
-	file_s3gw_store_row_row_proto_msgTypes[26].OneofWrappers = []any{}
+	file_s3gw_store_row_row_proto_msgTypes[27].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_s3gw_store_row_row_proto_rawDesc), len(file_s3gw_store_row_row_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   34,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

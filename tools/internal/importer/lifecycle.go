@@ -62,6 +62,9 @@ func (b *bucket) readRules(ctx context.Context) (r rules, err error) {
 	if err != nil || own == nil {
 		return r, err
 	}
+	if r.foreign = bytes.Contains(own, []byte("Transition>")); r.foreign { // an import brings none
+		return r, nil
+	}
 	has, err := s3.ParseLifecycleMinIO(own)
 	if err != nil {
 		return r, err

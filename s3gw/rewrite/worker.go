@@ -1,0 +1,219 @@
+package rewrite
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"ashlar"
+	"ashlar/placement/topology"
+	"ashlar/s3gw/store"
+)
+
+const (
+	// jobEvery is the pause between two looks at the job, idleEvery while no plan can exist.
+	jobEvery  = time.Second
+	idleEvery = 10 * time.Minute
+	// pollPerRead keeps the polls of all gateways to a thousand reads a second.
+	pollPerRead = time.Millisecond
+	// saveEvery is how often progress is stored.
+	saveEvery = 2 * time.Second
+	// The pause after a round that achieved nothing doubles from restMin to restMax.
+	restMin, restMax = 2 * time.Second, 10 * time.Minute
+)
+
+type worker struct {
+	*Cluster
+	rewriter *store.Rewriter
+	gate     *gate
+	log      *slog.Logger
+}
+
+// Run does this gateway's share of the job and of the transitions until ctx ends. It looks for
+// transitions every so often.
+func (c *Cluster) Run(ctx context.Context, every time.Duration) {
+	w := &worker{Cluster: c, rewriter: c.Store.Rewriter(), gate: newGate(c), log: cmp.Or(c.Log, slog.New(slog.DiscardHandler))}
+	var both sync.WaitGroup
+	both.Go(func() { w.runTransitions(ctx, every) })
+	w.runJob(ctx)
+	both.Wait()
+}
+
+// pause waits between two looks at all shards, and reports whether ctx still lasts.
+func (w *worker) pause(ctx context.Context, least time.Duration, shards int) bool {
+	w.gate.mu.Lock()
+	reads := shards * w.gate.gateways
+	w.gate.mu.Unlock()
+	return sleep(ctx, ashlar.PollPause(ctx, max(least, time.Duration(reads)*pollPerRead))) == nil
+}
+
+func (w *worker) runJob(ctx context.Context) {
+	var idleSince time.Time // when it last saw that no job runs
+	for shards := 0; w.pause(ctx, jobEvery, shards); {
+		if m := w.Maps(); !m.Formed() || PlanID(m) == "" && time.Since(idleSince) < idleEvery {
+			continue
+		}
+		for more := true; more && ctx.Err() == nil; {
+			j, err := w.job(ctx)
+			m := w.Maps()
+			if err != nil {
+				break
+			}
+			if idleSince, shards = time.Now(), 0; !j.running(m) {
+				break
+			}
+			idleSince, shards = time.Time{}, len(m.Shards)
+			more = j.mayProceed(m) == nil && (j.Rest == 0 || time.Until(j.Begin) <= 0) && w.step(ctx, &j)
+		}
+	}
+}
+
+// mayProceed returns why the job must rest. Rebuilds and rebalancing have the same budget.
+func (j *job) mayProceed(m *topology.Map) error {
+	switch {
+	case m.Settings.MovesPaused:
+		return errPaused
+	case m.Filling():
+		return errMovesFirst
+	case j.superseded(m):
+		return errSuperseded
+	}
+	return nil
+}
+
+// step gives each shard a turn, and ends the round if all are done. It reports whether the job
+// has advanced.
+func (w *worker) step(ctx context.Context, j *job) bool {
+	pending := func(shard ashlar.ShardID) bool {
+		p, err := w.progress(ctx, j, shard)
+		return err == nil && !p.Done
+	}
+	if w.visit(ctx, "rewrite", pending, func(ctx context.Context, shard ashlar.ShardID) bool { return w.walk(ctx, j, shard) }) {
+		return true
+	}
+	all, err := w.allProgress(ctx, j)
+	if err != nil || slices.ContainsFunc(all, func(p progress) bool { return !p.Done || p.Round != j.Round }) {
+		return false
+	}
+	next, rewrote := *j, false
+	next.Failed, next.Error = 0, ""
+	for _, p := range all {
+		next.Failed, next.Error, rewrote = next.Failed+p.Failed, cmp.Or(next.Error, p.Error), rewrote || p.Rewrote
+	}
+	switch {
+	case rewrote:
+		next.Round, next.Rest = j.Round+1, 0
+	case next.Failed > 0:
+		next.Round, next.Rest = j.Round+1, min(max(2*j.Rest, restMin), restMax)
+	default:
+		next.Finished = time.Now().UTC()
+	}
+	if next.Begin = time.Now().UTC().Add(next.Rest); w.write(ctx, 0, jobKey, j.version, next) != nil {
+		return false
+	}
+	if next.Failed > 0 {
+		w.log.Warn("rewrite: some versions could not be rewritten, and are tried again", "plan", j.Plan, "versions", next.Failed, "err", next.Error)
+	} else if !next.Finished.IsZero() {
+		w.log.Info("rewrite: finished; earlier backups refer to pieces that are freed, so take a new one", "plan", j.Plan)
+	}
+	return true
+}
+
+// walk continues the round in one shard for a turn, and reports whether it came further.
+func (w *worker) walk(ctx context.Context, j *job, shard ashlar.ShardID) (advanced bool) {
+	now, err := w.job(ctx) // j may be a turn old, or many
+	if err != nil || now.version != j.version {
+		return false
+	}
+	p, err := w.progress(ctx, j, shard)
+	if err != nil || p.Done || p.Round != j.Round {
+		return false
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	t := &tracker{w: w, j: j, shard: shard, p: p}
+	var saving sync.WaitGroup
+	saving.Go(func() {
+		for sleep(ctx, saveEvery) == nil && t.save(ctx) {
+		}
+		cancel()
+	})
+	admit := func(ctx context.Context, to topology.Class, extents []ashlar.Extent) (func(), error) {
+		if !slices.Contains(j.Targets, targetOf(to)) {
+			return nil, errSuperseded
+		}
+		return w.gate.admit(ctx, to, extents, j.mayProceed)
+	}
+	for deadline := time.Now().Add(turnLength); !p.Done && ctx.Err() == nil && time.Now().Before(deadline); {
+		page, err := w.rewriter.Outdated(ctx, shard, p.Cursor, pageRows)
+		if err != nil {
+			t.change(func(p *progress) { p.Waiting = err.Error() })
+			break
+		}
+		tasks := slices.DeleteFunc(page.List, func(t store.Task) bool { return t.Class.Name != "" && !j.covers(t.Class.Name) })
+		out := runTasks(ctx, tasks, deadline, admit, t.count)
+		p = t.change(func(p *progress) {
+			if p.Failed, p.Waiting = p.Failed+out.failed, string(out.wait); out.failure != nil {
+				p.Error = out.failure.Error()
+			}
+			if p.Cursor, p.Done = page.Next, page.Next == nil; out.ended < len(tasks) {
+				p.Cursor, p.Done = tasks[out.ended].At, false
+			}
+		})
+		if advanced = out.wait == ""; !advanced {
+			break
+		}
+	}
+	cancel()
+	saving.Wait()
+	return t.save(ctx) && advanced
+}
+
+// covers reports whether the class existed when the plan was made.
+func (j *job) covers(class string) bool {
+	return slices.ContainsFunc(j.Targets, func(t target) bool { return t.Class == class })
+}
+
+// tracker holds the progress of a walk between saves.
+type tracker struct {
+	w     *worker
+	j     *job
+	shard ashlar.ShardID
+
+	mu sync.Mutex
+	p  progress
+}
+
+func (t *tracker) change(fn func(*progress)) progress {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	fn(&t.p)
+	return t.p
+}
+
+func (t *tracker) count(done store.Rewritten) {
+	t.change(func(p *progress) {
+		if p.Versions, p.Bytes = p.Versions+done.Versions, p.Bytes+done.Bytes; done.Bytes > 0 {
+			p.Rewrote, p.Waiting = true, ""
+		}
+	})
+}
+
+// save stores the progress, also after ctx has ended. It reports false if that failed, or if
+// another gateway has written the row.
+func (t *tracker) save(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), metaTimeout)
+	defer cancel()
+	p := t.change(func(p *progress) { p.Updated = time.Now().UTC() })
+	if t.w.write(ctx, t.shard, progressKey, p.version, p) != nil {
+		return false
+	}
+	stored, err := t.w.progress(ctx, t.j, t.shard)
+	if err != nil || !stored.Updated.Equal(p.Updated) {
+		return false
+	}
+	t.change(func(p *progress) { p.version = stored.version })
+	return true
+}
