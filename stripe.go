@@ -119,10 +119,33 @@ type Extent struct {
 	StripeBytes uint32
 	// SmallMax is the length up to which a stripe is coded with Small.
 	SmallMax uint32
-	// Large codes stripes longer than SmallMax, Small the others.
+	// Large codes stripes longer than SmallMax, SmallCode the others. Small also names the layout.
 	Large, Small Code
 	// Table is that of the placement groups of its stripes.
 	Table uint8 `json:",omitempty"`
+}
+
+// WithWideCells returns the extent in layout 2, whose erasure-coded stripes have wide cells (see
+// package ec). It is unchanged unless Small makes copies.
+//
+// The layout is stored as a Small without data pieces and with as many pieces as there are copies.
+// So versions 1 and 2 pass the extent on and delete it correctly, but their hosts do not read it.
+func (e Extent) WithWideCells() Extent {
+	if e.Small.K == 1 {
+		e.Small = Code{M: e.Small.M + 1}
+	}
+	return e
+}
+
+// WideCells reports whether the extent has layout 2.
+func (e Extent) WideCells() bool { return e.Small.K == 0 && e.Small.M > 0 }
+
+// SmallCode returns the code of stripes up to SmallMax.
+func (e Extent) SmallCode() Code {
+	if e.WideCells() {
+		return Code{K: 1, M: e.Small.M - 1}
+	}
+	return e.Small
 }
 
 // Stripe is one stripe of an extent.
@@ -132,6 +155,8 @@ type Stripe struct {
 	// Offset in the extent and length, in bytes of user data.
 	Offset uint64
 	Bytes  uint32
+	// WideCells: it is erasure-coded in layout 2.
+	WideCells bool
 }
 
 // Stripes yields the stripes of the extent that hold any byte of
@@ -160,7 +185,8 @@ func (e Extent) Stripe(bucket BucketID, key string, n uint32) Stripe {
 		Bytes:  uint32(min(uint64(e.StripeBytes), e.Bytes-off)),
 	}
 	if s.Bytes <= e.SmallMax {
-		s.Code = e.Small
+		s.Code = e.SmallCode()
 	}
+	s.WideCells = e.WideCells() && s.Code.K > 1
 	return s
 }

@@ -403,7 +403,7 @@ func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.
 	h.repairs.Store(repairs)
 	h.coord = stripe.New(stripe.Config{
 		Local: h.id, Maps: h.place.Map, Dial: h.disksOf, Missed: repairs.Add, HandedOff: repairs.Add,
-		Memory: memory, Cache: pool.Share(cacheBytes), Log: h.log,
+		Memory: memory, Cache: pool.Share(cacheBytes), Log: h.log, WideCells: h.noOlderHost,
 	})
 	h.Stripes = h.coord
 	h.serving.Store(h.coord)

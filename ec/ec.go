@@ -13,6 +13,11 @@
 //	last row      │ short    │ short    │  │ short  00│                 │ a multiple of 64 B
 //	              └──────────┴──────────┴──┴──────────┴─────────────────┘
 //
+// That is layout 1. In layout 2 a cell has WideCell bytes, and the last row is not
+// shortened but takes what is left in addition. So no cell of a stripe of a full row
+// or more is narrower, and a short range lies in two pieces at most. The pieces are as
+// long as in layout 1: only those who read or write user bytes need to know the layout.
+//
 // Byte j of the parity depends on byte j of the data pieces alone, so that any
 // column range of a lost piece is rebuilt from the same range of k others, and
 // coding goes column by column in slices that stay in the second-level cache.
@@ -36,6 +41,10 @@ import (
 // Cell is the height of a full row, in bytes, and the largest slice that is
 // coded at once: twelve of them fit the second-level cache.
 const Cell = 64 * ashlar.KiB
+
+// WideCell is the height of a row in layout 2. It holds two encrypted packages of 64 KiB with
+// their tags, which is what any 64 KiB of content lie in.
+const WideCell = 2*Cell + align
 
 // align is what the height of the last row is rounded up to, in bytes: one
 // vector register of the coder.

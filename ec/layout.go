@@ -11,8 +11,9 @@ import (
 type Layout struct {
 	k     int
 	bytes int
+	cell  int
 	rows  int // rows of full cells
-	last  int // height of the last, shortened row; 0 if there is none
+	last  int // height of the row after those; 0 if there is none
 }
 
 // Span is a run of user bytes that lie together in one data piece.
@@ -29,10 +30,11 @@ type Range struct{ Lo, Hi int }
 // Len returns the number of columns.
 func (r Range) Len() int { return r.Hi - r.Lo }
 
-// NewLayout returns the layout of a stripe of that many user bytes.
+// NewLayout returns the layout of a stripe of that many user bytes, in layout 1. The length of
+// its pieces is the same in both layouts.
 func NewLayout(code ashlar.Code, stripeBytes int) Layout {
 	k := max(1, int(code.K))
-	l := Layout{k: k, bytes: stripeBytes, rows: stripeBytes / (k * Cell)}
+	l := Layout{k: k, bytes: stripeBytes, cell: Cell, rows: stripeBytes / (k * Cell)}
 	rest := stripeBytes - l.rows*k*Cell
 	l.last = (rest + k - 1) / k
 	if k > 1 {
@@ -41,8 +43,19 @@ func NewLayout(code ashlar.Code, stripeBytes int) Layout {
 	return l
 }
 
+// LayoutOf returns the layout that a stripe names.
+func LayoutOf(s ashlar.Stripe) Layout {
+	l := NewLayout(s.Code, int(s.Bytes))
+	if s.WideCells {
+		piece := l.PieceBytes()
+		l.cell, l.rows = WideCell, max(0, piece/WideCell-1)
+		l.last = piece - l.rows*WideCell
+	}
+	return l
+}
+
 // PieceBytes is the length of every piece of the stripe.
-func (l Layout) PieceBytes() int { return l.rows*Cell + l.last }
+func (l Layout) PieceBytes() int { return l.rows*l.cell + l.last }
 
 // Bytes is the length of the stripe's user data; Capacity adds the padding.
 func (l Layout) Bytes() int { return l.bytes }
@@ -51,7 +64,16 @@ func (l Layout) Bytes() int { return l.bytes }
 func (l Layout) Capacity() int { return l.k * l.PieceBytes() }
 
 // RowBytes is the number of user bytes in a full row.
-func (l Layout) RowBytes() int { return l.k * Cell }
+func (l Layout) RowBytes() int { return l.k * l.cell }
+
+// Row returns the columns of the row that holds stripe byte off.
+func (l Layout) Row(off int) Range {
+	row := min(off/l.RowBytes(), l.rows)
+	if row == l.rows {
+		return Range{row * l.cell, l.PieceBytes()}
+	}
+	return Range{row * l.cell, (row + 1) * l.cell}
+}
 
 // Spans yields the runs that hold stripe bytes [off, off+n) in user order. The
 // range may reach into the padding, up to Capacity.
@@ -70,14 +92,11 @@ func (l Layout) Spans(off, n int) iter.Seq[Span] {
 
 // at returns the span from stripe byte off to the end of its cell.
 func (l Layout) at(off int) Span {
-	row, height := off/l.RowBytes(), Cell
-	if row >= l.rows {
-		row, height = l.rows, l.last
-	}
-	in := off - row*l.RowBytes()
+	row := l.Row(off)
+	in, height := off-row.Lo*l.k, row.Len()
 	return Span{
 		Piece: in / height,
-		Off:   row*Cell + in%height,
+		Off:   row.Lo + in%height,
 		At:    off,
 		Bytes: height - in%height,
 	}

@@ -152,7 +152,7 @@ func (c NewCluster) settings() topology.Settings {
 		bits++
 	}
 	return topology.Settings{
-		Large: c.Large, Small: c.Small, SmallMax: c.SmallMax, StripeBytes: c.StripeSize,
+		Large: c.Large, Small: c.Small, SmallMax: c.SmallMax, StripeBytes: c.StripeSize, WideCells: true,
 		GroupBits: bits, BucketShards: uint8(c.BucketShards),
 		DownAfter: time.Duration(c.DownAfter), OutAfter: time.Duration(c.OutAfter),
 	}

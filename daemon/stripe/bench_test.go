@@ -41,7 +41,7 @@ func BenchmarkWrite(b *testing.B) {
 	for _, n := range []int64{4 * ashlar.KiB, ashlar.MiB, 64 * ashlar.MiB} {
 		b.Run(fmt.Sprint(n/ashlar.KiB, "KiB"), func(b *testing.B) {
 			k := newCluster(b, 12, func(s *topology.Settings, c *Config) {
-				s.StripeBytes = 16 * ashlar.MiB
+				s.StripeBytes, s.WideCells = 16*ashlar.MiB, true
 				c.Dial = func(ashlar.HostID) (wire.Pieces, error) { return sink{}, nil }
 			})
 			b.SetBytes(n)

@@ -17,7 +17,7 @@ import (
 // installed is a cluster with the default stripes, and the memory of a host with so many bytes of buffers.
 func installed(t *testing.T, bufferBytes int64) *cluster {
 	return newCluster(t, 12, func(s *topology.Settings, c *Config) {
-		s.SmallMax, s.StripeBytes = ashlar.MiB, 16*ashlar.MiB
+		s.SmallMax, s.StripeBytes, s.WideCells = ashlar.MiB, 16*ashlar.MiB, true
 		pool := buffer.NewPool()
 		t.Cleanup(pool.Close)
 		c.Memory = NewMemory(pool, bufferBytes/2)

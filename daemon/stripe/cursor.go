@@ -52,8 +52,7 @@ func (q *cursor) skipExtents() {
 	}
 }
 
-// next returns the next unit; there must be one. It ends at a row, so that the one after it
-// starts at one and no cell is read twice.
+// next returns the next unit; there must be one.
 func (q *cursor) next() unit {
 	e := q.req.Extents[q.at]
 	s := e.Stripe(q.req.Bucket, q.req.Key, uint32(q.off/uint64(e.StripeBytes)))
@@ -61,18 +60,51 @@ func (q *cursor) next() unit {
 		stripe: s, extent: e, off: int(q.off - s.Offset),
 		owner: ashlar.Owner{Bucket: q.req.Bucket, Key: q.req.Key, Part: e.Part, Offset: s.Offset},
 	}
-	row := ec.NewLayout(s.Code, int(s.Bytes)).RowBytes()
-	for rows := (q.limits.height(s.Code, int(s.Bytes)) + ec.Cell - 1) / ec.Cell; ; rows = (rows + 1) / 2 {
-		end := min(int(s.Bytes), (u.off/row+rows)*row)
-		u.n = int(min(uint64(end-u.off), q.left))
-		if rows == 1 || rebuildWeight(u) <= q.limits.rebuild {
-			break
-		}
+	if s.WideCells {
+		u.n = q.wideLength(u)
+	} else {
+		u.n = q.length(u)
 	}
 	q.left -= uint64(u.n)
 	q.off += uint64(u.n)
 	q.skipExtents()
 	return u
+}
+
+// length returns the length of a unit in layout 1. It ends at a row, so that the one after it
+// starts at one and no cell is read twice.
+func (q *cursor) length(u unit) int {
+	s := u.stripe
+	row := ec.LayoutOf(s).RowBytes()
+	for rows := (q.limits.height(s.Code, int(s.Bytes)) + ec.Cell - 1) / ec.Cell; ; rows = (rows + 1) / 2 {
+		end := min(int(s.Bytes), (u.off/row+rows)*row)
+		u.n = int(min(uint64(end-u.off), q.left))
+		if rows == 1 || rebuildWeight(u) <= q.limits.rebuild {
+			return u.n
+		}
+	}
+}
+
+// wideLength is length in layout 2. Its rows may exceed the limits: then a unit is some cells,
+// or a part of one.
+func (q *cursor) wideLength(u unit) int {
+	s, k := u.stripe, int(u.stripe.Code.K)
+	layout, height := ec.LayoutOf(s), q.limits.height(s.Code, int(s.Bytes))
+	rest := int(min(uint64(int(s.Bytes)-u.off), q.left))
+	for u.n = min(rest, k*height); ; u.n = (u.n + 1) / 2 {
+		if end := u.off + u.n; u.n < rest {
+			row := layout.Row(end)
+			if start := row.Lo * k; start > u.off {
+				u.n = start - u.off
+			} else if cell := end - (end-start)%row.Len(); cell > u.off {
+				u.n = cell - u.off
+			}
+		}
+		fits := weightOf(u) <= int64(k)*buffer.Size(height) && rebuildWeight(u) <= q.limits.rebuild
+		if fits || u.n <= ec.Cell && layout.Columns(u.off, u.n).Len() == u.n {
+			return u.n
+		}
+	}
 }
 
 // weight is the most memory that any unit from here on needs.
@@ -90,10 +122,14 @@ func (q cursor) weight() int64 {
 		for _, bytes := range [2]uint64{min(e.Bytes, full), (e.Bytes-1)%full + 1} { // its first and last stripe
 			code := e.Large
 			if bytes <= uint64(e.SmallMax) {
-				code = e.Small
+				code = e.SmallCode()
 			}
 			// A unit starts at a row, and may not fill its last one.
-			height := min(uint64(q.limits.height(code, int(bytes))), q.left/uint64(code.K)+ec.Cell)
+			row := uint64(ec.Cell)
+			if e.WideCells() && code.K > 1 {
+				row = 2 * ec.WideCell
+			}
+			height := min(uint64(q.limits.height(code, int(bytes))), q.left/uint64(code.K)+row)
 			most = max(most, int64(code.K)*buffer.Size(int(height)))
 		}
 		if rest <= e.Bytes {
@@ -108,7 +144,7 @@ func (q cursor) weight() int64 {
 // for an extra read or for a first read that is late. A piece of which only some of the
 // columns are needed may have both, and a third into which it is decoded.
 func rebuildWeight(u unit) int64 {
-	layout := ec.NewLayout(u.stripe.Code, int(u.stripe.Bytes))
+	layout := ec.LayoutOf(u.stripe)
 	cols, partial := layout.Columns(u.off, u.n), 0
 	var space [ashlar.PiecesMax]ec.Range
 	for _, r := range layout.Ranges(space[:0], u.off, u.n) {

@@ -94,7 +94,7 @@ func (f *fetch) getPiece(ctx context.Context, at topology.Seat, piece, off int, 
 func (c *Coordinator) ReadPiece(ctx context.Context, r wire.PieceRead, dst []byte) error {
 	const op = "stripe: read piece"
 	e := r.Extent
-	if e.StripeBytes == 0 || !possible(e.Large) || !possible(e.Small) || uint64(r.Stripe)*uint64(e.StripeBytes) >= e.Bytes {
+	if e.StripeBytes == 0 || !possible(e.Large) || !possible(e.SmallCode()) || uint64(r.Stripe)*uint64(e.StripeBytes) >= e.Bytes {
 		return ashlar.E(op, "", ashlar.Invalid, fmt.Errorf("no stripe %d in extent %+v", r.Stripe, e))
 	}
 	s := e.Stripe(r.Bucket, r.Key, r.Stripe)

@@ -102,7 +102,7 @@ func (c *Coordinator) fetchOnce(ctx context.Context, m *topology.Map, lease *buf
 	ctx, cancel := context.WithCancel(ctx)
 	f := &fetch{
 		c: c, m: m, u: u, lease: lease, ctx: ctx, rec: wire.RecorderOf(ctx),
-		layout: ec.NewLayout(u.stripe.Code, int(u.stripe.Bytes)),
+		layout: ec.LayoutOf(u.stripe),
 	}
 	f.cols = f.layout.Columns(u.off, u.n)
 	f.need = f.layout.Ranges(nil, u.off, u.n)

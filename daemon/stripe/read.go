@@ -23,7 +23,7 @@ var errClosed = errors.New("the stream is closed")
 func (c *Coordinator) ReadStripes(ctx context.Context, req wire.ReadRequest) (io.ReadCloser, error) {
 	var total uint64
 	for _, e := range req.Extents {
-		if e.Bytes > 0 && (e.StripeBytes == 0 || !possible(e.Large) || !possible(e.Small)) {
+		if e.Bytes > 0 && (e.StripeBytes == 0 || !possible(e.Large) || !possible(e.SmallCode())) {
 			return nil, ashlar.E("stripe: read", "", ashlar.Invalid, fmt.Errorf("impossible extent %+v", e))
 		}
 		total += e.Bytes

@@ -128,6 +128,8 @@ type Config struct {
 	Missed func(Missed)
 	// HandedOff is told likewise of every piece that is stored on a handoff disk only.
 	HandedOff func(Missed)
+	// WideCells reports whether all hosts can read extents of layout 2. Nil means that they can.
+	WideCells func() bool
 	// Memory is required.
 	Memory *Memory
 	// Cache is the memory for copies of what is read often; nobody waits for it. With nil
@@ -182,6 +184,9 @@ func New(cfg Config) *Coordinator {
 	}
 	if cfg.HandedOff == nil {
 		cfg.HandedOff = func(Missed) {}
+	}
+	if cfg.WideCells == nil {
+		cfg.WideCells = func() bool { return true }
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)

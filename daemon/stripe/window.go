@@ -45,7 +45,7 @@ func (w *window) release() {
 
 // weightOf is the memory that a unit's parts need.
 func weightOf(u unit) int64 {
-	layout, sum := ec.NewLayout(u.stripe.Code, int(u.stripe.Bytes)), int64(0)
+	layout, sum := ec.LayoutOf(u.stripe), int64(0)
 	var space [ashlar.PiecesMax]ec.Range
 	for _, r := range layout.Ranges(space[:0], u.off, u.n) {
 		if r.Hi > 0 {

@@ -54,6 +54,9 @@ func (c *Coordinator) WriteStripes(ctx context.Context, req wire.WriteRequest, b
 		u.memory = c.cfg.Memory.BriefWrite
 	}
 	u.allowForTags()
+	if m.Settings.WideCells && u.ext.Large.K > 1 && c.cfg.WideCells() {
+		u.ext = u.ext.WithWideCells()
+	}
 	u.body = &source{r: body, got: &u.receiving.bytes}
 	u.interrupt, _ = body.(wire.Interrupter)
 	c.uploads.add(u)
@@ -76,6 +79,9 @@ func (c *Coordinator) WriteStripes(ctx context.Context, req wire.WriteRequest, b
 	u.finish(err == nil)
 	if err != nil {
 		return ashlar.Extent{}, err
+	}
+	if u.ext.Bytes <= uint64(u.ext.SmallMax) { // copies have no cells, so every release may read them
+		u.ext.Small = u.ext.SmallCode()
 	}
 	return u.ext, nil
 }
@@ -150,7 +156,7 @@ func (u *upload) gathered(ctx context.Context, n uint32) (bool, error) {
 	size := int(u.ext.StripeBytes)
 	// The bytes gathered and the pieces are leased together: waiting for the
 	// second while holding the first could deadlock.
-	lease, err := u.lease(ctx, max(weight(u.ext.Large, size), weight(u.ext.Small, size))+buffer.Size(size))
+	lease, err := u.lease(ctx, max(weight(u.ext.Large, size), weight(u.ext.SmallCode(), size))+buffer.Size(size))
 	if err != nil {
 		return false, err
 	}
@@ -321,7 +327,7 @@ func newPieces(s ashlar.Stripe, lease *buffer.Lease) (*pieces, error) {
 	}
 	n := s.Code.Pieces()
 	p := &pieces{
-		stripe: s, coder: coder, layout: ec.NewLayout(s.Code, int(s.Bytes)),
+		stripe: s, coder: coder, layout: ec.LayoutOf(s),
 		bufs: make([]*buffer.Buf, 0, n), views: make([][]byte, n), sums: make([]uint32, n),
 	}
 	for i := range n {
@@ -350,18 +356,18 @@ func (p *pieces) release() {
 // read fills the data pieces from the body, and encodes and sums each row while
 // it is hot. The body's own errors are returned as they are.
 func (p *pieces) read(from *source) error {
-	row := p.layout.RowBytes()
-	for off := 0; off < p.layout.Bytes(); off += row {
-		n := min(row, p.layout.Bytes()-off)
-		for s := range p.layout.Spans(off, n) {
+	for off := 0; off < p.layout.Bytes(); {
+		row := p.layout.Row(off)
+		end := min(row.Hi*int(p.stripe.Code.K), p.layout.Bytes())
+		for s := range p.layout.Spans(off, end-off) {
 			if got, err := from.fill(p.views[s.Piece][s.Off : s.Off+s.Bytes]); err != nil {
 				return short(err, p.stripe.Offset+uint64(s.At+got))
 			}
 		}
-		lo := off / row * ec.Cell
-		if err := p.encode(lo, min(lo+ec.Cell, p.layout.PieceBytes())); err != nil {
+		if err := p.encode(row.Lo, row.Hi); err != nil {
 			return err
 		}
+		off = end
 	}
 	return nil
 }

@@ -195,6 +195,9 @@ type Settings struct {
 	MoveBytes uint64
 	// MovesPaused stops that, but for pieces that their stripe lacks.
 	MovesPaused bool
+	// WideCells allows extents of layout 2. A cluster that version 1 or 2 created lacks it, so that it
+	// can be rolled back. A member of those versions drops it, which only ends their use for new data.
+	WideCells bool
 }
 
 // Map is the replicated view of the cluster at one epoch.

@@ -219,7 +219,7 @@ func fromSettings(s topology.Settings) *Settings {
 		Large: s.Large.String(), Small: s.Small.String(), SmallMax: s.SmallMax, StripeBytes: s.StripeBytes,
 		GroupBits: uint32(s.GroupBits), BucketShards: uint32(s.BucketShards),
 		DownAfterNanos: int64(s.DownAfter), OutAfterNanos: int64(s.OutAfter),
-		MoveBytes: s.MoveBytes, MovesPaused: s.MovesPaused,
+		MoveBytes: s.MoveBytes, MovesPaused: s.MovesPaused, WideCells: s.WideCells,
 	}
 }
 
@@ -239,7 +239,7 @@ func toSettings(w *Settings) (topology.Settings, error) {
 		Large: large, Small: small, SmallMax: w.GetSmallMax(), StripeBytes: w.GetStripeBytes(),
 		GroupBits: uint8(w.GetGroupBits()), BucketShards: uint8(w.GetBucketShards()),
 		DownAfter: time.Duration(w.GetDownAfterNanos()), OutAfter: time.Duration(w.GetOutAfterNanos()),
-		MoveBytes: w.GetMoveBytes(), MovesPaused: w.GetMovesPaused(),
+		MoveBytes: w.GetMoveBytes(), MovesPaused: w.GetMovesPaused(), WideCells: w.GetWideCells(),
 	}, nil
 }
 

@@ -5499,6 +5499,7 @@ type Settings struct {
 	// What a host may read and write in a second to bring pieces to their disks; 0: its default.
 	MoveBytes     uint64 `protobuf:"varint,9,opt,name=move_bytes,json=moveBytes,proto3" json:"move_bytes,omitempty"`
 	MovesPaused   bool   `protobuf:"varint,10,opt,name=moves_paused,json=movesPaused,proto3" json:"moves_paused,omitempty"`
+	WideCells     bool   `protobuf:"varint,20,opt,name=wide_cells,json=wideCells,proto3" json:"wide_cells,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5599,6 +5600,13 @@ func (x *Settings) GetMoveBytes() uint64 {
 func (x *Settings) GetMovesPaused() bool {
 	if x != nil {
 		return x.MovesPaused
+	}
+	return false
+}
+
+func (x *Settings) GetWideCells() bool {
+	if x != nil {
+		return x.WideCells
 	}
 	return false
 }
@@ -6822,7 +6830,7 @@ const file_placement_proto_rawDesc = "" +
 	"\x06shards\x18\x03 \x01(\rR\x06shards\x12\x1c\n" +
 	"\timporting\x18\x04 \x01(\bR\timporting\x12,\n" +
 	"\x12created_unix_nanos\x18\x05 \x01(\x03R\x10createdUnixNanos\x12,\n" +
-	"\x12adopted_unix_nanos\x18\x06 \x01(\x03R\x10adoptedUnixNanos\"\xce\x02\n" +
+	"\x12adopted_unix_nanos\x18\x06 \x01(\x03R\x10adoptedUnixNanos\"\xed\x02\n" +
 	"\bSettings\x12\x14\n" +
 	"\x05large\x18\x01 \x01(\tR\x05large\x12\x14\n" +
 	"\x05small\x18\x02 \x01(\tR\x05small\x12\x1b\n" +
@@ -6836,7 +6844,9 @@ const file_placement_proto_rawDesc = "" +
 	"\n" +
 	"move_bytes\x18\t \x01(\x04R\tmoveBytes\x12!\n" +
 	"\fmoves_paused\x18\n" +
-	" \x01(\bR\vmovesPaused\"^\n" +
+	" \x01(\bR\vmovesPaused\x12\x1d\n" +
+	"\n" +
+	"wide_cells\x18\x14 \x01(\bR\twideCells\"^\n" +
 	"\n" +
 	"Revocation\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +

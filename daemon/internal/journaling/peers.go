@@ -40,6 +40,8 @@ type peers struct {
 type releases struct {
 	// ready: every host that is up knows the journal. all: so do the others.
 	ready, all bool
+	// members: so do all that are not out.
+	members bool
 	// older and silent each name a host that is up, if there is one.
 	older, silent string
 }
@@ -57,6 +59,12 @@ func (p *peers) set(found releases) {
 		close(p.changed)
 		p.found, p.changed = found, make(chan struct{})
 	}
+}
+
+// NoOlderHost reports whether every host that is not out is known to run a release after version 2.
+func (w *Writer) NoOlderHost() bool {
+	found, _ := w.peers.get()
+	return found.members
 }
 
 // awaitPeers returns when a journal may begin. Responses do not wait for that longer than a moment.
@@ -125,7 +133,7 @@ func (w *Writer) probe(ctx context.Context, m *topology.Map, before map[ashlar.B
 		}
 	}
 	_ = g.Wait() // the errors are in errs
-	found, now := releases{all: true}, map[ashlar.BootID]bool{}
+	found, now := releases{all: true, members: true}, map[ashlar.BootID]bool{}
 	for i, h := range m.Hosts {
 		knows, asked := before[h.Boot]
 		up := h.State == topology.HostUp
@@ -136,6 +144,7 @@ func (w *Writer) probe(ctx context.Context, m *topology.Map, before map[ashlar.B
 		if asked {
 			now[h.Boot] = knows
 		}
+		found.members = found.members && (knows || h.State == topology.HostOut)
 		if found.all = found.all && knows; up && !knows && asked {
 			found.older = h.Name
 		} else if up && !knows {
