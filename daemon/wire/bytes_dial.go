@@ -203,7 +203,7 @@ func (b *bytesConn) send(ctx context.Context, name string, body io.ReadCloser, l
 	started := time.Now()
 	resp, err := transport.RoundTrip(req)
 	if err != nil {
-		b.peer.seen(time.Since(started), max(0, length), err)
+		b.peer.seenCall(ctx, time.Since(started), max(0, length), err)
 		return nil, ashlar.E(op, "host="+b.addr, ashlar.Unavailable, b.peer.Identity.Explain(err))
 	}
 	rec.hear(resp.Header)
@@ -223,7 +223,7 @@ func (b *bytesConn) simple(ctx context.Context, name string, m message, payload 
 	if err != nil {
 		return nil, err
 	}
-	b.peer.seen(time.Since(started), int64(len(payload)), nil)
+	b.peer.seenCall(ctx, time.Since(started), int64(len(payload)), nil)
 	defer resp.Body.Close()
 	if resp.ContentLength == 0 {
 		return nil, nil
@@ -272,10 +272,10 @@ func (b *bytesConn) fetch(ctx context.Context, name string, m message, dst []byt
 	}
 	got, err := readSummed(resp.Body, dst)
 	if err != nil {
-		b.peer.seen(time.Since(started), int64(len(dst)), err)
+		b.peer.seenCall(ctx, time.Since(started), int64(len(dst)), err)
 		return ashlar.E(op, "host="+b.addr, ashlar.Unavailable, errors.Join(errTorn, err))
 	}
-	b.peer.seen(time.Since(started), int64(len(dst)), nil)
+	b.peer.seenCall(ctx, time.Since(started), int64(len(dst)), nil)
 	if got != uint32(sum) {
 		return ashlar.E(op, "host="+b.addr, ashlar.Corrupt, errSum)
 	}

@@ -44,6 +44,15 @@ func (p Peer) seen(took time.Duration, bytes int64, err error) {
 	p.Seen(err == nil && !lags)
 }
 
+// seenCall is seen for a call to a disk. Background work waits there behind clients, so that only
+// its failures say something about the host.
+func (p Peer) seenCall(ctx context.Context, took time.Duration, bytes int64, err error) {
+	waited := took > lagMin && (err == nil || errors.Is(err, context.Canceled))
+	if !waited || ashlar.IOClassOf(ctx) == ashlar.IOClient {
+		p.seen(took, bytes, err)
+	}
+}
+
 // watch cancels the context when tick was not called for stallMax, and soon if the map has
 // the host down.
 func (p Peer) watch(ctx context.Context) (_ context.Context, tick func(), stop context.CancelFunc) {
