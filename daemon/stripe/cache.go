@@ -47,7 +47,7 @@ type cache struct {
 // cacheKey names a unit under one map: once a disk is known to be gone, a read says what
 // the others still have.
 type cacheKey struct {
-	stripe ashlar.StripeID
+	stripe ashlar.Stripe // not only its id: the request says how its bytes are arranged
 	off, n int
 	piece  uint8
 	epoch  ashlar.Epoch
@@ -85,7 +85,7 @@ func (c *cache) get(u unit, epoch ashlar.Epoch) *window {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.expireLocked(c.now().Sub(c.start))
-	buf := c.mu.copies[cacheKey{u.stripe.ID, u.off, u.n, u.piece, epoch}]
+	buf := c.mu.copies[cacheKey{u.stripe, u.off, u.n, u.piece, epoch}]
 	if buf == nil {
 		return nil
 	}
@@ -95,7 +95,7 @@ func (c *cache) get(u unit, epoch ashlar.Epoch) *window {
 
 // offer tells of a unit that was read from the disks. The window stays the caller's.
 func (c *cache) offer(u unit, epoch ashlar.Epoch, w *window) {
-	key := cacheKey{u.stripe.ID, u.off, u.n, u.piece, epoch}
+	key := cacheKey{u.stripe, u.off, u.n, u.piece, epoch}
 	if !c.fits(u) || !c.count(key) {
 		return
 	}

@@ -83,3 +83,16 @@ func TestWideCellsOnlyWhereAllCanReadThem(t *testing.T) {
 		k.mustRead(t, "k", data, 0, len(data), ext)
 	}
 }
+
+func TestCacheKeepsLayoutsApart(t *testing.T) {
+	k := newCached(t, 32*ashlar.MiB)
+	o := k.put(2 * ashlar.MiB)
+	for range cacheAfter {
+		r, err := k.c.ReadStripes(t.Context(), wire.ReadRequest{Key: "key", Extents: []ashlar.Extent{o.ext.WithWideCells()}, Length: o.ext.Bytes})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Close()
+	}
+	k.mustRead(t, "key", o.data, 0, len(o.data), o.ext)
+}
