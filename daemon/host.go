@@ -229,7 +229,7 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	pool := buffer.NewPool()
 	rebuild := pool.Share(h.cfg.BufferBytes / 4)
 	h.mover = h.newMover(rebuild)
-	pieces.Stored, pieces.Releasing = h.stored, h.releasing
+	pieces.Stored, pieces.Releasing, pieces.Deleting = h.stored, h.releasing, h.deleting
 	search := h.searchOrphans()
 	h.orphans, h.leftover = orphan.New(search), h.searchLeftovers(search)
 	for {

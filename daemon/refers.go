@@ -6,6 +6,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/owners"
+	"ashlar/daemon/wire"
 )
 
 // namer is what a Referee may know besides: the names of buckets.
@@ -42,6 +43,13 @@ func (h *Host) ownerOf() func(ashlar.StripeID) (ashlar.Owner, bool, bool) {
 		}
 		a, looked := h.owners.Ask(id.Write(), time.Time{})
 		return a.Owner, a.Refers, looked
+	}
+}
+
+// deleting lets repair read the owner of a piece before it goes.
+func (h *Host) deleting(ctx context.Context, disks wire.Pieces, at wire.PieceRange) {
+	if q := h.repairs.Load(); q != nil {
+		q.Deleting(ctx, disks, at)
 	}
 }
 

@@ -132,6 +132,8 @@ type partition struct {
 
 // Log is an open log. All methods may be called concurrently.
 type Log struct {
+	headers recentHeaders
+
 	dev        Device
 	opt        Options
 	block      int

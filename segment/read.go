@@ -93,13 +93,21 @@ func (l *Log) readRange(ctx context.Context, r *row, dst []byte, off int64) erro
 		}
 		var buf *buffer
 		var coded []byte
-		if buf, coded, err = l.fetch(ctx, start, end-start); err != nil {
+		var head int64
+		if try == 0 && off == 0 && isRepair(ctx) {
+			head = int64(r.HeadBytes)
+			l.headers.place(r).Store(nil) // what this read finds counts
+		}
+		if buf, coded, err = l.fetch(ctx, start-head, end-start+head); err != nil {
 			if ctx.Err() != nil {
 				break
 			}
 			continue
 		}
-		corrupt := l.decode(r, coded, uint32(first), start, dst, off-first*format.CellBytes)
+		if head > 0 {
+			l.keepHeader(r, coded[:head])
+		}
+		corrupt := l.decode(r, coded[head:], uint32(first), start, dst, off-first*format.CellBytes)
 		putBuffer(buf)
 		if corrupt == nil {
 			return nil
@@ -200,23 +208,36 @@ func (r *row) info() Info {
 func (l *Log) Describe(ctx context.Context, key Key) (Record, error) {
 	var rec Record
 	err := l.located("describe", key, func(r *row) error {
+		if isRepair(ctx) {
+			var kept bool
+			if rec, kept = l.headers.take(r); kept {
+				return nil
+			}
+		}
 		buf, p, err := l.fetch(ctx, l.offset(int(r.segment))+int64(r.Offset), int64(r.HeadBytes))
 		if err != nil {
 			return l.fail("describe", key, ashlar.Unavailable, err)
 		}
 		defer putBuffer(buf)
-		h, err := format.DecodeRecord(p, l.opt.Disk)
-		if err == nil && !l.isAt(&h, r) {
-			err = format.ErrAbsent
-		}
-		if err != nil {
+		if rec, err = l.decodeHeader(r, p); err != nil {
 			return l.fail("describe", key, ashlar.Corrupt, err)
 		}
-		rec = Record{Key: key, Group: h.Group, Code: h.Code, StripeBytes: h.StripeBytes, Owner: h.Owner,
-			Written: time.Unix(0, h.Written).UTC()}
 		return nil
 	})
 	return rec, err
+}
+
+// decodeHeader returns the record of a row, without its data.
+func (l *Log) decodeHeader(r *row, p []byte) (Record, error) {
+	h, err := format.DecodeRecord(p, l.opt.Disk)
+	if err != nil {
+		return Record{}, err
+	}
+	if !l.isAt(&h, r) {
+		return Record{}, format.ErrAbsent
+	}
+	return Record{Key: r.key(), Group: h.Group, Code: h.Code, StripeBytes: h.StripeBytes, Owner: h.Owner,
+		Written: time.Unix(0, h.Written).UTC()}, nil
 }
 
 // isAt reports whether the header is that of the record which the row names.

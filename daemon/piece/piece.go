@@ -50,6 +50,8 @@ type Store struct {
 	// Releasing, if set before the store is used, reports whether a piece is about to be
 	// deleted from a disk. HasPieces denies such a piece.
 	Releasing func(ashlar.DiskID, wire.PieceID) bool
+	// Deleting, if set before the store is used, is called before a piece is deleted.
+	Deleting func(context.Context, wire.Pieces, wire.PieceRange)
 
 	mu    sync.RWMutex
 	disks map[ashlar.DiskID]Log // nil: known, but not serving
@@ -187,6 +189,9 @@ func (s *Store) DeletePiece(ctx context.Context, disk ashlar.DiskID, epoch ashla
 	log, err := s.enter(op, disk, epoch, id.Stripe)
 	if err != nil {
 		return err
+	}
+	if s.Deleting != nil {
+		s.Deleting(ctx, s, wire.PieceRange{PieceID: id, Disk: disk, Epoch: epoch})
 	}
 	return wrap(op, id, log.Delete(ctx, key(id)))
 }

@@ -96,7 +96,8 @@ func (w *work) owner() (ashlar.Owner, bool) {
 			return told.Owner, true
 		}
 	}
-	return ashlar.Owner{}, false
+	o, _ := w.q.queuedOwner(w.job.missed.Stripe) // a delete may have read it meanwhile
+	return o, o != ashlar.Owner{}
 }
 
 // objectsLocked names the objects of unreadable stripes, in order.

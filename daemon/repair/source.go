@@ -116,6 +116,7 @@ func (w *work) sources(lo, hi int) ([][]byte, error) {
 			}
 			if r.err != nil {
 				w.bad[r.piece], w.gone[r.piece] = true, ashlar.Is(r.err, ashlar.NotFound)
+				w.short[r.piece] = ashlar.Is(r.err, ashlar.Invalid)
 				w.errs, free = append(w.errs, r.err), append(free, r.dst)
 				continue
 			}

@@ -104,7 +104,8 @@ var (
 	// errTooFew says that fewer than k pieces can be read.
 	errTooFew = errors.New("too few good pieces")
 	// errElsewhere says that pieces were found on disks where they do not belong.
-	errElsewhere = errors.New("there are pieces elsewhere")
+	errElsewhere   = errors.New("there are pieces elsewhere")
+	errMisreported = errors.New("the report was corrected")
 )
 
 // work is the repair of one stripe. It belongs to one goroutine.
@@ -126,6 +127,7 @@ type work struct {
 	gone    [ashlar.PiecesMax]bool // a live disk does not have it
 	bad     [ashlar.PiecesMax]bool // not to be asked again
 	used    [ashlar.PiecesMax]bool // served as a source
+	short   [ashlar.PiecesMax]bool // shorter than the report says
 	errs    []error
 
 	searched bool // every disk was asked for pieces
@@ -151,11 +153,16 @@ func (w *work) run() error {
 		return err
 	}
 	made, err := w.remake()
-	for errors.Is(err, errGone) || errors.Is(err, errTooFew) {
+	for ; ; made, err = w.remake() {
+		if w.misreported() {
+			return errMisreported
+		}
+		if !errors.Is(err, errGone) && !errors.Is(err, errTooFew) {
+			break
+		}
 		if err = w.judge(err); err != errElsewhere {
 			return err
 		}
-		made, err = w.remake()
 	}
 	if err == nil {
 		w.q.mu.Lock()
@@ -174,6 +181,7 @@ func (w *work) remake() ([][]byte, error) {
 	clear(w.gone[:])
 	clear(w.bad[:])
 	clear(w.used[:])
+	clear(w.short[:])
 	for i := range w.job.missed.Code.Pieces() {
 		if !w.job.missing[i] || !w.seat(i).Live || len(w.todo) == w.room {
 			continue

@@ -5,8 +5,7 @@ package rollcall
 // A position whose previous disk is gone lacks every piece, more than a repair queue holds. So
 // the comparison only counts them, and a cursor follows it through the placement group:
 //
-//	read a page of missing pieces ──► sort it by disk offset ──► queue a few, with their owners,
-//	                                                             whenever repair runs low
+//	read a page of missing pieces ──► sort it by disk offset ──► queue a few whenever repair runs low
 //
 // Until the cursor has reached the end the position is not reported as compared. Nothing is
 // stored: after a restart or a change of the group, the next comparison finds what is left.
@@ -150,8 +149,8 @@ func (r *Roll) advance(ctx context.Context, b *backlog) bool {
 	queued := 0
 	for n := 0; n < window/2 && len(b.page) > 0 && ctx.Err() == nil; n++ {
 		e := b.page[0]
-		// Repair needs the owner to tell a deleted stripe from a lost one without reading all rows.
-		if q.report(ctx, e, e.missing, !q.failed[e.disk]); q.broken {
+		// The owner would cost a seek here. Repair reads it with the data, or before the piece is deleted.
+		if q.report(ctx, e, e.missing, false); q.broken {
 			break
 		}
 		b.page, queued = b.page[1:], queued+len(e.missing)
