@@ -27,7 +27,7 @@ import (
 )
 
 var (
-	hardDiskObjects = flag.Int("harddisk.objects", 1, "objects of 32 MB in TestHardDisks; from 8 on it also measures scrub, rebuild and deletion")
+	hardDiskObjects = flag.Int("harddisk.objects", 1, "objects of 32 MB in TestHardDisks; from 8 on it also measures scrub and rebuild")
 	hardDiskStripe  = flag.Int64("harddisk.stripe", 16, "stripe size of TestHardDisks in MiB")
 	hardDiskTime    = flag.Duration("harddisk.time", 5*time.Second, "how long TestHardDisks measures latency, idle and during a scrub; 0 leaves out all background work")
 )
@@ -42,55 +42,58 @@ type hardDisks struct {
 	client  *s3.Client
 }
 
-// TestHardDisks counts the requests that the daemons issue to their disks.
-func TestHardDisks(t *testing.T) {
+func newHardDisks(t *testing.T, stripeBytes, smallMax int64) *hardDisks {
 	h := &hardDisks{T: t, cfg: clustertest.Config(t)}
 	c := &h.cfg
 	c.Hosts, c.Disks, c.Members, c.DiskBytes, c.Profile = 1, 5, 1, 4*ashlar.GiB, ashlar.Code{K: 8, M: 4}
-	c.HardDisks, c.StripeBytes, c.SmallMax = true, *hardDiskStripe*ashlar.MiB, ashlar.MiB
+	c.HardDisks, c.StripeBytes, c.SmallMax = true, stripeBytes, smallMax
 	c.OutAfter, c.TrashGrace = 20*time.Second, time.Second
 	h.start()
 	clustertest.MakeBucket(t, h.client)
-	n := *hardDiskObjects
+	return h
+}
+
+// TestHardDisks counts the requests that the daemons issue to their disks.
+func TestHardDisks(t *testing.T) {
+	h, n := newHardDisks(t, *hardDiskStripe*ashlar.MiB, ashlar.MiB), *hardDiskObjects
 	body := clustertest.Content(1, "large", 1, 32*megabyte)
-	h.count("PUT of 32 MB", n, 4, func(i int) error { return h.put("large", i, body) })
 	h.count("PUT of 1 MiB", 1, 1, func(i int) error { return h.put("round", i, body[:ashlar.MiB]) })
-	if got := h.count("GET of 1 MiB", 1, 1, func(i int) error { return h.get("round", i, "") }); got.bytesRead < ashlar.MiB || got.reads < 1 {
+	h.count("PUT of 32 MB", n, 4, func(i int) error { return h.put("large", i, body) })
+	if got := h.atMost(1, "GET of 1 MiB", 1, 1, func(i int) error { return h.get("round", i, "") }); got.bytesRead < ashlar.MiB || got.reads < 1 {
 		t.Errorf("the disks counted %+v", got)
 	}
 	began := time.Now()
-	h.count("GET of 32 MB, 1 client", min(n, 8), 1, func(i int) error { return h.get("large", i, "") })
+	h.atMost(16, "GET of 32 MB, 1 client", min(n, 8), 1, func(i int) error { return h.get("large", i, "") })
 	if took := time.Since(began); took < 20*time.Millisecond {
 		t.Errorf("eight hard disks read 4 MB each in %v", took)
+	}
+	short := func(i, at int) error { return h.get("large", i%n, fmt.Sprintf("bytes=%d-%d", at, at+64*ashlar.KiB-1)) }
+	for _, at := range []int{100_000, 16*ashlar.MiB - 1000, len(body) - 64*ashlar.KiB} {
+		h.atMost(2, fmt.Sprint("range of 64 KiB at ", at), 1, 1, func(i int) error { return short(i, at) })
 	}
 	if n < 8 {
 		return
 	}
-	h.count("GET of 32 MB, 32 clients", max(n, 32), 32, func(i int) error { return h.get("large", i%n, "") })
-	h.count("range of 64 KiB", 32, 1, func(i int) error {
-		at := rand.IntN(len(body) - 64*ashlar.KiB)
-		return h.get("large", i%n, fmt.Sprintf("bytes=%d-%d", at, at+64*ashlar.KiB-1))
-	})
+	h.atMost(16, "GET of 32 MB, 32 clients", max(n, 32), 32, func(i int) error { return h.get("large", i%n, "") })
+	h.atMost(2, "range of 64 KiB", 32, 1, func(i int) error { return short(i, rand.IntN(len(body)-64*ashlar.KiB)) })
 	h.count("PUT of 32 MB in parts of 8 MiB", 2, 1, func(i int) error { return h.putParts(i, body) })
-	h.count("GET of the same", 2, 1, func(i int) error { return h.get("parts", i, "") })
+	h.atMost(32, "GET of the same", 2, 1, func(i int) error { return h.get("parts", i, "") })
 	huge := bytes.Repeat(body[:25*megabyte], 8)
 	h.count("PUT of 200 MB", 1, 1, func(i int) error { return h.put("huge", i, huge) })
 	h.count("GET of 200 MB", 1, 1, func(i int) error { return h.get("huge", i, "") })
 	if *hardDiskTime > 0 {
 		h.count("PUT of 0.5 MB", smallObjects, 8, func(i int) error { return h.put("small", i, body[:megabyte/2]) })
-		h.background(n)
+		h.background()
 	}
 }
 
 const smallObjects = 128 // some for each disk
 
-func (h *hardDisks) background(n int) {
+func (h *hardDisks) background() {
 	timed := func() { time.Sleep(*hardDiskTime) }
 	h.latency("idle", timed)
 
-	h.cluster.Close()
-	h.cfg.ScrubPeriod = time.Second // as fast as its budget allows
-	h.start()
+	h.scrub()
 	before, began := h.counts(), time.Now()
 	gets := h.latency("during a scrub", timed)
 	h.Logf("scrub: %.0f MB/s a disk", (h.counts().minus(before).bytesRead/megabyte-float64(gets)/2)/15/time.Since(began).Seconds())
@@ -103,18 +106,6 @@ func (h *hardDisks) background(n int) {
 		h.Fatal(err)
 	}
 	h.rebuild("c1/d02", false)
-
-	before = h.counts()
-	var all []types.ObjectIdentifier
-	for i := range n {
-		all = append(all, types.ObjectIdentifier{Key: aws.String(fmt.Sprint("large/", i))})
-	}
-	if _, err := h.client.DeleteObjects(h.Context(), &s3.DeleteObjectsInput{Bucket: aws.String(clustertest.BucketName), Delete: &types.Delete{Objects: all}}); err != nil {
-		h.Fatal(err)
-	}
-	h.await("the space to be freed", func(now diskCounts) bool { return before.used-now.used > float64(n)*32*megabyte })
-	h.awaitRest()
-	h.Logf("%-32s %v", "DELETE of 32 MB", h.counts().minus(before).per(float64(n)))
 }
 
 // rebuild fails a disk and measures from the first write to the last.
@@ -134,7 +125,9 @@ func (h *hardDisks) rebuild(disk string, withClients bool) {
 	mb := got.bytesWritten / megabyte
 	h.Logf("rebuild, with clients %v: %.0f MB at %.1f MB/s", withClients, mb, mb/ended.Sub(began).Seconds())
 	if !withClients {
-		h.Logf("%-32s %v", "a rebuilt MB", got.per(mb))
+		if h.Logf("%-32s %v", "a rebuilt MB", got.per(mb)); got.reads > 5*mb {
+			h.Error("want 5 reads or fewer")
+		}
 		moved := mb + got.bytesRead/megabyte
 		h.Logf("each of 13 disks moved %.0f MB/s, and %.0f MB per busy second", moved/13/ended.Sub(began).Seconds(), moved/got.seconds())
 	}
@@ -266,6 +259,18 @@ func (h *hardDisks) count(what string, n, clients int, do func(i int) error) dis
 	return got
 }
 
+// atMost is count for reads that have a limit. A busy machine makes reads late, and late ones are
+// hedged, so the best of several tries counts.
+func (h *hardDisks) atMost(reads float64, what string, n, clients int, do func(i int) error) (got diskCounts) {
+	for range 10 {
+		if got = h.count(what, n, clients, do); got.reads <= reads {
+			return got
+		}
+	}
+	h.Errorf("%s: %.2f reads, want %v or fewer", what, got.reads, reads)
+	return got
+}
+
 type diskCounts struct{ reads, writes, seeks, flushes, bytesRead, bytesWritten, used float64 }
 
 func (c diskCounts) minus(b diskCounts) diskCounts {
@@ -287,7 +292,10 @@ func (c diskCounts) String() string {
 }
 
 // counts sums the metrics of all disks, without the periodic reads of their labels.
-func (h *hardDisks) counts() (c diskCounts) {
+func (h *hardDisks) counts() diskCounts { return h.countsOf("") }
+
+// countsOf is counts for one disk, or for all if it has no name.
+func (h *hardDisks) countsOf(disk string) (c diskCounts) {
 	req, err := http.NewRequestWithContext(h.Context(), http.MethodGet, h.cluster.Admin()+"/metrics", nil)
 	if err != nil {
 		h.Fatal(err)
@@ -312,7 +320,7 @@ func (h *hardDisks) counts() (c diskCounts) {
 		name, rest, _ := strings.Cut(strings.TrimSpace(line), "{")
 		labels, value, _ := strings.Cut(rest, `"} `)
 		_, op, _ := strings.Cut(labels, `,op="`)
-		if sum := sums[name+" "+op]; sum != nil {
+		if sum := sums[name+" "+op]; sum != nil && (disk == "" || strings.Contains(labels+`"`, `disk="`+disk+`"`)) {
 			n, err := strconv.ParseFloat(value, 64)
 			if err != nil {
 				h.Fatal(err)
