@@ -8,6 +8,9 @@ import (
 // JournalLagMax is how far the metadata journal on the data disks may be behind a shard.
 const JournalLagMax = 5 * time.Second
 
+// HostsWithoutQuorum is in the summary of Forming while a recovery from the journal would be too much.
+const HostsWithoutQuorum = "the quorum is empty, but hosts of an existing cluster are running: run `ashlar recover quorum`"
+
 // JournalState says whether a shard could be recovered from the data disks.
 type JournalState uint8
 

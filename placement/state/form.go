@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/placement/health"
 	"ashlar/placement/layout"
 	"ashlar/placement/topology"
 )
@@ -35,7 +36,7 @@ func (s *Machine) form(now time.Time) {
 	}
 	s.forming = fmt.Sprintf("%d of %d hosts and %d of %d disks are here", hosts, s.cfg.ExpectHosts, disks, s.cfg.ExpectDisks)
 	if len(m.Hosts) == 0 && now.Sub(s.strandedAt) < reportMax {
-		s.forming = "the quorum is empty, but hosts of an existing cluster are running: run `ashlar recover quorum`"
+		s.forming = health.HostsWithoutQuorum
 	}
 	if hosts < s.cfg.ExpectHosts || disks < s.cfg.ExpectDisks {
 		return

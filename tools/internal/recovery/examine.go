@@ -39,6 +39,8 @@ type Findings struct {
 	Map *topology.Map `json:"-"`
 
 	opt Options
+	// beyondTolerance: the end of a journal may be on the missing disks, and nothing would show that.
+	beyondTolerance bool
 	// see, if set, is shown every row that is read.
 	see func(ashlar.ShardID, meta.Row)
 }
@@ -54,7 +56,7 @@ type Shard struct {
 	Until time.Time `json:"complete_until,omitzero"`
 	// Exact: the source has every change that was acknowledged.
 	Exact bool `json:"exact"`
-	// Damaged: changes are missing that the source once had.
+	// Damaged: changes are or may be missing that the source once had.
 	Damaged bool   `json:"damaged"`
 	Rows    uint64 `json:"rows"`
 
@@ -116,7 +118,7 @@ func (f *Findings) addShards(ctx context.Context, set *journalread.Set, mapWritt
 
 func (f *Findings) examineShards(ctx context.Context, set *journalread.Set, progress func(done, all int)) error {
 	for i := range f.Map.Shards {
-		sh, warnings, losses, err := examineShard(ctx, set, f.Map, ashlar.ShardID(i))
+		sh, warnings, losses, err := f.examineShard(ctx, set, ashlar.ShardID(i))
 		if err != nil {
 			return err
 		}
@@ -126,7 +128,7 @@ func (f *Findings) examineShards(ctx context.Context, set *journalread.Set, prog
 	return nil
 }
 
-func examineShard(ctx context.Context, set *journalread.Set, m *topology.Map, id ashlar.ShardID) (sh Shard, warnings, losses []string, err error) {
+func (f *Findings) examineShard(ctx context.Context, set *journalread.Set, id ashlar.ShardID) (sh Shard, warnings, losses []string, err error) {
 	j, err := set.Shard(ctx, id)
 	switch {
 	case ctx.Err() != nil:
@@ -151,8 +153,8 @@ func examineShard(ctx context.Context, set *journalread.Set, m *topology.Map, id
 	if !j.Superseded.IsZero() {
 		losses = append(losses, fmt.Sprintf("shard %d: the journal since %s has no usable checkpoint, so the state before that is used", id, stamp(j.Superseded)))
 	}
-	sh = Shard{Shard: id, Source: fromJournal, Index: j.Index, Until: j.Until, Damaged: len(losses) > 0, journal: j}
-	sh.Exact = !sh.Damaged && len(m.Shards[id].Replicas) < topology.ShardReplicas
+	sh = Shard{Shard: id, Source: fromJournal, Index: j.Index, Until: j.Until, Damaged: len(losses) > 0 || f.beyondTolerance, journal: j}
+	sh.Exact = !sh.Damaged && len(f.Map.Shards[id].Replicas) < topology.ShardReplicas
 	return sh, warnings, losses, nil
 }
 

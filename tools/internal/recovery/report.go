@@ -106,7 +106,7 @@ func (f *Findings) render(out io.Writer) {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "\nSHARD\tSOURCE\tROWS\tCOMPLETE UP TO\tMAY BE MISSING")
 	for _, sh := range f.Shards {
-		rows, until, missing := "-", "-", "later changes, from the last 5 s before the failure"
+		rows, until, missing := "-", "-", "later changes: those of the last 5 s, unless the journal was behind"
 		if sh.Rows > 0 {
 			rows = fmt.Sprint(sh.Rows)
 		}

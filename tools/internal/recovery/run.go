@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
 	"ashlar"
 	"ashlar/daemon/client"
 	placement "ashlar/placement/client"
+	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	secure "ashlar/placement/wire"
 	"ashlar/s3gw/keyring"
@@ -107,11 +109,28 @@ func (r *Run) Recover(ctx context.Context, shards []ashlar.ShardID) (*Report, er
 			"Stop all services, empty the placement members' directories and start those", len(m.Hosts))
 	}
 	if r.prepared == nil {
+		if err := r.checkNoDaemons(ctx); err != nil {
+			return nil, err
+		}
 		if err := r.Prepare(ctx); err != nil {
 			return nil, err
 		}
 	}
+	if err := r.checkNoDaemons(ctx); err != nil { // they take a moment to find a new quorum
+		return nil, err
+	}
 	return r.restore(ctx, r.prepared)
+}
+
+// checkNoDaemons fails while hosts of the previous cluster run. They serve without a quorum, and
+// whatever they acknowledged after the disks were read would be lost.
+func (r *Run) checkNoDaemons(ctx context.Context) error {
+	st, err := r.Place.Status(ctx)
+	if err == nil && slices.ContainsFunc(st.Codes, func(c health.Code) bool { return strings.Contains(c.Summary, health.HostsWithoutQuorum) }) {
+		return refuse("nothing was changed, because daemons are still running with their metadata.\n" +
+			"If only the placement quorum is lost, run `ashlar recover quorum`. To replace their metadata with the journal, stop them first")
+	}
+	return err
 }
 
 // leaderMax bounds the wait for the quorum's leader.
@@ -238,6 +257,7 @@ func (f *Findings) countDisks(disks []Disk) {
 	var groups int
 	f.DisksFound = len(found)
 	if f.DisksMissing, groups = missing(f.Map, found); groups > 0 {
+		f.beyondTolerance = true
 		f.Losses = append(f.Losses, fmt.Sprintf("%d placement groups lack more than %d disks: objects and the newest metadata in them may be lost",
 			groups, f.Map.Settings.Large.M))
 	}

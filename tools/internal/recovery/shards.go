@@ -118,7 +118,7 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []ashl
 	f = &Findings{ID: ashlar.NewID(), Cluster: m.Name, Map: m}
 	f.countDisks(disks)
 	for _, id := range shards {
-		sh, warnings, losses, err := examineShard(ctx, set, m, id)
+		sh, warnings, losses, err := f.examineShard(ctx, set, id)
 		if err != nil {
 			return nil, nil, err
 		}

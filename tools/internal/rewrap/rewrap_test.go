@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -18,6 +19,7 @@ import (
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/iam/session"
 	"ashlar/s3gw/keyring"
+	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store"
 )
 
@@ -100,5 +102,52 @@ func TestRotation(t *testing.T) {
 			t.Fatal(names)
 		}
 		must(users().Lookup(ctx, token.AccessKey, token.Token))
+	})
+}
+
+func TestKMSKeyIsReplaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, path := t.Context(), filepath.Join(t.TempDir(), "keyring")
+		c := &Cluster{Meta: metatest.NewModel(), Shards: 1, Say: t.Logf, Status: func(context.Context) (health.Status, error) {
+			return health.Status{Gateways: []health.Gateway{{Name: "g1", ReportsKeys: true}}}, nil
+		}}
+		maps := func() *topology.Map {
+			return &topology.Map{Epoch: 1, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 1), Settings: topology.Settings{BucketShards: 1}}
+		}
+		rest := must(keyring.Append(must(keyring.Append(nil, keyring.KindKMS, "other")), keyring.KindKMS, "new"))
+		full := must(keyring.Append(slices.Clone(rest), keyring.KindKMS, "old"))
+		must(0, os.WriteFile(path, full, 0o600))
+		g := must(keyring.Follow(path))
+		g.Self.Name = "g1"
+		go g.Join(keyring.Cluster{Meta: c.Meta, Maps: maps, Status: c.Status})(ctx)
+		time.Sleep(time.Minute)
+		s := store.New(c.Meta, nil, maps, store.Options{Keys: g})
+		must(0, s.CreateBucket(ctx, "me", "bucket", ""))
+		for _, name := range []string{"old", "other"} {
+			must(s.CreateUpload(ctx, &store.Upload{Bucket: "bucket", Key: name, Encryption: &store.Encryption{Mode: store.SSEKMS, KeyID: name}}))
+		}
+		dataKeys := func(text []byte) map[string]sse.Key {
+			all := map[string]sse.Key{}
+			must(store.Reseal(ctx, c.Meta, 0, func(k *store.SealedKey) (bool, error) {
+				all[k.KeyID] = must(must(keyring.Parse(text)).Open(ctx, k.Mode, k.KeyID, k.Sealed, k.AAD))
+				return false, nil
+			}))
+			return all
+		}
+		before, ring := dataKeys(full), must(keyring.Parse(full))
+		for _, wrong := range []map[string]string{{"old": "unknown"}, {"old": "old"}, {"old": "new", "new": "other"}} {
+			if _, err := c.Rewrap(ctx, Request{Ring: ring, KMS: wrong}); !ashlar.Is(err, ashlar.Invalid) {
+				t.Errorf("%v: %v", wrong, err)
+			}
+		}
+		report := must(c.Rewrap(ctx, Request{Ring: ring, KMS: map[string]string{"old": "new"}}))
+		if after := dataKeys(rest); report.Rewrapped != 1 || len(after) != 2 || after["new"] != before["old"] || after["other"] != before["other"] {
+			t.Errorf("the data keys have changed, or the wrong ones were re-wrapped: %+v", report)
+		}
+		for name, unused := range map[string]bool{"old": true, "new": false, "other": false} {
+			if u := report.of(keyring.Key{Kind: keyring.KindKMS, Name: name}); u.UnusedSince.IsZero() == unused {
+				t.Errorf("%+v", u)
+			}
+		}
 	})
 }

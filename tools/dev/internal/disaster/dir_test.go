@@ -1,6 +1,7 @@
 package disaster
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"maps"
@@ -15,6 +16,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/store/row"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/internal/clustertest"
@@ -129,6 +131,41 @@ func TestWrongInputChangesNothing(t *testing.T) {
 		t.Error("the disk of the other cluster was changed")
 	}
 	h.check(t, clustertest.S3Client(t, clustertest.StartOne(t, cfg).S3(), cfg), time.Now())
+}
+
+func TestEachLossNeedsItsOwnConsent(t *testing.T) {
+	cfg := config(t, 1, 1, 6)
+	h, disks := destroyed(t, cfg)
+	wrong := filepath.Join(t.TempDir(), "keyring")
+	text, err := keyring.Append(nil, keyring.KindS3, "another")
+	must(t, errors.Join(err, os.WriteFile(wrong, text, 0o600)))
+	run := func(args ...string) *process {
+		return start(t, append([]string{"recover", "--dir", cfg.Dir, "--keyring", wrong}, args...)...)
+	}
+	run("--cluster", "z").ends(t, 1, "no disk belongs to a cluster")
+	for _, path := range disks[:3] {
+		must(t, os.Rename(path, path+".away"))
+	}
+	if out := run("--dry-run").ends(t, 3, "lack more than 2 disks").output(); strings.Contains(out, "nothing that was acknowledged") {
+		t.Error("a journal is called complete although more than m disks are missing")
+	}
+	for _, path := range disks[:3] {
+		must(t, os.Rename(path+".away", path))
+	}
+	damageCheckpoints(t, disks)
+	run("--accept-missing-keys").ends(t, 3, "shard 2 has no usable checkpoint")
+	run("--accept-data-loss").ends(t, 3, `has no key "dev"`)
+	report := run("--accept-data-loss", "--accept-missing-keys", "--json").ends(t, 0).report(t)
+	for _, sh := range report.Shards {
+		if (sh.Shard == 2) == sh.Exact || sh.Shard == 2 && sh.Rows > 0 {
+			t.Errorf("%+v", sh)
+		}
+	}
+	// With the right keyring, what the other shards have is readable.
+	c := clustertest.S3Client(t, clustertest.StartOne(t, cfg).S3(), cfg)
+	if lost := h.check(t, c, time.Time{}); len(lost) == len(h.versions) {
+		t.Errorf("all %d versions are lost", len(lost))
+	}
 }
 
 // TestManyObjects copies the rows of empty objects: it measures the metadata, not the indexing of pieces.
