@@ -70,7 +70,9 @@ func (w *work) unreferenced(cause error) error {
 	if age < uploadMax && w.search() {
 		return errElsewhere
 	}
-	if age < commitMax && cause != errGone {
+	// No row follows a stripe of the journal, which deletes its own at any age.
+	deleted := cause == errGone || w.job.missed.Stripe.IsJournal() && w.goneCount() >= int(w.job.missed.Code.M)
+	if age < commitMax && !deleted {
 		return cause
 	}
 	w.forgetStripe()

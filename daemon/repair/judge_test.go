@@ -146,3 +146,21 @@ func TestStripeOnHandoffDisksWaitsForItsRow(t *testing.T) {
 		t.Errorf("the missing piece was not rebuilt: %+v", st)
 	}
 }
+
+// One of its three disks does not respond, as when a disk has died.
+func TestDeletedJournalStripeLeavesTheQueueAtOnce(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.referTo(t, func(string) bool { return false })
+	r.kill(2)
+	q, code := r.queue.Load(), ashlar.Code{K: 1, M: 2}
+	x := ashlar.Extent{Write: ashlar.JournalWrite, Bytes: 100, StripeBytes: 100, Large: code, Small: code}
+	q.Add(stripe.Missed{
+		PieceID: wire.PieceID{Stripe: x.Stripe(ashlar.JournalBucket(), "k", 0).ID}, Code: code, StripeBytes: 100,
+		Owner: ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: "k"}, Written: time.Now(),
+	})
+	r.until(t, "a decision", func(s Stats) bool { return s.Gone+s.Failed > 0 })
+	if s := q.Stats(); s.Failed > 0 {
+		t.Errorf("it waits for a row: %+v", s)
+	}
+}

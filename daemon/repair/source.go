@@ -124,13 +124,7 @@ func (w *work) sources(lo, hi int) ([][]byte, error) {
 			have++
 		}
 	}
-	gone := 0
-	for _, g := range w.gone {
-		if g {
-			gone++
-		}
-	}
-	if gone > int(code.M) {
+	if w.goneCount() > int(code.M) {
 		return nil, errGone
 	}
 	for _, i := range hurt {
@@ -201,4 +195,14 @@ func (w *work) stands() error {
 		}
 	}
 	return nil
+}
+
+// goneCount is the number of pieces that no disk has that could.
+func (w *work) goneCount() (n int) {
+	for _, gone := range w.gone {
+		if gone {
+			n++
+		}
+	}
+	return n
 }
