@@ -73,7 +73,15 @@ func (h *Host) newCensus() *census.Census {
 		}
 	}
 	if rows, ok := h.referee.(lister); ok {
-		cfg.Rows, cfg.Refers, cfg.Self = rows.Extents, h.refers(), func() ashlar.HostID { return h.id }
+		// Lost objects must be named although the journal has lost its disks too.
+		refers := h.refers()
+		cfg.Rows = func(ctx context.Context, shards []ashlar.ShardID, fn func(ashlar.BucketID, string, []ashlar.Extent) error) error {
+			return rows.Extents(wire.WithUnjournaled(ctx), shards, fn)
+		}
+		cfg.Refers = func(ctx context.Context, id ashlar.StripeID, o ashlar.Owner) (string, bool, error) {
+			return refers(wire.WithUnjournaled(ctx), id, o)
+		}
+		cfg.Self = func() ashlar.HostID { return h.id }
 		cfg.TempDir, cfg.TempSpace = h.cfg.Dir, h.tempSpace
 		cfg.Orphans = func(ctx context.Context, all []rollcall.Held) { h.orphans.Look(ctx, all) }
 	}

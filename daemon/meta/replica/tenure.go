@@ -255,6 +255,9 @@ func (h *Host) admit(ctx context.Context, r *replica, txn *meta.Txn) error {
 // journaled waits until the journal has the state up to an index. A follower does not learn of
 // that in time, and refers to the leader while there is one.
 func (h *Host) journaled(ctx context.Context, r *replica, index uint64) error {
+	if wire.Unjournaled(ctx) {
+		return nil
+	}
 	if t := r.tenure.Load(); t != nil {
 		return t.Await(ctx, index)
 	}
