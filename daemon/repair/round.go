@@ -145,7 +145,7 @@ func (q *Queue) round(ctx context.Context) (finished int, gap time.Duration) {
 			s.load(nil)
 		}
 		gap = max(gapMin, gapFactor*time.Since(began))
-		reorder = time.After(max(reorderAfter, gap))
+		reorder = time.After(ashlar.PollPause(ctx, max(reorderAfter, gap)))
 	}
 	done := make(chan task)
 	for load(); ; {
