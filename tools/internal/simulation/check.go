@@ -42,6 +42,8 @@ const (
 	searchLag = 2 * time.Minute
 	// verifiedFor is how long a copy counts as verified after the simulation took it away.
 	verifiedFor = time.Minute
+	// heartbeatLag is how long the placement leader cannot know that a copy is gone.
+	heartbeatLag = 2 * time.Second
 )
 
 // checkAppend requires that a piece has the same bytes wherever it is written.
@@ -186,6 +188,9 @@ func (w *world) doubtPull(safe []*disk) (all []doubt) {
 		for key := range d.pieces {
 			s := w.model.stripes[key.Stripe]
 			if s == nil || len(rest[s][key.Piece]) > 0 || !d.serves() && rest[s].pieces() >= int(s.Code.K) {
+				continue
+			}
+			if slices.ContainsFunc(w.disks, func(o *disk) bool { return !slices.Contains(safe, o) && o.heldLately(key, heartbeatLag) }) {
 				continue
 			}
 			all = append(all, doubt{SafeToPull, d, 0, func() string {
