@@ -202,6 +202,8 @@ func onDevices(t *testing.T, s store) {
 	s.run(t).exits(3, "a recovery has not finished")
 	recovery.args, recovery.mounts = []string{"recover", "--keyring", "/tmp/keyring"}, map[string]string{"/tmp": lost + "/config"}
 	recovery.run(t).exits(0, "start the container as usual")
+	check(t, os.WriteFile(lost+"/config/keyring", []byte("sse-s3 first "+strings.Repeat("A", 43)+"=\n"), 0o600))
+	recovery.run(t).exits(3, "--keyring differs")
 	c = s.run(t).healthy()
 	get(t, c.s3("ADMIN", rootSecret))
 	c.stop()

@@ -17,7 +17,7 @@ import (
 )
 
 // Recover gives a volume the configuration and the placement member that rebuild needs, which
-// is `ashlar recover`. After its success, the keyring at keyringPath becomes the store's.
+// is `ashlar recover`. The keyring at keyringPath becomes the store's.
 func (o *Container) Recover(ctx context.Context, keyringPath string, rebuild func(ctx context.Context, startDaemon func() error) error) error {
 	return o.with(ctx, func(ctx context.Context, c *container) (err error) {
 		var ring []byte
@@ -37,7 +37,8 @@ func (o *Container) Recover(ctx context.Context, keyringPath string, rebuild fun
 		if err != nil {
 			return err
 		}
-		for _, step := range []func(context.Context) error{c.configure, c.startMember} {
+		adopt := func(context.Context) error { return c.adoptKeyring(ring) }
+		for _, step := range []func(context.Context) error{c.writeFiles, adopt, c.configure, c.startMember} {
 			if err := step(ctx); err != nil {
 				return err
 			}
@@ -46,9 +47,6 @@ func (o *Container) Recover(ctx context.Context, keyringPath string, rebuild fun
 			return err
 		}
 		if err := rebuild(ctx, func() error { return c.Start(ctx, daemonService.name) }); err != nil {
-			return err
-		}
-		if err := c.adoptKeyring(ring); err != nil {
 			return err
 		}
 		if err := c.rememberCluster(ctx); err != nil {
@@ -96,14 +94,18 @@ func (c *container) agreeToRecover(ctx context.Context) error {
 	return c.save()
 }
 
-// adoptKeyring keeps the previous keyring beside the new one.
+// adoptKeyring precedes the rebuild, so that one that is continued without --keyring does not end
+// with a random keyring. The previous file is kept.
 func (c *container) adoptKeyring(ring []byte) error {
 	path := c.config(keyringFile)
 	old, err := os.ReadFile(path)
 	if err != nil || ring == nil || bytes.Equal(old, ring) {
 		return err
 	}
-	if err := wire.WriteFile(fmt.Sprintf("%s.before-%d", path, time.Now().Unix()), old, 0o600); err != nil {
+	if !c.record.Container.Recovering {
+		return denied("--keyring differs from %s, which this volume's store uses: omit it", path)
+	}
+	if err := wire.WriteFile(fmt.Sprintf("%s.before-%d", path, time.Now().UnixNano()), old, 0o600); err != nil {
 		return err
 	}
 	return wire.WriteFile(path, ring, 0o600)

@@ -211,12 +211,13 @@ func (c *container) checkStorage(ctx context.Context) error {
 // growVolume adds a disk file for a larger ASHLAR_CAPACITY.
 func (c *container) growVolume(found []diskmgr.Found) error {
 	state := c.record.Container
+	more := c.env.capacity - state.FileBytes
 	switch {
 	case state.Files == 0:
 		return c.checkNoCapacity()
-	case c.env.capacity == 0 || c.env.capacity/ashlar.MiB == state.FileBytes/ashlar.MiB:
+	case c.env.capacity == 0 || max(more, -more) < int64(state.Files)*ashlar.MiB: // each file is rounded
 		return nil
-	case c.env.capacity < state.FileBytes:
+	case more < 0:
 		return denied("ASHLAR_CAPACITY is less than the %s that this store has, and it cannot shrink", health.Size(uint64(state.FileBytes)))
 	}
 	next := diskFile(state.Files + 1)
@@ -225,7 +226,7 @@ func (c *container) growVolume(found []diskmgr.Found) error {
 			return err
 		}
 	}
-	d, err := createDiskFile(state.Files+1, c.env.capacity-state.FileBytes)
+	d, err := createDiskFile(state.Files+1, more)
 	if err != nil {
 		return err
 	}
