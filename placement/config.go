@@ -195,8 +195,13 @@ func (c NewCluster) checkSize() error {
 
 // groupsFit is the most groups that a map has space for.
 func (c NewCluster) groupsFit() int {
-	return min(wire.MapBytesMax/2*3/4/(12+3*max(c.Large.Pieces(), c.Small.Pieces())), groupsMax)
+	return min(groupsBytesMax/groupBytes(max(c.Large.Pieces(), c.Small.Pieces())), groupsMax)
 }
+
+const groupsBytesMax = wire.MapBytesMax / 2 * 3 / 4
+
+// groupBytes is about what a group of so many disks takes in an encoded map.
+func groupBytes(width int) int { return 12 + 3*width }
 
 // fillDefaults sets those of a new cluster. Groups follow the disks as far as the widest code
 // allows: an existing cluster may have another than the configured one.

@@ -44,6 +44,14 @@ var (
 	scrubDesc      = metrics.Gauge("ashlar_scrub_oldest_seconds", "Age of the oldest byte that no scrub has verified since it was stored.")
 )
 
+// What the leader says of each storage class.
+var (
+	classStoredDesc   = metrics.Gauge("ashlar_class_stored_bytes", "User bytes of a storage class by erasure code, as of the last complete data check.", "class", "code")
+	classUsableDesc   = metrics.Gauge("ashlar_class_usable_bytes", "Usable capacity of the disks of a storage class, in user bytes.", "class")
+	classWritableDesc = metrics.Gauge("ashlar_class_writable_bytes", "User bytes that can be written before a storage class is full.", "class")
+	classSurvivesDesc = metrics.Gauge("ashlar_class_survives", "How many more disks, hosts or zones can be lost with a storage class readable; -1 if something is not readable now.", "class", "domain")
+)
+
 // Collector tells what the member knows of itself and, if it leads, of the cluster.
 func (m *Member) Collector() prometheus.Collector { return collector{m} }
 
@@ -53,7 +61,7 @@ type collector struct{ m *Member }
 func (collector) Describe(ch chan<- *prometheus.Desc) {
 	metrics.Describe(ch, leadsDesc, hasLeaderDesc, epochDesc, storeDesc, storeMaxDesc, verdictDesc, healthDesc, survivesDesc, wholeDesc,
 		hostsDesc, zonesDesc, groupsDesc, unreadableDesc, repairDesc, shardsDesc, hostDesc, diskDesc, movesDesc, movesRateDesc,
-		storedDesc, usableDesc, writableDesc, againDesc, scrubDesc)
+		storedDesc, usableDesc, writableDesc, againDesc, scrubDesc, classStoredDesc, classUsableDesc, classWritableDesc, classSurvivesDesc)
 }
 
 // Collect implements prometheus.Collector.
@@ -91,6 +99,9 @@ func collect(ch chan<- prometheus.Metric, m *topology.Map, f health.Facts, st *h
 	if st.Formed {
 		redundancy(ch, m, st)
 	}
+	for _, c := range st.Classes {
+		collectClass(ch, c)
+	}
 	unreadableDesc.Send(ch, float64(st.UnreadableStripes))
 	repairDesc.Send(ch, float64(st.RepairPieces))
 	hosts := map[ashlar.HostID]topology.Host{}
@@ -120,12 +131,32 @@ func collect(ch chan<- prometheus.Metric, m *topology.Map, f health.Facts, st *h
 	}
 }
 
+func collectClass(ch chan<- prometheus.Metric, c health.ClassStatus) {
+	for _, code := range c.Codes {
+		if !c.Counted.IsZero() {
+			classStoredDesc.Send(ch, float64(code.Bytes), c.Name, code.Code.String())
+		}
+	}
+	classUsableDesc.Send(ch, float64(c.UsableBytes), c.Name)
+	if c.Room != nil {
+		classWritableDesc.Send(ch, float64(c.Room.WritableBytes), c.Name)
+	}
+	classSurvivesDesc.Send(ch, float64(c.Reads.Disks), c.Name, "disk")
+	classSurvivesDesc.Send(ch, float64(c.Reads.Hosts), c.Name, "host")
+	classSurvivesDesc.Send(ch, float64(c.Reads.Zones), c.Name, "zone")
+}
+
 // redundancy tells what is left of it.
 func redundancy(ch chan<- prometheus.Metric, m *topology.Map, st *health.Status) {
 	survivesDesc.Send(ch, float64(st.Reads.Disks))
 	hostsDesc.Send(ch, float64(st.Reads.Hosts))
 	zonesDesc.Send(ch, float64(st.Reads.Zones))
-	whole := int(min(m.Settings.Large.M, m.Settings.Small.M))
+	whole := ashlar.PiecesMax
+	for t := range m.TableCount() {
+		for _, code := range m.Table(t).Codes() {
+			whole = min(whole, int(code.M))
+		}
+	}
 	wholeDesc.Send(ch, float64(whole))
 	for left := -1; left <= whole; left++ {
 		groupsDesc.Send(ch, float64(st.GroupsByLosses[left]), strconv.Itoa(left))

@@ -183,8 +183,7 @@ func (s *service) MoveReplica(ctx context.Context, req *wire.MoveReplicaRequest)
 func (s *service) DoubleGroups(ctx context.Context, req *wire.DoubleGroupsRequest) (*wire.DoubleGroupsReply, error) {
 	if sched := s.m.sched.Load(); sched != nil {
 		epoch, err := sched.obeyOperator(ctx, "", fmt.Sprintf("the groups are doubled: there are %d", req.GetGroups()), func(m *state.Machine) error {
-			set := m.Map().Settings
-			if err := (NewCluster{Groups: int(req.GetGroups()), Large: set.Large, Small: set.Small}).checkSize(); err != nil {
+			if err := groupsFit(m.Map(), int(req.GetGroups())/max(len(m.Map().Groups), 1)); err != nil {
 				return err
 			}
 			return m.Double(int(req.GetGroups()))

@@ -167,7 +167,8 @@ func checkKey() []byte { return []byte{KindCount, 'c'} }
 // conclude stores what a check means for health. An incomplete one proves nothing by what it
 // did not find, so it takes back nothing that an earlier one found.
 func (c *Census) conclude(ctx context.Context, m *topology.Map, count wire.Count, f findings) error {
-	r := health.Check{Epoch: m.Epoch, GroupBits: m.Settings.GroupBits, Unreadable: f.Unreadable, Objects: f.Objects, Error: f.Error}
+	r := health.Check{Epoch: m.Epoch, GroupBits: m.Settings.GroupBits, Unreadable: f.Unreadable, Objects: f.Objects, Error: f.Error,
+		Stored: f.Stored, Began: count.Began, Took: count.Ended.Sub(count.Began)}
 	if len(count.Silent) > 0 { // their pieces were not seen, but may be readable for others
 		r.Unreadable, r.Objects = 0, nil
 		r.Error = cmp.Or(r.Error, fmt.Sprintf("no response from %s", strings.Join(count.Silent[:min(len(count.Silent), namesMax)], ", ")))
@@ -180,6 +181,7 @@ func (c *Census) conclude(ctx context.Context, m *topology.Map, count wire.Count
 		if _, err := readRow(ctx, c.cfg.Store, checkKey(), &was, &was.Version); err != nil {
 			return err
 		}
+		r.Stored, r.Began, r.Took = was.Check.Stored, was.Check.Began, was.Check.Took
 		if r.Epoch = was.Check.Epoch; was.Check.Unreadable > r.Unreadable {
 			r.Unreadable, r.Objects = was.Check.Unreadable, was.Check.Objects
 		}
@@ -205,6 +207,8 @@ type findings struct {
 	Objects    []string
 	// Unfilled has a bit for each position that is being filled and lacks a piece.
 	Unfilled map[ashlar.GroupID]uint64
+	// Stored counts all stripes.
+	Stored []health.Stored
 	// Overflow: repair did not accept every missing piece.
 	Overflow bool
 	// Error says why not all rows were compared.
@@ -221,6 +225,9 @@ func (f *findings) add(o findings) {
 		slices.Sort(f.Objects)
 		f.Objects = slices.Compact(f.Objects)
 		f.Objects = f.Objects[:min(len(f.Objects), namesMax)]
+	}
+	for _, x := range o.Stored {
+		f.Stored = addStored(f.Stored, x)
 	}
 	for g, positions := range o.Unfilled {
 		if f.Unfilled == nil {

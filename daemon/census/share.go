@@ -210,6 +210,7 @@ func (s *share) walk(ctx context.Context, n uint64, bits uint8, first bool, fn f
 		joinRows(m, all, rows, end)
 		s.askOld(ctx, all)
 		if first {
+			s.countStored(all)
 			s.orphans(ctx, all)
 			s.unnamed(m, all)
 		}

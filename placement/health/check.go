@@ -1,6 +1,10 @@
 package health
 
-import "ashlar"
+import (
+	"time"
+
+	"ashlar"
+)
 
 // Check is what a host reports of the data check, which compares the metadata rows with the
 // indexes of the disks (daemon/census). A host of an older release reports none.
@@ -18,6 +22,11 @@ type Check struct {
 	Objects    []string `json:"objects,omitempty"`
 	// Error says why the last check was incomplete.
 	Error string `json:"error,omitempty"`
+	// Stored is what the last complete check has found. It began at Began, which is zero if that
+	// is not known.
+	Stored []Stored      `json:"stored,omitempty"`
+	Began  time.Time     `json:"began,omitzero"`
+	Took   time.Duration `json:"took_ns,omitempty"`
 }
 
 // CheckRequest is how the placement leader asks for a data check.
@@ -36,6 +45,8 @@ type CheckFacts struct {
 	Awaited int
 	// Error says why the last check was incomplete.
 	Error string
+	// Counted is when the last complete check began.
+	Counted time.Time
 }
 
 // Accounted reports whether every object is known to be readable without the disks that are

@@ -330,10 +330,15 @@ func misses(n int, noun string) string {
 // tables raises what the group table and the quorum suffer from.
 func (r *raiser) tables() {
 	if n := r.st.Worst.Unwritable; n > 0 {
-		code := r.m.Settings.Large
+		table := r.m.Table(0) // the one that needs most
+		for t := range r.m.TableCount() {
+			if other := r.m.Table(t); max(other.Large.Quorum(), other.Small.Quorum()) > max(table.Large.Quorum(), table.Small.Quorum()) {
+				table = other
+			}
+		}
 		r.add(WritesRefused, "", "bring the hosts and disks above back",
 			"PUTs to %d of %s get 503: %v needs %d durable pieces, %v needs %d.", n, plural(len(r.m.Groups), "group"),
-			code, code.Quorum(), r.m.Settings.Small, r.m.Settings.Small.Quorum())
+			table.Large, table.Large.Quorum(), table.Small, table.Small.Quorum())
 	}
 	if broken := layout.Check(r.m); len(broken) > 0 {
 		r.add(LayoutBroken, "", "ashlar plan, when no data is moving; if it has nothing to move, add hosts or zones",

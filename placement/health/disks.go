@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"ashlar/placement/topology"
@@ -11,7 +12,7 @@ import (
 // disks raises what single disks suffer from.
 func (r *raiser) disks() {
 	r.failed()
-	full, unused := 0, 0
+	full, unused, classless := 0, 0, 0
 	for i, d := range r.m.Disks {
 		facts, live := r.f.Disks[topology.DiskNum(i)], r.m.Live(topology.DiskNum(i))
 		if d.Doubt != 0 && live { // nothing checks a disk that is offline, and it may never return
@@ -34,7 +35,9 @@ func (r *raiser) disks() {
 				r.add(DiskFull, d.Name, makeRoom, "%s is %d %% full.", d.Name, taken)
 			}
 		}
-		unused += one(r.st.Formed && live && !d.Drain && r.seats.free(i))
+		idle := r.st.Formed && live && !d.Drain && r.seats.free(i)
+		wanted := len(r.m.Tables) == 0 || slices.ContainsFunc(r.m.Tables, func(t topology.Table) bool { return t.Medium.Accepts(d.Medium) })
+		unused, classless = unused+one(idle && wanted), classless+one(idle && !wanted)
 	}
 	for i, d := range r.f.UnusedDevices {
 		if i == perCodeMax {
@@ -52,6 +55,9 @@ func (r *raiser) disks() {
 		r.add(DiskUnused, "", "ashlar plan", "%s nothing: new, or replaced by other disks. A plan gives %s a share.",
 			map[bool]string{true: "1 disk holds", false: plural(unused, "disk") + " hold"}[unused == 1],
 			map[bool]string{true: "it", false: "them"}[unused == 1])
+		r.note()
+	} else if classless > 0 {
+		r.add(DiskUnused, "", "ashlar class create, or ashlar disk medium", "No storage class uses the medium of %s.", plural(classless, "disk"))
 		r.note()
 	}
 }

@@ -62,7 +62,9 @@ type Status struct {
 	Writes   Survival `json:"survives_writes"`
 	Code     string   `json:"code"`
 	Capacity Capacity `json:"capacity"`
-	// Room is nil if it is not known.
+	// Classes is empty until the cluster is formed. Code and Capacity are those of STANDARD.
+	Classes []ClassStatus `json:"classes,omitempty"`
+	// Room is nil if it is not known. It is that of STANDARD, unless another class is nearly full and fuller.
 	Room      *Room     `json:"room,omitempty"`
 	Hosts     Count     `json:"hosts"`
 	Disks     Count     `json:"disks"`
@@ -191,6 +193,8 @@ type Facts struct {
 	Check CheckFacts
 	// ShardBytes is what the leader of each shard last said of its size.
 	ShardBytes []uint64
+	// Stored is what the last complete data check has found.
+	Stored []Stored
 	// Journals has one for each shard.
 	Journals []Journal
 	// Suspected names the hosts that were lost together.

@@ -27,10 +27,11 @@ type Disk struct {
 	ID   ashlar.DiskID `json:"id"`
 	// Code is the gravest health code that the disk has, or its host; empty: all is well.
 	// Why says more where there is more to say.
-	Code  string    `json:"code,omitempty"`
-	Why   string    `json:"why,omitempty"`
-	Since time.Time `json:"since"` // it has been up, failed or out
-	Drive Drive     `json:"drive"`
+	Code   string          `json:"code,omitempty"`
+	Why    string          `json:"why,omitempty"`
+	Since  time.Time       `json:"since"` // it has been up, failed or out
+	Drive  Drive           `json:"drive"`
+	Medium topology.Medium `json:"medium,omitempty"`
 	// Bytes fit the disk. How many are in use is known if its host was heard.
 	Bytes     uint64 `json:"bytes"`
 	Heard     bool   `json:"heard"`
@@ -81,7 +82,7 @@ func Hosts(m *topology.Map, f Facts) []Host {
 func (t *seats) disk(m *topology.Map, f Facts, i int) Disk {
 	d := &m.Disks[i]
 	facts, heard := f.Disks[topology.DiskNum(i)]
-	one := Disk{Name: d.Name, ID: d.ID, Code: t.code(m, f, i), Since: d.Since, Drive: facts.Drive, Bytes: d.Bytes, Heard: heard, UsedBytes: facts.UsedBytes,
+	one := Disk{Name: d.Name, ID: d.ID, Code: t.code(m, f, i), Since: d.Since, Drive: facts.Drive, Medium: d.Medium, Bytes: d.Bytes, Heard: heard, UsedBytes: facts.UsedBytes,
 		Groups: t.has[i] + t.from[i], Scrubbed: facts.Scrub.Last}
 	if facts.Smart.Known {
 		one.Smart = &facts.Smart

@@ -33,6 +33,7 @@ func Judge(m *topology.Map, f Facts) Status {
 			c.atRisk = c.atRisk || f.RepairSurvives.Disks <= 0
 		}
 		st.Reads, st.Writes, st.Worst, st.GroupsByLosses = c.reads, c.writes, c.worst, c.byLosses
+		st.judgeClasses(m, f, c.tables)
 		st.Moves = t.progress(m, f)
 		whole := !c.unhealed && !slices.ContainsFunc(m.Hosts, func(h topology.Host) bool { return t.missed(m, h) })
 		st.Verdict = verdict(&st, whole, c.atRisk, slices.ContainsFunc(f.Hosts, func(h HostFacts) bool { return h.StateDir.Full() }))
@@ -106,7 +107,14 @@ func capacity(m *topology.Map, f Facts, t *seats) (Capacity, *Room) {
 		c.UsableBytes = c.RawBytes / uint64(large.Pieces()) * uint64(large.K)
 		return c, nil
 	}
-	r := newRooms(m, f)
+	r := newRooms(m.View(0), f)
+	if len(m.Tables) > 0 { // other disks hold other classes
+		used := uint64(0)
+		for n, slots := range r.slots {
+			used += uint64(one(slots > 0)) * f.Disks[topology.DiskNum(n)].UsedBytes
+		}
+		c.StoredBytes = used * uint64(large.K) / uint64(large.Pieces())
+	}
 	c.UsableBytes = r.usable()
 	room := r.room(c.UsableBytes)
 	if room != nil {

@@ -53,6 +53,7 @@ func (st Status) Lines() (lines []Line) {
 	if st.Room != nil {
 		line("Free space", "%s", st.Room.of(st.Groups))
 	}
+	lines = append(lines, st.classLines()...)
 	line("Placement", "%s", st.Placement)
 	if st.Journal != nil {
 		line("Journal", "%s", st.Journal)

@@ -45,6 +45,8 @@ type Room struct {
 	Handoff bool `json:"puts_use_handoff_disks,omitempty"`
 	// DisksTooSmall have segments that cannot hold a piece of a full stripe.
 	DisksTooSmall int `json:"disks_too_small,omitempty"`
+	// Class is the storage class that this is about, if the cluster has several tables.
+	Class string `json:"class,omitempty"`
 }
 
 // rooms is what is needed to judge how full a cluster is.
@@ -218,12 +220,13 @@ func (r *Room) of(groups int) string {
 	s := Size(r.WritableBytes) + " more can be written"
 	if r.DisksTooSmall > 0 && r.WritableBytes == 0 {
 		s = fmt.Sprintf("large objects get 503: a piece of a full stripe does not fit the segments of %s; "+
-			"use larger disks, or form the cluster with a smaller stripe-bytes", plural(r.DisksTooSmall, "disk"))
+			"use larger disks, or set a smaller stripe size with `ashlar class set`", plural(r.DisksTooSmall, "disk"))
 	} else if r.Handoff {
 		s = fmt.Sprintf("%d of %s can be written only with handoff disks", r.GroupsFull, plural(groups, "group"))
 	} else if r.GroupsFull > 0 {
 		s = fmt.Sprintf("nothing more can be written to %d of %s", r.GroupsFull, plural(groups, "group"))
 	}
+	s += r.inClass()
 	if r.ReclaimableBytes > 0 {
 		s += fmt.Sprintf("; %s more after compaction", Size(r.ReclaimableBytes))
 	}
@@ -246,14 +249,14 @@ func (r *raiser) room() {
 			}
 		}
 		if room.Handoff {
-			r.add(Full, "", makeRoom, "%d of %s have too few disks with free space: %d of %s are full (%s). "+
+			r.add(Full, room.Class, makeRoom, "%d of %s have too few disks with free space: %d of %s are full (%s). "+
 				"New objects there go to handoff disks and survive fewer failures. When those are full too, PUTs get 503.", room.GroupsFull,
-				plural(len(r.m.Groups), "group"), room.DisksFull, plural(len(r.m.Disks), "disk"), list(names))
+				plural(r.m.TableLen(), "group")+room.inClass(), room.DisksFull, plural(len(r.m.Disks), "disk"), list(names))
 			return
 		}
-		r.add(Full, "", makeRoom, "PUTs to %d of %s get 503: %d of %s are full (%s). Reads and deletes continue.", room.GroupsFull,
-			plural(len(r.m.Groups), "group"), room.DisksFull, plural(len(r.m.Disks), "disk"), list(names))
+		r.add(Full, room.Class, makeRoom, "PUTs to %d of %s get 503: %d of %s are full (%s). Reads and deletes continue.", room.GroupsFull,
+			plural(r.m.TableLen(), "group")+room.inClass(), room.DisksFull, plural(len(r.m.Disks), "disk"), list(names))
 	case room.near():
-		r.add(NearFull, "", makeRoom, "%d %% of the capacity is used: %s. Then PUTs are rejected.", room.UsedPercent, room.of(len(r.m.Groups)))
+		r.add(NearFull, room.Class, makeRoom, "%d %% of the capacity is used: %s. Then PUTs are rejected.", room.UsedPercent, room.of(len(r.m.Groups)))
 	}
 }

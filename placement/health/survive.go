@@ -19,24 +19,31 @@ type census struct {
 	unhealed bool
 	// byLosses counts the groups by how many more pieces they can lose.
 	byLosses map[int]int
+	// tables is reads for each table.
+	tables []Survival
 }
 
 // count walks the group table and the shards of a formed map.
 func count(m *topology.Map, f Facts) census {
 	all := int(^uint(0) >> 1)
 	c := census{reads: Survival{all, all, all}, writes: Survival{all, all, all}, byLosses: map[int]int{}}
-	codes := []ashlar.Code{m.Settings.Large}
-	if m.Settings.Small != m.Settings.Large {
-		codes = append(codes, m.Settings.Small)
+	for t := range m.TableCount() {
+		view, codes := m.View(t), m.Table(t).Codes()
+		for i := range view.Groups {
+			c.group(m, &view.Groups[i], codes)
+		}
+		c.tables, c.reads = append(c.tables, c.reads), Survival{all, all, all}
+		c.puts(m, []ashlar.Code{view.Settings.Large, view.Settings.Small})
 	}
-	for i := range m.Groups {
-		c.group(m, &m.Groups[i], codes)
-	}
-	c.puts(m, codes)
 	wanted := replicasWanted(m)
 	for i := range m.Shards {
 		c.shard(m, standingOf(m, f, i))
 		c.unhealed = c.unhealed || replicasOf(&m.Shards[i]) < wanted
+	}
+	shards := c.reads
+	for t := range c.tables {
+		c.tables[t] = c.tables[t].Worst(shards)
+		c.reads = c.reads.Worst(c.tables[t])
 	}
 	return c
 }
@@ -56,7 +63,7 @@ func (c *census) puts(m *topology.Map, codes []ashlar.Code) {
 	for _, code := range codes {
 		left := live - code.Quorum()
 		if left < 0 {
-			c.writes, c.worst.Unwritable = Survival{-1, -1, -1}, len(m.Groups)
+			c.writes, c.worst.Unwritable = Survival{-1, -1, -1}, c.worst.Unwritable+m.TableLen()
 			return
 		}
 		c.writes = c.writes.Worst(Survival{Disks: left, Hosts: fewest(hosts, left), Zones: fewest(zones, left)})

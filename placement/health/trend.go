@@ -101,8 +101,12 @@ func (h History) Trend(st Status, now time.Time) Trend {
 		return t
 	}
 	t.Samples = append(t.Samples, st.sample(now.UTC().Truncate(time.Second)))
-	left := st.Room.WritableBytes + st.Room.ReclaimableBytes
-	if t.Full = st.Room.GroupsFull > 0 || left == 0; !t.Full {
+	room := st.Room
+	if len(st.Classes) > 0 && st.Classes[0].Room != nil { // the samples are those of STANDARD
+		room = st.Classes[0].Room
+	}
+	left := room.WritableBytes + room.ReclaimableBytes
+	if t.Full = room.GroupsFull > 0 || left == 0; !t.Full {
 		t.forecast(left)
 	}
 	return t

@@ -10,7 +10,7 @@ import (
 // Violation is one breach of the rules of placement.
 type Violation struct {
 	Group ashlar.GroupID
-	Rule  string // width, twice, zone, host, rack, order
+	Rule  string // width, twice, zone, host, rack, order, medium
 	What  string
 }
 
@@ -22,12 +22,29 @@ func (v Violation) String() string {
 // it breaks; nothing for a map that is not formed. The caps are those of the
 // disks that the table itself uses, so that disks which came later and hold
 // nothing yet are no reproach.
-func Check(m *topology.Map) []Violation {
-	c := newChecker(m)
-	for g := range m.Groups {
-		c.group(ashlar.GroupID(g))
+func Check(m *topology.Map) (all []Violation) {
+	for t := range m.TableCount() {
+		c := newChecker(m.View(t))
+		for g := range c.m.Groups {
+			c.medium(ashlar.GroupID(g), m.Table(t))
+			c.group(ashlar.GroupID(g))
+		}
+		for _, v := range c.found {
+			v.Group += ashlar.GroupID(t * m.TableLen())
+			all = append(all, v)
+		}
 	}
-	return c.found
+	return all
+}
+
+// medium checks that the disks of a group have the medium of its table.
+func (c *checker) medium(g ashlar.GroupID, t topology.Table) {
+	for _, n := range c.m.Groups[g].Disks {
+		if t.Medium != topology.MediumAny && int(n) < len(c.m.Disks) && c.m.Disks[n].Medium != t.Medium {
+			c.report(g, "medium", "class %s wants %v, and disk %s is not one", t.Class, t.Medium, c.m.Disks[n].Name)
+			return
+		}
+	}
 }
 
 type checker struct {
@@ -53,7 +70,7 @@ func newChecker(m *topology.Map) *checker {
 			disks = append(disks, Disk{Num: n, ID: d.ID, Zone: h.Zone, Rack: h.Rack, Host: h.ID, Weight: max(d.Bytes, 1)})
 		}
 	}
-	width := max(m.Settings.Large.Pieces(), m.Settings.Small.Pieces())
+	width := m.Table(0).Width()
 	return &checker{judge: newJudge(grow(disks), width), m: m, width: width}
 }
 

@@ -9,8 +9,17 @@ type Evenness struct {
 	Emptiest float64 `json:"emptiest"`
 }
 
-// Even measures the table of a map; it is zero without one.
-func Even(m *topology.Map) (e Evenness) {
+// Even measures the tables of a map, each on the disks of its medium; it is zero without one.
+func Even(m *topology.Map) Evenness {
+	e := evenTable(m.View(0))
+	for t := 1; t < m.TableCount(); t++ {
+		of := evenTable(m.View(t))
+		e = Evenness{max(e.Fullest, of.Fullest), min(e.Emptiest, of.Emptiest)}
+	}
+	return e
+}
+
+func evenTable(m *topology.Map) (e Evenness) {
 	seats, all, capacity := make([]int, len(m.Disks)), 0, uint64(0)
 	for _, g := range m.Groups {
 		for _, n := range g.Disks {
@@ -18,7 +27,7 @@ func Even(m *topology.Map) (e Evenness) {
 			all++
 		}
 	}
-	disks := Disks(m)
+	disks := OfMedium(m, Disks(m), m.Table(0).Medium)
 	for _, d := range disks {
 		capacity += d.Weight
 	}

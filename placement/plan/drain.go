@@ -66,15 +66,15 @@ func Empty(m *topology.Map, f health.Facts, disks []topology.DiskNum) Drain {
 // vacate finds other disks for the seats of those that leave. A seat that is still being
 // filled counts too: it moves when that is done.
 func vacate(m *topology.Map, f health.Facts, leaves func(topology.DiskNum) bool) ([]layout.Change, error) {
-	return layout.VacateExcept(places(m, f), state.Table(m), func(g ashlar.GroupID, position int) bool {
+	return state.Vacate(m, places(m, f), func(g ashlar.GroupID, position int) bool {
 		return !leaves(m.Groups[g].Disks[position])
 	})
 }
 
 // settled returns the map after the changes that are due anyway, but for those of some disks.
 func settled(m *topology.Map, f health.Facts, except []bool) *topology.Map {
-	changes, err := vacate(m, f, func(n topology.DiskNum) bool { return !except[n] })
-	if err != nil || len(changes) == 0 {
+	changes, _ := vacate(m, f, func(n topology.DiskNum) bool { return !except[n] }) // a table with too few disks stays as it is
+	if len(changes) == 0 {
 		return m
 	}
 	after := with(m, changes)
@@ -92,7 +92,7 @@ func (d *Drain) fullest(m *topology.Map, f health.Facts, changes []layout.Change
 	used := usage.Bytes
 	gets := map[topology.DiskNum]bool{}
 	for _, c := range changes {
-		used[c.To] += usage.PositionBytes
+		used[c.To] += usage.PositionOn(m.Disks[c.To].Medium)
 		gets[c.To] = true
 	}
 	for n := range gets {

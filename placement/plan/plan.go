@@ -87,9 +87,8 @@ func Make(m *topology.Map, f health.Facts) (Plan, error) {
 	for g := range m.Groups {
 		p.Filling += len(m.Groups[g].Fills)
 	}
-	table := state.Table(m)
 	var err error
-	if p.Changes, err = layout.RebalanceExcept(places(m, f), table, state.Pinned(m)); err != nil {
+	if p.Changes, err = state.Rebalance(m, places(m, f), state.Pinned(m)); err != nil && len(p.Changes) == 0 {
 		return p, err
 	}
 	p.ID = ID(p.Changes)
@@ -98,10 +97,15 @@ func Make(m *topology.Map, f health.Facts) (Plan, error) {
 	p.Cost = cost(m, f, p.Changes)
 	p.Zones = zones(m, after)
 	p.Limits = limits(after)
-	disks := len(places(m, f))
-	p.Twins, p.TwinsAfter = layout.Twins(disks, table), layout.Twins(disks, state.Table(after))
-	p.Nothing = p.ID != "" && p.TwinsAfter >= p.Twins && p.UsableBytes.After <= p.UsableBytes.Now+p.UsableBytes.Now/100 &&
-		p.Survives.After.Worst(p.Survives.Now) == p.Survives.After && len(layout.Check(after)) >= len(layout.Check(m))
+	gains := func(u Usable, c Change) bool { return u.After > u.Now+u.Now/100 || c.After.Worst(c.Now) != c.After }
+	some := gains(p.UsableBytes, p.Survives)
+	for t := range m.TableCount() {
+		disks := len(layout.OfMedium(m, places(m, f), m.Table(t).Medium))
+		p.Twins += layout.Twins(disks, state.Table(m.View(t)))
+		p.TwinsAfter += layout.Twins(disks, state.Table(after.View(t)))
+		some = some || m.TableCount() > 1 && gains(compare(m.View(t), after.View(t), f))
+	}
+	p.Nothing = p.ID != "" && p.TwinsAfter >= p.Twins && !some && len(layout.Check(after)) >= len(layout.Check(m))
 	return p, nil
 }
 

@@ -75,7 +75,7 @@ func (t *Traffic) Add(c layout.Change, bytes uint64) {
 		return
 	}
 	survivors := slices.DeleteFunc(slices.Clone(t.m.Groups[c.Group].Disks), func(n topology.DiskNum) bool { return !t.m.Live(n) })
-	k := int(t.m.Settings.Large.K)
+	k := int(t.m.Table(t.m.TableOf(c.Group)).Large.K)
 	for i, n := range survivors {
 		share := b / float64(len(survivors))
 		t.host(n).spent += float64(k+2) * share

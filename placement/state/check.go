@@ -43,6 +43,8 @@ type check struct {
 	older   bool      // a host that is up reports no check
 	// looked is the map in which unreadable placement groups were last looked for.
 	looked *topology.Map
+	// began names the last check whose codes were noted. counted is when that was, or a class changed.
+	began, counted time.Time
 }
 
 func (c *check) pending() bool { return c.last == nil || c.last.Epoch < c.after }
@@ -95,14 +97,25 @@ func (s *Machine) tendCheck() {
 	}
 	// A new leader does not know what happened before it. Restored rows may refer to pieces that
 	// were freed after the backup.
-	if first && !m.Restore.Created.IsZero() || offline && (first || c.after < s.stirred && slices.ContainsFunc(m.Groups, func(g topology.Group) bool { return unreadable(m, &g) })) {
+	if first && !m.Restore.Created.IsZero() || offline && (first || c.after < s.stirred && someUnreadable(m)) {
 		s.needCheck()
 	}
 }
 
+// someUnreadable reports whether any placement group is unreadable.
+func someUnreadable(m *topology.Map) bool {
+	for t := range m.TableCount() {
+		codes := m.Table(t).Codes()
+		if slices.ContainsFunc(m.View(t).Groups, func(g topology.Group) bool { return unreadable(m, &g, codes) }) {
+			return true
+		}
+	}
+	return false
+}
+
 // unreadable reports whether a placement group has too few live disks for some erasure code.
-func unreadable(m *topology.Map, g *topology.Group) bool {
-	for _, code := range [2]ashlar.Code{m.Settings.Large, m.Settings.Small} {
+func unreadable(m *topology.Map, g *topology.Group, codes []ashlar.Code) bool {
+	for _, code := range codes {
 		live := 0
 		for i, n := range g.Disks[:min(code.Pieces(), len(g.Disks))] {
 			f := g.Fill(i)
@@ -138,6 +151,8 @@ func (s *Machine) hearCheck(mem *heard, hb Heartbeat) *health.CheckRequest {
 		return &health.CheckRequest{Epoch: max(c.after, s.stirred), Filled: c.awaited[:min(len(c.awaited), awaitedMax)]}
 	case c.pending() || len(c.awaited) > 0 && !s.holdCheck():
 		return &health.CheckRequest{Epoch: c.after, Filled: c.awaited[:min(len(c.awaited), awaitedMax)]}
+	case s.recountDue():
+		return &health.CheckRequest{Epoch: s.written.Epoch}
 	}
 	return nil
 }
@@ -184,6 +199,8 @@ func (s *Machine) repairFacts(f *health.Facts) {
 	if c.last != nil {
 		f.Unreadable, f.Check.Error = max(f.Unreadable, c.last.Unreadable), c.last.Error
 		f.UnreadableObjects = append(f.UnreadableObjects, c.last.Objects...)
+		f.Check.Counted = c.last.Began
+		f.Stored = c.last.Stored
 	}
 	if !c.older && s.Map().Formed() {
 		f.Check.Pending, f.Check.Awaited = c.pending(), len(c.awaited)

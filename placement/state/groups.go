@@ -43,11 +43,15 @@ func (s *Machine) growGroups() {
 	if s.cfg.GroupsMax == 0 || !m.Formed() || s.next != nil {
 		return
 	}
-	disks := 0
-	for n := range m.Disks {
-		disks += one(m.Live(topology.DiskNum(n)) && !m.Disks[n].Drain)
+	want := 0
+	for t := range m.TableCount() {
+		disks, medium := 0, m.Table(t).Medium
+		for n := range m.Disks {
+			disks += one(m.Live(topology.DiskNum(n)) && !m.Disks[n].Drain && medium.Accepts(m.Disks[n].Medium))
+		}
+		want = max(want, s.groupsFor(disks, len(m.Groups[t*m.TableLen()].Disks)))
 	}
-	if s.groupsFor(disks, len(m.Groups[0].Disks)) > len(m.Groups) && s.mixed() == "" && !m.Filling() {
+	if want > m.TableLen() && 2*len(m.Groups) <= s.cfg.GroupsMax && s.mixed() == "" && !m.Filling() {
 		s.edit().Double(s.nextEpoch())
 	}
 }

@@ -183,13 +183,12 @@ func (s *Machine) vacate(now time.Time) {
 		return
 	}
 	s.seats.tried = now
-	changes, err := layout.VacateExcept(s.Places(), Table(m), s.pinned)
-	if err != nil {
-		s.seats.homeless, s.seats.why = homeless, reason(err)
-		return
-	}
+	changes, err := Vacate(m, s.Places(), s.pinned)
 	s.give(changes)
 	s.seats.homeless, s.seats.why = homeless-len(changes), "no other disk is up, outside their group, and has the free space"
+	if err != nil {
+		s.seats.why = reason(err)
+	}
 }
 
 // mend brings groups back to the zone rule that had to leave it while a host was out. What
@@ -200,9 +199,8 @@ func (s *Machine) mend(now time.Time) {
 		return
 	}
 	s.seats.returned, s.seats.tried = false, now
-	if changes, err := layout.MendExcept(s.Places(), Table(m), s.pinned); err == nil {
-		s.give(changes)
-	}
+	changes, _ := eachTable(m, s.Places(), s.pinned, placesOf, layout.MendExcept) // vacate reports a table with too few disks
+	s.give(changes)
 }
 
 // pinned reports whether a seat must stay where it is: it is being filled, and its disk is
@@ -228,11 +226,12 @@ func (s *Machine) Places() []layout.Disk {
 	all, u := Places(m, used), Project(m, used)
 	for i := range all {
 		d := &all[i]
-		if u.PositionBytes == 0 || d.Closed {
+		position := u.PositionOn(m.Disks[d.Num].Medium)
+		if position == 0 || d.Closed {
 			continue
 		}
 		limit := m.Disks[d.Num].Bytes / 100 * FullShare
-		d.Spare = int((limit - min(limit, u.Bytes[d.Num])) / u.PositionBytes)
+		d.Spare = int((limit - min(limit, u.Bytes[d.Num])) / position)
 		d.Closed = d.Spare == 0
 	}
 	return all

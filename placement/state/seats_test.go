@@ -32,6 +32,7 @@ func newCrew(t *testing.T) *crew {
 	for h := range 6 {
 		name := string(rune('a' + h))
 		hb := Heartbeat{Name: name, Zone: string(rune('x' + h%3)), Boot: ashlar.BootID{byte(h + 1)}, Full: true, Moves: &health.Moves{}}
+		hb.Service.MapFormat = topology.FormatClasses
 		for d := range 3 {
 			hb.Disks = append(hb.Disks, Disk{ID: ashlar.DiskID{byte(h + 1), byte(d)}, Name: name + string(rune('0'+d)), Bytes: 1 << 40, Sequence: 1})
 		}

@@ -367,6 +367,7 @@ func (s *Machine) Tick(now time.Time) {
 	s.revokeRemoved(now)
 	s.form(now)
 	s.tendCheck()
+	s.tendCodes()
 	s.tendSeats(now)
 	s.growGroups()
 	s.tendShards(now)

@@ -93,6 +93,11 @@ func (t Table) Width() int {
 	return width
 }
 
+// PieceBytes is about the length of the longest piece of a new stripe.
+func (t Table) PieceBytes() uint32 {
+	return max(t.StripeBytes/uint32(t.Large.K), min(t.SmallMax, t.StripeBytes)/uint32(t.Small.K))
+}
+
 // JournalCopies is the code of the metadata journal's short stripes, which are in table 0. They
 // survive as many lost disks as the better of its two codes.
 func (s Settings) JournalCopies() ashlar.Code { return ashlar.Code{K: 1, M: max(s.Large.M, s.Small.M)} }

@@ -16,7 +16,7 @@ import (
 
 func diskCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "disk", Short: "List, claim, locate, replace and drain disks"}
-	cmd.AddCommand(diskListCommand(), diskClaimCommand(), diskLocateCommand(), diskReplaceCommand(), diskUdevCommand(), diskDrainCommand())
+	cmd.AddCommand(diskListCommand(), diskClaimCommand(), diskLocateCommand(), diskReplaceCommand(), diskUdevCommand(), diskDrainCommand(), diskMediumCommand())
 	return cmd
 }
 

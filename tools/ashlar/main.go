@@ -42,6 +42,7 @@ func root() *cobra.Command {
 	cmd.AddCommand(changesCommand(), replicationCommand(), findCommand(), undeleteCommand(), importCommand())
 	cmd.AddCommand(keyringCommand())
 	cmd.AddCommand(setupCommand(), containerCommand(), memberCommand())
+	cmd.AddCommand(classCommand(), settingsCommand())
 	cmd.SetVersionTemplate("{{.Version}}\n")
 	groupByTask(cmd)
 	refuseUnknown(cmd)

@@ -62,6 +62,7 @@ type Durable struct {
 // DurableCode is the result for the objects of one code. A loss is the chance that a stripe
 // is lost within a year, nines are those of the chance that it is not.
 type DurableCode struct {
+	Class string  `json:"class"`
 	Code  string  `json:"code"`
 	What  string  `json:"what"`
 	Loss  float64 `json:"loss"`
@@ -137,21 +138,14 @@ func durable(m *topology.Map, s health.Status, repaired []census.Repaired, a Ass
 	}
 	d.input("its pieces are elsewhere after", span(a.ZoneRepair), source)
 	d.Used = a
-	for _, code := range []struct {
-		ashlar.Code
-		what  string
-		bytes uint32 // of a stripe
-	}{
-		{m.Settings.Large, fmt.Sprintf("stripes over %d bytes", m.Settings.SmallMax), m.Settings.StripeBytes},
-		{m.Settings.Small, "shorter ones", m.Settings.SmallMax},
-	} {
+	for _, code := range codesInUse(m) {
 		disks := durability.Disks{
 			FailureRate: a.FailureRate, Repair: a.Repair,
 			Rotten: durability.Rotten(uint64(code.bytes)/uint64(max(code.K, 1)), largest, a.ScrubAge),
 		}
-		c := DurableCode{Code: code.String(), What: code.what, Loss: disks.Independent(code.Code)}
-		for i := range m.Groups {
-			c.layout(m, &m.Groups[i], code.Code, disks, durability.Zones{LossRate: a.ZoneLossRate, Repair: a.ZoneRepair})
+		c := DurableCode{Class: code.class, Code: code.String(), What: code.what, Loss: disks.Independent(code.Code)}
+		for i := range code.groups {
+			c.layout(m, &code.groups[i], code.Code, disks, durability.Zones{LossRate: a.ZoneLossRate, Repair: a.ZoneRepair})
 		}
 		c.Nines, c.ZoneNines = durability.Nines(c.Loss), durability.Nines(c.ZoneLoss)
 		if math.IsInf(c.Nines, 0) || math.IsInf(c.ZoneNines, 0) {
@@ -161,6 +155,36 @@ func durable(m *topology.Map, s health.Status, repaired []census.Repaired, a Ass
 	}
 	d.limits(m)
 	return d, nil
+}
+
+// codeInUse is an erasure code in one table of placement groups.
+type codeInUse struct {
+	ashlar.Code
+	class, what string
+	bytes       uint32 // of a stripe
+	groups      []topology.Group
+}
+
+func codesInUse(m *topology.Map) (all []codeInUse) {
+	for n := range m.TableCount() {
+		t := m.Table(n)
+		add := func(code ashlar.Code, what string, bytes uint32) {
+			if m.TableCount() > 1 {
+				what = t.Class + ": " + what
+			}
+			all = append(all, codeInUse{code, t.Class, what, bytes, m.View(n).Groups})
+		}
+		if t.ForSmall {
+			add(t.Small, "small objects", t.SmallMax)
+		} else {
+			add(t.Large, fmt.Sprintf("stripes over %d bytes", t.SmallMax), t.StripeBytes)
+			add(t.Small, "shorter ones", t.SmallMax)
+		}
+		for _, f := range t.Former {
+			add(f.Code, "stripes that are not rewritten yet", t.StripeBytes)
+		}
+	}
+	return all
 }
 
 func (d *Durable) input(name, value, source string) {
@@ -210,13 +234,18 @@ const replacementTime = 72 * time.Hour
 
 // hasSpareDisk reports whether a stripe still finds a disk for each piece after one more failure.
 func hasSpareDisk(m *topology.Map) bool {
-	usable := 0
-	for i, disk := range m.Disks {
-		if m.Live(topology.DiskNum(i)) && !disk.Drain {
-			usable++
+	for n := range m.TableCount() {
+		t, usable := m.Table(n), 0
+		for i, disk := range m.Disks {
+			if m.Live(topology.DiskNum(i)) && !disk.Drain && t.Medium.Accepts(disk.Medium) {
+				usable++
+			}
+		}
+		if usable <= t.Width() {
+			return false
 		}
 	}
-	return usable > max(m.Settings.Large.Pieces(), m.Settings.Small.Pieces())
+	return true
 }
 
 // repairRate is how many bytes a second of a lost disk are made again.
@@ -255,7 +284,7 @@ func computedRate(m *topology.Map) (rate uint64, how string) {
 	}
 	after := m.Clone()
 	after.Disks[lost].State = topology.DiskOut
-	changes, err := layout.Vacate(layout.Disks(after), state.Table(after))
+	changes, err := state.Vacate(after, layout.Disks(after), func(ashlar.GroupID, int) bool { return false })
 	changes = slices.DeleteFunc(changes, func(c layout.Change) bool { return int(c.From) != lost })
 	if err != nil || len(changes) == 0 { // no disk is spare: its replacement gets everything
 		changes = nil

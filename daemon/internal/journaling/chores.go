@@ -96,7 +96,7 @@ func (s *session) startChores(ctx context.Context, wake *alarm) {
 	}
 	switch {
 	case s.checkpoint.busy:
-	case h.checkpointDue() && wake.due(s.checkpoint.notBefore):
+	case (h.checkpointDue() || s.hasFormerCode()) && wake.due(s.checkpoint.notBefore):
 		s.queueCheckpoint(ctx)
 	case h.usable() && wake.due(s.verifyAt()):
 		s.startVerify(ctx)
@@ -119,6 +119,12 @@ func (h *head) checkpointDue() bool {
 	}
 	return h.Weight >= max(h.Checkpoint.Extent.Bytes, weightMin) || len(h.Changes) > sessionsMax ||
 		age > checkpointAge || age > stripesAge && stripes >= stripesMax
+}
+
+// hasFormerCode reports whether the journal depends on stripes that an earlier layout has written.
+func (s *session) hasFormerCode() bool {
+	x, want := s.head.Checkpoint.Extent, s.layout.extent
+	return x.Large != want.Large || x.Small != want.Small || slices.ContainsFunc(s.head.Changes, func(c span) bool { return c.Code != s.layout.copies })
 }
 
 // queueCheckpoint waits for a token, and holds it until the checkpoint has ended.

@@ -24,7 +24,7 @@ type layout struct {
 }
 
 func layoutOf(set topology.Settings) layout {
-	l := layout{copies: ashlar.Code{K: 1, M: max(set.Large.M, set.Small.M)}}
+	l := layout{copies: set.JournalCopies()}
 	piece := max(set.StripeBytes/uint32(set.Large.K), min(set.SmallMax, set.StripeBytes)/uint32(set.Small.K))
 	l.changeBytes = int(min(max(piece, stripeMin), changeMax))
 	l.extent = ashlar.Extent{

@@ -1,6 +1,7 @@
 package journaling
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/json"
@@ -26,6 +27,9 @@ const (
 	// firstWait is how long responses wait for the first checkpoint. A new shard's takes a moment.
 	firstWait = 2 * time.Second
 )
+
+// errNewLayout ends a session whose erasure codes are no longer those of the cluster.
+var errNewLayout = errors.New("the erasure codes have changed")
 
 // session writes under one number. Only its goroutine touches it: jobs send what they have to say to done.
 type session struct {
@@ -131,7 +135,15 @@ func (s *session) step(ctx context.Context, awaited bool) (alarm, error) {
 			wake.at(s.commitAt)
 		}
 	}
-	s.startChores(ctx, &wake)
+	if layoutOf(s.w.cfg.Maps().Settings) == s.layout {
+		s.startChores(ctx, &wake)
+	} else if !s.checkpoint.busy && !s.mapping.busy && !s.trimming.busy {
+		// With the head committed, the next session deletes everything that this one has written.
+		if err := s.commit(ctx); err != nil || !s.dirty {
+			return wake, cmp.Or(err, errNewLayout)
+		}
+		wake.at(s.commitAt)
+	}
 	s.report()
 	return wake, nil
 }

@@ -174,7 +174,7 @@ func (w *Writer) lead(ctx context.Context, local meta.Store, l *leader) {
 		if s.next > 0 && time.Since(s.began) > time.Minute {
 			failures = 0
 		}
-		if ctx.Err() == nil {
+		if ctx.Err() == nil && !errors.Is(err, errNewLayout) {
 			s.failed(err)
 			w.pause(ctx, l, changed, failures)
 		}

@@ -119,21 +119,23 @@ func (u *unreachable) check() error {
 }
 
 // missing returns the disks of a map that hold data and are not among those found, and the number
-// of placement groups that lack more of them than the large erasure code has parity.
+// of placement groups that lack more of them than a large or former erasure code has parity.
 func missing(m *topology.Map, found map[ashlar.DiskID]bool) (names []string, groups int) {
 	absent := map[topology.DiskNum]bool{}
-	for _, g := range m.Groups {
-		n := 0
+	for id, g := range m.Groups {
+		var lacks []int // positions
 		for i, num := range g.Disks {
 			if found[m.Disks[num].ID] {
 				continue
 			}
 			absent[num] = true
-			if i < m.Settings.Large.Pieces() {
-				n++
-			}
+			lacks = append(lacks, i)
 		}
-		if n > int(m.Settings.Large.M) {
+		t := m.Table(m.TableOf(ashlar.GroupID(id)))
+		if slices.ContainsFunc(t.Codes(), func(c ashlar.Code) bool {
+			n, _ := slices.BinarySearch(lacks, c.Pieces())
+			return n > int(c.M) && (c != t.Small || c == t.Large)
+		}) {
 			groups++
 		}
 	}

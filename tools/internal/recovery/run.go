@@ -258,8 +258,7 @@ func (f *Findings) countDisks(disks []Disk) {
 	f.DisksFound = len(found)
 	if f.DisksMissing, groups = missing(f.Map, found); groups > 0 {
 		f.beyondTolerance = true
-		f.Losses = append(f.Losses, fmt.Sprintf("%d placement groups lack more than %d disks: objects and the newest metadata in them may be lost",
-			groups, f.Map.Settings.Large.M))
+		f.Losses = append(f.Losses, fmt.Sprintf("%d placement groups lack more disks than their erasure code tolerates: objects and the newest metadata in them may be lost", groups))
 	}
 }
 

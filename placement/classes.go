@@ -1,0 +1,102 @@
+package placement
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"ashlar"
+	"ashlar/placement/health"
+	"ashlar/placement/state"
+	"ashlar/placement/topology"
+	"ashlar/placement/wire"
+)
+
+// requireRelease rejects a command whose effect a running member, host or gateway of version 1
+// or 2 would misread.
+func (s *scheduler) requireRelease(op string) error {
+	if err := s.requireFormat(op, topology.FormatClasses); err != nil {
+		return err
+	}
+	v := s.view.Load()
+	all := s.services(v.facts.Services, v.m)
+	// A host that was not heard yet is not listed, and members are checked above.
+	i := slices.IndexFunc(all, func(x health.Service) bool {
+		return x.MapFormat < topology.FormatClasses && x.Role != string(wire.RolePlacement)
+	})
+	if i < 0 {
+		return nil
+	}
+	return ashlar.E(op, "", ashlar.Denied, fmt.Errorf("%v runs an older release, which would misread this: upgrade it first", all[i]))
+}
+
+// groupsFit rejects a map whose groups would be too large to keep if there were so many times as many.
+func groupsFit(m *topology.Map, times int) error {
+	bytes := 0
+	for t := range m.TableCount() {
+		bytes += times * m.TableLen() * groupBytes(m.Table(t).Width())
+	}
+	if bytes > groupsBytesMax {
+		return ashlar.E("placement: config", "groups", ashlar.Invalid, fmt.Errorf(
+			"%d placement groups of this width make a cluster map that is too large: %s, at most %s", times*len(m.Groups), health.Size(uint64(bytes)), health.Size(groupsBytesMax)))
+	}
+	return nil
+}
+
+// SetClass creates or changes a storage class.
+func (s *service) SetClass(ctx context.Context, req *wire.SetClassRequest) (*wire.HostOrderReply, error) {
+	const op = "placement: set class"
+	var change state.ClassChange
+	if err := json.Unmarshal(req.GetChange(), &change); err != nil {
+		return nil, wire.Refuse(ashlar.Invalid, "%v", err)
+	}
+	return maintainAtLeader(ctx, s, op, req.GetForwarded(), forwardPlanTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
+		if err := sched.requireRelease(op); err != nil {
+			return hostOrder(0, err)
+		}
+		return hostOrder(sched.obeyOperator(ctx, change.Name, "the storage class gets "+change.String(), func(m *state.Machine) error {
+			return m.SetClass(change, func(next *topology.Map) error { return groupsFit(next, 1) })
+		}))
+	}, func(ctx context.Context, leader wire.MaintenanceClient) (*wire.HostOrderReply, error) {
+		req.Forwarded = true
+		return leader.SetClass(ctx, req)
+	})
+}
+
+// SetMedium overrules what hosts report as the medium of disks.
+func (s *service) SetMedium(ctx context.Context, req *wire.SetMediumRequest) (*wire.HostOrderReply, error) {
+	const op = "placement: set medium"
+	return maintainAtLeader(ctx, s, op, req.GetForwarded(), forwardTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
+		if err := sched.requireRelease(op); err != nil {
+			return hostOrder(0, err)
+		}
+		var disks []topology.DiskNum
+		for _, n := range req.GetDisks() {
+			disks = append(disks, topology.DiskNum(n))
+		}
+		medium := topology.Medium(min(req.GetMedium(), 255))
+		text := fmt.Sprintf("the medium of %d disks is set to %v", len(disks), medium)
+		if medium == topology.MediumAny {
+			text = fmt.Sprintf("the medium of %d disks is what their hosts report", len(disks))
+		}
+		return hostOrder(sched.obeyOperator(ctx, "", text, func(m *state.Machine) error { return m.SetMedium(disks, medium) }))
+	}, func(ctx context.Context, leader wire.MaintenanceClient) (*wire.HostOrderReply, error) {
+		req.Forwarded = true
+		return leader.SetMedium(ctx, req)
+	})
+}
+
+// SetSettings changes settings that every release understands.
+func (s *service) SetSettings(ctx context.Context, req *wire.SetSettingsRequest) (*wire.HostOrderReply, error) {
+	return maintainAtLeader(ctx, s, "placement: set settings", req.GetForwarded(), forwardTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
+		c := state.SettingsChange{
+			BucketShards: int(req.GetBucketShards()), DownAfter: time.Duration(req.GetDownAfterNanos()), OutAfter: time.Duration(req.GetOutAfterNanos()),
+		}
+		return hostOrder(sched.obeyOperator(ctx, "", "settings are changed: "+c.String(), func(m *state.Machine) error { return m.SetSettings(c) }))
+	}, func(ctx context.Context, leader wire.MaintenanceClient) (*wire.HostOrderReply, error) {
+		req.Forwarded = true
+		return leader.SetSettings(ctx, req)
+	})
+}

@@ -1,0 +1,175 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"ashlar"
+	"ashlar/placement/topology"
+)
+
+// Stored is what a data check has found of one erasure code in one table.
+type Stored struct {
+	Table uint8       `json:"table"`
+	Code  ashlar.Code `json:"code"`
+	// Stripes and Bytes are those of objects and parts.
+	Stripes uint64 `json:"stripes"`
+	Bytes   uint64 `json:"bytes"`
+	// Others are the stripes of the trash, of the journal and of uploads, and orphans.
+	Others uint64 `json:"others"`
+}
+
+// ClassStatus is the state of a storage class. Fields are only ever added.
+type ClassStatus struct {
+	topology.Class
+	// Reads is as in Status, for the objects of this class.
+	Reads Survival `json:"survives_reads"`
+	// UsableBytes and Room are as in Status. Classes on the same disks compete for them. SmallRoom
+	// is for small objects that have their own placement groups.
+	UsableBytes uint64 `json:"usable_bytes"`
+	Room        *Room  `json:"room,omitempty"`
+	SmallRoom   *Room  `json:"small_room,omitempty"`
+	// Codes are all that its stripes may have.
+	Codes []ClassCode `json:"codes"`
+	// Counted is when the data check began that has counted them; zero if none has.
+	Counted time.Time `json:"counted,omitzero"`
+}
+
+// ClassCode is what a class stores with one erasure code.
+type ClassCode struct {
+	Code ashlar.Code `json:"code"`
+	// Former: new stripes do not get it.
+	Former  bool   `json:"former,omitempty"`
+	Stripes uint64 `json:"stripes"`
+	Bytes   uint64 `json:"bytes"`
+}
+
+// StoredBytes is the sum over the codes.
+func (c ClassStatus) StoredBytes() (sum uint64) {
+	for _, code := range c.Codes {
+		sum += code.Bytes
+	}
+	return sum
+}
+
+// Tolerated returns what stripes of a code survive in the groups of a map if nothing is offline.
+func Tolerated(m *topology.Map, code ashlar.Code) Survival {
+	worst := Survival{int(code.M), int(code.M), int(code.M)}
+	for _, g := range m.Groups {
+		var s spread
+		for i, n := range g.Disks[:min(code.Pieces(), len(g.Disks))] {
+			if m.Host(m.Disks[n].Host) != nil {
+				s.on(m, n, i)
+			}
+		}
+		worst = worst.Worst(s.survives(int(code.M)))
+	}
+	return worst
+}
+
+// PieceBytes returns the longest piece that fits a segment.
+func (d DiskRoom) PieceBytes() uint64 {
+	return (d.SegmentBytes - min(d.SegmentBytes, recordHead)) / (recordSums + 1) * recordSums
+}
+
+// judgeClasses fills in Classes from what each table survives. Room, which is that of STANDARD so
+// far, becomes that of a table that is full or nearly full, and fuller.
+func (st *Status) judgeClasses(m *topology.Map, f Facts, reads []Survival) {
+	standard := st.Room
+	for _, class := range m.Classes() {
+		c := ClassStatus{Class: class, Reads: reads[class.Table].Worst(reads[class.SmallTable]), Counted: f.Check.Counted}
+		if f.RepairSurvives != nil { // hosts do not say of which class those stripes are
+			c.Reads = c.Reads.Worst(*f.RepairSurvives)
+		}
+		for _, t := range slices.Compact([]uint8{class.Table, class.SmallTable}) {
+			usable, room := st.Capacity.UsableBytes, standard
+			if t > 0 {
+				r := newRooms(m.View(int(t)), f)
+				usable = r.usable()
+				room = r.room(usable)
+			}
+			if t == class.Table {
+				c.UsableBytes, c.Room = usable, room
+			} else {
+				c.SmallRoom = room
+			}
+			if room != nil && m.TableCount() > 1 {
+				room.Class = class.Name
+				if room.alarming() > st.Room.alarming() {
+					st.Room = room
+				}
+			}
+			c.addCodes(m, t, f.Stored)
+		}
+		st.Classes = append(st.Classes, c)
+	}
+}
+
+// alarming orders rooms by how urgently they need action; 0 needs none.
+func (r *Room) alarming() int {
+	switch {
+	case r != nil && r.GroupsFull > 0:
+		return 100 + r.GroupsFull
+	case r.near():
+		return r.UsedPercent
+	}
+	return 0
+}
+
+// inClass names the class of the room in a message, if there are several.
+func (r *Room) inClass() string {
+	if r.Class == "" {
+		return ""
+	}
+	return " in class " + r.Class
+}
+
+func (c *ClassStatus) addCodes(m *topology.Map, t uint8, stored []Stored) {
+	for _, code := range m.Table(int(t)).Codes() {
+		i := slices.IndexFunc(c.Codes, func(x ClassCode) bool { return x.Code == code })
+		if i < 0 {
+			i, c.Codes = len(c.Codes), append(c.Codes, ClassCode{Code: code, Former: code != c.Large && code != c.Small})
+		}
+		for _, x := range stored {
+			if x.Table == t && x.Code == code {
+				c.Codes[i].Stripes += x.Stripes
+				c.Codes[i].Bytes += x.Bytes
+			}
+		}
+	}
+}
+
+// FormerCodes lists the codes that stored stripes may still have, or is empty.
+func (c ClassStatus) FormerCodes() string {
+	var names []string
+	for _, code := range c.Codes {
+		if code.Former {
+			names = append(names, code.Code.String())
+		}
+	}
+	return strings.Join(names, ", ")
+}
+
+// classLines has one for each class, unless there is only STANDARD with its current codes.
+func (st Status) classLines() (lines []Line) {
+	for _, c := range st.Classes {
+		former := c.FormerCodes()
+		if len(st.Classes) == 1 && former == "" && c.Medium == topology.MediumAny && c.SmallMedium == c.Medium {
+			break
+		}
+		text := fmt.Sprintf("%s: %v on %v, small objects %v on %v; survives %s", c.Name, c.Large, c.Medium, c.Small, c.SmallMedium, st.survives(c.Reads))
+		if c.Reads.Disks < 0 {
+			text = c.Name + ": some objects cannot be read"
+		}
+		if c.Room != nil {
+			text += "; " + Size(c.Room.WritableBytes) + " free"
+		}
+		if former != "" {
+			text += "; older stripes may have " + former
+		}
+		lines = append(lines, Line{"Class", text})
+	}
+	return lines
+}

@@ -1,0 +1,356 @@
+package state
+
+// What operators tell the machine about storage classes; topology/class.go has the design.
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"ashlar"
+	"ashlar/placement/health"
+	"ashlar/placement/layout"
+	"ashlar/placement/topology"
+)
+
+// ClassChange creates or changes a storage class. What is zero stays as it is; in a new class it
+// is as in STANDARD, but for the medium, which is any.
+type ClassChange struct {
+	Name   string `json:"name"`
+	Create bool   `json:"create,omitempty"`
+	// SmallMedium follows Medium until it is set to another one.
+	Medium      *topology.Medium `json:"medium,omitempty"`
+	SmallMedium *topology.Medium `json:"small_medium,omitempty"`
+	Large       ashlar.Code      `json:"code,omitzero"`
+	Small       ashlar.Code      `json:"small_code,omitzero"`
+	SmallMax    uint32           `json:"small_max_bytes,omitempty"`
+	StripeBytes uint32           `json:"stripe_bytes,omitempty"`
+	// AcceptLess allows a code that tolerates fewer failures than the one before, or none.
+	AcceptLess bool `json:"accept_less,omitempty"`
+}
+
+const (
+	// The shortest stripe lets an extent of 64 GiB stay within ashlar.TableStripesMax. The longest
+	// fits the default memory of a host.
+	stripeBytesMin = 64 * ashlar.KiB
+	stripeBytesMax = 64 * ashlar.MiB
+	// pieceBytesMax is the longest piece that a disk stores.
+	pieceBytesMax = 32 * ashlar.MiB
+)
+
+var className = regexp.MustCompile(`^[A-Z][A-Z0-9_]{0,31}$`)
+
+func rejectClass(kind ashlar.Kind, format string, args ...any) error {
+	return ashlar.E("placement: set class", "", kind, fmt.Errorf(format, args...))
+}
+
+// String lists what the change sets.
+func (c ClassChange) String() string {
+	var said []string
+	say := func(set bool, name string, value any) {
+		if set {
+			said = append(said, fmt.Sprint(name, " ", value))
+		}
+	}
+	say(c.Medium != nil, "medium", c.Medium)
+	say(c.SmallMedium != nil, "small-medium", c.SmallMedium)
+	say(c.Large.K > 0, "code", c.Large)
+	say(c.Small.K > 0, "small-code", c.Small)
+	say(c.SmallMax > 0, "small-max", c.SmallMax)
+	say(c.StripeBytes > 0, "stripe-size", c.StripeBytes)
+	return cmp.Or(strings.Join(said, ", "), "the defaults")
+}
+
+// applied returns a class with the change.
+func (c ClassChange) applied(to topology.Class) topology.Class {
+	to.Name, to.Large, to.Small = c.Name, cmp.Or(c.Large, to.Large), cmp.Or(c.Small, to.Small)
+	to.SmallMax, to.StripeBytes = cmp.Or(c.SmallMax, to.SmallMax), cmp.Or(c.StripeBytes, to.StripeBytes)
+	if c.Medium != nil {
+		if to.SmallMedium == to.Medium {
+			to.SmallMedium = *c.Medium
+		}
+		to.Medium = *c.Medium
+	}
+	if c.SmallMedium != nil {
+		to.SmallMedium = *c.SmallMedium
+	}
+	return to
+}
+
+// SetClass carries a change out, or nothing of it. Fits may reject the resulting map. Repeating
+// it is no error. Errors: Invalid (the change makes no sense), Denied (not in this cluster).
+func (s *Machine) SetClass(c ClassChange, fits func(*topology.Map) error) error {
+	m := s.Map()
+	was, defined := m.Class(c.Name)
+	switch {
+	case !m.Formed():
+		return rejectClass(ashlar.Denied, "the cluster is not formed yet: `ashlar status` says what it waits for")
+	case !className.MatchString(c.Name):
+		return rejectClass(ashlar.Invalid, "class name %q: want up to 32 capital letters, digits and underscores, beginning with a letter", c.Name)
+	case !defined && !c.Create:
+		return rejectClass(ashlar.Invalid, "there is no class %s: see `ashlar class list`", c.Name)
+	case !defined:
+		was.Medium, was.SmallMedium, was.Table, was.SmallTable = topology.MediumAny, topology.MediumAny, uint8(m.TableCount()), uint8(m.TableCount())
+	}
+	want := c.applied(was)
+	switch {
+	case defined && want == was:
+		return nil
+	case defined && c.Create:
+		return rejectClass(ashlar.Denied, "class %s exists: change it with `ashlar class set`", c.Name)
+	case want.StripeBytes != was.StripeBytes && (want.StripeBytes < stripeBytesMin || want.StripeBytes > stripeBytesMax), !defined && want.StripeBytes < stripeBytesMin:
+		return rejectClass(ashlar.Invalid, "a stripe size of %d bytes is out of range: want 64KiB to 64MiB", want.StripeBytes)
+	}
+	if err := s.olderHost(); err != nil {
+		return err
+	}
+	next := m.Clone()
+	for _, t := range tablesOf(next, want) {
+		if err := s.setTable(next, t.number, t.Table, c.AcceptLess); err != nil {
+			return err
+		}
+	}
+	if err := fits(next); err != nil {
+		return err
+	}
+	*s.edit(), s.check.counted = *next, s.ticked
+	return nil
+}
+
+type numberedTable struct {
+	number int
+	topology.Table
+}
+
+// tablesOf returns the tables that a class needs. New ones are numbered after those of the map.
+func tablesOf(m *topology.Map, c topology.Class) []numberedTable {
+	all := []numberedTable{{int(c.Table), topology.Table{
+		Class: c.Name, Medium: c.Medium, Large: c.Large, Small: c.Small, SmallMax: c.SmallMax, StripeBytes: c.StripeBytes,
+	}}}
+	small, longest := int(c.SmallTable), min(c.SmallMax, c.StripeBytes)
+	if c.SmallTable == c.Table {
+		if c.SmallMedium == c.Medium {
+			return all
+		}
+		small = max(m.TableCount(), int(c.Table)+1)
+	}
+	return append(all, numberedTable{small, topology.Table{
+		Class: c.Name, ForSmall: true, Medium: c.SmallMedium, Large: c.Small, Small: c.Small, SmallMax: longest, StripeBytes: longest,
+	}})
+}
+
+// setTable adds or changes a table of a map that nobody else has.
+func (s *Machine) setTable(m *topology.Map, t int, to topology.Table, acceptLess bool) error {
+	exists := t < m.TableCount()
+	var was topology.Table
+	if exists {
+		was = m.Table(t)
+		to.Former = formerCodes(was, to, s.nextEpoch())
+	}
+	if reflect.DeepEqual(was, to) {
+		return nil
+	}
+	if t >= topology.TablesMax {
+		return rejectClass(ashlar.Denied, "the cluster has %d tables of placement groups, and can have no more", t)
+	}
+	disks := slices.DeleteFunc(layout.OfMedium(m, s.placesNow(m), to.Medium), func(d layout.Disk) bool { return !m.Live(d.Num) })
+	if err := s.checkDisks(m, t, was, to, disks); err != nil {
+		return err
+	}
+	if !exists {
+		rows, err := layout.Build(disks, m.TableLen(), to.Width(), to.Small.Pieces())
+		if err != nil {
+			return rejectClass(ashlar.Denied, "%s: %s", describe(to), reason(err))
+		}
+		for _, row := range rows {
+			m.Groups = append(m.Groups, topology.Group{Disks: row, Moved: s.nextEpoch()})
+		}
+	}
+	m.SetTable(t, to)
+	if err := s.fitWidth(m, t); err != nil {
+		return rejectClass(ashlar.Denied, "%s: %s", describe(to), reason(err))
+	}
+	if acceptLess {
+		return nil
+	}
+	const remedy = "pass --accept-less-redundancy to use it anyway"
+	for _, code := range [2][2]ashlar.Code{{was.Large, to.Large}, {was.Small, to.Small}} {
+		before, after := health.Tolerated(m.View(t), code[0]), health.Tolerated(m.View(t), code[1])
+		switch {
+		case code[0] == code[1]:
+		case code[1].M == 0:
+			return rejectClass(ashlar.Denied, "%v has no parity, so every failed disk loses objects: %s", code[1], remedy)
+		case exists && before.Worst(after) != before:
+			return rejectClass(ashlar.Denied, "%v tolerates the loss of %s, and %v only of %s: %s", code[0], inWords(before), code[1], inWords(after), remedy)
+		}
+	}
+	return nil
+}
+
+func inWords(s health.Survival) string {
+	return fmt.Sprintf("%d disks, %d hosts or %d zones", s.Disks, s.Hosts, s.Zones)
+}
+
+// formerCodes returns the codes of a table that are not current after a change.
+func formerCodes(was, to topology.Table, epoch ashlar.Epoch) []topology.Former {
+	all := slices.Clone(was.Former)
+	for _, code := range slices.Compact([]ashlar.Code{was.Large, was.Small}) {
+		all = append(all, topology.Former{Code: code, Since: epoch})
+	}
+	if all = slices.DeleteFunc(all, func(f topology.Former) bool { return f.Code == to.Large || f.Code == to.Small }); len(all) == 0 {
+		return nil
+	}
+	return all
+}
+
+// checkDisks rejects a table for which the online disks of its medium are too few or too small.
+func (s *Machine) checkDisks(m *topology.Map, t int, was, to topology.Table, disks []layout.Disk) error {
+	if width := to.Width(); len(disks) < width && (width > was.Width() || to.Medium != was.Medium) {
+		remedy := "add disks, or choose a narrower code"
+		if to.Medium != topology.MediumAny {
+			remedy += "; `ashlar disk medium` shows the medium of each disk"
+		}
+		return rejectClass(ashlar.Denied, "%s needs %d disks, and %d are online: %s", describe(to), width, len(disks), remedy)
+	}
+	longest, raw := uint64(pieceBytesMax), uint64(0)
+	for _, d := range disks {
+		if room := s.reports[m.Disks[d.Num].ID].Room; room.SegmentBytes > 0 {
+			longest = min(longest, room.PieceBytes())
+		}
+		raw += d.Weight
+	}
+	if piece := uint64(to.PieceBytes()); piece > longest {
+		return rejectClass(ashlar.Denied, "%s would have pieces of %s, and its disks store at most %s in one: set a smaller --stripe-size or --small-max",
+			describe(to), health.Size(piece), health.Size(longest))
+	}
+	need := uint64(0)
+	for _, x := range s.stored() {
+		if int(x.Table) == t {
+			need += x.Bytes / uint64(x.Code.K) * uint64(x.Code.Pieces())
+		}
+	}
+	if to.Medium != was.Medium && need > raw/100*FullShare {
+		return rejectClass(ashlar.Denied, "%s does not fit: it needs %s, and those disks have %s", describe(to), health.Size(need), health.Size(raw))
+	}
+	return nil
+}
+
+// placesNow is Places for positions that hold nothing yet.
+func (s *Machine) placesNow(m *topology.Map) []layout.Disk {
+	return Places(m, func(n topology.DiskNum) uint64 { return s.reports[m.Disks[n].ID].Used })
+}
+
+// fitWidth gives the groups of a table as many positions as its codes need. New positions need
+// no filling, because no stripe has a piece there.
+func (s *Machine) fitWidth(m *topology.Map, t int) error {
+	groups, width := m.View(t).Groups, m.Table(t).Width()
+	if len(groups[0].Disks) == width {
+		return nil
+	}
+	rows, err := layout.Widen(placesOf(m, t, s.placesNow(m)), Table(m.View(t)), width)
+	if err != nil {
+		return err
+	}
+	for i := range groups {
+		g := &groups[i]
+		g.Disks, g.Moved = rows[i][:width], s.nextEpoch()
+		g.Fills = slices.DeleteFunc(g.Fills, func(f topology.Fill) bool { return int(f.Position) >= width })
+	}
+	return nil
+}
+
+// olderHost is Denied unless every host that may return is known to read FormatClasses. Once the
+// map has that format, older hosts are rejected when they come.
+func (s *Machine) olderHost() error {
+	if s.Map().Format() >= topology.FormatClasses {
+		return nil
+	}
+	for _, h := range s.Map().Hosts {
+		switch mem := s.heard[h.ID]; {
+		case h.State == topology.HostOut:
+		case mem == nil:
+			return rejectClass(ashlar.Denied, "host %s has not reported which release it runs: retry when it is online, or marked out", h.Name)
+		case mem.service.MapFormat < topology.FormatClasses:
+			return rejectClass(ashlar.Denied, "host %s runs an older release, which would misread this: upgrade it first", h.Name)
+		}
+	}
+	return nil
+}
+
+// SetMedium overrules the medium that hosts report for disks. MediumAny ends that.
+func (s *Machine) SetMedium(disks []topology.DiskNum, medium topology.Medium) error {
+	if medium > topology.MediumHDD || slices.ContainsFunc(disks, func(n topology.DiskNum) bool { return int(n) >= len(s.Map().Disks) }) {
+		return ashlar.E("placement: set medium", "", ashlar.Invalid, fmt.Errorf("there is no such disk or medium"))
+	}
+	if err := s.olderHost(); err != nil {
+		return err
+	}
+	for _, n := range disks {
+		reported := s.reports[s.Map().Disks[n].ID].Drive.Medium
+		set(s, func(m *topology.Map) *topology.Medium { return &m.Disks[n].Medium }, cmp.Or(medium, reported))
+		set(s, func(m *topology.Map) *bool { return &m.Disks[n].MediumSet }, medium != topology.MediumAny)
+	}
+	return nil
+}
+
+// While a table has former codes, a data check is requested after recountMin, and at least
+// recountFactor times as long as the last one took.
+const (
+	recountMin    = 15 * time.Minute
+	recountFactor = 24
+)
+
+// stored returns what the last complete data check has found.
+func (s *Machine) stored() []health.Stored {
+	if s.check.last == nil {
+		return nil
+	}
+	return s.check.last.Stored
+}
+
+// recountDue reports whether a data check should look for stripes of former codes.
+func (s *Machine) recountDue() bool {
+	c := &s.check
+	return slices.ContainsFunc(s.Map().Tables, func(t topology.Table) bool { return len(t.Former) > 0 }) &&
+		s.ticked.Sub(c.counted) > max(recountMin, recountFactor*c.last.Took)
+}
+
+// tendCodes makes the former codes those that a new data check has found. It also adds codes:
+// an upload may outlast the check that retired its code, and a restored map may be older than
+// the pieces on the disks.
+func (s *Machine) tendCodes() {
+	c := &s.check
+	if c.last == nil || c.last.Began.Equal(c.began) || !s.Map().Formed() {
+		return
+	}
+	c.began, c.counted = c.last.Began, s.ticked
+	for t := 0; t < s.Map().TableCount() && !c.began.IsZero(); t++ {
+		table := s.Map().Table(t)
+		was := table.Former
+		found := func(code ashlar.Code) bool {
+			journal := t == 0 && code == s.Map().Settings.JournalCopies() // it always has such stripes
+			return slices.ContainsFunc(c.last.Stored, func(x health.Stored) bool {
+				return int(x.Table) == t && x.Code == code && (x.Stripes > 0 || !journal)
+			})
+		}
+		table.Former = slices.DeleteFunc(slices.Clone(was), func(f topology.Former) bool { return f.Since <= c.last.Epoch && !found(f.Code) })
+		for _, x := range c.last.Stored {
+			// Stripes without an object count only for the positions that they need.
+			needed := x.Stripes > 0 || x.Code.Pieces() > table.Width()
+			if int(x.Table) == t && needed && !slices.Contains(table.Codes(), x.Code) && s.olderHost() == nil {
+				table.Former = append(table.Former, topology.Former{Code: x.Code, Since: s.nextEpoch()})
+			}
+		}
+		if slices.Equal(table.Former, was) {
+			continue
+		}
+		next := s.Map().Clone()
+		if next.SetTable(t, table); s.fitWidth(next, t) == nil { // otherwise after the next check
+			*s.edit() = *next
+		}
+	}
+}
