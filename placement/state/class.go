@@ -102,7 +102,7 @@ func (s *Machine) SetClass(c ClassChange, fits func(*topology.Map) error) error 
 		return nil
 	case defined && c.Create:
 		return rejectClass(ashlar.Denied, "class %s exists: change it with `ashlar class set`", c.Name)
-	case want.StripeBytes != was.StripeBytes && (want.StripeBytes < stripeBytesMin || want.StripeBytes > stripeBytesMax), !defined && want.StripeBytes < stripeBytesMin:
+	case want.StripeBytes != was.StripeBytes && (want.StripeBytes < stripeBytesMin || want.StripeBytes > stripeBytesMax):
 		return rejectClass(ashlar.Invalid, "a stripe size of %d bytes is out of range: want 64KiB to 64MiB", want.StripeBytes)
 	}
 	if err := s.olderHost(); err != nil {

@@ -42,7 +42,7 @@ func clusterSettings(m *topology.Map) []clusterSetting {
 		{"small-max-bytes", units.FormatSize(int64(s.SmallMax)), resize, true},
 		{"stripe-bytes", units.FormatSize(int64(s.StripeBytes)), resize, true},
 		{"groups", fmt.Sprint(m.TableLen()), "every class; it can only grow, and no data moves", true},
-		{"shards", fmt.Sprint(len(m.Shards)), "none: the number of metadata shards is fixed", false},
+		{"shards", fmt.Sprint(len(m.Shards)), "new partitions; it can only grow", true},
 		{"bucket-shards", fmt.Sprint(s.BucketShards), "new buckets", true},
 		{"expect-hosts", "-", formed, false},
 		{"expect-disks", "-", formed, false},
@@ -139,6 +139,11 @@ func changeSetting(ctx context.Context, c *placement.Client, m *topology.Map, ke
 	case "groups":
 		if groups, err = parseCount(value); err == nil && (groups < m.TableLen() || bits.OnesCount(uint(groups)) != 1) {
 			err = fmt.Errorf("want a power of two from %d: groups can be doubled, but not merged", m.TableLen())
+		}
+	case "shards":
+		var total int
+		if total, err = parseCount(value); err == nil {
+			return c.AddShards(ctx, total)
 		}
 	case "bucket-shards":
 		settings.BucketShards, err = parseCount(value)

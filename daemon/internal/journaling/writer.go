@@ -19,6 +19,7 @@ package journaling
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"maps"
 	"slices"

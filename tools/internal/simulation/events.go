@@ -45,6 +45,8 @@ var kinds = []struct {
 	{"remove-host", 1, (*world).removeHost},
 	{"double-groups", 2, (*world).doubleGroups},
 	{"add-shards", 2, (*world).addShards},
+	{"change-code", 60, (*world).changeCode},
+	{"add-class", 40, (*world).addClass},
 	{"move-shard", 1, (*world).moveShard},
 	{"maintenance", 2, (*world).maintenance},
 	{"declare-lost", 2, (*world).giveUp},
