@@ -109,7 +109,7 @@ func TestCommandsThatChangeTheCluster(t *testing.T) {
 			{"settings set small 1+3", 0, "small is 1+3 now"},
 			{"settings set large 4+1", exitRefused, "--accept-less-redundancy"},
 			{"settings set stripe-bytes 32MiB", 0, "is 32MiB now"},
-			{"settings set small-max-bytes 0", exitUsage, "out of range"},
+			{"settings set small-max-bytes 4GiB", exitUsage, "out of range"},
 			{"settings set groups 4", exitUsage, "not merged"},
 			{"settings set groups 32", 0, "groups is 32 now"},
 			{"settings set bucket-shards 5", exitUsage, "want 1 to 4"},
