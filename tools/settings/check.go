@@ -130,7 +130,7 @@ func (f *File) Remarks(cfg any) (remarks []string) {
 	switch c := cfg.(type) {
 	case *placement.Config:
 		if hasBegun(c.Dir) && c.New != (placement.NewCluster{}) {
-			say("new-cluster", "has no effect on a cluster that is formed; until then, a change applies when all members have restarted")
+			say("new-cluster", "has no effect on a cluster that is formed; until then, a change applies when all members have restarted, and afterwards with `ashlar settings set`")
 		}
 		if code, up := c.New.WithoutOneHost(); !hasBegun(c.Dir) && c.New.ExpectHosts != 1 && up < code.Quorum() {
 			say("new-cluster", fmt.Sprintf("forms a cluster that may reject PUTs while one host is offline: %v needs %d disks that are up, and %d are left. Raise expect-disks to the real number, or choose another erasure code", code, code.Quorum(), up))

@@ -74,7 +74,8 @@ import (
 const (
 	magic         = "ashlar backup\n"
 	formatVersion = 1
-	// formatMoving has a map in which positions are being filled. Version 1 would drop them.
+	// formatMoving has a map in which positions are being filled, or one of format 5. Older
+	// releases would drop that.
 	formatMoving  = 2
 	frameBytesMax = 64 * ashlar.MiB
 
@@ -120,7 +121,7 @@ func (w *writer) frame(kind byte, payload []byte) error {
 
 func (w *writer) begin(info Info) error {
 	version := byte(formatVersion)
-	if info.Map.Filling() {
+	if info.Map.Filling() || info.Map.Format() >= topology.FormatClasses {
 		version = formatMoving
 	}
 	b := append([]byte(magic), version)

@@ -123,3 +123,13 @@ func TestBackupDuringAMoveHasVersion2(t *testing.T) {
 		t.Errorf("%+v, %v", back, err)
 	}
 }
+
+func TestBackupWithAFormerCodeHasVersion2(t *testing.T) {
+	_, info, _ := image(t)
+	info.Map.Tables = []topology.Table{{Former: []topology.Former{{Code: ashlar.Code{K: 2, M: 2}}}}}
+	var out bytes.Buffer
+	w := newWriter(&out)
+	if err := errors.Join(w.begin(info), w.end(0)); err != nil || out.Bytes()[5+len(magic)] != 2 {
+		t.Errorf("%v: % x", err, out.Bytes()[:6+len(magic)])
+	}
+}

@@ -113,7 +113,7 @@ func (r *run) agreeFirst(ctx context.Context) (err error) {
 		Large: code, Small: s.small(), DisksNeeded: s.disksNeeded(code),
 	}
 	r.say("Cluster       %s, with %s (--servers)", rec.Plan.Cluster, count(servers, "server"))
-	r.say("Erasure code  %v (--code): %d %% of the raw capacity is usable. It cannot be changed later.", code, 100*int(code.K)/code.Pieces())
+	r.say("Erasure code  %v (--code): %d %% of the raw capacity is usable. `ashlar class set` changes it later.", code, 100*int(code.K)/code.Pieces())
 	r.say("Survives      %s", s.survives(code))
 	if servers > 1 {
 		r.say("Other servers need at least %s each.", count(rec.Plan.DisksNeeded, "blank disk"))

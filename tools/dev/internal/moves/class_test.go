@@ -22,8 +22,8 @@ import (
 func TestCodeChangesUnderLoad(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
-	cfg.Profile, cfg.Hosts, cfg.Members, cfg.OutAfter = ashlar.Code{K: 2, M: 2}, 1, 1, 30*time.Second
-	cfg.TrashGrace = time.Second
+	cfg.Profile, cfg.Hosts, cfg.Members, cfg.OutAfter = ashlar.Code{K: 2, M: 2}, 1, 1, 15*time.Second
+	cfg.TrashGrace, cfg.MissingAfter = time.Second, 2*time.Second
 	c := clustertest.StartOne(t, cfg)
 	g, in := clustertest.S3Client(t, c.S3(), cfg), clustertest.Inspect(c)
 	clustertest.MakeBucket(t, g)
