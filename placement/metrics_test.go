@@ -91,7 +91,7 @@ func TestMetrics(t *testing.T) {
 		`ashlar_survives_disks 1`, `ashlar_survives_disks_whole 2`, `ashlar_redundancy_groups{left="-1"} 0`, `ashlar_redundancy_groups{left="1"} 1`,
 		`ashlar_redundancy_groups{left="2"} 1`, `ashlar_disk_up{disk="b2/d02",host="b2",zone="b"} 0`, `ashlar_disk_up{disk="b2/d01",host="b2",zone="b"} 1`,
 		`ashlar_health{code="DISK_FAILED",severity="warning",subject="b2/d02"} 1`, `ashlar_health{code="DEVICE_REFUSED",severity="warning",subject="b3"} 1`,
-		`ashlar_class_stored_bytes{class="STANDARD",code="4+2"} 77`, `ashlar_class_survives{class="STANDARD",domain="disk"} 1`,
+		`ashlar_class_stored_bytes{class="STANDARD",code="2+2"} 77`, `ashlar_class_survives{class="STANDARD",domain="disk"} 1`,
 		`ashlar_metadata_shards{state="whole"} 1`, fmt.Sprintf(`ashlar_certificate_end_timestamp_seconds{certificate="authority"} %v`, float64(authority.Certificate().NotAfter.Unix())),
 		fmt.Sprintf(`ashlar_certificate_end_timestamp_seconds{certificate="service"} %v`, float64(m.cfg.identity.Certificate().NotAfter.Unix())),
 	} {

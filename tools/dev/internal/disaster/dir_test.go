@@ -146,7 +146,7 @@ func TestEachLossNeedsItsOwnConsent(t *testing.T) {
 	for _, path := range disks[:3] {
 		must(t, os.Rename(path, path+".away"))
 	}
-	if out := run("--dry-run").ends(t, 3, "lack more than 2 disks").output(); strings.Contains(out, "nothing that was acknowledged") {
+	if out := run("--dry-run").ends(t, 3, "lack more disks than their erasure code tolerates").output(); strings.Contains(out, "nothing that was acknowledged") {
 		t.Error("a journal is called complete although more than m disks are missing")
 	}
 	for _, path := range disks[:3] {
