@@ -312,6 +312,8 @@ func (r *raiser) piecesOn(id ashlar.HostID) string {
 		return "its pieces of " + plural(has, "group") + " are missing until they are rebuilt on other disks"
 	case from > 0:
 		return "its pieces of " + plural(from, "group") + " are being rebuilt on other disks"
+	case r.seats.gaps > 0:
+		return "what it may have received during a move is being rebuilt"
 	case r.f.Check.Pending:
 		return "keep its disks until the data check has ended"
 	case !r.safe():

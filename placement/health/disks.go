@@ -66,7 +66,7 @@ func (r *raiser) disks() {
 func (r *raiser) failed() {
 	failed := 0
 	for i, d := range r.m.Disks {
-		if d.State == topology.DiskUp || r.seats.free(i) && r.st.Formed {
+		if d.State == topology.DiskUp || r.seats.free(i) && r.seats.gaps == 0 && r.st.Formed {
 			continue
 		}
 		if failed++; failed > perCodeMax {
@@ -78,6 +78,8 @@ func (r *raiser) failed() {
 			fate = " " + has(r.seats.has[i], "group") + " one piece fewer until it is back or its data is rebuilt."
 		case r.seats.from[i] > 0:
 			fate = " Its data for " + plural(r.seats.from[i], "group") + " is being rebuilt on other disks."
+		case r.seats.gaps > 0:
+			fate = " What it may have received during a move is being rebuilt."
 		}
 		r.add(DiskFailed, d.Name, "journalctl -u ashlar-daemon on "+r.hostName(d.Host), "%s: %s.%s", d.Name, r.whyFailed(i), fate)
 	}
@@ -104,7 +106,7 @@ func (r *raiser) leaving() {
 			continue
 		}
 		switch dead := d.State != topology.DiskUp; {
-		case dead && r.seats.free(i):
+		case dead && r.seats.free(i) && r.seats.gaps == 0:
 			if replace++; replace <= perCodeMax {
 				r.replace(i, r.whyFailed(i)+". Its data was rebuilt elsewhere")
 			}

@@ -174,3 +174,21 @@ func moveCases() map[string]func(*testing.T) (*topology.Map, Facts) {
 		},
 	}
 }
+
+func TestDeadTargetOfAMoveIsNotCalledRebuilt(t *testing.T) {
+	m, f := cluster(t, 3, 2, 4, ashlar.Code{K: 4, M: 2}), facts("p2")
+	m.Disks[1].State = topology.DiskOut
+	vacate(t, m, false, 1)
+	for gap, want := range map[bool]string{true: DiskFailed, false: DiskReplace} {
+		m.Groups[0].Fills = []topology.Fill{{From: 2, Gap: gap}}
+		var got []string
+		for _, c := range Judge(m, f).Codes {
+			if c.Subject == m.Disks[1].Name {
+				got = append(got, c.Code)
+			}
+		}
+		if !slices.Equal(got, []string{want}) {
+			t.Errorf("pieces are missing: %t; the disk has %v, want %s", gap, got, want)
+		}
+	}
+}

@@ -47,6 +47,8 @@ type seats struct {
 	has, from []int
 	// filling seats lack pieces. waiting ones are on a disk that they should leave.
 	filling, waiting int
+	// gaps lack what a move's target had received when it was lost. The map does not name that disk.
+	gaps int
 }
 
 func newSeats(m *topology.Map) *seats {
@@ -60,6 +62,7 @@ func newSeats(m *topology.Map) *seats {
 		for _, f := range group.Fills {
 			t.from[f.From]++
 			t.filling++
+			t.gaps += one(f.Gap)
 		}
 	}
 	return t
