@@ -18,6 +18,7 @@ import (
 	"ashlar/daemon/wire"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/store"
 	"ashlar/tools/operate"
 )
 
@@ -28,6 +29,8 @@ type Report struct {
 	Check wire.Count `json:"check"`
 	// Unnamed are the owners of some stripes that no row names.
 	Unnamed []string `json:"unnamed"`
+	// Mended are the buckets of which a shard lacked the latest state.
+	Mended []string `json:"buckets_mended"`
 }
 
 const (
@@ -54,8 +57,11 @@ func (r *Run) report(ctx context.Context, f *Findings) (*Report, error) {
 		rep.Check.RowsError = fmt.Sprintf("shard %d is unavailable too", i)
 		return rep, nil
 	}
-	r.say("The metadata is back, and the cluster can serve. Comparing the rows with the disks.")
+	r.say("The metadata is back. Checking the buckets, and comparing the rows with the disks.")
 	c := &operate.Cluster{Maps: r.Place.Map, Meta: client.NewMeta(r.Place.Map, r.Hosts.Shards), Pieces: r.Hosts.Pieces, Status: r.Place.Status}
+	if rep.Mended, err = store.MendBuckets(ctx, c.Meta); err != nil {
+		return nil, fmt.Errorf("the metadata is recovered, but the buckets were not checked: %w\nRun the command again to continue", err)
+	}
 	for try := 0; try < checkTries && (!rep.Check.RowsChecked || len(rep.Check.Silent) > 0); try++ {
 		count, err := r.check(ctx, c)
 		if err != nil {
@@ -143,6 +149,10 @@ func (r *Report) Render(out io.Writer) error {
 	r.render(&b)
 	for _, loss := range r.Losses {
 		fmt.Fprintf(&b, "Loss: %s\n", loss)
+	}
+	if n := len(r.Mended); n > 0 {
+		fmt.Fprintf(&b, "A shard lacked the latest state of %d buckets, now corrected: %s. Set their lifecycle rules, quotas and change feeds again.\n",
+			n, strings.Join(r.Mended[:min(n, namesMax)], ", "))
 	}
 	if !c.Ended.IsZero() {
 		fmt.Fprintf(&b, "\nObjects that lack pieces: %d of %d stripes lack some and can be rebuilt, %d cannot be read.\n",

@@ -7,6 +7,8 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -72,7 +74,9 @@ func modified(t *testing.T, paths []string) map[string]time.Time {
 }
 
 // damageCheckpoints flips a bit in every piece of the checkpoints of shard 2.
-func damageCheckpoints(t *testing.T, disks []string) {
+func damageCheckpoints(t *testing.T, disks []string) { damageCheckpointsOf(t, 2, disks) }
+
+func damageCheckpointsOf(t *testing.T, shard int, disks []string) {
 	for _, path := range disks {
 		found, err := inspect.Select(t.Context(), path, func(id [16]byte) bool { return ashlar.StripeID(id).IsJournal() })
 		must(t, err)
@@ -86,7 +90,7 @@ func damageCheckpoints(t *testing.T, disks []string) {
 		log, err := inspect.OpenLog(area, area.Size())
 		must(t, err)
 		for _, r := range found.Records {
-			if !strings.HasPrefix(r.Key, "shard-2/") || !strings.Contains(r.Key, "checkpoint") {
+			if !strings.HasPrefix(r.Key, fmt.Sprintf("shard-%d/", shard)) || !strings.Contains(r.Key, "checkpoint") {
 				continue
 			}
 			at, b := from+65536+int64(r.Segment)*log.SegmentBytes+int64(r.Offset)+112+int64(len(r.Key))+16, []byte{0}
@@ -152,19 +156,32 @@ func TestEachLossNeedsItsOwnConsent(t *testing.T) {
 	for _, path := range disks[:3] {
 		must(t, os.Rename(path+".away", path))
 	}
-	damageCheckpoints(t, disks)
-	run("--accept-missing-keys").ends(t, 3, "shard 2 has no usable checkpoint")
+	// The shard with the most rows holds objects. Shard 0 has the bucket.
+	lostShard, most := 0, 0
+	for _, m := range regexp.MustCompile(`(?m)^([1-9]) +journal +(\d+)`).FindAllStringSubmatch(run("--dry-run", "--accept-missing-keys").ends(t, 0).output(), -1) {
+		if rows, _ := strconv.Atoi(m[2]); rows > most {
+			lostShard, most = int(m[1][0]-'0'), rows
+		}
+	}
+	damageCheckpointsOf(t, lostShard, disks)
+	run("--accept-missing-keys").ends(t, 3, "has no usable checkpoint")
 	run("--accept-data-loss").ends(t, 3, `has no key "dev"`)
 	report := run("--accept-data-loss", "--accept-missing-keys", "--json").ends(t, 0).report(t)
 	for _, sh := range report.Shards {
-		if (sh.Shard == 2) == sh.Exact || sh.Shard == 2 && sh.Rows > 0 {
-			t.Errorf("%+v", sh)
+		if lost := int(sh.Shard) == lostShard; lost == sh.Exact || lost && sh.Rows > 0 || len(report.Mended) != 1 {
+			t.Errorf("%+v, buckets mended: %q", sh, report.Mended)
 		}
 	}
-	// With the right keyring, what the other shards have is readable.
+	// With the right keyring, what the other shards have is readable, and every object key is writable.
 	c := clustertest.S3Client(t, clustertest.StartOne(t, cfg).S3(), cfg)
 	if lost := h.check(t, c, time.Time{}); len(lost) == len(h.versions) {
 		t.Errorf("all %d versions are lost", len(lost))
+	}
+	for i := range 24 {
+		out, err := c.PutObject(t.Context(), &s3.PutObjectInput{Bucket: bucket, Key: new(fmt.Sprint("new-", i))})
+		if must(t, err); out.VersionId == nil {
+			t.Errorf("new-%d has no version", i)
+		}
 	}
 }
 

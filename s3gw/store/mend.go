@@ -1,0 +1,116 @@
+package store
+
+import (
+	"context"
+
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/store/row"
+)
+
+// MendBuckets makes the partitions of all buckets agree with the buckets' records, and returns the
+// names of those that did not. A recovery brings each shard back as of another moment. A partition
+// without its marker would reject writes, and one without its marks would overwrite versions.
+//
+// It only opens partitions and adds protection, and may run beside gateways.
+func MendBuckets(ctx context.Context, m meta.Store) (names []string, err error) {
+	s := New(m, nil, nil, Options{})
+	for start := []byte{row.KindBucket}; start != nil; {
+		page, err := s.scan(ctx, directoryShard, meta.ScanRequest{Start: start, End: []byte{row.KindBucket + 1}, Limit: directoryScan})
+		if err != nil {
+			return names, err
+		}
+		for i := range page.Rows {
+			b, err := decodeBucket(string(page.Rows[i].Key[1:]), &page.Rows[i])
+			if err != nil {
+				continue // no request can use it either
+			}
+			mended, err := s.mendBucket(ctx, b)
+			if mended {
+				names = append(names, b.Name)
+			}
+			if err != nil {
+				return names, fail("mend bucket", b.Name, err)
+			}
+		}
+		start = page.Next
+	}
+	return names, nil
+}
+
+func (s *Store) mendBucket(ctx context.Context, b *bucket) (mended bool, err error) {
+	for n := range attemptsMax {
+		if !b.exists() {
+			return mended, nil
+		}
+		for _, sl := range b.slots() {
+			var did bool
+			if did, err = s.mendSlot(ctx, b, sl); err != nil {
+				break
+			}
+			mended = mended || did
+		}
+		if _, _, changed := conditionAt(err); !changed && err != errStale {
+			return mended, err
+		}
+		pause(ctx, n)
+		if b, err = s.directory(ctx, b.Name); err != nil {
+			return mended, err
+		}
+	}
+	return mended, errContended
+}
+
+// mendSlot returns errStale or a condition's error if somebody else is changing the bucket.
+func (s *Store) mendSlot(ctx context.Context, b *bucket, sl slot) (bool, error) {
+	state, generation, txn := b.rec.State, b.rec.Generation, &meta.Txn{}
+	fits := false
+	for _, kind := range []byte{row.KindOpen, row.KindClosed} {
+		r, err := s.get(ctx, sl.shard, sl.Header(kind))
+		if err != nil {
+			return false, err
+		}
+		if r == nil {
+			txn.Conds = append(txn.Conds, meta.Cond{Key: sl.Header(kind), Kind: meta.CondAbsent})
+			continue
+		}
+		txn.Conds = append(txn.Conds, meta.Cond{Key: r.Key, Kind: meta.CondVersion, Version: r.Version})
+		var m row.Marker
+		if err := row.Decode(r.Key, r.Value, &m); err != nil {
+			return false, err
+		}
+		open := kind == row.KindOpen
+		fits = fits || m.Generation == generation && (open || state != row.Bucket_ACTIVE) ||
+			m.Generation == generation+1 && open && state == row.Bucket_REOPENING
+	}
+	if !fits {
+		put, err := markerPut(sl.Header(row.KindOpen), generation)
+		if err != nil {
+			return false, err
+		}
+		txn.Puts, txn.Deletes = []meta.Put{put}, [][]byte{sl.Header(row.KindClosed)}
+	}
+	if b.rec.Versioning != row.Bucket_NEVER {
+		mark, err := row.Encode(&row.Mark{Format: row.Format})
+		if err != nil {
+			return false, err
+		}
+		for _, put := range marksOf(sl, b.rec.Versioning, mark) {
+			if r, err := s.get(ctx, sl.shard, put.Key); err != nil {
+				return false, err
+			} else if r == nil {
+				txn.Puts = append(txn.Puts, put)
+			}
+		}
+	}
+	if len(txn.Puts) == 0 {
+		return false, nil
+	}
+	fresh, err := s.directory(ctx, b.Name)
+	if err == nil && (fresh == nil || fresh.version != b.version) {
+		err = errStale
+	}
+	if err == nil {
+		err = s.commit(ctx, sl.shard, txn)
+	}
+	return err == nil, err
+}

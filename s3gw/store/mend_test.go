@@ -1,0 +1,60 @@
+package store
+
+import (
+	"testing"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/metatest"
+	"ashlar/placement/topology"
+	"ashlar/s3gw/store/row"
+)
+
+func TestMendBuckets(t *testing.T) {
+	marker := func(sl slot, kind byte, generation uint64) []meta.Put {
+		put, _ := markerPut(sl.Header(kind), generation)
+		return []meta.Put{put}
+	}
+	for name, damage := range map[string]func(slot) meta.Txn{
+		"before its creation": func(sl slot) meta.Txn {
+			return meta.Txn{Deletes: [][]byte{sl.Header(row.KindOpen), sl.Mark(row.MarkVersioned), sl.Mark(row.MarkEnabled), sl.Mark(row.MarkLocked)}}
+		},
+		"before object lock": func(sl slot) meta.Txn { return meta.Txn{Deletes: [][]byte{sl.Mark(row.MarkLocked)}} },
+		"in a later deletion": func(sl slot) meta.Txn {
+			return meta.Txn{Deletes: [][]byte{sl.Header(row.KindOpen)}, Puts: marker(sl, row.KindClosed, generationFirst)}
+		},
+		"after a failed deletion": func(sl slot) meta.Txn { return meta.Txn{Puts: marker(sl, row.KindOpen, generationFirst+1)} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			ctx, rows := t.Context(), metatest.NewModel()
+			check := func(err error) {
+				t.Helper()
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			s := New(rows, nil, func() *topology.Map {
+				return &topology.Map{Epoch: 1, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 1)}
+			}, Options{})
+			check(s.CreateBucketWith(ctx, "me", "damaged", "", BucketOptions{Locked: true}))
+			check(s.CreateBucket(ctx, "me", "intact", ""))
+			b, err := s.directory(ctx, "damaged")
+			check(err)
+			sl := b.slots()[1]
+			txn := damage(sl)
+			txn.ID = ashlar.RequestID(ashlar.NewID())
+			check(rows.Commit(ctx, sl.shard, &txn))
+			for _, want := range []int{1, 0} {
+				if names, err := MendBuckets(ctx, rows); err != nil || len(names) != want || want == 1 && names[0] != "damaged" {
+					t.Fatalf("mended %q, want %d: %v", names, want, err)
+				}
+			}
+			if state, err := s.slotVersioning(ctx, sl); state != row.Bucket_LOCKED {
+				t.Errorf("the partition has versioning %v: %v", state, err)
+			}
+			if open, _, err := s.markers(ctx, sl, generationFirst); open == nil {
+				t.Errorf("the partition is not open: %v", err)
+			}
+		})
+	}
+}
