@@ -161,6 +161,7 @@ func TestDeletedJournalStripeLeavesTheQueueAtOnce(t *testing.T) {
 	})
 	r.until(t, "a decision", func(s Stats) bool { return s.Gone+s.Failed > 0 })
 	if s := q.Stats(); s.Failed > 0 {
-		t.Errorf("it waits for a row: %+v", s)
+		t.Fatalf("it waits for a row: %+v", s)
 	}
+	r.until(t, "an empty queue", func(s Stats) bool { return s.Queued == 0 })
 }

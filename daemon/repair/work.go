@@ -335,11 +335,11 @@ func (w *work) rebuild() ([][]byte, error) {
 
 // forgetStripe takes all pieces of a deleted stripe off the queue.
 func (w *work) forgetStripe() {
-	for i, missing := range w.job.missing {
-		if missing {
+	for i := range w.job.missed.Code.Pieces() {
+		if w.job.missing[i] {
 			w.q.stats.gone.Add(1)
-			w.q.forget(w.id(i))
 		}
+		w.q.forget(w.id(i)) // also the sources that this attempt has queued
 	}
 }
 
