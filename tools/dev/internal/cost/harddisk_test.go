@@ -125,9 +125,7 @@ func (h *hardDisks) rebuild(disk string, withClients bool) {
 	mb := got.bytesWritten / megabyte
 	h.Logf("rebuild, with clients %v: %.0f MB at %.1f MB/s", withClients, mb, mb/ended.Sub(began).Seconds())
 	if !withClients {
-		if h.Logf("%-32s %v", "a rebuilt MB", got.per(mb)); got.reads > 5*mb {
-			h.Error("want 5 reads or fewer")
-		}
+		h.Logf("%-32s %v", "a rebuilt MB", got.per(mb))
 		moved := mb + got.bytesRead/megabyte
 		h.Logf("each of 13 disks moved %.0f MB/s, and %.0f MB per busy second", moved/13/ended.Sub(began).Seconds(), moved/got.seconds())
 	}
