@@ -27,7 +27,7 @@ import (
 )
 
 var (
-	hardDiskObjects = flag.Int("harddisk.objects", 1, "objects of 32 MB in TestHardDisks; from 8 on it also measures scrub and rebuild")
+	hardDiskObjects = flag.Int("harddisk.objects", 1, "objects of 32 MB in TestHardDisks; from 32 on it also measures scrub and rebuild")
 	hardDiskStripe  = flag.Int64("harddisk.stripe", 16, "stripe size of TestHardDisks in MiB")
 	hardDiskTime    = flag.Duration("harddisk.time", 5*time.Second, "how long TestHardDisks measures latency, idle and during a scrub; 0 leaves out all background work")
 )
@@ -71,10 +71,10 @@ func TestHardDisks(t *testing.T) {
 	for _, at := range []int{100_000, 16*ashlar.MiB - 1000, len(body) - 64*ashlar.KiB} {
 		h.atMost(2, fmt.Sprint("range of 64 KiB at ", at), 1, 1, func(i int) error { return short(i, at) })
 	}
-	if n < 8 {
+	if n < 32 {
 		return
 	}
-	h.atMost(16, "GET of 32 MB, 32 clients", max(n, 32), 32, func(i int) error { return h.get("large", i%n, "") })
+	h.atMost(16, "GET of 32 MB, 32 clients", n, 32, func(i int) error { return h.get("large", i%n, "") })
 	h.atMost(2, "range of 64 KiB", 32, 1, func(i int) error { return short(i, rand.IntN(len(body)-64*ashlar.KiB)) })
 	h.count("PUT of 32 MB in parts of 8 MiB", 2, 1, func(i int) error { return h.putParts(i, body) })
 	h.atMost(32, "GET of the same", 2, 1, func(i int) error { return h.get("parts", i, "") })
@@ -84,6 +84,13 @@ func TestHardDisks(t *testing.T) {
 	if *hardDiskTime > 0 {
 		h.count("PUT of 0.5 MB", smallObjects, 8, func(i int) error { return h.put("small", i, body[:megabyte/2]) })
 		h.background()
+	}
+	h.cluster.Close()
+	h = newHardDisks(t, *hardDiskStripe*ashlar.MiB, ashlar.MiB)
+	h.count("PUT of 32 MB", n, 4, func(i int) error { return h.put("large", i, body) })
+	h.Log("with objects of 32 MB alone:")
+	if got := h.rebuild("a1/d02", false); got.reads > 5 {
+		t.Errorf("%.2f reads for a rebuilt MB, want 5 or fewer", got.reads)
 	}
 }
 
@@ -108,8 +115,8 @@ func (h *hardDisks) background() {
 	h.rebuild("c1/d02", false)
 }
 
-// rebuild fails a disk and measures from the first write to the last.
-func (h *hardDisks) rebuild(disk string, withClients bool) {
+// rebuild fails a disk and measures from the first write to the last. It returns the cost of a MB.
+func (h *hardDisks) rebuild(disk string, withClients bool) diskCounts {
 	h.awaitRest()
 	before := h.counts()
 	clustertest.Apply(h, h.cluster, dev.KillDisk, disk)
@@ -129,6 +136,7 @@ func (h *hardDisks) rebuild(disk string, withClients bool) {
 		moved := mb + got.bytesRead/megabyte
 		h.Logf("each of 13 disks moved %.0f MB/s, and %.0f MB per busy second", moved/13/ended.Sub(began).Seconds(), moved/got.seconds())
 	}
+	return got.per(mb)
 }
 
 func (h *hardDisks) await(what string, done func(diskCounts) bool) {
