@@ -165,3 +165,10 @@ func TestDeletedJournalStripeLeavesTheQueueAtOnce(t *testing.T) {
 	}
 	r.until(t, "an empty queue", func(s Stats) bool { return s.Queued == 0 })
 }
+
+func TestPieceOfARetiredCodeLeavesTheQueue(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.queue.Load().Add(stripe.Missed{PieceID: wire.PieceID{Stripe: ashlar.StripeID{1}, Index: 11}, Code: ashlar.Code{K: 8, M: 4}, StripeBytes: 100})
+	r.until(t, "an empty queue", func(s Stats) bool { return s.Queued == 0 && s.Gone == 1 })
+}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 )
 
@@ -52,6 +53,27 @@ func (j *job) target(m *topology.Map) (ashlar.DiskID, bool) {
 		}
 	}
 	return ashlar.DiskID{}, false
+}
+
+// forgetRetired drops the pieces at positions that their group no longer has. A group narrows only
+// when no row names a stripe of the wider code.
+func (q *Queue) forgetRetired() {
+	var retired []wire.PieceID
+	q.mu.Lock()
+	m := q.cfg.Maps() // at least as new as that of whoever queued them
+	for id, j := range q.mu.stripes {
+		_, group := m.Group(id)
+		for i := len(group.Disks); i < j.missed.Code.Pieces(); i++ {
+			if j.missing[i] {
+				retired = append(retired, wire.PieceID{Stripe: id, Index: uint8(i)})
+			}
+		}
+	}
+	q.mu.Unlock()
+	for _, id := range retired {
+		q.stats.gone.Add(1)
+		q.forget(id)
+	}
 }
 
 // snapshot returns the stripes that can be worked on. Those most at risk come first, then the
@@ -140,6 +162,7 @@ func (q *Queue) round(ctx context.Context) (finished int, gap time.Duration) {
 	load := func() {
 		began := time.Now()
 		if m = q.cfg.Maps(); m.Formed() {
+			q.forgetRetired()
 			s.load(q.snapshot(m))
 		} else {
 			s.load(nil)
