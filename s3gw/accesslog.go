@@ -172,7 +172,7 @@ func (l *accessLog) deliver(ctx context.Context, at bookOf, b *book) error {
 		return s3.E(s3.AccessDenied, errNoDelivery.Error())
 	}
 	return l.s.putDelivered(ctx, &store.PutRequest{
-		Bucket: target.Name, Key: key, Owner: target.Owner, Attributes: store.Attributes{ContentType: "text/plain"},
+		Bucket: target.Name, Key: key, Owner: target.Owner, Attributes: store.Attributes{ContentType: "text/plain", StorageClass: target.DefaultClass()},
 	}, b.lines)
 }
 

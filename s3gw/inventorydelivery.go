@@ -68,7 +68,7 @@ func (g inventoryGateway) Deliver(ctx context.Context, source *inventory.Source,
 	if target.policy.Evaluate(q) != policy.Allow {
 		return fmt.Errorf("the policy of bucket %s must allow %s on %s to the service %s", target.Name, q.Action, q.Resource, inventoryService)
 	}
-	req := &store.PutRequest{Bucket: target.Name, Key: f.Key, Owner: target.Owner, Attributes: store.Attributes{ContentType: f.ContentType}}
+	req := &store.PutRequest{Bucket: target.Name, Key: f.Key, Owner: target.Owner, Attributes: store.Attributes{ContentType: f.ContentType, StorageClass: target.DefaultClass()}}
 	if v.Encryption != "" {
 		req.Encryption = &store.Encryption{Mode: v.Encryption, KeyID: v.KeyID}
 	}

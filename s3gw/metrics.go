@@ -21,6 +21,9 @@ func storeMetrics(s *store.Store) (list []prometheus.Collector) {
 	counter("ashlar_lifecycle_aborted_total", "Multipart uploads that lifecycle rules aborted.", func(st store.Stats) int64 { return st.Aborted })
 	counter("ashlar_lifecycle_visits_total", "Keys and uploads that the lifecycle worker examined.", func(st store.Stats) int64 { return st.Visits })
 	counter("ashlar_lifecycle_unreadable_total", "Unreadable rows that the lifecycle worker skipped.", func(st store.Stats) int64 { return st.Unreadable })
+	counter("ashlar_lifecycle_transitioned_total", "Versions that lifecycle rules moved to another storage class.", func(st store.Stats) int64 { return st.Transitioned })
+	counter("ashlar_rewrite_bytes_total", "Bytes of objects that rewrites and transitions copied.", func(st store.Stats) int64 { return st.RewrittenBytes })
+	counter("ashlar_rewrite_failures_total", "Copies of rewrites and transitions that failed and will be repeated.", func(st store.Stats) int64 { return st.RewriteErrors })
 	counter("ashlar_feed_errors_total", "How often a reader of change feeds, or their trimming, failed and was started again.", func(st store.Stats) int64 { return st.FeedErrors })
 	return append(list, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "ashlar_lifecycle_behind_seconds", Help: "Delay of the lifecycle worker's latest entry.",

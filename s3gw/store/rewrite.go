@@ -147,9 +147,11 @@ func (s *Store) rewriteBatch(ctx context.Context, b *bucket, key string, w *swap
 		err = s.mutate(ctx, b, key, func(ch *change) error { return ch.swap(ctx, w) })
 	}
 	if err != nil {
+		s.stats.rewriteErrors.Add(1)
 		s.release(ctx, b, key, w.copies, err)
 		return 0, err
 	}
+	s.stats.rewritten.Add(int64(size))
 	return size, nil
 }
 

@@ -462,4 +462,7 @@ func TestFailedTransitionStaysQueued(t *testing.T) {
 	_, err = r.work(t, (*Rewriter).Transitions)
 	want(t, err, nil)
 	r.placed(t, "k", "", "WARM", 1)
+	if st := r.Stats(); st.Transitioned != 1 || st.RewrittenBytes != 1 {
+		t.Errorf("stats %+v", st)
+	}
 }

@@ -81,6 +81,7 @@ type Store struct {
 	stats struct {
 		unknown, discarded, orphaned                 atomic.Uint64
 		expired, aborted, visits, unreadable, behind atomic.Int64
+		transitioned, rewritten, rewriteErrors       atomic.Int64
 		workerErrors                                 atomic.Int64
 	}
 
@@ -108,6 +109,9 @@ type Stats struct {
 	Behind time.Duration
 	// FeedErrors is how often a worker of the change feed failed and was started again.
 	FeedErrors int64
+	// Transitioned versions moved to another class. RewrittenBytes were copied for that or for
+	// another erasure code. RewriteErrors counts the copies that were begun and failed.
+	Transitioned, RewrittenBytes, RewriteErrors int64
 }
 
 // New returns a Store over the given metadata and stripes. The function maps
@@ -142,6 +146,8 @@ func (s *Store) Stats() Stats {
 		Visits:     s.stats.visits.Load(),
 		FeedErrors: s.stats.workerErrors.Load(),
 		Behind:     time.Duration(s.stats.behind.Load()),
+
+		Transitioned: s.stats.transitioned.Load(), RewrittenBytes: s.stats.rewritten.Load(), RewriteErrors: s.stats.rewriteErrors.Load(),
 	}
 }
 

@@ -53,6 +53,7 @@ func (r *Rewriter) Transitions(ctx context.Context, shard ashlar.ShardID, from [
 		entry := &page.Rows[i]
 		out.List = append(out.List, Task{At: entry.Key, run: func(ctx context.Context, admit Admit) (Rewritten, error) {
 			done, err := r.transition(ctx, entry.Key, admit)
+			r.s.stats.transitioned.Add(int64(done.Versions))
 			if err == nil || errors.Is(err, ErrNoSuchBucket) {
 				err = r.s.dropEntry(ctx, shard, entry)
 			}
@@ -87,8 +88,15 @@ func (r *Rewriter) transition(ctx context.Context, entry []byte, admit Admit) (d
 	return done, failure
 }
 
-// dueMoves returns the versions of a key for which a transition is due, also those that have its
-// class already: their data may not have followed yet.
+// arrived reports whether a row shows that its version is in a class with all its data. An object
+// with a manifest may have the class before all its extents have followed.
+func (s *Store) arrived(m *row.Object, name string) bool {
+	class, _ := s.maps().Class(name)
+	extents, err := m.Extents.List()
+	return err == nil && len(m.Manifest) == 0 && classOf(m) == storedClass(name) && len(nextBatch(class, extents)) == 0
+}
+
+// dueMoves returns the versions of a key for which a transition is due.
 func (s *Store) dueMoves(ctx context.Context, b *bucket, key string) (moves []destination, err error) {
 	err = s.mutate(ctx, b, key, func(ch *change) error {
 		if ch.cur.row == nil {
@@ -100,7 +108,7 @@ func (s *Store) dueMoves(ctx context.Context, b *bucket, key string) (moves []de
 		}
 		moves = nil
 		add := func(m *row.Object, move lifecycle.Move) {
-			if move.To != "" {
+			if move.To != "" && !s.arrived(m, move.To) {
 				moves = append(moves, destination{version: versionOf(m), id: m.Version, class: move.To})
 			}
 		}

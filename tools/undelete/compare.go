@@ -29,6 +29,9 @@ func (b *bucket) describe(ctx context.Context, v *version) (http.Header, error) 
 	if err != nil {
 		return nil, fmt.Errorf("read version %s: %w", v.ID, err)
 	}
+	if h.Get("X-Amz-Storage-Class") == "" { // otherwise a copy gets the bucket's default
+		h.Set("X-Amz-Storage-Class", "STANDARD")
+	}
 	maps.DeleteFunc(h, func(name string, _ []string) bool {
 		return !strings.HasPrefix(name, "X-Amz-Meta-") && !slices.Contains(described, name)
 	})
