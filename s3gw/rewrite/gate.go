@@ -2,6 +2,7 @@ package rewrite
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -94,7 +95,7 @@ func (g *gate) admit(ctx context.Context, to topology.Class, extents []ashlar.Ex
 		m := g.c.Maps()
 		if err = stop(m); err == nil {
 			g.look(ctx, m)
-			wait, err = g.charge(to, cost)
+			wait, err = g.charge(to, extents, cost)
 		}
 		if err == nil && wait > 0 {
 			err = sleep(ctx, min(wait, time.Second))
@@ -139,7 +140,7 @@ func (g *gate) look(ctx context.Context, m *topology.Map) {
 }
 
 // charge books a copy, or says how long the budget needs to pay for the earlier ones.
-func (g *gate) charge(to topology.Class, cost ClassPlan) (wait time.Duration, err error) {
+func (g *gate) charge(to topology.Class, extents []ashlar.Extent, cost ClassPlan) (wait time.Duration, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := time.Now()
@@ -148,22 +149,35 @@ func (g *gate) charge(to topology.Class, cost ClassPlan) (wait time.Duration, er
 		return max(time.Duration(min(g.debt/g.rate, 60)*float64(time.Second)), time.Millisecond), nil
 	}
 	unseen := (g.inFlight + g.recent[0] + g.recent[1]) * uint64(g.gateways) // the others do as much
-	if err := hasSpace(g.status, to, cost.RawBytesAfter, unseen); err != nil {
-		return 0, err
+	for _, x := range extents {
+		if err := hasSpace(g.status, to, x.Bytes <= uint64(to.SmallMax), cost.RawBytesAfter+unseen); err != nil {
+			return 0, err
+		}
 	}
 	g.debt += float64(cost.diskBytes())
 	g.inFlight += cost.RawBytesAfter
 	return 0, nil
 }
 
-// hasSpace checks that so many raw bytes fit into a class beside those that the status lacks.
-func hasSpace(st *health.Status, to topology.Class, raw, unseen uint64) error {
-	if st == nil || st.Room == nil {
+// hasSpace checks that so many raw bytes fit into the disks of a class, or of its small objects.
+func hasSpace(st *health.Status, to topology.Class, small bool, raw uint64) error {
+	if st == nil {
 		return errNoStatus
 	}
-	usable, room := int64(st.Capacity.UsableBytes), st.Room
-	spare := max(int64(room.WritableBytes+room.ReclaimableBytes)-usable/reserveShare, int64(room.WritableBytes)-usable/writableReserveShare)
-	if int64(raw+unseen)/int64(to.Large.Pieces())*int64(to.Large.K) >= spare {
+	i := slices.IndexFunc(st.Classes, func(c health.ClassStatus) bool { return c.Name == to.Name })
+	if i < 0 {
+		return errNoStatus
+	}
+	room, code := st.Classes[i].Room, to.Large
+	if small && to.SmallTable != to.Table {
+		room, code = st.Classes[i].SmallRoom, to.Small
+	}
+	if room == nil {
+		return errNoStatus
+	}
+	writable, free := int64(room.WritableBytes), int64(room.WritableBytes+room.ReclaimableBytes)
+	usable := free / int64(max(100-room.UsedPercent, 1)) * 100
+	if int64(raw)/int64(code.Pieces())*int64(code.K) >= max(free-usable/reserveShare, writable-usable/writableReserveShare) {
 		return waitError("class " + to.Name + " needs free space; the old pieces are freed after trash-grace")
 	}
 	return nil

@@ -87,10 +87,12 @@ func (r *rig) maps() *topology.Map {
 func (r *rig) status(context.Context) (health.Status, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return health.Status{
-		Capacity: health.Capacity{UsableBytes: r.usable}, Room: &health.Room{ReclaimableBytes: r.usable - r.used},
-		Gateways: make([]health.Gateway, r.gateways),
-	}, nil
+	st := health.Status{Gateways: make([]health.Gateway, r.gateways)}
+	room := &health.Room{ReclaimableBytes: r.usable - r.used, UsedPercent: int(r.used * 100 / r.usable)}
+	for _, class := range r.m.Classes() {
+		st.Classes = append(st.Classes, health.ClassStatus{Class: class, Room: room})
+	}
+	return st, nil
 }
 
 func (r *rig) WriteStripes(_ context.Context, req wire.WriteRequest, from io.Reader) (ashlar.Extent, error) {
@@ -225,7 +227,7 @@ func TestJobWaitsForFreeSpace(t *testing.T) {
 		waits := 0
 		for report := r.after(time.Minute); report.State != Finished; report = r.after(time.Minute) {
 			r.change(func() {
-				if waits++; r.used > r.usable*9/10 || waits > objects || !strings.Contains(report.Waiting, "free space") {
+				if waits++; r.used > r.usable*91/100 || waits > objects || !strings.Contains(report.Waiting, "free space") {
 					t.Fatalf("%d of %d bytes are used: %+v", r.used, r.usable, report)
 				}
 				r.used = stored // the trash is emptied
@@ -302,4 +304,17 @@ func TestTransitionsNeedNoPlan(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestSpaceIsThatOfTheDestination(t *testing.T) {
+	cold := topology.Class{Name: "COLD", Large: wide, Small: narrow, Table: 1, SmallTable: 2}
+	free, full := &health.Room{WritableBytes: 1 << 30}, &health.Room{WritableBytes: 1 << 30, UsedPercent: 96}
+	for _, rooms := range [][2]*health.Room{{free, full}, {full, free}, {nil, free}} {
+		st := &health.Status{Room: free, Classes: []health.ClassStatus{{Room: free}, {Class: cold, Room: rooms[0], SmallRoom: rooms[1]}}}
+		for i, room := range rooms {
+			if err := hasSpace(st, cold, i == 1, 1); (err == nil) != (room == free) {
+				t.Errorf("small %t in %+v: %v", i == 1, room, err)
+			}
+		}
+	}
 }

@@ -47,6 +47,8 @@ var kinds = []struct {
 	{"add-shards", 2, (*world).addShards},
 	{"change-code", 3, (*world).changeCode},
 	{"add-class", 2, (*world).addClass},
+	{"rewrite", 3, (*world).rewriteCode},
+	{"transition", 2, (*world).transition},
 	{"move-shard", 1, (*world).moveShard},
 	{"maintenance", 2, (*world).maintenance},
 	{"declare-lost", 2, (*world).giveUp},

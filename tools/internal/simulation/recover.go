@@ -42,6 +42,7 @@ func (w *world) recover() {
 	}
 	w.checkReads(len(w.model.objects))
 	w.resolveDoubts()
+	w.finishRewrites()
 	w.awaitCleanDisks()
 	if w.awaitHealthy() && w.result.Seed%disasterEvery == 1 {
 		w.loseAllMetadata()

@@ -38,6 +38,7 @@ type world struct {
 	s3           *store.Store
 	registry     *client.Hosts
 	rows         meta.Store // as the gateway reaches them
+	rewrites     *rewrites  // nil until an event needs it
 
 	// mu guards the state of everything that is simulated. It is never held during a call
 	// of the product, nor while waiting.
@@ -79,7 +80,7 @@ func newWorld(s Scenario, log *slog.Logger) (*world, func()) {
 	w.registry = registry
 	w.rows = client.NewMeta(maps, registry.Shards).Over(registry)
 	reader := daemon.NewReader(maps, registry)
-	w.s3 = store.New(w.rows, classed{client.NewStripes(maps, registry.Stripes, "").Avoid(registry.Lags).ReadWith(reader, registry)}, maps, store.Options{Log: log})
+	w.s3 = store.New(w.rows, classed{client.NewStripes(maps, registry.Stripes, "").Avoid(registry.Lags).ReadWith(reader, registry)}, maps, store.Options{Log: log, Day: lifecycleDay})
 	return w, func() {
 		for _, h := range w.hosts {
 			w.crash(h, 0)
