@@ -48,7 +48,8 @@ removed. It is safe to repeat the command.`,
 			if wait {
 				ctx, cancel := context.WithTimeout(cmd.Context(), shardMoveMax)
 				defer cancel()
-				if _, err := c.Wait(ctx, func(m *topology.Map) bool { return m.Epoch >= epoch && m.StartedShards() >= total }); err != nil {
+				go func() { _ = c.Run(ctx) }() // ends with ctx
+				if _, err := c.Wait(ctx, func(m *topology.Map) bool { return m != nil && m.Epoch >= epoch && m.StartedShards() >= total }); err != nil {
 					return withCode(exitTimedOut, errors.New("the shards were added and have not all started: see `ashlar shard list`"))
 				}
 			}
