@@ -34,10 +34,11 @@ type ClassChange struct {
 }
 
 const (
-	// The shortest stripe lets an extent of 64 GiB stay within ashlar.TableStripesMax. The longest
-	// fits the default memory of a host.
+	// The shortest stripe lets an extent of 64 GiB stay within ashlar.TableStripesMax.
 	stripeBytesMin = 64 * ashlar.KiB
 	stripeBytesMax = 64 * ashlar.MiB
+	// encodedBytesMax bounds a stripe with its parity, so that it fits the default memory of a host.
+	encodedBytesMax = 160 * ashlar.MiB
 	// pieceBytesMax is the longest piece that a disk stores.
 	pieceBytesMax = 32 * ashlar.MiB
 )
@@ -104,6 +105,8 @@ func (s *Machine) SetClass(c ClassChange, fits func(*topology.Map) error) error 
 		return rejectClass(ashlar.Denied, "class %s exists: change it with `ashlar class set`", c.Name)
 	case want.StripeBytes != was.StripeBytes && (want.StripeBytes < stripeBytesMin || want.StripeBytes > stripeBytesMax):
 		return rejectClass(ashlar.Invalid, "a stripe size of %d bytes is out of range: want 64KiB to 64MiB", want.StripeBytes)
+	case encodedBytes(want) > max(encodedBytesMax, encodedBytes(was)):
+		return rejectClass(ashlar.Invalid, "a stripe would need %s of memory with its parity, at most 160MiB: set a smaller --stripe-size or --small-max", health.Size(encodedBytes(want)))
 	}
 	if err := s.olderHost(); err != nil {
 		return err
@@ -119,6 +122,17 @@ func (s *Machine) SetClass(c ClassChange, fits func(*topology.Map) error) error 
 	}
 	*s.edit(), s.check.counted = *next, s.ticked
 	return nil
+}
+
+// encodedBytes is the memory for the longest stripe of a class. Copies share theirs.
+func encodedBytes(c topology.Class) uint64 {
+	of := func(code ashlar.Code, bytes uint32) uint64 {
+		if code.K == 1 {
+			return uint64(bytes)
+		}
+		return uint64(bytes) / uint64(code.K) * uint64(code.Pieces())
+	}
+	return max(of(c.Large, c.StripeBytes), of(c.Small, min(c.SmallMax, c.StripeBytes)))
 }
 
 type numberedTable struct {

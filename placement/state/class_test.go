@@ -226,6 +226,7 @@ func TestBadClassChangeChangesNothing(t *testing.T) {
 		"small objects of class A (ssd)":           {Name: "A", Create: true, SmallMedium: ssd, Small: code(1, 6)},
 		"out of range":                             {Name: topology.Standard, StripeBytes: 5},
 		"smaller --stripe-size":                    {Name: topology.Standard, StripeBytes: 16 * ashlar.MiB},
+		"of memory with its parity":                {Name: topology.Standard, StripeBytes: 64 * ashlar.MiB, Large: code(2, 6)},
 		"does not fit":                             {Name: topology.Standard, Medium: ssd},
 		"has no parity":                            {Name: "A", Create: true, Large: code(4, 0)},
 		"10+2 only of 2 disks, 1 hosts or 0 zones": {Name: topology.Standard, Large: code(10, 2)},

@@ -24,8 +24,9 @@ func TestExtremeValues(t *testing.T) {
 			[]string{"0", "-1", "0.5", "1.5B", "0.0001KiB", "NaN", "Inf", "1/2KiB", "1152921504606846977", "16777217TiB", "1e999999999"}},
 		"time": {[]string{"0001-01-02T00:00:00Z", "2300-01-01T00:00:00Z", "9999-12-31T23:59:59.999999999Z"},
 			[]string{"0001-01-01T00:00:00Z", "9999-12-31T23:00:00-01:00", "10000-01-01", "106752d", "-1h"}},
-		"code": {[]string{"1+0", "8+4"}, []string{"0+1", "257+1", maxInt64 + "+1", "1+" + maxInt64}},
-		"bool": {}, "string": {}, "stringSlice": {}, "stringArray": {},
+		"code":   {[]string{"1+0", "8+4"}, []string{"0+1", "257+1", maxInt64 + "+1", "1+" + maxInt64}},
+		"medium": {[]string{"any", "ssd", "hdd"}, []string{"", "3"}},
+		"bool":   {}, "string": {}, "stringSlice": {}, "stringArray": {},
 	}
 	// set runs a command line up to the command itself, and returns the flag's value.
 	set := func(path []string, flag, value string) (string, error) {

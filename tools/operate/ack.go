@@ -36,7 +36,11 @@ func (c *Cluster) ack(ctx context.Context, args []string) (*Acknowledged, error)
 	if err != nil {
 		return nil, err
 	}
-	codes := c.Maps().Settings
+	access, err := s.Access(ctx, args[0])
+	if err != nil {
+		return nil, err
+	}
+	codes, _ := c.Maps().Class(access.DefaultClass())
 	return &Acknowledged{
 		Bucket: args[0], Ack: a.String(),
 		Large: fmt.Sprintf("%d of %d", a.Pieces(codes.Large), codes.Large.Pieces()),

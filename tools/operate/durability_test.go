@@ -120,3 +120,25 @@ func TestDurabilityWithoutASpareDiskWaitsForTheReplacement(t *testing.T) {
 		t.Errorf("a rebuild starts after %v with a spare disk and after %v without one", spare.Repair, none.Repair)
 	}
 }
+
+func TestDurabilityOfEachClassAndFormerCode(t *testing.T) {
+	m := wall(t, 6, time.Now())
+	standard, copies := m.Table(0), m.Settings.Small
+	standard.Former = []topology.Former{{Code: ashlar.Code{K: 2, M: 1}}}
+	m.SetTable(0, standard)
+	m.SetTable(1, topology.Table{Class: "FAST", Large: ashlar.Code{K: 4, M: 2}, Small: copies, StripeBytes: ashlar.MiB})
+	for _, g := range m.Groups {
+		m.Groups = append(m.Groups, topology.Group{Disks: g.Disks[:6]})
+	}
+	d, err := durable(m, health.Status{}, nil, Assumed{}, time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, c := range d.Codes {
+		got = append(got, c.Class+" "+c.Code+" "+join(c.Zones))
+	}
+	if want := "STANDARD 8+4 4/4/4, STANDARD 1+2 1/1/1, STANDARD 2+1 1/1/1, FAST 4+2 2/2/2, FAST 1+2 1/1/1"; strings.Join(got, ", ") != want {
+		t.Errorf("%q, want %s", got, want)
+	}
+}
