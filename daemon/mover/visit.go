@@ -29,6 +29,8 @@ const (
 var (
 	errPaused = errors.New("moves are paused: `ashlar moves resume`")
 	errMoved  = errors.New("the placement group has changed")
+	// The check gives the group its positions back, and then the piece is moved or freed.
+	errNoPosition = errors.New("a piece of a retired erasure code waits for the next data check: `ashlar repair report --now`")
 )
 
 // visit is the work on one place. It belongs to one goroutine.
@@ -227,6 +229,9 @@ func id(p *displaced) wire.PieceID { return wire.PieceID{Stripe: p.Stripe, Index
 // piece brings one piece to its seat, unless it is there, and frees it here once readers
 // do not count on it. It returns nil when nothing is left to do, or others decide.
 func (r *visit) piece(ctx context.Context, p *displaced) error {
+	if p.seat == (topology.Seat{}) {
+		return errNoPosition
+	}
 	if !p.seat.Live {
 		return fmt.Errorf("%s is not up", r.name(p.seat.Disk))
 	}

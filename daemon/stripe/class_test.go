@@ -108,3 +108,14 @@ func TestUploadEndsWhenItsGroupsGetNarrower(t *testing.T) {
 		t.Errorf("%d pieces are stored: %v", k.stored(), err)
 	}
 }
+
+// The trash keeps a row while a disk is offline, and the code may be retired meanwhile.
+func TestDeleteSucceedsAfterTheGroupsGotNarrower(t *testing.T) {
+	k := newCluster(t, 12)
+	e := k.write(t, "k", randomBytes(ashlar.MiB, 1))
+	k.settled(t, 12)
+	k.edit(func(m *topology.Map) { m.Groups[0].Disks = m.Groups[0].Disks[:6] })
+	if err := k.c.DeleteStripes(t.Context(), ashlar.BucketID{}, "k", []ashlar.Extent{e}); err != nil || k.stored() != 6 {
+		t.Errorf("%d pieces are left: %v", k.stored(), err)
+	}
+}

@@ -104,6 +104,9 @@ func (c *Coordinator) deletePiece(ctx context.Context, id wire.PieceID, call *de
 // taken back. A disk before that is away is not waited for: its host asks the metadata
 // whether a piece is still wanted before it brings it.
 func (c *Coordinator) deleteUnder(ctx context.Context, m *topology.Map, id wire.PieceID, call *deletion) error {
+	if _, g := m.Group(id.Stripe); int(id.Index) >= len(g.Disks) {
+		return nil // its code was retired; a data check finds what an offline disk still has
+	}
 	if before, ok := m.Before(id.Stripe, int(id.Index)); ok && before.Live {
 		if err := c.deleteAt(ctx, m, before, id, call); err != nil {
 			return err
