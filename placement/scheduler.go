@@ -180,6 +180,7 @@ func (s *scheduler) run(ctx context.Context, changed <-chan struct{}) error {
 			}
 			s.machine.Older(s.pings.older())
 			s.machine.Tick(time.Now())
+			s.machine.AllowPartitionMoves(s.olderService())
 			if err := s.commit(ctx); err != nil {
 				return err
 			}

@@ -59,6 +59,19 @@ func (s *scheduler) links(ofHosts []health.Link) []health.Link {
 	return all
 }
 
+// olderService reports whether a member, or a service that follows the map, runs version 1 or 2.
+func (s *scheduler) olderService() bool {
+	older := func(w *wire.Service) bool { return w.GetMapFormat() < topology.FormatClasses }
+	s.pings.Lock()
+	defer s.pings.Unlock()
+	for _, reply := range s.pings.reply {
+		if reply != nil && (older(reply.GetService()) || slices.ContainsFunc(reply.GetWatchers(), older)) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(s.m.watchers.list(), older)
+}
+
 func hostOnly(addr string) string {
 	if host, _, err := net.SplitHostPort(addr); err == nil {
 		return host

@@ -61,11 +61,20 @@ func (c *Config) check() error {
 		}
 	}
 	judge("lifecycle-day", CheckLifecycleDay(time.Duration(c.LifecycleDay)))
+	judge("partition-bytes", CheckPartitionBytes(c.PartitionBytes))
 	if c.NotifyQueueMax < 0 {
 		judge("notify-queue-max", errors.New("must not be negative"))
 	}
 	judge("rates", c.Rates.check()...)
 	return errors.Join(all...)
+}
+
+// CheckPartitionBytes rejects a size at which partitions would split for a few objects.
+func CheckPartitionBytes(n int64) error {
+	if n != 0 && n < 64<<10 {
+		return errors.New("must be at least 64KiB")
+	}
+	return nil
 }
 
 // CheckLifecycleDay rejects a length of a day that lifecycle rules and weekly inventory

@@ -124,6 +124,8 @@ type Config struct {
 	OIDCIssuers []string `toml:"oidc-issuers,omitempty"`
 	// Rates bound what each user and each bucket may ask of this gateway.
 	Rates *Rates `toml:"rates,omitempty"`
+	// PartitionBytes is the size of the metadata of a bucket partition above which it is split.
+	PartitionBytes int64 `toml:"partition-bytes,omitempty"`
 	// LifecycleDay is how long the lifecycle worker takes a day to be: for test
 	// clusters. 24 hours, due at midnight, if zero.
 	LifecycleDay Duration `toml:"lifecycle-day"`
@@ -360,7 +362,7 @@ func (c *Config) options() Options {
 		ObjectOwnership: c.ObjectOwnership, Region: c.Region, AnyRegion: c.AnyRegion, SignatureV2: c.SignatureV2, Domains: c.Domains, WebsiteDomains: c.WebsiteDomains, HostID: c.Name,
 		LifecycleDay: time.Duration(c.LifecycleDay), PlainKeys: c.PlainCustomerKeys, TrustedProxies: c.TrustedProxies, Answers: c.Answers,
 		DefaultEncryption: c.DefaultEncryption, ConsoleMode: c.ConsoleMode, ConsoleS3URL: c.ConsoleS3URL,
-		Targets: c.Notify, QueueMax: c.NotifyQueueMax, Issuers: c.OIDCIssuers, Rates: c.Rates, Limits: c.limits(),
+		Targets: c.Notify, QueueMax: c.NotifyQueueMax, PartitionBytes: c.PartitionBytes, Issuers: c.OIDCIssuers, Rates: c.Rates, Limits: c.limits(),
 	}
 }
 
@@ -373,6 +375,7 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	backend := store.New(rows, hosts.NewStripes(maps, registry.Stripes, "").Avoid(registry.Lags).ReadWith(opt.Reader, registry), maps,
 		store.Options{Log: opt.Log, Region: opt.Region, Day: opt.LifecycleDay, Keys: opt.Keys, QueueMax: opt.QueueMax})
 	defer backend.Close()
+	nameSubjects(backend)
 	targets, closeTargets, err := openTargets(opt.Targets, cmp.Or(opt.Region, usEast1))
 	if err != nil {
 		closeDoors(doors)
@@ -409,6 +412,7 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 		rewrites := &rewrite.Cluster{Store: backend, Meta: rows, Maps: maps, Status: status, Log: opt.Log}
 		work.Go(func() { rewrites.Run(ctx, lifecycleEvery(opt.LifecycleDay)) })
 	}
+	work.Go(func() { backend.RunPartitions(ctx, opt.PartitionBytes) })
 	work.Go(func() { backend.RunQueues(ctx, targets) })
 	work.Go(func() { watcher.Run(ctx) })
 	defer work.Wait()

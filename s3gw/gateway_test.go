@@ -18,7 +18,7 @@ func TestConfigReachesTheServer(t *testing.T) {
 	list := []string{"x"}
 	c := Config{
 		Name: "x", Region: "x", AnyRegion: true, SignatureV2: true, Domains: list, WebsiteDomains: list, PlainCustomerKeys: true, ObjectOwnership: "x", Answers: "x",
-		Notify: []courier.Config{{}}, NotifyQueueMax: 1, OIDCIssuers: list, Rates: &Rates{}, LifecycleDay: Duration(time.Second), TrustedProxies: make(peer.Proxies, 1),
+		Notify: []courier.Config{{}}, NotifyQueueMax: 1, PartitionBytes: 1 << 20, OIDCIssuers: list, Rates: &Rates{}, LifecycleDay: Duration(time.Second), TrustedProxies: make(peer.Proxies, 1),
 		DefaultEncryption: "x", ConsoleMode: "x", ConsoleS3URL: "x", ShutdownGrace: new(Duration),
 	}
 	// What these name is opened or looked up first.

@@ -213,6 +213,9 @@ type Options struct {
 	Replication replicator.Targets
 	// QueueMax is how many events of a target a shard keeps; 100,000 if zero.
 	QueueMax int
+	// PartitionBytes is the size of the metadata of a bucket partition above which Run splits it;
+	// 2 GiB if zero.
+	PartitionBytes int64
 	// LifecycleDay is how long the lifecycle worker of Run takes a day to be; 24
 	// hours if zero.
 	LifecycleDay time.Duration

@@ -18,3 +18,9 @@ func (s *Server) feedWorkers(backend *store.Store, opt *Options) map[string]stor
 		search.Reader.Name:     search.Keep,
 	}
 }
+
+// nameSubjects lets a split divide the rows that those workers keep.
+func nameSubjects(backend *store.Store) {
+	backend.SetSubject(replicator.Reader.Name, replicator.Subject)
+	backend.SetSubject(search.Reader.Name, search.Subject)
+}

@@ -52,6 +52,9 @@ func start(ctx context.Context, o *Options) (*cluster, error) {
 	if o.Processes {
 		args = append(args, "--processes", "--gateways", "1")
 	}
+	if o.PartitionSize != "" {
+		args = append(args, "--partition-size", o.PartitionSize)
+	}
 	if o.Profile != "" {
 		args = append(args, "--cpu-profile", o.Profile)
 	}

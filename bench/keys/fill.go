@@ -2,8 +2,11 @@ package keys
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"os/exec"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -22,6 +25,7 @@ const (
 	settledShare = 0.2
 	settleStep   = 2 * time.Second
 	settleMax    = 3 * time.Minute
+	splitsQuiet  = 15 * time.Second
 )
 
 func (r *run) makeBucket() error {
@@ -69,7 +73,7 @@ func (r *run) fill(ctx context.Context, n int, point *Checkpoint) error {
 func (r *run) fillSome(ctx context.Context, clients []*s3.Client, end int, point *Checkpoint) error {
 	var next, retries atomic.Int64
 	next.Store(int64(r.result.Filled))
-	failed := make([]error, len(clients))
+	failed, slowest := make([]error, len(clients)), make([]time.Duration, len(clients))
 	var all sync.WaitGroup
 	for w, c := range clients {
 		all.Go(func() {
@@ -81,12 +85,14 @@ func (r *run) fillSome(ctx context.Context, clients []*s3.Client, end int, point
 					return
 				}
 				path = appendKey(path[:prefix], r.Seed, i)
+				begin := time.Now()
 				failed[w] = put(ctx, c, string(path), &retries)
+				slowest[w] = max(slowest[w], time.Since(begin))
 			}
 		})
 	}
 	all.Wait()
-	point.PutRetries += int(retries.Load())
+	point.PutRetries, point.PutSlowest = point.PutRetries+int(retries.Load()), max(point.PutSlowest, slices.Max(slowest))
 	return errors.Join(append(failed, ctx.Err())...)
 }
 
@@ -107,6 +113,27 @@ func put(ctx context.Context, c *s3.Client, path string, retries *atomic.Int64) 
 		case <-time.After(tryPause):
 		}
 	}
+}
+
+// awaitSplits waits until no partition has split or moved for splitsQuiet, and counts them.
+func (r *run) awaitSplits(ctx context.Context, point *Checkpoint) error {
+	for quiet := time.Now(); r.PartitionSize != "" && time.Since(quiet) < splitsQuiet; time.Sleep(settleStep) {
+		var list struct {
+			Partitions []json.RawMessage
+			Relocation json.RawMessage
+		}
+		out, err := exec.CommandContext(ctx, r.Program, "partition", "list", bucket, "--json", "--dir", r.cluster.dir).Output()
+		if err == nil {
+			err = json.Unmarshal(out, &list)
+		}
+		if err != nil {
+			return fmt.Errorf("ashlar partition list: %w", err)
+		}
+		if list.Relocation != nil || len(list.Partitions) != point.Partitions {
+			quiet, point.Partitions = time.Now(), len(list.Partitions)
+		}
+	}
+	return nil
 }
 
 // settle waits until the cluster has done what the PUTs left it to do.

@@ -41,6 +41,8 @@ type Options struct {
 	Concurrent  int // PUTs in flight
 	// Processes runs every service of the cluster as a process of its own.
 	Processes bool
+	// PartitionSize, if given, is the size at which partitions split, such as "64MiB".
+	PartitionSize string
 	// Profile, if given, is where the cluster writes a CPU profile.
 	Profile  string
 	Seed     uint64
@@ -82,6 +84,10 @@ type Checkpoint struct {
 	MetaBytes     int64   `json:"meta_bytes"` // on disk, of all replicas
 	Replicas      int     `json:"replicas"`
 	ResidentBytes int64   `json:"resident_bytes"`
+	// PutSlowest includes the longest pause that a split caused.
+	PutSlowest time.Duration `json:"put_slowest_ns"`
+	// Partitions of the bucket; 0 unless Options.PartitionSize is given.
+	Partitions int `json:"partitions"`
 
 	Kinds []Kind `json:"listings"`
 }
@@ -238,7 +244,7 @@ func (r *run) fillTo(ctx context.Context, n int) error {
 	}
 	point.PutSeconds = time.Since(begin).Seconds()
 	// What the fill left to compact is part of its cost.
-	settled := r.settle(ctx)
+	settled := errors.Join(r.awaitSplits(ctx, &point), r.settle(ctx))
 	after, err := r.cluster.usage()
 	if err != nil {
 		return err

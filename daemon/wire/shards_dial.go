@@ -83,9 +83,12 @@ func (c *shardsClient) GetAt(ctx context.Context, shard ashlar.ShardID, key []by
 }
 
 func (c *shardsClient) get(ctx context.Context, shard ashlar.ShardID, key []byte, at *shardspb.At) (meta.Row, meta.Seen, error) {
-	reply, err := c.rpc.Get(ctx, &shardspb.GetRequest{Shard: uint32(shard), Key: key, At: at})
+	reply, err := c.rpc.Get(ctx, &shardspb.GetRequest{Shard: uint32(shard), Key: key, At: at, Demands: demandsOf(ctx)})
 	if err != nil {
 		return meta.Row{}, meta.Seen{}, c.transportError("meta: get", err)
+	}
+	if err := c.checkGuard(ctx, shard, at, reply.DemandsMet, reply.Failure); err != nil {
+		return meta.Row{}, meta.Seen{}, err
 	}
 	if reply.Failure != nil {
 		return meta.Row{}, seenFromPB(reply.Seen), errorOf(reply.Failure, shard)
@@ -108,10 +111,13 @@ func (c *shardsClient) scan(ctx context.Context, shard ashlar.ShardID, req meta.
 		return meta.ScanPage{}, meta.Seen{}, err
 	}
 	m := scanToPB(shard, req)
-	m.At = at
+	m.At, m.Demands = at, demandsOf(ctx)
 	reply, err := c.rpc.Scan(ctx, m)
 	if err != nil {
 		return meta.ScanPage{}, meta.Seen{}, c.transportError("meta: scan", err)
+	}
+	if err := c.checkGuard(ctx, shard, at, reply.DemandsMet, reply.Failure); err != nil {
+		return meta.ScanPage{}, meta.Seen{}, err
 	}
 	if reply.Failure != nil {
 		return meta.ScanPage{}, seenFromPB(reply.Seen), errorOf(reply.Failure, shard)
@@ -130,7 +136,9 @@ func (c *shardsClient) Commit(ctx context.Context, shard ashlar.ShardID, txn *me
 	if err := txn.Check(); err != nil {
 		return err
 	}
-	reply, err := c.rpc.Commit(ctx, txnToPB(shard, txn))
+	m := txnToPB(shard, txn)
+	m.Demands = demandsOf(ctx)
+	reply, err := c.rpc.Commit(ctx, m)
 	if err != nil {
 		return c.transportError("meta: commit", err)
 	}

@@ -59,30 +59,30 @@ func (s *shardsServer) Get(ctx context.Context, m *shardspb.GetRequest) (*shards
 	var seen meta.Seen
 	var row meta.Row
 	var err error
-	if m.At == nil {
+	if ctx = withDemands(ctx, m.Demands); m.At == nil {
 		row, err = s.shards.Get(ctx, ashlar.ShardID(m.Shard), m.Key)
 	} else {
 		row, seen, err = s.shards.GetAt(ctx, ashlar.ShardID(m.Shard), m.Key, atFromPB(m.At))
 	}
 	if err != nil {
-		return &shardspb.GetReply{Failure: failureOf(err), Seen: seenToPB(seen)}, nil
+		return &shardspb.GetReply{Failure: failureOf(err), DemandsMet: true, Seen: seenToPB(seen)}, nil
 	}
-	return &shardspb.GetReply{Row: rowToPB(row), Seen: seenToPB(seen)}, nil
+	return &shardspb.GetReply{Row: rowToPB(row), DemandsMet: true, Seen: seenToPB(seen)}, nil
 }
 
 func (s *shardsServer) Scan(ctx context.Context, m *shardspb.ScanRequest) (*shardspb.ScanReply, error) {
 	var seen meta.Seen
 	var page meta.ScanPage
 	var err error
-	if m.At == nil {
+	if ctx = withDemands(ctx, m.Demands); m.At == nil {
 		page, err = s.shards.Scan(ctx, ashlar.ShardID(m.Shard), scanFromPB(m))
 	} else {
 		page, seen, err = s.shards.ScanAt(ctx, ashlar.ShardID(m.Shard), scanFromPB(m), atFromPB(m.At))
 	}
 	if err != nil {
-		return &shardspb.ScanReply{Failure: failureOf(err), Seen: seenToPB(seen)}, nil
+		return &shardspb.ScanReply{Failure: failureOf(err), DemandsMet: true, Seen: seenToPB(seen)}, nil
 	}
-	reply := &shardspb.ScanReply{Seen: seenToPB(seen), Next: page.Next, More: page.Next != nil, Rows: make([]*shardspb.Row, len(page.Rows))}
+	reply := &shardspb.ScanReply{DemandsMet: true, Seen: seenToPB(seen), Next: page.Next, More: page.Next != nil, Rows: make([]*shardspb.Row, len(page.Rows))}
 	for i, row := range page.Rows {
 		reply.Rows[i] = rowToPB(row)
 	}
@@ -92,7 +92,7 @@ func (s *shardsServer) Scan(ctx context.Context, m *shardspb.ScanRequest) (*shar
 func (s *shardsServer) Commit(ctx context.Context, m *shardspb.CommitRequest) (*shardspb.CommitReply, error) {
 	txn, err := txnFromPB(m)
 	if err == nil {
-		err = s.shards.Commit(ctx, ashlar.ShardID(m.Shard), txn)
+		err = s.shards.Commit(withDemands(ctx, m.Demands), ashlar.ShardID(m.Shard), txn)
 	}
 	reply := &shardspb.CommitReply{Failure: failureOf(err)}
 	if txn != nil {

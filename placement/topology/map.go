@@ -218,6 +218,9 @@ type Map struct {
 	Restore Restore
 	// Revoked are the certificates that no service accepts.
 	Revoked []Revocation
+	// PartitionsMove: all services understand buckets whose partitions have split or moved. An
+	// older release drops it, which is safe.
+	PartitionsMove bool
 	// Tables is empty while Settings says all about the only one. Use Table and SetTable.
 	Tables []Table
 }

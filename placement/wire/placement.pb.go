@@ -5121,9 +5121,10 @@ type Map struct {
 	Restore *Restore      `protobuf:"bytes,11,opt,name=restore,proto3" json:"restore,omitempty"`
 	Revoked []*Revocation `protobuf:"bytes,12,rep,name=revoked,proto3" json:"revoked,omitempty"`
 	// The groups are divided evenly among them. Missing: there is one, for any medium.
-	Tables        []*Table `protobuf:"bytes,15,rep,name=tables,proto3" json:"tables,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Tables         []*Table `protobuf:"bytes,15,rep,name=tables,proto3" json:"tables,omitempty"`
+	PartitionsMove bool     `protobuf:"varint,40,opt,name=partitions_move,json=partitionsMove,proto3" json:"partitions_move,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Map) Reset() {
@@ -5245,6 +5246,13 @@ func (x *Map) GetTables() []*Table {
 		return x.Tables
 	}
 	return nil
+}
+
+func (x *Map) GetPartitionsMove() bool {
+	if x != nil {
+		return x.PartitionsMove
+	}
+	return false
 }
 
 // Table is a topology.Table. The first has only a medium and former codes.
@@ -6795,7 +6803,7 @@ const file_placement_proto_rawDesc = "" +
 	"\bwatchers\x18\n" +
 	" \x03(\v2\x1c.ashlar.placement.v1.ServiceR\bwatchers\x12\x1d\n" +
 	"\n" +
-	"map_format\x18\x14 \x01(\rR\tmapFormat\"\xb5\x04\n" +
+	"map_format\x18\x14 \x01(\rR\tmapFormat\"\xde\x04\n" +
 	"\x03Map\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -6810,7 +6818,8 @@ const file_placement_proto_rawDesc = "" +
 	" \x01(\x04R\vnextReplica\x126\n" +
 	"\arestore\x18\v \x01(\v2\x1c.ashlar.placement.v1.RestoreR\arestore\x129\n" +
 	"\arevoked\x18\f \x03(\v2\x1f.ashlar.placement.v1.RevocationR\arevoked\x122\n" +
-	"\x06tables\x18\x0f \x03(\v2\x1a.ashlar.placement.v1.TableR\x06tables\"\xf7\x01\n" +
+	"\x06tables\x18\x0f \x03(\v2\x1a.ashlar.placement.v1.TableR\x06tables\x12'\n" +
+	"\x0fpartitions_move\x18( \x01(\bR\x0epartitionsMove\"\xf7\x01\n" +
 	"\x05Table\x12\x14\n" +
 	"\x05class\x18\x01 \x01(\tR\x05class\x12\x1b\n" +
 	"\tfor_small\x18\x02 \x01(\bR\bforSmall\x12\x16\n" +

@@ -39,8 +39,9 @@ type stream struct {
 	req  Request
 	out  Output
 	at   store.Position
-	told time.Time // when the last Position line was sent
-	gap  bool      // a Gap line was sent
+	goal store.Position // nil while it follows
+	told time.Time      // when the last Position line was sent
+	gap  bool           // a Gap line was sent
 }
 
 // Stream writes what a request asks for, up to the changes that were acknowledged before the
@@ -48,21 +49,26 @@ type stream struct {
 // Errors: store.ErrNoFeed, and those of out.
 func Stream(ctx context.Context, feed *store.Feed, req Request, out Output) error {
 	s := &stream{feed: feed, req: req, out: out}
-	goal, err := feed.Position(ctx)
+	err := s.following(ctx, func() (err error) {
+		if s.goal, err = s.feed.Position(ctx); err != nil {
+			return err
+		}
+		return s.begin(ctx, s.goal)
+	})
 	if err != nil {
 		return err
 	}
-	if err := s.begin(ctx, goal); err != nil {
-		return err
-	}
 	if req.Follow {
-		goal = nil
+		s.goal = nil
 	}
 	for pause, end := pollMin, time.Now().Add(followMax); time.Now().Before(end); pause = min(2*pause, pollMax) {
-		moved, err := s.changes(ctx, goal)
-		if errors.Is(err, store.ErrCursorGone) {
-			err = s.snapshot(ctx, "expired")
-		}
+		var moved bool
+		err := s.following(ctx, func() (err error) {
+			if moved, err = s.changes(ctx, s.goal); errors.Is(err, store.ErrCursorGone) {
+				err = s.snapshot(ctx, "expired")
+			}
+			return err
+		})
 		if err != nil {
 			return err
 		}
@@ -84,6 +90,20 @@ func Stream(ctx context.Context, feed *store.Feed, req Request, out Output) erro
 	return nil
 }
 
+// following repeats fn for as long as partitions split or move under it.
+func (s *stream) following(ctx context.Context, fn func() error) error {
+	for {
+		err := fn()
+		if !errors.Is(err, store.ErrRelocated) {
+			return err
+		}
+		if s.feed, err = s.feed.Reopen(ctx); err != nil {
+			return err
+		}
+		s.at, s.goal = s.feed.Extend(s.at), s.feed.Extend(s.goal)
+	}
+}
+
 // begin finds the position to start from.
 func (s *stream) begin(ctx context.Context, head store.Position) (err error) {
 	reason := "new"
@@ -95,7 +115,7 @@ func (s *stream) begin(ctx context.Context, head store.Position) (err error) {
 		if s.at, err = store.ParsePosition(s.req.From); err != nil {
 			return err
 		}
-		if slices.EqualFunc(s.at, head, func(a, h store.Cursor) bool { return a.Epoch == h.Epoch && a.Seq <= h.Seq }) {
+		if s.at = s.feed.Extend(s.at); slices.EqualFunc(s.at, head, func(a, h store.Cursor) bool { return a.Epoch == h.Epoch && a.Seq <= h.Seq }) {
 			return nil
 		}
 		reason = "unknown"
@@ -127,10 +147,12 @@ func (s *stream) tellGap() error {
 	return s.out.Line(&Line{Type: Gap, Reason: "the feed does not cover all of that time"})
 }
 
-func (s *stream) snapshot(ctx context.Context, reason string) (err error) {
-	if s.at, err = s.feed.Position(ctx); err != nil {
+func (s *stream) snapshot(ctx context.Context, reason string) error {
+	head, err := s.feed.Position(ctx)
+	if err != nil {
 		return err
 	}
+	s.at = head
 	if err := s.out.Line(&Line{Type: SnapshotBegin, Reason: reason}); err != nil {
 		return err
 	}
@@ -192,7 +214,7 @@ func (s *stream) changes(ctx context.Context, goal store.Position) (moved bool, 
 		}
 		c := &queues[next][0]
 		s.at[next], queues[next] = c.Cursor, queues[next][1:]
-		if s.req.wants(c) {
+		if len(c.Edits) > 0 && s.req.wants(c) {
 			if err := s.out.Line(lineOf(c, s.at)); err != nil {
 				return moved, err
 			}

@@ -97,6 +97,8 @@ type job struct {
 	// Failed and Error are those of the last complete round.
 	Failed uint64 `json:"failed,omitempty"`
 	Error  string `json:"error,omitempty"`
+	// Layout is the store.LayoutDigest from before the round; 0 in the first.
+	Layout uint64 `json:"layout,omitempty"`
 
 	version uint64 // of the row; 0: there is none
 }

@@ -103,8 +103,11 @@ func (w *worker) step(ctx context.Context, j *job) bool {
 	for _, p := range all {
 		next.Failed, next.Error, rewrote = next.Failed+p.Failed, cmp.Or(next.Error, p.Error), rewrote || p.Rewrote
 	}
+	if next.Layout, _, err = store.LayoutDigest(ctx, w.Meta, len(all)); err != nil {
+		return false
+	}
 	switch {
-	case rewrote:
+	case rewrote, next.Layout != j.Layout: // a partition that moved may have passed the walks
 		next.Round, next.Rest = j.Round+1, 0
 	case next.Failed > 0:
 		next.Round, next.Rest = j.Round+1, min(max(2*j.Rest, restMin), restMax)

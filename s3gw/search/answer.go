@@ -16,6 +16,8 @@ const (
 	pageRowsMax  = 4096
 	heldBytesMax = 16 << 20
 	behindMax    = 50_000
+	// A slot of many gets at least so much of those.
+	pageRowsMin, behindMin = 16, 500
 	// matchBytes is about what a Match costs beside its key.
 	matchBytes = 80
 	// slotsAtOnce is how many slots a search asks at a time.
@@ -38,12 +40,33 @@ type bounds struct {
 // behind every write that was acknowledged before the call; or only a Building line.
 // Errors: ErrOvertaken, ErrUnreadable, store.ErrNoFeed, and those of out.
 func Answer(ctx context.Context, feed *store.Feed, req *Request, out changes.Output) error {
-	n := feed.Slots()
-	err := answer(ctx, feed, req, bounds{pageRowsMax / n, heldBytesMax / n, uint64(behindMax / n)}, out)
-	if errors.Is(err, store.ErrCursorGone) {
-		return ErrOvertaken
+	for {
+		n, told := feed.Slots(), &matchCounter{Output: out}
+		err := answer(ctx, feed, req, bounds{max(pageRowsMax/n, pageRowsMin), heldBytesMax / n, uint64(max(behindMax/n, behindMin))}, told)
+		relocated := errors.Is(err, store.ErrRelocated)
+		if errors.Is(err, store.ErrCursorGone) || relocated && told.matches > 0 {
+			return ErrOvertaken
+		}
+		if !relocated {
+			return err
+		}
+		if feed, err = feed.Reopen(ctx); err != nil {
+			return err
+		}
 	}
-	return err
+}
+
+// matchCounter tells whether a search can still start over.
+type matchCounter struct {
+	changes.Output
+	matches int
+}
+
+func (c *matchCounter) Line(v any) error {
+	if v.(*Line).Type == Object {
+		c.matches++
+	}
+	return c.Output.Line(v)
 }
 
 func answer(ctx context.Context, feed *store.Feed, req *Request, share bounds, out changes.Output) error {

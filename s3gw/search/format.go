@@ -118,11 +118,18 @@ func rowsOf(o *store.Object) (keys []string, value []byte) {
 	return keys, append(binary.AppendUvarint(value, o.Bytes), o.StorageClass...)
 }
 
-func decodeRow(key, value []byte) (Match, error) {
-	head := 1 + 2*hashBytes
+func headBytes(key []byte) int {
 	if key[0] == kindSize || key[0] == kindTime {
-		head = 1 + 8
+		return 1 + 8
 	}
+	return 1 + 2*hashBytes
+}
+
+// Subject returns the object key that a row of the index is about.
+func Subject(rowKey []byte) string { return string(rowKey[min(headBytes(rowKey), len(rowKey)):]) }
+
+func decodeRow(key, value []byte) (Match, error) {
+	head := headBytes(key)
 	size, n := binary.Uvarint(value[min(8, len(value)):])
 	if len(key) <= head || n <= 0 {
 		return Match{}, ErrUnreadable

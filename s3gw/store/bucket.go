@@ -41,30 +41,11 @@ const (
 type bucket struct {
 	Bucket
 	rec         *row.Bucket
+	layout      *row.Partitioning
 	version     uint64
 	life        *lifecycle.Config   // nil: none is set
 	notes       *notify.Config      // nil: nobody is told of events
 	replication *replication.Config // nil: none is set
-}
-
-// slot is one slot of a bucket and the shard that it lies on.
-type slot struct {
-	row.Slot
-	shard ashlar.ShardID
-}
-
-func (b *bucket) slotOf(key string) slot { return b.slot(int(row.SlotOf(b.ID, key, len(b.rec.Slots)))) }
-
-func (b *bucket) slot(i int) slot {
-	return slot{Slot: row.Slot{Bucket: b.ID, Slot: uint8(i)}, shard: ashlar.ShardID(b.rec.Slots[i])}
-}
-
-func (b *bucket) slots() []slot {
-	out := make([]slot, len(b.rec.Slots))
-	for i := range out {
-		out[i] = b.slot(i)
-	}
-	return out
 }
 
 // bucketCache remembers records of buckets by name.
@@ -134,9 +115,9 @@ func decodeBucket(name string, r *meta.Row) (*bucket, error) {
 		return nil, err
 	}
 	b := &bucket{rec: rec, version: r.Version, life: lifecycleConfig(rec.Lifecycle), notes: notification(rec.Notification)}
-	if len(rec.Id) != len(b.ID) || len(rec.Slots) < 1 || len(rec.Slots) > row.SlotsMax {
-		return nil, ashlar.E("store: directory", name, ashlar.Corrupt,
-			fmt.Errorf("id of %d bytes, %d slots", len(rec.Id), len(rec.Slots)))
+	var err error
+	if b.layout, err = row.PartitioningOf(rec); err != nil {
+		return nil, ashlar.E("store: directory", name, ashlar.Corrupt, err)
 	}
 	b.Bucket = Bucket{
 		ID: ashlar.BucketID(rec.Id), Name: name, Owner: rec.Owner, Created: fromNS(rec.CreatedNs),
@@ -144,7 +125,6 @@ func decodeBucket(name string, r *meta.Row) (*bucket, error) {
 		ObjectLock: rec.Versioning == row.Bucket_LOCKED, DefaultLock: defaultLock(rec.DefaultLock),
 		Encryption: encryption(rec.DefaultEncryption), Quota: quotaOf(rec.Quota),
 	}
-	var err error
 	if b.replication, err = replication.Decode(new(b.access()).Setting(replication.Setting)); err != nil {
 		return nil, ashlar.E("store: directory", name, ashlar.Corrupt, err)
 	}
@@ -194,7 +174,13 @@ func (s *Store) reading(ctx context.Context, name string, missing error, fn func
 
 func (s *Store) readingFrom(ctx context.Context, name string, b *bucket, missing error, fn func(*bucket) error) error {
 	for {
-		if err := fn(b); err != errGone {
+		err := fn(b)
+		if err == ErrRelocated {
+			if b, err = s.relocated(ctx, b); err == nil {
+				continue
+			}
+		}
+		if err != errGone {
 			return err
 		}
 		fresh, err := s.lookupFresh(ctx, name)
@@ -211,7 +197,7 @@ func (s *Store) readingFrom(ctx context.Context, name string, b *bucket, missing
 // absent returns missing if the bucket is open in this slot, which proves that
 // it existed when nothing was found, and errGone otherwise.
 func (s *Store) absent(ctx context.Context, sl slot, missing error) error {
-	marker, err := s.get(ctx, sl.shard, sl.Header(row.KindOpen))
+	marker, err := s.getIn(ctx, sl, sl.Header(row.KindOpen))
 	if err != nil {
 		return err
 	}
@@ -340,6 +326,9 @@ func (s *Store) tryCreate(ctx context.Context, owner, name, region string, opt B
 		Slots: row.SpreadSlots(id, min(slots, row.SlotsMax), s.startedShards(ctx)), Generation: generationFirst,
 		Versioning: state, DefaultEncryption: defaultEncryption(opt.Encryption),
 	}}
+	if b.layout, err = row.PartitioningOf(b.rec); err != nil {
+		return err
+	}
 	for _, name := range slices.Sorted(maps.Keys(opt.Settings)) {
 		b.rec.Settings = append(b.rec.Settings, &row.Setting{Name: name, Value: opt.Settings[name]})
 	}
@@ -448,9 +437,17 @@ func (s *Store) BucketUsage(ctx context.Context, name string) (Usage, error) {
 }
 
 func (s *Store) usage(ctx context.Context, b *bucket) (u Usage, err error) {
+	err = s.located(ctx, b, func(b *bucket) (err error) {
+		u, err = s.sumCounters(ctx, b)
+		return err
+	})
+	return u, err
+}
+
+func (s *Store) sumCounters(ctx context.Context, b *bucket) (u Usage, err error) {
 	for _, sl := range b.slots() {
 		header := sl.Header(row.KindCounter)
-		page, err := s.scan(ctx, sl.shard, meta.ScanRequest{Start: header, End: row.Successor(header)})
+		page, err := s.scanIn(ctx, sl, meta.ScanRequest{Start: header, End: row.Successor(header)})
 		if err != nil {
 			return u, err
 		}

@@ -102,7 +102,7 @@ func (s *Store) settle(ctx context.Context, name string) error {
 		case row.Bucket_DROPPING:
 			err = s.dropBucket(ctx, b)
 		}
-		if _, _, changed := conditionAt(err); changed || err == errStale {
+		if _, _, changed := conditionAt(err); changed || err == errStale || err == ErrRelocated {
 			// Somebody else is at it too: look again.
 			if !pause(ctx, n) {
 				return ashlar.E("store: settle bucket", name, ashlar.Unavailable, ctx.Err())
@@ -147,7 +147,7 @@ func (s *Store) closeSlot(ctx context.Context, sl slot, generation uint64) (bool
 	if err != nil {
 		return false, err
 	}
-	err = s.commit(ctx, sl.shard, &meta.Txn{
+	err = s.commitIn(ctx, sl, &meta.Txn{
 		Conds: []meta.Cond{
 			{Key: sl.Header(row.KindOpen), Kind: meta.CondVersion, Version: openRow.Version},
 			{Key: sl.Counter(row.CountObjects), Kind: meta.CondZero},
@@ -197,7 +197,7 @@ func (s *Store) reopenSlot(ctx context.Context, sl slot, generation uint64) erro
 	if err != nil {
 		return err
 	}
-	return s.commit(ctx, sl.shard, &meta.Txn{
+	return s.commitIn(ctx, sl, &meta.Txn{
 		Conds:   []meta.Cond{{Key: was.Key, Kind: meta.CondVersion, Version: was.Version}},
 		Deletes: [][]byte{sl.Header(row.KindClosed)},
 		Puts:    []meta.Put{put},
@@ -208,7 +208,7 @@ func (s *Store) reopenSlot(ctx context.Context, sl slot, generation uint64) erro
 // another generation yields errStale.
 func (s *Store) markers(ctx context.Context, sl slot, generation uint64) (openRow, closedRow *meta.Row, err error) {
 	for _, kind := range []byte{row.KindOpen, row.KindClosed} {
-		r, err := s.get(ctx, sl.shard, sl.Header(kind))
+		r, err := s.getIn(ctx, sl, sl.Header(kind))
 		if err != nil {
 			return nil, nil, err
 		}
@@ -257,15 +257,39 @@ func (s *Store) dropBucket(ctx context.Context, b *bucket) error {
 		Conds:   []meta.Cond{{Key: key, Kind: meta.CondVersion, Version: b.version}},
 		Deletes: [][]byte{key},
 	})
-	if err == nil {
-		s.buckets.drop(b.Name)
+	if err != nil {
+		return err
 	}
-	return err
+	s.buckets.drop(b.Name)
+	for _, sl := range b.slots() {
+		if sl.guard != 0 { // an error leaves a few bytes behind
+			_ = s.deleteRange(ctx, sl.shard, sl.Header(row.KindGuard), row.Successor(sl.Header(row.KindGuard)))
+		}
+	}
+	return nil
 }
 
 // deleteRows deletes all rows of a kind in a slot, a page at a time.
 func (s *Store) deleteRows(ctx context.Context, sl slot, kind byte) error {
-	return s.deleteRange(ctx, sl.shard, sl.Header(kind), row.Successor(sl.Header(kind)))
+	for req := (meta.ScanRequest{Start: sl.Header(kind), End: row.Successor(sl.Header(kind)), Limit: sweepRows, KeysOnly: true}); req.Start != nil; {
+		page, err := s.scanIn(ctx, sl, req)
+		if len(page.Rows) > 0 {
+			err = s.commitIn(ctx, sl, deletionOf(page.Rows))
+		}
+		if err != nil {
+			return err
+		}
+		req.Start = page.Next
+	}
+	return nil
+}
+
+func deletionOf(rows []meta.Row) *meta.Txn {
+	txn := &meta.Txn{}
+	for _, r := range rows {
+		txn.Deletes = append(txn.Deletes, r.Key)
+	}
+	return txn
 }
 
 func (s *Store) deleteRange(ctx context.Context, shard ashlar.ShardID, start, end []byte) error {
@@ -274,12 +298,8 @@ func (s *Store) deleteRange(ctx context.Context, shard ashlar.ShardID, start, en
 		if err != nil {
 			return err
 		}
-		txn := &meta.Txn{}
-		for _, r := range page.Rows {
-			txn.Deletes = append(txn.Deletes, r.Key)
-		}
-		if len(txn.Deletes) > 0 {
-			if err := s.commit(ctx, shard, txn); err != nil {
+		if len(page.Rows) > 0 {
+			if err := s.commit(ctx, shard, deletionOf(page.Rows)); err != nil {
 				return err
 			}
 		}

@@ -37,7 +37,7 @@ func (s *Store) build(ctx context.Context, b *bucket, sl slot, r *meta.Row) erro
 	if err != nil {
 		return err
 	}
-	err = s.commit(ctx, sl.shard, &meta.Txn{
+	err = s.commitIn(ctx, sl, &meta.Txn{
 		Conds: []meta.Cond{{Key: r.Key, Kind: meta.CondVersion, Version: r.Version}},
 		Puts:  []meta.Put{{Key: r.Key, Value: value}},
 	})
@@ -54,7 +54,7 @@ func (s *Store) buildStep(ctx context.Context, b *bucket, sl slot, start []byte)
 	if start[0] == row.KindObject {
 		req.Collapse = []meta.Collapse{{Delim: []byte{0}, From: row.HeaderBytes}}
 	}
-	page, err := s.scan(ctx, sl.shard, req)
+	page, err := s.scanIn(ctx, sl, req)
 	if err != nil {
 		return nil, err
 	}

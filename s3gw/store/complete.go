@@ -87,9 +87,12 @@ func (s *Store) completeUpload(ctx context.Context, b *bucket, key, uploadID str
 			}
 		}
 		o, err := s.commitUpload(ctx, b, a, cond)
+		if err == errUploadMoved {
+			return Object{}, ErrRelocated
+		}
 		if _, _, disturbed := conditionAt(err); !disturbed {
 			if err == nil {
-				s.afterUpload(ctx, up)
+				s.afterUpload(ctx, b, up)
 			}
 			return o, err
 		}
@@ -108,7 +111,7 @@ func (s *Store) recall(ctx context.Context, b *bucket, key, uploadID string, not
 		return Object{}, notFound
 	}
 	sl := b.slotOf(key)
-	r, err := s.get(ctx, sl.shard, sl.Done(id))
+	r, err := s.getIn(ctx, sl, sl.Done(id))
 	if err != nil {
 		return Object{}, err
 	}
@@ -251,6 +254,9 @@ func (s *Store) commitUpload(ctx context.Context, b *bucket, a *assembled, cond 
 	}
 	up := a.up
 	err := s.mutate(ctx, b, up.Key, func(ch *change) error {
+		if ch.sl != up.sl {
+			return errUploadMoved
+		}
 		if err := judgeCompletion(cond, &ch.cur, up); err != nil {
 			return err
 		}
@@ -300,7 +306,7 @@ func (ch *change) endUpload(up *openUpload, done *row.Done) error {
 func (s *Store) AbortUpload(ctx context.Context, bucketName, key, uploadID string) error {
 	err := errStale
 	for n := 0; err == errStale && n < attemptsMax; n++ { // its row is gone, or was only written again
-		err = s.abortUpload(ctx, bucketName, key, uploadID)
+		err = s.abortUpload(ctx, bucketName, key, uploadID, nil)
 	}
 	if err == errStale {
 		err = ErrConflict
@@ -308,21 +314,26 @@ func (s *Store) AbortUpload(ctx context.Context, bucketName, key, uploadID strin
 	return fail("abort upload", uploadSubject(bucketName, key, uploadID), err)
 }
 
-// abortUpload is AbortUpload as long as some more conditions hold; errStale says
+// abortUpload is AbortUpload as long as the rules hold, if there are any; errStale says
 // that the upload or they do not any more.
-func (s *Store) abortUpload(ctx context.Context, bucketName, key, uploadID string, conds ...meta.Cond) error {
-	return s.withUpload(ctx, bucketName, key, uploadID, func(_ *bucket, up *openUpload) error {
+func (s *Store) abortUpload(ctx context.Context, bucketName, key, uploadID string, rules *ruleSet) error {
+	return s.withUpload(ctx, bucketName, key, uploadID, func(b *bucket, up *openUpload) error {
 		ch := &change{sl: up.sl, key: up.Key, at: s.now()}
 		if err := ch.endUpload(up, &row.Done{Aborted: true}); err != nil {
 			return err
 		}
-		ch.Conds = append(ch.Conds, conds...)
-		err := s.commit(ctx, up.sl.shard, &ch.Txn)
+		if rules != nil {
+			if rules.at != up.sl.place {
+				return errStale
+			}
+			ch.Conds = append(ch.Conds, rules.cond(up.sl))
+		}
+		err := s.commitKey(ctx, up.sl, up.Key, &ch.Txn)
 		if _, _, refused := conditionAt(err); refused {
 			return errStale
 		}
 		if err == nil {
-			s.afterUpload(ctx, up)
+			s.afterUpload(ctx, b, up)
 		}
 		return err
 	})
@@ -330,13 +341,17 @@ func (s *Store) abortUpload(ctx context.Context, bucketName, key, uploadID strin
 
 // afterUpload throws away the parts that an ended upload left: nobody can add
 // to them any more. What fails here is done again when the upload is forgotten.
-func (s *Store) afterUpload(ctx context.Context, up *openUpload) {
+func (s *Store) afterUpload(ctx context.Context, b *bucket, up *openUpload) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), metaTimeout)
 	defer cancel()
-	err := s.sweepParts(ctx, up.sl, up.sl.Parts(up.id))
-	if err == nil && up.id[len(up.id)-1]%tidyEvery == 0 {
-		err = s.forget(ctx, up.sl)
-	}
+	err := s.located(ctx, b, func(b *bucket) error {
+		sl := b.slotOf(up.Key)
+		err := s.sweepParts(ctx, sl, sl.Parts(up.id))
+		if err == nil && up.id[len(up.id)-1]%tidyEvery == 0 {
+			err = s.forget(ctx, sl)
+		}
+		return err
+	})
 	if err != nil {
 		s.log.Warn("store: parts of an ended upload stay until it is forgotten",
 			"bucket", up.Bucket, "key", up.Key, "upload", up.ID, "err", err)
@@ -348,7 +363,7 @@ func (s *Store) afterUpload(ctx context.Context, up *openUpload) {
 func (s *Store) sweepParts(ctx context.Context, sl slot, prefix []byte) error {
 	start, end := prefix, row.Successor(prefix)
 	for start != nil {
-		page, err := s.scan(ctx, sl.shard, meta.ScanRequest{Start: start, End: end, Limit: sweepRows})
+		page, err := s.scanIn(ctx, sl, meta.ScanRequest{Start: start, End: end, Limit: sweepRows})
 		if err != nil {
 			return err
 		}
@@ -381,7 +396,11 @@ func (s *Store) sweepPage(ctx context.Context, sl slot, rows []meta.Row) error {
 		partBytes += int64(p.Bytes)
 		byKey[string(p.row.Key)] = append(byKey[string(p.row.Key)], p.extents...)
 	}
+	var only string // several keys are swept only in a bucket that is dropped, whose counters go too
 	for key, extents := range byKey {
+		if len(byKey) == 1 {
+			only = key
+		}
 		if err := throwAway(txn, sl, key, extents, now); err != nil {
 			return err
 		}
@@ -389,14 +408,14 @@ func (s *Store) sweepPage(ctx context.Context, sl slot, rows []meta.Row) error {
 	if partBytes != 0 {
 		txn.Adds = []meta.Add{{Key: sl.Counter(row.CountPartBytes), Delta: -partBytes}}
 	}
-	return s.commit(ctx, sl.shard, txn)
+	return s.commitKey(ctx, sl, only, txn)
 }
 
 // forget removes memories of uploads that ended long ago, and before each the
 // parts that a crash may have left.
 func (s *Store) forget(ctx context.Context, sl slot) error {
 	header := sl.Header(row.KindDone)
-	page, err := s.scan(ctx, sl.shard, meta.ScanRequest{Start: header, End: row.Successor(header), Limit: tidyRows})
+	page, err := s.scanIn(ctx, sl, meta.ScanRequest{Start: header, End: row.Successor(header), Limit: tidyRows})
 	if err != nil {
 		return err
 	}
@@ -418,5 +437,5 @@ func (s *Store) forget(ctx context.Context, sl slot) error {
 	if len(txn.Deletes) == 0 {
 		return nil
 	}
-	return s.commit(ctx, sl.shard, txn)
+	return s.commitIn(ctx, sl, txn)
 }

@@ -44,7 +44,7 @@ func checkKey(key string) error {
 // current reads the object under key with its extents.
 func (s *Store) current(ctx context.Context, sl slot, key string) (current, error) {
 	for n := range attemptsMax {
-		r, err := s.get(ctx, sl.shard, sl.Object(key))
+		r, err := s.getIn(ctx, sl, sl.Object(key))
 		if err != nil {
 			return current{}, err
 		}
@@ -62,6 +62,10 @@ func (s *Store) current(ctx context.Context, sl slot, key string) (current, erro
 // complete decodes an object row and fetches its manifest. It reports false if
 // the manifest is gone: then the row is no longer current.
 func (s *Store) complete(ctx context.Context, sl slot, r *meta.Row) (c current, ok bool, err error) {
+	return completeFrom(sl.Slot, r, func(key []byte) (*meta.Row, error) { return s.getIn(ctx, sl, key) })
+}
+
+func completeFrom(sl row.Slot, r *meta.Row, get func(key []byte) (*meta.Row, error)) (c current, ok bool, err error) {
 	if r == nil {
 		return c, true, nil
 	}
@@ -71,7 +75,7 @@ func (s *Store) complete(ctx context.Context, sl slot, r *meta.Row) (c current, 
 	}
 	columns := c.row.Extents
 	if len(c.row.Manifest) > 0 {
-		mr, err := s.get(ctx, sl.shard, sl.Manifest(c.row.Manifest))
+		mr, err := get(sl.Manifest(c.row.Manifest))
 		if err != nil || mr == nil {
 			return c, false, err
 		}
@@ -144,16 +148,22 @@ const (
 // was changed. An unconditional fn wins in the end: whoever disturbs a round
 // has won his own.
 func (s *Store) mutate(ctx context.Context, b *bucket, key string, fn func(*change) error) error {
-	cur, err := s.current(ctx, b.slotOf(key), key)
-	if err != nil {
-		return err
-	}
-	return s.mutateFrom(ctx, b, key, cur, fn)
+	return s.located(ctx, b, func(b *bucket) error {
+		cur, err := s.current(ctx, b.slotOf(key), key)
+		if err != nil {
+			return err
+		}
+		return s.mutateFrom(ctx, b, key, cur, fn)
+	})
 }
 
 // mutateNew is mutate for an fn that does not refuse where there is nothing. It
 // does not look first if the key is likely to be free.
 func (s *Store) mutateNew(ctx context.Context, b *bucket, key string, fn func(*change) error) error {
+	return s.located(ctx, b, func(b *bucket) error { return s.mutateGuessing(ctx, b, key, fn) })
+}
+
+func (s *Store) mutateGuessing(ctx context.Context, b *bucket, key string, fn func(*change) error) error {
 	if !s.guess.free() {
 		cur, err := s.current(ctx, b.slotOf(key), key)
 		if err != nil {
@@ -197,7 +207,7 @@ func (s *Store) mutateFrom(ctx context.Context, b *bucket, key string, cur curre
 			if ch.bounded {
 				quota = s.limited.hold(&ch.Txn, sl)
 			}
-			if err = s.commit(ctx, sl.shard, &ch.Txn); err == nil {
+			if err = s.commitKey(ctx, sl, key, &ch.Txn); err == nil {
 				s.woken(sl.shard, ch.told)
 			}
 		}

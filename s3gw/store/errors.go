@@ -43,18 +43,19 @@ func (e *PartError) Error() string { return fmt.Sprintf("part %d: %v", e.Number,
 func (e *PartError) Unwrap() error { return e.Err }
 
 var (
-	errNotFormed  = errors.New("the cluster is not formed yet")
-	errContended  = errors.New("too many concurrent changes of the same row")
-	errStale      = errors.New("the bucket changed its state meanwhile")
-	errNothing    = errors.New("there is nothing to change")
-	errIdle       = errors.New("nothing is due")
-	errVersioned  = errors.New("the object is a version that must stay as it is")
-	errMoved      = errors.New("the key changed between two reads")
-	errGone       = errors.New("the bucket's marker is gone")
-	errBadKey     = errors.New("a key is 1 to 1024 bytes of UTF-8 without NUL")
-	errBadBucket  = errors.New("a bucket name is 1 to 255 bytes without NUL")
-	errBadPart    = errors.New("a part number is 1 to 10000")
-	errBodyLength = errors.New("the body is longer than announced")
+	errNotFormed   = errors.New("the cluster is not formed yet")
+	errContended   = errors.New("too many concurrent changes of the same row")
+	errStale       = errors.New("the bucket changed its state meanwhile")
+	errNothing     = errors.New("there is nothing to change")
+	errIdle        = errors.New("nothing is due")
+	errVersioned   = errors.New("the object is a version that must stay as it is")
+	errMoved       = errors.New("the key changed between two reads")
+	errUploadMoved = errors.New("the partition of the upload has moved")
+	errGone        = errors.New("the bucket's marker is gone")
+	errBadKey      = errors.New("a key is 1 to 1024 bytes of UTF-8 without NUL")
+	errBadBucket   = errors.New("a bucket name is 1 to 255 bytes without NUL")
+	errBadPart     = errors.New("a part number is 1 to 10000")
+	errBodyLength  = errors.New("the body is longer than announced")
 )
 
 // kinds gives each sentinel the kind that KindOf reports for it.
@@ -71,6 +72,7 @@ var kinds = map[error]ashlar.Kind{
 	ErrCustomerKey: ashlar.Invalid, ErrNoSuchEncryptionKey: ashlar.Invalid,
 	ErrReplicated: ashlar.Invalid, ErrReplicaExists: ashlar.Exists,
 	ErrNoFeed: ashlar.NotFound, ErrCursorGone: ashlar.Stale, ErrSubscriptionChanged: ashlar.Stale,
+	ErrRelocated: ashlar.Unavailable, ErrRelocating: ashlar.Denied,
 	errContended: ashlar.Busy, errStale: ashlar.Busy, errBadKey: ashlar.Invalid,
 	errBadBucket: ashlar.Invalid, errBadPart: ashlar.Invalid, errBodyLength: ashlar.Invalid,
 }

@@ -93,9 +93,13 @@ func overflowedAgenda(time.Time) (start, end []byte) {
 }
 
 func (s *Store) expireShard(ctx context.Context, shard ashlar.ShardID, lease time.Duration, part agendaPart) error {
+	var behind []byte // the entries of partitions that are being filled
 	for ctx.Err() == nil {
 		now := s.now()
 		start, end := part(now)
+		if behind != nil {
+			start = behind
+		}
 		page, err := s.scan(ctx, shard, meta.ScanRequest{Start: start, End: end, Limit: agendaRows})
 		if err != nil || len(page.Rows) == 0 {
 			return err
@@ -107,7 +111,7 @@ func (s *Store) expireShard(ctx context.Context, shard ashlar.ShardID, lease tim
 			s.stats.behind.Store(int64(now.Sub(fromNS(first.Due))))
 		}
 		var group errgroup.Group
-		var more atomic.Bool
+		var more, filling atomic.Bool
 		group.SetLimit(agendaAtOnce)
 		for i := range page.Rows {
 			group.Go(func() error {
@@ -115,10 +119,20 @@ func (s *Store) expireShard(ctx context.Context, shard ashlar.ShardID, lease tim
 				if again {
 					more.Store(true)
 				}
+				if err == errFilling {
+					filling.Store(true)
+					return nil
+				}
 				return err
 			})
 		}
-		if err := group.Wait(); err != nil || !more.Load() {
+		err = group.Wait()
+		if filling.Load() && page.Next != nil {
+			behind = page.Next
+		} else if !more.Load() {
+			return err
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -186,8 +200,15 @@ func (s *Store) attend(ctx context.Context, shard ashlar.ShardID, r *meta.Row) (
 	if !ok {
 		return false, ashlar.E("store: agenda", "", ashlar.Corrupt, errors.New("a row key of another form"))
 	}
-	sl := slot{Slot: e.Slot, shard: shard}
-	b, err := s.bucketOfAgenda(ctx, sl)
+	// Read anew: a look that ends without a transaction is judged by nothing else.
+	sl, rules, err := s.rulesAt(ctx, shard, e.Slot)
+	if err == ErrRelocated {
+		err = errNothing
+	}
+	var b *bucket
+	if err == nil {
+		b, err = s.bucketOfAgenda(ctx, sl, rules)
+	}
 	if err == nil {
 		switch e.What {
 		case row.AgendaKey:
@@ -203,7 +224,7 @@ func (s *Store) attend(ctx context.Context, shard ashlar.ShardID, r *meta.Row) (
 	switch {
 	case err == errNothing || errors.Is(err, ErrNoSuchBucket):
 		err = s.dropEntry(ctx, shard, r)
-	case err == errIdle, s.passesOver("", err):
+	case err == errIdle, err == ErrRelocated, s.passesOver("", err):
 		return false, nil
 	}
 	return err == nil, err
@@ -233,12 +254,7 @@ func (s *Store) dropEntry(ctx context.Context, shard ashlar.ShardID, r *meta.Row
 }
 
 // bucketOfAgenda returns the bucket that a slot belongs to, or ErrNoSuchBucket.
-func (s *Store) bucketOfAgenda(ctx context.Context, sl slot) (*bucket, error) {
-	// Read anew: a look that ends without a transaction is judged by nothing else.
-	rules, err := s.readRules(ctx, sl)
-	if err != nil {
-		return nil, err
-	}
+func (s *Store) bucketOfAgenda(ctx context.Context, sl slot, rules ruleSet) (*bucket, error) {
 	if rules.version == 0 {
 		return nil, ErrNoSuchBucket
 	}
@@ -360,7 +376,7 @@ func (ch *change) expireOld(ctx context.Context, next *soonest) (x expired, err 
 	end := row.Successor(start)
 	since, newer := fromNS(ch.cur.row.ModifiedNs), 0
 	for start != nil && !x.more {
-		page, err := ch.s.scan(ctx, ch.sl.shard, meta.ScanRequest{Start: start, End: end, Limit: visitRows})
+		page, err := ch.s.scanIn(ctx, ch.sl, meta.ScanRequest{Start: start, End: end, Limit: visitRows})
 		if err != nil {
 			return x, err
 		}
@@ -442,7 +458,7 @@ func (s *Store) replanUpload(ctx context.Context, b *bucket, sl slot, key string
 	if err != nil {
 		return err
 	}
-	r, err := s.get(ctx, sl.shard, sl.Upload(key, id))
+	r, err := s.getIn(ctx, sl, sl.Upload(key, id))
 	if err == nil && r == nil {
 		err = errNothing
 	}
@@ -458,7 +474,7 @@ func (s *Store) replanUpload(ctx context.Context, b *bucket, sl slot, key string
 	}
 	abort := life.Abort(key, fromNS(m.StartedNs), s.days)
 	if abort.Reached(s.now()) {
-		switch err = s.abortUpload(ctx, b.Name, key, id.String(), life.cond(sl)); {
+		switch err = s.abortUpload(ctx, b.Name, key, id.String(), &life); {
 		case err == nil:
 			s.stats.aborted.Add(1)
 		case errors.Is(err, ErrNoSuchUpload):
@@ -480,7 +496,7 @@ func (s *Store) replanUpload(ctx context.Context, b *bucket, sl slot, key string
 	if err := s.planUpload(txn, sl, key, id, m, life); err != nil {
 		return err
 	}
-	err = s.commit(ctx, sl.shard, txn)
+	err = s.commitIn(ctx, sl, txn)
 	if _, _, changed := conditionAt(err); changed {
 		return nil // it ended, or there are other rules, which come with a build of their own
 	}

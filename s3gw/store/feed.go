@@ -21,7 +21,8 @@ var (
 	ErrCursorGone = errors.New("the feed does not reach back to the position")
 )
 
-// Change is one commit to the versions of one key.
+// Change is one commit to the versions of one key. One without Edits stands for a commit to a key
+// that a split has since given to another slot.
 type Change struct {
 	// Cursor is the point just behind it.
 	Cursor Cursor
@@ -60,7 +61,29 @@ func (s *Store) OpenFeed(ctx context.Context, name string) (*Feed, error) {
 func (f *Feed) Bucket() Access { return f.b.access() }
 
 // Slots is how many slots the bucket has.
-func (f *Feed) Slots() int { return len(f.b.rec.Slots) }
+func (f *Feed) Slots() int { return len(f.b.layout.Partitions) }
+
+// Reopen returns the feed as it is after ErrRelocated, which any call on a slot can return.
+// Errors: ErrNoSuchBucket.
+func (f *Feed) Reopen(ctx context.Context) (*Feed, error) {
+	b, err := f.s.relocated(ctx, f.b)
+	if err == nil && b.ID != f.b.ID {
+		err = ErrNoSuchBucket
+	}
+	if err != nil {
+		return nil, fail("feed", f.b.Name, err)
+	}
+	return &Feed{f.s, b}, nil
+}
+
+// Extend returns what a position from before splits is now: both halves continue from the cursor
+// of the slot that they were.
+func (f *Feed) Extend(p Position) Position {
+	for len(p) >= len(f.b.rec.Slots) && len(p) < f.Slots() {
+		p = append(p[:len(p):len(p)], p[f.b.layout.Partitions[len(p)].Parent])
+	}
+	return p
+}
 
 // restored turns the id of a feed into the epoch of its cursors, and back. A restore of the
 // metadata changes it: the numbers behind the backup are given out again.
@@ -98,7 +121,7 @@ func (f *Feed) Position(ctx context.Context) (p Position, err error) {
 }
 
 func (s *Store) lastChange(ctx context.Context, sl slot, id uint64) (uint64, error) {
-	r, err := s.get(ctx, sl.shard, sl.Series(row.KindChange, id))
+	r, err := s.getIn(ctx, sl, sl.Series(row.KindChange, id))
 	if err != nil {
 		return 0, err
 	}
@@ -147,7 +170,7 @@ func (f *Feed) read(ctx context.Context, sl slot, after Cursor, limit int) (list
 		return nil, last, ErrCursorGone
 	}
 	series := sl.Series(row.KindChange, id)
-	page, err := f.s.scan(ctx, sl.shard, meta.ScanRequest{
+	page, err := f.s.scanIn(ctx, sl, meta.ScanRequest{
 		Start: meta.SequenceKey(series, after.Seq+1), End: meta.SequenceKey(series, last+1), Limit: limit,
 	})
 	if err != nil {

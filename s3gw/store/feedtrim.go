@@ -61,13 +61,18 @@ func (s *Store) trimShard(ctx context.Context, shard ashlar.ShardID) error {
 
 func (s *Store) trimSeries(ctx context.Context, shard ashlar.ShardID, series []byte) error {
 	at, rest, _ := row.CutHeader(series)
-	sl, id := slot{at, shard}, binary.BigEndian.Uint64(rest)
-	rules, err := s.readRules(ctx, sl)
+	id := binary.BigEndian.Uint64(rest)
+	sl, rules, err := s.rulesAt(ctx, shard, at)
 	switch {
+	case err == errFilling || err == ErrRelocated: // the relocation removes what is left
+		return nil
 	case err != nil:
 		return err
 	case series[0] == row.KindChange && rules.feed.GetId() == id:
-		return s.trimFeed(ctx, sl, rules.feed)
+		if err := s.trimFeed(ctx, sl, rules.feed); err != ErrRelocated {
+			return err
+		}
+		return nil
 	case series[0] == row.KindDerived && slices.ContainsFunc(rules.feed.GetReaders(), func(r *row.Reader) bool { return r.Id == id }):
 		return nil
 	}
@@ -87,7 +92,7 @@ func (s *Store) trimFeed(ctx context.Context, sl slot, feed *row.Feed) error {
 	// Usually the oldest change stays, so the first look is a short one.
 	req := meta.ScanRequest{Start: meta.SequenceKey(series, 1), End: meta.SequenceKey(series, last+1), Limit: 1}
 	for ; req.Start != nil; req.Limit = trimRows {
-		page, err := s.scan(ctx, sl.shard, req)
+		page, err := s.scanIn(ctx, sl, req)
 		if err != nil {
 			return err
 		}
@@ -105,7 +110,7 @@ func (s *Store) trimFeed(ctx context.Context, sl slot, feed *row.Feed) error {
 			txn.Deletes = append(txn.Deletes, r.Key)
 		}
 		if len(txn.Deletes) > 0 {
-			if err := s.commit(ctx, sl.shard, txn); err != nil {
+			if err := s.commitIn(ctx, sl, txn); err != nil {
 				return err
 			}
 		}

@@ -39,7 +39,7 @@ type idleReader struct {
 func (u *Subscription) Await(ctx context.Context, after Cursor, limit time.Duration) {
 	s, sl, name := u.Feed.s, u.Feed.b.slot(u.Slot), u.reader.GetName()
 	key := sl.Series(row.KindChange, s.restored(after.Epoch))
-	r, err := s.get(ctx, sl.shard, key)
+	r, err := s.getIn(ctx, sl, key)
 	if err != nil || r == nil {
 		return
 	}
@@ -68,7 +68,7 @@ func (f *Feed) Wake(ctx context.Context) {
 	for _, sl := range f.b.slots() {
 		if rules, err := f.s.readRules(ctx, sl); err == nil && rules.feed != nil {
 			key := sl.Series(row.KindChange, rules.feed.Id)
-			_ = f.s.commit(ctx, sl.shard, &meta.Txn{Conds: []meta.Cond{{Key: key, Kind: meta.CondExists}}, Adds: []meta.Add{{Key: key}}})
+			_ = f.s.commitIn(ctx, sl, &meta.Txn{Conds: []meta.Cond{{Key: key, Kind: meta.CondExists}}, Adds: []meta.Add{{Key: key}}})
 		}
 	}
 }

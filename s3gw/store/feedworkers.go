@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -124,8 +125,9 @@ func (w *shardWorkers) adjust(ctx context.Context, wanted map[string]bool) {
 		go func() {
 			defer close(r.done)
 			defer cancel()
-			err := w.work(ctx, slot{at, w.shard}, string(reader))
-			if err != nil && ctx.Err() == nil && !errors.Is(err, ErrSubscriptionChanged) && !errors.Is(err, ErrNoFeed) && !errors.Is(err, ErrNoSuchBucket) {
+			err := w.work(ctx, at, string(reader))
+			if err != nil && ctx.Err() == nil && !errors.Is(err, ErrSubscriptionChanged) && !errors.Is(err, ErrNoFeed) && !errors.Is(err, ErrNoSuchBucket) &&
+				!errors.Is(err, ErrRelocated) && err != errFilling {
 				w.s.stats.workerErrors.Add(1)
 				w.s.log.Warn("store: a reader of the change feed failed and is started again", "reader", string(reader), "slot", at.Slot, "err", err)
 			}
@@ -133,7 +135,11 @@ func (w *shardWorkers) adjust(ctx context.Context, wanted map[string]bool) {
 	}
 }
 
-func (w *shardWorkers) work(ctx context.Context, sl slot, reader string) error {
+func (w *shardWorkers) work(ctx context.Context, at row.Slot, reader string) error {
+	sl, _, err := w.s.rulesAt(ctx, w.shard, at)
+	if err != nil {
+		return err
+	}
 	sub, err := w.s.openSubscription(ctx, sl, reader)
 	if err != nil {
 		return err
@@ -159,7 +165,11 @@ func (s *Store) openSubscription(ctx context.Context, sl slot, reader string) (*
 		return nil, err
 	}
 	if !b.exists() || b.ID != sl.Bucket {
-		return nil, errors.Join(ErrNoSuchBucket, s.commit(ctx, sl.shard, &meta.Txn{Deletes: [][]byte{key}}))
+		return nil, errors.Join(ErrNoSuchBucket, s.commitIn(ctx, sl, &meta.Txn{Deletes: [][]byte{key}}))
+	}
+	number := slices.IndexFunc(b.slots(), func(named slot) bool { return named.place == sl.place })
+	if number < 0 {
+		return nil, ErrRelocated
 	}
 	rules, err := s.readRules(ctx, sl)
 	if err == nil && readerNamed(rules.feed, reader) == nil {
@@ -171,5 +181,5 @@ func (s *Store) openSubscription(ctx context.Context, sl slot, reader string) (*
 	if err != nil {
 		return nil, err
 	}
-	return (&Feed{s, b}).Subscription(ctx, reader, int(sl.Slot.Slot))
+	return (&Feed{s, b}).Subscription(ctx, reader, number)
 }

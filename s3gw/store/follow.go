@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -59,6 +60,8 @@ func (s *Store) follow(ctx context.Context, b *bucket) context.Context {
 		return ctx
 	}
 	session.allow(reads)
+	// A follower of a source does not know what the session has written to its targets.
+	reads.Follower = reads.Follower && !slices.ContainsFunc(b.layout.Partitions, (*row.Partition).GetLogged)
 	return context.WithValue(ctx, followingKey{}, &following{session: session, reads: reads, store: store})
 }
 

@@ -20,6 +20,7 @@ import (
 type ruleSet struct {
 	*lifecycle.Config        // nil: there were never any rules
 	version           uint64 // of the mark; 0: there is none
+	at                place  // where the mark is
 	bucket, owner     string
 	feed              *row.Feed // nil: changes are not recorded
 }
@@ -36,13 +37,13 @@ func (r ruleSet) cond(sl slot) meta.Cond {
 // with old ones is refused.
 type ruleCache struct {
 	mu      sync.Mutex
-	entries map[row.Slot]ruleSet // guarded by mu
+	entries map[place]ruleSet // guarded by mu
 }
 
 func (c *ruleCache) get(sl slot) (ruleSet, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	r, ok := c.entries[sl.Slot]
+	r, ok := c.entries[sl.place]
 	return r, ok
 }
 
@@ -50,13 +51,13 @@ func (c *ruleCache) put(sl slot, r ruleSet) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if r.version == 0 {
-		delete(c.entries, sl.Slot)
+		delete(c.entries, sl.place)
 		return
 	}
 	if c.entries == nil || len(c.entries) >= cacheMax {
-		c.entries = map[row.Slot]ruleSet{}
+		c.entries = map[place]ruleSet{}
 	}
-	c.entries[sl.Slot] = r
+	c.entries[sl.place] = r
 }
 
 // rulesOf returns the rules that hold in a slot, as far as is known. A bucket
@@ -65,7 +66,7 @@ func (s *Store) rulesOf(ctx context.Context, b *bucket, sl slot) (ruleSet, error
 	if r, ok := s.rules.get(sl); ok {
 		return r, nil
 	}
-	if b.rec.Lifecycle == nil {
+	if b.rec.Lifecycle == nil && sl.guard == 0 {
 		return ruleSet{}, nil
 	}
 	return s.readRules(ctx, sl)
@@ -77,7 +78,7 @@ func (s *Store) rulesOf(ctx context.Context, b *bucket, sl slot) (ruleSet, error
 func (s *Store) readRules(ctx context.Context, sl slot) (r ruleSet, err error) {
 	var before [2]uint64
 	for n := range attemptsMax {
-		mark, err := s.get(ctx, sl.shard, sl.Mark(row.MarkLifecycle))
+		mark, err := s.getIn(ctx, sl, sl.Mark(row.MarkLifecycle))
 		if err != nil {
 			return r, err
 		}
@@ -85,7 +86,7 @@ func (s *Store) readRules(ctx context.Context, sl slot) (r ruleSet, err error) {
 			s.rules.put(sl, ruleSet{})
 			return ruleSet{}, nil
 		}
-		rules, err := s.get(ctx, sl.shard, sl.Mark(row.MarkRules))
+		rules, err := s.getIn(ctx, sl, sl.Mark(row.MarkRules))
 		if err != nil {
 			return r, err
 		}
@@ -94,7 +95,7 @@ func (s *Store) readRules(ctx context.Context, sl slot) (r ruleSet, err error) {
 			if err := row.Decode(rules.Key, rules.Value, &m); err != nil {
 				return r, err
 			}
-			r = ruleSet{Config: lifecycleConfig(m.Lifecycle), version: mark.Version, bucket: m.Bucket, owner: m.Owner, feed: m.Feed}
+			r = ruleSet{Config: lifecycleConfig(m.Lifecycle), version: mark.Version, at: sl.place, bucket: m.Bucket, owner: m.Owner, feed: m.Feed}
 			s.rules.put(sl, r)
 			return r, nil
 		}

@@ -35,7 +35,7 @@ func (s *Store) ListObjects(ctx context.Context, req ListRequest) (ListPage, err
 
 func (s *Store) listObjects(ctx context.Context, b *bucket, req ListRequest, page *ListPage) error {
 	limit := min(req.Max, ListMax)
-	w := newWalk(row.KindObject, req.Prefix, req.Delimiter, b, limit)
+	w := newWalk(row.KindObject, req.Prefix, req.Delimiter, limit)
 	if limit < 1 || w == nil {
 		return nil
 	}
@@ -58,20 +58,23 @@ func (s *Store) listObjects(ctx context.Context, b *bucket, req ListRequest, pag
 
 // newWalk prepares a walk for a page of limit entries. It returns nil if
 // nothing can match: keys hold no NUL and are at most KeyBytesMax long.
-func newWalk(kind byte, prefix, delimiter string, b *bucket, limit int) *walk {
+func newWalk(kind byte, prefix, delimiter string, limit int) *walk {
 	if len(prefix) > row.KeyBytesMax || strings.IndexByte(prefix, 0) >= 0 {
 		return nil
 	}
 	if len(delimiter) > row.KeyBytesMax || strings.IndexByte(delimiter, 0) >= 0 {
 		delimiter = "" // no key holds it
 	}
-	return &walk{kind: kind, prefix: prefix, delimiter: delimiter, pageRows: b.pageRows(limit), fullPageRows: b.pageRows(ListMax)}
+	return &walk{kind: kind, prefix: prefix, delimiter: delimiter, limit: limit}
 }
 
-// pageRows is how many rows each slot is asked for in a listing of limit entries.
-func (b *bucket) pageRows(limit int) int {
+// pageRows is how many rows a slot is asked for in a listing of limit entries.
+func (b *bucket) pageRows(sl slot, limit int) int {
 	// Keys are spread evenly: a quarter more than the fair share of a slot
 	// suffices almost always, and where not, the slot is asked again.
-	fair := (limit + 1) / len(b.rec.Slots)
-	return min(limit+1, fair+fair/4+16)
+	fair, slack := (limit+1)/b.oneIn(sl), 16
+	if b.oneIn(sl) > SlotsMax { // or the slack of all slots would be many times the page
+		slack = 5 + fair/2
+	}
+	return min(limit+1, fair+fair/4+slack)
 }

@@ -172,11 +172,11 @@ func TestDelimiterSkips(t *testing.T) {
 	r.put(t, "b", "z", "")
 	b, err := r.lookup(r.ctx, "b")
 	want(t, err, nil)
-	w := newWalk(row.KindObject, "", "/", b, 10)
+	w := newWalk(row.KindObject, "", "/", 10)
 	w.current = true
 	rows := 0
 	for _, sl := range b.slots() {
-		st := newStream(r.Store, sl, w)
+		st := newStream(r.Store, b, sl, w)
 		want(t, st.fetch(r.ctx), nil)
 		rows += len(st.rows)
 	}

@@ -14,14 +14,14 @@ import (
 
 // versionPosition lies behind all versions of a key whose id is not below id.
 type versionPosition struct {
-	slot row.Slot
+	slot int
 	key  string
 	id   row.VersionID
 }
 
 // currentRow reads the current version of a key without its extents, nil if there is none.
 func (s *Store) currentRow(ctx context.Context, sl slot, key string) (*row.Object, error) {
-	r, err := s.get(ctx, sl.shard, sl.Object(key))
+	r, err := s.getIn(ctx, sl, sl.Object(key))
 	if err != nil || r == nil {
 		return nil, err
 	}
@@ -51,7 +51,7 @@ func (st *stream) fetchVersions(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		st.behind = &versionPosition{st.sl.Slot, key, row.VersionID(m.Version)}
+		st.behind = &versionPosition{st.sl.number, key, row.VersionID(m.Version)}
 	}
 	return nil
 }
@@ -61,7 +61,7 @@ func (st *stream) fetchVersions(ctx context.Context) error {
 func (st *stream) scanVersions(ctx context.Context) (meta.ScanPage, error) {
 	s, sl, p := st.s, st.sl, st.behind
 	from := func(start []byte) (meta.ScanPage, error) {
-		return s.scan(ctx, sl.shard, meta.ScanRequest{Start: start, End: st.end, Limit: st.limit})
+		return s.scanIn(ctx, sl, meta.ScanRequest{Start: start, End: st.end, Limit: st.limit})
 	}
 	if p == nil {
 		return from(st.start)
@@ -95,7 +95,7 @@ func (s *Store) stillExists(ctx context.Context, sl slot, key string, id []byte)
 	if err != nil || bytes.Equal(cur.GetVersion(), id) {
 		return err == nil, err
 	}
-	old, err := s.get(ctx, sl.shard, sl.OldObject(key, row.VersionID(id)))
+	old, err := s.getIn(ctx, sl, sl.OldObject(key, row.VersionID(id)))
 	return old != nil, err
 }
 

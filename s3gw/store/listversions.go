@@ -31,7 +31,7 @@ func (s *Store) ListVersions(ctx context.Context, req VersionsRequest) (Versions
 
 func (s *Store) listVersions(ctx context.Context, b *bucket, req VersionsRequest, page *VersionsPage) error {
 	limit := min(req.Max, ListMax)
-	w := newWalk(row.KindObject, req.Prefix, req.Delimiter, b, limit)
+	w := newWalk(row.KindObject, req.Prefix, req.Delimiter, limit)
 	if limit < 1 || w == nil {
 		return nil
 	}
@@ -112,7 +112,7 @@ func (s *Store) startVersions(ctx context.Context, b *bucket, w *walk, req Versi
 		}
 	}
 	if ok {
-		w.from, w.behind = []byte(key), &versionPosition{sl.Slot, key, id}
+		w.from, w.behind = []byte(key), &versionPosition{sl.number, key, id}
 	}
 	return nil
 }

@@ -44,7 +44,10 @@ func (s *Store) mendBucket(ctx context.Context, b *bucket) (mended bool, err err
 		}
 		for _, sl := range b.slots() {
 			var did bool
-			if did, err = s.mendSlot(ctx, b, sl); err != nil {
+			if did, err = s.mendSlot(ctx, b, sl); err == ErrRelocated {
+				did, err = s.mendGuard(ctx, b, sl)
+			}
+			if err != nil {
 				break
 			}
 			mended = mended || did
@@ -60,12 +63,49 @@ func (s *Store) mendBucket(ctx context.Context, b *bucket) (mended bool, err err
 	return mended, errContended
 }
 
+// mendGuard is mendSlot for a partition whose guard does not hold. It restores the guard only if
+// the shard has lost the arrival of the partition, not if the partition has left.
+func (s *Store) mendGuard(ctx context.Context, b *bucket, sl slot) (bool, error) {
+	used, err := s.get(ctx, sl.shard, sl.Guard(0))
+	if err != nil || sl.guard == 0 {
+		return false, err
+	}
+	progress, err := s.get(ctx, sl.shard, sl.Copy(sl.guard))
+	var p row.Copy
+	if progress != nil {
+		err = row.Decode(progress.Key, progress.Value, &p)
+	}
+	if err != nil || p.Stage == row.Copy_CLOSED || progress == nil && used != nil {
+		return false, err
+	}
+	j, err := s.relocationOf(ctx, b.ID)
+	if j != nil && int(j.Number) == sl.number && j.Phase == row.Relocation_SWITCHING {
+		return false, nil
+	}
+	if j != nil && int(j.Number) == sl.number && j.Phase == row.Relocation_COPYING { // its redo log starts over
+		err = s.enterPhase(ctx, j, b, row.Relocation_CANCELLING)
+	}
+	if err != nil {
+		return false, err
+	}
+	closed, err := row.Encode(&row.Copy{Format: row.Format, Stage: row.Copy_CLOSED})
+	if err == nil {
+		err = s.commit(ctx, sl.shard, &meta.Txn{Puts: []meta.Put{
+			{Key: sl.Guard(0), Value: guardValue(false)}, {Key: sl.Guard(sl.guard), Value: guardValue(sl.logged)}, {Key: sl.Copy(sl.guard), Value: closed},
+		}})
+	}
+	if err == nil {
+		_, err = s.mendSlot(ctx, b, sl)
+	}
+	return err == nil, err
+}
+
 // mendSlot returns errStale or a condition's error if somebody else is changing the bucket.
 func (s *Store) mendSlot(ctx context.Context, b *bucket, sl slot) (bool, error) {
 	state, generation, txn := b.rec.State, b.rec.Generation, &meta.Txn{}
 	fits := false
 	for _, kind := range []byte{row.KindOpen, row.KindClosed} {
-		r, err := s.get(ctx, sl.shard, sl.Header(kind))
+		r, err := s.getIn(ctx, sl, sl.Header(kind))
 		if err != nil {
 			return false, err
 		}
@@ -95,7 +135,7 @@ func (s *Store) mendSlot(ctx context.Context, b *bucket, sl slot) (bool, error) 
 			return false, err
 		}
 		for _, put := range marksOf(sl, b.rec.Versioning, mark) {
-			if r, err := s.get(ctx, sl.shard, put.Key); err != nil {
+			if r, err := s.getIn(ctx, sl, put.Key); err != nil {
 				return false, err
 			} else if r == nil {
 				txn.Puts = append(txn.Puts, put)
@@ -110,7 +150,7 @@ func (s *Store) mendSlot(ctx context.Context, b *bucket, sl slot) (bool, error) 
 		err = errStale
 	}
 	if err == nil {
-		err = s.commit(ctx, sl.shard, txn)
+		err = s.commitIn(ctx, sl, txn)
 	}
 	return err == nil, err
 }

@@ -45,9 +45,7 @@ type walk struct {
 	current bool
 	// behind is where a walk over all versions begins, if that is inside a key.
 	behind *versionPosition
-	// pageRows is how many rows the first page of a slot asks for, fullPageRows how many
-	// it would for the longest listing.
-	pageRows, fullPageRows int
+	limit  int // of the listing
 }
 
 // delimited returns the common prefix that key belongs to, if any.
@@ -86,7 +84,8 @@ type stream struct {
 	rows       []meta.Row
 	head       entry
 	ready      bool // head has not been listed yet
-	limit      int
+	limit      int  // of the next page
+	fullLimit  int  // of the first page of the longest listing
 	// behind is set while the next page begins inside the versions of a key.
 	behind *versionPosition
 	// passed says that the page had delete markers that are not listed.
@@ -98,9 +97,9 @@ type stream struct {
 	singly bool
 }
 
-func newStream(s *Store, sl slot, w *walk) *stream {
+func newStream(s *Store, b *bucket, sl slot, w *walk) *stream {
 	header := sl.Header(w.kind)
-	st := &stream{w: w, s: s, sl: sl, limit: w.pageRows}
+	st := &stream{w: w, s: s, sl: sl, limit: b.pageRows(sl, w.limit), fullLimit: b.pageRows(sl, ListMax)}
 	st.start = append(sl.Header(w.kind), w.prefix...)
 	st.end = row.Successor(st.start)
 	if from := append(header, w.from...); bytes.Compare(from, st.start) > 0 {
@@ -109,7 +108,7 @@ func newStream(s *Store, sl slot, w *walk) *stream {
 	if bytes.Compare(st.start, st.end) >= 0 {
 		st.start = nil
 	}
-	if w.behind != nil && w.behind.slot == sl.Slot {
+	if w.behind != nil && w.behind.slot == sl.number {
 		st.behind = w.behind
 	}
 	return st
@@ -184,7 +183,7 @@ func (st *stream) fetch(ctx context.Context) error {
 		}
 	}
 	if st.passed { // a small page would cost a call for every few markers
-		st.limit, st.passed = min(max(2*st.limit, st.w.fullPageRows), ListMax+1), false
+		st.limit, st.passed = min(max(2*st.limit, st.fullLimit), ListMax+1), false
 	}
 	if st.w.kind == row.KindObject && !st.w.current {
 		return st.fetchVersions(ctx)
@@ -197,7 +196,7 @@ func (st *stream) fetch(ctx context.Context) error {
 			req.Collapse = append(req.Collapse, meta.Collapse{Delim: []byte(st.w.delimiter), From: from})
 		}
 	}
-	page, err := st.s.scan(ctx, st.sl.shard, req)
+	page, err := st.s.scanIn(ctx, st.sl, req)
 	if err != nil {
 		return err
 	}
@@ -211,7 +210,7 @@ func (st *stream) fetch(ctx context.Context) error {
 func (s *Store) list(ctx context.Context, b *bucket, w *walk, emit func(entry) bool) error {
 	var streams []*stream
 	for _, sl := range b.slots() {
-		streams = append(streams, newStream(s, sl, w))
+		streams = append(streams, newStream(s, b, sl, w))
 	}
 	last := entry{}
 	for {

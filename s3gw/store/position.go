@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"strings"
+
+	"ashlar/s3gw/store/row"
 )
 
 // Cursor is a point in the changes of one slot. The zero Cursor is none of any feed.
@@ -19,32 +21,42 @@ type Cursor struct {
 type Position []Cursor
 
 // positionPrefix is the version of the text, and keeps it from looking like a flag.
-const positionPrefix = "p1"
+// The second version is for more than SlotsMax slots, whose number is a uvarint.
+const positionPrefix, longPositionPrefix = "p1", "p2"
 
 func (p Position) String() string {
-	b := []byte{byte(len(p))}
+	prefix, b := positionPrefix, binary.AppendUvarint(nil, uint64(len(p)))
+	if len(p) > SlotsMax {
+		prefix = longPositionPrefix
+	}
 	var epoch uint64
 	for _, c := range p { // the slots usually have one epoch
 		b = binary.AppendUvarint(binary.AppendUvarint(b, c.Epoch^epoch), c.Seq)
 		epoch = c.Epoch
 	}
-	return positionPrefix + base64.RawURLEncoding.EncodeToString(b)
+	return prefix + base64.RawURLEncoding.EncodeToString(b)
 }
 
 // ParsePosition reads what String prints.
 func ParsePosition(text string) (Position, error) {
 	bad := fmt.Errorf("%.40q is no position: want one that the feed gave out", text)
 	encoded, ok := strings.CutPrefix(text, positionPrefix)
-	b, err := base64.RawURLEncoding.DecodeString(encoded)
-	if !ok || err != nil || len(b) == 0 || b[0] == 0 || b[0] > SlotsMax {
-		return nil, bad
+	most := uint64(SlotsMax)
+	if !ok {
+		encoded, ok = strings.CutPrefix(text, longPositionPrefix)
+		most = row.PartitionsMax
 	}
-	p, b := make(Position, b[0]), b[1:]
+	b, err := base64.RawURLEncoding.DecodeString(encoded)
 	next := func() uint64 {
 		v, n := binary.Uvarint(b)
 		b, ok = b[max(n, 0):], ok && n > 0
 		return v
 	}
+	slots := next()
+	if !ok || err != nil || slots == 0 || slots > most {
+		return nil, bad
+	}
+	p := make(Position, slots)
 	var epoch uint64
 	for i := range p {
 		epoch ^= next()

@@ -25,6 +25,8 @@ const (
 	queueMaxDefault = 100_000
 	// queueLook is for how long a look at the length of a queue is believed.
 	queueLook = time.Second
+	// The sequencer of an event has its log index in the low bits, and above them the moves of its partition.
+	logIndexBits, movesMax = 48, 1<<16 - 1
 	// byS3 stands for who does what a rule of the bucket wants.
 	byS3 = "s3.amazonaws.com"
 )
@@ -155,7 +157,7 @@ func (ch *change) tell(ctx context.Context, name string, m *row.Object) error {
 	}
 	e := &row.Event{
 		Format: row.Format, Name: name, AtNs: ch.at.UnixNano(), Rule: rule.ID, Bucket: ch.bucket, Owner: ch.owner,
-		Version: writtenVersion(m), Principal: byS3, Source: byS3,
+		Version: writtenVersion(m), Moves: ch.sl.moves, Principal: byS3, Source: byS3,
 	}
 	if !ch.byRule {
 		originOf(ctx, e)
@@ -192,7 +194,7 @@ func event(r *meta.Row) (*notify.Event, error) {
 	}
 	return &notify.Event{
 		Name: m.Name, At: fromNS(m.AtNs), Rule: m.Rule, Bucket: m.Bucket, Owner: m.Owner, Key: at.Key, Version: m.Version, ETag: m.Etag,
-		Bytes: m.Bytes, Principal: m.Principal, Source: m.Source, Request: m.Request, Host: m.Host, ID: at.ID.String(), Sequence: r.Version,
+		Bytes: m.Bytes, Principal: m.Principal, Source: m.Source, Request: m.Request, Host: m.Host, ID: at.ID.String(), Sequence: uint64(m.Moves)<<logIndexBits | r.Version,
 	}, nil
 }
 

@@ -51,7 +51,10 @@ func (s *Store) SetQuota(ctx context.Context, name string, q Quota) error {
 	if err == nil {
 		var b *bucket
 		if b, err = s.lookupFresh(ctx, name); err == nil {
-			_, err = s.deal(ctx, b, b.slot(0), growth{})
+			err = s.located(ctx, b, func(b *bucket) error {
+				_, err := s.deal(ctx, b, b.slot(0), growth{})
+				return err
+			})
 		}
 	}
 	return fail("set quota", name, err)
@@ -214,7 +217,7 @@ func (s *Store) deal(ctx context.Context, b *bucket, needy slot, need growth) (e
 	for n := range attemptsMax {
 		me := within{growth: pinned, by: ashlar.NewID()}
 		for _, sl := range b.slots() {
-			err := s.commit(ctx, sl.shard, &meta.Txn{
+			err := s.commitIn(ctx, sl, &meta.Txn{
 				Conds: []meta.Cond{{Key: sl.Header(row.KindOpen), Kind: meta.CondExists}},
 				Puts:  []meta.Put{{Key: sl.Counter(row.CountLimit), Value: me.encode()}},
 			})
@@ -269,12 +272,12 @@ func (s *Store) dealPinned(ctx context.Context, b *bucket, q Quota, by ashlar.ID
 			continue // what is pinned stays so until something was deleted
 		default:
 			l := within{by: by, growth: growth{
-				limit(q.Bytes, held[i].bytes, room.bytes, need.bytes, i == int(needy.Slot.Slot), len(slots)),
-				limit(q.Objects, held[i].objects, room.objects, need.objects, i == int(needy.Slot.Slot), len(slots)),
+				limit(q.Bytes, held[i].bytes, room.bytes, need.bytes, i == needy.number, len(slots)),
+				limit(q.Objects, held[i].objects, room.objects, need.objects, i == needy.number, len(slots)),
 			}}
 			txn.Puts = []meta.Put{{Key: sl.Counter(row.CountLimit), Value: l.encode()}}
 		}
-		err := s.commit(ctx, sl.shard, txn)
+		err := s.commitIn(ctx, sl, txn)
 		if _, _, taken := conditionAt(err); taken {
 			return false, false, nil
 		}
@@ -308,12 +311,16 @@ type holding struct {
 // holding reads it; ok is false if the slot has no limits.
 func (s *Store) holding(ctx context.Context, sl slot) (h holding, version uint64, ok bool, err error) {
 	header := sl.Header(row.KindCounter)
-	page, err := s.scan(ctx, sl.shard, meta.ScanRequest{Start: header, End: row.Successor(header)})
+	page, err := s.scanIn(ctx, sl, meta.ScanRequest{Start: header, End: row.Successor(header)})
 	if err != nil {
 		return h, 0, false, err
 	}
-	for i := range page.Rows {
-		r := &page.Rows[i]
+	return holdingOf(page.Rows)
+}
+
+func holdingOf(rows []meta.Row) (h holding, version uint64, ok bool, err error) {
+	for i := range rows {
+		r := &rows[i]
 		if r.Key[row.HeaderBytes] == row.CountLimit {
 			if h.within, err = decodeWithin(r); err != nil {
 				return h, 0, false, err

@@ -171,7 +171,7 @@ func (s *Store) discardLater(ctx context.Context, b *bucket, key string, extents
 	txn := &meta.Txn{}
 	err := throwAway(txn, sl, key, extents, s.now())
 	if err == nil {
-		err = s.commit(ctx, sl.shard, txn)
+		err = s.commit(ctx, sl.shard, txn) // the trash of any shard will do
 	}
 	if err != nil {
 		s.stats.orphaned.Add(1)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -20,22 +21,18 @@ import (
 // A row that refers to a write moves only within its slot, and always forward:
 // from a part to an object, from an object to the trash. The rows are read in
 // this order at the leaders, so a write that moves meanwhile is seen at least
-// once by whoever asks for the parts and objects first and reads the trash after.
+// once by whoever asks for the parts and objects first and reads the trash after. A slot that has
+// split or moved rejects the read, and its heirs are read from the start.
 type References struct {
 	meta meta.Store
 	// reading is held by whoever reads the directory. Others wait for it within their own deadline.
 	reading chan struct{}
 
 	mu    sync.Mutex
-	slots map[ashlar.BucketID]known
+	slots map[ashlar.BucketID]*bucket
 	// gone ids were not in the directory at that time. An id is never used again,
 	// but a backup may bring one back: this is not believed for long.
 	gone map[ashlar.BucketID]time.Time
-}
-
-type known struct {
-	name  string
-	slots []uint32
 }
 
 // goneMax bounds the ids of buckets that are known to be gone, goneFor how long they
@@ -97,18 +94,67 @@ func (r *References) Each(ctx context.Context, id ashlar.BucketID, key string, p
 	if err != nil || b == nil {
 		return err
 	}
-	sl := b.slot(id, row.SlotOf(id, key, len(b.slots)))
 	of := append([]byte(key), 0)
-	if parts == nil || len(parts) > 0 {
-		if err := r.parts(ctx, sl, b.name, of, parts, fn); err != nil {
+	for b != nil {
+		var found []Reference
+		err := r.rows(ctx, b, b.slotOf(key), of, parts, func(ref Reference) { found = append(found, ref) })
+		if err != ErrRelocated {
+			for _, ref := range found {
+				fn(ref)
+			}
+			return err
+		}
+		if b, err = r.relocated(ctx, b); err != nil {
 			return err
 		}
 	}
-	return r.versions(ctx, sl, b.name, of, fn)
+	return nil
 }
 
-func (b *known) slot(id ashlar.BucketID, n uint8) slot {
-	return slot{Slot: row.Slot{Bucket: id, Slot: n}, shard: ashlar.ShardID(b.slots[n])}
+// rows reads the parts and then the versions of a slot.
+func (r *References) rows(ctx context.Context, b *bucket, sl slot, of []byte, parts map[uint32]bool, fn func(Reference)) error {
+	_, err := readIn(ctx, sl, func(ctx context.Context) (struct{}, error) {
+		if parts == nil || len(parts) > 0 {
+			if err := r.parts(ctx, sl, b.Name, of, parts, fn); err != nil {
+				return struct{}{}, err
+			}
+		}
+		return struct{}{}, r.versions(ctx, sl, b.Name, of, fn)
+	})
+	return err
+}
+
+// walk reads all rows of the keys that a partition had. It may see some twice.
+func (r *References) walk(ctx context.Context, b *bucket, number int, fn func(Reference)) error {
+	err := r.rows(ctx, b, b.slot(number), nil, nil, fn)
+	if err != ErrRelocated {
+		return err
+	}
+	fresh, err := r.relocated(ctx, b)
+	if fresh == nil {
+		return err
+	}
+	for _, heir := range fresh.layout.Heirs(b.layout.Partitions[number]) {
+		if err := r.walk(ctx, fresh, heir, fn); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// relocated returns the bucket once it has another layout, nil if it is gone.
+func (r *References) relocated(ctx context.Context, b *bucket) (*bucket, error) {
+	s := New(r.meta, nil, nil, Options{})
+	fresh, err := s.awaitLayout(ctx, b, s.directory)
+	if err != nil || fresh == nil || fresh.ID != b.ID {
+		return nil, err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.slots != nil {
+		r.slots[b.ID] = fresh
+	}
+	return fresh, nil
 }
 
 // Owners walks through the rows of all buckets and returns the owners of those writes
@@ -127,12 +173,8 @@ func (r *References) Owners(ctx context.Context, writes map[ashlar.WriteID]bool)
 				}
 			}
 		}
-		for n := range b.slots {
-			sl := b.slot(id, uint8(n))
-			if err := r.parts(ctx, sl, b.name, nil, nil, see); err != nil {
-				return nil, err
-			}
-			if err := r.versions(ctx, sl, b.name, nil, see); err != nil {
+		for n := range b.layout.Partitions {
+			if err := r.walk(ctx, b, n, see); err != nil {
 				return nil, err
 			}
 		}
@@ -141,7 +183,8 @@ func (r *References) Owners(ctx context.Context, writes map[ashlar.WriteID]bool)
 }
 
 // Extents calls fn with the extents of every part and version on some shards, until fn fails.
-// A shard that cannot be read does not keep the others from being read.
+// A shard that cannot be read does not keep the others from being read. A partition counts for the
+// shards that it has left lately too, so that calls for all shards miss none that moves between them.
 func (r *References) Extents(ctx context.Context, shards []ashlar.ShardID, fn func(ashlar.BucketID, string, []ashlar.Extent) error) error {
 	buckets, err := r.directory(ctx)
 	if err != nil {
@@ -154,6 +197,7 @@ func (r *References) Extents(ctx context.Context, shards []ashlar.ShardID, fn fu
 		wanted[id] = true
 	}
 	var failure error
+	failed := map[ashlar.ShardID]bool{}
 	for id, b := range buckets {
 		see := func(ref Reference) {
 			if ctx.Err() != nil {
@@ -163,20 +207,19 @@ func (r *References) Extents(ctx context.Context, shards []ashlar.ShardID, fn fu
 				stop(err)
 			}
 		}
-		for n := range b.slots {
-			sl := b.slot(id, uint8(n))
-			if !wanted[sl.shard] {
+		for _, sl := range b.slots() {
+			left := slices.ContainsFunc(b.layout.Partitions[sl.number].Former, func(f *row.Former) bool {
+				return wanted[ashlar.ShardID(f.Shard)] && time.Since(fromNS(f.UntilNs)) < formerFor
+			})
+			if !wanted[sl.shard] && !left || failed[sl.shard] {
 				continue
 			}
-			err := r.parts(ctx, sl, b.name, nil, nil, see)
-			if err == nil {
-				err = r.versions(ctx, sl, b.name, nil, see)
-			}
+			err := r.walk(ctx, b, sl.number, see)
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
 			if err != nil {
-				wanted[sl.shard], failure = false, fmt.Errorf("metadata shard %d cannot be read: %w", sl.shard, err)
+				failed[sl.shard], failure = true, fmt.Errorf("metadata shard %d cannot be read: %w", sl.shard, err)
 			}
 		}
 	}
@@ -184,7 +227,7 @@ func (r *References) Extents(ctx context.Context, shards []ashlar.ShardID, fn fu
 }
 
 // bucket finds a bucket by its id, nil if there is none.
-func (r *References) bucket(ctx context.Context, id ashlar.BucketID) (*known, error) {
+func (r *References) bucket(ctx context.Context, id ashlar.BucketID) (*bucket, error) {
 	if k, ok := r.cached(id); ok {
 		return k, nil
 	}
@@ -206,7 +249,7 @@ func (r *References) bucket(ctx context.Context, id ashlar.BucketID) (*known, er
 	defer r.mu.Unlock()
 	r.slots = slots
 	if k, ok := slots[id]; ok {
-		return &k, nil
+		return k, nil
 	}
 	if len(r.gone) >= goneMax || r.gone == nil {
 		r.gone = map[ashlar.BucketID]time.Time{}
@@ -216,29 +259,30 @@ func (r *References) bucket(ctx context.Context, id ashlar.BucketID) (*known, er
 }
 
 // cached is bucket without a read; false if the id is not known.
-func (r *References) cached(id ashlar.BucketID) (*known, bool) {
+func (r *References) cached(id ashlar.BucketID) (*bucket, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if k, ok := r.slots[id]; ok {
-		return &k, true
+		return k, true
 	}
 	at, ok := r.gone[id]
 	return nil, ok && time.Since(at) < goneFor
 }
 
 // directory reads all buckets.
-func (r *References) directory(ctx context.Context) (map[ashlar.BucketID]known, error) {
-	all := map[ashlar.BucketID]known{}
+func (r *References) directory(ctx context.Context) (map[ashlar.BucketID]*bucket, error) {
+	all := map[ashlar.BucketID]*bucket{}
 	err := r.scan(ctx, 0, []byte{row.KindBucket}, func(rw meta.Row) error {
 		var b row.Bucket
 		if err := row.Decode(rw.Key, rw.Value, &b); err != nil {
 			return err
 		}
-		var id ashlar.BucketID
-		if copy(id[:], b.Id); len(b.Id) != len(id) || len(b.Slots) == 0 {
-			return ashlar.E("store: bucket row", string(rw.Key[1:]), ashlar.Corrupt, errors.New("no id or no slots"))
+		layout, err := row.PartitioningOf(&b)
+		if err != nil {
+			return err
 		}
-		all[id] = known{string(rw.Key[1:]), b.Slots}
+		id := ashlar.BucketID(b.Id)
+		all[id] = &bucket{Bucket: Bucket{ID: id, Name: string(rw.Key[1:])}, rec: &row.Bucket{Layout: b.Layout}, layout: layout}
 		return nil
 	})
 	return all, err
@@ -427,7 +471,7 @@ func (r *References) Name(ctx context.Context, id ashlar.BucketID) (string, erro
 	if err != nil || b == nil {
 		return "", err
 	}
-	return b.name, nil
+	return b.Name, nil
 }
 
 // ByName returns the id of a bucket, for people who name it.

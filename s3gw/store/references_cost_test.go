@@ -37,7 +37,7 @@ func TestRefersDoesNotReadAllEndedUploads(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sl := b.slot(bucket, row.SlotOf(bucket, "k", len(b.slots)))
+	sl := b.slotOf("k")
 	commit := func(ch *change) {
 		t.Helper()
 		if err := r.commit(r.ctx, sl.shard, &ch.Txn); err != nil {

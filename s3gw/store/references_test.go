@@ -115,8 +115,8 @@ func TestExtentsOfShards(t *testing.T) {
 	var shards []ashlar.ShardID
 	var last ashlar.ShardID
 	for _, k := range directory {
-		for _, id := range k.slots {
-			shards, last = append(shards, ashlar.ShardID(id)), max(last, ashlar.ShardID(id))
+		for _, sl := range k.slots() {
+			shards, last = append(shards, sl.shard), max(last, sl.shard)
 		}
 	}
 	list := func(refs *References, shards ...ashlar.ShardID) (map[string]int, error) {

@@ -137,7 +137,7 @@ func (ch *change) admitReplica(ctx context.Context, m *row.Object) error {
 		return cmp.Or(err, ErrReplicaExists)
 	}
 	tombstone := ch.sl.Tombstone(ch.at, r.ID)
-	if found, err := ch.s.get(ctx, ch.sl.shard, tombstone); err != nil || found != nil {
+	if found, err := ch.s.getIn(ctx, ch.sl, tombstone); err != nil || found != nil {
 		return cmp.Or(err, ErrNoSuchVersion)
 	}
 	ch.rows = append(ch.rows, len(ch.Conds))

@@ -65,7 +65,12 @@ func (s *Store) rewriteVersion(ctx context.Context, b *bucket, key string, to de
 		if err != nil {
 			return done, err
 		}
-		found, err := s.find(ctx, b.slotOf(key), key, to.version)
+		var found current
+		err = s.located(ctx, b, func(now *bucket) (err error) {
+			b = now
+			found, err = s.find(ctx, b.slotOf(key), key, to.version)
+			return err
+		})
 		if err != nil || !found.live() || to.id != nil && !bytes.Equal(to.id, found.row.Version) {
 			return done, err
 		}

@@ -18,12 +18,12 @@ func (s *Store) changeRules(ctx context.Context, b *bucket, sl slot, fn func(*ro
 		if err != nil {
 			return err
 		}
-		m := &row.LifecycleMark{Lifecycle: rowLifecycle(old.Config), Feed: proto.CloneOf(old.feed), Bucket: b.Name, Owner: b.Owner}
+		m := &row.LifecycleMark{Lifecycle: rowLifecycle(old.Config), Feed: proto.CloneOf(old.feed), Bucket: b.Name, Owner: b.Owner, Guarded: sl.guard != 0}
 		txn := &meta.Txn{Conds: []meta.Cond{condOpen: {Key: sl.Header(row.KindOpen), Kind: meta.CondExists}, condRules: old.cond(sl)}}
 		if err := fn(m, txn); err != nil {
 			return err
 		}
-		if old.version == 0 && m.Lifecycle == nil && m.Feed == nil {
+		if old.version == 0 && m.Lifecycle == nil && m.Feed == nil && !m.Guarded {
 			return nil // there is nothing to take away
 		}
 		m.Format = row.FormatOf(m)
@@ -34,7 +34,7 @@ func (s *Store) changeRules(ctx context.Context, b *bucket, sl slot, fn func(*ro
 			}
 			txn.Puts = append(txn.Puts, meta.Put{Key: sl.Mark(which), Value: value})
 		}
-		err = s.commit(ctx, sl.shard, txn)
+		err = s.commitIn(ctx, sl, txn)
 		switch at, _, refused := conditionAt(err); {
 		case refused && at == condOpen:
 			return s.revive(ctx, b)

@@ -73,6 +73,9 @@ type Store struct {
 	trouble trouble
 	idle    idleReaders
 
+	subjects map[string]func(rowKey []byte) string
+	helping  sync.Map // the ids of the buckets whose switch a request is completing
+
 	undoBytes atomic.Int64 // of all snapshots
 
 	queues   queues
@@ -128,6 +131,15 @@ func New(m meta.Store, stripes wire.Stripes, maps func() *topology.Map, opt Opti
 	}
 	s.discards, s.dealing = make(chan struct{}, discardsMax), make(chan struct{}, 1)
 	return s
+}
+
+// SetSubject tells a split which object key a row of a feed reader is about. Call it before any
+// other method.
+func (s *Store) SetSubject(reader string, subjectOf func(rowKey []byte) string) {
+	if s.subjects == nil {
+		s.subjects = map[string]func([]byte) string{}
+	}
+	s.subjects[reader] = subjectOf
 }
 
 // Close waits for the background removal of failed uploads, which is bounded

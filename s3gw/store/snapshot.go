@@ -5,7 +5,6 @@ import (
 	"container/heap"
 	"context"
 	"fmt"
-	"io"
 	"runtime"
 	"sync/atomic"
 
@@ -39,12 +38,16 @@ type Snapshot struct {
 	undo      map[string][]byte
 	order     keyHeap // the keys of undo
 	undoBytes *atomic.Int64
+
+	at     Cursor
+	prefix string
+	heirs  []*heir // read the rest once the slot has split or moved
 }
 
 // Snapshot begins one of the keys that have the prefix and are greater than after.
 func (f *Feed) Snapshot(slot int, at Cursor, prefix, after string) *Snapshot {
 	sl := f.b.slot(slot)
-	s := &Snapshot{f: f, sl: sl, seen: at, undo: map[string][]byte{}, start: append(sl.Header(row.KindObject), prefix...)}
+	s := &Snapshot{f: f, sl: sl, at: at, prefix: prefix, seen: at, undo: map[string][]byte{}, start: append(sl.Header(row.KindObject), prefix...)}
 	s.undoBytes = new(atomic.Int64)
 	runtime.AddCleanup(s, func(left *atomic.Int64) { f.s.undoBytes.Add(-left.Load()) }, s.undoBytes) // it need not be read to its end
 	s.end = row.Successor(s.start)
@@ -59,15 +62,19 @@ func (f *Feed) Snapshot(slot int, at Cursor, prefix, after string) *Snapshot {
 // ErrCursorGone.
 func (s *Snapshot) Next(ctx context.Context) ([]Object, error) {
 	for s.start != nil {
-		if list, err := s.page(ctx); err != nil || len(list) > 0 {
+		list, err := s.page(ctx)
+		if err == ErrRelocated {
+			err = s.bequeath(ctx)
+		}
+		if err != nil || len(list) > 0 {
 			return list, fail("snapshot", s.f.b.Name, err)
 		}
 	}
-	return nil, io.EOF
+	return s.merged(ctx)
 }
 
 func (s *Snapshot) page(ctx context.Context) ([]Object, error) {
-	page, err := s.f.s.scan(ctx, s.sl.shard, meta.ScanRequest{Start: s.start, End: s.end, Limit: snapshotRows})
+	page, err := s.f.s.scanIn(ctx, s.sl, meta.ScanRequest{Start: s.start, End: s.end, Limit: snapshotRows})
 	if err != nil {
 		return nil, err
 	}

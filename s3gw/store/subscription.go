@@ -38,7 +38,7 @@ func (s *Store) Subscribe(ctx context.Context, name string, r Reader, fn func(Ac
 		if err := putSetting(rec, r.Name, value); err != nil {
 			return err
 		}
-		id, slots := newSeriesID(), uint64(len(rec.Slots))
+		id, slots := newSeriesID(), uint64(len(b.layout.Partitions))
 		for _, sl := range b.slots() {
 			err := s.changeRules(ctx, b, sl, func(m *row.LifecycleMark, txn *meta.Txn) error {
 				if value == nil {
@@ -110,6 +110,9 @@ type Subscription struct {
 	version uint64
 }
 
+// Splits is how often the slot's keys were divided. After a split both halves have the same State.
+func (u *Subscription) Splits() int { return int(u.Feed.b.layout.Partitions[u.Slot].Depth) }
+
 // Subscription reads what a reader has saved in a slot. Errors: ErrNoFeed.
 func (f *Feed) Subscription(ctx context.Context, reader string, slot int) (*Subscription, error) {
 	m, version, err := f.s.readSubscription(ctx, f.b.slot(slot), reader)
@@ -120,7 +123,7 @@ func (f *Feed) Subscription(ctx context.Context, reader string, slot int) (*Subs
 }
 
 func (s *Store) readSubscription(ctx context.Context, sl slot, reader string) (*row.Subscription, uint64, error) {
-	r, err := s.get(ctx, sl.shard, sl.Subscription(reader))
+	r, err := s.getIn(ctx, sl, sl.Subscription(reader))
 	if err != nil {
 		return nil, 0, err
 	}
@@ -156,7 +159,7 @@ func (u *Subscription) save(ctx context.Context, done Cursor, state []byte, puts
 	for _, key := range deletes {
 		txn.Deletes = append(txn.Deletes, slices.Concat(prefix, key))
 	}
-	if err = s.commit(ctx, sl.shard, txn); err != nil {
+	if err = s.commitIn(ctx, sl, txn); err != nil {
 		if _, _, refused := conditionAt(err); refused {
 			return ErrSubscriptionChanged
 		}
@@ -184,7 +187,7 @@ func (u *Subscription) Scan(ctx context.Context, start, end []byte, limit int) (
 	if len(end) > 0 {
 		req.End = slices.Concat(prefix, end)
 	}
-	page, err := u.Feed.s.scan(ctx, u.Feed.b.slot(u.Slot).shard, req)
+	page, err := u.Feed.s.scanIn(ctx, u.Feed.b.slot(u.Slot), req)
 	for i := range page.Rows {
 		page.Rows[i].Key = page.Rows[i].Key[len(prefix):]
 	}

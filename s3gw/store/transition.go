@@ -116,7 +116,7 @@ func (s *Store) dueMoves(ctx context.Context, b *bucket, key string) (moves []de
 		since, newer := fromNS(ch.cur.row.ModifiedNs), 0
 		start := ch.sl.OldObjects(key)
 		for end := row.Successor(start); start != nil; {
-			page, err := s.scan(ctx, ch.sl.shard, meta.ScanRequest{Start: start, End: end, Limit: visitRows})
+			page, err := s.scanIn(ctx, ch.sl, meta.ScanRequest{Start: start, End: end, Limit: visitRows})
 			if err != nil {
 				return err
 			}

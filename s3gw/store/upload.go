@@ -50,6 +50,15 @@ func (s *Store) createUpload(ctx context.Context, up *Upload) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	var id string
+	err = s.located(ctx, b, func(b *bucket) (err error) {
+		id, err = s.startUpload(ctx, b, up)
+		return err
+	})
+	return id, err
+}
+
+func (s *Store) startUpload(ctx context.Context, b *bucket, up *Upload) (string, error) {
 	now := s.now()
 	id := row.NewVersionID(now)
 	sl := b.slotOf(up.Key)
@@ -79,9 +88,10 @@ func (s *Store) createUpload(ctx context.Context, up *Upload) (string, error) {
 		if err := s.planUpload(txn, sl, up.Key, id, m, life); err != nil {
 			return "", err
 		}
-		err := s.commit(ctx, sl.shard, txn)
+		err := s.commitKey(ctx, sl, up.Key, txn)
 		at, _, refused := conditionAt(err)
 		switch {
+		case err == ErrRelocated:
 		case !refused:
 			up.Started, up.Encryption = now, encryption(enc)
 			foretellAbort(b, up)
@@ -102,7 +112,7 @@ func (s *Store) createUpload(ctx context.Context, up *Upload) (string, error) {
 // currentVersion returns the id of the version that lies on top of a key, a delete
 // marker too; it is empty, but not nil, where there is none.
 func (s *Store) currentVersion(ctx context.Context, sl slot, key string) ([]byte, error) {
-	r, err := s.get(ctx, sl.shard, sl.Object(key))
+	r, err := s.getIn(ctx, sl, sl.Object(key))
 	if err != nil || r == nil {
 		return []byte{}, err
 	}
@@ -129,7 +139,7 @@ func (s *Store) findUpload(ctx context.Context, b *bucket, key, uploadID string)
 		return nil, ErrNoSuchUpload
 	}
 	sl := b.slotOf(key)
-	r, err := s.get(ctx, sl.shard, sl.Upload(key, id))
+	r, err := s.getIn(ctx, sl, sl.Upload(key, id))
 	if err != nil {
 		return nil, err
 	}
@@ -217,7 +227,10 @@ func (s *Store) putPart(ctx context.Context, b *bucket, up *openUpload, number i
 	}
 	err = r.fresh()
 	if err == nil {
-		err = s.commitPart(ctx, b, up, uint16(number), m)
+		err = s.located(ctx, b, func(b *bucket) error {
+			up.sl = b.slotOf(up.Key)
+			return s.commitPart(ctx, b, up, uint16(number), m)
+		})
 	}
 	if err != nil {
 		s.release(ctx, b, up.Key, r.extents, err)
@@ -247,7 +260,7 @@ func (s *summed) Read(p []byte) (int, error) {
 func (s *Store) commitPart(ctx context.Context, b *bucket, up *openUpload, number uint16, m *row.Part) error {
 	key := up.sl.Part(up.id, number)
 	for n := range attemptsMax {
-		old, err := s.get(ctx, up.sl.shard, key)
+		old, err := s.getIn(ctx, up.sl, key)
 		if err != nil {
 			return err
 		}
@@ -277,7 +290,7 @@ func (s *Store) commitPart(ctx context.Context, b *bucket, up *openUpload, numbe
 			txn.Adds = []meta.Add{{Key: up.sl.Counter(row.CountPartBytes), Delta: delta}}
 		}
 		quota := s.limited.hold(txn, up.sl)
-		err = s.commit(ctx, up.sl.shard, txn)
+		err = s.commitKey(ctx, up.sl, up.Key, txn)
 		at, _, refused := conditionAt(err)
 		switch {
 		case !refused:
@@ -353,7 +366,7 @@ func (s *Store) listParts(ctx context.Context, up *openUpload, after, limit int)
 func (s *Store) eachPart(ctx context.Context, sl slot, id row.VersionID, after, pageRows int, fn func(storedPart) bool) error {
 	start, end := sl.Part(id, uint16(max(after, 0))+1), row.Successor(sl.Parts(id))
 	for start != nil {
-		page, err := s.scan(ctx, sl.shard, meta.ScanRequest{Start: start, End: end, Limit: pageRows})
+		page, err := s.scanIn(ctx, sl, meta.ScanRequest{Start: start, End: end, Limit: pageRows})
 		if err != nil {
 			return err
 		}
@@ -380,7 +393,7 @@ func (s *Store) ListUploads(ctx context.Context, bucketName, prefix, delimiter, 
 	err = s.reading(ctx, bucketName, nil, func(b *bucket) error {
 		ups, prefixes, truncated = nil, nil, false
 		limit := min(max, ListMax)
-		w := newWalk(row.KindUpload, prefix, delimiter, b, limit)
+		w := newWalk(row.KindUpload, prefix, delimiter, limit)
 		if limit < 1 || w == nil {
 			return s.absent(ctx, b.slot(0), nil)
 		}

@@ -80,7 +80,7 @@ func (s *Store) find(ctx context.Context, sl slot, key, version string) (current
 		if at == nil {
 			return current{}, nil
 		}
-		r, err := s.get(ctx, sl.shard, at)
+		r, err := s.getIn(ctx, sl, at)
 		if err != nil {
 			return current{}, err
 		}
@@ -89,7 +89,7 @@ func (s *Store) find(ctx context.Context, sl slot, key, version string) (current
 			if ok || err != nil {
 				return found, err
 			}
-		} else if same, err := s.get(ctx, sl.shard, sl.Object(key)); err != nil || same != nil && same.Version == cur.version {
+		} else if same, err := s.getIn(ctx, sl, sl.Object(key)); err != nil || same != nil && same.Version == cur.version {
 			return current{}, err // it did not move meanwhile: it is not there
 		}
 		if !pause(ctx, n) {
@@ -143,7 +143,7 @@ func (s *Store) markSlots(ctx context.Context, b *bucket, state row.Bucket_Versi
 			txn.Conds = append(txn.Conds, meta.Cond{Key: sl.Mark(row.MarkLocked), Kind: meta.CondAbsent})
 			txn.Deletes = [][]byte{sl.Mark(row.MarkEnabled)}
 		}
-		err := s.commit(ctx, sl.shard, txn)
+		err := s.commitIn(ctx, sl, txn)
 		if at, _, refused := conditionAt(err); refused && at > 0 {
 			return ErrBucketState // somebody is about to set object lock
 		} else if refused {
@@ -192,7 +192,12 @@ func (s *Store) changeBucketAnd(ctx context.Context, name string, fn func(b *buc
 		}
 		rec, key := proto.CloneOf(b.rec), row.BucketKey(name)
 		txn := &meta.Txn{Conds: []meta.Cond{{Key: key, Kind: meta.CondVersion, Version: b.version}}}
-		if err := fn(b, rec, txn); err != nil {
+		if err = fn(b, rec, txn); err == ErrRelocated {
+			if _, err = s.relocated(ctx, b); err == nil {
+				continue
+			}
+		}
+		if err != nil {
 			return err
 		}
 		value, err := row.Encode(rec)
@@ -232,15 +237,15 @@ func versioningConds(sl slot, state row.Bucket_Versioning) []meta.Cond {
 
 // slotVersioning reads what the slot's marks say.
 func (s *Store) slotVersioning(ctx context.Context, sl slot) (row.Bucket_Versioning, error) {
-	locked, err := s.get(ctx, sl.shard, sl.Mark(row.MarkLocked))
+	locked, err := s.getIn(ctx, sl, sl.Mark(row.MarkLocked))
 	if err != nil || locked != nil {
 		return row.Bucket_LOCKED, err
 	}
-	enabled, err := s.get(ctx, sl.shard, sl.Mark(row.MarkEnabled))
+	enabled, err := s.getIn(ctx, sl, sl.Mark(row.MarkEnabled))
 	if err != nil || enabled != nil {
 		return row.Bucket_ENABLED, err
 	}
-	once, err := s.get(ctx, sl.shard, sl.Mark(row.MarkVersioned))
+	once, err := s.getIn(ctx, sl, sl.Mark(row.MarkVersioned))
 	if err != nil || once != nil {
 		return row.Bucket_SUSPENDED, err
 	}
@@ -343,12 +348,12 @@ func judgeVersion(c Conditions, m *row.Object) error {
 // on it. errNothing says that it is not there, errMoved that the key changed
 // between the two reads: the version may have become current.
 func (ch *change) other(ctx context.Context, at []byte) (current, error) {
-	r, err := ch.s.get(ctx, ch.sl.shard, at)
+	r, err := ch.s.getIn(ctx, ch.sl, at)
 	if err != nil {
 		return current{}, err
 	}
 	if r == nil {
-		same, err := ch.s.get(ctx, ch.sl.shard, ch.sl.Object(ch.key))
+		same, err := ch.s.getIn(ctx, ch.sl, ch.sl.Object(ch.key))
 		switch {
 		case err != nil:
 			return current{}, err
@@ -397,7 +402,7 @@ func (ch *change) cover() (nullAt []byte, err error) {
 // promote makes the newest of the older versions current, if there is one.
 func (ch *change) promote(ctx context.Context) (found bool, err error) {
 	start := ch.sl.OldObjects(ch.key)
-	page, err := ch.s.scan(ctx, ch.sl.shard, meta.ScanRequest{Start: start, End: row.Successor(start), Limit: 1})
+	page, err := ch.s.scanIn(ctx, ch.sl, meta.ScanRequest{Start: start, End: row.Successor(start), Limit: 1})
 	if err != nil || len(page.Rows) == 0 {
 		return false, err
 	}

@@ -38,7 +38,7 @@ func root() *cobra.Command {
 	}
 	cmd.AddCommand(clusterCommand(), planCommand(), applyCommand(), movesCommand(), hostCommand(), rackCommand(), eventsCommand(), roomCommand())
 	cmd.AddCommand(daemonCommand(), placementCommand(), gatewayCommand(), devCommand(), statusCommand(),
-		diskCommand(), bucketCommand(), userCommand(), keyCommand(), policyCommand(), shardCommand(), backupCommand(), restoreCommand(), recoverCommand(), smartCommand(), gcCommand(), repairCommand(), durabilityCommand(), notifyCommand(), traceCommand(), inspectCommand(), bench.Command(), simCommand(), configCommand(), generateCommand(), versionCommand())
+		diskCommand(), bucketCommand(), userCommand(), keyCommand(), policyCommand(), shardCommand(), partitionCommand(), backupCommand(), restoreCommand(), recoverCommand(), smartCommand(), gcCommand(), repairCommand(), durabilityCommand(), notifyCommand(), traceCommand(), inspectCommand(), bench.Command(), simCommand(), configCommand(), generateCommand(), versionCommand())
 	cmd.AddCommand(changesCommand(), replicationCommand(), findCommand(), undeleteCommand(), importCommand())
 	cmd.AddCommand(keyringCommand())
 	cmd.AddCommand(setupCommand(), containerCommand(), memberCommand())

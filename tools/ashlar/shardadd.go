@@ -23,8 +23,8 @@ func shardAddCommand() *cobra.Command {
 		Long: `Add metadata shards to the running cluster.
 
 The cluster adds shards automatically as hosts and objects grow; use this command to prepare for
-a large import. New buckets use the new shards as soon as these have started. Shards cannot be
-removed. It is safe to repeat the command.`,
+a large import. New buckets use the new shards as soon as these have started, and partitions move
+there from shards that are large. Shards cannot be removed. It is safe to repeat the command.`,
 		Example: "  ashlar shard add --to 32 --wait",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

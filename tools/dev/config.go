@@ -92,6 +92,8 @@ type Config struct {
 	// LifecycleDay is how long the gateways take a day of a lifecycle rule to be; 0
 	// means 24 hours.
 	LifecycleDay time.Duration
+	// PartitionBytes is partition-bytes of the gateways.
+	PartitionBytes int64
 	// S3 and Admin are the addresses to listen on. TLS, if not empty, is one more for
 	// S3, with a self-signed certificate that is made in DIR/etc.
 	S3, Admin, TLS string
@@ -225,6 +227,9 @@ func (c *Config) check() error {
 	}
 	if _, err := peer.ParseProxies(c.TrustedProxies); err != nil {
 		return fmt.Errorf("--trusted-proxies: %w", err)
+	}
+	if err := s3gw.CheckPartitionBytes(c.PartitionBytes); err != nil {
+		return fmt.Errorf("--partition-size %d: %w", c.PartitionBytes, err)
 	}
 	if err := s3gw.CheckLifecycleDay(c.LifecycleDay); err != nil {
 		return fmt.Errorf("--lifecycle-day %v: %w", c.LifecycleDay, err)

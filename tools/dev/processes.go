@@ -204,7 +204,7 @@ func (p *Processes) startGateways(members []string) error {
 		}
 		p.s3 = append(p.s3, addr)
 		gw := s3gw.Config{Name: name, Listen: addr, Placement: members, RootAccessKey: p.cfg.AccessKey, RootSecretFile: secret,
-			LifecycleDay: s3gw.Duration(p.cfg.LifecycleDay), KeyringFile: keys, ObjectOwnership: p.cfg.ObjectOwnership, Answers: p.cfg.Answers, Region: p.cfg.Region, AnyRegion: p.cfg.AnyRegion, SignatureV2: p.cfg.SignatureV2,
+			LifecycleDay: s3gw.Duration(p.cfg.LifecycleDay), PartitionBytes: p.cfg.PartitionBytes, KeyringFile: keys, ObjectOwnership: p.cfg.ObjectOwnership, Answers: p.cfg.Answers, Region: p.cfg.Region, AnyRegion: p.cfg.AnyRegion, SignatureV2: p.cfg.SignatureV2,
 			DefaultEncryption: p.cfg.DefaultEncryption, Replication: remotes,
 			WebsiteDomains: []string{websiteDomain}, Notify: p.cfg.targets(), OIDCIssuers: p.cfg.OIDCIssuers, TrustedProxies: p.cfg.proxies(),
 			ShutdownDelay: (*s3gw.Duration)(&p.cfg.ShutdownDelay), ShutdownGrace: (*s3gw.Duration)(&p.cfg.ShutdownGrace)}

@@ -14,6 +14,7 @@ import (
 	"ashlar/daemon/client"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/store"
 	"ashlar/tools/dev"
 )
 
@@ -40,11 +41,13 @@ const (
 	SplitZone   Fault = "split zone"  // from the rest
 	Flap        Fault = "flap link"
 	MoveReplica Fault = "move replica" // of a metadata shard to another host
+	// SplitPartition splits or moves a partition of Bucket.
+	SplitPartition Fault = "split partition"
 )
 
 // Faults are all kinds.
 var Faults = []Fault{KillLeader, PauseLeader, CutLeader, MuteLeader, DeafLeader, KillHost, PauseHost, KillMember, PauseMember,
-	CutMember, KillGateway, CutLink, CutOneWay, CutGateway, SplitZone, Flap, MoveReplica}
+	CutMember, KillGateway, CutLink, CutOneWay, CutGateway, SplitZone, Flap, MoveReplica, SplitPartition}
 
 // Bounds of a fault and of the time between two. A pause is longer than the
 // time in which the others elect a new leader.
@@ -54,7 +57,7 @@ const (
 	askTimeout         = 400 * time.Millisecond
 	// orderTimeout bounds a wait for the move of a replica, which goes on after it.
 	orderTimeout = 8 * time.Second
-	// movesPerDeck is how often a deck holds a move: it breaks nothing by itself.
+	// movesPerDeck is how often a deck holds a move and a split: they break nothing by themselves.
 	movesPerDeck = 4
 )
 
@@ -112,7 +115,7 @@ func (n *Nemesis) sleep(stop <-chan struct{}, d time.Duration) bool {
 // takes the fault back.
 func (n *Nemesis) step() (mend func()) {
 	if len(n.deck) == 0 {
-		n.deck = append(slices.Clone(Faults), slices.Repeat([]Fault{MoveReplica}, movesPerDeck-1)...)
+		n.deck = append(slices.Clone(Faults), slices.Repeat([]Fault{MoveReplica, SplitPartition}, movesPerDeck-1)...)
 		n.rng.Shuffle(len(n.deck), func(i, j int) { n.deck[i], n.deck[j] = n.deck[j], n.deck[i] })
 	}
 	f := n.deck[0]
@@ -154,6 +157,8 @@ func (n *Nemesis) apply(f Fault) (what string, mend func(), err error) {
 		return n.flap()
 	case MoveReplica:
 		return n.move()
+	case SplitPartition:
+		return n.split()
 	case CutGateway:
 		return n.cut(n.pick(c.GatewayNames()), []string{n.pick(c.HostNames())}, true, true)
 	}
@@ -330,6 +335,25 @@ func (n *Nemesis) move() (string, func(), error) {
 		return "", nil, fmt.Errorf("%s: %w", what, err)
 	}
 	return what, func() {}, nil
+}
+
+// split begins a split or a move. The gateways carry it out during the faults that follow.
+func (n *Nemesis) split() (string, func(), error) {
+	ctx, cancel := context.WithTimeout(context.Background(), orderTimeout)
+	defer cancel()
+	m := n.cluster.Map()
+	s := store.New(client.NewMeta(n.cluster.Map, n.hosts.Shards), nil, n.cluster.Map, store.Options{})
+	defer s.Close()
+	b, err := s.HeadBucket(ctx, Bucket)
+	if err != nil {
+		return "", nil, err
+	}
+	number := n.rng.IntN(int(b.Shards))
+	if n.rng.IntN(3) > 0 {
+		return fmt.Sprint("partition ", number), func() {}, s.SplitPartition(ctx, Bucket, number)
+	}
+	to := ashlar.ShardID(n.rng.IntN(len(m.Shards)))
+	return fmt.Sprintf("partition %d moves to shard %d", number, to), func() {}, s.MovePartition(ctx, Bucket, number, to)
 }
 
 // flapEvery is how often a flapping link changes.

@@ -75,6 +75,8 @@ func Do(ctx context.Context, c *Cluster, question string, args []string) ([]byte
 		answer, err = c.class(ctx, args)
 	case question == RewritePlan, question == RewriteStatus, question == RewriteApply && len(args) == 1:
 		answer, err = c.rewrite(ctx, question, args)
+	case question == BucketPartitions && len(args) >= 1:
+		answer, err = c.partitions(ctx, args[0], args[1:])
 	case question == NotifyStatus:
 		answer, err = c.notifications(ctx)
 	case question == StripeRefers && len(args) == 1:

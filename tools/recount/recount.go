@@ -71,11 +71,14 @@ func Of(ctx context.Context, store meta.Store, name string) (*Bucket, error) {
 	if err := row.Decode(dir.Key, dir.Value, &rec); err != nil {
 		return nil, err
 	}
+	layout, err := row.PartitioningOf(&rec)
+	if err != nil {
+		return nil, err
+	}
 	b := &Bucket{what: map[int]string{}}
-	for i, shard := range rec.Slots {
-		slot := row.Slot{Slot: uint8(i)}
-		copy(slot.Bucket[:], rec.Id)
-		counters, rows, err := ofSlot(ctx, store, ashlar.ShardID(shard), slot)
+	for i := range layout.Partitions {
+		slot, shard := layout.Slot(i)
+		counters, rows, err := ofSlot(ctx, store, shard, slot)
 		if err != nil {
 			return nil, fmt.Errorf("partition %d on shard %d: %w", i, shard, err)
 		}

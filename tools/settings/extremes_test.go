@@ -90,6 +90,7 @@ func TestExtremeValues(t *testing.T) {
 		"gateway.shutdown-delay":       anyDuration,
 		"gateway.shutdown-grace":       anyDuration,
 		"gateway.lifecycle-day":        duration("'1ns'", "'366006h0m0s'", "'366007h'"),
+		"gateway.partition-bytes":      upTo("65536", maxInt64, "65535"),
 		"gateway.notify-queue-max":     count,
 		"gateway.replication.requests": upTo("1", "64", "4294967297"),
 	}

@@ -13,7 +13,6 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -70,6 +69,9 @@ func (m *model) Get(ctx context.Context, id ashlar.ShardID, key []byte) (meta.Ro
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if err := m.shardLocked(id).guard(ctx); err != nil {
+		return meta.Row{}, err
+	}
 	row, ok := m.shardLocked(id).rows[string(key)]
 	if !ok {
 		return meta.Row{}, ashlar.E(op, fmt.Sprintf("key=%q", key), ashlar.NotFound, nil)
@@ -91,12 +93,19 @@ func (m *model) Scan(ctx context.Context, id ashlar.ShardID, req meta.ScanReques
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := m.shardLocked(id)
+	if err := s.guard(ctx); err != nil {
+		return meta.ScanPage{}, err
+	}
 	var page meta.ScanPage
 	var skip string // a prefix whose first row was returned
-	for _, key := range slices.Sorted(maps.Keys(s.rows)) {
-		if key < string(req.Start) || len(req.End) > 0 && key >= string(req.End) {
-			continue
+	var keys []string
+	for key := range s.rows {
+		if key >= string(req.Start) && (len(req.End) == 0 || key < string(req.End)) {
+			keys = append(keys, key)
 		}
+	}
+	slices.Sort(keys)
+	for _, key := range keys {
 		if skip != "" && strings.HasPrefix(key, skip) {
 			continue
 		}
@@ -112,6 +121,13 @@ func (m *model) Scan(ctx context.Context, id ashlar.ShardID, req meta.ScanReques
 		skip = collapsed(key, req.Collapse)
 	}
 	return page, nil
+}
+
+func (s *shard) guard(ctx context.Context) error {
+	if g := meta.GuardOf(ctx); g.Key != nil && !s.holds(g.Cond(), nil) {
+		return &meta.ConditionError{}
+	}
+	return nil
 }
 
 // collapsed returns the shortest prefix of key that a rule names, or "".

@@ -35,6 +35,7 @@ func Run(t *testing.T, open func(t *testing.T) meta.Store) {
 		{"AppendsAreNumberedInCommitOrder", (*suite).appendsAreNumberedInCommitOrder},
 		{"OrderWithinTxn", (*suite).orderWithinTxn},
 		{"Idempotence", (*suite).idempotence},
+		{"GuardedReads", (*suite).guardedReads},
 		{"ShardsAreApart", (*suite).shardsAreApart},
 		{"ScanOrderAndPages", (*suite).scanOrderAndPages},
 		{"ScanLargeRows", (*suite).scanLargeRows},

@@ -235,7 +235,7 @@ func (h *Host) synchronous(ctx context.Context, r *replica) bool {
 	conf := r.conf.Load().conf
 	outgoing := len(conf.GetVotersOutgoing())
 	few := len(conf.GetVoters()) < topology.ShardReplicas || outgoing > 0 && outgoing < topology.ShardReplicas
-	return few && wire.ImportOf(ctx).IsZero()
+	return (few || meta.Journaled(ctx)) && wire.ImportOf(ctx).IsZero()
 }
 
 // admit rejects a transaction for which there is no space.
@@ -286,7 +286,7 @@ func (h *Host) committed(ctx context.Context, r *replica, t *Tenure, txn *meta.T
 
 // shownRow is row, once the journal has what the result shows.
 func (h *Host) shownRow(ctx context.Context, op string, r *replica, key []byte) (meta.Row, error) {
-	row, err := h.row(op, r, key)
+	row, err := guarded(ctx, h, op, r, func() (meta.Row, error) { return h.row(op, r, key) })
 	if !h.synchronous(ctx, r) || !journal.Covers(key) || err != nil && !ashlar.Is(err, ashlar.NotFound) {
 		return row, err
 	}
@@ -302,7 +302,7 @@ func (h *Host) shownRow(ctx context.Context, op string, r *replica, key []byte) 
 
 // shownRows is rows, once the journal has what the result shows.
 func (h *Host) shownRows(ctx context.Context, op string, r *replica, req *meta.ScanRequest) (meta.ScanPage, error) {
-	page, err := h.rows(ctx, op, r, req)
+	page, err := guarded(ctx, h, op, r, func() (meta.ScanPage, error) { return h.rows(ctx, op, r, req) })
 	uncovered := len(req.Start) > 0 && !journal.Covers(req.Start) && len(req.End) > 0 && bytes.Compare(req.End, []byte{req.Start[0] + 1}) <= 0
 	if err != nil || uncovered || !h.synchronous(ctx, r) {
 		return page, err

@@ -175,6 +175,7 @@ type GetRequest struct {
 	Shard         uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
 	Key           []byte                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
 	At            *At                    `protobuf:"bytes,3,opt,name=at,proto3" json:"at,omitempty"`
+	Demands       *Demands               `protobuf:"bytes,4,opt,name=demands,proto3" json:"demands,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -230,6 +231,74 @@ func (x *GetRequest) GetAt() *At {
 	return nil
 }
 
+func (x *GetRequest) GetDemands() *Demands {
+	if x != nil {
+		return x.Demands
+	}
+	return nil
+}
+
+// Demands are meta.GuardOf and meta.Journaled of a call.
+type Demands struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Guard         []byte                 `protobuf:"bytes,1,opt,name=guard,proto3" json:"guard,omitempty"`
+	GuardExists   bool                   `protobuf:"varint,2,opt,name=guard_exists,json=guardExists,proto3" json:"guard_exists,omitempty"`
+	Journaled     bool                   `protobuf:"varint,3,opt,name=journaled,proto3" json:"journaled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Demands) Reset() {
+	*x = Demands{}
+	mi := &file_shards_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Demands) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Demands) ProtoMessage() {}
+
+func (x *Demands) ProtoReflect() protoreflect.Message {
+	mi := &file_shards_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Demands.ProtoReflect.Descriptor instead.
+func (*Demands) Descriptor() ([]byte, []int) {
+	return file_shards_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Demands) GetGuard() []byte {
+	if x != nil {
+		return x.Guard
+	}
+	return nil
+}
+
+func (x *Demands) GetGuardExists() bool {
+	if x != nil {
+		return x.GuardExists
+	}
+	return false
+}
+
+func (x *Demands) GetJournaled() bool {
+	if x != nil {
+		return x.Journaled
+	}
+	return false
+}
+
 // At is meta.At; absent, the leader is asked.
 type At struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -241,7 +310,7 @@ type At struct {
 
 func (x *At) Reset() {
 	*x = At{}
-	mi := &file_shards_proto_msgTypes[3]
+	mi := &file_shards_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -253,7 +322,7 @@ func (x *At) String() string {
 func (*At) ProtoMessage() {}
 
 func (x *At) ProtoReflect() protoreflect.Message {
-	mi := &file_shards_proto_msgTypes[3]
+	mi := &file_shards_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -266,7 +335,7 @@ func (x *At) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use At.ProtoReflect.Descriptor instead.
 func (*At) Descriptor() ([]byte, []int) {
-	return file_shards_proto_rawDescGZIP(), []int{3}
+	return file_shards_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *At) GetIndex() uint64 {
@@ -294,7 +363,7 @@ type Seen struct {
 
 func (x *Seen) Reset() {
 	*x = Seen{}
-	mi := &file_shards_proto_msgTypes[4]
+	mi := &file_shards_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -306,7 +375,7 @@ func (x *Seen) String() string {
 func (*Seen) ProtoMessage() {}
 
 func (x *Seen) ProtoReflect() protoreflect.Message {
-	mi := &file_shards_proto_msgTypes[4]
+	mi := &file_shards_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -319,7 +388,7 @@ func (x *Seen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Seen.ProtoReflect.Descriptor instead.
 func (*Seen) Descriptor() ([]byte, []int) {
-	return file_shards_proto_rawDescGZIP(), []int{4}
+	return file_shards_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Seen) GetIndex() uint64 {
@@ -340,14 +409,15 @@ type GetReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Failure       *Failure               `protobuf:"bytes,1,opt,name=failure,proto3" json:"failure,omitempty"`
 	Row           *Row                   `protobuf:"bytes,2,opt,name=row,proto3" json:"row,omitempty"`
-	Seen          *Seen                  `protobuf:"bytes,3,opt,name=seen,proto3" json:"seen,omitempty"` // also with a failure
+	Seen          *Seen                  `protobuf:"bytes,3,opt,name=seen,proto3" json:"seen,omitempty"`                                // also with a failure
+	DemandsMet    bool                   `protobuf:"varint,4,opt,name=demands_met,json=demandsMet,proto3" json:"demands_met,omitempty"` // false from an older release
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetReply) Reset() {
 	*x = GetReply{}
-	mi := &file_shards_proto_msgTypes[5]
+	mi := &file_shards_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -359,7 +429,7 @@ func (x *GetReply) String() string {
 func (*GetReply) ProtoMessage() {}
 
 func (x *GetReply) ProtoReflect() protoreflect.Message {
-	mi := &file_shards_proto_msgTypes[5]
+	mi := &file_shards_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -372,7 +442,7 @@ func (x *GetReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetReply.ProtoReflect.Descriptor instead.
 func (*GetReply) Descriptor() ([]byte, []int) {
-	return file_shards_proto_rawDescGZIP(), []int{5}
+	return file_shards_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *GetReply) GetFailure() *Failure {
@@ -396,6 +466,13 @@ func (x *GetReply) GetSeen() *Seen {
 	return nil
 }
 
+func (x *GetReply) GetDemandsMet() bool {
+	if x != nil {
+		return x.DemandsMet
+	}
+	return false
+}
+
 type ScanRequest struct {
 	state         protoimpl.MessageState  `protogen:"open.v1"`
 	Shard         uint32                  `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
@@ -405,13 +482,14 @@ type ScanRequest struct {
 	Collapse      []*ScanRequest_Collapse `protobuf:"bytes,5,rep,name=collapse,proto3" json:"collapse,omitempty"`
 	KeysOnly      bool                    `protobuf:"varint,6,opt,name=keys_only,json=keysOnly,proto3" json:"keys_only,omitempty"`
 	At            *At                     `protobuf:"bytes,7,opt,name=at,proto3" json:"at,omitempty"`
+	Demands       *Demands                `protobuf:"bytes,8,opt,name=demands,proto3" json:"demands,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ScanRequest) Reset() {
 	*x = ScanRequest{}
-	mi := &file_shards_proto_msgTypes[6]
+	mi := &file_shards_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -423,7 +501,7 @@ func (x *ScanRequest) String() string {
 func (*ScanRequest) ProtoMessage() {}
 
 func (x *ScanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shards_proto_msgTypes[6]
+	mi := &file_shards_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -436,7 +514,7 @@ func (x *ScanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanRequest.ProtoReflect.Descriptor instead.
 func (*ScanRequest) Descriptor() ([]byte, []int) {
-	return file_shards_proto_rawDescGZIP(), []int{6}
+	return file_shards_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ScanRequest) GetShard() uint32 {
@@ -488,6 +566,13 @@ func (x *ScanRequest) GetAt() *At {
 	return nil
 }
 
+func (x *ScanRequest) GetDemands() *Demands {
+	if x != nil {
+		return x.Demands
+	}
+	return nil
+}
+
 type ScanReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Failure       *Failure               `protobuf:"bytes,1,opt,name=failure,proto3" json:"failure,omitempty"`
@@ -495,13 +580,14 @@ type ScanReply struct {
 	Next          []byte                 `protobuf:"bytes,3,opt,name=next,proto3" json:"next,omitempty"`
 	More          bool                   `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"` // whether next is set
 	Seen          *Seen                  `protobuf:"bytes,5,opt,name=seen,proto3" json:"seen,omitempty"`
+	DemandsMet    bool                   `protobuf:"varint,6,opt,name=demands_met,json=demandsMet,proto3" json:"demands_met,omitempty"` // false from an older release
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ScanReply) Reset() {
 	*x = ScanReply{}
-	mi := &file_shards_proto_msgTypes[7]
+	mi := &file_shards_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -513,7 +599,7 @@ func (x *ScanReply) String() string {
 func (*ScanReply) ProtoMessage() {}
 
 func (x *ScanReply) ProtoReflect() protoreflect.Message {
-	mi := &file_shards_proto_msgTypes[7]
+	mi := &file_shards_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -526,7 +612,7 @@ func (x *ScanReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanReply.ProtoReflect.Descriptor instead.
 func (*ScanReply) Descriptor() ([]byte, []int) {
-	return file_shards_proto_rawDescGZIP(), []int{7}
+	return file_shards_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ScanReply) GetFailure() *Failure {
@@ -564,6 +650,13 @@ func (x *ScanReply) GetSeen() *Seen {
 	return nil
 }
 
+func (x *ScanReply) GetDemandsMet() bool {
+	if x != nil {
+		return x.DemandsMet
+	}
+	return false
+}
+
 type CommitRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Shard         uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
@@ -572,13 +665,14 @@ type CommitRequest struct {
 	Puts          []*CommitRequest_Put   `protobuf:"bytes,4,rep,name=puts,proto3" json:"puts,omitempty"`
 	Deletes       [][]byte               `protobuf:"bytes,5,rep,name=deletes,proto3" json:"deletes,omitempty"`
 	Adds          []*CommitRequest_Add   `protobuf:"bytes,6,rep,name=adds,proto3" json:"adds,omitempty"`
+	Demands       *Demands               `protobuf:"bytes,7,opt,name=demands,proto3" json:"demands,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CommitRequest) Reset() {
 	*x = CommitRequest{}
-	mi := &file_shards_proto_msgTypes[8]
+	mi := &file_shards_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -590,7 +684,7 @@ func (x *CommitRequest) String() string {
 func (*CommitRequest) ProtoMessage() {}
 
 func (x *CommitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shards_proto_msgTypes[8]
+	mi := &file_shards_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -603,7 +697,7 @@ func (x *CommitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest.ProtoReflect.Descriptor instead.
 func (*CommitRequest) Descriptor() ([]byte, []int) {
-	return file_shards_proto_rawDescGZIP(), []int{8}
+	return file_shards_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CommitRequest) GetShard() uint32 {
@@ -648,6 +742,13 @@ func (x *CommitRequest) GetAdds() []*CommitRequest_Add {
 	return nil
 }
 
+func (x *CommitRequest) GetDemands() *Demands {
+	if x != nil {
+		return x.Demands
+	}
+	return nil
+}
+
 type CommitReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Failure       *Failure               `protobuf:"bytes,1,opt,name=failure,proto3" json:"failure,omitempty"`
@@ -658,7 +759,7 @@ type CommitReply struct {
 
 func (x *CommitReply) Reset() {
 	*x = CommitReply{}
-	mi := &file_shards_proto_msgTypes[9]
+	mi := &file_shards_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -670,7 +771,7 @@ func (x *CommitReply) String() string {
 func (*CommitReply) ProtoMessage() {}
 
 func (x *CommitReply) ProtoReflect() protoreflect.Message {
-	mi := &file_shards_proto_msgTypes[9]
+	mi := &file_shards_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -683,7 +784,7 @@ func (x *CommitReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitReply.ProtoReflect.Descriptor instead.
 func (*CommitReply) Descriptor() ([]byte, []int) {
-	return file_shards_proto_rawDescGZIP(), []int{9}
+	return file_shards_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CommitReply) GetFailure() *Failure {
@@ -710,7 +811,7 @@ type RaftBatch struct {
 
 func (x *RaftBatch) Reset() {
 	*x = RaftBatch{}
-	mi := &file_shards_proto_msgTypes[10]
+	mi := &file_shards_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -722,7 +823,7 @@ func (x *RaftBatch) String() string {
 func (*RaftBatch) ProtoMessage() {}
 
 func (x *RaftBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_shards_proto_msgTypes[10]
+	mi := &file_shards_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -735,7 +836,7 @@ func (x *RaftBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftBatch.ProtoReflect.Descriptor instead.
 func (*RaftBatch) Descriptor() ([]byte, []int) {
-	return file_shards_proto_rawDescGZIP(), []int{10}
+	return file_shards_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RaftBatch) GetFrom() uint32 {
@@ -766,7 +867,7 @@ type RaftMessage struct {
 
 func (x *RaftMessage) Reset() {
 	*x = RaftMessage{}
-	mi := &file_shards_proto_msgTypes[11]
+	mi := &file_shards_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -778,7 +879,7 @@ func (x *RaftMessage) String() string {
 func (*RaftMessage) ProtoMessage() {}
 
 func (x *RaftMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_shards_proto_msgTypes[11]
+	mi := &file_shards_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -791,7 +892,7 @@ func (x *RaftMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftMessage.ProtoReflect.Descriptor instead.
 func (*RaftMessage) Descriptor() ([]byte, []int) {
-	return file_shards_proto_rawDescGZIP(), []int{11}
+	return file_shards_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RaftMessage) GetShard() uint32 {
@@ -850,7 +951,7 @@ type Birth struct {
 
 func (x *Birth) Reset() {
 	*x = Birth{}
-	mi := &file_shards_proto_msgTypes[12]
+	mi := &file_shards_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -862,7 +963,7 @@ func (x *Birth) String() string {
 func (*Birth) ProtoMessage() {}
 
 func (x *Birth) ProtoReflect() protoreflect.Message {
-	mi := &file_shards_proto_msgTypes[12]
+	mi := &file_shards_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -875,7 +976,7 @@ func (x *Birth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Birth.ProtoReflect.Descriptor instead.
 func (*Birth) Descriptor() ([]byte, []int) {
-	return file_shards_proto_rawDescGZIP(), []int{12}
+	return file_shards_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Birth) GetReply() bool {
@@ -930,7 +1031,7 @@ type Position struct {
 
 func (x *Position) Reset() {
 	*x = Position{}
-	mi := &file_shards_proto_msgTypes[13]
+	mi := &file_shards_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -942,7 +1043,7 @@ func (x *Position) String() string {
 func (*Position) ProtoMessage() {}
 
 func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_shards_proto_msgTypes[13]
+	mi := &file_shards_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -955,7 +1056,7 @@ func (x *Position) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Position.ProtoReflect.Descriptor instead.
 func (*Position) Descriptor() ([]byte, []int) {
-	return file_shards_proto_rawDescGZIP(), []int{13}
+	return file_shards_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Position) GetTerm() uint64 {
@@ -980,7 +1081,7 @@ type DeliverReply struct {
 
 func (x *DeliverReply) Reset() {
 	*x = DeliverReply{}
-	mi := &file_shards_proto_msgTypes[14]
+	mi := &file_shards_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -992,7 +1093,7 @@ func (x *DeliverReply) String() string {
 func (*DeliverReply) ProtoMessage() {}
 
 func (x *DeliverReply) ProtoReflect() protoreflect.Message {
-	mi := &file_shards_proto_msgTypes[14]
+	mi := &file_shards_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1005,7 +1106,7 @@ func (x *DeliverReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverReply.ProtoReflect.Descriptor instead.
 func (*DeliverReply) Descriptor() ([]byte, []int) {
-	return file_shards_proto_rawDescGZIP(), []int{14}
+	return file_shards_proto_rawDescGZIP(), []int{15}
 }
 
 type SnapshotChunk struct {
@@ -1023,7 +1124,7 @@ type SnapshotChunk struct {
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_shards_proto_msgTypes[15]
+	mi := &file_shards_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1035,7 +1136,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_shards_proto_msgTypes[15]
+	mi := &file_shards_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1048,7 +1149,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_shards_proto_rawDescGZIP(), []int{15}
+	return file_shards_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SnapshotChunk) GetShard() uint32 {
@@ -1113,7 +1214,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_shards_proto_msgTypes[16]
+	mi := &file_shards_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1125,7 +1226,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shards_proto_msgTypes[16]
+	mi := &file_shards_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1138,7 +1239,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_shards_proto_rawDescGZIP(), []int{16}
+	return file_shards_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *BackupRequest) GetShard() uint32 {
@@ -1189,7 +1290,7 @@ type BackupReply struct {
 
 func (x *BackupReply) Reset() {
 	*x = BackupReply{}
-	mi := &file_shards_proto_msgTypes[17]
+	mi := &file_shards_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1201,7 +1302,7 @@ func (x *BackupReply) String() string {
 func (*BackupReply) ProtoMessage() {}
 
 func (x *BackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_shards_proto_msgTypes[17]
+	mi := &file_shards_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1214,7 +1315,7 @@ func (x *BackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupReply.ProtoReflect.Descriptor instead.
 func (*BackupReply) Descriptor() ([]byte, []int) {
-	return file_shards_proto_rawDescGZIP(), []int{17}
+	return file_shards_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *BackupReply) GetFailure() *Failure {
@@ -1261,7 +1362,7 @@ type InstallSnapshotReply struct {
 
 func (x *InstallSnapshotReply) Reset() {
 	*x = InstallSnapshotReply{}
-	mi := &file_shards_proto_msgTypes[18]
+	mi := &file_shards_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1273,7 +1374,7 @@ func (x *InstallSnapshotReply) String() string {
 func (*InstallSnapshotReply) ProtoMessage() {}
 
 func (x *InstallSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_shards_proto_msgTypes[18]
+	mi := &file_shards_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1286,7 +1387,7 @@ func (x *InstallSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallSnapshotReply.ProtoReflect.Descriptor instead.
 func (*InstallSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_shards_proto_rawDescGZIP(), []int{18}
+	return file_shards_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *InstallSnapshotReply) GetFailure() *Failure {
@@ -1306,7 +1407,7 @@ type Failure_Condition struct {
 
 func (x *Failure_Condition) Reset() {
 	*x = Failure_Condition{}
-	mi := &file_shards_proto_msgTypes[19]
+	mi := &file_shards_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1318,7 +1419,7 @@ func (x *Failure_Condition) String() string {
 func (*Failure_Condition) ProtoMessage() {}
 
 func (x *Failure_Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_shards_proto_msgTypes[19]
+	mi := &file_shards_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1358,7 +1459,7 @@ type Failure_NotLeader struct {
 
 func (x *Failure_NotLeader) Reset() {
 	*x = Failure_NotLeader{}
-	mi := &file_shards_proto_msgTypes[20]
+	mi := &file_shards_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1370,7 +1471,7 @@ func (x *Failure_NotLeader) String() string {
 func (*Failure_NotLeader) ProtoMessage() {}
 
 func (x *Failure_NotLeader) ProtoReflect() protoreflect.Message {
-	mi := &file_shards_proto_msgTypes[20]
+	mi := &file_shards_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1410,7 +1511,7 @@ type ScanRequest_Collapse struct {
 
 func (x *ScanRequest_Collapse) Reset() {
 	*x = ScanRequest_Collapse{}
-	mi := &file_shards_proto_msgTypes[21]
+	mi := &file_shards_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1422,7 +1523,7 @@ func (x *ScanRequest_Collapse) String() string {
 func (*ScanRequest_Collapse) ProtoMessage() {}
 
 func (x *ScanRequest_Collapse) ProtoReflect() protoreflect.Message {
-	mi := &file_shards_proto_msgTypes[21]
+	mi := &file_shards_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1435,7 +1536,7 @@ func (x *ScanRequest_Collapse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanRequest_Collapse.ProtoReflect.Descriptor instead.
 func (*ScanRequest_Collapse) Descriptor() ([]byte, []int) {
-	return file_shards_proto_rawDescGZIP(), []int{6, 0}
+	return file_shards_proto_rawDescGZIP(), []int{7, 0}
 }
 
 func (x *ScanRequest_Collapse) GetDelim() []byte {
@@ -1464,7 +1565,7 @@ type CommitRequest_Cond struct {
 
 func (x *CommitRequest_Cond) Reset() {
 	*x = CommitRequest_Cond{}
-	mi := &file_shards_proto_msgTypes[22]
+	mi := &file_shards_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1476,7 +1577,7 @@ func (x *CommitRequest_Cond) String() string {
 func (*CommitRequest_Cond) ProtoMessage() {}
 
 func (x *CommitRequest_Cond) ProtoReflect() protoreflect.Message {
-	mi := &file_shards_proto_msgTypes[22]
+	mi := &file_shards_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1489,7 +1590,7 @@ func (x *CommitRequest_Cond) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest_Cond.ProtoReflect.Descriptor instead.
 func (*CommitRequest_Cond) Descriptor() ([]byte, []int) {
-	return file_shards_proto_rawDescGZIP(), []int{8, 0}
+	return file_shards_proto_rawDescGZIP(), []int{9, 0}
 }
 
 func (x *CommitRequest_Cond) GetKey() []byte {
@@ -1529,7 +1630,7 @@ type CommitRequest_Sum struct {
 
 func (x *CommitRequest_Sum) Reset() {
 	*x = CommitRequest_Sum{}
-	mi := &file_shards_proto_msgTypes[23]
+	mi := &file_shards_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1541,7 +1642,7 @@ func (x *CommitRequest_Sum) String() string {
 func (*CommitRequest_Sum) ProtoMessage() {}
 
 func (x *CommitRequest_Sum) ProtoReflect() protoreflect.Message {
-	mi := &file_shards_proto_msgTypes[23]
+	mi := &file_shards_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1554,7 +1655,7 @@ func (x *CommitRequest_Sum) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest_Sum.ProtoReflect.Descriptor instead.
 func (*CommitRequest_Sum) Descriptor() ([]byte, []int) {
-	return file_shards_proto_rawDescGZIP(), []int{8, 1}
+	return file_shards_proto_rawDescGZIP(), []int{9, 1}
 }
 
 func (x *CommitRequest_Sum) GetCounters() [][]byte {
@@ -1574,7 +1675,7 @@ type CommitRequest_Put struct {
 
 func (x *CommitRequest_Put) Reset() {
 	*x = CommitRequest_Put{}
-	mi := &file_shards_proto_msgTypes[24]
+	mi := &file_shards_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1586,7 +1687,7 @@ func (x *CommitRequest_Put) String() string {
 func (*CommitRequest_Put) ProtoMessage() {}
 
 func (x *CommitRequest_Put) ProtoReflect() protoreflect.Message {
-	mi := &file_shards_proto_msgTypes[24]
+	mi := &file_shards_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1599,7 +1700,7 @@ func (x *CommitRequest_Put) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest_Put.ProtoReflect.Descriptor instead.
 func (*CommitRequest_Put) Descriptor() ([]byte, []int) {
-	return file_shards_proto_rawDescGZIP(), []int{8, 2}
+	return file_shards_proto_rawDescGZIP(), []int{9, 2}
 }
 
 func (x *CommitRequest_Put) GetKey() []byte {
@@ -1626,7 +1727,7 @@ type CommitRequest_Add struct {
 
 func (x *CommitRequest_Add) Reset() {
 	*x = CommitRequest_Add{}
-	mi := &file_shards_proto_msgTypes[25]
+	mi := &file_shards_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1638,7 +1739,7 @@ func (x *CommitRequest_Add) String() string {
 func (*CommitRequest_Add) ProtoMessage() {}
 
 func (x *CommitRequest_Add) ProtoReflect() protoreflect.Message {
-	mi := &file_shards_proto_msgTypes[25]
+	mi := &file_shards_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1651,7 +1752,7 @@ func (x *CommitRequest_Add) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest_Add.ProtoReflect.Descriptor instead.
 func (*CommitRequest_Add) Descriptor() ([]byte, []int) {
-	return file_shards_proto_rawDescGZIP(), []int{8, 3}
+	return file_shards_proto_rawDescGZIP(), []int{9, 3}
 }
 
 func (x *CommitRequest_Add) GetKey() []byte {
@@ -1691,23 +1792,30 @@ const file_shards_proto_rawDesc = "" +
 	"\tNotLeader\x12\x12\n" +
 	"\x04hint\x18\x01 \x01(\rR\x04hint\x12\x1d\n" +
 	"\n" +
-	"no_replica\x18\x02 \x01(\bR\tnoReplica\"^\n" +
+	"no_replica\x18\x02 \x01(\bR\tnoReplica\"\x97\x01\n" +
 	"\n" +
 	"GetRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12(\n" +
-	"\x02at\x18\x03 \x01(\v2\x18.ashlar.daemon.shards.AtR\x02at\"8\n" +
+	"\x02at\x18\x03 \x01(\v2\x18.ashlar.daemon.shards.AtR\x02at\x127\n" +
+	"\ademands\x18\x04 \x01(\v2\x1d.ashlar.daemon.shards.DemandsR\ademands\"`\n" +
+	"\aDemands\x12\x14\n" +
+	"\x05guard\x18\x01 \x01(\fR\x05guard\x12!\n" +
+	"\fguard_exists\x18\x02 \x01(\bR\vguardExists\x12\x1c\n" +
+	"\tjournaled\x18\x03 \x01(\bR\tjournaled\"8\n" +
 	"\x02At\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x1c\n" +
 	"\n" +
 	"max_age_ns\x18\x02 \x01(\x03R\bmaxAgeNs\"3\n" +
 	"\x04Seen\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x15\n" +
-	"\x06age_ns\x18\x02 \x01(\x03R\x05ageNs\"\xa0\x01\n" +
+	"\x06age_ns\x18\x02 \x01(\x03R\x05ageNs\"\xc1\x01\n" +
 	"\bGetReply\x127\n" +
 	"\afailure\x18\x01 \x01(\v2\x1d.ashlar.daemon.shards.FailureR\afailure\x12+\n" +
 	"\x03row\x18\x02 \x01(\v2\x19.ashlar.daemon.shards.RowR\x03row\x12.\n" +
-	"\x04seen\x18\x03 \x01(\v2\x1a.ashlar.daemon.shards.SeenR\x04seen\"\xa6\x02\n" +
+	"\x04seen\x18\x03 \x01(\v2\x1a.ashlar.daemon.shards.SeenR\x04seen\x12\x1f\n" +
+	"\vdemands_met\x18\x04 \x01(\bR\n" +
+	"demandsMet\"\xdf\x02\n" +
 	"\vScanRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x14\n" +
 	"\x05start\x18\x02 \x01(\fR\x05start\x12\x10\n" +
@@ -1715,23 +1823,27 @@ const file_shards_proto_rawDesc = "" +
 	"\x05limit\x18\x04 \x01(\x03R\x05limit\x12F\n" +
 	"\bcollapse\x18\x05 \x03(\v2*.ashlar.daemon.shards.ScanRequest.CollapseR\bcollapse\x12\x1b\n" +
 	"\tkeys_only\x18\x06 \x01(\bR\bkeysOnly\x12(\n" +
-	"\x02at\x18\a \x01(\v2\x18.ashlar.daemon.shards.AtR\x02at\x1a4\n" +
+	"\x02at\x18\a \x01(\v2\x18.ashlar.daemon.shards.AtR\x02at\x127\n" +
+	"\ademands\x18\b \x01(\v2\x1d.ashlar.daemon.shards.DemandsR\ademands\x1a4\n" +
 	"\bCollapse\x12\x14\n" +
 	"\x05delim\x18\x01 \x01(\fR\x05delim\x12\x12\n" +
-	"\x04from\x18\x02 \x01(\x03R\x04from\"\xcb\x01\n" +
+	"\x04from\x18\x02 \x01(\x03R\x04from\"\xec\x01\n" +
 	"\tScanReply\x127\n" +
 	"\afailure\x18\x01 \x01(\v2\x1d.ashlar.daemon.shards.FailureR\afailure\x12-\n" +
 	"\x04rows\x18\x02 \x03(\v2\x19.ashlar.daemon.shards.RowR\x04rows\x12\x12\n" +
 	"\x04next\x18\x03 \x01(\fR\x04next\x12\x12\n" +
 	"\x04more\x18\x04 \x01(\bR\x04more\x12.\n" +
-	"\x04seen\x18\x05 \x01(\v2\x1a.ashlar.daemon.shards.SeenR\x04seen\"\x90\x04\n" +
+	"\x04seen\x18\x05 \x01(\v2\x1a.ashlar.daemon.shards.SeenR\x04seen\x12\x1f\n" +
+	"\vdemands_met\x18\x06 \x01(\bR\n" +
+	"demandsMet\"\xc9\x04\n" +
 	"\rCommitRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12>\n" +
 	"\x05conds\x18\x03 \x03(\v2(.ashlar.daemon.shards.CommitRequest.CondR\x05conds\x12;\n" +
 	"\x04puts\x18\x04 \x03(\v2'.ashlar.daemon.shards.CommitRequest.PutR\x04puts\x12\x18\n" +
 	"\adeletes\x18\x05 \x03(\fR\adeletes\x12;\n" +
-	"\x04adds\x18\x06 \x03(\v2'.ashlar.daemon.shards.CommitRequest.AddR\x04adds\x1a\x83\x01\n" +
+	"\x04adds\x18\x06 \x03(\v2'.ashlar.daemon.shards.CommitRequest.AddR\x04adds\x127\n" +
+	"\ademands\x18\a \x01(\v2\x1d.ashlar.daemon.shards.DemandsR\ademands\x1a\x83\x01\n" +
 	"\x04Cond\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x18\n" +
@@ -1812,77 +1924,81 @@ func file_shards_proto_rawDescGZIP() []byte {
 	return file_shards_proto_rawDescData
 }
 
-var file_shards_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_shards_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_shards_proto_goTypes = []any{
 	(*Row)(nil),                  // 0: ashlar.daemon.shards.Row
 	(*Failure)(nil),              // 1: ashlar.daemon.shards.Failure
 	(*GetRequest)(nil),           // 2: ashlar.daemon.shards.GetRequest
-	(*At)(nil),                   // 3: ashlar.daemon.shards.At
-	(*Seen)(nil),                 // 4: ashlar.daemon.shards.Seen
-	(*GetReply)(nil),             // 5: ashlar.daemon.shards.GetReply
-	(*ScanRequest)(nil),          // 6: ashlar.daemon.shards.ScanRequest
-	(*ScanReply)(nil),            // 7: ashlar.daemon.shards.ScanReply
-	(*CommitRequest)(nil),        // 8: ashlar.daemon.shards.CommitRequest
-	(*CommitReply)(nil),          // 9: ashlar.daemon.shards.CommitReply
-	(*RaftBatch)(nil),            // 10: ashlar.daemon.shards.RaftBatch
-	(*RaftMessage)(nil),          // 11: ashlar.daemon.shards.RaftMessage
-	(*Birth)(nil),                // 12: ashlar.daemon.shards.Birth
-	(*Position)(nil),             // 13: ashlar.daemon.shards.Position
-	(*DeliverReply)(nil),         // 14: ashlar.daemon.shards.DeliverReply
-	(*SnapshotChunk)(nil),        // 15: ashlar.daemon.shards.SnapshotChunk
-	(*BackupRequest)(nil),        // 16: ashlar.daemon.shards.BackupRequest
-	(*BackupReply)(nil),          // 17: ashlar.daemon.shards.BackupReply
-	(*InstallSnapshotReply)(nil), // 18: ashlar.daemon.shards.InstallSnapshotReply
-	(*Failure_Condition)(nil),    // 19: ashlar.daemon.shards.Failure.Condition
-	(*Failure_NotLeader)(nil),    // 20: ashlar.daemon.shards.Failure.NotLeader
-	(*ScanRequest_Collapse)(nil), // 21: ashlar.daemon.shards.ScanRequest.Collapse
-	(*CommitRequest_Cond)(nil),   // 22: ashlar.daemon.shards.CommitRequest.Cond
-	(*CommitRequest_Sum)(nil),    // 23: ashlar.daemon.shards.CommitRequest.Sum
-	(*CommitRequest_Put)(nil),    // 24: ashlar.daemon.shards.CommitRequest.Put
-	(*CommitRequest_Add)(nil),    // 25: ashlar.daemon.shards.CommitRequest.Add
+	(*Demands)(nil),              // 3: ashlar.daemon.shards.Demands
+	(*At)(nil),                   // 4: ashlar.daemon.shards.At
+	(*Seen)(nil),                 // 5: ashlar.daemon.shards.Seen
+	(*GetReply)(nil),             // 6: ashlar.daemon.shards.GetReply
+	(*ScanRequest)(nil),          // 7: ashlar.daemon.shards.ScanRequest
+	(*ScanReply)(nil),            // 8: ashlar.daemon.shards.ScanReply
+	(*CommitRequest)(nil),        // 9: ashlar.daemon.shards.CommitRequest
+	(*CommitReply)(nil),          // 10: ashlar.daemon.shards.CommitReply
+	(*RaftBatch)(nil),            // 11: ashlar.daemon.shards.RaftBatch
+	(*RaftMessage)(nil),          // 12: ashlar.daemon.shards.RaftMessage
+	(*Birth)(nil),                // 13: ashlar.daemon.shards.Birth
+	(*Position)(nil),             // 14: ashlar.daemon.shards.Position
+	(*DeliverReply)(nil),         // 15: ashlar.daemon.shards.DeliverReply
+	(*SnapshotChunk)(nil),        // 16: ashlar.daemon.shards.SnapshotChunk
+	(*BackupRequest)(nil),        // 17: ashlar.daemon.shards.BackupRequest
+	(*BackupReply)(nil),          // 18: ashlar.daemon.shards.BackupReply
+	(*InstallSnapshotReply)(nil), // 19: ashlar.daemon.shards.InstallSnapshotReply
+	(*Failure_Condition)(nil),    // 20: ashlar.daemon.shards.Failure.Condition
+	(*Failure_NotLeader)(nil),    // 21: ashlar.daemon.shards.Failure.NotLeader
+	(*ScanRequest_Collapse)(nil), // 22: ashlar.daemon.shards.ScanRequest.Collapse
+	(*CommitRequest_Cond)(nil),   // 23: ashlar.daemon.shards.CommitRequest.Cond
+	(*CommitRequest_Sum)(nil),    // 24: ashlar.daemon.shards.CommitRequest.Sum
+	(*CommitRequest_Put)(nil),    // 25: ashlar.daemon.shards.CommitRequest.Put
+	(*CommitRequest_Add)(nil),    // 26: ashlar.daemon.shards.CommitRequest.Add
 }
 var file_shards_proto_depIdxs = []int32{
-	19, // 0: ashlar.daemon.shards.Failure.condition:type_name -> ashlar.daemon.shards.Failure.Condition
-	20, // 1: ashlar.daemon.shards.Failure.not_leader:type_name -> ashlar.daemon.shards.Failure.NotLeader
-	3,  // 2: ashlar.daemon.shards.GetRequest.at:type_name -> ashlar.daemon.shards.At
-	1,  // 3: ashlar.daemon.shards.GetReply.failure:type_name -> ashlar.daemon.shards.Failure
-	0,  // 4: ashlar.daemon.shards.GetReply.row:type_name -> ashlar.daemon.shards.Row
-	4,  // 5: ashlar.daemon.shards.GetReply.seen:type_name -> ashlar.daemon.shards.Seen
-	21, // 6: ashlar.daemon.shards.ScanRequest.collapse:type_name -> ashlar.daemon.shards.ScanRequest.Collapse
-	3,  // 7: ashlar.daemon.shards.ScanRequest.at:type_name -> ashlar.daemon.shards.At
-	1,  // 8: ashlar.daemon.shards.ScanReply.failure:type_name -> ashlar.daemon.shards.Failure
-	0,  // 9: ashlar.daemon.shards.ScanReply.rows:type_name -> ashlar.daemon.shards.Row
-	4,  // 10: ashlar.daemon.shards.ScanReply.seen:type_name -> ashlar.daemon.shards.Seen
-	22, // 11: ashlar.daemon.shards.CommitRequest.conds:type_name -> ashlar.daemon.shards.CommitRequest.Cond
-	24, // 12: ashlar.daemon.shards.CommitRequest.puts:type_name -> ashlar.daemon.shards.CommitRequest.Put
-	25, // 13: ashlar.daemon.shards.CommitRequest.adds:type_name -> ashlar.daemon.shards.CommitRequest.Add
-	1,  // 14: ashlar.daemon.shards.CommitReply.failure:type_name -> ashlar.daemon.shards.Failure
-	11, // 15: ashlar.daemon.shards.RaftBatch.messages:type_name -> ashlar.daemon.shards.RaftMessage
-	12, // 16: ashlar.daemon.shards.RaftMessage.birth:type_name -> ashlar.daemon.shards.Birth
-	13, // 17: ashlar.daemon.shards.RaftMessage.durable:type_name -> ashlar.daemon.shards.Position
-	13, // 18: ashlar.daemon.shards.Birth.position:type_name -> ashlar.daemon.shards.Position
-	1,  // 19: ashlar.daemon.shards.BackupReply.failure:type_name -> ashlar.daemon.shards.Failure
-	0,  // 20: ashlar.daemon.shards.BackupReply.rows:type_name -> ashlar.daemon.shards.Row
-	1,  // 21: ashlar.daemon.shards.InstallSnapshotReply.failure:type_name -> ashlar.daemon.shards.Failure
-	0,  // 22: ashlar.daemon.shards.Failure.Condition.row:type_name -> ashlar.daemon.shards.Row
-	23, // 23: ashlar.daemon.shards.CommitRequest.Cond.sums:type_name -> ashlar.daemon.shards.CommitRequest.Sum
-	2,  // 24: ashlar.daemon.shards.Shards.Get:input_type -> ashlar.daemon.shards.GetRequest
-	6,  // 25: ashlar.daemon.shards.Shards.Scan:input_type -> ashlar.daemon.shards.ScanRequest
-	8,  // 26: ashlar.daemon.shards.Shards.Commit:input_type -> ashlar.daemon.shards.CommitRequest
-	10, // 27: ashlar.daemon.shards.Shards.Deliver:input_type -> ashlar.daemon.shards.RaftBatch
-	15, // 28: ashlar.daemon.shards.Shards.InstallSnapshot:input_type -> ashlar.daemon.shards.SnapshotChunk
-	16, // 29: ashlar.daemon.shards.Shards.Backup:input_type -> ashlar.daemon.shards.BackupRequest
-	5,  // 30: ashlar.daemon.shards.Shards.Get:output_type -> ashlar.daemon.shards.GetReply
-	7,  // 31: ashlar.daemon.shards.Shards.Scan:output_type -> ashlar.daemon.shards.ScanReply
-	9,  // 32: ashlar.daemon.shards.Shards.Commit:output_type -> ashlar.daemon.shards.CommitReply
-	14, // 33: ashlar.daemon.shards.Shards.Deliver:output_type -> ashlar.daemon.shards.DeliverReply
-	18, // 34: ashlar.daemon.shards.Shards.InstallSnapshot:output_type -> ashlar.daemon.shards.InstallSnapshotReply
-	17, // 35: ashlar.daemon.shards.Shards.Backup:output_type -> ashlar.daemon.shards.BackupReply
-	30, // [30:36] is the sub-list for method output_type
-	24, // [24:30] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	20, // 0: ashlar.daemon.shards.Failure.condition:type_name -> ashlar.daemon.shards.Failure.Condition
+	21, // 1: ashlar.daemon.shards.Failure.not_leader:type_name -> ashlar.daemon.shards.Failure.NotLeader
+	4,  // 2: ashlar.daemon.shards.GetRequest.at:type_name -> ashlar.daemon.shards.At
+	3,  // 3: ashlar.daemon.shards.GetRequest.demands:type_name -> ashlar.daemon.shards.Demands
+	1,  // 4: ashlar.daemon.shards.GetReply.failure:type_name -> ashlar.daemon.shards.Failure
+	0,  // 5: ashlar.daemon.shards.GetReply.row:type_name -> ashlar.daemon.shards.Row
+	5,  // 6: ashlar.daemon.shards.GetReply.seen:type_name -> ashlar.daemon.shards.Seen
+	22, // 7: ashlar.daemon.shards.ScanRequest.collapse:type_name -> ashlar.daemon.shards.ScanRequest.Collapse
+	4,  // 8: ashlar.daemon.shards.ScanRequest.at:type_name -> ashlar.daemon.shards.At
+	3,  // 9: ashlar.daemon.shards.ScanRequest.demands:type_name -> ashlar.daemon.shards.Demands
+	1,  // 10: ashlar.daemon.shards.ScanReply.failure:type_name -> ashlar.daemon.shards.Failure
+	0,  // 11: ashlar.daemon.shards.ScanReply.rows:type_name -> ashlar.daemon.shards.Row
+	5,  // 12: ashlar.daemon.shards.ScanReply.seen:type_name -> ashlar.daemon.shards.Seen
+	23, // 13: ashlar.daemon.shards.CommitRequest.conds:type_name -> ashlar.daemon.shards.CommitRequest.Cond
+	25, // 14: ashlar.daemon.shards.CommitRequest.puts:type_name -> ashlar.daemon.shards.CommitRequest.Put
+	26, // 15: ashlar.daemon.shards.CommitRequest.adds:type_name -> ashlar.daemon.shards.CommitRequest.Add
+	3,  // 16: ashlar.daemon.shards.CommitRequest.demands:type_name -> ashlar.daemon.shards.Demands
+	1,  // 17: ashlar.daemon.shards.CommitReply.failure:type_name -> ashlar.daemon.shards.Failure
+	12, // 18: ashlar.daemon.shards.RaftBatch.messages:type_name -> ashlar.daemon.shards.RaftMessage
+	13, // 19: ashlar.daemon.shards.RaftMessage.birth:type_name -> ashlar.daemon.shards.Birth
+	14, // 20: ashlar.daemon.shards.RaftMessage.durable:type_name -> ashlar.daemon.shards.Position
+	14, // 21: ashlar.daemon.shards.Birth.position:type_name -> ashlar.daemon.shards.Position
+	1,  // 22: ashlar.daemon.shards.BackupReply.failure:type_name -> ashlar.daemon.shards.Failure
+	0,  // 23: ashlar.daemon.shards.BackupReply.rows:type_name -> ashlar.daemon.shards.Row
+	1,  // 24: ashlar.daemon.shards.InstallSnapshotReply.failure:type_name -> ashlar.daemon.shards.Failure
+	0,  // 25: ashlar.daemon.shards.Failure.Condition.row:type_name -> ashlar.daemon.shards.Row
+	24, // 26: ashlar.daemon.shards.CommitRequest.Cond.sums:type_name -> ashlar.daemon.shards.CommitRequest.Sum
+	2,  // 27: ashlar.daemon.shards.Shards.Get:input_type -> ashlar.daemon.shards.GetRequest
+	7,  // 28: ashlar.daemon.shards.Shards.Scan:input_type -> ashlar.daemon.shards.ScanRequest
+	9,  // 29: ashlar.daemon.shards.Shards.Commit:input_type -> ashlar.daemon.shards.CommitRequest
+	11, // 30: ashlar.daemon.shards.Shards.Deliver:input_type -> ashlar.daemon.shards.RaftBatch
+	16, // 31: ashlar.daemon.shards.Shards.InstallSnapshot:input_type -> ashlar.daemon.shards.SnapshotChunk
+	17, // 32: ashlar.daemon.shards.Shards.Backup:input_type -> ashlar.daemon.shards.BackupRequest
+	6,  // 33: ashlar.daemon.shards.Shards.Get:output_type -> ashlar.daemon.shards.GetReply
+	8,  // 34: ashlar.daemon.shards.Shards.Scan:output_type -> ashlar.daemon.shards.ScanReply
+	10, // 35: ashlar.daemon.shards.Shards.Commit:output_type -> ashlar.daemon.shards.CommitReply
+	15, // 36: ashlar.daemon.shards.Shards.Deliver:output_type -> ashlar.daemon.shards.DeliverReply
+	19, // 37: ashlar.daemon.shards.Shards.InstallSnapshot:output_type -> ashlar.daemon.shards.InstallSnapshotReply
+	18, // 38: ashlar.daemon.shards.Shards.Backup:output_type -> ashlar.daemon.shards.BackupReply
+	33, // [33:39] is the sub-list for method output_type
+	27, // [27:33] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_shards_proto_init() }
@@ -1896,7 +2012,7 @@ func file_shards_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shards_proto_rawDesc), len(file_shards_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   26,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -58,6 +58,8 @@ type progress struct {
 	Endpoint string `json:",omitempty"`
 	// Markers is the target's LifecycleMarkers at the start of the last walk.
 	Markers bool `json:",omitempty"`
+	// Splits is that of the subscription when the amounts were counted.
+	Splits int `json:",omitempty"`
 }
 
 func (p *progress) lag() (sum amount) {

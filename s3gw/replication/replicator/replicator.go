@@ -167,6 +167,11 @@ func (r *Replicator) resume(ctx context.Context, sub *store.Subscription, p prog
 	if p.Generation != to.Generation() {
 		p.Config, p.Endpoint = 0, ""
 	}
+	if halved := sub.Splits() - p.Splits; halved > 0 && err == nil { // the amounts are those of both halves
+		p.Splits, p.Counted, p.Behind = sub.Splits(), p.Done.Seq, amount{}
+		p.Walk.Objects, p.Walk.Bytes = min(p.Walk.Objects, max(p.Walk.Objects>>halved, 1)), p.Walk.Bytes>>halved
+		p.Failed, err = countFailed(ctx, sub, to.ID())
+	}
 	markers := to.target.LifecycleMarkers
 	if err != nil || p.Config == hash && (p.Markers == markers || to.blocked != nil) {
 		return p, err
@@ -179,13 +184,9 @@ func (r *Replicator) resume(ctx context.Context, sub *store.Subscription, p prog
 	walk := amount{Objects: max((u.Objects+u.Others)/slots, 1), Bytes: (u.Bytes + u.OtherBytes) / slots, Since: time.Now()}
 	walk.add(amount{Since: p.lag().Since})
 	p = progress{Config: hash, Done: p.Done, Counted: p.Done.Seq, Walk: walk, Generation: to.Generation(), Endpoint: p.Endpoint, Markers: markers}
-	for start := []byte(nil); ; {
-		var jobs []job
-		jobs, start, err = readFailed(ctx, sub, to.ID(), start, 0)
-		if p.Failed.count(jobs, 1); err != nil || start == nil {
-			return p, err
-		}
-	}
+	p.Splits = sub.Splits()
+	p.Failed, err = countFailed(ctx, sub, to.ID())
+	return p, err
 }
 
 // watch keeps the lag up to date, also while lanes wait. It rides out errors of reads, so

@@ -1,6 +1,7 @@
 package replicator
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"encoding/json"
@@ -37,6 +38,23 @@ func failedPrefix(remote uint64) []byte { return binary.BigEndian.AppendUint64(n
 
 func (j *job) rowKey(remote uint64) []byte {
 	return slices.Concat(failedPrefix(remote), []byte(j.Key), []byte{0}, j.ID[:])
+}
+
+// Subject returns the object key that the row of a failed job is about.
+func Subject(rowKey []byte) string {
+	key, _, _ := bytes.Cut(rowKey[min(len(failedPrefix(0)), len(rowKey)):], []byte{0})
+	return string(key)
+}
+
+// countFailed counts the failed jobs of a remote.
+func countFailed(ctx context.Context, sub *store.Subscription, remote uint64) (failed amount, err error) {
+	for start := []byte(nil); ; {
+		var jobs []job
+		jobs, start, err = readFailed(ctx, sub, remote, start, 0)
+		if failed.count(jobs, 1); err != nil || start == nil {
+			return failed, err
+		}
+	}
 }
 
 // readFailed reads failed jobs of a remote from a row on, or from the first one.

@@ -4,7 +4,7 @@
 //
 // # Slots
 //
-// A bucket is cut into S slots, 1 ≤ S ≤ 64, fixed when it is made. A key of the
+// A bucket is cut into S slots, 1 ≤ S ≤ 64, when it is made; see Partitions for later. A key of the
 // bucket lies in slot xxh3(bucket id ‖ key) mod S. Slot i lies on the metadata
 // shard Bucket.slots[i], which is chosen at creation as
 //
@@ -51,6 +51,12 @@
 //	'e'   'e' name                                Lease     every shard
 //	'w'   'w' 't' bucket(16) key                  Mark      every shard
 //	'w'   others: see s3gw/rewrite                its own   every shard
+//	'h'   H guard(8)                              Guard     see Partitions
+//	'h'   H 0xfe guard(8)                         Copy
+//	'h'   H 0xff guard(8)                         Guard     the slot is retired
+//	'l'   H guard(8)                              counter   of the redo log
+//	'l'   H guard(8) number(8)                    Redo
+//	'M'   'M' bucket(16)                          Relocation shard 0
 //	'i'   see s3gw/iam/directory                  its own   shard 0
 //	't'   see daemon/meta/trash                   its own   every shard
 //	'g'   see daemon/orphan (reports of hosts)    its own   shard 0
@@ -69,6 +75,31 @@
 // are neither completed nor aborted, 'q' bytes of parts, 'v' older versions
 // and delete markers, 'w' bytes of older versions. Each is changed in the
 // transaction that changes what it counts, and is exact.
+//
+// # Partitions
+//
+// Once a slot has split or moved, the directory row has format 2 and lists the
+// partitions: for each a share of the hash space, a shard, a slot number that is unique
+// only there, and a guard. Every read and transaction requires the guard: that its row
+// exists or, for guard 0 of a slot as it was created, that it does not. A guard that has
+// ceased to hold never holds again. Who is rejected reads the directory row anew.
+//
+// A move has one target and a split two, all in slots of their own. The Relocation row
+// passes through phases by compare-and-set, together with the directory row. Each step
+// can be repeated by anybody, and is conditional on a row of the shard that it writes:
+//
+//	PREPARING  the source gets a second guard, under which each transaction appends a
+//	           Redo; then the directory names that one
+//	COPYING    the first guard is dropped. Each target copies the rows, replays the log
+//	           from where it was before, counts its rows, and follows the log and the feed
+//	SWITCHING  the second guard is dropped, and requests wait. Each target takes the rest,
+//	           the marks, subscriptions and limits, and gets its guard; then the directory
+//	           names the targets. A request that has waited half a second does this itself
+//	CLEANING   the rows of the source are deleted
+//
+// From COPYING an operator can lead to CANCELLING, which gives the source a guard without
+// a log, and DISCARDING. Trash and queue rows stay on the shard where they were written.
+// Mark 4 has format 3 under a guard other than 0, so that versions 1 and 2 write nothing.
 //
 // # Versions
 //

@@ -14,7 +14,13 @@ const FormatWithFeed = 2
 
 // FormatOf returns the format that a message with this content has.
 func FormatOf(m Message) uint32 {
+	if b, ok := m.(*Bucket); ok && len(b.Partitions) > 0 {
+		return FormatWithPartitions
+	}
 	mark, ok := m.(*LifecycleMark)
+	if ok && mark.Guarded {
+		return FormatGuarded
+	}
 	if ok && mark.Lifecycle.hasTransitions() {
 		return FormatWithTransitions
 	}

@@ -385,6 +385,119 @@ func (NotificationRule_Kind) EnumDescriptor() ([]byte, []int) {
 	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{20, 0}
 }
 
+type Relocation_Phase int32
+
+const (
+	Relocation_PREPARING  Relocation_Phase = 0
+	Relocation_COPYING    Relocation_Phase = 1
+	Relocation_SWITCHING  Relocation_Phase = 2 // the source is fenced, or about to be; there is no way back
+	Relocation_CLEANING   Relocation_Phase = 3 // the targets serve
+	Relocation_CANCELLING Relocation_Phase = 4
+	Relocation_DISCARDING Relocation_Phase = 5 // the source serves as before
+)
+
+// Enum value maps for Relocation_Phase.
+var (
+	Relocation_Phase_name = map[int32]string{
+		0: "PREPARING",
+		1: "COPYING",
+		2: "SWITCHING",
+		3: "CLEANING",
+		4: "CANCELLING",
+		5: "DISCARDING",
+	}
+	Relocation_Phase_value = map[string]int32{
+		"PREPARING":  0,
+		"COPYING":    1,
+		"SWITCHING":  2,
+		"CLEANING":   3,
+		"CANCELLING": 4,
+		"DISCARDING": 5,
+	}
+)
+
+func (x Relocation_Phase) Enum() *Relocation_Phase {
+	p := new(Relocation_Phase)
+	*p = x
+	return p
+}
+
+func (x Relocation_Phase) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Relocation_Phase) Descriptor() protoreflect.EnumDescriptor {
+	return file_s3gw_store_row_row_proto_enumTypes[7].Descriptor()
+}
+
+func (Relocation_Phase) Type() protoreflect.EnumType {
+	return &file_s3gw_store_row_row_proto_enumTypes[7]
+}
+
+func (x Relocation_Phase) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Relocation_Phase.Descriptor instead.
+func (Relocation_Phase) EnumDescriptor() ([]byte, []int) {
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{38, 0}
+}
+
+type Copy_Stage int32
+
+const (
+	Copy_ROWS      Copy_Stage = 0 // the rows are copied while they change
+	Copy_REPLAYING Copy_Stage = 1
+	Copy_COUNTING  Copy_Stage = 2 // they are exactly those of the source after a Redo
+	Copy_FOLLOWING Copy_Stage = 3 // and so are the counters
+	Copy_CLOSED    Copy_Stage = 4 // it has served, or never will
+)
+
+// Enum value maps for Copy_Stage.
+var (
+	Copy_Stage_name = map[int32]string{
+		0: "ROWS",
+		1: "REPLAYING",
+		2: "COUNTING",
+		3: "FOLLOWING",
+		4: "CLOSED",
+	}
+	Copy_Stage_value = map[string]int32{
+		"ROWS":      0,
+		"REPLAYING": 1,
+		"COUNTING":  2,
+		"FOLLOWING": 3,
+		"CLOSED":    4,
+	}
+)
+
+func (x Copy_Stage) Enum() *Copy_Stage {
+	p := new(Copy_Stage)
+	*p = x
+	return p
+}
+
+func (x Copy_Stage) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Copy_Stage) Descriptor() protoreflect.EnumDescriptor {
+	return file_s3gw_store_row_row_proto_enumTypes[8].Descriptor()
+}
+
+func (Copy_Stage) Type() protoreflect.EnumType {
+	return &file_s3gw_store_row_row_proto_enumTypes[8]
+}
+
+func (x Copy_Stage) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Copy_Stage.Descriptor instead.
+func (Copy_Stage) EnumDescriptor() ([]byte, []int) {
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{39, 0}
+}
+
 // Bucket is the value of a directory row.
 type Bucket struct {
 	state             protoimpl.MessageState `protogen:"open.v1"`
@@ -403,6 +516,8 @@ type Bucket struct {
 	DefaultEncryption *Encryption            `protobuf:"bytes,13,opt,name=default_encryption,json=defaultEncryption,proto3" json:"default_encryption,omitempty"` // of objects that ask for none: mode and key_id
 	Quota             *Quota                 `protobuf:"bytes,14,opt,name=quota,proto3" json:"quota,omitempty"`                                                  // unset: none; the slots' limits enforce it
 	Notification      *Notification          `protobuf:"bytes,15,opt,name=notification,proto3" json:"notification,omitempty"`                                    // unset: nobody is told of events
+	Partitions        []*Partition           `protobuf:"bytes,30,rep,name=partitions,proto3" json:"partitions,omitempty"`                                        // unset: as slots says. With them the format is 2
+	Layout            uint64                 `protobuf:"varint,31,opt,name=layout,proto3" json:"layout,omitempty"`                                               // grows with every change of them, and gives out guards
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -540,6 +655,20 @@ func (x *Bucket) GetNotification() *Notification {
 		return x.Notification
 	}
 	return nil
+}
+
+func (x *Bucket) GetPartitions() []*Partition {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+func (x *Bucket) GetLayout() uint64 {
+	if x != nil {
+		return x.Layout
+	}
+	return 0
 }
 
 // Quota bounds what a bucket holds; 0 is no bound.
@@ -887,6 +1016,7 @@ type LifecycleMark struct {
 	Bucket        string                 `protobuf:"bytes,3,opt,name=bucket,proto3" json:"bucket,omitempty"`       // its name
 	Owner         string                 `protobuf:"bytes,4,opt,name=owner,proto3" json:"owner,omitempty"`         // of the bucket, and of delete markers that expiry makes
 	Feed          *Feed                  `protobuf:"bytes,5,opt,name=feed,proto3" json:"feed,omitempty"`           // unset: changes are not recorded. With it the format is 2
+	Guarded       bool                   `protobuf:"varint,10,opt,name=guarded,proto3" json:"guarded,omitempty"`   // writes must name a guard other than 0. With it the format is 3
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -954,6 +1084,13 @@ func (x *LifecycleMark) GetFeed() *Feed {
 		return x.Feed
 	}
 	return nil
+}
+
+func (x *LifecycleMark) GetGuarded() bool {
+	if x != nil {
+		return x.Guarded
+	}
+	return false
 }
 
 // Feed says that the changes of a slot are recorded, and for whom.
@@ -2074,6 +2211,7 @@ type Event struct {
 	Source        string                 `protobuf:"bytes,11,opt,name=source,proto3" json:"source,omitempty"`       // the address that the request came from
 	Request       string                 `protobuf:"bytes,12,opt,name=request,proto3" json:"request,omitempty"`     // its id, and that of the gateway
 	Host          string                 `protobuf:"bytes,13,opt,name=host,proto3" json:"host,omitempty"`
+	Moves         uint32                 `protobuf:"varint,20,opt,name=moves,proto3" json:"moves,omitempty"` // of its partition: orders the events of a key across shards
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2197,6 +2335,13 @@ func (x *Event) GetHost() string {
 		return x.Host
 	}
 	return ""
+}
+
+func (x *Event) GetMoves() uint32 {
+	if x != nil {
+		return x.Moves
+	}
+	return 0
 }
 
 // Marker is the value of an open or a closed marker.
@@ -3431,12 +3576,565 @@ func (x *Layout) GetTable() uint32 {
 	return 0
 }
 
+// Partition says where the rows of some keys of a bucket are.
+type Partition struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Shard         uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	Slot          uint32                 `protobuf:"varint,2,opt,name=slot,proto3" json:"slot,omitempty"` // in the keys of its rows; unique in the bucket and shard
+	Guard         uint64                 `protobuf:"varint,3,opt,name=guard,proto3" json:"guard,omitempty"`
+	Logged        bool                   `protobuf:"varint,4,opt,name=logged,proto3" json:"logged,omitempty"` // each transaction appends a Redo
+	Root          uint32                 `protobuf:"varint,5,opt,name=root,proto3" json:"root,omitempty"`     // its keys have this remainder of hash / len(Bucket.slots),
+	Depth         uint32                 `protobuf:"varint,6,opt,name=depth,proto3" json:"depth,omitempty"`   // and so many low bits of the quotient
+	Bits          uint32                 `protobuf:"varint,7,opt,name=bits,proto3" json:"bits,omitempty"`     // are these
+	Parent        uint32                 `protobuf:"varint,8,opt,name=parent,proto3" json:"parent,omitempty"` // the number of the partition that it was split from
+	Moves         uint32                 `protobuf:"varint,9,opt,name=moves,proto3" json:"moves,omitempty"`   // how often its keys have changed their place
+	Former        []*Former              `protobuf:"bytes,10,rep,name=former,proto3" json:"former,omitempty"` // where they were lately
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Partition) Reset() {
+	*x = Partition{}
+	mi := &file_s3gw_store_row_row_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Partition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Partition) ProtoMessage() {}
+
+func (x *Partition) ProtoReflect() protoreflect.Message {
+	mi := &file_s3gw_store_row_row_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Partition.ProtoReflect.Descriptor instead.
+func (*Partition) Descriptor() ([]byte, []int) {
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *Partition) GetShard() uint32 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *Partition) GetSlot() uint32 {
+	if x != nil {
+		return x.Slot
+	}
+	return 0
+}
+
+func (x *Partition) GetGuard() uint64 {
+	if x != nil {
+		return x.Guard
+	}
+	return 0
+}
+
+func (x *Partition) GetLogged() bool {
+	if x != nil {
+		return x.Logged
+	}
+	return false
+}
+
+func (x *Partition) GetRoot() uint32 {
+	if x != nil {
+		return x.Root
+	}
+	return 0
+}
+
+func (x *Partition) GetDepth() uint32 {
+	if x != nil {
+		return x.Depth
+	}
+	return 0
+}
+
+func (x *Partition) GetBits() uint32 {
+	if x != nil {
+		return x.Bits
+	}
+	return 0
+}
+
+func (x *Partition) GetParent() uint32 {
+	if x != nil {
+		return x.Parent
+	}
+	return 0
+}
+
+func (x *Partition) GetMoves() uint32 {
+	if x != nil {
+		return x.Moves
+	}
+	return 0
+}
+
+func (x *Partition) GetFormer() []*Former {
+	if x != nil {
+		return x.Former
+	}
+	return nil
+}
+
+type Former struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Shard         uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	UntilNs       int64                  `protobuf:"varint,2,opt,name=until_ns,json=untilNs,proto3" json:"until_ns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Former) Reset() {
+	*x = Former{}
+	mi := &file_s3gw_store_row_row_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Former) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Former) ProtoMessage() {}
+
+func (x *Former) ProtoReflect() protoreflect.Message {
+	mi := &file_s3gw_store_row_row_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Former.ProtoReflect.Descriptor instead.
+func (*Former) Descriptor() ([]byte, []int) {
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *Former) GetShard() uint32 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *Former) GetUntilNs() int64 {
+	if x != nil {
+		return x.UntilNs
+	}
+	return 0
+}
+
+// Guard is the value of a guard row, and of the row of a retired slot.
+type Guard struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
+	Logged        bool                   `protobuf:"varint,2,opt,name=logged,proto3" json:"logged,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Guard) Reset() {
+	*x = Guard{}
+	mi := &file_s3gw_store_row_row_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Guard) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Guard) ProtoMessage() {}
+
+func (x *Guard) ProtoReflect() protoreflect.Message {
+	mi := &file_s3gw_store_row_row_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Guard.ProtoReflect.Descriptor instead.
+func (*Guard) Descriptor() ([]byte, []int) {
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *Guard) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
+func (x *Guard) GetLogged() bool {
+	if x != nil {
+		return x.Logged
+	}
+	return false
+}
+
+// Relocation is the split or move of one partition.
+type Relocation struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
+	Bucket        string                 `protobuf:"bytes,2,opt,name=bucket,proto3" json:"bucket,omitempty"`                               // its name
+	Number        uint32                 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`                              // of the partition
+	Source        *Partition             `protobuf:"bytes,4,opt,name=source,proto3" json:"source,omitempty"`                               // as it was before
+	LoggedGuard   uint64                 `protobuf:"varint,5,opt,name=logged_guard,json=loggedGuard,proto3" json:"logged_guard,omitempty"` // of the source during the copy
+	SpareGuard    uint64                 `protobuf:"varint,6,opt,name=spare_guard,json=spareGuard,proto3" json:"spare_guard,omitempty"`    // of the source after a cancellation
+	Targets       []*Partition           `protobuf:"bytes,7,rep,name=targets,proto3" json:"targets,omitempty"`
+	Phase         Relocation_Phase       `protobuf:"varint,8,opt,name=phase,proto3,enum=ashlar.row.Relocation_Phase" json:"phase,omitempty"`
+	StartedNs     int64                  `protobuf:"varint,9,opt,name=started_ns,json=startedNs,proto3" json:"started_ns,omitempty"`
+	Error         string                 `protobuf:"bytes,10,opt,name=error,proto3" json:"error,omitempty"` // of the last attempt, for people
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Relocation) Reset() {
+	*x = Relocation{}
+	mi := &file_s3gw_store_row_row_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Relocation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Relocation) ProtoMessage() {}
+
+func (x *Relocation) ProtoReflect() protoreflect.Message {
+	mi := &file_s3gw_store_row_row_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Relocation.ProtoReflect.Descriptor instead.
+func (*Relocation) Descriptor() ([]byte, []int) {
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *Relocation) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
+func (x *Relocation) GetBucket() string {
+	if x != nil {
+		return x.Bucket
+	}
+	return ""
+}
+
+func (x *Relocation) GetNumber() uint32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Relocation) GetSource() *Partition {
+	if x != nil {
+		return x.Source
+	}
+	return nil
+}
+
+func (x *Relocation) GetLoggedGuard() uint64 {
+	if x != nil {
+		return x.LoggedGuard
+	}
+	return 0
+}
+
+func (x *Relocation) GetSpareGuard() uint64 {
+	if x != nil {
+		return x.SpareGuard
+	}
+	return 0
+}
+
+func (x *Relocation) GetTargets() []*Partition {
+	if x != nil {
+		return x.Targets
+	}
+	return nil
+}
+
+func (x *Relocation) GetPhase() Relocation_Phase {
+	if x != nil {
+		return x.Phase
+	}
+	return Relocation_PREPARING
+}
+
+func (x *Relocation) GetStartedNs() int64 {
+	if x != nil {
+		return x.StartedNs
+	}
+	return 0
+}
+
+func (x *Relocation) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+// Copy says how far a target of a Relocation is.
+type Copy struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
+	Stage         Copy_Stage             `protobuf:"varint,2,opt,name=stage,proto3,enum=ashlar.row.Copy_Stage" json:"stage,omitempty"`
+	Cursor        []byte                 `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`                            // the next row of the source
+	Replayed      uint64                 `protobuf:"varint,4,opt,name=replayed,proto3" json:"replayed,omitempty"`                       // the number of the last Redo
+	Feed          uint64                 `protobuf:"fixed64,5,opt,name=feed,proto3" json:"feed,omitempty"`                              // the id of the feed that is copied,
+	FeedCopied    uint64                 `protobuf:"varint,6,opt,name=feed_copied,json=feedCopied,proto3" json:"feed_copied,omitempty"` // and the number of its last change
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Copy) Reset() {
+	*x = Copy{}
+	mi := &file_s3gw_store_row_row_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Copy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Copy) ProtoMessage() {}
+
+func (x *Copy) ProtoReflect() protoreflect.Message {
+	mi := &file_s3gw_store_row_row_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Copy.ProtoReflect.Descriptor instead.
+func (*Copy) Descriptor() ([]byte, []int) {
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *Copy) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
+func (x *Copy) GetStage() Copy_Stage {
+	if x != nil {
+		return x.Stage
+	}
+	return Copy_ROWS
+}
+
+func (x *Copy) GetCursor() []byte {
+	if x != nil {
+		return x.Cursor
+	}
+	return nil
+}
+
+func (x *Copy) GetReplayed() uint64 {
+	if x != nil {
+		return x.Replayed
+	}
+	return 0
+}
+
+func (x *Copy) GetFeed() uint64 {
+	if x != nil {
+		return x.Feed
+	}
+	return 0
+}
+
+func (x *Copy) GetFeedCopied() uint64 {
+	if x != nil {
+		return x.FeedCopied
+	}
+	return 0
+}
+
+// Redo is what one transaction did to the rows of a partition that is being copied.
+type Redo struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
+	Key           []byte                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"` // the object key that all of it is about, if there is one
+	Deletes       [][]byte               `protobuf:"bytes,3,rep,name=deletes,proto3" json:"deletes,omitempty"`
+	Puts          []*Tag                 `protobuf:"bytes,4,rep,name=puts,proto3" json:"puts,omitempty"`
+	Adds          []*Redo_Add            `protobuf:"bytes,5,rep,name=adds,proto3" json:"adds,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Redo) Reset() {
+	*x = Redo{}
+	mi := &file_s3gw_store_row_row_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Redo) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Redo) ProtoMessage() {}
+
+func (x *Redo) ProtoReflect() protoreflect.Message {
+	mi := &file_s3gw_store_row_row_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Redo.ProtoReflect.Descriptor instead.
+func (*Redo) Descriptor() ([]byte, []int) {
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *Redo) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
+func (x *Redo) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *Redo) GetDeletes() [][]byte {
+	if x != nil {
+		return x.Deletes
+	}
+	return nil
+}
+
+func (x *Redo) GetPuts() []*Tag {
+	if x != nil {
+		return x.Puts
+	}
+	return nil
+}
+
+func (x *Redo) GetAdds() []*Redo_Add {
+	if x != nil {
+		return x.Adds
+	}
+	return nil
+}
+
+type Redo_Add struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Counter       uint32                 `protobuf:"varint,1,opt,name=counter,proto3" json:"counter,omitempty"`
+	Delta         int64                  `protobuf:"zigzag64,2,opt,name=delta,proto3" json:"delta,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Redo_Add) Reset() {
+	*x = Redo_Add{}
+	mi := &file_s3gw_store_row_row_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Redo_Add) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Redo_Add) ProtoMessage() {}
+
+func (x *Redo_Add) ProtoReflect() protoreflect.Message {
+	mi := &file_s3gw_store_row_row_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Redo_Add.ProtoReflect.Descriptor instead.
+func (*Redo_Add) Descriptor() ([]byte, []int) {
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{40, 0}
+}
+
+func (x *Redo_Add) GetCounter() uint32 {
+	if x != nil {
+		return x.Counter
+	}
+	return 0
+}
+
+func (x *Redo_Add) GetDelta() int64 {
+	if x != nil {
+		return x.Delta
+	}
+	return 0
+}
+
 var File_s3gw_store_row_row_proto protoreflect.FileDescriptor
 
 const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\n" +
 	"\x18s3gw/store/row/row.proto\x12\n" +
-	"ashlar.row\"\xf3\x05\n" +
+	"ashlar.row\"\xc2\x06\n" +
 	"\x06Bucket\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\x14\n" +
@@ -3458,7 +4156,11 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\tlifecycle\x18\f \x01(\v2\x15.ashlar.row.LifecycleR\tlifecycle\x12E\n" +
 	"\x12default_encryption\x18\r \x01(\v2\x16.ashlar.row.EncryptionR\x11defaultEncryption\x12'\n" +
 	"\x05quota\x18\x0e \x01(\v2\x11.ashlar.row.QuotaR\x05quota\x12<\n" +
-	"\fnotification\x18\x0f \x01(\v2\x18.ashlar.row.NotificationR\fnotification\">\n" +
+	"\fnotification\x18\x0f \x01(\v2\x18.ashlar.row.NotificationR\fnotification\x125\n" +
+	"\n" +
+	"partitions\x18\x1e \x03(\v2\x15.ashlar.row.PartitionR\n" +
+	"partitions\x12\x16\n" +
+	"\x06layout\x18\x1f \x01(\x04R\x06layout\">\n" +
 	"\x05State\x12\n" +
 	"\n" +
 	"\x06ACTIVE\x10\x00\x12\f\n" +
@@ -3501,13 +4203,15 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"\x1e\n" +
 	"\x04Mark\x12\x16\n" +
-	"\x06format\x18\x01 \x01(\rR\x06format\"\xb0\x01\n" +
+	"\x06format\x18\x01 \x01(\rR\x06format\"\xca\x01\n" +
 	"\rLifecycleMark\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x123\n" +
 	"\tlifecycle\x18\x02 \x01(\v2\x15.ashlar.row.LifecycleR\tlifecycle\x12\x16\n" +
 	"\x06bucket\x18\x03 \x01(\tR\x06bucket\x12\x14\n" +
 	"\x05owner\x18\x04 \x01(\tR\x05owner\x12$\n" +
-	"\x04feed\x18\x05 \x01(\v2\x10.ashlar.row.FeedR\x04feed\"c\n" +
+	"\x04feed\x18\x05 \x01(\v2\x10.ashlar.row.FeedR\x04feed\x12\x18\n" +
+	"\aguarded\x18\n" +
+	" \x01(\bR\aguarded\"c\n" +
 	"\x04Feed\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x1d\n" +
 	"\n" +
@@ -3626,7 +4330,7 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\x04Kind\x12\t\n" +
 	"\x05QUEUE\x10\x00\x12\t\n" +
 	"\x05TOPIC\x10\x01\x12\f\n" +
-	"\bFUNCTION\x10\x02\"\xb2\x02\n" +
+	"\bFUNCTION\x10\x02\"\xc8\x02\n" +
 	"\x05Event\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x13\n" +
@@ -3641,7 +4345,8 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	" \x01(\tR\tprincipal\x12\x16\n" +
 	"\x06source\x18\v \x01(\tR\x06source\x12\x18\n" +
 	"\arequest\x18\f \x01(\tR\arequest\x12\x12\n" +
-	"\x04host\x18\r \x01(\tR\x04host\"@\n" +
+	"\x04host\x18\r \x01(\tR\x04host\x12\x14\n" +
+	"\x05moves\x18\x14 \x01(\rR\x05moves\"@\n" +
 	"\x06Marker\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x1e\n" +
 	"\n" +
@@ -3772,7 +4477,73 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\alarge_m\x18\x04 \x01(\rR\x06largeM\x12\x17\n" +
 	"\asmall_k\x18\x05 \x01(\rR\x06smallK\x12\x17\n" +
 	"\asmall_m\x18\x06 \x01(\rR\x06smallM\x12\x14\n" +
-	"\x05table\x18\a \x01(\rR\x05tableB\x17Z\x15ashlar/s3gw/store/rowb\x06proto3"
+	"\x05table\x18\a \x01(\rR\x05table\"\xfb\x01\n" +
+	"\tPartition\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x12\n" +
+	"\x04slot\x18\x02 \x01(\rR\x04slot\x12\x14\n" +
+	"\x05guard\x18\x03 \x01(\x04R\x05guard\x12\x16\n" +
+	"\x06logged\x18\x04 \x01(\bR\x06logged\x12\x12\n" +
+	"\x04root\x18\x05 \x01(\rR\x04root\x12\x14\n" +
+	"\x05depth\x18\x06 \x01(\rR\x05depth\x12\x12\n" +
+	"\x04bits\x18\a \x01(\rR\x04bits\x12\x16\n" +
+	"\x06parent\x18\b \x01(\rR\x06parent\x12\x14\n" +
+	"\x05moves\x18\t \x01(\rR\x05moves\x12*\n" +
+	"\x06former\x18\n" +
+	" \x03(\v2\x12.ashlar.row.FormerR\x06former\"9\n" +
+	"\x06Former\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x19\n" +
+	"\buntil_ns\x18\x02 \x01(\x03R\auntilNs\"7\n" +
+	"\x05Guard\x12\x16\n" +
+	"\x06format\x18\x01 \x01(\rR\x06format\x12\x16\n" +
+	"\x06logged\x18\x02 \x01(\bR\x06logged\"\xc3\x03\n" +
+	"\n" +
+	"Relocation\x12\x16\n" +
+	"\x06format\x18\x01 \x01(\rR\x06format\x12\x16\n" +
+	"\x06bucket\x18\x02 \x01(\tR\x06bucket\x12\x16\n" +
+	"\x06number\x18\x03 \x01(\rR\x06number\x12-\n" +
+	"\x06source\x18\x04 \x01(\v2\x15.ashlar.row.PartitionR\x06source\x12!\n" +
+	"\flogged_guard\x18\x05 \x01(\x04R\vloggedGuard\x12\x1f\n" +
+	"\vspare_guard\x18\x06 \x01(\x04R\n" +
+	"spareGuard\x12/\n" +
+	"\atargets\x18\a \x03(\v2\x15.ashlar.row.PartitionR\atargets\x122\n" +
+	"\x05phase\x18\b \x01(\x0e2\x1c.ashlar.row.Relocation.PhaseR\x05phase\x12\x1d\n" +
+	"\n" +
+	"started_ns\x18\t \x01(\x03R\tstartedNs\x12\x14\n" +
+	"\x05error\x18\n" +
+	" \x01(\tR\x05error\"`\n" +
+	"\x05Phase\x12\r\n" +
+	"\tPREPARING\x10\x00\x12\v\n" +
+	"\aCOPYING\x10\x01\x12\r\n" +
+	"\tSWITCHING\x10\x02\x12\f\n" +
+	"\bCLEANING\x10\x03\x12\x0e\n" +
+	"\n" +
+	"CANCELLING\x10\x04\x12\x0e\n" +
+	"\n" +
+	"DISCARDING\x10\x05\"\x80\x02\n" +
+	"\x04Copy\x12\x16\n" +
+	"\x06format\x18\x01 \x01(\rR\x06format\x12,\n" +
+	"\x05stage\x18\x02 \x01(\x0e2\x16.ashlar.row.Copy.StageR\x05stage\x12\x16\n" +
+	"\x06cursor\x18\x03 \x01(\fR\x06cursor\x12\x1a\n" +
+	"\breplayed\x18\x04 \x01(\x04R\breplayed\x12\x12\n" +
+	"\x04feed\x18\x05 \x01(\x06R\x04feed\x12\x1f\n" +
+	"\vfeed_copied\x18\x06 \x01(\x04R\n" +
+	"feedCopied\"I\n" +
+	"\x05Stage\x12\b\n" +
+	"\x04ROWS\x10\x00\x12\r\n" +
+	"\tREPLAYING\x10\x01\x12\f\n" +
+	"\bCOUNTING\x10\x02\x12\r\n" +
+	"\tFOLLOWING\x10\x03\x12\n" +
+	"\n" +
+	"\x06CLOSED\x10\x04\"\xd0\x01\n" +
+	"\x04Redo\x12\x16\n" +
+	"\x06format\x18\x01 \x01(\rR\x06format\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\fR\x03key\x12\x18\n" +
+	"\adeletes\x18\x03 \x03(\fR\adeletes\x12#\n" +
+	"\x04puts\x18\x04 \x03(\v2\x0f.ashlar.row.TagR\x04puts\x12(\n" +
+	"\x04adds\x18\x05 \x03(\v2\x14.ashlar.row.Redo.AddR\x04adds\x1a5\n" +
+	"\x03Add\x12\x18\n" +
+	"\acounter\x18\x01 \x01(\rR\acounter\x12\x14\n" +
+	"\x05delta\x18\x02 \x01(\x12R\x05deltaB\x17Z\x15ashlar/s3gw/store/rowb\x06proto3"
 
 var (
 	file_s3gw_store_row_row_proto_rawDescOnce sync.Once
@@ -3786,8 +4557,8 @@ func file_s3gw_store_row_row_proto_rawDescGZIP() []byte {
 	return file_s3gw_store_row_row_proto_rawDescData
 }
 
-var file_s3gw_store_row_row_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_s3gw_store_row_row_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_s3gw_store_row_row_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
+var file_s3gw_store_row_row_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
 var file_s3gw_store_row_row_proto_goTypes = []any{
 	(Bucket_State)(0),          // 0: ashlar.row.Bucket.State
 	(Bucket_Versioning)(0),     // 1: ashlar.row.Bucket.Versioning
@@ -3796,93 +4567,110 @@ var file_s3gw_store_row_row_proto_goTypes = []any{
 	(LifecycleRule_Form)(0),    // 4: ashlar.row.LifecycleRule.Form
 	(Encryption_Mode)(0),       // 5: ashlar.row.Encryption.Mode
 	(NotificationRule_Kind)(0), // 6: ashlar.row.NotificationRule.Kind
-	(*Bucket)(nil),             // 7: ashlar.row.Bucket
-	(*Quota)(nil),              // 8: ashlar.row.Quota
-	(*DefaultLock)(nil),        // 9: ashlar.row.DefaultLock
-	(*Lock)(nil),               // 10: ashlar.row.Lock
-	(*Instant)(nil),            // 11: ashlar.row.Instant
-	(*Setting)(nil),            // 12: ashlar.row.Setting
-	(*Mark)(nil),               // 13: ashlar.row.Mark
-	(*LifecycleMark)(nil),      // 14: ashlar.row.LifecycleMark
-	(*Feed)(nil),               // 15: ashlar.row.Feed
-	(*Reader)(nil),             // 16: ashlar.row.Reader
-	(*Subscription)(nil),       // 17: ashlar.row.Subscription
-	(*Change)(nil),             // 18: ashlar.row.Change
-	(*Edit)(nil),               // 19: ashlar.row.Edit
-	(*Agenda)(nil),             // 20: ashlar.row.Agenda
-	(*Lease)(nil),              // 21: ashlar.row.Lease
-	(*Lifecycle)(nil),          // 22: ashlar.row.Lifecycle
-	(*LifecycleRule)(nil),      // 23: ashlar.row.LifecycleRule
-	(*Transition)(nil),         // 24: ashlar.row.Transition
-	(*Encryption)(nil),         // 25: ashlar.row.Encryption
-	(*Notification)(nil),       // 26: ashlar.row.Notification
-	(*NotificationRule)(nil),   // 27: ashlar.row.NotificationRule
-	(*Event)(nil),              // 28: ashlar.row.Event
-	(*Marker)(nil),             // 29: ashlar.row.Marker
-	(*Object)(nil),             // 30: ashlar.row.Object
-	(*Replication)(nil),        // 31: ashlar.row.Replication
-	(*Delivery)(nil),           // 32: ashlar.row.Delivery
-	(*Manifest)(nil),           // 33: ashlar.row.Manifest
-	(*Upload)(nil),             // 34: ashlar.row.Upload
-	(*Part)(nil),               // 35: ashlar.row.Part
-	(*Done)(nil),               // 36: ashlar.row.Done
-	(*Checksum)(nil),           // 37: ashlar.row.Checksum
-	(*Attributes)(nil),         // 38: ashlar.row.Attributes
-	(*Tag)(nil),                // 39: ashlar.row.Tag
-	(*Extents)(nil),            // 40: ashlar.row.Extents
-	(*Layout)(nil),             // 41: ashlar.row.Layout
+	(Relocation_Phase)(0),      // 7: ashlar.row.Relocation.Phase
+	(Copy_Stage)(0),            // 8: ashlar.row.Copy.Stage
+	(*Bucket)(nil),             // 9: ashlar.row.Bucket
+	(*Quota)(nil),              // 10: ashlar.row.Quota
+	(*DefaultLock)(nil),        // 11: ashlar.row.DefaultLock
+	(*Lock)(nil),               // 12: ashlar.row.Lock
+	(*Instant)(nil),            // 13: ashlar.row.Instant
+	(*Setting)(nil),            // 14: ashlar.row.Setting
+	(*Mark)(nil),               // 15: ashlar.row.Mark
+	(*LifecycleMark)(nil),      // 16: ashlar.row.LifecycleMark
+	(*Feed)(nil),               // 17: ashlar.row.Feed
+	(*Reader)(nil),             // 18: ashlar.row.Reader
+	(*Subscription)(nil),       // 19: ashlar.row.Subscription
+	(*Change)(nil),             // 20: ashlar.row.Change
+	(*Edit)(nil),               // 21: ashlar.row.Edit
+	(*Agenda)(nil),             // 22: ashlar.row.Agenda
+	(*Lease)(nil),              // 23: ashlar.row.Lease
+	(*Lifecycle)(nil),          // 24: ashlar.row.Lifecycle
+	(*LifecycleRule)(nil),      // 25: ashlar.row.LifecycleRule
+	(*Transition)(nil),         // 26: ashlar.row.Transition
+	(*Encryption)(nil),         // 27: ashlar.row.Encryption
+	(*Notification)(nil),       // 28: ashlar.row.Notification
+	(*NotificationRule)(nil),   // 29: ashlar.row.NotificationRule
+	(*Event)(nil),              // 30: ashlar.row.Event
+	(*Marker)(nil),             // 31: ashlar.row.Marker
+	(*Object)(nil),             // 32: ashlar.row.Object
+	(*Replication)(nil),        // 33: ashlar.row.Replication
+	(*Delivery)(nil),           // 34: ashlar.row.Delivery
+	(*Manifest)(nil),           // 35: ashlar.row.Manifest
+	(*Upload)(nil),             // 36: ashlar.row.Upload
+	(*Part)(nil),               // 37: ashlar.row.Part
+	(*Done)(nil),               // 38: ashlar.row.Done
+	(*Checksum)(nil),           // 39: ashlar.row.Checksum
+	(*Attributes)(nil),         // 40: ashlar.row.Attributes
+	(*Tag)(nil),                // 41: ashlar.row.Tag
+	(*Extents)(nil),            // 42: ashlar.row.Extents
+	(*Layout)(nil),             // 43: ashlar.row.Layout
+	(*Partition)(nil),          // 44: ashlar.row.Partition
+	(*Former)(nil),             // 45: ashlar.row.Former
+	(*Guard)(nil),              // 46: ashlar.row.Guard
+	(*Relocation)(nil),         // 47: ashlar.row.Relocation
+	(*Copy)(nil),               // 48: ashlar.row.Copy
+	(*Redo)(nil),               // 49: ashlar.row.Redo
+	(*Redo_Add)(nil),           // 50: ashlar.row.Redo.Add
 }
 var file_s3gw_store_row_row_proto_depIdxs = []int32{
 	0,  // 0: ashlar.row.Bucket.state:type_name -> ashlar.row.Bucket.State
 	1,  // 1: ashlar.row.Bucket.versioning:type_name -> ashlar.row.Bucket.Versioning
-	12, // 2: ashlar.row.Bucket.settings:type_name -> ashlar.row.Setting
-	9,  // 3: ashlar.row.Bucket.default_lock:type_name -> ashlar.row.DefaultLock
-	22, // 4: ashlar.row.Bucket.lifecycle:type_name -> ashlar.row.Lifecycle
-	25, // 5: ashlar.row.Bucket.default_encryption:type_name -> ashlar.row.Encryption
-	8,  // 6: ashlar.row.Bucket.quota:type_name -> ashlar.row.Quota
-	26, // 7: ashlar.row.Bucket.notification:type_name -> ashlar.row.Notification
-	2,  // 8: ashlar.row.DefaultLock.mode:type_name -> ashlar.row.Lock.Mode
-	2,  // 9: ashlar.row.Lock.mode:type_name -> ashlar.row.Lock.Mode
-	3,  // 10: ashlar.row.Lock.hold:type_name -> ashlar.row.Lock.Hold
-	11, // 11: ashlar.row.Lock.until:type_name -> ashlar.row.Instant
-	22, // 12: ashlar.row.LifecycleMark.lifecycle:type_name -> ashlar.row.Lifecycle
-	15, // 13: ashlar.row.LifecycleMark.feed:type_name -> ashlar.row.Feed
-	16, // 14: ashlar.row.Feed.readers:type_name -> ashlar.row.Reader
-	16, // 15: ashlar.row.Subscription.reader:type_name -> ashlar.row.Reader
-	19, // 16: ashlar.row.Change.edits:type_name -> ashlar.row.Edit
-	30, // 17: ashlar.row.Edit.before:type_name -> ashlar.row.Object
-	30, // 18: ashlar.row.Edit.after:type_name -> ashlar.row.Object
-	23, // 19: ashlar.row.Lifecycle.rules:type_name -> ashlar.row.LifecycleRule
-	39, // 20: ashlar.row.LifecycleRule.tags:type_name -> ashlar.row.Tag
-	4,  // 21: ashlar.row.LifecycleRule.form:type_name -> ashlar.row.LifecycleRule.Form
-	11, // 22: ashlar.row.LifecycleRule.far_date:type_name -> ashlar.row.Instant
-	24, // 23: ashlar.row.LifecycleRule.transitions:type_name -> ashlar.row.Transition
-	11, // 24: ashlar.row.Transition.date:type_name -> ashlar.row.Instant
-	5,  // 25: ashlar.row.Encryption.mode:type_name -> ashlar.row.Encryption.Mode
-	27, // 26: ashlar.row.Notification.rules:type_name -> ashlar.row.NotificationRule
-	6,  // 27: ashlar.row.NotificationRule.kind:type_name -> ashlar.row.NotificationRule.Kind
-	37, // 28: ashlar.row.Object.checksum:type_name -> ashlar.row.Checksum
-	38, // 29: ashlar.row.Object.attributes:type_name -> ashlar.row.Attributes
-	40, // 30: ashlar.row.Object.extents:type_name -> ashlar.row.Extents
-	10, // 31: ashlar.row.Object.lock:type_name -> ashlar.row.Lock
-	25, // 32: ashlar.row.Object.encryption:type_name -> ashlar.row.Encryption
-	31, // 33: ashlar.row.Object.replication:type_name -> ashlar.row.Replication
-	32, // 34: ashlar.row.Replication.deliveries:type_name -> ashlar.row.Delivery
-	40, // 35: ashlar.row.Manifest.extents:type_name -> ashlar.row.Extents
-	38, // 36: ashlar.row.Upload.attributes:type_name -> ashlar.row.Attributes
-	10, // 37: ashlar.row.Upload.lock:type_name -> ashlar.row.Lock
-	25, // 38: ashlar.row.Upload.encryption:type_name -> ashlar.row.Encryption
-	37, // 39: ashlar.row.Part.checksum:type_name -> ashlar.row.Checksum
-	40, // 40: ashlar.row.Part.extents:type_name -> ashlar.row.Extents
-	30, // 41: ashlar.row.Done.object:type_name -> ashlar.row.Object
-	39, // 42: ashlar.row.Attributes.user:type_name -> ashlar.row.Tag
-	39, // 43: ashlar.row.Attributes.tags:type_name -> ashlar.row.Tag
-	41, // 44: ashlar.row.Extents.layouts:type_name -> ashlar.row.Layout
-	45, // [45:45] is the sub-list for method output_type
-	45, // [45:45] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	14, // 2: ashlar.row.Bucket.settings:type_name -> ashlar.row.Setting
+	11, // 3: ashlar.row.Bucket.default_lock:type_name -> ashlar.row.DefaultLock
+	24, // 4: ashlar.row.Bucket.lifecycle:type_name -> ashlar.row.Lifecycle
+	27, // 5: ashlar.row.Bucket.default_encryption:type_name -> ashlar.row.Encryption
+	10, // 6: ashlar.row.Bucket.quota:type_name -> ashlar.row.Quota
+	28, // 7: ashlar.row.Bucket.notification:type_name -> ashlar.row.Notification
+	44, // 8: ashlar.row.Bucket.partitions:type_name -> ashlar.row.Partition
+	2,  // 9: ashlar.row.DefaultLock.mode:type_name -> ashlar.row.Lock.Mode
+	2,  // 10: ashlar.row.Lock.mode:type_name -> ashlar.row.Lock.Mode
+	3,  // 11: ashlar.row.Lock.hold:type_name -> ashlar.row.Lock.Hold
+	13, // 12: ashlar.row.Lock.until:type_name -> ashlar.row.Instant
+	24, // 13: ashlar.row.LifecycleMark.lifecycle:type_name -> ashlar.row.Lifecycle
+	17, // 14: ashlar.row.LifecycleMark.feed:type_name -> ashlar.row.Feed
+	18, // 15: ashlar.row.Feed.readers:type_name -> ashlar.row.Reader
+	18, // 16: ashlar.row.Subscription.reader:type_name -> ashlar.row.Reader
+	21, // 17: ashlar.row.Change.edits:type_name -> ashlar.row.Edit
+	32, // 18: ashlar.row.Edit.before:type_name -> ashlar.row.Object
+	32, // 19: ashlar.row.Edit.after:type_name -> ashlar.row.Object
+	25, // 20: ashlar.row.Lifecycle.rules:type_name -> ashlar.row.LifecycleRule
+	41, // 21: ashlar.row.LifecycleRule.tags:type_name -> ashlar.row.Tag
+	4,  // 22: ashlar.row.LifecycleRule.form:type_name -> ashlar.row.LifecycleRule.Form
+	13, // 23: ashlar.row.LifecycleRule.far_date:type_name -> ashlar.row.Instant
+	26, // 24: ashlar.row.LifecycleRule.transitions:type_name -> ashlar.row.Transition
+	13, // 25: ashlar.row.Transition.date:type_name -> ashlar.row.Instant
+	5,  // 26: ashlar.row.Encryption.mode:type_name -> ashlar.row.Encryption.Mode
+	29, // 27: ashlar.row.Notification.rules:type_name -> ashlar.row.NotificationRule
+	6,  // 28: ashlar.row.NotificationRule.kind:type_name -> ashlar.row.NotificationRule.Kind
+	39, // 29: ashlar.row.Object.checksum:type_name -> ashlar.row.Checksum
+	40, // 30: ashlar.row.Object.attributes:type_name -> ashlar.row.Attributes
+	42, // 31: ashlar.row.Object.extents:type_name -> ashlar.row.Extents
+	12, // 32: ashlar.row.Object.lock:type_name -> ashlar.row.Lock
+	27, // 33: ashlar.row.Object.encryption:type_name -> ashlar.row.Encryption
+	33, // 34: ashlar.row.Object.replication:type_name -> ashlar.row.Replication
+	34, // 35: ashlar.row.Replication.deliveries:type_name -> ashlar.row.Delivery
+	42, // 36: ashlar.row.Manifest.extents:type_name -> ashlar.row.Extents
+	40, // 37: ashlar.row.Upload.attributes:type_name -> ashlar.row.Attributes
+	12, // 38: ashlar.row.Upload.lock:type_name -> ashlar.row.Lock
+	27, // 39: ashlar.row.Upload.encryption:type_name -> ashlar.row.Encryption
+	39, // 40: ashlar.row.Part.checksum:type_name -> ashlar.row.Checksum
+	42, // 41: ashlar.row.Part.extents:type_name -> ashlar.row.Extents
+	32, // 42: ashlar.row.Done.object:type_name -> ashlar.row.Object
+	41, // 43: ashlar.row.Attributes.user:type_name -> ashlar.row.Tag
+	41, // 44: ashlar.row.Attributes.tags:type_name -> ashlar.row.Tag
+	43, // 45: ashlar.row.Extents.layouts:type_name -> ashlar.row.Layout
+	45, // 46: ashlar.row.Partition.former:type_name -> ashlar.row.Former
+	44, // 47: ashlar.row.Relocation.source:type_name -> ashlar.row.Partition
+	44, // 48: ashlar.row.Relocation.targets:type_name -> ashlar.row.Partition
+	7,  // 49: ashlar.row.Relocation.phase:type_name -> ashlar.row.Relocation.Phase
+	8,  // 50: ashlar.row.Copy.stage:type_name -> ashlar.row.Copy.Stage
+	41, // 51: ashlar.row.Redo.puts:type_name -> ashlar.row.Tag
+	50, // 52: ashlar.row.Redo.adds:type_name -> ashlar.row.Redo.Add
+	53, // [53:53] is the sub-list for method output_type
+	53, // [53:53] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	53, // [53:53] is the sub-list for extension extendee
+	0,  // [0:53] is the sub-list for field type_name
 }
 
 func init() { file_s3gw_store_row_row_proto_init() }
@@ -3896,8 +4684,8 @@ func file_s3gw_store_row_row_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_s3gw_store_row_row_proto_rawDesc), len(file_s3gw_store_row_row_proto_rawDesc)),
-			NumEnums:      7,
-			NumMessages:   35,
+			NumEnums:      9,
+			NumMessages:   42,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

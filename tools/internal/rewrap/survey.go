@@ -93,8 +93,19 @@ func (c *Cluster) survey(ctx context.Context, fn store.Resealer, wait bool) (*Re
 		return nil, err
 	}
 	began, report := time.Now(), &Report{Keys: []*Usage{}, Unsure: stranger(roster)}
+	before, _, err := store.LayoutDigest(ctx, c.Meta, c.Shards)
+	if err != nil {
+		return nil, err
+	}
 	if err := c.scan(ctx, roster, fn, report); err != nil {
 		return nil, err
+	}
+	after, settled, err := store.LayoutDigest(ctx, c.Meta, c.Shards)
+	if err != nil {
+		return nil, err
+	}
+	if !settled || after != before { // rows may have passed the scan
+		report.Unsure = cmp.Or(report.Unsure, "a bucket partition was being split or moved; repeat the command afterwards")
 	}
 	if err := c.buckets(ctx, roster, report); err != nil {
 		return nil, err

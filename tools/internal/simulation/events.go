@@ -45,6 +45,7 @@ var kinds = []struct {
 	{"remove-host", 1, (*world).removeHost},
 	{"double-groups", 2, (*world).doubleGroups},
 	{"add-shards", 2, (*world).addShards},
+	{"split-partition", 6, (*world).splitPartition},
 	{"change-code", 3, (*world).changeCode},
 	{"add-class", 2, (*world).addClass},
 	{"rewrite", 3, (*world).rewriteCode},

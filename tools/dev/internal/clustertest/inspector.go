@@ -79,8 +79,11 @@ func (in *Inspector) Extents(ctx context.Context, key string) (ashlar.BucketID, 
 		return id, nil, err
 	}
 	copy(id[:], b.Id)
-	slot := row.Slot{Bucket: id, Slot: row.SlotOf(id, key, len(b.Slots))}
-	shard := ashlar.ShardID(b.Slots[slot.Slot])
+	layout, err := row.PartitioningOf(&b)
+	if err != nil {
+		return id, nil, err
+	}
+	slot, shard := layout.Slot(layout.Of(key))
 	r, err := in.Meta.Get(ctx, shard, slot.Object(key))
 	if err != nil {
 		return id, nil, err

@@ -1,51 +1,82 @@
 package recovery
 
 import (
+	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
-
-	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"time"
 
 	"ashlar/daemon/meta/backup"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/store/row"
 	"ashlar/tools/dev"
+	"ashlar/tools/dev/devtest"
 	"ashlar/tools/dev/internal/clustertest"
+	"ashlar/tools/operate"
+	"ashlar/tools/recount"
 )
 
-// TestAddedShards stores a bucket on shards that were added to a running cluster, and restores
-// them from a backup.
-func TestAddedShards(t *testing.T) {
+// TestPartitionsOnAddedShards adds shards to a running cluster, splits a bucket and moves it there
+// under load, and restores a backup that was taken during a split.
+func TestPartitionsOnAddedShards(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
 	cfg.Members = 1
 	c := clustertest.StartOne(t, cfg)
 	first := len(c.Placement().Map().Shards)
-	total := first + 4
+	total := first + 2
 	if _, err := c.Placement().AddShards(t.Context(), total); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.Placement().Wait(t.Context(), func(m *topology.Map) bool { return m.StartedShards() == total }); err != nil {
+	if _, err := c.Placement().Wait(t.Context(), func(m *topology.Map) bool { return m.StartedShards() == total && m.PartitionsMove }); err != nil {
 		t.Fatal(err)
 	}
 	client := clustertest.S3Client(t, c.S3(), cfg)
-	for n := 0; ; n++ { // the id of a bucket, which is random, decides its shards
-		clustertest.MakeBucket(t, client)
-		var b row.Bucket
-		r, err := clustertest.Inspect(c).Meta.Get(t.Context(), 0, row.BucketKey(clustertest.BucketName))
-		if err != nil || row.Decode(r.Key, r.Value, &b) != nil || n == 200 {
-			t.Fatalf("bucket %d is on shards %v: %v", n, b.Slots, err)
+	clustertest.MakeBucket(t, client)
+	var objects []clustertest.Object
+	stop := make(chan struct{})
+	var load sync.WaitGroup
+	load.Go(func() {
+		for i := 0; ; i++ {
+			o := clustertest.Object{Key: fmt.Sprint("key-", i), Body: []byte{byte(i)}}
+			if err := clustertest.Put(t.Context(), client, o); err != nil {
+				t.Error(err)
+			}
+			objects = append(objects, o)
+			select {
+			case <-stop:
+				return
+			case <-time.After(50 * time.Millisecond):
+			}
 		}
-		if int(b.Slots[1]) >= first && int(b.Slots[2]) >= first {
-			break
+	})
+	ask := func(change ...string) (p operate.Partitions) {
+		b, err := c.Ask(t.Context(), operate.BucketPartitions, append([]string{clustertest.BucketName}, change...))
+		if err != nil || json.Unmarshal(b, &p) != nil || p.Rejected != "" {
+			t.Fatalf("%v: %s, %v", change, b, err)
 		}
-		if _, err := client.DeleteBucket(t.Context(), &s3.DeleteBucketInput{Bucket: new(clustertest.BucketName)}); err != nil {
-			t.Fatal(err)
-		}
+		return p
 	}
-	objects := clustertest.Samples(44, "added")
-	clustertest.PutAll(t, client, objects)
+	await := func() {
+		devtest.Eventually(t, clustertest.HealBound, func() error {
+			if r := ask().Relocation; r != nil {
+				return fmt.Errorf("%+v", r)
+			}
+			return nil
+		})
+	}
+	for _, change := range [][]string{{"split", "0"}, {"move", "1", fmt.Sprint(total - 1)}} {
+		ask(change...)
+		await()
+	}
+	close(stop)
+	load.Wait()
+	ask("split", "1")
+	for r := ask().Relocation; r != nil && r.Phase == "preparing"; r = ask().Relocation {
+		time.Sleep(time.Millisecond)
+	}
 
 	path := filepath.Join(t.TempDir(), "backup")
 	file, err := os.Create(path)
@@ -65,4 +96,9 @@ func TestAddedShards(t *testing.T) {
 	}
 	t.Cleanup(c.Close)
 	clustertest.CheckAll(t, clustertest.S3Client(t, c.S3(), cfg), objects, "after the restore")
+	await()
+	counted, err := recount.Of(t.Context(), clustertest.Inspect(c).Meta, clustertest.BucketName)
+	if n := len(ask().Partitions.Partitions); err != nil || counted.Err() != nil || counted.Rows.Objects != int64(len(objects)) || n != 6 {
+		t.Errorf("%d partitions with %+v, want 6 with %d objects: %v", n, counted, len(objects), err)
+	}
 }

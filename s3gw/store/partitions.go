@@ -1,0 +1,182 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/zeebo/xxh3"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/store/row"
+)
+
+// What operators see of partitions, and ask of them.
+
+// Partitions is how the keys of a bucket are spread. Fields are only ever added.
+type Partitions struct {
+	Bucket     string      `json:"bucket"`
+	Partitions []Partition `json:"partitions"`
+	// Relocation is the split or move that is in progress, if any.
+	Relocation *Relocation `json:"relocation,omitempty"`
+}
+
+// Partition is a share of a bucket's keys.
+type Partition struct {
+	Number int            `json:"number"`
+	Shard  ashlar.ShardID `json:"shard"`
+	// OneIn says that it has one key in so many.
+	OneIn int `json:"one_in"`
+	// Versions counts delete markers too. Error says why they cannot be counted.
+	Versions int64  `json:"versions"`
+	Error    string `json:"error,omitempty"`
+}
+
+// Relocation is a move to one shard, or a split onto two.
+type Relocation struct {
+	Partition int              `json:"partition"`
+	Shards    []ashlar.ShardID `json:"shards"`
+	// Phase is preparing, copying, switching, cleaning, cancelling or discarding.
+	Phase string `json:"phase"`
+	// Error is that of the last attempt.
+	Error string `json:"error,omitempty"`
+}
+
+// ErrRelocating says that a partition of the bucket is being split or moved: one does at a time.
+var ErrRelocating = errors.New("a partition of the bucket is being split or moved: wait until that is done")
+
+// Partitions lists those of a bucket. Errors: ErrNoSuchBucket.
+func (s *Store) Partitions(ctx context.Context, name string) (*Partitions, error) {
+	var out *Partitions
+	var j *relocation
+	var b *bucket
+	for settled := false; !settled; { // the bucket must not be older than the end of a relocation
+		before, err := s.lookupFresh(ctx, name)
+		if err == nil {
+			j, err = s.relocationOf(ctx, before.ID)
+		}
+		if err == nil {
+			b, err = s.lookupFresh(ctx, name)
+		}
+		if err != nil {
+			return nil, fail("partitions", name, err)
+		}
+		settled, out = b.ID == before.ID && b.rec.Layout == before.rec.Layout, &Partitions{Bucket: name}
+	}
+	if j != nil {
+		out.Relocation = &Relocation{Partition: int(j.Number), Phase: strings.ToLower(j.Phase.String()), Error: j.Error}
+		for _, t := range j.Targets {
+			out.Relocation.Shards = append(out.Relocation.Shards, ashlar.ShardID(t.Shard))
+		}
+	}
+	silent := map[ashlar.ShardID]error{}
+	for _, sl := range b.slots() {
+		h, err := holding{}, silent[sl.shard]
+		if err == nil {
+			h, _, _, err = s.holding(ctx, sl)
+		}
+		p := Partition{Number: sl.number, Shard: sl.shard, OneIn: b.oneIn(sl), Versions: h.held.objects}
+		switch {
+		case err == ErrRelocated && j != nil && int(j.Number) == sl.number:
+			p.Error = "it is switching"
+		case err == ErrRelocated:
+			p.Error = "its shard does not have it"
+		case err != nil:
+			p.Error, silent[sl.shard] = err.Error(), err
+		}
+		out.Partitions = append(out.Partitions, p)
+	}
+	return out, nil
+}
+
+// oneIn says that a partition has one key in so many.
+func (b *bucket) oneIn(sl slot) int { return len(b.rec.Slots) << b.layout.Partitions[sl.number].Depth }
+
+// onPartition runs fn on a bucket that has the partition and no relocation, until fn is not overtaken.
+func (s *Store) onPartition(ctx context.Context, op, name string, number int, fn func(*bucket) error) error {
+	for n := 0; ; n++ {
+		b, err := s.lookupFresh(ctx, name)
+		if err != nil {
+			return fail(op, name, err)
+		}
+		switch j, err := s.relocationOf(ctx, b.ID); {
+		case err != nil:
+			return fail(op, name, err)
+		case number < 0 || number >= len(b.layout.Partitions):
+			return fail(op, name, invalid("the bucket has %d partitions, numbered from 0", len(b.layout.Partitions)))
+		case j != nil:
+			return fail(op, name, ErrRelocating)
+		}
+		err = fn(b)
+		if _, _, changed := conditionAt(err); !changed || !pause(ctx, n) {
+			return fail(op, name, err)
+		}
+	}
+}
+
+// SplitPartition begins to divide a partition between the two smallest shards. One half keeps the
+// number, the other gets the next free one. Errors: ErrNoSuchBucket, ErrRelocating; kinds besides:
+// Invalid, Denied.
+func (s *Store) SplitPartition(ctx context.Context, name string, number int) error {
+	return s.onPartition(ctx, "split partition", name, number, func(b *bucket) error {
+		z, err := s.measure(ctx, partitionBytesDefault)
+		if err != nil {
+			return err
+		}
+		return s.beginRelocation(ctx, b, number, z.assign(b, b.slot(number), 2)...)
+	})
+}
+
+// MovePartition begins to move a partition, unless it is on that shard. Errors: those of SplitPartition.
+func (s *Store) MovePartition(ctx context.Context, name string, number int, to ashlar.ShardID) error {
+	return s.onPartition(ctx, "move partition", name, number, func(b *bucket) error {
+		if b.slot(number).shard == to {
+			return nil
+		}
+		return s.beginRelocation(ctx, b, number, to)
+	})
+}
+
+// CancelRelocation gives up the split or move in a bucket, if there is one. It is Denied once the
+// switch has begun. Errors: ErrNoSuchBucket.
+func (s *Store) CancelRelocation(ctx context.Context, name string) error {
+	ctx = meta.WithJournaled(ctx, true)
+	for n := 0; ; n++ {
+		b, err := s.lookupFresh(ctx, name)
+		var j *relocation
+		if err == nil {
+			j, err = s.relocationOf(ctx, b.ID)
+		}
+		switch {
+		case j == nil || j.Phase >= row.Relocation_CANCELLING:
+		case j.Phase == row.Relocation_PREPARING: // the source must have the guard that the cancellation starts from
+			if err = s.prepare(ctx, j, b); err == nil {
+				continue
+			}
+		case j.Phase == row.Relocation_COPYING:
+			err = s.enterPhase(ctx, j, b, row.Relocation_CANCELLING)
+		default:
+			err = ashlar.E("store", "", ashlar.Denied, errors.New("the rows are copied, and the switch cannot be taken back"))
+		}
+		if _, _, changed := conditionAt(err); !changed || !pause(ctx, n) {
+			return fail("cancel relocation", name, err)
+		}
+	}
+}
+
+// LayoutDigest changes whenever a partition begins or ends to move. A scan of all shards has seen
+// every row if the digest is the same before and after, and settled is true.
+func LayoutDigest(ctx context.Context, m meta.Store, shards int) (digest uint64, settled bool, err error) {
+	buckets, err := NewReferences(m).directory(ctx)
+	settled = true
+	for id, b := range buckets {
+		if b.rec.Layout > 0 {
+			digest += xxh3.HashSeed(id[:], b.rec.Layout)
+		}
+		for _, sl := range b.slots() {
+			settled = settled && !sl.logged && int(sl.shard) < shards
+		}
+	}
+	return digest, settled, err
+}

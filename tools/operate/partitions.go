@@ -1,0 +1,93 @@
+package operate
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strconv"
+	"text/tabwriter"
+
+	"ashlar"
+	"ashlar/s3gw/store"
+)
+
+// BucketPartitions lists the partitions of BUCKET. Further arguments first begin a change:
+// "split" NUMBER, "move" NUMBER SHARD, or "cancel".
+const BucketPartitions = "bucket partitions"
+
+// Partitions is its answer.
+type Partitions struct {
+	store.Partitions
+	// Rejected says why a change was not begun, Invalid that its arguments are wrong.
+	Rejected string `json:"rejected,omitempty"`
+	Invalid  bool   `json:"invalid,omitempty"`
+}
+
+func (c *Cluster) partitions(ctx context.Context, bucket string, change []string) (*Partitions, error) {
+	s := store.New(c.Meta, nil, c.Maps, store.Options{})
+	defer s.Close()
+	var numbers []int
+	for _, arg := range change[min(1, len(change)):] {
+		n, err := strconv.ParseUint(arg, 10, 31)
+		if err != nil {
+			return nil, err
+		}
+		numbers = append(numbers, int(n))
+	}
+	var err error
+	switch {
+	case len(change) == 0:
+	case change[0] == "split" && len(numbers) == 1:
+		err = s.SplitPartition(ctx, bucket, numbers[0])
+	case change[0] == "move" && len(numbers) == 2:
+		err = s.MovePartition(ctx, bucket, numbers[0], ashlar.ShardID(numbers[1]))
+	case change[0] == "cancel" && len(numbers) == 0:
+		err = s.CancelRelocation(ctx, bucket)
+	default:
+		err = fmt.Errorf("the change %q is not known here", change)
+	}
+	out := &Partitions{Invalid: ashlar.Is(err, ashlar.Invalid)}
+	if out.Invalid || ashlar.Is(err, ashlar.Denied) {
+		out.Rejected = cause(err).Error()
+	} else if err != nil {
+		return nil, err
+	}
+	list, err := s.Partitions(ctx, bucket)
+	if err != nil {
+		return nil, err
+	}
+	out.Partitions = *list
+	return out, nil
+}
+
+// cause leaves out the names of the operations.
+func cause(err error) error {
+	if e, ok := err.(*ashlar.Error); ok && e.Err != nil {
+		return cause(e.Err)
+	}
+	return err
+}
+
+// Render prints it for people.
+func (p *Partitions) Render(w io.Writer) error {
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(t, "PARTITION\tSHARD\tKEYS\tVERSIONS")
+	for _, one := range p.Partitions.Partitions {
+		versions := fmt.Sprint(one.Versions)
+		if one.Error != "" {
+			versions = "unknown: " + one.Error
+		}
+		fmt.Fprintf(t, "%d\t%d\t1/%d\t%s\n", one.Number, one.Shard, one.OneIn, versions)
+	}
+	if r := p.Relocation; r != nil {
+		if len(r.Shards) == 1 {
+			fmt.Fprintf(t, "Partition %d is moving to shard %d: %s.\n", r.Partition, r.Shards[0], r.Phase)
+		} else {
+			fmt.Fprintf(t, "Partition %d is being split onto shards %d and %d: %s.\n", r.Partition, r.Shards[0], r.Shards[1], r.Phase)
+		}
+		if r.Error != "" {
+			fmt.Fprintf(t, "The last attempt failed: %s\n", r.Error)
+		}
+	}
+	return t.Flush()
+}
