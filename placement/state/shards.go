@@ -33,7 +33,8 @@ import (
 //     only when the leader was heard lately and reports the last one as
 //     committed: so there is a live majority, and the one that is replaced is
 //     not needed for it. The exception is the new replica of a change under way:
-//     if its host is given up before it votes, another one takes its place.
+//     if its host is given up before it votes, another one takes its place, or the
+//     one that it was to replace stays, which still votes and has its data.
 //   - The list that a leader follows is ordered by Moved, which travels in the
 //     change itself: a leader with an older map cannot undo a newer change.
 //   - A replica loses its data only when the map names it no more, which is after
@@ -257,7 +258,10 @@ func (s *Machine) heal(now time.Time, i int, may bool) int {
 		if at < 0 {
 			return 0
 		}
-		if host, ok := s.seat(i, at); ok {
+		if k := s.reinstatable(i, at); k >= 0 {
+			sh = &s.edit().Shards[i]
+			sh.Replicas[at], sh.Leaving[k], sh.Moved = sh.Leaving[k], sh.Replicas[at], s.nextEpoch()
+		} else if host, ok := s.seat(i, at); ok {
 			s.replace(i, at, host)
 		} else if sh.Replicas[at].ID == sh.Joining {
 			s.withdraw(i, at)
@@ -273,6 +277,18 @@ func (s *Machine) heal(now time.Time, i int, may bool) int {
 	}
 	s.replace(i, at, host)
 	return 1
+}
+
+// reinstatable returns the leaving voter that should stay, because the replica at that position,
+// which was to replace it, is gone and another is offline too; otherwise -1. A further new replica
+// would never start: too few could confirm that it has not voted before.
+func (s *Machine) reinstatable(i, at int) int {
+	sh, report := &s.Map().Shards[i], s.shards[ashlar.ShardID(i)]
+	offline := func(r topology.Replica) bool { return !s.hostIs(r.Host, topology.HostUp) || s.lost(r) }
+	if !slices.ContainsFunc(sh.Replicas, func(r topology.Replica) bool { return r != sh.Replicas[at] && offline(r) }) {
+		return -1
+	}
+	return slices.IndexFunc(sh.Leaving, func(r topology.Replica) bool { return !offline(r) && slices.Contains(report.Voters, r.ID) })
 }
 
 // pending reports whether the replica is in the list and does not vote yet.

@@ -233,3 +233,26 @@ func TestRollbackWaitsForTheOperator(t *testing.T) {
 	r.run(time.Second)
 	r.want(health.Healthy, "ok")
 }
+
+func TestMoveIsUndoneWhenItsTargetAndAnotherReplicaAreLost(t *testing.T) {
+	r := newShardRig(t, 3)
+	r.settle()
+	r.join("h4")
+	r.join("h5")
+	r.run(time.Second)
+	stays := r.replicaOn(2)
+	if _, err := r.s.Move(r.now, 0, "h2", "h4"); err != nil {
+		t.Fatal(err)
+	}
+	r.hosts = slices.Delete(r.hosts, 3, 4)
+	r.run(50 * time.Second)
+	r.hosts = slices.Delete(r.hosts, 2, 3)
+	r.run(10 * time.Second)
+	if err := r.s.DeclareLost(r.now, []string{"h4"}); err != nil {
+		t.Fatal(err)
+	}
+	r.run(2 * time.Second)
+	if sh := r.shard(); sh.Changing() || !slices.Contains(sh.Replicas, topology.Replica{ID: stays, Host: 2}) {
+		t.Errorf("replica %d still votes and should stay: %+v", stays, sh)
+	}
+}
