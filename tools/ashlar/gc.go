@@ -21,7 +21,7 @@ func gcCommand() *cobra.Command {
 Deleted and replaced data stays in its metadata shard's trash for trash-grace. Orphans, such as
 the pieces of an interrupted upload, are found by a scan and freed after a second check.`,
 	}
-	var status, explain, release askFlags
+	var status, explain askFlags
 	cmd.AddCommand(
 		status.command(&cobra.Command{
 			Use:   "status",
@@ -34,17 +34,33 @@ the pieces of an interrupted upload, are found by a scan and freed after a secon
 			Example: "  ashlar gc explain photos/2026/stone.jpg\n  ashlar gc explain 2fba12c403e3909a7b4e31626446c8f4",
 			Args:    exactArgs(1, "BUCKET/KEY or the id of a stripe"),
 		}, operate.GarbageExplain, nil, func() rendered { return &operate.Held{} }),
-		release.command(&cobra.Command{
-			Use:   "release",
-			Short: "After a restore, allow data newer than the backup to be freed",
-			Long: `After a restore, allow data newer than the backup to be freed.
+		gcReleaseCommand(),
+	)
+	return cmd
+}
+
+func gcReleaseCommand() *cobra.Command {
+	var flags askFlags
+	var acceptLoss bool
+	cmd := flags.command(&cobra.Command{
+		Use:   "release",
+		Short: "After a restore, allow data newer than the backup to be freed",
+		Long: `After a restore, allow data newer than the backup to be freed.
 
 Objects written after the backup have pieces but no metadata. They are kept, and counted by
 ashlar gc status, until you run this command. They are then freed as garbage. This cannot be
-undone. After ashlar recover, the same holds for all pieces without metadata.`,
-			Args: cobra.NoArgs,
-		}, operate.GarbageRelease, nil, func() rendered { return &operate.Restored{} }),
-	)
+undone. After ashlar recover, the same holds for all pieces without metadata.
+
+The command is rejected until the data check has found every object readable: the kept pieces
+may be the only copy of an object that was rewritten or transitioned after the backup.`,
+		Args: cobra.NoArgs,
+	}, operate.GarbageRelease, func(_ *cobra.Command, args []string) ([]string, error) {
+		if acceptLoss {
+			args = []string{operate.AcceptDataLoss}
+		}
+		return args, nil
+	}, func() rendered { return &operate.Restored{} })
+	cmd.Flags().BoolVar(&acceptLoss, operate.AcceptDataLoss, false, "free the pieces even if they are the only copy of unreadable objects")
 	return cmd
 }
 

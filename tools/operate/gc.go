@@ -44,13 +44,48 @@ func (r *Restored) Render(w io.Writer) error {
 	return err
 }
 
+// AcceptDataLoss is the argument of GarbageRelease that releases although objects are unreadable.
+const AcceptDataLoss = "accept-data-loss"
+
 // release lets what is newer than the backup be freed.
-func (c *Cluster) release(ctx context.Context) (*Restored, error) {
+func (c *Cluster) release(ctx context.Context, acceptLoss bool) (*Restored, error) {
 	from := c.Maps().Restore
 	if from.Created.IsZero() {
 		return nil, errors.New("nothing is kept for a restore: the cluster was not restored from a backup, or it was released before")
 	}
+	if !acceptLoss {
+		if err := c.allReadable(ctx); err != nil {
+			return nil, err
+		}
+	}
 	return &Restored{from.Backup.String(), from.Created}, c.Release(ctx, from.Backup)
+}
+
+// allReadable is Denied unless the data check has found every object readable. A restored row may
+// name pieces that a rewrite has freed since, and then the kept pieces are the only copy.
+func (c *Cluster) allReadable(ctx context.Context) error {
+	st, err := c.Status(ctx)
+	for end := time.Now().Add(CallMax / 2); err == nil && st.CheckPending && st.UnreadableStripes == 0 && time.Now().Before(end); {
+		select {
+		case <-time.After(time.Second):
+			st, err = c.Status(ctx)
+		case <-ctx.Done():
+			err = context.Cause(ctx)
+		}
+	}
+	var why string
+	switch {
+	case err != nil:
+		return err
+	case st.UnreadableStripes > 0:
+		why = fmt.Sprintf("%d stripes cannot be read, and the kept pieces may be the only copy of objects that were rewritten or replaced since. "+
+			"`ashlar status` names the objects: bring back offline disks, restore a later backup, run `ashlar recover`, or delete them", st.UnreadableStripes)
+	case st.CheckPending || st.CheckError != "":
+		why = "the data check has not yet shown that every object can be read without the kept pieces. Retry when `ashlar status` no longer lists the check"
+	default:
+		return nil
+	}
+	return ashlar.E(GarbageRelease, "", ashlar.Denied, fmt.Errorf("%s. --%s frees the pieces anyway, which may lose objects permanently", why, AcceptDataLoss))
 }
 
 // ShardGarbage is the trash list of one shard.

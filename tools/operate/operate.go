@@ -39,8 +39,8 @@ type Cluster struct {
 // The questions that Do knows.
 const (
 	GarbageStatus  = "gc status"
-	GarbageExplain = "gc explain" // WHAT
-	GarbageRelease = "gc release"
+	GarbageExplain = "gc explain"   // WHAT
+	GarbageRelease = "gc release"   // nothing, or AcceptDataLoss
 	BucketQuota    = "bucket quota" // BUCKET, or QuotaArgs
 	BucketAck      = "bucket ack"   // BUCKET, and a word to change it
 	NotifyStatus   = "notify status"
@@ -88,7 +88,7 @@ func Do(ctx context.Context, c *Cluster, question string, args []string) ([]byte
 	case question == Keyring && len(args) == 1:
 		answer, err = c.keyring(ctx, args[0])
 	case question == GarbageRelease:
-		answer, err = c.release(ctx)
+		answer, err = c.release(ctx, len(args) == 1 && args[0] == AcceptDataLoss)
 	default:
 		err = fmt.Errorf("question %q with %d arguments is not known here", question, len(args))
 	}
