@@ -2,6 +2,9 @@ package store
 
 import (
 	"context"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
 
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/store/row"
@@ -11,7 +14,7 @@ import (
 // names of those that did not. A recovery brings each shard back as of another moment. A partition
 // without its marker would reject writes, and one without its marks would overwrite versions.
 //
-// It only opens partitions and adds protection, and may run beside gateways.
+// It only opens partitions, adds protection and stops lifecycle rules, and may run beside gateways.
 func MendBuckets(ctx context.Context, m meta.Store) (names []string, err error) {
 	s := New(m, nil, nil, Options{})
 	for start := []byte{row.KindBucket}; start != nil; {
@@ -142,8 +145,9 @@ func (s *Store) mendSlot(ctx context.Context, b *bucket, sl slot) (bool, error) 
 			}
 		}
 	}
-	if len(txn.Puts) == 0 {
-		return false, nil
+	differs, err := s.mendRules(ctx, b, sl, txn)
+	if err != nil || len(txn.Puts) == 0 {
+		return differs, err
 	}
 	fresh, err := s.directory(ctx, b.Name)
 	if err == nil && (fresh == nil || fresh.version != b.version) {
@@ -153,4 +157,35 @@ func (s *Store) mendSlot(ctx context.Context, b *bucket, sl slot) (bool, error) 
 		err = s.commitIn(ctx, sl, txn)
 	}
 	return err == nil, err
+}
+
+// mendRules reports whether a partition has other lifecycle rules than the record, and lets txn
+// remove those that the record lacks. It adds none: the record may be the older of the two, and
+// a rule that was withdrawn must not delete again.
+func (s *Store) mendRules(ctx context.Context, b *bucket, sl slot, txn *meta.Txn) (differs bool, err error) {
+	r, err := s.getIn(ctx, sl, sl.Mark(row.MarkRules))
+	var m row.LifecycleMark
+	if r != nil {
+		err = row.Decode(r.Key, r.Value, &m)
+	}
+	if err != nil {
+		return false, err
+	}
+	// Releases encode the same rules differently.
+	has, wanted := rowLifecycle(lifecycleConfig(m.Lifecycle)), rowLifecycle(b.life)
+	count := len(has.GetRules())
+	if differs = count+len(wanted.GetRules()) > 0 && !proto.Equal(has, wanted); !differs || count == 0 {
+		return differs, nil
+	}
+	has.Rules = slices.DeleteFunc(has.Rules, func(rule *row.LifecycleRule) bool {
+		return !slices.ContainsFunc(wanted.GetRules(), func(w *row.LifecycleRule) bool { return proto.Equal(rule, w) })
+	})
+	if len(has.Rules) == count {
+		return true, nil
+	}
+	if m.Lifecycle = has; len(has.Rules) == 0 {
+		m.Lifecycle = nil
+	}
+	txn.Conds = append(txn.Conds, meta.Cond{Key: r.Key, Kind: meta.CondVersion, Version: r.Version})
+	return true, putRules(txn, sl, &m)
 }

@@ -7,6 +7,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/metatest"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
 )
 
@@ -54,6 +55,49 @@ func TestMendBuckets(t *testing.T) {
 			}
 			if open, _, err := s.markers(ctx, sl, generationFirst); open == nil {
 				t.Errorf("the partition is not open: %v", err)
+			}
+		})
+	}
+}
+
+func TestMendLeavesOnlyRulesThatBothHave(t *testing.T) {
+	a, b := lifecycle.Rule{Enabled: true, Prefix: "a", Days: 1}, lifecycle.Rule{Enabled: true, Prefix: "b", Days: 1}
+	longer := lifecycle.Rule{Enabled: true, Prefix: "b", Days: 99}
+	for name, c := range map[string]struct {
+		record, partition []lifecycle.Rule
+		reported          int
+		left              string
+	}{
+		"equal":             {[]lifecycle.Rule{a, b}, []lifecycle.Rule{a, b}, 0, ""},
+		"all withdrawn":     {nil, []lifecycle.Rule{a, b}, 1, "ab"},
+		"one changed":       {[]lifecycle.Rule{a, longer}, []lifecycle.Rule{a, b}, 1, "b"},
+		"the record is old": {[]lifecycle.Rule{a, b}, []lifecycle.Rule{a}, 1, "b"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := daily(t)
+			r.put(t, "b", "a", "content")
+			r.put(t, "b", "b", "content")
+			if c.record != nil {
+				r.rule(t, c.record...)
+			}
+			bucket, err := r.directory(r.ctx, "b")
+			want(t, err, nil)
+			for _, sl := range bucket.slots() {
+				want(t, r.markRules(r.ctx, bucket, sl, &row.Bucket{Lifecycle: rowLifecycle(&lifecycle.Config{Rules: c.partition})}), nil)
+			}
+			r.pass(t, 0)
+			if names, err := MendBuckets(r.ctx, r.meta); err != nil || len(names) != c.reported {
+				t.Errorf("mended %q: %v", names, err)
+			}
+			r.pass(t, 3)
+			left := ""
+			for _, key := range []string{"a", "b"} {
+				if _, err := r.HeadObject(r.ctx, "b", key, ""); err == nil {
+					left += key
+				}
+			}
+			if left != c.left {
+				t.Errorf("objects %q are left, want %q", left, c.left)
 			}
 		})
 	}

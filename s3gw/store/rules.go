@@ -26,13 +26,8 @@ func (s *Store) changeRules(ctx context.Context, b *bucket, sl slot, fn func(*ro
 		if old.version == 0 && m.Lifecycle == nil && m.Feed == nil && !m.Guarded {
 			return nil // there is nothing to take away
 		}
-		m.Format = row.FormatOf(m)
-		for which, m := range map[byte]row.Message{row.MarkLifecycle: &row.Mark{Format: row.Format}, row.MarkRules: m} {
-			value, err := row.Encode(m)
-			if err != nil {
-				return err
-			}
-			txn.Puts = append(txn.Puts, meta.Put{Key: sl.Mark(which), Value: value})
+		if err := putRules(txn, sl, m); err != nil {
+			return err
 		}
 		err = s.commitIn(ctx, sl, txn)
 		switch at, _, refused := conditionAt(err); {
@@ -44,4 +39,17 @@ func (s *Store) changeRules(ctx context.Context, b *bucket, sl slot, fn func(*ro
 		pause(ctx, n)
 	}
 	return errContended
+}
+
+// putRules adds the rules of a slot to a transaction, with the mark that writes depend on.
+func putRules(txn *meta.Txn, sl slot, m *row.LifecycleMark) error {
+	m.Format = row.FormatOf(m)
+	for which, m := range map[byte]row.Message{row.MarkLifecycle: &row.Mark{Format: row.Format}, row.MarkRules: m} {
+		value, err := row.Encode(m)
+		if err != nil {
+			return err
+		}
+		txn.Puts = append(txn.Puts, meta.Put{Key: sl.Mark(which), Value: value})
+	}
+	return nil
 }
