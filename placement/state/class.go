@@ -29,7 +29,7 @@ type ClassChange struct {
 	Small       ashlar.Code      `json:"small_code,omitzero"`
 	SmallMax    uint32           `json:"small_max_bytes,omitempty"`
 	StripeBytes uint32           `json:"stripe_bytes,omitempty"`
-	// AcceptLess allows a code that tolerates fewer failures than the one before, or none.
+	// AcceptLess allows a code or medium that tolerates fewer failures than the one before, or none.
 	AcceptLess bool `json:"accept_less,omitempty"`
 }
 
@@ -191,18 +191,65 @@ func (s *Machine) setTable(m *topology.Map, t int, to topology.Table, acceptLess
 	if acceptLess {
 		return nil
 	}
+	return s.checkRedundancy(m, t, disks)
+}
+
+// checkRedundancy rejects a changed table of m whose objects will tolerate fewer failures than
+// they do under the current map, or none. Disks are those of its medium.
+func (s *Machine) checkRedundancy(m *topology.Map, t int, disks []layout.Disk) error {
 	const remedy = "pass --accept-less-redundancy to use it anyway"
-	for _, code := range [2][2]ashlar.Code{{was.Large, to.Large}, {was.Small, to.Small}} {
-		before, after := health.Tolerated(m.View(t), code[0]), health.Tolerated(m.View(t), code[1])
+	old, to := s.Map(), m.Table(t)
+	class, exists := old.Class(to.Class)
+	from := int(class.Table)
+	if to.ForSmall {
+		from, class.Large, class.Medium = int(class.SmallTable), class.Small, class.SmallMedium
+	}
+	if !exists {
+		class = topology.Class{}
+	}
+	moves := exists && (to.Medium != class.Medium || from != t)
+	codes := [][2]ashlar.Code{{class.Large, to.Large}, {class.Small, to.Small}}
+	for _, f := range to.Former {
+		codes = append(codes, [2]ashlar.Code{f.Code, f.Code})
+	}
+	if codes = slices.DeleteFunc(codes, func(c [2]ashlar.Code) bool { return c[0] == c[1] && !moves }); len(codes) == 0 {
+		return nil
+	}
+	planned, err := onMedium(m.View(t), disks)
+	if err != nil {
+		return rejectClass(ashlar.Denied, "%s: %s", describe(to), reason(err))
+	}
+	for _, code := range codes {
+		before, after := health.Tolerated(old.View(from), code[0]), health.Tolerated(planned, code[1])
 		switch {
-		case code[0] == code[1]:
-		case code[1].M == 0:
+		case code[1].M == 0 && code[0] != code[1]:
 			return rejectClass(ashlar.Denied, "%v has no parity, so every failed disk loses objects: %s", code[1], remedy)
-		case exists && before.Worst(after) != before:
+		case !exists || before.Worst(after) == before:
+		case moves:
+			return rejectClass(ashlar.Denied, "%v tolerates the loss of %s now, and %v on %v disks only of %s: add such disks to other hosts, or %s",
+				code[0], inWords(before), code[1], to.Medium, inWords(after), remedy)
+		default:
 			return rejectClass(ashlar.Denied, "%v tolerates the loss of %s, and %v only of %s: %s", code[0], inWords(before), code[1], inWords(after), remedy)
 		}
 	}
 	return nil
+}
+
+// onMedium returns the view of a table, with a new layout if a plan has yet to move it to the
+// disks of its medium.
+func onMedium(view *topology.Map, disks []layout.Disk) (*topology.Map, error) {
+	table := view.Table(0)
+	misplaced := func(n topology.DiskNum) bool { return !table.Medium.Accepts(view.Disks[n].Medium) }
+	if !slices.ContainsFunc(view.Groups, func(g topology.Group) bool { return slices.ContainsFunc(g.Disks, misplaced) }) {
+		return view, nil
+	}
+	rows, err := layout.Build(disks, len(view.Groups), table.Width(), table.Small.Pieces())
+	planned := *view
+	planned.Groups = make([]topology.Group, len(rows))
+	for g, row := range rows {
+		planned.Groups[g].Disks = row
+	}
+	return &planned, err
 }
 
 func inWords(s health.Survival) string {

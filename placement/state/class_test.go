@@ -266,3 +266,31 @@ func TestOperatorOverrulesTheMedium(t *testing.T) {
 		}
 	}
 }
+
+func TestMediumOfOneServerNeedsConsent(t *testing.T) {
+	ssd := new(topology.MediumSSD)
+	for _, change := range []ClassChange{{Medium: ssd}, {SmallMedium: ssd}} {
+		c := newMixedCrew(t)
+		c.must(c.setClass(ClassChange{Name: topology.Standard, Large: code(2, 1), AcceptLess: true}))
+		c.found()
+		for h := range c.beats {
+			for d := range c.beats[h].Disks {
+				c.beats[h].Disks[d].Drive.Medium = []topology.Medium{topology.MediumSSD, topology.MediumHDD}[min(h, 1)]
+			}
+		}
+		c.pass(time.Second)
+		change.Name = topology.Standard
+		epoch := c.m().Epoch
+		if err := c.setClass(change); !ashlar.Is(err, ashlar.Denied) || !strings.Contains(err.Error(), "0 hosts or 0 zones: add such disks") || c.m().Epoch != epoch {
+			t.Errorf("%v: %v", change, err)
+		}
+		change.AcceptLess = true
+		c.must(c.setClass(change))
+		c.must(c.setClass(ClassChange{Name: topology.Standard, StripeBytes: 2 * ashlar.MiB}))
+	}
+}
+
+func TestMediumOfEveryServerNeedsNoConsent(t *testing.T) {
+	c := newMixedCrew(t)
+	c.must(c.setClass(ClassChange{Name: topology.Standard, Large: code(8, 4), Medium: new(topology.MediumHDD), SmallMedium: new(topology.MediumSSD)}))
+}

@@ -34,7 +34,7 @@ and 2 cannot run a cluster that has one.`,
 New objects get the new codes and sizes. Stored objects stay readable and are repaired as before;
 "ashlar plan" shows what it takes to rewrite them, or to move them to a new medium.
 The change is rejected with exit code 3 if the disks do not allow it, and without
---accept-less-redundancy also if the new code tolerates fewer failures.`,
+--accept-less-redundancy also if the new code or medium tolerates fewer failures.`,
 		Example: "  ashlar class set STANDARD --code 8+4",
 	}))
 	return cmd
@@ -110,7 +110,7 @@ func classChangeCommand(create bool, cmd *cobra.Command) *cobra.Command {
 	for _, name := range settings {
 		f.Lookup(name).DefValue = ""
 	}
-	f.BoolVar(&change.AcceptLess, "accept-less-redundancy", false, "proceed even if a code tolerates fewer failures than before, or none")
+	f.BoolVar(&change.AcceptLess, "accept-less-redundancy", false, "proceed even if a code or medium tolerates fewer failures than before, or none")
 	f.BoolVar(&asJSON, "json", false, "print one line of JSON")
 	cmd.Args = exactArgs(1, "the name of a class, for example STANDARD")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
