@@ -35,6 +35,16 @@ func (u *upload) placeable(m *topology.Map, s ashlar.Stripe) error {
 	return nil
 }
 
+// stillPlaceable rejects an upload whose code was retired while its body arrived. Nobody would
+// rebuild or move its pieces at the positions that are gone.
+func (u *upload) stillPlaceable() error {
+	m, err := u.c.formed("stripe: write")
+	for i := 0; i < len(u.flights) && err == nil; i++ {
+		err = u.placeable(m, u.flights[i].stripe)
+	}
+	return err
+}
+
 // mapFor returns the map for reading a stripe. It waits a moment if the stripe was written under a
 // newer one, with a new table or wider groups.
 func (c *Coordinator) mapFor(ctx context.Context, s ashlar.Stripe) (*topology.Map, error) {

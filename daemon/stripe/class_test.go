@@ -119,3 +119,21 @@ func TestDeleteSucceedsAfterTheGroupsGotNarrower(t *testing.T) {
 		t.Errorf("%d pieces are left: %v", k.stored(), err)
 	}
 }
+
+// onRead is an empty reader with a side effect.
+type onRead func()
+
+func (f onRead) Read([]byte) (int, error) { f(); return 0, io.EOF }
+
+func TestSlowUploadFailsWithARetiredCode(t *testing.T) {
+	k := newCluster(t, 12)
+	retire := onRead(func() {
+		k.edit(func(m *topology.Map) {
+			m.Settings.Large, m.Groups[0].Disks = ashlar.Code{K: 4, M: 2}, m.Groups[0].Disks[:6]
+		})
+	})
+	body := io.MultiReader(retire, bytes.NewReader(make([]byte, ashlar.MiB)))
+	if e, err := k.c.WriteStripes(t.Context(), wire.WriteRequest{Key: "k", Bytes: ashlar.MiB}, body); !ashlar.Is(err, ashlar.Unavailable) {
+		t.Errorf("acknowledged with %v: %v", e.Large, err)
+	}
+}

@@ -73,6 +73,9 @@ func (c *Coordinator) WriteStripes(ctx context.Context, req wire.WriteRequest, b
 	if err == nil {
 		err = u.settle(ctx, 0)
 	}
+	if err == nil {
+		err = u.stillPlaceable()
+	}
 	if err == nil && ctx.Err() != nil { // whoever counts on UploadMax may be at work already
 		err = ashlar.E(op, fmt.Sprintf("write=%x", uint64(u.ext.Write)), ashlar.Unavailable, context.Cause(ctx))
 	}
