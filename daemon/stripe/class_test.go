@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"ashlar"
+	"ashlar/daemon/buffer"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 )
@@ -135,5 +136,21 @@ func TestSlowUploadFailsWithARetiredCode(t *testing.T) {
 	body := io.MultiReader(retire, bytes.NewReader(make([]byte, ashlar.MiB)))
 	if e, err := k.c.WriteStripes(t.Context(), wire.WriteRequest{Key: "k", Bytes: ashlar.MiB}, body); !ashlar.Is(err, ashlar.Unavailable) {
 		t.Errorf("acknowledged with %v: %v", e.Large, err)
+	}
+}
+
+func TestStripesShrinkToFitTheMemory(t *testing.T) {
+	large, data := ashlar.Code{K: 2, M: 2}, randomBytes(5*ashlar.MiB, 1)
+	for _, smallMax := range []uint32{0, 3 * ashlar.MiB} {
+		k := newCluster(t, 4, codes(large, ashlar.Code{K: 1, M: 2}), func(s *topology.Settings, c *Config) {
+			s.SmallMax, c.Memory = smallMax, NewMemory(buffer.NewPool(), 16*ashlar.MiB) // 7.5 MiB for stripes of 8 MiB
+		})
+		for _, announced := range []int64{int64(len(data)), -1} {
+			e, err := k.c.WriteStripes(t.Context(), wire.WriteRequest{Key: "k", Bytes: announced}, bytes.NewReader(data))
+			if class, _ := k.m.Load().Class(""); err != nil || e.StripeBytes != 2*ashlar.MiB || !class.Holds(e) || e.Stripe(ashlar.BucketID{}, "k", 0).Code != large {
+				t.Fatalf("announced as %d: %+v, %v", announced, e, err)
+			}
+			k.mustRead(t, "k", data, 0, len(data), e)
+		}
 	}
 }

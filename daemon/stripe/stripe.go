@@ -104,8 +104,8 @@ type Memory struct {
 
 // NewMemory divides bytes of a pool: half for writing and three eighths for
 // reading, a sixteenth of each for short bodies; an eighth for rebuilding. It must
-// hold a few stripes: at least 8 × (k+m)/k × StripeBytes is advised; less than one
-// stripe fails requests.
+// hold a few stripes: at least 8 × (k+m)/k × StripeBytes is advised; with less than one
+// stripe, uploads get shorter stripes.
 func NewMemory(pool *buffer.Pool, bytes int64) *Memory {
 	brief := bytes / 32
 	return &Memory{

@@ -53,6 +53,7 @@ func (c *Coordinator) WriteStripes(ctx context.Context, req wire.WriteRequest, b
 	if req.Bytes >= 0 && req.Bytes <= wire.BriefBytesMax {
 		u.memory = c.cfg.Memory.BriefWrite
 	}
+	u.fitMemory()
 	u.allowForTags()
 	if m.Settings.WideCells && u.ext.Large.K > 1 && c.cfg.WideCells() {
 		u.ext = u.ext.WithWideCells()
@@ -113,6 +114,29 @@ type upload struct {
 // pieceBytesMax is the longest piece that a disk stores.
 const pieceBytesMax = 32 * ashlar.MiB
 
+// fitMemory halves the extent's stripe size until a stripe fits the memory of this host.
+func (u *upload) fitMemory() {
+	e := &u.ext
+	for e.StripeBytes > wire.BriefBytesMax && u.stripeMemory() > u.c.cfg.Memory.Write.Budget() {
+		if half := e.StripeBytes / 2; half <= e.SmallMax && e.SmallMax < e.StripeBytes {
+			e.SmallMax = half / 2 // full stripes keep the code of large objects
+		}
+		e.StripeBytes /= 2
+	}
+}
+
+// stripeMemory returns the most memory that a stripe of the upload leases.
+func (u *upload) stripeMemory() int64 {
+	e, size := u.ext, int(u.ext.StripeBytes)
+	if u.req.Bytes < 0 {
+		return max(weight(e.Large, size), weight(e.SmallCode(), size)) + buffer.Size(size)
+	}
+	if size = int(min(int64(size), max(u.req.Bytes, 1))); size <= int(e.SmallMax) {
+		return weight(e.SmallCode(), size)
+	}
+	return max(weight(e.Large, size), weight(e.SmallCode(), max(int(e.SmallMax), 1)))
+}
+
 // allowForTags widens the extent's limits by what encryption adds, so that the body is cut
 // where its content would be. A limit stays if memory or disks could not take more.
 func (u *upload) allowForTags() {
@@ -159,7 +183,7 @@ func (u *upload) gathered(ctx context.Context, n uint32) (bool, error) {
 	size := int(u.ext.StripeBytes)
 	// The bytes gathered and the pieces are leased together: waiting for the
 	// second while holding the first could deadlock.
-	lease, err := u.lease(ctx, max(weight(u.ext.Large, size), weight(u.ext.SmallCode(), size))+buffer.Size(size))
+	lease, err := u.lease(ctx, u.stripeMemory())
 	if err != nil {
 		return false, err
 	}
