@@ -154,3 +154,15 @@ func TestStripesShrinkToFitTheMemory(t *testing.T) {
 		}
 	}
 }
+
+func TestWriteWithoutHandoffNeedsItsOwnDisks(t *testing.T) {
+	k := newCluster(t, 14)
+	k.disks[3].set(fault{full: true})
+	s := networked(t, k, func(id ashlar.HostID) wire.Pieces { return k.hosts[id] })
+	for _, noHandoff := range []bool{true, false} {
+		req := wire.WriteRequest{Key: "k", Bytes: ashlar.MiB, Ack: wire.AckAll, NoHandoff: noHandoff}
+		if _, err := s.WriteStripes(t.Context(), req, bytes.NewReader(make([]byte, req.Bytes))); ashlar.Is(err, ashlar.Full) != noHandoff || (err != nil) != noHandoff {
+			t.Errorf("without handoff %t: %v", noHandoff, err)
+		}
+	}
+}

@@ -25,6 +25,8 @@ type flight struct {
 	need    int // durable pieces that acknowledge the stripe
 	rec     *wire.Recorder
 
+	noHandoff bool
+
 	quorum chan error // one value: nil once enough pieces are durable, or why they never will be
 	done   chan struct{}
 	ctx    context.Context
@@ -75,7 +77,7 @@ func (c *Coordinator) launch(m *topology.Map, s ashlar.Stripe, owner ashlar.Owne
 	f := &flight{
 		c: c, m: m, stripe: s, owner: owner, written: time.Now(), need: cmp.Or(u.need, u.req.Ack.Pieces(s.Code)), rec: u.rec, p: p,
 		quorum: make(chan error, 1), done: make(chan struct{}), ctx: ctx, cancel: cancel,
-		courses: make([]course, len(p.bufs)), landings: make(chan landing, len(p.bufs)),
+		courses: make([]course, len(p.bufs)), landings: make(chan landing, len(p.bufs)), noHandoff: u.req.NoHandoff,
 	}
 	for i, b := range p.bufs {
 		b.Retain()

@@ -45,7 +45,7 @@ func canReach(m *topology.Map, s ashlar.Stripe, need int) error {
 func (f *flight) standIn() {
 	for _, lateToo := range [2]bool{false, true} {
 		for i := range f.courses {
-			if f.told || f.ctx.Err() != nil || f.count(expected) >= f.need {
+			if f.noHandoff || f.told || f.ctx.Err() != nil || f.count(expected) >= f.need {
 				return
 			}
 			if expected(f.courses[i]) || coming(f.courses[i]) && !lateToo {

@@ -334,6 +334,9 @@ func (b *bytesConn) WriteStripes(ctx context.Context, req WriteRequest, body io.
 	if req.Class != "" {
 		header = append(header, storageClassHeader, url.QueryEscape(req.Class))
 	}
+	if req.NoHandoff {
+		header = append(header, noHandoffHeader, "1")
+	}
 	if req.TagBytes != 0 {
 		header = append(header, tagsHeader, strconv.Itoa(int(req.TagBytes)))
 	}

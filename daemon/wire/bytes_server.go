@@ -320,6 +320,7 @@ func (h *bytesHandler) write(in *incoming) error {
 	if n, err := strconv.ParseUint(in.r.Header.Get(tagsHeader), 10, 8); err == nil {
 		req.TagBytes = uint8(n)
 	}
+	req.NoHandoff = in.r.Header.Get(noHandoffHeader) != ""
 	if req.Class, err = url.QueryUnescape(in.r.Header.Get(storageClassHeader)); err != nil {
 		return ashlar.E(in.op, "", ashlar.Invalid, err)
 	}

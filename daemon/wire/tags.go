@@ -7,6 +7,9 @@ const tagsHeader = "Ashlar-Tag-Bytes"
 // storageClassHeader carries WriteRequest.Class. A cluster has classes only while all hosts know it.
 const storageClassHeader = "Ashlar-Storage-Class"
 
+// noHandoffHeader is present with WriteRequest.NoHandoff. Hosts that know classes know it too.
+const noHandoffHeader = "Ashlar-No-Handoff"
+
 // TagInterval is the length of content to which encryption adds one tag.
 const TagInterval = 64 << 10
 

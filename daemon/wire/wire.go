@@ -92,6 +92,8 @@ type WriteRequest struct {
 	TagBytes uint8
 	// Class is the storage class. One that is empty or not defined means STANDARD.
 	Class string
+	// NoHandoff: only pieces at their own positions count, and no handoff disk gets one.
+	NoHandoff bool
 }
 
 // BriefBytesMax is the length up to which a body is complete when it is sent: the

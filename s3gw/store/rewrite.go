@@ -182,7 +182,7 @@ func (s *Store) copyExtent(ctx context.Context, b *bucket, key string, w *swap, 
 	if err != nil {
 		return err
 	}
-	req := wire.WriteRequest{Bucket: b.ID, Key: key, Part: x.Part, Bytes: int64(x.Bytes), Epoch: s.maps().Epoch, Ack: wire.AckAll, Class: class.Name}
+	req := wire.WriteRequest{Bucket: b.ID, Key: key, Part: x.Part, Bytes: int64(x.Bytes), Epoch: s.maps().Epoch, Ack: wire.AckAll, NoHandoff: true, Class: class.Name}
 	if w.found.row.Encryption != nil {
 		req.TagBytes = uint8(sse.SealedBytes(wire.TagInterval) - wire.TagInterval)
 	}

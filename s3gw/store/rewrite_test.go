@@ -29,7 +29,8 @@ type classRig struct {
 	*rig
 	m *topology.Map
 	// written is called with each extent before its writer gets it.
-	written func(*memExtent)
+	written   func(*memExtent)
+	noHandoff bool // of the last write
 }
 
 func newClassRig(t *testing.T) *classRig {
@@ -45,6 +46,7 @@ func newClassRig(t *testing.T) *classRig {
 }
 
 func (r *classRig) WriteStripes(ctx context.Context, req wire.WriteRequest, body io.Reader) (ashlar.Extent, error) {
+	r.noHandoff = req.NoHandoff
 	e, err := r.stripes.WriteStripes(ctx, req, body)
 	if err != nil {
 		return e, err
@@ -189,8 +191,8 @@ func TestRewriteChangesOnlyExtents(t *testing.T) {
 
 	r.keys = nil
 	done, err := r.widen(t)
-	if err != nil || done.Versions != 4 || r.stripes.ack != wire.AckAll {
-		t.Fatalf("rewrote %+v with ack %v: %v", done, r.stripes.ack, err)
+	if err != nil || done.Versions != 4 || r.stripes.ack != wire.AckAll || !r.noHandoff {
+		t.Fatalf("rewrote %+v with ack %v, without handoff %t: %v", done, r.stripes.ack, r.noHandoff, err)
 	}
 	r.audit(t)
 	r.emptyTrash(t)
