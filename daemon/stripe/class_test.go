@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"ashlar"
 	"ashlar/daemon/buffer"
@@ -165,4 +167,22 @@ func TestWriteWithoutHandoffNeedsItsOwnDisks(t *testing.T) {
 			t.Errorf("without handoff %t: %v", noHandoff, err)
 		}
 	}
+}
+
+func TestDeleteUnderAMapFromBeforeTheWidening(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, 12)
+		wide := k.m.Load().Groups[0].Disks
+		e := k.write(t, "k", randomBytes(ashlar.MiB, 1))
+		k.settled(t, 12)
+		k.edit(func(m *topology.Map) { m.Groups[0].Disks = wide[:6] })
+		k.disks[0].set(fault{stale: true})
+		time.AfterFunc(time.Second, func() {
+			k.disks[0].set(fault{})
+			k.edit(func(m *topology.Map) { m.Groups[0].Disks = wide })
+		})
+		if err := k.c.DeleteStripes(t.Context(), ashlar.BucketID{}, "k", []ashlar.Extent{e}); err != nil || k.stored() != 0 {
+			t.Errorf("%d pieces are left: %v", k.stored(), err)
+		}
+	})
 }

@@ -52,8 +52,19 @@ func (c *Coordinator) DeleteStripe(ctx context.Context, id ashlar.StripeID, code
 	return c.deleteStripe(ctx, ashlar.Stripe{ID: id, Code: code}, new(deletion))
 }
 
-// deleteStripe deletes the pieces of one stripe in parallel. All must confirm.
+// deleteStripe deletes the pieces of one stripe. Positions that the map lacks are skipped, but the
+// map may be behind a widening. The other disks then reject it as stale, and the delete is repeated.
 func (c *Coordinator) deleteStripe(ctx context.Context, s ashlar.Stripe, call *deletion) error {
+	was := c.cfg.Maps()
+	err := c.deletePieces(ctx, s, call)
+	if now := c.cfg.Maps(); err == nil && was.Formed() && !was.Fits(s) && now.Formed() && now.Fits(s) {
+		return c.deletePieces(ctx, s, call)
+	}
+	return err
+}
+
+// deletePieces deletes the pieces of one stripe in parallel. All must confirm.
+func (c *Coordinator) deletePieces(ctx context.Context, s ashlar.Stripe, call *deletion) error {
 	errs := make([]error, s.Code.Pieces())
 	var wg sync.WaitGroup
 	for i := range errs {
