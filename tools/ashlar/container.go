@@ -26,7 +26,7 @@ the volume at /data. The environment configures it:
   ASHLAR_ACCESS_KEY, ASHLAR_SECRET_KEY   the root key; or ASHLAR_SECRET_KEY_FILE
   ASHLAR_BUCKETS                         buckets to create, separated by commas
   ASHLAR_CAPACITY                        size of the objects' file on the volume (default 10GiB)
-  ASHLAR_CODE                            erasure code (default: proposed for the devices)
+  ASHLAR_CODE                            erasure code at the first start (default: by the devices)
   ASHLAR_GATEWAY_CONFIG                  further lines of gateway.toml`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -142,14 +142,13 @@ func onVolume(t *testing.T, s store) {
 	check(t, syscall.Kill(c.pid(), syscall.SIGKILL))
 	<-c.ended
 
-	s.with("ASHLAR_CODE=2+2").run(t).exits(3, "cannot be changed")
 	s.with("ASHLAR_CAPACITY=1GiB").run(t).exits(3, "cannot shrink")
 	s.with("ASHLAR_GATEWAY_CONFIG=regoin = 'x'").run(t).exits(2, "regoin")
 	s.with("ASHLAR_GATEWAY_CONFIG=keyring-file = '/x'").run(t).exits(2, "remove keyring-file")
 
 	secretFile := filepath.Join(t.TempDir(), "secret")
 	check(t, os.WriteFile(secretFile, []byte("another-secret\n"), 0o644))
-	s = s.with("ASHLAR_ACCESS_KEY=OTHER", "ASHLAR_SECRET_KEY=", "ASHLAR_SECRET_KEY_FILE=/tmp/secret", "ASHLAR_BUCKETS=photos,logs,new", "ASHLAR_CAPACITY=6GiB")
+	s = s.with("ASHLAR_ACCESS_KEY=OTHER", "ASHLAR_SECRET_KEY=", "ASHLAR_SECRET_KEY_FILE=/tmp/secret", "ASHLAR_BUCKETS=photos,logs,new", "ASHLAR_CAPACITY=6GiB", "ASHLAR_CODE=2+2")
 	s.mounts = map[string]string{"/tmp": filepath.Dir(secretFile)}
 	check(t, os.Chmod(filepath.Dir(secretFile), 0o755))
 	c = s.run(t).healthy()

@@ -99,7 +99,7 @@ func problem(f diskmgr.Found) string {
 }
 
 // chooseStorage prepares the first start. All devices must be usable, because the erasure code
-// follows their number and is permanent. Without any, it creates the first disk file.
+// follows their number. Without any, it creates the first disk file.
 func (c *container) chooseStorage(ctx context.Context) error {
 	found, err := c.Devices(ctx, ashlar.ClusterID{})
 	if err != nil {
@@ -188,7 +188,7 @@ func createDiskFile(number int, bytes int64) (disk, error) {
 // checkStorage is for later starts. The store runs without some of its disks, but not without all.
 func (c *container) checkStorage(ctx context.Context) error {
 	if c.env.code != (ashlar.Code{}) && c.env.code != c.record.Plan.Large {
-		return denied("ASHLAR_CODE is %v, but the erasure code of this store is %v and cannot be changed", c.env.code, c.record.Plan.Large)
+		c.say("ASHLAR_CODE applies to the first start only. `ashlar class list` shows the erasure code, and `ashlar class set` changes it.")
 	}
 	found, err := c.Devices(ctx, c.record.Plan.ID)
 	if err != nil || !c.record.Done {
