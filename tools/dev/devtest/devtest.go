@@ -34,12 +34,12 @@ func Main(m *testing.M) int {
 }
 
 var build = sync.OnceValues(func() (string, error) {
-	path := filepath.Join(dir, "ashlar")
-	out, err := exec.Command("go", "build", "-o", path, "ashlar/tools/ashlar").CombinedOutput()
+	// Unlike go build, go run caches the binary, so that all packages share one link.
+	out, err := exec.Command("go", "run", "-exec", "cp -t '"+dir+"'", "ashlar/tools/ashlar").CombinedOutput()
 	if err != nil {
-		return "", fmt.Errorf("go build: %w\n%s", err, out)
+		return "", fmt.Errorf("go run: %w\n%s", err, out)
 	}
-	return path, nil
+	return filepath.Join(dir, "ashlar"), nil
 })
 
 // Program returns the path of the ashlar binary of this tree.
