@@ -520,3 +520,33 @@ func TestLostPartitionIsNoProofOfAbsence(t *testing.T) {
 		r.put(t, "b", "k", "again")
 	})
 }
+
+// TestPageCostByPartitions counts the scans for a full page, and the rows that they ask for.
+func TestPageCostByPartitions(t *testing.T) { synctest.Test(t, pageCostByPartitions) }
+
+func pageCostByPartitions(t *testing.T) {
+	r := bareRig(t.Context())
+	defer r.Close()
+	want(t, r.CreateBucketWith(r.ctx, "me", "b", "", BucketOptions{Slots: 4}), nil)
+	for n := range 3 * ListMax {
+		r.put(t, "b", numbered(n), "")
+	}
+	for partitions := 4; ; partitions *= 2 {
+		var scans, rows atomic.Int64
+		s := r.mover()
+		r.meta.onScan(func(req meta.ScanRequest) { scans.Add(1); rows.Add(int64(req.Limit)) })
+		page, err := s.ListObjects(r.ctx, ListRequest{Bucket: "b", Max: ListMax})
+		want(t, err, nil)
+		r.meta.onScan(func(meta.ScanRequest) {})
+		t.Logf("%d partitions: %d scans for %d rows", partitions, scans.Load(), rows.Load())
+		if len(page.Objects) != ListMax || scans.Load() > int64(partitions+partitions/8) || rows.Load() > 3*ListMax {
+			t.Errorf("%d partitions: the page of %d keys costs too much", partitions, len(page.Objects))
+		}
+		if partitions == 128 {
+			return
+		}
+		for number := range partitions {
+			r.split(t, number)
+		}
+	}
+}
