@@ -216,10 +216,20 @@ func (c *copier) copyRow(ctx context.Context, b *batch, r *meta.Row, readers fun
 		value, _ := row.Encode(&row.Agenda{Format: row.Format}) // it has the right format
 		b.put(c.rekey(agenda), value)
 	}
-	if manifest != nil { // if it is gone, the redo log says so of its version too
-		if r, err = c.s.get(ctx, c.from.shard, manifest); r != nil {
-			b.put(c.rekey(r.Key), r.Value)
-		}
+	if err != nil {
+		return err
+	}
+	return c.copyManifest(ctx, b, manifest)
+}
+
+// copyManifest does nothing for a nil key. If the row is gone, the redo log says so of its version too.
+func (c *copier) copyManifest(ctx context.Context, b *batch, key []byte) error {
+	if key == nil {
+		return nil
+	}
+	r, err := c.s.get(ctx, c.from.shard, key)
+	if r != nil {
+		b.put(c.rekey(r.Key), r.Value)
 	}
 	return err
 }
@@ -354,7 +364,15 @@ func (c *copier) replay(ctx context.Context, b *batch, p *row.Copy) (done bool, 
 			b.delete(c.rekey(key))
 		}
 		for _, put := range m.Puts {
-			if _, err := c.take(b, put.Key, put.Value, readers); err != nil {
+			taken, err := c.take(b, put.Key, put.Value, readers)
+			var manifest []byte
+			if taken { // a version that became current may have moved behind the cursor, unseen
+				_, manifest, err = companions(c.from, &meta.Row{Key: put.Key, Value: put.Value})
+			}
+			if err == nil {
+				err = c.copyManifest(ctx, b, manifest)
+			}
+			if err != nil {
 				return false, err
 			}
 		}
