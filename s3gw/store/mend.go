@@ -91,9 +91,19 @@ func (s *Store) mendGuard(ctx context.Context, b *bucket, sl slot) (bool, error)
 	if err != nil {
 		return false, err
 	}
-	closed, err := row.Encode(&row.Copy{Format: row.Format, Stage: row.Copy_CLOSED})
+	var adds []meta.Add
+	if progress != nil && p.Stage != row.Copy_FOLLOWING { // its rows were not counted yet
+		counted := &batch{adds: map[byte]int64{}}
+		if err := (&copier{s: s, to: sl}).count(ctx, counted, &p); err != nil {
+			return false, err
+		}
+		for counter, n := range counted.adds {
+			adds = append(adds, meta.Add{Key: sl.Counter(counter), Delta: n})
+		}
+	}
+	closed, err := row.Encode(&row.Copy{Format: row.Format, Stage: row.Copy_CLOSED, Cursor: []byte(incompleteCopy)})
 	if err == nil {
-		err = s.commit(ctx, sl.shard, &meta.Txn{Puts: []meta.Put{
+		err = s.commit(ctx, sl.shard, &meta.Txn{Adds: adds, Puts: []meta.Put{
 			{Key: sl.Guard(0), Value: guardValue(false)}, {Key: sl.Guard(sl.guard), Value: guardValue(sl.logged)}, {Key: sl.Copy(sl.guard), Value: closed},
 		}})
 	}

@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -205,7 +206,10 @@ func (s *Store) advance(ctx context.Context, id ashlar.BucketID, switchOnly bool
 			err = s.enterPhase(ctx, j, b, row.Relocation_DISCARDING, spare)
 		}
 	case row.Relocation_CLEANING:
-		if err = s.purge(ctx, j.logged()); err == nil {
+		if err = s.checkTargets(ctx, j); err == nil {
+			err = s.purge(ctx, j.logged())
+		}
+		if err == nil {
 			err = s.endRelocation(ctx, j)
 		}
 	case row.Relocation_DISCARDING:
@@ -318,6 +322,28 @@ func (s *Store) switchPartition(ctx context.Context, j *relocation, b *bucket) e
 	}
 	s.log.Info("store: a partition was split or moved", "bucket", j.Bucket, "partition", j.Number, "targets", len(j.Targets),
 		"took", now.Sub(fromNS(j.StartedNs)), "pause", time.Since(began))
+	return nil
+}
+
+// incompleteCopy is the cursor of a target that was opened by a recovery, not by the end of its copy.
+const incompleteCopy = "incomplete"
+
+// checkTargets keeps the source from being purged while it may have the only copy of a row.
+func (s *Store) checkTargets(ctx context.Context, j *relocation) error {
+	for _, t := range j.Targets {
+		sl, p := j.slot(t), &row.Copy{}
+		r, err := s.get(ctx, sl.shard, sl.Copy(sl.guard))
+		if r != nil {
+			err = row.Decode(r.Key, r.Value, p)
+		}
+		if err != nil {
+			return err
+		}
+		if p.Stage != row.Copy_CLOSED || string(p.Cursor) == incompleteCopy {
+			return ashlar.E("store: partition", j.Bucket, ashlar.Corrupt, fmt.Errorf(
+				"shard %d has lost rows that were copied to it, so shard %d keeps the originals", t.Shard, j.Source.Shard))
+		}
+	}
 	return nil
 }
 

@@ -193,18 +193,22 @@ func poke(ch chan struct{}) {
 	}
 }
 
-func (t *Tenure) has(index uint64) bool { return t.durable.Load() >= index || t.Mode() != JournalOn }
+func (t *Tenure) has(ctx context.Context, index uint64) bool {
+	mode := t.Mode()
+	return t.durable.Load() >= index || mode == JournalFull || mode == JournalOff && !meta.Journaled(ctx)
+}
 
 // Await returns nil when the journal has everything up to an index, or the mode is not JournalOn.
+// A call that asks for the journal also waits for one to begin.
 func (t *Tenure) Await(ctx context.Context, index uint64) error {
-	for !t.has(index) {
+	for !t.has(ctx, index) {
 		t.mu.Lock()
 		if t.advanced == nil {
 			t.advanced = make(chan struct{})
 		}
 		advanced := t.advanced
 		t.mu.Unlock()
-		if t.has(index) {
+		if t.has(ctx, index) {
 			break
 		}
 		poke(t.waiters)
