@@ -214,7 +214,7 @@ type Options struct {
 	// QueueMax is how many events of a target a shard keeps; 100,000 if zero.
 	QueueMax int
 	// PartitionBytes is the size of the metadata of a bucket partition above which Run splits it;
-	// 2 GiB if zero.
+	// zero means that partitions split only on command.
 	PartitionBytes int64
 	// LifecycleDay is how long the lifecycle worker of Run takes a day to be; 24
 	// hours if zero.

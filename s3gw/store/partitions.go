@@ -120,7 +120,7 @@ func (s *Store) onPartition(ctx context.Context, op, name string, number int, fn
 // Invalid, Denied.
 func (s *Store) SplitPartition(ctx context.Context, name string, number int) error {
 	return s.onPartition(ctx, "split partition", name, number, func(b *bucket) error {
-		z, err := s.measure(ctx, partitionBytesDefault)
+		z, err := s.measure(ctx, partitionBytesUsual)
 		if err != nil {
 			return err
 		}

@@ -15,8 +15,8 @@ import (
 
 // The worker that decides which partitions split and move, and carries that out.
 
-// partitionBytesDefault is the size of the rows of a partition above which it is split.
-const partitionBytesDefault = 2 << 30
+// partitionBytesUsual is the size of the rows of a partition at which a split is recommended.
+const partitionBytesUsual = 2 << 30
 
 const (
 	relocationsAtOnce = 4
@@ -31,9 +31,8 @@ const (
 )
 
 // RunPartitions completes splits and moves until ctx ends, and begins those that Spread finds due.
-// Of all Stores one does the work. Zero partitionBytes means the default.
+// Of all Stores one does the work. With zero partitionBytes it begins none.
 func (s *Store) RunPartitions(ctx context.Context, partitionBytes int64) {
-	partitionBytes = cmp.Or(partitionBytes, partitionBytesDefault)
 	every := min(max(time.Duration(partitionBytes/spreadBytes), 2), 60) * time.Second
 	w := &relocator{s: s, running: map[ashlar.BucketID]*runningRelocation{}}
 	defer w.wg.Wait()
@@ -42,7 +41,7 @@ func (s *Store) RunPartitions(ctx context.Context, partitionBytes int64) {
 			continue
 		}
 		ended, err := w.adjust(ctx)
-		if err != nil || !s.maps().PartitionsMove || !ended && time.Now().Before(due) {
+		if m := s.maps(); err != nil || partitionBytes == 0 || !m.PartitionsMove || m.Settings.MovesPaused || !ended && time.Now().Before(due) {
 			continue
 		}
 		due = time.Now().Add(every)
