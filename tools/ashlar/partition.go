@@ -121,7 +121,7 @@ while the bucket is in use. A split cannot be undone, and more partitions make l
 
 func partitionMoveCommand() *cobra.Command {
 	var f partitionFlags
-	var to int32
+	var to int
 	cmd := f.command(&cobra.Command{
 		Use:     "move BUCKET PARTITION --to SHARD",
 		Short:   "Move a partition of a bucket to another metadata shard",
@@ -133,7 +133,7 @@ func partitionMoveCommand() *cobra.Command {
 		}
 		return [][]string{{"move", args[0], fmt.Sprint(to)}}, partitionNumber(args[0])
 	})
-	cmd.Flags().Int32Var(&to, "to", -1, "shard that receives it")
+	cmd.Flags().IntVar(&to, "to", -1, "shard that receives it")
 	return cmd
 }
 
