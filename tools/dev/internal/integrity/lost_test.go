@@ -1,6 +1,7 @@
 package integrity
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -9,8 +10,10 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
+	"ashlar/daemon/wire"
 	"ashlar/placement/health"
 	"ashlar/tools/dev"
+	"ashlar/tools/dev/devtest"
 	"ashlar/tools/dev/internal/clustertest"
 )
 
@@ -31,7 +34,11 @@ func TestAnObjectWithNoPieceLeftIsNamed(t *testing.T) {
 	}
 	lose := func() []string {
 		clustertest.AwaitWhole(t, c, in, objects, "before the loss")
-		disks := in.DisksOf(t, "small")
+		var disks []string
+		devtest.Eventually(t, clustertest.HealBound, func() (err error) {
+			disks, err = onlyHolders(t, in, "small")
+			return err
+		})
 		for _, name := range disks {
 			clustertest.Apply(t, c, dev.KillDisk, name)
 		}
@@ -55,4 +62,23 @@ func TestAnObjectWithNoPieceLeftIsNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	clustertest.AwaitStatus(t, c, func(s health.Status) bool { return s.Verdict == health.Healthy && safe(s) })
+}
+
+// onlyHolders returns the disks of an object's first stripe, unless another disk still has a piece
+// of it, from which it could be rebuilt.
+func onlyHolders(t *testing.T, in *clustertest.Inspector, key string) ([]string, error) {
+	stripes, err := in.Locate(t.Context(), key)
+	if err != nil {
+		return nil, err
+	}
+	s := stripes[0]
+	for _, d := range in.Place.Map().Disks {
+		for i, name := range s.Disks {
+			has := in.AskDisk(t.Context(), d.Host, d.ID, wire.PieceID{Stripe: s.ID, Index: uint8(i)})
+			if (has == "yes") != (d.Name == name) {
+				return nil, fmt.Errorf("%v; piece %d on %s: %s", s, i, d.Name, has)
+			}
+		}
+	}
+	return s.Disks, nil
 }
