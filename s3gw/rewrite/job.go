@@ -125,7 +125,7 @@ type progress struct {
 	version uint64
 }
 
-// round is the part of progress that each round starts anew.
+// round is the part of progress that each round starts again.
 type round struct {
 	Round  int    `json:"round"`
 	Cursor []byte `json:"cursor,omitempty"`

@@ -200,7 +200,7 @@ func (s *Store) attend(ctx context.Context, shard ashlar.ShardID, r *meta.Row) (
 	if !ok {
 		return false, ashlar.E("store: agenda", "", ashlar.Corrupt, errors.New("a row key of another form"))
 	}
-	// Read anew: a look that ends without a transaction is judged by nothing else.
+	// Read again: nothing else checks a lookup that ends without a transaction.
 	sl, rules, err := s.rulesAt(ctx, shard, e.Slot)
 	if err == ErrRelocated {
 		err = errNothing

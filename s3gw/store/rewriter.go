@@ -64,7 +64,7 @@ func (r *Rewriter) Outdated(ctx context.Context, shard ashlar.ShardID, from []by
 	for i := range page.Rows {
 		rw := &page.Rows[i]
 		sl, _, _ := row.CutHeader(rw.Key)
-		// The row may be a copy that a split is making or has left: the task looks the key up anew.
+		// The row may be a copy that a split is making or has left: the task looks the key up again.
 		found, complete, err := completeFrom(sl, rw, func(key []byte) (*meta.Row, error) { return r.s.get(ctx, shard, key) })
 		if ashlar.Is(err, ashlar.Corrupt) {
 			out.List = append(out.List, Task{At: rw.Key, run: func(context.Context, Admit) (Rewritten, error) { return Rewritten{}, err }})

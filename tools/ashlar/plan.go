@@ -180,7 +180,7 @@ func timeText(d time.Duration) string {
 type appliedPlan struct {
 	ID    string       `json:"id"`
 	Epoch ashlar.Epoch `json:"epoch"`
-	// Done: every seat of the plan has all its pieces, and its rewrite has finished.
+	// Done: every position of the plan has all its pieces, and its rewrite has finished.
 	Done bool `json:"done"`
 }
 

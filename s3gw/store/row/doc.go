@@ -82,7 +82,7 @@
 // partitions: for each a share of the hash space, a shard, a slot number that is unique
 // only there, and a guard. Every read and transaction requires the guard: that its row
 // exists or, for guard 0 of a slot as it was created, that it does not. A guard that has
-// ceased to hold never holds again. Who is rejected reads the directory row anew.
+// ceased to hold never holds again. Who is rejected reads the directory row again.
 //
 // A move has one target and a split two, all in slots of their own. The Relocation row
 // passes through phases by compare-and-set, together with the directory row. Each step
