@@ -219,9 +219,7 @@ func (m *machine) copyObject(t *rapid.T) {
 	if want != nil {
 		return
 	}
-	if !same {
-		source.etag, source.multi = md5hex(source.content), false
-	}
+	source.etag, source.multi = md5hex(source.content), false
 	if req.Replace {
 		source.kind = "copied"
 	}
