@@ -7,7 +7,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -29,6 +31,7 @@ type cluster struct {
 	errors *bytes.Buffer // its standard error, to be read then
 
 	S3        string `json:"s3"`
+	Admin     string `json:"admin"`
 	AccessKey string `json:"access_key"`
 	SecretKey string `json:"secret_key"`
 }
@@ -47,7 +50,7 @@ func start(ctx context.Context, o *Options) (*cluster, error) {
 	args := []string{"dev", "--json", "--dir", c.dir, "--s3", "127.0.0.1:0", "--admin", "127.0.0.1:0",
 		"--metadata-cache", metadataCache}
 	if _, err := os.Stat(c.dir); err != nil {
-		args = append(args, "--zones", "3", "--hosts", "1", "--disks", "2", "--members", "1", "--disk-size", "1GiB")
+		args = append(args, "--zones", "3", "--hosts", "1", "--disks", "2", "--members", "1", "--disk-size", "64GiB") // sparse, for the journal
 	}
 	if o.Processes {
 		args = append(args, "--processes", "--gateways", "1")
@@ -206,4 +209,30 @@ func ignoreGone(err error) error {
 
 func (c *cluster) client() (*s3.Client, error) {
 	return s3.NewClient(c.S3, c.AccessKey, c.SecretKey, region, requestTimeout)
+}
+
+// longestPause is that of all splits since the cluster started. Only a cluster in one process
+// reports it.
+func (c *cluster) longestPause(ctx context.Context) (time.Duration, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.Admin+"/metrics", nil)
+	if err != nil {
+		return 0, err
+	}
+	req.Header.Set("Authorization", "Bearer "+c.SecretKey)
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return 0, err
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	if err != nil {
+		return 0, err
+	}
+	_, rest, _ := strings.Cut(string(text), "\nashlar_partition_longest_pause_seconds ")
+	value, _, _ := strings.Cut(rest, "\n")
+	seconds, err := strconv.ParseFloat(value, 64)
+	if err != nil {
+		return 0, fmt.Errorf("the cluster's metrics (%s) lack the pause of splits", resp.Status)
+	}
+	return time.Duration(seconds * float64(time.Second)), nil
 }

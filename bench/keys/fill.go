@@ -116,7 +116,7 @@ func put(ctx context.Context, c *s3.Client, path string, retries *atomic.Int64) 
 }
 
 // awaitSplits waits until no partition has split or moved for splitsQuiet, and counts them.
-func (r *run) awaitSplits(ctx context.Context, point *Checkpoint) error {
+func (r *run) awaitSplits(ctx context.Context, point *Checkpoint) (err error) {
 	for quiet := time.Now(); r.PartitionSize != "" && time.Since(quiet) < splitsQuiet; time.Sleep(settleStep) {
 		var list struct {
 			Partitions []json.RawMessage
@@ -133,7 +133,10 @@ func (r *run) awaitSplits(ctx context.Context, point *Checkpoint) error {
 			quiet, point.Partitions = time.Now(), len(list.Partitions)
 		}
 	}
-	return nil
+	if r.PartitionSize != "" && !r.Processes {
+		point.LongestPause, err = r.cluster.longestPause(ctx)
+	}
+	return err
 }
 
 // settle waits until the cluster has done what the PUTs left it to do.

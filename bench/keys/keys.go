@@ -88,6 +88,8 @@ type Checkpoint struct {
 	PutSlowest time.Duration `json:"put_slowest_ns"`
 	// Partitions of the bucket; 0 unless Options.PartitionSize is given.
 	Partitions int `json:"partitions"`
+	// LongestPause is that of the splits so far; 0 without any, or with Options.Processes.
+	LongestPause time.Duration `json:"longest_pause_ns"`
 
 	Kinds []Kind `json:"listings"`
 }

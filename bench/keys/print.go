@@ -11,18 +11,21 @@ import (
 // Print writes the result for people. Growth is against the first checkpoint.
 func (r *Result) Print(out io.Writer) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(w, "keys\tPUT/s\tPUT/s per core\tCPU/PUT\tclient CPU/PUT\tbytes/key and replica\tresident\tslowest PUT\tpartitions\t")
+	fmt.Fprintln(w, "keys\tPUT/s\tPUT/s per core\tCPU/PUT\tclient CPU/PUT\tbytes/key and replica\tresident\tslowest PUT\tpartitions\tlongest pause\t")
 	for _, c := range r.Checkpoints {
 		if c.Puts == 0 {
 			continue
 		}
-		puts, partitions := float64(c.Puts), "-"
+		puts, partitions, pause := float64(c.Puts), "-", "-"
 		if c.Partitions > 0 {
 			partitions = fmt.Sprint(c.Partitions)
 		}
-		fmt.Fprintf(w, "%d\t%.0f\t%.0f\t%.0f µs\t%.0f µs\t%.0f\t%d MiB\t%s\t%s\t\n", c.Keys, puts/c.PutSeconds, puts/max(c.PutServerCPU, 1e-9),
+		if c.LongestPause > 0 {
+			pause = ms(c.LongestPause)
+		}
+		fmt.Fprintf(w, "%d\t%.0f\t%.0f\t%.0f µs\t%.0f µs\t%.0f\t%d MiB\t%s\t%s\t%s\t\n", c.Keys, puts/c.PutSeconds, puts/max(c.PutServerCPU, 1e-9),
 			c.PutServerCPU/puts*1e6, c.PutClientCPU/puts*1e6,
-			float64(c.MetaBytes)/float64(max(c.Replicas, 1))/float64(c.Keys), c.ResidentBytes>>20, ms(c.PutSlowest), partitions)
+			float64(c.MetaBytes)/float64(max(c.Replicas, 1))/float64(c.Keys), c.ResidentBytes>>20, ms(c.PutSlowest), partitions, pause)
 	}
 	fmt.Fprintln(w)
 	fmt.Fprintln(w, "keys\tp50\tp99\tCPU\tentries\tgrowth of p50, p99, CPU\tlisting\t")
