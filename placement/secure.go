@@ -34,12 +34,13 @@ var rules = func() wire.Rules {
 	return r
 }()
 
-// allRules adds the maintenance service, all of whose calls are commands of operators.
+// allRules adds the maintenance service, whose calls are commands of operators.
 func allRules() wire.Rules {
 	all := maps.Clone(rules)
 	for _, call := range wire.Maintenance_ServiceDesc.Methods {
 		all[call.MethodName] = []wire.Role{wire.RoleOperator, wire.RolePlacement}
 	}
+	all["BeginPartitionMoves"] = append(all["BeginPartitionMoves"], wire.RoleGateway)
 	all["Members"], all["JoinServer"] = wire.Roles, []wire.Role{wire.RoleJoiner}
 	all["AddMember"], all["RemoveMember"] = []wire.Role{wire.RoleOperator}, []wire.Role{wire.RoleOperator}
 	return all

@@ -342,7 +342,7 @@ func Main(ctx context.Context, cfg Config, log *slog.Logger) error {
 	defer tellSystemd(ctx, &opt, log, "serving S3 on "+strings.Join(names, " and "), func() bool { return accepts(doors) })()
 	opt.Credentials, opt.Keys, opt.Log, opt.Replication = root, keys, log, remotes
 	opt.Metrics, opt.Capacity, opt.Health = prometheus.DefaultRegisterer, place.Capacity, place.Status
-	opt.Quorum, opt.Placement, opt.Cluster = place.Refresh, cfg.Placement, place
+	opt.Quorum, opt.Placement, opt.Cluster, opt.Splits = place.Refresh, cfg.Placement, place, place
 	return Run(ctx, doors, place.Map, registry, opt)
 }
 
@@ -372,9 +372,15 @@ func (c *Config) options() Options {
 // metadata have.
 func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry *hosts.Hosts, opt Options) error {
 	rows := hosts.NewMeta(maps, registry.Shards).Over(registry)
-	backend := store.New(rows, hosts.NewStripes(maps, registry.Stripes, "").Avoid(registry.Lags).ReadWith(opt.Reader, registry), maps,
-		store.Options{Log: opt.Log, Region: opt.Region, Day: opt.LifecycleDay, Keys: opt.Keys, QueueMax: opt.QueueMax})
+	storeOpt := store.Options{Log: opt.Log, Region: opt.Region, Day: opt.LifecycleDay, Keys: opt.Keys, QueueMax: opt.QueueMax}
+	if opt.Splits != nil {
+		storeOpt.BeginPartitionMoves = opt.Splits.BeginPartitionMoves
+	}
+	backend := store.New(rows, hosts.NewStripes(maps, registry.Stripes, "").Avoid(registry.Lags).ReadWith(opt.Reader, registry), maps, storeOpt)
 	defer backend.Close()
+	if opt.Splits != nil {
+		opt.Splits.ReportStalledPartition(backend.StalledRelocation)
+	}
 	nameSubjects(backend)
 	targets, closeTargets, err := openTargets(opt.Targets, cmp.Or(opt.Region, usEast1))
 	if err != nil {

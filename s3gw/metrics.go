@@ -27,7 +27,9 @@ func storeMetrics(s *store.Store) (list []prometheus.Collector) {
 	counter("ashlar_feed_errors_total", "How often a reader of change feeds, or their trimming, failed and was started again.", func(st store.Stats) int64 { return st.FeedErrors })
 	return append(list, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "ashlar_lifecycle_behind_seconds", Help: "Delay of the lifecycle worker's latest entry.",
-	}, func() float64 { return s.Stats().Behind.Seconds() }))
+	}, func() float64 { return s.Stats().Behind.Seconds() }), prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "ashlar_partition_longest_pause_seconds", Help: "Longest time for which a split or move by this gateway made a partition wait.",
+	}, func() float64 { return s.Stats().LongestPause.Seconds() }))
 }
 
 // clusterMetrics tell how the cluster is, as the placement quorum says when they are

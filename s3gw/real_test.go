@@ -69,7 +69,7 @@ func startRealWith(t testing.TB, bucket string, opt store.Options, change ...fun
 func startOver(t testing.TB, bucket string, content stripes.Stripes, opt store.Options, change ...func(*Options)) *gateway {
 	t.Helper()
 	m := &topology.Map{
-		Epoch: 1, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 2), Settings: topology.Settings{BucketShards: 2}, PartitionsMove: true,
+		Epoch: 1, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 2), Settings: topology.Settings{BucketShards: 2}, PartitionsMove: true, PartitionsMoved: true,
 	}
 	s := store.New(metatest.NewModel(), content, func() *topology.Map { return m }, opt)
 	g := start(t, append([]func(*Options){func(o *Options) { o.Backend = s }}, change...)...)

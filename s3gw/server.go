@@ -214,8 +214,9 @@ type Options struct {
 	// QueueMax is how many events of a target a shard keeps; 100,000 if zero.
 	QueueMax int
 	// PartitionBytes is the size of the metadata of a bucket partition above which Run splits it;
-	// zero means that partitions split only on command.
+	// 2 GiB if zero. Without Splits, it cannot begin the cluster's first split.
 	PartitionBytes int64
+	Splits         SplitQuorum
 	// LifecycleDay is how long the lifecycle worker of Run takes a day to be; 24
 	// hours if zero.
 	LifecycleDay time.Duration

@@ -1,6 +1,8 @@
 package s3gw
 
 import (
+	"context"
+
 	"ashlar/s3gw/inventory"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/search"
@@ -23,4 +25,10 @@ func (s *Server) feedWorkers(backend *store.Store, opt *Options) map[string]stor
 func nameSubjects(backend *store.Store) {
 	backend.SetSubject(replicator.Reader.Name, replicator.Subject)
 	backend.SetSubject(search.Reader.Name, search.Subject)
+}
+
+// SplitQuorum is what splits and moves of partitions need of the placement quorum.
+type SplitQuorum interface {
+	BeginPartitionMoves(context.Context) error
+	ReportStalledPartition(func() string)
 }

@@ -84,6 +84,7 @@ type Client struct {
 
 	unreachable atomic.Pointer[func() []ashlar.HostID]
 	gateway     atomic.Pointer[func() health.GatewayReport]
+	stalled     atomic.Pointer[func() string]
 
 	mu struct {
 		sync.Mutex
@@ -168,6 +169,9 @@ func (c *Client) self() health.Service {
 	s.TLSOptional, s.MapFormat = c.identity.Optional(), topology.FormatClasses
 	if report := c.gateway.Load(); report != nil {
 		s.Gateway = (*report)()
+	}
+	if stalled := c.stalled.Load(); stalled != nil {
+		s.Gateway.StalledPartition = (*stalled)()
 	}
 	return s
 }

@@ -12,6 +12,9 @@ import (
 // and must not block.
 func (c *Client) ReportGateway(report func() health.GatewayReport) { c.gateway.Store(&report) }
 
+// ReportStalledPartition does the same for a split or move that a gateway cannot complete.
+func (c *Client) ReportStalledPartition(report func() string) { c.stalled.Store(&report) }
+
 // BackedUp records that a backup was completed now. BACKUP_OLD is raised if no other follows
 // within maxAge.
 func (c *Client) BackedUp(ctx context.Context, maxAge time.Duration) error {

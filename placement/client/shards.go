@@ -20,3 +20,12 @@ func (c *Client) AddShards(ctx context.Context, total int) (ashlar.Epoch, error)
 		return m.maintenance.AddShards(ctx, &wire.AddShardsRequest{Total: uint32(total)})
 	})
 }
+
+// BeginPartitionMoves must succeed before the first bucket partition splits or moves. Asking again
+// is safe. Errors: Denied, Unavailable.
+func (c *Client) BeginPartitionMoves(ctx context.Context) error {
+	_, err := c.hostOrder(ctx, "placement: begin partition moves", func(ctx context.Context, m member) (*wire.HostOrderReply, error) {
+		return m.maintenance.BeginPartitionMoves(ctx, &wire.BeginPartitionMovesRequest{})
+	})
+	return err
+}

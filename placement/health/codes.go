@@ -65,6 +65,8 @@ const (
 	HTTPSCertificateEnds = "HTTPS_CERTIFICATE_ENDS"
 	JournalBehind        = "JOURNAL_BEHIND"
 	BackupOld            = "BACKUP_OLD"
+
+	SplitStalled = "SPLIT_STALLED"
 )
 
 // Names lists the codes, the gravest first.
@@ -88,6 +90,7 @@ func Names() []string {
 		DiskSmartCode,
 		GroupsNoDisk,
 		MovesStalled,
+		SplitStalled,
 		Full,
 		WritesRefused,
 		LayoutBroken,
@@ -154,6 +157,7 @@ func raise(m *topology.Map, f Facts, t *seats, st *Status) []Code {
 	r.replicas()
 	r.tables()
 	r.gateways()
+	r.partitions()
 	r.backups()
 	r.versions()
 	return r.out

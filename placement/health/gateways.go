@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// GatewayReport is what a gateway reports about its secrets. It is zero for other services
+// GatewayReport is what a gateway reports about its secrets and its work. It is zero for other services
 // and for gateways of versions 1 and 2.
 type GatewayReport struct {
 	// Keyring and RootKey are digests. They are only compared, and appear in no status.
@@ -19,6 +19,8 @@ type GatewayReport struct {
 	Problem, Waiting string
 	// HTTPS is the validity of the certificate for S3 clients; zero without one.
 	HTTPS Term
+	// StalledPartition names a split or move that keeps failing, and the cause.
+	StalledPartition string
 }
 
 // Gateway is a gateway that is online. Fields are only ever added.
@@ -74,6 +76,15 @@ func (r *raiser) gateways() {
 		r.add(HTTPSCertificateEnds, s.String(), "renew tls-cert-file and tls-key-file on "+s.Name+"; the gateway needs no restart",
 			"The HTTPS certificate of %s %s on %s.", s, verb, dateOf(s.Gateway.HTTPS.Until))
 	})
+}
+
+func (r *raiser) partitions() {
+	for _, s := range gatewaysOf(r.f.Services) {
+		if why := s.Gateway.StalledPartition; why != "" {
+			r.add(SplitStalled, "", "ashlar partition list BUCKET", "A split or move of a partition makes no progress: %s.", oneLine(why))
+			return
+		}
+	}
 }
 
 // httpsNotice is the longest notice of an HTTPS certificate's expiry.

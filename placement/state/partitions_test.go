@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar"
 	"ashlar/placement/topology"
 )
 
@@ -28,5 +29,14 @@ func TestPartitionsMoveOnlyAmongThisRelease(t *testing.T) {
 	want(true, false, "with an older gateway")
 	want(false, false, "while a host is not known")
 	r.hosts = all
+	if err := r.s.BeginPartitionMoves(); !ashlar.Is(err, ashlar.Denied) || r.s.Map().PartitionsMoved {
+		t.Fatalf("moves begin while a host is not known: %v", err)
+	}
 	want(false, true, "when it is back")
+	if r.s.Map().Format() != topology.FormatFirst {
+		t.Fatal("the way back has ended before any split")
+	}
+	if err := r.s.BeginPartitionMoves(); err != nil || r.s.Map().Format() != topology.FormatClasses {
+		t.Fatalf("format %d after moves have begun: %v", r.s.Map().Format(), err)
+	}
 }

@@ -14,7 +14,8 @@ const (
 	FormatMaintenance = 3
 	// FormatRecovery adds shards that are being recovered.
 	FormatRecovery = 4
-	// FormatClasses adds storage classes and former erasure codes. Hosts must know it too.
+	// FormatClasses adds storage classes, former erasure codes and bucket partitions that have
+	// moved. Hosts must know it too.
 	FormatClasses = 5
 )
 
@@ -35,7 +36,7 @@ func (m *Map) Format() int {
 }
 
 func (m *Map) usesFormat5() bool {
-	return len(m.Tables) > 0 || slices.ContainsFunc(m.Disks, func(d Disk) bool { return d.MediumSet })
+	return len(m.Tables) > 0 || m.PartitionsMoved || slices.ContainsFunc(m.Disks, func(d Disk) bool { return d.MediumSet })
 }
 
 // Filling reports whether any position is being filled. A release that does not know

@@ -221,6 +221,8 @@ type Map struct {
 	// PartitionsMove: all services understand buckets whose partitions have split or moved. An
 	// older release drops it, which is safe.
 	PartitionsMove bool
+	// PartitionsMoved is set before the first split or move, and never cleared.
+	PartitionsMoved bool
 	// Tables is empty while Settings says all about the only one. Use Table and SetTable.
 	Tables []Table
 }

@@ -17,7 +17,7 @@ func FromMap(m *topology.Map) *Map {
 		Cluster: bytes16(m.Cluster), Name: m.Name, Epoch: uint64(m.Epoch),
 		Settings: fromSettings(m.Settings),
 		NextHost: uint32(m.NextHost), NextReplica: uint64(m.NextReplica), Restore: fromRestore(m.Restore),
-		Hosts: fromHosts(m), Revoked: fromRevoked(m.Revoked), PartitionsMove: m.PartitionsMove, Tables: fromTables(m),
+		Hosts: fromHosts(m), Revoked: fromRevoked(m.Revoked), PartitionsMove: m.PartitionsMove, PartitionsMoved: m.PartitionsMoved, Tables: fromTables(m),
 		Disks:  make([]*Disk, len(m.Disks)),
 		Groups: make([]*Group, len(m.Groups)),
 		Shards: make([]*Shard, len(m.Shards)),
@@ -80,7 +80,8 @@ func ToMap(w *Map) (*topology.Map, error) {
 func toMap(w *Map) (*topology.Map, error) {
 	m := &topology.Map{
 		Name: w.GetName(), Epoch: ashlar.Epoch(w.GetEpoch()), Revoked: toRevoked(w.GetRevoked()),
-		NextHost: ashlar.HostID(w.GetNextHost()), NextReplica: ashlar.ReplicaID(w.GetNextReplica()), PartitionsMove: w.GetPartitionsMove(),
+		NextHost: ashlar.HostID(w.GetNextHost()), NextReplica: ashlar.ReplicaID(w.GetNextReplica()),
+		PartitionsMove: w.GetPartitionsMove(), PartitionsMoved: w.GetPartitionsMoved(),
 	}
 	var err error
 	if m.Settings, err = toSettings(w.GetSettings()); err != nil {

@@ -947,15 +947,16 @@ func (x *Service) GetMapFormat() uint32 {
 
 // GatewayReport is a health.GatewayReport.
 type GatewayReport struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Keyring       string                 `protobuf:"bytes,1,opt,name=keyring,proto3" json:"keyring,omitempty"`
-	RootKey       string                 `protobuf:"bytes,2,opt,name=root_key,json=rootKey,proto3" json:"root_key,omitempty"`
-	KeyNames      string                 `protobuf:"bytes,3,opt,name=key_names,json=keyNames,proto3" json:"key_names,omitempty"`
-	Problem       string                 `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`
-	Waiting       string                 `protobuf:"bytes,5,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	Https         *Term                  `protobuf:"bytes,6,opt,name=https,proto3" json:"https,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Keyring          string                 `protobuf:"bytes,1,opt,name=keyring,proto3" json:"keyring,omitempty"`
+	RootKey          string                 `protobuf:"bytes,2,opt,name=root_key,json=rootKey,proto3" json:"root_key,omitempty"`
+	KeyNames         string                 `protobuf:"bytes,3,opt,name=key_names,json=keyNames,proto3" json:"key_names,omitempty"`
+	Problem          string                 `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`
+	Waiting          string                 `protobuf:"bytes,5,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	Https            *Term                  `protobuf:"bytes,6,opt,name=https,proto3" json:"https,omitempty"`
+	StalledPartition string                 `protobuf:"bytes,7,opt,name=stalled_partition,json=stalledPartition,proto3" json:"stalled_partition,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *GatewayReport) Reset() {
@@ -1028,6 +1029,13 @@ func (x *GatewayReport) GetHttps() *Term {
 		return x.Https
 	}
 	return nil
+}
+
+func (x *GatewayReport) GetStalledPartition() string {
+	if x != nil {
+		return x.StalledPartition
+	}
+	return ""
 }
 
 // Term is the time in which a certificate is good.
@@ -1728,6 +1736,50 @@ func (x *AddShardsRequest) GetForwarded() bool {
 	return false
 }
 
+type BeginPartitionMovesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Forwarded     bool                   `protobuf:"varint,1,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BeginPartitionMovesRequest) Reset() {
+	*x = BeginPartitionMovesRequest{}
+	mi := &file_placement_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BeginPartitionMovesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BeginPartitionMovesRequest) ProtoMessage() {}
+
+func (x *BeginPartitionMovesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BeginPartitionMovesRequest.ProtoReflect.Descriptor instead.
+func (*BeginPartitionMovesRequest) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *BeginPartitionMovesRequest) GetForwarded() bool {
+	if x != nil {
+		return x.Forwarded
+	}
+	return false
+}
+
 // The journal of a shard on the data disks; see health.Journal.
 type JournalReport struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1740,7 +1792,7 @@ type JournalReport struct {
 
 func (x *JournalReport) Reset() {
 	*x = JournalReport{}
-	mi := &file_placement_proto_msgTypes[20]
+	mi := &file_placement_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1752,7 +1804,7 @@ func (x *JournalReport) String() string {
 func (*JournalReport) ProtoMessage() {}
 
 func (x *JournalReport) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[20]
+	mi := &file_placement_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1765,7 +1817,7 @@ func (x *JournalReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalReport.ProtoReflect.Descriptor instead.
 func (*JournalReport) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{20}
+	return file_placement_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *JournalReport) GetState() uint32 {
@@ -1831,7 +1883,7 @@ type DiskReport struct {
 
 func (x *DiskReport) Reset() {
 	*x = DiskReport{}
-	mi := &file_placement_proto_msgTypes[21]
+	mi := &file_placement_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1843,7 +1895,7 @@ func (x *DiskReport) String() string {
 func (*DiskReport) ProtoMessage() {}
 
 func (x *DiskReport) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[21]
+	mi := &file_placement_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1856,7 +1908,7 @@ func (x *DiskReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskReport.ProtoReflect.Descriptor instead.
 func (*DiskReport) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{21}
+	return file_placement_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DiskReport) GetId() []byte {
@@ -2026,7 +2078,7 @@ type SmartReport struct {
 
 func (x *SmartReport) Reset() {
 	*x = SmartReport{}
-	mi := &file_placement_proto_msgTypes[22]
+	mi := &file_placement_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2038,7 +2090,7 @@ func (x *SmartReport) String() string {
 func (*SmartReport) ProtoMessage() {}
 
 func (x *SmartReport) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[22]
+	mi := &file_placement_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2051,7 +2103,7 @@ func (x *SmartReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SmartReport.ProtoReflect.Descriptor instead.
 func (*SmartReport) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{22}
+	return file_placement_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SmartReport) GetSerial() string {
@@ -2139,7 +2191,7 @@ type ScrubReport struct {
 
 func (x *ScrubReport) Reset() {
 	*x = ScrubReport{}
-	mi := &file_placement_proto_msgTypes[23]
+	mi := &file_placement_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2151,7 +2203,7 @@ func (x *ScrubReport) String() string {
 func (*ScrubReport) ProtoMessage() {}
 
 func (x *ScrubReport) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[23]
+	mi := &file_placement_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2164,7 +2216,7 @@ func (x *ScrubReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubReport.ProtoReflect.Descriptor instead.
 func (*ScrubReport) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{23}
+	return file_placement_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ScrubReport) GetPeriodNanos() int64 {
@@ -2241,7 +2293,7 @@ type HeartbeatReply struct {
 
 func (x *HeartbeatReply) Reset() {
 	*x = HeartbeatReply{}
-	mi := &file_placement_proto_msgTypes[24]
+	mi := &file_placement_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2253,7 +2305,7 @@ func (x *HeartbeatReply) String() string {
 func (*HeartbeatReply) ProtoMessage() {}
 
 func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[24]
+	mi := &file_placement_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2266,7 +2318,7 @@ func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatReply.ProtoReflect.Descriptor instead.
 func (*HeartbeatReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{24}
+	return file_placement_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *HeartbeatReply) GetHost() uint32 {
@@ -2327,7 +2379,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_placement_proto_msgTypes[25]
+	mi := &file_placement_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2339,7 +2391,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[25]
+	mi := &file_placement_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2352,7 +2404,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{25}
+	return file_placement_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *WatchRequest) GetEpoch() uint64 {
@@ -2401,7 +2453,7 @@ type WatchReply struct {
 
 func (x *WatchReply) Reset() {
 	*x = WatchReply{}
-	mi := &file_placement_proto_msgTypes[26]
+	mi := &file_placement_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2413,7 +2465,7 @@ func (x *WatchReply) String() string {
 func (*WatchReply) ProtoMessage() {}
 
 func (x *WatchReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[26]
+	mi := &file_placement_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2426,7 +2478,7 @@ func (x *WatchReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchReply.ProtoReflect.Descriptor instead.
 func (*WatchReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{26}
+	return file_placement_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *WatchReply) GetMap() *Map {
@@ -2472,7 +2524,7 @@ type MapChange struct {
 
 func (x *MapChange) Reset() {
 	*x = MapChange{}
-	mi := &file_placement_proto_msgTypes[27]
+	mi := &file_placement_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2484,7 +2536,7 @@ func (x *MapChange) String() string {
 func (*MapChange) ProtoMessage() {}
 
 func (x *MapChange) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[27]
+	mi := &file_placement_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2497,7 +2549,7 @@ func (x *MapChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MapChange.ProtoReflect.Descriptor instead.
 func (*MapChange) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{27}
+	return file_placement_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *MapChange) GetSplices() []*Splice {
@@ -2533,7 +2585,7 @@ type Splice struct {
 
 func (x *Splice) Reset() {
 	*x = Splice{}
-	mi := &file_placement_proto_msgTypes[28]
+	mi := &file_placement_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2545,7 +2597,7 @@ func (x *Splice) String() string {
 func (*Splice) ProtoMessage() {}
 
 func (x *Splice) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[28]
+	mi := &file_placement_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2558,7 +2610,7 @@ func (x *Splice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Splice.ProtoReflect.Descriptor instead.
 func (*Splice) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{28}
+	return file_placement_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Splice) GetKeep() uint64 {
@@ -2591,7 +2643,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_placement_proto_msgTypes[29]
+	mi := &file_placement_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2603,7 +2655,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[29]
+	mi := &file_placement_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2616,7 +2668,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{29}
+	return file_placement_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *StatusRequest) GetForwarded() bool {
@@ -2636,7 +2688,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_placement_proto_msgTypes[30]
+	mi := &file_placement_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2648,7 +2700,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[30]
+	mi := &file_placement_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2661,7 +2713,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{30}
+	return file_placement_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *StatusReply) GetStatus() []byte {
@@ -2684,7 +2736,7 @@ type MoveReplicaRequest struct {
 
 func (x *MoveReplicaRequest) Reset() {
 	*x = MoveReplicaRequest{}
-	mi := &file_placement_proto_msgTypes[31]
+	mi := &file_placement_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2696,7 +2748,7 @@ func (x *MoveReplicaRequest) String() string {
 func (*MoveReplicaRequest) ProtoMessage() {}
 
 func (x *MoveReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[31]
+	mi := &file_placement_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2709,7 +2761,7 @@ func (x *MoveReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveReplicaRequest.ProtoReflect.Descriptor instead.
 func (*MoveReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{31}
+	return file_placement_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *MoveReplicaRequest) GetShard() uint32 {
@@ -2753,7 +2805,7 @@ type MoveReplicaReply struct {
 
 func (x *MoveReplicaReply) Reset() {
 	*x = MoveReplicaReply{}
-	mi := &file_placement_proto_msgTypes[32]
+	mi := &file_placement_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2765,7 +2817,7 @@ func (x *MoveReplicaReply) String() string {
 func (*MoveReplicaReply) ProtoMessage() {}
 
 func (x *MoveReplicaReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[32]
+	mi := &file_placement_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2778,7 +2830,7 @@ func (x *MoveReplicaReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveReplicaReply.ProtoReflect.Descriptor instead.
 func (*MoveReplicaReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{32}
+	return file_placement_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *MoveReplicaReply) GetEpoch() uint64 {
@@ -2811,7 +2863,7 @@ type ShardsRequest struct {
 
 func (x *ShardsRequest) Reset() {
 	*x = ShardsRequest{}
-	mi := &file_placement_proto_msgTypes[33]
+	mi := &file_placement_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2823,7 +2875,7 @@ func (x *ShardsRequest) String() string {
 func (*ShardsRequest) ProtoMessage() {}
 
 func (x *ShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[33]
+	mi := &file_placement_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2836,7 +2888,7 @@ func (x *ShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardsRequest.ProtoReflect.Descriptor instead.
 func (*ShardsRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{33}
+	return file_placement_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ShardsRequest) GetForwarded() bool {
@@ -2856,7 +2908,7 @@ type ShardsReply struct {
 
 func (x *ShardsReply) Reset() {
 	*x = ShardsReply{}
-	mi := &file_placement_proto_msgTypes[34]
+	mi := &file_placement_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2868,7 +2920,7 @@ func (x *ShardsReply) String() string {
 func (*ShardsReply) ProtoMessage() {}
 
 func (x *ShardsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[34]
+	mi := &file_placement_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2881,7 +2933,7 @@ func (x *ShardsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardsReply.ProtoReflect.Descriptor instead.
 func (*ShardsReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{34}
+	return file_placement_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ShardsReply) GetShards() []byte {
@@ -2900,7 +2952,7 @@ type HostsRequest struct {
 
 func (x *HostsRequest) Reset() {
 	*x = HostsRequest{}
-	mi := &file_placement_proto_msgTypes[35]
+	mi := &file_placement_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2912,7 +2964,7 @@ func (x *HostsRequest) String() string {
 func (*HostsRequest) ProtoMessage() {}
 
 func (x *HostsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[35]
+	mi := &file_placement_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2925,7 +2977,7 @@ func (x *HostsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostsRequest.ProtoReflect.Descriptor instead.
 func (*HostsRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{35}
+	return file_placement_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *HostsRequest) GetForwarded() bool {
@@ -2945,7 +2997,7 @@ type HostsReply struct {
 
 func (x *HostsReply) Reset() {
 	*x = HostsReply{}
-	mi := &file_placement_proto_msgTypes[36]
+	mi := &file_placement_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2957,7 +3009,7 @@ func (x *HostsReply) String() string {
 func (*HostsReply) ProtoMessage() {}
 
 func (x *HostsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[36]
+	mi := &file_placement_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2970,7 +3022,7 @@ func (x *HostsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostsReply.ProtoReflect.Descriptor instead.
 func (*HostsReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{36}
+	return file_placement_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *HostsReply) GetHosts() []byte {
@@ -2988,7 +3040,7 @@ type HistoryRequest struct {
 
 func (x *HistoryRequest) Reset() {
 	*x = HistoryRequest{}
-	mi := &file_placement_proto_msgTypes[37]
+	mi := &file_placement_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3000,7 +3052,7 @@ func (x *HistoryRequest) String() string {
 func (*HistoryRequest) ProtoMessage() {}
 
 func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[37]
+	mi := &file_placement_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3013,7 +3065,7 @@ func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRequest.ProtoReflect.Descriptor instead.
 func (*HistoryRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{37}
+	return file_placement_proto_rawDescGZIP(), []int{38}
 }
 
 type HistoryReply struct {
@@ -3026,7 +3078,7 @@ type HistoryReply struct {
 
 func (x *HistoryReply) Reset() {
 	*x = HistoryReply{}
-	mi := &file_placement_proto_msgTypes[38]
+	mi := &file_placement_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3038,7 +3090,7 @@ func (x *HistoryReply) String() string {
 func (*HistoryReply) ProtoMessage() {}
 
 func (x *HistoryReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[38]
+	mi := &file_placement_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3051,7 +3103,7 @@ func (x *HistoryReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryReply.ProtoReflect.Descriptor instead.
 func (*HistoryReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{38}
+	return file_placement_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *HistoryReply) GetHistory() []byte {
@@ -3081,7 +3133,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_placement_proto_msgTypes[39]
+	mi := &file_placement_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3093,7 +3145,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[39]
+	mi := &file_placement_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3106,7 +3158,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{39}
+	return file_placement_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RestoreRequest) GetBackup() []byte {
@@ -3167,7 +3219,7 @@ type RestoreReply struct {
 
 func (x *RestoreReply) Reset() {
 	*x = RestoreReply{}
-	mi := &file_placement_proto_msgTypes[40]
+	mi := &file_placement_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3179,7 +3231,7 @@ func (x *RestoreReply) String() string {
 func (*RestoreReply) ProtoMessage() {}
 
 func (x *RestoreReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[40]
+	mi := &file_placement_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3192,7 +3244,7 @@ func (x *RestoreReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreReply.ProtoReflect.Descriptor instead.
 func (*RestoreReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{40}
+	return file_placement_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RestoreReply) GetEpoch() uint64 {
@@ -3216,7 +3268,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_placement_proto_msgTypes[41]
+	mi := &file_placement_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3228,7 +3280,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[41]
+	mi := &file_placement_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3241,7 +3293,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{41}
+	return file_placement_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *JoinRequest) GetName() string {
@@ -3281,7 +3333,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_placement_proto_msgTypes[42]
+	mi := &file_placement_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3293,7 +3345,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[42]
+	mi := &file_placement_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3306,7 +3358,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{42}
+	return file_placement_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *JoinReply) GetBlank() bool {
@@ -3347,7 +3399,7 @@ type QuorumMember struct {
 
 func (x *QuorumMember) Reset() {
 	*x = QuorumMember{}
-	mi := &file_placement_proto_msgTypes[43]
+	mi := &file_placement_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3359,7 +3411,7 @@ func (x *QuorumMember) String() string {
 func (*QuorumMember) ProtoMessage() {}
 
 func (x *QuorumMember) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[43]
+	mi := &file_placement_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3372,7 +3424,7 @@ func (x *QuorumMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumMember.ProtoReflect.Descriptor instead.
 func (*QuorumMember) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{43}
+	return file_placement_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *QuorumMember) GetName() string {
@@ -3398,7 +3450,7 @@ type ReplaceRequest struct {
 
 func (x *ReplaceRequest) Reset() {
 	*x = ReplaceRequest{}
-	mi := &file_placement_proto_msgTypes[44]
+	mi := &file_placement_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3410,7 +3462,7 @@ func (x *ReplaceRequest) String() string {
 func (*ReplaceRequest) ProtoMessage() {}
 
 func (x *ReplaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[44]
+	mi := &file_placement_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3423,7 +3475,7 @@ func (x *ReplaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{44}
+	return file_placement_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ReplaceRequest) GetName() string {
@@ -3441,7 +3493,7 @@ type ReplaceReply struct {
 
 func (x *ReplaceReply) Reset() {
 	*x = ReplaceReply{}
-	mi := &file_placement_proto_msgTypes[45]
+	mi := &file_placement_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3453,7 +3505,7 @@ func (x *ReplaceReply) String() string {
 func (*ReplaceReply) ProtoMessage() {}
 
 func (x *ReplaceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[45]
+	mi := &file_placement_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3466,7 +3518,7 @@ func (x *ReplaceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceReply.ProtoReflect.Descriptor instead.
 func (*ReplaceReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{45}
+	return file_placement_proto_rawDescGZIP(), []int{46}
 }
 
 type DoubleGroupsRequest struct {
@@ -3479,7 +3531,7 @@ type DoubleGroupsRequest struct {
 
 func (x *DoubleGroupsRequest) Reset() {
 	*x = DoubleGroupsRequest{}
-	mi := &file_placement_proto_msgTypes[46]
+	mi := &file_placement_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3491,7 +3543,7 @@ func (x *DoubleGroupsRequest) String() string {
 func (*DoubleGroupsRequest) ProtoMessage() {}
 
 func (x *DoubleGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[46]
+	mi := &file_placement_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3504,7 +3556,7 @@ func (x *DoubleGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoubleGroupsRequest.ProtoReflect.Descriptor instead.
 func (*DoubleGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{46}
+	return file_placement_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *DoubleGroupsRequest) GetGroups() uint32 {
@@ -3531,7 +3583,7 @@ type DoubleGroupsReply struct {
 
 func (x *DoubleGroupsReply) Reset() {
 	*x = DoubleGroupsReply{}
-	mi := &file_placement_proto_msgTypes[47]
+	mi := &file_placement_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3543,7 +3595,7 @@ func (x *DoubleGroupsReply) String() string {
 func (*DoubleGroupsReply) ProtoMessage() {}
 
 func (x *DoubleGroupsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[47]
+	mi := &file_placement_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3556,7 +3608,7 @@ func (x *DoubleGroupsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoubleGroupsReply.ProtoReflect.Descriptor instead.
 func (*DoubleGroupsReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{47}
+	return file_placement_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DoubleGroupsReply) GetEpoch() uint64 {
@@ -3575,7 +3627,7 @@ type PlanRequest struct {
 
 func (x *PlanRequest) Reset() {
 	*x = PlanRequest{}
-	mi := &file_placement_proto_msgTypes[48]
+	mi := &file_placement_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3587,7 +3639,7 @@ func (x *PlanRequest) String() string {
 func (*PlanRequest) ProtoMessage() {}
 
 func (x *PlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[48]
+	mi := &file_placement_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3600,7 +3652,7 @@ func (x *PlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRequest.ProtoReflect.Descriptor instead.
 func (*PlanRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{48}
+	return file_placement_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *PlanRequest) GetForwarded() bool {
@@ -3620,7 +3672,7 @@ type PlanReply struct {
 
 func (x *PlanReply) Reset() {
 	*x = PlanReply{}
-	mi := &file_placement_proto_msgTypes[49]
+	mi := &file_placement_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3632,7 +3684,7 @@ func (x *PlanReply) String() string {
 func (*PlanReply) ProtoMessage() {}
 
 func (x *PlanReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[49]
+	mi := &file_placement_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3645,7 +3697,7 @@ func (x *PlanReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanReply.ProtoReflect.Descriptor instead.
 func (*PlanReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{49}
+	return file_placement_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *PlanReply) GetPlan() []byte {
@@ -3665,7 +3717,7 @@ type ApplyRequest struct {
 
 func (x *ApplyRequest) Reset() {
 	*x = ApplyRequest{}
-	mi := &file_placement_proto_msgTypes[50]
+	mi := &file_placement_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3677,7 +3729,7 @@ func (x *ApplyRequest) String() string {
 func (*ApplyRequest) ProtoMessage() {}
 
 func (x *ApplyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[50]
+	mi := &file_placement_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3690,7 +3742,7 @@ func (x *ApplyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyRequest.ProtoReflect.Descriptor instead.
 func (*ApplyRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{50}
+	return file_placement_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ApplyRequest) GetId() string {
@@ -3719,7 +3771,7 @@ type ApplyReply struct {
 
 func (x *ApplyReply) Reset() {
 	*x = ApplyReply{}
-	mi := &file_placement_proto_msgTypes[51]
+	mi := &file_placement_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3731,7 +3783,7 @@ func (x *ApplyReply) String() string {
 func (*ApplyReply) ProtoMessage() {}
 
 func (x *ApplyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[51]
+	mi := &file_placement_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3744,7 +3796,7 @@ func (x *ApplyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyReply.ProtoReflect.Descriptor instead.
 func (*ApplyReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{51}
+	return file_placement_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ApplyReply) GetEpoch() uint64 {
@@ -3776,7 +3828,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_placement_proto_msgTypes[52]
+	mi := &file_placement_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3788,7 +3840,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[52]
+	mi := &file_placement_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3801,7 +3853,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{52}
+	return file_placement_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *DrainRequest) GetDisks() []uint32 {
@@ -3844,7 +3896,7 @@ type DrainReply struct {
 
 func (x *DrainReply) Reset() {
 	*x = DrainReply{}
-	mi := &file_placement_proto_msgTypes[53]
+	mi := &file_placement_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3856,7 +3908,7 @@ func (x *DrainReply) String() string {
 func (*DrainReply) ProtoMessage() {}
 
 func (x *DrainReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[53]
+	mi := &file_placement_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3869,7 +3921,7 @@ func (x *DrainReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainReply.ProtoReflect.Descriptor instead.
 func (*DrainReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{53}
+	return file_placement_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *DrainReply) GetDrain() []byte {
@@ -3899,7 +3951,7 @@ type RemoveHostRequest struct {
 
 func (x *RemoveHostRequest) Reset() {
 	*x = RemoveHostRequest{}
-	mi := &file_placement_proto_msgTypes[54]
+	mi := &file_placement_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3911,7 +3963,7 @@ func (x *RemoveHostRequest) String() string {
 func (*RemoveHostRequest) ProtoMessage() {}
 
 func (x *RemoveHostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[54]
+	mi := &file_placement_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3924,7 +3976,7 @@ func (x *RemoveHostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveHostRequest.ProtoReflect.Descriptor instead.
 func (*RemoveHostRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{54}
+	return file_placement_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *RemoveHostRequest) GetName() string {
@@ -3962,7 +4014,7 @@ type RemoveHostReply struct {
 
 func (x *RemoveHostReply) Reset() {
 	*x = RemoveHostReply{}
-	mi := &file_placement_proto_msgTypes[55]
+	mi := &file_placement_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3974,7 +4026,7 @@ func (x *RemoveHostReply) String() string {
 func (*RemoveHostReply) ProtoMessage() {}
 
 func (x *RemoveHostReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[55]
+	mi := &file_placement_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3987,7 +4039,7 @@ func (x *RemoveHostReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveHostReply.ProtoReflect.Descriptor instead.
 func (*RemoveHostReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{55}
+	return file_placement_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RemoveHostReply) GetEpoch() uint64 {
@@ -4021,7 +4073,7 @@ type OkToStopRequest struct {
 
 func (x *OkToStopRequest) Reset() {
 	*x = OkToStopRequest{}
-	mi := &file_placement_proto_msgTypes[56]
+	mi := &file_placement_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4033,7 +4085,7 @@ func (x *OkToStopRequest) String() string {
 func (*OkToStopRequest) ProtoMessage() {}
 
 func (x *OkToStopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[56]
+	mi := &file_placement_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4046,7 +4098,7 @@ func (x *OkToStopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OkToStopRequest.ProtoReflect.Descriptor instead.
 func (*OkToStopRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{56}
+	return file_placement_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *OkToStopRequest) GetHosts() []string {
@@ -4073,7 +4125,7 @@ type OkToStopReply struct {
 
 func (x *OkToStopReply) Reset() {
 	*x = OkToStopReply{}
-	mi := &file_placement_proto_msgTypes[57]
+	mi := &file_placement_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4085,7 +4137,7 @@ func (x *OkToStopReply) String() string {
 func (*OkToStopReply) ProtoMessage() {}
 
 func (x *OkToStopReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[57]
+	mi := &file_placement_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4098,7 +4150,7 @@ func (x *OkToStopReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OkToStopReply.ProtoReflect.Descriptor instead.
 func (*OkToStopReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{57}
+	return file_placement_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *OkToStopReply) GetStop() []byte {
@@ -4120,7 +4172,7 @@ type MaintainRequest struct {
 
 func (x *MaintainRequest) Reset() {
 	*x = MaintainRequest{}
-	mi := &file_placement_proto_msgTypes[58]
+	mi := &file_placement_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4132,7 +4184,7 @@ func (x *MaintainRequest) String() string {
 func (*MaintainRequest) ProtoMessage() {}
 
 func (x *MaintainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[58]
+	mi := &file_placement_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4145,7 +4197,7 @@ func (x *MaintainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaintainRequest.ProtoReflect.Descriptor instead.
 func (*MaintainRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{58}
+	return file_placement_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *MaintainRequest) GetHosts() []string {
@@ -4181,7 +4233,7 @@ type DeclareLostRequest struct {
 
 func (x *DeclareLostRequest) Reset() {
 	*x = DeclareLostRequest{}
-	mi := &file_placement_proto_msgTypes[59]
+	mi := &file_placement_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4193,7 +4245,7 @@ func (x *DeclareLostRequest) String() string {
 func (*DeclareLostRequest) ProtoMessage() {}
 
 func (x *DeclareLostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[59]
+	mi := &file_placement_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4206,7 +4258,7 @@ func (x *DeclareLostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclareLostRequest.ProtoReflect.Descriptor instead.
 func (*DeclareLostRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{59}
+	return file_placement_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *DeclareLostRequest) GetHosts() []string {
@@ -4240,7 +4292,7 @@ type SetOutAfterRequest struct {
 
 func (x *SetOutAfterRequest) Reset() {
 	*x = SetOutAfterRequest{}
-	mi := &file_placement_proto_msgTypes[60]
+	mi := &file_placement_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4252,7 +4304,7 @@ func (x *SetOutAfterRequest) String() string {
 func (*SetOutAfterRequest) ProtoMessage() {}
 
 func (x *SetOutAfterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[60]
+	mi := &file_placement_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4265,7 +4317,7 @@ func (x *SetOutAfterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetOutAfterRequest.ProtoReflect.Descriptor instead.
 func (*SetOutAfterRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{60}
+	return file_placement_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SetOutAfterRequest) GetDurationNanos() int64 {
@@ -4293,7 +4345,7 @@ type BackedUpRequest struct {
 
 func (x *BackedUpRequest) Reset() {
 	*x = BackedUpRequest{}
-	mi := &file_placement_proto_msgTypes[61]
+	mi := &file_placement_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4305,7 +4357,7 @@ func (x *BackedUpRequest) String() string {
 func (*BackedUpRequest) ProtoMessage() {}
 
 func (x *BackedUpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[61]
+	mi := &file_placement_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4318,7 +4370,7 @@ func (x *BackedUpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackedUpRequest.ProtoReflect.Descriptor instead.
 func (*BackedUpRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{61}
+	return file_placement_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *BackedUpRequest) GetMaxAgeNanos() int64 {
@@ -4343,7 +4395,7 @@ type BackedUpReply struct {
 
 func (x *BackedUpReply) Reset() {
 	*x = BackedUpReply{}
-	mi := &file_placement_proto_msgTypes[62]
+	mi := &file_placement_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4355,7 +4407,7 @@ func (x *BackedUpReply) String() string {
 func (*BackedUpReply) ProtoMessage() {}
 
 func (x *BackedUpReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[62]
+	mi := &file_placement_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4368,7 +4420,7 @@ func (x *BackedUpReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackedUpReply.ProtoReflect.Descriptor instead.
 func (*BackedUpReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{62}
+	return file_placement_proto_rawDescGZIP(), []int{63}
 }
 
 type RecoverShardRequest struct {
@@ -4387,7 +4439,7 @@ type RecoverShardRequest struct {
 
 func (x *RecoverShardRequest) Reset() {
 	*x = RecoverShardRequest{}
-	mi := &file_placement_proto_msgTypes[63]
+	mi := &file_placement_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4399,7 +4451,7 @@ func (x *RecoverShardRequest) String() string {
 func (*RecoverShardRequest) ProtoMessage() {}
 
 func (x *RecoverShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[63]
+	mi := &file_placement_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4412,7 +4464,7 @@ func (x *RecoverShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverShardRequest.ProtoReflect.Descriptor instead.
 func (*RecoverShardRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{63}
+	return file_placement_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *RecoverShardRequest) GetShard() uint32 {
@@ -4461,7 +4513,7 @@ type SetClassRequest struct {
 
 func (x *SetClassRequest) Reset() {
 	*x = SetClassRequest{}
-	mi := &file_placement_proto_msgTypes[64]
+	mi := &file_placement_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4473,7 +4525,7 @@ func (x *SetClassRequest) String() string {
 func (*SetClassRequest) ProtoMessage() {}
 
 func (x *SetClassRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[64]
+	mi := &file_placement_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4486,7 +4538,7 @@ func (x *SetClassRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClassRequest.ProtoReflect.Descriptor instead.
 func (*SetClassRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{64}
+	return file_placement_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *SetClassRequest) GetChange() []byte {
@@ -4516,7 +4568,7 @@ type SetMediumRequest struct {
 
 func (x *SetMediumRequest) Reset() {
 	*x = SetMediumRequest{}
-	mi := &file_placement_proto_msgTypes[65]
+	mi := &file_placement_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4528,7 +4580,7 @@ func (x *SetMediumRequest) String() string {
 func (*SetMediumRequest) ProtoMessage() {}
 
 func (x *SetMediumRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[65]
+	mi := &file_placement_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4541,7 +4593,7 @@ func (x *SetMediumRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMediumRequest.ProtoReflect.Descriptor instead.
 func (*SetMediumRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{65}
+	return file_placement_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SetMediumRequest) GetDisks() []uint32 {
@@ -4578,7 +4630,7 @@ type SetSettingsRequest struct {
 
 func (x *SetSettingsRequest) Reset() {
 	*x = SetSettingsRequest{}
-	mi := &file_placement_proto_msgTypes[66]
+	mi := &file_placement_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4590,7 +4642,7 @@ func (x *SetSettingsRequest) String() string {
 func (*SetSettingsRequest) ProtoMessage() {}
 
 func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[66]
+	mi := &file_placement_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4603,7 +4655,7 @@ func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*SetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{66}
+	return file_placement_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *SetSettingsRequest) GetBucketShards() uint32 {
@@ -4644,7 +4696,7 @@ type AdoptMapRequest struct {
 
 func (x *AdoptMapRequest) Reset() {
 	*x = AdoptMapRequest{}
-	mi := &file_placement_proto_msgTypes[67]
+	mi := &file_placement_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4656,7 +4708,7 @@ func (x *AdoptMapRequest) String() string {
 func (*AdoptMapRequest) ProtoMessage() {}
 
 func (x *AdoptMapRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[67]
+	mi := &file_placement_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4669,7 +4721,7 @@ func (x *AdoptMapRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptMapRequest.ProtoReflect.Descriptor instead.
 func (*AdoptMapRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{67}
+	return file_placement_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *AdoptMapRequest) GetMap() *Map {
@@ -4698,7 +4750,7 @@ type HostOrderReply struct {
 
 func (x *HostOrderReply) Reset() {
 	*x = HostOrderReply{}
-	mi := &file_placement_proto_msgTypes[68]
+	mi := &file_placement_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4710,7 +4762,7 @@ func (x *HostOrderReply) String() string {
 func (*HostOrderReply) ProtoMessage() {}
 
 func (x *HostOrderReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[68]
+	mi := &file_placement_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4723,7 +4775,7 @@ func (x *HostOrderReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostOrderReply.ProtoReflect.Descriptor instead.
 func (*HostOrderReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{68}
+	return file_placement_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *HostOrderReply) GetEpoch() uint64 {
@@ -4749,7 +4801,7 @@ type MovesRequest struct {
 
 func (x *MovesRequest) Reset() {
 	*x = MovesRequest{}
-	mi := &file_placement_proto_msgTypes[69]
+	mi := &file_placement_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4761,7 +4813,7 @@ func (x *MovesRequest) String() string {
 func (*MovesRequest) ProtoMessage() {}
 
 func (x *MovesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[69]
+	mi := &file_placement_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4774,7 +4826,7 @@ func (x *MovesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovesRequest.ProtoReflect.Descriptor instead.
 func (*MovesRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{69}
+	return file_placement_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *MovesRequest) GetForwarded() bool {
@@ -4794,7 +4846,7 @@ type MovesReply struct {
 
 func (x *MovesReply) Reset() {
 	*x = MovesReply{}
-	mi := &file_placement_proto_msgTypes[70]
+	mi := &file_placement_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4806,7 +4858,7 @@ func (x *MovesReply) String() string {
 func (*MovesReply) ProtoMessage() {}
 
 func (x *MovesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[70]
+	mi := &file_placement_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4819,7 +4871,7 @@ func (x *MovesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovesReply.ProtoReflect.Descriptor instead.
 func (*MovesReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{70}
+	return file_placement_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *MovesReply) GetMoves() []byte {
@@ -4841,7 +4893,7 @@ type SetMovesRequest struct {
 
 func (x *SetMovesRequest) Reset() {
 	*x = SetMovesRequest{}
-	mi := &file_placement_proto_msgTypes[71]
+	mi := &file_placement_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4853,7 +4905,7 @@ func (x *SetMovesRequest) String() string {
 func (*SetMovesRequest) ProtoMessage() {}
 
 func (x *SetMovesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[71]
+	mi := &file_placement_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4866,7 +4918,7 @@ func (x *SetMovesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMovesRequest.ProtoReflect.Descriptor instead.
 func (*SetMovesRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{71}
+	return file_placement_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *SetMovesRequest) GetBytes() uint64 {
@@ -4899,7 +4951,7 @@ type SetMovesReply struct {
 
 func (x *SetMovesReply) Reset() {
 	*x = SetMovesReply{}
-	mi := &file_placement_proto_msgTypes[72]
+	mi := &file_placement_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4911,7 +4963,7 @@ func (x *SetMovesReply) String() string {
 func (*SetMovesReply) ProtoMessage() {}
 
 func (x *SetMovesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[72]
+	mi := &file_placement_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4924,7 +4976,7 @@ func (x *SetMovesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMovesReply.ProtoReflect.Descriptor instead.
 func (*SetMovesReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{72}
+	return file_placement_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *SetMovesReply) GetEpoch() uint64 {
@@ -4942,7 +4994,7 @@ type PingRequest struct {
 
 func (x *PingRequest) Reset() {
 	*x = PingRequest{}
-	mi := &file_placement_proto_msgTypes[73]
+	mi := &file_placement_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4954,7 +5006,7 @@ func (x *PingRequest) String() string {
 func (*PingRequest) ProtoMessage() {}
 
 func (x *PingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[73]
+	mi := &file_placement_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4967,7 +5019,7 @@ func (x *PingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingRequest.ProtoReflect.Descriptor instead.
 func (*PingRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{73}
+	return file_placement_proto_rawDescGZIP(), []int{74}
 }
 
 type PingReply struct {
@@ -5000,7 +5052,7 @@ type PingReply struct {
 
 func (x *PingReply) Reset() {
 	*x = PingReply{}
-	mi := &file_placement_proto_msgTypes[74]
+	mi := &file_placement_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5012,7 +5064,7 @@ func (x *PingReply) String() string {
 func (*PingReply) ProtoMessage() {}
 
 func (x *PingReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[74]
+	mi := &file_placement_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5025,7 +5077,7 @@ func (x *PingReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingReply.ProtoReflect.Descriptor instead.
 func (*PingReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{74}
+	return file_placement_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *PingReply) GetName() string {
@@ -5121,15 +5173,16 @@ type Map struct {
 	Restore *Restore      `protobuf:"bytes,11,opt,name=restore,proto3" json:"restore,omitempty"`
 	Revoked []*Revocation `protobuf:"bytes,12,rep,name=revoked,proto3" json:"revoked,omitempty"`
 	// The groups are divided evenly among them. Missing: there is one, for any medium.
-	Tables         []*Table `protobuf:"bytes,15,rep,name=tables,proto3" json:"tables,omitempty"`
-	PartitionsMove bool     `protobuf:"varint,40,opt,name=partitions_move,json=partitionsMove,proto3" json:"partitions_move,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	Tables          []*Table `protobuf:"bytes,15,rep,name=tables,proto3" json:"tables,omitempty"`
+	PartitionsMove  bool     `protobuf:"varint,40,opt,name=partitions_move,json=partitionsMove,proto3" json:"partitions_move,omitempty"`
+	PartitionsMoved bool     `protobuf:"varint,41,opt,name=partitions_moved,json=partitionsMoved,proto3" json:"partitions_moved,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Map) Reset() {
 	*x = Map{}
-	mi := &file_placement_proto_msgTypes[75]
+	mi := &file_placement_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5141,7 +5194,7 @@ func (x *Map) String() string {
 func (*Map) ProtoMessage() {}
 
 func (x *Map) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[75]
+	mi := &file_placement_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5154,7 +5207,7 @@ func (x *Map) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Map.ProtoReflect.Descriptor instead.
 func (*Map) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{75}
+	return file_placement_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Map) GetCluster() []byte {
@@ -5255,6 +5308,13 @@ func (x *Map) GetPartitionsMove() bool {
 	return false
 }
 
+func (x *Map) GetPartitionsMoved() bool {
+	if x != nil {
+		return x.PartitionsMoved
+	}
+	return false
+}
+
 // Table is a topology.Table. The first has only a medium and former codes.
 type Table struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5272,7 +5332,7 @@ type Table struct {
 
 func (x *Table) Reset() {
 	*x = Table{}
-	mi := &file_placement_proto_msgTypes[76]
+	mi := &file_placement_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5284,7 +5344,7 @@ func (x *Table) String() string {
 func (*Table) ProtoMessage() {}
 
 func (x *Table) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[76]
+	mi := &file_placement_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5297,7 +5357,7 @@ func (x *Table) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Table.ProtoReflect.Descriptor instead.
 func (*Table) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{76}
+	return file_placement_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Table) GetClass() string {
@@ -5366,7 +5426,7 @@ type FormerCode struct {
 
 func (x *FormerCode) Reset() {
 	*x = FormerCode{}
-	mi := &file_placement_proto_msgTypes[77]
+	mi := &file_placement_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5378,7 +5438,7 @@ func (x *FormerCode) String() string {
 func (*FormerCode) ProtoMessage() {}
 
 func (x *FormerCode) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[77]
+	mi := &file_placement_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5391,7 +5451,7 @@ func (x *FormerCode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerCode.ProtoReflect.Descriptor instead.
 func (*FormerCode) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{77}
+	return file_placement_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *FormerCode) GetCode() string {
@@ -5424,7 +5484,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_placement_proto_msgTypes[78]
+	mi := &file_placement_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5436,7 +5496,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[78]
+	mi := &file_placement_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5449,7 +5509,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{78}
+	return file_placement_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Restore) GetBackup() []byte {
@@ -5514,7 +5574,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_placement_proto_msgTypes[79]
+	mi := &file_placement_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5526,7 +5586,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[79]
+	mi := &file_placement_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5539,7 +5599,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{79}
+	return file_placement_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Settings) GetLarge() string {
@@ -5633,7 +5693,7 @@ type Revocation struct {
 
 func (x *Revocation) Reset() {
 	*x = Revocation{}
-	mi := &file_placement_proto_msgTypes[80]
+	mi := &file_placement_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5645,7 +5705,7 @@ func (x *Revocation) String() string {
 func (*Revocation) ProtoMessage() {}
 
 func (x *Revocation) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[80]
+	mi := &file_placement_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5658,7 +5718,7 @@ func (x *Revocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocation.ProtoReflect.Descriptor instead.
 func (*Revocation) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{80}
+	return file_placement_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Revocation) GetRole() string {
@@ -5707,7 +5767,7 @@ type Host struct {
 
 func (x *Host) Reset() {
 	*x = Host{}
-	mi := &file_placement_proto_msgTypes[81]
+	mi := &file_placement_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5719,7 +5779,7 @@ func (x *Host) String() string {
 func (*Host) ProtoMessage() {}
 
 func (x *Host) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[81]
+	mi := &file_placement_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5732,7 +5792,7 @@ func (x *Host) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Host.ProtoReflect.Descriptor instead.
 func (*Host) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{81}
+	return file_placement_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Host) GetId() uint32 {
@@ -5850,7 +5910,7 @@ type Disk struct {
 
 func (x *Disk) Reset() {
 	*x = Disk{}
-	mi := &file_placement_proto_msgTypes[82]
+	mi := &file_placement_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5862,7 +5922,7 @@ func (x *Disk) String() string {
 func (*Disk) ProtoMessage() {}
 
 func (x *Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[82]
+	mi := &file_placement_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5875,7 +5935,7 @@ func (x *Disk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disk.ProtoReflect.Descriptor instead.
 func (*Disk) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{82}
+	return file_placement_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Disk) GetId() []byte {
@@ -5967,7 +6027,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_placement_proto_msgTypes[83]
+	mi := &file_placement_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5979,7 +6039,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[83]
+	mi := &file_placement_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5992,7 +6052,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{83}
+	return file_placement_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Group) GetDisks() []uint32 {
@@ -6032,7 +6092,7 @@ type Fill struct {
 
 func (x *Fill) Reset() {
 	*x = Fill{}
-	mi := &file_placement_proto_msgTypes[84]
+	mi := &file_placement_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6044,7 +6104,7 @@ func (x *Fill) String() string {
 func (*Fill) ProtoMessage() {}
 
 func (x *Fill) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[84]
+	mi := &file_placement_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6057,7 +6117,7 @@ func (x *Fill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fill.ProtoReflect.Descriptor instead.
 func (*Fill) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{84}
+	return file_placement_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Fill) GetPosition() uint32 {
@@ -6119,7 +6179,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_placement_proto_msgTypes[85]
+	mi := &file_placement_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6131,7 +6191,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[85]
+	mi := &file_placement_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6144,7 +6204,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{85}
+	return file_placement_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Shard) GetReplicas() []*Replica {
@@ -6213,7 +6273,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_placement_proto_msgTypes[86]
+	mi := &file_placement_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6225,7 +6285,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[86]
+	mi := &file_placement_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6238,7 +6298,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{86}
+	return file_placement_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Replica) GetId() uint64 {
@@ -6267,7 +6327,7 @@ type EnrollRequest struct {
 
 func (x *EnrollRequest) Reset() {
 	*x = EnrollRequest{}
-	mi := &file_placement_proto_msgTypes[87]
+	mi := &file_placement_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6279,7 +6339,7 @@ func (x *EnrollRequest) String() string {
 func (*EnrollRequest) ProtoMessage() {}
 
 func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[87]
+	mi := &file_placement_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6292,7 +6352,7 @@ func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnrollRequest.ProtoReflect.Descriptor instead.
 func (*EnrollRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{87}
+	return file_placement_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *EnrollRequest) GetName() string {
@@ -6317,7 +6377,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_placement_proto_msgTypes[88]
+	mi := &file_placement_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6329,7 +6389,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[88]
+	mi := &file_placement_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6342,7 +6402,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{88}
+	return file_placement_proto_rawDescGZIP(), []int{89}
 }
 
 type CertificateReply struct {
@@ -6358,7 +6418,7 @@ type CertificateReply struct {
 
 func (x *CertificateReply) Reset() {
 	*x = CertificateReply{}
-	mi := &file_placement_proto_msgTypes[89]
+	mi := &file_placement_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6370,7 +6430,7 @@ func (x *CertificateReply) String() string {
 func (*CertificateReply) ProtoMessage() {}
 
 func (x *CertificateReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[89]
+	mi := &file_placement_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6383,7 +6443,7 @@ func (x *CertificateReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateReply.ProtoReflect.Descriptor instead.
 func (*CertificateReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{89}
+	return file_placement_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *CertificateReply) GetCertificate() []byte {
@@ -6498,14 +6558,15 @@ const file_placement_proto_rawDesc = "" +
 	"\ftls_optional\x18\a \x01(\bR\vtlsOptional\x12<\n" +
 	"\agateway\x18\b \x01(\v2\".ashlar.placement.v1.GatewayReportR\agateway\x12\x1d\n" +
 	"\n" +
-	"map_format\x18\x0f \x01(\rR\tmapFormat\"\xc6\x01\n" +
+	"map_format\x18\x0f \x01(\rR\tmapFormat\"\xf3\x01\n" +
 	"\rGatewayReport\x12\x18\n" +
 	"\akeyring\x18\x01 \x01(\tR\akeyring\x12\x19\n" +
 	"\broot_key\x18\x02 \x01(\tR\arootKey\x12\x1b\n" +
 	"\tkey_names\x18\x03 \x01(\tR\bkeyNames\x12\x18\n" +
 	"\aproblem\x18\x04 \x01(\tR\aproblem\x12\x18\n" +
 	"\awaiting\x18\x05 \x01(\tR\awaiting\x12/\n" +
-	"\x05https\x18\x06 \x01(\v2\x19.ashlar.placement.v1.TermR\x05https\"X\n" +
+	"\x05https\x18\x06 \x01(\v2\x19.ashlar.placement.v1.TermR\x05https\x12+\n" +
+	"\x11stalled_partition\x18\a \x01(\tR\x10stalledPartition\"X\n" +
 	"\x04Term\x12&\n" +
 	"\x0ffrom_unix_nanos\x18\x01 \x01(\x03R\rfromUnixNanos\x12(\n" +
 	"\x10until_unix_nanos\x18\x02 \x01(\x03R\x0euntilUnixNanos\"\x8a\x02\n" +
@@ -6567,7 +6628,9 @@ const file_placement_proto_rawDesc = "" +
 	" \x01(\x04R\x05bytes\"F\n" +
 	"\x10AddShardsRequest\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\rR\x05total\x12\x1c\n" +
-	"\tforwarded\x18\x02 \x01(\bR\tforwarded\"X\n" +
+	"\tforwarded\x18\x02 \x01(\bR\tforwarded\":\n" +
+	"\x1aBeginPartitionMovesRequest\x12\x1c\n" +
+	"\tforwarded\x18\x01 \x01(\bR\tforwarded\"X\n" +
 	"\rJournalReport\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\rR\x05state\x12\x1b\n" +
 	"\tlag_nanos\x18\x02 \x01(\x03R\blagNanos\x12\x14\n" +
@@ -6803,7 +6866,7 @@ const file_placement_proto_rawDesc = "" +
 	"\bwatchers\x18\n" +
 	" \x03(\v2\x1c.ashlar.placement.v1.ServiceR\bwatchers\x12\x1d\n" +
 	"\n" +
-	"map_format\x18\x14 \x01(\rR\tmapFormat\"\xde\x04\n" +
+	"map_format\x18\x14 \x01(\rR\tmapFormat\"\x89\x05\n" +
 	"\x03Map\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -6819,7 +6882,8 @@ const file_placement_proto_rawDesc = "" +
 	"\arestore\x18\v \x01(\v2\x1c.ashlar.placement.v1.RestoreR\arestore\x129\n" +
 	"\arevoked\x18\f \x03(\v2\x1f.ashlar.placement.v1.RevocationR\arevoked\x122\n" +
 	"\x06tables\x18\x0f \x03(\v2\x1a.ashlar.placement.v1.TableR\x06tables\x12'\n" +
-	"\x0fpartitions_move\x18( \x01(\bR\x0epartitionsMove\"\xf7\x01\n" +
+	"\x0fpartitions_move\x18( \x01(\bR\x0epartitionsMove\x12)\n" +
+	"\x10partitions_moved\x18) \x01(\bR\x0fpartitionsMoved\"\xf7\x01\n" +
 	"\x05Table\x12\x14\n" +
 	"\x05class\x18\x01 \x01(\tR\x05class\x12\x1b\n" +
 	"\tfor_small\x18\x02 \x01(\bR\bforSmall\x12\x16\n" +
@@ -6941,14 +7005,15 @@ const file_placement_proto_rawDesc = "" +
 	"\x05Moves\x12!.ashlar.placement.v1.MovesRequest\x1a\x1f.ashlar.placement.v1.MovesReply\x12T\n" +
 	"\bSetMoves\x12$.ashlar.placement.v1.SetMovesRequest\x1a\".ashlar.placement.v1.SetMovesReply\x12S\n" +
 	"\x06Enroll\x12\".ashlar.placement.v1.EnrollRequest\x1a%.ashlar.placement.v1.CertificateReply\x12Q\n" +
-	"\x05Renew\x12!.ashlar.placement.v1.RenewRequest\x1a%.ashlar.placement.v1.CertificateReply2\xe6\a\n" +
+	"\x05Renew\x12!.ashlar.placement.v1.RenewRequest\x1a%.ashlar.placement.v1.CertificateReply2\xd3\b\n" +
 	"\vMaintenance\x12T\n" +
 	"\bOkToStop\x12$.ashlar.placement.v1.OkToStopRequest\x1a\".ashlar.placement.v1.OkToStopReply\x12U\n" +
 	"\bMaintain\x12$.ashlar.placement.v1.MaintainRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12[\n" +
 	"\vDeclareLost\x12'.ashlar.placement.v1.DeclareLostRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12[\n" +
 	"\vSetOutAfter\x12'.ashlar.placement.v1.SetOutAfterRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12T\n" +
 	"\bBackedUp\x12$.ashlar.placement.v1.BackedUpRequest\x1a\".ashlar.placement.v1.BackedUpReply\x12W\n" +
-	"\tAddShards\x12%.ashlar.placement.v1.AddShardsRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12]\n" +
+	"\tAddShards\x12%.ashlar.placement.v1.AddShardsRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12k\n" +
+	"\x13BeginPartitionMoves\x12/.ashlar.placement.v1.BeginPartitionMovesRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12]\n" +
 	"\fRecoverShard\x12(.ashlar.placement.v1.RecoverShardRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12U\n" +
 	"\bAdoptMap\x12$.ashlar.placement.v1.AdoptMapRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12U\n" +
 	"\bSetClass\x12$.ashlar.placement.v1.SetClassRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12W\n" +
@@ -6974,107 +7039,108 @@ func file_placement_proto_rawDescGZIP() []byte {
 	return file_placement_proto_rawDescData
 }
 
-var file_placement_proto_msgTypes = make([]protoimpl.MessageInfo, 92)
+var file_placement_proto_msgTypes = make([]protoimpl.MessageInfo, 93)
 var file_placement_proto_goTypes = []any{
-	(*MembersRequest)(nil),      // 0: ashlar.placement.v1.MembersRequest
-	(*MembersReply)(nil),        // 1: ashlar.placement.v1.MembersReply
-	(*MemberState)(nil),         // 2: ashlar.placement.v1.MemberState
-	(*AddMemberRequest)(nil),    // 3: ashlar.placement.v1.AddMemberRequest
-	(*RemoveMemberRequest)(nil), // 4: ashlar.placement.v1.RemoveMemberRequest
-	(*MembersChanged)(nil),      // 5: ashlar.placement.v1.MembersChanged
-	(*JoinServerRequest)(nil),   // 6: ashlar.placement.v1.JoinServerRequest
-	(*JoinServerReply)(nil),     // 7: ashlar.placement.v1.JoinServerReply
-	(*HeartbeatRequest)(nil),    // 8: ashlar.placement.v1.HeartbeatRequest
-	(*Service)(nil),             // 9: ashlar.placement.v1.Service
-	(*GatewayReport)(nil),       // 10: ashlar.placement.v1.GatewayReport
-	(*Term)(nil),                // 11: ashlar.placement.v1.Term
-	(*Moves)(nil),               // 12: ashlar.placement.v1.Moves
-	(*Check)(nil),               // 13: ashlar.placement.v1.Check
-	(*Stored)(nil),              // 14: ashlar.placement.v1.Stored
-	(*CheckRequest)(nil),        // 15: ashlar.placement.v1.CheckRequest
-	(*Filled)(nil),              // 16: ashlar.placement.v1.Filled
-	(*Survival)(nil),            // 17: ashlar.placement.v1.Survival
-	(*ShardReport)(nil),         // 18: ashlar.placement.v1.ShardReport
-	(*AddShardsRequest)(nil),    // 19: ashlar.placement.v1.AddShardsRequest
-	(*JournalReport)(nil),       // 20: ashlar.placement.v1.JournalReport
-	(*DiskReport)(nil),          // 21: ashlar.placement.v1.DiskReport
-	(*SmartReport)(nil),         // 22: ashlar.placement.v1.SmartReport
-	(*ScrubReport)(nil),         // 23: ashlar.placement.v1.ScrubReport
-	(*HeartbeatReply)(nil),      // 24: ashlar.placement.v1.HeartbeatReply
-	(*WatchRequest)(nil),        // 25: ashlar.placement.v1.WatchRequest
-	(*WatchReply)(nil),          // 26: ashlar.placement.v1.WatchReply
-	(*MapChange)(nil),           // 27: ashlar.placement.v1.MapChange
-	(*Splice)(nil),              // 28: ashlar.placement.v1.Splice
-	(*StatusRequest)(nil),       // 29: ashlar.placement.v1.StatusRequest
-	(*StatusReply)(nil),         // 30: ashlar.placement.v1.StatusReply
-	(*MoveReplicaRequest)(nil),  // 31: ashlar.placement.v1.MoveReplicaRequest
-	(*MoveReplicaReply)(nil),    // 32: ashlar.placement.v1.MoveReplicaReply
-	(*ShardsRequest)(nil),       // 33: ashlar.placement.v1.ShardsRequest
-	(*ShardsReply)(nil),         // 34: ashlar.placement.v1.ShardsReply
-	(*HostsRequest)(nil),        // 35: ashlar.placement.v1.HostsRequest
-	(*HostsReply)(nil),          // 36: ashlar.placement.v1.HostsReply
-	(*HistoryRequest)(nil),      // 37: ashlar.placement.v1.HistoryRequest
-	(*HistoryReply)(nil),        // 38: ashlar.placement.v1.HistoryReply
-	(*RestoreRequest)(nil),      // 39: ashlar.placement.v1.RestoreRequest
-	(*RestoreReply)(nil),        // 40: ashlar.placement.v1.RestoreReply
-	(*JoinRequest)(nil),         // 41: ashlar.placement.v1.JoinRequest
-	(*JoinReply)(nil),           // 42: ashlar.placement.v1.JoinReply
-	(*QuorumMember)(nil),        // 43: ashlar.placement.v1.QuorumMember
-	(*ReplaceRequest)(nil),      // 44: ashlar.placement.v1.ReplaceRequest
-	(*ReplaceReply)(nil),        // 45: ashlar.placement.v1.ReplaceReply
-	(*DoubleGroupsRequest)(nil), // 46: ashlar.placement.v1.DoubleGroupsRequest
-	(*DoubleGroupsReply)(nil),   // 47: ashlar.placement.v1.DoubleGroupsReply
-	(*PlanRequest)(nil),         // 48: ashlar.placement.v1.PlanRequest
-	(*PlanReply)(nil),           // 49: ashlar.placement.v1.PlanReply
-	(*ApplyRequest)(nil),        // 50: ashlar.placement.v1.ApplyRequest
-	(*ApplyReply)(nil),          // 51: ashlar.placement.v1.ApplyReply
-	(*DrainRequest)(nil),        // 52: ashlar.placement.v1.DrainRequest
-	(*DrainReply)(nil),          // 53: ashlar.placement.v1.DrainReply
-	(*RemoveHostRequest)(nil),   // 54: ashlar.placement.v1.RemoveHostRequest
-	(*RemoveHostReply)(nil),     // 55: ashlar.placement.v1.RemoveHostReply
-	(*OkToStopRequest)(nil),     // 56: ashlar.placement.v1.OkToStopRequest
-	(*OkToStopReply)(nil),       // 57: ashlar.placement.v1.OkToStopReply
-	(*MaintainRequest)(nil),     // 58: ashlar.placement.v1.MaintainRequest
-	(*DeclareLostRequest)(nil),  // 59: ashlar.placement.v1.DeclareLostRequest
-	(*SetOutAfterRequest)(nil),  // 60: ashlar.placement.v1.SetOutAfterRequest
-	(*BackedUpRequest)(nil),     // 61: ashlar.placement.v1.BackedUpRequest
-	(*BackedUpReply)(nil),       // 62: ashlar.placement.v1.BackedUpReply
-	(*RecoverShardRequest)(nil), // 63: ashlar.placement.v1.RecoverShardRequest
-	(*SetClassRequest)(nil),     // 64: ashlar.placement.v1.SetClassRequest
-	(*SetMediumRequest)(nil),    // 65: ashlar.placement.v1.SetMediumRequest
-	(*SetSettingsRequest)(nil),  // 66: ashlar.placement.v1.SetSettingsRequest
-	(*AdoptMapRequest)(nil),     // 67: ashlar.placement.v1.AdoptMapRequest
-	(*HostOrderReply)(nil),      // 68: ashlar.placement.v1.HostOrderReply
-	(*MovesRequest)(nil),        // 69: ashlar.placement.v1.MovesRequest
-	(*MovesReply)(nil),          // 70: ashlar.placement.v1.MovesReply
-	(*SetMovesRequest)(nil),     // 71: ashlar.placement.v1.SetMovesRequest
-	(*SetMovesReply)(nil),       // 72: ashlar.placement.v1.SetMovesReply
-	(*PingRequest)(nil),         // 73: ashlar.placement.v1.PingRequest
-	(*PingReply)(nil),           // 74: ashlar.placement.v1.PingReply
-	(*Map)(nil),                 // 75: ashlar.placement.v1.Map
-	(*Table)(nil),               // 76: ashlar.placement.v1.Table
-	(*FormerCode)(nil),          // 77: ashlar.placement.v1.FormerCode
-	(*Restore)(nil),             // 78: ashlar.placement.v1.Restore
-	(*Settings)(nil),            // 79: ashlar.placement.v1.Settings
-	(*Revocation)(nil),          // 80: ashlar.placement.v1.Revocation
-	(*Host)(nil),                // 81: ashlar.placement.v1.Host
-	(*Disk)(nil),                // 82: ashlar.placement.v1.Disk
-	(*Group)(nil),               // 83: ashlar.placement.v1.Group
-	(*Fill)(nil),                // 84: ashlar.placement.v1.Fill
-	(*Shard)(nil),               // 85: ashlar.placement.v1.Shard
-	(*Replica)(nil),             // 86: ashlar.placement.v1.Replica
-	(*EnrollRequest)(nil),       // 87: ashlar.placement.v1.EnrollRequest
-	(*RenewRequest)(nil),        // 88: ashlar.placement.v1.RenewRequest
-	(*CertificateReply)(nil),    // 89: ashlar.placement.v1.CertificateReply
-	nil,                         // 90: ashlar.placement.v1.JoinServerRequest.RequestsEntry
-	nil,                         // 91: ashlar.placement.v1.JoinServerReply.CertificatesEntry
+	(*MembersRequest)(nil),             // 0: ashlar.placement.v1.MembersRequest
+	(*MembersReply)(nil),               // 1: ashlar.placement.v1.MembersReply
+	(*MemberState)(nil),                // 2: ashlar.placement.v1.MemberState
+	(*AddMemberRequest)(nil),           // 3: ashlar.placement.v1.AddMemberRequest
+	(*RemoveMemberRequest)(nil),        // 4: ashlar.placement.v1.RemoveMemberRequest
+	(*MembersChanged)(nil),             // 5: ashlar.placement.v1.MembersChanged
+	(*JoinServerRequest)(nil),          // 6: ashlar.placement.v1.JoinServerRequest
+	(*JoinServerReply)(nil),            // 7: ashlar.placement.v1.JoinServerReply
+	(*HeartbeatRequest)(nil),           // 8: ashlar.placement.v1.HeartbeatRequest
+	(*Service)(nil),                    // 9: ashlar.placement.v1.Service
+	(*GatewayReport)(nil),              // 10: ashlar.placement.v1.GatewayReport
+	(*Term)(nil),                       // 11: ashlar.placement.v1.Term
+	(*Moves)(nil),                      // 12: ashlar.placement.v1.Moves
+	(*Check)(nil),                      // 13: ashlar.placement.v1.Check
+	(*Stored)(nil),                     // 14: ashlar.placement.v1.Stored
+	(*CheckRequest)(nil),               // 15: ashlar.placement.v1.CheckRequest
+	(*Filled)(nil),                     // 16: ashlar.placement.v1.Filled
+	(*Survival)(nil),                   // 17: ashlar.placement.v1.Survival
+	(*ShardReport)(nil),                // 18: ashlar.placement.v1.ShardReport
+	(*AddShardsRequest)(nil),           // 19: ashlar.placement.v1.AddShardsRequest
+	(*BeginPartitionMovesRequest)(nil), // 20: ashlar.placement.v1.BeginPartitionMovesRequest
+	(*JournalReport)(nil),              // 21: ashlar.placement.v1.JournalReport
+	(*DiskReport)(nil),                 // 22: ashlar.placement.v1.DiskReport
+	(*SmartReport)(nil),                // 23: ashlar.placement.v1.SmartReport
+	(*ScrubReport)(nil),                // 24: ashlar.placement.v1.ScrubReport
+	(*HeartbeatReply)(nil),             // 25: ashlar.placement.v1.HeartbeatReply
+	(*WatchRequest)(nil),               // 26: ashlar.placement.v1.WatchRequest
+	(*WatchReply)(nil),                 // 27: ashlar.placement.v1.WatchReply
+	(*MapChange)(nil),                  // 28: ashlar.placement.v1.MapChange
+	(*Splice)(nil),                     // 29: ashlar.placement.v1.Splice
+	(*StatusRequest)(nil),              // 30: ashlar.placement.v1.StatusRequest
+	(*StatusReply)(nil),                // 31: ashlar.placement.v1.StatusReply
+	(*MoveReplicaRequest)(nil),         // 32: ashlar.placement.v1.MoveReplicaRequest
+	(*MoveReplicaReply)(nil),           // 33: ashlar.placement.v1.MoveReplicaReply
+	(*ShardsRequest)(nil),              // 34: ashlar.placement.v1.ShardsRequest
+	(*ShardsReply)(nil),                // 35: ashlar.placement.v1.ShardsReply
+	(*HostsRequest)(nil),               // 36: ashlar.placement.v1.HostsRequest
+	(*HostsReply)(nil),                 // 37: ashlar.placement.v1.HostsReply
+	(*HistoryRequest)(nil),             // 38: ashlar.placement.v1.HistoryRequest
+	(*HistoryReply)(nil),               // 39: ashlar.placement.v1.HistoryReply
+	(*RestoreRequest)(nil),             // 40: ashlar.placement.v1.RestoreRequest
+	(*RestoreReply)(nil),               // 41: ashlar.placement.v1.RestoreReply
+	(*JoinRequest)(nil),                // 42: ashlar.placement.v1.JoinRequest
+	(*JoinReply)(nil),                  // 43: ashlar.placement.v1.JoinReply
+	(*QuorumMember)(nil),               // 44: ashlar.placement.v1.QuorumMember
+	(*ReplaceRequest)(nil),             // 45: ashlar.placement.v1.ReplaceRequest
+	(*ReplaceReply)(nil),               // 46: ashlar.placement.v1.ReplaceReply
+	(*DoubleGroupsRequest)(nil),        // 47: ashlar.placement.v1.DoubleGroupsRequest
+	(*DoubleGroupsReply)(nil),          // 48: ashlar.placement.v1.DoubleGroupsReply
+	(*PlanRequest)(nil),                // 49: ashlar.placement.v1.PlanRequest
+	(*PlanReply)(nil),                  // 50: ashlar.placement.v1.PlanReply
+	(*ApplyRequest)(nil),               // 51: ashlar.placement.v1.ApplyRequest
+	(*ApplyReply)(nil),                 // 52: ashlar.placement.v1.ApplyReply
+	(*DrainRequest)(nil),               // 53: ashlar.placement.v1.DrainRequest
+	(*DrainReply)(nil),                 // 54: ashlar.placement.v1.DrainReply
+	(*RemoveHostRequest)(nil),          // 55: ashlar.placement.v1.RemoveHostRequest
+	(*RemoveHostReply)(nil),            // 56: ashlar.placement.v1.RemoveHostReply
+	(*OkToStopRequest)(nil),            // 57: ashlar.placement.v1.OkToStopRequest
+	(*OkToStopReply)(nil),              // 58: ashlar.placement.v1.OkToStopReply
+	(*MaintainRequest)(nil),            // 59: ashlar.placement.v1.MaintainRequest
+	(*DeclareLostRequest)(nil),         // 60: ashlar.placement.v1.DeclareLostRequest
+	(*SetOutAfterRequest)(nil),         // 61: ashlar.placement.v1.SetOutAfterRequest
+	(*BackedUpRequest)(nil),            // 62: ashlar.placement.v1.BackedUpRequest
+	(*BackedUpReply)(nil),              // 63: ashlar.placement.v1.BackedUpReply
+	(*RecoverShardRequest)(nil),        // 64: ashlar.placement.v1.RecoverShardRequest
+	(*SetClassRequest)(nil),            // 65: ashlar.placement.v1.SetClassRequest
+	(*SetMediumRequest)(nil),           // 66: ashlar.placement.v1.SetMediumRequest
+	(*SetSettingsRequest)(nil),         // 67: ashlar.placement.v1.SetSettingsRequest
+	(*AdoptMapRequest)(nil),            // 68: ashlar.placement.v1.AdoptMapRequest
+	(*HostOrderReply)(nil),             // 69: ashlar.placement.v1.HostOrderReply
+	(*MovesRequest)(nil),               // 70: ashlar.placement.v1.MovesRequest
+	(*MovesReply)(nil),                 // 71: ashlar.placement.v1.MovesReply
+	(*SetMovesRequest)(nil),            // 72: ashlar.placement.v1.SetMovesRequest
+	(*SetMovesReply)(nil),              // 73: ashlar.placement.v1.SetMovesReply
+	(*PingRequest)(nil),                // 74: ashlar.placement.v1.PingRequest
+	(*PingReply)(nil),                  // 75: ashlar.placement.v1.PingReply
+	(*Map)(nil),                        // 76: ashlar.placement.v1.Map
+	(*Table)(nil),                      // 77: ashlar.placement.v1.Table
+	(*FormerCode)(nil),                 // 78: ashlar.placement.v1.FormerCode
+	(*Restore)(nil),                    // 79: ashlar.placement.v1.Restore
+	(*Settings)(nil),                   // 80: ashlar.placement.v1.Settings
+	(*Revocation)(nil),                 // 81: ashlar.placement.v1.Revocation
+	(*Host)(nil),                       // 82: ashlar.placement.v1.Host
+	(*Disk)(nil),                       // 83: ashlar.placement.v1.Disk
+	(*Group)(nil),                      // 84: ashlar.placement.v1.Group
+	(*Fill)(nil),                       // 85: ashlar.placement.v1.Fill
+	(*Shard)(nil),                      // 86: ashlar.placement.v1.Shard
+	(*Replica)(nil),                    // 87: ashlar.placement.v1.Replica
+	(*EnrollRequest)(nil),              // 88: ashlar.placement.v1.EnrollRequest
+	(*RenewRequest)(nil),               // 89: ashlar.placement.v1.RenewRequest
+	(*CertificateReply)(nil),           // 90: ashlar.placement.v1.CertificateReply
+	nil,                                // 91: ashlar.placement.v1.JoinServerRequest.RequestsEntry
+	nil,                                // 92: ashlar.placement.v1.JoinServerReply.CertificatesEntry
 }
 var file_placement_proto_depIdxs = []int32{
 	2,  // 0: ashlar.placement.v1.MembersReply.members:type_name -> ashlar.placement.v1.MemberState
-	90, // 1: ashlar.placement.v1.JoinServerRequest.requests:type_name -> ashlar.placement.v1.JoinServerRequest.RequestsEntry
-	91, // 2: ashlar.placement.v1.JoinServerReply.certificates:type_name -> ashlar.placement.v1.JoinServerReply.CertificatesEntry
+	91, // 1: ashlar.placement.v1.JoinServerRequest.requests:type_name -> ashlar.placement.v1.JoinServerRequest.RequestsEntry
+	92, // 2: ashlar.placement.v1.JoinServerReply.certificates:type_name -> ashlar.placement.v1.JoinServerReply.CertificatesEntry
 	2,  // 3: ashlar.placement.v1.JoinServerReply.members:type_name -> ashlar.placement.v1.MemberState
-	21, // 4: ashlar.placement.v1.HeartbeatRequest.disks:type_name -> ashlar.placement.v1.DiskReport
+	22, // 4: ashlar.placement.v1.HeartbeatRequest.disks:type_name -> ashlar.placement.v1.DiskReport
 	18, // 5: ashlar.placement.v1.HeartbeatRequest.shards:type_name -> ashlar.placement.v1.ShardReport
 	17, // 6: ashlar.placement.v1.HeartbeatRequest.repair_survives:type_name -> ashlar.placement.v1.Survival
 	12, // 7: ashlar.placement.v1.HeartbeatRequest.moves:type_name -> ashlar.placement.v1.Moves
@@ -7089,105 +7155,107 @@ var file_placement_proto_depIdxs = []int32{
 	16, // 16: ashlar.placement.v1.Check.filled:type_name -> ashlar.placement.v1.Filled
 	14, // 17: ashlar.placement.v1.Check.stored:type_name -> ashlar.placement.v1.Stored
 	16, // 18: ashlar.placement.v1.CheckRequest.filled:type_name -> ashlar.placement.v1.Filled
-	20, // 19: ashlar.placement.v1.ShardReport.journal:type_name -> ashlar.placement.v1.JournalReport
-	23, // 20: ashlar.placement.v1.DiskReport.scrub:type_name -> ashlar.placement.v1.ScrubReport
-	22, // 21: ashlar.placement.v1.DiskReport.smart:type_name -> ashlar.placement.v1.SmartReport
+	21, // 19: ashlar.placement.v1.ShardReport.journal:type_name -> ashlar.placement.v1.JournalReport
+	24, // 20: ashlar.placement.v1.DiskReport.scrub:type_name -> ashlar.placement.v1.ScrubReport
+	23, // 21: ashlar.placement.v1.DiskReport.smart:type_name -> ashlar.placement.v1.SmartReport
 	15, // 22: ashlar.placement.v1.HeartbeatReply.check:type_name -> ashlar.placement.v1.CheckRequest
 	9,  // 23: ashlar.placement.v1.WatchRequest.service:type_name -> ashlar.placement.v1.Service
-	75, // 24: ashlar.placement.v1.WatchReply.map:type_name -> ashlar.placement.v1.Map
-	27, // 25: ashlar.placement.v1.WatchReply.change:type_name -> ashlar.placement.v1.MapChange
-	28, // 26: ashlar.placement.v1.MapChange.splices:type_name -> ashlar.placement.v1.Splice
-	75, // 27: ashlar.placement.v1.RestoreRequest.map:type_name -> ashlar.placement.v1.Map
-	43, // 28: ashlar.placement.v1.JoinReply.members:type_name -> ashlar.placement.v1.QuorumMember
-	80, // 29: ashlar.placement.v1.RemoveHostRequest.revoke:type_name -> ashlar.placement.v1.Revocation
-	75, // 30: ashlar.placement.v1.AdoptMapRequest.map:type_name -> ashlar.placement.v1.Map
+	76, // 24: ashlar.placement.v1.WatchReply.map:type_name -> ashlar.placement.v1.Map
+	28, // 25: ashlar.placement.v1.WatchReply.change:type_name -> ashlar.placement.v1.MapChange
+	29, // 26: ashlar.placement.v1.MapChange.splices:type_name -> ashlar.placement.v1.Splice
+	76, // 27: ashlar.placement.v1.RestoreRequest.map:type_name -> ashlar.placement.v1.Map
+	44, // 28: ashlar.placement.v1.JoinReply.members:type_name -> ashlar.placement.v1.QuorumMember
+	81, // 29: ashlar.placement.v1.RemoveHostRequest.revoke:type_name -> ashlar.placement.v1.Revocation
+	76, // 30: ashlar.placement.v1.AdoptMapRequest.map:type_name -> ashlar.placement.v1.Map
 	9,  // 31: ashlar.placement.v1.PingReply.service:type_name -> ashlar.placement.v1.Service
 	9,  // 32: ashlar.placement.v1.PingReply.watchers:type_name -> ashlar.placement.v1.Service
-	79, // 33: ashlar.placement.v1.Map.settings:type_name -> ashlar.placement.v1.Settings
-	81, // 34: ashlar.placement.v1.Map.hosts:type_name -> ashlar.placement.v1.Host
-	82, // 35: ashlar.placement.v1.Map.disks:type_name -> ashlar.placement.v1.Disk
-	83, // 36: ashlar.placement.v1.Map.groups:type_name -> ashlar.placement.v1.Group
-	85, // 37: ashlar.placement.v1.Map.shards:type_name -> ashlar.placement.v1.Shard
-	78, // 38: ashlar.placement.v1.Map.restore:type_name -> ashlar.placement.v1.Restore
-	80, // 39: ashlar.placement.v1.Map.revoked:type_name -> ashlar.placement.v1.Revocation
-	76, // 40: ashlar.placement.v1.Map.tables:type_name -> ashlar.placement.v1.Table
-	77, // 41: ashlar.placement.v1.Table.former:type_name -> ashlar.placement.v1.FormerCode
-	84, // 42: ashlar.placement.v1.Group.fills:type_name -> ashlar.placement.v1.Fill
-	86, // 43: ashlar.placement.v1.Shard.replicas:type_name -> ashlar.placement.v1.Replica
-	86, // 44: ashlar.placement.v1.Shard.leaving:type_name -> ashlar.placement.v1.Replica
-	89, // 45: ashlar.placement.v1.JoinServerReply.CertificatesEntry.value:type_name -> ashlar.placement.v1.CertificateReply
+	80, // 33: ashlar.placement.v1.Map.settings:type_name -> ashlar.placement.v1.Settings
+	82, // 34: ashlar.placement.v1.Map.hosts:type_name -> ashlar.placement.v1.Host
+	83, // 35: ashlar.placement.v1.Map.disks:type_name -> ashlar.placement.v1.Disk
+	84, // 36: ashlar.placement.v1.Map.groups:type_name -> ashlar.placement.v1.Group
+	86, // 37: ashlar.placement.v1.Map.shards:type_name -> ashlar.placement.v1.Shard
+	79, // 38: ashlar.placement.v1.Map.restore:type_name -> ashlar.placement.v1.Restore
+	81, // 39: ashlar.placement.v1.Map.revoked:type_name -> ashlar.placement.v1.Revocation
+	77, // 40: ashlar.placement.v1.Map.tables:type_name -> ashlar.placement.v1.Table
+	78, // 41: ashlar.placement.v1.Table.former:type_name -> ashlar.placement.v1.FormerCode
+	85, // 42: ashlar.placement.v1.Group.fills:type_name -> ashlar.placement.v1.Fill
+	87, // 43: ashlar.placement.v1.Shard.replicas:type_name -> ashlar.placement.v1.Replica
+	87, // 44: ashlar.placement.v1.Shard.leaving:type_name -> ashlar.placement.v1.Replica
+	90, // 45: ashlar.placement.v1.JoinServerReply.CertificatesEntry.value:type_name -> ashlar.placement.v1.CertificateReply
 	8,  // 46: ashlar.placement.v1.Placement.Heartbeat:input_type -> ashlar.placement.v1.HeartbeatRequest
-	25, // 47: ashlar.placement.v1.Placement.Watch:input_type -> ashlar.placement.v1.WatchRequest
-	29, // 48: ashlar.placement.v1.Placement.Status:input_type -> ashlar.placement.v1.StatusRequest
-	73, // 49: ashlar.placement.v1.Placement.Ping:input_type -> ashlar.placement.v1.PingRequest
-	31, // 50: ashlar.placement.v1.Placement.MoveReplica:input_type -> ashlar.placement.v1.MoveReplicaRequest
-	33, // 51: ashlar.placement.v1.Placement.Shards:input_type -> ashlar.placement.v1.ShardsRequest
-	35, // 52: ashlar.placement.v1.Placement.Hosts:input_type -> ashlar.placement.v1.HostsRequest
-	37, // 53: ashlar.placement.v1.Placement.History:input_type -> ashlar.placement.v1.HistoryRequest
-	39, // 54: ashlar.placement.v1.Placement.Restore:input_type -> ashlar.placement.v1.RestoreRequest
-	41, // 55: ashlar.placement.v1.Placement.Join:input_type -> ashlar.placement.v1.JoinRequest
-	44, // 56: ashlar.placement.v1.Placement.Replace:input_type -> ashlar.placement.v1.ReplaceRequest
-	46, // 57: ashlar.placement.v1.Placement.DoubleGroups:input_type -> ashlar.placement.v1.DoubleGroupsRequest
-	48, // 58: ashlar.placement.v1.Placement.Plan:input_type -> ashlar.placement.v1.PlanRequest
-	50, // 59: ashlar.placement.v1.Placement.Apply:input_type -> ashlar.placement.v1.ApplyRequest
-	52, // 60: ashlar.placement.v1.Placement.Drain:input_type -> ashlar.placement.v1.DrainRequest
-	54, // 61: ashlar.placement.v1.Placement.RemoveHost:input_type -> ashlar.placement.v1.RemoveHostRequest
-	69, // 62: ashlar.placement.v1.Placement.Moves:input_type -> ashlar.placement.v1.MovesRequest
-	71, // 63: ashlar.placement.v1.Placement.SetMoves:input_type -> ashlar.placement.v1.SetMovesRequest
-	87, // 64: ashlar.placement.v1.Placement.Enroll:input_type -> ashlar.placement.v1.EnrollRequest
-	88, // 65: ashlar.placement.v1.Placement.Renew:input_type -> ashlar.placement.v1.RenewRequest
-	56, // 66: ashlar.placement.v1.Maintenance.OkToStop:input_type -> ashlar.placement.v1.OkToStopRequest
-	58, // 67: ashlar.placement.v1.Maintenance.Maintain:input_type -> ashlar.placement.v1.MaintainRequest
-	59, // 68: ashlar.placement.v1.Maintenance.DeclareLost:input_type -> ashlar.placement.v1.DeclareLostRequest
-	60, // 69: ashlar.placement.v1.Maintenance.SetOutAfter:input_type -> ashlar.placement.v1.SetOutAfterRequest
-	61, // 70: ashlar.placement.v1.Maintenance.BackedUp:input_type -> ashlar.placement.v1.BackedUpRequest
+	26, // 47: ashlar.placement.v1.Placement.Watch:input_type -> ashlar.placement.v1.WatchRequest
+	30, // 48: ashlar.placement.v1.Placement.Status:input_type -> ashlar.placement.v1.StatusRequest
+	74, // 49: ashlar.placement.v1.Placement.Ping:input_type -> ashlar.placement.v1.PingRequest
+	32, // 50: ashlar.placement.v1.Placement.MoveReplica:input_type -> ashlar.placement.v1.MoveReplicaRequest
+	34, // 51: ashlar.placement.v1.Placement.Shards:input_type -> ashlar.placement.v1.ShardsRequest
+	36, // 52: ashlar.placement.v1.Placement.Hosts:input_type -> ashlar.placement.v1.HostsRequest
+	38, // 53: ashlar.placement.v1.Placement.History:input_type -> ashlar.placement.v1.HistoryRequest
+	40, // 54: ashlar.placement.v1.Placement.Restore:input_type -> ashlar.placement.v1.RestoreRequest
+	42, // 55: ashlar.placement.v1.Placement.Join:input_type -> ashlar.placement.v1.JoinRequest
+	45, // 56: ashlar.placement.v1.Placement.Replace:input_type -> ashlar.placement.v1.ReplaceRequest
+	47, // 57: ashlar.placement.v1.Placement.DoubleGroups:input_type -> ashlar.placement.v1.DoubleGroupsRequest
+	49, // 58: ashlar.placement.v1.Placement.Plan:input_type -> ashlar.placement.v1.PlanRequest
+	51, // 59: ashlar.placement.v1.Placement.Apply:input_type -> ashlar.placement.v1.ApplyRequest
+	53, // 60: ashlar.placement.v1.Placement.Drain:input_type -> ashlar.placement.v1.DrainRequest
+	55, // 61: ashlar.placement.v1.Placement.RemoveHost:input_type -> ashlar.placement.v1.RemoveHostRequest
+	70, // 62: ashlar.placement.v1.Placement.Moves:input_type -> ashlar.placement.v1.MovesRequest
+	72, // 63: ashlar.placement.v1.Placement.SetMoves:input_type -> ashlar.placement.v1.SetMovesRequest
+	88, // 64: ashlar.placement.v1.Placement.Enroll:input_type -> ashlar.placement.v1.EnrollRequest
+	89, // 65: ashlar.placement.v1.Placement.Renew:input_type -> ashlar.placement.v1.RenewRequest
+	57, // 66: ashlar.placement.v1.Maintenance.OkToStop:input_type -> ashlar.placement.v1.OkToStopRequest
+	59, // 67: ashlar.placement.v1.Maintenance.Maintain:input_type -> ashlar.placement.v1.MaintainRequest
+	60, // 68: ashlar.placement.v1.Maintenance.DeclareLost:input_type -> ashlar.placement.v1.DeclareLostRequest
+	61, // 69: ashlar.placement.v1.Maintenance.SetOutAfter:input_type -> ashlar.placement.v1.SetOutAfterRequest
+	62, // 70: ashlar.placement.v1.Maintenance.BackedUp:input_type -> ashlar.placement.v1.BackedUpRequest
 	19, // 71: ashlar.placement.v1.Maintenance.AddShards:input_type -> ashlar.placement.v1.AddShardsRequest
-	63, // 72: ashlar.placement.v1.Maintenance.RecoverShard:input_type -> ashlar.placement.v1.RecoverShardRequest
-	67, // 73: ashlar.placement.v1.Maintenance.AdoptMap:input_type -> ashlar.placement.v1.AdoptMapRequest
-	64, // 74: ashlar.placement.v1.Maintenance.SetClass:input_type -> ashlar.placement.v1.SetClassRequest
-	65, // 75: ashlar.placement.v1.Maintenance.SetMedium:input_type -> ashlar.placement.v1.SetMediumRequest
-	66, // 76: ashlar.placement.v1.Maintenance.SetSettings:input_type -> ashlar.placement.v1.SetSettingsRequest
-	0,  // 77: ashlar.placement.v1.Membership.Members:input_type -> ashlar.placement.v1.MembersRequest
-	3,  // 78: ashlar.placement.v1.Membership.AddMember:input_type -> ashlar.placement.v1.AddMemberRequest
-	4,  // 79: ashlar.placement.v1.Membership.RemoveMember:input_type -> ashlar.placement.v1.RemoveMemberRequest
-	6,  // 80: ashlar.placement.v1.Membership.JoinServer:input_type -> ashlar.placement.v1.JoinServerRequest
-	24, // 81: ashlar.placement.v1.Placement.Heartbeat:output_type -> ashlar.placement.v1.HeartbeatReply
-	26, // 82: ashlar.placement.v1.Placement.Watch:output_type -> ashlar.placement.v1.WatchReply
-	30, // 83: ashlar.placement.v1.Placement.Status:output_type -> ashlar.placement.v1.StatusReply
-	74, // 84: ashlar.placement.v1.Placement.Ping:output_type -> ashlar.placement.v1.PingReply
-	32, // 85: ashlar.placement.v1.Placement.MoveReplica:output_type -> ashlar.placement.v1.MoveReplicaReply
-	34, // 86: ashlar.placement.v1.Placement.Shards:output_type -> ashlar.placement.v1.ShardsReply
-	36, // 87: ashlar.placement.v1.Placement.Hosts:output_type -> ashlar.placement.v1.HostsReply
-	38, // 88: ashlar.placement.v1.Placement.History:output_type -> ashlar.placement.v1.HistoryReply
-	40, // 89: ashlar.placement.v1.Placement.Restore:output_type -> ashlar.placement.v1.RestoreReply
-	42, // 90: ashlar.placement.v1.Placement.Join:output_type -> ashlar.placement.v1.JoinReply
-	45, // 91: ashlar.placement.v1.Placement.Replace:output_type -> ashlar.placement.v1.ReplaceReply
-	47, // 92: ashlar.placement.v1.Placement.DoubleGroups:output_type -> ashlar.placement.v1.DoubleGroupsReply
-	49, // 93: ashlar.placement.v1.Placement.Plan:output_type -> ashlar.placement.v1.PlanReply
-	51, // 94: ashlar.placement.v1.Placement.Apply:output_type -> ashlar.placement.v1.ApplyReply
-	53, // 95: ashlar.placement.v1.Placement.Drain:output_type -> ashlar.placement.v1.DrainReply
-	55, // 96: ashlar.placement.v1.Placement.RemoveHost:output_type -> ashlar.placement.v1.RemoveHostReply
-	70, // 97: ashlar.placement.v1.Placement.Moves:output_type -> ashlar.placement.v1.MovesReply
-	72, // 98: ashlar.placement.v1.Placement.SetMoves:output_type -> ashlar.placement.v1.SetMovesReply
-	89, // 99: ashlar.placement.v1.Placement.Enroll:output_type -> ashlar.placement.v1.CertificateReply
-	89, // 100: ashlar.placement.v1.Placement.Renew:output_type -> ashlar.placement.v1.CertificateReply
-	57, // 101: ashlar.placement.v1.Maintenance.OkToStop:output_type -> ashlar.placement.v1.OkToStopReply
-	68, // 102: ashlar.placement.v1.Maintenance.Maintain:output_type -> ashlar.placement.v1.HostOrderReply
-	68, // 103: ashlar.placement.v1.Maintenance.DeclareLost:output_type -> ashlar.placement.v1.HostOrderReply
-	68, // 104: ashlar.placement.v1.Maintenance.SetOutAfter:output_type -> ashlar.placement.v1.HostOrderReply
-	62, // 105: ashlar.placement.v1.Maintenance.BackedUp:output_type -> ashlar.placement.v1.BackedUpReply
-	68, // 106: ashlar.placement.v1.Maintenance.AddShards:output_type -> ashlar.placement.v1.HostOrderReply
-	68, // 107: ashlar.placement.v1.Maintenance.RecoverShard:output_type -> ashlar.placement.v1.HostOrderReply
-	68, // 108: ashlar.placement.v1.Maintenance.AdoptMap:output_type -> ashlar.placement.v1.HostOrderReply
-	68, // 109: ashlar.placement.v1.Maintenance.SetClass:output_type -> ashlar.placement.v1.HostOrderReply
-	68, // 110: ashlar.placement.v1.Maintenance.SetMedium:output_type -> ashlar.placement.v1.HostOrderReply
-	68, // 111: ashlar.placement.v1.Maintenance.SetSettings:output_type -> ashlar.placement.v1.HostOrderReply
-	1,  // 112: ashlar.placement.v1.Membership.Members:output_type -> ashlar.placement.v1.MembersReply
-	5,  // 113: ashlar.placement.v1.Membership.AddMember:output_type -> ashlar.placement.v1.MembersChanged
-	5,  // 114: ashlar.placement.v1.Membership.RemoveMember:output_type -> ashlar.placement.v1.MembersChanged
-	7,  // 115: ashlar.placement.v1.Membership.JoinServer:output_type -> ashlar.placement.v1.JoinServerReply
-	81, // [81:116] is the sub-list for method output_type
-	46, // [46:81] is the sub-list for method input_type
+	20, // 72: ashlar.placement.v1.Maintenance.BeginPartitionMoves:input_type -> ashlar.placement.v1.BeginPartitionMovesRequest
+	64, // 73: ashlar.placement.v1.Maintenance.RecoverShard:input_type -> ashlar.placement.v1.RecoverShardRequest
+	68, // 74: ashlar.placement.v1.Maintenance.AdoptMap:input_type -> ashlar.placement.v1.AdoptMapRequest
+	65, // 75: ashlar.placement.v1.Maintenance.SetClass:input_type -> ashlar.placement.v1.SetClassRequest
+	66, // 76: ashlar.placement.v1.Maintenance.SetMedium:input_type -> ashlar.placement.v1.SetMediumRequest
+	67, // 77: ashlar.placement.v1.Maintenance.SetSettings:input_type -> ashlar.placement.v1.SetSettingsRequest
+	0,  // 78: ashlar.placement.v1.Membership.Members:input_type -> ashlar.placement.v1.MembersRequest
+	3,  // 79: ashlar.placement.v1.Membership.AddMember:input_type -> ashlar.placement.v1.AddMemberRequest
+	4,  // 80: ashlar.placement.v1.Membership.RemoveMember:input_type -> ashlar.placement.v1.RemoveMemberRequest
+	6,  // 81: ashlar.placement.v1.Membership.JoinServer:input_type -> ashlar.placement.v1.JoinServerRequest
+	25, // 82: ashlar.placement.v1.Placement.Heartbeat:output_type -> ashlar.placement.v1.HeartbeatReply
+	27, // 83: ashlar.placement.v1.Placement.Watch:output_type -> ashlar.placement.v1.WatchReply
+	31, // 84: ashlar.placement.v1.Placement.Status:output_type -> ashlar.placement.v1.StatusReply
+	75, // 85: ashlar.placement.v1.Placement.Ping:output_type -> ashlar.placement.v1.PingReply
+	33, // 86: ashlar.placement.v1.Placement.MoveReplica:output_type -> ashlar.placement.v1.MoveReplicaReply
+	35, // 87: ashlar.placement.v1.Placement.Shards:output_type -> ashlar.placement.v1.ShardsReply
+	37, // 88: ashlar.placement.v1.Placement.Hosts:output_type -> ashlar.placement.v1.HostsReply
+	39, // 89: ashlar.placement.v1.Placement.History:output_type -> ashlar.placement.v1.HistoryReply
+	41, // 90: ashlar.placement.v1.Placement.Restore:output_type -> ashlar.placement.v1.RestoreReply
+	43, // 91: ashlar.placement.v1.Placement.Join:output_type -> ashlar.placement.v1.JoinReply
+	46, // 92: ashlar.placement.v1.Placement.Replace:output_type -> ashlar.placement.v1.ReplaceReply
+	48, // 93: ashlar.placement.v1.Placement.DoubleGroups:output_type -> ashlar.placement.v1.DoubleGroupsReply
+	50, // 94: ashlar.placement.v1.Placement.Plan:output_type -> ashlar.placement.v1.PlanReply
+	52, // 95: ashlar.placement.v1.Placement.Apply:output_type -> ashlar.placement.v1.ApplyReply
+	54, // 96: ashlar.placement.v1.Placement.Drain:output_type -> ashlar.placement.v1.DrainReply
+	56, // 97: ashlar.placement.v1.Placement.RemoveHost:output_type -> ashlar.placement.v1.RemoveHostReply
+	71, // 98: ashlar.placement.v1.Placement.Moves:output_type -> ashlar.placement.v1.MovesReply
+	73, // 99: ashlar.placement.v1.Placement.SetMoves:output_type -> ashlar.placement.v1.SetMovesReply
+	90, // 100: ashlar.placement.v1.Placement.Enroll:output_type -> ashlar.placement.v1.CertificateReply
+	90, // 101: ashlar.placement.v1.Placement.Renew:output_type -> ashlar.placement.v1.CertificateReply
+	58, // 102: ashlar.placement.v1.Maintenance.OkToStop:output_type -> ashlar.placement.v1.OkToStopReply
+	69, // 103: ashlar.placement.v1.Maintenance.Maintain:output_type -> ashlar.placement.v1.HostOrderReply
+	69, // 104: ashlar.placement.v1.Maintenance.DeclareLost:output_type -> ashlar.placement.v1.HostOrderReply
+	69, // 105: ashlar.placement.v1.Maintenance.SetOutAfter:output_type -> ashlar.placement.v1.HostOrderReply
+	63, // 106: ashlar.placement.v1.Maintenance.BackedUp:output_type -> ashlar.placement.v1.BackedUpReply
+	69, // 107: ashlar.placement.v1.Maintenance.AddShards:output_type -> ashlar.placement.v1.HostOrderReply
+	69, // 108: ashlar.placement.v1.Maintenance.BeginPartitionMoves:output_type -> ashlar.placement.v1.HostOrderReply
+	69, // 109: ashlar.placement.v1.Maintenance.RecoverShard:output_type -> ashlar.placement.v1.HostOrderReply
+	69, // 110: ashlar.placement.v1.Maintenance.AdoptMap:output_type -> ashlar.placement.v1.HostOrderReply
+	69, // 111: ashlar.placement.v1.Maintenance.SetClass:output_type -> ashlar.placement.v1.HostOrderReply
+	69, // 112: ashlar.placement.v1.Maintenance.SetMedium:output_type -> ashlar.placement.v1.HostOrderReply
+	69, // 113: ashlar.placement.v1.Maintenance.SetSettings:output_type -> ashlar.placement.v1.HostOrderReply
+	1,  // 114: ashlar.placement.v1.Membership.Members:output_type -> ashlar.placement.v1.MembersReply
+	5,  // 115: ashlar.placement.v1.Membership.AddMember:output_type -> ashlar.placement.v1.MembersChanged
+	5,  // 116: ashlar.placement.v1.Membership.RemoveMember:output_type -> ashlar.placement.v1.MembersChanged
+	7,  // 117: ashlar.placement.v1.Membership.JoinServer:output_type -> ashlar.placement.v1.JoinServerReply
+	82, // [82:118] is the sub-list for method output_type
+	46, // [46:82] is the sub-list for method input_type
 	46, // [46:46] is the sub-list for extension type_name
 	46, // [46:46] is the sub-list for extension extendee
 	0,  // [0:46] is the sub-list for field type_name
@@ -7198,16 +7266,16 @@ func file_placement_proto_init() {
 	if File_placement_proto != nil {
 		return
 	}
-	file_placement_proto_msgTypes[21].OneofWrappers = []any{}
-	file_placement_proto_msgTypes[39].OneofWrappers = []any{}
-	file_placement_proto_msgTypes[71].OneofWrappers = []any{}
+	file_placement_proto_msgTypes[22].OneofWrappers = []any{}
+	file_placement_proto_msgTypes[40].OneofWrappers = []any{}
+	file_placement_proto_msgTypes[72].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_placement_proto_rawDesc), len(file_placement_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   92,
+			NumMessages:   93,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -922,17 +922,18 @@ var Placement_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	Maintenance_OkToStop_FullMethodName     = "/ashlar.placement.v1.Maintenance/OkToStop"
-	Maintenance_Maintain_FullMethodName     = "/ashlar.placement.v1.Maintenance/Maintain"
-	Maintenance_DeclareLost_FullMethodName  = "/ashlar.placement.v1.Maintenance/DeclareLost"
-	Maintenance_SetOutAfter_FullMethodName  = "/ashlar.placement.v1.Maintenance/SetOutAfter"
-	Maintenance_BackedUp_FullMethodName     = "/ashlar.placement.v1.Maintenance/BackedUp"
-	Maintenance_AddShards_FullMethodName    = "/ashlar.placement.v1.Maintenance/AddShards"
-	Maintenance_RecoverShard_FullMethodName = "/ashlar.placement.v1.Maintenance/RecoverShard"
-	Maintenance_AdoptMap_FullMethodName     = "/ashlar.placement.v1.Maintenance/AdoptMap"
-	Maintenance_SetClass_FullMethodName     = "/ashlar.placement.v1.Maintenance/SetClass"
-	Maintenance_SetMedium_FullMethodName    = "/ashlar.placement.v1.Maintenance/SetMedium"
-	Maintenance_SetSettings_FullMethodName  = "/ashlar.placement.v1.Maintenance/SetSettings"
+	Maintenance_OkToStop_FullMethodName            = "/ashlar.placement.v1.Maintenance/OkToStop"
+	Maintenance_Maintain_FullMethodName            = "/ashlar.placement.v1.Maintenance/Maintain"
+	Maintenance_DeclareLost_FullMethodName         = "/ashlar.placement.v1.Maintenance/DeclareLost"
+	Maintenance_SetOutAfter_FullMethodName         = "/ashlar.placement.v1.Maintenance/SetOutAfter"
+	Maintenance_BackedUp_FullMethodName            = "/ashlar.placement.v1.Maintenance/BackedUp"
+	Maintenance_AddShards_FullMethodName           = "/ashlar.placement.v1.Maintenance/AddShards"
+	Maintenance_BeginPartitionMoves_FullMethodName = "/ashlar.placement.v1.Maintenance/BeginPartitionMoves"
+	Maintenance_RecoverShard_FullMethodName        = "/ashlar.placement.v1.Maintenance/RecoverShard"
+	Maintenance_AdoptMap_FullMethodName            = "/ashlar.placement.v1.Maintenance/AdoptMap"
+	Maintenance_SetClass_FullMethodName            = "/ashlar.placement.v1.Maintenance/SetClass"
+	Maintenance_SetMedium_FullMethodName           = "/ashlar.placement.v1.Maintenance/SetMedium"
+	Maintenance_SetSettings_FullMethodName         = "/ashlar.placement.v1.Maintenance/SetSettings"
 )
 
 // MaintenanceClient is the client API for Maintenance service.
@@ -953,6 +954,9 @@ type MaintenanceClient interface {
 	BackedUp(ctx context.Context, in *BackedUpRequest, opts ...grpc.CallOption) (*BackedUpReply, error)
 	// AddShards gives the cluster a number of metadata shards. Repeating it is safe. The leader does it.
 	AddShards(ctx context.Context, in *AddShardsRequest, opts ...grpc.CallOption) (*HostOrderReply, error)
+	// BeginPartitionMoves precedes the first split or move of a bucket partition. Gateways may call
+	// it too. Repeating it is safe. The leader does it.
+	BeginPartitionMoves(ctx context.Context, in *BeginPartitionMovesRequest, opts ...grpc.CallOption) (*HostOrderReply, error)
 	// RecoverShard gives a metadata shard without a majority a new start. Repeating it is safe.
 	RecoverShard(ctx context.Context, in *RecoverShardRequest, opts ...grpc.CallOption) (*HostOrderReply, error)
 	// AdoptMap makes an empty quorum continue with a map. Repeating it is safe.
@@ -1033,6 +1037,16 @@ func (c *maintenanceClient) AddShards(ctx context.Context, in *AddShardsRequest,
 	return out, nil
 }
 
+func (c *maintenanceClient) BeginPartitionMoves(ctx context.Context, in *BeginPartitionMovesRequest, opts ...grpc.CallOption) (*HostOrderReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(HostOrderReply)
+	err := c.cc.Invoke(ctx, Maintenance_BeginPartitionMoves_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *maintenanceClient) RecoverShard(ctx context.Context, in *RecoverShardRequest, opts ...grpc.CallOption) (*HostOrderReply, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(HostOrderReply)
@@ -1101,6 +1115,9 @@ type MaintenanceServer interface {
 	BackedUp(context.Context, *BackedUpRequest) (*BackedUpReply, error)
 	// AddShards gives the cluster a number of metadata shards. Repeating it is safe. The leader does it.
 	AddShards(context.Context, *AddShardsRequest) (*HostOrderReply, error)
+	// BeginPartitionMoves precedes the first split or move of a bucket partition. Gateways may call
+	// it too. Repeating it is safe. The leader does it.
+	BeginPartitionMoves(context.Context, *BeginPartitionMovesRequest) (*HostOrderReply, error)
 	// RecoverShard gives a metadata shard without a majority a new start. Repeating it is safe.
 	RecoverShard(context.Context, *RecoverShardRequest) (*HostOrderReply, error)
 	// AdoptMap makes an empty quorum continue with a map. Repeating it is safe.
@@ -1138,6 +1155,9 @@ func (UnimplementedMaintenanceServer) BackedUp(context.Context, *BackedUpRequest
 }
 func (UnimplementedMaintenanceServer) AddShards(context.Context, *AddShardsRequest) (*HostOrderReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method AddShards not implemented")
+}
+func (UnimplementedMaintenanceServer) BeginPartitionMoves(context.Context, *BeginPartitionMovesRequest) (*HostOrderReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method BeginPartitionMoves not implemented")
 }
 func (UnimplementedMaintenanceServer) RecoverShard(context.Context, *RecoverShardRequest) (*HostOrderReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method RecoverShard not implemented")
@@ -1283,6 +1303,24 @@ func _Maintenance_AddShards_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Maintenance_BeginPartitionMoves_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(BeginPartitionMovesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MaintenanceServer).BeginPartitionMoves(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Maintenance_BeginPartitionMoves_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MaintenanceServer).BeginPartitionMoves(ctx, req.(*BeginPartitionMovesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Maintenance_RecoverShard_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(RecoverShardRequest)
 	if err := dec(in); err != nil {
@@ -1403,6 +1441,10 @@ var Maintenance_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "AddShards",
 			Handler:    _Maintenance_AddShards_Handler,
+		},
+		{
+			MethodName: "BeginPartitionMoves",
+			Handler:    _Maintenance_BeginPartitionMoves_Handler,
 		},
 		{
 			MethodName: "RecoverShard",

@@ -44,11 +44,13 @@ func fromGateway(g health.GatewayReport) *GatewayReport {
 		return nil
 	}
 	valid := func(s string) string { return strings.ToValidUTF8(s, "?") } // or the watch could not be encoded
-	return &GatewayReport{Keyring: g.Keyring, RootKey: g.RootKey, KeyNames: valid(g.KeyNames), Problem: valid(g.Problem), Waiting: valid(g.Waiting), Https: fromTerm(g.HTTPS)}
+	return &GatewayReport{Keyring: g.Keyring, RootKey: g.RootKey, KeyNames: valid(g.KeyNames), Problem: valid(g.Problem), Waiting: valid(g.Waiting), Https: fromTerm(g.HTTPS),
+		StalledPartition: valid(g.StalledPartition)}
 }
 
 func toGateway(w *GatewayReport) health.GatewayReport {
-	return health.GatewayReport{Keyring: w.GetKeyring(), RootKey: w.GetRootKey(), KeyNames: w.GetKeyNames(), Problem: w.GetProblem(), Waiting: w.GetWaiting(), HTTPS: toTerm(w.GetHttps())}
+	return health.GatewayReport{Keyring: w.GetKeyring(), RootKey: w.GetRootKey(), KeyNames: w.GetKeyNames(), Problem: w.GetProblem(), Waiting: w.GetWaiting(), HTTPS: toTerm(w.GetHttps()),
+		StalledPartition: w.GetStalledPartition()}
 }
 
 func fromTerm(t health.Term) *Term {

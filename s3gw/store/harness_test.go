@@ -212,7 +212,7 @@ const testShards = 3
 func testMap() *topology.Map {
 	return &topology.Map{
 		Epoch: 7, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, testShards),
-		Settings: topology.Settings{BucketShards: 4}, PartitionsMove: true,
+		Settings: topology.Settings{BucketShards: 4}, PartitionsMove: true, PartitionsMoved: true,
 	}
 }
 

@@ -77,7 +77,7 @@ func (s *Store) beginRelocation(ctx context.Context, b *bucket, number int, shar
 	}
 	source := b.layout.Partitions[number]
 	switch {
-	case !m.PartitionsMove:
+	case !m.PartitionsMove, !m.PartitionsMoved && s.beginPartitionMoves == nil:
 		return errOlderRelease
 	case int(slices.Max(shards)) >= m.StartedShards():
 		return invalid("there are %d shards, numbered from 0", m.StartedShards())
@@ -108,6 +108,11 @@ func (s *Store) beginRelocation(ctx context.Context, b *bucket, number int, shar
 			return invalid("shard %d has 256 partitions of the bucket: add shards", shard)
 		}
 		j.Targets, taken = append(j.Targets, t), append(taken, t)
+	}
+	if !m.PartitionsMoved {
+		if err := s.beginPartitionMoves(ctx); err != nil {
+			return err
+		}
 	}
 	rec.Partitions, rec.Format = b.layout.Partitions, row.FormatWithPartitions
 	return s.saveRelocation(meta.WithJournaled(ctx, true), j, b, rec)
@@ -320,8 +325,12 @@ func (s *Store) switchPartition(ctx context.Context, j *relocation, b *bucket) e
 	if err := s.enterPhase(ctx, j, b, row.Relocation_CLEANING, j.Targets...); err != nil {
 		return err
 	}
+	paused := time.Since(began)
+	for was := s.stats.longestPause.Load(); was < int64(paused) && !s.stats.longestPause.CompareAndSwap(was, int64(paused)); {
+		was = s.stats.longestPause.Load()
+	}
 	s.log.Info("store: a partition was split or moved", "bucket", j.Bucket, "partition", j.Number, "targets", len(j.Targets),
-		"took", now.Sub(fromNS(j.StartedNs)), "pause", time.Since(began))
+		"took", now.Sub(fromNS(j.StartedNs)), "pause", paused)
 	return nil
 }
 

@@ -439,6 +439,40 @@ func TestBucketIsDeletedDuringASplit(t *testing.T) {
 	}
 }
 
+func TestTheFirstSplitWaitsForTheQuorum(t *testing.T) {
+	r := newRig(t)
+	quorum := errors.New("no leader")
+	first := New(r.meta, r.stripes, func() *topology.Map { m := testMap(); m.PartitionsMoved = false; return m },
+		Options{BeginPartitionMoves: func(context.Context) error { return quorum }})
+	want(t, first.SplitPartition(r.ctx, "b", 0), quorum)
+	if b, err := r.lookupFresh(r.ctx, "b"); err != nil || b.rec.Format != row.Format {
+		t.Fatalf("older releases can no longer read the bucket: %v", err)
+	}
+	quorum = nil
+	want(t, first.SplitPartition(r.ctx, "b", 0), nil)
+}
+
+func TestAStalledSplitIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		want(t, r.SplitPartition(r.ctx, "b", 0), nil)
+		var upgraded atomic.Bool
+		s := New(r.meta, r.stripes, func() *topology.Map { m := testMap(); m.PartitionsMove = upgraded.Load(); return m }, Options{})
+		go s.RunPartitions(t.Context(), 0)
+		after := func(d time.Duration) string { time.Sleep(d); return s.StalledRelocation() }
+		if got := after(stalledAfter / 2); got != "" {
+			t.Errorf("reported early: %s", got)
+		}
+		if got := after(stalledAfter); !strings.HasPrefix(got, "bucket b: ") || !strings.Contains(got, "upgrade them") {
+			t.Errorf("while it fails: %q", got)
+		}
+		upgraded.Store(true)
+		if got := after(10 * time.Second); got != "" {
+			t.Errorf("after its end: %s", got)
+		}
+	})
+}
+
 func TestOlderReleasesAreKeptOut(t *testing.T) {
 	r := newRig(t)
 	older := New(r.meta, r.stripes, func() *topology.Map { m := testMap(); m.PartitionsMove = false; return m }, Options{})

@@ -50,6 +50,9 @@ type Options struct {
 	Day time.Duration
 	// QueueMax is how many events of a target a shard keeps; 100,000 if zero.
 	QueueMax int
+	// BeginPartitionMoves has the placement quorum set Map.PartitionsMoved. Without it, the Store
+	// cannot begin the cluster's first split or move.
+	BeginPartitionMoves func(context.Context) error
 }
 
 // Store carries out S3 requests. Its methods may be called from many
@@ -75,6 +78,9 @@ type Store struct {
 
 	subjects map[string]func(rowKey []byte) string
 	helping  sync.Map // the ids of the buckets whose switch a request is completing
+	stalls   stalls
+
+	beginPartitionMoves func(context.Context) error
 
 	undoBytes atomic.Int64 // of all snapshots
 
@@ -85,7 +91,7 @@ type Store struct {
 		unknown, discarded, orphaned                 atomic.Uint64
 		expired, aborted, visits, unreadable, behind atomic.Int64
 		transitioned, rewritten, rewriteErrors       atomic.Int64
-		workerErrors                                 atomic.Int64
+		workerErrors, longestPause                   atomic.Int64
 	}
 
 	// background counts the goroutines that discard stripes; discards bounds them.
@@ -115,6 +121,8 @@ type Stats struct {
 	// Transitioned versions moved to another class. RewrittenBytes were copied for that or for
 	// another erasure code. RewriteErrors counts the copies that were begun and failed.
 	Transitioned, RewrittenBytes, RewriteErrors int64
+	// LongestPause is the longest that this Store took to switch a partition to its new place.
+	LongestPause time.Duration
 }
 
 // New returns a Store over the given metadata and stripes. The function maps
@@ -125,7 +133,7 @@ func New(m meta.Store, stripes wire.Stripes, maps func() *topology.Map, opt Opti
 	if s.clock == nil {
 		s.clock = time.Now
 	}
-	s.queueMax = int64(cmp.Or(opt.QueueMax, queueMaxDefault))
+	s.queueMax, s.beginPartitionMoves = int64(cmp.Or(opt.QueueMax, queueMaxDefault)), opt.BeginPartitionMoves
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
 	}
@@ -160,6 +168,7 @@ func (s *Store) Stats() Stats {
 		Behind:     time.Duration(s.stats.behind.Load()),
 
 		Transitioned: s.stats.transitioned.Load(), RewrittenBytes: s.stats.rewritten.Load(), RewriteErrors: s.stats.rewriteErrors.Load(),
+		LongestPause: time.Duration(s.stats.longestPause.Load()),
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 
 // The worker that decides which partitions split and move, and carries that out.
 
-// partitionBytesUsual is the size of the rows of a partition at which a split is recommended.
+// partitionBytesUsual is the size of the rows of a partition at which it splits by default.
 const partitionBytesUsual = 2 << 30
 
 const (
@@ -31,8 +31,9 @@ const (
 )
 
 // RunPartitions completes splits and moves until ctx ends, and begins those that Spread finds due.
-// Of all Stores one does the work. With zero partitionBytes it begins none.
+// Of all Stores one does the work. Zero partitionBytes stands for 2 GiB.
 func (s *Store) RunPartitions(ctx context.Context, partitionBytes int64) {
+	partitionBytes = cmp.Or(partitionBytes, partitionBytesUsual)
 	every := min(max(time.Duration(partitionBytes/spreadBytes), 2), 60) * time.Second
 	w := &relocator{s: s, running: map[ashlar.BucketID]*runningRelocation{}}
 	defer w.wg.Wait()
@@ -41,7 +42,7 @@ func (s *Store) RunPartitions(ctx context.Context, partitionBytes int64) {
 			continue
 		}
 		ended, err := w.adjust(ctx)
-		if m := s.maps(); err != nil || partitionBytes == 0 || !m.PartitionsMove || m.Settings.MovesPaused || !ended && time.Now().Before(due) {
+		if m := s.maps(); err != nil || !m.PartitionsMove || m.Settings.MovesPaused || !ended && time.Now().Before(due) {
 			continue
 		}
 		due = time.Now().Add(every)
@@ -78,6 +79,7 @@ func (w *relocator) adjust(ctx context.Context) (ended bool, err error) {
 			clear(all)
 		}
 	}
+	w.s.stalls.keepOnly(all)
 	for id, r := range w.running {
 		select {
 		case <-r.done:
@@ -100,6 +102,7 @@ func (w *relocator) adjust(ctx context.Context) (ended bool, err error) {
 			defer close(r.done)
 			defer cancel()
 			if err := w.s.Relocate(ctx, id); err != nil && ctx.Err() == nil {
+				w.s.stalls.note(id, j.Bucket, err)
 				w.s.noteFailure(ctx, id, err)
 				sleep(ctx, ashlar.PollPause(ctx, 2*relocationLook))
 			}

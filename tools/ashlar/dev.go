@@ -93,7 +93,7 @@ ASHLAR_SECRET_KEY; without them, a new cluster generates one.`,
 	f.DurationVar(&cfg.ScrubPeriod, "scrub-period", 0, "time in which every byte of a disk is verified, for example 1m (default 336h)")
 	f.DurationVar(&cfg.OutAfter, "out-after", cfg.OutAfter, "how long a host may be down before it is marked out and its data is rebuilt; a disk gets a tenth of it")
 	f.StringSliceVar(&cfg.KMSKeys, "kms-keys", nil, "names of SSE-KMS encryption keys, created in --dir/etc/keyring when they are new")
-	f.Var(sizeFlag{&cfg.PartitionBytes}, "partition-size", "metadata size at which a bucket partition splits (default: only on command)")
+	f.Var(sizeFlag{&cfg.PartitionBytes}, "partition-size", "metadata size at which a bucket partition splits (default 2GiB)")
 	f.DurationVar(&cfg.LifecycleDay, "lifecycle-day", 0, "length of a day for lifecycle rules, for example 10s (default 24h)")
 	f.StringVar(&cfg.S3, "s3", cfg.S3, "address of the S3 endpoint")
 	f.StringVar(&cfg.TLS, "tls", "", "additional HTTPS address of the S3 endpoint, with a self-signed certificate in --dir/etc/tls.crt")

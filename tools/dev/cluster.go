@@ -340,7 +340,7 @@ func (c *Cluster) serve(run context.Context) {
 		defer close(ended)
 		if err := s3gw.Run(serving, c.doors, c.place.Map, c.registry, s3gw.Options{
 			Credentials: accounts, ObjectOwnership: c.cfg.ObjectOwnership, Answers: c.cfg.Answers, Region: c.cfg.Region, AnyRegion: c.cfg.AnyRegion, SignatureV2: c.cfg.SignatureV2,
-			DefaultEncryption: c.cfg.DefaultEncryption, Console: c.console, ConsoleMode: c.cfg.ConsoleMode, Cluster: c.place, Replication: c.remotes,
+			DefaultEncryption: c.cfg.DefaultEncryption, Console: c.console, ConsoleMode: c.cfg.ConsoleMode, Cluster: c.place, Splits: c.place, Replication: c.remotes,
 			HostID: "dev", Metrics: all, Log: c.log, Keys: c.keys, Keyring: c.keys, LifecycleDay: c.cfg.LifecycleDay, PartitionBytes: c.cfg.PartitionBytes, Capacity: c.place.Capacity,
 			WebsiteDomains: []string{websiteDomain}, Targets: c.cfg.targets(), Issuers: c.cfg.OIDCIssuers, TrustedProxies: c.cfg.proxies(),
 			Limits: s3gw.Limits{ShutdownDelay: c.cfg.ShutdownDelay, ShutdownGrace: max(c.cfg.ShutdownGrace, 1)}, // zero is the default of Limits
@@ -387,7 +387,7 @@ func (c *Cluster) Status(ctx context.Context) (health.Status, error) { return c.
 func (c *Cluster) Ask(ctx context.Context, question string, args []string) ([]byte, error) {
 	return operate.Do(ctx, &operate.Cluster{
 		Maps: c.place.Map, Meta: client.NewMeta(c.place.Map, c.registry.Shards), Pieces: c.registry.Pieces, Release: c.place.Release,
-		Status: c.place.Status,
+		Status: c.place.Status, BeginPartitionMoves: c.place.BeginPartitionMoves,
 	}, question, args)
 }
 

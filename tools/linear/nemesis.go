@@ -342,7 +342,7 @@ func (n *Nemesis) split() (string, func(), error) {
 	ctx, cancel := context.WithTimeout(context.Background(), orderTimeout)
 	defer cancel()
 	m := n.cluster.Map()
-	s := store.New(client.NewMeta(n.cluster.Map, n.hosts.Shards), nil, n.cluster.Map, store.Options{})
+	s := store.New(client.NewMeta(n.cluster.Map, n.hosts.Shards), nil, n.cluster.Map, store.Options{BeginPartitionMoves: n.cluster.Placement().BeginPartitionMoves})
 	defer s.Close()
 	b, err := s.HeadBucket(ctx, Bucket)
 	if err != nil {

@@ -34,6 +34,8 @@ type Cluster struct {
 	Release func(ctx context.Context, backup ashlar.ID) error
 	// Status asks the quorum for the health of the cluster.
 	Status func(ctx context.Context) (health.Status, error)
+	// BeginPartitionMoves is that of store.Options.
+	BeginPartitionMoves func(ctx context.Context) error
 }
 
 // The questions that Do knows.
@@ -126,5 +128,6 @@ func DialAs(ctx context.Context, members []string, identity *secure.Identity) (*
 		end()
 		return nil, nil, fmt.Errorf("no map of a formed cluster from %v: %w", members, err)
 	}
-	return &Cluster{Maps: place.Map, Meta: client.NewMeta(place.Map, hosts.Shards).Over(hosts), Pieces: hosts.Pieces, Release: place.Release, Status: place.Status}, end, nil
+	return &Cluster{Maps: place.Map, Meta: client.NewMeta(place.Map, hosts.Shards).Over(hosts), Pieces: hosts.Pieces, Release: place.Release, Status: place.Status,
+		BeginPartitionMoves: place.BeginPartitionMoves}, end, nil
 }

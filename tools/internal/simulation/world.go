@@ -80,7 +80,8 @@ func newWorld(s Scenario, log *slog.Logger) (*world, func()) {
 	w.registry = registry
 	w.rows = client.NewMeta(maps, registry.Shards).Over(registry)
 	reader := daemon.NewReader(maps, registry)
-	w.s3 = store.New(w.rows, classed{client.NewStripes(maps, registry.Stripes, "").Avoid(registry.Lags).ReadWith(reader, registry)}, maps, store.Options{Log: log, Day: lifecycleDay})
+	w.s3 = store.New(w.rows, classed{client.NewStripes(maps, registry.Stripes, "").Avoid(registry.Lags).ReadWith(reader, registry)}, maps,
+		store.Options{Log: log, Day: lifecycleDay, BeginPartitionMoves: place.BeginPartitionMoves})
 	return w, func() {
 		for _, h := range w.hosts {
 			w.crash(h, 0)
