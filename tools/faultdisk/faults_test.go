@@ -22,6 +22,7 @@ import (
 
 // Fault 6: a record at the tail is torn, by a failed write and by a cut.
 func TestFault06TornTail(t *testing.T) {
+	t.Parallel()
 	for name, rule := range map[string]faultdisk.Rule{
 		"failed write": {Fault: faultdisk.Torn},
 		"cut":          {Ops: faultdisk.Write, Fault: faultdisk.Cut, Count: 1},
@@ -49,6 +50,7 @@ func TestFault06TornTail(t *testing.T) {
 
 // Fault 7: one write fails, of a short record and of one that is written in parts.
 func TestFault07WriteErrorOnce(t *testing.T) {
+	t.Parallel()
 	for _, size := range []int{50_000, 1_500_000} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			s := newStack(t, newDisk(t, 7))
@@ -65,6 +67,7 @@ func TestFault07WriteErrorOnce(t *testing.T) {
 
 // Fault 8: a flush fails. The next one would say that all is well.
 func TestFault08FlushErrorFences(t *testing.T) {
+	t.Parallel()
 	s := newStack(t, newDisk(t, 8))
 	before := s.put(1, 1, 50_000)
 	s.dev.Inject(faultdisk.Rule{Ops: faultdisk.Flush, Fault: faultdisk.EIO, Count: 1})
@@ -94,6 +97,7 @@ func TestFault08FlushErrorFences(t *testing.T) {
 
 // Fault 9: a sector cannot be read.
 func TestFault09LatentSectorError(t *testing.T) {
+	t.Parallel()
 	s := newStack(t, newDisk(t, 9))
 	good1, bad, good2 := s.put(1, 1, 100_000), s.put(2, 2, 100_000), s.put(3, 3, 100_000)
 	at := s.place(bad) + 50_000
@@ -131,6 +135,7 @@ func TestFault09LatentSectorError(t *testing.T) {
 // Fault 9, where the sector held a batch and its record in a segment that has
 // no footer yet: the scan steps over it, and the disk is not condemned for it.
 func TestFault09LatentSectorErrorInTheTail(t *testing.T) {
+	t.Parallel()
 	s := newStack(t, newDisk(t, 9))
 	var good []*segment.Record
 	var bad *segment.Record
@@ -166,6 +171,7 @@ func TestFault09LatentSectorErrorInTheTail(t *testing.T) {
 
 // Fault 10: the medium rots: a bit, a block, a MiB of zeros.
 func TestFault10Rot(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name   string
 		length int64
@@ -211,6 +217,7 @@ func scrub(s *stack) (bad []segment.Key) {
 
 // Fault 11: a bit is flipped on the way. The medium is sound.
 func TestFault11FlipOnTheWay(t *testing.T) {
+	t.Parallel()
 	s := newStack(t, newDisk(t, 11))
 	r := s.put(1, 1, 200_000)
 	for range 20 {
@@ -241,6 +248,7 @@ func TestFault11FlipOnTheWay(t *testing.T) {
 
 // Lost, misdirected and short writes: acknowledged by the disk, and not there.
 func TestFaultsThatTheDiskAcknowledges(t *testing.T) {
+	t.Parallel()
 	for name, rule := range map[string]faultdisk.Rule{
 		"lost": {Fault: faultdisk.Lost, Count: 1}, "short": {Fault: faultdisk.Short, Count: 1},
 		"misdirected": {Fault: faultdisk.Misdirected, Shift: -106_496, Count: 1},
@@ -291,6 +299,7 @@ func TestFaultsThatTheDiskAcknowledges(t *testing.T) {
 // lost is listed, by its keys; the rest is served; and the disk opens, twice, and
 // takes more.
 func TestFault15FlushLies(t *testing.T) {
+	t.Parallel()
 	s := newStack(t, newDisk(t, 15))
 	kept := []*segment.Record{s.put(100, 1, 50_000), s.put(101, 1, 50_000)}
 	s.dev.Inject(faultdisk.Rule{Fault: faultdisk.Lie})
@@ -335,6 +344,7 @@ func TestFault15FlushLies(t *testing.T) {
 
 // Fault 16: the disk is dead.
 func TestFault16Dead(t *testing.T) {
+	t.Parallel()
 	s := newStack(t, newDisk(t, 16))
 	r := s.put(1, 1, 50_000)
 	s.dev.Kill()
@@ -468,6 +478,7 @@ func TestFault18Slow(t *testing.T) {
 
 // Fault 29: the disk is full; and a thin device below it is.
 func TestFault29Full(t *testing.T) {
+	t.Parallel()
 	dev := faultdisk.New(t, faultdisk.Options{Disks: 1, Bytes: 64 * ashlar.MiB, Seed: 29}).Disk(0)
 	s := newStack(t, dev)
 	var all []*segment.Record
@@ -521,6 +532,7 @@ func TestFault29Full(t *testing.T) {
 
 // Fault 29, of a device that is itself thin.
 func TestFault29NoSpaceBelow(t *testing.T) {
+	t.Parallel()
 	s := newStack(t, newDisk(t, 29))
 	r := s.put(1, 1, 50_000)
 	s.dev.Inject(faultdisk.Rule{Fault: faultdisk.ENOSPC})
@@ -535,6 +547,7 @@ func TestFault29NoSpaceBelow(t *testing.T) {
 
 // Fault 30: the disk refuses writes.
 func TestFault30ReadOnly(t *testing.T) {
+	t.Parallel()
 	s := newStack(t, newDisk(t, 30))
 	r := s.put(1, 1, 50_000)
 	if err := s.dev.SetReadOnly(true); err != nil {

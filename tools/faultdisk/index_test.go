@@ -12,6 +12,7 @@ import (
 // Fault 32: every file of the index in turn is deleted, emptied, or has a byte
 // changed.
 func TestFault32IndexDamaged(t *testing.T) {
+	t.Parallel()
 	s := newStack(t, newDisk(t, 32))
 	var kept, gone []*segment.Record
 	version := uint64(1)

@@ -49,6 +49,7 @@ func sweepRun(s *stack) (acked []*segment.Record, claimed bool) {
 
 // Fault 5: the power fails at each write in turn, and at each flush.
 func TestFault05CutAtEveryWrite(t *testing.T) {
+	t.Parallel()
 	dev := faultdisk.New(t, faultdisk.Options{Disks: 1, Bytes: sweepDisk, Seed: 5}).Disk(0)
 	index := indexDir(t)
 	cuts, blank := 0, 0
