@@ -47,7 +47,8 @@ type Reporter struct {
 // Work is the store.Worker of Reader. That of slot 0 works for the whole bucket.
 func (r *Reporter) Work(ctx context.Context, sub *store.Subscription) error {
 	if sub.Slot != 0 {
-		<-ctx.Done()
+		sleep(ctx, lookEvery) // and start again, because partition 0 may move into this slot
+		return nil
 	}
 	for ctx.Err() == nil {
 		tried, err := r.Turn(ctx, sub.Feed)

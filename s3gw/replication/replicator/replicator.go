@@ -200,7 +200,7 @@ func (r *Replicator) watch(ctx context.Context, s *slot, setting []byte, lanes [
 		for _, l := range lanes {
 			before := l.progress().Done
 			more, err := l.count(ctx)
-			if errors.Is(err, store.ErrSubscriptionChanged) || errors.Is(err, store.ErrCursorGone) && before == l.progress().Done {
+			if errors.Is(err, store.ErrSubscriptionChanged) || errors.Is(err, store.ErrRelocated) || errors.Is(err, store.ErrCursorGone) && before == l.progress().Done {
 				return err
 			}
 			if more && err == nil {
