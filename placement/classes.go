@@ -20,6 +20,9 @@ func (s *scheduler) requireRelease(op string) error {
 	if err := s.requireFormat(op, topology.FormatClasses); err != nil {
 		return err
 	}
+	if name := s.doubtfulMember(); name != "" {
+		return ashlar.E(op, "", ashlar.Denied, fmt.Errorf("placement member %s is offline and may run an older release: start, replace or remove it first", name))
+	}
 	v := s.view.Load()
 	all := s.services(v.facts.Services, v.m)
 	// A host that was not heard yet is not listed, and members are checked above.

@@ -14,7 +14,7 @@ import (
 )
 
 // HasState reports whether the member's directory holds its part of a quorum.
-func (c Config) HasState() bool { return hasLog(&c) }
+func (c Config) HasState() bool { return hasLog(&c) && !neverBegan(&c) }
 
 // ContinueAlone makes a stopped member a quorum by itself, and returns the map that it has.
 // Members that start with empty directories then join it. Maps that it had not learned of are lost.

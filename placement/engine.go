@@ -158,7 +158,7 @@ func engineDir(cfg *Config) string { return filepath.Join(cfg.Dir, "etcd") }
 // aside: it may be worth something to people, but the engine would take it for
 // the result of the log to come.
 func hasState(cfg *Config) (bool, error) {
-	if hasLog(cfg) && !neverBegan(cfg) {
+	if cfg.HasState() {
 		return true, nil
 	}
 	dir := filepath.Join(engineDir(cfg), "member")

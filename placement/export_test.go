@@ -40,6 +40,3 @@ func (m *Member) PeerURLs() (all []string) {
 	}
 	return all
 }
-
-// NeverBegan reports whether the member's directory would be put aside although it has a log.
-func (c *Config) NeverBegan() bool { return neverBegan(c) }

@@ -32,12 +32,15 @@ func TestKilledDuringTheFirstStart(t *testing.T) {
 	log, err = wal.Create(zap.NewNop(), datadir.ToWALDir(dir), ids)
 	must(err)
 	must(log.Close())
-	if q.configs[0].NeverBegan() {
+	if !q.configs[0].HasState() {
 		t.Fatal("a store with a map would be put aside")
 	}
 
 	must(os.Remove(datadir.ToBackendFileName(dir)))
 	must(backend.NewDefaultBackend(zap.NewNop(), datadir.ToBackendFileName(dir)).Close())
+	if q.configs[0].HasState() {
+		t.Fatal("a recovery would continue from this member")
+	}
 	q.start(0)
 	await(t, q.members[0].Ready(), "the member is ready")
 }

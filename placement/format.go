@@ -2,11 +2,13 @@ package placement
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"slices"
 
 	"ashlar"
 	"ashlar/placement/topology"
+	"ashlar/placement/wire"
 )
 
 // A member must not lead on a map of a format that it does not know: it would drop the
@@ -55,6 +57,30 @@ func (c *claim) needs(change bool) int {
 		return max(c.mapFormat, topology.FormatMoves)
 	}
 	return c.mapFormat
+}
+
+// doubtfulMember names a member that is not known to read FormatClasses, unless the map has that
+// format already. There is no way back from it, so a member that is offline counts.
+func (s *scheduler) doubtfulMember() string {
+	if v := s.view.Load(); v != nil && v.m.Format() >= topology.FormatClasses {
+		return ""
+	}
+	s.pings.Lock()
+	defer s.pings.Unlock()
+	for _, name := range s.m.names() {
+		if name != s.m.cfg.Name && s.pings.formats[name] < topology.FormatClasses {
+			return name
+		}
+	}
+	return ""
+}
+
+// admitWatcher keeps a map from a service that would misread it.
+func admitWatcher(who *wire.Service, m *topology.Map) error {
+	if m == nil || who.GetMapFormat() >= topology.FormatClasses || m.Format() < topology.FormatClasses {
+		return nil
+	}
+	return ashlar.E("placement: watch", "", ashlar.Denied, errors.New(claimFormats[topology.FormatClasses].remedy))
 }
 
 // requireFormat rejects a command whose effect a running member would forget.

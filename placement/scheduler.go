@@ -354,6 +354,7 @@ type pings struct {
 	ahead map[string]time.Duration   // how far a member's clock was before ours
 	// changes: the member said last that it reads what change.go writes.
 	changes map[string]bool
+	formats map[string]int // the newest format of the map that it last said it knows
 }
 
 // takeChanges reports whether all members are known to read a map that is written as changes.
@@ -370,6 +371,7 @@ func (s *scheduler) ping(ctx context.Context, wg *sync.WaitGroup) {
 	s.pings.reply = map[string]*wire.PingReply{}
 	s.pings.ahead = map[string]time.Duration{}
 	s.pings.changes = map[string]bool{}
+	s.pings.formats = map[string]int{}
 	if s.m.etcd == nil {
 		return
 	}
@@ -417,7 +419,7 @@ func (p *pings) note(name string, reply *wire.PingReply, votes bool) {
 	p.reply[name] = reply
 	if reply != nil {
 		p.ahead[name] = wire.Ahead(reply.GetClockUnixNanos(), time.Now())
-		p.changes[name] = reply.GetChanges()
+		p.changes[name], p.formats[name] = reply.GetChanges(), int(reply.GetMapFormat())
 	}
 	if votes {
 		p.voted[name] = time.Now()

@@ -91,6 +91,9 @@ func (s *service) Watch(req *wire.WatchRequest, stream wire.Placement_WatchServe
 	defer s.m.watchers.add(stream.Context(), req.GetService())()
 	for {
 		m, changed := s.m.maps.get()
+		if err := admitWatcher(req.GetService(), m); err != nil {
+			return wire.Status(err)
+		}
 		if newer := m != nil && uint64(m.Epoch) > seen; newer || greet {
 			reply := &wire.WatchReply{ClockUnixNanos: time.Now().UnixNano(), Members: s.m.announced()}
 			switch {

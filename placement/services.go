@@ -59,8 +59,11 @@ func (s *scheduler) links(ofHosts []health.Link) []health.Link {
 	return all
 }
 
-// olderService reports whether a member, or a service that follows the map, runs version 1 or 2.
+// olderService reports whether a member, or a service that follows the map, may run version 1 or 2.
 func (s *scheduler) olderService() bool {
+	if s.doubtfulMember() != "" {
+		return true
+	}
 	older := func(w *wire.Service) bool { return w.GetMapFormat() < topology.FormatClasses }
 	s.pings.Lock()
 	defer s.pings.Unlock()

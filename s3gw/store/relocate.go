@@ -77,8 +77,6 @@ func (s *Store) beginRelocation(ctx context.Context, b *bucket, number int, shar
 	}
 	source := b.layout.Partitions[number]
 	switch {
-	case !m.PartitionsMove, !m.PartitionsMoved && s.beginPartitionMoves == nil:
-		return errOlderRelease
 	case int(slices.Max(shards)) >= m.StartedShards():
 		return invalid("there are %d shards, numbered from 0", m.StartedShards())
 	case len(shards) > 1 && (len(b.layout.Partitions) == row.PartitionsMax || source.Depth == row.DepthMax):
@@ -109,13 +107,22 @@ func (s *Store) beginRelocation(ctx context.Context, b *bucket, number int, shar
 		}
 		j.Targets, taken = append(j.Targets, t), append(taken, t)
 	}
-	if !m.PartitionsMoved {
-		if err := s.beginPartitionMoves(ctx); err != nil {
-			return err
-		}
+	if err := s.excludeOlderReleases(ctx); err != nil {
+		return err
 	}
 	rec.Partitions, rec.Format = b.layout.Partitions, row.FormatWithPartitions
 	return s.saveRelocation(meta.WithJournaled(ctx, true), j, b, rec)
+}
+
+// excludeOlderReleases succeeds when none runs, and none can join the cluster any more.
+func (s *Store) excludeOlderReleases(ctx context.Context) error {
+	switch m := s.maps(); {
+	case m.PartitionsMove && m.PartitionsMoved:
+		return nil
+	case m.PartitionsMove && s.beginPartitionMoves != nil:
+		return s.beginPartitionMoves(ctx)
+	}
+	return errOlderRelease
 }
 
 // saveRelocation writes the row, and with it a bucket's record if rec is not nil. A
@@ -296,8 +303,8 @@ func (s *Store) copyPartition(ctx context.Context, j *relocation, b *bucket) err
 			break
 		}
 	}
-	if !s.maps().PartitionsMove {
-		return errOlderRelease
+	if err := s.excludeOlderReleases(ctx); err != nil { // again, as the map may be from a backup
+		return err
 	}
 	return s.enterPhase(ctx, j, b, row.Relocation_SWITCHING)
 }

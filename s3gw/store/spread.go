@@ -42,7 +42,11 @@ func (s *Store) RunPartitions(ctx context.Context, partitionBytes int64) {
 			continue
 		}
 		ended, err := w.adjust(ctx)
-		if m := s.maps(); err != nil || !m.PartitionsMove || m.Settings.MovesPaused || !ended && time.Now().Before(due) {
+		m := s.maps()
+		if !m.PartitionsMove { // it must last: an older gateway is not seen while it reconnects
+			due, ended = time.Now().Add(every), false
+		}
+		if err != nil || m.Settings.MovesPaused || !ended && time.Now().Before(due) {
 			continue
 		}
 		due = time.Now().Add(every)

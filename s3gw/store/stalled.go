@@ -11,10 +11,11 @@ import (
 )
 
 const (
-	// A relocation has stalled when its attempts have failed for stalledAfter. Failures that are
-	// more than stalledGap apart had progress between them.
-	stalledAfter = time.Minute
-	stalledGap   = 3 * time.Minute
+	// A relocation has stalled when stalledFailures attempts have failed over stalledAfter. Failures
+	// that are more than stalledGap apart are counted separately.
+	stalledFailures = 3
+	stalledAfter    = time.Minute
+	stalledGap      = 3 * time.Minute
 )
 
 // stalls are the failures of the relocations that this Store carries out.
@@ -25,7 +26,12 @@ type stalls struct {
 
 type stall struct {
 	first, last time.Time
+	failures    int
 	text        string
+}
+
+func (s stall) lasts() bool {
+	return s.failures >= stalledFailures && s.last.Sub(s.first) >= stalledAfter
 }
 
 func (f *stalls) note(id ashlar.BucketID, bucket string, failure error) {
@@ -36,10 +42,11 @@ func (f *stalls) note(id ashlar.BucketID, bucket string, failure error) {
 		one = stall{first: now}
 	}
 	// The text stays the same while it is reported: each change reaches the quorum.
-	if one.last.Sub(one.first) < stalledAfter {
+	if !one.lasts() {
 		one.text = fmt.Sprintf("bucket %s: %v", bucket, failure)
 	}
-	if one.last = now; f.of == nil {
+	one.last, one.failures = now, one.failures+1
+	if f.of == nil {
 		f.of = map[ashlar.BucketID]stall{}
 	}
 	f.of[id] = one
@@ -58,7 +65,7 @@ func (s *Store) StalledRelocation() string {
 	defer s.stalls.Unlock()
 	var all []string
 	for _, one := range s.stalls.of {
-		if one.last.Sub(one.first) >= stalledAfter && time.Since(one.last) <= stalledGap {
+		if one.lasts() && time.Since(one.last) <= stalledGap {
 			all = append(all, one.text)
 		}
 	}
