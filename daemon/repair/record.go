@@ -61,7 +61,8 @@ func (q *Queue) correct(told wire.Piece) {
 // misreported compares the report with the record of a piece that was read, or was too short, and
 // corrects the queue if they differ. Reports of reads have their code and length from a gateway's
 // request. A piece that was computed with wrong ones would be wrong, and pass every checksum.
-func (w *work) misreported() bool {
+// Doubt is why such a report could not be compared yet.
+func (w *work) misreported() (wrong bool, doubt error) {
 	miss := &w.job.missed
 	for i := range miss.Code.Pieces() {
 		if !w.used[i] && !w.short[i] {
@@ -69,18 +70,21 @@ func (w *work) misreported() bool {
 		}
 		told, err := w.describe(i)
 		if err != nil {
+			if miss.Written.IsZero() && !ashlar.Is(err, ashlar.Corrupt) {
+				doubt = err
+			}
 			continue
 		}
 		if told.Code != miss.Code || told.StripeBytes != miss.StripeBytes {
 			w.q.cfg.Log.Warn("repair: a stripe was reported with a wrong code or length", "stripe", miss.Stripe,
 				"code", miss.Code, "bytes", miss.StripeBytes)
 			w.q.correct(told)
-			return true
+			return true, nil
 		}
 		if told.Owner != (ashlar.Owner{}) {
 			miss.Owner, miss.Written = told.Owner, told.Written
 		}
-		break
+		return false, nil
 	}
-	return false
+	return false, doubt
 }

@@ -80,6 +80,19 @@ func TestWrongReportsMakeNoWrongPieces(t *testing.T) {
 	}
 }
 
+func TestAWrongReportWaitsForAHeader(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.referTo(t, func(string) bool { return true })
+	s, at, want := r.lacking(t)
+	r.muted(t, 1).Add(stripe.Missed{PieceID: at.PieceID, Code: ashlar.Code{K: 1, M: 5}, StripeBytes: s.Bytes / 4, Owner: ashlar.Owner{Key: "k"}})
+	r.until(t, "the repair", empty)
+	got := make([]byte, len(want))
+	if err := r.stores[5].GetPiece(t.Context(), at, got); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("the piece is wrong, or %v", err)
+	}
+}
+
 func TestStripeDeletedWhileItWaitsNeedsNoWalk(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

@@ -162,13 +162,10 @@ func (m mute) DescribePiece(ctx context.Context, r wire.PieceRange) (wire.Piece,
 	return m.Pieces.DescribePiece(ctx, r)
 }
 
-func TestRebuiltPieceNamesItsOwner(t *testing.T) {
-	t.Parallel()
-	r := newRig(t)
-	s := r.settled(t)
-	r.shift(t, s, 5, 5, -1)
+// muted replaces the queue by one whose first n requests for a header fail.
+func (r *rig) muted(t *testing.T, n int32) *Queue {
 	var left atomic.Int32
-	left.Store(int32(s.Code.K))
+	left.Store(n)
 	q, err := Open(Config{
 		Dir: t.TempDir(), Maps: r.m.Load, Memory: r.share,
 		Dial: func(h ashlar.HostID) (wire.Pieces, error) { return mute{r.stores[h-1], &left}, nil },
@@ -179,6 +176,15 @@ func TestRebuiltPieceNamesItsOwner(t *testing.T) {
 	if err := r.queue.Swap(q).Close(); err != nil {
 		t.Fatal(err)
 	}
+	return q
+}
+
+func TestRebuiltPieceNamesItsOwner(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	s := r.settled(t)
+	r.shift(t, s, 5, 5, -1)
+	q := r.muted(t, int32(s.Code.K))
 	id := wire.PieceID{Stripe: s.ID, Index: 5}
 	q.Add(stripe.Missed{PieceID: id, Code: s.Code, StripeBytes: s.Bytes})
 	r.until(t, "the repair", func(s Stats) bool { return s.Repaired > 0 })

@@ -154,8 +154,10 @@ func (w *work) run() error {
 	}
 	made, err := w.remake()
 	for ; ; made, err = w.remake() {
-		if w.misreported() {
+		if wrong, doubt := w.misreported(); wrong {
 			return errMisreported
+		} else if doubt != nil && err == nil {
+			return doubt
 		}
 		if !errors.Is(err, errGone) && !errors.Is(err, errTooFew) {
 			break
