@@ -30,13 +30,15 @@ type References struct {
 
 	mu    sync.Mutex
 	slots map[ashlar.BucketID]*bucket
+	// read is when slots was. A shard that was started again empty does not reject an old layout.
+	read time.Time
 	// gone ids were not in the directory at that time. An id is never used again,
 	// but a backup may bring one back: this is not believed for long.
 	gone map[ashlar.BucketID]time.Time
 }
 
 // goneMax bounds the ids of buckets that are known to be gone, goneFor how long they
-// are: much shorter than the time between two looks at an orphan.
+// and layouts are: much shorter than the time between two looks at an orphan.
 const (
 	goneMax = 10_000
 	goneFor = time.Minute
@@ -247,7 +249,7 @@ func (r *References) bucket(ctx context.Context, id ashlar.BucketID) (*bucket, e
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.slots = slots
+	r.slots, r.read = slots, begin
 	if k, ok := slots[id]; ok {
 		return k, nil
 	}
@@ -263,7 +265,7 @@ func (r *References) cached(id ashlar.BucketID) (*bucket, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if k, ok := r.slots[id]; ok {
-		return k, true
+		return k, time.Since(r.read) < goneFor
 	}
 	at, ok := r.gone[id]
 	return nil, ok && time.Since(at) < goneFor

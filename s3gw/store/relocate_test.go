@@ -452,6 +452,24 @@ func TestTheFirstSplitWaitsForTheQuorum(t *testing.T) {
 	want(t, first.SplitPartition(r.ctx, "b", 0), nil)
 }
 
+func TestReferencesForgetAnOldLayout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		refs, id := NewReferences(r.meta), r.bucketID(t)
+		partitions := func() int {
+			b, err := refs.bucket(t.Context(), id)
+			want(t, err, nil)
+			return len(b.layout.Partitions)
+		}
+		before := partitions()
+		want(t, r.SplitPartition(r.ctx, "b", 0), nil)
+		want(t, r.Relocate(r.ctx, id), nil)
+		if time.Sleep(goneFor); partitions() != before+1 {
+			t.Error("the layout is that from before the split")
+		}
+	})
+}
+
 func TestAStalledSplitIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
