@@ -126,11 +126,20 @@ func missing(m *topology.Map, found map[ashlar.DiskID]bool) (names []string, gro
 	for id, g := range m.Groups {
 		var lacks []int // positions
 		for i, num := range g.Disks {
-			if found[m.Disks[num].ID] {
-				continue
+			holders, incomplete := []topology.DiskNum{num}, false
+			for _, f := range g.Fills {
+				if int(f.Position) == i { // the older pieces are still on the previous disk
+					holders, incomplete = append(holders, f.From), f.Gap
+				}
 			}
-			absent[num] = true
-			lacks = append(lacks, i)
+			for _, num := range holders {
+				if !found[m.Disks[num].ID] {
+					absent[num], incomplete = true, true
+				}
+			}
+			if incomplete {
+				lacks = append(lacks, i)
+			}
 		}
 		t := m.Table(m.TableOf(ashlar.GroupID(id)))
 		if slices.ContainsFunc(t.Codes(), func(c ashlar.Code) bool {
