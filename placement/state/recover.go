@@ -36,15 +36,19 @@ func notRecovered(shard ashlar.ShardID, kind ashlar.Kind, format string, args ..
 	return ashlar.E("recover", fmt.Sprintf("shard=%d", shard), kind, fmt.Errorf(format, args...))
 }
 
-// restart replaces the entry of a shard. Rows may be missing from now on, so pieces without a
-// row are kept until an operator releases them.
-func (s *Machine) restart(now time.Time, shard ashlar.ShardID, run ashlar.ID, sh topology.Shard) {
-	m := s.edit()
-	m.Shards[shard] = sh
-	if m.Restore.Backup.IsZero() {
-		m.Restore.Backup = run
+// keepUnreferenced keeps pieces without a row until an operator releases them.
+func (s *Machine) keepUnreferenced(now time.Time, run ashlar.ID) {
+	r := &s.edit().Restore
+	if r.Backup.IsZero() {
+		r.Backup = run
 	}
-	m.Restore.Created, m.Restore.Adopted = topology.KeepAll, now.Round(0)
+	r.Created, r.Adopted = topology.KeepAll, now.Round(0)
+}
+
+// restart replaces the entry of a shard. Rows may be missing from now on.
+func (s *Machine) restart(now time.Time, shard ashlar.ShardID, run ashlar.ID, sh topology.Shard) {
+	s.edit().Shards[shard] = sh
+	s.keepUnreferenced(now, run)
 	delete(s.shards, shard)
 	s.stirred, s.urgent = s.nextEpoch(), true
 	s.needCheck()

@@ -37,6 +37,9 @@ func (s *Machine) Restore(now, created time.Time, backup, run ashlar.ID, m *topo
 	case !m.Laid() || backup.IsZero() || run.IsZero() || created.IsZero():
 		return bad(ashlar.Invalid, "the backup holds no formed cluster")
 	}
+	if m.Restore.Created.Equal(topology.KeepAll) {
+		created = topology.KeepAll
+	}
 	next := m.Clone()
 	next.Restore = topology.Restore{
 		Backup: backup, Run: run, Shards: uint32(len(m.Shards)), Importing: true, Created: created.Round(0), Adopted: now.Round(0),

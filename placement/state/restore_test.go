@@ -63,4 +63,10 @@ func TestRestore(t *testing.T) {
 	if r := s.Map().Restore; !r.Created.IsZero() || r.Run != run {
 		t.Errorf("%+v", r)
 	}
+
+	saved.Restore.Created = topology.KeepAll
+	s = New(s.cfg, nil, now)
+	if err := s.Restore(now, created, backup, run, saved); err != nil || !s.Map().Restore.Unnamed(created.AddDate(-1, 0, 0), 0) {
+		t.Errorf("pieces that were kept at the time of the backup: %+v, %v", s.Map().Restore, err)
+	}
 }

@@ -37,7 +37,7 @@ func (s *Machine) outdated(r topology.Replica) bool {
 
 // AcceptRollback forgets how far a shard was, so that its replicas elect a leader with what they
 // have. Errors: Invalid (no such shard), Denied (it was not rolled back).
-func (s *Machine) AcceptRollback(shard ashlar.ShardID) error {
+func (s *Machine) AcceptRollback(now time.Time, shard ashlar.ShardID, run ashlar.ID) error {
 	bad := func(kind ashlar.Kind, format string, args ...any) error {
 		return ashlar.E("accept rollback", fmt.Sprintf("shard=%d", shard), kind, fmt.Errorf(format, args...))
 	}
@@ -54,6 +54,7 @@ func (s *Machine) AcceptRollback(shard ashlar.ShardID) error {
 	}
 	s.edit().Shards[shard].Committed = 0
 	delete(s.shards, shard)
+	s.keepUnreferenced(now, run) // they may be the only copy of objects that were rewritten since
 	// The rows of deleted objects are back, but their pieces may be freed.
 	s.stirred = s.nextEpoch()
 	s.needCheck()

@@ -204,10 +204,10 @@ func TestRollbackWaitsForTheOperator(t *testing.T) {
 	if r.shard().Committed != 40 {
 		t.Errorf("after an hour: %+v", r.shard())
 	}
-	if err := r.s.AcceptRollback(0); !ashlar.Is(err, ashlar.Denied) {
+	if err := r.s.AcceptRollback(r.now, 0, ashlar.ID{1}); !ashlar.Is(err, ashlar.Denied) {
 		t.Errorf("a shard that is intact: %v", err)
 	}
-	if err := r.s.AcceptRollback(1); !ashlar.Is(err, ashlar.Invalid) {
+	if err := r.s.AcceptRollback(r.now, 1, ashlar.ID{1}); !ashlar.Is(err, ashlar.Invalid) {
 		t.Errorf("a shard that does not exist: %v", err)
 	}
 	r.report.Index = 50
@@ -221,9 +221,12 @@ func TestRollbackWaitsForTheOperator(t *testing.T) {
 	r.hosts[0].Check = &health.Check{Leads: true, Epoch: r.s.Current().Epoch}
 	r.want(health.Unavailable, "unavailable", health.ShardsRolledBack, health.ShardsUnavailable)
 	for range 2 {
-		if err := r.s.AcceptRollback(0); err != nil {
+		if err := r.s.AcceptRollback(r.now, 0, ashlar.ID{1}); err != nil {
 			t.Fatal(err)
 		}
+	}
+	if kept := r.s.Map().Restore; !kept.Unnamed(r.now.Add(-time.Hour), 0) || kept.Backup.IsZero() {
+		t.Errorf("pieces that lost their rows are not kept: %+v", kept)
 	}
 	r.hosts[0].Outdated = nil
 	r.settle()

@@ -243,7 +243,8 @@ type Restore struct {
 	Created, Adopted time.Time
 }
 
-// KeepAll is Restore.Created after a recovery without a backup: every older piece is kept.
+// KeepAll is Restore.Created after a recovery without a backup: every older piece is kept. A
+// backup has it if pieces were kept when it was made.
 var KeepAll = time.Unix(1, 0).UTC()
 
 // Unnamed reports whether what was written at a time may have had its row in the

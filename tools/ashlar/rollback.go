@@ -18,7 +18,8 @@ func shardAcceptRollbackCommand() *cobra.Command {
 
 Use it only if the status shows SHARDS_ROLLED_BACK and the newer state directories are gone.
 Every change after the copies were made is lost permanently. Objects written since then
-disappear, and their data is freed as garbage. Objects deleted since then are listed again.`,
+disappear, objects deleted since then are listed again, and objects that were rewritten or
+transitioned since then are unreadable. Their data is kept until "ashlar gc release".`,
 		Example: "  ashlar shard accept-rollback 3",
 		Args:    exactArgs(1, "the number of a shard, for example 3"),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -44,6 +44,9 @@ func Create(ctx context.Context, c Cluster, out io.Writer) (Info, error) {
 	err := t.moment(ctx)
 	info := Info{ID: ashlar.NewID(), Shards: len(t.m.Shards), Map: t.m.Clone(), Created: t.created}
 	info.Map.Restore = topology.Restore{}
+	if !t.m.Restore.Created.IsZero() { // what is kept now stays so after a restore
+		info.Map.Restore.Created = topology.KeepAll
+	}
 	if err != nil {
 		return info, ashlar.E("backup: create", "", ashlar.KindOf(err), err)
 	}
