@@ -424,7 +424,7 @@ func (s *slot) report() (r client.Disk, known bool) {
 	if s.disk == nil {
 		r = s.last
 		r.ID, r.Name, r.Failed, r.Reason, r.Drive = s.id, s.name, true, s.reason, s.drive
-		if s.id == (ashlar.DiskID{}) && s.rebuilt != "" {
+		if r.Indexing = s.rebuilt != ""; r.Indexing && s.id == (ashlar.DiskID{}) {
 			r.ID, r.Name = s.label.Disk, cmp.Or(s.label.Name, s.name)
 		}
 		return r, r.ID != ashlar.DiskID{}

@@ -84,7 +84,7 @@ func (s *service) SetMedium(ctx context.Context, req *wire.SetMediumRequest) (*w
 		if medium == topology.MediumAny {
 			text = fmt.Sprintf("the medium of %d disks is what their hosts report", len(disks))
 		}
-		return hostOrder(sched.obeyOperator(ctx, "", text, func(m *state.Machine) error { return m.SetMedium(disks, medium) }))
+		return hostOrder(sched.obeyOperator(ctx, "", text, func(m *state.Machine) error { return m.SetMedium(disks, medium, req.GetAcceptLess()) }))
 	}, func(ctx context.Context, leader wire.MaintenanceClient) (*wire.HostOrderReply, error) {
 		req.Forwarded = true
 		return leader.SetMedium(ctx, req)

@@ -227,7 +227,7 @@ func (s *service) Restore(ctx context.Context, req *wire.RestoreRequest) (*wire.
 	if req.AcceptRollback != nil {
 		shard := ashlar.ShardID(req.GetAcceptRollback())
 		text = fmt.Sprintf("metadata shard %d continues from replicas that were rolled back", shard)
-		do = func(m *state.Machine) error { return m.AcceptRollback(shard) }
+		do = func(m *state.Machine) error { return m.AcceptRollback(time.Now(), shard, ashlar.NewID()) }
 	} else if req.GetRelease() {
 		text = "what is newer than the backup, and has no row, may be freed"
 		do = func(m *state.Machine) error { return m.Release(backup) }
@@ -353,7 +353,7 @@ func fromWire(req *wire.HeartbeatRequest) (state.Heartbeat, error) {
 			return invalid(err)
 		}
 		hb.Disks = append(hb.Disks, state.Disk{
-			ID: ashlar.DiskID(id), Name: d.GetName(), Failed: d.GetFailed(), Reason: d.GetReason(),
+			ID: ashlar.DiskID(id), Name: d.GetName(), Failed: d.GetFailed(), Reason: d.GetReason(), Indexing: d.GetIndexing(),
 			Bytes: d.GetCapacity(), Used: d.GetUsed(), Sequence: d.GetSequence(), Lost: d.GetLostRecords(),
 			Room: health.DiskRoom{Segments: d.GetWritableSegments(), SegmentBytes: d.GetSegmentRoom()}, Scrub: wire.ToScrub(d.GetScrub()), Smart: wire.ToSmart(d.GetSmart()),
 			Drive:     health.Drive{Serial: d.GetDriveSerial(), Slot: d.GetDriveSlot(), Path: d.GetDrivePath(), Medium: topology.Medium(d.GetMedium())},

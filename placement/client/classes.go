@@ -28,8 +28,8 @@ func (c *Client) SetClass(ctx context.Context, change ClassChange) (ashlar.Epoch
 }
 
 // SetMedium overrules the medium that hosts report for disks. MediumAny ends that.
-func (c *Client) SetMedium(ctx context.Context, disks []topology.DiskNum, medium topology.Medium) (ashlar.Epoch, error) {
-	req := &wire.SetMediumRequest{Medium: uint32(medium)}
+func (c *Client) SetMedium(ctx context.Context, disks []topology.DiskNum, medium topology.Medium, acceptLess bool) (ashlar.Epoch, error) {
+	req := &wire.SetMediumRequest{Medium: uint32(medium), AcceptLess: acceptLess}
 	for _, n := range disks {
 		req.Disks = append(req.Disks, uint32(n))
 	}

@@ -45,6 +45,8 @@ type Disk struct {
 	// Sequence is how far the disk's log is; LostRecords were acknowledged as flushed and
 	// not there when it was opened.
 	Sequence, LostRecords uint64
+	// Indexing: it is Failed only until its index is rebuilt.
+	Indexing bool
 	// Scrub is zero for a disk that is not scrubbed.
 	Scrub health.DiskScrub
 	// Smart is what the disk says of itself; zero if it was not asked lately.
@@ -277,7 +279,7 @@ func report(d Disk) *wire.DiskReport {
 	w := &wire.DiskReport{
 		Id: d.ID[:], Name: d.Name, Failed: d.Failed, Reason: d.Reason, Capacity: d.CapacityBytes, Used: d.UsedBytes,
 		FreeSegments: d.FreeSegments, WritableSegments: d.Room.Segments, SegmentRoom: d.Room.SegmentBytes, ReadErrors: d.ReadErrors, WriteErrors: d.WriteErrors, CorruptRecords: d.CorruptRecords,
-		Sequence: d.Sequence, LostRecords: d.LostRecords,
+		Sequence: d.Sequence, LostRecords: d.LostRecords, Indexing: d.Indexing,
 		Scrub: wire.FromScrub(d.Scrub), Smart: wire.FromSmart(d.Smart),
 		DriveSerial: d.Drive.Serial, DriveSlot: d.Drive.Slot, DrivePath: d.Drive.Path, Medium: uint32(d.Drive.Medium),
 	}

@@ -5,6 +5,7 @@ package state
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"reflect"
 	"regexp"
 	"slices"
@@ -171,7 +172,7 @@ func (s *Machine) setTable(m *topology.Map, t int, to topology.Table, acceptLess
 	if t >= topology.TablesMax {
 		return rejectClass(ashlar.Denied, "the cluster has %d tables of placement groups, and can have no more", t)
 	}
-	disks := slices.DeleteFunc(layout.OfMedium(m, s.placesNow(m), to.Medium), func(d layout.Disk) bool { return !m.Live(d.Num) })
+	disks := s.onlineOf(m, to.Medium)
 	if err := s.checkDisks(m, t, was, to, disks); err != nil {
 		return err
 	}
@@ -209,6 +210,14 @@ func (s *Machine) checkRedundancy(m *topology.Map, t int, disks []layout.Disk) e
 	}
 	moves := exists && (to.Medium != class.Medium || from != t)
 	codes := [][2]ashlar.Code{{class.Large, to.Large}, {class.Small, to.Small}}
+	if exists && !to.ForSmall { // other sizes give some objects the other code
+		switch was, now := smallUpTo(class.SmallMax, class.StripeBytes), smallUpTo(to.SmallMax, to.StripeBytes); {
+		case now > was:
+			codes = append(codes, [2]ashlar.Code{class.Large, to.Small})
+		case now < was:
+			codes = append(codes, [2]ashlar.Code{class.Small, to.Large})
+		}
+	}
 	for _, f := range to.Former {
 		codes = append(codes, [2]ashlar.Code{f.Code, f.Code})
 	}
@@ -233,6 +242,14 @@ func (s *Machine) checkRedundancy(m *topology.Map, t int, disks []layout.Disk) e
 		}
 	}
 	return nil
+}
+
+// smallUpTo is the size of the largest object that has only stripes of the small code.
+func smallUpTo(smallMax, stripeBytes uint32) uint32 {
+	if stripeBytes <= smallMax {
+		return math.MaxUint32
+	}
+	return smallMax
 }
 
 // onMedium returns the view of a table, with a new layout if a plan has yet to move it to the
@@ -342,20 +359,47 @@ func (s *Machine) olderHost() error {
 	return nil
 }
 
-// SetMedium overrules the medium that hosts report for disks. MediumAny ends that.
-func (s *Machine) SetMedium(disks []topology.DiskNum, medium topology.Medium) error {
+// SetMedium overrules the medium that hosts report for disks. MediumAny ends that. Without
+// acceptLess it is Denied if a class would tolerate fewer failures on the disks of its medium.
+func (s *Machine) SetMedium(disks []topology.DiskNum, medium topology.Medium, acceptLess bool) error {
 	if medium > topology.MediumHDD || slices.ContainsFunc(disks, func(n topology.DiskNum) bool { return int(n) >= len(s.Map().Disks) }) {
 		return ashlar.E("placement: set medium", "", ashlar.Invalid, fmt.Errorf("there is no such disk or medium"))
 	}
 	if err := s.olderHost(); err != nil {
 		return err
 	}
+	next := s.Map().Clone()
 	for _, n := range disks {
-		reported := s.reports[s.Map().Disks[n].ID].Drive.Medium
-		set(s, func(m *topology.Map) *topology.Medium { return &m.Disks[n].Medium }, cmp.Or(medium, reported))
-		set(s, func(m *topology.Map) *bool { return &m.Disks[n].MediumSet }, medium != topology.MediumAny)
+		d := &next.Disks[n]
+		d.Medium, d.MediumSet = cmp.Or(medium, s.reports[d.ID].Drive.Medium), medium != topology.MediumAny
+	}
+	for t := 0; t < next.TableCount() && !acceptLess; t++ {
+		table := next.Table(t)
+		for _, code := range table.Codes() {
+			if before, after := s.toleratedOnMedium(s.Map(), t, code), s.toleratedOnMedium(next, t, code); before.Worst(after) != before {
+				return rejectClass(ashlar.Denied, "%s tolerates the loss of %s, and on the disks that are left only of %s: pass --accept-less-redundancy to do it anyway",
+					describe(table), inWords(before), inWords(after))
+			}
+		}
+	}
+	if !slices.Equal(next.Disks, s.Map().Disks) {
+		s.edit().Disks = next.Disks
 	}
 	return nil
+}
+
+// toleratedOnMedium is what a code of a table tolerates once a plan has moved it to its medium,
+// and nothing if that has too few disks.
+func (s *Machine) toleratedOnMedium(m *topology.Map, t int, code ashlar.Code) health.Survival {
+	planned, err := onMedium(m.View(t), s.onlineOf(m, m.Table(t).Medium))
+	if err != nil {
+		return health.Survival{}
+	}
+	return health.Tolerated(planned, code)
+}
+
+func (s *Machine) onlineOf(m *topology.Map, medium topology.Medium) []layout.Disk {
+	return slices.DeleteFunc(layout.OfMedium(m, s.placesNow(m), medium), func(d layout.Disk) bool { return !m.Live(d.Num) })
 }
 
 // While a table has former codes, a data check is requested after recountMin, and at least

@@ -29,7 +29,7 @@ func newMixedCrew(t *testing.T) *crew {
 			c.beats[h].Disks[d].Drive.Medium = []topology.Medium{topology.MediumSSD, topology.MediumHDD, topology.MediumHDD}[d]
 		}
 	}
-	c.must(c.setClass(ClassChange{Name: topology.Standard, StripeBytes: ashlar.MiB, SmallMax: ashlar.KiB}))
+	c.must(c.setClass(ClassChange{Name: topology.Standard, StripeBytes: ashlar.MiB, SmallMax: ashlar.KiB, AcceptLess: true}))
 	return c
 }
 
@@ -244,7 +244,7 @@ func TestOlderHostAndClassesExcludeEachOther(t *testing.T) {
 	older.Service.MapFormat = 0
 	c.beats[2], older = older, c.beats[2]
 	c.pass(time.Second)
-	for _, err := range []error{c.setClass(change), c.s.SetMedium([]topology.DiskNum{0}, topology.MediumHDD)} {
+	for _, err := range []error{c.setClass(change), c.s.SetMedium([]topology.DiskNum{0}, topology.MediumHDD, false)} {
 		if !ashlar.Is(err, ashlar.Denied) || !strings.Contains(err.Error(), "host c") {
 			t.Errorf("beside an older host: %v", err)
 		}
@@ -260,9 +260,35 @@ func TestOlderHostAndClassesExcludeEachOther(t *testing.T) {
 func TestOperatorOverrulesTheMedium(t *testing.T) {
 	c := newMixedCrew(t)
 	for _, step := range [][2]topology.Medium{{topology.MediumHDD, topology.MediumHDD}, {topology.MediumAny, topology.MediumSSD}} {
-		c.must(c.s.SetMedium([]topology.DiskNum{0}, step[0]))
+		c.must(c.s.SetMedium([]topology.DiskNum{0}, step[0], false))
 		if c.pass(time.Second); c.m().Disks[0].Medium != step[1] {
 			t.Errorf("set to %v: %v, want %v", step[0], c.m().Disks[0].Medium, step[1])
+		}
+	}
+}
+
+func TestTakingDisksFromAClassNeedsConsent(t *testing.T) {
+	c := newMixedCrew(t)
+	c.must(c.setClass(ClassChange{Name: "FAST", Create: true, Large: code(2, 1), Medium: new(topology.MediumSSD)}))
+	var disks []topology.DiskNum
+	for n, d := range c.m().Disks {
+		if d.Medium == topology.MediumSSD {
+			disks = append(disks, topology.DiskNum(n))
+		}
+	}
+	if err := c.s.SetMedium(disks[2:], topology.MediumHDD, false); !ashlar.Is(err, ashlar.Denied) || c.m().Disks[disks[2]].MediumSet {
+		t.Errorf("with two SSDs left: %v", err)
+	}
+	c.must(c.s.SetMedium(disks[2:], topology.MediumHDD, true))
+}
+
+func TestSizesThatWeakenObjectsNeedConsent(t *testing.T) {
+	c := newMixedCrew(t)
+	c.must(c.setClass(ClassChange{Name: topology.Standard, Large: code(8, 4), SmallMax: 128 * ashlar.KiB, AcceptLess: true}))
+	for _, change := range []ClassChange{{SmallMax: 256 * ashlar.KiB}, {StripeBytes: 128 * ashlar.KiB}} {
+		change.Name = topology.Standard
+		if err := c.setClass(change); !ashlar.Is(err, ashlar.Denied) || !strings.Contains(err.Error(), "--accept-less-redundancy") {
+			t.Errorf("%v: %v", change, err)
 		}
 	}
 }

@@ -141,3 +141,15 @@ func TestDrainedHostsAreNoPartition(t *testing.T) {
 	c.pass(102 * time.Second)
 	c.wantStates("drained and down", topology.HostOut, "a", "d")
 }
+
+func TestADiskThatIsIndexingGetsAnHour(t *testing.T) {
+	c := newCheckingCrew(t)
+	c.fail(0, 0, true)
+	c.beats[0].Disks[0].Indexing = true
+	for _, want := range []topology.DiskState{topology.DiskFailed, topology.DiskOut} {
+		c.pass(indexingMax * 2 / 3)
+		if d, _ := c.m().DiskByID(c.beats[0].Disks[0].ID); d.State != want {
+			t.Fatalf("the disk is %v, want %v", d.State, want)
+		}
+	}
+}

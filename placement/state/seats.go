@@ -81,6 +81,9 @@ func (s *Machine) mixed() string {
 	return ""
 }
 
+// indexingMax is twice what a full hard disk takes to rebuild its index.
+const indexingMax = time.Hour
+
 // giveUpDisks ends the grace of disks that failed on hosts that are up. Where most disks
 // of a host failed the cause is likely one that they share, and they get that of a host.
 func (s *Machine) giveUpDisks(now time.Time) {
@@ -98,6 +101,9 @@ func (s *Machine) giveUpDisks(now time.Time) {
 		grace := s.Map().Settings.OutAfter
 		if n := failed[d.Host]; n == 1 || 2*n <= all[d.Host] {
 			grace = s.Map().Settings.DiskOutAfter()
+		}
+		if s.reports[d.ID].Indexing {
+			grace = max(grace, indexingMax)
 		}
 		from := s.listening
 		if t := s.seats.failedSince[d.ID]; t.After(from) {

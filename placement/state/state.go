@@ -168,6 +168,8 @@ type Disk struct {
 	Smart          health.DiskSmart
 	Drive          health.Drive
 	Displaced      health.Displaced
+	// Indexing: it is Failed only until its index is rebuilt.
+	Indexing bool
 }
 
 // Answer is what a host is told, once the pending map is written.

@@ -1876,7 +1876,9 @@ type DiskReport struct {
 	DriveSlot   string `protobuf:"bytes,19,opt,name=drive_slot,json=driveSlot,proto3" json:"drive_slot,omitempty"`
 	DrivePath   string `protobuf:"bytes,20,opt,name=drive_path,json=drivePath,proto3" json:"drive_path,omitempty"`
 	// A topology.Medium.
-	Medium        uint32 `protobuf:"varint,25,opt,name=medium,proto3" json:"medium,omitempty"`
+	Medium uint32 `protobuf:"varint,25,opt,name=medium,proto3" json:"medium,omitempty"`
+	// It counts as failed only until its index is rebuilt.
+	Indexing      bool `protobuf:"varint,26,opt,name=indexing,proto3" json:"indexing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2056,6 +2058,13 @@ func (x *DiskReport) GetMedium() uint32 {
 		return x.Medium
 	}
 	return 0
+}
+
+func (x *DiskReport) GetIndexing() bool {
+	if x != nil {
+		return x.Indexing
+	}
+	return false
 }
 
 type SmartReport struct {
@@ -4562,6 +4571,7 @@ type SetMediumRequest struct {
 	// A topology.Medium; 0: what their hosts report.
 	Medium        uint32 `protobuf:"varint,2,opt,name=medium,proto3" json:"medium,omitempty"`
 	Forwarded     bool   `protobuf:"varint,3,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
+	AcceptLess    bool   `protobuf:"varint,4,opt,name=accept_less,json=acceptLess,proto3" json:"accept_less,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4613,6 +4623,13 @@ func (x *SetMediumRequest) GetMedium() uint32 {
 func (x *SetMediumRequest) GetForwarded() bool {
 	if x != nil {
 		return x.Forwarded
+	}
+	return false
+}
+
+func (x *SetMediumRequest) GetAcceptLess() bool {
+	if x != nil {
+		return x.AcceptLess
 	}
 	return false
 }
@@ -6634,7 +6651,7 @@ const file_placement_proto_rawDesc = "" +
 	"\rJournalReport\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\rR\x05state\x12\x1b\n" +
 	"\tlag_nanos\x18\x02 \x01(\x03R\blagNanos\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"\xdc\x05\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"\xf8\x05\n" +
 	"\n" +
 	"DiskReport\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
@@ -6661,7 +6678,8 @@ const file_placement_proto_rawDesc = "" +
 	"drive_slot\x18\x13 \x01(\tR\tdriveSlot\x12\x1d\n" +
 	"\n" +
 	"drive_path\x18\x14 \x01(\tR\tdrivePath\x12\x16\n" +
-	"\x06medium\x18\x19 \x01(\rR\x06mediumB\x12\n" +
+	"\x06medium\x18\x19 \x01(\rR\x06medium\x12\x1a\n" +
+	"\bindexing\x18\x1a \x01(\bR\bindexingB\x12\n" +
 	"\x10_displaced_bytes\"\x9b\x02\n" +
 	"\vSmartReport\x12\x16\n" +
 	"\x06serial\x18\x01 \x01(\tR\x06serial\x12\x18\n" +
@@ -6822,11 +6840,13 @@ const file_placement_proto_rawDesc = "" +
 	"\tforwarded\x18\x05 \x01(\bR\tforwarded\"G\n" +
 	"\x0fSetClassRequest\x12\x16\n" +
 	"\x06change\x18\x01 \x01(\fR\x06change\x12\x1c\n" +
-	"\tforwarded\x18\x02 \x01(\bR\tforwarded\"^\n" +
+	"\tforwarded\x18\x02 \x01(\bR\tforwarded\"\x7f\n" +
 	"\x10SetMediumRequest\x12\x14\n" +
 	"\x05disks\x18\x01 \x03(\rR\x05disks\x12\x16\n" +
 	"\x06medium\x18\x02 \x01(\rR\x06medium\x12\x1c\n" +
-	"\tforwarded\x18\x03 \x01(\bR\tforwarded\"\xa9\x01\n" +
+	"\tforwarded\x18\x03 \x01(\bR\tforwarded\x12\x1f\n" +
+	"\vaccept_less\x18\x04 \x01(\bR\n" +
+	"acceptLess\"\xa9\x01\n" +
 	"\x12SetSettingsRequest\x12#\n" +
 	"\rbucket_shards\x18\x01 \x01(\rR\fbucketShards\x12(\n" +
 	"\x10down_after_nanos\x18\x02 \x01(\x03R\x0edownAfterNanos\x12&\n" +

@@ -32,6 +32,7 @@ RAID controller and in a virtual machine. --set overrules it, and --set auto end
 	}
 	quorum.add(cmd)
 	set := cmd.Flags().String("set", "", "the `MEDIUM` of the named disks: ssd, hdd or auto")
+	acceptLess := cmd.Flags().Bool("accept-less-redundancy", false, "proceed even if a class tolerates fewer failures on the disks that are left")
 	asJSON := cmd.Flags().Bool("json", false, "print one line of JSON")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		medium, known := map[string]topology.Medium{"ssd": topology.MediumSSD, "hdd": topology.MediumHDD, "auto": topology.MediumAny}[strings.ToLower(*set)]
@@ -56,7 +57,7 @@ RAID controller and in a virtual machine. --set overrules it, and --set auto end
 			disks = append(disks, some...)
 		}
 		if known {
-			epoch, err := c.SetMedium(cmd.Context(), disks, medium)
+			epoch, err := c.SetMedium(cmd.Context(), disks, medium, *acceptLess)
 			if err == nil {
 				m, err = mapSince(cmd.Context(), c, epoch)
 			}
