@@ -102,6 +102,10 @@ func (s *suite) mount(bucket, folder string) (unmount func() error, err error) {
 	go func() { ended <- c.Wait() }()
 	unmount = func() error {
 		err := unix.Unmount(folder, 0)
+		// A program that another check starts holds our closed files between its fork and exec.
+		for end := time.Now().Add(mountTimeout); errors.Is(err, unix.EBUSY) && time.Now().Before(end); err = unix.Unmount(folder, 0) {
+			time.Sleep(50 * time.Millisecond)
+		}
 		if err != nil {
 			cancel()
 		}
