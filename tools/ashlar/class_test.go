@@ -116,9 +116,10 @@ func TestCommandsThatChangeTheCluster(t *testing.T) {
 			{"status", 0, "COLD: 6+2 on hdd, small objects 1+2 on ssd; survives any 2 disks"},
 			{"class create FAST --medium ssd --code 3+2", exitRefused, "needs 5 disks, and 4 are online"},
 			{"disk medium --set ssd", exitUsage, "names of disks or hosts"},
-			{"disk medium a1/d05 --set ssd", 0, "SOURCE a1/d05 ssd operator"},
+			{"disk medium a1/d05 --set ssd", exitRefused, "class COLD (hdd) tolerates the loss of 2 disks"},
+			{"disk medium a1/d05 --set ssd --accept-less-redundancy", 0, "SOURCE a1/d05 ssd operator"},
 			{"class create FAST --medium ssd --code 3+2 --json", 0, `"name":"FAST"`},
-			{"disk medium a1 --set auto", 0, "a1/d05 hdd host"},
+			{"disk medium a1 --set auto --accept-less-redundancy", 0, "a1/d05 hdd host"},
 		})
 	})
 	t.Run("settings", func(t *testing.T) {
