@@ -22,8 +22,9 @@ pages of 1,000 after random keys, and delimiter listings. At the end every
 process gets SIGKILL, the cluster is started again, and a full listing must find
 every key that was acknowledged.
 
-10,000,000 keys need about 10 GB in DIR and 20 to 40 minutes on two cores. A run
-that was interrupted resumes when it is started again. DIR is left as it is.`,
+10,000,000 keys need 15 GB or more in DIR, and about two hours on two cores. A run
+that was interrupted resumes when it is started again with the same --keys. DIR
+is left as it is.`,
 		Args:          cobra.ExactArgs(1),
 		SilenceUsage:  true,
 		SilenceErrors: true,
