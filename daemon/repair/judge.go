@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"context"
 	"encoding/binary"
 	"slices"
 	"time"
@@ -62,6 +63,8 @@ const (
 	uploadMax = 24 * time.Hour
 	// commitMax is the age up to which it is kept while its disks do not respond.
 	commitMax = time.Minute
+	// lookupPause is how long repairs do without lookups after one has timed out.
+	lookupPause = time.Minute
 )
 
 // unreferenced decides about a stripe that no row refers to. Its upload may still be committed.
@@ -77,6 +80,30 @@ func (w *work) unreferenced(cause error) error {
 	}
 	w.forgetStripe()
 	return nil
+}
+
+// orphaned reports whether a stripe is too old for an upload, and has no row. The orphan search may
+// be deleting it piece by piece, and a repair would bring it back. A rebuild does not pay for the
+// lookup, and no repair waits long for it.
+func (w *work) orphaned() bool {
+	miss := w.job.missed
+	filling := func(i int) bool { _, ok := w.m.Before(miss.Stripe, i); return ok }
+	switch {
+	case w.q.cfg.Refers == nil, miss.Stripe.IsJournal(), miss.Owner == ashlar.Owner{}:
+	case miss.Written.IsZero(), time.Since(miss.Written) < uploadMax:
+	case !w.m.Restore.Created.IsZero(): // its row may have been lost
+	case slices.ContainsFunc(w.todo, filling):
+	case time.Now().UnixNano() < w.q.noLookupUntil.Load():
+	default:
+		ctx, cancel := context.WithTimeout(w.ctx, lookupMax)
+		defer cancel()
+		_, refers, err := w.q.cfg.Refers(ctx, miss.Stripe, miss.Owner)
+		if ctx.Err() != nil {
+			w.q.noLookupUntil.Store(time.Now().Add(lookupPause).UnixNano())
+		}
+		return err == nil && !refers
+	}
+	return false
 }
 
 func (w *work) search() bool {

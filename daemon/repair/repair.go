@@ -145,6 +145,8 @@ type Queue struct {
 	wake   chan struct{} // of capacity 1: something was queued
 	doubt  chan struct{} // of capacity 1: a stripe at risk is to be looked up in the metadata
 
+	noLookupUntil atomic.Int64 // Unix ns; see work.orphaned
+
 	mu struct { // guards the rows on disk as well
 		sync.Mutex
 		stripes map[ashlar.StripeID]*job

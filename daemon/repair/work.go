@@ -166,6 +166,10 @@ func (w *work) run() error {
 			return err
 		}
 	}
+	if err == nil && len(w.todo) > 0 && w.orphaned() {
+		w.forgetStripe()
+		return nil
+	}
 	if err == nil {
 		w.q.mu.Lock()
 		delete(w.q.mu.unreadable, w.job.missed.Stripe)
