@@ -91,15 +91,18 @@ func (s *Store) mendGuard(ctx context.Context, b *bucket, sl slot) (bool, error)
 	if err != nil {
 		return false, err
 	}
-	var adds []meta.Add
-	if progress != nil && p.Stage != row.Copy_FOLLOWING { // its rows were not counted yet
-		counted := &batch{adds: map[byte]int64{}}
+	if p.Stage != row.Copy_COUNTING {
+		p.Cursor = nil
+	}
+	counted := &batch{adds: map[byte]int64{}}
+	for progress != nil && p.Stage != row.Copy_FOLLOWING { // not all its rows were counted yet
 		if err := (&copier{s: s, to: sl}).count(ctx, counted, &p); err != nil {
 			return false, err
 		}
-		for counter, n := range counted.adds {
-			adds = append(adds, meta.Add{Key: sl.Counter(counter), Delta: n})
-		}
+	}
+	var adds []meta.Add
+	for counter, n := range counted.adds {
+		adds = append(adds, meta.Add{Key: sl.Counter(counter), Delta: n})
 	}
 	closed, err := row.Encode(&row.Copy{Format: row.Format, Stage: row.Copy_CLOSED, Cursor: []byte(incompleteCopy)})
 	if err == nil {

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
 	"ashlar"
@@ -18,13 +17,8 @@ import (
 // The phases of a split or move; package row describes them. Every call waits for the journal,
 // so a recovery finds the shards in a state that an interruption could have left too.
 
-const (
-	// formerFor is how long a partition remembers a shard that it has left.
-	formerFor = 24 * time.Hour
-	// The source is fenced once the targets have caught up within catchUpMax, or have tried so often.
-	catchUpMax    = 200 * time.Millisecond
-	catchUpRounds = 10
-)
+// formerFor is how long a partition remembers a shard that it has left.
+const formerFor = 24 * time.Hour
 
 var errOlderRelease = ashlar.E("store: partition", "", ashlar.Denied, errors.New(
 	"partitions split and move only when all hosts, gateways and placement members are known to run this release: "+
@@ -269,24 +263,6 @@ func (s *Store) dropGuard(ctx context.Context, b *bucket, sl slot) (err error) {
 	return err
 }
 
-// fill takes steps in all targets until each has what the source had at some moment of the call.
-func (s *Store) fill(ctx context.Context, j *relocation, b *bucket, fenced bool) error {
-	group, ctx := errgroup.WithContext(ctx)
-	for _, t := range j.Targets {
-		c := &copier{s: s, from: j.logged(), to: j.slot(t), layout: b.layout, halves: int64(len(j.Targets))}
-		if c.halves > 1 {
-			c.share = t
-		}
-		group.Go(func() (err error) {
-			for done := false; !done && err == nil; {
-				done, err = c.step(ctx, fenced)
-			}
-			return err
-		})
-	}
-	return group.Wait()
-}
-
 func (s *Store) copyPartition(ctx context.Context, j *relocation, b *bucket) error {
 	if err := s.dropGuard(ctx, b, j.slot(j.Source)); err != nil {
 		return err
@@ -294,14 +270,8 @@ func (s *Store) copyPartition(ctx context.Context, j *relocation, b *bucket) err
 	if b.reads().Follower { // a view that is older would let a follower hide a session's writes
 		sleep(ctx, cacheFor)
 	}
-	for range catchUpRounds {
-		began := time.Now()
-		if err := s.fill(ctx, j, b, false); err != nil {
-			return err
-		}
-		if time.Since(began) < catchUpMax {
-			break
-		}
+	if err := s.fill(ctx, j, b, false); err != nil {
+		return err
 	}
 	if err := s.excludeOlderReleases(ctx); err != nil { // again, as the map may be from a backup
 		return err
@@ -371,11 +341,15 @@ func (s *Store) purge(ctx context.Context, sl slot) error {
 		row.KindSubscription, row.KindChange, row.KindCounter, row.KindOpen, row.KindClosed, row.KindObject, row.KindManifest,
 		row.KindUpload, row.KindPart, row.KindDone, row.KindDerived, row.KindRedo, row.KindMark,
 	} {
-		req := meta.ScanRequest{Start: sl.Header(kind), End: row.Successor(sl.Header(kind)), Limit: copyRows}
+		req := meta.ScanRequest{Start: sl.Header(kind), End: row.Successor(sl.Header(kind)), Limit: batchRows / 2}
 		for req.KeysOnly = kind != row.KindObject && kind != row.KindUpload; req.Start != nil; {
 			page, err := s.scan(ctx, sl.shard, req)
-			txn := &meta.Txn{Conds: []meta.Cond{retired}}
+			txn, sizeBytes := &meta.Txn{Conds: []meta.Cond{retired}}, 0
 			for i := range page.Rows {
+				if sizeBytes += len(page.Rows[i].Key); sizeBytes > batchBytes {
+					page.Next = page.Rows[i].Key
+					break
+				}
 				txn.Deletes = append(txn.Deletes, page.Rows[i].Key)
 				if agenda, _, _ := companions(sl, &page.Rows[i]); agenda != nil { // others are dropped when due
 					txn.Deletes = append(txn.Deletes, agenda)

@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -20,11 +21,13 @@ import (
 // and commits if that row is unchanged. So any number of gateways may take steps, and stop anywhere.
 
 const (
-	// A step reads up to copyRows rows, and ends early at batchRows or batchBytes: the writes of
-	// clients wait behind its transaction.
+	// A step ends at batchRows or batchBytes: the writes of clients wait behind its transaction.
+	// The first one reads copyRows rows, later ones as many as fill a batch.
 	copyRows   = 1000
 	batchRows  = 8000
 	batchBytes = 512 * ashlar.KiB
+	// countPages of countRows are counted in one step.
+	countPages, countRows = 4, 5000
 )
 
 // copier fills one target.
@@ -34,6 +37,9 @@ type copier struct {
 	layout   *row.Partitioning
 	share    *row.Partition // nil: the target gets every key
 	halves   int64          // into how many targets the source is divided
+
+	pageRows int       // to read for the next batch; see page
+	progress *row.Copy // after the last step
 }
 
 // batch is the next transaction of a target.
@@ -71,8 +77,16 @@ func (c *copier) rekey(key []byte) []byte {
 }
 
 // source is how the source is read: it stays readable while it is fenced.
-func (c *copier) source(ctx context.Context, start, end []byte, limit int) (meta.ScanPage, error) {
-	return c.s.scan(ctx, c.from.shard, meta.ScanRequest{Start: start, End: end, Limit: limit})
+func (c *copier) source(ctx context.Context, start, end []byte) (meta.ScanPage, error) {
+	return c.s.scan(ctx, c.from.shard, meta.ScanRequest{Start: start, End: end, Limit: c.page()})
+}
+
+func (c *copier) page() int { return cmp.Or(c.pageRows, copyRows) }
+
+// fit sizes the next page by a batch that has taken so many rows of the source, with more to come.
+// A busy shard responds slowly to every call, so only full batches let the copy outpace the clients.
+func (c *copier) fit(b *batch, rows int) {
+	c.pageRows = min(max(rows*batchBytes/max(b.sizeBytes, 1), 16), batchRows)
 }
 
 // step takes one step, and reports whether the target has all that the source had when it began.
@@ -84,6 +98,7 @@ func (c *copier) step(ctx context.Context, fenced bool) (done bool, err error) {
 		return false, err
 	}
 	p, cond := &row.Copy{Format: row.Format}, meta.Cond{Key: key, Kind: meta.CondAbsent}
+	c.progress = p
 	if r != nil {
 		if err := row.Decode(r.Key, r.Value, p); err != nil || p.Stage == row.Copy_CLOSED {
 			return true, err
@@ -128,18 +143,22 @@ func (c *copier) step(ctx context.Context, fenced bool) (done bool, err error) {
 
 // begin claims the slot. The redo log counts from here: earlier entries lie between writes that
 // were not logged. The marks keep older gateways from taking the rows for garbage.
-func (c *copier) begin(ctx context.Context, b *batch, p *row.Copy) error {
-	logged, err := c.s.get(ctx, c.from.shard, c.from.Series(row.KindRedo, c.from.guard))
-	if err == nil && logged != nil {
-		var n int64
-		n, err = counter(logged)
-		p.Replayed = uint64(n)
-	}
-	if err != nil {
+func (c *copier) begin(ctx context.Context, b *batch, p *row.Copy) (err error) {
+	if p.Replayed, err = c.logLength(ctx); err != nil {
 		return err
 	}
 	b.put(c.to.Guard(0), guardValue(false))
 	return c.mirror(ctx, b, row.KindMark)
+}
+
+// logLength returns the number of the last entry of the redo log.
+func (c *copier) logLength(ctx context.Context) (uint64, error) {
+	head, err := c.s.get(ctx, c.from.shard, c.from.Series(row.KindRedo, c.from.guard))
+	if head == nil {
+		return 0, err
+	}
+	n, err := counter(head)
+	return uint64(n), err
 }
 
 // mirror makes the target's few rows of a kind equal to the source's.
@@ -181,7 +200,7 @@ func (c *copier) copyRows(ctx context.Context, b *batch, p *row.Copy) error {
 		if bytes.Compare(start, end) >= 0 {
 			continue
 		}
-		page, err := c.source(ctx, start, end, copyRows*int(c.halves))
+		page, err := c.source(ctx, start, end)
 		if err != nil {
 			return err
 		}
@@ -189,6 +208,7 @@ func (c *copier) copyRows(ctx context.Context, b *batch, p *row.Copy) error {
 		for i := range page.Rows {
 			if b.full() {
 				p.Cursor = page.Rows[i].Key
+				c.fit(b, i)
 				return nil
 			}
 			if err := c.copyRow(ctx, b, &page.Rows[i], readers); err != nil {
@@ -197,6 +217,7 @@ func (c *copier) copyRows(ctx context.Context, b *batch, p *row.Copy) error {
 		}
 		if page.Next != nil {
 			p.Cursor = page.Next
+			c.fit(b, len(page.Rows))
 			return nil
 		}
 	}
@@ -341,13 +362,14 @@ func (c *copier) follow(ctx context.Context, b *batch, p *row.Copy, fenced bool)
 // replay reports whether it has reached the end of the log.
 func (c *copier) replay(ctx context.Context, b *batch, p *row.Copy) (done bool, err error) {
 	log := c.from.Series(row.KindRedo, c.from.guard)
-	page, err := c.source(ctx, meta.SequenceKey(log, p.Replayed+1), row.Successor(log), copyRows)
+	page, err := c.source(ctx, meta.SequenceKey(log, p.Replayed+1), row.Successor(log))
 	if err != nil {
 		return false, err
 	}
 	readers := c.readers(ctx)
-	for _, r := range page.Rows {
+	for n, r := range page.Rows {
 		if b.full() {
+			c.fit(b, n)
 			return false, nil
 		}
 		var m row.Redo
@@ -380,36 +402,55 @@ func (c *copier) replay(ctx context.Context, b *batch, p *row.Copy) (done bool, 
 			b.adds[byte(m.Adds[i].Counter)] += m.Adds[i].Delta
 		}
 	}
+	if page.Next != nil {
+		c.fit(b, len(page.Rows))
+	}
 	return page.Next == nil, nil
 }
 
-// count sets the counters from the target's rows, which nothing changes meanwhile.
+// count adds the target's next rows to its counters. Nothing changes them meanwhile.
 func (c *copier) count(ctx context.Context, b *batch, p *row.Copy) error {
-	ch := &change{counts: b.adds}
+	ch, pages := &change{counts: b.adds}, 0
 	for _, kind := range []byte{row.KindObject, row.KindPart, row.KindUpload} {
-		err := c.s.eachRow(ctx, c.to.shard, c.to.Header(kind), func(r *meta.Row) error {
-			switch kind {
-			case row.KindObject:
-				m, err := decodeObject(r)
-				if err != nil {
-					return err
-				}
-				_, suffix, _ := row.UserKey(r.Key)
-				ch.tally(m, len(suffix) == 1, 1)
-			case row.KindPart:
-				part, err := decodePart(r)
-				b.adds[row.CountPartBytes] += int64(part.Bytes)
-				return err
-			default:
-				b.adds[row.CountUploads]++
+		req := meta.ScanRequest{Start: c.to.Header(kind), End: row.Successor(c.to.Header(kind)), Limit: countRows}
+		if bytes.Compare(p.Cursor, req.Start) > 0 {
+			req.Start = p.Cursor
+		}
+		for req.Start != nil && bytes.Compare(req.Start, req.End) < 0 {
+			if pages++; pages > countPages {
+				p.Cursor = req.Start
+				return nil
 			}
-			return nil
-		})
+			page, err := c.s.scan(ctx, c.to.shard, req)
+			for i := 0; i < len(page.Rows) && err == nil; i++ {
+				err = countRow(ch, &page.Rows[i])
+			}
+			if err != nil {
+				return err
+			}
+			req.Start = page.Next
+		}
+	}
+	p.Stage, p.Cursor = row.Copy_FOLLOWING, nil
+	return nil
+}
+
+func countRow(ch *change, r *meta.Row) error {
+	switch r.Key[0] {
+	case row.KindObject:
+		m, err := decodeObject(r)
 		if err != nil {
 			return err
 		}
+		_, suffix, _ := row.UserKey(r.Key)
+		ch.tally(m, len(suffix) == 1, 1)
+	case row.KindPart:
+		part, err := decodePart(r)
+		ch.counts[row.CountPartBytes] += int64(part.Bytes)
+		return err
+	default:
+		ch.counts[row.CountUploads]++
 	}
-	p.Stage = row.Copy_FOLLOWING
 	return nil
 }
 
@@ -432,7 +473,7 @@ func (c *copier) copyFeed(ctx context.Context, b *batch, p *row.Copy) (done bool
 	if err != nil {
 		return false, err
 	}
-	page, err := c.source(ctx, meta.SequenceKey(series, p.FeedCopied+1), meta.SequenceKey(series, uint64(last)+1), copyRows)
+	page, err := c.source(ctx, meta.SequenceKey(series, p.FeedCopied+1), meta.SequenceKey(series, uint64(last)+1))
 	if err != nil {
 		return false, err
 	}

@@ -3920,7 +3920,7 @@ type Copy struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
 	Stage         Copy_Stage             `protobuf:"varint,2,opt,name=stage,proto3,enum=ashlar.row.Copy_Stage" json:"stage,omitempty"`
-	Cursor        []byte                 `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`                            // the next row of the source
+	Cursor        []byte                 `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`                            // the next row of the source, or while COUNTING of the target
 	Replayed      uint64                 `protobuf:"varint,4,opt,name=replayed,proto3" json:"replayed,omitempty"`                       // the number of the last Redo
 	Feed          uint64                 `protobuf:"fixed64,5,opt,name=feed,proto3" json:"feed,omitempty"`                              // the id of the feed that is copied,
 	FeedCopied    uint64                 `protobuf:"varint,6,opt,name=feed_copied,json=feedCopied,proto3" json:"feed_copied,omitempty"` // and the number of its last change
