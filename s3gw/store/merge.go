@@ -46,6 +46,7 @@ type walk struct {
 	// behind is where a walk over all versions begins, if that is inside a key.
 	behind *versionPosition
 	limit  int // of the listing
+	listed int // entries so far
 }
 
 // delimited returns the common prefix that key belongs to, if any.
@@ -182,6 +183,9 @@ func (st *stream) fetch(ctx context.Context) error {
 			return nil
 		}
 	}
+	if st.collapsed && st.head.prefix && !st.singly { // unlike keys, common prefixes are in every slot
+		st.limit = max(st.limit, min(4*st.limit, st.w.limit+1-st.w.listed))
+	}
 	if st.passed { // a small page would cost a call for every few markers
 		st.limit, st.passed = min(max(2*st.limit, st.fullLimit), ListMax+1), false
 	}
@@ -223,7 +227,7 @@ func (s *Store) list(ctx context.Context, b *bucket, w *walk, emit func(entry) b
 			if !emit(e) {
 				return nil
 			}
-			last = e
+			last, w.listed = e, w.listed+1
 			for _, st := range streams {
 				if e.prefix && !st.ready {
 					st.head = e // it need not look for the prefix any more

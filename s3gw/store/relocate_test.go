@@ -602,3 +602,24 @@ func pageCostByPartitions(t *testing.T) {
 		}
 	}
 }
+
+// TestPageCostByPartitionsWithPrefixes lists directories that have keys in most partitions.
+func TestPageCostByPartitionsWithPrefixes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := bareRig(t.Context())
+		defer r.Close()
+		const partitions, prefixes = 16, 600
+		want(t, r.CreateBucketWith(r.ctx, "me", "b", "", BucketOptions{Slots: partitions}), nil)
+		for n := range 2 * partitions * prefixes {
+			r.put(t, "b", numbered(n%prefixes)+"/"+numbered(n), "")
+		}
+		var scans, rows atomic.Int64
+		r.meta.onScan(func(req meta.ScanRequest) { scans.Add(1); rows.Add(int64(req.Limit)) })
+		page, err := r.ListObjects(r.ctx, ListRequest{Bucket: "b", Delimiter: "/", Max: prefixes - 1})
+		want(t, err, nil)
+		t.Logf("%d partitions, %d prefixes: %d scans for %d rows", partitions, len(page.Prefixes), scans.Load(), rows.Load())
+		if len(page.Prefixes) != prefixes-1 || scans.Load() > 3*partitions || rows.Load() > partitions*prefixes {
+			t.Error("the page costs too much")
+		}
+	})
+}
