@@ -201,44 +201,53 @@ func (s *Machine) checkRedundancy(m *topology.Map, t int, disks []layout.Disk) e
 	const remedy = "pass --accept-less-redundancy to use it anyway"
 	old, to := s.Map(), m.Table(t)
 	class, exists := old.Class(to.Class)
-	from := int(class.Table)
-	if to.ForSmall {
-		from, class.Large, class.Medium = int(class.SmallTable), class.Small, class.SmallMedium
-	}
 	if !exists {
 		class = topology.Class{}
 	}
-	moves := exists && (to.Medium != class.Medium || from != t)
-	codes := [][2]ashlar.Code{{class.Large, to.Large}, {class.Small, to.Small}}
-	if exists && !to.ForSmall { // other sizes give some objects the other code
-		switch was, now := smallUpTo(class.SmallMax, class.StripeBytes), smallUpTo(to.SmallMax, to.StripeBytes); {
-		case now > was:
-			codes = append(codes, [2]ashlar.Code{class.Large, to.Small})
-		case now < was:
-			codes = append(codes, [2]ashlar.Code{class.Small, to.Large})
-		}
+	from, large, medium := int(class.Table), class.Large, class.Medium
+	if to.ForSmall {
+		from, large, medium = int(class.SmallTable), class.Small, class.SmallMedium
 	}
+	moves := exists && (to.Medium != medium || from != t)
+	type change struct {
+		table    int // of the objects now
+		was, now ashlar.Code
+	}
+	changes := []change{{from, large, to.Large}, {from, class.Small, to.Small}}
 	for _, f := range to.Former {
-		codes = append(codes, [2]ashlar.Code{f.Code, f.Code})
+		changes = append(changes, change{from, f.Code, f.Code})
 	}
-	if codes = slices.DeleteFunc(codes, func(c [2]ashlar.Code) bool { return c[0] == c[1] && !moves }); len(codes) == 0 {
+	changes = slices.DeleteFunc(changes, func(c change) bool { return c.was == c.now && !moves })
+	// Other sizes give some objects the other code, or the other table.
+	switch was, now := smallUpTo(class.SmallMax, class.StripeBytes), smallUpTo(to.SmallMax, to.StripeBytes); {
+	case !exists:
+	case to.ForSmall:
+		if to.SmallMax > min(class.SmallMax, class.StripeBytes) {
+			changes = append(changes, change{int(class.Table), class.Large, to.Small})
+		}
+	case now > was:
+		changes = append(changes, change{from, class.Large, to.Small})
+	case now < was:
+		changes = append(changes, change{from, class.Small, to.Large}, change{int(class.SmallTable), class.Small, to.Large})
+	}
+	if len(changes) == 0 {
 		return nil
 	}
 	planned, err := onMedium(m.View(t), disks)
 	if err != nil {
 		return rejectClass(ashlar.Denied, "%s: %s", describe(to), reason(err))
 	}
-	for _, code := range codes {
-		before, after := health.Tolerated(old.View(from), code[0]), health.Tolerated(planned, code[1])
+	for _, c := range changes {
+		before, after := health.Tolerated(old.View(c.table), c.was), health.Tolerated(planned, c.now)
 		switch {
-		case code[1].M == 0 && code[0] != code[1]:
-			return rejectClass(ashlar.Denied, "%v has no parity, so every failed disk loses objects: %s", code[1], remedy)
+		case c.now.M == 0 && c.was != c.now:
+			return rejectClass(ashlar.Denied, "%v has no parity, so every failed disk loses objects: %s", c.now, remedy)
 		case !exists || before.Worst(after) == before:
-		case moves:
+		case moves || c.table != t:
 			return rejectClass(ashlar.Denied, "%v tolerates the loss of %s now, and %v on %v disks only of %s: add such disks to other hosts, or %s",
-				code[0], inWords(before), code[1], to.Medium, inWords(after), remedy)
+				c.was, inWords(before), c.now, to.Medium, inWords(after), remedy)
 		default:
-			return rejectClass(ashlar.Denied, "%v tolerates the loss of %s, and %v only of %s: %s", code[0], inWords(before), code[1], inWords(after), remedy)
+			return rejectClass(ashlar.Denied, "%v tolerates the loss of %s, and %v only of %s: %s", c.was, inWords(before), c.now, inWords(after), remedy)
 		}
 	}
 	return nil

@@ -293,6 +293,23 @@ func TestSizesThatWeakenObjectsNeedConsent(t *testing.T) {
 	}
 }
 
+func TestSizeThatMovesObjectsToFewerHostsNeedsConsent(t *testing.T) {
+	c := newMixedCrew(t)
+	for h := range c.beats {
+		for d := range c.beats[h].Disks {
+			if c.beats[h].Disks[d].Drive.Medium = topology.MediumHDD; h == 0 {
+				c.beats[h].Disks[d].Drive.Medium = topology.MediumSSD
+			}
+		}
+	}
+	c.pass(time.Second)
+	c.must(c.setClass(ClassChange{Name: topology.Standard, SmallMedium: new(topology.MediumSSD), AcceptLess: true}))
+	larger := ClassChange{Name: topology.Standard, SmallMax: 2 * ashlar.KiB}
+	if err := c.setClass(larger); !ashlar.Is(err, ashlar.Denied) || !strings.Contains(err.Error(), "on ssd disks only of") {
+		t.Errorf("%v: %v", larger, err)
+	}
+}
+
 func TestMediumOfOneServerNeedsConsent(t *testing.T) {
 	ssd := new(topology.MediumSSD)
 	for _, change := range []ClassChange{{Medium: ssd}, {SmallMedium: ssd}} {
