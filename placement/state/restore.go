@@ -37,8 +37,8 @@ func (s *Machine) Restore(now, created time.Time, backup, run ashlar.ID, m *topo
 	case !m.Laid() || backup.IsZero() || run.IsZero() || created.IsZero():
 		return bad(ashlar.Invalid, "the backup holds no formed cluster")
 	}
-	if m.Restore.Created.Equal(topology.KeepAll) {
-		created = topology.KeepAll
+	if topology.KeepsAll(m.Restore.Created) && !created.Equal(topology.KeepAll) {
+		created = topology.KeepAllOfBackup
 	}
 	next := m.Clone()
 	next.Restore = topology.Restore{

@@ -69,4 +69,7 @@ func TestRestore(t *testing.T) {
 	if err := s.Restore(now, created, backup, run, saved); err != nil || !s.Map().Restore.Unnamed(created.AddDate(-1, 0, 0), 0) {
 		t.Errorf("pieces that were kept at the time of the backup: %+v, %v", s.Map().Restore, err)
 	}
+	if s.Map().Restore.Created.Equal(topology.KeepAll) {
+		t.Error("the restore counts as a recovery, after which the older journals are current")
+	}
 }

@@ -247,6 +247,15 @@ type Restore struct {
 // backup has it if pieces were kept when it was made.
 var KeepAll = time.Unix(1, 0).UTC()
 
+// KeepAllOfBackup is Restore.Created after the restore of such a backup. Every older piece is kept
+// too, but the shards have begun another history than that of their journals.
+var KeepAllOfBackup = time.Unix(2, 0).UTC()
+
+// KeepsAll reports whether a Restore.Created is one of these two, and no time.
+func KeepsAll(created time.Time) bool {
+	return created.Equal(KeepAll) || created.Equal(KeepAllOfBackup)
+}
+
 // Unnamed reports whether what was written at a time may have had its row in the
 // metadata that was lost: it is newer than the backup and older than the restore,
 // by clocks that differ, and after uploads that take, no more than slack.

@@ -36,7 +36,7 @@ type Restored struct {
 
 // Render prints it for people, when what is newer than the backup was released.
 func (r *Restored) Render(w io.Writer) error {
-	if r.Created.Equal(topology.KeepAll) {
+	if topology.KeepsAll(r.Created) {
 		_, err := fmt.Fprintln(w, "The pieces that were kept after the recovery and have no row are freed from the next walk on.")
 		return err
 	}
@@ -177,7 +177,7 @@ func (g *Garbage) renderKept(w io.Writer) error {
 	for _, h := range g.Hosts {
 		stripes, bytes = stripes+h.Kept, bytes+h.KeptBytes
 	}
-	if g.Restored.Created.Equal(topology.KeepAll) {
+	if topology.KeepsAll(g.Restored.Created) {
 		_, err := fmt.Fprintf(w, "\nMetadata was recovered. Pieces that have no row are kept (%d stripes, %d bytes were found so far).\n"+
 			"`ashlar gc release` lets them be freed.\n", stripes, bytes)
 		return err
