@@ -195,7 +195,7 @@ func (q *Queue) round(ctx context.Context) (finished int, gap time.Duration) {
 }
 
 // Untried counts, by placement group, the stripes that wait for their first attempt. Once the queue
-// is half full the others count too, so that a disk that rejects its pieces cannot fill it.
+// is half full those that have failed count too, so that a disk that rejects its pieces cannot fill it.
 func (q *Queue) Untried() map[ashlar.GroupID]int {
 	m, count := q.cfg.Maps(), map[ashlar.GroupID]int{}
 	if !m.Formed() {
@@ -204,7 +204,7 @@ func (q *Queue) Untried() map[ashlar.GroupID]int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for id, j := range q.mu.stripes {
-		if _, ok := j.target(m); ok && j.rest == 0 || q.mu.pieces >= QueueMax/2 {
+		if _, ok := j.target(m); ok && (j.rest == 0 || q.mu.pieces >= QueueMax/2) {
 			group, _ := m.Group(id)
 			count[group]++
 		}

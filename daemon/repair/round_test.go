@@ -69,10 +69,13 @@ func TestAHungTargetHoldsUpOnlyItsOwnStripes(t *testing.T) {
 }
 
 func TestFailedStripesHoldBackTheirGroupInAHalfFullQueue(t *testing.T) {
-	m := &topology.Map{Epoch: 1, Groups: []topology.Group{{Disks: []topology.DiskNum{0}}}, Shards: []topology.Shard{{}}}
-	m.Disks, m.Hosts = []topology.Disk{{Host: 1}}, []topology.Host{{ID: 1}}
+	m := &topology.Map{Epoch: 1, Groups: []topology.Group{{Disks: []topology.DiskNum{0, 1}}}, Shards: []topology.Shard{{}}}
+	m.Disks, m.Hosts = []topology.Disk{{Host: 1}, {Host: 1, State: topology.DiskFailed}}, []topology.Host{{ID: 1}}
 	q := &Queue{cfg: Config{Maps: func() *topology.Map { return m }}}
-	q.mu.stripes = map[ashlar.StripeID]*job{{1}: {rest: time.Second}}
+	q.mu.stripes = map[ashlar.StripeID]*job{
+		{1}: {rest: time.Second, missed: stripe.Missed{Code: ashlar.Code{K: 1}}, missing: [ashlar.PiecesMax]bool{true}},
+		{2}: {missed: stripe.Missed{Code: ashlar.Code{K: 1, M: 1}}, missing: [ashlar.PiecesMax]bool{1: true}}, // its disk is offline
+	}
 	for pieces, want := range map[int]int{1: 0, QueueMax / 2: 1} {
 		if q.mu.pieces = pieces; q.Untried()[0] != want {
 			t.Errorf("with %d pieces queued: %v", pieces, q.Untried())
