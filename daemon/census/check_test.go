@@ -129,7 +129,7 @@ func TestRowsAreMergedWithTheDisks(t *testing.T) {
 		o.add("lost", everyPiece...)
 		o.add("deleted", everyPiece...)
 		o.deleted["deleted"] = true
-		short, handedOff, orphan := o.add("short", 2), o.add("handed off", 4), o.add("orphan")
+		short, handedOff, orphan := o.add("short", 2), o.add("handed off", 4), o.add("orphan", 1)
 		o.put(handedOff, ashlar.Code{K: 4, M: 2}, 4, 1, time.Time{})
 		o.add("in the trash", 0)
 		put, err := trash.Row(trash.Entry{Key: "in the trash", Extents: []ashlar.Extent{o.rows["in the trash"]}})
@@ -144,7 +144,7 @@ func TestRowsAreMergedWithTheDisks(t *testing.T) {
 		o.sort()
 
 		c := o.count(t, 3)
-		if !c.RowsChecked || c.Stripes != intact+4 || c.Lost != 1 || c.Lacking != 2 || c.Leftover != 1 || c.Codes[0].Have[0] != 1 ||
+		if !c.RowsChecked || c.Stripes != intact+3 || c.Lost != 1 || c.Lacking != 2 || c.Leftover != 2 || c.Codes[0].Have[0] != 1 ||
 			len(c.Objects) != 1 || c.Objects[0].Object != "b/lost" {
 			t.Errorf("%+v", c)
 		}

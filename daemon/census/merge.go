@@ -25,6 +25,8 @@ const (
 	pageMax = 2 * listMax
 	// answersMax bounds the remembered results of lookups: an upload has many stripes.
 	answersMax = 1 << 16
+	// uploadMax is the age up to which a stripe may still get its row.
+	uploadMax = 24 * time.Hour
 )
 
 // row is a stripe that a row refers to, and who knows its owner.
@@ -217,6 +219,11 @@ func (s *share) repair(ctx context.Context, f *found, i int) {
 	if !s.c.cfg.Missing(miss) && !s.overflow.Swap(true) {
 		s.tally.find(func(all *findings) { all.Overflow = true })
 	}
+}
+
+// mayBeOrphan reports whether a stripe has no row, and is too old to get one.
+func (s *share) mayBeOrphan(f *found) bool {
+	return f.row == nil && s.complete() && f.m.Restore.Created.IsZero() && time.Since(f.Written) > uploadMax
 }
 
 // orphans hands over the stripes at their positions that no row refers to.

@@ -386,7 +386,7 @@ func (s *share) count(ctx context.Context, f *found) {
 	case has == n:
 	case f.row != nil && f.row.Trash:
 		refers = false
-	case has > k:
+	case has > k && !s.mayBeOrphan(f):
 	case f.live():
 		object, refers, known = s.confirm(ctx, f)
 	default:

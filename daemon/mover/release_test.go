@@ -17,6 +17,7 @@ type hooked struct {
 	Log
 	onDelete func()
 	broken   error
+	damaged  bool // the headers
 }
 
 func (h *hooked) Delete(ctx context.Context, key segment.Key) error {
@@ -32,6 +33,9 @@ func (h *hooked) Has(key segment.Key) bool { return h.broken == nil && h.Log.Has
 func (h *hooked) Describe(ctx context.Context, key segment.Key) (segment.Record, error) {
 	if h.broken != nil {
 		return segment.Record{}, h.broken
+	}
+	if h.damaged {
+		return segment.Record{}, ashlar.E("test", "", ashlar.Corrupt, nil)
 	}
 	return h.Log.Describe(ctx, key)
 }
@@ -152,6 +156,18 @@ func TestSourceFailsDuringCopy(t *testing.T) {
 	r.visit(0)
 	if got := r.movers[0].Moves().Filled; len(got) != 0 {
 		t.Errorf("reported as filled although the index cannot be read: %v", got)
+	}
+}
+
+func TestOldPieceWithoutAHeaderGoesToTheOrphanSearch(t *testing.T) {
+	for age, wanted := range map[time.Duration]bool{0: false, 2 * DefaultYoung: true} {
+		r := newRig(t)
+		r.hook(0).damaged = true
+		r.stripes(time.Now().Add(-age))
+		r.move(0, 0, 4)
+		if r.visit(0); len(r.left) > 0 != wanted {
+			t.Errorf("%d pieces of age %v", len(r.left), age)
+		}
 	}
 }
 

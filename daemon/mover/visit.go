@@ -273,7 +273,12 @@ func (r *visit) name(id ashlar.DiskID) string {
 // bring copies a piece to its seat and reads it back. It is false if no row refers to it.
 func (r *visit) bring(ctx context.Context, p *displaced) (wanted bool, err error) {
 	rec, err := r.log.Describe(ctx, p.Key)
+	old := time.Since(p.Written) > r.v.cfg.Young
+	held := rollcall.Held{PieceID: id(p), Disk: r.at.disk, Code: p.Code, Bytes: p.StripeBytes, Written: p.Written}
 	if err != nil {
+		if old && ashlar.Is(err, ashlar.Corrupt) { // repair leaves an orphan alone
+			r.leftover = append(r.leftover, held)
+		}
 		return true, r.hand(p, err)
 	}
 	if r.v.cfg.Refers != nil {
@@ -283,10 +288,8 @@ func (r *visit) bring(ctx context.Context, p *displaced) (wanted bool, err error
 		if err != nil {
 			return true, err
 		}
-		if !wanted && time.Since(p.Written) > r.v.cfg.Young {
-			r.leftover = append(r.leftover, rollcall.Held{
-				PieceID: id(p), Disk: r.at.disk, Code: p.Code, Bytes: p.StripeBytes, Written: p.Written,
-			})
+		if !wanted && old {
+			r.leftover = append(r.leftover, held)
 			return false, nil
 		}
 	}
