@@ -40,6 +40,7 @@ type copier struct {
 
 	pageRows int       // to read for the next batch; see page
 	progress *row.Copy // after the last step
+	feedEnd  uint64    // the number of the feed's last change, when it was last read
 }
 
 // batch is the next transaction of a target.
@@ -77,8 +78,8 @@ func (c *copier) rekey(key []byte) []byte {
 }
 
 // source is how the source is read: it stays readable while it is fenced.
-func (c *copier) source(ctx context.Context, start, end []byte) (meta.ScanPage, error) {
-	return c.s.scan(ctx, c.from.shard, meta.ScanRequest{Start: start, End: end, Limit: c.page()})
+func (c *copier) source(ctx context.Context, start, end []byte, limit int) (meta.ScanPage, error) {
+	return c.s.scan(ctx, c.from.shard, meta.ScanRequest{Start: start, End: end, Limit: limit})
 }
 
 func (c *copier) page() int { return cmp.Or(c.pageRows, copyRows) }
@@ -200,7 +201,7 @@ func (c *copier) copyRows(ctx context.Context, b *batch, p *row.Copy) error {
 		if bytes.Compare(start, end) >= 0 {
 			continue
 		}
-		page, err := c.source(ctx, start, end)
+		page, err := c.source(ctx, start, end, c.page())
 		if err != nil {
 			return err
 		}
@@ -362,7 +363,7 @@ func (c *copier) follow(ctx context.Context, b *batch, p *row.Copy, fenced bool)
 // replay reports whether it has reached the end of the log.
 func (c *copier) replay(ctx context.Context, b *batch, p *row.Copy) (done bool, err error) {
 	log := c.from.Series(row.KindRedo, c.from.guard)
-	page, err := c.source(ctx, meta.SequenceKey(log, p.Replayed+1), row.Successor(log))
+	page, err := c.source(ctx, meta.SequenceKey(log, p.Replayed+1), row.Successor(log), c.page())
 	if err != nil {
 		return false, err
 	}
@@ -473,7 +474,8 @@ func (c *copier) copyFeed(ctx context.Context, b *batch, p *row.Copy) (done bool
 	if err != nil {
 		return false, err
 	}
-	page, err := c.source(ctx, meta.SequenceKey(series, p.FeedCopied+1), meta.SequenceKey(series, uint64(last)+1))
+	c.feedEnd = uint64(last)
+	page, err := c.source(ctx, meta.SequenceKey(series, p.FeedCopied+1), meta.SequenceKey(series, c.feedEnd+1), max(c.page(), copyRows))
 	if err != nil {
 		return false, err
 	}

@@ -11,7 +11,7 @@ import (
 	"ashlar/s3gw/store/row"
 )
 
-// backlogEvery is how often the unreplayed part of a redo log is measured.
+// backlogEvery is how often the backlog of a copy is measured.
 const backlogEvery = 30 * time.Second
 
 var errOutpaced = ashlar.E("store: partition", "", ashlar.Busy, errors.New(
@@ -28,7 +28,7 @@ func (s *Store) fill(ctx context.Context, j *relocation, b *bucket, fenced bool)
 		}
 	}
 	done, errs := make([]bool, len(copiers)), make([]error, len(copiers))
-	var backlog uint64
+	var was backlog
 	for measured := time.Now(); ; {
 		var steps sync.WaitGroup
 		for i, c := range copiers {
@@ -48,24 +48,33 @@ func (s *Store) fill(ctx context.Context, j *relocation, b *bucket, fenced bool)
 		if err != nil {
 			return err
 		}
-		if backlog > 0 && now >= backlog {
+		if now.lasts(was) {
 			return errOutpaced
 		}
-		backlog, measured = now, time.Now()
+		was, measured = now, time.Now()
 	}
 }
 
-// backlogOf returns how many entries of the redo log the slowest target lacks. It is 0 if one step
-// takes them all, and while a target has other work.
-func backlogOf(ctx context.Context, copiers []*copier) (backlog uint64, err error) {
+// backlog is how many entries of the redo log and of the feed the slowest target lacks. Each is 0
+// if one step takes them all.
+type backlog struct{ redo, feed uint64 }
+
+// lasts reports whether a backlog has not shrunk. The feed is copied after the redo log.
+func (b backlog) lasts(was backlog) bool {
+	return was.redo > 0 && b.redo >= was.redo || b.redo == 0 && was.feed > 0 && b.feed >= was.feed
+}
+
+// backlogOf returns none while a target has other work.
+func backlogOf(ctx context.Context, copiers []*copier) (b backlog, err error) {
 	logged, err := copiers[0].logLength(ctx)
 	for _, c := range copiers {
 		if stage := c.progress.GetStage(); stage != row.Copy_REPLAYING && stage != row.Copy_FOLLOWING {
-			return 0, err
+			return backlog{}, err
 		}
 		if lacks := logged - min(logged, c.progress.Replayed); lacks > uint64(c.page()) {
-			backlog = max(backlog, lacks)
+			b.redo = max(b.redo, lacks)
 		}
+		b.feed = max(b.feed, c.feedEnd-min(c.feedEnd, c.progress.FeedCopied))
 	}
-	return backlog, err
+	return b, err
 }

@@ -22,12 +22,21 @@ func isCopyStep(txn *meta.Txn, j *relocation) bool {
 	})
 }
 
-// A step takes five seconds and about 120 writes, so a split can follow 24 writes a second.
+// A step takes five seconds and about 120 writes, so a split can follow 24 writes a second. With a
+// feed, which has the attributes too, it can follow half as many.
 func TestSplitWaitsUntilItHasCaughtUp(t *testing.T) {
+	t.Run("redo log", func(t *testing.T) { splitUnderWrites(t, false, 30, 16) })
+	t.Run("feed", func(t *testing.T) { splitUnderWrites(t, true, 18, 6) })
+}
+
+func splitUnderWrites(t *testing.T, feed bool, tooFast, fast time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		r := bareRig(ctx)
 		want(t, r.CreateBucketWith(ctx, "me", "b", "", BucketOptions{Slots: 1}), nil)
+		if feed {
+			r.feed(t, "b", testReader)
+		}
 		want(t, r.SplitPartition(ctx, "b", 0), nil)
 		j, err := r.relocationOf(ctx, r.bucketID(t))
 		want(t, err, nil)
@@ -52,7 +61,7 @@ func TestSplitWaitsUntilItHasCaughtUp(t *testing.T) {
 		var all sync.WaitGroup
 		s := r.mover()
 		all.Go(func() { s.RunPartitions(ctx, 0) })
-		pace.Store(int64(time.Second / 30))
+		pace.Store(int64(time.Second / tooFast))
 		all.Go(func() {
 			large := Attributes{User: map[string]string{"m": strings.Repeat("x", 8*ashlar.KiB)}}
 			for ; pace.Load() > 0; time.Sleep(time.Duration(pace.Load())) {
@@ -65,7 +74,7 @@ func TestSplitWaitsUntilItHasCaughtUp(t *testing.T) {
 		if got := s.StalledRelocation(); fenced.Load() || !strings.Contains(got, "reduce the writes") {
 			t.Errorf("while clients are faster: fenced %v, reported %q", fenced.Load(), got)
 		}
-		pace.Store(int64(time.Second / 16))
+		pace.Store(int64(time.Second / fast))
 		for n := 0; n < 90 && !fenced.Load(); n++ {
 			time.Sleep(10 * time.Second)
 		}
