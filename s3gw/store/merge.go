@@ -76,6 +76,9 @@ func (w *walk) startAfter(name string) {
 	}
 }
 
+// prefixRowsMax bounds the rows that a listing of common prefixes holds at once.
+const prefixRowsMax = 32_768
+
 // stream is the part of a walk that lies in one slot.
 type stream struct {
 	w          *walk
@@ -87,6 +90,8 @@ type stream struct {
 	ready      bool // head has not been listed yet
 	limit      int  // of the next page
 	fullLimit  int  // of the first page of the longest listing
+	// prefixLimit is the stream's share of prefixRowsMax.
+	prefixLimit int
 	// behind is set while the next page begins inside the versions of a key.
 	behind *versionPosition
 	// passed says that the page had delete markers that are not listed.
@@ -101,6 +106,7 @@ type stream struct {
 func newStream(s *Store, b *bucket, sl slot, w *walk) *stream {
 	header := sl.Header(w.kind)
 	st := &stream{w: w, s: s, sl: sl, limit: b.pageRows(sl, w.limit), fullLimit: b.pageRows(sl, ListMax)}
+	st.prefixLimit = prefixRowsMax / b.oneIn(sl)
 	st.start = append(sl.Header(w.kind), w.prefix...)
 	st.end = row.Successor(st.start)
 	if from := append(header, w.from...); bytes.Compare(from, st.start) > 0 {
@@ -184,7 +190,7 @@ func (st *stream) fetch(ctx context.Context) error {
 		}
 	}
 	if st.collapsed && st.head.prefix && !st.singly { // unlike keys, common prefixes are in every slot
-		st.limit = max(st.limit, min(4*st.limit, st.w.limit+1-st.w.listed))
+		st.limit = max(st.limit, min(4*st.limit, st.w.limit+1-st.w.listed, st.prefixLimit))
 	}
 	if st.passed { // a small page would cost a call for every few markers
 		st.limit, st.passed = min(max(2*st.limit, st.fullLimit), ListMax+1), false
