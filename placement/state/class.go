@@ -228,7 +228,14 @@ func (s *Machine) checkRedundancy(m *topology.Map, t int, disks []layout.Disk) e
 	case now > was:
 		changes = append(changes, change{from, class.Large, to.Small})
 	case now < was:
-		changes = append(changes, change{from, class.Small, to.Large}, change{int(class.SmallTable), class.Small, to.Large})
+		changes = append(changes, change{from, class.Small, to.Large})
+	}
+	if !to.ForSmall && class.SmallTable != class.Table && min(to.SmallMax, to.StripeBytes) < min(class.SmallMax, class.StripeBytes) {
+		now := to.Large
+		if to.StripeBytes <= to.SmallMax {
+			now = to.Small
+		}
+		changes = append(changes, change{int(class.SmallTable), class.Small, now})
 	}
 	if len(changes) == 0 {
 		return nil

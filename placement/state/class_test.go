@@ -294,19 +294,32 @@ func TestSizesThatWeakenObjectsNeedConsent(t *testing.T) {
 }
 
 func TestSizeThatMovesObjectsToFewerHostsNeedsConsent(t *testing.T) {
-	c := newMixedCrew(t)
-	for h := range c.beats {
-		for d := range c.beats[h].Disks {
-			if c.beats[h].Disks[d].Drive.Medium = topology.MediumHDD; h == 0 {
-				c.beats[h].Disks[d].Drive.Medium = topology.MediumSSD
+	ssd, hdd := topology.MediumSSD, topology.MediumHDD
+	for _, test := range []struct {
+		change      ClassChange
+		few, others topology.Medium
+	}{
+		{ClassChange{SmallMax: 512 * ashlar.KiB}, ssd, hdd},
+		{ClassChange{SmallMax: 128 * ashlar.KiB}, hdd, ssd},
+		{ClassChange{StripeBytes: 128 * ashlar.KiB}, hdd, ssd},
+	} {
+		c := newMixedCrew(t)
+		for h := range c.beats {
+			for d := range c.beats[h].Disks {
+				if c.beats[h].Disks[d].Drive.Medium = test.others; h == 0 {
+					c.beats[h].Disks[d].Drive.Medium = test.few
+				}
 			}
 		}
-	}
-	c.pass(time.Second)
-	c.must(c.setClass(ClassChange{Name: topology.Standard, SmallMedium: new(topology.MediumSSD), AcceptLess: true}))
-	larger := ClassChange{Name: topology.Standard, SmallMax: 2 * ashlar.KiB}
-	if err := c.setClass(larger); !ashlar.Is(err, ashlar.Denied) || !strings.Contains(err.Error(), "on ssd disks only of") {
-		t.Errorf("%v: %v", larger, err)
+		c.pass(time.Second)
+		c.must(c.setClass(ClassChange{
+			Name: "C", Create: true, Large: code(1, 2), Small: code(1, 2), Medium: &hdd, SmallMedium: &ssd,
+			SmallMax: 256 * ashlar.KiB, StripeBytes: ashlar.MiB, AcceptLess: true,
+		}))
+		test.change.Name = "C"
+		if err := c.setClass(test.change); !ashlar.Is(err, ashlar.Denied) || !strings.Contains(err.Error(), "on "+test.few.String()+" disks only of") {
+			t.Errorf("%v: %v", test.change, err)
+		}
 	}
 }
 
