@@ -152,8 +152,8 @@ func TestRowsAreMergedWithTheDisks(t *testing.T) {
 			t.Errorf("%d lookups for 2 stripes without pieces; orphans %v", o.lookups, o.orphaned)
 		}
 		slices.SortFunc(o.queued, func(a, b stripe.Missed) int { return int(a.Index) - int(b.Index) })
-		if q := o.queued; len(q) != 2 || q[0].PieceID != (wire.PieceID{Stripe: short, Index: 2}) || q[0].Owner.Key != "short" ||
-			q[1].PieceID != (wire.PieceID{Stripe: handedOff, Index: 4}) {
+		if q := o.queued; len(q) != 3 || q[0].Stripe != orphan || q[1].PieceID != (wire.PieceID{Stripe: short, Index: 2}) ||
+			q[1].Owner.Key != "short" || q[2].PieceID != (wire.PieceID{Stripe: handedOff, Index: 4}) {
 			t.Errorf("queued for repair: %+v", q)
 		}
 		if r := o.heartbeats(2, nil); !r.Leads || r.Epoch != 1 || r.Unreadable != 1 || !slices.Equal(r.Objects, []string{"b/lost"}) {

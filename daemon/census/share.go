@@ -386,7 +386,8 @@ func (s *share) count(ctx context.Context, f *found) {
 	case has == n:
 	case f.row != nil && f.row.Trash:
 		refers = false
-	case has > k && !s.mayBeOrphan(f):
+	case has > k:
+		refers = !s.mayBeOrphan(f)
 	case f.live():
 		object, refers, known = s.confirm(ctx, f)
 	default:
@@ -431,7 +432,7 @@ func (s *share) count(ctx context.Context, f *found) {
 			})
 		}
 	})
-	if has > 0 && has < n && refers {
+	if has > 0 && has < n && (refers || has > k && f.row == nil) { // repair looks an orphan up
 		s.miss(ctx, f)
 	}
 }
