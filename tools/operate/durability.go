@@ -217,7 +217,12 @@ func (d *Durable) failures(m *topology.Map, a *Assumed, now time.Time) {
 func (d *Durable) repairTime(m *topology.Map, s health.Status, repaired []census.Repaired, a *Assumed, bytes uint64) {
 	source := "as given"
 	if a.Repair == 0 {
-		rate, how := repairRate(m, s, repaired)
+		rate, how := measuredRate(s, repaired)
+		if rate == 0 || hasBothMedia(m) { // a rebuild of an SSD says nothing about a hard disk
+			if computed, from := computedRate(m); rate == 0 || computed < rate {
+				rate, how = computed, from
+			}
+		}
 		grace := m.Settings.DiskOutAfter()
 		until := "a disk is marked out"
 		if !hasSpareDisk(m) {
@@ -248,8 +253,15 @@ func hasSpareDisk(m *topology.Map) bool {
 	return true
 }
 
-// repairRate is how many bytes a second of a lost disk are made again.
-func repairRate(m *topology.Map, s health.Status, repaired []census.Repaired) (rate uint64, how string) {
+func hasBothMedia(m *topology.Map) bool {
+	has := func(medium topology.Medium) bool {
+		return slices.ContainsFunc(m.Disks, func(d topology.Disk) bool { return d.Medium == medium })
+	}
+	return has(topology.MediumSSD) && has(topology.MediumHDD)
+}
+
+// measuredRate is how many bytes a second of a lost disk were rebuilt, 0 if that is not known.
+func measuredRate(s health.Status, repaired []census.Repaired) (rate uint64, how string) {
 	if s.Moves != nil && len(s.Moves.Rebuilding) > 0 && s.Moves.BytesPerSecond > 0 {
 		return s.Moves.BytesPerSecond, "measured in the running rebuild"
 	}
@@ -262,7 +274,7 @@ func repairRate(m *topology.Map, s health.Status, repaired []census.Repaired) (r
 	if took > 0 {
 		return uint64(float64(sum) / took.Seconds()), fmt.Sprintf("measured: %.1f GB in %v of repairs", float64(sum)/1e9, took.Round(time.Second))
 	}
-	return computedRate(m)
+	return 0, ""
 }
 
 // computedRate plays the loss of the largest disk, the one with the most positions among equals.

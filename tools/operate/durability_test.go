@@ -95,6 +95,11 @@ func TestDurable(t *testing.T) {
 	if used, why = sources(m, s); !near(used.Repair.Hours(), 11.13) || !strings.Contains(why, "measured: 4000.0 GB in 2h46m40s of repairs") {
 		t.Errorf("%+v, %s", used, why)
 	}
+	mixed := m.Clone()
+	mixed.Disks[0].Medium, mixed.Disks[1].Medium = topology.MediumSSD, topology.MediumHDD
+	if used, why = sources(mixed, s); used.Repair.Hours() < 16.1 || !strings.Contains(why, "computed") {
+		t.Errorf("with SSDs and hard disks: %+v, %s", used, why)
+	}
 	many := wall(t, 12, now.Add(-365*24*time.Hour))
 	for i := range 10 {
 		many.Disks[i].State = topology.DiskOut
