@@ -22,7 +22,7 @@ pages of 1,000 after random keys, and delimiter listings. At the end every
 process gets SIGKILL, the cluster is started again, and a full listing must find
 every key that was acknowledged.
 
-10,000,000 keys need 15 GB or more in DIR, and about two hours on two cores. A run
+10,000,000 keys need about 20 GB in DIR, and one to two hours on two cores. A run
 that was interrupted resumes when it is started again with the same --keys. DIR
 is left as it is.`,
 		Args:          cobra.ExactArgs(1),
