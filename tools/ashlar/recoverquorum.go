@@ -2,10 +2,8 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"path/filepath"
 	"slices"
 	"time"
@@ -16,7 +14,6 @@ import (
 	"ashlar/daemon"
 	"ashlar/placement"
 	placeclient "ashlar/placement/client"
-	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 	"ashlar/tools/internal/recovery"
 	"ashlar/tools/settings"
@@ -166,46 +163,16 @@ metadata journal. It ends when the placement quorum has the cluster map.`,
 			if _, err := settings.Read(config, &cfg); err != nil {
 				return withCode(exitUsage, err)
 			}
-			return serveDisks(cmd, &cfg)
+			out := cmd.OutOrStdout()
+			err := recovery.Offer(cmd.Context(), &cfg, out, func(disks int) {
+				fmt.Fprintf(out, "Offering %d disks at %s. Name this address in `ashlar recover --hosts`.\n", disks, cfg.Listen)
+			})
+			if err == nil {
+				_, err = fmt.Fprintln(out, "The quorum has the cluster map.\nNext:  systemctl start ashlar-daemon")
+			}
+			return err
 		},
 	}
 	cmd.Flags().StringVar(&config, "config", filepath.Join(configDir, "daemon.toml"), "configuration `file` of the daemon")
 	return cmd
-}
-
-func serveDisks(cmd *cobra.Command, cfg *daemon.Config) error {
-	ctx, stop := context.WithCancel(cmd.Context())
-	defer stop()
-	id, err := wire.OpenIdentity(cfg.TLSDir, cfg.TLSMode, wire.RoleStorage, nil)
-	if err != nil {
-		return err
-	}
-	place, err := placeclient.New(placeclient.Config{Members: cfg.Placement, Identity: id})
-	if err != nil {
-		return err
-	}
-	defer place.Close()
-	ln, err := net.Listen("tcp", cfg.Listen)
-	if err != nil {
-		return fmt.Errorf("%w: stop ashlar-daemon on this server first", err)
-	}
-	defer ln.Close()
-	out := cmd.OutOrStdout()
-	disks, err := recovery.Local(ctx, cfg.Disks, func(done, all int) { fmt.Fprintf(out, "  %d of %d devices read\n", done, all) })
-	if err != nil {
-		return err
-	}
-	fmt.Fprintf(out, "Offering %d disks at %s. Name this address in `ashlar recover --hosts`.\n", len(disks), cfg.Listen)
-	go place.Run(ctx)
-	go func() {
-		defer stop()
-		_, _ = place.Wait(ctx, func(m *topology.Map) bool { // fails only when ctx ends
-			return m != nil && slices.ContainsFunc(disks, func(d recovery.Disk) bool { return d.Cluster == m.Cluster })
-		})
-	}()
-	if err := errors.Join(recovery.Serve(ctx, ln, id, disks), cmd.Context().Err()); err != nil {
-		return err
-	}
-	_, err = fmt.Fprintln(out, "The quorum has the cluster map.\nNext:  systemctl start ashlar-daemon")
-	return err
 }

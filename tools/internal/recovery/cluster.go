@@ -40,6 +40,9 @@ func (r *Run) Prepare(ctx context.Context) (err error) {
 	ctx, release := context.WithCancel(ctx)
 	defer release()
 	f, set, err := r.gather(ctx)
+	if err == nil && r.CheckMap != nil {
+		err = r.CheckMap(f.Map)
+	}
 	if err != nil {
 		return err
 	}

@@ -33,6 +33,8 @@ type Run struct {
 	Keyring *keyring.Ring
 	// WorkDir takes a copy of the metadata until the recovery is complete, and its findings.
 	WorkDir string
+	// CheckMap, if set, can reject the cluster map that Prepare has found on the disks.
+	CheckMap func(*topology.Map) error
 	// StartHosts is called when the daemons can start.
 	StartHosts func() error
 	// Out takes findings, plan and progress.
