@@ -68,7 +68,7 @@ func (s *scheduler) doubtfulMember() string {
 	s.pings.Lock()
 	defer s.pings.Unlock()
 	for _, name := range s.m.names() {
-		if name != s.m.cfg.Name && s.pings.formats[name] < topology.FormatClasses {
+		if name != s.m.cfg.Name && s.pings.levels[name] < topology.Level3 {
 			return name
 		}
 	}

@@ -180,7 +180,9 @@ func (s *scheduler) run(ctx context.Context, changed <-chan struct{}) error {
 			}
 			s.machine.Older(s.pings.older())
 			s.machine.Tick(time.Now())
-			s.machine.AllowPartitionMoves(s.olderService())
+			lowest, complete := s.lowestLevel()
+			s.machine.HearLevel(time.Now(), lowest, complete)
+			s.machine.AllowPartitionMoves(lowest < topology.Level3 || s.doubtfulMember() != "")
 			if err := s.commit(ctx); err != nil {
 				return err
 			}
@@ -352,16 +354,15 @@ type pings struct {
 	voted map[string]time.Time
 	reply map[string]*wire.PingReply // the last one, nil if there was none
 	ahead map[string]time.Duration   // how far a member's clock was before ours
-	// changes: the member said last that it reads what change.go writes.
-	changes map[string]bool
-	formats map[string]int // the newest format of the map that it last said it knows
+	// levels are the feature levels that the members last reported.
+	levels map[string]topology.Level
 }
 
 // takeChanges reports whether all members are known to read a map that is written as changes.
 func (s *scheduler) takeChanges() bool {
 	s.pings.Lock()
 	defer s.pings.Unlock()
-	return !slices.ContainsFunc(s.m.names(), func(name string) bool { return name != s.m.cfg.Name && !s.pings.changes[name] })
+	return !slices.ContainsFunc(s.m.names(), func(name string) bool { return name != s.m.cfg.Name && s.pings.levels[name] < topology.Level2 })
 }
 
 // ping asks every other member, again and again, whom it follows. Its
@@ -370,8 +371,7 @@ func (s *scheduler) ping(ctx context.Context, wg *sync.WaitGroup) {
 	s.pings.voted = map[string]time.Time{}
 	s.pings.reply = map[string]*wire.PingReply{}
 	s.pings.ahead = map[string]time.Duration{}
-	s.pings.changes = map[string]bool{}
-	s.pings.formats = map[string]int{}
+	s.pings.levels = map[string]topology.Level{}
 	if s.m.etcd == nil {
 		return
 	}
@@ -419,7 +419,7 @@ func (p *pings) note(name string, reply *wire.PingReply, votes bool) {
 	p.reply[name] = reply
 	if reply != nil {
 		p.ahead[name] = wire.Ahead(reply.GetClockUnixNanos(), time.Now())
-		p.changes[name], p.formats[name] = reply.GetChanges(), int(reply.GetMapFormat())
+		p.levels[name] = memberLevel(reply)
 	}
 	if votes {
 		p.voted[name] = time.Now()

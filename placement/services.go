@@ -43,36 +43,26 @@ func (w *watchers) list() []*wire.Service {
 	return slices.Clone(w.all)
 }
 
+// watching returns the watchers of all members that respond.
+func (s *scheduler) watching() []*wire.Service {
+	all := s.m.watchers.list()
+	s.pings.Lock()
+	defer s.pings.Unlock()
+	for _, reply := range s.pings.reply {
+		all = append(all, reply.GetWatchers()...)
+	}
+	return all
+}
+
 // links adds the links that gateways report as down to those of the hosts.
 func (s *scheduler) links(ofHosts []health.Link) []health.Link {
-	all, watching := slices.Clone(ofHosts), s.m.watchers.list()
-	s.pings.Lock()
-	for _, reply := range s.pings.reply {
-		watching = append(watching, reply.GetWatchers()...)
-	}
-	s.pings.Unlock()
-	for _, w := range watching {
+	all := slices.Clone(ofHosts)
+	for _, w := range s.watching() {
 		if to := wire.ToUnreachable(w); len(to) > 0 {
 			all = append(all, health.Link{From: wire.ToService(w), To: to})
 		}
 	}
 	return all
-}
-
-// olderService reports whether a member, or a service that follows the map, may run version 1 or 2.
-func (s *scheduler) olderService() bool {
-	if s.doubtfulMember() != "" {
-		return true
-	}
-	older := func(w *wire.Service) bool { return w.GetMapFormat() < topology.FormatClasses }
-	s.pings.Lock()
-	defer s.pings.Unlock()
-	for _, reply := range s.pings.reply {
-		if reply != nil && (older(reply.GetService()) || slices.ContainsFunc(reply.GetWatchers(), older)) {
-			return true
-		}
-	}
-	return slices.ContainsFunc(s.m.watchers.list(), older)
 }
 
 func hostOnly(addr string) string {
@@ -84,7 +74,7 @@ func hostOnly(addr string) string {
 
 // self is what the member says of itself.
 func (m *Member) self() health.Service {
-	s := health.Service{Role: string(wire.RolePlacement), Name: m.cfg.Name, Version: metrics.Release(m.cfg.Version), MapFormat: topology.FormatClasses}
+	s := health.Service{Role: string(wire.RolePlacement), Name: m.cfg.Name, Version: metrics.Release(m.cfg.Version), MapFormat: topology.FormatClasses, Level: topology.CurrentLevel()}
 	s.Certificate, s.Authority = m.cfg.identity.Terms()
 	s.TLSOptional = m.cfg.identity.Optional()
 	return s

@@ -166,7 +166,7 @@ func (c *Client) Heard() time.Time {
 func (c *Client) self() health.Service {
 	s := c.service
 	s.Certificate, s.Authority = c.identity.Terms()
-	s.TLSOptional, s.MapFormat = c.identity.Optional(), topology.FormatClasses
+	s.TLSOptional, s.MapFormat, s.Level = c.identity.Optional(), topology.FormatClasses, topology.CurrentLevel()
 	if report := c.gateway.Load(); report != nil {
 		s.Gateway = (*report)()
 	}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"ashlar/placement/topology"
 )
 
 // Service is what a service of the cluster says of itself.
@@ -23,6 +25,22 @@ type Service struct {
 	Gateway     GatewayReport
 	// MapFormat is the newest format of the map that it knows; 0 from versions 1 and 2.
 	MapFormat int
+	// Level is 0 from versions 1 to 3. Use FeatureLevel.
+	Level topology.Level
+}
+
+// FeatureLevel returns the level that the service reports, or that of the older release which
+// describes itself in this way.
+func (s Service) FeatureLevel() topology.Level {
+	switch {
+	case s.Level != 0:
+		return s.Level
+	case s.MapFormat >= topology.FormatClasses:
+		return topology.Level3
+	case s.Version != "":
+		return topology.Level2
+	}
+	return topology.Level1
 }
 
 // Term is the time in which a certificate is good.

@@ -49,6 +49,10 @@ func (s *Machine) Heartbeat(now time.Time, hb Heartbeat) (Answer, error) {
 		s.RecordCommitted()
 	}
 	set(s, func(m *topology.Map) *ashlar.BootID { return &m.Hosts[i].Boot }, hb.Boot)
+	if level := hb.Service.FeatureLevel(); level != h.Level || h.State == topology.HostOut {
+		s.edit().Hosts[i].Level = level
+		s.tendLevel(now)
+	}
 
 	mem := s.heard[h.ID]
 	if mem == nil {
@@ -89,7 +93,7 @@ func (s *Machine) judge(hb Heartbeat) error {
 		return refuse(hb.Name, ashlar.Unavailable, "the quorum is empty, and this host belongs to cluster %v: run `ashlar recover quorum`", hb.Cluster)
 	case hb.Cluster != (ashlar.ClusterID{}) && hb.Cluster != s.Map().Cluster:
 		return refuse(hb.Name, ashlar.Denied, "the host's disks belong to cluster %v, this is %v", hb.Cluster, s.Map().Cluster)
-	case hb.Service.MapFormat < topology.FormatClasses && s.Map().Format() >= topology.FormatClasses:
+	case hb.Service.FeatureLevel() < topology.Level3 && s.Map().Format() >= topology.FormatClasses:
 		return refuse(hb.Name, ashlar.Denied, "this host runs version 1 or 2, which would misread the cluster map: upgrade the host")
 	case hb.Moves == nil && s.Map().Filling():
 		return refuse(hb.Name, ashlar.Denied, "data is moving between disks, and this host runs version 1, which would not find it: "+

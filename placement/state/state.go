@@ -214,6 +214,7 @@ type Machine struct {
 	seats    seats
 	progress progress
 	check    check
+	levels   levels
 	urgent   bool // next may not wait
 	// revokedRemoved is set once revokeRemoved has run.
 	revokedRemoved bool
@@ -260,9 +261,10 @@ func New(cfg Config, m *topology.Map, now time.Time) *Machine {
 		listening: now, ticked: now, suspectedAt: map[ashlar.HostID]time.Time{},
 		shards: map[ashlar.ShardID]shardHeard{}, improved: now, recorded: now, pace: newPace(now),
 		seats: seats{failedSince: map[ashlar.DiskID]time.Time{}}, progress: newProgress(),
+		levels: levels{lowest: topology.CurrentLevel()},
 	}
 	if m != nil {
-		s.stirred, s.drained = m.Epoch, m.Epoch
+		s.stirred, s.drained, s.levels.rose = m.Epoch, m.Epoch, now
 	} else {
 		s.urgent = true
 		s.next = &topology.Map{

@@ -77,6 +77,8 @@ type Host struct {
 	Maintenance time.Time
 	// Lost: the host is out because an operator declared it lost.
 	Lost bool
+	// Level is the feature level of the run named by Boot; 0 after an older leader wrote the map.
+	Level Level
 }
 
 // Disk is one claimed device.
@@ -225,6 +227,8 @@ type Map struct {
 	PartitionsMoved bool
 	// Tables is empty while Settings says all about the only one. Use Table and SetTable.
 	Tables []Table
+	// Level is the lowest feature level of all services. An older leader drops it. Use Supports.
+	Level Level
 }
 
 // Restore says how a map that came from a backup stands.

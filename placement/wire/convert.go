@@ -18,6 +18,7 @@ func FromMap(m *topology.Map) *Map {
 		Settings: fromSettings(m.Settings),
 		NextHost: uint32(m.NextHost), NextReplica: uint64(m.NextReplica), Restore: fromRestore(m.Restore),
 		Hosts: fromHosts(m), Revoked: fromRevoked(m.Revoked), PartitionsMove: m.PartitionsMove, PartitionsMoved: m.PartitionsMoved, Tables: fromTables(m),
+		Level:  uint32(m.Level),
 		Disks:  make([]*Disk, len(m.Disks)),
 		Groups: make([]*Group, len(m.Groups)),
 		Shards: make([]*Shard, len(m.Shards)),
@@ -81,7 +82,7 @@ func toMap(w *Map) (*topology.Map, error) {
 	m := &topology.Map{
 		Name: w.GetName(), Epoch: ashlar.Epoch(w.GetEpoch()), Revoked: toRevoked(w.GetRevoked()),
 		NextHost: ashlar.HostID(w.GetNextHost()), NextReplica: ashlar.ReplicaID(w.GetNextReplica()),
-		PartitionsMove: w.GetPartitionsMove(), PartitionsMoved: w.GetPartitionsMoved(),
+		PartitionsMove: w.GetPartitionsMove(), PartitionsMoved: w.GetPartitionsMoved(), Level: topology.Level(w.GetLevel()),
 	}
 	var err error
 	if m.Settings, err = toSettings(w.GetSettings()); err != nil {
@@ -110,6 +111,7 @@ func toTree(m *topology.Map, w *Map) error {
 			ID: ashlar.HostID(h.GetId()), Name: h.GetName(), Zone: h.GetZone(), Rack: h.GetRack(), Certified: h.GetCertified(),
 			Addr: h.GetAddr(), RPC: h.GetRpc(), State: topology.HostState(h.GetState()), Since: Time(h.GetSinceUnixNanos()),
 			DownSince: Time(h.GetDownSinceUnixNanos()), Maintenance: Time(h.GetMaintenanceUnixNanos()), Lost: h.GetLost(),
+			Level: topology.Level(h.GetLevel()),
 		}
 		if err := into16(next.Boot[:], h.GetBoot()); err != nil {
 			return fmt.Errorf("host %d: boot: %w", h.GetId(), err)

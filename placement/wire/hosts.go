@@ -20,7 +20,7 @@ func fromHosts(m *topology.Map) []*Host {
 		all = append(all, &Host{
 			Id: uint32(h.ID), Name: h.Name, Zone: h.Zone, Rack: h.Rack, Addr: h.Addr, Rpc: h.RPC, Certified: h.Certified,
 			Boot: bytes16(h.Boot), State: uint32(h.State), SinceUnixNanos: nanos(h.Since),
-			DownSinceUnixNanos: nanos(h.DownSince), MaintenanceUnixNanos: nanos(h.Maintenance), Lost: h.Lost,
+			DownSinceUnixNanos: nanos(h.DownSince), MaintenanceUnixNanos: nanos(h.Maintenance), Lost: h.Lost, Level: uint32(h.Level),
 		})
 	}
 	var gone []ashlar.HostID

@@ -847,7 +847,9 @@ type Service struct {
 	// Missing from other services, and from gateways of versions 1 and 2.
 	Gateway *GatewayReport `protobuf:"bytes,8,opt,name=gateway,proto3" json:"gateway,omitempty"`
 	// The newest format of the map that it knows; 0 from versions 1 and 2.
-	MapFormat     uint32 `protobuf:"varint,15,opt,name=map_format,json=mapFormat,proto3" json:"map_format,omitempty"`
+	MapFormat uint32 `protobuf:"varint,15,opt,name=map_format,json=mapFormat,proto3" json:"map_format,omitempty"`
+	// Its feature level; 0 from versions 1 to 3.
+	Level         uint32 `protobuf:"varint,16,opt,name=level,proto3" json:"level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -941,6 +943,13 @@ func (x *Service) GetGateway() *GatewayReport {
 func (x *Service) GetMapFormat() uint32 {
 	if x != nil {
 		return x.MapFormat
+	}
+	return 0
+}
+
+func (x *Service) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
 	}
 	return 0
 }
@@ -5193,8 +5202,10 @@ type Map struct {
 	Tables          []*Table `protobuf:"bytes,15,rep,name=tables,proto3" json:"tables,omitempty"`
 	PartitionsMove  bool     `protobuf:"varint,40,opt,name=partitions_move,json=partitionsMove,proto3" json:"partitions_move,omitempty"`
 	PartitionsMoved bool     `protobuf:"varint,41,opt,name=partitions_moved,json=partitionsMoved,proto3" json:"partitions_moved,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The lowest feature level of all services; 0 if it is not known.
+	Level         uint32 `protobuf:"varint,50,opt,name=level,proto3" json:"level,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Map) Reset() {
@@ -5330,6 +5341,13 @@ func (x *Map) GetPartitionsMoved() bool {
 		return x.PartitionsMoved
 	}
 	return false
+}
+
+func (x *Map) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
 }
 
 // Table is a topology.Table. The first has only a medium and former codes.
@@ -5777,7 +5795,9 @@ type Host struct {
 	// The end of its maintenance; 0 if it has none.
 	MaintenanceUnixNanos int64 `protobuf:"varint,11,opt,name=maintenance_unix_nanos,json=maintenanceUnixNanos,proto3" json:"maintenance_unix_nanos,omitempty"`
 	// It is out because an operator declared it lost.
-	Lost          bool `protobuf:"varint,12,opt,name=lost,proto3" json:"lost,omitempty"`
+	Lost bool `protobuf:"varint,12,opt,name=lost,proto3" json:"lost,omitempty"`
+	// The feature level of this boot; 0 if it is not known.
+	Level         uint32 `protobuf:"varint,14,opt,name=level,proto3" json:"level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5901,6 +5921,13 @@ func (x *Host) GetLost() bool {
 		return x.Lost
 	}
 	return false
+}
+
+func (x *Host) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
 }
 
 type Disk struct {
@@ -6564,7 +6591,7 @@ const file_placement_proto_rawDesc = "" +
 	"\tcertified\x18\x1e \x01(\tR\tcertified\x12+\n" +
 	"\x11outdated_replicas\x18* \x03(\x04R\x10outdatedReplicas\x12\x1f\n" +
 	"\vshards_held\x18F \x01(\rR\n" +
-	"shardsHeld\"\xee\x02\n" +
+	"shardsHeld\"\x84\x03\n" +
 	"\aService\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -6575,7 +6602,8 @@ const file_placement_proto_rawDesc = "" +
 	"\ftls_optional\x18\a \x01(\bR\vtlsOptional\x12<\n" +
 	"\agateway\x18\b \x01(\v2\".ashlar.placement.v1.GatewayReportR\agateway\x12\x1d\n" +
 	"\n" +
-	"map_format\x18\x0f \x01(\rR\tmapFormat\"\xf3\x01\n" +
+	"map_format\x18\x0f \x01(\rR\tmapFormat\x12\x14\n" +
+	"\x05level\x18\x10 \x01(\rR\x05level\"\xf3\x01\n" +
 	"\rGatewayReport\x12\x18\n" +
 	"\akeyring\x18\x01 \x01(\tR\akeyring\x12\x19\n" +
 	"\broot_key\x18\x02 \x01(\tR\arootKey\x12\x1b\n" +
@@ -6886,7 +6914,7 @@ const file_placement_proto_rawDesc = "" +
 	"\bwatchers\x18\n" +
 	" \x03(\v2\x1c.ashlar.placement.v1.ServiceR\bwatchers\x12\x1d\n" +
 	"\n" +
-	"map_format\x18\x14 \x01(\rR\tmapFormat\"\x89\x05\n" +
+	"map_format\x18\x14 \x01(\rR\tmapFormat\"\x9f\x05\n" +
 	"\x03Map\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -6903,7 +6931,8 @@ const file_placement_proto_rawDesc = "" +
 	"\arevoked\x18\f \x03(\v2\x1f.ashlar.placement.v1.RevocationR\arevoked\x122\n" +
 	"\x06tables\x18\x0f \x03(\v2\x1a.ashlar.placement.v1.TableR\x06tables\x12'\n" +
 	"\x0fpartitions_move\x18( \x01(\bR\x0epartitionsMove\x12)\n" +
-	"\x10partitions_moved\x18) \x01(\bR\x0fpartitionsMoved\"\xf7\x01\n" +
+	"\x10partitions_moved\x18) \x01(\bR\x0fpartitionsMoved\x12\x14\n" +
+	"\x05level\x182 \x01(\rR\x05level\"\xf7\x01\n" +
 	"\x05Table\x12\x14\n" +
 	"\x05class\x18\x01 \x01(\tR\x05class\x12\x1b\n" +
 	"\tfor_small\x18\x02 \x01(\bR\bforSmall\x12\x16\n" +
@@ -6944,7 +6973,7 @@ const file_placement_proto_rawDesc = "" +
 	"Revocation\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12(\n" +
-	"\x10until_unix_nanos\x18\x03 \x01(\x03R\x0euntilUnixNanos\"\xe7\x02\n" +
+	"\x10until_unix_nanos\x18\x03 \x01(\x03R\x0euntilUnixNanos\"\xfd\x02\n" +
 	"\x04Host\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -6959,7 +6988,8 @@ const file_placement_proto_rawDesc = "" +
 	" \x01(\tR\tcertified\x121\n" +
 	"\x15down_since_unix_nanos\x18\r \x01(\x03R\x12downSinceUnixNanos\x124\n" +
 	"\x16maintenance_unix_nanos\x18\v \x01(\x03R\x14maintenanceUnixNanos\x12\x12\n" +
-	"\x04lost\x18\f \x01(\bR\x04lost\"\x93\x02\n" +
+	"\x04lost\x18\f \x01(\bR\x04lost\x12\x14\n" +
+	"\x05level\x18\x0e \x01(\rR\x05level\"\x93\x02\n" +
 	"\x04Disk\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\rR\x04host\x12\x12\n" +

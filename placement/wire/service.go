@@ -6,6 +6,7 @@ import (
 
 	"ashlar"
 	"ashlar/placement/health"
+	"ashlar/placement/topology"
 )
 
 // Terms are the times in which the certificate and the authority that signed it are good.
@@ -30,13 +31,13 @@ func (id *Identity) Ends() (certificate, authority time.Time) {
 // FromService encodes what a service says of itself.
 func FromService(s health.Service) *Service {
 	return &Service{Role: s.Role, Name: s.Name, Version: s.Version, Certificate: fromTerm(s.Certificate), Authority: fromTerm(s.Authority), TlsOptional: s.TLSOptional,
-		Gateway: fromGateway(s.Gateway), MapFormat: uint32(s.MapFormat)}
+		Gateway: fromGateway(s.Gateway), MapFormat: uint32(s.MapFormat), Level: uint32(s.Level)}
 }
 
 // ToService is the inverse of FromService. A service that says nothing is the zero one.
 func ToService(w *Service) health.Service {
 	return health.Service{Role: w.GetRole(), Name: w.GetName(), Version: w.GetVersion(), Certificate: toTerm(w.GetCertificate()), Authority: toTerm(w.GetAuthority()), TLSOptional: w.GetTlsOptional(),
-		Gateway: toGateway(w.GetGateway()), MapFormat: int(w.GetMapFormat())}
+		Gateway: toGateway(w.GetGateway()), MapFormat: int(w.GetMapFormat()), Level: topology.Level(w.GetLevel())}
 }
 
 func fromGateway(g health.GatewayReport) *GatewayReport {

@@ -1,0 +1,57 @@
+package state
+
+import (
+	"time"
+
+	"ashlar/placement/topology"
+)
+
+// levelSettle is how long the members and gateways must have had a level before the map gets it:
+// an older gateway is not seen while it reconnects.
+const levelSettle = 5 * time.Second
+
+// levels is what the scheduler knows about the services that send no heartbeats.
+type levels struct {
+	lowest   topology.Level
+	complete bool      // every member has reported
+	rose     time.Time // when lowest last rose
+}
+
+// HearLevel takes in the lowest feature level of the placement members and gateways. Unless every
+// member has reported its own (complete), the level of the cluster does not rise.
+func (s *Machine) HearLevel(now time.Time, lowest topology.Level, complete bool) {
+	if lowest > s.levels.lowest {
+		s.levels.rose = now
+	}
+	s.levels.lowest, s.levels.complete = lowest, complete
+	s.tendLevel(now)
+}
+
+// tendLevel keeps Map.Level at the lowest level of all services. An offline host counts with the
+// level that it last reported, until it is marked out.
+func (s *Machine) tendLevel(now time.Time) {
+	m := s.Map()
+	if len(m.Hosts) == 0 {
+		return
+	}
+	level, before := s.levels.lowest, m.FeatureLevel()
+	for _, h := range m.Hosts {
+		switch {
+		case h.State == topology.HostOut:
+		case h.Level == 0:
+			level = min(level, before)
+		default:
+			level = min(level, h.Level)
+		}
+	}
+	if !s.levels.complete || now.Sub(s.levels.rose) < levelSettle {
+		level = min(level, before)
+	}
+	if m.Format() >= topology.FormatClasses { // older services get no map
+		level = max(level, topology.Level3)
+	}
+	if level != m.Level {
+		s.edit().Level = level
+		s.urgent = s.urgent || level < before
+	}
+}

@@ -1,0 +1,38 @@
+package topology
+
+// Level is a feature level: the release whose features a service understands. The map holds the
+// lowest one of the cluster, and a feature that needs every service upgraded asks Map.Supports.
+//
+// A rollback lowers the level, and the map follows with a delay. So a feature asks each time, and
+// stored state that an older release would misread still needs a format version.
+type Level uint32
+
+// The feature levels. The zero Level is unknown, and supports nothing.
+const (
+	// Level1 is version 1.
+	Level1 Level = 1
+	// Level2 adds data that moves between disks, and change feeds.
+	Level2 Level = 2
+	// Level3 adds the metadata journal, the data check, storage classes and partitions that move.
+	Level3 Level = 3
+	// Level4 is the first level that services report.
+	Level4 Level = 4
+)
+
+// CurrentLevel returns the level of this build.
+func CurrentLevel() Level { return Level4 }
+
+// Supports reports whether all placement members, all hosts that are not marked out, and all
+// running gateways are known to have at least this level.
+func (m *Map) Supports(l Level) bool { return m.FeatureLevel() >= l }
+
+// FeatureLevel returns Map.Level or, after an older leader has dropped it, what the map still proves.
+func (m *Map) FeatureLevel() Level {
+	switch {
+	case m.Level != 0:
+		return m.Level
+	case m.PartitionsMove || m.usesFormat5():
+		return Level3
+	}
+	return 0
+}
