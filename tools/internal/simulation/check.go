@@ -107,7 +107,7 @@ var domains = []struct {
 func (w *world) doubtStatus(m *topology.Map, st *health.Status) (all []doubt) {
 	least, spare := w.metadata(m, (*host).runs)
 	rowsReadable := least >= 0 && w.connected()
-	for s, h := range w.locate((*disk).serves) {
+	for s, h := range w.eachStripe((*disk).serves) {
 		k, have := int(s.Code.K), h.pieces()
 		add := func(p Property, lag time.Duration, claim string) {
 			all = append(all, doubt{p, s, lag, func() string {
@@ -206,7 +206,7 @@ func (w *world) doubtPull(safe []*disk) (all []doubt) {
 func (w *world) checkStop(hosts []*host) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for s, h := range w.locate(func(d *disk) bool { return d.serves() && !slices.Contains(hosts, d.host) }) {
+	for s, h := range w.eachStripe(func(d *disk) bool { return d.serves() && !slices.Contains(hosts, d.host) }) {
 		if h.pieces() < int(s.Code.K) && time.Since(s.since) > reportLag {
 			w.failLocked(HonestStatus, "%s may be stopped, but stripe %v (%v) of %v is otherwise on %v", names(hosts), s.ID, s.Code, s.of, h)
 		}

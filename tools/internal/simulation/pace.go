@@ -33,11 +33,17 @@ type pacer struct {
 	mu      sync.Mutex
 	pace    pace
 	until   time.Time // when the suspension ends
-	tickers map[*time.Ticker]time.Duration
+	tickers []poll
+}
+
+// poll is a ticker with its period at fullPace.
+type poll struct {
+	ticker *time.Ticker
+	period time.Duration
 }
 
 func newPacer(slowed func(time.Duration) time.Duration) *pacer {
-	return &pacer{slowed: slowed, tickers: map[*time.Ticker]time.Duration{}}
+	return &pacer{slowed: slowed}
 }
 
 func slowedOnHost(d time.Duration) time.Duration {
@@ -71,7 +77,7 @@ func (p *pacer) period(d time.Duration) time.Duration {
 func (p *pacer) Ticker(t *time.Ticker, d time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.tickers[t] = d
+	p.tickers = append(p.tickers, poll{t, d})
 	if p.pace != fullPace {
 		t.Reset(p.period(d))
 	}
@@ -93,9 +99,9 @@ func (p *pacer) set(to pace, until time.Time) {
 		return
 	}
 	p.pace, p.until = to, until
-	for t, d := range p.tickers {
-		if from == suspended || to == suspended || p.slowed(d) != d {
-			t.Reset(p.period(d))
+	for _, t := range p.tickers {
+		if from == suspended || to == suspended || p.slowed(t.period) != t.period {
+			t.ticker.Reset(p.period(t.period))
 		}
 	}
 }

@@ -97,7 +97,7 @@ func (w *world) trouble() string {
 			return h.name + " does not serve"
 		}
 	}
-	for s, h := range w.locate((*disk).serves) {
+	for s, h := range w.eachStripe((*disk).serves) {
 		if h.pieces() < s.Code.Pieces() {
 			return fmt.Sprintf("stripe %v of %v is on %v", s.ID, s.of, h)
 		}

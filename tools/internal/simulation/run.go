@@ -4,14 +4,20 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"runtime"
+	"runtime/metrics"
 	"slices"
 	"testing"
 	"testing/cryptotest"
 	"testing/synctest"
 	"time"
 
+	"ashlar"
 	"ashlar/placement/topology"
+	"ashlar/tools/internal/seeded"
 )
+
+// garbageMax is how far the heap grows beyond twice its live size.
+const garbageMax = 256 * ashlar.MiB
 
 // Result is the outcome of one run.
 type Result struct {
@@ -21,6 +27,8 @@ type Result struct {
 	// History lists the events with their targets, and the changes of the status.
 	History []string
 	Counts  Counts
+	// Choices differs between runs that made different numbers of random choices.
+	Choices uint64
 }
 
 // Run plays a scenario. Log, if not nil, receives the messages of all processes. Runs must not
@@ -31,21 +39,35 @@ func Run(t *testing.T, s Scenario, log *slog.Logger) Result {
 
 func run(t *testing.T, s Scenario, log *slog.Logger, direct func(*world)) (result Result) {
 	cryptotest.SetGlobalRandom(t, s.Seed)
-	// Libraries keep channels in pools, and a channel belongs to the bubble that made it. Two
-	// collections empty all pools.
-	runtime.GC()
-	runtime.GC()
-	synctest.Test(t, func(*testing.T) {
-		w, stop := newWorld(s, log)
-		direct(w)
-		w.mu.Lock()
-		w.result.Counts.Simulated = time.Since(w.began)
-		w.mu.Unlock()
-		stop()
-		time.Sleep(callMax) // for what ends with a deadline
-		result = w.result
+	seeded.Run(s.Seed, func() {
+		synctest.Test(t, func(*testing.T) {
+			w, stop := newWorld(s, log)
+			w.wg.Go(w.collect)
+			direct(w)
+			w.mu.Lock()
+			w.result.Counts.Simulated = time.Since(w.began)
+			w.mu.Unlock()
+			stop()
+			time.Sleep(callMax) // for what ends with a deadline
+			result = w.result
+			result.Choices = rand.Uint64()
+		})
 	})
 	return result
+}
+
+// collect frees garbage at instants at which no other goroutine runs, so that none is reordered.
+func (w *world) collect() {
+	heap, live := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}, uint64(0)
+	for w.ctx.Err() == nil {
+		sleep(w.ctx, w.gatewayPacer.Pause(time.Second))
+		time.Sleep(time.Nanosecond)
+		if metrics.Read(heap); heap[0].Value.Uint64() > 2*live+garbageMax {
+			runtime.GC()
+			metrics.Read(heap)
+			live = heap[0].Value.Uint64()
+		}
+	}
 }
 
 func (w *world) play(s Scenario) {

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"iter"
 	"math/bits"
 	"slices"
 	"time"
@@ -32,6 +33,18 @@ func (w *world) locate(counts func(*disk) bool) map[*liveStripe]holders {
 		}
 	}
 	return all
+}
+
+// eachStripe is locate in an order that the seed decides.
+func (w *world) eachStripe(counts func(*disk) bool) iter.Seq2[*liveStripe, holders] {
+	return func(yield func(*liveStripe, holders) bool) {
+		all := w.locate(counts)
+		for _, s := range w.model.stripes {
+			if !yield(s, all[s]) {
+				return
+			}
+		}
+	}
 }
 
 func (d *disk) exists() bool { return !d.destroyed }
