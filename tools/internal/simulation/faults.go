@@ -218,7 +218,7 @@ func (w *world) sever(d time.Duration, cuts ...*cut) string {
 
 // others returns the nodes that are not on one side, the gateway and the quorum included.
 func (w *world) others(side []*node) []*node {
-	all := append(nodesOf(w.existingHosts()), &w.gateway, &w.quorum.node)
+	all := append(slices.Concat(nodesOf(w.existingHosts()), w.gatewayNodes()), &w.quorum.node)
 	return slices.DeleteFunc(all, func(n *node) bool { return slices.Contains(side, n) })
 }
 
@@ -227,6 +227,7 @@ func (w *world) partition(c choice) string {
 	if c.IntN(4) == 0 {
 		side = append(side, oneOf(c.Rand, &w.gateway, &w.quorum.node))
 	}
+	side = append(side, w.gatewayNodes()[1:1+c.IntN(len(w.gateways))]...)
 	rest := w.others(side)
 	return w.sever(c.For, &cut{side, rest, true}, &cut{rest, side, true})
 }

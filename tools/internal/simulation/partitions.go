@@ -3,9 +3,15 @@ package simulation
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/client"
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/store/row"
 )
 
 // shardsMax keeps a run short.
@@ -39,9 +45,9 @@ func (w *world) splitPartition(c choice) string {
 	if ashlar.Is(err, ashlar.Denied) || ashlar.Is(err, ashlar.Invalid) {
 		return ""
 	}
-	r := w.fork()
+	r := rand.New(rand.NewPCG(c.Uint64(), 0))
 	w.wg.Go(func() { // also after another error: the split may have begun
-		paced := ashlar.WithPacer(w.ctx, w.gatewayPacer)
+		paced := ashlar.WithPacer(context.WithValue(w.ctx, aimKey{}, w.aimAtRelocation(r)), w.gatewayPacer)
 		for limit := 10 * time.Millisecond; w.ctx.Err() == nil; limit = min(limit+limit/2, time.Minute) {
 			ctx, cancel := context.WithTimeout(paced, limit)
 			err := w.s3.Relocate(ctx, b.ID)
@@ -54,6 +60,59 @@ func (w *world) splitPartition(c choice) string {
 			}
 		}
 	})
-	w.requests(w.fork(), 6, eventPace)
+	w.requests(c.Rand, 4, eventPace)
 	return text
+}
+
+// aimed calls the function that a context has under aimKey before each commit.
+type aimed struct{ *client.Meta }
+
+type aimKey struct{}
+
+func (a aimed) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
+	if before, ok := ctx.Value(aimKey{}).(func(*meta.Txn)); ok {
+		before(txn)
+	}
+	return a.Meta.Commit(ctx, shard, txn)
+}
+
+// aimAtRelocation has clients write just before the fence of a split or move, and before one of
+// its other commits.
+func (w *world) aimAtRelocation(from *rand.Rand) func(*meta.Txn) {
+	r := rand.New(rand.NewPCG(from.Uint64(), 0))
+	countdown, fenced := 1+r.IntN(12), false
+	return func(txn *meta.Txn) {
+		fence := slices.ContainsFunc(txn.Puts, func(p meta.Put) bool { return p.Key[0] == row.KindGuard }) &&
+			slices.ContainsFunc(txn.Deletes, func(key []byte) bool { return key[0] == row.KindGuard })
+		var writers []*rand.Rand
+		w.mu.Lock()
+		if countdown--; fence && !fenced || countdown == 0 {
+			for range 3 {
+				writers = append(writers, rand.New(rand.NewPCG(r.Uint64(), 0)))
+			}
+		}
+		fenced = fenced || fence
+		w.mu.Unlock()
+		var wg sync.WaitGroup
+		for _, r := range writers {
+			wg.Go(func() { w.inBackground(func() { w.writeSomething(r) }) })
+		}
+		wg.Wait()
+	}
+}
+
+// writeSomething changes an object or an upload, or adds one.
+func (w *world) writeSomething(r *rand.Rand) {
+	g := oneOf(r, w.gateways...)
+	switch r.IntN(6) {
+	case 0:
+		w.stepUpload(g, r)
+	case 1, 2:
+		w.put(r, nil)
+	default:
+		if o := w.acquire(r.Uint32()); o != nil {
+			defer w.release(o)
+			w.alter(g, r, o)
+		}
+	}
 }

@@ -29,7 +29,7 @@ func (w *world) recover() {
 	w.note("all faults end")
 	w.pulls, w.recovering = nil, true
 	w.disturb()
-	w.clients.Wait()
+	w.stopClients()
 	w.replaceDead()
 	for _, h := range slices.Clone(w.hosts) {
 		if h.destroyed {
@@ -43,6 +43,7 @@ func (w *world) recover() {
 	w.checkReads(len(w.model.objects))
 	w.resolveDoubts()
 	w.finishRewrites()
+	w.finishClients()
 	w.awaitCleanDisks()
 	if w.awaitHealthy() && w.result.Seed%disasterEvery == 1 {
 		w.loseAllMetadata()
@@ -155,6 +156,7 @@ func (w *world) deleteLost() {
 			}
 		}
 		_ = w.deleteUnacknowledged(key) // the next round tries again
+		_ = w.abortUploads(func(k string) bool { return k == key })
 	}
 }
 
@@ -259,12 +261,16 @@ func (w *world) populate() {
 				return err
 			}
 		}
+		if err := w.configureBucket(); err != nil {
+			return err
+		}
 		return w.s3.SetBucketAck(w.ctx, bucket, w.shape.Ack)
 	})
 	for range w.shape.Objects {
 		r := w.fork()
 		w.clients.Go(func() { w.put(r, nil) })
 	}
+	w.startClients()
 	w.clients.Wait()
 	if w.shape.Paused {
 		w.insist(Recovery, "pausing moves", func() error { _, err := w.operator.PauseMoves(w.ctx, true); return err })

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"math/rand/v2"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -23,7 +25,7 @@ import (
 	"ashlar/segment"
 )
 
-// Rewrites and transitions. A second gateway does them, from the first such event on. The model
+// Rewrites, transitions and expiry. Another gateway does them, from the first such event on. The model
 // follows each switch of a row, so that every property holds for the new stripes.
 
 const (
@@ -43,6 +45,12 @@ type rewrites struct {
 	crash func()
 	// transitions: the bucket may have the rule, which moves current versions to otherClass.
 	transitions bool
+	// expiry: the bucket may have the rule that deletes what is below expiringPrefix.
+	expiry bool
+
+	// world.mu guards the rest: how often clients may still get in its way, and their choices.
+	interferences int
+	rand          *rand.Rand
 }
 
 // rewriteCode changes a code, and soon applies the plan that rewrites what is stored.
@@ -63,16 +71,24 @@ func (w *world) transition(c choice) string {
 	w.runRewrites(c)
 	w.rewrites.transitions = true
 	days := c.IntN(2)
-	return fmt.Sprintf("after %d days: %t", days, w.setTransitions(days) == nil)
+	return fmt.Sprintf("after %d days: %t", days, w.setLifecycle(days) == nil)
 }
 
-func (w *world) setTransitions(days int) error {
-	ctx, cancel := context.WithTimeout(w.ctx, requestTimeout)
+// setLifecycle sets the rules that events have asked for. Transitions are due after so many days.
+func (w *world) setLifecycle(days int) error {
+	ctx, cancel := w.requestContext()
 	defer cancel()
-	return w.s3.SetLifecycle(ctx, bucket, &lifecycle.Config{Rules: []lifecycle.Rule{{
-		Enabled: true, Greater: new(uint64),
-		Transitions: []lifecycle.Transition{{Class: otherClass, Days: days}, {Class: topology.Standard, Noncurrent: true}},
-	}}})
+	var rules []lifecycle.Rule
+	if w.rewrites.transitions {
+		rules = append(rules, lifecycle.Rule{
+			ID: "transition", Enabled: true, Greater: new(uint64),
+			Transitions: []lifecycle.Transition{{Class: otherClass, Days: days}, {Class: topology.Standard, Noncurrent: true}},
+		})
+	}
+	if w.rewrites.expiry {
+		rules = append(rules, lifecycle.Rule{ID: "expiry", Enabled: true, Prefix: expiringPrefix, Days: expiryDays, NoncurrentDays: expiryDays})
+	}
+	return w.s3.SetLifecycle(ctx, bucket, &lifecycle.Config{Rules: rules})
 }
 
 func (w *world) operatorsJob() *rewrite.Cluster {
@@ -88,9 +104,10 @@ func (w *world) applyRewrite() error {
 // runRewrites starts the gateway if it does not run, and often lets it crash in the middle of its work.
 func (w *world) runRewrites(c choice) {
 	if w.rewrites == nil {
-		w.rewrites = &rewrites{place: w.follow(&process{at: &w.gateway}, health.Service{})}
+		w.rewrites = &rewrites{place: w.follow(&process{at: &w.gateway}, health.Service{}), rand: rand.New(rand.NewPCG(c.Uint64(), 0))}
 		w.startRewriter()
 	}
+	w.change(func() { w.rewrites.interferences = 4 })
 	if c.IntN(2) == 0 {
 		w.after(c.For%(5*time.Second)+time.Duration(c.Int64N(int64(4*time.Second))), func() {
 			w.note("the gateway that rewrites crashes and starts again")
@@ -102,15 +119,20 @@ func (w *world) runRewrites(c choice) {
 
 func (w *world) startRewriter() {
 	ctx, cancel := context.WithCancel(ashlar.WithPacer(w.ctx, w.gatewayPacer))
-	place := w.rewrites.place
-	g := &rewriter{Store: w.rows, Stripes: client.NewStripes(place.Map, w.registry.Stripes, ""), w: w}
-	s := store.New(g, g, place.Map, store.Options{Log: w.log, Day: lifecycleDay})
-	w.rewrites.crash = func() { g.crashed.Store(true); cancel() }
+	place, crashed := w.rewrites.place, new(atomic.Bool)
+	w.rewrites.crash = func() { crashed.Store(true); cancel() }
+	open := func(expires bool) (*rewriter, *store.Store) {
+		g := &rewriter{Store: w.rows, Stripes: client.NewStripes(place.Map, w.registry.Stripes, ""), w: w, crashed: crashed, expires: expires}
+		return g, store.New(g, g, place.Map, store.Options{Log: w.log, Day: lifecycleDay})
+	}
 	w.wg.Go(func() {
+		g, s := open(false)
 		defer s.Close()
 		(&rewrite.Cluster{Store: s, Meta: g, Maps: place.Map, Status: place.Status, Log: w.log}).Run(ctx, lifecycleEvery)
 	})
 	w.wg.Go(func() {
+		_, s := open(true)
+		defer s.Close()
 		for ; ctx.Err() == nil; sleep(ctx, ashlar.PollPause(ctx, lifecycleEvery)) {
 			_ = s.Expire(ctx, 3*lifecycleEvery) // what fails is due again
 		}
@@ -122,7 +144,8 @@ type rewriter struct {
 	meta.Store
 	wire.Stripes
 	w       *world
-	crashed atomic.Bool
+	crashed *atomic.Bool
+	expires bool // it deletes versions and makes no copies
 }
 
 func (g *rewriter) DeleteStripes(ctx context.Context, id ashlar.BucketID, key string, extents []ashlar.Extent) error {
@@ -132,57 +155,111 @@ func (g *rewriter) DeleteStripes(ctx context.Context, id ashlar.BucketID, key st
 	return g.Stripes.DeleteStripes(ctx, id, key, extents)
 }
 
-// Commit tells the model of a switch. It waits for the responses to requests for that key, so that
-// the model knows the version; the transaction may well be stale by then.
+// WriteStripes stores a copy. A client may change the original before the gateway looks at it again.
+func (g *rewriter) WriteStripes(ctx context.Context, req wire.WriteRequest, body io.Reader) (ashlar.Extent, error) {
+	x, err := g.Stripes.WriteStripes(ctx, req, body)
+	if err == nil {
+		g.w.interfere(req.Key)
+	}
+	return x, err
+}
+
+// interfere sometimes lets a client change a key that the gateway is working on.
+func (w *world) interfere(key string) {
+	w.mu.Lock()
+	r := rand.New(rand.NewPCG(w.rewrites.rand.Uint64(), 0))
+	all := slices.DeleteFunc(slices.Clone(w.model.objects), func(o *object) bool { return o.key != key || o.busy || !o.live() })
+	if len(all) == 0 || w.rewrites.interferences == 0 || r.IntN(3) > 0 {
+		w.mu.Unlock()
+		return
+	}
+	o := oneOf(r, all...)
+	o.busy = true
+	w.rewrites.interferences--
+	w.mu.Unlock()
+	defer w.release(o)
+	w.inBackground(func() { w.alter(oneOf(r, w.gateways...), r, o) })
+}
+
+// Commit tells the model of a switch or an expiry. It waits for the responses to requests for that
+// key, so that the model knows the version; the transaction may well be stale by then.
 func (g *rewriter) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
 	w := g.w
-	old, copies := switched(txn)
+	dropped, copies := g.decode(txn)
 	if g.crashed.Load() {
 		return errCrashed
 	}
-	if len(old.Extents) == 0 || len(copies) == 0 {
+	if len(dropped) == 0 {
 		return g.Store.Commit(ctx, shard, txn)
 	}
-	held := w.acquireKey(ctx, old.Key)
+	key := dropped[0].Key
+	w.interfere(key)
+	held := w.acquireKey(ctx, key)
 	if ctx.Err() != nil && held == nil {
-		return ashlar.E("simulation", old.Key, ashlar.Busy, ctx.Err())
+		return ashlar.E("simulation", key, ashlar.Busy, ctx.Err())
 	}
+	w.mu.Lock()
+	sent, recoveries := time.Now(), w.model.recoveries
+	w.mu.Unlock()
 	err := g.Store.Commit(ctx, shard, txn)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, o := range held {
 		o.busy = false
 	}
-	w.count("switch of a rewrite", err)
-	first := w.model.stripes[old.Extents[0].Stripe(old.Bucket, old.Key, 0).ID]
+	if len(copies) == 0 {
+		w.count("expiry", err)
+	} else {
+		w.count("switch of a rewrite", err)
+	}
 	switch {
-	case first == nil, errors.As(err, new(*meta.ConditionError)):
-	case err != nil: // either may be its stripes now
-		w.model.doubt(first.of, first.of.contents[0])
+	case errors.As(err, new(*meta.ConditionError)) && w.model.undisturbed(recoveries):
+	case len(copies) == 0:
+		w.expired(held, dropped, sent, recoveries, err)
 	default:
-		o, contents := first.of, first.of.contents
-		w.model.doubt(o, nil)
-		o.contents = contents
-		w.model.protect(o, store.Object{Bucket: old.Bucket, Extents: copies})
-		w.checkComplete(o)
+		w.switched(dropped[0], copies, recoveries, err)
 	}
 	return err
 }
 
-// switched returns what a transaction puts into the trash, and the extents of the version that it writes.
-func switched(txn *meta.Txn) (old trash.Entry, copies []ashlar.Extent) {
+// owner returns the live object that a trash entry is about, or nil.
+func (m *model) owner(e trash.Entry) *object {
+	if s := m.stripes[e.Extents[0].Stripe(e.Bucket, e.Key, 0).ID]; s != nil {
+		return s.of
+	}
+	return nil
+}
+
+// switched gives a version the stripes of its copy. After an error it may have either.
+func (w *world) switched(old trash.Entry, copies []ashlar.Extent, recoveries int, err error) {
+	o := w.model.owner(old)
+	if o == nil {
+		return
+	}
+	w.model.allow(o, o.contents[0])
+	if err == nil && w.model.settle(o, recoveries, o.contents[0]) {
+		w.model.protect(o, store.Object{Bucket: old.Bucket, Extents: copies, Modified: o.modified})
+		w.checkComplete(o)
+	}
+}
+
+// decode returns what a transaction puts into the trash, and the extents of a version that it
+// switches to a copy. Putting an unused copy into the trash is neither.
+func (g *rewriter) decode(txn *meta.Txn) (dropped []trash.Entry, copies []ashlar.Extent) {
 	for _, put := range txn.Puts {
 		var m row.Object
-		switch put.Key[0] {
-		case trash.Kind:
-			old, _ = trash.Decode(meta.Row{Key: put.Key, Value: put.Value})
-		case row.KindObject:
-			if row.Decode(put.Key, put.Value, &m) == nil {
-				copies, _ = m.Extents.List()
+		switch {
+		case put.Key[0] == trash.Kind && len(txn.Conds) > 0:
+			if e, err := trash.Decode(meta.Row{Key: put.Key, Value: put.Value}); err == nil {
+				dropped = append(dropped, e)
+			}
+		case put.Key[0] == row.KindObject && row.Decode(put.Key, put.Value, &m) == nil:
+			if extents, _ := m.Extents.List(); len(extents) > 0 && !g.expires {
+				copies = extents
 			}
 		}
 	}
-	return old, copies
+	return dropped, copies
 }
 
 // acquireKey waits until no request for a key is in flight, and returns its objects as busy.
@@ -219,8 +296,8 @@ func (w *world) finishRewrites() {
 	if w.rewrites == nil {
 		return
 	}
-	if w.rewrites.transitions {
-		w.insist(Recovery, "setting the lifecycle", func() error { return w.setTransitions(0) })
+	if w.rewrites.transitions || w.rewrites.expiry {
+		w.insist(Recovery, "setting the lifecycle", func() error { return w.setLifecycle(0) })
 	}
 	for began, wait := time.Now(), step; !w.failed(); wait = min(2*wait, time.Minute) {
 		err := w.rewritten()
@@ -255,6 +332,9 @@ func (w *world) rewritten() error {
 	}
 	page, err := w.s3.ListVersions(ctx, store.VersionsRequest{Bucket: bucket, Max: store.ListMax})
 	for _, v := range page.Objects {
+		if v.DeleteMarker {
+			continue
+		}
 		o, err := w.s3.HeadObject(w.ctx, bucket, v.Key, v.Version)
 		if err != nil {
 			return err
@@ -264,5 +344,5 @@ func (w *world) rewritten() error {
 			return fmt.Errorf("%s (current: %t) has class %s and extent %+v", v.Key, v.Latest, class.Name, o.Extents[0])
 		}
 	}
-	return err
+	return errors.Join(err, w.unexpired())
 }

@@ -34,6 +34,7 @@ type Shape struct {
 	// Paused holds all moves up until an event or the end of the run resumes them.
 	MoveDelay time.Duration
 	Paused    bool
+	Clients
 }
 
 // Event is a failure or a command. Its targets are chosen when it happens, so it stays
@@ -74,6 +75,7 @@ func Generate(seed uint64) Scenario {
 		})
 	}
 	s.Tail = randomSpan(r)
+	s.Shape.Clients = newClients(r, &s)
 	return s
 }
 
@@ -131,7 +133,7 @@ func (s Shape) String() string {
 
 func (s Scenario) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "seed %d: %v\n", s.Seed, s.Shape)
+	fmt.Fprintf(&b, "seed %d: %v, clients %+v\n", s.Seed, s.Shape, s.Shape.Clients)
 	for _, e := range s.Events {
 		fmt.Fprintf(&b, "  after %v: %s (count %d, for %v, %d requests)\n", e.After, e.Kind, e.Count, e.For, e.Requests)
 	}

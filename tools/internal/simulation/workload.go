@@ -20,89 +20,89 @@ const (
 	bucket         = "simulation"
 	account        = "owner"
 	requestTimeout = 20 * time.Second
+	// contentMin keeps any two contents different.
+	contentMin = 8
 )
 
-// model is what clients were told. world.mu guards it.
-type model struct {
-	objects []*object
-	// stripes has those of the versions that were acknowledged, and that no request may have
-	// removed since: these must not be lost.
-	stripes map[ashlar.StripeID]*liveStripe
-	// written has the content that each piece had when it was first stored.
-	written map[segment.Key][]byte
-	keys    int
-}
-
-func newModel() model {
-	return model{stripes: map[ashlar.StripeID]*liveStripe{}, written: map[segment.Key][]byte{}}
-}
-
-// object is a key, or one version of a key in a bucket with versioning.
-type object struct {
-	key, version string
-	// contents are what a read may return; nil stands for "no such object". There are several
-	// after a request whose outcome is unknown.
-	contents [][]byte
-	stripes  []*liveStripe
-	busy     bool // a request for it is in flight
-}
-
-type liveStripe struct {
-	ashlar.Stripe
-	of    *object
-	since time.Time
-}
-
-func (o *object) String() string { return bucket + "/" + o.key }
-
-// live reports whether the object certainly exists.
-func (o *object) live() bool { return len(o.stripes) > 0 }
-
-func (m *model) protect(o *object, stored store.Object) {
-	for _, x := range stored.Extents {
-		for s := range x.Stripes(stored.Bucket, o.key, 0, x.Bytes) {
-			live := &liveStripe{s, o, time.Now()}
-			m.stripes[s.ID], o.stripes = live, append(o.stripes, live)
-		}
-	}
-}
-
-// doubt adds the outcome of a request that is about to be sent.
-func (m *model) doubt(o *object, content []byte) {
-	for _, s := range o.stripes {
-		delete(m.stripes, s.ID)
-	}
-	o.stripes, o.contents = nil, append(o.contents, content)
-}
+// Consistent is the property of what clients see.
+const Consistent Property = "(h) responses agree with one order of the requests"
 
 type body struct {
 	*bytes.Reader
 	sum [md5.Size]byte
+	// stall, if set, holds the end of the request back after the last byte is stored.
+	stall func()
 }
 
-func (b body) Bytes() int64                      { return b.Size() }
-func (b body) Algorithm() string                 { return "" }
-func (b body) Sums() ([16]byte, *store.Checksum) { return b.sum, nil }
+func newBody(content []byte) body {
+	return body{Reader: bytes.NewReader(content), sum: md5.Sum(content)}
+}
 
-// request sends one random request and waits for it.
+func (b body) Bytes() int64      { return b.Size() }
+func (b body) Algorithm() string { return "" }
+
+func (b body) Sums() ([16]byte, *store.Checksum) {
+	if b.stall != nil {
+		b.stall()
+	}
+	return b.sum, nil
+}
+
+func randomContent(r *rand.Rand, size int) []byte {
+	content := make([]byte, size)
+	for i := range content {
+		if i < contentMin || i%7 == 0 {
+			content[i] = byte(r.Uint32())
+		}
+	}
+	return content
+}
+
+func someContent(r *rand.Rand) []byte {
+	return randomContent(r, oneOf(r, 1+r.IntN(smallMax), 1+r.IntN(smallMax), stripeBytes, 1+r.IntN(3*stripeBytes), 1+r.IntN(3*stripeBytes)))
+}
+
+// request sends one random request, or a few that belong together, and waits for the responses.
 func (w *world) request(r *rand.Rand) {
-	n := r.IntN(10)
+	defer w.readFeed()
+	g, n := oneOf(r, w.gateways...), r.IntN(20)
 	var o *object
-	if n >= 5 {
+	if n >= 8 {
 		o = w.acquire(r.Uint32())
 	}
+	if o != nil {
+		defer w.release(o)
+	}
 	switch {
+	case n == 0:
+		w.stepUpload(g, r)
+	case n == 1:
+		_ = w.list(g, 2+r.IntN(8)) // it may fail; what it must not do, list checks
+	case n == 8:
+		w.race(r, o)
 	case o == nil:
 		w.put(r, nil)
-		return
-	case n < 7:
-		_ = w.get(o) // it may fail; what it must not do, get checks
-	case n < 8:
-		w.put(r, o)
+	case n == 9:
+		w.copy(g, r, o)
+	case n < 14:
+		_ = w.getVia(g, o) // the same
 	default:
-		_ = w.delete(o) // the model keeps both outcomes
+		w.alter(g, r, o)
 	}
-	w.release(o)
+}
+
+// alter overwrites, deletes, tags or locks an object.
+func (w *world) alter(g *gateway, r *rand.Rand, o *object) {
+	switch r.IntN(3) {
+	case 0:
+		w.put(r, o)
+	case 1:
+		w.mark(g, r, o)
+	default:
+		if !w.deleteLocked(g, o) {
+			_ = w.deleteVia(g, o) // the model keeps both outcomes
+		}
+	}
 }
 
 // acquire returns an object without a request in flight, or nil.
@@ -133,89 +133,219 @@ func (w *world) count(what string, err error) {
 	w.result.Counts.Requests[what]++
 }
 
-// put writes a new key, or over an object.
-func (w *world) put(r *rand.Rand, over *object) {
-	content := make([]byte, oneOf(r, 1+r.IntN(smallMax), 1+r.IntN(smallMax), stripeBytes, 1+r.IntN(3*stripeBytes), 1+r.IntN(3*stripeBytes)))
-	for i := 0; i < len(content); i += 7 {
-		content[i] = byte(r.Uint32())
+// newKey returns a key that no request has named. The caller holds mu.
+func (w *world) newKey() string {
+	if w.model.keys++; w.model.keys%4 == 0 {
+		return fmt.Sprint(expiringPrefix, w.model.keys)
 	}
-	w.mu.Lock()
-	o := over
-	if o == nil || w.shape.Versioned {
-		w.model.keys++
-		o = &object{key: fmt.Sprint("k", w.model.keys), contents: [][]byte{nil}, busy: true}
-		if over != nil && over.version != "" {
-			o.key = over.key
-		}
-		w.model.objects = append(w.model.objects, o)
-		defer w.release(o)
-	}
-	w.model.doubt(o, content)
-	w.mu.Unlock()
-	ctx, cancel := context.WithTimeout(w.ctx, requestTimeout)
-	defer cancel()
-	stored, err := w.s3.PutObject(ctx, &store.PutRequest{Bucket: bucket, Key: o.key, Owner: account}, body{bytes.NewReader(content), md5.Sum(content)})
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.count("PUT", err)
-	if err != nil {
-		w.checkError("PUT", o, err)
-		if w.shape.Versioned { // without its id the version cannot be asked for
-			w.model.objects = slices.DeleteFunc(w.model.objects, func(x *object) bool { return x == o })
-		}
-		return
-	}
-	o.contents, o.version = [][]byte{content}, stored.Version
-	w.model.protect(o, stored)
-	w.checkAcknowledged(o)
+	return fmt.Sprint("k", w.model.keys)
 }
 
-func (w *world) delete(o *object) error {
+// write is a request that gives a key its content.
+type write struct {
+	method  string
+	content []byte
+	// It replaces over, which the caller has acquired. Otherwise it writes key, or a new key.
+	over *object
+	key  string
+	// slow is how much longer than other requests it may take.
+	slow time.Duration
+	// old says that its pieces may have been stored long before the response.
+	old  bool
+	send func(ctx context.Context, key string) (store.Object, error)
+}
+
+// write sends the request, and enters its outcome in the model.
+func (w *world) write(req write) error {
 	w.mu.Lock()
-	w.model.doubt(o, nil)
+	o := req.over
+	if o == nil || w.shape.Versioned {
+		if o != nil && o.version != "" {
+			req.key = o.key
+		} else if req.key == "" {
+			req.key = w.newKey()
+		}
+		o = w.model.add(req.key)
+		defer w.release(o)
+	}
+	w.model.doubt(o, req.content)
+	recoveries := w.model.recoveries
 	w.mu.Unlock()
-	ctx, cancel := context.WithTimeout(w.ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(w.ctx, requestTimeout+req.slow)
 	defer cancel()
-	_, err := w.s3.DeleteObject(ctx, bucket, o.key, o.version, account, store.Conditions{})
+	stored, err := req.send(ctx, o.key)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.count("DELETE", err)
+	w.count(req.method, err)
 	if err != nil {
-		w.checkError("DELETE", o, err)
+		w.checkWriteError(req.method, o, err)
+		if w.shape.Versioned { // without its id the version cannot be asked for
+			w.model.remove(o)
+		}
 		return err
 	}
-	o.contents = [][]byte{nil}
+	if o.version = stored.Version; !w.shape.Versioned {
+		o.version = ""
+	}
+	if w.model.settle(o, recoveries, req.content) {
+		w.model.protect(o, stored)
+		if !req.old {
+			w.checkAcknowledged(o)
+		}
+	}
 	return nil
 }
 
-// get reads an object and compares the response with the model. A correct 404 is no error.
-func (w *world) get(o *object) error {
-	ctx, cancel := context.WithTimeout(w.ctx, requestTimeout)
+// put writes a new key, or over an object.
+func (w *world) put(r *rand.Rand, over *object) {
+	_ = w.putKey(r, write{over: over}) // the model keeps both outcomes
+}
+
+// putKey sends a random content to the target of a write.
+func (w *world) putKey(r *rand.Rand, req write) error {
+	g, encryption := oneOf(r, w.gateways...), w.someEncryption(r)
+	req.method, req.content = "PUT", someContent(r)
+	req.send = func(ctx context.Context, key string) (store.Object, error) {
+		return g.PutObject(ctx, &store.PutRequest{Bucket: bucket, Key: key, Owner: account, Encryption: encryption}, newBody(req.content))
+	}
+	return w.write(req)
+}
+
+// copy copies an object to a new key, or onto itself, which may keep its stripes.
+func (w *world) copy(g *gateway, r *rand.Rand, source *object) {
+	w.mu.Lock()
+	live, content, recoveries := source.live(), source.contents[0], w.model.recoveries
+	w.mu.Unlock()
+	if !live {
+		return
+	}
+	req := &store.CopyRequest{Put: store.PutRequest{Bucket: bucket, Owner: account, Encryption: w.someEncryption(r)}, Replace: true}
+	req.Source.Bucket, req.Source.Key, req.Source.Version = bucket, source.key, source.version
+	ctx, cancel := w.requestContext()
 	defer cancel()
-	var content []byte
-	found, err := w.s3.HeadObject(ctx, bucket, o.key, o.version)
-	if errors.Is(err, store.ErrNoSuchKey) || errors.Is(err, store.ErrNoSuchVersion) {
-		err = nil
-	} else if err == nil {
-		var r io.ReadCloser
-		if r, err = w.s3.OpenObject(ctx, &found, 0, found.Bytes); err == nil {
-			content, err = io.ReadAll(r)
-			r.Close()
+	found, err := g.HeadObject(ctx, bucket, source.key, source.version)
+	w.mu.Lock()
+	if err != nil {
+		w.checkExisting("HEAD", source, err)
+	}
+	undisturbed := w.model.undisturbed(recoveries)
+	w.mu.Unlock()
+	if req.Found = &found; err != nil || !undisturbed {
+		return
+	}
+	copying := write{method: "copy", content: content, send: func(ctx context.Context, key string) (store.Object, error) {
+		req.Put.Key = key
+		return g.CopyObject(ctx, req)
+	}}
+	if r.IntN(3) == 0 {
+		copying.over, copying.old = source, true
+	}
+	_ = w.write(copying) // the model keeps both outcomes
+}
+
+func (w *world) delete(o *object) error { return w.deleteVia(w.gateways[0], o) }
+
+// deleteVia deletes an object whatever locks it has.
+func (w *world) deleteVia(g *gateway, o *object) error {
+	ctx, cancel := w.requestContext()
+	defer cancel()
+	w.mu.Lock()
+	w.model.doubt(o, nil)
+	recoveries, lockable := w.model.recoveries, o.lockable
+	w.mu.Unlock()
+	if lockable {
+		_ = g.SetLegalHold(ctx, bucket, o.key, o.version, false) // if it stays, the DELETE fails
+	}
+	_, err := g.DeleteObject(ctx, bucket, o.key, o.version, account, store.Conditions{Bypass: lockable})
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.count("DELETE", err)
+	if err == nil {
+		w.model.settle(o, recoveries, nil)
+	} else if !lockable || !errors.Is(err, store.ErrLocked) {
+		w.checkError("DELETE", o, err)
+	}
+	return err
+}
+
+func notFound(err error) bool {
+	return errors.Is(err, store.ErrNoSuchKey) || errors.Is(err, store.ErrNoSuchVersion)
+}
+
+// fetch returns a version with its content, which is nil after a 404.
+func (w *world) fetch(g *gateway, o *object) (found store.Object, content []byte, err error) {
+	ctx, cancel := w.requestContext()
+	defer cancel()
+	if found, err = g.HeadObject(ctx, bucket, o.key, o.version); notFound(err) {
+		return found, nil, nil
+	} else if err != nil {
+		return found, nil, err
+	}
+	w.checkReferenced(o, found)
+	r, err := g.OpenObject(ctx, &found, 0, found.Bytes)
+	if err != nil {
+		return found, nil, err
+	}
+	defer r.Close()
+	content, err = io.ReadAll(r)
+	return found, content, err
+}
+
+// checkReferenced requires that the cluster has not deleted the stripes of a row that it serves. This
+// also covers the versions whose outcome the model does not know.
+func (w *world) checkReferenced(o *object, found store.Object) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, x := range found.Extents {
+		for s := range x.Stripes(found.Bucket, o.key, 0, x.Bytes) {
+			n := 0
+			for i := range s.Code.Pieces() {
+				key := segment.Key{Stripe: s.ID, Piece: uint8(i)}
+				if slices.ContainsFunc(w.disks, func(d *disk) bool { return d.pieces[key] != nil || !d.lost[key].IsZero() }) {
+					n++
+				}
+			}
+			if n < int(s.Code.K) {
+				w.failLocked(SafeDelete, "%v refers to stripe %v (%v), of which all but %d pieces were deleted", o, s.ID, s.Code, n)
+			}
 		}
 	}
+}
+
+// get reads an object and compares the response with the model. A correct 404 is no error.
+func (w *world) get(o *object) error { return w.getVia(w.gateways[0], o) }
+
+func (w *world) getVia(g *gateway, o *object) error {
+	found, content, err := w.fetch(g, o)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.count("GET", err)
 	switch {
 	case err != nil:
 		w.checkError("GET", o, err)
-	case slices.ContainsFunc(o.contents, func(c []byte) bool { return bytes.Equal(c, content) }):
-	case content == nil:
-		w.failLocked(HonestLoss, "GET %v returns 404, but the object was acknowledged", o)
-	default:
+	case !slices.ContainsFunc(o.contents, func(c []byte) bool { return bytes.Equal(c, content) }):
+		if content == nil {
+			w.failLocked(HonestLoss, "GET %v returns 404, but the object was acknowledged", o)
+		}
 		w.failLocked(Readable, "GET %v returns %d bytes that it must not have", o, len(content))
+	case content != nil:
+		w.checkMarks(o, found)
 	}
 	return err
+}
+
+// checkExisting is checkError for a request that gets a 404 if there is no such object.
+func (w *world) checkExisting(method string, o *object, err error) {
+	if !notFound(err) || o.live() {
+		w.checkError(method, o, err)
+	}
+}
+
+// checkWriteError is checkError for a request that may name an encryption key that is being removed.
+func (w *world) checkWriteError(method string, o *object, err error) {
+	if !errors.Is(err, store.ErrNoSuchEncryptionKey) || w.keyring == nil || w.keyring.rotations == 0 {
+		w.checkError(method, o, err)
+	}
 }
 
 // checkError accepts the errors that become a 503, or say that the disks are full.

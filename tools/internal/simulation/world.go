@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc"
 
 	"ashlar"
-	"ashlar/daemon"
 	"ashlar/daemon/client"
 	"ashlar/daemon/meta"
 	placement "ashlar/placement/client"
@@ -55,6 +54,7 @@ type world struct {
 	result Result
 
 	director
+	users
 }
 
 // newWorld starts a cluster. The returned function stops it.
@@ -72,28 +72,17 @@ func newWorld(s Scenario, log *slog.Logger) (*world, func()) {
 		w.addHost(string(rune('a'+i%s.Shape.Zones)), s.Shape.Disks)
 	}
 	w.operator = w.follow(&process{at: &node{name: "operator"}}, health.Service{})
-	p := &process{at: &w.gateway}
-	place := w.follow(p, health.Service{Role: "gateway", Name: w.gateway.name})
-	maps := place.Map
-	registry := client.NewHosts(maps).Through(ashlar.WithPacer(ctx, w.gatewayPacer), w.dialer(p))
-	place.ReportUnreachable(registry.Unreachable)
-	w.registry = registry
-	w.rows = client.NewMeta(maps, registry.Shards).Over(registry)
-	reader := daemon.NewReader(maps, registry)
-	w.s3 = store.New(w.rows, classed{client.NewStripes(maps, registry.Stripes, "").Avoid(registry.Lags).ReadWith(reader, registry)}, maps,
-		store.Options{Log: log, Day: lifecycleDay, BeginPartitionMoves: place.BeginPartitionMoves})
+	kill, free := w.startGateways()
 	return w, func() {
 		for _, h := range w.hosts {
 			w.crash(h, 0)
 		}
 		w.depose()
-		w.change(func() { p.dead = true })
+		kill()
 		cancel()
 		w.wg.Wait()
 		w.clients.Wait()
-		w.s3.Close()
-		reader.Close()
-		registry.Close()
+		free()
 	}
 }
 

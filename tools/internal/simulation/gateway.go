@@ -1,0 +1,187 @@
+package simulation
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon"
+	"ashlar/daemon/client"
+	"ashlar/daemon/wire"
+	"ashlar/placement/health"
+	"ashlar/s3gw/store"
+)
+
+// Clients is what a seed decides about them.
+type Clients struct {
+	// Gateways is the number of those that get requests, at least one.
+	Gateways int
+	// Locked gives a bucket with versioning object lock. Feed has a reader follow its changes.
+	Locked, Feed bool
+	// Encrypted gives the gateways a keyring, and has most writes use it.
+	Encrypted bool
+	// LongUploads leaves multipart uploads open until the orphan search has passed.
+	LongUploads bool
+}
+
+func newClients(r *rand.Rand, s *Scenario) Clients {
+	c := Clients{Gateways: oneOf(r, 1, 2, 2, 3), Locked: s.Shape.Versioned && r.IntN(3) > 0, Feed: r.IntN(3) == 0, LongUploads: r.IntN(12) == 0}
+	for _, e := range s.Events {
+		switch e.Kind {
+		case "old-leader":
+			c.Gateways = max(c.Gateways, 2)
+		case "rotate-keys":
+			c.Encrypted = true
+		}
+	}
+	return c
+}
+
+// users is the state of the gateways and their clients.
+type users struct {
+	gateways []*gateway // the first is world.s3
+	keyring  *keyFiles  // nil without encryption
+	reader   *feedReader
+
+	// world.mu guards the rest. Background counts the requests that neither the director nor
+	// its clients wait for. None begins once calm is set.
+	background int
+	calm       bool
+}
+
+// gateway has its own address, cluster map and connections.
+type gateway struct {
+	*store.Store
+	node     *node
+	registry *client.Hosts
+	rows     *client.Meta
+	asked    atomic.Uint64 // the host of its last call to a shard
+	close    func()
+}
+
+// startGateways returns a function that ends their processes, and one that frees them afterwards.
+func (w *world) startGateways() (kill, free func()) {
+	if w.shape.Encrypted {
+		w.keyring = newKeyFiles()
+	}
+	var all []*process
+	for i := range max(1, w.shape.Gateways) {
+		p := &process{at: &w.gateway}
+		if i > 0 {
+			p.at = &node{name: fmt.Sprint("gateway", i+1)}
+		}
+		all, w.gateways = append(all, p), append(w.gateways, w.startGateway(p))
+	}
+	first := w.gateways[0]
+	w.s3, w.registry, w.rows = first.Store, first.registry, first.rows
+	kill = func() {
+		w.change(func() {
+			for _, p := range all {
+				p.dead = true
+			}
+		})
+	}
+	return kill, func() {
+		for _, g := range w.gateways {
+			g.close()
+		}
+		if w.keyring != nil {
+			w.keyring.remove()
+		}
+	}
+}
+
+func (w *world) startGateway(p *process) *gateway {
+	place := w.follow(p, health.Service{Role: "gateway", Name: p.at.name})
+	maps := place.Map
+	registry := client.NewHosts(maps).Through(ashlar.WithPacer(w.ctx, w.gatewayPacer), w.dialer(p))
+	place.ReportUnreachable(registry.Unreachable)
+	g := &gateway{node: p.at, registry: registry}
+	g.rows = client.NewMeta(maps, func(h ashlar.HostID) (wire.Shards, error) {
+		g.asked.Store(uint64(h))
+		return registry.Shards(h)
+	}).Over(registry)
+	reader := daemon.NewReader(maps, registry)
+	opt := store.Options{Log: w.log, Day: lifecycleDay, BeginPartitionMoves: place.BeginPartitionMoves}
+	if w.keyring != nil {
+		opt.Keys = w.joinKeyring(g, place)
+	}
+	g.Store = store.New(aimed{g.rows}, classed{client.NewStripes(maps, registry.Stripes, "").Avoid(registry.Lags).ReadWith(reader, registry)}, maps, opt)
+	g.close = func() {
+		g.Close()
+		reader.Close()
+		registry.Close()
+	}
+	return g
+}
+
+func (w *world) gatewayNodes() (all []*node) {
+	for _, g := range w.gateways {
+		all = append(all, g.node)
+	}
+	return all
+}
+
+// inBackground runs requests unless the run is ending. It waits for them.
+func (w *world) inBackground(requests func()) {
+	w.mu.Lock()
+	calm := w.calm
+	w.background++
+	w.mu.Unlock()
+	if !calm {
+		requests()
+	}
+	w.mu.Lock()
+	w.background--
+	w.mu.Unlock()
+}
+
+// stopClients waits for all requests, and lets none begin by itself.
+func (w *world) stopClients() {
+	idle := func() bool {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.calm = true
+		return w.background == 0
+	}
+	w.passUntil(time.Hour, idle)
+	w.clients.Wait()
+}
+
+// finishClients ends the uploads, and checks what clients can see of a healthy cluster.
+func (w *world) finishClients() {
+	w.finishUploads()
+	w.finishFeed()
+	w.resolveDoubts()
+	w.insist(Recovery, "listing the versions", func() error { return w.list(w.gateways[0], store.ListMax) })
+}
+
+func (w *world) requestContext() (context.Context, context.CancelFunc) {
+	return context.WithTimeout(w.ctx, requestTimeout)
+}
+
+// configureBucket gives the new bucket what the clients need.
+func (w *world) configureBucket() error {
+	if w.shape.Locked {
+		if err := w.s3.SetObjectLock(w.ctx, bucket, nil); err != nil {
+			return err
+		}
+	}
+	if !w.shape.Feed {
+		return nil
+	}
+	w.reader = &feedReader{gateway: w.gateways[len(w.gateways)-1]}
+	return w.subscribe()
+}
+
+// startClients begins what lasts for the whole run.
+func (w *world) startClients() {
+	if w.shape.LongUploads {
+		w.startUpload(w.gateways[0], w.fork())
+	}
+	w.clients.Wait()
+	w.readFeed()
+}

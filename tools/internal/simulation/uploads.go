@@ -1,0 +1,216 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/store"
+	"ashlar/s3gw/store/row"
+)
+
+// Multipart uploads. All parts but the last must have 5 MiB, which is too much here: an upload has
+// several parts, and is completed with one of them.
+
+const (
+	partsMax = 3
+	// orphanNaps of napMax exceed the bound of the orphan search.
+	orphanNaps = 5
+)
+
+// upload is one that was created. world.mu guards it.
+type upload struct {
+	key, id string
+	created time.Time
+	parts   []*object // by number, from 1; version is the ETag
+	// doubtful: it may have ended, or a recovery may have undone its creation.
+	doubtful bool
+	busy     bool
+}
+
+// stepUpload starts an upload, or continues one.
+func (w *world) stepUpload(g *gateway, r *rand.Rand) {
+	w.mu.Lock()
+	i := slices.IndexFunc(w.model.uploads, func(u *upload) bool { return !u.busy })
+	if i < 0 {
+		w.mu.Unlock()
+		w.startUpload(g, r)
+		return
+	}
+	u := w.model.uploads[i]
+	u.busy = true
+	w.mu.Unlock()
+	defer w.releaseUpload(u)
+	if n := r.IntN(3); n == 0 || w.shape.LongUploads {
+		w.putPart(g, r, u)
+	} else {
+		_ = w.endUpload(g, u, n == 1) // it stays in the model
+	}
+}
+
+func (w *world) releaseUpload(u *upload) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	u.busy = false
+}
+
+func (w *world) startUpload(g *gateway, r *rand.Rand) {
+	w.mu.Lock()
+	u, recoveries := &upload{key: w.newKey(), busy: true}, w.model.recoveries
+	w.mu.Unlock()
+	for range partsMax {
+		u.parts = append(u.parts, &object{key: u.key, contents: [][]byte{nil}})
+	}
+	ctx, cancel := w.requestContext()
+	defer cancel()
+	id, err := g.CreateUpload(ctx, &store.Upload{Bucket: bucket, Key: u.key, Owner: account, Encryption: w.someEncryption(r)})
+	w.mu.Lock()
+	w.count("start of an upload", err)
+	if err != nil {
+		w.checkWriteError("starting an upload of", u.parts[0], err)
+		w.mu.Unlock()
+		return
+	}
+	u.id, u.created, u.doubtful = id, time.Now(), !w.model.undisturbed(recoveries)
+	w.model.uploads = append(w.model.uploads, u)
+	w.mu.Unlock()
+	defer w.releaseUpload(u)
+	for range 1 + r.IntN(2) {
+		w.putPart(g, r, u)
+	}
+}
+
+// putPart adds or replaces a part.
+func (w *world) putPart(g *gateway, r *rand.Rand, u *upload) {
+	number, content := 1+r.IntN(partsMax), someContent(r)
+	p := u.parts[number-1]
+	w.mu.Lock()
+	w.model.doubt(p, content)
+	recoveries := w.model.recoveries
+	w.mu.Unlock()
+	ctx, cancel := w.requestContext()
+	defer cancel()
+	var stored store.Object // the response does not say where the part is
+	part, err := g.PutPart(context.WithValue(ctx, aimKey{}, notePart(&stored)), bucket, u.key, u.id, number, newBody(content))
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.count("PUT of a part", err)
+	if err != nil {
+		w.checkUploadError("PUT of a part of", u, err)
+	} else if !u.doubtful && w.model.settle(p, recoveries, content) {
+		p.version = part.ETag
+		w.model.protect(p, stored)
+		w.checkAcknowledged(p)
+	}
+}
+
+// notePart returns a function that finds the extents of a part in its transaction.
+func notePart(stored *store.Object) func(*meta.Txn) {
+	return func(txn *meta.Txn) {
+		for _, put := range txn.Puts {
+			var m row.Part
+			if put.Key[0] == row.KindPart && row.Decode(put.Key, put.Value, &m) == nil {
+				stored.Bucket = ashlar.BucketID(put.Key[1 : row.HeaderBytes-1])
+				stored.Extents, _ = m.Extents.List()
+			}
+		}
+	}
+}
+
+func (w *world) checkUploadError(method string, u *upload, err error) {
+	if !u.doubtful || !errors.Is(err, store.ErrNoSuchUpload) {
+		w.checkError(method, u.parts[0], err)
+	}
+}
+
+// doubtUpload is called before a request that ends an upload. The caller holds mu.
+func (w *world) doubtUpload(u *upload) {
+	u.doubtful = true
+	for _, p := range u.parts {
+		w.model.doubt(p, nil)
+	}
+}
+
+// endUpload completes an upload if that is wanted and it certainly has a part. Otherwise it aborts it.
+func (w *world) endUpload(g *gateway, u *upload, complete bool) (err error) {
+	w.mu.Lock()
+	i, recoveries, doubtful := slices.IndexFunc(u.parts, (*object).live), w.model.recoveries, u.doubtful
+	var chosen object
+	if i >= 0 {
+		chosen = *u.parts[i]
+	}
+	w.doubtUpload(u)
+	w.mu.Unlock()
+	if complete && i >= 0 {
+		err = w.write(write{method: "completion of an upload", content: chosen.contents[0], key: u.key, old: true, send: func(ctx context.Context, key string) (store.Object, error) {
+			o, err := g.CompleteUpload(ctx, bucket, key, u.id, []store.CompletePart{{Number: i + 1, ETag: chosen.version}}, nil, store.Conditions{})
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			if err != nil && !w.model.undisturbed(recoveries) { // the upload or the part may be gone
+				err = ashlar.E("simulation", key, ashlar.Unavailable, err)
+			}
+			return o, err
+		}})
+	} else {
+		ctx, cancel := w.requestContext()
+		defer cancel()
+		err = g.AbortUpload(ctx, bucket, u.key, u.id)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !complete || i < 0 {
+		if errors.Is(err, store.ErrNoSuchUpload) && (doubtful || !w.model.undisturbed(recoveries)) {
+			err = nil
+		}
+		if w.count("abort of an upload", err); err != nil {
+			w.checkError("aborting an upload of", u.parts[0], err)
+		}
+	}
+	if err == nil {
+		w.model.uploads = slices.DeleteFunc(w.model.uploads, func(x *upload) bool { return x == u })
+	}
+	return err
+}
+
+// abortUploads aborts the open uploads of some keys, also those that the model does not know.
+func (w *world) abortUploads(of func(key string) bool) error {
+	ctx, cancel := w.requestContext()
+	defer cancel()
+	open, _, _, err := w.s3.ListUploads(ctx, bucket, "", "", "", "", store.ListMax)
+	for _, up := range open {
+		if !of(up.Key) {
+			continue
+		}
+		w.mu.Lock()
+		for _, u := range w.model.uploads {
+			if u.id == up.ID {
+				w.doubtUpload(u)
+			}
+		}
+		w.mu.Unlock()
+		err = errors.Join(err, w.s3.AbortUpload(ctx, bucket, up.Key, up.ID))
+	}
+	return err
+}
+
+// finishUploads completes and reads the uploads that are open, in some runs only days later.
+func (w *world) finishUploads() {
+	uploads := slices.Clone(w.model.uploads)
+	for n := 0; w.shape.LongUploads && len(uploads) > 0 && n < orphanNaps && !w.failed(); n++ {
+		w.nap(napMax)
+		w.pass(afterNap + 100*w.shape.DiskDelay + 10*w.shape.MoveDelay)
+	}
+	for _, u := range uploads {
+		w.insist(Recovery, "ending an upload of "+u.key, func() error { return w.endUpload(w.gateways[0], u, true) })
+		for _, o := range w.model.objects {
+			if o.key == u.key {
+				w.insist(Readable, "GET "+o.String(), func() error { return w.get(o) })
+			}
+		}
+	}
+	w.insist(Recovery, "aborting the other uploads", func() error { return w.abortUploads(func(string) bool { return true }) })
+}
