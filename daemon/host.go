@@ -220,12 +220,12 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 		Dir: filepath.Join(h.cfg.Dir, "scrub"), Period: time.Duration(h.cfg.ScrubPeriod), BytesPerSecond: h.cfg.ScrubBytes,
 		Report: h.missed, Log: h.log,
 	})
+	h.census = h.newCensus()
 	h.roll = rollcall.New(rollcall.Config{
 		Dir: filepath.Join(h.cfg.Dir, "rollcall"), Maps: h.place.Map, Heard: h.place.Heard, Dial: h.registry.Pieces, Missing: h.forgotten,
-		Ours: h.lookForOrphans, Untried: h.untried, Shares: h.sharesRebuilds,
+		Ours: h.lookForOrphans, Untried: h.untried, Shares: h.census.TakesPart,
 		Settle: time.Duration(h.cfg.MissingAfter), Period: time.Duration(h.cfg.MissingPeriod), Log: h.log, FS: h.machine.FS,
 	})
-	h.census = h.newCensus()
 	pool := buffer.NewPool()
 	rebuild := pool.Share(h.cfg.BufferBytes / 4)
 	h.mover = h.newMover(rebuild)
@@ -403,7 +403,8 @@ func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.
 	h.repairs.Store(repairs)
 	h.coord = stripe.New(stripe.Config{
 		Local: h.id, Maps: h.place.Map, Dial: h.disksOf, Missed: repairs.Add, HandedOff: repairs.Add,
-		Memory: memory, Cache: pool.Share(cacheBytes), Log: h.log, WideCells: h.noOlderHost,
+		Memory: memory, Cache: pool.Share(cacheBytes), Log: h.log,
+		WideCells: func() bool { return h.place.Map().Supports(topology.Level3) },
 	})
 	h.Stripes = h.coord
 	h.serving.Store(h.coord)

@@ -29,12 +29,6 @@ func (h *Host) newJournal(pool *buffer.Pool) func(*replica.Tenure) {
 	return w.Lead
 }
 
-// noOlderHost reports whether no host can be running version 1 or 2.
-func (h *Host) noOlderHost() bool {
-	w := h.journal.Load()
-	return w != nil && w.NoOlderHost()
-}
-
 // startJournal returns the metadata as the trash worker must see it.
 func (h *Host) startJournal(run context.Context) meta.Store {
 	w := h.journal.Load()

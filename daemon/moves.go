@@ -63,12 +63,6 @@ func (h *Host) untried() map[ashlar.GroupID]int {
 	return nil
 }
 
-// sharesRebuilds reports whether a host takes its share of a rebuild. The releases that do are
-// those that take part in the data check.
-func (h *Host) sharesRebuilds(ctx context.Context, id ashlar.HostID) bool {
-	return h.census.TakesPart(ctx, id)
-}
-
 // busy reports whether repair and moves should yield to clients that read or write through this
 // host. Hard disks need none of that: their scheduler lets clients go first.
 func (h *Host) busy() bool {

@@ -48,6 +48,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/internal/level"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/rollcall"
 	"ashlar/daemon/stripe"
@@ -103,8 +104,9 @@ type Config struct {
 
 // Census counts for one host. It is safe for concurrent use.
 type Census struct {
-	cfg  Config
-	beat chan *health.CheckRequest // of capacity 1: a heartbeat of a leader of shard 0
+	cfg    Config
+	levels *level.Hosts
+	beat   chan *health.CheckRequest // of capacity 1: a heartbeat of a leader of shard 0
 
 	mu struct {
 		sync.Mutex
@@ -131,7 +133,7 @@ func New(cfg Config) *Census {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	c := &Census{cfg: cfg, beat: make(chan *health.CheckRequest, 1)}
+	c := &Census{cfg: cfg, levels: &level.Hosts{Dial: cfg.Dial}, beat: make(chan *health.CheckRequest, 1)}
 	c.mu.tables = map[tableID]*table{}
 	c.mu.runs = map[wire.CountRequest]*run{}
 	return c

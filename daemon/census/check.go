@@ -91,25 +91,16 @@ func (c *Census) check(ctx context.Context, m *topology.Map, id ashlar.ID, able 
 
 // checkers returns this host and those of the others that take part in checks.
 func (c *Census) checkers(ctx context.Context, able []ashlar.HostID) []ashlar.HostID {
-	hosts := slices.Clone(able)
-	var wg sync.WaitGroup
-	for i, id := range able {
-		wg.Go(func() {
-			if !c.TakesPart(ctx, id) {
-				hosts[i] = c.cfg.Self()
-			}
-		})
-	}
-	wg.Wait()
+	hosts := slices.DeleteFunc(slices.Clone(able), func(id ashlar.HostID) bool { return !c.TakesPart(ctx, id) })
 	hosts = append(hosts, c.cfg.Self())
 	slices.Sort(hosts)
 	return slices.Compact(hosts)
 }
 
-// TakesPart reports whether a host responds that it takes part in checks.
+// TakesPart reports whether a host's feature level includes the data check. Such a host also takes
+// its share of a rebuild.
 func (c *Census) TakesPart(ctx context.Context, id ashlar.HostID) bool {
-	_, err := c.call(ctx, id, request{})
-	return err == nil
+	return c.levels.Of(ctx, c.cfg.Maps().Host(id)) >= topology.Level3
 }
 
 // await repeats a request until its reply is done. If the host fails, this one takes over.

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"ashlar"
+	"ashlar/daemon/internal/level"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 )
@@ -340,7 +341,7 @@ func (c *Census) list(ctx context.Context, h *topology.Host, req wire.ListReques
 		call, cancel := context.WithTimeout(ctx, callMax)
 		lists, err = counter.ListPieces(call, req)
 		cancel()
-		if err == nil || ashlar.Is(err, ashlar.Invalid) {
+		if err == nil || level.Lacks(h, topology.Level2, err) {
 			break
 		}
 	}
@@ -353,7 +354,7 @@ func (s *share) skip(ctx context.Context, h *topology.Host, err error) {
 		return
 	}
 	s.mu.Lock()
-	s.deaf[h.ID], s.old[h.ID] = true, ashlar.Is(err, ashlar.Invalid)
+	s.deaf[h.ID], s.old[h.ID] = true, level.Lacks(h, topology.Level2, err)
 	s.mu.Unlock()
 	s.tally.add(func(c *wire.Count) { note(c, h, err) })
 }
@@ -361,7 +362,7 @@ func (s *share) skip(ctx context.Context, h *topology.Host, err error) {
 // note tells a host that is of a version that does not count from one that is silent.
 func note(c *wire.Count, h *topology.Host, err error) {
 	list := &c.Silent
-	if ashlar.Is(err, ashlar.Invalid) {
+	if level.Lacks(h, topology.Level2, err) {
 		list = &c.Old
 	}
 	if !slices.Contains(*list, h.Name) {

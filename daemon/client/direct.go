@@ -4,14 +4,11 @@ import (
 	"context"
 	"errors"
 	"io"
-	"time"
 
 	"ashlar"
 	"ashlar/daemon/wire"
+	"ashlar/placement/topology"
 )
-
-// olderFor is how long reads go through coordinators after a host rejected a direct read.
-const olderFor = time.Minute
 
 // Reader reads objects from the hosts of their pieces, without a coordinator in between. It may
 // decline or fail any request.
@@ -20,7 +17,7 @@ type Reader interface {
 	Close()
 }
 
-// ReadWith makes reads try direct first, while hosts has seen no host of an older release. What
+// ReadWith makes reads try direct first, while the map of hosts has feature level 3 or later. What
 // it does not deliver is read through a coordinator. A nil reader changes nothing.
 func (s *Stripes) ReadWith(direct Reader, hosts *Hosts) *Stripes {
 	s.direct, s.hosts = direct, hosts
@@ -32,7 +29,7 @@ func (r *resuming) openDirect() bool {
 	if r.s.direct == nil || r.relayed {
 		return false
 	}
-	if seen := r.s.hosts.older.Load(); seen != nil && time.Since(*seen) < olderFor {
+	if m := r.s.hosts.maps(); m == nil || !m.Supports(topology.Level3) {
 		return false
 	}
 	tell := wire.RecorderOf(r.ctx).Begin(wire.Step{Kind: wire.StepOpen})
@@ -60,9 +57,5 @@ func (h *Hosts) ReadPiece(ctx context.Context, id ashlar.HostID, r wire.PieceRea
 	if !ok {
 		return unknown(id, errors.New("it does not serve pieces to gateways"))
 	}
-	if err = reader.ReadPiece(ctx, r, dst); ashlar.Is(err, ashlar.Invalid) || ashlar.Is(err, ashlar.Denied) {
-		now := time.Now()
-		h.older.Store(&now)
-	}
-	return err
+	return reader.ReadPiece(ctx, r, dst)
 }

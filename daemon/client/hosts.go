@@ -14,7 +14,6 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -47,7 +46,6 @@ type Hosts struct {
 
 	pulses pulses
 	links  links
-	older  atomic.Pointer[time.Time] // when a host last rejected a direct read
 }
 
 // remote is what is kept about a host of another process. It is replaced when

@@ -168,6 +168,7 @@ type option func(*topology.Settings, *Config)
 func newCluster(t testing.TB, disks int, options ...option) *cluster {
 	k := &cluster{hosts: map[ashlar.HostID]*memHost{}}
 	m := &topology.Map{
+		Level: topology.Level3,
 		Epoch: 1,
 		Settings: topology.Settings{
 			Large: ashlar.Code{K: 8, M: 4}, Small: ashlar.Code{K: 1, M: 2},

@@ -87,9 +87,6 @@ func (c *shardsClient) get(ctx context.Context, shard ashlar.ShardID, key []byte
 	if err != nil {
 		return meta.Row{}, meta.Seen{}, c.transportError("meta: get", err)
 	}
-	if err := c.checkGuard(ctx, shard, at, reply.DemandsMet, reply.Failure); err != nil {
-		return meta.Row{}, meta.Seen{}, err
-	}
 	if reply.Failure != nil {
 		return meta.Row{}, seenFromPB(reply.Seen), errorOf(reply.Failure, shard)
 	}
@@ -115,9 +112,6 @@ func (c *shardsClient) scan(ctx context.Context, shard ashlar.ShardID, req meta.
 	reply, err := c.rpc.Scan(ctx, m)
 	if err != nil {
 		return meta.ScanPage{}, meta.Seen{}, c.transportError("meta: scan", err)
-	}
-	if err := c.checkGuard(ctx, shard, at, reply.DemandsMet, reply.Failure); err != nil {
-		return meta.ScanPage{}, meta.Seen{}, err
 	}
 	if reply.Failure != nil {
 		return meta.ScanPage{}, seenFromPB(reply.Seen), errorOf(reply.Failure, shard)

@@ -3,12 +3,12 @@ package wire
 import (
 	"context"
 
-	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire/shardspb"
 )
 
-// demandsOf returns what a call demands beside its arguments, nil for nothing.
+// demandsOf returns what a call demands beside its arguments, nil for nothing. Versions 1 and
+// 2 ignore it. Every guard holds there, because no partition moves below feature level 3.
 func demandsOf(ctx context.Context) *shardspb.Demands {
 	g, journaled := meta.GuardOf(ctx), meta.Journaled(ctx)
 	if g.Key == nil && !journaled {
@@ -25,19 +25,4 @@ func withDemands(ctx context.Context, d *shardspb.Demands) context.Context {
 		ctx = meta.WithJournaled(ctx, true)
 	}
 	return ctx
-}
-
-// checkGuard reads the guard of a call after a host of an older release has ignored it.
-func (c *shardsClient) checkGuard(ctx context.Context, shard ashlar.ShardID, at *shardspb.At, checked bool, f *shardspb.Failure) error {
-	g := meta.GuardOf(ctx)
-	if g.Key == nil || checked || f != nil && ashlar.Kind(f.Kind) != ashlar.NotFound {
-		return nil
-	}
-	switch _, _, err := c.get(meta.WithGuard(ctx, meta.Guard{}), shard, g.Key, at); {
-	case err != nil && !ashlar.Is(err, ashlar.NotFound):
-		return err
-	case (err == nil) != g.Exists:
-		return &meta.ConditionError{}
-	}
-	return nil
 }

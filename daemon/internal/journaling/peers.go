@@ -15,16 +15,13 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ashlar"
+	"ashlar/daemon/internal/level"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/replica"
 	"ashlar/daemon/meta/trash"
-	"ashlar/daemon/wire"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
-
-// Probe is the request of wire.Checker to which every host that knows the journal responds.
-const Probe = `{"Journal":1}`
 
 const probesMax = 16
 
@@ -40,8 +37,6 @@ type peers struct {
 type releases struct {
 	// ready: every host that is up knows the journal. all: so do the others.
 	ready, all bool
-	// members: so do all that are not out.
-	members bool
 	// older and silent each name a host that is up, if there is one.
 	older, silent string
 }
@@ -59,12 +54,6 @@ func (p *peers) set(found releases) {
 		close(p.changed)
 		p.found, p.changed = found, make(chan struct{})
 	}
-}
-
-// NoOlderHost reports whether every host that is not out is known to run a release after version 2.
-func (w *Writer) NoOlderHost() bool {
-	found, _ := w.peers.get()
-	return found.members
 }
 
 // awaitPeers returns when a journal may begin. Responses do not wait for that longer than a moment.
@@ -94,15 +83,14 @@ func (s *session) awaitPeers(ctx context.Context) error {
 	}
 }
 
-// watchPeers asks each run of each host once, until ctx ends.
+// watchPeers follows the feature levels of the hosts until ctx ends.
 func (w *Writer) watchPeers(ctx context.Context) {
-	knows := map[ashlar.BootID]bool{}
+	levels := &level.Hosts{Dial: w.cfg.Dial}
 	for pause := pauseMin; ; {
 		mapChanged := w.cfg.MapChanged()
 		var again <-chan time.Time
 		if m := w.cfg.Maps(); m.Formed() {
-			var found releases
-			found, knows = w.probe(ctx, m, knows)
+			found := w.releases(ctx, m, levels)
 			w.peers.set(found)
 			if err := w.guard(ctx, m, found); err != nil || found.silent != "" {
 				if pause = min(2*pause, callMax); pause == callMax {
@@ -123,51 +111,31 @@ func (w *Writer) watchPeers(ctx context.Context) {
 	}
 }
 
-func (w *Writer) probe(ctx context.Context, m *topology.Map, before map[ashlar.BootID]bool) (releases, map[ashlar.BootID]bool) {
-	errs := make([]error, len(m.Hosts))
+func (w *Writer) releases(ctx context.Context, m *topology.Map, levels *level.Hosts) releases {
+	of := make([]topology.Level, len(m.Hosts))
 	var g errgroup.Group
 	g.SetLimit(probesMax)
 	for i, h := range m.Hosts {
-		if _, asked := before[h.Boot]; !asked && h.State == topology.HostUp && h.ID != w.cfg.Self {
-			g.Go(func() error { errs[i] = w.ask(ctx, h.ID); return nil })
+		if h.ID == w.cfg.Self {
+			of[i] = topology.CurrentLevel()
+		} else if of[i] = h.Level; h.Level == 0 {
+			g.Go(func() error { of[i] = levels.Of(ctx, &h); return nil })
 		}
 	}
-	_ = g.Wait() // the errors are in errs
-	found, now := releases{all: true, members: true}, map[ashlar.BootID]bool{}
+	_ = g.Wait() // none fails
+	found := releases{all: true}
 	for i, h := range m.Hosts {
-		knows, asked := before[h.Boot]
-		up := h.State == topology.HostUp
-		if !asked && up {
-			knows = errs[i] == nil
-			asked = knows || ashlar.Is(errs[i], ashlar.Invalid)
-		}
-		if asked {
-			now[h.Boot] = knows
-		}
-		found.members = found.members && (knows || h.State == topology.HostOut)
-		if found.all = found.all && knows; up && !knows && asked {
-			found.older = h.Name
-		} else if up && !knows {
+		found.all = found.all && of[i] >= topology.Level3
+		switch {
+		case h.State != topology.HostUp:
+		case of[i] == 0:
 			found.silent = h.Name
+		case of[i] < topology.Level3:
+			found.older = h.Name
 		}
 	}
 	found.ready = found.older == "" && found.silent == ""
-	return found, now
-}
-
-func (w *Writer) ask(ctx context.Context, id ashlar.HostID) error {
-	host, err := w.cfg.Dial(id)
-	if err != nil {
-		return err
-	}
-	checker, ok := host.(wire.Checker)
-	if !ok {
-		return ashlar.E("journal: probe", id.String(), ashlar.Invalid, nil)
-	}
-	ctx, cancel := context.WithTimeout(ctx, firstWait)
-	defer cancel()
-	_, err = checker.CheckStripes(ctx, []byte(Probe))
-	return err
+	return found
 }
 
 // guardRow returns the trash row that keeps older releases from freeing the journal.

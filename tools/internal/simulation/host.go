@@ -32,7 +32,6 @@ type host struct {
 
 	down      int  // the number of events that keep it switched off
 	destroyed bool // it never runs again
-	older     bool // it responds to questions about its release as an older one does
 	run       *process
 	ended     chan struct{} // closed when the last process has ended
 }

@@ -29,6 +29,7 @@ type node struct {
 	serving *process // nil: connections are refused
 	dark    int      // the number of events that make it drop all packets
 	hung    int      // the number of events that keep its process from running
+	older   bool     // its heartbeats report the feature level of version 2
 }
 
 // cut drops the requests from some nodes to others, and the responses too if it is lossy.
@@ -165,12 +166,6 @@ func (c *conn) CountStripes(ctx context.Context, req wire.CountRequest) (wire.Co
 }
 
 func (c *conn) CheckStripes(ctx context.Context, req []byte) ([]byte, error) {
-	c.w.mu.Lock()
-	older := c.to.older
-	c.w.mu.Unlock()
-	if older {
-		return nil, ashlar.E("check-stripes", c.to.name, ashlar.Invalid, nil)
-	}
 	return returning(ctx, c.http, func(h *daemon.Host) ([]byte, error) { return h.CheckStripes(ctx, req) })
 }
 
