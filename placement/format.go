@@ -19,9 +19,10 @@ import (
 //	format  prefix       leads
 //	1       none         every release
 //	2       "changes "   version 2 and later
-//	3       "format 3 "  this release and later
-//	4       "format 4 "  this release and later
-//	5       "format 5 "  this release and later
+//	3       "format 3 "  version 3 and later
+//	4       "format 4 "  version 3 and later
+//	5       "format 5 "  version 3 and later
+//	6       "format 6 "  version 4 and later
 var claimFormats = map[int]struct{ prefix, remedy string }{
 	topology.FormatMoves: {changesPrefix, "version 1 cannot use this cluster map: start a newer release, " +
 		"let moves finish, resume them, set their budget to the default, and cancel drains"},
@@ -29,7 +30,8 @@ var claimFormats = map[int]struct{ prefix, remedy string }{
 		"and end the maintenance of all hosts"},
 	topology.FormatRecovery: {"format 4 ", "versions 1 and 2 cannot use this cluster map: start a newer release, " +
 		"and let ashlar recover finish"},
-	topology.FormatClasses: {"format 5 ", "versions 1 and 2 cannot use this cluster map: start a newer release"},
+	topology.FormatClasses:    {"format 5 ", "versions 1 and 2 cannot use this cluster map: start a newer release"},
+	topology.FormatGeneration: {"format 6 ", "versions 1 to 3 cannot use the cluster map after a recovery of metadata: start a newer release"},
 }
 
 // cutFormat splits a value of keyScheduler into its format and the mandate.

@@ -99,7 +99,7 @@ func (m *Member) lead(changed <-chan struct{}, term uint64) error {
 	}
 	if current != nil {
 		m.maps.put(current, c.encoded)
-		c.mapFormat = current.Format()
+		c.mapFormat = current.LeaderFormat()
 	}
 	if m.etcd != nil {
 		if err := m.readRoster(ctx); err != nil {
@@ -252,7 +252,7 @@ func (s *scheduler) commit(ctx context.Context) error {
 		}
 		return nil
 	}
-	s.claim.mapFormat = next.Format()
+	s.claim.mapFormat = next.LeaderFormat()
 	if err := s.claim.write(ctx, next); err != nil {
 		return err
 	}

@@ -238,6 +238,9 @@ func (b *beat) request(r Report, full bool) *wire.HeartbeatRequest {
 		Moves: wire.FromMoves(r.Moves), Service: b.c.describe(), Number: b.number,
 		UnreadableIds: r.UnreadableIDs, Check: wire.FromCheck(r.Check), ShardsHeld: uint32(r.ShardsHeld),
 	}
+	if m := b.c.Map(); m != nil {
+		req.GenerationSeen = m.Generation
+	}
 	for _, sh := range r.Shards {
 		req.Shards = append(req.Shards, &wire.ShardReport{
 			Shard: uint32(sh.Shard), Index: sh.Index, Leader: uint64(sh.Leader),

@@ -16,8 +16,11 @@ import (
 // forgottenMax bounds how far the memory of a host may be ahead.
 const forgottenMax = 1 << 40
 
-// recall makes the epochs go on after the newest that a host has seen.
+// recall makes the epochs and generations go on after the newest that a host has seen.
 func (s *Machine) recall(hb Heartbeat) {
+	if m := s.Map(); hb.Cluster == m.Cluster && hb.Generation > m.Generation {
+		s.edit().Generation, s.urgent = hb.Generation, true
+	}
 	if s.written == nil || hb.Cluster != s.written.Cluster || hb.Seen <= s.written.Epoch || hb.Seen < s.least {
 		return
 	}

@@ -27,9 +27,12 @@ func TestForgetfulQuorum(t *testing.T) {
 	if _, err := c.m.Heartbeat(c.now, stranger); !ashlar.Is(err, ashlar.Denied) {
 		t.Errorf("an id that nobody gave: %v", err)
 	}
-	newer.Cluster, newer.Seen = old.Cluster, seen
+	newer.Cluster, newer.Seen, newer.Generation = old.Cluster, seen, 7
 	if a := c.beat(newer); a.Host != newer.Host {
 		t.Errorf("the forgotten host %v has become %v", newer.Host, a.Host)
+	}
+	if got := c.m.Current().Generation; got != 7 {
+		t.Errorf("generation %d, a host has seen 7", got)
 	}
 	if got := c.m.Current().Epoch; got <= seen {
 		t.Errorf("epoch %d again, a host has seen %d", got, seen)

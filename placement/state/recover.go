@@ -45,9 +45,15 @@ func (s *Machine) keepUnreferenced(now time.Time, run ashlar.ID) {
 	r.Created, r.Adopted = topology.KeepAll, now.Round(0)
 }
 
+// nextGeneration follows the clock, because the map may have gone back in time with the shards.
+func nextGeneration(now time.Time, last uint64) uint64 {
+	return max(last+1, uint64(max(now.UnixMicro(), 0)))
+}
+
 // restart replaces the entry of a shard. Rows may be missing from now on.
 func (s *Machine) restart(now time.Time, shard ashlar.ShardID, run ashlar.ID, sh topology.Shard) {
-	s.edit().Shards[shard] = sh
+	m := s.edit()
+	m.Shards[shard], m.Generation = sh, nextGeneration(now, m.Generation)
 	s.keepUnreferenced(now, run)
 	delete(s.shards, shard)
 	s.stirred, s.urgent = s.nextEpoch(), true

@@ -44,7 +44,7 @@ func (s *Machine) Restore(now, created time.Time, backup, run ashlar.ID, m *topo
 	next.Restore = topology.Restore{
 		Backup: backup, Run: run, Shards: uint32(len(m.Shards)), Importing: true, Created: created.Round(0), Adopted: now.Round(0),
 	}
-	next.Shards = nil
+	next.Shards, next.Generation = nil, nextGeneration(now, m.Generation)
 	next.NextReplica += replicaIDGap
 	next.NextHost += hostIDGap
 	for i := range next.Hosts {

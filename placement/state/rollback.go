@@ -52,7 +52,8 @@ func (s *Machine) AcceptRollback(now time.Time, shard ashlar.ShardID, run ashlar
 	if s.shardFacts(&f); !health.RolledBack(m, f, shard) {
 		return bad(ashlar.Denied, "it is not waiting for that: `ashlar status` names such shards with %s", health.ShardsRolledBack)
 	}
-	s.edit().Shards[shard].Committed = 0
+	m = s.edit()
+	m.Shards[shard].Committed, m.Generation = 0, nextGeneration(now, m.Generation)
 	delete(s.shards, shard)
 	s.keepUnreferenced(now, run) // they may be the only copy of objects that were rewritten since
 	// The rows of deleted objects are back, but their pieces may be freed.

@@ -225,6 +225,9 @@ func TestRollbackWaitsForTheOperator(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	if m := r.s.Map(); m.Generation != uint64(r.now.UnixMicro()) || m.LeaderFormat() != topology.FormatGeneration {
+		t.Errorf("generation %d in format %d", m.Generation, m.LeaderFormat())
+	}
 	if kept := r.s.Map().Restore; !kept.Unnamed(r.now.Add(-time.Hour), 0) || kept.Backup.IsZero() {
 		t.Errorf("pieces that lost their rows are not kept: %+v", kept)
 	}

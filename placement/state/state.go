@@ -129,6 +129,8 @@ type Heartbeat struct {
 	Checked ashlar.Epoch
 	// Seen is the epoch of the newest map that the host has.
 	Seen ashlar.Epoch
+	// Generation is that of the same map.
+	Generation uint64
 	// Shards are the metadata shards that the host leads; Lost its replicas whose
 	// data is gone or cannot be trusted.
 	Shards []ShardReport

@@ -17,9 +17,19 @@ const (
 	// FormatClasses adds storage classes, former erasure codes and bucket partitions that have
 	// moved. Hosts must know it too.
 	FormatClasses = 5
+	// FormatGeneration adds Map.Generation. Only the leader of the quorum must know it.
+	FormatGeneration = 6
 )
 
-// Format returns the format that a placement member must know to change this map.
+// LeaderFormat returns the format that a placement member must know to change this map.
+func (m *Map) LeaderFormat() int {
+	if m.Generation != 0 {
+		return FormatGeneration
+	}
+	return m.Format()
+}
+
+// Format is LeaderFormat without FormatGeneration, which says nothing about other features.
 func (m *Map) Format() int {
 	switch {
 	case m.usesFormat5():

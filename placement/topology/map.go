@@ -218,6 +218,9 @@ type Map struct {
 	NextReplica ashlar.ReplicaID
 	// Restore is zero unless the map came from a backup.
 	Restore Restore
+	// Generation grows whenever a shard may have lost rows, log indexes or request ids: with each
+	// recovery, restore and accepted rollback. It is 0 before the first one.
+	Generation uint64
 	// Revoked are the certificates that no service accepts.
 	Revoked []Revocation
 	// PartitionsMove: all services understand buckets whose partitions have split or moved. An

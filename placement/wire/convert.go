@@ -16,7 +16,7 @@ func FromMap(m *topology.Map) *Map {
 	w := &Map{
 		Cluster: bytes16(m.Cluster), Name: m.Name, Epoch: uint64(m.Epoch),
 		Settings: fromSettings(m.Settings),
-		NextHost: uint32(m.NextHost), NextReplica: uint64(m.NextReplica), Restore: fromRestore(m.Restore),
+		NextHost: uint32(m.NextHost), NextReplica: uint64(m.NextReplica), Restore: fromRestore(m.Restore), Generation: m.Generation,
 		Hosts: fromHosts(m), Revoked: fromRevoked(m.Revoked), PartitionsMove: m.PartitionsMove, PartitionsMoved: m.PartitionsMoved, Tables: fromTables(m),
 		Level:  uint32(m.Level),
 		Disks:  make([]*Disk, len(m.Disks)),
@@ -81,7 +81,7 @@ func ToMap(w *Map) (*topology.Map, error) {
 func toMap(w *Map) (*topology.Map, error) {
 	m := &topology.Map{
 		Name: w.GetName(), Epoch: ashlar.Epoch(w.GetEpoch()), Revoked: toRevoked(w.GetRevoked()),
-		NextHost: ashlar.HostID(w.GetNextHost()), NextReplica: ashlar.ReplicaID(w.GetNextReplica()),
+		NextHost: ashlar.HostID(w.GetNextHost()), NextReplica: ashlar.ReplicaID(w.GetNextReplica()), Generation: w.GetGeneration(),
 		PartitionsMove: w.GetPartitionsMove(), PartitionsMoved: w.GetPartitionsMoved(), Level: topology.Level(w.GetLevel()),
 	}
 	var err error

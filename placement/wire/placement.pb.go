@@ -507,6 +507,8 @@ type HeartbeatRequest struct {
 	Addr      string `protobuf:"bytes,7,opt,name=addr,proto3" json:"addr,omitempty"`
 	Rpc       string `protobuf:"bytes,8,opt,name=rpc,proto3" json:"rpc,omitempty"`
 	EpochSeen uint64 `protobuf:"varint,9,opt,name=epoch_seen,json=epochSeen,proto3" json:"epoch_seen,omitempty"`
+	// The generation of that map.
+	GenerationSeen uint64 `protobuf:"varint,60,opt,name=generation_seen,json=generationSeen,proto3" json:"generation_seen,omitempty"`
 	// True: disks lists every disk of the host. False: only those that changed
 	// since the heartbeat before.
 	Full  bool          `protobuf:"varint,10,opt,name=full,proto3" json:"full,omitempty"`
@@ -650,6 +652,13 @@ func (x *HeartbeatRequest) GetRpc() string {
 func (x *HeartbeatRequest) GetEpochSeen() uint64 {
 	if x != nil {
 		return x.EpochSeen
+	}
+	return 0
+}
+
+func (x *HeartbeatRequest) GetGenerationSeen() uint64 {
+	if x != nil {
+		return x.GenerationSeen
 	}
 	return 0
 }
@@ -5196,8 +5205,10 @@ type Map struct {
 	NextHost    uint32                 `protobuf:"varint,9,opt,name=next_host,json=nextHost,proto3" json:"next_host,omitempty"`
 	NextReplica uint64                 `protobuf:"varint,10,opt,name=next_replica,json=nextReplica,proto3" json:"next_replica,omitempty"`
 	// Missing unless the map came from a backup.
-	Restore *Restore      `protobuf:"bytes,11,opt,name=restore,proto3" json:"restore,omitempty"`
-	Revoked []*Revocation `protobuf:"bytes,12,rep,name=revoked,proto3" json:"revoked,omitempty"`
+	Restore *Restore `protobuf:"bytes,11,opt,name=restore,proto3" json:"restore,omitempty"`
+	// Grows with each recovery of metadata.
+	Generation uint64        `protobuf:"varint,60,opt,name=generation,proto3" json:"generation,omitempty"`
+	Revoked    []*Revocation `protobuf:"bytes,12,rep,name=revoked,proto3" json:"revoked,omitempty"`
 	// The groups are divided evenly among them. Missing: there is one, for any medium.
 	Tables          []*Table `protobuf:"bytes,15,rep,name=tables,proto3" json:"tables,omitempty"`
 	PartitionsMove  bool     `protobuf:"varint,40,opt,name=partitions_move,json=partitionsMove,proto3" json:"partitions_move,omitempty"`
@@ -5313,6 +5324,13 @@ func (x *Map) GetRestore() *Restore {
 		return x.Restore
 	}
 	return nil
+}
+
+func (x *Map) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
 }
 
 func (x *Map) GetRevoked() []*Revocation {
@@ -6551,7 +6569,8 @@ const file_placement_proto_rawDesc = "" +
 	"\fservers_left\x18\x06 \x01(\rR\vserversLeft\x1af\n" +
 	"\x11CertificatesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12;\n" +
-	"\x05value\x18\x02 \x01(\v2%.ashlar.placement.v1.CertificateReplyR\x05value:\x028\x01\"\xde\t\n" +
+	"\x05value\x18\x02 \x01(\v2%.ashlar.placement.v1.CertificateReplyR\x05value:\x028\x01\"\x87\n" +
+	"\n" +
 	"\x10HeartbeatRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -6562,7 +6581,8 @@ const file_placement_proto_rawDesc = "" +
 	"\x04addr\x18\a \x01(\tR\x04addr\x12\x10\n" +
 	"\x03rpc\x18\b \x01(\tR\x03rpc\x12\x1d\n" +
 	"\n" +
-	"epoch_seen\x18\t \x01(\x04R\tepochSeen\x12\x12\n" +
+	"epoch_seen\x18\t \x01(\x04R\tepochSeen\x12'\n" +
+	"\x0fgeneration_seen\x18< \x01(\x04R\x0egenerationSeen\x12\x12\n" +
 	"\x04full\x18\n" +
 	" \x01(\bR\x04full\x125\n" +
 	"\x05disks\x18\v \x03(\v2\x1f.ashlar.placement.v1.DiskReportR\x05disks\x12#\n" +
@@ -6914,7 +6934,7 @@ const file_placement_proto_rawDesc = "" +
 	"\bwatchers\x18\n" +
 	" \x03(\v2\x1c.ashlar.placement.v1.ServiceR\bwatchers\x12\x1d\n" +
 	"\n" +
-	"map_format\x18\x14 \x01(\rR\tmapFormat\"\x9f\x05\n" +
+	"map_format\x18\x14 \x01(\rR\tmapFormat\"\xbf\x05\n" +
 	"\x03Map\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -6927,7 +6947,10 @@ const file_placement_proto_rawDesc = "" +
 	"\tnext_host\x18\t \x01(\rR\bnextHost\x12!\n" +
 	"\fnext_replica\x18\n" +
 	" \x01(\x04R\vnextReplica\x126\n" +
-	"\arestore\x18\v \x01(\v2\x1c.ashlar.placement.v1.RestoreR\arestore\x129\n" +
+	"\arestore\x18\v \x01(\v2\x1c.ashlar.placement.v1.RestoreR\arestore\x12\x1e\n" +
+	"\n" +
+	"generation\x18< \x01(\x04R\n" +
+	"generation\x129\n" +
 	"\arevoked\x18\f \x03(\v2\x1f.ashlar.placement.v1.RevocationR\arevoked\x122\n" +
 	"\x06tables\x18\x0f \x03(\v2\x1a.ashlar.placement.v1.TableR\x06tables\x12'\n" +
 	"\x0fpartitions_move\x18( \x01(\bR\x0epartitionsMove\x12)\n" +
