@@ -30,7 +30,7 @@ const (
 // Meta is the meta.Store that everybody uses: it finds the replicas of a shard
 // in the map, remembers who led it, follows hints, and tries again within the
 // caller's deadline. Trying again is safe: reads change nothing and a
-// transaction is idempotent by its id. When the deadline passes, the error is of
+// transaction is idempotent by its id (see Commit). When the deadline passes, the error is of
 // kind Unavailable. A leader that it cannot reach is called through another host.
 // It holds no connections and starts no goroutines.
 type Meta struct {
@@ -104,16 +104,6 @@ func (m *Meta) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequ
 		return err
 	})
 	return page, err
-}
-
-// Commit implements meta.Store.
-func (m *Meta) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
-	if err := txn.Check(); err != nil {
-		return err
-	}
-	return m.do(ctx, "meta: commit", wire.Step{Kind: wire.StepCommit, Shard: shard}, func(ctx context.Context, s wire.Shards) error {
-		return s.Commit(ctx, shard, txn)
-	})
 }
 
 // do calls the leader of the shard that the step names until it gives a final answer.

@@ -23,6 +23,9 @@ type At struct {
 	Index uint64
 	// MaxAge bounds its age; 0 takes any age, as long as it is known.
 	MaxAge time.Duration
+	// OrNewest accepts the newest state if the shard has not reached Index, which is then from
+	// before a recovery. Seen.Index is less than Index in that case only.
+	OrNewest bool
 }
 
 // Seen says what state an answer is of.

@@ -41,3 +41,17 @@ func WithJournaled(ctx context.Context, wait bool) context.Context {
 
 // Journaled reports whether a call waits for the journal.
 func Journaled(ctx context.Context) bool { return ctx.Value(journaledKey{}) == true }
+
+type generationKey struct{}
+
+// WithGeneration makes calls fail as Unavailable on a host that knows of a later
+// topology.Map.Generation. Versions, indexes and request ids mean nothing across generations.
+func WithGeneration(ctx context.Context, generation uint64) context.Context {
+	return context.WithValue(ctx, generationKey{}, generation)
+}
+
+// GenerationOf returns the generation that a call is bound to, if it is.
+func GenerationOf(ctx context.Context) (generation uint64, bound bool) {
+	generation, bound = ctx.Value(generationKey{}).(uint64)
+	return generation, bound
+}

@@ -106,6 +106,9 @@ type NotLeader struct {
 	Shard ashlar.ShardID
 	// Hint is the host that leads the shard as far as the answering one knows, or zero.
 	Hint ashlar.HostID
+	// Unproposed says that a transaction never entered the log. Otherwise the host may have lost
+	// the leadership with the transaction in it.
+	Unproposed bool
 }
 
 func (e *NotLeader) Error() string {

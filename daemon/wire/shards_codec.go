@@ -32,7 +32,7 @@ func failureOf(err error) *shardspb.Failure {
 			f.Condition.Row = rowToPB(*cond.Row)
 		}
 	case errors.As(err, &leader):
-		f.NotLeader = &shardspb.Failure_NotLeader{Hint: uint32(leader.Hint)}
+		f.NotLeader = &shardspb.Failure_NotLeader{Hint: uint32(leader.Hint), Unproposed: leader.Unproposed}
 	case errors.As(err, &none):
 		f.NotLeader = &shardspb.Failure_NotLeader{NoReplica: true}
 	case errors.As(err, &e):
@@ -59,7 +59,7 @@ func errorOf(f *shardspb.Failure, shard ashlar.ShardID) error {
 	case f.NotLeader.GetNoReplica():
 		return &NoReplica{Shard: shard}
 	case f.NotLeader != nil:
-		return &NotLeader{Shard: shard, Hint: ashlar.HostID(f.NotLeader.Hint)}
+		return &NotLeader{Shard: shard, Hint: ashlar.HostID(f.NotLeader.Hint), Unproposed: f.NotLeader.Unproposed}
 	}
 	var cause error
 	if f.Message != "" {
@@ -105,12 +105,12 @@ func scanFromPB(m *shardspb.ScanRequest) meta.ScanRequest {
 }
 
 func atToPB(at meta.At) *shardspb.At {
-	return &shardspb.At{Index: at.Index, MaxAgeNs: int64(at.MaxAge)}
+	return &shardspb.At{Index: at.Index, MaxAgeNs: int64(at.MaxAge), OrNewest: at.OrNewest}
 }
 
 // atFromPB keeps a bound that makes no sense from meaning none.
 func atFromPB(m *shardspb.At) meta.At {
-	at := meta.At{Index: m.Index, MaxAge: time.Duration(m.MaxAgeNs)}
+	at := meta.At{Index: m.Index, MaxAge: time.Duration(m.MaxAgeNs), OrNewest: m.OrNewest}
 	if at.MaxAge < 0 {
 		at.MaxAge = 1
 	}

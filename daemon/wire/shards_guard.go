@@ -11,10 +11,15 @@ import (
 // 2 ignore it. Every guard holds there, because no partition moves below feature level 3.
 func demandsOf(ctx context.Context) *shardspb.Demands {
 	g, journaled := meta.GuardOf(ctx), meta.Journaled(ctx)
-	if g.Key == nil && !journaled {
+	generation, bound := meta.GenerationOf(ctx)
+	if g.Key == nil && !journaled && !bound {
 		return nil
 	}
-	return &shardspb.Demands{Guard: g.Key, GuardExists: g.Exists, Journaled: journaled}
+	d := &shardspb.Demands{Guard: g.Key, GuardExists: g.Exists, Journaled: journaled}
+	if bound {
+		d.Generation = new(generation)
+	}
+	return d
 }
 
 func withDemands(ctx context.Context, d *shardspb.Demands) context.Context {
@@ -23,6 +28,9 @@ func withDemands(ctx context.Context, d *shardspb.Demands) context.Context {
 	}
 	if d.GetJournaled() {
 		ctx = meta.WithJournaled(ctx, true)
+	}
+	if d != nil && d.Generation != nil {
+		ctx = meta.WithGeneration(ctx, *d.Generation)
 	}
 	return ctx
 }

@@ -204,7 +204,7 @@ func TestShardsFollowersTravel(t *testing.T) {
 	if err := conn.Commit(ctx, 0, txn); err != nil {
 		t.Fatal(err)
 	}
-	at := meta.At{Index: 7, MaxAge: time.Second}
+	at := meta.At{Index: 7, MaxAge: time.Second, OrNewest: true}
 	want := meta.Seen{Index: 8, Age: time.Second + 1}
 	if row, seen, err := conn.GetAt(ctx, 0, []byte("k"), at); err != nil || string(row.Value) != "v" || seen != want {
 		t.Errorf("%q %+v %v", row.Value, seen, err)

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,8 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/placement/topology"
+	"ashlar/s3gw/store/row"
 )
 
 // commitAttemptTimeout bounds one try of a commit; the next one carries the
@@ -31,8 +34,10 @@ func (e *unknownError) Unwrap() []error {
 // commit applies the transaction. It gives it a fresh request id and repeats
 // it under that id until the outcome is known or the deadline passes. It
 // returns nil, a *meta.ConditionError, another error when nothing was applied,
-// or an *unknownError. A caller that goes away does not stop it: half of the
-// work is done by then, and an outcome is better than none.
+// or an *unknownError. After an attempt without an outcome, only the answer
+// that the shard remembers is certain, and a recovery forgets those. A caller
+// that goes away does not stop it: half of the work is done by then, and an
+// outcome is better than none.
 func (s *Store) commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
 	if err := ctx.Err(); err != nil {
 		return ashlar.E("store: commit", "", ashlar.Unavailable, err)
@@ -48,14 +53,17 @@ func (s *Store) commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn)
 		return err
 	}
 	txn.ID = ashlar.RequestID(ashlar.NewID())
-	unknown := false
+	began, unknown := s.newestMap(), false
 	for n := 0; ; n++ {
 		err := s.tryCommit(ctx, shard, txn)
 		if session := sessionOf(ctx); err == nil && session != nil {
 			session.note(shard, txn.Seen)
 		}
-		var refused *meta.ConditionError
-		if err == nil || errors.As(err, &refused) {
+		_, _, refused := conditionAt(err)
+		if refused && unknown && (s.newestMap().RecoveredSince(began, shard) || s.mayHaveWritten(ctx, shard, txn)) {
+			return &unknownError{errRepeatFailed}
+		}
+		if err == nil || refused {
 			return err
 		}
 		switch ashlar.KindOf(err) {
@@ -65,15 +73,47 @@ func (s *Store) commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn)
 				return err
 			}
 		default:
-			unknown = true
+			if !unknown {
+				ctx, unknown = meta.WithGeneration(ctx, generationOf(began)), true
+			}
 		}
-		if !pause(ctx, n) {
+		if !pause(ctx, n) || unknown && s.newestMap().RecoveredSince(began, shard) {
 			if unknown {
 				return &unknownError{err}
 			}
 			return err
 		}
 	}
+}
+
+var errRepeatFailed = errors.New("an attempt got no response, and a condition failed when it was repeated")
+
+// mayHaveWritten checks the rows of a transaction that refer to stripes: its caller deletes those
+// if it is told that nothing was applied.
+func (s *Store) mayHaveWritten(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) bool {
+	for _, put := range txn.Puts {
+		if put.Key[0] == row.KindObject || put.Key[0] == row.KindPart {
+			if r, err := s.get(ctx, shard, put.Key); err != nil || r != nil && bytes.Equal(r.Value, put.Value) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// newestMap returns nil if there is none.
+func (s *Store) newestMap() *topology.Map {
+	if s.maps == nil {
+		return nil
+	}
+	return s.maps()
+}
+
+func generationOf(m *topology.Map) uint64 {
+	if m == nil {
+		return 0
+	}
+	return m.Generation
 }
 
 func (s *Store) tryCommit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {

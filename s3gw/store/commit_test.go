@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/trash"
+	"ashlar/placement/topology"
 	"ashlar/s3gw/store/row"
 )
 
@@ -73,6 +75,75 @@ func TestUnknownOutcomeKeepsStripes(t *testing.T) {
 			t.Fatalf("stats %+v", st)
 		}
 	}
+}
+
+// The commit is applied, its response is lost, and the shard forgets the request id. No later error
+// deletes the stripes, rejects the request or makes it decide again.
+func TestForgottenCommitKeepsStripes(t *testing.T) {
+	for _, later := range []error{
+		&meta.ConditionError{Index: 0}, &meta.ConditionError{Index: 1}, &meta.ConditionError{Index: 2},
+		ashlar.E("test", "", ashlar.Full, nil), ashlar.E("test", "", ashlar.Invalid, nil),
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t)
+			upload, err := r.CreateUpload(r.ctx, &Upload{Bucket: "b", Key: "u"})
+			want(t, err, nil)
+			for name, write := range map[string]func(context.Context) error{
+				"put": func(ctx context.Context) error {
+					_, err := r.PutObject(ctx, &PutRequest{Bucket: "b", Key: "k", Conditions: Conditions{IfNoneMatch: []string{"*"}}}, body([]byte("x")))
+					return err
+				},
+				"part": func(ctx context.Context) error {
+					_, err := r.PutPart(ctx, "b", "u", upload, 1, body([]byte("x")))
+					return err
+				},
+			} {
+				applied := false
+				r.meta.onCommit(func(_ context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
+					if applied {
+						return later
+					}
+					applied = next() == nil
+					return errLost
+				})
+				ctx, cancel := context.WithTimeout(r.ctx, time.Second)
+				err := write(ctx)
+				cancel()
+				if _, unknown := errors.AsType[*unknownError](err); !unknown || !ashlar.Is(err, ashlar.Unavailable) {
+					t.Errorf("%s, then %v: %v", name, later, err)
+				}
+			}
+			r.meta.onCommit(nil)
+			r.audit(t)
+			if r.read(t, "b", "k") != "x" || r.stripes.deletes != 0 {
+				t.Errorf("%v: %d deletes", later, r.stripes.deletes)
+			}
+		})
+	}
+}
+
+// A recovery between two attempts: the commit is not repeated, whatever the rows say now.
+func TestCommitEndsAtARecovery(t *testing.T) {
+	r := newRig(t)
+	attempts := 0
+	r.meta.onCommit(func(context.Context, ashlar.ShardID, *meta.Txn, func() error) error {
+		if attempts++; attempts == 1 {
+			return errLost
+		}
+		r.recovered()
+		return &meta.ConditionError{Index: 2}
+	})
+	_, err := r.PutObject(r.ctx, &PutRequest{Bucket: "b", Key: "k"}, body([]byte("x")))
+	if _, unknown := errors.AsType[*unknownError](err); !unknown || attempts != 2 {
+		t.Errorf("after %d attempts: %v", attempts, err)
+	}
+}
+
+// recovered gives the map its next generation.
+func (r *rig) recovered() {
+	m := r.maps().Clone()
+	m.Generation++
+	r.maps = func() *topology.Map { return m }
 }
 
 // A commit that failed for certain leaves no stripes, also where they cannot

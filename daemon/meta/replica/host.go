@@ -115,6 +115,8 @@ type Host struct {
 	// restore is that of the newest map: while it is importing, only the import may
 	// write and read.
 	restore atomic.Pointer[topology.Restore]
+	// generation is that of the newest map.
+	generation atomic.Uint64
 
 	update struct {
 		sync.Mutex
@@ -303,6 +305,7 @@ func (h *Host) Update(m *topology.Map) {
 			shards[shard] = r
 		}
 	}
+	h.generation.Store(m.Generation)
 	h.restore.Store(&m.Restore) // before anybody can call the replicas that the map brings
 	h.byID.Store(&byID)
 	h.shards.Store(&shards)
@@ -318,11 +321,16 @@ func (h *Host) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) 
 	ctx, cancel := bounded(ctx)
 	defer cancel()
 	r, err := h.leader(ctx, op, shard)
+	if other, ok := errors.AsType[*wire.NotLeader](err); ok {
+		other.Unproposed = true
+	}
 	if err == nil && r.starting.Load() {
 		err = ashlar.E(op, r.String(), ashlar.Unavailable, errStarting)
 	}
 	if err == nil {
-		err = h.admit(ctx, r, txn)
+		if err = h.admit(ctx, r, txn); err != nil && h.answered(ctx, r, txn.ID) {
+			err = nil // it writes nothing again, and gets the remembered answer
+		}
 	}
 	if err != nil {
 		return err
@@ -377,6 +385,9 @@ func (h *Host) leader(ctx context.Context, op string, shard ashlar.ShardID) (*re
 // import that came too late off those that serve.
 func (h *Host) mayCall(ctx context.Context, op string, r *replica) error {
 	unavailable := func(why string) error { return ashlar.E(op, r.String(), ashlar.Unavailable, errors.New(why)) }
+	if generation, bound := meta.GenerationOf(ctx); bound && generation < h.generation.Load() {
+		return unavailable("metadata was recovered since the request began")
+	}
 	run, now := wire.ImportOf(ctx), h.restore.Load()
 	switch own := *r.importing.Load(); {
 	case !own.IsZero() && run == own:

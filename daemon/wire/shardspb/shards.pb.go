@@ -238,12 +238,13 @@ func (x *GetRequest) GetDemands() *Demands {
 	return nil
 }
 
-// Demands are meta.GuardOf and meta.Journaled of a call.
+// Demands are meta.GuardOf, meta.Journaled and meta.GenerationOf of a call.
 type Demands struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Guard         []byte                 `protobuf:"bytes,1,opt,name=guard,proto3" json:"guard,omitempty"`
 	GuardExists   bool                   `protobuf:"varint,2,opt,name=guard_exists,json=guardExists,proto3" json:"guard_exists,omitempty"`
 	Journaled     bool                   `protobuf:"varint,3,opt,name=journaled,proto3" json:"journaled,omitempty"`
+	Generation    *uint64                `protobuf:"varint,4,opt,name=generation,proto3,oneof" json:"generation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -299,11 +300,19 @@ func (x *Demands) GetJournaled() bool {
 	return false
 }
 
+func (x *Demands) GetGeneration() uint64 {
+	if x != nil && x.Generation != nil {
+		return *x.Generation
+	}
+	return 0
+}
+
 // At is meta.At; absent, the leader is asked.
 type At struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
 	MaxAgeNs      int64                  `protobuf:"varint,2,opt,name=max_age_ns,json=maxAgeNs,proto3" json:"max_age_ns,omitempty"`
+	OrNewest      bool                   `protobuf:"varint,3,opt,name=or_newest,json=orNewest,proto3" json:"or_newest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -350,6 +359,13 @@ func (x *At) GetMaxAgeNs() int64 {
 		return x.MaxAgeNs
 	}
 	return 0
+}
+
+func (x *At) GetOrNewest() bool {
+	if x != nil {
+		return x.OrNewest
+	}
+	return false
 }
 
 // Seen is meta.Seen.
@@ -1453,6 +1469,7 @@ type Failure_NotLeader struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Hint          uint32                 `protobuf:"varint,1,opt,name=hint,proto3" json:"hint,omitempty"`
 	NoReplica     bool                   `protobuf:"varint,2,opt,name=no_replica,json=noReplica,proto3" json:"no_replica,omitempty"`
+	Unproposed    bool                   `protobuf:"varint,3,opt,name=unproposed,proto3" json:"unproposed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1497,6 +1514,13 @@ func (x *Failure_NotLeader) GetHint() uint32 {
 func (x *Failure_NotLeader) GetNoReplica() bool {
 	if x != nil {
 		return x.NoReplica
+	}
+	return false
+}
+
+func (x *Failure_NotLeader) GetUnproposed() bool {
+	if x != nil {
+		return x.Unproposed
 	}
 	return false
 }
@@ -1777,7 +1801,7 @@ const file_shards_proto_rawDesc = "" +
 	"\x03Row\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x18\n" +
-	"\aversion\x18\x03 \x01(\x04R\aversion\"\x80\x03\n" +
+	"\aversion\x18\x03 \x01(\x04R\aversion\"\xa0\x03\n" +
 	"\aFailure\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\rR\x04kind\x12\x0e\n" +
 	"\x02op\x18\x02 \x01(\tR\x02op\x12\x18\n" +
@@ -1788,25 +1812,33 @@ const file_shards_proto_rawDesc = "" +
 	"not_leader\x18\x06 \x01(\v2'.ashlar.daemon.shards.Failure.NotLeaderR\tnotLeader\x1aN\n" +
 	"\tCondition\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12+\n" +
-	"\x03row\x18\x02 \x01(\v2\x19.ashlar.daemon.shards.RowR\x03row\x1a>\n" +
+	"\x03row\x18\x02 \x01(\v2\x19.ashlar.daemon.shards.RowR\x03row\x1a^\n" +
 	"\tNotLeader\x12\x12\n" +
 	"\x04hint\x18\x01 \x01(\rR\x04hint\x12\x1d\n" +
 	"\n" +
-	"no_replica\x18\x02 \x01(\bR\tnoReplica\"\x97\x01\n" +
+	"no_replica\x18\x02 \x01(\bR\tnoReplica\x12\x1e\n" +
+	"\n" +
+	"unproposed\x18\x03 \x01(\bR\n" +
+	"unproposed\"\x97\x01\n" +
 	"\n" +
 	"GetRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12(\n" +
 	"\x02at\x18\x03 \x01(\v2\x18.ashlar.daemon.shards.AtR\x02at\x127\n" +
-	"\ademands\x18\x04 \x01(\v2\x1d.ashlar.daemon.shards.DemandsR\ademands\"`\n" +
+	"\ademands\x18\x04 \x01(\v2\x1d.ashlar.daemon.shards.DemandsR\ademands\"\x94\x01\n" +
 	"\aDemands\x12\x14\n" +
 	"\x05guard\x18\x01 \x01(\fR\x05guard\x12!\n" +
 	"\fguard_exists\x18\x02 \x01(\bR\vguardExists\x12\x1c\n" +
-	"\tjournaled\x18\x03 \x01(\bR\tjournaled\"8\n" +
+	"\tjournaled\x18\x03 \x01(\bR\tjournaled\x12#\n" +
+	"\n" +
+	"generation\x18\x04 \x01(\x04H\x00R\n" +
+	"generation\x88\x01\x01B\r\n" +
+	"\v_generation\"U\n" +
 	"\x02At\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x1c\n" +
 	"\n" +
-	"max_age_ns\x18\x02 \x01(\x03R\bmaxAgeNs\"3\n" +
+	"max_age_ns\x18\x02 \x01(\x03R\bmaxAgeNs\x12\x1b\n" +
+	"\tor_newest\x18\x03 \x01(\bR\borNewest\"3\n" +
 	"\x04Seen\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x15\n" +
 	"\x06age_ns\x18\x02 \x01(\x03R\x05ageNs\"\xc1\x01\n" +
@@ -2006,6 +2038,7 @@ func file_shards_proto_init() {
 	if File_shards_proto != nil {
 		return
 	}
+	file_shards_proto_msgTypes[3].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

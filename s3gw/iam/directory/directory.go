@@ -49,6 +49,7 @@
 package directory
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -210,14 +211,22 @@ func (d *Directory) change(ctx context.Context, fn func(*change) error) error {
 	return ashlar.E("directory: change", "", ashlar.Busy, errors.New("too many changes at the same time"))
 }
 
-// commit applies the transaction, again under the same id until its outcome is known.
+// commit applies the transaction, again under the same id until its outcome is known. After an
+// attempt without one, a failed condition may be the transaction's own effect.
 func (d *Directory) commit(ctx context.Context, txn *meta.Txn) error {
 	txn.ID = ashlar.RequestID(ashlar.NewID())
+	var unknown error
 	for n := 0; ; n++ {
 		err := d.tryCommit(ctx, txn)
+		if err == nil {
+			return nil
+		}
+		if ashlar.Is(err, ashlar.Unavailable) {
+			unknown = err
+		}
 		var refused *meta.ConditionError
-		if err == nil || errors.As(err, &refused) || ashlar.Is(err, ashlar.Invalid) || !pause(ctx, n) {
-			return err
+		if errors.As(err, &refused) || ashlar.Is(err, ashlar.Invalid) || !pause(ctx, n) {
+			return cmp.Or(unknown, err)
 		}
 	}
 }
