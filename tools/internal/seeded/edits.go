@@ -62,6 +62,11 @@ func seededNext[_ int]() uint64 {
 	{"runtime/proc.go", "if pp.schedtick%61 == 0 &&", "if !seeded.on && pp.schedtick%61 == 0 &&"},
 	{"runtime/sema.go", "func internal_sync_nanotime() int64 {", "func internal_sync_nanotime() int64 { if seeded.on { return 1 }"},
 
+	// For speed: memory is kept for the next run, in huge pages, and few stacks have to grow.
+	{"runtime/mgcscavenge.go", "if lastHeapGoal == 0 {", "if true {"},
+	{"runtime/mem_linux.go", "if debug.disablethp != 0 {\n\t\tsysNoHugePageOS(v, n)", "if debug.disablethp == 0 {\n\t\tsysHugePageOS(v, n)"},
+	{"runtime/stack.go", "startingStackSize = uint32(round2(int32(avg)))", "startingStackSize = 16 << 10"},
+
 	// A context cancels its children in the order of their creation, not of their addresses.
 	{"context/context.go", "p.children[child] = struct{}{}", "p.children[child] = struct{}{}; numberChild[int](child)"},
 	{"context/context.go", "delete(p.children, child)", "delete(p.children, child); takeNumber[int](child)"},
