@@ -49,6 +49,10 @@ func seededNext[_ int]() uint64 {
 	{"runtime/rand.go", "func legacy_fastrand64() uint64 {\n\treturn rand()", "func legacy_fastrand64() uint64 {\n\treturn seededNext[int]()"},
 	{"math/rand/v2/rand.go", "runtime_rand runtime.rand", "runtime_rand runtime.fastrand64"},
 
+	// A select starts its timers in the order of its cases, not of the addresses of their channels.
+	{"runtime/select.go", "\t\t\tblockTimerChan(c)", ""},
+	{"runtime/select.go", "gp.parkingOnChan.Store(true)", "for i := range scases { if c := scases[i].c; c != nil && c.timer != nil { blockTimerChan(c) } }; gp.parkingOnChan.Store(true)"},
+
 	// The keys of the hash functions, with and without AES instructions.
 	{"runtime/alg.go", "key[i] = bootstrapRand()", "key[i] = uint64(i+1) * 0x9e3779b97f4a7c15"},
 	{"runtime/alg.go", "uintptr(bootstrapRand())", "uintptr(uint64(i+1) * 0x9e3779b97f4a7c15)"},

@@ -52,7 +52,10 @@ var choices = map[string]func(note func(int)){
 		parent, cancel := context.WithCancel(context.Background())
 		for i := range 400 { // more than the queue of a processor holds
 			wg.Go(func() {
-				time.Sleep(time.Second)
+				select {
+				case <-time.After(time.Second):
+				case <-time.After(time.Hour):
+				}
 				child, cancel := context.WithCancel(parent)
 				defer cancel()
 				<-child.Done()
