@@ -42,12 +42,14 @@ func testDisks(t *testing.T, n int) *disks {
 	m := &topology.Map{
 		Settings: topology.Settings{}, Groups: []topology.Group{{}}, Shards: []topology.Shard{{}},
 	}
-	return &disks{
+	d := &disks{
 		cfg: cfg, cluster: ashlar.ClusterID{1}, clusterName: "test", log: slog.New(slog.DiscardHandler),
 		pieces: piece.NewStore(func() *topology.Map { return m }), scrub: scrub.New(scrub.Config{Dir: filepath.Join(dir, "scrub")}),
 		roll:  rollcall.New(rollcall.Config{Dir: filepath.Join(dir, "rollcall"), Maps: func() *topology.Map { return m }}),
 		mover: mover.New(mover.Config{Maps: func() *topology.Map { return m }}),
 	}
+	t.Cleanup(d.close) // an open log writes its index while the directory is removed
+	return d
 }
 
 // again is the same host after a restart.

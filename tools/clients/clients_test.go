@@ -4,6 +4,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"os/exec"
 	"slices"
 	"testing"
@@ -12,10 +13,9 @@ import (
 	"ashlar/tools/dev"
 )
 
-// TestDevCluster lets the clients that are installed judge a cluster as the
-// README starts it: in one process, with its default code and shape.
-// aws-cli is in internal/awscli.
-func TestDevCluster(t *testing.T) {
+// startDevCluster starts a cluster as the README does: in one process, with its default code
+// and shape. It returns a function that runs the checks of one client there.
+func startDevCluster(t *testing.T) (check func(t *testing.T, client string)) {
 	cfg := dev.Defaults()
 	cfg.Dir = t.TempDir()
 	cfg.S3, cfg.Admin = "127.0.0.1:0", "127.0.0.1:0"
@@ -29,6 +29,20 @@ func TestDevCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(cluster.Close)
+	return func(t *testing.T, client string) {
+		failed, err := run(t.Context(), options{
+			endpoint: cluster.S3(), accessKey: cfg.AccessKey, secretKey: cfg.SecretKey,
+			rclone: "rclone", treeFiles: 1010, only: client, queue: dev.WebhookARN,
+		}, testLog{t})
+		if err != nil || failed > 0 {
+			t.Fatalf("%d checks failed, %v", failed, err)
+		}
+	}
+}
+
+// TestDevCluster runs the clients that are installed. aws-cli is in internal/awscli.
+func TestDevCluster(t *testing.T) {
+	check := startDevCluster(t)
 	for _, client := range []struct {
 		name, debian string
 		installed    func() bool
@@ -40,7 +54,6 @@ func TestDevCluster(t *testing.T) {
 		{"rclone", "rclone", inPath("rclone")},
 		{"s3cmd", "s3cmd", inPath("s3cmd")},
 		{"restic", "restic", inPath("restic")},
-		{"s3fs", "s3fs", inPath("s3fs")},
 		{"aws-sdk-go-v2", "", func() bool { return true }},
 		{"minio-go", "", func() bool { return true }},
 		{"aws-sdk-js-v3", "npm", inPath("npm")},
@@ -57,15 +70,20 @@ func TestDevCluster(t *testing.T) {
 			if !client.installed() {
 				t.Skipf("not installed: apt-get install %s", client.debian)
 			}
-			failed, err := run(t.Context(), options{
-				endpoint: cluster.S3(), accessKey: cfg.AccessKey, secretKey: cfg.SecretKey,
-				rclone: "rclone", treeFiles: 1010, only: client.name, queue: dev.WebhookARN,
-			}, testLog{t})
-			if err != nil || failed > 0 {
-				t.Fatalf("%d checks failed, %v", failed, err)
-			}
+			check(t, client.name)
 		})
 	}
+}
+
+func TestMountedBucket(t *testing.T) {
+	switch {
+	case testing.Short() || os.Geteuid() != 0:
+		t.Skip("mounts and unmounts a file system, which needs root")
+	case !inPath("s3fs")():
+		t.Skip("not installed: apt-get install s3fs")
+	}
+	t.Parallel()
+	startDevCluster(t)(t, "s3fs")
 }
 
 func inPath(programs ...string) func() bool {

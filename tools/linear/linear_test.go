@@ -44,6 +44,9 @@ func start(t *testing.T, isolate bool, changes ...func(*dev.Config)) *dev.Proces
 	if testing.Short() {
 		t.Skip("starts a cluster")
 	}
+	if isolate && os.Geteuid() != 0 {
+		t.Skip("the processes are put into network namespaces, which needs root")
+	}
 	cfg := dev.Defaults()
 	cfg.Disks, cfg.Members, cfg.Gateways, cfg.DiskBytes = 1, 3, 2, 4*ashlar.GiB
 	cfg.S3, cfg.Admin, cfg.AccessKey, cfg.SecretKey = "127.0.0.1:0", "127.0.0.1:0", "tester", "a secret of the tests"
@@ -104,9 +107,6 @@ func chooseSeed() uint64 {
 // TestLinear races clients for keys through two gateways while a nemesis kills,
 // pauses and cuts, and judges every key's history.
 func TestLinear(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("the processes are put into network namespaces, which needs root")
-	}
 	seed := chooseSeed()
 	replay := fmt.Sprintf("go test ./tools/linear -run '^TestLinear$' -v -timeout 30m -linear.operations=%d -linear.duration=%v -linear.clients=%d -linear.seed=%d",
 		*operations, *duration, *clients, seed)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 	"net"
-	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -255,9 +254,6 @@ func (s stubborn) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (me
 // TestFindsReadFromDeposedLeader judges a cluster in which a leader that was cut
 // off goes on answering reads.
 func TestFindsReadFromDeposedLeader(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("the processes are put into network namespaces, which needs root")
-	}
 	seed := chooseSeed()
 	p := start(t, true)
 	m := newMemory()

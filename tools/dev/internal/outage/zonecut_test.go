@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -33,6 +34,9 @@ const zoneCutRounds = 200
 // sizes. The zone's disks are never given up, so stripes go to others for a while; when the
 // network is back every piece comes to its seat.
 func TestZoneIsCutOff(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("the processes are put into network namespaces, which needs root")
+	}
 	for _, code := range []ashlar.Code{{K: 4, M: 2}, {K: 8, M: 4}} {
 		t.Run(code.String(), func(t *testing.T) {
 			t.Parallel()
