@@ -22,6 +22,8 @@ type endpointFlags struct {
 	url, accessKey, secretKey, region string
 	// cmd is the command with the --endpoint flag, nil if there is none.
 	cmd *cobra.Command
+	// named: the endpoint was printed.
+	named bool
 }
 
 func (e *endpointFlags) add(cmd *cobra.Command) {

@@ -241,8 +241,21 @@ type whereFlags struct {
 }
 
 func (w *whereFlags) add(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&w.dir, "dir", dev.Defaults().Dir, "directory of the dev cluster")
+	addDirFlag(cmd, &w.dir)
 	cmd.Flags().StringVar(&w.admin, "admin", os.Getenv("ASHLAR_ADMIN"), "URL of its admin endpoint, with ASHLAR_SECRET_KEY set; instead of --dir")
+}
+
+// find returns the dev cluster, or else placement members: those that were named, or this server's.
+func (w *whereFlags) find(named []string) (remote *dev.Remote, members []string, err error) {
+	switch {
+	case len(named) > 0:
+		members = named
+	case w.dir != "" || w.admin != "":
+		remote, err = w.remote()
+	default:
+		members, err = configuredMembers()
+	}
+	return remote, members, err
 }
 
 func (w *whereFlags) remote() (*dev.Remote, error) {

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 
@@ -105,16 +104,12 @@ func (f *askFlags) command(cmd *cobra.Command, question string, arguments func(*
 
 // ask finds the cluster as `ashlar status` does.
 func (f *askFlags) ask(ctx context.Context, question string, args []string) ([]byte, error) {
-	members := f.members
-	if len(members) == 0 {
-		remote, err := f.where.remote()
-		if err == nil {
-			return remote.Ask(ctx, question, args)
-		}
-		var notDev error = err
-		if members, err = configuredMembers(); err != nil {
-			return nil, errors.Join(notDev, err)
-		}
+	remote, members, err := f.where.find(f.members)
+	if err != nil {
+		return nil, err
+	}
+	if remote != nil {
+		return remote.Ask(ctx, question, args)
 	}
 	c, end, err := dialOperator(ctx, members)
 	if err != nil {

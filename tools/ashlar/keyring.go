@@ -18,7 +18,6 @@ import (
 	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/textfile"
 	"ashlar/s3gw/transit"
-	"ashlar/tools/dev"
 	"ashlar/tools/operate"
 )
 
@@ -51,10 +50,8 @@ const keyringFileUsage = "the keyring; by default that of the dev cluster, or ke
 
 // locate returns the keyring's path, and the Vault of this server's gateway if it has one.
 func (f *keyringFlags) locate() (string, *transit.Config, error) {
-	if path := filepath.Join(f.where.dir, "etc", "keyring"); len(f.members) == 0 {
-		if _, err := os.Stat(path); err == nil {
-			return cmp.Or(f.file, path), nil, nil
-		}
+	if f.where.dir != "" && len(f.members) == 0 {
+		return cmp.Or(f.file, filepath.Join(f.where.dir, "etc", "keyring")), nil, nil
 	}
 	var cfg s3gw.Config
 	if _, err := os.Stat(gatewayFile); !errors.Is(err, fs.ErrNotExist) {
@@ -71,24 +68,21 @@ func (f *keyringFlags) locate() (string, *transit.Config, error) {
 
 // do has no time limit, except in a dev cluster, whose own process does the work.
 func (f *keyringFlags) do(cmd *cobra.Command, req operate.KeyringRequest) (*operate.KeyringReport, error) {
-	ctx, members := cmd.Context(), f.members
-	if len(members) == 0 {
-		remote, notDev := f.where.remote()
-		if notDev == nil {
-			report := &operate.KeyringReport{}
-			b, err := json.Marshal(req)
-			if err == nil {
-				b, err = remote.Ask(ctx, operate.Keyring, []string{string(b)})
-			}
-			if err == nil {
-				err = json.Unmarshal(b, report)
-			}
-			return report, err
+	ctx := cmd.Context()
+	remote, members, err := f.where.find(f.members)
+	if err != nil {
+		return nil, err
+	}
+	if remote != nil {
+		report := &operate.KeyringReport{}
+		b, err := json.Marshal(req)
+		if err == nil {
+			b, err = remote.Ask(ctx, operate.Keyring, []string{string(b)})
 		}
-		var err error
-		if members, err = configuredMembers(); err != nil {
-			return nil, errors.Join(notDev, err)
+		if err == nil {
+			err = json.Unmarshal(b, report)
 		}
+		return report, err
 	}
 	c, end, err := dialOperator(ctx, members)
 	if err != nil {
@@ -195,7 +189,7 @@ func keyringAddCommand() *cobra.Command {
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&f.where.dir, "dir", dev.Defaults().Dir, "directory of a dev cluster")
+	addDirFlag(cmd, &f.where.dir)
 	cmd.Flags().StringVar(&f.file, "file", "", keyringFileUsage)
 	cmd.Flags().BoolVar(&kms, "kms", false, "add a key for SSE-KMS")
 	return cmd

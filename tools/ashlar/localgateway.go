@@ -40,7 +40,14 @@ func configuredGateway(path string) (localGateway, error) {
 }
 
 // keys returns the caller's access key. Call it before reading url and region, which it completes.
-func (e *endpointFlags) keys() (access, secret string, err error) { return e.resolve(gatewayFile) }
+func (e *endpointFlags) keys() (access, secret string, err error) {
+	access, secret, err = e.resolve(gatewayFile)
+	if err == nil && !e.named && e.cmd != nil && changesCluster(e.cmd) && !e.cmd.Flags().Changed("endpoint") {
+		e.named = true
+		fmt.Fprintln(e.cmd.ErrOrStderr(), "Using the cluster at", e.url)
+	}
+	return access, secret, err
+}
 
 // resolve uses the gateway configured in path unless the caller named an endpoint. The root key
 // of that file is used only for that gateway, and only if the caller gave no secret and no other key.

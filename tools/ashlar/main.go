@@ -46,6 +46,7 @@ func root() *cobra.Command {
 	cmd.SetVersionTemplate("{{.Version}}\n")
 	groupByTask(cmd)
 	refuseUnknown(cmd)
+	resolveClusters(cmd)
 	cmd.PersistentPreRunE = checkNumbers
 	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return withCode(exitUsage, err) })
 	return cmd

@@ -109,11 +109,7 @@ func (f *recoverFlags) recover(cmd *cobra.Command, shards []ashlar.ShardID) erro
 	if f.run.Out = cmd.OutOrStdout(); f.asJSON {
 		f.run.Out = cmd.ErrOrStderr()
 	}
-	_, notDev := dev.MembersOf(f.quorum.dir)
-	isDev := notDev == nil && len(f.quorum.members) == 0
-	if notDev != nil && cmd.Flags().Changed("dir") {
-		return withCode(exitUsage, notDev)
-	}
+	isDev := f.quorum.dir != "" && len(f.quorum.members) == 0
 	if isDev {
 		f.run.WorkDir = cmp.Or(f.run.WorkDir, filepath.Join(f.quorum.dir, "recover"))
 	}

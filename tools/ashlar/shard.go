@@ -30,7 +30,7 @@ type quorumFlags struct {
 }
 
 func (q *quorumFlags) add(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&q.dir, "dir", dev.Defaults().Dir, "directory of a dev cluster")
+	addDirFlag(cmd, &q.dir)
 	cmd.Flags().StringSliceVar(&q.members, "placement", nil, "addresses of placement members")
 }
 
@@ -38,15 +38,18 @@ func (q *quorumFlags) add(cmd *cobra.Command) {
 // cluster, or those that a service on this host is configured with.
 func (q *quorumFlags) client(ctx context.Context) (*placement.Client, error) {
 	open := ownIdentity
-	if len(q.members) == 0 {
-		var err, notDev error
-		if q.members, notDev = dev.MembersOf(q.dir); notDev == nil {
-			open = func() (*wire.Identity, error) { return devIdentity(q.dir) }
-		} else if q.members, err = configuredMembers(); err != nil {
-			return nil, fmt.Errorf("%w; %w", notDev, err)
-		}
-	}
 	var err error
+	switch {
+	case len(q.members) > 0:
+	case q.dir != "":
+		q.members, err = dev.MembersOf(q.dir)
+		open = func() (*wire.Identity, error) { return devIdentity(q.dir) }
+	default:
+		q.members, err = configuredMembers()
+	}
+	if err != nil {
+		return nil, err
+	}
 	if q.identity, err = open(); err != nil {
 		return nil, err
 	}

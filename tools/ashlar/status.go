@@ -24,8 +24,8 @@ func statusCommand() *cobra.Command {
 		Long: `Show the cluster's health and the failures that it survives.
 
 The status comes from the placement quorum, so it is the same on every server. The quorum is
-found through --placement, the dev cluster of --dir or --admin, or the configuration of a local
-service (/etc/ashlar/daemon.toml, gateway.toml or placement.toml).`,
+found through --placement, the dev cluster of --dir or --admin, the configuration of a local
+service (/etc/ashlar/daemon.toml, gateway.toml or placement.toml), or else ./ashlar-dev.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			s, err := askStatus(cmd.Context(), &where, members)
@@ -63,15 +63,12 @@ func verdict(v health.Verdict) error {
 }
 
 func askStatus(ctx context.Context, where *whereFlags, members []string) (health.Status, error) {
-	if len(members) == 0 {
-		remote, err := where.remote()
-		if err == nil {
-			return remote.Status(ctx)
-		}
-		var notDev error = err
-		if members, err = configuredMembers(); err != nil {
-			return health.Status{}, errors.Join(notDev, err)
-		}
+	remote, members, err := where.find(members)
+	if err != nil {
+		return health.Status{}, err
+	}
+	if remote != nil {
+		return remote.Status(ctx)
 	}
 	id, err := ownIdentity()
 	if err != nil {
@@ -93,7 +90,7 @@ func askStatus(ctx context.Context, where *whereFlags, members []string) (health
 func configuredMembers() ([]string, error) {
 	cfg, err := configured()
 	if err == nil && cfg == nil {
-		err = fmt.Errorf("and no service is configured in %s: name members of the quorum with --placement", configDir)
+		err = fmt.Errorf("no service is configured in %s, and there is no dev cluster here: name members of the quorum with --placement, or a dev cluster with --dir", configDir)
 	}
 	if err != nil {
 		return nil, err

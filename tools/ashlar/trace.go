@@ -77,7 +77,7 @@ A gateway never waits for a trace: requests that are not read in time are droppe
 	f.StringVar(&filter.ID, "request-id", "", "only the request with this x-amz-request-id")
 	f.DurationVar(&length, "for", 0, "stop after this duration (default: when interrupted)")
 	f.StringSliceVar(&gateways, "gateway", gatewaysOfEnvironment(), "`URL`s of the gateways to follow (default from ASHLAR_GATEWAYS)")
-	f.StringVar(&dir, "dir", dev.Defaults().Dir, "directory of the dev cluster")
+	addDirFlag(cmd, &dir)
 	f.BoolVar(&asJSON, "json", false, "print one line of JSON for each request, with all its steps")
 	where.addKeys(cmd)
 	return cmd
@@ -102,20 +102,22 @@ func followTrace(ctx context.Context, cmd *cobra.Command, o tracing.Options, asJ
 // findGateways fills in the gateways, unless they are given, and the keys.
 func findGateways(o *tracing.Options, where *endpointFlags, dir string) error {
 	access, secret := "", ""
-	if len(o.Gateways) == 0 {
-		urls, a, s, err := dev.GatewaysOf(dir)
-		if err != nil {
-			notDev := err
-			local, err := configuredGateway(gatewayFile)
-			if errors.Is(err, fs.ErrNotExist) {
-				err = fmt.Errorf("and no gateway is configured in %s: name gateways with --gateway", gatewayFile)
-			}
-			if err != nil {
-				return errors.Join(notDev, err)
-			}
-			urls, a, s = []string{local.url}, local.accessKey, local.secretKey
+	switch {
+	case len(o.Gateways) > 0:
+	case dir != "":
+		var err error
+		if o.Gateways, access, secret, err = dev.GatewaysOf(dir); err != nil {
+			return err
 		}
-		o.Gateways, access, secret = urls, a, s
+	default:
+		local, err := configuredGateway(gatewayFile)
+		if errors.Is(err, fs.ErrNotExist) {
+			err = fmt.Errorf("no gateway is configured in %s, and there is no dev cluster here: name gateways with --gateway, or a dev cluster with --dir", gatewayFile)
+		}
+		if err != nil {
+			return err
+		}
+		o.Gateways, access, secret = []string{local.url}, local.accessKey, local.secretKey
 	}
 	if access == "" || where.accessKey != "" || where.secretKey != "" {
 		var err error
