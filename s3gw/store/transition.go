@@ -19,6 +19,10 @@ func (s *soonest) move(m lifecycle.Move, now time.Time) {
 	}
 }
 
+func (ch *change) queueTransition() error {
+	return ch.store(row.TransitionKey(ch.sl.Bucket, ch.key), &row.Mark{Format: row.Format})
+}
+
 func transitions(list []*row.Transition) (out []lifecycle.Transition) {
 	for _, m := range list {
 		t := lifecycle.Transition{Class: m.StorageClass, Noncurrent: m.Noncurrent, Keep: int(m.Keep), Days: int(m.Days)}
@@ -113,7 +117,7 @@ func (s *Store) dueMoves(ctx context.Context, b *bucket, key string) (moves []de
 			}
 		}
 		add(ch.cur.row, life.Transition(versionFor(key, ch.cur.row), ch.at, s.days))
-		since, newer := fromNS(ch.cur.row.ModifiedNs), 0
+		since, newer, belowMarker := fromNS(ch.cur.row.ModifiedNs), 0, ch.cur.row.DeleteMarker
 		start := ch.sl.OldObjects(key)
 		for end := row.Successor(start); start != nil; {
 			page, err := s.scanIn(ctx, ch.sl, meta.ScanRequest{Start: start, End: end, Limit: visitRows})
@@ -125,8 +129,13 @@ func (s *Store) dueMoves(ctx context.Context, b *bucket, key string) (moves []de
 				if err != nil {
 					return err
 				}
-				add(m, life.NoncurrentTransition(versionFor(key, m), since, newer, ch.at, s.days))
-				since, newer = fromNS(m.ModifiedNs), newer+1
+				v := versionFor(key, m)
+				move := life.NoncurrentTransition(v, since, newer, ch.at, s.days)
+				if move.To == "" && belowMarker && life.Expiry(v, s.days).Reached(since) {
+					move = life.Transition(v, since, s.days) // on AWS, it takes precedence over the marker of an expiration
+				}
+				add(m, move)
+				since, newer, belowMarker = fromNS(m.ModifiedNs), newer+1, m.DeleteMarker
 			}
 			start = page.Next
 		}
