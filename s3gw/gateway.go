@@ -396,7 +396,7 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 		if root := accounts.Operator(); root != nil && opt.Operator == "" {
 			opt.Operator = root.Canonical
 		}
-		opt.Credentials = directory.New(rows, accounts, directory.Options{Keys: opt.Keys, Clock: opt.Clock, MinIO: opt.Answers == AnswersMinIO})
+		opt.Credentials = directory.New(rows, accounts, directory.Options{Keys: opt.Keys, Maps: maps, Clock: opt.Clock, MinIO: opt.Answers == AnswersMinIO})
 	}
 	if opt.Metrics != nil {
 		opt.Metrics.MustRegister(storeMetrics(backend)...)
@@ -426,6 +426,7 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	gateway := New(opt)
 	opt.consoleGateway = gateway.forConsole(&opt, doors)
 	if users, ok := opt.Credentials.(*directory.Directory); ok {
+		work.Go(func() { users.KeepFallback(ctx, opt.Log) })
 		for _, d := range opt.Console {
 			work.Go(func() { opt.serveConsole(ctx, d, users) })
 		}

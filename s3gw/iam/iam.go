@@ -71,6 +71,8 @@ type Identity struct {
 	// KeyImported tells access keys with the same id apart: the time of the import in
 	// nanoseconds, 0 for a generated key.
 	KeyImported int64
+	// KeyDeactivations counts how often the access key was deactivated.
+	KeyDeactivations uint64
 	// Plain says that a session is only a copy of its maker's rights, from
 	// GetSessionToken: it cannot administer identities.
 	Plain bool

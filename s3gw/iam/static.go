@@ -39,6 +39,7 @@ type Static struct {
 	byEmail     map[string]*Account
 	byID        map[string]*Account
 	operator    *Account
+	rootSecret  *atomic.Pointer[string]
 }
 
 type staticKey struct {
@@ -62,7 +63,7 @@ func NewStatic(root KeyConfig, accounts []AccountConfig) (*Static, error) {
 		}
 	}
 	if k, ok := s.keys[root.AccessKey]; ok {
-		s.operator = k.who.Account
+		s.operator, s.rootSecret = k.who.Account, k.secret
 	}
 	return s, nil
 }
@@ -134,6 +135,14 @@ func (s *Static) Account(canonical string) *Account { return s.byCanonical[canon
 
 // Operator returns the account of the root key, nil if there is none.
 func (s *Static) Operator() *Account { return s.operator }
+
+// RootSecret returns the current secret of the root key, empty if there is none.
+func (s *Static) RootSecret() string {
+	if s.rootSecret == nil {
+		return ""
+	}
+	return *s.rootSecret.Load()
+}
 
 // AccountByEmail returns the account of an address, nil if there is none.
 func (s *Static) AccountByEmail(email string) *Account { return s.byEmail[strings.ToLower(email)] }

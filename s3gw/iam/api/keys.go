@@ -46,11 +46,20 @@ func importAccessKey(q *query, w *s3.Writer) error {
 	if err != nil {
 		return err
 	}
+	on, err := onSelf(q)
+	if err == nil {
+		err = q.demandOn("iam:CreateAccessKey", on)
+	}
+	if err != nil {
+		return err
+	}
 	status := q.or("Status", "Active")
 	if status != "Active" && status != "Inactive" {
 		return s3.E(s3.ValidationError, "Status must be Active or Inactive.")
 	}
 	given := directory.ImportedKey{ID: q.get("AccessKeyId"), Secret: q.get("SecretAccessKey"), Inactive: status == "Inactive", Scope: q.get("PolicyDocument")}
+	// A wildcard that lets users manage their keys matches this action too, and must not lift AWS's limits.
+	given.Ordinary = q.demandOn("iam:CreateUser", on) != nil
 	if text, ok := q.values["Expiration"]; ok {
 		if given.Expires, err = time.Parse(time.RFC3339, text); err != nil || !given.Expires.After(q.now()) {
 			return s3.E(s3.ValidationError, "Expiration must be a future time such as 2035-01-31T12:00:00Z.")

@@ -22,6 +22,8 @@
 //	'i' 'n' A 'g' L(name)     counter        members of a group
 //	'i' 'n' A 'p' L(name)     counter        how often a policy is attached, or a boundary
 //	'i' 's' 0                 SessionSecret  seals session tokens; made when first needed
+//	'i' 'f' id                FallbackKey    wrapped with the root secret
+//	'e' "fallback " id        FallbackKey    as it is; the journal leaves it out
 //	'i' 'w' 0                 see package keyring
 //
 // What is changed together is changed in one mini-transaction that depends on every
@@ -35,7 +37,7 @@
 //
 // The secret of an access key must be had as it is: signatures are HMACs. Its 32 bytes
 // are sealed by the gateway's keyring where there is one, bound to the access key, and
-// else lie in the row as they are: then whoever can read the metadata can sign. They are
+// else by a fallback key: then whoever can read a state directory or a backup can sign. They are
 // shown once, by CreateKey, and never listed or logged. The session secret is kept
 // likewise. An imported secret has any length: it is encrypted with those 32 bytes.
 // Keys of a keyring that is gone cannot be used until it is back.
@@ -58,6 +60,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/placement/topology"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
@@ -69,8 +72,10 @@ import (
 type Options struct {
 	// Clock is time.Now if nil.
 	Clock func() time.Time
-	// Keys seals the secrets of access keys. Nil leaves them as they are.
+	// Keys seals the secrets of access keys. Without one, a fallback key does.
 	Keys store.Keys
+	// Maps tells whether all gateways know fallback keys. If it is nil, none is used.
+	Maps func() *topology.Map
 	// MinIO accepts identity policies in the forms of policy.ParseMinIO.
 	MinIO bool
 }
@@ -86,11 +91,15 @@ type Directory struct {
 	cache cache
 	texts parsed
 	vault vault
+
+	maps     func() *topology.Map
+	fallback fallback
 }
 
 // New returns the directory of the accounts in the metadata.
 func New(m meta.Store, accounts *iam.Static, opt Options) *Directory {
-	d := &Directory{Static: accounts, meta: m, clock: opt.Clock, keys: opt.Keys, minio: opt.MinIO}
+	d := &Directory{Static: accounts, meta: m, clock: opt.Clock, keys: opt.Keys, minio: opt.MinIO, maps: opt.Maps}
+	d.fallback.tried = map[string]attempt{}
 	if d.clock == nil {
 		d.clock = time.Now
 	}

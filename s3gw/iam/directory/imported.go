@@ -25,7 +25,8 @@ const (
 	idLengthMin, idLengthMax         = 3, 128
 	secretLengthMin, secretLengthMax = 8, 256
 	// importedKeysMax exceeds KeysMax because a user of MinIO has any number of service accounts.
-	importedKeysMax = 1000
+	importedKeysMax         = 1000
+	ordinarySecretLengthMin = secretBytes * 4 / 3
 )
 
 // ImportedKey is an access key that was created elsewhere.
@@ -36,6 +37,8 @@ type ImportedKey struct {
 	Scope string
 	// Expires is zero for a key that never expires.
 	Expires time.Time
+	// Ordinary applies the limits of CreateKey: KeysMax, and a secret of at least that length.
+	Ordinary bool
 }
 
 // ImportKey gives a user an access key with a given id and secret. If the user has exactly
@@ -57,6 +60,8 @@ func (d *Directory) ImportKey(ctx context.Context, a *iam.Account, user string, 
 			return err
 		case there:
 			return d.sameKey(ctx, stored, k, given)
+		case given.Ordinary && len(p.Keys) >= KeysMax:
+			return s3.E(s3.LimitExceeded, limitText("Cannot exceed quota for AccessKeysPerUser: %d. Importing more needs the permission iam:CreateUser on the user.", KeysMax))
 		case len(p.Keys) >= importedKeysMax:
 			return s3.E(s3.LimitExceeded, limitText("Cannot exceed quota for AccessKeysPerUser: %d", importedKeysMax))
 		}
@@ -78,6 +83,8 @@ func (d *Directory) checkImported(ctx context.Context, given ImportedKey) error 
 		return invalid("AccessKeyId must not begin with %s, which marks temporary credentials.", session.Prefix)
 	case n < secretLengthMin || n > secretLengthMax || !utf8.ValidString(given.Secret) || strings.ContainsFunc(given.Secret, unicode.IsControl):
 		return invalid("SecretAccessKey must have %d to %d bytes of UTF-8, without control characters.", secretLengthMin, secretLengthMax)
+	case given.Ordinary && n < ordinarySecretLengthMin:
+		return s3.E(s3.AccessDenied, limitText("Importing a secret of fewer than %d bytes needs the permission iam:CreateUser on the user.", ordinarySecretLengthMin))
 	}
 	if _, err := d.Static.Lookup(ctx, given.ID, ""); err != sigv4.ErrUnknownKey {
 		return errKeyTaken(given.ID)

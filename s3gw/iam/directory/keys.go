@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 
 	"ashlar"
@@ -37,27 +38,30 @@ func (d *Directory) counter(ctx context.Context, key []byte) (int64, error) {
 // seal keeps 32 secret bytes, bound to what they belong to.
 func (d *Directory) seal(ctx context.Context, secret sse.Key, of string) (*Sealed, error) {
 	if d.keys == nil {
-		return &Sealed{Value: secret[:]}, nil
+		return d.sealWithoutKeyring(ctx, secret, of)
 	}
 	by, sealed, err := d.keys.Seal(ctx, store.SSES3, "", secret, boundTo(of))
 	if errors.Is(err, store.ErrNoSuchEncryptionKey) { // the keyring has no key for this
-		return &Sealed{Value: secret[:]}, nil
+		return d.sealWithoutKeyring(ctx, secret, of)
 	}
 	return &Sealed{Value: sealed, By: by}, err
 }
 
 func (d *Directory) open(ctx context.Context, s *Sealed, of string) (secret sse.Key, err error) {
 	const op = "directory: open secret"
-	switch {
+	switch id, fallback := strings.CutPrefix(s.GetBy(), byFallback); {
 	case s.GetBy() == "":
 		if len(s.GetValue()) != len(secret) {
 			return secret, ashlar.E(op, of, ashlar.Corrupt, nil)
 		}
 		return sse.Key(s.Value), nil
+	case fallback:
+		secret, err = d.openFallback(ctx, id, s.Value, of)
 	case d.keys == nil:
-		return secret, ashlar.E(op, of, ashlar.Unavailable, errors.New("the gateway has no keyring: keyring-file must name the one that sealed it, "+s.By))
+		err = errors.New("the gateway has no keyring: keyring-file must name the one that sealed it, " + s.By)
+	default:
+		secret, err = d.keys.Open(ctx, store.SSES3, s.By, s.Value, boundTo(of))
 	}
-	secret, err = d.keys.Open(ctx, store.SSES3, s.By, s.Value, boundTo(of))
 	if err != nil {
 		return secret, ashlar.E(op, of, ashlar.Unavailable, err)
 	}
@@ -118,6 +122,9 @@ func (d *Directory) Keys(ctx context.Context, a *iam.Account, user string) (ids 
 // SetKey switches an access key of a user on or off.
 func (d *Directory) SetKey(ctx context.Context, a *iam.Account, user, id string, active bool) error {
 	return d.alterKey(ctx, a, user, id, func(ch *change, _ *Principal, k *AccessKey) error {
+		if k.Active && !active {
+			k.Deactivations++
+		}
 		k.Active = active
 		return ch.put(accessKeyRow(id), k)
 	})

@@ -186,7 +186,7 @@ func (d *Directory) loadKey(ctx context.Context, accessKey string) (cred sigv4.C
 	if err != nil {
 		return cred, err
 	}
-	who := &iam.Identity{Kind: iam.User, Account: a, ARN: iam.ARN(a, "user", u.Path, u.Name), Name: u.Name, ID: u.Id}
+	who := &iam.Identity{Kind: iam.User, Account: a, ARN: iam.ARN(a, "user", u.Path, u.Name), Name: u.Name, ID: u.Id, KeyDeactivations: k.Deactivations}
 	if err := d.empower(ctx, a, u, who); err != nil {
 		return cred, err
 	}

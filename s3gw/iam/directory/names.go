@@ -31,6 +31,7 @@ const (
 	sortProvider = 'o'
 	sortCounter  = 'n'
 	sortSession  = 's'
+	sortFallback = 'f'
 )
 
 // Limits, those of AWS.

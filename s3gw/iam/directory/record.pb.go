@@ -401,14 +401,15 @@ func (x *PolicyVersion) GetCreatedNs() int64 {
 
 // AccessKey is a permanent key of a user.
 type AccessKey struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Format    uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
-	Account   []byte                 `protobuf:"bytes,2,opt,name=account,proto3" json:"account,omitempty"` // canonical id, 32 bytes
-	User      string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`       // name
-	UserId    string                 `protobuf:"bytes,4,opt,name=user_id,json=userId,proto3" json:"user_id,omitempty"`
-	Secret    *Sealed                `protobuf:"bytes,5,opt,name=secret,proto3" json:"secret,omitempty"`
-	Active    bool                   `protobuf:"varint,6,opt,name=active,proto3" json:"active,omitempty"`
-	CreatedNs int64                  `protobuf:"varint,7,opt,name=created_ns,json=createdNs,proto3" json:"created_ns,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
+	Account       []byte                 `protobuf:"bytes,2,opt,name=account,proto3" json:"account,omitempty"` // canonical id, 32 bytes
+	User          string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`       // name
+	UserId        string                 `protobuf:"bytes,4,opt,name=user_id,json=userId,proto3" json:"user_id,omitempty"`
+	Secret        *Sealed                `protobuf:"bytes,5,opt,name=secret,proto3" json:"secret,omitempty"`
+	Active        bool                   `protobuf:"varint,6,opt,name=active,proto3" json:"active,omitempty"`
+	CreatedNs     int64                  `protobuf:"varint,7,opt,name=created_ns,json=createdNs,proto3" json:"created_ns,omitempty"`
+	Deactivations uint64                 `protobuf:"varint,11,opt,name=deactivations,proto3" json:"deactivations,omitempty"` // older releases keep it, and do not count
 	// Format 2, an imported key:
 	GivenSecret   []byte `protobuf:"bytes,8,opt,name=given_secret,json=givenSecret,proto3" json:"given_secret,omitempty"` // the secret as a stream of package sse, under `secret` and without a salt
 	Scope         string `protobuf:"bytes,9,opt,name=scope,proto3" json:"scope,omitempty"`                                // a policy that limits the user's permissions for this key; empty: none
@@ -496,6 +497,13 @@ func (x *AccessKey) GetCreatedNs() int64 {
 	return 0
 }
 
+func (x *AccessKey) GetDeactivations() uint64 {
+	if x != nil {
+		return x.Deactivations
+	}
+	return 0
+}
+
 func (x *AccessKey) GetGivenSecret() []byte {
 	if x != nil {
 		return x.GivenSecret
@@ -521,7 +529,7 @@ func (x *AccessKey) GetExpiresS() int64 {
 type Sealed struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Value         []byte                 `protobuf:"bytes,1,opt,name=value,proto3" json:"value,omitempty"`
-	By            string                 `protobuf:"bytes,2,opt,name=by,proto3" json:"by,omitempty"` // the key of the keyring that sealed them; empty: they are as they are
+	By            string                 `protobuf:"bytes,2,opt,name=by,proto3" json:"by,omitempty"` // the key of the keyring, or "fallback ID", that sealed them; empty: they are as they are
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -708,6 +716,67 @@ func (x *SessionSecret) GetCreatedNs() int64 {
 	return 0
 }
 
+// FallbackKey seals secrets where there is no keyring. See fallback.go.
+type FallbackKey struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
+	Value         []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"` // the key: as it is without a salt, else wrapped with the root secret
+	Salt          []byte                 `protobuf:"bytes,3,opt,name=salt,proto3" json:"salt,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FallbackKey) Reset() {
+	*x = FallbackKey{}
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FallbackKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FallbackKey) ProtoMessage() {}
+
+func (x *FallbackKey) ProtoReflect() protoreflect.Message {
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FallbackKey.ProtoReflect.Descriptor instead.
+func (*FallbackKey) Descriptor() ([]byte, []int) {
+	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *FallbackKey) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
+func (x *FallbackKey) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *FallbackKey) GetSalt() []byte {
+	if x != nil {
+		return x.Salt
+	}
+	return nil
+}
+
 var File_s3gw_iam_directory_record_proto protoreflect.FileDescriptor
 
 const file_s3gw_iam_directory_record_proto_rawDesc = "" +
@@ -750,7 +819,7 @@ const file_s3gw_iam_directory_record_proto_rawDesc = "" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x1d\n" +
 	"\n" +
-	"created_ns\x18\x03 \x01(\x03R\tcreatedNs\"\xa9\x02\n" +
+	"created_ns\x18\x03 \x01(\x03R\tcreatedNs\"\xcf\x02\n" +
 	"\tAccessKey\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x18\n" +
 	"\aaccount\x18\x02 \x01(\fR\aaccount\x12\x12\n" +
@@ -759,7 +828,8 @@ const file_s3gw_iam_directory_record_proto_rawDesc = "" +
 	"\x06secret\x18\x05 \x01(\v2\x18.ashlar.directory.SealedR\x06secret\x12\x16\n" +
 	"\x06active\x18\x06 \x01(\bR\x06active\x12\x1d\n" +
 	"\n" +
-	"created_ns\x18\a \x01(\x03R\tcreatedNs\x12!\n" +
+	"created_ns\x18\a \x01(\x03R\tcreatedNs\x12$\n" +
+	"\rdeactivations\x18\v \x01(\x04R\rdeactivations\x12!\n" +
 	"\fgiven_secret\x18\b \x01(\fR\vgivenSecret\x12\x14\n" +
 	"\x05scope\x18\t \x01(\tR\x05scope\x12\x1b\n" +
 	"\texpires_s\x18\n" +
@@ -778,7 +848,11 @@ const file_s3gw_iam_directory_record_proto_rawDesc = "" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x120\n" +
 	"\x06secret\x18\x02 \x01(\v2\x18.ashlar.directory.SealedR\x06secret\x12\x1d\n" +
 	"\n" +
-	"created_ns\x18\x03 \x01(\x03R\tcreatedNsB\x1bZ\x19ashlar/s3gw/iam/directoryb\x06proto3"
+	"created_ns\x18\x03 \x01(\x03R\tcreatedNs\"O\n" +
+	"\vFallbackKey\x12\x16\n" +
+	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\x12\x12\n" +
+	"\x04salt\x18\x03 \x01(\fR\x04saltB\x1bZ\x19ashlar/s3gw/iam/directoryb\x06proto3"
 
 var (
 	file_s3gw_iam_directory_record_proto_rawDescOnce sync.Once
@@ -792,7 +866,7 @@ func file_s3gw_iam_directory_record_proto_rawDescGZIP() []byte {
 	return file_s3gw_iam_directory_record_proto_rawDescData
 }
 
-var file_s3gw_iam_directory_record_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_s3gw_iam_directory_record_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_s3gw_iam_directory_record_proto_goTypes = []any{
 	(*Principal)(nil),     // 0: ashlar.directory.Principal
 	(*Document)(nil),      // 1: ashlar.directory.Document
@@ -802,6 +876,7 @@ var file_s3gw_iam_directory_record_proto_goTypes = []any{
 	(*Sealed)(nil),        // 5: ashlar.directory.Sealed
 	(*Provider)(nil),      // 6: ashlar.directory.Provider
 	(*SessionSecret)(nil), // 7: ashlar.directory.SessionSecret
+	(*FallbackKey)(nil),   // 8: ashlar.directory.FallbackKey
 }
 var file_s3gw_iam_directory_record_proto_depIdxs = []int32{
 	1, // 0: ashlar.directory.Principal.inline:type_name -> ashlar.directory.Document
@@ -826,7 +901,7 @@ func file_s3gw_iam_directory_record_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_s3gw_iam_directory_record_proto_rawDesc), len(file_s3gw_iam_directory_record_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

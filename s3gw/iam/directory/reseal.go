@@ -2,9 +2,11 @@ package directory
 
 import (
 	"context"
+	"strings"
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 )
@@ -43,13 +45,13 @@ func Reseal(ctx context.Context, m meta.Store, fn store.Resealer) (done store.Re
 	return done, nil
 }
 
-// SealedKeyOf returns the secret in a row of any kind, if it has one.
+// SealedKeyOf returns the secret in a row of any kind, if it has one that no fallback key seals.
 func SealedKeyOf(r meta.Row) (store.SealedKey, bool) {
 	if len(r.Key) < 2 || r.Key[0] != row.KindIdentity || r.Key[1] != sortKey && r.Key[1] != sortSession {
 		return store.SealedKey{}, false
 	}
 	_, k, err := sealedKey(&r)
-	return k, err == nil
+	return k, err == nil && !strings.HasPrefix(k.KeyID, byFallback)
 }
 
 func sealedKey(r *meta.Row) (sealedRecord, store.SealedKey, error) {
@@ -71,6 +73,16 @@ func (d *Directory) reseal(ctx context.Context, r *meta.Row, fn store.Resealer) 
 		return false, err
 	}
 	was := rec.GetSecret()
+	if id, fallback := strings.CutPrefix(k.KeyID, byFallback); fallback { // fn sees it as unencrypted
+		if stored, err := d.readFallback(ctx, id); !stored {
+			return false, err
+		}
+		var secret sse.Key
+		if secret, err = d.openFallback(ctx, id, k.Sealed, k.Subject); err != nil {
+			return false, ashlar.E("directory: reseal", k.Subject, ashlar.Corrupt, err)
+		}
+		k.KeyID, k.Sealed = "", secret[:]
+	}
 	if changed, err = fn(&k); err != nil || !changed {
 		return false, err
 	}

@@ -1,0 +1,211 @@
+package directory
+
+// Without a keyring, a fallback key seals the secrets, so that no data disk holds what opens them.
+// It is stored twice. The row that the journal leaves out has it as it is: nothing depends on the
+// root secret while the metadata exist. The other is wrapped with the root secret, and brings the
+// first back after a recovery from the data disks.
+
+import (
+	"context"
+	"crypto/pbkdf2"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/placement/topology"
+	"ashlar/s3gw/sse"
+	"ashlar/s3gw/store/row"
+)
+
+const (
+	// byFallback and an id are Sealed.By. No key of a keyring has a space in its name.
+	byFallback = "fallback "
+	// wrapRounds slows down guessing the root secret from a disk.
+	wrapRounds         = 600_000
+	fallbackCheckEvery = time.Minute
+	// levelWait is more than the feature level needs to rise after the last service has started.
+	levelWait = 8 * time.Second
+)
+
+func wrappedRow(id string) []byte { return append([]byte{row.KindIdentity, sortFallback}, id...) }
+
+// unjournaledRow is among the leases, which the journal of every release leaves out.
+func unjournaledRow(id string) []byte { return row.LeaseKey(byFallback + id) }
+
+type fallback struct {
+	keys sync.Map // of id: sse.Key
+
+	mu    sync.Mutex
+	tried map[string]attempt // by id
+}
+
+// attempt is the last try of a root secret on a wrapped key.
+type attempt struct {
+	root, salt string
+	opened     bool
+}
+
+// sealWithoutKeyring leaves the secret as it is while a gateway may not know fallback keys.
+func (d *Directory) sealWithoutKeyring(ctx context.Context, secret sse.Key, of string) (*Sealed, error) {
+	if d.maps == nil || d.RootSecret() == "" || !d.awaitLevel(ctx) {
+		return &Sealed{Value: secret[:]}, nil
+	}
+	id, err := d.loadFallback(ctx)
+	if err == nil && id == "" {
+		id, err = d.createFallback(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	key, _ := d.fallback.keys.Load(id)
+	return &Sealed{By: byFallback + id, Value: sse.SealKey(key.(sse.Key), secret, boundTo(of))}, nil
+}
+
+// awaitLevel waits only if no host is older: the level of a new cluster takes seconds to rise.
+func (d *Directory) awaitLevel(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, levelWait)
+	defer cancel()
+	older := func(h topology.Host) bool { return h.State != topology.HostOut && h.Level < topology.Level4 }
+	for n := 0; ; n++ {
+		m := d.maps()
+		if m != nil && m.Supports(topology.Level4) {
+			return true
+		}
+		if m != nil && slices.ContainsFunc(m.Hosts, older) || !pause(ctx, n) {
+			return false
+		}
+	}
+}
+
+func (d *Directory) openFallback(ctx context.Context, id string, sealed []byte, of string) (sse.Key, error) {
+	key, known := d.fallback.keys.Load(id)
+	if !known {
+		_, err := d.loadFallback(ctx)
+		if key, known = d.fallback.keys.Load(id); !known {
+			return sse.Key{}, cmpErr(err, errors.New("after a recovery without a keyring, it needs the previous root secret once: "+
+				"put that into root-secret-file, or replace the access key"))
+		}
+	}
+	return sse.OpenKey(key.(sse.Key), sealed, boundTo(of))
+}
+
+func (d *Directory) createFallback(ctx context.Context) (id string, err error) {
+	id, key := rand.Text()[:12], sse.NewKey()
+	wrapped, err := wrap(key, id, d.RootSecret())
+	if err == nil {
+		err = d.storeFallback(ctx, id, key, wrapped)
+	}
+	if err == nil {
+		d.fallback.keys.Store(id, key)
+	}
+	return id, err
+}
+
+func (d *Directory) storeFallback(ctx context.Context, id string, key sse.Key, wrapped *FallbackKey) error {
+	return d.change(ctx, func(ch *change) error {
+		return errors.Join(ch.put(wrappedRow(id), wrapped), ch.put(unjournaledRow(id), &FallbackKey{Format: format, Value: key[:]}))
+	})
+}
+
+func wrap(key sse.Key, id, root string) (*FallbackKey, error) {
+	salt := sse.NewSalt()
+	with, err := pbkdf2.Key(sha256.New, root, salt, wrapRounds, len(key))
+	if err != nil {
+		return nil, err
+	}
+	return &FallbackKey{Format: format, Salt: salt, Value: sse.SealKey(sse.Key(with), key, boundTo(byFallback+id))}, nil
+}
+
+func unwrap(wrapped *FallbackKey, id, root string) (sse.Key, error) {
+	with, err := pbkdf2.Key(sha256.New, root, wrapped.Salt, wrapRounds, len(sse.Key{}))
+	if err != nil {
+		return sse.Key{}, err
+	}
+	return sse.OpenKey(sse.Key(with), wrapped.Value, boundTo(byFallback+id))
+}
+
+// readFallback remembers the key of the row outside the journal, and reports whether there is one.
+func (d *Directory) readFallback(ctx context.Context, id string) (stored bool, err error) {
+	plain := &FallbackKey{}
+	if _, err := d.get(ctx, unjournaledRow(id), plain); err != nil || len(plain.Value) != len(sse.Key{}) {
+		return false, err
+	}
+	d.fallback.keys.Store(id, sse.Key(plain.Value))
+	return true, nil
+}
+
+// loadFallback reads the fallback keys and repairs their rows. It returns one that can be used, if any.
+func (d *Directory) loadFallback(ctx context.Context) (usable string, err error) {
+	d.fallback.mu.Lock()
+	defer d.fallback.mu.Unlock()
+	err = d.pages(ctx, wrappedRow(""), nil, func(r *meta.Row) (bool, error) {
+		id, wrapped := string(r.Key[2:]), &FallbackKey{}
+		if err := decode(r, wrapped); err != nil {
+			return false, err
+		}
+		known, err := d.repairFallbackLocked(ctx, id, wrapped)
+		if known {
+			usable = id
+		}
+		return true, err
+	})
+	return usable, err
+}
+
+func (d *Directory) repairFallbackLocked(ctx context.Context, id string, wrapped *FallbackKey) (known bool, err error) {
+	stored, err := d.readFallback(ctx, id)
+	if err != nil {
+		return false, err
+	}
+	root, last := d.RootSecret(), d.fallback.tried[id]
+	if last.root != root || last.salt != string(wrapped.Salt) {
+		key, err := unwrap(wrapped, id, root)
+		if err == nil {
+			d.fallback.keys.Store(id, key)
+		}
+		last = attempt{root, string(wrapped.Salt), err == nil}
+		d.fallback.tried[id] = last
+	}
+	value, known := d.fallback.keys.Load(id)
+	if !known || stored && last.opened {
+		return known, nil
+	}
+	key := value.(sse.Key)
+	if !last.opened {
+		if wrapped, err = wrap(key, id, root); err != nil {
+			return true, err
+		}
+	}
+	return true, d.storeFallback(ctx, id, key, wrapped)
+}
+
+// KeepFallback keeps the fallback keys wrapped with the current root secret, until ctx ends.
+func (d *Directory) KeepFallback(ctx context.Context, log *slog.Logger) {
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	root, checked := "", time.Time{}
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		now := d.RootSecret()
+		if now == "" || now == root && time.Since(checked) < fallbackCheckEvery {
+			continue
+		}
+		_, err := d.loadFallback(ctx)
+		if ashlar.Is(err, ashlar.Corrupt) && log != nil {
+			log.Error("the key that seals secrets without a keyring cannot be read", "error", err)
+		}
+		if err == nil || ashlar.Is(err, ashlar.Corrupt) {
+			root, checked = now, time.Now()
+		}
+	}
+}
