@@ -85,9 +85,10 @@ type Options struct {
 // Console answers the requests of browsers.
 type Console struct {
 	Options
-	sessions sessions
-	attempts peer.Attempts
-	origin   *http.CrossOriginProtection
+	sessions   sessions
+	completing turns
+	attempts   peer.Attempts
+	origin     *http.CrossOriginProtection
 }
 
 // New returns a console.

@@ -130,7 +130,8 @@ func (v *visit) folder() error {
 	prefix, after := within+v.query.Get("prefix"), v.query.Get("after")
 	p := folderPage{Bucket: b.bucket, Folder: folderOf(prefix), Versions: v.query.Has("versions"), Later: after != ""}
 	p.Filter = prefix[len(p.Folder):]
-	q := params("prefix", prefix, "delimiter", "/", "max-keys", strconv.Itoa(entriesMax))
+	// An empty prefix is sent too, as S3 clients do: policies compare s3:prefix with "".
+	q := append(params("delimiter", "/", "max-keys", strconv.Itoa(entriesMax)), s3.Param{Name: "prefix", Value: prefix})
 	if p.Versions {
 		q = append(append(q, s3.Param{Name: "versions"}), params("key-marker", after, "version-id-marker", v.query.Get("version"))...)
 	} else {

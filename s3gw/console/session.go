@@ -28,9 +28,10 @@ const (
 	// viewConsole is what a policy has to allow a user.
 	viewConsole = "ashlar:ViewConsole"
 
-	sessionFor   = 12 * time.Hour
-	sessionsMax  = 1024
-	formBytesMax = 8 << 10
+	sessionFor     = 12 * time.Hour
+	sessionIdleMax = 30 * time.Minute
+	sessionsMax    = 1024
+	formBytesMax   = 8 << 10
 	// Of each address so many sign-ins may fail at once, and then one every ten seconds.
 	attemptsBurst     = 10
 	attemptsPerSecond = 0.1
@@ -44,20 +45,34 @@ type sessions struct {
 
 type session struct {
 	accessKey string
-	secret    string // the session ends when this is replaced
-	until     time.Time
+	// The session ends when the secret or the life of the key is another.
+	secret      string
+	life        keyLife
+	until, used time.Time
 }
+
+func (s session) over(now time.Time) bool {
+	return !now.Before(s.until) || now.Sub(s.used) >= sessionIdleMax
+}
+
+// keyLife changes when a key is deactivated, or deleted and imported again.
+type keyLife struct {
+	imported      int64
+	deactivations uint64
+}
+
+func lifeOf(id *iam.Identity) keyLife { return keyLife{id.KeyImported, id.KeyDeactivations} }
 
 // begin opens a session. If there are too many, the oldest of the key with the most sessions
 // ends, so that one user cannot sign out the others.
-func (s *sessions) begin(accessKey, secret string, now time.Time) (cookie string) {
+func (s *sessions) begin(accessKey, secret string, life keyLife, now time.Time) (cookie string) {
 	s.Lock()
 	defer s.Unlock()
 	if s.open == nil {
 		s.open = map[string]session{}
 	}
 	if len(s.open) >= sessionsMax {
-		maps.DeleteFunc(s.open, func(_ string, one session) bool { return !now.Before(one.until) })
+		maps.DeleteFunc(s.open, func(_ string, one session) bool { return one.over(now) })
 	}
 	if len(s.open) >= sessionsMax {
 		count := map[string]int{}
@@ -70,20 +85,21 @@ func (s *sessions) begin(accessKey, secret string, now time.Time) (cookie string
 		}))
 	}
 	cookie = rand.Text()
-	s.open[cookie] = session{accessKey, secret, now.Add(sessionFor)}
+	s.open[cookie] = session{accessKey, secret, life, now.Add(sessionFor), now}
 	return cookie
 }
 
-// find returns the access key of a session and its secret, empty if it is over.
-func (s *sessions) find(cookie string, now time.Time) (accessKey, secret string) {
+// use returns a session unless it is over, and restarts its idle time.
+func (s *sessions) use(cookie string, now time.Time) (one session, open bool) {
 	s.Lock()
 	defer s.Unlock()
-	one := s.open[cookie]
-	if !now.Before(one.until) {
+	if one = s.open[cookie]; one.over(now) {
 		delete(s.open, cookie)
-		return "", ""
+		return session{}, false
 	}
-	return one.accessKey, one.secret
+	one.used = now
+	s.open[cookie] = one
+	return one, true
 }
 
 func (s *sessions) end(cookie string) {
@@ -104,7 +120,7 @@ var errRight = errors.New("this key may not use the console: sign in with the ro
 
 // visitor returns whose session the request belongs to.
 func (c *Console) visitor(w http.ResponseWriter, r *http.Request) (*visit, error) {
-	cookies := r.CookiesNamed(cookieName)
+	cookies := r.CookiesNamed(cookieNameFor(c.Proxies.Of(r)))
 	switch {
 	case len(cookies) == 0:
 		return nil, errSignIn
@@ -112,13 +128,13 @@ func (c *Console) visitor(w http.ResponseWriter, r *http.Request) (*visit, error
 		return nil, errSecondCookie
 	}
 	cookie := cookies[0]
-	accessKey, secret := c.sessions.find(cookie.Value, c.Clock())
-	if accessKey == "" {
+	one, open := c.sessions.use(cookie.Value, c.Clock())
+	if !open {
 		return nil, errSignIn
 	}
-	id, current, err := c.lookup(r.Context(), accessKey)
+	id, current, err := c.lookup(r.Context(), one.accessKey)
 	operator := err == nil && c.mayView(id, r)
-	if err == nil && (!same(secret, current) || !operator && c.Gateway == nil) {
+	if err == nil && (!same(one.secret, current) || one.life != lifeOf(id) || !operator && c.Gateway == nil) {
 		err = errSignIn
 	}
 	if err != nil {
@@ -127,7 +143,7 @@ func (c *Console) visitor(w http.ResponseWriter, r *http.Request) (*visit, error
 		}
 		return nil, err
 	}
-	v := &visit{Console: c, w: w, r: r, query: r.URL.Query(), id: id, operator: operator, signer: sigv4.Signer{AccessKey: accessKey, Secret: secret}}
+	v := &visit{Console: c, w: w, r: r, query: r.URL.Query(), id: id, operator: operator, signer: sigv4.Signer{AccessKey: one.accessKey, Secret: one.secret}}
 	if c.Gateway != nil {
 		v.signer.Region = c.Gateway.Region
 	}
@@ -177,33 +193,34 @@ func (c *Console) signIn(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, formBytesMax)
 	accessKey, secret := strings.TrimSpace(r.PostFormValue("key")), strings.TrimSpace(r.PostFormValue("secret"))
 	client := c.Proxies.Of(r)
-	if status, err := c.check(r, accessKey, secret, client); err != nil {
+	id, status, err := c.check(r, accessKey, secret, client)
+	if err != nil {
 		c.Log.Warn("a sign-in to the console was rejected", "code", "s3gw-console-refused", "address", client.IP(), "error", err)
 		c.render(w, status, "sign-in", frame{Title: "Sign in", Error: err.Error()})
 		return
 	}
 	c.Log.Info("somebody signed in to the console", "access_key", accessKey, "address", client.IP())
-	http.SetCookie(w, cookie(c.sessions.begin(accessKey, secret, c.Clock()), client, int(sessionFor/time.Second)))
+	http.SetCookie(w, cookie(c.sessions.begin(accessKey, secret, lifeOf(id), c.Clock()), client, int(sessionFor/time.Second)))
 	http.Redirect(w, r, "/", http.StatusSeeOther)
 }
 
-// check returns why somebody may not sign in, with the status of that answer.
-func (c *Console) check(r *http.Request, accessKey, secret string, client peer.Client) (int, error) {
+// check returns who signs in, or why they may not and the status of that response.
+func (c *Console) check(r *http.Request, accessKey, secret string, client peer.Client) (*iam.Identity, int, error) {
 	now := c.Clock()
 	if !c.attempts.May(client.IP(), now) {
-		return http.StatusTooManyRequests, errors.New("too many sign-ins from this address failed: wait a minute")
+		return nil, http.StatusTooManyRequests, errors.New("too many sign-ins from this address failed: wait a minute")
 	}
 	id, want, err := c.lookup(r.Context(), accessKey)
 	switch {
 	case errors.Is(err, errSignIn), err == nil && !same(secret, want):
 		c.attempts.Failed(client.IP(), now)
-		return http.StatusForbidden, errors.New("there is no such access key, or its secret is another one")
+		return nil, http.StatusForbidden, errors.New("there is no such access key, or its secret is another one")
 	case err != nil:
-		return http.StatusServiceUnavailable, err
+		return nil, http.StatusServiceUnavailable, err
 	case c.Gateway == nil && !c.mayView(id, r):
-		return http.StatusForbidden, errRight
+		return nil, http.StatusForbidden, errRight
 	}
-	return 0, nil
+	return id, 0, nil
 }
 
 // same compares secrets in a time that says nothing of them.
@@ -215,15 +232,25 @@ func same(a, b string) bool {
 // signOut ends the session, if there is one.
 func (c *Console) signOut(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodPost {
-		if old, err := r.Cookie(cookieName); err == nil {
+		client := c.Proxies.Of(r)
+		for _, old := range r.CookiesNamed(cookieNameFor(client)) {
 			c.sessions.end(old.Value)
 		}
-		http.SetCookie(w, cookie("", c.Proxies.Of(r), -1))
+		http.SetCookie(w, cookie("", client, -1))
 	}
 	http.Redirect(w, r, signInPath, http.StatusSeeOther)
 }
 
 // cookie is one that scripts and other sites do not get; with TLS it never goes in the clear.
 func cookie(value string, client peer.Client, seconds int) *http.Cookie {
-	return &http.Cookie{Name: cookieName, Value: value, Path: "/", MaxAge: seconds, HttpOnly: true, Secure: client.Secure, SameSite: http.SameSiteStrictMode}
+	return &http.Cookie{Name: cookieNameFor(client), Value: value, Path: "/", MaxAge: seconds, HttpOnly: true, Secure: client.Secure, SameSite: http.SameSiteStrictMode}
+}
+
+// cookieNameFor uses the prefix that keeps other hosts of the domain from setting the cookie.
+// Browsers accept it only with TLS.
+func cookieNameFor(client peer.Client) string {
+	if client.Secure {
+		return "__Host-" + cookieName
+	}
+	return cookieName
 }

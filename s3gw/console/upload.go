@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
-	"encoding/xml"
 	"net/http"
 	"strings"
 	"time"
@@ -18,9 +17,6 @@ type uploaded struct {
 	UploadID string `xml:"UploadId" json:",omitempty"`
 	ETag     string `json:",omitempty"`
 }
-
-// partListBytesMax has space for 10,000 parts.
-const partListBytesMax = 2 << 20
 
 var errExists = &failure{status: http.StatusPreconditionFailed, message: `An object with this name exists. Select "Replace existing objects" to overwrite it.`}
 
@@ -56,10 +52,7 @@ func (v *visit) upload() error {
 		q.query = append(q.query, s3.Param{Name: "partNumber", Value: v.query.Get("part")})
 		result.ETag, err = v.sendBody(q)
 	case "complete":
-		q.method = http.MethodPost
-		if q.doc, err = v.partList(); err == nil {
-			err = v.call(q, &result)
-		}
+		err = v.complete(q, &result)
 	case "abort":
 		q.method = http.MethodDelete
 		err = v.call(q, nil)
@@ -102,21 +95,6 @@ type intake struct {
 // SetReadDeadline lets the gateway extend the deadline while bytes flow.
 func (a *intake) SetReadDeadline(t time.Time) error {
 	return http.NewResponseController(a.browser).SetReadDeadline(t)
-}
-
-// partList turns the script's list of parts into the document of CompleteMultipartUpload.
-func (v *visit) partList() ([]byte, error) {
-	var doc struct {
-		XMLName xml.Name `xml:"CompleteMultipartUpload"`
-		Part    []struct {
-			PartNumber           int
-			ETag, ChecksumSHA256 string
-		}
-	}
-	if json.NewDecoder(http.MaxBytesReader(v.w, v.r.Body, partListBytesMax)).Decode(&doc.Part) != nil {
-		return nil, badRequest("The list of parts is too long or malformed.")
-	}
-	return xml.Marshal(doc)
 }
 
 func (v *visit) json(status int, value any) {
