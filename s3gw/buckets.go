@@ -60,19 +60,13 @@ func listBuckets(c *call) error {
 		}
 	}
 	prefix, region := c.query.Value("prefix"), c.query.Value("bucket-region")
-	if region != "" && region != c.s.region {
-		if !s3.IsRegion(region) {
-			return invalidArgument("bucket-region", region, "Argument value "+region+" is not a valid AWS Region")
-		}
-		limit = 0
+	if region != "" && !s3.IsRegion(region) {
+		return invalidArgument("bucket-region", region, "Argument value "+region+" is not a valid AWS Region")
 	}
 	detailed := paged || prefix+region+after != ""
-	var list []store.Bucket
-	more := false
-	if limit > 0 {
-		if list, more, err = c.s.backend.ListBuckets(c.ctx, c.auth.Account, prefix, after, limit); err != nil {
-			return err
-		}
+	list, more, err := c.bucketsIn(region, prefix, after, limit)
+	if err != nil {
+		return err
 	}
 	return c.xml(http.StatusOK, func(w *s3.Writer) {
 		w.Begin("ListAllMyBucketsResult")
@@ -84,7 +78,7 @@ func listBuckets(c *call) error {
 			w.Text("Name", b.Name)
 			w.Time("CreationDate", b.Created)
 			if detailed {
-				w.Text("BucketRegion", b.Region)
+				w.Text("BucketRegion", c.s.regionOf(b))
 				w.Text("BucketArn", s3ARN+b.Name)
 			}
 			w.Close("Bucket")
@@ -109,7 +103,8 @@ func createBucket(c *call) error {
 	if err != nil {
 		return err
 	}
-	if err := c.checkLocation(location); err != nil {
+	region, err := c.newLocation(location)
+	if err != nil {
 		return err
 	}
 	if err := c.checkNamespace(); err != nil {
@@ -131,7 +126,7 @@ func createBucket(c *call) error {
 	if len(tags) > 0 {
 		opt.Settings[settingTags] = tagsDocument(tags)
 	}
-	err = c.s.backend.CreateBucketWith(c.ctx, c.auth.Account, string(c.bucket), c.s.region, opt)
+	err = c.s.backend.CreateBucketWith(c.ctx, c.auth.Account, string(c.bucket), region, opt)
 	// AWS's oldest region answers 200 when you make your own bucket again, the others do not.
 	// But it does not put tags on a bucket that is there.
 	if errors.Is(err, store.ErrBucketOwned) && c.s.region == usEast1 && len(tags) == 0 && (location == "" || location == usEast1) {
@@ -152,23 +147,6 @@ func (c *call) orTaken(err error) error {
 		return withBucket(store.ErrBucketExists, c.bucket)
 	}
 	return err
-}
-
-// checkLocation judges a location constraint: a bucket can be in this cluster's region only,
-// also where any may be named.
-func (c *call) checkLocation(location string) error {
-	switch {
-	case location == "" || location == c.s.region && (location != usEast1 || c.s.rgw):
-		return nil
-	case c.s.anyRegion && s3.IsRegion(location):
-		return nil
-	case c.s.anyRegion:
-		return s3.E(s3.InvalidLocationConstraint, "The location constraint must be "+s3.RegionForm+".")
-	case c.s.region == usEast1: // which nobody names: it is where buckets are without a constraint
-		return s3.E(s3.InvalidLocationConstraint, "").With("LocationConstraint", location)
-	}
-	return s3.E(s3.IllegalLocationConstraintException, "The "+location+
-		" location constraint is incompatible for the region specific endpoint this request was sent to.")
 }
 
 // sameOnRGW refuses, with RGW's answers, to make a bucket again with another ACL.
@@ -212,11 +190,7 @@ func headBucket(c *call) error {
 	if err != nil {
 		return err
 	}
-	region := b.Region
-	if region == "" {
-		region = c.s.region
-	}
-	c.set("X-Amz-Bucket-Region", region)
+	c.set("X-Amz-Bucket-Region", c.s.regionOf(&b))
 	c.set("X-Amz-Bucket-Arn", s3ARN+string(c.bucket))
 	c.set("X-Amz-Access-Point-Alias", "false")
 	c.set("X-Ashlar-Shards", strconv.Itoa(int(b.Shards)))
@@ -243,12 +217,13 @@ func getBucketLocation(c *call) error {
 		return withBucket(err, c.bucket)
 	}
 	return c.xml(http.StatusOK, func(w *s3.Writer) {
-		if b.Region == usEast1 {
+		location := c.s.locationOf(&b)
+		if location == usEast1 {
 			w.Empty("LocationConstraint")
 			return
 		}
 		w.Begin("LocationConstraint")
-		w.B = append(w.B, b.Region...)
+		w.B = append(w.B, location...)
 		w.Close("LocationConstraint")
 	})
 }

@@ -245,7 +245,7 @@ func (c *call) fail(err error) {
 	c.identify()
 	c.setCORS()
 	if c.api == nil && c.site == nil && e.Code != s3.NoSuchBucket && e.Code != s3.NoSuchResource { // SDKs take the header as proof that the bucket exists
-		c.set("X-Amz-Bucket-Region", c.s.region)
+		c.set("X-Amz-Bucket-Region", c.bucketRegion())
 	}
 	for _, h := range e.Headers {
 		c.set(h.Name, h.Value)

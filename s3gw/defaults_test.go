@@ -37,7 +37,7 @@ func TestRegionOfAGateway(t *testing.T) {
 		}
 	}
 	unnamed.ask(t, "PUT", "/far", "<CreateBucketConfiguration><LocationConstraint>eu-west-1</LocationConstraint></CreateBucketConfiguration>", nil, 200)
-	unnamed.ask(t, "GET", "/far?location", "", nil, 200, `/2006-03-01/"/>`)
+	unnamed.ask(t, "GET", "/far?location", "", nil, 200, ">eu-west-1<")
 	for _, c := range []struct {
 		call   testCall
 		status int

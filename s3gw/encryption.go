@@ -78,6 +78,9 @@ func (c *call) unlock(o *store.Object) error {
 			"x-amz-server-side-encryption header is not supported for this operation.")
 	}
 	key, err := c.customerKey(false)
+	if errors.Is(err, store.ErrWrongCustomerKey) && o.Encryption != nil && o.Encryption.Mode == store.SSEC {
+		return store.ErrWrongCustomerKey // as on AWS, a read does not check the length first
+	}
 	if err != nil || key == nil && o.Encryption == nil {
 		return err
 	}

@@ -68,6 +68,7 @@ func TestEncryptionHeaders(t *testing.T) {
 		{map[string]string{sseHeader: "aws:kms", kmsHeader: "arn:aws:kms:eu-west-1:111122223333:key/one"}, "KMS.NotFoundException"}, // another region's
 		{map[string]string{sseHeader: "aws:kms", bucketKeyHeader: "perhaps"}, "InvalidArgument"},
 		{merge(own, map[string]string{sseHeader: "AES256"}), "InvalidArgument"},
+		{merge(own, map[string]string{sseHeader: "AES256", "X-Amz-Server-Side-Encryption-Customer-Algorithm": "KMS"}), "InvalidArgument"},
 		{without("Algorithm"), "InvalidArgument"}, {without("Key"), "InvalidArgument"}, {without("Key-Md5"), "InvalidArgument"},
 		{merge(own, map[string]string{"X-Amz-Server-Side-Encryption-Customer-Algorithm": "AES192"}), "InvalidEncryptionAlgorithmError"},
 		{merge(own, map[string]string{"X-Amz-Server-Side-Encryption-Customer-Key": "c2hvcnQ="}), "InvalidArgument"},
@@ -100,6 +101,9 @@ func TestEncryptionHeaders(t *testing.T) {
 	// The key of SSE-C: needed, checked, and refused where it does not belong.
 	g.do(t, testCall{method: "GET", target: "/bucket/k"}).want(t, 400, "InvalidRequest")
 	g.do(t, testCall{method: "GET", target: "/bucket/k", headers: wrong}).want(t, 403, "AccessDenied")
+	short := merge(own, map[string]string{"X-Amz-Server-Side-Encryption-Customer-Key": "c2hvcnQ="})
+	g.do(t, testCall{method: "GET", target: "/bucket/k", headers: short}).want(t, 403, "AccessDenied")
+	g.do(t, testCall{method: "HEAD", target: "/bucket/k", headers: short}).want(t, 403, "")
 	g.do(t, testCall{method: "HEAD", target: "/bucket/k"}).want(t, 400, "")
 	g.do(t, testCall{method: "GET", target: "/bucket/k?attributes", headers: map[string]string{"X-Amz-Object-Attributes": "ETag"}}).want(t, 400, "InvalidRequest")
 	g.do(t, testCall{method: "PUT", target: "/bucket/plain", body: "x"}).want(t, 200, "")

@@ -110,26 +110,23 @@ func (c *call) putACL(a *access, owner string, ofBucket bool) (s3.ACL, error) {
 	}
 	acl, given, err := c.headerACL(owner, a.Owner, ofBucket)
 	switch {
-	case err != nil && !s3.HasGrants(c.r.Header): // a canned ACL that does not exist
-		return nil, err
-	case a.unasked && !given && len(doc) > 0:
-		// s3cmd puts the ACL of the source behind every copy; see ownedBy.
-		if acl, err = s3.ParseACLDocument(doc, owner, finder{c.s}); err != nil || acl.Text(owner) != nil {
-			return nil, s3.E(s3.AccessControlListNotSupported, "")
-		}
-		return acl, nil
-	case a.ownership == s3.OwnerEnforced && (given || len(doc) > 0):
-		return nil, s3.E(s3.AccessControlListNotSupported, "")
-	case given && len(doc) > 0:
-		return nil, s3.E(s3.UnexpectedContent, "").OnRGW(s3.InvalidRequest)
 	case err != nil:
 		return nil, err
+	case given && len(doc) > 0:
+		return nil, s3.E(s3.UnexpectedContent, "").OnRGW(s3.InvalidRequest)
 	case !given && len(doc) == 0:
 		return nil, s3.E(s3.MissingSecurityHeader, "")
 	case !given:
-		if acl, err = s3.ParseACLDocument(doc, owner, finder{c.s}); err != nil {
-			return nil, err
-		}
+		acl, err = s3.ParseACLDocument(doc, owner, finder{c.s})
+	}
+	// As on AWS, what is malformed is reported also where ACLs are disabled.
+	switch enforced := a.ownership == s3.OwnerEnforced; {
+	case err != nil && (!enforced || s3.Classify(err).Code != s3.AccessDenied):
+		return nil, err
+	case err == nil && a.unasked && !given && acl.Text(owner) == nil:
+		return acl, nil // s3cmd puts the ACL of the source behind every copy; see ownedBy
+	case enforced:
+		return nil, s3.E(s3.AccessControlListNotSupported, "")
 	}
 	if a.block.BlockACLs && acl.Public() {
 		return nil, blocked("ACLs", "BlockPublicAcls")

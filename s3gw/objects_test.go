@@ -58,7 +58,7 @@ func TestBuckets(t *testing.T) {
 			r := anywhere.request(t, f, testCall{method: "PUT", target: bucket, body: body, region: "mars-2"})
 			if a := anywhere.send(t, r).want(t, status, code); status == 200 {
 				a = anywhere.do(t, testCall{method: "GET", target: bucket + "?location", region: "mars-3"}).want(t, 200, "")
-				if !strings.Contains(a.body, `<LocationConstraint xmlns="http://s3.amazonaws.com/doc/2006-03-01/"/>`) {
+				if want := map[string]string{"mars-1": ">mars-1<", "us-east-1": `/2006-03-01/"/>`}[location]; !strings.Contains(a.body, want) {
 					t.Errorf("a bucket that was to be in %s is in %s", location, a.body)
 				}
 			}

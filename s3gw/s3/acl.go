@@ -227,6 +227,9 @@ func ParseACLDocument(doc []byte, owner string, find Finder) (ACL, error) {
 		case "Owner":
 			for _, o := range c.children {
 				if o.name == "ID" && len(o.text) > 0 && string(o.text) != owner {
+					if _, err := grantee("id", string(o.text), find); err != nil {
+						return nil, err
+					}
 					return nil, E(AccessDenied, "The owner of an ACL cannot be changed.")
 				}
 				owned = owned || o.name == "ID" && len(o.text) > 0

@@ -30,18 +30,19 @@ func invalidHeader(name, value, message string) *Error {
 // EncryptionOf reads the encryption that a write asks for, nil if it asks for
 // none.
 func EncryptionOf(h http.Header) (*store.Encryption, error) {
-	customer, err := CustomerKeyOf(h, false)
-	if err != nil {
-		return nil, err
-	}
 	mode, asked := h[headerSSE]
 	key, named := h[headerKMSKey]
+	customer, err := CustomerKeyOf(h, false)
+	switch {
+	case (customer != nil || err != nil) && (asked || named):
+		return nil, invalidHeader(headerSSE, strings.Join(mode, ","), "Server Side Encryption with Customer provided key is incompatible with the encryption method specified")
+	case err != nil:
+		return nil, err
+	}
 	bucketKey, err := bucketKeyOf(h)
 	switch {
 	case err != nil:
 		return nil, err
-	case customer != nil && (asked || named):
-		return nil, invalidHeader(headerSSE, strings.Join(mode, ","), "Server Side Encryption with Customer provided key is incompatible with the encryption method specified")
 	case customer != nil:
 		return &store.Encryption{Mode: store.SSEC, CustomerKey: customer}, nil
 	case !asked && named:
@@ -86,7 +87,7 @@ func bucketKeyOf(h http.Header) (*bool, error) {
 }
 
 // CustomerKeyOf reads the customer's key of a request, or of the source of a
-// copy; nil if there is none.
+// copy; nil if there is none. The error for a key of the wrong length wraps store.ErrWrongCustomerKey.
 func CustomerKeyOf(h http.Header, copySource bool) ([]byte, error) {
 	prefix := amz
 	if copySource {
@@ -109,7 +110,9 @@ func CustomerKeyOf(h http.Header, copySource bool) ([]byte, error) {
 	}
 	raw, err := base64.StdEncoding.DecodeString(key[0])
 	if err != nil || len(raw) != customerKeySize {
-		return nil, invalidHeader(prefix+customerKey, "", "The secret key was invalid for the specified algorithm.")
+		e := invalidHeader(prefix+customerKey, "", "The secret key was invalid for the specified algorithm.")
+		e.Err = store.ErrWrongCustomerKey
+		return nil, e
 	}
 	if want := md5.Sum(raw); sum[0] != base64.StdEncoding.EncodeToString(want[:]) {
 		return nil, invalidHeader(prefix+customerMD5, sum[0], "The calculated MD5 hash of the key did not match the hash that was provided.")

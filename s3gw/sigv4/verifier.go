@@ -109,6 +109,8 @@ type Auth struct {
 	Holder any
 	// Service is what the request was signed for: s3, iam or sts.
 	Service string
+	// Region is the one that it was signed for; empty for forms and Signature Version 2.
+	Region string
 	// Presigned says that the credentials came in the query.
 	Presigned bool
 	Payload   Payload
@@ -242,7 +244,7 @@ func (v *Verifier) judge(r *http.Request, q s3.Query, c *claim, payload Payload,
 	if c.unusable != nil {
 		return nil, c.unusable
 	}
-	a := &Auth{AccessKey: c.accessKey, Account: found.Account, Holder: found.Holder, Service: c.service, Presigned: c.presigned,
+	a := &Auth{AccessKey: c.accessKey, Account: found.Account, Holder: found.Holder, Service: c.service, Region: c.region, Presigned: c.presigned,
 		Version2: c.version2, Time: c.time, Payload: payload, token: token}
 	if a.Payload.Signed() {
 		a.Payload.key, a.Payload.stamp, a.Payload.scope, a.Payload.seed = key, c.stamp, c.scope(), c.signature
