@@ -41,7 +41,7 @@ type Cluster struct {
 // Join must be called before requests are served. The returned function follows the file and
 // the roster until its context ends.
 func (l *Live) Join(c Cluster) (run func(context.Context)) {
-	l.known = make(chan struct{})
+	l.known, l.meta = make(chan struct{}), c.Meta
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/meta"
 	"ashlar/placement/health"
 	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store"
@@ -28,6 +29,9 @@ type Live struct {
 	known chan struct{}
 	wake  chan struct{}
 	named sync.Map // of Key: when a client last selected it by name
+	held  sync.Map // of Key: until when the roster is known to hold it
+	// meta has the roster. It is nil before Join.
+	meta meta.Store
 
 	mu struct {
 		sync.Mutex

@@ -42,6 +42,8 @@ type Accepted struct {
 	Key
 	// Unused is when a scan of all metadata first found that nothing needs the key.
 	Unused time.Time `json:"unused,omitzero"`
+	// HeldUntil is until when gateways may begin a commit that names the key; see Live.Hold.
+	HeldUntil time.Time `json:"held_until,omitzero"`
 }
 
 // Gateway is the entry of one gateway.

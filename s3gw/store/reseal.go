@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"ashlar"
 	"ashlar/daemon/meta"
@@ -218,24 +219,40 @@ func setSeal(e *row.Encryption, named, used string, sealed []byte) {
 	}
 }
 
-// renewSeal seals a data key again if the keyring was rotated while the body arrived. Otherwise a
-// slow upload could commit a key that has been re-wrapped everywhere else, and removed.
-func (s *Store) renewSeal(ctx context.Context, b *bucket, req *PutRequest, e *row.Encryption, data *sse.Key) error {
+// renewSeal runs before each commit of a new data key, which was sealed at a time. It seals that
+// again if the keyring or the bucket's default has changed, and keeps a scan from calling the key
+// unused. Otherwise a write could commit a key that was re-wrapped everywhere else, and removed.
+func (s *Store) renewSeal(ctx context.Context, b *bucket, key string, asked *Encryption, e *row.Encryption, data *sse.Key, at time.Time) error {
 	keys, rotates := s.keys.(interface {
 		Selects(EncryptionMode, string) string
 	})
 	if !rotates || e == nil || e.Mode == row.Encryption_SSE_C {
 		return nil
 	}
-	mode, named := encryptions[e.Mode], b.wanted(req.Encryption).KeyID
-	if keys.Selects(mode, named) == e.KeyId {
-		return nil
+	mode, named := encryptions[e.Mode], b.wanted(asked).KeyID
+	if mode == SSEKMS && named != "" && (asked == nil || asked.Mode == "") {
+		now, err := s.lookup(ctx, b.Name)
+		if err != nil {
+			return err
+		}
+		if want := now.wanted(asked); now.ID == b.ID && want.Mode == mode {
+			named = want.KeyID
+		}
 	}
-	used, sealed, err := s.keys.Seal(ctx, mode, named, *data, sealedFor(b.ID, req.Key))
-	if err == nil {
+	if keys.Selects(mode, named) != e.KeyId {
+		used, sealed, err := s.keys.Seal(ctx, mode, named, *data, sealedFor(b.ID, key))
+		if err != nil {
+			return err
+		}
 		setSeal(e, named, used, sealed)
+		at = time.Now()
 	}
-	return err
+	if keys, ok := s.keys.(interface {
+		Hold(context.Context, EncryptionMode, string, time.Time) error
+	}); ok {
+		return keys.Hold(ctx, mode, e.KeyId, at)
+	}
+	return nil
 }
 
 // SampleKeys returns the names of the SSE-S3 keys that the first objects of each shard need.

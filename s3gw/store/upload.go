@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash"
 	"strings"
+	"time"
 
 	"ashlar"
 	"ashlar/daemon/meta"
@@ -66,7 +67,8 @@ func (s *Store) startUpload(ctx context.Context, b *bucket, up *Upload) (string,
 	if err != nil {
 		return "", err
 	}
-	enc, _, err := s.newEncryption(ctx, b, up.Key, up.Encryption)
+	sealed := time.Now()
+	enc, data, err := s.newEncryption(ctx, b, up.Key, up.Encryption)
 	if err != nil {
 		return "", err
 	}
@@ -81,6 +83,9 @@ func (s *Store) startUpload(ctx context.Context, b *bucket, up *Upload) (string,
 		Lock: rowLock(up.Lock), Acl: up.ACL, Initiator: up.Initiator,
 	}
 	for n := range attemptsMax {
+		if err := s.renewSeal(ctx, b, up.Key, up.Encryption, enc, data, sealed); err != nil {
+			return "", err
+		}
 		txn := &meta.Txn{
 			Conds: []meta.Cond{{Key: sl.Header(row.KindOpen), Kind: meta.CondExists}, life.cond(sl)},
 			Adds:  []meta.Add{{Key: sl.Counter(row.CountUploads), Delta: 1}},

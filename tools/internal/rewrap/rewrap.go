@@ -66,17 +66,33 @@ func (c *Cluster) Rewrap(ctx context.Context, req Request) (*Report, error) {
 		}
 	}
 	var total int64
-	for pass := 1; ; pass++ {
+	var lastUse func(*keyring.Roster) time.Time // the first pass does not wait
+	for pass := 1; ; pass, lastUse = pass+1, req.lastUse {
 		w := &wrapper{Request: req, ctx: ctx}
-		report, err := c.survey(ctx, w.wrap, pass > 1)
+		report, err := c.survey(ctx, w.wrap, lastUse)
 		if err != nil {
 			return nil, fmt.Errorf("%w; run the command again to continue", err)
 		}
-		if total += report.Rewrapped; pass == passesMax || report.Rewrapped == 0 && (pass > 1 || report.Unsure == "") {
+		if total += report.Rewrapped; pass == passesMax || report.Rewrapped == 0 && (pass > 1 || report.Unsure == "" && !report.held) {
 			report.Rewrapped, report.Failed, report.FirstFailure = total, w.failed, w.first
 			return report, nil
 		}
 	}
+}
+
+// lastUse returns until when gateways may have begun a commit with a key that is being replaced.
+func (req Request) lastUse(r *keyring.Roster) time.Time {
+	latest := switched(r)
+	for _, a := range r.Accepted {
+		_, replaced := req.KMS[a.Name]
+		if a.Kind == keyring.KindS3 {
+			replaced = a.Key != req.Ring.Selected(store.SSES3, "")
+		}
+		if replaced && a.HeldUntil.After(latest) {
+			latest = a.HeldUntil
+		}
+	}
+	return latest
 }
 
 // check makes sure that every gateway can open what Rewrap will write.

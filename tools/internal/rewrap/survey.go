@@ -38,6 +38,8 @@ type Report struct {
 	Rewrapped    int64  `json:"rewrapped"`
 	Failed       int64  `json:"failed"`
 	FirstFailure string `json:"first_failure,omitempty"`
+
+	held bool // only a recent write keeps some key from being unused
 }
 
 // Usage is what needs one key.
@@ -73,15 +75,16 @@ func (r *Report) of(k keyring.Key) *Usage {
 
 // Survey counts what needs each key. It needs no key itself.
 func (c *Cluster) Survey(ctx context.Context) (*Report, error) {
-	return c.survey(ctx, func(*store.SealedKey) (bool, error) { return false, nil }, false)
+	return c.survey(ctx, func(*store.SealedKey) (bool, error) { return false, nil }, nil)
 }
 
-// survey scans all metadata once. With wait it first lets gateways finish changing keys.
-func (c *Cluster) survey(ctx context.Context, fn store.Resealer, wait bool) (*Report, error) {
+// survey scans all metadata once. With lastUse, which says until when commits with an old key
+// may have begun, it first lets those finish.
+func (c *Cluster) survey(ctx context.Context, fn store.Resealer, lastUse func(*keyring.Roster) time.Time) (*Report, error) {
 	roster, err := keyring.ReadRoster(ctx, c.Meta)
-	for n := 0; err == nil && wait && n < passesMax && time.Since(switched(roster)) < settle; n++ {
+	for n := 0; err == nil && lastUse != nil && n < passesMax && time.Since(lastUse(roster)) < settle; n++ {
 		c.Say("Waiting for writes that began with the previous key.")
-		if err = sleep(ctx, min(settle, settle-time.Since(switched(roster)))); err == nil {
+		if err = sleep(ctx, min(settle, settle-time.Since(lastUse(roster)))); err == nil {
 			roster, err = keyring.ReadRoster(ctx, c.Meta)
 		}
 	}
@@ -121,7 +124,7 @@ func (c *Cluster) survey(ctx context.Context, fn store.Resealer, wait bool) (*Re
 		if began.Sub(switched(r)) < settle {
 			report.Unsure = cmp.Or(report.Unsure, "a gateway changed its key a moment ago")
 		}
-		report.conclude(r)
+		report.conclude(r, began)
 		return nil
 	})
 	return report, err
@@ -211,8 +214,8 @@ func (c *Cluster) buckets(ctx context.Context, roster *keyring.Roster, report *R
 	return nil
 }
 
-// conclude adds what the roster knows, and marks the unused keys in it.
-func (r *Report) conclude(roster *keyring.Roster) {
+// conclude adds what the roster knows, and marks the keys in it that are unused since the scan began.
+func (r *Report) conclude(roster *keyring.Roster, began time.Time) {
 	var known []keyring.Key
 	for _, a := range roster.Accepted {
 		known = append(known, a.Key)
@@ -236,6 +239,8 @@ func (r *Report) conclude(roster *keyring.Roster) {
 		case a == nil:
 		case u.needed():
 			a.Unused = time.Time{}
+		case a.Unused.IsZero() && began.Sub(a.HeldUntil) < settle: // the scan may have missed that commit
+			r.held = true
 		case r.Unsure == "":
 			a.Unused = cmp.Or(a.Unused, time.Now().UTC().Truncate(time.Second))
 			u.UnusedSince = a.Unused
