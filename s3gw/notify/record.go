@@ -24,8 +24,20 @@ type Event struct {
 	Principal, Source, Request, Host string
 	// ID is the same whenever the event is sent, and of no other event.
 	ID string
-	// Sequence grows from event to event of a key.
+	// Sequence grows from event to event of a key, within one Generation.
 	Sequence uint64
+	// Generation grows with each recovery of the metadata; 0 before the first.
+	Generation uint64
+}
+
+// sequencer is longer after a recovery. The F keeps it greater for receivers that compare strings
+// without padding. Events that were queued at the recovery may have one Sequence, so the time of
+// the ID follows.
+func (e *Event) sequencer() string {
+	if e.Generation == 0 {
+		return fmt.Sprintf("%016X", e.Sequence)
+	}
+	return fmt.Sprintf("F%015X%016X%016.16s", e.Generation, e.Sequence, strings.ToUpper(e.ID))
 }
 
 // emptyETag is what S3 tells of a new delete marker: the MD5 of nothing.
@@ -89,7 +101,7 @@ func (e *Event) Record(region string) ([]byte, error) {
 		S3: s3Part{
 			Schema: "1.0", Rule: e.Rule,
 			Bucket: bucket{e.Bucket, principal{e.Owner}, "arn:aws:s3:::" + e.Bucket},
-			Object: object{Key: escapeKey(e.Key), ETag: e.ETag, Version: e.Version, Sequencer: fmt.Sprintf("%016X", e.Sequence)},
+			Object: object{Key: escapeKey(e.Key), ETag: e.ETag, Version: e.Version, Sequencer: e.sequencer()},
 		},
 	}
 	e.likeS3(&r)

@@ -176,3 +176,16 @@ func TestTakenEventsAreNotRepeated(t *testing.T) {
 	}
 	r.audit(t)
 }
+
+// An event that waited through a recovery has the new generation, like the version of its row.
+func TestEventsHaveTheGeneration(t *testing.T) {
+	r := newRig(t)
+	r.tells(t, "b")
+	r.put(t, "b", "k", "x")
+	r.recovered()
+	var e ear
+	_, _, err := pour(r.ctx, r.Store, &e)
+	if want(t, err, nil); len(e.heard) != 1 || e.heard[0].Generation != 1 {
+		t.Errorf("%+v", e.heard)
+	}
+}

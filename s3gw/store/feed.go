@@ -10,6 +10,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/placement/topology"
 	"ashlar/s3gw/store/row"
 )
 
@@ -85,18 +86,27 @@ func (f *Feed) Extend(p Position) Position {
 	return p
 }
 
-// restored turns the id of a feed into the epoch of its cursors, and back. A restore of the
-// metadata changes it: the numbers behind the backup are given out again.
-func (s *Store) restored(id uint64) uint64 {
-	if m := s.maps(); m != nil {
-		id ^= binary.BigEndian.Uint64(m.Restore.Run[8:])
+// restored turns the id of a feed into the epoch of its cursors, and back. A restore or recovery of
+// the metadata changes it: the numbers of the changes that were lost are given out again.
+func (s *Store) restored(id uint64) uint64 { return id ^ epochMask(s.newestMap()) }
+
+func epochMask(m *topology.Map) uint64 {
+	if m == nil {
+		return 0
 	}
-	return id
+	return binary.BigEndian.Uint64(m.Restore.Run[8:]) ^ m.Generation
+}
+
+// bindEpoch returns the mask of restored, and a context whose reads fail after a later recovery.
+func (s *Store) bindEpoch(ctx context.Context) (context.Context, uint64) {
+	m := s.newestMap()
+	return meta.WithGeneration(ctx, generationOf(m)), epochMask(m)
 }
 
 // Head returns the point behind the newest change of a slot. Errors: ErrNoFeed.
 func (f *Feed) Head(ctx context.Context, slot int) (Cursor, error) {
 	sl := f.b.slot(slot)
+	ctx, mask := f.s.bindEpoch(ctx)
 	rules, err := f.s.readRules(ctx, sl)
 	if err != nil {
 		return Cursor{}, fail("feed", f.b.Name, err)
@@ -105,7 +115,7 @@ func (f *Feed) Head(ctx context.Context, slot int) (Cursor, error) {
 	if err == ErrCursorGone {
 		err = ErrNoFeed
 	}
-	return Cursor{Epoch: f.s.restored(rules.feed.GetId()), Seq: seq}, fail("feed", f.b.Name, err)
+	return Cursor{Epoch: rules.feed.GetId() ^ mask, Seq: seq}, fail("feed", f.b.Name, err)
 }
 
 // Position returns the heads of all slots: it is behind every change that was acknowledged
@@ -162,7 +172,8 @@ func (f *Feed) version(key string, m *row.Object, latest bool) *Object {
 
 // read returns changes as they are stored, and the number of the newest one of the slot.
 func (f *Feed) read(ctx context.Context, sl slot, after Cursor, limit int) (list []*row.Change, last uint64, err error) {
-	id := f.s.restored(after.Epoch)
+	ctx, mask := f.s.bindEpoch(ctx)
+	id := after.Epoch ^ mask
 	if last, err = f.s.lastChange(ctx, sl, id); err != nil || last == after.Seq {
 		return nil, last, err
 	}

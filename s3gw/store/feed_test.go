@@ -216,6 +216,7 @@ func TestCursorIsGone(t *testing.T) {
 			m.Restore.Run = ashlar.NewID()
 			r.maps = func() *topology.Map { return m }
 		},
+		"recovered": func(_ *testing.T, r *rig, _ *Feed, _ Cursor) { r.recovered() },
 		"applied by an older replica": func(t *testing.T, r *rig, f *Feed, at Cursor) {
 			sl := f.b.slot(0)
 			want(t, r.commit(r.ctx, sl.shard, &meta.Txn{Deletes: [][]byte{meta.SequenceKey(sl.Series(row.KindChange, at.Epoch), 1)}}), nil)

@@ -91,7 +91,7 @@ func (s *Store) lookupAt(ctx context.Context, name string) (*bucket, error) {
 		return b, err
 	}
 	s.trouble.saw(false)
-	if old, seen, err := store.GetAt(ctx, directoryShard, row.BucketKey(name), meta.At{Index: session.has(directoryShard)}); err == nil {
+	if old, seen, err := store.GetAt(ctx, directoryShard, row.BucketKey(name), meta.At{Index: session.has(directoryShard), OrNewest: true}); err == nil {
 		if b, err = decodeBucket(name, &old); err == nil && b.exists() && b.reads().Stale {
 			session.noteAge(seen.Age)
 			return b, nil
@@ -134,8 +134,12 @@ func (f *following) read(ctx context.Context, s *Store, shard ashlar.ShardID,
 // noted asks, and notes in the session what the answer is of. A missing row is
 // an answer too.
 func (f *following) noted(ctx context.Context, shard ashlar.ShardID, ageMax time.Duration, ask func(context.Context, meta.At) (meta.Seen, error)) error {
-	seen, err := ask(ctx, meta.At{Index: f.session.has(shard), MaxAge: ageMax})
+	at := meta.At{Index: f.session.has(shard), MaxAge: ageMax, OrNewest: true}
+	seen, err := ask(ctx, at)
 	if err == nil || ashlar.Is(err, ashlar.NotFound) {
+		if seen.Index < at.Index { // from before a recovery; the answer is the newest there is
+			f.session.forget(shard, at.Index)
+		}
 		f.session.note(shard, seen.Index)
 		f.session.noteAge(seen.Age)
 	}

@@ -54,3 +54,34 @@ func TestSlowLeader(t *testing.T) {
 		}
 	}
 }
+
+// shortLog is a meta.Store whose shards have all come to index 5.
+type shortLog struct{ slowLeader }
+
+func (s shortLog) GetAt(ctx context.Context, shard ashlar.ShardID, key []byte, at meta.At) (meta.Row, meta.Seen, error) {
+	if at.Index > 5 && !at.OrNewest {
+		return meta.Row{}, meta.Seen{}, errLost
+	}
+	r, err := s.Store.Get(ctx, shard, key)
+	return r, meta.Seen{Index: 5}, err
+}
+
+func (s shortLog) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
+	return s.Store.Get(ctx, shard, key)
+}
+
+func TestSessionFromBeforeARecovery(t *testing.T) {
+	r := newRig(t)
+	r.put(t, "b", "k", "x")
+	want(t, r.SetBucketReads(r.ctx, "b", Reads{Follower: true}), nil)
+	s := New(shortLog{slowLeader{r.meta}}, r.stripes, testMap, Options{Clock: r.clock.Now})
+	defer s.Close()
+	b, err := s.lookup(r.ctx, "b")
+	want(t, err, nil)
+	session, shard := &Session{}, b.slotOf("k").shard
+	session.note(shard, 1000)
+	_, err = s.HeadObject(WithSession(r.ctx, session), "b", "k", "")
+	if want(t, err, nil); session.has(shard) != 5 {
+		t.Errorf("the session is at %v", session)
+	}
+}

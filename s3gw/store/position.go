@@ -11,7 +11,7 @@ import (
 
 // Cursor is a point in the changes of one slot. The zero Cursor is none of any feed.
 type Cursor struct {
-	// Epoch differs once the feed was stopped and started, or the metadata restored.
+	// Epoch differs once the feed was stopped and started, or the metadata restored or recovered.
 	Epoch uint64
 	// Seq is the number of the last change before the point; 0 is the start of the feed.
 	Seq uint64

@@ -257,8 +257,8 @@ func (f *Feed) SetByLifecycle(ctx context.Context, key string, id VersionID) err
 	}))
 }
 
-// Identity tells a bucket from every other one, in any cluster. A restore of the metadata
-// changes it, because the bucket then lacks what was written after the backup.
+// Identity tells a bucket from every other one, in any cluster. A restore or recovery of the
+// metadata changes it, because the bucket may then lack what was written last.
 func (s *Store) Identity(b *Bucket) string {
 	return fmt.Sprintf("%x-%x", b.ID[:], s.restored(0))
 }

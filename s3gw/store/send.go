@@ -80,11 +80,13 @@ func (q *sender) turn(ctx context.Context, shard ashlar.ShardID, st *shardState,
 	if err := q.takeOff(ctx, shard, st, nil, nil); err != nil {
 		return nil, nil, err
 	}
-	keys, next, err := q.s.queued(ctx, shard, start, row.Successor(row.Queue(q.target)), st.refused)
+	// The versions of the rows, and so the sequencers, are of this generation.
+	generation := generationOf(q.s.newestMap())
+	keys, next, err := q.s.queued(meta.WithGeneration(ctx, generation), shard, start, row.Successor(row.Queue(q.target)), st.refused)
 	if err != nil {
 		return nil, nil, err
 	}
-	results := q.send(ctx, keys, begun.Add(queueTurn))
+	results := q.send(ctx, keys, generation, begun.Add(queueTurn))
 	var done, lost []meta.Row
 	for i, r := range slices.Backward(results) {
 		done, lost = append(done, r.done...), append(lost, r.lost...)
@@ -199,7 +201,7 @@ type keyResult struct {
 }
 
 // send sends events of several keys side by side, those that it can begin until then.
-func (q *sender) send(ctx context.Context, keys [][]meta.Row, until time.Time) []keyResult {
+func (q *sender) send(ctx context.Context, keys [][]meta.Row, generation uint64, until time.Time) []keyResult {
 	sending, cancel := outlive(ctx, queueFinish)
 	defer cancel()
 	results := make([]keyResult, len(keys))
@@ -209,7 +211,7 @@ func (q *sender) send(ctx context.Context, keys [][]meta.Row, until time.Time) [
 		group.Go(func() error {
 			r := &results[i]
 			for n := 0; n < len(rows) && r.err == nil && q.begin(ctx, until); n++ {
-				stale, err := q.sendOne(sending, &rows[n])
+				stale, err := q.sendOne(sending, &rows[n], generation)
 				q.end(err == nil)
 				switch {
 				case err == nil:
@@ -237,9 +239,10 @@ func outlive(ctx context.Context, while time.Duration) (context.Context, context
 
 // sendOne sends one event. stale says that one which cannot be sent is not worth
 // keeping any more.
-func (q *sender) sendOne(ctx context.Context, r *meta.Row) (stale bool, err error) {
+func (q *sender) sendOne(ctx context.Context, r *meta.Row, generation uint64) (stale bool, err error) {
 	e, err := event(r)
 	if err == nil {
+		e.Generation = generation
 		err = q.deliver(ctx, e)
 	}
 	q.s.queues.mu.Lock()

@@ -190,6 +190,15 @@ func (s *Session) note(shard ashlar.ShardID, index uint64) {
 	}
 }
 
+// forget drops an index that the shard does not have.
+func (s *Session) forget(shard ashlar.ShardID, index uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.seen[shard] == index {
+		delete(s.seen, shard)
+	}
+}
+
 func (s *Session) noteAge(age time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

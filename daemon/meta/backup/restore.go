@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -21,6 +22,9 @@ const (
 	importersMax = 8
 	importBytes  = 1 * ashlar.MiB
 	importRows   = 2000
+	// eventKind begins the keys of queued events (s3gw/store/row.KindEvent). Their versions order
+	// them, so they are imported in the order of their keys.
+	eventKind = 'q'
 )
 
 // Import writes the rows of a stream into the shards of a cluster whose map was
@@ -109,6 +113,9 @@ func (im *importer) rows(shard ashlar.ShardID, rows []meta.Row) error {
 				im.cancel(ashlar.E("backup: import", fmt.Sprintf("shard=%d", shard), ashlar.KindOf(err), err))
 			}
 		})
+		if slices.ContainsFunc(txn.Puts, func(p meta.Put) bool { return len(p.Key) > 0 && p.Key[0] == eventKind }) {
+			im.wg.Wait()
+		}
 	}
 	return nil
 }
