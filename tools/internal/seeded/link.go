@@ -62,9 +62,13 @@ func compile(dir string) (string, error) {
 			args = append(args, "-trimpath")
 		}
 	}
-	root, err := goTool("env", "GOROOT")
+	env, err := goTool("env", "GOROOT", "GOMODCACHE")
 	if err != nil {
 		return "", err
+	}
+	root, modules, _ := strings.Cut(env, "\n")
+	if strings.HasPrefix(root, modules+"/") {
+		return "", fmt.Errorf("%w: an overlay cannot change a toolchain in the module cache; install this Go version", ErrUnsupported)
 	}
 	overlay, err := writeOverlay(filepath.Join(root, "src"), dir, edits)
 	if err != nil {
