@@ -23,7 +23,7 @@ import (
 
 func keyringCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "keyring", Short: "Rotate the encryption keys"}
-	cmd.AddCommand(keyringAddCommand(), keyringRewrapCommand(), keyringForgetCommand())
+	cmd.AddCommand(keyringAddCommand(), keyringRewrapCommand(), keyringRemoveCommand(), keyringForgetCommand())
 	var f keyringFlags
 	cmd.AddCommand(f.command(&cobra.Command{
 		Use:   "status",
@@ -182,7 +182,7 @@ func keyringAddCommand() *cobra.Command {
 			if kms {
 				kind = keyring.KindKMS
 			}
-			if err := appendKey(path, kind, name); err != nil {
+			if err := editKeyring(path, func(text []byte) ([]byte, error) { return keyring.Append(text, kind, name) }); err != nil {
 				return err
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "Added %s %s to %s.\nNext:  update your copy outside the cluster, then copy the file to all gateways. They use the key once all have it.\n", kind, name, path)
@@ -195,8 +195,8 @@ func keyringAddCommand() *cobra.Command {
 	return cmd
 }
 
-// appendKey replaces the file atomically, with the same owner and mode.
-func appendKey(name, kind, key string) error {
+// editKeyring replaces the file atomically, with the same owner and mode.
+func editKeyring(name string, change func([]byte) ([]byte, error)) error {
 	path, err := filepath.EvalSymlinks(name)
 	if err != nil {
 		return err
@@ -212,7 +212,7 @@ func appendKey(name, kind, key string) error {
 	}
 	text, err := textfile.Read(path)
 	if err == nil {
-		text, err = keyring.Append(text, kind, key)
+		text, err = change(text)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)

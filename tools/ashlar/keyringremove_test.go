@@ -1,0 +1,38 @@
+package main
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"ashlar/s3gw/keyring"
+	"ashlar/tools/internal/rewrap"
+	"ashlar/tools/operate"
+)
+
+func TestKeyringRemove(t *testing.T) {
+	secret := " " + strings.Repeat("A", 43) + "=\n"
+	rest := "# sse-s3 old\nkms old" + secret + "default old\nsse-s3 older" + secret
+	text, old := []byte("sse-s3 old"+secret+rest), keyring.Key{Kind: keyring.KindS3, Name: "old"}
+	if got, err := withoutKey(text, old); err != nil || string(got) != rest {
+		t.Errorf("%q, %v", got, err)
+	}
+	for _, k := range []keyring.Key{{Kind: keyring.KindKMS, Name: "old"}, {Kind: keyring.KindKMS, Name: "older"}} {
+		if _, err := withoutKey(text, k); err == nil {
+			t.Errorf("%v is the default or missing, and was removed", k)
+		}
+	}
+	for _, c := range []struct {
+		usage  rewrap.Usage
+		unused bool
+	}{
+		{rewrap.Usage{Kind: old.Kind, Name: "old", UnusedSince: time.Now()}, true},
+		{rewrap.Usage{Kind: keyring.KindKMS, Name: "old", UnusedSince: time.Now()}, false},
+		{rewrap.Usage{Kind: old.Kind, Name: "old", Versions: 1}, false},
+		{rewrap.Usage{Kind: old.Kind, Name: "old"}, false},
+	} {
+		if _, err := unusedSince(&operate.KeyringReport{Report: rewrap.Report{Keys: []*rewrap.Usage{&c.usage}}}, old); (err == nil) != c.unused {
+			t.Errorf("%+v: %v", c.usage, err)
+		}
+	}
+}
