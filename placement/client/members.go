@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -22,11 +23,20 @@ const (
 // Announced returns the members' addresses that the service with this certificate directory
 // has learned from the quorum.
 func Announced(dir string) []string {
+	addrs, _ := ReadAnnounced(dir) // without them, the configuration is all there is
+	return addrs
+}
+
+// ReadAnnounced is Announced, with the error of a file that may exist but cannot be read.
+func ReadAnnounced(dir string) ([]string, error) {
 	if dir == "" {
-		return nil
+		return nil, nil
 	}
-	text, _ := os.ReadFile(filepath.Join(dir, membersFile)) // without it, the configuration is all there is
-	return strings.Fields(string(text))
+	text, err := os.ReadFile(filepath.Join(dir, membersFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	return strings.Fields(string(text)), err
 }
 
 // members only grows, so an index stays valid.

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/pelletier/go-toml/v2"
@@ -34,6 +35,8 @@ type serviceFiles struct {
 	TLSMode   string            `toml:"tls-mode"`
 }
 
+var warnOfMembers sync.Once
+
 // configured reads the first service that this machine is configured for, nil if there is none.
 func configured() (*serviceFiles, error) {
 	for _, name := range []string{"daemon", "gateway", "placement"} {
@@ -53,7 +56,11 @@ func configured() (*serviceFiles, error) {
 			cfg.Placement = append(cfg.Placement, addr)
 		}
 		if cfg.Placement != nil {
-			cfg.Placement = append(cfg.Placement, placement.Announced(cfg.TLSDir)...)
+			announced, err := placement.ReadAnnounced(cfg.TLSDir)
+			if err != nil && os.Geteuid() == 0 { // other users are not meant to read it
+				warnOfMembers.Do(func() { fmt.Fprintf(os.Stderr, "warning: only the placement members in %s are known: %v\n", path, err) })
+			}
+			cfg.Placement = append(cfg.Placement, announced...)
 		}
 		return cfg, nil
 	}
