@@ -209,7 +209,7 @@ metadata directories are kept.`,
 					return err
 				})
 			if ashlar.Is(err, ashlar.Denied) {
-				return withCode(exitRefused, err)
+				return withCode(exitRefused, fmt.Errorf("%w. See backup.md; a container needs `ashlar container restore`", err))
 			}
 			if err != nil {
 				return err

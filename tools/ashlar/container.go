@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"ashlar/daemon/meta/backup"
 	"ashlar/placement/health"
 	"ashlar/tools/internal/recovery"
 	"ashlar/tools/internal/setup"
@@ -33,7 +35,7 @@ the volume at /data. The environment configures it:
 			return withKindCode(thisContainer(cmd).Serve(cmd.Context()))
 		},
 	}
-	cmd.AddCommand(containerHealthCommand(), containerRecoverCommand())
+	cmd.AddCommand(containerHealthCommand(), containerRecoverCommand(), containerRestoreCommand())
 	return cmd
 }
 
@@ -120,4 +122,37 @@ usual. If it is interrupted, run it again.`,
 	cmd.Flags().BoolVar(&f.run.AcceptDataLoss, "accept-data-loss", false, "continue despite the losses that the findings list")
 	cmd.Flags().BoolVar(&f.run.AcceptMissingKeys, "accept-missing-keys", false, "continue although the keyring does not open everything")
 	return cmd
+}
+
+func containerRestoreCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "restore FILE",
+		Short: "Restore a backup of a container's metadata",
+		Long: `Restore a backup of a container's metadata.
+
+Run this in place of the default command, with the store's volume and devices. It does the steps
+of "ashlar restore", and ends. Objects that were written after the backup are no longer listed.
+If it is interrupted, run it again.`,
+		Args: exactArgs(1, "a backup; the daily ones are in /data/state/backup"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			err := thisContainer(cmd).Restore(cmd.Context(), args[0], func(ctx context.Context, startDaemon func() error) error {
+				cmd.SetContext(ctx)
+				place, hosts, err := new(quorumFlags).connect(cmd)
+				if err != nil {
+					return err
+				}
+				defer place.Close()
+				defer hosts.Close()
+				info, err := backup.Restore(ctx, place, hosts.Shards, func() (io.ReadCloser, error) { return os.Open(args[0]) }, startDaemon)
+				if err != nil {
+					return err
+				}
+				return printBackup(cmd, info, nil, false)
+			})
+			if err == nil {
+				_, err = fmt.Fprintln(cmd.OutOrStdout(), "The backup is restored.\nNext:  start the container as usual")
+			}
+			return withKindCode(err)
+		},
+	}
 }

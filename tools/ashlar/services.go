@@ -2,7 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
+	"syscall"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
@@ -70,7 +73,11 @@ func serviceCommand[T any](name, short string, run func(context.Context, T, *slo
 			if err := file.Ineffective(&cfg); err != nil {
 				log.Warn("the configuration has settings without effect", "err", err)
 			}
-			return file.Explain(run(cmd.Context(), cfg, log))
+			err = file.Explain(run(cmd.Context(), cfg, log))
+			if errors.Is(err, syscall.EADDRNOTAVAIL) {
+				err = fmt.Errorf("%w. If this server has a new address, `ashlar setup --address` changes it in the files of all services", err)
+			}
+			return err
 		},
 	}
 	flags.add(cmd, "/etc/ashlar/"+name+".toml")

@@ -11,16 +11,18 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"ashlar"
+	"ashlar/s3gw/textfile"
 	"ashlar/tools/internal/setup"
 )
 
 func setupCommand() *cobra.Command {
 	var (
-		o           setup.Options
-		code        string
-		yes, asJSON bool
+		o                      setup.Options
+		code, tokenFile, erase string
+		yes, asJSON, startOver bool
 	)
 	cmd := &cobra.Command{
 		Use:   "setup",
@@ -33,13 +35,22 @@ survives. After you agree, it creates the CA, the keyring and the root key, writ
 the command for the other servers.
 
 A disk that is not blank is never claimed. Running setup again is safe: it continues after a
-failure, changes no configuration except for --console, and prints the keys and a new token.`,
+failure, and prints the keys and a new token. In a later run, --address, --listen, --console and
+the flags of HTTPS change the configuration and restart the services that need it.
+
+--recover brings back a server that has lost its system disk, from its data disks. A single
+server needs --keyring or a restored /etc/ashlar, and one of a running cluster needs a token.
+If all servers of a cluster have lost theirs, begin on one with --keyring and --servers.
+
+--start-over says what would be lost, and prints the --erase with which it removes the
+installation and erases its disks.`,
 		Example: `  ashlar setup
   ashlar setup --console
   ashlar setup --servers 3
-  ashlar setup --join TOKEN
+  ashlar setup --join-file -
+  ashlar setup --recover --keyring /root/keyring
   ashlar setup --yes --json --disk /dev/sdb --disk /dev/sdc`,
-		Args: exactArgs(0, "no arguments: pass a token with --join, and disks with --disk"),
+		Args: exactArgs(0, "no arguments: pass a token with --join-file, and disks with --disk"),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if code != "" {
 				if o.Code, err = ashlar.ParseCode(code); err != nil {
@@ -47,12 +58,15 @@ failure, changes no configuration except for --console, and prints the keys and 
 				}
 			}
 			// An empty variable in a script must not form a second cluster, or claim all disks.
-			for flag, empty := range map[string]bool{"join": o.Join == "", "servers": o.Servers == 0, "disk": len(o.Disks) == 0} {
+			for flag, empty := range map[string]bool{"join": o.Join == "", "servers": o.Servers == 0, "disk": len(o.Disks) == 0, "join-file": tokenFile == "", "keyring": o.Keyring == ""} {
 				if empty && cmd.Flags().Changed(flag) {
 					return withCode(exitUsage, fmt.Errorf("--%s needs a value", flag))
 				}
 			}
-			progress := cmd.OutOrStdout()
+			if err := checkSetupFlags(cmd, o.Recover, startOver); err != nil {
+				return withCode(exitUsage, err)
+			}
+			in, progress := bufio.NewReader(cmd.InOrStdin()), cmd.OutOrStdout()
 			if asJSON {
 				progress = cmd.ErrOrStderr()
 			}
@@ -60,24 +74,44 @@ failure, changes no configuration except for --console, and prints the keys and 
 				if yes {
 					return nil
 				}
-				return confirmSetup(cmd.Context(), cmd.InOrStdin(), progress)
+				return confirmSetup(cmd.Context(), in, progress)
+			}
+			if tokenFile != "" {
+				if o.Join, err = readToken(cmd.Context(), tokenFile, in, progress); err != nil {
+					return err
+				}
 			}
 			machine, err := setup.Local()
 			if err != nil {
 				return withKindCode(err)
 			}
+			if startOver {
+				return withKindCode(setup.StartOver(cmd.Context(), machine, erase, o.Confirm, progress))
+			}
 			result, err := setup.Run(cmd.Context(), machine, o, progress)
 			if err != nil {
-				return withKindCode(err)
+				return withKindCode(recoveryError(cmd, err))
 			}
 			if asJSON {
-				return json.NewEncoder(cmd.OutOrStdout()).Encode(result)
+				err = json.NewEncoder(cmd.OutOrStdout()).Encode(result)
+			} else {
+				err = result.Render(cmd.OutOrStdout())
 			}
-			return result.Render(cmd.OutOrStdout())
+			if r := result.Recovery; err == nil && r != nil && r.Check.Lost+r.Check.Unknown > 0 {
+				err = withCode(exitAtRisk, errors.New("some objects cannot be read: `ashlar repair report` names them"))
+			}
+			return err
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.Join, "join", "", "join the cluster whose first server printed this `TOKEN`")
+	f.StringVar(&tokenFile, "join-file", "", "join the cluster whose token is in this `FILE`; - reads standard input")
+	f.StringVar(&o.Join, "join", "", "the same with the `TOKEN` itself, which other local users can see")
+	f.BoolVar(&o.Recover, "recover", false, "bring back a server that has lost its system disk")
+	f.StringVar(&o.Keyring, "keyring", "", "with --recover: `FILE` with a copy of the keyring (default: that in /etc/ashlar)")
+	f.BoolVar(&o.AcceptDataLoss, "accept-data-loss", false, "with --recover: continue despite the losses that the findings list")
+	f.BoolVar(&o.AcceptMissingKeys, "accept-missing-keys", false, "with --recover: continue although the keyring does not open everything")
+	f.BoolVar(&startOver, "start-over", false, "remove this installation, after saying what is lost")
+	f.StringVar(&erase, "erase", "", "with --start-over: erase the installation with this `NAME`, and its objects")
 	f.IntVar(&o.Servers, "servers", 0, "number of servers that form the cluster (default 1)")
 	f.StringVar(&code, "code", "", "erasure code, such as 4+2 (default: proposed for the disks and servers)")
 	f.StringVar(&o.Cluster, "cluster", "", "name of the cluster (default main)")
@@ -98,22 +132,59 @@ failure, changes no configuration except for --console, and prints the keys and 
 	return cmd
 }
 
-func confirmSetup(ctx context.Context, in io.Reader, out io.Writer) error {
-	fmt.Fprint(out, "Continue? [y/N] ")
+// checkSetupFlags rejects flags that would be ignored.
+func checkSetupFlags(cmd *cobra.Command, recovering, startOver bool) (err error) {
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		switch name := f.Name; {
+		case startOver && name != "start-over" && name != "erase" && name != "yes":
+			err = fmt.Errorf("--%s has no effect with --start-over: run `ashlar setup` with it afterwards", name)
+		case name == "erase" && !startOver:
+			err = errors.New("--erase needs --start-over")
+		case !recovering && (name == "keyring" || strings.HasPrefix(name, "accept-")):
+			err = fmt.Errorf("--%s needs --recover", name)
+		case name == "join" && cmd.Flags().Changed("join-file"):
+			err = errors.New("pass either --join or --join-file")
+		}
+	})
+	return err
+}
+
+func readToken(ctx context.Context, path string, in *bufio.Reader, out io.Writer) (token string, err error) {
+	if path != "-" {
+		if token, err = textfile.Secret(path); err != nil {
+			return "", withCode(exitUsage, fmt.Errorf("--join-file: %w", err))
+		}
+		return token, nil
+	}
+	if token, err = prompt(ctx, in, out, "Token: "); err == nil && token == "" {
+		err = withCode(exitUsage, errors.New("--join-file: standard input has no token. `ashlar setup` on the first server prints one"))
+	}
+	fmt.Fprintln(out)
+	return token, err
+}
+
+// prompt returns one line, which is empty at the end of the input.
+func prompt(ctx context.Context, in *bufio.Reader, out io.Writer, question string) (string, error) {
+	fmt.Fprint(out, question)
 	answer := make(chan string, 1)
 	go func() { // ends with the process, if nothing is typed
-		line, _ := bufio.NewReader(in).ReadString('\n') // the end of the input means no
-		answer <- strings.ToLower(strings.TrimSpace(line))
+		line, _ := in.ReadString('\n')
+		answer <- strings.TrimSpace(line)
 	}()
 	select {
 	case <-ctx.Done():
-		return ctx.Err()
-	case word := <-answer:
-		if word == "y" || word == "yes" {
-			return nil
-		}
-		return withCode(exitRefused, errors.New("nothing was changed. Scripts confirm with --yes"))
+		return "", ctx.Err()
+	case line := <-answer:
+		return line, nil
 	}
+}
+
+func confirmSetup(ctx context.Context, in *bufio.Reader, out io.Writer) error {
+	word, err := prompt(ctx, in, out, "Continue? [y/N] ")
+	if word = strings.ToLower(word); err != nil || word == "y" || word == "yes" {
+		return err
+	}
+	return withCode(exitRefused, errors.New("nothing was changed. Scripts confirm with --yes"))
 }
 
 // withKindCode gives an error the exit code of its kind.

@@ -200,9 +200,28 @@ func onDevices(t *testing.T, s store) {
 	recovery.run(t).exits(3, "keyring")
 	s.run(t).exits(3, "a recovery has not finished")
 	recovery.args, recovery.mounts = []string{"recover", "--keyring", "/tmp/keyring"}, map[string]string{"/tmp": lost + "/config"}
+	check(t, os.Chmod(lost+"/config/keyring", 0o644))
+	recovery.run(t).exits(2, "chown 65532")
+	check(t, os.Chmod(lost+"/config/keyring", 0o600))
 	recovery.run(t).exits(0, "start the container as usual")
 	check(t, os.WriteFile(lost+"/config/keyring", []byte("sse-s3 first "+strings.Repeat("A", 43)+"=\n"), 0o600))
 	recovery.run(t).exits(3, "--keyring differs")
+	c = s.run(t).healthy()
+	get(t, c.s3("ADMIN", rootSecret))
+
+	// A restore brings a deleted object back.
+	if out, err := c.exec("/usr/bin/ashlar", "backup", "create", "/data/state/before.bak"); err != nil {
+		t.Fatal(out, err)
+	}
+	for key := range objects {
+		check(t, c.s3("ADMIN", rootSecret).RemoveObject(t.Context(), "photos", key, minio.RemoveObjectOptions{}))
+	}
+	c.stop()
+	restore := s
+	restore.args = []string{"restore", "/data/config/keyring"}
+	restore.run(t).exits(2, "daily backups")
+	restore.args[1] = "/data/state/before.bak"
+	restore.run(t).exits(0, "start the container as usual")
 	c = s.run(t).healthy()
 	get(t, c.s3("ADMIN", rootSecret))
 	c.stop()

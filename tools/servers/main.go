@@ -73,7 +73,7 @@ func command() error {
 	flag.BoolFunc("short", "install, store and read, and break nothing", func(string) error { kind = short; return nil })
 	flag.BoolFunc("upgrade", "take over servers that were set up by hand with the first release", func(string) error { kind = upgrade; return nil })
 	flag.BoolFunc("example", "follow the example installation, create a user and replace a disk", func(string) error { kind = example; return nil })
-	flag.BoolFunc("setup", "use ashlar setup on one server and on three others, and stop one of these", func(string) error { kind = setup; return nil })
+	flag.BoolFunc("setup", "use ashlar setup on one server and on three others, recover one of each, and stop one", func(string) error { kind = setup; return nil })
 	flag.Parse()
 	if os.Geteuid() != 0 {
 		return errors.New("only root can boot servers")

@@ -38,7 +38,8 @@ func TestPagesHaveWhatIsFollowed(t *testing.T) {
 	}{
 		{installPage, "Install the package", []string{"go run ./tools/package", "apt install ./dist/"}},
 		{installPage, "Configure and start the services", []string{"cp /usr/share/ashlar/examples/placement.toml", "systemctl start", "ashlar disk list", "ashlar disk claim"}},
-		{installPage, "Set up the servers", []string{"ashlar setup --servers 3", "ashlar setup --servers 3", "ashlar setup --join TOKEN", "ashlar setup --join TOKEN"}},
+		{installPage, "Set up the servers", []string{"ashlar setup --servers 3", "ashlar setup --servers 3", "ashlar setup --join-file -", "ashlar setup --join-file -"}},
+		{recoveryPage, recoveryHeading, []string{"ashlar setup --recover --keyring /root/keyring", "ashlar setup", "ashlar setup --recover --join-file -", "ashlar setup", "ashlar setup --recover", "ashlar setup"}},
 		{singlePage, "HTTPS", []string{"ashlar setup --tls-cert-file", "ashlar setup"}},
 		{singlePage, "Buckets and keys", []string{"ashlar bucket create photos", "ashlar key create --bucket photos"}},
 		{installPage, "Upgrade", []string{"systemctl restart ashlar-daemon ", "systemctl restart ashlar-daemon "}},

@@ -20,8 +20,8 @@ openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90 -s
 for f in privkey fullchain; do ln -s ../../archive/s3.example.org/${f}1.pem live/s3.example.org/$f.pem; done`
 
 var (
-	joinLine = regexp.MustCompile(`ashlar setup --join (\S+)`)
-	keysLine = regexp.MustCompile(`export AWS_ENDPOINT_URL=(\S+) .*AWS_SECRET_ACCESS_KEY=(\S+)`)
+	joinToken = regexp.MustCompile(`ashlar-server1\.\S+`)
+	keysLine  = regexp.MustCompile(`export AWS_ENDPOINT_URL=(\S+) .*AWS_SECRET_ACCESS_KEY=(\S+)`)
 )
 
 // setupSteps take the first server alone, and then three others, from the package to objects.
@@ -33,18 +33,24 @@ func (c *cluster) setupSteps() []step {
 		{"one server: setup, with HTTPS from certbot's files, and the first objects", func(context.Context) error { return c.setupSingle(all[0]) }},
 		{"one server: setup again changes nothing", func(context.Context) error { return c.setupAgain(all[0]) }},
 		{"one server: a bucket and a key for it", func(context.Context) error { return c.bucketAndKey(all[0]) }},
+		{"one server: the system disk is lost, and the keyring is enough", func(context.Context) error { return c.recoverSingle(all[0]) }},
+		{"one server: HTTPS is added later", func(context.Context) error { return c.httpsLater(all[0]) }},
+		{"one server: the system disk is lost, and /etc/ashlar is restored", func(context.Context) error { return c.recoverSaved(all[0]) }},
+		{"one server: the address changes", func(context.Context) error { return c.moveAndBack(all[0]) }},
+		{"one server: setup starts over", func(context.Context) error { return c.startOver(all[0]) }},
 		{"three servers: setup, two joins, and the first objects", func(context.Context) error {
 			_, err := all[0].sh("systemctl stop --no-block ashlar.target")
 			c.servers = all[1:]
 			return errors.Join(err, c.setupThree())
 		}},
 		{"three servers: HEALTHY, with three members and three replicas", c.threeOfEach},
-		{"three servers: the first daemon starts without its own member", c.withoutOwnMember},
+		{"three servers: the first daemon, backups and renewals run without its own member", c.withoutOwnMember},
+		{"three servers: the first loses its system disk and comes back", c.recoverOneOfThree},
 		{"three servers: objects are read and written without the first server", c.withoutFirst},
 	}
 }
 
-// setup runs the page's command, agrees, and returns what it printed. The disks are in memory,
+// setup runs the page's command, enters the token if there is one, agrees, and returns what it printed. The disks are in memory,
 // so they are measured briefly.
 func (c *cluster) setup(s *server, heading, page string, block int, token string) (string, error) {
 	blocks, err := commands(page, heading)
@@ -52,7 +58,7 @@ func (c *cluster) setup(s *server, heading, page string, block int, token string
 		return "", err
 	}
 	line, _, _ := strings.Cut(strings.Join(blocks[block], "\n"), "#")
-	out, err := s.sh("echo y | " + strings.Replace(strings.TrimSpace(line), "TOKEN", token, 1) + " --measure 1s")
+	out, err := s.sh("printf '%s\\n' " + token + " y | " + strings.TrimSpace(line) + " --measure 1s")
 	if keys := keysLine.FindStringSubmatch(out); keys != nil {
 		c.secret = keys[2]
 	} else if err == nil {
@@ -109,12 +115,12 @@ func (c *cluster) bucketAndKey(s *server) error {
 func (c *cluster) setupThree() error {
 	const heading = "Set up the servers"
 	out, err := c.setup(c.servers[0], heading, installPage, 0, "")
-	token := joinLine.FindStringSubmatch(out)
-	if err != nil || token == nil {
-		return errors.Join(err, errors.New("no line for the next server was printed: "+out))
+	token := joinToken.FindString(out)
+	if err != nil || token == "" {
+		return errors.Join(err, errors.New("no token for the next server was printed: "+out))
 	}
 	for _, s := range c.servers[1:] {
-		if _, err := c.setup(s, heading, installPage, 1, token[1]); err != nil {
+		if _, err := c.setup(s, heading, installPage, 1, token); err != nil {
 			return err
 		}
 	}
@@ -130,7 +136,7 @@ func (c *cluster) threeOfEach(ctx context.Context) error {
 }
 
 func (c *cluster) withoutOwnMember(ctx context.Context) error {
-	if _, err := c.servers[0].sh("systemctl stop ashlar-placement && timeout 120 systemctl restart ashlar-daemon && ashlar status && systemctl start ashlar-placement"); err != nil {
+	if _, err := c.servers[0].sh("systemctl stop ashlar-placement && timeout 120 systemctl restart ashlar-daemon && ashlar status && timeout 200 systemctl start ashlar-renew ashlar-backup && ls /var/lib/ashlar/backup/*.bak && systemctl start ashlar-placement"); err != nil {
 		return err
 	}
 	return c.healthy(ctx)

@@ -12,6 +12,7 @@ import (
 	"net"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -40,6 +41,21 @@ func (r *run) agree(ctx context.Context) error {
 	if err := r.checkUnused(); err != nil {
 		return err
 	}
+	err := r.newRecord()
+	switch {
+	case err != nil:
+	case r.opt.Join != "":
+		err = r.agreeToJoin(ctx, func() error { return r.chooseJoiningDisks(ctx) })
+	default:
+		err = r.agreeFirst(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return r.save()
+}
+
+func (r *run) newRecord() error {
 	o := r.opt
 	if o.Name == "" {
 		host, err := os.Hostname()
@@ -54,31 +70,21 @@ func (r *run) agree(ctx context.Context) error {
 		}
 	}
 	r.record = &record{Name: o.Name, Patterns: o.Disks, Listen: cmp.Or(o.Listen, defaultListen), Console: o.Console}
-	if err := r.chooseHTTPS(); err != nil {
-		return err
-	}
-	agree := r.agreeFirst
-	if o.Join != "" {
-		agree = r.agreeToJoin
-	}
-	if err := agree(ctx); err != nil {
-		return err
-	}
-	return r.save()
+	return r.chooseHTTPS()
 }
 
 // checkUnused rejects a server that was configured by hand or has the state of a cluster.
 func (r *run) checkUnused() error {
 	for _, s := range services {
 		if path := r.config(s.name + ".toml"); exists(path) {
-			return denied("%s exists, so this server was configured by hand: setup changes nothing. See \"Configure and start the services\" in install.md", path)
+			return denied("%s exists, so this server was configured by hand: setup changes nothing. See \"Configure and start the services\" in install.md. If it has lost its system disk, %s", path, recoverCommands)
 		}
-		if state, _ := os.ReadDir(r.state(s.name)); len(state) > 0 {
+		if !isEmpty(r.state(s.name)) {
 			return denied("%s has the state of an earlier installation: restore its configuration, or move the directory away if its objects are not needed", r.state(s.name))
 		}
 	}
 	if exists(r.config(operatorDir)) {
-		return denied("%s has the certificate of an earlier installation: move it away", r.config(operatorDir))
+		return denied("%s has the certificate of an earlier installation: move it away. If the system disk was lost, %s", r.config(operatorDir), recoverCommands)
 	}
 	return nil
 }
@@ -86,14 +92,8 @@ func (r *run) checkUnused() error {
 func (r *run) agreeFirst(ctx context.Context) (err error) {
 	o, rec := r.opt, r.record
 	servers := cmp.Or(o.Servers, 1)
-	if servers < 1 || servers > serversMax {
-		return invalid("--servers %d: want 1 to %d", servers, serversMax)
-	}
-	if err := r.chooseAddress(defaultAddress()); err != nil {
+	if err := r.chooseFirstAddress(servers); err != nil {
 		return err
-	}
-	if servers > 1 && o.Address == "" && net.ParseIP(rec.Address).IsLoopback() {
-		return invalid("this server has no address that others can reach: name it with --address")
 	}
 	keys, err := r.firstSecrets()
 	if err != nil {
@@ -122,6 +122,19 @@ func (r *run) agreeFirst(ctx context.Context) (err error) {
 		return err
 	}
 	return r.createAuthority(keys)
+}
+
+func (r *run) chooseFirstAddress(servers int) error {
+	if servers < 1 || servers > serversMax {
+		return invalid("--servers %d: want 1 to %d", servers, serversMax)
+	}
+	if err := r.chooseAddress(defaultAddress()); err != nil {
+		return err
+	}
+	if servers > 1 && r.opt.Address == "" && net.ParseIP(r.record.Address).IsLoopback() {
+		return invalid("this server has no address that others can reach: name it with --address")
+	}
+	return nil
 }
 
 // createAuthority records the CA, the certificates and the keys that writeFiles will write.
@@ -179,7 +192,8 @@ func random(n int) []byte {
 	return b
 }
 
-func (r *run) agreeToJoin(ctx context.Context) error {
+// agreeToJoin calls checkDisks when it knows the cluster's plan.
+func (r *run) agreeToJoin(ctx context.Context, checkDisks func() error) error {
 	o, rec := r.opt, r.record
 	if o.Cluster != "" || o.Servers != 0 || o.Code != (ashlar.Code{}) || o.RootAccessKey != "" || o.RootSecretFile != "" {
 		return invalid("--cluster, --servers, --code and the root key have no effect with --join: the first server has decided them")
@@ -189,7 +203,7 @@ func (r *run) agreeToJoin(ctx context.Context) error {
 		return err
 	}
 	for _, name := range []string{keyringFile, secretFile} {
-		if exists(r.config(name)) {
+		if exists(r.config(name)) && !o.Recover {
 			return denied("%s exists, and would be replaced by the cluster's: move it away", r.config(name))
 		}
 	}
@@ -203,6 +217,9 @@ func (r *run) agreeToJoin(ctx context.Context) error {
 		if ashlar.Is(err, ashlar.Unavailable) {
 			return a, fmt.Errorf("%w\nCheck that ashlar-placement runs on that server and that no firewall blocks the port. Nothing was changed here", err)
 		}
+		if ashlar.Is(err, ashlar.Exists) && o.Recover {
+			return a, denied("the cluster has a server named %s that is running, or that has another address than %s. Recover with its previous address, which `ashlar member list` shows; `ashlar setup --address` changes it afterwards", rec.Name, rec.Address)
+		}
 		if err == nil {
 			err = json.Unmarshal(a.Plan, &rec.Plan)
 		}
@@ -213,14 +230,14 @@ func (r *run) agreeToJoin(ctx context.Context) error {
 		return err
 	}
 	rec.Member, rec.Zone, rec.Authority = preview.Member, cmp.Or(o.Zone, rec.Plan.Zone), t.Authority[:]
-	owned, err := r.chooseDisks(ctx, rec.Plan.ID)
-	if err != nil {
+	if err := checkDisks(); err != nil {
 		return err
 	}
-	if n := owned + len(rec.Unclaimed); n < rec.Plan.DisksNeeded {
-		return denied("this server has %s, and the erasure code %v needs %d on each: add disks. The token was not used", count(n, "blank disk"), rec.Plan.Large, rec.Plan.DisksNeeded)
+	if rec.Plan.Recovering {
+		r.say("Cluster       %s, which is recovered at %s", rec.Plan.Cluster, t.member)
+	} else {
+		r.say("Cluster       %s at %s, erasure code %v", rec.Plan.Cluster, t.member, rec.Plan.Large)
 	}
-	r.say("Cluster       %s at %s, erasure code %v", rec.Plan.Cluster, t.member, rec.Plan.Large)
 	if err := r.confirm(); err != nil {
 		return err
 	}
@@ -233,8 +250,26 @@ func (r *run) agreeToJoin(ctx context.Context) error {
 		return err
 	}
 	rec.RootAccessKey = rec.Unwritten.Secrets.RootAccessKey
-	if joined.ServersLeft > 0 {
+	if joined.ServersLeft > 0 && !rec.Plan.Recovering {
 		r.result.Token, r.result.TokenServers = t.String(), joined.ServersLeft
+	}
+	return nil
+}
+
+func (r *run) chooseJoiningDisks(ctx context.Context) error {
+	rec := r.record
+	if rec.Plan.Recovering {
+		return denied("the cluster is being recovered: add --recover. The token was not used")
+	}
+	owned, err := r.chooseDisks(ctx, rec.Plan.ID)
+	if err != nil {
+		return err
+	}
+	if owned > 0 {
+		r.say("This server has disks of the cluster. `ashlar setup --recover` with this token takes them back under the previous name and zone, and claims no others.")
+	}
+	if n := owned + len(rec.Unclaimed); n < rec.Plan.DisksNeeded {
+		return denied("this server has %s, and the erasure code %v needs %d on each: add disks. The token was not used", count(n, "blank disk"), rec.Plan.Large, rec.Plan.DisksNeeded)
 	}
 	return nil
 }
@@ -242,6 +277,10 @@ func (r *run) agreeToJoin(ctx context.Context) error {
 // confirm completes the proposal and asks.
 func (r *run) confirm() error {
 	rec := r.record
+	if rec.MovedFrom == rec.Address {
+		rec.MovedFrom = ""
+	}
+	rec.Listen, rec.TLSListen = r.moved(rec.Listen), r.moved(rec.TLSListen)
 	if err := r.checkPorts(); err != nil {
 		return err
 	}
@@ -249,20 +288,34 @@ func (r *run) confirm() error {
 	if rec.Member {
 		runs = "placement member, " + runs
 	}
-	r.say("This server   %s (--name) at %s (--address) in zone %s: %s", rec.Name, rec.Address, rec.Zone, runs)
-	if r.opt.Zone != "" && rec.Plan.Servers > 1 {
+	zone := "zone " + rec.Zone
+	if rec.Recovery != nil && !rec.Recovery.ZoneGiven {
+		zone = "its previous zone"
+	}
+	r.say("This server   %s (--name) at %s (--address) in %s: %s", rec.Name, rec.Address, zone, runs)
+	if r.opt.Zone != "" && rec.Recovery == nil && rec.Plan.Servers > 1 {
 		r.say("Zones         Use three of similar size, or one. With two, the cluster may not survive the loss of a server.")
 	}
 	if rec.TLSKeyFile != "" {
 		r.say("HTTPS         at %s; the gateway gets read access to %s", rec.TLSListen, rec.TLSKeyFile)
 	}
-	r.say("Ashlar will use and overwrite the %s.", count(len(rec.Unclaimed), "blank disk"))
+	if rec.Recovery != nil {
+		r.say("The disks keep their data, and no blank disk is claimed.")
+	} else {
+		r.say("Ashlar will use and overwrite the %s.", count(len(rec.Unclaimed), "blank disk"))
+	}
 	return r.opt.Confirm()
 }
 
 func exists(path string) bool {
 	_, err := os.Lstat(path)
 	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// isEmpty is also true for a directory that is missing.
+func isEmpty(dir string) bool {
+	entries, _ := os.ReadDir(dir)
+	return !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != "lost+found" })
 }
 
 func sameSecret(a, b string) bool {

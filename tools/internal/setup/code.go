@@ -71,7 +71,7 @@ func (s shape) survives(code ashlar.Code) string {
 	case s.survivesServer(code):
 		text += " or of any 1 server; writes stop while a server is down"
 	case s.servers == 1:
-		text += "; a lost system disk needs `ashlar recover` and the keyring"
+		text += "; a lost system disk needs `ashlar setup --recover` and the keyring"
 	default:
 		text += ", but not of a server: all must be running"
 	}

@@ -4,14 +4,10 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"os"
-	"regexp"
 	"strconv"
 
-	"ashlar/placement/wire"
 	"ashlar/s3gw"
 	"ashlar/s3gw/console"
-	"ashlar/s3gw/textfile"
 	"ashlar/tools/settings"
 )
 
@@ -24,8 +20,7 @@ func (r *run) consoleAddress(certFile string) string {
 	return net.JoinHostPort(host, strconv.Itoa(r.Ports.Console))
 }
 
-// enableConsole is the only change that a later run makes to a file. A console that is
-// configured keeps its address and mode.
+// enableConsole leaves a console that is configured with its address and mode.
 func (r *run) enableConsole(ctx context.Context) error {
 	if !r.opt.Console && (!r.record.Console || r.record.Done) {
 		return nil
@@ -41,49 +36,12 @@ func (r *run) enableConsole(ctx context.Context) error {
 		return invalid("--console: %w: stop the program that uses the port, or set another in %s", err, path)
 	}
 	ln.Close()
-	if r.record.Done { // the restart must not find an unfinished edit
-		if _, _, err := settings.Check(path); err != nil {
-			return invalid("%w", err)
+	return r.editGateway(ctx, func(text []byte) []byte {
+		if cfg.ConsoleMode == "" {
+			text = setKey(text, "console-mode", console.ModeReadWrite)
 		}
-	}
-	info, err := os.Stat(path)
-	if err != nil {
-		return err
-	}
-	text, err := textfile.Read(path)
-	if err != nil {
-		return err
-	}
-	if cfg.ConsoleMode == "" {
-		text = setKey(text, "console-mode", console.ModeReadWrite)
-	}
-	if err := wire.WriteFile(path, setKey(text, "console", address), 0o600); err != nil {
-		return err
-	}
-	if err := r.Give(path, "", gatewayService.user, info.Mode().Perm()); err != nil {
-		return err
-	}
-	r.result.Changed = true
-	if err := r.Stop(ctx, gatewayService.name); err != nil || !r.record.Done {
-		return err
-	}
-	return r.Start(ctx, gatewayService.name)
-}
-
-var firstTable = regexp.MustCompile(`(?m)^[ \t]*\[`)
-
-// setKey sets a top-level key that is empty or missing, in place of its commented line if there is one.
-func setKey(text []byte, key, value string) []byte {
-	line, top := fmt.Sprintf("%s = %q", key, value), text
-	if at := firstTable.FindIndex(text); at != nil {
-		top = text[:at[0]]
-	}
-	for _, start := range []string{`(?m)^[ \t]*`, `(?m)^#`} {
-		if at := regexp.MustCompile(start + key + `[ \t]*=.*`).FindIndex(top); at != nil {
-			return fmt.Appendf(nil, "%s%s%s", text[:at[0]], line, text[at[1]:])
-		}
-	}
-	return fmt.Appendf(nil, "%s\n%s", line, text)
+		return setKey(text, "console", address)
+	})
 }
 
 // consoleURL returns where browsers find the console, and the tunnel that a loopback address needs.

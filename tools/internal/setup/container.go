@@ -41,6 +41,8 @@ type containerState struct {
 	Gateway []byte `json:"gateway,omitempty"`
 	// Recovering keeps the daemon from joining the empty quorum of an unfinished recovery.
 	Recovering bool `json:"recovering,omitempty"`
+	// Restoring is set beside Recovering if the metadata comes from a backup.
+	Restoring *restoreState `json:"restoring,omitempty"`
 }
 
 // container is one run of a Container.
@@ -109,8 +111,13 @@ func (o *Container) Serve(ctx context.Context) error {
 
 const seeRecover = `see "Recover" in container.md`
 
+var errRestoring = denied("a restore has not finished: run `ashlar container restore` again")
+
 func (c *container) prepare(ctx context.Context) error {
 	if c.record != nil {
+		if c.record.Container.Restoring != nil {
+			return errRestoring
+		}
 		if c.record.Container.Recovering {
 			return denied("a recovery has not finished: run `ashlar container recover` again")
 		}
@@ -133,7 +140,7 @@ func (c *container) prepare(ctx context.Context) error {
 	err := c.agree(ctx)
 	if c.out = out; err == nil {
 		code, disks := c.record.Plan.Large, len(c.record.Unclaimed)
-		survives := strings.Replace(shape{1, disks}.survives(code), "system disk needs `ashlar", "volume needs `ashlar container", 1)
+		survives := strings.Replace(shape{1, disks}.survives(code), "system disk needs `ashlar setup --", "volume needs `ashlar container ", 1)
 		c.say("Creating a store on %s with the erasure code %v. It survives %s.", count(disks, "disk"), code, survives)
 	}
 	return err
@@ -164,18 +171,6 @@ func (c *container) start(ctx context.Context) error {
 		return c.startServices(ctx)
 	}
 	return errors.Join(c.Start(ctx, daemonService.name), c.Start(ctx, gatewayService.name))
-}
-
-// rememberCluster lets later starts tell their own disks from those of another store.
-func (c *container) rememberCluster(ctx context.Context) error {
-	m, err := c.clusterMap(ctx)
-	if err == nil {
-		c.record.Plan.ID = m.Cluster
-	}
-	if err == nil && m.Formed() {
-		c.record.Plan.Large, c.record.Plan.Small = m.Settings.Large, m.Settings.Small
-	}
-	return err
 }
 
 func (c *container) endpoint() string { return endpoint("http", c.gateway.Listen, "127.0.0.1") }

@@ -3,7 +3,9 @@ package setup
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"slices"
 	"time"
@@ -12,8 +14,6 @@ import (
 	"ashlar/diskmgr"
 	"ashlar/placement/client"
 	"ashlar/placement/wire"
-	"ashlar/s3gw/keyring"
-	"ashlar/s3gw/textfile"
 )
 
 // Recover gives a volume the configuration and the placement member that rebuild needs, which
@@ -22,15 +22,17 @@ func (o *Container) Recover(ctx context.Context, keyringPath string, rebuild fun
 	return o.with(ctx, func(ctx context.Context, c *container) (err error) {
 		var ring []byte
 		if keyringPath != "" {
-			if _, err = keyring.Read(keyringPath); err == nil {
-				ring, err = textfile.Read(keyringPath)
-			}
-			if err != nil {
+			_, ring, err = readKeyring(keyringPath)
+			if info, _ := os.Stat(keyringPath); errors.Is(err, fs.ErrPermission) || info != nil && info.Mode().Perm()&0o007 != 0 {
+				return invalid("--keyring: only the container's user may read %s. On the host, run `chown %d` and `chmod 600` on that file", keyringPath, os.Geteuid())
+			} else if err != nil {
 				return invalid("--keyring: %w", err)
 			}
 		}
 		if c.record == nil {
 			err = c.agreeToRecover(ctx)
+		} else if c.record.Container.Restoring != nil {
+			err = errRestoring
 		} else {
 			err = c.checkState("move " + c.ConfigDir + " away too, and name its keyring with --keyring")
 		}

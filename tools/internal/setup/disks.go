@@ -123,7 +123,7 @@ func (r *run) chooseDisks(ctx context.Context, cluster ashlar.ClusterID) (owned 
 	usable := owned+len(r.record.Unclaimed) > 0
 	// After a reinstallation, an empty cluster on a spare disk would take the place of the real one.
 	if labelled && (!usable || r.opt.Join == "") {
-		return 0, denied("this server has disks of an Ashlar cluster: to recover their objects, see recovery.md. To set up another cluster beside them, name blank disks with --disk")
+		return 0, denied("this server has disks of an Ashlar cluster: %s. To set up another cluster beside them, name blank disks with --disk", recoverCommands)
 	}
 	if usable {
 		return owned, nil
@@ -131,16 +131,18 @@ func (r *run) chooseDisks(ctx context.Context, cluster ashlar.ClusterID) (owned 
 	return 0, denied("this server has no blank disk: add one, or erase one whose data you do not need. `ashlar dev` runs a trial cluster on files")
 }
 
+const linkDir = "/dev/disk/by-id"
+
 // configuredDisks is the value of "disks" in daemon.toml. A device is named by a link that
-// survives a reboot, if it has one in linkDir.
-func (r *run) configuredDisks(linkDir string) []string {
+// survives a reboot, if it has one in the directory links.
+func (r *run) configuredDisks(links string) []string {
 	if len(r.record.Patterns) == 0 {
 		return []string{diskmgr.Auto}
 	}
-	links, _ := filepath.Glob(linkDir + "/*")
+	known, _ := filepath.Glob(links + "/*")
 	stable := func(path string) string {
-		if i := slices.IndexFunc(links, func(link string) bool { return resolve(link) == path }); i >= 0 {
-			return links[i]
+		if i := slices.IndexFunc(known, func(link string) bool { return resolve(link) == path }); i >= 0 {
+			return known[i]
 		}
 		return path
 	}
@@ -195,7 +197,7 @@ func (r *run) claimDisks(ctx context.Context) error {
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	r.record.Unclaimed = nil
+	r.record.Unclaimed, r.record.Plan.ID = nil, m.Cluster
 	return r.save()
 }
 

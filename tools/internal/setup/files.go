@@ -58,7 +58,11 @@ func (r *run) writeFiles(context.Context) error {
 		}
 	}
 	for _, s := range r.ownServices() {
-		if err := rec.Unwritten.Certificates[s.role].Save(r.tlsDir(s), true); err != nil {
+		dir := r.tlsDir(s)
+		if s == daemonService && rec.Recovery != nil {
+			dir = r.heldDir()
+		}
+		if err := rec.Unwritten.Certificates[s.role].Save(dir, true); err != nil {
 			return err
 		}
 		if err := r.giveTree(r.state(s.name), s.user); err != nil {
@@ -96,15 +100,18 @@ func (r *run) giveTree(dir, user string) error {
 	})
 }
 
-func (r *run) render(s service) ([]byte, error) {
-	var placement []string
+func (r *run) memberAddresses() (all []string) {
 	for _, m := range r.record.Members {
-		placement = append(placement, m.RPC)
+		all = append(all, m.RPC)
 	}
+	return all
+}
+
+func (r *run) render(s service) ([]byte, error) {
 	var text bytes.Buffer
 	err := templates.ExecuteTemplate(&text, s.name+".toml", map[string]any{
-		"Server": r.record, "Plan": r.record.Plan, "Dir": r.state(s.name), "TLSDir": r.tlsDir(s), "Placement": placement,
-		"Data": r.at(r.Ports.Data), "Daemon": r.at(r.Ports.Daemon), "Disks": r.configuredDisks("/dev/disk/by-id"),
+		"Server": r.record, "Plan": r.record.Plan, "Dir": r.state(s.name), "TLSDir": r.tlsDir(s), "Placement": r.memberAddresses(),
+		"Data": r.at(r.Ports.Data), "Daemon": r.at(r.Ports.Daemon), "Disks": r.configuredDisks(linkDir),
 		"ExpectDisks": r.record.Plan.Servers * r.record.Plan.DisksNeeded,
 		"SecretFile":  r.config(secretFile), "KeyringFile": r.config(keyringFile),
 	})

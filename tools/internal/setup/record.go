@@ -46,6 +46,14 @@ type record struct {
 	Unwritten *credentials `json:"unwritten,omitempty"`
 	Done      bool         `json:"done"`
 
+	// Recovery is set during --recover, and Recovered after it.
+	Recovery  *recoveryState `json:"recovery,omitempty"`
+	Recovered bool           `json:"recovered,omitempty"`
+	// MovedFrom is the previous address, until no file has it.
+	MovedFrom string `json:"moved_from,omitempty"`
+	// Erasing is set during StartOver.
+	Erasing bool `json:"erasing,omitempty"`
+
 	Container *containerState `json:"container,omitempty"`
 }
 
@@ -80,7 +88,7 @@ func (r *run) save() error {
 // checkState rejects a configuration that was restored without the state directories.
 func (r *run) checkState(remedy string) error {
 	var cfg daemon.Config
-	if _, err := settings.Read(r.config("daemon.toml"), &cfg); err != nil || r.record.Unwritten != nil || exists(cfg.Dir) {
+	if _, err := settings.Read(r.config("daemon.toml"), &cfg); err != nil || r.record.Unwritten != nil || r.record.Recovery != nil || !isEmpty(cfg.Dir) {
 		return nil // a later step reports a file that cannot be read
 	}
 	return denied("this server was set up, but its metadata in %s is missing: mount or restore that directory. If it is lost, %s", cfg.Dir, remedy)
@@ -95,8 +103,11 @@ func (r *run) checkSameAnswers() error {
 			return err
 		}
 		if !slices.Equal(t.Authority[:], rec.Authority) {
-			return denied("this server belongs to the cluster %q, and the token to another one", rec.Plan.Cluster)
+			return denied("this server belongs to the cluster %q, and the token to another one, which may have the same name. To leave this one, run `ashlar setup --start-over`", rec.Plan.Cluster)
 		}
+	}
+	if differs(o.Servers, rec.Plan.Servers) && rec.Plan.Servers == 1 {
+		return denied("this server was set up as a cluster of one. To add servers, run `ashlar setup` here for a token, once for each, and `ashlar setup --join-file -` there")
 	}
 	for _, f := range []struct {
 		flag, file string
@@ -106,18 +117,13 @@ func (r *run) checkSameAnswers() error {
 		{"servers", "placement", differs(o.Servers, rec.Plan.Servers)},
 		{"code", "placement", o.Code != ashlar.Code{} && o.Code != rec.Plan.Large},
 		{"name", "daemon", differs(o.Name, rec.Name)},
-		{"address", "daemon", differs(o.Address, rec.Address)},
 		{"zone", "daemon", differs(o.Zone, rec.Zone)},
 		{"disk", "daemon", len(o.Disks) > 0 && !slices.Equal(o.Disks, rec.Patterns)},
-		{"listen", "gateway", differs(o.Listen, rec.Listen)},
-		{"tls-listen", "gateway", differs(o.TLSListen, rec.TLSListen)},
-		{"tls-cert-file", "gateway", differs(o.TLSCertFile, rec.TLSCertFile)},
-		{"tls-key-file", "gateway", differs(o.TLSKeyFile, rec.TLSKeyFile)},
 		{"root-access-key", "gateway", differs(o.RootAccessKey, rec.RootAccessKey)},
 		{"root-secret-file", "gateway", o.RootSecretFile != "" && rec.Unwritten == nil && !sameSecret(o.RootSecretFile, r.config(secretFile))},
 	} {
 		if f.differs {
-			return denied("this server was set up with another --%s, and setup changes no configuration: edit %s and restart the service", f.flag, r.config(f.file+".toml"))
+			return denied("this server was set up with another --%s, which setup cannot change: edit %s and restart the service, or run `ashlar setup --start-over`", f.flag, r.config(f.file+".toml"))
 		}
 	}
 	return nil

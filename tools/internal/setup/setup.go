@@ -4,8 +4,11 @@
 // Nothing is changed before the operator agrees. What was agreed is then recorded in
 // setup.json, and the rest are steps that can be repeated: files, the placement member, the
 // claim of the disks, the daemon, the gateway. A later run continues from the record. It
-// changes no configuration file except to turn the console on, creates no second CA or keyring,
-// and claims no disk but those that were agreed.
+// changes a configuration file only for the address, the listeners and the console, creates no
+// second CA or keyring, and claims no disk but those that were agreed.
+//
+// With Options.Recover the disks have data: none is claimed, and the metadata comes from their
+// journal or from the other servers. StartOver removes an installation.
 //
 // `ashlar container` runs the same steps on a volume: see Container.
 package setup
@@ -19,6 +22,7 @@ import (
 
 	"ashlar"
 	"ashlar/placement/health"
+	"ashlar/tools/internal/recovery"
 )
 
 // Options are the answers to all questions. An empty one means its default.
@@ -39,6 +43,11 @@ type Options struct {
 	Listen, TLSListen, TLSCertFile, TLSKeyFile string
 	// Console turns the console on, also in a later run.
 	Console bool
+
+	// Recover is for a server that has lost its system disk. Keyring is a copy of the cluster's.
+	Recover                           bool
+	Keyring                           string
+	AcceptDataLoss, AcceptMissingKeys bool
 
 	// Confirm is called once, after the proposal was written. An error ends the setup.
 	Confirm func() error
@@ -65,6 +74,8 @@ type Result struct {
 	Changed bool `json:"changed"`
 	// Notes are what is left to do.
 	Notes []string `json:"notes,omitempty"`
+	// Recovery is set if this run has rebuilt the metadata.
+	Recovery *recovery.Report `json:"recovery,omitempty"`
 
 	status health.Status
 	tunnel string // the command that reaches a console on loopback
@@ -77,6 +88,10 @@ type run struct {
 	out    io.Writer
 	record *record
 	result Result
+	// joined: this run completes the setup.
+	joined bool
+	// rebuild has read the journal, if this run began a recovery of a single server.
+	rebuild *recovery.Run
 }
 
 // Run sets the machine up and reports its progress to out. Errors of kind Invalid are the
@@ -91,21 +106,52 @@ func Run(ctx context.Context, m *Machine, opt Options, out io.Writer) (*Result, 
 	if r.record, err = m.readRecord(); err != nil {
 		return nil, err
 	}
-	if r.record == nil {
-		err = r.agree(ctx)
-	} else if err = r.checkState("see recovery.md"); err == nil {
-		err = r.checkSameAnswers()
-	}
-	if err != nil {
+	if err := r.decide(ctx); err != nil {
 		return nil, err
 	}
-	r.result.Changed = !r.record.Done
-	for _, step := range []func(context.Context) error{r.writeFiles, r.startMember, r.claimDisks, r.enableConsole, r.startServices, r.summarize} {
+	r.result.Changed, r.joined = !r.record.Done, !r.record.Done
+	for _, step := range []func(context.Context) error{
+		r.replaceSaved, r.writeFiles, r.moveAddress, r.startMember, r.recoverData, r.claimDisks, r.changeListeners, r.enableConsole, r.startServices, r.summarize,
+	} {
 		if err := step(ctx); err != nil {
-			return nil, fmt.Errorf("%w\nCorrect this and run `ashlar setup` again: it continues where it stopped", err)
+			return nil, fmt.Errorf("%w\nCorrect this and run `%s` again: it continues where it stopped", err, r.commandLine())
 		}
 	}
 	return &r.result, nil
+}
+
+func (r *run) commandLine() string {
+	if r.record.Recovery != nil {
+		return "ashlar setup --recover"
+	}
+	return "ashlar setup"
+}
+
+// decide leaves a record of what is to be done.
+func (r *run) decide(ctx context.Context) error {
+	var lost error
+	if r.record != nil {
+		if r.record.Erasing {
+			return denied("`ashlar setup --start-over` was interrupted: run it again")
+		}
+		lost = r.checkState(recoverCommands)
+	}
+	switch {
+	case r.opt.Recover && (r.record == nil || lost != nil):
+		return r.agreeToRecover(ctx)
+	case r.record == nil:
+		return r.agree(ctx)
+	case lost != nil:
+		return lost
+	case r.opt.Recover:
+		if err := r.checkRepeatedRecovery(); err != nil {
+			return err
+		}
+	}
+	if err := r.checkSameAnswers(); err != nil {
+		return err
+	}
+	return r.agreeToMove()
 }
 
 func (r *run) say(format string, args ...any) { fmt.Fprintf(r.out, format+"\n", args...) }

@@ -2,10 +2,12 @@ package setup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -13,13 +15,18 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"ashlar"
 	"ashlar/daemon"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/trash"
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/blockdev"
 	"ashlar/placement"
 	"ashlar/placement/health"
 	"ashlar/s3gw"
+	"ashlar/s3gw/store"
 	"ashlar/tools/settings"
 )
 
@@ -44,18 +51,30 @@ func TestProposals(t *testing.T) {
 }
 
 // server runs its member and daemon in this process, on its own loopback address. Of the
-// gateway, only the file is checked.
+// gateway, only the file is checked, unless withGateway is set.
 type server struct {
 	Machine
 	name, address string
 	files         []string
 	broken        string // a service that does not start
 	stopped       []string
+	running       map[string]func()
+	withGateway   bool
+}
+
+func newAddress() string {
+	return fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(250), rand.IntN(250), 1+rand.IntN(250))
+}
+
+func (s *server) kill() {
+	for _, name := range []string{"gateway", "daemon", "placement"} {
+		_ = s.Stop(context.Background(), name) // never fails
+	}
 }
 
 func newServer(t *testing.T, name string, disks int) *server {
-	s := &server{name: name, address: fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(250), rand.IntN(250), 1+rand.IntN(250))}
-	dir, running := t.TempDir(), map[string]bool{}
+	s := &server{name: name, address: newAddress(), running: map[string]func(){}}
+	dir, running := t.TempDir(), s.running
 	for i := range disks {
 		s.files = append(s.files, filepath.Join(dir, fmt.Sprint(i, ".disk")))
 		if err := blockdev.Create(s.files[i], 64*ashlar.MiB, true); err != nil {
@@ -71,11 +90,16 @@ func newServer(t *testing.T, name string, disks int) *server {
 		Ready: func(context.Context, string) error { return nil },
 		Stop: func(_ context.Context, service string) error {
 			s.stopped = append(s.stopped, service)
+			if kill := running[service]; kill != nil {
+				kill()
+				delete(running, service)
+			}
 			return nil
 		},
 		Start: func(ctx context.Context, service string) error {
+			ctx = context.WithoutCancel(ctx)
 			path := s.config(service + ".toml")
-			if _, _, err := settings.Check(path); err != nil || running[service] {
+			if _, _, err := settings.Check(path); err != nil || running[service] != nil {
 				return err
 			}
 			switch service {
@@ -88,25 +112,38 @@ func newServer(t *testing.T, name string, disks int) *server {
 				if err != nil {
 					return err
 				}
-				t.Cleanup(m.Kill)
+				running[service] = m.Kill
 			case "daemon":
 				var cfg daemon.Config
 				_, _ = settings.Read(path, &cfg)
-				h, err := daemon.Start(ctx, cfg, daemon.Options{})
+				h, err := daemon.Start(ctx, cfg, daemon.Options{Referee: func(m meta.Store) trash.Referee { return store.NewReferences(m) }})
 				if err != nil {
 					return err
 				}
-				t.Cleanup(h.Kill)
+				running[service] = h.Kill
+			case "gateway":
+				if s.withGateway {
+					var cfg s3gw.Config
+					_, _ = settings.Read(path, &cfg)
+					ctx, stop := context.WithCancel(ctx)
+					ended := make(chan error)
+					prometheus.DefaultRegisterer = prometheus.NewRegistry() // as in a new process
+					go func() { ended <- s3gw.Main(ctx, cfg, slog.New(slog.DiscardHandler)) }()
+					running[service] = func() { stop(); <-ended }
+				}
 			}
-			running[service] = true
 			return nil
 		},
 	}
+	t.Cleanup(s.kill)
 	return s
 }
 
 func (s *server) run(t *testing.T, o Options) (*Result, error) {
-	o.Name, o.Address, o.Listen, o.Disks = s.name, s.address, s.address+":27900", []string{filepath.Join(filepath.Dir(s.files[0]), "*.disk")}
+	if !o.Recover {
+		o.Name = s.name
+	}
+	o.Address, o.Listen, o.Disks = s.address, s.address+":27900", []string{filepath.Join(filepath.Dir(s.files[0]), "*.disk")}
 	o.Confirm = func() error { return nil }
 	return Run(t.Context(), &s.Machine, o, t.Output())
 }
@@ -146,8 +183,10 @@ func TestThreeServers(t *testing.T) {
 	rejected(newServer(t, "few", 1), join, "needs 2 on each")
 	rejected(newServer(t, "cut", 2), Options{Join: res.Token[:len(res.Token)-4]}, "not a complete token")
 	var last *Result
+	var second *server
 	for _, name := range []string{"b", "c"} {
 		s := newServer(t, name, 2)
+		second = cmp.Or(second, s)
 		if last, err = s.run(t, join); err != nil {
 			t.Fatal(err)
 		}
@@ -177,13 +216,15 @@ func TestThreeServers(t *testing.T) {
 	if _, err := settings.Read(first.config("gateway.toml"), &gateway); err != nil || gateway.ConsoleMode != "read-write" {
 		t.Errorf("console-mode %q, %v", gateway.ConsoleMode, err)
 	}
+	testRejoin(t, first, second)
 }
 
 func TestSetKey(t *testing.T) {
 	for text, want := range map[string]string{
-		"#console = 'x'\n#console-mode = 'y'\n": "console = \"new\"\n#console-mode = 'y'\n",
-		"#console = 'x'\n console = ''\n":       "#console = 'x'\nconsole = \"new\"\n",
-		"[rates]\n#console = 'x'\n":             "console = \"new\"\n[rates]\n#console = 'x'\n",
+		"#console = 'x'\n#console-mode = 'y'\n":  "console = \"new\"\n#console-mode = 'y'\n",
+		"#console = 'x'\n console = ''\n":        "#console = 'x'\nconsole = \"new\"\n",
+		"console = [ # ]\n '[::1]:1',\n]\na = 1": "console = \"new\"\na = 1",
+		"[rates]\n#console = 'x'\n":              "console = \"new\"\n[rates]\n#console = 'x'\n",
 	} {
 		if got := setKey([]byte(text), "console", "new"); string(got) != want {
 			t.Errorf("%q: %q", text, got)
@@ -215,7 +256,7 @@ func TestRestoredConfigurationWithoutState(t *testing.T) {
 	if err := os.RemoveAll(s.StateDir); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.run(t, Options{}); !ashlar.Is(err, ashlar.Denied) || !strings.Contains(err.Error(), "recovery.md") {
+	if _, err := s.run(t, Options{}); !ashlar.Is(err, ashlar.Denied) || !strings.Contains(err.Error(), "setup --recover") {
 		t.Error(err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ashlar/daemon"
+	"ashlar/placement"
 	"ashlar/placement/client"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
@@ -82,10 +83,31 @@ func (r *run) awaitService(ctx context.Context, s service) error {
 	return await(ctx, startTimeout, "ashlar-"+s.name, func() error { return r.Ready(ctx, s.name) })
 }
 
+// replaceMember lets a reinstalled server's member rejoin: the quorum rejects one that has
+// forgotten its votes.
+func (r *run) replaceMember(ctx context.Context) error {
+	rec := r.record
+	if rec.First || rec.Done || (placement.Config{Dir: r.state(placementService.name)}).HasState() {
+		return nil
+	}
+	return r.withQuorum(func(c *client.Client) error {
+		return await(ctx, startTimeout, "the placement quorum", func() error {
+			all, err := c.Members(ctx)
+			if err != nil || !slices.ContainsFunc(all, func(m client.Member) bool { return m.Name == rec.Name && m.State == client.MemberOffline }) {
+				return err
+			}
+			return c.ReplaceMember(ctx, rec.Name)
+		})
+	})
+}
+
 // startMember returns when this server's member votes, so that the next server finds a majority.
 func (r *run) startMember(ctx context.Context) error {
 	if !slices.Contains(r.ownServices(), placementService) {
 		return nil
+	}
+	if err := r.replaceMember(ctx); err != nil {
+		return err
 	}
 	if err := r.Start(ctx, placementService.name); err != nil {
 		return err
@@ -154,4 +176,16 @@ func (r *run) startServices(ctx context.Context) error {
 	}
 	r.record.Done = true
 	return r.save()
+}
+
+// rememberCluster lets later starts tell their own disks from those of another cluster.
+func (r *run) rememberCluster(ctx context.Context) error {
+	m, err := r.clusterMap(ctx)
+	if err == nil {
+		r.record.Plan.ID = m.Cluster
+	}
+	if err == nil && m.Formed() {
+		r.record.Plan.Large, r.record.Plan.Small = m.Settings.Large, m.Settings.Small
+	}
+	return err
 }

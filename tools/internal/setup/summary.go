@@ -55,10 +55,10 @@ func (r *run) summarize(ctx context.Context) (err error) {
 	} else {
 		r.note("The endpoint works when %s joined.", map[bool]string{true: "1 more server has", false: fmt.Sprint(missing, " more servers have")}[missing == 1])
 	}
-	if p.Formed && res.Changed {
+	if p.Formed && r.joined {
 		r.note("To move data onto this server's disks, run: ashlar plan")
 	}
-	if len(p.GatewayKeys) > 0 && res.Changed {
+	if len(p.GatewayKeys) > 0 && r.joined {
 		r.note("Copy these settings from the other servers' gateway.toml, and restart ashlar-gateway: %s.", strings.Join(p.GatewayKeys, ", "))
 	}
 	if r.opt.Join != "" || !slices.Contains(r.ownServices(), placementService) {
@@ -121,7 +121,7 @@ func (res *Result) Render(w io.Writer) error {
 		fmt.Fprintln(&b, note)
 	}
 	if res.Token != "" {
-		fmt.Fprintf(&b, "\nThis line adds up to %s within an hour. Treat it as the root key:\n\n  ashlar setup --join %s\n", count(res.TokenServers, "more server"), res.Token)
+		fmt.Fprintf(&b, "\nTo add up to %s within an hour, run `ashlar setup --join-file -` on each and paste this token. Treat it as the root key:\n\n  %s\n", count(res.TokenServers, "more server"), res.Token)
 	}
 	if res.Formed {
 		fmt.Fprintf(&b, "\nNext:  %s\n", next)

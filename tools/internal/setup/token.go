@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -16,6 +17,7 @@ import (
 	"ashlar"
 	"ashlar/placement/pki"
 	"ashlar/s3gw"
+	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/textfile"
 )
 
@@ -41,10 +43,18 @@ func parseToken(text string) (t token, err error) {
 	b = b[copy(t.Secret[:], b):]
 	member, complete := strings.CutSuffix(string(b), ";")
 	if _, _, bad := net.SplitHostPort(member); !prefixed || err != nil || !complete || bad != nil {
-		return t, invalid("--join: this is not a complete token, which begins with %s: `ashlar setup` on the first server prints one", tokenPrefix)
+		return t, invalid("this is not a complete token, which begins with %s: `ashlar setup` on the first server prints one", tokenPrefix)
 	}
 	t.member = member
 	return t, nil
+}
+
+func tokenKey(text string) ([sha256.Size]byte, error) {
+	t, err := parseToken(text)
+	if err != nil {
+		return [sha256.Size]byte{}, err
+	}
+	return t.Key()
 }
 
 // plan is what the first server has decided for all.
@@ -62,6 +72,10 @@ type plan struct {
 	Formed bool `json:"formed,omitempty"`
 	// GatewayKeys were added to the inviting server's gateway.toml by hand.
 	GatewayKeys []string `json:"gateway_keys,omitempty"`
+	// Keys identify those of the keyring.
+	Keys []keyring.Key `json:"keys,omitempty"`
+	// Recovering: the quorum is new, and the cluster is recovered from the disks of Servers.
+	Recovering bool `json:"recovering,omitempty"`
 }
 
 // secrets must be the same on all gateways.
@@ -82,7 +96,11 @@ func (r *run) invite(p plan, gateway s3gw.Config, servers int) (string, error) {
 	if err := errors.Join(err, errs[0], errs[1]); err != nil {
 		return "", err
 	}
-	p.GatewayKeys = r.addedGatewayKeys()
+	ring, err := keyring.Parse(keys.Keyring)
+	if err != nil {
+		return "", err
+	}
+	p.GatewayKeys, p.Keys = r.addedGatewayKeys(), ring.Keys()
 	t := token{pki.NewToken(authority.Certificate(), ""), r.self().RPC}
 	invitation := pki.Invitation{Until: now.Add(tokenLife), Servers: servers, Members: p.Members}
 	plain, err := json.Marshal(keys)

@@ -1,0 +1,85 @@
+package setup
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"ashlar"
+	"ashlar/daemon/meta/backup"
+)
+
+// restoreState is the part of a container's record that an unfinished restore has.
+type restoreState struct {
+	Backup ashlar.ID `json:"backup"`
+	// Kept is the new name of the previous quorum's directory.
+	Kept string `json:"kept"`
+}
+
+// Restore gives a volume the empty quorum that restore needs, which is `ashlar restore` of the
+// backup at path.
+func (o *Container) Restore(ctx context.Context, path string, restore func(ctx context.Context, startDaemon func() error) error) error {
+	return o.with(ctx, func(ctx context.Context, c *container) error {
+		rec := c.record
+		if rec == nil || rec.Plan.ID == (ashlar.ClusterID{}) {
+			return denied("this volume has no store: %s", seeRecover)
+		}
+		if err := c.checkState(seeRecover); err != nil {
+			return err
+		}
+		info, err := verifyBackup(path)
+		if err != nil {
+			return invalid("%w. The daily backups are in %s", err, c.state("backup"))
+		}
+		if info.Map.Cluster != rec.Plan.ID {
+			return denied("%s is a backup of another store", path)
+		}
+		if rec.Container.Restoring == nil || rec.Container.Restoring.Backup != info.ID {
+			rec.Container.Restoring, rec.Done = &restoreState{info.ID, "etcd.before-" + timestamp()}, false
+			rec.Container.Recovering = true // which an older release knows too
+		}
+		for _, step := range []func(context.Context) error{c.emptyQuorum, c.startMember} {
+			if err := step(ctx); err != nil {
+				return err
+			}
+		}
+		m, err := c.clusterMap(ctx)
+		if err == nil && !m.Formed() {
+			err = restore(ctx, func() error { return c.Start(ctx, daemonService.name) })
+		}
+		if err != nil {
+			return err
+		}
+		rec.Container.Restoring, rec.Container.Recovering, rec.Done = nil, false, true
+		return c.save()
+	})
+}
+
+func verifyBackup(path string) (backup.Info, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return backup.Info{}, err
+	}
+	defer f.Close()
+	return backup.Read(f, backup.Visitor{})
+}
+
+// emptyQuorum keeps the quorum of a restore that is continued.
+func (c *container) emptyQuorum(context.Context) error {
+	if err := c.save(); err != nil {
+		return err
+	}
+	dir := c.state(placementService.name)
+	if kept := filepath.Join(dir, c.record.Container.Restoring.Kept); !exists(kept) {
+		err := os.Rename(filepath.Join(dir, "etcd"), kept)
+		if errors.Is(err, fs.ErrNotExist) {
+			err = os.Mkdir(kept, 0o700)
+		}
+		if err := errors.Join(err, syncDir(dir)); err != nil {
+			return err
+		}
+	}
+	return c.edit(placementService, func(text []byte) []byte { return setValue(text, "join-only", "false") })
+}

@@ -1,0 +1,153 @@
+package setup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon"
+	"ashlar/diskmgr"
+	"ashlar/diskmgr/blockdev"
+	"ashlar/diskmgr/label"
+	"ashlar/placement/client"
+	"ashlar/placement/health"
+	"ashlar/tools/settings"
+)
+
+// StartOver removes what Run has set up, so that Run can begin again. Unless erase names this
+// installation, it only says what would be lost. An unfinished recovery needs just confirm, and
+// keeps its disks.
+func StartOver(ctx context.Context, m *Machine, erase string, confirm func() error, out io.Writer) error {
+	r := &run{Machine: m, out: out}
+	unlock, err := lock(m.ConfigDir)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if r.record, err = m.readRecord(); err != nil {
+		return err
+	}
+	if r.record == nil {
+		return denied("`ashlar setup` has not set this server up, so there is nothing to remove")
+	}
+	var disks []diskmgr.Found
+	if r.record.Recovery != nil {
+		r.say("The unfinished recovery is removed from this server. No disk is changed.")
+		err = confirm()
+	} else {
+		disks, err = r.agreeToErase(ctx, erase)
+	}
+	if err != nil {
+		return err
+	}
+	r.record.Erasing = true
+	if err := r.save(); err != nil {
+		return err
+	}
+	if err := r.remove(ctx, disks); err != nil {
+		return fmt.Errorf("%w\nCorrect this and run the command again", err)
+	}
+	return nil
+}
+
+// agreeToErase says what is lost, and returns the disks to erase.
+func (r *run) agreeToErase(ctx context.Context, erase string) ([]diskmgr.Found, error) {
+	rec := r.record
+	var st health.Status
+	asked := r.withQuorum(func(c *client.Client) (err error) {
+		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+		defer cancel()
+		if st, err = c.Status(ctx); err == nil && c.Refresh(ctx) == nil && c.Map() != nil {
+			rec.Plan.ID = c.Map().Cluster
+		}
+		return err
+	})
+	cfg := daemon.Config{Disks: rec.Patterns}
+	_, _ = settings.Read(r.config("daemon.toml"), &cfg) // an interrupted run has moved it
+	disks, err := r.labelledDisks(ctx, cfg.Disks, rec.Plan.ID)
+	if err != nil {
+		return nil, err
+	}
+	r.say("Starting over erases the metadata of %s in the cluster %s, and its %s:", rec.Name, rec.Plan.Cluster, count(len(disks), "disk"))
+	for _, f := range disks {
+		r.say("  %s  %s", f.Device.Path, f.Why)
+		rec.Plan.ID = f.Label.Cluster
+	}
+	switch {
+	case asked != nil:
+		r.say("The cluster does not respond. ALL OBJECTS on these disks are lost; if it has other servers, they lose these pieces.")
+	case !st.Formed:
+		r.say("The cluster is not formed, so it has no objects. Its other servers, if any, must start over too.")
+	case st.Hosts.Total > 1:
+		r.say("The cluster has %s and stores %s. It loses the pieces on these disks, and OBJECTS that lack too many: first drain and remove this host and its placement member.",
+			count(st.Hosts.Total, "server"), health.Size(st.Capacity.StoredBytes))
+	default:
+		r.say("ALL BUCKETS, OBJECTS AND ACCESS KEYS of the cluster are lost. It stores %s.", health.Size(st.Capacity.StoredBytes))
+	}
+	// The name differs between servers and between installations, so a command from the history does not fit.
+	if name := fmt.Sprintf("%s-%.4x", rec.Name, rec.Authority); erase != name {
+		return nil, denied("nothing was changed. To erase all of this, run: ashlar setup --start-over --erase %s", name)
+	}
+	return disks, nil
+}
+
+// remove keeps the configuration and the keyring in a directory. The record goes last.
+func (r *run) remove(ctx context.Context, disks []diskmgr.Found) error {
+	if err := r.stopServices(ctx); err != nil {
+		return err
+	}
+	for _, f := range disks {
+		if err := wipe(f); err != nil {
+			return err
+		}
+	}
+	kept := r.config("before-" + timestamp())
+	if err := os.Mkdir(kept, 0o700); err != nil {
+		return err
+	}
+	keep := func(name string) error {
+		if !exists(r.config(name)) {
+			return nil
+		}
+		return os.Rename(r.config(name), filepath.Join(kept, name))
+	}
+	for _, name := range []string{"placement.toml", "daemon.toml", "gateway.toml", keyringFile, secretFile, operatorDir} {
+		if err := keep(name); err != nil {
+			return err
+		}
+	}
+	for _, name := range []string{placementService.name, daemonService.name, gatewayService.name, workDir} {
+		entries, _ := os.ReadDir(r.state(name)) // the directory may be a mount point, or missing
+		for _, e := range entries {
+			if err := os.RemoveAll(filepath.Join(r.state(name), e.Name())); err != nil {
+				return err
+			}
+		}
+	}
+	if err := keep(recordFile); err != nil {
+		return err
+	}
+	r.say("Erased %s. The previous configuration and keyring are in %s.\nNext:  ashlar setup", count(len(disks), "disk"), kept)
+	return syncDir(r.ConfigDir)
+}
+
+// wipe checks the label again while it holds the device.
+func wipe(f diskmgr.Found) error {
+	dev, err := blockdev.Open(f.Device.Path)
+	if err != nil {
+		return err
+	}
+	l, _, err := label.Read(dev)
+	if err == nil && l.Disk != f.Label.Disk {
+		err = ashlar.E("setup", f.Device.Path, ashlar.Denied, errors.New("it is no longer the disk that was listed"))
+	}
+	if err == nil {
+		err = label.Wipe(dev)
+	}
+	return errors.Join(err, dev.Close())
+}
