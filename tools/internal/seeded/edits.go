@@ -49,6 +49,9 @@ func seededNext[_ int]() uint64 {
 	{"runtime/rand.go", "func legacy_fastrand64() uint64 {\n\treturn rand()", "func legacy_fastrand64() uint64 {\n\treturn seededNext[int]()"},
 	{"math/rand/v2/rand.go", "runtime_rand runtime.rand", "runtime_rand runtime.fastrand64"},
 
+	// Names of temporary files must differ between processes that run the same seed.
+	{"os/tempfile.go", "runtime_rand runtime.rand", "runtime_rand runtime.cheaprand64"},
+
 	// A select starts its timers in the order of its cases, not of the addresses of their channels.
 	{"runtime/select.go", "\t\t\tblockTimerChan(c)", ""},
 	{"runtime/select.go", "gp.parkingOnChan.Store(true)", "for i := range scases { if c := scases[i].c; c != nil && c.timer != nil { blockTimerChan(c) } }; gp.parkingOnChan.Store(true)"},

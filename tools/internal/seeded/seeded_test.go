@@ -92,6 +92,19 @@ func TestTheSeedDecides(t *testing.T) {
 	}
 }
 
+func TestTemporaryNamesDoNotRepeat(t *testing.T) {
+	dir := t.TempDir()
+	for range 2 {
+		Run(1, func() {
+			synctest.Test(t, func(t *testing.T) {
+				if _, err := os.MkdirTemp(dir, ""); err != nil {
+					t.Error(err)
+				}
+			})
+		})
+	}
+}
+
 func TestAnEditThatDoesNotFitNamesItsText(t *testing.T) {
 	sources := t.TempDir()
 	if err := os.WriteFile(filepath.Join(sources, "a.go"), []byte("twice twice"), 0o600); err != nil {
