@@ -48,6 +48,7 @@ func seededNext[_ int]() uint64 {
 	{"runtime/time.go", "t.rand = cheaprand()", "t.rand = uint32(seededNext[int]())"},
 	{"runtime/rand.go", "func legacy_fastrand64() uint64 {\n\treturn rand()", "func legacy_fastrand64() uint64 {\n\treturn seededNext[int]()"},
 	{"math/rand/v2/rand.go", "runtime_rand runtime.rand", "runtime_rand runtime.fastrand64"},
+	{"math/rand/rand.go", "runtime_rand runtime.rand", "runtime_rand runtime.fastrand64"},
 
 	// Names of temporary files must differ between processes that run the same seed.
 	{"os/tempfile.go", "runtime_rand runtime.rand", "runtime_rand runtime.cheaprand64"},
