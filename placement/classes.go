@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"time"
 
 	"ashlar"
@@ -13,27 +12,6 @@ import (
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 )
-
-// requireRelease rejects a command whose effect a running member, host or gateway of version 1
-// or 2 would misread.
-func (s *scheduler) requireRelease(op string) error {
-	if err := s.requireFormat(op, topology.FormatClasses); err != nil {
-		return err
-	}
-	if name := s.doubtfulMember(); name != "" {
-		return ashlar.E(op, "", ashlar.Denied, fmt.Errorf("placement member %s is offline and may run an older release: start, replace or remove it first", name))
-	}
-	v := s.view.Load()
-	all := s.services(v.facts.Services, v.m)
-	// A host that was not heard yet is not listed, and members are checked above.
-	i := slices.IndexFunc(all, func(x health.Service) bool {
-		return x.MapFormat < topology.FormatClasses && x.Role != string(wire.RolePlacement)
-	})
-	if i < 0 {
-		return nil
-	}
-	return ashlar.E(op, "", ashlar.Denied, fmt.Errorf("%v runs an older release, which would misread this: upgrade it first", all[i]))
-}
 
 // groupsFit rejects a map whose groups would be too large to keep if there were so many times as many.
 func groupsFit(m *topology.Map, times int) error {

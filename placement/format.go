@@ -2,13 +2,8 @@ package placement
 
 import (
 	"bytes"
-	"errors"
-	"fmt"
-	"slices"
 
-	"ashlar"
 	"ashlar/placement/topology"
-	"ashlar/placement/wire"
 )
 
 // A member must not lead on a map of a format that it does not know: it would drop the
@@ -59,48 +54,4 @@ func (c *claim) needs(change bool) int {
 		return max(c.mapFormat, topology.FormatMoves)
 	}
 	return c.mapFormat
-}
-
-// doubtfulMember names a member that is not known to read FormatClasses, unless the map has that
-// format already. There is no way back from it, so a member that is offline counts.
-func (s *scheduler) doubtfulMember() string {
-	if v := s.view.Load(); v != nil && v.m.Format() >= topology.FormatClasses {
-		return ""
-	}
-	s.pings.Lock()
-	defer s.pings.Unlock()
-	for _, name := range s.m.names() {
-		if name != s.m.cfg.Name && s.pings.levels[name] < topology.Level3 {
-			return name
-		}
-	}
-	return ""
-}
-
-// admitWatcher keeps a map from a service that would misread it.
-func admitWatcher(who *wire.Service, m *topology.Map) error {
-	if m == nil || who.GetMapFormat() >= topology.FormatClasses || m.Format() < topology.FormatClasses {
-		return nil
-	}
-	return ashlar.E("placement: watch", "", ashlar.Denied, errors.New(claimFormats[topology.FormatClasses].remedy))
-}
-
-// requireFormat rejects a command whose effect a running member would forget.
-func (s *scheduler) requireFormat(op string, format int) error {
-	s.pings.Lock()
-	defer s.pings.Unlock()
-	var older []string
-	for name, reply := range s.pings.reply {
-		knows := max(int(reply.GetMapFormat()), topology.FormatFirst)
-		if reply.GetMoves() {
-			knows = max(knows, topology.FormatMoves)
-		}
-		if reply != nil && knows < format {
-			older = append(older, name)
-		}
-	}
-	if len(older) == 0 {
-		return nil
-	}
-	return ashlar.E(op, "", ashlar.Denied, fmt.Errorf("placement member %s runs an older release, which would forget this: upgrade it first", slices.Min(older)))
 }

@@ -1,6 +1,13 @@
 package placement
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"ashlar"
+	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 )
@@ -41,4 +48,81 @@ func (s *scheduler) memberLevels() map[string]topology.Level {
 		}
 	}
 	return all
+}
+
+// membersBelow names the running members below a level, in order.
+func (s *scheduler) membersBelow(level topology.Level) (names []string) {
+	s.pings.Lock()
+	defer s.pings.Unlock()
+	for name, reply := range s.pings.reply {
+		if reply != nil && memberLevel(reply) < level {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// doubtfulMember names a member that is not known to read FormatClasses, unless the map has that
+// format already. There is no way back from it, so a member that is offline counts.
+func (s *scheduler) doubtfulMember() string {
+	if v := s.view.Load(); v != nil && v.m.Format() >= topology.FormatClasses {
+		return ""
+	}
+	levels := s.memberLevels()
+	for _, name := range s.m.names() {
+		if level, other := levels[name]; other && level < topology.Level3 {
+			return name
+		}
+	}
+	return ""
+}
+
+// requireMembers rejects a command whose effect a running member below a level would forget.
+func (s *scheduler) requireMembers(op string, level topology.Level) error {
+	if older := s.membersBelow(level); len(older) > 0 {
+		return ashlar.E(op, "", ashlar.Denied, fmt.Errorf("placement member %s runs an older release, which would forget this: upgrade it first", older[0]))
+	}
+	return nil
+}
+
+// requireRelease rejects a command whose effect a running member, host or gateway of version 1
+// or 2 would misread.
+func (s *scheduler) requireRelease(op string) error {
+	if err := s.requireMembers(op, topology.Level3); err != nil {
+		return err
+	}
+	if name := s.doubtfulMember(); name != "" {
+		return ashlar.E(op, "", ashlar.Denied, fmt.Errorf("placement member %s is offline and may run an older release: start, replace or remove it first", name))
+	}
+	v := s.view.Load()
+	all := s.services(v.facts.Services, v.m)
+	// A host that was not heard yet is not listed.
+	if i := slices.IndexFunc(all, func(x health.Service) bool { return x.FeatureLevel() < topology.Level3 }); i >= 0 {
+		return ashlar.E(op, "", ashlar.Denied, fmt.Errorf("%v runs an older release, which would misread this: upgrade it first", all[i]))
+	}
+	return nil
+}
+
+// admitWatcher keeps a map from a service that would misread it.
+func (m *Member) admitWatcher(ctx context.Context, who *wire.Service, current *topology.Map) error {
+	if current == nil || wire.ToService(who).FeatureLevel() >= topology.Level3 || current.Format() < topology.FormatClasses {
+		return nil
+	}
+	if who == nil {
+		m.rejected.add(health.Service{Name: hostOnly(wire.CallerAddr(ctx))})
+	} else if who.GetRole() != "" { // no command
+		m.rejected.add(wire.ToService(who))
+	}
+	return ashlar.E("placement: watch", "", ashlar.Denied, errors.New(claimFormats[topology.FormatClasses].remedy))
+}
+
+// electedLevel returns the member that was elected, and its level if it is another one and responds.
+func (m *Member) electedLevel(ctx context.Context) (name string, level topology.Level) {
+	if name = m.Leader(); name != "" && name != m.cfg.Name {
+		if reply := m.pingOnce(ctx, name); reply != nil {
+			level = memberLevel(reply)
+		}
+	}
+	return name, level
 }

@@ -127,7 +127,7 @@ func (s *service) Maintain(ctx context.Context, req *wire.MaintainRequest) (*wir
 		d, text := time.Duration(req.GetDurationNanos()), "maintenance ends"
 		if d != 0 {
 			text = fmt.Sprintf("maintenance begins, for %v", d)
-			if err := sched.requireFormat(op, topology.FormatMaintenance); err != nil {
+			if err := sched.requireMembers(op, topology.Level3); err != nil {
 				return hostOrder(0, err)
 			}
 		}

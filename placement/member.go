@@ -135,6 +135,7 @@ type Member struct {
 
 	maps     cache
 	watchers watchers
+	rejected rejected
 	away     away
 	sched    atomic.Pointer[scheduler] // nil unless this member leads
 	ready    chan struct{}

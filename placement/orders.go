@@ -197,7 +197,7 @@ func (s *service) SetMoves(ctx context.Context, req *wire.SetMovesRequest) (*wir
 	}
 	return atLeader(ctx, s, "placement: set moves", req.GetForwarded(), forwardTimeout, func(sched *scheduler) (*wire.SetMovesReply, error) {
 		if req.GetPaused() || req.GetBytes() != 0 {
-			if err := sched.requireFormat("placement: set moves", topology.FormatMoves); err != nil {
+			if err := sched.requireMembers("placement: set moves", topology.Level2); err != nil {
 				return nil, err
 			}
 		}

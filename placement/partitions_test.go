@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"ashlar"
+	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 )
@@ -51,5 +52,9 @@ func TestPartitionMovesExcludeOlderReleases(t *testing.T) {
 			_, err = watch.Recv()
 		}
 		return err != nil && strings.Contains(err.Error(), "start a newer release")
+	})
+	eventually(t, "the status names it", func() bool {
+		st, err := c.Status(t.Context())
+		return err == nil && raised(st, health.ServiceTooOld) && st.Codes[0].Subject == "127.0.0.1" && st.FeatureLevel == topology.CurrentLevel()
 	})
 }

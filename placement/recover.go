@@ -21,7 +21,7 @@ func (s *service) RecoverShard(ctx context.Context, req *wire.RecoverShardReques
 		if err != nil || run.IsZero() {
 			return nil, ashlar.E(op, "", ashlar.Invalid, errors.New("the recovery has no id"))
 		}
-		if err := sched.requireFormat(op, topology.FormatRecovery); err != nil {
+		if err := sched.requireMembers(op, topology.Level3); err != nil {
 			return hostOrder(0, err)
 		}
 		text, do := "is being recovered from the data disks", func(m *state.Machine) error { return m.ImportShard(time.Now(), shard, run) }

@@ -178,7 +178,7 @@ func (s *scheduler) run(ctx context.Context, changed <-chan struct{}) error {
 			if !s.m.leadsEngine() {
 				return ashlar.E("placement: schedule", s.m.cfg.Name, ashlar.Stale, errNotLeading)
 			}
-			s.machine.Older(s.pings.older())
+			s.machine.Older(s.membersBelow(topology.Level2))
 			s.machine.Tick(time.Now())
 			lowest, complete := s.lowestLevel()
 			s.machine.HearLevel(time.Now(), lowest, complete)
@@ -392,17 +392,17 @@ func (s *scheduler) pingMember(ctx context.Context, name string) {
 	for ; ctx.Err() == nil; pause(ctx, pingEvery) {
 		var reply *wire.PingReply
 		if s.m.has(name) {
-			reply = s.pingOnce(ctx, name)
+			reply = s.m.pingOnce(ctx, name)
 		}
 		s.pings.note(name, reply, reply.GetLeader() == s.m.cfg.Name)
 	}
 }
 
 // pingOnce returns nil if the member does not answer.
-func (s *scheduler) pingOnce(ctx context.Context, name string) *wire.PingReply {
+func (m *Member) pingOnce(ctx context.Context, name string) *wire.PingReply {
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
-	rpc, err := s.m.peer(name)
+	rpc, err := m.peer(name)
 	if err != nil {
 		return nil
 	}
@@ -428,19 +428,6 @@ func (p *pings) note(name string, reply *wire.PingReply, votes bool) {
 	}
 }
 
-// older names the members that do not keep what the map says of seats that move. One that
-// did not answer yet has the benefit of the doubt.
-func (p *pings) older() (names []string) {
-	p.Lock()
-	defer p.Unlock()
-	for name, reply := range p.reply {
-		if reply != nil && !reply.GetMoves() {
-			names = append(names, name)
-		}
-	}
-	return names
-}
-
 // members returns the quorum as the leader sees it.
 func (s *scheduler) members(now time.Time) []health.Member {
 	s.pings.Lock()
@@ -454,6 +441,9 @@ func (s *scheduler) members(now time.Time) []health.Member {
 		}
 		reply := s.pings.reply[name]
 		all = append(all, health.Member{Name: name, Voting: voting, StoreBytes: reply.GetStoreBytes(), StoreBytesMax: reply.GetStoreBytesMax(), Ahead: s.pings.ahead[name]})
+		if reply != nil {
+			all[len(all)-1].Level = memberLevel(reply)
+		}
 		if name == s.m.cfg.Name {
 			file, _ := s.m.store()
 			all[len(all)-1].StoreBytes, all[len(all)-1].StoreBytesMax = uint64(file), uint64(s.m.cfg.storeBytesMax())

@@ -47,6 +47,9 @@ func (s *service) Heartbeat(ctx context.Context, req *wire.HeartbeatRequest) (*w
 		}
 		r, err := sched.offer(ctx, hb)
 		if err != nil {
+			if r.m != nil && hb.Service.FeatureLevel() < r.m.HostLevelMin() {
+				s.m.rejected.add(health.Service{Role: string(wire.RoleStorage), Name: hb.Name, Version: hb.Service.Version})
+			}
 			return nil, wire.Status(err)
 		}
 		return &wire.HeartbeatReply{
@@ -88,10 +91,13 @@ func (s *service) Watch(req *wire.WatchRequest, stream wire.Placement_WatchServe
 	away := s.m.away.notice()
 	alive := ashlar.PollTicker(stream.Context(), wire.AliveEvery)
 	defer alive.Stop()
+	if err := s.m.admitWatcher(stream.Context(), req.GetService(), s.m.Map()); err != nil { // before it counts as running
+		return wire.Status(err)
+	}
 	defer s.m.watchers.add(stream.Context(), req.GetService())()
 	for {
 		m, changed := s.m.maps.get()
-		if err := admitWatcher(req.GetService(), m); err != nil {
+		if err := s.m.admitWatcher(stream.Context(), req.GetService(), m); err != nil {
 			return wire.Status(err)
 		}
 		if newer := m != nil && uint64(m.Epoch) > seen; newer || greet {
@@ -135,6 +141,7 @@ func (s *service) Ping(context.Context, *wire.PingRequest) (*wire.PingReply, err
 		reply.StoreBytes, reply.StoreBytesMax = uint64(file), uint64(s.m.cfg.storeBytesMax())
 	}
 	reply.Service, reply.Watchers = wire.FromService(s.m.self()), s.m.watchers.list()
+	reply.Rejected = s.m.rejected.list()
 	return reply, nil
 }
 
@@ -155,7 +162,7 @@ func (s *service) Status(ctx context.Context, req *wire.StatusRequest) (*wire.St
 	if req.GetForwarded() {
 		return nil, wire.Status(err)
 	}
-	return s.lastStatus(err)
+	return s.lastStatus(ctx, err)
 }
 
 // MoveReplica lets the scheduler judge the order, or passes it on to the leader.
@@ -296,14 +303,19 @@ func (s *service) Hosts(ctx context.Context, req *wire.HostsRequest) (*wire.Host
 }
 
 // lastStatus judges the last map, because there is no leader to ask.
-func (s *service) lastStatus(cause error) (*wire.StatusReply, error) {
+func (s *service) lastStatus(ctx context.Context, cause error) (*wire.StatusReply, error) {
 	m := s.m.Map()
 	if m == nil {
 		return nil, wire.Status(cause)
 	}
 	facts := health.Facts{Members: make([]health.Member, 0, len(s.m.cfg.Peers))}
+	elected, level := s.m.electedLevel(ctx) // one that is too old for the map never begins to lead
 	for _, name := range s.m.names() {
-		facts.Members = append(facts.Members, health.Member{Name: name})
+		member := health.Member{Name: name}
+		if name == elected {
+			member.Level = level
+		}
+		facts.Members = append(facts.Members, member)
 	}
 	st := health.Judge(m, facts)
 	st.AsOf = fmt.Sprintf("the last map that %s holds, epoch %d: no leader responds to it", s.m.cfg.Name, m.Epoch)

@@ -15,6 +15,7 @@ import (
 	"ashlar/placement/client"
 	"ashlar/placement/health"
 	"ashlar/placement/pki"
+	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 	"ashlar/systemd/metrics"
 )
@@ -62,9 +63,10 @@ func TestServices(t *testing.T) {
 
 	var st health.Status
 	want := []health.Version{
-		{Version: metrics.Release("2.0"), Services: map[string][]string{"placement": {"p1", "p2", "p3"}}},
-		{Services: map[string][]string{"storage": {"b1"}, "unknown": {"127.0.0.2"}}},
-		{Version: "1.9", Services: map[string][]string{"gateway": {"g1"}}},
+		{Version: metrics.Release("2.0"), FeatureLevel: topology.CurrentLevel(), Services: map[string][]string{"placement": {"p1", "p2", "p3"}}},
+		{Version: "1.9", FeatureLevel: topology.CurrentLevel(), Services: map[string][]string{"gateway": {"g1"}}},
+		{FeatureLevel: topology.CurrentLevel(), Services: map[string][]string{"storage": {"b1"}}},
+		{FeatureLevel: topology.Level1, Services: map[string][]string{"unknown": {"127.0.0.2"}}},
 	}
 	late := func(c health.Code) bool { return c.Code == health.CertificateEnds }
 	for deadline := time.Now().Add(patience); !reflect.DeepEqual(st.Versions, want) || !slices.ContainsFunc(st.Codes, late); time.Sleep(10 * time.Millisecond) {

@@ -46,6 +46,7 @@ func (s *scheduler) judge() (*judged, error) {
 	j.facts.Now = now
 	j.facts.Members, j.facts.Leader = s.members(now), s.m.cfg.Name
 	j.facts.Services = s.services(j.facts.Services, j.m)
+	j.facts.Rejected = s.rejected()
 	j.facts.Links = s.links(j.facts.Links)
 	j.facts.Backups = s.past.backups()
 	j.status = health.Judge(j.m, j.facts)

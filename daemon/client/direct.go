@@ -26,10 +26,7 @@ func (s *Stripes) ReadWith(direct Reader, hosts *Hosts) *Stripes {
 
 // openDirect reports whether the direct reader took what is left of the request.
 func (r *resuming) openDirect() bool {
-	if r.s.direct == nil || r.relayed {
-		return false
-	}
-	if m := r.s.hosts.maps(); m == nil || !m.Supports(topology.Level3) {
+	if r.s.direct == nil || r.relayed || !r.s.hosts.maps().Supports(topology.Level3) {
 		return false
 	}
 	tell := wire.RecorderOf(r.ctx).Begin(wire.Step{Kind: wire.StepOpen})

@@ -66,7 +66,8 @@ const (
 	JournalBehind        = "JOURNAL_BEHIND"
 	BackupOld            = "BACKUP_OLD"
 
-	SplitStalled = "SPLIT_STALLED"
+	SplitStalled  = "SPLIT_STALLED"
+	ServiceTooOld = "SERVICE_TOO_OLD"
 )
 
 // Names lists the codes, the gravest first.
@@ -79,6 +80,7 @@ func Names() []string {
 		ShardsUnavailable,
 		Forming,
 		QuorumLost,
+		ServiceTooOld,
 		PartitionSuspected,
 		ZoneDown,
 		HostDown,
@@ -135,6 +137,7 @@ const perCodeMax = 8
 // raise lists every code that holds, gravest first.
 func raise(m *topology.Map, f Facts, t *seats, st *Status) []Code {
 	r := &raiser{m: m, f: f, st: st, seats: t, out: []Code{}}
+	r.tooOld() // the cause of what follows
 	r.service()
 	if st.Verdict == IsFull {
 		r.room() // what helps stands first
@@ -160,6 +163,7 @@ func raise(m *topology.Map, f Facts, t *seats, st *Status) []Code {
 	r.partitions()
 	r.backups()
 	r.versions()
+	r.adviseUpgrade()
 	return r.out
 }
 
@@ -169,6 +173,7 @@ type raiser struct {
 	st    *Status
 	seats *seats
 	out   []Code
+	old   []Service // those that SERVICE_TOO_OLD names
 }
 
 func (r *raiser) add(code, subject, next, summary string, args ...any) {
@@ -354,7 +359,7 @@ func (r *raiser) tables() {
 		r.add(QuorumOutdated, "", "restore the newest copy, or a backup: see docs/placement.md",
 			"The placement quorum was restored from a copy that is older than some metadata replicas. These are not moved.")
 	}
-	if p := r.st.Placement; p.Voting < p.Members && r.f.Heard {
+	if p := r.st.Placement; r.f.Heard && slices.ContainsFunc(r.f.Members, func(m Member) bool { return !m.Voting }) {
 		var away []string
 		for _, member := range r.f.Members {
 			if !member.Voting {

@@ -99,7 +99,9 @@ type Status struct {
 	// Versions says which services run which build, the most common first. Who does not
 	// answer is not in it.
 	Versions []Version `json:"versions,omitempty"`
-	Codes    []Code    `json:"codes"`
+	// FeatureLevel is the lowest of all services; 0 if it is not known.
+	FeatureLevel topology.Level `json:"feature_level,omitempty"`
+	Codes        []Code         `json:"codes"`
 	// Unauthenticated is nil if all services that respond require TLS.
 	Unauthenticated *Unauthenticated `json:"unauthenticated,omitempty"`
 	// Gateways are those that are online, by name.
@@ -217,6 +219,8 @@ type Facts struct {
 	Leader  string
 	// Services are those that answer, with what they say of themselves.
 	Services []Service
+	// Rejected are the services that were lately too old to get the map or to join.
+	Rejected []Service
 	// Links are those that services report as down.
 	Links []Link
 	// Backups is what the history has.
@@ -256,4 +260,6 @@ type Member struct {
 	// on; 0 if it does not say.
 	StoreBytes, StoreBytesMax uint64
 	Ahead                     time.Duration // how far its clock is before the leader's
+	// Level is its feature level; 0 if it does not respond.
+	Level topology.Level
 }

@@ -14,12 +14,13 @@ func Judge(m *topology.Map, f Facts) Status {
 		UnreadableStripes: f.Unreadable, UnreadableObjects: f.UnreadableObjects, CheckPending: f.Check.Pending, CheckError: f.Check.Error,
 		Placement: Placement{Members: len(f.Members), Leader: f.Leader}, Versions: versions(f.Services),
 	}
+	st.FeatureLevel = m.FeatureLevel()
 	st.Unauthenticated = unauthenticated(f.Services)
 	st.Gateways, st.LastBackup = gateways(f.Services), f.Backups.Last
 	t := newSeats(m)
 	st.Capacity, st.Room = capacity(m, f, t)
 	for _, member := range f.Members {
-		st.Placement.Voting += one(member.Voting)
+		st.Placement.Voting += one(member.Voting && !member.tooOld(m))
 	}
 	countTree(m, f, t, &st)
 	st.Scrub, st.Journal = scrub(m, f), journals(f.Journals)

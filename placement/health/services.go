@@ -50,6 +50,8 @@ type Term struct{ From, Until time.Time }
 type Version struct {
 	// Version is empty for those of an older release that does not say.
 	Version string `json:"version"`
+	// FeatureLevel tells builds apart that have the same Version.
+	FeatureLevel topology.Level `json:"feature_level"`
 	// Services are their names by role: placement, storage, gateway, or unknown.
 	Services map[string][]string `json:"services"`
 }
@@ -81,9 +83,9 @@ func (v Version) count() (n int) {
 // versions lists the builds that run, the most common first.
 func versions(all []Service) (list []Version) {
 	for _, s := range all {
-		i := slices.IndexFunc(list, func(v Version) bool { return v.Version == s.Version })
+		i := slices.IndexFunc(list, func(v Version) bool { return v.Version == s.Version && v.FeatureLevel == s.FeatureLevel() })
 		if i < 0 {
-			i, list = len(list), append(list, Version{Version: s.Version, Services: map[string][]string{}})
+			i, list = len(list), append(list, Version{Version: s.Version, FeatureLevel: s.FeatureLevel(), Services: map[string][]string{}})
 		}
 		role := cmp.Or(s.Role, unknown)
 		list[i].Services[role] = append(list[i].Services[role], s.Name)
@@ -95,7 +97,7 @@ func versions(all []Service) (list []Version) {
 		}
 	}
 	slices.SortFunc(list, func(a, b Version) int {
-		return cmp.Or(cmp.Compare(b.count(), a.count()), cmp.Compare(b.Version, a.Version))
+		return cmp.Or(cmp.Compare(b.count(), a.count()), cmp.Compare(b.Version, a.Version), cmp.Compare(b.FeatureLevel, a.FeatureLevel))
 	})
 	return list
 }
@@ -115,6 +117,11 @@ func (r *raiser) versions() {
 		name, where := cmp.Or(v.Version, "an older one"), "all others"
 		if len(brief) == len(all) {
 			name = release(name)
+		}
+		if slices.ContainsFunc(all, func(o Version) bool {
+			return o.FeatureLevel != v.FeatureLevel && release(o.Version) == release(v.Version)
+		}) {
+			name += fmt.Sprintf(" (feature level %d)", v.FeatureLevel)
 		}
 		if i > 0 {
 			where = v.where()

@@ -53,6 +53,31 @@ func serviceCases() map[string]func(*testing.T) (*topology.Map, Facts) {
 			f.Services[7].Version = ""
 			return m, f
 		},
+		"versions-mixed-levels": func(t *testing.T) (*topology.Map, Facts) { // builds without a version
+			m := cluster(t, 1, 3, 4, testCode)
+			f := served(m, "development")
+			f.Services[0].Level = topology.Level4
+			return m, f
+		},
+		"too-old": func(t *testing.T) (*topology.Map, Facts) { // a server was rolled back after a split
+			m := cluster(t, 3, 1, 4, testCode)
+			f := served(m, "2.1")
+			m.PartitionsMoved, m.Hosts[0].State, m.Hosts[0].Since = true, topology.HostDown, noon
+			f.Members[0].Level = topology.Level2
+			host, gateway := Service{Role: "storage", Name: m.Hosts[0].Name, Version: "2.0"}, Service{Role: "gateway", Name: "g2", Version: "2.0"}
+			f.Rejected = []Service{host, gateway, host, {Role: "gateway", Name: "g1", Version: "2.0"}}
+			f.Services = f.Services[1 : len(f.Services)-1]
+			for i := range f.Services { // g1 has been upgraded again
+				f.Services[i].Level = topology.Level4
+			}
+			return m, f
+		},
+		"too-old-member": func(t *testing.T) (*topology.Map, Facts) {
+			m := cluster(t, 3, 1, 4, testCode)
+			f := served(m, "2.1")
+			m.PartitionsMoved, f.Members[0].Level, f.Members[1].Level = true, topology.Level2, topology.Level3
+			return m, f
+		},
 		"versions-mixed-builds": func(t *testing.T) (*topology.Map, Facts) {
 			m := cluster(t, 1, 3, 4, testCode)
 			f := served(m, "development+0123456789ab")

@@ -50,7 +50,7 @@ func (s *Machine) cannotAddShards() string {
 		case h.State == topology.HostOut:
 		case h.State != topology.HostUp || mem == nil:
 			return fmt.Sprintf("host %s is offline: wait until it is back or marked out", h.Name)
-		case !mem.checks:
+		case h.Level < topology.Level3:
 			return fmt.Sprintf("host %s runs an older release: upgrade it first", h.Name)
 		}
 	}

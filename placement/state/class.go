@@ -368,7 +368,7 @@ func (s *Machine) olderHost() error {
 		case h.State == topology.HostOut:
 		case mem == nil:
 			return rejectClass(ashlar.Denied, "host %s has not reported which release it runs: retry when it is online, or marked out", h.Name)
-		case mem.service.MapFormat < topology.FormatClasses:
+		case h.Level < topology.Level3:
 			return rejectClass(ashlar.Denied, "host %s runs an older release, which would misread this: upgrade it first", h.Name)
 		}
 	}

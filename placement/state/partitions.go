@@ -15,7 +15,7 @@ func (s *Machine) AllowPartitionMoves(olderService bool) {
 	allowed := m.Laid() && !olderService
 	for _, h := range m.Hosts {
 		if mem := s.heard[h.ID]; mem != nil && !mem.at.IsZero() {
-			allowed = allowed && mem.service.MapFormat >= topology.FormatClasses
+			allowed = allowed && h.Level >= topology.Level3
 		} else {
 			allowed = allowed && m.PartitionsMove
 		}

@@ -27,12 +27,39 @@ func CurrentLevel() Level { return Level4 }
 func (m *Map) Supports(l Level) bool { return m.FeatureLevel() >= l }
 
 // FeatureLevel returns Map.Level or, after an older leader has dropped it, what the map still proves.
+// A nil map has level 0.
 func (m *Map) FeatureLevel() Level {
 	switch {
+	case m == nil:
+		return 0
 	case m.Level != 0:
 		return m.Level
 	case m.PartitionsMove || m.usesFormat5():
 		return Level3
 	}
 	return 0
+}
+
+// MemberLevelMin returns the level that a placement member needs to lead with this map.
+func (m *Map) MemberLevelMin() Level {
+	switch m.LeaderFormat() {
+	case FormatFirst:
+		return Level1
+	case FormatMoves:
+		return Level2
+	case FormatMaintenance, FormatRecovery, FormatClasses:
+		return Level3
+	}
+	return Level4
+}
+
+// HostLevelMin returns the level below which a host is rejected.
+func (m *Map) HostLevelMin() Level {
+	switch {
+	case m.usesFormat5():
+		return Level3
+	case m.Filling():
+		return Level2
+	}
+	return Level1
 }

@@ -5080,7 +5080,9 @@ type PingReply struct {
 	// they are: their names are addresses, and they have no role.
 	Watchers []*Service `protobuf:"bytes,10,rep,name=watchers,proto3" json:"watchers,omitempty"`
 	// The newest format of the map that the member knows; 0 from versions 1 and 2.
-	MapFormat     uint32 `protobuf:"varint,20,opt,name=map_format,json=mapFormat,proto3" json:"map_format,omitempty"`
+	MapFormat uint32 `protobuf:"varint,20,opt,name=map_format,json=mapFormat,proto3" json:"map_format,omitempty"`
+	// The services that the member has lately rejected as too old for the map.
+	Rejected      []*Service `protobuf:"bytes,21,rep,name=rejected,proto3" json:"rejected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5190,6 +5192,13 @@ func (x *PingReply) GetMapFormat() uint32 {
 		return x.MapFormat
 	}
 	return 0
+}
+
+func (x *PingReply) GetRejected() []*Service {
+	if x != nil {
+		return x.Rejected
+	}
+	return nil
 }
 
 type Map struct {
@@ -6919,7 +6928,7 @@ const file_placement_proto_rawDesc = "" +
 	"\a_paused\"%\n" +
 	"\rSetMovesReply\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\"\r\n" +
-	"\vPingRequest\"\x83\x03\n" +
+	"\vPingRequest\"\xbd\x03\n" +
 	"\tPingReply\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x1f\n" +
@@ -6934,7 +6943,8 @@ const file_placement_proto_rawDesc = "" +
 	"\bwatchers\x18\n" +
 	" \x03(\v2\x1c.ashlar.placement.v1.ServiceR\bwatchers\x12\x1d\n" +
 	"\n" +
-	"map_format\x18\x14 \x01(\rR\tmapFormat\"\xbf\x05\n" +
+	"map_format\x18\x14 \x01(\rR\tmapFormat\x128\n" +
+	"\brejected\x18\x15 \x03(\v2\x1c.ashlar.placement.v1.ServiceR\brejected\"\xbf\x05\n" +
 	"\x03Map\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -7242,96 +7252,97 @@ var file_placement_proto_depIdxs = []int32{
 	76, // 30: ashlar.placement.v1.AdoptMapRequest.map:type_name -> ashlar.placement.v1.Map
 	9,  // 31: ashlar.placement.v1.PingReply.service:type_name -> ashlar.placement.v1.Service
 	9,  // 32: ashlar.placement.v1.PingReply.watchers:type_name -> ashlar.placement.v1.Service
-	80, // 33: ashlar.placement.v1.Map.settings:type_name -> ashlar.placement.v1.Settings
-	82, // 34: ashlar.placement.v1.Map.hosts:type_name -> ashlar.placement.v1.Host
-	83, // 35: ashlar.placement.v1.Map.disks:type_name -> ashlar.placement.v1.Disk
-	84, // 36: ashlar.placement.v1.Map.groups:type_name -> ashlar.placement.v1.Group
-	86, // 37: ashlar.placement.v1.Map.shards:type_name -> ashlar.placement.v1.Shard
-	79, // 38: ashlar.placement.v1.Map.restore:type_name -> ashlar.placement.v1.Restore
-	81, // 39: ashlar.placement.v1.Map.revoked:type_name -> ashlar.placement.v1.Revocation
-	77, // 40: ashlar.placement.v1.Map.tables:type_name -> ashlar.placement.v1.Table
-	78, // 41: ashlar.placement.v1.Table.former:type_name -> ashlar.placement.v1.FormerCode
-	85, // 42: ashlar.placement.v1.Group.fills:type_name -> ashlar.placement.v1.Fill
-	87, // 43: ashlar.placement.v1.Shard.replicas:type_name -> ashlar.placement.v1.Replica
-	87, // 44: ashlar.placement.v1.Shard.leaving:type_name -> ashlar.placement.v1.Replica
-	90, // 45: ashlar.placement.v1.JoinServerReply.CertificatesEntry.value:type_name -> ashlar.placement.v1.CertificateReply
-	8,  // 46: ashlar.placement.v1.Placement.Heartbeat:input_type -> ashlar.placement.v1.HeartbeatRequest
-	26, // 47: ashlar.placement.v1.Placement.Watch:input_type -> ashlar.placement.v1.WatchRequest
-	30, // 48: ashlar.placement.v1.Placement.Status:input_type -> ashlar.placement.v1.StatusRequest
-	74, // 49: ashlar.placement.v1.Placement.Ping:input_type -> ashlar.placement.v1.PingRequest
-	32, // 50: ashlar.placement.v1.Placement.MoveReplica:input_type -> ashlar.placement.v1.MoveReplicaRequest
-	34, // 51: ashlar.placement.v1.Placement.Shards:input_type -> ashlar.placement.v1.ShardsRequest
-	36, // 52: ashlar.placement.v1.Placement.Hosts:input_type -> ashlar.placement.v1.HostsRequest
-	38, // 53: ashlar.placement.v1.Placement.History:input_type -> ashlar.placement.v1.HistoryRequest
-	40, // 54: ashlar.placement.v1.Placement.Restore:input_type -> ashlar.placement.v1.RestoreRequest
-	42, // 55: ashlar.placement.v1.Placement.Join:input_type -> ashlar.placement.v1.JoinRequest
-	45, // 56: ashlar.placement.v1.Placement.Replace:input_type -> ashlar.placement.v1.ReplaceRequest
-	47, // 57: ashlar.placement.v1.Placement.DoubleGroups:input_type -> ashlar.placement.v1.DoubleGroupsRequest
-	49, // 58: ashlar.placement.v1.Placement.Plan:input_type -> ashlar.placement.v1.PlanRequest
-	51, // 59: ashlar.placement.v1.Placement.Apply:input_type -> ashlar.placement.v1.ApplyRequest
-	53, // 60: ashlar.placement.v1.Placement.Drain:input_type -> ashlar.placement.v1.DrainRequest
-	55, // 61: ashlar.placement.v1.Placement.RemoveHost:input_type -> ashlar.placement.v1.RemoveHostRequest
-	70, // 62: ashlar.placement.v1.Placement.Moves:input_type -> ashlar.placement.v1.MovesRequest
-	72, // 63: ashlar.placement.v1.Placement.SetMoves:input_type -> ashlar.placement.v1.SetMovesRequest
-	88, // 64: ashlar.placement.v1.Placement.Enroll:input_type -> ashlar.placement.v1.EnrollRequest
-	89, // 65: ashlar.placement.v1.Placement.Renew:input_type -> ashlar.placement.v1.RenewRequest
-	57, // 66: ashlar.placement.v1.Maintenance.OkToStop:input_type -> ashlar.placement.v1.OkToStopRequest
-	59, // 67: ashlar.placement.v1.Maintenance.Maintain:input_type -> ashlar.placement.v1.MaintainRequest
-	60, // 68: ashlar.placement.v1.Maintenance.DeclareLost:input_type -> ashlar.placement.v1.DeclareLostRequest
-	61, // 69: ashlar.placement.v1.Maintenance.SetOutAfter:input_type -> ashlar.placement.v1.SetOutAfterRequest
-	62, // 70: ashlar.placement.v1.Maintenance.BackedUp:input_type -> ashlar.placement.v1.BackedUpRequest
-	19, // 71: ashlar.placement.v1.Maintenance.AddShards:input_type -> ashlar.placement.v1.AddShardsRequest
-	20, // 72: ashlar.placement.v1.Maintenance.BeginPartitionMoves:input_type -> ashlar.placement.v1.BeginPartitionMovesRequest
-	64, // 73: ashlar.placement.v1.Maintenance.RecoverShard:input_type -> ashlar.placement.v1.RecoverShardRequest
-	68, // 74: ashlar.placement.v1.Maintenance.AdoptMap:input_type -> ashlar.placement.v1.AdoptMapRequest
-	65, // 75: ashlar.placement.v1.Maintenance.SetClass:input_type -> ashlar.placement.v1.SetClassRequest
-	66, // 76: ashlar.placement.v1.Maintenance.SetMedium:input_type -> ashlar.placement.v1.SetMediumRequest
-	67, // 77: ashlar.placement.v1.Maintenance.SetSettings:input_type -> ashlar.placement.v1.SetSettingsRequest
-	0,  // 78: ashlar.placement.v1.Membership.Members:input_type -> ashlar.placement.v1.MembersRequest
-	3,  // 79: ashlar.placement.v1.Membership.AddMember:input_type -> ashlar.placement.v1.AddMemberRequest
-	4,  // 80: ashlar.placement.v1.Membership.RemoveMember:input_type -> ashlar.placement.v1.RemoveMemberRequest
-	6,  // 81: ashlar.placement.v1.Membership.JoinServer:input_type -> ashlar.placement.v1.JoinServerRequest
-	25, // 82: ashlar.placement.v1.Placement.Heartbeat:output_type -> ashlar.placement.v1.HeartbeatReply
-	27, // 83: ashlar.placement.v1.Placement.Watch:output_type -> ashlar.placement.v1.WatchReply
-	31, // 84: ashlar.placement.v1.Placement.Status:output_type -> ashlar.placement.v1.StatusReply
-	75, // 85: ashlar.placement.v1.Placement.Ping:output_type -> ashlar.placement.v1.PingReply
-	33, // 86: ashlar.placement.v1.Placement.MoveReplica:output_type -> ashlar.placement.v1.MoveReplicaReply
-	35, // 87: ashlar.placement.v1.Placement.Shards:output_type -> ashlar.placement.v1.ShardsReply
-	37, // 88: ashlar.placement.v1.Placement.Hosts:output_type -> ashlar.placement.v1.HostsReply
-	39, // 89: ashlar.placement.v1.Placement.History:output_type -> ashlar.placement.v1.HistoryReply
-	41, // 90: ashlar.placement.v1.Placement.Restore:output_type -> ashlar.placement.v1.RestoreReply
-	43, // 91: ashlar.placement.v1.Placement.Join:output_type -> ashlar.placement.v1.JoinReply
-	46, // 92: ashlar.placement.v1.Placement.Replace:output_type -> ashlar.placement.v1.ReplaceReply
-	48, // 93: ashlar.placement.v1.Placement.DoubleGroups:output_type -> ashlar.placement.v1.DoubleGroupsReply
-	50, // 94: ashlar.placement.v1.Placement.Plan:output_type -> ashlar.placement.v1.PlanReply
-	52, // 95: ashlar.placement.v1.Placement.Apply:output_type -> ashlar.placement.v1.ApplyReply
-	54, // 96: ashlar.placement.v1.Placement.Drain:output_type -> ashlar.placement.v1.DrainReply
-	56, // 97: ashlar.placement.v1.Placement.RemoveHost:output_type -> ashlar.placement.v1.RemoveHostReply
-	71, // 98: ashlar.placement.v1.Placement.Moves:output_type -> ashlar.placement.v1.MovesReply
-	73, // 99: ashlar.placement.v1.Placement.SetMoves:output_type -> ashlar.placement.v1.SetMovesReply
-	90, // 100: ashlar.placement.v1.Placement.Enroll:output_type -> ashlar.placement.v1.CertificateReply
-	90, // 101: ashlar.placement.v1.Placement.Renew:output_type -> ashlar.placement.v1.CertificateReply
-	58, // 102: ashlar.placement.v1.Maintenance.OkToStop:output_type -> ashlar.placement.v1.OkToStopReply
-	69, // 103: ashlar.placement.v1.Maintenance.Maintain:output_type -> ashlar.placement.v1.HostOrderReply
-	69, // 104: ashlar.placement.v1.Maintenance.DeclareLost:output_type -> ashlar.placement.v1.HostOrderReply
-	69, // 105: ashlar.placement.v1.Maintenance.SetOutAfter:output_type -> ashlar.placement.v1.HostOrderReply
-	63, // 106: ashlar.placement.v1.Maintenance.BackedUp:output_type -> ashlar.placement.v1.BackedUpReply
-	69, // 107: ashlar.placement.v1.Maintenance.AddShards:output_type -> ashlar.placement.v1.HostOrderReply
-	69, // 108: ashlar.placement.v1.Maintenance.BeginPartitionMoves:output_type -> ashlar.placement.v1.HostOrderReply
-	69, // 109: ashlar.placement.v1.Maintenance.RecoverShard:output_type -> ashlar.placement.v1.HostOrderReply
-	69, // 110: ashlar.placement.v1.Maintenance.AdoptMap:output_type -> ashlar.placement.v1.HostOrderReply
-	69, // 111: ashlar.placement.v1.Maintenance.SetClass:output_type -> ashlar.placement.v1.HostOrderReply
-	69, // 112: ashlar.placement.v1.Maintenance.SetMedium:output_type -> ashlar.placement.v1.HostOrderReply
-	69, // 113: ashlar.placement.v1.Maintenance.SetSettings:output_type -> ashlar.placement.v1.HostOrderReply
-	1,  // 114: ashlar.placement.v1.Membership.Members:output_type -> ashlar.placement.v1.MembersReply
-	5,  // 115: ashlar.placement.v1.Membership.AddMember:output_type -> ashlar.placement.v1.MembersChanged
-	5,  // 116: ashlar.placement.v1.Membership.RemoveMember:output_type -> ashlar.placement.v1.MembersChanged
-	7,  // 117: ashlar.placement.v1.Membership.JoinServer:output_type -> ashlar.placement.v1.JoinServerReply
-	82, // [82:118] is the sub-list for method output_type
-	46, // [46:82] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	9,  // 33: ashlar.placement.v1.PingReply.rejected:type_name -> ashlar.placement.v1.Service
+	80, // 34: ashlar.placement.v1.Map.settings:type_name -> ashlar.placement.v1.Settings
+	82, // 35: ashlar.placement.v1.Map.hosts:type_name -> ashlar.placement.v1.Host
+	83, // 36: ashlar.placement.v1.Map.disks:type_name -> ashlar.placement.v1.Disk
+	84, // 37: ashlar.placement.v1.Map.groups:type_name -> ashlar.placement.v1.Group
+	86, // 38: ashlar.placement.v1.Map.shards:type_name -> ashlar.placement.v1.Shard
+	79, // 39: ashlar.placement.v1.Map.restore:type_name -> ashlar.placement.v1.Restore
+	81, // 40: ashlar.placement.v1.Map.revoked:type_name -> ashlar.placement.v1.Revocation
+	77, // 41: ashlar.placement.v1.Map.tables:type_name -> ashlar.placement.v1.Table
+	78, // 42: ashlar.placement.v1.Table.former:type_name -> ashlar.placement.v1.FormerCode
+	85, // 43: ashlar.placement.v1.Group.fills:type_name -> ashlar.placement.v1.Fill
+	87, // 44: ashlar.placement.v1.Shard.replicas:type_name -> ashlar.placement.v1.Replica
+	87, // 45: ashlar.placement.v1.Shard.leaving:type_name -> ashlar.placement.v1.Replica
+	90, // 46: ashlar.placement.v1.JoinServerReply.CertificatesEntry.value:type_name -> ashlar.placement.v1.CertificateReply
+	8,  // 47: ashlar.placement.v1.Placement.Heartbeat:input_type -> ashlar.placement.v1.HeartbeatRequest
+	26, // 48: ashlar.placement.v1.Placement.Watch:input_type -> ashlar.placement.v1.WatchRequest
+	30, // 49: ashlar.placement.v1.Placement.Status:input_type -> ashlar.placement.v1.StatusRequest
+	74, // 50: ashlar.placement.v1.Placement.Ping:input_type -> ashlar.placement.v1.PingRequest
+	32, // 51: ashlar.placement.v1.Placement.MoveReplica:input_type -> ashlar.placement.v1.MoveReplicaRequest
+	34, // 52: ashlar.placement.v1.Placement.Shards:input_type -> ashlar.placement.v1.ShardsRequest
+	36, // 53: ashlar.placement.v1.Placement.Hosts:input_type -> ashlar.placement.v1.HostsRequest
+	38, // 54: ashlar.placement.v1.Placement.History:input_type -> ashlar.placement.v1.HistoryRequest
+	40, // 55: ashlar.placement.v1.Placement.Restore:input_type -> ashlar.placement.v1.RestoreRequest
+	42, // 56: ashlar.placement.v1.Placement.Join:input_type -> ashlar.placement.v1.JoinRequest
+	45, // 57: ashlar.placement.v1.Placement.Replace:input_type -> ashlar.placement.v1.ReplaceRequest
+	47, // 58: ashlar.placement.v1.Placement.DoubleGroups:input_type -> ashlar.placement.v1.DoubleGroupsRequest
+	49, // 59: ashlar.placement.v1.Placement.Plan:input_type -> ashlar.placement.v1.PlanRequest
+	51, // 60: ashlar.placement.v1.Placement.Apply:input_type -> ashlar.placement.v1.ApplyRequest
+	53, // 61: ashlar.placement.v1.Placement.Drain:input_type -> ashlar.placement.v1.DrainRequest
+	55, // 62: ashlar.placement.v1.Placement.RemoveHost:input_type -> ashlar.placement.v1.RemoveHostRequest
+	70, // 63: ashlar.placement.v1.Placement.Moves:input_type -> ashlar.placement.v1.MovesRequest
+	72, // 64: ashlar.placement.v1.Placement.SetMoves:input_type -> ashlar.placement.v1.SetMovesRequest
+	88, // 65: ashlar.placement.v1.Placement.Enroll:input_type -> ashlar.placement.v1.EnrollRequest
+	89, // 66: ashlar.placement.v1.Placement.Renew:input_type -> ashlar.placement.v1.RenewRequest
+	57, // 67: ashlar.placement.v1.Maintenance.OkToStop:input_type -> ashlar.placement.v1.OkToStopRequest
+	59, // 68: ashlar.placement.v1.Maintenance.Maintain:input_type -> ashlar.placement.v1.MaintainRequest
+	60, // 69: ashlar.placement.v1.Maintenance.DeclareLost:input_type -> ashlar.placement.v1.DeclareLostRequest
+	61, // 70: ashlar.placement.v1.Maintenance.SetOutAfter:input_type -> ashlar.placement.v1.SetOutAfterRequest
+	62, // 71: ashlar.placement.v1.Maintenance.BackedUp:input_type -> ashlar.placement.v1.BackedUpRequest
+	19, // 72: ashlar.placement.v1.Maintenance.AddShards:input_type -> ashlar.placement.v1.AddShardsRequest
+	20, // 73: ashlar.placement.v1.Maintenance.BeginPartitionMoves:input_type -> ashlar.placement.v1.BeginPartitionMovesRequest
+	64, // 74: ashlar.placement.v1.Maintenance.RecoverShard:input_type -> ashlar.placement.v1.RecoverShardRequest
+	68, // 75: ashlar.placement.v1.Maintenance.AdoptMap:input_type -> ashlar.placement.v1.AdoptMapRequest
+	65, // 76: ashlar.placement.v1.Maintenance.SetClass:input_type -> ashlar.placement.v1.SetClassRequest
+	66, // 77: ashlar.placement.v1.Maintenance.SetMedium:input_type -> ashlar.placement.v1.SetMediumRequest
+	67, // 78: ashlar.placement.v1.Maintenance.SetSettings:input_type -> ashlar.placement.v1.SetSettingsRequest
+	0,  // 79: ashlar.placement.v1.Membership.Members:input_type -> ashlar.placement.v1.MembersRequest
+	3,  // 80: ashlar.placement.v1.Membership.AddMember:input_type -> ashlar.placement.v1.AddMemberRequest
+	4,  // 81: ashlar.placement.v1.Membership.RemoveMember:input_type -> ashlar.placement.v1.RemoveMemberRequest
+	6,  // 82: ashlar.placement.v1.Membership.JoinServer:input_type -> ashlar.placement.v1.JoinServerRequest
+	25, // 83: ashlar.placement.v1.Placement.Heartbeat:output_type -> ashlar.placement.v1.HeartbeatReply
+	27, // 84: ashlar.placement.v1.Placement.Watch:output_type -> ashlar.placement.v1.WatchReply
+	31, // 85: ashlar.placement.v1.Placement.Status:output_type -> ashlar.placement.v1.StatusReply
+	75, // 86: ashlar.placement.v1.Placement.Ping:output_type -> ashlar.placement.v1.PingReply
+	33, // 87: ashlar.placement.v1.Placement.MoveReplica:output_type -> ashlar.placement.v1.MoveReplicaReply
+	35, // 88: ashlar.placement.v1.Placement.Shards:output_type -> ashlar.placement.v1.ShardsReply
+	37, // 89: ashlar.placement.v1.Placement.Hosts:output_type -> ashlar.placement.v1.HostsReply
+	39, // 90: ashlar.placement.v1.Placement.History:output_type -> ashlar.placement.v1.HistoryReply
+	41, // 91: ashlar.placement.v1.Placement.Restore:output_type -> ashlar.placement.v1.RestoreReply
+	43, // 92: ashlar.placement.v1.Placement.Join:output_type -> ashlar.placement.v1.JoinReply
+	46, // 93: ashlar.placement.v1.Placement.Replace:output_type -> ashlar.placement.v1.ReplaceReply
+	48, // 94: ashlar.placement.v1.Placement.DoubleGroups:output_type -> ashlar.placement.v1.DoubleGroupsReply
+	50, // 95: ashlar.placement.v1.Placement.Plan:output_type -> ashlar.placement.v1.PlanReply
+	52, // 96: ashlar.placement.v1.Placement.Apply:output_type -> ashlar.placement.v1.ApplyReply
+	54, // 97: ashlar.placement.v1.Placement.Drain:output_type -> ashlar.placement.v1.DrainReply
+	56, // 98: ashlar.placement.v1.Placement.RemoveHost:output_type -> ashlar.placement.v1.RemoveHostReply
+	71, // 99: ashlar.placement.v1.Placement.Moves:output_type -> ashlar.placement.v1.MovesReply
+	73, // 100: ashlar.placement.v1.Placement.SetMoves:output_type -> ashlar.placement.v1.SetMovesReply
+	90, // 101: ashlar.placement.v1.Placement.Enroll:output_type -> ashlar.placement.v1.CertificateReply
+	90, // 102: ashlar.placement.v1.Placement.Renew:output_type -> ashlar.placement.v1.CertificateReply
+	58, // 103: ashlar.placement.v1.Maintenance.OkToStop:output_type -> ashlar.placement.v1.OkToStopReply
+	69, // 104: ashlar.placement.v1.Maintenance.Maintain:output_type -> ashlar.placement.v1.HostOrderReply
+	69, // 105: ashlar.placement.v1.Maintenance.DeclareLost:output_type -> ashlar.placement.v1.HostOrderReply
+	69, // 106: ashlar.placement.v1.Maintenance.SetOutAfter:output_type -> ashlar.placement.v1.HostOrderReply
+	63, // 107: ashlar.placement.v1.Maintenance.BackedUp:output_type -> ashlar.placement.v1.BackedUpReply
+	69, // 108: ashlar.placement.v1.Maintenance.AddShards:output_type -> ashlar.placement.v1.HostOrderReply
+	69, // 109: ashlar.placement.v1.Maintenance.BeginPartitionMoves:output_type -> ashlar.placement.v1.HostOrderReply
+	69, // 110: ashlar.placement.v1.Maintenance.RecoverShard:output_type -> ashlar.placement.v1.HostOrderReply
+	69, // 111: ashlar.placement.v1.Maintenance.AdoptMap:output_type -> ashlar.placement.v1.HostOrderReply
+	69, // 112: ashlar.placement.v1.Maintenance.SetClass:output_type -> ashlar.placement.v1.HostOrderReply
+	69, // 113: ashlar.placement.v1.Maintenance.SetMedium:output_type -> ashlar.placement.v1.HostOrderReply
+	69, // 114: ashlar.placement.v1.Maintenance.SetSettings:output_type -> ashlar.placement.v1.HostOrderReply
+	1,  // 115: ashlar.placement.v1.Membership.Members:output_type -> ashlar.placement.v1.MembersReply
+	5,  // 116: ashlar.placement.v1.Membership.AddMember:output_type -> ashlar.placement.v1.MembersChanged
+	5,  // 117: ashlar.placement.v1.Membership.RemoveMember:output_type -> ashlar.placement.v1.MembersChanged
+	7,  // 118: ashlar.placement.v1.Membership.JoinServer:output_type -> ashlar.placement.v1.JoinServerReply
+	83, // [83:119] is the sub-list for method output_type
+	47, // [47:83] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_placement_proto_init() }

@@ -181,6 +181,14 @@ groups:
           summary: '{{ $labels.code }}{{ with $labels.subject }}: {{ . }}{{ end }}'
           description: The quorum works, but a member is offline or its store needs attention.
           runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarquorumattention
+      - alert: AshlarServiceTooOld
+        expr: max without (instance) (ashlar_health{code="SERVICE_TOO_OLD",severity!=""}) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.subject }} runs a release that is too old for the cluster'
+          description: A host or gateway is rejected, or a placement member cannot lead.
+          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarservicetooold
       - alert: AshlarVersionsMixed
         expr: count without (instance, service, version, revision, go) (count without (instance, service, go) (ashlar_build_info)) > 1
         for: 1d

@@ -74,7 +74,8 @@ type Options struct {
 	Clock func() time.Time
 	// Keys seals the secrets of access keys. Without one, a fallback key does.
 	Keys store.Keys
-	// Maps tells whether all gateways know fallback keys. If it is nil, none is used.
+	// Maps tells whether all gateways know fallback keys and imported access keys. If it is nil,
+	// no fallback key is used, and imports are accepted.
 	Maps func() *topology.Map
 	// MinIO accepts identity policies in the forms of policy.ParseMinIO.
 	MinIO bool

@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"ashlar"
+	"ashlar/placement/topology"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/session"
 	"ashlar/s3gw/policy"
@@ -77,6 +78,9 @@ func (d *Directory) ImportKey(ctx context.Context, a *iam.Account, user string, 
 
 func (d *Directory) checkImported(ctx context.Context, given ImportedKey) error {
 	switch n := len(given.Secret); {
+	case d.maps != nil && !d.maps().Supports(topology.Level3):
+		return s3.E(s3.InvalidRequest, "An access key with a given id needs version 3 or later on all services, because older gateways reject it. "+
+			"Complete the upgrade, and start what is offline: `ashlar status` names those services.")
 	case !isAccessKey(given.ID):
 		return invalid("AccessKeyId must have %d to %d printable ASCII characters, without spaces, commas and equals signs.", idLengthMin, idLengthMax)
 	case strings.HasPrefix(given.ID, session.Prefix):
