@@ -18,10 +18,10 @@ import (
 
 var writeSurface = flag.String("surface.write", "", "write the commands, flags and configuration keys to this file, as the baseline of a release")
 
-// releasedSurface lists what the last release offers, one item in a line.
-const releasedSurface = "testdata/version-2.txt"
+// releasedSurfaces list what each release offers, one item in a line.
+var releasedSurfaces = []string{"testdata/version-2.txt", "testdata/version-3.txt"}
 
-// TestReleasedSurfaceIsKept fails when a command, flag or configuration key of the last release is gone.
+// TestReleasedSurfaceIsKept fails when a command, flag or configuration key of a release is gone.
 func TestReleasedSurfaceIsKept(t *testing.T) {
 	now := slices.Concat(commandSurface(root(), "ashlar"), keySurface(reflect.TypeFor[placement.Config](), "placement.toml "),
 		keySurface(reflect.TypeFor[daemon.Config](), "daemon.toml "), keySurface(reflect.TypeFor[s3gw.Config](), "gateway.toml "))
@@ -32,13 +32,15 @@ func TestReleasedSurfaceIsKept(t *testing.T) {
 		}
 		return
 	}
-	released, err := os.ReadFile(releasedSurface)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for item := range strings.SplitSeq(strings.TrimSpace(string(released)), "\n") {
-		if _, found := slices.BinarySearch(now, item); !found {
-			t.Errorf("%q is in %s and no longer exists: keep it, as an alias if necessary", item, releasedSurface)
+	for _, file := range releasedSurfaces {
+		released, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for item := range strings.SplitSeq(strings.TrimSpace(string(released)), "\n") {
+			if _, found := slices.BinarySearch(now, item); !found {
+				t.Errorf("%q is in %s and no longer exists: keep it, as an alias if necessary", item, file)
+			}
 		}
 	}
 }
