@@ -136,8 +136,19 @@ type Host struct {
 	failed chan error // what ended the host before it was told to, buffered
 }
 
+// errDiscarded ends a host that is to start again.
+var errDiscarded = errors.New("a recovery replaces the damaged metadata store")
+
 // Main runs a host until ctx ends.
 func Main(ctx context.Context, cfg Config, opt Options) error {
+	for {
+		if err := runOnce(ctx, cfg, opt); err != errDiscarded {
+			return err
+		}
+	}
+}
+
+func runOnce(ctx context.Context, cfg Config, opt Options) error {
 	log := opt.Log
 	opt.Status = notify.Status(log)
 	h, err := Start(ctx, cfg, opt)
@@ -364,7 +375,12 @@ func (h *Host) Backup(ctx context.Context, req wire.BackupRequest) (wire.BackupR
 		b, err := secure.Encode(h.place.Map())
 		return wire.BackupReply{Page: meta.ScanPage{Rows: []meta.Row{{Value: b}}}}, err
 	}
-	return h.shards.Backup(ctx, req)
+	reply, err := h.shards.Backup(ctx, req)
+	if err == nil && req.Step == wire.BackupDiscard {
+		h.log.Warn("the daemon starts again", "cause", errDiscarded)
+		h.fail(errDiscarded)
+	}
+	return reply, err
 }
 
 // metaDir is where a host keeps its metadata replicas. After a restore from a

@@ -10,7 +10,9 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/replica"
 	"ashlar/daemon/meta/trash"
+	"ashlar/daemon/wire"
 	placement "ashlar/placement/client"
+	"ashlar/placement/health"
 )
 
 // flushMax bounds how long a clean stop waits for the journal.
@@ -23,10 +25,26 @@ func (h *Host) newJournal(pool *buffer.Pool) func(*replica.Tenure) {
 	}
 	w := journaling.New(journaling.Config{
 		Self: h.id, Maps: h.place.Map, MapChanged: h.place.Changed, Store: h.rows, Dial: h.disksOf, Stripes: h.coord,
-		Missing: h.missed, Pool: pool, Log: h.log,
+		List: h.listPieces, Changed: h.place.BeatNow, Missing: h.missed, Pool: pool, Log: h.log,
 	})
 	h.journal.Store(w)
 	return w.Lead
+}
+
+// listPieces lists the disks of any host.
+func (h *Host) listPieces(ctx context.Context, id ashlar.HostID, req wire.ListRequest) ([]wire.DiskList, error) {
+	if id == h.id {
+		return h.ListPieces(ctx, req)
+	}
+	host, err := h.registry.Pieces(id)
+	if err != nil {
+		return nil, err
+	}
+	lister, ok := host.(wire.Counter)
+	if !ok {
+		return nil, ashlar.E("journal: list", id.String(), ashlar.Invalid, nil)
+	}
+	return lister.ListPieces(ctx, req)
 }
 
 // startJournal returns the metadata as the trash worker must see it.
@@ -42,9 +60,11 @@ func (h *Host) startJournal(run context.Context) meta.Store {
 // reportJournals adds the state of their journals to the shards that the host leads.
 func (h *Host) reportJournals(shards []placement.Shard) {
 	if w := h.journal.Load(); w != nil && len(shards) > 0 {
-		all := w.Status()
+		all, damaged := w.Status(), h.metadata.Load().Damaged()
 		for i := range shards {
-			shards[i].Journal = all[shards[i].Shard]
+			if shards[i].Journal = all[shards[i].Shard]; damaged {
+				shards[i].Journal = health.Journal{State: health.JournalStoreDamaged}
+			}
 		}
 	}
 }

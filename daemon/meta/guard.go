@@ -31,6 +31,17 @@ func GuardOf(ctx context.Context) Guard {
 	return g
 }
 
+type removalKey struct{}
+
+// WithRemoval says that transactions only take something away, although they write rows too: a delete
+// that uncovers an older version, or queues an event. Only removals proceed while the journal is full.
+func WithRemoval(ctx context.Context) context.Context {
+	return context.WithValue(ctx, removalKey{}, true)
+}
+
+// Removal reports whether a call has WithRemoval.
+func Removal(ctx context.Context) bool { return ctx.Value(removalKey{}) == true }
+
 type journaledKey struct{}
 
 // WithJournaled says whether calls return only when the journal on the data disks has what they wrote

@@ -23,6 +23,9 @@ const (
 	// Any host responds to these, for a recovery.
 	BackupPosition // Index is the end of the log of its replica
 	BackupMap      // the only row has its cluster map
+	// BackupDiscard makes a host whose metadata store is damaged start again with an empty one. Its
+	// BackupPosition is Corrupt until then.
+	BackupDiscard
 )
 
 // BackupRequest is one step for one shard.

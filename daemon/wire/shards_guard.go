@@ -12,10 +12,10 @@ import (
 func demandsOf(ctx context.Context) *shardspb.Demands {
 	g, journaled := meta.GuardOf(ctx), meta.Journaled(ctx)
 	generation, bound := meta.GenerationOf(ctx)
-	if g.Key == nil && !journaled && !bound {
+	if g.Key == nil && !journaled && !meta.Removal(ctx) && !bound {
 		return nil
 	}
-	d := &shardspb.Demands{Guard: g.Key, GuardExists: g.Exists, Journaled: journaled}
+	d := &shardspb.Demands{Guard: g.Key, GuardExists: g.Exists, Journaled: journaled, Removal: meta.Removal(ctx)}
 	if bound {
 		d.Generation = new(generation)
 	}
@@ -25,6 +25,9 @@ func demandsOf(ctx context.Context) *shardspb.Demands {
 func withDemands(ctx context.Context, d *shardspb.Demands) context.Context {
 	if len(d.GetGuard()) > 0 {
 		ctx = meta.WithGuard(ctx, meta.Guard{Key: d.Guard, Exists: d.GuardExists})
+	}
+	if d.GetRemoval() {
+		ctx = meta.WithRemoval(ctx)
 	}
 	if d.GetJournaled() {
 		ctx = meta.WithJournaled(ctx, true)

@@ -212,6 +212,8 @@ type Facts struct {
 	NoSeat   int
 	// Leaderless shards, ascending, have had no leader for longer than an election takes.
 	Leaderless []ashlar.ShardID
+	// Held are the shards that are unavailable although they have a leader.
+	Held map[ashlar.ShardID]Journal
 	// Moves is what the leader saw of pieces on their way to other disks.
 	Moves MoveFacts
 	// Members are the placement members, Leader the name of theirs or empty.

@@ -21,7 +21,19 @@ const (
 	JournalStarting                     // it has no usable checkpoint yet
 	JournalComplete
 	JournalUnconfirmed // its pieces have not been found yet on disks that respond
+	// JournalComparing: the leader does not serve until it knows that the journal is not newer than its
+	// rows. Error says why that takes long.
+	JournalComparing
+	// JournalNewer: the state directories are old copies, and the leader does not serve.
+	JournalNewer
+	// JournalStoreDamaged: the only replica cannot read some rows, which the journal has.
+	JournalStoreDamaged
 )
+
+// Held reports whether the shard counts as unavailable although it has a leader.
+func (s JournalState) Held() bool {
+	return s == JournalComparing || s == JournalNewer || s == JournalStoreDamaged
+}
 
 // Journal is what the leader of a shard reports of its journal.
 type Journal struct {

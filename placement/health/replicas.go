@@ -10,13 +10,16 @@ import (
 
 // unavailableShards raises the shards that serve nothing, with the remedy that fits the cause.
 func (r *raiser) unavailableShards() {
-	var lost, rolledBack, leaderless, hosts, away, recovering []string
+	var lost, rolledBack, leaderless, hosts, away, recovering, comparing, damaged []string
+	var cause string
 	survivors := false
 	for i := range r.m.Shards {
 		switch s := standingOf(r.m, r.f, i); {
 		case s.spare() >= 0:
 		case !r.m.Shards[i].Import.IsZero() || r.m.Shards[i].Survivor != 0:
 			recovering = append(recovering, fmt.Sprint(i))
+		case s.held.State == JournalStoreDamaged:
+			damaged = append(damaged, r.hostName(r.m.Shards[i].Replicas[0].Host))
 		case s.beyondRepair():
 			lost, survivors = append(lost, fmt.Sprint(i)), survivors || s.lost < s.voters
 			for _, rep := range r.m.Shards[i].All() {
@@ -26,10 +29,21 @@ func (r *raiser) unavailableShards() {
 			}
 		case s.rolledBack():
 			rolledBack = append(rolledBack, fmt.Sprint(i))
+		case s.held.State == JournalComparing:
+			comparing, cause = append(comparing, fmt.Sprint(i)), s.held.Error
 		case len(s.current) > s.voters/2:
 			leaderless = append(leaderless, fmt.Sprint(i))
 		default:
 			away = append(away, fmt.Sprint(i))
+		}
+	}
+	if n := len(damaged); n > 0 {
+		slices.Sort(damaged)
+		r.add(ShardsLost, "", "`ashlar recover` brings the rows back from the data disks",
+			"The metadata store on %s is damaged, and has the only replica of %s. Requests that need a damaged row fail.",
+			list(slices.Compact(damaged)), plural(n, "metadata shard"))
+		if n == r.st.Worst.NoMajority {
+			return
 		}
 	}
 	var next []string
@@ -39,6 +53,10 @@ func (r *raiser) unavailableShards() {
 	if len(recovering) > 0 {
 		next = append(next, "shard "+list(recovering)+" is being recovered: if that was interrupted, run `ashlar recover` again")
 	}
+	if len(comparing) > 0 {
+		next = append(next, "shard "+list(comparing)+" serves when it has been compared with its journal ("+cause+"): bring offline disks back, "+
+			"or if they are destroyed run `ashlar shard accept-rollback "+comparing[0]+"`")
+	}
 	if len(leaderless) > 0 {
 		next = append(next, "check the network and the journals of the hosts of shard "+list(leaderless)+", which are up but have no leader")
 	}
@@ -47,7 +65,11 @@ func (r *raiser) unavailableShards() {
 	}
 	if len(rolledBack) > 0 {
 		next = append(next, "see "+ShardsRolledBack)
-		r.add(ShardsRolledBack, "", "bring back the newest state directories; if they are gone, `ashlar recover shard "+rolledBack[0]+"`, or without a journal `ashlar shard accept-rollback "+rolledBack[0]+"`",
+		remedy := "ashlar recover"
+		if len(rolledBack) == 1 {
+			remedy += " shard " + rolledBack[0]
+		}
+		r.add(ShardsRolledBack, "", "bring back the newest state directories; if they are gone, `"+remedy+"`, or without a journal `ashlar shard accept-rollback "+rolledBack[0]+"`",
 			"%s (%s) lost acknowledged writes: the state directories are old copies. Requests for their keys get 503, and unreferenced data is not freed.",
 			plural(len(rolledBack), "metadata shard"), list(rolledBack))
 	}

@@ -36,6 +36,8 @@ type Shard struct {
 	Replicas []Replica `json:"replicas"`
 	// Bytes is what its rows take on the leader's disk; 0 if that is not known.
 	Bytes uint64 `json:"bytes"`
+	// JournalNewer: the journal on the data disks has changes that its replicas lack.
+	JournalNewer bool `json:"journal_newer,omitempty"`
 }
 
 // Replica is one replica of a shard.
@@ -71,11 +73,14 @@ type standing struct {
 	current        []topology.Replica
 	lost, outdated int
 	leaderless     bool
+	// held is the zero value unless the shard is unavailable although it has a leader.
+	held Journal
 }
 
 func standingOf(m *topology.Map, f Facts, i int) (s standing) {
 	_, s.leaderless = slices.BinarySearch(f.Leaderless, ashlar.ShardID(i))
-	s.leaderless = s.leaderless || !m.Shards[i].Import.IsZero() || m.Shards[i].Survivor != 0
+	s.held = f.Held[ashlar.ShardID(i)]
+	s.leaderless = s.leaderless || s.held.State.Held() || !m.Shards[i].Import.IsZero() || m.Shards[i].Survivor != 0
 	for _, r := range votersOf(f, &m.Shards[i]) {
 		s.voters++
 		state := f.Replicas[r.ID]
@@ -100,7 +105,9 @@ func (s standing) spare() int {
 func (s standing) beyondRepair() bool { return s.lost > 0 && s.voters-s.lost <= s.voters/2 }
 
 // rolledBack reports whether a majority lacks committed writes, and no replica that is up has them.
-func (s standing) rolledBack() bool { return s.outdated > s.voters/2 && len(s.current) == 0 }
+func (s standing) rolledBack() bool {
+	return s.held.State == JournalNewer || s.outdated > s.voters/2 && len(s.current) == 0
+}
 
 // RolledBack reports whether a shard has no leader because its replicas are old copies.
 func RolledBack(m *topology.Map, f Facts, shard ashlar.ShardID) bool {
@@ -129,7 +136,7 @@ func Shards(m *topology.Map, f Facts) []Shard {
 	all, wanted := make([]Shard, 0, len(m.Shards)), replicasWanted(m)
 	for i := range m.Shards {
 		sh := &m.Shards[i]
-		line := Shard{Shard: ashlar.ShardID(i), State: "ok"}
+		line := Shard{Shard: ashlar.ShardID(i), State: "ok", JournalNewer: f.Held[ashlar.ShardID(i)].State == JournalNewer}
 		if i < len(f.ShardBytes) {
 			line.Bytes = f.ShardBytes[i]
 		}

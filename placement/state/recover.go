@@ -74,7 +74,7 @@ func (s *Machine) ContinueShard(now time.Time, shard ashlar.ShardID, run ashlar.
 	if at < 0 || !s.hostIs(all[at].Host, topology.HostUp) || s.lost(all[at]) || !sh.Import.IsZero() {
 		return notRecovered(shard, ashlar.Denied, "replica %d is not running with the shard's rows", survivor)
 	}
-	s.restart(now, shard, run, topology.Shard{Replicas: []topology.Replica{all[at]}, Moved: s.nextEpoch(), Survivor: survivor})
+	s.restart(now, shard, run, topology.Shard{Replicas: []topology.Replica{all[at]}, Moved: s.nextEpoch(), Survivor: survivor, Overridden: s.nextEpoch()})
 	return nil
 }
 
@@ -129,11 +129,11 @@ func (s *Machine) stranded(hb Heartbeat) bool {
 }
 
 // Adopt makes an empty quorum continue with the map of a cluster whose shards are intact. The
-// map may be outdated, as in recall.go. A quorum with other hosts is Denied.
+// map may be outdated, as in recall.go. A quorum with other hosts is Denied. See also catchUp.
 func (s *Machine) Adopt(now time.Time, m *topology.Map) error {
 	switch have := s.Map(); {
 	case have.Cluster == m.Cluster:
-		return nil
+		return s.catchUp(now, m)
 	case len(have.Hosts) > 0 || have.Restore.Importing:
 		return ashlar.E("recover", "", ashlar.Denied, fmt.Errorf("the quorum is not empty: it has %d hosts of another cluster", len(have.Hosts)))
 	case !m.Formed():

@@ -158,8 +158,13 @@ func (s *Machine) settled(i int) bool {
 	return true
 }
 
-// led reports whether somebody led the shard lately, and may still.
+// led reports whether somebody led and served the shard lately, and may still.
 func (s *Machine) led(now time.Time, i int) bool {
+	return s.reported(now, i) && !s.shards[ashlar.ShardID(i)].Journal.State.Held()
+}
+
+// reported reports whether the last report of the shard's leader still counts.
+func (s *Machine) reported(now time.Time, i int) bool {
 	r, ok := s.shards[ashlar.ShardID(i)]
 	return ok && now.Sub(r.at) <= reportMax && s.hostIs(r.host, topology.HostUp) && s.Map().Host(r.host).Boot == r.boot &&
 		!s.lost(topology.Replica{ID: r.Leader, Host: r.host})
@@ -539,11 +544,19 @@ func (s *Machine) hostNamed(name string) *topology.Host {
 // shardFacts tells health what the map does not show of shards.
 func (s *Machine) shardFacts(f *health.Facts) {
 	f.Replicas, f.ShardBytes = map[ashlar.ReplicaID]health.ReplicaState{}, make([]uint64, len(s.Map().Shards))
+	f.Held = map[ashlar.ShardID]health.Journal{}
 	for i := range s.Map().Shards {
 		sh := &s.Map().Shards[i]
 		f.ShardBytes[i] = s.shards[ashlar.ShardID(i)].Bytes
 		if s.led(s.ticked, i) {
 			f.Replicas[s.shards[ashlar.ShardID(i)].Leader] = health.ReplicaLeads
+		}
+		j := s.shards[ashlar.ShardID(i)].Journal
+		if !s.reported(s.ticked, i) {
+			j = health.Journal{}
+		}
+		if j.State.Held() && (j.State != health.JournalComparing || j.Error != "") {
+			f.Held[ashlar.ShardID(i)] = j
 		}
 		if s.leaderless(s.ticked, i) {
 			f.Leaderless = append(f.Leaderless, ashlar.ShardID(i))
@@ -561,11 +574,11 @@ func (s *Machine) shardFacts(f *health.Facts) {
 		}
 		for at, r := range sh.Replicas {
 			switch {
-			case s.lost(r) && (r.ID != sh.Joining || !s.pending(i, r.ID)):
+			case j.State == health.JournalStoreDamaged, s.lost(r) && (r.ID != sh.Joining || !s.pending(i, r.ID)):
 				f.Replicas[r.ID] = health.ReplicaLost
 			case s.pending(i, r.ID) || r.ID == sh.Joining && !s.led(s.ticked, i):
 				f.Replicas[r.ID] = health.ReplicaJoins
-			case s.outdated(r) && !s.led(s.ticked, i):
+			case s.outdated(r) && !s.led(s.ticked, i), j.State == health.JournalNewer:
 				f.Replicas[r.ID] = health.ReplicaOutdated
 			case s.lags(i, r.ID):
 				f.Replicas[r.ID] = health.ReplicaLags

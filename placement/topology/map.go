@@ -158,6 +158,9 @@ type Shard struct {
 	Import ashlar.ID
 	// Survivor is the replica that an operator told to continue without the others, until it has.
 	Survivor ashlar.ReplicaID
+	// Overridden is the epoch at which an operator last told the replicas to continue, whatever the
+	// journal on the data disks holds.
+	Overridden ashlar.Epoch
 }
 
 // ShardReplicas is the number of replicas that a shard has where there are as many hosts.

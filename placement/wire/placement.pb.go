@@ -6243,7 +6243,9 @@ type Shard struct {
 	// The recovery that is importing its rows; empty if none is.
 	Import []byte `protobuf:"bytes,7,opt,name=import,proto3" json:"import,omitempty"`
 	// The replica that is told to continue without the others; 0 if none is.
-	Survivor      uint64 `protobuf:"varint,8,opt,name=survivor,proto3" json:"survivor,omitempty"`
+	Survivor uint64 `protobuf:"varint,8,opt,name=survivor,proto3" json:"survivor,omitempty"`
+	// The epoch at which its replicas were last told to continue despite the journal.
+	Overridden    uint64 `protobuf:"varint,12,opt,name=overridden,proto3" json:"overridden,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6330,6 +6332,13 @@ func (x *Shard) GetImport() []byte {
 func (x *Shard) GetSurvivor() uint64 {
 	if x != nil {
 		return x.Survivor
+	}
+	return 0
+}
+
+func (x *Shard) GetOverridden() uint64 {
+	if x != nil {
+		return x.Overridden
 	}
 	return 0
 }
@@ -7046,7 +7055,7 @@ const file_placement_proto_rawDesc = "" +
 	"\x04from\x18\x02 \x01(\rR\x04from\x12\x14\n" +
 	"\x05since\x18\x03 \x01(\x04R\x05since\x12\x12\n" +
 	"\x04lost\x18\x04 \x01(\bR\x04lost\x12\x10\n" +
-	"\x03gap\x18\x05 \x01(\bR\x03gap\"\x97\x02\n" +
+	"\x03gap\x18\x05 \x01(\bR\x03gap\"\xb7\x02\n" +
 	"\x05Shard\x128\n" +
 	"\breplicas\x18\x01 \x03(\v2\x1c.ashlar.placement.v1.ReplicaR\breplicas\x126\n" +
 	"\aleaving\x18\x02 \x03(\v2\x1c.ashlar.placement.v1.ReplicaR\aleaving\x12\x14\n" +
@@ -7055,7 +7064,10 @@ const file_placement_proto_rawDesc = "" +
 	"\ajoining\x18\x05 \x01(\x04R\ajoining\x12\x1c\n" +
 	"\tcommitted\x18\x06 \x01(\x04R\tcommitted\x12\x16\n" +
 	"\x06import\x18\a \x01(\fR\x06import\x12\x1a\n" +
-	"\bsurvivor\x18\b \x01(\x04R\bsurvivor\"-\n" +
+	"\bsurvivor\x18\b \x01(\x04R\bsurvivor\x12\x1e\n" +
+	"\n" +
+	"overridden\x18\f \x01(\x04R\n" +
+	"overridden\"-\n" +
 	"\aReplica\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\rR\x04host\"=\n" +

@@ -16,7 +16,7 @@ import (
 // described in package row; whoever meets a deletion that stopped half-way
 // carries it on.
 func (s *Store) DeleteBucket(ctx context.Context, name string) error {
-	return fail("delete bucket", name, s.deleteBucket(ctx, name))
+	return fail("delete bucket", name, s.deleteBucket(meta.WithRemoval(ctx), name))
 }
 
 func (s *Store) deleteBucket(ctx context.Context, name string) error {

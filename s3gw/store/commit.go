@@ -67,8 +67,8 @@ func (s *Store) commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn)
 			return err
 		}
 		switch ashlar.KindOf(err) {
-		case ashlar.Busy, ashlar.Full:
-		case ashlar.Invalid, ashlar.Denied:
+		case ashlar.Busy:
+		case ashlar.Invalid, ashlar.Denied, ashlar.Full:
 			if !unknown {
 				return err
 			}

@@ -328,7 +328,7 @@ func (s *Store) abortUpload(ctx context.Context, bucketName, key, uploadID strin
 			}
 			ch.Conds = append(ch.Conds, rules.cond(up.sl))
 		}
-		err := s.commitKey(ctx, up.sl, up.Key, &ch.Txn)
+		err := s.commitKey(meta.WithRemoval(ctx), up.sl, up.Key, &ch.Txn)
 		if _, _, refused := conditionAt(err); refused {
 			return errStale
 		}
@@ -408,7 +408,7 @@ func (s *Store) sweepPage(ctx context.Context, sl slot, rows []meta.Row) error {
 	if partBytes != 0 {
 		txn.Adds = []meta.Add{{Key: sl.Counter(row.CountPartBytes), Delta: -partBytes}}
 	}
-	return s.commitKey(ctx, sl, only, txn)
+	return s.commitKey(meta.WithRemoval(ctx), sl, only, txn)
 }
 
 // forget removes memories of uploads that ended long ago, and before each the

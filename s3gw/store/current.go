@@ -207,7 +207,7 @@ func (s *Store) mutateFrom(ctx context.Context, b *bucket, key string, cur curre
 			if ch.bounded {
 				quota = s.limited.hold(&ch.Txn, sl)
 			}
-			if err = s.commitKey(ctx, sl, key, &ch.Txn); err == nil {
+			if err = s.commitKey(ch.asRemoval(ctx), sl, key, &ch.Txn); err == nil {
 				s.woken(sl.shard, ch.told)
 			}
 		}
@@ -364,6 +364,15 @@ func (ch *change) tally(m *row.Object, current bool, n int64) {
 	}
 	ch.counts[objects] += n
 	ch.counts[size] += n * int64(m.Bytes)
+}
+
+// asRemoval marks a change that stores no content, and leaves fewer versions or bytes.
+func (ch *change) asRemoval(ctx context.Context) context.Context {
+	c := ch.counts
+	if !ch.bounded && (c[row.CountObjects]+c[row.CountOthers] < 0 || c[row.CountBytes]+c[row.CountOtherBytes] < 0) {
+		return meta.WithRemoval(ctx)
+	}
+	return ctx
 }
 
 // addCounts puts the counters' changes into the transaction.

@@ -141,7 +141,7 @@ func (s *Store) MovePartition(ctx context.Context, name string, number int, to a
 // CancelRelocation gives up the split or move in a bucket, if there is one. It is Denied once the
 // switch has begun. Errors: ErrNoSuchBucket.
 func (s *Store) CancelRelocation(ctx context.Context, name string) error {
-	ctx = meta.WithJournaled(ctx, true)
+	ctx = meta.WithRemoval(meta.WithJournaled(ctx, true)) // a full journal may be why the move has stalled
 	for n := 0; ; n++ {
 		b, err := s.lookupFresh(ctx, name)
 		var j *relocation

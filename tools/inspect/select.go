@@ -3,6 +3,7 @@ package inspect
 import (
 	"context"
 	"fmt"
+	"time"
 )
 
 // Selection is some of the pieces on a device, which stays open for reading them.
@@ -13,6 +14,8 @@ type Selection struct {
 	Records []Record
 	// Unread counts the segments and record headers that cannot be read.
 	Unread int
+	// LastOther is when the newest of the other pieces was written, deleted or not.
+	LastOther time.Time
 
 	d     *disk
 	salts map[int]uint64 // by segment
@@ -37,6 +40,9 @@ func Select(ctx context.Context, path string, want func(stripe [16]byte) bool) (
 	}
 	err = d.each(ctx, whole, func(int, error) { s.Unread++ }, func(r *Record) {
 		if !want(r.Stripe) {
+			if at := time.Unix(0, r.Written); !r.Tombstone && at.After(s.LastOther) {
+				s.LastOther = at
+			}
 			return
 		}
 		k := key{r.Stripe, r.Piece}

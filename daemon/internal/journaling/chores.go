@@ -29,7 +29,7 @@ const (
 	// stripesAge. The age spares a large shard that writes for every request.
 	stripesMax = 16384
 	stripesAge = 4 * time.Hour
-	// mapEvery is the least time between two maps.
+	// mapEvery is the least time between two maps with the same layout.
 	mapEvery = 2 * time.Second
 	// retryMax bounds the pause after a chore that failed.
 	retryMax = 5 * time.Minute
@@ -67,8 +67,20 @@ type chores struct {
 	oldChanges, oldExtents int
 	verified               verification
 	seenMap                *topology.Map
-	seenDisks              uint64 // the fingerprint of seenMap
+	seenDisks, seenBoots   uint64        // the fingerprints of seenMap
+	writtenMap             *topology.Map // the last one of this session
+	layoutRecord           recordState
 }
+
+// A map with another layout is followed by a commit and a record. So a state directory from before it
+// counts as older than the journal, even if shard 0 is idle, and its map does not replace that one.
+type recordState uint8
+
+const (
+	recordNone recordState = iota
+	recordAfterCommit
+	recordDue
+)
 
 // start runs a job. What it returns runs on the session's goroutine, unless the session has ended.
 func (s *session) start(ctx context.Context, c *chore, job func() func()) {
@@ -85,6 +97,9 @@ func (s *session) startChores(ctx context.Context, wake *alarm) {
 	m, h := s.w.cfg.Maps(), &s.head
 	if m != s.seenMap {
 		before := s.seenDisks
+		if s.seenBoots = boots(m); s.newLayout(m) && s.mapping.err == nil {
+			s.mapping.notBefore = time.Time{}
+		}
 		if s.seenMap, s.seenDisks = m, fingerprint(m); s.seenDisks != before { // what failed may succeed now
 			soon := time.Now().Add(mapEvery)
 			for _, c := range []*chore{&s.checkpoint, &s.mapping} {
@@ -107,6 +122,10 @@ func (s *session) startChores(ctx context.Context, wake *alarm) {
 	if !s.trimming.busy && s.oldChanges+s.oldExtents > 0 {
 		s.startTrim(ctx)
 	}
+}
+
+func (s *session) newLayout(m *topology.Map) bool {
+	return s.writtenMap != nil && !journal.SameLayout(s.writtenMap, m)
 }
 
 func (h *head) checkpointDue() bool {
@@ -197,8 +216,13 @@ func (s *session) startMap(ctx context.Context, m *topology.Map) {
 			if old := s.head.Map; old != nil && old.Stream != stream {
 				s.head.OldExtents = append(s.head.OldExtents, *old)
 			}
-			s.touch(s.head.Map == nil)
-			s.head.Map, s.epoch, s.attempted, s.mapping.notBefore = &x, m.Epoch, nil, time.Now().Add(mapEvery)
+			if s.newLayout(m) {
+				s.layoutRecord = recordAfterCommit
+			}
+			s.touch(s.head.Map == nil || s.layoutRecord == recordAfterCommit)
+			if s.head.Map, s.writtenMap, s.epoch, s.attempted = &x, m, m.Epoch, nil; !s.newLayout(s.w.cfg.Maps()) {
+				s.mapping.notBefore = time.Now().Add(mapEvery)
+			}
 		}
 	})
 }

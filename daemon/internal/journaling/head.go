@@ -22,8 +22,12 @@ type head struct {
 	Version int `json:"version"`
 	// Run is that of the map's last restore. A head with another one came with a backup.
 	Run ashlar.ID `json:"run"`
-	// Root is the first session since then.
+	// Root is the first session since then, or since an operator overrode the journal.
 	Root uint64 `json:"root"`
+	// Overridden is that of the shard in the map when the newest session began.
+	Overridden ashlar.Epoch `json:"overridden,omitempty"`
+	// Consecutive: the next session takes the next number. Version 3 takes the time.
+	Consecutive bool `json:"consecutive,omitempty"`
 	// Changes follow the checkpoint, up to log index Index. The last span is that of the newest session,
 	// which may have written more. Weight is their cost, to compare with the bytes of a checkpoint.
 	Changes []span `json:"changes"`

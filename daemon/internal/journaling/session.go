@@ -48,6 +48,7 @@ type session struct {
 	head   head
 	next   uint32 // the number of the next stripe of changes
 
+	witness witness
 	written time.Time
 	// The head has changed; commitAt is when that is due.
 	dirty       bool
@@ -115,11 +116,15 @@ func (a *alarm) due(t time.Time) bool {
 // step does what is due.
 func (s *session) step(ctx context.Context, awaited bool) (alarm, error) {
 	wake := alarm{time.Now().Add(verifyEvery)}
+	if s.header.Witnessed && !s.synchronous() {
+		s.deleteWitness(ctx)
+	}
+	s.header.Witnessed = s.synchronous()
 	behind := s.l.Behind(s.head.Index)
 	if behind {
 		s.lagging(time.Now())
 	}
-	if s.next == 0 || s.checkpointReady || behind && (awaited || wake.due(s.written.Add(writeEvery))) {
+	if s.next == 0 || s.checkpointReady || s.layoutRecord == recordDue || behind && (awaited || wake.due(s.written.Add(writeEvery))) {
 		if err := s.writeChanges(ctx); err != nil {
 			return wake, err
 		}
@@ -131,7 +136,7 @@ func (s *session) step(ctx context.Context, awaited bool) (alarm, error) {
 		if err := s.commit(ctx); err != nil {
 			return wake, err
 		}
-		if s.dirty {
+		if s.dirty || s.layoutRecord == recordDue {
 			wake.at(s.commitAt)
 		}
 	}
@@ -150,26 +155,41 @@ func (s *session) step(ctx context.Context, awaited bool) (alarm, error) {
 
 // begin reads the head and claims a number.
 func (s *session) begin(ctx context.Context) error {
-	shard := s.l.Shard()
-	old, err := readHead(ctx, s.local, s.w.cfg.Maps(), shard)
+	last, err := s.lastSession(ctx)
+	if err != nil {
+		return err
+	}
+	old, err := readHead(replica.WithComparing(ctx), s.local, s.w.cfg.Maps(), s.l.Shard())
 	if ashlar.Is(err, ashlar.Invalid) {
 		s.l.SetMode(replica.JournalOff)
+		s.serve()
+	}
+	if err == nil {
+		err = s.compare(ctx, old, last.id)
 	}
 	if err == nil && old == nil {
 		err = s.awaitPeers(ctx)
-	}
-	if err == nil {
-		err = s.claim(ctx)
 	}
 	if err != nil {
 		return err
 	}
 	m := s.w.cfg.Maps()
+	// A rollback is noticed by the next number. One that leaves a history behind outranks all of it.
+	diverges := old == nil || s.overridden(old)
+	if s.id = last.id + 1; diverges {
+		s.id = max(s.id+window, uint64(max(time.Now().UnixNano(), 1)), s.w.survey.found(s.l.Shard()).session+1)
+	}
+	if err := s.claim(ctx, last.unchanged); err != nil {
+		return err
+	}
 	s.began, s.layout, s.header.Cluster = time.Now(), layoutOf(m.Settings), m.Cluster
-	if s.head = (head{Version: headVersion, Run: m.Restore.Run, Root: s.id}); old != nil {
+	if s.head = (head{Version: headVersion, Run: m.Restore.Run}); old != nil {
 		s.head, s.header.Parent, s.header.ParentEnd = *old, old.last().Session, old.last().End
 	} else {
 		s.l.SetMode(replica.JournalOn)
+	}
+	if s.head.Consecutive = true; diverges {
+		s.head.Root, s.head.Overridden = s.id, s.w.cfg.Maps().Shards[s.l.Shard()].Overridden
 	}
 	s.head.Changes = append(s.head.Changes, span{Session: s.id, Code: s.layout.copies})
 	s.l.update(func() { s.l.unusable, s.l.claimed = !s.head.usable(), true })
@@ -177,18 +197,27 @@ func (s *session) begin(ctx context.Context) error {
 	return nil
 }
 
-func (s *session) claim(ctx context.Context) error {
+// claimed is the number of the newest session, 0 if there was none.
+type claimed struct {
+	id        uint64
+	unchanged meta.Cond
+}
+
+func (s *session) lastSession(ctx context.Context) (claimed, error) {
 	key := journal.SessionRow(0).Key
-	last, err := s.local.Get(ctx, s.l.Shard(), key)
-	unchanged := meta.Cond{Key: key, Kind: meta.CondVersion, Version: last.Version}
+	row, err := s.local.Get(replica.WithComparing(ctx), s.l.Shard(), key)
 	if ashlar.Is(err, ashlar.NotFound) {
-		unchanged.Kind = meta.CondAbsent
-	} else if err != nil {
-		return err
+		return claimed{unchanged: meta.Cond{Key: key, Kind: meta.CondAbsent}}, nil
 	}
-	if s.id = uint64(max(time.Now().UnixNano(), 1)); len(last.Value) == 8 {
-		s.id = max(s.id, binary.LittleEndian.Uint64(last.Value)+1)
+	last := claimed{unchanged: meta.Cond{Key: key, Kind: meta.CondVersion, Version: row.Version}}
+	if len(row.Value) == 8 {
+		last.id = binary.LittleEndian.Uint64(row.Value)
 	}
+	return last, err
+}
+
+func (s *session) claim(ctx context.Context, unchanged meta.Cond) error {
+	key := unchanged.Key
 	claim := journal.SessionRow(s.id)
 	if err := s.local.Commit(ctx, s.l.Shard(), &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Conds: []meta.Cond{unchanged}, Puts: []meta.Put{claim}}); err != nil {
 		return err
@@ -238,6 +267,9 @@ func (s *session) writeChanges(ctx context.Context) error {
 	s.written, s.uncommitted = view.Time, s.uncommitted+weight
 	s.touch(first || s.uncommitted >= commitWeight)
 	s.l.SetMode(replica.JournalOn)
+	if s.writeWitness(ctx); s.layoutRecord == recordDue {
+		s.layoutRecord = recordNone
+	}
 	s.l.update(func() {
 		if s.l.since, s.l.cause = view.Time, ""; s.l.Changed() <= view.Index {
 			s.l.since = time.Time{}
@@ -275,7 +307,10 @@ func (s *session) store(ctx context.Context, stripe ashlar.Stripe, owner ashlar.
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		if s.failed(err); ashlar.Is(err, ashlar.Full) {
+		if s.failed(err); ashlar.Is(err, ashlar.Full) && s.l.Mode() != replica.JournalFull {
+			if s.header.Witnessed {
+				s.deleteWitness(ctx)
+			}
 			s.l.SetMode(replica.JournalFull)
 		}
 		s.w.pause(ctx, s.l, mapChanged, failures)
@@ -309,6 +344,9 @@ func (s *session) commit(ctx context.Context) error {
 	}
 	if s.commitAt = time.Now().Add(writeEvery); err == nil {
 		s.dirty, s.uncommitted, s.oldChanges, s.oldExtents = false, 0, len(s.head.OldChanges), len(s.head.OldExtents)
+		if s.layoutRecord == recordAfterCommit {
+			s.layoutRecord, s.commitAt = recordDue, time.Time{}
+		}
 	}
 	return nil
 }
@@ -335,7 +373,7 @@ func (s *session) failed(err error) {
 func (s *session) report() {
 	st := health.Journal{State: health.JournalStarting}
 	if s.head.usable() && (s.l.Shard() != 0 || s.head.Map != nil) {
-		if st.State = health.JournalUnconfirmed; s.verified.confirmed {
+		if st.State = health.JournalUnconfirmed; s.verified.confirmed && s.verified.boots == s.seenBoots {
 			st.State = health.JournalComplete
 		}
 	}

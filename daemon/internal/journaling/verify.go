@@ -5,6 +5,7 @@ package journaling
 
 import (
 	"context"
+	"encoding/binary"
 	"iter"
 	"slices"
 	"sync"
@@ -21,8 +22,8 @@ import (
 )
 
 const (
-	// The stripes are looked for at the start of a session, every verifyEvery, when disks have changed,
-	// and until a check leaves nothing open. Between two checks lie verifyPause, and verifyRest times
+	// The stripes are looked for at the start of a session, every verifyEvery, when disks have changed or a
+	// host has started, and until a check leaves nothing open. Between two checks lie verifyPause, and verifyRest times
 	// the duration of the first.
 	verifyEvery = 6 * time.Hour
 	verifyPause = 10 * time.Second
@@ -37,9 +38,10 @@ type verification struct {
 	// confirmed: disks that responded had enough pieces of every stripe.
 	confirmed bool
 	disks     uint64 // their fingerprint when it began
-	// The next is due at earliest if the disks have changed, and otherwise at latest.
-	earliest, latest time.Time
-	pause            time.Duration // grows while checks leave something open
+	boots     uint64 // that of the hosts' runs when the last one that has ended began
+	// The next is due at rested if a host has started, at earliest if the disks have changed, and otherwise at latest.
+	rested, earliest, latest time.Time
+	pause                    time.Duration // grows while checks leave something open
 }
 
 // fingerprint changes when pieces may have been lost, or their loss may have become known.
@@ -55,7 +57,18 @@ func fingerprint(m *topology.Map) (sum uint64) {
 	return sum
 }
 
+// boots changes when a host starts. The run before may have been of a release that frees the journal.
+func boots(m *topology.Map) (sum uint64) {
+	for _, h := range m.Hosts {
+		sum = sum*31 + binary.LittleEndian.Uint64(h.Boot[:])
+	}
+	return sum
+}
+
 func (s *session) verifyAt() time.Time {
+	if s.seenBoots != s.verified.boots {
+		return s.verified.rested
+	}
 	if s.seenDisks != s.verified.disks {
 		return s.verified.earliest
 	}
@@ -63,7 +76,7 @@ func (s *session) verifyAt() time.Time {
 }
 
 func (s *session) startVerify(ctx context.Context) {
-	began, v := time.Now(), &s.verified
+	began, v, runs := time.Now(), &s.verified, s.seenBoots
 	v.disks = s.seenDisks
 	changes, checkpoint, cluster := slices.Clone(s.head.Changes), s.head.Checkpoint, s.head.Map
 	s.start(ctx, &s.checkpoint, func() func() {
@@ -99,7 +112,7 @@ func (s *session) startVerify(ctx context.Context) {
 					s.attempted = cluster
 				}
 			}
-			v.confirmed = !rows.short && !(maps.short && current)
+			v.confirmed, v.boots = !rows.short && !(maps.short && current), runs
 			v.ended(began, rows.open || maps.open || !v.confirmed)
 		}
 	})
@@ -114,6 +127,7 @@ func (v *verification) ended(began time.Time, open bool) {
 	} else {
 		v.pause = 0
 	}
+	v.rested = now.Add(verifyRest * time.Since(began))
 	v.earliest, v.latest = now.Add(rest), now.Add(max(rest, wait))
 }
 

@@ -11,6 +11,9 @@
 // the raft log, so a change of leader costs no checkpoint. Nothing is deleted before a committed head
 // has ceased to list it. What a crash leaves behind is found by the orphan search.
 //
+// After a start, a shard serves only when the disks have shown no journal that is newer than its rows
+// (compare.go).
+//
 // The journal can always be written again from the shard. So its loss is not a loss of data: a
 // session checks that its stripes exist (verify.go), has missing pieces repaired, and writes a new
 // checkpoint if a stripe is lost.
@@ -61,7 +64,10 @@ type Config struct {
 	// Store reaches all shards, Dial the disks of all hosts.
 	Store   meta.Store
 	Dial    func(ashlar.HostID) (wire.Pieces, error)
+	List    func(context.Context, ashlar.HostID, wire.ListRequest) ([]wire.DiskList, error)
 	Stripes Stripes
+	// Changed is called when a shard begins or ceases to be held back. It must not block.
+	Changed func()
 	// Missing queues a piece for repair.
 	Missing func(stripe.Missed)
 	Pool    *buffer.Pool
@@ -75,6 +81,7 @@ type Writer struct {
 	checkpoints   chan struct{} // one token for each that is being written
 	begun         chan struct{} // of capacity 1: there is a new leader
 	peers         peers
+	survey        *survey
 
 	mu      sync.Mutex
 	leaders map[ashlar.ShardID]*leader
@@ -107,6 +114,7 @@ func (l *leader) update(f func()) {
 func New(cfg Config) *Writer {
 	return &Writer{
 		cfg: cfg, changes: cfg.Pool.Share(memoryBytes), bulk: cfg.Pool.Share(memoryBytes),
+		survey:      newSurvey(&cfg),
 		checkpoints: make(chan struct{}, checkpointsMax), begun: make(chan struct{}, 1), leaders: map[ashlar.ShardID]*leader{},
 		peers: peers{wake: make(chan struct{}, 1), changed: make(chan struct{})},
 	}
@@ -116,7 +124,11 @@ func New(cfg Config) *Writer {
 func (w *Writer) Lead(t *replica.Tenure) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.leaders[t.Shard()] = &leader{Tenure: t, since: time.Now(), status: health.Journal{State: health.JournalStarting}}
+	l := &leader{Tenure: t, since: time.Now(), status: health.Journal{State: health.JournalStarting}}
+	if !t.Confirmed() {
+		l.status.State = health.JournalComparing
+	}
+	w.leaders[t.Shard()] = l
 	poke(w.begun)
 }
 
@@ -163,6 +175,7 @@ func (w *Writer) lead(ctx context.Context, local meta.Store, l *leader) {
 	for failures := 0; ctx.Err() == nil; failures++ {
 		changed := w.cfg.MapChanged()
 		if m := w.cfg.Maps(); !m.Formed() || int(l.Shard()) >= len(m.Shards) || m.Shards[l.Shard()].Starting {
+			l.update(func() { l.status.State = health.JournalStarting }) // the quorum waits for its leader
 			select {
 			case <-changed:
 			case <-ctx.Done():

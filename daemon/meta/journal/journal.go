@@ -7,8 +7,8 @@
 //	shard-3/SESSION/checkpoint-N   all rows, as they were before stripe N of those changes
 //	map/SESSION/EPOCH              the cluster map, as placement/wire.Map
 //
-// A session is one leadership of one shard. Its number, in hexadecimal, is the time at which
-// it began, but always above that of the session before. Each stripe names the session that
+// A session is one leadership of one shard. Its number, in hexadecimal, is above that of the
+// session before: the next one, or the time if it begins a history. Each stripe names the session that
 // its own continues, and up to which stripe. A reader starts with the newest session and follows
 // these links, so it ignores what a deposed leader or an abandoned history wrote.
 //
@@ -16,13 +16,19 @@
 // one extent. A record of changes has every row that the log entries after From and up to To may
 // have written, as it was at To.
 //
+// # Witness
+//
+// A shard whose responses wait for the journal keeps one more stripe, shard-3/witness. Its leader
+// deletes it before it responds without the journal: that works on full disks too. So the journal has
+// every acknowledged change if its last record has flag 4 and the witness exists.
+//
 // # Stripe
 //
 // Numbers are little-endian.
 //
 //	offset  size  meaning
 //	     0     1  version, 1
-//	     1     1  flags: 1 first stripe of its record, 2 last stripe
+//	     1     1  flags: 1 first stripe of its record, 2 last stripe, 4 its writer keeps the witness
 //	     2     4  CRC-32C of the owner's key, part (4) and offset (8), and of all that follows
 //	     6    16  cluster id
 //	    22     8  the session that this one continues; 0 if it begins a history
@@ -82,7 +88,10 @@ func (s Stream) Key() string {
 	return fmt.Sprintf("shard-%d/%016x/changes", s.Shard, s.Session)
 }
 
-// ParseKey is the inverse of Key. It is false for a key that this release does not write.
+// WitnessKey returns the key of the owner of a shard's witness. It names no Stream.
+func WitnessKey(shard ashlar.ShardID) string { return fmt.Sprintf("shard-%d/witness", shard) }
+
+// ParseKey is the inverse of Key. It is false for any other key.
 func ParseKey(key string) (Stream, bool) {
 	words := strings.Split(key, "/")
 	if len(words) != 3 {
@@ -106,14 +115,16 @@ func ParseKey(key string) (Stream, bool) {
 const HeaderBytes = 58
 
 const (
-	version   = 1
-	flagFirst = 1
-	flagLast  = 2
+	version       = 1
+	flagFirst     = 1
+	flagLast      = 2
+	flagWitnessed = 4
 )
 
 // Header begins every stripe.
 type Header struct {
 	First, Last bool
+	Witnessed   bool
 	Cluster     ashlar.ClusterID
 	Parent      uint64
 	ParentEnd   uint32
@@ -138,6 +149,9 @@ func (h Header) Seal(owner ashlar.Owner, stripe []byte) {
 	if h.Last {
 		stripe[1] |= flagLast
 	}
+	if h.Witnessed {
+		stripe[1] |= flagWitnessed
+	}
 	copy(stripe[6:], h.Cluster[:])
 	binary.LittleEndian.PutUint64(stripe[22:], h.Parent)
 	binary.LittleEndian.PutUint32(stripe[30:], h.ParentEnd)
@@ -158,7 +172,7 @@ func Open(owner ashlar.Owner, stripe []byte) (Header, []byte, error) {
 		return Header{}, nil, ashlar.E(op, owner.Key, ashlar.Corrupt, errors.New("a stripe does not match its checksum"))
 	}
 	return Header{
-		First: stripe[1]&flagFirst != 0, Last: stripe[1]&flagLast != 0, Cluster: ashlar.ClusterID(stripe[6:22]),
+		First: stripe[1]&flagFirst != 0, Last: stripe[1]&flagLast != 0, Witnessed: stripe[1]&flagWitnessed != 0, Cluster: ashlar.ClusterID(stripe[6:22]),
 		Parent: binary.LittleEndian.Uint64(stripe[22:]), ParentEnd: binary.LittleEndian.Uint32(stripe[30:]),
 		From: binary.LittleEndian.Uint64(stripe[34:]), To: binary.LittleEndian.Uint64(stripe[42:]),
 		Time: time.Unix(0, int64(binary.LittleEndian.Uint64(stripe[50:]))).UTC(),

@@ -77,6 +77,8 @@ func (h *Host) Backup(ctx context.Context, req wire.BackupRequest) (reply wire.B
 	case wire.BackupPosition:
 		reply.Index, err = h.position(ctx, req.Shard)
 		return reply, err
+	case wire.BackupDiscard:
+		return reply, h.discard()
 	case wire.BackupExport:
 		reply.Page, err = h.exportPinned(ctx, req)
 		return reply, err

@@ -20,10 +20,13 @@ import (
 // placement gives them successors elsewhere. The next start puts the directory aside and
 // begins with an empty one, in which those replicas are marked as lost: they must not be
 // born anew. A replica that has no others is all that there is of its shard: it goes on, and
-// what cannot be read is an error.
+// what cannot be read is an error, until a recovery has the store put aside.
 
-// damagedMark is the file that says so to the next start.
-const damagedMark = "DAMAGED"
+// The files that say so to the next start: the store is put aside, or stays in use.
+const (
+	damagedMark = "DAMAGED"
+	inUseMark   = "DAMAGED-IN-USE"
+)
 
 // asideSuffix names the directory that a damaged store is kept in, for whoever wants to look.
 const asideSuffix = ".damaged"
@@ -56,30 +59,57 @@ func (h *Host) ours() (ids []ashlar.ReplicaID, alone bool) {
 
 // damaged is called by Pebble, from any goroutine, while the store is open.
 func (h *Host) damaged(info pebble.DataCorruptionInfo) {
-	if _, alone := h.ours(); alone {
-		h.log.Error("a file of the metadata store is damaged, and no other host has its rows: those in it cannot be read; restore a backup",
+	_, alone := h.ours()
+	mark := damagedMark
+	if alone {
+		mark = inUseMark
+	}
+	if !h.hasDamage.Swap(true) || !alone {
+		if err := h.mark(mark); err != nil {
+			h.log.Warn("the damage cannot be noted for the next start", "code", "meta-store-damaged", "err", err)
+		}
+	}
+	if alone {
+		h.log.Error("a file of the metadata store is damaged, and its rows cannot be read; `ashlar recover` brings them back from the data disks",
 			"code", "meta-store-damaged", "file", info.Path, "err", info.Details)
 		return
 	}
-	fs := h.files()
-	f, err := fs.Create(fs.PathJoin(h.cfg.Dir, damagedMark), vfs.WriteCategoryUnspecified)
-	if err == nil {
-		err = errors.Join(f.Sync(), f.Close())
-	}
-	if err != nil {
-		h.log.Warn("the damage cannot be noted for the next start", "code", "meta-store-damaged", "err", err)
-	}
 	h.fail(fmt.Errorf("a damaged file in the metadata store: %s: %w", info.Path, info.Details))
+}
+
+func (h *Host) mark(name string) error {
+	fs := h.files()
+	f, err := fs.Create(fs.PathJoin(h.cfg.Dir, name), vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}
+
+func (h *Host) marked(name string) bool {
+	_, err := h.files().Stat(h.files().PathJoin(h.cfg.Dir, name))
+	return err == nil
+}
+
+// Damaged reports whether the open store is known to have a damaged file.
+func (h *Host) Damaged() bool { return h.hasDamage.Load() }
+
+// discard has the next start put a damaged store aside.
+func (h *Host) discard() error {
+	if !h.Damaged() {
+		return ashlar.E("meta: discard", h.cfg.Dir, ashlar.Denied, errors.New("the metadata store is not damaged"))
+	}
+	return h.mark(damagedMark)
 }
 
 // openStore opens the store, or puts a damaged one aside and begins with an empty one.
 func (h *Host) openStore() (*core, error) {
 	fs := h.files()
-	_, err := fs.Stat(fs.PathJoin(h.cfg.Dir, damagedMark))
-	marked := err == nil
-	if !marked {
+	if !h.marked(damagedMark) {
+		h.hasDamage.Store(h.marked(inUseMark))
 		core, err := h.openOnce()
-		if _, alone := h.ours(); alone || h.failed.Load() == nil && !pebble.IsCorruptionError(err) {
+		// Without a journal, nothing could take the place of the only replicas.
+		if _, alone := h.ours(); alone && h.cfg.Journal == nil || h.failed.Load() == nil && !pebble.IsCorruptionError(err) {
 			return core, err
 		}
 		if err == nil {
@@ -93,12 +123,13 @@ func (h *Host) openStore() (*core, error) {
 		}
 		aside = fmt.Sprint(h.cfg.Dir, asideSuffix, "-", n)
 	}
-	h.log.Error("the metadata store is damaged; it is renamed, and its replicas are copied from other hosts",
+	h.log.Error("the metadata store is damaged; it is renamed, and its replicas are copied from other hosts; if there are none, run `ashlar recover`",
 		"code", "meta-store-damaged", "dir", h.cfg.Dir, "kept", aside)
 	if err := fs.Rename(h.cfg.Dir, aside); err != nil {
 		return nil, err
 	}
 	h.failed.Store(nil)
+	h.hasDamage.Store(false)
 	core, err := h.openOnce()
 	if err != nil {
 		return nil, err

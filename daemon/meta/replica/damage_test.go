@@ -91,6 +91,18 @@ func TestDamageNeverMakesRowsAbsent(t *testing.T) {
 			}
 			if hosts == 1 {
 				mustRead(t, c.store(), "k", "v")
+				if _, err := c.host(1).position(t.Context(), 0); !c.host(1).Damaged() || !ashlar.Is(err, ashlar.Corrupt) {
+					t.Errorf("the damage is forgotten after a restart: %v", err)
+				}
+				if err := c.host(1).discard(); err != nil {
+					t.Fatal(err)
+				}
+				c.kill(1)
+				c.start(1)
+				c.eventually("the discarded replica is lost", func() bool { return len(c.host(1).Lost()) == 1 })
+				if err := c.host(1).discard(); !ashlar.Is(err, ashlar.Denied) {
+					t.Errorf("an intact store is discarded: %v", err)
+				}
 				return
 			}
 			for range 20 {

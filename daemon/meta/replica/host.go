@@ -135,6 +135,7 @@ type Host struct {
 	done          sync.WaitGroup
 	stopOnce      sync.Once
 	failed        atomic.Pointer[error]
+	hasDamage     atomic.Bool
 }
 
 var _ wire.Shards = (*Host)(nil)
@@ -294,6 +295,7 @@ func (h *Host) Update(m *topology.Map) {
 			if r == nil {
 				r = h.newReplica(shard, peer.ID)
 				r.gone = h.gone[peer.ID]
+				r.confirmed.Store(m.Shards[s].Starting || m.Restore.Importing) // it begins a history
 				byID[peer.ID] = r
 			}
 			if r.shard != shard {
@@ -377,6 +379,9 @@ func (h *Host) leader(ctx context.Context, op string, shard ashlar.ShardID) (*re
 	}
 	if !r.leading.Load() {
 		return nil, r.notLeader()
+	}
+	if h.unconfirmed(r) && ctx.Value(comparingKey{}) == nil && wire.ImportOf(ctx).IsZero() {
+		return nil, r.heldBack(op)
 	}
 	return r, nil
 }

@@ -44,7 +44,7 @@ func (c *core) tick(r *replica) {
 	c.survive(r)
 	rc.node.Tick()
 	c.mark(r)
-	rc.follow.due = rc.follow.due || (uint64(rc.ticks)+uint64(r.id))%followTicks == 0
+	rc.follow.due = rc.follow.due || c.h.unconfirmed(r) || (uint64(rc.ticks)+uint64(r.id))%followTicks == 0
 	preferred := len(rc.voters) > 0 && rc.voters[0].ID == r.id
 	switch {
 	case rc.lead == 0:

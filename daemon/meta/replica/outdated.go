@@ -16,8 +16,12 @@ import (
 func (rc *replicaCore) outdated() bool { return rc.store.last < rc.committed }
 
 // barred reports whether a message would let the replica stand for an election that it must not
-// win. After a start it waits a while for a map that knows of the run before.
+// win. After a start it waits a while for a map that knows of the run before. A leader that is
+// not confirmed tells no follower that it may read.
 func (c *core) barred(r *replica, m *raftpb.Message) bool {
+	if m.GetType() == raftpb.MsgReadIndex {
+		return c.h.unconfirmed(r)
+	}
 	if t := m.GetType(); t != raftpb.MsgPreVoteResp && t != raftpb.MsgTimeoutNow {
 		return false
 	}

@@ -34,6 +34,8 @@ type replica struct {
 	tenure  atomic.Pointer[Tenure] // nil unless it leads and the host has a journal
 	// outdated: its log is shorter than what the map knows as committed.
 	outdated atomic.Bool
+	// confirmed: it is known not to be older than the journal, rolledBack: to be older; see confirm.go.
+	confirmed, rolledBack atomic.Bool
 	// starting: the map does not say yet that the shard has existed, but will.
 	starting atomic.Bool
 	// importing is the map's Shard.Import.

@@ -66,6 +66,9 @@ func (rc *replicaCore) dropOthers(self ashlar.ReplicaID) *raftpb.ConfState {
 // position returns the end of the log of this host's replica, if the shard could continue from it.
 func (h *Host) position(ctx context.Context, shard ashlar.ShardID) (uint64, error) {
 	const op = "meta: position"
+	if h.Damaged() {
+		return 0, ashlar.E(op, h.cfg.Dir, ashlar.Corrupt, errors.New("the metadata store is damaged"))
+	}
 	r := (*h.shards.Load())[shard]
 	if r == nil {
 		return 0, &wire.NoReplica{Shard: shard}

@@ -17,6 +17,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/journal"
+	"ashlar/daemon/meta/trash"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 )
@@ -95,8 +96,8 @@ const (
 	JournalOn JournalMode = iota
 	// JournalOff: the shard has no journal yet, and nothing waits.
 	JournalOff
-	// JournalFull: nothing waits, for only deletions make space. A shard whose responses would
-	// wait rejects transactions that delete nothing.
+	// JournalFull: reads and removals do not wait, for only they make space. Other transactions
+	// that would wait are rejected.
 	JournalFull
 )
 
@@ -193,22 +194,25 @@ func poke(ch chan struct{}) {
 	}
 }
 
-func (t *Tenure) has(ctx context.Context, index uint64) bool {
-	mode := t.Mode()
-	return t.durable.Load() >= index || mode == JournalFull || mode == JournalOff && !meta.Journaled(ctx)
+// Await returns nil when the journal has everything up to an index, or the mode is not JournalOn.
+// A call that asks for the journal also waits for one to begin, and for space unless it is a removal.
+func (t *Tenure) Await(ctx context.Context, index uint64) error {
+	return t.await(ctx, index, !meta.Journaled(ctx) || meta.Removal(ctx))
 }
 
-// Await returns nil when the journal has everything up to an index, or the mode is not JournalOn.
-// A call that asks for the journal also waits for one to begin.
-func (t *Tenure) Await(ctx context.Context, index uint64) error {
-	for !t.has(ctx, index) {
+func (t *Tenure) await(ctx context.Context, index uint64, unlessFull bool) error {
+	has := func() bool {
+		mode := t.Mode()
+		return t.durable.Load() >= index || mode == JournalFull && unlessFull || mode == JournalOff && !meta.Journaled(ctx)
+	}
+	for !has() {
 		t.mu.Lock()
 		if t.advanced == nil {
 			t.advanced = make(chan struct{})
 		}
 		advanced := t.advanced
 		t.mu.Unlock()
-		if t.has(ctx, index) {
+		if has() {
 			break
 		}
 		poke(t.waiters)
@@ -242,15 +246,22 @@ func (h *Host) synchronous(ctx context.Context, r *replica) bool {
 	return (few || meta.Journaled(ctx)) && wire.ImportOf(ctx).IsZero()
 }
 
+// removes reports whether a transaction only takes something away. Counters and the trash follow that.
+// A call that asks for the journal depends on its order, and is one only if it says so.
+func removes(ctx context.Context, txn *meta.Txn) bool {
+	adds := func(p meta.Put) bool { return journal.Covers(p.Key) && p.Key[0] != trash.Kind }
+	return meta.Removal(ctx) || len(txn.Deletes) > 0 && !slices.ContainsFunc(txn.Puts, adds) && !meta.Journaled(ctx)
+}
+
 // admit rejects a transaction for which there is no space.
 func (h *Host) admit(ctx context.Context, r *replica, txn *meta.Txn) error {
-	if len(txn.Deletes) > 0 || len(txn.Puts) > 0 && txn.Puts[0].Key[0] == journal.RowKind {
+	if removes(ctx, txn) || len(txn.Puts) > 0 && txn.Puts[0].Key[0] == journal.RowKind {
 		return nil
 	}
 	if t := r.tenure.Load(); t != nil && t.Mode() == JournalFull && h.synchronous(ctx, r) && writesCovered(txn) {
 		return ashlar.E("meta: commit", r.String(), ashlar.Full, errJournalFull)
 	}
-	if h.cfg.Room != nil {
+	if h.cfg.Room != nil && len(txn.Deletes) == 0 {
 		return h.cfg.Room()
 	}
 	return nil
@@ -282,7 +293,7 @@ func (h *Host) committed(ctx context.Context, r *replica, t *Tenure, txn *meta.T
 	if t == nil {
 		return r.notLeader()
 	}
-	if err := t.Await(ctx, t.Changed()); err != nil {
+	if err := t.await(ctx, t.Changed(), removes(ctx, txn)); err != nil {
 		return err
 	}
 	return outcome

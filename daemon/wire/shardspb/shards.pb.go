@@ -244,6 +244,7 @@ type Demands struct {
 	Guard         []byte                 `protobuf:"bytes,1,opt,name=guard,proto3" json:"guard,omitempty"`
 	GuardExists   bool                   `protobuf:"varint,2,opt,name=guard_exists,json=guardExists,proto3" json:"guard_exists,omitempty"`
 	Journaled     bool                   `protobuf:"varint,3,opt,name=journaled,proto3" json:"journaled,omitempty"`
+	Removal       bool                   `protobuf:"varint,8,opt,name=removal,proto3" json:"removal,omitempty"`
 	Generation    *uint64                `protobuf:"varint,4,opt,name=generation,proto3,oneof" json:"generation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -296,6 +297,13 @@ func (x *Demands) GetGuardExists() bool {
 func (x *Demands) GetJournaled() bool {
 	if x != nil {
 		return x.Journaled
+	}
+	return false
+}
+
+func (x *Demands) GetRemoval() bool {
+	if x != nil {
+		return x.Removal
 	}
 	return false
 }
@@ -1825,11 +1833,12 @@ const file_shards_proto_rawDesc = "" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12(\n" +
 	"\x02at\x18\x03 \x01(\v2\x18.ashlar.daemon.shards.AtR\x02at\x127\n" +
-	"\ademands\x18\x04 \x01(\v2\x1d.ashlar.daemon.shards.DemandsR\ademands\"\x94\x01\n" +
+	"\ademands\x18\x04 \x01(\v2\x1d.ashlar.daemon.shards.DemandsR\ademands\"\xae\x01\n" +
 	"\aDemands\x12\x14\n" +
 	"\x05guard\x18\x01 \x01(\fR\x05guard\x12!\n" +
 	"\fguard_exists\x18\x02 \x01(\bR\vguardExists\x12\x1c\n" +
-	"\tjournaled\x18\x03 \x01(\bR\tjournaled\x12#\n" +
+	"\tjournaled\x18\x03 \x01(\bR\tjournaled\x12\x18\n" +
+	"\aremoval\x18\b \x01(\bR\aremoval\x12#\n" +
 	"\n" +
 	"generation\x18\x04 \x01(\x04H\x00R\n" +
 	"generation\x88\x01\x01B\r\n" +

@@ -43,6 +43,8 @@ type Piece struct {
 // safe for concurrent use.
 type Set struct {
 	streams map[journal.Stream]stream
+	// witnesses has the indexes of the copies that were found, by the owner's key.
+	witnesses map[string][]uint8
 }
 
 // stream holds stripes by their number if they are changes, and otherwise by their offset.
@@ -62,12 +64,18 @@ type piece struct {
 
 // Add adds a piece, unless it does not belong to the journal. A piece may be on several disks.
 func (s *Set) Add(p Piece) {
-	name, ok := journal.ParseKey(p.Owner.Key)
-	if !ok || !p.Stripe.IsJournal() || p.Owner.Bucket != ashlar.JournalBucket() || int(p.Index) >= p.Code.Pieces() {
+	if !p.Stripe.IsJournal() || p.Owner.Bucket != ashlar.JournalBucket() || int(p.Index) >= p.Code.Pieces() {
 		return
 	}
 	if s.streams == nil {
-		s.streams = map[journal.Stream]stream{}
+		s.streams, s.witnesses = map[journal.Stream]stream{}, map[string][]uint8{}
+	}
+	name, ok := journal.ParseKey(p.Owner.Key)
+	if !ok {
+		if have := s.witnesses[p.Owner.Key]; !slices.Contains(have, p.Index) {
+			s.witnesses[p.Owner.Key] = append(have, p.Index)
+		}
+		return
 	}
 	if s.streams[name] == nil {
 		s.streams[name] = stream{}

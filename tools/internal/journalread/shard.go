@@ -33,11 +33,15 @@ type Shard struct {
 	Last time.Time
 	// Superseded is when a newer history began that has no checkpoint yet; zero if none did.
 	Superseded time.Time
+	// Witnesses counts the copies of the stripe that is deleted before a change is acknowledged without
+	// the journal. It is 0 if the writer of the last record did not keep that.
+	Witnesses int
 
-	set     *Set
-	newest  uint64 // of all sessions
-	base    journal.Stream
-	records []record // the first Records of them have no gap
+	set       *Set
+	newest    uint64 // of all sessions
+	witnessed bool
+	base      journal.Stream
+	records   []record // the first Records of them have no gap
 }
 
 // Checkpoint is one copy of all rows.
@@ -81,6 +85,9 @@ func (s *Set) Shard(ctx context.Context, id ashlar.ShardID) (*Shard, error) {
 	case w.newer != nil:
 		return nil, w.newer
 	case found:
+		if w.sh.witnessed {
+			w.sh.Witnesses = len(s.witnesses[journal.WitnessKey(id)])
+		}
 		return w.sh, nil
 	}
 	cause := errors.New("none is on these disks")
@@ -165,7 +172,7 @@ func (w *walk) checkpoint(session, end uint64) bool {
 		}
 		w.note(c.Err)
 		if w.sh.Checkpoints = append(w.sh.Checkpoints, c); c.Err == nil {
-			w.sh.base, w.sh.Cluster = name, r.header.Cluster
+			w.sh.base, w.sh.Cluster, w.sh.witnessed = name, r.header.Cluster, r.header.Witnessed
 			return true
 		}
 	}
@@ -219,7 +226,7 @@ func (sh *Shard) follow(records []record) {
 			missing := damaged(r.stream.Key(), "the changes from log index %d to %d are on none of these disks", index, r.header.From)
 			sh.Gaps = append(sh.Gaps, Gap{After: sh.Last, Before: r.header.Time, Err: cmp.Or(damage, missing)})
 		}
-		index, sh.Last, damage = r.header.To, r.header.Time, nil
+		index, sh.Last, sh.witnessed, damage = r.header.To, r.header.Time, r.header.Witnessed, nil
 		if sh.records = append(sh.records, r); len(sh.Gaps) == 0 {
 			sh.Index, sh.Until, sh.Records, sh.Bytes = index, sh.Last, len(sh.records), sh.Bytes+r.bytes
 		}

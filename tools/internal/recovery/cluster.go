@@ -138,7 +138,7 @@ func (r *Run) load(m *topology.Map) *Findings {
 func (r *Run) restore(ctx context.Context, f *Findings) (*Report, error) {
 	info, err := os.Stat(r.file(backupFile))
 	if err != nil {
-		return nil, fmt.Errorf("%w. To start over, stop all services, empty the placement members' directories and start those", err)
+		return nil, fmt.Errorf("%w. To start over, stop all services, delete only `etcd` in each placement member's directory, and start the members", err)
 	}
 	var read atomic.Int64
 	open := func() (io.ReadCloser, error) {

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -31,6 +32,8 @@ type Disk struct {
 	// Problem says why all or part of it cannot be read. ID is zero if nothing can.
 	Problem string
 	Pieces  []Piece
+	// LastWrite is the time of its newest piece of an object; zero if that is not known.
+	LastWrite time.Time
 
 	read func(ctx context.Context, piece int) ([]byte, error)
 }
@@ -81,7 +84,7 @@ func scan(ctx context.Context, path string) Disk {
 		return Disk{Where: path, Problem: err.Error()}
 	}
 	context.AfterFunc(ctx, s.Close)
-	d := Disk{ID: s.Disk, Cluster: s.Cluster, Name: s.Name, Where: path}
+	d := Disk{ID: s.Disk, Cluster: s.Cluster, Name: s.Name, Where: path, LastWrite: s.LastOther}
 	if s.Unread > 0 {
 		d.Problem = fmt.Sprintf("%d segments or record headers cannot be read", s.Unread)
 	}

@@ -36,9 +36,18 @@ type Findings struct {
 	Warnings []string `json:"warnings"`
 	Losses   []string `json:"losses"`
 
+	// MapWritten is the time of the cluster map, if that comes from the disks.
+	MapWritten time.Time `json:"map_written,omitzero"`
+
 	Map *topology.Map `json:"-"`
 
 	opt Options
+	// lastWrite is the time of the newest piece of an object, if no daemon runs.
+	lastWrite time.Time
+	// damaged are the running hosts whose metadata store is damaged.
+	damaged []topology.Host
+	// newerMap is the map on the disks if the quorum was rolled back to another layout.
+	newerMap *topology.Map
 	// beyondTolerance: the end of a journal may be on the missing disks, and nothing would show that.
 	beyondTolerance bool
 	// see, if set, is shown every row that is read.
@@ -54,8 +63,10 @@ type Shard struct {
 	// journal's last complete change.
 	Index uint64    `json:"index"`
 	Until time.Time `json:"complete_until,omitzero"`
-	// Exact: the source has every change that was acknowledged.
-	Exact bool `json:"exact"`
+	// Exact: the source has every change that was acknowledged. Doubt says what it may lack although
+	// responses normally wait for it.
+	Exact bool   `json:"exact"`
+	Doubt string `json:"doubt,omitempty"`
 	// Damaged: changes are or may be missing that the source once had.
 	Damaged bool   `json:"damaged"`
 	Rows    uint64 `json:"rows"`
@@ -87,7 +98,7 @@ func (f *Findings) examineMap(ctx context.Context, set *journalread.Set) error {
 	}
 	for _, m := range maps {
 		if m.Err == nil && m.Map.Laid() {
-			f.Map, f.Cluster = m.Map, m.Map.Name
+			f.Map, f.Cluster, f.MapWritten = m.Map, m.Map.Name, m.Written
 			return f.addShards(ctx, set, m.Written)
 		}
 		f.Warnings = append(f.Warnings, fmt.Sprintf("the cluster map of epoch %d cannot be read, so an older one is used: %v", m.Epoch, m.Err))
@@ -125,6 +136,7 @@ func (f *Findings) examineShards(ctx context.Context, set *journalread.Set, prog
 		f.Shards, f.Warnings, f.Losses = append(f.Shards, sh), append(f.Warnings, warnings...), append(f.Losses, losses...)
 		progress(i+1, len(f.Map.Shards))
 	}
+	f.doubtAfter(f.lastWrite)
 	return nil
 }
 
@@ -154,8 +166,39 @@ func (f *Findings) examineShard(ctx context.Context, set *journalread.Set, id as
 		losses = append(losses, fmt.Sprintf("shard %d: the journal since %s has no usable checkpoint, so the state before that is used", id, stamp(j.Superseded)))
 	}
 	sh = Shard{Shard: id, Source: fromJournal, Index: j.Index, Until: j.Until, Damaged: len(losses) > 0 || f.beyondTolerance, journal: j}
-	sh.Exact = !sh.Damaged && len(f.Map.Shards[id].Replicas) < topology.ShardReplicas
+	if few := len(f.Map.Shards[id].Replicas) < topology.ShardReplicas; few && !sh.Damaged {
+		sh.Doubt = f.doubt(j)
+		sh.Exact = sh.Doubt == ""
+	}
 	return sh, warnings, losses, nil
+}
+
+// doubt names the acknowledged changes that the intact journal of a shard with few replicas may lack.
+func (f *Findings) doubt(j *journalread.Shard) string {
+	m := f.Map
+	switch {
+	case j.Witnesses == 0 || j.Witnesses+len(f.DisksMissing) < m.Settings.JournalCopies().Pieces():
+		return "later deletes, if the disks were full; any later change, if an older release ran"
+	case m.Level != 0 && !m.Supports(topology.Level4):
+		return "later changes, if a host of an older release led the shard"
+	case m.Shards[j.ID].Overridden != 0 && !m.Restore.Created.IsZero():
+		return "what an earlier rollback or recovery of the shard dropped"
+	}
+	return ""
+}
+
+// doubtAfter withdraws Exact if the data disks were written well after the end of all journals.
+func (f *Findings) doubtAfter(lastWrite time.Time) {
+	for _, sh := range f.Shards {
+		if lastWrite.Sub(sh.Until) < time.Second {
+			return
+		}
+	}
+	for i := range f.Shards {
+		if sh := &f.Shards[i]; sh.Exact {
+			sh.Exact, sh.Doubt = false, "later changes, if an older release ran: objects were written until "+stamp(lastWrite)
+		}
+	}
 }
 
 // rows is a backup.Source. Changes that follow damage are applied too.

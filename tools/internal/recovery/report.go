@@ -126,12 +126,17 @@ func (f *Findings) render(out io.Writer) {
 			missing = "writes that had not reached this replica"
 		case sh.Damaged:
 			missing = "any later change"
+		case sh.Doubt != "":
+			missing = sh.Doubt
 		case sh.Exact:
 			missing = "nothing that was acknowledged"
 		}
 		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\n", sh.Shard, sh.Source, rows, until, missing)
 	}
 	w.Flush()
+	if !f.MapWritten.IsZero() {
+		fmt.Fprintf(out, "The cluster map is that of %s. Storage classes and settings that were changed later, just before the failure, are missing: see `ashlar class list`.\n", stamp(f.MapWritten))
+	}
 }
 
 // Render prints the report for people.
@@ -147,6 +152,9 @@ func (r *Report) Render(out io.Writer) error {
 		b.WriteString("\nRECOVERED\n")
 	}
 	r.render(&b)
+	if !r.MapWritten.IsZero() {
+		b.WriteString("The epoch has advanced by 4294967296 on purpose, so that no earlier cluster map can pass for a newer one.\n")
+	}
 	for _, loss := range r.Losses {
 		fmt.Fprintf(&b, "Loss: %s\n", loss)
 	}

@@ -43,6 +43,7 @@ type Run struct {
 	DryRun, AcceptDataLoss, AcceptMissingKeys bool
 
 	prepared *Findings
+	caughtUp bool // the quorum has taken the layout from the disks
 	failed   unreachable
 	told     time.Time // when progress last printed a line
 	line     string
@@ -99,7 +100,7 @@ func (r *Run) Recover(ctx context.Context, shards []ashlar.ShardID) (*Report, er
 		return nil, refuse("the cluster is not formed, so no single shard can be recovered: run `ashlar recover`")
 	case m.Restore.Importing && last == nil:
 		return nil, refuse("the quorum is restoring metadata that is not in %s. Run the interrupted command again on its server. "+
-			"To start over, stop all services, empty the placement members' directories and start those", r.WorkDir)
+			"To start over, stop all services, delete only `etcd` in each placement member's directory, and start the members", r.WorkDir)
 	case m.Restore.Importing:
 		r.say("Continuing the interrupted recovery of cluster %q.", last.Cluster)
 		if r.DryRun {
@@ -108,7 +109,7 @@ func (r *Run) Recover(ctx context.Context, shards []ashlar.ShardID) (*Report, er
 		return r.restore(ctx, last)
 	case len(m.Hosts) > 0:
 		return nil, refuse("the quorum is not empty: %d hosts have joined it with other disks. "+
-			"Stop all services, empty the placement members' directories and start those", len(m.Hosts))
+			"Stop all services, delete only `etcd` in each placement member's directory, and start the members", len(m.Hosts))
 	}
 	if r.prepared == nil {
 		if err := r.checkNoDaemons(ctx); err != nil {
@@ -254,7 +255,9 @@ func add(set *journalread.Set, disks []Disk) {
 func (f *Findings) countDisks(disks []Disk) {
 	found := map[ashlar.DiskID]bool{}
 	for _, d := range disks {
-		found[d.ID] = true
+		if found[d.ID] = true; d.LastWrite.After(f.lastWrite) {
+			f.lastWrite = d.LastWrite
+		}
 	}
 	var groups int
 	f.DisksFound = len(found)

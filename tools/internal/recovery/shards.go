@@ -21,7 +21,7 @@ import (
 const electionMax = 20 * time.Second
 
 // unavailable returns those of the wanted shards that serve nothing. Without any, all are wanted.
-func (r *Run) unavailable(ctx context.Context, wanted []ashlar.ShardID) (down []ashlar.ShardID, err error) {
+func (r *Run) unavailable(ctx context.Context, wanted []ashlar.ShardID) (down []health.Shard, err error) {
 	for began := time.Now(); ; {
 		shards, err := r.Place.Shards(ctx)
 		if err != nil {
@@ -38,7 +38,7 @@ func (r *Run) unavailable(ctx context.Context, wanted []ashlar.ShardID) (down []
 			case sh.State != "unavailable":
 				certain = certain && sh.Leader != ""
 			default:
-				down = append(down, sh.Shard)
+				down = append(down, sh)
 				able := slices.DeleteFunc(slices.Clone(sh.Replicas), func(v health.Replica) bool {
 					return v.State == health.ReplicaLost || v.State == health.ReplicaDown || v.State == health.ReplicaOutdated
 				})
@@ -81,6 +81,18 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 	if r.DryRun {
 		return nil, ErrDryRun
 	}
+	if f.newerMap != nil {
+		if err := r.catchUp(ctx, f.newerMap); err != nil {
+			return nil, err
+		}
+		return r.recoverShards(ctx, nil, nil) // it may have more shards
+	}
+	if len(f.damaged) > 0 {
+		if err := r.discard(ctx, f.damaged); err != nil {
+			return nil, err
+		}
+		return r.recoverShards(ctx, nil, nil) // they have served until now, and the stores had other shards too
+	}
 	if f.opt, err = r.scratch(); err != nil {
 		return nil, err
 	}
@@ -107,7 +119,7 @@ func (f *Findings) shard(id ashlar.ShardID) *Shard {
 }
 
 // examineRunning chooses for each shard between a surviving replica and the journal.
-func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []ashlar.ShardID) (f *Findings, plan []string, err error) {
+func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []health.Shard) (f *Findings, plan []string, err error) {
 	r.say("Reading the journal through the daemons.")
 	disks, err := r.running(ctx, m)
 	if err != nil {
@@ -117,23 +129,26 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []ashl
 	add(set, disks)
 	f = &Findings{ID: ashlar.NewID(), Cluster: m.Name, Map: m}
 	f.countDisks(disks)
-	for _, id := range shards {
+	for _, state := range shards {
+		id := state.Shard
 		sh, warnings, losses, err := f.examineShard(ctx, set, id)
 		if err != nil {
 			return nil, nil, err
 		}
-		best, offline, err := r.survivor(ctx, m, id)
+		best, offline, err := r.survivor(ctx, f, id)
 		if err != nil {
 			return nil, nil, err
 		}
 		// Indexes compare only within one history of the shard, and a restored backup begins another.
 		current := sh.journal != nil && sh.journal.Superseded.IsZero() && (m.Restore.Created.Equal(topology.KeepAll) || !sh.Until.Before(m.Restore.Adopted))
 		switch {
-		case best.survivor != 0 && (!current || best.Index >= sh.Index):
+		case best.survivor != 0 && (!current || best.Index >= sh.Index) && (!state.JournalNewer || sh.journal == nil):
 			if current {
 				best.Until = sh.Until
 			}
-			sh, warnings, losses = best, nil, nil
+			if sh, warnings, losses = best, nil, nil; state.JournalNewer {
+				losses = []string{fmt.Sprintf("shard %d: its replicas are old copies, and the newer journal has no usable checkpoint", id)}
+			}
 			plan = append(plan, fmt.Sprintf("Continue shard %d from its %s, and drop the other replicas. Writes that only they had are lost.", id, sh.Source))
 		case best.survivor != 0:
 			plan = append(plan, fmt.Sprintf("Write shard %d from the journal into new replicas. The %s is older, and is erased.", id, best.Source))
@@ -145,13 +160,23 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []ashl
 		}
 		f.Shards, f.Warnings, f.Losses = append(f.Shards, sh), append(f.Warnings, warnings...), append(f.Losses, losses...)
 	}
+	if shards[0].Shard == 0 && shards[0].JournalNewer && !r.caughtUp {
+		if f.newerMap, err = newerMap(ctx, set, m); f.newerMap != nil {
+			plan = slices.Insert(plan, 0, "Take the storage classes, shards and placement groups from the newer cluster map on the disks. Then read the journal again.")
+		} else if err != nil {
+			return nil, nil, err
+		}
+	}
+	for _, h := range f.damaged {
+		plan = slices.Insert(plan, 0, fmt.Sprintf("Rename the damaged metadata store on %s and restart its daemon. Then read the journal again, for all its shards.", h.Name))
+	}
 	return f, plan, r.failed.check()
 }
 
 // survivor returns the replica with the longest log, if any has state, and the offline hosts
-// that have a replica.
-func (r *Run) survivor(ctx context.Context, m *topology.Map, id ashlar.ShardID) (best Shard, offline []string, err error) {
-	asked := map[ashlar.HostID]bool{}
+// that have a replica. It notes the hosts with a damaged store.
+func (r *Run) survivor(ctx context.Context, f *Findings, id ashlar.ShardID) (best Shard, offline []string, err error) {
+	m, asked := f.Map, map[ashlar.HostID]bool{}
 	for _, v := range m.Shards[id].All() {
 		h := m.Host(v.Host)
 		if asked[v.Host] || !m.Shards[id].Import.IsZero() {
@@ -162,7 +187,11 @@ func (r *Run) survivor(ctx context.Context, m *topology.Map, id ashlar.ShardID) 
 			continue
 		}
 		reply, err := r.ask(ctx, v.Host, wire.BackupRequest{Shard: id, Step: wire.BackupPosition})
-		if err != nil && !ashlar.Is(err, ashlar.NotFound) {
+		if ashlar.Is(err, ashlar.Corrupt) {
+			if !slices.ContainsFunc(f.damaged, func(d topology.Host) bool { return d.ID == h.ID }) {
+				f.damaged = append(f.damaged, *h)
+			}
+		} else if err != nil && !ashlar.Is(err, ashlar.NotFound) {
 			return best, nil, fmt.Errorf("host %s does not say what it has of shard %d: %w", h.Name, id, err)
 		}
 		if reply.Index > best.Index {

@@ -1,0 +1,298 @@
+package journaling
+
+// All state directories can go back in time together, and then only the data disks show it. So a
+// replica that has not followed a serving leader in this run compares its rows with them before it serves.
+//
+// A journal that continued after the rows has left one of three traces: a record of the last session
+// whose log index the replica never reached, a stripe of the session with the next number, or a
+// checkpoint that has been deleted. These stripes have known names, and every disk is asked for them.
+// What has no known name is found by listing the disks (survey.go).
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"ashlar"
+	"ashlar/daemon/locate"
+	"ashlar/daemon/meta/journal"
+	"ashlar/daemon/wire"
+	"ashlar/placement/health"
+	"ashlar/placement/topology"
+)
+
+const (
+	// window stripes of changes are looked for at once, and the first successorStripes of as many sessions.
+	window           = 32
+	successorStripes = 3
+	// A disk has compareCall to respond. comparedMax are asked at a time.
+	compareCall = 2 * time.Second
+	comparedMax = 64
+	// After minorityWait, one disk's word that it lacks a stripe has to do: the others may be lost.
+	minorityWait = 5 * time.Second
+	// The disks are listed for surveyShort if the names have shown no trace, and for surveyLong if
+	// the head does not tell the names.
+	surveyShort = 2 * time.Second
+	surveyLong  = 30 * time.Second
+)
+
+// overridden reports whether an operator has told the shard to continue since the head was written.
+func (s *session) overridden(old *head) bool {
+	var known ashlar.Epoch
+	if old != nil {
+		known = old.Overridden
+	}
+	return s.w.cfg.Maps().Shards[s.l.Shard()].Overridden > known
+}
+
+// compare returns nil when the shard may serve. Last is the newest session that its rows know.
+func (s *session) compare(ctx context.Context, old *head, last uint64) error {
+	restored := old == nil && !s.w.cfg.Maps().Restore.Run.IsZero() // a backup is meant to be older
+	for began, newer := time.Now(), false; !s.l.Confirmed() && !restored; {
+		mapChanged := s.w.cfg.MapChanged()
+		if s.overridden(old) {
+			break
+		}
+		var again <-chan time.Time
+		if !newer {
+			c := &comparison{s: s, m: s.w.cfg.Maps(), old: old, last: last, responds: map[ashlar.DiskID]bool{}}
+			var err error
+			newer, err = c.run(ctx, time.Since(began) >= minorityWait)
+			if now, failure := s.lastSession(ctx); failure != nil || now.id != last {
+				return errors.Join(failure, errors.New("the leadership has ended"))
+			}
+			switch {
+			case newer:
+				s.log.Error("journal: the state directory is older than the journal on the data disks, so the shard does not serve; run `ashlar recover`",
+					"code", "meta-rolled-back")
+				s.l.RolledBack()
+				s.setState(health.JournalNewer, "")
+			case err == nil:
+				s.l.Confirm()
+				continue
+			default:
+				s.setState(health.JournalComparing, err.Error())
+				again = time.After(ashlar.PollPause(ctx, pauseMax))
+			}
+		}
+		select {
+		case <-mapChanged:
+		case <-again:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	s.serve()
+	return nil
+}
+
+// serve ends the comparison.
+func (s *session) serve() {
+	s.l.Confirm()
+	var held bool
+	s.l.update(func() {
+		if held = s.l.status.State.Held(); held {
+			s.l.since = time.Now()
+		}
+	})
+	if held {
+		s.setState(health.JournalStarting, "")
+	}
+}
+
+func (s *session) setState(state health.JournalState, cause string) {
+	var changed bool
+	s.l.update(func() { changed, s.l.status = s.l.status.State != state, health.Journal{State: state, Error: cause} })
+	if changed {
+		s.w.cfg.Changed()
+	}
+}
+
+// comparison is one attempt.
+type comparison struct {
+	s    *session
+	m    *topology.Map
+	old  *head
+	last uint64
+	// responds has the disks that were asked. One that has failed to respond is not asked again.
+	responds map[ashlar.DiskID]bool
+}
+
+// holder is a disk that has a piece.
+type holder struct {
+	at topology.Seat
+	id wire.PieceID
+}
+
+// run reports whether the journal is newer than the rows. An error says why that is not known.
+func (c *comparison) run(ctx context.Context, acceptMinority bool) (newer bool, err error) {
+	var successors []ashlar.Stripe
+	for n := range uint64(window) {
+		successors = append(successors, c.changes(c.last+1+n, 0, successorStripes)...)
+	}
+	if len(c.find(ctx, successors)) > 0 {
+		return true, nil
+	}
+	// Without a head the last session may be that of a recovered journal, whose indexes do not compare.
+	known, unwritten, limit := position{c.last, math.MaxUint64}, successors[:1:1], surveyLong
+	if c.old != nil {
+		reach, err := c.s.l.Reach()
+		if err != nil {
+			return false, err
+		}
+		end, index := c.tail(ctx)
+		if index > reach {
+			return true, nil
+		}
+		unwritten = append(unwritten, c.changes(c.last, end, 1)...)
+		switch {
+		case c.old.Checkpoint != nil && !c.exists(ctx, c.old.Checkpoint):
+			known.stripes, limit = uint64(end), math.MaxInt64
+		case c.old.Checkpoint != nil && c.old.Consecutive:
+			limit = surveyShort
+		}
+	}
+	slow := time.AfterFunc(health.JournalLagMax, func() {
+		c.s.l.update(func() {
+			if c.s.l.status.State == health.JournalComparing {
+				c.s.l.status.Error = "the disks are being listed"
+			}
+		})
+	})
+	newest, err := c.s.w.survey.after(ctx, c.s.l.Shard(), known, c.responds, limit)
+	if slow.Stop(); known.before(newest) || err != nil {
+		return known.before(newest), err
+	}
+	for _, st := range unwritten {
+		if lack, silent := c.witnesses(st); lack == 0 || lack <= len(silent) && !acceptMinority {
+			return false, fmt.Errorf("no response from disks %v", silent)
+		}
+	}
+	return false, nil
+}
+
+// changes names n stripes of a session.
+func (c *comparison) changes(session uint64, from, n uint32) (all []ashlar.Stripe) {
+	key, of := journal.Stream{Shard: c.s.l.Shard(), Session: session}.Key(), span{Code: c.m.Settings.JournalCopies()}
+	for i := range n {
+		all = append(all, of.extent(from+i).Stripe(ashlar.JournalBucket(), key, 0))
+	}
+	return all
+}
+
+// tail returns the end of the last session's changes. If that is beyond the head, index is their log index.
+func (c *comparison) tail(ctx context.Context) (end uint32, index uint64) {
+	if c.old.last().Session == c.last {
+		end = c.old.last().End
+	}
+	var tail [][]holder // by number, from end on
+	for more := true; more; {
+		stripes := c.changes(c.last, end+uint32(len(tail)), window)
+		found := c.find(ctx, stripes)
+		for _, st := range stripes {
+			tail = append(tail, found[st.ID])
+		}
+		more = len(found) > 0
+	}
+	for n, holders := range slices.Backward(tail) {
+		for _, h := range holders {
+			if header, ok := c.read(ctx, h); ok {
+				return end + uint32(n) + 1, header.To
+			}
+		}
+	}
+	return end, 0
+}
+
+// read returns the header of a copy. A disk that cannot show its copy counts as silent.
+func (c *comparison) read(ctx context.Context, h holder) (header journal.Header, ok bool) {
+	host, err := c.s.w.cfg.Dial(h.at.Host)
+	if err != nil || !c.responds[h.at.Disk] {
+		return header, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, compareCall)
+	defer cancel()
+	at := wire.PieceRange{PieceID: h.id, Disk: h.at.Disk, Epoch: c.m.Epoch}
+	p, err := host.DescribePiece(ctx, at)
+	b := make([]byte, p.StripeBytes)
+	if err == nil {
+		err = host.GetPiece(ctx, at, b)
+	}
+	if err == nil {
+		header, _, err = journal.Open(p.Owner, b)
+	}
+	c.responds[h.at.Disk] = err == nil || ashlar.Is(err, ashlar.Corrupt) || ashlar.Is(err, ashlar.NotFound)
+	return header, err == nil
+}
+
+// exists reports whether most disks have their piece of a checkpoint's first stripe. One that was
+// offline when the checkpoint was deleted still has.
+func (c *comparison) exists(ctx context.Context, x *extent) bool {
+	first := x.Extent.Stripe(ashlar.JournalBucket(), x.Stream.Key(), 0)
+	have := len(c.find(ctx, []ashlar.Stripe{first})[first.ID])
+	asked, _ := c.witnesses(first)
+	return 2*have > asked
+}
+
+// witnesses counts the disks of a stripe that have responded or are marked out, and names the others.
+func (c *comparison) witnesses(st ashlar.Stripe) (n int, silent []string) {
+	for i := range st.Code.Pieces() {
+		places := []topology.Seat{c.m.Seat(st.ID, i)}
+		if before, ok := c.m.Before(st.ID, i); ok {
+			places = append(places, before)
+		}
+		n++
+		for _, at := range places {
+			if d, _ := c.m.DiskByID(at.Disk); d != nil && !c.responds[at.Disk] && d.State != topology.DiskOut && c.m.Host(d.Host).State != topology.HostOut {
+				n, silent = n-1, append(silent, d.Name)
+				break
+			}
+		}
+	}
+	return n, silent
+}
+
+// find asks all disks for some stripes: the map may have gone back too, and name the wrong ones.
+func (c *comparison) find(ctx context.Context, stripes []ashlar.Stripe) map[ashlar.StripeID][]holder {
+	var ids []wire.PieceID
+	for _, st := range stripes {
+		for i := range st.Code.Pieces() {
+			ids = append(ids, wire.PieceID{Stripe: st.ID, Index: uint8(i)})
+		}
+	}
+	var disks []topology.Seat
+	for n, d := range c.m.Disks {
+		responds, asked := c.responds[d.ID]
+		if h := c.m.Host(d.Host); (responds || !asked) && h != nil && h.State == topology.HostUp {
+			disks = append(disks, locate.Disk(c.m, topology.DiskNum(n)))
+		}
+	}
+	found := map[ashlar.StripeID][]holder{}
+	var mu sync.Mutex
+	var g errgroup.Group
+	g.SetLimit(comparedMax)
+	for _, at := range disks {
+		g.Go(func() error {
+			ctx, cancel := context.WithTimeout(ctx, compareCall)
+			defer cancel()
+			has := locate.Has(ctx, c.s.w.cfg.Dial, at, ids)
+			mu.Lock()
+			defer mu.Unlock()
+			c.responds[at.Disk] = has != nil
+			for i, yes := range has {
+				if yes {
+					found[ids[i].Stripe] = append(found[ids[i].Stripe], holder{at, ids[i]})
+				}
+			}
+			return nil
+		})
+	}
+	_ = g.Wait() // the failures are in responds
+	return found
+}

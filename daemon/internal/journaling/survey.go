@@ -1,0 +1,178 @@
+package journaling
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"ashlar"
+	"ashlar/daemon/meta/journal"
+	"ashlar/daemon/wire"
+	"ashlar/placement/topology"
+)
+
+const surveyPage = 8192
+
+// position is a point in the journal of a shard: a session, and how many stripes of changes it had written.
+type position struct{ session, stripes uint64 }
+
+func (p position) before(q position) bool {
+	return p.session < q.session || p.session == q.session && p.stripes < q.stripes
+}
+
+// survey lists the disks to find how far the journals go. The shards of a host share it, and each
+// continues where another has stopped. What is written meanwhile is known to the rows that wrote it.
+type survey struct {
+	cfg   *Config
+	turn  chan struct{} // of capacity 1: held while listing
+	hosts map[ashlar.HostID]*listing
+
+	mu     sync.Mutex
+	newest map[ashlar.ShardID]position
+	seen   map[ashlar.StripeID]bool
+}
+
+// listing is how far the disks of one host have been listed.
+type listing struct {
+	disks map[ashlar.DiskID]bool
+	from  ashlar.StripeID
+	done  bool
+}
+
+func newSurvey(cfg *Config) *survey {
+	return &survey{
+		cfg: cfg, turn: make(chan struct{}, 1), hosts: map[ashlar.HostID]*listing{},
+		newest: map[ashlar.ShardID]position{}, seen: map[ashlar.StripeID]bool{},
+	}
+}
+
+// found returns the newest position that has been seen so far.
+func (v *survey) found(shard ashlar.ShardID) position {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.newest[shard]
+}
+
+// after lists the disks that respond, until it finds a position after known or the time is up.
+func (v *survey) after(ctx context.Context, shard ashlar.ShardID, known position, responds map[ashlar.DiskID]bool, limit time.Duration) (position, error) {
+	limited, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	select {
+	case v.turn <- struct{}{}:
+		defer func() { <-v.turn }()
+	case <-limited.Done():
+		return v.found(shard), ctx.Err()
+	}
+	m := v.cfg.Maps()
+	var g errgroup.Group
+	g.SetLimit(askedMax)
+	for _, h := range m.Hosts {
+		l := v.listingOf(m, h.ID, responds)
+		g.Go(func() error {
+			for l != nil && !l.done && !known.before(v.found(shard)) {
+				if err := v.page(limited, h.ID, l); err != nil {
+					return fmt.Errorf("the disks of %s cannot be listed: %w", h.Name, err)
+				}
+			}
+			return nil
+		})
+	}
+	err := g.Wait()
+	if limited.Err() != nil || limit == surveyShort {
+		err = ctx.Err()
+	}
+	return v.found(shard), err
+}
+
+// listingOf returns nil if no disk of the host responds. A disk that has opened late starts it again.
+func (v *survey) listingOf(m *topology.Map, host ashlar.HostID, responds map[ashlar.DiskID]bool) *listing {
+	disks, l := map[ashlar.DiskID]bool{}, v.hosts[host]
+	for _, d := range m.Disks {
+		if d.Host == host && responds[d.ID] {
+			if disks[d.ID] = true; l != nil && !l.disks[d.ID] {
+				l = nil
+			}
+		}
+	}
+	if len(disks) == 0 {
+		return nil
+	}
+	if l == nil {
+		l = &listing{disks: disks}
+		v.hosts[host] = l
+	}
+	return l
+}
+
+func (v *survey) page(ctx context.Context, id ashlar.HostID, l *listing) error {
+	host, err := v.cfg.Dial(id)
+	if err != nil {
+		return err
+	}
+	call, cancel := context.WithTimeout(ctx, callMax)
+	defer cancel()
+	lists, err := v.cfg.List(call, id, wire.ListRequest{From: l.from, Max: surveyPage})
+	if err != nil && !ashlar.Is(err, ashlar.Invalid) { // version 1 lists nothing, and has no journal
+		return err
+	}
+	var next *ashlar.StripeID
+	var g errgroup.Group
+	for _, list := range lists {
+		if last := len(list.Pieces) - 1; list.More && (next == nil || bytes.Compare(list.Pieces[last].Stripe[:], next[:]) < 0) {
+			next = &list.Pieces[last].Stripe
+		}
+		g.Go(func() error { v.describe(ctx, host, list); return nil })
+	}
+	_ = g.Wait() // see describe
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if l.done = next == nil; !l.done {
+		l.from = *next
+	}
+	return nil
+}
+
+// describe notes the positions of a disk's journal stripes. What it cannot read is left to other disks.
+func (v *survey) describe(ctx context.Context, host wire.Pieces, list wire.DiskList) {
+	for _, p := range list.Pieces {
+		if !p.Stripe.IsJournal() || v.knows(p.Stripe) {
+			continue
+		}
+		call, cancel := context.WithTimeout(ctx, compareCall)
+		told, err := host.DescribePiece(call, wire.PieceRange{PieceID: p.PieceID, Disk: list.Disk, Epoch: v.cfg.Maps().Epoch})
+		cancel()
+		if err == nil {
+			v.note(p.Stripe, told.Owner)
+		} else if !ashlar.Is(err, ashlar.NotFound) && !ashlar.Is(err, ashlar.Corrupt) {
+			return
+		}
+	}
+}
+
+func (v *survey) knows(id ashlar.StripeID) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.seen[id]
+}
+
+func (v *survey) note(id ashlar.StripeID, owner ashlar.Owner) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.seen[id] = true
+	stream, ok := journal.ParseKey(owner.Key)
+	at := position{session: stream.Session}
+	switch stream.Kind {
+	case journal.Changes:
+		at.stripes = uint64(owner.Part) + 1
+	case journal.Checkpoint:
+		at.stripes = stream.Number
+	}
+	if ok && v.newest[stream.Shard].before(at) {
+		v.newest[stream.Shard] = at
+	}
+}

@@ -1,0 +1,58 @@
+package journaling
+
+// The witness proves to a recovery that no response was given without the journal (see package journal).
+
+import (
+	"context"
+
+	"ashlar"
+	"ashlar/daemon/meta/journal"
+	"ashlar/placement/topology"
+)
+
+// witness is what a session knows of it.
+type witness struct {
+	// due: responses wait for the journal, and it is written once that has everything up to index.
+	due     bool
+	index   uint64
+	written bool
+}
+
+// synchronous reports whether the shard has so few replicas that its responses wait for the journal.
+func (s *session) synchronous() bool {
+	return len(s.w.cfg.Maps().Shards[s.l.Shard()].All()) < topology.ShardReplicas
+}
+
+func (s *session) witnessExtent() ashlar.Extent { return span{Code: s.layout.copies}.extent(0) }
+
+// writeWitness is called after a record, while responses wait. A failure is left to the next call.
+func (s *session) writeWitness(ctx context.Context) {
+	v := &s.witness
+	if v.written || !s.synchronous() {
+		return
+	}
+	if !v.due {
+		v.due, v.index = true, s.l.Changed()
+	}
+	if s.head.Index < v.index {
+		return
+	}
+	owner, data := ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: journal.WitnessKey(s.l.Shard())}, make([]byte, journal.HeaderBytes)
+	journal.Header{First: true, Last: true, Cluster: s.header.Cluster}.Seal(owner, data)
+	stripe := s.witnessExtent().Stripe(owner.Bucket, owner.Key, 0)
+	stripe.Bytes = uint32(len(data))
+	ctx, cancel := context.WithTimeout(ctx, writeEvery)
+	defer cancel()
+	v.written = s.w.cfg.Stripes.WriteJournal(ctx, stripe, owner, data, s.w.changes) == nil
+}
+
+// deleteWitness is called before responses cease to wait. A reader needs all copies, so disks that are
+// offline may keep theirs.
+func (s *session) deleteWitness(ctx context.Context) {
+	s.witness = witness{}
+	ctx, cancel := context.WithTimeout(ctx, compareCall)
+	defer cancel()
+	if err := s.w.cfg.Stripes.DeleteStripes(ctx, ashlar.JournalBucket(), journal.WitnessKey(s.l.Shard()), []ashlar.Extent{s.witnessExtent()}); err != nil {
+		s.log.Debug("journal: a copy of the witness is left", "cause", err)
+	}
+}

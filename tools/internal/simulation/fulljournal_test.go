@@ -1,0 +1,72 @@
+package simulation
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/placement/health"
+	"ashlar/tools/internal/recovery"
+)
+
+// exact reports whether a recovery would claim that nothing is missing.
+func (j *journalRun) exact() bool {
+	found, err := recovery.Examine(j.ctx, j.journal(), recovery.Options{FS: vfs.NewMem()})
+	if err != nil {
+		j.t.Error(err)
+	}
+	return err == nil && found.Shards[0].Exact
+}
+
+func TestOnlyRemovalsPassAFullJournal(t *testing.T) {
+	runJournal(t, oneDisk, func(j *journalRun) {
+		replace := func(ctx context.Context) error {
+			ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+			defer cancel()
+			return j.rows.Commit(ctx, 0, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Deletes: [][]byte{[]byte("U")}, Puts: []meta.Put{{Key: []byte("T")}}})
+		}
+		if !j.exact() {
+			t.Error("a journal that has everything is not exact")
+		}
+		capacity := j.diskBytes
+		j.change(func() { j.diskBytes = 1 })
+		if err := replace(j.ctx); !ashlar.Is(err, ashlar.Unavailable) {
+			t.Errorf("the write that finds the journal full: %v", err)
+		}
+		if err := replace(j.ctx); !ashlar.Is(err, ashlar.Full) {
+			t.Errorf("a write that deletes a row too: %v", err)
+		}
+		if err := replace(meta.WithJournaled(meta.WithRemoval(j.ctx), true)); err != nil {
+			t.Errorf("a removal that writes a row too: %v", err)
+		}
+		if err := j.delete(j.model.objects[0]); err != nil || j.exact() {
+			t.Errorf("after a delete without the journal: %v, exact %t", err, j.exact())
+		}
+		j.change(func() { j.diskBytes = capacity })
+		time.Sleep(health.JournalLagMax)
+		if j.compare("with space again", j.journal()); !j.exact() {
+			t.Error("with space again it is not exact")
+		}
+	})
+}
+
+// A follower's older release may have freed the journal, and its leader has not changed.
+func TestJournalIsVerifiedAfterAnyHostStarts(t *testing.T) {
+	runJournal(t, threeHosts, func(j *journalRun) {
+		j.pass(30 * time.Second)
+		m := j.operator.Map()
+		for _, h := range j.hosts {
+			if h.name == m.Host(m.Shards[0].Replicas[1].Host).Name {
+				j.erase(j.pieces("shard-0")...)
+				j.crash(h, 100)
+				j.start(h)
+			}
+		}
+		time.Sleep(8 * time.Second)
+		j.compare("after a start", j.journal())
+	})
+}
