@@ -51,7 +51,7 @@ var kinds = []struct {
 	{"rewrite", 3, (*world).rewriteCode},
 	{"transition", 2, (*world).transition},
 	{"expiry", 2, (*world).expiry},
-	{"old-leader", 3, (*world).oldLeader},
+	{"old-leader", 2, (*world).oldLeader},
 	{"rotate-keys", 2, (*world).rotateKeys},
 	{"move-shard", 1, (*world).moveShard},
 	{"maintenance", 2, (*world).maintenance},

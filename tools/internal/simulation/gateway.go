@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -21,14 +22,23 @@ type Clients struct {
 	Gateways int
 	// Locked gives a bucket with versioning object lock. Feed has a reader follow its changes.
 	Locked, Feed bool
+	// Events has the bucket notify a receiver. Sessions has followers serve the clients' reads.
+	Events, Sessions bool
 	// Encrypted gives the gateways a keyring, and has most writes use it.
 	Encrypted bool
 	// LongUploads leaves multipart uploads open until the orphan search has passed.
 	LongUploads bool
 }
 
-func newClients(r *rand.Rand, s *Scenario) Clients {
+// addClients completes a scenario. Some begin with an event that aims requests at a critical moment:
+// among all other kinds those would be too rare for the fixed seeds.
+func addClients(r *rand.Rand, s *Scenario) {
+	if r.IntN(10) < 3 {
+		first := Event{Kind: oneOf[Kind](r, "old-leader", "split-partition", "rewrite"), After: step, For: randomSpan(r), Count: 1, Pick: r.Uint64()}
+		s.Events = slices.Insert(s.Events, 0, first)
+	}
 	c := Clients{Gateways: oneOf(r, 1, 2, 2, 3), Locked: s.Shape.Versioned && r.IntN(3) > 0, Feed: r.IntN(3) == 0, LongUploads: r.IntN(12) == 0}
+	c.Events, c.Sessions = r.IntN(6) == 0, r.IntN(4) == 0
 	for _, e := range s.Events {
 		switch e.Kind {
 		case "old-leader":
@@ -37,7 +47,7 @@ func newClients(r *rand.Rand, s *Scenario) Clients {
 			c.Encrypted = true
 		}
 	}
-	return c
+	s.Shape.Clients = c
 }
 
 // users is the state of the gateways and their clients.
@@ -45,11 +55,14 @@ type users struct {
 	gateways []*gateway // the first is world.s3
 	keyring  *keyFiles  // nil without encryption
 	reader   *feedReader
+	// session is shared by all writes, so a read with it must see every acknowledged one.
+	session store.Session
 
 	// world.mu guards the rest. Background counts the requests that neither the director nor
 	// its clients wait for. None begins once calm is set.
 	background int
 	calm       bool
+	received   []notification
 }
 
 // gateway has its own address, cluster map and connections.
@@ -153,6 +166,7 @@ func (w *world) stopClients() {
 
 // finishClients ends the uploads, and checks what clients can see of a healthy cluster.
 func (w *world) finishClients() {
+	w.finishEvents()
 	w.finishUploads()
 	w.finishFeed()
 	w.resolveDoubts()
@@ -163,10 +177,27 @@ func (w *world) requestContext() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(w.ctx, requestTimeout)
 }
 
+func (w *world) inSession(ctx context.Context) context.Context {
+	if !w.shape.Sessions {
+		return ctx
+	}
+	return store.WithSession(ctx, &w.session)
+}
+
 // configureBucket gives the new bucket what the clients need.
 func (w *world) configureBucket() error {
 	if w.shape.Locked {
 		if err := w.s3.SetObjectLock(w.ctx, bucket, nil); err != nil {
+			return err
+		}
+	}
+	if w.shape.Events {
+		if err := w.setNotification(); err != nil {
+			return err
+		}
+	}
+	if w.shape.Sessions {
+		if err := w.s3.SetBucketReads(w.ctx, bucket, store.Reads{Follower: true}); err != nil {
 			return err
 		}
 	}
@@ -184,4 +215,7 @@ func (w *world) startClients() {
 	}
 	w.clients.Wait()
 	w.readFeed()
+	if w.shape.Events {
+		w.clients.Go(w.sendEvents)
+	}
 }

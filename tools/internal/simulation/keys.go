@@ -145,7 +145,7 @@ func (w *world) rotate(r *rand.Rand, kinds []string) {
 	k.rotations++
 	old, recoveries := k.kms, w.model.recoveries
 	w.mu.Unlock()
-	for _, e := range []store.Encryption{{Mode: store.SSES3}, {Mode: store.SSEKMS}} {
+	for _, e := range []store.Encryption{{Mode: store.SSES3}, {Mode: store.SSEKMS}, {Mode: store.SSEKMS, KeyID: old}} {
 		r := rand.New(rand.NewPCG(r.Uint64(), 0))
 		slow.Go(func() { w.putSlowly(r, &e, scanned.Done()) })
 	}

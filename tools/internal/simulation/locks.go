@@ -34,6 +34,7 @@ func (m marks) locked(at time.Time) bool { return m.hold || m.until.After(at) }
 func (w *world) mark(g *gateway, r *rand.Rand, o *object) {
 	ctx, cancel := w.requestContext()
 	defer cancel()
+	ctx = w.inSession(ctx)
 	w.mu.Lock()
 	live, recoveries, next := o.live(), w.model.recoveries, o.marks
 	var send func() error

@@ -157,7 +157,7 @@ func (c *contest) write(g *gateway, content []byte, expects *seen) (seen, error)
 	ctx, cancel := w.requestContext()
 	defer cancel()
 	call := c.begin(a)
-	stored, err := c.send(ctx, g, content, cond)
+	stored, err := c.send(w.inSession(ctx), g, content, cond)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
@@ -309,7 +309,7 @@ func (w *world) race(r *rand.Rand, o *object) {
 	_, _ = c.get(oneOf(r, w.gateways...)) // the history has the response
 }
 
-// oldLeader cuts the leader of a key's shard and one gateway from the rest, and stops the leader's
+// oldLeader cuts the leader of a key's shard from all but one gateway, and stops the leader's
 // clock ticks. Another gateway writes to the new leader, and then the first one reads.
 func (w *world) oldLeader(c choice) string {
 	if len(w.gateways) < 2 {
@@ -324,9 +324,11 @@ func (w *world) oldLeader(c choice) string {
 		return ""
 	}
 	leader := w.hostNamed(known.Name)
-	side := []*node{&leader.node, reader.node}
-	rest := w.others(side)
-	targets := w.sever(requestTimeout+c.For%time.Minute, &cut{side, rest, true}, &cut{rest, side, true})
+	side, rest := []*node{&leader.node}, w.others([]*node{&leader.node, reader.node})
+	if len(w.operator.Map().Shards) == 1 { // otherwise it may need another leader to find the bucket
+		side = append(side, reader.node)
+	}
+	targets := w.sever(c.For%requestTimeout, &cut{side, rest, true}, &cut{rest, side, true})
 	w.disturb()
 	leader.pacer.set(suspended, time.Now().Add(requestTimeout))
 	_, _ = race.write(writer, smallContent(c.Rand), nil) // the history has all responses

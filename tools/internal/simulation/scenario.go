@@ -75,7 +75,7 @@ func Generate(seed uint64) Scenario {
 		})
 	}
 	s.Tail = randomSpan(r)
-	s.Shape.Clients = newClients(r, &s)
+	addClients(r, &s)
 	return s
 }
 

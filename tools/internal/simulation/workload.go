@@ -173,7 +173,7 @@ func (w *world) write(req write) error {
 	w.mu.Unlock()
 	ctx, cancel := context.WithTimeout(w.ctx, requestTimeout+req.slow)
 	defer cancel()
-	stored, err := req.send(ctx, o.key)
+	stored, err := req.send(w.inSession(ctx), o.key)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.count(req.method, err)
@@ -276,6 +276,11 @@ func notFound(err error) bool {
 func (w *world) fetch(g *gateway, o *object) (found store.Object, content []byte, err error) {
 	ctx, cancel := w.requestContext()
 	defer cancel()
+	w.mu.Lock()
+	if o.live() { // the session knows neither failed writes nor expiries
+		ctx = w.inSession(ctx)
+	}
+	w.mu.Unlock()
 	if found, err = g.HeadObject(ctx, bucket, o.key, o.version); notFound(err) {
 		return found, nil, nil
 	} else if err != nil {
