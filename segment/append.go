@@ -21,7 +21,7 @@ const (
 	reqRefused // the caller is gone
 )
 
-// request is an append, a delete or a copy by compaction.
+// request is an append, a delete, a copy by compaction, or a command to seal.
 type request struct {
 	rec      *Record // nil for a delete
 	key      Key
@@ -31,6 +31,11 @@ type request struct {
 	answered chan error // capacity 1: the writer never waits
 	at       row        // where it lies; set by the writer
 	fresh    bool       // the index surely has no row of the key; set by the writer
+
+	urgent bool            // of rec, which the writer may read only once it has taken the request
+	seal   bool            // no record: the writer seals its open segment
+	before []*request      // are queued with this one, so that they share its batch
+	handed *sync.WaitGroup // of the key's own writer, if that passed it to the shared one
 }
 
 // requests recycles those that were answered.
@@ -38,14 +43,14 @@ var requests = sync.Pool{New: func() any { return &request{answered: make(chan e
 
 func newRequest(rec *Record, key Key, from *row, bytes int64) *request {
 	r := requests.Get().(*request)
-	r.rec, r.key, r.from, r.bytes = rec, key, from, bytes
+	r.rec, r.key, r.from, r.bytes, r.urgent = rec, key, from, bytes, urgent(rec)
 	r.state.Store(reqQueued)
 	return r
 }
 
 // done gives back a request that its writer has answered, or never got.
 func (r *request) done() {
-	r.rec, r.from = nil, nil
+	r.rec, r.from, r.seal, r.before = nil, nil, false, nil
 	requests.Put(r)
 }
 
@@ -58,7 +63,16 @@ func (r *request) typ() format.Type {
 
 func (r *request) answer(err error) {
 	r.state.Store(reqCopied)
+	r.leave()
 	r.answered <- err
+}
+
+// leave tells the writer that handed r over that r changes nothing any more.
+func (r *request) leave() {
+	if handed := r.handed; handed != nil {
+		r.handed = nil
+		handed.Done()
+	}
 }
 
 // Append stores the record and returns nil when it is durable. A record with
@@ -84,7 +98,8 @@ func (l *Log) recordMax() int64 {
 
 // Delete makes the key's absence durable; an absent key is not an error.
 // Deletes go on when the log is full. Kinds: Unavailable, Busy, as of Append;
-// Full only when compaction cannot keep up with the reserve either.
+// Full if the compaction that it waits for takes longer than half of IOTimeout. That
+// compaction continues, so a retry succeeds.
 func (l *Log) Delete(ctx context.Context, key Key) error {
 	bytes := format.TotalBytes(format.RecordHeadBytes(0), 0)
 	return l.store(ctx, "delete", nil, key, bytes)
@@ -93,11 +108,15 @@ func (l *Log) Delete(ctx context.Context, key Key) error {
 // store submits what a caller wants, and waits for room if that is to be had.
 func (l *Log) store(ctx context.Context, op string, rec *Record, key Key, bytes int64) error {
 	w := l.writers[l.partitionOf(key)]
-	err := l.submit(ctx, op, newRequest(rec, key, nil, bytes), w)
-	if ashlar.Is(err, ashlar.Full) {
-		return l.whenFreed(ctx, err, func() error { return l.submit(ctx, op, newRequest(rec, key, nil, bytes), w) })
+	try := func() error { return l.submit(ctx, op, newRequest(rec, key, nil, bytes), w) }
+	err := try()
+	if !ashlar.Is(err, ashlar.Full) {
+		return err
 	}
-	return err
+	if l.mayShare(rec == nil, urgent(rec), bytes) {
+		return l.whenReclaimed(ctx, bytes, rec == nil, try)
+	}
+	return l.whenFreed(ctx, err, try)
 }
 
 // submit queues the request and waits for the answer. The request is not the

@@ -26,8 +26,6 @@ const (
 	// With fewer free segments than the reserve and this share, space is
 	// short: compaction is not paced and takes the emptiest segment first.
 	freeShareShort = 0.05
-
-	copyBytes = ashlar.MiB // read at once, unless one record is longer
 )
 
 // compactor gives dead space back: it copies what is current in a mostly dead
@@ -97,6 +95,10 @@ func (l *Log) Compact(ctx context.Context) error {
 func (c *compactor) step(ctx context.Context, paced bool) (bool, error) {
 	c.work.Lock()
 	defer c.work.Unlock()
+	return c.stepLocked(ctx, paced)
+}
+
+func (c *compactor) stepLocked(ctx context.Context, paced bool) (bool, error) {
 	l := c.log
 	if isClosed(l.closing) {
 		return false, l.fail("compact", "", ashlar.Unavailable, errClosed)
@@ -109,10 +111,12 @@ func (c *compactor) step(ctx context.Context, paced bool) (bool, error) {
 	}
 	i, empty := c.pick()
 	switch {
-	case i < 0:
-		return false, nil
 	case empty:
 		return true, c.free(ctx, i)
+	case l.freeSegments() == 0:
+		return c.undo(ctx)
+	case i < 0:
+		return c.sealDead(ctx)
 	}
 	return true, c.move(ctx, i, paced)
 }
@@ -150,12 +154,13 @@ func (c *compactor) pick() (segment int, empty bool) {
 		sealed += room
 		dead += room - live
 		util := float64(live) / float64(room)
-		if util > utilizationMax || s.stuck.Load() == live {
+		gain := l.gain(s)
+		if util > utilizationMax || s.stuck.Load() == live || gain <= 0 {
 			continue
 		}
 		// What is missing may be its unwritten end: for the records of a segment that is
 		// more than half full of them another one is no better.
-		if gone := int64(s.end.Load()) - 2*int64(l.block) - live; util > utilizationCheap && float64(gone) < (1-utilizationMax)*float64(room) {
+		if gone := int64(s.end.Load()) - l.packed(s); gain < room/2 && float64(gone) < (1-utilizationMax)*float64(room) {
 			continue
 		}
 		score := (1 - util) / (1 + util)
@@ -174,43 +179,6 @@ func (c *compactor) pick() (segment int, empty bool) {
 	return best, false
 }
 
-// move copies what is current in segment i and frees it.
-func (c *compactor) move(ctx context.Context, i int, paced bool) error {
-	l := c.log
-	s := &l.table[i]
-	entries, err := l.entries(ctx, i)
-	if err != nil {
-		s.stuck.Store(s.live.Load())
-		return l.fail("compact", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, err)
-	}
-	life := l.life(i)
-	for len(entries) > 0 {
-		var group []row
-		group, entries, err = c.gather(i, life, entries)
-		if err != nil {
-			return l.wrapIndex("compact", fmt.Sprintf("seg=%d", i), err)
-		}
-		if len(group) == 0 {
-			continue
-		}
-		bytes, err := c.copy(ctx, group)
-		if err != nil {
-			s.stuck.Store(s.live.Load())
-			return err
-		}
-		if paced && !c.short() {
-			pause(ctx, time.Duration(float64(bytes)/float64(l.opt.CompactBytesPerSecond)*float64(time.Second)))
-		}
-	}
-	if s.records.Load() != 0 {
-		// What is left is damaged. It stays, so that reading it is Corrupt and
-		// not NotFound, until it is appended again or deleted.
-		s.stuck.Store(s.live.Load())
-		return nil
-	}
-	return c.free(ctx, i)
-}
-
 func pause(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -218,110 +186,6 @@ func pause(ctx context.Context, d time.Duration) {
 	case <-t.C:
 	case <-ctx.Done():
 	}
-}
-
-// gather takes entries from the front as long as one read covers them and
-// returns those that must be copied.
-func (c *compactor) gather(i int, life format.Life, entries []format.Entry) (group []row, rest []format.Entry, err error) {
-	start := int64(entries[0].Offset)
-	for len(entries) > 0 {
-		e := entries[0]
-		if end := int64(e.Offset) + e.TotalBytes(); end-start > copyBytes && len(group) > 0 {
-			break
-		}
-		entries = entries[1:]
-		keep, err := c.needed(&row{e, uint32(i), life.Generation})
-		if err != nil {
-			return nil, nil, err
-		}
-		if keep {
-			if len(group) == 0 {
-				start = int64(e.Offset)
-			}
-			group = append(group, row{e, uint32(i), life.Generation})
-		}
-	}
-	return group, entries, nil
-}
-
-// needed reports whether the record must outlive its segment. A tombstone need
-// not when all that it hides lies in the same segment; it is forgotten here.
-func (c *compactor) needed(x *row) (bool, error) {
-	l := c.log
-	p := &l.partitions[l.partitionOf(x.key())]
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	cur, ok, err := get(l.index.db, x.key())
-	if err != nil || !ok || !cur.same(x) {
-		return false, err
-	}
-	if x.Type == format.Piece {
-		return true, nil
-	}
-	if hides, err := hasOld(l.index.db, x.key(), x.generation); err != nil || hides {
-		return true, err
-	}
-	var key [keyRowBytes]byte
-	if err := l.index.db.Delete(x.key().row(key[:]), pebble.NoSync); err != nil {
-		return false, err
-	}
-	l.account(&cur, -1)
-	return false, nil
-}
-
-// copy reads a group with one device read and appends it with the old sequence
-// numbers. Records that do not verify are left where they are.
-func (c *compactor) copy(ctx context.Context, group []row) (bytes int64, err error) {
-	l := c.log
-	first, last := &group[0], &group[len(group)-1]
-	start := int64(first.Offset)
-	base := l.offset(int(first.segment)) + start
-	buf, p, err := l.fetch(ctx, base, int64(last.Offset)+last.TotalBytes()-start)
-	if err != nil {
-		return 0, l.fail("compact", fmt.Sprintf("seg=%d", first.segment), ashlar.Unavailable, err)
-	}
-	defer putBuffer(buf)
-	w := l.writers[len(l.writers)-1]
-	var reqs []*request
-	for i := range group {
-		x := &group[i]
-		at := int64(x.Offset) - start
-		rec, err := l.decodeWhole(x, p[at:at+x.TotalBytes()], base+at)
-		if err != nil {
-			l.stats.corruptReads.Add(1)
-			l.opt.Log.Warn("segment: compaction leaves a damaged record", "error", err)
-			continue
-		}
-		reqs = append(reqs, newRequest(rec, x.key(), x, x.TotalBytes()))
-	}
-	errs := make(chan error, len(reqs))
-	for _, r := range reqs {
-		bytes += r.bytes
-		go func() { errs <- l.submit(ctx, "compact", r, w) }() // ends with IOTimeout at the latest
-	}
-	for range reqs {
-		err = errors.Join(err, <-errs)
-	}
-	return bytes, err
-}
-
-// decodeWhole verifies a record as it lies on the device, header and all.
-func (l *Log) decodeWhole(x *row, p []byte, at int64) (*Record, error) {
-	h, err := format.DecodeRecord(p[:x.HeadBytes], l.opt.Disk)
-	if err != nil {
-		return nil, l.fail("compact", x.key(), ashlar.Corrupt, err)
-	}
-	if !l.isAt(&h, x) {
-		return nil, l.fail("compact", x.key(), ashlar.Corrupt, format.ErrAbsent)
-	}
-	rec := &Record{Key: x.key(), Group: h.Group, Code: h.Code, StripeBytes: h.StripeBytes, Owner: h.Owner,
-		Written: time.Unix(0, h.Written), Data: make([]byte, h.DataBytes)}
-	head := int64(x.HeadBytes)
-	coded := p[head : head+format.CodedBytes(x.DataBytes)]
-	if err := l.decode(x, coded, 0, at+head, rec.Data, 0); err != nil {
-		return nil, l.fail("compact", x.key(), ashlar.Corrupt, err)
-	}
-	return rec, nil
 }
 
 // entries lists the records of a sealed segment, from its footer or, if that
@@ -379,8 +243,8 @@ func (c *compactor) free(ctx context.Context, i int) error {
 	if err := l.erase(ctx, i); err != nil {
 		return err
 	}
-	l.stats.segsFreed.Add(1)
 	l.release(i)
+	l.stats.segsFreed.Add(1) // after the release: see reclaim
 	l.room.end(l.room.asked(), true)
 	return nil
 }

@@ -142,7 +142,7 @@ type Log struct {
 	index      *index
 	seen       *seen
 	partitions []partition
-	writers    []*writer // the last one belongs to the compactor
+	writers    []*writer // the last one is the shared writer
 	hash       maphash.Seed
 
 	sequence   atomic.Uint64 // last one given out
@@ -251,26 +251,6 @@ func (l *Log) offset(i int) int64 { return format.SegmentOffset(i, l.segBytes) }
 // partitionOf is also the number of the writer that the key belongs to.
 func (l *Log) partitionOf(k Key) int {
 	return int(maphash.Comparable(l.hash, k) % uint64(len(l.partitions)))
-}
-
-// Who opens a segment decides how deep into the reserve it may reach.
-type class uint8
-
-const (
-	forPieces class = iota
-	forDeletes
-	forCompaction
-)
-
-// compactReserve segments are kept for compaction alone: the one it writes and the next.
-const compactReserve = 2
-
-// reserve is the number of free segments that pieces may not take: one for
-// the tombstones of each writer, and those of compaction.
-func (l *Log) reserve() int { return l.opt.Writers + compactReserve }
-
-func (l *Log) floor(c class) int {
-	return [...]int{forPieces: l.reserve(), forDeletes: compactReserve, forCompaction: 0}[c]
 }
 
 var errNoSegment = errors.New("no free segment")

@@ -79,6 +79,13 @@ func (l *Log) start() {
 	for id := range l.opt.Writers + 1 {
 		l.writers = append(l.writers, newWriter(l, id))
 	}
+	l.shared().closing = make(chan struct{})
+	go func() { // ends behind the writers of keys
+		for _, w := range l.writers[:l.opt.Writers] {
+			<-w.ended
+		}
+		close(l.shared().closing)
+	}()
 	l.compact.init(l)
 	// The next Open rebuilds a damaged index; until then nothing may trust it to judge a write.
 	damaged := func(err error) { l.fence("index", err) }

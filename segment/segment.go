@@ -30,6 +30,9 @@
 // What an Append that did not return nil left behind is decided once, by the
 // next Open: the piece is then whole or absent, and stays so.
 //
+// A full log still deletes, after any number of restarts: see reserve.go for who may
+// use the last segments, and undo.go for a log that has none.
+//
 // # Locks
 //
 // A key belongs to one writer (by hash), so operations on a key are in the

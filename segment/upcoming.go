@@ -33,7 +33,7 @@ func (w *writer) openUpcoming() {
 // opened returns a new segment, the one that was opened ahead if it will do, and
 // what it was taken for.
 func (w *writer) opened(want class) (int, format.Life, class, error) {
-	if a := w.upcoming; a != nil && want != forCompaction {
+	if a := w.upcoming; a != nil {
 		<-a.done
 		w.upcoming = nil
 		if a.err == nil {

@@ -30,6 +30,10 @@ type writer struct {
 	busy  atomic.Int64
 	ended chan struct{} // closed by settle
 	turns turns
+	// closing is the log's. The shared writer's is closed when the others, which hand requests to it, have ended.
+	closing chan struct{}
+	// filling is the open segment plus one, or 0, for the compactor.
+	filling atomic.Int32
 
 	out, landed, back chan *flight // with room for all flights; closed by run, drive, nobody
 	aloft             atomic.Int32 // flights that have not been answered
@@ -53,6 +57,7 @@ type writer struct {
 	footers  []footer  // of segments that were filled, for the next flight
 	upcoming *upcoming // the segment after this one, being opened; nil if none is
 	batch    []*request
+	handing  []*request // found no segment here and go to the shared writer
 	reuse    reuse
 }
 
@@ -91,7 +96,7 @@ func newWriter(l *Log, id int) *writer {
 	w := &writer{
 		log: l, id: id, queue: make(chan *request, l.opt.QueueLen), ended: make(chan struct{}), open: -1,
 		out: make(chan *flight, flightsMax), landed: make(chan *flight, flightsMax), back: make(chan *flight, flightsMax),
-		look: make(chan struct{}, 1), flying: map[Key]uint64{},
+		look: make(chan struct{}, 1), flying: map[Key]uint64{}, closing: l.closing,
 	}
 	for range flightsMax {
 		w.idle = append(w.idle, &flight{})
@@ -114,6 +119,7 @@ func (w *writer) run() {
 			n, batch := w.plan(rest)
 			rest = rest[n:]
 			w.commit(batch)
+			w.handOver()
 		}
 		clear(reqs)
 	}
@@ -126,7 +132,7 @@ func (w *writer) run() {
 // worth overlapping, and the more share a flush the better.
 func (w *writer) waitForWork() bool {
 	for {
-		closing := isClosed(w.log.closing)
+		closing := isClosed(w.closing)
 		switch {
 		case len(w.queue) == 0 && closing:
 			return false
@@ -135,7 +141,7 @@ func (w *writer) waitForWork() bool {
 		}
 		select {
 		case <-w.look:
-		case <-w.log.closing:
+		case <-w.closing:
 		}
 	}
 }
@@ -179,7 +185,7 @@ func (w *writer) take(reqs []*request) []*request {
 	bytes := int64(0)
 	for len(w.queue) > 0 && len(reqs) < batchRecordsMax && bytes < int64(w.log.opt.BatchBytes) {
 		r := <-w.queue // of which nobody else takes
-		reqs = append(reqs, r)
+		reqs = append(append(reqs, r.before...), r)
 		bytes += r.bytes
 	}
 	w.queued.Add(-bytes)
@@ -195,6 +201,13 @@ func (w *writer) plan(reqs []*request) (int, []*request) {
 	w.number++
 	batch, bytes := w.batch[:0], int64(format.BatchBytes)
 	for i, r := range reqs {
+		if r.seal {
+			if len(batch) > 0 {
+				return i, batch
+			}
+			r.answer(w.sealNow())
+			return i + 1, batch
+		}
 		flight := w.flying[r.key]
 		if flight == w.number {
 			return i, batch // its fate depends on the batch before it
@@ -224,11 +237,12 @@ func (w *writer) plan(reqs []*request) (int, []*request) {
 				return i, batch
 			}
 			if err := w.roll(r); err != nil {
-				r.answer(err)
+				w.reject(r, err)
 				continue
 			}
 		}
 		if !r.state.CompareAndSwap(reqQueued, reqTaken) {
+			r.leave()
 			continue
 		}
 		w.flying[r.key] = w.number
@@ -245,36 +259,12 @@ func (w *writer) fits(n int, bytes int64) bool {
 		w.pos+format.AlignUp(bytes, block)+format.FooterBytes(len(w.entries)+n, w.log.block) <= w.log.segBytes
 }
 
-// inReserve reports whether r is a piece and the open segment was taken from
-// the reserve for deletes, which pieces may not use up. The journal may use its first half.
-func (w *writer) inReserve(r *request) bool {
-	if r.urgent() && w.pos+r.bytes <= w.log.segBytes/2 {
-		return false
-	}
-	return w.class == forDeletes && r.rec != nil && w.log.freeSegments() <= w.log.reserve()
-}
-
-// urgent reports whether r is a piece of the metadata journal that a full log still takes, because
-// deleting an object needs it: changes, and the first stripe of a checkpoint or a map.
-func (r *request) urgent() bool {
-	return r.rec != nil && r.key.Stripe.IsJournal() && r.rec.Owner.Offset == 0
-}
-
 // roll opens a new segment for r and writes the footer of the old one. The
 // index learns of the new segment, durably, before the device does: recovery
 // looks at the segments that the index has for open.
 func (w *writer) roll(r *request) error {
 	l := w.log
-	class := forPieces
-	switch {
-	case w.id == len(l.partitions):
-		class = forCompaction
-	case r.rec == nil:
-		class = forDeletes
-	case r.urgent() && w.class != forDeletes && r.bytes <= l.segBytes/4 && l.freeSegments() <= l.reserve():
-		class = forDeletes
-	}
-	i, life, class, err := w.opened(class)
+	i, life, class, err := w.opened(w.classFor(r))
 	if ashlar.Is(err, ashlar.Full) {
 		l.compact.wake()
 	}
@@ -285,6 +275,7 @@ func (w *writer) roll(r *request) error {
 		return err
 	}
 	w.open, w.class, w.life = i, class, life
+	w.filling.Store(int32(i) + 1)
 	w.batches, w.low, w.sum = 0, 0, 0
 	w.entries = w.entries[:0]
 	// The header goes out with the first batch; until then it only takes space.
@@ -300,6 +291,7 @@ func (w *writer) seal() error {
 	}
 	l, i := w.log, w.open
 	w.open = -1
+	w.filling.Store(0)
 	if w.batches == 0 {
 		return l.discardOpen(i)
 	}
@@ -330,14 +322,25 @@ func (l *Log) discardOpen(i int) error {
 
 // finish seals and flushes when the log closes.
 func (w *writer) finish() {
+	_ = w.sealNow() // a fence was logged; the next Open recovers
+}
+
+// sealNow seals the open segment and returns when the compactor may have it.
+func (w *writer) sealNow() error {
+	w.stays()
 	w.dropUpcoming()
-	if w.log.fenced.Load() || w.seal() != nil || len(w.footers) == 0 {
-		return // a fence was logged; the next Open recovers
+	if w.log.fenced.Load() || w.seal() != nil {
+		return w.log.Err()
 	}
-	w.await(1)
-	f := w.takeFlight(nil)
-	f.last = true
-	w.send(f)
+	w.class = forPieces
+	if len(w.footers) > 0 {
+		w.await(1)
+		f := w.takeFlight(nil)
+		f.last = true
+		w.send(f)
+	}
+	w.await(flightsMax)
+	return w.log.Err()
 }
 
 // takeFlight makes the next idle flight one of the batch and of all footers that wait.
