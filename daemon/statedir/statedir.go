@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ashlar"
+	"ashlar/daemon/meta"
 	"ashlar/placement/health"
 )
 
@@ -82,7 +83,7 @@ func (d *Dir) Usage() health.Volume { return *d.usage.Load() }
 // Room returns why no new rows may be stored; nil if they may.
 func (d *Dir) Room() error {
 	if u := d.Usage(); u.Full() {
-		return ashlar.E("metadata", d.path, ashlar.Full, fmt.Errorf(
+		return meta.VolumeFull(d.path, fmt.Errorf(
 			"the volume has %d MiB free of %d, and %d are kept for deletes: delete objects or enlarge the volume",
 			u.Free/ashlar.MiB, u.Size/ashlar.MiB, u.Reserve/ashlar.MiB))
 	}

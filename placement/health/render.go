@@ -115,6 +115,9 @@ func (p Placement) String() string {
 // goOn says which further losses leave every PUT its quorum.
 func (st Status) goOn() string {
 	var only []string
+	if why := st.rejected(); why != "" {
+		return "rejected" + why
+	}
 	if n := st.Worst.Unwritable; n > 0 {
 		only = append(only, fmt.Sprintf("in %d of %s", st.Groups-n, plural(st.Groups, "group")))
 	} else if st.Room != nil && st.Room.Handoff {
@@ -137,6 +140,25 @@ func (st Status) goOn() string {
 		writes.Disks = min(writes.Disks, st.Reads.Disks)
 	}
 	return "accepted after losing " + st.survives(writes)
+}
+
+// rejected says for which PUTs and why there is no space; it is empty if there is.
+func (st Status) rejected() string {
+	var full []string
+	for _, c := range st.Codes {
+		if c.Code == StateDirFull && c.Subject != "" {
+			full = append(full, c.Subject)
+		}
+	}
+	switch {
+	case st.Room != nil && st.Room.GroupsFull == st.Groups && !st.Room.Handoff:
+		return st.Room.inClass() + ": the disks are full"
+	case len(full) > 0 && len(full) >= st.Hosts.Up:
+		return ": the state volume is full on " + list(full)
+	case len(full) > 0:
+		return " for metadata shards whose leader has a full state volume: " + list(full)
+	}
+	return ""
 }
 
 // survivesNow is the second line: what may still be lost, and why not more.

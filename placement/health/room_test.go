@@ -132,3 +132,16 @@ func TestDisksTooSmallForAStripeAreNamed(t *testing.T) {
 		t.Errorf("the free space is described as %q", text)
 	}
 }
+
+func TestFullStateVolumeRejectsWrites(t *testing.T) {
+	m := cluster(t, 3, 2, 1, ashlar.Code{K: 2, M: 2})
+	f := Facts{Disks: map[topology.DiskNum]DiskFacts{}}
+	roomy(m, &f, func(int) uint32 { return 3 })
+	for i, h := range m.Hosts {
+		f.Hosts = append(f.Hosts, HostFacts{Name: h.Name, StateDir: Volume{Size: 1000, Free: 1, Reserve: 100}})
+		text := Judge(m, f).goOn()
+		if !strings.HasPrefix(text, "rejected") || strings.Contains(text, "leader") != (i < len(m.Hosts)-1) {
+			t.Errorf("%d full hosts: new writes are %s", i+1, text)
+		}
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"ashlar"
+	"ashlar/daemon/meta"
 	"ashlar/s3gw/store"
 )
 
@@ -22,6 +23,9 @@ const (
 // clusterFull is told with SlowDown. S3 has no word for it, as S3 is never full; the code
 // is one that every SDK backs off from and tries again.
 const clusterFull = "The cluster is full: its disks have no free space for new data. Reads and deletes continue. Delete objects to free space; `ashlar status` says which disks are full."
+
+// volumeFull is told instead when the data disks are not the cause.
+const volumeFull = "The state volume of a server is full: it has no free space for new metadata. Reads and deletes continue. Free space on that volume or enlarge it; `ashlar status` names the server."
 
 var bySentinel = []struct {
 	err  error
@@ -151,6 +155,9 @@ func Classify(err error) *Error {
 	}
 	if kind == ashlar.Full {
 		e.Message, e.RetryAfterSeconds = clusterFull, fullRetrySeconds
+	}
+	if meta.IsVolumeFull(err) {
+		e.Message = volumeFull
 	}
 	return e
 }
