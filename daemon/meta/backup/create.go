@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -24,6 +25,8 @@ const (
 	pinPause  = 500 * time.Millisecond
 	// callMax bounds one call to one host.
 	callMax = 10 * time.Second
+	// renewEvery is well below the two minutes for which hosts keep a pinned state that nobody reads.
+	renewEvery = 20 * time.Second
 )
 
 // Cluster is how the shards are reached.
@@ -50,6 +53,11 @@ func Create(ctx context.Context, c Cluster, out io.Writer) (Info, error) {
 	if err != nil {
 		return info, ashlar.E("backup: create", "", ashlar.KindOf(err), err)
 	}
+	renewing, stop := context.WithCancel(ctx)
+	var renewer sync.WaitGroup
+	renewer.Go(func() { t.renew(renewing) })
+	defer renewer.Wait()
+	defer stop()
 	w := newWriter(out)
 	if err := w.begin(info); err != nil {
 		return info, err
@@ -60,6 +68,7 @@ func Create(ctx context.Context, c Cluster, out io.Writer) (Info, error) {
 			return info, ashlar.E("backup: create", fmt.Sprintf("shard=%d", shard), ashlar.KindOf(err), err)
 		}
 		info.Rows += n
+		_ = t.step(wire.BackupRelease)(ctx, ashlar.ShardID(shard)) // a pinned state holds disk space; release tries again
 	}
 	return info, w.end(info.Rows)
 }
@@ -160,6 +169,25 @@ func (t *taking) step(s wire.BackupStep) func(context.Context, ashlar.ShardID) e
 		}
 		_, err := t.call(ctx, t.at[shard], wire.BackupRequest{Shard: shard, Step: s})
 		return err
+	}
+}
+
+// renew keeps the pinned states until ctx ends, however slow other shards or the destination are.
+// It reads an empty page of each, which hosts of every release count as use.
+func (t *taking) renew(ctx context.Context) {
+	behindAll := bytes.Repeat([]byte{0xff}, 8)
+	tick := ashlar.PollTicker(ctx, renewEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		_ = t.each(ctx, func(ctx context.Context, shard ashlar.ShardID) error { // export reports a state that is gone
+			_, err := t.call(ctx, t.at[shard], wire.BackupRequest{Shard: shard, Step: wire.BackupExport, Start: behindAll})
+			return err
+		})
 	}
 }
 

@@ -22,6 +22,10 @@ const (
 	importersMax = 8
 	importBytes  = 1 * ashlar.MiB
 	importRows   = 2000
+
+	// leaderMax bounds the wait for the quorum's leader, which is asked for every leaderPause.
+	leaderMax   = 30 * time.Second
+	leaderPause = 250 * time.Millisecond
 	// eventKind begins the keys of queued events (s3gw/store/row.KindEvent). Their versions order
 	// them, so they are imported in the order of their keys.
 	eventKind = 'q'
@@ -161,7 +165,8 @@ func Restore(ctx context.Context, place Place, dial func(ashlar.HostID) (wire.Sh
 	if err != nil {
 		return info, err
 	}
-	if err := place.Restore(ctx, info.ID, ashlar.NewID(), info.Created, info.Map); err != nil {
+	run := ashlar.NewID()
+	if err := atLeader(ctx, func() error { return place.Restore(ctx, info.ID, run, info.Created, info.Map) }); err != nil {
 		return info, err
 	}
 	if adopted != nil {
@@ -178,7 +183,25 @@ func Restore(ctx context.Context, place Place, dial func(ashlar.HostID) (wire.Sh
 	}); err != nil {
 		return info, err
 	}
-	return info, place.Restored(ctx, info.ID)
+	return info, atLeader(ctx, func() error { return place.Restored(ctx, info.ID) })
+}
+
+// atLeader repeats a call while the quorum is unavailable, as it is just after its members have started.
+func atLeader(ctx context.Context, call func() error) error {
+	for began := time.Now(); ; {
+		err := call()
+		if !ashlar.Is(err, ashlar.Unavailable) {
+			return err
+		}
+		if time.Since(began) > leaderMax {
+			return fmt.Errorf("the placement quorum has had no leader for %v: start its members, and run the command again: %w", leaderMax, err)
+		}
+		select {
+		case <-ctx.Done():
+			return err
+		case <-time.After(ashlar.PollPause(ctx, leaderPause)):
+		}
+	}
 }
 
 func readAll(open func() (io.ReadCloser, error), read func(io.Reader) (Info, error)) (Info, error) {
