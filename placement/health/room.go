@@ -234,7 +234,7 @@ func (r *Room) of(groups int) string {
 }
 
 // makeRoom is what helps.
-const makeRoom = "delete objects, old versions or unfinished uploads; their space comes back after trash-grace, 15 minutes by default: `ashlar gc status` says when"
+const makeRoom = "delete objects, old versions or unfinished uploads; their space comes back after trash-grace, 15 minutes by default, or at once with `ashlar gc empty`"
 
 // room raises that the cluster is full, or soon will be.
 func (r *raiser) room() {

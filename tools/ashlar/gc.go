@@ -20,7 +20,7 @@ func gcCommand() *cobra.Command {
 Deleted and replaced data stays in its metadata shard's trash for trash-grace. Orphans, such as
 the pieces of an interrupted upload, are found by a scan and freed after a second check.`,
 	}
-	var status, explain askFlags
+	var status, explain, empty askFlags
 	cmd.AddCommand(
 		status.command(&cobra.Command{
 			Use:   "status",
@@ -33,6 +33,18 @@ the pieces of an interrupted upload, are found by a scan and freed after a secon
 			Example: "  ashlar gc explain photos/2026/stone.jpg\n  ashlar gc explain 2fba12c403e3909a7b4e31626446c8f4",
 			Args:    exactArgs(1, "BUCKET/KEY or the id of a stripe"),
 		}, operate.GarbageExplain, nil, func() rendered { return &operate.Held{} }),
+		empty.command(&cobra.Command{
+			Use:   "empty",
+			Short: "Free the trash now, without waiting for trash-grace",
+			Long: `Free the trash now, without waiting for trash-grace.
+
+This cannot be undone. An earlier backup can no longer restore objects that were deleted, replaced
+or rewritten since, so create a new one. Downloads of deleted or replaced objects that are in progress fail.
+
+Data is still freed only if no row refers to it, and the metadata journal is waited for as usual.
+What is deleted after the command stays for trash-grace.`,
+			Args: cobra.NoArgs,
+		}, operate.GarbageEmpty, nil, func() rendered { return &operate.Emptied{} }),
 		gcReleaseCommand(),
 	)
 	return cmd

@@ -89,6 +89,8 @@ func Do(ctx context.Context, c *Cluster, question string, args []string) ([]byte
 		answer, err = c.durability(ctx, args)
 	case question == Keyring && len(args) == 1:
 		answer, err = c.keyring(ctx, args[0])
+	case question == GarbageEmpty && len(args) == 0:
+		answer, err = c.empty(ctx)
 	case question == GarbageRelease:
 		answer, err = c.release(ctx, len(args) == 1 && args[0] == AcceptDataLoss)
 	default:

@@ -180,7 +180,12 @@ func (w *Worker) round(ctx context.Context) (more bool) {
 // bounds. It returns whether there is more, how many entries failed, and the
 // last error.
 func (w *Worker) pass(ctx context.Context, id ashlar.ShardID, st *shardState) (more bool, failed int, err error) {
-	end := before(w.Clock().Add(-w.Grace))
+	due, err := w.due(ctx, id)
+	if err != nil {
+		w.stats.errors.Add(1)
+		return false, 0, err
+	}
+	end := before(due)
 	start := st.cursor
 	if len(start) == 0 {
 		start = []byte{Kind}
@@ -342,7 +347,7 @@ func (w *Worker) count(done []Entry) {
 		for _, x := range e.Extents {
 			w.stats.bytes.Add(x.Bytes)
 		}
-		w.stats.lagNS.Store(int64(w.Clock().Sub(e.Dropped) - w.Grace))
+		w.stats.lagNS.Store(int64(max(0, w.Clock().Sub(e.Dropped)-w.Grace)))
 	}
 	w.stats.rows.Add(uint64(len(done)))
 }

@@ -49,6 +49,7 @@
 //	'z'   'z' hour(4) bucket(16) version(16)      Mark      the key's shard
 //	'a'   'a' due(8) what(1) bucket(16) slot(1) subject  Agenda  every shard
 //	'e'   'e' name                                Lease     every shard
+//	'e'   'e' 0x00: see daemon/meta/trash         its own   every shard
 //	'w'   'w' 't' bucket(16) key                  Mark      every shard
 //	'w'   others: see s3gw/rewrite                its own   every shard
 //	'h'   H guard(8)                              Guard     see Partitions
