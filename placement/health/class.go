@@ -110,7 +110,7 @@ func (st *Status) judgeClasses(m *topology.Map, f Facts, reads []Survival) {
 // alarming orders rooms by how urgently they need action; 0 needs none.
 func (r *Room) alarming() int {
 	switch {
-	case r != nil && r.GroupsFull > 0:
+	case r != nil && r.GroupsFull > 0, r.tooSmall():
 		return 100 + r.GroupsFull
 	case r.near():
 		return r.UsedPercent

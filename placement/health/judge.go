@@ -56,7 +56,7 @@ func verdict(st *Status, whole, atRisk, stateDirFull bool) Verdict {
 		return Unavailable
 	case atRisk:
 		return AtRisk
-	case st.Room != nil && st.Room.GroupsFull > 0, stateDirFull:
+	case st.Room != nil && st.Room.GroupsFull > 0, st.Room.tooSmall(), stateDirFull:
 		return IsFull
 	case !whole:
 		return Degraded

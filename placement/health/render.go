@@ -157,6 +157,8 @@ func (st Status) rejected() string {
 		return ": the state volume is full on " + list(full)
 	case len(full) > 0:
 		return " for metadata shards whose leader has a full state volume: " + list(full)
+	case st.Room.tooSmall():
+		return " for large objects" + st.Room.inClass() + ": the stripe size is too large for the disks"
 	}
 	return ""
 }

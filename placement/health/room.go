@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -215,10 +216,13 @@ func (r *rooms) handoff() bool {
 // near reports whether there is reason to act before PUTs are refused.
 func (r *Room) near() bool { return r != nil && r.UsedPercent >= nearFullPercent }
 
+// tooSmall reports whether PUTs of large objects are rejected because their pieces do not fit.
+func (r *Room) tooSmall() bool { return r != nil && r.DisksTooSmall > 0 && r.WritableBytes == 0 }
+
 // of says in words how much can still be written to so many groups.
 func (r *Room) of(groups int) string {
 	s := Size(r.WritableBytes) + " more can be written"
-	if r.DisksTooSmall > 0 && r.WritableBytes == 0 {
+	if r.tooSmall() {
 		s = fmt.Sprintf("large objects get 503: a piece of a full stripe does not fit the segments of %s; "+
 			"use larger disks, or set a smaller stripe size with `ashlar class set`", plural(r.DisksTooSmall, "disk"))
 	} else if r.Handoff {
@@ -241,6 +245,10 @@ func (r *raiser) room() {
 	room := r.st.Room
 	switch {
 	case room == nil:
+	case room.tooSmall() && room.GroupsFull == 0:
+		r.add(Full, room.Class, "set a smaller stripe size with `ashlar class set "+cmp.Or(room.Class, topology.Standard)+" --stripe-size SIZE`, or use larger disks",
+			"PUTs of large objects%s get 503: a piece of a full stripe does not fit the segments of %s.",
+			room.inClass(), plural(room.DisksTooSmall, "disk"))
 	case room.GroupsFull > 0:
 		var names []string
 		for i, d := range r.m.Disks {

@@ -131,6 +131,10 @@ func TestDisksTooSmallForAStripeAreNamed(t *testing.T) {
 	if text := Judge(m, f).Room.of(len(m.Groups)); !strings.Contains(text, "does not fit the segments of 6 disks") {
 		t.Errorf("the free space is described as %q", text)
 	}
+	f.Heard = true
+	if st := Judge(m, f); st.Verdict != IsFull || !strings.Contains(st.Next(), "--stripe-size") || !strings.HasPrefix(st.goOn(), "rejected") {
+		t.Errorf("%s, new writes are %s, next: %s", st.Verdict, st.goOn(), st.Next())
+	}
 }
 
 func TestFullStateVolumeRejectsWrites(t *testing.T) {

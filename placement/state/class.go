@@ -301,6 +301,17 @@ func formerCodes(was, to topology.Table, epoch ashlar.Epoch) []topology.Former {
 	return all
 }
 
+// longestPiece is the longest piece that every one of the disks can store.
+func (s *Machine) longestPiece(m *topology.Map, disks []layout.Disk) uint64 {
+	longest := uint64(pieceBytesMax)
+	for _, d := range disks {
+		if room := s.reports[m.Disks[d.Num].ID].Room; room.SegmentBytes > 0 {
+			longest = min(longest, room.PieceBytes())
+		}
+	}
+	return longest
+}
+
 // checkDisks rejects a table for which the online disks of its medium are too few or too small.
 func (s *Machine) checkDisks(m *topology.Map, t int, was, to topology.Table, disks []layout.Disk) error {
 	if width := to.Width(); len(disks) < width && (width > was.Width() || to.Medium != was.Medium) {
@@ -310,11 +321,8 @@ func (s *Machine) checkDisks(m *topology.Map, t int, was, to topology.Table, dis
 		}
 		return rejectClass(ashlar.Denied, "%s needs %d disks, and %d are online: %s", describe(to), width, len(disks), remedy)
 	}
-	longest, raw := uint64(pieceBytesMax), uint64(0)
+	longest, raw := s.longestPiece(m, disks), uint64(0)
 	for _, d := range disks {
-		if room := s.reports[m.Disks[d.Num].ID].Room; room.SegmentBytes > 0 {
-			longest = min(longest, room.PieceBytes())
-		}
 		raw += d.Weight
 	}
 	if piece := uint64(to.PieceBytes()); piece > longest {

@@ -91,11 +91,30 @@ func (s *Machine) lay() error {
 	}
 	m, s.urgent = s.edit(), true
 	m.Settings.GroupBits = uint8(bits.Len(uint(groups)) - 1)
+	m.Settings.StripeBytes = fittingStripe(m.Table(0), s.longestPiece(m, leaves))
 	m.Groups = make([]topology.Group, len(table))
 	for g, disks := range table {
 		m.Groups[g] = topology.Group{Disks: disks, Moved: s.nextEpoch()}
 	}
 	return nil
+}
+
+// piecesPerSegment is what fittingStripe aims at. Pieces do not span segments, so fewer waste more.
+const piecesPerSegment = 8
+
+// fittingStripe returns the table's stripe size, or a smaller one if its pieces are longer than longest.
+func fittingStripe(t topology.Table, longest uint64) uint32 {
+	if uint64(t.PieceBytes()) <= longest {
+		return t.StripeBytes
+	}
+	for t.StripeBytes/2 >= stripeBytesMin {
+		// Stripes up to SmallMax would all get the code of small objects.
+		if piece := uint64(t.PieceBytes()); piece <= longest/piecesPerSegment || piece <= longest && t.StripeBytes/2 <= t.SmallMax {
+			break
+		}
+		t.StripeBytes /= 2
+	}
+	return t.StripeBytes
 }
 
 // layShards writes shards with new replicas on the hosts that are up.
