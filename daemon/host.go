@@ -201,7 +201,7 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 		return err
 	}
 	if h.machine.FS != nil {
-		h.state = statedir.Unwatched()
+		h.state = statedir.Reported(h.machine.Volume)
 	} else if h.state, err = statedir.Open(h.cfg.Dir, h.log); err != nil {
 		return err
 	} else {

@@ -11,6 +11,7 @@ import (
 	"ashlar/daemon/piece"
 	"ashlar/daemon/rollcall"
 	placement "ashlar/placement/client"
+	"ashlar/placement/health"
 )
 
 // Machine replaces what a host takes from the operating system, so that a simulation can run
@@ -28,6 +29,8 @@ type Machine struct {
 	OpenDisks func(DiskSet)
 	// Disks reports the state of every disk for a heartbeat.
 	Disks func() []placement.Disk
+	// Volume reports how full the volume of Config.Dir is. Nil: it never fills.
+	Volume func() health.Volume
 }
 
 // DiskLog is what a host needs of the log on a disk.

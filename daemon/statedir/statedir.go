@@ -39,6 +39,7 @@ type Dir struct {
 	path  string
 	log   *slog.Logger
 	usage atomic.Pointer[health.Volume]
+	ask   *func() health.Volume // set by Reported; a pointer keeps Dir comparable
 }
 
 // Open makes the directory if it is missing and looks at its volume.
@@ -61,6 +62,14 @@ func Unwatched() *Dir {
 	return d
 }
 
+// Reported returns a Dir whose usage a function tells. Without one it is Unwatched.
+func Reported(usage func() health.Volume) *Dir {
+	if usage == nil {
+		return Unwatched()
+	}
+	return &Dir{ask: &usage}
+}
+
 // Run looks at the volume until ctx ends.
 func (d *Dir) Run(ctx context.Context) {
 	tick := time.NewTicker(every)
@@ -78,7 +87,12 @@ func (d *Dir) Run(ctx context.Context) {
 }
 
 // Usage is how full the volume was a moment ago.
-func (d *Dir) Usage() health.Volume { return *d.usage.Load() }
+func (d *Dir) Usage() health.Volume {
+	if d.ask != nil {
+		return (*d.ask)()
+	}
+	return *d.usage.Load()
+}
 
 // Room returns why no new rows may be stored; nil if they may.
 func (d *Dir) Room() error {

@@ -79,7 +79,7 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 		return nil, err
 	}
 	if r.DryRun {
-		return nil, ErrDryRun
+		return &Report{Findings: *f}, ErrDryRun
 	}
 	if f.newerMap != nil {
 		if err := r.catchUp(ctx, f.newerMap); err != nil {

@@ -63,8 +63,11 @@ func (w *world) checkDelete(from *disk, key segment.Key) {
 	if w.log != nil {
 		w.log.Debug("SIMULATION: delete", "disk", from.name, "piece", key)
 	}
-	s := w.model.stripes[key.Stripe]
-	if s != nil && !slices.ContainsFunc(w.disks, func(d *disk) bool { return d != from && d.heldLately(key, verifiedFor) }) {
+	if slices.ContainsFunc(w.disks, func(d *disk) bool { return d != from && d.heldLately(key, verifiedFor) }) || key.Stripe.IsJournal() {
+		return
+	}
+	w.freed[key.Stripe.Write()] = fmt.Sprintf("%s deleted the last copy of piece %v at %v", from.name, key, time.Since(w.began).Round(time.Millisecond))
+	if s := w.model.stripes[key.Stripe]; s != nil {
 		w.failLocked(SafeDelete, "%s deletes piece %v of %v, and no other disk in service has it", from.name, key, s.of)
 	}
 }

@@ -52,6 +52,8 @@ type director struct {
 	// shardAtRisk: enough replicas of a shard were destroyed that it may be lost.
 	shardAtRisk bool
 	recovering  bool // the faults have ended
+	// ruined: a recovery has reported losses without bounds, so the model knows nothing any more.
+	ruined bool
 }
 
 type action struct {
@@ -73,6 +75,8 @@ type doubtKey struct {
 type doubtAge struct{ since, watched time.Time }
 
 func newDirector() director { return director{doubts: map[doubtKey]*doubtAge{}} }
+
+func (w *world) over() bool { return w.ruined || w.failed() }
 
 // after schedules a later part of the newest event.
 func (w *world) after(d time.Duration, do func()) {
@@ -101,12 +105,12 @@ func (w *world) hurry(d time.Duration) {
 func (w *world) pass(d time.Duration) { w.passUntil(d, func() bool { return false }) }
 
 func (w *world) passUntil(d time.Duration, enough func() bool) {
-	for end := time.Now().Add(d); !w.failed(); {
-		for len(w.pending) > 0 && !w.pending[0].at.After(time.Now()) {
+	for end := time.Now().Add(d); !w.over(); {
+		for len(w.pending) > 0 && !w.over() && !w.pending[0].at.After(time.Now()) {
 			w.runPending()
 		}
 		left := time.Until(end)
-		if left <= 0 || enough() {
+		if left <= 0 || enough() || w.over() {
 			return
 		}
 		if len(w.pending) > 0 {

@@ -21,6 +21,8 @@ const (
 	// recordOverhead is what the capacity report expects a piece to need besides its data.
 	recordOverhead = 2048
 	segmentBytes   = 16 * ashlar.KiB
+	// journalReserve is what a full disk still takes of the journal's changes.
+	journalReserve = segmentBytes / 2
 )
 
 // disk is a device with its log, as a map of pieces. world.mu guards it.
@@ -35,10 +37,14 @@ type disk struct {
 	sequence uint64
 
 	failed    int       // the number of events that keep it out of service
+	crammed   int       // the number of events that leave it no space, not even the journal's reserve
+	stalled   int       // the number of events that make it fail the journal's writes
 	destroyed bool      // it never serves again
 	replaced  bool      // the operator has claimed another in its place
 	hung      time.Time // since when; zero if it responds
 	late      []*segment.Record
+	// forgetsSince: copies of pieces that are older are acknowledged, but not stored.
+	forgetsSince time.Time
 	// lost has when the simulation took a piece away: whoever verified it just before is not to blame.
 	lost map[segment.Key]time.Time
 
@@ -52,13 +58,24 @@ func (d *disk) put(r *segment.Record) {
 	d.used += space(r)
 }
 
-// space is what a piece takes. The disks are sized for a few objects, so the journal is not counted.
+// space is what a piece takes. The journal's pieces have short keys.
 func space(r *segment.Record) int64 {
 	if r.Stripe.IsJournal() {
-		return 0
+		return int64(len(r.Data))
 	}
 	return int64(len(r.Data)) + recordOverhead
 }
+
+// fits follows the segment log, which keeps some space for the first stripe of a journal record.
+func (d *disk) fits(r *segment.Record, capacity int64) bool {
+	if r.Stripe.IsJournal() && r.Owner.Offset == 0 {
+		capacity += journalReserve
+	}
+	return d.crammed == 0 && d.used+space(r) <= capacity
+}
+
+// isCopy tells a piece that is moved or rebuilt from a new one.
+func isCopy(written time.Time) bool { return time.Since(written) > time.Second }
 
 func (d *disk) drop(key segment.Key) {
 	if old := d.pieces[key]; old != nil {
@@ -92,9 +109,10 @@ type diskLog struct {
 }
 
 var (
-	errClosed = ashlar.E("disk", "", ashlar.Unavailable, errors.New("the log is closed"))
-	errHung   = ashlar.E("disk", "", ashlar.Unavailable, errors.New("the device does not respond"))
-	errAbsent = ashlar.E("disk", "", ashlar.NotFound, nil)
+	errClosed  = ashlar.E("disk", "", ashlar.Unavailable, errors.New("the log is closed"))
+	errHung    = ashlar.E("disk", "", ashlar.Unavailable, errors.New("the device does not respond"))
+	errStalled = ashlar.E("disk", "", ashlar.Unavailable, errors.New("the journal's write fails"))
+	errAbsent  = ashlar.E("disk", "", ashlar.NotFound, nil)
 )
 
 // access runs do under world.mu once the device responds.
@@ -118,12 +136,18 @@ func (l *diskLog) access(ctx context.Context, do func() error) error {
 func (l *diskLog) Append(ctx context.Context, rec *segment.Record) error {
 	r := *rec
 	r.Data = bytes.Clone(rec.Data)
-	if time.Since(r.Written) > time.Second {
+	if isCopy(r.Written) {
 		l.w.delay(ctx, l.w.shape.MoveDelay)
 	}
 	err := l.access(ctx, func() error {
-		if l.d.used+space(&r) > l.w.diskBytes {
+		switch journal := r.Stripe.IsJournal(); {
+		case !l.d.fits(&r, l.w.diskBytes):
+			l.w.journalWasFull = l.w.journalWasFull || journal
 			return ashlar.E("disk", l.d.name, ashlar.Full, nil)
+		case journal && l.d.stalled > 0:
+			return errStalled
+		case l.w.model.stripes[r.Stripe] != nil && r.Written.Before(l.d.forgetsSince):
+			return nil
 		}
 		if l.w.reject != nil {
 			if err := l.w.reject(&r); err != nil {
@@ -233,9 +257,13 @@ func compareKeys(a, b segment.Key) int {
 
 // report is what the heartbeat says of the disk.
 func (d *disk) report(capacity int64) placement.Disk {
-	free := uint32(max(0, capacity-d.used) / segmentBytes)
+	used := min(d.used, capacity)
+	if d.crammed > 0 {
+		used = capacity
+	}
+	free := uint32((capacity - used) / segmentBytes)
 	r := placement.Disk{
-		ID: d.id, Name: d.name, CapacityBytes: uint64(capacity), UsedBytes: uint64(d.used), Sequence: d.sequence,
+		ID: d.id, Name: d.name, CapacityBytes: uint64(capacity), UsedBytes: uint64(used), Sequence: d.sequence,
 		FreeSegments: free, Room: health.DiskRoom{Segments: free, SegmentBytes: segmentBytes},
 	}
 	if d.log == nil || d.log.suspended {

@@ -34,6 +34,15 @@ var kinds = []struct {
 	{"one-way-cut", 2, (*world).oneWayCut},
 	{"gateway-cut", 1, (*world).gatewayCut},
 	{"leader-lost", 2, (*world).leaderLost},
+	{"lost-replies", 3, (*world).lostReplies},
+	{"copies-dropped", 4, (*world).copiesDropped},
+	{"disks-full", 3, (*world).disksFull},
+	{"journal-stalls", 5, (*world).journalStalls},
+	{"state-full", 3, (*world).stateFull},
+	{"recover-shard", 4, (*world).loseShard},
+	{"states-go-back", 4, (*world).statesGoBack},
+	{"state-rots", 2, (*world).stateRots},
+	{"backup", 3, (*world).backUp},
 	{"add-host", 2, (*world).growHost},
 	{"add-disk", 2, (*world).growDisk},
 	{"plan-apply", 3, (*world).planApply},
@@ -108,14 +117,14 @@ func (w *world) apply(e Event) {
 // choose returns up to Count of all, those first that are preferred if the event says so.
 func choose[T any](c choice, all []T, preferred func(T) bool) []T {
 	c.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-	if i := slices.IndexFunc(all, preferred); c.Moving && i > 0 {
+	if i := slices.IndexFunc(all, preferred); (c.Moving || c.At != "") && i > 0 {
 		all[0], all[i] = all[i], all[0]
 	}
 	return all[:min(c.Count, len(all))]
 }
 
 func (w *world) chooseDisks(c choice) []*disk {
-	return choose(c, slices.DeleteFunc(slices.Clone(w.disks), func(d *disk) bool { return d.destroyed }), w.moving)
+	return choose(c, w.existingDisks(), w.moving)
 }
 
 func (w *world) chooseHosts(c choice) []*host {
@@ -126,8 +135,12 @@ func (w *world) existingHosts() []*host {
 	return slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool { return h.destroyed })
 }
 
-// moving reports whether the disk is the source or the target of a move.
+// moving reports whether the disk is the source or the target of a move, or its host holds the
+// call that the event is aimed at.
 func (w *world) moving(d *disk) bool {
+	if h := w.trapped(); h != nil {
+		return d.host == h
+	}
 	m := w.operator.Map()
 	known, n := m.DiskByID(d.id)
 	return known != nil && slices.ContainsFunc(m.Groups, func(g topology.Group) bool {

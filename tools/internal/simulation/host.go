@@ -15,9 +15,12 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/trash"
 	placement "ashlar/placement/client"
+	"ashlar/placement/health"
 	"ashlar/s3gw/store"
 	"ashlar/segment"
 )
+
+const stateDir = "/state"
 
 // restartPause is how long the service manager waits after a failed start.
 const restartPause = 2 * time.Second
@@ -31,6 +34,8 @@ type host struct {
 	pacer *pacer
 
 	down      int  // the number of events that keep it switched off
+	full      int  // the number of events that keep its state directory full
+	rotten    bool // its metadata store is damaged, which it may not have noticed
 	destroyed bool // it never runs again
 	run       *process
 	ended     chan struct{} // closed when the last process has ended
@@ -155,7 +160,7 @@ func (w *world) serve(ctx context.Context, h *host, p *process, d *daemon.Host) 
 
 func (h *host) config() daemon.Config {
 	return daemon.Config{
-		Name: h.name, Zone: h.zone, Dir: "/state", Listen: h.name + ":1", ListenRPC: h.name + ":2",
+		Name: h.name, Zone: h.zone, Dir: stateDir, Listen: h.name + ":1", ListenRPC: h.name + ":2",
 		Placement: []string{quorumAddr}, Disks: []string{"auto"}, Engine: "pread",
 		BufferBytes: 64 * ashlar.MiB, MetadataCache: ashlar.MiB, NoReadCache: true,
 	}
@@ -167,6 +172,7 @@ func (w *world) options(h *host, p *process, state vfs.FS) daemon.Options {
 		Machine: &daemon.Machine{
 			FS: state, Pebble: tunePebble, Hosts: w.dialer(p),
 			Placement: func(string) grpc.ClientConnInterface { return &quorumConn{w, p} },
+			Volume:    func() health.Volume { return w.volume(h) },
 			OpenDisks: func(set daemon.DiskSet) {
 				w.change(func() { p.disks = &set })
 				w.syncDisks(h)

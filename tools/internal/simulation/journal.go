@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -12,7 +11,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
-	"ashlar/daemon/meta/backup"
 	"ashlar/placement/health"
 	"ashlar/tools/internal/journalread"
 	"ashlar/tools/internal/recovery"
@@ -65,8 +63,7 @@ const disasterEvery = 4
 // quorum, and recovers from the journal on all disks but m. Every response must still be true.
 func (w *world) loseAllMetadata() {
 	m := w.operator.Map()
-	running := slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool { return !h.runs() })
-	if len(running) < w.shape.Hosts { // a restore waits for as many as the cluster was formed with
+	if !w.restorable() {
 		return
 	}
 	w.setPace(fullPace, time.Time{})
@@ -77,12 +74,7 @@ func (w *world) loseAllMetadata() {
 	time.Sleep(health.JournalLagMax)
 	w.note("all metadata is lost")
 	w.change(func() { w.count("loss of all metadata", nil) })
-	w.depose()
-	for _, h := range running {
-		w.crash(h, 0)
-		w.change(func() { h.state = vfs.NewCrashableMem() })
-	}
-	w.quorum.store.erase()
+	w.eraseMetadata()
 	missing := w.weakestStripe()
 	for _, i := range r.Perm(len(w.disks)) {
 		if !slices.Contains(missing, w.disks[i]) {
@@ -101,19 +93,12 @@ func (w *world) loseAllMetadata() {
 		err = found.WriteBackup(ctx, &stream)
 	}
 	if err == nil {
-		w.elect()
-		time.Sleep(time.Second)
-		open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(stream.Bytes())), nil }
-		_, err = backup.Restore(ctx, w.operator, w.registry.Shards, open, func() error {
-			for _, h := range running {
-				w.start(h)
-			}
-			return nil
-		})
+		err = w.restore(ctx, stream.Bytes())
 	}
 	if err != nil {
 		w.fail(Disaster, "without %v: %v", missing, err)
 	}
+	w.insistOnRows()
 	for _, o := range w.model.objects {
 		if !w.failed() {
 			w.insist(Disaster, "GET "+o.String(), func() error { return w.get(o) })

@@ -30,6 +30,7 @@ type node struct {
 	dark    int      // the number of events that make it drop all packets
 	hung    int      // the number of events that keep its process from running
 	older   bool     // its heartbeats report the feature level of version 2
+	flaky   int      // the number of events that make it lose some of its responses
 }
 
 // cut drops the requests from some nodes to others, and the responses too if it is lossy.
@@ -77,10 +78,15 @@ func (w *world) exchange(ctx context.Context, from *process, to *node, do func(*
 	switch {
 	case !w.await(ctx, callMax, func() bool { return from.dead || w.passes(to, from.at, true) && to.dark == 0 }):
 		return errTimeout
-	case server.dead || from.dead:
+	case server.dead || from.dead || w.losesReply(from.at, to):
 		return errRefused
 	}
 	return err
+}
+
+// losesReply reports whether a connection breaks between a request and its response.
+func (w *world) losesReply(from, to *node) bool {
+	return to.flaky > 0 && from != to && from.name != operatorName && w.rand.IntN(3) == 0
 }
 
 // conn is the connection from a process to a host.
@@ -94,6 +100,7 @@ type conn struct {
 var (
 	_ wire.Counter = (*conn)(nil)
 	_ wire.Checker = (*conn)(nil)
+	_ wire.Backups = (*conn)(nil)
 )
 
 func (w *world) dialer(from *process) client.Dialer {
@@ -134,7 +141,11 @@ func returning[T any](ctx context.Context, via func(context.Context, func(*daemo
 }
 
 func (c *conn) PutPiece(ctx context.Context, p *wire.Piece) error {
-	return c.http(ctx, func(h *daemon.Host) error { return h.PutPiece(ctx, p) })
+	moment := pieceStored
+	if isCopy(p.Written) {
+		moment = pieceCopied
+	}
+	return c.http(ctx, func(h *daemon.Host) error { return c.reach(ctx, h.PutPiece(ctx, p), nil, moment) })
 }
 
 func (c *conn) GetPiece(ctx context.Context, r wire.PieceRange, dst []byte) error {
@@ -228,7 +239,17 @@ func (c *conn) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequ
 }
 
 func (c *conn) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
-	return c.rpc(ctx, func(h *daemon.Host) error { return h.Commit(ctx, shard, txn) })
+	before, after := momentsOf(txn)
+	return c.rpc(ctx, func(h *daemon.Host) error {
+		if err := c.reach(ctx, nil, txn, before...); err != nil {
+			return err
+		}
+		return c.reach(ctx, h.Commit(ctx, shard, txn), txn, after...)
+	})
+}
+
+func (c *conn) Backup(ctx context.Context, req wire.BackupRequest) (wire.BackupReply, error) {
+	return returning(ctx, c.rpc, func(h *daemon.Host) (wire.BackupReply, error) { return h.Backup(ctx, req) })
 }
 
 func (c *conn) GetAt(ctx context.Context, shard ashlar.ShardID, key []byte, at meta.At) (row meta.Row, seen meta.Seen, err error) {
@@ -242,7 +263,7 @@ func (c *conn) ScanAt(ctx context.Context, shard ashlar.ShardID, req meta.ScanRe
 }
 
 func (c *conn) InstallSnapshot(ctx context.Context, chunk *wire.SnapshotChunk) error {
-	return c.rpc(ctx, func(h *daemon.Host) error { return h.InstallSnapshot(ctx, chunk) })
+	return c.rpc(ctx, func(h *daemon.Host) error { return c.reach(ctx, h.InstallSnapshot(ctx, chunk), nil, snapshotSent) })
 }
 
 // Deliver needs no response, and loses what meets a cut.

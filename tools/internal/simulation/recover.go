@@ -23,8 +23,11 @@ const (
 
 // recover ends all faults, does what an operator would, and checks the outcome.
 func (w *world) recover() {
-	for len(w.pending) > 0 && !w.failed() {
+	for len(w.pending) > 0 && !w.over() {
 		w.runPending()
+	}
+	if w.over() {
+		return
 	}
 	w.note("all faults end")
 	w.pulls, w.recovering = nil, true
@@ -37,9 +40,11 @@ func (w *world) recover() {
 		}
 	}
 	if !w.awaitHealthy() {
-		w.stayUnavailable()
-		return
+		if w.stayUnavailable(); w.failed() || !w.recoverShards() || !w.awaitHealthy() {
+			return
+		}
 	}
+	w.insistOnRows()
 	w.checkReads(len(w.model.objects))
 	w.resolveDoubts()
 	w.finishRewrites()
@@ -80,7 +85,7 @@ func (w *world) raised(code string) bool {
 func (w *world) trouble() string {
 	var codes []string
 	for _, c := range w.status.Codes {
-		if !c.Note && c.Code != health.BackupOld { // the simulated operator takes no backups
+		if !c.Note && c.Code != health.BackupOld { // the simulated operator takes few backups
 			codes = append(codes, c.Code+": "+c.Summary)
 		}
 	}
@@ -90,6 +95,9 @@ func (w *world) trouble() string {
 	}
 	if w.operator.Map().Settings.MovesPaused {
 		return "moves are paused"
+	}
+	if !w.operator.Map().Restore.Created.IsZero() {
+		return "pieces without a row are kept"
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -120,10 +128,16 @@ func (w *world) operate() {
 	if w.raised(health.DiskUnused) || w.raised(health.LayoutBroken) {
 		w.spread()
 	}
-	if w.raised(health.Full) || w.raised(health.NearFull) || w.raised(health.DiskFull) || w.raised(health.GroupsNoDisk) || w.raised(health.MovesStalled) {
+	if w.raised(health.Full) || w.raised(health.NearFull) || w.raised(health.DiskFull) || w.raised(health.GroupsNoDisk) || w.raised(health.MovesStalled) || w.raised(health.JournalBehind) {
 		w.enlarge()
 	}
+	if len(w.status.UnreadableObjects) > 0 {
+		_ = w.checkRows() // before the evidence is deleted; it is repeated when the cluster is healthy
+	}
 	w.deleteLost()
+	if kept := w.operator.Map().Restore; !kept.Created.IsZero() && w.status.Verdict == health.Healthy {
+		_ = w.operator.Release(w.ctx, kept.Backup) // the next round tries again
+	}
 }
 
 // enlarge gives all disks the space that they lack.

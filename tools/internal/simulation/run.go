@@ -74,8 +74,12 @@ func (w *world) play(s Scenario) {
 	w.populate()
 	for _, e := range s.Events {
 		r := rand.New(rand.NewPCG(e.Pick, 1))
+		if e.At != "" {
+			w.applyAt(r, e)
+			continue
+		}
 		lead := min(e.After, 4*w.shape.DiskDelay)
-		if w.passUntil(e.After-lead, w.moveBegins(e)); w.failed() {
+		if w.passUntil(e.After-lead, w.moveBegins(e)); w.over() {
 			return
 		}
 		w.requests(r, e.Requests/2, lead)
@@ -83,7 +87,7 @@ func (w *world) play(s Scenario) {
 		w.apply(e)
 		w.requests(r, e.Requests-e.Requests/2, oneOf(r, time.Second, 2*eventPace))
 	}
-	if w.pass(s.Tail); !w.failed() {
+	if w.pass(s.Tail); !w.over() {
 		w.recover()
 	}
 }

@@ -50,6 +50,8 @@ type Event struct {
 	Moving bool
 	// Requests is the number of client requests around the event.
 	Requests int
+	// At, if set, replaces After: the event happens while a call is held at that moment.
+	At Moment
 }
 
 func oneOf[T any](r *rand.Rand, all ...T) T { return all[r.IntN(len(all))] }
@@ -69,10 +71,10 @@ func Generate(seed uint64) Scenario {
 		events += 10 + r.IntN(20)
 	}
 	for range events {
-		s.Events = append(s.Events, Event{
+		s.Events = append(s.Events, aim(r, Event{
 			Kind: oneOf(r, kinds...), After: randomSpan(r), For: randomSpan(r), Count: oneOf(r, 1, 1, 1, 1, 1, 1, 2, 2, 3, 3),
 			Pick: r.Uint64(), Moving: r.IntN(2) == 0, Requests: oneOf(r, 0, 2, 4, 8),
-		})
+		})...)
 	}
 	s.Tail = randomSpan(r)
 	addClients(r, &s)
@@ -135,7 +137,11 @@ func (s Scenario) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d: %v, clients %+v\n", s.Seed, s.Shape, s.Shape.Clients)
 	for _, e := range s.Events {
-		fmt.Fprintf(&b, "  after %v: %s (count %d, for %v, %d requests)\n", e.After, e.Kind, e.Count, e.For, e.Requests)
+		when := fmt.Sprint("after ", e.After)
+		if e.At != "" {
+			when = "when " + string(e.At)
+		}
+		fmt.Fprintf(&b, "  %s: %s (count %d, for %v, %d requests)\n", when, e.Kind, e.Count, e.For, e.Requests)
 	}
 	fmt.Fprintf(&b, "  after %v: all faults end\n", s.Tail)
 	return b.String()

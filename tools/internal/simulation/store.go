@@ -71,9 +71,16 @@ func (s *memoryStore) Compact(context.Context, *pb.CompactionRequest, ...grpc.Ca
 	return &pb.CompactionResponse{}, nil
 }
 
-// erase removes everything.
-func (s *memoryStore) erase() {
+// revert replaces all keys.
+func (s *memoryStore) revert(keys map[string]*mvccpb.KeyValue) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.keys = nil
+	s.keys = keys
+}
+
+// snapshot returns the keys. Their values are never changed in place.
+func (s *memoryStore) snapshot() map[string]*mvccpb.KeyValue {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.keys)
 }

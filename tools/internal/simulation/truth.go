@@ -141,7 +141,8 @@ func (w *world) spareRange(m *topology.Map, sh *topology.Shard, counts func(*hos
 func (w *world) metadata(m *topology.Map, counts func(*host) bool) (least, most int) {
 	least, most = len(w.hosts), len(w.hosts)
 	for i := range m.Shards {
-		a, b := w.spareRange(m, &m.Shards[i], counts)
+		a, _ := w.spareRange(m, &m.Shards[i], func(h *host) bool { return counts(h) && !h.rotten })
+		_, b := w.spareRange(m, &m.Shards[i], counts)
 		least, most = min(least, a), min(most, b)
 	}
 	return least, most
@@ -159,6 +160,6 @@ func (h *host) exists() bool { return !h.destroyed }
 // it has others.
 func (w *world) connected() bool {
 	return (len(w.cuts) == 0 || len(w.cuts) == 1 && w.bypassable(w.cuts[0])) && w.quorum.down == 0 &&
-		!slices.ContainsFunc(w.hosts, func(h *host) bool { return h.hung > 0 }) &&
-		!slices.ContainsFunc(w.disks, func(d *disk) bool { return d.serves() && !d.hung.IsZero() && !d.log.suspended })
+		!slices.ContainsFunc(w.hosts, func(h *host) bool { return h.hung > 0 || h.flaky > 0 }) &&
+		!slices.ContainsFunc(w.disks, func(d *disk) bool { return d.serves() && (d.stalled > 0 || !d.hung.IsZero() && !d.log.suspended) })
 }

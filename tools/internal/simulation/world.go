@@ -19,6 +19,8 @@ import (
 	"ashlar/segment"
 )
 
+const operatorName = "operator"
+
 // world is one simulated cluster. The goroutine of Run directs it: it alone applies events and
 // runs the checks.
 type world struct {
@@ -31,13 +33,14 @@ type world struct {
 	began     time.Time
 
 	// operator sends the commands and asks for the status. No cut affects it.
-	operator     *placement.Client
-	gateway      node
-	gatewayPacer *pacer
-	s3           *store.Store
-	registry     *client.Hosts
-	rows         meta.Store // as the gateway reaches them
-	rewrites     *rewrites  // nil until an event needs it
+	operator       *placement.Client
+	operatorsHosts *client.Hosts
+	gateway        node
+	gatewayPacer   *pacer
+	s3             *store.Store
+	registry       *client.Hosts
+	rows           meta.Store // as the gateway reaches them
+	rewrites       *rewrites  // nil until an event needs it
 
 	// mu guards the state of everything that is simulated. It is never held during a call
 	// of the product, nor while waiting.
@@ -49,9 +52,14 @@ type world struct {
 	disks   []*disk
 	cuts    []*cut
 	// wiped has the metadata replicas whose state the simulation has destroyed.
-	wiped  map[ashlar.ReplicaID]bool
-	model  model
-	result Result
+	wiped map[ashlar.ReplicaID]bool
+	// freed has the uploads of which the cluster has deleted the last copy of a piece.
+	freed map[ashlar.WriteID]string
+	// journalWasFull: the trash may have been freed without the journal.
+	journalWasFull bool
+	trap           *trap
+	model          model
+	result         Result
 
 	director
 	users
@@ -63,7 +71,7 @@ func newWorld(s Scenario, log *slog.Logger) (*world, func()) {
 	w := &world{
 		shape: s.Shape, diskBytes: diskBytes(s.Shape), log: log, ctx: ctx, began: time.Now(),
 		gateway: node{name: "gateway"}, gatewayPacer: newPacer(slowedOnHost), changed: make(chan struct{}),
-		rand: rand.New(rand.NewPCG(s.Seed, 1)), wiped: map[ashlar.ReplicaID]bool{}, model: newModel(),
+		rand: rand.New(rand.NewPCG(s.Seed, 1)), wiped: map[ashlar.ReplicaID]bool{}, freed: map[ashlar.WriteID]string{}, model: newModel(),
 		result: Result{Seed: s.Seed, Counts: newCounts()}, director: newDirector(),
 	}
 	w.quorum.name, w.quorum.pacer = quorumName, newPacer(slowedOnLeader)
@@ -71,7 +79,9 @@ func newWorld(s Scenario, log *slog.Logger) (*world, func()) {
 	for i := range s.Shape.Hosts {
 		w.addHost(string(rune('a'+i%s.Shape.Zones)), s.Shape.Disks)
 	}
-	w.operator = w.follow(&process{at: &node{name: "operator"}}, health.Service{})
+	operator := &process{at: &node{name: operatorName}}
+	w.operator = w.follow(operator, health.Service{})
+	w.operatorsHosts = client.NewHosts(w.operator.Map).Through(ashlar.WithPacer(ctx, w.gatewayPacer), w.dialer(operator))
 	kill, free := w.startGateways()
 	return w, func() {
 		for _, h := range w.hosts {
@@ -83,6 +93,7 @@ func newWorld(s Scenario, log *slog.Logger) (*world, func()) {
 		w.wg.Wait()
 		w.clients.Wait()
 		free()
+		w.operatorsHosts.Close()
 	}
 }
 
@@ -102,7 +113,7 @@ func (w *world) follow(p *process, self health.Service) *placement.Client {
 func diskBytes(s Shape) int64 {
 	perObject := int64(s.Large.Pieces()) * (stripeBytes/int64(s.Large.K) + recordOverhead) * 5 / 4
 	n := int64(s.Objects) * perObject / int64(s.Hosts*s.Disks) * 100 / int64(s.Fill)
-	return (n/segmentBytes + 2) * segmentBytes
+	return (n/segmentBytes + 4) * segmentBytes // two are for the journal
 }
 
 func (w *world) hostNamed(name string) *host {

@@ -1,0 +1,191 @@
+package simulation
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"ashlar/daemon/meta/backup"
+	"ashlar/tools/internal/recovery"
+)
+
+// Backups, restores and `ashlar recover`, while clients send requests. The model forgets only what
+// the command says may be missing.
+
+// commandMax bounds a restore or a recovery.
+const commandMax = 10 * time.Minute
+
+// intact reports whether every machine runs and can be reached, as the manual asks before a recovery.
+func (w *world) intact() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.connected() && len(w.cuts) == 0 && !slices.ContainsFunc(w.hosts, func(h *host) bool { return h.exists() && (!h.runs() || h.full > 0) })
+}
+
+// loseShard erases the state directories of most or all replicas of a shard, and recovers it.
+func (w *world) loseShard(c choice) string {
+	m := w.operator.Map()
+	if !w.intact() || !m.Formed() {
+		return ""
+	}
+	var hosts []*host
+	for _, r := range m.Shards[c.IntN(len(m.Shards))].All() {
+		if h := w.hostNamed(m.Host(r.Host).Name); h.exists() && !slices.Contains(hosts, h) {
+			hosts = append(hosts, h)
+		}
+	}
+	c.Count = max(c.Count, oneOf(c.Rand, len(hosts), len(hosts)/2+1))
+	hosts = choose(c, hosts, func(h *host) bool { return h == w.trapped() })
+	if len(hosts) == 0 {
+		return ""
+	}
+	w.note("the state directories of %s are lost", names(hosts))
+	for _, h := range hosts {
+		w.crash(h, 0)
+		w.change(func() { h.state = vfs.NewCrashableMem(); w.wipe(h) })
+	}
+	w.disarm()
+	for _, h := range hosts {
+		w.start(h)
+	}
+	w.requests(c.Rand, 4, 3*eventPace)
+	w.setPace(fullPace, time.Time{})
+	time.Sleep(2 * step)
+	w.recoverShards()
+	return names(hosts)
+}
+
+// recoverShards runs `ashlar recover --dry-run`, and then the recovery. It reports whether that has
+// ended, with a loss that the model can follow.
+func (w *world) recoverShards() bool {
+	dir := filepath.Join(os.TempDir(), fmt.Sprint("ashlar-simulation-", os.Getpid())) // a random name would depend on the seed
+	defer os.RemoveAll(dir)
+	w.disturb()
+	defer w.disturb()
+	ctx, cancel := context.WithTimeout(w.ctx, commandMax)
+	defer cancel()
+	command := func(dry bool) (*recovery.Report, error) {
+		run := &recovery.Run{
+			Place: w.operator, Hosts: w.operatorsHosts, WorkDir: dir, StartHosts: func() error { return nil },
+			Out: io.Discard, DryRun: dry, AcceptDataLoss: true,
+		}
+		return run.Recover(ctx, nil)
+	}
+	plan, err := command(true)
+	if errors.Is(err, recovery.ErrDryRun) && w.believe(plan) {
+		var report *recovery.Report
+		if report, err = command(false); err != nil {
+			report = plan
+		}
+		w.believe(report)
+	}
+	w.note("ashlar recover: %v", cmp.Or[any](err, "done"))
+	w.change(func() { w.count("recovery of shards", err) })
+	if err != nil && w.recovering && !w.ruined {
+		w.fail(Recovery, "ashlar recover fails after the last fault: %v", err)
+	}
+	return err == nil && !w.ruined
+}
+
+// believe lets the model forget what a report says may be missing, and nothing else.
+func (w *world) believe(report *recovery.Report) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	since := time.Now()
+	for _, sh := range report.Shards {
+		switch {
+		case sh.Exact:
+			w.noteLocked("shard %d lacks nothing", sh.Shard)
+		case sh.Damaged || sh.Until.IsZero():
+			w.noteLocked("shard %d may lack anything", sh.Shard)
+			w.ruined = true
+		case sh.Until.Before(since):
+			w.noteLocked("shard %d (%s) is complete up to %v", sh.Shard, sh.Source, sh.Until.Sub(w.began))
+			since = sh.Until
+		}
+	}
+	if w.journalWasFull {
+		clear(w.freed)
+	}
+	w.mayForget(since)
+	return !w.ruined
+}
+
+// backUp takes a backup, and often restores it while the trash still has everything in it.
+func (w *world) backUp(c choice) string {
+	ctx, cancel := context.WithTimeout(w.ctx, requestTimeout)
+	defer cancel()
+	w.requests(c.Rand, 4, 10*w.shape.DiskDelay)
+	var stream bytes.Buffer
+	began := time.Now()
+	info, err := backup.Create(ctx, backup.Cluster{Maps: w.operator.Map, Dial: w.operatorsHosts.Shards}, &stream)
+	if err != nil {
+		return ""
+	}
+	if c.IntN(4) > 0 {
+		w.after(c.For%(trashGrace/2), func() {
+			if time.Since(began) < trashGrace/2 && w.intact() && w.restorable() {
+				w.restoreBackup(c, stream.Bytes(), began)
+			}
+		})
+	}
+	return fmt.Sprintf("%d rows", info.Rows)
+}
+
+func (w *world) restoreBackup(c choice, stream []byte, taken time.Time) {
+	w.note("the backup is restored")
+	ctx, cancel := context.WithTimeout(w.ctx, commandMax)
+	defer cancel()
+	w.requests(c.Rand, 4, eventPace)
+	time.Sleep(10 * w.shape.DiskDelay)
+	w.eraseMetadata()
+	w.change(func() { w.mayForget(taken) })
+	err := w.restore(ctx, stream)
+	w.change(func() { w.mayForget(taken); w.count("restore of a backup", err) })
+	if err != nil {
+		w.fail(Disaster, "the restore fails: %v", err)
+	}
+}
+
+// restorable reports whether there are as many hosts and disks as the cluster was formed with. A
+// restore waits for them.
+func (w *world) restorable() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	hosts := slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool { return !h.runs() })
+	disks := slices.DeleteFunc(slices.Clone(w.disks), func(d *disk) bool { return !d.serves() })
+	return len(hosts) >= w.shape.Hosts && len(disks) >= w.shape.Hosts*w.shape.Disks
+}
+
+// eraseMetadata cuts the power, and erases every state directory and the placement quorum.
+func (w *world) eraseMetadata() {
+	w.depose()
+	for _, h := range w.existingHosts() {
+		w.crash(h, 0)
+		w.change(func() { h.state = vfs.NewCrashableMem() })
+	}
+	w.quorum.store.revert(nil)
+}
+
+// restore is `ashlar restore` after eraseMetadata.
+func (w *world) restore(ctx context.Context, stream []byte) error {
+	w.elect()
+	time.Sleep(time.Second)
+	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(stream)), nil }
+	_, err := backup.Restore(ctx, w.operator, w.operatorsHosts.Shards, open, func() error {
+		for _, h := range w.hosts {
+			w.start(h)
+		}
+		return nil
+	})
+	return err
+}

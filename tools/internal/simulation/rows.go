@@ -1,0 +1,49 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+
+	"ashlar/s3gw/store"
+)
+
+// checkRows requires that no version refers to an upload of which the cluster has deleted a piece.
+// Unlike the model, it covers what was never acknowledged, and what a recovery has brought back.
+func (w *world) checkRows() error {
+	ctx, cancel := context.WithTimeout(w.ctx, requestTimeout)
+	defer cancel()
+	buckets, _, err := w.s3.ListBuckets(ctx, account, "", "", store.ListMax)
+	for _, b := range buckets {
+		page, failed := w.s3.ListVersions(ctx, store.VersionsRequest{Bucket: b.Name, Max: store.ListMax})
+		err = errors.Join(err, failed)
+		for _, v := range page.Objects {
+			if !v.DeleteMarker {
+				err = errors.Join(err, w.checkRow(b.Name, v))
+			}
+		}
+	}
+	return err
+}
+
+func (w *world) checkRow(bucket string, v store.Object) error {
+	ctx, cancel := context.WithTimeout(w.ctx, requestTimeout)
+	defer cancel()
+	o, err := w.s3.HeadObject(ctx, bucket, v.Key, v.Version)
+	if errors.Is(err, store.ErrNoSuchKey) || errors.Is(err, store.ErrNoSuchVersion) {
+		return nil
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, x := range o.Extents {
+		if how, freed := w.freed[x.Write]; freed {
+			w.failLocked(SafeDelete, "%s/%s has a row, but %s", bucket, v.Key, how)
+		}
+	}
+	return err
+}
+
+func (w *world) insistOnRows() {
+	if !w.over() {
+		w.insist(Recovery, "reading all rows", w.checkRows)
+	}
+}

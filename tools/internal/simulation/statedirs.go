@@ -1,0 +1,149 @@
+package simulation
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"ashlar/tools/internal/recovery"
+)
+
+// State directories that rot, or all go back in time together. The data disks keep everything.
+
+// noticeMax is how long the hosts run before the operator acts.
+const noticeMax = 15 * time.Second
+
+// allDisksServe reports whether the journal is as complete for the daemons as it is on the disks.
+func (w *world) allDisksServe() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return !slices.ContainsFunc(w.disks, func(d *disk) bool { return d.exists() && !d.responds() })
+}
+
+// statesGoBack restores the system disks of all machines from images that were taken at one moment.
+func (w *world) statesGoBack(c choice) string {
+	images := map[*host]*vfs.MemFS{}
+	w.mu.Lock()
+	for _, h := range w.hosts {
+		images[h] = w.copyState(h, 0)
+	}
+	w.mu.Unlock()
+	quorum, taken := w.quorum.store.snapshot(), w.operator.Map()
+	w.requests(c.Rand, 6, time.Second)
+	due := time.Now().Add(eventPace)
+	w.after(eventPace+c.For%time.Hour, func() {
+		time.Sleep(time.Until(due)) // if the end of the run has brought this forward
+		if len(w.hosts) != len(images) || !w.intact() || !w.allDisksServe() || w.operator.Map().Restore.Run != taken.Restore.Run {
+			return
+		}
+		found, err := recovery.Examine(w.ctx, w.journal(), recovery.Options{FS: vfs.NewMem()})
+		if err != nil || len(found.Losses) > 0 {
+			return
+		}
+		w.note("all state directories go back")
+		w.depose()
+		for _, h := range w.existingHosts() {
+			w.crash(h, 0)
+			w.change(func() { h.state = images[h] })
+		}
+		w.believe(&recovery.Report{Findings: *found})
+		if w.operator.Map().Epoch == taken.Epoch {
+			w.quorum.store.revert(quorum)
+		}
+		w.elect()
+		for _, h := range w.hosts {
+			w.start(h)
+		}
+		w.believe(&recovery.Report{Findings: *found})
+		w.change(func() { w.count("rollback of all state directories", nil) })
+		w.shardAtRisk = true
+		w.serveUntilRecovered(c)
+	})
+	return "images are taken"
+}
+
+// serveUntilRecovered reads every object and sends other requests. The operator recovers the
+// shards within seconds, or after the days in which the garbage is collected.
+func (w *world) serveUntilRecovered(c choice) {
+	w.setPace(fullPace, time.Time{})
+	time.Sleep(eventPace)
+	w.requests(c.Rand, 4, eventPace)
+	w.mu.Lock()
+	objects := len(w.model.objects)
+	w.mu.Unlock()
+	for i := range objects {
+		if o := w.acquire(uint32(i)); o != nil {
+			w.clients.Go(func() {
+				defer w.release(o)
+				_ = w.get(o) // it may fail, but not with a 404
+			})
+		}
+	}
+	time.Sleep(noticeMax - eventPace)
+	for range oneOf(c.Rand, 0, 0, 0, garbageNaps) {
+		w.nap(napMax)
+		w.setPace(slowPace, time.Time{})
+		time.Sleep(afterNap)
+	}
+	if !w.over() {
+		w.recoverShards()
+	}
+}
+
+// stateRots damages a table of a host's metadata store. It may be read at once, or never.
+func (w *world) stateRots(c choice) string {
+	if !w.intact() {
+		return ""
+	}
+	c.Count = 1
+	h := w.chooseHosts(c)[0]
+	w.crash(h, 100)
+	w.start(h) // opening a store writes its log into a table
+	time.Sleep(step)
+	w.crash(h, 100)
+	w.mu.Lock()
+	name := rot(c, h.state)
+	h.rotten = h.rotten || name != ""
+	w.mu.Unlock()
+	w.start(h)
+	if name == "" {
+		return h.name + " restarts"
+	}
+	w.note("%s of %s is damaged", name, h.name)
+	w.shardAtRisk = true
+	w.serveUntilRecovered(c)
+	return h.name
+}
+
+// rot overwrites some bytes of the largest table of the metadata store, and returns its name.
+func rot(c choice, fs vfs.FS) string {
+	sizes := map[string]int64{}
+	dirs, _ := fs.List(stateDir) // a host that never started has none
+	for _, dir := range dirs {
+		files, _ := fs.List(fs.PathJoin(stateDir, dir))
+		for _, file := range files {
+			name := fs.PathJoin(stateDir, dir, file)
+			if info, err := fs.Stat(name); err == nil && strings.HasPrefix(dir, "meta") && !strings.Contains(dir, "damaged") && strings.HasSuffix(file, ".sst") {
+				sizes[name] = info.Size()
+			}
+		}
+	}
+	if len(sizes) == 0 {
+		return ""
+	}
+	name := slices.MaxFunc(slices.Sorted(maps.Keys(sizes)), func(a, b string) int { return int(sizes[a] - sizes[b]) })
+	f, err := fs.OpenReadWrite(name, vfs.WriteCategoryUnspecified)
+	if err == nil {
+		defer f.Close()
+		if _, err = f.WriteAt([]byte("rotten rotten"), c.Int64N(sizes[name]*3/4)); err == nil {
+			err = f.Sync()
+		}
+	}
+	if err != nil {
+		panic(err) // the file is in memory
+	}
+	return name
+}
