@@ -50,6 +50,9 @@ type cluster struct {
 }
 
 func newCluster(t *testing.T) *cluster {
+	if os.Geteuid() != 0 {
+		t.Skip("the disks are loop devices, which need root")
+	}
 	c := &cluster{
 		t: t, keys: clustertest.Config(t), program: devtest.Program(t), running: map[string]*exec.Cmd{},
 		network: fmt.Sprintf("127.%d.%d.", 1+rand.IntN(254), rand.IntN(256)),
