@@ -9,12 +9,12 @@ import (
 
 func TestDeleteMarkerDoesNotCancelADueTransition(t *testing.T) {
 	for _, c := range []struct {
-		name       string
-		moveAfter  int
-		days       []float64 // between the visits
-		suspend    bool
-		class      string
-		table      uint8
+		name      string
+		moveAfter int
+		days      []float64 // between the visits
+		suspend   bool
+		class     string
+		table     uint8
 	}{
 		{"both are due", 1, []float64{5}, false, "WARM", 1},
 		{"versioning is suspended", 1, []float64{5}, true, "WARM", 1},
