@@ -19,6 +19,7 @@ func TestRepeatedCalls(t *testing.T) {
 		}
 		return nil
 	}
+	c.overGRPC = true
 	c.startAll()
 	c.leaderOf(0)
 	store, ctx := c.store(), testCtx(t, 60*time.Second)
