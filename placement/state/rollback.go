@@ -85,6 +85,7 @@ func (s *Machine) catchUp(now time.Time, saved *topology.Map) error {
 	m := s.edit()
 	m.Settings, m.Tables, m.Groups = saved.Settings, saved.Tables, saved.Groups
 	m.PartitionsMoved = m.PartitionsMoved || saved.PartitionsMoved
+	m.Generation = max(m.Generation, saved.Generation)
 	m.NextHost, m.NextReplica = max(m.NextHost, saved.NextHost), max(m.NextReplica, saved.NextReplica)
 	for _, h := range saved.Hosts {
 		if at, known := slices.BinarySearchFunc(m.Hosts, h.ID, func(h topology.Host, id ashlar.HostID) int { return cmp.Compare(h.ID, id) }); !known {
