@@ -145,7 +145,8 @@ func (w *world) rotate(r *rand.Rand, kinds []string) {
 	k.rotations++
 	old, recoveries := k.kms, w.model.recoveries
 	w.mu.Unlock()
-	for _, e := range []store.Encryption{{Mode: store.SSES3}, {Mode: store.SSEKMS}, {Mode: store.SSEKMS, KeyID: old}} {
+	named := store.Encryption{Mode: store.SSEKMS, KeyID: old}
+	for _, e := range []store.Encryption{{Mode: store.SSES3}, {Mode: store.SSEKMS}, named, named} {
 		r := rand.New(rand.NewPCG(r.Uint64(), 0))
 		slow.Go(func() { w.putSlowly(r, &e, scanned.Done()) })
 	}
@@ -227,7 +228,7 @@ func (w *world) removeKeys(r *rand.Rand, names []string, recoveries int) {
 // putSlowly sends a PUT that ends at a random time, or soon after the rotation's scan.
 func (w *world) putSlowly(r *rand.Rand, e *store.Encryption, scanned <-chan struct{}) {
 	g, content := oneOf(r, w.gateways...), someContent(r)
-	most, after := oneOf(r, rewrapMax, rewrapMax, time.Duration(r.Int64N(int64(time.Minute)))), oneOf(r, 0, 0, 2*step, loadTime)
+	most, after := oneOf(r, rewrapMax, rewrapMax, rewrapMax, time.Duration(r.Int64N(int64(time.Minute)))), oneOf(r, 0, 0, 0, 2*step, loadTime)
 	b := newBody(content)
 	b.stall = func() {
 		select {
