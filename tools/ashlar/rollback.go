@@ -16,7 +16,8 @@ func shardAcceptRollbackCommand() *cobra.Command {
 		Short: "Continue a metadata shard from old copies of its replicas",
 		Long: `Continue a metadata shard from old copies of its replicas.
 
-Use it only if the status shows SHARDS_ROLLED_BACK and the newer state directories are gone.
+Use it only if the status names it, the newer state directories are gone, and "ashlar recover"
+cannot read the journal on the data disks.
 Every change after the copies were made is lost permanently. Objects written since then
 disappear, objects deleted since then are listed again, and objects that were rewritten or
 transitioned since then are unreadable. Their data is kept until "ashlar gc release".`,
