@@ -262,3 +262,26 @@ func TestMoveIsUndoneWhenItsTargetAndAnotherReplicaAreLost(t *testing.T) {
 		t.Errorf("replica %d still votes and should stay: %+v", stays, sh)
 	}
 }
+
+func TestLeaderThatCannotServeItsRowsIsReported(t *testing.T) {
+	for _, test := range []struct {
+		journal  health.Journal
+		codes    []string
+		accepted bool
+	}{
+		{health.Journal{State: health.JournalNewer}, []string{health.ShardsRolledBack, health.ShardsUnavailable}, true},
+		{health.Journal{State: health.JournalComparing, Error: "no response"}, []string{health.ShardsUnavailable}, true},
+		{health.Journal{State: health.JournalStoreDamaged}, []string{health.ShardsLost}, false},
+	} {
+		r := newShardRig(t, 1)
+		r.settle()
+		r.report.Journal = test.journal
+		r.hosts[0].Check = &health.Check{Leads: true, Epoch: r.s.Current().Epoch}
+		r.run(time.Second)
+		r.want(health.Unavailable, "unavailable", test.codes...)
+		_ = r.s.AcceptRollback(r.now, 0, ashlar.ID{1}) // the map shows what it did
+		if accepted := r.s.Map().Shards[0].Overridden != 0; accepted != test.accepted {
+			t.Errorf("%+v: the rollback is accepted: %t", test.journal, accepted)
+		}
+	}
+}
