@@ -201,6 +201,7 @@ func (h *Host) openPebble() error {
 	if h.cfg.Pebble != nil {
 		h.cfg.Pebble(opts)
 	}
+	pauseAfterDamage(opts)
 	db, err := pebble.Open(h.cfg.Dir, opts)
 	if err != nil {
 		h.cache.Unref()
