@@ -32,10 +32,10 @@ type host struct {
 	disks []*disk
 	state *vfs.MemFS
 	pacer *pacer
+	rots  []rot // damage to its metadata store, which it may not have noticed
 
 	down      int  // the number of events that keep it switched off
 	full      int  // the number of events that keep its state directory full
-	rotten    bool // its metadata store is damaged, which it may not have noticed
 	destroyed bool // it never runs again
 	run       *process
 	ended     chan struct{} // closed when the last process has ended

@@ -249,7 +249,14 @@ func (c *conn) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) 
 }
 
 func (c *conn) Backup(ctx context.Context, req wire.BackupRequest) (wire.BackupReply, error) {
-	return returning(ctx, c.rpc, func(h *daemon.Host) (wire.BackupReply, error) { return h.Backup(ctx, req) })
+	return returning(ctx, c.rpc, func(h *daemon.Host) (wire.BackupReply, error) {
+		reply, err := h.Backup(ctx, req)
+		if err == nil && req.Step == wire.BackupDiscard { // as daemon.Main does
+			c.w.crash(c.to, 100)
+			c.w.start(c.to)
+		}
+		return reply, err
+	})
 }
 
 func (c *conn) GetAt(ctx context.Context, shard ashlar.ShardID, key []byte, at meta.At) (row meta.Row, seen meta.Seen, err error) {

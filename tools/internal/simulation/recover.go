@@ -30,6 +30,7 @@ func (w *world) recover() {
 		return
 	}
 	w.note("all faults end")
+	w.endRot()
 	w.pulls, w.recovering = nil, true
 	w.disturb()
 	w.stopClients()
@@ -64,7 +65,7 @@ func (w *world) awaitHealthy() bool {
 		switch elapsed := time.Since(began); {
 		case trouble == "":
 			return true
-		case w.shardAtRisk && w.raised(health.ShardsUnavailable) && elapsed > time.Minute:
+		case w.shardAtRisk && (w.raised(health.ShardsUnavailable) || w.raised(health.ShardsLost)) && elapsed > time.Minute:
 			return false
 		case elapsed > recoveryMax:
 			w.fail(Recovery, "%v after the last fault, %s", recoveryMax, trouble)

@@ -1,7 +1,8 @@
 package simulation
 
 import (
-	"maps"
+	"bytes"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -105,8 +106,12 @@ func (w *world) stateRots(c choice) string {
 	time.Sleep(step)
 	w.crash(h, 100)
 	w.mu.Lock()
-	name := rot(c, h.state)
-	h.rotten = h.rotten || name != ""
+	name, size := largestTable(h.state)
+	if name != "" {
+		r := rot{name, c.Int64N(size * 3 / 4), nil}
+		r.was = r.replace(h.state, nil, rotten)
+		h.rots = append(h.rots, r)
+	}
 	w.mu.Unlock()
 	w.start(h)
 	if name == "" {
@@ -118,32 +123,60 @@ func (w *world) stateRots(c choice) string {
 	return h.name
 }
 
-// rot overwrites some bytes of the largest table of the metadata store, and returns its name.
-func rot(c choice, fs vfs.FS) string {
-	sizes := map[string]int64{}
-	dirs, _ := fs.List(stateDir) // a host that never started has none
-	for _, dir := range dirs {
-		files, _ := fs.List(fs.PathJoin(stateDir, dir))
-		for _, file := range files {
-			name := fs.PathJoin(stateDir, dir, file)
-			if info, err := fs.Stat(name); err == nil && strings.HasPrefix(dir, "meta") && !strings.Contains(dir, "damaged") && strings.HasSuffix(file, ".sst") {
-				sizes[name] = info.Size()
-			}
+// endRot repairs the files, so that no damage is first met after the last fault.
+func (w *world) endRot() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, h := range w.hosts {
+		for _, r := range slices.Backward(h.rots) {
+			r.replace(h.state, rotten, r.was)
 		}
 	}
-	if len(sizes) == 0 {
-		return ""
+}
+
+// rot is a place in a file, and the bytes that belong there.
+type rot struct {
+	file   string
+	offset int64
+	was    []byte
+}
+
+var rotten = []byte("rotten bytes")
+
+// replace writes to the place if it has the expected bytes, or nothing is expected. It returns what was there.
+func (r rot) replace(fs vfs.FS, expected, with []byte) []byte {
+	if _, err := fs.Stat(r.file); err != nil {
+		return nil
 	}
-	name := slices.MaxFunc(slices.Sorted(maps.Keys(sizes)), func(a, b string) int { return int(sizes[a] - sizes[b]) })
-	f, err := fs.OpenReadWrite(name, vfs.WriteCategoryUnspecified)
-	if err == nil {
-		defer f.Close()
-		if _, err = f.WriteAt([]byte("rotten rotten"), c.Int64N(sizes[name]*3/4)); err == nil {
-			err = f.Sync()
-		}
-	}
+	f, err := fs.OpenReadWrite(r.file, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		panic(err) // the file is in memory
 	}
-	return name
+	defer f.Close()
+	was := make([]byte, len(with))
+	if _, err := f.ReadAt(was, r.offset); err == nil && (expected == nil || bytes.Equal(was, expected)) {
+		_, err = f.WriteAt(bytes.Clone(with), r.offset)
+		if err = errors.Join(err, f.Sync()); err != nil {
+			panic(err)
+		}
+	}
+	return was
+}
+
+// largestTable returns a file of the metadata store, or "".
+func largestTable(fs vfs.FS) (name string, size int64) {
+	dirs, _ := fs.List(stateDir) // a host that never started has none
+	for _, dir := range slices.Sorted(slices.Values(dirs)) {
+		if !strings.HasPrefix(dir, "meta") || strings.Contains(dir, "damaged") {
+			continue
+		}
+		files, _ := fs.List(fs.PathJoin(stateDir, dir))
+		for _, file := range slices.Sorted(slices.Values(files)) {
+			path := fs.PathJoin(stateDir, dir, file)
+			if info, err := fs.Stat(path); err == nil && strings.HasSuffix(file, ".sst") && info.Size() > size {
+				name, size = path, info.Size()
+			}
+		}
+	}
+	return name, size
 }
