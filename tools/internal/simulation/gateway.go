@@ -33,11 +33,11 @@ type Clients struct {
 // addClients completes a scenario. Some begin with an event that aims requests at a critical moment:
 // among all other kinds those would be too rare for the fixed seeds.
 func addClients(r *rand.Rand, s *Scenario) {
-	if r.IntN(10) < 3 {
+	if r.IntN(4) == 0 {
 		first := Event{Kind: oneOf[Kind](r, "old-leader", "split-partition", "rewrite"), After: step, For: randomSpan(r), Count: 1, Pick: r.Uint64()}
 		s.Events = slices.Insert(s.Events, 0, first)
 	}
-	c := Clients{Gateways: oneOf(r, 1, 2, 2, 3), Locked: s.Shape.Versioned && r.IntN(3) > 0, Feed: r.IntN(3) == 0, LongUploads: r.IntN(12) == 0}
+	c := Clients{Gateways: oneOf(r, 1, 1, 1, 2, 2, 3), Locked: s.Shape.Versioned && r.IntN(3) > 0, Feed: r.IntN(4) == 0, LongUploads: r.IntN(12) == 0}
 	c.Events, c.Sessions = r.IntN(6) == 0, r.IntN(4) == 0
 	for _, e := range s.Events {
 		switch e.Kind {
