@@ -147,7 +147,7 @@ func (w *world) restoreBackup(c choice, stream []byte, taken time.Time) {
 	defer cancel()
 	w.requests(c.Rand, 4, eventPace)
 	time.Sleep(10 * w.shape.DiskDelay)
-	w.eraseMetadata()
+	w.eraseQuorum()
 	w.change(func() { w.mayForget(taken) })
 	err := w.restore(ctx, stream)
 	w.change(func() { w.mayForget(taken); w.count("restore of a backup", err) })
@@ -166,17 +166,16 @@ func (w *world) restorable() bool {
 	return len(hosts) >= w.shape.Hosts && len(disks) >= w.shape.Hosts*w.shape.Disks
 }
 
-// eraseMetadata cuts the power, and erases every state directory and the placement quorum.
-func (w *world) eraseMetadata() {
+// eraseQuorum cuts the power, and erases the placement quorum.
+func (w *world) eraseQuorum() {
 	w.depose()
 	for _, h := range w.existingHosts() {
 		w.crash(h, 0)
-		w.change(func() { h.state = vfs.NewCrashableMem() })
 	}
 	w.quorum.store.revert(nil)
 }
 
-// restore is `ashlar restore` after eraseMetadata.
+// restore is `ashlar restore` after eraseQuorum.
 func (w *world) restore(ctx context.Context, stream []byte) error {
 	w.elect()
 	time.Sleep(time.Second)

@@ -74,7 +74,10 @@ func (w *world) loseAllMetadata() {
 	time.Sleep(health.JournalLagMax)
 	w.note("all metadata is lost")
 	w.change(func() { w.count("loss of all metadata", nil) })
-	w.eraseMetadata()
+	w.eraseQuorum()
+	for _, h := range w.hosts {
+		w.change(func() { h.state = vfs.NewCrashableMem() })
+	}
 	missing := w.weakestStripe()
 	for _, i := range r.Perm(len(w.disks)) {
 		if !slices.Contains(missing, w.disks[i]) {

@@ -133,6 +133,12 @@ func (w *world) count(what string, err error) {
 	w.result.Counts.Requests[what]++
 }
 
+func (w *world) countFor(o *object, method string, err error) {
+	if w.count(method, err); w.log != nil {
+		w.log.Debug("SIMULATION: response", "method", method, "key", o.key, "version", o.version, "err", err)
+	}
+}
+
 // newKey returns a key that no request has named. The caller holds mu.
 func (w *world) newKey() string {
 	if w.model.keys++; w.model.keys%4 == 0 {
@@ -176,7 +182,7 @@ func (w *world) write(req write) error {
 	stored, err := req.send(w.inSession(ctx), o.key)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.count(req.method, err)
+	w.countFor(o, req.method, err)
 	if err != nil {
 		w.checkWriteError(req.method, o, err)
 		if w.shape.Versioned { // without its id the version cannot be asked for
@@ -259,7 +265,7 @@ func (w *world) deleteVia(g *gateway, o *object) error {
 	_, err := g.DeleteObject(ctx, bucket, o.key, o.version, account, store.Conditions{Bypass: lockable})
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.count("DELETE", err)
+	w.countFor(o, "DELETE", err)
 	if err == nil {
 		w.model.settle(o, recoveries, nil)
 	} else if !lockable || !errors.Is(err, store.ErrLocked) {
@@ -324,7 +330,7 @@ func (w *world) getVia(g *gateway, o *object) error {
 	found, content, err := w.fetch(g, o)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.count("GET", err)
+	w.countFor(o, "GET", err)
 	switch {
 	case err != nil:
 		w.checkError("GET", o, err)
