@@ -51,17 +51,30 @@ func (s *Machine) Restore(now, created time.Time, backup, run ashlar.ID, m *topo
 		h := &next.Hosts[i]
 		h.State, h.Since, h.Boot = topology.HostDown, now.Round(0), ashlar.BootID{}
 	}
+	epoch := restoredEpoch(now, m.Epoch)
 	for i := range next.Groups {
-		next.Groups[i].Moved = m.Epoch + epochGap // whoever has a map of before asks for a new one
+		next.Groups[i].Moved = epoch // whoever has a map of before asks for a new one
 	}
 	s.next = next
 	s.recallDown(now)
-	s.least = m.Epoch + epochGap // maps go on from there
+	s.least = epoch // maps go on from there
 	s.numbers = make(map[ashlar.DiskID]int, len(next.Disks))
 	for i, d := range next.Disks {
 		s.numbers[d.ID] = i
 	}
 	return nil
+}
+
+// epochsPerSecond is more than a cluster uses.
+const epochsPerSecond = 64
+
+// restoredEpoch follows the clock, because the same or a newer backup may have been restored
+// before: a gateway that kept running has an epoch from then.
+func restoredEpoch(now time.Time, saved ashlar.Epoch) ashlar.Epoch {
+	if epoch := ashlar.Epoch(max(now.Unix(), 0)) * epochsPerSecond; epoch > max(saved, epochGap) {
+		return epoch
+	}
+	return saved + epochGap
 }
 
 // Restored says that all rows of the backup are back. Repeating it is no error.

@@ -73,3 +73,16 @@ func TestRestore(t *testing.T) {
 		t.Error("the restore counts as a recovery, after which the older journals are current")
 	}
 }
+
+func TestLaterRestoreHasAHigherEpoch(t *testing.T) {
+	now := time.Unix(2e9, 0)
+	first := restoredEpoch(now, 90)
+	for _, saved := range []ashlar.Epoch{80, 90, first + 5} {
+		if second := restoredEpoch(now.Add(time.Minute), saved); second < first+1000 {
+			t.Errorf("epoch %d is restored as %d, a minute after a restore as %d", saved, second, first)
+		}
+	}
+	if wrongClock := restoredEpoch(time.Unix(0, 0), first); wrongClock != first+epochGap {
+		t.Errorf("with a clock that is behind: %d", wrongClock)
+	}
+}

@@ -153,7 +153,7 @@ func (r *Report) Render(out io.Writer) error {
 	}
 	r.render(&b)
 	if !r.MapWritten.IsZero() {
-		b.WriteString("The epoch has advanced by 4294967296 on purpose, so that no earlier cluster map can pass for a newer one.\n")
+		b.WriteString("The epoch has advanced by billions on purpose, so that no earlier cluster map can pass for a newer one.\n")
 	}
 	for _, loss := range r.Losses {
 		fmt.Fprintf(&b, "Loss: %s\n", loss)
