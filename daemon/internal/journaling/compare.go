@@ -249,7 +249,11 @@ func (c *comparison) witnesses(st ashlar.Stripe) (n int, silent []string) {
 		}
 		n++
 		for _, at := range places {
-			if d, _ := c.m.DiskByID(at.Disk); d != nil && !c.responds[at.Disk] && d.State != topology.DiskOut && c.m.Host(d.Host).State != topology.HostOut {
+			d, _ := c.m.DiskByID(at.Disk)
+			if d == nil || c.responds[at.Disk] || d.State == topology.DiskOut {
+				continue
+			}
+			if h := c.m.Host(d.Host); h != nil && h.State != topology.HostOut { // a replaced disk has no host
 				n, silent = n-1, append(silent, d.Name)
 				break
 			}
