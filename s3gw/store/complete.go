@@ -122,7 +122,12 @@ func (s *Store) recall(ctx context.Context, b *bucket, key, uploadID string, not
 	if err := row.Decode(r.Key, r.Value, &m); err != nil {
 		return Object{}, err
 	}
-	if m.Aborted || string(m.Key) != key || m.Object == nil {
+	if string(m.Key) != key {
+		return Object{}, notFound
+	}
+	// The request that ended the upload may not have learned of its success.
+	s.afterUpload(ctx, b, &openUpload{Upload: Upload{Bucket: b.Name, Key: key, ID: uploadID}, id: id})
+	if m.Aborted || m.Object == nil {
 		return Object{}, notFound
 	}
 	o := object(b.ID, key, m.Object, nil)
@@ -310,6 +315,11 @@ func (s *Store) AbortUpload(ctx context.Context, bucketName, key, uploadID strin
 	}
 	if err == errStale {
 		err = ErrConflict
+	}
+	if err == ErrNoSuchUpload {
+		if b, failed := s.lookup(ctx, bucketName); failed == nil && b != nil {
+			_, _ = s.recall(ctx, b, key, uploadID, err) // for its sweep
+		}
 	}
 	return fail("abort upload", uploadSubject(bucketName, key, uploadID), err)
 }

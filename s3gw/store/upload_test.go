@@ -607,3 +607,28 @@ func TestListUploads(t *testing.T) {
 		}
 	}
 }
+
+func TestRepeatedAbortFreesTheParts(t *testing.T) {
+	r := newRig(t)
+	id := r.upload(t, "k", Upload{})
+	r.part(t, "k", id, 1, "content", nil)
+	commits := 0
+	r.meta.onCommit(func(_ context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
+		if commits++; commits == 2 { // the sweep, which a gateway that crashed would not send either
+			return ashlar.E("test", "", ashlar.Denied, nil)
+		}
+		return next()
+	})
+	b, err := r.lookup(r.ctx, "b")
+	want(t, err, nil)
+	sl := b.slotOf("k")
+	v, _ := row.ParseVersionID(id)
+	for _, response := range []error{nil, ErrNoSuchUpload} {
+		want(t, r.AbortUpload(r.ctx, "b", "k", id), response)
+		part, err := r.getIn(r.ctx, sl, sl.Part(v, 1))
+		if want(t, err, nil); (part != nil) != (response == nil) {
+			t.Errorf("after the response %v the part is stored: %t", response, part != nil)
+		}
+	}
+	r.audit(t)
+}
