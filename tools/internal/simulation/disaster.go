@@ -110,7 +110,7 @@ func (w *world) believe(report *recovery.Report) bool {
 			w.ruined = true
 		case sh.Until.Before(since):
 			w.noteLocked("shard %d (%s) is complete up to %v", sh.Shard, sh.Source, sh.Until.Sub(w.began))
-			since = sh.Until
+			since = sh.Until.Add(-1) // a later change can have the same virtual time
 		}
 	}
 	if w.journalWasFull {
@@ -148,9 +148,9 @@ func (w *world) restoreBackup(c choice, stream []byte, taken time.Time) {
 	w.requests(c.Rand, 4, eventPace)
 	time.Sleep(10 * w.shape.DiskDelay)
 	w.eraseQuorum()
-	w.change(func() { w.mayForget(taken) })
+	w.change(func() { w.mayForget(taken.Add(-1)) })
 	err := w.restore(ctx, stream)
-	w.change(func() { w.mayForget(taken); w.count("restore of a backup", err) })
+	w.change(func() { w.mayForget(taken.Add(-1)); w.count("restore of a backup", err) })
 	if err != nil {
 		w.fail(Disaster, "the restore fails: %v", err)
 	}

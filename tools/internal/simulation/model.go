@@ -13,6 +13,7 @@ import (
 type model struct {
 	objects []*object
 	uploads []*upload // those that may be open
+	started []*upload // all
 	// stripes has those of the versions and parts that were acknowledged, and that no request may
 	// have removed since: these must not be lost.
 	stripes map[ashlar.StripeID]*liveStripe

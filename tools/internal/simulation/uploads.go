@@ -76,7 +76,7 @@ func (w *world) startUpload(g *gateway, r *rand.Rand) {
 		return
 	}
 	u.id, u.created, u.doubtful = id, time.Now(), !w.model.undisturbed(recoveries)
-	w.model.uploads = append(w.model.uploads, u)
+	w.model.uploads, w.model.started = append(w.model.uploads, u), append(w.model.started, u)
 	w.mu.Unlock()
 	defer w.releaseUpload(u)
 	for range 1 + r.IntN(2) {
@@ -213,4 +213,14 @@ func (w *world) finishUploads() {
 		}
 	}
 	w.insist(Recovery, "aborting the other uploads", func() error { return w.abortUploads(func(string) bool { return true }) })
+	for _, u := range w.model.started { // as in S3, only a repeated abort is certain to free all parts
+		w.insist(Recovery, "aborting an upload of "+u.key+" again", func() error {
+			ctx, cancel := w.requestContext()
+			defer cancel()
+			if err := w.s3.AbortUpload(ctx, bucket, u.key, u.id); !errors.Is(err, store.ErrNoSuchUpload) {
+				return err
+			}
+			return nil
+		})
+	}
 }
