@@ -247,6 +247,19 @@ func TestSummaryFollowsTheStatus(t *testing.T) {
 	}
 }
 
+func TestSummaryKeepsTheJoinLine(t *testing.T) {
+	want := token{member: "10.0.0.1:7102"}.String()
+	var text strings.Builder
+	check(t, (&Result{Token: want, TokenServers: 2}).Render(&text))
+	before, line, _ := strings.Cut(text.String(), "\n  ashlar setup --join")
+	if line != " "+want+"\n" || !strings.Contains(before, "--join-file -") || strings.Contains(before, "ashlar setup --join") || strings.Contains(before, tokenPrefix) {
+		t.Errorf("a script does not find exactly one line:\n%s", &text)
+	}
+	if got, err := parseToken("  ashlar setup --join" + line); err != nil || got.String() != want {
+		t.Errorf("the pasted line: %v, %v", got, err)
+	}
+}
+
 func TestRestoredConfigurationWithoutState(t *testing.T) {
 	s := newServer(t, "a", 1)
 	s.broken = "placement"

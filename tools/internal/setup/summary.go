@@ -121,7 +121,9 @@ func (res *Result) Render(w io.Writer) error {
 		fmt.Fprintln(&b, note)
 	}
 	if res.Token != "" {
-		fmt.Fprintf(&b, "\nTo add up to %s within an hour, run `ashlar setup --join-file -` on each and paste this token. Treat it as the root key:\n\n  %s\n", count(res.TokenServers, "more server"), res.Token)
+		fmt.Fprintf(&b, "\nTo add up to %s within an hour, run `ashlar setup` with `--join-file -` on each, and paste this line or its token.\n"+
+			"The line also works as a command, but other local users can then see the token. Treat it as the root key:\n\n  %s%s\n",
+			count(res.TokenServers, "more server"), joinCommand, res.Token)
 	}
 	if res.Formed {
 		fmt.Fprintf(&b, "\nNext:  %s\n", next)

@@ -23,6 +23,8 @@ import (
 
 const (
 	tokenPrefix = "ashlar-server1."
+	// joinCommand precedes the printed token. Scripts search for it.
+	joinCommand = "ashlar setup --join "
 	tokenLife   = time.Hour
 )
 
@@ -37,7 +39,7 @@ func (t token) String() string {
 }
 
 func parseToken(text string) (t token, err error) {
-	text, prefixed := strings.CutPrefix(strings.TrimSpace(text), tokenPrefix)
+	text, prefixed := strings.CutPrefix(strings.TrimPrefix(strings.TrimSpace(text), joinCommand), tokenPrefix)
 	b, err := base64.RawURLEncoding.DecodeString(text)
 	b = b[copy(t.Authority[:], b):]
 	b = b[copy(t.Secret[:], b):]
