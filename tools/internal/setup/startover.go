@@ -20,8 +20,8 @@ import (
 )
 
 // StartOver removes what Run has set up, so that Run can begin again. Unless erase names this
-// installation, it only says what would be lost. An unfinished recovery needs just confirm, and
-// keeps its disks.
+// installation, it only says what would be lost. An unfinished recovery keeps its disks, and needs
+// just confirm until it has started the daemon.
 func StartOver(ctx context.Context, m *Machine, erase string, confirm func() error, out io.Writer) error {
 	r := &run{Machine: m, out: out}
 	unlock, err := lock(m.ConfigDir)
@@ -37,8 +37,7 @@ func StartOver(ctx context.Context, m *Machine, erase string, confirm func() err
 	}
 	var disks []diskmgr.Found
 	if r.record.Recovery != nil {
-		r.say("The unfinished recovery is removed from this server. No disk is changed.")
-		err = confirm()
+		err = r.agreeToAbandon(erase, confirm)
 	} else {
 		disks, err = r.agreeToErase(ctx, erase)
 	}
@@ -53,6 +52,36 @@ func StartOver(ctx context.Context, m *Machine, erase string, confirm func() err
 		return fmt.Errorf("%w\nCorrect this and run the command again", err)
 	}
 	return nil
+}
+
+// agreeToAbandon has a name of its own, so that its command never erases disks later.
+func (r *run) agreeToAbandon(erase string, confirm func() error) error {
+	r.say("The unfinished recovery is removed from this server. No disk is changed.")
+	if r.record.Unwritten != nil || exists(r.heldDir()) {
+		return confirm()
+	}
+	r.say("Its daemon has started, so the cluster may be in use. This server's metadata and placement member are erased, and with them " +
+		"OBJECTS that neither the journal nor another server has. `ashlar setup --recover` completes the recovery instead.")
+	return r.checkConsent(erase, "-metadata")
+}
+
+// checkConsent wants a name that differs between servers and between installations, so that a
+// command from the history does not fit.
+func (r *run) checkConsent(erase, suffix string) error {
+	if name := fmt.Sprintf("%s-%.4x%s", r.record.Name, r.record.Authority, suffix); erase != name {
+		return denied("nothing was changed. To erase all of this, run: ashlar setup --start-over --erase %s", name)
+	}
+	return nil
+}
+
+// agreedAmong returns the disks that setup was about to claim.
+func (r *run) agreedAmong(found []diskmgr.Found) (agreed []diskmgr.Found) {
+	for _, d := range r.record.Unclaimed {
+		if i := d.index(found); i >= 0 {
+			agreed = append(agreed, found[i])
+		}
+	}
+	return agreed
 }
 
 // agreeToErase says what is lost, and returns the disks to erase.
@@ -73,6 +102,9 @@ func (r *run) agreeToErase(ctx context.Context, erase string) ([]diskmgr.Found, 
 	if err != nil {
 		return nil, err
 	}
+	if rec.Plan.ID == (ashlar.ClusterID{}) && len(rec.Unclaimed) > 0 { // any other belongs to another cluster
+		disks = r.agreedAmong(disks)
+	}
 	r.say("Starting over erases the metadata of %s in the cluster %s, and its %s:", rec.Name, rec.Plan.Cluster, count(len(disks), "disk"))
 	for _, f := range disks {
 		r.say("  %s  %s", f.Device.Path, f.Why)
@@ -89,11 +121,7 @@ func (r *run) agreeToErase(ctx context.Context, erase string) ([]diskmgr.Found, 
 	default:
 		r.say("ALL BUCKETS, OBJECTS AND ACCESS KEYS of the cluster are lost. It stores %s.", health.Size(st.Capacity.StoredBytes))
 	}
-	// The name differs between servers and between installations, so a command from the history does not fit.
-	if name := fmt.Sprintf("%s-%.4x", rec.Name, rec.Authority); erase != name {
-		return nil, denied("nothing was changed. To erase all of this, run: ashlar setup --start-over --erase %s", name)
-	}
-	return disks, nil
+	return disks, r.checkConsent(erase, "")
 }
 
 // remove keeps the configuration and the keyring in a directory. The record goes last.
