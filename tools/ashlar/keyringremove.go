@@ -43,7 +43,7 @@ is rejected with exit code 3. Backups may still need the key: keep it in your co
 				}
 				report, err := f.do(cmd, operate.KeyringRequest{})
 				if err == nil {
-					since, err = unusedSince(report, key)
+					since, err = unusedSince(report, text, key)
 				}
 				return rest, err
 			})
@@ -76,10 +76,16 @@ func withoutKey(text []byte, key keyring.Key) ([]byte, error) {
 	return rest, err
 }
 
-func unusedSince(report *operate.KeyringReport, key keyring.Key) (time.Time, error) {
+// unusedSince makes sure that the report is about the key in the keyring's text, not one of the same name.
+func unusedSince(report *operate.KeyringReport, text []byte, key keyring.Key) (time.Time, error) {
 	i := slices.IndexFunc(report.Keys, func(u *rewrap.Usage) bool { return u.Kind == key.Kind && u.Name == key.Name })
 	if i >= 0 && !report.Keys[i].UnusedSince.IsZero() {
-		return report.Keys[i].UnusedSince, nil
+		ring, err := keyring.Parse(text)
+		if key.Digest = report.Keys[i].Digest; err == nil && !slices.Contains(ring.Keys(), key) {
+			err = withCode(exitRefused, fmt.Errorf("%s stays, because the cluster has another key of that name: "+
+				"check --file, --dir, --placement, --admin and ASHLAR_ADMIN", key))
+		}
+		return report.Keys[i].UnusedSince, err
 	}
 	why := cmp.Or(report.Rejected, report.Unsure, "`ashlar keyring status` shows what needs it, and `ashlar keyring rewrap` replaces an old key")
 	return time.Time{}, withCode(exitRefused, fmt.Errorf("%s is not known to be unused, so it stays: %s", key, why))

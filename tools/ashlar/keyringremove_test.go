@@ -22,16 +22,21 @@ func TestKeyringRemove(t *testing.T) {
 			t.Errorf("%v is the default or missing, and was removed", k)
 		}
 	}
+	ring, err := keyring.Parse(text)
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, c := range []struct {
 		usage  rewrap.Usage
 		unused bool
 	}{
-		{rewrap.Usage{Kind: old.Kind, Name: "old", UnusedSince: time.Now()}, true},
+		{rewrap.Usage{Kind: old.Kind, Name: "old", UnusedSince: time.Now(), Digest: ring.Keys()[0].Digest}, true},
+		{rewrap.Usage{Kind: old.Kind, Name: "old", UnusedSince: time.Now(), Digest: "of another cluster"}, false},
 		{rewrap.Usage{Kind: keyring.KindKMS, Name: "old", UnusedSince: time.Now()}, false},
 		{rewrap.Usage{Kind: old.Kind, Name: "old", Versions: 1}, false},
 		{rewrap.Usage{Kind: old.Kind, Name: "old"}, false},
 	} {
-		if _, err := unusedSince(&operate.KeyringReport{Report: rewrap.Report{Keys: []*rewrap.Usage{&c.usage}}}, old); (err == nil) != c.unused {
+		if _, err := unusedSince(&operate.KeyringReport{Report: rewrap.Report{Keys: []*rewrap.Usage{&c.usage}}}, text, old); (err == nil) != c.unused {
 			t.Errorf("%+v: %v", c.usage, err)
 		}
 	}

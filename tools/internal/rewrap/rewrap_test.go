@@ -93,7 +93,7 @@ func TestRotation(t *testing.T) {
 		expect("removed too early", "new", "has lost or changed sse-s3 old")
 		must(users().Lookup(ctx, token.AccessKey, token.Token))
 		report := must(c.Rewrap(ctx, req))
-		if u := report.of(keyring.Key{Kind: "sse-s3", Name: "old"}); report.Rewrapped != 2 || u.UnusedSince.IsZero() {
+		if u := report.of(keyring.Key{Kind: "sse-s3", Name: "old"}); report.Rewrapped != 2 || u.UnusedSince.IsZero() || u.Digest == "" {
 			t.Fatalf("%+v %+v", report, u)
 		}
 		write("g2", next)

@@ -57,6 +57,8 @@ type Usage struct {
 	MissingOn []string `json:"missing_on,omitempty"`
 	// UnusedSince is set if the key may be removed from the gateways.
 	UnusedSince time.Time `json:"unused_since,omitzero"`
+	// Digest is that of the unused key. Another cluster may have a key of the same name.
+	Digest string `json:"digest,omitempty"`
 }
 
 func (u *Usage) needed() bool {
@@ -243,7 +245,7 @@ func (r *Report) conclude(roster *keyring.Roster, began time.Time) {
 			r.held = true
 		case r.Unsure == "":
 			a.Unused = cmp.Or(a.Unused, time.Now().UTC().Truncate(time.Second))
-			u.UnusedSince = a.Unused
+			u.UnusedSince, u.Digest = a.Unused, k.Digest
 		}
 	}
 	for _, u := range r.Keys {
