@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
 
@@ -44,5 +45,22 @@ func TestHostRemovedByAnOlderReleaseIsRevoked(t *testing.T) {
 	}
 	if got := revokedNames(s.Map()); !slices.Equal(got, []string{"gone"}) {
 		t.Errorf("revoked %v", got)
+	}
+}
+
+func TestRolledBackQuorumGetsItsRevocationsBack(t *testing.T) {
+	r := newShardRig(t, 1)
+	r.settle()
+	r.s.Revoke(r.now, "gateway", "twice")
+	r.s.Revoke(r.now, "gateway", "since")
+	r.report.Journal.State = health.JournalNewer
+	r.run(time.Second)
+	saved := r.s.Current().Clone()
+	saved.Revoked = []topology.Revocation{
+		{Role: "gateway", Name: "twice", Until: r.now.UTC()}, {Role: "operator", Name: "leaked", Until: r.now.UTC()},
+	}
+	want := []topology.Revocation{saved.Revoked[0], r.s.Current().Revoked[1], saved.Revoked[1]}
+	if err := r.s.Adopt(r.now, saved); err != nil || !slices.Equal(r.s.Map().Revoked, want) {
+		t.Errorf("%v; revoked %v, want %v", err, r.s.Map().Revoked, want)
 	}
 }

@@ -67,8 +67,8 @@ func (s *Machine) AcceptRollback(now time.Time, shard ashlar.ShardID, run ashlar
 	return nil
 }
 
-// catchUp takes the layout of the journal's map if the quorum was rolled back together with shard 0,
-// whose leader writes that map. What the quorum knows of running hosts and replicas stays.
+// catchUp takes the layout and revocations of the journal's map if the quorum was rolled back together
+// with shard 0, whose leader writes that map. What the quorum knows of running hosts and replicas stays.
 func (s *Machine) catchUp(now time.Time, saved *topology.Map) error {
 	have := s.Map()
 	if !have.Formed() || !saved.Formed() || !s.reported(now, 0) || s.shards[0].Journal.State != health.JournalNewer {
@@ -87,6 +87,9 @@ func (s *Machine) catchUp(now time.Time, saved *topology.Map) error {
 	m.PartitionsMoved = m.PartitionsMoved || saved.PartitionsMoved
 	m.Generation = max(m.Generation, saved.Generation)
 	m.NextHost, m.NextReplica = max(m.NextHost, saved.NextHost), max(m.NextReplica, saved.NextReplica)
+	for _, r := range saved.Revoked {
+		s.Revoke(r.Until, r.Role, r.Name)
+	}
 	for _, h := range saved.Hosts {
 		if at, known := slices.BinarySearchFunc(m.Hosts, h.ID, func(h topology.Host, id ashlar.HostID) int { return cmp.Compare(h.ID, id) }); !known {
 			h.State, h.Since = max(h.State, topology.HostDown), now.Round(0)

@@ -162,7 +162,7 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 	}
 	if shards[0].Shard == 0 && shards[0].JournalNewer && !r.caughtUp {
 		if f.newerMap, err = newerMap(ctx, set, m); f.newerMap != nil {
-			plan = slices.Insert(plan, 0, "Take the storage classes, shards and placement groups from the newer cluster map on the disks. Then read the journal again.")
+			plan = slices.Insert(plan, 0, "Take the storage classes, shards, placement groups and revocations from the newer cluster map on the disks. Then read the journal again.")
 		} else if err != nil {
 			return nil, nil, err
 		}
