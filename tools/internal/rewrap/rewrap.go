@@ -18,6 +18,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/placement/health"
+	"ashlar/placement/topology"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/sse"
@@ -108,7 +109,7 @@ func (c *Cluster) check(ctx context.Context, req Request) error {
 		targets = append(targets, req.Ring.Selected(store.SSEKMS, name))
 	}
 	targets = slices.DeleteFunc(targets, func(k keyring.Key) bool { return req.Vault != nil || k == keyring.Key{} })
-	stranger, err := c.stranger(ctx)
+	st, err := c.status(ctx)
 	if err != nil {
 		return err
 	}
@@ -116,7 +117,7 @@ func (c *Cluster) check(ctx context.Context, req Request) error {
 		if !slices.ContainsFunc(r.Gateways, func(g keyring.Gateway) bool { return g.Keyring != "" }) {
 			return reject(ashlar.Denied, "no gateway has reported its keys: start or upgrade one")
 		}
-		if why := stranger(r); why != "" && !req.Force {
+		if why := strangerIn(st)(r); why != "" && !req.Force {
 			return reject(ashlar.Denied, "%s: upgrade it, or pass --force if it has this keyring", why)
 		}
 		for _, g := range r.Gateways {
@@ -151,12 +152,28 @@ func last(keys []keyring.Key) keyring.Key {
 	return keyring.Key{}
 }
 
-// stranger returns a function that names a gateway whose keys a roster does not have.
-func (c *Cluster) stranger(ctx context.Context) (func(*keyring.Roster) string, error) {
+// status returns a status that lists the gateways.
+func (c *Cluster) status(ctx context.Context) (health.Status, error) {
 	st, err := c.Status(ctx)
 	if err == nil && st.AsOf != "" {
 		err = errors.New("the placement quorum has no leader, so the gateways are not known")
 	}
+	return st, err
+}
+
+// olderGateway names a gateway that may not tell a scan of its writes in flight. Below feature
+// level 4 it also drops from the roster what the others have told.
+func olderGateway(st health.Status) string {
+	for _, v := range st.Versions {
+		if names := v.Services["gateway"]; len(names) > 0 && v.FeatureLevel < topology.Level4 {
+			return "gateway " + names[0] + " or the placement leader runs version 3 or earlier, which does not report writes in flight; complete the upgrade"
+		}
+	}
+	return ""
+}
+
+// strangerIn returns a function that names a gateway whose keys a roster does not have.
+func strangerIn(st health.Status) func(*keyring.Roster) string {
 	return func(r *keyring.Roster) string {
 		for _, o := range st.Gateways {
 			if !o.ReportsKeys || !slices.ContainsFunc(r.Gateways, func(g keyring.Gateway) bool { return g.Name == o.Name }) {
@@ -170,7 +187,7 @@ func (c *Cluster) stranger(ctx context.Context) (func(*keyring.Roster) string, e
 			return "the placement leader runs an older version"
 		}
 		return ""
-	}, err
+	}
 }
 
 // wrapper is the store.Resealer of one pass.

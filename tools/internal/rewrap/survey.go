@@ -93,11 +93,12 @@ func (c *Cluster) survey(ctx context.Context, fn store.Resealer, lastUse func(*k
 	if err != nil {
 		return nil, err
 	}
-	stranger, err := c.stranger(ctx)
+	st, err := c.status(ctx)
 	if err != nil {
 		return nil, err
 	}
-	began, report := time.Now(), &Report{Keys: []*Usage{}, Unsure: stranger(roster)}
+	stranger := strangerIn(st)
+	began, report := time.Now(), &Report{Keys: []*Usage{}, Unsure: cmp.Or(stranger(roster), olderGateway(st))}
 	before, _, err := store.LayoutDigest(ctx, c.Meta, c.Shards)
 	if err != nil {
 		return nil, err
