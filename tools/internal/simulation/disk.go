@@ -38,13 +38,12 @@ type disk struct {
 
 	failed    int       // the number of events that keep it out of service
 	crammed   int       // the number of events that leave it no space, not even the journal's reserve
+	forgets   int       // the number of events that make it acknowledge copies of pieces without storing them
 	stalled   int       // the number of events that make it fail the journal's writes
 	destroyed bool      // it never serves again
 	replaced  bool      // the operator has claimed another in its place
 	hung      time.Time // since when; zero if it responds
 	late      []*segment.Record
-	// forgetsSince: copies of pieces that are older are acknowledged, but not stored.
-	forgetsSince time.Time
 	// lost has when the simulation took a piece away: whoever verified it just before is not to blame.
 	lost map[segment.Key]time.Time
 
@@ -146,7 +145,7 @@ func (l *diskLog) Append(ctx context.Context, rec *segment.Record) error {
 			return ashlar.E("disk", l.d.name, ashlar.Full, nil)
 		case journal && l.d.stalled > 0:
 			return errStalled
-		case l.w.model.stripes[r.Stripe] != nil && r.Written.Before(l.d.forgetsSince):
+		case l.d.forgets > 0 && l.w.model.stripes[r.Stripe] != nil && l.w.model.written[r.Key] != nil:
 			return nil
 		}
 		if l.w.reject != nil {

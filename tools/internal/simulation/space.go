@@ -101,11 +101,5 @@ func (w *world) copiesDropped(c choice) string {
 	}
 	due := time.Now().Add(time.Minute)
 	w.after(time.Minute, func() { w.pass(time.Until(due)) }) // also at the end of the run
-	return temporary(w, time.Minute, w.existingDisks(), func(d *disk, by int) {
-		w.change(func() {
-			if d.forgetsSince = (time.Time{}); by > 0 {
-				d.forgetsSince = time.Now()
-			}
-		})
-	})
+	return temporary(w, time.Minute, w.existingDisks(), func(d *disk, by int) { w.change(func() { d.forgets += by }) })
 }
