@@ -114,9 +114,10 @@ func (m *Member) begin(joined []*wire.QuorumMember) (err error) {
 	}
 	m.cli = v3client.New(m.etcd.Server)
 	close(m.entered)
-	for _, run := range []func(){m.follow, m.schedule, m.guard, m.tend, m.keepCertificate, m.countDays} {
+	for _, run := range []func(){m.follow, m.schedule, m.guard, m.keepCertificate, m.countDays} {
 		m.wg.Go(run)
 	}
+	m.tending.Go(m.tend)
 	return nil
 }
 

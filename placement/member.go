@@ -128,10 +128,12 @@ type Member struct {
 
 	ctx    context.Context // ends when the member stops
 	cancel context.CancelFunc
-	wg     sync.WaitGroup // follow, schedule, serve, guard, tend
-	once   sync.Once
-	done   chan struct{}
-	err    error // set before done is closed
+	wg     sync.WaitGroup // follow, schedule, serve, guard
+	// tending ends before the engine, which panics if its store is closed during a local read.
+	tending sync.WaitGroup
+	once    sync.Once
+	done    chan struct{}
+	err     error // set before done is closed
 
 	maps     cache
 	watchers watchers
@@ -332,6 +334,7 @@ func (m *Member) close(hard bool) {
 	if m.door != nil {
 		m.door.close()
 	}
+	m.tending.Wait()
 	if m.etcd != nil {
 		m.etcd.Server.HardStop()
 	}
