@@ -176,51 +176,50 @@ func (w *world) endUpload(g *gateway, u *upload, complete bool) (err error) {
 	return err
 }
 
-// abortUploads aborts the open uploads of some keys, also those that the model does not know.
+// abortUploads aborts the uploads of some keys, also those that the model does not know. It repeats
+// that for those that have ended: a request that met a fault may have left their parts.
 func (w *world) abortUploads(of func(key string) bool) error {
 	ctx, cancel := w.requestContext()
 	defer cancel()
-	open, _, _, err := w.s3.ListUploads(ctx, bucket, "", "", "", "", store.ListMax)
-	for _, up := range open {
+	all, _, _, err := w.s3.ListUploads(ctx, bucket, "", "", "", "", store.ListMax)
+	w.mu.Lock()
+	for _, u := range w.model.started {
+		if of(u.key) {
+			w.doubtUpload(u)
+			all = append(all, store.Upload{Key: u.key, ID: u.id})
+		}
+	}
+	w.mu.Unlock()
+	for _, up := range all {
 		if !of(up.Key) {
 			continue
 		}
-		w.mu.Lock()
-		for _, u := range w.model.uploads {
-			if u.id == up.ID {
-				w.doubtUpload(u)
-			}
+		if failed := w.s3.AbortUpload(ctx, bucket, up.Key, up.ID); !errors.Is(failed, store.ErrNoSuchUpload) {
+			err = errors.Join(err, failed)
 		}
-		w.mu.Unlock()
-		err = errors.Join(err, w.s3.AbortUpload(ctx, bucket, up.Key, up.ID))
 	}
 	return err
 }
 
-// finishUploads completes and reads the uploads that are open, in some runs only days later.
+// finishUploads ends and reads the uploads that are open, in some runs only days later.
 func (w *world) finishUploads() {
-	uploads := slices.Clone(w.model.uploads)
+	uploads := slices.DeleteFunc(slices.Clone(w.model.uploads), func(u *upload) bool { return u.doubtful })
+	w.insist(Recovery, "aborting the other uploads", func() error {
+		return w.abortUploads(func(key string) bool {
+			return !slices.ContainsFunc(uploads, func(u *upload) bool { return u.key == key })
+		})
+	})
 	for n := 0; w.shape.LongUploads && len(uploads) > 0 && n < orphanNaps && !w.failed(); n++ {
 		w.nap(napMax)
 		w.pass(afterNap + 100*w.shape.DiskDelay + 10*w.shape.MoveDelay)
 	}
 	for _, u := range uploads {
-		w.insist(Recovery, "ending an upload of "+u.key, func() error { return w.endUpload(w.gateways[0], u, true) })
+		complete := w.fork().IntN(4) > 0
+		w.insist(Recovery, "ending an upload of "+u.key, func() error { return w.endUpload(w.gateways[0], u, complete) })
 		for _, o := range w.model.objects {
 			if o.key == u.key {
 				w.insist(Readable, "GET "+o.String(), func() error { return w.get(o) })
 			}
 		}
-	}
-	w.insist(Recovery, "aborting the other uploads", func() error { return w.abortUploads(func(string) bool { return true }) })
-	for _, u := range w.model.started { // as in S3, only a repeated abort is certain to free all parts
-		w.insist(Recovery, "aborting an upload of "+u.key+" again", func() error {
-			ctx, cancel := w.requestContext()
-			defer cancel()
-			if err := w.s3.AbortUpload(ctx, bucket, u.key, u.id); !errors.Is(err, store.ErrNoSuchUpload) {
-				return err
-			}
-			return nil
-		})
 	}
 }
