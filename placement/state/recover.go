@@ -133,7 +133,8 @@ func (s *Machine) stranded(hb Heartbeat) bool {
 func (s *Machine) Adopt(now time.Time, m *topology.Map) error {
 	switch have := s.Map(); {
 	case have.Cluster == m.Cluster:
-		return s.catchUp(now, m)
+		s.catchUp(now, m)
+		return nil
 	case len(have.Hosts) > 0 || have.Restore.Importing:
 		return ashlar.E("recover", "", ashlar.Denied, fmt.Errorf("the quorum is not empty: it has %d hosts of another cluster", len(have.Hosts)))
 	case !m.Formed():

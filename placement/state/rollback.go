@@ -2,7 +2,6 @@ package state
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -56,6 +55,9 @@ func (s *Machine) AcceptRollback(now time.Time, shard ashlar.ShardID, run ashlar
 	case !held && !health.RolledBack(m, f, shard):
 		return bad(ashlar.Denied, "it is not waiting for that: `ashlar status` names such shards with %s", health.ShardsRolledBack)
 	}
+	if s.journalNewer(now, shard) {
+		s.skipEpochs(now, m.Epoch)
+	}
 	m = s.edit()
 	m.Shards[shard].Committed, m.Generation = 0, nextGeneration(now, m.Generation)
 	m.Shards[shard].Overridden = s.nextEpoch()
@@ -67,38 +69,52 @@ func (s *Machine) AcceptRollback(now time.Time, shard ashlar.ShardID, run ashlar
 	return nil
 }
 
-// catchUp takes the layout and revocations of the journal's map if the quorum was rolled back together
-// with shard 0, whose leader writes that map. What the quorum knows of running hosts and replicas stays.
-func (s *Machine) catchUp(now time.Time, saved *topology.Map) error {
-	have := s.Map()
-	if !have.Formed() || !saved.Formed() || !s.reported(now, 0) || s.shards[0].Journal.State != health.JournalNewer {
-		return nil
+// journalNewer reports whether the shard's leader has found a newer journal on the data disks.
+func (s *Machine) journalNewer(now time.Time, shard ashlar.ShardID) bool {
+	return s.reported(now, int(shard)) && s.shards[shard].Journal.State == health.JournalNewer
+}
+
+// skipEpochs leaves a gap after an epoch. A gateway that kept running follows no older map, and it
+// may have seen later ones than the journal has.
+func (s *Machine) skipEpochs(now time.Time, after ashlar.Epoch) {
+	s.edit()
+	s.least, s.urgent = max(s.least, restoredEpoch(now, after)), true
+}
+
+// catchUp takes what the quorum may have forgotten from the journal's map, if a shard was rolled back.
+// It takes the layout only if shard 0 was, whose leader writes that map.
+func (s *Machine) catchUp(now time.Time, saved *topology.Map) {
+	rolledBack := false
+	for shard := range s.shards {
+		rolledBack = rolledBack || s.journalNewer(now, shard)
 	}
-	for i := range min(len(have.Disks), len(saved.Disks)) {
-		if have.Disks[i].ID != saved.Disks[i].ID {
-			return ashlar.E("recover", "", ashlar.Denied, errors.New("the quorum numbers the disks differently from the cluster map on them: "+
-				"stop all services, delete only `etcd` in each placement member's directory, start the members, and run `ashlar recover` again"))
-		}
+	if !rolledBack || !s.Map().Formed() || !saved.Formed() {
+		return
 	}
-	saved = saved.Clone()
-	s.least = max(s.least, saved.Epoch+1)
+	s.skipEpochs(now, saved.Epoch)
 	m := s.edit()
-	m.Settings, m.Tables, m.Groups = saved.Settings, saved.Tables, saved.Groups
 	m.PartitionsMoved = m.PartitionsMoved || saved.PartitionsMoved
 	m.Generation = max(m.Generation, saved.Generation)
-	m.NextHost, m.NextReplica = max(m.NextHost, saved.NextHost), max(m.NextReplica, saved.NextReplica)
 	for _, r := range saved.Revoked {
 		s.Revoke(r.Until, r.Role, r.Name)
 	}
+	if s.journalNewer(now, 0) {
+		s.takeLayout(now, saved.Clone())
+	}
+}
+
+// takeLayout keeps what the quorum knows of running hosts and replicas.
+func (s *Machine) takeLayout(now time.Time, saved *topology.Map) {
+	m := s.edit()
+	m.NextHost, m.NextReplica = max(m.NextHost, saved.NextHost), max(m.NextReplica, saved.NextReplica)
 	for _, h := range saved.Hosts {
 		if at, known := slices.BinarySearchFunc(m.Hosts, h.ID, func(h topology.Host, id ashlar.HostID) int { return cmp.Compare(h.ID, id) }); !known {
 			h.State, h.Since = max(h.State, topology.HostDown), now.Round(0)
 			m.Hosts = slices.Insert(m.Hosts, at, h)
 		}
 	}
-	m.Disks = append(saved.Disks, m.Disks[min(len(saved.Disks), len(m.Disks)):]...)
-	for i, d := range m.Disks {
-		s.numbers[d.ID] = i
+	if s.takeSavedDisks(saved); saved.TableCount() >= m.TableCount() { // a class may have objects
+		m.Settings, m.Tables, m.Groups = saved.Settings, saved.Tables, saved.Groups
 	}
 	for _, sh := range saved.Shards[min(len(m.Shards), len(saved.Shards)):] {
 		sh.Starting, sh.Moved = false, max(sh.Moved, 1) // it may have had rows since
@@ -108,7 +124,32 @@ func (s *Machine) catchUp(now time.Time, saved *topology.Map) error {
 		m.Groups[i].Moved = s.nextEpoch()
 	}
 	s.recallDown(now)
-	s.stirred, s.urgent = s.nextEpoch(), true
+	s.stirred = s.nextEpoch()
 	s.needCheck()
-	return nil
+}
+
+// takeSavedDisks takes the disks of another map, and gives its groups this quorum's numbers: the
+// disks that the quorum had forgotten may have registered in another order.
+func (s *Machine) takeSavedDisks(saved *topology.Map) {
+	m := s.edit()
+	for _, d := range saved.Disks {
+		if i, known := s.numbers[d.ID]; known {
+			d.Sequence, d.Doubt = max(d.Sequence, m.Disks[i].Sequence), max(d.Doubt, m.Disks[i].Doubt)
+			m.Disks[i] = d
+		} else {
+			s.numbers[d.ID], m.Disks = len(m.Disks), append(m.Disks, d)
+		}
+	}
+	renumber := func(n *topology.DiskNum) { *n = topology.DiskNum(s.numbers[saved.Disks[*n].ID]) }
+	for _, g := range saved.Groups {
+		for i := range g.Disks {
+			renumber(&g.Disks[i])
+		}
+		for i := range g.Fills {
+			renumber(&g.Fills[i].From)
+		}
+	}
+	for _, mem := range s.heard {
+		mem.full = false // the saved states are out of date, and hosts report only changes
+	}
 }

@@ -46,7 +46,7 @@ type Findings struct {
 	lastWrite time.Time
 	// damaged are the running hosts whose metadata store is damaged.
 	damaged []topology.Host
-	// newerMap is the map on the disks if the quorum was rolled back to another layout.
+	// newerMap is the map on the disks if a shard was rolled back, and so the quorum may have been.
 	newerMap *topology.Map
 	// beyondTolerance: the end of a journal may be on the missing disks, and nothing would show that.
 	beyondTolerance bool

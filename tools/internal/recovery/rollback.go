@@ -2,34 +2,21 @@ package recovery
 
 import (
 	"context"
-	"slices"
 
 	"ashlar"
-	"ashlar/daemon/meta/journal"
 	"ashlar/placement/topology"
 	"ashlar/tools/internal/journalread"
 )
 
-// newerMap returns the journal's newest map if a quorum that was rolled back lacks its layout or revocations.
-func newerMap(ctx context.Context, set *journalread.Set, have *topology.Map) (*topology.Map, error) {
+// newestMap returns the journal's newest readable map, or nil.
+func newestMap(ctx context.Context, set *journalread.Set) (*topology.Map, error) {
 	maps, err := set.Maps(ctx)
 	for _, m := range maps {
 		if m.Err == nil && m.Map.Formed() {
-			if journal.SameLayout(m.Map, have) && !lacksRevocation(have, m.Map) {
-				break
-			}
 			return m.Map, nil
 		}
 	}
 	return nil, err
-}
-
-func lacksRevocation(have, saved *topology.Map) bool {
-	return slices.ContainsFunc(saved.Revoked, func(want topology.Revocation) bool {
-		return !slices.ContainsFunc(have.Revoked, func(r topology.Revocation) bool {
-			return r.Role == want.Role && r.Name == want.Name && !r.Until.Before(want.Until)
-		})
-	})
 }
 
 // catchUp gives the quorum that map, and waits until the map of this command has it.

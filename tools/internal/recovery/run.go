@@ -43,7 +43,7 @@ type Run struct {
 	DryRun, AcceptDataLoss, AcceptMissingKeys bool
 
 	prepared *Findings
-	caughtUp bool // the quorum has taken the layout from the disks
+	caughtUp bool // the quorum has been given the map from the disks
 	failed   unreachable
 	told     time.Time // when progress last printed a line
 	line     string

@@ -85,13 +85,13 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 		if err := r.catchUp(ctx, f.newerMap); err != nil {
 			return nil, err
 		}
-		return r.recoverShards(ctx, nil, nil) // it may have more shards
+		return r.recoverShards(ctx, wanted, nil) // it may have more shards
 	}
 	if len(f.damaged) > 0 {
 		if err := r.discard(ctx, f.damaged); err != nil {
 			return nil, err
 		}
-		return r.recoverShards(ctx, nil, nil) // they have served until now, and the stores had other shards too
+		return r.recoverShards(ctx, wanted, nil) // they have served until now
 	}
 	if f.opt, err = r.scratch(); err != nil {
 		return nil, err
@@ -160,15 +160,15 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 		}
 		f.Shards, f.Warnings, f.Losses = append(f.Shards, sh), append(f.Warnings, warnings...), append(f.Losses, losses...)
 	}
-	if shards[0].Shard == 0 && shards[0].JournalNewer && !r.caughtUp {
-		if f.newerMap, err = newerMap(ctx, set, m); f.newerMap != nil {
-			plan = slices.Insert(plan, 0, "Take the storage classes, shards, placement groups and revocations from the newer cluster map on the disks. Then read the journal again.")
+	if !r.caughtUp && slices.ContainsFunc(shards, func(sh health.Shard) bool { return sh.JournalNewer }) {
+		if f.newerMap, err = newestMap(ctx, set); f.newerMap != nil {
+			plan = slices.Insert(plan, 0, "Give the placement quorum what it lacks of the cluster map on the disks. Then read the journal again.")
 		} else if err != nil {
 			return nil, nil, err
 		}
 	}
 	for _, h := range f.damaged {
-		plan = slices.Insert(plan, 0, fmt.Sprintf("Rename the damaged metadata store on %s and restart its daemon. Then read the journal again, for all its shards.", h.Name))
+		plan = slices.Insert(plan, 0, fmt.Sprintf("Rename the damaged metadata store on %s and restart its daemon. Then read the journal again. All shards of that store need recovery.", h.Name))
 	}
 	return f, plan, r.failed.check()
 }
