@@ -77,6 +77,11 @@ func TestRollbackOfAllStateIsNoticed(t *testing.T) {
 			j.editDisk(d, func() { d.failed += by })
 		}
 	}
+	checkpoints := func(j *journalRun) {
+		j.change(func() { j.diskBytes += 4 * ashlar.MiB }) // two of them, and the changes in between
+		j.changes(80, 30*ashlar.KiB)
+		time.Sleep(10 * time.Second)
+	}
 	for name, test := range map[string]struct {
 		shape Shape
 		since func(*journalRun)
@@ -84,7 +89,7 @@ func TestRollbackOfAllStateIsNoticed(t *testing.T) {
 		"one change":        {twoHosts, func(j *journalRun) { j.commitOnce() }},
 		"three replicas":    {threeHosts, func(j *journalRun) { j.commitOnce(); time.Sleep(2 * time.Second) }},
 		"a later session":   {oneDisk, func(j *journalRun) { j.restartAll(); j.commitOnce() }},
-		"later checkpoints": {oneDisk, func(j *journalRun) { j.changes(80, 30*ashlar.KiB); time.Sleep(10 * time.Second) }},
+		"later checkpoints": {oneDisk, checkpoints},
 		"a recovery":        {oneDisk, func(j *journalRun) { j.loseAllMetadata(); j.commitOnce() }},
 		"m disks offline":   {threeDisks, func(j *journalRun) { j.commitOnce(); offline(j, 1, j.disks[1:]...) }},
 	} {
