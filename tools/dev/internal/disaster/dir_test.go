@@ -147,15 +147,25 @@ func TestEachLossNeedsItsOwnConsent(t *testing.T) {
 		return start(t, append([]string{"recover", "--dir", cfg.Dir, "--keyring", wrong}, args...)...)
 	}
 	run("--cluster", "z").ends(t, 1, "no disk belongs to a cluster")
-	for _, path := range disks[:3] {
-		must(t, os.Rename(path, path+".away"))
+	rename := func(paths []string, from, to string) {
+		for _, path := range paths {
+			must(t, os.Rename(path+from, path+to))
+		}
 	}
-	if out := run("--dry-run").ends(t, 3, "lack more disks than their erasure code tolerates").output(); strings.Contains(out, "nothing that was acknowledged") {
+	missing := disks[:3]
+	rename(missing, "", ".away")
+	dry := run("--dry-run")
+	if !dry.prints(t, "Verifying") { // those had all three copies of the map
+		dry.ends(t, 1, "hold no cluster map")
+		rename(missing, ".away", "")
+		missing = disks[3:]
+		rename(missing, "", ".away")
+		dry = run("--dry-run")
+	}
+	if out := dry.ends(t, 3, "lack more disks than their erasure code tolerates").output(); strings.Contains(out, "nothing that was acknowledged") {
 		t.Error("a journal is called complete although more than m disks are missing")
 	}
-	for _, path := range disks[:3] {
-		must(t, os.Rename(path+".away", path))
-	}
+	rename(missing, ".away", "")
 	// The shard with the most rows holds objects. Shard 0 has the bucket.
 	lostShard, most := 0, 0
 	for _, m := range regexp.MustCompile(`(?m)^([1-9]) +journal +(\d+)`).FindAllStringSubmatch(run("--dry-run", "--accept-missing-keys").ends(t, 0).output(), -1) {
