@@ -238,7 +238,7 @@ func (w *world) readable() (can, cannot []*object) {
 func (w *world) checkReads(n int) {
 	w.mu.Lock()
 	can, cannot := w.readable()
-	if least, _ := w.metadata(w.operator.Map(), func(h *host) bool { return h.serving != nil }); least < 0 || !w.connected() {
+	if least, _ := w.metadata(w.operator.Map(), func(h *host) bool { return h.serving != nil }); least < 0 || !w.connected() || w.bucketAwaitsJournal() {
 		can, cannot = nil, append(cannot, can...)
 	}
 	w.rand.Shuffle(len(can), func(i, j int) { can[i], can[j] = can[j], can[i] })
@@ -259,6 +259,14 @@ func (w *world) checkReads(n int) {
 		}
 		w.release(o)
 	}
+}
+
+// bucketAwaitsJournal reports whether the bucket's rows may have a change that the journal lacks. A
+// shard with fewer than three replicas does not show that, so the whole bucket waits.
+func (w *world) bucketAwaitsJournal() bool {
+	events := w.result.Counts.Events
+	return w.raised(health.JournalBehind) && len(w.operator.Map().Shards[0].Replicas) < topology.ShardReplicas &&
+		(events["split-partition"] > 0 || w.rewrites != nil || w.shape.Encrypted)
 }
 
 // insist repeats a request at full pace until it succeeds, for searchLag at most.

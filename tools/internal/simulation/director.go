@@ -53,7 +53,9 @@ type director struct {
 	shardAtRisk bool
 	recovering  bool // the faults have ended
 	// ruined: a recovery has reported losses without bounds, so the model knows nothing any more.
-	ruined bool
+	// That includes the loss of the bucket's settings, which were made until configured.
+	ruined     bool
+	configured time.Time
 }
 
 type action struct {

@@ -113,6 +113,7 @@ func (w *world) believe(report *recovery.Report) bool {
 			since = sh.Until.Add(-1) // a later change can have the same virtual time
 		}
 	}
+	w.ruined = w.ruined || since.Before(w.configured)
 	if w.journalWasFull {
 		clear(w.freed)
 	}

@@ -281,6 +281,7 @@ func (w *world) populate() {
 		}
 		return w.s3.SetBucketAck(w.ctx, bucket, w.shape.Ack)
 	})
+	w.configured = time.Now()
 	for range w.shape.Objects {
 		r := w.fork()
 		w.clients.Go(func() { w.put(r, nil) })

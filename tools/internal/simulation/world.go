@@ -204,7 +204,7 @@ func (w *world) fail(p Property, format string, args ...any) {
 }
 
 func (w *world) failLocked(p Property, format string, args ...any) {
-	if w.result.Failure == nil && w.ctx.Err() == nil {
+	if w.result.Failure == nil && w.ctx.Err() == nil && !w.ruined {
 		f := &Failure{Property: p, Text: fmt.Sprintf(format, args...)}
 		w.noteLocked("%v", f)
 		w.result.Failure = f
