@@ -214,6 +214,8 @@ type Facts struct {
 	Leaderless []ashlar.ShardID
 	// Held are the shards that are unavailable although they have a leader.
 	Held map[ashlar.ShardID]Journal
+	// NotVoting are the new replicas of changes under way. Replicas does not tell that of a lost one.
+	NotVoting map[ashlar.ReplicaID]bool
 	// Moves is what the leader saw of pieces on their way to other disks.
 	Moves MoveFacts
 	// Members are the placement members, Leader the name of theirs or empty.

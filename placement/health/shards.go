@@ -54,7 +54,7 @@ type Replica struct {
 func votersOf(f Facts, sh *topology.Shard) []topology.Replica {
 	var voters []topology.Replica
 	for _, r := range sh.Replicas {
-		if f.Replicas[r.ID] != ReplicaJoins {
+		if f.Replicas[r.ID] != ReplicaJoins && !f.NotVoting[r.ID] {
 			voters = append(voters, r)
 		}
 	}

@@ -46,7 +46,8 @@ import (
 const (
 	// changesMax bounds the changes under way in the cluster.
 	changesMax = 8
-	// leavingMax bounds the tries on a host that loses one replica after the other.
+	// leavingMax bounds the tries on a host that loses one replica after the other. Each restart
+	// of the host allows one more: it sets a damaged store aside.
 	leavingMax = 8
 	// reportMax is the age up to which a leader's report counts.
 	reportMax = 5 * time.Second
@@ -315,7 +316,7 @@ func (s *Machine) seat(i, at int) (ashlar.HostID, bool) {
 	if host, ok := s.bestHost(sh, at); ok {
 		return host, true
 	}
-	if s.lost(old) && len(sh.Leaving) < leavingMax {
+	if s.lost(old) && (len(sh.Leaving) < leavingMax || s.tried[i] != s.Map().Host(old.Host).Boot) {
 		return old.Host, true // there is no other host: once more where it was
 	}
 	return 0, false
@@ -387,6 +388,10 @@ func (s *Machine) replace(i, at int, host ashlar.HostID) ashlar.ReplicaID {
 	}
 	sh.Leaving = append(sh.Leaving, sh.Replicas[at])
 	sh.Replicas[at] = topology.Replica{ID: id, Host: host}
+	if s.tried == nil {
+		s.tried = map[int]ashlar.BootID{}
+	}
+	s.tried[i] = m.Host(host).Boot
 	sh.Moved = s.nextEpoch()
 	if at == 0 {
 		if k := s.firstAmong(i, func(r topology.Replica) bool { return r.ID != id && s.hostIs(r.Host, topology.HostUp) && !s.lost(r) }); k > 0 {
@@ -544,7 +549,7 @@ func (s *Machine) hostNamed(name string) *topology.Host {
 // shardFacts tells health what the map does not show of shards.
 func (s *Machine) shardFacts(f *health.Facts) {
 	f.Replicas, f.ShardBytes = map[ashlar.ReplicaID]health.ReplicaState{}, make([]uint64, len(s.Map().Shards))
-	f.Held = map[ashlar.ShardID]health.Journal{}
+	f.Held, f.NotVoting = map[ashlar.ShardID]health.Journal{}, map[ashlar.ReplicaID]bool{}
 	for i := range s.Map().Shards {
 		sh := &s.Map().Shards[i]
 		f.ShardBytes[i] = s.shards[ashlar.ShardID(i)].Bytes
@@ -582,6 +587,9 @@ func (s *Machine) shardFacts(f *health.Facts) {
 				f.Replicas[r.ID] = health.ReplicaOutdated
 			case s.lags(i, r.ID):
 				f.Replicas[r.ID] = health.ReplicaLags
+			}
+			if s.pending(i, r.ID) {
+				f.NotVoting[r.ID] = true
 			}
 			if !s.gone(r) || sh.Changing() && !s.pending(i, r.ID) {
 				continue

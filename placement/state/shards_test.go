@@ -285,3 +285,20 @@ func TestLeaderThatCannotServeItsRowsIsReported(t *testing.T) {
 		}
 	}
 }
+
+func TestHostWithAFailedStoreCostsOneReplica(t *testing.T) {
+	r := newShardRig(t, 3)
+	r.settle()
+	for range 2 * leavingMax { // it loses whatever it is given
+		r.hosts[2].Lost = append(r.hosts[2].Lost, r.replicaOn(3))
+		r.run(time.Second)
+	}
+	if sh := health.Shards(r.s.Current(), r.s.Facts())[0]; sh.State == "unavailable" || len(r.shard().Leaving) != leavingMax {
+		t.Fatalf("two of three replicas are intact, and the shard is %+v", sh)
+	}
+	r.hosts[2].Boot = ashlar.BootID{2}
+	r.run(time.Second)
+	if slices.Contains(r.hosts[2].Lost, r.replicaOn(3)) {
+		t.Error("the host gets no new replica after its restart")
+	}
+}
