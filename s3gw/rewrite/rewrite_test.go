@@ -318,3 +318,25 @@ func TestSpaceIsThatOfTheDestination(t *testing.T) {
 		}
 	}
 }
+
+func TestJobContinuesAfterItWasSetBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.start(wide)
+		first, err := r.job(t.Context())
+		r.must(err)
+		stop := r.gateway()
+		r.after(5 * time.Minute)
+		stop()
+		last, err := r.job(t.Context())
+		r.must(err)
+		if last.Round == first.Round {
+			t.Fatalf("the job had one round: %+v", last)
+		}
+		r.must(r.write(t.Context(), 0, jobKey, last.version, first))
+		r.gateway()
+		if report := r.after(5 * time.Minute); report.State != Finished {
+			t.Errorf("%+v", report)
+		}
+	})
+}

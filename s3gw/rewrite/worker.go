@@ -95,6 +95,11 @@ func (w *worker) step(ctx context.Context, j *job) bool {
 		return true
 	}
 	all, err := w.allProgress(ctx, j)
+	if i := slices.IndexFunc(all, func(p progress) bool { return p.Round > j.Round }); err == nil && i >= 0 {
+		next := *j // a recovery has set the job back, or j is old and the write fails
+		next.Round = all[i].Round + 1
+		return w.write(ctx, 0, jobKey, j.version, next) == nil
+	}
 	if err != nil || slices.ContainsFunc(all, func(p progress) bool { return !p.Done || p.Round != j.Round }) {
 		return false
 	}
