@@ -137,7 +137,16 @@ func (s *Store) saveRelocation(ctx context.Context, j *relocation, b *bucket, re
 	if err != nil {
 		return err
 	}
+	if j.Phase == row.Relocation_CLEANING {
+		useReserve(txn, j.logged())
+	}
 	return s.commit(ctx, directoryShard, txn)
+}
+
+// useReserve lets a step after the fence into a full state directory, which accepts transactions
+// that delete: the partition serves nothing until the switch ends. The fence has removed the guard.
+func useReserve(txn *meta.Txn, source slot) {
+	txn.Deletes = append(txn.Deletes, source.Guard(source.guard))
 }
 
 // enterPhase ends a phase. The partitions, if any, take the place of the source.

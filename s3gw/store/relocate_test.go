@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -622,4 +623,31 @@ func TestPageCostByPartitionsWithPrefixes(t *testing.T) {
 			t.Error("the page costs too much")
 		}
 	})
+}
+
+func TestSwitchEndsAlthoughTheStateDirectoryFills(t *testing.T) {
+	r := newRig(t)
+	r.put(t, "b", "k", "content")
+	b, err := r.lookup(r.ctx, "b")
+	want(t, err, nil)
+	s := r.mover()
+	want(t, s.SplitPartition(r.ctx, "b", b.slotOf("k").number), nil)
+	j, err := s.relocationOf(r.ctx, b.ID)
+	want(t, err, nil)
+	var full atomic.Bool
+	r.meta.onCommit(func(_ context.Context, _ ashlar.ShardID, txn *meta.Txn, next func() error) error {
+		if full.Load() && len(txn.Deletes) == 0 {
+			return ashlar.E("test", "", ashlar.Full, nil)
+		}
+		if slices.ContainsFunc(txn.Puts, func(p meta.Put) bool { return bytes.Equal(p.Key, j.logged().Retired(j.LoggedGuard)) }) {
+			full.Store(true)
+		}
+		return next()
+	})
+	if err := s.Relocate(r.ctx, b.ID); !full.Load() || err != nil && !ashlar.Is(err, ashlar.Full) {
+		t.Fatalf("fenced: %t, %v", full.Load(), err)
+	}
+	if got := r.read(t, "b", "k"); got != "content" {
+		t.Errorf("read %q", got)
+	}
 }
