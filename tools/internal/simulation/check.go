@@ -262,11 +262,11 @@ func (w *world) checkReads(n int) {
 }
 
 // bucketAwaitsJournal reports whether the bucket's rows may have a change that the journal lacks. A
-// shard with fewer than three replicas does not show that, so the whole bucket waits.
+// shard with fewer than three replicas does not show that, so the whole bucket waits. So does a partition
+// whose switch has begun.
 func (w *world) bucketAwaitsJournal() bool {
-	events := w.result.Counts.Events
-	return w.raised(health.JournalBehind) && len(w.operator.Map().Shards[0].Replicas) < topology.ShardReplicas &&
-		(events["split-partition"] > 0 || w.rewrites != nil || w.shape.Encrypted)
+	few := len(w.operator.Map().Shards[0].Replicas) < topology.ShardReplicas
+	return w.raised(health.JournalBehind) && (w.result.Counts.Events["split-partition"] > 0 || few && (w.rewrites != nil || w.shape.Encrypted))
 }
 
 // insist repeats a request at full pace until it succeeds, for searchLag at most.

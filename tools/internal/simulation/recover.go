@@ -126,6 +126,12 @@ func (w *world) operate() {
 	w.cancelDrains()
 	w.declareLost(slices.DeleteFunc(slices.Clone(w.hosts), (*host).exists), true)
 	w.removeDead()
+	for _, h := range w.hosts {
+		if len(h.rots) > 0 && w.raised(health.ReplicasLost) && w.raised(health.ReplicasNoHost) {
+			w.stop(h)
+			w.start(h)
+		}
+	}
 	if w.raised(health.DiskUnused) || w.raised(health.LayoutBroken) {
 		w.spread()
 	}
