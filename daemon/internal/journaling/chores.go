@@ -193,7 +193,7 @@ func (s *session) startCheckpoint(ctx context.Context, view *replica.View) {
 func (s *session) startMap(ctx context.Context, m *topology.Map) {
 	stream := journal.Stream{Kind: journal.Map, Session: s.id, Number: uint64(m.Epoch)}
 	header := s.header
-	header.Time = time.Now()
+	header.Time, header.Witnessed = time.Now(), false // each attempt at one epoch must write the same bytes
 	if old := s.attempted; old != nil && old.Stream == stream {
 		header.Time = old.Written
 	} else if old != nil {
