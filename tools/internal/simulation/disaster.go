@@ -64,9 +64,8 @@ func (w *world) loseShard(c choice) string {
 	return names(hosts)
 }
 
-// recoverShards runs `ashlar recover --dry-run`, and then the recovery. It reports whether that has
-// ended, with a loss that the model can follow.
-func (w *world) recoverShards() bool {
+// recoverShards runs `ashlar recover --dry-run`, and then the recovery.
+func (w *world) recoverShards() {
 	dir := filepath.Join(os.TempDir(), fmt.Sprint("ashlar-simulation-", os.Getpid())) // a random name would depend on the seed
 	defer os.RemoveAll(dir)
 	w.disturb()
@@ -90,10 +89,6 @@ func (w *world) recoverShards() bool {
 	}
 	w.note("ashlar recover: %v", cmp.Or[any](err, "done"))
 	w.change(func() { w.count("recovery of shards", err) })
-	if err != nil && w.recovering && !w.ruined {
-		w.fail(Recovery, "ashlar recover fails after the last fault: %v", err)
-	}
-	return err == nil && !w.ruined
 }
 
 // believe lets the model forget what a report says may be missing, and nothing else.

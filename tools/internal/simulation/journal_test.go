@@ -172,6 +172,7 @@ func TestJournalHasWhatFewReplicasShowed(t *testing.T) {
 
 func TestJournalFollowsLeadersAndStaysSmall(t *testing.T) {
 	runJournal(t, threeHosts, func(j *journalRun) {
+		j.change(func() { j.diskBytes += 16 * ashlar.MiB })
 		time.Sleep(health.JournalLagMax)
 		first := j.pieces("checkpoint")[0].Owner.Key
 		for _, h := range j.hosts {

@@ -19,6 +19,8 @@ const (
 	recoveryMax = time.Hour
 	// garbageNaps of napMax exceed the bound of the orphan search, 62 hours.
 	garbageNaps = 8
+	// recoveriesMax is how often the operator follows the status and runs `ashlar recover`.
+	recoveriesMax = 3
 )
 
 // recover ends all faults, does what an operator would, and checks the outcome.
@@ -40,8 +42,16 @@ func (w *world) recover() {
 			w.addHost(h.zone, w.shape.Disks)
 		}
 	}
-	if !w.awaitHealthy() {
-		if w.stayUnavailable(); w.failed() || !w.recoverShards() || !w.awaitHealthy() {
+	for tries := 0; !w.awaitHealthy(); tries++ {
+		if tries == 0 {
+			w.stayUnavailable()
+		} else if tries == recoveriesMax {
+			w.fail(Recovery, "after %d runs of ashlar recover, %s", tries, w.trouble())
+		}
+		if !w.over() {
+			w.recoverShards()
+		}
+		if w.over() {
 			return
 		}
 	}
@@ -126,11 +136,8 @@ func (w *world) operate() {
 	w.cancelDrains()
 	w.declareLost(slices.DeleteFunc(slices.Clone(w.hosts), (*host).exists), true)
 	w.removeDead()
-	for _, h := range w.hosts {
-		if len(h.rots) > 0 && w.raised(health.ReplicasLost) && w.raised(health.ReplicasNoHost) {
-			w.stop(h)
-			w.start(h)
-		}
+	if w.raised(health.ReplicasLost) && w.raised(health.ReplicasNoHost) {
+		w.restartDamaged()
 	}
 	if w.raised(health.DiskUnused) || w.raised(health.LayoutBroken) {
 		w.spread()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"ashlar/placement/health"
 	"ashlar/tools/internal/recovery"
 )
 
@@ -121,6 +122,18 @@ func (w *world) stateRots(c choice) string {
 	w.shardAtRisk = true
 	w.serveUntilRecovered(c)
 	return h.name
+}
+
+// restartDamaged restarts the daemons that have a damaged store and a lost replica.
+func (w *world) restartDamaged() {
+	shards, _ := w.operator.Shards(w.ctx) // the next round tries again
+	for _, h := range w.hosts {
+		lost := func(r health.Replica) bool { return r.Host == h.name && r.State == health.ReplicaLost }
+		if len(h.rots) > 0 && slices.ContainsFunc(shards, func(s health.Shard) bool { return slices.ContainsFunc(s.Replicas, lost) }) {
+			w.stop(h)
+			w.start(h)
+		}
+	}
 }
 
 // endRot repairs the files, so that no damage is first met after the last fault.
