@@ -61,9 +61,6 @@ func (o *object) String() string { return bucket + "/" + o.key }
 // live reports whether the object certainly exists.
 func (o *object) live() bool { return len(o.stripes) > 0 }
 
-// absent reports whether the object certainly does not exist.
-func (o *object) absent() bool { return len(o.contents) == 1 && o.contents[0] == nil }
-
 // add returns an object that does not exist yet, as busy.
 func (m *model) add(key string) *object {
 	o := &object{key: key, contents: [][]byte{nil}, busy: true}
