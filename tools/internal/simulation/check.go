@@ -238,7 +238,7 @@ func (w *world) readable() (can, cannot []*object) {
 func (w *world) checkReads(n int) {
 	w.mu.Lock()
 	can, cannot := w.readable()
-	if least, _ := w.metadata(w.operator.Map(), func(h *host) bool { return h.serving != nil }); least < 0 || !w.connected() || w.bucketAwaitsJournal() {
+	if least, _ := w.metadata(w.operator.Map(), func(h *host) bool { return h.serving != nil }); least < 0 || !w.connected() || w.bucketAwaitsJournal() || w.shardAwaitsDisks() {
 		can, cannot = nil, append(cannot, can...)
 	}
 	w.rand.Shuffle(len(can), func(i, j int) { can[i], can[j] = can[j], can[i] })
@@ -267,6 +267,13 @@ func (w *world) checkReads(n int) {
 func (w *world) bucketAwaitsJournal() bool {
 	few := len(w.operator.Map().Shards[0].Replicas) < topology.ShardReplicas
 	return w.raised(health.JournalBehind) && (w.result.Counts.Events["split-partition"] > 0 || few && (w.rewrites != nil || w.shape.Encrypted))
+}
+
+// shardAwaitsDisks reports whether a shard may be unable to compare its rows with the journal after
+// a start, because all copies of a stripe are on disks that do not respond.
+func (w *world) shardAwaitsDisks() bool {
+	silent := slices.DeleteFunc(slices.Clone(w.disks), (*disk).responds)
+	return w.raised(health.ShardsUnavailable) && len(silent) >= w.operator.Map().Settings.JournalCopies().Pieces()
 }
 
 // insist repeats a request at full pace until it succeeds, for searchLag at most.
