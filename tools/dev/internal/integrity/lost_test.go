@@ -1,6 +1,7 @@
 package integrity
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -39,6 +40,12 @@ func TestAnObjectWithNoPieceLeftIsNamed(t *testing.T) {
 			disks, err = onlyHolders(t, in, "small")
 			return err
 		})
+		// All at once, without waiting for the map: otherwise a copy may be rebuilt between two of them.
+		now, cancel := context.WithCancel(t.Context())
+		cancel()
+		for _, name := range disks {
+			_ = c.Fault(now, dev.KillDisk, name) // Apply reports errors
+		}
 		for _, name := range disks {
 			clustertest.Apply(t, c, dev.KillDisk, name)
 		}
