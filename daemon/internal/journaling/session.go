@@ -312,6 +312,8 @@ func (s *session) store(ctx context.Context, stripe ashlar.Stripe, owner ashlar.
 				s.deleteWitness(ctx)
 			}
 			s.l.SetMode(replica.JournalFull)
+		} else if s.witness.left {
+			s.deleteWitness(ctx)
 		}
 		s.w.pause(ctx, s.l, mapChanged, failures)
 	}

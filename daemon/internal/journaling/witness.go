@@ -16,6 +16,8 @@ type witness struct {
 	due     bool
 	index   uint64
 	written bool
+	// left: the last deletion may have left a copy, from which repair would restore the others.
+	left bool
 }
 
 // synchronous reports whether the shard has so few replicas that its responses wait for the journal.
@@ -50,9 +52,10 @@ func (s *session) writeWitness(ctx context.Context) {
 // offline may keep theirs.
 func (s *session) deleteWitness(ctx context.Context) {
 	s.witness = witness{}
-	ctx, cancel := context.WithTimeout(ctx, compareCall)
+	ctx, cancel := context.WithTimeout(ctx, callMax)
 	defer cancel()
 	if err := s.w.cfg.Stripes.DeleteStripes(ctx, ashlar.JournalBucket(), journal.WitnessKey(s.l.Shard()), []ashlar.Extent{s.witnessExtent()}); err != nil {
+		s.witness.left = true
 		s.log.Debug("journal: a copy of the witness is left", "cause", err)
 	}
 }
