@@ -109,7 +109,7 @@ var domains = []struct {
 // doubtStatus compares the status with the disks and the hosts.
 func (w *world) doubtStatus(m *topology.Map, st *health.Status) (all []doubt) {
 	least, spare := w.metadata(m, (*host).runs)
-	rowsReadable := least >= 0 && w.connected()
+	rowsReadable := least >= 0 && w.connected() && !w.shardAwaitsDisks()
 	for s, h := range w.eachStripe((*disk).serves) {
 		k, have := int(s.Code.K), h.pieces()
 		add := func(p Property, lag time.Duration, claim string) {
