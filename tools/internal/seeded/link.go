@@ -54,13 +54,12 @@ func Relink() error {
 // compile builds the edited packages, and returns their lines for the linker's configuration.
 func compile(dir string) (string, error) {
 	args := []string{"list", "-export", "-f", "packagefile {{.ImportPath}}={{.Export}}"}
+	trimmed := false
 	if info, ok := debug.ReadBuildInfo(); ok {
 		if slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
 			return "", fmt.Errorf("%w: the race detector orders goroutines at random", ErrUnsupported)
 		}
-		if slices.Contains(info.Settings, debug.BuildSetting{Key: "-trimpath", Value: "true"}) {
-			args = append(args, "-trimpath")
-		}
+		trimmed = slices.Contains(info.Settings, debug.BuildSetting{Key: "-trimpath", Value: "true"})
 	}
 	env, err := goTool("env", "GOROOT", "GOMODCACHE")
 	if err != nil {
@@ -75,11 +74,18 @@ func compile(dir string) (string, error) {
 		return "", err
 	}
 	args = append(args, "-overlay", overlay)
+	if trimmed {
+		args = append(args, "-trimpath")
+	} else { // file names are part of what the linker verifies, and the compiler abbreviates those of the originals. A quote cannot come first.
+		args = append(args, fmt.Sprintf("-gcflags=-e '-trimpath=%s=>$GOROOT/src'", filepath.Join(dir, copiesDir)))
+	}
 	for _, e := range edits {
 		args = append(args, path.Dir(e.file))
 	}
 	return goTool(args...)
 }
+
+const copiesDir = "edited"
 
 // writeOverlay writes edited copies of the sources to dir, and returns the file that lists them.
 func writeOverlay(sources, dir string, edits []edit) (string, error) {
@@ -88,7 +94,10 @@ func writeOverlay(sources, dir string, edits []edit) (string, error) {
 		original := filepath.Join(sources, e.file)
 		from, ok := copies[original]
 		if !ok {
-			from, copies[original] = original, filepath.Join(dir, strings.ReplaceAll(e.file, "/", "-"))
+			from, copies[original] = original, filepath.Join(dir, copiesDir, e.file)
+		}
+		if err := os.MkdirAll(filepath.Dir(copies[original]), 0o700); err != nil {
+			return "", err
 		}
 		text, err := os.ReadFile(from)
 		switch {
