@@ -132,7 +132,12 @@ func (c *cluster) secretFile() string {
 func rollBackTooLate(c *cluster, older string) {
 	_, err := c.try("class", "create", "FAST", "--code", "2+2", "--stripe-size", "2MiB", "--placement", c.members)
 	must(c.t, err)
-	c.restart(older, "b1", "p2")
+	// One after the other: a daemon that asks only the older member is not seen by the others.
+	c.restart(older, "b1")
+	c.await("the status names the host", func(st health.Status) bool {
+		return clustertest.Raised(st, health.ServiceTooOld, "b1") && st.Hosts.Up == 2
+	})
+	c.restart(older, "p2")
 	st := c.await("the status names both services", func(st health.Status) bool {
 		return clustertest.Raised(st, health.ServiceTooOld, "b1") && clustertest.Raised(st, health.ServiceTooOld, "p2") && st.Hosts.Up == 2
 	})
