@@ -296,6 +296,9 @@ func (w *world) finishRewrites() {
 	if w.rewrites == nil {
 		return
 	}
+	if _, defined := w.operator.Map().Class(otherClass); !defined { // a restore has undone its creation
+		w.rewrites.transitions = false
+	}
 	if w.rewrites.transitions || w.rewrites.expiry {
 		w.insist(Recovery, "setting the lifecycle", func() error { return w.setLifecycle(0) })
 	}
