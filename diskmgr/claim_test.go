@@ -120,7 +120,12 @@ func TestClaimedDiskIsOpenedAgainWithItsBytes(t *testing.T) {
 }
 
 func TestAHeldDiskIsBusy(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
+	t.Parallel()
 	onAll(t, func(t *testing.T, path, _ string) {
+		t.Parallel() // each rejection waits for the holder
 		d := claim(t, path, options())
 		_, err := diskmgr.Open(path, diskmgr.OpenOptions{Cluster: ours})
 		wantKind(t, err, ashlar.Busy)

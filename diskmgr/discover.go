@@ -223,7 +223,7 @@ func judge(ctx context.Context, d probe.Device, dev blockdev.IO, cluster ashlar.
 	if err != nil {
 		return Found{}, err
 	}
-	consent := "claim with --accept-data-loss " + ConsentName(d)
+	consent := "claim with --erase " + ConsentName(d)
 	l, _, err := label.Read(dev)
 	switch kind := ashlar.KindOf(err); {
 	case err == nil && (cluster == ashlar.ClusterID{} || l.Cluster == cluster):
@@ -248,7 +248,7 @@ func judge(ctx context.Context, d probe.Device, dev blockdev.IO, cluster ashlar.
 }
 
 func foreignText(l label.Label) string {
-	return fmt.Sprintf("belongs to another ashlar cluster, %s: join that one", clusterText(l))
+	return fmt.Sprintf("belongs to another ashlar cluster, %s: join or recover that one", clusterText(l))
 }
 
 // clusterText names a cluster for people: "lab" (5f0c…).
@@ -260,7 +260,7 @@ func clusterText(l label.Label) string {
 	return fmt.Sprintf("%q (%s)", l.ClusterName, id)
 }
 
-// ConsentName is what --accept-data-loss must name to mean this device: its
+// ConsentName is what --erase must name to mean this device: its
 // serial number or, where it has none (loop devices, files), its name.
 func ConsentName(d probe.Device) string { return cmp.Or(d.Serial, d.Name) }
 

@@ -2,6 +2,7 @@ package diskmgr_test
 
 import (
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -25,6 +26,9 @@ func TestMain(m *testing.M) {
 		}
 		fmt.Println(strings.Join(lines, "\n"))
 		os.Exit(0)
+	}
+	if err := flag.Set("test.parallel", "4"); err != nil { // some tests wait for a device's holder
+		panic(err)
 	}
 	os.Exit(m.Run())
 }

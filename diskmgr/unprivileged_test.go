@@ -78,12 +78,13 @@ func asNobody(t *testing.T, path string, env ...string) string {
 		t.Fatal(err)
 	}
 	defer from.Close()
+	syscall.ForkLock.RLock() // a program that another test forks meanwhile would keep the file open for writing
 	to, err := os.OpenFile(program, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o755)
-	if err != nil {
-		t.Fatal(err)
+	if err == nil {
+		_, err = io.Copy(to, from)
+		err = errors.Join(err, to.Close())
 	}
-	_, err = io.Copy(to, from)
-	if err := errors.Join(err, to.Close()); err != nil {
+	if syscall.ForkLock.RUnlock(); err != nil {
 		t.Fatal(err)
 	}
 	cmd := exec.CommandContext(t.Context(), program, "-test.run=^TestHelperClaim$")
@@ -98,6 +99,10 @@ func asNobody(t *testing.T, path string, env ...string) string {
 }
 
 func TestAnOwnerWithoutRootClaims(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
+	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("not root: this test would give a device to another user; the other tests of this run are those of an owner without root")
 	}

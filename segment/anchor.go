@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -28,6 +29,9 @@ func (r *recovery) findAnchor() error {
 			a, err := r.readAnchor(off)
 			if errors.Is(err, format.ErrVersion) || errors.Is(err, format.ErrField) {
 				return l.fail("open", fmt.Sprintf("anchor at %#x", off), ashlar.Invalid, err)
+			}
+			if r.ctx.Err() != nil {
+				return l.fail("open", fmt.Sprintf("anchor at %#x", off), ashlar.Unavailable, context.Cause(r.ctx))
 			}
 			if err != nil {
 				damaged++

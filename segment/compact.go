@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -179,15 +180,6 @@ func (c *compactor) pick() (segment int, empty bool) {
 	return best, false
 }
 
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
-}
-
 // entries lists the records of a sealed segment, from its footer or, if that
 // is damaged, by a scan.
 func (l *Log) entries(ctx context.Context, i int) ([]format.Entry, error) {
@@ -198,7 +190,7 @@ func (l *Log) entries(ctx context.Context, i int) ([]format.Entry, error) {
 		}
 	}
 	f, err := scan(l.window(ctx, i), life)
-	return f.entries, err
+	return f.entries, cmp.Or(context.Cause(ctx), err)
 }
 
 func (l *Log) trailer(ctx context.Context, i int) (format.Trailer, error) {
@@ -254,7 +246,7 @@ func (l *Log) unpinned(ctx context.Context, i int) error {
 	ctx, cancel := l.limit(ctx)
 	defer cancel()
 	for l.table[i].pins.Load() != 0 {
-		pause(ctx, time.Millisecond)
+		ashlar.Sleep(ctx, time.Millisecond)
 		if ctx.Err() != nil {
 			return l.fail("free", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, errors.New("readers do not leave"))
 		}

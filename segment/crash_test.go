@@ -351,11 +351,23 @@ func explore(w *workload, h *history, seed uint64, variants, limit int, trust bo
 	return x.states, nil
 }
 
-func TestCrashStates(t *testing.T) { crashStates(t, &shortRecords, *flagStates, 40) }
+func TestCrashStates(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
+	t.Parallel()
+	crashStates(t, &shortRecords, *flagStates, 40)
+}
 
 // TestCrashStatesOfLongRecords cuts the power between the slices of long records, too.
 // There are a twentieth as many states, for each is looked at in a larger device.
-func TestCrashStatesOfLongRecords(t *testing.T) { crashStates(t, &longRecords, *flagStates/20, 8) }
+func TestCrashStatesOfLongRecords(t *testing.T) {
+	if testing.Short() {
+		t.Skip("computes for seconds")
+	}
+	t.Parallel()
+	crashStates(t, &longRecords, *flagStates/20, 8)
+}
 
 func crashStates(t *testing.T, w *workload, wanted, variants int) {
 	var states atomic.Int64
@@ -404,5 +416,6 @@ func (l *Log) readWhole(r *row) ([]byte, error) {
 	if len(data) == 0 {
 		return nil, nil
 	}
-	return data, l.readRange(context.Background(), r, data, 0)
+	_, err := l.readRange(context.Background(), r, data, 0)
+	return data, err
 }

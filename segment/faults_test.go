@@ -379,6 +379,9 @@ func TestForeignDisk(t *testing.T) {
 // TestHundredPowerCuts cuts the power under load again and again: nothing
 // acknowledged is lost, and recovery has no more to do at the end than at the start.
 func TestHundredPowerCuts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	const cuts = 100
 	d := newDisk(t)
 	rng := rand.New(rand.NewPCG(1, 1))
@@ -441,6 +444,9 @@ func TestHundredPowerCuts(t *testing.T) {
 // TestIndexDamagedWhereNothingLooks: a table that no row is read from, since newer ones hide all of
 // its own, is met by a compaction only. That may not end the writing later.
 func TestIndexDamagedWhereNothingLooks(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
 	dev := simdev.New(crashBytes, 512, 1)
 	opt := crashOptions(vfs.Default, plant{})
 	opt.IndexDir = t.TempDir()
@@ -505,6 +511,9 @@ func TestIndexDamagedWhereNothingLooks(t *testing.T) {
 // TestIndexDamaged flips bits in every file of the index, or removes it: the
 // log opens with the same pieces.
 func TestIndexDamaged(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	dev := simdev.New(crashBytes, 512, 1)
 	dir := t.TempDir()
 	opt := crashOptions(vfs.Default, plant{})

@@ -143,6 +143,10 @@ func (f *full) deleteHalf() {
 // at work all the time. Full is a clean answer, and reads, deletes and
 // compaction go on; what comes back can be filled again. Fault 29.
 func TestFullDiskComesBackByCompactionAlone(t *testing.T) {
+	if testing.Short() {
+		t.Skip("writes hundreds of megabytes to a loop device")
+	}
+	t.Parallel()
 	dev := segmenttest.Loop(t, fullBytes, looptest.Attach)
 	log, err := segment.Open(t.Context(), dev, segment.Options{
 		Disk: ashlar.DiskID{1}, IndexDir: t.TempDir(), SegmentBytes: fullSegmentBytes, Writers: fullWriters,
@@ -204,6 +208,7 @@ func TestFullDiskComesBackByCompactionAlone(t *testing.T) {
 // half of a segment. Copying them gains nothing: compaction leaves them alone, ends, and
 // still gives back what is deleted.
 func TestCompactionOfWhatDoesNotPack(t *testing.T) {
+	t.Parallel()
 	dev := segmenttest.Loop(t, 64*ashlar.MiB, looptest.Attach)
 	log, err := segment.Open(t.Context(), dev, segment.Options{
 		Disk: ashlar.DiskID{1}, IndexDir: t.TempDir(), SegmentBytes: fullSegmentBytes, Writers: fullWriters, CompactBytesPerSecond: -1,
@@ -257,6 +262,10 @@ func TestCompactionOfWhatDoesNotPack(t *testing.T) {
 // TestAFullLogWaitsForItsCompaction: callers that write and delete faster than compaction
 // gives space back are slowed down to its speed, and never told that the log is full.
 func TestAFullLogWaitsForItsCompaction(t *testing.T) {
+	if testing.Short() {
+		t.Skip("writes hundreds of megabytes to a loop device")
+	}
+	t.Parallel()
 	const writes, callers, length, percent = 5_000, 8, 100_000, 80
 	log, err := segment.Open(t.Context(), segmenttest.Loop(t, fullBytes, looptest.Attach), segment.Options{
 		Disk: ashlar.DiskID{1}, IndexDir: t.TempDir(), SegmentBytes: fullSegmentBytes, Writers: fullWriters,

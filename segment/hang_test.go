@@ -52,6 +52,9 @@ func TestHangingDeviceWithBatchesBehind(t *testing.T) {
 
 // TestFullQueueOfAHangingDevice: who finds no room in the queue is told so, at the same deadline.
 func TestFullQueueOfAHangingDevice(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	const callers = 8 // one on the device, two laid out or gathered behind it, one in the queue, and more
 	d := newDisk(t)
 	d.log.Close()

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -44,6 +45,9 @@ func TestMain(m *testing.M) {
 	if dir := os.Getenv(killEnv); dir != "" {
 		killChild(dir)
 		return
+	}
+	if err := flag.Set("test.parallel", "6"); err != nil { // the long tests wait for flushes
+		panic(err)
 	}
 	os.Exit(m.Run())
 }
@@ -95,6 +99,9 @@ func killChild(dir string) {
 // checks what it acknowledged; it goes on with the same device and index, and
 // now and then without the index.
 func TestKill(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts processes")
+	}
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "device"), make([]byte, killBytes), 0o600); err != nil {
 		t.Fatal(err)

@@ -357,6 +357,9 @@ func (l *Log) limit(ctx context.Context) (context.Context, context.CancelFunc) {
 // after IOTimeout. The call itself cannot be stopped: its goroutine ends when
 // the device answers, so fn may touch nothing that the caller reuses.
 func (l *Log) timed(ctx context.Context, fn func() error) error {
+	if ctx.Err() != nil { // what fn would write may rest on reads that were cancelled
+		return context.Cause(ctx)
+	}
 	ctx, cancel := l.limit(ctx)
 	defer cancel()
 	done := make(chan error, 1)

@@ -10,14 +10,23 @@ import (
 )
 
 func TestConformanceSimulated(t *testing.T) {
+	t.Parallel()
 	segmenttest.Run(t, func(t *testing.T) segment.Device { return simdev.New(segmenttest.DeviceBytes, 512, 1) })
 }
 
 func TestConformanceFile(t *testing.T) {
+	if testing.Short() {
+		t.Skip("TestConformanceSimulated runs the suite in memory")
+	}
+	t.Parallel()
 	segmenttest.Run(t, func(t *testing.T) segment.Device { return segmenttest.TempFile(t, segmenttest.DeviceBytes) })
 }
 
 func TestConformanceLoopDevice(t *testing.T) {
+	if testing.Short() {
+		t.Skip("TestConformanceSimulated runs the suite in memory")
+	}
+	t.Parallel()
 	segmenttest.Run(t, func(t *testing.T) segment.Device {
 		return segmenttest.Loop(t, segmenttest.DeviceBytes, looptest.Attach)
 	})

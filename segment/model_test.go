@@ -404,6 +404,10 @@ func (m *model) finish() {
 
 // TestModel drives the log and the map with the same random calls, crashes and faults.
 func TestModel(t *testing.T) {
+	if testing.Short() {
+		t.Skip("computes for seconds")
+	}
+	t.Parallel()
 	var ops atomic.Int64
 	rapid.Check(t, func(t *rapid.T) {
 		m := newModel(t)

@@ -2,12 +2,15 @@ package segment
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"time"
 
 	"ashlar"
 	"ashlar/segment/format"
+	"ashlar/segment/internal/cells"
 	"ashlar/segment/internal/sched"
 )
 
@@ -65,7 +68,13 @@ func (l *Log) located(op string, key Key, fn func(r *row) error) error {
 // Corrupt (a CorruptError is the cause; the rest of the piece may be sound),
 // Unavailable (deadline, or an I/O error, which is then the cause).
 func (l *Log) ReadAt(ctx context.Context, key Key, dst []byte, off int64) error {
-	return l.located("read", key, func(r *row) error {
+	_, err := l.ReadSummed(ctx, key, dst, off)
+	return err
+}
+
+// ReadSummed is ReadAt, and also returns the CRC-32C of dst without another pass over it.
+func (l *Log) ReadSummed(ctx context.Context, key Key, dst []byte, off int64) (sum uint32, err error) {
+	err = l.located("read", key, func(r *row) (err error) {
 		if off < 0 || off+int64(len(dst)) > int64(r.DataBytes) {
 			return l.fail("read", key, ashlar.Invalid,
 				fmt.Errorf("bytes %d to %d of %d", off, off+int64(len(dst)), r.DataBytes))
@@ -75,13 +84,15 @@ func (l *Log) ReadAt(ctx context.Context, key Key, dst []byte, off int64) error 
 		}
 		l.stats.reads.Add(1)
 		l.stats.bytesRead.Add(uint64(len(dst)))
-		return l.readRange(ctx, r, dst, off)
+		sum, err = l.readRange(ctx, r, dst, off)
+		return err
 	})
+	return sum, err
 }
 
 const codedCell = format.CellBytes + format.SumBytes
 
-func (l *Log) readRange(ctx context.Context, r *row, dst []byte, off int64) error {
+func (l *Log) readRange(ctx context.Context, r *row, dst []byte, off int64) (uint32, error) {
 	first, last := off/format.CellBytes, (off+int64(len(dst))-1)/format.CellBytes
 	base := l.offset(int(r.segment)) + int64(r.Offset) + int64(r.HeadBytes)
 	start := base + first*codedCell
@@ -107,36 +118,52 @@ func (l *Log) readRange(ctx context.Context, r *row, dst []byte, off int64) erro
 		if head > 0 {
 			l.keepHeader(r, coded[:head])
 		}
-		corrupt := l.decode(r, coded[head:], uint32(first), start, dst, off-first*format.CellBytes)
+		sum, corrupt := l.decode(r, coded[head:], uint32(first), start, dst, off-first*format.CellBytes)
 		putBuffer(buf)
 		if corrupt == nil {
-			return nil
+			return sum, nil
 		}
 		err = corrupt
 	}
 	var corrupt *CorruptError
 	if errors.As(err, &corrupt) {
 		l.stats.corruptReads.Add(1)
-		return l.fail("read", r.key(), ashlar.Corrupt, err)
+		return 0, l.fail("read", r.key(), ashlar.Corrupt, err)
 	}
-	return l.fail("read", r.key(), ashlar.Unavailable, err)
+	return 0, l.fail("read", r.key(), ashlar.Unavailable, err)
 }
 
 // decode verifies the cells in coded, the first of which has that number and
 // device offset, and copies their data to dst, leaving out skip bytes in front.
-func (l *Log) decode(r *row, coded []byte, number uint32, at int64, dst []byte, skip int64) error {
+// It returns the CRC-32C of dst.
+func (l *Log) decode(r *row, coded []byte, number uint32, at int64, dst []byte, skip int64) (sum uint32, err error) {
 	life := format.Life{Disk: l.opt.Disk, Generation: r.generation, Salt: l.table[r.segment].salt.Load()}
 	seed := format.Cells(life, r.Stripe, r.Piece, r.Sequence, r.Offset)
+	corrupt := func(want, got uint32) error {
+		return &CorruptError{Disk: l.opt.Disk, Key: r.key(), Segment: int(r.segment), Offset: at, Want: want, Got: got}
+	}
 	for len(coded) > 0 {
+		if skip == 0 && len(dst) >= cells.DataBytes {
+			for _, cell := range cells.Copy((*[cells.DataBytes]byte)(dst), (*[cells.CodedBytes]byte)(coded)) {
+				want, got := binary.LittleEndian.Uint32(coded[format.CellBytes:]), cell.Extend(seed.Sum(number, nil))
+				if want != got {
+					return 0, corrupt(want, got)
+				}
+				sum = cell.Extend(sum)
+				dst, coded, number, at = dst[format.CellBytes:], coded[codedCell:], number+1, at+codedCell
+			}
+			continue
+		}
 		n := min(codedCell, len(coded))
 		data, want, got := seed.CheckCell(number, coded[:n])
 		if want != got {
-			return &CorruptError{Disk: l.opt.Disk, Key: r.key(), Segment: int(r.segment), Offset: at, Want: want, Got: got}
+			return 0, corrupt(want, got)
 		}
-		dst = dst[copy(dst, data[skip:]):]
-		coded, number, at, skip = coded[n:], number+1, at+int64(n), 0
+		copied := copy(dst, data[skip:])
+		sum = crc32.Update(sum, castagnoli, data[skip:][:copied])
+		dst, coded, number, at, skip = dst[copied:], coded[n:], number+1, at+int64(n), 0
 	}
-	return nil
+	return sum, nil
 }
 
 // fetch reads the bytes [off, off+n) of the device with one aligned read. The

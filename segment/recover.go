@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -185,10 +186,10 @@ func (r *recovery) adopt(i int, c *contents) error {
 func (r *recovery) salvage(i int) error {
 	l := r.log
 	life, ok, err := salvage(l.window(r.ctx, i), l.opt.Disk)
+	if r.ctx.Err() != nil { // the search takes a cancelled read for an unreadable spot
+		return l.fail("open", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, context.Cause(r.ctx))
+	}
 	if err != nil {
-		if r.ctx.Err() != nil {
-			return l.fail("open", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, err)
-		}
 		l.opt.Log.Error("segment: a segment cannot be read and is left alone", "disk", l.opt.Disk, "segment", i, "error", err)
 		l.table[i].state.Store(uint32(segLost))
 		return nil
@@ -241,8 +242,8 @@ func (r *recovery) load(ctx context.Context, i int, v verdict, scanners chan str
 		defer w.readAhead()()
 	}
 	f, err := scan(w, v.life)
-	if err != nil || ctx.Err() != nil {
-		return c, l.fail("open", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, errors.Join(err, ctx.Err()))
+	if err = cmp.Or(context.Cause(ctx), err); err != nil { // the scan takes a cancelled read for an unreadable spot
+		return c, l.fail("open", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, err)
 	}
 	c.scanned, c.found = true, f
 	if sealed {

@@ -194,6 +194,10 @@ func (m *tight) empty() {
 // TestFullLogAlwaysDeletes keeps a log full while it is restarted and loses power or its index.
 // Nothing acknowledged is lost, nothing deleted returns, and no delete is rejected.
 func TestFullLogAlwaysDeletes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
+	t.Parallel()
 	for seed := *flagSeed; seed < *flagSeed+uint64(*flagFullSeeds); seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			m := newTight(t, seed, []int{1, 1, 2, 5}[seed%4], int(seed%7), []int{512, 512, 4096}[seed%3])
@@ -275,6 +279,9 @@ func exhausted(t *testing.T, writers, free int) *tight {
 }
 
 func TestDeleteOnALogWithoutAFreeSegment(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	for _, writers := range []int{1, 3} {
 		for free := range 3 {
 			t.Run(fmt.Sprintf("writers=%d,free=%d", writers, free), func(t *testing.T) {

@@ -34,6 +34,9 @@ func (d *heldDevice) ReadAt(p []byte, off int64) (int, error) {
 }
 
 func TestRotatingDiskServesClientsFirst(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
 	dev := &heldDevice{Device: simdev.New(64*ashlar.MiB, 4096, 1), held: make(chan struct{}), release: make(chan struct{})}
 	l, err := segment.Open(t.Context(), dev, segment.Options{Disk: ashlar.DiskID{1}, IndexDir: t.TempDir(), SegmentBytes: 8 * ashlar.MiB, Rotating: true})
 	if err != nil {

@@ -42,11 +42,8 @@ func (s *seen) isNew(k Key) bool {
 	for i := range seenProbes { // the word took the hash's low end
 		bits |= 1 << (h >> (64 - 6*(i+1)) & 63)
 	}
-	if word.Load()&bits == bits {
-		return false
-	}
-	word.Or(bits)
-	return s.complete.Load()
+	// Reading first would cost an untouched page two faults.
+	return word.Or(bits)&bits != bits && s.complete.Load()
 }
 
 // learn notes every key of an index that was there when the log was opened. It

@@ -95,6 +95,9 @@ func (l *Log) VerifyPaced(ctx context.Context, i int, pace func(bytes int)) (Rep
 		// Bytes were skipped behind a bad record, or changed on their way, or the header was mended.
 		w.view = nil
 		again, err := segmentSum(w, sum.end)
+		if ctx.Err() != nil {
+			return rep, l.fail("verify", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, context.Cause(ctx))
+		}
 		rep.SumMatches = err == nil && again == trailer.SegmentSum
 	}
 	return rep, nil

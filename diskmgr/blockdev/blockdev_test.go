@@ -166,8 +166,12 @@ func TestUnalignedAndOutsideIsInvalid(t *testing.T) {
 }
 
 func TestSecondOpenIsBusyAndNamesTheHolder(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	onDevices(t, func(t *testing.T, path string) {
+		t.Parallel() // each rejection waits for the holder
 		d := open(t, path)
 		_, err := blockdev.Open(path)
 		wantKind(t, err, ashlar.Busy)
@@ -201,8 +205,12 @@ func TestHelperHold(t *testing.T) {
 }
 
 func TestKilledHolderLetsGo(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	onDevices(t, func(t *testing.T, path string) {
+		t.Parallel() // each rejection waits for the holder
 		child := exec.Command(os.Args[0], "-test.run=^TestHelperHold$")
 		child.Env = append(os.Environ(), "BLOCKDEV_TEST_HOLD="+path)
 		stdin, err := child.StdinPipe()
@@ -241,6 +249,10 @@ func TestKilledHolderLetsGo(t *testing.T) {
 }
 
 func TestMountedDeviceIsBusyAndNamesTheMount(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
+	t.Parallel()
 	path, _ := looptest.Device(t, 16*ashlar.MiB, 512)
 	if out, err := exec.Command("mkfs.ext4", "-q", path).CombinedOutput(); err != nil {
 		t.Skipf("mkfs.ext4 is not to be had, so nothing can be mounted: %v %s", err, out)

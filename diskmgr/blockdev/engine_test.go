@@ -34,6 +34,10 @@ func TestChooseKnowsItsEngines(t *testing.T) {
 
 // TestManyAtOnce writes and reads from more callers than a ring has room for.
 func TestManyAtOnce(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
+	t.Parallel()
 	onAll(t, func(t *testing.T, path string) {
 		d := open(t, path)
 		const callers, each = 300, 16 * ashlar.KiB
@@ -179,6 +183,9 @@ func TestCloseDuringIO(t *testing.T) {
 
 // TestAHungDeviceHurtsNobodyElse: I/O of every kind hangs; another device serves, and closing the hung one does not wait for it.
 func TestAHungDeviceHurtsNobodyElse(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
 	onEngines(t, func(t *testing.T) {
 		liar, path := mountLiar(t)
 		hung, sound := open(t, path), open(t, file(t, false))

@@ -31,6 +31,10 @@ func writes(t *testing.T, dev blockdev.IO) (start func(p []byte, off int64), wai
 // there when their wait has returned; and so are those of the next series, each
 // longer than one request.
 func TestSeriesOfWrites(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
+	t.Parallel()
 	onAll(t, func(t *testing.T, path string) {
 		d := open(t, path)
 		for _, length := range []int64{slice, slice, size / 4, size} {

@@ -107,6 +107,9 @@ func TestWriteThenRead(t *testing.T) {
 // and then every byte of each copy is the cut, while the other copy is old, half
 // written or new.
 func TestEveryCutLeavesTheOldOrTheNewLabel(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	const (
 		atoms = 7
 		atom  = 64 // 7 × 64 > 400

@@ -2,7 +2,7 @@
 // its own verdict, and where the one who may ask leaves them for those who may not.
 //
 // Asking needs a capability (CAP_SYS_RAWIO, and CAP_SYS_ADMIN for NVMe) that the
-// daemon does not have. `ashlar smart`, started by ashlar-smart.timer, has it: it
+// daemon does not have. `ashlar disk smart`, started by ashlar-smart.timer, has it: it
 // runs smartctl for every claimed disk and writes one file for each to
 // /run/ashlar/smart. The daemon and `ashlar disk list` read these files; one that
 // is missing, unreadable or older than MaxAge says nothing.

@@ -46,17 +46,8 @@ func Write(dir, serial string, f Facts) error {
 	if err != nil {
 		return ashlar.E(op, serial, ashlar.Internal, err)
 	}
-	tmp, err := os.CreateTemp(dir, ".new-")
-	if err != nil {
+	if err := ashlar.WriteFile(path(dir, serial), append(b, '\n'), 0o644); err != nil {
 		return ashlar.E(op, serial, ashlar.Unavailable, err)
-	}
-	_, err = tmp.Write(append(b, '\n'))
-	err = errors.Join(err, tmp.Chmod(0o644), tmp.Close())
-	if err == nil {
-		err = os.Rename(tmp.Name(), path(dir, serial))
-	}
-	if err != nil {
-		return ashlar.E(op, serial, ashlar.Unavailable, errors.Join(err, os.Remove(tmp.Name())))
 	}
 	return nil
 }

@@ -89,10 +89,10 @@ func Piece(n uint64, bytes int) *segment.Record {
 	binary.BigEndian.PutUint64(r.Stripe[:], n*0x9e3779b97f4a7c15)
 	binary.BigEndian.PutUint64(r.Stripe[8:], n)
 	r.Piece = uint8(n % 12)
-	rng := rand.New(rand.NewPCG(n, uint64(bytes)))
-	for i := range r.Data {
-		r.Data[i] = byte(rng.Uint32())
-	}
+	var seed [32]byte
+	binary.BigEndian.PutUint64(seed[:], n)
+	binary.BigEndian.PutUint64(seed[8:], uint64(bytes))
+	_, _ = rand.NewChaCha8(seed).Read(r.Data) // never fails
 	return r
 }
 

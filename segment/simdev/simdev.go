@@ -28,6 +28,7 @@
 package simdev
 
 import (
+	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -82,7 +83,7 @@ type Device struct {
 
 	mu      sync.Mutex
 	rng     *rand.Rand
-	medium  []byte
+	medium  medium
 	cache   map[int64][][]byte // atom number → versions
 	rules   []*Rule
 	dead    bool
@@ -104,7 +105,7 @@ func New(bytes int64, block int, seed uint64) *Device {
 		panic(fmt.Sprintf("simdev: %d bytes in blocks of %d", bytes, block))
 	}
 	return &Device{
-		block: block, rng: rand.New(rand.NewPCG(seed, 0x5eed)), medium: make([]byte, bytes),
+		block: block, rng: rand.New(rand.NewPCG(seed, 0x5eed)), medium: newMedium(bytes),
 		cache: map[int64][][]byte{}, left: -1, cleared: make(chan struct{}),
 	}
 }
@@ -112,12 +113,12 @@ func New(bytes int64, block int, seed uint64) *Device {
 // FromMedium returns a device whose medium is a copy of these bytes.
 func FromMedium(medium []byte, block int, seed uint64) *Device {
 	d := New(int64(len(medium)), block, seed)
-	copy(d.medium, medium)
+	d.medium.write(medium, 0)
 	return d
 }
 
 // Bytes is the length of the device.
-func (d *Device) Bytes() int64 { return int64(len(d.medium)) }
+func (d *Device) Bytes() int64 { return d.medium.bytes }
 
 // BlockBytes is the block size.
 func (d *Device) BlockBytes() int { return d.block }
@@ -180,7 +181,7 @@ func (d *Device) Reboot(percent int) *Device {
 	d.dead = true
 	next := New(0, d.block, d.rng.Uint64())
 	next.medium = d.medium
-	d.medium = make([]byte, len(next.medium))
+	d.medium = newMedium(next.medium.bytes)
 	return next
 }
 
@@ -188,7 +189,9 @@ func (d *Device) Reboot(percent int) *Device {
 func (d *Device) Medium() []byte {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return append([]byte(nil), d.medium...)
+	all := make([]byte, d.medium.bytes)
+	d.medium.read(all, 0)
+	return all
 }
 
 // Revive brings a killed device back.
@@ -213,13 +216,13 @@ func (d *Device) CutKeeping(percent int) {
 }
 
 func (d *Device) cutLocked(percent int) {
-	for a := int64(0); a < int64(len(d.medium)/Atom) && len(d.cache) > 0; a++ { // ordered: the same seed, the same cut
+	for a := int64(0); a < d.medium.bytes/Atom && len(d.cache) > 0; a++ { // ordered: the same seed, the same cut
 		versions, ok := d.cache[a]
 		if !ok {
 			continue
 		}
 		if d.rng.IntN(100) < percent {
-			copy(d.medium[a*Atom:], versions[d.rng.IntN(len(versions))])
+			d.medium.write(versions[d.rng.IntN(len(versions))], a*Atom)
 		}
 		delete(d.cache, a)
 	}
@@ -231,10 +234,13 @@ func (d *Device) Rot(off, n int64, zero bool) {
 	defer d.mu.Unlock()
 	d.flushLocked()
 	if zero {
-		clear(d.medium[off : off+n])
+		d.medium.write(make([]byte, n), off)
 		return
 	}
-	d.medium[off+d.rng.Int64N(n)] ^= 1 << d.rng.IntN(8)
+	b, at := []byte{0}, off+d.rng.Int64N(n)
+	d.medium.read(b, at)
+	b[0] ^= 1 << d.rng.IntN(8)
+	d.medium.write(b, at)
 }
 
 // hit returns the rule that applies to the call, if any.
@@ -287,7 +293,7 @@ func (d *Device) begin(op Op, off, n int64) (Rule, error) {
 }
 
 func (d *Device) check(p []byte, off int64) {
-	if off < 0 || off%int64(d.block) != 0 || len(p)%d.block != 0 || off+int64(len(p)) > int64(len(d.medium)) ||
+	if off < 0 || off%int64(d.block) != 0 || len(p)%d.block != 0 || off+int64(len(p)) > d.medium.bytes ||
 		len(p) > 0 && uintptr(unsafe.Pointer(unsafe.SliceData(p)))%uintptr(d.block) != 0 {
 		panic(fmt.Sprintf("simdev: access of %d bytes at %d breaks the rules of the device", len(p), off))
 	}
@@ -303,7 +309,7 @@ func (d *Device) ReadAt(p []byte, off int64) (int, error) {
 	}
 	d.counts.Reads++
 	d.counts.BytesRead += int64(len(p))
-	copy(p, d.medium[off:])
+	d.medium.read(p, off)
 	if len(d.cache) > 0 {
 		for i := 0; i < len(p); i += Atom {
 			if v := d.cache[(off+int64(i))/Atom]; v != nil {
@@ -339,7 +345,7 @@ func (d *Device) WriteAt(p []byte, off int64) (int, error) {
 	case Lost:
 		return len(p), nil
 	case Misdirected:
-		off = min(max(off+r.Shift, 0), int64(len(d.medium)-len(p)))
+		off = min(max(off+r.Shift, 0), d.medium.bytes-int64(len(p)))
 	}
 	d.counts.Writes++
 	d.counts.BytesWritten += int64(len(p))
@@ -389,7 +395,7 @@ func (d *Device) Flush() error {
 
 func (d *Device) flushLocked() {
 	for a, versions := range d.cache {
-		copy(d.medium[a*Atom:], versions[len(versions)-1])
+		d.medium.write(versions[len(versions)-1], a*Atom)
 	}
 	clear(d.cache)
 }
@@ -402,8 +408,8 @@ func (d *Device) Discard(off, length int64) error {
 		return syscall.EIO
 	}
 	noise := make([]byte, length)
-	for i := range noise {
-		noise[i] = byte(d.rng.Uint32())
+	for i := 0; i < len(noise); i += 8 {
+		binary.LittleEndian.PutUint64(noise[i:], d.rng.Uint64())
 	}
 	if d.trace != nil {
 		d.trace(Write, off, noise)

@@ -1,0 +1,7 @@
+//go:build !amd64
+
+package cells
+
+func copyBatch(dst *[DataBytes]byte, coded *[CodedBytes]byte, r *[Batch]Remainder) {
+	copyPortable(dst, coded, r)
+}
