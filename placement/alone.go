@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 
@@ -19,7 +20,7 @@ func LeadAlone(ctx context.Context, cfg Config, store clientv3.KV, term uint64, 
 	if err := cfg.check(); err != nil {
 		return ashlar.E("placement: lead", cfg.Name, ashlar.Invalid, err)
 	}
-	m := &Member{cfg: cfg, log: orElse(cfg.Log, slog.New(slog.DiscardHandler)), cli: &clientv3.Client{KV: store}}
+	m := &Member{cfg: cfg, log: cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)), cli: &clientv3.Client{KV: store}}
 	m.maps.changed = make(chan struct{})
 	m.ctx, m.cancel = context.WithCancel(ctx)
 	defer m.cancel()

@@ -11,6 +11,9 @@ import (
 
 // TestBackupIsRecorded through a follower, and kept in the quorum's history for the next leader.
 func TestBackupIsRecorded(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
 	t.Parallel()
 	q := prepareQuorum(t, 3, newCluster())
 	for i := range q.configs {

@@ -47,6 +47,9 @@ func claimOf(t *testing.T, m *Member, term uint64) (*claim, *topology.Map) {
 // TestOneSeatWritesLittle changes one seat after the other at the planned size, counts what
 // the store is given, and reads it back as every kind of member would.
 func TestOneSeatWritesLittle(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	t.Parallel()
 	m := lead(t, alone(t))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

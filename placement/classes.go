@@ -33,51 +33,39 @@ func (s *service) SetClass(ctx context.Context, req *wire.SetClassRequest) (*wir
 	if err := json.Unmarshal(req.GetChange(), &change); err != nil {
 		return nil, wire.Refuse(ashlar.Invalid, "%v", err)
 	}
-	return maintainAtLeader(ctx, s, op, req.GetForwarded(), forwardPlanTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
+	return atLeader(ctx, s, op, wire.Maintenance_SetClass_FullMethodName, req, &req.Forwarded, forwardPlanTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
 		if err := sched.requireRelease(op); err != nil {
 			return hostOrder(0, err)
 		}
 		return hostOrder(sched.obeyOperator(ctx, change.Name, "the storage class gets "+change.String(), func(m *state.Machine) error {
 			return m.SetClass(change, func(next *topology.Map) error { return groupsFit(next, 1) })
 		}))
-	}, func(ctx context.Context, leader wire.MaintenanceClient) (*wire.HostOrderReply, error) {
-		req.Forwarded = true
-		return leader.SetClass(ctx, req)
 	})
 }
 
 // SetMedium overrules what hosts report as the medium of disks.
 func (s *service) SetMedium(ctx context.Context, req *wire.SetMediumRequest) (*wire.HostOrderReply, error) {
 	const op = "placement: set medium"
-	return maintainAtLeader(ctx, s, op, req.GetForwarded(), forwardTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
+	return atLeader(ctx, s, op, wire.Maintenance_SetMedium_FullMethodName, req, &req.Forwarded, forwardTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
 		if err := sched.requireRelease(op); err != nil {
 			return hostOrder(0, err)
 		}
-		var disks []topology.DiskNum
-		for _, n := range req.GetDisks() {
-			disks = append(disks, topology.DiskNum(n))
-		}
+		disks := wire.Numbers[topology.DiskNum](req.GetDisks())
 		medium := topology.Medium(min(req.GetMedium(), 255))
 		text := fmt.Sprintf("the medium of %d disks is set to %v", len(disks), medium)
 		if medium == topology.MediumAny {
 			text = fmt.Sprintf("the medium of %d disks is what their hosts report", len(disks))
 		}
 		return hostOrder(sched.obeyOperator(ctx, "", text, func(m *state.Machine) error { return m.SetMedium(disks, medium, req.GetAcceptLess()) }))
-	}, func(ctx context.Context, leader wire.MaintenanceClient) (*wire.HostOrderReply, error) {
-		req.Forwarded = true
-		return leader.SetMedium(ctx, req)
 	})
 }
 
 // SetSettings changes settings that every release understands.
 func (s *service) SetSettings(ctx context.Context, req *wire.SetSettingsRequest) (*wire.HostOrderReply, error) {
-	return maintainAtLeader(ctx, s, "placement: set settings", req.GetForwarded(), forwardTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
+	return atLeader(ctx, s, "placement: set settings", wire.Maintenance_SetSettings_FullMethodName, req, &req.Forwarded, forwardTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
 		c := state.SettingsChange{
 			BucketShards: int(req.GetBucketShards()), DownAfter: time.Duration(req.GetDownAfterNanos()), OutAfter: time.Duration(req.GetOutAfterNanos()),
 		}
 		return hostOrder(sched.obeyOperator(ctx, "", "settings are changed: "+c.String(), func(m *state.Machine) error { return m.SetSettings(c) }))
-	}, func(ctx context.Context, leader wire.MaintenanceClient) (*wire.HostOrderReply, error) {
-		req.Forwarded = true
-		return leader.SetSettings(ctx, req)
 	})
 }

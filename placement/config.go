@@ -1,9 +1,11 @@
 package placement
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -69,7 +71,7 @@ type Config struct {
 }
 
 // storeBytesMax is the size of the store's file at which the engine refuses writes.
-func (c *Config) storeBytesMax() int64 { return orElse(c.quota, engineBytesMax) }
+func (c *Config) storeBytesMax() int64 { return cmp.Or(c.quota, engineBytesMax) }
 
 // NewCluster holds the settings of a cluster that is made. A zero field means
 // its default.
@@ -113,28 +115,20 @@ const (
 	groupsMax  = 1 << 20
 )
 
-func orElse[T comparable](v, otherwise T) T {
-	var zero T
-	if v == zero {
-		return otherwise
-	}
-	return v
-}
-
 func (c NewCluster) withDefaults() NewCluster {
-	c.Large = orElse(c.Large, ashlar.Code{K: 8, M: 4})
-	c.Small = orElse(c.Small, ashlar.Code{K: 1, M: 2})
-	c.SmallMax = orElse(c.SmallMax, ashlar.MiB)
-	c.StripeSize = orElse(c.StripeSize, 16*ashlar.MiB)
-	c.Groups = orElse(c.Groups, 4096)
-	c.Shards = orElse(c.Shards, 16)
-	c.BucketShards = orElse(c.BucketShards, min(4, c.Shards))
-	c.ExpectHosts = orElse(c.ExpectHosts, 3)
+	c.Large = cmp.Or(c.Large, ashlar.Code{K: 8, M: 4})
+	c.Small = cmp.Or(c.Small, ashlar.Code{K: 1, M: 2})
+	c.SmallMax = cmp.Or(c.SmallMax, ashlar.MiB)
+	c.StripeSize = cmp.Or(c.StripeSize, 16*ashlar.MiB)
+	c.Groups = cmp.Or(c.Groups, 4096)
+	c.Shards = cmp.Or(c.Shards, 16)
+	c.BucketShards = cmp.Or(c.BucketShards, min(4, c.Shards))
+	c.ExpectHosts = cmp.Or(c.ExpectHosts, 3)
 	if c.ExpectDisks >= 0 {
 		c.ExpectDisks = max(c.ExpectDisks, c.Large.Pieces(), c.Small.Pieces())
 	}
-	c.DownAfter = orElse(c.DownAfter, Duration(3*time.Second))
-	c.OutAfter = orElse(c.OutAfter, Duration(10*time.Minute))
+	c.DownAfter = cmp.Or(c.DownAfter, Duration(3*time.Second))
+	c.OutAfter = cmp.Or(c.OutAfter, Duration(10*time.Minute))
 	return c
 }
 
@@ -264,11 +258,4 @@ func (c *Config) peer(name string) string {
 }
 
 // names returns the members' names, sorted.
-func (c *Config) names() []string {
-	names := make([]string, 0, len(c.Peers))
-	for n := range c.Peers {
-		names = append(names, n)
-	}
-	slices.Sort(names)
-	return names
-}
+func (c *Config) names() []string { return slices.Sorted(maps.Keys(c.Peers)) }

@@ -45,7 +45,7 @@ func ContinueAlone(ctx context.Context, cfg Config) (_ *topology.Map, err error)
 		case <-ctx.Done():
 			return nil, ashlar.E(op, cfg.Name, ashlar.Unavailable, context.Cause(ctx))
 		default:
-			pause(ctx, retryPause)
+			ashlar.Sleep(ctx, retryPause)
 		}
 	}
 	return m.Map(), nil

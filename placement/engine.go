@@ -163,7 +163,7 @@ func hasState(cfg *Config) (bool, error) {
 		return true, nil
 	}
 	dir := filepath.Join(engineDir(cfg), "member")
-	err := os.Rename(dir, dir+"-without-log-"+time.Now().UTC().Format("20060102T150405.000"))
+	err := ashlar.RenameFile(dir, dir+"-without-log-"+time.Now().UTC().Format("20060102T150405.000"))
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}

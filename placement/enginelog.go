@@ -39,7 +39,7 @@ func (e *engineEnd) OnWrite(entry *zapcore.CheckedEntry, fields []zapcore.Field)
 	if entry.Level != zapcore.FatalLevel && !strings.Contains(words, "raft log corrupted") {
 		panic(words)
 	}
-	e.log.Error("the placement member ends", "err", e.damaged(words))
+	e.log.Error("the placement member ends", "error", e.damaged(words))
 	os.Exit(1)
 }
 
@@ -68,7 +68,7 @@ func (e *engineEnd) begun(err *error) {
 }
 
 func (e *engineEnd) damaged(words string) error {
-	return ashlar.E("placement: run", e.cfg.Name, ashlar.Corrupt, fmt.Errorf("%s: %s is damaged or an older copy of itself. If the other members run, rename it, run `ashlar placement replace %s` and start the member again", words, engineDir(e.cfg), e.cfg.Name))
+	return ashlar.E("placement: run", e.cfg.Name, ashlar.Corrupt, fmt.Errorf("%s: %s is damaged or an older copy of itself. If the other members run, rename it, run `ashlar member replace %s` and start the member again", words, engineDir(e.cfg), e.cfg.Name))
 }
 
 // removed is what the others tell a member that the quorum does not have any more.

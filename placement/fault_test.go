@@ -41,6 +41,9 @@ func raised(st health.Status, code string) bool {
 // TestHostsComeAndGo: a host that dies is down, one that returns is up under
 // the same id; a disk fails and is revived; two hosts at once are a partition.
 func TestHostsComeAndGo(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	q := startQuorum(t, 3, newCluster())
 	hosts := sixHosts(q)
@@ -96,6 +99,9 @@ func TestHostsComeAndGo(t *testing.T) {
 // TestLeaderDies: the next leader goes on with the same map, calls nobody
 // silent for the change, and notices who is.
 func TestLeaderDies(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	q := startQuorum(t, 3, newCluster())
 	hosts := sixHosts(q)
@@ -218,6 +224,9 @@ func TestQuorumAway(t *testing.T) {
 // TestAllRestart kills every member at once; cluster, hosts and tables are the
 // same afterwards, and ids go on where they were.
 func TestAllRestart(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	t.Parallel()
 	q := startQuorum(t, 3, newCluster())
 	hosts := sixHosts(q)
@@ -254,12 +263,24 @@ func TestSameAnswer(t *testing.T) {
 	q := startQuorum(t, 3, newCluster())
 	hosts := sixHosts(q)
 	wait(t, hosts[0].c, "formed", (*topology.Map).Formed)
+	var clients []*client.Client
+	for _, addr := range q.addrs() {
+		clients = append(clients, q.client(addr))
+	}
+	answers := make([]health.Status, len(clients))
+	// A new map, such as the one that raises the feature level, may come between two answers.
+	eventually(t, "all are healthy at one epoch", func() bool {
+		for i, c := range clients {
+			if answers[i] = status(t, c); answers[i].Verdict != health.Healthy || answers[i].Epoch != answers[0].Epoch {
+				return false
+			}
+		}
+		return true
+	})
 	var first string
-	for i, addr := range q.addrs() {
-		c := q.client(addr)
-		eventually(t, "healthy", func() bool { return status(t, c).Verdict == health.Healthy })
+	for i, st := range answers {
 		var b strings.Builder
-		if err := status(t, c).Render(&b); err != nil {
+		if err := st.Render(&b); err != nil {
 			t.Fatal(err)
 		}
 		if i == 0 {

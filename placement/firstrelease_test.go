@@ -66,6 +66,9 @@ func writeAsFirstRelease(ctx context.Context, cli *clientv3.Client, epoch ashlar
 // TestFullStoreOpens: the first release could fill its store so that no scheduler
 // could begin any more, nor after a restart.
 func TestFullStoreOpens(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	t.Parallel()
 	cfg := alone(t)
 	cfg.quota = 32 << 20
@@ -100,6 +103,9 @@ func TestFullStoreOpens(t *testing.T) {
 // TestUpgradedMemberIsProtected: members of the first release published nothing
 // that says that they took part. Once upgraded they did.
 func TestUpgradedMemberIsProtected(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
 	t.Parallel()
 	cfgs := make([]Config, 3)
 	peers, rpc := map[string]string{}, map[string]string{}

@@ -14,6 +14,7 @@ import (
 
 // The engine creates its store, then its log, and then writes the members into the log.
 func TestKilledDuringTheFirstStart(t *testing.T) {
+	t.Parallel()
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

@@ -65,7 +65,7 @@ func (r *raised) look(codes []health.Code) (begun []health.Code, ended []subject
 func (s *scheduler) tellHealth(ctx context.Context) {
 	r, took := &raised{told: map[subject]health.Severity{}}, time.Duration(0)
 	for {
-		if pause(ctx, ashlar.PollPause(ctx, max(healthEvery, healthShare*took))); ctx.Err() != nil {
+		if ashlar.Sleep(ctx, ashlar.PollPause(ctx, max(healthEvery, healthShare*took))) != nil {
 			return
 		}
 		begin := time.Now()

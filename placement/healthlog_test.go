@@ -63,6 +63,9 @@ func (l *lines) Write(p []byte) (int, error) {
 
 // TestTheLeaderTellsWhatIsRaised: a cluster that is not formed, of a member that leads.
 func TestTheLeaderTellsWhatIsRaised(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
 	t.Parallel()
 	cfg, log := alone(t), &lines{}
 	cfg.Log = slog.New(slog.NewTextHandler(log, nil))

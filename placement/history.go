@@ -116,7 +116,7 @@ func (s *scheduler) keepHistory(ctx context.Context) {
 		return
 	}
 	if err := putHistory(ctx, s.m.cli, s.claim.term, b); err != nil {
-		s.m.log.Debug("the history was not kept", "err", err)
+		s.m.log.Debug("the history was not kept", "error", err)
 		s.past.Lock()
 		s.past.changed = true
 		s.past.Unlock()

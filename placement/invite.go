@@ -2,7 +2,6 @@ package placement
 
 import (
 	"context"
-	"crypto/x509"
 	"slices"
 	"time"
 
@@ -81,22 +80,9 @@ func (m *Member) certifyServer(name string, requests map[string][]byte, member b
 		if role == wire.RolePlacement && !member {
 			continue
 		}
-		asked, err := x509.ParseCertificateRequest(requests[string(role)])
-		if err == nil {
-			err = asked.CheckSignature()
-		}
-		if err != nil {
-			return nil, ashlar.E("placement: join server", name, ashlar.Invalid, err)
-		}
-		reply := &wire.CertificateReply{Authorities: authority.Certificates()}
-		reply.Certificate, err = authority.Enroll(asked.PublicKey, role, name, m.revokedUntil(role, name), time.Now())
-		if err == nil && role == wire.RolePlacement {
-			reply.AuthorityKey, err = authority.Key()
-		}
-		if err != nil {
+		if replies[string(role)], err = m.certify(authority, role, name, requests[string(role)]); err != nil {
 			return nil, err
 		}
-		replies[string(role)] = reply
 	}
 	return replies, nil
 }

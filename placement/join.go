@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,7 +24,7 @@ import (
 //
 //	all others are blank too         a new quorum: it starts
 //	a majority is, the rest silent   the same, after birthPause
-//	they have a map and know it      refused: `ashlar placement replace`
+//	they have a map and know it      refused: `ashlar member replace`
 //	they have a map, it is new       it joins: receives everything, then votes
 //	anything else                    it waits, and says for what
 const (
@@ -91,7 +92,7 @@ func (m *Member) admission() ([]*wire.QuorumMember, error) {
 			m.wg.Go(func() { m.ask(ctx, name, heard) })
 		}
 	}
-	others, blank := map[string]standing{}, map[string]bool{}
+	others, blank, answered := map[string]standing{}, map[string]bool{}, map[string]bool{}
 	// A member that continues alone is a quorum, however many others are blank.
 	established := m.cfg.JoinOnly
 	seemsNew := sync.OnceFunc(func() { close(m.newborn) })
@@ -110,6 +111,9 @@ func (m *Member) admission() ([]*wire.QuorumMember, error) {
 			if s.blank {
 				blank[s.name] = true
 			}
+			if s.blank || s.may {
+				answered[s.name] = true
+			}
 			established = established || s.established
 			if s.may && (established || !neverWas(len(m.cfg.Peers), len(blank))) {
 				members, err := m.join(ctx, s.name)
@@ -118,14 +122,16 @@ func (m *Member) admission() ([]*wire.QuorumMember, error) {
 				}
 				others[s.name] = standing{name: s.name, wait: message(err)}
 			}
-		case <-look.C:
+		case now := <-look.C:
+			m.away.look(now, false) // services must not wait here for a map that others have
 		}
 		if len(others) == len(m.cfg.Peers)-1 && !anyState(others) {
 			seemsNew()
 		}
-		allAsked := len(others) == len(m.cfg.Peers)-1
-		isNew := allAsked && neverWas(len(m.cfg.Peers), len(blank)) || !anyState(others) && len(blank) >= len(m.cfg.Peers)/2 && time.Since(began) >= birthPause
-		if isNew && !established {
+		// One that has not answered may be a member that continues alone, and is still starting.
+		waited := len(answered) == len(m.cfg.Peers)-1 || time.Since(began) >= birthPause
+		isNew := neverWas(len(m.cfg.Peers), len(blank)) || !anyState(others) && len(blank) >= len(m.cfg.Peers)/2
+		if waited && isNew && !established {
 			return nil, m.cfg.New.checkSize()
 		}
 		if time.Since(said) >= waitLogEvery {
@@ -171,7 +177,7 @@ func (m *Member) ask(ctx context.Context, name string, heard chan<- standing) {
 		case heard <- m.askOnce(ctx, name, !first):
 		case <-ctx.Done():
 		}
-		pause(ctx, askEvery)
+		ashlar.Sleep(ctx, askEvery)
 	}
 }
 
@@ -229,7 +235,7 @@ func (m *Member) join(ctx context.Context, by string) ([]*wire.QuorumMember, err
 	case err != nil:
 		return nil, err
 	case len(reply.GetMembers()) == 0:
-		return nil, errors.New(orElse(reply.GetWait(), "it did not admit this member"))
+		return nil, errors.New(cmp.Or(reply.GetWait(), "it did not admit this member"))
 	}
 	m.log.Info("this member joins the quorum and receives its state", "by", by)
 	return reply.GetMembers(), nil

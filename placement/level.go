@@ -120,7 +120,7 @@ func (m *Member) admitWatcher(ctx context.Context, who *wire.Service, current *t
 // electedLevel returns the member that was elected, and its level if it is another one and responds.
 func (m *Member) electedLevel(ctx context.Context) (name string, level topology.Level) {
 	if name = m.Leader(); name != "" && name != m.cfg.Name {
-		if reply := m.pingOnce(ctx, name); reply != nil {
+		if reply := m.pingOnce(ctx, name, pingTimeout); reply != nil {
 			level = memberLevel(reply)
 		}
 	}

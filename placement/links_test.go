@@ -16,6 +16,9 @@ import (
 
 // The gateway watches through a member that does not lead.
 func TestStatusNamesALinkThatIsDown(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	q := prepareQuorum(t, 3, newCluster())
 	for i := range q.configs {

@@ -18,18 +18,6 @@ import (
 	"ashlar/placement/wire"
 )
 
-// maintainAtLeader is atLeader for the calls of wire.MaintenanceServer.
-func maintainAtLeader[Reply any](ctx context.Context, s *service, op string, forwarded bool, timeout time.Duration,
-	do func(*scheduler) (*Reply, error), pass func(context.Context, wire.MaintenanceClient) (*Reply, error)) (*Reply, error) {
-	return atLeader(ctx, s, op, forwarded, timeout, do, func(ctx context.Context, _ wire.PlacementClient) (*Reply, error) {
-		conn, err := s.m.peerConn(s.m.Leader())
-		if err != nil {
-			return nil, wire.Status(ashlar.E(op, s.m.cfg.Name, ashlar.Unavailable, err))
-		}
-		return pass(ctx, wire.NewMaintenanceClient(conn))
-	})
-}
-
 // current returns a map and the facts of the same moment, as status is computed from them.
 // Unlike the status it is never cached.
 func (s *scheduler) current(op string) (*view, error) {
@@ -48,7 +36,7 @@ const reportsWait = 5 * time.Second
 // fresh is current, once every host and member has reported after the call began or counts as
 // down. Before that, one that was stopped a moment ago still counts as up.
 func (s *scheduler) fresh(ctx context.Context, op string) (v *view, complete bool, err error) {
-	for began := time.Now(); ; pause(ctx, tickEvery) {
+	for began := time.Now(); ; ashlar.Sleep(ctx, tickEvery) {
 		if v, err = s.current(op); err != nil {
 			return nil, false, err
 		}
@@ -71,7 +59,7 @@ func (s *scheduler) votedSince(members []health.Member, then time.Time) bool {
 // OkToStop evaluates the cluster without the hosts.
 func (s *service) OkToStop(ctx context.Context, req *wire.OkToStopRequest) (*wire.OkToStopReply, error) {
 	const op = "placement: ok to stop"
-	return maintainAtLeader(ctx, s, op, req.GetForwarded(), forwardPlanTimeout, func(sched *scheduler) (*wire.OkToStopReply, error) {
+	return atLeader(ctx, s, op, wire.Maintenance_OkToStop_FullMethodName, req, &req.Forwarded, forwardPlanTimeout, func(sched *scheduler) (*wire.OkToStopReply, error) {
 		v, complete, err := sched.fresh(ctx, op)
 		if err != nil {
 			return nil, err
@@ -85,8 +73,6 @@ func (s *service) OkToStop(ctx context.Context, req *wire.OkToStopRequest) (*wir
 		}
 		b, err := json.Marshal(stop)
 		return &wire.OkToStopReply{Stop: b}, err
-	}, func(ctx context.Context, leader wire.MaintenanceClient) (*wire.OkToStopReply, error) {
-		return leader.OkToStop(ctx, &wire.OkToStopRequest{Hosts: req.GetHosts(), Forwarded: true})
 	})
 }
 
@@ -123,7 +109,7 @@ func hostOrder(epoch ashlar.Epoch, err error) (*wire.HostOrderReply, error) {
 // Maintain starts or ends a maintenance.
 func (s *service) Maintain(ctx context.Context, req *wire.MaintainRequest) (*wire.HostOrderReply, error) {
 	const op = "placement: maintenance"
-	return maintainAtLeader(ctx, s, op, req.GetForwarded(), forwardTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
+	return atLeader(ctx, s, op, wire.Maintenance_Maintain_FullMethodName, req, &req.Forwarded, forwardTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
 		d, text := time.Duration(req.GetDurationNanos()), "maintenance ends"
 		if d != 0 {
 			text = fmt.Sprintf("maintenance begins, for %v", d)
@@ -134,16 +120,13 @@ func (s *service) Maintain(ctx context.Context, req *wire.MaintainRequest) (*wir
 		return hostOrder(sched.obeyOperator(ctx, strings.Join(req.GetHosts(), ","), text, func(m *state.Machine) error {
 			return m.Maintain(time.Now(), req.GetHosts(), d)
 		}))
-	}, func(ctx context.Context, leader wire.MaintenanceClient) (*wire.HostOrderReply, error) {
-		req.Forwarded = true
-		return leader.Maintain(ctx, req)
 	})
 }
 
 // DeclareLost marks hosts out, unless their data cannot be rebuilt and the caller does not accept that.
 func (s *service) DeclareLost(ctx context.Context, req *wire.DeclareLostRequest) (*wire.HostOrderReply, error) {
 	const op = "placement: declare lost"
-	return maintainAtLeader(ctx, s, op, req.GetForwarded(), forwardPlanTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
+	return atLeader(ctx, s, op, wire.Maintenance_DeclareLost_FullMethodName, req, &req.Forwarded, forwardPlanTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
 		v, err := sched.current(op)
 		if err != nil {
 			return hostOrder(0, err)
@@ -156,19 +139,13 @@ func (s *service) DeclareLost(ctx context.Context, req *wire.DeclareLostRequest)
 		return hostOrder(sched.obeyOperator(ctx, strings.Join(req.GetHosts(), ","), "declared lost", func(m *state.Machine) error {
 			return m.DeclareLost(time.Now(), req.GetHosts())
 		}))
-	}, func(ctx context.Context, leader wire.MaintenanceClient) (*wire.HostOrderReply, error) {
-		req.Forwarded = true
-		return leader.DeclareLost(ctx, req)
 	})
 }
 
 // SetOutAfter changes the setting that the cluster was formed with.
 func (s *service) SetOutAfter(ctx context.Context, req *wire.SetOutAfterRequest) (*wire.HostOrderReply, error) {
-	return maintainAtLeader(ctx, s, "placement: set out-after", req.GetForwarded(), forwardTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
+	return atLeader(ctx, s, "placement: set out-after", wire.Maintenance_SetOutAfter_FullMethodName, req, &req.Forwarded, forwardTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
 		d := time.Duration(req.GetDurationNanos())
 		return hostOrder(sched.obeyOperator(ctx, "", fmt.Sprintf("hosts are marked out after %v", d), func(m *state.Machine) error { return m.SetOutAfter(d) }))
-	}, func(ctx context.Context, leader wire.MaintenanceClient) (*wire.HostOrderReply, error) {
-		req.Forwarded = true
-		return leader.SetOutAfter(ctx, req)
 	})
 }

@@ -42,6 +42,7 @@
 package placement
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -189,7 +190,7 @@ func (m *Member) open() (err error) {
 		return err
 	}
 	if m.lis = m.cfg.RPCListener; m.lis == nil {
-		if m.lis, err = listen(orElse(m.cfg.ListenRPC, m.cfg.RPC[m.cfg.Name]), m.cfg.SharePorts); err != nil {
+		if m.lis, err = listen(cmp.Or(m.cfg.ListenRPC, m.cfg.RPC[m.cfg.Name]), m.cfg.SharePorts); err != nil {
 			return err
 		}
 	}
@@ -304,7 +305,7 @@ func (m *Member) handOver() {
 			continue
 		}
 		if err := m.etcd.Server.MoveLeader(ctx, m.etcd.Server.Lead(), id); err != nil {
-			m.log.Debug("lead not handed over", "to", other.Name, "err", err)
+			m.log.Debug("lead not handed over", "to", other.Name, "error", err)
 			continue
 		}
 		return
@@ -413,17 +414,8 @@ func (m *Member) follow() {
 		if m.ctx.Err() != nil {
 			return
 		}
-		m.log.Debug("map watch restarted", "err", err)
-		pause(m.ctx, retryPause)
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
+		m.log.Debug("map watch restarted", "error", err)
+		ashlar.Sleep(m.ctx, retryPause)
 	}
 }
 

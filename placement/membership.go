@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,7 +64,7 @@ func (m *Member) mayJoin(name string) error {
 	}
 	if known := m.member(name); known != nil && len(known.ClientURLs) > 0 {
 		return wire.Refuse(ashlar.Denied, "%s took part in the quorum before: its directory was lost, or is not mounted. "+
-			"If it is lost, run `ashlar placement replace %s` and start the member again", name, name)
+			"If it is lost, run `ashlar member replace %s` and start the member again", name, name)
 	}
 	return nil
 }
@@ -81,7 +82,9 @@ func (m *Member) barrier(ctx context.Context) error {
 func (m *Member) takeIn(ctx context.Context, name, peer string) error {
 	m.changes.Lock()
 	defer m.changes.Unlock()
+	var joining bool
 	for _, known := range m.etcd.Server.Cluster().Members() {
+		joining = joining || known.IsLearner && known.Name != name
 		if known.Name == "" && len(known.PeerURLs) == 1 && known.PeerURLs[0] == peer {
 			return nil // it asked before
 		}
@@ -89,7 +92,11 @@ func (m *Member) takeIn(ctx context.Context, name, peer string) error {
 	if err := m.remove(ctx, name); err != nil {
 		return err
 	}
-	_, err := m.cli.MemberAddAsLearner(ctx, []string{peer})
+	// The engine drops a change while another is in its log, even a futile one: the learner could never vote.
+	err := rpctypes.ErrTooManyLearners
+	if !joining {
+		_, err = m.cli.MemberAddAsLearner(ctx, []string{peer})
+	}
 	switch {
 	case errors.Is(err, rpctypes.ErrTooManyLearners):
 		return errors.New("another member joins just now")
@@ -116,14 +123,7 @@ func (m *Member) remove(ctx context.Context, name string) error {
 }
 
 func (m *Member) runs(ctx context.Context, name string) bool {
-	ctx, cancel := context.WithTimeout(ctx, runsTimeout)
-	defer cancel()
-	rpc, err := m.peer(name)
-	if err != nil {
-		return false
-	}
-	reply, err := rpc.Ping(ctx, &wire.PingRequest{})
-	return err == nil && reply.GetLeader() != ""
+	return m.pingOnce(ctx, name, runsTimeout).GetLeader() != ""
 }
 
 // quorumMembers lists all members. One that never started has no name yet.
@@ -134,7 +134,7 @@ func (m *Member) quorumMembers(name, peer string) []*wire.QuorumMember {
 			if url == peer {
 				all = append(all, &wire.QuorumMember{Name: name, Peer: url})
 			} else {
-				all = append(all, &wire.QuorumMember{Name: orElse(known.Name, known.ID.String()), Peer: url})
+				all = append(all, &wire.QuorumMember{Name: cmp.Or(known.Name, known.ID.String()), Peer: url})
 			}
 		}
 	}
@@ -173,7 +173,7 @@ func (s *service) Replace(ctx context.Context, req *wire.ReplaceRequest) (*wire.
 		return nil, wire.Refuse(ashlar.Invalid, "the quorum has no member %q, it has %s", name, strings.Join(m.names(), ", "))
 	}
 	if m.engine() == nil || m.barrier(ctx) != nil {
-		return nil, wire.Refuse(ashlar.Unavailable, "fewer than a majority of the members run: nothing can be changed")
+		return nil, errNoMajority
 	}
 	m.changes.Lock()
 	defer m.changes.Unlock()

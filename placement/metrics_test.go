@@ -70,7 +70,7 @@ func TestMetrics(t *testing.T) {
 	facts.Now, facts.Check.Counted = time.Now(), time.Now()
 	facts.Stored = []health.Stored{{Code: table.Settings.Large, Stripes: 1, Bytes: 77}}
 	s.verdict.Lock()
-	s.verdict.judged = &judged{view: view{table, facts}, status: health.Judge(table, facts)}
+	s.verdict.judged.Store(&judged{view: view{table, facts}, status: health.Judge(table, facts)})
 	s.verdict.until = time.Now().Add(time.Hour)
 	s.verdict.Unlock()
 

@@ -9,6 +9,9 @@ import (
 // TestOlderMemberGetsWholeMaps: members of this version write what changed; when one of the
 // first release is back, which may lead next, the store has a whole map within a moment.
 func TestOlderMemberGetsWholeMaps(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	q := startQuorum(t, 3, newCluster())
 	hosts := sixHosts(q)

@@ -3,10 +3,11 @@ package placement
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"ashlar"
 	"ashlar/placement/health"
@@ -21,19 +22,28 @@ import (
 const forwardPlanTimeout = 25 * time.Second
 
 // atLeader lets do answer where the scheduler runs, or passes the call on to there.
-func atLeader[Reply any](ctx context.Context, s *service, op string, forwarded bool, timeout time.Duration,
-	do func(*scheduler) (*Reply, error), pass func(context.Context, wire.PlacementClient) (*Reply, error)) (*Reply, error) {
+// Forwarded is the field of req that keeps it from being passed on twice.
+func atLeader[Reply any](ctx context.Context, s *service, op, method string, req proto.Message, forwarded *bool, timeout time.Duration,
+	do func(*scheduler) (*Reply, error)) (*Reply, error) {
 	if sched := s.m.sched.Load(); sched != nil {
 		reply, err := do(sched)
-		return reply, wire.Status(err)
+		if err != nil {
+			return nil, wire.Status(err)
+		}
+		return reply, nil
 	}
-	leader, err := s.leader(op, forwarded)
+	leader, err := s.leader(op, *forwarded)
 	if err != nil {
 		return nil, wire.Status(err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return pass(ctx, leader)
+	*forwarded = true
+	reply := new(Reply)
+	if err := leader.Invoke(ctx, method, req, reply); err != nil {
+		return nil, err
+	}
+	return reply, nil
 }
 
 // newest returns the map that watchers have already, with what is known beyond it. The view
@@ -52,7 +62,7 @@ func (s *scheduler) formed(op string) (*view, error) {
 // Plan makes a plan on the goroutine of the call: the scheduler goes on meanwhile.
 func (s *service) Plan(ctx context.Context, req *wire.PlanRequest) (*wire.PlanReply, error) {
 	const op = "placement: plan"
-	return atLeader(ctx, s, op, req.GetForwarded(), forwardPlanTimeout, func(sched *scheduler) (*wire.PlanReply, error) {
+	return atLeader(ctx, s, op, wire.Placement_Plan_FullMethodName, req, &req.Forwarded, forwardPlanTimeout, func(sched *scheduler) (*wire.PlanReply, error) {
 		v, err := sched.formed(op)
 		if err != nil {
 			return nil, err
@@ -63,15 +73,13 @@ func (s *service) Plan(ctx context.Context, req *wire.PlanRequest) (*wire.PlanRe
 		}
 		b, err := json.Marshal(p)
 		return &wire.PlanReply{Plan: b}, err
-	}, func(ctx context.Context, leader wire.PlacementClient) (*wire.PlanReply, error) {
-		return leader.Plan(ctx, &wire.PlanRequest{Forwarded: true})
 	})
 }
 
 // Apply makes the plan again and hands it to the machine if it is the same.
 func (s *service) Apply(ctx context.Context, req *wire.ApplyRequest) (*wire.ApplyReply, error) {
 	const op = "placement: apply"
-	return atLeader(ctx, s, op, req.GetForwarded(), forwardPlanTimeout, func(sched *scheduler) (*wire.ApplyReply, error) {
+	return atLeader(ctx, s, op, wire.Placement_Apply_FullMethodName, req, &req.Forwarded, forwardPlanTimeout, func(sched *scheduler) (*wire.ApplyReply, error) {
 		v, err := sched.formed(op)
 		if err != nil {
 			return nil, err
@@ -91,15 +99,13 @@ func (s *service) Apply(ctx context.Context, req *wire.ApplyRequest) (*wire.Appl
 			return &wire.ApplyReply{Stale: "the cluster has changed since it was made"}, nil
 		}
 		return &wire.ApplyReply{Epoch: uint64(epoch)}, err
-	}, func(ctx context.Context, leader wire.PlacementClient) (*wire.ApplyReply, error) {
-		return leader.Apply(ctx, &wire.ApplyRequest{Id: req.GetId(), Forwarded: true})
 	})
 }
 
 // Drain judges the order before the machine gets it.
 func (s *service) Drain(ctx context.Context, req *wire.DrainRequest) (*wire.DrainReply, error) {
 	const op = "placement: drain"
-	return atLeader(ctx, s, op, req.GetForwarded(), forwardPlanTimeout, func(sched *scheduler) (*wire.DrainReply, error) {
+	return atLeader(ctx, s, op, wire.Placement_Drain_FullMethodName, req, &req.Forwarded, forwardPlanTimeout, func(sched *scheduler) (*wire.DrainReply, error) {
 		v, err := sched.formed(op)
 		if err != nil {
 			return nil, err
@@ -125,9 +131,6 @@ func (s *service) Drain(ctx context.Context, req *wire.DrainRequest) (*wire.Drai
 		epoch, err := sched.obeyOperator(ctx, subject, text, func(m *state.Machine) error { return m.Drain(disks, !req.GetCancel()) })
 		reply.Epoch = uint64(epoch)
 		return reply, err
-	}, func(ctx context.Context, leader wire.PlacementClient) (*wire.DrainReply, error) {
-		req.Forwarded = true
-		return leader.Drain(ctx, req)
 	})
 }
 
@@ -148,28 +151,21 @@ func drainEvent(m *topology.Map, disks []topology.DiskNum, cancel bool) (subject
 
 // RemoveHost lets the machine judge the order: all that it needs to know is in the map.
 func (s *service) RemoveHost(ctx context.Context, req *wire.RemoveHostRequest) (*wire.RemoveHostReply, error) {
-	return atLeader(ctx, s, "placement: remove host", req.GetForwarded(), forwardTimeout, func(sched *scheduler) (*wire.RemoveHostReply, error) {
+	return atLeader(ctx, s, "placement: remove host", wire.Placement_RemoveHost_FullMethodName, req, &req.Forwarded, forwardTimeout, func(sched *scheduler) (*wire.RemoveHostReply, error) {
 		if r := req.GetRevoke(); r != nil {
 			return sched.revoke(ctx, r)
 		}
-		epoch, err := sched.obeyOperator(ctx, req.GetName(), "the host is removed", func(m *state.Machine) error { return m.RemoveHost(req.GetName()) })
-		if e := (*ashlar.Error)(nil); errors.As(err, &e) && e.Kind == ashlar.Denied && e.Err != nil {
-			return &wire.RemoveHostReply{Refused: e.Err.Error()}, nil
-		}
-		return &wire.RemoveHostReply{Epoch: uint64(epoch)}, err
-	}, func(ctx context.Context, leader wire.PlacementClient) (*wire.RemoveHostReply, error) {
-		return leader.RemoveHost(ctx, &wire.RemoveHostRequest{Name: req.GetName(), Revoke: req.GetRevoke(), Forwarded: true})
+		reply, err := hostOrder(sched.obeyOperator(ctx, req.GetName(), "the host is removed", func(m *state.Machine) error { return m.RemoveHost(req.GetName()) }))
+		return &wire.RemoveHostReply{Epoch: reply.GetEpoch(), Refused: reply.GetRejected()}, err
 	})
 }
 
 // Moves reports what the map and the hosts say.
 func (s *service) Moves(ctx context.Context, req *wire.MovesRequest) (*wire.MovesReply, error) {
-	return atLeader(ctx, s, "placement: moves", req.GetForwarded(), forwardTimeout, func(sched *scheduler) (*wire.MovesReply, error) {
+	return atLeader(ctx, s, "placement: moves", wire.Placement_Moves_FullMethodName, req, &req.Forwarded, forwardTimeout, func(sched *scheduler) (*wire.MovesReply, error) {
 		v := sched.newest()
 		b, err := json.Marshal(plan.Moving(v.m, v.facts))
 		return &wire.MovesReply{Moves: b}, err
-	}, func(ctx context.Context, leader wire.PlacementClient) (*wire.MovesReply, error) {
-		return leader.Moves(ctx, &wire.MovesRequest{Forwarded: true})
 	})
 }
 
@@ -195,7 +191,7 @@ func (s *service) SetMoves(ctx context.Context, req *wire.SetMovesRequest) (*wir
 	if n := req.GetBytes(); n != 0 && n < moveBytesMin {
 		return nil, wire.Refuse(ashlar.Invalid, "%d bytes in a second are too few for repairs, which share them: want 1MiB or more", n)
 	}
-	return atLeader(ctx, s, "placement: set moves", req.GetForwarded(), forwardTimeout, func(sched *scheduler) (*wire.SetMovesReply, error) {
+	return atLeader(ctx, s, "placement: set moves", wire.Placement_SetMoves_FullMethodName, req, &req.Forwarded, forwardTimeout, func(sched *scheduler) (*wire.SetMovesReply, error) {
 		if req.GetPaused() || req.GetBytes() != 0 {
 			if err := sched.requireMembers("placement: set moves", topology.Level2); err != nil {
 				return nil, err
@@ -213,8 +209,5 @@ func (s *service) SetMoves(ctx context.Context, req *wire.SetMovesRequest) (*wir
 			return nil
 		})
 		return &wire.SetMovesReply{Epoch: uint64(epoch)}, err
-	}, func(ctx context.Context, leader wire.PlacementClient) (*wire.SetMovesReply, error) {
-		req.Forwarded = true
-		return leader.SetMoves(ctx, req)
 	})
 }

@@ -14,6 +14,9 @@ import (
 // TestOrders gives a quorum of three the orders of operators, through a member that does not
 // lead: a host joins, gets data by a plan, and another one is emptied.
 func TestOrders(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
 	t.Parallel()
 	q := startQuorum(t, 3, newCluster())
 	c := sixHosts(q)[0].c

@@ -10,7 +10,7 @@ import (
 // BeginPartitionMoves closes the cluster to releases that cannot read a partition that has moved.
 func (s *service) BeginPartitionMoves(ctx context.Context, req *wire.BeginPartitionMovesRequest) (*wire.HostOrderReply, error) {
 	const op = "placement: begin partition moves"
-	return maintainAtLeader(ctx, s, op, req.GetForwarded(), forwardTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
+	return atLeader(ctx, s, op, wire.Maintenance_BeginPartitionMoves_FullMethodName, req, &req.Forwarded, forwardTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
 		if m := sched.view.Load().m; m.PartitionsMoved {
 			return hostOrder(m.Epoch, nil)
 		}
@@ -18,8 +18,5 @@ func (s *service) BeginPartitionMoves(ctx context.Context, req *wire.BeginPartit
 			return hostOrder(0, err)
 		}
 		return hostOrder(sched.obeyOperator(ctx, "", "the first bucket partition splits or moves: versions 1 and 2 can no longer run", (*state.Machine).BeginPartitionMoves))
-	}, func(ctx context.Context, leader wire.MaintenanceClient) (*wire.HostOrderReply, error) {
-		req.Forwarded = true
-		return leader.BeginPartitionMoves(ctx, req)
 	})
 }

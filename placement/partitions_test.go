@@ -1,9 +1,9 @@
 package placement_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
@@ -15,6 +15,9 @@ import (
 )
 
 func TestPartitionMovesExcludeOlderReleases(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
 	t.Parallel()
 	q := prepareQuorum(t, 3, newCluster())
 	for i := range q.configs {
@@ -26,11 +29,18 @@ func TestPartitionMovesExcludeOlderReleases(t *testing.T) {
 	q.kill(0, 1, 2) // the next leader knows nothing of the third member
 	q.start(0)
 	q.start(1)
-	sixHosts(q)
+	probe := sixHosts(q)[0]
 	c := q.client()
-	wait(t, c, "the cluster forms", (*topology.Map).Formed)
-	time.Sleep(time.Second)
-	if err := c.BeginPartitionMoves(t.Context()); !ashlar.Is(err, ashlar.Denied) || c.Map().PartitionsMove {
+	formed := wait(t, c, "the cluster forms", (*topology.Map).Formed)
+	// Only the leader's periodic pass marks a host down, and the same pass decides whether partitions may move.
+	probe.stop()
+	passed := wait(t, c, "a host is down", func(m *topology.Map) bool {
+		return m.Epoch > formed.Epoch && slices.ContainsFunc(m.Hosts, func(h topology.Host) bool {
+			return h.Name == probe.self.Name && h.State == topology.HostDown
+		})
+	})
+	probe.live(q)
+	if err := c.BeginPartitionMoves(t.Context()); !ashlar.Is(err, ashlar.Denied) || passed.PartitionsMove || c.Map().PartitionsMove {
 		t.Fatalf("with a member of an unknown release: %v", err)
 	}
 

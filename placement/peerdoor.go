@@ -2,6 +2,7 @@ package placement
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -59,23 +60,12 @@ func (m *Member) peerAddress(ctx context.Context, known []string) string {
 		return secure
 	}
 	for _, member := range m.etcd.Server.Cluster().Members() {
-		if member.Name != m.cfg.Name && !m.isSecure(ctx, member.Name) {
+		if member.Name != m.cfg.Name && !m.pingOnce(ctx, member.Name, runsTimeout).GetSecure() {
 			return at
 		}
 	}
 	m.log.Info("all members have certificates: they reach this one by TLS from now on")
 	return secure
-}
-
-func (m *Member) isSecure(ctx context.Context, name string) bool {
-	ctx, cancel := context.WithTimeout(ctx, runsTimeout)
-	defer cancel()
-	rpc, err := m.peer(name)
-	if err != nil {
-		return false
-	}
-	reply, err := rpc.Ping(ctx, &wire.PingRequest{})
-	return err == nil && reply.GetSecure()
 }
 
 // peerDoor takes the connections of other members on the port that they know.
@@ -95,7 +85,7 @@ func openPeerDoor(cfg *Config, e *embed.Etcd) (*peerDoor, error) {
 		return nil, err
 	}
 	d := &peerDoor{engine: e, identity: cfg.identity, conns: map[net.Conn]bool{}}
-	if d.ln, err = listen(orElse(cfg.ListenPeer, at.Host), cfg.SharePorts); err != nil {
+	if d.ln, err = listen(cmp.Or(cfg.ListenPeer, at.Host), cfg.SharePorts); err != nil {
 		return nil, err
 	}
 	d.wg.Go(d.run)

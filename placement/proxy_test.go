@@ -17,6 +17,10 @@ import (
 // of the environment. Go decides that once in a process, so the child has one.
 // The names that it asks for are of a kind that is never looked up.
 func TestNoProxy(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
+	t.Parallel()
 	if os.Getenv("ASHLAR_TEST_PROXY") != "" {
 		behindProxy(t)
 		return

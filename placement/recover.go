@@ -15,7 +15,7 @@ import (
 // RecoverShard gives a shard without a majority a new start, or ends its import.
 func (s *service) RecoverShard(ctx context.Context, req *wire.RecoverShardRequest) (*wire.HostOrderReply, error) {
 	const op = "placement: recover shard"
-	return maintainAtLeader(ctx, s, op, req.GetForwarded(), forwardMapTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
+	return atLeader(ctx, s, op, wire.Maintenance_RecoverShard_FullMethodName, req, &req.Forwarded, forwardMapTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
 		shard := ashlar.ShardID(req.GetShard())
 		run, err := wire.ID(req.GetRun())
 		if err != nil || run.IsZero() {
@@ -31,23 +31,17 @@ func (s *service) RecoverShard(ctx context.Context, req *wire.RecoverShardReques
 			text, do = "is recovered", func(m *state.Machine) error { return m.Imported(shard, run) }
 		}
 		return hostOrder(sched.obeyOperator(ctx, "", fmt.Sprintf("metadata shard %d %s", shard, text), do))
-	}, func(ctx context.Context, leader wire.MaintenanceClient) (*wire.HostOrderReply, error) {
-		req.Forwarded = true
-		return leader.RecoverShard(ctx, req)
 	})
 }
 
 // AdoptMap makes an empty quorum continue with a map.
 func (s *service) AdoptMap(ctx context.Context, req *wire.AdoptMapRequest) (*wire.HostOrderReply, error) {
-	return maintainAtLeader(ctx, s, "placement: adopt map", req.GetForwarded(), forwardMapTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
+	return atLeader(ctx, s, "placement: adopt map", wire.Maintenance_AdoptMap_FullMethodName, req, &req.Forwarded, forwardMapTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
 		saved, err := wire.ToMap(req.GetMap())
 		if err != nil {
 			return nil, err
 		}
 		text := fmt.Sprintf("the quorum continues with the recovered cluster map of epoch %d", saved.Epoch)
 		return hostOrder(sched.obeyOperator(ctx, "", text, func(m *state.Machine) error { return m.Adopt(time.Now(), saved) }))
-	}, func(ctx context.Context, leader wire.MaintenanceClient) (*wire.HostOrderReply, error) {
-		req.Forwarded = true
-		return leader.AdoptMap(ctx, req)
 	})
 }

@@ -18,7 +18,7 @@ func (m *Member) openIdentity() (err error) {
 	dir, now := m.cfg.TLSDir, time.Now()
 	if dir != "" {
 		if err := m.reviveCertificate(now); err != nil { // OpenIdentity says whether that matters
-			m.log.Warn("the certificate could not be checked for renewal", "dir", dir, "cause", err)
+			m.log.Warn("the certificate could not be checked for renewal", "dir", dir, "error", err)
 		}
 	}
 	m.cfg.identity, err = wire.OpenIdentity(dir, m.cfg.TLSMode, wire.RolePlacement, m.log)
@@ -43,7 +43,7 @@ func (m *Member) countDays() {
 	defer tick.Stop()
 	for {
 		if err := pki.NoteRunning(m.cfg.TLSDir, time.Now(), time.Now()); err != nil {
-			m.log.Warn("the day could not be recorded for the renewal of expired certificates", "dir", m.cfg.TLSDir, "cause", err)
+			m.log.Warn("the day could not be recorded for the renewal of expired certificates", "dir", m.cfg.TLSDir, "error", err)
 		}
 		select {
 		case <-tick.C:
@@ -93,7 +93,7 @@ func (m *Member) mayRenew(cert *x509.Certificate, expired bool, now time.Time) e
 	}
 	if cert.NotAfter.Before(since) {
 		return ashlar.E(op, "", ashlar.Denied, fmt.Errorf("the certificate of %q expired on %s, and the cluster has run for more than %d days since: "+
-			"run `ashlar cluster token` on a placement member, and `ashlar cluster join --replace` here",
+			"run `ashlar cert token` on a placement member, and `ashlar cert join --replace` here",
 			cert.Subject.CommonName, cert.NotAfter.UTC().Format(time.DateOnly), pki.GraceDays))
 	}
 	return nil

@@ -95,7 +95,7 @@ func TestClusterStartsAfterItsCertificatesExpired(t *testing.T) {
 		<-kept
 	}
 	_, err := renew(t, q.secureClient(renewable(t, issue(wire.RoleGateway, "scrapped", 600*day))))
-	wantDenied(t, "a certificate that expired long before the outage", err, "cluster join --replace")
+	wantDenied(t, "a certificate that expired long before the outage", err, "cert join --replace")
 }
 
 func TestExpiredCertificateOnlyRenews(t *testing.T) {
@@ -125,6 +125,9 @@ func TestExpiredCertificateOnlyRenews(t *testing.T) {
 }
 
 func TestRemovedHostLosesAccess(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	t.Parallel()
 	issue := oldAuthority(t)
 	q := startAged(t, 3, issue, 0)

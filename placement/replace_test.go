@@ -104,7 +104,7 @@ func TestLostDirectory(t *testing.T) {
 	q.kill(lost)
 	q.lose(lost)
 	for range 2 {
-		q.refused(lost, "ashlar placement replace "+name, q.configs[lost].Dir)
+		q.refused(lost, "ashlar member replace "+name, q.configs[lost].Dir)
 	}
 	join(q, 2)
 
@@ -136,6 +136,9 @@ func TestLostDirectory(t *testing.T) {
 // TestLostDirectoryAndOneBehind: the member that lost its directory and one that
 // missed the newest maps are a majority, and must not become one.
 func TestLostDirectoryAndOneBehind(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	q := startQuorum(t, 3, newCluster())
 	join(q, 1)
@@ -183,6 +186,45 @@ func TestLateMember(t *testing.T) {
 	}
 }
 
+func TestServicesLeaveAMemberThatWaitsToJoin(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
+	t.Parallel()
+	q := prepareQuorum(t, 3, newCluster())
+	q.start(0)
+	q.start(1)
+	await(t, q.members[0].Ready(), "two of three form a quorum")
+	join(q, 1)
+	eventually(t, "the first member has the host", func() bool { return len(q.members[0].Map().Hosts) == 1 })
+	q.kill(1) // without a quorum nobody is admitted
+	q.start(2)
+	var services []*client.Client
+	for range 10 { // each begins with a random member
+		services = append(services, q.client(q.addrs()[0], q.addrs()[2]))
+	}
+	for _, c := range services {
+		wait(t, c, "a service gets the map", func(m *topology.Map) bool { return m != nil })
+	}
+}
+
+// TestMajorityWaitsForSilentMember: that one may continue alone, and still be starting.
+func TestMajorityWaitsForSilentMember(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
+	t.Parallel()
+	q := prepareQuorum(t, 5, newCluster())
+	began := time.Now()
+	for i := range 4 {
+		q.start(i)
+	}
+	await(t, q.members[0].Ready(), "four of five form a quorum")
+	if took := time.Since(began); took < 4*time.Second {
+		t.Errorf("they formed a quorum after only %v", took)
+	}
+}
+
 // TestReplacedMemberComesBack: the directory of a member that was replaced turns
 // up again.
 func TestReplacedMemberComesBack(t *testing.T) {
@@ -212,6 +254,10 @@ func TestReplacedMemberComesBack(t *testing.T) {
 // TestDamagedLog: a member that lost a part of its log says so, and what helps. The
 // engine ends the process then, so the member runs in a child.
 func TestDamagedLog(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
+	t.Parallel()
 	if text := os.Getenv("ASHLAR_TEST_MEMBER"); text != "" {
 		var cfg placement.Config
 		if err := json.Unmarshal([]byte(text), &cfg); err != nil {
@@ -253,7 +299,7 @@ func TestDamagedLog(t *testing.T) {
 		child := exec.CommandContext(ctx, os.Args[0], "-test.run=^TestDamagedLog$")
 		child.Env = append(os.Environ(), "ASHLAR_TEST_MEMBER="+string(text))
 		out, err := child.CombinedOutput()
-		if err == nil || ctx.Err() != nil || !strings.Contains(string(out), "ashlar placement replace "+cfg.Name) || strings.Contains(string(out), "goroutine ") {
+		if err == nil || ctx.Err() != nil || !strings.Contains(string(out), "ashlar member replace "+cfg.Name) || strings.Contains(string(out), "goroutine ") {
 			t.Errorf("a log with %s: %v\n%s", name, err, out)
 		}
 		cancel()

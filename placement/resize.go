@@ -145,7 +145,7 @@ func (s *service) RemoveMember(ctx context.Context, req *wire.RemoveMemberReques
 	}
 	// If the leader was removed, there is an election first.
 	for m.readRoster(ctx) != nil || m.writeRoster(ctx, m.currentRoster(), name, nil) != nil {
-		if pause(ctx, retryPause); ctx.Err() != nil || m.ctx.Err() != nil {
+		if ashlar.Sleep(ctx, retryPause) != nil || m.ctx.Err() != nil {
 			return nil, wire.Refuse(ashlar.Unavailable, "%s no longer votes, but is still listed: repeat the command", name)
 		}
 	}

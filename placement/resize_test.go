@@ -21,6 +21,9 @@ func (q *quorum) firstAlone() {
 }
 
 func TestQuorumGrowsAndShrinks(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
 	t.Parallel()
 	q, ctx := prepareQuorum(t, 3, newCluster()), t.Context()
 	q.firstAlone()

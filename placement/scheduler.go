@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"slices"
@@ -77,10 +78,10 @@ func (m *Member) schedule() {
 		if m.leadsEngine() {
 			term := m.etcd.Server.Term()
 			if err := m.lead(changed, term); err != nil && m.ctx.Err() == nil {
-				m.log.Info("scheduler stopped", "term", term, "err", err)
+				m.log.Info("scheduler stopped", "term", term, "error", err)
 			}
 		}
-		pause(m.ctx, retryPause)
+		ashlar.Sleep(m.ctx, retryPause)
 	}
 }
 
@@ -237,7 +238,7 @@ func (s *scheduler) beats(ctx context.Context, first *beat) error {
 func (s *scheduler) commit(ctx context.Context) error {
 	s.claim.wholeMax = -1
 	if !s.ending && s.takeChanges() {
-		s.claim.wholeMax = orElse(s.m.cfg.wholeMax, wholeBytesMax)
+		s.claim.wholeMax = cmp.Or(s.m.cfg.wholeMax, wholeBytesMax)
 	}
 	next := s.machine.Pending()
 	if next == nil {
@@ -273,7 +274,7 @@ func (s *scheduler) leaveWhole(ctx context.Context) {
 	s.m.wg.Go(func() { // ends with the scheduler
 		defer close(done)
 		if _, err := s.obey(ctx, func(m *state.Machine) error { s.ending = true; m.RecordCommitted(); return nil }); err != nil {
-			s.m.log.Debug("the map was left as it is", "err", err)
+			s.m.log.Debug("the map was left as it is", "error", err)
 		}
 	})
 	select {
@@ -286,7 +287,7 @@ func (s *scheduler) leaveWhole(ctx context.Context) {
 // forget leaves the newest map alone in the store.
 func (s *scheduler) forget(ctx context.Context) {
 	if err := s.claim.forget(ctx); err != nil {
-		s.m.log.Debug("older maps are kept until the next", "err", err)
+		s.m.log.Debug("older maps are kept until the next", "error", err)
 	}
 }
 
@@ -376,7 +377,7 @@ func (s *scheduler) ping(ctx context.Context, wg *sync.WaitGroup) {
 		return
 	}
 	wg.Go(func() {
-		for pinged := map[string]bool{s.m.cfg.Name: true}; ctx.Err() == nil; pause(ctx, pingEvery) {
+		for pinged := map[string]bool{s.m.cfg.Name: true}; ctx.Err() == nil; ashlar.Sleep(ctx, pingEvery) {
 			for _, name := range s.m.names() {
 				if !pinged[name] {
 					pinged[name] = true
@@ -389,18 +390,18 @@ func (s *scheduler) ping(ctx context.Context, wg *sync.WaitGroup) {
 
 // pingMember goes on after a removal, because the name may be added again.
 func (s *scheduler) pingMember(ctx context.Context, name string) {
-	for ; ctx.Err() == nil; pause(ctx, pingEvery) {
+	for ; ctx.Err() == nil; ashlar.Sleep(ctx, pingEvery) {
 		var reply *wire.PingReply
 		if s.m.has(name) {
-			reply = s.m.pingOnce(ctx, name)
+			reply = s.m.pingOnce(ctx, name, pingTimeout)
 		}
 		s.pings.note(name, reply, reply.GetLeader() == s.m.cfg.Name)
 	}
 }
 
 // pingOnce returns nil if the member does not answer.
-func (m *Member) pingOnce(ctx context.Context, name string) *wire.PingReply {
-	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
+func (m *Member) pingOnce(ctx context.Context, name string, timeout time.Duration) *wire.PingReply {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	rpc, err := m.peer(name)
 	if err != nil {

@@ -63,7 +63,7 @@ func (m *Member) secure() []grpc.ServerOption {
 
 func (m *Member) authority() (*pki.Authority, error) {
 	if m.cfg.identity == nil {
-		return nil, ashlar.E("placement: certificates", m.cfg.Name, ashlar.Denied, errors.New("this member has no certificates: run `ashlar cluster init` and set tls-dir in placement.toml"))
+		return nil, ashlar.E("placement: certificates", m.cfg.Name, ashlar.Denied, errors.New("this member has no certificates: run `ashlar cert init` and set tls-dir in placement.toml"))
 	}
 	return pki.OpenAuthority(m.cfg.TLSDir)
 }
@@ -71,7 +71,6 @@ func (m *Member) authority() (*pki.Authority, error) {
 // Enroll gives nothing to whoever comes second with a token. It needs no quorum: the first
 // members of a cluster get their certificates by it.
 func (s *service) Enroll(ctx context.Context, req *wire.EnrollRequest) (*wire.CertificateReply, error) {
-	const op = "placement: enroll"
 	state := wire.Caller(ctx)
 	if state == nil {
 		return nil, wire.Refuse(ashlar.Denied, "a certificate is given over TLS only")
@@ -80,23 +79,12 @@ func (s *service) Enroll(ctx context.Context, req *wire.EnrollRequest) (*wire.Ce
 	if err != nil {
 		return nil, wire.Status(err)
 	}
-	asked, err := x509.ParseCertificateRequest(req.GetRequest())
-	if err == nil {
-		err = asked.CheckSignature()
-	}
-	if err != nil {
-		return nil, wire.Status(ashlar.E(op, req.GetName(), ashlar.Invalid, err))
-	}
 	key := wire.KeySum(state.PeerCertificates[0])
 	role, err := pki.Offered(s.m.cfg.TLSDir, key, time.Now())
 	if err != nil {
 		return nil, wire.Status(err)
 	}
-	reply := &wire.CertificateReply{Authorities: authority.Certificates()}
-	reply.Certificate, err = authority.Enroll(asked.PublicKey, role, req.GetName(), s.m.revokedUntil(role, req.GetName()), time.Now())
-	if err == nil && role == wire.RolePlacement {
-		reply.AuthorityKey, err = authority.Key()
-	}
+	reply, err := s.m.certify(authority, role, req.GetName(), req.GetRequest())
 	if err == nil {
 		err = pki.Use(s.m.cfg.TLSDir, key)
 	}
@@ -107,9 +95,21 @@ func (s *service) Enroll(ctx context.Context, req *wire.EnrollRequest) (*wire.Ce
 	return reply, nil
 }
 
-func certify(authority *pki.Authority, key any, role wire.Role, name string) (*wire.CertificateReply, error) {
-	cert, err := authority.Sign(key, role, name, time.Now(), pki.Life)
-	return &wire.CertificateReply{Certificate: cert, Authorities: authority.Certificates()}, err
+// certify signs the certificate request of a newcomer. A placement member gets the CA's key too.
+func (m *Member) certify(authority *pki.Authority, role wire.Role, name string, request []byte) (*wire.CertificateReply, error) {
+	asked, err := x509.ParseCertificateRequest(request)
+	if err == nil {
+		err = asked.CheckSignature()
+	}
+	if err != nil {
+		return nil, ashlar.E("placement: enroll", name, ashlar.Invalid, err)
+	}
+	reply := &wire.CertificateReply{Authorities: authority.Certificates()}
+	reply.Certificate, err = authority.Enroll(asked.PublicKey, role, name, m.revokedUntil(role, name), time.Now())
+	if err == nil && role == wire.RolePlacement {
+		reply.AuthorityKey, err = authority.Key()
+	}
+	return reply, err
 }
 
 // keepCertificate renews the member's own certificate: it has the authority's key.
@@ -119,7 +119,7 @@ func (m *Member) keepCertificate() {
 		if err != nil {
 			return nil, err
 		}
-		cert := m.cfg.identity.Certificate()
-		return certify(authority, cert.PublicKey, wire.RolePlacement, m.cfg.identity.Self().Name)
+		cert, err := authority.Sign(m.cfg.identity.Certificate().PublicKey, wire.RolePlacement, m.cfg.identity.Self().Name, time.Now(), pki.Life)
+		return &wire.CertificateReply{Certificate: cert, Authorities: authority.Certificates()}, err
 	})
 }

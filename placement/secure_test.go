@@ -100,6 +100,7 @@ func TestMoveOver(t *testing.T) {
 	if testing.Short() {
 		t.Skip("restarts all members of a quorum twice")
 	}
+	t.Parallel()
 	q := startQuorum(t, 3, newCluster())
 	issue := certify(t, q)
 	c := q.secureClient(identify(t, issue(wire.RoleOperator, "admin"), wire.TLSPrefer))
@@ -128,6 +129,10 @@ func TestMoveOver(t *testing.T) {
 // TestAllAtOnce: members that are stopped in the clear and started with TLS required find one
 // another, and take nothing in the clear when they have.
 func TestAllAtOnce(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
+	t.Parallel()
 	q := startQuorum(t, 3, newCluster())
 	q.stop()
 	issue := certify(t, q)
@@ -162,6 +167,10 @@ func (q *quorum) allSecure() bool {
 // TestJoinWithToken: a token gives one certificate, of the role that it was made for, and
 // nothing else. The member needs no quorum for that.
 func TestJoinWithToken(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
+	t.Parallel()
 	q := prepareQuorum(t, 2, newCluster())
 	issue := certify(t, q)
 	dir := q.configs[0].TLSDir

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
 	"ashlar"
@@ -40,41 +41,33 @@ type service struct {
 // Heartbeat answers as the scheduler does, or passes the call on to the leader.
 func (s *service) Heartbeat(ctx context.Context, req *wire.HeartbeatRequest) (*wire.HeartbeatReply, error) {
 	noteCertificate(ctx, req)
-	if sched := s.m.sched.Load(); sched != nil {
+	return atLeader(ctx, s, "placement: heartbeat", wire.Placement_Heartbeat_FullMethodName, req, &req.Forwarded, forwardTimeout, func(sched *scheduler) (*wire.HeartbeatReply, error) {
 		hb, err := fromWire(req)
 		if err != nil {
-			return nil, wire.Status(err)
+			return nil, err
 		}
 		r, err := sched.offer(ctx, hb)
 		if err != nil {
 			if r.m != nil && hb.Service.FeatureLevel() < r.m.HostLevelMin() {
 				s.m.rejected.add(health.Service{Role: string(wire.RoleStorage), Name: hb.Name, Version: hb.Service.Version})
 			}
-			return nil, wire.Status(err)
+			return nil, err
 		}
 		return &wire.HeartbeatReply{
 			Host: uint32(r.answer.Host), NeedFull: r.answer.NeedFull, Epoch: uint64(r.m.Epoch),
 			Cluster: r.m.Cluster[:], Leader: s.m.cfg.RPC[s.m.cfg.Name], Check: wire.FromCheckRequest(r.answer.Check),
 		}, nil
-	}
-	leader, err := s.leader("placement: heartbeat", req.GetForwarded())
-	if err != nil {
-		return nil, wire.Status(err)
-	}
-	req.Forwarded = true
-	ctx, cancel := context.WithTimeout(ctx, forwardTimeout)
-	defer cancel()
-	return leader.Heartbeat(ctx, req)
+	})
 }
 
 // leader returns the leader's door, unless the call came from a member already.
-func (s *service) leader(op string, forwarded bool) (wire.PlacementClient, error) {
+func (s *service) leader(op string, forwarded bool) (*grpc.ClientConn, error) {
 	name, err := s.m.Leader(), errNotLeading
 	if name == "" {
 		err = errNoLeader
 	} else if !forwarded && name != s.m.cfg.Name {
-		var leader wire.PlacementClient
-		if leader, err = s.m.peer(name); err == nil {
+		var leader *grpc.ClientConn
+		if leader, err = s.m.peerConn(name); err == nil {
 			return leader, nil
 		}
 	}
@@ -148,14 +141,22 @@ func (s *service) Ping(context.Context, *wire.PingRequest) (*wire.PingReply, err
 // Status is the leader's view; without one it is that of the last map.
 func (s *service) Status(ctx context.Context, req *wire.StatusRequest) (*wire.StatusReply, error) {
 	if sched := s.m.sched.Load(); sched != nil {
-		return sched.status()
+		judge := sched.judge
+		if req.GetRecent() {
+			judge = func() (*judged, error) { return sched.verdict.recent(ctx, sched.view.Load().m.Epoch, sched.judge) }
+		}
+		j, err := judge()
+		if err != nil {
+			return nil, err
+		}
+		return j.aged()
 	}
 	leader, err := s.leader("placement: status", req.GetForwarded())
 	if err == nil {
 		fctx, cancel := context.WithTimeout(ctx, forwardTimeout)
 		defer cancel()
 		var reply *wire.StatusReply
-		if reply, err = leader.Status(fctx, &wire.StatusRequest{Forwarded: true}); err == nil {
+		if reply, err = wire.NewPlacementClient(leader).Status(fctx, &wire.StatusRequest{Forwarded: true, Recent: req.GetRecent()}); err == nil {
 			return reply, nil
 		}
 	}
@@ -167,139 +168,82 @@ func (s *service) Status(ctx context.Context, req *wire.StatusRequest) (*wire.St
 
 // MoveReplica lets the scheduler judge the order, or passes it on to the leader.
 func (s *service) MoveReplica(ctx context.Context, req *wire.MoveReplicaRequest) (*wire.MoveReplicaReply, error) {
-	if sched := s.m.sched.Load(); sched != nil {
+	return atLeader(ctx, s, "placement: move replica", wire.Placement_MoveReplica_FullMethodName, req, &req.Forwarded, forwardTimeout, func(sched *scheduler) (*wire.MoveReplicaReply, error) {
 		var moved state.Moved
 		text := fmt.Sprintf("a replica of metadata shard %d goes from %s to %s", req.GetShard(), req.GetFrom(), req.GetTo())
 		epoch, err := sched.obeyOperator(ctx, "", text, func(m *state.Machine) (err error) {
 			moved, err = m.Move(time.Now(), ashlar.ShardID(req.GetShard()), req.GetFrom(), req.GetTo())
 			return err
 		})
-		if err != nil {
-			return nil, wire.Status(err)
-		}
-		return &wire.MoveReplicaReply{Epoch: uint64(epoch), Replica: uint64(moved.Replica), Done: moved.Done}, nil
-	}
-	leader, err := s.leader("placement: move replica", req.GetForwarded())
-	if err != nil {
-		return nil, wire.Status(err)
-	}
-	req.Forwarded = true
-	ctx, cancel := context.WithTimeout(ctx, forwardTimeout)
-	defer cancel()
-	return leader.MoveReplica(ctx, req)
+		return &wire.MoveReplicaReply{Epoch: uint64(epoch), Replica: uint64(moved.Replica), Done: moved.Done}, err
+	})
 }
 
 // DoubleGroups lets the scheduler judge the order, or passes it on to the leader.
 func (s *service) DoubleGroups(ctx context.Context, req *wire.DoubleGroupsRequest) (*wire.DoubleGroupsReply, error) {
-	if sched := s.m.sched.Load(); sched != nil {
+	return atLeader(ctx, s, "placement: double groups", wire.Placement_DoubleGroups_FullMethodName, req, &req.Forwarded, forwardMapTimeout, func(sched *scheduler) (*wire.DoubleGroupsReply, error) {
 		epoch, err := sched.obeyOperator(ctx, "", fmt.Sprintf("the groups are doubled: there are %d", req.GetGroups()), func(m *state.Machine) error {
 			if err := groupsFit(m.Map(), int(req.GetGroups())/max(len(m.Map().Groups), 1)); err != nil {
 				return err
 			}
 			return m.Double(int(req.GetGroups()))
 		})
-		if err != nil {
-			return nil, wire.Status(err)
-		}
-		return &wire.DoubleGroupsReply{Epoch: uint64(epoch)}, nil
-	}
-	leader, err := s.leader("placement: double groups", req.GetForwarded())
-	if err != nil {
-		return nil, wire.Status(err)
-	}
-	req.Forwarded = true
-	ctx, cancel := context.WithTimeout(ctx, forwardMapTimeout)
-	defer cancel()
-	return leader.DoubleGroups(ctx, req)
+		return &wire.DoubleGroupsReply{Epoch: uint64(epoch)}, err
+	})
 }
 
 // Restore lets the scheduler take a backup's map over, or passes it on to the leader.
 func (s *service) Restore(ctx context.Context, req *wire.RestoreRequest) (*wire.RestoreReply, error) {
-	sched := s.m.sched.Load()
-	if sched == nil {
-		leader, err := s.leader("placement: restore", req.GetForwarded())
+	return atLeader(ctx, s, "placement: restore", wire.Placement_Restore_FullMethodName, req, &req.Forwarded, forwardMapTimeout, func(sched *scheduler) (*wire.RestoreReply, error) {
+		backup, err := wire.ID(req.GetBackup())
 		if err != nil {
-			return nil, wire.Status(err)
+			return nil, ashlar.E("placement: restore", "", ashlar.Invalid, err)
 		}
-		req.Forwarded = true
-		ctx, cancel := context.WithTimeout(ctx, forwardMapTimeout)
-		defer cancel()
-		return leader.Restore(ctx, req)
-	}
-	backup, err := wire.ID(req.GetBackup())
-	if err != nil {
-		return nil, wire.Status(ashlar.E("placement: restore", "", ashlar.Invalid, err))
-	}
-	text, do := "all rows of the backup are back", func(m *state.Machine) error { return m.Restored(backup) }
-	if req.AcceptRollback != nil {
-		shard := ashlar.ShardID(req.GetAcceptRollback())
-		text = fmt.Sprintf("metadata shard %d continues from replicas that were rolled back", shard)
-		do = func(m *state.Machine) error { return m.AcceptRollback(time.Now(), shard, ashlar.NewID()) }
-	} else if req.GetRelease() {
-		text = "what is newer than the backup, and has no row, may be freed"
-		do = func(m *state.Machine) error { return m.Release(backup) }
-	} else if w := req.GetMap(); w != nil {
-		run, err := wire.ID(req.GetRun())
-		if err != nil {
-			return nil, wire.Status(ashlar.E("placement: restore", "", ashlar.Invalid, err))
+		text, do := "all rows of the backup are back", func(m *state.Machine) error { return m.Restored(backup) }
+		if req.AcceptRollback != nil {
+			shard := ashlar.ShardID(req.GetAcceptRollback())
+			text = fmt.Sprintf("metadata shard %d continues from replicas that were rolled back", shard)
+			do = func(m *state.Machine) error { return m.AcceptRollback(time.Now(), shard, ashlar.NewID()) }
+		} else if req.GetRelease() {
+			text = "what is newer than the backup, and has no row, may be freed"
+			do = func(m *state.Machine) error { return m.Release(backup) }
+		} else if w := req.GetMap(); w != nil {
+			run, err := wire.ID(req.GetRun())
+			if err != nil {
+				return nil, ashlar.E("placement: restore", "", ashlar.Invalid, err)
+			}
+			created := wire.Time(req.GetCreatedUnixNanos())
+			saved, err := wire.ToMap(w)
+			if err != nil {
+				return nil, err
+			}
+			text = "the map of a backup of " + created.UTC().Format(time.DateTime) + " UTC is restored"
+			if created.Equal(topology.KeepAll) {
+				text = "the cluster map is recovered from the data disks"
+			}
+			do = func(m *state.Machine) error { return m.Restore(time.Now(), created, backup, run, saved) }
 		}
-		created := wire.Time(req.GetCreatedUnixNanos())
-		saved, err := wire.ToMap(w)
-		if err != nil {
-			return nil, wire.Status(err)
-		}
-		text = "the map of a backup of " + created.UTC().Format(time.DateTime) + " UTC is restored"
-		if created.Equal(topology.KeepAll) {
-			text = "the cluster map is recovered from the data disks"
-		}
-		do = func(m *state.Machine) error { return m.Restore(time.Now(), created, backup, run, saved) }
-	}
-	epoch, err := sched.obeyOperator(ctx, "", text, do)
-	if err != nil {
-		return nil, wire.Status(err)
-	}
-	return &wire.RestoreReply{Epoch: uint64(epoch)}, nil
+		epoch, err := sched.obeyOperator(ctx, "", text, do)
+		return &wire.RestoreReply{Epoch: uint64(epoch)}, err
+	})
 }
 
 // Shards lists the metadata shards as the leader sees them.
 func (s *service) Shards(ctx context.Context, req *wire.ShardsRequest) (*wire.ShardsReply, error) {
-	if sched := s.m.sched.Load(); sched != nil {
+	return atLeader(ctx, s, "placement: shards", wire.Placement_Shards_FullMethodName, req, &req.Forwarded, forwardTimeout, func(sched *scheduler) (*wire.ShardsReply, error) {
 		v := sched.view.Load()
 		b, err := json.Marshal(health.Shards(v.m, v.facts))
-		if err != nil {
-			return nil, wire.Status(err)
-		}
-		return &wire.ShardsReply{Shards: b}, nil
-	}
-	leader, err := s.leader("placement: shards", req.GetForwarded())
-	if err != nil {
-		return nil, wire.Status(err)
-	}
-	ctx, cancel := context.WithTimeout(ctx, forwardTimeout)
-	defer cancel()
-	return leader.Shards(ctx, &wire.ShardsRequest{Forwarded: true})
+		return &wire.ShardsReply{Shards: b}, err
+	})
 }
 
 // Hosts lists the hosts and disks as the leader sees them.
 func (s *service) Hosts(ctx context.Context, req *wire.HostsRequest) (*wire.HostsReply, error) {
-	if sched := s.m.sched.Load(); sched != nil {
-		v, err := sched.judge()
-		if err != nil {
-			return nil, wire.Status(err)
-		}
+	return atLeader(ctx, s, "placement: hosts", wire.Placement_Hosts_FullMethodName, req, &req.Forwarded, forwardTimeout, func(sched *scheduler) (*wire.HostsReply, error) {
+		v := sched.viewAt(time.Now())
 		b, err := json.Marshal(health.Hosts(v.m, v.facts))
-		if err != nil {
-			return nil, wire.Status(err)
-		}
-		return &wire.HostsReply{Hosts: b}, nil
-	}
-	leader, err := s.leader("placement: hosts", req.GetForwarded())
-	if err != nil {
-		return nil, wire.Status(err)
-	}
-	ctx, cancel := context.WithTimeout(ctx, forwardTimeout)
-	defer cancel()
-	return leader.Hosts(ctx, &wire.HostsRequest{Forwarded: true})
+		return &wire.HostsReply{Hosts: b}, err
+	})
 }
 
 // lastStatus judges the last map, because there is no leader to ask.
@@ -375,22 +319,12 @@ func fromWire(req *wire.HeartbeatRequest) (state.Heartbeat, error) {
 	for _, r := range req.GetShards() {
 		hb.Shards = append(hb.Shards, state.ShardReport{
 			Shard: ashlar.ShardID(r.GetShard()), Index: r.GetIndex(), Leader: ashlar.ReplicaID(r.GetLeader()),
-			Voters: replicaIDs(r.GetVoters()), Learners: replicaIDs(r.GetLearners()), Outgoing: replicaIDs(r.GetOutgoing()),
-			Lagging: replicaIDs(r.GetLagging()), Started: r.GetStarted(), Journal: wire.ToJournal(r.GetJournal()), Bytes: r.GetBytes(),
+			Voters: wire.Numbers[ashlar.ReplicaID](r.GetVoters()), Learners: wire.Numbers[ashlar.ReplicaID](r.GetLearners()), Outgoing: wire.Numbers[ashlar.ReplicaID](r.GetOutgoing()),
+			Lagging: wire.Numbers[ashlar.ReplicaID](r.GetLagging()), Started: r.GetStarted(), Journal: wire.ToJournal(r.GetJournal()), Bytes: r.GetBytes(),
 		})
 	}
-	for _, id := range req.GetLaggingHosts() {
-		hb.Lagging = append(hb.Lagging, ashlar.HostID(id))
-	}
-	hb.Outdated, hb.ShardsHeld = replicaIDs(req.GetOutdatedReplicas()), int(req.GetShardsHeld())
-	hb.Lost, hb.Leaderless = replicaIDs(req.GetLostReplicas()), replicaIDs(req.GetLeaderlessReplicas())
+	hb.Lagging = wire.Numbers[ashlar.HostID](req.GetLaggingHosts())
+	hb.Outdated, hb.ShardsHeld = wire.Numbers[ashlar.ReplicaID](req.GetOutdatedReplicas()), int(req.GetShardsHeld())
+	hb.Lost, hb.Leaderless = wire.Numbers[ashlar.ReplicaID](req.GetLostReplicas()), wire.Numbers[ashlar.ReplicaID](req.GetLeaderlessReplicas())
 	return hb, nil
-}
-
-func replicaIDs(ids []uint64) []ashlar.ReplicaID {
-	var out []ashlar.ReplicaID
-	for _, id := range ids {
-		out = append(out, ashlar.ReplicaID(id))
-	}
-	return out
 }

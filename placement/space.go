@@ -10,6 +10,8 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"ashlar"
 )
 
 // The store of a member holds one map, and those that were written since the
@@ -29,15 +31,15 @@ const (
 func (m *Member) tend() {
 	for m.ctx.Err() == nil {
 		if err := m.readRoster(m.ctx, serializable); err != nil && m.ctx.Err() == nil {
-			m.log.Warn("the list of members cannot be read", "err", err)
+			m.log.Warn("the list of members cannot be read", "error", err)
 		}
 		if err := m.takePart(); err != nil && m.ctx.Err() == nil {
-			m.log.Debug("the member does not vote yet", "err", err)
+			m.log.Debug("the member does not vote yet", "error", err)
 		}
 		if err := m.makeRoom(); err != nil && m.ctx.Err() == nil {
-			m.log.Warn("no space could be freed in the member's store", "err", err)
+			m.log.Warn("no space could be freed in the member's store", "error", err)
 		}
-		pause(m.ctx, tendEvery)
+		ashlar.Sleep(m.ctx, tendEvery)
 	}
 }
 

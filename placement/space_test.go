@@ -75,6 +75,9 @@ func TestStoreDoesNotFill(t *testing.T) {
 
 // TestLargeBackupComesBack restores a map as large as the configuration allows.
 func TestLargeBackupComesBack(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	t.Parallel()
 	m := lead(t, alone(t))
 	c, err := client.New(client.Config{Members: []string{m.Addr()}})

@@ -1,9 +1,14 @@
 package placement
 
 import (
+	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/singleflight"
+
+	"ashlar"
 	"ashlar/placement/health"
 	"ashlar/placement/wire"
 )
@@ -12,11 +17,24 @@ import (
 // a second each time with 65,536 groups, and everybody may ask.
 const verdictShare = 4
 
+// Above quickGroupsMax placement groups, those who only display the status get the last one while
+// the next is computed: at once if it is younger than recentAge, or than unchangedAge and of the
+// current map. Otherwise they wait for the next, but not for as long as forwardTimeout.
+// Nobody gets one that is older than servedAgeMax.
+const (
+	quickGroupsMax = 4096
+	recentAge      = 5 * time.Second
+	unchangedAge   = 30 * time.Second
+	awaitNextMax   = time.Second
+	servedAgeMax   = time.Minute
+)
+
 // verdict is the last judgment of a leader. It is given to all who ask while it is new.
 type verdict struct {
-	sync.Mutex
-	judged *judged
-	until  time.Time
+	sync.Mutex // held while the next is computed
+	until      time.Time
+	judged     atomic.Pointer[judged]
+	next       singleflight.Group
 }
 
 // judged is a status with what it was made from. It is never changed.
@@ -26,35 +44,62 @@ type judged struct {
 	reply  *wire.StatusReply
 }
 
-// status judges the cluster as this moment shows it, or lately did.
-func (s *scheduler) status() (*wire.StatusReply, error) {
-	j, err := s.judge()
-	if err != nil {
-		return nil, err
-	}
-	return j.reply, nil
-}
-
+// judge evaluates the cluster as this moment shows it, or lately did.
 func (s *scheduler) judge() (*judged, error) {
 	s.verdict.Lock()
 	defer s.verdict.Unlock()
 	now := time.Now()
 	if now.Before(s.verdict.until) {
-		return s.verdict.judged, nil
+		return s.verdict.judged.Load(), nil
 	}
-	j := &judged{view: *s.view.Load()}
-	j.facts.Now = now
-	j.facts.Members, j.facts.Leader = s.members(now), s.m.cfg.Name
-	j.facts.Services = s.services(j.facts.Services, j.m)
-	j.facts.Rejected = s.rejected()
-	j.facts.Links = s.links(j.facts.Links)
-	j.facts.Backups = s.past.backups()
+	j := &judged{view: s.viewAt(now)}
 	j.status = health.Judge(j.m, j.facts)
 	var err error
 	if j.reply, err = encodeStatus(j.status); err != nil {
 		return nil, err
 	}
 	end := time.Now()
-	s.verdict.judged, s.verdict.until = j, end.Add((verdictShare-1)*end.Sub(now))
+	s.verdict.judged.Store(j)
+	s.verdict.until = end.Add((verdictShare - 1) * end.Sub(now))
 	return j, nil
+}
+
+// viewAt adds what the scheduler knows to the facts of the machine.
+func (s *scheduler) viewAt(now time.Time) view {
+	v := *s.view.Load()
+	v.facts.Now = now
+	v.facts.Members, v.facts.Leader = s.members(now), s.m.cfg.Name
+	v.facts.Services = s.services(v.facts.Services, v.m)
+	v.facts.Rejected = s.rejected()
+	v.facts.Links = s.links(v.facts.Links)
+	v.facts.Backups = s.past.backups()
+	return v
+}
+
+// recent returns the last status where that is allowed, and starts to compute the next.
+func (v *verdict) recent(ctx context.Context, epoch ashlar.Epoch, judge func() (*judged, error)) (*judged, error) {
+	last := v.judged.Load()
+	if last == nil || len(last.m.Groups) <= quickGroupsMax || time.Since(last.facts.Now) > servedAgeMax {
+		return judge()
+	}
+	next := v.next.DoChan("", func() (any, error) { return judge() })
+	if age := time.Since(last.facts.Now); age > unchangedAge || age > recentAge && last.m.Epoch != epoch {
+		ctx, cancel := context.WithTimeout(ctx, awaitNextMax)
+		defer cancel()
+		select {
+		case r := <-next:
+			return r.Val.(*judged), r.Err
+		case <-ctx.Done():
+		}
+	}
+	return last, nil
+}
+
+// aged returns the status with its age, if that is a second or more.
+func (j *judged) aged() (*wire.StatusReply, error) {
+	st := j.status
+	if st.AgeSeconds = int64(time.Since(j.facts.Now) / time.Second); st.AgeSeconds == 0 {
+		return j.reply, nil
+	}
+	return encodeStatus(st)
 }

@@ -53,29 +53,34 @@ func TestWatchersGetChanges(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.sched.Load().obey(t.Context(), func(s *state.Machine) error {
+	added, err := m.sched.Load().obey(t.Context(), func(s *state.Machine) error {
 		_, err := s.Heartbeat(time.Now(), state.Heartbeat{Name: "b2", Zone: "z", Boot: ashlar.BootID{2}})
 		return err
-	}); err != nil {
+	})
+	if err != nil {
 		t.Fatal(err)
 	}
 	again := watch(&wire.WatchRequest{Changes: true, Epoch: uint64(had.Epoch), Sum: wire.Sum(encoded)})
 	stranger := watch(&wire.WatchRequest{Changes: true, Epoch: uint64(had.Epoch), Sum: 5})
 	for name, w := range map[string]wire.Placement_WatchClient{"that stayed": newer, "that came back": again, "with another map": stranger} {
-		reply := newerMap(t, w)
-		after, err := wire.Apply(reply.GetChange(), encoded)
-		if err != nil {
-			t.Fatalf("the watcher %s: %v", name, err)
-		}
-		got, err := wire.Decode(after)
-		if err != nil || got.Epoch <= had.Epoch || len(got.Hosts) != 2 {
-			t.Errorf("the watcher %s: %v", name, err)
-		}
-		if size := proto.Size(reply); reply.GetChange().GetWhole() != (w == stranger) || w != stranger && size > 300 {
-			t.Errorf("the watcher %s was sent %d bytes", name, size)
+		for got, encoded := had, encoded; len(got.Hosts) != 2; { // the leader may have written other maps first
+			reply, before := newerMap(t, w), got.Epoch
+			if encoded, err = wire.Apply(reply.GetChange(), encoded); err == nil {
+				got, err = wire.Decode(encoded)
+			}
+			if err != nil || got.Epoch <= before || before >= added {
+				t.Fatalf("the watcher %s, after epoch %d: %v", name, before, err)
+			}
+			if size := proto.Size(reply); reply.GetChange().GetWhole() != (w == stranger) || w != stranger && size > 300 {
+				t.Errorf("the watcher %s was sent %d bytes", name, size)
+			}
 		}
 	}
-	if whole := newerMap(t, older); len(whole.GetMap().GetHosts()) != 2 {
+	whole := newerMap(t, older)
+	for whole.GetMap() != nil && whole.GetMap().GetEpoch() < uint64(added) {
+		whole = newerMap(t, older)
+	}
+	if len(whole.GetMap().GetHosts()) != 2 {
 		t.Errorf("a watcher of the first release got %d hosts", len(whole.GetMap().GetHosts()))
 	}
 }

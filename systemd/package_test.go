@@ -18,11 +18,11 @@ func packages(t *testing.T) (deb, rpm string) {
 	}
 	dir := t.TempDir()
 	for _, args := range [][]string{
-		{"build", "-o", dir + "/ashlar", "./tools/ashlar"},
+		{"run", "-exec", "cp -t '" + dir + "'", "./tools/ashlar"}, // unlike go build, it caches the binary
 		{"run", "./tools/package", "-binary", dir + "/ashlar", "-formats", "deb,rpm", "-version", "1.2", "-out", dir},
 	} {
 		cmd := exec.Command("go", args...)
-		cmd.Dir, cmd.Env = "..", append(os.Environ(), "CGO_ENABLED=0")
+		cmd.Dir = ".."
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("go %v: %v\n%s", args, err, out)
 		}

@@ -30,18 +30,14 @@ func (c *Client) Renew(ctx context.Context) (*wire.CertificateReply, error) {
 		return nil, err
 	}
 	defer renewal.Close()
-	return order(ctx, renewal, "placement: renew", func(ctx context.Context, m wire.PlacementClient) (*wire.CertificateReply, error) {
-		return m.Renew(ctx, &wire.RenewRequest{})
-	})
+	return order(ctx, renewal, "placement: renew", member.Renew, &wire.RenewRequest{})
 }
 
 // Revoke invalidates the certificates of a role and name that were issued until now. It returns
 // the epoch of the map that says so.
 func (c *Client) Revoke(ctx context.Context, role wire.Role, name string) (ashlar.Epoch, error) {
 	const op = "placement: revoke"
-	reply, err := order(ctx, c, op, func(ctx context.Context, m wire.PlacementClient) (*wire.RemoveHostReply, error) {
-		return m.RemoveHost(ctx, &wire.RemoveHostRequest{Revoke: &wire.Revocation{Role: string(role), Name: name}})
-	})
+	reply, err := order(ctx, c, op, member.RemoveHost, &wire.RemoveHostRequest{Revoke: &wire.Revocation{Role: string(role), Name: name}})
 	if err == nil && !reply.GetRevoked() {
 		err = ashlar.E(op, name, ashlar.Unavailable, errors.New("a placement member is of an older release: upgrade all members first"))
 	}
@@ -68,7 +64,7 @@ func Join(ctx context.Context, addr string, token pki.Token, name string) (files
 	switch kind := wire.Kind(err); {
 	case err == nil:
 	case kind == ashlar.Unavailable && ctx.Err() == nil: // the handshake was well, but for the token
-		return fail(ashlar.Denied, errors.New("the member rejected the token: it is unknown, used or expired. Create a new one with `ashlar cluster token`"))
+		return fail(ashlar.Denied, errors.New("the member rejected the token: it is unknown, used or expired. Create a new one with `ashlar cert token`"))
 	default:
 		return fail(kind, errors.New(status.Convert(err).Message()))
 	}

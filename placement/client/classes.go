@@ -22,20 +22,13 @@ func (c *Client) SetClass(ctx context.Context, change ClassChange) (ashlar.Epoch
 	if err != nil {
 		return 0, ashlar.E(op, change.Name, ashlar.Invalid, err)
 	}
-	return c.hostOrder(ctx, op, func(ctx context.Context, m member) (*wire.HostOrderReply, error) {
-		return m.maintenance.SetClass(ctx, &wire.SetClassRequest{Change: b})
-	})
+	return hostOrder(ctx, c, op, member.SetClass, &wire.SetClassRequest{Change: b})
 }
 
 // SetMedium overrules the medium that hosts report for disks. MediumAny ends that.
 func (c *Client) SetMedium(ctx context.Context, disks []topology.DiskNum, medium topology.Medium, acceptLess bool) (ashlar.Epoch, error) {
-	req := &wire.SetMediumRequest{Medium: uint32(medium), AcceptLess: acceptLess}
-	for _, n := range disks {
-		req.Disks = append(req.Disks, uint32(n))
-	}
-	return c.hostOrder(ctx, "placement: set medium", func(ctx context.Context, m member) (*wire.HostOrderReply, error) {
-		return m.maintenance.SetMedium(ctx, req)
-	})
+	req := &wire.SetMediumRequest{Medium: uint32(medium), AcceptLess: acceptLess, Disks: wire.Numbers[uint32](disks)}
+	return hostOrder(ctx, c, "placement: set medium", member.SetMedium, req)
 }
 
 // SetSettings changes settings of a formed cluster.
@@ -43,7 +36,5 @@ func (c *Client) SetSettings(ctx context.Context, change state.SettingsChange) (
 	req := &wire.SetSettingsRequest{
 		BucketShards: uint32(min(uint64(change.BucketShards), math.MaxUint32)), DownAfterNanos: int64(change.DownAfter), OutAfterNanos: int64(change.OutAfter),
 	}
-	return c.hostOrder(ctx, "placement: set settings", func(ctx context.Context, m member) (*wire.HostOrderReply, error) {
-		return m.maintenance.SetSettings(ctx, req)
-	})
+	return hostOrder(ctx, c, "placement: set settings", member.SetSettings, req)
 }

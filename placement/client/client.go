@@ -17,7 +17,6 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -50,6 +49,8 @@ const (
 	pauseMin       = 50 * time.Millisecond
 	pauseMax       = 2 * time.Second
 )
+
+var retrying = ashlar.Backoff{Min: pauseMin, Max: pauseMax}
 
 // Config names the members of the quorum.
 type Config struct {
@@ -85,6 +86,7 @@ type Client struct {
 	unreachable atomic.Pointer[func() []ashlar.HostID]
 	gateway     atomic.Pointer[func() health.GatewayReport]
 	stalled     atomic.Pointer[func() string]
+	failing     atomic.Pointer[func() string]
 
 	mu struct {
 		sync.Mutex
@@ -96,12 +98,15 @@ type Client struct {
 }
 
 type member struct {
-	addr        string
-	conn        *grpc.ClientConn
-	rpc         wire.PlacementClient
-	maintenance wire.MaintenanceClient
-	membership  wire.MembershipClient
+	addr string
+	conn *grpc.ClientConn
+	wire.PlacementClient
+	wire.MaintenanceClient
+	wire.MembershipClient
 }
+
+// method is a call of a member, such as member.Status.
+type method[Req, Reply any] = func(member, context.Context, Req, ...grpc.CallOption) (Reply, error)
 
 // New makes a client. It does not connect yet. An error has kind Invalid.
 func New(cfg Config) (*Client, error) {
@@ -150,7 +155,7 @@ func withCredentials(cfg Config, creds credentials.TransportCredentials) (*Clien
 }
 
 func newMember(addr string, conn grpc.ClientConnInterface) member {
-	return member{addr: addr, rpc: wire.NewPlacementClient(conn), maintenance: wire.NewMaintenanceClient(conn), membership: wire.NewMembershipClient(conn)}
+	return member{addr: addr, PlacementClient: wire.NewPlacementClient(conn), MaintenanceClient: wire.NewMaintenanceClient(conn), MembershipClient: wire.NewMembershipClient(conn)}
 }
 
 // Heard is when the quorum last answered a heartbeat of this host, zero if it
@@ -173,6 +178,9 @@ func (c *Client) self() health.Service {
 	if stalled := c.stalled.Load(); stalled != nil {
 		s.Gateway.StalledPartition = (*stalled)()
 	}
+	if failing := c.failing.Load(); failing != nil {
+		s.Gateway.FailingJob = (*failing)()
+	}
 	return s
 }
 
@@ -184,9 +192,7 @@ func (c *Client) ReportUnreachable(list func() []ashlar.HostID) { c.unreachable.
 func (c *Client) describe() *wire.Service {
 	s := wire.FromService(c.self())
 	if list := c.unreachable.Load(); list != nil {
-		for _, id := range (*list)() {
-			s.UnreachableHosts = append(s.UnreachableHosts, uint32(id))
-		}
+		s.UnreachableHosts = wire.Numbers[uint32]((*list)())
 	}
 	return s
 }
@@ -268,23 +274,24 @@ func (c *Client) take(m *topology.Map, encoded []byte) bool {
 
 // Status asks for the cluster's status. Any member gives the same answer.
 func (c *Client) Status(ctx context.Context) (health.Status, error) {
-	var st health.Status
-	reply, _, err := hedge(ctx, c, "placement: status", 0, func(ctx context.Context, m member) (*wire.StatusReply, error) {
-		return m.rpc.Status(ctx, &wire.StatusRequest{})
-	})
-	if err != nil {
-		return st, err
-	}
-	if err := json.Unmarshal(reply.GetStatus(), &st); err != nil {
-		return st, ashlar.E("placement: status", "", ashlar.Corrupt, err)
-	}
-	return st, nil
+	return c.status(ctx, &wire.StatusRequest{})
+}
+
+// RecentStatus is Status for display. In a large cluster it does not wait for a new result, and
+// returns the last one with AgeSeconds.
+func (c *Client) RecentStatus(ctx context.Context) (health.Status, error) {
+	return c.status(ctx, &wire.StatusRequest{Recent: true})
+}
+
+func (c *Client) status(ctx context.Context, req *wire.StatusRequest) (health.Status, error) {
+	reply, _, err := hedge(ctx, c, "placement: status", 0, member.Status, req)
+	return decode[health.Status]("placement: status", reply.GetStatus(), err)
 }
 
 // Capacity returns how many bytes of user data the cluster holds and can hold, in
 // the large code. Unavailable while it is not formed.
 func (c *Client) Capacity(ctx context.Context) (used, total uint64, err error) {
-	st, err := c.Status(ctx)
+	st, err := c.RecentStatus(ctx)
 	if err == nil && st.Capacity.UsableBytes == 0 {
 		err = ashlar.E("placement: capacity", "", ashlar.Unavailable, errors.New("the cluster has no usable disks yet"))
 	}
@@ -294,52 +301,26 @@ func (c *Client) Capacity(ctx context.Context) (used, total uint64, err error) {
 // Shards lists the metadata shards, their replicas and leaders.
 func (c *Client) Shards(ctx context.Context) ([]health.Shard, error) {
 	const op = "placement: shards"
-	reply, _, err := hedge(ctx, c, op, 0, func(ctx context.Context, m member) (*wire.ShardsReply, error) {
-		return m.rpc.Shards(ctx, &wire.ShardsRequest{})
-	})
-	if err != nil {
-		return nil, err
-	}
-	var all []health.Shard
-	if err := json.Unmarshal(reply.GetShards(), &all); err != nil {
-		return nil, ashlar.E(op, "", ashlar.Corrupt, err)
-	}
-	return all, nil
+	reply, _, err := hedge(ctx, c, op, 0, member.Shards, &wire.ShardsRequest{})
+	return decode[[]health.Shard](op, reply.GetShards(), err)
 }
 
 // Hosts lists the hosts with their disks, as the quorum's leader sees them.
 func (c *Client) Hosts(ctx context.Context) ([]health.Host, error) {
 	const op = "placement: hosts"
-	reply, _, err := hedge(ctx, c, op, 0, func(ctx context.Context, m member) (*wire.HostsReply, error) {
-		return m.rpc.Hosts(ctx, &wire.HostsRequest{})
-	})
-	if err != nil {
-		return nil, err
-	}
-	var all []health.Host
-	if err := json.Unmarshal(reply.GetHosts(), &all); err != nil {
-		return nil, ashlar.E(op, "", ashlar.Corrupt, err)
-	}
-	return all, nil
+	reply, _, err := hedge(ctx, c, op, 0, member.Hosts, &wire.HostsRequest{})
+	return decode[[]health.Host](op, reply.GetHosts(), err)
 }
 
 // History returns what the quorum keeps of the past: the last events, and how full the cluster
 // was. Unavailable while all members that answer are of a release that keeps nothing.
 func (c *Client) History(ctx context.Context) (health.History, error) {
 	const op = "placement: history"
-	var h health.History
-	reply, _, err := hedge(ctx, c, op, 0, func(ctx context.Context, m member) (*wire.HistoryReply, error) {
-		return m.rpc.History(ctx, &wire.HistoryRequest{})
-	})
-	if err != nil {
-		return h, olderRelease(err)
+	reply, _, err := hedge(ctx, c, op, 0, member.History, &wire.HistoryRequest{})
+	if err != nil || len(reply.GetHistory()) == 0 {
+		return health.History{}, olderRelease(err)
 	}
-	if b := reply.GetHistory(); len(b) > 0 {
-		if err := json.Unmarshal(b, &h); err != nil {
-			return h, ashlar.E(op, "", ashlar.Corrupt, err)
-		}
-	}
-	return h, nil
+	return decode[health.History](op, reply.GetHistory(), nil)
 }
 
 // MoveReplica orders a new replica of the shard on host to in the place of the
@@ -347,22 +328,15 @@ func (c *Client) History(ctx context.Context) (health.History, error) {
 // of the epoch; done says that nothing is left to do. What is unsafe now is
 // refused with kind Denied and the reason. Asking again is safe.
 func (c *Client) MoveReplica(ctx context.Context, shard ashlar.ShardID, from, to string) (id ashlar.ReplicaID, epoch ashlar.Epoch, done bool, err error) {
-	reply, _, err := hedge(ctx, c, "placement: move replica", 0, func(ctx context.Context, m member) (*wire.MoveReplicaReply, error) {
-		return m.rpc.MoveReplica(ctx, &wire.MoveReplicaRequest{Shard: uint32(shard), From: from, To: to})
-	})
-	if err != nil {
-		return 0, 0, false, err
-	}
-	return ashlar.ReplicaID(reply.GetReplica()), ashlar.Epoch(reply.GetEpoch()), reply.GetDone(), nil
+	reply, _, err := hedge(ctx, c, "placement: move replica", 0, member.MoveReplica, &wire.MoveReplicaRequest{Shard: uint32(shard), From: from, To: to})
+	return ashlar.ReplicaID(reply.GetReplica()), ashlar.Epoch(reply.GetEpoch()), reply.GetDone(), err
 }
 
 // DoubleGroups doubles the number of groups of the cluster to the one that is given, and
 // returns the epoch in which it is so. Asking again is safe. Errors: Invalid (it is not twice
 // what there is, or too many), Denied (the cluster is not formed), Unavailable.
 func (c *Client) DoubleGroups(ctx context.Context, groups int) (ashlar.Epoch, error) {
-	reply, _, err := hedgeWithin(ctx, c, "placement: double groups", 0, mapTimeout, mapHedgeAfter, func(ctx context.Context, m member) (*wire.DoubleGroupsReply, error) {
-		return m.rpc.DoubleGroups(ctx, &wire.DoubleGroupsRequest{Groups: uint32(groups)})
-	})
+	reply, _, err := hedgeWithin(ctx, c, "placement: double groups", 0, mapTimeout, mapHedgeAfter, member.DoubleGroups, &wire.DoubleGroupsRequest{Groups: uint32(groups)})
 	return ashlar.Epoch(reply.GetEpoch()), olderRelease(err)
 }
 
@@ -404,9 +378,7 @@ func (c *Client) AcceptRollback(ctx context.Context, shard ashlar.ShardID) error
 }
 
 func (c *Client) restore(ctx context.Context, req *wire.RestoreRequest) error {
-	_, _, err := hedgeWithin(ctx, c, "placement: restore", 0, mapTimeout, mapHedgeAfter, func(ctx context.Context, m member) (*wire.RestoreReply, error) {
-		return m.rpc.Restore(ctx, req)
-	})
+	_, _, err := hedgeWithin(ctx, c, "placement: restore", 0, mapTimeout, mapHedgeAfter, member.Restore, req)
 	return err
 }
 
@@ -414,9 +386,7 @@ func (c *Client) restore(ctx context.Context, req *wire.RestoreRequest) error {
 // one without state may join under its name. Asking again is safe. Errors: Invalid
 // (there is no such member), Denied (it runs), Unavailable.
 func (c *Client) ReplaceMember(ctx context.Context, name string) error {
-	_, _, err := hedgeWithin(ctx, c, "placement: replace", 0, replaceTimeout, replaceTimeout, func(ctx context.Context, m member) (*wire.ReplaceReply, error) {
-		return m.rpc.Replace(ctx, &wire.ReplaceRequest{Name: name})
-	})
+	_, _, err := hedgeWithin(ctx, c, "placement: replace", 0, replaceTimeout, replaceTimeout, member.Replace, &wire.ReplaceRequest{Name: name})
 	if e := (*ashlar.Error)(nil); errors.As(err, &e) && e.Err != nil {
 		return ashlar.E(e.Op, name, e.Kind, errors.New(status.Convert(e.Err).Message()))
 	}
@@ -432,12 +402,12 @@ func refused(err error) bool {
 // not answer for hedgeAfter; the first answer wins. It returns the number of
 // the member that gave it. If none did the error is that of the last to fail. A
 // refusal is an answer: it ends the search. The call must be safe to repeat.
-func hedge[T any](ctx context.Context, c *Client, op string, first int, call func(context.Context, member) (T, error)) (T, int, error) {
-	return hedgeWithin(ctx, c, op, first, callTimeout, hedgeAfter, call)
+func hedge[Req, T any](ctx context.Context, c *Client, op string, first int, call method[Req, T], req Req) (T, int, error) {
+	return hedgeWithin(ctx, c, op, first, callTimeout, hedgeAfter, call, req)
 }
 
 // hedgeWithin is hedge with other times: of one call, and until the next member is asked.
-func hedgeWithin[T any](ctx context.Context, c *Client, op string, first int, timeout, after time.Duration, call func(context.Context, member) (T, error)) (T, int, error) {
+func hedgeWithin[Req, T any](ctx context.Context, c *Client, op string, first int, timeout, after time.Duration, call method[Req, T], req Req) (T, int, error) {
 	type result struct {
 		value T
 		at    int
@@ -448,7 +418,7 @@ func hedgeWithin[T any](ctx context.Context, c *Client, op string, first int, ti
 	if len(members) == 1 { // there is nobody else to ask meanwhile
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		v, err := call(ctx, members[0])
+		v, err := call(members[0], ctx, req)
 		if err != nil {
 			return none, 0, ashlar.E(op, members[0].addr, wire.Kind(err), c.identity.Explain(err))
 		}
@@ -471,7 +441,7 @@ func hedgeWithin[T any](ctx context.Context, c *Client, op string, first int, ti
 			go func() { // ends with ctx
 				cctx, cancel := context.WithTimeout(ctx, timeout)
 				defer cancel()
-				v, err := call(cctx, members[at])
+				v, err := call(members[at], cctx, req)
 				results <- result{v, at, err}
 			}()
 			next.Reset(after)

@@ -127,6 +127,9 @@ func TestNeverBackwards(t *testing.T) {
 
 // TestMuteMemberIsLeft: a member that accepts and never answers holds nobody up.
 func TestMuteMemberIsLeft(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	mute, good := &fake{mute: true}, &fake{epoch: 4}
 	c := newClient(t, mute.serve(t), good.serve(t))
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"ashlar"
@@ -123,13 +124,13 @@ func (c *Client) Heartbeat(ctx context.Context, self Self, every time.Duration, 
 		}
 		wait := every - time.Since(started)
 		if err != nil {
-			c.log.Debug("placement heartbeat failed", "err", err)
-			wait = min(every, b.pause)
+			c.log.Debug("placement heartbeat failed", "error", err)
+			wait = min(every, retrying.Pause(b.failures-1))
 		}
 		select {
 		case <-time.After(max(wait, pauseMin) + ashlar.PollPause(ctx, every) - every):
 		case <-c.beatNow:
-			sleep(ctx, pauseMin) // what else happens at this moment shares the heartbeat
+			ashlar.Sleep(ctx, pauseMin) // what else happens at this moment shares the heartbeat
 		case <-ctx.Done():
 		}
 	}
@@ -155,8 +156,8 @@ type beat struct {
 	number   uint64
 	needFull bool
 	sent     map[ashlar.DiskID]Disk // as the scheduler knows them
-	pause    time.Duration
-	behind   int // answers in a row that spoke of a newer map than we have
+	failures int                    // in a row
+	behind   int                    // answers in a row that spoke of a newer map than we have
 }
 
 // behindMax answers that speak of a newer map mean that the watch is stuck.
@@ -166,15 +167,13 @@ func (b *beat) send(ctx context.Context, r Report, full bool) error {
 	b.number++
 	req := b.request(r, full || b.needFull)
 	const op = "placement: heartbeat"
-	reply, at, err := hedge(ctx, b.c, op, b.at, func(ctx context.Context, m member) (*wire.HeartbeatReply, error) {
-		return m.rpc.Heartbeat(ctx, req)
-	})
+	reply, at, err := hedge(ctx, b.c, op, b.at, member.Heartbeat, req)
 	if err != nil {
 		b.needFull = true // it may have been lost on the way
-		b.pause = min(max(2*b.pause, pauseMin), pauseMax)
+		b.failures++
 		return err
 	}
-	b.at, b.pause = at, 0
+	b.at, b.failures = at, 0
 	b.c.heard.Store(time.Now().UnixNano())
 	b.c.check.Store(wire.ToCheckRequest(reply.GetCheck()))
 	b.needFull = reply.GetNeedFull()
@@ -248,33 +247,16 @@ func (b *beat) request(r Report, full bool) *wire.HeartbeatRequest {
 			Journal: wire.FromJournal(sh.Journal), Bytes: sh.Bytes,
 		})
 	}
-	for _, id := range r.Lagging {
-		req.LaggingHosts = append(req.LaggingHosts, uint32(id))
-	}
-	for _, id := range r.Lost {
-		req.LostReplicas = append(req.LostReplicas, uint64(id))
-	}
-	for _, id := range r.Leaderless {
-		req.LeaderlessReplicas = append(req.LeaderlessReplicas, uint64(id))
-	}
-	for _, id := range r.Outdated {
-		req.OutdatedReplicas = append(req.OutdatedReplicas, uint64(id))
-	}
-	var changed []*wire.DiskReport
+	req.LaggingHosts = wire.Numbers[uint32](r.Lagging)
+	req.LostReplicas = wire.Numbers[uint64](r.Lost)
+	req.LeaderlessReplicas = wire.Numbers[uint64](r.Leaderless)
+	req.OutdatedReplicas = wire.Numbers[uint64](r.Outdated)
+	req.Full = full || slices.ContainsFunc(r.Disks, func(d Disk) bool { _, known := b.sent[d.ID]; return !known })
 	for _, d := range r.Disks {
-		old, known := b.sent[d.ID]
-		full = full || !known
-		if !known || old != d {
-			changed = append(changed, report(d))
+		if req.Full || b.sent[d.ID] != d {
+			req.Disks = append(req.Disks, report(d))
 		}
 	}
-	if full {
-		changed = changed[:0]
-		for _, d := range r.Disks {
-			changed = append(changed, report(d))
-		}
-	}
-	req.Full, req.Disks = full, changed
 	return req
 }
 

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"ashlar"
+
 	"ashlar/placement/wire"
 )
 
@@ -67,10 +69,10 @@ func (c *Client) learnMembers(addrs []string) {
 	}
 	err := c.meet(addrs)
 	if err == nil && c.identity != nil && c.service.Role != "" && !slices.Equal(Announced(c.identity.Dir()), addrs) {
-		err = wire.WriteFile(filepath.Join(c.identity.Dir(), membersFile), []byte(strings.Join(addrs, "\n")+"\n"), 0o644)
+		err = ashlar.WriteFile(filepath.Join(c.identity.Dir(), membersFile), []byte(strings.Join(addrs, "\n")+"\n"), 0o644)
 	}
 	if err != nil {
-		c.log.Warn("the placement members have changed, and cannot be recorded: list them in the configuration", "members", addrs, "err", err)
+		c.log.Warn("the placement members have changed, and cannot be recorded: list them in the configuration", "members", addrs, "error", err)
 	}
 }
 
@@ -113,9 +115,7 @@ func toMembers(states []*wire.MemberState) (all []Member) {
 
 // Members lists the members of the quorum.
 func (c *Client) Members(ctx context.Context) ([]Member, error) {
-	reply, err := orderVia(ctx, c, "placement: members", func(ctx context.Context, m member) (*wire.MembersReply, error) {
-		return m.membership.Members(ctx, &wire.MembersRequest{})
-	})
+	reply, err := order(ctx, c, "placement: members", member.Members, &wire.MembersRequest{})
 	members := toMembers(reply.GetMembers())
 	for _, m := range members { // a member cannot remove itself, so the others must be known
 		err = errors.Join(err, c.meet([]string{m.RPC}))
@@ -126,9 +126,7 @@ func (c *Client) Members(ctx context.Context) ([]Member, error) {
 // AddMember lets a member without state join under a new name. Asking again is safe. Errors:
 // Invalid, Exists (the name or an address is in use), Denied, Unavailable.
 func (c *Client) AddMember(ctx context.Context, name, peer, rpc string) error {
-	_, err := orderVia(ctx, c, "placement: add member", func(ctx context.Context, m member) (*wire.MembersChanged, error) {
-		return m.membership.AddMember(ctx, &wire.AddMemberRequest{Name: name, Peer: peer, Rpc: rpc})
-	})
+	_, err := order(ctx, c, "placement: add member", member.AddMember, &wire.AddMemberRequest{Name: name, Peer: peer, Rpc: rpc})
 	return err
 }
 
@@ -136,8 +134,6 @@ func (c *Client) AddMember(ctx context.Context, name, peer, rpc string) error {
 // Asking again is safe. Errors: Invalid (there is no such member), Denied (no majority would be
 // left running), Unavailable.
 func (c *Client) RemoveMember(ctx context.Context, name string) error {
-	_, err := orderVia(ctx, c, "placement: remove member", func(ctx context.Context, m member) (*wire.MembersChanged, error) {
-		return m.membership.RemoveMember(ctx, &wire.RemoveMemberRequest{Name: name})
-	})
+	_, err := order(ctx, c, "placement: remove member", member.RemoveMember, &wire.RemoveMemberRequest{Name: name})
 	return err
 }

@@ -18,13 +18,8 @@ import (
 
 // order asks the leader through any member, with time for a plan. What a member answers is
 // meant for people as it is.
-func order[T any](ctx context.Context, c *Client, op string, call func(context.Context, wire.PlacementClient) (T, error)) (T, error) {
-	return orderVia(ctx, c, op, func(ctx context.Context, m member) (T, error) { return call(ctx, m.rpc) })
-}
-
-// orderVia is order for any service of a member.
-func orderVia[T any](ctx context.Context, c *Client, op string, call func(context.Context, member) (T, error)) (T, error) {
-	reply, _, err := hedgeWithin(ctx, c, op, 0, mapTimeout, mapHedgeAfter, call)
+func order[Req, T any](ctx context.Context, c *Client, op string, call method[Req, T], req Req) (T, error) {
+	reply, _, err := hedgeWithin(ctx, c, op, 0, mapTimeout, mapHedgeAfter, call, req)
 	if e := (*ashlar.Error)(nil); errors.As(err, &e) && e.Err != nil {
 		said := status.Convert(e.Err)
 		if said.Code() == codes.Unimplemented {
@@ -38,22 +33,15 @@ func orderVia[T any](ctx context.Context, c *Client, op string, call func(contex
 // Plan says what would move if the data were spread evenly over all disks.
 func (c *Client) Plan(ctx context.Context) (p plan.Plan, err error) {
 	const op = "placement: plan"
-	reply, err := order(ctx, c, op, func(ctx context.Context, m wire.PlacementClient) (*wire.PlanReply, error) {
-		return m.Plan(ctx, &wire.PlanRequest{})
-	})
-	if err != nil {
-		return p, err
-	}
-	return p, read(op, reply.GetPlan(), &p)
+	reply, err := order(ctx, c, op, member.Plan, &wire.PlanRequest{})
+	return decode[plan.Plan](op, reply.GetPlan(), err)
 }
 
 // Apply carries a plan out and returns the epoch in which the seats have their new disks.
 // Asking again is safe. A plan that the cluster does not give any more is Stale.
 func (c *Client) Apply(ctx context.Context, id string) (ashlar.Epoch, error) {
 	const op = "placement: apply"
-	reply, err := order(ctx, c, op, func(ctx context.Context, m wire.PlacementClient) (*wire.ApplyReply, error) {
-		return m.Apply(ctx, &wire.ApplyRequest{Id: id})
-	})
+	reply, err := order(ctx, c, op, member.Apply, &wire.ApplyRequest{Id: id})
 	if err == nil && reply.GetStale() != "" {
 		err = ashlar.E(op, id, ashlar.Stale, errors.New(reply.GetStale()))
 	}
@@ -76,10 +64,8 @@ func (c *Client) Spread(ctx context.Context) (p plan.Plan, err error) {
 		if _, err = c.Apply(ctx, p.ID); !ashlar.Is(err, ashlar.Stale) {
 			return p, err
 		}
-		select {
-		case <-ctx.Done():
+		if ashlar.Sleep(ctx, spreadPause) != nil {
 			return p, context.Cause(ctx)
-		case <-time.After(spreadPause):
 		}
 	}
 	return p, err
@@ -89,20 +75,14 @@ func (c *Client) Spread(ctx context.Context) (p plan.Plan, err error) {
 // says why. With acceptLess it goes on if the cluster survives less afterwards.
 func (c *Client) Drain(ctx context.Context, disks []topology.DiskNum, acceptLess bool) (d plan.Drain, epoch ashlar.Epoch, err error) {
 	const op = "placement: drain"
-	reply, err := order(ctx, c, op, func(ctx context.Context, m wire.PlacementClient) (*wire.DrainReply, error) {
-		return m.Drain(ctx, &wire.DrainRequest{Disks: numbers(disks), AcceptLess: acceptLess})
-	})
-	if err != nil {
-		return d, 0, err
-	}
-	return d, ashlar.Epoch(reply.GetEpoch()), read(op, reply.GetDrain(), &d)
+	reply, err := order(ctx, c, op, member.Drain, &wire.DrainRequest{Disks: wire.Numbers[uint32](disks), AcceptLess: acceptLess})
+	d, err = decode[plan.Drain](op, reply.GetDrain(), err)
+	return d, ashlar.Epoch(reply.GetEpoch()), err
 }
 
 // CancelDrain lets disks keep the seats that they still have, and take others.
 func (c *Client) CancelDrain(ctx context.Context, disks []topology.DiskNum) (ashlar.Epoch, error) {
-	reply, err := order(ctx, c, "placement: drain", func(ctx context.Context, m wire.PlacementClient) (*wire.DrainReply, error) {
-		return m.Drain(ctx, &wire.DrainRequest{Disks: numbers(disks), Cancel: true})
-	})
+	reply, err := order(ctx, c, "placement: drain", member.Drain, &wire.DrainRequest{Disks: wire.Numbers[uint32](disks), Cancel: true})
 	return ashlar.Epoch(reply.GetEpoch()), err
 }
 
@@ -110,9 +90,7 @@ func (c *Client) CancelDrain(ctx context.Context, disks []topology.DiskNum) (ash
 // again. One that is still needed is Denied, with what to do. Asking again is safe.
 func (c *Client) RemoveHost(ctx context.Context, name string) (ashlar.Epoch, error) {
 	const op = "placement: remove host"
-	reply, err := order(ctx, c, op, func(ctx context.Context, m wire.PlacementClient) (*wire.RemoveHostReply, error) {
-		return m.RemoveHost(ctx, &wire.RemoveHostRequest{Name: name})
-	})
+	reply, err := order(ctx, c, op, member.RemoveHost, &wire.RemoveHostRequest{Name: name})
 	if err == nil && reply.GetRefused() != "" {
 		err = ashlar.E(op, name, ashlar.Denied, errors.New(reply.GetRefused()))
 	}
@@ -122,13 +100,8 @@ func (c *Client) RemoveHost(ctx context.Context, name string) (ashlar.Epoch, err
 // Moves says what is on its way to other disks, and which disks may be pulled.
 func (c *Client) Moves(ctx context.Context) (m plan.Moves, err error) {
 	const op = "placement: moves"
-	reply, err := order(ctx, c, op, func(ctx context.Context, m wire.PlacementClient) (*wire.MovesReply, error) {
-		return m.Moves(ctx, &wire.MovesRequest{})
-	})
-	if err != nil {
-		return m, err
-	}
-	return m, read(op, reply.GetMoves(), &m)
+	reply, err := order(ctx, c, op, member.Moves, &wire.MovesRequest{})
+	return decode[plan.Moves](op, reply.GetMoves(), err)
 }
 
 // PauseMoves stops the moves of pieces that no stripe lacks, or lets them go on.
@@ -143,22 +116,17 @@ func (c *Client) SetMoveBytes(ctx context.Context, bytes uint64) (ashlar.Epoch, 
 }
 
 func (c *Client) setMoves(ctx context.Context, req *wire.SetMovesRequest) (ashlar.Epoch, error) {
-	reply, err := order(ctx, c, "placement: set moves", func(ctx context.Context, m wire.PlacementClient) (*wire.SetMovesReply, error) {
-		return m.SetMoves(ctx, req)
-	})
+	reply, err := order(ctx, c, "placement: set moves", member.SetMoves, req)
 	return ashlar.Epoch(reply.GetEpoch()), err
 }
 
-func numbers(disks []topology.DiskNum) (all []uint32) {
-	for _, n := range disks {
-		all = append(all, uint32(n))
+// decode reads the JSON of a reply, unless its call has failed.
+func decode[T any](op string, b []byte, failed error) (v T, err error) {
+	if failed != nil {
+		return v, failed
 	}
-	return all
-}
-
-func read(op string, b []byte, into any) error {
-	if err := json.Unmarshal(b, into); err != nil {
-		return ashlar.E(op, "", ashlar.Corrupt, err)
+	if err := json.Unmarshal(b, &v); err != nil {
+		return v, ashlar.E(op, "", ashlar.Corrupt, err)
 	}
-	return nil
+	return v, nil
 }

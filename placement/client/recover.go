@@ -26,15 +26,11 @@ func (c *Client) Imported(ctx context.Context, shard ashlar.ShardID, run ashlar.
 }
 
 func (c *Client) recoverShard(ctx context.Context, req *wire.RecoverShardRequest) (ashlar.Epoch, error) {
-	return c.hostOrder(ctx, "placement: recover shard", func(ctx context.Context, m member) (*wire.HostOrderReply, error) {
-		return m.maintenance.RecoverShard(ctx, req)
-	})
+	return hostOrder(ctx, c, "placement: recover shard", member.RecoverShard, req)
 }
 
 // Adopt makes an empty quorum continue with the map of a cluster whose shards are intact. A
 // quorum with other hosts is Denied. Asking again is safe.
 func (c *Client) Adopt(ctx context.Context, saved *topology.Map) (ashlar.Epoch, error) {
-	return c.hostOrder(ctx, "placement: adopt map", func(ctx context.Context, m member) (*wire.HostOrderReply, error) {
-		return m.maintenance.AdoptMap(ctx, &wire.AdoptMapRequest{Map: wire.FromMap(saved)})
-	})
+	return hostOrder(ctx, c, "placement: adopt map", member.AdoptMap, &wire.AdoptMapRequest{Map: wire.FromMap(saved)})
 }

@@ -15,11 +15,12 @@ func (c *Client) ReportGateway(report func() health.GatewayReport) { c.gateway.S
 // ReportStalledPartition does the same for a split or move that a gateway cannot complete.
 func (c *Client) ReportStalledPartition(report func() string) { c.stalled.Store(&report) }
 
+// ReportFailingJob does the same for another background job.
+func (c *Client) ReportFailingJob(report func() string) { c.failing.Store(&report) }
+
 // BackedUp records that a backup was completed now. BACKUP_OLD is raised if no other follows
 // within maxAge.
 func (c *Client) BackedUp(ctx context.Context, maxAge time.Duration) error {
-	_, err := orderVia(ctx, c, "placement: record backup", func(ctx context.Context, m member) (*wire.BackedUpReply, error) {
-		return m.maintenance.BackedUp(ctx, &wire.BackedUpRequest{MaxAgeNanos: int64(maxAge)})
-	})
+	_, err := order(ctx, c, "placement: record backup", member.BackedUp, &wire.BackedUpRequest{MaxAgeNanos: int64(maxAge)})
 	return err
 }

@@ -16,16 +16,12 @@ func (c *Client) AddShards(ctx context.Context, total int) (ashlar.Epoch, error)
 	if total < 1 || total > topology.ShardsMax {
 		return 0, ashlar.E(op, "", ashlar.Invalid, fmt.Errorf("%d shards: want 1 to %d", total, topology.ShardsMax))
 	}
-	return c.hostOrder(ctx, op, func(ctx context.Context, m member) (*wire.HostOrderReply, error) {
-		return m.maintenance.AddShards(ctx, &wire.AddShardsRequest{Total: uint32(total)})
-	})
+	return hostOrder(ctx, c, op, member.AddShards, &wire.AddShardsRequest{Total: uint32(total)})
 }
 
 // BeginPartitionMoves must succeed before the first bucket partition splits or moves. Asking again
 // is safe. Errors: Denied, Unavailable.
 func (c *Client) BeginPartitionMoves(ctx context.Context) error {
-	_, err := c.hostOrder(ctx, "placement: begin partition moves", func(ctx context.Context, m member) (*wire.HostOrderReply, error) {
-		return m.maintenance.BeginPartitionMoves(ctx, &wire.BeginPartitionMovesRequest{})
-	})
+	_, err := hostOrder(ctx, c, "placement: begin partition moves", member.BeginPartitionMoves, &wire.BeginPartitionMovesRequest{})
 	return err
 }

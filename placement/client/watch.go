@@ -19,7 +19,7 @@ const tellEvery = 100
 // Run keeps the map up to date until ctx ends, then returns nil. A member that
 // is lost, or has no leader, is replaced by the next.
 func (c *Client) Run(ctx context.Context) error {
-	pause := pauseMin
+	rounds := 0 // in a row, in which no member served
 	for i, n := rand.IntN(len(c.members())), 1; ctx.Err() == nil; i, n = i+1, n+1 {
 		members := c.members()
 		m := members[i%len(members)]
@@ -29,15 +29,15 @@ func (c *Client) Run(ctx context.Context) error {
 			break
 		}
 		if time.Since(started) > silenceTimeout {
-			pause = pauseMin
+			rounds = 0
 		}
 		if explained := c.identity.Explain(err); explained != err && n%tellEvery == 1 {
-			c.log.Warn("a placement member does not accept calls", "member", m.addr, "err", explained)
+			c.log.Warn("a placement member does not accept calls", "member", m.addr, "error", explained)
 		}
-		c.log.Debug("placement member lost", "member", m.addr, "err", err)
-		sleep(ctx, ashlar.PollPause(ctx, pause))
-		if n%len(members) == 0 { // nobody serves
-			pause = min(pause*2, pauseMax)
+		c.log.Debug("placement member lost", "member", m.addr, "error", err)
+		ashlar.Sleep(ctx, ashlar.PollPause(ctx, retrying.Pause(rounds)))
+		if n%len(members) == 0 {
+			rounds++
 		}
 	}
 	return nil
@@ -86,7 +86,7 @@ func (c *Client) follow(ctx context.Context, m member) (*feed, error) {
 	}
 	c.mu.Unlock()
 	req.Sum = wire.Sum(have)
-	stream, err := m.rpc.Watch(ctx, req)
+	stream, err := m.Watch(ctx, req)
 	return &feed{c: c, from: m, stream: stream, have: have, told: told}, err
 }
 
@@ -107,7 +107,7 @@ func (f *feed) next() error {
 		_, err = f.c.accept(reply.GetMap())
 	}
 	if err != nil {
-		f.c.log.Error("placement map rejected", "member", f.from.addr, "err", err)
+		f.c.log.Error("placement map rejected", "member", f.from.addr, "error", err)
 	}
 	return err
 }
@@ -172,13 +172,4 @@ func (c *Client) epoch() uint64 {
 		return uint64(m.Epoch)
 	}
 	return 0
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }

@@ -33,15 +33,15 @@ func (r *raiser) certificates() {
 	})
 	each(r, CertificateEnds, late, func(s Service) {
 		if s.Certificate.Until.Before(r.f.Now) {
-			r.add(CertificateEnds, s.String(), "ashlar cluster token --role "+s.Role+" on a placement member, then ashlar cluster join --replace on "+s.Name,
+			r.add(CertificateEnds, s.String(), "ashlar cert token --role "+s.Role+" on a placement member, then ashlar cert join --replace on "+s.Name,
 				"The certificate of %s expired on %s: other services reject new connections with it.", s, dateOf(s.Certificate.Until))
 			return
 		}
-		r.add(CertificateEnds, s.String(), "ashlar cluster renew --role "+s.Role+" on "+s.Name+", which says why it fails",
+		r.add(CertificateEnds, s.String(), "ashlar cert renew --role "+s.Role+" on "+s.Name+", which says why it fails",
 			"The certificate of %s could not be renewed and expires on %s.", s, dateOf(s.Certificate.Until))
 	})
 	if !ends.IsZero() {
-		r.add(AuthorityEnds, "authority", "ashlar cluster init --tls-dir /root/next --operator-dir /root/next-operator on a placement member, then as docs/security.md says",
+		r.add(AuthorityEnds, "authority", "ashlar cert init --tls-dir /root/next --operator-dir /root/next-operator on a placement member, then as docs/security.md says",
 			"The cluster's certificate authority expires on %s, and all certificates with it.", dateOf(ends))
 	}
 }

@@ -68,6 +68,7 @@ const (
 
 	SplitStalled  = "SPLIT_STALLED"
 	ServiceTooOld = "SERVICE_TOO_OLD"
+	JobFailing    = "JOB_FAILING"
 )
 
 // Names lists the codes, the gravest first.
@@ -93,6 +94,7 @@ func Names() []string {
 		GroupsNoDisk,
 		MovesStalled,
 		SplitStalled,
+		JobFailing,
 		Full,
 		WritesRefused,
 		LayoutBroken,
@@ -161,6 +163,7 @@ func raise(m *topology.Map, f Facts, t *seats, st *Status) []Code {
 	r.tables()
 	r.gateways()
 	r.partitions()
+	r.jobs()
 	r.backups()
 	r.versions()
 	r.adviseUpgrade()
@@ -187,7 +190,8 @@ func (r *raiser) note() { r.out[len(r.out)-1].Note = true }
 
 // wantsAction reports whether somebody should do something about a note, when convenient.
 func (c Code) wantsAction() bool {
-	return c.Code == HostOut || c.Code == DiskReplace || c.Code == DiskUnused || c.Code == MovesStalled || c.Code == VersionsMixed || c.Code == KeyringsDiffer
+	return c.Code == HostOut || c.Code == DiskReplace || c.Code == DiskUnused || c.Code == MovesStalled || c.Code == VersionsMixed || c.Code == KeyringsDiffer ||
+		c.Code == JobFailing
 }
 
 // service raises what stops the cluster from serving.
@@ -263,9 +267,7 @@ func (r *raiser) hosts() {
 		r.add(HostDown, h.Name, "systemctl status ashlar-daemon on "+h.Name,
 			"%s (%s) has been down since %s.", h.Name, place(h), clock(h))
 	}
-	if lines > perCodeMax {
-		r.add(HostDown, "", "ashlar status --json", "… and %s more.", plural(lines-perCodeMax, "host"))
-	}
+	r.more(HostDown, lines, "host")
 }
 
 func (r *raiser) hostsIn(zone string) int {
@@ -329,13 +331,6 @@ func (r *raiser) piecesOn(id ashlar.HostID) string {
 		return "its pieces were rebuilt elsewhere, but keep its disks: there are stripes that lack pieces"
 	}
 	return "its pieces were rebuilt elsewhere"
-}
-
-func misses(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun + " misses"
-	}
-	return plural(n, noun) + " miss"
 }
 
 // tables raises what the group table and the quorum suffer from.
@@ -413,11 +408,13 @@ func place(h topology.Host) string {
 func clock(h topology.Host) string { return h.Since.UTC().Format("2006-01-02 15:04:05 UTC") }
 
 // list names up to perCodeMax names.
-func list(names []string) string {
-	if len(names) <= perCodeMax {
+func list(names []string) string { return listUpTo(perCodeMax, names) }
+
+func listUpTo(most int, names []string) string {
+	if len(names) <= most {
 		return strings.Join(names, ", ")
 	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:perCodeMax], ", "), len(names)-perCodeMax)
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
 }
 
 func plural(n int, noun string) string {
@@ -427,9 +424,10 @@ func plural(n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-func has(n int, noun string) string {
+// agreeing counts a noun, and adds the form of a verb that agrees with it.
+func agreeing(n int, noun, ofOne, ofMany string) string {
 	if n == 1 {
-		return "1 " + noun + " has"
+		return "1 " + noun + " " + ofOne
 	}
-	return plural(n, noun) + " have"
+	return plural(n, noun) + " " + ofMany
 }

@@ -39,21 +39,16 @@ func (r *raiser) disks() {
 		wanted := len(r.m.Tables) == 0 || slices.ContainsFunc(r.m.Tables, func(t topology.Table) bool { return t.Medium.Accepts(d.Medium) })
 		unused, classless = unused+one(idle && wanted), classless+one(idle && !wanted)
 	}
-	for i, d := range r.f.UnusedDevices {
-		if i == perCodeMax {
-			r.add(DeviceRefused, "", "ashlar status --json", "… and %s more.", plural(len(r.f.UnusedDevices)-i, "device"))
-			break
-		}
+	for _, d := range r.f.UnusedDevices[:min(len(r.f.UnusedDevices), perCodeMax)] {
 		r.add(DeviceRefused, d.Host, "ashlar disk list on "+d.Host+"; remove it from disks in daemon.toml, or replace or claim it",
 			"%s does not use %s.", d.Host, strings.TrimSuffix(d.Why, "."))
 	}
-	if full > perCodeMax {
-		r.add(DiskFull, "", "ashlar status --json", "… and %s more.", plural(full-perCodeMax, "disk"))
-	}
+	r.more(DeviceRefused, len(r.f.UnusedDevices), "device")
+	r.more(DiskFull, full, "disk")
 	r.leaving()
 	if unused > 0 {
 		r.add(DiskUnused, "", "ashlar plan", "%s nothing: new, or replaced by other disks. A plan gives %s a share.",
-			map[bool]string{true: "1 disk holds", false: plural(unused, "disk") + " hold"}[unused == 1],
+			agreeing(unused, "disk", "holds", "hold"),
 			map[bool]string{true: "it", false: "them"}[unused == 1])
 		r.note()
 	} else if classless > 0 {
@@ -75,17 +70,27 @@ func (r *raiser) failed() {
 		fate := ""
 		switch {
 		case r.seats.has[i] > 0:
-			fate = " " + has(r.seats.has[i], "group") + " one piece fewer until it is back or its data is rebuilt."
+			fate = " " + agreeing(r.seats.has[i], "group", "has", "have") + " one piece fewer until it is back or its data is rebuilt."
 		case r.seats.from[i] > 0:
 			fate = " Its data for " + plural(r.seats.from[i], "group") + " is being rebuilt on other disks."
 		case r.seats.gaps > 0:
 			fate = " What it may have received during a move is being rebuilt."
 		}
-		r.add(DiskFailed, d.Name, "journalctl -u ashlar-daemon on "+r.hostName(d.Host), "%s: %s.%s", d.Name, r.whyFailed(i), fate)
+		r.add(DiskFailed, d.Name, r.afterFailure(i), "%s: %s.%s", d.Name, r.whyFailed(i), fate)
 	}
-	if failed > perCodeMax {
-		r.add(DiskFailed, "", "ashlar status --json", "… and %s more.", plural(failed-perCodeMax, "disk"))
+	r.more(DiskFailed, failed, "disk")
+}
+
+// afterFailure is the next step for a failed disk that is missed.
+func (r *raiser) afterFailure(i int) string {
+	d := &r.m.Disks[i]
+	switch h := r.m.Host(d.Host); {
+	case h == nil && r.seats.has[i] == 0: // it was replaced
+		return "wait until the rebuild is done"
+	case h != nil && r.seats.has[i] > 0 && r.seats.waiting > 0 && r.f.Moves.NoDisk != "": // DISK_REPLACE would never follow
+		return "install a new drive, and keep the failed one until the rebuild is done; then on " + h.Name + ": ashlar disk replace " + d.Name
 	}
+	return "journalctl -u ashlar-daemon on " + r.hostName(d.Host)
 }
 
 func (r *raiser) whyFailed(i int) string {
@@ -122,12 +127,10 @@ func (r *raiser) leaving() {
 			}
 		}
 	}
-	if replace > perCodeMax {
-		r.add(DiskReplace, "", "ashlar status --json", "… and %s more.", plural(replace-perCodeMax, "disk"))
+	if r.more(DiskReplace, replace, "disk") {
 		r.note()
 	}
-	if draining > perCodeMax {
-		r.add(DiskDraining, "", "ashlar status --json", "… and %s more.", plural(draining-perCodeMax, "disk"))
+	if r.more(DiskDraining, draining, "disk") {
 		r.note()
 	}
 }

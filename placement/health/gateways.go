@@ -21,6 +21,8 @@ type GatewayReport struct {
 	HTTPS Term
 	// StalledPartition names a split or move that keeps failing, and the cause.
 	StalledPartition string
+	// FailingJob names another background job that keeps failing, and the cause. Versions 1 to 3 report none.
+	FailingJob string
 }
 
 // Gateway is a gateway that is online. Fields are only ever added.
@@ -82,6 +84,16 @@ func (r *raiser) partitions() {
 	for _, s := range gatewaysOf(r.f.Services) {
 		if why := s.Gateway.StalledPartition; why != "" {
 			r.add(SplitStalled, "", "ashlar partition list BUCKET", "A split or move of a partition makes no progress: %s.", oneLine(why))
+			return
+		}
+	}
+}
+
+func (r *raiser) jobs() {
+	for _, s := range gatewaysOf(r.f.Services) {
+		if why := s.Gateway.FailingJob; why != "" {
+			r.add(JobFailing, s.String(), "see the log of the gateway on "+s.Name, "A background job of gateway %s keeps failing: %s.", s.Name, oneLine(why))
+			r.note()
 			return
 		}
 	}

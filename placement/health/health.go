@@ -111,6 +111,8 @@ type Status struct {
 	// AsOf is empty when the scheduler answered; otherwise it says whose and
 	// how old this view is.
 	AsOf string `json:"as_of,omitempty"`
+	// AgeSeconds is how long ago the leader computed it.
+	AgeSeconds int64 `json:"age_seconds,omitempty"`
 }
 
 // Worst counts the groups and shards in the worst condition.

@@ -34,9 +34,15 @@ func each[T any](r *raiser, code string, all []T, raise func(T)) {
 	for _, one := range all[:min(len(all), perCodeMax)] {
 		raise(one)
 	}
-	if more := len(all) - perCodeMax; more > 0 {
-		r.add(code, "", "ashlar status --json", "… and %s more.", plural(more, "service"))
+	r.more(code, len(all), "service")
+}
+
+// more counts those of n subjects that got no line of their own, and reports whether there are any.
+func (r *raiser) more(code string, n int, noun string) bool {
+	if n > perCodeMax {
+		r.add(code, "", "ashlar status --json", "… and %s more.", plural(n-perCodeMax, noun))
 	}
+	return n > perCodeMax
 }
 
 // volumes raises state directories that are full, or soon will be.

@@ -132,10 +132,19 @@ func (t *seats) progress(m *topology.Map, f Facts) *Progress {
 	p.BytesLeft = min(all-min(p.BytesDone, all), empty*seat)
 	p.Stalled, p.remedy = stalled(m, f, p)
 	p.FullTarget = fullTarget(m, f)
-	if p.BytesPerSecond > 0 && p.Stalled == "" && p.FullTarget == "" {
-		p.SecondsLeft = int64(p.BytesLeft / p.BytesPerSecond)
+	if p.Stalled == "" && p.FullTarget == "" {
+		p.SecondsLeft = p.estimate()
 	}
 	return p
+}
+
+// estimate returns the seconds left, or 0. Moves start slowly, so it waits until 2 % are done or
+// the rate is that of a minute.
+func (p *Progress) estimate() int64 {
+	if p.BytesLeft == 0 || p.BytesPerSecond == 0 || p.BytesDone < p.BytesLeft/49 && p.BytesDone/p.BytesPerSecond < 60 {
+		return 0
+	}
+	return max(1, int64(p.BytesLeft/p.BytesPerSecond))
 }
 
 // seatBytes is about what a disk holds for one seat.
@@ -254,17 +263,11 @@ func (p *Progress) String() string {
 	b.WriteString(left)
 	if p.FullTarget != "" {
 		fmt.Fprintf(&b, "; it cannot finish while %s is full", p.FullTarget)
-	} else if p.BytesLeft > 0 && p.BytesPerSecond > 0 {
-		fmt.Fprintf(&b, ", %s/s, ready in %s", Size(p.BytesPerSecond), span(max(1, p.SecondsLeft)))
+	} else if p.SecondsLeft > 0 {
+		fmt.Fprintf(&b, ", %s/s, ready in %s", Size(p.BytesPerSecond), span(p.SecondsLeft))
 	}
 	return b.String()
 }
 
 // few names up to three.
-func few(names []string) string {
-	const most = 3
-	if len(names) <= most {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
-}
+func few(names []string) string { return listUpTo(3, names) }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"ashlar"
 )
 
 // Line is one line of a status for people: what it is about, and what is said.
@@ -43,6 +45,8 @@ func (st Status) Lines() (lines []Line) {
 	}
 	if st.AsOf != "" {
 		line("As of", "%s", st.AsOf)
+	} else if st.AgeSeconds > 0 {
+		line("As of", "%s ago", plural(int(st.AgeSeconds), "second"))
 	}
 	if st.Formed {
 		line("Survives now", "%s", st.survivesNow())
@@ -72,7 +76,7 @@ func (st Status) Lines() (lines []Line) {
 	}
 	if n := st.HostsChecking; n > 0 {
 		line("Consistency", "%s for missing pieces after a host or disk changed state",
-			plural(n, "host")+map[bool]string{true: " checks", false: " check"}[n == 1])
+			agreeing(n, "host", "checks", "check"))
 	}
 	if text := st.checkLine(); text != "" {
 		line("Data check", "%s", text)
@@ -132,7 +136,7 @@ func (st Status) goOn() string {
 	case len(only) > 0:
 		return "accepted " + strings.Join(only, ", ") + " only"
 	case st.Writes.Disks == 0:
-		return "accepted now, but " + st.survives(st.Writes) + " may fail"
+		return "accepted; one more disk failure can stop them"
 	}
 	// PUTs can outlast the stored data, by using handoff disks. Showing that would promise too much.
 	writes := st.Writes
@@ -183,7 +187,7 @@ func (st Status) survivesNow() string {
 	}
 	if st.RepairPieces > 0 && st.Reads.Disks > 0 {
 		return fmt.Sprintf("%s, once %s repaired", st.survives(st.Reads),
-			plural(int(st.RepairPieces), "piece")+map[bool]string{true: " is", false: " are"}[st.RepairPieces == 1])
+			agreeing(int(st.RepairPieces), "piece", "is", "are"))
 	}
 	return st.survives(st.Reads)
 }
@@ -207,8 +211,10 @@ func (st Status) survives(s Survival) string {
 		}
 	}
 	switch {
+	case len(yes)+len(no) == 0:
+		return "no disk failure"
 	case len(yes) == 0:
-		return "no further " + or(no)
+		return "no further " + or(no) + " failure"
 	case len(no) == 0:
 		return or(yes)
 	}
@@ -218,9 +224,7 @@ func (st Status) survives(s Survival) string {
 // or joins words: a; a or b; a, b, or c.
 func or(words []string) string {
 	switch n := len(words); n {
-	case 0:
-		return "loss"
-	case 1, 2:
+	case 0, 1, 2:
 		return strings.Join(words, " or ")
 	default:
 		return strings.Join(words[:n-1], ", ") + ", or " + words[n-1]
@@ -228,15 +232,4 @@ func or(words []string) string {
 }
 
 // Size writes bytes in binary units.
-func Size(n uint64) string {
-	const units = "KMGTPE"
-	if n < 1024 {
-		return fmt.Sprintf("%d B", n)
-	}
-	v, unit := float64(n)/1024, 0
-	for v >= 1023.95 && unit < len(units)-1 {
-		v /= 1024
-		unit++
-	}
-	return fmt.Sprintf("%.1f %ciB", v, units[unit])
-}
+func Size(n uint64) string { return ashlar.FormatSize(n) }

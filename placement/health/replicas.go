@@ -117,15 +117,15 @@ func (r *raiser) replicas() {
 	if n := len(lagging); n > 0 {
 		slices.Sort(lagging)
 		r.add(ReplicasLagging, "", "ashlar shard list; if it lasts, check the network and the state volume of these hosts",
-			"%s not caught up, on %s. A replica does not count until it has.", has(n, "metadata replica"), list(slices.Compact(lagging)))
+			"%s not caught up, on %s. A replica does not count until it has.", agreeing(n, "metadata replica", "has", "have"), list(slices.Compact(lagging)))
 	}
 	if few > 0 {
 		r.add(ReplicasTooFew, "", "keep every host running until `ashlar shard list` shows the new replicas",
-			"%s fewer than the %d replicas that the hosts allow. Ashlar adds them automatically.", has(few, "metadata shard"), wanted)
+			"%s fewer than the %d replicas that the hosts allow. Ashlar adds them automatically.", agreeing(few, "metadata shard", "has", "have"), wanted)
 	}
 	if n := r.f.NoSeat; n > 0 {
 		r.add(ReplicasNoHost, "", "bring a host back or add one",
-			"%s a replica, and there is no host that could hold it: each replica needs a host of its own.", misses(n, "metadata shard"))
+			"%s a replica, and there is no host that could hold it: each replica needs a host of its own.", agreeing(n, "metadata shard", "misses", "miss"))
 	}
 	if moving > 0 {
 		r.add(ReplicasMoving, "", "ashlar shard list", "%s being changed.", map[bool]string{

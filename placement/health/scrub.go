@@ -146,7 +146,5 @@ func (r *raiser) scrubs() {
 				span(int64(r.f.Now.Sub(s.Oldest)/time.Second)), span(int64(s.Period/time.Second)))
 		}
 	}
-	if overdue > perCodeMax {
-		r.add(ScrubOverdue, "", "ashlar status --json", "… and %s more.", plural(overdue-perCodeMax, "disk"))
-	}
+	r.more(ScrubOverdue, overdue, "disk")
 }

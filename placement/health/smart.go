@@ -40,8 +40,6 @@ func (r *raiser) smart() {
 			}
 			r.add(DiskSmartCode, d.Name, next, "%s (serial %s, host %s): %s.", d.Name, s.Serial, r.hostName(d.Host), s.Concern)
 		}
-		if lines > perCodeMax {
-			r.add(DiskSmartCode, "", "ashlar status --json", "… and %s more.", plural(lines-perCodeMax, "disk"))
-		}
+		r.more(DiskSmartCode, lines, "disk")
 	}
 }

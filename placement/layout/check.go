@@ -119,13 +119,7 @@ func (c *checker) zone(g ashlar.GroupID, zone *node, pieces int, count map[*node
 	if limit := c.rules[zone].most; pieces > limit {
 		c.report(g, "zone", "%d pieces in one zone, want at most %d", pieces, limit)
 	}
-	var hosts []int
-	for _, rack := range zone.kids {
-		for _, h := range rack.kids {
-			hosts = append(hosts, h.disks)
-		}
-	}
-	perHost := evenCap(hosts, pieces)
+	perHost := zone.perHost(pieces)
 	for i, limit := range zone.caps(pieces) {
 		rack := zone.kids[i]
 		if count[rack] > limit {

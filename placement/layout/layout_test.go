@@ -101,6 +101,9 @@ func fullness(m *topology.Map) (slots, first, early float64) {
 }
 
 func TestBalance(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	tests := []struct {
 		name  string
 		shape shape
@@ -142,6 +145,9 @@ func TestBalance(t *testing.T) {
 // TestLargeBalance is the size of design.md §11: 7,500 disks with too few slots
 // each for 2 %; the whole number above the mean is the limit.
 func TestLargeBalance(t *testing.T) {
+	if testing.Short() {
+		t.Skip("computes for seconds")
+	}
 	m := uniform(3, 5, 5, 100).build(ashlar.Code{K: 8, M: 4}, 13, equal)
 	form(t, m)
 	per := make([]int, len(m.Disks))

@@ -2,6 +2,7 @@ package layout
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"ashlar"
@@ -122,10 +123,7 @@ func (l *load) slack() float64 { return max(1, l.target/100) }
 // one of the two is out of its slack. To fill a new disk of a large cluster others
 // have to go below their target, by no more than their slack.
 func (p *reseat) level() {
-	all := make([]*node, 0, len(p.leaf))
-	for _, l := range p.leaf {
-		all = append(all, l)
-	}
+	all := slices.Collect(maps.Values(p.leaf))
 	for p.levelOnce(all) { // each move brings two disks nearer to one another: it ends
 	}
 }

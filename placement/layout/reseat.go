@@ -108,7 +108,7 @@ func newReseat(disks []Disk, table [][]topology.DiskNum, pinned Pinned) (*reseat
 	width := len(table[0])
 	if len(disks) < width {
 		return nil, ashlar.E(op, "", ashlar.Invalid, fmt.Errorf(
-			"a group has %d pieces on as many disks, but there are %d disks (%s): add %d disks",
+			"a group has %d pieces on as many disks, but there are %d disks (%s): add %d more",
 			width, len(disks), census(disks), width-len(disks)))
 	}
 	if pinned == nil {
@@ -137,14 +137,8 @@ func newReseat(disks []Disk, table [][]topology.DiskNum, pinned Pinned) (*reseat
 
 func newZoneRule(zone *node, most, width int) *zoneRule {
 	r := &zoneRule{most: most, host: make([]int, width+1), rack: make([]map[*node]int, width+1)}
-	var hosts []int
-	for _, rack := range zone.kids {
-		for _, h := range rack.kids {
-			hosts = append(hosts, h.disks)
-		}
-	}
 	for pieces := 1; pieces <= width; pieces++ {
-		r.host[pieces] = evenCap(hosts, pieces)
+		r.host[pieces] = zone.perHost(pieces)
 		r.rack[pieces] = map[*node]int{}
 		for i, limit := range zone.caps(pieces) {
 			r.rack[pieces][zone.kids[i]] = limit

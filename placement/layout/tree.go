@@ -76,13 +76,7 @@ func (n *node) caps(pieces int) []int {
 	caps := make([]int, len(n.kids))
 	switch n.level {
 	case levelZone:
-		var hosts []int
-		for _, rack := range n.kids {
-			for _, h := range rack.kids {
-				hosts = append(hosts, h.disks)
-			}
-		}
-		perHost := evenCap(hosts, pieces)
+		perHost := n.perHost(pieces)
 		for i, rack := range n.kids {
 			for _, h := range rack.kids {
 				caps[i] += min(perHost, h.disks)
@@ -98,6 +92,17 @@ func (n *node) caps(pieces int) []int {
 		return bounded(caps, evenCap(caps, pieces)+1)
 	}
 	return even
+}
+
+// perHost is the most pieces that a host of a zone may have, of so many in the zone.
+func (n *node) perHost(pieces int) int {
+	var hosts []int
+	for _, rack := range n.kids {
+		for _, h := range rack.kids {
+			hosts = append(hosts, h.disks)
+		}
+	}
+	return evenCap(hosts, pieces)
 }
 
 func bounded(caps []int, most int) []int {

@@ -54,7 +54,7 @@ func (f Files) Save(dir string, replace bool) error {
 		if file.text == nil {
 			continue
 		}
-		if err := wire.WriteFile(filepath.Join(dir, file.name), file.text, file.mode); err != nil {
+		if err := ashlar.WriteFile(filepath.Join(dir, file.name), file.text, file.mode); err != nil {
 			return ashlar.E(op, dir, ashlar.Invalid, err)
 		}
 	}

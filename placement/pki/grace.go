@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"ashlar/placement/wire"
+	"ashlar"
 )
 
 // GraceDays is how long after its expiry a certificate can still be renewed. Only days on
@@ -49,7 +49,7 @@ func NoteRunning(dir string, at, now time.Time) error {
 	for _, day := range days[max(0, len(days)-GraceDays):] {
 		text = append(day.AppendFormat(text, time.DateOnly), '\n')
 	}
-	return wire.WriteFile(filepath.Join(dir, daysFile), text, 0o600)
+	return ashlar.WriteFile(filepath.Join(dir, daysFile), text, 0o600)
 }
 
 // RenewableSince returns the earliest expiry of a certificate that the member whose identity

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/placement/wire"
 )
 
 // Invitation is what a placement member keeps of a token with which entire servers join. Unlike
@@ -50,7 +49,7 @@ func invitationFile(dir string, key [sha256.Size]byte) string {
 // dir. One that is used up is removed.
 func (i *Invitation) Save(dir string, key [sha256.Size]byte) error {
 	if i.Left() <= 0 {
-		return wire.RemoveFile(invitationFile(dir, key))
+		return ashlar.RemoveFile(invitationFile(dir, key))
 	}
 	text, err := json.Marshal(i)
 	if err != nil {
@@ -59,7 +58,7 @@ func (i *Invitation) Save(dir string, key [sha256.Size]byte) error {
 	if err := os.MkdirAll(filepath.Join(dir, invitationsDir), 0o700); err != nil {
 		return err
 	}
-	return wire.WriteFile(invitationFile(dir, key), text, 0o600)
+	return ashlar.WriteFile(invitationFile(dir, key), text, 0o600)
 }
 
 // Invited returns the invitation of a token. One that is unknown, used up or expired is of kind
@@ -78,22 +77,7 @@ func Invited(dir string, key [sha256.Size]byte, now time.Time) (*Invitation, err
 
 // ForgetInvitations removes those that have expired, with their secrets.
 func ForgetInvitations(dir string, now time.Time) error {
-	files, err := os.ReadDir(filepath.Join(dir, invitationsDir))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	for _, f := range files {
-		key, bad := hex.DecodeString(f.Name())
-		if bad != nil || len(key) != sha256.Size {
-			continue
-		}
-		if _, old := Invited(dir, [sha256.Size]byte(key), now); ashlar.Is(old, ashlar.Denied) {
-			if failed := os.Remove(filepath.Join(dir, invitationsDir, f.Name())); !errors.Is(failed, fs.ErrNotExist) {
-				err = errors.Join(err, failed)
-			}
-		}
-	}
-	return err
+	return forget(dir, invitationsDir, now, Invited)
 }
 
 func (t Token) cipher() (cipher.AEAD, error) {

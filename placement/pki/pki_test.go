@@ -180,10 +180,10 @@ func TestRefusals(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if _, err := wire.OpenIdentity(storage.Dir(), "", wire.RoleGateway, nil); err == nil || !strings.Contains(err.Error(), "cluster token --role gateway") {
+	if _, err := wire.OpenIdentity(storage.Dir(), "", wire.RoleGateway, nil); err == nil || !strings.Contains(err.Error(), "cert token --role gateway") {
 		t.Errorf("wrong role: %v", err)
 	}
-	if _, err := wire.OpenIdentity(t.TempDir(), "", wire.RoleGateway, nil); err == nil || !strings.Contains(err.Error(), "ashlar cluster join") {
+	if _, err := wire.OpenIdentity(t.TempDir(), "", wire.RoleGateway, nil); err == nil || !strings.Contains(err.Error(), "ashlar cert join") {
 		t.Errorf("no files: %v", err)
 	}
 	if conn, err := net.Dial("tcp", addr); err != nil {
@@ -199,6 +199,9 @@ func TestRefusals(t *testing.T) {
 
 // TestKeep: a certificate is renewed in time, taken without a restart, and fits its key.
 func TestKeep(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a certificate to expire")
+	}
 	t.Parallel()
 	a := authority(t, "c")
 	id := identity(t, files(t, a, wire.RoleStorage, time.Now(), 6*time.Second), "")

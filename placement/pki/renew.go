@@ -16,7 +16,7 @@ import (
 func (a *Authority) Renew(cert *x509.Certificate, now time.Time) ([]byte, error) {
 	who, err := wire.SubjectOf(cert)
 	if err == nil && !a.Signed(cert) {
-		err = errors.New("the certificate is from a CA that has been replaced: join again with a token from `ashlar cluster token`")
+		err = errors.New("the certificate is from a CA that has been replaced: join again with a token from `ashlar cert token`")
 	}
 	if err != nil {
 		return nil, ashlar.E("placement: renew", "", ashlar.Denied, err)
@@ -57,7 +57,7 @@ func (a *Authority) Revive(dir string, now time.Time) (bool, error) {
 	}
 	text, err := a.Renew(cert, now)
 	if err == nil {
-		err = wire.WriteFile(filepath.Join(dir, wire.CertificateFile), text, 0o644)
+		err = ashlar.WriteFile(filepath.Join(dir, wire.CertificateFile), text, 0o644)
 	}
 	return err == nil, err
 }

@@ -54,7 +54,7 @@ func ParseToken(s string) (t Token, err error) {
 		t.Role, err = wire.ParseRole(role)
 	}
 	if !ok || err != nil || len(b) != len(t.Authority)+len(t.Secret) {
-		return t, fmt.Errorf("this is not a complete token, which begins with %s: `ashlar cluster token` prints one", tokenPrefix)
+		return t, fmt.Errorf("this is not a complete token, which begins with %s: `ashlar cert token` prints one", tokenPrefix)
 	}
 	copy(t.Authority[:], b)
 	copy(t.Secret[:], b[len(t.Authority):])
@@ -116,7 +116,7 @@ func (t Token) Offer(dir string, until time.Time) error {
 	if err := os.MkdirAll(filepath.Join(dir, tokensDir), 0o700); err != nil {
 		return err
 	}
-	return wire.WriteFile(tokenFile(dir, key), fmt.Appendf(nil, "%s %d\n", t.Role, until.Unix()), 0o600)
+	return ashlar.WriteFile(tokenFile(dir, key), fmt.Appendf(nil, "%s %d\n", t.Role, until.Unix()), 0o600)
 }
 
 // Offered returns the role that a token is for. One that is not known, was used, or is too
@@ -134,11 +134,11 @@ func Offered(dir string, key [sha256.Size]byte, now time.Time) (wire.Role, error
 	return "", ashlar.E("pki: token", "", ashlar.Denied, errToken)
 }
 
-var errToken = errors.New("the token is not known, was used, or is too old: make a new one with `ashlar cluster token`")
+var errToken = errors.New("the token is not known, was used, or is too old: make a new one with `ashlar cert token`")
 
 // Use ends a token. Of several who try only one succeeds.
 func Use(dir string, key [sha256.Size]byte) error {
-	err := wire.RemoveFile(tokenFile(dir, key))
+	err := ashlar.RemoveFile(tokenFile(dir, key))
 	if errors.Is(err, fs.ErrNotExist) {
 		return ashlar.E("pki: token", "", ashlar.Denied, errToken)
 	}
@@ -149,8 +149,11 @@ func Use(dir string, key [sha256.Size]byte) error {
 }
 
 // Forget removes tokens that are too old. Other processes may make and use tokens meanwhile.
-func Forget(dir string, now time.Time) error {
-	files, err := os.ReadDir(filepath.Join(dir, tokensDir))
+func Forget(dir string, now time.Time) error { return forget(dir, tokensDir, now, Offered) }
+
+// forget removes the files in a folder of dir whose token lookUp denies.
+func forget[T any](dir, folder string, now time.Time, lookUp func(string, [sha256.Size]byte, time.Time) (T, error)) error {
+	files, err := os.ReadDir(filepath.Join(dir, folder))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -159,11 +162,10 @@ func Forget(dir string, now time.Time) error {
 		if bad != nil || len(name) != sha256.Size {
 			continue
 		}
-		key := [sha256.Size]byte(name)
-		if _, old := Offered(dir, key, now); !ashlar.Is(old, ashlar.Denied) {
+		if _, old := lookUp(dir, [sha256.Size]byte(name), now); !ashlar.Is(old, ashlar.Denied) {
 			continue
 		}
-		if failed := os.Remove(tokenFile(dir, key)); !errors.Is(failed, fs.ErrNotExist) {
+		if failed := os.Remove(filepath.Join(dir, folder, f.Name())); !errors.Is(failed, fs.ErrNotExist) {
 			err = errors.Join(err, failed)
 		}
 	}

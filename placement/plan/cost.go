@@ -29,7 +29,7 @@ func (c Cost) Took() time.Duration { return time.Duration(c.Seconds * float64(ti
 // cost adds up what changes take.
 func cost(m *topology.Map, f health.Facts, changes []layout.Change) Cost {
 	c := Cost{Seats: len(changes), BudgetBytes: Budget(m)}
-	has, all := seatsOf(m), 0
+	has, all := Positions(m), 0
 	var used uint64
 	for n, seats := range has {
 		if seats > 0 {
@@ -51,7 +51,8 @@ func cost(m *topology.Map, f health.Facts, changes []layout.Change) Cost {
 		c.Bytes += bytes
 		gets[ch.From]--
 		gets[ch.To]++
-		if from, to := m.Zone(ch.From), m.Zone(ch.To); from != to {
+		// A replaced disk has no zone any more.
+		if from, to := m.Zone(ch.From), m.Zone(ch.To); from != to && from != "" {
 			c.BetweenZones += bytes
 			zoneGets[from]--
 			zoneGets[to]++

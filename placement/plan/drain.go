@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"errors"
 	"fmt"
 
 	"ashlar"
@@ -40,7 +39,7 @@ func Empty(m *topology.Map, f health.Facts, disks []topology.DiskNum) Drain {
 	}
 	changes, err := vacate(after, f, func(n topology.DiskNum) bool { return leaves[n] })
 	if err != nil {
-		d.Refused = cause(err)
+		d.Refused = state.Reason(err)
 		return d
 	}
 	after = with(after, changes)
@@ -101,15 +100,6 @@ func (d *Drain) fullest(m *topology.Map, f health.Facts, changes []layout.Change
 			d.Fullest, d.FullestPercent = m.Disks[n].Name, full
 		}
 	}
-}
-
-// cause is the innermost error: what people need to know.
-func cause(err error) string {
-	var e *ashlar.Error
-	if errors.As(err, &e) && e.Err != nil {
-		return cause(e.Err)
-	}
-	return err.Error()
 }
 
 func set(m *topology.Map, disks []topology.DiskNum) []bool {

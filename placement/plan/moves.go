@@ -42,7 +42,7 @@ func Moving(m *topology.Map, f health.Facts) Moves {
 		Epoch: m.Epoch, Paused: m.Settings.MovesPaused, BudgetBytes: Budget(m), BudgetIsDefault: m.Settings.MoveBytes == 0,
 		Drained: []Rest{},
 	}
-	seats, fills := seatsOf(m), make([]int, len(m.Disks))
+	seats, fills := Positions(m), make([]int, len(m.Disks))
 	for g := range m.Groups {
 		for _, from := range m.Groups[g].Fills {
 			r.Filling++

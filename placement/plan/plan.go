@@ -179,7 +179,7 @@ func zones(m, after *topology.Map) []Zone {
 }
 
 func shares(m *topology.Map) map[string]Share {
-	seats := seatsOf(m)
+	seats := Positions(m)
 	hosts := map[ashlar.HostID]bool{}
 	all := map[string]Share{}
 	for i := range m.Disks {
@@ -199,8 +199,8 @@ func shares(m *topology.Map) map[string]Share {
 	return all
 }
 
-// seatsOf counts the seats of each disk.
-func seatsOf(m *topology.Map) []int {
+// Positions counts the seats of each disk.
+func Positions(m *topology.Map) []int {
 	seats := make([]int, len(m.Disks))
 	for g := range m.Groups {
 		for _, n := range m.Groups[g].Disks {
@@ -216,7 +216,7 @@ const fuller = 1.05
 // limits returns the zones that have the most seats for their size, nil if all are alike.
 func limits(m *topology.Map) (fullest []string) {
 	seats, bytes := map[string]int{}, map[string]uint64{}
-	for i, n := range seatsOf(m) {
+	for i, n := range Positions(m) {
 		if n > 0 {
 			zone := m.Zone(topology.DiskNum(i))
 			seats[zone] += n

@@ -49,7 +49,7 @@ func addHost(m *topology.Map, zone string) {
 // filled says that each seat has so many bytes.
 func filled(m *topology.Map, perSeat uint64) health.Facts {
 	f := health.Facts{Heard: true, Disks: map[topology.DiskNum]health.DiskFacts{}}
-	for n, seats := range seatsOf(m) {
+	for n, seats := range Positions(m) {
 		f.Disks[topology.DiskNum(n)] = health.DiskFacts{UsedBytes: uint64(seats) * perSeat}
 	}
 	return f
@@ -155,7 +155,7 @@ func TestDrain(t *testing.T) {
 			}
 			has := 0
 			for _, n := range disks {
-				has += seatsOf(m)[n]
+				has += Positions(m)[n]
 			}
 			if d.Refused == "" && (d.Seats != has || d.Bytes != uint64(has)*c.perSeat || d.Seconds == 0) {
 				t.Errorf("%d seats with %d bytes move in %.0f s, the host has %d", d.Seats, d.Bytes, d.Seconds, has)
@@ -202,8 +202,17 @@ func TestSecondDrain(t *testing.T) {
 	m.Disks[0].Drain = true
 	for _, m := range []*topology.Map{m, settled(m, f, set(m, nil))} {
 		d := Empty(m, f, []topology.DiskNum{4})
-		if d.Refused != "" || d.Less || d.BetweenZones != 0 || d.Seats != seatsOf(m)[4] {
+		if d.Refused != "" || d.Less || d.BetweenZones != 0 || d.Seats != Positions(m)[4] {
 			t.Errorf("%+v", d)
 		}
+	}
+}
+
+func TestReplacementStaysInItsZone(t *testing.T) {
+	m := cluster(t, 64, wide, 2)
+	f := filled(m, 1<<20)
+	m.Disks[0].Host = 99 // a replaced disk belongs to no host
+	if c := cost(m, f, []layout.Change{{From: 0, To: 1}}); c.Bytes != 1<<20 || c.BetweenZones != 0 || c.LeastBetweenZones != 0 {
+		t.Errorf("%+v", c)
 	}
 }

@@ -179,7 +179,7 @@ func (s *Machine) setTable(m *topology.Map, t int, to topology.Table, acceptLess
 	if !exists {
 		rows, err := layout.Build(disks, m.TableLen(), to.Width(), to.Small.Pieces())
 		if err != nil {
-			return rejectClass(ashlar.Denied, "%s: %s", describe(to), reason(err))
+			return rejectClass(ashlar.Denied, "%s: %s", describe(to), Reason(err))
 		}
 		for _, row := range rows {
 			m.Groups = append(m.Groups, topology.Group{Disks: row, Moved: s.nextEpoch()})
@@ -187,7 +187,7 @@ func (s *Machine) setTable(m *topology.Map, t int, to topology.Table, acceptLess
 	}
 	m.SetTable(t, to)
 	if err := s.fitWidth(m, t); err != nil {
-		return rejectClass(ashlar.Denied, "%s: %s", describe(to), reason(err))
+		return rejectClass(ashlar.Denied, "%s: %s", describe(to), Reason(err))
 	}
 	if acceptLess {
 		return nil
@@ -242,7 +242,7 @@ func (s *Machine) checkRedundancy(m *topology.Map, t int, disks []layout.Disk) e
 	}
 	planned, err := onMedium(m.View(t), disks)
 	if err != nil {
-		return rejectClass(ashlar.Denied, "%s: %s", describe(to), reason(err))
+		return rejectClass(ashlar.Denied, "%s: %s", describe(to), Reason(err))
 	}
 	for _, c := range changes {
 		before, after := health.Tolerated(old.View(c.table), c.was), health.Tolerated(planned, c.now)

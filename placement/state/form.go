@@ -42,7 +42,7 @@ func (s *Machine) form(now time.Time) {
 		return
 	}
 	if err := s.lay(); err != nil {
-		s.forming = reason(err)
+		s.forming = Reason(err)
 		return
 	}
 	s.forming = ""
@@ -61,11 +61,11 @@ func (s *Machine) FollowConfig() {
 	set(s, func(m *topology.Map) *string { return &m.Name }, s.cfg.Name)
 }
 
-// reason is the innermost cause: what people need to know.
-func reason(err error) string {
+// Reason is the innermost cause: what people need to know.
+func Reason(err error) string {
 	var e *ashlar.Error
 	if errors.As(err, &e) && e.Err != nil {
-		return reason(e.Err)
+		return Reason(e.Err)
 	}
 	return err.Error()
 }

@@ -77,6 +77,9 @@ func (c *crowdOfHosts) flap(length time.Duration) {
 // time cost a bounded number of maps; a new host still gets its id at once, and
 // when the network is well the map says so.
 func TestFlappingHostsShareMaps(t *testing.T) {
+	if testing.Short() {
+		t.Skip("computes for seconds")
+	}
 	t.Parallel()
 	c := newCrowd(t, 400, 19)
 	c.wrote = 0

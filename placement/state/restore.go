@@ -125,7 +125,7 @@ func (s *Machine) layRestored() bool {
 		return true
 	}
 	if err := s.layShards(int(m.Restore.Shards)); err != nil {
-		s.forming = reason(err)
+		s.forming = Reason(err)
 	}
 	return true
 }

@@ -193,7 +193,7 @@ func (s *Machine) vacate(now time.Time) {
 	s.give(changes)
 	s.seats.homeless, s.seats.why = homeless-len(changes), "no other disk is up, outside their group, and has the free space"
 	if err != nil {
-		s.seats.why = reason(err)
+		s.seats.why = Reason(err)
 	}
 }
 

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -65,11 +66,9 @@ func eachTable(m *topology.Map, places []layout.Disk, pinned layout.Pinned,
 		first := ashlar.GroupID(t * m.TableLen())
 		changes, err := reseat(choose(m, t, places), Table(m.View(t)), func(g ashlar.GroupID, position int) bool { return pinned(first+g, position) })
 		if err != nil && len(m.Tables) > 0 {
-			err = ashlar.E("placement: reseat", "", ashlar.KindOf(err), errors.New(describe(m.Table(t))+": "+reason(err)))
+			err = ashlar.E("placement: reseat", "", ashlar.KindOf(err), errors.New(describe(m.Table(t))+": "+Reason(err)))
 		}
-		if failure == nil {
-			failure = err
-		}
+		failure = cmp.Or(failure, err)
 		got := map[topology.DiskNum]int{}
 		for _, c := range changes {
 			c.Group += first

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -31,11 +32,7 @@ func FromMap(m *topology.Map) *Map {
 		}
 	}
 	for i, g := range m.Groups {
-		disks := make([]uint32, len(g.Disks))
-		for j, n := range g.Disks {
-			disks[j] = uint32(n)
-		}
-		w.Groups[i] = &Group{Disks: disks, Moved: uint64(g.Moved), Fills: fromFills(g.Fills)}
+		w.Groups[i] = &Group{Disks: Numbers[uint32](g.Disks), Moved: uint64(g.Moved), Fills: fromFills(g.Fills)}
 	}
 	for i, s := range m.Shards {
 		w.Shards[i] = &Shard{
@@ -305,6 +302,15 @@ func ToSmart(w *SmartReport) health.DiskSmart {
 
 // groupBitsMax bounds the group table at a million groups.
 const groupBitsMax = 20
+
+// Numbers converts a list of ids to or from its type on the wire. An empty list becomes nil.
+func Numbers[To, From ~uint32 | ~uint64](from []From) []To {
+	to := slices.Grow([]To(nil), len(from))
+	for _, n := range from {
+		to = append(to, To(n))
+	}
+	return to
+}
 
 func bytes16[T ~[16]byte](id T) []byte { b := [16]byte(id); return b[:] }
 

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -13,18 +14,13 @@ func (id *Identity) Explain(err error) error {
 	}
 	text := err.Error()
 	has := func(signs ...string) bool {
-		for _, sign := range signs {
-			if strings.Contains(text, sign) {
-				return true
-			}
-		}
-		return false
+		return slices.ContainsFunc(signs, func(sign string) bool { return strings.Contains(text, sign) })
 	}
 	switch {
 	case id != nil && has("remote error: tls:"):
-		return fmt.Errorf("%w: it rejected the certificate in %s, and its log says why; so does `ashlar cluster renew` if it is expired or revoked", err, id.dir)
+		return fmt.Errorf("%w: it rejected the certificate in %s, and its log says why; so does `ashlar cert renew` if it is expired or revoked", err, id.dir)
 	case id == nil && has("error reading server preface", "broken pipe", "connection reset by peer", "server closed idle connection", ": EOF"):
-		return fmt.Errorf("%w: it hung up at once. If the cluster demands certificates, this side needs one: see `ashlar cluster join --help`", err)
+		return fmt.Errorf("%w: it hung up at once. If the cluster demands certificates, this side needs one: see `ashlar cert join --help`", err)
 	}
 	return err
 }

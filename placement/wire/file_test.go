@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// A service and `ashlar cluster renew` may replace a certificate at the same time.
+// A service and `ashlar cert renew` may replace a certificate at the same time.
 func TestConcurrentWritersLeaveAWholeFile(t *testing.T) {
 	const size = 4096
 	dir := t.TempDir()

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
@@ -99,13 +100,11 @@ func openIdentity(dir, mode string, role Role, log *slog.Logger, renewable bool)
 	if dir == "" {
 		return nil, nil
 	}
-	if log == nil {
-		log = slog.New(slog.DiscardHandler)
-	}
+	log = cmp.Or(log, slog.New(slog.DiscardHandler))
 	id := &Identity{dir: dir, mixed: mode == TLSPrefer, log: log, now: time.Now, sessions: tls.NewLRUClientSessionCache(sessionsMax)}
 	h, err := id.load()
 	if err == nil && role != "" && h.self.Role != role {
-		err = fmt.Errorf("%s is for the role %s, not %s: get one with `ashlar cluster token --role %s`", id.file(CertificateFile), h.self.Role, role, role)
+		err = fmt.Errorf("%s is for the role %s, not %s: get one with `ashlar cert token --role %s`", id.file(CertificateFile), h.self.Role, role, role)
 	}
 	if err == nil && renewable {
 		err = id.usableAt(h, lastValid(h.pair.Leaf, id.now()))
@@ -164,7 +163,7 @@ func (id *Identity) current() *held {
 		err = fmt.Errorf("%s is for the role %s now", id.file(CertificateFile), h.self.Role)
 	}
 	if err != nil {
-		id.log.Error("the certificate stays the old one", "dir", id.dir, "cause", err)
+		id.log.Error("the certificate stays the old one", "dir", id.dir, "error", err)
 		return old
 	}
 	id.log.Info("a new certificate is in force", "file", id.file(CertificateFile), "until", h.pair.Leaf.NotAfter)
@@ -198,7 +197,7 @@ func (id *Identity) load() (*held, error) {
 		return nil, fmt.Errorf("%w: only root and the service itself may use its certificate", err)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: `ashlar cluster join` makes the files of a server", err)
+		return nil, fmt.Errorf("%w: `ashlar cert join` makes the files of a server", err)
 	}
 	if h.pair, err = tls.LoadX509KeyPair(id.file(CertificateFile), id.file(KeyFile)); err != nil {
 		return nil, fmt.Errorf("%s and %s: %w", id.file(CertificateFile), id.file(KeyFile), err)
@@ -276,7 +275,7 @@ func Verify(cert *x509.Certificate, authorities []*x509.Certificate, now time.Ti
 		return Subject{}, fmt.Errorf("the certificate of %q is valid from %s, and the clock of this machine says %s: set the clocks",
 			cert.Subject.CommonName, cert.NotBefore.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	case now.After(cert.NotAfter):
-		return Subject{}, fmt.Errorf("the certificate of %q expired on %s, by the clock of this machine, which says %s: run `ashlar cluster renew` on that server, or join it again with a token of `ashlar cluster token`",
+		return Subject{}, fmt.Errorf("the certificate of %q expired on %s, by the clock of this machine, which says %s: run `ashlar cert renew` on that server, or join it again with a token of `ashlar cert token`",
 			cert.Subject.CommonName, cert.NotAfter.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	case errors.As(err, &unknown):
 		return Subject{}, fmt.Errorf("the certificate of %q is not from this cluster's CA: does that server belong to another cluster?", cert.Subject.CommonName)

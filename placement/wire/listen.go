@@ -18,9 +18,12 @@ type (
 // ConnContext is for http.Server: StateOf finds in the context of a request what the
 // connection's handshake brought.
 func ConnContext(ctx context.Context, conn net.Conn) context.Context {
-	if c, ok := conn.(*secureConn); ok {
+	switch c := conn.(type) {
+	case *secureConn:
 		state := c.ConnectionState()
 		return context.WithValue(context.WithValue(ctx, connKey{}, c), stateKey{}, &state)
+	case *LocalConn:
+		return context.WithValue(context.WithValue(ctx, connKey{}, c), stateKey{}, c.state)
 	}
 	return ctx
 }
@@ -37,14 +40,22 @@ func (id *Identity) Listen(ln net.Listener) net.Listener {
 	if id == nil {
 		return ln
 	}
-	l := &listener{Listener: ln, id: id, begun: make(chan net.Conn), closed: make(chan struct{})}
+	return newListener(ln, func(raw net.Conn) (net.Conn, error) {
+		conn, _, err := id.accept(raw)
+		return conn, err
+	})
+}
+
+// newListener accepts the connections that begin returns. That closes those which it rejects.
+func newListener(ln net.Listener, begin func(net.Conn) (net.Conn, error)) net.Listener {
+	l := &listener{Listener: ln, begin: begin, begun: make(chan net.Conn), closed: make(chan struct{})}
 	go l.run() // ends when the listener is closed
 	return l
 }
 
 type listener struct {
 	net.Listener
-	id     *Identity
+	begin  func(net.Conn) (net.Conn, error)
 	begun  chan net.Conn
 	closed chan struct{}
 	once   sync.Once
@@ -66,7 +77,7 @@ func (l *listener) run() {
 		room <- struct{}{}
 		go func() { // ends within handshakeMax, or when the listener is closed
 			defer func() { <-room }()
-			conn, _, err := l.id.accept(raw)
+			conn, err := l.begin(raw)
 			if err != nil {
 				return
 			}

@@ -973,6 +973,7 @@ type GatewayReport struct {
 	Waiting          string                 `protobuf:"bytes,5,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	Https            *Term                  `protobuf:"bytes,6,opt,name=https,proto3" json:"https,omitempty"`
 	StalledPartition string                 `protobuf:"bytes,7,opt,name=stalled_partition,json=stalledPartition,proto3" json:"stalled_partition,omitempty"`
+	FailingJob       string                 `protobuf:"bytes,8,opt,name=failing_job,json=failingJob,proto3" json:"failing_job,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -1052,6 +1053,13 @@ func (x *GatewayReport) GetHttps() *Term {
 func (x *GatewayReport) GetStalledPartition() string {
 	if x != nil {
 		return x.StalledPartition
+	}
+	return ""
+}
+
+func (x *GatewayReport) GetFailingJob() string {
+	if x != nil {
+		return x.FailingJob
 	}
 	return ""
 }
@@ -2662,8 +2670,10 @@ func (x *Splice) GetPut() []byte {
 }
 
 type StatusRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Forwarded     bool                   `protobuf:"varint,1,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Forwarded bool                   `protobuf:"varint,1,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
+	// The leader of a large cluster may respond with its last result, and that result's age.
+	Recent        bool `protobuf:"varint,2,opt,name=recent,proto3" json:"recent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2701,6 +2711,13 @@ func (*StatusRequest) Descriptor() ([]byte, []int) {
 func (x *StatusRequest) GetForwarded() bool {
 	if x != nil {
 		return x.Forwarded
+	}
+	return false
+}
+
+func (x *StatusRequest) GetRecent() bool {
+	if x != nil {
+		return x.Recent
 	}
 	return false
 }
@@ -6641,7 +6658,7 @@ const file_placement_proto_rawDesc = "" +
 	"\agateway\x18\b \x01(\v2\".ashlar.placement.v1.GatewayReportR\agateway\x12\x1d\n" +
 	"\n" +
 	"map_format\x18\x0f \x01(\rR\tmapFormat\x12\x14\n" +
-	"\x05level\x18\x10 \x01(\rR\x05level\"\xf3\x01\n" +
+	"\x05level\x18\x10 \x01(\rR\x05level\"\x94\x02\n" +
 	"\rGatewayReport\x12\x18\n" +
 	"\akeyring\x18\x01 \x01(\tR\akeyring\x12\x19\n" +
 	"\broot_key\x18\x02 \x01(\tR\arootKey\x12\x1b\n" +
@@ -6649,7 +6666,9 @@ const file_placement_proto_rawDesc = "" +
 	"\aproblem\x18\x04 \x01(\tR\aproblem\x12\x18\n" +
 	"\awaiting\x18\x05 \x01(\tR\awaiting\x12/\n" +
 	"\x05https\x18\x06 \x01(\v2\x19.ashlar.placement.v1.TermR\x05https\x12+\n" +
-	"\x11stalled_partition\x18\a \x01(\tR\x10stalledPartition\"X\n" +
+	"\x11stalled_partition\x18\a \x01(\tR\x10stalledPartition\x12\x1f\n" +
+	"\vfailing_job\x18\b \x01(\tR\n" +
+	"failingJob\"X\n" +
 	"\x04Term\x12&\n" +
 	"\x0ffrom_unix_nanos\x18\x01 \x01(\x03R\rfromUnixNanos\x12(\n" +
 	"\x10until_unix_nanos\x18\x02 \x01(\x03R\x0euntilUnixNanos\"\x8a\x02\n" +
@@ -6792,9 +6811,10 @@ const file_placement_proto_rawDesc = "" +
 	"\x06Splice\x12\x12\n" +
 	"\x04keep\x18\x01 \x01(\x04R\x04keep\x12\x12\n" +
 	"\x04drop\x18\x02 \x01(\x04R\x04drop\x12\x10\n" +
-	"\x03put\x18\x03 \x01(\fR\x03put\"-\n" +
+	"\x03put\x18\x03 \x01(\fR\x03put\"E\n" +
 	"\rStatusRequest\x12\x1c\n" +
-	"\tforwarded\x18\x01 \x01(\bR\tforwarded\"%\n" +
+	"\tforwarded\x18\x01 \x01(\bR\tforwarded\x12\x16\n" +
+	"\x06recent\x18\x02 \x01(\bR\x06recent\"%\n" +
 	"\vStatusReply\x12\x16\n" +
 	"\x06status\x18\x01 \x01(\fR\x06status\"l\n" +
 	"\x12MoveReplicaRequest\x12\x14\n" +

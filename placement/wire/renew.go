@@ -41,14 +41,10 @@ func (id *Identity) Keep(ctx context.Context, renew func(context.Context) (*Cert
 			tried = time.Now()
 			if err := id.renew(ctx, renew); err != nil && ctx.Err() == nil && (!expired || time.Since(logged) >= keepEvery) {
 				logged = time.Now()
-				id.log.Error("the certificate could not be renewed: it is tried again", "dir", id.dir, "expires", until.UTC(), "cause", err)
+				id.log.Error("the certificate could not be renewed: it is tried again", "dir", id.dir, "expires", until.UTC(), "error", err)
 			}
 		}
-		timer := time.NewTimer(pause)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
+		if ashlar.Sleep(ctx, pause) != nil {
 			return
 		}
 	}
@@ -84,7 +80,7 @@ func (id *Identity) Take(reply *CertificateReply) error {
 		if old, err := os.ReadFile(id.file(file.name)); err == nil && bytes.Equal(old, file.text) {
 			continue
 		}
-		if err := WriteFile(id.file(file.name), file.text, 0o644); err != nil {
+		if err := ashlar.WriteFile(id.file(file.name), file.text, 0o644); err != nil {
 			return ashlar.E("tls", id.dir, ashlar.Invalid, err)
 		}
 	}

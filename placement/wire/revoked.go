@@ -33,8 +33,8 @@ func CheckRevoked(revoked []topology.Revocation, cert *x509.Certificate) error {
 	}
 	for _, r := range revoked {
 		if r.Name == who.Name && r.Role == string(who.Role) && !FirstIssued(cert).After(r.Until) {
-			return fmt.Errorf("the certificate of %s was revoked on %s, by `ashlar host remove` or `ashlar cluster revoke`: "+
-				"to admit the server again, run `ashlar cluster token --role %s` on a placement member and `ashlar cluster join --replace` on the server",
+			return fmt.Errorf("the certificate of %s was revoked on %s, by `ashlar host remove` or `ashlar cert revoke`: "+
+				"to admit the server again, run `ashlar cert token --role %s` on a placement member and `ashlar cert join --replace` on the server",
 				who, r.Until.UTC().Format(time.RFC3339), who.Role)
 		}
 	}
@@ -96,12 +96,16 @@ func (p *peers) add(conn *secureConn, cert *x509.Certificate) error {
 
 // Close implements net.Conn.
 func (c *secureConn) Close() error {
+	c.forget()
+	return c.Conn.Close()
+}
+
+func (c *secureConn) forget() {
 	if p := c.peers; p != nil {
 		p.Lock()
 		delete(p.open, c)
 		p.Unlock()
 	}
-	return c.Conn.Close()
 }
 
 func fromRevoked(all []topology.Revocation) (out []*Revocation) {

@@ -85,7 +85,7 @@ func (r Rules) Check(call string, state *tls.ConnectionState) error {
 	if err == nil && !slices.Contains(r[call], who.Role) {
 		err = fmt.Errorf("this needs a certificate with the role %s, and the caller's is %s", list(r[call]), who)
 		if slices.Contains(r[call], RoleOperator) {
-			err = fmt.Errorf("%w. To obtain one, run `ashlar cluster token --role operator` on a placement member, and the printed command on this server", err)
+			err = fmt.Errorf("%w. To obtain one, run `ashlar cert token --role operator` on a placement member, and the printed command on this server", err)
 		}
 	}
 	if err != nil {

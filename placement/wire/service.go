@@ -46,12 +46,12 @@ func fromGateway(g health.GatewayReport) *GatewayReport {
 	}
 	valid := func(s string) string { return strings.ToValidUTF8(s, "?") } // or the watch could not be encoded
 	return &GatewayReport{Keyring: g.Keyring, RootKey: g.RootKey, KeyNames: valid(g.KeyNames), Problem: valid(g.Problem), Waiting: valid(g.Waiting), Https: fromTerm(g.HTTPS),
-		StalledPartition: valid(g.StalledPartition)}
+		StalledPartition: valid(g.StalledPartition), FailingJob: valid(g.FailingJob)}
 }
 
 func toGateway(w *GatewayReport) health.GatewayReport {
 	return health.GatewayReport{Keyring: w.GetKeyring(), RootKey: w.GetRootKey(), KeyNames: w.GetKeyNames(), Problem: w.GetProblem(), Waiting: w.GetWaiting(), HTTPS: toTerm(w.GetHttps()),
-		StalledPartition: w.GetStalledPartition()}
+		StalledPartition: w.GetStalledPartition(), FailingJob: w.GetFailingJob()}
 }
 
 func fromTerm(t health.Term) *Term {
@@ -66,9 +66,6 @@ func toTerm(w *Term) health.Term {
 }
 
 // ToUnreachable returns the hosts that a service cannot reach.
-func ToUnreachable(w *Service) (hosts []ashlar.HostID) {
-	for _, id := range w.GetUnreachableHosts() {
-		hosts = append(hosts, ashlar.HostID(id))
-	}
-	return hosts
+func ToUnreachable(w *Service) []ashlar.HostID {
+	return Numbers[ashlar.HostID](w.GetUnreachableHosts())
 }

@@ -147,11 +147,17 @@ func (c *secureConn) Write(p []byte) (int, error) {
 
 // Gather is for an HTTP handler whose server has ConnContext. What write sends over a connection
 // with TLS leaves in blocks of about 256 KiB, and the rest when write returns.
-func Gather(ctx context.Context, write func() error) (err error) {
-	c, ok := ctx.Value(connKey{}).(*secureConn)
-	if !ok {
-		return write()
+func Gather(ctx context.Context, write func() error) error {
+	switch c := ctx.Value(connKey{}).(type) {
+	case *secureConn:
+		return c.gather(write)
+	case *LocalConn:
+		return c.gather(write)
 	}
+	return write()
+}
+
+func (c *secureConn) gather(write func() error) (err error) {
 	c.below.gather()
 	c.gathering = true
 	defer func() {

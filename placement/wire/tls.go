@@ -43,7 +43,7 @@ func (id *Identity) serverConfig() *tls.Config {
 				if id.Joiner(KeySum(cert)) {
 					return nil
 				}
-				return errors.New("the token is not known, was used, or is too old: make a new one with `ashlar cluster token`")
+				return errors.New("the token is not known, was used, or is too old: make a new one with `ashlar cert token`")
 			}
 			if id.Renews && ForRenewal(&state) {
 				_, err := id.current().verify(state.PeerCertificates, lastValid(cert, id.now()))
@@ -120,7 +120,7 @@ func (id *Identity) refused(conn net.Conn, err error) error {
 	}
 	id.mu.Unlock()
 	if say {
-		id.log.Warn("a connection was rejected", "from", conn.RemoteAddr().String(), "cause", err)
+		id.log.Warn("a connection was rejected", "from", conn.RemoteAddr().String(), "error", err)
 	}
 	return err
 }
@@ -170,7 +170,7 @@ func quicklyLost(_, _ string, c syscall.RawConn) error {
 
 // Client begins a connection to a server of one of the roles. The raw connection is its own.
 func (id *Identity) Client(ctx context.Context, raw net.Conn, addr string, roles ...Role) (net.Conn, error) {
-	if id == nil {
+	if _, local := raw.(*LocalConn); local || id == nil {
 		return raw, nil
 	}
 	conn, _, err := id.begin(ctx, raw, addr, id.clientConfig(roles))
@@ -190,6 +190,12 @@ func (id *Identity) ServerOptions(rules Rules) []grpc.ServerOption {
 	if id == nil {
 		return nil
 	}
+	return id.LocalServerOptions(rules)
+}
+
+// LocalServerOptions are ServerOptions for a server that also serves ListenLocal. The rules apply
+// to those connections even without certificates.
+func (id *Identity) LocalServerOptions(rules Rules) []grpc.ServerOption {
 	return append(rules.guards(), grpc.Creds(&grpcTLS{id: id}))
 }
 
@@ -208,6 +214,9 @@ func info(state *tls.ConnectionState) credentials.AuthInfo {
 }
 
 func (g *grpcTLS) ClientHandshake(ctx context.Context, addr string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	if local, ok := raw.(*LocalConn); ok {
+		return local, info(local.state), nil
+	}
 	config := g.id.clientConfig(g.roles)
 	if g.renewal {
 		config = g.id.renewalConfig()
@@ -217,6 +226,12 @@ func (g *grpcTLS) ClientHandshake(ctx context.Context, addr string, raw net.Conn
 }
 
 func (g *grpcTLS) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	if local, ok := raw.(*LocalConn); ok {
+		return local, info(local.state), nil
+	}
+	if g.id == nil {
+		return raw, nil, nil
+	}
 	conn, state, err := g.id.accept(raw)
 	return conn, info(state), err
 }

@@ -85,23 +85,17 @@ func Kind(err error) ashlar.Kind {
 	if errors.As(err, &e) {
 		return e.Kind
 	}
-	switch status.Code(err) {
-	case codes.NotFound:
-		return ashlar.NotFound
-	case codes.AlreadyExists:
-		return ashlar.Exists
-	case codes.DataLoss:
-		return ashlar.Corrupt
-	case codes.Aborted:
-		return ashlar.Stale
-	case codes.ResourceExhausted:
+	switch code := status.Code(err); code {
+	case codes.ResourceExhausted: // which Full has too
 		return ashlar.Busy
-	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled:
+	case codes.DeadlineExceeded, codes.Canceled:
 		return ashlar.Unavailable
-	case codes.PermissionDenied:
-		return ashlar.Denied
-	case codes.InvalidArgument:
-		return ashlar.Invalid
+	default:
+		for kind, c := range kindCodes {
+			if c == code {
+				return kind
+			}
+		}
 	}
 	return ashlar.Internal
 }

@@ -142,12 +142,12 @@ groups:
           description: Weeks remain to fix this. After expiry, the services reject each other.
           runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarcertificateends
       - alert: AshlarGatewayAttention
-        expr: max without (instance) (ashlar_health{code=~"SECRET_FILE_PROBLEM|KEYRINGS_DIFFER|ROOT_KEYS_DIFFER|HTTPS_CERTIFICATE_ENDS|SPLIT_STALLED",severity!=""}) > 0
+        expr: max without (instance) (ashlar_health{code=~"SECRET_FILE_PROBLEM|KEYRINGS_DIFFER|ROOT_KEYS_DIFFER|HTTPS_CERTIFICATE_ENDS|SPLIT_STALLED|JOB_FAILING",severity!=""}) > 0
         for: 30m
         labels: {severity: ticket}
         annotations:
           summary: '{{ $labels.code }}{{ with $labels.subject }}: {{ . }}{{ end }}'
-          description: The keyring, root key or HTTPS certificate of a gateway needs attention, or it cannot complete a split.
+          description: The keyring, root key or HTTPS certificate of a gateway needs attention, or it cannot complete a split or another job.
           runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlargatewayattention
       - alert: AshlarBackupOld
         expr: max without (instance) (ashlar_health{code="BACKUP_OLD",severity!=""}) > 0

@@ -14,7 +14,7 @@ import (
 func Service(log *slog.Logger, status string, healthy func() bool) (stopping func()) {
 	warn := func(err error) {
 		if err != nil {
-			log.Warn("systemd was not told", "cause", err)
+			log.Warn("systemd was not told", "error", err)
 		}
 	}
 	n, err := FromEnv(os.Getenv)
@@ -43,7 +43,7 @@ func Extend(log *slog.Logger, d time.Duration) {
 		return // Service says so
 	}
 	if err := n.Extend(d); err != nil {
-		log.Warn("systemd was not told", "cause", err)
+		log.Warn("systemd was not told", "error", err)
 	}
 }
 
@@ -55,7 +55,7 @@ func Status(log *slog.Logger) func(text string) {
 	}
 	return func(text string) {
 		if err := n.Status(text); err != nil {
-			log.Warn("systemd was not told", "cause", err)
+			log.Warn("systemd was not told", "error", err)
 		}
 	}
 }

@@ -1,0 +1,75 @@
+package placement
+
+import (
+	"encoding/json"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ashlar"
+	"ashlar/placement/health"
+	"ashlar/placement/topology"
+)
+
+func TestRecentStatus(t *testing.T) {
+	for name, c := range map[string]struct {
+		groups      int
+		age, takes  time.Duration
+		epoch       ashlar.Epoch
+		waits       time.Duration
+		getsTheNext bool
+	}{
+		"a small cluster":             {quickGroupsMax, time.Second, 20 * time.Millisecond, 1, 20 * time.Millisecond, true},
+		"the same map":                {1 << 16, 20 * time.Second, 1300 * time.Millisecond, 1, 0, false},
+		"a new map, a recent result":  {1 << 16, 4 * time.Second, 1300 * time.Millisecond, 2, 0, false},
+		"a new map, an old result":    {1 << 16, 6 * time.Second, 500 * time.Millisecond, 2, 500 * time.Millisecond, true},
+		"the same map, an old result": {1 << 16, time.Minute, 500 * time.Millisecond, 1, 500 * time.Millisecond, true},
+		"the next takes too long":     {1 << 16, 40 * time.Second, time.Minute, 2, awaitNextMax, false},
+		"the last is too old":         {1 << 16, time.Hour, time.Minute, 1, time.Minute, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				result := func(epoch ashlar.Epoch) *judged {
+					return &judged{view: view{&topology.Map{Epoch: epoch, Groups: make([]topology.Group, c.groups)}, health.Facts{Now: time.Now()}}}
+				}
+				var v verdict
+				var computed atomic.Int64
+				judge := func() (*judged, error) {
+					computed.Add(1)
+					j := result(c.epoch)
+					time.Sleep(c.takes)
+					v.judged.Store(j)
+					return j, nil
+				}
+				last := result(1)
+				v.judged.Store(last)
+				time.Sleep(c.age)
+				began := time.Now()
+				got, err := v.recent(t.Context(), c.epoch, judge)
+				if err != nil || time.Since(began) != c.waits || (got != last) != c.getsTheNext {
+					t.Fatalf("after %v: the next result %t, %v", time.Since(began), got != last, err)
+				}
+				if c.getsTheNext {
+					return
+				}
+				var st health.Status
+				var text strings.Builder
+				reply, err := got.aged()
+				if err != nil || json.Unmarshal(reply.GetStatus(), &st) != nil || st.Render(&text) != nil {
+					t.Fatal(reply, err)
+				}
+				if age := time.Duration(st.AgeSeconds) * time.Second; age != c.age+c.waits || !strings.Contains(text.String(), "seconds ago") {
+					t.Errorf("the age is %v in\n%s", age, &text)
+				}
+				if _, err := v.recent(t.Context(), c.epoch, judge); err != nil {
+					t.Error(err)
+				}
+				if time.Sleep(2 * c.takes); computed.Load() != 1 || v.judged.Load() == last {
+					t.Errorf("two requests began %d computations", computed.Load())
+				}
+			})
+		})
+	}
+}

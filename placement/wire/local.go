@@ -1,0 +1,208 @@
+package wire
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/url"
+	"os"
+	"os/user"
+	"strconv"
+	"time"
+
+	"golang.org/x/sys/unix"
+	"golang.org/x/time/rate"
+
+	"ashlar"
+)
+
+// Beside each TCP listener a daemon has an abstract Unix socket, "@ashlar/" and the same address,
+// for the gateway on its server. Like a port it belongs to the network namespace, needs no
+// directory and disappears with its process. A connection begins in five steps:
+//
+//	both     check the other's user (SO_PEERCRED)
+//	both     do the TLS handshake of any connection; without certificates the gateway sends localGo
+//	daemon   sends localMagic | cluster id | u32 host id, the last bytes that are encrypted
+//	gateway  sends localGo
+//	daemon   sends localGo with the file of the connection's Window
+//
+// The handshake makes roles, expiry and revocation apply as they do on the network. The fourth step
+// keeps the gateway's TLS layer from reading ahead into what the daemon sends next.
+const (
+	localPrefix = "@ashlar/"
+	localMagic  = "ASHLARL1"
+	localGo     = 'L'
+	// localBeginMax bounds these steps for the gateway, which then tries the network.
+	localBeginMax = 2 * time.Second
+)
+
+// The users of the packaged units.
+const (
+	daemonUser  = "ashlar"
+	gatewayUser = "ashlar-gateway"
+)
+
+// LocalHost is the daemon at one end of a Unix socket.
+type LocalHost struct {
+	Cluster ashlar.ClusterID
+	Host    ashlar.HostID
+}
+
+func (h LocalHost) greeting() []byte {
+	return binary.LittleEndian.AppendUint32(append([]byte(localMagic), h.Cluster[:]...), uint32(h.Host))
+}
+
+// checkUser accepts a peer that runs as the named user, or as this process does: a container or a
+// test cluster has one user.
+func checkUser(peer, self int, name string, lookup func(string) (*user.User, error)) error {
+	if peer == self {
+		return nil
+	}
+	if u, err := lookup(name); err == nil && u.Uid == strconv.Itoa(peer) {
+		return nil
+	}
+	return fmt.Errorf("the other end of the Unix socket runs with uid %d, not as the user %s", peer, name)
+}
+
+func checkPeer(conn *net.UnixConn, name string) error {
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return err
+	}
+	var peer *unix.Ucred
+	failed := raw.Control(func(fd uintptr) { peer, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
+	if err := errors.Join(failed, err); err != nil {
+		return err
+	}
+	return checkUser(int(peer.Uid), os.Geteuid(), name, user.Lookup)
+}
+
+// localGateway stands for the certificate of a gateway that has none, so that Rules give it a
+// gateway's permissions, not those of an unauthenticated connection.
+var localGateway = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{{
+	RawSubject: []byte(gatewayUser), URIs: []*url.URL{Subject{Role: RoleGateway, Name: "local"}.URL()},
+}}}
+
+// ListenLocal opens the Unix socket that belongs to a daemon's TCP address. It accepts only
+// gateways. Its connections are for a server with ConnContext or LocalServerOptions.
+func (id *Identity) ListenLocal(addr string, self LocalHost, log *slog.Logger) (net.Listener, error) {
+	ln, err := net.Listen("unix", localPrefix+addr)
+	if err != nil {
+		return nil, err
+	}
+	logged := &rate.Sometimes{Interval: refusalEvery}
+	return newListener(ln, func(raw net.Conn) (net.Conn, error) {
+		conn := newLocalConn(raw)
+		err := id.acceptLocal(conn, self)
+		if err == nil {
+			return conn, nil
+		}
+		conn.Close()
+		if !errors.Is(err, io.EOF) {
+			logged.Do(func() { log.Warn("a local connection was rejected", "socket", localPrefix+addr, "error", err) })
+		}
+		return nil, err
+	}), nil
+}
+
+func (id *Identity) acceptLocal(c *LocalConn, self LocalHost) (err error) {
+	if err := checkPeer(c.socket, gatewayUser); err != nil {
+		return err
+	}
+	begun := c.Conn
+	if id != nil {
+		if begun, c.state, err = id.accept(c.socket); err != nil {
+			return err
+		}
+	}
+	_ = c.SetDeadline(time.Now().Add(handshakeMax)) // a connection that is gone says so itself
+	if c.state == nil {
+		c.state, err = localGateway, expect(begun, localGo)
+	} else {
+		c.secure = begun.(*secureConn)
+		if who, _ := callerOf(c.state); who.Role != RoleGateway {
+			err = fmt.Errorf("the Unix socket is for gateways, and the caller's certificate is %s", who)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if _, err := begun.Write(self.greeting()); err != nil {
+		return err
+	}
+	if err := expect(c.socket, localGo); err != nil {
+		return err
+	}
+	if c.window, err = sendWindow(c.socket); err != nil {
+		return err
+	}
+	return c.SetDeadline(time.Time{})
+}
+
+var errOtherPeer = errors.New("the other end of the Unix socket belongs to another host or cluster, or to another program")
+
+func expect(r io.Reader, want ...byte) error {
+	got := make([]byte, len(want))
+	if _, err := io.ReadFull(r, got); err != nil {
+		return err
+	}
+	if !bytes.Equal(got, want) {
+		return errOtherPeer
+	}
+	return nil
+}
+
+// DialLocal connects a gateway to the Unix socket of the daemon that has the TCP address. The error
+// is ECONNREFUSED if this server has no such socket. Client and Credentials pass the connection on.
+func (id *Identity) DialLocal(ctx context.Context, addr string, want LocalHost) (*LocalConn, error) {
+	ctx, cancel := context.WithTimeout(ctx, localBeginMax)
+	defer cancel()
+	raw, err := (&net.Dialer{}).DialContext(ctx, "unix", localPrefix+addr)
+	if err != nil {
+		return nil, err
+	}
+	conn := newLocalConn(raw)
+	stop := context.AfterFunc(ctx, func() { raw.Close() })
+	if err = id.beginLocal(conn, want); !stop() {
+		err = context.Cause(ctx)
+	}
+	if err != nil {
+		conn.Close()
+		return nil, err
+	}
+	return conn, nil
+}
+
+func (id *Identity) beginLocal(c *LocalConn, want LocalHost) (err error) {
+	if err := checkPeer(c.socket, daemonUser); err != nil {
+		return err
+	}
+	begun := c.Conn
+	if id == nil {
+		_, err = begun.Write([]byte{localGo})
+	} else {
+		below := &stream{Conn: c.socket}
+		c.secure = &secureConn{Conn: tls.Client(below, id.clientConfig([]Role{RoleStorage})), below: below}
+		if begun, err = c.secure, c.secure.Handshake(); err == nil {
+			state := c.secure.ConnectionState()
+			c.state, err = &state, id.peers.add(c.secure, state.PeerCertificates[0])
+		}
+	}
+	if err == nil {
+		err = expect(begun, want.greeting()...)
+	}
+	if err == nil {
+		_, err = c.socket.Write([]byte{localGo})
+	}
+	if err == nil {
+		c.window, err = receiveWindow(c.socket)
+	}
+	return err
+}
