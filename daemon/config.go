@@ -48,8 +48,8 @@ type Config struct {
 	// "uring"; see blockdev.Engine.
 	Engine string `toml:"engine"`
 	// Writers is the number of segments that are written at once on each disk. 0
-	// means one on a disk that rotates, which would seek between them, and one per
-	// core on others; which it is the machine said when the disk was claimed.
+	// means one on a disk that rotates, which would seek between them; the others share
+	// two per core. Which it is the machine said when the disk was claimed.
 	Writers int `toml:"writers"`
 	// ClaimBlank claims blank devices of Disks at start. It is for test clusters:
 	// a disk whose labels were wiped would come back as a new, empty one.
@@ -75,8 +75,7 @@ type Config struct {
 	// MissingAfter is the age from which a stripe is asked about after somebody
 	// came or went, whether all its pieces are there. 0 means rollcall.DefaultSettle.
 	MissingAfter duration `toml:"missing-after"`
-	// MissingPeriod is the time in which every stripe is asked about. 0 means
-	// rollcall.DefaultPeriod.
+	// MissingPeriod is the interval of the data check. 0 means rollcall.DefaultPeriod.
 	MissingPeriod duration `toml:"missing-period"`
 	// OrphanGrace is the age from which a stripe that nothing refers to may be
 	// freed, OrphanConfirm the time between the two looks. 0 means the default of

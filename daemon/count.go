@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -54,10 +55,8 @@ func (h *Host) newCensus() *census.Census {
 			shards := h.metadata.Load()
 			return shards != nil && slices.Contains(shards.Led(), 0)
 		},
-		Settle: time.Duration(h.cfg.MissingAfter), Period: time.Duration(h.cfg.MissingPeriod), Log: h.log,
-	}
-	if cfg.Settle == 0 {
-		cfg.Settle = rollcall.DefaultSettle
+		Settle: cmp.Or(time.Duration(h.cfg.MissingAfter), rollcall.DefaultSettle),
+		Period: time.Duration(h.cfg.MissingPeriod), Log: h.log,
 	}
 	if refers := h.refers(); refers != nil {
 		cfg.Whose = func(ctx context.Context, at topology.Seat, id wire.PieceID) (string, bool, error) {
@@ -83,7 +82,7 @@ func (h *Host) newCensus() *census.Census {
 		}
 		cfg.Self = func() ashlar.HostID { return h.id }
 		cfg.TempDir, cfg.TempSpace = h.cfg.Dir, h.tempSpace
-		cfg.Orphans = func(ctx context.Context, all []rollcall.Held) { h.orphans.Look(ctx, all) }
+		cfg.Orphans = h.lookForOrphans
 	}
 	return census.New(cfg)
 }

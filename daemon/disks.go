@@ -106,7 +106,7 @@ func openDisks(ctx context.Context, d *disks) error {
 		return err
 	}
 	if d.engine = use; why != nil {
-		d.log.Warn("this kernel does not give the engine that is configured", "engine", d.cfg.Engine, "instead", use, "cause", why)
+		d.log.Warn("this kernel does not give the engine that is configured", "engine", d.cfg.Engine, "instead", use, "error", why)
 	}
 	paths := d.places(ctx)
 	for i, path := range paths {
@@ -148,9 +148,7 @@ func (d *disks) open(ctx context.Context, s *slot) error {
 		s.drive.Medium = topology.MediumHDD
 	}
 	s.hung, s.away = "", false
-	d.pieces.Add(s.id, wal)
-	d.roll.Add(s.id, wal)
-	d.mover.Add(s.id, wal)
+	DiskSet{d}.Add(s.id, wal)
 	d.scrub.Add(scrub.Disk{ID: s.id, Name: s.name, Log: wal, First: wal.Recent(), Well: func() bool {
 		state, _, _ := disk.Health()
 		return state < diskhealth.Fenced && wal.Err() == nil // a suspect disk needs it most
@@ -222,15 +220,7 @@ func (d *disks) rebuilding(s *slot, done, total int) {
 	if d.status == nil {
 		return
 	}
-	var all []string
-	for _, s := range d.all() {
-		s.mu.Lock()
-		if s.rebuilt != "" {
-			all = append(all, s.rebuilt)
-		}
-		s.mu.Unlock()
-	}
-	if len(all) > 0 {
+	if all := d.indexing(); len(all) > 0 {
 		d.status("rebuilding lost indexes: " + strings.Join(all, ", "))
 	}
 }
@@ -261,7 +251,12 @@ func (d *disks) writers(rotating bool) int {
 	case rotating:
 		return 1
 	}
-	return min(runtime.GOMAXPROCS(0), segment.WritersMax)
+	return writersPerDisk(runtime.GOMAXPROCS(0), max(1, len(d.all())))
+}
+
+// writersPerDisk gives the host two writers for each core. More would only make batches smaller.
+func writersPerDisk(cores, disks int) int {
+	return min((2*cores+disks-1)/disks, cores, segment.WritersMax)
 }
 
 // watch looks after one disk until ctx ends.
@@ -282,7 +277,7 @@ func (d *disks) watch(ctx context.Context, s *slot) {
 		case disk == nil && !off && s.fault.Dead():
 			s.fault.Revive()
 			if err := d.open(ctx, s); err != nil {
-				d.log.Error("disk not revived", "disk", s.name, "cause", err)
+				d.log.Error("disk not revived", "disk", s.name, "error", err)
 			}
 		case disk == nil:
 			d.seek(ctx, s, n)
@@ -319,7 +314,7 @@ func (d *disks) judge(s *slot, disk *diskmgr.Disk, wal *segment.Log, probe bool)
 		s.smart = smart
 		s.mu.Unlock()
 		if err := disk.CheckOwner(); err != nil {
-			d.log.Warn("label not readable, or not ours any more", "disk", s.name, "path", s.path, "cause", err)
+			d.log.Warn("label not readable, or not ours any more", "disk", s.name, "path", s.path, "error", err)
 		}
 	}
 	state, why, _ := disk.Health()
@@ -360,7 +355,7 @@ func (d *disks) retire(s *slot, why string) {
 	d.roll.Remove(s.id)
 	d.mover.Remove(s.id)
 	if err := errors.Join(wal.Close(), disk.Close()); err != nil {
-		d.log.Warn("close disk", "disk", s.name, "cause", err)
+		d.log.Warn("close disk", "disk", s.name, "error", err)
 	}
 }
 
@@ -461,7 +456,7 @@ func (d *disks) setHostOf(s *slot, id ashlar.HostID) {
 		return
 	}
 	if err := disk.SetHost(id); err != nil {
-		d.log.Warn("label not updated", "disk", s.name, "cause", err)
+		d.log.Warn("label not updated", "disk", s.name, "error", err)
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 // reportEvery is how often a host says what became of its garbage.
 const reportEvery = 15 * time.Second
 
-// searchOrphans configures the search. It looks at nothing before the roll call
+// searchOrphans configures the search. It looks at nothing before the data check
 // hands stripes over, which is after the host was assembled.
 func (h *Host) searchOrphans() orphan.Config {
 	return orphan.Config{
@@ -47,12 +47,7 @@ func (h *Host) searchOrphans() orphan.Config {
 	}
 }
 
-// lookForOrphans looks up every stripe of the daily walk, unless the data check finds the orphans.
-func (h *Host) lookForOrphans(ctx context.Context, all []rollcall.Held) {
-	if !h.census.SweptAnywhere(ctx) {
-		h.orphans.Look(ctx, all)
-	}
-}
+func (h *Host) lookForOrphans(ctx context.Context, all []rollcall.Held) { h.orphans.Look(ctx, all) }
 
 // describeOther asks the other pieces of a stripe whose it is, one of which is damaged. It
 // returns that damage only if every disk answered and none could tell.

@@ -74,9 +74,11 @@ type Options struct {
 	// Registry, if set, reaches the hosts of this process directly: the host
 	// registers itself there and opens no listener. Nil makes one of its own.
 	Registry *client.Hosts
-	// Referee, if set, makes of the metadata what knows the rows that refer to
-	// stripes: with it the trash is checked before it is freed, and orphans are
-	// searched for.
+	// References reads the rows that refer to stripes. The data check, the orphan search and the
+	// check of the trash before it is freed need it.
+	References func(meta.Store) References
+	// Referee is the former name of References, and is used if that is nil. Its result may have
+	// only some of the methods of References; without Extents the host runs no data check.
 	Referee func(meta.Store) trash.Referee
 	// Status, if set, is told in a line what a start is busy with.
 	Status func(string)
@@ -123,6 +125,7 @@ type Host struct {
 	noJournal bool
 	link      *replica.Link
 	arrivals  *buffer.Share // pieces between the network and the disks
+	relays    *buffer.Share // pieces that a gateway sends to another host through this one
 	servers   []io.Closer
 
 	lastBeat atomic.Pointer[time.Time]        // on the monotonic clock, which nobody sets
@@ -218,10 +221,7 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	}
 	h.rows = client.NewMeta(h.place.Map, h.registry.Shards).Over(h.registry)
 	h.place.ReportUnreachable(h.registry.Unreachable)
-	if opt.Referee != nil {
-		h.referee = opt.Referee(h.rows)
-	}
-	h.owners = h.findOwners()
+	h.openReferences(opt)
 	m, err := h.awaitMap(ctx, "the placement quorum", func(m *topology.Map) bool { return m != nil })
 	if err != nil {
 		return err
@@ -234,7 +234,7 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	h.census = h.newCensus()
 	h.roll = rollcall.New(rollcall.Config{
 		Dir: filepath.Join(h.cfg.Dir, "rollcall"), Maps: h.place.Map, Heard: h.place.Heard, Dial: h.registry.Pieces, Missing: h.forgotten,
-		Ours: h.lookForOrphans, Untried: h.untried, Shares: h.census.TakesPart,
+		LastDataCheck: h.census.LastComplete, Ours: h.lookForOrphans, Seen: h.seen, Untried: h.untried, Shares: h.census.TakesPart,
 		Settle: time.Duration(h.cfg.MissingAfter), Period: time.Duration(h.cfg.MissingPeriod), Log: h.log, FS: h.machine.FS,
 	})
 	pool := buffer.NewPool()
@@ -275,7 +275,7 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	if h.machine.Hosts != nil {
 		return nil
 	}
-	return h.listen(identity)
+	return h.listen(run, identity)
 }
 
 // beating reports whether the loop that judges the disks made progress lately:
@@ -377,7 +377,7 @@ func (h *Host) Backup(ctx context.Context, req wire.BackupRequest) (wire.BackupR
 	}
 	reply, err := h.shards.Backup(ctx, req)
 	if err == nil && req.Step == wire.BackupDiscard {
-		h.log.Warn("the daemon starts again", "cause", errDiscarded)
+		h.log.Warn("the daemon starts again", "error", errDiscarded)
 		h.fail(errDiscarded)
 	}
 	return reply, err
@@ -408,7 +408,7 @@ func reportShards(r *placement.Report, shards *replica.Host) {
 func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.Share) (err error) {
 	memory := stripe.NewMemory(pool, h.cfg.BufferBytes/2)
 	arrivalsBytes, cacheBytes := h.cfg.arrivalsAndCache()
-	h.arrivals = pool.Share(arrivalsBytes)
+	h.arrivals, h.relays = pool.Share(arrivalsBytes), memory.Write
 	repairs, err := repair.Open(repair.Config{
 		Dir: filepath.Join(h.cfg.Dir, "repair"), Maps: h.place.Map, Dial: h.registry.Pieces,
 		Memory: rebuild, Busy: h.busy, Refers: h.refers(), Owner: h.ownerOf(), Log: h.log, FS: h.machine.FS, Pebble: h.machine.Pebble, Values: run,
@@ -418,7 +418,7 @@ func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.
 	}
 	h.repairs.Store(repairs)
 	h.coord = stripe.New(stripe.Config{
-		Local: h.id, Maps: h.place.Map, Dial: h.disksOf, Missed: repairs.Add, HandedOff: repairs.Add,
+		Local: h.id, Maps: h.place.Map, Dial: h.disksOf, LocalInProcess: true, Missed: repairs.Add, HandedOff: repairs.Add,
 		Memory: memory, Cache: pool.Share(cacheBytes), Log: h.log,
 		WideCells: func() bool { return h.place.Map().Supports(topology.Level3) },
 	})
@@ -512,7 +512,7 @@ func (h *Host) follow(m *topology.Map) error {
 }
 
 // listen opens the two listeners of a host that others reach over the network.
-func (h *Host) listen(identity *secure.Identity) error {
+func (h *Host) listen(run context.Context, identity *secure.Identity) error {
 	bytes, err := net.Listen("tcp", h.cfg.Listen)
 	if err != nil {
 		return ashlar.E("daemon: listen", h.cfg.Listen, ashlar.Unavailable, err)
@@ -522,10 +522,13 @@ func (h *Host) listen(identity *secure.Identity) error {
 		bytes.Close()
 		return ashlar.E("daemon: listen-rpc", h.cfg.ListenRPC, ashlar.Unavailable, err)
 	}
-	httpServer := wire.NewBytesServer(wire.BytesConfig{Pieces: h, Stripes: h, Memory: h.arrivals})
-	grpcServer := grpc.NewServer(append(wire.ShardsServerOptions(), identity.ServerOptions(wire.ShardsRules)...)...)
+	pipes := wire.NewPipeServer(h)
+	httpServer := wire.NewBytesServer(wire.BytesConfig{Pieces: h, Stripes: h, Memory: h.arrivals, Relays: h.relays, Pipes: pipes})
+	grpcServer := grpc.NewServer(append(wire.ShardsServerOptions(), identity.LocalServerOptions(wire.ShardsRules)...)...)
 	wire.RegisterShards(grpcServer, h)
-	h.servers = []io.Closer{httpServer, stopper(grpcServer.Stop)}
+	h.servers = []io.Closer{httpServer, pipes, stopper(grpcServer.Stop)}
+	h.serveLocal(run, identity, h.cfg.Listen, httpServer.Serve)
+	h.serveLocal(run, identity, h.cfg.ListenRPC, grpcServer.Serve)
 	h.wg.Go(func() { h.served(httpServer.Serve(identity.Listen(bytes))) })
 	h.wg.Go(func() { h.served(grpcServer.Serve(rpc)) })
 	return nil
@@ -593,7 +596,7 @@ func (h *Host) end(ctx context.Context) {
 	}
 	if q := h.repairs.Load(); q != nil {
 		if err := q.Close(); err != nil {
-			h.log.Warn("repair queue", "cause", err)
+			h.log.Warn("repair queue", "error", err)
 		}
 	}
 	if h.shards != nil {

@@ -25,26 +25,18 @@ func (h *Host) newJournal(pool *buffer.Pool) func(*replica.Tenure) {
 	}
 	w := journaling.New(journaling.Config{
 		Self: h.id, Maps: h.place.Map, MapChanged: h.place.Changed, Store: h.rows, Dial: h.disksOf, Stripes: h.coord,
-		List: h.listPieces, Changed: h.place.BeatNow, Missing: h.missed, Pool: pool, Log: h.log,
+		Counters: h.hostOf, Changed: h.place.BeatNow, Missing: h.missed, Pool: pool, Log: h.log,
 	})
 	h.journal.Store(w)
 	return w.Lead
 }
 
-// listPieces lists the disks of any host.
-func (h *Host) listPieces(ctx context.Context, id ashlar.HostID, req wire.ListRequest) ([]wire.DiskList, error) {
+// hostOf returns any host with all its calls.
+func (h *Host) hostOf(id ashlar.HostID) (wire.Pieces, error) {
 	if id == h.id {
-		return h.ListPieces(ctx, req)
+		return h, nil
 	}
-	host, err := h.registry.Pieces(id)
-	if err != nil {
-		return nil, err
-	}
-	lister, ok := host.(wire.Counter)
-	if !ok {
-		return nil, ashlar.E("journal: list", id.String(), ashlar.Invalid, nil)
-	}
-	return lister.ListPieces(ctx, req)
+	return h.registry.Pieces(id)
 }
 
 // startJournal returns the metadata as the trash worker must see it.

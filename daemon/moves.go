@@ -12,6 +12,7 @@ import (
 	"ashlar/daemon/rollcall"
 	"ashlar/daemon/wire"
 	"ashlar/placement/health"
+	"ashlar/segment"
 )
 
 // newMover makes what brings displaced pieces to their disks.
@@ -33,9 +34,7 @@ func (h *Host) newMover(memory *buffer.Share) *mover.Mover {
 // searchLeftovers makes the search that decides about displaced pieces without a row. It
 // frees them on this host only: at their seats another search finds them.
 func (h *Host) searchLeftovers(orphans orphan.Config) *orphan.Search {
-	orphans.Delete = func(ctx context.Context, id ashlar.StripeID, code ashlar.Code) error {
-		return h.mover.Free(ctx, id, code)
-	}
+	orphans.Delete = h.mover.Free
 	return orphan.New(orphans)
 }
 
@@ -44,6 +43,8 @@ func (h *Host) stored(p *wire.Piece) {
 	h.roll.Stored(p)
 	h.mover.Stored(p)
 }
+
+func (h *Host) seen(disk ashlar.DiskID, i segment.Info) { h.mover.Seen(disk, i) }
 
 func (h *Host) releasing(disk ashlar.DiskID, id wire.PieceID) bool {
 	return h.mover.Releasing(disk, id)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/internal/loop"
 	"ashlar/diskmgr"
 )
 
@@ -49,17 +50,12 @@ func (d *disks) watchNew(ctx context.Context, took func(*slot)) {
 	tick := time.NewTicker(watchEvery)
 	defer tick.Stop()
 	last, plugs := time.Now(), atomic.LoadUint64(&d.plugs)
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case now := <-tick.C:
-			seen := atomic.LoadUint64(&d.plugs)
-			if seen == plugs && (d.eventsOnly || now.Sub(last) < newEvery) {
-				continue
-			}
-			last, plugs = now, seen
+	for now := range loop.Receive(ctx, tick.C) {
+		seen := atomic.LoadUint64(&d.plugs)
+		if seen == plugs && (d.eventsOnly || now.Sub(last) < newEvery) {
+			continue
 		}
+		last, plugs = now, seen
 		for _, s := range d.seekNew(ctx) {
 			took(s)
 		}
@@ -78,7 +74,7 @@ func (d *disks) seekNew(ctx context.Context) (took []*slot) {
 		}
 		s := &slot{name: fmt.Sprintf("%s/d%02d", d.cfg.Name, len(d.all())+1), path: located[id]}
 		if err := d.open(ctx, s); err != nil {
-			d.log.Warn("new disk not in service yet", "path", s.path, "cause", err)
+			d.log.Warn("new disk not in service yet", "path", s.path, "error", err)
 			continue
 		}
 		d.mu.Lock()
@@ -97,7 +93,7 @@ func (d *disks) claimed(ctx context.Context, s *slot) {
 			return
 		}
 		if err := d.open(ctx, s); err != nil {
-			d.log.Warn("new disk not in service yet", "path", s.path, "cause", err)
+			d.log.Warn("new disk not in service yet", "path", s.path, "error", err)
 			return
 		}
 		d.log.Info("new disk in service", "disk", s.name, "path", s.path)

@@ -35,7 +35,7 @@ func (d *disks) openAll(ctx context.Context) (errs []error, opened int) {
 		d.opening.wg.Go(func() {
 			err := d.open(run, s)
 			if err != nil {
-				d.log.Error("disk left out at start", "path", s.path, "cause", err)
+				d.log.Error("disk left out at start", "path", s.path, "error", err)
 			}
 			close(s.started)
 			results <- err
@@ -51,7 +51,7 @@ func (d *disks) openAll(ctx context.Context) (errs []error, opened int) {
 				opened++
 			}
 		case <-look:
-			if opened > 0 && !d.opening.all && d.indexing() == left {
+			if opened > 0 && !d.opening.all && len(d.indexing()) == left {
 				d.log.Warn("the host starts without the disks whose index is being rebuilt; they join when that is done", "disks", left)
 				return errs, opened
 			}
@@ -61,16 +61,16 @@ func (d *disks) openAll(ctx context.Context) (errs []error, opened int) {
 	return errs, opened
 }
 
-// indexing counts the disks whose index is being rebuilt.
-func (d *disks) indexing() (n int) {
+// indexing returns the progress of each disk whose index is being rebuilt.
+func (d *disks) indexing() (all []string) {
 	for _, s := range d.all() {
 		s.mu.Lock()
 		if s.rebuilt != "" {
-			n++
+			all = append(all, s.rebuilt)
 		}
 		s.mu.Unlock()
 	}
-	return n
+	return all
 }
 
 // watchStarted is watch for a slot that the host started with, which may not be open yet.

@@ -9,6 +9,9 @@ import (
 )
 
 func TestALongIndexRebuildDoesNotHoldUpTheHost(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	d := testDisks(t, 2)
 	if err := openDisks(t.Context(), d); err != nil {

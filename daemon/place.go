@@ -31,7 +31,7 @@ func (d *disks) places(ctx context.Context) []string {
 func (d *disks) watchPlugs(ctx context.Context) {
 	plugged := func(diskmgr.Plug) { atomic.AddUint64(&d.plugs, 1) }
 	if err := diskmgr.WatchPlugs(ctx, d.listening, plugged); err != nil {
-		d.log.Info("no messages about plugged devices; they are found later", "cause", err)
+		d.log.Info("no messages about plugged devices; they are found later", "error", err)
 	}
 }
 
@@ -67,7 +67,7 @@ func (d *disks) seek(ctx context.Context, s *slot, n int) {
 	s.path, s.missed = at, false // one try for each time that it was put back
 	s.mu.Unlock()
 	if err := d.open(ctx, s); err != nil {
-		d.log.Error("disk not returned to service", "disk", s.name, "path", at, "cause", err)
+		d.log.Error("disk not returned to service", "disk", s.name, "path", at, "error", err)
 		return
 	}
 	d.log.Info("disk returned to service", "disk", s.name, "path", at, "was", path)

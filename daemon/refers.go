@@ -5,31 +5,45 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/meta/trash"
 	"ashlar/daemon/owners"
 	"ashlar/daemon/wire"
 )
 
-// namer is what a Referee may know besides: the names of buckets.
-type namer interface {
-	Name(context.Context, ashlar.BucketID) (string, error)
+// References knows which metadata rows refer to which stripes. The gateway's store.References is one.
+type References interface {
+	trash.Referee
+	lister
+	walker
+	namer
 }
 
-// walker is what a Referee may know besides: the owners of writes, by all rows.
-type walker interface {
-	Owners(context.Context, map[ashlar.WriteID]bool) (map[ashlar.WriteID]ashlar.Owner, error)
-}
-
-// lister is what a Referee may know besides: the extents of all rows.
-type lister interface {
-	Extents(context.Context, []ashlar.ShardID, func(ashlar.BucketID, string, []ashlar.Extent) error) error
-}
-
-// findOwners makes what finds owners, nil where nobody knows the rows.
-func (h *Host) findOwners() *owners.Finder {
-	if w, ok := h.referee.(walker); ok {
-		return owners.New(w.Owners, h.log)
+// Options.Referee may have any of these three, and each enables its own feature.
+type (
+	lister interface {
+		// Extents calls fn for every version and part on some shards. It continues past a shard that
+		// fails, and returns the error at the end.
+		Extents(ctx context.Context, shards []ashlar.ShardID, fn func(ashlar.BucketID, string, []ashlar.Extent) error) error
 	}
-	return nil
+	walker interface {
+		// Owners reads all rows, and returns the owners of those writes that one refers to.
+		Owners(context.Context, map[ashlar.WriteID]bool) (map[ashlar.WriteID]ashlar.Owner, error)
+	}
+	namer interface {
+		// Name returns the name of a bucket, empty if it is gone.
+		Name(context.Context, ashlar.BucketID) (string, error)
+	}
+)
+
+func (h *Host) openReferences(opt Options) {
+	if opt.References != nil {
+		h.referee = opt.References(h.rows)
+	} else if opt.Referee != nil {
+		h.referee = opt.Referee(h.rows)
+	}
+	if w, ok := h.referee.(walker); ok {
+		h.owners = owners.New(w.Owners, h.log)
+	}
 }
 
 // ownerOf is how repair asks whose a stripe without a readable record is.

@@ -12,7 +12,7 @@ import (
 	"ashlar/diskmgr/smart"
 )
 
-// TestWhatADiskSaysOfItselfIsReported, fault 31: from the file that ashlar smart
+// TestWhatADiskSaysOfItselfIsReported, fault 31: from the file that ashlar disk smart
 // leaves to the heartbeat. A disk is known by the serial that it had when it was
 // claimed; loop devices have none, so the machine is made to name one.
 func TestWhatADiskSaysOfItselfIsReported(t *testing.T) {

@@ -185,6 +185,25 @@ func (s *Share) TryLease(bytes int64) *Lease {
 	return &Lease{share: s, bytes: bytes, free: bytes}
 }
 
+// TryCharge is TryLease for memory that the caller maps itself. Idle buffers make way for it. It
+// returns the function to call when that memory is freed, or nil.
+func (s *Share) TryCharge(bytes int64) (refund func()) {
+	lease, p := s.TryLease(bytes), s.pool
+	if lease == nil {
+		return nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.evictLocked(bytes)
+	p.total += bytes
+	return func() {
+		p.mu.Lock()
+		p.total -= bytes
+		p.mu.Unlock()
+		lease.Close()
+	}
+}
+
 func (s *Share) release(bytes int64) {
 	if bytes > 0 {
 		s.used.Add(-bytes)

@@ -9,6 +9,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/internal/expected"
+	"ashlar/daemon/internal/peer"
 	"ashlar/daemon/wire"
 	"ashlar/placement/health"
 )
@@ -109,21 +110,11 @@ func (c *Census) call(ctx context.Context, id ashlar.HostID, req request) (r rep
 	if c.cfg.Rows == nil || id == c.cfg.Self() {
 		return c.serve(req)
 	}
-	host, err := c.cfg.Dial(id)
-	if err != nil {
-		return r, err
-	}
-	checker, ok := host.(wire.Checker)
-	if !ok {
-		return r, ashlar.E("census: check", "host="+id.String(), ashlar.Invalid, errors.New("it cannot be asked"))
-	}
 	b, err := json.Marshal(req)
 	if err != nil {
 		return r, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, callMax)
-	defer cancel()
-	if b, err = checker.CheckStripes(ctx, b); err != nil {
+	if b, err = peer.Call(ctx, c.cfg.Dial, id, callMax, wire.Checker.CheckStripes, b); err != nil {
 		return r, err
 	}
 	return r, json.Unmarshal(b, &r)

@@ -1,8 +1,8 @@
 // Package census counts how many of their pieces the stripes of the cluster have.
 //
-// The roll call (daemon/rollcall) finds and heals what is missing, but no host sees the
-// whole, and pieces may lie on other disks than their seats. Here every stripe is counted
-// once, with all its pieces, wherever they are:
+// It is the only periodic walk over all pieces, and feeds repair, the orphan search and, through the
+// lists of each host's disks, the mover. While it is overdue, daemon/rollcall replaces it. Every stripe
+// is counted once, with all its pieces, wherever they are:
 //
 //	whoever is asked         shares the ranges of stripe ids among the hosts that answer
 //	each of them             asks all hosts what their disks hold of a range, range by range,
@@ -41,6 +41,7 @@
 package census
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -49,6 +50,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/internal/level"
+	"ashlar/daemon/internal/loop"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/rollcall"
 	"ashlar/daemon/stripe"
@@ -127,12 +129,7 @@ type run struct {
 
 // New returns a census. It counts nothing before Run.
 func New(cfg Config) *Census {
-	if cfg.confirm == 0 {
-		cfg.confirm = confirmAfter
-	}
-	if cfg.Log == nil {
-		cfg.Log = slog.New(slog.DiscardHandler)
-	}
+	cfg.confirm, cfg.Log = cmp.Or(cfg.confirm, confirmAfter), cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	c := &Census{cfg: cfg, levels: &level.Hosts{Dial: cfg.Dial}, beat: make(chan *health.CheckRequest, 1)}
 	c.mu.tables = map[tableID]*table{}
 	c.mu.runs = map[wire.CountRequest]*run{}
@@ -226,22 +223,15 @@ func (c *Census) Run(ctx context.Context) {
 	}()
 	period := max(c.cfg.Period, periodMin)
 	due := time.Now().Add(min(period, firstAfter))
-	tick := ashlar.PollTicker(ctx, min(lookEvery, period/4))
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case now := <-tick.C:
-			if now.Before(due) || !c.cfg.Maps().Formed() || !c.cfg.Leads() {
-				continue
-			}
+	for now := range loop.Ticks(ctx, min(lookEvery, period/4)) {
+		if now.Before(due) || !c.cfg.Maps().Formed() || !c.cfg.Leads() {
+			continue
 		}
 		last, err := Last(ctx, c.cfg.Store)
 		if err != nil {
 			continue // the next tick asks again
 		}
-		if last != nil && time.Since(last.Ended) < period {
+		if last != nil && time.Since(last.Ended).Abs() < period { // the clock of its host may have been ahead
 			due = last.Ended.Add(period)
 			continue
 		}

@@ -253,7 +253,9 @@ func TestEveryStripeIsCountedOnce(t *testing.T) {
 }
 
 // TestHostsThatDoNotCount names them, and counts their shares elsewhere.
-func TestHostsThatDoNotCount(t *testing.T) {
+func TestHostsThatDoNotCount(t *testing.T) { synctest.Test(t, hostsThatDoNotCount) }
+
+func hostsThatDoNotCount(t *testing.T) {
 	r := newRig(t)
 	code := ashlar.Code{K: 4, M: 2}
 	for n := range 100 {

@@ -105,7 +105,7 @@ func (c *Census) TakesPart(ctx context.Context, id ashlar.HostID) bool {
 
 // await repeats a request until its reply is done. If the host fails, this one takes over.
 func (c *Census) await(ctx context.Context, host ashlar.HostID, req request, done func(reply) bool) (ashlar.HostID, reply, error) {
-	for pause, failures := pollMin, 0; ; pause = min(2*pause, pollMax) {
+	for polls, failures := 0, 0; ; polls++ {
 		r, err := c.call(ctx, host, req)
 		switch {
 		case err == nil && done(r):
@@ -117,11 +117,9 @@ func (c *Census) await(ctx context.Context, host ashlar.HostID, req request, don
 		case host == c.cfg.Self():
 			return host, reply{}, err
 		default:
-			host, failures, pause = c.cfg.Self(), 0, pollMin
+			host, failures, polls = c.cfg.Self(), 0, 0
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if pollBackoff.Sleep(ctx, polls) != nil {
 			return host, reply{}, context.Cause(ctx)
 		}
 	}
@@ -130,15 +128,10 @@ func (c *Census) await(ctx context.Context, host ashlar.HostID, req request, don
 // hold keeps a sorted list from expiring until ctx ends, and then releases it. A call that
 // fails here fails for the hosts that read the list too, and they report it.
 func (c *Census) hold(ctx context.Context, host ashlar.HostID, req request) {
-	for {
-		select {
-		case <-time.After(tableIdle / 4):
-			_, _ = c.call(ctx, host, req)
-		case <-ctx.Done():
-			c.release(ctx, host, req.Table)
-			return
-		}
+	for ashlar.Sleep(ctx, tableIdle/4) == nil {
+		_, _ = c.call(ctx, host, req)
 	}
+	c.release(ctx, host, req.Table)
 }
 
 // release frees a sorted list. If that fails, the list expires.

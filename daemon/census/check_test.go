@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -174,6 +175,7 @@ func TestOnlyPositionsWithEveryPieceAreConfirmed(t *testing.T) {
 		id := o.add("short", 2)
 		group, g := o.m.Group(id)
 		g.Fills = []topology.Fill{{Position: 1, From: g.Disks[1] ^ 1, Since: 1}, {Position: 2, From: g.Disks[2] ^ 1, Since: 1}}
+		o.m.Disks[g.Fills[1].From].State = topology.DiskOut
 		fills := []health.Filled{{Group: group, Position: 1, Since: 1}, {Group: group, Position: 2, Since: 1}}
 
 		if r := o.heartbeats(3, &health.CheckRequest{Epoch: 2}); r.Epoch != 0 {
@@ -189,6 +191,45 @@ func TestOnlyPositionsWithEveryPieceAreConfirmed(t *testing.T) {
 		o.put(id, ashlar.Code{K: 4, M: 2}, 2, g.Disks[2], time.Time{})
 		if r := o.heartbeats(10, &health.CheckRequest{Epoch: 1, Filled: fills[1:]}); !slices.Equal(r.Filled, fills) {
 			t.Fatalf("after its repair: %+v", r)
+		}
+	})
+}
+
+func TestAPieceThatAMoveCannotBringIsRepaired(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newObjects(t)
+		id := o.add("moving", 1, 2)
+		_, g := o.m.Group(id)
+		g.Fills = []topology.Fill{{Position: 1, From: g.Disks[1] ^ 1, Since: 1}, {Position: 2, From: g.Disks[2] ^ 1, Since: 1}}
+		o.put(id, ashlar.Code{K: 4, M: 2}, 1, g.Fills[0].From, time.Time{})
+		o.sort()
+		if o.count(t, 1); len(o.queued) != 1 || o.queued[0].PieceID != (wire.PieceID{Stripe: id, Index: 2}) {
+			t.Errorf("queued %v, want the piece that neither disk has", o.queued)
+		}
+	})
+}
+
+func TestOnlyACheckThatSawEverythingIsComplete(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newObjects(t)
+		o.add("intact")
+		third := o.hosts[3]
+		for _, c := range []struct {
+			name      string
+			third     wire.Pieces
+			shardDown bool
+			want      bool
+		}{
+			{"all respond", third, false, true},
+			{"a shard is down", third, true, false},
+			{"a host is silent", gone{err: ashlar.E("test", "", ashlar.Unavailable, nil)}, false, false},
+			{"a host cannot list its disks", first{r: o.rig}, false, false},
+		} {
+			o.hosts[3], o.down = c.third, c.shardDown
+			count := o.count(t, 1)
+			if got := o.hosts[2].(member).LastComplete(t.Context()); got.Equal(count.Ended) != c.want || !c.want && !got.IsZero() {
+				t.Errorf("%s: the last complete check ended at %v", c.name, got)
+			}
 		}
 	})
 }
@@ -221,4 +262,36 @@ func TestAnIncompleteCheckProvesNothing(t *testing.T) {
 			t.Fatalf("with all hosts, one of an older release: %+v", r)
 		}
 	})
+}
+
+func TestADiskThatListsOutOfOrderMakesTheCheckIncomplete(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newObjects(t)
+		o.m.Settings.GroupBits, o.m.Groups = 0, o.m.Groups[:1]
+		o.add("orphan")
+		o.add("short", 2)
+		delete(o.rows, "orphan")
+		o.sort()
+		slices.Reverse(o.disks[o.m.Disks[0].ID])
+		c := o.count(t, 1)
+		if c.RowsChecked || !strings.Contains(c.RowsError, "invariant violated") || len(o.orphaned)+len(o.queued) > 0 {
+			t.Errorf("%+v; orphans %v, queued %v", c, o.orphaned, o.queued)
+		}
+	})
+}
+
+func TestACheckMustCoverEveryRange(t *testing.T) {
+	for _, c := range []struct {
+		count wire.Count
+		valid bool
+	}{
+		{wire.Count{Done: 4, Ranges: 4, Stripes: 2, Lacking: 1, Lost: 1}, true},
+		{wire.Count{Done: 3, Ranges: 4}, false},
+		{wire.Count{Done: 3, Ranges: 3}, false},
+		{wire.Count{Done: 4, Ranges: 4, Stripes: 2, Lost: 1}, false},
+	} {
+		if err := (&tally{own: c.count}).check(); (err == nil) != c.valid {
+			t.Errorf("%+v: %v", c.count, err)
+		}
+	}
 }

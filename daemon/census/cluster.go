@@ -1,40 +1,30 @@
 package census
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/internal/peer"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
 
+// pollBackoff lies between two requests for the progress of a share.
+var pollBackoff = ashlar.Backoff{Min: 50 * time.Millisecond, Max: 2 * time.Second}
+
 const (
-	// pollMin and pollMax lie between two questions how far a share is.
-	pollMin = 50 * time.Millisecond
-	pollMax = 2 * time.Second
 	// failuresMax in a row end the wait for a host; its share is counted here.
 	failuresMax = 5
 	storeMax    = 30 * time.Second
 )
-
-func (c *Census) counter(id ashlar.HostID) (wire.Counter, error) {
-	host, err := c.cfg.Dial(id)
-	if err != nil {
-		return nil, err
-	}
-	if counter, ok := host.(wire.Counter); ok {
-		return counter, nil
-	}
-	return nil, ashlar.E("census: count", "host="+id.String(), ashlar.Invalid, errors.New("it cannot be asked"))
-}
 
 func filling(g topology.Group) bool { return len(g.Fills) > 0 }
 
@@ -55,6 +45,9 @@ func (c *Census) cluster(ctx context.Context, m *topology.Map, req wire.CountReq
 	if ctx.Err() != nil {
 		return
 	}
+	if c.cfg.Rows != nil {
+		c.violated(t, t.check())
+	}
 	found := t.findings()
 	t.add(func(own *wire.Count) {
 		own.RowsChecked, own.RowsError = c.cfg.Rows != nil && found.Error == "", found.Error
@@ -68,13 +61,14 @@ func (c *Census) cluster(ctx context.Context, m *topology.Map, req wire.CountReq
 		err = c.conclude(ctx, m, done, found)
 	}
 	if err != nil {
-		c.cfg.Log.Warn("census: the result is not kept", "cause", err)
+		c.cfg.Log.Warn("census: the result is not kept", "error", err)
 	}
 	t.add(func(own *wire.Count) { own.Ended = done.Ended })
 }
 
 // able returns the hosts that can count.
 func (c *Census) able(ctx context.Context, m *topology.Map, t *tally) (able []ashlar.HostID) {
+	last := ashlar.StripeID(bytes.Repeat([]byte{0xff}, len(ashlar.StripeID{})))
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for i := range m.Hosts {
@@ -83,10 +77,6 @@ func (c *Census) able(ctx context.Context, m *topology.Map, t *tally) (able []as
 			continue
 		}
 		wg.Go(func() {
-			var last ashlar.StripeID
-			for i := range last {
-				last[i] = 0xff
-			}
 			if _, err := c.list(ctx, h, wire.ListRequest{From: last}); err != nil {
 				t.add(func(own *wire.Count) { note(own, h, err) })
 				return
@@ -104,17 +94,12 @@ func (c *Census) able(ctx context.Context, m *topology.Map, t *tally) (able []as
 // follow lets a host count its share and tells how far it is. If the host goes, the share
 // is counted here.
 func (c *Census) follow(ctx context.Context, host ashlar.HostID, req wire.CountRequest, tell func(wire.Count)) {
-	pause := pollMin
-	for failures := 0; ctx.Err() == nil; {
+	failures := 0
+	for range pollBackoff.Attempts(ctx) {
 		var p wire.Count
 		var err error
 		if failures < failuresMax {
-			var counter wire.Counter
-			if counter, err = c.counter(host); err == nil {
-				call, cancel := context.WithTimeout(ctx, callMax)
-				p, err = counter.CountStripes(call, req)
-				cancel()
-			}
+			p, err = peer.Call(ctx, c.cfg.Dial, host, callMax, wire.Counter.CountStripes, req)
 		} else {
 			p, err = c.CountStripes(ctx, req)
 		}
@@ -125,11 +110,6 @@ func (c *Census) follow(ctx context.Context, host ashlar.HostID, req wire.CountR
 			if !p.Ended.IsZero() {
 				return
 			}
-		}
-		select {
-		case <-time.After(pause):
-			pause = min(2*pause, pollMax)
-		case <-ctx.Done():
 		}
 	}
 }

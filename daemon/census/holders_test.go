@@ -68,3 +68,21 @@ func TestARestartedHostKnowsOfTheLastSweep(t *testing.T) {
 		}
 	})
 }
+
+func TestAResultFromTheFutureDoesNotPostponeTheNextCheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newObjects(t)
+		cfg := o.hosts[2].(member).cfg
+		cfg.Period, cfg.Leads = 24*time.Hour, func() bool { return true }
+		ahead := countRow{rowVersion, wire.Count{Ended: time.Now().AddDate(1, 0, 0)}}
+		if err := writeRow(t.Context(), o.store, []byte{KindCount}, ahead); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 2*firstAfter)
+		defer cancel()
+		New(cfg).Run(ctx)
+		if last, err := Last(t.Context(), o.store); err != nil || last.Ended.After(time.Now()) {
+			t.Errorf("%+v, %v", last, err)
+		}
+	})
+}

@@ -7,12 +7,12 @@ import (
 	"context"
 	"fmt"
 	"math/bits"
+	"slices"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"ashlar"
 	"ashlar/daemon/internal/expected"
+	"ashlar/daemon/internal/loop"
 	"ashlar/daemon/rollcall"
 	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
@@ -78,20 +78,14 @@ func (s *share) rows(ctx context.Context, from, to ashlar.StripeID) (all []row, 
 		return nil, end
 	}
 	pages, more := make([][]expected.Stripe, len(s.merge.Sources)), make([]bool, len(s.merge.Sources))
-	var g errgroup.Group
-	g.SetLimit(hostsAtOnce)
-	for i, src := range s.merge.Sources {
-		g.Go(func() error {
-			r, _ := s.fetch(ctx, src, request{Page: &pageRequest{From: from, To: to, Max: pageMax / len(pages)}})
-			page, err := expected.Decode(r.Page)
-			if err != nil {
-				s.drop(src, err)
-			}
-			pages[i], more[i] = page, r.More && len(page) > 1
-			return nil
-		})
-	}
-	_ = g.Wait() // errors are noted by drop
+	loop.Each(hostsAtOnce, slices.All(s.merge.Sources), func(i int, src source) {
+		r, _ := s.fetch(ctx, src, request{Page: &pageRequest{From: from, To: to, Max: pageMax / len(pages)}})
+		page, err := expected.Decode(r.Page)
+		if err != nil {
+			s.drop(src, err)
+		}
+		pages[i], more[i] = page, r.More && len(page) > 1
+	})
 	for i, page := range pages {
 		for _, st := range page {
 			all = append(all, row{st, s.merge.Sources[i]})
@@ -267,28 +261,34 @@ func (c *Census) sweeps(m *topology.Map) bool {
 	return c.cfg.Orphans != nil && c.cfg.Period >= periodMin && m.Restore.Created.IsZero()
 }
 
-// Swept reports whether a check has looked for orphans within about one Period, so that
-// nobody needs to look up every stripe.
-func (c *Census) Swept() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return !c.mu.swept.IsZero() && time.Since(c.mu.swept) < c.cfg.Period+c.cfg.Period/4
-}
-
-// SweptAnywhere is Swept, or the same by the stored result: a host that has restarted, or was
-// offline during the last check, has no memory of it.
-func (c *Census) SweptAnywhere(ctx context.Context) bool {
-	if swept := c.Swept(); swept || !c.sweeps(c.cfg.Maps()) {
-		return swept
+// LastComplete returns when the last check ended, if it saw all rows and all online hosts and looked
+// for orphans. Otherwise, or if its result cannot be read, the time is zero.
+func (c *Census) LastComplete(ctx context.Context) time.Time {
+	if !c.sweeps(c.cfg.Maps()) {
+		return time.Time{}
 	}
 	ctx, cancel := context.WithTimeout(ctx, storeMax)
 	defer cancel()
 	last, err := Last(ctx, c.cfg.Store)
-	if err != nil || last == nil || !last.RowsChecked || last.Ended.After(time.Now()) {
-		return false
+	if err != nil || last == nil || !last.RowsChecked || len(last.Silent)+len(last.Old) > 0 {
+		return time.Time{}
 	}
+	return last.Ended
+}
+
+// Swept reports whether this host has looked for orphans in a check within about one Period.
+func (c *Census) Swept() bool {
 	c.mu.Lock()
-	c.mu.swept = last.Ended
-	c.mu.Unlock()
-	return c.Swept()
+	defer c.mu.Unlock()
+	return c.recent(c.mu.swept)
+}
+
+// SweptAnywhere is Swept, or the same by LastComplete.
+func (c *Census) SweptAnywhere(ctx context.Context) bool {
+	return c.Swept() || c.recent(c.LastComplete(ctx))
+}
+
+func (c *Census) recent(t time.Time) bool {
+	age := time.Since(t)
+	return !t.IsZero() && age >= 0 && age < c.cfg.Period+c.cfg.Period/4
 }

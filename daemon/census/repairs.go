@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/internal/loop"
 	"ashlar/daemon/meta"
 	"ashlar/placement/health"
 )
@@ -71,14 +72,7 @@ func (f *follower) look(now time.Time, p *health.Progress) *Repaired {
 // followRepairs keeps the repairs that end while this host leads shard 0.
 func (c *Census) followRepairs(ctx context.Context) {
 	var f follower
-	tick := ashlar.PollTicker(ctx, followEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for range loop.Ticks(ctx, followEvery) {
 		if m := c.cfg.Maps(); !m.Formed() || !c.cfg.Leads() {
 			f = follower{}
 			continue
@@ -91,7 +85,7 @@ func (c *Census) followRepairs(ctx context.Context) {
 		}
 		if ended := f.look(time.Now(), s.Moves); ended != nil {
 			if err := c.keepRepair(ctx, *ended); err != nil {
-				c.cfg.Log.Warn("census: the time that a repair took is not kept", "cause", err)
+				c.cfg.Log.Warn("census: the time that a repair took is not kept", "error", err)
 			}
 		}
 	}

@@ -16,12 +16,12 @@ import (
 const (
 	// reloadEvery is how soon the result of a check on another host is reported.
 	reloadEvery = 3 * time.Second
-	// A check that is requested again without a new cause waits from repeatMin up to repeatMax,
-	// and at least repeatFactor times as long as the last one took.
-	repeatMin    = 3 * time.Second
-	repeatMax    = 30 * time.Second
+	// A check that is requested again without a new cause waits for repeatBackoff, and at least
+	// repeatFactor times as long as the last one took.
 	repeatFactor = 4
 )
+
+var repeatBackoff = ashlar.Backoff{Min: 3 * time.Second, Max: 30 * time.Second}
 
 // Report returns what the heartbeat says of the data check, nil if this host cannot read
 // rows. Wanted is the check that the placement leader last asked for, or nil. It does not block.
@@ -60,7 +60,7 @@ func (c *Census) lead(ctx context.Context) {
 		last    health.CheckRequest // what the last check was run for
 		ended   time.Time
 		took    time.Duration
-		rest    time.Duration
+		repeats int
 	)
 	for {
 		var wanted *health.CheckRequest
@@ -83,11 +83,11 @@ func (c *Census) lead(ctx context.Context) {
 			continue
 		}
 		again := !ended.IsZero() && covers(last, *wanted)
-		if pause := time.Since(ended); pause < took || again && pause < max(rest, repeatFactor*took) {
+		if pause := time.Since(ended); pause < took || again && pause < max(repeatBackoff.Pause(repeats), repeatFactor*took) {
 			continue
 		}
-		if rest = min(2*rest, repeatMax); !again {
-			rest = repeatMin
+		if repeats++; !again {
+			repeats = 0
 		}
 		last = *wanted
 		running, _ = c.begin(wire.CountRequest{ID: ashlar.NewID()}, nil, wanted.Filled) // nil: the next heartbeat tries again

@@ -10,11 +10,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
 	"ashlar"
 	"ashlar/daemon/internal/level"
+	"ashlar/daemon/internal/loop"
+	"ashlar/daemon/internal/peer"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 )
@@ -91,15 +92,12 @@ func (c *Census) share(ctx context.Context, m *topology.Map, req wire.CountReque
 		ranges = append(ranges, n)
 	}
 	t.add(func(c *wire.Count) { c.Ranges = len(ranges) })
-	s.each(ctx, ranges, func(n uint64) { s.first(ctx, n, req.Bits) })
+	loop.Each(rangesAtOnce, slices.All(ranges), func(_ int, n uint64) { s.first(ctx, n, req.Bits) })
 	for look := 2; len(s.again) > 0 && ctx.Err() == nil; look++ {
-		select {
-		case <-time.After(c.cfg.confirm):
-		case <-ctx.Done():
-		}
+		_ = ashlar.Sleep(ctx, c.cfg.confirm)
 		last := s.again
 		s.again = map[uint64]looked{}
-		s.each(ctx, slices.Collect(maps.Keys(last)), func(n uint64) { s.next(ctx, n, req.Bits, last[n], look == looksMax) })
+		loop.Each(rangesAtOnce, maps.All(last), func(n uint64, was looked) { s.next(ctx, n, req.Bits, was, look == looksMax) })
 	}
 	if ctx.Err() != nil {
 		t.fail(errNotRunning.Error())
@@ -109,18 +107,6 @@ func (c *Census) share(ctx context.Context, m *topology.Map, req wire.CountReque
 		c.mu.Unlock()
 	}
 	t.add(func(c *wire.Count) { c.Ended = time.Now().UTC() })
-}
-
-func (s *share) each(ctx context.Context, ranges []uint64, do func(uint64)) {
-	var g errgroup.Group
-	g.SetLimit(rangesAtOnce)
-	for _, n := range ranges {
-		if ctx.Err() != nil {
-			break
-		}
-		g.Go(func() error { do(n); return nil })
-	}
-	_ = g.Wait() // they tell nothing
 }
 
 // first counts the stripes of a range that are whole, and remembers the others.
@@ -138,7 +124,7 @@ func (s *share) first(ctx context.Context, n uint64, bits uint8) {
 			s.count(ctx, f)
 		}
 	})
-	s.end(n, again)
+	s.end(ctx, n, again)
 }
 
 // next counts those that were remembered. What is gone was deleted, and what changes is on
@@ -159,7 +145,7 @@ func (s *share) next(ctx context.Context, n uint64, bits uint8, last looked, end
 			again[f.Stripe] = f.pieces
 		}
 	})
-	s.end(n, again)
+	s.end(ctx, n, again)
 }
 
 // underway reports whether missing pieces may be on their way: the stripe is young, and a
@@ -174,8 +160,8 @@ func (s *share) underway(f *found) bool {
 }
 
 // end notes what is to be looked at again of a range; without that it is done.
-func (s *share) end(n uint64, again looked) {
-	if len(again) == 0 {
+func (s *share) end(ctx context.Context, n uint64, again looked) {
+	if len(again) == 0 && ctx.Err() == nil {
 		s.tally.add(func(c *wire.Count) { c.Done++ })
 		return
 	}
@@ -199,16 +185,20 @@ func (s *share) walk(ctx context.Context, n uint64, bits uint8, first bool, fn f
 	var holders map[ashlar.HostID]bool
 	for more := true; more && ctx.Err() == nil; {
 		m := s.c.cfg.Maps()
-		rows, end := s.rows(ctx, from, to)
-		lists := s.list(ctx, m, wire.ListRequest{From: from, To: end, Max: listMax}, holders)
-		more = end != to
-		for _, l := range lists {
-			if last := len(l.Pieces) - 1; l.More && before(l.Pieces[last].Stripe, end) {
-				end, more = l.Pieces[last].Stripe, true
+		p := page{from: from}
+		p.rows, p.end = s.rows(ctx, from, to)
+		p.lists = s.list(ctx, m, wire.ListRequest{From: from, To: p.end, Max: listMax}, holders)
+		more = p.end != to
+		for _, l := range p.lists {
+			if last := len(l.Pieces) - 1; l.More && before(l.Pieces[last].Stripe, p.end) {
+				p.end, more = l.Pieces[last].Stripe, true
 			}
 		}
-		all := join(m, lists, end)
-		joinRows(m, all, rows, end)
+		if s.c.violated(s.tally, p.check()) {
+			return
+		}
+		all := join(m, p.lists, p.end)
+		joinRows(m, all, p.rows, p.end)
 		s.askOld(ctx, all)
 		if first {
 			s.countStored(all)
@@ -218,44 +208,10 @@ func (s *share) walk(ctx context.Context, n uint64, bits uint8, first bool, fn f
 		for _, f := range all {
 			fn(f)
 		}
-		if from = end; more && holders == nil && bits >= m.Settings.GroupBits {
+		if from = p.end; more && holders == nil && bits >= m.Settings.GroupBits {
 			holders = s.holders(ctx, m, from, to)
 		}
 	}
-}
-
-// placed is the list of a disk and where that is.
-type placed struct {
-	wire.DiskList
-	host ashlar.HostID
-}
-
-// join puts the pieces before an id together by stripe.
-func join(m *topology.Map, lists []placed, end ashlar.StripeID) map[ashlar.StripeID]*found {
-	all := map[ashlar.StripeID]*found{}
-	for _, l := range lists {
-		for _, p := range l.Pieces {
-			if !before(p.Stripe, end) {
-				break
-			}
-			if int(p.Index) >= min(p.Code.Pieces(), ashlar.PiecesMax) {
-				continue
-			}
-			f := all[p.Stripe]
-			if f == nil {
-				f = &found{m: m, ListedPiece: p, at: topology.Seat{Disk: l.Disk, Host: l.host, Live: true}}
-				all[p.Stripe] = f
-			}
-			f.pieces |= 1 << p.Index
-			if m.Seat(p.Stripe, int(p.Index)).Disk == l.Disk {
-				f.seated |= 1 << p.Index
-				f.mapped |= 1 << p.Index
-			} else if was, ok := m.Before(p.Stripe, int(p.Index)); ok && was.Disk == l.Disk {
-				f.mapped |= 1 << p.Index
-			}
-		}
-	}
-	return all
 }
 
 // askOld asks hosts that have no lists for the pieces that should be on their disks.
@@ -266,67 +222,47 @@ func (s *share) askOld(ctx context.Context, all map[ashlar.StripeID]*found) {
 	if len(old) == 0 {
 		return
 	}
-	ids := map[topology.Seat][]wire.PieceID{}
+	var queries []peer.Query[*found]
 	for _, f := range all {
 		for i := range f.Code.Pieces() {
 			if at := f.m.Seat(f.Stripe, i); f.pieces&(1<<i) == 0 && at.Live && old[at.Host] {
-				ids[at] = append(ids[at], wire.PieceID{Stripe: f.Stripe, Index: uint8(i)})
+				id := wire.PieceID{Stripe: f.Stripe, Index: uint8(i)}
+				queries = append(queries, peer.Query[*found]{PieceID: id, At: at, For: f})
 			}
 		}
 	}
-	for at, list := range ids {
-		host, err := s.c.cfg.Dial(at.Host)
-		if err != nil {
-			continue // it is named already
+	peer.Ask(ctx, s.c.cfg.Dial, 1, callMax, queries, func(q peer.Query[*found], has bool) { // one that fails is named already
+		if f, bit := q.For, uint64(1)<<q.Index; has {
+			f.pieces, f.seated, f.mapped = f.pieces|bit, f.seated|bit, f.mapped|bit
 		}
-		for some := range slices.Chunk(list, wire.HasPiecesMax) {
-			call, cancel := context.WithTimeout(ctx, callMax)
-			has, err := host.HasPieces(call, at.Disk, some)
-			cancel()
-			for i := range has {
-				if f := all[some[i].Stripe]; err == nil && has[i] {
-					f.pieces |= 1 << some[i].Index
-					f.seated |= 1 << some[i].Index
-					f.mapped |= 1 << some[i].Index
-				}
-			}
-		}
-	}
+	})
 }
 
 // list asks the hosts that are up what their disks hold; see asked for holders.
 func (s *share) list(ctx context.Context, m *topology.Map, req wire.ListRequest, holders map[ashlar.HostID]bool) (all []placed) {
 	wanted := asked(m, req.From, holders)
-	var g errgroup.Group
-	g.SetLimit(hostsAtOnce)
-	var mu sync.Mutex
+	var hosts []*topology.Host
+	s.mu.Lock()
 	for i := range m.Hosts {
-		h := &m.Hosts[i]
-		s.mu.Lock()
-		deaf := s.deaf[h.ID]
-		s.mu.Unlock()
-		if h.State != topology.HostUp || deaf || !wanted(h.ID) {
-			continue
+		if h := &m.Hosts[i]; h.State == topology.HostUp && !s.deaf[h.ID] && wanted(h.ID) {
+			hosts = append(hosts, h)
 		}
-		g.Go(func() error {
-			lists, err := s.c.list(ctx, h, req)
-			if err != nil {
-				s.skip(ctx, h, err)
-				return nil
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			for _, l := range lists {
-				all = append(all, placed{l, h.ID})
-			}
-			return nil
-		})
 	}
-	_ = g.Wait() // errors are noted by skip
+	s.mu.Unlock()
+	var mu sync.Mutex
 	pieces := 0
-	for _, l := range all {
-		pieces += len(l.Pieces)
-	}
+	loop.Each(hostsAtOnce, slices.All(hosts), func(_ int, h *topology.Host) {
+		lists, err := s.c.list(ctx, h, req)
+		if err != nil {
+			s.skip(ctx, h, err)
+			return
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		for _, l := range lists {
+			all, pieces = append(all, placed{l, h.ID}), pieces+len(l.Pieces)
+		}
+	})
 	_ = s.limit.WaitN(ctx, min(pieces, piecesPerSecond)) // whoever called looks at ctx
 	return all
 }
@@ -334,13 +270,7 @@ func (s *share) list(ctx context.Context, m *topology.Map, req wire.ListRequest,
 // list asks one host, twice if need be.
 func (c *Census) list(ctx context.Context, h *topology.Host, req wire.ListRequest) (lists []wire.DiskList, err error) {
 	for range 2 {
-		var counter wire.Counter
-		if counter, err = c.counter(h.ID); err != nil {
-			continue
-		}
-		call, cancel := context.WithTimeout(ctx, callMax)
-		lists, err = counter.ListPieces(call, req)
-		cancel()
+		lists, err = peer.Call(ctx, c.cfg.Dial, h.ID, callMax, wire.Counter.ListPieces, req)
 		if err == nil || level.Lacks(h, topology.Level2, err) {
 			break
 		}
@@ -474,18 +404,17 @@ func (s *share) away(f *found) []string {
 	return slices.Compact(names)
 }
 
-// miss gives to repair what disks lack that should have it. Of seats that are being filled
-// their hosts know, and of hosts that do not answer nobody does.
+// miss queues for repair the pieces that no disk has. It leaves out those of a rebuild, which has its
+// own backlog, and those that a host that does not respond may have.
 func (s *share) miss(ctx context.Context, f *found) {
 	for i := range f.Code.Pieces() {
-		_, filling := f.m.Before(f.Stripe, i)
+		previous, filling := f.m.Before(f.Stripe, i)
 		at := f.m.Seat(f.Stripe, i)
 		s.mu.Lock()
-		silent := s.deaf[at.Host] && !s.old[at.Host]
+		known := at.Live && (!s.deaf[at.Host] || s.old[at.Host]) && (!filling || previous.Live && !s.deaf[previous.Host])
 		s.mu.Unlock()
-		if f.pieces&(1<<i) != 0 || filling || silent || !at.Live {
-			continue
+		if f.pieces&(1<<i) == 0 && known {
+			s.repair(ctx, f, i)
 		}
-		s.repair(ctx, f, i)
 	}
 }

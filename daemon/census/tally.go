@@ -2,6 +2,8 @@ package census
 
 import (
 	"cmp"
+	"fmt"
+	"math/bits"
 	"slices"
 	"sync"
 	"time"
@@ -14,6 +16,10 @@ import (
 const objectsMax = 100
 
 // tally is a count that grows.
+//
+// Invariants of a check that has ended without an error, and so confirms positions and clears warnings:
+//   - Every range of stripe ids was compared: their number is a power of two, and all are done.
+//   - The stripes that are at risk, lost or unknown are among those that lack pieces, and those among all.
 type tally struct {
 	began time.Time
 	done  chan struct{} // closed when the count has ended
@@ -52,6 +58,28 @@ func (t *tally) findings() findings {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.found
+}
+
+// check names the invariant that a check violates at its end.
+func (t *tally) check() error {
+	switch c := t.count(); {
+	case t.findings().Error != "":
+	case c.Done != c.Ranges || bits.OnesCount(uint(c.Ranges)) != 1:
+		return fmt.Errorf("invariant violated: the data check has ended after %d of %d ranges", c.Done, c.Ranges)
+	case c.AtRisk+c.Lost+c.Unknown > c.Lacking || c.Lacking > c.Stripes:
+		return fmt.Errorf("invariant violated: the data check has %d stripes: %d lack pieces, %d at risk, %d lost, %d unknown",
+			c.Stripes, c.Lacking, c.AtRisk, c.Lost, c.Unknown)
+	}
+	return nil
+}
+
+// violated reports whether a check of invariants has failed. The count is then incomplete.
+func (c *Census) violated(t *tally, err error) bool {
+	if err != nil {
+		c.cfg.Log.Error("census: the data check is incomplete", "error", err)
+		t.fail(err.Error())
+	}
+	return err != nil
 }
 
 // share prepares for the parts of n hosts.

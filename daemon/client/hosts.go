@@ -13,6 +13,7 @@ package client
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -40,6 +41,9 @@ type Hosts struct {
 	identity *secure.Identity // nil: in the clear
 	dial     Dialer           // nil: sockets
 
+	localOnly string
+	localLog  *slog.Logger // nil: no Unix sockets
+
 	mu     sync.Mutex
 	direct map[ashlar.HostID]Host
 	remote map[ashlar.HostID]*remote
@@ -54,11 +58,15 @@ type remote struct {
 	addr, rpc string
 	bytes     wire.BytesConn
 	shards    wire.ShardsConn
+	route     *route // nil: always through the network
 }
 
 func (r *remote) close() {
 	_ = r.bytes.Close() // only idle connections; nothing is lost
 	_ = r.shards.Close()
+	if r.route != nil {
+		r.route.cancel()
+	}
 }
 
 // NewHosts returns a registry without hosts of this process. Maps returns the
@@ -152,11 +160,16 @@ func (h *Hosts) find(id ashlar.HostID) (Host, *remote, error) {
 		h.remote[id] = r
 		return nil, r, nil
 	}
-	shards, err := wire.DialShards(known.RPC, grpc.WithTransportCredentials(h.identity.Credentials(secure.RoleStorage)))
+	peer, route := h.peer(id), h.newRoute(m, known)
+	options := []grpc.DialOption{grpc.WithTransportCredentials(h.identity.Credentials(secure.RoleStorage))}
+	if route != nil {
+		peer.Dial, options = route.dial, append(options, grpc.WithContextDialer(route.dial))
+	}
+	bytes, shards, err := wire.DialHost(known.Addr, known.RPC, peer, options...)
 	if err != nil {
 		return nil, nil, unknown(id, err)
 	}
-	r = &remote{addr: known.Addr, rpc: known.RPC, bytes: wire.DialPeer(known.Addr, h.peer(id)), shards: shards}
+	r = &remote{addr: known.Addr, rpc: known.RPC, bytes: bytes, shards: shards, route: route}
 	h.remote[id] = r
 	return nil, r, nil
 }

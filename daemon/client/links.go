@@ -103,11 +103,11 @@ func (h *Hosts) probeUntilUp(ctx context.Context, at link) {
 	if !h.probe(ctx, at, probeMax) {
 		for ctx.Err() == nil && isUp(h.maps(), at.host) && !h.probe(ctx, at, 2*probeMax) {
 			note(began)
-			sleep(ctx, ashlar.PollPause(ctx, probeEvery))
+			_ = ashlar.Sleep(ctx, ashlar.PollPause(ctx, probeEvery))
 		}
 		note(time.Time{})
 	}
-	sleep(ctx, probeEvery) // failures with other causes start no more probes than this
+	_ = ashlar.Sleep(ctx, probeEvery) // failures with other causes start no more probes than this
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.down, at)
@@ -131,7 +131,11 @@ func (h *Hosts) probe(ctx context.Context, at link, patience time.Duration) (res
 		err = conn.DeleteStripes(ctx, ashlar.BucketID{}, "", nil)
 	default:
 		// Not through the pool: that may be full of stalled calls, and counts them as slow.
-		conn := wire.DialPeer(r.addr, wire.Peer{Identity: h.identity})
+		peer := wire.Peer{Identity: h.identity}
+		if r.route != nil {
+			peer.Dial = r.route.dial
+		}
+		conn := wire.DialPeer(r.addr, peer)
 		defer conn.Close()
 		err = conn.DeleteStripes(ctx, ashlar.BucketID{}, "", nil)
 	}

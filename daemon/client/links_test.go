@@ -75,6 +75,9 @@ func (sink) DeleteStripes(context.Context, ashlar.BucketID, string, []ashlar.Ext
 
 // The gateway alone is cut from the host that leads the shard and is the first of the group.
 func TestCallsGoAroundALinkThatIsDown(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real connections to time out")
+	}
 	t.Parallel()
 	shards, inside := newMetaHosts(), metaMap()
 	shards.leader, shards.hint = 1, 1
@@ -114,7 +117,7 @@ func TestCallsGoAroundALinkThatIsDown(t *testing.T) {
 	}
 	unreachable := func(want ...ashlar.HostID) {
 		for !slices.Equal(hosts.Unreachable(), want) {
-			if sleep(ctx, 20*time.Millisecond); ctx.Err() != nil {
+			if _ = ashlar.Sleep(ctx, 20*time.Millisecond); ctx.Err() != nil {
 				t.Fatalf("unreachable: %v, want %v", hosts.Unreachable(), want)
 			}
 		}
@@ -128,8 +131,10 @@ func TestCallsGoAroundALinkThatIsDown(t *testing.T) {
 	commit() // before the link is known to be down
 	<-written
 	unreachable(1)
-	if !hosts.Lags(1) || rows.detour(1) == 1 {
-		t.Error("the host is still asked first")
+	for since := time.Now(); !hosts.Lags(1) || rows.detour(1) == 1; time.Sleep(10 * time.Millisecond) {
+		if time.Since(since) > 3*probeMax { // each port has its own probes
+			t.Fatal("the host is still asked first")
+		}
 	}
 	if row, err := rows.Get(ctx, 0, []byte("k")); err != nil || string(row.Value) != "v" {
 		t.Errorf("get: %+v, %v", row, err)

@@ -92,15 +92,19 @@ func (h *Hosts) Lagging() []ashlar.HostID {
 	return all
 }
 
+// Silent is asked about a call that stands still. It has the host probed, and reports whether the
+// host is down or cannot be reached.
+func (h *Hosts) Silent(id ashlar.HostID) bool {
+	h.suspect(id)
+	known := h.maps().Host(id)
+	return known != nil && known.State != topology.HostUp || h.links.isDown(id, portBytes)
+}
+
 // peer connects the calls to a host with what is known of it.
 func (h *Hosts) peer(id ashlar.HostID) wire.Peer {
 	return wire.Peer{
 		Identity: h.identity,
-		Down: func() bool { // asked about a stream that stands still
-			h.suspect(id)
-			known := h.maps().Host(id)
-			return known != nil && known.State != topology.HostUp || h.links.isDown(id, portBytes)
-		},
+		Down:     func() bool { return h.Silent(id) },
 		Seen: func(well bool) {
 			h.pulses.note(id, well, time.Now())
 			if !well {

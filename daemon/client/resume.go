@@ -10,11 +10,12 @@ import (
 	"ashlar/daemon/wire"
 )
 
+var resumeBackoff = ashlar.Backoff{Min: 50 * time.Millisecond, Max: 400 * time.Millisecond}
+
 const (
 	// resumesMax bounds the times that a read is opened anew without a byte in
 	// between.
-	resumesMax  = 4
-	resumePause = 50 * time.Millisecond // doubled each time
+	resumesMax = 4
 	// parkAfter is how long nobody reads from a stream before its connection is
 	// given up: there are not as many of them as there are clients.
 	parkAfter = 2 * time.Second
@@ -77,6 +78,16 @@ func (r *resuming) open() error {
 
 // Read yields the next bytes, from whatever host has them.
 func (r *resuming) Read(p []byte) (int, error) {
+	return r.next(func() (int, error) { return r.body.Read(p) })
+}
+
+// Lend implements wire.Lender.
+func (r *resuming) Lend(p []byte, use func([]byte)) (int, error) {
+	return r.next(func() (int, error) { return wire.Lend(r.body, p, use) })
+}
+
+// next calls read until a body yields bytes, or none can.
+func (r *resuming) next(read func() (int, error)) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	defer r.rest()
@@ -84,7 +95,7 @@ func (r *resuming) Read(p []byte) (int, error) {
 		var n int
 		err := r.ready()
 		if err == nil {
-			n, err = r.body.Read(p)
+			n, err = read()
 		}
 		if n > 0 {
 			r.req.Off += uint64(n)
@@ -142,14 +153,8 @@ func (r *resuming) resume(err error) bool {
 		r.body.Close() // it failed already
 		r.body = nil
 	}
-	pause := resumePause << r.idle
 	r.idle++
-	select {
-	case <-r.ctx.Done():
-		return false
-	case <-time.After(pause):
-		return true
-	}
+	return resumeBackoff.Sleep(r.ctx, r.idle-1) == nil
 }
 
 // Close ends the stream.

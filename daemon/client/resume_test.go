@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"ashlar"
@@ -105,28 +106,30 @@ func (e *endless) ReadStripes(_ context.Context, req wire.ReadRequest) (io.ReadC
 // TestStreamThatNobodyReadsIsParked proves that a consumer that stays away holds
 // no stream of a host, and gets the right bytes when it comes back.
 func TestStreamThatNobodyReadsIsParked(t *testing.T) {
-	m := sixHosts()
-	e := &endless{text: strings.Repeat("0123456789", 10_000)}
-	s := NewStripes(func() *topology.Map { return m }, func(ashlar.HostID) (wire.Stripes, error) { return e, nil }, "")
-	r, err := s.ReadStripes(t.Context(), wire.ReadRequest{Key: "k", Length: 100_000, Extents: []ashlar.Extent{{Bytes: 100_000}}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	first := make([]byte, 33)
-	if _, err := io.ReadFull(r, first); err != nil {
-		t.Fatal(err)
-	}
-	for end := time.Now().Add(time.Minute); e.closes.Load() == 0; time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("the stream stays open")
+	synctest.Test(t, func(t *testing.T) {
+		m := sixHosts()
+		e := &endless{text: strings.Repeat("0123456789", 10_000)}
+		s := NewStripes(func() *topology.Map { return m }, func(ashlar.HostID) (wire.Stripes, error) { return e, nil }, "")
+		r, err := s.ReadStripes(t.Context(), wire.ReadRequest{Key: "k", Length: 100_000, Extents: []ashlar.Extent{{Bytes: 100_000}}})
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	rest, err := io.ReadAll(r)
-	if err != nil || string(first)+string(rest) != e.text || e.opens.Load() != 2 {
-		t.Errorf("%d bytes, %v, %d openings", len(first)+len(rest), err, e.opens.Load())
-	}
-	r.Close()
-	if e.closes.Load() != 2 {
-		t.Errorf("%d closes", e.closes.Load())
-	}
+		first := make([]byte, 33)
+		if _, err := io.ReadFull(r, first); err != nil {
+			t.Fatal(err)
+		}
+		for end := time.Now().Add(time.Minute); e.closes.Load() == 0; time.Sleep(10 * time.Millisecond) {
+			if time.Now().After(end) {
+				t.Fatal("the stream stays open")
+			}
+		}
+		rest, err := io.ReadAll(r)
+		if err != nil || string(first)+string(rest) != e.text || e.opens.Load() != 2 {
+			t.Errorf("%d bytes, %v, %d openings", len(first)+len(rest), err, e.opens.Load())
+		}
+		r.Close()
+		if e.closes.Load() != 2 {
+			t.Errorf("%d closes", e.closes.Load())
+		}
+	})
 }

@@ -15,6 +15,9 @@ import (
 	"ashlar/placement/topology"
 )
 
+// metaBackoff is the pause between rounds.
+var metaBackoff = ashlar.Backoff{Min: 5 * time.Millisecond, Max: 200 * time.Millisecond, Jitter: true}
+
 const (
 	// metaCallMax bounds a call whose context allows it more.
 	metaCallMax = 30 * time.Second
@@ -22,9 +25,6 @@ const (
 	// that a silent host does not eat the whole deadline. It doubles with each
 	// round: a cluster that is just slow must come to an end, too.
 	metaAttemptMax = 2 * time.Second
-	// metaBackoffMin and metaBackoffMax bound the pause between rounds.
-	metaBackoffMin = 5 * time.Millisecond
-	metaBackoffMax = 200 * time.Millisecond
 )
 
 // Meta is the meta.Store that everybody uses: it finds the replicas of a shard
@@ -115,7 +115,7 @@ func (m *Meta) do(ctx context.Context, op string, step wire.Step, call func(cont
 	}
 	var last error
 	patience := metaAttemptMax
-	for pause := metaBackoffMin; ctx.Err() == nil; pause = min(2*pause, metaBackoffMax) {
+	for n := 0; ctx.Err() == nil; n++ {
 		hosts, err := m.candidates(op, step.Shard)
 		if ashlar.Is(err, ashlar.Invalid) {
 			return err
@@ -133,7 +133,7 @@ func (m *Meta) do(ctx context.Context, op string, step wire.Step, call func(cont
 		if err != nil {
 			last = err
 		}
-		sleep(ctx, ashlar.PollPause(ctx, pause/2+rand.N(pause)))
+		_ = ashlar.Sleep(ctx, ashlar.PollPause(ctx, metaBackoff.Pause(n)))
 	}
 	if last == nil || errors.Is(last, context.DeadlineExceeded) {
 		last = ctx.Err()
@@ -254,13 +254,4 @@ func (m *Meta) forget(shard ashlar.ShardID) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.mu.leaders, shard)
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"ashlar"
@@ -152,16 +153,18 @@ func TestMetaTriesOtherHosts(t *testing.T) {
 }
 
 func TestMetaLeavesASilentHost(t *testing.T) {
-	c := newMetaHosts()
-	c.mute[1] = true
-	m := NewMeta(metaMap, c.dial)
-	begin := time.Now()
-	if err := m.Commit(metaCtx(t, 30*time.Second), 0, putOne()); err != nil {
-		t.Fatal(err)
-	}
-	if d := time.Since(begin); d > 3*metaAttemptMax {
-		t.Errorf("it took %v", d)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newMetaHosts()
+		c.mute[1] = true
+		m := NewMeta(metaMap, c.dial)
+		begin := time.Now()
+		if err := m.Commit(metaCtx(t, 30*time.Second), 0, putOne()); err != nil {
+			t.Fatal(err)
+		}
+		if d := time.Since(begin); d > 3*metaAttemptMax {
+			t.Errorf("it took %v", d)
+		}
+	})
 }
 
 func TestMetaPassesFinalAnswersOn(t *testing.T) {

@@ -35,6 +35,7 @@ type Stripes struct {
 
 	direct Reader // nil: all reads go through coordinators
 	hosts  *Hosts // that direct asks
+	writer Writer // nil: all writes go through coordinators
 }
 
 var _ wire.Stripes = (*Stripes)(nil)
@@ -121,6 +122,11 @@ func always(error) bool { return true }
 
 // WriteStripes implements wire.Stripes.
 func (s *Stripes) WriteStripes(ctx context.Context, req wire.WriteRequest, body io.Reader) (ashlar.Extent, error) {
+	if s.writer != nil {
+		if ext, accepted, err := s.writer.TryWrite(ctx, req, body); accepted {
+			return ext, err
+		}
+	}
 	var ext ashlar.Extent
 	m, hosts, err := s.homes("client: write", req.Bucket, req.Key, s.expect(req))
 	if err != nil {
@@ -143,7 +149,7 @@ func (s *Stripes) WriteStripes(ctx context.Context, req wire.WriteRequest, body 
 		end = io.EOF
 	}
 	from := &replay{begin: begin[:n], rest: body, end: end}
-	if req.Bytes <= keptBytesMax {
+	if req.Bytes <= keptBytesMax && len(hosts) > 1 {
 		from.memory = s.kept
 	}
 	defer from.release()

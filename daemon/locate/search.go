@@ -2,6 +2,7 @@ package locate
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -155,11 +156,7 @@ func (f *Finder) makeRoomLocked() {
 	if len(f.mu.known) < searchesMax {
 		return
 	}
-	for id, s := range f.mu.known {
-		if s.over() && time.Since(s.end) > hitsKept {
-			delete(f.mu.known, id)
-		}
-	}
+	maps.DeleteFunc(f.mu.known, func(_ ashlar.StripeID, s *search) bool { return s.over() && time.Since(s.end) > hitsKept })
 	for id, s := range f.mu.known {
 		if len(f.mu.known) < searchesMax*3/4 {
 			return
@@ -188,10 +185,7 @@ func (f *Finder) run() {
 			s.end = time.Now()
 			close(s.done)
 		}
-		select {
-		case <-time.After(max(sweepGap, time.Since(begin))):
-		case <-f.ctx.Done():
-		}
+		_ = ashlar.Sleep(f.ctx, max(sweepGap, time.Since(begin)))
 	}
 }
 

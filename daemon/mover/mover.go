@@ -23,9 +23,9 @@
 // sees the other.
 //
 // Work is done by group: the pieces of one lie together in the index of a disk. Which
-// groups have displaced pieces is found by a walk through the index when a disk is added and
-// once a day, and followed from map to map after that. Nothing is kept on disk: a restart looks again
-// and goes on with what is left.
+// groups have displaced pieces is found by a walk through the index when a disk is added, and
+// followed from map to map after that. The data check shows the mover every piece once a day (Seen).
+// Nothing is kept on disk: a restart looks again and goes on with what is left.
 package mover
 
 import (
@@ -33,6 +33,7 @@ import (
 	"context"
 	"encoding/binary"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -40,6 +41,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/buffer"
+	"ashlar/daemon/internal/loop"
 	"ashlar/daemon/rollcall"
 	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
@@ -49,18 +51,17 @@ import (
 )
 
 const (
-	pollMap  = 250 * time.Millisecond
-	pauseMin = 500 * time.Millisecond
-	pauseMax = time.Minute
+	pollMap = 250 * time.Millisecond
 	// leftoverPause is the rest of pieces that no row refers to: an upload may still be
 	// completed.
 	leftoverPause = time.Hour
-	// rescanEvery bounds how long a piece stays unnoticed that a disk stored after the write timed out.
-	rescanEvery = 24 * time.Hour
-	callMax     = 30 * time.Second
+	callMax       = 30 * time.Second
 	// DefaultYoung is the age up to which a piece without a row may belong to an upload.
 	DefaultYoung = 24 * time.Hour
 )
+
+// backoff is the pause after a visit that failed.
+var backoff = ashlar.Backoff{Min: 500 * time.Millisecond, Max: time.Minute}
 
 // Log is what the mover needs of the log on a disk; *segment.Log has it.
 type Log interface {
@@ -107,14 +108,13 @@ type Mover struct {
 	mu struct {
 		sync.Mutex
 		logs map[ashlar.DiskID]Log
-		// fresh disks were not walked through yet.
-		fresh map[ashlar.DiskID]bool
+		// fresh are those of logs that were not walked through yet.
+		fresh map[ashlar.DiskID]Log
 		todo  map[place]*job
 		// ready holds the seats whose pieces of a disk are all there, and on which disk.
-		ready   map[seat]target
-		seen    *topology.Map
-		told    ashlar.Epoch // the newest with which a displaced piece arrived
-		scanned time.Time    // when all disks were last made fresh
+		ready map[seat]target
+		seen  *topology.Map
+		told  ashlar.Epoch // the newest with which a displaced piece arrived
 	}
 }
 
@@ -146,19 +146,18 @@ type job struct {
 	// stale has a bit for each position that may have lacked a piece again while it was busy.
 	stale uint64
 	next  time.Time
-	pause time.Duration
-	left  uint64 // bytes that are not at their seats, as of the last visit
-	why   string // what the last visit failed at
+	// unfinished counts the visits in a row that left something to do.
+	unfinished int
+	left       uint64 // bytes that are not at their seats, as of the last visit
+	why        string // what the last visit failed at
 }
 
 // New returns a mover without disks.
 func New(cfg Config) *Mover {
-	if cfg.Log == nil {
-		cfg.Log = slog.New(slog.DiscardHandler)
-	}
+	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	cfg.Young = cmp.Or(cfg.Young, DefaultYoung)
 	v := &Mover{cfg: cfg, wake: make(chan struct{}, 1)}
-	v.mu.logs, v.mu.fresh = map[ashlar.DiskID]Log{}, map[ashlar.DiskID]bool{}
+	v.mu.logs, v.mu.fresh = map[ashlar.DiskID]Log{}, map[ashlar.DiskID]Log{}
 	v.mu.todo, v.mu.ready = map[place]*job{}, map[seat]target{}
 	return v
 }
@@ -167,8 +166,8 @@ func New(cfg Config) *Mover {
 func (v *Mover) Add(id ashlar.DiskID, log Log) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.mu.logs[id], v.mu.fresh[id] = log, true
-	v.hurry()
+	v.mu.logs[id], v.mu.fresh[id] = log, log
+	loop.Wake(v.wake)
 }
 
 // Remove takes a disk out. A visit to it may still be under way.
@@ -182,16 +181,8 @@ func (v *Mover) Remove(id ashlar.DiskID) {
 			v.releasing.CompareAndDelete(c, uncertain)
 		}
 	}
-	for p := range v.mu.todo {
-		if p.disk == id {
-			delete(v.mu.todo, p)
-		}
-	}
-	for s := range v.mu.ready {
-		if s.disk == id {
-			delete(v.mu.ready, s)
-		}
-	}
+	maps.DeleteFunc(v.mu.todo, func(p place, _ *job) bool { return p.disk == id })
+	maps.DeleteFunc(v.mu.ready, func(s seat, _ target) bool { return s.disk == id })
 }
 
 // Stored is told of every piece that a local disk took.
@@ -206,7 +197,27 @@ func (v *Mover) Stored(p *wire.Piece) {
 	defer v.mu.Unlock()
 	v.mu.told = max(v.mu.told, p.Epoch)
 	v.reopenLocked(seat{place{p.Disk, group}, p.Index})
-	v.hurry()
+	loop.Wake(v.wake)
+}
+
+// Seen is shown the local pieces that the data check lists. It finds a displaced one that a disk stored
+// after the write had timed out, of which Stored was never told. A previous disk needs no such
+// help: it is visited when its position is filled.
+func (v *Mover) Seen(disk ashlar.DiskID, i segment.Info) {
+	m := v.cfg.Maps()
+	if !m.Formed() || int(i.Piece) >= i.Code.Pieces() || m.Seat(i.Stripe, int(i.Piece)).Disk == disk {
+		return
+	}
+	if previous, filling := m.Before(i.Stripe, int(i.Piece)); filling && previous.Disk == disk {
+		return
+	}
+	group, _ := m.Group(i.Stripe)
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if p := (place{disk, group}); v.countsLocked(m) && v.mu.todo[p] == nil { // else it keeps its pause
+		v.visitLocked(p)
+		loop.Wake(v.wake)
+	}
 }
 
 // reopenLocked forgets that a position was copied, and makes its place due.
@@ -224,17 +235,10 @@ func (v *Mover) visitLocked(p place) {
 		return
 	}
 	if j := v.mu.todo[p]; j != nil {
-		j.next, j.pause, j.again = time.Time{}, 0, true
+		j.next, j.unfinished, j.again = time.Time{}, 0, true
 		return
 	}
 	v.mu.todo[p] = &job{}
-}
-
-func (v *Mover) hurry() {
-	select {
-	case v.wake <- struct{}{}:
-	default:
-	}
 }
 
 // Moves says how it stands, for the heartbeat.
@@ -272,11 +276,11 @@ func (v *Mover) Displaced(id ashlar.DiskID) (bytes uint64, known bool) {
 	m := v.cfg.Maps()
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	known = v.mu.logs[id] != nil && !v.mu.fresh[id] && (!drained(m, id) || drained(v.mu.seen, id))
+	known = v.mu.logs[id] != nil && v.mu.fresh[id] == nil && (!drained(m, id) || drained(v.mu.seen, id))
 	for p, j := range v.mu.todo {
 		if p.disk == id {
 			bytes += j.left
-			known = known && !j.busy && j.pause > 0 && j.why == ""
+			known = known && !j.busy && j.unfinished > 0 && j.why == ""
 		}
 	}
 	return bytes, known && (bytes > 0 || !v.drainsLocked(id))
@@ -297,9 +301,7 @@ func (v *Mover) drainsLocked(id ashlar.DiskID) bool {
 		return false
 	}
 	_, n := v.mu.seen.DiskByID(id)
-	return slices.ContainsFunc(v.mu.seen.Groups, func(g topology.Group) bool {
-		return slices.Contains(g.Disks, n) || slices.ContainsFunc(g.Fills, func(f topology.Fill) bool { return f.From == n })
-	})
+	return slices.ContainsFunc(v.mu.seen.Groups, func(g topology.Group) bool { return slices.Contains(g.Holders(), n) })
 }
 
 // behind reports whether a piece was sent here under a newer map than m. It may belong here.
@@ -330,13 +332,7 @@ func (v *Mover) Run(ctx context.Context) {
 				})
 			}
 		}
-		t := time.NewTimer(ashlar.PollPause(ctx, pollMap))
-		select {
-		case <-ctx.Done():
-		case <-v.wake:
-		case <-t.C:
-		}
-		t.Stop()
+		_ = ashlar.SleepUnless(ctx, ashlar.PollPause(ctx, pollMap), v.wake)
 	}
 }
 
@@ -347,28 +343,19 @@ func (v *Mover) due(now time.Time) []place {
 	var all []place
 	for p, j := range v.mu.todo {
 		if !j.busy && !now.Before(j.next) {
+			j.busy, j.again, j.stale = true, false, 0
 			all = append(all, p)
 		}
 	}
 	slices.SortFunc(all, func(a, b place) int {
 		return cmp.Or(cmp.Compare(a.group, b.group), slices.Compare(a.disk[:], b.disk[:]))
 	})
-	for _, p := range all {
-		j := v.mu.todo[p]
-		j.busy, j.again, j.stale = true, false, 0
-	}
 	return all
 }
 
 // follow finds the places that a new map or a new disk makes due.
 func (v *Mover) follow(ctx context.Context, m *topology.Map) {
 	v.mu.Lock()
-	if time.Since(v.mu.scanned) >= rescanEvery {
-		v.mu.scanned = time.Now()
-		for id := range v.mu.logs {
-			v.mu.fresh[id] = true
-		}
-	}
 	was := v.mu.seen
 	if was != nil && was.Epoch == m.Epoch && len(v.mu.fresh) == 0 {
 		v.mu.Unlock()
@@ -379,16 +366,11 @@ func (v *Mover) follow(ctx context.Context, m *topology.Map) {
 	if !same { // groups are others than before
 		clear(v.mu.todo)
 		clear(v.mu.ready)
-		for id := range v.mu.logs {
-			v.mu.fresh[id] = true
-		}
+		maps.Copy(v.mu.fresh, v.mu.logs)
 	} else if was.Epoch != m.Epoch {
 		v.compareLocked(was, m)
 	}
-	walk := map[ashlar.DiskID]Log{}
-	for id := range v.mu.fresh {
-		walk[id] = v.mu.logs[id]
-	}
+	walk := maps.Clone(v.mu.fresh)
 	v.mu.Unlock()
 	for id, log := range walk {
 		v.scan(ctx, m, id, log)
@@ -414,13 +396,8 @@ func (v *Mover) compareLocked(was, m *topology.Map) {
 		if a.Moved == b.Moved && slices.Equal(a.Fills, b.Fills) {
 			continue
 		}
-		for _, rows := range [2]*topology.Group{a, b} {
-			for _, n := range rows.Disks {
-				v.visitLocked(place{m.Disks[n].ID, ashlar.GroupID(g)})
-			}
-			for _, f := range rows.Fills {
-				v.visitLocked(place{m.Disks[f.From].ID, ashlar.GroupID(g)})
-			}
+		for _, n := range slices.Concat(a.Holders(), b.Holders()) {
+			v.visitLocked(place{m.Disks[n].ID, ashlar.GroupID(g)})
 		}
 	}
 	for _, j := range v.mu.todo {

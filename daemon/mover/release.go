@@ -7,6 +7,7 @@ import (
 	"maps"
 
 	"ashlar"
+	"ashlar/daemon/internal/peer"
 	"ashlar/daemon/wire"
 	"ashlar/segment"
 )
@@ -62,13 +63,7 @@ func (r *visit) release(ctx context.Context, p *displaced) error {
 
 // confirm checks that the copy at the position exists now, and that the newest map counts on it.
 func (r *visit) confirm(ctx context.Context, p *displaced) error {
-	host, err := r.v.cfg.Dial(p.seat.Host)
-	if err != nil {
-		return err
-	}
-	call, cancel := context.WithTimeout(ctx, callMax)
-	defer cancel()
-	has, err := host.HasPieces(call, p.seat.Disk, []wire.PieceID{id(p)})
+	has, err := peer.Has(ctx, r.v.cfg.Dial, p.seat, callMax, id(p))
 	if err != nil {
 		return err
 	}

@@ -192,7 +192,10 @@ func TestPieceThatArrivedLateIsFound(t *testing.T) {
 	if err := r.logs[other].Append(t.Context(), &segment.Record{Key: key, Code: code, StripeBytes: uint32(len(data)), Data: data}); err != nil {
 		t.Fatal(err)
 	}
-	r.movers[other].mu.scanned = time.Now().Add(-rescanEvery)
+	if r.work(); !r.logs[other].Has(key) {
+		t.Fatal("the mover has walked the disk by itself")
+	}
+	r.movers[other].Seen(r.m.Disks[other].ID, segment.Info{Key: key, Code: code})
 	if r.work(); r.logs[other].Has(key) {
 		t.Error("a copy that the mover was not told of stays")
 	}

@@ -11,6 +11,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/buffer"
+	"ashlar/daemon/internal/peer"
 	"ashlar/daemon/rollcall"
 	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
@@ -19,12 +20,8 @@ import (
 	"ashlar/segment"
 )
 
-const (
-	// askMax is how many pieces a disk is asked for in one call.
-	askMax = 4096
-	// columnBytes is how much of a piece is read back at once, at least.
-	columnBytes = 512 * ashlar.KiB
-)
+// columnBytes is how much of a piece is read back at once, at least.
+const columnBytes = 512 * ashlar.KiB
 
 var (
 	errPaused = errors.New("moves are paused: `ashlar moves resume`")
@@ -101,11 +98,11 @@ func (r *visit) settle() {
 	case j.again:
 		j.next = time.Time{}
 	case r.err != nil:
-		j.pause = min(max(2*j.pause, pauseMin), pauseMax)
-		j.next = time.Now().Add(j.pause)
+		j.next = time.Now().Add(backoff.Pause(j.unfinished))
+		j.unfinished++
 	case len(r.leftover) > 0:
-		j.pause, j.left = leftoverPause, 0
-		j.next = time.Now().Add(j.pause)
+		j.next, j.left = time.Now().Add(leftoverPause), 0
+		j.unfinished++
 	default:
 		delete(v.mu.todo, r.at)
 	}
@@ -198,30 +195,13 @@ func (r *visit) sort(all []displaced) {
 
 // ask finds out which pieces are at their seats.
 func (r *visit) ask(ctx context.Context, all []displaced) {
-	by := map[topology.Seat][]*displaced{}
+	var queries []peer.Query[*displaced]
 	for i := range all {
 		if p := &all[i]; p.seat.Live {
-			by[p.seat] = append(by[p.seat], p)
+			queries = append(queries, peer.Query[*displaced]{PieceID: id(p), At: p.seat, For: p})
 		}
 	}
-	for at, list := range by {
-		host, err := r.v.cfg.Dial(at.Host)
-		for len(list) > 0 && err == nil {
-			n := min(len(list), askMax)
-			ids := make([]wire.PieceID, n)
-			for i, p := range list[:n] {
-				ids[i] = id(p)
-			}
-			var has []bool
-			call, cancel := context.WithTimeout(ctx, callMax)
-			has, err = host.HasPieces(call, at.Disk, ids)
-			cancel()
-			for i := range has {
-				list[i].there = has[i]
-			}
-			list = list[n:]
-		}
-	}
+	peer.Ask(ctx, r.v.cfg.Dial, 1, callMax, queries, func(q peer.Query[*displaced], has bool) { q.For.there = has })
 }
 
 func id(p *displaced) wire.PieceID { return wire.PieceID{Stripe: p.Stripe, Index: p.Piece} }
@@ -373,16 +353,10 @@ func (r *visit) check(ctx context.Context, p *displaced) error {
 // readBack reads the piece at its seat column by column, whose disk verifies every byte,
 // and compares it with data if there are any.
 func (r *visit) readBack(ctx context.Context, p *displaced, column, data []byte) error {
-	host, err := r.v.cfg.Dial(p.seat.Host)
-	if err != nil {
-		return err
-	}
 	for off := 0; off < int(p.Bytes); off += len(column) {
 		dst := column[:min(len(column), int(p.Bytes)-off)]
-		call, cancel := context.WithTimeout(ctx, callMax)
-		err := host.GetPiece(call, wire.PieceRange{PieceID: id(p), Disk: p.seat.Disk, Epoch: r.m.Epoch, Off: uint32(off)}, dst)
-		cancel()
-		if err != nil {
+		at := wire.PieceRange{PieceID: id(p), Disk: p.seat.Disk, Epoch: r.m.Epoch, Off: uint32(off)}
+		if err := peer.Get(ctx, r.v.cfg.Dial, p.seat.Host, callMax, at, dst); err != nil {
 			return err
 		}
 		if data != nil && !bytes.Equal(dst, data[off:off+len(dst)]) {

@@ -5,9 +5,9 @@
 // that no object, part or trash row names. Every record on a disk says whose it
 // is, so the owner can be asked: the metadata shard of the key.
 //
-// The data check (daemon/census) hands over the stripes for which it saw no row. Where no
-// check has done so for a period, the roll call's walk hands over all stripes that are this
-// host's to look after. Of those that are older than Grace
+// The data check (daemon/census) hands over the stripes for which it saw no row. While it is
+// overdue, daemon/rollcall hands over all stripes for which this host is
+// responsible. Of those that are older than Grace
 //
 //	the record is read for its owner
 //	the Referee is asked whether a version or a part refers to the write
@@ -26,7 +26,7 @@
 // the first look found, at the second one it has been committed, or never will be.
 // Grace only keeps the search from looking at what is young.
 //
-//	bound    Grace + the period of the roll call + Confirm
+//	bound    Grace + the period of the data check + Confirm
 //
 // After a restore from a backup, what was written since the backup has its row
 // nowhere, and may be all that is left of what was lost. It is spared and counted
@@ -42,12 +42,12 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"ashlar"
+	"ashlar/daemon/internal/loop"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/trash"
 	"ashlar/daemon/rollcall"
@@ -181,25 +181,18 @@ func (s *Search) Stats() Stats {
 	return st
 }
 
-// Look takes the first look at stripes. It is called by the roll call's walk.
+// Look takes the first look at stripes.
 func (s *Search) Look(ctx context.Context, stripes []Stripe) {
 	if s.cfg.Referee == nil {
 		return
 	}
 	ctx = ashlar.WithIOClass(ctx, ashlar.IOScrub)
 	cut := s.cfg.clock().Add(-s.cfg.Grace)
-	looks := errgroup.Group{}
-	looks.SetLimit(lookersMax)
-	for _, st := range stripes {
-		if ctx.Err() != nil {
-			break
+	loop.Each(lookersMax, slices.All(stripes), func(_ int, st Stripe) {
+		if ctx.Err() == nil && st.Written.Before(cut) && !s.known(st) {
+			s.look(ctx, st)
 		}
-		if !st.Written.Before(cut) || s.known(st) {
-			continue
-		}
-		looks.Go(func() error { s.look(ctx, st); return nil })
-	}
-	_ = looks.Wait() // looks count their errors
+	})
 }
 
 // known reports whether a stripe needs no look now.
@@ -275,15 +268,8 @@ func (s *Search) Run(ctx context.Context) {
 	if s.cfg.Referee == nil {
 		return
 	}
-	tick := ashlar.PollTicker(ctx, min(lookEvery, max(s.cfg.Confirm/4, time.Millisecond)))
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			s.settle(ctx)
-		}
+	for range loop.Ticks(ctx, min(lookEvery, max(s.cfg.Confirm/4, time.Millisecond))) {
+		s.settle(ctx)
 	}
 }
 
@@ -320,7 +306,7 @@ func (s *Search) settle(ctx context.Context) {
 	}
 	if err := s.spareTrash(ctx, nobodys); err != nil {
 		s.note(func(st *Stats) { st.Failed++ })
-		s.cfg.Log.Warn("orphan: the trash cannot be read, nothing is freed", "candidates", len(nobodys), "err", err)
+		s.cfg.Log.Warn("orphan: the trash cannot be read, nothing is freed", "candidates", len(nobodys), "error", err)
 		return
 	}
 	for _, stripes := range nobodys {
@@ -363,7 +349,7 @@ func (s *Search) free(ctx context.Context, c candidate) {
 	}
 	if err := s.cfg.Delete(ctx, c.PieceID.Stripe, c.Code); err != nil {
 		s.retry(c)
-		s.cfg.Log.Warn("orphan: not freed, will retry", "stripe", c.PieceID.Stripe, "tries", c.tries+1, "err", err)
+		s.cfg.Log.Warn("orphan: not freed, will retry", "stripe", c.PieceID.Stripe, "tries", c.tries+1, "error", err)
 		return
 	}
 	s.cfg.Log.Info("orphan: a stripe that nothing refers to was freed", "stripe", c.PieceID.Stripe, "bucket", c.owner.Bucket,

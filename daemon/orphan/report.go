@@ -71,23 +71,18 @@ func (r Report) Write(ctx context.Context, store meta.Store) error {
 // Reports returns the reports of all hosts.
 func Reports(ctx context.Context, store meta.Store) ([]Report, error) {
 	var all []Report
-	start := []byte{KindReport}
-	for start != nil {
-		page, err := store.Scan(ctx, 0, meta.ScanRequest{Start: start, End: []byte{KindReport + 1}})
+	for row, err := range meta.Shard(store, 0).Rows(ctx, meta.ScanRequest{Start: []byte{KindReport}, End: []byte{KindReport + 1}}) {
 		if err != nil {
 			return nil, err
 		}
-		for _, row := range page.Rows {
-			var r Report
-			if err := json.Unmarshal(row.Value, &r); err != nil {
-				return nil, ashlar.E("orphan: report", fmt.Sprintf("key=%x", row.Key), ashlar.Corrupt, err)
-			}
-			if r.Version != reportVersion {
-				return nil, ashlar.E("orphan: report", r.Name, ashlar.Invalid, fmt.Errorf("version %d is unknown", r.Version))
-			}
-			all = append(all, r)
+		var r Report
+		if err := json.Unmarshal(row.Value, &r); err != nil {
+			return nil, ashlar.E("orphan: report", fmt.Sprintf("key=%x", row.Key), ashlar.Corrupt, err)
 		}
-		start = page.Next
+		if r.Version != reportVersion {
+			return nil, ashlar.E("orphan: report", r.Name, ashlar.Invalid, fmt.Errorf("version %d is unknown", r.Version))
+		}
+		all = append(all, r)
 	}
 	return all, nil
 }

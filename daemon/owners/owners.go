@@ -13,9 +13,12 @@ package owners
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
+
+	"ashlar/daemon/internal/loop"
 
 	"ashlar"
 )
@@ -75,10 +78,7 @@ func (f *Finder) Ask(write ashlar.WriteID, since time.Time) (Answer, bool) {
 	if len(f.asked) < askedMax {
 		f.asked[write] = true
 	}
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
+	loop.Wake(f.wake)
 	return a, ok
 }
 
@@ -87,22 +87,12 @@ func (f *Finder) Run(ctx context.Context) {
 	// The cost is the shortest of the last complete walks: the others may have waited for a
 	// shard, and repair needs its answers soon after an outage.
 	last := make([]time.Duration, 3)
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-f.wake:
-		}
+	for range loop.Receive(ctx, f.wake) {
 		began := time.Now()
 		if f.answer(ctx, began) {
 			last = append(last[1:], time.Since(began))
 		}
-		rest := time.NewTimer(max(restMin, time.Since(began), restFactor*slices.Min(last)))
-		select {
-		case <-ctx.Done():
-		case <-rest.C:
-		}
-		rest.Stop()
+		_ = ashlar.Sleep(ctx, max(restMin, time.Since(began), restFactor*slices.Min(last)))
 	}
 }
 
@@ -117,7 +107,7 @@ func (f *Finder) answer(ctx context.Context, began time.Time) (walked bool) {
 	found, err := f.walk(ctx, writes)
 	if err != nil {
 		if ctx.Err() == nil { // whoever asked asks again
-			f.log.Warn("owners: the rows could not be walked through", "writes", len(writes), "err", err)
+			f.log.Warn("owners: the rows could not be walked through", "writes", len(writes), "error", err)
 		}
 		return false
 	}
@@ -125,11 +115,7 @@ func (f *Finder) answer(ctx context.Context, began time.Time) (walked bool) {
 	keep := max(keepMin, 2*restFactor*time.Since(began))
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for w, a := range f.answers {
-		if began.Sub(a.At) > keep {
-			delete(f.answers, w)
-		}
-	}
+	maps.DeleteFunc(f.answers, func(_ ashlar.WriteID, a Answer) bool { return began.Sub(a.At) > keep })
 	for w := range writes {
 		owner, refers := found[w]
 		f.answers[w] = Answer{Owner: owner, Refers: refers, At: began}

@@ -40,6 +40,13 @@ type Log interface {
 	Describe(ctx context.Context, key segment.Key) (segment.Record, error)
 }
 
+// summingLog is a Log that also returns the CRC-32C of what it reads.
+type summingLog interface {
+	ReadSummed(ctx context.Context, key segment.Key, dst []byte, off int64) (uint32, error)
+}
+
+var _ summingLog = (*segment.Log)(nil)
+
 // Store is the disks of one host. It implements wire.Pieces and is safe for
 // concurrent use.
 type Store struct {
@@ -163,7 +170,15 @@ func (s *Store) GetPiece(ctx context.Context, r wire.PieceRange, dst []byte) err
 	if err != nil {
 		return err
 	}
-	return wrap(op, r.PieceID, log.ReadAt(ctx, key(r.PieceID), dst, int64(r.Off)))
+	summing, ok := log.(summingLog)
+	if !ok {
+		return wrap(op, r.PieceID, log.ReadAt(ctx, key(r.PieceID), dst, int64(r.Off)))
+	}
+	sum, err := summing.ReadSummed(ctx, key(r.PieceID), dst, int64(r.Off))
+	if err == nil {
+		wire.ReportSum(ctx, dst, sum)
+	}
+	return wrap(op, r.PieceID, err)
 }
 
 // DescribePiece implements wire.Pieces.

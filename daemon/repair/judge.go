@@ -3,6 +3,7 @@ package repair
 import (
 	"context"
 	"encoding/binary"
+	"maps"
 	"slices"
 	"time"
 
@@ -53,7 +54,7 @@ func (w *work) judge(cause error) error {
 	}
 	w.q.mu.Unlock()
 	if !told {
-		w.q.cfg.Log.Error("repair: a stripe cannot be read; it needs a disk that is offline", "stripe", id, "object", object, "cause", cause)
+		w.q.cfg.Log.Error("repair: a stripe cannot be read; it needs a disk that is offline", "stripe", id, "object", object, "error", cause)
 	}
 	return cause
 }
@@ -131,15 +132,7 @@ func (w *work) owner() (ashlar.Owner, bool) {
 
 // objectsLocked names the objects of unreadable stripes, in order.
 func (q *Queue) objectsLocked() []string {
-	if len(q.mu.unreadable) == 0 {
-		return nil
-	}
-	var all []string
-	for _, o := range q.mu.unreadable {
-		all = append(all, o)
-	}
-	slices.Sort(all)
-	all = slices.Compact(all)
+	all := slices.Compact(slices.Sorted(maps.Values(q.mu.unreadable)))
 	return slices.Clip(all[:min(len(all), ObjectsMax)])
 }
 

@@ -31,6 +31,9 @@ func (r *rig) referTo(t *testing.T, ok func(key string) bool) {
 // two: reads fail, and the objects are counted and named until a disk is back with its
 // pieces.
 func TestLostStripesAreToldFromDeletedOnes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	r := newRig(t)
 	r.write(t, 6)
@@ -74,6 +77,9 @@ func TestLostStripesAreToldFromDeletedOnes(t *testing.T) {
 
 // TestLeftoversOfDeletedObjectsLeaveTheQueue: too few pieces, and no row refers to them.
 func TestLeftoversOfDeletedObjectsLeaveTheQueue(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	t.Parallel()
 	r := newRig(t)
 	r.write(t, 4)
@@ -96,6 +102,9 @@ func TestLeftoversOfDeletedObjectsLeaveTheQueue(t *testing.T) {
 // TestStripeWithoutAReadableRecord: two copies of a small object are gone, and the last one
 // is damaged, header and all. Only the rows can tell a leftover from a loss.
 func TestStripeWithoutAReadableRecord(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
 	t.Parallel()
 	for _, refers := range []bool{false, true} {
 		r := newRig(t)

@@ -38,6 +38,9 @@ func (r *rig) report(i int) (n uint64) {
 // TestPiecesThatWillBeBroughtAreNotMadeAgain: the new disk of a seat has nothing, and the
 // one before has it all; then half of that is damaged.
 func TestPiecesThatWillBeBroughtAreNotMadeAgain(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	t.Parallel()
 	r := newRig(t)
 	r.write(t, 8)
@@ -68,6 +71,9 @@ func TestPiecesThatWillBeBroughtAreNotMadeAgain(t *testing.T) {
 
 // TestSourcesOnDisksBefore makes pieces from others of which one has to be brought.
 func TestSourcesOnDisksBefore(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	t.Parallel()
 	r := newRig(t)
 	r.write(t, 4)
@@ -97,6 +103,9 @@ func TestSourcesOnDisksBefore(t *testing.T) {
 
 // TestWaits asks by group and position, also after the groups were split.
 func TestWaits(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	t.Parallel()
 	r := newRig(t)
 	q := r.queue.Load()
@@ -127,6 +136,9 @@ func TestWaits(t *testing.T) {
 // TestSourcesOnAnyDisk: three of six pieces are on a disk that is in no group, where a
 // restored map does not look for them, and a fourth is lost.
 func TestSourcesOnAnyDisk(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	t.Parallel()
 	r := newRig(t)
 	r.write(t, 4)

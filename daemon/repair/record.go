@@ -5,8 +5,6 @@ package repair
 import (
 	"context"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"ashlar"
 	"ashlar/daemon/wire"
 )
@@ -46,14 +44,9 @@ func (q *Queue) correct(told wire.Piece) {
 	j.missed.Code, j.missed.StripeBytes, j.missed.Owner, j.missed.Written = told.Code, told.StripeBytes, told.Owner, told.Written
 	j.weight.epoch = 0
 	for i, missing := range j.missing {
-		if !missing {
-			continue
-		}
-		miss := j.missed
-		miss.Index = uint8(i)
-		row, value := encode(miss)
-		if err := q.db.Set(row, value, pebble.NoSync); err != nil {
-			q.cfg.Log.Warn("repair: a piece is queued in memory only", "stripe", told.Stripe, "piece", i, "err", err)
+		if miss := j.missed; missing {
+			miss.Index = uint8(i)
+			q.storeLocked(miss)
 		}
 	}
 }

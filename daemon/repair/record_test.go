@@ -81,6 +81,9 @@ func TestWrongReportsMakeNoWrongPieces(t *testing.T) {
 }
 
 func TestAWrongReportWaitsForAHeader(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	r := newRig(t)
 	r.referTo(t, func(string) bool { return true })
@@ -94,6 +97,9 @@ func TestAWrongReportWaitsForAHeader(t *testing.T) {
 }
 
 func TestStripeDeletedWhileItWaitsNeedsNoWalk(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	t.Parallel()
 	r := newRig(t)
 	var walks atomic.Int32

@@ -53,6 +53,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/buffer"
+	"ashlar/daemon/internal/loop"
 	"ashlar/daemon/locate"
 	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
@@ -168,9 +169,9 @@ type job struct {
 	missing [ashlar.PiecesMax]bool
 	count   int
 	// After a failure the stripe rests until next, for longer each time.
-	next   time.Time
-	rest   time.Duration
-	weight weight
+	next     time.Time
+	failures int
+	weight   weight
 }
 
 // Open opens or makes the queue in Dir and starts its worker.
@@ -188,7 +189,7 @@ func Open(cfg Config) (*Queue, error) {
 	}
 	if err := q.openStore(); err != nil {
 		// The list is expendable: whoever misses a piece is asked again.
-		cfg.Log.Error("repair: the queue cannot be read and is reset; every piece is checked within a day", "dir", cfg.Dir, "cause", err)
+		cfg.Log.Error("repair: the queue cannot be read and is reset; every piece is checked within a day", "dir", cfg.Dir, "error", err)
 		if err = cfg.FS.RemoveAll(cfg.Dir); err == nil {
 			err = q.openStore()
 		}
@@ -211,7 +212,7 @@ func (q *Queue) openStore() error {
 		// Named, so that a newer Pebble does not lock the release before out.
 		FormatMajorVersion: pebble.FormatValueSeparation,
 		EventListener: &pebble.EventListener{DataCorruption: func(info pebble.DataCorruptionInfo) { // the default ends the process
-			q.cfg.Log.Error("repair: the queue is damaged; the next start resets it", "file", info.Path, "cause", info.Details)
+			q.cfg.Log.Error("repair: the queue is damaged; the next start resets it", "file", info.Path, "error", info.Details)
 		}},
 	}
 	if q.cfg.Pebble != nil {
@@ -291,15 +292,16 @@ func (q *Queue) Take(m stripe.Missed) bool {
 		j := q.mu.stripes[m.Stripe]
 		return j != nil && int(m.Index) < len(j.missing) && j.missing[m.Index]
 	}
+	q.storeLocked(m)
+	loop.Wake(q.wake)
+	return true
+}
+
+func (q *Queue) storeLocked(m stripe.Missed) {
 	row, value := encode(m)
 	if err := q.db.Set(row, value, pebble.NoSync); err != nil {
-		q.cfg.Log.Warn("repair: a piece is queued in memory only", "stripe", m.Stripe, "piece", m.Index, "err", err)
+		q.cfg.Log.Warn("repair: a piece is queued in memory only", "stripe", m.Stripe, "piece", m.Index, "error", err)
 	}
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
-	return true
 }
 
 // forget takes a piece off the queue.
@@ -318,7 +320,7 @@ func (q *Queue) forget(id wire.PieceID) {
 	}
 	row, _ := encode(stripe.Missed{PieceID: id})
 	if err := q.db.Delete(row, pebble.NoSync); err != nil {
-		q.cfg.Log.Warn("repair: a finished piece stays on disk", "stripe", id.Stripe, "piece", id.Index, "err", err)
+		q.cfg.Log.Warn("repair: a finished piece stays on disk", "stripe", id.Stripe, "piece", id.Index, "error", err)
 	}
 }
 

@@ -29,7 +29,7 @@ type task struct {
 }
 
 // retry is 1 for a stripe that has failed before, otherwise 0.
-func (t *task) retry() int { return int(min(t.rest, 1)) }
+func (t *task) retry() int { return min(t.failures, 1) }
 
 // margin returns how many further pieces the stripe can lose.
 func (j *job) margin(m *topology.Map) int {
@@ -204,7 +204,7 @@ func (q *Queue) Untried() map[ashlar.GroupID]int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for id, j := range q.mu.stripes {
-		if _, ok := j.target(m); ok && (j.rest == 0 || q.mu.pieces >= QueueMax/2) {
+		if _, ok := j.target(m); ok && (j.failures == 0 || q.mu.pieces >= QueueMax/2) {
 			group, _ := m.Group(id)
 			count[group]++
 		}

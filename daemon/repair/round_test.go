@@ -73,7 +73,7 @@ func TestFailedStripesHoldBackTheirGroupInAHalfFullQueue(t *testing.T) {
 	m.Disks, m.Hosts = []topology.Disk{{Host: 1}, {Host: 1, State: topology.DiskFailed}}, []topology.Host{{ID: 1}}
 	q := &Queue{cfg: Config{Maps: func() *topology.Map { return m }}}
 	q.mu.stripes = map[ashlar.StripeID]*job{
-		{1}: {rest: time.Second, missed: stripe.Missed{Code: ashlar.Code{K: 1}}, missing: [ashlar.PiecesMax]bool{true}},
+		{1}: {failures: 1, missed: stripe.Missed{Code: ashlar.Code{K: 1}}, missing: [ashlar.PiecesMax]bool{true}},
 		{2}: {missed: stripe.Missed{Code: ashlar.Code{K: 1, M: 1}}, missing: [ashlar.PiecesMax]bool{1: true}}, // its disk is offline
 	}
 	for pieces, want := range map[int]int{1: 0, QueueMax / 2: 1} {

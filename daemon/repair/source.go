@@ -3,13 +3,13 @@ package repair
 // How a repair asks disks for pieces and for what they keep about them.
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"sync"
 
 	"ashlar"
+	"ashlar/daemon/internal/peer"
 	"ashlar/daemon/locate"
 	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
@@ -27,31 +27,16 @@ func (w *work) spend(n int) error {
 // places returns the disks that may hold a piece.
 func (w *work) places(i int) locate.Places { return w.q.find.Piece(w.m, w.job.missed.Stripe, i) }
 
-// call asks the host of one disk.
-func (w *work) call(at topology.Seat, ask func(context.Context, wire.Pieces) error) error {
-	host, err := w.q.cfg.Dial(at.Host)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(w.ctx, callMax)
-	defer cancel()
-	return ask(ctx, host)
-}
-
 // readAt fills dst with verified bytes of a piece from one disk.
 func (w *work) readAt(i int, at topology.Seat, off int, dst []byte) error {
-	return w.call(at, func(ctx context.Context, host wire.Pieces) error {
-		return host.GetPiece(ctx, wire.PieceRange{PieceID: w.id(i), Disk: at.Disk, Epoch: w.m.Epoch, Off: uint32(off)}, dst)
-	})
+	r := wire.PieceRange{PieceID: w.id(i), Disk: at.Disk, Epoch: w.m.Epoch, Off: uint32(off)}
+	return peer.Get(w.ctx, w.q.cfg.Dial, at.Host, callMax, r, dst)
 }
 
 // describeAt asks what a disk keeps about a piece.
-func (w *work) describeAt(i int, at topology.Seat) (told wire.Piece, err error) {
-	err = w.call(at, func(ctx context.Context, host wire.Pieces) (err error) {
-		told, err = host.DescribePiece(ctx, wire.PieceRange{PieceID: w.id(i), Disk: at.Disk, Epoch: w.m.Epoch})
-		return err
-	})
-	return told, err
+func (w *work) describeAt(i int, at topology.Seat) (wire.Piece, error) {
+	r := wire.PieceRange{PieceID: w.id(i), Disk: at.Disk, Epoch: w.m.Epoch}
+	return peer.Call(w.ctx, w.q.cfg.Dial, at.Host, callMax, wire.Pieces.DescribePiece, r)
 }
 
 // describe asks whoever has a piece what is kept about it.
@@ -65,13 +50,11 @@ func (w *work) describe(i int) (told wire.Piece, err error) {
 
 // holds is nil if the disk answers that it has the piece, NotFound if that it has not.
 func (w *work) holds(i int, at topology.Seat) error {
-	return w.call(at, func(ctx context.Context, host wire.Pieces) error {
-		has, err := host.HasPieces(ctx, at.Disk, []wire.PieceID{w.id(i)})
-		if err == nil && !has[0] {
-			err = ashlar.E("repair: look", at.Disk.String(), ashlar.NotFound, nil)
-		}
-		return err
-	})
+	has, err := peer.Has(w.ctx, w.q.cfg.Dial, at, callMax, w.id(i))
+	if err == nil && !has[0] {
+		err = ashlar.E("repair: look", at.Disk.String(), ashlar.NotFound, nil)
+	}
+	return err
 }
 
 // sourceRead is the read of one source, and its result.
@@ -172,7 +155,7 @@ func (w *work) owned() (miss stripe.Missed, failure error) {
 			failure = err
 		}
 	}
-	if miss.Owner != (ashlar.Owner{}) || w.job.rest >= pauseMax {
+	if miss.Owner != (ashlar.Owner{}) || backoff.Pause(w.job.failures-1) == pauseMax {
 		return miss, nil
 	}
 	return miss, failure

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/internal/loop"
 	"ashlar/placement/health"
 )
 
@@ -25,10 +26,10 @@ const (
 type weight struct {
 	epoch    ashlar.Epoch // of the map that survives is computed for; 0: not computed
 	survives health.Survival
-	// rest is not zero if no row referred to the stripe. Its upload may still be committed, so
+	// misses counts the lookups in a row that found no row. Its upload may still be committed, so
 	// it is looked up again at next.
-	rest time.Duration
-	next time.Time
+	misses int
+	next   time.Time
 }
 
 func (w *weight) atRisk() bool { return w.epoch != 0 && w.survives.Disks <= 0 }
@@ -69,7 +70,7 @@ func (q *Queue) weighLocked() (worst *health.Survival) {
 		s := w.survives
 		if _, unreadable := q.mu.unreadable[id]; w.atRisk() && q.cfg.Refers != nil && !unreadable {
 			some, due = true, due || !now.Before(w.next)
-			if !q.mu.risk.confirmed || w.rest > 0 {
+			if !q.mu.risk.confirmed || w.misses > 0 {
 				s = health.Survival{Disks: 1, Hosts: max(s.Hosts, 0), Zones: max(s.Zones, 0)}
 			}
 		}
@@ -82,22 +83,14 @@ func (q *Queue) weighLocked() (worst *health.Survival) {
 		q.mu.risk = risk{}
 	}
 	if due && (!q.mu.risk.confirmed || now.Sub(q.mu.risk.at) >= reconfirmAfter) {
-		select {
-		case q.doubt <- struct{}{}:
-		default:
-		}
+		loop.Wake(q.doubt)
 	}
 	return worst
 }
 
 // confirmRisks looks up stripes at risk in the metadata, until ctx ends.
 func (q *Queue) confirmRisks(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-q.doubt:
-		}
+	for range loop.Receive(ctx, q.doubt) {
 		confirmed := false
 		for _, j := range q.risky() {
 			if confirmed = q.confirm(ctx, j); confirmed {
@@ -137,10 +130,10 @@ func (q *Queue) confirm(ctx context.Context, j job) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if j := q.mu.stripes[j.missed.Stripe]; j != nil && refers {
-		j.weight.rest = 0
+		j.weight.misses = 0
 	} else if j != nil {
-		j.weight.rest = min(max(2*j.weight.rest, pauseMin), pauseMax)
-		j.weight.next = time.Now().Add(j.weight.rest)
+		j.weight.next = time.Now().Add(backoff.Pause(j.weight.misses))
+		j.weight.misses++
 	}
 	return refers
 }

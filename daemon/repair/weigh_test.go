@@ -25,10 +25,15 @@ func (r *rig) queueMissing(pieces ...int) {
 }
 
 func TestOnlyStripesOfObjectsAreAtRisk(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	r := newRig(t)
 	var committed atomic.Bool
 	var lookups atomic.Int32
+	// Before the queue restarts: a first round with the older map would drop the stripe as deleted.
+	r.edit(func(m *topology.Map) { m.Hosts[0].State, m.Hosts[1].State = topology.HostDown, topology.HostDown })
 	r.referTo(t, func(string) bool { lookups.Add(1); return committed.Load() })
 	r.queueMissing(0, 1)
 	r.until(t, "two lookups", func(s Stats) bool {
@@ -82,6 +87,9 @@ func (r *rig) shift(t *testing.T, s ashlar.Stripe, i, from, to int) {
 }
 
 func TestPiecesOnHandoffDisksStayQueued(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
 	t.Parallel()
 	r := newRig(t)
 	s := r.settled(t)
@@ -96,7 +104,7 @@ func TestPiecesOnHandoffDisksStayQueued(t *testing.T) {
 	r.until(t, "an attempt", func(Stats) bool {
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		return q.mu.stripes[s.ID] == nil || q.mu.stripes[s.ID].rest > 0
+		return q.mu.stripes[s.ID] == nil || q.mu.stripes[s.ID].failures > 0
 	})
 	if st := q.Stats(); st.Queued == 0 || st.Present != 0 || st.Unreadable != 0 {
 		t.Fatalf("three pieces are on a handoff disk: %+v", st)
@@ -119,6 +127,9 @@ func (l losing) PutPiece(ctx context.Context, p *wire.Piece) error {
 }
 
 func TestALostSourceIsNotTakenForADelete(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	t.Parallel()
 	r := newRig(t)
 	s := r.settled(t)
@@ -180,6 +191,9 @@ func (r *rig) muted(t *testing.T, n int32) *Queue {
 }
 
 func TestRebuiltPieceNamesItsOwner(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	r := newRig(t)
 	s := r.settled(t)

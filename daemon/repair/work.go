@@ -18,29 +18,27 @@ import (
 	"ashlar/placement/topology"
 )
 
+var backoff = ashlar.Backoff{Min: pauseMin, Max: pauseMax}
+
 // run goes through the queue until ctx ends.
 func (q *Queue) run(ctx context.Context) {
 	defer close(q.done)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { q.confirmRisks(ctx) })
-	pause := pauseMin
-	for ctx.Err() == nil {
+	for idle := 0; ctx.Err() == nil; {
 		m := q.cfg.Maps()
 		if m.Formed() {
 			finished, gap := q.round(ctx)
 			if finished > 0 {
-				pause = pauseMin
+				idle = 0
 			}
-			select {
-			case <-time.After(gap):
-			case <-ctx.Done():
-			}
+			_ = ashlar.Sleep(ctx, gap)
 		}
-		if q.rest(ctx, m, pause) {
-			pause = pauseMin
+		if q.rest(ctx, m, backoff.Pause(idle)) {
+			idle = 0
 		} else {
-			pause = min(2*pause, pauseMax)
+			idle++
 		}
 	}
 }
@@ -84,7 +82,7 @@ func (q *Queue) attempt(ctx context.Context, m *topology.Map, j job) {
 	if err := w.run(); err != nil && ctx.Err() == nil {
 		q.stats.failed.Add(1)
 		q.putOff(j.missed.Stripe)
-		q.cfg.Log.Warn("repair: try again later", "stripe", j.missed.Stripe, "missing", j.count, "err", err)
+		q.cfg.Log.Warn("repair: try again later", "stripe", j.missed.Stripe, "missing", j.count, "error", err)
 	}
 }
 
@@ -93,8 +91,8 @@ func (q *Queue) putOff(id ashlar.StripeID) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if j := q.mu.stripes[id]; j != nil {
-		j.rest = min(max(2*j.rest, pauseMin), pauseMax)
-		j.next = time.Now().Add(j.rest)
+		j.next = time.Now().Add(backoff.Pause(j.failures))
+		j.failures++
 	}
 }
 
@@ -238,9 +236,9 @@ func (w *work) get(n int) ([]byte, error) {
 	return b.B, nil
 }
 
-// unreadableRest is the rest after which a piece that its disk has, but cannot
+// unreadableAfter is the number of failures after which a piece that its disk has, but cannot
 // read, is made again.
-const unreadableRest = 2 * pauseMin
+const unreadableAfter = 2
 
 // look reads a missing piece, header and all: it is to be made if it is not
 // there, not right, or was not to be read several times.
@@ -259,7 +257,7 @@ func (w *work) look(i int) error {
 		}
 		switch gone = ashlar.Is(err, ashlar.NotFound); {
 		case err == nil: // it is there now, or only has to be brought
-		case ashlar.Is(err, ashlar.Unavailable) && !places.Away && w.job.rest < unreadableRest:
+		case ashlar.Is(err, ashlar.Unavailable) && !places.Away && w.job.failures < unreadableAfter:
 			return err
 		default:
 			err = missing
@@ -271,7 +269,7 @@ func (w *work) look(i int) error {
 		w.q.forget(w.id(i))
 		w.job.missing[i] = false
 		return nil
-	case ashlar.Is(err, ashlar.Unavailable) && w.job.rest >= unreadableRest && w.holds(i, w.seat(i)) == nil:
+	case ashlar.Is(err, ashlar.Unavailable) && w.job.failures >= unreadableAfter && w.holds(i, w.seat(i)) == nil:
 		w.todo = append(w.todo, i) // a place that cannot be read, on a disk that serves
 		return nil
 	case ashlar.Is(err, ashlar.NotFound), ashlar.Is(err, ashlar.Corrupt), ashlar.Is(err, ashlar.Invalid):

@@ -9,22 +9,16 @@ package rollcall
 //
 // Until the cursor has reached the end the position is not reported as compared. Nothing is
 // stored: after a restart or a change of the group, the next comparison finds what is left.
-//
-// Each surviving disk's host takes a share of the stripes (locate.Rebuilder). It never leaves those
-// to another host, and the others leave them to it only if it has its piece and its release knows
-// this rule. Otherwise the first position with a piece takes the stripe, as in every other pass.
 
 import (
 	"cmp"
 	"context"
 	"slices"
-	"sync"
+	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"ashlar"
-	"ashlar/daemon/locate"
+	"ashlar/daemon/internal/loop"
 	"ashlar/placement/topology"
 	"ashlar/segment"
 )
@@ -35,29 +29,40 @@ const (
 	// backlogsMax placement groups are rebuilt at once. Of each, window stripes wait for repair at most.
 	backlogsMax = 64
 	window      = 128
-	feedPause   = 50 * time.Millisecond
 )
+
+// feedBackoff is the pause while repair has enough to do.
+var feedBackoff = ashlar.Backoff{Min: 50 * time.Millisecond, Max: retryPause}
 
 // backlog is what a host has yet to queue for the positions of one placement group.
 type backlog struct {
-	group ashlar.GroupID
-	lost  int      // positions without a previous disk
-	asked question // the comparison that counted it
-	left  int      // pieces; 0 once all are queued. Guarded by Roll.mu.
+	group    ashlar.GroupID
+	rebuilds int   // positions that have lost their source
+	scope    scope // of the comparison that counted it
+	// unqueued estimates the pieces that are left. It is 0 only once all are queued. Guarded by Roll.mu.
+	unqueued int
 
 	// The rest belongs to the feeder.
-	next   time.Time // nothing is done before
-	cursor cursor
-	page   []*entry
+	retryAt time.Time
+	cursor  cursor
+	page    []damaged // read, and not yet queued
 }
 
-// positioner is a Log that knows where its pieces are on the device.
+// damaged is a local piece, and the positions that lack theirs of its stripe.
+type damaged struct {
+	Held
+	missing []int
+	offset  int64 // on the device
+}
+
+// positioner is a Log that knows where its pieces are on the device. Log itself is released,
+// and cannot gain the method.
 type positioner interface {
 	Position(key segment.Key) int64
 }
 
 // openLocked reports whether pieces are left to queue.
-func (b *backlog) openLocked() bool { return b != nil && b.left > 0 }
+func (b *backlog) openLocked() bool { return b != nil && b.unqueued > 0 }
 
 // backlogsLocked returns the open backlogs, the most urgent first.
 func (r *Roll) backlogsLocked() (all []*backlog) {
@@ -66,7 +71,9 @@ func (r *Roll) backlogsLocked() (all []*backlog) {
 			all = append(all, f.backlog)
 		}
 	}
-	slices.SortFunc(all, func(a, b *backlog) int { return cmp.Or(cmp.Compare(b.lost, a.lost), cmp.Compare(a.group, b.group)) })
+	slices.SortFunc(all, func(a, b *backlog) int {
+		return cmp.Or(cmp.Compare(b.rebuilds, a.rebuilds), cmp.Compare(a.group, b.group))
+	})
 	return slices.Compact(all)
 }
 
@@ -75,30 +82,29 @@ func (r *Roll) Backlog() (pieces uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, b := range r.backlogsLocked() {
-		pieces += uint64(b.left)
+		pieces += uint64(b.unqueued)
 	}
 	return pieces
 }
 
 // feedRepair keeps the repair queue supplied until ctx ends.
 func (r *Roll) feedRepair(ctx context.Context) {
-	for rest := feedPause; ctx.Err() == nil; {
-		var later <-chan time.Time
+	for idle := 0; ctx.Err() == nil; {
 		switch fed, open := r.feed(ctx, time.Now()); {
 		case fed:
-			rest = feedPause
-			continue
-		case !open:
-			rest = feedPause
-		case rest < passGap:
-			later, rest = time.After(rest), 2*rest
+			idle = 0
+		case open:
+			pause := feedBackoff.Pause(idle)
+			if idle++; pause == feedBackoff.Max {
+				pause = ashlar.PollPause(ctx, pause)
+			}
+			_ = ashlar.SleepUnless(ctx, pause, r.newBacklog)
 		default:
-			later = time.After(ashlar.PollPause(ctx, passGap))
-		}
-		select {
-		case <-later:
-		case <-r.counted:
-		case <-ctx.Done():
+			idle = 0
+			select {
+			case <-r.newBacklog:
+			case <-ctx.Done():
+			}
 		}
 	}
 }
@@ -112,98 +118,87 @@ func (r *Roll) feed(ctx context.Context, now time.Time) (fed, open bool) {
 	if len(all) == 0 {
 		return false, false
 	}
-	all = slices.DeleteFunc(all, func(b *backlog) bool { return now.Before(b.next) })
+	all = slices.DeleteFunc(all, func(b *backlog) bool { return now.Before(b.retryAt) })
 	var untried map[ashlar.GroupID]int
 	if r.cfg.Untried != nil {
 		untried = r.cfg.Untried()
 	}
-	var mu sync.Mutex // guards fed
-	var feeders errgroup.Group
-	feeders.SetLimit(callsMax)
-	for _, b := range all[:min(len(all), backlogsMax)] {
-		if untried[b.group] > window/2 {
-			continue
+	var progress atomic.Bool
+	loop.Each(callsMax, slices.All(all[:min(len(all), backlogsMax)]), func(_ int, b *backlog) {
+		switch {
+		case untried[b.group] > window/2:
+		case r.advance(ctx, b):
+			progress.Store(true)
+		default:
+			b.retryAt = now.Add(retryPause)
 		}
-		feeders.Go(func() error {
-			ok := r.advance(ctx, b)
-			if !ok {
-				b.next = now.Add(passGap)
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			fed = fed || ok
-			return nil
-		})
-	}
-	_ = feeders.Wait() // they return no errors
-	return fed, true
+	})
+	return progress.Load(), true
 }
 
 // advance queues the next few stripes of a backlog. It is false if that has to be tried again.
 func (r *Roll) advance(ctx context.Context, b *backlog) bool {
-	q := b.asked
-	q.failed, q.broken = map[ashlar.DiskID]bool{}, false
-	if len(b.page) == 0 && !r.turnPage(ctx, &q, b) {
+	c := r.newComparison(b.scope)
+	if len(b.page) == 0 && !b.readPage(ctx, c) {
 		return false
 	}
 	queued := 0
 	for n := 0; n < window/2 && len(b.page) > 0 && ctx.Err() == nil; n++ {
-		e := b.page[0]
+		d := b.page[0]
 		// The owner would cost a seek here. Repair reads it with the data, or before the piece is deleted.
-		if q.report(ctx, e, e.missing, false); q.broken {
+		if c.report(ctx, d.Held, d.missing, false); c.failed {
 			break
 		}
-		b.page, queued = b.page[1:], queued+len(e.missing)
+		b.page, queued = b.page[1:], queued+len(d.missing)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if b.left = max(b.left-queued, 1); len(b.page) == 0 && b.cursor.ended {
-		b.left, b.page = 0, nil
+	if b.unqueued = max(b.unqueued-queued, 1); len(b.page) == 0 && b.cursor.ended {
+		b.unqueued, b.page = 0, nil
 	}
-	return !q.broken
+	return !c.failed
 }
 
-// turnPage reads the next page of a backlog. It is false if a disk did not respond.
-func (r *Roll) turnPage(ctx context.Context, q *question, b *backlog) bool {
-	var page []*entry
-	q.postpone = func(e *entry) bool {
-		page = append(page, &entry{held: e.held, missing: e.missing})
+// readPage reads the next page of a backlog. It is false, and changes nothing, if a disk did not respond.
+func (b *backlog) readPage(ctx context.Context, c *comparison) bool {
+	var page []damaged
+	c.postpone = func(s *candidate) bool {
+		page = append(page, damaged{Held: s.Held, missing: s.missing})
 		return true
 	}
-	c := b.cursor
-	for !c.ended && len(page) < pageLen && !q.broken && ctx.Err() == nil {
-		q.ask(ctx, r.step(ctx, q, b.group, &c))
+	at := b.cursor
+	for !at.ended && len(page) < pageLen && !c.failed && ctx.Err() == nil {
+		c.compareNext(ctx, b.group, &at)
 	}
-	for position := range q.only {
-		q.broken = q.broken || q.failed[q.m.Disks[q.m.Groups[b.group].Disks[position]].ID]
+	for position := range c.filling {
+		c.failed = c.failed || c.silentAt(b.group, position)
 	}
-	if q.broken || ctx.Err() != nil {
+	if c.failed || ctx.Err() != nil {
 		return false
 	}
-	offsets := make(map[*entry]int64, len(page))
-	for _, e := range page {
-		if log, ok := r.log(e.disk).(positioner); ok {
-			offsets[e] = log.Position(e.key)
+	for i, d := range page {
+		if log, ok := c.r.log(d.Disk).(positioner); ok {
+			page[i].offset = log.Position(d.key())
 		}
 	}
-	slices.SortFunc(page, func(a, b *entry) int {
-		return cmp.Or(slices.Compare(a.disk[:], b.disk[:]), cmp.Compare(offsets[a], offsets[b]))
+	slices.SortFunc(page, func(a, b damaged) int {
+		return cmp.Or(slices.Compare(a.Disk[:], b.Disk[:]), cmp.Compare(a.offset, b.offset))
 	})
-	b.cursor, b.page = c, page
+	b.cursor, b.page = at, page
 	return true
 }
 
-// rebuilt reports whether position i of a stripe is filled while its previous disk is offline.
+// previousOffline reports whether a position is being filled while its previous disk is offline.
 // Health counts all its pieces as missing, so they need not be on a queue to be seen.
-func (e *entry) rebuilt(i int) bool { return e.before[i] != topology.Seat{} && !e.before[i].Live }
+func (s *candidate) previousOffline(i int) bool { return s.filling(i) && !s.previous[i].Live }
 
-// leaveToRebuild takes out of what is missing the pieces that a rebuild is certain to find: their
-// stripes were written before the previous disk went offline.
-func (q *question) leaveToRebuild(entries []*entry) {
-	for _, e := range entries {
-		_, g := q.m.Group(e.key.Stripe)
-		e.missing = slices.DeleteFunc(e.missing, func(i int) bool {
-			return !e.mine && e.rebuilt(i) && e.written.Before(offlineSince(q.m, g.Fill(i).From))
+// leaveToRebuild drops the missing pieces that a rebuild is certain to find: their stripes were
+// written before the previous disk went offline.
+func (c *comparison) leaveToRebuild(stripes []*candidate) {
+	for _, s := range stripes {
+		_, g := c.m.Group(s.Stripe)
+		s.missing = slices.DeleteFunc(s.missing, func(i int) bool {
+			return !s.rebuiltHere() && s.previousOffline(i) && s.Written.Before(offlineSince(c.m, g.Fill(i).From))
 		})
 	}
 }
@@ -214,45 +209,4 @@ func offlineSince(m *topology.Map, n topology.DiskNum) time.Time {
 		return h.Since
 	}
 	return d.Since
-}
-
-// share leaves stripes to the hosts whose share they are.
-func (q *question) share(ctx context.Context, entries []*entry) {
-	var all []*asking
-	for _, e := range entries {
-		if i, ok := q.rebuilder(e); ok && !e.mine && q.r.shares(ctx, q, e.seats[i].Host) {
-			all = append(all, &asking{e: e, seat: i})
-		}
-	}
-	q.call(ctx, all)
-	for _, a := range all {
-		a.e.left = a.told && a.has
-	}
-}
-
-// rebuilder returns the position whose share a stripe is, false unless its group is being rebuilt.
-func (q *question) rebuilder(e *entry) (int, bool) {
-	_, g := q.m.Group(e.key.Stripe)
-	if !q.shared || q.r.cfg.Shares == nil || !rebuilding(q.m, g) {
-		return 0, false
-	}
-	return locate.Rebuilder(q.m, e.key.Stripe, e.code)
-}
-
-// shares reports whether a host takes its share of a rebuild. That is asked once for each of its
-// starts, but a failure counts for this pass only.
-func (r *Roll) shares(ctx context.Context, q *question, id ashlar.HostID) bool {
-	boot := q.m.Host(id).Boot
-	if known, ok := r.sharing.Load(id); ok && known == boot {
-		return true
-	}
-	if slices.Contains(q.alone, id) {
-		return false
-	}
-	if !r.cfg.Shares(ctx, id) {
-		q.alone = append(slices.Clip(q.alone), id)
-		return false
-	}
-	r.sharing.Store(id, boot)
-	return true
 }

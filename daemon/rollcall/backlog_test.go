@@ -31,7 +31,7 @@ func TestBacklogIsCountedAndQueuedInDiskOrder(t *testing.T) {
 		queued, untried = append(queued, m.Stripe), untried+1
 		return true
 	}
-	roll.refill(t.Context(), r.m.Load(), r.now)
+	roll.compareFills(t.Context(), r.m.Load(), r.now)
 	for len(queued) < len(want) {
 		if left := int(roll.Backlog()); left != len(want)-len(queued) || r.compared(0) != 0 {
 			t.Fatalf("%d of %d are queued: the backlog is %d, and %d positions are reported", len(queued), len(want), left, r.compared(0))
@@ -50,7 +50,7 @@ func TestBacklogOutlastsAFullQueueAndASilentTarget(t *testing.T) {
 	r := newFillRig(t)
 	ids := r.lose(10)
 	roll := r.rolls[0]
-	roll.refill(t.Context(), r.m.Load(), r.now)
+	roll.compareFills(t.Context(), r.m.Load(), r.now)
 	missing := roll.cfg.Missing
 	roll.cfg.Missing = func(stripe.Missed) bool { return false }
 	for _, silent := range []bool{true, false} {
@@ -58,7 +58,7 @@ func TestBacklogOutlastsAFullQueueAndASilentTarget(t *testing.T) {
 		if r.drain(0); roll.Backlog() != uint64(len(ids)) || r.compared(0) != 0 {
 			t.Fatalf("silent %v: backlog %d, %d positions are reported", silent, roll.Backlog(), r.compared(0))
 		}
-		r.now = r.now.Add(passGap)
+		r.now = r.now.Add(retryPause)
 	}
 	roll.cfg.Missing = missing
 	if r.drain(0); len(r.take()) != len(ids) {
@@ -85,7 +85,7 @@ func TestSurvivorsShareARebuild(t *testing.T) {
 				if host != c.older {
 					r.rolls[host].cfg.Shares = func(_ context.Context, id ashlar.HostID) bool { return int(id)-1 != c.older }
 				}
-				r.rolls[host].refill(t.Context(), r.m.Load(), r.now)
+				r.rolls[host].compareFills(t.Context(), r.m.Load(), r.now)
 				n := r.rolls[host].Backlog()
 				if host == 0 && c.older >= 0 {
 					n = min(n, 100)
@@ -114,7 +114,7 @@ func TestOtherPassesLeaveARebuildAlone(t *testing.T) {
 	r := newFillRig(t)
 	r.lose(5)
 	later := r.store(99, -time.Minute, 0, 1, -1)
-	r.rolls[0].walk(t.Context(), &question{r: r.rolls[0], m: r.m.Load(), cut: r.now.Add(time.Hour), failed: map[ashlar.DiskID]bool{}}, time.Time{}, nil)
+	r.rolls[0].newComparison(scope{m: r.m.Load(), settled: r.now.Add(time.Hour)}).compareIndexes(t.Context(), time.Time{}, func(int) {})
 	found := r.take()
 	for id := range found {
 		if id.Stripe != later {

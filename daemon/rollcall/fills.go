@@ -3,14 +3,13 @@ package rollcall
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"slices"
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/internal/loop"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
-	"ashlar/segment"
 )
 
 // Positions that are being filled.
@@ -22,45 +21,41 @@ import (
 // the previous one has the piece, and queues a repair if neither does. Groups that need a
 // rebuild come first; backlog.go says how their pieces get to repair.
 //
-// Hosts leave stripes to one another, so a comparison holds only while the same disks of
+// Hosts delegate stripes to one another, so a comparison holds only while the same disks of
 // the group are up. After any change every host compares again.
 
-// fillKey names a seat that is being filled.
+// fillKey names a position that is being filled.
 type fillKey = health.Filled
 
-// fill is what this host asked about one.
+// fill is the state of this host's comparison for one.
 type fill struct {
-	seen    time.Time // stripes written until then must be asked about
-	basis   basis
-	asked   bool
-	next    time.Time
-	backlog *backlog // of the last comparison, or nil
+	basis    basis
+	required time.Time // when this basis was first seen: stripes written until then must be compared
+	compared bool
+	retryAt  time.Time
+	backlog  *backlog // of the last comparison, or nil
 }
 
 // basis is the state of a placement group that a comparison depends on. Each mask has one
 // bit for a position's disk and one for its previous disk.
 type basis struct {
-	moved                     ashlar.Epoch
-	used, live, doubted, here uint64
-	// boots is a digest of the starts of their hosts: another release may not share a rebuild.
-	boots uint64
+	moved                        ashlar.Epoch
+	used, online, doubted, local uint64
+	boots                        uint64 // see bootsOf
 }
 
 func (r *Roll) basisLocked(m *topology.Map, g *topology.Group) basis {
-	b := basis{moved: g.Moved}
+	b := basis{moved: g.Moved, boots: bootsOf(m, g)}
 	note := func(n topology.DiskNum, bit uint64) {
 		b.used |= bit
 		if m.Live(n) {
-			b.live |= bit
-		}
-		if h := m.Host(m.Disks[n].Host); h != nil && rebuilding(m, g) {
-			b.boots += binary.BigEndian.Uint64(h.Boot[8:])
+			b.online |= bit
 		}
 		if m.Disks[n].Doubt != 0 {
 			b.doubted |= bit
 		}
 		if r.mu.logs[m.Disks[n].ID] != nil {
-			b.here |= bit
+			b.local |= bit
 		}
 	}
 	for i, n := range g.Disks {
@@ -82,146 +77,108 @@ func rebuilding(m *topology.Map, g *topology.Group) bool {
 	return slices.ContainsFunc(g.Fills, func(f topology.Fill) bool { return sourceLost(m, &f) })
 }
 
-// refill compares the positions that are being filled, as far as it is time to.
-func (r *Roll) refill(ctx context.Context, m *topology.Map, now time.Time) {
-	type work struct {
-		group ashlar.GroupID
-		keys  []fillKey
-		lost  int
-		next  time.Time
+// dueGroup is a placement group with positions to compare.
+type dueGroup struct {
+	id        ashlar.GroupID
+	positions []fillKey
+	rebuilds  int // how many of them have lost their source
+	retryAt   time.Time
+}
+
+// compareFills compares the positions that are being filled, as far as that is due.
+func (r *Roll) compareFills(ctx context.Context, m *topology.Map, now time.Time) {
+	due := r.updateFills(m, now)
+	slices.SortStableFunc(due, func(a, b dueGroup) int {
+		return cmp.Or(cmp.Compare(b.rebuilds, a.rebuilds), a.retryAt.Compare(b.retryAt))
+	})
+	began := time.Now()
+	for _, g := range due {
+		// The next call has the newer map, and a large rebalance must not delay other checks.
+		if ctx.Err() != nil || r.cfg.Maps().Epoch != m.Epoch || g.rebuilds == 0 && time.Since(began) > retryPause {
+			return
+		}
+		r.compareGroup(ctx, m, g, now)
 	}
-	var due []work
+}
+
+// updateFills forgets the comparisons that a map has outdated, and returns what is due.
+func (r *Roll) updateFills(m *topology.Map, now time.Time) (due []dueGroup) {
 	r.mu.Lock()
-	known := make(map[fillKey]*fill, len(r.mu.fills))
-	for g := range m.Groups {
-		group := &m.Groups[g]
+	defer r.mu.Unlock()
+	fills := make(map[fillKey]*fill, len(r.mu.fills))
+	for n := range m.Groups {
+		group := &m.Groups[n]
 		if len(group.Fills) == 0 {
 			continue
 		}
 		b := r.basisLocked(m, group)
-		if b.here == 0 {
+		if b.local == 0 {
 			continue
 		}
-		w := work{group: ashlar.GroupID(g)}
+		g := dueGroup{id: ashlar.GroupID(n)}
 		for _, at := range group.Fills {
-			key := fillKey{Group: w.group, Position: at.Position, Since: at.Since}
+			key := fillKey{Group: g.id, Position: at.Position, Since: at.Since}
 			f := r.mu.fills[key]
 			if f == nil || f.basis != b {
-				f = &fill{seen: now, basis: b}
+				f = &fill{basis: b, required: now}
 			}
-			known[key] = f
-			if f.asked || f.backlog.openLocked() || now.Before(f.next) || !m.Live(group.Disks[at.Position]) {
+			fills[key] = f
+			if f.compared || f.backlog.openLocked() || now.Before(f.retryAt) || !m.Live(group.Disks[at.Position]) {
 				continue
 			}
-			w.keys, w.next = append(w.keys, key), f.next
+			g.positions, g.retryAt = append(g.positions, key), f.retryAt
 			if sourceLost(m, &at) {
-				w.lost++
+				g.rebuilds++
 			}
 		}
-		if len(w.keys) > 0 {
-			due = append(due, w)
+		if len(g.positions) > 0 {
+			due = append(due, g)
 		}
 	}
-	r.mu.fills = known
-	r.mu.Unlock()
-	slices.SortStableFunc(due, func(a, b work) int { return cmp.Or(cmp.Compare(b.lost, a.lost), a.next.Compare(b.next)) })
-	began := time.Now()
-	for _, w := range due {
-		// The next call has the newer map, and a large rebalance must not delay other checks.
-		if ctx.Err() != nil || r.cfg.Maps().Epoch != m.Epoch || w.lost == 0 && time.Since(began) > passGap {
-			return
-		}
-		r.refillGroup(ctx, m, w.group, w.keys, w.lost, now)
-	}
+	r.mu.fills = fills
+	return due
 }
 
-// refillGroup asks for the pieces of some positions, for each stripe that a local disk has.
-func (r *Roll) refillGroup(ctx context.Context, m *topology.Map, g ashlar.GroupID, keys []fillKey, lost int, now time.Time) {
-	q := &question{r: r, m: m, cut: now.Add(-r.cfg.Settle), failed: map[ashlar.DiskID]bool{}, only: map[int]bool{}, shared: true}
+// compareGroup reports the pieces that some positions lack. Those of a rebuild are only counted.
+func (r *Roll) compareGroup(ctx context.Context, m *topology.Map, g dueGroup, now time.Time) {
+	c := r.newComparison(scope{m: m, settled: now.Add(-r.cfg.Settle), filling: map[int]bool{}, rebuilds: true})
 	r.mu.Lock()
-	for _, key := range keys {
-		q.only[int(key.Position)] = true
-		if seen := r.mu.fills[key].seen; seen.After(q.event) {
-			q.event = seen
-		}
+	for _, key := range g.positions {
+		c.filling[int(key.Position)] = true
+		c.required = latest(r.mu.fills[key].required, c.required)
 	}
 	r.mu.Unlock()
-	b := &backlog{group: g, lost: lost, asked: *q}
-	q.postpone = func(e *entry) bool {
-		if slices.ContainsFunc(e.missing, func(i int) bool { return !e.rebuilt(i) }) {
+	b := &backlog{group: g.id, rebuilds: g.rebuilds, scope: c.scope}
+	c.postpone = func(s *candidate) bool {
+		if slices.ContainsFunc(s.missing, func(i int) bool { return !s.previousOffline(i) }) {
 			return false
 		}
-		b.left += len(e.missing)
+		b.unqueued += len(s.missing)
 		return true
 	}
-	for c := (cursor{}); !c.ended && ctx.Err() == nil; {
-		q.ask(ctx, r.step(ctx, q, g, &c))
+	for at := (cursor{}); !at.ended && ctx.Err() == nil; {
+		c.compareNext(ctx, g.id, &at)
 	}
 	if ctx.Err() != nil {
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, key := range keys {
+	for _, key := range g.positions {
 		f := r.mu.fills[key]
-		if f == nil {
-			continue
-		}
-		successor := m.Disks[m.Groups[g].Disks[key.Position]].ID
-		f.asked = !q.broken && !q.unsettled && !q.failed[successor]
-		f.next = time.Now().Add(passGap)
-		if b.left > 0 {
+		f.compared = !c.failed && !c.unsettled && !c.silentAt(g.id, int(key.Position))
+		if f.retryAt = time.Now().Add(retryPause); b.unqueued > 0 {
 			f.backlog = b
 		}
 	}
-	if b.left > 0 {
-		select {
-		case r.counted <- struct{}{}:
-		default:
-		}
+	if b.unqueued > 0 {
+		loop.Wake(r.newBacklog)
 	}
 }
 
-// cursor is a place in a walk through the local pieces of a placement group.
-type cursor struct {
-	holder int             // among those of the group
-	next   ashlar.StripeID // zero before the holder's first piece
-	ended  bool
-}
-
-// step returns the next pieces of a group that lie on a local disk.
-func (r *Roll) step(ctx context.Context, q *question, g ashlar.GroupID, c *cursor) (batch []held) {
-	holders := q.m.Groups[g].Holders()
-	id, from := q.m.Disks[holders[c.holder]].ID, c.next
-	bits := q.m.Settings.GroupBits
-	if bits > 0 && from == (ashlar.StripeID{}) {
-		binary.BigEndian.PutUint64(from[:8], uint64(g)<<(64-bits))
-	}
-	c.next = ashlar.StripeID{}
-	if log := r.log(id); log != nil {
-		err := log.EachFrom(ctx, from, func(i segment.Info) bool {
-			if group, _ := q.m.Group(i.Stripe); group != g {
-				return i.Stripe.Group(bits) == from.Group(bits) // the tables share their ranges of ids
-			}
-			if len(batch) == batchLen {
-				c.next = i.Stripe
-				return false
-			}
-			if !i.Written.After(q.cut) || !i.Written.After(q.event) {
-				batch = append(batch, held{disk: id, key: i.Key, code: i.Code, bytes: i.StripeBytes, written: i.Written})
-			}
-			return true
-		})
-		if err != nil {
-			q.broken, c.ended = true, true
-			return nil
-		}
-	}
-	if c.next == (ashlar.StripeID{}) {
-		c.holder++
-		c.ended = c.holder == len(holders)
-	}
-	return batch
+// silentAt reports whether the disk of a position did not respond.
+func (c *comparison) silentAt(g ashlar.GroupID, position int) bool {
+	return c.silent[c.m.Disks[c.m.Groups[g].Disks[position]].ID]
 }
 
 // Compared returns the positions that lack no piece of a stripe on this host, other than
@@ -239,7 +196,7 @@ func (r *Roll) Compared(waits func(group ashlar.GroupID, position int) bool) ([]
 
 func (r *Roll) comparedLocked(m *topology.Map, waits func(ashlar.GroupID, int) bool) (all []health.Filled) {
 	for key, f := range r.mu.fills {
-		if !f.asked || f.backlog.openLocked() || int(key.Group) >= len(m.Groups) {
+		if !f.compared || f.backlog.openLocked() || int(key.Group) >= len(m.Groups) {
 			continue
 		}
 		g := &m.Groups[key.Group]
@@ -252,7 +209,7 @@ func (r *Roll) comparedLocked(m *topology.Map, waits func(ashlar.GroupID, int) b
 
 // Filled returns those of the compared positions that get nothing from their previous disk.
 // Where that disk is on this host and up, the mover reports the position instead.
-func (r *Roll) Filled(waits func(group ashlar.GroupID, position int) bool) (all []health.Filled) {
+func (r *Roll) Filled(waits func(group ashlar.GroupID, position int) bool) []health.Filled {
 	m := r.cfg.Maps()
 	if !m.Formed() {
 		return nil

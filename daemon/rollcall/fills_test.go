@@ -53,7 +53,7 @@ func (r *fillRig) move(position uint8, to topology.DiskNum) {
 func (r *fillRig) compare(hosts []int, missing ...wire.PieceID) {
 	r.t.Helper()
 	for _, i := range hosts {
-		r.rolls[i].refill(r.t.Context(), r.m.Load(), r.now)
+		r.rolls[i].compareFills(r.t.Context(), r.m.Load(), r.now)
 		r.drain(i)
 	}
 	want := map[wire.PieceID]int{}

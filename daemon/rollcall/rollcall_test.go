@@ -151,9 +151,9 @@ func (r *rig) at(t testing.TB, now time.Time) {
 		if r.away[i].Load() {
 			continue
 		}
-		roll.follow(m, now)
-		if roll.due(m, now) {
-			roll.pay(t.Context(), m, now)
+		roll.noteEvents(m, now)
+		if roll.pendingDue(m, now) {
+			roll.comparePending(t.Context(), m, now)
 		}
 	}
 }
@@ -247,6 +247,9 @@ func TestMissingPiecesAreReportedWithTheirOwner(t *testing.T) {
 // to another disk before anybody asked. What it never had is missing there, while the seat is
 // filled and also if that was quick; what it had is not.
 func TestPiecesOfSeatsThatMove(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	for name, filled := range map[string]bool{"being filled": false, "filled": true} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
@@ -308,6 +311,9 @@ func TestPiecesOfSeatsThatMove(t *testing.T) {
 // TestDeletedStripesStayDeleted leaves so few pieces that the stripe was deleted or is
 // lost: repair is told of each and decides. Others are deleted between the two looks.
 func TestDeletedStripesStayDeleted(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	r := newRig(t)
 	now := time.Now()
 	r.quiet(t, now)
@@ -407,7 +413,7 @@ func TestEverythingIsAskedForInAPeriod(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	for _, roll := range r.rolls {
-		wg.Go(func() { roll.full(ctx) })
+		wg.Go(func() { roll.runFallback(ctx) })
 	}
 	want := wire.PieceID{Stripe: id, Index: 3}
 	found := 0
@@ -432,15 +438,15 @@ func TestCutOffHostAsksFromThenOn(t *testing.T) {
 	r.rolls[0].cfg.Heard = func() time.Time { return heard }
 	id := r.put(t, 1, now.Add(10*time.Minute), 3)
 	for at := now; at.Before(cut); at = at.Add(5 * time.Minute) {
-		r.rolls[0].follow(r.m.Load(), at)
+		r.rolls[0].noteEvents(r.m.Load(), at)
 	}
 	heard = cut
 	r.restart(2)
-	r.rolls[0].follow(r.m.Load(), cut)
-	if due := r.rolls[0].due(r.m.Load(), cut.Add(time.Minute)); !due {
+	r.rolls[0].noteEvents(r.m.Load(), cut)
+	if due := r.rolls[0].pendingDue(r.m.Load(), cut.Add(time.Minute)); !due {
 		t.Fatal("nothing is due")
 	}
-	r.rolls[0].pay(t.Context(), r.m.Load(), cut.Add(time.Minute))
+	r.rolls[0].comparePending(t.Context(), r.m.Load(), cut.Add(time.Minute))
 	if got := r.take(); got[wire.PieceID{Stripe: id, Index: 3}] != 1 {
 		t.Errorf("what was lost in that hour was not found: %v", got)
 	}

@@ -157,7 +157,7 @@ func (d *disk) gaveUp(i int, err error) bool {
 	}
 	d.pos.Now.Unread++
 	d.pos.Hole = true
-	d.log.Warn("scrub: a segment could not be read", "segment", i, "tries", d.tries, "cause", err)
+	d.log.Warn("scrub: a segment could not be read", "segment", i, "tries", d.tries, "error", err)
 	return true
 }
 
@@ -252,7 +252,7 @@ func (d *disk) report(ctx context.Context, i int, offset int64, key segment.Key,
 	}
 	if d.pos.wait(key) {
 		d.log.Warn("scrub: a piece is not what was written", "segment", i, "offset", offset, "piece", key,
-			"owner known", owned, "cause", cause)
+			"owner known", owned, "error", cause)
 	}
 	if d.cfg.Report != nil {
 		d.cfg.Report(m)

@@ -140,7 +140,7 @@ func (d *disk) load() *position {
 		return p
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
-		d.log.Warn("scrub: the position is lost, so the pass restarts", "cause", err)
+		d.log.Warn("scrub: the position is lost, so the pass restarts", "error", err)
 	}
 	return &position{Version: positionVersion, Disk: d.disk.ID, Segments: segments, Since: now, Pass: now}
 }
@@ -193,7 +193,7 @@ func (d *disk) saveNowAndThen() {
 func (d *disk) save() {
 	d.saved = d.cfg.clock.now()
 	if err := writePosition(d.path(), d.pos); err != nil {
-		d.log.Warn("scrub: the position is not saved", "cause", err)
+		d.log.Warn("scrub: the position is not saved", "error", err)
 	}
 }
 
@@ -205,19 +205,5 @@ func writePosition(path string, p *position) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o750); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), "position-*")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(b)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		os.Remove(f.Name())
-	}
-	return err
+	return ashlar.WriteFile(path, b, 0o600)
 }

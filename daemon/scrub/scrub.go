@@ -232,11 +232,4 @@ type wall struct{}
 
 func (wall) now() time.Time { return time.Now() }
 
-func (wall) wait(ctx context.Context, t time.Time) {
-	timer := time.NewTimer(time.Until(t))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-}
+func (wall) wait(ctx context.Context, t time.Time) { _ = ashlar.Sleep(ctx, time.Until(t)) }

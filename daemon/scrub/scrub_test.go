@@ -218,7 +218,11 @@ func (r *rig) place(t *testing.T, s ashlar.Stripe, p int) int64 {
 	if err := r.logs[p].ReadAt(t.Context(), segment.Key{Stripe: s.ID, Piece: uint8(p)}, head, 0); err != nil {
 		t.Fatal(err)
 	}
-	off := bytes.LastIndex(r.devs[p].Medium(), head)
+	// The last match. Searching forwards is many times faster than bytes.LastIndex.
+	medium, off := r.devs[p].Medium(), -1
+	for i := bytes.Index(medium, head); i >= 0; i = bytes.Index(medium[off+1:], head) {
+		off += 1 + i
+	}
 	if off < 0 {
 		t.Fatal("the piece is not on the medium")
 	}
@@ -265,6 +269,10 @@ func (r *rig) sound(t *testing.T) {
 // TestFault10RotIsFoundAndRepaired spoils one piece of each stripe of an object
 // and m of each of another on the medium, scrubs, repairs, and scrubs again.
 func TestFault10RotIsFoundAndRepaired(t *testing.T) {
+	if testing.Short() {
+		t.Skip("computes for seconds")
+	}
+	t.Parallel()
 	for name, spoil := range map[string]func(d *simdev.Device, off int64){
 		"bit":    func(d *simdev.Device, off int64) { d.Rot(off+100_000, 1, false) },
 		"4KiB":   func(d *simdev.Device, off int64) { d.Rot(off+70_000, 4096, true) },
@@ -319,6 +327,9 @@ func TestFault10RotIsFoundAndRepaired(t *testing.T) {
 
 // TestFault11FlipOnTheWayIsNotRewritten: the medium is right.
 func TestFault11FlipOnTheWayIsNotRewritten(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	r := newRig(t)
 	r.write(t, 8)
 	d := r.begin(0)
@@ -336,6 +347,10 @@ func TestFault11FlipOnTheWayIsNotRewritten(t *testing.T) {
 
 // TestFault09LatentSectorErrorIsRepaired: a sector that cannot be read stays so.
 func TestFault09LatentSectorErrorIsRepaired(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
+	t.Parallel()
 	r := newRig(t)
 	r.write(t, 6)
 	r.stripes(func(s ashlar.Stripe, key string) {
@@ -359,6 +374,10 @@ func TestFault09LatentSectorErrorIsRepaired(t *testing.T) {
 
 // TestPassIsSpreadAndBounded looks at when segments are read.
 func TestPassIsSpreadAndBounded(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
+	t.Parallel()
 	r := newRig(t)
 	r.write(t, 8)
 	d := r.begin(0)
@@ -393,6 +412,9 @@ func TestPassIsSpreadAndBounded(t *testing.T) {
 
 // TestRestartGoesOn stops in the middle of a pass with a bad piece known.
 func TestRestartGoesOn(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	r := newRig(t)
 	r.write(t, 8)
 	r.stripes(func(s ashlar.Stripe, key string) {
@@ -479,6 +501,7 @@ func TestRemoveDoesNotWaitForAHungDisk(t *testing.T) {
 // TestWhatWasWrittenLastIsReadFirst damages a piece in a segment that the log names as
 // recent: it is reported within minutes, not when its turn comes.
 func TestWhatWasWrittenLastIsReadFirst(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.write(t, 6)
 	r.stripes(func(s ashlar.Stripe, key string) {

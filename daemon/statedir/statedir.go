@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ashlar"
+	"ashlar/daemon/internal/loop"
 	"ashlar/daemon/meta"
 	"ashlar/placement/health"
 )
@@ -74,14 +75,9 @@ func Reported(usage func() health.Volume) *Dir {
 func (d *Dir) Run(ctx context.Context) {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			if err := d.look(); err != nil {
-				d.log.Warn("the volume of the state directory cannot be looked at", "dir", d.path, "err", err)
-			}
+	for range loop.Receive(ctx, tick.C) {
+		if err := d.look(); err != nil {
+			d.log.Warn("the volume of the state directory cannot be looked at", "dir", d.path, "error", err)
 		}
 	}
 }

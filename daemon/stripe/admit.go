@@ -103,10 +103,7 @@ func (r *stream) wait() (err error) {
 			if canNarrow && time.Since(began) > stalledWait && c.streams.stalls.Load() != stalls {
 				end(errBehindSlow)
 			}
-			select {
-			case <-waiting.Done():
-			case <-time.After(reclaimAfter):
-			}
+			_ = ashlar.Sleep(waiting, reclaimAfter)
 		}
 	})
 	defer timer.Stop()

@@ -70,7 +70,7 @@ func (f *fetch) nearest() int {
 		at := f.c.find.Piece(f.m, f.u.stripe.ID, i)
 		switch {
 		case len(at.Live) == 0 || f.slow(at):
-		case at.Live[0].Host == f.c.cfg.Local:
+		case at.Live[0].Host == f.c.cfg.Local, f.c.local != nil && f.c.local(at.Live[0].Host):
 			return i
 		case first < 0:
 			first = i

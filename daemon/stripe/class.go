@@ -23,14 +23,21 @@ func (c *Coordinator) class(ctx context.Context, m *topology.Map, req wire.Write
 	return m, class
 }
 
+var errRetired = errors.New("the erasure code of the storage class has changed during the upload")
+
+// retired reports whether a stripe of an extent in that table has more pieces than positions.
+func retired(m *topology.Map, s ashlar.Stripe, table uint8) bool {
+	return !m.Fits(s) && s.ID.Table() == table
+}
+
 // placeable rejects a stripe that would have no id of its own, or no positions.
 func (u *upload) placeable(m *topology.Map, s ashlar.Stripe) error {
 	const op = "stripe: write"
 	switch {
 	case u.ext.Table != 0 && s.Offset/uint64(u.ext.StripeBytes) >= ashlar.TableStripesMax:
 		return ashlar.E(op, u.class.Name, ashlar.Invalid, fmt.Errorf("the body has more than %d stripes: upload it in parts", ashlar.TableStripesMax))
-	case !m.Fits(s) && s.ID.Table() == u.ext.Table:
-		return ashlar.E(op, u.class.Name, ashlar.Unavailable, errors.New("the erasure code of the storage class has changed during the upload"))
+	case retired(m, s, u.ext.Table):
+		return ashlar.E(op, u.class.Name, ashlar.Unavailable, errRetired)
 	}
 	return nil
 }

@@ -63,6 +63,9 @@ func (k *cluster) download(t *testing.T, data []byte, ext ashlar.Extent, pause t
 }
 
 func TestEachPieceIsReadOnce(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		k := installed(t, 512*ashlar.MiB)
 		for _, c := range []struct{ content, clients, reads int64 }{

@@ -41,10 +41,41 @@ func NewReader(maps func() *topology.Map, read func(context.Context, ashlar.Host
 	return &Reader{c: c, pool: pool}
 }
 
+// SharingMemory makes the reader also take long copies from hosts for which local holds: their
+// pieces arrive through shared memory, unlike a coordinator's stream. Call it before the first read.
+func (r *Reader) SharingMemory(local func(ashlar.HostID) bool) *Reader {
+	r.c.local = local
+	return r
+}
+
+// sharedCopyMin is the length from which shared memory saves more than a stream's buffers cost.
+const sharedCopyMin = 256 * ashlar.KiB
+
+// hasLocalCopy reports whether the request is a long part of one stripe with a copy on this server.
+func (r *Reader) hasLocalCopy(req wire.ReadRequest) bool {
+	if r.c.local == nil || req.Length < sharedCopyMin || len(req.Extents) != 1 {
+		return false
+	}
+	e, m := req.Extents[0], r.c.cfg.Maps()
+	if e.Bytes > uint64(min(e.SmallMax, e.StripeBytes)) || e.Bytes == 0 || !m.Formed() {
+		return false
+	}
+	s := e.Stripe(req.Bucket, req.Key, 0)
+	if s.Code.K != 1 || !possible(s.Code) {
+		return false
+	}
+	for i := range s.Code.Pieces() {
+		if at := r.c.find.Piece(m, s.ID, i); len(at.Live) > 0 && r.c.local(at.Live[0].Host) {
+			return true
+		}
+	}
+	return false
+}
+
 // ReadStripes is that of wire.Stripes. It is Busy, before any disk is read, if a coordinator
 // serves the request better or no memory is free.
 func (r *Reader) ReadStripes(ctx context.Context, req wire.ReadRequest) (io.ReadCloser, error) {
-	if !r.suits(req) {
+	if !r.suits(req) && !r.hasLocalCopy(req) {
 		return nil, errNotDirect
 	}
 	return r.c.ReadStripes(ctx, req)

@@ -11,6 +11,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/buffer"
 	"ashlar/daemon/client"
+	"ashlar/daemon/locate"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 )
@@ -21,6 +22,7 @@ type directGateway struct {
 	relayed atomic.Int64 // calls of ReadStripes
 	// reject, if set, may fail a call of ReadPiece.
 	reject func(wire.PieceRead) error
+	reader *Reader
 }
 
 type directHost struct {
@@ -54,6 +56,7 @@ func (k *cluster) direct(t *testing.T, memory, cache int64) *directGateway {
 		hosts.Direct(id, directHost{c: c, g: g})
 	}
 	r := NewReader(k.m.Load, hosts.ReadPiece, memory)
+	g.reader = r
 	t.Cleanup(func() {
 		synctest.Wait()
 		if m := r.c.cfg.Memory; m.Read.Used()+m.Rebuild.Used() != 0 {
@@ -161,6 +164,36 @@ func TestDirectReadsWithoutMemoryUseACoordinator(t *testing.T) {
 		if reads := k.pieceReads(); reads != 8 || small.relayed.Load() != 1 {
 			t.Errorf("little memory: %d disk reads, %d through a coordinator", reads, small.relayed.Load())
 		}
+	})
+}
+
+func TestLongCopiesOnThisServerAreReadDirectly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, data := newCluster(t, 12), randomBytes(2*sharedCopyMin, 5)
+		k.edit(func(m *topology.Map) { m.Settings.SmallMax = ashlar.MiB })
+		ext := k.write(t, "k", data)
+		k.settled(t, 3)
+		g, m := k.direct(t, 128*ashlar.MiB, 0), k.m.Load()
+		id := ext.Stripe(ashlar.BucketID{}, "k", 0).ID
+		own := locate.Piece(m, id, 2).Live[0]
+		var local, asked atomic.Value
+		g.reader.SharingMemory(func(id ashlar.HostID) bool { return id == local.Load() })
+		g.reject = func(r wire.PieceRead) error { asked.Store(locate.Piece(m, id, int(r.Index)).Live[0].Host); return nil }
+		want := func(name string, n int, reads, relayed int64) {
+			g.check(t, ext, data, 0, n)
+			synctest.Wait()
+			if got, through := k.pieceReads(), g.relayed.Swap(0); got != reads || through != relayed {
+				t.Errorf("%s: %d disk reads, %d through a coordinator", name, got, through)
+			}
+		}
+		want("no local host", len(data), 1, 1)
+		local.Store(own.Host)
+		want("a short range", sharedCopyMin-1, 1, 1)
+		if want("a local copy", len(data), 1, 0); asked.Load() != own.Host {
+			t.Errorf("host %v was asked, not %v", asked.Load(), own.Host)
+		}
+		g.reject = func(wire.PieceRead) error { return ashlar.E("test", "", ashlar.Corrupt, nil) }
+		want("failed reads", len(data), 1, 1)
 	})
 }
 

@@ -87,6 +87,9 @@ type stored struct {
 // other disk is recovered without its index, and all that was acknowledged is
 // read back.
 func TestAcknowledgedSurvivesDeathAndPowerCuts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	r := newRig(t, 6)
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)

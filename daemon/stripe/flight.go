@@ -5,10 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"ashlar"
 	"ashlar/daemon/wire"
+	"ashlar/ec"
 	"ashlar/placement/topology"
 )
 
@@ -26,6 +29,9 @@ type flight struct {
 	rec     *wire.Recorder
 
 	noHandoff bool
+	direct    *directUpload // nil on a host
+	// published is a copy of courses for a direct upload, from before the quorum is told or later.
+	published atomic.Pointer[[]course]
 
 	quorum chan error // one value: nil once enough pieces are durable, or why they never will be
 	done   chan struct{}
@@ -77,7 +83,7 @@ func (c *Coordinator) launch(m *topology.Map, s ashlar.Stripe, owner ashlar.Owne
 	f := &flight{
 		c: c, m: m, stripe: s, owner: owner, written: time.Now(), need: cmp.Or(u.need, u.req.Ack.Pieces(s.Code)), rec: u.rec, p: p,
 		quorum: make(chan error, 1), done: make(chan struct{}), ctx: ctx, cancel: cancel,
-		courses: make([]course, len(p.bufs)), landings: make(chan landing, len(p.bufs)), noHandoff: u.req.NoHandoff,
+		courses: make([]course, len(p.bufs)), landings: make(chan landing, len(p.bufs)), noHandoff: u.req.NoHandoff, direct: u.direct,
 	}
 	for i, b := range p.bufs {
 		b.Retain()
@@ -87,7 +93,7 @@ func (c *Coordinator) launch(m *topology.Map, s ashlar.Stripe, owner ashlar.Owne
 		defer stop()
 		defer close(f.done)
 		f.run()
-		if f.count(atHome) < len(f.courses) && u.stands() {
+		if f.direct == nil && f.count(atHome) < len(f.courses) && u.stands() {
 			f.report()
 		}
 	})
@@ -114,6 +120,9 @@ func (f *flight) run() {
 	var late <-chan time.Time
 	for {
 		f.standIn()
+		if f.direct != nil {
+			f.published.Store(new(slices.Clone(f.courses)))
+		}
 		f.tell()
 		if f.calls == 0 {
 			break
@@ -148,7 +157,7 @@ func (f *flight) send(i int, on topology.DiskNum, handoff bool, at func(*topolog
 	p.on, p.late, p.calls = on, false, p.calls+1
 	buf := f.p.bufs[i].Retain()
 	go func() { // ends with its call, which has the flight's deadline
-		err := f.c.put(f.ctx, f.m, piece, at, f.rec)
+		err := f.put(f.m, piece, at, handoff)
 		buf.Release()
 		f.landings <- landing{i, handoff, err}
 	}()
@@ -244,36 +253,47 @@ func (f *flight) report() {
 
 // put stores one piece on the disk that at names. It tries once more under a newer map
 // if the first proves stale, and under the same if the bytes changed on the way.
-func (c *Coordinator) put(ctx context.Context, m *topology.Map, p *wire.Piece, at func(*topology.Map) topology.Seat, rec *wire.Recorder) error {
+func (f *flight) put(m *topology.Map, p *wire.Piece, at func(*topology.Map) topology.Seat, handoff bool) error {
 	for again := false; ; again = true {
-		err := c.putOnce(ctx, m, p, at(m), rec)
+		err := f.putOnce(m, p, at(m), handoff)
 		switch {
 		case again || !ashlar.Is(err, ashlar.Stale) && !ashlar.Is(err, ashlar.Corrupt):
 			return err
 		case ashlar.Is(err, ashlar.Corrupt):
 			continue
 		}
-		if m = c.newer(ctx, m.Epoch); m == nil {
+		if m = f.c.newer(f.ctx, m.Epoch); m == nil {
 			return err
 		}
 	}
 }
 
-func (c *Coordinator) putOnce(ctx context.Context, m *topology.Map, p *wire.Piece, at topology.Seat, rec *wire.Recorder) error {
-	tell := rec.Begin(wire.Step{Kind: wire.StepWrite, Host: at.Host, Disk: at.Disk})
+func (f *flight) putOnce(m *topology.Map, p *wire.Piece, at topology.Seat, handoff bool) (err error) {
+	tell := f.rec.Begin(wire.Step{Kind: wire.StepWrite, Host: at.Host, Disk: at.Disk})
 	p.Disk, p.Epoch = at.Disk, m.Epoch
-	err := c.putAt(ctx, at, p)
-	if context.Cause(ctx) == errAborted {
+	switch {
+	case !at.Live:
+		err = ashlar.E("stripe: put", at.Disk.String(), ashlar.Unavailable, errNotUp)
+	case f.direct != nil:
+		err = f.direct.create(f.ctx, at, p, handoff)
+	default:
+		if f.p.unsummed[p.Index] && !f.c.inProcess(at) {
+			p.Sum = ec.Sum(0, p.Data)
+		}
+		err = f.c.putAt(f.ctx, at, p)
+	}
+	if context.Cause(f.ctx) == errAborted {
 		tell.Forget()
 	}
 	tell.End(err)
 	return err
 }
 
+func (c *Coordinator) inProcess(at topology.Seat) bool {
+	return c.cfg.LocalInProcess && at.Host == c.cfg.Local
+}
+
 func (c *Coordinator) putAt(ctx context.Context, at topology.Seat, p *wire.Piece) error {
-	if !at.Live {
-		return ashlar.E("stripe: put", at.Disk.String(), ashlar.Unavailable, errNotUp)
-	}
 	host, err := c.cfg.Dial(at.Host)
 	if err != nil {
 		return ashlar.E("stripe: put", "host="+at.Host.String(), ashlar.Unavailable, err)

@@ -143,10 +143,10 @@ type slowness struct {
 }
 
 type slow struct {
-	inRow int
-	until time.Time
-	pause time.Duration
-	late  fading
+	inRow   int
+	until   time.Time
+	avoided int // times in a row
+	late    fading
 }
 
 // fading is a count in which what is older counts less.
@@ -185,8 +185,8 @@ func (s *slowness) late(disk ashlar.DiskID) {
 	now := s.now()
 	all, own := s.all.add(1, now), d.late.add(1, now)
 	if d.inRow++; d.inRow >= avoidAfter || own >= oftenLate && own > all/3 {
-		d.pause = min(max(2*d.pause, avoidMin), avoidMax)
-		d.until = now.Add(d.pause)
+		d.until = now.Add(ashlar.Backoff{Min: avoidMin, Max: avoidMax}.Pause(d.avoided))
+		d.avoided++
 	}
 }
 
@@ -210,6 +210,6 @@ func (s *slowness) seen(disk ashlar.DiskID, ok, expired bool) {
 	case own < 0.25:
 		delete(s.by, disk)
 	case own < oftenLate/2:
-		d.pause = 0
+		d.avoided = 0
 	}
 }

@@ -165,6 +165,31 @@ func (r *stream) Read(p []byte) (int, error) {
 	return n, nil
 }
 
+// Lend implements wire.Lender. It lends the cells that follow each other in memory.
+func (r *stream) Lend(p []byte, use func([]byte)) (int, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.idle.Store(0)
+	defer r.handed()
+	if err := r.advance(); err != nil || len(p) == 0 {
+		return 0, err
+	}
+	var run ec.Span
+	for s := range r.now.layout.Spans(r.now.off+r.done, min(len(p), r.now.n-r.done)) {
+		if run.Bytes == 0 {
+			run = s
+		} else if s.Piece == run.Piece {
+			run.Bytes += s.Bytes
+		} else {
+			break
+		}
+	}
+	use(r.now.bytes(run))
+	r.done += run.Bytes
+	r.left -= uint64(run.Bytes)
+	return run.Bytes, nil
+}
+
 // WriteTo hands the remaining bytes to w, cell by cell, from where they were
 // read to.
 func (r *stream) WriteTo(w io.Writer) (int64, error) {

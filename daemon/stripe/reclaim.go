@@ -167,9 +167,6 @@ func (c *Coordinator) hurry(ctx context.Context) {
 			}
 		}
 		c.uploads.mu.Unlock()
-		select {
-		case <-ctx.Done():
-		case <-time.After(reclaimAfter):
-		}
+		_ = ashlar.Sleep(ctx, reclaimAfter)
 	}
 }

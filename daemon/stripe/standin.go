@@ -122,15 +122,23 @@ func order(s ashlar.StripeID, d ashlar.DiskID) uint64 {
 	return xxhash.Sum64(b[:])
 }
 
+// deleteFailed deletes a stripe of a failed upload. What cannot be deleted now is an orphan: its
+// owner record names the upload, which no object refers to.
+func (c *Coordinator) deleteFailed(s ashlar.Stripe, strays []stray, call *deletion) {
+	if err := errors.Join(c.deleteStripe(c.ctx, s, call), c.deleteStrays(c.ctx, s.ID, strays, call)); err != nil {
+		c.cfg.Log.Warn("stripe: pieces of a failed upload are left over", "stripe", s.ID, "error", err)
+	}
+}
+
 // deleteStrays takes back what a failed upload has left on stand-ins.
-func (c *Coordinator) deleteStrays(ctx context.Context, f *flight, call *deletion) error {
+func (c *Coordinator) deleteStrays(ctx context.Context, id ashlar.StripeID, strays []stray, call *deletion) error {
 	m, err := c.formed("stripe: delete")
 	if err != nil {
 		return err
 	}
-	for _, s := range f.strays {
+	for _, s := range strays {
 		ctx, cancel := context.WithTimeout(ctx, c.cfg.DeleteTimeout)
-		err = errors.Join(err, c.deleteAt(ctx, m, s.at, wire.PieceID{Stripe: f.stripe.ID, Index: s.index}, call))
+		err = errors.Join(err, c.deleteAt(ctx, m, s.at, wire.PieceID{Stripe: id, Index: s.index}, call))
 		cancel()
 	}
 	return err

@@ -184,3 +184,15 @@ func TestEmptiedDisksTakeNoHandoffs(t *testing.T) {
 		t.Errorf("disk %d is still in use, but the handoff is %d, %t", last, n, ok)
 	}
 }
+
+// Only host 1 is in the process, and its disk is full. The handoff disk verifies the sum.
+func TestALocalPieceIsSummedWhenItLeavesTheProcess(t *testing.T) {
+	k := newCluster(t, 13, func(_ *topology.Settings, c *Config) { c.LocalInProcess = true })
+	k.edit(func(m *topology.Map) { m.Groups[0].Disks = m.Groups[0].Disks[:12] })
+	k.disks[0].set(fault{full: true})
+	data := randomBytes(200_000, 1)
+	req := wire.WriteRequest{Key: "k", Bytes: int64(len(data)), Ack: wire.AckAll}
+	if _, err := k.c.WriteStripes(t.Context(), req, bytes.NewReader(data)); err != nil || k.stored() != 12 {
+		t.Errorf("%d pieces are stored: %v", k.stored(), err)
+	}
+}

@@ -16,6 +16,8 @@
 //	body ──► rows ──► parity, sums ──► k+m pieces ──► W durable ──► next
 //	                                        └── the rest ──► Missed
 //
+// A gateway runs the same code for large bodies (writer.go, create.go).
+//
 // Reading. A range is read window by window, normally one for each stripe. It asks the data
 // pieces that hold it, once each; a piece that fails, or is later than most reads are,
 // is rebuilt from the same columns of k others. Every byte that leaves was
@@ -123,6 +125,8 @@ type Config struct {
 	Maps func() *topology.Map
 	// Dial returns the disks of a host. It must not block.
 	Dial func(ashlar.HostID) (wire.Pieces, error)
+	// LocalInProcess says that Local's pieces cross no network, so that they need no Sum.
+	LocalInProcess bool
 	// Missed is told of every piece that an acknowledged stripe lacks, and may
 	// be told of one more than once. It must not block for long. Nil drops them.
 	Missed func(Missed)
@@ -159,10 +163,14 @@ type Coordinator struct {
 	cache *cache
 	// direct replaces Config.Dial in a Reader.
 	direct readPieceFunc
+	// local, if set, reports whether a host is on the server of a Reader.
+	local func(ashlar.HostID) bool
 
 	streams streams
 	uploads uploads
 	batches batches
+	// creating counts the pieces of gateways that are being stored.
+	creating atomic.Int64
 	// journalLate is when a piece of the journal last took too long.
 	journalLate atomic.Pointer[time.Time]
 

@@ -57,7 +57,9 @@ func (k *cluster) read(key string, off, n int, extents ...ashlar.Extent) ([]byte
 		return nil, err
 	}
 	defer r.Close()
-	return io.ReadAll(r)
+	got := bytes.NewBuffer(make([]byte, 0, max(n, 0)+bytes.MinRead))
+	_, err = got.ReadFrom(r)
+	return got.Bytes(), err
 }
 
 func (k *cluster) mustRead(t testing.TB, key string, data []byte, off, n int, extents ...ashlar.Extent) {
@@ -410,6 +412,9 @@ func TestDeleteNeedsEveryDisk(t *testing.T) {
 // TestManyUploadsShareOneBudget runs more uploads than the budget holds
 // stripes, copies from and to the same coordinator among them.
 func TestManyUploadsShareOneBudget(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	k := newCluster(t, 12, func(_ *topology.Settings, c *Config) {
 		c.Memory = NewMemory(buffer.NewPool(), 16*ashlar.MiB) // one stripe is 6 MiB
 	})

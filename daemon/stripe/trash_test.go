@@ -27,6 +27,9 @@ func (slowReferee) Refers(_ context.Context, _ ashlar.BucketID, _ string, extent
 // TestTrashOfLargeObjectsSharesFlushes lets the trash worker free 1,000 objects from four shards
 // and twelve hard disks. Each has the two 8+4 stripes of an object of 32 MB, but shorter ones.
 func TestTrashOfLargeObjectsSharesFlushes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		const objects, stripes = 1000, 2
 		r, code := newRig(t, 12), ashlar.Code{K: 8, M: 4}

@@ -26,14 +26,16 @@ var (
 
 // WriteStripes stores the body; see wire.Stripes.
 func (c *Coordinator) WriteStripes(ctx context.Context, req wire.WriteRequest, body io.Reader) (ashlar.Extent, error) {
-	const op = "stripe: write"
-	ctx, cancel := context.WithTimeoutCause(ctx, UploadMax, errTooLong)
-	defer cancel()
-	m, err := c.formed(op)
+	m, err := c.formed("stripe: write")
 	if err != nil {
 		return ashlar.Extent{}, err
 	}
 	m, class := c.class(ctx, m, req)
+	return c.newUpload(ctx, m, class, req, body).run(ctx)
+}
+
+// newUpload decides how a body is cut and coded.
+func (c *Coordinator) newUpload(ctx context.Context, m *topology.Map, class topology.Class, req wire.WriteRequest, body io.Reader) *upload {
 	u := &upload{
 		class:   class,
 		c:       c,
@@ -60,15 +62,25 @@ func (c *Coordinator) WriteStripes(ctx context.Context, req wire.WriteRequest, b
 	}
 	u.body = &source{r: body, got: &u.receiving.bytes}
 	u.interrupt, _ = body.(wire.Interrupter)
-	c.uploads.add(u)
 	if req.Bytes >= 0 {
 		u.ext.Bytes = uint64(req.Bytes)
 		u.ext.Table = class.TableFor(u.ext)
+	}
+	return u
+}
+
+// run stores the body.
+func (u *upload) run(ctx context.Context) (_ ashlar.Extent, err error) {
+	const op = "stripe: write"
+	ctx, cancel := context.WithTimeoutCause(ctx, UploadMax, errTooLong)
+	defer cancel()
+	u.c.uploads.add(u)
+	if u.req.Bytes >= 0 {
 		err = u.known(ctx)
 	} else {
 		err = u.unknown(ctx)
 	}
-	if c.uploads.remove(u) && err != nil {
+	if u.c.uploads.remove(u) && err != nil {
 		err = errCrawls
 	}
 	if err == nil {
@@ -76,6 +88,9 @@ func (c *Coordinator) WriteStripes(ctx context.Context, req wire.WriteRequest, b
 	}
 	if err == nil {
 		err = u.stillPlaceable()
+	}
+	if err == nil && u.direct != nil {
+		err = u.direct.stored(ctx, u.flights)
 	}
 	if err == nil && ctx.Err() != nil { // whoever counts on UploadMax may be at work already
 		err = ashlar.E(op, fmt.Sprintf("write=%x", uint64(u.ext.Write)), ashlar.Unavailable, context.Cause(ctx))
@@ -99,6 +114,8 @@ type upload struct {
 	ext   ashlar.Extent
 	body  *source
 	need  int // durable pieces of each stripe; 0: as req says
+
+	direct *directUpload // nil on a host
 
 	memory    *buffer.Share
 	interrupt wire.Interrupter // of the body; nil if it has none
@@ -261,6 +278,9 @@ func (u *upload) send(ctx context.Context, s ashlar.Stripe, from *source, lease 
 		return err
 	}
 	defer p.release()
+	for i := 0; i < len(p.views) && s.Code.K > 1; i++ {
+		p.unsummed[i] = u.c.inProcess(m.Seat(s.ID, i))
+	}
 	err = p.read(from)
 	u.receiving.end()
 	if err != nil {
@@ -309,17 +329,17 @@ func (u *upload) finish(kept bool) {
 		for _, f := range u.flights {
 			<-f.done
 		}
+		if u.direct != nil {
+			u.direct.abort(u.flights)
+			return
+		}
 		var call deletion
 		for _, f := range u.flights {
-			// What cannot be deleted now is an orphan: its owner record names the
-			// upload, which no object refers to.
-			if err := errors.Join(u.c.deleteStripe(u.c.ctx, f.stripe, &call), u.c.deleteStrays(u.c.ctx, f, &call)); err != nil {
-				u.c.cfg.Log.Warn("stripe: pieces of a failed upload are left over", "stripe", f.stripe.ID, "err", err)
-			}
+			u.c.deleteFailed(f.stripe, f.strays, &call)
 		}
 	})
 	if !started {
-		u.c.cfg.Log.Warn("stripe: pieces of a failed upload are left over", "write", u.ext.Write, "err", errClosing)
+		u.c.cfg.Log.Warn("stripe: pieces of a failed upload are left over", "write", u.ext.Write, "error", errClosing)
 	}
 }
 
@@ -345,6 +365,8 @@ type pieces struct {
 	bufs   []*buffer.Buf // one for each piece; the same one for all copies
 	views  [][]byte      // the pieces' bytes: data, then parity
 	sums   []uint32      // CRC-32C of each view
+	// unsummed are the pieces whose position is in this process: nobody would verify their sums.
+	unsummed [ashlar.PiecesMax]bool
 }
 
 func newPieces(s ashlar.Stripe, lease *buffer.Lease) (*pieces, error) {
@@ -416,7 +438,9 @@ func (p *pieces) encode(lo, hi int) error {
 		return err
 	}
 	for i, v := range p.views {
-		p.sums[i] = ec.Sum(p.sums[i], v[lo:hi])
+		if !p.unsummed[i] {
+			p.sums[i] = ec.Sum(p.sums[i], v[lo:hi])
+		}
 	}
 	return nil
 }

@@ -50,6 +50,9 @@ const (
 
 	callPurge  = "delete-pieces"
 	callDirect = "read-piece"
+	callCreate = "create-piece"
+	callReport = "report-upload"
+	callPipe   = "pipe"
 )
 
 // Bounds of what is sent and accepted.

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"ashlar"
-	secure "ashlar/placement/wire"
 )
 
 // Bounds of a connection pool to one host. Each connection keeps two buffers.
@@ -40,20 +39,18 @@ type BytesConn interface {
 func DialBytes(addr string) BytesConn { return DialPeer(addr, Peer{}) }
 
 // DialPeer is DialBytes to a host of which more is known.
-func DialPeer(addr string, peer Peer) BytesConn {
+func DialPeer(addr string, peer Peer) BytesConn { return dialPeer(addr, peer) }
+
+func dialPeer(addr string, peer Peer) *bytesConn {
 	calls, streams := newTransport(connsMax, peer), newTransport(streamsMax, peer)
-	return &bytesConn{addr: addr, peer: peer, calls: calls, streams: streams, shortCalls: newInline(calls), shortStreams: newInline(streams)}
+	return &bytesConn{addr: addr, peer: peer, calls: calls, streams: streams, shortCalls: newInline(calls), shortStreams: newInline(streams), longCalls: newInline(calls)}
 }
 
 func newTransport(connections int, peer Peer) *http.Transport {
-	dialer := &net.Dialer{Timeout: dialMax, KeepAlive: keepAliveEach}
 	return &http.Transport{
-		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
-			conn, err := dialer.DialContext(ctx, network, addr)
+		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
+			conn, err := peer.connect(ctx, addr)
 			if err != nil {
-				return nil, err
-			}
-			if conn, err = peer.Identity.Client(ctx, conn, addr, secure.RoleStorage); err != nil {
 				return nil, err
 			}
 			return bulkConn{conn}, nil
@@ -103,8 +100,10 @@ type bytesConn struct {
 	addr           string
 	peer           Peer
 	calls, streams *http.Transport
-	// These send the requests of up to connBufBytes.
+	// These send the requests of up to connBufBytes, and shortStreams also reads of many extents.
 	shortCalls, shortStreams *inline
+	longCalls                *inline     // sends the other lent bodies
+	pipes                    *pipeDialer // nil: none is opened
 }
 
 // Close drops the idle connections; calls under way go on.
@@ -113,43 +112,11 @@ func (b *bytesConn) Close() error {
 	b.streams.CloseIdleConnections()
 	b.shortCalls.closeIdle(0)
 	b.shortStreams.closeIdle(0)
+	b.longCalls.closeIdle(0)
+	if b.pipes != nil {
+		b.pipes.stop()
+	}
 	return nil
-}
-
-// lent is a payload that the transport may read only until the call returns:
-// a cancelled request can leave the transport's writer running a little longer.
-type lent struct {
-	mu   sync.Mutex
-	head []byte
-	data []byte
-	err  error
-}
-
-func (l *lent) Read(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.err != nil {
-		return 0, l.err
-	}
-	n := copy(p, l.head) // at the end the transport looks once more, for io.EOF
-	l.head = l.head[n:]
-	m := copy(p[n:], l.data)
-	l.data = l.data[m:]
-	if n+m == 0 && len(p) > 0 {
-		return 0, io.EOF
-	}
-	return n + m, nil
-}
-
-func (l *lent) Close() error { return nil }
-
-// takeBack ends the loan.
-func (l *lent) takeBack() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if len(l.head)+len(l.data) > 0 {
-		l.err, l.data = errOver, nil
-	}
 }
 
 // call sends a request with a payload and returns the answer, whose body the
@@ -159,9 +126,7 @@ func (b *bytesConn) call(ctx context.Context, name string, m message, payload []
 	if len(head)+len(payload) <= connBufBytes {
 		return b.send(ctx, name, inMemory(append(head, payload...)), int64(len(head)+len(payload)))
 	}
-	body := &lent{head: head, data: payload}
-	defer body.takeBack()
-	return b.send(ctx, name, body, int64(len(head)+len(payload)))
+	return b.send(ctx, name, &lent{head: head, data: payload}, int64(len(head)+len(payload)))
 }
 
 // inMemory is a body that the transport sends in one write with the header. It keeps b.
@@ -189,15 +154,17 @@ func (b *bytesConn) send(ctx context.Context, name string, body io.ReadCloser, l
 	for i := 0; i+1 < len(header); i += 2 {
 		req.Header.Set(header[i], header[i+1])
 	}
-	transport, short := http.RoundTripper(b.calls), b.shortCalls
+	transport, short, long := http.RoundTripper(b.calls), b.shortCalls, b.longCalls
 	var rec *Recorder
 	if name == callRead || name == callWrite {
-		transport, short = b.streams, b.shortStreams
+		transport, short, long = b.streams, b.shortStreams, b.shortStreams
 		if rec = RecorderOf(ctx); rec != nil {
 			req.Header.Set(traceHeader, rec.id)
 		}
 	}
-	if length >= 0 && length <= connBufBytes {
+	if _, isLent := body.(*lent); isLent {
+		transport = long
+	} else if length >= 0 && length <= connBufBytes {
 		transport = short
 	}
 	started := time.Now()
@@ -245,13 +212,19 @@ func withDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 // PutPiece implements Pieces.
 func (b *bytesConn) PutPiece(ctx context.Context, p *Piece) error {
 	n := uint32(len(p.Data))
-	_, err := b.simple(ctx, callPut, func(c *codec) { c.piece(p); integer(c, &n) }, p.Data, 0)
+	m := func(c *codec) { c.piece(p); integer(c, &n) }
+	result, err := b.piped(ctx, packetPutPiece, uint64(n), func(c *codec) { m(c); c.raw(p.Data) })
+	if result != nil {
+		result.release()
+	} else if err == nil {
+		_, err = b.simple(ctx, callPut, m, p.Data, 0)
+	}
 	return err
 }
 
 // GetPiece implements Pieces.
 func (b *bytesConn) GetPiece(ctx context.Context, r PieceRange, dst []byte) error {
-	return b.fetch(ctx, callGet, func(c *codec) { c.pieceRange(&r) }, dst)
+	return b.fetchAnyWay(ctx, packetGetPiece, func(c *codec) { c.pieceRange(&r) }, dst)
 }
 
 // fetch does a call whose response is bytes of a piece.
@@ -266,6 +239,13 @@ func (b *bytesConn) fetch(ctx context.Context, name string, m message, dst []byt
 		return err
 	}
 	defer resp.Body.Close()
+	if resp.Header.Get(windowHeader) != "" {
+		if err = copyFromWindow(resp, dst); err != nil {
+			err = ashlar.E(op, "host="+b.addr, ashlar.Unavailable, err)
+		}
+		b.peer.seenCall(ctx, time.Since(started), int64(len(dst)), err)
+		return err
+	}
 	sum, err := strconv.ParseUint(resp.Header.Get(sumHeader), 16, 32)
 	if err != nil || resp.ContentLength != int64(len(dst)) {
 		return ashlar.E(op, "host="+b.addr, ashlar.Internal, fmt.Errorf("a response of %d bytes, not %d", resp.ContentLength, len(dst)))
@@ -324,6 +304,12 @@ func (b *bytesConn) WriteStripes(ctx context.Context, req WriteRequest, body io.
 	const op = "wire: " + callWrite
 	ctx, tick, stop := b.peer.watch(ctx)
 	defer stop()
+	if req.Bytes >= 0 && b.pipes.pipe(uint64(req.Bytes)) != nil {
+		ext, again, err := b.writeBrief(ctx, req, body)
+		if body = again; body == nil {
+			return ext, err
+		}
+	}
 	head := encode(func(c *codec) { d := left(ctx); c.timeout(&d); c.writeRequest(&req) }, 0)
 	framed := newFramedBody(body, req.Bytes, tick)
 	guard := &guarded{r: framed}
@@ -408,7 +394,16 @@ func (g *guarded) takeBack() {
 // ReadStripes implements Stripes.
 func (b *bytesConn) ReadStripes(ctx context.Context, req ReadRequest) (io.ReadCloser, error) {
 	ctx, tick, stop := b.peer.watch(ctx)
-	resp, err := b.call(ctx, callRead, func(c *codec) { c.readRequest(&req) }, nil)
+	m := func(c *codec) { c.readRequest(&req) }
+	result, err := b.pipedRead(ctx, packetReadStripes, req.Length, m)
+	if result != nil {
+		stop()
+		return newResultReader(result), nil
+	}
+	var resp *http.Response
+	if err == nil {
+		resp, err = b.call(ctx, callRead, m, nil)
+	}
 	if err != nil {
 		stop()
 		return nil, err

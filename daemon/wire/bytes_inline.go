@@ -11,11 +11,14 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	secure "ashlar/placement/wire"
 )
 
 // inline sends short requests and reads their responses in the caller's goroutine. An
 // http.Transport hands each exchange to two other goroutines, which costs more than a small
 // piece does. A short request fits the socket's buffer, so nothing has to be read while it is written.
+// It also sends lent bodies, which a host reads to their end before it responds.
 type inline struct {
 	like  *http.Transport // says how to dial
 	slots chan struct{}   // one token for each exchange under way
@@ -29,6 +32,36 @@ type inlineConn struct {
 	net.Conn
 	in    *bufio.Reader
 	since time.Time // when it became idle
+
+	local      *secure.LocalConn // nil through the network
+	windowUsed bool
+}
+
+func newInlineConn(conn net.Conn) *inlineConn {
+	c := &inlineConn{Conn: conn, in: bufio.NewReaderSize(conn, connBufBytes)}
+	if bulk, ok := conn.(bulkConn); ok {
+		c.local, _ = bulk.Conn.(*secure.LocalConn)
+	}
+	return c
+}
+
+// lent is a long body that inline writes from the caller's memory, without a copy. It is not read.
+type lent struct {
+	io.ReadCloser
+	head, data []byte
+}
+
+// writeRequest writes all of a request but the data of a lent body, which it returns.
+func writeRequest(out *bytes.Buffer, req *http.Request) (rest []byte, err error) {
+	body, ok := req.Body.(*lent)
+	if !ok {
+		return nil, req.Write(out)
+	}
+	fmt.Fprintf(out, "POST %s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n", req.URL.Path, req.Host, req.ContentLength)
+	err = req.Header.Write(out)
+	out.WriteString("\r\n")
+	out.Write(body.head)
+	return body.data, err
 }
 
 func newInline(like *http.Transport) *inline {
@@ -41,7 +74,8 @@ func (t *inline) RoundTrip(req *http.Request) (*http.Response, error) {
 	out := briefs.Get().(*bytes.Buffer)
 	defer briefs.Put(out)
 	out.Reset()
-	if err := req.Write(out); err != nil {
+	rest, err := writeRequest(out, req)
+	if err != nil {
 		return nil, err
 	}
 	select {
@@ -49,7 +83,7 @@ func (t *inline) RoundTrip(req *http.Request) (*http.Response, error) {
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	resp, err := t.send(req, out.Bytes())
+	resp, err := t.send(req, out.Bytes(), rest)
 	if err != nil {
 		<-t.slots
 		return nil, causeOf(ctx, err)
@@ -66,13 +100,13 @@ func causeOf(ctx context.Context, err error) error {
 
 // send repeats the request on a new connection if an idle one turns out to be dead: nobody
 // watches those, and every call is safe to repeat.
-func (t *inline) send(req *http.Request, text []byte) (*http.Response, error) {
+func (t *inline) send(req *http.Request, text, rest []byte) (*http.Response, error) {
 	ctx := req.Context()
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	if c := t.take(); c != nil {
-		resp, began, err := t.exchange(c, req, text)
+		resp, began, err := t.exchange(c, req, text, rest)
 		if began || ctx.Err() != nil {
 			return resp, err
 		}
@@ -82,15 +116,19 @@ func (t *inline) send(req *http.Request, text []byte) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	resp, _, err := t.exchange(&inlineConn{Conn: conn, in: bufio.NewReaderSize(conn, connBufBytes)}, req, text)
+	resp, _, err := t.exchange(newInlineConn(conn), req, text, rest)
 	return resp, err
 }
 
 // exchange owns the connection. It reports whether a response began.
-func (t *inline) exchange(c *inlineConn, req *http.Request, text []byte) (resp *http.Response, began bool, err error) {
+func (t *inline) exchange(c *inlineConn, req *http.Request, text, rest []byte) (resp *http.Response, began bool, err error) {
 	ctx := req.Context()
 	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) }) // a closed connection needs none
+	var unsent error                                                              // a host that rejects a call responds and hangs up without reading the rest
 	if _, err = c.Write(text); err == nil {
+		if len(rest) > 0 {
+			_, unsent = c.Write(rest)
+		}
 		_, err = c.in.Peek(1)
 	}
 	if began = err == nil; began {
@@ -101,7 +139,7 @@ func (t *inline) exchange(c *inlineConn, req *http.Request, text []byte) (resp *
 		c.Close()
 		return nil, began, fmt.Errorf("no response: %w", err)
 	}
-	body := &inlineBody{t: t, ctx: ctx, conn: c, r: resp.Body, stop: stop, keep: !resp.Close}
+	body := &inlineBody{t: t, ctx: ctx, conn: c, r: resp.Body, stop: stop, keep: !resp.Close && unsent == nil}
 	if resp.Body == http.NoBody {
 		body.end(io.EOF)
 	}
@@ -109,12 +147,19 @@ func (t *inline) exchange(c *inlineConn, req *http.Request, text []byte) (resp *
 	return resp, true, nil
 }
 
+// take prefers a connection whose window has memory, because the host has only so much for them.
 func (t *inline) take() *inlineConn {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	last := len(t.idle) - 1
 	if last < 0 {
 		return nil
+	}
+	for i := last; i >= 0 && t.idle[i].local != nil; i-- {
+		if t.idle[i].windowUsed {
+			last = i
+			break
+		}
 	}
 	c := t.idle[last]
 	t.idle = slices.Delete(t.idle, last, last+1)

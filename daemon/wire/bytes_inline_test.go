@@ -76,3 +76,20 @@ func BenchmarkGetSmallPiece(b *testing.B) {
 		}
 	}
 }
+
+// A client sets the pace of a download, so it must not hold a connection that pieces wait for.
+func TestReadOfManyPartsUsesTheConnectionsOfStreams(t *testing.T) {
+	r := &recorder{body: randomBytes(ashlar.MiB, 1)}
+	c := serve(t, r).(*bytesConn)
+	body, err := c.ReadStripes(t.Context(), ReadRequest{Extents: make([]ashlar.Extent, 10_000), Length: ashlar.MiB})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer body.Close()
+	if calls, streams := len(c.longCalls.slots), len(c.shortStreams.slots); calls != 0 || streams != 1 {
+		t.Errorf("it holds %d connections of calls and %d of streams", calls, streams)
+	}
+	if got, err := io.ReadAll(body); err != nil || !bytes.Equal(got, r.body) {
+		t.Errorf("wrong bytes, or %v", err)
+	}
+}

@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ashlar"
@@ -28,8 +29,13 @@ type BytesConfig struct {
 	// Memory holds pieces between the network and the disks. Its holders wait
 	// for disks and for the peer, both within deadlines.
 	Memory *buffer.Share
+	// Relays holds the pieces that are passed on to another host, where they wait for its Memory.
+	// Nil means Memory.
+	Relays *buffer.Share
 	// Log receives what the HTTP server has to say. Nil discards it.
 	Log *slog.Logger
+	// Pipes serves the connections that carry many short calls at once. Nil rejects them.
+	Pipes *PipeServer
 }
 
 // NewBytesServer returns an HTTP server for the calls of Pieces and Stripes.
@@ -39,7 +45,7 @@ func NewBytesServer(cfg BytesConfig) *http.Server {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	return &http.Server{
-		Handler:           &bytesHandler{cfg},
+		Handler:           &bytesHandler{cfg: cfg},
 		ConnContext:       secure.ConnContext,
 		ReadHeaderTimeout: headMax,
 		IdleTimeout:       idleMax + 10*time.Second, // the client gives up first
@@ -48,7 +54,10 @@ func NewBytesServer(cfg BytesConfig) *http.Server {
 	}
 }
 
-type bytesHandler struct{ cfg BytesConfig }
+type bytesHandler struct {
+	cfg         BytesConfig
+	windowBytes atomic.Int64 // of cfg.Memory
+}
 
 // ServeHTTP implements http.Handler.
 func (h *bytesHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -80,6 +89,10 @@ func (h *bytesHandler) serve(call string, in *incoming) error {
 		return h.get(in)
 	case callDirect:
 		return h.readPiece(in)
+	case callCreate:
+		return h.create(in)
+	case callReport:
+		return h.report(in)
 	case callTell:
 		return h.tell(in)
 	case callDelete:
@@ -100,6 +113,8 @@ func (h *bytesHandler) serve(call string, in *incoming) error {
 		return h.count(in)
 	case callCheck:
 		return h.check(in)
+	case callPipe:
+		return h.pipe(in)
 	}
 	return ashlar.E("wire: serve", in.r.URL.Path, ashlar.Invalid, fmt.Errorf("no such call"))
 }
@@ -150,6 +165,20 @@ func (in *incoming) decode(b []byte, m message) (context.Context, context.Cancel
 	return ctx, cancel, nil
 }
 
+// respond serves a call whose request is m and whose response is what do returns.
+func (in *incoming) respond(m message, do func(context.Context) ([]byte, error)) error {
+	ctx, cancel, err := in.request(m)
+	if err != nil {
+		return err
+	}
+	defer cancel()
+	b, err := do(ctx)
+	if err != nil {
+		return err
+	}
+	return in.ok(b)
+}
+
 // moving pushes the connection's deadlines out: a peer that stalls loses it.
 func (in *incoming) moving() {
 	end := time.Now().Add(stallMax)
@@ -179,11 +208,11 @@ func (in *incoming) gathered(write func() error) error {
 }
 
 // space leases a buffer for a payload.
-func (h *bytesHandler) space(ctx context.Context, op string, n uint32) (*buffer.Buf, error) {
+func space(ctx context.Context, memory *buffer.Share, op string, n uint32) (*buffer.Buf, error) {
 	if n > PieceBytesMax {
 		return nil, ashlar.E(op, "", ashlar.Invalid, fmt.Errorf("%d bytes", n))
 	}
-	lease, err := h.cfg.Memory.Lease(ctx, buffer.Size(int(n)))
+	lease, err := memory.Lease(ctx, buffer.Size(int(n)))
 	if err != nil {
 		return nil, err
 	}
@@ -199,7 +228,15 @@ func (h *bytesHandler) put(in *incoming) error {
 		return err
 	}
 	defer cancel()
-	buf, err := h.space(ctx, in.op, n)
+	return in.receive(ctx, h.cfg.Memory, n, p.Sum, func(data []byte) error {
+		p.Data = data
+		return h.cfg.Pieces.PutPiece(ctx, &p)
+	})
+}
+
+// receive reads and verifies a piece of n bytes, and responds with the result of store.
+func (in *incoming) receive(ctx context.Context, memory *buffer.Share, n, want uint32, store func([]byte) error) error {
+	buf, err := space(ctx, memory, in.op, n)
 	if err != nil {
 		return err
 	}
@@ -209,11 +246,10 @@ func (h *bytesHandler) put(in *incoming) error {
 	if err != nil {
 		return ashlar.E(in.op, "", ashlar.Unavailable, errTorn)
 	}
-	if sum != p.Sum {
-		return ashlar.E(in.op, p.Stripe.String(), ashlar.Corrupt, errSum)
+	if sum != want {
+		return ashlar.E(in.op, "", ashlar.Corrupt, errSum)
 	}
-	p.Data = buf.B
-	if err := h.cfg.Pieces.PutPiece(ctx, &p); err != nil {
+	if err := store(buf.B); err != nil {
 		return err
 	}
 	return in.ok(nil)
@@ -234,15 +270,19 @@ func (h *bytesHandler) servePiece(in *incoming, m message, read func(context.Con
 		return err
 	}
 	defer cancel()
-	buf, err := h.space(ctx, in.op, n)
+	if served, err := h.serveInWindow(ctx, in, int(n), read); served {
+		return err
+	}
+	buf, err := space(ctx, h.cfg.Memory, in.op, n)
 	if err != nil {
 		return err
 	}
 	defer buf.Release()
-	if err := read(ctx, buf.B); err != nil {
+	sum, err := fillSummed(ctx, buf.B, read)
+	if err != nil {
 		return err
 	}
-	in.w.Header().Set(sumHeader, strconv.FormatUint(uint64(sumOf(buf.B)), 16))
+	in.w.Header().Set(sumHeader, strconv.FormatUint(uint64(sum), 16))
 	return in.ok(buf.B)
 }
 
@@ -251,52 +291,39 @@ const describedBytesMax = 4 * ashlar.KiB
 
 func (h *bytesHandler) tell(in *incoming) error {
 	var r PieceRange
-	ctx, cancel, err := in.request(func(c *codec) { c.pieceRange(&r) })
-	if err != nil {
-		return err
-	}
-	defer cancel()
-	p, err := h.cfg.Pieces.DescribePiece(ctx, r)
-	if err != nil {
-		return err
-	}
-	return in.ok(encode(func(c *codec) { c.piece(&p) }, 0)[4:])
+	return in.respond(func(c *codec) { c.pieceRange(&r) }, func(ctx context.Context) ([]byte, error) {
+		p, err := h.cfg.Pieces.DescribePiece(ctx, r)
+		if err != nil {
+			return nil, err
+		}
+		return encode(func(c *codec) { c.piece(&p) }, 0)[4:], nil
+	})
 }
 
 func (h *bytesHandler) delete(in *incoming) error {
 	var id PieceID
 	var disk ashlar.DiskID
 	var epoch ashlar.Epoch
-	ctx, cancel, err := in.request(func(c *codec) { c.pieceID(&id); c.raw(disk[:]); integer(c, &epoch) })
-	if err != nil {
-		return err
-	}
-	defer cancel()
-	if err := h.cfg.Pieces.DeletePiece(ctx, disk, epoch, id); err != nil {
-		return err
-	}
-	return in.ok(nil)
+	m := func(c *codec) { c.pieceID(&id); c.raw(disk[:]); integer(c, &epoch) }
+	return in.respond(m, func(ctx context.Context) ([]byte, error) {
+		return nil, h.cfg.Pieces.DeletePiece(ctx, disk, epoch, id)
+	})
 }
 
 func (h *bytesHandler) has(in *incoming) error {
 	var disk ashlar.DiskID
 	var ids []PieceID
-	ctx, cancel, err := in.request(func(c *codec) { c.raw(disk[:]); list(c, &ids, pieceIDBytes, c.pieceID) })
-	if err != nil {
-		return err
-	}
-	defer cancel()
-	has, err := h.cfg.Pieces.HasPieces(ctx, disk, ids)
-	if err != nil {
-		return err
-	}
-	b := make([]byte, len(has))
-	for i, yes := range has {
-		if yes {
-			b[i] = 1
+	m := func(c *codec) { c.raw(disk[:]); list(c, &ids, pieceIDBytes, c.pieceID) }
+	return in.respond(m, func(ctx context.Context) ([]byte, error) {
+		has, err := h.cfg.Pieces.HasPieces(ctx, disk, ids)
+		b := make([]byte, len(has))
+		for i, yes := range has {
+			if yes {
+				b[i] = 1
+			}
 		}
-	}
-	return in.ok(b)
+		return b, err
+	})
 }
 
 // pieceIDBytes is the least that a PieceID takes.
@@ -412,19 +439,13 @@ func (h *bytesHandler) drop(in *incoming) error {
 	var bucket ashlar.BucketID
 	var key string
 	var extents []ashlar.Extent
-	ctx, cancel, err := in.request(func(c *codec) {
+	return in.respond(func(c *codec) {
 		c.raw(bucket[:])
 		c.string(&key)
 		list(c, &extents, extentBytesMin, c.extent)
+	}, func(ctx context.Context) ([]byte, error) {
+		_ = in.control.SetReadDeadline(time.Time{}) // deleting many stripes is bounded by the caller's deadline
+		_ = in.control.SetWriteDeadline(time.Time{})
+		return nil, h.cfg.Stripes.DeleteStripes(ctx, bucket, key, extents)
 	})
-	if err != nil {
-		return err
-	}
-	defer cancel()
-	_ = in.control.SetReadDeadline(time.Time{}) // deleting many stripes is bounded by the caller's deadline
-	_ = in.control.SetWriteDeadline(time.Time{})
-	if err := h.cfg.Stripes.DeleteStripes(ctx, bucket, key, extents); err != nil {
-		return err
-	}
-	return in.ok(nil)
 }

@@ -20,16 +20,9 @@ func (h *bytesHandler) check(in *incoming) error {
 		return ashlar.E(in.op, "", ashlar.Invalid, errNoCounter)
 	}
 	var request string
-	ctx, cancel, err := in.request(func(c *codec) { c.string(&request) })
-	if err != nil {
-		return err
-	}
-	defer cancel()
-	reply, err := checker.CheckStripes(ctx, []byte(request))
-	if err != nil {
-		return err
-	}
-	return in.ok(reply)
+	return in.respond(func(c *codec) { c.string(&request) }, func(ctx context.Context) ([]byte, error) {
+		return checker.CheckStripes(ctx, []byte(request))
+	})
 }
 
 // CheckStripes implements Checker.

@@ -153,54 +153,37 @@ func (c *codec) countRequest(r *CountRequest) {
 	integer(c, &r.Bits)
 }
 
-func (h *bytesHandler) counter(in *incoming) (Counter, error) {
+func (h *bytesHandler) list(in *incoming) error {
 	counter, ok := h.cfg.Pieces.(Counter)
 	if !ok {
-		return nil, ashlar.E(in.op, "", ashlar.Invalid, errNoCounter)
-	}
-	return counter, nil
-}
-
-func (h *bytesHandler) list(in *incoming) error {
-	counter, err := h.counter(in)
-	if err != nil {
-		return err
+		return ashlar.E(in.op, "", ashlar.Invalid, errNoCounter)
 	}
 	var req ListRequest
-	ctx, cancel, err := in.request(func(c *codec) { c.listRequest(&req) })
-	if err != nil {
-		return err
-	}
-	defer cancel()
-	lists, err := counter.ListPieces(ctx, req)
-	if err != nil {
-		return err
-	}
-	c := &codec{}
-	list(c, &lists, diskListBytesMin, c.diskList)
-	return in.ok(c.b)
+	return in.respond(func(c *codec) { c.listRequest(&req) }, func(ctx context.Context) ([]byte, error) {
+		lists, err := counter.ListPieces(ctx, req)
+		c := &codec{}
+		list(c, &lists, diskListBytesMin, c.diskList)
+		return c.b, err
+	})
 }
 
 func (h *bytesHandler) count(in *incoming) error {
-	counter, err := h.counter(in)
-	if err != nil {
-		return err
+	counter, ok := h.cfg.Pieces.(Counter)
+	if !ok {
+		return ashlar.E(in.op, "", ashlar.Invalid, errNoCounter)
 	}
 	var req CountRequest
-	ctx, cancel, err := in.request(func(c *codec) { c.countRequest(&req) })
-	if err != nil {
-		return err
-	}
-	defer cancel()
-	count, err := counter.CountStripes(ctx, req)
-	if err != nil {
-		return err
-	}
-	b, err := json.Marshal(count)
-	if err != nil {
-		return ashlar.E(in.op, "", ashlar.Internal, err)
-	}
-	return in.ok(b)
+	return in.respond(func(c *codec) { c.countRequest(&req) }, func(ctx context.Context) ([]byte, error) {
+		count, err := counter.CountStripes(ctx, req)
+		if err != nil {
+			return nil, err
+		}
+		b, err := json.Marshal(count)
+		if err != nil {
+			return nil, ashlar.E(in.op, "", ashlar.Internal, err)
+		}
+		return b, nil
+	})
 }
 
 // ListPieces implements Counter.

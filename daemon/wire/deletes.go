@@ -51,19 +51,16 @@ func (h *bytesHandler) deleteMany(in *incoming) error {
 	var disk ashlar.DiskID
 	var epoch ashlar.Epoch
 	var ids []PieceID
-	ctx, cancel, err := in.request(deleteManyRequest(&disk, &epoch, &ids))
-	if err != nil {
-		return err
-	}
-	defer cancel()
-	if len(ids) > DeletePiecesMax {
-		return ashlar.E(in.op, "", ashlar.Invalid, fmt.Errorf("%d ids, at most %d", len(ids), DeletePiecesMax))
-	}
-	done := make([]byte, len(ids))
-	for i, err := range DeletePieces(ctx, h.cfg.Pieces, disk, epoch, ids) {
-		if err == nil {
-			done[i] = 1
+	return in.respond(deleteManyRequest(&disk, &epoch, &ids), func(ctx context.Context) ([]byte, error) {
+		if len(ids) > DeletePiecesMax {
+			return nil, ashlar.E(in.op, "", ashlar.Invalid, fmt.Errorf("%d ids, at most %d", len(ids), DeletePiecesMax))
 		}
-	}
-	return in.ok(done)
+		done := make([]byte, len(ids))
+		for i, err := range DeletePieces(ctx, h.cfg.Pieces, disk, epoch, ids) {
+			if err == nil {
+				done[i] = 1
+			}
+		}
+		return done, nil
+	})
 }

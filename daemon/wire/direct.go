@@ -44,13 +44,21 @@ func (c *codec) pieceRead(r *PieceRead) {
 
 // ReadPiece implements PieceReader.
 func (b *bytesConn) ReadPiece(ctx context.Context, r PieceRead, dst []byte) error {
-	return b.fetch(ctx, callDirect, func(c *codec) { c.pieceRead(&r) }, dst)
+	return b.fetchAnyWay(ctx, packetReadPiece, func(c *codec) { c.pieceRead(&r) }, dst)
+}
+
+func (cfg *BytesConfig) pieceReader() (PieceReader, error) {
+	reader, ok := cfg.Stripes.(PieceReader)
+	if !ok {
+		return nil, ashlar.E("wire: "+callDirect, "", ashlar.Invalid, errors.New("this host does not serve pieces to gateways"))
+	}
+	return reader, nil
 }
 
 func (h *bytesHandler) readPiece(in *incoming) error {
-	reader, ok := h.cfg.Stripes.(PieceReader)
-	if !ok {
-		return ashlar.E(in.op, "", ashlar.Invalid, errors.New("this host does not serve pieces to gateways"))
+	reader, err := h.cfg.pieceReader()
+	if err != nil {
+		return err
 	}
 	var r PieceRead
 	return h.servePiece(in, func(c *codec) { c.pieceRead(&r) }, func(ctx context.Context, dst []byte) error {

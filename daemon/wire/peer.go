@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"sync/atomic"
 	"time"
 
@@ -25,12 +26,32 @@ const (
 type Peer struct {
 	// Identity is shown to the host; nil speaks in the clear.
 	Identity *secure.Identity
+	// Dial opens a connection, on which Identity then does its handshake. Nil is DialTCP.
+	Dial func(ctx context.Context, addr string) (net.Conn, error)
 
 	// Down reports whether the map has the host down, or it cannot be reached.
 	Down func() bool
 	// Seen is told of every call that told something of the link: whether it was answered
 	// in time.
 	Seen func(well bool)
+}
+
+// DialTCP opens a connection to a host through the network.
+func DialTCP(ctx context.Context, addr string) (net.Conn, error) {
+	return (&net.Dialer{Timeout: dialMax, KeepAlive: keepAliveEach}).DialContext(ctx, "tcp", addr)
+}
+
+// connect returns an authenticated connection to a listener of the host.
+func (p Peer) connect(ctx context.Context, addr string) (net.Conn, error) {
+	dial := p.Dial
+	if dial == nil {
+		dial = DialTCP
+	}
+	conn, err := dial(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	return p.Identity.Client(ctx, conn, addr, secure.RoleStorage)
 }
 
 func (p Peer) down() bool { return p.Down != nil && p.Down() }

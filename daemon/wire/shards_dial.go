@@ -36,6 +36,14 @@ type ShardsConn interface {
 // deadlines. A failure of the transport is of kind Unavailable. Without
 // transport credentials among opts the connection is in the clear.
 func DialShards(addr string, opts ...grpc.DialOption) (ShardsConn, error) {
+	c, err := dialShards(addr, opts...)
+	if err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+func dialShards(addr string, opts ...grpc.DialOption) (*shardsClient, error) {
 	base := []grpc.DialOption{
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: reconnect, MinConnectTimeout: time.Second}),

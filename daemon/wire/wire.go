@@ -42,7 +42,7 @@ type Piece struct {
 	// Data is borrowed: the callee may not keep it after it returns.
 	Data []byte
 	// Sum is the CRC-32C of Data, computed where the piece was made. Whoever
-	// takes Data off a network verifies it.
+	// takes Data off a network verifies it. It may be missing within a process.
 	Sum uint32
 }
 

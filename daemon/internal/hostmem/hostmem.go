@@ -34,8 +34,8 @@ func Buffers(root fs.FS, disks int, usual int64) int64 {
 	return max(least, min(max(usual, int64(disks)*perDisk), limit/4, most))
 }
 
-// Gateway returns the bytes of buffers for a gateway's direct reads: an eighth of the memory,
-// at most 512 MiB.
+// Gateway returns the bytes of buffers for a gateway's direct reads, and again for its direct writes:
+// an eighth of the memory, at most 512 MiB.
 func Gateway(root fs.FS) int64 {
 	return min(min(ram(root), cgroupLimit(root))/8, 512*ashlar.MiB)
 }

@@ -39,20 +39,28 @@ const (
 	deletesMax = 512
 )
 
+var choreBackoff = ashlar.Backoff{Min: time.Second, Max: retryMax}
+
 // chore is a kind of job, of which one runs at a time.
 type chore struct {
 	busy      bool
 	notBefore time.Time
-	pause     time.Duration
+	failures  int   // in a row
 	err       error // of the last one
 }
 
 func (c *chore) ended(err error) {
-	c.busy, c.err, c.pause = false, err, min(max(2*c.pause, time.Second), retryMax)
-	if err == nil {
-		c.pause = 0
+	if c.busy, c.err, c.failures = false, err, c.failures+1; err == nil {
+		c.failures = 0
 	}
-	c.notBefore = time.Now().Add(c.pause)
+	c.notBefore = time.Now().Add(c.pause())
+}
+
+func (c *chore) pause() time.Duration {
+	if c.failures == 0 {
+		return 0
+	}
+	return choreBackoff.Pause(c.failures - 1)
 }
 
 type chores struct {
@@ -178,7 +186,7 @@ func (s *session) startCheckpoint(ctx context.Context, view *replica.View) {
 		x, err := s.writeExtent(ctx, stream, header, view.All())
 		return func() {
 			if s.checkpoint.ended(err); err != nil {
-				s.log.Warn("journal: a checkpoint failed, will retry", "after", s.checkpoint.pause, "cause", err)
+				s.log.Warn("journal: a checkpoint failed, will retry", "after", s.checkpoint.pause(), "error", err)
 				s.head.OldExtents = append(s.head.OldExtents, x)
 			} else {
 				s.head.replace(x, weight)
@@ -240,12 +248,7 @@ func (s *session) writeExtent(ctx context.Context, stream journal.Stream, header
 		stripe := x.Extent.Stripe(ashlar.JournalBucket(), stream.Key(), uint32(offset/uint64(x.Extent.StripeBytes)))
 		for try := 1; ; try++ {
 			err := s.w.cfg.Stripes.WriteJournal(ctx, stripe, owner(offset), data, s.w.bulk)
-			if err == nil || try == extentTries || ashlar.Is(err, ashlar.Full) {
-				return err
-			}
-			select {
-			case <-time.After(pauseMin << (2 * try)):
-			case <-ctx.Done():
+			if err == nil || try == extentTries || ashlar.Is(err, ashlar.Full) || callBackoff.Sleep(ctx, 2*try) != nil {
 				return err
 			}
 		}
@@ -272,7 +275,7 @@ func (s *session) startTrim(ctx context.Context) {
 	s.start(ctx, &s.trimming, func() func() {
 		remove := func(stream journal.Stream, all ...ashlar.Extent) {
 			if err := s.w.cfg.Stripes.DeleteStripes(ctx, ashlar.JournalBucket(), stream.Key(), all); err != nil {
-				s.log.Debug("journal: old pieces are left to the orphan search", "key", stream.Key(), "cause", err)
+				s.log.Debug("journal: old pieces are left to the orphan search", "key", stream.Key(), "error", err)
 			}
 		}
 		// Checkpoints first: one without the changes that follow it would pass for an older state.

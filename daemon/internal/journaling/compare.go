@@ -7,6 +7,9 @@ package journaling
 // whose log index the replica never reached, a stripe of the session with the next number, or a
 // checkpoint that has been deleted. These stripes have known names, and every disk is asked for them.
 // What has no known name is found by listing the disks (survey.go).
+//
+// A crash leaves stripes of the last session beyond the head, and a disk may show them at any moment.
+// So their existence proves nothing: only their log index does, or that they have been deleted.
 
 import (
 	"context"
@@ -14,12 +17,10 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"ashlar"
+	"ashlar/daemon/internal/peer"
 	"ashlar/daemon/locate"
 	"ashlar/daemon/meta/journal"
 	"ashlar/daemon/wire"
@@ -37,9 +38,10 @@ const (
 	// After minorityWait, one disk's word that it lacks a stripe has to do: the others may be lost.
 	minorityWait = 5 * time.Second
 	// The disks are listed for surveyShort if the names have shown no trace, and for surveyLong if
-	// the head does not tell the names.
+	// the head does not tell the names. If its checkpoint is not found, they are listed to the end.
 	surveyShort = 2 * time.Second
 	surveyLong  = 30 * time.Second
+	surveyAll   = time.Duration(math.MaxInt64)
 )
 
 // overridden reports whether an operator has told the shard to continue since the head was written.
@@ -61,9 +63,12 @@ func (s *session) compare(ctx context.Context, old *head, last uint64) error {
 		}
 		var again <-chan time.Time
 		if !newer {
-			c := &comparison{s: s, m: s.w.cfg.Maps(), old: old, last: last, responds: map[ashlar.DiskID]bool{}}
+			c := &comparison{
+				w: s.w, shard: s.l.Shard(), reach: s.l.Reach, slow: s.reportListing, m: s.w.cfg.Maps(), old: old, last: last,
+				acceptMinority: time.Since(began) >= minorityWait, responds: map[ashlar.DiskID]bool{},
+			}
 			var err error
-			newer, err = c.run(ctx, time.Since(began) >= minorityWait)
+			newer, err = c.run(ctx)
 			if now, failure := s.lastSession(ctx); failure != nil || now.id != last {
 				return errors.Join(failure, errors.New("the leadership has ended"))
 			}
@@ -114,24 +119,34 @@ func (s *session) setState(state health.JournalState, cause string) {
 	}
 }
 
+func (s *session) reportListing() {
+	s.l.update(func() {
+		if s.l.status.State == health.JournalComparing {
+			s.l.status.Error = "the disks are being listed"
+		}
+	})
+}
+
 // comparison is one attempt.
 type comparison struct {
-	s    *session
-	m    *topology.Map
-	old  *head
-	last uint64
+	w     *Writer
+	shard ashlar.ShardID
+	reach func() (uint64, error)
+	slow  func() // called if the listing takes long
+	m     *topology.Map
+	old   *head
+	last  uint64
+
+	acceptMinority bool
 	// responds has the disks that were asked. One that has failed to respond is not asked again.
 	responds map[ashlar.DiskID]bool
 }
 
-// holder is a disk that has a piece.
-type holder struct {
-	at topology.Seat
-	id wire.PieceID
-}
+// holder is a disk that has a piece, or is asked for it.
+type holder = peer.Query[struct{}]
 
 // run reports whether the journal is newer than the rows. An error says why that is not known.
-func (c *comparison) run(ctx context.Context, acceptMinority bool) (newer bool, err error) {
+func (c *comparison) run(ctx context.Context) (newer bool, err error) {
 	var successors []ashlar.Stripe
 	for n := range uint64(window) {
 		successors = append(successors, c.changes(c.last+1+n, 0, successorStripes)...)
@@ -141,59 +156,103 @@ func (c *comparison) run(ctx context.Context, acceptMinority bool) (newer bool, 
 	}
 	// Without a head the last session may be that of a recovered journal, whose indexes do not compare.
 	known, unwritten, limit := position{c.last, math.MaxUint64}, successors[:1:1], surveyLong
+	var end uint32
+	var reach, index uint64
+	var trimmed bool // the session may have deleted the stripes that follow the head
 	if c.old != nil {
-		reach, err := c.s.l.Reach()
-		if err != nil {
+		if reach, err = c.reach(); err != nil {
 			return false, err
 		}
-		end, index := c.tail(ctx)
-		if index > reach {
+		if c.old.last().Session == c.last {
+			end = c.old.last().End
+		}
+		if end, index = c.tail(ctx, end); index > reach {
 			return true, nil
 		}
 		unwritten = append(unwritten, c.changes(c.last, end, 1)...)
 		switch {
-		case c.old.Checkpoint != nil && !c.exists(ctx, c.old.Checkpoint):
-			known.stripes, limit = uint64(end), math.MaxInt64
-		case c.old.Checkpoint != nil && c.old.Consecutive:
+		case c.old.Checkpoint == nil:
+			known.stripes, trimmed = uint64(end), true
+		case !c.exists(ctx, c.old.Checkpoint):
+			known.stripes, trimmed, limit = uint64(end), true, surveyAll
+		case c.old.Consecutive:
 			limit = surveyShort
 		}
 	}
-	slow := time.AfterFunc(health.JournalLagMax, func() {
-		c.s.l.update(func() {
-			if c.s.l.status.State == health.JournalComparing {
-				c.s.l.status.Error = "the disks are being listed"
+	defer time.AfterFunc(health.JournalLagMax, c.slow).Stop()
+	for {
+		newest, err := c.w.survey.after(ctx, c.shard, known, c.responds, limit)
+		if newest.session > c.last {
+			return true, nil
+		}
+		if trimmed && (position{c.last, uint64(end)}).before(newest) {
+			if newer, err := c.examine(ctx, end, uint32(newest.stripes), reach); newer || err != nil {
+				return newer, err
 			}
-		})
-	})
-	newest, err := c.s.w.survey.after(ctx, c.s.l.Shard(), known, c.responds, limit)
-	if slow.Stop(); known.before(newest) || err != nil {
-		return known.before(newest), err
+		}
+		if err != nil {
+			return false, err
+		}
+		if !known.before(newest) {
+			return false, c.witnessed(c.acceptMinority, unwritten...)
+		}
+		known = newest
 	}
-	for _, st := range unwritten {
+}
+
+// examine reports whether the last session went beyond the rows, given that the survey has seen it
+// at listed stripes and the names only at end.
+func (c *comparison) examine(ctx context.Context, end, listed uint32, reach uint64) (newer bool, err error) {
+	// A disk that was silent may have opened since. It is still no witness for the questions that it missed.
+	again := *c
+	again.responds = map[ashlar.DiskID]bool{}
+	after, index := again.tail(ctx, listed-min(listed-end, window))
+	if index > reach {
+		return true, nil
+	}
+	if index > 0 {
+		end = after
+	}
+	next := c.changes(c.last, end, 1)[0]
+	if !(position{c.last, uint64(end)}).before(c.w.survey.checkpoint(c.shard)) {
+		return false, again.witnessed(c.acceptMinority, next, c.changes(c.last, listed-1, 1)[0])
+	}
+	// The stripe was written before that checkpoint. It is deleted, with the head's checkpoint, only after a later commit.
+	deleted, checkpoint := []ashlar.Stripe{next}, c.old.Checkpoint
+	if len(again.find(ctx, deleted)) > 0 || checkpoint != nil && again.exists(ctx, checkpoint) {
+		return false, again.witnessed(c.acceptMinority, next)
+	}
+	if checkpoint != nil {
+		deleted = append(deleted, checkpoint.first())
+	}
+	err = again.witnessed(false, deleted...)
+	return err == nil, err
+}
+
+// witnessed fails if too few disks of a stripe have responded to say that it is absent.
+func (c *comparison) witnessed(acceptMinority bool, stripes ...ashlar.Stripe) error {
+	for _, st := range stripes {
 		if lack, silent := c.witnesses(st); lack == 0 || lack <= len(silent) && !acceptMinority {
-			return false, fmt.Errorf("no response from disks %v", silent)
+			return fmt.Errorf("no response from disks %v", silent)
 		}
 	}
-	return false, nil
+	return nil
 }
 
 // changes names n stripes of a session.
 func (c *comparison) changes(session uint64, from, n uint32) (all []ashlar.Stripe) {
-	key, of := journal.Stream{Shard: c.s.l.Shard(), Session: session}.Key(), span{Code: c.m.Settings.JournalCopies()}
+	key, of := journal.Stream{Shard: c.shard, Session: session}.Key(), span{Code: c.m.Settings.JournalCopies()}
 	for i := range n {
 		all = append(all, of.extent(from+i).Stripe(ashlar.JournalBucket(), key, 0))
 	}
 	return all
 }
 
-// tail returns the end of the last session's changes. If that is beyond the head, index is their log index.
-func (c *comparison) tail(ctx context.Context) (end uint32, index uint64) {
-	if c.old.last().Session == c.last {
-		end = c.old.last().End
-	}
-	var tail [][]holder // by number, from end on
+// tail returns the end of the last session's changes. If that is beyond from, index is their log index.
+func (c *comparison) tail(ctx context.Context, from uint32) (end uint32, index uint64) {
+	var tail [][]holder // by number, starting at from
 	for more := true; more; {
-		stripes := c.changes(c.last, end+uint32(len(tail)), window)
+		stripes := c.changes(c.last, from+uint32(len(tail)), window)
 		found := c.find(ctx, stripes)
 		for _, st := range stripes {
 			tail = append(tail, found[st.ID])
@@ -203,22 +262,22 @@ func (c *comparison) tail(ctx context.Context) (end uint32, index uint64) {
 	for n, holders := range slices.Backward(tail) {
 		for _, h := range holders {
 			if header, ok := c.read(ctx, h); ok {
-				return end + uint32(n) + 1, header.To
+				return from + uint32(n) + 1, header.To
 			}
 		}
 	}
-	return end, 0
+	return from, 0
 }
 
 // read returns the header of a copy. A disk that cannot show its copy counts as silent.
 func (c *comparison) read(ctx context.Context, h holder) (header journal.Header, ok bool) {
-	host, err := c.s.w.cfg.Dial(h.at.Host)
-	if err != nil || !c.responds[h.at.Disk] {
+	host, err := c.w.cfg.Dial(h.At.Host)
+	if err != nil || !c.responds[h.At.Disk] {
 		return header, false
 	}
 	ctx, cancel := context.WithTimeout(ctx, compareCall)
 	defer cancel()
-	at := wire.PieceRange{PieceID: h.id, Disk: h.at.Disk, Epoch: c.m.Epoch}
+	at := wire.PieceRange{PieceID: h.PieceID, Disk: h.At.Disk, Epoch: c.m.Epoch}
 	p, err := host.DescribePiece(ctx, at)
 	b := make([]byte, p.StripeBytes)
 	if err == nil {
@@ -227,14 +286,18 @@ func (c *comparison) read(ctx context.Context, h holder) (header journal.Header,
 	if err == nil {
 		header, _, err = journal.Open(p.Owner, b)
 	}
-	c.responds[h.at.Disk] = err == nil || ashlar.Is(err, ashlar.Corrupt) || ashlar.Is(err, ashlar.NotFound)
+	c.responds[h.At.Disk] = err == nil || ashlar.Is(err, ashlar.Corrupt) || ashlar.Is(err, ashlar.NotFound)
 	return header, err == nil
 }
 
+func (x *extent) first() ashlar.Stripe {
+	return x.Extent.Stripe(ashlar.JournalBucket(), x.Stream.Key(), 0)
+}
+
 // exists reports whether most disks have their piece of a checkpoint's first stripe. One that was
-// offline when the checkpoint was deleted still has.
+// offline when the checkpoint was deleted still has. False proves nothing without witnesses.
 func (c *comparison) exists(ctx context.Context, x *extent) bool {
-	first := x.Extent.Stripe(ashlar.JournalBucket(), x.Stream.Key(), 0)
+	first := x.first()
 	have := len(c.find(ctx, []ashlar.Stripe{first})[first.ID])
 	asked, _ := c.witnesses(first)
 	return 2*have > asked
@@ -264,39 +327,27 @@ func (c *comparison) witnesses(st ashlar.Stripe) (n int, silent []string) {
 
 // find asks all disks for some stripes: the map may have gone back too, and name the wrong ones.
 func (c *comparison) find(ctx context.Context, stripes []ashlar.Stripe) map[ashlar.StripeID][]holder {
-	var ids []wire.PieceID
-	for _, st := range stripes {
-		for i := range st.Code.Pieces() {
-			ids = append(ids, wire.PieceID{Stripe: st.ID, Index: uint8(i)})
-		}
-	}
-	var disks []topology.Seat
+	var queries []holder
 	for n, d := range c.m.Disks {
 		responds, asked := c.responds[d.ID]
-		if h := c.m.Host(d.Host); (responds || !asked) && h != nil && h.State == topology.HostUp {
-			disks = append(disks, locate.Disk(c.m, topology.DiskNum(n)))
+		if h := c.m.Host(d.Host); asked && !responds || h == nil || h.State != topology.HostUp {
+			continue
+		}
+		at := locate.Disk(c.m, topology.DiskNum(n))
+		for _, st := range stripes {
+			for i := range st.Code.Pieces() {
+				queries = append(queries, holder{PieceID: wire.PieceID{Stripe: st.ID, Index: uint8(i)}, At: at})
+			}
 		}
 	}
 	found := map[ashlar.StripeID][]holder{}
-	var mu sync.Mutex
-	var g errgroup.Group
-	g.SetLimit(comparedMax)
-	for _, at := range disks {
-		g.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, compareCall)
-			defer cancel()
-			has := locate.Has(ctx, c.s.w.cfg.Dial, at, ids)
-			mu.Lock()
-			defer mu.Unlock()
-			c.responds[at.Disk] = has != nil
-			for i, yes := range has {
-				if yes {
-					found[ids[i].Stripe] = append(found[ids[i].Stripe], holder{at, ids[i]})
-				}
-			}
-			return nil
-		})
+	silent := peer.Ask(ctx, c.w.cfg.Dial, comparedMax, compareCall, queries, func(q holder, has bool) {
+		if c.responds[q.At.Disk] = true; has {
+			found[q.Stripe] = append(found[q.Stripe], q)
+		}
+	})
+	for _, disk := range silent {
+		c.responds[disk] = false
 	}
-	_ = g.Wait() // the failures are in responds
 	return found
 }

@@ -18,6 +18,11 @@ const headVersion = 1
 var headKey = []byte{journal.RowKind, 'h'}
 
 // head is the row that says what the journal of a shard consists of. Its value is JSON.
+//
+// Invariants; a stored head that violates one is replaced by a new history:
+//   - Changes has one span for each session, oldest first, and no span ends before it begins.
+//   - The first span begins at the stripe that follows the checkpoint.
+//   - Neither the checkpoint nor a stripe of Changes is listed as old. (A map that has lost pieces may be.)
 type head struct {
 	Version int `json:"version"`
 	// Run is that of the map's last restore. A head with another one came with a backup.
@@ -65,13 +70,63 @@ func (s span) extent(n uint32) ashlar.Extent {
 
 func (h *head) last() *span { return &h.Changes[len(h.Changes)-1] }
 
+// check names the invariant that the head violates.
+func (h *head) check() error {
+	for i, c := range h.Changes {
+		if c.From > c.End || i > 0 && c.Session <= h.Changes[i-1].Session {
+			return fmt.Errorf("invariant violated: the journal's changes are out of order: %+v", h.Changes)
+		}
+		for _, old := range h.OldChanges {
+			if old.Session == c.Session && old.From < c.End && c.From < old.End {
+				return fmt.Errorf("invariant violated: the journal needs the changes %+v, and would delete %+v", c, old)
+			}
+		}
+	}
+	if h.Checkpoint == nil {
+		return nil
+	}
+	name, first := h.Checkpoint.Stream, h.Changes[0]
+	if first.Session != name.Session || uint64(first.From) != name.Number {
+		return fmt.Errorf("invariant violated: the journal's changes %+v do not follow %s", first, name.Key())
+	}
+	if slices.ContainsFunc(h.OldExtents, func(x extent) bool { return x.Stream == name }) {
+		return fmt.Errorf("invariant violated: the journal would delete its checkpoint %s", name.Key())
+	}
+	return nil
+}
+
 // usable reports whether the shard can be recovered from what the head lists.
 func (h *head) usable() bool { return h.Checkpoint != nil && !h.Broken }
 
+type getter func(context.Context, ashlar.ShardID, []byte) (meta.Row, error)
+
 // readHead returns the head of a shard, nil if its current history has none. Kind Invalid: a newer
 // release wrote it.
-func readHead(ctx context.Context, store meta.Store, m *topology.Map, shard ashlar.ShardID) (*head, error) {
-	row, err := store.Get(ctx, shard, headKey)
+func readHead(ctx context.Context, get getter, m *topology.Map, shard ashlar.ShardID) (*head, error) {
+	h, err := readHeadRow(ctx, get, m, shard)
+	return h.written(), err
+}
+
+// written returns nil for the head of a history whose first session has only claimed its number.
+func (h *head) written() *head {
+	if h == nil || len(h.Changes) == 0 {
+		return nil
+	}
+	return h
+}
+
+// upTo returns the head that describes the rows whose newest session is last, or nil.
+func (h *head) upTo(last uint64) *head {
+	if h == nil || len(h.Changes) > 0 || h.Root != last {
+		return h.written()
+	}
+	claimed := *h
+	claimed.Changes = []span{{Session: last}}
+	return &claimed
+}
+
+func readHeadRow(ctx context.Context, get getter, m *topology.Map, shard ashlar.ShardID) (*head, error) {
+	row, err := get(ctx, shard, headKey)
 	if ashlar.Is(err, ashlar.NotFound) {
 		return nil, nil
 	}
@@ -83,7 +138,7 @@ func readHead(ctx context.Context, store meta.Store, m *topology.Map, shard ashl
 	if h.Version > headVersion {
 		return nil, ashlar.E("journal: head", fmt.Sprintf("shard=%d", shard), ashlar.Invalid, fmt.Errorf("version %d needs a newer release", h.Version))
 	}
-	if err != nil || len(h.Changes) == 0 || h.Run != m.Restore.Run {
+	if err != nil || h.Run != m.Restore.Run {
 		return nil, nil // a new history replaces it
 	}
 	return &h, nil
@@ -95,8 +150,8 @@ func Needed(ctx context.Context, store meta.Store, m *topology.Map, owner ashlar
 	if !ok || int(stream.Shard) >= len(m.Shards) {
 		return true, nil
 	}
-	h, err := readHead(ctx, store, m, stream.Shard)
-	if err != nil || h == nil {
+	h, err := readHead(ctx, store.Get, m, stream.Shard)
+	if err != nil || h == nil || h.check() != nil {
 		return true, err
 	}
 	// The journal of before a restore may be all that is left of what was written after the backup.

@@ -12,10 +12,9 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"ashlar"
 	"ashlar/daemon/internal/level"
+	"ashlar/daemon/internal/loop"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/replica"
 	"ashlar/daemon/meta/trash"
@@ -86,19 +85,21 @@ func (s *session) awaitPeers(ctx context.Context) error {
 // watchPeers follows the feature levels of the hosts until ctx ends.
 func (w *Writer) watchPeers(ctx context.Context) {
 	levels := &level.Hosts{Dial: w.cfg.Dial}
-	for pause := pauseMin; ; {
+	for failures := 0; ; {
 		mapChanged := w.cfg.MapChanged()
 		var again <-chan time.Time
 		if m := w.cfg.Maps(); m.Formed() {
 			found := w.releases(ctx, m, levels)
 			w.peers.set(found)
 			if err := w.guard(ctx, m, found); err != nil || found.silent != "" {
-				if pause = min(2*pause, callMax); pause == callMax {
+				failures++
+				pause := callBackoff.Pause(failures)
+				if pause == callMax {
 					pause = ashlar.PollPause(ctx, pause)
 				}
 				again = time.After(pause)
 			} else {
-				pause = pauseMin
+				failures = 0
 			}
 		}
 		select {
@@ -113,16 +114,11 @@ func (w *Writer) watchPeers(ctx context.Context) {
 
 func (w *Writer) releases(ctx context.Context, m *topology.Map, levels *level.Hosts) releases {
 	of := make([]topology.Level, len(m.Hosts))
-	var g errgroup.Group
-	g.SetLimit(probesMax)
-	for i, h := range m.Hosts {
-		if h.ID == w.cfg.Self {
-			of[i] = topology.CurrentLevel()
-		} else if of[i] = h.Level; h.Level == 0 {
-			g.Go(func() error { of[i] = levels.Of(ctx, &h); return nil })
+	loop.Each(probesMax, slices.All(m.Hosts), func(i int, h topology.Host) {
+		if of[i] = topology.CurrentLevel(); h.ID != w.cfg.Self {
+			of[i] = levels.Of(ctx, &h)
 		}
-	}
-	_ = g.Wait() // none fails
+	})
 	found := releases{all: true}
 	for i, h := range m.Hosts {
 		found.all = found.all && of[i] >= topology.Level3
@@ -170,7 +166,7 @@ func (w *Writer) guard(ctx context.Context, m *topology.Map, found releases) err
 	case exists:
 		txn.Deletes = [][]byte{row.Key}
 	default:
-		h, err := readHead(ctx, w.cfg.Store, m, 0)
+		h, err := readHead(ctx, w.cfg.Store.Get, m, 0)
 		if err != nil || h == nil && !slices.ContainsFunc(led, (*leader).writes) {
 			return err
 		}

@@ -6,12 +6,14 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
 	"math"
 	"sync"
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/internal/loop"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/journal"
 	"ashlar/daemon/meta/replica"
@@ -31,7 +33,14 @@ const (
 // errNewLayout ends a session whose erasure codes are no longer those of the cluster.
 var errNewLayout = errors.New("the erasure codes have changed")
 
+// errAborted ends a session that has violated an invariant. The next one starts from the committed head.
+var errAborted = errors.New("an internal error has ended the session: see the log")
+
 // session writes under one number. Only its goroutine touches it: jobs send what they have to say to done.
+//
+// Invariants, beside those of its head. They are checked before each commit, which is what permits deleting:
+//   - The head's last span is this session's, and ends at next: the head lists exactly what was written.
+//   - The changes and extents that count as committed old ones are among the head's old ones.
 type session struct {
 	w     *Writer
 	local meta.Store
@@ -159,13 +168,20 @@ func (s *session) begin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	old, err := readHead(replica.WithComparing(ctx), s.local, s.w.cfg.Maps(), s.l.Shard())
+	stored, err := readHeadRow(ctx, s.l.Get, s.w.cfg.Maps(), s.l.Shard())
+	old := stored.written()
 	if ashlar.Is(err, ashlar.Invalid) {
 		s.l.SetMode(replica.JournalOff)
 		s.serve()
 	}
 	if err == nil {
-		err = s.compare(ctx, old, last.id)
+		err = s.compare(ctx, stored.upTo(last.id), last.id)
+	}
+	if err == nil && old != nil {
+		if bad := old.check(); bad != nil { // no session could commit it, or trust what it lists as old
+			s.log.Error("journal: the stored head is unusable, so a new checkpoint is written", "error", bad)
+			old = nil
+		}
 	}
 	if err == nil && old == nil {
 		err = s.awaitPeers(ctx)
@@ -179,21 +195,22 @@ func (s *session) begin(ctx context.Context) error {
 	if s.id = last.id + 1; diverges {
 		s.id = max(s.id+window, uint64(max(time.Now().UnixNano(), 1)), s.w.survey.found(s.l.Shard()).session+1)
 	}
-	if err := s.claim(ctx, last.unchanged); err != nil {
-		return err
-	}
-	s.began, s.layout, s.header.Cluster = time.Now(), layoutOf(m.Settings), m.Cluster
 	if s.head = (head{Version: headVersion, Run: m.Restore.Run}); old != nil {
 		s.head, s.header.Parent, s.header.ParentEnd = *old, old.last().Session, old.last().End
-	} else {
-		s.l.SetMode(replica.JournalOn)
 	}
 	if s.head.Consecutive = true; diverges {
 		s.head.Root, s.head.Overridden = s.id, s.w.cfg.Maps().Shards[s.l.Shard()].Overridden
 	}
+	if err := s.claim(ctx, last.unchanged, diverges); err != nil {
+		return err
+	}
+	s.began, s.layout, s.header.Cluster = time.Now(), layoutOf(m.Settings), m.Cluster
+	if old == nil {
+		s.l.SetMode(replica.JournalOn)
+	}
 	s.head.Changes = append(s.head.Changes, span{Session: s.id, Code: s.layout.copies})
 	s.l.update(func() { s.l.unusable, s.l.claimed = !s.head.usable(), true })
-	poke(s.w.peers.wake)
+	loop.Wake(s.w.peers.wake)
 	return nil
 }
 
@@ -205,7 +222,7 @@ type claimed struct {
 
 func (s *session) lastSession(ctx context.Context) (claimed, error) {
 	key := journal.SessionRow(0).Key
-	row, err := s.local.Get(replica.WithComparing(ctx), s.l.Shard(), key)
+	row, err := s.l.Get(ctx, s.l.Shard(), key)
 	if ashlar.Is(err, ashlar.NotFound) {
 		return claimed{unchanged: meta.Cond{Key: key, Kind: meta.CondAbsent}}, nil
 	}
@@ -216,10 +233,20 @@ func (s *session) lastSession(ctx context.Context) (claimed, error) {
 	return last, err
 }
 
-func (s *session) claim(ctx context.Context, unchanged meta.Cond) error {
+// claim commits the number. A new history commits its head too: without one, rows that go back to this
+// moment would pass for restored or overridden ones, which are not compared.
+func (s *session) claim(ctx context.Context, unchanged meta.Cond, diverges bool) error {
 	key := unchanged.Key
 	claim := journal.SessionRow(s.id)
-	if err := s.local.Commit(ctx, s.l.Shard(), &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Conds: []meta.Cond{unchanged}, Puts: []meta.Put{claim}}); err != nil {
+	txn := &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Conds: []meta.Cond{unchanged}, Puts: []meta.Put{claim}}
+	if diverges {
+		value, err := json.Marshal(s.head)
+		if err != nil {
+			return err
+		}
+		txn.Puts = append(txn.Puts, meta.Put{Key: headKey, Value: value})
+	}
+	if err := s.local.Commit(ctx, s.l.Shard(), txn); err != nil {
 		return err
 	}
 	row, err := s.local.Get(ctx, s.l.Shard(), key)
@@ -289,7 +316,7 @@ func (s *session) changes(view *replica.View) (replica.Rows, error) {
 	}
 	rows, n, err := view.Since(s.head.Index)
 	if ashlar.Is(err, ashlar.NotFound) && s.next == 0 {
-		s.log.Warn("journal: writing a new checkpoint", "cause", err)
+		s.log.Warn("journal: writing a new checkpoint", "error", err)
 		s.head.Index, s.head.Broken, s.header.Parent, s.header.ParentEnd = view.Index, true, 0, 0
 		s.l.update(func() { s.l.unusable = true })
 		rows, _, err = view.Since(view.Index)
@@ -308,14 +335,13 @@ func (s *session) store(ctx context.Context, stripe ashlar.Stripe, owner ashlar.
 			return err
 		}
 		if s.failed(err); ashlar.Is(err, ashlar.Full) && s.l.Mode() != replica.JournalFull {
-			if s.header.Witnessed {
-				s.deleteWitness(ctx)
+			if !s.header.Witnessed || s.deleteWitness(ctx) { // or repair would restore it from a slow disk
+				s.l.SetMode(replica.JournalFull)
 			}
-			s.l.SetMode(replica.JournalFull)
 		} else if s.witness.left {
 			s.deleteWitness(ctx)
 		}
-		s.w.pause(ctx, s.l, mapChanged, failures)
+		s.w.awaitRetry(ctx, s.l, mapChanged, failures)
 	}
 }
 
@@ -329,8 +355,23 @@ func (s *session) touch(urgent bool) {
 	s.dirty = true
 }
 
+// check names the invariant that the session violates.
+func (s *session) check() error {
+	switch h, last := &s.head, s.head.last(); {
+	case last.Session != s.id || last.End != s.next:
+		return fmt.Errorf("invariant violated: session %d has written %d stripes, but its head ends with %+v", s.id, s.next, *last)
+	case s.oldChanges > len(h.OldChanges) || s.oldExtents > len(h.OldExtents):
+		return errors.New("invariant violated: the journal would delete more than its head lists as old")
+	}
+	return s.head.check()
+}
+
 // commit stores the head. It fails only if the session is over.
 func (s *session) commit(ctx context.Context) error {
+	if err := s.check(); err != nil {
+		s.log.Error("journal: the session ends without a commit", "error", err)
+		return errAborted
+	}
 	value, err := json.Marshal(s.head)
 	if err != nil {
 		return err
@@ -368,7 +409,7 @@ func (s *session) failed(err error) {
 	var first bool
 	s.l.update(func() { first, s.l.cause = s.l.cause == "", err.Error() })
 	if first && s.next > 0 {
-		s.log.Warn("journal: changes are not written, will retry", "cause", err)
+		s.log.Warn("journal: changes are not written, will retry", "error", err)
 	}
 }
 
@@ -380,7 +421,7 @@ func (s *session) report() {
 		}
 	}
 	for _, c := range []*chore{&s.mapping, &s.checkpoint} {
-		if c.pause > health.JournalLagMax {
+		if c.pause() > health.JournalLagMax {
 			st.Error = c.err.Error()
 		}
 	}

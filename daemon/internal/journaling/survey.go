@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ashlar"
+	"ashlar/daemon/internal/peer"
 	"ashlar/daemon/meta/journal"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
@@ -31,9 +32,10 @@ type survey struct {
 	turn  chan struct{} // of capacity 1: held while listing
 	hosts map[ashlar.HostID]*listing
 
-	mu     sync.Mutex
-	newest map[ashlar.ShardID]position
-	seen   map[ashlar.StripeID]bool
+	mu          sync.Mutex
+	newest      map[ashlar.ShardID]position
+	checkpoints map[ashlar.ShardID]position // the newest of each shard, complete or not
+	seen        map[ashlar.StripeID]bool
 }
 
 // listing is how far the disks of one host have been listed.
@@ -46,7 +48,7 @@ type listing struct {
 func newSurvey(cfg *Config) *survey {
 	return &survey{
 		cfg: cfg, turn: make(chan struct{}, 1), hosts: map[ashlar.HostID]*listing{},
-		newest: map[ashlar.ShardID]position{}, seen: map[ashlar.StripeID]bool{},
+		newest: map[ashlar.ShardID]position{}, checkpoints: map[ashlar.ShardID]position{}, seen: map[ashlar.StripeID]bool{},
 	}
 }
 
@@ -55,6 +57,13 @@ func (v *survey) found(shard ashlar.ShardID) position {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.newest[shard]
+}
+
+// checkpoint is like found, but considers only checkpoints.
+func (v *survey) checkpoint(shard ashlar.ShardID) position {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.checkpoints[shard]
 }
 
 // after lists the disks that respond, until it finds a position after known or the time is up.
@@ -109,25 +118,19 @@ func (v *survey) listingOf(m *topology.Map, host ashlar.HostID, responds map[ash
 }
 
 func (v *survey) page(ctx context.Context, id ashlar.HostID, l *listing) error {
-	host, err := v.cfg.Dial(id)
-	if err != nil {
-		return err
-	}
-	call, cancel := context.WithTimeout(ctx, callMax)
-	defer cancel()
-	lists, err := v.cfg.List(call, id, wire.ListRequest{From: l.from, Max: surveyPage})
+	lists, err := peer.Call(ctx, v.cfg.Counters, id, callMax, wire.Counter.ListPieces, wire.ListRequest{From: l.from, Max: surveyPage})
 	if err != nil && !ashlar.Is(err, ashlar.Invalid) { // version 1 lists nothing, and has no journal
 		return err
 	}
 	var next *ashlar.StripeID
-	var g errgroup.Group
+	var wg sync.WaitGroup
 	for _, list := range lists {
 		if last := len(list.Pieces) - 1; list.More && (next == nil || bytes.Compare(list.Pieces[last].Stripe[:], next[:]) < 0) {
 			next = &list.Pieces[last].Stripe
 		}
-		g.Go(func() error { v.describe(ctx, host, list); return nil })
+		wg.Go(func() { v.describe(ctx, id, list) })
 	}
-	_ = g.Wait() // see describe
+	wg.Wait()
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -138,14 +141,13 @@ func (v *survey) page(ctx context.Context, id ashlar.HostID, l *listing) error {
 }
 
 // describe notes the positions of a disk's journal stripes. What it cannot read is left to other disks.
-func (v *survey) describe(ctx context.Context, host wire.Pieces, list wire.DiskList) {
+func (v *survey) describe(ctx context.Context, host ashlar.HostID, list wire.DiskList) {
 	for _, p := range list.Pieces {
 		if !p.Stripe.IsJournal() || v.knows(p.Stripe) {
 			continue
 		}
-		call, cancel := context.WithTimeout(ctx, compareCall)
-		told, err := host.DescribePiece(call, wire.PieceRange{PieceID: p.PieceID, Disk: list.Disk, Epoch: v.cfg.Maps().Epoch})
-		cancel()
+		at := wire.PieceRange{PieceID: p.PieceID, Disk: list.Disk, Epoch: v.cfg.Maps().Epoch}
+		told, err := peer.Call(ctx, v.cfg.Dial, host, compareCall, wire.Pieces.DescribePiece, at)
 		if err == nil {
 			v.note(p.Stripe, told.Owner)
 		} else if !ashlar.Is(err, ashlar.NotFound) && !ashlar.Is(err, ashlar.Corrupt) {
@@ -170,7 +172,9 @@ func (v *survey) note(id ashlar.StripeID, owner ashlar.Owner) {
 	case journal.Changes:
 		at.stripes = uint64(owner.Part) + 1
 	case journal.Checkpoint:
-		at.stripes = stream.Number
+		if at.stripes = stream.Number; ok && v.checkpoints[stream.Shard].before(at) {
+			v.checkpoints[stream.Shard] = at
+		}
 	}
 	if ok && v.newest[stream.Shard].before(at) {
 		v.newest[stream.Shard] = at

@@ -8,12 +8,10 @@ import (
 	"encoding/binary"
 	"iter"
 	"slices"
-	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"ashlar"
+	"ashlar/daemon/internal/peer"
 	"ashlar/daemon/locate"
 	"ashlar/daemon/meta/journal"
 	"ashlar/daemon/stripe"
@@ -41,7 +39,7 @@ type verification struct {
 	boots     uint64 // that of the hosts' runs when the last one that has ended began
 	// The next is due at rested if a host has started, at earliest if the disks have changed, and otherwise at latest.
 	rested, earliest, latest time.Time
-	pause                    time.Duration // grows while checks leave something open
+	open                     int // checks in a row that left something open
 }
 
 // fingerprint changes when pieces may have been lost, or their loss may have become known.
@@ -101,7 +99,7 @@ func (s *session) startVerify(ctx context.Context) {
 		}
 		return func() {
 			if s.checkpoint.busy = false; rows.lost {
-				s.log.Warn("journal: writing a new checkpoint", "cause", "a stripe has too few pieces")
+				s.log.Warn("journal: writing a new checkpoint", "reason", "a stripe has too few pieces")
 				s.head.Broken = true
 				s.touch(true)
 			}
@@ -122,10 +120,11 @@ func (s *session) startVerify(ctx context.Context) {
 func (v *verification) ended(began time.Time, open bool) {
 	now, rest := time.Now(), max(verifyPause, verifyRest*time.Since(began))
 	wait := verifyEvery
-	if v.pause = min(max(2*v.pause, verifyPause), retryMax); open {
-		wait = v.pause
+	if open {
+		wait = ashlar.Backoff{Min: verifyPause, Max: retryMax}.Pause(v.open)
+		v.open++
 	} else {
-		v.pause = 0
+		v.open = 0
 	}
 	v.rested = now.Add(verifyRest * time.Since(began))
 	v.earliest, v.latest = now.Add(rest), now.Add(max(rest, wait))
@@ -142,7 +141,6 @@ type check struct {
 	// cannot have the rest. Open: such a disk is up, or repair has work to do.
 	short, lost, open bool
 
-	mu     sync.Mutex
 	silent map[ashlar.DiskID]bool // these are not asked again
 }
 
@@ -191,38 +189,25 @@ func (c *check) batch(ctx context.Context, stripes []ashlar.Stripe) {
 
 // find returns a disk for each piece that one has.
 func (c *check) find(ctx context.Context, m *topology.Map, stripes []ashlar.Stripe) map[wire.PieceID]topology.Seat {
-	ask := map[topology.Seat][]wire.PieceID{}
+	var queries []holder
 	for _, s := range stripes {
 		for i := range s.Code.Pieces() {
 			for _, at := range locate.Piece(m, s.ID, i).Live {
 				if !c.silent[at.Disk] {
-					ask[at] = append(ask[at], wire.PieceID{Stripe: s.ID, Index: uint8(i)})
+					queries = append(queries, holder{PieceID: wire.PieceID{Stripe: s.ID, Index: uint8(i)}, At: at})
 				}
 			}
 		}
 	}
 	found := map[wire.PieceID]topology.Seat{}
-	var g errgroup.Group
-	g.SetLimit(askedMax)
-	for at, ids := range ask {
-		g.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, callMax)
-			defer cancel()
-			has := locate.Has(ctx, c.w.cfg.Dial, at, ids)
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			if has == nil {
-				c.silent[at.Disk] = true
-			}
-			for i, yes := range has {
-				if yes {
-					found[ids[i]] = at
-				}
-			}
-			return nil
-		})
+	silent := peer.Ask(ctx, c.w.cfg.Dial, askedMax, callMax, queries, func(q holder, has bool) {
+		if has {
+			found[q.PieceID] = q.At
+		}
+	})
+	for _, disk := range silent {
+		c.silent[disk] = true
 	}
-	_ = g.Wait() // the failures are in silent
 	return found
 }
 

@@ -49,13 +49,15 @@ func (s *session) writeWitness(ctx context.Context) {
 }
 
 // deleteWitness is called before responses cease to wait. A reader needs all copies, so disks that are
-// offline may keep theirs.
-func (s *session) deleteWitness(ctx context.Context) {
+// offline may keep theirs. It reports false if one that is online has not responded in time.
+func (s *session) deleteWitness(ctx context.Context) (inTime bool) {
 	s.witness = witness{}
 	ctx, cancel := context.WithTimeout(ctx, callMax)
 	defer cancel()
 	if err := s.w.cfg.Stripes.DeleteStripes(ctx, ashlar.JournalBucket(), journal.WitnessKey(s.l.Shard()), []ashlar.Extent{s.witnessExtent()}); err != nil {
 		s.witness.left = true
-		s.log.Debug("journal: a copy of the witness is left", "cause", err)
+		s.log.Debug("journal: a copy of the witness is left", "error", err)
+		return ctx.Err() == nil
 	}
+	return true
 }

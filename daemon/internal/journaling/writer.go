@@ -31,6 +31,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/buffer"
+	"ashlar/daemon/internal/loop"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/replica"
 	"ashlar/daemon/stripe"
@@ -45,9 +46,11 @@ const (
 	// memoryBytes bounds the pieces on their way, of changes and of checkpoints each.
 	memoryBytes = 32 * ashlar.MiB
 	callMax     = 10 * time.Second
-	pauseMin    = 20 * time.Millisecond
 	pauseMax    = time.Second
 )
+
+// callBackoff is the pause after a call that failed.
+var callBackoff = ashlar.Backoff{Min: 20 * time.Millisecond, Max: callMax}
 
 // Stripes is what the journal needs of the host's coordinator.
 type Stripes interface {
@@ -61,11 +64,11 @@ type Config struct {
 	// Maps returns the newest map. The channel of MapChanged is closed when there is a newer one.
 	Maps       func() *topology.Map
 	MapChanged func() <-chan struct{}
-	// Store reaches all shards, Dial the disks of all hosts.
-	Store   meta.Store
-	Dial    func(ashlar.HostID) (wire.Pieces, error)
-	List    func(context.Context, ashlar.HostID, wire.ListRequest) ([]wire.DiskList, error)
-	Stripes Stripes
+	// Store reaches all shards, Dial the disks of all hosts. What Counters returns can also list them.
+	Store    meta.Store
+	Dial     func(ashlar.HostID) (wire.Pieces, error)
+	Counters func(ashlar.HostID) (wire.Pieces, error)
+	Stripes  Stripes
 	// Changed is called when a shard begins or ceases to be held back. It must not block.
 	Changed func()
 	// Missing queues a piece for repair.
@@ -129,14 +132,7 @@ func (w *Writer) Lead(t *replica.Tenure) {
 		l.status.State = health.JournalComparing
 	}
 	w.leaders[t.Shard()] = l
-	poke(w.begun)
-}
-
-func poke(ch chan struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
+	loop.Wake(w.begun)
 }
 
 // led returns the current leaders in the order of their shards.
@@ -152,12 +148,7 @@ func (w *Writer) Run(ctx context.Context, local meta.Store) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { w.watchPeers(ctx) })
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-w.begun:
-		}
+	for range loop.Receive(ctx, w.begun) {
 		for _, l := range w.led() {
 			if !l.started {
 				l.started = true
@@ -190,20 +181,15 @@ func (w *Writer) lead(ctx context.Context, local meta.Store, l *leader) {
 		}
 		if ctx.Err() == nil && !errors.Is(err, errNewLayout) {
 			s.failed(err)
-			w.pause(ctx, l, changed, failures)
+			w.awaitRetry(ctx, l, changed, failures)
 		}
 	}
 }
 
-// pause waits before something is tried again, but hardly at all if that is urgent.
-func (w *Writer) pause(ctx context.Context, l *leader, mapChanged <-chan struct{}, failures int) {
-	least := min(pauseMin<<min(failures, 8), pauseMax)
-	select {
-	case <-time.After(least):
-	case <-mapChanged:
-		return
-	case <-ctx.Done():
-	}
+// awaitRetry waits before something is tried again, but hardly at all if that is urgent.
+func (w *Writer) awaitRetry(ctx context.Context, l *leader, mapChanged <-chan struct{}, failures int) {
+	least := min(callBackoff.Pause(failures), pauseMax)
+	_ = ashlar.SleepUnless(ctx, least, mapChanged) // the caller looks at ctx
 	if least == pauseMax {
 		select {
 		case <-time.After(ashlar.PollPause(ctx, 2*pauseMax) - pauseMax):

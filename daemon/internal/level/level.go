@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/internal/peer"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 )
@@ -50,28 +51,13 @@ func (l *Hosts) Of(ctx context.Context, h *topology.Host) topology.Level {
 		return 0
 	}
 	level := topology.Level3
-	if err := l.probe(ctx, h.ID); unknownCall(err) {
+	if _, err := peer.Call(ctx, l.Dial, h.ID, probeMax, wire.Checker.CheckStripes, []byte(Probe)); unknownCall(err) {
 		level = topology.Level2
 	} else if err != nil {
 		return 0
 	}
 	l.probed.Store(h.ID, result{h.Boot, level})
 	return level
-}
-
-func (l *Hosts) probe(ctx context.Context, id ashlar.HostID) error {
-	host, err := l.Dial(id)
-	if err != nil {
-		return err
-	}
-	checker, ok := host.(wire.Checker)
-	if !ok {
-		return ashlar.E("level: probe", id.String(), ashlar.Invalid, nil)
-	}
-	ctx, cancel := context.WithTimeout(ctx, probeMax)
-	defer cancel()
-	_, err = checker.CheckStripes(ctx, []byte(Probe))
-	return err
 }
 
 // Lacks reports whether a call failed because the host is below the level that introduced it.

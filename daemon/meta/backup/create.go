@@ -105,10 +105,8 @@ func (t *taking) moment(ctx context.Context) error {
 			return nil
 		}
 		last = err
-		select {
-		case <-ctx.Done():
+		if ashlar.Sleep(ctx, pinPause) != nil {
 			return errors.Join(ctx.Err(), last)
-		case <-time.After(pinPause):
 		}
 		t.m = t.c.Maps()
 	}
@@ -203,20 +201,18 @@ func (t *taking) export(ctx context.Context, shard ashlar.ShardID, w *writer) (n
 	if err := w.frame(frameShard, binary.LittleEndian.AppendUint64(head, t.index[shard])); err != nil {
 		return 0, err
 	}
-	var page meta.ScanPage
-	for start := []byte(nil); ; start = page.Next {
-		reply, err := t.call(ctx, t.at[shard], wire.BackupRequest{Shard: shard, Step: wire.BackupExport, Start: start})
+	scan := meta.Scanner(func(ctx context.Context, req meta.ScanRequest) (meta.ScanPage, error) {
+		reply, err := t.call(ctx, t.at[shard], wire.BackupRequest{Shard: shard, Step: wire.BackupExport, Start: req.Start})
+		return reply.Page, err
+	})
+	for page, err := range scan.Pages(ctx, meta.ScanRequest{}) {
+		if err == nil && len(page.Rows) > 0 {
+			n += uint64(len(page.Rows))
+			err = w.rows(page.Rows)
+		}
 		if err != nil {
 			return n, err
 		}
-		if page = reply.Page; len(page.Rows) > 0 {
-			n += uint64(len(page.Rows))
-			if err := w.rows(page.Rows); err != nil {
-				return n, err
-			}
-		}
-		if page.Next == nil {
-			return n, w.frame(frameEnd, binary.LittleEndian.AppendUint64(head, n))
-		}
 	}
+	return n, w.frame(frameEnd, binary.LittleEndian.AppendUint64(head, n))
 }

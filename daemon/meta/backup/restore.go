@@ -126,17 +126,11 @@ func (im *importer) rows(shard ashlar.ShardID, rows []meta.Row) error {
 
 func (im *importer) count(ctx context.Context, shard ashlar.ShardID, want uint64) error {
 	var got uint64
-	req := meta.ScanRequest{KeysOnly: true}
-	for {
-		page, err := im.store.Scan(ctx, shard, req)
+	for page, err := range meta.Shard(im.store, shard).Pages(ctx, meta.ScanRequest{KeysOnly: true}) {
 		if err != nil {
 			return err
 		}
 		got += uint64(len(page.Rows))
-		if page.Next == nil {
-			break
-		}
-		req.Start = page.Next
 	}
 	if got != want {
 		return ashlar.E("backup: import", fmt.Sprintf("shard=%d", shard), ashlar.Corrupt,
@@ -196,10 +190,8 @@ func atLeader(ctx context.Context, call func() error) error {
 		if time.Since(began) > leaderMax {
 			return fmt.Errorf("the placement quorum has had no leader for %v: start its members, and run the command again: %w", leaderMax, err)
 		}
-		select {
-		case <-ctx.Done():
+		if ashlar.Sleep(ctx, ashlar.PollPause(ctx, leaderPause)) != nil {
 			return err
-		case <-time.After(ashlar.PollPause(ctx, leaderPause)):
 		}
 	}
 }

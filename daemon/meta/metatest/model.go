@@ -33,6 +33,7 @@ type model struct {
 type shard struct {
 	index   uint64
 	rows    map[string]meta.Row
+	keys    []string // of rows, sorted
 	answers map[ashlar.RequestID]answer
 }
 
@@ -98,14 +99,11 @@ func (m *model) Scan(ctx context.Context, id ashlar.ShardID, req meta.ScanReques
 	}
 	var page meta.ScanPage
 	var skip string // a prefix whose first row was returned
-	var keys []string
-	for key := range s.rows {
-		if key >= string(req.Start) && (len(req.End) == 0 || key < string(req.End)) {
-			keys = append(keys, key)
+	first, _ := slices.BinarySearch(s.keys, string(req.Start))
+	for _, key := range s.keys[first:] {
+		if len(req.End) > 0 && key >= string(req.End) {
+			break
 		}
-	}
-	slices.Sort(keys)
-	for _, key := range keys {
 		if skip != "" && strings.HasPrefix(key, skip) {
 			continue
 		}
@@ -216,6 +214,12 @@ func (s *shard) apply(txn *meta.Txn) answer {
 		}
 	}
 	for key, row := range writes {
+		switch at, listed := slices.BinarySearch(s.keys, key); {
+		case row == nil && listed:
+			s.keys = slices.Delete(s.keys, at, at+1)
+		case row != nil && !listed:
+			s.keys = slices.Insert(s.keys, at, key)
+		}
 		if row == nil {
 			delete(s.rows, key)
 		} else {

@@ -55,6 +55,9 @@ func (c *cluster) term() (term uint64) {
 //
 //	go test ./daemon/meta/replica -run TestCatchUpUnderWrites -v -timeout 1h -catchup.keys 2000000
 func TestCatchUpUnderWrites(t *testing.T) {
+	if testing.Short() {
+		t.Skip("keeps a cluster under load for seconds")
+	}
 	c := newCluster(t, 3, 1, 3, false)
 	c.overGRPC, c.tick = true, defaultTick
 	keys, keep, txnRows := *catchUpKeys, uint64(logKeepEntries), 100
@@ -166,6 +169,7 @@ func TestCatchUpUnderWrites(t *testing.T) {
 }
 
 func TestReplicaCutFromItsLeaderLags(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3, 1, 3, true)
 	c.cutLinks = true
 	c.startAll()

@@ -202,6 +202,9 @@ func trouble(ctx context.Context, c *cluster, rng *rand.Rand) (faults int) {
 }
 
 func TestLinearizableUnderKillsAndCuts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("keeps a cluster under load for seconds")
+	}
 	seed := rand.Uint64()
 	const shards = 3
 	c := newCluster(t, 3, shards, 3, true)

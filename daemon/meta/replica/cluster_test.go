@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/grpc"
 
@@ -33,6 +34,7 @@ type cluster struct {
 	// inMemory hosts sit on a file system that forgets, at a kill, a random part of
 	// what was not synced.
 	inMemory bool
+	syncTime time.Duration // of that file system
 	// cutLinks makes hosts talk over links that isolate can cut, not directly.
 	cutLinks bool
 	// overGRPC makes everybody talk over sockets.
@@ -288,6 +290,14 @@ func (c *cluster) start(id ashlar.HostID) {
 	}
 	if n.fs != nil {
 		cfg.fs, cfg.Dir = n.fs, "/db"
+	}
+	if c.syncTime > 0 {
+		cfg.fs = errorfs.Wrap(n.fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if op.Kind == errorfs.OpFileSyncData {
+				time.Sleep(c.syncTime)
+			}
+			return nil
+		}))
 	}
 	n.link = NewLink(c.dialFrom(id), cfg.Log)
 	cfg.Transport, cfg.Boot = n.link, c.boot

@@ -14,7 +14,8 @@ import (
 //	0       1     version, 1
 //	1       8     milliseconds since 1970 when it was proposed, little-endian
 //	9       16    request id
-//	25            number of conditions, then each: kind (1), version (uvarint), key
+//	25            number of conditions, then each: kind (1), version (uvarint), key,
+//	                and for CondWithin the number of sums, then each: number of counters, their keys
 //	              number of puts, then each: key, value
 //	              number of deletes, then each: key
 //	              number of adds, then each: key, delta (varint)

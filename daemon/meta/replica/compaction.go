@@ -5,20 +5,22 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"ashlar"
 )
 
 // Pebble repeats a failed compaction at once and for ever, so a damaged file would occupy a core.
 // The pause doubles with each such failure.
-const compactionPauseMin, compactionPauseMax = time.Second, time.Hour
+var compactionBackoff = ashlar.Backoff{Min: time.Second, Max: time.Hour}
 
 // pausing is a scheduler of compactions that starts none for a while after one has met damage.
 type pausing struct {
 	pebble.CompactionScheduler
 	pebble.DBForCompaction
 
-	mu     sync.Mutex
-	pause  time.Duration
-	resume *time.Timer // nil unless paused
+	mu       sync.Mutex
+	failures int
+	resume   *time.Timer // nil unless paused
 }
 
 // pauseAfterDamage sets the scheduler of the options.
@@ -35,8 +37,8 @@ func (p *pausing) ended(info pebble.CompactionInfo) {
 	if !pebble.IsCorruptionError(info.Err) || p.resume != nil {
 		return
 	}
-	p.pause = min(max(2*p.pause, compactionPauseMin), compactionPauseMax)
-	p.resume = time.AfterFunc(p.pause, func() {
+	p.failures++
+	p.resume = time.AfterFunc(compactionBackoff.Pause(p.failures-1), func() {
 		p.mu.Lock()
 		p.resume = nil
 		p.mu.Unlock()

@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"ashlar"
+	"ashlar/daemon/meta"
 )
 
 var (
@@ -20,11 +21,19 @@ var (
 	errRolledBack  = errors.New("the shard is older than its journal on the data disks: run ashlar recover")
 )
 
-type comparingKey struct{}
-
-// WithComparing lets calls within this process read a shard that is not confirmed.
-func WithComparing(ctx context.Context) context.Context {
-	return context.WithValue(ctx, comparingKey{}, true)
+// Get is Host.Get that also reads a shard that is not confirmed, for the comparison.
+func (t *Tenure) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
+	const op = "meta: get"
+	ctx, cancel := bounded(ctx)
+	defer cancel()
+	r, err := t.h.leading(ctx, op, shard)
+	if err == nil {
+		err = t.h.awaitRead(ctx, op, r)
+	}
+	if err != nil {
+		return meta.Row{}, err
+	}
+	return t.h.shownRow(ctx, op, r, key)
 }
 
 func (h *Host) unconfirmed(r *replica) bool { return h.cfg.Journal != nil && !r.confirmed.Load() }

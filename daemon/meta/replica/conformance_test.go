@@ -44,5 +44,15 @@ func conform(t *testing.T, hosts, replicas int, overGRPC bool) {
 }
 
 func TestConformanceOneReplica(t *testing.T) { conform(t, 1, 1, false) }
-func TestConformanceThreeHosts(t *testing.T) { conform(t, 3, 3, false) }
-func TestConformanceOverGRPC(t *testing.T)   { conform(t, 3, 3, true) }
+func TestConformanceThreeHosts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
+	conform(t, 3, 3, false)
+}
+func TestConformanceOverGRPC(t *testing.T) {
+	if testing.Short() {
+		t.Skip("TestConformanceThreeHosts runs the suite without sockets")
+	}
+	conform(t, 3, 3, true)
+}

@@ -113,7 +113,7 @@ func (c *core) guard(r *replica, do func()) {
 			r.lead.Store(0)
 			r.core.node = nil
 			r.forgetFollowers()
-			r.log.Error("raft met something impossible; the replica is stopped", "code", "meta-replica-failed", "cause", fmt.Sprint(p))
+			r.log.Error("raft met something impossible; the replica is stopped", "code", "meta-replica-failed", "error", fmt.Sprint(p))
 			c.failCalls(r)
 			c.failFollow(r, &wire.NoReplica{Shard: r.shard})
 		}
@@ -375,6 +375,7 @@ func (c *core) noteRole(r *replica) {
 	}
 	if leading && (!was || st.GetTerm() != rc.term) {
 		rc.learn.begin(false) // raft's own first entry of the term teaches
+		rc.inherited = rc.node.Status().Progress[uint64(r.id)].Match
 		c.beginTenure(r, st.GetTerm())
 	}
 	rc.term, rc.lead = st.GetTerm(), st.Lead
@@ -436,6 +437,9 @@ func (c *core) startReads(r *replica) {
 	}
 	if !r.leading.Load() {
 		c.failCalls(r)
+		return
+	}
+	if !r.commitKnown() {
 		return
 	}
 	c.seq++

@@ -66,12 +66,12 @@ func (h *Host) damaged(info pebble.DataCorruptionInfo) {
 	}
 	if !h.hasDamage.Swap(true) || !alone {
 		if err := h.mark(mark); err != nil {
-			h.log.Warn("the damage cannot be noted for the next start", "code", "meta-store-damaged", "err", err)
+			h.log.Warn("the damage cannot be noted for the next start", "code", "meta-store-damaged", "error", err)
 		}
 	}
 	if alone {
 		h.log.Error("a file of the metadata store is damaged, and its rows cannot be read; `ashlar recover` brings them back from the data disks",
-			"code", "meta-store-damaged", "file", info.Path, "err", info.Details)
+			"code", "meta-store-damaged", "file", info.Path, "error", info.Details)
 		return
 	}
 	h.fail(fmt.Errorf("a damaged file in the metadata store: %s: %w", info.Path, info.Details))

@@ -17,6 +17,9 @@ import (
 // A flipped bit in a file of one host's store costs the replicas there and nothing else:
 // the process lives, the host says what it lost, and new replicas take their place.
 func TestDamagedStoreCostsItsReplicasOnly(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	c := newCluster(t, 3, 1, 3, false)
 	c.startAll()
 	store := c.store()
@@ -75,6 +78,9 @@ func TestDamageOfARunningStore(t *testing.T) {
 // Rows that no other host has are never taken for absent: a store with the only replica goes
 // on with what can be read, and replicas that were all lost are not born anew.
 func TestDamageNeverMakesRowsAbsent(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	for _, hosts := range []int{1, 3} {
 		t.Run(fmt.Sprint(hosts, " hosts"), func(t *testing.T) {

@@ -23,6 +23,10 @@ func recorded(_ *topology.Map, sh *topology.Shard) { sh.Moved, sh.Starting = 1, 
 // Whichever majority loses its state, the shard serves nothing, and everything once the
 // state is back. The survivor of two losses need not have heard the other follower.
 func TestShardThatExistedDoesNotStartEmpty(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
+	t.Parallel()
 	for _, tc := range []struct {
 		replicas int
 		wiped    []ashlar.HostID
@@ -108,6 +112,10 @@ func TestReplicasAreAdded(t *testing.T) {
 }
 
 func TestOldCopiesOfAllReplicasElectNoLeader(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
+	t.Parallel()
 	for _, replicas := range []int{1, 3} {
 		c := newCluster(t, replicas, 1, replicas, true)
 		c.startAll()

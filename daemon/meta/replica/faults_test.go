@@ -94,6 +94,9 @@ func TestLeaderCutOffAnswersNothingOld(t *testing.T) {
 }
 
 func TestMinorityIsUnavailableWithinTheDeadline(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	c := newCluster(t, 3, 1, 3, false)
 	c.startAll()
@@ -118,6 +121,9 @@ func TestMinorityIsUnavailableWithinTheDeadline(t *testing.T) {
 }
 
 func TestLaggingFollowerCatchesUpBySnapshot(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	c := newCluster(t, 3, 1, 3, false)
 	c.logKeep = 50
@@ -195,6 +201,9 @@ func TestLostReplicaIsReplaced(t *testing.T) {
 }
 
 func TestFirstStartNeedsAllAndRestartAMajority(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	t.Parallel()
 	c := newCluster(t, 3, 1, 3, false)
 	c.start(1)

@@ -29,6 +29,9 @@ func putAs(t *testing.T, store meta.Store, key, value string) uint64 {
 }
 
 func TestFollowersShowWhatASessionSaw(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	c := newCluster(t, 3, 1, 3, false)
 	c.startAll()

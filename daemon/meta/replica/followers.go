@@ -143,7 +143,7 @@ func (c *core) watchCatchUp(r *replica, id uint64, f *follower, match uint64) {
 		return
 	}
 	if why != "" {
-		r.log.Warn("the log is no longer kept for a replica that is catching up", "code", "meta-catch-up-failed", "to", id, "cause", why)
+		r.log.Warn("the log is no longer kept for a replica that is catching up", "code", "meta-catch-up-failed", "to", id, "reason", why)
 	}
 	f.release()
 }

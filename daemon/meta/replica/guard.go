@@ -3,7 +3,6 @@ package replica
 import (
 	"context"
 
-	"ashlar"
 	"ashlar/daemon/meta"
 )
 
@@ -25,10 +24,10 @@ func guarded[T any](ctx context.Context, h *Host, op string, r *replica, read fu
 }
 
 func (h *Host) holds(op string, r *replica, g meta.Guard) error {
-	switch _, err := h.row(op, r, g.Key); {
-	case err != nil && !ashlar.Is(err, ashlar.NotFound):
+	switch _, found, err := h.findRow(op, r, g.Key); {
+	case err != nil:
 		return err
-	case (err == nil) != g.Exists:
+	case found != g.Exists:
 		return &meta.ConditionError{}
 	}
 	return nil

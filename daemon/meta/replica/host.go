@@ -213,7 +213,7 @@ func (h *Host) openPebble() error {
 
 func (h *Host) closePebble() {
 	if err := h.db.Close(); err != nil {
-		h.log.Error("the metadata store did not close cleanly", "code", "meta-close", "err", err)
+		h.log.Error("the metadata store did not close cleanly", "code", "meta-close", "error", err)
 	}
 	h.cache.Unref()
 }
@@ -366,8 +366,17 @@ func bounded(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, callMax)
 }
 
-// leader returns the replica if it leads its shard here and now, as far as it knows.
+// leader is leading for a shard that serves.
 func (h *Host) leader(ctx context.Context, op string, shard ashlar.ShardID) (*replica, error) {
+	r, err := h.leading(ctx, op, shard)
+	if err == nil && h.unconfirmed(r) && wire.ImportOf(ctx).IsZero() {
+		return nil, r.heldBack(op)
+	}
+	return r, err
+}
+
+// leading returns the replica if it leads its shard here and now, as far as it knows.
+func (h *Host) leading(ctx context.Context, op string, shard ashlar.ShardID) (*replica, error) {
 	if err := h.usable(ctx, op); err != nil {
 		return nil, err
 	}
@@ -380,9 +389,6 @@ func (h *Host) leader(ctx context.Context, op string, shard ashlar.ShardID) (*re
 	}
 	if !r.leading.Load() {
 		return nil, r.notLeader()
-	}
-	if h.unconfirmed(r) && ctx.Value(comparingKey{}) == nil && wire.ImportOf(ctx).IsZero() {
-		return nil, r.heldBack(op)
 	}
 	return r, nil
 }
@@ -445,7 +451,7 @@ func (h *Host) wait(ctx context.Context, op string, r *replica, ch <-chan error)
 // failed, it cannot be trusted from then on.
 func (h *Host) fail(err error) {
 	if h.failed.CompareAndSwap(nil, &err) {
-		h.log.Error("the metadata store failed; its replicas here are stopped", "code", "meta-store-failed", "err", err)
+		h.log.Error("the metadata store failed; its replicas here are stopped", "code", "meta-store-failed", "error", err)
 		h.cancel()
 	}
 }

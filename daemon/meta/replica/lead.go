@@ -104,9 +104,7 @@ func (h *Host) handOver(ctx context.Context) {
 		case <-h.ctx.Done():
 			return
 		}
-		select {
-		case <-time.After(handOverPoll):
-		case <-ctx.Done():
+		if ashlar.Sleep(ctx, handOverPoll) != nil {
 			return
 		}
 	}

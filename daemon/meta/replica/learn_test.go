@@ -99,6 +99,9 @@ func secretMove(t *testing.T) (*cluster, *secret, *topology.Map) {
 // be erased. Then the leader is lost, and who knows has just been cut off from power:
 // those who are left must be able to agree without the old one.
 func TestNobodyIsGivenUpBeforeAMajorityKnows(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	t.Parallel()
 	c, s, moving := secretMove(t)
 	if c.told(100, 101, 200) {

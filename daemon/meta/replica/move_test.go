@@ -67,6 +67,9 @@ func (c *cluster) keysOf(host ashlar.HostID, id ashlar.ReplicaID) (n int) {
 // the swap, the old one keeps its data until the map says that it may go, and
 // a leader with the map from before does not undo it.
 func TestMove(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	t.Parallel()
 	c := newCluster(t, 4, 1, 3, false)
 	c.startAll()

@@ -3,6 +3,7 @@ package replica
 import (
 	"slices"
 
+	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
 	"ashlar"
@@ -15,12 +16,19 @@ import (
 
 func (rc *replicaCore) outdated() bool { return rc.store.last < rc.committed }
 
+// commitKnown is false while a new leader has not committed the log that it was elected with. Raft
+// lets one that votes alone read at once, but after a crash its commit index is before acknowledged writes.
+func (r *replica) commitKnown() bool {
+	st := r.core.node.BasicStatus()
+	return st.RaftState != raft.StateLeader || st.GetTerm() == r.core.term && r.leading.Load() && st.GetCommit() >= r.core.inherited
+}
+
 // barred reports whether a message would let the replica stand for an election that it must not
 // win. After a start it waits a while for a map that knows of the run before. A leader that is
 // not confirmed tells no follower that it may read.
 func (c *core) barred(r *replica, m *raftpb.Message) bool {
 	if m.GetType() == raftpb.MsgReadIndex {
-		return c.h.unconfirmed(r)
+		return c.h.unconfirmed(r) || !r.commitKnown()
 	}
 	if t := m.GetType(); t != raftpb.MsgPreVoteResp && t != raftpb.MsgTimeoutNow {
 		return false

@@ -1,6 +1,10 @@
 package replica
 
-import "sync"
+import (
+	"sync"
+
+	"ashlar/daemon/internal/loop"
+)
 
 // queue hands items from many goroutines to one, which takes all that are
 // there at once: that is how work becomes batches. Who puts items keeps their
@@ -29,10 +33,7 @@ func (q *queue[T]) put(lenMax int, items ...T) bool {
 	}
 	q.mu.items = append(q.mu.items, items...)
 	q.mu.Unlock()
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
+	loop.Wake(q.wake)
 	return true
 }
 

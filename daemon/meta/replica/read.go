@@ -27,11 +27,15 @@ func (h *Host) readable(ctx context.Context, op string, shard ashlar.ShardID) (*
 	if err != nil {
 		return nil, err
 	}
+	return r, h.awaitRead(ctx, op, r)
+}
+
+func (h *Host) awaitRead(ctx context.Context, op string, r *replica) error {
 	ch := make(chan error, 1)
 	if !h.events.put(eventsMax, event{kind: eventRead, r: r, read: ch}) {
-		return nil, ashlar.E(op, r.String(), ashlar.Busy, nil)
+		return ashlar.E(op, r.String(), ashlar.Busy, nil)
 	}
-	return r, h.wait(ctx, op, r, ch)
+	return h.wait(ctx, op, r, ch)
 }
 
 // Get implements wire.Shards.
@@ -51,26 +55,36 @@ func (h *Host) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.
 
 // row reads what the replica has applied.
 func (h *Host) row(op string, r *replica, key []byte) (meta.Row, error) {
+	row, found, err := h.findRow(op, r, key)
+	if err == nil && !found {
+		err = ashlar.E(op, fmt.Sprintf("%v key=%q", r, key), ashlar.NotFound, nil)
+	}
+	return row, err
+}
+
+// findRow is row without the cost of an error for an absent one, which most guards are.
+func (h *Host) findRow(op string, r *replica, key []byte) (row meta.Row, found bool, err error) {
 	if err := h.pin(op); err != nil {
-		return meta.Row{}, err
+		return row, false, err
 	}
 	defer h.readers.RUnlock()
 	m := r.machine
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if m.gone {
-		return meta.Row{}, r.notLeader()
+		return row, false, r.notLeader()
 	}
 	full := append(append(machinePrefix(r.id, m.state.generation), partRows), key...)
 	raw, closer, err := h.db.Get(full)
 	if errors.Is(err, pebble.ErrNotFound) {
-		return meta.Row{}, ashlar.E(op, fmt.Sprintf("%v key=%q", r, key), ashlar.NotFound, nil)
+		return row, false, nil
 	}
 	if err != nil {
-		return meta.Row{}, ashlar.E(op, r.String(), ashlar.Internal, err)
+		return row, false, ashlar.E(op, r.String(), ashlar.Internal, err)
 	}
 	defer closer.Close()
-	return decodeRow(r, key, raw)
+	row, err = decodeRow(r, key, raw)
+	return row, true, err
 }
 
 // pin keeps the store open until readers.RUnlock.

@@ -85,6 +85,8 @@ type replicaCore struct {
 	dirty bool
 	term  uint64 // as of the last look
 	lead  uint64
+	// inherited is the end of the log that this replica was elected with; see commitKnown.
+	inherited uint64
 
 	props     []proposal
 	newReads  []chan error

@@ -65,7 +65,7 @@ func (c *core) startSnapshot(r *replica, m *raftpb.Message) {
 		err := c.h.sendSnapshot(ctx, r, host, m, sent)
 		<-c.h.snapshotSends
 		if err != nil {
-			r.log.Warn("a snapshot did not arrive", "code", "meta-snapshot-failed", "to", host, "err", err)
+			r.log.Warn("a snapshot did not arrive", "code", "meta-snapshot-failed", "to", host, "error", err)
 		}
 		c.h.events.put(0, event{kind: eventCall, call: func(c *core) {
 			up.cancel = nil
@@ -178,10 +178,8 @@ func (h *Host) sendChunk(ctx context.Context, host ashlar.HostID, chunk *wire.Sn
 		if chunk.Seq == 0 || !ashlar.Is(err, ashlar.Unavailable) && !errors.Is(err, context.DeadlineExceeded) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if ashlar.Sleep(ctx, watchTicks*h.cfg.Tick) != nil {
 			return err
-		case <-time.After(watchTicks * h.cfg.Tick):
 		}
 	}
 }

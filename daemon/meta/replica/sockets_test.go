@@ -9,6 +9,9 @@ import (
 
 // Connections and streams between the hosts come back with the hosts.
 func TestHostsComeBackOverSockets(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	t.Parallel()
 	c := newCluster(t, 3, 1, 3, false)
 	c.overGRPC, c.logKeep = true, 20

@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"ashlar"
+	"ashlar/daemon/internal/loop"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/journal"
 	"ashlar/daemon/meta/trash"
@@ -187,13 +188,6 @@ func (t *Tenure) announce() {
 	}
 }
 
-func poke(ch chan struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
-}
-
 // Await returns nil when the journal has everything up to an index, or the mode is not JournalOn.
 // A call that asks for the journal also waits for one to begin, and for space unless it is a removal.
 func (t *Tenure) Await(ctx context.Context, index uint64) error {
@@ -215,7 +209,7 @@ func (t *Tenure) await(ctx context.Context, index uint64, unlessFull bool) error
 		if has() {
 			break
 		}
-		poke(t.waiters)
+		loop.Wake(t.waiters)
 		select {
 		case <-advanced:
 		case <-t.ctx.Done():
@@ -230,7 +224,7 @@ func (t *Tenure) await(ctx context.Context, index uint64, unlessFull bool) error
 // applied is told when effects have become visible.
 func (t *Tenure) applied() {
 	if t.Behind(t.durable.Load()) {
-		poke(t.changes)
+		loop.Wake(t.changes)
 	}
 }
 

@@ -141,7 +141,7 @@ func (l *Link) deliver(to ashlar.HostID, q *queue[*wire.RaftBatch]) {
 			err := l.deliverOne(to, parcel)
 			if (err == nil) != reachable {
 				reachable = err == nil
-				l.log.Info("metadata link", "code", "meta-link", "to", to, "reachable", reachable, "err", err)
+				l.log.Info("metadata link", "code", "meta-link", "to", to, "reachable", reachable, "error", err)
 			}
 		}
 	}

@@ -120,19 +120,15 @@ func Decode(row meta.Row) (Entry, error) {
 
 // Each calls fn for every entry on a shard's list, oldest first.
 func Each(ctx context.Context, store meta.Store, shard ashlar.ShardID, fn func(Entry)) error {
-	for start := []byte{Kind}; start != nil; {
-		page, err := store.Scan(ctx, shard, meta.ScanRequest{Start: start, End: []byte{Kind + 1}})
+	for row, err := range meta.Shard(store, shard).Rows(ctx, meta.ScanRequest{Start: []byte{Kind}, End: []byte{Kind + 1}}) {
 		if err != nil {
 			return err
 		}
-		for _, row := range page.Rows {
-			e, err := Decode(row)
-			if err != nil {
-				return err
-			}
-			fn(e)
+		e, err := Decode(row)
+		if err != nil {
+			return err
 		}
-		start = page.Next
+		fn(e)
 	}
 	return nil
 }

@@ -191,7 +191,9 @@ func TestOldTrashIsFreed(t *testing.T) {
 
 // One dead disk does not hold up what lies behind it, and is asked again with
 // growing pauses until it answers.
-func TestFailuresAreRetried(t *testing.T) {
+func TestFailuresAreRetried(t *testing.T) { synctest.Test(t, failuresAreRetried) }
+
+func failuresAreRetried(t *testing.T) {
 	b := newBench(t)
 	for i := range 200 {
 		b.throw(t, 1, fmt.Sprintf("k%03d", i), 2*time.Hour-time.Duration(i), extents(1, 1))
@@ -232,7 +234,7 @@ func TestFailuresAreRetried(t *testing.T) {
 	if n := len(b.left(t, 1)); n != 0 {
 		t.Fatalf("%d left", n)
 	}
-	if b.shards[1].backoff != 0 {
+	if b.shards[1].failures != 0 {
 		t.Fatal("still backing off")
 	}
 }

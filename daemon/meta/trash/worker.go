@@ -92,9 +92,9 @@ type shardState struct {
 	// rows that fail, so that one dead disk does not hold up the rest.
 	cursor []byte
 	// untried is where the rows begin that no pass has reached. They do not wait for retryAt.
-	untried []byte
-	backoff time.Duration
-	retryAt time.Time
+	untried  []byte
+	failures int
+	retryAt  time.Time
 }
 
 // Stats may be called at any time.
@@ -114,10 +114,8 @@ func (w *Worker) Run(ctx context.Context) error {
 		if more {
 			pause = 0
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(pause):
+		if err := ashlar.Sleep(ctx, pause); err != nil {
+			return err
 		}
 	}
 }
@@ -147,7 +145,7 @@ func (w *Worker) round(ctx context.Context) (more bool) {
 		if ctx.Err() != nil {
 			continue
 		}
-		if st.backoff > 0 && st.untried != nil {
+		if st.failures > 0 && st.untried != nil {
 			fresh := shardState{cursor: st.untried, untried: st.untried}
 			left, _, _ := w.pass(ctx, id, &fresh) // what fails is retried, and logged, below
 			st.untried, more = fresh.untried, more || left
@@ -157,15 +155,15 @@ func (w *Worker) round(ctx context.Context) (more bool) {
 		}
 		left, failed, err := w.pass(ctx, id, st)
 		if failed == 0 && err == nil {
-			st.backoff, st.retryAt = 0, time.Time{}
+			st.failures, st.retryAt = 0, time.Time{}
 			more = more || left
 			continue
 		}
-		st.backoff = min(max(2*st.backoff, backoffMin), backoffMax)
-		st.retryAt = w.Clock().Add(st.backoff)
+		pause := ashlar.Backoff{Min: backoffMin, Max: backoffMax}.Pause(st.failures)
+		st.failures, st.retryAt = st.failures+1, w.Clock().Add(pause)
 		if ctx.Err() == nil {
 			w.Log.Warn("trash: some entries could not be freed, will retry", "shard", uint32(id),
-				"entries", failed, "after", st.backoff, "err", err)
+				"entries", failed, "after", pause, "error", err)
 		}
 	}
 	for id := range w.shards {
@@ -190,8 +188,8 @@ func (w *Worker) pass(ctx context.Context, id ashlar.ShardID, st *shardState) (m
 	if len(start) == 0 {
 		start = []byte{Kind}
 	}
-	for range pagesPerPass {
-		page, e := w.scan(ctx, id, start, end)
+	pages := 0
+	for page, e := range w.scanner(id).Pages(ctx, meta.ScanRequest{Start: start, End: end, Limit: rowsPerPage}) {
 		if e != nil {
 			w.stats.errors.Add(1)
 			return false, failed, e
@@ -205,22 +203,26 @@ func (w *Worker) pass(ctx context.Context, id ashlar.ShardID, st *shardState) (m
 			st.untried = append(bytes.Clone(page.Rows[n-1].Key), 0)
 		}
 		if page.Next == nil || ctx.Err() != nil {
-			st.cursor = nil
-			return false, failed, err
+			break
 		}
-		start = page.Next
+		if pages++; pages == pagesPerPass {
+			st.cursor = page.Next
+			return true, failed, err
+		}
 	}
-	st.cursor = start
-	return true, failed, err
+	st.cursor = nil
+	return false, failed, err
 }
 
-func (w *Worker) scan(ctx context.Context, id ashlar.ShardID, start, end []byte) (meta.ScanPage, error) {
-	if bytes.Compare(start, end) >= 0 {
-		return meta.ScanPage{}, nil
+func (w *Worker) scanner(id ashlar.ShardID) meta.Scanner {
+	return func(ctx context.Context, req meta.ScanRequest) (meta.ScanPage, error) {
+		if bytes.Compare(req.Start, req.End) >= 0 {
+			return meta.ScanPage{}, nil
+		}
+		ctx, cancel := context.WithTimeout(ctx, metaTimeout)
+		defer cancel()
+		return w.Store.Scan(ctx, id, req)
 	}
-	ctx, cancel := context.WithTimeout(ctx, metaTimeout)
-	defer cancel()
-	return w.Store.Scan(ctx, id, meta.ScanRequest{Start: start, End: end, Limit: rowsPerPage})
 }
 
 // free deletes the stripes of the rows and then, in one transaction, the rows

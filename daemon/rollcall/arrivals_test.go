@@ -17,7 +17,7 @@ func TestStripeOfALatePieceIsAskedAbout(t *testing.T) {
 	late := r.put(t, 2, now.Add(-time.Hour), 3)
 	ask := func() map[wire.PieceID]int {
 		for _, roll := range r.rolls {
-			roll.askLate(t.Context(), r.m.Load(), now)
+			roll.compareLate(t.Context(), r.m.Load(), now)
 		}
 		return r.take()
 	}
@@ -35,6 +35,9 @@ func TestStripeOfALatePieceIsAskedAbout(t *testing.T) {
 }
 
 func TestLatePieceOfAMovingPositionIsAskedAbout(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	r := newRig(t)
 	now := time.Now()
 	r.quiet(t, now)
@@ -44,7 +47,7 @@ func TestLatePieceOfAMovingPositionIsAskedAbout(t *testing.T) {
 		}
 	})
 	late := r.put(t, 1, now.Add(-time.Hour), 3)
-	r.rolls[0].askLate(t.Context(), r.m.Load(), now)
+	r.rolls[0].compareLate(t.Context(), r.m.Load(), now)
 	if got, want := r.take(), (map[wire.PieceID]int{{Stripe: late, Index: 3}: 1}); !maps.Equal(got, want) {
 		t.Errorf("reported %v, want %v", got, want)
 	}

@@ -1,0 +1,89 @@
+package rollcall
+
+// Pieces that arrive on the local disks.
+//
+// The recent ones are remembered, so that the check after an event need not read the indexes.
+//
+// A late one, which has settled before it arrives from a handoff disk or by repair, has missed those
+// checks. Other hosts may have delegated its stripe to this one since, or no piece of the stripe was at
+// its position then. So its stripe is compared once more, unless a rebuild brought it: the data
+// check follows a rebuild.
+
+import (
+	"context"
+	"time"
+
+	"ashlar/daemon/wire"
+	"ashlar/placement/topology"
+)
+
+// recentMax and lateMax bound the pieces that are remembered. Further late ones are left to the data check.
+const recentMax, lateMax = 1 << 16, 1 << 16
+
+// Stored is told of every piece that a local disk has stored.
+func (r *Roll) Stored(p *wire.Piece) {
+	now, m := r.cfg.now(), r.cfg.Maps()
+	h := Held{PieceID: p.PieceID, Disk: p.Disk, Code: p.Code, Bytes: p.StripeBytes, Written: p.Written}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.recent.add(arrival{now, h})
+	if !m.Formed() || now.Sub(h.Written) < r.cfg.Settle || len(r.mu.late) >= lateMax {
+		return
+	}
+	if previous, filling := m.Before(h.Stripe, int(h.Index)); !filling || previous.Live {
+		r.mu.late = append(r.mu.late, h)
+	}
+}
+
+// compareLate compares a batch of late pieces, and reports whether there were any. They wait for
+// another try if a disk does not respond.
+func (r *Roll) compareLate(ctx context.Context, m *topology.Map, now time.Time) bool {
+	r.mu.Lock()
+	batch := r.mu.late[:min(len(r.mu.late), batchLen)]
+	r.mu.Unlock()
+	if len(batch) == 0 {
+		return false
+	}
+	c := r.newComparison(scope{m: m, settled: now, rebuilds: true})
+	c.compare(ctx, batch)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.mu.late = r.mu.late[len(batch):]; c.failed || len(c.silent) > 0 {
+		r.mu.late = append(r.mu.late, batch...)
+	}
+	return true
+}
+
+type arrival struct {
+	at    time.Time
+	piece Held
+}
+
+// recent is a ring of the newest arrivals.
+type recent struct {
+	since  time.Time // every later arrival is in the ring
+	ring   []arrival
+	oldest int
+}
+
+func (g *recent) add(a arrival) {
+	if len(g.ring) < recentMax {
+		g.ring = append(g.ring, a)
+		return
+	}
+	g.since, g.ring[g.oldest] = g.ring[g.oldest].at, a
+	g.oldest = (g.oldest + 1) % recentMax
+}
+
+// after returns the pieces that arrived after t, unless some of them are forgotten.
+func (g *recent) after(t time.Time) (pieces []Held, complete bool) {
+	if t.Before(g.since) {
+		return nil, false
+	}
+	for i := range g.ring {
+		if a := &g.ring[(g.oldest+i)%len(g.ring)]; a.at.After(t) {
+			pieces = append(pieces, a.piece)
+		}
+	}
+	return pieces, true
+}
