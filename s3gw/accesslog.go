@@ -144,7 +144,7 @@ func (l *accessLog) deliverAll(ctx context.Context, all bool) {
 			l.add(at, b.lines, b.records, b.since)
 		default:
 			l.s.metrics.unlogged.Add(float64(b.records))
-			l.s.log.Warn("s3gw: an access log cannot be delivered", "bucket", at.bucket, "records", b.records, "err", err)
+			l.s.log.Warn("s3gw: an access log cannot be delivered", "bucket", at.bucket, "records", b.records, "error", err)
 		}
 	}
 }

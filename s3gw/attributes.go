@@ -75,8 +75,7 @@ func getObjectAttributes(c *call) error {
 	}
 	c.set("Last-Modified", o.Modified.UTC().Format(http.TimeFormat))
 	c.versionHeader(o.Version)
-	return c.xml(http.StatusOK, func(w *s3.Writer) {
-		w.Begin("GetObjectAttributesResponse")
+	return c.result("GetObjectAttributesResponse", func(w *s3.Writer) {
 		if want["ETag"] {
 			w.Raw("ETag", o.ETag)
 		}
@@ -99,7 +98,6 @@ func getObjectAttributes(c *call) error {
 		if want["ObjectSize"] {
 			w.Int("ObjectSize", int64(o.Bytes))
 		}
-		w.Close("GetObjectAttributesResponse")
 	})
 }
 

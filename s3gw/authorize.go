@@ -35,6 +35,8 @@ type right struct {
 	prefix bool
 	// named is policy.Request.Named.
 	named bool
+	// atMinIO replaces action for policies with MinIO's rules.
+	atMinIO string
 }
 
 const s3ARN = "arn:aws:s3:::"
@@ -174,7 +176,7 @@ func (c *call) authorize() error {
 	if c.route.op == "DeleteObjects" {
 		return nil
 	}
-	if why := needsSender[c.route.op]; why != "" && c.who.Kind == iam.Anonymous && !c.s.minio {
+	if why := needsSender[c.route.op]; why != "" && c.who.Kind == iam.Anonymous && !c.s.minio && !c.underMinIO() {
 		return s3.E(s3.AccessDenied, why)
 	}
 	rights, err := c.rights()
@@ -182,7 +184,7 @@ func (c *call) authorize() error {
 		return err
 	}
 	for i := range rights {
-		if err := c.demand(&rights[i]); err != nil {
+		if err := c.demand(&rights[i]); err != nil && !c.allowedAtMinIO(rights[i]) {
 			return c.orAbsent(&rights[i], err)
 		}
 	}
@@ -274,9 +276,12 @@ func (c *call) demand(r *right) error {
 // An object of another account in a bucket where owners are not enforced is its
 // writer's: only its ACL allows access to it.
 func (c *call) judge(r *right) (bool, error) {
+	if denied, err := c.deniesOrdinary(r); denied || err != nil {
+		return false, err
+	}
 	var unknown error
 	q := policy.Request{Principal: c.who.Principal(), Action: r.action, Resource: r.resource(), Values: c.conditions(r, &unknown)}
-	q.Below, q.Named = r.prefix, r.named
+	q.Below, q.Named, q.MinIO = r.prefix, r.named, c.minioView(r)
 	own := c.who.Judge(&q)
 	switch {
 	case unknown != nil:

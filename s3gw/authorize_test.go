@@ -66,8 +66,8 @@ func TestEveryRouteIsAuthorised(t *testing.T) {
 	for i := range routes {
 		rt := &routes[i]
 		for _, who := range []string{"AKIDNONE", "AKIDOTHER", ""} {
-			if who == "AKIDOTHER" && (rt.op == "ListBuckets" || rt.op == "CreateBucket") {
-				continue // every account may list and make its own
+			if who == "AKIDOTHER" && (rt.op == "ListBuckets" || rt.op == "CreateBucket" || rt.op == "GetImportTarget") {
+				continue // every account may list, make and import into its own
 			}
 			for _, f := range forms {
 				if !f.fits(rt) {

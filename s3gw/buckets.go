@@ -45,6 +45,15 @@ func (c *call) document() ([]byte, error) {
 	return c.doc.bytes, c.doc.err
 }
 
+// parsed reads the request's document and parses it.
+func parsed[T any](c *call, parse func([]byte) (T, error)) (v T, err error) {
+	doc, err := c.document()
+	if err != nil {
+		return v, err
+	}
+	return parse(doc)
+}
+
 func listBuckets(c *call) error {
 	limit, paged, err := c.number("max-buckets", bucketsMax)
 	if err != nil {
@@ -65,11 +74,13 @@ func listBuckets(c *call) error {
 	}
 	detailed := paged || prefix+region+after != ""
 	list, more, err := c.bucketsIn(region, prefix, after, limit)
+	if err == nil && c.ownBuckets && len(list) == 0 && prefix+region+after == "" {
+		err = s3.E(s3.AccessDenied, "")
+	}
 	if err != nil {
 		return err
 	}
-	return c.xml(http.StatusOK, func(w *s3.Writer) {
-		w.Begin("ListAllMyBucketsResult")
+	return c.result("ListAllMyBucketsResult", func(w *s3.Writer) {
 		w.Owner("Owner", c.auth.Account)
 		w.Open("Buckets")
 		for i := range list {
@@ -84,13 +95,10 @@ func listBuckets(c *call) error {
 			w.Close("Bucket")
 		}
 		w.Close("Buckets")
-		if prefix != "" {
-			w.Text("Prefix", prefix)
-		}
+		w.Optional("Prefix", prefix)
 		if more && len(list) > 0 {
 			w.Raw("ContinuationToken", makeToken(list[len(list)-1].Name))
 		}
-		w.Close("ListAllMyBucketsResult")
 	})
 }
 

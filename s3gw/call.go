@@ -42,6 +42,8 @@ type call struct {
 	api     *api.Request // of a request to IAM or STS, nil otherwise
 	site    *site        // of a request under a website domain, nil otherwise
 	who     *iam.Identity
+	// ownBuckets limits a ListBuckets to the buckets that the sender may use.
+	ownBuckets bool
 	// running is for how long a stream has run that is authorized again; see guard.
 	running time.Duration
 
@@ -206,6 +208,15 @@ func (c *call) xml(status int, build func(w *s3.Writer)) error {
 	return nil
 }
 
+// result responds with 200 and a document, whose root holds what build writes.
+func (c *call) result(root string, build func(w *s3.Writer)) error {
+	return c.xml(http.StatusOK, func(w *s3.Writer) {
+		w.Begin(root)
+		build(w)
+		w.Close(root)
+	})
+}
+
 func (c *call) sendXML(status int, doc []byte) { c.sendDocument(status, "application/xml", doc) }
 
 func (c *call) sendDocument(status int, contentType string, doc []byte) {
@@ -231,7 +242,10 @@ func (c *call) fail(err error) {
 	}
 	c.failed = e
 	if e.Code == s3.InternalError {
-		c.s.log.LogAttrs(c.ctx, slog.LevelError, "request failed", slog.String("id", c.id), slog.Any("cause", e.Err))
+		c.s.log.LogAttrs(c.ctx, slog.LevelError, "request failed", slog.String("id", c.id), slog.Any("error", e.Err))
+	}
+	if e.Code == s3.ServiceUnavailable && e.Err != nil && c.ctx.Err() == nil {
+		c.s.outages.Do(func() { c.s.log.Warn("request failed with 503", "id", c.id, "error", e.Err) })
 	}
 	if c.wrote {
 		c.cut = true
@@ -337,7 +351,7 @@ func (c *call) logLine(op, code string, took time.Duration) {
 		attrs = append(attrs, slog.String("account", c.auth.Account), slog.String("key_id", c.auth.AccessKey))
 	}
 	if c.failed != nil && c.failed.Err != nil {
-		attrs = append(attrs, slog.String("cause", c.failed.Err.Error()))
+		attrs = append(attrs, slog.String("error", c.failed.Err.Error()))
 	}
 	c.s.log.LogAttrs(c.ctx, slog.LevelDebug, "request", attrs...)
 }

@@ -52,7 +52,7 @@ func (c *certificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	if now := c.now(); now.Sub(c.mu.looked) >= certificateLook {
 		c.mu.looked = now
 		if err := c.loadLocked(); err != nil {
-			c.log.Error("the certificate stays the old one", "file", c.certFile, "cause", err)
+			c.log.Error("the certificate stays the old one", "file", c.certFile, "error", err)
 		}
 	}
 	return c.mu.pair, nil

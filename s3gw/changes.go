@@ -19,8 +19,8 @@ type Feeds interface {
 
 // subscribe changes the setting of a reader of the bucket's feed; see store.Subscribe.
 func (c *call) subscribe(r store.Reader, fn func(store.Access) ([]byte, error)) (err error) {
-	if feeds, ok := c.s.backend.(Feeds); ok {
-		err = feeds.Subscribe(c.ctx, string(c.bucket), r, fn)
+	if c.s.feeds != nil {
+		err = c.s.feeds.Subscribe(c.ctx, string(c.bucket), r, fn)
 	} else {
 		err = c.s.backend.ChangeSetting(c.ctx, string(c.bucket), r.Name, func(a store.Access) ([]byte, error) {
 			if value, err := fn(a); value == nil || err != nil {
@@ -29,10 +29,7 @@ func (c *call) subscribe(r store.Reader, fn func(store.Access) ([]byte, error)) 
 			return nil, s3.E(s3.NotImplemented, "The backend of this gateway has no change feed.")
 		})
 	}
-	if err != nil {
-		return withBucket(err, c.bucket)
-	}
-	return nil
+	return withBucketOrNil(err, c.bucket)
 }
 
 // unsubscribe is the handler that removes a reader and its setting.
@@ -47,7 +44,7 @@ func unsubscribe(reader string) func(*call) error {
 
 // feedOf opens the bucket's feed for a reader. If that is not subscribed, the answer is missing.
 func (c *call) feedOf(reader string, missing *s3.Error) (*store.Feed, error) {
-	if feeds, ok := c.s.backend.(Feeds); ok {
+	if feeds := c.s.feeds; feeds != nil {
 		feed, err := feeds.OpenFeed(c.ctx, string(c.bucket))
 		if err != nil {
 			return nil, withBucket(err, c.bucket)

@@ -57,8 +57,7 @@ func completeUpload(c *call) error {
 		return c.withKey(err)
 	}
 	c.writtenHeaders(&o)
-	return c.xml(http.StatusOK, func(w *s3.Writer) {
-		w.Begin("CompleteMultipartUploadResult")
+	return c.result("CompleteMultipartUploadResult", func(w *s3.Writer) {
 		w.Text("Location", c.location())
 		w.Text("Bucket", string(c.bucket))
 		w.Text("Key", string(c.key))
@@ -66,7 +65,6 @@ func completeUpload(c *call) error {
 		if o.Encryption == nil || o.Encryption.Mode != store.SSEC || cond.CustomerKey != nil { // else it is for who has the key
 			w.Checksum(o.Checksum, true)
 		}
-		w.Close("CompleteMultipartUploadResult")
 	})
 }
 

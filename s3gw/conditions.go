@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"ashlar/s3gw/policy"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )
@@ -133,6 +134,8 @@ func (c *call) resourceKey(key string, r *right) ([]string, error) {
 			return nil, nil // no copy, or rights refuses it
 		}
 		return only(string(bucket) + "/" + string(key)), nil
+	case policy.MinIOCopySource:
+		return only(c.header("X-Amz-Copy-Source")), nil
 	case "aws:resourceaccount", "s3:resourceaccount":
 		return c.resourceAccount(r)
 	case "s3:objectcreationoperation":
@@ -194,8 +197,11 @@ func (c *call) resourceAccount(r *right) ([]string, error) {
 
 // tagNamed finds a tag; policies write its name in any case.
 func tagNamed(tags map[string]string, low string) (values []string) {
+	if low == policy.ExactTag {
+		return slices.Collect(maps.Keys(tags))
+	}
 	for k, v := range tags {
-		if strings.ToLower(k) == low {
+		if strings.ToLower(k) == low || policy.ExactTag+k == low {
 			values = append(values, v)
 		}
 	}

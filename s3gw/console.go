@@ -54,9 +54,8 @@ func (s *Server) forConsole(o *Options, doors []Door) *console.Gateway {
 	}
 	s.traffic = new(console.Traffic)
 	door := doors[len(doors)-1] // the one with TLS, if there is one
-	quotas, _ := o.Backend.(console.Quotas)
 	return &console.Gateway{Handler: s.Handler(), Region: s.region, Writable: o.ConsoleMode == console.ModeReadWrite,
-		URL: o.ConsoleS3URL, Listen: door.Addr().String(), Secure: door.TLS != nil, Quotas: quotas, Traffic: s.traffic}
+		URL: o.ConsoleS3URL, Listen: door.Addr().String(), Secure: door.TLS != nil, Quotas: s.quotas, Traffic: s.traffic}
 }
 
 func isLocal(host string) bool {

@@ -1,8 +1,8 @@
 package s3gw
 
 import (
+	"maps"
 	"net/http"
-	"slices"
 	"strings"
 
 	"ashlar/s3gw/s3"
@@ -81,18 +81,12 @@ func keptTags(doc []byte) (map[string]string, error) {
 
 // tagResource adds tags to those that the bucket has.
 func tagResource(c *call) error {
-	doc, err := c.document()
-	if err != nil {
-		return err
-	}
-	more, err := s3.ParseResourceTags(doc)
+	more, err := parsed(c, s3.ParseResourceTags)
 	if err != nil {
 		return err
 	}
 	return c.changeTags(func(tags map[string]string) error {
-		for k, v := range more {
-			tags[k] = v
-		}
+		maps.Copy(tags, more)
 		if len(tags) > s3.BucketTagsMax {
 			return s3.E(s3.BadRequest, "Bucket tag count cannot be greater than 50")
 		}
@@ -112,10 +106,8 @@ func untagResource(c *call) error {
 		return invalidArgument("tagKeys", "", "Name the keys of the tags to remove.")
 	}
 	return c.changeTags(func(tags map[string]string) error {
-		for k := range tags {
-			if slices.Contains(keys, k) {
-				delete(tags, k)
-			}
+		for _, k := range keys {
+			delete(tags, k)
 		}
 		return nil
 	})

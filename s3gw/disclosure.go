@@ -127,6 +127,7 @@ func (c *call) denies(d *disclosure, tags func() map[string]string) (bool, error
 	var unknown error
 	values := c.conditions(&d.right, &unknown)
 	q := policy.Request{Principal: c.who.Principal(), Action: d.action, Resource: d.resource(), Below: d.below}
+	q.MinIO = c.minioView(&d.right)
 	if d.below {
 		q.Resource += "/" + d.prefix
 	}
@@ -185,10 +186,10 @@ func (c *call) withoutDenied(o *store.Object) (lock store.Lock, tags int) {
 		denied, err := c.denies(&d, func() map[string]string { return o.Tags })
 		return denied || err != nil
 	}
-	if o.Lock.Mode != "" && !denied("s3:GetObjectRetention") {
+	if o.Lock.Mode != "" && !denied("s3:GetObjectRetention") && !c.hidesLock("s3:GetObjectRetention", version) {
 		lock.Mode, lock.Until = o.Lock.Mode, o.Lock.Until
 	}
-	if o.Lock.Hold != "" && !denied("s3:GetObjectLegalHold") {
+	if o.Lock.Hold != "" && !denied("s3:GetObjectLegalHold") && !c.hidesLock("s3:GetObjectLegalHold", version) {
 		lock.Hold = o.Lock.Hold
 	}
 	if len(o.Tags) > 0 && !denied("s3:GetObjectTagging") {

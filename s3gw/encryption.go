@@ -105,11 +105,7 @@ func getBucketEncryption(c *call) error {
 }
 
 func putBucketEncryption(c *call) error {
-	doc, err := c.document()
-	if err != nil {
-		return err
-	}
-	e, err := s3.ParseEncryption(doc)
+	e, err := parsed(c, s3.ParseEncryption)
 	if err != nil {
 		return err
 	}

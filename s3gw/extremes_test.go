@@ -500,6 +500,9 @@ func numericParameters(t *testing.T) (names []string) {
 
 // Every date, duration, size and count is kept exactly, or rejected by name.
 func TestExtremeValues(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
 	t.Parallel()
 	table := extremes()
 	for op, in := range servedOps(t) {

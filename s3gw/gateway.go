@@ -66,6 +66,9 @@ type Config struct {
 	// of it.
 	TLSDir  string `toml:"tls-dir,omitempty"`
 	TLSMode string `toml:"tls-mode,omitempty"`
+	// LocalHost is the name of the only host whose Unix socket is used. Empty: that of any daemon
+	// on this server.
+	LocalHost string `toml:"local-host,omitempty"`
 	// Region is the one that clients must sign for. Empty accepts any, and answers us-east-1.
 	Region string `toml:"region"`
 	// AnyRegion takes what is signed for any region, and buckets that are to be in one: for
@@ -134,6 +137,8 @@ type Config struct {
 	Version string `toml:"-"`
 	// NewReader, if set, makes Options.Reader.
 	NewReader func(func() *topology.Map, *hosts.Hosts) hosts.Reader `toml:"-"`
+	// NewWriter, if set, makes Options.Writer.
+	NewWriter func(func() *topology.Map, *hosts.Hosts) hosts.Writer `toml:"-"`
 }
 
 // Duration is a span of time that a configuration writes as text, such as "10s".
@@ -327,12 +332,17 @@ func Main(ctx context.Context, cfg Config, log *slog.Logger) error {
 	place.ReportGateway(files.Report)
 	go place.Run(serving)         // ends with serving
 	go files.Run(serving, reload) // the same
-	registry := hosts.NewHosts(place.Map).Secure(identity)
+	registry := hosts.NewHosts(place.Map).Secure(identity).Local(cfg.LocalHost, log)
 	defer registry.Close()
+	prometheus.MustRegister(localMetric(registry.LocalHosts))
 	place.ReportUnreachable(registry.Unreachable)
 	if cfg.NewReader != nil {
 		opt.Reader = cfg.NewReader(place.Map, registry)
 		defer opt.Reader.Close()
+	}
+	if cfg.NewWriter != nil {
+		opt.Writer = cfg.NewWriter(place.Map, registry)
+		defer opt.Writer.Close()
 	}
 	var names []string
 	for _, d := range doors {
@@ -343,6 +353,7 @@ func Main(ctx context.Context, cfg Config, log *slog.Logger) error {
 	opt.Credentials, opt.Keys, opt.Log, opt.Replication = root, keys, log, remotes
 	opt.Metrics, opt.Capacity, opt.Health = prometheus.DefaultRegisterer, place.Capacity, place.Status
 	opt.Quorum, opt.Placement, opt.Cluster, opt.Splits = place.Refresh, cfg.Placement, place, place
+	opt.ReportJobs = place.ReportFailingJob
 	return Run(ctx, doors, place.Map, registry, opt)
 }
 
@@ -376,10 +387,14 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	if opt.Splits != nil {
 		storeOpt.BeginPartitionMoves = opt.Splits.BeginPartitionMoves
 	}
-	backend := store.New(rows, hosts.NewStripes(maps, registry.Stripes, "").Avoid(registry.Lags).ReadWith(opt.Reader, registry), maps, storeOpt)
+	stripes := hosts.NewStripes(maps, registry.Stripes, "").Avoid(registry.Lags).ReadWith(opt.Reader, registry).WriteWith(opt.Writer)
+	backend := store.New(rows, stripes, maps, storeOpt)
 	defer backend.Close()
 	if opt.Splits != nil {
 		opt.Splits.ReportStalledPartition(backend.StalledRelocation)
+	}
+	if opt.ReportJobs != nil {
+		opt.ReportJobs(func() string { return failingJob(backend) })
 	}
 	nameSubjects(backend)
 	targets, closeTargets, err := openTargets(opt.Targets, cmp.Or(opt.Region, usEast1))

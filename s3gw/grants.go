@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strconv"
 
+	"ashlar/placement/topology"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/s3"
@@ -205,21 +206,15 @@ func getOwnershipControls(c *call) error {
 	if !a.controls {
 		return s3.E(s3.OwnershipControlsNotFoundError, "").With("BucketName", string(c.bucket))
 	}
-	return c.xml(http.StatusOK, func(w *s3.Writer) {
-		w.Begin("OwnershipControls")
+	return c.result("OwnershipControls", func(w *s3.Writer) {
 		w.Open("Rule")
 		w.Raw("ObjectOwnership", a.ownership)
 		w.Close("Rule")
-		w.Close("OwnershipControls")
 	})
 }
 
 func putOwnershipControls(c *call) error {
-	doc, err := c.document()
-	if err != nil {
-		return err
-	}
-	mode, err := s3.ParseOwnershipControls(doc)
+	mode, err := parsed(c, s3.ParseOwnershipControls)
 	if err != nil {
 		return err
 	}
@@ -319,6 +314,8 @@ func putBucketPolicy(c *call) error {
 		return s3.E(s3.MalformedPolicy, err.Error())
 	case p.AllowsAllBut():
 		return s3.E(s3.MalformedPolicy, "NotPrincipal must stand with the effect Deny.")
+	case p.IsMinIO() && c.s.maps != nil && !c.s.maps().Supports(topology.Level4):
+		return s3.E(s3.InvalidRequest, "Policies with MinIO's rules need feature level 4: complete the upgrade.")
 	}
 	if err := p.Check(); err != nil {
 		return s3.E(s3.MalformedPolicy, err.Error())
@@ -358,9 +355,7 @@ func getBucketPolicyStatus(c *call) error {
 		return s3.E(s3.NoSuchBucketPolicy, "").With("BucketName", string(c.bucket))
 	}
 	public := a.public || c.s.rgw && a.acl.Public()
-	return c.xml(http.StatusOK, func(w *s3.Writer) {
-		w.Begin("PolicyStatus")
+	return c.result("PolicyStatus", func(w *s3.Writer) {
 		w.Bool("IsPublic", public)
-		w.Close("PolicyStatus")
 	})
 }

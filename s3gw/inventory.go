@@ -26,10 +26,8 @@ func getInventory(c *call) error {
 	if v == nil {
 		return s3.E(s3.NoSuchConfiguration, "")
 	}
-	return c.xml(http.StatusOK, func(w *s3.Writer) {
-		w.Begin("InventoryConfiguration")
+	return c.result("InventoryConfiguration", func(w *s3.Writer) {
 		w.Inventory(v)
-		w.Close("InventoryConfiguration")
 	})
 }
 
@@ -37,24 +35,18 @@ func (c *call) listInventory(list inventory.Configurations) error {
 	if token := c.query.Value("continuation-token"); token != "" {
 		return invalidArgument("continuation-token", token, "All inventory configurations are on the first page: leave the token out.")
 	}
-	return c.xml(http.StatusOK, func(w *s3.Writer) {
-		w.Begin("ListInventoryConfigurationsResult")
+	return c.result("ListInventoryConfigurationsResult", func(w *s3.Writer) {
 		for _, v := range list {
 			w.Open("InventoryConfiguration")
 			w.Inventory(v)
 			w.Close("InventoryConfiguration")
 		}
 		w.Bool("IsTruncated", false)
-		w.Close("ListInventoryConfigurationsResult")
 	})
 }
 
 func putInventory(c *call) error {
-	doc, err := c.document()
-	if err != nil {
-		return err
-	}
-	v, err := s3.ParseInventory(doc)
+	v, err := parsed(c, s3.ParseInventory)
 	if err != nil {
 		return err
 	}

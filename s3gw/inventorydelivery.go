@@ -48,7 +48,7 @@ func (g inventoryGateway) Source(ctx context.Context, bucket string) (*inventory
 	if err != nil {
 		return nil, err
 	}
-	feed, err := g.s.backend.(Feeds).OpenFeed(ctx, bucket) // only Feeds run workers
+	feed, err := g.s.feeds.OpenFeed(ctx, bucket) // only Feeds run workers
 	if err != nil {
 		return nil, err
 	}

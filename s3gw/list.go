@@ -236,9 +236,7 @@ func (t told) write(w *s3.Writer, o *store.Object) {
 	}
 	w.Open("UserMetadata")
 	for _, f := range s3.EncryptionHeaders(o.Encryption, nil) {
-		if f.Value != "" {
-			w.Text(f.Name, f.Value)
-		}
+		w.Optional(f.Name, f.Value)
 	}
 	if o.Encryption == nil || o.Encryption.Mode != store.SSEC {
 		for _, f := range [...]s3.Field{
@@ -246,9 +244,7 @@ func (t told) write(w *s3.Writer, o *store.Object) {
 			{Name: "content-disposition", Value: o.ContentDisposition}, {Name: "content-language", Value: o.ContentLanguage},
 			{Name: "cache-control", Value: o.CacheControl}, {Name: "expires", Value: o.Expires},
 		} {
-			if f.Value != "" {
-				w.Text(f.Name, f.Value)
-			}
+			w.Optional(f.Name, f.Value)
 		}
 		for _, name := range slices.Sorted(maps.Keys(o.User)) {
 			if s3.IsXMLName(name) {

@@ -56,7 +56,7 @@ func (c *call) bucketRegion() string {
 
 // bucketsIn returns a page of the sender's buckets in a region, or of all if that is empty.
 func (c *call) bucketsIn(region, prefix, after string, limit int) (list []store.Bucket, more bool, err error) {
-	if region == "" {
+	if region == "" && !c.ownBuckets {
 		return c.s.backend.ListBuckets(c.ctx, c.auth.Account, prefix, after, limit)
 	}
 	for {
@@ -65,7 +65,7 @@ func (c *call) bucketsIn(region, prefix, after string, limit int) (list []store.
 			return nil, false, err
 		}
 		for _, b := range page {
-			if after = b.Name; c.s.regionOf(&b) != region {
+			if after = b.Name; region != "" && c.s.regionOf(&b) != region || !c.showsBucket(&b) {
 				continue
 			}
 			if len(list) == limit {

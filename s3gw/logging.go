@@ -34,11 +34,7 @@ func (c *call) freshAccess() (*access, error) {
 // Whether that one lets logs be delivered is judged when they are: its policy may come
 // later.
 func putLogging(c *call) error {
-	doc, err := c.document()
-	if err != nil {
-		return err
-	}
-	l, err := s3.ParseLogging(doc)
+	l, err := parsed(c, s3.ParseLogging)
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 
 // TestManualNamesEveryMetric of a gateway with a target for events.
 func TestManualNamesEveryMetric(t *testing.T) {
+	t.Parallel()
 	var s *store.Store
 	startReal(t, "bucket", func(o *Options) { s = o.Backend.(*store.Store) })
 	ctx, stop := context.WithCancel(t.Context())
@@ -29,6 +30,7 @@ func TestManualNamesEveryMetric(t *testing.T) {
 	inventory.NewMetrics(reg)
 	newMetrics(reg).observe("GetObject", "OK", time.Second)
 	reg.MustRegister(storeMetrics(s)...)
+	reg.MustRegister(localMetric(func() int { return 1 }))
 	reg.MustRegister(queueMetrics(s, "lake")...)
 	reg.MustRegister(clusterMetrics{func(context.Context) (health.Status, error) {
 		return health.Status{Scrub: &health.Scrub{}, Room: &health.Room{}}, nil

@@ -25,7 +25,7 @@ func storeMetrics(s *store.Store) (list []prometheus.Collector) {
 	counter("ashlar_rewrite_bytes_total", "Bytes of objects that rewrites and transitions copied.", func(st store.Stats) int64 { return st.RewrittenBytes })
 	counter("ashlar_rewrite_failures_total", "Copies of rewrites and transitions that failed and will be repeated.", func(st store.Stats) int64 { return st.RewriteErrors })
 	counter("ashlar_feed_errors_total", "How often a reader of change feeds, or their trimming, failed and was started again.", func(st store.Stats) int64 { return st.FeedErrors })
-	return append(list, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+	return append(list, s.Jobs(), prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "ashlar_lifecycle_behind_seconds", Help: "Delay of the lifecycle worker's latest entry.",
 	}, func() float64 { return s.Stats().Behind.Seconds() }), prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "ashlar_partition_longest_pause_seconds", Help: "Longest time for which a split or move by this gateway made a partition wait.",
@@ -111,4 +111,10 @@ func newMetrics(r prometheus.Registerer) *counters {
 func (m *counters) observe(op, code string, took time.Duration) {
 	m.requests.WithLabelValues(op, code).Inc()
 	m.seconds.WithLabelValues(op).Observe(took.Seconds())
+}
+
+func localMetric(hosts func() int) prometheus.Collector {
+	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "ashlar_local_hosts", Help: "Hosts that the gateway reaches through a Unix socket instead of the network.",
+	}, func() float64 { return float64(hosts()) })
 }

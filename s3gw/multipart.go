@@ -45,12 +45,10 @@ func createUpload(c *call) error {
 		c.set("X-Amz-Checksum-Algorithm", alg.Name)
 		c.set("X-Amz-Checksum-Type", typeName(u.Composite))
 	}
-	return c.xml(http.StatusOK, func(w *s3.Writer) {
-		w.Begin("InitiateMultipartUploadResult")
+	return c.result("InitiateMultipartUploadResult", func(w *s3.Writer) {
 		w.Text("Bucket", string(c.bucket))
 		w.Text("Key", string(c.key))
 		w.Text("UploadId", id)
-		w.Close("InitiateMultipartUploadResult")
 	})
 }
 
@@ -202,12 +200,10 @@ func uploadPartCopy(c *call) error {
 		return c.withKey(err)
 	}
 	c.encryptionHeaders(p.Encryption)
-	return c.xml(http.StatusOK, func(w *s3.Writer) {
-		w.Begin("CopyPartResult")
+	return c.result("CopyPartResult", func(w *s3.Writer) {
 		w.Time("LastModified", p.Modified)
 		w.ETag("ETag", p.ETag)
 		w.Checksum(p.Checksum, false)
-		w.Close("CopyPartResult")
 	})
 }
 
@@ -290,8 +286,7 @@ func listParts(c *call) error {
 		return c.withKey(err)
 	}
 	c.abortHeaders(&u)
-	return c.xml(http.StatusOK, func(w *s3.Writer) {
-		w.Begin("ListPartsResult")
+	return c.result("ListPartsResult", func(w *s3.Writer) {
 		w.Text("Bucket", string(c.bucket))
 		w.Text("Key", string(c.key))
 		w.Text("UploadId", id)
@@ -322,7 +317,6 @@ func listParts(c *call) error {
 			}
 			w.Close("Part")
 		}
-		w.Close("ListPartsResult")
 	})
 }
 

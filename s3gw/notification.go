@@ -27,11 +27,7 @@ func getNotification(c *call) error {
 // putNotification stores a configuration whose targets this gateway has. A test is queued
 // for them like every event, unless the client does not want it: they may be away.
 func putNotification(c *call) error {
-	doc, err := c.document()
-	if err != nil {
-		return err
-	}
-	config, err := s3.ParseNotification(doc)
+	config, err := parsed(c, s3.ParseNotification)
 	if err != nil {
 		return err
 	}

@@ -146,6 +146,7 @@ func (h *hook) tested() []string {
 // TestWebhookIsTold follows an object from the request of a client to a webhook that
 // is away at first.
 func TestWebhookIsTold(t *testing.T) {
+	t.Parallel()
 	h := newHook(t)
 	h.away = true
 	token := filepath.Join(t.TempDir(), "token")
@@ -247,6 +248,9 @@ func TestTargetsAreDeclaredWell(t *testing.T) {
 // TestStopBesideBadTargets: targets that take events and never answer, or cut the
 // connection, keep neither another one from its events nor the gateway from stopping.
 func TestStopBesideBadTargets(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -314,6 +318,10 @@ func TestStopBesideBadTargets(t *testing.T) {
 // TestLostEventsAreCounted: the counter goes by its conventional name too, once the gateway
 // has read all of it.
 func TestLostEventsAreCounted(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
+	t.Parallel()
 	var s *store.Store
 	startReal(t, "bucket", func(o *Options) { s = o.Backend.(*store.Store) })
 	registry := prometheus.NewPedanticRegistry()

@@ -331,6 +331,9 @@ func TestCompletionRefusals(t *testing.T) {
 
 // TestLongestCompletion: the list of as many parts as S3 allows fits, with every checksum.
 func TestLongestCompletion(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	t.Parallel()
 	for _, a := range s3.Algorithms {
 		value := base64.StdEncoding.EncodeToString(make([]byte, a.Bytes))

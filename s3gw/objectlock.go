@@ -35,11 +35,7 @@ func getObjectLock(c *call) error {
 }
 
 func putObjectLock(c *call) error {
-	doc, err := c.document()
-	if err != nil {
-		return err
-	}
-	d, err := s3.ParseObjectLock(doc)
+	d, err := parsed(c, s3.ParseObjectLock)
 	if err != nil {
 		return err
 	}
@@ -77,11 +73,9 @@ func getRetention(c *call) error {
 	if o.Lock.Mode == "" {
 		return s3.E(s3.NoSuchObjectLockConfiguration, "").With("Key", string(c.key))
 	}
-	return c.xml(http.StatusOK, func(w *s3.Writer) {
-		w.Begin("Retention")
+	return c.result("Retention", func(w *s3.Writer) {
 		w.Raw("Mode", string(o.Lock.Mode))
 		w.Raw("RetainUntilDate", s3.RetainUntil(o.Lock))
-		w.Close("Retention")
 	})
 }
 
@@ -113,10 +107,8 @@ func getLegalHold(c *call) error {
 	if o.Lock.Hold == "" {
 		return s3.E(s3.NoSuchObjectLockConfiguration, "").With("Key", string(c.key))
 	}
-	return c.xml(http.StatusOK, func(w *s3.Writer) {
-		w.Begin("LegalHold")
+	return c.result("LegalHold", func(w *s3.Writer) {
 		w.Raw("Status", o.Lock.Hold)
-		w.Close("LegalHold")
 	})
 }
 
@@ -125,11 +117,7 @@ func putLegalHold(c *call) error {
 	if err != nil {
 		return err
 	}
-	doc, err := c.document()
-	if err != nil {
-		return err
-	}
-	on, err := s3.ParseLegalHold(doc)
+	on, err := parsed(c, s3.ParseLegalHold)
 	if err != nil {
 		return err
 	}

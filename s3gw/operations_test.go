@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -212,7 +213,7 @@ func TestOperationsAreComplete(t *testing.T) {
 		if m.Type.NumIn() != 4 || !m.Type.IsVariadic() {
 			continue
 		}
-		if seen++; !contains(known, m.Name) {
+		if seen++; !slices.Contains(known, m.Name) {
 			t.Errorf("%s is not in the table: add it, and its subresource to subresources", m.Name)
 		}
 	}

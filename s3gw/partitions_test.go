@@ -31,6 +31,9 @@ func (s *replicaSite) splitAll() {
 }
 
 func TestReadersOfTheFeedContinueAcrossSplits(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	t.Parallel()
 	const keys, route = 12, "/bucket?" + changes.Subresource
 	b := newReplicaSite(t).start(nil)

@@ -21,7 +21,7 @@ import (
 // that many slow readers of them hold little.
 const (
 	smallBufferBytes = 16 << 10
-	largeBufferBytes = 128 << 10
+	largeBufferBytes = 128<<10 + 16 // with the tag of a second encrypted package
 )
 
 var (
@@ -375,7 +375,7 @@ func (a *answerBody) Write(p []byte) (int, error) {
 	for sent < len(p) {
 		begin := time.Now()
 		c.extendWrite(begin)
-		n, err := c.w.Write(p[sent:min(len(p), sent+writeStepBytes)])
+		n, err := c.writeBody(p[sent:min(len(p), sent+writeStepBytes)])
 		if c.rec != nil {
 			c.sending += time.Since(begin)
 		}

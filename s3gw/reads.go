@@ -50,11 +50,9 @@ func getBucketReads(c *call) error {
 	if err != nil {
 		return withBucket(err, c.bucket)
 	}
-	return c.xml(http.StatusOK, func(w *s3.Writer) {
-		w.Begin("AshlarReads")
+	return c.result("AshlarReads", func(w *s3.Writer) {
 		w.Bool("Follower", r.Follower)
 		w.Bool("Stale", r.Stale)
-		w.Close("AshlarReads")
 	})
 }
 

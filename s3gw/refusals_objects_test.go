@@ -15,8 +15,10 @@ import (
 
 func onObjects(rt *route) bool { return rt.on == onObject }
 func copies(rt *route) bool    { return rt.copy }
-func withXML(rt *route) bool   { return takesDocument(rt) && rt.op != "PutBucketPolicy" }
-func ofUpload(rt *route) bool  { return rt.sub == "uploadId" }
+func withXML(rt *route) bool {
+	return takesDocument(rt) && rt.op != "PutBucketPolicy" && rt.op != "PutImportRecord"
+}
+func ofUpload(rt *route) bool { return rt.sub == "uploadId" }
 
 // at sends a call to another path; the query stays.
 func at(path string) func(*testCall, *route) {
@@ -217,6 +219,9 @@ func TestRefusedNames(t *testing.T) {
 }
 
 func TestRefusedDocuments(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
 	w := newWorld(t)
 	w.unchanged(t, func() { w.refuse(t, w.documentRefusals(), allForms, w.call) })
 }
@@ -246,6 +251,9 @@ func TestUnlistedOrigin(t *testing.T) {
 // request was refused, whoever it comes from; no other page learns anything, not even
 // whether there is a bucket.
 func TestOriginOfRefusals(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	const origin = "https://a.example.test"
 	g := startReal(t, "bucket", withVersion2, func(o *Options) { o.Domains = []string{testDomain} })
 	g.do(t, testCall{method: "PUT", target: "/bucket?cors", body: corsDoc}).want(t, 200, "")

@@ -123,6 +123,7 @@ func (w *world) unchanged(t *testing.T, do func()) {
 // documents are good bodies of the routes that take one.
 var documents = map[string]string{
 	"PutBucketInventoryConfiguration": inventoryDocument("bucket"),
+	"PutImportRecord":                 "{}",
 
 	"CreateBucket":               "<CreateBucketConfiguration/>",
 	"DeleteObjects":              "<Delete><Object><Key>none</Key></Object></Delete>",
@@ -283,7 +284,7 @@ func TestGoodCalls(t *testing.T) {
 		"GetBucketPolicy": "NoSuchBucketPolicy", "GetBucketPolicyStatus": "NoSuchBucketPolicy", "GetBucketTagging": "NoSuchTagSet",
 		"GetBucketLifecycleConfiguration": "NoSuchLifecycleConfiguration", "GetBucketEncryption": "ServerSideEncryptionConfigurationNotFoundError",
 		"GetPublicAccessBlock": "NoSuchPublicAccessBlockConfiguration", "GetBucketReplication": "ReplicationConfigurationNotFoundError",
-		"GetBucketWebsite": "NoSuchWebsiteConfiguration", "GetObjectRetention": "NoSuchObjectLockConfiguration", "GetObjectLegalHold": "NoSuchObjectLockConfiguration",
+		"GetImportRecord": "NoSuchConfiguration", "GetBucketWebsite": "NoSuchWebsiteConfiguration", "GetObjectRetention": "NoSuchObjectLockConfiguration", "GetObjectLegalHold": "NoSuchObjectLockConfiguration",
 		"DeleteBucketAnalyticsConfiguration": "NoSuchConfiguration", "DeleteBucketInventoryConfiguration": "NoSuchConfiguration",
 		"DeleteBucketMetricsConfiguration": "NoSuchConfiguration", "DeleteBucketIntelligentTieringConfiguration": "NoSuchConfiguration",
 	}

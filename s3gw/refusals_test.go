@@ -257,6 +257,9 @@ var credentialRefusals = []refusal{
 // TestRefusedCredentials: nothing behind the router is reached without a good
 // signature, and what was tried tells the log no secret (row 56).
 func TestRefusedCredentials(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	var logged bytes.Buffer
 	g := start(t, func(o *Options) {
 		o.Backend = untouched{}

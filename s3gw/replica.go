@@ -14,8 +14,8 @@ import (
 // putReplica takes a version, or a change to one, from another cluster; package replicator
 // describes the requests.
 func putReplica(c *call) error {
-	backend, ok := c.s.backend.(*store.Store)
-	if !ok {
+	backend := c.s.replicas
+	if backend == nil {
 		return s3.E(s3.NotImplemented, "The backend of this gateway does not accept replicas.")
 	}
 	action, bucket, key := c.query.Value(replicator.Subresource), string(c.bucket), string(c.key)
@@ -35,6 +35,8 @@ func putReplica(c *call) error {
 		}
 	case replicator.ActionDelete:
 		err = backend.DeleteReplica(c.ctx, bucket, key, r.ID, c.bypass(c.key))
+	case replicator.ActionRemove:
+		err = backend.RemoveImported(c.ctx, bucket, key, r.ID)
 	}
 	if action == replicator.ActionUpdate || errors.Is(err, store.ErrReplicaExists) {
 		r.KeepLonger = c.header("X-Amz-Bypass-Governance-Retention") == ""
@@ -58,8 +60,8 @@ func putReplica(c *call) error {
 // identifyBucket tells a sender of replicas that this is Ashlar, and which bucket.
 func (c *call) identifyBucket(b *store.Bucket) {
 	c.set(replicator.NativeHeader, "1")
-	c.set(replicator.ImportHeader, "1")
-	if backend, ok := c.s.backend.(*store.Store); ok {
+	c.set(replicator.ImportHeader, replicator.ImportProtocol)
+	if backend := c.s.replicas; backend != nil {
 		c.set(replicator.IdentityHeader, backend.Identity(b))
 	}
 }
@@ -83,6 +85,7 @@ var replicaActions = map[string][]string{
 	replicator.ActionPut: {"s3:PutObject"}, replicator.ActionComplete: {"s3:PutObject"}, replicator.ActionUpdate: {},
 	replicator.ActionMarker: {"s3:ReplicateDelete", "s3:DeleteObject"},
 	replicator.ActionDelete: {"s3:ReplicateDelete", "s3:DeleteObjectVersion"},
+	replicator.ActionRemove: {"s3:ReplicateDelete", "s3:DeleteObjectVersion"},
 }
 
 // replica reads what the request says of the version, and demands the rights to that.
@@ -90,7 +93,7 @@ func (c *call) replica(action string) (*store.Replica, error) {
 	needs, known := replicaActions[action]
 	switch {
 	case !known:
-		return nil, invalidArgument(replicator.Subresource, action, "Want put, complete, marker, update or delete.")
+		return nil, invalidArgument(replicator.Subresource, action, "Want put, complete, marker, update, delete or remove.")
 	case action != replicator.ActionPut && action != replicator.ActionComplete && c.body.Bytes() != 0:
 		return nil, s3.E(s3.InvalidRequest, "The operation takes no body.")
 	}

@@ -40,11 +40,7 @@ func getReplication(c *call) error {
 }
 
 func putReplication(c *call) error {
-	doc, err := c.document()
-	if err != nil {
-		return err
-	}
-	config, err := s3.ParseReplication(doc)
+	config, err := parsed(c, s3.ParseReplication)
 	if err != nil {
 		return err
 	}

@@ -117,6 +117,9 @@ func TestRefusedVersionIsSentLater(t *testing.T) {
 }
 
 func TestDestinationIsAway(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
 	t.Parallel()
 	b, c := newReplicaSite(t).start(nil).withLock(), newReplicaSite(t).start(nil).withLock()
 	a := newReplicaSite(t).start(declare(t, false, b, c)).withLock()

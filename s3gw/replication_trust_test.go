@@ -233,6 +233,9 @@ func TestNewRulesCheckEarlierCopies(t *testing.T) {
 }
 
 func TestEndpointLeadsToAnotherStore(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	sites := []*replicaSite{newReplicaSite(t), newReplicaSite(t).anonymous(), newReplicaSite(t).anonymous()}
 	for _, s := range sites {
@@ -257,6 +260,9 @@ func TestEndpointLeadsToAnotherStore(t *testing.T) {
 }
 
 func TestBucketIsNotItsOwnDestination(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	b := newReplicaSite(t).start(nil).withLock()
 	a := newReplicaSite(t).start(declare(t, false, b)).withLock()
@@ -306,6 +312,9 @@ func TestKeysThatStoresChangeAreNotSent(t *testing.T) {
 }
 
 func TestLifecycleMarkersStayAtTheSource(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	for _, asked := range []bool{false, true} {
 		b := newReplicaSite(t).start(nil).withLock()
@@ -331,6 +340,9 @@ func TestLifecycleMarkersStayAtTheSource(t *testing.T) {
 }
 
 func TestNewestCopyStaysCurrentBehindUnsentMarker(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	t.Parallel()
 	b := newReplicaSite(t).start(nil).withLock()
 	b.foreign = true
@@ -442,6 +454,9 @@ func TestLagGrowsWithoutTheTarget(t *testing.T) {
 }
 
 func TestServerErrorsDoNotHoldBackOthers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	t.Parallel()
 	b := newReplicaSite(t).start(nil).withLock()
 	a := newReplicaSite(t).start(declare(t, false, b)).withLock()

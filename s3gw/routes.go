@@ -54,6 +54,7 @@ var routes = []route{
 	{op: "ListBuckets", need: "s3:ListAllMyBuckets", method: "GET", on: onService, serve: listBuckets},
 
 	{op: "TraceRequests", need: "ashlar:TraceRequests", method: "GET", on: onService, sub: subTrace, serve: traceRequests},
+	{op: "GetImportTarget", need: "s3:ListAllMyBuckets", method: "GET", on: onService, sub: replicator.SubresourceImport, serve: getImportTarget},
 
 	{op: "CreateBucket", need: "s3:CreateBucket", method: "PUT", on: onBucket, body: xmlBody, serve: createBucket},
 	{op: "HeadBucket", need: "s3:ListBucket", method: "HEAD", on: onBucket, serve: headBucket},
@@ -127,6 +128,8 @@ var routes = []route{
 	{op: "GetBucketChanges", need: "ashlar:GetBucketChanges", method: "GET", on: onBucket, sub: changes.Subresource, serve: getChanges},
 	{op: "SetBucketSearch", need: "ashlar:SetBucketSearch", method: "POST", on: onBucket, sub: search.Subresource, serve: setSearch},
 	{op: "SearchBucket", need: "ashlar:SearchBucket", method: "GET", on: onBucket, sub: search.Subresource, serve: searchBucket},
+	{op: "GetImportRecord", need: "s3:GetBucketVersioning", method: "GET", on: onBucket, sub: replicator.SubresourceImport, serve: getImportRecord},
+	{op: "PutImportRecord", need: "s3:GetBucketVersioning", method: "PUT", on: onBucket, sub: replicator.SubresourceImport, body: xmlBody, serve: putImportRecord},
 
 	{op: "ListTagsForResource", need: "s3:ListTagsForResource", method: "GET", on: onTags, serve: listResourceTags},
 	{op: "TagResource", need: "s3:TagResource", method: "POST", on: onTags, body: xmlBody, serve: tagResource},
@@ -164,7 +167,7 @@ var subresources = nameSet(`abac accelerate acl analytics annotation annotations
 	metadataInventoryTable metadataJournalTable metadataTable metrics notification object-lock ownershipControls policy
 	policyStatus publicAccessBlock renameObject replication requestPayment restore retention select session tagging torrent
 	uploadId uploads versioning versions website x-ashlar-changes x-ashlar-reads x-ashlar-trace
-	x-ashlar-search
+	x-ashlar-import x-ashlar-search
 	x-ashlar-replica x-ashlar-replication-resync x-ashlar-replication-status x-ashlar-replication-verify`)
 
 // misspelled are the names that pick what is written or deleted, without regard to case: S3's are exact.

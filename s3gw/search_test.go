@@ -12,6 +12,10 @@ import (
 )
 
 func TestSearchOverHTTP(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
+	t.Parallel()
 	var s *store.Store
 	g := startReal(t, "bucket", func(o *Options) { s = o.Backend.(*store.Store) })
 	call := func(method, query string) answer {

@@ -1,6 +1,7 @@
 package s3gw
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -14,7 +15,6 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/peer"
 	"ashlar/s3gw/ready"
 	"ashlar/systemd/notify"
 )
@@ -85,7 +85,7 @@ func (s *Server) Serve(ctx context.Context, doors ...Door) error {
 		MaxHeaderBytes:    4 * s.limits.HeaderBytes,
 		ErrorLog:          slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 		Protocols:         &protocols,
-		ConnContext:       peer.WithConn,
+		ConnContext:       connContext,
 
 		DisableGeneralOptionsHandler: true, // it says that all is well
 	}
@@ -93,7 +93,7 @@ func (s *Server) Serve(ctx context.Context, doors ...Door) error {
 	for _, d := range doors {
 		ln := s.proxies.Listen(netutil.LimitListener(d, s.limits.Connections), s.limits.HeaderTimeout)
 		if d.TLS != nil {
-			ln = tls.NewListener(ln, d.TLS)
+			ln = tls.NewListener(gatherListener{ln}, d.TLS)
 		}
 		go func() { done <- srv.Serve(ln) }() // ends by Shutdown or Close below
 	}
@@ -155,9 +155,7 @@ func watch(opt *Options, maps func() *topology.Map, rows meta.Store) *ready.Watc
 	if c.Quorum == nil {
 		c.Quorum = func(context.Context) error { return nil }
 	}
-	if c.Log == nil {
-		c.Log = slog.New(slog.DiscardHandler)
-	}
+	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	return ready.New(c)
 }
 

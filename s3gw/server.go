@@ -64,6 +64,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"golang.org/x/time/rate"
+
 	"ashlar"
 	hosts "ashlar/daemon/client"
 	"ashlar/placement/health"
@@ -206,6 +208,8 @@ type Options struct {
 	Maps func() *topology.Map
 	// Reader, if set, lets Run read objects without a coordinator.
 	Reader hosts.Reader
+	// Writer, if set, lets Run write large objects without a coordinator.
+	Writer hosts.Writer
 	// Targets are those whom clients may want told of events. Run sends to them.
 	Targets []courier.Config
 	// Replication are the targets that buckets may be replicated to. Run sends to them, and
@@ -217,6 +221,8 @@ type Options struct {
 	// 2 GiB if zero. Without Splits, it cannot begin the cluster's first split.
 	PartitionBytes int64
 	Splits         SplitQuorum
+	// ReportJobs, if set, is given a function that names a background job of Run that keeps failing.
+	ReportJobs func(func() string)
 	// LifecycleDay is how long the lifecycle worker of Run takes a day to be; 24
 	// hours if zero.
 	LifecycleDay time.Duration
@@ -224,7 +230,8 @@ type Options struct {
 
 // Server is one gateway.
 type Server struct {
-	backend  Backend
+	backend Backend
+	extras
 	verifier *sigv4.Verifier
 	now      func() time.Time
 	region   string
@@ -237,8 +244,10 @@ type Server struct {
 	plainKeys bool
 	proxies   peer.Proxies
 	log       *slog.Logger
-	limits    Limits
-	refused   bodyBounds
+	// outages limits the log lines that give the cause of a ServiceUnavailable.
+	outages rate.Sometimes
+	limits  Limits
+	refused bodyBounds
 	// keys may be nil. With plainBuckets, new buckets encrypt nothing by themselves.
 	keys         store.Keys
 	plainBuckets bool
@@ -266,6 +275,7 @@ type Server struct {
 	ready    func() bool
 	stopping atomic.Bool
 	inflight atomic.Int64
+	gathers  atomic.Int64 // writes whose TLS records are gathered now
 	streams  streamCounts
 	idSeed   uint64
 	idNext   atomic.Uint64
@@ -301,6 +311,7 @@ func New(o Options) *Server {
 	accounts, _ := o.Credentials.(Accounts)
 	o.Limits.setDefaults()
 	s := &Server{
+		outages: rate.Sometimes{Interval: 10 * time.Second},
 		backend: o.Backend, now: o.Clock, region: o.Region, anyRegion: o.AnyRegion,
 		hostID: o.HostID, plainKeys: o.PlainKeys, proxies: o.TrustedProxies, log: o.Log, limits: o.Limits, refused: refusedBounds, routes: newRouteTable(routes), idSeed: rand.Uint64(),
 		accounts: accounts, ownership: o.ObjectOwnership, rgw: o.Answers == AnswersRGW, minio: o.Answers == AnswersMinIO,
@@ -309,8 +320,8 @@ func New(o Options) *Server {
 	if users, ok := o.Credentials.(*directory.Directory); ok {
 		s.identities = api.New(users, o.Issuers, o.Clock)
 	}
-	if source, ok := o.Backend.(*store.Store); ok {
-		s.remotes, s.replicator = o.Replication, replicator.New(source, o.Replication, o.Log)
+	if s.extras = extrasOf(o.Backend); s.replicas != nil {
+		s.remotes, s.replicator = o.Replication, replicator.New(s.replicas, o.Replication, o.Log)
 		s.replicator.AccountID = s.accountID
 	}
 	if o.Rates != nil {

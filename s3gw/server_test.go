@@ -88,6 +88,9 @@ func waitFor(t *testing.T, ok func() bool) {
 // TestReaderThatStops proves that a client that takes no bytes loses its
 // request, and that the next request of others is not hurt.
 func TestReaderThatStops(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
 	g := start(t, func(o *Options) { o.Limits.WriteStall = time.Second }).withBucket(t, "bucket")
 	if _, err := g.PutObject(ctx, putRequest("bucket", "k"), bodyOf(strings.Repeat("x", 32<<20))); err != nil {
 		t.Fatal(err)

@@ -11,34 +11,28 @@ import (
 // nothing that would follow them. Programs that look through buckets ask for them all the
 // same, and are told what AWS tells of a bucket without one. To put one is refused.
 
-// emptyDocument answers what AWS answers for a configuration that nobody made.
-func emptyDocument(root string) func(*call) error {
+// fixedDocument answers with a document that is the same for every bucket.
+func fixedDocument(root string, build func(*s3.Writer)) func(*call) error {
 	return func(c *call) error {
 		if _, err := c.s.backend.HeadBucket(c.ctx, string(c.bucket)); err != nil {
 			return withBucket(err, c.bucket)
 		}
-		return c.xml(http.StatusOK, func(w *s3.Writer) {
-			w.Begin(root)
-			w.Close(root)
-		})
+		return c.result(root, build)
 	}
 }
+
+// emptyDocument answers what AWS answers for a configuration that nobody made.
+func emptyDocument(root string) func(*call) error { return fixedDocument(root, func(*s3.Writer) {}) }
 
 // noConfigurations answers with an empty list of configurations, or, if the request asks
 // for one by its id, that it is not there.
 func noConfigurations(root string) func(*call) error {
+	list := fixedDocument(root, func(w *s3.Writer) { w.Bool("IsTruncated", false) })
 	return func(c *call) error {
 		if c.query.Has("id") {
 			return noSuchConfiguration(c)
 		}
-		if _, err := c.s.backend.HeadBucket(c.ctx, string(c.bucket)); err != nil {
-			return withBucket(err, c.bucket)
-		}
-		return c.xml(http.StatusOK, func(w *s3.Writer) {
-			w.Begin(root)
-			w.Bool("IsTruncated", false)
-			w.Close(root)
-		})
+		return list(c)
 	}
 }
 
@@ -52,16 +46,7 @@ func noSuchConfiguration(c *call) error {
 // onlyChoice answers with a configuration of one element that has the same value for every
 // bucket.
 func onlyChoice(root, element, value string) func(*call) error {
-	return func(c *call) error {
-		if _, err := c.s.backend.HeadBucket(c.ctx, string(c.bucket)); err != nil {
-			return withBucket(err, c.bucket)
-		}
-		return c.xml(http.StatusOK, func(w *s3.Writer) {
-			w.Begin(root)
-			w.Raw(element, value)
-			w.Close(root)
-		})
-	}
+	return fixedDocument(root, func(w *s3.Writer) { w.Raw(element, value) })
 }
 
 // chooseOnly takes that configuration with that value. The other one that AWS has is not

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/http"
 
+	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )
@@ -67,6 +68,7 @@ func listVersions(c *call) error {
 	if err != nil {
 		return err
 	}
+	authors := c.header(replicator.AuthorsHeader) != ""
 	return c.xml(http.StatusOK, func(w *s3.Writer) {
 		w.URLEncode = l.urlEncode
 		w.Begin("ListVersionsResult")
@@ -89,7 +91,7 @@ func listVersions(c *call) error {
 			w.Raw("EncodingType", "url")
 		}
 		for i := range page.Objects {
-			writeVersion(w, &page.Objects[i], told.of(i))
+			writeVersion(w, &page.Objects[i], told.of(i), authors)
 		}
 		writePrefixes(w, page.Prefixes)
 		w.Close("ListVersionsResult")
@@ -106,7 +108,7 @@ func (c *call) versionsPage(req store.VersionsRequest) (p store.VersionsPage, er
 	return p, withBucketOrNil(err, c.bucket)
 }
 
-func writeVersion(w *s3.Writer, o *store.Object, t told) {
+func writeVersion(w *s3.Writer, o *store.Object, t told, author bool) {
 	element := "Version"
 	if o.DeleteMarker {
 		element = "DeleteMarker"
@@ -127,5 +129,9 @@ func writeVersion(w *s3.Writer, o *store.Object, t told) {
 	}
 	w.Owner("Owner", o.Owner)
 	t.write(w, o)
+	if author {
+		w.Raw("Author", string(o.Replication.Author))
+		w.Raw("StoredId", o.Replication.ID.String())
+	}
 	w.Close(element)
 }

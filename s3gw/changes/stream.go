@@ -61,7 +61,7 @@ func Stream(ctx context.Context, feed *store.Feed, req Request, out Output) erro
 	if req.Follow {
 		s.goal = nil
 	}
-	for pause, end := pollMin, time.Now().Add(followMax); time.Now().Before(end); pause = min(2*pause, pollMax) {
+	for idle, end := 0, time.Now().Add(followMax); time.Now().Before(end); idle++ {
 		var moved bool
 		err := s.following(ctx, func() (err error) {
 			if moved, err = s.changes(ctx, s.goal); errors.Is(err, store.ErrCursorGone) {
@@ -79,12 +79,10 @@ func Stream(ctx context.Context, feed *store.Feed, req Request, out Output) erro
 			return err
 		}
 		if moved {
-			pause = pollMin
+			idle = 0
 		}
-		select {
-		case <-ctx.Done():
+		if (ashlar.Backoff{Min: pollMin, Max: pollMax}).Sleep(ctx, idle) != nil {
 			return nil
-		case <-time.After(pause):
 		}
 	}
 	return nil

@@ -96,9 +96,7 @@ func New(o Options) *Console {
 	if o.Clock == nil {
 		o.Clock = time.Now
 	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	return &Console{Options: o, origin: http.NewCrossOriginProtection(),
 		attempts: peer.Attempts{PerSecond: attemptsPerSecond, Burst: attemptsBurst}}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -91,14 +92,10 @@ func (v *visit) list(b target, q s3.Query) (l listing, err error) {
 		}
 		*key = text
 	}
-	entries := l.Entries[:0]
-	for _, e := range l.Entries {
-		if e.Key != "" {
-			decode(&e.Key)
-			entries = append(entries, e)
-		}
+	l.Entries = slices.DeleteFunc(l.Entries, func(e entry) bool { return e.Key == "" })
+	for i := range l.Entries {
+		decode(&l.Entries[i].Key)
 	}
-	l.Entries = entries
 	for i := range l.Folders {
 		decode(&l.Folders[i])
 	}

@@ -147,11 +147,7 @@ func (c *Console) disk(r *http.Request) (any, error) {
 		}
 		page := diskPage{disk: disk{h.Disks[at]}, Host: h, Old: old}
 		if st, err := c.Cluster.Status(r.Context()); err == nil { // else Old says that there is no answer
-			for _, code := range st.Codes {
-				if code.Subject == name || code.Subject == h.Name {
-					page.Codes = append(page.Codes, code)
-				}
-			}
+			page.Codes = slices.DeleteFunc(slices.Clone(st.Codes), func(c health.Code) bool { return c.Subject != name && c.Subject != h.Name })
 		}
 		return page, nil
 	}

@@ -14,6 +14,7 @@
 package iam
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"strings"
@@ -60,6 +61,10 @@ type Identity struct {
 	ARN, Role string
 	// Name and ID are aws:username and aws:userid.
 	Name, ID string
+	// MinIOName is the name that an imported user had at MinIO. ServiceAccount says that the
+	// access key is not that user's own.
+	MinIOName      string
+	ServiceAccount bool
 	// Policies allow; Boundary, if not nil, bounds what they allow, and so does Scope:
 	// the policies that a session was given, which allow together. A Scope that is not
 	// nil and empty allows nothing.
@@ -121,6 +126,12 @@ func (id *Identity) Value(key string) []string {
 		v = id.Account.ID
 	case "aws:username":
 		v = id.Name
+	case policy.MinIOUser:
+		v = cmp.Or(id.MinIOName, id.Name)
+	case policy.MinIOKind:
+		if v = string(id.Kind); id.ServiceAccount {
+			v = string(Session)
+		}
 	case "aws:userid":
 		if v = id.ID; id.Kind == Anonymous {
 			v = policy.AnonymousID

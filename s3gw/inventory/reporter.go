@@ -47,7 +47,7 @@ type Reporter struct {
 // Work is the store.Worker of Reader. That of slot 0 works for the whole bucket.
 func (r *Reporter) Work(ctx context.Context, sub *store.Subscription) error {
 	if sub.Slot != 0 {
-		sleep(ctx, lookEvery) // and start again, because partition 0 may move into this slot
+		_ = ashlar.Sleep(ctx, lookEvery) // and start again, because partition 0 may move into this slot
 		return nil
 	}
 	for ctx.Err() == nil {
@@ -56,7 +56,7 @@ func (r *Reporter) Work(ctx context.Context, sub *store.Subscription) error {
 			return err
 		}
 		if !tried {
-			sleep(ctx, min(lookEvery, r.Day))
+			_ = ashlar.Sleep(ctx, min(lookEvery, r.Day))
 		}
 	}
 	return nil
@@ -94,7 +94,7 @@ func (r *Reporter) Turn(ctx context.Context, feed *store.Feed) (tried bool, err 
 	case err != nil:
 		plan.failed(v, r.Now(), r.Day)
 		r.Metrics.failures.Inc()
-		log.Error("inventory: a report failed", "retry", plan[v.ID].Due, "err", err)
+		log.Error("inventory: a report failed", "retry", plan[v.ID].Due, "error", err)
 	default:
 		plan.delivered(v, started, r.Day)
 		r.Metrics.reports.Inc()
@@ -179,7 +179,7 @@ func drain(ctx context.Context, snapshot *store.Snapshot, out *report) error {
 			return err
 		}
 		took := time.Since(began)
-		sleep(ctx, max(took, time.Duration(len(page))*time.Second/versionsPerSecondMax-took))
+		_ = ashlar.Sleep(ctx, max(took, time.Duration(len(page))*time.Second/versionsPerSecondMax-took))
 	}
 	return ctx.Err()
 }
@@ -190,13 +190,6 @@ func persist(ctx context.Context, call func() error) error {
 		if err := call(); !ashlar.Is(err, ashlar.Unavailable) || n == attemptsMax || ctx.Err() != nil {
 			return err
 		}
-		sleep(ctx, time.Duration(n)*time.Second)
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
+		_ = ashlar.Sleep(ctx, time.Duration(n)*time.Second)
 	}
 }

@@ -7,14 +7,12 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"ashlar"
 	"ashlar/s3gw/s3"
 )
 
 // A report that failed is tried again after retryFirst, then after twice as long each time.
-const (
-	retryFirst     = 30 * time.Second
-	retryDoublings = 8
-)
+const retryFirst, retryLast = 30 * time.Second, 128 * time.Minute
 
 // schedule says, by id, when reports are due. One without an appointment is due at once.
 type schedule map[string]appointment
@@ -64,5 +62,6 @@ func (s schedule) delivered(v *s3.Inventory, started time.Time, day time.Duratio
 
 func (s schedule) failed(v *s3.Inventory, now time.Time, day time.Duration) {
 	n := s[v.ID].Failures
-	s[v.ID] = appointment{Config: fingerprint(v), Due: now.Add(min(retryFirst<<min(n, retryDoublings), day)), Failures: n + 1}
+	pause := ashlar.Backoff{Min: retryFirst, Max: min(retryLast, day)}.Pause(n)
+	s[v.ID] = appointment{Config: fingerprint(v), Due: now.Add(pause), Failures: n + 1}
 }

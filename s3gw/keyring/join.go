@@ -1,6 +1,7 @@
 package keyring
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -42,9 +43,7 @@ type Cluster struct {
 // the roster until its context ends.
 func (l *Live) Join(c Cluster) (run func(context.Context)) {
 	l.known, l.meta = make(chan struct{}), c.Meta
-	if c.Log == nil {
-		c.Log = slog.New(slog.DiscardHandler)
-	}
+	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	return func(ctx context.Context) {
 		var wg sync.WaitGroup
 		wg.Go(func() { l.followFile(ctx, c.Log) })
@@ -55,7 +54,7 @@ func (l *Live) Join(c Cluster) (run func(context.Context)) {
 
 func (l *Live) followFile(ctx context.Context, log *slog.Logger) {
 	logged := ""
-	for sleep(ctx, fileEvery, nil) {
+	for ashlar.Sleep(ctx, ashlar.PollPause(ctx, fileEvery)) == nil {
 		switch loaded, err := l.reload(false); {
 		case loaded:
 			logged = ""
@@ -65,17 +64,6 @@ func (l *Live) followFile(ctx context.Context, log *slog.Logger) {
 			log.Error("the keyring was not reloaded", "code", health.SecretFileProblem, "file", l.path, "error", err)
 		}
 	}
-}
-
-func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
-	timer := time.NewTimer(ashlar.PollPause(ctx, d))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-wake:
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }
 
 // member keeps one gateway's entry in the roster. One goroutine owns it.
@@ -103,7 +91,7 @@ func (m *member) followRoster(ctx context.Context) {
 		} else if len(m.unopposed) > 0 || m.hasPending && time.Since(m.changed) < hurryFor {
 			every = hurriedEvery
 		}
-		if !sleep(ctx, every, m.wake) {
+		if ashlar.SleepUnless(ctx, ashlar.PollPause(ctx, every), m.wake) != nil {
 			return
 		}
 	}

@@ -78,13 +78,8 @@ func (r *Roster) Accept(k Key) {
 }
 
 // Lacking returns the gateways that are not known to have a key.
-func (r *Roster) Lacking(k Key) (all []Gateway) {
-	for _, g := range r.Gateways {
-		if !slices.Contains(r.Keyrings[g.Keyring], k) {
-			all = append(all, g)
-		}
-	}
-	return all
+func (r *Roster) Lacking(k Key) []Gateway {
+	return slices.DeleteFunc(slices.Clone(r.Gateways), func(g Gateway) bool { return slices.Contains(r.Keyrings[g.Keyring], k) })
 }
 
 // Lacks says why a gateway that Lacking returned holds a key back.

@@ -4,8 +4,11 @@
 //
 // A write first lets other goroutines run. Those that come to write to a hash of their own queue
 // up, and the first to go on hashes for all of them. So a hash waits for others that have data,
-// and never for a client; nothing is kept between two writes, so a stream that is given up needs
-// no closing. Where nobody else writes, crypto/md5 does the work, as on processors without lanes.
+// and never for a client, and a stream that is given up needs no closing. Where nobody else
+// writes, crypto/md5 does the work, as on processors without lanes.
+//
+// Long streams deliver their bytes in bursts and seldom meet that way. So from its third MiB on a
+// stream is copied into a backlog, which another goroutine hashes within milliseconds (backlog.go).
 //
 // The package knows nothing of S3.
 package md5lanes
@@ -49,7 +52,9 @@ var (
 )
 
 // New returns a hash.Hash that computes MD5.
-func New() hash.Hash { return &digest{Hash: md5.New(), done: make(chan struct{}, 1)} }
+func New() hash.Hash { return &stream{digest: newDigest(), hashed: sync.Cond{L: &backlogs.Mutex}} }
+
+func newDigest() *digest { return &digest{Hash: md5.New(), done: make(chan struct{}, 1)} }
 
 // digest is a hash of crypto/md5 of whose work a part can be done by others.
 type digest struct {
@@ -96,7 +101,7 @@ func (d *digest) share(p []byte) int {
 	queue.digests = append(queue.digests, d)
 	queue.Unlock()
 	runtime.Gosched()
-	hashTogether(d.batch())
+	hashTogether(d.batch(), lanesMin)
 	<-d.done
 	done := blocks - len(d.todo)
 	d.todo = nil
@@ -141,9 +146,9 @@ func (d *digest) batch() []*digest {
 	return batch
 }
 
-// hashTogether hashes as long as enough digests have something to do, and gives each back
-// as soon as it is through.
-func hashTogether(batch []*digest) {
+// hashTogether hashes as long as the least number of digests have something to do, and gives each
+// back as soon as it is through.
+func hashTogether(batch []*digest, least int) {
 	var state [4][lanesMax]uint32
 	var data [lanesMax]*byte
 	slices.SortFunc(batch, func(a, b *digest) int { return len(b.todo) - len(a.todo) })
@@ -155,7 +160,7 @@ func hashTogether(batch []*digest) {
 	for len(batch) > 0 {
 		end := len(batch) - 1
 		shortest := batch[end]
-		if len(batch) < lanesMin || len(shortest.todo) == 0 {
+		if len(batch) < least || len(shortest.todo) == 0 {
 			for i := range state {
 				shortest.words[i] = state[i][end]
 			}

@@ -45,7 +45,7 @@ func TestTogether(t *testing.T) {
 			blocks := make([]int, streams)
 			for i := range streams {
 				blocks[i] = 1 + r.IntN(3*stepBytesMax/2/md5.BlockSize)
-				d, h := New().(*digest), md5.New()
+				d, h := newDigest(), md5.New()
 				before, p := content(r, r.IntN(4)*md5.BlockSize), content(r, blocks[i]*md5.BlockSize)
 				d.Hash.Write(before)
 				h.Write(before)
@@ -57,7 +57,7 @@ func TestTogether(t *testing.T) {
 				batch, want = append(batch, d), append(want, h)
 			}
 			left := 0
-			hashTogether(append([]*digest(nil), batch...))
+			hashTogether(append([]*digest(nil), batch...), lanesMin)
 			for i, d := range batch {
 				<-d.done
 				if len(d.todo) > 0 {
@@ -125,6 +125,7 @@ func BenchmarkStreams(b *testing.B) {
 						for range b.N {
 							h.Write(p)
 						}
+						h.Sum(nil)
 					})
 				}
 				all.Wait()

@@ -3,6 +3,7 @@ package peer
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 )
 
@@ -72,21 +73,11 @@ func (n *Network) UnmarshalText(text []byte) (err error) {
 // Everybody reports whether a network of the list holds every address, so that every
 // client can say that it is somebody else.
 func (p Proxies) Everybody() bool {
-	for _, n := range p {
-		if n.prefix.Bits() == 0 {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(p, func(n Network) bool { return n.prefix.Bits() == 0 })
 }
 
 // Trust reports whether a proxy at the address is believed.
 func (p Proxies) Trust(a netip.Addr) bool {
 	a = plain(a)
-	for _, n := range p {
-		if n.prefix.Contains(a) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(p, func(n Network) bool { return n.prefix.Contains(a) })
 }

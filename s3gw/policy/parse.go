@@ -72,6 +72,10 @@ func (b builder) parse(doc []byte) (*Policy, error) {
 	if b.kind != Bucket {
 		size, bound = Solid(doc), IdentityBytesMax
 	}
+	minio := len(doc) <= spacedBytesMax && HasMinIOVersion(doc)
+	if minio {
+		size, bound = Solid(doc), MinIOBytesMax
+	}
 	if size > bound || len(doc) > spacedBytesMax {
 		return nil, fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, size, bound)
 	}
@@ -82,6 +86,9 @@ func (b builder) parse(doc []byte) (*Policy, error) {
 	members, ok := root.(object)
 	if !ok {
 		return nil, errNoObject
+	}
+	if minio {
+		return b.minioPolicy(members)
 	}
 	return b.policy(members)
 }

@@ -18,6 +18,7 @@
 //	keys.go       the condition keys that there are    actions.go    the actions
 //	check.go      what should not be kept although it can be read
 //	public.go     whether a bucket policy makes a bucket public
+//	minio.go      documents that keep MinIO's rules    minioconditions.go    their conditions
 package policy
 
 import (
@@ -70,6 +71,8 @@ type Request struct {
 	// Named ignores statements that allow the action only through a wildcard that covers
 	// s3:PutObject too: s3:Replicate* counts, s3:* does not.
 	Named bool
+	// MinIO concerns only documents with MinIOVersion.
+	MinIO MinIOView
 }
 
 func (r *Request) values(key string) []string {
@@ -82,6 +85,7 @@ func (r *Request) values(key string) []string {
 // Policy is a document that was understood.
 type Policy struct {
 	statements []statement
+	minio      *minioPolicy // in place of statements
 }
 
 type statement struct {
@@ -101,6 +105,9 @@ func (p *Policy) Evaluate(r *Request) Decision {
 	best := None
 	if p == nil {
 		return best
+	}
+	if p.minio != nil {
+		return p.minio.evaluate(r)
 	}
 	for i := range p.statements {
 		s := &p.statements[i]

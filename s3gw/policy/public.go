@@ -28,6 +28,9 @@ func (p *Policy) Public() bool {
 	if p == nil {
 		return false
 	}
+	if p.minio != nil {
+		return p.minio.ofBucket && slices.ContainsFunc(p.minio.statements, func(s minioStatement) bool { return !s.deny })
+	}
 	for i := range p.statements {
 		s := &p.statements[i]
 		if s.deny || s.principals == nil || !s.principals.everybody && !s.notPrincipals {

@@ -88,10 +88,7 @@ func (w *Watcher) Run(ctx context.Context) {
 		if first {
 			pause = firstEvery
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+		_ = ashlar.Sleep(ctx, pause)
 	}
 }
 
@@ -121,7 +118,7 @@ func (w *Watcher) say(err error) {
 		return
 	}
 	w.missing, w.said = l.code, time.Now()
-	w.Log.Warn("the gateway cannot serve: "+l.what, "code", l.code, "placement", strings.Join(w.Placement, " "), "remedy", l.remedy, "cause", l.err)
+	w.Log.Warn("the gateway cannot serve: "+l.what, "code", l.code, "placement", strings.Join(w.Placement, " "), "remedy", l.remedy, "error", l.err)
 }
 
 // look returns nil if the gateway can serve, else a *lack.

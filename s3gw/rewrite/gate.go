@@ -98,7 +98,7 @@ func (g *gate) admit(ctx context.Context, to topology.Class, extents []ashlar.Ex
 			wait, err = g.charge(to, extents, cost)
 		}
 		if err == nil && wait > 0 {
-			err = sleep(ctx, min(wait, time.Second))
+			err = ashlar.Sleep(ctx, min(wait, time.Second))
 		}
 		if err != nil {
 			g.copies.Release(weight)
@@ -181,15 +181,4 @@ func hasSpace(st *health.Status, to topology.Class, small bool, raw uint64) erro
 		return waitError("class " + to.Name + " needs free space; the old pieces are freed after trash-grace")
 	}
 	return nil
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

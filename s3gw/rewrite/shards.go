@@ -3,14 +3,11 @@ package rewrite
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
-	"slices"
-	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
-	"ashlar"
+	jobs "ashlar/s3gw/internal/job"
 	"ashlar/s3gw/store"
 )
 
@@ -27,45 +24,10 @@ const (
 	turnLength = time.Minute
 )
 
-// visit calls work under its lease for each shard that is pending and that no other gateway
-// has. It reports whether one of them made progress.
-func (w *worker) visit(ctx context.Context, lease string, pending func(ashlar.ShardID) bool, work func(context.Context, ashlar.ShardID) bool) bool {
-	var group errgroup.Group
-	group.SetLimit(shardsAtOnce)
-	shards := len(w.Maps().Shards)
-	progressed := make([]bool, shards)
-	for _, n := range rand.Perm(shards) {
-		group.Go(func() error {
-			if shard := ashlar.ShardID(n); ctx.Err() == nil && pending(shard) {
-				w.leased(ctx, shard, lease, func(ctx context.Context) { progressed[n] = work(ctx, shard) })
-			}
-			return nil
-		})
-	}
-	_ = group.Wait() // no function returns an error
-	return slices.Contains(progressed, true)
-}
-
-// leased calls work if it gets the lease, and cancels it if another gateway takes that over.
-func (w *worker) leased(ctx context.Context, shard ashlar.ShardID, name string, work func(context.Context)) {
-	if mine, err := w.rewriter.Lease(ctx, shard, name, leaseLength); err != nil || !mine {
-		return
-	}
-	held, cancel := context.WithCancel(ctx)
-	var renewal sync.WaitGroup
-	renewal.Go(func() {
-		for sleep(held, leaseLength/4) == nil {
-			if mine, err := w.rewriter.Lease(held, shard, name, leaseLength); err == nil && !mine {
-				cancel()
-			}
-		}
-	})
-	work(held)
-	cancel()
-	renewal.Wait()
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
-	defer cancel()
-	_, _ = w.rewriter.Lease(last, shard, name, 0) // otherwise it runs out
+// shardWorker returns the worker of a job that gives up its lease after each turn.
+func (w *worker) shardWorker(j jobs.Job) *jobs.Worker {
+	j.AtOnce, j.Lease, j.Yield = shardsAtOnce, leaseLength, true
+	return w.Store.Jobs().Worker(j)
 }
 
 // outcome is what became of a list of tasks.

@@ -10,6 +10,7 @@ import (
 
 	"ashlar"
 	"ashlar/placement/topology"
+	jobs "ashlar/s3gw/internal/job"
 	"ashlar/s3gw/store"
 )
 
@@ -21,9 +22,10 @@ const (
 	pollPerRead = time.Millisecond
 	// saveEvery is how often progress is stored.
 	saveEvery = 2 * time.Second
-	// The pause after a round that achieved nothing doubles from restMin to restMax.
-	restMin, restMax = 2 * time.Second, 10 * time.Minute
 )
+
+// backoff is the pause after a round or a turn that achieved nothing.
+var backoff = ashlar.Backoff{Min: 2 * time.Second, Max: 10 * time.Minute}
 
 type worker struct {
 	*Cluster
@@ -37,22 +39,21 @@ type worker struct {
 func (c *Cluster) Run(ctx context.Context, every time.Duration) {
 	w := &worker{Cluster: c, rewriter: c.Store.Rewriter(), gate: newGate(c), log: cmp.Or(c.Log, slog.New(slog.DiscardHandler))}
 	var both sync.WaitGroup
-	both.Go(func() { w.runTransitions(ctx, every) })
+	both.Go(func() { w.transitions(every).Run(ctx) })
 	w.runJob(ctx)
 	both.Wait()
 }
 
-// pause waits between two looks at all shards, and reports whether ctx still lasts.
-func (w *worker) pause(ctx context.Context, least time.Duration, shards int) bool {
+// pollTime is the least pause between two looks at so many shards.
+func (w *worker) pollTime(shards int) time.Duration {
 	w.gate.mu.Lock()
-	reads := shards * w.gate.gateways
-	w.gate.mu.Unlock()
-	return sleep(ctx, ashlar.PollPause(ctx, max(least, time.Duration(reads)*pollPerRead))) == nil
+	defer w.gate.mu.Unlock()
+	return time.Duration(shards*w.gate.gateways) * pollPerRead
 }
 
 func (w *worker) runJob(ctx context.Context) {
 	var idleSince time.Time // when it last saw that no job runs
-	for shards := 0; w.pause(ctx, jobEvery, shards); {
+	for shards := 0; ashlar.Sleep(ctx, ashlar.PollPause(ctx, max(jobEvery, w.pollTime(shards)))) == nil; {
 		if m := w.Maps(); !m.Formed() || PlanID(m) == "" && time.Since(idleSince) < idleEvery {
 			continue
 		}
@@ -87,11 +88,17 @@ func (j *job) mayProceed(m *topology.Map) error {
 // step gives each shard a turn, and ends the round if all are done. It reports whether the job
 // has advanced.
 func (w *worker) step(ctx context.Context, j *job) bool {
-	pending := func(shard ashlar.ShardID) bool {
-		p, err := w.progress(ctx, j, shard)
-		return err == nil && !p.Done
+	walk := func(ctx context.Context, t *jobs.Turn) (err error) {
+		if p, err := w.progress(ctx, j, t.Shard); err != nil || p.Done {
+			return jobs.Skip(err)
+		}
+		if mine, err := t.Hold(ctx); !mine {
+			return jobs.Skip(err)
+		}
+		t.Advanced, err = w.walk(ctx, j, t.Shard)
+		return err
 	}
-	if w.visit(ctx, "rewrite", pending, func(ctx context.Context, shard ashlar.ShardID) bool { return w.walk(ctx, j, shard) }) {
+	if advanced, _ := w.shardWorker(jobs.Job{Name: "rewrite", Turn: walk}).Round(ctx); advanced { // the rows keep the failures
 		return true
 	}
 	all, err := w.allProgress(ctx, j)
@@ -115,7 +122,7 @@ func (w *worker) step(ctx context.Context, j *job) bool {
 	case rewrote, next.Layout != j.Layout: // a partition that moved may have passed the walks
 		next.Round, next.Rest = j.Round+1, 0
 	case next.Failed > 0:
-		next.Round, next.Rest = j.Round+1, min(max(2*j.Rest, restMin), restMax)
+		next.Round, next.Rest = j.Round+1, min(max(2*j.Rest, backoff.Min), backoff.Max)
 	default:
 		next.Finished = time.Now().UTC()
 	}
@@ -123,28 +130,29 @@ func (w *worker) step(ctx context.Context, j *job) bool {
 		return false
 	}
 	if next.Failed > 0 {
-		w.log.Warn("rewrite: some versions could not be rewritten, and are tried again", "plan", j.Plan, "versions", next.Failed, "err", next.Error)
+		w.log.Warn("rewrite: some versions could not be rewritten, and are tried again", "plan", j.Plan, "versions", next.Failed, "error", next.Error)
 	} else if !next.Finished.IsZero() {
 		w.log.Info("rewrite: finished; earlier backups refer to pieces that are freed, so take a new one", "plan", j.Plan)
 	}
 	return true
 }
 
-// walk continues the round in one shard for a turn, and reports whether it came further.
-func (w *worker) walk(ctx context.Context, j *job, shard ashlar.ShardID) (advanced bool) {
+// walk continues the round in one shard for a turn. It reports whether it came further, and why the
+// last version failed.
+func (w *worker) walk(ctx context.Context, j *job, shard ashlar.ShardID) (advanced bool, failure error) {
 	now, err := w.job(ctx) // j may be a turn old, or many
 	if err != nil || now.version != j.version {
-		return false
+		return false, jobs.ErrSkipped
 	}
 	p, err := w.progress(ctx, j, shard)
 	if err != nil || p.Done || p.Round != j.Round {
-		return false
+		return false, jobs.ErrSkipped
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	t := &tracker{w: w, j: j, shard: shard, p: p}
 	var saving sync.WaitGroup
 	saving.Go(func() {
-		for sleep(ctx, saveEvery) == nil && t.save(ctx) {
+		for ashlar.Sleep(ctx, saveEvery) == nil && t.save(ctx) {
 		}
 		cancel()
 	})
@@ -162,6 +170,7 @@ func (w *worker) walk(ctx context.Context, j *job, shard ashlar.ShardID) (advanc
 		}
 		tasks := slices.DeleteFunc(page.List, func(t store.Task) bool { return t.Class.Name != "" && !j.covers(t.Class.Name) })
 		out := runTasks(ctx, tasks, deadline, admit, t.count)
+		failure = cmp.Or(out.failure, failure)
 		p = t.change(func(p *progress) {
 			if p.Failed, p.Waiting = p.Failed+out.failed, string(out.wait); out.failure != nil {
 				p.Error = out.failure.Error()
@@ -176,7 +185,7 @@ func (w *worker) walk(ctx context.Context, j *job, shard ashlar.ShardID) (advanc
 	}
 	cancel()
 	saving.Wait()
-	return t.save(ctx) && advanced
+	return t.save(ctx) && advanced, failure
 }
 
 // covers reports whether the class existed when the plan was made.

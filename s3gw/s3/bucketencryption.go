@@ -79,9 +79,7 @@ func (w *Writer) Encryption(e *store.Encryption) {
 	if e.Mode != "" {
 		w.Open("ApplyServerSideEncryptionByDefault")
 		w.Raw("SSEAlgorithm", string(e.Mode))
-		if e.KeyID != "" {
-			w.Text("KMSMasterKeyID", e.KeyID)
-		}
+		w.Optional("KMSMasterKeyID", e.KeyID)
 		w.Close("ApplyServerSideEncryptionByDefault")
 	}
 	w.Bool("BucketKeyEnabled", e.BucketKey != nil && *e.BucketKey)

@@ -36,18 +36,7 @@ func ParseCORS(doc []byte) ([]CORSRule, error) {
 	if root.name != "CORSConfiguration" || len(root.children) == 0 || len(root.children) > corsRulesMax {
 		return nil, malformed("want a CORSConfiguration of 1 to 100 rules")
 	}
-	var rules []CORSRule
-	for _, c := range root.children {
-		if c.name != "CORSRule" {
-			return nil, malformed("element " + c.name)
-		}
-		rule, err := parseCORSRule(c)
-		if err != nil {
-			return nil, err
-		}
-		rules = append(rules, rule)
-	}
-	return rules, nil
+	return parseEach(root, "CORSRule", parseCORSRule)
 }
 
 func parseCORSRule(n *node) (CORSRule, error) {
@@ -90,12 +79,7 @@ func parseCORSRule(n *node) (CORSRule, error) {
 
 // headerText reports whether s can stand in a header.
 func headerText(s string) bool {
-	for i := 0; i < len(s); i++ {
-		if s[i] < ' ' || s[i] >= 0x7f {
-			return false
-		}
-	}
-	return true
+	return !strings.ContainsFunc(s, func(c rune) bool { return c < ' ' || c >= 0x7f })
 }
 
 // headerName reports whether s has no character that the name of a header cannot have.
@@ -162,9 +146,7 @@ func CheckCORS(doc []byte) ([]byte, error) {
 
 func (r *CORSRule) write(w *Writer) {
 	w.Open("CORSRule")
-	if r.ID != "" {
-		w.Text("ID", r.ID)
-	}
+	w.Optional("ID", r.ID)
 	for _, l := range []struct {
 		name   string
 		values []string

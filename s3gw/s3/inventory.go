@@ -52,12 +52,9 @@ func (v *Inventory) TargetARN() string { return inventoryTargetARN + v.Target }
 
 // ParseInventory reads an InventoryConfiguration. The names of Fields are not judged.
 func ParseInventory(doc []byte) (*Inventory, error) {
-	root, err := parseXML(doc)
+	root, err := parseRoot(doc, "InventoryConfiguration")
 	if err != nil {
 		return nil, err
-	}
-	if root.name != "InventoryConfiguration" {
-		return nil, malformed("root " + root.name)
 	}
 	var p inventoryParser
 	top := p.parts(root, "Id", "IsEnabled", "Filter", "Destination", "Schedule", "IncludedObjectVersions", "OptionalFields")
@@ -174,13 +171,9 @@ func (w *Writer) Inventory(v *Inventory) {
 func (w *Writer) inventoryDestination(v *Inventory) {
 	w.Open("S3BucketDestination")
 	w.Text("Format", v.Format)
-	if v.TargetAccount != "" {
-		w.Text("AccountId", v.TargetAccount)
-	}
+	w.Optional("AccountId", v.TargetAccount)
 	w.Text("Bucket", v.TargetARN())
-	if v.TargetPrefix != "" {
-		w.Text("Prefix", v.TargetPrefix)
-	}
+	w.Optional("Prefix", v.TargetPrefix)
 	switch v.Encryption {
 	case store.SSES3:
 		w.Raw("Encryption", "<SSE-S3/>")

@@ -37,12 +37,9 @@ func ParseLifecycleMinIO(doc []byte) (*lifecycle.Config, error) {
 // ParseLifecycleFor is ParseLifecycle or ParseLifecycleMinIO, and accepts transitions to the
 // given storage classes.
 func ParseLifecycleFor(doc []byte, minio bool, classes []string) (*lifecycle.Config, error) {
-	root, err := parseXML(doc)
+	root, err := parseRoot(doc, "LifecycleConfiguration", "BucketLifecycleConfiguration")
 	if err != nil {
 		return nil, err
-	}
-	if root.name != "LifecycleConfiguration" && root.name != "BucketLifecycleConfiguration" {
-		return nil, malformed("root " + root.name)
 	}
 	if n := len(root.children); n < 1 || n > lifecycleRulesMax {
 		return nil, malformed("number of rules")

@@ -18,12 +18,9 @@ const (
 
 // ParseLogging reads a BucketLoggingStatus; nil is one that turns logging off.
 func ParseLogging(doc []byte) (*Logging, error) {
-	root, err := parseXML(doc)
+	root, err := parseRoot(doc, "BucketLoggingStatus")
 	if err != nil {
 		return nil, err
-	}
-	if root.name != "BucketLoggingStatus" {
-		return nil, malformed("root " + root.name)
 	}
 	parts, err := root.fields("LoggingEnabled")
 	if err != nil || parts["LoggingEnabled"] == nil {

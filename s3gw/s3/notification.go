@@ -24,12 +24,9 @@ var notificationKinds = [...]struct{ rule, target string }{
 // ParseNotification reads a NotificationConfiguration; it returns nil for one
 // without rules. Rules without an id get one.
 func ParseNotification(doc []byte) (*notify.Config, error) {
-	root, err := parseXML(doc)
+	root, err := parseRoot(doc, "NotificationConfiguration")
 	if err != nil {
 		return nil, err
-	}
-	if root.name != "NotificationConfiguration" {
-		return nil, malformed("root " + root.name)
 	}
 	if len(root.children) == 0 {
 		return nil, nil

@@ -57,12 +57,9 @@ func lockMode(text string) (store.LockMode, bool) {
 // ParseObjectLock reads an ObjectLockConfiguration: the default retention of a
 // bucket, nil if it is to have none.
 func ParseObjectLock(doc []byte) (*store.DefaultLock, error) {
-	root, err := parseXML(doc)
+	root, err := parseRoot(doc, "ObjectLockConfiguration")
 	if err != nil {
 		return nil, err
-	}
-	if root.name != "ObjectLockConfiguration" {
-		return nil, malformed("root " + root.name)
 	}
 	var d *store.DefaultLock
 	on := false
@@ -142,12 +139,9 @@ func (w *Writer) ObjectLock(d *store.DefaultLock) {
 // ParseRetention reads a Retention; an empty one, without a mode, takes the
 // retention off.
 func ParseRetention(doc []byte, now time.Time) (mode store.LockMode, until time.Time, err error) {
-	root, err := parseXML(doc)
+	root, err := parseRoot(doc, "Retention")
 	if err != nil {
 		return "", until, err
-	}
-	if root.name != "Retention" {
-		return "", until, malformed("root " + root.name)
 	}
 	for _, c := range root.children {
 		if strings.HasPrefix(c.name, "EventHold") {

@@ -8,12 +8,9 @@ const publicBlockRoot = "PublicAccessBlockConfiguration"
 // CheckPublicAccessBlock reads a PublicAccessBlockConfiguration and returns the
 // document that is kept: every switch, in order.
 func CheckPublicAccessBlock(doc []byte) ([]byte, error) {
-	root, err := parseXML(doc)
+	root, err := parseRoot(doc, publicBlockRoot)
 	if err != nil {
 		return nil, err
-	}
-	if root.name != publicBlockRoot {
-		return nil, malformed("root " + root.name)
 	}
 	on := map[string]bool{}
 	for _, known := range publicBlocks {

@@ -1,6 +1,9 @@
 package s3
 
-import "strings"
+import (
+	"net/url"
+	"strings"
+)
 
 // Param is one decoded query parameter. HasValue tells "uploads" from
 // "uploads=", which mean the same but for signatures of some clients.
@@ -55,41 +58,12 @@ func (q Query) Value(name string) string { v, _ := q.Get(name); return v }
 // Unescape decodes percent escapes, and "+" as a space if plus is set. It
 // reports whether every escape was whole.
 func Unescape(s string, plus bool) (string, bool) {
-	if strings.IndexByte(s, '%') < 0 && (!plus || strings.IndexByte(s, '+') < 0) {
-		return s, true
+	unescape := url.PathUnescape
+	if plus {
+		unescape = url.QueryUnescape
 	}
-	b := make([]byte, 0, len(s))
-	for i := 0; i < len(s); i++ {
-		switch c := s[i]; {
-		case c == '%':
-			if i+2 >= len(s) {
-				return "", false
-			}
-			hi, lo := unhex(s[i+1]), unhex(s[i+2])
-			if hi < 0 || lo < 0 {
-				return "", false
-			}
-			b = append(b, byte(hi<<4|lo))
-			i += 2
-		case c == '+' && plus:
-			b = append(b, ' ')
-		default:
-			b = append(b, c)
-		}
-	}
-	return string(b), true
-}
-
-func unhex(c byte) int {
-	switch {
-	case '0' <= c && c <= '9':
-		return int(c - '0')
-	case 'a' <= c && c <= 'f':
-		return int(c-'a') + 10
-	case 'A' <= c && c <= 'F':
-		return int(c-'A') + 10
-	}
-	return -1
+	text, err := unescape(s)
+	return text, err == nil
 }
 
 const upperHex = "0123456789ABCDEF"

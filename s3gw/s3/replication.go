@@ -33,12 +33,9 @@ var replicationElements = map[string]string{
 
 // ParseReplication reads a ReplicationConfiguration. Its Remotes are the caller's to find.
 func ParseReplication(doc []byte) (*replication.Config, error) {
-	root, err := parseXML(doc)
+	root, err := parseRoot(doc, replicationRoot)
 	if err != nil {
 		return nil, err
-	}
-	if root.name != replicationRoot {
-		return nil, malformed("root " + root.name)
 	}
 	if err := checkReplicationElements(root); err != nil {
 		return nil, err

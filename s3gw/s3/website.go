@@ -65,12 +65,9 @@ func (r *RoutingRule) Target(key string) string {
 
 // ParseWebsite reads a WebsiteConfiguration.
 func ParseWebsite(doc []byte) (*Website, error) {
-	root, err := parseXML(doc)
+	root, err := parseRoot(doc, "WebsiteConfiguration")
 	if err != nil {
 		return nil, err
-	}
-	if root.name != "WebsiteConfiguration" {
-		return nil, malformed("root " + root.name)
 	}
 	parts, err := root.fields("IndexDocument", "ErrorDocument", "RedirectAllRequestsTo", "RoutingRules")
 	if err != nil {
@@ -169,15 +166,8 @@ func parseRoutingRules(n *node) (rules []RoutingRule, err error) {
 	if len(n.children) > websiteRulesMax {
 		return nil, E(InvalidRequest, strconv.Itoa(len(n.children))+" routing rules provided, the number of routing rules in a website configuration is limited to 50.")
 	}
-	for _, c := range n.children {
-		if c.name != "RoutingRule" {
-			return nil, malformed("element " + c.name)
-		}
-		r, err := parseRoutingRule(c)
-		if err != nil {
-			return nil, err
-		}
-		rules = append(rules, r)
+	if rules, err = parseEach(n, "RoutingRule", parseRoutingRule); err != nil {
+		return nil, err
 	}
 	if len(rules) == 0 {
 		return nil, malformed("no RoutingRule")
@@ -311,9 +301,7 @@ func (r *RoutingRule) write(w *Writer) {
 	if r.To.Protocol != "" {
 		w.Raw("Protocol", r.To.Protocol)
 	}
-	if r.To.Host != "" {
-		w.Text("HostName", r.To.Host)
-	}
+	w.Optional("HostName", r.To.Host)
 	if r.To.Prefix != nil {
 		w.Text("ReplaceKeyPrefixWith", *r.To.Prefix)
 	}

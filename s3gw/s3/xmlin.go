@@ -5,6 +5,7 @@ import (
 	"encoding/xml"
 	"errors"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -31,6 +32,15 @@ type node struct {
 }
 
 func malformed(why string) *Error { return &Error{Code: MalformedXML, Err: errors.New(why)} }
+
+// parseRoot is parseXML for a document whose root must have one of the names.
+func parseRoot(doc []byte, names ...string) (*node, error) {
+	root, err := parseXML(doc)
+	if err == nil && !slices.Contains(names, root.name) {
+		return nil, malformed("root " + root.name)
+	}
+	return root, err
+}
 
 // parseXML reads one document into a tree. DTDs, entities beyond the five of
 // XML, other encodings, depth, size and anything behind the root are refused.
@@ -113,12 +123,9 @@ func ParseNewBucket(doc []byte) (location string, tags map[string]string, err er
 	if len(doc) == 0 {
 		return "", nil, nil
 	}
-	root, err := parseXML(doc)
+	root, err := parseRoot(doc, "CreateBucketConfiguration", "CreateBucketRequest")
 	if err != nil {
 		return "", nil, err
-	}
-	if root.name != "CreateBucketConfiguration" && root.name != "CreateBucketRequest" {
-		return "", nil, malformed("root " + root.name)
 	}
 	for _, c := range root.children {
 		switch c.name {
@@ -150,12 +157,9 @@ func ParseChoice(doc []byte, root, element string) (string, error) {
 
 // ParseVersioning reads a VersioningConfiguration.
 func ParseVersioning(doc []byte) (store.Versioning, error) {
-	root, err := parseXML(doc)
+	root, err := parseRoot(doc, "VersioningConfiguration")
 	if err != nil {
 		return "", err
-	}
-	if root.name != "VersioningConfiguration" {
-		return "", malformed("root " + root.name)
 	}
 	var state store.Versioning
 	for _, c := range root.children {
@@ -191,12 +195,9 @@ type DeleteKey struct {
 
 // ParseDelete reads the body of DeleteObjects.
 func ParseDelete(doc []byte) (keys []DeleteKey, quiet bool, err error) {
-	root, err := parseXML(doc)
+	root, err := parseRoot(doc, "Delete")
 	if err != nil {
 		return nil, false, err
-	}
-	if root.name != "Delete" {
-		return nil, false, malformed("root " + root.name)
 	}
 	for _, c := range root.children {
 		switch c.name {
@@ -276,16 +277,9 @@ func ParseComplete(doc []byte) ([]store.CompletePart, error) {
 	if n := len(root.children); n == 0 || n > store.PartsMax {
 		return nil, malformed("number of parts")
 	}
-	parts := make([]store.CompletePart, 0, len(root.children))
-	for _, c := range root.children {
-		if c.name != "Part" {
-			return nil, malformed("element " + c.name)
-		}
-		p, err := parseCompletePart(c)
-		if err != nil {
-			return nil, err
-		}
-		parts = append(parts, p)
+	parts, err := parseEach(root, "Part", parseCompletePart)
+	if err != nil {
+		return nil, err
 	}
 	for i := 1; i < len(parts); i++ {
 		if parts[i].Number <= parts[i-1].Number {
@@ -343,4 +337,19 @@ func algorithmOfElement(name string) *Algorithm {
 		}
 	}
 	return nil
+}
+
+// parseEach parses the children of n, which must all have the name.
+func parseEach[T any](n *node, name string, parse func(*node) (T, error)) ([]T, error) {
+	all := make([]T, len(n.children))
+	for i, c := range n.children {
+		if c.name != name {
+			return nil, malformed("element " + c.name)
+		}
+		var err error
+		if all[i], err = parse(c); err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
 }

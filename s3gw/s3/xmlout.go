@@ -79,6 +79,13 @@ func (w *Writer) Text(name, text string) {
 	w.Close(name)
 }
 
+// Optional is Text, unless the text is empty.
+func (w *Writer) Optional(name, text string) {
+	if text != "" {
+		w.Text(name, text)
+	}
+}
+
 // Name writes an element that holds a key, prefix, marker or delimiter: the
 // ones that encoding-type=url concerns.
 func (w *Writer) Name(name, text string) {

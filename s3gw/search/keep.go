@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/store"
 )
@@ -41,10 +42,8 @@ func Keep(ctx context.Context, sub *store.Subscription) error {
 			continue
 		}
 		sub.Await(ctx, sub.Done, idleMax)
-		select {
-		case <-ctx.Done():
+		if ashlar.Sleep(ctx, keepEvery) != nil {
 			return nil
-		case <-time.After(keepEvery):
 		}
 		// Without a change to save, nothing else would tell of a rebuild.
 		if sub, err = sub.Feed.Subscription(ctx, Reader.Name, sub.Slot); err != nil {
@@ -74,8 +73,10 @@ func step(ctx context.Context, sub *store.Subscription) (more bool, err error) {
 
 // begin removes the rows of a lost index and starts a build.
 func begin(ctx context.Context, sub *store.Subscription) error {
-	for start := []byte{}; start != nil; {
-		page, err := sub.Scan(ctx, start, nil, saveRows)
+	scan := meta.Scanner(func(ctx context.Context, req meta.ScanRequest) (meta.ScanPage, error) {
+		return sub.Scan(ctx, req.Start, nil, saveRows)
+	})
+	for page, err := range scan.Pages(ctx, meta.ScanRequest{}) {
 		if err != nil {
 			return err
 		}
@@ -86,7 +87,6 @@ func begin(ctx context.Context, sub *store.Subscription) error {
 		if err := sub.Save(ctx, store.Cursor{}, nil, nil, keys); err != nil {
 			return err
 		}
-		start = page.Next
 	}
 	head, err := sub.Feed.Head(ctx, sub.Slot)
 	if err != nil {

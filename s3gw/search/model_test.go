@@ -124,6 +124,9 @@ func (m model) check() bool {
 
 // The seed fixes what is done and asked, but neither the clock nor the slots of the keys.
 func TestAnswersAreThoseOfListings(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	seed := cmp.Or(*modelSeed, rand.Uint64())
 	t.Logf("-search.seed=%d", seed)
 	for run, slots := range []int{1, 1, 2, 3} {

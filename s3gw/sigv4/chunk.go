@@ -282,16 +282,11 @@ func parseChunkHeader(line string, signed bool) (size int64, signature string, e
 		}
 		return 0, "", broken("a chunk header holds more than its size")
 	}
-	if digits == "" || len(digits) > chunkSizeDigitsMax-1 {
+	n, err := strconv.ParseUint(digits, 16, 63)
+	if err != nil || len(digits) > chunkSizeDigitsMax-1 {
 		return 0, "", broken("the size of a chunk is not a number")
 	}
-	for i := 0; i < len(digits); i++ {
-		d := hexDigit(digits[i])
-		if d < 0 {
-			return 0, "", broken("the size of a chunk is not a number")
-		}
-		size = size<<4 | d
-	}
+	size = int64(n)
 	if !signed {
 		return size, "", nil
 	}
@@ -300,18 +295,6 @@ func parseChunkHeader(line string, signed bool) (size int64, signature string, e
 		return 0, "", broken("a chunk carries no signature")
 	}
 	return size, signature, nil
-}
-
-func hexDigit(c byte) int64 {
-	switch {
-	case '0' <= c && c <= '9':
-		return int64(c - '0')
-	case 'a' <= c && c <= 'f':
-		return int64(c-'a') + 10
-	case 'A' <= c && c <= 'F':
-		return int64(c-'A') + 10
-	}
-	return -1
 }
 
 // endedEarly is what S3 says of framing that it cannot follow to the end.

@@ -58,7 +58,8 @@ func (v *Verifier) claimOf(r *http.Request, q s3.Query) (*claim, error) {
 }
 
 func unsupported() error {
-	return s3.E(s3.InvalidRequest, "The authorization mechanism you have provided is not supported. Please use AWS4-HMAC-SHA256.")
+	return s3.E(s3.InvalidRequest, "The authorization mechanism you have provided is not supported. Please use AWS4-HMAC-SHA256. "+
+		"The operator can allow Signature Version 2 with signature-v2 = true in gateway.toml.")
 }
 
 func (v *Verifier) claimOfHeader(r *http.Request, header string) (*claim, error) {

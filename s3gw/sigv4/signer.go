@@ -10,23 +10,38 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	"ashlar/s3gw/s3"
 )
 
-// Signer signs requests to a gateway, in the canonical form that Verifier checks.
+// Signer signs requests, in the canonical form that Verifier checks.
 type Signer struct{ AccessKey, Secret, Region string }
 
 // Sign gives r the query q and signs its host and x-amz-* headers for a service, "s3" or "iam".
 // bodySHA256 is the digest of the body.
 func (s Signer) Sign(r *http.Request, q s3.Query, service string, bodySHA256 []byte, now time.Time) {
+	s.sign(r, q, service, &claim{payload: hex.EncodeToString(bodySHA256)}, isAmz, now)
+}
+
+// SignAll is Sign for any store: it signs every header but User-Agent, which proxies change. payload is
+// the body's SHA-256 in hex, or UNSIGNED-PAYLOAD. AWS and Ashlar fold runs of spaces in a header's
+// value. With allBlanks it folds tabs and Unicode's blanks too, as MinIO does.
+func (s Signer) SignAll(r *http.Request, q s3.Query, service, payload string, allBlanks bool, now time.Time) {
+	c := &claim{payload: payload}
+	if allBlanks {
+		c.blank = unicode.IsSpace
+	}
+	s.sign(r, q, service, c, func(name string) bool { return name != "User-Agent" && name != "Authorization" }, now)
+}
+
+func (s Signer) sign(r *http.Request, q s3.Query, service string, c *claim, signs func(string) bool, now time.Time) {
 	stamp, scope := s.scope(service, now)
-	c := &claim{payload: hex.EncodeToString(bodySHA256)}
 	r.Header.Set("X-Amz-Date", stamp)
 	r.Header.Set("X-Amz-Content-Sha256", c.payload)
 	names := []string{"host"}
 	for name := range r.Header {
-		if isAmz(name) {
+		if signs(name) {
 			names = append(names, strings.ToLower(name))
 		}
 	}

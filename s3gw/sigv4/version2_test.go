@@ -325,7 +325,8 @@ func TestVersion2IsOff(t *testing.T) {
 		if _, err := verify(t, on, r); err != nil {
 			t.Error(err)
 		}
-		if _, err := verify(t, off, r); codeOf(err) != "InvalidRequest" || !strings.Contains(err.Error(), "not supported. Please use AWS4-HMAC-SHA256.") {
+		if _, err := verify(t, off, r); codeOf(err) != "InvalidRequest" || !strings.Contains(err.Error(), "not supported. Please use AWS4-HMAC-SHA256.") ||
+			!strings.Contains(err.Error(), "signature-v2") {
 			t.Error(err)
 		}
 		if _, err := verify(t, New(only), r); (err == nil) != presign || err != nil && codeOf(err) != "InvalidRequest" {

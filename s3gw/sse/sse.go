@@ -150,7 +150,8 @@ type sealer struct {
 	srcDone error
 }
 
-// packages is the memory of a sealer: each is sealed where its content was read to.
+// packages is the memory of a sealer: each is sealed where its content was read to, unless it fits
+// the caller's slice.
 type packages [2][fullBytes]byte
 
 // idlePackages has those of streams that ended well; the others are left to the collector.
@@ -201,10 +202,14 @@ func (s *sealer) Read(p []byte) (int, error) {
 			return 0, err
 		}
 		n := nonce(s.index, len(next) == 0)
-		s.out, s.ahead = s.aead.Seal(cur[:0], n[:], cur, s.aad), next
+		into := cur[:0]
+		if len(p) >= len(cur)+tagBytes {
+			into = p[:0]
+		}
+		s.out, s.ahead = s.aead.Seal(into, n[:], cur, s.aad), next
 		s.index++
 	}
-	n := copy(p, s.out)
+	n := copy(p, s.out) // moves nothing if it was sealed there
 	s.out = s.out[n:]
 	if len(s.out) == 0 && len(s.ahead) == 0 {
 		idlePackages.Put(s.buf)
@@ -240,6 +245,12 @@ type opener struct {
 	buf   []byte // made when a package does not fit the caller's slice
 	plain []byte
 	err   error
+
+	// The package under way.
+	into   []byte
+	got    int    // bytes of it that have arrived
+	opened []byte // its content; nil unless it is authentic
+	nonce  [12]byte
 }
 
 // NewOpener returns the content of a span that src yields. It closes src.
@@ -249,17 +260,27 @@ func NewOpener(src io.ReadCloser, span Span, data Key, salt, aad []byte) io.Read
 
 func (o *opener) Close() error { return o.src.Close() }
 
-func (o *opener) Read(p []byte) (int, error) {
-	for len(o.plain) == 0 && o.err == nil {
-		o.err = o.next(p)
+// Read opens as many packages as fit into p.
+func (o *opener) Read(p []byte) (n int, err error) {
+	for o.err == nil && n < len(p) {
+		if len(o.plain) > 0 {
+			m := copy(p[n:], o.plain) // moves nothing if they were opened there
+			o.plain, n = o.plain[m:], n+m
+			continue
+		}
+		if n > 0 && len(p)-n < o.size() {
+			break
+		}
+		o.err = o.next(p[n:])
 	}
-	if o.err != nil {
-		return 0, o.err
+	if n > 0 {
+		return n, nil // an error comes again
 	}
-	n := copy(p, o.plain) // moves nothing if they were opened there
-	o.plain = o.plain[n:]
-	return n, nil
+	return 0, o.err
 }
+
+// size is the length of the next package.
+func (o *opener) size() int { return int(min(o.span.Length, fullBytes)) }
 
 // next opens one package, in p if it fits: then all of its content does too.
 func (o *opener) next(p []byte) error {
@@ -267,29 +288,64 @@ func (o *opener) next(p []byte) error {
 	if s.want == 0 {
 		return io.EOF
 	}
-	size := int(min(s.Length, fullBytes))
+	size := o.size()
 	if len(p) < size {
 		if o.buf == nil {
 			o.buf = make([]byte, size) // no later one is longer
 		}
 		p = o.buf
 	}
-	b := p[:size]
-	if _, err := io.ReadFull(o.src, b); err != nil {
-		if err == io.EOF {
-			err = io.ErrUnexpectedEOF
-		}
+	plain, err := o.open(p[:size])
+	if err != nil {
 		return err
 	}
-	n := nonce(s.first, s.first == s.count-1)
-	plain, err := o.aead.Open(b[:0], n[:], b, o.aad)
-	if err != nil || uint64(len(plain)) <= s.skip {
+	if uint64(len(plain)) <= s.skip {
 		return ErrContent
 	}
 	plain = plain[s.skip:]
 	plain = plain[:min(uint64(len(plain)), s.want)]
-	s.Length -= uint64(len(b))
+	s.Length -= uint64(size)
 	s.want -= uint64(len(plain))
 	s.first, s.skip, o.plain = s.first+1, 0, plain
 	return nil
+}
+
+// lender is a source that passes its next bytes to use, from its own memory or from p.
+type lender interface {
+	Lend(p []byte, use func([]byte)) (int, error)
+}
+
+// open decrypts the next package, which is as long as b, into b. A package that the source lends
+// in one part is not copied first.
+func (o *opener) open(b []byte) (plain []byte, err error) {
+	o.into, o.got, o.opened = b, 0, nil
+	for o.got < len(b) && err == nil {
+		if src, ok := o.src.(lender); ok {
+			_, err = src.Lend(b[o.got:], o.take)
+		} else if _, err = io.ReadFull(o.src, b); err == nil {
+			o.take(b)
+		}
+	}
+	switch {
+	case o.got < len(b) && err == io.EOF:
+		return nil, io.ErrUnexpectedEOF
+	case o.got < len(b):
+		return nil, err
+	case o.opened == nil:
+		return nil, ErrContent
+	}
+	return o.opened, nil
+}
+
+// take adds a part to the package under way, and decrypts it with the last part.
+func (o *opener) take(part []byte) {
+	if len(part) < len(o.into) {
+		part = o.into[:o.got+copy(o.into[o.got:], part)]
+	}
+	if o.got = len(part); o.got == len(o.into) {
+		o.nonce = nonce(o.span.first, o.span.first == o.span.count-1)
+		if plain, err := o.aead.Open(o.into[:0], o.nonce[:], part, o.aad); err == nil {
+			o.opened = plain
+		}
+	}
 }

@@ -3,7 +3,6 @@ package store
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"fmt"
 	"maps"
 	"slices"
@@ -46,6 +45,7 @@ type bucket struct {
 	life        *lifecycle.Config   // nil: none is set
 	notes       *notify.Config      // nil: nobody is told of events
 	replication *replication.Config // nil: none is set
+	follows     *following          // nil: reads are linearizable
 }
 
 // bucketCache remembers records of buckets by name.
@@ -228,25 +228,24 @@ func (s *Store) ListBuckets(ctx context.Context, owner, prefix, after string, li
 	if after >= prefix {
 		start = append(row.BucketKey(after), 0)
 	}
-	for start != nil && string(start) < string(end) {
-		page, err := s.scan(ctx, directoryShard, meta.ScanRequest{Start: start, End: end, Limit: directoryScan})
+	if string(start) >= string(end) {
+		return nil, false, nil
+	}
+	for r, err := range s.on(directoryShard).Rows(ctx, meta.ScanRequest{Start: start, End: end, Limit: directoryScan}) {
+		var b *bucket
+		if err == nil {
+			b, err = decodeBucket(string(r.Key[1:]), &r)
+		}
 		if err != nil {
 			return nil, false, fail("list buckets", owner, err)
 		}
-		for i := range page.Rows {
-			b, err := decodeBucket(string(page.Rows[i].Key[1:]), &page.Rows[i])
-			if err != nil {
-				return nil, false, fail("list buckets", owner, err)
-			}
-			if b.Owner != owner || !b.exists() {
-				continue
-			}
-			if len(list) == limit {
-				return list, true, nil
-			}
-			list = append(list, b.Bucket)
+		if b.Owner != owner || !b.exists() {
+			continue
 		}
-		start = page.Next
+		if len(list) == limit {
+			return list, true, nil
+		}
+		list = append(list, b.Bucket)
 	}
 	return list, false, nil
 }
@@ -300,7 +299,7 @@ func (s *Store) CreateBucketWith(ctx context.Context, owner, name, region string
 		if _, _, taken := conditionAt(err); !taken {
 			return fail("create bucket", name, err)
 		}
-		pause(ctx, n)
+		_ = backoff.Sleep(ctx, n)
 	}
 	return fail("create bucket", name, errContended)
 }
@@ -375,7 +374,7 @@ func (s *Store) startedShards(ctx context.Context) int {
 	ctx, cancel := context.WithTimeout(ctx, metaTimeout)
 	defer cancel()
 	for n := 0; ; n++ {
-		if m := s.maps(); m.StartedShards() == len(m.Shards) || !pause(ctx, n) {
+		if m := s.maps(); m.StartedShards() == len(m.Shards) || backoff.Sleep(ctx, n) != nil {
 			return m.StartedShards()
 		}
 	}
@@ -419,12 +418,7 @@ func counterOf(r *meta.Row) (int64, error) {
 	return counter(r)
 }
 
-func counter(r *meta.Row) (int64, error) {
-	if len(r.Value) != 8 {
-		return 0, ashlar.E("store: counter", fmt.Sprintf("key=%x", r.Key), ashlar.Corrupt, nil)
-	}
-	return int64(binary.LittleEndian.Uint64(r.Value)), nil
-}
+func counter(r *meta.Row) (int64, error) { return row.DecodeCounter(r.Key, r.Value) }
 
 // BucketUsage adds up the bucket's counters.
 func (s *Store) BucketUsage(ctx context.Context, name string) (Usage, error) {

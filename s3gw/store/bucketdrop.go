@@ -47,7 +47,7 @@ func (s *Store) deleteBucket(ctx context.Context, name string) error {
 		}
 		err = s.moveBucket(ctx, b, row.Bucket_DELETING, b.rec.Generation)
 		if _, _, changed := conditionAt(err); changed {
-			pause(ctx, n)
+			_ = backoff.Sleep(ctx, n)
 			continue
 		}
 		if err != nil {
@@ -104,7 +104,7 @@ func (s *Store) settle(ctx context.Context, name string) error {
 		}
 		if _, _, changed := conditionAt(err); changed || err == errStale || err == ErrRelocated {
 			// Somebody else is at it too: look again.
-			if !pause(ctx, n) {
+			if backoff.Sleep(ctx, n) != nil {
 				return ashlar.E("store: settle bucket", name, ashlar.Unavailable, ctx.Err())
 			}
 			continue
@@ -271,15 +271,14 @@ func (s *Store) dropBucket(ctx context.Context, b *bucket) error {
 
 // deleteRows deletes all rows of a kind in a slot, a page at a time.
 func (s *Store) deleteRows(ctx context.Context, sl slot, kind byte) error {
-	for req := (meta.ScanRequest{Start: sl.Header(kind), End: row.Successor(sl.Header(kind)), Limit: sweepRows, KeysOnly: true}); req.Start != nil; {
-		page, err := s.scanIn(ctx, sl, req)
+	req := meta.ScanRequest{Start: sl.Header(kind), End: row.Successor(sl.Header(kind)), Limit: sweepRows, KeysOnly: true}
+	for page, err := range s.in(sl).Pages(ctx, req) {
 		if len(page.Rows) > 0 {
 			err = s.commitIn(ctx, sl, deletionOf(page.Rows))
 		}
 		if err != nil {
 			return err
 		}
-		req.Start = page.Next
 	}
 	return nil
 }
@@ -293,17 +292,13 @@ func deletionOf(rows []meta.Row) *meta.Txn {
 }
 
 func (s *Store) deleteRange(ctx context.Context, shard ashlar.ShardID, start, end []byte) error {
-	for start != nil {
-		page, err := s.scan(ctx, shard, meta.ScanRequest{Start: start, End: end, Limit: sweepRows, KeysOnly: true})
+	for page, err := range s.on(shard).Pages(ctx, meta.ScanRequest{Start: start, End: end, Limit: sweepRows, KeysOnly: true}) {
+		if err == nil && len(page.Rows) > 0 {
+			err = s.commit(ctx, shard, deletionOf(page.Rows))
+		}
 		if err != nil {
 			return err
 		}
-		if len(page.Rows) > 0 {
-			if err := s.commit(ctx, shard, deletionOf(page.Rows)); err != nil {
-				return err
-			}
-		}
-		start = page.Next
 	}
 	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"time"
 
 	"ashlar"
@@ -77,7 +76,7 @@ func (s *Store) commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn)
 				ctx, unknown = meta.WithGeneration(ctx, generationOf(began)), true
 			}
 		}
-		if !pause(ctx, n) || unknown && s.newestMap().RecoveredSince(began, shard) {
+		if backoff.Sleep(ctx, n) != nil || unknown && s.newestMap().RecoveredSince(began, shard) {
 			if unknown {
 				return &unknownError{err}
 			}
@@ -122,28 +121,18 @@ func (s *Store) tryCommit(ctx context.Context, shard ashlar.ShardID, txn *meta.T
 	return s.meta.Commit(ctx, shard, txn)
 }
 
-// pause sleeps before attempt n+1, longer each time and by a random amount so
-// that racers do not meet again. It reports false when ctx ended.
-func pause(ctx context.Context, n int) bool {
-	d := min(backoffMin<<min(n, 16), backoffMax)
-	timer := time.NewTimer(d/2 + rand.N(d))
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-timer.C:
-		return ctx.Err() == nil
-	}
-}
-
 // get reads one row, or nil if there is none.
 func (s *Store) get(ctx context.Context, shard ashlar.ShardID, key []byte) (*meta.Row, error) {
+	return s.getAs(ctx, nil, shard, key)
+}
+
+func (s *Store) getAs(ctx context.Context, f *following, shard ashlar.ShardID, key []byte) (*meta.Row, error) {
 	ctx, cancel := bounded(ctx, metaTimeout)
 	defer cancel()
 	if err := s.awaitShard(ctx, shard); err != nil {
 		return nil, err
 	}
-	r, err := s.getRow(ctx, shard, key)
+	r, err := s.getRow(ctx, f, shard, key)
 	if ashlar.Is(err, ashlar.NotFound) {
 		return nil, nil
 	}
@@ -154,13 +143,20 @@ func (s *Store) get(ctx context.Context, shard ashlar.ShardID, key []byte) (*met
 }
 
 func (s *Store) scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
+	return s.scanAs(ctx, nil, shard, req)
+}
+
+func (s *Store) scanAs(ctx context.Context, f *following, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
 	ctx, cancel := bounded(ctx, metaTimeout)
 	defer cancel()
 	if err := s.awaitShard(ctx, shard); err != nil {
 		return meta.ScanPage{}, err
 	}
-	return s.scanRows(ctx, shard, req)
+	return s.scanRows(ctx, f, shard, req)
 }
+
+// on returns the scanner of a shard.
+func (s *Store) on(shard ashlar.ShardID) meta.Scanner { return s.jobs.Shard(shard) }
 
 // awaitShard waits for a map that has the shard: another gateway may have learnt of it earlier.
 func (s *Store) awaitShard(ctx context.Context, shard ashlar.ShardID) error {
@@ -168,7 +164,7 @@ func (s *Store) awaitShard(ctx context.Context, shard ashlar.ShardID) error {
 		if m := s.maps(); !m.Formed() || int(shard) < len(m.Shards) {
 			break
 		}
-		if !pause(ctx, n) {
+		if backoff.Sleep(ctx, n) != nil {
 			return ashlar.E("store", "", ashlar.Unavailable, fmt.Errorf("this gateway's cluster map has no shard %d", shard))
 		}
 	}

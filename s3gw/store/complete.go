@@ -96,7 +96,7 @@ func (s *Store) completeUpload(ctx context.Context, b *bucket, key, uploadID str
 			}
 			return o, err
 		}
-		if !pause(ctx, n) {
+		if backoff.Sleep(ctx, n) != nil {
 			break
 		}
 	}
@@ -364,7 +364,7 @@ func (s *Store) afterUpload(ctx context.Context, b *bucket, up *openUpload) {
 	})
 	if err != nil {
 		s.log.Warn("store: parts of an ended upload stay until it is forgotten",
-			"bucket", up.Bucket, "key", up.Key, "upload", up.ID, "err", err)
+			"bucket", up.Bucket, "key", up.Key, "upload", up.ID, "error", err)
 	}
 }
 

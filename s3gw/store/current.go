@@ -52,7 +52,7 @@ func (s *Store) current(ctx context.Context, sl slot, key string) (current, erro
 		if ok || err != nil {
 			return c, err
 		}
-		if !pause(ctx, n) {
+		if backoff.Sleep(ctx, n) != nil {
 			return current{}, ashlar.E("store: read", key, ashlar.Unavailable, ctx.Err())
 		}
 	}
@@ -208,7 +208,7 @@ func (s *Store) mutateFrom(ctx context.Context, b *bucket, key string, cur curre
 				quota = s.limited.hold(&ch.Txn, sl)
 			}
 			if err = s.commitKey(ch.asRemoval(ctx), sl, key, &ch.Txn); err == nil {
-				s.woken(sl.shard, ch.told)
+				s.queues.Wake(sl.shard, ch.told)
 			}
 		}
 		at, _, refused := conditionAt(err)
@@ -232,7 +232,7 @@ func (s *Store) mutateFrom(ctx context.Context, b *bucket, key string, cur curre
 		if err != nil {
 			return err
 		}
-		if n > 0 && !pause(ctx, n) {
+		if n > 0 && backoff.Sleep(ctx, n) != nil {
 			return ashlar.E("store: change", key, ashlar.Busy, errContended)
 		}
 		if cur, err = s.current(ctx, sl, key); err != nil {

@@ -5,10 +5,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/events"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/store/row"
 )
@@ -17,11 +19,11 @@ import (
 // ones wait, also those that were not read yet.
 func TestKeyWithMoreEventsThanAreRead(t *testing.T) {
 	r := newRig(t)
-	const events = queueKeyRows + queueRows
-	txn := &meta.Txn{Adds: []meta.Add{{Key: row.Queued("ear", row.CountEvents), Delta: events}}}
+	const total = events.KeyRows + events.PageRows
+	txn := &meta.Txn{Adds: []meta.Add{{Key: row.Queued("ear", row.CountEvents), Delta: total}}}
 	var at row.Slot
 	id := row.NewVersionID(r.clock.Now())
-	for range events {
+	for range total {
 		id = id.Above(id[:])
 		value, err := row.Encode(&row.Event{Format: row.Format, Name: notify.Put, Bucket: "b", AtNs: r.clock.Now().UnixNano()})
 		want(t, err, nil)
@@ -31,15 +33,15 @@ func TestKeyWithMoreEventsThanAreRead(t *testing.T) {
 	var e ear
 	refused := false
 	e.deaf = func(*notify.Event) error { // one of them, once
-		if refused || len(e.heard) < events/2 {
+		if refused || len(e.heard) < total/2 {
 			return nil
 		}
 		refused = true
 		return errDeaf
 	}
 	_, _, _ = pour(r.ctx, r.Store, &e)
-	if len(e.heard) != events/2 {
-		t.Errorf("%d events were sent, want those before the one that was refused: %d", len(e.heard), events/2)
+	if len(e.heard) != total/2 {
+		t.Errorf("%d events were sent, want those before the one that was refused: %d", len(e.heard), total/2)
 	}
 	_, _, err := pour(r.ctx, r.Store, &e)
 	want(t, err, nil)
@@ -48,21 +50,25 @@ func TestKeyWithMoreEventsThanAreRead(t *testing.T) {
 			t.Fatalf("event %d came before %d", i+1, i)
 		}
 	}
-	if len(e.heard) != events {
-		t.Errorf("%d events, want %d", len(e.heard), events)
+	if len(e.heard) != total {
+		t.Errorf("%d events, want %d", len(e.heard), total)
 	}
 	r.audit(t)
 }
 
 // TestRefusedKeysWaitAlone: the events of other keys are sent, however many there are that
 // a target never takes.
-func TestRefusedKeysWaitAlone(t *testing.T) {
-	r := newRig(t)
+func TestRefusedKeysWaitAlone(t *testing.T) { synctest.Test(t, refusedKeysWaitAlone) }
+
+func refusedKeysWaitAlone(t *testing.T) {
+	r := bareRig(t.Context())
+	defer r.Close()
+	want(t, r.CreateBucket(r.ctx, "me", "b", ""), nil)
 	r.tells(t, "b")
-	for range queueRows + 1 { // more than is read at once
+	for range events.PageRows + 1 { // more than is read at once
 		r.put(t, "b", "bad", "x")
 	}
-	for i := range 3 * queueSends {
+	for i := range 3 * events.SendsAtOnce {
 		r.put(t, "b", "bad"+numbered(i), "x")
 		r.put(t, "b", "good"+numbered(i), "x")
 	}
@@ -73,18 +79,18 @@ func TestRefusedKeysWaitAlone(t *testing.T) {
 		return nil
 	}}
 	q := r.sender("ear", e.deliver)
-	for range 8 { // each time the target takes nothing for a while and gets a rest
+	for range 16 { // each time the target takes nothing for a while and gets a rest
 		q.once(r.ctx)
-		q.refused = 0
+		time.Sleep(events.RestMax)
 	}
-	if n := len(e.said()); n != 3*queueSends {
-		t.Errorf("%d of %d keys were told", n, 3*queueSends)
+	if n := len(e.said()); n != 3*events.SendsAtOnce {
+		t.Errorf("%d of %d keys were told", n, 3*events.SendsAtOnce)
 	}
-	if st := r.QueueStats("ear"); st.Failed > 4*queueSends {
-		t.Errorf("%d attempts failed for %d keys", st.Failed, 3*queueSends+1)
+	if st := r.QueueStats("ear"); st.Failed > 4*events.SendsAtOnce {
+		t.Errorf("%d attempts failed for %d keys", st.Failed, 3*events.SendsAtOnce+1)
 	}
 	e.deaf = nil
-	r.clock.advance(queueRestMax)
+	r.clock.advance(events.RestMax)
 	_, _, err := q.once(r.ctx)
 	want(t, err, nil)
 	if n := r.census(t)[row.KindEvent]; n != 0 {
@@ -96,7 +102,9 @@ func TestRefusedKeysWaitAlone(t *testing.T) {
 // TestSilentTarget: a target that takes events and does not answer keeps neither writers nor
 // another target waiting, nor the Store from stopping. What it answers in the last moment
 // counts, and another Store goes on at once.
-func TestSilentTarget(t *testing.T) {
+func TestSilentTarget(t *testing.T) { synctest.Test(t, silentTarget) }
+
+func silentTarget(t *testing.T) {
 	r := newRig(t)
 	r.tells(t, "b", notify.Rule{ID: "1", ARN: notify.ARN("silent", "webhook"), Events: allEvents, Prefix: "silent"},
 		notify.Rule{ID: "2", ARN: notify.ARN("ear", "webhook"), Events: allEvents, Prefix: "ear"})
@@ -133,7 +141,7 @@ func TestSilentTarget(t *testing.T) {
 	stopping := time.Now()
 	close(answer)
 	<-done
-	if took := time.Since(stopping); took > 2*queueFinish {
+	if took := time.Since(stopping); took > 2*events.FinishTimeout {
 		t.Errorf("stopped after %v", took)
 	}
 	if n := r.census(t)[row.KindEvent]; n != writes {

@@ -232,65 +232,65 @@ func (s *Store) openSealed(ctx context.Context, o *Object, off, length uint64) (
 	if len(o.sealing.salts) != len(o.Extents)*sse.SaltBytes {
 		return nil, ashlar.E("store: encryption", o.Key, ashlar.Corrupt, errors.New("salts and extents differ in number"))
 	}
-	r := &sealedReader{s: s, ctx: ctx, o: o, extents: o.Extents, off: off, left: length}
-	if err := r.open(); err != nil { // so that what cannot be read is an error, and no broken answer
+	begin, _ := sealedRange(o.Extents, off)
+	_, end := sealedRange(o.Extents, off+length-1)
+	if end == 0 {
+		return nil, io.ErrUnexpectedEOF
+	}
+	src, err := s.readExtents(ctx, o, new(o.Extents), begin, end-begin)
+	if err != nil {
 		return nil, err
 	}
-	return r, nil
+	return &sealedReader{o: o, src: src, off: off, left: length}, nil
 }
 
-// sealedReader reads a range over the extents of an encrypted object, one after
-// the other: each is a stream of its own.
+// sealedRange returns where the package with a byte of the content lies in the concatenation of
+// the extents, or zeros if they are too short.
+func sealedRange(extents []ashlar.Extent, off uint64) (begin, end uint64) {
+	for _, x := range extents {
+		n := sse.PlainBytes(x.Bytes)
+		if off < n {
+			span := sse.SpanOf(x.Bytes, off, 1)
+			return begin + span.Off, begin + span.Off + span.Length
+		}
+		off, begin = off-n, begin+x.Bytes
+	}
+	return 0, 0
+}
+
+// sealedReader decrypts a range of an object. Each extent is encrypted by itself, but all are read
+// as one stream, so that the disks read the next part while this one is sent.
 type sealedReader struct {
-	s    *Store
-	ctx  context.Context
 	o    *Object
+	src  io.ReadCloser
 	next int    // the extent to open
 	off  uint64 // of the range, in what is left from there on
 	left uint64
-	cur  io.ReadCloser
+	cur  io.Reader
 	n    uint64 // that cur has still to give
-
-	extents []ashlar.Extent // those of o, or what a rewrite made of them
-	stored  uint64          // bytes of those before next
 }
 
-// open opens the next extent that holds bytes of the range.
-func (r *sealedReader) open() error {
-	for ; r.next < len(r.o.Extents); r.next++ {
+// open continues with the next extent that holds bytes of the range; there is one.
+func (r *sealedReader) open() {
+	for ; r.n == 0; r.next++ {
 		x := r.o.Extents[r.next]
-		n, begin := sse.PlainBytes(x.Bytes), r.stored
-		r.stored += x.Bytes
+		n := sse.PlainBytes(x.Bytes)
 		if r.off >= n {
 			r.off -= n
 			continue
 		}
 		r.n = min(n-r.off, r.left)
-		span := sse.SpanOf(x.Bytes, r.off, r.n)
-		src, err := r.s.readExtents(r.ctx, r.o, &r.extents, begin+span.Off, span.Length)
-		if err != nil {
-			return err
-		}
 		salt := r.o.sealing.salts[r.next*sse.SaltBytes:][:sse.SaltBytes]
-		r.cur = sse.NewOpener(src, span, *r.o.sealing.data, salt, sealedFor(r.o.Bucket, r.o.Key))
+		r.cur = sse.NewOpener(r.src, sse.SpanOf(x.Bytes, r.off, r.n), *r.o.sealing.data, salt, sealedFor(r.o.Bucket, r.o.Key))
 		r.off = 0
-		r.next++
-		return nil
 	}
-	return io.ErrUnexpectedEOF
 }
 
 func (r *sealedReader) Read(p []byte) (int, error) {
 	if r.left == 0 {
 		return 0, io.EOF
 	}
-	if r.n == 0 {
-		r.cur.Close()
-		if err := r.open(); err != nil {
-			r.cur = nil
-			return 0, err
-		}
-	}
+	r.open()
 	n, err := r.cur.Read(p) // which yields r.n bytes at most
 	r.n -= uint64(n)
 	r.left -= uint64(n)
@@ -305,12 +305,7 @@ func (r *sealedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (r *sealedReader) Close() error {
-	if r.cur == nil {
-		return nil
-	}
-	return r.cur.Close()
-}
+func (r *sealedReader) Close() error { return r.src.Close() }
 
 // SetEncryption sets the encryption of objects that ask for none; nil removes
 // it. Other gateways follow within two seconds. Errors: ErrNoSuchBucket.

@@ -96,3 +96,9 @@ func named(bucket, key string) string { return fmt.Sprintf("bucket=%s key=%q", b
 func invalid(format string, args ...any) error {
 	return ashlar.E("store", "", ashlar.Invalid, fmt.Errorf(format, args...))
 }
+
+// violated logs a broken invariant, and returns the error of the step that must not change data.
+func (s *Store) violated(subject string, broken error) error {
+	s.log.Error("store: invariant violated", "subject", subject, "error", broken)
+	return ashlar.E("store", subject, ashlar.Internal, broken)
+}

@@ -46,9 +46,8 @@ func (r *rig) position(t tester, f *Feed) Position {
 }
 
 func (r *rig) trim(t tester) {
-	for shard := range ashlar.ShardID(testShards) {
-		want(t, r.trimShard(r.ctx, shard), nil)
-	}
+	_, err := r.trimWorker().Round(r.ctx)
+	want(t, err, nil)
 }
 
 type versionSet map[[2]string]Object
@@ -335,6 +334,9 @@ func TestRulesThatWereRestoredApart(t *testing.T) {
 }
 
 func TestWorkersMoveToAnotherGateway(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	t.Parallel()
 	r, _, _ := oneSlot(t, testReader)
 	started := make(chan string, 4)
@@ -366,7 +368,7 @@ func TestWorkersMoveToAnotherGateway(t *testing.T) {
 	stop := run("a")
 	expect("a")
 	defer run("b")()
-	if sleep(r.ctx, 100*time.Millisecond); len(started) > 0 {
+	if time.Sleep(100 * time.Millisecond); len(started) > 0 {
 		t.Error("two gateways work on one slot")
 	}
 	stop()
@@ -384,4 +386,23 @@ func TestPositionText(t *testing.T) {
 			t.Errorf("%q is taken as %v", text[:n], got)
 		}
 	}
+}
+
+func TestFeedHasOneEditOfARowReadTwice(t *testing.T) {
+	r, f, _ := oneSlot(t, testReader)
+	want(t, r.SetVersioning(r.ctx, "one", VersioningEnabled), nil)
+	bring := func(key string, n byte, null bool) VersionID {
+		replica := &Replica{ID: VersionID{0: 1, 15: n}, Modified: time.Unix(1, 0), Imported: true, Null: null}
+		want(t, r.PutMarkerReplica(r.ctx, "one", key, "me", replica), nil)
+		return replica.ID
+	}
+	older := bring("removed", 1, false)
+	bring("removed", 2, false)
+	bring("replaced", 1, true)
+	bring("replaced", 2, false)
+	p, then := r.position(t, f), r.liveVersions(t, "one")
+	want(t, r.RemoveImported(r.ctx, "one", "removed", older), nil)
+	r.checkFeed(t, f, p, then)
+	bring("replaced", 3, true)
+	r.checkFeed(t, f, p, then)
 }

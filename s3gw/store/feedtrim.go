@@ -3,19 +3,17 @@ package store
 import (
 	"context"
 	"encoding/binary"
-	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/feeds"
+	"ashlar/s3gw/internal/job"
 	"ashlar/s3gw/store/row"
 )
 
 const (
-	trimEvery     = 30 * time.Second
-	trimLeaseName = "feed trim"
 	// trimRows is how many rows one transaction deletes.
 	trimRows = 1000
 	// trimGrace is the age up to which a change is kept though its reader is done with it: a
@@ -23,40 +21,8 @@ const (
 	trimGrace = 15 * time.Minute
 )
 
-func (s *Store) runTrim(ctx context.Context, shard ashlar.ShardID) {
-	for sleep(ctx, trimEvery); ctx.Err() == nil; sleep(ctx, trimEvery) {
-		if err := s.trimShard(ctx, shard); err != nil && ctx.Err() == nil {
-			s.stats.workerErrors.Add(1)
-			s.log.Warn("store: old changes were not all removed; it is tried again", "shard", shard, "err", err)
-		}
-	}
-}
-
-// trimShard removes the changes that no reader needs, the rows of feeds and subscriptions
-// that have ended, and old tombstones of replicas.
-func (s *Store) trimShard(ctx context.Context, shard ashlar.ShardID) error {
-	failed := s.deleteRange(ctx, shard, []byte{row.KindTombstone}, row.Tombstones(s.now().Add(-row.TombstonePeriod)))
-	for _, kind := range []byte{row.KindChange, row.KindDerived} {
-		for start := []byte{kind}; ; {
-			page, err := s.scan(ctx, shard, meta.ScanRequest{Start: start, End: []byte{kind + 1}, Limit: 1, KeysOnly: true})
-			if err != nil {
-				return err
-			}
-			if len(page.Rows) == 0 {
-				break
-			}
-			key := page.Rows[0].Key
-			if len(key) < row.SeriesBytes {
-				return ashlar.E("store: feed", fmt.Sprintf("key=%x", key), ashlar.Corrupt, nil)
-			}
-			if mine, err := s.takeLease(ctx, shard, trimLeaseName, leaseTurns*trimEvery); !mine {
-				return err
-			}
-			failed = errors.Join(failed, s.trimSeries(ctx, shard, key[:row.SeriesBytes]))
-			start = row.Successor(key[:row.SeriesBytes])
-		}
-	}
-	return failed
+func (s *Store) trimWorker() *job.Worker {
+	return s.jobs.Worker(feeds.Trimmer{Runner: s.jobs, DeleteRange: s.deleteRange, TrimSeries: s.trimSeries}.Job())
 }
 
 func (s *Store) trimSeries(ctx context.Context, shard ashlar.ShardID, series []byte) error {

@@ -101,7 +101,7 @@ func (s *Store) removeIdle(shard ashlar.ShardID, w *idleReader) {
 }
 
 func (s *Store) pollIdle(ctx context.Context, shard ashlar.ShardID, i *idleShard) {
-	for sleep(ctx, idleLook); ctx.Err() == nil; sleep(ctx, idleLook) {
+	for ashlar.Sleep(ctx, idleLook) == nil {
 		s.idle.mu.Lock()
 		readers := slices.Collect(maps.Keys(i.readers))
 		s.idle.mu.Unlock()
@@ -122,17 +122,13 @@ func (s *Store) counterVersions(ctx context.Context, shard ashlar.ShardID) (map[
 		Start: []byte{row.KindChange}, End: []byte{row.KindChange + 1}, KeysOnly: true,
 		Collapse: []meta.Collapse{{Delim: []byte{0}, From: row.SeriesBytes}},
 	}
-	for req.Start != nil {
-		page, err := s.scan(ctx, shard, req)
+	for r, err := range s.on(shard).Rows(ctx, req) {
 		if err != nil {
 			return nil, err
 		}
-		for _, r := range page.Rows {
-			if len(r.Key) == row.SeriesBytes {
-				versions[string(r.Key)] = r.Version
-			}
+		if len(r.Key) == row.SeriesBytes {
+			versions[string(r.Key)] = r.Version
 		}
-		req.Start = page.Next
 	}
 	return versions, nil
 }

@@ -44,35 +44,30 @@ type following struct {
 	store   meta.Followers
 }
 
-type followingKey struct{}
-
-func followingOf(ctx context.Context) *following {
-	f, _ := ctx.Value(followingKey{}).(*following)
-	return f
-}
-
-// follow lets reads of the bucket's rows be what the bucket allows. A request
+// follow returns a view of the bucket whose reads of rows are what it allows. A request
 // without a session gets linearizable reads.
-func (s *Store) follow(ctx context.Context, b *bucket) context.Context {
+func (s *Store) follow(ctx context.Context, b *bucket) *bucket {
 	session, reads := sessionOf(ctx), b.reads()
 	store, ok := s.meta.(meta.Followers)
 	if session == nil || session.Newest || reads == (Reads{}) || !ok {
-		return ctx
+		return b
 	}
 	session.allow(reads)
 	// A follower of a source does not know what the session has written to its targets.
 	reads.Follower = reads.Follower && !slices.ContainsFunc(b.layout.Partitions, (*row.Partition).GetLogged)
-	return context.WithValue(ctx, followingKey{}, &following{session: session, reads: reads, store: store})
+	view := *b // others share b
+	view.follows = &following{session: session, reads: reads, store: store}
+	return &view
 }
 
-// readingAt is reading for requests that change nothing: fn gets a context whose
+// readingAt is reading for requests that change nothing: fn gets a view whose
 // reads are what the bucket allows.
-func (s *Store) readingAt(ctx context.Context, name string, missing error, fn func(context.Context, *bucket) error) error {
+func (s *Store) readingAt(ctx context.Context, name string, missing error, fn func(*bucket) error) error {
 	b, err := s.lookupAt(ctx, name)
 	if err != nil {
 		return err
 	}
-	return s.readingFrom(ctx, name, b, missing, func(b *bucket) error { return fn(s.follow(ctx, b), b) })
+	return s.readingFrom(ctx, name, b, missing, func(b *bucket) error { return fn(s.follow(ctx, b)) })
 }
 
 // lookupAt is lookup, which falls back to an old record of the bucket if that
@@ -146,8 +141,7 @@ func (f *following) noted(ctx context.Context, shard ashlar.ShardID, ageMax time
 	return err
 }
 
-func (s *Store) getRow(ctx context.Context, shard ashlar.ShardID, key []byte) (r meta.Row, err error) {
-	f := followingOf(ctx)
+func (s *Store) getRow(ctx context.Context, f *following, shard ashlar.ShardID, key []byte) (r meta.Row, err error) {
 	if f == nil {
 		return s.meta.Get(ctx, shard, key)
 	}
@@ -161,8 +155,7 @@ func (s *Store) getRow(ctx context.Context, shard ashlar.ShardID, key []byte) (r
 	return r, err
 }
 
-func (s *Store) scanRows(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (page meta.ScanPage, err error) {
-	f := followingOf(ctx)
+func (s *Store) scanRows(ctx context.Context, f *following, shard ashlar.ShardID, req meta.ScanRequest) (page meta.ScanPage, err error) {
 	if f == nil {
 		return s.meta.Scan(ctx, shard, req)
 	}

@@ -20,6 +20,7 @@ import (
 	"ashlar/daemon/meta/trash"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/events"
 	"ashlar/s3gw/store/row"
 )
 
@@ -212,7 +213,7 @@ const testShards = 3
 func testMap() *topology.Map {
 	return &topology.Map{
 		Epoch: 7, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, testShards),
-		Settings: topology.Settings{BucketShards: 4}, PartitionsMove: true, PartitionsMoved: true,
+		Settings: topology.Settings{BucketShards: 4}, PartitionsMove: true, PartitionsMoved: true, Level: topology.CurrentLevel(),
 	}
 }
 
@@ -374,7 +375,7 @@ func (r *rig) audit(t tester) {
 				if !ok {
 					t.Fatalf("key of an event %x", rw.Key)
 				}
-				_, err = event(&rw)
+				_, err = events.Decode(&rw)
 				queued[string(row.Queued(at.Target, row.CountEvents))+numbered(int(shard))]++
 			case row.KindQueued:
 				n, bad := counter(&rw)

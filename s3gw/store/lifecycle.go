@@ -102,7 +102,7 @@ func (s *Store) readRules(ctx context.Context, sl slot) (r ruleSet, err error) {
 		if rules != nil {
 			before = [2]uint64{mark.Version, rules.Version}
 		}
-		if !pause(ctx, n) {
+		if backoff.Sleep(ctx, n) != nil {
 			break
 		}
 	}

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -89,6 +90,11 @@ func listing(keys []string, prefix, delimiter, after string) (out []string) {
 // All prefixes × delimiters × page sizes × starting points that the keys
 // suggest, against the plain set, with scans that answer short pages.
 func TestListEqualsModel(t *testing.T) {
+	t.Run("as created", func(t *testing.T) { listEqualsModel(t, 0) })
+	t.Run("split", func(t *testing.T) { listEqualsModel(t, 20) })
+}
+
+func listEqualsModel(t *testing.T, splits int) {
 	r := newRig(t)
 	rnd := seeded(t)
 	r.meta.rnd = rnd
@@ -112,6 +118,13 @@ func TestListEqualsModel(t *testing.T) {
 		}
 	}
 	slices.Sort(keys)
+	for n := range splits {
+		number := rnd.IntN(4 + n)
+		if n%5 == 0 || errors.Is(r.SplitPartitionByRange(r.ctx, "b", number), errOneKey) {
+			want(t, r.SplitPartition(r.ctx, "b", number), nil)
+		}
+		want(t, r.Relocate(r.ctx, r.bucketID(t)), nil)
+	}
 	prefixes := []string{"", "a", "a/", "/", "//", "ä", "b", "zz", "\xc3", "a\x00"}
 	afters := []string{"", "a", "a/", "a/b", "/", "zz", "\xff", strings.Repeat("a", 1030)}
 	for range 6 {

@@ -337,6 +337,9 @@ func (c *churn) listSnapshots() {
 
 // Every listing has each entry that exists throughout it, once and in order.
 func TestListingsUnderChange(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	for seed := range uint64(60) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			c := newChurn(t, seed)

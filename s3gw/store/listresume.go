@@ -82,7 +82,7 @@ func (st *stream) scanVersions(ctx context.Context) (meta.ScanPage, error) {
 		if ok, err := s.stillExists(ctx, sl, p.key, newest.Version); ok || err != nil {
 			return page, err
 		}
-		if !pause(ctx, n) {
+		if backoff.Sleep(ctx, n) != nil {
 			break
 		}
 	}

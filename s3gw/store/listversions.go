@@ -15,11 +15,11 @@ import (
 // them exactly once. Errors: ErrNoSuchBucket; kinds besides: Unavailable.
 func (s *Store) ListVersions(ctx context.Context, req VersionsRequest) (VersionsPage, error) {
 	var page VersionsPage
-	err := s.readingAt(ctx, req.Bucket, nil, func(ctx context.Context, b *bucket) error {
+	err := s.readingAt(ctx, req.Bucket, nil, func(b *bucket) error {
 		page = VersionsPage{}
 		err := s.listVersions(ctx, b, req, &page)
 		if err == nil && len(page.Objects)+len(page.Prefixes) == 0 {
-			return s.absent(ctx, b.slot(0), nil)
+			return s.absent(ctx, b.slotOf(max(req.Prefix, req.KeyAfter)), nil)
 		}
 		return err
 	})

@@ -17,25 +17,21 @@ import (
 // It only opens partitions, adds protection and stops lifecycle rules, and may run beside gateways.
 func MendBuckets(ctx context.Context, m meta.Store) (names []string, err error) {
 	s := New(m, nil, nil, Options{})
-	for start := []byte{row.KindBucket}; start != nil; {
-		page, err := s.scan(ctx, directoryShard, meta.ScanRequest{Start: start, End: []byte{row.KindBucket + 1}, Limit: directoryScan})
+	for r, err := range s.on(directoryShard).Rows(ctx, under([]byte{row.KindBucket}, directoryScan)) {
 		if err != nil {
 			return names, err
 		}
-		for i := range page.Rows {
-			b, err := decodeBucket(string(page.Rows[i].Key[1:]), &page.Rows[i])
-			if err != nil {
-				continue // no request can use it either
-			}
-			mended, err := s.mendBucket(ctx, b)
-			if mended {
-				names = append(names, b.Name)
-			}
-			if err != nil {
-				return names, fail("mend bucket", b.Name, err)
-			}
+		b, err := decodeBucket(string(r.Key[1:]), &r)
+		if err != nil {
+			continue // no request can use it either
 		}
-		start = page.Next
+		mended, err := s.mendBucket(ctx, b)
+		if mended {
+			names = append(names, b.Name)
+		}
+		if err != nil {
+			return names, fail("mend bucket", b.Name, err)
+		}
 	}
 	return names, nil
 }
@@ -58,7 +54,7 @@ func (s *Store) mendBucket(ctx context.Context, b *bucket) (mended bool, err err
 		if _, _, changed := conditionAt(err); !changed && err != errStale {
 			return mended, err
 		}
-		pause(ctx, n)
+		_ = backoff.Sleep(ctx, n)
 		if b, err = s.directory(ctx, b.Name); err != nil {
 			return mended, err
 		}
@@ -86,7 +82,7 @@ func (s *Store) mendGuard(ctx context.Context, b *bucket, sl slot) (bool, error)
 		return false, nil
 	}
 	if j != nil && int(j.Number) == sl.number && j.Phase == row.Relocation_COPYING { // its redo log starts over
-		err = s.enterPhase(ctx, j, b, row.Relocation_CANCELLING)
+		err = j.enterPhase(ctx, b, row.Relocation_CANCELLING)
 	}
 	if err != nil {
 		return false, err

@@ -3,6 +3,7 @@ package store
 import (
 	"bytes"
 	"context"
+	"slices"
 	"strings"
 
 	"golang.org/x/sync/errgroup"
@@ -85,6 +86,7 @@ type stream struct {
 	s          *Store
 	sl         slot
 	start, end []byte // of the next page; start is nil at the end
+	to         string // the end of the partition's range of keys, if it has one
 	rows       []meta.Row
 	head       entry
 	ready      bool // head has not been listed yet
@@ -109,8 +111,12 @@ func newStream(s *Store, b *bucket, sl slot, w *walk) *stream {
 	st.prefixLimit = prefixRowsMax / b.oneIn(sl)
 	st.start = append(sl.Header(w.kind), w.prefix...)
 	st.end = row.Successor(st.start)
-	if from := append(header, w.from...); bytes.Compare(from, st.start) > 0 {
+	from, to := b.keyRange(sl)
+	if from := append(header, max(string(w.from), from)...); bytes.Compare(from, st.start) > 0 {
 		st.start = from
+	}
+	if end := append(sl.Header(w.kind), to...); to != "" && bytes.Compare(end, st.end) < 0 {
+		st.end, st.to = end, to
 	}
 	if bytes.Compare(st.start, st.end) >= 0 {
 		st.start = nil
@@ -176,9 +182,8 @@ func (st *stream) passMarker(r *meta.Row, inPrefix bool) {
 	st.singly = true
 }
 
-// fetch reads the next page. If the stream stands in a common prefix, it skips
-// the rest of it with one seek.
-func (st *stream) fetch(ctx context.Context) error {
+// skipPrefix moves the next page behind the common prefix that the stream stands in, if any.
+func (st *stream) skipPrefix() {
 	if st.head.prefix {
 		skip := row.Successor(append(st.sl.Header(st.w.kind), st.head.name...))
 		if bytes.Compare(skip, st.start) > 0 {
@@ -186,8 +191,15 @@ func (st *stream) fetch(ctx context.Context) error {
 		}
 		if bytes.Compare(st.start, st.end) >= 0 {
 			st.start = nil
-			return nil
 		}
+	}
+}
+
+// fetch reads the next page. If the stream stands in a common prefix, it skips
+// the rest of it with one seek.
+func (st *stream) fetch(ctx context.Context) error {
+	if st.skipPrefix(); st.start == nil {
+		return nil
 	}
 	if st.collapsed && st.head.prefix && !st.singly { // unlike keys, common prefixes are in every slot
 		st.limit = max(st.limit, min(4*st.limit, st.w.limit+1-st.w.listed, st.prefixLimit))
@@ -218,13 +230,18 @@ func (st *stream) fetch(ctx context.Context) error {
 // until emit returns false or there are no more. A slot is read only as far as
 // the listing has come, so delete markers beyond its end cost nothing.
 func (s *Store) list(ctx context.Context, b *bucket, w *walk, emit func(entry) bool) error {
-	var streams []*stream
+	var m merge
 	for _, sl := range b.slots() {
-		streams = append(streams, newStream(s, b, sl, w))
+		if st := newStream(s, b, sl, w); st.start != nil {
+			m.waiting = append(m.waiting, st)
+		}
 	}
+	slices.SortStableFunc(m.waiting, func(a, b *stream) int {
+		return bytes.Compare(a.start[row.HeaderBytes:], b.start[row.HeaderBytes:])
+	})
 	last := entry{}
 	for {
-		least, err := leastOf(ctx, streams)
+		least, err := m.least(ctx, last)
 		if least == nil {
 			return err
 		}
@@ -234,7 +251,7 @@ func (s *Store) list(ctx context.Context, b *bucket, w *walk, emit func(entry) b
 				return nil
 			}
 			last, w.listed = e, w.listed+1
-			for _, st := range streams {
+			for _, st := range m.open {
 				if e.prefix && !st.ready {
 					st.head = e // it need not look for the prefix any more
 				}
@@ -246,18 +263,41 @@ func (s *Store) list(ctx context.Context, b *bucket, w *walk, emit func(entry) b
 	}
 }
 
-// leastOf returns the stream whose head is listed next, nil at the end. It reads pages,
+// merge is the streams of a listing. One waits, in the order of the ranges, until the listing
+// reaches its keys: a page neither reads the others nor fails for them.
+type merge struct{ open, waiting []*stream }
+
+// admit opens the streams that may precede least, but none behind the range of an open one: that
+// has to be read first.
+func (m *merge) admit(least *stream, last entry) {
+	for ; len(m.waiting) > 0; m.waiting = m.waiting[1:] {
+		st := m.waiting[0]
+		if !st.mayPrecede(least) || slices.ContainsFunc(m.open, func(open *stream) bool {
+			return open.to != "" && open.to <= string(st.start[row.HeaderBytes:])
+		}) {
+			return
+		}
+		st.head = entry{name: last.name, prefix: last.prefix}
+		if st.skipPrefix(); st.start != nil {
+			m.open = append(m.open, st)
+		}
+	}
+}
+
+// least returns the stream whose head is listed after last, nil at the end. It reads pages,
 // concurrently, until that is certain.
-func leastOf(ctx context.Context, streams []*stream) (*stream, error) {
+func (m *merge) least(ctx context.Context, last entry) (*stream, error) {
 	for {
+		m.open = slices.DeleteFunc(m.open, func(st *stream) bool { return !st.ready && st.start == nil })
 		var least *stream
-		for _, st := range streams {
+		for _, st := range m.open {
 			if st.ready && (least == nil || st.head.less(least.head)) {
 				least = st
 			}
 		}
+		m.admit(least, last)
 		var due []*stream
-		for _, st := range streams {
+		for _, st := range m.open {
 			if st.mayPrecede(least) {
 				due = append(due, st)
 			}

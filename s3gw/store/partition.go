@@ -26,6 +26,8 @@ type slot struct {
 	// number is its position in that view, moves how often its keys have changed their place.
 	number int
 	moves  uint32
+	// follows is that of the view.
+	follows *following
 }
 
 // place is where the rows of a partition are, and under which guard.
@@ -37,12 +39,16 @@ type place struct {
 }
 
 func slotAt(id ashlar.BucketID, number int, p *row.Partition) slot {
-	return slot{place{row.Slot{Bucket: id, Slot: uint8(p.Slot)}, ashlar.ShardID(p.Shard), p.Guard, p.Logged}, number, p.Moves}
+	return slot{place{row.Slot{Bucket: id, Slot: uint8(p.Slot)}, ashlar.ShardID(p.Shard), p.Guard, p.Logged}, number, p.Moves, nil}
 }
 
 func (b *bucket) slotOf(key string) slot { return b.slot(b.layout.Of(key)) }
 
-func (b *bucket) slot(i int) slot { return slotAt(b.ID, i, b.layout.Partitions[i]) }
+func (b *bucket) slot(i int) slot {
+	sl := slotAt(b.ID, i, b.layout.Partitions[i])
+	sl.follows = b.follows
+	return sl
+}
 
 func (b *bucket) slots() []slot {
 	out := make([]slot, len(b.layout.Partitions))
@@ -56,11 +62,11 @@ func (b *bucket) slots() []slot {
 func (p place) serving() meta.Guard { return meta.Guard{Key: p.Guard(p.guard), Exists: p.guard != 0} }
 
 // readIn does a guarded read. A follower may not know yet that the partition has arrived.
-func readIn[T any](ctx context.Context, sl slot, read func(context.Context) (T, error)) (T, error) {
+func readIn[T any](ctx context.Context, sl slot, read func(context.Context, *following) (T, error)) (T, error) {
 	ctx = meta.WithGuard(ctx, sl.serving())
-	result, err := read(ctx)
-	if _, _, fenced := conditionAt(err); fenced && followingOf(ctx) != nil {
-		result, err = read(context.WithValue(ctx, followingKey{}, nil))
+	result, err := read(ctx, sl.follows)
+	if _, _, fenced := conditionAt(err); fenced && sl.follows != nil {
+		result, err = read(ctx, nil)
 	}
 	if _, _, fenced := conditionAt(err); fenced {
 		err = ErrRelocated
@@ -69,11 +75,21 @@ func readIn[T any](ctx context.Context, sl slot, read func(context.Context) (T, 
 }
 
 func (s *Store) getIn(ctx context.Context, sl slot, key []byte) (*meta.Row, error) {
-	return readIn(ctx, sl, func(ctx context.Context) (*meta.Row, error) { return s.get(ctx, sl.shard, key) })
+	return readIn(ctx, sl, func(ctx context.Context, f *following) (*meta.Row, error) { return s.getAs(ctx, f, sl.shard, key) })
 }
 
 func (s *Store) scanIn(ctx context.Context, sl slot, req meta.ScanRequest) (meta.ScanPage, error) {
-	return readIn(ctx, sl, func(ctx context.Context) (meta.ScanPage, error) { return s.scan(ctx, sl.shard, req) })
+	return readIn(ctx, sl, func(ctx context.Context, f *following) (meta.ScanPage, error) { return s.scanAs(ctx, f, sl.shard, req) })
+}
+
+// in returns the scanner of a partition.
+func (s *Store) in(sl slot) meta.Scanner {
+	return func(ctx context.Context, req meta.ScanRequest) (meta.ScanPage, error) { return s.scanIn(ctx, sl, req) }
+}
+
+// under requests the rows under a prefix, limit at a time.
+func under(prefix []byte, limit int) meta.ScanRequest {
+	return meta.ScanRequest{Start: prefix, End: row.Successor(prefix), Limit: limit}
 }
 
 // commitIn is commitKey for a transaction that adds to no counter of the partition.
@@ -139,7 +155,7 @@ func (s *Store) awaitLayout(ctx context.Context, b *bucket, read func(context.Co
 		if time.Since(began) > helpAfter {
 			s.helpSwitch(ctx, b.ID)
 		}
-		if !pause(waiting, n) {
+		if backoff.Sleep(waiting, n) != nil {
 			return nil, ashlar.E("store: partition", b.Name, ashlar.Unavailable,
 				errors.New("a partition is not where the bucket says: see `ashlar partition list`"))
 		}

@@ -26,8 +26,10 @@ type Partitions struct {
 type Partition struct {
 	Number int            `json:"number"`
 	Shard  ashlar.ShardID `json:"shard"`
-	// OneIn says that it has one key in so many.
-	OneIn int `json:"one_in"`
+	// OneIn says that it has one key in so many of those from From and before To. An empty To is no bound.
+	OneIn int    `json:"one_in"`
+	From  string `json:"from,omitempty"`
+	To    string `json:"to,omitempty"`
 	// Versions counts delete markers too. Error says why they cannot be counted.
 	Versions int64  `json:"versions"`
 	Error    string `json:"error,omitempty"`
@@ -77,6 +79,7 @@ func (s *Store) Partitions(ctx context.Context, name string) (*Partitions, error
 			h, _, _, err = s.holding(ctx, sl)
 		}
 		p := Partition{Number: sl.number, Shard: sl.shard, OneIn: b.oneIn(sl), Versions: h.held.objects}
+		p.From, p.To = b.keyRange(sl)
 		switch {
 		case err == ErrRelocated && j != nil && int(j.Number) == sl.number:
 			p.Error = "it is switching"
@@ -90,7 +93,13 @@ func (s *Store) Partitions(ctx context.Context, name string) (*Partitions, error
 	return out, nil
 }
 
-// oneIn says that a partition has one key in so many.
+// keyRange returns the bounds of a partition's keys. An empty to is no bound.
+func (b *bucket) keyRange(sl slot) (from, to string) {
+	p := b.layout.Partitions[sl.number]
+	return string(p.From), string(p.To)
+}
+
+// oneIn says that a partition has one key in so many of its range.
 func (b *bucket) oneIn(sl slot) int { return len(b.rec.Slots) << b.layout.Partitions[sl.number].Depth }
 
 // onPartition runs fn on a bucket that has the partition and no relocation, until fn is not overtaken.
@@ -109,23 +118,38 @@ func (s *Store) onPartition(ctx context.Context, op, name string, number int, fn
 			return fail(op, name, ErrRelocating)
 		}
 		err = fn(b)
-		if _, _, changed := conditionAt(err); !changed || !pause(ctx, n) {
+		if _, _, changed := conditionAt(err); !changed && err != ErrRelocated || backoff.Sleep(ctx, n) != nil {
 			return fail(op, name, err)
 		}
 	}
 }
 
-// SplitPartition begins to divide a partition between the two smallest shards. One half keeps the
+// SplitPartition begins to divide a partition by hash between the two smallest shards. One half keeps the
 // number, the other gets the next free one. Errors: ErrNoSuchBucket, ErrRelocating; kinds besides:
 // Invalid, Denied.
 func (s *Store) SplitPartition(ctx context.Context, name string, number int) error {
 	return s.onPartition(ctx, "split partition", name, number, func(b *bucket) error {
-		z, err := s.measure(ctx, partitionBytesUsual)
+		return s.beginSplit(ctx, b, number, nil)
+	})
+}
+
+// SplitPartitionByRange is SplitPartition at the key in the middle, so listings do not cost more.
+func (s *Store) SplitPartitionByRange(ctx context.Context, name string, number int) error {
+	return s.onPartition(ctx, "split partition", name, number, func(b *bucket) error {
+		cut, err := s.middle(ctx, b.slot(number))
 		if err != nil {
 			return err
 		}
-		return s.beginRelocation(ctx, b, number, z.assign(b, b.slot(number), 2)...)
+		return s.beginSplit(ctx, b, number, cut)
 	})
+}
+
+func (s *Store) beginSplit(ctx context.Context, b *bucket, number int, cut []byte) error {
+	z, err := s.measure(ctx, partitionBytesUsual)
+	if err != nil {
+		return err
+	}
+	return s.beginRelocation(ctx, b, number, cut, z.assign(b, b.slot(number), 2)...)
 }
 
 // MovePartition begins to move a partition, unless it is on that shard. Errors: those of SplitPartition.
@@ -134,7 +158,7 @@ func (s *Store) MovePartition(ctx context.Context, name string, number int, to a
 		if b.slot(number).shard == to {
 			return nil
 		}
-		return s.beginRelocation(ctx, b, number, to)
+		return s.beginRelocation(ctx, b, number, nil, to)
 	})
 }
 
@@ -151,15 +175,15 @@ func (s *Store) CancelRelocation(ctx context.Context, name string) error {
 		switch {
 		case j == nil || j.Phase >= row.Relocation_CANCELLING:
 		case j.Phase == row.Relocation_PREPARING: // the source must have the guard that the cancellation starts from
-			if err = s.prepare(ctx, j, b); err == nil {
+			if err = j.prepare(ctx, b); err == nil {
 				continue
 			}
 		case j.Phase == row.Relocation_COPYING:
-			err = s.enterPhase(ctx, j, b, row.Relocation_CANCELLING)
+			err = j.enterPhase(ctx, b, row.Relocation_CANCELLING)
 		default:
 			err = ashlar.E("store", "", ashlar.Denied, errors.New("the rows are copied, and the switch cannot be taken back"))
 		}
-		if _, _, changed := conditionAt(err); !changed || !pause(ctx, n) {
+		if _, _, changed := conditionAt(err); !changed || backoff.Sleep(ctx, n) != nil {
 			return fail("cancel relocation", name, err)
 		}
 	}

@@ -470,6 +470,9 @@ func (m *machine) check(t *rapid.T) {
 }
 
 func TestStoreEqualsPlainModel(t *testing.T) {
+	if testing.Short() {
+		t.Skip("computes for seconds")
+	}
 	ops := map[string]int{}
 	t.Cleanup(func() {
 		for _, what := range slices.Sorted(maps.Keys(ops)) {

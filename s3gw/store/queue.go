@@ -1,32 +1,24 @@
 package store
 
 import (
-	"bytes"
 	"context"
-	"encoding/hex"
-	"errors"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
-	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/job"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/store/row"
 )
 
 // The notifications of a bucket: how they are kept, and how what happens to an
-// object is queued for those who are to be told. Sending is in deliver.go.
+// object is queued for those who are to be told. Package events sends them.
 
 const (
 	// queueMaxDefault is how many events of a target a shard keeps if Options say
 	// nothing.
 	queueMaxDefault = 100_000
-	// queueLook is for how long a look at the length of a queue is believed.
-	queueLook = time.Second
-	// The sequencer of an event has its log index in the low bits, and above them the moves of its partition.
-	logIndexBits, movesMax = 48, 1<<16 - 1
 	// byS3 stands for who does what a rule of the bucket wants.
 	byS3 = "s3.amazonaws.com"
 )
@@ -70,7 +62,7 @@ func (s *Store) SetNotification(ctx context.Context, name string, c *notify.Conf
 		return err
 	})
 	if err == nil {
-		s.woken(directoryShard, told)
+		s.queues.Wake(directoryShard, told)
 	}
 	return fail("set notification", name, err)
 }
@@ -91,7 +83,7 @@ func (s *Store) tellTest(ctx context.Context, name string, c *notify.Config, rec
 		targets[c.Rules[i].Target()] = true
 	}
 	for _, target := range slices.Sorted(maps.Keys(targets)) {
-		full, err := s.queueFull(ctx, directoryShard, target)
+		full, err := s.queues.Full(ctx, directoryShard, target)
 		if err != nil {
 			return nil, err
 		}
@@ -147,7 +139,7 @@ func (ch *change) tell(ctx context.Context, name string, m *row.Object) error {
 		return nil
 	}
 	target := rule.Target()
-	full, err := ch.s.queueFull(ctx, ch.sl.shard, target)
+	full, err := ch.s.queues.Full(ctx, ch.sl.shard, target)
 	if err != nil {
 		return err
 	}
@@ -182,93 +174,6 @@ func (ch *change) tellRemoved(ctx context.Context, m *row.Object, marker bool) e
 	return ch.tell(ctx, name, m)
 }
 
-// event is what a queue row says.
-func event(r *meta.Row) (*notify.Event, error) {
-	at, ok := row.ParseEvent(r.Key)
-	if !ok {
-		return nil, ashlar.E("store: queue", hex.EncodeToString(r.Key), ashlar.Corrupt, nil)
-	}
-	var m row.Event
-	if err := row.Decode(r.Key, r.Value, &m); err != nil {
-		return nil, err
-	}
-	return &notify.Event{
-		Name: m.Name, At: fromNS(m.AtNs), Rule: m.Rule, Bucket: m.Bucket, Owner: m.Owner, Key: at.Key, Version: m.Version, ETag: m.Etag,
-		Bytes: m.Bytes, Principal: m.Principal, Source: m.Source, Request: m.Request, Host: m.Host, ID: at.ID.String(), Sequence: uint64(m.Moves)<<logIndexBits | r.Version,
-	}, nil
-}
-
-// queues is what a Store knows of the queues of targets.
-type queues struct {
-	mu     sync.Mutex
-	looks  map[shardQueue]look                       // guarded by mu
-	awake  map[string]chan struct{}                  // guarded by mu: of the queues that this Store sends
-	filled map[string]map[ashlar.ShardID]bool        // guarded by mu: where events came since
-	stats  map[string]*QueueStats                    // guarded by mu
-	counts map[string]map[ashlar.ShardID]queueCounts // guarded by mu: as they were read last
-}
-
-type shardQueue struct {
-	shard  ashlar.ShardID
-	target string
-}
-
-type look struct {
-	full  bool
-	until time.Time
-}
-
-// queueFull reports whether a queue of a shard holds as many events as it may; more
-// may have come within queueLook.
-func (s *Store) queueFull(ctx context.Context, shard ashlar.ShardID, target string) (bool, error) {
-	at, now := shardQueue{shard, target}, s.clock()
-	s.queues.mu.Lock()
-	seen := s.queues.looks[at]
-	s.queues.mu.Unlock()
-	if now.Before(seen.until) {
-		return seen.full, nil
-	}
-	n, err := s.readQueueCounts(ctx, shard, target)
-	if err != nil {
-		return false, err
-	}
-	seen = look{full: n.events >= s.queueMax, until: now.Add(queueLook)}
-	s.queues.mu.Lock()
-	defer s.queues.mu.Unlock()
-	if s.queues.looks == nil || len(s.queues.looks) >= cacheMax {
-		s.queues.looks = map[shardQueue]look{}
-	}
-	if seen.full && !s.queues.looks[at].full {
-		s.log.Error("store: an event queue is full: new events are dropped and counted until it has space", "target", target, "shard", shard)
-	}
-	s.queues.looks[at] = seen
-	return seen.full, nil
-}
-
-// queueCounts are the counters of a queue of a shard.
-type queueCounts struct{ events, lost int64 }
-
-func (s *Store) readQueueCounts(ctx context.Context, shard ashlar.ShardID, target string) (n queueCounts, err error) {
-	start := row.Queued(target, 0)
-	page, err := s.scan(ctx, shard, meta.ScanRequest{Start: start, End: row.Successor(start[:len(start)-1])})
-	if err != nil {
-		return n, err
-	}
-	for i := range page.Rows {
-		v, err := counter(&page.Rows[i])
-		if err != nil {
-			return n, err
-		}
-		switch key := page.Rows[i].Key; key[len(key)-1] {
-		case row.CountEvents:
-			n.events = v
-		case row.CountLost:
-			n.lost = v
-		}
-	}
-	return n, nil
-}
-
 // Queue is what waits for a target.
 type Queue struct {
 	Target string
@@ -285,77 +190,39 @@ func (s *Store) Queues(ctx context.Context) ([]Queue, error) {
 	if err != nil {
 		return nil, fail("queues", "", err)
 	}
-	queues := map[string]*Queue{}
-	for shard := range m.Shards {
-		if err := s.shardQueues(ctx, ashlar.ShardID(shard), queues); err != nil {
-			return nil, fail("queues", "", err)
-		}
-	}
+	all, err := s.queues.List(ctx, len(m.Shards))
 	var list []Queue
-	for _, name := range slices.Sorted(maps.Keys(queues)) {
-		list = append(list, *queues[name])
+	for _, q := range all {
+		list = append(list, Queue(q))
 	}
-	return list, nil
+	return list, fail("queues", "", err)
 }
 
-// shardQueues adds what a shard has.
-func (s *Store) shardQueues(ctx context.Context, shard ashlar.ShardID, queues map[string]*Queue) error {
-	page, err := s.scan(ctx, shard, meta.ScanRequest{Start: []byte{row.KindQueued}, End: []byte{row.KindQueued + 1}})
-	if err != nil {
-		return err
+// Deliver sends an event to a target. nil says that the target has it for good. It must
+// return soon after ctx has ended, and within 11 seconds.
+type Deliver func(ctx context.Context, e *notify.Event) error
+
+// RunQueues sends the events of the targets until ctx ends. Any number of Stores may
+// run it.
+func (s *Store) RunQueues(ctx context.Context, targets map[string]Deliver) {
+	var senders []*job.Worker
+	for target, deliver := range targets {
+		senders = append(senders, s.queues.Sender(target, deliver))
 	}
-	for i := range page.Rows {
-		name, which, ok := bytes.Cut(page.Rows[i].Key[1:], []byte{0})
-		n, err := counter(&page.Rows[i])
-		if err != nil || !ok || len(which) != 1 {
-			return errors.Join(err, ashlar.E("store: queue", hex.EncodeToString(page.Rows[i].Key), ashlar.Corrupt, nil))
-		}
-		q := queues[string(name)]
-		if q == nil {
-			q = &Queue{Target: string(name)}
-			queues[q.Target] = q
-		}
-		switch which[0] {
-		case row.CountLost:
-			q.Lost += n
-		case row.CountEvents:
-			q.Pending += n
-			if n > 0 {
-				if err := s.oldest(ctx, shard, q); err != nil {
-					return err
-				}
-			}
-		}
-	}
-	return nil
+	job.RunAll(ctx, append(senders, s.queues.Sweeper(slices.Collect(maps.Keys(targets))))...)
 }
 
-// oldest looks for the oldest event of a queue of a shard.
-func (s *Store) oldest(ctx context.Context, shard ashlar.ShardID, q *Queue) error {
-	prefix := row.Queue(q.Target)
-	page, err := s.scan(ctx, shard, meta.ScanRequest{Start: prefix, End: row.Successor(prefix), KeysOnly: true})
-	if err != nil {
-		return err
-	}
-	for i := range page.Rows {
-		if at, ok := row.ParseEvent(page.Rows[i].Key); ok && (q.Oldest.IsZero() || at.ID.Time().Before(q.Oldest)) {
-			q.Oldest = at.ID.Time()
-		}
-	}
-	return nil
+// QueueStats say how the events of a target are doing.
+type QueueStats struct {
+	// Sent by this Store, and Failed attempts of it.
+	Sent, Failed int64
+	// Pending are all that wait, Lost all that were not kept, in the whole cluster, as
+	// of the last look. Whole says that there was one at every shard.
+	Pending, Lost int64
+	Whole         bool
+	// Behind is how old the event was that this Store sent last.
+	Behind time.Duration
 }
 
-// woken tells the senders of this Store that there are new events on a shard.
-func (s *Store) woken(shard ashlar.ShardID, targets []string) {
-	s.queues.mu.Lock()
-	defer s.queues.mu.Unlock()
-	for _, target := range targets {
-		if wake := s.queues.awake[target]; wake != nil {
-			s.queues.filled[target][shard] = true
-			select {
-			case wake <- struct{}{}:
-			default:
-			}
-		}
-	}
-}
+// QueueStats returns those of a target. It may be called at any time.
+func (s *Store) QueueStats(target string) QueueStats { return QueueStats(s.queues.Stats(target)) }

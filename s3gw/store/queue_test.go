@@ -10,10 +10,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/events"
+	"ashlar/s3gw/internal/job"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/store/row"
@@ -70,11 +73,23 @@ func pour(ctx context.Context, s *Store, e *ear) (sent, failed int64, err error)
 	return s.sender("ear", e.deliver).once(ctx)
 }
 
+// sender sends the events of a target when a test says so.
+type sender struct {
+	s      *Store
+	target string
+	worker *job.Worker
+}
+
+func (s *Store) sender(target string, deliver Deliver) sender {
+	return sender{s, target, s.queues.Sender(target, deliver)}
+}
+
 // once goes through the queues of all shards.
-func (q *sender) once(ctx context.Context) (sent, failed int64, err error) {
-	for _, shard := range q.allShards() {
-		q.claim(shard)
-		err = errors.Join(err, q.shard(ctx, shard))
+func (q sender) once(ctx context.Context) (sent, failed int64, err error) {
+	for more := true; more; {
+		var failure error
+		more, failure = q.worker.Round(ctx)
+		err = errors.Join(err, failure)
 	}
 	st := q.s.QueueStats(q.target)
 	return st.Sent, st.Failed, err
@@ -173,7 +188,7 @@ func TestEventsOfVersions(t *testing.T) {
 // that is wanted, and waits for nobody.
 func TestTargetsAreTested(t *testing.T) {
 	r := newRig(t)
-	r.queueMax = 2
+	r.queues.Max = 2
 	want(t, r.CreateBucket(r.ctx, "me", "told", ""), nil)
 	ctx := WithOrigin(r.ctx, &Origin{Principal: "AKID", Source: "10.0.0.1", Request: "REQ", Host: "gw1"})
 	rule := func(id, target, event string) notify.Rule {
@@ -200,7 +215,7 @@ func TestTargetsAreTested(t *testing.T) {
 		}
 	}
 	for range 4 { // more than a queue holds
-		r.clock.advance(queueLook)
+		r.clock.advance(events.LookEvery)
 		want(t, r.SetNotification(ctx, "told", config, true), nil)
 	}
 	r.audit(t)
@@ -317,7 +332,7 @@ func TestEventsWaitForTheirTarget(t *testing.T) {
 	// One that nobody ever takes is given up in the end, and counted.
 	r.put(t, "b", "bad", "x")
 	e.deaf = func(*notify.Event) error { return errDeaf }
-	r.clock.advance(queueKeep + time.Hour)
+	r.clock.advance(events.Keep + time.Hour)
 	_, _, err = pour(r.ctx, r.Store, &e)
 	want(t, err, nil)
 	_, _, err = pour(r.ctx, r.Store, &e)
@@ -332,12 +347,12 @@ func TestEventsWaitForTheirTarget(t *testing.T) {
 // does not keep is counted.
 func TestEventsBeyondTheBound(t *testing.T) {
 	r := newRig(t)
-	r.queueMax = 4
+	r.queues.Max = 4
 	r.tells(t, "b")
 	const writes = 60
 	for i := range writes {
 		r.put(t, "b", numbered(i), "x")
-		r.clock.advance(queueLook)
+		r.clock.advance(events.LookEvery)
 	}
 	r.audit(t)
 	var e ear
@@ -352,7 +367,7 @@ func TestEventsBeyondTheBound(t *testing.T) {
 	if st := r.QueueStats("ear"); kept != 4*testShards || st.Lost != int64(writes-kept) || st.Pending != 0 {
 		t.Errorf("%d kept, %+v", kept, st)
 	}
-	r.clock.advance(queueLook)
+	r.clock.advance(events.LookEvery)
 	r.put(t, "b", "again", "x")
 	list, err := r.Queues(r.ctx)
 	if age := r.clock.Now().Sub(list[0].Oldest); err != nil || list[0].Pending != 1 || age < 0 || age > time.Second {
@@ -375,18 +390,21 @@ func TestEventsOfDeletedBuckets(t *testing.T) {
 	if len(e.heard) != 1 {
 		t.Errorf("%v", e.heard)
 	}
-	known := map[string]Deliver{"ear": e.deliver}
-	want(t, r.sweepQueues(r.ctx, known), nil)
+	sweep := func() {
+		_, err := r.queues.Sweeper([]string{"ear"}).Round(r.ctx)
+		want(t, err, nil)
+	}
+	sweep()
 	if n := r.census(t)[row.KindEvent]; n != 1 {
 		t.Errorf("%d events, want that of the target that is gone", n)
 	}
 	r.audit(t)
-	r.clock.advance(queueKeep + time.Hour)
+	r.clock.advance(events.Keep + time.Hour)
 	want(t, r.CreateBucket(r.ctx, "me", "b", ""), nil)
 	r.tells(t, "b")
 	r.put(t, "b", "k", "x")
-	r.clock.advance(queueKeep + time.Hour)
-	want(t, r.sweepQueues(r.ctx, known), nil)
+	r.clock.advance(events.Keep + time.Hour)
+	sweep()
 	if n := r.census(t)[row.KindEvent]; n != 1 { // that of the target that has a sender
 		t.Errorf("%d events after the sweep", n)
 	}
@@ -400,7 +418,7 @@ func TestEventsOfManyOfOneKey(t *testing.T) {
 	ahead := New(r.meta, r.stripes, testMap, Options{Clock: func() time.Time { return r.clock.Now().Add(10 * time.Second) }})
 	defer ahead.Close()
 	r.tells(t, "b")
-	const rounds = 2 * queueRows
+	const rounds = 2 * events.PageRows
 	for i := range rounds {
 		s := []*Store{r.Store, ahead}[i%2]
 		_, err := s.PutObject(r.ctx, &PutRequest{Bucket: "b", Key: "k", Owner: "me"}, body([]byte("x")))
@@ -507,7 +525,9 @@ func TestEventsAreNotLost(t *testing.T) {
 
 // TestRunQueues: a running sender sends what its own gateway queues at once, what
 // another one queues soon, and what waited when it began.
-func TestRunQueues(t *testing.T) {
+func TestRunQueues(t *testing.T) { synctest.Test(t, runQueues) }
+
+func runQueues(t *testing.T) {
 	r := newRig(t)
 	second := r.again()
 	defer second.Close()

@@ -240,7 +240,7 @@ func (s *Store) deal(ctx context.Context, b *bucket, needy slot, need growth) (e
 		if err != nil || done {
 			return enough, err
 		}
-		if !pause(ctx, n) {
+		if backoff.Sleep(ctx, n) != nil {
 			break
 		}
 	}

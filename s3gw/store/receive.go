@@ -134,7 +134,7 @@ func (s *Store) release(ctx context.Context, b *bucket, key string, extents []as
 	if errors.As(err, &unknown) {
 		s.stats.unknown.Add(1)
 		s.log.Warn("store: the outcome of a commit is unknown; its stripes are left in place",
-			"bucket", b.Name, "key", key, "err", err)
+			"bucket", b.Name, "key", key, "error", err)
 		return
 	}
 	s.discard(ctx, b, key, extents)
@@ -176,7 +176,7 @@ func (s *Store) discardLater(ctx context.Context, b *bucket, key string, extents
 	if err != nil {
 		s.stats.orphaned.Add(1)
 		s.log.Warn("store: the stripes of a failed upload could not be removed",
-			"bucket", b.Name, "key", key, "err", err)
+			"bucket", b.Name, "key", key, "error", err)
 		return
 	}
 	s.stats.discarded.Add(1)

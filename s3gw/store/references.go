@@ -115,7 +115,7 @@ func (r *References) Each(ctx context.Context, id ashlar.BucketID, key string, p
 
 // rows reads the parts and then the versions of a slot.
 func (r *References) rows(ctx context.Context, b *bucket, sl slot, of []byte, parts map[uint32]bool, fn func(Reference)) error {
-	_, err := readIn(ctx, sl, func(ctx context.Context) (struct{}, error) {
+	_, err := readIn(ctx, sl, func(ctx context.Context, _ *following) (struct{}, error) {
 		if parts == nil || len(parts) > 0 {
 			if err := r.parts(ctx, sl, b.Name, of, parts, fn); err != nil {
 				return struct{}{}, err
@@ -294,12 +294,15 @@ func (r *References) directory(ctx context.Context) (map[ashlar.BucketID]*bucket
 // have ended, whose parts are left until somebody cleans up. The key ends with a
 // zero byte; without it these are the uploads of all keys.
 func (r *References) parts(ctx context.Context, sl slot, bucket string, of []byte, want map[uint32]bool, fn func(Reference)) error {
-	uploads := map[row.VersionID]string{}
+	if of == nil { // one scan, not one for each upload that has ended today
+		return r.scan(ctx, sl.shard, sl.Header(row.KindPart), func(rw meta.Row) error { return seePart(bucket, rw, fn) })
+	}
+	uploads := map[row.VersionID]bool{}
 	err := r.scan(ctx, sl.shard, append(sl.Header(row.KindUpload), of...), func(rw meta.Row) error {
 		var id row.VersionID
-		if key, rest, ok := row.UserKey(rw.Key); ok && len(rest) == len(id) {
+		if _, rest, ok := row.UserKey(rw.Key); ok && len(rest) == len(id) {
 			copy(id[:], rest)
-			uploads[id] = key
+			uploads[id] = true
 		}
 		return nil
 	})
@@ -307,15 +310,15 @@ func (r *References) parts(ctx context.Context, sl slot, bucket string, of []byt
 		return err
 	}
 	err = r.leftovers(ctx, sl, func(id row.VersionID, key string) {
-		if of == nil || key+"\x00" == string(of) {
-			uploads[id] = key
+		if key+"\x00" == string(of) {
+			uploads[id] = true
 		}
 	})
 	if err != nil {
 		return err
 	}
-	for id, key := range uploads {
-		if err := r.partsOf(ctx, sl, Reference{What: "part of an upload", Bucket: bucket, Key: key, Upload: id.String()}, id, want, fn); err != nil {
+	for id := range uploads {
+		if err := r.partsOf(ctx, sl, id, want, func(rw meta.Row) error { return seePart(bucket, rw, fn) }); err != nil {
 			return err
 		}
 	}
@@ -365,18 +368,21 @@ func (r *References) leftovers(ctx context.Context, sl slot, fn func(id row.Vers
 	}
 }
 
-func (r *References) partsOf(ctx context.Context, sl slot, ref Reference, id row.VersionID, want map[uint32]bool, fn func(Reference)) error {
-	see := func(rw meta.Row) error {
-		var p row.Part
-		if err := row.Decode(rw.Key, rw.Value, &p); err != nil {
-			return err
-		}
-		var err error
-		if ref.Extents, err = p.Extents.List(); err == nil && len(ref.Extents) > 0 {
-			fn(ref)
-		}
+// seePart calls fn if a part row refers to stripes.
+func seePart(bucket string, rw meta.Row, fn func(Reference)) error {
+	var p row.Part
+	if err := row.Decode(rw.Key, rw.Value, &p); err != nil {
 		return err
 	}
+	id, _, _ := row.PartNumber(rw.Key)
+	extents, err := p.Extents.List()
+	if err == nil && len(extents) > 0 {
+		fn(Reference{What: "part of an upload", Bucket: bucket, Key: string(p.Key), Upload: id.String(), Extents: extents})
+	}
+	return err
+}
+
+func (r *References) partsOf(ctx context.Context, sl slot, id row.VersionID, want map[uint32]bool, see func(meta.Row) error) error {
 	if want == nil || len(want) > parallelParts {
 		return r.scan(ctx, sl.shard, sl.Parts(id), see)
 	}
@@ -449,20 +455,18 @@ func (r *References) versions(ctx context.Context, sl slot, bucket string, of []
 
 // scan calls fn for every row under a prefix.
 func (r *References) scan(ctx context.Context, shard ashlar.ShardID, prefix []byte, fn func(meta.Row) error) error {
-	start, end := prefix, row.Successor(prefix)
-	for start != nil {
+	scan := meta.Scanner(func(ctx context.Context, req meta.ScanRequest) (meta.ScanPage, error) {
 		ctx, cancel := bounded(ctx, metaTimeout)
-		page, err := r.meta.Scan(ctx, shard, meta.ScanRequest{Start: start, End: end})
-		cancel()
+		defer cancel()
+		return r.meta.Scan(ctx, shard, req)
+	})
+	for rw, err := range scan.Rows(ctx, under(prefix, 0)) {
+		if err == nil {
+			err = fn(rw)
+		}
 		if err != nil {
 			return err
 		}
-		for _, rw := range page.Rows {
-			if err := fn(rw); err != nil {
-				return err
-			}
-		}
-		start = page.Next
 	}
 	return nil
 }

@@ -78,3 +78,33 @@ func TestRefersDoesNotReadAllEndedUploads(t *testing.T) {
 		t.Errorf("rows read after each 100 uploads: %v", costs)
 	}
 }
+
+func TestAWalkTakesNoScanForEachUpload(t *testing.T) {
+	r := bareRig(t.Context())
+	defer r.Close()
+	want(t, r.CreateBucketWith(r.ctx, "me", "b", "", BucketOptions{Slots: 1}), nil)
+	const uploads = 200
+	for n := range uploads {
+		id, err := r.CreateUpload(r.ctx, &Upload{Bucket: "b", Key: numbered(n)})
+		want(t, err, nil)
+		part, err := r.PutPart(r.ctx, "b", numbered(n), id, 1, body([]byte("part")))
+		if n%2 == 0 && err == nil {
+			_, err = r.CompleteUpload(r.ctx, "b", numbered(n), id, []CompletePart{{Number: 1, ETag: part.ETag}}, nil, Conditions{})
+		}
+		want(t, err, nil)
+	}
+	writes, scans := map[ashlar.WriteID]bool{}, 0
+	for _, write := range r.stripes.writes() {
+		writes[write] = true
+	}
+	r.meta.onScan(func(meta.ScanRequest) { scans++ })
+	owners, err := NewReferences(r.meta).Owners(r.ctx, writes)
+	if err != nil || len(owners) != uploads || scans > 3 {
+		t.Errorf("%d owners with %d scans: %v", len(owners), scans, err)
+	}
+	for write, owner := range owners {
+		if key := r.stripes.live[write].key; owner.Key != key {
+			t.Errorf("the owner of a part of %q is %q", key, owner.Key)
+		}
+	}
+}

@@ -170,6 +170,10 @@ type moverKey struct{}
 // TestRelocationIsInterruptedAnywhere stops the mover before or after any of its transactions,
 // again and again, and lets clients with old views write in between.
 func TestRelocationIsInterruptedAnywhere(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
+	t.Parallel()
 	for seed := range uint64(6) {
 		synctest.Test(t, func(t *testing.T) {
 			r := bareRig(t.Context())
@@ -196,6 +200,8 @@ func TestRelocationIsInterruptedAnywhere(t *testing.T) {
 				s := r.mover()
 				if round == 2 {
 					want(t, s.MovePartition(r.ctx, "b", 0, ashlar.ShardID(seed%testShards)), nil)
+				} else if int(seed)%4 == round {
+					want(t, s.SplitPartitionByRange(r.ctx, "b", round/2), nil)
 				} else {
 					want(t, s.SplitPartition(r.ctx, "b", round/2), nil)
 				}
@@ -280,6 +286,11 @@ func TestConditionalWritesDuringSplits(t *testing.T) {
 }
 
 func TestFeedContinuesAcrossSplits(t *testing.T) {
+	t.Run("by hash", func(t *testing.T) { feedContinuesAcrossSplits(t, (*rig).split) })
+	t.Run("by range", func(t *testing.T) { feedContinuesAcrossSplits(t, (*rig).splitByRange) })
+}
+
+func feedContinuesAcrossSplits(t *testing.T, split func(*rig, tester, int)) {
 	r := newRig(t)
 	old := r.feed(t, "b", testReader)
 	var before, after []string
@@ -303,7 +314,7 @@ func TestFeedContinuesAcrossSplits(t *testing.T) {
 		for n := range 10 {
 			after = append(after, r.put(t, "b", numbered(100+10*i+n), "").Key)
 		}
-		r.split(t, number)
+		split(r, t, number)
 	}
 	var listed, changed, derived []string
 	for slot, cursor := range at {
@@ -479,10 +490,10 @@ func TestAStalledSplitIsReported(t *testing.T) {
 		s := New(r.meta, r.stripes, func() *topology.Map { m := testMap(); m.PartitionsMove = upgraded.Load(); return m }, Options{})
 		go s.RunPartitions(t.Context(), 0)
 		after := func(d time.Duration) string { time.Sleep(d); return s.StalledRelocation() }
-		if got := after(stalledAfter / 2); got != "" {
+		if got := after(time.Minute / 2); got != "" {
 			t.Errorf("reported early: %s", got)
 		}
-		if got := after(stalledAfter); !strings.HasPrefix(got, "bucket b: ") || !strings.Contains(got, "upgrade them") {
+		if got := after(time.Minute); !strings.HasPrefix(got, "bucket b: ") || !strings.Contains(got, "upgrade them") {
 			t.Errorf("while it fails: %q", got)
 		}
 		upgraded.Store(true)

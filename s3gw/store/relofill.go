@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -19,10 +20,10 @@ var errOutpaced = ashlar.E("store: partition", "", ashlar.Busy, errors.New(
 
 // fill takes steps in all targets at once, until all catch up in the same step. What they lack then
 // was written during that one step, which bounds the pause of the switch.
-func (s *Store) fill(ctx context.Context, j *relocation, b *bucket, fenced bool) error {
+func (j *relocation) fill(ctx context.Context, b *bucket, fenced bool) error {
 	copiers := make([]*copier, len(j.Targets))
 	for i, t := range j.Targets {
-		copiers[i] = &copier{s: s, from: j.logged(), to: j.slot(t), layout: b.layout, halves: int64(len(j.Targets))}
+		copiers[i] = &copier{s: j.s, from: j.logged(), to: j.slot(t), layout: b.layout, halves: int64(len(j.Targets))}
 		if len(j.Targets) > 1 {
 			copiers[i].share = t
 		}
@@ -35,11 +36,8 @@ func (s *Store) fill(ctx context.Context, j *relocation, b *bucket, fenced bool)
 			steps.Go(func() { done[i], errs[i] = c.step(ctx, fenced) })
 		}
 		steps.Wait()
-		if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
-			return errs[i]
-		}
-		if !slices.Contains(done, false) {
-			return nil
+		if err := cmp.Or(errs...); err != nil || !slices.Contains(done, false) {
+			return err
 		}
 		if time.Since(measured) < backlogEvery {
 			continue

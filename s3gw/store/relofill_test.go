@@ -25,6 +25,10 @@ func isCopyStep(txn *meta.Txn, j *relocation) bool {
 // A step takes five seconds and about 120 writes, so a split can follow 24 writes a second. With a
 // feed, which has the attributes too, it can follow half as many.
 func TestSplitWaitsUntilItHasCaughtUp(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
+	t.Parallel()
 	t.Run("redo log", func(t *testing.T) { splitUnderWrites(t, false, 30, 16) })
 	t.Run("feed", func(t *testing.T) { splitUnderWrites(t, true, 18, 6) })
 }
@@ -108,7 +112,12 @@ func TestLongKeysArePurgedInSeveralTransactions(t *testing.T) {
 	r.tidy(t)
 }
 
-func TestCountingResumes(t *testing.T) { synctest.Test(t, countingResumes) }
+func TestCountingResumes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
+	synctest.Test(t, countingResumes)
+}
 
 func countingResumes(t *testing.T) {
 	r := bareRig(t.Context())

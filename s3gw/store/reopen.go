@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"ashlar"
+	"ashlar/daemon/wire"
 )
 
 // A download may outlast the trash's grace period. That ends it if its version was deleted, but
@@ -71,8 +72,17 @@ func (r *storedReader) reopen() bool {
 func (r *storedReader) advance(n int64) { r.off, r.left = r.off+uint64(n), r.left-uint64(n) }
 
 func (r *storedReader) Read(p []byte) (int, error) {
+	return r.next(func() (int, error) { return r.cur.Read(p) })
+}
+
+// Lend implements wire.Lender.
+func (r *storedReader) Lend(p []byte, use func([]byte)) (int, error) {
+	return r.next(func() (int, error) { return wire.Lend(r.cur, p, use) })
+}
+
+func (r *storedReader) next(read func() (int, error)) (int, error) {
 	for {
-		n, err := r.cur.Read(p)
+		n, err := read()
 		if r.advance(int64(n)); err == nil || err == io.EOF || !r.reopen() {
 			return n, err
 		}

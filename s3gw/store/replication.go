@@ -10,7 +10,6 @@ import (
 	"github.com/zeebo/xxh3"
 	"google.golang.org/protobuf/proto"
 
-	"ashlar/daemon/meta"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store/row"
 )
@@ -39,6 +38,8 @@ type Replication struct {
 	ByLifecycle bool
 	// Bypassed is Stamps.Retention of the last change that bypassed a governance retention.
 	Bypassed int64
+	// Author says who wrote the version.
+	Author Author
 }
 
 // Delivery says how far a version has come to one remote.
@@ -105,6 +106,7 @@ func (b *bucket) describeReplication(o *Object, m *row.Object) {
 	r := m.Replication
 	o.Replication = Replication{ID: VersionID(m.Version), Replica: r.GetReplica(), Stamps: Stamps{r.GetTagsNs(), r.GetRetentionNs(), r.GetHoldNs()}}
 	o.Replication.ByLifecycle, o.Replication.Bypassed = r.GetByLifecycle(), r.GetBypassedNs()
+	o.Replication.Author = authorOf(m)
 	for _, d := range r.GetDeliveries() {
 		o.Replication.Deliveries = append(o.Replication.Deliveries, Delivery{
 			d.Remote, d.Version, fromNS(d.SentNs), d.Digest, d.Failed, d.Generation, Stamps{d.TagsNs, d.RetentionNs, d.HoldNs},
@@ -265,18 +267,17 @@ func (s *Store) Identity(b *Bucket) string {
 
 // EachBucket calls fn for the buckets of all accounts.
 func (s *Store) EachBucket(ctx context.Context, fn func(*Access) error) error {
-	for start := []byte{row.KindBucket}; start != nil; {
-		page, err := s.scan(ctx, directoryShard, meta.ScanRequest{Start: start, End: []byte{row.KindBucket + 1}, Limit: directoryScan})
-		for i := 0; i < len(page.Rows) && err == nil; i++ {
-			var b *bucket
-			if b, err = decodeBucket(string(page.Rows[i].Key[1:]), &page.Rows[i]); err == nil && b.exists() {
-				err = fn(new(b.access()))
-			}
+	for r, err := range s.on(directoryShard).Rows(ctx, under([]byte{row.KindBucket}, directoryScan)) {
+		var b *bucket
+		if err == nil {
+			b, err = decodeBucket(string(r.Key[1:]), &r)
+		}
+		if err == nil && b.exists() {
+			err = fn(new(b.access()))
 		}
 		if err != nil {
 			return fail("list buckets", "", err)
 		}
-		start = page.Next
 	}
 	return nil
 }

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"bytes"
 	"context"
 	"maps"
 	"slices"
@@ -10,18 +9,13 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/reseal"
 	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store/row"
 )
 
-const (
-	resealPageRows = 1000
-	// One transaction of Reseal has at most so many rows, and about so many bytes.
-	resealTxnRows  = 100
-	resealTxnBytes = ashlar.MiB
-	// resealAttempts bounds the work on a row that clients keep changing.
-	resealAttempts = 10
-)
+// keySamples is how many objects of a shard SampleKeys reads.
+const keySamples = 100
 
 // SealedKey is a data key or a secret as a row holds it.
 type SealedKey struct {
@@ -49,112 +43,31 @@ type Resealed struct{ Changed, Unreadable int64 }
 // If fn changes nothing, it sees every key that exists throughout the call. A change to a
 // version that a client moves at that moment is dropped: a second call finds it.
 func Reseal(ctx context.Context, m meta.Store, shard ashlar.ShardID, fn Resealer) (Resealed, error) {
-	r := &resealing{s: New(m, nil, nil, Options{}), shard: shard, fn: fn}
-	for _, kind := range []byte{row.KindUpload, row.KindDone, row.KindObject} { // the order in which a data key moves
-		if err := r.walk(ctx, kind); err != nil {
-			return r.Resealed, err
-		}
-	}
-	return r.Resealed, nil
+	r := &resealing{fn: fn}
+	changed, err := reseal.Shard(ctx, New(m, nil, nil, Options{}).jobs, shard, r.change)
+	return Resealed{changed, r.unreadable}, err
+}
+
+// ResealShards calls Reseal for the first shards, several at once, and gives each result to done. It
+// stops at the first error.
+func ResealShards(ctx context.Context, m meta.Store, shards int, fn Resealer, done func(Resealed)) error {
+	return reseal.Each(ctx, New(m, nil, nil, Options{}).jobs, shards, func(ctx context.Context, shard ashlar.ShardID) error {
+		result, err := Reseal(ctx, m, shard, fn)
+		done(result)
+		return err
+	})
 }
 
 type resealing struct {
-	Resealed
-	s     *Store
-	shard ashlar.ShardID
-	fn    Resealer
-}
-
-// walk visits the rows of one kind. Each page begins with the last row of the one before. If
-// that row is gone, an older version may have become current behind the cursor, so the walk
-// returns to the first row of that object key.
-func (r *resealing) walk(ctx context.Context, kind byte) error {
-	start, end := []byte{kind}, []byte{kind + 1}
-	for overlaps := false; start != nil; {
-		page, err := r.s.scan(ctx, r.shard, meta.ScanRequest{Start: start, End: end, Limit: resealPageRows})
-		if err != nil {
-			return err
-		}
-		rows := page.Rows
-		if key, _, ok := row.UserKey(start); overlaps && kind == row.KindObject && ok && (len(rows) == 0 || !bytes.Equal(rows[0].Key, start)) {
-			start, overlaps = start[:row.HeaderBytes+len(key)+1], false
-			continue
-		}
-		if start, overlaps = page.Next, page.Next != nil && len(rows) > 1; overlaps {
-			start, rows = rows[len(rows)-1].Key, rows[:len(rows)-1]
-		}
-		if err := r.page(ctx, rows); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (r *resealing) page(ctx context.Context, rows []meta.Row) error {
-	var batch []meta.Row
-	size := 0
-	for _, old := range rows {
-		changed, err := r.change(old)
-		if err != nil {
-			return err
-		}
-		if changed == nil {
-			continue
-		}
-		if batch, size = append(batch, *changed), size+2*len(changed.Key)+len(changed.Value); len(batch) == resealTxnRows || size >= resealTxnBytes {
-			if err := r.commit(ctx, batch); err != nil {
-				return err
-			}
-			batch, size = nil, 0
-		}
-	}
-	return r.commit(ctx, batch)
-}
-
-// commit writes rows that still have the versions that were read. One that has changed is taken
-// out, so that a busy object does not hold up the others, and is tried alone.
-func (r *resealing) commit(ctx context.Context, batch []meta.Row) error {
-	for len(batch) > 0 {
-		at, there, err := r.put(ctx, batch)
-		if at < 0 {
-			return err
-		}
-		batch = slices.Delete(batch, at, at+1)
-		for n := 0; there != nil && n < resealAttempts; n++ {
-			again, err := r.change(*there)
-			if there = nil; again != nil {
-				_, there, err = r.put(ctx, []meta.Row{*again})
-			}
-			if err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// put returns the position of a row that has changed, or -1, and what is there now.
-func (r *resealing) put(ctx context.Context, batch []meta.Row) (conflict int, there *meta.Row, err error) {
-	txn := &meta.Txn{}
-	for _, one := range batch {
-		txn.Conds = append(txn.Conds, meta.Cond{Key: one.Key, Kind: meta.CondVersion, Version: one.Version})
-		txn.Puts = append(txn.Puts, meta.Put{Key: one.Key, Value: one.Value})
-	}
-	err = r.s.commit(ctx, r.shard, txn)
-	if at, there, refused := conditionAt(err); refused {
-		return at, there, nil
-	}
-	if err == nil {
-		r.Changed += int64(len(batch))
-	}
-	return -1, nil, err
+	fn         Resealer
+	unreadable int64
 }
 
 // change returns the row with its new value, nil if it stays as it is.
 func (r *resealing) change(old meta.Row) (*meta.Row, error) {
 	m, e, key, ok := sealedRow(&old)
 	if !ok {
-		r.Unreadable++
+		r.unreadable++
 		return nil, nil
 	}
 	k, ok := sealedKey(old.Key, e, key)
@@ -265,7 +178,7 @@ func SampleKeys(ctx context.Context, m meta.Store, shards int) []string {
 	names := map[string]bool{}
 	for shard := range shards {
 		wg.Go(func() {
-			page, _ := m.Scan(ctx, ashlar.ShardID(shard), meta.ScanRequest{Start: []byte{row.KindObject}, End: []byte{row.KindObject + 1}, Limit: resealTxnRows})
+			page, _ := m.Scan(ctx, ashlar.ShardID(shard), meta.ScanRequest{Start: []byte{row.KindObject}, End: []byte{row.KindObject + 1}, Limit: keySamples})
 			mu.Lock()
 			defer mu.Unlock()
 			for i := range page.Rows {

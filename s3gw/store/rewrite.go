@@ -112,6 +112,13 @@ func nextBatch(class topology.Class, extents []ashlar.Extent) (positions []int) 
 }
 
 // swap is one switch of a row: copies replace the extents at some positions.
+//
+// Invariants, which check verifies before the switch:
+//   - The positions ascend, and each has one copy, of the same part and length as its original.
+//   - Every copy is a new write, and no original is also at a position that stays. So the trash gets
+//     no extent that the row still names.
+//
+// The switch is conditional on the row still having exactly the extents of found.
 type swap struct {
 	found     current // the version that was copied
 	label     string  // its storage class afterwards
@@ -119,6 +126,31 @@ type swap struct {
 	positions []int
 	copies    []ashlar.Extent
 	first     received // tells how old the copies are
+}
+
+func (w *swap) check() error {
+	if len(w.copies) != len(w.positions) {
+		return fmt.Errorf("%d copies replace %d extents", len(w.copies), len(w.positions))
+	}
+	type write struct {
+		id   ashlar.WriteID
+		part int
+	}
+	uses := map[write]int{}
+	for _, x := range slices.Concat(w.found.extents, w.copies) {
+		uses[write{x.Write, int(x.Part)}]++
+	}
+	for n, i := range w.positions {
+		switch old, made := w.found.extents[i], w.copies[n]; {
+		case n > 0 && i <= w.positions[n-1]:
+			return fmt.Errorf("the positions %v do not ascend", w.positions)
+		case made.Bytes != old.Bytes || made.Part != old.Part:
+			return fmt.Errorf("the copy of extent %d has another part or length", i)
+		case old.Bytes > 0 && uses[write{old.Write, int(old.Part)}]+uses[write{made.Write, int(made.Part)}] > 2:
+			return fmt.Errorf("extent %d or its copy is used twice", i)
+		}
+	}
+	return nil
 }
 
 func (w *swap) originals() (extents []ashlar.Extent, size uint64) {
@@ -149,6 +181,9 @@ func (s *Store) rewriteBatch(ctx context.Context, b *bucket, key string, w *swap
 		}
 	}
 	if err == nil {
+		if broken := w.check(); broken != nil { // nothing is released: a copy may be an original
+			return 0, s.violated(named(b.Name, key), broken)
+		}
 		err = s.mutate(ctx, b, key, func(ch *change) error { return ch.swap(ctx, w) })
 	}
 	if err != nil {

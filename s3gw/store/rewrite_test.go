@@ -282,7 +282,7 @@ func TestRewriteKeepsTheCopyOfAnUnknownCommit(t *testing.T) {
 	r.meta.onCommit(func(_ context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
 		return errors.Join(next(), errLost)
 	})
-	ctx, cancel := context.WithTimeout(r.ctx, 10*backoffMax)
+	ctx, cancel := context.WithTimeout(r.ctx, 10*backoff.Max)
 	defer cancel()
 	_, err = r.rewriteVersion(ctx, b, "k", destination{}, admitAll)
 	want(t, err, errLost)

@@ -112,14 +112,7 @@ func (r *Rewriter) bucket(ctx context.Context, id ashlar.BucketID) (*bucket, err
 	if err != nil {
 		return nil, err
 	}
-	b, err := r.s.lookup(ctx, name)
-	if err == nil && b.ID != id {
-		b, err = r.s.lookupFresh(ctx, name)
-	}
-	if err == nil && b.ID != id {
-		err = ErrNoSuchBucket
-	}
-	return b, err
+	return r.s.lookupID(ctx, name, id)
 }
 
 // Stored returns the number of versions on a shard and their bytes, from its counters.
@@ -145,7 +138,7 @@ func (r *Rewriter) Stored(ctx context.Context, shard ashlar.ShardID) (versions, 
 // it. A length of zero gives it back. A lease only saves work.
 func (r *Rewriter) Lease(ctx context.Context, shard ashlar.ShardID, name string, length time.Duration) (bool, error) {
 	if length == 0 {
-		return false, r.s.dropLease(ctx, shard, name)
+		return false, r.s.jobs.Release(ctx, shard, name)
 	}
-	return r.s.takeLease(ctx, shard, name, length)
+	return r.s.jobs.Take(ctx, shard, name, length)
 }

@@ -36,7 +36,7 @@ func (s *Store) changeRules(ctx context.Context, b *bucket, sl slot, fn func(*ro
 		case !refused || at != condRules:
 			return err
 		}
-		pause(ctx, n)
+		_ = backoff.Sleep(ctx, n)
 	}
 	return errContended
 }

@@ -12,6 +12,9 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/events"
+	"ashlar/s3gw/internal/feeds"
+	"ashlar/s3gw/internal/job"
 	"ashlar/s3gw/lifecycle"
 )
 
@@ -20,9 +23,6 @@ const (
 	// attemptsMax bounds how often a request decides anew because its row was
 	// changed under it. Each such round means that somebody else succeeded.
 	attemptsMax = 1000
-	// backoffMin and backoffMax bound the pause between two attempts.
-	backoffMin = 500 * time.Microsecond
-	backoffMax = 50 * time.Millisecond
 	// commitTimeout bounds one commit with all its repetitions when the caller
 	// set no deadline.
 	commitTimeout = 20 * time.Second
@@ -35,6 +35,9 @@ const (
 	// left to the trash worker.
 	discardsMax = 64
 )
+
+// backoff is the pause between two attempts.
+var backoff = ashlar.Backoff{Min: 500 * time.Microsecond, Max: 50 * time.Millisecond, Jitter: true}
 
 // Options are the choices of a Store; each has a default.
 type Options struct {
@@ -72,26 +75,24 @@ type Store struct {
 	dealing chan struct{} // holds a token while a quota is dealt out
 	keys    Keys
 	days    lifecycle.Clock
-	id      [16]byte // names this Store in leases
 	trouble trouble
 	idle    idleReaders
 
 	subjects map[string]func(rowKey []byte) string
 	helping  sync.Map // the ids of the buckets whose switch a request is completing
-	stalls   stalls
 
 	beginPartitionMoves func(context.Context) error
 
 	undoBytes atomic.Int64 // of all snapshots
 
-	queues   queues
-	queueMax int64
+	jobs   *job.Runner
+	queues *events.Queues
 
 	stats struct {
 		unknown, discarded, orphaned                 atomic.Uint64
 		expired, aborted, visits, unreadable, behind atomic.Int64
 		transitioned, rewritten, rewriteErrors       atomic.Int64
-		workerErrors, longestPause                   atomic.Int64
+		longestPause                                 atomic.Int64
 	}
 
 	// background counts the goroutines that discard stripes; discards bounds them.
@@ -129,17 +130,22 @@ type Stats struct {
 // returns the newest map of the cluster, nil before there is one. Close the
 // Store when no call is running any more.
 func New(m meta.Store, stripes wire.Stripes, maps func() *topology.Map, opt Options) *Store {
-	s := &Store{meta: m, stripes: stripes, maps: maps, clock: opt.Clock, log: opt.Log, region: opt.Region, days: lifecycle.Clock{Day: opt.Day}, id: ashlar.NewID(), keys: opt.Keys}
+	s := &Store{meta: m, stripes: stripes, maps: maps, clock: opt.Clock, log: opt.Log, region: opt.Region, days: lifecycle.Clock{Day: opt.Day}, keys: opt.Keys}
 	if s.clock == nil {
 		s.clock = time.Now
 	}
-	s.queueMax, s.beginPartitionMoves = int64(cmp.Or(opt.QueueMax, queueMaxDefault)), opt.BeginPartitionMoves
+	s.beginPartitionMoves = opt.BeginPartitionMoves
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
 	}
 	s.discards, s.dealing = make(chan struct{}, discardsMax), make(chan struct{}, 1)
+	s.jobs = &job.Runner{Get: s.get, Scan: s.scan, Commit: s.commit, Map: s.newestMap, Now: s.clock, Log: s.log, Holder: ashlar.NewID()}
+	s.queues = &events.Queues{Runner: s.jobs, Max: int64(cmp.Or(opt.QueueMax, queueMaxDefault))}
 	return s
 }
+
+// Jobs returns the runner of this Store's background jobs, for the gateway's other packages.
+func (s *Store) Jobs() *job.Runner { return s.jobs }
 
 // SetSubject tells a split which object key a row of a feed reader is about. Call it before any
 // other method.
@@ -164,7 +170,7 @@ func (s *Store) Stats() Stats {
 		Expired:    s.stats.expired.Load(),
 		Aborted:    s.stats.aborted.Load(),
 		Visits:     s.stats.visits.Load(),
-		FeedErrors: s.stats.workerErrors.Load(),
+		FeedErrors: s.jobs.Failures(feeds.ReadJob) + s.jobs.Failures(feeds.TrimJob),
 		Behind:     time.Duration(s.stats.behind.Load()),
 
 		Transitioned: s.stats.transitioned.Load(), RewrittenBytes: s.stats.rewritten.Load(), RewriteErrors: s.stats.rewriteErrors.Load(),

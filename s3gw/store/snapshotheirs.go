@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"slices"
+	"strings"
 
 	"ashlar/s3gw/store/row"
 )
@@ -47,12 +48,7 @@ func (s *Snapshot) merged(ctx context.Context) (list []Object, err error) {
 		}
 	}
 	for len(s.heirs) > 0 {
-		first := s.heirs[0]
-		for _, h := range s.heirs[1:] {
-			if h.read[0].Key < first.read[0].Key {
-				first = h
-			}
-		}
+		first := slices.MinFunc(s.heirs, func(a, b *heir) int { return strings.Compare(a.read[0].Key, b.read[0].Key) })
 		if list, first.read = append(list, first.read[0]), first.read[1:]; len(first.read) == 0 {
 			return list, nil
 		}

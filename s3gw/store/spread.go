@@ -5,25 +5,20 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
-	"time"
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/split"
 	"ashlar/s3gw/store/row"
 )
 
-// The worker that decides which partitions split and move, and carries that out.
+// Which partitions split and move, and where to. Package split says when.
 
 // partitionBytesUsual is the size of the rows of a partition at which it splits by default.
 const partitionBytesUsual = 2 << 30
 
 const (
-	relocationsAtOnce = 4
-	relocationLook    = time.Second
-	relocationLease   = 10 * time.Second
-	// spreadBytes is about how fast the rows of a partition can grow in a second.
-	spreadBytes = 10 << 20
 	// rowBytesUsual stands for the size of a version's row in a small partition. In one that would
 	// matter with rowBytesLarge, sampleRows are measured.
 	rowBytesUsual, rowBytesLarge = 400, 16 << 10
@@ -33,101 +28,39 @@ const (
 // RunPartitions completes splits and moves until ctx ends, and begins those that Spread finds due.
 // Of all Stores one does the work. Zero partitionBytes stands for 2 GiB.
 func (s *Store) RunPartitions(ctx context.Context, partitionBytes int64) {
-	partitionBytes = cmp.Or(partitionBytes, partitionBytesUsual)
-	every := min(max(time.Duration(partitionBytes/spreadBytes), 2), 60) * time.Second
-	w := &relocator{s: s, running: map[ashlar.BucketID]*runningRelocation{}}
-	defer w.wg.Wait()
-	for due := time.Now().Add(every); ctx.Err() == nil; sleep(ctx, ashlar.PollPause(ctx, relocationLook)) {
-		if !s.maps().Formed() {
-			continue
+	p := &split.Partitions{Runner: s.jobs, Spread: s.Spread}
+	p.List = func(ctx context.Context) (list []split.Relocation, err error) {
+		all, err := s.relocations(ctx)
+		for id, j := range all {
+			list = append(list, split.Relocation{ID: id, Bucket: j.Bucket, Cancelling: j.Phase == row.Relocation_CANCELLING})
 		}
-		ended, err := w.adjust(ctx)
-		m := s.maps()
-		if !m.PartitionsMove { // it must last: an older gateway is not seen while it reconnects
-			due, ended = time.Now().Add(every), false
-		}
-		if err != nil || m.Settings.MovesPaused || !ended && time.Now().Before(due) {
-			continue
-		}
-		due = time.Now().Add(every)
-		if mine, _ := s.takeLease(ctx, directoryShard, "spread", leaseTurns*every); mine { // an error shows elsewhere
-			if _, err := s.Spread(ctx, partitionBytes); err != nil && ctx.Err() == nil {
-				s.log.Warn("store: the sizes of the partitions cannot be compared; it is tried again", "err", err)
-			}
-		}
+		return list, err
 	}
+	p.Complete = func(ctx context.Context, id ashlar.BucketID) error {
+		err := s.Relocate(ctx, id)
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		if j, _ := s.relocationOf(ctx, id); j != nil && j.Error != err.Error() { // the next attempt fails likewise
+			j.Error = err.Error()
+			_ = j.save(ctx, nil, nil)
+		}
+		return err
+	}
+	p.Run(ctx, cmp.Or(partitionBytes, partitionBytesUsual))
 }
 
-// relocator runs the relocations while its Store has their lease.
-type relocator struct {
-	s       *Store
-	wg      sync.WaitGroup
-	running map[ashlar.BucketID]*runningRelocation
-}
-
-type runningRelocation struct {
-	runningWorker
-	cancelled bool // by an operator
-}
-
-// adjust reports whether a relocation has ended.
-func (w *relocator) adjust(ctx context.Context) (ended bool, err error) {
-	all, err := w.s.relocations(ctx)
-	if err != nil {
-		return false, err
-	}
-	if len(all) > 0 {
-		if mine, err := w.s.takeLease(ctx, directoryShard, "partitions", relocationLease); err != nil {
-			return false, err
-		} else if !mine {
-			clear(all)
-		}
-	}
-	w.s.stalls.keepOnly(all)
-	for id, r := range w.running {
-		select {
-		case <-r.done:
-			delete(w.running, id)
-			ended = ended || all[id] == nil
-		default:
-			if all[id] == nil || all[id].Phase == row.Relocation_CANCELLING && !r.cancelled {
-				r.cancel()
-			}
-		}
-	}
-	for id, j := range all { // in random order, so that none that fails holds up the others
-		if w.running[id] != nil || len(w.running) >= relocationsAtOnce {
-			continue
-		}
-		ctx, cancel := context.WithCancel(ctx)
-		r := &runningRelocation{runningWorker{cancel, make(chan struct{})}, j.Phase == row.Relocation_CANCELLING}
-		w.running[id] = r
-		w.wg.Go(func() {
-			defer close(r.done)
-			defer cancel()
-			if err := w.s.Relocate(ctx, id); err != nil && ctx.Err() == nil {
-				w.s.stalls.note(id, j.Bucket, err)
-				w.s.noteFailure(ctx, id, err)
-				sleep(ctx, ashlar.PollPause(ctx, 2*relocationLook))
-			}
-		})
-	}
-	return ended, nil
-}
-
-// noteFailure logs why a relocation does not proceed, and shows it in its row.
-func (s *Store) noteFailure(ctx context.Context, id ashlar.BucketID, failure error) {
-	if j, _ := s.relocationOf(ctx, id); j != nil && j.Error != failure.Error() { // the next attempt fails likewise
-		s.log.Warn("store: a partition could not be split or moved; it is tried again", "bucket", j.Bucket, "partition", j.Number, "err", failure)
-		j.Error = failure.Error()
-		_ = s.saveRelocation(ctx, j, nil, nil)
-	}
+// StalledRelocation names a split or move that RunPartitions keeps failing to complete, and the
+// cause. It is empty if there is none, and does not block.
+func (s *Store) StalledRelocation() string {
+	_, cause := s.jobs.Failing(func(name string) bool { return name == split.Job })
+	return cause
 }
 
 func (s *Store) relocations(ctx context.Context) (map[ashlar.BucketID]*relocation, error) {
 	all := map[ashlar.BucketID]*relocation{}
 	return all, s.eachRow(ctx, directoryShard, []byte{row.KindRelocation}, func(r *meta.Row) error {
-		j, err := decodeRelocation(r)
+		j, err := decodeRelocation(s, r)
 		if err == nil {
 			all[j.id] = j
 		}
@@ -179,8 +112,7 @@ func (s *Store) measure(ctx context.Context, partitionBytes int64) (*sizes, erro
 }
 
 func (s *Store) rowBytes(ctx context.Context, shard ashlar.ShardID, at row.Slot) (n int64, err error) {
-	header := at.Header(row.KindObject)
-	page, err := s.scan(ctx, shard, meta.ScanRequest{Start: header, End: row.Successor(header), Limit: sampleRows})
+	page, err := s.scan(ctx, shard, under(at.Header(row.KindObject), sampleRows))
 	for _, r := range page.Rows {
 		n += int64(len(r.Key) + len(r.Value))
 	}
@@ -224,9 +156,10 @@ func (z *sizes) crowded(shard ashlar.ShardID, partitionBytes int64) bool {
 
 // Spread begins to split the partitions whose rows take more than partitionBytes, and to move
 // partitions from the largest shards to the smallest. It returns how many it has begun.
+// It splits by range, and by hash while a service of version 3 runs.
 func (s *Store) Spread(ctx context.Context, partitionBytes int64) (begun int, err error) {
 	busy, err := s.relocations(ctx)
-	if err != nil || len(busy) >= relocationsAtOnce {
+	if err != nil || len(busy) >= split.AtOnce {
 		return 0, err
 	}
 	z, err := s.measure(ctx, partitionBytes)
@@ -242,7 +175,7 @@ func (s *Store) Spread(ctx context.Context, partitionBytes int64) (begun int, er
 	}
 	var names map[ashlar.BucketID]*bucket
 	for _, at := range slices.SortedFunc(maps.Keys(z.slots), func(a, b place) int { return cmp.Compare(z.slots[b], z.slots[a]) }) {
-		if len(busy) >= relocationsAtOnce {
+		if len(busy) >= split.AtOnce {
 			break
 		}
 		if _, moving := busy[at.Bucket]; moving || z.slots[at] <= partitionBytes && !mayMove(at) {
@@ -268,10 +201,22 @@ func (s *Store) Spread(ctx context.Context, partitionBytes int64) (begun int, er
 		if z.slots[at] > partitionBytes && len(b.layout.Partitions) < row.PartitionsMax {
 			parts = 2
 		}
+		var cut []byte
+		if number >= 0 && parts == 2 && s.maps().Supports(topology.Level4) {
+			switch cut, err = s.middle(ctx, b.slot(number)); err {
+			case nil:
+			case errOneKey:
+				parts = 1
+			case ErrRelocated:
+				continue
+			default:
+				return begun, err
+			}
+		}
 		if number < 0 || parts == 1 && !mayMove(at) {
 			continue
 		}
-		err = s.beginRelocation(ctx, b, number, z.assign(b, b.slot(number), parts)...)
+		err = s.beginRelocation(ctx, b, number, cut, z.assign(b, b.slot(number), parts)...)
 		if _, _, changed := conditionAt(err); err != nil && !changed && !ashlar.Is(err, ashlar.Invalid) {
 			return begun, err
 		}

@@ -111,7 +111,10 @@ type Subscription struct {
 }
 
 // Splits is how often the slot's keys were divided. After a split both halves have the same State.
-func (u *Subscription) Splits() int { return int(u.Feed.b.layout.Partitions[u.Slot].Depth) }
+func (u *Subscription) Splits() int {
+	p := u.Feed.b.layout.Partitions[u.Slot]
+	return int(p.Depth + p.Cuts)
+}
 
 // Subscription reads what a reader has saved in a slot. Errors: ErrNoFeed.
 func (f *Feed) Subscription(ctx context.Context, reader string, slot int) (*Subscription, error) {

@@ -118,26 +118,21 @@ func (s *Store) dueMoves(ctx context.Context, b *bucket, key string) (moves []de
 		}
 		add(ch.cur.row, life.Transition(versionFor(key, ch.cur.row), ch.at, s.days))
 		since, newer, belowMarker := fromNS(ch.cur.row.ModifiedNs), 0, ch.cur.row.DeleteMarker
-		start := ch.sl.OldObjects(key)
-		for end := row.Successor(start); start != nil; {
-			page, err := s.scanIn(ctx, ch.sl, meta.ScanRequest{Start: start, End: end, Limit: visitRows})
+		for r, err := range s.in(ch.sl).Rows(ctx, under(ch.sl.OldObjects(key), visitRows)) {
 			if err != nil {
 				return err
 			}
-			for i := range page.Rows {
-				m, err := decodeObject(&page.Rows[i])
-				if err != nil {
-					return err
-				}
-				v := versionFor(key, m)
-				move := life.NoncurrentTransition(v, since, newer, ch.at, s.days)
-				if move.To == "" && belowMarker && life.Expiry(v, s.days).Reached(since) {
-					move = life.Transition(v, since, s.days) // on AWS, it takes precedence over the marker of an expiration
-				}
-				add(m, move)
-				since, newer, belowMarker = fromNS(m.ModifiedNs), newer+1, m.DeleteMarker
+			m, err := decodeObject(&r)
+			if err != nil {
+				return err
 			}
-			start = page.Next
+			v := versionFor(key, m)
+			move := life.NoncurrentTransition(v, since, newer, ch.at, s.days)
+			if move.To == "" && belowMarker && life.Expiry(v, s.days).Reached(since) {
+				move = life.Transition(v, since, s.days) // on AWS, it takes precedence over the marker of an expiration
+			}
+			add(m, move)
+			since, newer, belowMarker = fromNS(m.ModifiedNs), newer+1, m.DeleteMarker
 		}
 		return errIdle
 	})

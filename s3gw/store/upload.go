@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,7 +25,7 @@ func (s *Store) CreateUpload(ctx context.Context, up *Upload) (id string, err er
 	for n := range attemptsMax {
 		id, err = s.createUpload(ctx, up)
 		// The bucket was made again meanwhile; nothing was written, so start over.
-		if !errors.Is(err, ErrConflict) || !pause(ctx, n) {
+		if !errors.Is(err, ErrConflict) || backoff.Sleep(ctx, n) != nil {
 			break
 		}
 	}
@@ -109,7 +110,7 @@ func (s *Store) startUpload(ctx context.Context, b *bucket, up *Upload) (string,
 		if err != nil {
 			return "", err
 		}
-		pause(ctx, n)
+		_ = backoff.Sleep(ctx, n)
 	}
 	return "", ErrConflict
 }
@@ -307,7 +308,7 @@ func (s *Store) commitPart(ctx context.Context, b *bucket, up *openUpload, numbe
 				return err
 			}
 		}
-		if !pause(ctx, n) {
+		if backoff.Sleep(ctx, n) != nil {
 			break
 		}
 	}
@@ -370,21 +371,13 @@ func (s *Store) listParts(ctx context.Context, up *openUpload, after, limit int)
 // in order, until fn returns false. It reads pageRows at a time.
 func (s *Store) eachPart(ctx context.Context, sl slot, id row.VersionID, after, pageRows int, fn func(storedPart) bool) error {
 	start, end := sl.Part(id, uint16(max(after, 0))+1), row.Successor(sl.Parts(id))
-	for start != nil {
-		page, err := s.scanIn(ctx, sl, meta.ScanRequest{Start: start, End: end, Limit: pageRows})
+	for r, err := range s.in(sl).Rows(ctx, meta.ScanRequest{Start: start, End: end, Limit: pageRows}) {
 		if err != nil {
 			return err
 		}
-		for i := range page.Rows {
-			p, err := decodePart(&page.Rows[i])
-			if err != nil {
-				return err
-			}
-			if !fn(p) {
-				return nil
-			}
+		if p, err := decodePart(&r); err != nil || !fn(p) {
+			return err
 		}
-		start = page.Next
 	}
 	return nil
 }
@@ -400,7 +393,7 @@ func (s *Store) ListUploads(ctx context.Context, bucketName, prefix, delimiter, 
 		limit := min(max, ListMax)
 		w := newWalk(row.KindUpload, prefix, delimiter, limit)
 		if limit < 1 || w == nil {
-			return s.absent(ctx, b.slot(0), nil)
+			return s.absent(ctx, b.slotOf(prefix), nil)
 		}
 		w.startAfter(keyAfter)
 		if id, ok := row.ParseVersionID(idAfter); ok && keyAfter != "" && strings.IndexByte(keyAfter, 0) < 0 {
@@ -429,7 +422,7 @@ func (s *Store) ListUploads(ctx context.Context, bucketName, prefix, delimiter, 
 			return bad
 		}
 		if err == nil && len(ups)+len(prefixes) == 0 {
-			return s.absent(ctx, b.slot(0), nil)
+			return s.absent(ctx, b.slotOf(slices.Max([]string{prefix, keyAfter})), nil)
 		}
 		return err
 	})

@@ -3,6 +3,7 @@ package store
 import (
 	"bytes"
 	"context"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -92,7 +93,7 @@ func (s *Store) find(ctx context.Context, sl slot, key, version string) (current
 		} else if same, err := s.getIn(ctx, sl, sl.Object(key)); err != nil || same != nil && same.Version == cur.version {
 			return current{}, err // it did not move meanwhile: it is not there
 		}
-		if !pause(ctx, n) {
+		if backoff.Sleep(ctx, n) != nil {
 			return current{}, ashlar.E("store: read", key, ashlar.Unavailable, ctx.Err())
 		}
 	}
@@ -210,7 +211,7 @@ func (s *Store) changeBucketAnd(ctx context.Context, name string, fn func(b *buc
 		if _, _, changed := conditionAt(err); !changed {
 			return err
 		}
-		if !pause(ctx, n) {
+		if backoff.Sleep(ctx, n) != nil {
 			break
 		}
 	}
@@ -373,7 +374,11 @@ func (ch *change) other(ctx context.Context, at []byte) (current, error) {
 // expect makes the transaction depend on a row as it was read. If it changed,
 // the change is decided again.
 func (ch *change) expect(r *meta.Row) {
-	ch.rows, ch.expected = append(ch.rows, len(ch.Conds)), append(ch.expected, r)
+	// A row may be read twice, but the feed must get one edit of it.
+	if !slices.ContainsFunc(ch.expected, func(e *meta.Row) bool { return bytes.Equal(e.Key, r.Key) }) {
+		ch.expected = append(ch.expected, r)
+	}
+	ch.rows = append(ch.rows, len(ch.Conds))
 	ch.Conds = append(ch.Conds, meta.Cond{Key: r.Key, Kind: meta.CondVersion, Version: r.Version})
 }
 

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"maps"
 	"strings"
 
 	"ashlar/s3gw/iam"
@@ -65,21 +66,21 @@ var actions = func() map[string]*action {
 }()
 
 var userActions = []action{
-	{name: "CreateUser", params: "UserName! Path PermissionsBoundary", on: onNew(directory.User), serve: createUser},
+	{name: "CreateUser", params: "UserName! Path PermissionsBoundary", on: onNew(directory.User), serve: createPrincipal(directory.User)},
 	{name: "GetUser", params: "UserName", on: onSelf, serve: getUser},
 	{name: "ListUsers", params: "PathPrefix Marker MaxItems", on: onAll("user"), serve: listPrincipals(directory.User)},
 	{name: "UpdateUser", params: "UserName! NewUserName NewPath", on: onRenamed(directory.User), serve: rename(directory.User)},
 	{name: "DeleteUser", params: "UserName!", on: onThe(directory.User), serve: deletePrincipal(directory.User)},
-	{name: "ListGroupsForUser", params: "UserName! Marker MaxItems", on: onThe(directory.User), serve: listGroupsForUser},
-	{name: "CreateAccessKey", params: "UserName", on: onSelf, serve: createAccessKey},
-	{name: "ImportAccessKey", params: "UserName AccessKeyId! SecretAccessKey! Status PolicyDocument Expiration", on: onSelf, serve: importAccessKey},
-	{name: "ListAccessKeys", params: "UserName Marker MaxItems", on: onSelf, serve: listAccessKeys},
-	{name: "UpdateAccessKey", params: "UserName AccessKeyId! Status!", on: onSelf, serve: updateAccessKey},
-	{name: "DeleteAccessKey", params: "UserName AccessKeyId!", on: onSelf, serve: deleteAccessKey},
+	{name: "ListGroupsForUser", params: "UserName! Marker MaxItems", on: onThe(directory.User), serve: listNames(directory.User, "Groups", (*directory.Principal).GetGroups, writeGroup)},
+	{name: "CreateAccessKey", params: "UserName", on: onSelf, serve: forUser(createAccessKey)},
+	{name: "ImportAccessKey", params: "UserName AccessKeyId! SecretAccessKey! Status PolicyDocument Expiration Origin", on: onSelf, serve: forUser(importAccessKey)},
+	{name: "ListAccessKeys", params: "UserName Marker MaxItems", on: onSelf, serve: forUser(listAccessKeys)},
+	{name: "UpdateAccessKey", params: "UserName AccessKeyId! Status! Origin", on: onSelf, serve: forUser(updateAccessKey)},
+	{name: "DeleteAccessKey", params: "UserName AccessKeyId!", on: onSelf, serve: forUser(deleteAccessKey)},
 }
 
 var groupActions = []action{
-	{name: "CreateGroup", params: "GroupName! Path", on: onNew(directory.Group), serve: createGroup},
+	{name: "CreateGroup", params: "GroupName! Path", on: onNew(directory.Group), serve: createPrincipal(directory.Group)},
 	{name: "GetGroup", params: "GroupName! Marker MaxItems", on: onThe(directory.Group), serve: getGroup},
 	{name: "ListGroups", params: "PathPrefix Marker MaxItems", on: onAll("group"), serve: listPrincipals(directory.Group)},
 	{name: "UpdateGroup", params: "GroupName! NewGroupName NewPath", on: onRenamed(directory.Group), serve: rename(directory.Group)},
@@ -93,7 +94,7 @@ var groupActions = []action{
 }
 
 var roleActions = []action{
-	{name: "CreateRole", params: "RoleName! AssumeRolePolicyDocument! Path Description MaxSessionDuration PermissionsBoundary", on: onNew(directory.Role), serve: createRole},
+	{name: "CreateRole", params: "RoleName! AssumeRolePolicyDocument! Path Description MaxSessionDuration PermissionsBoundary", on: onNew(directory.Role), serve: createPrincipal(directory.Role)},
 	{name: "GetRole", params: "RoleName!", on: onThe(directory.Role), serve: getRole},
 	{name: "ListRoles", params: "PathPrefix Marker MaxItems", on: onAll("role"), serve: listPrincipals(directory.Role)},
 	{name: "UpdateRole", params: "RoleName! Description MaxSessionDuration", on: onThe(directory.Role), serve: updateRole},
@@ -111,7 +112,7 @@ var roleActions = []action{
 var policyActions = []action{
 	{name: "CreatePolicy", params: "PolicyName! PolicyDocument! Path Description", on: onNewPolicy, serve: createPolicy},
 	{name: "GetPolicy", params: "PolicyArn!", on: onPolicy, serve: getPolicy},
-	{name: "ListPolicies", params: "Scope OnlyAttached PathPrefix PolicyUsageFilter Marker MaxItems", on: onAll("policy"), serve: listPolicies},
+	{name: "ListPolicies", params: "Scope OnlyAttached PathPrefix PolicyUsageFilter Marker MaxItems RequireMinIO", on: onAll("policy"), serve: listPolicies},
 	{name: "DeletePolicy", params: "PolicyArn!", on: onPolicy, serve: func(q *query, _ *s3.Writer) error {
 		return q.directory.DeletePolicy(q.ctx, q.account, q.get("PolicyArn"))
 	}},
@@ -155,14 +156,14 @@ func principalActions(s directory.Sort) []action {
 		{name: "Delete" + word(s) + "Policy", params: name + "! PolicyName!", on: onThe(s), serve: func(q *query, _ *s3.Writer) error {
 			return q.directory.DeleteInline(q.ctx, q.account, s, of(q), q.get("PolicyName"))
 		}},
-		{name: "List" + word(s) + "Policies", params: name + "! Marker MaxItems", on: onThe(s), serve: listInline(s)},
+		{name: "List" + word(s) + "Policies", params: name + "! Marker MaxItems", on: onThe(s), serve: listNames(s, "PolicyNames", inlineNames, writeName)},
 		{name: "Attach" + word(s) + "Policy", params: name + "! PolicyArn!", on: onAttachment(s), serve: func(q *query, _ *s3.Writer) error {
 			return q.directory.Attach(q.ctx, q.account, s, of(q), q.get("PolicyArn"))
 		}},
 		{name: "Detach" + word(s) + "Policy", params: name + "! PolicyArn!", on: onAttachment(s), serve: func(q *query, _ *s3.Writer) error {
 			return q.directory.Detach(q.ctx, q.account, s, of(q), q.get("PolicyArn"))
 		}},
-		{name: "ListAttached" + word(s) + "Policies", params: name + "! PathPrefix Marker MaxItems", on: onThe(s), serve: listAttached(s)},
+		{name: "ListAttached" + word(s) + "Policies", params: name + "! PathPrefix Marker MaxItems", on: onThe(s), serve: listNames(s, "AttachedPolicies", (*directory.Principal).GetAttached, writeAttached)},
 	}
 	if s == directory.Group {
 		return list
@@ -248,9 +249,7 @@ func onAttachment(s directory.Sort) func(*query) (subject, error) {
 	return func(q *query) (subject, error) {
 		on, err := q.principalSubject(s, q.get(word(s)+"Name"))
 		values := map[string][]string{"iam:policyarn": {q.get("PolicyArn")}}
-		for k, v := range on.values {
-			values[k] = v
-		}
+		maps.Copy(values, on.values)
 		on.values = values
 		return on, err
 	}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"net/http"
 	"strconv"
 	"time"
@@ -25,9 +26,7 @@ func (q *query) writePrincipal(w *s3.Writer, s directory.Sort, element string, p
 	w.Raw("CreateDate", queryTime(p.CreatedNs))
 	if s == directory.Role {
 		w.Raw("AssumeRolePolicyDocument", escapedDocument(p.Trust))
-		if p.Description != "" {
-			w.Text("Description", p.Description)
-		}
+		w.Optional("Description", p.Description)
 		w.Int("MaxSessionDuration", int64(p.SessionSecondsMax))
 	}
 	if p.Boundary != "" {
@@ -49,6 +48,9 @@ func writeKey(w *s3.Writer, user, id string, k *directory.AccessKey) {
 	w.Text("AccessKeyId", id)
 	w.Raw("Status", map[bool]string{true: "Active", false: "Inactive"}[k.Active])
 	w.Raw("CreateDate", queryTime(k.CreatedNs))
+	if k.Imported() {
+		w.Text("Origin", cmp.Or(k.Origin, "given"))
+	}
 }
 
 func writePolicy(w *s3.Writer, element, arn string, p *directory.Policy, attachments int64) {
@@ -61,9 +63,7 @@ func writePolicy(w *s3.Writer, element, arn string, p *directory.Policy, attachm
 	w.Int("AttachmentCount", attachments)
 	w.Int("PermissionsBoundaryUsageCount", 0)
 	w.Bool("IsAttachable", true)
-	if p.Description != "" {
-		w.Text("Description", p.Description)
-	}
+	w.Optional("Description", p.Description)
 	w.Raw("CreateDate", queryTime(p.CreatedNs))
 	w.Raw("UpdateDate", queryTime(max(p.UpdatedNs, p.CreatedNs)))
 	w.Close(element)

@@ -113,19 +113,32 @@ func truncated(w *s3.Writer, next string) {
 	}
 }
 
+// writePage writes a page of a list as an element, and where the list goes on.
+func writePage[T any](w *s3.Writer, element string, list []T, next string, write func(T) error) error {
+	w.Open(element)
+	for _, member := range list {
+		if err := write(member); err != nil {
+			return err
+		}
+	}
+	w.Close(element)
+	truncated(w, next)
+	return nil
+}
+
 // slice cuts a page out of a list that was read whole.
-func slice[T any](q *query, list []T, name func(T) string) ([]T, string, error) {
+func (q *query) slice(list []string) ([]string, string, error) {
 	marker, limit, err := q.page()
 	if err != nil {
 		return nil, "", err
 	}
 	if marker != "" {
-		for len(list) > 0 && name(list[0]) <= marker {
+		for len(list) > 0 && list[0] <= marker {
 			list = list[1:]
 		}
 	}
 	if len(list) <= limit {
 		return list, "", nil
 	}
-	return list[:limit], name(list[limit-1]), nil
+	return list[:limit], list[limit-1], nil
 }

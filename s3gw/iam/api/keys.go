@@ -16,19 +16,17 @@ func (q *query) selfName() string {
 	return q.get("UserName")
 }
 
-// userName is selfName of an action that needs a user.
-func (q *query) userName() (string, error) {
-	if name := q.selfName(); name != "" {
-		return name, nil
+// forUser serves an action that needs a user, which is selfName.
+func forUser(serve func(*query, *s3.Writer, string) error) func(*query, *s3.Writer) error {
+	return func(q *query, w *s3.Writer) error {
+		if name := q.selfName(); name != "" {
+			return serve(q, w, name)
+		}
+		return s3.E(s3.ValidationError, "Must specify userName: the keys of an account's root are in gateway.toml, and a session has none.")
 	}
-	return "", s3.E(s3.ValidationError, "Must specify userName: the keys of an account's root are in gateway.toml, and a session has none.")
 }
 
-func createAccessKey(q *query, w *s3.Writer) error {
-	name, err := q.userName()
-	if err != nil {
-		return err
-	}
+func createAccessKey(q *query, w *s3.Writer, name string) error {
 	id, secret, k, err := q.directory.CreateKey(q.ctx, q.account, name)
 	if err != nil {
 		return err
@@ -41,11 +39,7 @@ func createAccessKey(q *query, w *s3.Writer) error {
 }
 
 // importAccessKey is Ashlar's own action: AWS never accepts a secret from a client.
-func importAccessKey(q *query, w *s3.Writer) error {
-	name, err := q.userName()
-	if err != nil {
-		return err
-	}
+func importAccessKey(q *query, w *s3.Writer, name string) error {
 	on, err := onSelf(q)
 	if err == nil {
 		err = q.demandOn("iam:CreateAccessKey", on)
@@ -58,6 +52,7 @@ func importAccessKey(q *query, w *s3.Writer) error {
 		return s3.E(s3.ValidationError, "Status must be Active or Inactive.")
 	}
 	given := directory.ImportedKey{ID: q.get("AccessKeyId"), Secret: q.get("SecretAccessKey"), Inactive: status == "Inactive", Scope: q.get("PolicyDocument")}
+	given.Origin = q.get("Origin")
 	// A wildcard that lets users manage their keys matches this action too, and must not lift AWS's limits.
 	given.Ordinary = q.demandOn("iam:CreateUser", on) != nil
 	if text, ok := q.values["Expiration"]; ok {
@@ -75,11 +70,7 @@ func importAccessKey(q *query, w *s3.Writer) error {
 	return nil
 }
 
-func listAccessKeys(q *query, w *s3.Writer) error {
-	name, err := q.userName()
-	if err != nil {
-		return err
-	}
+func listAccessKeys(q *query, w *s3.Writer, name string) error {
 	ids, keys, err := q.directory.Keys(q.ctx, q.account, name)
 	if err != nil {
 		return err
@@ -96,22 +87,14 @@ func listAccessKeys(q *query, w *s3.Writer) error {
 	return nil
 }
 
-func updateAccessKey(q *query, _ *s3.Writer) error {
-	name, err := q.userName()
-	if err != nil {
-		return err
-	}
+func updateAccessKey(q *query, _ *s3.Writer, name string) error {
 	status := q.get("Status")
 	if status != "Active" && status != "Inactive" {
 		return s3.E(s3.ValidationError, "Status must be Active or Inactive.")
 	}
-	return q.directory.SetKey(q.ctx, q.account, name, q.get("AccessKeyId"), status == "Active")
+	return q.directory.SetKeyWithOrigin(q.ctx, q.account, name, q.get("AccessKeyId"), status == "Active", q.get("Origin"))
 }
 
-func deleteAccessKey(q *query, _ *s3.Writer) error {
-	name, err := q.userName()
-	if err != nil {
-		return err
-	}
+func deleteAccessKey(q *query, _ *s3.Writer, name string) error {
 	return q.directory.DeleteKey(q.ctx, q.account, name, q.get("AccessKeyId"))
 }

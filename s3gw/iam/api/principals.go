@@ -8,36 +8,22 @@ import (
 	"ashlar/s3gw/s3"
 )
 
-// createUser, createGroup and createRole make a principal.
-func createUser(q *query, w *s3.Writer) error {
-	p, err := q.directory.Create(q.ctx, q.account, directory.User,
-		&directory.Principal{Name: q.get("UserName"), Path: q.or("Path", "/"), Boundary: q.get("PermissionsBoundary")})
-	if err != nil {
-		return err
+func createPrincipal(s directory.Sort) func(*query, *s3.Writer) error {
+	return func(q *query, w *s3.Writer) error {
+		p := &directory.Principal{Name: q.get(word(s) + "Name"), Path: q.or("Path", "/"), Boundary: q.get("PermissionsBoundary")}
+		if s == directory.Role {
+			seconds, err := q.number("MaxSessionDuration", directory.SessionSecondsDefault, directory.SessionSecondsDefault, directory.SessionSecondsMax)
+			if err != nil {
+				return err
+			}
+			p.Trust, p.Description, p.SessionSecondsMax = q.get("AssumeRolePolicyDocument"), q.get("Description"), uint32(seconds)
+		}
+		p, err := q.directory.Create(q.ctx, q.account, s, p)
+		if err != nil {
+			return err
+		}
+		return q.writePrincipal(w, s, word(s), p)
 	}
-	return q.writePrincipal(w, directory.User, "User", p)
-}
-
-func createGroup(q *query, w *s3.Writer) error {
-	p, err := q.directory.Create(q.ctx, q.account, directory.Group, &directory.Principal{Name: q.get("GroupName"), Path: q.or("Path", "/")})
-	if err != nil {
-		return err
-	}
-	return q.writePrincipal(w, directory.Group, "Group", p)
-}
-
-func createRole(q *query, w *s3.Writer) error {
-	seconds, err := q.number("MaxSessionDuration", directory.SessionSecondsDefault, directory.SessionSecondsDefault, directory.SessionSecondsMax)
-	if err != nil {
-		return err
-	}
-	p, err := q.directory.Create(q.ctx, q.account, directory.Role, &directory.Principal{
-		Name: q.get("RoleName"), Path: q.or("Path", "/"), Boundary: q.get("PermissionsBoundary"), Trust: q.get("AssumeRolePolicyDocument"),
-		Description: q.get("Description"), SessionSecondsMax: uint32(seconds)})
-	if err != nil {
-		return err
-	}
-	return q.writePrincipal(w, directory.Role, "Role", p)
 }
 
 func getUser(q *query, w *s3.Writer) error {
@@ -52,19 +38,19 @@ func getUser(q *query, w *s3.Writer) error {
 	case name == "":
 		return s3.E(s3.ValidationError, "Must specify userName when calling with non-User credentials")
 	}
-	p, err := q.directory.Get(q.ctx, q.account, directory.User, name)
-	if err != nil {
-		return err
-	}
-	return q.writePrincipal(w, directory.User, "User", p)
+	return q.writeNamed(w, directory.User, "User", name)
 }
 
 func getRole(q *query, w *s3.Writer) error {
-	p, err := q.directory.Get(q.ctx, q.account, directory.Role, q.get("RoleName"))
+	return q.writeNamed(w, directory.Role, "Role", q.get("RoleName"))
+}
+
+func (q *query) writeNamed(w *s3.Writer, s directory.Sort, element, name string) error {
+	p, err := q.directory.Get(q.ctx, q.account, s, name)
 	if err != nil {
 		return err
 	}
-	return q.writePrincipal(w, directory.Role, "Role", p)
+	return q.writePrincipal(w, s, element, p)
 }
 
 func getGroup(q *query, w *s3.Writer) error {
@@ -83,15 +69,9 @@ func getGroup(q *query, w *s3.Writer) error {
 	if err := q.writePrincipal(w, directory.Group, "Group", p); err != nil {
 		return err
 	}
-	w.Open("Users")
-	for _, u := range users {
-		if err := q.writePrincipal(w, directory.User, "member", u); err != nil {
-			return err
-		}
-	}
-	w.Close("Users")
-	truncated(w, next)
-	return nil
+	return writePage(w, "Users", users, next, func(u *directory.Principal) error {
+		return q.writePrincipal(w, directory.User, "member", u)
+	})
 }
 
 func listPrincipals(s directory.Sort) func(*query, *s3.Writer) error {
@@ -104,16 +84,10 @@ func listPrincipals(s directory.Sort) func(*query, *s3.Writer) error {
 		if err != nil {
 			return err
 		}
-		w.Open(word(s) + "s")
-		for _, p := range list {
+		return writePage(w, word(s)+"s", list, next, func(p *directory.Principal) error {
 			p.Boundary = "" // lists do not tell it
-			if err := q.writePrincipal(w, s, "member", p); err != nil {
-				return err
-			}
-		}
-		w.Close(word(s) + "s")
-		truncated(w, next)
-		return nil
+			return q.writePrincipal(w, s, "member", p)
+		})
 	}
 }
 
@@ -140,82 +114,51 @@ func updateRole(q *query, _ *s3.Writer) error {
 		if err != nil {
 			return err
 		}
-		v := uint32(n)
-		seconds = &v
+		seconds = new(uint32(n))
 	}
 	return q.directory.UpdateRole(q.ctx, q.account, q.get("RoleName"), description, seconds)
 }
 
-func listGroupsForUser(q *query, w *s3.Writer) error {
-	p, err := q.directory.Get(q.ctx, q.account, directory.User, q.get("UserName"))
-	if err != nil {
-		return err
-	}
-	names, next, err := slice(q, p.Groups, func(n string) string { return n })
-	if err != nil {
-		return err
-	}
-	w.Open("Groups")
-	for _, name := range names {
-		g, err := q.directory.Get(q.ctx, q.account, directory.Group, name)
+// listNames serves a page of a sorted list of names that a principal has.
+func listNames(s directory.Sort, element string, names func(*directory.Principal) []string,
+	write func(*query, *s3.Writer, string) error) func(*query, *s3.Writer) error {
+	return func(q *query, w *s3.Writer) error {
+		p, err := q.directory.Get(q.ctx, q.account, s, q.get(word(s)+"Name"))
 		if err != nil {
 			return err
 		}
-		if err := q.writePrincipal(w, directory.Group, "member", g); err != nil {
+		list, next, err := q.slice(names(p))
+		if err != nil {
 			return err
 		}
+		return writePage(w, element, list, next, func(name string) error { return write(q, w, name) })
 	}
-	w.Close("Groups")
-	truncated(w, next)
+}
+
+func writeGroup(q *query, w *s3.Writer, name string) error {
+	return q.writeNamed(w, directory.Group, "member", name)
+}
+
+func inlineNames(p *directory.Principal) (names []string) {
+	for _, doc := range p.Inline {
+		names = append(names, doc.Name)
+	}
+	return names
+}
+
+func writeName(_ *query, w *s3.Writer, name string) error {
+	w.Text("member", name)
 	return nil
 }
 
-func listInline(s directory.Sort) func(*query, *s3.Writer) error {
-	return func(q *query, w *s3.Writer) error {
-		p, err := q.directory.Get(q.ctx, q.account, s, q.get(word(s)+"Name"))
-		if err != nil {
-			return err
-		}
-		list, next, err := slice(q, p.Inline, (*directory.Document).GetName)
-		if err != nil {
-			return err
-		}
-		w.Open("PolicyNames")
-		for _, doc := range list {
-			w.Text("member", doc.Name)
-		}
-		w.Close("PolicyNames")
-		truncated(w, next)
-		return nil
+func writeAttached(q *query, w *s3.Writer, as string) error {
+	arn, err := q.directory.PolicyARN(q.ctx, q.account, as)
+	if err != nil || !strings.HasPrefix(arn[strings.Index(arn, ":policy")+len(":policy"):], q.or("PathPrefix", "/")) {
+		return err
 	}
-}
-
-func listAttached(s directory.Sort) func(*query, *s3.Writer) error {
-	return func(q *query, w *s3.Writer) error {
-		p, err := q.directory.Get(q.ctx, q.account, s, q.get(word(s)+"Name"))
-		if err != nil {
-			return err
-		}
-		list, next, err := slice(q, p.Attached, func(n string) string { return n })
-		if err != nil {
-			return err
-		}
-		w.Open("AttachedPolicies")
-		for _, as := range list {
-			arn, err := q.directory.PolicyARN(q.ctx, q.account, as)
-			if err != nil {
-				return err
-			}
-			if !strings.HasPrefix(arn[strings.Index(arn, ":policy")+len(":policy"):], q.or("PathPrefix", "/")) {
-				continue
-			}
-			w.Open("member")
-			w.Text("PolicyName", directory.AttachedName(as))
-			w.Text("PolicyArn", arn)
-			w.Close("member")
-		}
-		w.Close("AttachedPolicies")
-		truncated(w, next)
-		return nil
-	}
+	w.Open("member")
+	w.Text("PolicyName", directory.AttachedName(as))
+	w.Text("PolicyArn", arn)
+	w.Close("member")
+	return nil
 }

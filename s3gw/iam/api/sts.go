@@ -1,7 +1,7 @@
 package api
 
 import (
-	"strings"
+	"regexp"
 	"time"
 
 	"ashlar/s3gw/iam"
@@ -116,13 +116,13 @@ func assumeRole(q *query, w *s3.Writer) error {
 	if q.Sender.Kind == iam.Session {
 		longest = min(longest, chainedSessionMax)
 	}
-	return q.giveRole(w, a, longest, nil)
+	return q.giveRole(w, a, longest)
 }
 
 // assumption reads what is asked for.
 func (q *query) assumption() (*assumption, error) {
 	name := q.get("RoleSessionName")
-	if !validSessionName(name) {
+	if !sessionName.MatchString(name) {
 		return nil, s3.E(s3.ValidationError, "RoleSessionName must be 2 to 64 characters: letters, digits and +=,.@_-")
 	}
 	account, role, err := q.directory.RoleOf(q.ctx, q.get("RoleArn"))
@@ -137,17 +137,10 @@ func (q *query) assumption() (*assumption, error) {
 	return a, nil
 }
 
-func validSessionName(name string) bool {
-	for _, r := range name {
-		if (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && !strings.ContainsRune("_+=,.@-", r) {
-			return false
-		}
-	}
-	return len(name) >= 2 && len(name) <= 64
-}
+var sessionName = regexp.MustCompile(`^[\w+=,.@-]{2,64}$`)
 
 // giveRole mints the session of a role that was judged.
-func (q *query) giveRole(w *s3.Writer, a *assumption, longest int, further func()) error {
+func (q *query) giveRole(w *s3.Writer, a *assumption, longest int) error {
 	seconds, err := q.number("DurationSeconds", min(directory.SessionSecondsDefault, longest), directory.SessionSecondsMin, directory.SessionSecondsMax)
 	if err != nil {
 		return err
@@ -167,8 +160,5 @@ func (q *query) giveRole(w *s3.Writer, a *assumption, longest int, further func(
 	w.Text("Arn", directory.SessionARN(a.account, a.role.Name, a.session))
 	w.Text("AssumedRoleId", a.role.Id+":"+a.session)
 	w.Close("AssumedRoleUser")
-	if further != nil {
-		further()
-	}
 	return nil
 }

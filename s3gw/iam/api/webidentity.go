@@ -63,11 +63,13 @@ func (q *query) believe(w *s3.Writer) error {
 		return s3.E(s3.AccessDenied, "Not authorized to perform sts:AssumeRoleWithWebIdentity")
 	}
 	a.provider, a.tokenClaims = providerARN(a.account, accepted), sessionClaims(token)
-	return q.giveRole(w, a, int(a.role.SessionSecondsMax), func() {
-		w.Text("SubjectFromWebIdentityToken", token.Subject)
-		w.Text("Audience", token.Audience)
-		w.Text("Provider", issuer)
-	})
+	if err := q.giveRole(w, a, int(a.role.SessionSecondsMax)); err != nil {
+		return err
+	}
+	w.Text("SubjectFromWebIdentityToken", token.Subject)
+	w.Text("Audience", token.Audience)
+	w.Text("Provider", issuer)
+	return nil
 }
 
 // keptBytesMax bounds a claim that a session keeps: its token goes with every request.

@@ -64,6 +64,7 @@ import (
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
+	"ashlar/s3gw/store/row"
 )
 
 //go:generate sh -c "cd ../../.. && protoc --plugin=protoc-gen-go=$(go tool -n protoc-gen-go) --go_out=. --go_opt=paths=source_relative s3gw/iam/directory/record.proto"
@@ -249,14 +250,7 @@ func (d *Directory) tryCommit(ctx context.Context, txn *meta.Txn) error {
 
 // pause sleeps before attempt n+1; it reports false when ctx ended.
 func pause(ctx context.Context, n int) bool {
-	timer := time.NewTimer(min(pauseMin<<min(n, 16), pauseMax))
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-timer.C:
-		return true
-	}
+	return ashlar.Backoff{Min: pauseMin, Max: pauseMax}.Sleep(ctx, n) == nil
 }
 
 // ListMax is the longest page of a list.
@@ -269,23 +263,19 @@ func (d *Directory) pages(ctx context.Context, prefix, after []byte, fn func(*me
 	if after != nil {
 		start = append(after[:len(after):len(after)], 0)
 	}
-	for start != nil {
-		page, err := d.scan(ctx, start, prefix)
+	for r, err := range meta.Scanner(d.scan).Rows(ctx, meta.ScanRequest{Start: start, End: row.Successor(prefix), Limit: ListMax}) {
 		if err != nil {
 			return err
 		}
-		for i := range page.Rows {
-			if more, err := fn(&page.Rows[i]); err != nil || !more {
-				return err
-			}
+		if more, err := fn(&r); err != nil || !more {
+			return err
 		}
-		start = page.Next
 	}
 	return nil
 }
 
-func (d *Directory) scan(ctx context.Context, start, prefix []byte) (meta.ScanPage, error) {
+func (d *Directory) scan(ctx context.Context, req meta.ScanRequest) (meta.ScanPage, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	return d.meta.Scan(ctx, shard, meta.ScanRequest{Start: start, End: successor(prefix), Limit: ListMax})
+	return d.meta.Scan(ctx, shard, req)
 }

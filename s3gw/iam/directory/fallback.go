@@ -6,6 +6,7 @@ package directory
 // first back after a recovery from the data disks.
 
 import (
+	"cmp"
 	"context"
 	"crypto/pbkdf2"
 	"crypto/rand"
@@ -88,7 +89,7 @@ func (d *Directory) openFallback(ctx context.Context, id string, sealed []byte, 
 	if !known {
 		_, err := d.loadFallback(ctx)
 		if key, known = d.fallback.keys.Load(id); !known {
-			return sse.Key{}, cmpErr(err, errors.New("after a recovery without a keyring, it needs the previous root secret once: "+
+			return sse.Key{}, cmp.Or(err, errors.New("after a recovery without a keyring, it needs the previous root secret once: "+
 				"put that into root-secret-file, or replace the access key"))
 		}
 	}

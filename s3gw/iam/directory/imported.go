@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/subtle"
 	"encoding/hex"
+	"fmt"
 	"io"
 	"strings"
 	"time"
@@ -15,7 +16,6 @@ import (
 	"ashlar/placement/topology"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/session"
-	"ashlar/s3gw/policy"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/sigv4"
 	"ashlar/s3gw/sse"
@@ -40,6 +40,8 @@ type ImportedKey struct {
 	Expires time.Time
 	// Ordinary applies the limits of CreateKey: KeysMax, and a secret of at least that length.
 	Ordinary bool
+	// Origin is a note of the program that manages the key. It has no effect.
+	Origin string
 }
 
 // ImportKey gives a user an access key with a given id and secret. If the user has exactly
@@ -62,9 +64,9 @@ func (d *Directory) ImportKey(ctx context.Context, a *iam.Account, user string, 
 		case there:
 			return d.sameKey(ctx, stored, k, given)
 		case given.Ordinary && len(p.Keys) >= KeysMax:
-			return s3.E(s3.LimitExceeded, limitText("Cannot exceed quota for AccessKeysPerUser: %d. Importing more needs the permission iam:CreateUser on the user.", KeysMax))
+			return s3.E(s3.LimitExceeded, fmt.Sprintf("Cannot exceed quota for AccessKeysPerUser: %d. Importing more needs the permission iam:CreateUser on the user.", KeysMax))
 		case len(p.Keys) >= importedKeysMax:
-			return s3.E(s3.LimitExceeded, limitText("Cannot exceed quota for AccessKeysPerUser: %d", importedKeysMax))
+			return s3.E(s3.LimitExceeded, fmt.Sprintf("Cannot exceed quota for AccessKeysPerUser: %d", importedKeysMax))
 		}
 		p.Keys, stored = append(p.Keys, given.ID), k
 		return ch.put(accessKeyRow(given.ID), k)
@@ -77,18 +79,12 @@ func (d *Directory) ImportKey(ctx context.Context, a *iam.Account, user string, 
 }
 
 func (d *Directory) checkImported(ctx context.Context, given ImportedKey) error {
-	switch n := len(given.Secret); {
-	case d.maps != nil && !d.maps().Supports(topology.Level3):
+	if d.maps != nil && !d.maps().Supports(topology.Level3) {
 		return s3.E(s3.InvalidRequest, "An access key with a given id needs version 3 or later on all services, because older gateways reject it. "+
 			"Complete the upgrade, and start what is offline: `ashlar status` names those services.")
-	case !isAccessKey(given.ID):
-		return invalid("AccessKeyId must have %d to %d printable ASCII characters, without spaces, commas and equals signs.", idLengthMin, idLengthMax)
-	case strings.HasPrefix(given.ID, session.Prefix):
-		return invalid("AccessKeyId must not begin with %s, which marks temporary credentials.", session.Prefix)
-	case n < secretLengthMin || n > secretLengthMax || !utf8.ValidString(given.Secret) || strings.ContainsFunc(given.Secret, unicode.IsControl):
-		return invalid("SecretAccessKey must have %d to %d bytes of UTF-8, without control characters.", secretLengthMin, secretLengthMax)
-	case given.Ordinary && n < ordinarySecretLengthMin:
-		return s3.E(s3.AccessDenied, limitText("Importing a secret of fewer than %d bytes needs the permission iam:CreateUser on the user.", ordinarySecretLengthMin))
+	}
+	if err := given.Check(); err != nil {
+		return err
 	}
 	if _, err := d.Static.Lookup(ctx, given.ID, ""); err != sigv4.ErrUnknownKey {
 		return errKeyTaken(given.ID)
@@ -96,15 +92,40 @@ func (d *Directory) checkImported(ctx context.Context, given ImportedKey) error 
 	if given.Scope == "" {
 		return nil
 	}
-	return checkDocument(given.Scope, policy.Identity, d.minio, managedMax)
+	return d.checkIdentityDocument(given.Scope, managedMax)
 }
+
+// Check returns an error if the id, the secret or the origin cannot be stored.
+func (given ImportedKey) Check() error {
+	switch n := len(given.Secret); {
+	case !isAccessKey(given.ID):
+		return invalid("AccessKeyId must have %d to %d printable ASCII characters, without spaces, commas and equals signs.", idLengthMin, idLengthMax)
+	case strings.HasPrefix(given.ID, session.Prefix):
+		return invalid("AccessKeyId must not begin with %s, which marks temporary credentials.", session.Prefix)
+	case n < secretLengthMin || n > secretLengthMax || !utf8.ValidString(given.Secret) || strings.ContainsFunc(given.Secret, unicode.IsControl):
+		return invalid("SecretAccessKey must have %d to %d bytes of UTF-8, without control characters.", secretLengthMin, secretLengthMax)
+	case given.Ordinary && n < ordinarySecretLengthMin:
+		return s3.E(s3.AccessDenied, fmt.Sprintf("Importing a secret of fewer than %d bytes needs the permission iam:CreateUser on the user.", ordinarySecretLengthMin))
+	}
+	return checkOrigin(given.Origin)
+}
+
+func checkOrigin(origin string) error {
+	if origin == "" {
+		return nil
+	}
+	return checkName("Origin", origin, userNameMax)
+}
+
+// Imported reports whether the key's id and secret were given, not generated.
+func (k *AccessKey) Imported() bool { return k.Format == importedFormat }
 
 func errKeyTaken(id string) error {
 	return s3.E(s3.EntityAlreadyExists, "The access key "+id+" belongs to another user or is a root key. Choose another id.")
 }
 
 func (d *Directory) sealImported(ctx context.Context, a *iam.Account, user string, given ImportedKey) (k *AccessKey, err error) {
-	k = &AccessKey{Format: importedFormat, User: user, Active: !given.Inactive, CreatedNs: d.clock().UnixNano(), Scope: given.Scope}
+	k = &AccessKey{Format: importedFormat, User: user, Active: !given.Inactive, CreatedNs: d.clock().UnixNano(), Scope: given.Scope, Origin: given.Origin}
 	if !given.Expires.IsZero() {
 		k.ExpiresS = given.Expires.Unix()
 	}

@@ -1,11 +1,13 @@
 package directory
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -86,10 +88,10 @@ func (d *Directory) CreateKey(ctx context.Context, a *iam.Account, user string) 
 	}
 	err = d.alter(ctx, a, User, user, func(ch *change, p *Principal) error {
 		if len(p.Keys) >= KeysMax {
-			return s3.E(s3.LimitExceeded, limitText("Cannot exceed quota for AccessKeysPerUser: %d", KeysMax))
+			return s3.E(s3.LimitExceeded, fmt.Sprintf("Cannot exceed quota for AccessKeysPerUser: %d", KeysMax))
 		}
 		if there, err := ch.read(accessKeyRow(id), &AccessKey{}); err != nil || there {
-			return cmpErr(err, ashlar.E("directory: create key", "", ashlar.Internal, errors.New("an access key came twice")))
+			return cmp.Or[error](err, ashlar.E("directory: create key", "", ashlar.Internal, errors.New("an access key came twice")))
 		}
 		k.UserId = p.Id
 		p.Keys = append(p.Keys, id)
@@ -121,11 +123,19 @@ func (d *Directory) Keys(ctx context.Context, a *iam.Account, user string) (ids 
 
 // SetKey switches an access key of a user on or off.
 func (d *Directory) SetKey(ctx context.Context, a *iam.Account, user, id string, active bool) error {
+	return d.SetKeyWithOrigin(ctx, a, user, id, active, "")
+}
+
+// SetKeyWithOrigin also replaces the key's ImportedKey.Origin, unless origin is empty.
+func (d *Directory) SetKeyWithOrigin(ctx context.Context, a *iam.Account, user, id string, active bool, origin string) error {
+	if err := checkOrigin(origin); err != nil {
+		return err
+	}
 	return d.alterKey(ctx, a, user, id, func(ch *change, _ *Principal, k *AccessKey) error {
 		if k.Active && !active {
 			k.Deactivations++
 		}
-		k.Active = active
+		k.Active, k.Origin = active, cmp.Or(origin, k.Origin)
 		return ch.put(accessKeyRow(id), k)
 	})
 }
@@ -146,7 +156,7 @@ func (d *Directory) alterKey(ctx context.Context, a *iam.Account, user, id strin
 		}
 		k := &AccessKey{}
 		if there, err := ch.read(accessKeyRow(id), k); err != nil || !there {
-			return cmpErr(err, s3.E(s3.NoSuchEntity, "The Access Key with id "+id+" cannot be found."))
+			return cmp.Or[error](err, s3.E(s3.NoSuchEntity, "The Access Key with id "+id+" cannot be found."))
 		}
 		return fn(ch, p, k)
 	})

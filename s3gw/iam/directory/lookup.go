@@ -59,7 +59,6 @@ type cache struct {
 	mu    struct {
 		sync.Mutex
 		entries map[string]*entry
-		cleared uint64
 	}
 }
 
@@ -77,7 +76,6 @@ func (c *cache) clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	clear(c.mu.entries)
-	c.mu.cleared++
 }
 
 // get returns what is remembered under name, or loads it, once for all who ask at the
@@ -189,6 +187,9 @@ func (d *Directory) loadKey(ctx context.Context, accessKey string) (cred sigv4.C
 	who := &iam.Identity{Kind: iam.User, Account: a, ARN: iam.ARN(a, "user", u.Path, u.Name), Name: u.Name, ID: u.Id, KeyDeactivations: k.Deactivations}
 	if err := d.empower(ctx, a, u, who); err != nil {
 		return cred, err
+	}
+	if who.MinIOName = MinIOName(u.Path, u.Name); who.MinIOName != "" {
+		who.ServiceAccount = accessKey != who.MinIOName
 	}
 	if k.Format == importedFormat {
 		who.KeyImported = k.CreatedNs

@@ -74,8 +74,6 @@ func accessKeyRow(id string) []byte { return append([]byte{row.KindIdentity, sor
 
 func sessionRow() []byte { return []byte{row.KindIdentity, sortSession, 0} }
 
-func successor(prefix []byte) []byte { return row.Successor(prefix) }
-
 // newID returns an id that was never given: a prefix that says of what, and 85 random bits.
 func newID(prefix string) string {
 	var raw [11]byte

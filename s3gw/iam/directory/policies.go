@@ -1,6 +1,7 @@
 package directory
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -96,37 +97,32 @@ func (ch *change) managed(a *iam.Account, arn string) (*Policy, []byte, error) {
 	return p, key, err
 }
 
-// attachedAs returns how the policy of an ARN stands in Attached and Boundary, and its
-// counter, nil for one that every account has.
-func (ch *change) attachedAs(a *iam.Account, arn string) (string, []byte, error) {
+// attachedAs returns how the policy of an ARN stands in Attached and Boundary.
+func (ch *change) attachedAs(a *iam.Account, arn string) (string, error) {
 	p, key, err := ch.managed(a, arn)
 	switch {
 	case err != nil:
-		return "", nil, err
+		return "", err
 	case key == nil:
-		return builtinMark + p.Name, nil, nil
+		return builtinMark + p.Name, nil
 	}
-	return p.Name, counterOf(a, sortPolicy, p.Name), nil
+	return p.Name, nil
 }
 
-// released counts one attachment less.
-func (ch *change) released(a *iam.Account, attached string) {
-	if !strings.HasPrefix(attached, builtinMark) {
-		ch.count(counterOf(a, sortPolicy, attached), -1)
+// countAttached changes the counter of a policy, if there is one and it is the account's own.
+func (ch *change) countAttached(a *iam.Account, attached string, delta int64) {
+	if attached != "" && !strings.HasPrefix(attached, builtinMark) {
+		ch.count(counterOf(a, sortPolicy, attached), delta)
 	}
 }
 
 func (ch *change) setBoundary(a *iam.Account, p *Principal, arn string) error {
-	as, counter, err := ch.attachedAs(a, arn)
+	as, err := ch.attachedAs(a, arn)
 	if err != nil {
 		return err
 	}
-	if p.Boundary != "" {
-		ch.released(a, p.Boundary)
-	}
-	if counter != nil {
-		ch.count(counter, 1)
-	}
+	ch.countAttached(a, p.Boundary, -1)
+	ch.countAttached(a, as, 1)
 	p.Boundary = as
 	return nil
 }
@@ -140,7 +136,7 @@ func (d *Directory) SetBoundary(ctx context.Context, a *iam.Account, sort Sort, 
 		case p.Boundary == "":
 			return noSuch("permissions boundary of "+sort.String(), name)
 		}
-		ch.released(a, p.Boundary)
+		ch.countAttached(a, p.Boundary, -1)
 		p.Boundary = ""
 		return nil
 	})
@@ -149,7 +145,7 @@ func (d *Directory) SetBoundary(ctx context.Context, a *iam.Account, sort Sort, 
 // Attach gives a principal a managed policy; one that it has stays.
 func (d *Directory) Attach(ctx context.Context, a *iam.Account, sort Sort, name, arn string) error {
 	return d.alter(ctx, a, sort, name, func(ch *change, p *Principal) error {
-		as, counter, err := ch.attachedAs(a, arn)
+		as, err := ch.attachedAs(a, arn)
 		if err != nil {
 			return err
 		}
@@ -157,13 +153,11 @@ func (d *Directory) Attach(ctx context.Context, a *iam.Account, sort Sort, name,
 		switch {
 		case found:
 			return nil
-		case len(p.Attached) >= AttachedMax:
-			return s3.E(s3.LimitExceeded, limitText("Cannot exceed quota for PoliciesPer%s: %d", strings.ToUpper(sort.String()[:1])+sort.String()[1:], AttachedMax))
+		case len(p.Attached) >= listMax(p, AttachedMax):
+			return s3.E(s3.LimitExceeded, fmt.Sprintf("Cannot exceed quota for PoliciesPer%s: %d", strings.ToUpper(sort.String()[:1])+sort.String()[1:], listMax(p, AttachedMax)))
 		}
 		p.Attached = slices.Insert(p.Attached, at, as)
-		if counter != nil {
-			ch.count(counter, 1)
-		}
+		ch.countAttached(a, as, 1)
 		return nil
 	})
 }
@@ -183,14 +177,14 @@ func (d *Directory) Detach(ctx context.Context, a *iam.Account, sort Sort, name,
 			return s3.E(s3.NoSuchEntity, "Policy "+arn+" was not found.")
 		}
 		p.Attached = slices.Delete(p.Attached, at, at+1)
-		ch.released(a, policyName)
+		ch.countAttached(a, policyName, -1)
 		return nil
 	})
 }
 
 // CreatePolicy makes a managed policy.
 func (d *Directory) CreatePolicy(ctx context.Context, a *iam.Account, name, path, description, text string) (*Policy, error) {
-	if err := cmpErr(checkName("PolicyName", name, otherNameMax), checkPath(path), checkDocument(text, policy.Identity, d.minio, managedMax)); err != nil {
+	if err := cmp.Or(checkName("PolicyName", name, otherNameMax), checkPath(path), d.checkIdentityDocument(text, managedMax)); err != nil {
 		return nil, err
 	}
 	if len(description) > descriptionMax {
@@ -202,7 +196,7 @@ func (d *Directory) CreatePolicy(ctx context.Context, a *iam.Account, name, path
 	return p, d.change(ctx, func(ch *change) error {
 		key := keyOf(a, sortPolicy, name)
 		if there, err := ch.read(key, &Policy{}); err != nil || there {
-			return cmpErr(err, s3.E(s3.EntityAlreadyExists, "A policy called "+name+" already exists. Duplicate names are not allowed."))
+			return cmp.Or[error](err, s3.E(s3.EntityAlreadyExists, "A policy called "+name+" already exists. Duplicate names are not allowed."))
 		}
 		return ch.put(key, p)
 	})
@@ -270,7 +264,7 @@ func (d *Directory) alterPolicy(ctx context.Context, a *iam.Account, arn string,
 // AddVersion gives a policy another version and returns it; current makes it the one
 // that holds.
 func (d *Directory) AddVersion(ctx context.Context, a *iam.Account, arn, text string, current bool) (made *PolicyVersion, err error) {
-	if err := checkDocument(text, policy.Identity, d.minio, managedMax); err != nil {
+	if err := d.checkIdentityDocument(text, managedMax); err != nil {
 		return nil, err
 	}
 	err = d.alterPolicy(ctx, a, arn, func(p *Policy) error {
@@ -328,12 +322,10 @@ func (p *Policy) Version(number uint32) *PolicyVersion {
 	return nil
 }
 
-func limitText(format string, args ...any) string { return fmt.Sprintf(format, args...) }
-
 // checkDocument judges a policy before it is kept.
 func checkDocument(text string, kind policy.Kind, minio bool, bytesMax int) error {
 	if policy.Solid([]byte(text)) > bytesMax {
-		return s3.E(s3.LimitExceeded, limitText("Cannot exceed quota for PolicySize: %d", bytesMax))
+		return s3.E(s3.LimitExceeded, fmt.Sprintf("Cannot exceed quota for PolicySize: %d", bytesMax))
 	}
 	parse := policy.Parse
 	if minio {
@@ -391,7 +383,7 @@ func (d *Directory) PutProvider(ctx context.Context, a *iam.Account, url string,
 			return err
 		}
 		if len(p.Audiences) > AudiencesMax {
-			return s3.E(s3.LimitExceeded, limitText("Cannot exceed quota for ClientIdsPerOpenIdConnectProvider: %d", AudiencesMax))
+			return s3.E(s3.LimitExceeded, fmt.Sprintf("Cannot exceed quota for ClientIdsPerOpenIdConnectProvider: %d", AudiencesMax))
 		}
 		return ch.put(key, p)
 	})
@@ -403,7 +395,7 @@ func (d *Directory) DeleteProvider(ctx context.Context, a *iam.Account, url stri
 		key := providerKey(a, url)
 		there, err := ch.read(key, &Provider{})
 		if err != nil || !there {
-			return cmpErr(err, noSuch("OpenIDConnect provider", url))
+			return cmp.Or(err, noSuch("OpenIDConnect provider", url))
 		}
 		ch.drop(key)
 		return nil

@@ -1,7 +1,9 @@
 package directory
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -14,10 +16,7 @@ import (
 // Create makes a user, group or role of p's name, path, boundary (an ARN), and, of a
 // role, trust, description and session length. It returns what was made.
 func (d *Directory) Create(ctx context.Context, a *iam.Account, sort Sort, p *Principal) (*Principal, error) {
-	if err := checkName(sort.String()+"Name", p.Name, nameMax(sort)); err != nil {
-		return nil, err
-	}
-	if err := checkPath(p.Path); err != nil {
+	if err := cmp.Or(checkName(sort.String()+"Name", p.Name, nameMax(sort)), checkPath(p.Path)); err != nil {
 		return nil, err
 	}
 	if sort == Role {
@@ -30,7 +29,7 @@ func (d *Directory) Create(ctx context.Context, a *iam.Account, sort Sort, p *Pr
 	return p, d.change(ctx, func(ch *change) error {
 		key := keyOf(a, byte(sort), p.Name)
 		if there, err := ch.read(key, &Principal{}); err != nil || there {
-			return cmpErr(err, exists(sort.String(), p.Name))
+			return cmp.Or(err, exists(sort.String(), p.Name))
 		}
 		p.Boundary = ""
 		if boundary != "" {
@@ -40,16 +39,6 @@ func (d *Directory) Create(ctx context.Context, a *iam.Account, sort Sort, p *Pr
 		}
 		return ch.put(key, p)
 	})
-}
-
-// cmpErr returns the first that is not nil.
-func cmpErr(errs ...error) error {
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // Bounds of the sessions of a role, in seconds.
@@ -74,11 +63,8 @@ func checkRole(p *Principal) error {
 
 // Get returns a user, group or role.
 func (d *Directory) Get(ctx context.Context, a *iam.Account, sort Sort, name string) (*Principal, error) {
-	p := &Principal{}
-	version, err := d.get(ctx, keyOf(a, byte(sort), name), p)
-	if err == nil && (version == 0 || p.Name != name) {
-		err = noSuch(sort.String(), name)
-	}
+	ch := &change{d: d, ctx: ctx} // only reads
+	p, _, err := ch.principal(a, sort, name)
 	return p, err
 }
 
@@ -178,14 +164,14 @@ func (d *Directory) Rename(ctx context.Context, a *iam.Account, sort Sort, name,
 		target := keyOf(a, byte(sort), newName)
 		if string(target) != string(key) {
 			if there, err := ch.read(target, &Principal{}); err != nil || there {
-				return cmpErr(err, exists(sort.String(), newName))
+				return cmp.Or(err, exists(sort.String(), newName))
 			}
 		}
 		p.Name = newName
 		for _, id := range p.Keys {
 			k := &AccessKey{}
 			if there, err := ch.read(accessKeyRow(id), k); err != nil || !there {
-				return cmpErr(err, noSuch("access key", id))
+				return cmp.Or(err, noSuch("access key", id))
 			}
 			k.User = newName
 			if err := ch.put(accessKeyRow(id), k); err != nil {
@@ -213,9 +199,7 @@ func (d *Directory) Delete(ctx context.Context, a *iam.Account, sort Sort, name 
 		case len(p.Groups) > 0:
 			return s3.E(s3.DeleteConflict, "Cannot delete entity, must remove users from group first.")
 		}
-		if p.Boundary != "" {
-			ch.released(a, p.Boundary)
-		}
+		ch.countAttached(a, p.Boundary, -1)
 		if sort == Group {
 			ch.retire(key, counterOf(a, byte(Group), name))
 		} else {
@@ -251,7 +235,7 @@ func (d *Directory) PutInline(ctx context.Context, a *iam.Account, sort Sort, na
 	if err := checkName("PolicyName", policyName, otherNameMax); err != nil {
 		return err
 	}
-	if err := checkDocument(text, policy.Identity, d.minio, inlineMax[sort]); err != nil {
+	if err := d.checkIdentityDocument(text, inlineMax[sort]); err != nil {
 		return err
 	}
 	return d.alter(ctx, a, sort, name, func(_ *change, p *Principal) error {
@@ -266,7 +250,7 @@ func (d *Directory) PutInline(ctx context.Context, a *iam.Account, sort Sort, na
 			sum += policy.Solid([]byte(doc.Text))
 		}
 		if sum > inlineMax[sort] {
-			return s3.E(s3.LimitExceeded, limitText("Maximum policy size of %d bytes exceeded for %s %s", inlineMax[sort], sort.String(), name))
+			return s3.E(s3.LimitExceeded, fmt.Sprintf("Maximum policy size of %d bytes exceeded for %s %s", inlineMax[sort], sort.String(), name))
 		}
 		return nil
 	})
@@ -311,8 +295,8 @@ func (d *Directory) Join(ctx context.Context, a *iam.Account, user, group string
 		switch {
 		case found:
 			return nil
-		case len(p.Groups) >= GroupsMax:
-			return s3.E(s3.LimitExceeded, limitText("Cannot exceed quota for GroupsPerUser: %d", GroupsMax))
+		case len(p.Groups) >= listMax(p, GroupsMax):
+			return s3.E(s3.LimitExceeded, fmt.Sprintf("Cannot exceed quota for GroupsPerUser: %d", listMax(p, GroupsMax)))
 		}
 		p.Groups = slices.Insert(p.Groups, at, group)
 		ch.count(counterOf(a, byte(Group), group), 1)

@@ -414,6 +414,7 @@ type AccessKey struct {
 	GivenSecret   []byte `protobuf:"bytes,8,opt,name=given_secret,json=givenSecret,proto3" json:"given_secret,omitempty"` // the secret as a stream of package sse, under `secret` and without a salt
 	Scope         string `protobuf:"bytes,9,opt,name=scope,proto3" json:"scope,omitempty"`                                // a policy that limits the user's permissions for this key; empty: none
 	ExpiresS      int64  `protobuf:"varint,10,opt,name=expires_s,json=expiresS,proto3" json:"expires_s,omitempty"`        // since 1970, UTC; 0: never
+	Origin        string `protobuf:"bytes,12,opt,name=origin,proto3" json:"origin,omitempty"`                             // a note of the program that manages the key; older releases keep it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -523,6 +524,13 @@ func (x *AccessKey) GetExpiresS() int64 {
 		return x.ExpiresS
 	}
 	return 0
+}
+
+func (x *AccessKey) GetOrigin() string {
+	if x != nil {
+		return x.Origin
+	}
+	return ""
 }
 
 // Sealed is 32 secret bytes.
@@ -819,7 +827,7 @@ const file_s3gw_iam_directory_record_proto_rawDesc = "" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x1d\n" +
 	"\n" +
-	"created_ns\x18\x03 \x01(\x03R\tcreatedNs\"\xcf\x02\n" +
+	"created_ns\x18\x03 \x01(\x03R\tcreatedNs\"\xe7\x02\n" +
 	"\tAccessKey\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x18\n" +
 	"\aaccount\x18\x02 \x01(\fR\aaccount\x12\x12\n" +
@@ -833,7 +841,8 @@ const file_s3gw_iam_directory_record_proto_rawDesc = "" +
 	"\fgiven_secret\x18\b \x01(\fR\vgivenSecret\x12\x14\n" +
 	"\x05scope\x18\t \x01(\tR\x05scope\x12\x1b\n" +
 	"\texpires_s\x18\n" +
-	" \x01(\x03R\bexpiresS\".\n" +
+	" \x01(\x03R\bexpiresS\x12\x16\n" +
+	"\x06origin\x18\f \x01(\tR\x06origin\".\n" +
 	"\x06Sealed\x12\x14\n" +
 	"\x05value\x18\x01 \x01(\fR\x05value\x12\x0e\n" +
 	"\x02by\x18\x02 \x01(\tR\x02by\"\x93\x01\n" +

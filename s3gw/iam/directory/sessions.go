@@ -45,7 +45,7 @@ func (d *Directory) Scope(ctx context.Context, a *iam.Account, c *session.Claims
 	}
 	ch := &change{d: d, ctx: ctx} // only reads
 	for _, arn := range arns {
-		as, _, err := ch.attachedAs(a, arn)
+		as, err := ch.attachedAs(a, arn)
 		if err != nil {
 			return err
 		}

@@ -70,13 +70,11 @@ func digest(root iam.KeyConfig) string {
 
 // Run follows the files until ctx ends. A value on reload has them read at once.
 func (w *Watcher) Run(ctx context.Context, reload <-chan os.Signal) {
-	tick := time.NewTicker(readEvery)
-	defer tick.Stop()
-	for {
+	for tick := time.Tick(readEvery); ; {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-tick:
 			w.readRoot(false)
 		case <-reload:
 			w.readRoot(true)

@@ -233,6 +233,9 @@ func serving(t *testing.T, o *server.Options) *server.Server {
 
 // TestNATS: an event is taken when a stream has it, once, also after the server was away.
 func TestNATS(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	dir := t.TempDir()
 	s := streaming(t, 0, dir)
 	ctx := bounded(t)

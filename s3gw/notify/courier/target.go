@@ -120,12 +120,10 @@ func (t *target) sendBy(ctx context.Context, s *session, e *notify.Event, record
 		return err
 	case <-ctx.Done():
 	}
-	late := time.NewTimer(lateMax)
-	defer late.Stop()
 	select {
 	case err := <-sent:
 		return err
-	case <-late.C:
+	case <-time.After(lateMax):
 		s.end()
 		return ctx.Err()
 	}
@@ -239,8 +237,7 @@ func (s *session) send(ctx context.Context, e *notify.Event, record []byte) erro
 	if err == nil {
 		s.stuck.Store(nil)
 	} else {
-		now := time.Now()
-		s.stuck.CompareAndSwap(nil, &now)
+		s.stuck.CompareAndSwap(nil, new(time.Now()))
 	}
 	return err
 }

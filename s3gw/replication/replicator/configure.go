@@ -1,6 +1,7 @@
 package replicator
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,6 +12,7 @@ import (
 
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/s3"
+	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/store"
 )
 
@@ -44,9 +46,7 @@ func (r *Replicator) Configure(ctx context.Context, b *store.Access, c *replicat
 	if err != nil {
 		return nil, err
 	}
-	if old == nil {
-		old = &replication.Config{}
-	}
+	old = cmp.Or(old, &replication.Config{})
 	if err := r.checkReads(b.Name, c, old, by); err != nil {
 		return nil, err
 	}
@@ -139,7 +139,7 @@ func (r *Replicator) admit(ctx context.Context, b *store.Access, to *replication
 		case rival != "":
 			why = fmt.Errorf("it is bound to the bucket %s; %s", rival, remedy)
 		case !bound && !operator:
-			if why = r.checkEmpty(ctx, to); by.Root && codeOf(why) == "AccessDenied" {
+			if why = r.checkEmpty(ctx, to); by.Root && s3client.CodeOf(why) == "AccessDenied" {
 				to.Unlisted, why = true, nil // the operator has named this account, and can still allow the pair
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ashlar/s3gw/replication"
+	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/store"
 )
 
@@ -96,7 +97,7 @@ func (t *Target) identify(ctx context.Context, known replication.Remote, s sight
 	if id == s.own {
 		err = errSelf
 	}
-	if (err == errSelf || codeOf(err) == "NoSuchBucket") && known.Identity != noBucket {
+	if (err == errSelf || s3client.CodeOf(err) == "NoSuchBucket") && known.Identity != noBucket {
 		return renewed(known, known.Native, noBucket), err
 	} else if err != nil {
 		return known, err

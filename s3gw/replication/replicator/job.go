@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ashlar/s3gw/replication"
+	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/store"
 )
 
@@ -131,7 +132,7 @@ func (s *sender) deliver(ctx context.Context, o *store.Object, d store.Delivery,
 		next.Sent = time.Now()
 	}
 	if err != nil {
-		if (refused(err) || again && statusOf(err) == http.StatusInternalServerError) && !d.Failed {
+		if (refused(err) || again && s3client.StatusOf(err) == http.StatusInternalServerError) && !d.Failed {
 			d.Failed, d.Digest = true, 0
 			err = errors.Join(err, s.feed.SetDelivery(ctx, o.Key, o.Replication.ID, d))
 		}

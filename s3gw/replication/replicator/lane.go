@@ -11,6 +11,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ashlar"
+	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/store"
 )
 
@@ -48,13 +50,13 @@ func (l *lane) work(ctx context.Context) error {
 		if err := l.send(ctx); err != errAway {
 			return err
 		}
-		sleep(ctx, time.Second)
+		_ = ashlar.Sleep(ctx, time.Second)
 	}
 }
 
 // await returns when the remote takes replicas.
 func (l *lane) await(ctx context.Context) error {
-	for pause := time.Second; ; pause = min(2*pause, awayMax) {
+	for n := 0; ; n++ {
 		why, was := "", l.progress().Endpoint
 		if away, err := l.check(ctx, was != "" && was != l.target.base.String(), awayMax); err != nil {
 			return err
@@ -62,7 +64,7 @@ func (l *lane) await(ctx context.Context) error {
 			why = away.Error()
 		}
 		if why != "" && l.progress().Error == "" {
-			l.slot.log.Warn("replication waits for its destination", "destination", l.String(), "err", why)
+			l.slot.log.Warn("replication waits for its destination", "destination", l.String(), "error", why)
 		}
 		err := l.save(ctx, nil, func(p *progress) {
 			if p.Error = why; why == "" {
@@ -72,13 +74,13 @@ func (l *lane) await(ctx context.Context) error {
 		if err != nil || why == "" {
 			return err
 		}
-		sleep(ctx, pause)
+		_ = ashlar.Backoff{Min: time.Second, Max: awayMax}.Sleep(ctx, n)
 	}
 }
 
 // send takes turns between new changes, what was there before, and retries.
 func (l *lane) send(ctx context.Context) error {
-	for pause := idleMin; ; {
+	for n := 0; ; {
 		idle := true
 		for _, step := range []func(context.Context) (bool, error){l.identify, l.follow, l.walk, l.retry} {
 			busy, err := step(ctx)
@@ -87,15 +89,15 @@ func (l *lane) send(ctx context.Context) error {
 			}
 			idle = idle && !busy
 		}
-		switch start := time.Now(); {
+		switch start, pause := time.Now(), (ashlar.Backoff{Min: idleMin, Max: idleMax}).Pause(n); {
 		case !idle:
-			pause = idleMin
+			n = 0
 		case pause < idleMax:
-			sleep(ctx, pause)
-			pause *= 2
+			_ = ashlar.Sleep(ctx, pause)
+			n++
 		default:
 			l.slot.await(ctx, l.progress().Done, l.rest())
-			sleep(ctx, idleMin-time.Since(start))
+			_ = ashlar.Sleep(ctx, idleMin-time.Since(start))
 		}
 	}
 }
@@ -204,7 +206,7 @@ func (l *lane) finish(ctx context.Context, jobs []job, advance func(*progress)) 
 	}
 	failed := slices.DeleteFunc(jobs, func(j job) bool { return j.Error == "" })
 	if len(failed) > 0 {
-		l.slot.log.Warn("versions were not replicated and are tried again", "destination", l.String(), "versions", len(failed), "key", failed[0].Key, "err", failed[0].Error)
+		l.slot.log.Warn("versions were not replicated and are tried again", "destination", l.String(), "versions", len(failed), "key", failed[0].Key, "error", failed[0].Error)
 		l.retries.soon()
 	}
 	for ; len(failed) > batchJobs; failed = failed[batchJobs:] {
@@ -242,7 +244,7 @@ func (l *lane) runAll(parent context.Context, jobs []job) error {
 	}
 	err := group.Wait()
 	if err == nil && overloaded.Load() {
-		sleep(parent, time.Second) // once for all: versions that always fail must not hold back the others
+		_ = ashlar.Sleep(parent, time.Second) // once for all: versions that always fail must not hold back the others
 	}
 	return err
 }
@@ -257,7 +259,7 @@ func (l *lane) runOne(ctx context.Context, j *job, overloaded *atomic.Bool) erro
 			return err
 		}
 	}
-	if j.Error = err.Error(); !refused(err) && statusOf(err) != http.StatusInternalServerError {
+	if j.Error = err.Error(); !refused(err) && s3client.StatusOf(err) != http.StatusInternalServerError {
 		overloaded.Store(true) // or full, on either side
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/s3"
+	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/store"
 )
 
@@ -46,7 +47,7 @@ func (p plain) put(ctx context.Context, o *store.Object, rule *replication.Rule)
 			h = withRawMetadata(h, o)
 		}
 		answer, err := p.send(ctx, o, h, sum)
-		switch code, status := codeOf(err), statusOf(err); {
+		switch code, status := s3client.CodeOf(err), s3client.StatusOf(err); {
 		case code == "MetadataTooLarge" && !raw: // MinIO counts the bytes before decoding
 			raw = true
 		case code == "RequestTimeout", code == "IncompleteBody", o.PartBytes == nil && (code == "BadDigest" || code == "XAmzContentChecksumMismatch"):
@@ -112,12 +113,12 @@ func (p plain) update(ctx context.Context, o *store.Object, d store.Delivery) er
 	stamps := o.Replication.Stamps
 	// Without a change to send, the copy is being checked after a resync or in a new generation.
 	recheck := d.Stamps == stamps
-	switch status := statusOf(err); {
+	switch status := s3client.StatusOf(err); {
 	case o.DeleteMarker && status == http.StatusMethodNotAllowed:
 		return nil // that is how S3 says that the marker is there
 	case status == http.StatusBadRequest, // the id is of another kind of store
 		status == http.StatusForbidden && recheck: // S3 hides a missing version from a key that may not list
-		return &refusal{status: http.StatusNotFound, Code: "NoSuchVersion"}
+		return errNoSuchVersion
 	}
 	put := func(needed bool, sub, root string, h http.Header, inner func(*s3.Writer)) {
 		if err == nil && needed {
@@ -153,7 +154,7 @@ func (p plain) remove(ctx context.Context, key string, _ store.VersionID, copyID
 	}
 	q := request{method: http.MethodDelete, key: key, query: url.Values{"versionId": {copyID}}}
 	_, err := p.do(ctx, q)
-	if codeOf(err) == "InvalidArgument" { // the id is of another kind of store
+	if s3client.CodeOf(err) == "InvalidArgument" { // the id is of another kind of store
 		return nil
 	}
 	if bypass && refused(err) && !absent(err) { // not at first: buckets without object lock may refuse the header

@@ -14,6 +14,7 @@ import (
 
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/s3"
+	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/store"
 )
 
@@ -137,19 +138,5 @@ func document(root string, inner func(*s3.Writer)) content {
 
 // retry calls fn until it succeeds or is refused, with growing pauses.
 func retry(ctx context.Context, attempts int, fn func() error) error {
-	for n := 1; ; n++ {
-		if err := fn(); err == nil || refused(err) || n == attempts || !sleep(ctx, 250*time.Millisecond<<n) {
-			return err
-		}
-	}
-}
-
-// sleep reports false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
+	return s3client.Retry(ctx, attempts, 500*time.Millisecond, func(err error) bool { return !refused(err) }, fn)
 }

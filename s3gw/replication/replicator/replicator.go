@@ -20,6 +20,7 @@
 //	marker    a delete marker
 //	update    tags and lock of a version that is there, else NoSuchVersion
 //	delete    the version goes
+//	remove    the same for `ashlar import`: only a version that no client wrote
 //
 // The first three are an update where the version is there. `ashlar import` sends the same
 // requests with ParameterImport.
@@ -39,6 +40,7 @@ import (
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sync/errgroup"
 
+	"ashlar"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store"
 )
@@ -146,7 +148,7 @@ func (r *Replicator) lanes(ctx context.Context, s *slot, c *replication.Config, 
 		}
 		if lanes = append(lanes, l); l.blocked != nil {
 			p.Error = l.blocked.Error()
-			s.log.Error("replication stands still", "err", l.blocked)
+			s.log.Error("replication stands still", "error", l.blocked)
 		}
 		next[to.String()] = p
 	}
@@ -192,7 +194,7 @@ func (r *Replicator) resume(ctx context.Context, sub *store.Subscription, p prog
 // watch keeps the lag up to date, also while lanes wait. It rides out errors of reads, so
 // that they do not break off transfers.
 func (r *Replicator) watch(ctx context.Context, s *slot, setting []byte, lanes []*lane) error {
-	for pause := watchEvery; sleep(ctx, pause); {
+	for pause := watchEvery; ashlar.Sleep(ctx, pause) == nil; {
 		if b, err := r.source.Access(ctx, s.bucket); err == nil && !bytes.Equal(b.Setting(replication.Setting), setting) {
 			return errReconfigured
 		}

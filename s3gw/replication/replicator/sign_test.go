@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/s3gw/s3client"
+
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/minio/minio-go/v7/pkg/signer"
@@ -54,7 +56,7 @@ func TestSignatureFollowsTheTarget(t *testing.T) {
 				header: http.Header{"Content-Disposition": {"a" + blank + "b"}, "X-Amz-Meta-Title": {"c" + blank + " d"}},
 			}
 			before := rejected.Load()
-			for _, err = target.do(t.Context(), "bucket", q); statusOf(err) == http.StatusRequestTimeout; {
+			for _, err = target.do(t.Context(), "bucket", q); s3client.StatusOf(err) == http.StatusRequestTimeout; {
 				_, err = target.do(t.Context(), "bucket", q)
 			}
 			if err != nil || rejected.Load() > before && (vendor != "MinIO" || blank != "\t") {

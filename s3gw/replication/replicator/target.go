@@ -4,15 +4,14 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/url"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"ashlar"
 	"ashlar/s3gw/notify"
+	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/textfile"
 	"ashlar/s3gw/trust"
 )
@@ -21,7 +20,6 @@ const (
 	// requestsDefault bounds what one gateway asks of a target at once.
 	requestsDefault = 32
 	requestsMax     = 1024
-	connectTimeout  = 10 * time.Second
 )
 
 // Config declares a target: an S3 endpoint that buckets may be replicated to.
@@ -115,14 +113,8 @@ func open(c Config) (*Target, error) {
 		return nil, fmt.Errorf("ca-file: %w", err)
 	}
 	c.Region, c.Requests = cmp.Or(c.Region, "us-east-1"), cmp.Or(c.Requests, requestsDefault)
-	return &Target{Config: c, base: base, slots: make(chan struct{}, c.Requests), http: &http.Client{
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		Transport: &http.Transport{
-			Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext, TLSClientConfig: roots,
-			TLSHandshakeTimeout: connectTimeout, MaxIdleConnsPerHost: c.Requests, IdleConnTimeout: 15 * time.Second, DisableCompression: true,
-			ExpectContinueTimeout: time.Second,
-		},
-	}}, nil
+	client := s3client.NewHTTP(roots, c.Requests, stallMax)
+	return &Target{Config: c, base: base, slots: make(chan struct{}, c.Requests), http: client}, nil
 }
 
 // Close closes the connections, once nothing is sent any more.

@@ -80,8 +80,11 @@
 // # Partitions
 //
 // Once a slot has split or moved, the directory row has format 2 and lists the
-// partitions: for each a share of the hash space, a shard, a slot number that is unique
-// only there, and a guard. Every read and transaction requires the guard: that its row
+// partitions: for each a share of the hash space, a range of keys, a shard, a slot number that
+// is unique only there, and a guard. Once a range was divided, the directory row has format 3,
+// and a Relocation of such a partition has format 2.
+//
+// Every read and transaction requires the guard: that its row
 // exists or, for guard 0 of a slot as it was created, that it does not. A guard that has
 // ceased to hold never holds again. Who is rejected reads the directory row again.
 //

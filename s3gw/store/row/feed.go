@@ -1,6 +1,9 @@
 package row
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"slices"
+)
 
 // The kinds of rows of the change feed.
 const (
@@ -14,8 +17,13 @@ const FormatWithFeed = 2
 
 // FormatOf returns the format that a message with this content has.
 func FormatOf(m Message) uint32 {
-	if b, ok := m.(*Bucket); ok && len(b.Partitions) > 0 {
+	if b, ok := m.(*Bucket); ok && slices.ContainsFunc(b.Partitions, (*Partition).HasRange) {
+		return FormatWithRanges
+	} else if ok && len(b.Partitions) > 0 {
 		return FormatWithPartitions
+	}
+	if r, ok := m.(*Relocation); ok && slices.ContainsFunc(r.Targets, (*Partition).HasRange) {
+		return FormatRelocatesRange
 	}
 	mark, ok := m.(*LifecycleMark)
 	if ok && mark.Guarded {

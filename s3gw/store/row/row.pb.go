@@ -516,7 +516,7 @@ type Bucket struct {
 	DefaultEncryption *Encryption            `protobuf:"bytes,13,opt,name=default_encryption,json=defaultEncryption,proto3" json:"default_encryption,omitempty"` // of objects that ask for none: mode and key_id
 	Quota             *Quota                 `protobuf:"bytes,14,opt,name=quota,proto3" json:"quota,omitempty"`                                                  // unset: none; the slots' limits enforce it
 	Notification      *Notification          `protobuf:"bytes,15,opt,name=notification,proto3" json:"notification,omitempty"`                                    // unset: nobody is told of events
-	Partitions        []*Partition           `protobuf:"bytes,30,rep,name=partitions,proto3" json:"partitions,omitempty"`                                        // unset: as slots says. With them the format is 2
+	Partitions        []*Partition           `protobuf:"bytes,30,rep,name=partitions,proto3" json:"partitions,omitempty"`                                        // unset: as slots says. With them the format is 2, with ranges 3
 	Layout            uint64                 `protobuf:"varint,31,opt,name=layout,proto3" json:"layout,omitempty"`                                               // grows with every change of them, and gives out guards
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
@@ -3589,6 +3589,9 @@ type Partition struct {
 	Parent        uint32                 `protobuf:"varint,8,opt,name=parent,proto3" json:"parent,omitempty"` // the number of the partition that it was split from
 	Moves         uint32                 `protobuf:"varint,9,opt,name=moves,proto3" json:"moves,omitempty"`   // how often its keys have changed their place
 	Former        []*Former              `protobuf:"bytes,10,rep,name=former,proto3" json:"former,omitempty"` // where they were lately
+	From          []byte                 `protobuf:"bytes,11,opt,name=from,proto3" json:"from,omitempty"`     // its keys are not below this,
+	To            []byte                 `protobuf:"bytes,12,opt,name=to,proto3" json:"to,omitempty"`         // and below this, if it is set
+	Cuts          uint32                 `protobuf:"varint,13,opt,name=cuts,proto3" json:"cuts,omitempty"`    // how often its range of keys was divided
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3691,6 +3694,27 @@ func (x *Partition) GetFormer() []*Former {
 		return x.Former
 	}
 	return nil
+}
+
+func (x *Partition) GetFrom() []byte {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *Partition) GetTo() []byte {
+	if x != nil {
+		return x.To
+	}
+	return nil
+}
+
+func (x *Partition) GetCuts() uint32 {
+	if x != nil {
+		return x.Cuts
+	}
+	return 0
 }
 
 type Former struct {
@@ -4477,7 +4501,7 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\alarge_m\x18\x04 \x01(\rR\x06largeM\x12\x17\n" +
 	"\asmall_k\x18\x05 \x01(\rR\x06smallK\x12\x17\n" +
 	"\asmall_m\x18\x06 \x01(\rR\x06smallM\x12\x14\n" +
-	"\x05table\x18\a \x01(\rR\x05table\"\xfb\x01\n" +
+	"\x05table\x18\a \x01(\rR\x05table\"\xb3\x02\n" +
 	"\tPartition\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x12\n" +
 	"\x04slot\x18\x02 \x01(\rR\x04slot\x12\x14\n" +
@@ -4489,7 +4513,10 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\x06parent\x18\b \x01(\rR\x06parent\x12\x14\n" +
 	"\x05moves\x18\t \x01(\rR\x05moves\x12*\n" +
 	"\x06former\x18\n" +
-	" \x03(\v2\x12.ashlar.row.FormerR\x06former\"9\n" +
+	" \x03(\v2\x12.ashlar.row.FormerR\x06former\x12\x12\n" +
+	"\x04from\x18\v \x01(\fR\x04from\x12\x0e\n" +
+	"\x02to\x18\f \x01(\fR\x02to\x12\x12\n" +
+	"\x04cuts\x18\r \x01(\rR\x04cuts\"9\n" +
 	"\x06Former\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x19\n" +
 	"\buntil_ns\x18\x02 \x01(\x03R\auntilNs\"7\n" +

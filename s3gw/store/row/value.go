@@ -1,6 +1,7 @@
 package row
 
 import (
+	"encoding/binary"
 	"fmt"
 	"math"
 
@@ -118,4 +119,12 @@ func (x *Extents) List() ([]ashlar.Extent, error) {
 		}
 	}
 	return out, nil
+}
+
+// DecodeCounter returns the value of a counter row. The error is of kind Corrupt.
+func DecodeCounter(key, value []byte) (int64, error) {
+	if len(value) != 8 {
+		return 0, ashlar.E("store: counter", fmt.Sprintf("key=%x", key), ashlar.Corrupt, nil)
+	}
+	return int64(binary.LittleEndian.Uint64(value)), nil
 }

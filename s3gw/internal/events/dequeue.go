@@ -1,17 +1,19 @@
-package store
+package events
 
 import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/job"
 	"ashlar/s3gw/store/row"
 )
 
 // dequeue takes rows off a queue, and counts those that are lost.
-func (s *Store) dequeue(ctx context.Context, shard ashlar.ShardID, target string, done, lost []meta.Row) error {
+func (qs *Queues) dequeue(ctx context.Context, shard ashlar.ShardID, target string, done, lost []meta.Row) error {
 	if len(done)+len(lost) == 0 {
 		return nil
 	}
@@ -23,44 +25,38 @@ func (s *Store) dequeue(ctx context.Context, shard ashlar.ShardID, target string
 	if len(lost) > 0 {
 		txn.Adds = append(txn.Adds, meta.Add{Key: row.Queued(target, row.CountLost), Delta: int64(len(lost))})
 	}
-	err := s.commit(ctx, shard, txn)
-	if _, _, gone := conditionAt(err); !gone {
+	err := qs.Commit(ctx, shard, txn)
+	if !errors.As(err, new(*meta.ConditionError)) {
 		return err
 	}
 	if len(done)+len(lost) == 1 {
 		return nil // somebody else took it off
 	}
 	for i := range done {
-		if err := s.dequeue(ctx, shard, target, done[i:i+1], nil); err != nil {
+		if err := qs.dequeue(ctx, shard, target, done[i:i+1], nil); err != nil {
 			return err
 		}
 	}
 	for i := range lost {
-		if err := s.dequeue(ctx, shard, target, nil, lost[i:i+1]); err != nil {
+		if err := qs.dequeue(ctx, shard, target, nil, lost[i:i+1]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// sweepQueues gives up what lies for longer than queueKeep in queues that have no
-// sender here.
-func (s *Store) sweepQueues(ctx context.Context, targets map[string]Deliver) error {
-	m, err := s.formed()
-	if err != nil {
-		return nil // there are none
-	}
-	var errs []error
-	for shard := range m.Shards {
-		errs = append(errs, s.sweepShardQueues(ctx, ashlar.ShardID(shard), targets))
-	}
-	return errors.Join(errs...)
+// Sweeper returns the worker that drops the events older than Keep of all other targets. It needs
+// no lease.
+func (qs *Queues) Sweeper(targets []string) *job.Worker {
+	return qs.Worker(job.Job{Name: "event sweep", Every: time.Hour, AtOnce: 1, Turn: func(ctx context.Context, t *job.Turn) error {
+		return qs.sweep(ctx, t.Shard, targets)
+	}})
 }
 
-func (s *Store) sweepShardQueues(ctx context.Context, shard ashlar.ShardID, targets map[string]Deliver) error {
+func (qs *Queues) sweep(ctx context.Context, shard ashlar.ShardID, targets []string) error {
 	start, end := []byte{row.KindEvent}, []byte{row.KindEvent + 1}
 	for start != nil {
-		page, err := s.scan(ctx, shard, meta.ScanRequest{Start: start, End: end, Limit: queueRows})
+		page, err := qs.Scan(ctx, shard, meta.ScanRequest{Start: start, End: end, Limit: PageRows})
 		if err != nil || len(page.Rows) == 0 {
 			return err
 		}
@@ -71,17 +67,17 @@ func (s *Store) sweepShardQueues(ctx context.Context, shard ashlar.ShardID, targ
 			if !ok {
 				continue
 			}
-			if targets[at.Target] != nil { // its sender does it: on behind its queue
+			if slices.Contains(targets, at.Target) { // its sender does it: on behind its queue
 				start = row.Successor(row.Queue(at.Target))
 				break
 			}
-			if e, err := event(&r); err != nil || s.clock().Sub(e.At) > queueKeep {
+			if e, err := Decode(&r); err != nil || qs.Now().Sub(e.At) > Keep {
 				byTarget[at.Target] = append(byTarget[at.Target], r)
 			}
 		}
 		for target, lost := range byTarget {
-			s.log.Error("store: events for an undeclared target were dropped", "target", target, "events", len(lost), "after", queueKeep)
-			if err := s.dequeue(ctx, shard, target, nil, lost); err != nil {
+			qs.Log.Error("store: events for an undeclared target were dropped", "target", target, "events", len(lost), "after", Keep)
+			if err := qs.dequeue(ctx, shard, target, nil, lost); err != nil {
 				return err
 			}
 		}

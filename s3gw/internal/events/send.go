@@ -1,4 +1,4 @@
-package store
+package events
 
 import (
 	"bytes"
@@ -11,89 +11,82 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/job"
 	"ashlar/s3gw/store/row"
 )
 
-// One way through a queue: read, send, delete.
-
-// shard sends the queue of a shard from its beginning to its end, if nobody else does. err
-// is why it could not go on, or the last reason why the target did not take an event.
-func (q *sender) shard(ctx context.Context, shard ashlar.ShardID) error {
+// turn sends one page of a pass through a shard's queue. It fails if the target rejects an event.
+func (q *sender) turn(ctx context.Context, t *job.Turn) error {
 	q.mu.Lock()
-	st := q.queues[shard]
+	st := cmp.Or(q.shards[t.Shard], &shardState{})
+	q.shards[t.Shard] = st
 	q.mu.Unlock()
-	now := q.s.clock()
-	switch {
-	case now.Before(st.others):
-		return nil
-	case !st.retry.IsZero() && !now.Before(st.retry):
-		st.refused, st.retry = nil, time.Time{}
-	case len(st.refused) > queueRows && now.Sub(st.looked) < queuePoll:
-		return nil // there is much to skip for each new event
+	if t.Cursor == nil {
+		switch now := q.Now(); {
+		case q.resting() || now.Before(st.others):
+			return job.ErrSkipped
+		case !st.retry.IsZero() && !now.Before(st.retry):
+			st.refused, st.retry = nil, time.Time{}
+		case len(st.refused) > PageRows && now.Sub(st.looked) < pollEvery:
+			return job.ErrSkipped // there is much to skip for each new event
+		}
+		t.Cursor, st.looked = row.Queue(q.target), q.Now()
 	}
-	st.looked = now
-	var failure error
-	for start := row.Queue(q.target); start != nil; {
-		next, refusal, err := q.turn(ctx, shard, st, start)
-		if refusal != nil {
-			failure = refusal
-		}
-		if err != nil {
-			return err
-		}
-		if ctx.Err() != nil || next != nil && q.gaveUp() {
-			return failure
-		}
-		start = next
-	}
-	switch {
+	next, refusal, err := q.page(ctx, t, st)
+	switch t.Cursor = nil; {
+	case err != nil:
+		return err
+	case next != nil && q.gaveUp():
+	case next != nil:
+		t.Cursor, t.Advanced = next, true
 	case len(st.refused) == 0:
-		st.pause = 0
+		st.retries = 0
+		return nil
 	case st.retry.IsZero():
-		st.pause = min(max(2*st.pause, queueRestMin), queueRestMax)
-		st.retry = q.s.clock().Add(st.pause)
+		st.retry, st.retries = q.Now().Add(backoff.Pause(st.retries)), st.retries+1
 	}
-	return failure
+	return cmp.Or(refusal, job.ErrSkipped)
 }
 
 func (q *sender) gaveUp() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.refused >= queueSends
+	return q.refused >= SendsAtOnce
 }
 
-// turn sends some events from start on. It returns where to go on, nil at the end of the
+// page sends some events from the cursor on. It returns where to continue, nil at the end of the
 // queue, and the last reason why the target did not take one.
-func (q *sender) turn(ctx context.Context, shard ashlar.ShardID, st *shardState, start []byte) (next []byte, refusal, err error) {
-	q.reading <- struct{}{}
-	defer func() { <-q.reading }()
+func (q *sender) page(ctx context.Context, t *job.Turn, st *shardState) (next []byte, refusal, err error) {
+	shard, start := t.Shard, t.Cursor
 	begun := time.Now()
-	ctx, cancel := context.WithDeadline(ctx, begun.Add(queueHold))
+	ctx, cancel := context.WithDeadline(ctx, begun.Add(turnTimeout))
 	defer cancel()
 	if waits, err := q.look(ctx, shard); err != nil || !waits {
 		return nil, nil, err
 	}
-	if st.leased, err = q.takeLease(ctx, shard); err != nil || !st.leased {
-		st.others = q.s.clock().Add(queueOthers)
+	holding, stop := context.WithTimeout(ctx, commitTimeout)
+	defer stop()
+	if mine, err := t.Hold(holding); !mine {
+		st.others = q.Now().Add(othersFor)
 		return nil, nil, err
 	}
 	if err := q.takeOff(ctx, shard, st, nil, nil); err != nil {
 		return nil, nil, err
 	}
 	// The versions of the rows, and so the sequencers, are of this generation.
-	generation := generationOf(q.s.newestMap())
-	keys, next, err := q.s.queued(meta.WithGeneration(ctx, generation), shard, start, row.Successor(row.Queue(q.target)), st.refused)
+	generation := q.Map().Generation
+	keys, next, err := q.queued(meta.WithGeneration(ctx, generation), shard, start, row.Successor(row.Queue(q.target)), st.refused)
 	if err != nil {
 		return nil, nil, err
 	}
-	results := q.send(ctx, keys, generation, begun.Add(queueTurn))
+	results := q.send(ctx, keys, generation, begun.Add(turnLength))
 	var done, lost []meta.Row
 	for i, r := range slices.Backward(results) {
 		done, lost = append(done, r.done...), append(lost, r.lost...)
 		about := eventKey(&keys[i][0])
 		switch {
 		case r.err != nil:
-			if st.refused == nil || len(st.refused) >= queueKeyRows {
+			if st.refused == nil || len(st.refused) >= KeyRows {
 				st.refused = map[string]bool{}
 			}
 			st.refused[string(about)], refusal = true, r.err
@@ -102,7 +95,7 @@ func (q *sender) turn(ctx context.Context, shard ashlar.ShardID, st *shardState,
 		}
 	}
 	if len(lost) > 0 {
-		q.s.log.Error("store: events that could not be delivered were dropped", "target", q.target, "events", len(lost), "after", queueKeep)
+		q.Log.Error("store: events that could not be delivered were dropped", "target", q.target, "events", len(lost), "after", Keep)
 	}
 	return next, refusal, q.takeOff(ctx, shard, st, done, lost)
 }
@@ -111,10 +104,10 @@ func (q *sender) turn(ctx context.Context, shard ashlar.ShardID, st *shardState,
 // Store stops. What the target has and cannot be deleted now is remembered: it is deleted
 // before anything else is sent, and not sent again.
 func (q *sender) takeOff(ctx context.Context, shard ashlar.ShardID, st *shardState, done, lost []meta.Row) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), queueCommit)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commitTimeout)
 	defer cancel()
 	done = append(st.taken, done...)
-	err := q.s.dequeue(ctx, shard, q.target, done, lost)
+	err := q.dequeue(ctx, shard, q.target, done, lost)
 	if st.taken = nil; err != nil {
 		st.taken = done
 	}
@@ -123,31 +116,25 @@ func (q *sender) takeOff(ctx context.Context, shard ashlar.ShardID, st *shardSta
 
 // look reads the counters of a shard's queue, and reports whether events wait there.
 func (q *sender) look(ctx context.Context, shard ashlar.ShardID) (waits bool, err error) {
-	n, err := q.s.readQueueCounts(ctx, shard, q.target)
+	n, err := q.count(ctx, shard, q.target)
 	if err != nil {
 		return false, err
 	}
-	q.s.queues.mu.Lock()
-	defer q.s.queues.mu.Unlock()
-	q.s.queues.counts[q.target][shard] = n
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.counts[shard] = n
 	return n.events > 0, nil
-}
-
-func (q *sender) takeLease(ctx context.Context, shard ashlar.ShardID) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, queueCommit)
-	defer cancel()
-	return q.s.takeLease(ctx, shard, q.lease(), queueLease)
 }
 
 // queued reads events from start on, key by key, each key's in the order in which
 // they happened, without those of the keys to skip; next is where to go on.
-func (s *Store) queued(ctx context.Context, shard ashlar.ShardID, start, end []byte, skip map[string]bool) (keys [][]meta.Row, next []byte, err error) {
-	for limit := queueRows; ; limit = queueKeyRows {
-		page, err := s.scan(ctx, shard, meta.ScanRequest{Start: start, End: end, Limit: limit})
+func (q *sender) queued(ctx context.Context, shard ashlar.ShardID, start, end []byte, skip map[string]bool) (keys [][]meta.Row, next []byte, err error) {
+	for limit := PageRows; ; limit = KeyRows {
+		page, err := q.Scan(ctx, shard, meta.ScanRequest{Start: start, End: end, Limit: limit})
 		if err != nil {
 			return nil, nil, err
 		}
-		keys = slices.Collect(byKey(page.Rows))
+		keys = byKey(page.Rows)
 		if next = bytes.Clone(page.Next); next == nil || len(keys) == 0 {
 			break
 		}
@@ -160,7 +147,7 @@ func (s *Store) queued(ctx context.Context, shard ashlar.ShardID, start, end []b
 			next, keys = last[0].Key, keys[:len(keys)-1]
 			break
 		}
-		if limit == queueKeyRows {
+		if limit == KeyRows {
 			break
 		}
 	}
@@ -177,20 +164,15 @@ func (s *Store) queued(ctx context.Context, shard ashlar.ShardID, start, end []b
 // bucket.
 func eventKey(r *meta.Row) []byte { return r.Key[:max(0, len(r.Key)-len(row.VersionID{}))] }
 
-// byKey yields runs of queue rows that are about one key of one bucket.
-func byKey(rows []meta.Row) func(yield func([]meta.Row) bool) {
-	return func(yield func([]meta.Row) bool) {
-		for len(rows) > 0 {
-			n := 1
-			for n < len(rows) && bytes.Equal(eventKey(&rows[n]), eventKey(&rows[0])) {
-				n++
-			}
-			if !yield(rows[:n:n]) {
-				return
-			}
-			rows = rows[n:]
+// byKey returns the runs of queue rows that are about one key of one bucket.
+func byKey(rows []meta.Row) (keys [][]meta.Row) {
+	for i, r := range rows {
+		if i == 0 || !bytes.Equal(eventKey(&r), eventKey(&rows[i-1])) {
+			keys = append(keys, nil)
 		}
+		keys[len(keys)-1] = append(keys[len(keys)-1], r)
 	}
+	return keys
 }
 
 // keyResult is how the events of a key went: those that the target has, those that were
@@ -202,11 +184,11 @@ type keyResult struct {
 
 // send sends events of several keys side by side, those that it can begin until then.
 func (q *sender) send(ctx context.Context, keys [][]meta.Row, generation uint64, until time.Time) []keyResult {
-	sending, cancel := outlive(ctx, queueFinish)
+	sending, cancel := outlive(ctx, FinishTimeout)
 	defer cancel()
 	results := make([]keyResult, len(keys))
 	var group errgroup.Group
-	group.SetLimit(queueSends)
+	group.SetLimit(SendsAtOnce)
 	for i, rows := range keys {
 		group.Go(func() error {
 			r := &results[i]
@@ -240,18 +222,17 @@ func outlive(ctx context.Context, while time.Duration) (context.Context, context
 // sendOne sends one event. stale says that one which cannot be sent is not worth
 // keeping any more.
 func (q *sender) sendOne(ctx context.Context, r *meta.Row, generation uint64) (stale bool, err error) {
-	e, err := event(r)
+	e, err := Decode(r)
 	if err == nil {
 		e.Generation = generation
 		err = q.deliver(ctx, e)
 	}
-	q.s.queues.mu.Lock()
-	defer q.s.queues.mu.Unlock()
-	st := q.s.queues.stats[q.target]
-	now := q.s.clock()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	st, now := &q.stats, q.Now()
 	if err != nil {
 		st.Failed++
-		return ashlar.Is(err, ashlar.Corrupt) || now.Sub(e.At) > queueKeep, err
+		return ashlar.Is(err, ashlar.Corrupt) || now.Sub(e.At) > Keep, err
 	}
 	st.Sent++
 	st.Behind = max(0, now.Sub(e.At))

@@ -1,0 +1,70 @@
+package directory
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"ashlar/placement/topology"
+	"ashlar/s3gw/policy"
+	"ashlar/s3gw/s3"
+)
+
+// MinIOPath begins the paths of the users, groups and policies that were imported from MinIO.
+const MinIOPath = "/minio/"
+
+// minioListMax replaces GroupsMax and AttachedMax under MinIOPath: MinIO has no such limits.
+const minioListMax = 1000
+
+// MinIOPathOf returns the path that keeps MinIO's name of something that has another name here.
+func MinIOPathOf(name string) string { return MinIOPath + url.PathEscape(name) + "/" }
+
+// MinIOSuffix ends the name of something that has the path MinIOPathOf(name).
+func MinIOSuffix(name string) string {
+	sum := sha256.Sum256([]byte(name))
+	return fmt.Sprintf("-%x", sum[:4])
+}
+
+// MinIOName returns the name that a user, group or policy had at MinIO, or "" if it was not imported.
+func MinIOName(path, name string) string {
+	rest, ok := strings.CutPrefix(path, MinIOPath)
+	switch {
+	case !ok:
+		return ""
+	case rest == "":
+		return name
+	}
+	source, err := url.PathUnescape(strings.TrimSuffix(rest, "/"))
+	if err != nil || !strings.HasSuffix(name, MinIOSuffix(source)) { // the import did not write this path
+		return ""
+	}
+	return source
+}
+
+func listMax(p *Principal, ordinary int) int {
+	if strings.HasPrefix(p.Path, MinIOPath) {
+		return minioListMax
+	}
+	return ordinary
+}
+
+// CheckMinIO returns an error unless all gateways know documents with policy.MinIOVersion.
+func (d *Directory) CheckMinIO() error {
+	if d.maps != nil && !d.maps().Supports(topology.Level4) {
+		return s3.E(s3.InvalidRequest, "Policies with MinIO's rules need feature level 4, because older gateways reject them. "+
+			"Complete the upgrade, and start what is offline: `ashlar status` names those services.")
+	}
+	return nil
+}
+
+// checkIdentityDocument is checkDocument for the policy of a principal or an access key.
+func (d *Directory) checkIdentityDocument(text string, bytesMax int) error {
+	if policy.HasMinIOVersion([]byte(text)) {
+		if err := d.CheckMinIO(); err != nil {
+			return err
+		}
+		bytesMax = policy.MinIOBytesMax
+	}
+	return checkDocument(text, policy.Identity, d.minio, bytesMax)
+}

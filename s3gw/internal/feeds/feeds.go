@@ -1,0 +1,92 @@
+// Package feeds has the two jobs of the change feed.
+//
+// One keeps a reader running for each subscription of a shard: replication, inventory and the
+// search index. The other finds the feeds of a shard and has them trimmed. Both know only the keys
+// of rows. Package store opens a subscription, and decides which changes are still needed.
+package feeds
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/job"
+	"ashlar/s3gw/store/row"
+)
+
+// The names of the jobs, and the interval of the second.
+const (
+	ReadJob, TrimJob = "feed", "feed trim"
+	TrimEvery        = 30 * time.Second
+)
+
+// Read returns the job that calls read for each subscription, and again whenever that returns.
+func Read(r *job.Runner, read func(ctx context.Context, shard ashlar.ShardID, at row.Slot, reader string) error) job.Job {
+	all := meta.ScanRequest{Start: []byte{row.KindSubscription}, End: []byte{row.KindSubscription + 1}, KeysOnly: true}
+	first := all
+	first.Limit = 1
+	turn := func(ctx context.Context, t *job.Turn) error {
+		if page, err := r.Scan(ctx, t.Shard, first); err != nil || len(page.Rows) == 0 {
+			return job.ErrSkipped
+		}
+		if mine, err := t.Hold(ctx); !mine {
+			return job.Skip(err)
+		}
+		t.Supervise(ctx, 0, func(ctx context.Context) (map[string]job.Task, error) {
+			tasks := map[string]job.Task{}
+			for sub, err := range r.Shard(t.Shard).Rows(ctx, all) {
+				if err != nil {
+					return nil, err
+				}
+				if at, reader, ok := row.CutHeader(sub.Key); ok {
+					tasks[string(sub.Key)] = job.Task{Run: func(ctx context.Context) error { return read(ctx, t.Shard, at, string(reader)) }}
+				}
+			}
+			return tasks, nil
+		})
+		return nil
+	}
+	return job.Job{Name: ReadJob, Turn: turn, Every: 2 * time.Second, Eager: true, Lease: 12 * time.Second, Exclusive: true}
+}
+
+// Trimmer removes the changes that no reader needs, the rows of feeds and subscriptions that have
+// ended, and old tombstones of replicas.
+type Trimmer struct {
+	*job.Runner
+	DeleteRange func(ctx context.Context, shard ashlar.ShardID, start, end []byte) error
+	// TrimSeries is given the prefix of the rows of one feed or reader.
+	TrimSeries func(ctx context.Context, shard ashlar.ShardID, series []byte) error
+}
+
+// Job returns the job.
+func (m Trimmer) Job() job.Job {
+	return job.Job{Name: TrimJob, Turn: m.turn, Every: TrimEvery, Lease: 3 * TrimEvery}
+}
+
+func (m Trimmer) turn(ctx context.Context, t *job.Turn) error {
+	failed := m.DeleteRange(ctx, t.Shard, []byte{row.KindTombstone}, row.Tombstones(m.Now().Add(-row.TombstonePeriod)))
+	for _, kind := range []byte{row.KindChange, row.KindDerived} {
+		for start := []byte{kind}; ; {
+			page, err := m.Scan(ctx, t.Shard, meta.ScanRequest{Start: start, End: []byte{kind + 1}, Limit: 1, KeysOnly: true})
+			if err != nil {
+				return err
+			}
+			if len(page.Rows) == 0 {
+				break
+			}
+			key := page.Rows[0].Key
+			if len(key) < row.SeriesBytes {
+				return ashlar.E("store: feed", fmt.Sprintf("key=%x", key), ashlar.Corrupt, nil)
+			}
+			if mine, err := t.Hold(ctx); !mine {
+				return err
+			}
+			failed = errors.Join(failed, m.TrimSeries(ctx, t.Shard, key[:row.SeriesBytes]))
+			start = row.Successor(key[:row.SeriesBytes])
+		}
+	}
+	return failed
+}

@@ -1,0 +1,59 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"unicode/utf8"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/store/row"
+)
+
+// Where the range of a partition's keys is divided.
+
+var errOneKey = ashlar.E("store: partition", "", ashlar.Invalid, errors.New("it has fewer than two keys, so its range cannot be divided: split it by hash"))
+
+// middle returns a short key that has about half of a partition's versions before it.
+// Errors: errOneKey.
+func (s *Store) middle(ctx context.Context, sl slot) ([]byte, error) {
+	// One key can have millions of versions, and Spread asks again and again.
+	keys := under(sl.Header(row.KindObject), 2)
+	keys.KeysOnly, keys.Collapse = true, []meta.Collapse{{Delim: []byte{0}, From: row.HeaderBytes}}
+	if page, err := s.scanIn(ctx, sl, keys); err != nil {
+		return nil, err
+	} else if len(page.Rows) < 2 && page.Next == nil {
+		return nil, errOneKey
+	}
+	h, _, _, err := s.holding(ctx, sl)
+	if err != nil {
+		return nil, err
+	}
+	keys.Limit, keys.Collapse = int(min(h.held.objects/2+2, meta.ScanRowsMax)), nil
+	var below, above string
+	var passed int64
+	for r, err := range s.in(sl).Rows(ctx, keys) {
+		if err != nil {
+			return nil, err
+		}
+		if key, _, _ := row.UserKey(r.Key); key != above {
+			if below, above = above, key; below != "" && passed >= h.held.objects/2 {
+				break
+			}
+		}
+		passed++
+	}
+	if below == "" {
+		return nil, errOneKey
+	}
+	return separator(below, above), nil
+}
+
+// separator returns the shortest prefix of above, in whole characters, that is greater than below.
+func separator(below, above string) []byte {
+	n := 1
+	for above[:n] <= below || n < len(above) && !utf8.RuneStart(above[n]) {
+		n++
+	}
+	return []byte(above[:n])
+}
