@@ -35,6 +35,9 @@ func Command() *cobra.Command {
 		Short: "Benchmark an S3 endpoint or a device, and compare results",
 		Args:  cobra.NoArgs,
 		RunE:  func(c *cobra.Command, _ []string) error { return c.Help() },
+
+		SilenceUsage:  true, // for all commands below it
+		SilenceErrors: true,
 	}
 	s3 := &cobra.Command{Use: "s3", Short: "Load an S3 endpoint with puts or gets", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() }}
@@ -47,11 +50,9 @@ func Command() *cobra.Command {
 func compareCommand() *cobra.Command {
 	var anyway bool
 	c := &cobra.Command{
-		Use:           "compare BEFORE.json AFTER.json",
-		Short:         "Compare two saved reports, metric by metric, with the noise that their rounds show",
-		Args:          cobra.ExactArgs(2),
-		SilenceUsage:  true,
-		SilenceErrors: true,
+		Use:   "compare BEFORE.json AFTER.json",
+		Short: "Compare two saved reports, metric by metric, with the noise that their rounds show",
+		Args:  cobra.ExactArgs(2),
 		RunE: func(c *cobra.Command, args []string) error {
 			before, err := report.Load(args[0])
 			if err != nil {

@@ -12,12 +12,12 @@ import (
 )
 
 func TestSizesAsPeopleWriteThem(t *testing.T) {
-	for text, want := range map[string]int64{"0": 0, "1": 1, "4096": 4096, "7B": 7, "4KiB": 4096, "4 MiB": 4 << 20, "5GiB": 5 << 30, "1KB": 1000, "2MB": 2e6, "1GB": 1e9} {
+	for text, want := range map[string]int64{"0": 0, "1": 1, "4096": 4096, "7B": 7, "4KiB": 4096, "4 MiB": 4 << 20, "5GiB": 5 << 30, "1KB": 1000, "2MB": 2e6, "1GB": 1e9, "1.5MiB": 3 << 19, "0B": 0, "1M": 1 << 20} {
 		if got, err := parseSize(text); err != nil || got != want {
 			t.Errorf("%q is %d, %v; want %d", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", "x", "-1", "1.5MiB", "6GiB", "9223372036854775807GiB", "KiB", "4kib"} {
+	for _, text := range []string{"", "x", "-1", "1.5B", "6GiB", "9223372036854775807GiB", "KiB", "4kib"} {
 		if got, err := parseSize(text); err == nil {
 			t.Errorf("%q was taken for %d", text, got)
 		}
@@ -50,11 +50,11 @@ func TestCommandsRefuseWhatTheyCannotDo(t *testing.T) {
 		"unknown command":   {"disk"},
 		"accepts 2 arg(s)":  {"compare", missing},
 		"want SERVERS.toml": {"peers"},
-		"neither SERVERS":   {"peers", missing, "--from", missing},
+		"neither SERVERS":   {"peers", missing, "--load", missing},
 		"such as put:4KiB":  {"peers", servers, "--row", "put:4KiB"},
 		"1 to 4096":         {"peers", servers, "--row", "put:4KiB:0"},
 		"is a directory":    {"peers", servers, "--save", t.TempDir(), "--page", ""},
-		"not a comparison":  {"peers", "--from", saved},
+		"not a comparison":  {"peers", "--load", saved},
 		"want http://":      {"s3", "put", "--endpoint", "ftp://x", "--access-key", "a", "--secret-key", "b"},
 	} {
 		if _, err := command(arguments...); err == nil || !strings.Contains(err.Error(), want) {

@@ -20,15 +20,15 @@ func disksCommand() *cobra.Command {
 flush that waits for the write cache. They appear as DIR/d01, DIR/d02 and so on. It needs root.
 
 The disks and their data exist until the command is interrupted; stop the server first.
-Name DIR in "ashlar bench s3 --disks", or as disks in the file of "ashlar bench peers".`,
-		Example:       "  ashlar bench disks /var/tmp/raw\n  ashlar bench disks /var/tmp/minio --ext4",
-		Args:          cobra.ExactArgs(1),
-		SilenceUsage:  true,
-		SilenceErrors: true,
+Name DIR in "ashlar bench s3 --disks-dir", or as disks in the file of "ashlar bench peers".`,
+		Example: "  ashlar bench disks /var/tmp/raw\n  ashlar bench disks /var/tmp/minio --ext4",
+		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			ctx, release := untilInterrupted(c.Context())
 			defer release()
-			o.Dir, o.Bytes = args[0], int64(gib)*ashlar.GiB
+			if o.Dir = args[0]; c.Flags().Changed("gib") {
+				o.Bytes = int64(gib) * ashlar.GiB
+			}
 			set, err := harddisks.Start(ctx, o)
 			if err != nil {
 				return fmt.Errorf("bench disks: %w", err)
@@ -38,8 +38,10 @@ Name DIR in "ashlar bench s3 --disks", or as disks in the file of "ashlar bench 
 			return set.Close()
 		},
 	}
-	c.Flags().IntVar(&o.Count, "count", 12, "number of disks")
-	c.Flags().Uint16Var(&gib, "gib", 20, "size of each disk in GiB; DIR needs space only for what is written")
+	c.Flags().IntVar(&o.Count, "disks", 12, "number of disks")
+	c.Flags().Int64Var(&o.Bytes, "disk-size", 20*ashlar.GiB, "size of each disk; DIR needs space only for what is written")
+	c.Flags().Uint16Var(&gib, "gib", 20, "--disk-size in GiB, as earlier releases had it")
+	c.Flags().Lookup("disk-size").DefValue, c.Flags().Lookup("gib").Hidden = "20GiB", true
 	c.Flags().BoolVar(&o.Ext4, "ext4", false, "format each disk with ext4 and mount it")
 	return c
 }

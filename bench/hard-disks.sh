@@ -35,14 +35,14 @@ await() {
 }
 
 for name in ashlar minio weed; do
-	"$ASHLAR" bench disks "$work/$name" --gib "$GIB" --ext4="$([[ $name == ashlar ]] && echo false || echo true)" >"$work/$name.devices" 2>"$work/$name.log" &
+	"$ASHLAR" bench disks "$work/$name" --disk-size "${GIB}GiB" --ext4="$([[ $name == ashlar ]] && echo false || echo true)" >"$work/$name.devices" 2>"$work/$name.log" &
 	disks+=($!)
 	await "$work/$name.log" test -s "$work/$name.devices"
 done
 
 key=bench secret=$(head -c 15 /dev/urandom | base32)
 ASHLAR_ACCESS_KEY=$key ASHLAR_SECRET_KEY=$secret "$ASHLAR" dev --dir "$work/dev" --zones 1 --hosts 1 --disks 12 --members 1 \
-	--profile 8+4 --stripe-size "$STRIPE" --read-cache=false --devices "$(<"$work/ashlar.devices")" \
+	--code 8+4 --stripe-size "$STRIPE" --read-cache=false --devices "$(<"$work/ashlar.devices")" \
 	--s3 "127.0.0.1:$PORT" --admin "127.0.0.1:$((PORT + 1))" --console '' >"$work/ashlar.log" 2>&1 &
 servers+=($!)
 

@@ -25,9 +25,7 @@ every key that was acknowledged.
 10,000,000 keys need about 20 GB in DIR, and one to two hours on two cores. A run
 that was interrupted resumes when it is started again with the same --keys. DIR
 is left as it is.`,
-		Args:          cobra.ExactArgs(1),
-		SilenceUsage:  true,
-		SilenceErrors: true,
+		Args: cobra.ExactArgs(1),
 	}
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		o.Dir = args[0]

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -18,6 +19,9 @@ import (
 
 // defaultRows are small objects, middle ones and large ones, with fewer clients the larger they are.
 var defaultRows = []string{"put:4KiB:64", "get:4KiB:64", "put:1MiB:16", "get:1MiB:16", "put:64MiB:4", "get:64MiB:4"}
+
+// startFlags describe the servers of --start-in.
+var startFlags = []string{"minio", "seaweedfs", "other-ashlar", "one-process", "hosts", "use-tls", "encryption"}
 
 func peersCommand() *cobra.Command {
 	o := peers.Options{}
@@ -48,47 +52,43 @@ SERVERS.toml has a table for each server:
 
 What is stored is removed after each turn, also when the run is interrupted.
 
-With --start in place of SERVERS.toml, the command starts the servers itself, on files in a
-temporary directory: Ashlar as separate processes with TLS and encryption, the same cluster
-in one process, and the programs of --minio and --other-ashlar.`,
+With --start-in in place of SERVERS.toml, the command starts the servers itself, on files in a
+temporary directory: Ashlar as separate processes, the same cluster in one process, and the
+programs of --minio, --seaweedfs and --other-ashlar. All get the same number of hosts, TLS and
+encryption. The command checks that these are in effect, and prints what still differs.`,
 		Example: `  ashlar bench peers servers.toml --save peers.json
   ashlar bench peers servers.toml --row put:4KiB:64 --row get:4KiB:64 --rounds 10
-  ashlar bench peers --start /var/tmp --minio /usr/local/bin/minio
-  ashlar bench peers --from peers.json --page again.html`,
-		Args:          cobra.MaximumNArgs(1),
-		SilenceUsage:  true,
-		SilenceErrors: true,
+  ashlar bench peers --start-in /var/tmp --minio /usr/local/bin/minio
+  ashlar bench peers --start-in /var/tmp --hosts 1 --use-tls none --encryption none --seaweedfs ./weed
+  ashlar bench peers --load peers.json --page again.html`,
+		Args: cobra.MaximumNArgs(1),
 	}
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		switch {
-		case start.Dir == "" && start.MinIO+start.Other != "":
-			return errors.New("--minio and --other-ashlar need --start with a directory for the servers' data")
+		case start.Dir == "" && slices.ContainsFunc(startFlags, c.Flags().Changed):
+			return fmt.Errorf("--%s need --start-in with a directory for the servers' data", strings.Join(startFlags, ", --"))
 		case start.Dir != "" && (len(args) > 0 || from != ""):
-			return errors.New("--start starts its own servers: it takes neither SERVERS.toml nor --from")
-		case start.Dir != "":
-			if o.Rows, err = parseRows(rows); err != nil {
-				return err
-			}
-			o.Command = typed()
-			return startPeers(c, start, o, page, save)
+			return errors.New("--start-in starts its own servers: it takes neither SERVERS.toml nor --load")
 		case from != "" && (len(args) > 0 || save != ""):
-			return errors.New("--from shows a saved comparison: it takes neither SERVERS.toml nor --save")
+			return errors.New("--load shows a saved comparison: it takes neither SERVERS.toml nor --save")
 		case from != "":
 			saved, err := peers.Load(from)
 			if err != nil {
 				return err
 			}
 			return show(c, saved, page, "")
-		case len(args) == 0:
-			return errors.New("want SERVERS.toml, or --from with a saved comparison")
-		}
-		if o.Servers, err = peers.ReadServers(args[0]); err != nil {
-			return err
+		case len(args) == 0 && start.Dir == "":
+			return errors.New("want SERVERS.toml, or --load with a saved comparison")
 		}
 		if o.Rows, err = parseRows(rows); err != nil {
 			return err
 		}
-		o.Command = typed()
+		if o.Command = typed(); start.Dir != "" {
+			return startPeers(c, start, o, page, save)
+		}
+		if o.Servers, err = peers.ReadServers(args[0]); err != nil {
+			return err
+		}
 		return runPeers(c, o, page, save)
 	}
 	f := c.Flags()
@@ -98,13 +98,19 @@ in one process, and the programs of --minio and --other-ashlar.`,
 	f.IntVar(&o.Count, "count", 0, "end a turn after this many operations, regardless of time")
 	f.DurationVar(&o.Warmup, "warmup", 2*time.Second, "work before each turn, not measured")
 	f.IntVar(&o.Objects, "objects", 0, "objects that get rows read from (default as many as make 1 GiB, at most 2000)")
+	f.Int64Var(&o.ReadBytesMax, "read-max", 0, "limit on the bytes that a turn stores to read from, or reads back, for example 256MiB")
 	f.DurationVar(&o.Timeout, "timeout", 30*time.Second, "maximum wait for the next bytes of a request")
-	f.StringVar(&start.Dir, "start", "", "start the servers, with their data in a temporary directory in `DIR`")
-	f.StringVar(&start.MinIO, "minio", "", "with --start: also run this `PROGRAM` as a MinIO of three nodes; needs root, for a network namespace")
-	f.StringVar(&start.Other, "other-ashlar", "", "with --start: also run this `PROGRAM`, another release of Ashlar")
+	f.StringVar(&start.Dir, "start-in", "", "start the servers, with their data in a temporary directory in `DIR`")
+	f.StringVar(&start.MinIO, "minio", "", "with --start-in: also run this `PROGRAM` as MinIO; needs root, for a network namespace")
+	f.StringVar(&start.SeaweedFS, "seaweedfs", "", "with --start-in: also run this `PROGRAM` as SeaweedFS; needs root, for a network namespace")
+	f.BoolVar(&start.OneProcess, "one-process", true, "with --start-in: also run Ashlar's cluster in one process")
+	f.IntVar(&start.Hosts, "hosts", 3, "number of hosts of each server of --start-in: 1 with 4+2, or 3 with 8+4")
+	f.StringVar(&start.TLS, "use-tls", installed.TLSAll, "with --start-in: the connections that use TLS: all, internal or none")
+	f.StringVar(&start.Encryption, "encryption", installed.SSES3, "with --start-in: encryption of objects: sse-s3, sse-kms or none")
+	f.StringVar(&start.Other, "other-ashlar", "", "with --start-in: also run this `PROGRAM`, another release of Ashlar")
 	f.StringVar(&page, "page", "peers.html", "write the page to this `FILE`; empty for none")
 	f.StringVar(&save, "save", "", "write the comparison as JSON to this `FILE`")
-	f.StringVar(&from, "from", "", "show the comparison that was saved in this `FILE` instead of measuring")
+	f.StringVar(&from, "load", "", "show the comparison that was saved in this `FILE` instead of measuring")
 	return c
 }
 
@@ -209,4 +215,28 @@ func typed() string {
 		words = append(words, word)
 	}
 	return strings.Join(words, " ")
+}
+
+// startPeers starts the servers, compares them, and stops them.
+func startPeers(c *cobra.Command, start installed.Options, o peers.Options, page, save string) (err error) {
+	if err := start.Check(); err != nil {
+		return err
+	}
+	if start.MinIO+start.SeaweedFS != "" {
+		if inside, err := installed.Isolate(); !inside || err != nil {
+			return err
+		}
+	}
+	if start.Ashlar, err = os.Executable(); err != nil {
+		return err
+	}
+	start.Progress = func(text string) { fmt.Fprintln(c.ErrOrStderr(), text) }
+	ctx, release := untilInterrupted(c.Context())
+	servers, err := installed.Start(ctx, start)
+	release()
+	if err != nil {
+		return err
+	}
+	o.Servers, o.Differences, o.BeforeRound, o.BeforeTurn = servers.All(), servers.Differences(), servers.BeforeRound, servers.Settle
+	return errors.Join(runPeers(c, o, page, save), servers.Stop())
 }

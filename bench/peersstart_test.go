@@ -8,9 +8,15 @@ import (
 
 func TestPeersStartRejectsBadArguments(t *testing.T) {
 	for want, args := range map[string][]string{
-		"need --start":       {"--minio", "minio"},
-		"takes neither":      {"--start", t.TempDir(), "servers.toml"},
-		"writable directory": {"--start", t.TempDir() + "/absent"},
+		"need --start-in":    {"--minio", "minio"},
+		"takes neither":      {"--start-in", t.TempDir(), "servers.toml"},
+		"writable directory": {"--start-in", t.TempDir() + "/absent"},
+		"want 1 or 3":        {"--start-in", t.TempDir(), "--hosts", "2"},
+		"internal or none":   {"--start-in", t.TempDir(), "--use-tls", "yes"},
+		"sse-kms or none":    {"--start-in", t.TempDir(), "--encryption", "aes"},
+		"on one port":        {"--start-in", t.TempDir(), "--use-tls", "internal", "--minio", "minio"},
+		"key service":        {"--start-in", t.TempDir(), "--encryption", "sse-kms", "--seaweedfs", "weed"},
+		"server's program":   {"--start-in", t.TempDir(), "--other-ashlar", t.TempDir() + "/absent"},
 	} {
 		c := peersCommand()
 		c.SetArgs(args)

@@ -4,9 +4,10 @@ import (
 	"errors"
 	"fmt"
 
+	"ashlar"
+
 	"github.com/spf13/cobra"
 
-	"ashlar"
 	"ashlar/bench/segment"
 	"ashlar/diskmgr/blockdev"
 )
@@ -24,23 +25,17 @@ verified. Each time the pieces must be the same; if not, the command fails.
 DEVICE must be blank: it is claimed, so a device that holds anything is rejected and
 not written to. Its labels are wiped afterwards. FILE must not exist: it is created,
 written through once, and removed.`,
-		Args:          cobra.ExactArgs(1),
-		SilenceUsage:  true,
-		SilenceErrors: true,
+		Args: cobra.ExactArgs(1),
 	}
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		o.Path = args[0]
 		if o.FileBytes, err = parseSize(fileSize); err != nil {
 			return err
 		}
-		n, err := parseSize(size)
-		if err != nil {
+		if o.Size, err = parseRecordSize(size); err != nil {
 			return err
 		}
-		if n <= 0 || n > segment.RecordBytesMax {
-			return fmt.Errorf("--size %s: want 1 byte to %d MiB", size, segment.RecordBytesMax/ashlar.MiB)
-		}
-		if o.Size = int(n); o.Percent < 1 || o.Percent > 95 {
+		if o.Percent < 1 || o.Percent > 95 {
 			return fmt.Errorf("--percent %d: want 1 to 95", o.Percent)
 		}
 		if o.Engine, err = chooseEngine(engine); err != nil {
@@ -53,7 +48,7 @@ written through once, and removed.`,
 		if len(res.Cases) == 0 {
 			return err
 		}
-		fmt.Fprintf(c.OutOrStdout(), "%s, engine %s, pieces of %s\n", o.Path, o.Engine, size)
+		fmt.Fprintf(c.OutOrStdout(), "%s, engine %s, pieces of %s\n", o.Path, o.Engine, ashlar.ExactSize(int64(o.Size)))
 		err = errors.Join(err, segment.PrintRebuild(c.OutOrStdout(), &res))
 		for _, r := range res.Cases {
 			if !r.Same {

@@ -6,8 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strconv"
-	"strings"
+	"regexp"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -30,12 +29,10 @@ func s3Command(operation, short string) *cobra.Command {
 	var flags s3Flags
 	o := s3.Options{Operation: operation}
 	c := &cobra.Command{
-		Use:           operation,
-		Short:         short,
-		Args:          cobra.NoArgs,
-		SilenceUsage:  true,
-		SilenceErrors: true,
-		RunE:          func(c *cobra.Command, _ []string) error { return runS3(c, o, flags) },
+		Use:   operation,
+		Short: short,
+		Args:  cobra.NoArgs,
+		RunE:  func(c *cobra.Command, _ []string) error { return runS3(c, o, flags) },
 	}
 	f := c.Flags()
 	f.StringSliceVar(&o.Endpoints, "endpoint", []string{"http://127.0.0.1:9000"}, "`URL` of the S3 endpoint; repeat it to spread the load over several")
@@ -60,7 +57,7 @@ func s3Command(operation, short string) *cobra.Command {
 	f.StringVar(&flags.caFile, "ca-file", "", "PEM `FILE` with the CA certificates of an https endpoint")
 	f.BoolVar(&flags.insecure, "insecure", false, "do not check the certificate of an https endpoint")
 	f.StringSliceVar(&o.Metrics, "metrics", nil, "`URL` of a daemon's /metrics, to report device reads, writes, seeks and flushes; repeatable. For ashlar dev: http://:SECRET_KEY@127.0.0.1:9001/metrics")
-	f.StringVar(&o.Disks, "disks", "", "`DIR` of the server's modelled disks (ashlar bench disks), to report the same with a cold page cache")
+	f.StringVar(&o.Disks, "disks-dir", "", "`DIR` of the server's modelled disks (ashlar bench disks), to report the same with a cold page cache")
 	if operation != s3.Put {
 		f.IntVar(&o.Objects, "objects", 0, "objects to read from (default as many as make 1 GiB, at most 2000)")
 	}
@@ -115,20 +112,13 @@ func complete(o *s3.Options, flags s3Flags) (err error) {
 	return nil
 }
 
-// parseSize reads 4096, 4KiB, 4MiB, 1GiB (powers of 1,024) or 4KB, 4MB, 1GB
-// (powers of 1,000).
+// parseSize is ashlar.ParseSize for the size of an object, which may be 0.
 func parseSize(text string) (int64, error) {
-	for _, unit := range []struct {
-		suffix string
-		bytes  int64
-	}{{"KiB", ashlar.KiB}, {"MiB", ashlar.MiB}, {"GiB", ashlar.GiB}, {"KB", 1e3}, {"MB", 1e6}, {"GB", 1e9}, {"B", 1}, {"", 1}} {
-		if digits, ok := strings.CutSuffix(text, unit.suffix); ok {
-			n, err := strconv.ParseInt(strings.TrimSpace(digits), 10, 64)
-			if err != nil || n < 0 || n > s3.ObjectMax/unit.bytes {
-				break
-			}
-			return n * unit.bytes, nil
-		}
+	n, err := ashlar.ParseSize(text)
+	if err != nil && !zeroSize.MatchString(text) || n > s3.ObjectMax {
+		return 0, fmt.Errorf("size %q: want for example 0, 4KiB, 64MiB or 1GB, at most 5 GiB", text)
 	}
-	return 0, fmt.Errorf("size %q: want for example 0, 4KiB, 64MiB or 1GB, at most 5 GiB", text)
+	return n, nil
 }
+
+var zeroSize = regexp.MustCompile(`^0+ ?([KMGT]i?)?B?$`)

@@ -32,9 +32,7 @@ whose cost grows with the records in it: a small device flatters it.
 DEVICE must be blank: it is claimed, so a device that holds anything is rejected and
 not written to. Its labels are wiped afterwards. FILE must not exist: it is created,
 written through once, and removed.`,
-		Args:          cobra.ExactArgs(1),
-		SilenceUsage:  true,
-		SilenceErrors: true,
+		Args: cobra.ExactArgs(1),
 	}
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		o.Path = args[0]
@@ -43,14 +41,11 @@ written through once, and removed.`,
 		}
 		o.Sizes = nil
 		for _, text := range sizes {
-			n, err := parseSize(text)
+			n, err := parseRecordSize(text)
 			if err != nil {
 				return err
 			}
-			if n <= 0 || n > segment.RecordBytesMax {
-				return fmt.Errorf("--size %s: want 1 byte to %d MiB", text, segment.RecordBytesMax/ashlar.MiB)
-			}
-			o.Sizes = append(o.Sizes, int(n))
+			o.Sizes = append(o.Sizes, n)
 		}
 		for _, n := range o.Callers {
 			if n <= 0 {
@@ -88,4 +83,12 @@ written through once, and removed.`,
 	f.StringVar(&fileSize, "file-size", "4GiB", "size of the scratch file")
 	f.StringVar(&o.IndexDir, "index-dir", "", "`DIR` for the index (default the temporary directory)")
 	return c
+}
+
+func parseRecordSize(text string) (int, error) {
+	n, err := parseSize(text)
+	if err == nil && (n <= 0 || n > segment.RecordBytesMax) {
+		err = fmt.Errorf("--size %s: want 1 byte to %d MiB", text, segment.RecordBytesMax/ashlar.MiB)
+	}
+	return int(n), err
 }

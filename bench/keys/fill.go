@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ashlar"
 	"ashlar/bench/s3"
 )
 
@@ -108,10 +109,7 @@ func put(ctx context.Context, c *s3.Client, path string, retries *atomic.Int64) 
 			return fmt.Errorf("PUT %s, try %d: %w", path, try, err)
 		}
 		retries.Add(1)
-		select {
-		case <-ctx.Done():
-		case <-time.After(tryPause):
-		}
+		ashlar.Sleep(ctx, tryPause)
 	}
 }
 
@@ -147,10 +145,8 @@ func (r *run) settle(ctx context.Context) error {
 		return err
 	}
 	for end := time.Now().Add(settleMax); time.Now().Before(end); {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(settleStep):
+		if err := ashlar.Sleep(ctx, settleStep); err != nil {
+			return err
 		}
 		now, err := r.cluster.usage()
 		if err != nil {

@@ -28,6 +28,7 @@ import (
 	"slices"
 	"time"
 
+	"ashlar"
 	"ashlar/bench/measure"
 )
 
@@ -124,11 +125,7 @@ func (r *Result) save(dir string) error {
 	if err != nil {
 		return err
 	}
-	path := filepath.Join(dir, resultFile)
-	if err := os.WriteFile(path+".new", append(raw, '\n'), 0o644); err != nil {
-		return err
-	}
-	return os.Rename(path+".new", path)
+	return ashlar.WriteFile(filepath.Join(dir, resultFile), append(raw, '\n'), 0o644)
 }
 
 func load(dir string, seed uint64) (*Result, error) {

@@ -47,12 +47,12 @@ func TestOptionsThatCannotWork(t *testing.T) {
 	}
 }
 
-// program builds the binary, which the go command caches.
+// program copies the binary that go run caches. go build would link it again.
 func program(t *testing.T) string {
 	path := filepath.Join(t.TempDir(), "ashlar")
-	cmd := exec.Command("go", "build", "-o", path, "ashlar/tools/ashlar")
+	cmd := exec.Command("go", "run", "-exec", "cp -t '"+filepath.Dir(path)+"'", "ashlar/tools/ashlar")
 	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, out)
+		t.Fatalf("go run: %v\n%s", err, out)
 	}
 	return path
 }

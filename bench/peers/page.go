@@ -1,6 +1,7 @@
 package peers
 
 import (
+	"cmp"
 	_ "embed"
 	"fmt"
 	"html/template"
@@ -23,6 +24,7 @@ type page struct {
 	Length   string // of a turn
 	Machine  string
 	Verdicts []string
+	Remarks  []string
 	Ratios   []ratioPlot
 	Sections []section
 	Setups   []setup
@@ -65,7 +67,8 @@ type setup struct {
 
 // WritePage writes the comparison as one HTML file that needs no other.
 func (c *Comparison) WritePage(w io.Writer) error {
-	p := page{Comparison: c, Title: c.title(), When: c.Started.Format("2 January 2006, 15:04 MST"), Length: c.length(), Machine: c.machine(), Verdicts: c.verdicts()}
+	p := page{Comparison: c, Title: c.title(), When: c.Started.Format("2 January 2006, 15:04 MST"), Length: c.length(), Machine: c.machine(), Verdicts: c.verdicts(),
+		Remarks: c.remarks()}
 	if len(c.Servers) > 1 {
 		rate, cpu := c.ratioPlot(0), c.ratioPlot(1)
 		rate.Title, rate.Less, rate.More = "Throughput of "+c.Servers[0].Name+" beside the others", "slower", "faster"
@@ -175,9 +178,7 @@ func (c *Comparison) machine() string {
 func (c *Comparison) setup(j int, s Server) setup {
 	v := setup{Server: j, Name: s.Name, About: s.About, Says: "nothing", By: "nothing measured"}
 	if r := c.anyReport(j); r != nil {
-		if r.Server != "" {
-			v.Says = r.Server
-		}
+		v.Says = cmp.Or(r.Server, v.Says)
 		scheme := "http"
 		if r.Setup.TLS {
 			scheme = "https"

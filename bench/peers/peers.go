@@ -18,6 +18,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"ashlar/bench/report"
@@ -39,6 +40,8 @@ type Comparison struct {
 	Warmup      time.Duration `json:"warmup_ns"`
 	Servers     []Server      `json:"servers"`
 	Rows        []Row         `json:"rows"`
+	// Differences says in what the servers' work differs, as far as that is known.
+	Differences []string `json:"differences,omitempty"`
 	// Leftovers says what could not be removed, and where.
 	Leftovers   []string `json:"leftovers,omitempty"`
 	Interrupted bool     `json:"interrupted,omitempty"`
@@ -57,18 +60,18 @@ type Row struct {
 type Turn struct {
 	Report  *report.Report `json:"report,omitempty"`
 	Failure string         `json:"failure,omitempty"`
+	// WaitingCores is the CPU time per second of the other servers; nil if it is unknown.
+	WaitingCores *float64 `json:"waiting_cores,omitempty"`
 }
 
 // Failures counts the turns without figures and the operations that failed in the others.
 func (c *Comparison) Failures() (turns, operations int) {
 	for _, row := range c.Rows {
-		for _, server := range row.Turns {
-			for _, t := range server {
-				if t.Failure != "" {
-					turns++
-				} else if t.Report != nil {
-					operations += t.Report.Errors()
-				}
+		for _, t := range slices.Concat(row.Turns...) {
+			if t.Failure != "" {
+				turns++
+			} else if t.Report != nil {
+				operations += t.Report.Errors()
 			}
 		}
 	}

@@ -83,6 +83,9 @@ func printed(t *testing.T, c *Comparison) string {
 func readsObject(r *http.Request) bool { return r.Method == "GET" && r.URL.RawQuery == "" }
 
 func TestOthersGoOnWithoutADeadServer(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a server that does not return")
+	}
 	t.Parallel()
 	alive, dies, lies, gone := newTestServer(t), newTestServer(t), newTestServer(t), newTestServer(t)
 	gone.Close()

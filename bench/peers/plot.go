@@ -153,21 +153,16 @@ func (c *Comparison) latencyPlot(row Row) plot {
 
 // distribution has the median over the rounds of every point that all of them have.
 func distribution(turns []Turn) (all []report.Quantile) {
-	rounds := 0
-	values := map[float64][]float64{}
-	for _, t := range turns {
-		if t.Report == nil {
-			continue
-		}
-		rounds++
-		for _, q := range t.Report.Rounds[0].Distribution {
+	rounds, values := measured(turns), map[float64][]float64{}
+	for _, r := range rounds {
+		for _, q := range r.Distribution {
 			if q.Share > 0 && q.Share < 1 && q.Micros > 0 {
 				values[q.Share] = append(values[q.Share], q.Micros)
 			}
 		}
 	}
 	for share, v := range values {
-		if len(v) == rounds {
+		if len(v) == len(rounds) {
 			all = append(all, report.Quantile{Share: share, Micros: report.FigureOf(v).Median})
 		}
 	}

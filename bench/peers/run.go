@@ -27,6 +27,16 @@ type Options struct {
 	Timeout  time.Duration // longest wait for the next bytes of a request
 	Command  string        // what the user typed, for the reader
 	Progress func(string)
+
+	// ReadBytesMax is that of s3.Options.
+	ReadBytesMax int64
+	// Differences are copied to the comparison.
+	Differences []string
+	// BeforeRound, if not nil, returns the servers of a round: those of Servers, which it may have
+	// restarted. BeforeTurn, if not nil, returns when the next turn may begin. An error of either
+	// interrupts the comparison.
+	BeforeRound func(context.Context) ([]Server, error)
+	BeforeTurn  func(context.Context) error
 }
 
 // remains is what a turn could not remove.
@@ -45,7 +55,8 @@ func Run(ctx context.Context, o Options) (*Comparison, error) {
 		return nil, err
 	}
 	c := &Comparison{Format: formatVersion, Started: time.Now().UTC().Truncate(time.Second), Command: o.Command, MemoryBytes: memory(),
-		Rounds: o.Rounds, Duration: o.Duration, Count: o.Count, Warmup: o.Warmup, Servers: o.Servers, Rows: slices.Clone(o.Rows)}
+		Rounds: o.Rounds, Duration: o.Duration, Count: o.Count, Warmup: o.Warmup, Servers: o.Servers, Rows: slices.Clone(o.Rows),
+		Differences: o.Differences}
 	for i := range c.Rows {
 		c.Rows[i].Turns = make([][]Turn, len(o.Servers))
 		for j := range o.Servers {
@@ -53,13 +64,28 @@ func Run(ctx context.Context, o Options) (*Comparison, error) {
 		}
 	}
 	var left []remains
+	ctx, interrupt := context.WithCancelCause(ctx)
+	defer interrupt(nil)
 	for round := range o.Rounds {
+		if o.BeforeRound != nil && ctx.Err() == nil {
+			var err error
+			if o.Servers, err = o.BeforeRound(ctx); err != nil {
+				interrupt(err)
+			}
+		}
 		for _, row := range c.Rows {
 			for _, j := range order(len(o.Servers), round) {
+				if o.BeforeTurn != nil && ctx.Err() == nil {
+					if err := o.BeforeTurn(ctx); err != nil {
+						interrupt(err)
+					}
+				}
 				if ctx.Err() != nil {
 					break
 				}
+				waiting := watchOthers(o.Servers, j)
 				t, still := o.turn(ctx, o.Servers[j], row)
+				t.WaitingCores = waiting()
 				row.Turns[j][round] = t
 				left = append(left, still...)
 				o.Progress(fmt.Sprintf("round %d of %d  %s  %s: %s", round+1, o.Rounds, row.Name(), o.Servers[j].Name, t.words()))
@@ -117,7 +143,8 @@ func (o *Options) turnOptions(s Server, row Row) (s3.Options, error) {
 	options := s3.Options{Operation: row.Operation, Endpoints: s.Endpoints, AccessKey: s.AccessKey, SecretKey: s.SecretKey,
 		Region: s.Region, TLS: trust, Bucket: cmp.Or(s.Bucket, "ashlar-bench-"+id), Prefix: "ashlar-bench/" + id,
 		Bytes: row.ObjectBytes, Concurrent: row.Concurrent, Duration: o.Duration, Count: o.Count, Warmup: o.Warmup, Verify: true,
-		Timeout: o.Timeout, ServerPIDs: s.PIDs, ServerChildren: true, Metrics: s.Metrics, Disks: s.Disks}
+		Timeout: o.Timeout, ServerPIDs: s.PIDs, ServerChildren: true, Metrics: s.Metrics, Disks: s.Disks,
+		Encryption: s.Encryption, KMSKey: s.KMSKey, ReadBytesMax: o.ReadBytesMax}
 	if row.Operation != s3.Put {
 		options.Objects = o.Objects
 	}

@@ -28,6 +28,10 @@ type Server struct {
 	Insecure  bool     `toml:"insecure" json:"-"`
 	Bucket    string   `toml:"bucket" json:"-"` // one that exists; else each turn makes its own
 
+	// Encryption and KMSKey are those of s3.Options.
+	Encryption string `toml:"-" json:"-"`
+	KMSKey     string `toml:"-" json:"-"`
+
 	// PIDs are its processes; what they have started counts too.
 	PIDs []int `toml:"pids" json:"pids,omitempty"`
 	// Metrics and Disks are those of s3.Options.

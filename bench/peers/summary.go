@@ -67,6 +67,16 @@ func (t Turn) value(m report.Metric) float64 {
 	return m.Of(&t.Report.Rounds[0])
 }
 
+// measured returns the rounds of the turns that have figures.
+func measured(turns []Turn) (rounds []*report.Round) {
+	for _, t := range turns {
+		if t.Report != nil {
+			rounds = append(rounds, &t.Report.Rounds[0])
+		}
+	}
+	return rounds
+}
+
 // troubleOf says what went wrong in some turns, with the first reason; empty if nothing did.
 func troubleOf(turns []Turn) string {
 	var failed, errors int

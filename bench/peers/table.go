@@ -39,6 +39,9 @@ func (c *Comparison) Print(w io.Writer) {
 	for _, text := range c.verdicts() {
 		fmt.Fprintln(w, plain(text))
 	}
+	for _, text := range c.remarks() {
+		fmt.Fprintln(w, plain(text))
+	}
 	for _, text := range c.Leftovers {
 		fmt.Fprintln(w, "not removed: "+plain(text))
 	}
@@ -70,13 +73,7 @@ func (c *Comparison) rowLines(row Row) (lines [][]string) {
 		lines = append(lines, line)
 	}
 	for j, turns := range row.Turns {
-		var rounds []*report.Round
-		for _, t := range turns {
-			if t.Report != nil {
-				rounds = append(rounds, &t.Report.Rounds[0])
-			}
-		}
-		if cost := report.DeviceCost(rounds...); cost != "" {
+		if cost := report.DeviceCost(measured(turns)...); cost != "" {
 			lines = append(lines, []string{"  " + plain(c.Servers[j].Name) + ": " + cost})
 		}
 	}

@@ -88,18 +88,7 @@ func (s Setup) warmup() string {
 
 // Size prints bytes in the largest binary unit that leaves at most one digit
 // after the point: 4 KiB, 1.5 MiB, 0 B.
-func Size(n int64) string {
-	for _, unit := range []struct {
-		bytes int64
-		name  string
-	}{{ashlar.TiB, "TiB"}, {ashlar.GiB, "GiB"}, {ashlar.MiB, "MiB"}, {ashlar.KiB, "KiB"}} {
-		if n >= unit.bytes {
-			text := fmt.Sprintf("%.1f", float64(n)/float64(unit.bytes))
-			return strings.TrimSuffix(text, ".0") + " " + unit.name
-		}
-	}
-	return fmt.Sprintf("%d B", n)
-}
+func Size(n int64) string { return strings.Replace(ashlar.FormatSize(n), ".0 ", " ", 1) }
 
 func rateUnit(bytesPerSecond float64) (unit float64, name string) {
 	if bytesPerSecond >= 1e9 {

@@ -10,6 +10,8 @@ import (
 	"net/url"
 	"sync"
 	"time"
+
+	"ashlar"
 )
 
 // Housekeeping is tried again, measuring is not.
@@ -63,10 +65,8 @@ func (c *conn) call(ctx context.Context, r *request) (body []byte, err error) {
 		if err == nil || try == triesMax || errors.As(err, &bad) && bad.status < 500 {
 			return body, err
 		}
-		select {
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		case <-time.After(retryPause << try):
+		if err := (ashlar.Backoff{Min: retryPause, Max: time.Minute}).Sleep(ctx, try); err != nil {
+			return nil, err
 		}
 	}
 }

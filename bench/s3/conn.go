@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -60,6 +59,9 @@ type answer struct {
 	chunked bool
 	close   bool
 	server  string
+	// encryption is SSES3, SSEKMS or empty.
+	encryption string
+	etag       []byte // valid until the body is read
 }
 
 // interrupt ends the request that is running and lets every later one fail.
@@ -96,7 +98,7 @@ func (c *conn) connect() (net.Conn, error) {
 		return nil, err
 	}
 	if c.to.tls != nil {
-		nc = tls.Client(nc, c.to.tls)
+		nc = newSecureConn(nc, c.to.tls)
 	}
 	if c.in == nil {
 		c.in = make([]byte, cmp.Or(c.inBytes, ioBytes))
@@ -245,6 +247,10 @@ func parseHead(head []byte) (a answer, err error) {
 			a.close = a.close || bytes.EqualFold(value, []byte("close"))
 		case bytes.EqualFold(name, []byte("Server")):
 			a.server = string(value)
+		case bytes.EqualFold(name, []byte("ETag")):
+			a.etag = value
+		case bytes.EqualFold(name, []byte("X-Amz-Server-Side-Encryption")):
+			a.encryption = encryptions[string(value)]
 		}
 	}
 	if a.status == 204 || a.status == 304 || a.status/100 == 1 {

@@ -63,6 +63,9 @@ type Options struct {
 	// Bucket is made and removed by the run if it does not exist; empty means a
 	// new one. In a bucket that exists only the objects of the run are removed.
 	Bucket string
+	// Encryption, if not empty, is SSES3 or SSEKMS, with KMSKey. It becomes the default of a bucket
+	// that the run creates, and a response for an object that does not confirm it is an error.
+	Encryption, KMSKey string
 	// Prefix is put before the names of all objects of the run.
 	Prefix string // default ashlar-bench/
 	// Bytes is the size of every object.
@@ -71,6 +74,9 @@ type Options struct {
 	// make 1 GiB, at most 2,000 and at least two for each worker.
 	Objects    int
 	Concurrent int // workers; default 16
+	// ReadBytesMax, if not zero, bounds that set and the sample that a Put run reads back.
+	// Each keeps at least one object.
+	ReadBytesMax int64
 
 	// A round ends after Duration, or after Count operations if that is not zero.
 	Duration time.Duration // default 10 s
@@ -120,6 +126,9 @@ func (o Options) withDefaults() (Options, error) {
 		fit := int(min(setBytesMax/max(o.Bytes, 1), setObjectsMax))
 		o.Objects = max(fit, 2*o.Concurrent)
 	}
+	if o.ReadBytesMax > 0 {
+		o.Objects = int(min(int64(o.Objects), max(1, o.ReadBytesMax/max(o.Bytes, 1))))
+	}
 	if o.cold() && o.Count >= 0 {
 		o.Count, o.Warmup = min(cmp.Or(o.Count, o.Objects), o.Objects), 0
 	}
@@ -146,6 +155,10 @@ func (o *Options) check() error {
 		return errors.New("no endpoint given")
 	case o.AccessKey == "" || o.SecretKey == "":
 		return errors.New("no access key and secret key given")
+	case o.Encryption != "" && o.Encryption != SSES3 && o.Encryption != SSEKMS:
+		return fmt.Errorf("encryption %q: want %s or %s", o.Encryption, SSES3, SSEKMS)
+	case o.ReadBytesMax < 0:
+		return errors.New("the limit on the bytes to read must not be negative")
 	case o.Bytes < 0 || o.Bytes > ObjectMax:
 		return fmt.Errorf("size %d: want 0 to 5 GiB", o.Bytes)
 	case o.Concurrent < 1 || o.Concurrent > ConcurrentMax:

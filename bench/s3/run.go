@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -68,7 +69,7 @@ func Run(ctx context.Context, options Options) (rep *report.Report, err error) {
 	c := r.connection(0)
 	defer c.drop()
 	stop := context.AfterFunc(ctx, c.interrupt)
-	made, err := c.makeBucket(ctx, r.Bucket, r.Region)
+	made, err := r.openBucket(ctx, c)
 	stop()
 	if err != nil {
 		return nil, fmt.Errorf("bench s3: bucket %s: %w", r.Bucket, err)
@@ -227,7 +228,7 @@ func (r *run) readBack(ctx context.Context) error {
 		keys = append(keys, w.sample...)
 	}
 	rand.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] })
-	fit := int(max(1, readBackBytesMax/max(r.Bytes, 1)))
+	fit := int(max(1, cmp.Or(r.ReadBytesMax, readBackBytesMax)/max(r.Bytes, 1)))
 	keys = keys[:min(len(keys), readBackMax, fit)]
 	r.Progress(fmt.Sprintf("reading %d objects back", len(keys)))
 	failed := make([]error, len(r.workers))

@@ -161,6 +161,9 @@ func TestForeignObjectsStay(t *testing.T) {
 }
 
 func TestServerThatIsAwayEndsTheRun(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
 	s := newTestServer(t)
 	o := s.options(Put)
 	s.Close()

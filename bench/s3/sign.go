@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"hash"
+	"net/url"
 	"strings"
 	"time"
 )
@@ -98,16 +99,9 @@ func (s *signer) at(now time.Time) {
 // escape writes text as S3 wants it in a path or a query: everything but
 // letters, digits and -._~ as %XX, the slash too unless keepSlash is set.
 func escape(text string, keepSlash bool) string {
-	const digits = "0123456789ABCDEF"
-	var b strings.Builder
-	for _, c := range []byte(text) {
-		switch {
-		case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '0' <= c && c <= '9',
-			c == '-', c == '.', c == '_', c == '~', c == '/' && keepSlash:
-			b.WriteByte(c)
-		default:
-			b.Write([]byte{'%', digits[c>>4], digits[c&15]})
-		}
+	text = strings.ReplaceAll(url.QueryEscape(text), "+", "%20")
+	if keepSlash {
+		text = strings.ReplaceAll(text, "%2F", "/")
 	}
-	return b.String()
+	return text
 }

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ashlar"
 	"ashlar/bench/measure"
 	"ashlar/bench/report"
 )
@@ -56,6 +57,9 @@ func (w *worker) put(key string, now time.Time) error {
 		w.server = a.server
 		_, err = w.conn.finish(a, 0)
 	}
+	if err == nil {
+		err = w.run.confirmed(a)
+	}
 	if err != nil {
 		return fmt.Errorf("PUT %s: %w", key, err)
 	}
@@ -91,6 +95,9 @@ func (w *worker) get(key string, want uint64, now time.Time) error {
 			w.wrong = err
 		}
 		return err
+	}
+	if err := w.run.confirmed(a); err != nil {
+		return fmt.Errorf("GET %s: %w", key, err)
 	}
 	return nil
 }
@@ -146,7 +153,7 @@ func (r *run) stretch(ctx context.Context, duration time.Duration, count int) re
 		if count > 0 {
 			<-done.Done()
 		} else {
-			sleep(done, duration)
+			ashlar.Sleep(done, duration)
 		}
 		atEnd <- r.usage()
 	}()
@@ -183,7 +190,7 @@ func (w *worker) one(ctx context.Context, now time.Time, t *tally) {
 	default:
 		t.errors++
 		w.run.failed(err, w.tooMany)
-		sleep(ctx, errorPause)
+		ashlar.Sleep(ctx, errorPause)
 	}
 }
 
@@ -196,15 +203,6 @@ func (r *run) failed(err error, tooMany func()) {
 	}
 	if len(r.errors.samples) < errorSamplesMax {
 		r.errors.samples = append(r.errors.samples, err.Error())
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-	case <-t.C:
 	}
 }
 

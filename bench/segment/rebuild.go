@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -133,10 +134,7 @@ func (r *rebuild) tell(text string) {
 }
 
 func (r *rebuild) options() log.Options {
-	writers := r.Writers
-	if writers == 0 {
-		writers = runtime.GOMAXPROCS(0)
-	}
+	writers := cmp.Or(r.Writers, runtime.GOMAXPROCS(0))
 	return log.Options{Disk: r.id, IndexDir: r.dir, SegmentBytes: r.segmentBytes, Writers: writers, CompactBytesPerSecond: -1}
 }
 

@@ -15,6 +15,10 @@ import (
 // alone, on a file and on a device, which is blank afterwards: otherwise the
 // second run were refused.
 func TestALostIndexIsRebuiltWithTheSamePieces(t *testing.T) {
+	if testing.Short() {
+		t.Skip("measures for seconds")
+	}
+	t.Parallel()
 	device, _ := looptest.Device(t, 128*ashlar.MiB, 4096)
 	for _, path := range []string{filepath.Join(t.TempDir(), "disk"), device, device} {
 		res, err := segment.Rebuild(t.Context(), segment.RebuildOptions{Path: path, FileBytes: 128 * ashlar.MiB, Size: 20_000, Percent: 60, IndexDir: t.TempDir()})

@@ -47,10 +47,18 @@ func TestAScratchFileIsMeasuredAndRemoved(t *testing.T) {
 	if testing.Short() {
 		t.Skip("measures for seconds")
 	}
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "disk")
-	cases, err := segment.Run(t.Context(), options(path))
-	if err != nil {
-		t.Fatal(err)
+	// A run fills a quarter of the file, with one flush for each record of a single caller.
+	small, large := options(path), options(path)
+	small.Sizes, small.FileBytes, large.Sizes = small.Sizes[:1], 64*ashlar.MiB, large.Sizes[1:]
+	var cases []segment.Case
+	for _, o := range []segment.Options{small, large} {
+		more, err := segment.Run(t.Context(), o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		cases = append(cases, more...)
 	}
 	check(t, cases)
 	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
@@ -63,9 +71,13 @@ func TestAScratchFileIsMeasuredAndRemoved(t *testing.T) {
 }
 
 func TestADeviceIsBlankAfterwards(t *testing.T) {
+	if testing.Short() {
+		t.Skip("measures for seconds")
+	}
+	t.Parallel()
 	path, _ := looptest.Device(t, 128*ashlar.MiB, 4096)
 	o := options(path)
-	o.Sizes, o.Callers = o.Sizes[:1], o.Callers[:1]
+	o.Sizes, o.Callers = []int{256 * ashlar.KiB}, o.Callers[:1]
 	for range 2 { // the second run is refused unless the first left it blank
 		if _, err := segment.Run(t.Context(), o); err != nil {
 			t.Fatal(err)
@@ -75,6 +87,10 @@ func TestADeviceIsBlankAfterwards(t *testing.T) {
 
 // TestRecordsThatAreTooLong for the device, or for its segments: the error says what would do, and nothing is left behind.
 func TestRecordsThatAreTooLong(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
+	t.Parallel()
 	for size, bytes := range map[int64]int64{16 * ashlar.MiB: 48 * ashlar.MiB, 8 * ashlar.MiB: 64 * ashlar.MiB} {
 		path := filepath.Join(t.TempDir(), "disk")
 		o := options(path)

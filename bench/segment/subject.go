@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -71,10 +72,7 @@ func (s *subject) renew(ctx context.Context) error {
 		return err
 	}
 	s.dir = dir
-	writers := s.Writers
-	if writers == 0 {
-		writers = runtime.GOMAXPROCS(0)
-	}
+	writers := cmp.Or(s.Writers, runtime.GOMAXPROCS(0))
 	l, err := log.Open(ctx, s.dev, log.Options{
 		Disk: ashlar.DiskID(ashlar.NewID()), IndexDir: filepath.Join(dir, "index"),
 		SegmentBytes: s.disk.Label().Geometry.SegmentBytes, Writers: writers,

@@ -1,177 +1,238 @@
-// Package installed starts the servers that `ashlar bench peers --start` compares.
+// Package installed starts the servers that `ashlar bench peers --start-in` compares.
 //
-// Ashlar runs as users install it: three daemons with four disks each, a gateway and a placement
-// member as separate processes, with 8+4, internal TLS and encryption. The same cluster also runs
-// in one process, which shows what the path between processes costs. Another release of Ashlar
-// and a distributed MinIO with the same number of disks and parity can run beside them.
+// Ashlar runs as users install it: a gateway, a placement member and one or three daemons as
+// separate processes. The same cluster can also run in one process, which shows what the path
+// between processes costs. Another release of Ashlar, MinIO and SeaweedFS can run beside them with
+// the same hosts, disks, TLS and encryption. Each server is checked for these before it is measured.
 // All processes end with this one.
 package installed
 
 import (
-	"bufio"
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
-	"syscall"
+	"sync"
 	"time"
 
 	"ashlar/bench/peers"
+	"ashlar/bench/s3"
 )
 
-// Limits for one server to start and to stop.
+// Limits for the servers to start and to stop.
 const (
 	startMax = 3 * time.Minute
 	stopMax  = 30 * time.Second
 )
 
-// Options name the programs. Only Ashlar is required.
+// The values of Options.TLS.
+const (
+	TLSAll      = "all"
+	TLSInternal = "internal" // clients use HTTP
+	TLSNone     = "none"
+)
+
+// The values of Options.Encryption.
+const (
+	SSES3   = "sse-s3"
+	SSEKMS  = "sse-kms"
+	SSENone = "none"
+)
+
+// kmsKey names the key of SSE-KMS.
+const kmsKey = "bench"
+
+var algorithms = map[string]string{SSES3: s3.SSES3, SSEKMS: s3.SSEKMS, SSENone: ""}
+
+// Options name the programs, of which only Ashlar is required, and say how all are set up.
 type Options struct {
 	// Dir gets a temporary directory for all disks.
 	Dir           string
 	Ashlar, Other string
-	// MinIO needs a network namespace: see Isolate.
-	MinIO    string
-	Progress func(string)
+	// MinIO and SeaweedFS need a network namespace: see Isolate.
+	MinIO, SeaweedFS string
+	OneProcess       bool
+	Hosts            int
+	TLS, Encryption  string
+	Progress         func(string)
+}
+
+// Check rejects a set-up that not all servers can have, and programs that do not exist.
+func (o *Options) Check() error {
+	_, known := algorithms[o.Encryption]
+	switch {
+	case o.Hosts != 1 && o.Hosts != 3:
+		return fmt.Errorf("--hosts %d: want 1 or 3", o.Hosts)
+	case !slices.Contains([]string{TLSAll, TLSInternal, TLSNone}, o.TLS):
+		return fmt.Errorf("--use-tls %s: want all, internal or none", o.TLS)
+	case !known:
+		return fmt.Errorf("--encryption %s: want sse-s3, sse-kms or none", o.Encryption)
+	case o.TLS == TLSInternal && o.MinIO != "" && o.Hosts > 1:
+		return errors.New("--use-tls internal: MinIO's nodes serve clients and each other on one port; use all or none, or --hosts 1")
+	case o.Encryption == SSEKMS && o.SeaweedFS != "":
+		return errors.New("--encryption sse-kms: SeaweedFS would need an external key service; use sse-s3 or none")
+	}
+	for _, program := range []*string{&o.Other, &o.MinIO, &o.SeaweedFS} {
+		if *program == "" {
+			continue
+		}
+		path, err := exec.LookPath(*program)
+		if err == nil {
+			*program, err = filepath.Abs(path) // a server may run in another directory
+		}
+		if err != nil {
+			return fmt.Errorf("want the path of a server's program: %w", err)
+		}
+	}
+	return nil
+}
+
+// code returns the erasure code. A server has as many disks as it has pieces.
+func (o *Options) code() (data, parity int) {
+	if o.Hosts == 1 {
+		return 4, 2
+	}
+	return 8, 4
+}
+
+func (o *Options) disksPerHost() int {
+	data, parity := o.code()
+	return (data + parity) / o.Hosts
+}
+
+// scheme is that of the clients' endpoints.
+func (o *Options) scheme() string {
+	if o.TLS == TLSAll {
+		return "https"
+	}
+	return "http"
 }
 
 // Servers are the running servers.
 type Servers struct {
-	All []peers.Server
-
-	dir      string
-	children []*child
+	options Options
+	dir     string
+	sides   []*side
 }
 
-// Start returns when all servers respond. A failed start leaves nothing behind.
-func Start(ctx context.Context, o Options) (_ *Servers, err error) {
-	s := &Servers{}
-	if s.dir, err = os.MkdirTemp(o.Dir, "ashlar-peers-"); err != nil {
-		return nil, fmt.Errorf("--start needs a writable directory: %w", err)
+// side is one server of the comparison.
+type side struct {
+	peers.Server
+	Options
+	program, dir string
+	children     []*child
+	// stop ends its processes.
+	stop os.Signal
+	// leftovers, if not nil, returns the files that its processes have created outside dir.
+	leftovers func() []string
+	// internal has the addresses at which its processes reach each other.
+	internal []string
+	// traits has, for each of aspects, how the server does it.
+	traits map[string]string
+}
+
+// Start returns when all servers have passed their check. A failed start leaves nothing behind.
+func Start(ctx context.Context, o Options) (*Servers, error) {
+	s := &Servers{options: o}
+	return s, s.start(ctx)
+}
+
+func (s *Servers) start(ctx context.Context) (err error) {
+	o := s.options
+	if o.Dir, err = filepath.Abs(o.Dir); err != nil {
+		return err
 	}
-	separate := []string{"--processes", "--gateways", "1", "--tls-inside"}
-	const about = "3 hosts with 4 disks, 8+4, encrypted, no read cache"
+	if s.dir, err = os.MkdirTemp(o.Dir, "ashlar-peers-"); err != nil {
+		return fmt.Errorf("--start-in needs a writable directory: %w", err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, startMax)
+	defer cancel()
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	oneProcess := ""
+	if o.OneProcess {
+		oneProcess = o.Ashlar
+	}
+	var starting sync.WaitGroup
+	var first sync.Once
 	for _, a := range []struct {
-		name, about, program string
-		start                func(context.Context, string, *peers.Server) error
+		name, program string
+		start         func(*side, context.Context) error
 	}{
-		{"Ashlar", about + ", separate processes with TLS", o.Ashlar, s.ashlar(separate)},
-		{"MinIO", "3 processes with 4 directories, EC:4, no TLS, no encryption", o.MinIO, s.minio},
-		{"other Ashlar", filepath.Base(o.Other) + ", set up like the first", o.Other, s.ashlar(separate)},
-		{"one process", "Ashlar in one process, " + about, o.Ashlar, s.ashlar(nil)},
+		{"Ashlar", o.Ashlar, (*side).ashlarProcesses},
+		{"MinIO", o.MinIO, (*side).minio},
+		{"SeaweedFS", o.SeaweedFS, (*side).seaweedFS},
+		{"other Ashlar", o.Other, (*side).ashlarProcesses},
+		{"one process", oneProcess, (*side).ashlarProcess},
 	} {
 		if a.program == "" {
 			continue
 		}
 		o.Progress("starting " + a.name)
-		server := peers.Server{Name: a.name, About: a.about, AccessKey: "bench", SecretKey: rand.Text()}
-		starting, cancel := context.WithTimeout(ctx, startMax)
-		err := a.start(starting, a.program, &server)
-		cancel()
-		if err != nil {
-			return nil, errors.Join(fmt.Errorf("%s did not start: %w", a.name, err), s.Stop())
+		d := &side{Options: o, program: a.program, dir: filepath.Join(s.dir, fmt.Sprint(len(s.sides))), stop: os.Kill,
+			Server: peers.Server{Name: a.name, AccessKey: "bench", SecretKey: rand.Text(), Encryption: algorithms[o.Encryption]}}
+		if o.Encryption == SSEKMS {
+			d.KMSKey = kmsKey
 		}
-		s.All = append(s.All, server)
+		s.sides = append(s.sides, d)
+		starting.Go(func() {
+			if failure := d.start(ctx, a.start); failure != nil {
+				first.Do(func() { err = failure; fail(failure) })
+			}
+		})
 	}
-	return s, nil
+	if starting.Wait(); err != nil {
+		return errors.Join(err, s.Stop())
+	}
+	return nil
 }
 
-func (s *Servers) ashlar(form []string) func(context.Context, string, *peers.Server) error {
-	return func(ctx context.Context, program string, server *peers.Server) error {
-		cmd := exec.Command(program, slices.Concat([]string{
-			"dev", "--json", "--dir", filepath.Join(s.dir, fmt.Sprint("ashlar", len(s.All))), "--s3", "127.0.0.1:0", "--admin", "127.0.0.1:0",
-			"--zones", "1", "--hosts", "3", "--disks", "4", "--disk-size", "16GiB", "--profile", "8+4", "--members", "1", "--read-cache=false",
-		}, form)...)
-		out, in, err := os.Pipe()
-		if err != nil {
-			return err
-		}
-		defer out.Close()
-		cmd.Stdout = in
-		c, err := s.run(cmd)
-		in.Close()
-		if err != nil {
-			return err
-		}
-		defer context.AfterFunc(ctx, func() { out.Close() })()
-		line, err := bufio.NewReader(out).ReadBytes('\n')
-		if err != nil {
-			return c.failure(errors.Join(ctx.Err(), err))
-		}
-		var ready struct {
-			S3     string `json:"s3"`
-			Access string `json:"access_key"`
-			Secret string `json:"secret_key"`
-		}
-		err = json.Unmarshal(line, &ready)
-		server.Endpoints, server.AccessKey, server.SecretKey, server.PIDs = []string{ready.S3}, ready.Access, ready.Secret, []int{cmd.Process.Pid}
+func (s *side) start(ctx context.Context, launch func(*side, context.Context) error) error {
+	if err := os.Mkdir(s.dir, 0o700); err != nil {
 		return err
 	}
+	if err := launch(s, ctx); err != nil {
+		return fmt.Errorf("%s did not start: %w", s.Name, err)
+	}
+	if err := s.verify(ctx); err != nil {
+		return fmt.Errorf("%s cannot be compared with --use-tls %s and --encryption %s: %w", s.Name, s.TLS, s.Options.Encryption, err)
+	}
+	s.About = fmt.Sprintf("%s: %s; %d × %d disks; TLS: %s; encryption: %s",
+		filepath.Base(s.program), s.About, s.Hosts, s.disksPerHost(), s.TLS, s.Options.Encryption)
+	return nil
+}
+
+// All describes the servers as they run now.
+func (s *Servers) All() (all []peers.Server) {
+	for _, d := range s.sides {
+		all = append(all, d.Server)
+	}
+	return all
 }
 
 // Stop ends the servers and removes their data.
-func (s *Servers) Stop() error {
-	for _, c := range s.children {
-		_ = c.cmd.Process.Signal(os.Interrupt) // it may have ended already
-	}
-	for _, c := range s.children {
-		kill := time.AfterFunc(stopMax, func() { _ = c.cmd.Process.Kill() })
-		<-c.ended
-		kill.Stop()
-	}
-	return os.RemoveAll(s.dir)
-}
-
-// child is a process that was started.
-type child struct {
-	cmd   *exec.Cmd
-	log   string
-	ended chan struct{}
-}
-
-// run starts a server, with its messages in a file.
-func (s *Servers) run(cmd *exec.Cmd) (*child, error) {
-	log, err := os.CreateTemp(s.dir, "log")
-	if err != nil {
-		return nil, err
-	}
-	defer log.Close()
-	if cmd.Stderr = log; cmd.Stdout == nil {
-		cmd.Stdout = log
-	}
-	c, err := start(cmd, &syscall.SysProcAttr{})
-	if err != nil {
-		return nil, err
-	}
-	c.log = log.Name()
-	s.children = append(s.children, c)
-	return c, nil
-}
-
-// start starts a process that dies with this one and does not get the terminal's signals.
-func start(cmd *exec.Cmd, attr *syscall.SysProcAttr) (*child, error) {
-	attr.Setpgid, attr.Pdeathsig = true, syscall.SIGKILL
-	cmd.SysProcAttr = attr
-	c, forked := &child{cmd: cmd, ended: make(chan struct{})}, make(chan error)
-	go func() {
-		runtime.LockOSThread() // Pdeathsig is sent when the thread that forked ends
-		defer close(c.ended)
-		err := cmd.Start()
-		if forked <- err; err == nil {
-			_ = cmd.Wait() // the result is in ProcessState
+func (s *Servers) Stop() (err error) {
+	for _, d := range s.sides {
+		for _, c := range d.children {
+			_ = c.cmd.Process.Signal(d.stop) // it may have ended already
 		}
-	}()
-	return c, <-forked
-}
-
-// failure adds the end of the process's messages to an error.
-func (c *child) failure(err error) error {
-	text, _ := os.ReadFile(c.log)
-	return fmt.Errorf("%w; it printed: %s", err, text[max(0, len(text)-2000):])
+	}
+	for _, d := range s.sides {
+		for _, c := range d.children {
+			kill := time.AfterFunc(stopMax, func() { _ = c.cmd.Process.Kill() })
+			<-c.ended
+			kill.Stop()
+		}
+		if d.leftovers != nil {
+			for _, path := range d.leftovers() {
+				err = errors.Join(err, os.Remove(path))
+			}
+		}
+	}
+	s.sides = nil
+	return errors.Join(err, os.RemoveAll(s.dir))
 }

@@ -2,121 +2,93 @@ package installed
 
 import (
 	"context"
-	"errors"
+	"crypto/rand"
+	"encoding/base64"
 	"fmt"
-	"net"
 	"net/http"
-	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
-	"syscall"
-	"time"
 
-	"github.com/vishvananda/netlink"
-
-	"ashlar/bench/peers"
+	"ashlar/bench/s3"
 )
 
-const (
-	// address exists only in the namespace: MinIO's nodes reject loopback addresses. Its range is
-	// reserved for benchmarks.
-	address = "198.18.0.1"
-	// isolatedVariable is set for the process that Isolate starts.
-	isolatedVariable = "ASHLAR_BENCH_ISOLATED"
-	minioNodes       = 3
-	minioPort        = 9101
-)
+const minioPort = 9101
 
-// Isolate runs this program again, with the same arguments, in a new network namespace, and
-// returns how that ended. In the new process it sets the namespace up and reports inside.
-func Isolate() (inside bool, err error) {
-	if os.Getenv(isolatedVariable) == fmt.Sprint(os.Getppid()) {
-		lo, err := netlink.LinkByName("lo")
-		if err != nil {
-			return true, err
-		}
-		own := &netlink.Addr{IPNet: &net.IPNet{IP: net.ParseIP(address), Mask: net.CIDRMask(32, 32)}}
-		return true, errors.Join(netlink.LinkSetUp(lo), netlink.AddrAdd(lo, own))
+// minio starts a node for each host. Clients are spread over all of them.
+func (s *side) minio(ctx context.Context) (err error) {
+	data, parity := s.code()
+	s.About = fmt.Sprintf("a process for each host, EC:%d", parity)
+	s.traits = map[string]string{
+		redundancy: fmt.Sprint(data, "+", parity),
+		reads:      "through the page cache",
+		flushes:    "each file, but not its directory",
+		endpoints:  "one",
 	}
-	self, err := os.Executable()
-	if err != nil {
-		return false, err
+	certs := filepath.Join(s.dir, "certs")
+	env := []string{
+		"HOME=" + s.dir, "MINIO_ROOT_USER=" + s.AccessKey, "MINIO_ROOT_PASSWORD=" + s.SecretKey,
+		fmt.Sprint("MINIO_STORAGE_CLASS_STANDARD=EC:", parity), "MINIO_BROWSER=off", "MINIO_UPDATE=off",
+		"MINIO_CI_CD=1", // permits directories on the root file system
 	}
-	cmd := exec.Command(self, os.Args[1:]...)
-	cmd.Stdout, cmd.Stderr, cmd.Env = os.Stdout, os.Stderr, append(os.Environ(), fmt.Sprint(isolatedVariable, "=", os.Getpid()))
-	signals := make(chan os.Signal, 2)
-	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
-	defer signal.Stop(signals)
-	c, err := start(cmd, &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET})
-	if err != nil {
-		return false, fmt.Errorf("--minio needs a network namespace, so run it as root: %w", err)
+	if s.Server.Encryption != "" {
+		key := make([]byte, 32)
+		rand.Read(key)
+		env = append(env, "MINIO_KMS_SECRET_KEY="+kmsKey+":"+base64.StdEncoding.EncodeToString(key))
 	}
-	for {
-		select {
-		case s := <-signals:
-			_ = cmd.Process.Signal(s) // it may have ended already
-		case <-c.ended:
-			if !cmd.ProcessState.Success() {
-				return false, fmt.Errorf("the comparison ended with %v", cmd.ProcessState)
-			}
-			return false, nil
-		}
-	}
-}
-
-// minio starts the nodes. Clients are spread over all of them.
-func (s *Servers) minio(ctx context.Context, program string, server *peers.Server) error {
-	dir, err := filepath.Abs(filepath.Join(s.dir, "minio"))
-	if err != nil {
-		return err
-	}
-	var drives []string
-	for n := range minioNodes {
-		server.Endpoints = append(server.Endpoints, fmt.Sprintf("http://%s:%d", address, minioPort+n))
-		for d := range 4 {
-			drives = append(drives, fmt.Sprintf("%s%s/n%dd%d", server.Endpoints[n], dir, n, d))
-		}
-	}
-	var nodes []*child
-	for n := range minioNodes {
-		args := []string{"server", "--address", fmt.Sprintf("%s:%d", address, minioPort+n), "--certs-dir", filepath.Join(dir, "certs")}
-		cmd := exec.Command(program, append(args, drives...)...)
-		cmd.Env = []string{
-			"HOME=" + dir, "MINIO_ROOT_USER=" + server.AccessKey, "MINIO_ROOT_PASSWORD=" + server.SecretKey,
-			"MINIO_STORAGE_CLASS_STANDARD=EC:4", "MINIO_BROWSER=off", "MINIO_UPDATE=off",
-			"MINIO_CI_CD=1", // permits directories on the root file system
-		}
-		c, err := s.run(cmd)
-		if err != nil {
+	if s.TLS == TLSAll {
+		if s.CAFile, _, err = writeCertificate(certs); err != nil {
 			return err
 		}
-		nodes, server.PIDs = append(nodes, c), append(server.PIDs, cmd.Process.Pid)
+		env = append(env, "SSL_CERT_FILE="+s.CAFile)
 	}
-	for n, c := range nodes {
-		for !healthy(ctx, server.Endpoints[n]) {
-			select {
-			case <-c.ended:
-				return c.failure(errors.New("a node ended"))
-			case <-ctx.Done():
-				return c.failure(ctx.Err())
-			case <-time.After(200 * time.Millisecond):
+	var nodes, drives []string
+	for n := range s.Hosts {
+		nodes = append(nodes, fmt.Sprint(address, ":", minioPort+n))
+		s.Endpoints = append(s.Endpoints, s.scheme()+"://"+nodes[n])
+		for d := range s.disksPerHost() {
+			drive := fmt.Sprintf("%s/n%dd%d", s.dir, n, d)
+			if s.Hosts > 1 {
+				drive = s.Endpoints[n] + drive
 			}
+			drives = append(drives, drive)
+		}
+	}
+	if s.Hosts > 1 {
+		s.internal, s.traits[endpoints] = nodes, "one on each host"
+	}
+	for _, node := range nodes {
+		cmd := exec.Command(s.program, append([]string{"server", "--address", node, "--certs-dir", certs}, drives...)...)
+		cmd.Env = env
+		if _, err := s.run(cmd); err != nil {
+			return err
+		}
+	}
+	for _, endpoint := range s.Endpoints {
+		// A node responds with 200 when it has a write quorum.
+		if err := s.await(ctx, func() error { return s.get(ctx, endpoint+"/minio/health/cluster") }); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// healthy reports whether a node has a write quorum.
-func healthy(ctx context.Context, endpoint string) bool {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, endpoint+"/minio/health/cluster", nil)
+// get returns an error unless the server responds to a GET with 200.
+func (s *side) get(ctx context.Context, url string) error {
+	trust, err := s3.Trust(s.CAFile, false)
 	if err != nil {
-		return false
+		return err
 	}
-	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
-		return false
+		return err
+	}
+	resp, err := (&http.Transport{DisableKeepAlives: true, TLSClientConfig: trust}).RoundTrip(req)
+	if err != nil {
+		return err
 	}
 	resp.Body.Close()
-	return resp.StatusCode == http.StatusOK
+	if resp.StatusCode != http.StatusOK {
+		return fmt.Errorf("GET %s: %s", url, resp.Status)
+	}
+	return nil
 }

@@ -1,0 +1,100 @@
+package installed
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+)
+
+// ashlarProcesses starts every service as a process.
+func (s *side) ashlarProcesses(ctx context.Context) error {
+	s.About = "separate processes"
+	form := []string{"--processes", "--gateways", "1"}
+	if s.TLS != TLSNone {
+		form = append(form, "--tls-inside")
+	}
+	if err := s.ashlar(ctx, form...); err != nil {
+		return err
+	}
+	raw, err := os.ReadFile(filepath.Join(s.dir, "dev", "dev.json"))
+	if err != nil {
+		return err
+	}
+	var state struct{ Ports map[string]int }
+	if err := json.Unmarshal(raw, &state); err != nil {
+		return fmt.Errorf("dev.json: %w", err)
+	}
+	for name, port := range state.Ports {
+		if strings.HasSuffix(name, ".rpc") || strings.HasSuffix(name, ".bytes") {
+			s.internal = append(s.internal, fmt.Sprint("127.0.0.1:", port))
+		}
+	}
+	if len(s.internal) == 0 {
+		return errors.New("dev.json names no ports of the services")
+	}
+	return nil
+}
+
+// ashlarProcess starts all services in one process.
+func (s *side) ashlarProcess(ctx context.Context) error {
+	s.About = "all services in one process, without internal TLS"
+	return s.ashlar(ctx)
+}
+
+// ashlar runs `ashlar dev`, with the names of flags that earlier releases know too.
+func (s *side) ashlar(ctx context.Context, form ...string) error {
+	data, parity := s.code()
+	dir, code := filepath.Join(s.dir, "dev"), fmt.Sprint(data, "+", parity)
+	s.stop = os.Interrupt // it waits for its own children
+	s.traits = map[string]string{
+		md5:        "computed, although it is not the ETag",
+		redundancy: code + ", and three copies of objects up to 1 MiB",
+		reads:      "from the disks, with direct I/O and no read cache",
+		flushes:    "data and metadata",
+		endpoints:  "one",
+	}
+	args := append([]string{
+		"dev", "--json", "--dir", dir, "--s3", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--zones", "1", "--members", "1",
+		"--hosts", fmt.Sprint(s.Hosts), "--disks", fmt.Sprint(s.disksPerHost()), "--disk-size", fmt.Sprint(192/(data+parity), "GiB"),
+		"--profile", code, "--read-cache=false", "--default-encryption", "none",
+	}, form...)
+	if s.TLS == TLSAll {
+		args, s.CAFile = append(args, "--tls", "127.0.0.1:0"), filepath.Join(dir, "etc", "tls.crt")
+	}
+	if s.KMSKey != "" {
+		args = append(args, "--kms-keys", s.KMSKey)
+	}
+	out, in, err := os.Pipe()
+	if err != nil {
+		return err
+	}
+	defer out.Close()
+	cmd := exec.Command(s.program, args...)
+	cmd.Stdout = in
+	c, err := s.run(cmd)
+	in.Close()
+	if err != nil {
+		return err
+	}
+	defer context.AfterFunc(ctx, func() { out.Close() })()
+	line, err := bufio.NewReader(out).ReadBytes('\n')
+	if err != nil {
+		return c.failure(errors.Join(ctx.Err(), err))
+	}
+	var ready struct {
+		S3       string `json:"s3"`
+		SecureS3 string `json:"s3_tls"`
+		Access   string `json:"access_key"`
+		Secret   string `json:"secret_key"`
+	}
+	err = json.Unmarshal(line, &ready)
+	s.Endpoints, s.AccessKey, s.SecretKey = []string{cmp.Or(ready.SecureS3, ready.S3)}, ready.Access, ready.Secret
+	return err
+}

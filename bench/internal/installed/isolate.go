@@ -1,0 +1,58 @@
+package installed
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"os/signal"
+	"syscall"
+
+	"github.com/vishvananda/netlink"
+)
+
+const (
+	// address exists only in the namespace: MinIO's nodes reject loopback addresses. Its range is
+	// reserved for benchmarks.
+	address = "198.18.0.1"
+	// isolatedVariable is set for the process that Isolate starts.
+	isolatedVariable = "ASHLAR_BENCH_ISOLATED"
+)
+
+// Isolate runs this program again, with the same arguments, in a new network namespace, and
+// returns how that ended. In the new process it sets the namespace up and reports inside.
+func Isolate() (inside bool, err error) {
+	if os.Getenv(isolatedVariable) == fmt.Sprint(os.Getppid()) {
+		lo, err := netlink.LinkByName("lo")
+		if err != nil {
+			return true, err
+		}
+		own := &netlink.Addr{IPNet: &net.IPNet{IP: net.ParseIP(address), Mask: net.CIDRMask(32, 32)}}
+		return true, errors.Join(netlink.LinkSetUp(lo), netlink.AddrAdd(lo, own))
+	}
+	self, err := os.Executable()
+	if err != nil {
+		return false, err
+	}
+	cmd := exec.Command(self, os.Args[1:]...)
+	cmd.Stdout, cmd.Stderr, cmd.Env = os.Stdout, os.Stderr, append(os.Environ(), fmt.Sprint(isolatedVariable, "=", os.Getpid()))
+	signals := make(chan os.Signal, 2)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	defer signal.Stop(signals)
+	c, err := start(cmd, &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET})
+	if err != nil {
+		return false, fmt.Errorf("--minio and --seaweedfs need a network namespace, so run the command as root: %w", err)
+	}
+	for {
+		select {
+		case s := <-signals:
+			_ = cmd.Process.Signal(s) // it may have ended already
+		case <-c.ended:
+			if !cmd.ProcessState.Success() {
+				return false, fmt.Errorf("the comparison ended with %v", cmd.ProcessState)
+			}
+			return false, nil
+		}
+	}
+}
