@@ -1,193 +1,210 @@
 package importer
 
 import (
+	"bytes"
 	"context"
-	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"fmt"
+	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"ashlar"
+	"ashlar/s3gw/replication/replicator"
+	"ashlar/s3gw/s3"
+	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/store"
+	"ashlar/tools/signed"
 )
 
 // bucket is the import of one bucket.
 type bucket struct {
 	*Import
-	name string
-	// versioned and minio describe the source; absent is a destination that a dry run lacks.
-	versioned, minio, absent bool
-	// beforeWrite runs before the first version is written.
-	beforeWrite   func() error
-	suspended     bool         // this run removed the lifecycle rules
-	failed, extra atomic.Int64 // versions
+	name   string
+	record record
+	// versioned, deleted and locking describe the source. locking is also set if that is not known.
+	versioned, deleted, locking bool
+	// absent is a destination that a dry run lacks; hasLocks is one with object lock.
+	absent, hasLocks bool
+	// masksETags says that the destination's default is SSE-KMS, under which ETags are no digests.
+	masksETags bool
+	// otherSource is the URL of another store that was imported into it.
+	otherSource string
+	access      access
+	rules       rules
+	// beforeWrite runs before the first version is written or removed.
+	beforeWrite func() error
+	// The results of trustsTagCount and mayReadCopies.
+	askedTags, askedCopies sync.Once
+	countsTags             bool
+	copiesHidden           error
+
+	failed   keySet
+	failures atomic.Int64
+	// atSource counts the source's versions, earlier those that earlier runs brought, stale those of them to remove.
+	atSource, earlier, stale atomic.Int64
+	// ofClients: the destination has versions that clients wrote. servesMore: it serves a version
+	// that the source does not. written: the source was written to during a final run.
+	ofClients, servesMore, written atomic.Bool
 }
 
-func (b *bucket) run(ctx context.Context) error {
+// blocked is an error that stops the import of a bucket.
+type blocked struct{ error }
+
+func (b blocked) Unwrap() error { return b.error }
+
+// attempt runs a pass and reports its failure. The error is one that ends the run.
+func (b *bucket) attempt(ctx context.Context, pass func(context.Context) error) (ok bool, err error) {
+	switch err := pass(ctx); {
+	case ctx.Err() != nil:
+		return false, ctx.Err()
+	case fatal(err):
+		return false, fmt.Errorf("%w; run the import again to continue", err)
+	case err != nil:
+		b.notice(Notice{Type: Failed, Bucket: b.name, Reason: err.Error()})
+		return false, nil
+	}
+	return true, nil
+}
+
+func (b *bucket) copyMethod() method {
+	if b.versioned {
+		return versionsByMarker
+	}
+	return objectsByEntry
+}
+
+func (b *bucket) copyListing() *listing {
+	return &listing{endpoint: b.from, bucket: b.name, method: b.copyMethod(), ended: b.deleted}
+}
+
+// checkListings differ from copyListing in the request, the size of a page and how they continue.
+func (b *bucket) checkListings() (list []*listing) {
+	methods := []method{objectsByToken}
+	if b.versioned {
+		methods = []method{versionsByEntry, objectsByToken}
+	}
+	for _, m := range methods {
+		list = append(list, &listing{endpoint: b.from, bucket: b.name, method: m, pageSize: checkPage, ended: b.deleted})
+	}
+	return list
+}
+
+// copy is the first pass. It closes the bucket as far as the source's is closed before it writes.
+func (b *bucket) copy(ctx context.Context) error {
 	if err := b.prepare(ctx); err != nil {
 		return err
 	}
-	b.beforeWrite = sync.OnceValue(func() error { return b.suspendLifecycle(ctx) })
-	if err := b.walk(ctx, b.importKey); err != nil || b.opt.DryRun {
+	if err := errors.Join(b.restrictAccess(ctx), b.reviewRules(ctx)); err != nil {
 		return err
 	}
-	// A second listing shows what the first skipped, and what changed meanwhile.
-	if b.failed.Load() == 0 {
-		if err := b.walk(ctx, b.verifyKey); err != nil {
-			return err
-		}
+	if b.deleted && !b.opt.Final {
+		return errors.New("the source has deleted this bucket: --final removes what earlier runs brought")
 	}
-	return b.finish(ctx)
-}
-
-// walk calls fn for the keys of both sides, several at once.
-func (b *bucket) walk(ctx context.Context, fn func(ctx context.Context, source, copies []version) error) error {
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(b.opt.Parallel + 1)
-	from, to := &listing{endpoint: b.from, bucket: b.name, plain: !b.versioned}, &listing{endpoint: b.to, bucket: b.name, ended: b.absent}
-	group.Go(func() error {
-		for last := ""; ctx.Err() == nil; {
-			key, err1 := from.peek(ctx)
-			other, err2 := to.peek(ctx)
-			if err := errors.Join(err1, err2); err != nil || key == "" && other == "" {
-				return err
-			}
-			at := to
-			if key == "" || other != "" && other < key {
-				key = other
-			} else if key <= last { // the source does not list in byte order
-				at = &listing{endpoint: b.to, bucket: b.name, prefix: key, ended: b.absent}
-			}
-			last = max(last, key)
-			source, err1 := from.take(ctx, key)
-			copies, err2 := at.take(ctx, key)
-			if err := errors.Join(err1, err2); err != nil {
-				return err
-			}
-			group.Go(func() error { return fn(ctx, source, copies) })
+	b.beforeWrite = sync.OnceValue(func() error {
+		if err := errors.Join(b.suspendRules(ctx), ashlar.Sleep(ctx, time.Until(b.access.settled))); err != nil {
+			return blocked{err}
 		}
-		return ctx.Err()
+		return nil
 	})
+	listings := []*listing{b.copyListing()}
+	if b.opt.DryRun {
+		listings = append(listings, b.checkListings()...)
+	}
+	if err := b.walk(ctx, listings, b.importKey); err != nil {
+		return err
+	}
+	if b.deleted && b.record.Created && !b.ofClients.Load() && b.stale.Load() == b.earlier.Load() {
+		b.notice(Notice{Type: Remove, Bucket: b.name, Reason: "the source has deleted this bucket"})
+	}
+	group, groupCtx := errgroup.WithContext(ctx)
+	group.SetLimit(b.opt.Parallel)
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(b.opt.Keys[b.name]))) {
+		group.Go(func() error { return b.settle(groupCtx, name, b.importNamed(groupCtx, name)) })
+	}
 	return group.Wait()
 }
 
-// pair is a version of the source with the id that it has, or gets, at the destination.
-type pair struct {
-	*version
-	id   store.VersionID
-	copy *version // nil if there is none
-}
-
-// match pairs the versions of a key, and returns the copies without a source. Ids ascend in the
-// source's order, also where its times are equal.
-func match(source, copies []version) (pairs []pair, extra map[string]*version) {
-	extra = make(map[string]*version, len(copies))
-	for i := range copies {
-		extra[copies[i].ID[len(copies[i].ID)/2:]] = &copies[i]
-	}
-	pairs = make([]pair, len(source))
-	for i, last := len(source)-1, int64(0); i >= 0; i-- {
-		p := pair{version: &source[i]}
-		last = max(last+1, p.LastModified.UnixNano())
-		hash := sha256.Sum256(fmt.Append(nil, p.ID, " ", p.ETag, " ", p.LastModified.UnixMilli()))
-		binary.BigEndian.PutUint64(p.id[:], uint64(last))
-		copy(p.id[8:], hash[:])
-		name := p.copyID()[len(p.copyID())/2:] // the hash
-		c := extra[name]
-		if c != nil && c.marker() == p.marker() && c.Size == p.Size && c.LastModified.Unix() == p.LastModified.Unix() {
-			if id, ok := store.ParseVersionID(c.ID); ok {
-				p.id, last = id, max(last, id.Time().UnixNano())
-			}
-			p.copy = c
+// complete is the last pass.
+func (b *bucket) complete(ctx context.Context) error {
+	if !b.opt.DryRun {
+		if err := b.walk(ctx, b.checkListings(), b.checkKey); err != nil {
+			return fmt.Errorf("the check did not finish: %w", err)
 		}
-		delete(extra, name)
-		pairs[i] = p
 	}
-	return pairs, extra
-}
-
-// copyID is the version id that clients see at the destination.
-func (p *pair) copyID() string {
-	if p.ID == store.NullVersion {
-		return p.ID
-	}
-	return p.id.String()
-}
-
-func (b *bucket) fail(v *version, reason string) {
-	b.failed.Add(1)
-	b.notice(Notice{Type: Failed, Bucket: b.name, Key: v.Key, Version: v.ID, Reason: reason})
-}
-
-// importKey copies the newest version first, so that an older one never appears as current.
-func (b *bucket) importKey(ctx context.Context, source, copies []version) error {
-	pairs, extra := match(source, copies)
-	for _, v := range extra {
-		b.extra.Add(1)
-		b.notice(Notice{Type: Extra, Bucket: b.name, Key: v.Key, Version: v.ID, Reason: "only the destination has it; it was kept"})
-	}
-	for i := range pairs {
-		p := &pairs[i]
-		err := b.importVersion(ctx, p)
-		if ctx.Err() != nil || fatal(err) || errors.Is(err, errOwnRules) {
-			return errors.Join(err, ctx.Err())
-		} else if err == nil {
-			continue
-		}
-		if b.fail(p.version, err.Error()); i > 0 || p.copy != nil {
-			continue
-		}
-		for _, older := range pairs[1:] {
-			if older.copy == nil {
-				b.fail(older.version, "the current version was not imported")
-			}
-		}
-		break
-	}
-	return nil
-}
-
-func (b *bucket) importVersion(ctx context.Context, p *pair) error {
-	if p.copy != nil {
-		if err := b.reconcile(ctx, p); err != errReplaced {
-			b.Present.Add(1)
-			return err
-		}
-		p.copy = nil
-	}
-	if b.opt.DryRun {
-		b.Copied.Add(1)
-		b.Bytes.Add(p.Size)
-		return nil
-	}
-	if err := b.beforeWrite(); err != nil {
+	switch {
+	case !b.deleted:
+		return b.copySettings(ctx)
+	case !b.record.Created || b.ofClients.Load() || b.stale.Load() != b.earlier.Load():
+		b.notice(Notice{Type: Extra, Bucket: b.name, Reason: "the source has deleted this bucket; it was kept, because no import made it or it is not empty"})
+	case !b.opt.DryRun:
+		_, _, err := b.to.do(ctx, s3client.Call{Method: http.MethodDelete, Bucket: b.name})
 		return err
 	}
-	err := b.copyVersion(ctx, p)
-	if err == nil {
-		b.Copied.Add(1)
-	}
-	return err
+	return nil
 }
 
-func (b *bucket) verifyKey(ctx context.Context, source, copies []version) error {
-	pairs, _ := match(source, copies)
-	for i := range pairs {
-		switch p := &pairs[i]; {
-		case p.copy == nil:
-			b.fail(p.version, "it is missing at the destination, probably because it changed during the import: run the import again")
-		case i > 0 && pairs[i-1].copy != nil && p.ID != store.NullVersion && pairs[i-1].ID != store.NullVersion && pairs[i-1].copyID() < p.copyID():
-			b.fail(p.version, "the destination has it in another order")
-		case b.opt.Verify && !p.marker():
-			if err := retry(ctx, func() error { return b.compareData(ctx, p) }); ctx.Err() != nil || fatal(err) {
-				return errors.Join(err, ctx.Err())
-			} else if err != nil {
-				b.fail(p.version, err.Error())
-			}
+// prepare creates the bucket with the settings that its versions depend on.
+func (b *bucket) prepare(ctx context.Context) error {
+	if _, err := s3.ParseBucket(b.name); err != nil {
+		return errors.New("S3 does not allow this name: copy its objects into another bucket at the source")
+	}
+	source, doc, missing := b.from.do(ctx, b.call(http.MethodGet, "versioning", nil))
+	if b.deleted = signed.HasCode(missing, "NoSuchBucket"); missing != nil && !b.deleted && s3client.StatusOf(missing) != http.StatusNotImplemented {
+		return missing
+	} else if root := rootOf(doc); missing == nil && root != "VersioningConfiguration" && root != "ListBucketResult" {
+		return b.from.unexpected("the versioning of the bucket " + b.name)
+	}
+	own, _, err := b.to.do(ctx, b.call(http.MethodGet, "versioning", nil))
+	if b.absent = signed.HasCode(err, "NoSuchBucket"); b.absent && !b.deleted && !b.opt.DryRun {
+		if err = b.create(ctx); err == nil {
+			own, _, err = b.to.do(ctx, b.call(http.MethodGet, "versioning", nil))
 		}
 	}
-	return nil
+	switch {
+	case b.absent:
+		err = nil
+	case err != nil:
+	case own.Get(replicator.ImportHeader) == "" || own.Get(replicator.ImportHeader) == "1":
+		err = b.oldGateway()
+	case own.Get(replicator.IdentityHeader) == source.Get(replicator.IdentityHeader):
+		err = errors.New("source and destination are the same bucket")
+	case !b.record.Created:
+		err = b.readRecord(ctx)
+	}
+	if err == nil && b.deleted && !slices.ContainsFunc(b.record.Sources, b.isSource) {
+		err = missing
+	}
+	if err == nil {
+		err = b.noteSource(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	encryption, _ := b.setting(ctx, b.to, "encryption") // the last pass reports it
+	b.masksETags = bytes.Contains(encryption, []byte(store.SSEKMS))
+	if b.versioned = versioningOf(doc) != ""; !b.deleted {
+		b.recognize(ctx, source)
+	}
+	if bytes.Contains(doc, []byte("<Exclude")) {
+		b.source.minio = true
+		b.changed("versioning", "prefixes and folders cannot be excluded from versioning")
+	}
+	return b.copyVersioning(ctx, versioningOf(doc))
+}
+
+func (b *bucket) create(ctx context.Context) error {
+	c := s3client.Call{Method: http.MethodPut, Bucket: b.name}
+	if b.to.Region != "us-east-1" {
+		c.Body = []byte("<CreateBucketConfiguration><LocationConstraint>" + b.to.Region + "</LocationConstraint></CreateBucketConfiguration>")
+	}
+	_, _, err := b.to.do(ctx, c)
+	if b.absent, b.record.Created = false, err == nil; signed.HasCode(err, "BucketAlreadyOwnedByYou") {
+		return nil
+	}
+	return err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"net/http"
@@ -15,103 +16,217 @@ import (
 
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3"
+	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/store"
-	"ashlar/tools/signed"
 )
 
-// errReplaced says that what looked like the copy of a null version is another object.
+const (
+	headerTags  = "X-Amz-Tagging"
+	headerMode  = "X-Amz-Object-Lock-Mode"
+	headerUntil = "X-Amz-Object-Lock-Retain-Until-Date"
+	headerHold  = "X-Amz-Object-Lock-Legal-Hold"
+)
+
+// errReplaced says that the source has rewritten a null version within the second, with the same data.
 var errReplaced = errors.New("the destination has another null version")
 
-// state returns the tags and the lock of a version, whose response headers are given, as
-// request headers in a canonical form.
-func state(ctx context.Context, e *endpoint, get signed.Call, response http.Header) (http.Header, error) {
+// The state of a version is its tags and its lock, as request headers in a canonical form. Stores
+// omit both from a response if the key may not read them, so an absence has to be confirmed.
+
+func lockState(response http.Header) (http.Header, error) {
 	h := http.Header{}
-	if response.Get("X-Amz-Object-Lock-Mode") == "" { // MinIO can keep a date without a mode
-		response.Del("X-Amz-Object-Lock-Mode")
-		response.Del("X-Amz-Object-Lock-Retain-Until-Date")
+	if response.Get(headerMode) == "" { // MinIO can keep a date without a mode
+		response.Del(headerMode)
+		response.Del(headerUntil)
 	}
 	lock, err := s3.LockOf(response, time.Time{})
-	if err != nil {
-		return nil, err
-	}
 	if lock.Hold != store.HoldOn {
 		lock.Hold = ""
 	}
 	for _, f := range s3.LockHeaders(lock) {
 		h.Set(f.Name, f.Value)
 	}
-	if n, _ := strconv.Atoi(response.Get("X-Amz-Tagging-Count")); n == 0 {
-		return h, nil
+	return h, err
+}
+
+func hasTags(response http.Header) bool {
+	n, _ := strconv.Atoi(response.Get("X-Amz-Tagging-Count"))
+	return n > 0
+}
+
+// subresource reads a document about the version that get names. A version without it leaves into unchanged.
+func (e *endpoint) subresource(ctx context.Context, get s3client.Call, name string, into any, roots ...string) error {
+	get.Method, get.Header, get.Query = http.MethodGet, nil, optional("versionId", get.Query.Get("versionId"))
+	get.Query.Set(name, "")
+	h, err := e.decode(ctx, get, roots[0], into, roots[1:]...)
+	switch s := s3client.StatusOf(err); {
+	case name == "tagging" && s == 0 && h.Get("Etag") != "" && !hasTags(h): // a store without tags sends the object
+		return nil
+	case err == nil, s == http.StatusNotImplemented:
+		return nil
+	case s == http.StatusForbidden:
+		return fmt.Errorf("the key may not read its %s, so the version was left as it is: %w", name, err)
 	}
+	switch s3client.CodeOf(err) {
+	case "NoSuchObjectLockConfiguration", "ObjectLockConfigurationNotFoundError", "NoSuchObjectLegalHold", "NoSuchTagSet", "NoSuchTagSetError":
+		return nil
+	}
+	return err
+}
+
+func (e *endpoint) addTags(ctx context.Context, get s3client.Call, h http.Header) error {
 	var doc struct {
 		Tags []s3.Tag `xml:"TagSet>Tag"`
 	}
-	get.Method, get.Query = http.MethodGet, optional("versionId", get.Query.Get("versionId"))
-	get.Query.Set("tagging", "")
-	err = e.decode(ctx, get, &doc)
+	err := e.subresource(ctx, get, "tagging", &doc, "Tagging")
 	tags := url.Values{}
 	for _, t := range doc.Tags {
 		tags.Set(t.Key, t.Value)
 	}
-	h.Set("X-Amz-Tagging", strings.ReplaceAll(tags.Encode(), "+", "%20"))
-	return h, err
+	if len(tags) > 0 {
+		h.Set(headerTags, strings.ReplaceAll(tags.Encode(), "+", "%20"))
+	}
+	return err
 }
 
-func headState(ctx context.Context, e *endpoint, head signed.Call) (http.Header, error) {
-	h, _, err := e.do(ctx, head)
+// sourceState returns the state of a version whose response headers are given. sure asks for its
+// tags whatever the response says.
+func (b *bucket) sourceState(ctx context.Context, p *pair, response http.Header, sure bool) (http.Header, error) {
+	get := b.read(http.MethodGet, p)
+	var lock struct{ Mode, RetainUntilDate, Status string }
+	if b.locking && response.Get(headerMode) == "" {
+		if err := b.from.subresource(ctx, get, "retention", &lock, "Retention", "ObjectLockRetention"); err != nil {
+			return nil, err
+		}
+		response.Set(headerMode, lock.Mode)
+		response.Set(headerUntil, lock.RetainUntilDate)
+	}
+	if b.locking && response.Get(headerHold) == "" {
+		if err := b.from.subresource(ctx, get, "legal-hold", &lock, "LegalHold", "ObjectLockLegalHold"); err != nil {
+			return nil, err
+		} else if lock.Status != "" {
+			response.Set(headerHold, lock.Status)
+		}
+	}
+	h, err := lockState(response)
 	if err != nil {
 		return nil, err
 	}
-	return state(ctx, e, head, h)
+	// MinIO always counts tags. Elsewhere a final run asks for those of each version, and other runs for one.
+	if !hasTags(response) && !sure && (b.source.minio || !b.opt.Final && b.trustsTagCount(ctx, get)) {
+		return h, nil
+	}
+	return h, b.from.addTags(ctx, get, h)
 }
 
-func (b *bucket) readCopy(method string, p *pair) signed.Call {
-	return signed.Call{Method: method, Bucket: b.name, Key: p.Key, Query: optional("versionId", p.copyID())}
+// trustsTagCount asks once whether a response without a tag count means that there are no tags.
+func (b *bucket) trustsTagCount(ctx context.Context, get s3client.Call) bool {
+	b.askedTags.Do(func() {
+		h := http.Header{}
+		b.countsTags = b.from.addTags(ctx, get, h) == nil && len(h) == 0
+	})
+	return b.countsTags
+}
+
+func (b *bucket) readCopy(method string, p *pair) s3client.Call {
+	return s3client.Call{Method: method, Bucket: b.name, Key: p.Key, Query: optional("versionId", p.copyID())}
+}
+
+func (b *bucket) copyState(ctx context.Context, p *pair) (state, response http.Header, err error) {
+	head := b.readCopy(http.MethodHead, p)
+	if response, _, err = b.to.do(ctx, head); err == nil {
+		state, err = lockState(response)
+	}
+	if err == nil && b.opt.Final {
+		err = b.mayReadCopies(ctx, head)
+	}
+	if err == nil && hasTags(response) {
+		err = b.to.addTags(ctx, head, state)
+	}
+	return state, response, err
+}
+
+// mayReadCopies asks once for a bucket whether the destination shows its key the tags and locks.
+func (b *bucket) mayReadCopies(ctx context.Context, get s3client.Call) error {
+	b.askedCopies.Do(func() {
+		for _, ask := range [][2]string{{"tagging", "Tagging"}, {"retention", "Retention"}, {"legal-hold", "LegalHold"}} {
+			if err := b.to.subresource(ctx, get, ask[0], new(struct{}), ask[1]); s3client.StatusOf(err) == http.StatusForbidden {
+				b.copiesHidden = err
+			}
+			if !b.hasLocks {
+				return
+			}
+		}
+	})
+	return b.copiesHidden
 }
 
 // reconcile brings the tags and the lock of a copy up to date.
 func (b *bucket) reconcile(ctx context.Context, p *pair) error {
-	if p.marker() || b.opt.DryRun {
+	if p.marker() || b.opt.Quick {
 		return nil
 	}
-	if p.ID == store.NullVersion && p.copy.ETag != p.ETag { // only its hidden id tells; this update changes nothing
-		if _, _, err := b.to.do(ctx, b.write(replicator.ActionUpdate, p, nil)); statusOf(err) == http.StatusNotFound {
-			return errReplaced
-		} else if err != nil {
-			return err
-		}
-	}
-	if b.opt.Quick {
-		return nil
-	}
-	want, err := headState(ctx, b.from, b.read(http.MethodHead, p))
+	source, _, err := b.from.do(ctx, b.read(http.MethodHead, p))
 	if err != nil {
 		return err
 	}
-	has, err := headState(ctx, b.to, b.readCopy(http.MethodHead, p))
+	has, copied, err := b.copyState(ctx, p)
+	if err != nil {
+		return err
+	}
+	if p.ID == store.NullVersion && p.copy.Author == store.AuthorImport && !b.sameAttributes(source, copied) {
+		return errReplaced
+	}
+	want, err := b.sourceState(ctx, p, source, has.Get(headerTags) != "")
 	if err != nil || maps.EqualFunc(want, has, slices.Equal) {
 		return err
 	}
-	// The later change wins, and clients' changes are stamped in nanoseconds. A stamp in
-	// milliseconds therefore wins over earlier imports and loses to every client.
-	update := b.write(replicator.ActionUpdate, p, want)
-	for _, name := range []string{"tags-at", "retention-at", "hold-at"} {
-		update.Query.Set(name, strconv.FormatInt(time.Now().UnixMilli(), 10))
+	updated := p.copy.Author == store.AuthorImport && !keepsRetention(has, want)
+	if !b.opt.DryRun {
+		// The later change wins, and clients' changes are stamped in nanoseconds. A stamp in
+		// milliseconds therefore wins over earlier imports and loses to every client.
+		update := b.write(replicator.ActionUpdate, p, want)
+		for _, name := range []string{"tags-at", "retention-at", "hold-at"} {
+			update.Query.Set(name, strconv.FormatInt(time.Now().UnixMilli(), 10))
+		}
+		if _, _, err := b.to.do(ctx, update); err != nil {
+			return err
+		}
+		if has, _, err = b.copyState(ctx, p); err != nil {
+			return err
+		}
+		updated = maps.EqualFunc(want, has, slices.Equal)
 	}
-	if _, _, err := b.to.do(ctx, update); statusOf(err) == http.StatusNotFound && p.ID == store.NullVersion {
-		return errReplaced
-	} else if err != nil {
-		return err
-	}
-	if has, err = headState(ctx, b.to, b.readCopy(http.MethodHead, p)); err != nil {
-		return err
-	}
-	if maps.EqualFunc(want, has, slices.Equal) {
+	if updated {
 		b.Updated.Add(1)
 	} else {
-		b.notice(Notice{Type: Changed, Bucket: b.name, Key: p.Key, Version: p.ID, Reason: "the destination keeps a longer retention, or tags or a lock that a client set there"})
+		b.tell(Changed, p.version, "the destination keeps a longer retention, or tags or a lock that a client set there")
 	}
 	return nil
+}
+
+// keepsRetention reports whether the destination would keep its retention instead of the source's.
+func keepsRetention(has, want http.Header) bool {
+	a, _ := s3.LockOf(has, time.Time{}) // lockState has read both
+	b, _ := s3.LockOf(want, time.Time{})
+	return a.Until.After(time.Now()) && (b.Until.Before(a.Until) && (a.Mode == store.Compliance || b.Mode != store.Compliance) ||
+		a.Mode == store.Compliance && b.Mode != store.Compliance)
+}
+
+// sameAttributes compares the headers that a client chooses.
+func (b *bucket) sameAttributes(source, copied http.Header) bool {
+	want, has := b.attributes(source), b.attributes(copied)
+	for _, h := range []http.Header{want, has} {
+		h.Del(headerEncryption)
+		if h.Del("X-Amz-Storage-Class"); source.Get("Content-Type") == "" {
+			h.Del("Content-Type")
+		}
+	}
+	return maps.EqualFunc(want, has, func(a, b []string) bool {
+		// Stores encode other characters than ASCII differently.
+		x, y := strings.Join(a, ","), strings.Join(b, ",")
+		return x == y || strings.Contains(x+y, "=?")
+	})
 }
 
 // compareData reads a version from both sides.
@@ -127,15 +242,15 @@ func (b *bucket) compareData(ctx context.Context, p *pair) error {
 	return err
 }
 
-func digest(ctx context.Context, e *endpoint, get signed.Call) (string, error) {
-	resp, err := e.open(ctx, get, nil, 0)
+func digest(ctx context.Context, e *endpoint, get s3client.Call) (string, error) {
+	resp, err := e.open(ctx, get)
 	if err != nil {
 		return "", err
 	}
 	defer resp.Body.Close()
 	sum := sha256.New()
 	if _, err := io.Copy(sum, resp.Body); err != nil {
-		return "", transient{err}
+		return "", s3client.ConnError{Err: err}
 	}
 	return string(sum.Sum(nil)), nil
 }

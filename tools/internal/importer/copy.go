@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/hex"
@@ -20,6 +21,7 @@ import (
 
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3"
+	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/store"
 	"ashlar/tools/signed"
 )
@@ -29,17 +31,19 @@ const (
 	// partBytes is the size of parts where the source's are unknown.
 	partBytes        = 64 << 20
 	headerEncryption = "X-Amz-Server-Side-Encryption"
+	notADigest       = "the source's is not a digest of the data"
 )
 
 var (
-	etagForm   = regexp.MustCompile(`^([0-9a-f]{32})(?:-([1-9][0-9]{0,4}))?$`)
-	errLayout  = errors.New("the source does not report its parts")
-	errChanged = errors.New("it changed during the import: run the import again")
+	etagForm     = regexp.MustCompile(`^([0-9a-f]{32})(?:-([1-9][0-9]{0,4}))?$`)
+	errLayout    = errors.New("the source does not report its parts")
+	errChanged   = errors.New("it changed during the import: run the import again")
+	errNoKeyring = errors.New("the source encrypts it, and the destination has no keyring: give the gateways one")
 )
 
 // read is a request for a version of the source.
-func (b *bucket) read(method string, p *pair) signed.Call {
-	c := signed.Call{Method: method, Bucket: b.name, Key: p.Key, Query: url.Values{}, Header: http.Header{}}
+func (b *bucket) read(method string, p *pair) s3client.Call {
+	c := s3client.Call{Method: method, Bucket: b.name, Key: p.Key, Query: url.Values{}, Header: http.Header{}}
 	if b.versioned {
 		c.Query.Set("versionId", p.ID)
 	}
@@ -47,23 +51,21 @@ func (b *bucket) read(method string, p *pair) signed.Call {
 }
 
 // write is a request to the destination's route for replicas.
-func (b *bucket) write(action string, p *pair, h http.Header) signed.Call {
+func (b *bucket) write(action string, p *pair, h http.Header) s3client.Call {
 	q := url.Values{replicator.Subresource: {action}, replicator.ParameterImport: {""}, "id": {p.id.String()},
 		"modified": {strconv.FormatInt(max(p.LastModified.UnixNano(), 0), 10)}}
 	if p.ID == store.NullVersion {
 		q.Set("null", "")
 	}
-	return signed.Call{Method: http.MethodPost, Bucket: b.name, Key: p.Key, Query: q, Header: h}
+	return s3client.Call{Method: http.MethodPost, Bucket: b.name, Key: p.Key, Query: q, Header: h}
 }
 
 // copyVersion sends a version. The destination stores it only if the data has the source's ETag.
 func (b *bucket) copyVersion(ctx context.Context, p *pair) (err error) {
-	form := etagForm.FindStringSubmatch(p.ETag)
-	switch {
+	switch count := partsOf(p); {
 	case p.marker():
 		_, _, err = b.to.do(ctx, b.write(replicator.ActionMarker, p, nil))
-	case form != nil && form[2] != "":
-		count, _ := strconv.Atoi(form[2])
+	case count > 0:
 		if err = b.copyParts(ctx, p, count, 0); errors.Is(err, errLayout) {
 			err = b.copyRanges(ctx, p)
 		}
@@ -78,18 +80,41 @@ func (b *bucket) copyVersion(ctx context.Context, p *pair) (err error) {
 	return err
 }
 
+// partsOf returns the number of parts that the ETag of a version shows, 0 if it had none.
+func partsOf(p *pair) (count int) {
+	if form := etagForm.FindStringSubmatch(p.ETag); form != nil {
+		count, _ = strconv.Atoi(form[2])
+	}
+	return count
+}
+
+// headers returns the tags and the lock of a version, if the destination can store it.
+func (b *bucket) headers(ctx context.Context, p *pair, source http.Header) (http.Header, error) {
+	if source.Get(headerEncryption) != "" && !b.Target.Encrypts {
+		return nil, errNoKeyring
+	}
+	h, err := b.sourceState(ctx, p, source, false)
+	if err == nil {
+		_, err = s3.TagsOf(h)
+	}
+	return h, err
+}
+
 // verifiable reports whether the ETag of a version is a digest of its data.
 func (b *bucket) verifiable(p *pair, source http.Header) bool {
 	return !b.opt.IgnoreETags && etagForm.MatchString(p.ETag) && !strings.HasPrefix(source.Get(headerEncryption), "aws:kms")
 }
 
 func (b *bucket) newETag(p *pair, why string) {
-	b.notice(Notice{Type: Changed, Bucket: b.name, Key: p.Key, Version: p.ID, Reason: "it has a new ETag, because " + why + "; --verify compares the data"})
+	b.tell(Changed, p.version, "it has a new ETag, because "+why+"; --verify compares the data")
 }
 
 // attributes returns the headers that recreate an object, without tags and lock.
-func attributes(source http.Header) http.Header {
+func (b *bucket) attributes(source http.Header) http.Header {
 	h := http.Header{}
+	if b.masksETags {
+		h.Set(headerEncryption, string(store.SSES3))
+	}
 	for name, values := range source {
 		switch name {
 		case "Content-Type", "Content-Encoding", "Content-Disposition", "Content-Language", "Cache-Control", "Expires", "X-Amz-Website-Redirect-Location":
@@ -110,14 +135,14 @@ func attributes(source http.Header) http.Header {
 }
 
 // transfer opens a version, or a part of it, and passes it to send.
-func (b *bucket) transfer(ctx context.Context, p *pair, get signed.Call, send func(*http.Response) error) error {
+func (b *bucket) transfer(ctx context.Context, p *pair, get s3client.Call, send func(*http.Response) error) error {
 	select {
 	case b.slots <- struct{}{}:
 		defer func() { <-b.slots }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	resp, err := b.from.open(ctx, get, nil, 0)
+	resp, err := b.from.open(ctx, get)
 	if err != nil {
 		return err
 	}
@@ -154,11 +179,11 @@ func (b *bucket) copyObject(ctx context.Context, p *pair) error {
 		if source.ContentLength >= 0 && source.ContentLength != p.Size {
 			return errChanged
 		}
-		h, err := state(ctx, b.from, b.read(http.MethodGet, p), source.Header)
+		h, err := b.headers(ctx, p, source.Header)
 		if err != nil {
 			return err
 		}
-		maps.Copy(h, attributes(source.Header))
+		maps.Copy(h, b.attributes(source.Header))
 		if a, sum, err := s3.ChecksumOf(source.Header); err == nil && sum != nil && sum.Parts == 0 {
 			h.Set(a.Header, s3.FormatChecksum(sum))
 		}
@@ -166,14 +191,11 @@ func (b *bucket) copyObject(ctx context.Context, p *pair) error {
 		if digest, _ := hex.DecodeString(p.ETag); verifiable {
 			h.Set("Content-Md5", base64.StdEncoding.EncodeToString(digest))
 		}
-		resp, err := b.to.open(ctx, b.write(replicator.ActionPut, p, h), source.Body, p.Size)
-		if err != nil {
-			return err
+		_, err = b.to.upload(ctx, b.write(replicator.ActionPut, p, h), source.Body, p.Size)
+		if err == nil && !verifiable && !b.opt.IgnoreETags {
+			b.newETag(p, notADigest)
 		}
-		if !verifiable && !b.opt.IgnoreETags {
-			b.newETag(p, "the source's is not a digest of the data")
-		}
-		return resp.Body.Close()
+		return err
 	})
 }
 
@@ -196,25 +218,28 @@ type part struct {
 // copyParts sends the source's own parts, which reproduces the ETag, or else ranges of a size.
 func (b *bucket) copyParts(ctx context.Context, p *pair, count int, size int64) (err error) {
 	source, _, err := b.from.do(ctx, b.read(http.MethodHead, p))
+	if s := s3client.StatusOf(err); s == http.StatusBadRequest || s == http.StatusForbidden { // only a GET tells why
+		err = cmp.Or(b.probe(ctx, p), err)
+	}
 	if err != nil {
 		return err
 	}
-	h, err := state(ctx, b.from, b.read(http.MethodGet, p), source)
+	h, err := b.headers(ctx, p, source)
 	if err != nil {
 		return err
 	}
 	var upload struct {
 		ID string `xml:"UploadId"`
 	}
-	start := signed.Call{Method: http.MethodPost, Bucket: b.name, Key: p.Key, Query: url.Values{"uploads": {""}}, Header: attributes(source)}
-	if err := b.to.decode(ctx, start, &upload); err != nil {
+	start := s3client.Call{Method: http.MethodPost, Bucket: b.name, Key: p.Key, Query: url.Values{"uploads": {""}}, Header: b.attributes(source)}
+	if _, err := b.to.decode(ctx, start, "InitiateMultipartUploadResult", &upload); err != nil {
 		return err
 	}
 	defer func() {
 		if err != nil {
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 			defer cancel()
-			_, _, _ = b.to.do(ctx, signed.Call{Method: http.MethodDelete, Bucket: b.name, Key: p.Key, Query: optional("uploadId", upload.ID)}) // the first error matters
+			_, _, _ = b.to.do(ctx, s3client.Call{Method: http.MethodDelete, Bucket: b.name, Key: p.Key, Query: optional("uploadId", upload.ID)}) // the first error matters
 		}
 	}()
 	parts := make([]part, count)
@@ -237,7 +262,7 @@ func (b *bucket) copyParts(ctx context.Context, p *pair, count int, size int64) 
 		return err
 	}
 	if _, _, err = b.to.do(ctx, complete); err == nil && size == 0 && !verifiable && !b.opt.IgnoreETags {
-		b.newETag(p, "the source's is not a digest of the data")
+		b.newETag(p, notADigest)
 	}
 	return err
 }
@@ -271,16 +296,18 @@ func (b *bucket) copyPart(ctx context.Context, p *pair, upload string, number in
 		if _, err := fmt.Sscanf(source.Header.Get("Content-Range"), "bytes %d-", &sent.first); err != nil && number > 1 || sent.size < 0 || sent.size > store.PutBytesMax {
 			return errLayout
 		}
-		put := signed.Call{Method: http.MethodPut, Bucket: b.name, Key: p.Key, Query: optional("uploadId", upload, "partNumber", strconv.Itoa(number))}
-		resp, err := b.to.open(ctx, put, source.Body, sent.size)
-		if err != nil {
-			return err
-		}
-		sent.etag = resp.Header.Get("Etag")
-		return resp.Body.Close()
+		put := s3client.Call{Method: http.MethodPut, Bucket: b.name, Key: p.Key, Query: optional("uploadId", upload, "partNumber", strconv.Itoa(number))}
+		h, err := b.to.upload(ctx, put, source.Body, sent.size)
+		sent.etag = h.Get("Etag")
+		return err
 	})
-	if s := statusOf(err); !opened && size == 0 && (s == http.StatusBadRequest || s == http.StatusRequestedRangeNotSatisfiable || s == http.StatusNotImplemented) {
+	if !opened && size == 0 && unknownParts(err) {
 		return errLayout
 	}
 	return err
+}
+
+func unknownParts(err error) bool {
+	s := s3client.StatusOf(err)
+	return s == http.StatusBadRequest || s == http.StatusRequestedRangeNotSatisfiable || s == http.StatusNotImplemented
 }

@@ -1,6 +1,8 @@
 package importer
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"crypto/md5"
 	"encoding/base64"
@@ -11,8 +13,12 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
+	"strconv"
+	"strings"
 	"time"
 
+	"ashlar/s3gw/s3client"
 	"ashlar/tools/signed"
 )
 
@@ -27,121 +33,136 @@ var errOffline = errors.New("does not respond")
 
 // endpoint is one side of the import.
 type endpoint struct {
-	signed.Client
-	side string
-	http *http.Client
+	s3client.Client
+	side     string
+	unsigned bool
 }
 
 func newEndpoint(side string, c signed.Client, parallel int) *endpoint {
-	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
-		conn, err := (&net.Dialer{Timeout: 10 * time.Second}).DialContext(ctx, network, address)
-		if err != nil {
-			return nil, err
-		}
-		return watched{conn}, nil
-	}
-	return &endpoint{Client: c, side: side, http: &http.Client{
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: dial, MaxIdleConnsPerHost: 2 * parallel,
-			IdleConnTimeout: 15 * time.Second, DisableCompression: true, ExpectContinueTimeout: time.Second},
-	}}
+	return &endpoint{side: side, Client: s3client.Client{Endpoint: c.Endpoint, Keys: s3client.Keys(c.Keys), HTTP: s3client.NewHTTP(nil, 2*parallel, stallMax)}}
 }
 
-// watched is a connection that fails when it stalls.
-type watched struct{ net.Conn }
-
-func (c watched) Read(p []byte) (int, error) {
-	if err := c.SetDeadline(time.Now().Add(stallMax)); err != nil {
-		return 0, err
-	}
-	return c.Conn.Read(p)
+// rejection is a response that is no success.
+type rejection struct {
+	side   string
+	header http.Header
+	cause  *s3client.Error
 }
 
-func (c watched) Write(p []byte) (int, error) {
-	if err := c.SetDeadline(time.Now().Add(stallMax)); err != nil {
-		return 0, err
+func (r *rejection) Unwrap() error { return r.cause }
+
+func (r *rejection) Error() string {
+	text := fmt.Sprintf("the %s responds with %v", r.side, r.cause)
+	if code := r.cause.Code; r.side == "source" && (code == "AuthorizationHeaderMalformed" || code == "InvalidRegion" || code == "PermanentRedirect") {
+		text += " (name its region with --source-region " + cmp.Or(r.header.Get("X-Amz-Bucket-Region"), "NAME") + ")"
 	}
-	return c.Conn.Write(p)
+	return text
 }
 
-// transient marks an error after which another attempt may succeed.
-type transient struct{ error }
+// fromStore reports whether an error is a store's, and not the page of a web server in front of it.
+func fromStore(err error) bool {
+	r, ok := errors.AsType[*rejection](err)
+	return ok && (!strings.HasPrefix(r.cause.Code, strconv.Itoa(r.cause.Status)) || r.header.Get("Content-Length") == "0") // Garage sends no document
+}
 
-func (t transient) Unwrap() error { return t.error }
+func (e *endpoint) anonymous() *endpoint {
+	other := *e
+	other.unsigned = true
+	return &other
+}
 
 // open sends one request. The caller closes the body of the response.
-func (e *endpoint) open(ctx context.Context, c signed.Call, stream io.Reader, length int64) (*http.Response, error) {
-	r, err := e.Sign(ctx, e.Endpoint, c, stream, length)
+func (e *endpoint) open(ctx context.Context, c s3client.Call) (*http.Response, error) {
+	c.Expect = c.Length > 256<<10
+	r, err := e.Request(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	if length > 256<<10 { // an early rejection must not look like a broken connection
-		r.Header.Set("Expect", "100-continue")
+	if e.unsigned {
+		r.Header = http.Header{}
 	}
-	resp, err := e.http.Do(r)
+	resp, err := e.HTTP.Do(r)
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
-		return nil, transient{fmt.Errorf("the %s %w: %w", e.side, errOffline, op)}
+		return nil, s3client.ConnError{Err: fmt.Errorf("the %s %w: %w", e.side, errOffline, op)}
 	} else if err != nil {
-		return nil, transient{fmt.Errorf("a request to the %s failed: %w", e.side, errors.Unwrap(err))}
+		return nil, s3client.ConnError{Err: fmt.Errorf("a request to the %s failed: %w", e.side, errors.Unwrap(err))}
 	}
 	if resp.StatusCode/100 == 2 {
 		return resp, nil
 	}
 	defer resp.Body.Close()
-	err = fmt.Errorf("the %s responds with %w", e.side, signed.ErrorOf(resp))
-	if s := resp.StatusCode; s >= 500 && s != http.StatusNotImplemented || s == http.StatusTooManyRequests || signed.HasCode(err, "RequestTimeout") {
-		err = transient{err}
+	return nil, &rejection{side: e.side, header: resp.Header, cause: s3client.ErrorOf(resp)}
+}
+
+// upload sends a call with a body that is read from the other side.
+func (e *endpoint) upload(ctx context.Context, c s3client.Call, body io.Reader, length int64) (http.Header, error) {
+	if length != 0 {
+		c.Stream, c.Length = io.NopCloser(body), length
 	}
-	return nil, err
+	resp, err := e.open(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	return resp.Header, resp.Body.Close()
 }
 
 // do sends a request until it has a result, and returns the response.
-func (e *endpoint) do(ctx context.Context, c signed.Call) (h http.Header, doc []byte, err error) {
+func (e *endpoint) do(ctx context.Context, c s3client.Call) (h http.Header, doc []byte, err error) {
 	if c.Method == http.MethodPut && c.Body != nil {
 		c.Header = http.Header{"Content-Md5": {contentMD5(c.Body)}}
 	}
 	err = retry(ctx, func() error {
-		resp, err := e.open(ctx, c, nil, 0)
+		resp, err := e.open(ctx, c)
 		if err != nil {
 			return err
 		}
 		defer resp.Body.Close()
 		h = resp.Header
 		if doc, err = io.ReadAll(io.LimitReader(resp.Body, documentBytesMax)); err != nil {
-			return transient{err}
+			return s3client.ConnError{Err: err}
 		}
 		return nil
 	})
 	return h, doc, err
 }
 
-func (e *endpoint) decode(ctx context.Context, c signed.Call, into any) error {
-	_, doc, err := e.do(ctx, c)
-	if err == nil && xml.Unmarshal(doc, into) != nil {
-		return fmt.Errorf("the %s does not respond as an S3 store: check that %s is its S3 endpoint and not its console", e.side, e.Endpoint)
+// decode reads a response that must be a document with one of the root elements.
+func (e *endpoint) decode(ctx context.Context, c s3client.Call, root string, into any, others ...string) (http.Header, error) {
+	h, doc, err := e.do(ctx, c)
+	if has := rootOf(doc); err == nil && (has != root && !slices.Contains(others, has) || xml.Unmarshal(doc, into) != nil) {
+		err = e.unexpected("the document " + root)
 	}
-	return err
+	return h, err
+}
+
+func (e *endpoint) unexpected(want string) error {
+	return fmt.Errorf("the %s does not respond with %s: check that %s is its S3 endpoint, and not its console or the address of one bucket", e.side, want, e.Endpoint)
+}
+
+// rootOf returns the name of a document's first element.
+func rootOf(doc []byte) string {
+	d := xml.NewDecoder(bytes.NewReader(doc))
+	for token, err := d.Token(); err == nil; token, err = d.Token() {
+		if start, ok := token.(xml.StartElement); ok {
+			return start.Name.Local
+		}
+	}
+	return ""
+}
+
+func contentLength(h http.Header) int64 {
+	n, _ := strconv.ParseInt(h.Get("Content-Length"), 10, 64)
+	return n
+}
+
+// discard keeps the connection if little of the body is left.
+func discard(resp *http.Response) {
+	_, _ = io.CopyN(io.Discard, resp.Body, 4096)
+	resp.Body.Close()
 }
 
 func retry(ctx context.Context, fn func() error) error {
-	for n := 1; ; n++ {
-		err := fn()
-		if n == attempts || !errors.As(err, &transient{}) {
-			return err
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(200 * time.Millisecond << n):
-		}
-	}
-}
-
-func statusOf(err error) int {
-	if e, ok := errors.AsType[*signed.Error](err); ok {
-		return e.Status
-	}
-	return 0
+	return s3client.Retry(ctx, attempts, 400*time.Millisecond, s3client.Transient, fn)
 }
 
 // optional returns a query of names and values in turn, without the empty ones.

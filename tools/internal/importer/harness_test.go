@@ -24,6 +24,7 @@ import (
 	"ashlar/s3gw"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store"
 	"ashlar/tools/dev/devtest"
 	"ashlar/tools/signed"
@@ -68,6 +69,27 @@ type site struct {
 	t *testing.T
 }
 
+// knownKey is the one named key of withKeys.
+const knownKey = "known"
+
+// keys stores data keys as they are.
+type keys struct{}
+
+func (keys) Seal(_ context.Context, _ store.EncryptionMode, name string, data sse.Key, _ []byte) (string, []byte, error) {
+	if name != "" && name != knownKey {
+		return "", nil, store.ErrNoSuchEncryptionKey
+	}
+	return knownKey, data[:], nil
+}
+
+func (keys) Open(_ context.Context, _ store.EncryptionMode, _ string, sealed, _ []byte) (sse.Key, error) {
+	return sse.Key(sealed), nil
+}
+
+func withKeys(backend *store.Options, server *s3gw.Options) {
+	backend.Keys, server.Keys = keys{}, keys{}
+}
+
 func newSite(t *testing.T, address, key, secret string) site {
 	return site{signed.Client{Endpoint: "http://" + address, Keys: signed.Keys{AccessKey: key, SecretKey: secret, Region: "us-east-1"}}, t}
 }
@@ -76,13 +98,18 @@ func (s site) address() string            { return strings.TrimPrefix(s.Endpoint
 func (s site) as(key, secret string) site { return newSite(s.t, s.address(), key, secret) }
 
 // gateway starts a real gateway over memory.
-func gateway(t *testing.T, answers string) site {
+func gateway(t *testing.T, answers string, change ...func(*store.Options, *s3gw.Options)) site {
 	m, meta := &topology.Map{Epoch: 1, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 2)}, metatest.NewModel()
-	backend := store.New(meta, &stripes{}, func() *topology.Map { return m }, store.Options{})
+	storeOptions, options := store.Options{}, s3gw.Options{Region: "us-east-1", Answers: answers}
+	for _, fn := range change {
+		fn(&storeOptions, &options)
+	}
+	backend := store.New(meta, &stripes{}, func() *topology.Map { return m }, storeOptions)
 	t.Cleanup(backend.Close)
 	accounts, err := iam.NewStatic(iam.KeyConfig{AccessKey: "root-" + answers, SecretKey: "root-secret"}, nil)
 	must(t, err)
-	server := s3gw.New(s3gw.Options{Backend: backend, Credentials: directory.New(meta, accounts, directory.Options{}), Region: "us-east-1", Answers: answers})
+	options.Backend, options.Credentials = backend, directory.New(meta, accounts, directory.Options{})
+	server := s3gw.New(options)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	ctx, stop := context.WithCancel(context.Background())

@@ -1,23 +1,38 @@
 // Package importer copies buckets from any S3 store into Ashlar: `ashlar import`.
 //
-// It keeps no state. It walks the version listings of both sides together and sends what is
-// missing through the route for replicas. The id of a copy is its source's time and a hash of
-// its source's id, so every step can be repeated. The source receives only GET and HEAD.
+// A run has three passes over the buckets. The first walks the listings of both sides together,
+// sends what is missing, and reports what only the destination has. The second, in a final run,
+// removes what the first has reported. The third lists the source in other ways, checks each key,
+// and then sets the bucket's configuration. A dry run makes all its predictions in the first.
 //
-//	endpoint.go   requests and retries      listing.go    version listings, key by key
-//	bucket.go     the walk over a bucket    copy.go       the data of a version
-//	compare.go    tags, locks and data      settings.go   a bucket's configuration
-//	lifecycle.go  its lifecycle rules
+// Every step can be repeated: the id of a copy is its source's time and a hash of its source's id.
+// The destination knows which versions an import wrote, and keeps a record of the settings that it
+// wrote. The source receives only GET and HEAD.
+//
+//	endpoint.go   requests and retries      listing.go    listings, key by key
+//	source.go     what kind of store it is  walk.go       several listings side by side
+//	bucket.go     the passes over a bucket  match.go      versions and their copies
+//	key.go        the import of a key       check.go      the check of a key
+//	copy.go       the data of a version     compare.go    tags, locks and data
+//	removal.go    what a final run removes  record.go     what earlier runs did
+//	settings.go   a bucket's configuration  policy.go     its policy
+//	lifecycle.go  its lifecycle rules       predict.go    a copy in a dry run
 package importer
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
+	"net/url"
+	"slices"
 	"sync"
 	"sync/atomic"
 
+	"ashlar/s3gw/replication/replicator"
+	"ashlar/s3gw/s3client"
 	"ashlar/tools/signed"
 )
 
@@ -26,10 +41,18 @@ type Options struct {
 	Source, Destination signed.Client
 	// Buckets are all of the source if empty.
 	Buckets []string
+	// Keys are imported also if the source does not list them; by bucket.
+	Keys map[string][]string
 	// Parallel is the number of transfers at once.
 	Parallel int
-	// DryRun only counts what is missing.
+	// DryRun reports what the run would do, and changes nothing.
 	DryRun bool
+	// Final is the cut-over: it also removes what earlier runs brought and the source no longer has.
+	Final bool
+	// AllowRemovals is a number of removals that is plausible whatever the source looks like.
+	AllowRemovals int64
+	// Confirm, if set, is asked after the removals were reported. Its error ends the run before the first.
+	Confirm func(removals int64) error
 	// Quick does not compare the tags and locks of versions that are there. Verify compares their data too.
 	Quick, Verify bool
 	// IgnoreETags is for sources whose ETags are not MD5 digests.
@@ -41,6 +64,8 @@ const (
 	Failed  = "failed"  // it was not imported
 	Changed = "changed" // it was imported with a difference
 	Extra   = "extra"   // only the destination has it
+	Remove  = "remove"  // an earlier run brought it, and this run removes it
+	Note    = "note"    // advice; it is no difference
 )
 
 // Notice is a difference between source and destination, with its reason.
@@ -56,11 +81,15 @@ type Notice struct {
 
 // Import is one run. Its counters may be read at any time.
 type Import struct {
-	// Present were there before. In a dry run, Copied and Bytes are what is missing.
-	Buckets, Copied, Present, Updated, Bytes atomic.Int64
+	// Present were there before. In a dry run, Copied, Bytes and Removed are what is left to do.
+	Buckets, Copied, Present, Updated, Removed, Bytes atomic.Int64
+	// Target describes the destination before the run. It is set when Run returns.
+	Target replicator.ImportTarget
 
 	opt      Options
 	from, to *endpoint
+	source   source
+	removals removals
 	slots    chan struct{} // one for each transfer
 	mu       sync.Mutex    // serializes report
 	report   func(Notice)
@@ -79,49 +108,134 @@ func (im *Import) notice(n Notice) {
 }
 
 // Run imports the buckets. It returns an error only if it cannot continue.
-func (im *Import) Run(ctx context.Context) error {
-	defer im.from.http.CloseIdleConnections()
-	defer im.to.http.CloseIdleConnections()
+func (im *Import) Run(ctx context.Context) (err error) {
+	defer im.from.HTTP.CloseIdleConnections()
+	defer im.to.HTTP.CloseIdleConnections()
+	defer im.removals.close()
+	if im.Target, err = im.askTarget(ctx, nil); err != nil {
+		return err
+	}
 	names, err := im.bucketNames(ctx)
 	if err != nil {
 		return err
 	}
-	for _, name := range names {
-		b := &bucket{Import: im, name: name}
-		switch err := b.run(ctx); {
-		case ctx.Err() != nil:
-			return ctx.Err()
-		case fatal(err):
-			return fmt.Errorf("%w; run the import again to continue", err)
-		case err != nil:
-			im.notice(Notice{Type: Failed, Bucket: name, Reason: err.Error()})
+	var waiting []*bucket
+	copyAll := func(names []string) error {
+		for _, name := range names {
+			b := &bucket{Import: im, name: name}
+			ok, err := b.attempt(ctx, b.copy)
+			if ok && im.opt.Final {
+				waiting = append(waiting, b)
+				continue
+			} else if ok {
+				_, err = b.attempt(ctx, b.complete)
+			}
+			if im.Buckets.Add(1); err != nil {
+				return err
+			}
 		}
+		return nil
+	}
+	if err := copyAll(names); err != nil {
+		return err
+	}
+	deleted, err := im.deletedBuckets(ctx, names)
+	if err == nil {
+		err = copyAll(deleted)
+	}
+	if err == nil && im.opt.Final {
+		err = im.remove(ctx, waiting)
+	}
+	for i := 0; i < len(waiting) && err == nil; i++ {
+		_, err = waiting[i].attempt(ctx, waiting[i].complete)
 		im.Buckets.Add(1)
 	}
-	return nil
+	if err == nil {
+		im.advise(append(names, deleted...))
+	}
+	return err
+}
+
+// advise says what no comparison can show.
+func (im *Import) advise(imported []string) {
+	for _, name := range slices.Sorted(maps.Keys(im.opt.Keys)) {
+		if len(im.opt.Buckets) == 0 && !slices.Contains(imported, name) {
+			im.notice(Notice{Type: Failed, Bucket: name, Reason: "the list of keys names it, but the source has no such bucket"})
+		}
+	}
+	if im.source.minio && im.opt.Final {
+		im.notice(Notice{Type: Note, Reason: unlikeMinIO})
+	}
+	if im.source.minio && im.opt.Keys == nil {
+		im.notice(Notice{Type: Note, Reason: hiddenByMinIO})
+	} else if im.source.seaweed && im.opt.Keys == nil {
+		im.notice(Notice{Type: Note, Reason: hiddenBySeaweed})
+	}
 }
 
 // fatal reports whether an error would repeat for everything that follows.
 func fatal(err error) bool {
-	return errors.Is(err, errOffline) || signed.HasCode(err, "InvalidAccessKeyId") || signed.HasCode(err, "ExpiredToken")
+	return errors.Is(err, errOffline) || errors.Is(err, errOldGateway) ||
+		signed.HasCode(err, "InvalidAccessKeyId") || signed.HasCode(err, "ExpiredToken")
 }
 
-func (im *Import) bucketNames(ctx context.Context) (names []string, err error) {
+var errOldGateway = errors.New("does not accept this import: name a gateway of Ashlar with --endpoint, and upgrade all gateways first")
+
+func (im *Import) oldGateway() error { return fmt.Errorf("%s %w", im.to.Endpoint, errOldGateway) }
+
+// askTarget describes the destination. A key that may not ask learns of a missing feature when it is used.
+func (im *Import) askTarget(ctx context.Context, q url.Values) (t replicator.ImportTarget, err error) {
+	c := s3client.Call{Method: http.MethodGet, Query: url.Values{replicator.SubresourceImport: {""}}}
+	maps.Copy(c.Query, q)
+	switch _, doc, err := im.to.do(ctx, c); {
+	case signed.HasCode(err, "AccessDenied"):
+		return replicator.ImportTarget{Encrypts: true}, nil
+	case err != nil:
+		return t, err
+	case json.Unmarshal(doc, &t) != nil || t.UserID == "":
+		return t, im.oldGateway()
+	}
+	return t, nil
+}
+
+// bucketNames returns the buckets to import, and learns what kind of store the source is.
+func (im *Import) bucketNames(ctx context.Context) ([]string, error) {
+	err := im.source.survey(ctx, im.from)
+	switch {
+	case len(im.opt.Buckets) > 0 && !fatal(err): // the key need not be allowed to list buckets
+		return slices.Compact(slices.Sorted(slices.Values(im.opt.Buckets))), nil
+	case err != nil:
+		return nil, fmt.Errorf("cannot list the buckets: %w", err)
+	case len(im.source.created) == 0 && im.opt.Final && im.opt.AllowRemovals == 0:
+		return nil, errors.New("the source has no buckets, so nothing was changed: check its URL, its drives and that the key may list them; if it is right, add --allow-removals")
+	}
+	return slices.Sorted(maps.Keys(im.source.created)), nil
+}
+
+// deletedBuckets returns the other buckets of the destination that earlier runs filled from this source.
+func (im *Import) deletedBuckets(ctx context.Context, imported []string) (deleted []string, err error) {
 	if len(im.opt.Buckets) > 0 {
-		return im.opt.Buckets, nil
+		return nil, nil
 	}
-	for token := ""; ; {
-		var page struct {
-			Names []string `xml:"Buckets>Bucket>Name"`
-			Token string   `xml:"ContinuationToken"`
-		}
-		call := signed.Call{Method: http.MethodGet, Query: optional("continuation-token", token)}
-		if err := im.from.decode(ctx, call, &page); err != nil {
-			return nil, fmt.Errorf("cannot list the buckets: %w", err)
-		}
-		if names = append(names, page.Names...); page.Token == "" || page.Token == token {
-			return names, nil
-		}
-		token = page.Token
+	list, err := im.to.listBuckets(ctx)
+	if signed.HasCode(err, "AccessDenied") {
+		im.notice(Notice{Type: Changed, Item: "buckets", Reason: "the key may not list those of the destination, so none that the source has deleted was found"})
+		return nil, nil
 	}
+	for _, name := range slices.Sorted(maps.Keys(list.created)) {
+		if _, found := slices.BinarySearch(imported, name); found {
+			continue
+		}
+		b := &bucket{Import: im, name: name}
+		if err := b.readRecord(ctx); ctx.Err() != nil || fatal(err) {
+			return nil, errors.Join(err, ctx.Err())
+		} else if slices.ContainsFunc(b.record.Sources, b.isSource) {
+			deleted = append(deleted, name)
+		} else if err != nil && s3client.StatusOf(err) != http.StatusForbidden && s3client.StatusOf(err) != http.StatusNotFound {
+			im.notice(Notice{Type: Failed, Bucket: name, Reason: "it is not known whether the source has deleted it: " + err.Error()})
+		} else if im.opt.Final {
+			im.notice(Notice{Type: Extra, Bucket: name, Reason: "only the destination has this bucket; it was kept"})
+		}
+	}
+	return deleted, err
 }

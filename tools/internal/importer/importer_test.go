@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/s3gw/s3client"
 	"ashlar/tools/identity"
 	"ashlar/tools/internal/minioiam"
 )
@@ -25,7 +26,11 @@ import (
 // run imports, and returns the notices in short.
 func run(ctx context.Context, from, to site, opt Options) (im *Import, notices []string, err error) {
 	opt.Source, opt.Destination, opt.Parallel = from.Client, to.Client, 4
-	im = New(opt, func(n Notice) { notices = append(notices, n.Type+" "+n.Bucket+"/"+n.Key+n.Item+": "+n.Reason) })
+	im = New(opt, func(n Notice) {
+		if n.Type != Note {
+			notices = append(notices, n.Type+" "+n.Bucket+"/"+n.Key+n.Item+": "+n.Reason)
+		}
+	})
 	err = im.Run(ctx)
 	slices.Sort(notices)
 	return im, notices, err
@@ -58,11 +63,15 @@ func through(s site, fn func(*http.Response) error) site {
 }
 
 func TestImportResumesAndCopiesTheDifference(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	from, to := gateway(t, "minio"), gateway(t, "aws")
 	from.fill()
 	from.do("PUT", "plain|cors", "<CORSConfiguration><CORSRule><AllowedOrigin>*</AllowedOrigin><AllowedMethod>GET</AllowedMethod></CORSRule></CORSConfiguration>")
-	all := wantRun(t, from, to, Options{DryRun: true}).Copied.Load()
-	if _, _, err := to.try("HEAD", "photos", ""); statusOf(err) != 404 {
+	const waits = `changed photos/lifecycle rule "keep": NewerNoncurrentVersions`
+	all := wantRun(t, from, to, Options{DryRun: true, Final: true}, waits).Copied.Load()
+	if _, _, err := to.try("HEAD", "photos", ""); s3client.StatusOf(err) != 404 {
 		t.Fatalf("a dry run created a bucket: %v", err)
 	}
 	for _, stopAt := range []string{"/paused/a", "/photos/parts"} {
@@ -77,16 +86,15 @@ func TestImportResumesAndCopiesTheDifference(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, _, err := to.try("GET", "photos|lifecycle", ""); statusOf(err) != 404 {
+	if _, _, err := to.try("GET", "photos|lifecycle", ""); s3client.StatusOf(err) != 404 {
 		t.Errorf("lifecycle rules on an incomplete bucket: %v", err)
 	}
-	const waits = "changed photos/lifecycle: NewerNoncurrentVersions"
-	if im := wantRun(t, from, to, Options{Verify: true}, waits); im.Present.Load() == 0 || im.Present.Load()+im.Copied.Load() != all {
+	if im := wantRun(t, from, to, Options{Verify: true, Final: true}, waits); im.Present.Load() == 0 || im.Present.Load()+im.Copied.Load() != all {
 		t.Errorf("%d present and %d copied of %d", im.Present.Load(), im.Copied.Load(), all)
 	}
 	wantEqual(t, from, to)
 	to.do("GET", "plain|cors", "")
-	if im := wantRun(t, from, to, Options{}); im.Copied.Load()+im.Updated.Load()+im.Bytes.Load() != 0 {
+	if im := wantRun(t, from, to, Options{}, waits); im.Copied.Load()+im.Updated.Load()+im.Bytes.Load() != 0 {
 		t.Error("a repeated import copied something")
 	}
 
@@ -102,7 +110,7 @@ func TestImportResumesAndCopiesTheDifference(t *testing.T) {
 			ruled.Store(err == nil)
 		}
 		return nil
-	}), to, Options{}, waits)
+	}), to, Options{Final: true}, waits)
 	if im.Copied.Load() != 3 || im.Updated.Load() != 2 || ruled.Load() {
 		t.Errorf("%d copied, %d updated, lifecycle rules meanwhile: %v", im.Copied.Load(), im.Updated.Load(), ruled.Load())
 	}
@@ -128,13 +136,18 @@ func TestClientsWritesStay(t *testing.T) {
 		from.do("PUT", bucket+"/a", "newer at the source")
 	}
 	to.do("PUT", "plain/tagged|tagging", "<Tagging><TagSet><Tag><Key>by</Key><Value>client</Value></Tag></TagSet></Tagging>")
-	const refused = "/a: the destination responds with PreconditionFailed: A client"
+	const refused = "/a: a client has written this key"
 	wantRun(t, from, to, Options{}, "changed plain/tagged", "extra versions/a", "failed plain"+refused, "failed versions"+refused)
 	if a, b := to.do("GET", "plain/a", ""), to.do("GET", "versions/a", ""); a != "the client's" || a != b || !strings.Contains(to.do("GET", "plain/tagged|tagging", ""), "client") {
 		t.Errorf("the destination has %q and %q, or lost the tag", a, b)
 	}
 	to.do("PUT", "plain|lifecycle", strings.Split(tenYears, "<Rule><ID>keep")[0]+"</LifecycleConfiguration>")
-	wantRun(t, from, to, Options{Buckets: []string{"plain"}, Quick: true}, "failed plain/: the destination has other lifecycle rules")
+	wantRun(t, from, to, Options{Buckets: []string{"plain"}, Quick: true}, "changed plain/lifecycle: the source has no rules", "failed plain"+refused)
+	from.do("PUT", "plain/new", "x")
+	_, notices, err := run(t.Context(), from, to, Options{Buckets: []string{"plain"}, Quick: true})
+	if must(t, err); len(notices) == 0 || !strings.HasPrefix(notices[0], "failed plain/: the destination has other lifecycle rules") {
+		t.Errorf("notices %q", notices)
+	}
 }
 
 func TestDamagedDataIsNotStored(t *testing.T) {
@@ -152,7 +165,7 @@ func TestDamagedDataIsNotStored(t *testing.T) {
 		r.Body = io.NopCloser(bytes.NewReader(data))
 		return err
 	})
-	only := Options{Buckets: []string{"photos"}}
+	only := Options{Buckets: []string{"photos"}, Final: true}
 	wantRun(t, damaged, to, only, "failed photos/dir/x: the data does not match", "failed photos/lifecycle: the rules are held back", "failed photos/parts: the data does not match")
 	if uploads := to.do("GET", "photos|uploads", ""); strings.Contains(uploads, "<Upload>") {
 		t.Error("an upload was left:", uploads)
@@ -162,7 +175,7 @@ func TestDamagedDataIsNotStored(t *testing.T) {
 			r.StatusCode = http.StatusNotImplemented
 		}
 		return nil
-	}), to, Options{Buckets: only.Buckets, Verify: true}, "changed photos/parts: it has a new ETag")
+	}), to, Options{Buckets: only.Buckets, Verify: true, Final: true}, "changed photos/parts: it has a new ETag")
 	only.Verify = true
 	wantRun(t, damaged, to, only, "failed photos/dir/x: the data differs", "failed photos/parts: the data differs")
 }
@@ -190,7 +203,7 @@ func wantAccess(t *testing.T, s site) {
 		{"app", "GET", version("photos/dir/x"), true}, {"app", "PUT", "photos/new", false}, {"app", "GET", "plain/a", false},
 		{"bob", "GET", "plain/a", true}, {"bob", "PUT", "plain/new", false}, {"off", "GET", "plain/a", false}, {"ops", "GET", "locked/held", true},
 	} {
-		if _, _, err := s.as(c.key, c.key+"-secret").try(c.method, c.target, ""); c.allowed && err != nil || !c.allowed && statusOf(err) != 403 {
+		if _, _, err := s.as(c.key, c.key+"-secret").try(c.method, c.target, ""); c.allowed && err != nil || !c.allowed && s3client.StatusOf(err) != 403 {
 			t.Errorf("%s: %s %s as %s: %v, want allowed %v", s.Endpoint, c.method, c.target, c.key, err, c.allowed)
 		}
 	}
@@ -211,13 +224,13 @@ func TestUsers(t *testing.T) {
 		"policies": `{"photos":` + annPolicy + `,"read":` + readPolicy + `,"all":{"Statement":[{"Effect":"Allow","Action":["*"],"Resource":["*"]},
 			{"Effect":"Deny","Action":["s3:GetObject","s3:ForceDeleteBucket"],"Resource":["arn:aws:s3:::plain/*"],"Condition":{"StringEquals":{"ldap:user":["x"]}}}]}}`,
 		"users":  "{" + strings.Join([]string{user("ann", "enabled"), user("bob", "enabled"), user("eve", "enabled"), user("off", "disabled"), user("taken", "enabled")}, ",") + "}",
-		"groups": `{"readers":{"status":"enabled","members":["bob","off"]},"former":{"status":"disabled","members":["ann"]}}`,
+		"groups": `{"readers":{"status":"enabled","members":["bob","off"]},"former":{"status":"disabled","members":["off"]}}`,
 		"svcaccts": `{"app":{"parent":"ann","secretKey":"app-secret","status":"on","sessionPolicy":` + readPolicy + `},
 			"ops":{"parent":"admin","secretKey":"ops-secret","status":"on","claims":{"sa-policy":"inherited-policy"},"sessionPolicy":null,"expiration":"1970-01-01T00:00:00Z"},
 			"ldap":{"parent":"uid=x","secretKey":"ldap-secret","status":"on","claims":{"sa-policy":"inherited-policy"},"sessionPolicy":null}}`,
 		"user_mappings": `{"ann":{"policy":"photos,gone"},"eve":{"policy":"all"}}`, "group_mappings": `{"readers":{"policy":"read"},"former":{"policy":"read"}}`,
 	}
-	apply := func() {
+	read := func() *minioiam.Export {
 		var archive bytes.Buffer
 		w := zip.NewWriter(&archive)
 		for name, text := range files {
@@ -231,9 +244,12 @@ func TestUsers(t *testing.T) {
 		must(t, os.WriteFile(path, archive.Bytes(), 0o600))
 		export, err := minioiam.Read(path)
 		must(t, err)
+		return export
+	}
+	apply := func() {
 		var failures []string
-		_, err = export.Apply(t.Context(), client(to), "admin", func(item, reason string, failed bool) {
-			if t.Log(item, reason); failed {
+		_, err := read().Apply(t.Context(), client(to), minioiam.Options{SourceKey: "admin"}, func(kind, item, reason string) {
+			if t.Log(item, reason); kind == Failed {
 				failures = append(failures, item)
 			}
 		})
@@ -243,7 +259,7 @@ func TestUsers(t *testing.T) {
 	}
 	denied := func(key, target string) {
 		t.Helper()
-		if _, _, err := to.as(key, key+"-secret").try("GET", target, ""); statusOf(err) != 403 {
+		if _, _, err := to.as(key, key+"-secret").try("GET", target, ""); s3client.StatusOf(err) != 403 {
 			t.Errorf("%s reads %s: %v", key, target, err)
 		}
 	}
@@ -256,15 +272,21 @@ func TestUsers(t *testing.T) {
 		t.Errorf(`"Action": "*" administers users: %v`, err)
 	}
 	for _, key := range []string{"bob", "eve"} { // a reader, and a user with s3:*
-		if _, _, err := to.as(key, key+"-secret").try("POST", "plain/x|x-ashlar-replica=put&import&null&id="+strings.Repeat("01", 16), "x"); statusOf(err) != 403 {
+		if _, _, err := to.as(key, key+"-secret").try("POST", "plain/x|x-ashlar-replica=put&import&null&id="+strings.Repeat("01", 16), "x"); s3client.StatusOf(err) != 403 {
 			t.Errorf("%s imports a version: %v", key, err)
 		}
 	}
 
 	files["users"] = strings.Replace(files["users"], user("eve", "enabled")+",", "", 1)
-	files["user_mappings"], files["groups"] = "{}", `{"readers":{"status":"enabled"}}`
+	files["user_mappings"], files["groups"] = "{}", `{"readers":{"status":"enabled"},"former":{"status":"disabled"}}`
 	apply()
 	for _, key := range []string{"ann", "app", "bob", "eve"} {
 		denied(key, "photos/dir/x")
+	}
+
+	files["users"], files["svcaccts"] = "{"+user("stranger", "enabled")+"}", "{}"
+	_, err = read().Apply(t.Context(), client(to), minioiam.Options{Final: true}, func(kind, item, _ string) { t.Error(kind, item) })
+	if err == nil || !strings.Contains(err.Error(), "--allow-removals 5") {
+		t.Errorf("a final run with the export of another MinIO: %v", err)
 	}
 }

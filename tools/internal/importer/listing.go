@@ -6,12 +6,22 @@ import (
 	"encoding/xml"
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
+	"strconv"
 	"time"
 
+	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3"
+	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/store"
-	"ashlar/tools/signed"
+)
+
+const (
+	deleteMarker = "DeleteMarker"
+	// checkPage is a prime, so that the check's pages end at other keys than the copy's.
+	checkPage  = 733
+	lookUpPage = 20
 )
 
 // version is an entry of a listing.
@@ -22,56 +32,117 @@ type version struct {
 	IsLatest     bool
 	LastModified time.Time
 	Size         int64
+	// Author and StoredID come from the destination. The null version has a stored id too.
+	Author   store.Author
+	StoredID string `xml:"StoredId"`
+	// unlisted says that only a HEAD has shown it: its time has whole seconds, and older versions may exist.
+	unlisted bool
 }
 
-func (v *version) marker() bool { return v.XMLName.Local == "DeleteMarker" }
+func (v *version) marker() bool { return v.XMLName.Local == deleteMarker }
+
+// method is a way to list a bucket. Stores have different faults in each.
+type method uint8
+
+const (
+	versionsByMarker method = iota // ListObjectVersions, continued as the response says
+	versionsByEntry                // the same, continued from the last entry
+	objectsByEntry                 // ListObjects, continued from the last entry
+	objectsByToken                 // ListObjectsV2
+)
+
+func (m method) versions() bool { return m <= versionsByEntry }
+
+// position is where a listing continues.
+type position struct{ key, version, token string }
 
 // listing reads a bucket key by key. It holds one page and the versions of one key.
 type listing struct {
 	*endpoint
 	bucket, prefix string
-	// plain lists objects instead of versions, which not every store can.
-	plain                  bool
-	keyAfter, versionAfter string
-	ahead                  []version
-	ended                  bool
+	method         method
+	pageSize       int // 0 is the store's own
+	authors        bool
+	after          position
+	ahead          []version
+	ended          bool
+	// earlier is the position after page 2^n, which a listing that runs in a circle returns to.
+	earlier position
+	pages   int
+}
+
+type page struct {
+	Name, EncodingType, NextKeyMarker, NextVersionIdMarker, NextContinuationToken string
+	IsTruncated                                                                   *bool
+	Entries                                                                       []version `xml:",any"` // versions and markers in their common order
+}
+
+func (l *listing) query() (q url.Values, root string) {
+	switch root = "ListBucketResult"; {
+	case l.method.versions():
+		q, root = optional("key-marker", l.after.key, "version-id-marker", l.after.version), "ListVersionsResult"
+		q.Set("versions", "")
+	case l.method == objectsByEntry:
+		q = optional("marker", l.after.key)
+	case l.after.token != "":
+		q = optional("list-type", "2", "continuation-token", l.after.token)
+	default: // the first page, or a store that knows only ListObjects
+		q = optional("list-type", "2", "start-after", l.after.key, "marker", l.after.key)
+	}
+	if q.Set("encoding-type", "url"); l.prefix != "" {
+		q.Set("prefix", l.prefix)
+	}
+	if l.pageSize > 0 {
+		q.Set("max-keys", strconv.Itoa(l.pageSize))
+	}
+	return q, root
 }
 
 func (l *listing) fetch(ctx context.Context) error {
-	q := optional("encoding-type", "url", "prefix", l.prefix, "marker", l.keyAfter)
-	if !l.plain {
-		q = optional("encoding-type", "url", "prefix", l.prefix, "key-marker", l.keyAfter, "version-id-marker", l.versionAfter)
-		q.Set("versions", "")
+	q, root := l.query()
+	call, p := s3client.Call{Method: http.MethodGet, Bucket: l.bucket, Query: q}, page{}
+	if l.authors {
+		call.Header = http.Header{replicator.AuthorsHeader: {"1"}}
 	}
-	var page struct {
-		Name, EncodingType, NextKeyMarker string
-		NextVersion                       string `xml:"NextVersionIdMarker"`
-		IsTruncated                       bool
-		Entries                           []version `xml:",any"` // versions and markers in their common order
-	}
-	if err := l.decode(ctx, signed.Call{Method: http.MethodGet, Bucket: l.bucket, Query: q}, &page); err != nil {
+	if _, err := l.decode(ctx, call, root, &p); err != nil {
 		return err
 	}
+	if p.IsTruncated == nil || p.Name != "" && p.Name != l.bucket {
+		return l.unexpected("a listing of the bucket " + l.bucket)
+	}
 	decoded := func(key string) string {
-		if text, ok := s3.Unescape(key, true); ok && page.EncodingType == "url" {
+		if text, ok := s3.Unescape(key, true); ok && p.EncodingType == "url" {
 			return text
 		}
 		return key
 	}
-	next := decoded(page.NextKeyMarker)
-	for _, v := range page.Entries {
+	var next position
+	for _, v := range p.Entries {
 		if v.Key == "" {
 			continue
 		}
-		v.Key, v.ETag, v.ID = decoded(v.Key), s3.CleanETag(v.ETag), cmp.Or(v.ID, store.NullVersion)
-		if l.ahead = append(l.ahead, v); l.plain {
-			next = v.Key
+		if l.authors && v.Author == "" {
+			return fmt.Errorf("%s %w", l.Endpoint, errOldGateway)
 		}
+		v.Key, v.ETag, v.ID = decoded(v.Key), s3.CleanETag(v.ETag), cmp.Or(v.ID, store.NullVersion)
+		l.ahead, next = append(l.ahead, v), position{key: v.Key, version: v.ID}
 	}
-	if page.IsTruncated && (next == "" || next == l.keyAfter && page.NextVersion == l.versionAfter) {
-		return fmt.Errorf("the listing of the %s does not advance", l.side)
+	switch {
+	case l.method == objectsByToken:
+		next.token = p.NextContinuationToken
+	case !l.method.versions(), l.method == versionsByEntry && next.key != "", p.NextKeyMarker == "":
+	case p.NextKeyMarker == next.key: // Ceph encodes the keys, but not the marker
+		next.version = p.NextVersionIdMarker
+	default:
+		next = position{key: decoded(p.NextKeyMarker), version: p.NextVersionIdMarker}
 	}
-	l.keyAfter, l.versionAfter, l.ended = next, page.NextVersion, !page.IsTruncated
+	if *p.IsTruncated && (next == position{} || next == l.after || next == l.earlier) {
+		return fmt.Errorf("the listing of the %s does not advance after %q", l.side, l.after.key)
+	}
+	if l.pages++; l.pages&(l.pages-1) == 0 {
+		l.earlier = next
+	}
+	l.after, l.ended = next, !*p.IsTruncated
 	return nil
 }
 
@@ -93,10 +164,35 @@ func (l *listing) take(ctx context.Context, key string) (versions []version, err
 	for {
 		next, err := l.peek(ctx)
 		if err != nil || next != key {
-			return ordered(versions), err
+			return l.order(versions), err
 		}
 		versions, l.ahead = append(versions, l.ahead[0]), l.ahead[1:]
 	}
+}
+
+// only lists one key. Other keys may come before it where a store lists folder by folder, and
+// between its entries where a store lists delete markers apart from versions.
+func (l *listing) only(ctx context.Context, key string) (versions []version, err error) {
+	for l.prefix, l.pageSize = key, lookUpPage; ; l.ahead, l.pageSize = nil, 0 {
+		if _, err := l.peek(ctx); err != nil {
+			return nil, err
+		}
+		for _, v := range l.ahead {
+			if v.Key == key {
+				versions = append(versions, v)
+			}
+		}
+		if len(l.ahead) == 0 || l.ahead[len(l.ahead)-1].Key != key {
+			return l.order(versions), nil
+		}
+	}
+}
+
+func (l *listing) order(versions []version) []version {
+	if l.authors { // the destination's order is right, also where times are equal
+		return versions
+	}
+	return ordered(versions)
 }
 
 // ordered corrects stores that list delete markers apart from versions, or one entry twice.
@@ -111,10 +207,10 @@ func ordered(versions []version) []version {
 		return twice
 	})
 	slices.SortStableFunc(versions, func(a, b version) int { return b.LastModified.Compare(a.LastModified) })
-	if at := slices.IndexFunc(versions, func(v version) bool { return v.IsLatest }); at > 0 {
-		latest := versions[at]
-		copy(versions[1:], versions[:at])
-		versions[0] = latest
-	}
-	return versions
+	return toFront(versions, max(0, slices.IndexFunc(versions, func(v version) bool { return v.IsLatest })))
+}
+
+func toFront(versions []version, at int) []version {
+	v := versions[at]
+	return slices.Insert(slices.Delete(versions, at, at+1), 0, v)
 }

@@ -16,11 +16,13 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ashlar/tools/dev/devtest"
+	"ashlar/tools/internal/pages"
 )
 
 var (
 	minioProgram = flag.String("minio", "minio", "MinIO's server program")
 	mcProgram    = flag.String("mc", "mc", "MinIO's client program")
+	update       = flag.Bool("update", false, "write the output into the manual")
 	turns        = flag.Int("rclone.turns", 0, "also time the import and rclone in this many alternating turns")
 )
 
@@ -44,19 +46,19 @@ func (s site) fillMany(bucket string, count, keys, size int) {
 	must(s.t, group.Wait())
 }
 
-// TestMinIO imports a real MinIO into a real cluster with the real command, and kills it twice.
-func TestMinIO(t *testing.T) {
-	program, dir := devtest.Program(t), t.TempDir()
-	from, to := newSite(t, freeAddress(t), "minioadmin", "minioadmin"), newSite(t, freeAddress(t), "dev", "dev-secret")
+// startMinIO starts MinIO and a cluster. The commands that it returns run in dir and know both.
+func startMinIO(t *testing.T, dir string) (from, to site, command func(string, ...string) *exec.Cmd, execute func(string, ...string) string) {
+	program := devtest.Program(t)
+	from, to = newSite(t, freeAddress(t), "minioadmin", "minioadmin"), newSite(t, freeAddress(t), "dev", "dev-secret")
 	env := []string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir, "MINIO_UPDATE=off", "MC_UPDATE=off", "MINIO_BROWSER=off", "MINIO_CALLHOME_ENABLE=off",
 		"MC_HOST_m=http://minioadmin:minioadmin@" + from.address(), "ASHLAR_SOURCE_ACCESS_KEY=minioadmin", "ASHLAR_SOURCE_SECRET_KEY=minioadmin",
 		"ASHLAR_ACCESS_KEY=dev", "ASHLAR_SECRET_KEY=dev-secret", "AWS_ENDPOINT_URL=" + to.Endpoint}
-	command := func(name string, args ...string) *exec.Cmd {
+	command = func(name string, args ...string) *exec.Cmd {
 		cmd := exec.Command(name, args...)
 		cmd.Dir, cmd.Env = dir, env
 		return cmd
 	}
-	execute := func(name string, args ...string) string {
+	execute = func(name string, args ...string) string {
 		out, err := command(name, args...).CombinedOutput()
 		if err != nil {
 			t.Fatalf("%s %s: %v\n%s", name, args, err, out)
@@ -73,6 +75,50 @@ func TestMinIO(t *testing.T) {
 	for _, s := range []site{from, to} {
 		devtest.Eventually(t, 2*time.Minute, func() error { _, _, err := s.try("PUT", "ready", ""); return err })
 	}
+	return from, to, command, execute
+}
+
+// TestPage runs the commands of the manual's page.
+func TestPage(t *testing.T) {
+	dir := t.TempDir()
+	from, to, command, execute := startMinIO(t, dir)
+	for _, s := range []site{from, to} {
+		s.do("DELETE", "ready", "")
+	}
+	from.do("PUT", "photos", "")
+	from.versioning("photos", "Enabled")
+	from.do("PUT", "photos|lifecycle", expireAll)
+	from.fillMany("photos", 40, 40, 256<<10)
+	from.do("PUT", "reports", "")
+	from.put("reports/2026/draft.pdf", "draft")
+	from.put("reports/2026/final.pdf", "final")
+	must(t, os.WriteFile(filepath.Join(dir, "hidden.txt"), nil, 0o600))
+	for _, line := range []string{"admin user add m ann ann-secret", "admin policy attach m readwrite --user ann", "quota set m/reports --size 1GB", "admin cluster iam export m"} {
+		execute(*mcProgram, strings.Fields(line)...)
+	}
+	names := strings.NewReplacer("https://minio.example:9000", from.Endpoint, "old-iam", "m-iam")
+	show := func(heading string, number int, succeeds bool) {
+		blocks, err := pages.Below("../../../docs/import.md", heading, "console")
+		must(t, err)
+		shown := blocks[number].Commands()[0]
+		out, err := command(devtest.Program(t), strings.Fields(names.Replace(shown.Line))[1:]...).CombinedOutput()
+		if (err == nil) != succeeds {
+			t.Errorf("%s: %v\n%s", shown.Line, err, out)
+		}
+		must(t, shown.Check(string(out), *update))
+	}
+	show("Prepare", 0, true)
+	execute(devtest.Program(t), "import", from.Endpoint, "--iam", "m-iam-info.zip")
+	from.do("DELETE", "reports/2026/draft.pdf", "")
+	from.put("photos/new.jpg", "new")
+	show("Prepare", 1, false)
+	show("Cut over", 0, true)
+}
+
+// TestMinIO imports a real MinIO into a real cluster with the real command, and kills it twice.
+func TestMinIO(t *testing.T) {
+	program, dir := devtest.Program(t), t.TempDir()
+	from, to, command, execute := startMinIO(t, dir)
 	from.fill()
 	from.fillMany("photos", 1200, 500, 64) // more than a page
 	must(t, os.WriteFile(filepath.Join(dir, "photos.json"), []byte(annPolicy), 0o600))
@@ -91,11 +137,11 @@ func TestMinIO(t *testing.T) {
 			t.Fatal("the import ended before it was killed")
 		}
 	}
-	t.Log(execute(program, append(args, "--verify")...))
+	t.Log(execute(program, append(args, "--verify", "--final")...))
 	wantEqual(t, from, to)
 	wantAccess(t, from)
 	wantAccess(t, to)
-	if out := execute(program, args...); !strings.Contains(out, " 0 versions copied") || !strings.Contains(out, "0 failed, 0 changed, 0 only") {
+	if out := execute(program, args...); !strings.Contains(out, " 0 versions copied") || !strings.Contains(out, "0 failed,") || !strings.Contains(out, " 0 only") {
 		t.Error("a repeated import:", out)
 	}
 

@@ -1,24 +1,52 @@
 package minioiam
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
-	"time"
 
+	"ashlar/s3gw/policy"
 	"ashlar/tools/identity"
 )
 
+// The inline policies that the import sets.
 const (
-	path = "/minio/"
 	// rootPolicy is for the user that stands for MinIO's root and holds its service accounts.
 	rootPolicy = "minio-root"
+	// suspendedPolicy denies a user everything while its permissions are incomplete.
+	suspendedPolicy = "minio-suspended"
+	// disabledPolicy denies a disabled group's members everything, as MinIO does.
+	disabledPolicy = "minio-disabled"
 )
 
-var errNameTaken = errors.New("the destination has its own of this name, which was kept")
+var inlineDocuments = map[string][]byte{
+	rootPolicy:      document(policy.MinIOVersion, statement{Effect: "Allow", Action: list{"s3:*"}, Resource: list{"*"}}),
+	suspendedPolicy: document(awsVersion, statement{Effect: "Deny", Action: list{"*"}, Resource: list{"*"}}),
+	disabledPolicy:  document(awsVersion, statement{Effect: "Deny", Action: list{"*"}, Resource: list{"*"}}),
+}
+
+// The types of reports. They are those of package importer.
+const (
+	Failed  = "failed"
+	Changed = "changed"
+	Remove  = "remove"
+	Note    = "note"
+)
+
+// Options say how to apply an export.
+type Options struct {
+	// SourceKey is an access key that is MinIO's root user unless the export has it.
+	SourceKey string
+	// DryRun reports the same, and writes nothing.
+	DryRun bool
+	// Final removes what earlier runs brought and the export no longer has.
+	Final bool
+	// AllowRemovals is how many users a final run may remove if the export has none of them.
+	AllowRemovals int64
+}
 
 // Totals count what is imported.
 type Totals struct {
@@ -30,292 +58,258 @@ type Totals struct {
 
 type run struct {
 	*Export
+	Options
 	Totals
 	ctx    context.Context
 	client *identity.Client
-	root   string
-	report func(item, reason string, failed bool)
-	arns   map[string]string // of the policies that are imported
-	broken map[string]bool   // groups that are not
+	report func(kind, item, reason string)
+	has    destination
+	wants  map[string]map[string]*planned // by kind and by name at MinIO
 }
 
-// Apply makes the destination's users under /minio/ equal to the export. root is an access key that
-// is MinIO's root user unless the export knows it. report receives each difference.
-func (e *Export) Apply(ctx context.Context, c *identity.Client, root string, report func(item, reason string, failed bool)) (Totals, error) {
-	r := &run{Export: e, ctx: ctx, client: c, report: report, arns: map[string]string{}, broken: map[string]bool{}}
-	var before []string
-	existing, err := c.ListUsers(ctx)
+// Apply makes the destination's users under /minio/ equal to the export. report receives each difference.
+//
+// Between two steps a user could hold a combination of old and new policies that neither side
+// allows. So the first step suspends each user whose permissions change, and the last resumes it.
+func (e *Export) Apply(ctx context.Context, c *identity.Client, opt Options, report func(kind, item, reason string)) (Totals, error) {
+	r := &run{Export: e, Options: opt, ctx: ctx, client: c, report: report}
+	err := r.readDestination()
+	if rejected, ok := errors.AsType[*identity.Error](err); ok && strings.Contains(rejected.Message, "RequireMinIO") {
+		err = errors.New("this gateway is too old: upgrade all gateways first")
+	}
+	if holder := r.has.holders[c.AccessKey]; err == nil && holder != nil && holder.source() != "" {
+		err = errors.New("the destination's key belongs to an imported user, which the import may have to suspend: use the root key")
+	}
+	if n := len(r.has.imported[kindUser]); err == nil && opt.Final && !r.continues() && int64(n) > opt.AllowRemovals {
+		err = fmt.Errorf("the export has none of the %d users that earlier runs brought: check that it is the right file, or pass --allow-removals %d", n, n)
+	}
+	if err == nil {
+		r.plan()
+		err = r.revoke()
+	}
 	if err != nil {
 		return r.Totals, fmt.Errorf("cannot import users: %w", err)
 	}
-	for _, u := range existing.Users {
-		if strings.Contains(u.ARN, ":user"+path) {
-			before = append(before, u.Name)
-		}
-	}
-	keys := r.keysByUser(root)
-	for _, name := range slices.Sorted(maps.Keys(e.policies)) {
-		r.count(&r.Policies, "policy "+name, r.importPolicy(name, e.policies[name]))
-	}
-	for _, name := range slices.Sorted(maps.Keys(e.groups)) {
-		r.broken[name] = !r.count(&r.Groups, "group "+name, r.importPrincipal("Group", name, e.groupPolicies[name].Policy))
-	}
-	for _, name := range slices.Sorted(maps.Keys(keys)) {
-		err := r.importUser(name, keys[name])
-		if !r.count(&r.Users, "user "+name, err) && slices.Contains(before, name) {
-			r.deactivate(name, "its permissions could not be updated")
-		}
-	}
-	for _, name := range before {
-		if _, exported := keys[name]; !exported && (r.root != "" || !r.isRootUser(name)) {
-			r.deactivate(name, "the export no longer has it")
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(e.externalPolicies)) {
-		report("user "+name, "users of LDAP and OpenID Connect are not imported: create a user or a role", true)
-	}
+	r.each(kindPolicy, &r.Policies, r.importPolicy)
+	r.each(kindGroup, &r.Groups, r.importGroup)
+	r.each(kindUser, &r.Users, r.importUser)
+	r.removeAll()
 	return r.Totals, ctx.Err()
+}
+
+// continues reports whether the export has a user or a key of an earlier run.
+func (r *run) continues() bool {
+	for source, u := range r.has.imported[kindUser] {
+		if r.exports(source) || slices.ContainsFunc(u.keys, func(k key) bool { return r.exports(k.AccessKeyId) }) {
+			return true
+		}
+	}
+	return false
+}
+
+func itemOf(kind, source string) string { return strings.ToLower(kind) + " " + source }
+
+func (r *run) each(kind string, total *int, step func(source string, p *planned) error) {
+	for source, p := range sorted(r.wants[kind]) {
+		p.exists = p.has != nil
+		if p.fail(step(source, p)); r.count(total, itemOf(kind, source), p.err) && p.name != source {
+			r.report(Changed, itemOf(kind, source), "its name is "+p.name+" here")
+		}
+	}
 }
 
 func (r *run) count(total *int, item string, err error) bool {
 	if err == nil {
 		*total++
 	} else if r.ctx.Err() == nil {
-		r.report(item, err.Error(), true)
+		r.report(Failed, item, err.Error())
 	}
 	return err == nil
 }
 
-func (r *run) do(action string, into any, parameters ...string) error {
-	return r.client.Do(r.ctx, action, into, parameters...)
-}
-
-func exists(err error) bool {
-	e, ok := errors.AsType[*identity.Error](err)
-	return ok && e.Code == "EntityAlreadyExists"
-}
-
-// isRootUser reports whether an earlier import created the user for MinIO's root.
-func (r *run) isRootUser(name string) bool {
-	return r.do("GetUserPolicy", nil, "UserName", name, "PolicyName", rootPolicy) == nil
-}
-
-func (r *run) translate(item string, doc []byte) (string, error) {
-	text, notes, err := identityPolicy(doc)
-	for _, note := range notes {
-		r.report(item, note, false)
+// write sends an action that changes the destination.
+func (r *run) write(action string, parameters ...string) error {
+	if r.DryRun {
+		return nil
 	}
-	return text, err
+	return r.client.Do(r.ctx, action, nil, parameters...)
 }
 
-// keysByUser returns the users with their own keys and those of their service accounts.
-func (r *run) keysByUser(root string) map[string][]identity.ImportedKey {
-	keys := map[string][]identity.ImportedKey{}
-	for name, u := range r.users {
-		keys[name] = []identity.ImportedKey{{ID: name, Secret: u.SecretKey, Inactive: u.Status != "enabled"}}
-	}
-	_, isUser := r.users[root]
-	if _, isAccount := r.accounts[root]; !isUser && !isAccount {
-		r.root = root
-	}
-	for _, id := range slices.Sorted(maps.Keys(r.accounts)) {
-		a, item := r.accounts[id], "service account "+id
-		parent, known := r.users[a.Parent]
-		k := identity.ImportedKey{ID: id, Secret: a.SecretKey, Inactive: a.Status != "on" && a.Status != "enabled" || known && parent.Status != "enabled"}
-		if a.Expiration.Unix() > 0 {
-			k.Expires = a.Expiration
+// revoke takes away what the export has revoked, before anything is granted.
+func (r *run) revoke() error {
+	for source, u := range sorted(r.has.imported[kindUser]) {
+		p := r.wants[kindUser][source]
+		if p == nil || r.changes(p) {
+			if err := r.setInline(kindUser, u, suspendedPolicy, true); err != nil {
+				return fmt.Errorf("user %s: %w", source, err)
+			}
 		}
-		var err error
-		if own, _ := parse(a.SessionPolicy); len(own) > 0 || a.Claims["sa-policy"] != "inherited-policy" {
-			k.Policy, err = r.translate(item, a.SessionPolicy)
-		}
-		switch {
-		case err != nil:
-			r.report(item, err.Error(), true)
-		case !known && (r.root == "" || a.Parent != r.root):
-			r.report(item, fmt.Sprintf("its parent %s is not a user of MinIO itself; if that is the root user, import with its key", a.Parent), true)
-		case !k.Expires.IsZero() && k.Expires.Before(time.Now()):
-			r.report(item, "not imported, because it has expired", false)
-		default:
-			keys[a.Parent] = append(keys[a.Parent], k)
+		if err := r.revokeKeys(u, p); err != nil {
+			return fmt.Errorf("user %s: %w", source, err)
 		}
 	}
-	return keys
+	return nil
 }
 
-func (r *run) importPolicy(name string, doc []byte) error {
-	text, err := r.translate("policy "+name, doc)
-	if err != nil {
-		return err
-	}
-	var made struct {
-		ARN string `xml:"CreatePolicyResult>Policy>Arn"`
-	}
-	err = r.do("CreatePolicy", &made, "PolicyName", name, "Path", path, "PolicyDocument", text)
-	if exists(err) {
-		made.ARN, err = r.updatePolicy(name, text)
-	}
-	if err == nil {
-		r.arns[name] = made.ARN
+// changes reports whether this run changes the permissions that a user, group or policy has or gives.
+func (r *run) changes(p *planned) bool {
+	return p.has == nil || p.err != nil || p.document != p.has.document ||
+		p.disabled != slices.Contains(p.has.inline, disabledPolicy) || p.root != slices.Contains(p.has.inline, rootPolicy) ||
+		!slices.Equal(p.policies, sources(p.has.policies)) || !slices.Equal(p.groups, sources(p.has.groups)) ||
+		slices.ContainsFunc(p.policies, func(name string) bool { return r.changes(r.wants[kindPolicy][name]) }) ||
+		slices.ContainsFunc(p.groups, func(name string) bool { return r.changes(r.wants[kindGroup][name]) })
+}
+
+// setInline adds or removes one of the import's inline policies.
+func (r *run) setInline(kind string, e *entity, name string, want bool) (err error) {
+	at := slices.Index(e.inline, name)
+	switch {
+	case want && (at < 0 || name == rootPolicy): // version 3 wrote another document for the root
+		err = r.write("Put"+kind+"Policy", kind+"Name", e.name(), "PolicyName", name, "PolicyDocument", string(inlineDocuments[name]))
+		if err == nil && at < 0 {
+			e.inline = append(e.inline, name)
+		}
+	case !want && at >= 0:
+		if err = r.write("Delete"+kind+"Policy", kind+"Name", e.name(), "PolicyName", name); err == nil {
+			e.inline = slices.Delete(e.inline, at, at+1)
+		}
 	}
 	return err
 }
 
-func (r *run) updatePolicy(name, text string) (arn string, err error) {
-	old, err := r.client.ShowPolicy(r.ctx, name)
+func (r *run) importPolicy(_ string, p *planned) error {
 	switch {
-	case err != nil:
-		return "", err
-	case !strings.HasSuffix(old.ARN, ":policy"+path+name):
-		return "", errNameTaken
-	case old.Document == text:
-		return old.ARN, nil
+	case p.err != nil, p.exists && p.has.document == p.document:
+		return nil
+	case p.exists:
+		return r.updatePolicy(p)
+	case r.DryRun:
+		p.exists = true
+		return nil
 	}
-	if err := r.do("CreatePolicyVersion", nil, "PolicyArn", old.ARN, "PolicyDocument", text, "SetAsDefault", "true"); err != nil {
-		return "", err
+	var made struct {
+		ARN string `xml:"CreatePolicyResult>Policy>Arn"`
 	}
-	return old.ARN, r.do("DeletePolicyVersion", nil, "PolicyArn", old.ARN, "VersionId", old.Version)
+	err := r.client.Do(r.ctx, "CreatePolicy", &made, "PolicyName", p.name, "Path", p.path, "PolicyDocument", p.document)
+	p.arn, p.exists = made.ARN, err == nil
+	return err
 }
 
-// importPrincipal creates a user or group, and attaches exactly the named policies of the export.
-func (r *run) importPrincipal(kind, name, policies string) error {
-	var want []string
-	for p := range strings.SplitSeq(policies, ",") {
-		if p = strings.TrimSpace(p); r.policies[p] == nil { // MinIO ignores it too
-			continue
-		} else if r.arns[p] == "" {
-			return fmt.Errorf("its policy %s was not imported", p)
-		}
-		want = append(want, r.arns[p])
-	}
-	var has struct {
-		UserPath  string   `xml:"GetUserResult>User>Path"`
-		GroupPath string   `xml:"GetGroupResult>Group>Path"`
-		OfUser    []string `xml:"ListAttachedUserPoliciesResult>AttachedPolicies>member>PolicyArn"`
-		OfGroup   []string `xml:"ListAttachedGroupPoliciesResult>AttachedPolicies>member>PolicyArn"`
-	}
-	if err := r.do("Create"+kind, nil, kind+"Name", name, "Path", path); exists(err) {
-		if err := errors.Join(r.do("Get"+kind, &has, kind+"Name", name), r.do("ListAttached"+kind+"Policies", &has, kind+"Name", name)); err != nil {
-			return err
-		}
-		if has.UserPath+has.GroupPath != path {
-			return errNameTaken
-		}
-	} else if err != nil {
+func (r *run) updatePolicy(p *planned) error {
+	if err := r.deleteOldVersions(p.has); err != nil { // a policy has at most five
 		return err
 	}
-	imported := slices.DeleteFunc(append(has.OfUser, has.OfGroup...), func(arn string) bool { return !strings.Contains(arn, ":policy"+path) })
-	return r.synchronize(imported, want, "Attach"+kind+"Policy", "Detach"+kind+"Policy", kind+"Name", name, "PolicyArn")
+	if err := r.write("CreatePolicyVersion", "PolicyArn", p.arn, "PolicyDocument", p.document, "SetAsDefault", "true"); err != nil {
+		return err
+	}
+	return r.write("DeletePolicyVersion", "PolicyArn", p.arn, "VersionId", p.has.DefaultVersionId)
 }
 
-// synchronize adds and removes what differs. The value follows the last parameter.
-func (r *run) synchronize(has, want []string, add, remove string, parameters ...string) error {
-	for _, value := range slices.Concat(want, has) {
-		action := add
-		if !slices.Contains(want, value) {
-			action = remove
-		} else if slices.Contains(has, value) {
-			continue
-		}
-		if err := r.do(action, nil, append(slices.Clip(parameters), value)...); err != nil {
-			return err
+func (r *run) deleteOldVersions(e *entity) error {
+	var p page
+	err := r.list(&p, "ListPolicyVersions", "PolicyArn", e.Arn)
+	for _, version := range p.Result.Versions {
+		if err == nil && version != e.DefaultVersionId {
+			err = r.write("DeletePolicyVersion", "PolicyArn", e.Arn, "VersionId", version)
 		}
 	}
-	return nil
+	return err
+}
+
+// importPrincipal creates a user or group unless it is incomplete, and gives it exactly the
+// policies and groups of the export. It returns nil if the principal does not exist.
+func (r *run) importPrincipal(kind string, p *planned) (*entity, error) {
+	var arns, groups []string
+	for _, name := range p.policies {
+		q := r.wants[kindPolicy][name]
+		if q.err != nil {
+			p.fail(fmt.Errorf("its policy %s was not imported", name))
+		}
+		if q.exists {
+			arns = append(arns, q.arn)
+		}
+	}
+	for _, name := range p.groups {
+		g := r.wants[kindGroup][name]
+		if g.err != nil {
+			p.fail(fmt.Errorf("its group %s was not imported", name))
+		}
+		if g.exists {
+			groups = append(groups, g.name)
+		}
+	}
+	if max(len(arns), len(groups), len(p.keys)) > listMax {
+		return nil, fmt.Errorf("it has more than %d policies, groups or service accounts: reduce them at the source", listMax)
+	}
+	e := p.has
+	if e == nil && p.err != nil {
+		return nil, nil
+	} else if e == nil {
+		if err := r.write("Create"+kind, kind+"Name", p.name, "Path", p.path); err != nil {
+			return nil, err
+		}
+		e, p.exists = &entity{UserName: p.name, Path: p.path}, true
+	}
+	return e, r.link(kind, e, arns, groups)
+}
+
+// link sets the imported policies and groups of a user or group. It leaves the others.
+func (r *run) link(kind string, e *entity, arns, groups []string) error {
+	synchronize := func(has []*entity, id func(*entity) string, want []string, add, remove, parameter string) (err error) {
+		for _, old := range has {
+			if at := slices.Index(want, id(old)); at >= 0 {
+				want = slices.Delete(want, at, at+1)
+			} else if err == nil && old.source() != "" {
+				err = r.write(remove, kind+"Name", e.name(), parameter, id(old))
+			}
+		}
+		for _, value := range want {
+			if err == nil {
+				err = r.write(add, kind+"Name", e.name(), parameter, value)
+			}
+		}
+		return err
+	}
+	if err := synchronize(e.policies, func(p *entity) string { return p.Arn }, arns, "Attach"+kind+"Policy", "Detach"+kind+"Policy", "PolicyArn"); err != nil {
+		return err
+	}
+	return synchronize(e.groups, (*entity).name, groups, "AddUserToGroup", "RemoveUserFromGroup", "GroupName")
+}
+
+func (r *run) importGroup(source string, p *planned) error {
+	e, err := r.importPrincipal(kindGroup, p)
+	if e == nil || err != nil {
+		return err
+	}
+	if p.disabled && len(r.groups[source].Members) > 0 {
+		r.report(Note, itemOf(kindGroup, source), "it is disabled, so its members have no access, as at MinIO since mid-2024")
+	}
+	return r.setInline(kindGroup, e, disabledPolicy, p.disabled)
 }
 
 // importUser creates the keys last, when all denials are in place.
-func (r *run) importUser(name string, keys []identity.ImportedKey) error {
-	var groups []string
-	for group, g := range r.groups {
-		if g.Status != "enabled" || !slices.Contains(g.Members, name) {
-			continue
-		} else if r.broken[group] {
-			return fmt.Errorf("its group %s was not imported", group)
-		}
-		groups = append(groups, group)
+func (r *run) importUser(source string, p *planned) error {
+	e, err := r.importPrincipal(kindUser, p)
+	if err = cmp.Or(p.err, err); err == nil {
+		err = r.setInline(kindUser, e, rootPolicy, p.root)
 	}
-	if err := r.importPrincipal("User", name, r.userPolicies[name].Policy); err != nil {
-		return err
-	}
-	if name == r.root {
-		all := document(statement{Effect: "Allow", Action: list{"s3:*"}, Resource: list{"*"}})
-		if err := r.do("PutUserPolicy", nil, "UserName", name, "PolicyName", rootPolicy, "PolicyDocument", string(all)); err != nil {
-			return err
-		}
-	}
-	var has struct {
-		Groups []struct{ GroupName, Path string } `xml:"ListGroupsForUserResult>Groups>member"`
-	}
-	if err := r.do("ListGroupsForUser", &has, "UserName", name); err != nil {
-		return err
-	}
-	var joined []string
-	for _, g := range has.Groups {
-		if g.Path == path {
-			joined = append(joined, g.GroupName)
-		}
-	}
-	if err := r.synchronize(joined, groups, "AddUserToGroup", "RemoveUserFromGroup", "UserName", name, "GroupName"); err != nil {
-		return err
-	}
-	return r.importKeys(name, keys)
-}
-
-// importKeys never activates a key that is inactive at the destination.
-func (r *run) importKeys(user string, keys []identity.ImportedKey) error {
-	has, err := r.client.ListKeys(r.ctx, user)
-	if err != nil {
-		return err
-	}
-	status := map[string]string{}
-	for _, k := range has.Keys {
-		status[k.ID] = k.Status
-	}
-	for _, k := range keys {
-		was := status[k.ID]
-		delete(status, k.ID)
-		if was == "Inactive" && !k.Inactive {
-			k.Inactive = true
-			r.report("access key "+k.ID, "it stays inactive, as it is at the destination", false)
-		}
-		_, err := r.client.ImportKey(r.ctx, user, k)
-		if exists(err) && was != "" { // its secret, policy or expiration has changed
-			if _, err = r.client.DeleteKey(r.ctx, user, k.ID); err == nil {
-				_, err = r.client.ImportKey(r.ctx, user, k)
-			}
-		}
-		if err != nil && was != "" || err == nil && k.Inactive {
-			err = errors.Join(err, r.disable(user, k.ID))
-		}
-		r.count(&r.Keys, "access key "+k.ID, err)
-	}
-	for _, id := range slices.Sorted(maps.Keys(status)) {
-		if status[id] == "Active" && strings.HasPrefix(id, "AKIA") {
-			r.report("access key "+id, "it stays active although the export does not have it: delete it unless it was created here", false)
-		} else if status[id] == "Active" {
-			if err := r.disable(user, id); err != nil {
-				return err
-			}
-			r.report("access key "+id, "deactivated, because the export does not have it", false)
-		}
-	}
-	return nil
-}
-
-func (r *run) disable(user, id string) error {
-	return r.do("UpdateAccessKey", nil, "UserName", user, "AccessKeyId", id, "Status", "Inactive")
-}
-
-// deactivate locks out a user of an earlier import.
-func (r *run) deactivate(user, why string) {
-	has, err := r.client.ListKeys(r.ctx, user)
-	for i := 0; err == nil && i < len(has.Keys); i++ {
-		err = r.disable(user, has.Keys[i].ID)
+	if err == nil {
+		err = r.importKeys(e, p.keys)
 	}
 	if err != nil {
-		r.report("user "+user, why+", and its keys could not be deactivated: "+err.Error(), true)
-	} else {
-		r.report("user "+user, "its keys are inactive, because "+why, false)
+		if p.has != nil && slices.Contains(p.has.inline, suspendedPolicy) {
+			p.err = fmt.Errorf("%w; the user is suspended until an import succeeds", err)
+		}
+		return err
 	}
+	policies := slices.Clone(p.policies)
+	for _, name := range p.groups {
+		policies = append(policies, r.wants[kindGroup][name].policies...)
+	}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(policies))) {
+		for _, note := range r.wants[kindPolicy][name].notes {
+			r.report(Changed, itemOf(kindUser, source), note+" (policy "+name+")")
+		}
+	}
+	return r.setInline(kindUser, e, suspendedPolicy, false)
 }

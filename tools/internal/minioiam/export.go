@@ -1,13 +1,19 @@
 // Package minioiam imports the file of `mc admin cluster iam export` through the IAM API.
 //
-// Users, groups and policies keep their names and get the path /minio/, by which a later import
-// recognizes and updates them. A service account becomes an access key of its parent user, limited
-// by its own policy. Nothing gets more permissions than it had: what cannot be translated allows
-// less or denies more, and a user whose policies are incomplete has no active key.
+// Users, groups and policies get the path /minio/, by which a later import recognizes and updates
+// them. A service account becomes an access key of its parent user, limited by its own policy.
+// Policies keep MinIO's rules (policy.MinIOVersion). Nothing gets more permissions than it had: what
+// cannot be kept allows less or denies more, and a user is suspended while its permissions are incomplete.
+//
+//	export.go       the file                    policy.go  its policies
+//	plan.go         what it should become       names.go   the names at the destination
+//	destination.go  what is there               apply.go   the steps, in a safe order
+//	keys.go         access keys                 remove.go  what the export no longer has
 package minioiam
 
 import (
 	"archive/zip"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,7 +22,12 @@ import (
 	"time"
 )
 
-const fileBytesMax = 256 << 20
+// Bounds of one file in the archive, and of one of its entries.
+const (
+	fileBytesMax  = 64 << 20
+	entriesMax    = 200_000
+	entryBytesMax = 1 << 20
+)
 
 // Export is the content of the file.
 type Export struct {
@@ -36,9 +47,10 @@ type mapping struct{ Policy string }
 
 type serviceAccount struct {
 	Parent, SecretKey, Status string
-	Claims                    map[string]any
+	Groups                    []string
+	Claims                    struct{ Exp json.Number }
 	SessionPolicy             json.RawMessage
-	Expiration                time.Time
+	Expiration                *time.Time
 }
 
 // Read reads an export.
@@ -49,18 +61,68 @@ func Read(path string) (*Export, error) {
 	}
 	defer archive.Close()
 	e := &Export{}
-	for name, into := range map[string]any{"policies": &e.policies, "users": &e.users, "groups": &e.groups, "svcaccts": &e.accounts,
-		"user_mappings": &e.userPolicies, "group_mappings": &e.groupPolicies, "stsuser_mappings": &e.externalPolicies} {
-		f, err := archive.Open("iam-assets/" + name + ".json")
-		if errors.Is(err, fs.ErrNotExist) && name == "stsuser_mappings" {
-			continue
-		}
-		if err == nil {
-			err = errors.Join(json.NewDecoder(io.LimitReader(f, fileBytesMax)).Decode(into), f.Close())
-		}
-		if err != nil {
-			return nil, fmt.Errorf("%s is not a complete export of `mc admin cluster iam export`: %s.json: %w", path, name, err)
-		}
+	external := readFile(archive, "stsuser_mappings", &e.externalPolicies)
+	if errors.Is(external, fs.ErrNotExist) {
+		external = nil
+	}
+	err = cmp.Or(readFile(archive, "policies", &e.policies), readFile(archive, "users", &e.users),
+		readFile(archive, "groups", &e.groups), readFile(archive, "svcaccts", &e.accounts),
+		readFile(archive, "user_mappings", &e.userPolicies), readFile(archive, "group_mappings", &e.groupPolicies), external)
+	if err != nil {
+		return nil, fmt.Errorf("%s is not a complete export of `mc admin cluster iam export`: %w", path, err)
 	}
 	return e, nil
+}
+
+func readFile[T any](archive fs.FS, name string, into *map[string]T) error {
+	f, err := archive.Open("iam-assets/" + name + ".json")
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err == nil && info.Size() > fileBytesMax {
+		err = fmt.Errorf("it unpacks to %d bytes, and the limit is %d", info.Size(), fileBytesMax)
+	}
+	if err == nil {
+		*into, err = decodeEntries[T](f)
+	}
+	if err != nil {
+		return fmt.Errorf("%s.json: %w", name, err)
+	}
+	return nil
+}
+
+// decodeEntries reads a JSON object entry by entry, so that its text is never in memory at once.
+func decodeEntries[T any](r io.Reader) (entries map[string]T, err error) {
+	limited := &io.LimitedReader{R: r, N: entryBytesMax}
+	defer func() {
+		if err != nil && limited.N == 0 {
+			err = fmt.Errorf("an entry is longer than %d bytes", entryBytesMax)
+		}
+	}()
+	d := json.NewDecoder(limited)
+	switch first, err := d.Token(); {
+	case err != nil || first == nil:
+		return nil, err
+	case first != json.Delim('{'):
+		return nil, errors.New("it is not a JSON object")
+	}
+	for entries = map[string]T{}; d.More(); limited.N = entryBytesMax {
+		var value T
+		name, err := d.Token()
+		if err == nil {
+			err = d.Decode(&value)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if entries[fmt.Sprint(name)] = value; len(entries) > entriesMax {
+			return nil, fmt.Errorf("it has more than %d entries", entriesMax)
+		}
+	}
+	if _, err = d.Token(); err == nil {
+		_, err = io.Copy(io.Discard, r) // verifies the checksum
+	}
+	return entries, err
 }

@@ -1,13 +1,18 @@
 package minioiam
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"ashlar/s3gw/policy"
 )
+
+const awsVersion = "2012-10-17"
 
 // list is a JSON string, or a list of them.
 type list []string
@@ -27,17 +32,23 @@ type statement struct {
 }
 
 func parse(doc []byte) ([]statement, error) {
-	var many struct{ Statement []statement }
-	if json.Unmarshal(doc, &many) == nil {
-		return many.Statement, nil
+	var head struct{ Statement json.RawMessage }
+	if err := json.Unmarshal(doc, &head); err != nil || head.Statement == nil {
+		return nil, err
 	}
-	var one struct{ Statement statement }
-	err := json.Unmarshal(doc, &one)
-	return []statement{one.Statement}, err
+	if head.Statement[0] == '{' {
+		head.Statement = slices.Concat([]byte("["), head.Statement, []byte("]"))
+	}
+	var statements []statement
+	d := json.NewDecoder(bytes.NewReader(head.Statement))
+	d.UseNumber()
+	err := d.Decode(&statements)
+	return statements, err
 }
 
 // document sorts the lists, which MinIO writes in random order.
-func document(statements ...statement) []byte {
+func document(version string, statements ...statement) []byte {
+	statements = append([]statement{}, statements...)
 	for i := range statements {
 		s := &statements[i]
 		for _, l := range []*list{&s.Action, &s.NotAction, &s.Resource, &s.NotResource} {
@@ -51,110 +62,142 @@ func document(statements ...statement) []byte {
 			}
 		}
 	}
-	doc, _ := json.Marshal(map[string]any{"Version": "2012-10-17", "Statement": statements}) // it came from JSON
+	doc, _ := json.Marshal(map[string]any{"Version": version, "Statement": statements}) // it came from JSON
 	return doc
 }
 
-func check(s statement, kind policy.Kind, bucket string) error {
-	p, err := policy.Parse(document(s), kind, bucket)
+// translation makes one policy. Each of its notes begins with the requests that it concerns.
+type translation struct {
+	version string
+	kind    policy.Kind
+	bucket  string
+	// ofRoot is for a service account of MinIO's root.
+	ofRoot bool
+	kept   []statement
+	notes  []string
+}
+
+func (t *translation) note(requests, text string) {
+	if line := requests + ": " + text; !slices.Contains(t.notes, line) {
+		t.notes = append(t.notes, line)
+	}
+}
+
+func (t *translation) check(statements ...statement) error {
+	p, err := policy.Parse(document(t.version, statements...), t.kind, t.bucket)
 	if err != nil {
 		return err
 	}
 	return p.Check()
 }
 
-// implied are the actions that Ashlar asks for where MinIO asks for another one. A denial also
-// covers the further ways to the same effect.
-var (
-	implied = map[string][]string{
-		"s3:GetObject": {"s3:GetObjectVersion"}, "s3:ListBucket": {"s3:ListBucketVersions"}, "s3:GetObjectTagging": {"s3:GetObjectVersionTagging"},
-		"s3:PutObjectTagging": {"s3:PutObjectVersionTagging"}, "s3:DeleteObjectTagging": {"s3:DeleteObjectVersionTagging"},
-	}
-	alsoDenied = map[string][]string{
-		"s3:GetObjectVersion": {"s3:GetObject"}, "s3:DeleteObject": {"s3:DeleteObjectVersion"},
-		"s3:PutBucketPolicy": {"s3:PutBucketAcl", "s3:PutObjectAcl", "s3:PutObjectVersionAcl"},
-	}
-)
-
-// actions keeps the S3 actions that exist here, and adds those that they imply at MinIO.
-func actions(names list, deny bool) (out list) {
-	for _, name := range names {
-		if name == "*" {
-			name = "s3:*"
-		}
-		p, err := policy.Parse(document(statement{Effect: "Deny", Action: list{name}, Resource: list{"*"}}), policy.Identity, "")
-		if err != nil || !strings.HasPrefix(name, "s3:") {
-			continue
-		}
-		out = append(out, name)
-		covers := func(action string) bool { return p.Evaluate(&policy.Request{Action: action}) == policy.Deny }
-		add := func(table map[string][]string) {
-			for action, more := range table {
-				if covers(action) {
-					out = append(out, slices.DeleteFunc(slices.Clone(more), covers)...)
-				}
+// checkValues rejects conditions that would compare with other values here.
+func (t *translation) checkValues(s statement) error {
+	for operator, keys := range s.Condition {
+		for key, values := range keys {
+			switch key = strings.ToLower(key); {
+			case key == "s3:versionid" && operator != "Null" && slices.ContainsFunc(listOf(values), namesVersion):
+				return errors.New("it names a version id, and imported versions have new ones")
+			case key == "aws:principaltype" && t.ofRoot:
+				return errors.New("it depends on aws:principaltype, and MinIO's root is a user here")
 			}
 		}
-		if add(implied); deny {
-			add(alsoDenied)
+	}
+	return nil
+}
+
+func listOf(value any) []any {
+	if many, ok := value.([]any); ok {
+		return many
+	}
+	return []any{value}
+}
+
+func namesVersion(value any) bool {
+	return value != "" && value != "null" && value != "*" && value != "?*"
+}
+
+// keep adds a statement that Ashlar accepts and that allows no more than s.
+func (t *translation) keep(s statement) {
+	requests := cmp.Or(strings.Join(slices.Sorted(slices.Values(s.Action)), ", "), "s3:*")
+	err := cmp.Or(t.checkValues(s), t.check(s))
+	switch {
+	case errors.Is(err, policy.ErrTooLarge): // the whole policy fails
+	case err != nil && s.Effect != "Deny":
+		t.note(requests, "an Allow statement was left out: "+err.Error())
+		return
+	case err != nil:
+		if s.Condition = nil; t.check(s) != nil {
+			s.Resource, s.NotResource = list{"*"}, nil
+		}
+		if t.check(s) != nil {
+			s.Action, s.NotAction, requests = list{"s3:*"}, nil, "s3:*"
+		}
+		t.note(requests, "a Deny statement now denies more: "+err.Error())
+	}
+	t.kept = append(t.kept, s)
+}
+
+// keepMinIO adds the part of a statement of MinIO that concerns S3.
+func (t *translation) keepMinIO(s statement) {
+	if s.Effect == "Allow" && slices.ContainsFunc(s.Action, func(a string) bool { return strings.HasPrefix(a, "admin:") }) {
+		t.note("mc admin", "there is no such API: attach AdministratorAccess, and use `ashlar`")
+	}
+	hadResources := len(s.Resource) > 0
+	s.Action = slices.DeleteFunc(s.Action, func(a string) bool {
+		service, _, ok := strings.Cut(a, ":")
+		return ok && service != "s3" && !strings.ContainsAny(service, "*?")
+	})
+	s.Resource, s.NotResource = resourcesOfS3(s.Resource), resourcesOfS3(s.NotResource)
+	if len(s.Action)+len(s.NotAction) == 0 || hadResources && len(s.Resource) == 0 {
+		return
+	}
+	t.keep(s)
+	t.noteStricter(s)
+}
+
+func resourcesOfS3(resources list) (out list) {
+	for _, r := range resources {
+		if strings.Trim(r, "*") == "" {
+			out = append(out, "*")
+		} else if strings.HasPrefix(r, "arn:aws:s3:::") {
+			out = append(out, r)
 		}
 	}
 	return out
 }
 
-// withBuckets adds the bucket of each BUCKET/*, which at MinIO matches requests for the bucket too.
-func withBuckets(resources list) list {
-	for _, r := range resources {
-		if bucket, ok := strings.CutSuffix(r, "/*"); ok && !strings.Contains(bucket, "/") {
-			resources = append(resources, bucket)
-		}
+// noteStricter names the requests with which MinIO lets a client get around a statement.
+func (t *translation) noteStricter(s statement) {
+	only := statement{Effect: "Allow", Action: s.Action, NotAction: s.NotAction, Resource: list{"*"}}
+	p, _ := policy.Parse(document(policy.MinIOVersion, only), policy.Identity, "") // nil allows nothing
+	covers := func(action string) bool { return p.Evaluate(&policy.Request{Action: action}) == policy.Allow }
+	conditions := strings.ToLower(fmt.Sprint(s.Condition))
+	if covers("s3:GetObject") && strings.Contains(conditions, "objecttag") {
+		t.note("CopyObject, UploadPartCopy", "conditions on tags apply to the source object too, unlike at MinIO")
 	}
-	return resources
+	if strings.Contains(conditions, "s3:versionid") {
+		t.note("CopyObject, UploadPartCopy, DeleteObjects, s3:BypassGovernanceRetention", "conditions on s3:versionid apply to each object, unlike at MinIO")
+	}
+	if t.kind == policy.Identity && covers("s3:PutObjectRetention") != covers("s3:BypassGovernanceRetention") {
+		t.note("PutObjectRetention", "bypassing a retention needs both s3:PutObjectRetention and s3:BypassGovernanceRetention; MinIO accepts either")
+	}
 }
 
-// supported returns a statement that Ashlar accepts and that allows no more than s.
-func supported(s statement, kind policy.Kind, bucket string) (kept []statement, note string) {
-	err := check(s, kind, bucket)
-	switch {
-	case err == nil:
-		return []statement{s}, ""
-	case s.Effect != "Deny":
-		return nil, "an Allow statement was left out: " + err.Error()
-	}
-	if s.Condition = nil; check(s, kind, bucket) != nil {
-		s.Resource, s.NotResource = list{"*"}, nil
-	}
-	if check(s, kind, bucket) != nil {
-		s.Action, s.NotAction = list{"s3:*"}, nil
-	}
-	return []statement{s}, "a Deny statement now denies more: " + err.Error()
-}
-
-// identityPolicy translates a policy of MinIO. The result allows only S3 actions.
-func identityPolicy(doc []byte) (out string, notes []string, err error) {
-	source, err := parse([]byte(strings.ReplaceAll(string(doc), "aws:userid", "aws:username"))) // the same at MinIO
+// identityPolicy translates a policy of MinIO.
+func identityPolicy(doc []byte, ofRoot bool) (out string, notes []string, err error) {
+	source, err := parse(doc)
 	if err != nil {
 		return "", nil, err
 	}
-	var kept []statement
+	t := translation{version: policy.MinIOVersion, kind: policy.Identity, ofRoot: ofRoot}
 	for _, s := range source {
-		if s.NotAction != nil && s.Effect != "Deny" {
-			notes = append(notes, "an Allow statement with NotAction was left out: list the actions instead")
-			continue
-		}
-		if s.Action = actions(s.Action, s.Effect == "Deny"); s.Action == nil && s.NotAction == nil {
-			continue
-		}
-		s.Resource, s.NotResource = withBuckets(s.Resource), withBuckets(s.NotResource)
-		more, note := supported(s, policy.Identity, "")
-		if kept = append(kept, more...); note != "" {
-			notes = append(notes, note)
-		}
+		t.keepMinIO(s)
 	}
-	if kept == nil { // a policy needs a statement, and everybody may do this
-		kept = []statement{{Effect: "Allow", Action: list{"sts:GetCallerIdentity"}, Resource: list{"*"}}}
+	if err := t.check(t.kept...); err != nil {
+		return "", nil, fmt.Errorf("%w: split it at the source", err)
 	}
-	return string(document(kept...)), notes, nil
+	return string(document(t.version, t.kept...)), t.notes, nil
 }
 
 // BucketPolicy translates the bucket policy of another store, and says what it changed. The
@@ -164,44 +207,55 @@ func BucketPolicy(doc []byte, bucket string, minio bool) (out []byte, notes []st
 	if err != nil {
 		return nil, nil, err
 	}
-	// MinIO applies bucket policies only to anonymous requests. Users must not meet its denials,
-	// nor get what it allows without them.
-	denies := slices.ContainsFunc(source, func(s statement) bool { return s.Effect == "Deny" })
-	var kept []statement
+	if policy.HasMinIOVersion(doc) { // another cluster has imported it
+		return doc, nil, nil
+	}
+	t := translation{version: awsVersion, kind: policy.Bucket, bucket: bucket}
+	if minio {
+		t.version = policy.MinIOVersion
+	}
 	for _, s := range source {
-		if who := fmt.Sprint(s.Principal); s.NotPrincipal != nil && s.Effect == "Deny" {
-			return nil, notes, fmt.Errorf("it exempts principals of the source from a denial: rewrite it for the users of this cluster")
-		} else if who != "*" && who != "map[AWS:*]" && who != "map[AWS:[*]]" {
-			notes = append(notes, "a statement for principals of the source was left out: give the users a policy instead")
-			continue
+		names := principals(s.Principal)
+		switch s.Principal = (map[string]list{"AWS": {"*"}}); {
+		case s.NotPrincipal != nil && s.Effect == "Deny":
+			return nil, t.notes, errors.New("it exempts principals of the source from a denial: rewrite it for the users of this cluster")
+		case minio && slices.ContainsFunc(names, matchesAnonymous):
+			t.keepMinIO(s)
+		case minio: // it had no effect: MinIO applies bucket policies only to anonymous requests
+		case slices.Contains(names, "*"):
+			t.keep(s)
+		default:
+			t.notes = append(t.notes, "a statement for principals of the source was left out: give the users a policy instead")
 		}
-		if minio && s.NotAction == nil {
-			if s.Action = actions(s.Action, s.Effect == "Deny"); s.Action == nil {
-				continue
-			}
-		}
-		more, note := supported(s, policy.Bucket, bucket)
-		if note != "" {
-			notes = append(notes, note)
-		}
-		if minio && denies && len(more) > 0 {
-			limitToAnonymous(&more[0])
-		}
-		kept = append(kept, more...)
 	}
-	if kept == nil {
-		return nil, notes, nil
+	if t.kept == nil {
+		return nil, t.notes, nil
 	}
-	return document(kept...), notes, nil
+	return document(t.version, t.kept...), t.notes, t.check(t.kept...)
 }
 
-func limitToAnonymous(s *statement) {
-	const operator = "StringEqualsIgnoreCaseIfExists"
-	if s.Condition == nil {
-		s.Condition = map[string]map[string]any{}
+// IsTranslated reports whether a bucket policy has exactly the form in which an import writes it.
+// Version 3 kept no other record of its policies.
+func IsTranslated(doc []byte) bool {
+	statements, err := parse(doc)
+	return err == nil && bytes.Equal(doc, document(awsVersion, statements...))
+}
+
+// principals returns the names of AWS principals in a Principal element.
+func principals(element any) (names list) {
+	if kinds, ok := element.(map[string]any); ok {
+		element = kinds["AWS"]
 	}
-	if s.Condition[operator] == nil {
-		s.Condition[operator] = map[string]any{}
+	for _, name := range listOf(element) {
+		if name, ok := name.(string); ok {
+			names = append(names, name)
+		}
 	}
-	s.Condition[operator]["aws:PrincipalType"] = "Anonymous"
+	return names
+}
+
+// matchesAnonymous reports whether a principal of MinIO matches the empty name. Its ? does.
+func matchesAnonymous(name string) bool {
+	rest := strings.TrimLeft(name, "*")
+	return rest == "" || rest[0] == '?'
 }

@@ -1,6 +1,7 @@
 package minioiam
 
 import (
+	"strings"
 	"testing"
 
 	"ashlar/s3gw/policy"
@@ -21,9 +22,30 @@ func TestPublicPolicyGivesUsersNoMoreThanAnonymous(t *testing.T) {
 		who, key string
 		want     policy.Decision
 	}{{"Anonymous", "index", policy.Allow}, {"Anonymous", "secret/x", policy.Deny}, {"User", "secret/x", policy.None}} {
-		r := &policy.Request{Action: "s3:GetObject", Resource: "arn:aws:s3:::web/" + c.key, Values: func(string) []string { return []string{c.who} }}
+		r := &policy.Request{Action: "s3:GetObject", Resource: "arn:aws:s3:::web/" + c.key, Principal: policy.Principal{Anonymous: c.who == "Anonymous"}}
 		if got := p.Evaluate(r); got != c.want {
 			t.Errorf("%s reads %s: %v, want %v", c.who, c.key, got, c.want)
 		}
+	}
+}
+
+func TestDenialForEverybodyAndANameIsKept(t *testing.T) {
+	for _, minio := range []bool{true, false} {
+		doc, notes, err := BucketPolicy([]byte(`{"Statement":{"Effect":"Deny","Principal":{"AWS":["guest","*"]},"Action":"s3:*","Resource":"arn:aws:s3:::web/*"}}`), "web", minio)
+		p, _ := policy.Parse(doc, policy.Bucket, "web")
+		r := &policy.Request{Action: "s3:GetObject", Resource: "arn:aws:s3:::web/x", Principal: policy.Principal{Anonymous: true}}
+		if err != nil || notes != nil || p.Evaluate(r) != policy.Deny {
+			t.Errorf("MinIO %v: %s %q %v", minio, doc, notes, err)
+		}
+	}
+}
+
+func TestConditionOnAVersionIDOnlyNarrows(t *testing.T) {
+	const condition = `"Resource":"arn:aws:s3:::*","Condition":{"StringEquals":{"s3:versionid":"0f1e"}}}`
+	doc, notes, err := identityPolicy([]byte(`{"Statement":[{"Effect":"Allow","Action":"s3:GetObject",`+condition+`,{"Effect":"Deny","Action":"s3:DeleteObject",`+condition+`]}`), false)
+	const want = `{"Statement":[{"Effect":"Deny","Action":["s3:DeleteObject"],"Resource":["arn:aws:s3:::*"]}],"Version":"MinIO"}`
+	if text := strings.Join(notes, "\n"); err != nil || doc != want ||
+		!strings.Contains(text, "s3:GetObject: an Allow statement was left out") || !strings.Contains(text, "s3:DeleteObject: a Deny statement now denies more") {
+		t.Errorf("%s %q %v", doc, notes, err)
 	}
 }

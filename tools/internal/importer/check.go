@@ -1,0 +1,92 @@
+package importer
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"ashlar/s3gw/store"
+)
+
+// checkRounds bounds how often the check catches up with a key that keeps changing.
+const checkRounds = 3
+
+// checkKey is the last pass over a key. It imports what the first pass's listing has left out.
+func (b *bucket) checkKey(ctx context.Context, k *key) (err error) {
+	if b.failed.has(k.name) {
+		return nil
+	}
+	m := match(k)
+	if !k.lookedUp && (m.incomplete() || m.differs() || b.opt.Final && k.source == nil) {
+		if m, err = b.refresh(ctx, k, k.source); err != nil {
+			return err
+		}
+	}
+	for round := 1; m.incomplete(); round++ {
+		_, failure := b.importVersions(ctx, k, &m, false)
+		if failure != nil && !vanished(failure) || b.failed.has(k.name) {
+			return failure
+		}
+		known := k.source
+		if failure != nil {
+			known = nil
+		}
+		if m, err = b.refresh(ctx, k, known); err != nil {
+			return err
+		}
+		if round == checkRounds && m.incomplete() {
+			return errors.Join(errors.New("it is still missing at the destination: run the import again"), failure)
+		}
+	}
+	b.checkCurrent(&m, m.extra)
+	b.access.sample(k)
+	for i := range m.pairs {
+		p := &m.pairs[i]
+		if i > 0 && above(p.id, m.pairs[i-1].id) {
+			b.fail(p.version, "the destination has it in another order")
+		} else if b.opt.Verify && !p.marker() {
+			if err := retry(ctx, func() error { return b.compareData(ctx, p) }); ends(ctx, err) {
+				return err
+			} else if err != nil {
+				b.fail(p.version, err.Error())
+			}
+		}
+	}
+	return nil
+}
+
+func (m *matched) incomplete() bool {
+	return slices.ContainsFunc(m.pairs, func(p pair) bool { return p.copy == nil })
+}
+
+// differs reports whether the destination serves a version that the source has not listed and no client wrote.
+func (m *matched) differs() bool {
+	v := m.covering(m.extra)
+	return v != nil && v.Author != store.AuthorClient
+}
+
+// refresh reads a key from both sides again.
+func (b *bucket) refresh(ctx context.Context, k *key, known []version) (m matched, err error) {
+	k.source = known
+	if err = b.lookUp(ctx, k); err == nil {
+		k.copies, err = b.listCopies().only(ctx, k.name)
+	}
+	return match(k), err
+}
+
+// checkCurrent fails a key for which clients get something else than at the source.
+func (b *bucket) checkCurrent(m *matched, extra []*version) {
+	v := m.covering(extra)
+	if v == nil {
+		return
+	}
+	switch ofClient := slices.ContainsFunc(extra, func(v *version) bool { return v.Author == store.AuthorClient }); {
+	case !b.opt.Final && ofClient && !v.imported():
+	case ofClient && !v.imported():
+		b.fail(v, "a client has written or deleted this key at the destination, so the two sides differ: delete this version there if it is not wanted")
+	case b.opt.Final:
+		b.fail(v, "it is current at the destination, but the source has deleted it: run the import again, or delete this version yourself if it was kept")
+	default:
+		b.fail(v, "it is current at the destination, but the source has deleted it or rolled it back: --final applies that")
+	}
+}

@@ -1,0 +1,138 @@
+package importer
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"time"
+
+	"ashlar/s3gw/store"
+)
+
+// pair is a version of the source with the id that it has, or gets, at the destination.
+type pair struct {
+	*version
+	id   store.VersionID
+	copy *version // nil if there is none
+}
+
+// copyID is the version id that clients see at the destination.
+func (p *pair) copyID() string {
+	if p.ID == store.NullVersion {
+		return p.ID
+	}
+	return p.id.String()
+}
+
+func (v *version) storedID() store.VersionID {
+	id, _ := store.ParseVersionID(v.StoredID) // the gateway has printed it
+	return id
+}
+
+func (v *version) imported() bool {
+	return v.Author == store.AuthorImport || v.Author == store.AuthorEdited
+}
+
+func above(a, b store.VersionID) bool { return bytes.Compare(a[:], b[:]) > 0 }
+
+// matched is a key whose versions are paired with their copies.
+type matched struct {
+	pairs []pair
+	// extra are the other versions of the destination, newest first.
+	extra []*version
+	// null is the destination's null version, if the source has another one. The copy replaces it.
+	null *version
+}
+
+// match pairs the versions of a key. Ids ascend in the source's order, also where its times are equal.
+func match(k *key) (m matched) {
+	m.pairs = make([]pair, len(k.source))
+	free := make(map[[8]byte]*version, len(k.copies))
+	for i := range k.copies {
+		if c := &k.copies[i]; c.imported() {
+			id := c.storedID()
+			free[[8]byte(id[8:])] = c
+		}
+	}
+	taken := make(map[*version]bool, len(k.copies))
+	for i, last := len(k.source)-1, int64(0); i >= 0; i-- {
+		p := pair{version: &k.source[i]}
+		hash := sha256.Sum256(fmt.Append(nil, p.ID, " ", p.ETag, " ", p.LastModified.UnixMilli()))
+		copy(p.id[8:], hash[:])
+		c := free[[8]byte(hash[:8])]
+		if c == nil || !p.resembles(c) {
+			c = p.inexactCopy(k.copies)
+		}
+		if c != nil && !taken[c] && (p.ID != store.NullVersion || c.storedID().Time().UnixNano() > last || i == len(k.source)-1) {
+			p.id, p.copy, taken[c] = c.storedID(), c, true
+			last = max(last, p.id.Time().UnixNano())
+		} else {
+			last = max(last+1, p.LastModified.UnixNano())
+			binary.BigEndian.PutUint64(p.id[:8], uint64(last))
+		}
+		m.pairs[i] = p
+	}
+	hasNull := slices.ContainsFunc(k.source, func(v version) bool { return v.ID == store.NullVersion })
+	for i := range k.copies {
+		if c := &k.copies[i]; taken[c] {
+		} else if c.ID == store.NullVersion && hasNull {
+			m.null = c
+		} else {
+			m.extra = append(m.extra, c)
+		}
+	}
+	m.raise(k.copies)
+	return m
+}
+
+func (p *pair) resembles(c *version) bool {
+	return c.marker() == p.marker() && c.Size == p.Size && (c.ID == store.NullVersion) == (p.ID == store.NullVersion) &&
+		(c.LastModified.Unix() == p.LastModified.Unix() || p.unlisted && p.marker())
+}
+
+// inexactCopy finds the copy of a version whose time was, or is now, known less exactly.
+func (p *pair) inexactCopy(copies []version) *version {
+	if p.ID != store.NullVersion && !p.unlisted {
+		return nil
+	}
+	for i := range copies {
+		if c := &copies[i]; c.imported() && p.resembles(c) && c.ETag == p.ETag && (i == 0 || !p.unlisted || !p.marker()) {
+			return c
+		}
+	}
+	return nil
+}
+
+// raise puts the newest missing versions above the copies of versions that the source wrote in
+// the same second and has deleted or replaced since.
+func (m *matched) raise(copies []version) {
+	missing := slices.IndexFunc(m.pairs, func(p pair) bool { return p.copy != nil })
+	if missing < 0 {
+		missing = len(m.pairs)
+	}
+	for i, last, next := missing-1, int64(0), len(copies)-1; i >= 0; i-- {
+		p := &m.pairs[i]
+		for end := p.LastModified.Truncate(time.Second).Add(time.Second); next >= 0 && copies[next].storedID().Time().Before(end); next-- {
+			if copies[next].imported() {
+				last = max(last, copies[next].storedID().Time().UnixNano())
+			}
+		}
+		last = max(last+1, p.id.Time().UnixNano())
+		binary.BigEndian.PutUint64(p.id[:8], uint64(last))
+	}
+}
+
+// covering returns the one of versions, which only the destination has, that makes clients see
+// something else there than at the source. It is nil if they see the same.
+func (m *matched) covering(versions []*version) *version {
+	if len(versions) == 0 {
+		return nil
+	}
+	top := versions[0]
+	if len(m.pairs) > 0 && above(m.pairs[0].id, top.storedID()) || top.marker() && (len(m.pairs) == 0 || m.pairs[0].marker()) {
+		return nil
+	}
+	return top
+}

@@ -1,0 +1,45 @@
+package ui
+
+import (
+	"fmt"
+	"math"
+	"regexp"
+	"time"
+)
+
+var weeksAndDays = regexp.MustCompile(`^(?:(\d+(?:\.\d+)?)w)?(?:(\d+(?:\.\d+)?)d)?(.*)$`)
+
+// ParseDuration reads a duration that is not negative: what time.ParseDuration reads, after an
+// optional number of weeks and of days.
+func ParseDuration(s string) (time.Duration, error) {
+	invalid := fmt.Errorf("duration %.40q: want a number and a unit, for example 90s, 36h, 1d or 2w", s)
+	m := weeksAndDays.FindStringSubmatch(s)
+	if s == "" || m == nil {
+		return 0, invalid
+	}
+	var sum time.Duration
+	for i, factor := range []time.Duration{7 * 24, 24, 1} {
+		text := m[i+1]
+		if text == "" {
+			continue
+		}
+		if factor > 1 {
+			text += "h"
+		}
+		d, err := time.ParseDuration(text)
+		if err != nil || d < 0 || d > (math.MaxInt64-sum)/factor {
+			return 0, invalid
+		}
+		sum += d * factor
+	}
+	return sum, nil
+}
+
+// ExactDuration prints a setting so that ParseDuration reads it back, in days if that is exact.
+func ExactDuration(d time.Duration) string {
+	const day = 24 * time.Hour
+	if d > 0 && d%day == 0 {
+		return fmt.Sprintf("%dd", d/day)
+	}
+	return d.String()
+}
