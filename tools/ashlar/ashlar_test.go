@@ -11,8 +11,8 @@ import (
 	"ashlar"
 	"ashlar/daemon"
 	"ashlar/placement/health"
-	"ashlar/placement/topology"
 	"ashlar/s3gw"
+	"ashlar/tools/internal/exit"
 )
 
 // ashlarRun runs the command line as main does and returns what it printed and
@@ -40,24 +40,24 @@ func TestExitCodes(t *testing.T) {
 	}{
 		{"version", 0, "ashlar "},
 		{"--help", 0, "Manage disks and hosts:"},
-		{"status --no-such-flag", exitUsage, "no-such-flag"},
-		{"status --dir " + dir, exitFailed, "no dev cluster in " + dir},
-		{"dev kill-disk", exitUsage, "wants the name of a disk"},
-		{"dev kill-host a b", exitUsage, "wants the name of a host"},
-		{"dev --profile 4x2", exitUsage, "want k+m"},
-		{"dev --disk-size many", exitUsage, "want a number and a unit"},
-		{"dev --zones 1 --hosts 1 --disks 2 --dir " + dir + "/x", exitFailed, "4+2 needs 6 disks"},
-		{"dev --members 4 --dir " + dir + "/x", exitFailed, "1, 3, 5 or 7"},
-		{"dev --gateways 3 --dir " + dir + "/x", exitUsage, "--processes"},
-		{"daemon --config " + dir + "/none.toml", exitUsage, "none.toml"},
-		{"daemon --log-level loud", exitUsage, "debug, info, warn or error"},
-		{"disk udev", exitUsage, "wants a device"},
-		{"trace --slow never", exitUsage, "--slow"},
-		{"trace photos", exitFailed, "unknown command"},
-		{"trace --dir " + dir, exitFailed, "no dev cluster in " + dir},
-		{"trace --gateway http://127.0.0.1:1", exitUsage, "no keys"},
-		{"trace --gateway http://127.0.0.1:1 --access-key k --secret-key s", exitFailed, "is the gateway running?"},
-		{"trace --gateway g1:9000 --access-key k --secret-key s", exitFailed, "want http://HOST:PORT"},
+		{"status --no-such-flag", exit.Usage, "no-such-flag"},
+		{"status --dir " + dir, exit.Failed, "no dev cluster in " + dir},
+		{"dev kill-disk", exit.Usage, "wants the name of a disk"},
+		{"dev kill-host a b", exit.Usage, "wants the name of a host"},
+		{"dev --profile 4x2", exit.Usage, "want k+m"},
+		{"dev --disk-size many", exit.Usage, "want a number and a unit"},
+		{"dev --zones 1 --hosts 1 --disks 2 --dir " + dir + "/x", exit.Failed, "4+2 needs 6 disks"},
+		{"dev --members 4 --dir " + dir + "/x", exit.Failed, "1, 3, 5 or 7"},
+		{"dev --gateways 3 --dir " + dir + "/x", exit.Usage, "--processes"},
+		{"daemon --config " + dir + "/none.toml", exit.Usage, "none.toml"},
+		{"daemon --log-level loud", exit.Usage, "debug, info, warn or error"},
+		{"disk udev", exit.Usage, "wants a device"},
+		{"trace --slow never", exit.Usage, "--slow"},
+		{"trace photos", exit.Failed, "unknown command"},
+		{"trace --dir " + dir, exit.Failed, "no dev cluster in " + dir},
+		{"trace --gateway http://127.0.0.1:1", exit.Usage, "no keys"},
+		{"trace --gateway http://127.0.0.1:1 --access-key k --secret-key s", exit.Failed, "is the gateway running?"},
+		{"trace --gateway g1:9000 --access-key k --secret-key s", exit.Failed, "want http://HOST:PORT"},
 	} {
 		t.Run(c.args, func(t *testing.T) {
 			for _, name := range []string{"ASHLAR_ACCESS_KEY", "ASHLAR_SECRET_KEY", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "ASHLAR_GATEWAYS"} {
@@ -77,7 +77,7 @@ func TestExitCodes(t *testing.T) {
 func TestHalfOfTheKeysIsRefused(t *testing.T) {
 	t.Setenv("ASHLAR_ACCESS_KEY", "only")
 	t.Setenv("ASHLAR_SECRET_KEY", "")
-	if out, code := ashlarRun(t, "dev", "--dir", filepath.Join(t.TempDir(), "x")); code != exitUsage || !strings.Contains(out, "both") {
+	if out, code := ashlarRun(t, "dev", "--dir", filepath.Join(t.TempDir(), "x")); code != exit.Usage || !strings.Contains(out, "both") {
 		t.Errorf("exit %d: %s", code, out)
 	}
 }
@@ -125,22 +125,11 @@ func TestSizes(t *testing.T) {
 
 func TestVerdictIsTheExitCodeOfCheck(t *testing.T) {
 	for v, want := range map[health.Verdict]int{
-		health.Healthy: 0, health.Repairing: 0, health.Degraded: exitDegraded,
-		health.IsNearFull: exitDegraded, health.IsFull: exitDegraded, health.AtRisk: exitAtRisk, health.Unavailable: exitAtRisk,
+		health.Healthy: 0, health.Repairing: 0, health.Degraded: exit.Degraded,
+		health.IsNearFull: exit.Degraded, health.IsFull: exit.Degraded, health.AtRisk: exit.AtRisk, health.Unavailable: exit.AtRisk,
 	} {
 		if got := exitCode(verdict(v)); got != want {
 			t.Errorf("%s: %d, want %d", v, got, want)
 		}
-	}
-}
-
-func TestBackupRefusesAClusterInOneProcess(t *testing.T) {
-	m := &topology.Map{Hosts: []topology.Host{{Name: "a1", RPC: "127.0.0.1:7001"}}}
-	if err := checkListening(m); err != nil {
-		t.Error(err)
-	}
-	m.Hosts = append(m.Hosts, topology.Host{Name: "b1", RPC: "127.0.0.1:0"})
-	if err := checkListening(m); err == nil || !strings.Contains(err.Error(), "host b1") || !strings.Contains(err.Error(), "--processes") {
-		t.Errorf("got %v", err)
 	}
 }

@@ -1,64 +1,24 @@
 package main
 
 import (
-	"cmp"
-	"errors"
-	"fmt"
-	"os"
+	"net/http"
+	"net/url"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	"ashlar/bench/s3"
+	"ashlar/tools/internal/exit"
 	"ashlar/tools/operate"
+	"ashlar/tools/signed"
 )
 
-// bucketTimeout bounds the wait for the next bytes of an answer.
-const bucketTimeout = 30 * time.Second
-
-// endpointFlags say where a gateway is and who asks.
-type endpointFlags struct {
-	url, accessKey, secretKey, region string
-	// cmd is the command with the --endpoint flag, nil if there is none.
-	cmd *cobra.Command
-	// named: the endpoint was printed.
-	named bool
-}
-
-func (e *endpointFlags) add(cmd *cobra.Command) {
-	f := cmd.Flags()
-	f.StringVar(&e.url, "endpoint", cmp.Or(os.Getenv("AWS_ENDPOINT_URL"), "http://127.0.0.1:9000"), "`URL` of a gateway (default from AWS_ENDPOINT_URL, then "+gatewayFile+")")
-	e.cmd = cmd
-	e.addKeys(cmd)
-}
-
-// addKeys adds the flags that say who asks.
-func (e *endpointFlags) addKeys(cmd *cobra.Command) {
-	f := cmd.Flags()
-	f.StringVar(&e.accessKey, "access-key", "", "access key (default from ASHLAR_ACCESS_KEY or AWS_ACCESS_KEY_ID)")
-	f.StringVar(&e.secretKey, "secret-key", "", "secret key (default from ASHLAR_SECRET_KEY or AWS_SECRET_ACCESS_KEY)")
-	f.StringVar(&e.region, "region", cmp.Or(os.Getenv("AWS_DEFAULT_REGION"), "us-east-1"), "region to sign for")
-}
-
-func (e *endpointFlags) client() (*s3.Client, error) {
-	access, secret, err := e.keys()
-	if err != nil {
-		return nil, err
-	}
-	return s3.NewClient(e.url, access, secret, e.region, bucketTimeout)
-}
-
 func bucketCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "bucket", Short: "Create, list, delete and configure buckets", Args: cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error { return c.Help() }}
-	cmd.AddCommand(bucketCreateCommand(), bucketListCommand(), bucketDeleteCommand(), bucketSetCommand(), bucketQuotaCommand(), bucketAckCommand(), bucketClassCommand())
-	return cmd
+	return group("bucket", "Create, list, delete and configure buckets",
+		bucketCreateCommand(), bucketListCommand(), bucketDeleteCommand(), bucketSetCommand(), bucketQuotaCommand(), bucketAckCommand(), bucketClassCommand())
 }
 
 func bucketQuotaCommand() *cobra.Command {
 	var (
-		ask     askFlags
 		bytes   int64
 		objects uint64
 		none    bool
@@ -67,36 +27,35 @@ func bucketQuotaCommand() *cobra.Command {
 		Use:   "quota BUCKET",
 		Short: "Show or set a bucket's quota",
 		Example: `  ashlar bucket quota photos
-  ashlar bucket quota photos --bytes 10TB --objects 1000000
+  ashlar bucket quota photos --max-bytes 10TB --max-objects 1000000
   ashlar bucket quota photos --none`,
 		Long: `Show or set a bucket's quota.
 
 A quota is exact: once this command returns, a write that would exceed it is rejected with
 QuotaExceeded (403). All versions and the parts of uploads count, and delete markers count as
-objects. Existing objects stay, and deletes always work. --bytes and --objects set both
-limits: one that you omit is removed.`,
+objects. Existing objects stay, and deletes always work. --max-bytes and --max-objects set
+both limits: one that you omit is removed.`,
 		Args: exactArgs(1, "a bucket"),
 	}
-	arguments := func(cmd *cobra.Command, args []string) ([]string, error) {
-		set := cmd.Flags().Changed("bytes") || cmd.Flags().Changed("objects")
+	arguments := func(args []string) ([]string, error) {
+		set := cmd.Flags().Changed("max-bytes") || cmd.Flags().Changed("max-objects")
 		if set && none {
-			return nil, withCode(exitUsage, errors.New("--none goes with neither --bytes nor --objects"))
+			return nil, exit.Errorf(exit.Usage, "--none goes with neither --max-bytes nor --max-objects")
 		}
 		if set || none {
 			return operate.QuotaArgs(args[0], uint64(bytes), objects), nil
 		}
 		return args, nil
 	}
-	ask.command(cmd, operate.BucketQuota, arguments, func() rendered { return &operate.Filled{} })
+	asking(cmd, operate.BucketQuota, &operate.Filled{}, arguments)
 	f := cmd.Flags()
-	f.Var(sizeFlag{&bytes}, "bytes", "maximum size, for example 10TB")
-	f.Uint64Var(&objects, "objects", 0, "maximum number of objects")
+	f.Var(sizeFlag{&bytes}, "max-bytes", "maximum size, for example 10TB")
+	f.Uint64Var(&objects, "max-objects", 0, "maximum number of objects")
 	f.BoolVar(&none, "none", false, "remove the quota")
 	return cmd
 }
 
 func bucketAckCommand() *cobra.Command {
-	var ask askFlags
 	cmd := &cobra.Command{
 		Use:   "ack BUCKET [all|quorum|fast]",
 		Short: "Show or set how many pieces are flushed before a PUT is acknowledged",
@@ -110,20 +69,13 @@ fast    enough pieces to survive the loss of one disk
 
 The remaining pieces follow within seconds or are rebuilt. Gateways apply a change within two
 seconds. Existing objects are not affected.`,
+		Args: oneOrTwoArgs("want a bucket, and all, quorum or fast to change it"),
 	}
-	cmd.Args = func(_ *cobra.Command, args []string) error {
-		if len(args) < 1 || len(args) > 2 {
-			return withCode(exitUsage, errors.New("want a bucket, and all, quorum or fast to change it"))
-		}
-		return nil
-	}
-	same := func(_ *cobra.Command, args []string) ([]string, error) { return args, nil }
-	ask.command(cmd, operate.BucketAck, same, func() rendered { return &operate.Acknowledged{} })
-	return cmd
+	return asking(cmd, operate.BucketAck, &operate.Acknowledged{}, nil)
 }
 
 func bucketSetCommand() *cobra.Command {
-	var where endpointFlags
+	var words string
 	cmd := &cobra.Command{
 		Use:     "set BUCKET reads=none|follower|stale|follower,stale",
 		Short:   "Set a bucket's read consistency",
@@ -140,23 +92,32 @@ stale     While no leader is reachable, as on the minority side of a partition,
 Responses state their maximum age in x-ashlar-age-ms. Gateways apply a change within two
 seconds.`,
 		Args: exactArgs(2, "a bucket and reads=…"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			words, ok := strings.CutPrefix(args[1], "reads=")
-			if !ok {
-				return withCode(exitUsage, fmt.Errorf("%q: want reads=none, reads=follower, reads=stale or reads=follower,stale", args[1]))
-			}
-			c, err := where.client()
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			if _, err := c.Do("PUT", "/"+s3.Escape(args[0], false), "x-ashlar-reads="+s3.Escape(words, false)); err != nil {
-				return fmt.Errorf("bucket %s: %w", args[0], err)
-			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: reads=%s\n", args[0], words)
-			return err
-		},
 	}
-	where.add(cmd)
-	return cmd
+	cmd.PreRunE = func(_ *cobra.Command, args []string) error {
+		if words = strings.TrimPrefix(args[1], "reads="); words == args[1] {
+			return exit.Errorf(exit.Usage, "%q: want reads=none, reads=follower, reads=stale or reads=follower,stale", args[1])
+		}
+		return nil
+	}
+	return onBucket(cmd, func(c *signed.Client, bucket string) error {
+		if err := c.Do(cmd.Context(), http.MethodPut, bucket, url.Values{"x-ashlar-reads": {words}}); err != nil {
+			return err
+		}
+		return say(cmd, "%s: reads=%s\n", bucket, words)
+	})
+}
+
+func bucketClassCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "class BUCKET [CLASS]",
+		Short: "Show or set a bucket's default storage class",
+		Example: `  ashlar bucket class photos
+  ashlar bucket class photos COLD`,
+		Long: `Show or set a bucket's default storage class.
+
+New objects get it unless they name a class with x-amz-storage-class. Gateways apply a change
+within two seconds. Existing objects keep their class: a lifecycle transition moves them.`,
+		Args: oneOrTwoArgs("want a bucket, and a storage class to change its default"),
+	}
+	return asking(cmd, operate.BucketClass, &operate.DefaultClass{}, nil)
 }

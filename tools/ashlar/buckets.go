@@ -2,60 +2,50 @@ package main
 
 import (
 	"context"
-	"encoding/json"
-	"encoding/xml"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
+	"ashlar/s3gw/s3client"
+	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/ui"
 	"ashlar/tools/signed"
 )
 
 func bucketCreateCommand() *cobra.Command {
-	var (
-		where            endpointFlags
-		versioning, lock bool
-	)
+	var versioning, lock bool
 	cmd := &cobra.Command{
-		Use: "create BUCKET", Short: "Create a bucket", Args: exactArgs(1, "a bucket"),
+		Use: "create BUCKET", Short: "Create a bucket",
 		Long:    "Create a bucket. If you already own it, that is no error.",
 		Example: "  ashlar bucket create photos --versioning",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, bucket, err := where.bucketClient(args[0])
-			if err != nil {
-				return err
-			}
-			call := signed.Call{Method: http.MethodPut, Bucket: bucket}
-			if lock {
-				call.Header = http.Header{"X-Amz-Bucket-Object-Lock-Enabled": {"true"}}
-			}
-			if err := sendForXML(cmd, c, call, nil); err != nil && !signed.HasCode(err, "BucketAlreadyOwnedByYou") {
-				return err
-			}
-			if lock { // an existing bucket has ignored the header
-				if err := c.Do(cmd.Context(), http.MethodGet, bucket, url.Values{"object-lock": {""}}); err != nil {
-					return fmt.Errorf("the bucket exists, but object lock cannot be confirmed: %w", err)
-				}
-			}
-			if versioning {
-				call = signed.Call{Method: http.MethodPut, Bucket: bucket, Query: url.Values{"versioning": {""}},
-					Body: []byte("<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")}
-				if err := sendForXML(cmd, c, call, nil); err != nil {
-					return fmt.Errorf("the bucket exists, but versioning was not enabled: %w", err)
-				}
-			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "The bucket %s is ready.\nNext:  ashlar key create --bucket %[1]s\n", bucket)
-			return err
-		},
 	}
-	where.add(cmd)
 	cmd.Flags().BoolVar(&versioning, "versioning", false, "keep all versions of its objects")
 	cmd.Flags().BoolVar(&lock, "object-lock", false, "enable object lock, and with it versioning")
-	return cmd
+	return onBucket(cmd, func(c *signed.Client, bucket string) error {
+		call := signed.Call{Method: http.MethodPut, Bucket: bucket}
+		if lock {
+			call.Header = http.Header{"X-Amz-Bucket-Object-Lock-Enabled": {"true"}}
+		}
+		if err := sendForXML(cmd, c, call, nil); err != nil && !signed.HasCode(err, "BucketAlreadyOwnedByYou") {
+			return err
+		}
+		if lock { // an existing bucket has ignored the header
+			if err := c.Do(cmd.Context(), http.MethodGet, bucket, url.Values{"object-lock": {""}}); err != nil {
+				return fmt.Errorf("the bucket exists, but object lock cannot be confirmed: %w", err)
+			}
+		}
+		if versioning {
+			call = signed.Call{Method: http.MethodPut, Bucket: bucket, Query: url.Values{"versioning": {""}},
+				Body: []byte("<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")}
+			if err := sendForXML(cmd, c, call, nil); err != nil {
+				return fmt.Errorf("the bucket exists, but versioning was not enabled: %w", err)
+			}
+		}
+		return say(cmd, "The bucket %s is ready.\nNext:  ashlar key create --bucket %[1]s\n", bucket)
+	})
 }
 
 // sendForXML decodes the response unless into is nil.
@@ -67,10 +57,7 @@ func sendForXML(cmd *cobra.Command, c *signed.Client, call signed.Call, into any
 		return err
 	}
 	defer resp.Body.Close()
-	if into == nil {
-		return nil
-	}
-	return xml.NewDecoder(resp.Body).Decode(into)
+	return s3client.Decode(resp, into)
 }
 
 type bucketRow struct {
@@ -79,10 +66,7 @@ type bucketRow struct {
 }
 
 func bucketListCommand() *cobra.Command {
-	var (
-		where  endpointFlags
-		asJSON bool
-	)
+	var where endpointFlags
 	cmd := &cobra.Command{
 		Use: "list", Short: "List the buckets", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -107,41 +91,32 @@ func bucketListCommand() *cobra.Command {
 				}
 				query.Set("continuation-token", page.ContinuationToken)
 			}
-			if asJSON {
-				return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]any{"buckets": rows})
+			if wantsJSON(cmd) {
+				return ui.JSON(cmd.OutOrStdout(), map[string]any{"buckets": rows})
 			}
-			w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
-			fmt.Fprintln(w, "BUCKET\tCREATED")
+			w := ui.NewTable(cmd.OutOrStdout())
+			w.Line("BUCKET\tCREATED")
 			for _, row := range rows {
-				fmt.Fprintf(w, "%s\t%s\n", row.Name, row.Created)
+				w.Line("%s\t%s", row.Name, row.Created)
 			}
 			return w.Flush()
 		},
 	}
 	where.add(cmd)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print one line of JSON")
-	return cmd
+	return addJSON(cmd)
 }
 
 func bucketDeleteCommand() *cobra.Command {
-	var where endpointFlags
 	cmd := &cobra.Command{
-		Use: "delete BUCKET", Short: "Delete an empty bucket", Args: exactArgs(1, "a bucket"),
+		Use: "delete BUCKET", Short: "Delete an empty bucket",
 		Long: "Delete an empty bucket. One with objects, versions or delete markers is rejected with exit code 3.",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, bucket, err := where.bucketClient(args[0])
-			if err != nil {
-				return err
-			}
-			if err := c.Do(cmd.Context(), http.MethodDelete, bucket, nil); signed.HasCode(err, "BucketNotEmpty") {
-				return withCode(exitRefused, fmt.Errorf("the bucket %s is not empty: delete its objects, versions and delete markers first", bucket))
-			} else if err != nil {
-				return err
-			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "Deleted the bucket %s.\n", bucket)
-			return err
-		},
 	}
-	where.add(cmd)
-	return cmd
+	return onBucket(cmd, func(c *signed.Client, bucket string) error {
+		if err := c.Do(cmd.Context(), http.MethodDelete, bucket, nil); signed.HasCode(err, "BucketNotEmpty") {
+			return exit.Errorf(exit.Rejected, "the bucket %s is not empty: delete its objects, versions and delete markers first", bucket)
+		} else if err != nil {
+			return err
+		}
+		return say(cmd, "Deleted the bucket %s.\n", bucket)
+	})
 }

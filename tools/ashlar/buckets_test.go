@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/store"
+	"ashlar/tools/internal/exit"
 	"ashlar/tools/signed"
 )
 
@@ -35,26 +37,41 @@ func TestBucketsAndTheirKeys(t *testing.T) {
 		line, says string
 		code       int
 	}{
-		{"key create --bucket photos", "there is no bucket photos", exitFailed},
+		{"key create --bucket photos", "there is no bucket photos", exit.Failed},
 		{"bucket create photos --versioning", "is ready", 0},
 		{"bucket create photos", "is ready", 0},
-		{"bucket create photos --object-lock", "object lock cannot be confirmed", exitFailed},
+		{"bucket create photos --object-lock", "object lock cannot be confirmed", exit.Failed},
 		{"bucket create other --object-lock", "is ready", 0},
 		{"bucket list --json", `"name":"photos"`, 0},
 		{"key create --bucket photos --read-only --id reader --secret-file " + secret, "photos-read has the access key reader", 0},
 		{"key create --bucket photos --id writer --secret-file " + secret, "photos-read-write has", 0},
 		{"key create --bucket photos", "AWS_SECRET_ACCESS_KEY=", 0},
 		{"user create other-read", "other-read", 0},
-		{"key create --bucket other --read-only", "may have other permissions", exitFailed},
-		{"key create ann --id x", "go together", exitUsage},
+		{"key create --bucket other --read-only", "may have other permissions", exit.Failed},
+		{"key create ann --id x", "go together", exit.Usage},
+		{"bucket set photos reads=follower,stale", "photos: reads=follower,stale", 0},
+		{"bucket set photos reads=never", "bucket photos", exit.Failed},
 		{"bucket create empty", "is ready", 0},
 		{"bucket delete empty", "Deleted", 0},
-		{"bucket delete empty", "NoSuchBucket", exitFailed},
+		{"bucket delete empty", "NoSuchBucket", exit.Failed},
 	} {
 		out, code := ashlarRun(t, append(strings.Fields(c.line), "--endpoint", gateway.URL, "--access-key", "root", "--secret-key", "secret")...)
 		if code != c.code || !strings.Contains(out, c.says) {
 			t.Errorf("%s: exit code %d, %s", c.line, code, out)
 		}
+	}
+	// A dev cluster's directory has both the endpoint and the keys.
+	dir := t.TempDir()
+	state := fmt.Sprintf(`{"version":1,"admin":"127.0.0.1:1","gateways":1,"s3":%q,"access_key":"root","secret_key":"secret"}`, gateway.Listener.Addr())
+	if err := os.WriteFile(filepath.Join(dir, "dev.json"), []byte(state), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"ASHLAR_ACCESS_KEY", "ASHLAR_SECRET_KEY", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"} {
+		t.Setenv(name, "")
+	}
+	t.Setenv("AWS_ENDPOINT_URL", "http://127.0.0.1:1")
+	if out, code := ashlarRun(t, "key", "create", "--bucket", "other", "--dir", dir); code != 0 || !strings.Contains(out, "Using the cluster at "+gateway.URL) {
+		t.Errorf("with --dir: exit code %d, %s", code, out)
 	}
 	for _, c := range []struct {
 		key, method, bucket, object string
@@ -72,7 +89,7 @@ func TestBucketsAndTheirKeys(t *testing.T) {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}
-	if out, code := ashlarRun(t, "bucket", "delete", "photos", "--endpoint", gateway.URL, "--access-key", "root", "--secret-key", "secret"); code != exitRefused {
+	if out, code := ashlarRun(t, "bucket", "delete", "photos", "--endpoint", gateway.URL, "--access-key", "root", "--secret-key", "secret"); code != exit.Rejected {
 		t.Errorf("a bucket with a delete marker: exit code %d, %s", code, out)
 	}
 }

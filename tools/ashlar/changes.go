@@ -5,19 +5,21 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"ashlar/s3gw/changes"
 	"ashlar/tools/feed"
+	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/ui"
 	"ashlar/tools/signed"
 )
 
 type changesFlags struct {
-	where       endpointFlags
 	req         changes.Request
 	start, stop bool
-	keep        string
+	keep        time.Duration
 	keepChanges uint64
 }
 
@@ -29,7 +31,7 @@ func changesCommand() *cobra.Command {
 		Example: `  ashlar changes photos --follow
   ashlar changes photos --from POSITION --follow
   ashlar changes photos --since 2h --actor backup --gateway g2
-  ashlar changes photos --start --keep 30d`,
+  ashlar changes photos --start --keep-for 30d`,
 		Long: `Print a bucket's changes in commit order, as JSON lines.
 
 Without --from, or with a position that has expired, a snapshot of all versions comes first.
@@ -40,8 +42,7 @@ what through which gateway.
 
 Changes are recorded from the first read or --start until --stop. Upgrade all gateways first:
 a version 1 gateway rejects writes to a bucket whose changes are recorded.`,
-		Args: exactArgs(1, "a bucket"),
-		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0]) },
+		PreRunE: func(cmd *cobra.Command, _ []string) error { return exit.With(exit.Usage, o.check(cmd)) },
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.req.From, "from", "", "resume after this `position`, or \"now\"")
@@ -53,30 +54,23 @@ a version 1 gateway rejects writes to a bucket whose changes are recorded.`,
 	f.StringVar(&o.req.Gateway, "gateway", "", "only changes through the gateway of this `name`")
 	f.BoolVar(&o.start, "start", false, "start recording, or change how much is kept")
 	f.BoolVar(&o.stop, "stop", false, "stop recording, and drop what is kept")
-	f.StringVar(&o.keep, "keep", fmt.Sprintf("%.0fd", changes.KeepDefault.Hours()/24), "with --start: keep changes for this `duration`")
+	f.DurationVar(&o.keep, "keep-for", changes.KeepDefault, "with --start: keep changes for this `duration`")
 	f.Uint64Var(&o.keepChanges, "keep-changes", changes.KeepChangesDefault, "with --start: maximum number of changes to keep")
-	o.where.add(cmd)
-	return cmd
+	return onBucket(cmd, func(c *signed.Client, bucket string) error { return o.run(cmd, c, bucket) })
 }
 
 func (o *changesFlags) check(cmd *cobra.Command) error {
 	switch {
 	case o.start && o.stop, (o.start || o.stop) && o.req != changes.Request{}:
 		return errors.New("--start and --stop go neither together nor with the flags that read the feed")
-	case !o.start && slices.ContainsFunc([]string{"keep", "keep-changes"}, cmd.Flags().Changed):
-		return errors.New("--keep and --keep-changes go with --start")
+	case !o.start && slices.ContainsFunc([]string{"keep-for", "keep-changes"}, cmd.Flags().Changed):
+		return errors.New("--keep-for and --keep-changes go with --start")
 	}
 	return o.req.Check()
 }
 
-func (o *changesFlags) run(cmd *cobra.Command, arg string) error {
-	if err := o.check(cmd); err != nil {
-		return withCode(exitUsage, err)
-	}
-	c, bucket, err := o.where.bucketClient(arg)
+func (o *changesFlags) run(cmd *cobra.Command, c *signed.Client, bucket string) (err error) {
 	switch {
-	case err != nil:
-		return err
 	case o.start:
 		return o.startFeed(cmd, c, bucket)
 	case o.stop:
@@ -96,14 +90,10 @@ func (o *changesFlags) run(cmd *cobra.Command, arg string) error {
 }
 
 func (o *changesFlags) startFeed(cmd *cobra.Command, c *signed.Client, bucket string) error {
-	keep, err := changes.ParseSpan(o.keep)
-	if err != nil {
-		return withCode(exitUsage, fmt.Errorf("--keep: %w", err))
-	}
-	if err := feed.Start(cmd.Context(), c, bucket, keep, o.keepChanges); err != nil {
+	if err := feed.Start(cmd.Context(), c, bucket, o.keep, o.keepChanges); err != nil {
 		return fmt.Errorf("start recording: %w", err)
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "%s: changes are recorded and kept for %s, %d at most; `ashlar changes %[1]s --stop` ends that\n", bucket, o.keep, o.keepChanges)
+	fmt.Fprintf(cmd.ErrOrStderr(), "%s: changes are recorded and kept for %s, %d at most; `ashlar changes %[1]s --stop` ends that\n", bucket, ui.ExactDuration(o.keep), o.keepChanges)
 	return nil
 }
 

@@ -1,24 +1,22 @@
 package main
 
 import (
-	"encoding/json"
+	"context"
 	"fmt"
-	"io"
-	"math"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	placement "ashlar/placement/client"
-	"ashlar/placement/health"
 	"ashlar/placement/topology"
-	"ashlar/tools/internal/units"
+	"ashlar/tools/internal/classes"
+	"ashlar/tools/internal/connect"
+	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/ui"
 )
 
 func classCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "class", Short: "List, create and change storage classes"}
-	cmd.AddCommand(classListCommand(), classChangeCommand(true, &cobra.Command{
+	return group("class", "List, create and change storage classes", classListCommand(), classChangeCommand(true, &cobra.Command{
 		Use:   "create NAME",
 		Short: "Create a storage class",
 		Long: `Create a storage class, with its own placement groups on the disks of its medium.
@@ -37,68 +35,28 @@ The change is rejected with exit code 3 if the disks do not allow it, and withou
 --accept-less-redundancy also if the new code or medium tolerates fewer failures.`,
 		Example: "  ashlar class set STANDARD --code 8+4",
 	}))
-	return cmd
 }
 
 func classListCommand() *cobra.Command {
-	var quorum quorumFlags
 	cmd := &cobra.Command{Use: "list", Short: "List the storage classes, with their capacity and what they survive", Args: cobra.NoArgs}
-	quorum.add(cmd)
-	asJSON := cmd.Flags().Bool("json", false, "print one line of JSON")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		c, _, err := quorum.formed(cmd.Context())
-		if err != nil {
-			return err
-		}
-		defer c.Close()
-		st, err := c.Status(cmd.Context())
-		switch {
+	return onFormed(addJSON(cmd), func(ctx context.Context, q *connect.Quorum, _ []string) error {
+		switch st, err := q.Status(ctx); {
 		case err != nil:
 			return err
 		case len(st.Classes) == 0:
-			return withCode(exitRefused, fmt.Errorf("the placement quorum reports no classes: upgrade it first"))
-		case *asJSON:
-			return json.NewEncoder(cmd.OutOrStdout()).Encode(st.Classes)
+			return exit.Errorf(exit.Rejected, "the placement quorum reports no classes: upgrade it first")
+		default:
+			return printWith(cmd, st.Classes, classes.Render)
 		}
-		return renderClasses(cmd.OutOrStdout(), st.Classes)
-	}
-	return cmd
-}
-
-func renderClasses(out io.Writer, classes []health.ClassStatus) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "CLASS\tMEDIUM\tCODE\tSTRIPE\tSMALL OBJECTS\tSTORED\tFREE\tSURVIVES DISKS/HOSTS/ZONES")
-	var notes strings.Builder
-	for _, c := range classes {
-		stored, free := "-", "-"
-		if !c.Counted.IsZero() {
-			stored = health.Size(c.StoredBytes())
-		}
-		if c.Room != nil {
-			free = health.Size(c.Room.WritableBytes)
-		}
-		fmt.Fprintf(w, "%s\t%v\t%v\t%s\t%v on %v, up to %s\t%s\t%s\t%d/%d/%d\n", c.Name, c.Medium, c.Large, units.FormatSize(int64(c.StripeBytes)),
-			c.Small, c.SmallMedium, units.FormatSize(int64(c.SmallMax)), stored, free, c.Reads.Disks, c.Reads.Hosts, c.Reads.Zones)
-		if former := c.FormerCodes(); former != "" {
-			fmt.Fprintf(&notes, "%s may still have stripes of %s: `ashlar plan` shows what is left to rewrite.\n", c.Name, former)
-		}
-	}
-	if at := classes[0].Counted; !at.IsZero() {
-		fmt.Fprintf(&notes, "STORED is from the data check of %s.\n", at.UTC().Format("2006-01-02 15:04 UTC"))
-	}
-	fmt.Fprint(w, &notes)
-	return w.Flush()
+	})
 }
 
 func classChangeCommand(create bool, cmd *cobra.Command) *cobra.Command {
 	var (
-		quorum              quorumFlags
 		change              = placement.ClassChange{Create: create}
 		medium, smallMedium topology.Medium
 		stripe, smallMax    int64
-		asJSON              bool
 	)
-	quorum.add(cmd)
 	f := cmd.Flags()
 	f.Var(textFlag{&medium}, "medium", "kind of disks: ssd, hdd or any")
 	f.Var(textFlag{&smallMedium}, "small-medium", "kind of disks for small objects, if that is another one")
@@ -111,9 +69,8 @@ func classChangeCommand(create bool, cmd *cobra.Command) *cobra.Command {
 		f.Lookup(name).DefValue = ""
 	}
 	f.BoolVar(&change.AcceptLess, "accept-less-redundancy", false, "proceed even if a code or medium tolerates fewer failures than before, or none")
-	f.BoolVar(&asJSON, "json", false, "print one line of JSON")
 	cmd.Args = exactArgs(1, "the name of a class, for example STANDARD")
-	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+	cmd.PreRunE = func(_ *cobra.Command, args []string) (err error) {
 		change.Name = strings.ToUpper(args[0])
 		if f.Changed("medium") {
 			change.Medium = &medium
@@ -122,58 +79,93 @@ func classChangeCommand(create bool, cmd *cobra.Command) *cobra.Command {
 			change.SmallMedium = &smallMedium
 		}
 		if f.Changed("stripe-size") {
-			change.StripeBytes, err = classSize("--stripe-size", stripe)
+			change.StripeBytes, err = classes.Size("--stripe-size", stripe)
 		}
 		if f.Changed("small-max") && err == nil {
-			change.SmallMax, err = classSize("--small-max", smallMax)
+			change.SmallMax, err = classes.Size("--small-max", smallMax)
 		}
 		if err != nil {
 			return err
 		}
 		if !create && change == (placement.ClassChange{Name: change.Name, AcceptLess: change.AcceptLess}) {
-			return withCode(exitUsage, fmt.Errorf("nothing to change: pass one of --%s", strings.Join(settings, ", --")))
+			return exit.Errorf(exit.Usage, "nothing to change: pass one of --%s", strings.Join(settings, ", --"))
 		}
-		c, m, err := quorum.formed(cmd.Context())
+		return nil
+	}
+	return onFormed(addJSON(cmd), func(ctx context.Context, q *connect.Quorum, _ []string) error {
+		class, text, err := classes.Set(ctx, q, change)
 		if err != nil {
 			return err
 		}
-		defer c.Close()
-		class, text, err := setClass(cmd, c, m, change)
+		return printResult(cmd, class, text)
+	})
+}
+
+func diskMediumCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "medium [DISK|HOST...]",
+		Short: "Show or correct whether disks count as SSDs or hard disks",
+		Long: `Show or correct whether disks count as SSDs or hard disks for storage classes.
+
+A disk has the medium that the kernel reported when it was claimed. That is often wrong behind a
+RAID controller and in a virtual machine. --set overrules it, and --set auto ends that.`,
+		Example: "  ashlar disk medium\n  ashlar disk medium a1/d01 a1/d02 --set ssd",
+	}
+	set := cmd.Flags().String("set", "", "the `MEDIUM` of the named disks: ssd, hdd or auto")
+	acceptLess := cmd.Flags().Bool("accept-less-redundancy", false, "proceed even if a class tolerates fewer failures on the disks that are left")
+	var medium *topology.Medium
+	cmd.PreRunE = func(_ *cobra.Command, args []string) error {
+		medium = map[string]*topology.Medium{"ssd": new(topology.MediumSSD), "hdd": new(topology.MediumHDD), "auto": new(topology.MediumAny)}[strings.ToLower(*set)]
+		if cmd.Flags().Changed("set") && (medium == nil || len(args) == 0) {
+			return exit.Errorf(exit.Usage, "--set wants ssd, hdd or auto, and the names of disks or hosts")
+		}
+		return nil
+	}
+	return onFormed(addJSON(cmd), func(ctx context.Context, q *connect.Quorum, args []string) error {
+		all, err := classes.DiskMedia(ctx, q, args, medium, *acceptLess)
 		if err != nil {
 			return err
 		}
-		return printResult(cmd, asJSON, class, text)
-	}
-	return cmd
+		return render(cmd, all)
+	})
 }
 
-func classSize(name string, bytes int64) (uint32, error) {
-	if bytes < 1 || bytes > math.MaxInt32 {
-		return 0, withCode(exitUsage, fmt.Errorf("%s of %d bytes is out of range: want a size such as 1MiB", name, bytes))
+func settingsCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "settings",
+		Short: "Show or change the settings that the cluster was formed with",
+		Long: `Show the settings of the cluster. They have the names of the keys in [new-cluster] of placement.toml,
+which has no effect once the cluster is formed.`,
+		Args: cobra.NoArgs,
 	}
-	return uint32(bytes), nil
+	cmd.AddCommand(settingsSetCommand())
+	return onFormed(addJSON(cmd), func(_ context.Context, q *connect.Quorum, _ []string) error {
+		all := classes.Settings(q.Map())
+		if wantsJSON(cmd) {
+			return ui.JSON(cmd.OutOrStdout(), all)
+		}
+		t := ui.NewTable(cmd.OutOrStdout())
+		t.Line("KEY\tVALUE\tEFFECT OF A CHANGE")
+		for _, s := range all {
+			t.Line("%s\t%s\t%s", s.Key, s.Value, s.Effect)
+		}
+		return t.Flush()
+	})
 }
 
-// setClass carries a change out under a map, and says what holds now.
-func setClass(cmd *cobra.Command, c *placement.Client, m *topology.Map, change placement.ClassChange) (topology.Class, string, error) {
-	was, existed := m.Class(change.Name)
-	epoch, err := c.SetClass(cmd.Context(), change)
-	if err == nil {
-		m, err = mapSince(cmd.Context(), c, epoch)
+func settingsSetCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "set KEY VALUE",
+		Short:   "Change a setting while the cluster runs",
+		Example: "  ashlar settings set down-after 10s\n  ashlar settings set large 8+4",
+		Args:    exactArgs(2, "a key and a value; `ashlar settings` lists the keys"),
 	}
-	if err != nil {
-		return was, "", withOrderCode(err)
-	}
-	is, _ := m.Class(change.Name)
-	text := fmt.Sprintf("New objects of %s get %v on %s in stripes of %s, and %v on %s up to %s.\n", is.Name, is.Large, disksOf(is.Medium),
-		units.FormatSize(int64(is.StripeBytes)), is.Small, disksOf(is.SmallMedium), units.FormatSize(int64(is.SmallMax)))
-	was.StripeBytes, was.SmallMax = is.StripeBytes, is.SmallMax
-	if existed && was != is {
-		text += "Stored objects stay as they are until a plan is applied.\nNext:  ashlar plan\n"
-	}
-	return is, text, nil
-}
-
-func disksOf(m topology.Medium) string {
-	return map[topology.Medium]string{topology.MediumAny: "any disks", topology.MediumSSD: "SSDs", topology.MediumHDD: "hard disks"}[m]
+	acceptLess := cmd.Flags().Bool("accept-less-redundancy", false, "proceed even if a code tolerates fewer failures than before, or none")
+	return onFormed(addJSON(cmd), func(ctx context.Context, q *connect.Quorum, args []string) error {
+		s, err := classes.ChangeSetting(ctx, q, args[0], args[1], *acceptLess)
+		if err != nil {
+			return err
+		}
+		return printResult(cmd, s, fmt.Sprintf("%s is %s now. Effect: %s.\n", s.Key, s.Value, s.Effect))
+	})
 }

@@ -16,6 +16,7 @@ import (
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
+	"ashlar/tools/internal/exit"
 )
 
 // heldPort returns a loopback port that belongs to the test.
@@ -95,28 +96,28 @@ func TestCommandsThatChangeTheCluster(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		runSteps(t, member, []commandStep{{"class set STANDARD --code 8+4", exitRefused, "gateway g9 runs an older release"}})
+		runSteps(t, member, []commandStep{{"class set STANDARD --code 8+4", exit.Rejected, "gateway g9 runs an older release"}})
 		conn.Close()
 		runSteps(t, member, []commandStep{{"class set STANDARD --code 2+2", 0, "get 2+2"}})
 	})
 	t.Run("class", func(t *testing.T) {
 		runSteps(t, member, []commandStep{
 			{"class list", 0, "STANDARD any 2+2 16MiB 1+2 on any, up to 1MiB"},
-			{"class set STANDARD", exitUsage, "nothing to change"},
-			{"class set COLD --code 4+2", exitUsage, "there is no class COLD"},
-			{"class set STANDARD --medium tape", exitUsage, "want ssd, hdd or any"},
-			{"class set STANDARD --stripe-size 8GiB", exitUsage, "out of range"},
-			{"class set STANDARD --code 16+4", exitRefused, "needs 20 disks, and 12 are online"},
-			{"class set STANDARD --code 3+1", exitRefused, "--accept-less-redundancy"},
+			{"class set STANDARD", exit.Usage, "nothing to change"},
+			{"class set COLD --code 4+2", exit.Usage, "there is no class COLD"},
+			{"class set STANDARD --medium tape", exit.Usage, "want ssd, hdd or any"},
+			{"class set STANDARD --stripe-size 8GiB", exit.Usage, "out of range"},
+			{"class set STANDARD --code 16+4", exit.Rejected, "needs 20 disks, and 12 are online"},
+			{"class set STANDARD --code 3+1", exit.Rejected, "--accept-less-redundancy"},
 			{"class set STANDARD --code 8+4", 0, "Next: ashlar plan"},
 			{"class list", 0, "STANDARD may still have stripes of 2+2"},
 			{"class create cold --medium hdd --code 6+2 --small-medium ssd", 0, "COLD get 6+2 on hard disks in stripes of 16MiB, and 1+2 on SSDs up to 1MiB"},
-			{"class create COLD --code 4+2", exitRefused, "exists"},
+			{"class create COLD --code 4+2", exit.Rejected, "exists"},
 			{"class list --json", 0, `{"name":"COLD","medium":"hdd","small_medium":"ssd","code":"6+2"`},
 			{"status", 0, "COLD: 6+2 on hdd, small objects 1+2 on ssd; survives any 2 disks"},
-			{"class create FAST --medium ssd --code 3+2", exitRefused, "needs 5 disks, and 4 are online"},
-			{"disk medium --set ssd", exitUsage, "names of disks or hosts"},
-			{"disk medium a1/d05 --set ssd", exitRefused, "class COLD (hdd) tolerates the loss of 2 disks"},
+			{"class create FAST --medium ssd --code 3+2", exit.Rejected, "needs 5 disks, and 4 are online"},
+			{"disk medium --set ssd", exit.Usage, "names of disks or hosts"},
+			{"disk medium a1/d05 --set ssd", exit.Rejected, "class COLD (hdd) tolerates the loss of 2 disks"},
 			{"disk medium a1/d05 --set ssd --accept-less-redundancy", 0, "SOURCE a1/d05 ssd operator"},
 			{"class create FAST --medium ssd --code 3+2 --json", 0, `"name":"FAST"`},
 			{"disk medium a1 --set auto --accept-less-redundancy", 0, "a1/d05 hdd host"},
@@ -125,19 +126,19 @@ func TestCommandsThatChangeTheCluster(t *testing.T) {
 	t.Run("settings", func(t *testing.T) {
 		runSteps(t, member, []commandStep{
 			{"settings", 0, "bucket-shards 4 new buckets"},
-			{"settings set colour red", exitUsage, "there is no setting"},
-			{"settings set expect-hosts 5", exitRefused, "only says when to form the cluster"},
+			{"settings set colour red", exit.Usage, "there is no setting"},
+			{"settings set expect-hosts 5", exit.Rejected, "only says when to form the cluster"},
 			{"settings set small 1+3", 0, "small is 1+3 now"},
-			{"settings set large 4+1", exitRefused, "--accept-less-redundancy"},
+			{"settings set large 4+1", exit.Rejected, "--accept-less-redundancy"},
 			{"settings set stripe-bytes 32MiB", 0, "is 32MiB now"},
-			{"settings set small-max-bytes 4GiB", exitUsage, "out of range"},
-			{"settings set groups 4", exitUsage, "not merged"},
+			{"settings set small-max-bytes 4GiB", exit.Usage, "out of range"},
+			{"settings set groups 4", exit.Usage, "not merged"},
 			{"settings set groups 32", 0, "groups is 32 now"},
-			{"settings set bucket-shards 5", exitUsage, "want 1 to 4"},
+			{"settings set bucket-shards 5", exit.Usage, "want 1 to 4"},
 			{"settings set bucket-shards 2", 0, "is 2 now"},
 			{"settings set shards 4", 0, "shards is 4 now"},
-			{"settings set down-after 1s", exitUsage, "want 2s to 1m0s"},
-			{"settings set out-after 30s", exitUsage, "want 1m0s (down-after)"},
+			{"settings set down-after 1s", exit.Usage, "want 2s to 1m0s"},
+			{"settings set out-after 30s", exit.Usage, "want 1m0s (down-after)"},
 			{"settings set down-after 50s", 0, "is 50s now"},
 			{"settings set out-after 2h --json", 0, `{"key":"out-after","value":"2h0m0s"`},
 		})
@@ -145,8 +146,8 @@ func TestCommandsThatChangeTheCluster(t *testing.T) {
 	t.Run("member", func(t *testing.T) {
 		runSteps(t, member, []commandStep{
 			{"member list", 0, "PEER p1 "},
-			{"member remove p1", exitRefused, "the last placement member"},
-			{"member add p2 127.0.0.1:7102", exitUsage, "--peer-port"},
+			{"member remove p1", exit.Rejected, "the last placement member"},
+			{"member add p2 127.0.0.1:7102", exit.Usage, "--peer-port"},
 			{"member add p2 127.0.0.1 --peer-port " + heldPort(t) + " --rpc-port " + heldPort(t), 0, `join-only = true [peers] "p1" = "http://127.0.0.1:`},
 			{"member list --json", 0, `"p2"`},
 			{"member remove p2", 0, "p2 is no longer a member"},

@@ -7,13 +7,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ashlar/tools/internal/exit"
 	"ashlar/tools/settings"
 )
 
 func configCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "config", Short: "Check the configuration files of the services"}
-	cmd.AddCommand(configCheckCommand("/etc/ashlar"))
-	return cmd
+	return group("config", "Check the configuration files of the services", configCheckCommand("/etc/ashlar"))
 }
 
 func configCheckCommand(dir string) *cobra.Command {
@@ -32,7 +31,7 @@ effect. A service starts with such a setting, and logs a warning.`,
 				files = settings.Existing(dir)
 			}
 			if len(files) == 0 {
-				return withCode(exitUsage, fmt.Errorf("no service is configured in %s: name the files", dir))
+				return exit.Errorf(exit.Usage, "no service is configured in %s: name the files", dir)
 			}
 			var errs []error
 			for _, path := range files {
@@ -54,10 +53,7 @@ effect. A service starts with such a setting, and logs a warning.`,
 					}
 				}
 			}
-			if err := errors.Join(errs...); err != nil {
-				return withCode(exitUsage, err)
-			}
-			return nil
+			return exit.With(exit.Usage, errors.Join(errs...))
 		},
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"ashlar/tools/internal/exit"
 )
 
 func TestConfigCheck(t *testing.T) {
@@ -21,7 +23,7 @@ func TestConfigCheck(t *testing.T) {
 		}
 		return b.String(), exitCode(err)
 	}
-	if out, code := run(); code != exitUsage || !strings.Contains(out, "no service is configured") {
+	if out, code := run(); code != exit.Usage || !strings.Contains(out, "no service is configured") {
 		t.Errorf("empty directory: exit %d: %s", code, out)
 	}
 	gateway := filepath.Join(dir, "gateway.toml")
@@ -32,7 +34,7 @@ func TestConfigCheck(t *testing.T) {
 	}{
 		{"listen = ':9000'\nplacement = ['p:1']\nnotify-queue-max = 5", 0, gateway + ", line 3: notify-queue-max has no effect"},
 		{"listen = ':9000'\nplacement = ['p:1']", 0, gateway + ": warning: new buckets are not encrypted"},
-		{"listen = ':9000'\nplacment = ['p:1']", exitUsage, gateway + ", line 2: unknown key placment: did you mean placement?"},
+		{"listen = ':9000'\nplacment = ['p:1']", exit.Usage, gateway + ", line 2: unknown key placment: did you mean placement?"},
 	} {
 		if err := os.WriteFile(gateway, []byte(c.text), 0o600); err != nil {
 			t.Fatal(err)

@@ -4,15 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"ashlar/daemon/meta/backup"
 	"ashlar/placement/health"
+	"ashlar/tools/internal/connect"
+	"ashlar/tools/internal/exit"
 	"ashlar/tools/internal/recovery"
+	"ashlar/tools/internal/recovery/local"
 	"ashlar/tools/internal/setup"
 )
 
@@ -32,7 +33,7 @@ the volume at /data. The environment configures it:
   ASHLAR_GATEWAY_CONFIG                  further lines of gateway.toml`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return withKindCode(thisContainer(cmd).Serve(cmd.Context()))
+			return exit.ByKind(thisContainer(cmd).Serve(cmd.Context()))
 		},
 	}
 	cmd.AddCommand(containerHealthCommand(), containerRecoverCommand(), containerRestoreCommand())
@@ -62,10 +63,9 @@ monitor it with "ashlar status --check".`,
 			defer cancel()
 			verdict, err := containerHealth(ctx)
 			if err != nil {
-				return withCode(exitFailed, err) // Docker reserves the other exit codes
+				return exit.With(exit.Failed, err) // Docker reserves the other exit codes
 			}
-			_, err = fmt.Fprintln(cmd.OutOrStdout(), verdict)
-			return err
+			return say(cmd, "%s\n", verdict)
 		},
 	}
 }
@@ -74,18 +74,14 @@ func containerHealth(ctx context.Context) (health.Verdict, error) {
 	if !setup.ContainerStarted() {
 		return "", errors.New("the store has not started: see the container's log")
 	}
-	gateway, err := configuredGateway(gatewayFile)
+	gateway, err := connect.FindGateway("", connect.GatewayFile)
 	if err != nil {
 		return "", err
 	}
-	if err := setup.GatewayReady(ctx, gateway.url); err != nil {
+	if err := setup.GatewayReady(ctx, gateway.URLs[0]); err != nil {
 		return "", err
 	}
-	members, err := configuredMembers()
-	if err != nil {
-		return "", err
-	}
-	st, err := askStatus(ctx, nil, members)
+	st, err := connect.Target{}.Status(ctx)
 	if err == nil && st.Verdict == health.Unavailable {
 		err = fmt.Errorf("%s: see `ashlar status`", st.Verdict)
 	}
@@ -93,7 +89,7 @@ func containerHealth(ctx context.Context) (health.Verdict, error) {
 }
 
 func containerRecoverCommand() *cobra.Command {
-	var f recoverFlags
+	var r local.Recovery
 	cmd := &cobra.Command{
 		Use:   "recover",
 		Short: "Rebuild a container's lost volume from its devices",
@@ -105,22 +101,21 @@ usual. If it is interrupted, run it again.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var report *recovery.Report
-			f.run.Out, f.run.WorkDir = cmd.OutOrStdout(), "/var/lib/ashlar/recover"
-			err := thisContainer(cmd).Recover(cmd.Context(), f.keyring, func(ctx context.Context, startDaemon func() error) (err error) {
-				cmd.SetContext(ctx)
-				f.startDaemon = startDaemon
-				report, err = f.inCluster(cmd, nil)
+			r.Out = cmd.OutOrStdout()
+			err := thisContainer(cmd).Recover(cmd.Context(), r.KeyringFile, func(ctx context.Context, startDaemon func() error) (err error) {
+				r.StartDaemon = startDaemon
+				report, _, err = r.Metadata(ctx, nil)
 				return err
 			})
 			if err != nil {
-				return withKindCode(recoveryError(cmd, err))
+				return exit.ByKind(recoveryError(cmd, err))
 			}
-			return f.report(cmd, report, "start the container as usual")
+			return printRecovery(cmd, report, "start the container as usual")
 		},
 	}
-	cmd.Flags().StringVar(&f.keyring, "keyring", "", "`file` with the store's encryption keys (default: the volume's)")
-	cmd.Flags().BoolVar(&f.run.AcceptDataLoss, "accept-data-loss", false, "continue despite the losses that the findings list")
-	cmd.Flags().BoolVar(&f.run.AcceptMissingKeys, "accept-missing-keys", false, "continue although the keyring does not open everything")
+	cmd.Flags().StringVar(&r.KeyringFile, "keyring", "", "`file` with the store's encryption keys (default: the volume's)")
+	cmd.Flags().BoolVar(&r.AcceptDataLoss, "accept-data-loss", false, "continue despite the losses that the findings list")
+	cmd.Flags().BoolVar(&r.AcceptMissingKeys, "accept-missing-keys", false, "continue although the keyring does not open everything")
 	return cmd
 }
 
@@ -136,23 +131,17 @@ If it is interrupted, run it again.`,
 		Args: exactArgs(1, "a backup; the daily ones are in /data/state/backup"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			err := thisContainer(cmd).Restore(cmd.Context(), args[0], func(ctx context.Context, startDaemon func() error) error {
-				cmd.SetContext(ctx)
-				place, hosts, err := new(quorumFlags).connect(cmd)
+				q, err := connect.Target{}.Dial(ctx)
 				if err != nil {
 					return err
 				}
-				defer place.Close()
-				defer hosts.Close()
-				info, err := backup.Restore(ctx, place, hosts.Shards, func() (io.ReadCloser, error) { return os.Open(args[0]) }, startDaemon)
-				if err != nil {
-					return err
-				}
-				return printBackup(cmd, info, nil, false)
+				defer q.Close()
+				return restore(ctx, cmd, q, args[0], startDaemon)
 			})
 			if err == nil {
 				_, err = fmt.Fprintln(cmd.OutOrStdout(), "The backup is restored.\nNext:  start the container as usual")
 			}
-			return withKindCode(err)
+			return exit.ByKind(err)
 		},
 	}
 }

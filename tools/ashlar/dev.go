@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"ashlar/tools/dev"
+	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/ui"
 )
 
 // running is a dev cluster of either form.
@@ -51,7 +52,7 @@ ASHLAR_SECRET_KEY; without them, a new cluster generates one.`,
 			}
 			cfg.AccessKey, cfg.SecretKey = os.Getenv("ASHLAR_ACCESS_KEY"), os.Getenv("ASHLAR_SECRET_KEY")
 			if (cfg.AccessKey == "") != (cfg.SecretKey == "") {
-				return withCode(exitUsage, fmt.Errorf("set both of ASHLAR_ACCESS_KEY and ASHLAR_SECRET_KEY, or neither"))
+				return exit.Errorf(exit.Usage, "set both of ASHLAR_ACCESS_KEY and ASHLAR_SECRET_KEY, or neither")
 			}
 			opt := dev.Options{Log: log, Version: version, Progress: cmd.OutOrStdout(), Set: cmd.Flags().Changed}
 			if asJSON {
@@ -76,7 +77,7 @@ ASHLAR_SECRET_KEY; without them, a new cluster generates one.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&cfg.Dir, "dir", cfg.Dir, "directory that holds the cluster")
-	f.Var(textFlag{&cfg.Profile}, "profile", "erasure code of large objects, k+m")
+	f.Var(textFlag{&cfg.Profile}, "code", "erasure code of large objects, k+m")
 	f.IntVar(&cfg.Zones, "zones", cfg.Zones, "number of zones")
 	f.IntVar(&cfg.Hosts, "hosts", cfg.Hosts, "hosts per zone")
 	f.IntVar(&cfg.Disks, "disks", cfg.Disks, "disks per host")
@@ -112,8 +113,8 @@ ASHLAR_SECRET_KEY; without them, a new cluster generates one.`,
 	f.DurationVar(&cfg.ShutdownDelay, "shutdown-delay", 0, "how long a stopping gateway keeps serving while it reports that it is not ready")
 	f.DurationVar(&cfg.ShutdownGrace, "shutdown-grace", cfg.ShutdownGrace, "how long requests in flight may then run")
 	f.StringVar(&cfg.ObjectOwnership, "object-ownership", "", "default object ownership of new buckets (default BucketOwnerEnforced)")
-	f.StringVar(&cfg.Admin, "admin", cfg.Admin, "address of the admin endpoint")
-	f.StringVar(&cfg.Console, "console", cfg.Console, "address of the console for browsers; a port 0 is chosen once and stays, '' for none")
+	f.StringVar(&cfg.Admin, "admin-listen", cfg.Admin, "address of the admin endpoint")
+	f.StringVar(&cfg.Console, "console-listen", cfg.Console, "address of the console for browsers; a port 0 is chosen once and stays, '' for none")
 	f.StringVar(&cfg.ConsoleMode, "console-mode", cfg.ConsoleMode, "status, read-only or read-write: what the console allows")
 	f.BoolVar(&processes, "processes", false, "run every service as a process of its own, from TOML files in --dir/etc")
 	f.BoolVar(&asJSON, "json", false, "print one line of JSON when ready; progress goes to standard error")
@@ -146,7 +147,7 @@ func startDev(ctx context.Context, cfg dev.Config, opt dev.Options, processes, g
 		return dev.StartProcesses(ctx, cfg, opt)
 	}
 	if gatewaysGiven && cfg.Gateways != 1 {
-		return nil, withCode(exitUsage, fmt.Errorf("--gateways goes with --processes; one process has one gateway"))
+		return nil, exit.Errorf(exit.Usage, "--gateways goes with --processes; one process has one gateway")
 	}
 	cfg.Gateways = 1
 	return dev.Start(ctx, cfg, opt)
@@ -156,7 +157,7 @@ func startDev(ctx context.Context, cfg dev.Config, opt dev.Options, processes, g
 func announce(w io.Writer, c running, asJSON bool) error {
 	cfg := c.Config()
 	if asJSON {
-		return json.NewEncoder(w).Encode(struct {
+		return ui.JSON(w, struct {
 			S3        string `json:"s3"`
 			SecureS3  string `json:"s3_tls,omitempty"`
 			Admin     string `json:"admin"`
@@ -184,7 +185,6 @@ Ctrl-C stops it; the same command starts it again with its data.
 }
 
 func faultCommand(verb string) *cobra.Command {
-	var where whereFlags
 	kind, example := "host", "b1"
 	if strings.HasSuffix(verb, "disk") {
 		kind, example = "disk", "b1/d02"
@@ -194,81 +194,40 @@ func faultCommand(verb string) *cobra.Command {
 		Short:   strings.ToUpper(verb[:1]) + strings.Replace(verb[1:], "-", " a ", 1) + " of the running dev cluster",
 		Example: "  ashlar dev " + verb + " " + example,
 		Args:    exactArgs(1, "the name of a "+kind+", for example "+example),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			remote, err := where.remote()
-			if err != nil {
-				return err
-			}
-			if err := remote.Fault(cmd.Context(), verb, args[0]); err != nil {
-				return err
-			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s %s: done\nNext:  ashlar status\n", verb, args[0])
-			return err
-		},
 	}
-	where.add(cmd)
+	return onDev(cmd, func(remote *dev.Remote, name string) (string, error) {
+		return verb + " " + name + ": done\nNext:  ashlar status", remote.Fault(cmd.Context(), verb, name)
+	})
+}
+
+// onDev makes cmd change the named host or disk of a running dev cluster, and say what was done.
+func onDev(cmd *cobra.Command, change func(remote *dev.Remote, name string) (done string, err error)) *cobra.Command {
+	addDirFlag(cmd)
+	addAdminFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		remote, err := targetOf(cmd).Dev()
+		if err != nil {
+			return err
+		}
+		done, err := change(remote, args[0])
+		if err != nil {
+			return err
+		}
+		return say(cmd, "%s\n", done)
+	}
 	return cmd
 }
 
 func devAddCommand() *cobra.Command {
-	var where whereFlags
 	var bytes int64
 	cmd := &cobra.Command{
 		Use:     "add NAME",
 		Short:   "Add a host or a disk to the running dev cluster",
 		Example: "  ashlar dev add b3\n  ashlar dev add b1/d05 --disk-size 8GiB",
 		Args:    exactArgs(1, "the name of a new host, for example b3, or of a new disk, b1/d05"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			remote, err := where.remote()
-			if err != nil {
-				return err
-			}
-			if err := remote.Add(cmd.Context(), args[0], bytes); err != nil {
-				return err
-			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is there and holds nothing yet.\nNext:  ashlar plan\n", args[0])
-			return err
-		},
 	}
-	where.add(cmd)
 	cmd.Flags().Var(sizeFlag{&bytes}, "disk-size", "size of its disks (default: that of the others)")
-	return cmd
-}
-
-// whereFlags find a running dev cluster.
-type whereFlags struct {
-	dir, admin string
-}
-
-func (w *whereFlags) add(cmd *cobra.Command) {
-	addDirFlag(cmd, &w.dir)
-	cmd.Flags().StringVar(&w.admin, "admin", os.Getenv("ASHLAR_ADMIN"), "URL of its admin endpoint, with ASHLAR_SECRET_KEY set; instead of --dir")
-}
-
-// find returns the dev cluster, or else placement members: those that were named, or this server's.
-func (w *whereFlags) find(named []string) (remote *dev.Remote, members []string, err error) {
-	switch {
-	case len(named) > 0:
-		members = named
-	case w.dir != "" || w.admin != "":
-		remote, err = w.remote()
-	default:
-		members, err = configuredMembers()
-	}
-	return remote, members, err
-}
-
-func (w *whereFlags) remote() (*dev.Remote, error) {
-	if w.admin == "" {
-		return dev.Find(w.dir)
-	}
-	secret := os.Getenv("ASHLAR_SECRET_KEY")
-	if secret == "" {
-		return nil, withCode(exitUsage, fmt.Errorf("--admin needs the cluster's secret key in ASHLAR_SECRET_KEY"))
-	}
-	url := w.admin
-	if !strings.Contains(url, "://") {
-		url = "http://" + url
-	}
-	return &dev.Remote{URL: url, Secret: secret}, nil
+	return onDev(cmd, func(remote *dev.Remote, name string) (string, error) {
+		return name + " is there and holds nothing yet.\nNext:  ashlar plan", remote.Add(cmd.Context(), name, bytes)
+	})
 }

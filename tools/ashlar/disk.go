@@ -2,26 +2,23 @@ package main
 
 import (
 	"cmp"
-	"encoding/json"
-	"fmt"
 	"io"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/smart"
+	"ashlar/tools/internal/ui"
 )
 
 func diskCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "disk", Short: "List, claim, locate, replace and drain disks"}
-	cmd.AddCommand(diskListCommand(), diskClaimCommand(), diskLocateCommand(), diskReplaceCommand(), diskUdevCommand(), diskDrainCommand(), diskMediumCommand())
-	return cmd
+	return group("disk", "List, claim, locate, replace and drain disks",
+		diskListCommand(), diskClaimCommand(), diskLocateCommand(), diskReplaceCommand(), diskUdevCommand(), diskDrainCommand(), diskMediumCommand(), smartCommand())
 }
 
 func diskListCommand() *cobra.Command {
-	var all, asJSON bool
+	var all bool
 	var smartDir string
 	cmd := &cobra.Command{
 		Use:   "list [FILE...]",
@@ -41,16 +38,12 @@ serve as devices.`,
 					rows = append(rows, newDiskRow(f, smartDir))
 				}
 			}
-			if asJSON {
-				return json.NewEncoder(cmd.OutOrStdout()).Encode(rows)
-			}
-			return printDisks(cmd.OutOrStdout(), rows)
+			return printWith(cmd, rows, printDisks)
 		},
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "also list unusable devices, with the reason")
-	cmd.Flags().StringVar(&smartDir, "smart-dir", smart.Dir, "`DIR` with the results of ashlar smart")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print one line of JSON")
-	return cmd
+	cmd.Flags().StringVar(&smartDir, "smart-dir", smart.Dir, "`DIR` with the results of ashlar disk smart")
+	return addJSON(cmd)
 }
 
 // diskRow is one line of the list.
@@ -80,22 +73,17 @@ func newDiskRow(f diskmgr.Found, smartDir string) diskRow {
 }
 
 func printDisks(out io.Writer, rows []diskRow) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "SLOT\tDEVICE\tSERIAL\tMODEL\tSIZE\tSTATE\tDISK\tSMART\tWHY")
+	w := ui.NewTable(out)
+	w.Line("SLOT\tDEVICE\tSERIAL\tMODEL\tSIZE\tSTATE\tDISK\tSMART\tWHY")
 	for _, r := range rows {
 		smart := ""
 		if r.Smart != nil {
 			smart = r.Smart.Summary()
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%.1f GB\t%s\t%s\t%s\t%s\n",
+		w.Line("%s\t%s\t%s\t%s\t%.1f GB\t%s\t%s\t%s\t%s",
 			dash(r.Slot), r.Device, dash(r.Serial), dash(r.Model), float64(r.Bytes)/1e9, r.State, dash(r.Disk), dash(smart), r.Why)
 	}
 	return w.Flush()
 }
 
-func dash(s string) string {
-	if s == "" {
-		return "–"
-	}
-	return s
-}
+func dash(s string) string { return cmp.Or(s, "–") }

@@ -1,31 +1,18 @@
 package main
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"ashlar"
 	"ashlar/daemon"
 	"ashlar/diskmgr"
-	placement "ashlar/placement/client"
-	"ashlar/placement/topology"
+	"ashlar/tools/internal/drives"
+	"ashlar/tools/internal/exit"
 )
 
-// mapTimeout bounds the wait for the placement quorum, which knows the
-// cluster's id.
-const mapTimeout = 15 * time.Second
-
 func diskClaimCommand() *cobra.Command {
-	var (
-		config, accept string
-		measure        time.Duration
-		allBlank       bool
-	)
 	cmd := &cobra.Command{
 		Use:   "claim DEVICE...",
 		Short: "Add devices of this host to the cluster",
@@ -33,112 +20,40 @@ func diskClaimCommand() *cobra.Command {
 
 The devices must match "disks" in the daemon's configuration. Each gets the next free name on
 its host (HOST/dNN) and keeps it. A device that holds anything is rejected with the reason and
-left untouched, unless --accept-data-loss names its serial number.`,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			cfg, err := loadConfig[daemon.Config](config)
-			if err != nil {
-				return err
-			}
-			if err := cfg.Check(); err != nil {
-				return withCode(exitUsage, err)
-			}
-			switch {
-			case allBlank && len(args) == 0:
-				args, _ = diskmgr.Places(cfg.Disks)
-			case allBlank || len(args) == 0:
-				return withCode(exitUsage, errors.New("name devices, or give --all-blank"))
-			case accept != "" && len(args) != 1:
-				return withCode(exitUsage, errors.New("--accept-data-loss goes with one device"))
-			}
-			m, err := clusterMap(cmd.Context(), append(cfg.Placement, placement.Announced(cfg.TLSDir)...))
-			if err != nil {
-				return err
-			}
-			return claimAll(cmd.Context(), cmd.OutOrStdout(), &cfg, m, args, accept, measure, allBlank)
-		},
+left untouched, unless --erase names its serial number.`,
 	}
-	f := cmd.Flags()
-	f.StringVar(&config, "config", "/etc/ashlar/daemon.toml", "configuration of the daemon on this host")
-	f.StringVar(&accept, "accept-data-loss", "", "serial (or name) of the device whose content may be destroyed")
-	f.DurationVar(&measure, "measure", 20*time.Second, "duration of the disk's baseline benchmark; 0 skips it")
-	f.BoolVar(&allBlank, "all-blank", false, "all devices of the configuration that are blank")
-	return cmd
-}
-
-func clusterMap(ctx context.Context, members []string) (*topology.Map, error) {
-	id, err := ownIdentity()
-	if err != nil {
-		return nil, err
-	}
-	c, err := connectTo(ctx, members, id)
-	if err != nil {
-		return nil, err
-	}
-	defer c.Close()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	go c.Run(ctx) // ends with ctx
-	return awaitMap(ctx, c, members, func(m *topology.Map) bool { return m != nil })
-}
-
-// awaitMap waits until the quorum has said a map that will do.
-func awaitMap(ctx context.Context, c *placement.Client, members []string, will func(*topology.Map) bool) (*topology.Map, error) {
-	wait, cancel := context.WithTimeout(ctx, mapTimeout)
-	defer cancel()
-	m, err := c.Wait(wait, will)
-	if err == nil || ctx.Err() != nil {
-		return m, err
-	}
-	// The watch retries silently; a single call tells why.
-	ask, cancel := context.WithTimeout(ctx, mapTimeout/3)
-	defer cancel()
-	if _, err := c.Status(ask); err != nil {
-		return nil, fmt.Errorf("cannot use the placement quorum at %v: %w\nIf the cluster uses TLS, run `ashlar cluster join` on this server and set tls-dir in the service's configuration", members, err)
-	}
-	return nil, fmt.Errorf("the placement quorum at %v responds, but the cluster is not ready for this: `ashlar status` shows what it waits for", members)
-}
-
-// claimAll claims one device after the other and says how each went. With
-// allBlank, devices that are not blank are passed over.
-func claimAll(ctx context.Context, out io.Writer, cfg *daemon.Config, m *topology.Map, paths []string, accept string, measure time.Duration, allBlank bool) error {
-	refused := 0
-	places, _ := diskmgr.Places(cfg.Disks)
-	names := newDiskNames(ctx, cfg.Name, m, places)
-	for _, path := range paths {
-		if !among(places, path) {
-			return withCode(exitUsage, fmt.Errorf("%s is not in \"disks\" of the configuration: add it there first", path))
-		}
-		name := names.next()
-		disk, err := diskmgr.Claim(ctx, path, diskmgr.ClaimOptions{
-			OpenOptions: diskmgr.OpenOptions{Cluster: m.Cluster}, ClusterName: m.Name, Name: name,
-			AcceptDataLoss: accept, Measure: measure,
-		})
-		var refusal *diskmgr.Refusal
+	allBlank := cmd.Flags().Bool("all-blank", false, "all devices of the configuration that are blank")
+	return claiming(cmd, func(c *drives.Claim, args []string) error {
 		switch {
-		case err == nil:
-			names.taken(name)
-			fmt.Fprintf(out, "claimed  %s as %s\n", path, name)
-			err = disk.Close()
-		case errors.As(err, &refusal) && allBlank:
-			fmt.Fprintf(out, "left     %s: %s\n", path, refusal.Why)
-			err = nil
-		case allBlank && ashlar.Is(err, ashlar.Busy):
-			fmt.Fprintf(out, "left     %s: it is in use\n", path)
-			err = nil
-		case errors.As(err, &refusal), ashlar.Is(err, ashlar.Denied):
-			fmt.Fprintf(out, "rejected %s: %v\n", path, err)
-			refused++
-			err = nil
+		case *allBlank && len(args) == 0:
+			args, _ = diskmgr.Places(c.Config.Disks)
+		case *allBlank || len(args) == 0:
+			return exit.Errorf(exit.Usage, "name devices, or give --all-blank")
+		case c.Erase != "" && len(args) != 1:
+			return exit.Errorf(exit.Usage, "--erase goes with one device")
 		}
-		if err != nil {
+		return c.All(cmd.Context(), args, *allBlank)
+	})
+}
+
+// claiming runs cmd with the daemon's configuration, and the flags that say how to claim.
+func claiming(cmd *cobra.Command, run func(*drives.Claim, []string) error) *cobra.Command {
+	var c drives.Claim
+	f := cmd.Flags()
+	config := f.String("config", "/etc/ashlar/daemon.toml", "configuration of the daemon on this host")
+	f.StringVar(&c.Erase, "erase", "", "`serial` (or name) of the device whose content may be destroyed")
+	f.DurationVar(&c.Measure, "measure", 20*time.Second, "duration of the disk's baseline benchmark; 0 skips it")
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		if c.Config, err = loadConfig[daemon.Config](*config); err != nil {
 			return err
 		}
+		if err := c.Config.Check(); err != nil {
+			return exit.With(exit.Usage, err)
+		}
+		c.Out, c.Progress = cmd.OutOrStdout(), progress(cmd)
+		return run(&c, args)
 	}
-	if refused > 0 {
-		return withCode(exitRefused, fmt.Errorf("%d of %d devices were rejected; nothing was written to them", refused, len(paths)))
-	}
-	fmt.Fprintln(out, "A running daemon starts using them within seconds.\nNext:  ashlar plan")
-	return nil
+	return cmd
 }
 
 func diskUdevCommand() *cobra.Command {
@@ -160,4 +75,19 @@ func diskUdevCommand() *cobra.Command {
 			return nil
 		},
 	}
+}
+
+func diskReplaceCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "replace DISK [DEVICE]",
+		Short: "Replace a failed disk of this host with a new drive",
+		Long: `Replace a failed disk of this host with a new drive.
+
+The drive is claimed under the failed disk's name and receives its share of the data, without
+a restart. DEVICE defaults to the only blank device that matches "disks" in the daemon's
+configuration. A disk that is still in service is rejected: drain it first.`,
+		Example: "  ashlar disk replace b1/d02",
+		Args:    cobra.RangeArgs(1, 2),
+	}
+	return claiming(cmd, func(c *drives.Claim, args []string) error { return c.Replace(cmd.Context(), args[0], args[1:]) })
 }

@@ -9,9 +9,8 @@ import (
 )
 
 func durabilityCommand() *cobra.Command {
-	var ask askFlags
 	var a operate.Assumed
-	cmd := ask.command(&cobra.Command{
+	cmd := asking(&cobra.Command{
 		Use:   "durability",
 		Short: "Estimate the probability of losing an object within a year",
 		Long: `Estimate the probability of losing an object within a year, and show the inputs.
@@ -20,10 +19,10 @@ The layout, the scrub age, past disk failures and recent rebuild speeds are meas
 inputs are assumed and marked as such. Flags override inputs.`,
 		Example: "  ashlar durability --failure-rate 0.03 --repair-time 72h",
 		Args:    cobra.NoArgs,
-	}, operate.Durability, func(*cobra.Command, []string) ([]string, error) {
+	}, operate.Durability, &operate.Durable{}, func([]string) ([]string, error) {
 		b, err := json.Marshal(a)
 		return []string{string(b)}, err
-	}, func() rendered { return &operate.Durable{} })
+	})
 	f := cmd.Flags()
 	f.Float64Var(&a.FailureRate, "failure-rate", 0, "annual failure rate of disks, for example 0.01")
 	f.DurationVar(&a.Repair, "repair-time", 0, "time from a disk failure to the end of its rebuild, for example 24h")

@@ -11,6 +11,9 @@ import (
 // Every flag that has a number, size, duration or time keeps it exactly, or is rejected by
 // name before the command runs. The table is by type, so it covers new flags.
 func TestExtremeValues(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	const maxInt64 = "9223372036854775807"
 	type ends struct{ kept, rejected []string }
 	count := ends{[]string{"0", maxInt64}, []string{"-1", "9223372036854775808", "1.5"}}
@@ -19,11 +22,12 @@ func TestExtremeValues(t *testing.T) {
 		"uint64":   {[]string{"0", "18446744073709551615"}, []string{"-1", "18446744073709551616"}},
 		"uint16":   {[]string{"0", "65535"}, []string{"-1", "65536"}},
 		"float64":  {[]string{"0", "1e-300", "1e+300"}, []string{"-1", "NaN", "Inf", "1e999"}},
-		"duration": {[]string{"0s", "1ns", "2562047h47m16.854775807s"}, []string{"-1s", "2562048h"}},
+		"duration": {[]string{"0s", "1ns", "2562047h47m16.854775807s"}, []string{"-1s", "2562048h", "106752d"}},
 		"size": {[]string{"1", "9007199254740993", "1152921504606846975", "1048576TiB"},
 			[]string{"0", "-1", "0.5", "1.5B", "0.0001KiB", "NaN", "Inf", "1/2KiB", "1152921504606846977", "16777217TiB", "1e999999999"}},
 		"time": {[]string{"0001-01-02T00:00:00Z", "2300-01-01T00:00:00Z", "9999-12-31T23:59:59.999999999Z"},
 			[]string{"0001-01-01T00:00:00Z", "9999-12-31T23:00:00-01:00", "10000-01-01", "106752d", "-1h"}},
+		"bytes":  {[]string{"0", "1", "1152921504606846975"}, []string{"-1", "0.5", "NaN", "1152921504606846977"}},
 		"code":   {[]string{"1+0", "8+4"}, []string{"0+1", "257+1", maxInt64 + "+1", "1+" + maxInt64}},
 		"medium": {[]string{"any", "ssd", "hdd"}, []string{"", "3"}},
 		"bool":   {}, "string": {}, "stringSlice": {}, "stringArray": {},

@@ -6,18 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"ashlar/s3gw/search"
 	"ashlar/tools/find"
+	"ashlar/tools/internal/exit"
 	"ashlar/tools/signed"
 )
-
-// findProgressEvery is how often a search that waits says how far the index is.
-const findProgressEvery = 5 * time.Second
 
 type findFlags struct {
 	where                endpointFlags
@@ -61,45 +58,33 @@ Upgrade all gateways first: a version 1 gateway rejects writes to an indexed buc
 	f.BoolVar(&o.start, "start", false, "create the index without searching")
 	f.BoolVar(&o.stop, "stop", false, "drop the index")
 	f.BoolVar(&o.rebuild, "rebuild", false, "drop and rebuild the index")
+	acceptSizes(cmd, "min-size", "max-size")
 	o.where.add(cmd)
 	return cmd
 }
 
 // conditions returns the parameters of the route, which have the names of the flags.
-func (o *findFlags) conditions(cmd *cobra.Command) (url.Values, error) {
+func (o *findFlags) conditions(cmd *cobra.Command) url.Values {
 	q := url.Values{"tag": o.tags, "meta": o.metadata}
 	for _, name := range []string{"prefix", "min-size", "max-size", "storage-class", "after", "limit"} {
 		if f := cmd.Flag(name); f.Changed {
 			q.Set(name, f.Value.String())
 		}
 	}
-	for _, name := range []string{"min-size", "max-size"} {
-		if !q.Has(name) {
-			continue
-		}
-		var size int64
-		if err := (sizeFlag{&size}).Set(q.Get(name)); err != nil && strings.TrimSuffix(q.Get(name), "B") != "0" {
-			return nil, fmt.Errorf("--%s: %w", name, err)
-		}
-		q.Set(name, fmt.Sprint(size))
-	}
 	for name, t := range map[string]time.Time{"since": o.since, "until": o.until} {
 		if cmd.Flag(name).Changed {
 			q.Set(name, t.UTC().Format(time.RFC3339Nano))
 		}
 	}
-	return q, nil
+	return q
 }
 
 func (o *findFlags) run(cmd *cobra.Command, arg string) error {
-	q, err := o.conditions(cmd)
-	if err != nil {
-		return withCode(exitUsage, err)
-	}
+	q := o.conditions(cmd)
 	var action string
 	for name, given := range map[string]bool{"start": o.start, "stop": o.stop, "rebuild": o.rebuild} {
 		if given && (action != "" || q.Encode() != "") {
-			return withCode(exitUsage, errors.New("--start, --stop and --rebuild go neither together nor with conditions"))
+			return exit.Errorf(exit.Usage, "--start, --stop and --rebuild go neither together nor with conditions")
 		} else if given {
 			action = name
 		}
@@ -113,7 +98,7 @@ func (o *findFlags) run(cmd *cobra.Command, arg string) error {
 	}
 	waited, err := o.print(cmd, c, bucket, q)
 	if signed.HasCode(err, "InvalidArgument") {
-		return withCode(exitUsage, err)
+		return exit.With(exit.Usage, err)
 	}
 	if waited || !find.NoIndex(err) { // an index that somebody has just stopped is not started again
 		return err
@@ -138,18 +123,23 @@ func setSearchIndex(cmd *cobra.Command, c *signed.Client, bucket, action string)
 
 func (o *findFlags) print(cmd *cobra.Command, c *signed.Client, bucket string, q url.Values) (waited bool, err error) {
 	out := bufio.NewWriter(cmd.OutOrStdout())
-	var told time.Time
+	bar := progress(cmd)
+	defer bar.Clear()
 	err = find.Search(cmd.Context(), c, bucket, q, func(l *search.Line) (err error) {
+		if l.Type != search.Building {
+			bar.Clear()
+		}
 		switch {
 		case l.Type == search.Building:
 			text := fmt.Sprintf("%s: the index is being built: %d objects read, %d changes behind, %d of %d partitions ready", bucket, l.Indexed, l.Behind, l.SlotsReady, l.Slots)
 			if o.noWait {
 				return errors.New(text + "; search again later")
 			}
-			if time.Since(told) >= findProgressEvery {
-				told = time.Now()
-				fmt.Fprintln(cmd.ErrOrStderr(), text)
+			if !waited {
+				fmt.Fprintln(bar, text)
 			}
+			waited = true
+			bar.Set(0, 0, "%s", text)
 		case o.asJSON:
 			_, err = fmt.Fprintln(out, find.JSON(l))
 		case l.Type == search.Object:
@@ -163,5 +153,5 @@ func (o *findFlags) print(cmd *cobra.Command, c *signed.Client, bucket string, q
 		}
 		return err
 	})
-	return !told.IsZero(), cmp.Or(err, out.Flush())
+	return waited, cmp.Or(err, out.Flush())
 }

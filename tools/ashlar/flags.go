@@ -2,16 +2,22 @@ package main
 
 import (
 	"encoding"
+	"errors"
 	"fmt"
 	"math"
 	"reflect"
+	"regexp"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"ashlar/tools/internal/units"
+	"ashlar"
+	"ashlar/s3gw/store"
+	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/ui"
 )
 
 // textFlag makes a flag of a pointer to anything that reads and prints text.
@@ -36,7 +42,7 @@ func (f textFlag) String() string {
 type sizeFlag struct{ v *int64 }
 
 func (f sizeFlag) Set(s string) error {
-	n, err := units.ParseSize(s)
+	n, err := ashlar.ParseSize(s)
 	if err == nil {
 		*f.v = n
 	}
@@ -49,22 +55,22 @@ func (f sizeFlag) String() string {
 	if f.v == nil {
 		return ""
 	}
-	return units.FormatSize(*f.v)
+	return ashlar.ExactSize(*f.v)
 }
 
-// checkNumbers rejects what no flag means: a negative count or duration, NaN and infinity.
+// checkNumbers rejects what no flag means: a negative count, NaN and infinity.
 func checkNumbers(cmd *cobra.Command, _ []string) (err error) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		text, bad := f.Value.String(), false
 		switch f.Value.Type() {
-		case "int", "int64", "intSlice", "duration":
+		case "int", "int64", "intSlice":
 			bad = strings.Contains(text, "-")
 		case "float64":
 			v, _ := strconv.ParseFloat(text, 64) // it was printed from one
 			bad = v < 0 || math.IsNaN(v) || math.IsInf(v, 0)
 		}
 		if bad {
-			err = withCode(exitUsage, fmt.Errorf("--%s %s: want a finite value that is not negative", f.Name, text))
+			err = exit.Errorf(exit.Usage, "--%s %s: want a finite value that is not negative", f.Name, text)
 		}
 	})
 	return err
@@ -74,8 +80,121 @@ func checkNumbers(cmd *cobra.Command, _ []string) (err error) {
 func exactArgs(n int, what string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) != n {
-			return withCode(exitUsage, fmt.Errorf("%s wants %s", cmd.CommandPath(), what))
+			return exit.Errorf(exit.Usage, "%s wants %s", cmd.CommandPath(), what)
 		}
 		return nil
 	}
+}
+
+// momentFlag is a time, local unless it names a zone, or how long ago it was.
+type momentFlag struct{ at *time.Time }
+
+func (momentFlag) Type() string { return "time" }
+
+func (f momentFlag) String() string {
+	if f.at == nil || f.at.IsZero() {
+		return ""
+	}
+	return f.at.Format(time.RFC3339Nano)
+}
+
+func (f momentFlag) Set(text string) error {
+	if ago, err := ui.ParseDuration(text); err == nil {
+		*f.at = time.Now().Add(-ago)
+		return nil
+	}
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
+		if at, err := time.ParseInLocation(layout, strings.Replace(text, " ", "T", 1), time.Local); err == nil {
+			if !at.After(time.Time{}) || at.After(store.LastDate) { // the zero time stands for none
+				return errors.New("want a time after 0001-01-01T00:00:00Z and up to the year 9999, in UTC")
+			}
+			*f.at = at
+			return nil
+		}
+	}
+	return fmt.Errorf("want how long ago, such as 90m or 7d, or a time such as %q", time.Now().Format("2006-01-02 15:04"))
+}
+
+func oneOrTwoArgs(message string) cobra.PositionalArgs {
+	return func(_ *cobra.Command, args []string) error {
+		if len(args) < 1 || len(args) > 2 {
+			return exit.With(exit.Usage, errors.New(message))
+		}
+		return nil
+	}
+}
+
+// convertedFlag translates its text into a form that the flag beneath reads.
+type convertedFlag struct {
+	pflag.Value
+	kind    string
+	convert func(string) (string, error)
+}
+
+func (f convertedFlag) Type() string { return f.kind }
+
+func (f convertedFlag) Set(text string) error {
+	plain, err := f.convert(text)
+	if err != nil {
+		return err
+	}
+	return f.Value.Set(plain)
+}
+
+// acceptDurations makes every duration flag in a tree read what ui.ParseDuration reads.
+func acceptDurations(cmd *cobra.Command) {
+	for _, c := range cmd.Commands() {
+		acceptDurations(c)
+	}
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if f.Value.Type() != "duration" {
+			return
+		}
+		f.Value = convertedFlag{f.Value, "duration", func(text string) (string, error) {
+			d, err := ui.ParseDuration(text)
+			return d.String(), err
+		}}
+		d, _ := time.ParseDuration(f.DefValue) // it was printed from one
+		if f.DefValue = ui.ExactDuration(d); d == 0 {
+			f.DefValue = "0" // which the help leaves out
+		}
+	})
+}
+
+var zeroSize = regexp.MustCompile(`^0+ ?([KMGT]i?)?B?$`)
+
+// plainSize returns a size in digits. Unlike sizeFlag it allows 0, and "" for none.
+func plainSize(text string) (string, error) {
+	if text == "" || zeroSize.MatchString(text) {
+		return text[:min(1, len(text))], nil
+	}
+	n, err := ashlar.ParseSize(text)
+	return strconv.FormatInt(n, 10), err
+}
+
+// acceptSizes makes flags that read a number of bytes, or a list of them, read what ashlar.ParseSize reads.
+func acceptSizes(cmd *cobra.Command, names ...string) {
+	for _, name := range names {
+		if f := cmd.Flags().Lookup(name); f != nil {
+			f.Value = convertedFlag{f.Value, "bytes", plainSizes}
+		}
+	}
+}
+
+// plainSizes converts each item of a list with commas.
+func plainSizes(list string) (_ string, err error) {
+	items := strings.Split(list, ",")
+	for i := 0; i < len(items) && err == nil; i++ {
+		items[i], err = plainSize(items[i])
+	}
+	return strings.Join(items, ","), err
+}
+
+// withSizes makes the size flags of ashlar bench check their text when they are set, as all others do.
+func withSizes(cmd *cobra.Command) *cobra.Command {
+	for _, c := range cmd.Commands() {
+		withSizes(c)
+	}
+	acceptSizes(cmd, "size", "file-size", "partition-size", "disk-size", "read-max")
+	return cmd
 }

@@ -1,23 +1,47 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"strings"
 	"time"
 
-	"ashlar/s3gw/changes"
+	"github.com/spf13/cobra"
+
 	"ashlar/s3gw/s3"
-	"ashlar/s3gw/store"
+	"ashlar/tools/internal/connect"
+	"ashlar/tools/internal/exit"
 	"ashlar/tools/signed"
 )
+
+// bucketFunc is the work of a command that calls a gateway about one bucket.
+type bucketFunc func(c *signed.Client, bucket string) error
+
+// onBucket runs cmd for the bucket of its argument. Usage errors are found before, in PreRunE.
+func onBucket(cmd *cobra.Command, run bucketFunc) *cobra.Command {
+	var where endpointFlags
+	where.add(cmd)
+	if cmd.Args == nil {
+		cmd.Args = exactArgs(1, "a bucket")
+	}
+	cmd.RunE = func(_ *cobra.Command, args []string) error {
+		c, bucket, err := where.bucketClient(args[0])
+		if err != nil {
+			return err
+		}
+		return run(c, bucket)
+	}
+	return cmd
+}
 
 // bucketClient returns a client of the gateway, and the bucket that an argument names.
 func (e *endpointFlags) bucketClient(arg string) (c *signed.Client, bucket string, err error) {
 	bucket = strings.TrimSuffix(strings.TrimPrefix(arg, "s3://"), "/")
 	if _, err := s3.ParseBucket(bucket); err != nil {
-		return nil, "", withCode(exitUsage, fmt.Errorf("%q is no name of a bucket: want one such as photos, without a path", arg))
+		return nil, "", exit.Errorf(exit.Usage, "%q is no name of a bucket: want one such as photos, without a path", arg)
 	}
 	c, err = e.signedClient()
 	return c, bucket, err
@@ -32,31 +56,77 @@ func (e *endpointFlags) signedClient() (*signed.Client, error) {
 	return c, err
 }
 
-// momentFlag is a time, local unless it names a zone, or how long ago it was.
-type momentFlag struct{ at *time.Time }
+const endpointDefault = "http://127.0.0.1:9000"
 
-func (momentFlag) Type() string { return "time" }
+// bucketTimeout bounds the wait for the next bytes of an answer.
+const bucketTimeout = 30 * time.Second
 
-func (f momentFlag) String() string {
-	if f.at == nil || f.at.IsZero() {
-		return ""
-	}
-	return f.at.Format(time.RFC3339Nano)
+// endpointFlags say where a gateway is and who asks.
+type endpointFlags struct {
+	url, accessKey, secretKey, region string
+	// cmd is the command with the --endpoint flag, nil if there is none.
+	cmd *cobra.Command
+	// named: the endpoint was printed.
+	named bool
 }
 
-func (f momentFlag) Set(text string) error {
-	if ago, err := changes.ParseSpan(text); err == nil {
-		*f.at = time.Now().Add(-ago)
-		return nil
+func (e *endpointFlags) add(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.StringVar(&e.url, "endpoint", os.Getenv("AWS_ENDPOINT_URL"), "`URL` of a gateway (default: AWS_ENDPOINT_URL, that of --dir or "+connect.GatewayFile+", or "+endpointDefault+")")
+	addDirFlag(cmd)
+	e.cmd = cmd
+	e.addKeys(cmd)
+}
+
+// addKeys adds the flags that say who asks.
+func (e *endpointFlags) addKeys(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.StringVar(&e.accessKey, "access-key", "", "access key (default from ASHLAR_ACCESS_KEY or AWS_ACCESS_KEY_ID)")
+	f.StringVar(&e.secretKey, "secret-key", "", "secret key (default from ASHLAR_SECRET_KEY or AWS_SECRET_ACCESS_KEY)")
+	f.StringVar(&e.region, "region", cmp.Or(os.Getenv("AWS_DEFAULT_REGION"), "us-east-1"), "region to sign for")
+}
+
+// keys returns the caller's access key. Call it before reading url and region, which it completes.
+func (e *endpointFlags) keys() (access, secret string, err error) {
+	access, secret, err = e.resolve(connect.GatewayFile)
+	if err == nil && !e.named && e.cmd != nil && changesCluster(e.cmd) && !e.cmd.Flags().Changed("endpoint") {
+		e.named = true
+		fmt.Fprintln(e.cmd.ErrOrStderr(), "Using the cluster at", e.url)
 	}
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
-		if at, err := time.ParseInLocation(layout, strings.Replace(text, " ", "T", 1), time.Local); err == nil {
-			if !at.After(time.Time{}) || at.After(store.LastDate) { // the zero time stands for none
-				return errors.New("want a time after 0001-01-01T00:00:00Z and up to the year 9999, in UTC")
+	return access, secret, err
+}
+
+// resolve uses the gateway of the dev cluster, or else the one configured in path, unless the caller
+// named an endpoint. The root key is used only for that gateway, and only if the caller gave no secret
+// and no other key.
+func (e *endpointFlags) resolve(path string) (access, secret string, err error) {
+	access = cmp.Or(e.accessKey, os.Getenv("ASHLAR_ACCESS_KEY"), os.Getenv("AWS_ACCESS_KEY_ID"))
+	secret = cmp.Or(e.secretKey, os.Getenv("ASHLAR_SECRET_KEY"), os.Getenv("AWS_SECRET_ACCESS_KEY"))
+	if e.cmd != nil && e.url == "" {
+		dir := flagValue(e.cmd, "dir")
+		found, err := connect.FindGateway(dir, path)
+		if dir != "" && !e.cmd.Flags().Changed("dir") && secret != "" && secret != found.SecretKey {
+			dir = "" // another key may be for another cluster, which ./ashlar-dev must not hide
+			found, err = connect.FindGateway(dir, path)
+		}
+		switch {
+		case dir == "" && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission)):
+			e.url = endpointDefault
+		case err != nil:
+			return "", "", exit.Errorf(exit.Usage, "no --endpoint was given, and %w", err)
+		default:
+			e.url = found.URLs[0]
+			if !e.cmd.Flags().Changed("region") {
+				e.region = cmp.Or(found.Region, e.region)
 			}
-			*f.at = at
-			return nil
+			if secret == "" && (access == "" || access == found.AccessKey) {
+				access, secret = found.AccessKey, found.SecretKey
+				e.accessKey, e.secretKey = access, secret // for the next call, which has a URL
+			}
 		}
 	}
-	return fmt.Errorf("want how long ago, such as 90m or 7d, or a time such as %q", time.Now().Format("2006-01-02 15:04"))
+	if access == "" || secret == "" {
+		err = exit.Errorf(exit.Usage, "no keys: set ASHLAR_ACCESS_KEY and ASHLAR_SECRET_KEY, or --access-key and --secret-key")
+	}
+	return access, secret, err
 }

@@ -1,38 +1,26 @@
 package main
 
 import (
-	"encoding/json"
+	"context"
 	"fmt"
-	"slices"
 
 	"github.com/spf13/cobra"
 
 	"ashlar"
-	"ashlar/placement/topology"
-	"ashlar/placement/wire"
+	"ashlar/tools/internal/connect"
+	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/maintenance"
+	"ashlar/tools/internal/rebalance"
+	"ashlar/tools/internal/ui"
 )
 
 func hostCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "host", Short: "Stop, maintain, drain or remove hosts"}
-	cmd.AddCommand(drainCommand(drainKind{noun: "host", arg: "HOST", example: "a1", hosts: true, find: hostDisks}), hostRemoveCommand())
-	cmd.AddCommand(okToStopCommand(), maintenanceCommand("host", "HOST", "a1"), declareLostCommand(), outAfterCommand())
-	return cmd
-}
-
-// removedHost is the answer of `ashlar host remove --json`.
-type removedHost struct {
-	Host string `json:"host"`
-	// Epoch is that of a map without it.
-	Epoch ashlar.Epoch `json:"epoch"`
-	// Found is false if the map had no host of that name.
-	Found bool `json:"found"`
+	return group("host", "Stop, maintain, drain or remove hosts",
+		drainCommand("host", "HOST", "a1", rebalance.Drain{Hosts: true, Find: rebalance.HostDisks}), hostRemoveCommand(),
+		okToStopCommand(), maintenanceCommand("host", "HOST", "a1"), declareLostCommand(), outAfterCommand())
 }
 
 func hostRemoveCommand() *cobra.Command {
-	var (
-		quorum quorumFlags
-		asJSON bool
-	)
 	cmd := &cobra.Command{
 		Use:   "remove HOST",
 		Short: "Remove a permanently lost or drained host from the cluster",
@@ -45,59 +33,155 @@ is not yet on other disks, and while it has a metadata replica. If one of its di
 appears in another host, it is accepted with its data.`,
 		Example: "  ashlar host remove a1",
 		Args:    exactArgs(1, "the name of a host, for example a1"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, m, err := quorum.formed(cmd.Context())
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			r := removedHost{Host: args[0], Found: slices.ContainsFunc(m.Hosts, func(h topology.Host) bool { return h.Name == args[0] })}
-			r.Epoch, err = c.RemoveHost(cmd.Context(), args[0])
-			if ashlar.Is(err, ashlar.Denied) {
-				return withCode(exitRefused, err)
-			}
-			if err != nil {
-				return err
-			}
-			if asJSON {
-				return json.NewEncoder(cmd.OutOrStdout()).Encode(r)
-			}
-			text := r.Host + " is removed.\n"
-			if r.Found && quorum.identity != nil {
-				_ = c.Refresh(cmd.Context()) // without the new map, the text does not claim the revocation
-				text += accessAfterRemoval(m, c.Map(), r.Host)
-			}
-			if !r.Found {
-				text = fmt.Sprintf("There is no host %s: the cluster has %s.\n", r.Host, someOf(hostNames(m)))
-			}
-			_, err = fmt.Fprint(cmd.OutOrStdout(), text)
+	}
+	return onFormed(addJSON(cmd), func(ctx context.Context, q *connect.Quorum, args []string) error {
+		r, text, err := maintenance.Remove(ctx, q, args[0])
+		if err != nil {
 			return err
+		}
+		return printResult(cmd, r, text)
+	})
+}
+
+// onHosts runs cmd with the hosts that its arguments, --rack and --zone select. The arguments
+// are racks if the noun says so.
+func onHosts(cmd *cobra.Command, noun string, run quorumFunc) *cobra.Command {
+	racks := cmd.Flags().StringArray("rack", nil, "all hosts of a rack, written as ZONE/RACK")
+	zones := cmd.Flags().StringArray("zone", nil, "all hosts of a zone")
+	cmd.Args = func(_ *cobra.Command, args []string) error {
+		if len(args)+len(*racks)+len(*zones) == 0 {
+			return exit.Errorf(exit.Usage, "%s wants the names of hosts, --rack or --zone", cmd.CommandPath())
+		}
+		return nil
+	}
+	return onFormed(addJSON(cmd), func(ctx context.Context, q *connect.Quorum, args []string) error {
+		if noun == "rack" {
+			*racks, args = append(*racks, args...), nil
+		}
+		hosts, err := maintenance.Select(q.Map(), args, *racks, *zones)
+		if err != nil {
+			return exit.With(exit.Usage, err)
+		}
+		return exit.ByKind(run(ctx, q, hosts))
+	})
+}
+
+func okToStopCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "ok-to-stop [HOST...]",
+		Short: "Check whether hosts can be stopped now",
+		Long: `Check whether hosts can be stopped together now.
+
+The exit code is 0 if every object stays readable and PUTs are still accepted, and 3 otherwise.
+The check includes hosts and disks that are offline already, unfinished repairs and moves,
+metadata replicas, and placement members on the same servers. It changes nothing.`,
+		Example: "  ashlar host ok-to-stop a1\n  ashlar host ok-to-stop --rack a/r1",
+	}
+	return onHosts(cmd, "host", func(ctx context.Context, q *connect.Quorum, hosts []string) error {
+		stop, err := q.OkToStop(ctx, hosts)
+		if err != nil {
+			return err
+		}
+		if err := printResult(cmd, stop, maintenance.StopText(stop)); err != nil || stop.OK {
+			return err
+		}
+		return exit.Silently(exit.Rejected)
+	})
+}
+
+// maintenanceCommand takes hosts as arguments, or racks.
+func maintenanceCommand(noun, arg, example string) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "maintenance [" + arg + "...] --for DURATION | --end",
+		Short: "Hold off the rebuild of a " + noun + " for a stated time",
+		Long: `Hold off the rebuild of a ` + noun + ` for a stated time.
+
+Until then Ashlar marks neither the hosts nor their disks out, so their data has less redundancy
+while they are down. A host that is still down at the end is rebuilt elsewhere. The maintenance
+lasts across restarts; run the command again to extend it. It stops no service, and prints
+whether the hosts can be stopped now.`,
+		Example: "  ashlar " + noun + " maintenance " + example + " --for 2h\n  ashlar " + noun + " maintenance " + example + " --end",
+	}
+	hold := cmd.Flags().Duration("for", 0, "how long the rebuild is held off, for example 30m, 2h or 1d")
+	end := cmd.Flags().Bool("end", false, "end the maintenance now")
+	cmd.PreRunE = func(*cobra.Command, []string) (err error) {
+		if *end == cmd.Flags().Changed("for") {
+			return exit.Errorf(exit.Usage, "%s wants either --for, for example --for 2h, or --end", cmd.CommandPath())
+		}
+		if !*end {
+			_, err = maintenance.ParseHold(ui.ExactDuration(*hold))
+		}
+		return err
+	}
+	return onHosts(cmd, noun, func(ctx context.Context, q *connect.Quorum, hosts []string) error {
+		r, err := maintenance.Set(ctx, q.Client, hosts, *hold)
+		if err != nil {
+			return err
+		}
+		return printResult(cmd, r, r.Text())
+	})
+}
+
+// declaredLost is the response of `ashlar host declare-lost --json`.
+type declaredLost struct {
+	Hosts []string     `json:"hosts"`
+	Epoch ashlar.Epoch `json:"epoch"`
+}
+
+func declareLostCommand() *cobra.Command {
+	const risk = `If the hosts are only cut off, the rebuild needlessly uses network and free space, and it
+may put more pieces into one zone than the placement rules allow. Nothing on their disks is
+erased, and a host that returns joins the cluster again.`
+	cmd := &cobra.Command{
+		Use:   "declare-lost [HOST...]",
+		Short: "Rebuild the data of hosts that are down, even if a partition is suspected",
+		Long: `Mark hosts that are down out now, and rebuild their data and metadata on other hosts.
+
+Use it when hosts or a zone are destroyed and status shows PARTITION_SUSPECTED. It is rejected
+with exit code 3 if one of the hosts is up, and without --accept-data-loss also while data is
+unreadable.
+
+` + risk,
+		Example: "  ashlar host declare-lost c1 c2\n  ashlar host declare-lost --zone c",
+	}
+	acceptLoss := cmd.Flags().Bool("accept-data-loss", false, "continue although some data cannot be rebuilt without them")
+	return onHosts(cmd, "host", func(ctx context.Context, q *connect.Quorum, hosts []string) error {
+		epoch, err := q.DeclareLost(ctx, hosts, *acceptLoss)
+		if err != nil {
+			return err
+		}
+		return printResult(cmd, declaredLost{hosts, epoch},
+			fmt.Sprintf("%s: marked out. Ashlar rebuilds the data on other hosts.\n%s\nNext:  ashlar status\n", ui.Some(hosts), risk))
+	})
+}
+
+// outAfter is the response of `ashlar host out-after --json`.
+type outAfter struct {
+	Seconds float64 `json:"out_after_seconds"`
+}
+
+func outAfterCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "out-after [DURATION]",
+		Short:   "Show or set how long a host may be down before its data is rebuilt",
+		Example: "  ashlar host out-after 30m",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return nil
+			}
+			return exactArgs(1, "at most one duration, for example 30m")(cmd, args)
 		},
 	}
-	quorum.add(cmd)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print one line of JSON")
-	return cmd
-}
-
-// accessAfterRemoval says which access a removed host has lost, and what is left to do.
-func accessAfterRemoval(before, after *topology.Map, host string) string {
-	name := before.Hosts[slices.IndexFunc(before.Hosts, func(h topology.Host) bool { return h.Name == host })].CertificateName()
-	text := fmt.Sprintf("Its storage certificate is NOT known to be revoked. Run `ashlar cluster revoke --role storage %s` once all placement members are upgraded.\n", name)
-	if i := slices.IndexFunc(after.Hosts, func(h topology.Host) bool { return h.Name != host && h.CertificateName() == name }); i >= 0 {
-		text = fmt.Sprintf("Its storage certificate is NOT revoked, because host %s uses one of the same name. Give that host a certificate of its own name, "+
-			"then run `ashlar cluster revoke --role storage %s`.\n", after.Hosts[i].Name, name)
-	} else if slices.ContainsFunc(after.Revoked, func(r topology.Revocation) bool {
-		return r.Role == string(wire.RoleStorage) && r.Name == name && !slices.Contains(before.Revoked, r)
-	}) {
-		text = "Its storage certificate is revoked.\n"
-	}
-	return text + "If the server also had a gateway or operator certificate, revoke that with `ashlar cluster revoke`.\n" +
-		"If it was a placement member, it has the CA's key: erase its system disk or rotate the CA (docs/security.md).\n"
-}
-
-func hostNames(m *topology.Map) (names []string) {
-	for _, h := range m.Hosts {
-		names = append(names, h.Name)
-	}
-	return names
+	return onFormed(addJSON(cmd), func(ctx context.Context, q *connect.Quorum, args []string) (err error) {
+		d := q.Map().Settings.OutAfter
+		if len(args) == 1 {
+			if d, err = maintenance.ParseHold(args[0]); err != nil {
+				return err
+			}
+			if _, err := q.SetOutAfter(ctx, d); err != nil {
+				return exit.ByKind(err)
+			}
+		}
+		return printResult(cmd, outAfter{d.Seconds()}, fmt.Sprintf("A host is marked out when it has been down for %v, a failed disk after a tenth of that.\n", d))
+	})
 }

@@ -1,30 +1,32 @@
 package main
 
 import (
+	"bufio"
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/url"
 	"os"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"ashlar"
 	"ashlar/s3gw/s3"
-	"ashlar/tools/identity"
+	"ashlar/tools/internal/exit"
 	"ashlar/tools/internal/importer"
 	"ashlar/tools/internal/minioiam"
-	"ashlar/tools/signed"
+	"ashlar/tools/internal/ui"
 )
 
 type importFlags struct {
 	importer.Options
-	where           endpointFlags
-	iamFile         string
-	iamOnly, asJSON bool
+	where                endpointFlags
+	iamFile, keysFile    string
+	iamOnly, asJSON, yes bool
 }
 
 func importCommand() *cobra.Command {
@@ -33,7 +35,8 @@ func importCommand() *cobra.Command {
 		Use:   "import URL",
 		Short: "Copy buckets, versions and users from MinIO or another S3 store",
 		Example: `  ashlar import https://minio.example:9000 --iam minio-iam-info.zip
-  ashlar import https://minio.example:9000 --bucket photos --verify`,
+  ashlar import https://minio.example:9000 --bucket photos --verify
+  ashlar import https://minio.example:9000 --iam minio-iam-info.zip --final`,
 		Long: `Copy buckets, versions and users from MinIO or another S3 store.
 
 Set ASHLAR_SOURCE_ACCESS_KEY and ASHLAR_SOURCE_SECRET_KEY to the source's keys. The import
@@ -41,7 +44,11 @@ keeps versions, delete markers, times, ETags, metadata, tags, locks and bucket s
 never writes to the source, and never replaces what a client wrote to the destination.
 
 Run it again to continue after an interruption or to copy what has changed. It lists what it
-could not import, and then exits with code 1.`,
+could not import, and then exits with code 1. Such a run deletes no object.
+
+--final is the cut-over, once the applications no longer write to the source. It lists and then
+removes what earlier runs brought and the source no longer has, and activates the lifecycle rules.
+If it exits with code 0, each key has the same current version on both sides.`,
 		Args: exactArgs(1, "the URL of the source"),
 		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0]) },
 	}
@@ -51,7 +58,11 @@ could not import, and then exits with code 1.`,
 	f.BoolVar(&o.iamOnly, "iam-only", false, "import no buckets")
 	f.StringVar(&o.Source.Region, "source-region", "us-east-1", "region to sign for at the source")
 	f.IntVar(&o.Parallel, "parallel", 16, "transfers at once")
-	f.BoolVar(&o.DryRun, "dry-run", false, "count the missing versions, and change nothing")
+	f.BoolVar(&o.DryRun, "dry-run", false, "print what the run would print, and change nothing")
+	f.BoolVar(&o.Final, "final", false, "the cut-over: also remove what the source no longer has, and activate lifecycle rules")
+	f.Int64Var(&o.AllowRemovals, "allow-removals", 0, "with --final, make up to this `number` of removals although the source looks implausibly empty")
+	f.BoolVar(&o.yes, "yes", false, "with --final on a terminal, do not ask before the removals")
+	f.StringVar(&o.keysFile, "key-list", "", "also import the objects in this `file`, one BUCKET/KEY a line, which the source does not list")
 	f.BoolVar(&o.Quick, "quick", false, "do not check imported versions for changed tags and locks")
 	f.BoolVar(&o.Verify, "verify", false, "afterwards read all data from both sides and compare it")
 	f.BoolVar(&o.IgnoreETags, "ignore-etags", false, "accept data that does not match its ETag, for sources whose ETags are not MD5 digests")
@@ -75,6 +86,15 @@ func (o *importFlags) check(source string) error {
 		return errors.New("--iam-only needs --iam FILE")
 	case o.DryRun && o.Verify:
 		return errors.New("--dry-run reads no data: leave it out to use --verify")
+	case o.Final && o.Quick:
+		return errors.New("--final compares all tags and locks: leave out --quick")
+	case o.AllowRemovals < 0 || o.AllowRemovals > 0 && !o.Final:
+		return errors.New("--allow-removals needs --final and a positive number")
+	}
+	if o.keysFile != "" {
+		if o.Keys, err = importer.ReadKeys(o.keysFile); err != nil {
+			return err
+		}
 	}
 	if bucket := strings.Trim(u.Path, "/"); bucket != "" {
 		o.Buckets = append(o.Buckets, bucket)
@@ -85,11 +105,8 @@ func (o *importFlags) check(source string) error {
 		}
 	}
 	o.Source.Endpoint = u.Scheme + "://" + u.Host
-	access, secret, err := o.where.keys()
-	o.Destination = signed.Client{Endpoint: o.where.url, Keys: signed.Keys{AccessKey: access, SecretKey: secret, Region: o.where.region}}
-	if access == os.Getenv("AWS_ACCESS_KEY_ID") {
-		o.Destination.Token = os.Getenv("AWS_SESSION_TOKEN")
-	}
+	to, err := o.where.signedClient()
+	o.Destination = *to
 	if err == nil && strings.TrimSuffix(o.where.url, "/") == o.Source.Endpoint {
 		err = errors.New("source and destination are the same: name Ashlar's gateway with --endpoint")
 	}
@@ -98,34 +115,50 @@ func (o *importFlags) check(source string) error {
 
 func (o *importFlags) run(cmd *cobra.Command, source string) (err error) {
 	if err := o.check(source); err != nil {
-		return withCode(exitUsage, err)
+		return exit.With(exit.Usage, err)
 	}
 	var export *minioiam.Export
 	if o.iamFile != "" {
 		if export, err = minioiam.Read(o.iamFile); err != nil {
-			return withCode(exitUsage, err)
+			return exit.With(exit.Usage, err)
 		}
 	}
 	out, counts, began := cmd.OutOrStdout(), map[string]int{}, time.Now()
+	bar := progress(cmd)
 	var lost error // a list of failures must not be incomplete unnoticed
+	var screen sync.Mutex
 	report := func(n importer.Notice) {
+		screen.Lock()
+		defer screen.Unlock()
+		bar.Clear()
 		counts[n.Type]++
 		lost = cmp.Or(lost, o.printNotice(out, n))
 	}
-	im := importer.New(o.Options, report)
-	if !o.iamOnly {
-		stop := showImport(cmd.ErrOrStderr(), im, began)
-		err = im.Run(cmd.Context())
-		stop()
+	o.Confirm = func(removals int64) error {
+		screen.Lock()
+		defer screen.Unlock()
+		if bar.Clear(); lost != nil || o.yes || !ui.IsTerminal(cmd.InOrStdin()) || !ui.IsTerminal(out) {
+			return lost
+		}
+		return confirm(cmd.Context(), bufio.NewReader(cmd.InOrStdin()), out, "Remove "+ui.Count(int(removals), "version")+" for good?", "no version was removed")
 	}
 	var users *minioiam.Totals
-	if err == nil && export != nil && !o.DryRun {
-		to := &o.Destination
-		client := &identity.Client{URL: to.Endpoint, Region: to.Region, AccessKey: to.AccessKey, SecretKey: to.SecretKey, Token: to.Token}
-		users = &minioiam.Totals{}
-		*users, err = export.Apply(cmd.Context(), client, o.Source.AccessKey, func(item, reason string, failed bool) {
-			report(importer.Notice{Type: map[bool]string{true: importer.Failed, false: importer.Changed}[failed], Item: item, Reason: reason})
+	if export != nil { // first, so that no revoked key reads what this run copies
+		users, err = o.importIdentities(cmd.Context(), export, report)
+	}
+	im := importer.New(o.Options, report)
+	if err == nil && !o.iamOnly {
+		err = bar.During(func() error { return im.Run(cmd.Context()) }, func() {
+			screen.Lock()
+			defer screen.Unlock()
+			bar.Set(0, 0, "%s", importProgress(im, "copied", began))
 		})
+	}
+	if free, need := im.Target.FreeBytes, uint64(im.Bytes.Load()); err == nil && o.DryRun && free != nil && need > *free {
+		report(importer.Notice{Type: importer.Failed, Item: "space", Reason: fmt.Sprintf("%s are to copy, and %s are free: add disks first", ashlar.FormatSize(need), ashlar.FormatSize(*free))})
+	}
+	if err == nil && o.Final && export == nil {
+		report(importer.Notice{Type: importer.Changed, Item: "identities", Reason: "users, policies and keys were not compared: for MinIO, give a new export with --iam"})
 	}
 	if err = cmp.Or(err, lost); err == nil {
 		err = o.printTotals(out, im, users, counts, began)
@@ -136,23 +169,6 @@ func (o *importFlags) run(cmd *cobra.Command, source string) (err error) {
 	return err
 }
 
-// showImport prints the progress until stop is called.
-func showImport(w io.Writer, im *importer.Import, began time.Time) (stop func()) {
-	tick, done := time.NewTicker(5*time.Second), make(chan struct{})
-	go func() {
-		defer tick.Stop()
-		for {
-			select {
-			case <-done:
-				return
-			case <-tick.C:
-				fmt.Fprintln(w, importProgress(im, "copied", began))
-			}
-		}
-	}()
-	return func() { done <- struct{}{} }
-}
-
 func importProgress(im *importer.Import, verb string, began time.Time) string {
 	mb, took := float64(im.Bytes.Load())/1e6, time.Since(began)
 	return fmt.Sprintf("%d buckets done in %v: %d versions %s (%.1f MB), %d already there, %d updated",
@@ -161,23 +177,33 @@ func importProgress(im *importer.Import, verb string, began time.Time) string {
 
 func (o *importFlags) printNotice(out io.Writer, n importer.Notice) error {
 	if o.asJSON {
-		return json.NewEncoder(out).Encode(n)
+		return ui.JSON(out, n)
 	}
 	what := strings.TrimSpace(n.Bucket + " " + n.Item)
 	if n.Key != "" {
-		what = fmt.Sprintf("%s %q version %s", n.Bucket, n.Key, n.Version)
+		what = fmt.Sprintf("%s %q", n.Bucket, n.Key)
 	}
-	_, err := out.Write(signed.Printable(fmt.Appendf(nil, "%s %s: %s\n", n.Type, what, n.Reason)))
+	if n.Version != "" {
+		what += " version " + n.Version
+	}
+	_, err := fmt.Fprintln(out, ui.Escape(strings.TrimSpace(n.Type+" "+what)+": "+n.Reason))
 	return err
 }
 
 func (o *importFlags) printTotals(out io.Writer, im *importer.Import, users *minioiam.Totals, counts map[string]int, began time.Time) error {
 	failed, changed, extra := counts[importer.Failed], counts[importer.Changed], counts[importer.Extra]
 	if o.asJSON {
-		return json.NewEncoder(out).Encode(map[string]any{"type": "end", "dry_run": o.DryRun, "buckets": im.Buckets.Load(), "copied": im.Copied.Load(),
-			"bytes": im.Bytes.Load(), "present": im.Present.Load(), "updated": im.Updated.Load(), "failed": failed, "changed": changed, "extra": extra, "iam": users})
+		return ui.JSON(out, map[string]any{"type": "end", "dry_run": o.DryRun, "buckets": im.Buckets.Load(), "copied": im.Copied.Load(),
+			"bytes": im.Bytes.Load(), "present": im.Present.Load(), "updated": im.Updated.Load(), "failed": failed, "changed": changed, "extra": extra, "iam": users,
+			"final": o.Final, "removed": im.Removed.Load(), "free_bytes": im.Target.FreeBytes})
 	}
 	text := importProgress(im, map[bool]string{true: "to copy", false: "copied"}[o.DryRun], began) + "\n"
+	if n := im.Removed.Load(); n > 0 {
+		text += fmt.Sprintf("%s %s\n", ui.Count(int(n), "version"), map[bool]string{true: "to remove", false: "removed"}[o.DryRun])
+	}
+	if free := im.Target.FreeBytes; o.DryRun && free != nil {
+		text += fmt.Sprintf("%s to copy, %s free at the destination\n", ashlar.FormatSize(im.Bytes.Load()), ashlar.FormatSize(*free))
+	}
 	if users != nil {
 		text += fmt.Sprintf("%d users, %d groups, %d policies, %d access keys\n", users.Users, users.Groups, users.Policies, users.Keys)
 	}

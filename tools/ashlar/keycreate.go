@@ -12,12 +12,13 @@ import (
 
 	"ashlar/s3gw/textfile"
 	"ashlar/tools/identity"
+	"ashlar/tools/internal/exit"
 	"ashlar/tools/signed"
 )
 
 func keyCreateCommand() *cobra.Command {
 	var (
-		flags                  identityFlags
+		where                  endpointFlags
 		bucket, id, secretFile string
 		readOnly               bool
 	)
@@ -36,22 +37,22 @@ the bucket's objects. Its default name is BUCKET-read-write, or BUCKET-read with
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		switch {
 		case len(args) > 1 || bucket == "" && (len(args) == 0 || cmd.Flags().Changed("bucket")):
-			return withCode(exitUsage, errors.New("ashlar key create wants a user, or --bucket"))
+			return exit.Errorf(exit.Usage, "ashlar key create wants a user, or --bucket")
 		case readOnly && bucket == "":
-			return withCode(exitUsage, errors.New("--read-only goes with --bucket"))
+			return exit.Errorf(exit.Usage, "--read-only goes with --bucket")
 		case (id == "") != (secretFile == ""):
-			return withCode(exitUsage, errors.New("--id and --secret-file go together"))
+			return exit.Errorf(exit.Usage, "--id and --secret-file go together")
 		}
 		return nil
 	}
-	flags.command(cmd, func(ctx context.Context, c *identity.Client, args []string) (rendered, error) {
+	where.onIdentity(cmd, func(ctx context.Context, c *identity.Client, args []string) (rendered, error) {
 		secret, err := readGivenSecret(cmd.InOrStdin(), secretFile)
 		if err != nil {
-			return nil, withCode(exitUsage, err)
+			return nil, exit.With(exit.Usage, err)
 		}
 		user := strings.Join(args, "")
 		if bucket != "" {
-			gateway, name, err := flags.where.bucketClient(bucket)
+			gateway, name, err := where.bucketClient(bucket)
 			if err != nil {
 				return nil, err
 			}
@@ -64,10 +65,10 @@ the bucket's objects. Its default name is BUCKET-read-write, or BUCKET-read with
 			}
 		}
 		if id == "" {
-			return did(c.CreateKey(ctx, user))
+			return c.CreateKey(ctx, user)
 		}
 		key, err := c.ImportKey(ctx, user, identity.ImportedKey{ID: id, Secret: secret})
-		return did(givenKey{key}, err)
+		return givenKey{key}, err
 	})
 	f := cmd.Flags()
 	f.StringVar(&bucket, "bucket", "", "permit reading and writing the objects of this bucket")

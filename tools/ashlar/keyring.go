@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,103 +17,88 @@ import (
 	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/textfile"
 	"ashlar/s3gw/transit"
+	"ashlar/tools/internal/connect"
+	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/keyfile"
 	"ashlar/tools/operate"
 )
 
 func keyringCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "keyring", Short: "Rotate the encryption keys"}
-	cmd.AddCommand(keyringAddCommand(), keyringRewrapCommand(), keyringRemoveCommand(), keyringForgetCommand())
-	var f keyringFlags
-	cmd.AddCommand(f.command(&cobra.Command{
+	return group("keyring", "Rotate the encryption keys", keyringAddCommand(), keyringRewrapCommand(), keyringRemoveCommand(), keyringForgetCommand(), keyringQuestion(&cobra.Command{
 		Use:   "status",
 		Short: "Show what needs each key, and which keys may be removed",
 		Long: `Show what needs each key, and which keys may be removed.
 
 It reads the metadata of every object version, multipart upload and access key.`,
-	}, func(cmd *cobra.Command) error { return f.report(cmd, operate.KeyringRequest{}) }))
-	return cmd
+	}, func(cmd *cobra.Command) error { return reportKeyring(cmd, operate.KeyringRequest{}) }))
 }
 
-type keyringFlags struct {
-	askFlags
-	file string
-}
-
-func (f *keyringFlags) command(cmd *cobra.Command, run func(*cobra.Command) error) *cobra.Command {
-	f.askFlags.command(cmd, operate.Keyring, nil, nil)
+func keyringQuestion(cmd *cobra.Command, run func(*cobra.Command) error) *cobra.Command {
+	addTargetFlags(addJSON(cmd))
 	cmd.Args, cmd.RunE = cobra.NoArgs, func(cmd *cobra.Command, _ []string) error { return run(cmd) }
 	return cmd
 }
 
-const keyringFileUsage = "the keyring; by default that of the dev cluster, or keyring-file of " + gatewayFile
+const keyringFileUsage = "the keyring `file`; by default that of the dev cluster, or keyring-file of " + connect.GatewayFile
 
-// locate returns the keyring's path, and the Vault of this server's gateway if it has one.
-func (f *keyringFlags) locate() (string, *transit.Config, error) {
-	if f.where.dir != "" && len(f.members) == 0 {
-		return cmp.Or(f.file, filepath.Join(f.where.dir, "etc", "keyring")), nil, nil
+// locateKeyring returns the keyring's path, and the Vault of this server's gateway if it has one.
+func locateKeyring(cmd *cobra.Command) (string, *transit.Config, error) {
+	file, target := flagValue(cmd, "keyring"), targetOf(cmd)
+	if target.Dir != "" && len(target.Members) == 0 {
+		return cmp.Or(file, filepath.Join(target.Dir, "etc", "keyring")), nil, nil
 	}
 	var cfg s3gw.Config
-	if _, err := os.Stat(gatewayFile); !errors.Is(err, fs.ErrNotExist) {
-		if cfg, err = loadConfig[s3gw.Config](gatewayFile); err != nil {
+	if _, err := os.Stat(connect.GatewayFile); !errors.Is(err, fs.ErrNotExist) {
+		if cfg, err = loadConfig[s3gw.Config](connect.GatewayFile); err != nil {
 			return "", nil, err
 		}
 	}
-	path := cmp.Or(f.file, cfg.KeyringFile)
+	path := cmp.Or(file, cfg.KeyringFile)
 	if path == "" || strings.HasPrefix(path, "credential:") {
-		return "", nil, withCode(exitUsage, errors.New("this server has no readable keyring-file: pass --file"))
+		return "", nil, exit.Errorf(exit.Usage, "this server has no readable keyring-file: pass --keyring")
 	}
 	return path, cfg.Vault, nil
 }
 
-// do has no time limit, except in a dev cluster, whose own process does the work.
-func (f *keyringFlags) do(cmd *cobra.Command, req operate.KeyringRequest) (*operate.KeyringReport, error) {
-	ctx := cmd.Context()
-	remote, members, err := f.where.find(f.members)
-	if err != nil {
-		return nil, err
-	}
-	if remote != nil {
+// askKeyring has no time limit, except in a dev cluster, whose own process does the work.
+func askKeyring(cmd *cobra.Command, req operate.KeyringRequest) (*operate.KeyringReport, error) {
+	ctx, target := cmd.Context(), targetOf(cmd)
+	if target.IsDev() {
 		report := &operate.KeyringReport{}
 		b, err := json.Marshal(req)
 		if err == nil {
-			b, err = remote.Ask(ctx, operate.Keyring, []string{string(b)})
-		}
-		if err == nil {
-			err = json.Unmarshal(b, report)
+			_, err = target.Ask(ctx, report, operate.Keyring, string(b))
 		}
 		return report, err
 	}
-	c, end, err := dialOperator(ctx, members)
+	c, end, err := target.Operate(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer end()
-	return c.Keyring(ctx, req, func(format string, args ...any) { fmt.Fprintf(cmd.ErrOrStderr(), format+"\n", args...) })
+	c.Progress = progress(cmd)
+	defer c.Progress.Clear()
+	return c.Keyring(ctx, req, func(format string, args ...any) { fmt.Fprintf(c.Progress, format+"\n", args...) })
 }
 
-func (f *keyringFlags) report(cmd *cobra.Command, req operate.KeyringRequest) error {
-	report, err := f.do(cmd, req)
+func reportKeyring(cmd *cobra.Command, req operate.KeyringRequest) error {
+	report, err := askKeyring(cmd, req)
 	switch {
 	case err != nil:
 		return err
 	case report.Rejected != "":
-		return withCode(exitRefused, errors.New(report.Rejected))
-	case f.asJSON:
-		err = json.NewEncoder(cmd.OutOrStdout()).Encode(report)
-	default:
-		err = report.Render(cmd.OutOrStdout())
+		return exit.With(exit.Rejected, errors.New(report.Rejected))
 	}
-	if err == nil && report.Failed > 0 {
+	if err = render(cmd, report); err == nil && report.Failed > 0 {
 		err = fmt.Errorf("this keyring cannot open %d sealed keys; the first: %s", report.Failed, report.FirstFailure)
 	}
 	return err
 }
 
 func keyringRewrapCommand() *cobra.Command {
-	var f keyringFlags
 	var moves []string
 	req := operate.KeyringRequest{KMS: map[string]string{}}
-	cmd := f.command(&cobra.Command{
+	cmd := keyringQuestion(&cobra.Command{
 		Use:   "rewrap",
 		Short: "Seal everything that needs an old key with the current one",
 		Long: `Seal everything that needs an old key with the current one.
@@ -126,11 +110,11 @@ While a gateway lacks the current key, it is rejected with exit code 3.`,
 		for _, move := range moves {
 			old, name, _ := strings.Cut(move, "=")
 			if old == "" || name == "" || req.KMS[old] != "" {
-				return withCode(exitUsage, fmt.Errorf("--kms %s: want OLD=NEW, once for each key", move))
+				return exit.Errorf(exit.Usage, "--move-kms %s: want OLD=NEW, once for each key", move)
 			}
 			req.KMS[old] = name
 		}
-		path, vault, err := f.locate()
+		path, vault, err := locateKeyring(cmd)
 		if err != nil {
 			return err
 		}
@@ -140,41 +124,39 @@ While a gateway lacks the current key, it is rejected with exit code 3.`,
 		if req.Vault = vault; err != nil {
 			return err
 		}
-		return f.report(cmd, req)
+		return reportKeyring(cmd, req)
 	})
-	cmd.Flags().StringVar(&f.file, "file", "", keyringFileUsage)
-	cmd.Flags().StringSliceVar(&moves, "kms", nil, "also move the objects of an SSE-KMS key to another, as OLD=NEW")
+	cmd.Flags().String("keyring", "", keyringFileUsage)
+	cmd.Flags().StringSliceVar(&moves, "move-kms", nil, "also move the objects of an SSE-KMS key to another, as OLD=NEW")
 	cmd.Flags().BoolVar(&req.Force, "force", false, "trust that gateways of older versions have this keyring; if not, their reads fail")
 	return cmd
 }
 
 func keyringForgetCommand() *cobra.Command {
-	var f keyringFlags
 	var req operate.KeyringRequest
-	cmd := f.command(&cobra.Command{
+	cmd := keyringQuestion(&cobra.Command{
 		Use:   "forget",
 		Short: "Stop waiting for a gateway that is gone, or give up a key",
 	}, func(cmd *cobra.Command) error {
 		if len(req.ForgetGateways)+len(req.ForgetKeys) == 0 {
-			return withCode(exitUsage, errors.New("pass --gateway or --accept-data-loss"))
+			return exit.Errorf(exit.Usage, "pass --gateway or --abandon-key")
 		}
-		_, err := f.do(cmd, req)
+		_, err := askKeyring(cmd, req)
 		return err
 	})
 	cmd.Flags().StringSliceVar(&req.ForgetGateways, "gateway", nil, "a gateway that will not return without the current keyring")
-	cmd.Flags().StringSliceVar(&req.ForgetKeys, "accept-data-loss", nil, "a key that gateways may drop although data needs it; that data becomes unreadable")
+	cmd.Flags().StringSliceVar(&req.ForgetKeys, "abandon-key", nil, "a key that gateways may drop although data needs it; that data becomes unreadable")
 	return cmd
 }
 
 func keyringAddCommand() *cobra.Command {
-	var f keyringFlags
 	var kms bool
 	cmd := &cobra.Command{
 		Use:   "add [NAME]",
 		Short: "Append a new key to the keyring file; NAME defaults to the date and time",
 		Args:  cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			path, _, err := f.locate()
+			path, _, err := locateKeyring(cmd)
 			if err != nil {
 				return err
 			}
@@ -182,44 +164,47 @@ func keyringAddCommand() *cobra.Command {
 			if kms {
 				kind = keyring.KindKMS
 			}
-			if err := editKeyring(path, func(text []byte) ([]byte, error) { return keyring.Append(text, kind, name) }); err != nil {
+			if err := keyfile.Edit(path, func(text []byte) ([]byte, error) { return keyring.Append(text, kind, name) }); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "Added %s %s to %s.\nNext:  update your copy outside the cluster, then copy the file to all gateways. They use the key once all have it.\n", kind, name, path)
-			return err
+			return say(cmd, "Added %s %s to %s.\nNext:  update your copy outside the cluster, then copy the file to all gateways. They use the key once all have it.\n", kind, name, path)
 		},
 	}
-	addDirFlag(cmd, &f.where.dir)
-	cmd.Flags().StringVar(&f.file, "file", "", keyringFileUsage)
+	addDirFlag(cmd)
+	cmd.Flags().String("keyring", "", keyringFileUsage)
 	cmd.Flags().BoolVar(&kms, "kms", false, "add a key for SSE-KMS")
 	return cmd
 }
 
-// editKeyring replaces the file atomically, with the same owner and mode.
-func editKeyring(name string, change func([]byte) ([]byte, error)) error {
-	path, err := filepath.EvalSymlinks(name)
-	if err != nil {
-		return err
+func keyringRemoveCommand() *cobra.Command {
+	var kms bool
+	cmd := &cobra.Command{
+		Use:   "remove NAME",
+		Short: "Remove a key from this server's keyring file, if nothing needs it",
+		Long: `Remove a key from this server's keyring file, if nothing needs it.
+
+It reads the metadata as "ashlar keyring status" does. Unless that shows the key as unused, it
+is rejected with exit code 3. Backups may still need the key: keep it in your copy.`,
+		Args: exactArgs(1, "the name of a key"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			key := keyring.Key{Kind: keyring.KindS3, Name: args[0]}
+			if kms {
+				key.Kind = keyring.KindKMS
+			}
+			path, _, err := locateKeyring(cmd)
+			if err != nil {
+				return err
+			}
+			since, err := keyfile.Remove(path, key, func() (*operate.KeyringReport, error) { return askKeyring(cmd, operate.KeyringRequest{}) })
+			if err != nil {
+				return err
+			}
+			return say(cmd, "Removed %s from %s. Keep it in your copy while you keep backups from before %s UTC.\nNext:  do the same on the other gateways.\n",
+				key, path, since.Format(time.DateTime))
+		},
 	}
-	dir, err := lockDirectory(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	info, err := os.Stat(path)
-	if err != nil {
-		return err
-	}
-	text, err := textfile.Read(path)
-	if err == nil {
-		text, err = change(text)
-	}
-	if err != nil {
-		return fmt.Errorf("%s: %w", name, err)
-	}
-	return replaceIn(dir, filepath.Base(path), ".keyring.partial", func(f *os.File) error {
-		owner := info.Sys().(*syscall.Stat_t)
-		_, err := f.Write(text)
-		return errors.Join(err, f.Chown(int(owner.Uid), int(owner.Gid)), f.Chmod(info.Mode().Perm()))
-	})
+	addTargetFlags(cmd)
+	cmd.Flags().String("keyring", "", keyringFileUsage)
+	cmd.Flags().BoolVar(&kms, "kms", false, "remove a key for SSE-KMS")
+	return cmd
 }

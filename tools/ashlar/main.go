@@ -9,7 +9,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/signal"
@@ -18,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ashlar/bench"
+	"ashlar/tools/internal/exit"
 )
 
 func main() {
@@ -36,19 +36,21 @@ func root() *cobra.Command {
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
-	cmd.AddCommand(clusterCommand(), planCommand(), applyCommand(), movesCommand(), hostCommand(), rackCommand(), eventsCommand(), roomCommand())
+	cmd.AddCommand(certCommand(), planCommand(), applyCommand(), movesCommand(), hostCommand(), rackCommand(), eventsCommand(), roomCommand())
 	cmd.AddCommand(daemonCommand(), placementCommand(), gatewayCommand(), devCommand(), statusCommand(),
-		diskCommand(), bucketCommand(), userCommand(), keyCommand(), policyCommand(), shardCommand(), partitionCommand(), backupCommand(), restoreCommand(), recoverCommand(), smartCommand(), gcCommand(), repairCommand(), durabilityCommand(), notifyCommand(), traceCommand(), inspectCommand(), bench.Command(), simCommand(), configCommand(), generateCommand(), versionCommand())
+		diskCommand(), bucketCommand(), userCommand(), keyCommand(), policyCommand(), shardCommand(), partitionCommand(), backupCommand(), restoreCommand(), recoverCommand(), gcCommand(), repairCommand(), durabilityCommand(), notifyCommand(), traceCommand(), inspectCommand(), withSizes(bench.Command()), simCommand(), configCommand(), generateCommand(), versionCommand())
 	cmd.AddCommand(changesCommand(), replicationCommand(), findCommand(), undeleteCommand(), importCommand())
 	cmd.AddCommand(keyringCommand())
 	cmd.AddCommand(setupCommand(), containerCommand(), memberCommand())
-	cmd.AddCommand(classCommand(), settingsCommand())
+	cmd.AddCommand(classCommand(), settingsCommand(), placementGroupsCommand())
 	cmd.SetVersionTemplate("{{.Version}}\n")
+	keepOldNames(cmd)
+	acceptDurations(cmd)
 	groupByTask(cmd)
 	refuseUnknown(cmd)
 	resolveClusters(cmd)
 	cmd.PersistentPreRunE = checkNumbers
-	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return withCode(exitUsage, err) })
+	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return exit.With(exit.Usage, err) })
 	return cmd
 }
 
@@ -64,42 +66,11 @@ func refuseUnknown(cmd *cobra.Command) {
 	}
 }
 
-const (
-	exitFailed      = 1
-	exitUsage       = 2
-	exitRefused     = 3
-	exitStale       = 4
-	exitTimedOut    = 5
-	exitDegraded    = 10
-	exitAtRisk      = 11
-	exitInterrupted = 130
-)
-
-// codedError carries the exit code that a failure ends with.
-type codedError struct {
-	code int
-	err  error
-}
-
-func withCode(code int, err error) error { return &codedError{code, err} }
-
-func (e *codedError) Error() string { return e.err.Error() }
-func (e *codedError) Unwrap() error { return e.err }
-
 // exitCode prints the error and says how the process ends.
 func exitCode(err error) int {
-	if err == nil {
-		return 0
+	code := exit.Code(err)
+	if code != 0 && code != exit.Interrupted && err.Error() != "" {
+		fmt.Fprintln(os.Stderr, "ashlar:", err)
 	}
-	if errors.Is(err, context.Canceled) {
-		return exitInterrupted
-	}
-	if msg := err.Error(); msg != "" {
-		fmt.Fprintln(os.Stderr, "ashlar:", msg)
-	}
-	var coded *codedError
-	if errors.As(err, &coded) {
-		return coded.code
-	}
-	return exitFailed
+	return code
 }

@@ -38,7 +38,7 @@ func pages(t *testing.T) map[string]string {
 }
 
 var (
-	fencedCode = regexp.MustCompile("(?s)```[a-z]*\n(.*?)```")
+	fencedCode = regexp.MustCompile("(?s)```[a-z ]*\n(.*?)```")
 	inlineCode = regexp.MustCompile("`([^`]+)`")
 	linkTarget = regexp.MustCompile(`\]\(([^)]+)\)`)
 	heading    = regexp.MustCompile(`(?m)^#+ (.*)$`)
@@ -65,7 +65,7 @@ func anchors(page string) (all []string) {
 }
 
 func TestManualLinks(t *testing.T) {
-	all, inReadme := pages(t), map[string]bool{}
+	all, inIndex := pages(t), map[string]bool{}
 	for path, page := range all {
 		for _, link := range linkTarget.FindAllStringSubmatch(withoutCode(page), -1) {
 			if strings.Contains(link[1], "://") {
@@ -81,12 +81,12 @@ func TestManualLinks(t *testing.T) {
 			} else if fragment != "" && !slices.Contains(anchors(all[target]), fragment) {
 				t.Errorf("%s links to %s, which has no such heading", path, link[1])
 			}
-			inReadme[target] = inReadme[target] || filepath.Base(path) == "README.md"
+			inIndex[target] = inIndex[target] || path == filepath.Join(repository, "docs/README.md")
 		}
 	}
 	for path := range all {
-		if filepath.Ext(path) == ".md" && filepath.Base(path) != "README.md" && !inReadme[path] {
-			t.Errorf("README.md does not link to %s", path)
+		if filepath.Ext(path) == ".md" && filepath.Base(path) != "README.md" && !inIndex[path] {
+			t.Errorf("docs/README.md does not link to %s", path)
 		}
 	}
 }

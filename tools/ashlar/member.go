@@ -1,55 +1,46 @@
 package main
 
 import (
-	"encoding/json"
-	"errors"
+	"context"
 	"fmt"
 	"net"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	placement "ashlar/placement/client"
+	"ashlar/tools/internal/connect"
+	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/ui"
 )
 
 func memberCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "member", Short: "List, add and remove placement members"}
-	cmd.AddCommand(memberListCommand(), memberAddCommand(), memberRemoveCommand())
-	return cmd
+	return group("member", "List, add, replace and remove placement members",
+		memberListCommand(), memberAddCommand(), memberReplaceCommand(), memberRemoveCommand())
 }
 
 // withMembers runs a command with a client of the quorum and its present members.
-func withMembers(cmd *cobra.Command, do func(c *placement.Client, members []placement.Member, args []string) error) *cobra.Command {
-	var quorum quorumFlags
-	quorum.add(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		c, err := quorum.client(cmd.Context())
+func withMembers(cmd *cobra.Command, do func(q *connect.Quorum, members []placement.Member, args []string) error) *cobra.Command {
+	return onQuorum(cmd, func(ctx context.Context, q *connect.Quorum, args []string) error {
+		members, err := q.Members(ctx)
 		if err != nil {
 			return err
 		}
-		defer c.Close()
-		members, err := c.Members(cmd.Context())
-		if err != nil {
-			return err
-		}
-		return withKindCode(do(c, members, args))
-	}
-	return cmd
+		return exit.ByKind(do(q, members, args))
+	})
 }
 
 func memberListCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "List the placement members", Args: cobra.NoArgs}
-	asJSON := cmd.Flags().Bool("json", false, "print one line of JSON")
-	return withMembers(cmd, func(_ *placement.Client, members []placement.Member, _ []string) error {
-		if *asJSON {
-			return json.NewEncoder(cmd.OutOrStdout()).Encode(members)
+	return withMembers(addJSON(cmd), func(_ *connect.Quorum, members []placement.Member, _ []string) error {
+		if wantsJSON(cmd) {
+			return ui.JSON(cmd.OutOrStdout(), members)
 		}
-		w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
-		fmt.Fprintln(w, "MEMBER\tSTATE\tRPC\tPEER")
+		w := ui.NewTable(cmd.OutOrStdout())
+		w.Line("MEMBER\tSTATE\tRPC\tPEER")
 		for _, m := range members {
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", m.Name, m.State, m.RPC, m.Peer)
+			w.Line("%s\t%s\t%s\t%s", m.Name, m.State, m.RPC, m.Peer)
 		}
 		return w.Flush()
 	})
@@ -68,21 +59,21 @@ The member copies the state and then votes. The other servers need no change.`,
 	}
 	peerPort := cmd.Flags().Uint16("peer-port", 7101, "port for the other members")
 	rpcPort := cmd.Flags().Uint16("rpc-port", 7102, "port for hosts, gateways and commands")
-	return withMembers(cmd, func(c *placement.Client, members []placement.Member, args []string) error {
+	return withMembers(cmd, func(q *connect.Quorum, members []placement.Member, args []string) error {
 		if strings.ContainsAny(args[1], ":/") && net.ParseIP(args[1]) == nil {
-			return withCode(exitUsage, fmt.Errorf("%q: want an IP address or a host name; --peer-port and --rpc-port set the ports", args[1]))
+			return exit.Errorf(exit.Usage, "%q: want an IP address or a host name; --peer-port and --rpc-port set the ports", args[1])
 		}
 		added := placement.Member{Name: args[0], Peer: "http://" + net.JoinHostPort(args[1], fmt.Sprint(*peerPort)), RPC: net.JoinHostPort(args[1], fmt.Sprint(*rpcPort))}
-		st, err := c.Status(cmd.Context())
+		st, err := q.Status(cmd.Context())
 		if err != nil {
 			return err
 		}
-		if err := c.AddMember(cmd.Context(), added.Name, added.Peer, added.RPC); err != nil {
+		if err := q.AddMember(cmd.Context(), added.Name, added.Peer, added.RPC); err != nil {
 			return err
 		}
 		var file, rpc strings.Builder
 		fmt.Fprintf(&file, "name = %q\ncluster = %q\ndir = \"/var/lib/ashlar/placement\"\njoin-only = true\n", added.Name, st.Cluster)
-		if id, _ := ownIdentity(); id != nil { // the client has reported an error
+		if q.Identity != nil {
 			fmt.Fprintln(&file, `tls-dir = "/var/lib/ashlar/placement/tls"`)
 		}
 		if net.ParseIP(args[1]) == nil {
@@ -96,9 +87,8 @@ The member copies the state and then votes. The other servers need no change.`,
 		if !st.Formed {
 			fmt.Fprintln(cmd.ErrOrStderr(), "The cluster is not formed yet: append [new-cluster] of the other members to the file.")
 		}
-		fmt.Fprintf(cmd.ErrOrStderr(), "%s may join. Save this as %s/placement.toml on its server, and start ashlar-placement there.\n", added.Name, configDir)
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s\n[rpc]\n%s", &file, &rpc)
-		return err
+		fmt.Fprintf(cmd.ErrOrStderr(), "%s may join. Save this as %s/placement.toml on its server, and start ashlar-placement there.\n", added.Name, connect.ConfigDir)
+		return say(cmd, "%s\n[rpc]\n%s", &file, &rpc)
 	})
 }
 
@@ -111,14 +101,34 @@ func memberRemoveCommand() *cobra.Command {
 The removal is rejected with exit code 3 if no majority of the remaining members is running.`,
 		Args: exactArgs(1, "the name of a member"),
 	}
-	return withMembers(cmd, func(c *placement.Client, members []placement.Member, args []string) error {
+	return withMembers(cmd, func(q *connect.Quorum, members []placement.Member, args []string) error {
 		if len(members) == 1 && members[0].Name == args[0] {
-			return withCode(exitRefused, errors.New("the last placement member cannot be removed"))
+			return exit.Errorf(exit.Rejected, "the last placement member cannot be removed")
 		}
-		if err := c.RemoveMember(cmd.Context(), args[0]); err != nil {
+		if err := q.RemoveMember(cmd.Context(), args[0]); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s is no longer a member. On its server, delete %s/placement.toml and /var/lib/ashlar/placement.\n", args[0], configDir)
-		return err
+		return say(cmd, "%s is no longer a member. On its server, delete %s/placement.toml and /var/lib/ashlar/placement.\n", args[0], connect.ConfigDir)
+	})
+}
+
+func memberReplaceCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "replace NAME",
+		Short: "Allow a member that lost its directory to rejoin the quorum",
+		Long: `Allow a member that lost its directory to rejoin the quorum.
+
+Such a member is rejected until you run this, because it has forgotten what it acknowledged.
+A majority of the members must be running. Afterwards, start the member under the same name,
+on the same or another server. It copies the state from the others and then votes, and they
+learn its address. Replacing a running member is rejected with exit code 3.`,
+		Example: "  ashlar member replace p3",
+		Args:    exactArgs(1, "the name of a member, for example p3"),
+	}
+	return onQuorum(cmd, func(ctx context.Context, q *connect.Quorum, args []string) error {
+		if err := q.ReplaceMember(ctx, args[0]); err != nil {
+			return exit.ByKind(err)
+		}
+		return say(cmd, "%s may rejoin: start ashlar-placement on its machine, with an empty directory. `ashlar status` says when it votes.\n", args[0])
 	})
 }

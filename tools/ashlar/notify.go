@@ -7,14 +7,7 @@ import (
 )
 
 func notifyCommand() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "notify",
-		Short: "Show queued and lost bucket notifications",
-		Args:  cobra.NoArgs,
-		RunE:  func(c *cobra.Command, _ []string) error { return c.Help() },
-	}
-	var status askFlags
-	cmd.AddCommand(status.command(&cobra.Command{
+	return group("notify", "Show queued and lost bucket notifications", asking(&cobra.Command{
 		Use:   "status",
 		Short: "Show queued and lost notifications by target",
 		Long: `Show queued and lost notifications by target.
@@ -23,6 +16,5 @@ An event is kept until its target accepts it, for at most seven days. Events are
 they exceed that age or the queue is full, and counted permanently. Targets that no gateway
 declares any more are listed too.`,
 		Args: cobra.NoArgs,
-	}, operate.NotifyStatus, nil, func() rendered { return &operate.Notifications{} }))
-	return cmd
+	}, operate.NotifyStatus, &operate.Notifications{}, nil))
 }

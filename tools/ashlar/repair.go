@@ -1,16 +1,12 @@
 package main
 
 import (
-	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"io"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"ashlar"
+	"ashlar/tools/internal/exit"
 	"ashlar/tools/operate"
 )
 
@@ -27,9 +23,8 @@ Repairs start automatically.`,
 }
 
 func repairReportCommand() *cobra.Command {
-	var ask askFlags
 	var now, check bool
-	cmd := ask.command(&cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "report",
 		Short: "Count stripes by their pieces, and list unreadable objects and running repairs",
 		Long: `Count stripes by their pieces, and list unreadable objects and running repairs.
@@ -37,7 +32,8 @@ func repairReportCommand() *cobra.Command {
 The hosts count all stripes once a day, and the report shows when. With --now they count again,
 and missing pieces are queued for repair.`,
 		Args: cobra.NoArgs,
-	}, operate.RepairReport, nil, nil)
+	}
+	addTargetFlags(addJSON(cmd))
 	cmd.Flags().BoolVar(&now, "now", false, "count now, and wait for the result")
 	cmd.Flags().BoolVar(&check, "check", false, "exit with 10 if stripes lack pieces, and 11 if one has no spare piece, is unreadable or was never counted")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -45,50 +41,32 @@ and missing pieces are queued for repair.`,
 		if now {
 			args = operate.NewCount(ashlar.NewID())
 		}
-		b, r, err := ask.repairs(cmd.Context(), args, cmd.ErrOrStderr())
-		if err != nil {
-			return err
-		}
-		if ask.asJSON {
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s\n", b)
-		} else {
-			err = r.Render(cmd.OutOrStdout())
+		b, r, err := awaitCount(cmd, args)
+		if err == nil {
+			err = printAnswer(cmd, r, b)
 		}
 		switch {
 		case err != nil || !check || r.Verdict == operate.StripesWhole:
 			return err
 		case r.Verdict == operate.StripesDegraded:
-			return withCode(exitDegraded, errors.New(""))
+			return exit.Silently(exit.Degraded)
 		}
-		return withCode(exitAtRisk, errors.New(""))
+		return exit.Silently(exit.AtRisk)
 	}
 	return cmd
 }
 
-// repairs asks until the count has ended, and tells how far it is.
-func (f *askFlags) repairs(ctx context.Context, args []string, progress io.Writer) ([]byte, *operate.Repairs, error) {
-	pause, told := 100*time.Millisecond, time.Now()
-	for {
-		b, err := f.ask(ctx, operate.RepairReport, args)
-		if err != nil {
-			return nil, nil, err
-		}
+// awaitCount asks for the report until the count that args name has ended.
+func awaitCount(cmd *cobra.Command, args []string) ([]byte, *operate.Repairs, error) {
+	bar := progress(cmd)
+	defer bar.Clear()
+	for range (ashlar.Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second}).Attempts(cmd.Context()) {
 		r := &operate.Repairs{}
-		if err := json.Unmarshal(b, r); err != nil {
-			return nil, nil, err
+		b, err := targetOf(cmd).Ask(cmd.Context(), r, operate.RepairReport, args...)
+		if err != nil || len(args) == 0 || !r.Count.Ended.IsZero() {
+			return b, r, err
 		}
-		if len(args) == 0 || !r.Count.Ended.IsZero() {
-			return b, r, nil
-		}
-		if time.Since(told) >= progressEvery {
-			told = time.Now()
-			fmt.Fprintf(progress, "counted %d of %d ranges of stripes\n", r.Count.Done, r.Count.Ranges)
-		}
-		select {
-		case <-time.After(pause):
-			pause = min(2*pause, 5*time.Second)
-		case <-ctx.Done():
-			return nil, nil, ctx.Err()
-		}
+		bar.Set(uint64(r.Count.Done), uint64(r.Count.Ranges), "counted %d of %d ranges of stripes", r.Count.Done, r.Count.Ranges)
 	}
+	return nil, nil, cmd.Context().Err()
 }

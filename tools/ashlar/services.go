@@ -13,11 +13,11 @@ import (
 	"ashlar"
 	"ashlar/daemon"
 	"ashlar/daemon/meta"
-	"ashlar/daemon/meta/trash"
 	"ashlar/placement"
 	"ashlar/s3gw"
 	"ashlar/s3gw/store"
 	"ashlar/systemd/metrics"
+	"ashlar/tools/internal/exit"
 	"ashlar/tools/settings"
 )
 
@@ -28,16 +28,20 @@ func daemonCommand() *cobra.Command {
 // runDaemon tells the daemon, which knows no objects, who refers to stripes.
 func runDaemon(ctx context.Context, cfg daemon.Config, log *slog.Logger) error {
 	return withHeapFloor(func() error {
-		return daemon.Main(ctx, cfg, daemon.Options{Log: log, Version: version, Referee: func(m meta.Store) trash.Referee { return store.NewReferences(m) }})
+		return daemon.Main(ctx, cfg, daemon.Options{Log: log, Version: version, References: func(m meta.Store) daemon.References { return store.NewReferences(m) }})
 	})
 }
 
 func gatewayCommand() *cobra.Command {
 	return serviceCommand("gateway", "Run an S3 gateway", func(ctx context.Context, cfg s3gw.Config, log *slog.Logger) error {
 		prometheus.MustRegister(metrics.Build("gateway", version), metrics.SIMDInUse().Collector())
-		cfg.Version, cfg.NewReader = version, daemon.NewReader
+		cfg.Version, cfg.NewReader, cfg.NewWriter = version, daemon.NewReader, daemon.NewWriter
 		return withHeapFloor(func() error { return s3gw.Main(ctx, cfg, log) })
 	})
+}
+
+func placementCommand() *cobra.Command {
+	return serviceCommand("placement", "Run a member of the placement quorum", runPlacement)
 }
 
 // runPlacement gives the member its log the way its Config takes it.
@@ -45,7 +49,7 @@ func runPlacement(ctx context.Context, cfg placement.Config, log *slog.Logger) e
 	cfg.Log, cfg.Version = log, version
 	err := placement.Main(ctx, cfg)
 	if ashlar.Is(err, ashlar.Denied) {
-		return withCode(exitRefused, err) // the unit does not try again
+		return exit.With(exit.Rejected, err) // the unit does not try again
 	}
 	return err
 }
@@ -65,13 +69,13 @@ func serviceCommand[T any](name, short string, run func(context.Context, T, *slo
 			var cfg T
 			file, err := settings.Read(flags.config, &cfg)
 			if err != nil {
-				return withCode(exitUsage, err)
+				return exit.With(exit.Usage, err)
 			}
 			for _, remark := range file.Remarks(&cfg) {
 				log.Info(remark, "file", file.Path)
 			}
 			if err := file.Ineffective(&cfg); err != nil {
-				log.Warn("the configuration has settings without effect", "err", err)
+				log.Warn("the configuration has settings without effect", "error", err)
 			}
 			err = file.Explain(run(cmd.Context(), cfg, log))
 			if errors.Is(err, syscall.EADDRNOTAVAIL) {
@@ -80,6 +84,7 @@ func serviceCommand[T any](name, short string, run func(context.Context, T, *slo
 			return err
 		},
 	}
-	flags.add(cmd, "/etc/ashlar/"+name+".toml")
+	cmd.Flags().StringVar(&flags.config, "config", "/etc/ashlar/"+name+".toml", "configuration file (TOML)")
+	cmd.Flags().StringVar(&flags.logLevel, "log-level", "info", "debug, info, warn or error")
 	return cmd
 }

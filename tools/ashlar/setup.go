@@ -2,8 +2,8 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +15,7 @@ import (
 
 	"ashlar"
 	"ashlar/s3gw/textfile"
+	"ashlar/tools/internal/exit"
 	"ashlar/tools/internal/setup"
 )
 
@@ -54,17 +55,17 @@ installation and erases its disks.`,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if code != "" {
 				if o.Code, err = ashlar.ParseCode(code); err != nil {
-					return withCode(exitUsage, err)
+					return exit.With(exit.Usage, err)
 				}
 			}
 			// An empty variable in a script must not form a second cluster, or claim all disks.
 			for flag, empty := range map[string]bool{"join": o.Join == "", "servers": o.Servers == 0, "disk": len(o.Disks) == 0, "join-file": tokenFile == "", "keyring": o.Keyring == ""} {
 				if empty && cmd.Flags().Changed(flag) {
-					return withCode(exitUsage, fmt.Errorf("--%s needs a value", flag))
+					return exit.Errorf(exit.Usage, "--%s needs a value", flag)
 				}
 			}
 			if err := checkSetupFlags(cmd, o.Recover, startOver); err != nil {
-				return withCode(exitUsage, err)
+				return exit.With(exit.Usage, err)
 			}
 			in, progress := bufio.NewReader(cmd.InOrStdin()), cmd.OutOrStdout()
 			if asJSON {
@@ -74,7 +75,7 @@ installation and erases its disks.`,
 				if yes {
 					return nil
 				}
-				return confirmSetup(cmd.Context(), in, progress)
+				return confirm(cmd.Context(), in, progress, "Continue?", "nothing was changed")
 			}
 			if tokenFile != "" {
 				if o.Join, err = readToken(cmd.Context(), tokenFile, in, progress); err != nil {
@@ -83,24 +84,16 @@ installation and erases its disks.`,
 			}
 			machine, err := setup.Local()
 			if err != nil {
-				return withKindCode(err)
+				return exit.ByKind(err)
 			}
 			if startOver {
-				return withKindCode(setup.StartOver(cmd.Context(), machine, erase, o.Confirm, progress))
+				return exit.ByKind(setup.StartOver(cmd.Context(), machine, erase, o.Confirm, progress))
 			}
 			result, err := setup.Run(cmd.Context(), machine, o, progress)
 			if err != nil {
-				return withKindCode(recoveryError(cmd, err))
+				return exit.ByKind(recoveryError(cmd, err))
 			}
-			if asJSON {
-				err = json.NewEncoder(cmd.OutOrStdout()).Encode(result)
-			} else {
-				err = result.Render(cmd.OutOrStdout())
-			}
-			if r := result.Recovery; err == nil && r != nil && r.Check.Lost+r.Check.Unknown > 0 {
-				err = withCode(exitAtRisk, errors.New("some objects cannot be read: `ashlar repair report` names them"))
-			}
-			return err
+			return cmp.Or(render(cmd, result), unreadable(result.Recovery))
 		},
 	}
 	f := cmd.Flags()
@@ -152,12 +145,12 @@ func checkSetupFlags(cmd *cobra.Command, recovering, startOver bool) (err error)
 func readToken(ctx context.Context, path string, in *bufio.Reader, out io.Writer) (token string, err error) {
 	if path != "-" {
 		if token, err = textfile.Secret(path); err != nil {
-			return "", withCode(exitUsage, fmt.Errorf("--join-file: %w", err))
+			return "", exit.Errorf(exit.Usage, "--join-file: %w", err)
 		}
 		return token, nil
 	}
 	if token, err = prompt(ctx, in, out, "Token: "); err == nil && token == "" {
-		err = withCode(exitUsage, errors.New("--join-file: standard input has no token. `ashlar setup` on the first server prints one"))
+		err = exit.Errorf(exit.Usage, "--join-file: standard input has no token. `ashlar setup` on the first server prints one")
 	}
 	fmt.Fprintln(out)
 	return token, err
@@ -179,21 +172,10 @@ func prompt(ctx context.Context, in *bufio.Reader, out io.Writer, question strin
 	}
 }
 
-func confirmSetup(ctx context.Context, in *bufio.Reader, out io.Writer) error {
-	word, err := prompt(ctx, in, out, "Continue? [y/N] ")
+func confirm(ctx context.Context, in *bufio.Reader, out io.Writer, question, otherwise string) error {
+	word, err := prompt(ctx, in, out, question+" [y/N] ")
 	if word = strings.ToLower(word); err != nil || word == "y" || word == "yes" {
 		return err
 	}
-	return withCode(exitRefused, errors.New("nothing was changed. Scripts confirm with --yes"))
-}
-
-// withKindCode gives an error the exit code of its kind.
-func withKindCode(err error) error {
-	switch {
-	case ashlar.Is(err, ashlar.Invalid):
-		return withCode(exitUsage, err)
-	case ashlar.Is(err, ashlar.Denied), ashlar.Is(err, ashlar.Exists):
-		return withCode(exitRefused, err)
-	}
-	return err
+	return exit.Errorf(exit.Rejected, "%s. Scripts confirm with --yes", otherwise)
 }

@@ -2,174 +2,132 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"strconv"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"ashlar"
-	placement "ashlar/placement/client"
 	"ashlar/placement/health"
-	"ashlar/placement/wire"
-	"ashlar/tools/dev"
+	"ashlar/tools/internal/connect"
+	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/rebalance"
 )
 
 func shardCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "shard", Short: "List and add metadata shards, and move their replicas"}
-	cmd.AddCommand(shardListCommand(), shardAddCommand(), shardMoveCommand(), shardAcceptRollbackCommand())
-	return cmd
-}
-
-// quorumFlags find the placement quorum.
-type quorumFlags struct {
-	dir      string
-	members  []string
-	identity *wire.Identity // set by client
-}
-
-func (q *quorumFlags) add(cmd *cobra.Command) {
-	addDirFlag(cmd, &q.dir)
-	cmd.Flags().StringSliceVar(&q.members, "placement", nil, "addresses of placement members")
-}
-
-// client connects to the quorum: the members that were named, those of the dev
-// cluster, or those that a service on this host is configured with.
-func (q *quorumFlags) client(ctx context.Context) (*placement.Client, error) {
-	open := ownIdentity
-	var err error
-	switch {
-	case len(q.members) > 0:
-	case q.dir != "":
-		q.members, err = dev.MembersOf(q.dir)
-		open = func() (*wire.Identity, error) { return devIdentity(q.dir) }
-	default:
-		q.members, err = configuredMembers()
-	}
-	if err != nil {
-		return nil, err
-	}
-	if q.identity, err = open(); err != nil {
-		return nil, err
-	}
-	return connectTo(ctx, q.members, q.identity)
+	return group("shard", "List and add metadata shards, and move their replicas",
+		shardListCommand(), shardAddCommand(), shardMoveCommand(), shardAcceptRollbackCommand())
 }
 
 func shardListCommand() *cobra.Command {
-	var (
-		quorum quorumFlags
-		asJSON bool
-	)
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List the metadata shards: their state, leaders and replicas",
 		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := quorum.client(cmd.Context())
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			shards, err := c.Shards(cmd.Context())
-			if err != nil {
-				return err
-			}
-			if asJSON {
-				return json.NewEncoder(cmd.OutOrStdout()).Encode(shards)
-			}
-			return health.RenderShards(cmd.OutOrStdout(), shards)
-		},
 	}
-	quorum.add(cmd)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print one line of JSON")
-	return cmd
+	return onQuorum(addJSON(cmd), func(ctx context.Context, q *connect.Quorum, _ []string) error {
+		shards, err := q.Shards(ctx)
+		if err != nil {
+			return err
+		}
+		return printWith(cmd, shards, health.RenderShards)
+	})
 }
 
-// shardMoveMax bounds --wait.
-const shardMoveMax = 10 * time.Minute
-
 func shardMoveCommand() *cobra.Command {
-	var (
-		quorum       quorumFlags
-		from, to     string
-		wait, asJSON bool
-	)
 	cmd := &cobra.Command{
-		Use:   "move SHARD --from HOST --to HOST",
+		Use:   "move SHARD --from-host HOST --to-host HOST",
 		Short: "Move a replica of a metadata shard to another host",
 		Long: `Move a replica of a metadata shard to another host.
 
 The new replica is filled first and then replaces the old one atomically. Reads and writes
 continue. A move that would make the shard less safe is rejected with the reason and exit
 code 3. It is safe to repeat the command.`,
-		Example: "  ashlar shard move 3 --from b1 --to b2 --wait",
+		Example: "  ashlar shard move 3 --from-host b1 --to-host b2 --wait",
 		Args:    exactArgs(1, "the number of a shard, for example 3"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			n, err := strconv.ParseUint(args[0], 10, 32)
-			if err != nil || from == "" || to == "" {
-				return withCode(exitUsage, fmt.Errorf("want the number of a shard, --from HOST and --to HOST"))
-			}
-			c, err := quorum.client(cmd.Context())
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			moved, err := moveReplica(cmd.Context(), c, ashlar.ShardID(n), from, to, wait)
-			if err != nil {
-				return err
-			}
-			if asJSON {
-				return json.NewEncoder(cmd.OutOrStdout()).Encode(moved)
-			}
-			word := "requested; see `ashlar shard list`"
-			if moved.Done {
-				word = "done"
-			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "shard %d: replica %d on %s in the place of the one on %s: %s\n", n, moved.Replica, to, from, word)
+	}
+	from := cmd.Flags().String("from-host", "", "host that has the replica")
+	to := cmd.Flags().String("to-host", "", "host that receives it")
+	wait := cmd.Flags().Bool("wait", false, "return when the old replica has stopped voting")
+	var shard ashlar.ShardID
+	cmd.PreRunE = func(_ *cobra.Command, args []string) (err error) {
+		if shard, err = parseShard(args[0]); err != nil || *from == "" || *to == "" {
+			return exit.Errorf(exit.Usage, "want the number of a shard, --from-host HOST and --to-host HOST")
+		}
+		return nil
+	}
+	return onQuorum(addJSON(cmd), func(ctx context.Context, q *connect.Quorum, _ []string) error {
+		moved, err := rebalance.MoveReplica(ctx, q.Client, shard, *from, *to, *wait)
+		if err != nil {
 			return err
-		},
-	}
-	quorum.add(cmd)
-	cmd.Flags().StringVar(&from, "from", "", "host that has the replica")
-	cmd.Flags().StringVar(&to, "to", "", "host that receives it")
-	cmd.Flags().BoolVar(&wait, "wait", false, "return when the old replica has stopped voting")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print one line of JSON")
-	return cmd
-}
-
-// movedReplica is the answer of `ashlar shard move --json`.
-type movedReplica struct {
-	Shard   ashlar.ShardID   `json:"shard"`
-	Replica ashlar.ReplicaID `json:"replica"`
-	Epoch   ashlar.Epoch     `json:"epoch"`
-	Done    bool             `json:"done"`
-}
-
-// moveReplica orders a move and, if told so, asks again until it is done.
-func moveReplica(ctx context.Context, c *placement.Client, shard ashlar.ShardID, from, to string, wait bool) (movedReplica, error) {
-	ctx, cancel := context.WithTimeout(ctx, shardMoveMax)
-	defer cancel()
-	out := movedReplica{Shard: shard}
-	for {
-		var err error
-		out.Replica, out.Epoch, out.Done, err = c.MoveReplica(ctx, shard, from, to)
-		switch {
-		case ashlar.Is(err, ashlar.Denied):
-			return out, withCode(exitRefused, err)
-		case ashlar.Is(err, ashlar.Invalid):
-			return out, withCode(exitUsage, err)
-		case err != nil && !wait:
-			return out, err
-		case err == nil && (out.Done || !wait):
-			return out, nil
 		}
-		select {
-		case <-ctx.Done():
-			return out, withCode(exitTimedOut, fmt.Errorf("shard %d: the move was requested and is not complete: see `ashlar shard list`", shard))
-		case <-time.After(shardMovePoll):
+		word := "requested; see `ashlar shard list`"
+		if moved.Done {
+			word = "done"
 		}
-	}
+		return printResult(cmd, moved, fmt.Sprintf("shard %d: replica %d on %s in the place of the one on %s: %s\n", shard, moved.Replica, *to, *from, word))
+	})
 }
 
-const shardMovePoll = 200 * time.Millisecond
+func parseShard(arg string) (ashlar.ShardID, error) {
+	n, err := strconv.ParseUint(arg, 10, 32)
+	if err != nil {
+		return 0, exit.Errorf(exit.Usage, "%q is not the number of a shard: see `ashlar shard list`", arg)
+	}
+	return ashlar.ShardID(n), nil
+}
+
+func shardAddCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "add --total NUMBER",
+		Short: "Add metadata shards to the running cluster",
+		Long: `Add metadata shards to the running cluster.
+
+The cluster adds shards automatically as hosts and objects grow; use this command to prepare for
+a large import. New buckets use the new shards as soon as these have started, and partitions move
+there from shards that are large. Shards cannot be removed. It is safe to repeat the command.`,
+		Example: "  ashlar shard add --total 32 --wait",
+		Args:    cobra.NoArgs,
+	}
+	total := cmd.Flags().Int("total", 0, "number of shards afterwards")
+	wait := cmd.Flags().Bool("wait", false, "return when all shards accept writes")
+	cmd.PreRunE = func(*cobra.Command, []string) error {
+		if !cmd.Flags().Changed("total") {
+			return exit.Errorf(exit.Usage, "want --total with the number of shards afterwards, for example --total 32")
+		}
+		return nil
+	}
+	return onQuorum(cmd, func(ctx context.Context, q *connect.Quorum, _ []string) error {
+		if err := rebalance.AddShards(ctx, q, *total, *wait); err != nil {
+			return err
+		}
+		return say(cmd, "The cluster has %d metadata shards.\n", *total)
+	})
+}
+
+func shardAcceptRollbackCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "accept-rollback SHARD",
+		Short: "Continue a metadata shard from old copies of its replicas",
+		Long: `Continue a metadata shard from old copies of its replicas.
+
+Use it only if the status names it, the newer state directories are gone, and "ashlar recover"
+cannot read the journal on the data disks.
+Every change after the copies were made is lost permanently. Objects written since then
+disappear, objects deleted since then are listed again, and objects that were rewritten or
+transitioned since then are unreadable. Their data is kept until "ashlar gc release".`,
+		Example: "  ashlar shard accept-rollback 3",
+		Args:    exactArgs(1, "the number of a shard, for example 3"),
+	}
+	var shard ashlar.ShardID
+	cmd.PreRunE = func(_ *cobra.Command, args []string) (err error) {
+		shard, err = parseShard(args[0])
+		return err
+	}
+	return onQuorum(cmd, func(ctx context.Context, q *connect.Quorum, _ []string) error {
+		if err := q.AcceptRollback(ctx, shard); err != nil {
+			return exit.ByKind(err)
+		}
+		return say(cmd, "shard %d continues with the rows that its replicas have\n", shard)
+	})
+}

@@ -39,7 +39,7 @@ smartmontools) is missing or a disk has no SMART data.`,
 			return askAll(cmd.Context(), cmd.OutOrStdout(), tool, dir, found)
 		},
 	}
-	cmd.Flags().StringVar(&dir, "dir", smart.Dir, "`DIR` for the results")
+	cmd.Flags().StringVar(&dir, "smart-dir", smart.Dir, "`DIR` for the results")
 	return cmd
 }
 

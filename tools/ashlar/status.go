@@ -1,23 +1,13 @@
 package main
 
 import (
-	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
-
 	"github.com/spf13/cobra"
 
-	"ashlar"
 	"ashlar/placement/health"
+	"ashlar/tools/internal/exit"
 )
 
 func statusCommand() *cobra.Command {
-	var (
-		where         whereFlags
-		members       []string
-		asJSON, check bool
-	)
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show the cluster's health and the failures that it survives",
@@ -27,26 +17,23 @@ The status comes from the placement quorum, so it is the same on every server. T
 found through --placement, the dev cluster of --dir or --admin, the configuration of a local
 service (/etc/ashlar/daemon.toml, gateway.toml or placement.toml), or else ./ashlar-dev.`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, err := askStatus(cmd.Context(), &where, members)
-			if err != nil {
-				return err
-			}
-			if asJSON {
-				err = json.NewEncoder(cmd.OutOrStdout()).Encode(s)
-			} else {
-				err = s.Render(cmd.OutOrStdout())
-			}
-			if err != nil || !check {
-				return err
-			}
-			return verdict(s.Verdict)
-		},
 	}
-	where.add(cmd)
-	cmd.Flags().StringSliceVar(&members, "placement", nil, "addresses of placement members")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print one line of JSON")
-	cmd.Flags().BoolVar(&check, "check", false, "exit with 10 if the cluster is degraded, full or nearly full, and 11 if data is at risk")
+	addTargetFlags(addJSON(cmd))
+	check := cmd.Flags().Bool("check", false, "exit with 10 if the cluster is degraded, full or nearly full, and 11 if data is at risk")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		status := targetOf(cmd).RecentStatus
+		if *check { // a script acts on it
+			status = targetOf(cmd).Status
+		}
+		s, err := status(cmd.Context())
+		if err == nil {
+			err = render(cmd, s)
+		}
+		if err != nil || !*check {
+			return err
+		}
+		return verdict(s.Verdict)
+	}
 	return cmd
 }
 
@@ -56,44 +43,8 @@ func verdict(v health.Verdict) error {
 	case health.Healthy, health.Repairing:
 		return nil
 	case health.Degraded, health.IsNearFull, health.IsFull:
-		return withCode(exitDegraded, errors.New(""))
+		return exit.Silently(exit.Degraded)
 	default:
-		return withCode(exitAtRisk, errors.New(""))
+		return exit.Silently(exit.AtRisk)
 	}
-}
-
-func askStatus(ctx context.Context, where *whereFlags, members []string) (health.Status, error) {
-	remote, members, err := where.find(members)
-	if err != nil {
-		return health.Status{}, err
-	}
-	if remote != nil {
-		return remote.Status(ctx)
-	}
-	id, err := ownIdentity()
-	if err != nil {
-		return health.Status{}, err
-	}
-	c, err := connectForStatus(ctx, members, id)
-	if err != nil {
-		return health.Status{}, err
-	}
-	defer c.Close()
-	s, err := c.Status(ctx)
-	if ashlar.Is(err, ashlar.Unavailable) {
-		err = fmt.Errorf("%w\nNo placement member responds. Start them; if their directories are lost, see `ashlar recover quorum --help`", err)
-	}
-	return s, err
-}
-
-// configuredMembers finds the quorum in the configuration of a service.
-func configuredMembers() ([]string, error) {
-	cfg, err := configured()
-	if err == nil && cfg == nil {
-		err = fmt.Errorf("no service is configured in %s, and there is no dev cluster here: name members of the quorum with --placement, or a dev cluster with --dir", configDir)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return cfg.Placement, nil
 }

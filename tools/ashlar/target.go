@@ -1,42 +1,56 @@
 package main
 
 import (
-	"context"
 	"fmt"
-	"log/slog"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	placement "ashlar/placement/client"
-	"ashlar/placement/wire"
 	"ashlar/tools/dev"
+	"ashlar/tools/internal/connect"
+	"ashlar/tools/internal/exit"
 )
 
-const (
-	// selectsCluster annotates the --dir flags that name a dev cluster.
-	selectsCluster = "ashlar-selects-cluster"
-	// nameTimeout bounds the wait for a cluster's name. Some commands work without a quorum.
-	nameTimeout = 2 * time.Second
-)
+// selectsCluster annotates the --dir flags that name a dev cluster.
+const selectsCluster = "ashlar-selects-cluster"
 
 // readOnly are the names of commands that change no cluster. Any other counts as one that does.
 var readOnly = []string{"capacity", "changes", "durability", "events", "explain", "find", "groups", "list", "locate", "moves",
-	"ok-to-stop", "plan", "report", "settings", "show", "status", "trace", "verify"}
+	"ok-to-stop", "placement-groups", "plan", "report", "settings", "show", "status", "trace", "verify"}
 
 func changesCluster(cmd *cobra.Command) bool {
 	return !slices.Contains(readOnly, cmd.Name()) && cmd.CommandPath() != "ashlar backup create"
 }
 
-// addDirFlag adds --dir. When the command runs, dir is empty unless it names the dev cluster to use.
-func addDirFlag(cmd *cobra.Command, dir *string) {
-	cmd.Flags().StringVar(dir, "dir", dev.Defaults().Dir, "directory of a dev cluster")
-	cmd.Flags().Lookup("dir").Annotations = map[string][]string{selectsCluster: nil}
+// addDirFlag adds --dir. When the command runs, it is empty unless it names the dev cluster to use.
+func addDirFlag(cmd *cobra.Command) {
+	cmd.Flags().String("dir", dev.Defaults().Dir, "directory of a dev cluster")
+	cmd.Flags().Lookup("dir").Annotations = map[string][]string{selectsCluster: {"true"}}
+}
+
+// addQuorumFlags is for a command that calls the placement quorum.
+func addQuorumFlags(cmd *cobra.Command) {
+	addDirFlag(cmd)
+	cmd.Flags().StringSlice("placement", nil, "addresses of placement members")
+}
+
+func addAdminFlag(cmd *cobra.Command) {
+	cmd.Flags().String("admin", os.Getenv("ASHLAR_ADMIN"), "URL of a dev cluster's admin endpoint, with ASHLAR_SECRET_KEY set; instead of --dir")
+}
+
+// addTargetFlags is for a command whose work a dev cluster's admin endpoint can do too.
+func addTargetFlags(cmd *cobra.Command) {
+	addQuorumFlags(cmd)
+	addAdminFlag(cmd)
+}
+
+// targetOf returns the cluster that resolveCluster has chosen.
+func targetOf(cmd *cobra.Command) connect.Target {
+	members, _ := cmd.Flags().GetStringSlice("placement") // none without the flag
+	return connect.Target{Members: members, Admin: flagValue(cmd, "admin"), Dir: flagValue(cmd, "dir")}
 }
 
 // resolveClusters makes each command with such a flag choose its cluster before it runs.
@@ -45,17 +59,14 @@ func resolveClusters(cmd *cobra.Command) {
 		resolveClusters(c)
 	}
 	dir, run := cmd.Flags().Lookup("dir"), cmd.RunE
-	if dir == nil {
-		return
-	}
-	if _, ok := dir.Annotations[selectsCluster]; !ok {
+	if dir == nil || dir.Annotations[selectsCluster] == nil {
 		return
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := resolveCluster(cmd, args, configured); err != nil {
+		if err := resolveCluster(cmd, args, connect.Configured); err != nil {
 			return err
 		}
-		if changesCluster(cmd) {
+		if changesCluster(cmd) && cmd.Flag("endpoint") == nil { // endpointFlags name theirs
 			nameCluster(cmd)
 		}
 		return run(cmd, args)
@@ -87,21 +98,21 @@ func clearFlag(cmd *cobra.Command, name string) error {
 
 // resolveCluster clears the flags that do not apply, so that no command falls from one cluster to
 // another. Flags come first, then the environment, then whichever of ./ashlar-dev and /etc/ashlar exists.
-func resolveCluster(cmd *cobra.Command, args []string, installed func() (*serviceFiles, error)) error {
+func resolveCluster(cmd *cobra.Command, args []string, installed func() (*connect.ServiceFiles, error)) error {
 	flags, dir := cmd.Flags(), flagValue(cmd, "dir")
-	for _, name := range []string{"dir", "placement", "admin", "gateway"} {
+	for _, name := range []string{"dir", "placement", "admin", "endpoint"} {
 		if flags.Changed(name) && flagValue(cmd, name) == "" && (name == "dir" || name == "placement" || !flags.Changed("dir")) {
-			return withCode(exitUsage, fmt.Errorf("--%s is empty: name the cluster, or leave the flag out", name))
+			return exit.Errorf(exit.Usage, "--%s is empty: name the cluster, or leave the flag out", name)
 		}
 	}
 	_, notDev := dev.MembersOf(dir)
 	switch {
 	case flags.Changed("dir") && notDev != nil && strings.HasPrefix(cmd.CommandPath(), "ashlar recover"):
-		return withCode(exitUsage, notDev)
+		return exit.With(exit.Usage, notDev)
 	case flags.Changed("dir") && notDev != nil:
-		return fmt.Errorf("%w: check --dir, or leave it out for the cluster of %s", notDev, configDir)
+		return fmt.Errorf("%w: check --dir, or leave it out for the cluster of %s", notDev, connect.ConfigDir)
 	case flags.Changed("dir"):
-		for _, name := range []string{"admin", "gateway"} { // their defaults are from the environment
+		for _, name := range []string{"admin", "endpoint"} { // their defaults are from the environment
 			if !flags.Changed(name) {
 				if err := clearFlag(cmd, name); err != nil {
 					return err
@@ -111,71 +122,41 @@ func resolveCluster(cmd *cobra.Command, args []string, installed func() (*servic
 		return nil
 	case cmd.Parent().Name() == "dev", cmd.Name() == "verify" && len(args) == 0: // only for a dev cluster
 		return nil
-	case flags.Changed("placement"), flags.Changed("config"), cmd.Name() == "add" && flags.Changed("file"), flagValue(cmd, "gateway") != "":
+	case flags.Changed("placement"), flags.Changed("config"), cmd.Name() == "add" && flags.Changed("keyring"), flagValue(cmd, "endpoint") != "":
 		return clearFlag(cmd, "dir")
 	}
 	cfg, err := installed()
 	if _, missing := os.Stat(dir); missing != nil || notDev != nil && (cfg != nil || err != nil) {
 		return clearFlag(cmd, "dir")
 	}
+	// Scripts rely on this: in earlier releases, only trace sent its S3 calls to a dev cluster.
+	installedFirst := cmd.Flag("endpoint") != nil && cmd.Name() != "trace"
 	switch {
+	case installedFirst && (err != nil || notDev != nil):
+		return clearFlag(cmd, "dir")
 	case err != nil:
-		fmt.Fprintf(cmd.ErrOrStderr(), "warning: using the dev cluster in ./%s, because %s cannot be read: %v\n", dir, configDir, err)
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: using the dev cluster in ./%s, because %s cannot be read: %v\n", dir, connect.ConfigDir, err)
 		return nil
 	case cfg == nil, flagValue(cmd, "admin") != "":
 		return nil
-	case changesCluster(cmd):
-		return withCode(exitUsage, fmt.Errorf("there are two clusters, and nothing was changed: pass --dir %s for the dev cluster, "+
-			"or run the command in another directory for the cluster of %s", dir, configDir))
+	case changesCluster(cmd) && !installedFirst:
+		return exit.With(exit.Usage, fmt.Errorf("there are two clusters, and nothing was changed: pass --dir %s for the dev cluster, "+
+			"or run the command in another directory for the cluster of %s", dir, connect.ConfigDir))
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "warning: using the cluster of %s; pass --dir %s for the dev cluster here\n", configDir, dir)
+	fmt.Fprintf(cmd.ErrOrStderr(), "warning: using the cluster of %s; pass --dir %s for the dev cluster here\n", connect.ConfigDir, dir)
 	return clearFlag(cmd, "dir")
 }
 
 // nameCluster says on standard error which cluster resolveCluster has left.
 func nameCluster(cmd *cobra.Command) {
-	where, dir, members := "", flagValue(cmd, "dir"), strings.Split(flagValue(cmd, "placement"), ",")
-	open := ownIdentity
-	switch {
-	case members[0] != "":
-		where = "at " + strings.Join(members, ",")
-	case flagValue(cmd, "admin") != "":
-		where, members = "at "+flagValue(cmd, "admin"), nil
-	case cmd.Name() == "add" && cmd.Flags().Changed("file"): // a keyring, of whichever cluster
-		return
-	case cmd.Flags().Changed("config"):
-		where, members = "of "+flagValue(cmd, "config"), nil
-	case dir != "":
-		if members, _ = dev.MembersOf(dir); members == nil {
-			return // the command reports why
-		}
-		path, _ := filepath.Abs(dir) // it was read through that directory
-		where, open = "of ashlar dev in "+path, func() (*wire.Identity, error) { return devIdentity(dir) }
-	default:
-		if members, _ = configuredMembers(); members == nil {
-			return
-		}
-		where = "of " + configDir
+	var where string
+	switch target := targetOf(cmd); {
+	case len(target.Members) == 0 && cmd.Flags().Changed("config"):
+		where = "of " + flagValue(cmd, "config")
+	case cmd.Name() != "add" || !cmd.Flags().Changed("keyring"): // a keyring may be of any cluster
+		where = target.Describe(cmd.Context())
 	}
-	if id, err := open(); err == nil && members != nil {
-		if name := clusterName(cmd.Context(), members, id); name != "" {
-			where = fmt.Sprintf("%q %s", name, where)
-		}
+	if where != "" {
+		fmt.Fprintln(cmd.ErrOrStderr(), "Using the cluster", where)
 	}
-	fmt.Fprintln(cmd.ErrOrStderr(), "Using the cluster", where)
-}
-
-// clusterName is empty if no member responds.
-func clusterName(ctx context.Context, members []string, id *wire.Identity) string {
-	c, err := placement.New(placement.Config{Members: members, Log: slog.New(slog.DiscardHandler), Identity: id})
-	if err != nil {
-		return ""
-	}
-	defer c.Close()
-	ctx, cancel := context.WithTimeout(ctx, nameTimeout)
-	defer cancel()
-	if c.Refresh(ctx) != nil || c.Map() == nil {
-		return ""
-	}
-	return c.Map().Name
 }

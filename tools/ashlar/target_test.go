@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"ashlar/tools/internal/connect"
 )
 
 func TestEveryCommandRejectsAWrongDir(t *testing.T) {
@@ -38,6 +40,7 @@ func TestEveryCommandRejectsAWrongDir(t *testing.T) {
 
 func TestWhichClusterACommandUses(t *testing.T) {
 	t.Chdir(t.TempDir())
+	t.Setenv("AWS_ENDPOINT_URL", "")
 	const here = "ashlar-dev"
 	if err := os.Mkdir(here, 0o700); err != nil {
 		t.Fatal(err)
@@ -58,6 +61,14 @@ func TestWhichClusterACommandUses(t *testing.T) {
 		{line: "moves pause --dir ashlar-dev", installed: true, dir: here},
 		{line: "moves pause --placement 127.0.0.1:1", installed: true},
 		{line: "moves pause --placement=", installed: true, dir: here, says: "--placement is empty"},
+		{line: "bucket list", dir: here},
+		{line: "bucket create", installed: true, says: "using the cluster of /etc/ashlar"},
+		{line: "user delete", installed: true, says: "using the cluster of /etc/ashlar"},
+		{line: "bucket create --endpoint http://127.0.0.1:1", installed: true},
+		{line: "trace --gateway http://127.0.0.1:1"},
+		{line: "undelete --gateway g1", dir: here},
+		{line: "keyring forget --gateway g1", dir: here},
+		{line: "keyring add --file keyring", installed: true},
 		{line: "dev kill-disk", installed: true, dir: here},
 		{line: "gc release", env: "127.0.0.1:1", installed: true, dir: here, admin: "127.0.0.1:1"},
 		{line: "gc release --dir ashlar-dev", env: "127.0.0.1:1", dir: here},
@@ -69,7 +80,9 @@ func TestWhichClusterACommandUses(t *testing.T) {
 		}
 		var said bytes.Buffer
 		cmd.SetErr(&said)
-		err = resolveCluster(cmd, nil, func() (*serviceFiles, error) { return map[bool]*serviceFiles{true: {}}[c.installed], nil })
+		err = resolveCluster(cmd, nil, func() (*connect.ServiceFiles, error) {
+			return map[bool]*connect.ServiceFiles{true: {}}[c.installed], nil
+		})
 		if err != nil {
 			said.WriteString(err.Error())
 		}

@@ -11,10 +11,10 @@ var tasks = []struct {
 	title    string
 	commands []string
 }{
-	{"Try and install", []string{"setup", "dev", "config", "cluster"}},
-	{"Run a service", []string{"daemon", "gateway", "placement", "container", "smart"}},
+	{"Try and install", []string{"setup", "dev", "config", "cert"}},
+	{"Run a service", []string{"daemon", "gateway", "placement", "container"}},
 	{"Check the cluster", []string{"status", "capacity", "events", "repair", "durability", "inspect", "trace", "gc"}},
-	{"Manage disks and hosts", []string{"disk", "host", "rack", "plan", "apply", "moves", "shard", "partition", "member", "class", "settings"}},
+	{"Manage disks and hosts", []string{"disk", "host", "rack", "plan", "apply", "moves", "shard", "partition", "member", "placement-groups", "class", "settings"}},
 	{"Manage buckets and objects", []string{"bucket", "changes", "find", "undelete", "import", "replication", "notify"}},
 	{"Manage access", []string{"user", "key", "policy", "keyring"}},
 	{"Back up and restore", []string{"backup", "restore", "recover"}},

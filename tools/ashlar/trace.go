@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,7 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"ashlar/s3gw/trace"
-	"ashlar/tools/dev"
+	"ashlar/tools/internal/connect"
+	"ashlar/tools/internal/ui"
 	"ashlar/tools/tracing"
 )
 
@@ -24,7 +24,6 @@ const traceExplained = 500 * time.Millisecond
 func traceCommand() *cobra.Command {
 	var (
 		where    endpointFlags
-		dir      string
 		gateways []string
 		filter   trace.Filter
 		length   time.Duration
@@ -36,7 +35,7 @@ func traceCommand() *cobra.Command {
 		Example: `  ashlar trace
   ashlar trace --slow 200ms
   ashlar trace --errors --bucket photos --json
-  ashlar trace --gateway http://g1:9000,http://g2:9000 --for 1m`,
+  ashlar trace --endpoint http://g1:9000,http://g2:9000 --for 1m`,
 		Long: `Show the gateways' requests live, and where slow ones spend their time.
 
 Each line has the start time, the gateway, the x-amz-request-id, the status, the total time and
@@ -45,7 +44,7 @@ slower than --slow (default 500ms) and those that failed in the store also show 
 on each metadata shard, host and disk, and waiting for the client. LATE marks a disk or host
 that the request completed without, with the time waited until then.
 
-The gateways are those of --gateway, of the dev cluster in --dir, or the one in
+The gateways are those of --endpoint, of the dev cluster in --dir, or the one in
 /etc/ashlar/gateway.toml, with the access key found there. Pass each gateway's own address, not
 a load balancer's. You need the root access key, or a user of the root account with the
 permission ashlar:TraceRequests. Secrets, signatures and queries are never shown.
@@ -54,7 +53,7 @@ A gateway never waits for a trace: requests that are not read in time are droppe
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			o := tracing.Options{Gateways: gateways, Filter: filter, Note: func(s string) { fmt.Fprintln(cmd.ErrOrStderr(), "ashlar:", s) }}
-			if err := findGateways(&o, &where, dir); err != nil {
+			if err := findGateways(&o, &where, flagValue(cmd, "dir")); err != nil {
 				return err
 			}
 			ctx := cmd.Context()
@@ -76,8 +75,8 @@ A gateway never waits for a trace: requests that are not read in time are droppe
 	f.StringVar(&filter.Bucket, "bucket", "", "only requests of a bucket")
 	f.StringVar(&filter.ID, "request-id", "", "only the request with this x-amz-request-id")
 	f.DurationVar(&length, "for", 0, "stop after this duration (default: when interrupted)")
-	f.StringSliceVar(&gateways, "gateway", gatewaysOfEnvironment(), "`URL`s of the gateways to follow (default from ASHLAR_GATEWAYS)")
-	addDirFlag(cmd, &dir)
+	f.StringSliceVar(&gateways, "endpoint", gatewaysOfEnvironment(), "`URL`s of the gateways to follow (default from ASHLAR_GATEWAYS)")
+	addDirFlag(cmd)
 	f.BoolVar(&asJSON, "json", false, "print one line of JSON for each request, with all its steps")
 	where.addKeys(cmd)
 	return cmd
@@ -91,8 +90,7 @@ func gatewaysOfEnvironment() []string {
 func followTrace(ctx context.Context, cmd *cobra.Command, o tracing.Options, asJSON bool) error {
 	out := cmd.OutOrStdout()
 	if asJSON {
-		lines := json.NewEncoder(out)
-		return tracing.Follow(ctx, o, func(e *trace.Event) error { return lines.Encode(e) })
+		return tracing.Follow(ctx, o, func(e *trace.Event) error { return ui.JSON(out, e) })
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "following %s\n%s\n", strings.Join(o.Gateways, ", "), tracing.Head)
 	explained := cmp.Or(o.Filter.Slow, traceExplained)
@@ -102,22 +100,15 @@ func followTrace(ctx context.Context, cmd *cobra.Command, o tracing.Options, asJ
 // findGateways fills in the gateways, unless they are given, and the keys.
 func findGateways(o *tracing.Options, where *endpointFlags, dir string) error {
 	access, secret := "", ""
-	switch {
-	case len(o.Gateways) > 0:
-	case dir != "":
-		var err error
-		if o.Gateways, access, secret, err = dev.GatewaysOf(dir); err != nil {
-			return err
-		}
-	default:
-		local, err := configuredGateway(gatewayFile)
+	if len(o.Gateways) == 0 {
+		found, err := connect.FindGateway(dir, connect.GatewayFile)
 		if errors.Is(err, fs.ErrNotExist) {
-			err = fmt.Errorf("no gateway is configured in %s, and there is no dev cluster here: name gateways with --gateway, or a dev cluster with --dir", gatewayFile)
+			err = fmt.Errorf("no gateway is configured in %s, and there is no dev cluster here: name gateways with --endpoint, or a dev cluster with --dir", connect.GatewayFile)
 		}
 		if err != nil {
 			return err
 		}
-		o.Gateways, access, secret = []string{local.url}, local.accessKey, local.secretKey
+		o.Gateways, access, secret = found.URLs, found.AccessKey, found.SecretKey
 	}
 	if access == "" || where.accessKey != "" || where.secretKey != "" {
 		var err error

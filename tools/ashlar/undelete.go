@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -9,12 +8,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/ui"
+	"ashlar/tools/signed"
 	"ashlar/tools/undelete"
 )
 
 type undeleteFlags struct {
 	undelete.Options
-	where  endpointFlags
 	asJSON bool
 }
 
@@ -32,8 +33,7 @@ earlier version on top of what was written then. It destroys no data, skips obje
 changed again afterwards, and can be repeated.
 
 --actor and --gateway need the history that "ashlar changes BUCKET --start" records.`,
-		Args: exactArgs(1, "a bucket"),
-		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0]) },
+		PreRunE: func(cmd *cobra.Command, _ []string) error { return exit.With(exit.Usage, o.check(cmd)) },
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.Changes.Prefix, "prefix", "", "only keys that begin with this")
@@ -44,12 +44,15 @@ changed again afterwards, and can be repeated.
 	f.BoolVar(&o.Overwrites, "overwrites", false, "undo overwrites too")
 	f.BoolVar(&o.DryRun, "dry-run", false, "show what would be done, and change nothing")
 	f.BoolVar(&o.asJSON, "json", false, "print a JSON line for each object, and one with the totals")
-	o.where.add(cmd)
-	return cmd
+	return onBucket(cmd, func(c *signed.Client, bucket string) error { return o.run(cmd, c, bucket) })
 }
 
+// check also ends an open period.
 func (o *undeleteFlags) check(cmd *cobra.Command) error {
 	c, given := &o.Changes, cmd.Flags().Changed
+	if now := time.Now(); c.Until.IsZero() || c.Until.After(now) {
+		c.Until = now // what is written during the run stays
+	}
 	switch {
 	case c.Since.IsZero():
 		return errors.New("--since is missing: say from when on changes are undone, such as --since 2h")
@@ -61,25 +64,19 @@ func (o *undeleteFlags) check(cmd *cobra.Command) error {
 	return c.Check()
 }
 
-func (o *undeleteFlags) run(cmd *cobra.Command, arg string) error {
-	if now := time.Now(); o.Changes.Until.IsZero() || o.Changes.Until.After(now) {
-		o.Changes.Until = now // what is written during the run stays
-	}
-	if err := o.check(cmd); err != nil {
-		return withCode(exitUsage, err)
-	}
-	c, bucket, err := o.where.bucketClient(arg)
-	if err != nil {
-		return err
-	}
+func (o *undeleteFlags) run(cmd *cobra.Command, c *signed.Client, bucket string) (err error) {
 	o.Bucket = bucket
 	sums := map[string]int{undelete.Undeleted: 0, undelete.Reverted: 0, undelete.Skipped: 0, undelete.Failed: 0}
+	bar, keys := progress(cmd), 0
 	err = undelete.Run(cmd.Context(), c, o.Options, func(r undelete.Result) error {
 		sums[r.Type]++
+		keys++
+		bar.Clear()
+		defer bar.Set(0, 0, "%s done", ui.Count(keys, "key")) // the listing has no total
 		return o.printResult(cmd.OutOrStdout(), r)
 	})
-	if errors.Is(err, undelete.ErrRefused) {
-		return withCode(exitRefused, err)
+	if bar.Clear(); errors.Is(err, undelete.ErrRefused) {
+		return exit.With(exit.Rejected, err)
 	}
 	if err == nil {
 		err = o.printSums(cmd.OutOrStdout(), sums)
@@ -93,7 +90,7 @@ func (o *undeleteFlags) run(cmd *cobra.Command, arg string) error {
 
 func (o *undeleteFlags) printResult(out io.Writer, r undelete.Result) error {
 	if o.asJSON {
-		return json.NewEncoder(out).Encode(r)
+		return ui.JSON(out, r)
 	}
 	what, detail := r.Type, r.Reason
 	if r.Version != "" {
@@ -108,7 +105,7 @@ func (o *undeleteFlags) printResult(out io.Writer, r undelete.Result) error {
 
 func (o *undeleteFlags) printSums(out io.Writer, sums map[string]int) error {
 	if o.asJSON {
-		return json.NewEncoder(out).Encode(map[string]any{"type": "end", "keys": sums, "dry_run": o.DryRun, "since": o.Changes.Since, "until": o.Changes.Until})
+		return ui.JSON(out, map[string]any{"type": "end", "keys": sums, "dry_run": o.DryRun, "since": o.Changes.Since, "until": o.Changes.Until})
 	}
 	note := ""
 	if o.DryRun {

@@ -3,16 +3,14 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
-	"io"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"ashlar"
 	"ashlar/tools/dev"
 	"ashlar/tools/inspect"
+	"ashlar/tools/internal/connect"
+	"ashlar/tools/internal/exit"
 	"ashlar/tools/operate"
 )
 
@@ -24,7 +22,6 @@ func inspectCommand() *cobra.Command {
 }
 
 func verifyCommand() *cobra.Command {
-	var ask askFlags
 	var opt inspect.VerifyOptions
 	cmd := &cobra.Command{
 		Use:   "verify [DEVICE]...",
@@ -42,49 +39,42 @@ stripe has no spare piece or is unreadable.`,
 		Example: "  ashlar inspect verify --dir ashlar-dev\n  ashlar inspect verify --part /dev/sdb /dev/sdc",
 	}
 	f := cmd.Flags()
-	ask.where.add(cmd)
-	f.StringSliceVar(&ask.members, "placement", nil, "addresses of placement members of the running cluster")
-	f.BoolVar(&ask.asJSON, "json", false, "print one line of JSON")
+	addTargetFlags(addJSON(cmd))
 	f.BoolVar(&opt.Part, "part", false, "the devices are only some of the cluster's disks: verify checksums, but do not report missing pieces")
 	opt.MemoryBytes = inspect.MemoryBytesDefault
 	f.Var(sizeFlag{&opt.MemoryBytes}, "memory", "memory for the list of records, 40 bytes each; with more records the lists are read several times")
 	f.DurationVar(&opt.Settle, "settle", inspect.SettleDefault, "age from which a stripe must have all its pieces")
 	cmd.RunE = func(cmd *cobra.Command, devices []string) (err error) {
-		here := len(devices) == 0
+		target, here, bar := targetOf(cmd), len(devices) == 0, progress(cmd)
 		if here {
-			if devices, err = dev.DisksOf(ask.where.dir); err != nil {
+			if devices, err = dev.DisksOf(target.Dir); err != nil {
 				return err
 			}
 		}
-		if here || cmd.Flags().Changed("dir") || ask.where.admin != "" || len(ask.members) > 0 {
-			opt.Refers = ask.refers
+		if here || cmd.Flags().Changed("dir") || target.Admin != "" || len(target.Members) > 0 {
+			opt.Refers = func(ctx context.Context, all []inspect.Stripe) ([]bool, error) { return refers(ctx, target, all) }
 		}
-		opt.Progress = progressOf(cmd.ErrOrStderr())
+		opt.Progress = func(read, all int) { bar.Set(uint64(read), uint64(all), "read %d of %d segments", read, all) }
 		v, err := inspect.Verify(cmd.Context(), devices, opt)
-		if err != nil {
+		if bar.Clear(); err != nil {
 			return err
 		}
-		if ask.asJSON {
-			err = json.NewEncoder(cmd.OutOrStdout()).Encode(v)
-		} else {
-			err = v.Render(cmd.OutOrStdout())
-		}
-		if err != nil {
+		if err := render(cmd, v); err != nil {
 			return err
 		}
 		switch v.Verdict {
 		case inspect.Whole:
 			return nil
 		case inspect.Degraded:
-			return withCode(exitDegraded, errors.New(""))
+			return exit.Silently(exit.Degraded)
 		}
-		return withCode(exitAtRisk, errors.New(""))
+		return exit.Silently(exit.AtRisk)
 	}
 	return cmd
 }
 
 // refers asks the running cluster whether anything refers to stripes.
-func (f *askFlags) refers(ctx context.Context, all []inspect.Stripe) (refers []bool, err error) {
+func refers(ctx context.Context, target connect.Target, all []inspect.Stripe) (refers []bool, err error) {
 	owned := make([]operate.Owned, len(all))
 	for i, s := range all {
 		owned[i] = operate.Owned{Stripe: s.ID, Bucket: ashlar.BucketID(s.Bucket), Key: []byte(s.Key), Part: s.Part}
@@ -93,23 +83,6 @@ func (f *askFlags) refers(ctx context.Context, all []inspect.Stripe) (refers []b
 	if err != nil {
 		return nil, err
 	}
-	b, err := f.ask(ctx, operate.StripeRefers, []string{string(list)})
-	if err == nil {
-		err = json.Unmarshal(b, &refers)
-	}
+	_, err = target.Ask(ctx, &refers, operate.StripeRefers, string(list))
 	return refers, err
-}
-
-// progressEvery is how often a long run says how far it is.
-const progressEvery = 10 * time.Second
-
-// progressOf prints how far the reading is, not at all if it is short.
-func progressOf(w io.Writer) func(read, segments int) {
-	last := time.Now()
-	return func(read, segments int) {
-		if time.Since(last) >= progressEvery {
-			last = time.Now()
-			fmt.Fprintf(w, "read %d of %d segments\n", read, segments)
-		}
-	}
 }

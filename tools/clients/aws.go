@@ -1,6 +1,8 @@
 package main
 
 import (
+	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -25,6 +27,15 @@ var example = []string{
 	"photos/2006/February/sample4.jpg",
 	"photos/2006/January/sample.jpg",
 	"sample.jpg",
+}
+
+// writeExample makes a file for each key, with the key as its content.
+func writeExample(root string) (err error) {
+	for _, key := range example {
+		full := filepath.Join(root, key)
+		err = errors.Join(err, os.MkdirAll(filepath.Dir(full), 0o755), os.WriteFile(full, []byte(key), 0o644))
+	}
+	return err
 }
 
 // checkAWS drives aws-cli.
@@ -84,11 +95,7 @@ func (s *suite) awsCopy(url string, f file) error {
 	if _, err := s.s3("cp", "--no-progress", f.path, key); err != nil {
 		return err
 	}
-	back := filepath.Join(s.dir, "back.bin")
-	if _, err := s.s3("cp", "--no-progress", key, back); err != nil {
-		return err
-	}
-	return f.same(back)
+	return s.awsBack(key, f)
 }
 
 // awsEmpty removes everything in the bucket, which must be that many objects.
@@ -135,17 +142,12 @@ func plainListing(out string) (lines []string, err error) {
 // awsExample stores the example, each key with as many bytes as it is long, and lists it.
 func (s *suite) awsExample(url string) {
 	root := filepath.Join(s.dir, "example")
+	if err := writeExample(root); err != nil {
+		s.check("s3 ls example", err)
+		return
+	}
 	var all []string
 	for _, key := range example {
-		full := filepath.Join(root, key)
-		err := os.MkdirAll(filepath.Dir(full), 0o755)
-		if err == nil {
-			err = os.WriteFile(full, []byte(key), 0o644)
-		}
-		if err != nil {
-			s.check("s3 ls example", err)
-			return
-		}
 		all = append(all, fmt.Sprintf("%d %s", len(key), key))
 	}
 	_, err := s.s3("cp", "--recursive", "--no-progress", root, url)
@@ -189,8 +191,8 @@ func (s *suite) awsSmall(bucket string) {
 	s.check("s3api head-object", err)
 	s.check("s3api get-object with a range", s.awsRange(bucket, small))
 	out, err = s.s3("presign", url+"/a b/ü+.txt")
-	if err == nil {
-		err = s.fetch(strings.TrimSpace(out), small)
+	if want, unread := os.ReadFile(small.path); err == nil {
+		err = errors.Join(unread, fetch(s.ctx, strings.TrimSpace(out), want))
 	}
 	s.check("s3 presign and GET", err)
 	_, err = s.s3("mv", "--no-progress", url+"/a b/ü+.txt", url+"/moved.txt")
@@ -230,8 +232,8 @@ func (s *suite) awsRange(bucket string, f file) error {
 }
 
 // fetch reads a presigned address without a client of S3.
-func (s *suite) fetch(address string, f file) error {
-	request, err := http.NewRequestWithContext(s.ctx, http.MethodGet, address, nil)
+func fetch(ctx context.Context, address string, want []byte) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
 		return err
 	}
@@ -241,7 +243,7 @@ func (s *suite) fetch(address string, f file) error {
 	}
 	defer answer.Body.Close()
 	body, err := io.ReadAll(answer.Body)
-	if err == nil && (answer.StatusCode != http.StatusOK || int64(len(body)) != f.bytes) {
+	if err == nil && (answer.StatusCode != http.StatusOK || !bytes.Equal(body, want)) {
 		err = fmt.Errorf("%s, %d bytes", answer.Status, len(body))
 	}
 	return err

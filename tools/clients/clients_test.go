@@ -30,29 +30,34 @@ func startDevCluster(t *testing.T) (check func(t *testing.T, client string)) {
 	}
 	t.Cleanup(cluster.Close)
 	return func(t *testing.T, client string) {
-		failed, err := run(t.Context(), options{
+		o := options{
 			endpoint: cluster.S3(), accessKey: cfg.AccessKey, secretKey: cfg.SecretKey,
 			rclone: "rclone", treeFiles: 1010, only: client, queue: dev.WebhookARN,
-		}, testLog{t})
+			fileMiB: 40, // three parts of 16 MiB, or more of a smaller size
+		}
+		switch client {
+		case "minio-js", "aws-sdk-go-v2": // parts of 64 MiB, and a single PUT
+			o.fileMiB = 100
+		}
+		failed, err := run(t.Context(), o, testLog{t})
 		if err != nil || failed > 0 {
 			t.Fatalf("%d checks failed, %v", failed, err)
 		}
 	}
 }
 
-// TestDevCluster runs the clients that are installed. aws-cli is in internal/awscli.
+// TestDevCluster runs the clients that are installed; internal/python has those in Python.
 func TestDevCluster(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts a cluster")
+	}
+	t.Parallel()
 	check := startDevCluster(t)
 	for _, client := range []struct {
 		name, debian string
 		installed    func() bool
 	}{
-		{"boto3", "python3-boto3", func() bool {
-			_, err := (&suite{ctx: t.Context(), out: io.Discard}).pythonWithBoto3()
-			return err == nil
-		}},
 		{"rclone", "rclone", inPath("rclone")},
-		{"s3cmd", "s3cmd", inPath("s3cmd")},
 		{"restic", "restic", inPath("restic")},
 		{"aws-sdk-go-v2", "", func() bool { return true }},
 		{"minio-go", "", func() bool { return true }},
@@ -64,9 +69,6 @@ func TestDevCluster(t *testing.T) {
 	} {
 		t.Run(client.name, func(t *testing.T) {
 			t.Parallel()
-			if testing.Short() && client.name != "aws-sdk-go-v2" {
-				t.Skip("one client is enough for a quick look")
-			}
 			if !client.installed() {
 				t.Skipf("not installed: apt-get install %s", client.debian)
 			}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,7 +16,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
-	"github.com/aws/smithy-go"
 	"github.com/minio/minio-go/v7"
 	minioCredentials "github.com/minio/minio-go/v7/pkg/credentials"
 
@@ -171,8 +169,7 @@ func sdkConditional(ctx context.Context, client *s3.Client, bucket string) error
 	if err := put(nil, aws.String("*")); err != nil {
 		return err
 	}
-	var refusal smithy.APIError
-	if err := put(nil, aws.String("*")); !errors.As(err, &refusal) || refusal.ErrorCode() != "PreconditionFailed" {
+	if err := put(nil, aws.String("*")); !hasCode(err, "PreconditionFailed") {
 		return fmt.Errorf("the second creation: %v", err)
 	}
 	head, err := client.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &bucket, Key: aws.String("once")})
@@ -187,20 +184,7 @@ func (s *suite) sdkPresigned(ctx context.Context, client *s3.Client, bucket stri
 	if err != nil {
 		return err
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url.URL, nil)
-	if err != nil {
-		return err
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	b, err := io.ReadAll(resp.Body)
-	if err == nil && (resp.StatusCode != http.StatusOK || string(b) != "x") {
-		err = fmt.Errorf("%s: %q", resp.Status, b)
-	}
-	return err
+	return fetch(ctx, url.URL, []byte("x"))
 }
 
 func sdkListing(ctx context.Context, client *s3.Client, bucket string) error {

@@ -10,6 +10,9 @@ import (
 // TestJavaScriptTypes checks the programs in JavaScript against the types of the
 // packages that they use, and the console's script.
 func TestJavaScriptTypes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs the TypeScript compiler")
+	}
 	t.Parallel()
 	if !inPath("npm")() {
 		t.Skip("not installed: apt-get install npm")

@@ -45,8 +45,9 @@ func main() {
 	flag.StringVar(&o.python, "python", "", "the Python that has boto3 (default: the first of python3 and /usr/bin/python3 that has it)")
 	flag.StringVar(&o.queue, "queue", "", "`ARN` of a target of notifications, for a configuration by terraform (default: it names none)")
 	flag.IntVar(&o.treeFiles, "tree-files", 2100, "files in the tree that is synchronised")
+	flag.IntVar(&o.fileMiB, "file-mib", 100, "MiB in the file that clients store in parts, more than 5")
 	flag.Parse()
-	if o.endpoint == "" || o.accessKey == "" || o.secretKey == "" || flag.NArg() > 0 {
+	if o.endpoint == "" || o.accessKey == "" || o.secretKey == "" || o.fileMiB <= 5 || flag.NArg() > 0 {
 		flag.Usage()
 		os.Exit(2)
 	}

@@ -66,16 +66,9 @@ func (s *suite) rcloneCopy(folder string, f file) error {
 
 func (s *suite) rcloneExample(folder string) {
 	root := filepath.Join(s.dir, "rclone-example")
-	for _, key := range example {
-		full := filepath.Join(root, key)
-		err := os.MkdirAll(filepath.Dir(full), 0o755)
-		if err == nil {
-			err = os.WriteFile(full, []byte(key), 0o644)
-		}
-		if err != nil {
-			s.check("copy of the example", err)
-			return
-		}
+	if err := writeExample(root); err != nil {
+		s.check("copy of the example", err)
+		return
 	}
 	_, err := s.rcloneRun("copy", root, folder)
 	s.check("copy of the example", err)

@@ -32,7 +32,7 @@ type options struct {
 	only, aws, rclone, python      string
 	queue                          string
 	large                          bool
-	treeFiles                      int
+	treeFiles, fileMiB             int
 }
 
 // suite counts the checks of one run.
@@ -83,7 +83,7 @@ func (s *suite) prepare() error {
 	if err := os.WriteFile(filepath.Join(s.dir, "aws-config"), []byte(awsConfig), 0o600); err != nil {
 		return err
 	}
-	sizes := []int64{0, 1, 4 * ashlar.KiB, 5 * ashlar.MiB, 100 * ashlar.MiB}
+	sizes := []int64{0, 1, 4 * ashlar.KiB, 5 * ashlar.MiB, int64(s.fileMiB) * ashlar.MiB}
 	if s.large {
 		sizes = append(sizes, 2*ashlar.GiB)
 	}

@@ -65,39 +65,14 @@ func serveAdmin(ctx context.Context, l net.Listener, secret string, t target, me
 		w.Header().Set("Content-Type", "application/json")
 		json.NewEncoder(w).Encode(s)
 	})
-	mux.HandleFunc("POST /v1/fault", func(w http.ResponseWriter, r *http.Request) {
-		var f fault
-		if err := json.NewDecoder(io.LimitReader(r.Body, adminBytesMax)).Decode(&f); err != nil {
-			http.Error(w, "want {\"verb\":…,\"name\":…}: "+err.Error(), http.StatusBadRequest)
-			return
-		}
-		if err := t.Fault(r.Context(), f.Verb, f.Name); err != nil {
-			http.Error(w, err.Error(), http.StatusConflict)
-		}
+	handlePost(mux, "/v1/fault", `{"verb":…,"name":…}`, func(ctx context.Context, f fault) ([]byte, error) {
+		return nil, t.Fault(ctx, f.Verb, f.Name)
 	})
-	mux.HandleFunc("POST /v1/add", func(w http.ResponseWriter, r *http.Request) {
-		var a addition
-		if err := json.NewDecoder(io.LimitReader(r.Body, adminBytesMax)).Decode(&a); err != nil {
-			http.Error(w, "want {\"name\":…,\"disk_bytes\":…}: "+err.Error(), http.StatusBadRequest)
-			return
-		}
-		if err := t.Add(r.Context(), a.Name, a.DiskBytes); err != nil {
-			http.Error(w, err.Error(), http.StatusConflict)
-		}
+	handlePost(mux, "/v1/add", `{"name":…,"disk_bytes":…}`, func(ctx context.Context, a addition) ([]byte, error) {
+		return nil, t.Add(ctx, a.Name, a.DiskBytes)
 	})
-	mux.HandleFunc("POST /v1/ask", func(w http.ResponseWriter, r *http.Request) {
-		var q question
-		if err := json.NewDecoder(io.LimitReader(r.Body, adminBytesMax)).Decode(&q); err != nil {
-			http.Error(w, "want {\"question\":…,\"args\":[…]}: "+err.Error(), http.StatusBadRequest)
-			return
-		}
-		b, err := t.Ask(r.Context(), q.Question, q.Args)
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusConflict)
-			return
-		}
-		w.Header().Set("Content-Type", "application/json")
-		w.Write(b)
+	handlePost(mux, "/v1/ask", `{"question":…,"args":[…]}`, func(ctx context.Context, q question) ([]byte, error) {
+		return t.Ask(ctx, q.Question, q.Args)
 	})
 	server := &http.Server{
 		Handler:           authorized(secret, mux),
@@ -111,6 +86,21 @@ func serveAdmin(ctx context.Context, l net.Listener, secret string, t target, me
 		return err
 	}
 	return nil
+}
+
+// handlePost serves a call whose body is JSON of the given form. Its response is JSON, or empty.
+func handlePost[T any](mux *http.ServeMux, path, form string, do func(context.Context, T) ([]byte, error)) {
+	mux.HandleFunc("POST "+path, func(w http.ResponseWriter, r *http.Request) {
+		var request T
+		if err := json.NewDecoder(io.LimitReader(r.Body, adminBytesMax)).Decode(&request); err != nil {
+			http.Error(w, "want "+form+": "+err.Error(), http.StatusBadRequest)
+		} else if b, err := do(r.Context(), request); err != nil {
+			http.Error(w, err.Error(), http.StatusConflict)
+		} else if b != nil {
+			w.Header().Set("Content-Type", "application/json")
+			w.Write(b)
+		}
+	})
 }
 
 type question struct {
@@ -140,14 +130,20 @@ type Remote struct {
 	URL, Secret string
 }
 
+// existingState is loadState for a directory that must have a cluster. Advice ends the error if not.
+func existingState(dir, advice string) (*state, error) {
+	s, err := loadState(dir)
+	if err == nil && s == nil {
+		err = fmt.Errorf("no dev cluster in %s%s", dir, advice)
+	}
+	return s, err
+}
+
 // Find returns the running cluster of a directory.
 func Find(dir string) (*Remote, error) {
-	s, err := loadState(dir)
+	s, err := existingState(dir, ": start one with `ashlar dev`, or name its directory with --dir")
 	if err != nil {
 		return nil, err
-	}
-	if s == nil {
-		return nil, fmt.Errorf("no dev cluster in %s: start one with `ashlar dev`, or name its directory with --dir", dir)
 	}
 	if s.Admin == "" {
 		return nil, fmt.Errorf("the dev cluster in %s has never come up: start it with `ashlar dev --dir %s`", dir, dir)
@@ -158,12 +154,9 @@ func Find(dir string) (*Remote, error) {
 // MembersOf returns the addresses of the placement members of the dev cluster in
 // a directory.
 func MembersOf(dir string) ([]string, error) {
-	s, err := loadState(dir)
+	s, err := existingState(dir, "")
 	if err != nil {
 		return nil, err
-	}
-	if s == nil {
-		return nil, fmt.Errorf("no dev cluster in %s", dir)
 	}
 	var members []string
 	for i := range s.Members {
@@ -176,12 +169,9 @@ func MembersOf(dir string) ([]string, error) {
 
 // DisksOf returns the devices and files that are the disks of the dev cluster in a directory.
 func DisksOf(dir string) ([]string, error) {
-	s, err := loadState(dir)
+	s, err := existingState(dir, ": name its directory with --dir, or the devices")
 	if err != nil {
 		return nil, err
-	}
-	if s == nil {
-		return nil, fmt.Errorf("no dev cluster in %s: name its directory with --dir, or the devices", dir)
 	}
 	cfg := Config{Dir: dir, Zones: s.Zones, Hosts: s.Hosts, Disks: s.Disks, Devices: s.Devices, added: s.Added}
 	var paths []string
@@ -215,7 +205,7 @@ func GatewaysOf(dir string) (urls []string, accessKey, secretKey string, err err
 // Status asks for the health of the cluster.
 func (r *Remote) Status(ctx context.Context) (health.Status, error) {
 	var s health.Status
-	b, err := r.call(ctx, http.MethodGet, "/v1/status", nil)
+	b, err := r.call(ctx, 2*adminTimeout, http.MethodGet, "/v1/status", nil)
 	if err != nil {
 		return s, err
 	}
@@ -224,44 +214,32 @@ func (r *Remote) Status(ctx context.Context) (health.Status, error) {
 
 // Fault applies one of Verbs.
 func (r *Remote) Fault(ctx context.Context, verb, name string) error {
-	b, err := json.Marshal(fault{verb, name})
-	if err != nil {
-		return err
-	}
-	_, err = r.call(ctx, http.MethodPost, "/v1/fault", b)
+	_, err := r.post(ctx, 2*adminTimeout, "/v1/fault", fault{verb, name})
 	return err
 }
 
 // Add adds a host, for example b3, or a disk, b1/d05; 0 bytes are as many as the others have.
 func (r *Remote) Add(ctx context.Context, name string, diskBytes int64) error {
-	b, err := json.Marshal(addition{name, diskBytes})
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	_, err = r.send(ctx, http.MethodPost, "/v1/add", b)
+	_, err := r.post(ctx, startTimeout, "/v1/add", addition{name, diskBytes})
 	return err
 }
 
 // Ask asks a question of package operate. The answer is JSON.
 func (r *Remote) Ask(ctx context.Context, what string, args []string) ([]byte, error) {
-	b, err := json.Marshal(question{what, args})
+	return r.post(ctx, operate.CallMax+adminTimeout, "/v1/ask", question{what, args})
+}
+
+func (r *Remote) post(ctx context.Context, limit time.Duration, path string, request any) ([]byte, error) {
+	body, err := json.Marshal(request)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, operate.CallMax+adminTimeout)
-	defer cancel()
-	return r.send(ctx, http.MethodPost, "/v1/ask", b)
+	return r.call(ctx, limit, http.MethodPost, path, body)
 }
 
-func (r *Remote) call(ctx context.Context, method, path string, body []byte) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*adminTimeout)
+func (r *Remote) call(ctx context.Context, limit time.Duration, method, path string, body []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	return r.send(ctx, method, path, body)
-}
-
-func (r *Remote) send(ctx context.Context, method, path string, body []byte) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, method, strings.TrimSuffix(r.URL, "/")+path, bytes.NewReader(body))
 	if err != nil {
 		return nil, err

@@ -17,7 +17,7 @@ import (
 // what is signed for another region or with Signature Version 2.
 func TestAnswers(t *testing.T) {
 	t.Parallel()
-	one, many := clustertest.Config(t), clustertest.Config(t)
+	one, many := clustertest.Smallest(t), clustertest.Smallest(t)
 	one.Answers, many.Answers = "rgw", "rgw"
 	one.Region, many.Region = "home-1", "home-1"
 	one.AnyRegion, many.AnyRegion = true, true

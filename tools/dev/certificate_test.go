@@ -17,7 +17,7 @@ import (
 // certificate alone.
 func TestTLS(t *testing.T) {
 	t.Parallel()
-	one, many := clustertest.Config(t), clustertest.Config(t)
+	one, many := clustertest.Smallest(t), clustertest.Smallest(t)
 	one.TLS, many.TLS = "127.0.0.1:0", "127.0.0.1:0"
 	for _, c := range []interface {
 		SecureS3() string

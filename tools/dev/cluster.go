@@ -21,7 +21,6 @@ import (
 	"ashlar/daemon/client"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/backup"
-	"ashlar/daemon/meta/trash"
 	"ashlar/diskmgr/blockdev"
 	"ashlar/placement"
 	placeclient "ashlar/placement/client"
@@ -79,32 +78,38 @@ func (o *Options) fill() {
 	}
 }
 
+// base is what both forms of a cluster have.
+type base struct {
+	cfg   Config
+	st    *state
+	place *placeclient.Client
+	adm   net.Listener
+	stop  context.CancelFunc
+	wg    sync.WaitGroup
+
+	mu    sync.Mutex // held by a fault verb from start to end
+	specs []hostSpec
+}
+
 // Cluster is a cluster in this process.
 type Cluster struct {
+	base
 	noJournal bool
-	cfg       Config
-	st        *state
 	restore   string
 	accounts  *iam.Static
 	log       *slog.Logger
 	version   string
 	members   []*placement.Member
-	place     *placeclient.Client
 	registry  *client.Hosts
 	doors     []s3gw.Door // S3 in the clear, then by TLS
 	console   []s3gw.Door
 	remotes   replicator.Targets
 	keys      *keyring.Live
-	adm       net.Listener
 	served    bool // doors and adm belong to their servers
 
-	stop context.CancelFunc
-	wg   sync.WaitGroup
 	// stopGateway ends the gateway while the hosts still answer it; nil if there is none.
 	stopGateway func()
 
-	mu    sync.Mutex // held by a fault verb from start to end
-	specs []hostSpec
 	hosts map[string]*daemon.Host // without those that are killed
 }
 
@@ -115,7 +120,7 @@ func Start(ctx context.Context, cfg Config, opt Options) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Cluster{cfg: cfg, st: st, restore: opt.Restore, log: opt.Log, version: opt.Version, noJournal: opt.NoJournal, specs: cfg.layout(), hosts: map[string]*daemon.Host{}}
+	c := &Cluster{base: base{cfg: cfg, st: st, specs: cfg.layout()}, restore: opt.Restore, log: opt.Log, version: opt.Version, noJournal: opt.NoJournal, hosts: map[string]*daemon.Host{}}
 	run, stop := context.WithCancel(context.Background())
 	c.stop = stop
 	begin, cancel := context.WithTimeout(ctx, startTimeout)
@@ -138,7 +143,7 @@ func (c *Cluster) start(ctx, run context.Context, st *state, p *progress) error 
 	if err := c.openConsole(); err != nil {
 		return err
 	}
-	if c.adm, err = listen("--admin", c.cfg.Admin); err != nil {
+	if c.adm, err = listen("--admin-listen", c.cfg.Admin); err != nil {
 		return err
 	}
 	p.head(&c.cfg)
@@ -212,7 +217,7 @@ func (c *Cluster) openConsole() error {
 	if err != nil {
 		return err
 	}
-	ln, err := listen("--console", addr)
+	ln, err := listen("--console-listen", addr)
 	if err == nil {
 		c.console = []s3gw.Door{{Listener: ln}}
 	}
@@ -269,15 +274,22 @@ func (c *Cluster) bringUp(ctx context.Context) error {
 }
 
 func (c *Cluster) startHosts(ctx context.Context) error {
+	for _, spec := range c.specs {
+		if err := prepareDisks(&c.cfg, spec); err != nil {
+			return err
+		}
+	}
+	return c.startEach(ctx, c.startHost)
+}
+
+// startEach starts all hosts at once.
+func (c *Cluster) startEach(ctx context.Context, start func(context.Context, hostSpec) (*daemon.Host, error)) error {
 	errs := make([]error, len(c.specs))
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	for i, spec := range c.specs {
-		if err := prepareDisks(&c.cfg, spec); err != nil {
-			return err
-		}
 		wg.Go(func() {
-			h, err := c.startHost(ctx, spec)
+			h, err := start(ctx, spec)
 			mu.Lock()
 			defer mu.Unlock()
 			if c.hosts[spec.Name] = h; err != nil {
@@ -310,7 +322,7 @@ func (c *Cluster) startHost(ctx context.Context, spec hostSpec) (*daemon.Host, e
 
 func (c *Cluster) runHost(ctx context.Context, cfg daemon.Config) (*daemon.Host, error) {
 	return daemon.Start(ctx, cfg,
-		daemon.Options{Log: c.log, Version: c.version, NoJournal: c.noJournal, Registry: c.registry, Referee: func(m meta.Store) trash.Referee { return store.NewReferences(m) }})
+		daemon.Options{Log: c.log, Version: c.version, NoJournal: c.noJournal, Registry: c.registry, References: func(m meta.Store) daemon.References { return store.NewReferences(m) }})
 }
 
 // inProcess is the address of a host that opens no listener: a call to it
@@ -345,12 +357,12 @@ func (c *Cluster) serve(run context.Context) {
 			WebsiteDomains: []string{websiteDomain}, Targets: c.cfg.targets(), Issuers: c.cfg.OIDCIssuers, TrustedProxies: c.cfg.proxies(),
 			Limits: s3gw.Limits{ShutdownDelay: c.cfg.ShutdownDelay, ShutdownGrace: max(c.cfg.ShutdownGrace, 1)}, // zero is the default of Limits
 		}); err != nil {
-			c.log.Error("gateway", "cause", err)
+			c.log.Error("gateway", "error", err)
 		}
 	})
 	c.wg.Go(func() {
 		if err := serveAdmin(run, c.adm, c.cfg.SecretKey, c, all); err != nil {
-			c.log.Error("admin", "cause", err)
+			c.log.Error("admin", "error", err)
 		}
 	})
 }
@@ -375,13 +387,13 @@ func (c *Cluster) Console() string {
 }
 
 // Admin is the URL of the admin listener.
-func (c *Cluster) Admin() string { return "http://" + c.adm.Addr().String() }
+func (c *base) Admin() string { return "http://" + c.adm.Addr().String() }
 
 // Config returns the configuration in force.
-func (c *Cluster) Config() Config { return c.cfg }
+func (c *base) Config() Config { return c.cfg }
 
 // Status asks the quorum for the health of the cluster.
-func (c *Cluster) Status(ctx context.Context) (health.Status, error) { return c.place.Status(ctx) }
+func (c *base) Status(ctx context.Context) (health.Status, error) { return c.place.Status(ctx) }
 
 // Ask answers a question of package operate.
 func (c *Cluster) Ask(ctx context.Context, question string, args []string) ([]byte, error) {
@@ -393,55 +405,57 @@ func (c *Cluster) Ask(ctx context.Context, question string, args []string) ([]by
 
 // Fault applies a verb to a disk or host and returns when the map shows it.
 func (c *Cluster) Fault(ctx context.Context, verb, name string) error {
+	return c.applyFault(ctx, c.faultHost, verb, name)
+}
+
+// applyFault is Fault of both forms of a cluster, which differ in how a host is killed and revived.
+func (c *base) applyFault(ctx context.Context, faultHost func(context.Context, string, hostSpec) error, verb, name string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
 	defer cancel()
 	switch verb {
 	case KillHost, ReviveHost:
-		return c.faultHost(ctx, verb, name)
+		spec, err := findHost(c.specs, name)
+		if err == nil {
+			err = faultHost(ctx, verb, spec)
+		}
+		if err != nil {
+			return err
+		}
+		want := topology.HostUp
+		if verb == KillHost {
+			want = topology.HostDown
+		}
+		return c.awaitState(ctx, name, want, func(m *topology.Map) bool { return hostIs(m, name, want) })
 	case KillDisk, ReviveDisk:
-		return faultDisk(ctx, &c.cfg, c.place, c.specs, verb, name)
+		return c.faultDisk(ctx, verb, name)
 	case ReplaceDisk:
 		return replaceDisk(ctx, &c.cfg, c.place, c.specs, name)
 	}
-	return errUnknownVerb(verb)
-}
-
-func errUnknownVerb(verb string) error {
 	return fmt.Errorf("unknown fault %q: want one of %s", verb, strings.Join(Verbs, ", "))
 }
 
-func (c *Cluster) faultHost(ctx context.Context, verb, name string) error {
-	spec, err := findHost(c.specs, name)
-	if err != nil {
-		return err
-	}
-	h, running := c.hosts[name]
-	switch {
+func (c *Cluster) faultHost(ctx context.Context, verb string, spec hostSpec) (err error) {
+	switch h, running := c.hosts[spec.Name]; {
 	case verb == KillHost && running:
-		delete(c.hosts, name)
+		delete(c.hosts, spec.Name)
 		h.Kill()
 	case verb == ReviveHost && !running:
-		if h, err = c.startHost(ctx, spec); err != nil {
-			return err
+		if h, err = c.startHost(ctx, spec); err == nil {
+			c.hosts[spec.Name] = h
 		}
-		c.hosts[name] = h
 	}
-	want := topology.HostUp
-	if verb == KillHost {
-		want = topology.HostDown
-	}
-	return awaitHost(ctx, c.place, name, want)
+	return err
 }
 
 // faultDisk throws the switch of a disk and waits until the map shows it. The
 // map shows nothing new of a disk whose host is down.
-func faultDisk(ctx context.Context, cfg *Config, place *placeclient.Client, specs []hostSpec, verb, name string) error {
-	if _, _, err := findDisk(specs, name); err != nil {
+func (c *base) faultDisk(ctx context.Context, verb, name string) error {
+	if _, _, err := findDisk(c.specs, name); err != nil {
 		return err
 	}
-	file, want := daemon.FaultSwitch(cfg.faultDir(), name), topology.DiskUp
+	file, want := daemon.FaultSwitch(c.cfg.faultDir(), name), topology.DiskUp
 	if verb == KillDisk {
 		want = topology.DiskFailed
 		if err := os.WriteFile(file, nil, 0o600); err != nil {
@@ -450,10 +464,12 @@ func faultDisk(ctx context.Context, cfg *Config, place *placeclient.Client, spec
 	} else if err := os.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if m := place.Map(); m != nil && !hostIs(m, strings.Split(name, "/")[0], topology.HostUp) {
+	if m := c.place.Map(); m != nil && !hostIs(m, strings.Split(name, "/")[0], topology.HostUp) {
 		return nil
 	}
-	return awaitDisk(ctx, place, name, want)
+	return c.awaitState(ctx, name, want, func(m *topology.Map) bool {
+		return slices.ContainsFunc(m.Disks, func(d topology.Disk) bool { return d.Name == name && d.State == want })
+	})
 }
 
 // Close stops everything, the clients first.
@@ -492,9 +508,9 @@ func (c *Cluster) Close() {
 	wg.Wait()
 }
 
-// awaitHost waits until the map shows the host in the state.
-func awaitHost(ctx context.Context, place *placeclient.Client, name string, want topology.HostState) error {
-	_, err := place.Wait(ctx, func(m *topology.Map) bool { return m != nil && hostIs(m, name, want) })
+// awaitState waits until the map shows the host or disk in the state.
+func (c *base) awaitState(ctx context.Context, name string, want any, shows func(*topology.Map) bool) error {
+	_, err := c.place.Wait(ctx, func(m *topology.Map) bool { return m != nil && shows(m) })
 	if err != nil {
 		return fmt.Errorf("done, but the map does not show %s as %v yet: %w", name, want, err)
 	}
@@ -503,16 +519,6 @@ func awaitHost(ctx context.Context, place *placeclient.Client, name string, want
 
 func hostIs(m *topology.Map, name string, want topology.HostState) bool {
 	return slices.ContainsFunc(m.Hosts, func(h topology.Host) bool { return h.Name == name && h.State == want })
-}
-
-func awaitDisk(ctx context.Context, place *placeclient.Client, name string, want topology.DiskState) error {
-	_, err := place.Wait(ctx, func(m *topology.Map) bool {
-		return m != nil && slices.ContainsFunc(m.Disks, func(d topology.Disk) bool { return d.Name == name && d.State == want })
-	})
-	if err != nil {
-		return fmt.Errorf("done, but the map does not show %s as %v yet: %w", name, want, err)
-	}
-	return nil
 }
 
 func findHost(specs []hostSpec, name string) (hostSpec, error) {
@@ -579,24 +585,17 @@ func hostConfig(cfg *Config, spec hostSpec, members []string, bytes, rpc string)
 	default: // reads of entire pieces need 27 stripes' worth
 		h.BufferBytes = max(h.BufferBytes, min(32*int64(cfg.stripeBytes()), 4*ashlar.GiB))
 	}
-	if cfg.TrashGrace > 0 {
-		_ = h.TrashGrace.UnmarshalText([]byte(cfg.TrashGrace.String())) // a Duration always reads back
-	}
-	if cfg.MissingAfter > 0 {
-		_ = h.MissingAfter.UnmarshalText([]byte(cfg.MissingAfter.String()))
-	}
-	if cfg.MissingPeriod > 0 {
-		_ = h.MissingPeriod.UnmarshalText([]byte(cfg.MissingPeriod.String()))
-	}
-	if cfg.OrphanGrace > 0 {
-		_ = h.OrphanGrace.UnmarshalText([]byte(cfg.OrphanGrace.String()))
-		_ = h.OrphanConfirm.UnmarshalText([]byte((cfg.OrphanGrace / 2).String()))
-	}
-	if cfg.ScrubPeriod > 0 {
-		_ = h.ScrubPeriod.UnmarshalText([]byte(cfg.ScrubPeriod.String()))
-	}
+	setDuration(&h.TrashGrace, cfg.TrashGrace)
+	setDuration(&h.MissingAfter, cfg.MissingAfter)
+	setDuration(&h.MissingPeriod, cfg.MissingPeriod)
+	setDuration(&h.OrphanGrace, cfg.OrphanGrace)
+	setDuration(&h.OrphanConfirm, cfg.OrphanGrace/2)
+	setDuration(&h.ScrubPeriod, cfg.ScrubPeriod)
 	for _, d := range spec.Disks {
 		h.Disks = append(h.Disks, d.Path)
 	}
 	return h
 }
+
+// setDuration is generic because the daemon does not export its type. Zero means the default.
+func setDuration[D ~int64](to *D, d time.Duration) { *to = D(max(d, 0)) }

@@ -254,7 +254,7 @@ func (c *Config) check() error {
 	case c.DiskBytes < diskBytesMin:
 		return fmt.Errorf("--disk-size %d: want at least %d MiB", c.DiskBytes, diskBytesMin/ashlar.MiB)
 	case total < width:
-		return fmt.Errorf("%s needs %d disks, but %d zones × %d hosts × %d disks are %d: raise --disks or --hosts, or choose a narrower --profile",
+		return fmt.Errorf("%s needs %d disks, but %d zones × %d hosts × %d disks are %d: raise --disks or --hosts, or choose a narrower --code",
 			c.Profile, width, c.Zones, c.Hosts, c.Disks, total)
 	case len(c.Devices) > 0 && len(c.Devices) != total:
 		return fmt.Errorf("--devices names %d devices, but %d zones × %d hosts × %d disks are %d", len(c.Devices), c.Zones, c.Hosts, c.Disks, total)
@@ -328,11 +328,7 @@ func (s *state) save(dir string) error {
 	if err != nil {
 		return err
 	}
-	tmp := filepath.Join(dir, stateFile+".new")
-	if err := os.WriteFile(tmp, append(b, '\n'), 0o600); err != nil {
-		return err
-	}
-	return os.Rename(tmp, filepath.Join(dir, stateFile))
+	return ashlar.WriteFile(filepath.Join(dir, stateFile), append(b, '\n'), 0o600)
 }
 
 // open settles what the cluster in cfg.Dir is: for a directory that was used
@@ -353,11 +349,11 @@ func open(cfg Config, form string, set func(flag string) bool) (Config, *state, 
 		flag         string
 		given, stays any
 	}{
-		{"profile", cfg.Profile, s.Profile}, {"zones", cfg.Zones, s.Zones}, {"hosts", cfg.Hosts, s.Hosts},
+		{"code", cfg.Profile, s.Profile}, {"zones", cfg.Zones, s.Zones}, {"hosts", cfg.Hosts, s.Hosts},
 		{"disks", cfg.Disks, s.Disks}, {"members", cfg.Members, s.Members}, {"gateways", cfg.Gateways, s.Gateways},
 		{"disk-size", cfg.DiskBytes, s.DiskBytes}, {"devices", strings.Join(cfg.Devices, ","), strings.Join(s.Devices, ",")},
 	} {
-		if set(f.flag) && f.given != f.stays {
+		if (set(f.flag) || f.flag == "code" && set("profile")) && f.given != f.stays {
 			return cfg, nil, fmt.Errorf("%s holds a cluster with --%s %v, not %v: leave the flag out, or choose another --dir", cfg.Dir, f.flag, f.stays, f.given)
 		}
 	}

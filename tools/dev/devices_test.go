@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"ashlar"
 	"ashlar/diskmgr/blockdev/looptest"
@@ -18,18 +19,21 @@ import (
 	"ashlar/tools/dev/internal/clustertest"
 )
 
+const loopBytes = 128 * ashlar.MiB
+
 // TestLoopDevices, fault 22: it runs a cluster on block devices: it takes blank ones only,
 // and knows its disks by their labels when their names have changed.
 func TestLoopDevices(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
 	cfg.Zones, cfg.Hosts, cfg.Disks, cfg.Members, cfg.Profile = 3, 1, 2, 1, ashlar.Code{K: 4, M: 2}
+	cfg.MissingAfter = 2 * time.Second // each start waits for it
 	// The names are links, so that they can change what they mean, as sdb and
 	// sdc do at a boot.
 	names := t.TempDir()
 	var devices []string
 	for i := range 6 {
-		device, _ := looptest.Device(t, 512*ashlar.MiB, 4096)
+		device, _ := looptest.Device(t, loopBytes, 4096)
 		devices = append(devices, device)
 		cfg.Devices = append(cfg.Devices, fmt.Sprintf("%s/sd%c", names, 'b'+i))
 	}
@@ -88,7 +92,7 @@ func diskNames(c *dev.Cluster) (names []string) {
 func refuseForeign(t *testing.T, cfg dev.Config) {
 	cfg.Dir = t.TempDir() + "/refused"
 	cfg.Devices = slices.Clone(cfg.Devices)
-	device, _ := looptest.Device(t, 512*ashlar.MiB, 4096)
+	device, _ := looptest.Device(t, loopBytes, 4096)
 	// The last: nothing may be written to the other devices for it, either.
 	cfg.Devices[5] = device // what is named is a device, not a link
 	if out, err := exec.Command("mkfs.ext4", "-q", "-F", "-L", "thesis", device).CombinedOutput(); err != nil {

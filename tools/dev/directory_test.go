@@ -50,7 +50,7 @@ func TestContradiction(t *testing.T) {
 		t.Fatal(err)
 	}
 	for flag, change := range map[string]func(*Config){
-		"profile":   func(c *Config) { c.Profile = ashlar.Code{K: 8, M: 4} },
+		"code":      func(c *Config) { c.Profile = ashlar.Code{K: 8, M: 4} },
 		"zones":     func(c *Config) { c.Zones++ },
 		"hosts":     func(c *Config) { c.Hosts++ },
 		"disks":     func(c *Config) { c.Disks++ },

@@ -16,13 +16,10 @@ func (c Config) HostDir(name string) string { return c.hostDir(name) }
 func (c Config) FaultDir() string { return c.faultDir() }
 
 // Placement returns the client that follows the cluster map.
-func (c *Cluster) Placement() *placeclient.Client { return c.place }
+func (c *base) Placement() *placeclient.Client { return c.place }
 
 // Registry returns the connections to the hosts.
 func (c *Cluster) Registry() *client.Hosts { return c.registry }
-
-// Placement returns the client that follows the cluster map.
-func (p *Processes) Placement() *placeclient.Client { return p.place }
 
 // StopProcess kills a process and, unlike Kill, keeps it down until StartProcess.
 func (p *Processes) StopProcess(name string) error { return p.super.kill(name) }

@@ -160,10 +160,8 @@ func awaitS3(ctx context.Context, addr string) error {
 				return nil
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if ashlar.Sleep(ctx, pollEvery) != nil {
 			return fmt.Errorf("the gateway at %s cannot serve: %w", addr, context.Cause(ctx))
-		case <-time.After(pollEvery):
 		}
 	}
 }
@@ -197,10 +195,8 @@ func (p *progress) placement(ctx context.Context, place *placeclient.Client) err
 			p.line("placement", fmt.Sprintf("%d of %d voting, leader %s", s.Placement.Voting, s.Placement.Members, s.Placement.Leader))
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if ashlar.Sleep(ctx, pollEvery) != nil {
 			return fmt.Errorf("the placement quorum found no leader: %w", errors.Join(err, context.Cause(ctx)))
-		case <-time.After(pollEvery):
 		}
 	}
 }

@@ -6,4 +6,4 @@ import (
 	"ashlar/tools/dev/internal/clustertest"
 )
 
-func TestMain(m *testing.M) { clustertest.Main(m) }
+func TestMain(m *testing.M) { clustertest.MainOnSmallServers(m) }

@@ -16,7 +16,9 @@ import (
 // TestMetrics: the admin listener tells of all services, to those who have the key.
 func TestMetrics(t *testing.T) {
 	t.Parallel()
-	c := clustertest.StartOne(t, clustertest.Config(t))
+	cfg := clustertest.Smallest(t)
+	cfg.Disks = 2
+	c := clustertest.StartOne(t, cfg)
 	get := func(secret string) (int, string) {
 		t.Helper()
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, c.Admin()+"/metrics", nil)

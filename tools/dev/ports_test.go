@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"ashlar"
+
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
@@ -28,10 +30,10 @@ func TestPorts(t *testing.T) {
 	cfg.Hosts, cfg.Disks, cfg.Members, cfg.TLSInside = 1, 2, 3, true
 	p := clustertest.StartMany(t, cfg)
 	ctx, done := clustertest.Bounded(t, clustertest.RequestBound, "a status by TLS")
-	defer done()
 	if _, err := p.Status(ctx); err != nil {
 		t.Error(err)
 	}
+	done()
 
 	open := map[string]bool{}
 	for _, url := range p.Gateways() {
@@ -112,6 +114,15 @@ func gatewayIsKeptOut(t *testing.T, p *dev.Processes) {
 		if err == nil || !strings.Contains(err.Error(), "ashlar://ashlar-dev/gateway/g1") {
 			t.Errorf("a gateway may %s: %v", call, err)
 		}
+	}
+	creator, err := hosts.Creator(at)
+	if err != nil {
+		t.Fatal(err)
+	}
+	grant := daemonwire.NewGrant(ashlar.BucketID{1}, "k", ashlar.Extent{})
+	grant.Extent.Write++
+	if err := creator.CreatePiece(ctx, &daemonwire.NewPiece{Grant: *grant, Disk: disk}); err == nil || !strings.Contains(err.Error(), "the grant is not") {
+		t.Errorf("a gateway may create a piece of another upload: %v", err)
 	}
 	c := clustertest.S3Client(t, p.S3(), p.Config())
 	if _, err := c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: aws.String(clustertest.BucketName)}); err != nil {

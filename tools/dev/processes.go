@@ -3,16 +3,13 @@ package dev
 import (
 	"context"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
-	"sync"
 
 	"github.com/pelletier/go-toml/v2"
 
 	"ashlar"
 	placeclient "ashlar/placement/client"
-	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 	"ashlar/s3gw"
@@ -23,12 +20,8 @@ import (
 // Processes is a cluster whose every service is a child process of this one,
 // started from a TOML file. The children die with this process, whatever ends it.
 type Processes struct {
-	cfg      Config
-	st       *state
-	specs    []hostSpec
+	base
 	super    *supervisor
-	place    *placeclient.Client
-	adm      net.Listener
 	s3       []string
 	net      *network.Network // nil unless Options.Isolate
 	rpc      []string         // the members' gRPC addresses
@@ -36,10 +29,7 @@ type Processes struct {
 	tls      string           // the address with TLS of the first gateway, or empty
 	console  string           // the address of its console, or empty
 
-	stop   context.CancelFunc
-	wg     sync.WaitGroup
-	mu     sync.Mutex // held by a fault verb from start to end
-	closed bool
+	closed bool // under mu
 }
 
 // StartProcesses brings a cluster of processes up and returns when it serves S3.
@@ -49,7 +39,7 @@ func StartProcesses(ctx context.Context, cfg Config, opt Options) (*Processes, e
 	if err != nil {
 		return nil, err
 	}
-	p := &Processes{cfg: cfg, st: st, specs: cfg.layout(), super: newSupervisor(opt.Log, opt.Program)}
+	p := &Processes{base: base{cfg: cfg, st: st, specs: cfg.layout()}, super: newSupervisor(opt.Log, opt.Program)}
 	if opt.Isolate {
 		if err := p.isolate(); err != nil {
 			return nil, err
@@ -68,7 +58,7 @@ func StartProcesses(ctx context.Context, cfg Config, opt Options) (*Processes, e
 }
 
 func (p *Processes) start(ctx, run context.Context, opt Options, out *progress) (err error) {
-	if p.adm, err = listen("--admin", p.cfg.Admin); err != nil {
+	if p.adm, err = listen("--admin-listen", p.cfg.Admin); err != nil {
 		return err
 	}
 	for _, dir := range []string{"etc", "log"} {
@@ -114,7 +104,7 @@ func (p *Processes) start(ctx, run context.Context, opt Options, out *progress) 
 	p.st.S3, p.st.Admin, p.st.PID = p.s3[0], p.adm.Addr().String(), os.Getpid()
 	p.wg.Go(func() {
 		if err := serveAdmin(run, p.adm, p.cfg.SecretKey, p, nil); err != nil {
-			opt.Log.Error("admin", "cause", err)
+			opt.Log.Error("admin", "error", err)
 		}
 	})
 	return p.st.save(p.cfg.Dir)
@@ -208,6 +198,9 @@ func (p *Processes) startGateways(members []string) error {
 			DefaultEncryption: p.cfg.DefaultEncryption, Replication: remotes,
 			WebsiteDomains: []string{websiteDomain}, Notify: p.cfg.targets(), OIDCIssuers: p.cfg.OIDCIssuers, TrustedProxies: p.cfg.proxies(),
 			ShutdownDelay: (*s3gw.Duration)(&p.cfg.ShutdownDelay), ShutdownGrace: (*s3gw.Duration)(&p.cfg.ShutdownGrace)}
+		if len(p.specs) > 1 { // as on real servers
+			gw.LocalHost = p.specs[i%len(p.specs)].Name
+		}
 		if gw.TLSDir, err = p.cfg.identityDir(wire.RoleGateway, name); err != nil {
 			return err
 		}
@@ -264,26 +257,13 @@ func (p *Processes) Console() string {
 	return "http://" + p.console
 }
 
-// Admin is the URL of the admin listener.
-func (p *Processes) Admin() string { return "http://" + p.adm.Addr().String() }
-
-// Config returns the configuration in force.
-func (p *Processes) Config() Config { return p.cfg }
-
 // PIDs returns the process ids of the services that run now, by name: p1… the
 // placement members, a1… the hosts, g1… the gateways.
 func (p *Processes) PIDs() map[string]int { return p.super.pids() }
 
-// Status asks the quorum for the health of the cluster.
-func (p *Processes) Status(ctx context.Context) (health.Status, error) { return p.place.Status(ctx) }
-
 // Ask answers a question of package operate, through connections of its own.
 func (p *Processes) Ask(ctx context.Context, question string, args []string) ([]byte, error) {
-	cfgs, err := memberConfigs(&p.cfg, p.st)
-	if err != nil {
-		return nil, err
-	}
-	c, end, err := operate.DialAs(ctx, rpcAddrs(cfgs), p.identity)
+	c, end, err := operate.DialAs(ctx, p.rpc, p.identity)
 	if err != nil {
 		return nil, err
 	}
@@ -294,35 +274,14 @@ func (p *Processes) Ask(ctx context.Context, question string, args []string) ([]
 // Fault applies a verb and returns when the map shows it. A host is killed with
 // SIGKILL.
 func (p *Processes) Fault(ctx context.Context, verb, name string) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
-	defer cancel()
-	switch verb {
-	case KillDisk, ReviveDisk:
-		return faultDisk(ctx, &p.cfg, p.place, p.specs, verb, name)
-	case ReplaceDisk:
-		return replaceDisk(ctx, &p.cfg, p.place, p.specs, name)
-	case KillHost, ReviveHost:
-		return p.faultHost(ctx, verb, name)
-	}
-	return errUnknownVerb(verb)
+	return p.applyFault(ctx, p.faultHost, verb, name)
 }
 
-func (p *Processes) faultHost(ctx context.Context, verb, name string) error {
-	if _, err := findHost(p.specs, name); err != nil {
-		return err
-	}
+func (p *Processes) faultHost(_ context.Context, verb string, spec hostSpec) error {
 	if verb == KillHost {
-		if err := p.super.kill(name); err != nil {
-			return err
-		}
-		return awaitHost(ctx, p.place, name, topology.HostDown)
+		return p.super.kill(spec.Name)
 	}
-	if err := p.super.start(name); err != nil {
-		return err
-	}
-	return awaitHost(ctx, p.place, name, topology.HostUp)
+	return p.super.start(spec.Name)
 }
 
 // Close stops the services, those that clients see first. Once is enough; more does nothing.

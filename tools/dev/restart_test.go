@@ -27,9 +27,11 @@ import (
 func TestRestart(t *testing.T) {
 	t.Parallel()
 	t.Run("one process", func(t *testing.T) {
+		t.Parallel()
 		restart(t, func(cfg dev.Config) (running, error) { return dev.Start(t.Context(), cfg, dev.Options{}) })
 	})
 	t.Run("processes", func(t *testing.T) {
+		t.Parallel()
 		restart(t, func(cfg dev.Config) (running, error) {
 			return dev.StartProcesses(t.Context(), cfg, dev.Options{Program: devtest.Program(t)})
 		})
@@ -46,7 +48,7 @@ type running interface {
 
 func restart(t *testing.T, start func(dev.Config) (running, error)) {
 	cfg := clustertest.Config(t)
-	cfg.Zones, cfg.Hosts, cfg.Disks, cfg.Profile = 3, 1, 3, ashlar.Code{K: 2, M: 1}
+	cfg.Zones, cfg.Hosts, cfg.Disks, cfg.Members, cfg.Profile = 3, 1, 3, 3, ashlar.Code{K: 2, M: 1}
 	if c, err := start(foreign(t, cfg)); err == nil {
 		c.Close()
 		t.Fatal("a directory of somebody else was taken")
@@ -57,6 +59,7 @@ func restart(t *testing.T, start func(dev.Config) (running, error)) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(c.Close) // before its directory is removed, which would end this process
 	objects := clustertest.Samples(3, "restart")
 	client := clustertest.S3Client(t, c.S3(), cfg)
 	clustertest.MakeBucket(t, client)
@@ -107,8 +110,9 @@ func TestKillAll(t *testing.T) {
 	t.Parallel()
 	for _, form := range []string{"one process", "processes"} {
 		t.Run(form, func(t *testing.T) {
+			t.Parallel()
 			cfg := clustertest.Config(t)
-			args := []string{"dev", "--json", "--dir", cfg.Dir, "--s3", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--disk-size", "1GiB"}
+			args := []string{"dev", "--json", "--dir", cfg.Dir, "--s3", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--disks", "2", "--disk-size", "512MiB"}
 			if form == "processes" {
 				args = append(args, "--processes")
 			}

@@ -101,7 +101,12 @@ func restartWith(t *testing.T, p *dev.Processes, place *placeclient.Client, role
 	old, boot := p.PIDs()[name], bootOf(place.Map(), name)
 	p.Terminate(name)
 	serves := func() bool {
-		if pid := p.PIDs()[name]; pid == 0 || pid == old {
+		if pid := p.PIDs()[name]; pid == old {
+			return false
+		} else if pid == 0 { // as systemctl restart does, without the pause after a crash
+			if err := p.StartProcess(name); err != nil {
+				t.Fatal(err)
+			}
 			return false
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -117,7 +122,7 @@ func restartWith(t *testing.T, p *dev.Processes, place *placeclient.Client, role
 		}
 		return role != wire.RoleStorage || bootOf(place.Map(), name) != boot
 	}
-	for end := time.Now().Add(clustertest.HealBound); !serves(); time.Sleep(10 * dev.PollEvery) {
+	for end := time.Now().Add(clustertest.HealBound); !serves(); time.Sleep(5 * dev.PollEvery) {
 		if time.Now().After(end) {
 			t.Fatalf("%s does not serve with %s", name, mode)
 		}
@@ -173,6 +178,7 @@ func (tr *traffic) run(ctx context.Context) {
 		tr.mu.Lock()
 		tr.done = n
 		tr.mu.Unlock()
+		time.Sleep(5 * dev.PollEvery)
 	}
 }
 

@@ -2,7 +2,10 @@ package dev_test
 
 import (
 	"bytes"
+	"errors"
 	"io"
+	"net"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,16 +13,14 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"ashlar/tools/dev"
+	"ashlar/tools/dev/devtest"
 	"ashlar/tools/dev/internal/clustertest"
 )
 
 // TestStoppingLetsDownloadsEnd: of both forms, with the time that the configuration gives.
 func TestStoppingLetsDownloadsEnd(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts two clusters")
-	}
-	one, many := clustertest.Config(t), clustertest.Config(t)
+	one, many := clustertest.Smallest(t), clustertest.Smallest(t)
 	one.ShutdownGrace, many.ShutdownGrace = time.Minute, time.Minute
 	for _, c := range []interface {
 		S3() string
@@ -38,9 +39,22 @@ func TestStoppingLetsDownloadsEnd(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		gateway := strings.TrimPrefix(c.S3(), "http://")
 		closed := make(chan struct{})
 		go func() { defer close(closed); c.Close() }()
-		time.Sleep(2 * time.Second) // long enough for hosts that do not wait to be gone
+		devtest.Eventually(t, 30*time.Second, func() error {
+			conn, err := net.Dial("tcp", gateway)
+			if err != nil {
+				return nil
+			}
+			conn.Close()
+			return errors.New("the gateway has not begun to stop")
+		})
+		select {
+		case <-closed:
+			t.Error("the cluster stopped during a download")
+		case <-time.After(2 * time.Second): // long enough for hosts that do not wait to be gone
+		}
 		got, err := io.ReadAll(o.Body)
 		o.Body.Close()
 		if err != nil || !bytes.Equal(got, body) {

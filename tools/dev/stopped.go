@@ -2,12 +2,9 @@ package dev
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 
 	"ashlar/daemon"
 	"ashlar/daemon/client"
@@ -22,19 +19,19 @@ type Stopped struct{ c *Cluster }
 // OpenStopped reads the description of the cluster in a directory.
 func OpenStopped(dir string, opt Options) (*Stopped, error) {
 	opt.fill()
-	st, err := loadState(dir)
+	st, err := existingState(dir, "")
 	if err != nil {
 		return nil, err
-	}
-	if st == nil {
-		return nil, fmt.Errorf("no dev cluster in %s", dir)
 	}
 	cfg := Defaults()
 	cfg.Dir = dir
 	if cfg, st, err = open(cfg, st.Form, opt.Set); err != nil {
 		return nil, err
 	}
-	return &Stopped{&Cluster{cfg: cfg, st: st, log: opt.Log, version: opt.Version, specs: cfg.layout(), hosts: map[string]*daemon.Host{}, stop: func() {}}}, nil
+	return &Stopped{&Cluster{
+		base: base{cfg: cfg, st: st, specs: cfg.layout(), stop: func() {}},
+		log:  opt.Log, version: opt.Version, hosts: map[string]*daemon.Host{},
+	}}, nil
 }
 
 // Keyring is the path of the cluster's keyring.
@@ -42,12 +39,9 @@ func (s *Stopped) Keyring() string { return filepath.Join(s.c.cfg.Dir, "etc", "k
 
 // HasQuorum reports whether any placement member has state.
 func (s *Stopped) HasQuorum() bool {
-	for i := range s.c.cfg.Members {
-		if (placement.Config{Dir: s.c.cfg.memberDir(fmt.Sprintf("p%d", i+1))}).HasState() {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(numbered("p", s.c.cfg.Members), func(name string) bool {
+		return placement.Config{Dir: s.c.cfg.memberDir(name)}.HasState()
+	})
 }
 
 // StartQuorum starts the placement members, and returns how they and the hosts are reached.
@@ -66,28 +60,14 @@ func (s *Stopped) StartQuorum(ctx context.Context) (*placeclient.Client, *client
 
 // StartHosts starts the daemons on the disks that are there.
 func (s *Stopped) StartHosts(ctx context.Context) error {
-	c := s.c
-	errs := make([]error, len(c.specs))
-	var wg sync.WaitGroup
-	for i, spec := range c.specs {
-		wg.Go(func() {
-			cfg, err := c.daemonConfig(spec)
-			var h *daemon.Host
-			if err == nil {
-				cfg.ClaimBlank, cfg.FaultDir = false, ""
-				h, err = c.runHost(ctx, cfg)
-			}
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			if err != nil {
-				errs[i] = fmt.Errorf("host %s: %w", spec.Name, err)
-			} else {
-				c.hosts[spec.Name] = h
-			}
-		})
-	}
-	wg.Wait()
-	return errors.Join(errs...)
+	return s.c.startEach(ctx, func(ctx context.Context, spec hostSpec) (*daemon.Host, error) {
+		cfg, err := s.c.daemonConfig(spec)
+		if err != nil {
+			return nil, err
+		}
+		cfg.ClaimBlank, cfg.FaultDir = false, ""
+		return s.c.runHost(ctx, cfg)
+	})
 }
 
 // Close stops what was started.

@@ -131,7 +131,7 @@ func (s *supervisor) watch(c *child, cmd *exec.Cmd, done chan struct{}) {
 	if !again {
 		return
 	}
-	s.log.Warn("process ended; starting it again", "name", c.name, "pid", cmd.Process.Pid, "cause", err)
+	s.log.Warn("process ended; starting it again", "name", c.name, "pid", cmd.Process.Pid, "error", err)
 	time.Sleep(restartPause)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -139,7 +139,7 @@ func (s *supervisor) watch(c *child, cmd *exec.Cmd, done chan struct{}) {
 		return
 	}
 	if err := s.forkLocked(c); err != nil {
-		s.log.Error("process did not start", "name", c.name, "cause", err)
+		s.log.Error("process did not start", "name", c.name, "error", err)
 	}
 }
 
@@ -206,7 +206,7 @@ func (s *supervisor) signal(name string, sig os.Signal) bool {
 		return false
 	}
 	if err := c.cmd.Process.Signal(sig); err != nil {
-		s.log.Debug("signal", "name", name, "cause", err)
+		s.log.Debug("signal", "name", name, "error", err)
 		return false
 	}
 	return true

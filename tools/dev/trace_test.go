@@ -125,8 +125,7 @@ func of(e *trace.Event, what string) []trace.Step {
 // TestTraceNamesTheSlow: what is planted in disks and hosts stands in the trace with
 // its name and its time, no secret does, and a reader that does not read harms nobody.
 func TestTraceNamesTheSlow(t *testing.T) {
-	cfg := clustertest.Config(t)
-	cfg.Hosts, cfg.Disks, cfg.Members, cfg.Profile = 1, 1, 1, ashlar.Code{K: 2, M: 1}
+	cfg := clustertest.Smallest(t)
 	c := clustertest.StartOne(t, cfg)
 	g := clustertest.S3Client(t, c.S3(), cfg)
 	clustertest.MakeBucket(t, g)

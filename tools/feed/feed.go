@@ -16,6 +16,7 @@ import (
 	"net/url"
 	"time"
 
+	"ashlar"
 	"ashlar/s3gw/changes"
 	"ashlar/tools/signed"
 )
@@ -79,10 +80,8 @@ func Read(ctx context.Context, c *signed.Client, bucket string, req changes.Requ
 		if err != nil || !req.Follow {
 			failed++
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(retryEvery):
+		if err := ashlar.Sleep(ctx, retryEvery); err != nil {
+			return err
 		}
 	}
 }

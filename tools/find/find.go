@@ -16,6 +16,7 @@ import (
 	"net/url"
 	"time"
 
+	"ashlar"
 	"ashlar/s3gw/search"
 	"ashlar/tools/signed"
 )
@@ -56,10 +57,8 @@ func Search(ctx context.Context, c *signed.Client, bucket string, conditions url
 		default:
 			failed++
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(askEvery):
+		if err := ashlar.Sleep(ctx, askEvery); err != nil {
+			return err
 		}
 	}
 }

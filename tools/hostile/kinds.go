@@ -14,13 +14,15 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+
+	"ashlar"
 )
 
 const (
 	dialTimeout = 10 * time.Second
 	again       = 100 * time.Millisecond // between the end of a connection and the next
 	drip        = time.Second            // between two bytes of the slow
-	ramp        = 10 * time.Second       // over which the connections of a kind come
+	rampMax     = 10 * time.Second       // over which the connections of a kind come
 )
 
 // session is one connection and what it may sign with.
@@ -55,15 +57,15 @@ func kinds(host, bucket string, o options) []*kind {
 }
 
 // start makes the connections and makes them again until ctx ends.
-func (k *kind) start(ctx context.Context, wg *sync.WaitGroup) {
+func (k *kind) start(ctx context.Context, wg *sync.WaitGroup, ramp time.Duration) {
 	for i := range k.count {
 		wg.Go(func() {
-			pause(ctx, time.Duration(i)*ramp/time.Duration(k.count))
+			ashlar.Sleep(ctx, time.Duration(i)*ramp/time.Duration(k.count))
 			for first := true; ctx.Err() == nil; {
 				d := net.Dialer{Timeout: dialTimeout}
 				conn, err := d.DialContext(ctx, "tcp", k.host)
 				if err != nil {
-					pause(ctx, again)
+					ashlar.Sleep(ctx, again)
 					continue
 				}
 				if first {
@@ -71,7 +73,7 @@ func (k *kind) start(ctx context.Context, wg *sync.WaitGroup) {
 					first = false
 				}
 				k.use(ctx, conn)
-				pause(ctx, again)
+				ashlar.Sleep(ctx, again)
 			}
 		})
 	}
@@ -112,13 +114,6 @@ func (c *session) hear() <-chan error {
 	heard := make(chan error, 1)
 	go func() { heard <- c.listen() }() // ends with the connection
 	return heard
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }
 
 // dripping sends text a byte at a time until the server ends it.

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"text/tabwriter"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -17,6 +16,7 @@ import (
 
 	"ashlar"
 	"ashlar/bench/measure"
+	"ashlar/tools/internal/ui"
 )
 
 type options struct {
@@ -84,7 +84,7 @@ func run(ctx context.Context, o options) (*result, error) {
 	siege, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	for _, k := range r.kinds {
-		k.start(siege, &wg)
+		k.start(siege, &wg, min(o.duration, rampMax))
 	}
 	wg.Go(func() { r.watch(siege, o.serverPID) })
 	await(ctx, r.kinds)
@@ -195,21 +195,21 @@ func (r *result) verdict(o options) (wrong []string) {
 }
 
 func (r *result) print(w io.Writer) {
-	tw := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(tw, "healthy client\trequests\tfailed\tp50 ms\tp99 ms\tlongest ms")
+	tw := ui.NewTable(w)
+	tw.Line("healthy client\trequests\tfailed\tp50 ms\tp99 ms\tlongest ms")
 	for _, s := range []struct {
 		name string
 		h    *healthy
 	}{{"alone", &r.quiet}, {"under siege", &r.siege}} {
 		l := &s.h.latency
-		fmt.Fprintf(tw, "%s\t%d\t%d\t%.1f\t%.1f\t%.1f\n", s.name, l.Count(), s.h.failed, ms(l.Quantile(0.5)), ms(l.Quantile(0.99)), ms(l.Max()))
+		tw.Line("%s\t%d\t%d\t%.1f\t%.1f\t%.1f", s.name, l.Count(), s.h.failed, ms(l.Quantile(0.5)), ms(l.Quantile(0.99)), ms(l.Max()))
 	}
-	fmt.Fprintln(tw, "\nhostile\tconnections\tmade\tended by the server\tanswers")
+	tw.Line("\nhostile\tconnections\tmade\tended by the server\tanswers")
 	for _, k := range r.kinds {
-		fmt.Fprintf(tw, "%s\t%d\t%d\t%d\t%s\n", k.name, k.count, k.opened.Load(), k.ended.Load(), k.answers.String())
+		tw.Line("%s\t%d\t%d\t%d\t%s", k.name, k.count, k.opened.Load(), k.ended.Load(), k.answers.String())
 	}
 	if r.before > 0 {
-		fmt.Fprintf(tw, "\nserver memory\t%d MiB before, %d MiB at its peak\n", r.before/ashlar.MiB, r.peak/ashlar.MiB)
+		tw.Line("\nserver memory\t%d MiB before, %d MiB at its peak", r.before/ashlar.MiB, r.peak/ashlar.MiB)
 	}
 	tw.Flush()
 }

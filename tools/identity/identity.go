@@ -7,20 +7,16 @@
 package identity
 
 import (
-	"bytes"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/xml"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
-	"strings"
 	"time"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
-	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+	"ashlar/tools/internal/ui"
+	"ashlar/tools/signed"
 )
 
 // callMax bounds one call, answerBytesMax its answer.
@@ -57,20 +53,13 @@ func (c *Client) call(ctx context.Context, action string, p params, into any) er
 			form.Set(p[i], p[i+1])
 		}
 	}
-	body := []byte(form.Encode())
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimSuffix(c.URL, "/")+"/", bytes.NewReader(body))
+	keys := signed.Keys{AccessKey: c.AccessKey, SecretKey: c.SecretKey, Token: c.Token, Region: c.Region}
+	resp, err := (&signed.Client{Endpoint: c.URL, Keys: keys}).Open(ctx, signed.Call{
+		Method: http.MethodPost, Service: "iam", Body: []byte(form.Encode()),
+		Header: http.Header{"Content-Type": {"application/x-www-form-urlencoded"}},
+	})
 	if err != nil {
 		return err
-	}
-	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	sum := sha256.Sum256(body)
-	keys := aws.Credentials{AccessKeyID: c.AccessKey, SecretAccessKey: c.SecretKey, SessionToken: c.Token}
-	if err := v4.NewSigner().SignHTTP(ctx, keys, r, hex.EncodeToString(sum[:]), "iam", c.Region, time.Now()); err != nil {
-		return err
-	}
-	resp, err := http.DefaultClient.Do(r)
-	if err != nil {
-		return fmt.Errorf("nothing responds at %s (%w): is the gateway running?", c.URL, err)
 	}
 	defer resp.Body.Close()
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, answerBytesMax))
@@ -211,11 +200,12 @@ func (u *Users) Render(w io.Writer) error {
 		_, err := fmt.Fprintln(w, "no users: the account has root keys only\nNext:  ashlar user create NAME --key")
 		return err
 	}
-	return table(w, "USER\tCREATED\tARN", func(line func(...any)) {
-		for _, x := range u.Users {
-			line(x.Name, x.Created, x.ARN)
-		}
-	})
+	t := ui.NewTable(w)
+	t.Line("USER\tCREATED\tARN")
+	for _, x := range u.Users {
+		t.Line("%v\t%v\t%v", x.Name, x.Created, x.ARN)
+	}
+	return t.Flush()
 }
 
 // DeleteUser deletes a user that has nothing any more, or, with all, with what it has:
@@ -291,11 +281,12 @@ func (c *Client) ListKeys(ctx context.Context, user string) (*Keys, error) {
 
 // Render prints a table.
 func (k *Keys) Render(w io.Writer) error {
-	return table(w, "ACCESS KEY\tSTATUS\tCREATED", func(line func(...any)) {
-		for _, x := range k.Keys {
-			line(x.ID, x.Status, x.Created)
-		}
-	})
+	t := ui.NewTable(w)
+	t.Line("ACCESS KEY\tSTATUS\tCREATED")
+	for _, x := range k.Keys {
+		t.Line("%v\t%v\t%v", x.ID, x.Status, x.Created)
+	}
+	return t.Flush()
 }
 
 // DeleteKey deletes an access key of a user.

@@ -14,12 +14,14 @@ type ImportedKey struct {
 	Policy string
 	// Expires is zero for a key that never expires.
 	Expires time.Time
+	// Origin is a note of the program that manages the key.
+	Origin string
 }
 
 // ImportKey gives a user an access key with a given id and secret. Repeating it changes
 // nothing. The result has no secret.
 func (c *Client) ImportKey(ctx context.Context, user string, k ImportedKey) (*Key, error) {
-	p := params{"UserName", user, "AccessKeyId", k.ID, "SecretAccessKey", k.Secret, "PolicyDocument", k.Policy}
+	p := params{"UserName", user, "AccessKeyId", k.ID, "SecretAccessKey", k.Secret, "PolicyDocument", k.Policy, "Origin", k.Origin}
 	if k.Inactive {
 		p = append(p, "Status", "Inactive")
 	}

@@ -7,7 +7,8 @@ import (
 	"io"
 	"net/url"
 	"strings"
-	"text/tabwriter"
+
+	"ashlar/tools/internal/ui"
 )
 
 // Policy is a managed policy; Document is set where one is shown.
@@ -44,11 +45,12 @@ func (c *Client) ListPolicies(ctx context.Context) (*Policies, error) {
 
 // Render prints a table.
 func (p *Policies) Render(w io.Writer) error {
-	return table(w, "POLICY\tVERSION\tATTACHED\tARN", func(line func(...any)) {
-		for _, x := range p.Policies {
-			line(x.Name, x.Version, x.Attached, x.ARN)
-		}
-	})
+	t := ui.NewTable(w)
+	t.Line("POLICY\tVERSION\tATTACHED\tARN")
+	for _, x := range p.Policies {
+		t.Line("%v\t%v\t%v\t%v", x.Name, x.Version, x.Attached, x.ARN)
+	}
+	return t.Flush()
 }
 
 // policyARN finds the ARN of a policy by its name; an ARN stays.
@@ -129,12 +131,12 @@ func (t Whom) find() (sort, name string, err error) {
 			continue
 		}
 		if sort != "" {
-			return "", "", errors.New("want one of --user, --group and --role")
+			return "", "", errors.New("want one of --user, --group and --iam-role")
 		}
 		sort, name = s, n
 	}
 	if sort == "" {
-		err = errors.New("want one of --user, --group and --role")
+		err = errors.New("want one of --user, --group and --iam-role")
 	}
 	return sort, name, err
 }
@@ -157,20 +159,4 @@ func (c *Client) Attach(ctx context.Context, policy string, to Whom, away bool) 
 		return nil, err
 	}
 	return &Done{fmt.Sprintf("%s %s %s the %s %s; gateways follow within two seconds", did, policy, where, strings.ToLower(sort), name)}, nil
-}
-
-// table prints lines in columns.
-func table(w io.Writer, head string, lines func(line func(...any))) error {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, head)
-	lines(func(cells ...any) {
-		for i, c := range cells {
-			if i > 0 {
-				fmt.Fprint(t, "\t")
-			}
-			fmt.Fprint(t, c)
-		}
-		fmt.Fprintln(t)
-	})
-	return t.Flush()
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 )
 
 const (
@@ -146,11 +147,7 @@ func (v *verifier) whole(d *disk, n int) (s Segment, err error) {
 		if s, err = d.log.Segment(n); err != nil {
 			return s, errors.Unwrap(err)
 		}
-		damaged := false
-		for _, r := range s.Records {
-			damaged = damaged || !r.Sound
-		}
-		if !damaged {
+		if !slices.ContainsFunc(s.Records, func(r Record) bool { return !r.Sound }) {
 			break
 		}
 	}

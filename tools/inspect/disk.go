@@ -2,6 +2,7 @@ package inspect
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/hex"
 	"fmt"
@@ -80,9 +81,7 @@ func openDisks(paths []string) (disks []*disk, failed []error, err error) {
 		if d.cluster == [16]byte{} {
 			continue
 		}
-		if first == nil {
-			first = d
-		}
+		first = cmp.Or(first, d)
 		if d.cluster != first.cluster {
 			return disks, failed, fmt.Errorf("inspect: %s and %s belong to different clusters: name the disks of one", first.path, d.path)
 		}

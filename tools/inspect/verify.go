@@ -2,6 +2,7 @@ package inspect
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -90,12 +91,8 @@ type verifier struct {
 // What cannot be read is in the result; an error says that there is none.
 func Verify(ctx context.Context, devices []string, opt VerifyOptions) (*Verification, error) {
 	began := time.Now()
-	if opt.MemoryBytes == 0 {
-		opt.MemoryBytes = MemoryBytesDefault
-	}
-	if opt.Settle == 0 {
-		opt.Settle = SettleDefault
-	}
+	opt.MemoryBytes = cmp.Or(opt.MemoryBytes, MemoryBytesDefault)
+	opt.Settle = cmp.Or(opt.Settle, SettleDefault)
 	disks, failed, err := openDisks(devices)
 	defer func() {
 		for _, d := range disks {
@@ -236,9 +233,7 @@ func (v *verifier) judge(ctx context.Context, all []found, owners map[[16]byte]S
 			v.result.count(f)
 		}
 	}
-	for len(needed) > 0 {
-		some := needed[:min(len(needed), asksMax)]
-		needed = needed[len(some):]
+	for some := range slices.Chunk(needed, asksMax) {
 		var ask []Stripe
 		for _, f := range some {
 			if o, ok := owners[f.stripe]; ok {

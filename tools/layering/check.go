@@ -158,6 +158,9 @@ func (c *checker) file(name string) error {
 				c.bannedUse(name, set.Position(n.Pos()).Line, pkg, imported[left.Name]+"."+selector.Sel.Name)
 			}
 		}
+		if rule := ownCopy(n, pkg); rule != "" && c.ships(pkg) {
+			c.add(name, set.Position(n.Pos()).Line, rule)
+		}
 		return true
 	})
 	return nil
@@ -223,6 +226,7 @@ func (c *checker) oneImport(file string, line int, pkg, importPath string, test 
 
 // bannedUse judges "import/path" or "import/path.Name".
 func (c *checker) bannedUse(file string, line int, pkg, use string) {
+	c.reservedUse(file, line, pkg, use)
 	for _, r := range c.banned {
 		if c.matches(r.who, pkg) && slices.Contains(r.what, use) {
 			c.add(file, line, fmt.Sprintf("%s must not be used in %s (policy.txt:%d)", use, pkg, r.line))

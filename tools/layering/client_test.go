@@ -22,6 +22,9 @@ var clientHeader = regexp.MustCompile(`(?i)^(x-forwarded-\w+|x-real-ip|forwarded
 // TestOneRoomKnowsTheClient: who sent a request, and whether by TLS, is read off it in
 // s3gw/peer alone. Elsewhere behind a proxy the answer would be the proxy's.
 func TestOneRoomKnowsTheClient(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	exports := exportData(t, "./s3gw/...")
 	for name := range exports {
 		folder, ours := strings.CutPrefix(name, "ashlar/")
@@ -90,7 +93,6 @@ func exportData(t *testing.T, packages string) map[string]string {
 	t.Helper()
 	command := exec.Command("go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}", packages)
 	command.Dir = tree
-	command.Env = append(command.Environ(), "CGO_ENABLED=0")
 	out, err := command.Output()
 	if err != nil {
 		t.Fatalf("go list: %v", err)

@@ -21,6 +21,9 @@ var (
 // TestGeneratedCodeIsReproducible runs protoc on every .proto file and compares
 // with what is committed, file by file.
 func TestGeneratedCodeIsReproducible(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	if _, err := exec.LookPath("protoc"); err != nil {
 		if os.Getenv("CI") != "" {
 			t.Fatal("protoc is not installed (package protobuf-compiler)")

@@ -30,6 +30,9 @@ func TestTreeKeepsToThePolicy(t *testing.T) {
 // TestNoForbiddenModuleIsLinked looks at everything that any package of the
 // module needs, however far away.
 func TestNoForbiddenModuleIsLinked(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	p, err := parsePolicy(policyText)
 	if err != nil {
 		t.Fatal(err)

@@ -14,7 +14,6 @@ package layering
 import (
 	_ "embed"
 	"fmt"
-	"path"
 	"strings"
 )
 
@@ -39,9 +38,9 @@ type forbidden struct {
 
 // policy is policy.txt, read.
 type policy struct {
-	top, testOnly, pure, names   []string
-	imports, testImports, banned []rule
-	forbidden                    []forbidden
+	top, testOnly, pure, names, rigs   []string
+	imports, testImports, banned, only []rule
+	forbidden                          []forbidden
 }
 
 func parsePolicy(text string) (*policy, error) {
@@ -74,11 +73,13 @@ func (p *policy) add(section string, number int, line string) error {
 		p.pure = append(p.pure, words...)
 	case "[names]":
 		p.names = append(p.names, words...)
+	case "[rigs]":
+		p.rigs = append(p.rigs, words...)
 	case "[test-only]":
 		p.testOnly = append(p.testOnly, words...)
 	case "[forbidden]":
 		p.forbidden = append(p.forbidden, forbidden{number, words[0], strings.Join(words[1:], " ")})
-	case "[imports]", "[test-imports]", "[banned]":
+	case "[imports]", "[test-imports]", "[banned]", "[only]":
 		left, right, ok := strings.Cut(line, "<")
 		r := rule{line: number, who: strings.Fields(left), what: strings.Fields(right)}
 		if !ok || len(r.who) == 0 {
@@ -89,6 +90,8 @@ func (p *policy) add(section string, number int, line string) error {
 			p.imports = append(p.imports, r)
 		case "[test-imports]":
 			p.testImports = append(p.testImports, r)
+		case "[only]":
+			p.only = append(p.only, r)
 		default:
 			p.banned = append(p.banned, r)
 		}
@@ -148,13 +151,9 @@ func isMajor(element string) bool {
 	return len(element) > 1 && element[0] == 'v' && strings.Trim(element[1:], "0123456789") == ""
 }
 
-// isTestOnly reports whether an import path is for tests, and pkg is neither a
-// tool nor a conformance suite.
+// isTestOnly reports whether an import path is for tests, and pkg ships.
 func (p *policy) isTestOnly(pkg, importPath string) bool {
-	if strings.HasSuffix(path.Base(pkg), "test") || p.matches([]string{"tools/..."}, pkg) {
-		return false
-	}
-	return p.matches(expand(p.testOnly), importPath)
+	return p.ships(pkg) && p.matches(expand(p.testOnly), importPath)
 }
 
 func expand(paths []string) (patterns []string) {

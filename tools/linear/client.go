@@ -88,6 +88,15 @@ func (s *S3) call(ctx context.Context, method, path, query string, body []byte, 
 	return a, err
 }
 
+// do is call for a request that must succeed.
+func (s *S3) do(ctx context.Context, method, path, query string, body []byte, headers ...string) (answer, error) {
+	a, err := s.call(ctx, method, path, query, body, headers...)
+	if err == nil {
+		err = a.check()
+	}
+	return a, err
+}
+
 // refusal is an answer that is no success.
 type refusal struct {
 	status int
@@ -137,19 +146,13 @@ func statusOf(err error) int {
 
 // put writes an object. A guard is a pair of header and value.
 func (s *S3) put(ctx context.Context, bucket, key string, body []byte, guard ...string) error {
-	a, err := s.call(ctx, http.MethodPut, "/"+bucket+"/"+key, "", body, guard...)
-	if err != nil {
-		return err
-	}
-	return a.check()
+	_, err := s.do(ctx, http.MethodPut, "/"+bucket+"/"+key, "", body, guard...)
+	return err
 }
 
 func (s *S3) delete(ctx context.Context, bucket, key string, guard ...string) error {
-	a, err := s.call(ctx, http.MethodDelete, "/"+bucket+"/"+key, "", nil, guard...)
-	if err != nil {
-		return err
-	}
-	return a.check()
+	_, err := s.do(ctx, http.MethodDelete, "/"+bucket+"/"+key, "", nil, guard...)
+	return err
 }
 
 // get reads an object whole; found is false if there is none.
@@ -199,11 +202,8 @@ type page struct {
 }
 
 func (s *S3) list(ctx context.Context, bucket, query string) (p page, err error) {
-	a, err := s.call(ctx, http.MethodGet, "/"+bucket, query, nil)
+	a, err := s.do(ctx, http.MethodGet, "/"+bucket, query, nil)
 	if err != nil {
-		return p, err
-	}
-	if err := a.check(); err != nil {
 		return p, err
 	}
 	return p, xml.Unmarshal(a.body, &p)
@@ -211,10 +211,7 @@ func (s *S3) list(ctx context.Context, bucket, query string) (p page, err error)
 
 // createUpload begins a multipart upload and returns its id.
 func (s *S3) createUpload(ctx context.Context, bucket, key string) (string, error) {
-	a, err := s.call(ctx, http.MethodPost, "/"+bucket+"/"+key, "uploads=", nil)
-	if err == nil {
-		err = a.check()
-	}
+	a, err := s.do(ctx, http.MethodPost, "/"+bucket+"/"+key, "uploads=", nil)
 	if err != nil {
 		return "", err
 	}
@@ -224,29 +221,19 @@ func (s *S3) createUpload(ctx context.Context, bucket, key string) (string, erro
 
 // uploadPart sends the only part.
 func (s *S3) uploadPart(ctx context.Context, bucket, key, upload string, body []byte) (etag string, err error) {
-	a, err := s.call(ctx, http.MethodPut, "/"+bucket+"/"+key, "partNumber=1&uploadId="+upload, body)
-	if err == nil {
-		err = a.check()
-	}
+	a, err := s.do(ctx, http.MethodPut, "/"+bucket+"/"+key, "partNumber=1&uploadId="+upload, body)
 	return a.etag, err
 }
 
 func (s *S3) complete(ctx context.Context, bucket, key, upload, part string, guard ...string) error {
 	doc := fmt.Sprintf(`<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>"%s"</ETag></Part></CompleteMultipartUpload>`, part)
-	a, err := s.call(ctx, http.MethodPost, "/"+bucket+"/"+key, "uploadId="+upload, []byte(doc), guard...)
-	if err != nil {
-		return err
-	}
-	return a.check()
+	_, err := s.do(ctx, http.MethodPost, "/"+bucket+"/"+key, "uploadId="+upload, []byte(doc), guard...)
+	return err
 }
 
 // MakeBucket makes a bucket; one that is there already is as good.
 func (s *S3) MakeBucket(ctx context.Context, bucket string) error {
-	a, err := s.call(ctx, http.MethodPut, "/"+bucket, "", nil)
-	if err != nil {
-		return err
-	}
-	if err := a.check(); err != nil && statusOf(err) != http.StatusConflict {
+	if _, err := s.do(ctx, http.MethodPut, "/"+bucket, "", nil); statusOf(err) != http.StatusConflict {
 		return err
 	}
 	return nil

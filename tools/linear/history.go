@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"slices"
+	"sort"
 	"sync"
 	"time"
 )
@@ -148,20 +149,12 @@ func (r *keyring) oldest() int {
 func (r *keyring) keys(after, last string) []*Key {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	i, _ := slices.BinarySearchFunc(r.all, after, func(k *Key, name string) int {
-		if k.Name <= name {
-			return -1
-		}
-		return 1
-	})
-	j := len(r.all)
+	above := func(name string) int {
+		return sort.Search(len(r.all), func(i int) bool { return r.all[i].Name > name })
+	}
+	i, j := above(after), len(r.all)
 	if last != "" {
-		j, _ = slices.BinarySearchFunc(r.all, last, func(k *Key, name string) int {
-			if k.Name <= name {
-				return -1
-			}
-			return 1
-		})
+		j = above(last)
 	}
 	return slices.Clone(r.all[i:max(i, j)])
 }

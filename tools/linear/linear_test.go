@@ -32,10 +32,7 @@ const healBound = 2 * time.Minute
 // progressEvery is how often a long run says how far it is.
 const progressEvery = 30 * time.Second
 
-func TestMain(m *testing.M) {
-	flag.Parse()
-	os.Exit(devtest.Main(m))
-}
+func TestMain(m *testing.M) { os.Exit(devtest.Main(m)) }
 
 // start brings up a cluster of processes: six hosts in three zones, three
 // members and two gateways.
@@ -50,7 +47,8 @@ func start(t *testing.T, isolate bool, changes ...func(*dev.Config)) *dev.Proces
 	cfg := dev.Defaults()
 	cfg.Disks, cfg.Members, cfg.Gateways, cfg.DiskBytes = 1, 3, 2, 4*ashlar.GiB
 	cfg.S3, cfg.Admin, cfg.AccessKey, cfg.SecretKey = "127.0.0.1:0", "127.0.0.1:0", "tester", "a secret of the tests"
-	cfg.TrashGrace = 3 * time.Second // freeing a live piece must show
+	cfg.TrashGrace = 3 * time.Second   // freeing a live piece must show
+	cfg.MissingAfter = 6 * time.Second // covers stragglers; the status is not healthy earlier
 	cfg.Dir = clusterDir(t)
 	for _, change := range changes {
 		change(&cfg)
@@ -107,6 +105,7 @@ func chooseSeed() uint64 {
 // TestLinear races clients for keys through two gateways while a nemesis kills,
 // pauses and cuts, and judges every key's history.
 func TestLinear(t *testing.T) {
+	t.Parallel()
 	seed := chooseSeed()
 	replay := fmt.Sprintf("go test ./tools/linear -run '^TestLinear$' -v -timeout 30m -linear.operations=%d -linear.duration=%v -linear.clients=%d -linear.seed=%d",
 		*operations, *duration, *clients, seed)
@@ -140,8 +139,10 @@ func TestLinear(t *testing.T) {
 	breaking.Wait()
 
 	begin := time.Now()
-	devtest.AwaitHealthy(t, healBound, p.Status)
-	logf("healthy, nothing to repair, %.1f s after the last fault", time.Since(begin).Seconds())
+	t.Run("heals", func(t *testing.T) { // the histories are judged even if this fails
+		devtest.AwaitHealthy(t, healBound, p.Status)
+		logf("healthy, nothing to repair, %.1f s after the last fault", time.Since(begin).Seconds())
+	})
 	if err := load.Settle(healBound); err != nil {
 		t.Error(err)
 	}

@@ -349,7 +349,13 @@ func (n *Nemesis) split() (string, func(), error) {
 		return "", nil, err
 	}
 	number := n.rng.IntN(int(b.Shards))
-	if n.rng.IntN(3) > 0 {
+	switch n.rng.IntN(4) {
+	case 0, 1:
+		if err := s.SplitPartitionByRange(ctx, Bucket, number); !ashlar.Is(err, ashlar.Invalid) { // it may have one key
+			return fmt.Sprint("partition ", number, " by range"), func() {}, err
+		}
+		fallthrough
+	case 2:
 		return fmt.Sprint("partition ", number), func() {}, s.SplitPartition(ctx, Bucket, number)
 	}
 	to := ashlar.ShardID(n.rng.IntN(len(m.Shards)))

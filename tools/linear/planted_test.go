@@ -136,6 +136,7 @@ func (s early) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) 
 // TestFindsConditionOutsideTransaction judges a cluster whose conditions hold
 // only shortly before the commit.
 func TestFindsConditionOutsideTransaction(t *testing.T) {
+	t.Parallel()
 	p := start(t, false)
 	all := planted(t, p, noWrap, func(s meta.Store) meta.Store { return early{s} })
 	found := rounds(t, all, chooseSeed(), 4, func() {})
@@ -254,6 +255,7 @@ func (s stubborn) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (me
 // TestFindsReadFromDeposedLeader judges a cluster in which a leader that was cut
 // off goes on answering reads.
 func TestFindsReadFromDeposedLeader(t *testing.T) {
+	t.Parallel()
 	seed := chooseSeed()
 	p := start(t, true)
 	m := newMemory()

@@ -15,6 +15,7 @@ import (
 // TestPositionOutlivesItsReplicas reads from a position when every replica of the time has been
 // replaced, and every process killed.
 func TestPositionOutlivesItsReplicas(t *testing.T) {
+	t.Parallel()
 	const keys = 40
 	p := start(t, false)
 	s := &site{Processes: p, client: clientOf(p), writers: gateways(t, p, 1)}

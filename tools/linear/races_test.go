@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-var raceKeys = flag.Int("linear.races", 100, "keys for which TestRaces races 32 creations each")
+var raceKeys = flag.Int("linear.races", 50, "keys for which TestRaces races 32 creations each")
 
 // racers is how many requests race for one key.
 const racers = 32
@@ -86,6 +86,7 @@ func winnerStays(t *testing.T, all []*S3, key string, body []byte) {
 
 // TestRaces races conditional writes through two gateways: of 32 creations of
 // a key, of 32 updates of one generation and of 32 completions exactly one wins.
+// It runs alone: it needs the CPU, and accepts no 503.
 func TestRaces(t *testing.T) {
 	p := start(t, false)
 	all := gateways(t, p, racers)

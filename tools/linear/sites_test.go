@@ -220,6 +220,7 @@ func (r *twoSites) judge() (feeds, between int) {
 
 // TestTwoSites writes to two clusters that replicate to one another, under kill -9 and cuts.
 func TestTwoSites(t *testing.T) {
+	t.Parallel()
 	r := startSites(t, nil)
 	end := time.Now().Add(*sitesDuration)
 	feeds, between := r.run(func() bool { return time.Now().After(end) && r.answered.Load() > 300 && r.leaderKilled.Load() })
@@ -250,6 +251,7 @@ func (f forgetful) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.T
 
 // TestTwoSitesFindALostChange plants a bug that the same checks must find.
 func TestTwoSitesFindALostChange(t *testing.T) {
+	t.Parallel()
 	var forgot atomic.Bool
 	r := startSites(t, func(r *twoSites, m meta.Store) meta.Store { return forgetful{m, r, &forgot} })
 	if feeds, _ := r.run(forgot.Load); feeds == 0 {

@@ -61,10 +61,8 @@ func (e *example) write(text string) {
 			e.out.WriteString(below.String())
 			below.Reset()
 			table, mark = m[2], "#"
-			for _, name := range e.names {
-				if name == table {
-					mark = ""
-				}
+			if slices.Contains(e.names, table) {
+				mark = ""
 			}
 			title := strings.Repeat("[", len(m[1])) + table + strings.Repeat("]", len(m[1]))
 			fmt.Fprintf(&e.out, "\n%s%s%s\n", wrap(title+strings.TrimSuffix(plain(m[3]), ":")), mark, title)
@@ -107,21 +105,17 @@ func (e *example) row(table string, cells []string, below *strings.Builder) {
 // group writes a table whose keys are names, such as those of members.
 func (e *example) group(title, meaning string, below *strings.Builder) {
 	fmt.Fprintf(below, "\n%s", wrap(plain(meaning)))
-	name, set := strings.Trim(title, "[]"), false
-	var lines strings.Builder
-	for _, known := range e.names {
-		set = set || known == name
-	}
-	if !set {
+	name := strings.Trim(title, "[]")
+	if !slices.Contains(e.names, name) {
 		fmt.Fprintf(below, "#%s\n", title)
 		return
 	}
+	fmt.Fprintln(below, title)
 	for _, key := range slices.Sorted(maps.Keys(e.set)) {
 		if strings.HasPrefix(key, name+".") {
-			lines.WriteString(e.set[key] + "\n")
+			fmt.Fprintln(below, e.set[key])
 		}
 	}
-	fmt.Fprintf(below, "%s\n%s", title, lines.String())
 }
 
 func plain(text string) string {

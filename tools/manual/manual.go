@@ -15,10 +15,12 @@ package manual
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -148,10 +150,8 @@ var exits = []struct {
 }
 
 func section(name string) string {
-	for _, s := range services {
-		if s == name {
-			return "8"
-		}
+	if slices.Contains(services, name) {
+		return "8"
 	}
 	return "1"
 }
@@ -193,13 +193,7 @@ func lists(text string) string {
 
 func completions(root *cobra.Command, files map[string][]byte) error {
 	var bash, zsh, fish bytes.Buffer
-	if err := root.GenBashCompletionV2(&bash, true); err != nil {
-		return err
-	}
-	if err := root.GenZshCompletion(&zsh); err != nil {
-		return err
-	}
-	if err := root.GenFishCompletion(&fish, true); err != nil {
+	if err := errors.Join(root.GenBashCompletionV2(&bash, true), root.GenZshCompletion(&zsh), root.GenFishCompletion(&fish, true)); err != nil {
 		return err
 	}
 	files["completions/bash/ashlar"] = bash.Bytes()

@@ -80,6 +80,9 @@ const keptGo, freeGo = "testHidden", "testFree"
 
 // TestRunGo runs tests as minio-go writes them: by function, with what is kept cut out.
 func TestRunGo(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds a program")
+	}
 	if !acceptance.Keeps(keptGo) || acceptance.Keeps(freeGo) {
 		t.Fatal("the names are on the wrong sides")
 	}

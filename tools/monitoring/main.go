@@ -12,6 +12,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -73,10 +74,7 @@ func (b *board) json() []byte {
 	}
 	panels, x, y := []object{}, 0, 0
 	for i, p := range b.panels {
-		width := p.width
-		if width == 0 {
-			width = 8
-		}
+		width := cmp.Or(p.width, 8)
 		if x+width > 24 {
 			x, y = 0, y+panelHeight
 		}
@@ -101,10 +99,7 @@ func (b *board) json() []byte {
 }
 
 func (p *panel) json(id int, at object) object {
-	kind := p.kind
-	if kind == "" {
-		kind = "timeseries"
-	}
+	kind := cmp.Or(p.kind, "timeseries")
 	now := kind == "stat" || kind == "table"
 	targets := []object{}
 	for i := 0; i < len(p.queries); i += 2 {

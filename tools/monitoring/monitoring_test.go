@@ -146,7 +146,13 @@ func TestAlerts(t *testing.T) {
 		t.Errorf("%s must have\n%s", manual, table)
 	}
 	promtool(t, "check", "rules", alertsFile)
-	promtool(t, "test", "rules", "testdata/alerts.yml")
+}
+
+func TestAlertsFire(t *testing.T) {
+	if testing.Short() {
+		t.Skip("evaluates the rules over days of samples")
+	}
+	promtool(t, "test", "rules", "testdata/alerts.yml", "testdata/alerts-over-hours.yml")
 }
 
 // plain is a summary without what is filled in when the alert is raised.

@@ -88,6 +88,9 @@ func silent(t *testing.T, c net.Conn) {
 // TestCut cuts one direction of a connection that stands, then the other one,
 // and mends both: nothing is lost that TCP would not lose.
 func TestCut(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	n := newNetwork(t, "a", "b", "c")
 	for _, ends := range [][2]string{{"a", "b"}, {Outside, "c"}} {
 		t.Run(ends[0]+"-"+ends[1], func(t *testing.T) {

@@ -6,10 +6,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"ashlar"
@@ -20,6 +20,7 @@ import (
 	"ashlar/placement/state"
 	"ashlar/placement/topology"
 	"ashlar/tools/durability"
+	"ashlar/tools/internal/ui"
 )
 
 // Stated inputs, where nothing better is known.
@@ -279,12 +280,7 @@ func measuredRate(s health.Status, repaired []census.Repaired) (rate uint64, how
 
 // computedRate plays the loss of the largest disk, the one with the most positions among equals.
 func computedRate(m *topology.Map) (rate uint64, how string) {
-	positions := make([]int, len(m.Disks))
-	for _, g := range m.Groups {
-		for _, n := range g.Disks {
-			positions[n]++
-		}
-	}
+	positions := plan.Positions(m)
 	lost := -1
 	for n, d := range m.Disks {
 		if positions[n] > 0 && (lost < 0 || cmp.Or(cmp.Compare(d.Bytes, m.Disks[lost].Bytes), positions[n]-positions[lost]) > 0) {
@@ -340,11 +336,7 @@ func (c *DurableCode) layout(m *topology.Map, g *topology.Group, code ashlar.Cod
 		hosts[h.ID]++
 		c.RackMax, c.HostMax = max(c.RackMax, racks[[2]string{h.Zone, h.Rack}]), max(c.HostMax, hosts[h.ID])
 	}
-	var pieces []int
-	for _, n := range zones {
-		pieces = append(pieces, n)
-	}
-	slices.Sort(pieces)
+	pieces := slices.Sorted(maps.Values(zones))
 	slices.Reverse(pieces)
 	if p := disks.ZoneLost(code, pieces, z); p > c.ZoneLoss {
 		c.ZoneLoss, c.Zones = p, pieces
@@ -370,15 +362,16 @@ func (d *Durable) limits(m *topology.Map) {
 
 // Render prints it for people.
 func (d *Durable) Render(out io.Writer) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "CODE\tNINES A YEAR\tLOSS\tAGAINST")
+	w := ui.NewTable(out)
+	w.Line("CODE\tNINES A YEAR\tLOSS\tAGAINST")
 	for _, c := range d.Codes {
-		fmt.Fprintf(w, "%s\t%s\t%.1e\tdisks that die by themselves (%s)\n", c.Code, nines(c.Nines), c.Loss, c.What)
-		fmt.Fprintf(w, "%s\t%s\t%.1e\ta zone that is destroyed: %s pieces by zone, %d needed\n", c.Code, nines(c.ZoneNines), c.ZoneLoss, join(c.Zones), needed(c.Code))
+		w.Line("%s\t%s\t%.1e\tdisks that die by themselves (%s)", c.Code, nines(c.Nines), c.Loss, c.What)
+		code, _ := ashlar.ParseCode(c.Code) // it was printed from one
+		w.Line("%s\t%s\t%.1e\ta zone that is destroyed: %s pieces by zone, %d needed", c.Code, nines(c.ZoneNines), c.ZoneLoss, join(c.Zones), code.K)
 	}
-	fmt.Fprintln(w, "\nThis was computed from")
+	w.Line("\nThis was computed from")
 	for _, i := range d.Inputs {
-		fmt.Fprintf(w, "  %s\t%s\t(%s)\n", i.Name, i.Value, i.Source)
+		w.Line("  %s\t%s\t(%s)", i.Name, i.Value, i.Source)
 	}
 	if err := w.Flush(); err != nil {
 		return err
@@ -396,11 +389,6 @@ func join(pieces []int) string {
 		words[i] = fmt.Sprint(n)
 	}
 	return strings.Join(words, "/")
-}
-
-func needed(code string) uint8 {
-	c, _ := ashlar.ParseCode(code) // it was printed from one
-	return c.K
 }
 
 func percent(share float64) string { return fmt.Sprintf("%.3g %%", share*100) }

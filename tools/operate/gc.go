@@ -8,7 +8,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"ashlar"
@@ -17,6 +16,7 @@ import (
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/store"
+	"ashlar/tools/internal/ui"
 )
 
 // Garbage is the answer to GarbageStatus.
@@ -66,10 +66,9 @@ func (c *Cluster) release(ctx context.Context, acceptLoss bool) (*Restored, erro
 func (c *Cluster) allReadable(ctx context.Context) error {
 	st, err := c.Status(ctx)
 	for end := time.Now().Add(CallMax / 2); err == nil && st.CheckPending && st.UnreadableStripes == 0 && time.Now().Before(end); {
-		select {
-		case <-time.After(time.Second):
+		if ashlar.Sleep(ctx, time.Second) == nil {
 			st, err = c.Status(ctx)
-		case <-ctx.Done():
+		} else {
 			err = context.Cause(ctx)
 		}
 	}
@@ -135,22 +134,22 @@ func (c *Cluster) garbage(ctx context.Context) (*Garbage, error) {
 
 // Render prints it for people.
 func (g *Garbage) Render(w io.Writer) error {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "SHARD\tTRASH ROWS\tBYTES\tOLDEST\tBEYOND GRACE")
+	t := ui.NewTable(w)
+	t.Line("SHARD\tTRASH ROWS\tBYTES\tOLDEST\tBEYOND GRACE")
 	for _, s := range g.Shards {
 		oldest := "-"
 		if s.Rows > 0 {
 			oldest = s.Oldest.UTC().Format(time.DateTime)
 		}
-		fmt.Fprintf(t, "%d\t%d\t%d\t%s\t%v\n", s.Shard, s.Rows, s.Bytes, oldest, s.Lag.Round(time.Second))
+		t.Line("%d\t%d\t%d\t%s\t%v", s.Shard, s.Rows, s.Bytes, oldest, s.Lag.Round(time.Second))
 	}
-	fmt.Fprintln(t, "\nHOST\tFREED ROWS\tFREED BYTES\tHELD\tLOOKED AT\tCANDIDATES\tORPHANS FREED\tBYTES\tMISSING FOUND\tLAST WALK")
+	t.Line("\nHOST\tFREED ROWS\tFREED BYTES\tHELD\tLOOKED AT\tCANDIDATES\tORPHANS FREED\tBYTES\tMISSING FOUND\tLAST WALK")
 	for _, h := range g.Hosts {
 		walk := "never"
 		if !h.LastWalk.IsZero() {
 			walk = h.LastWalk.UTC().Format(time.DateTime)
 		}
-		fmt.Fprintf(t, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%s\n", h.Name, h.TrashRows, h.TrashBytes, h.TrashHeld,
+		t.Line("%s\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%s", h.Name, h.TrashRows, h.TrashBytes, h.TrashHeld,
 			h.Looked, h.Candidates, h.Freed, h.FreedBytes, h.Missing, walk)
 	}
 	if err := t.Flush(); err != nil {

@@ -59,12 +59,10 @@ func (c *Cluster) empty(ctx context.Context) (*Emptied, error) {
 	for i := 0; i < len(due); {
 		if !due[i].IsZero() {
 			if left, err := trash.HasBefore(ctx, c.Meta, ashlar.ShardID(i), due[i]); left || err != nil {
-				select {
-				case <-ctx.Done():
+				if ashlar.Sleep(ctx, time.Second/2) != nil {
 					return e, nil
-				case <-time.After(time.Second / 2):
-					continue
 				}
+				continue
 			}
 		}
 		i++

@@ -39,9 +39,9 @@ func (c *Cluster) keyring(ctx context.Context, arg string) (*KeyringReport, erro
 	return c.Keyring(ctx, req, func(string, ...any) {})
 }
 
-// Keyring carries out a request without the time limit of Do. Say is told of the progress.
+// Keyring carries out a request without the time limit of Do. Say is told what it waits for.
 func (c *Cluster) Keyring(ctx context.Context, req KeyringRequest, say func(format string, args ...any)) (*KeyringReport, error) {
-	cluster := &rewrap.Cluster{Meta: c.Meta, Shards: len(c.Maps().Shards), Status: c.Status, Say: say}
+	cluster := &rewrap.Cluster{Meta: c.Meta, Shards: len(c.Maps().Shards), Status: c.Status, Say: say, Progress: c.Progress}
 	var report *rewrap.Report
 	var err error
 	switch {

@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"text/tabwriter"
 	"time"
 
 	"ashlar/s3gw/store"
+	"ashlar/tools/internal/ui"
 )
 
 // Notifications is the answer to NotifyStatus: what waits for the targets of events.
@@ -44,14 +44,14 @@ func (n *Notifications) Render(w io.Writer) error {
 		_, err := fmt.Fprintln(w, "No event was queued yet.")
 		return err
 	}
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "TARGET\tPENDING\tOLDEST\tLOST")
+	t := ui.NewTable(w)
+	t.Line("TARGET\tPENDING\tOLDEST\tLOST")
 	for _, q := range n.Targets {
 		oldest := "-"
 		if !q.Oldest.IsZero() {
 			oldest = q.Oldest.UTC().Format(time.DateTime)
 		}
-		fmt.Fprintf(t, "%s\t%d\t%s\t%d\n", q.Target, q.Pending, oldest, q.Lost)
+		t.Line("%s\t%d\t%s\t%d", q.Target, q.Pending, oldest, q.Lost)
 	}
 	return t.Flush()
 }

@@ -23,6 +23,7 @@ import (
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	secure "ashlar/placement/wire"
+	"ashlar/tools/internal/ui"
 )
 
 // Cluster is how a running cluster is reached.
@@ -36,6 +37,8 @@ type Cluster struct {
 	Status func(ctx context.Context) (health.Status, error)
 	// BeginPartitionMoves is that of store.Options.
 	BeginPartitionMoves func(ctx context.Context) error
+	// Progress shows how far Keyring is. It may be nil.
+	Progress *ui.Progress
 }
 
 // The questions that Do knows.

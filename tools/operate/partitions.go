@@ -5,14 +5,15 @@ import (
 	"fmt"
 	"io"
 	"strconv"
-	"text/tabwriter"
 
 	"ashlar"
+	"ashlar/placement/state"
 	"ashlar/s3gw/store"
+	"ashlar/tools/internal/ui"
 )
 
 // BucketPartitions lists the partitions of BUCKET. Further arguments first begin a change:
-// "split" NUMBER, "move" NUMBER SHARD, or "cancel".
+// "split" NUMBER, "split-range" NUMBER, "move" NUMBER SHARD, or "cancel".
 const BucketPartitions = "bucket partitions"
 
 // Partitions is its answer.
@@ -39,6 +40,8 @@ func (c *Cluster) partitions(ctx context.Context, bucket string, change []string
 	case len(change) == 0:
 	case change[0] == "split" && len(numbers) == 1:
 		err = s.SplitPartition(ctx, bucket, numbers[0])
+	case change[0] == "split-range" && len(numbers) == 1:
+		err = s.SplitPartitionByRange(ctx, bucket, numbers[0])
 	case change[0] == "move" && len(numbers) == 2:
 		err = s.MovePartition(ctx, bucket, numbers[0], ashlar.ShardID(numbers[1]))
 	case change[0] == "cancel" && len(numbers) == 0:
@@ -48,7 +51,7 @@ func (c *Cluster) partitions(ctx context.Context, bucket string, change []string
 	}
 	out := &Partitions{Invalid: ashlar.Is(err, ashlar.Invalid)}
 	if out.Invalid || ashlar.Is(err, ashlar.Denied) {
-		out.Rejected = cause(err).Error()
+		out.Rejected = state.Reason(err)
 	} else if err != nil {
 		return nil, err
 	}
@@ -60,33 +63,32 @@ func (c *Cluster) partitions(ctx context.Context, bucket string, change []string
 	return out, nil
 }
 
-// cause leaves out the names of the operations.
-func cause(err error) error {
-	if e, ok := err.(*ashlar.Error); ok && e.Err != nil {
-		return cause(e.Err)
-	}
-	return err
-}
-
 // Render prints it for people.
 func (p *Partitions) Render(w io.Writer) error {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "PARTITION\tSHARD\tKEYS\tVERSIONS")
+	t := ui.NewTable(w)
+	t.Line("PARTITION\tSHARD\tKEYS\tVERSIONS")
 	for _, one := range p.Partitions.Partitions {
 		versions := fmt.Sprint(one.Versions)
 		if one.Error != "" {
 			versions = "unknown: " + one.Error
 		}
-		fmt.Fprintf(t, "%d\t%d\t1/%d\t%s\n", one.Number, one.Shard, one.OneIn, versions)
+		keys := fmt.Sprint("1/", one.OneIn)
+		if one.From != "" {
+			keys += fmt.Sprintf(" from %q", one.From)
+		}
+		if one.To != "" {
+			keys += fmt.Sprintf(" before %q", one.To)
+		}
+		t.Line("%d\t%d\t%s\t%s", one.Number, one.Shard, keys, versions)
 	}
 	if r := p.Relocation; r != nil {
 		if len(r.Shards) == 1 {
-			fmt.Fprintf(t, "Partition %d is moving to shard %d: %s.\n", r.Partition, r.Shards[0], r.Phase)
+			t.Line("Partition %d is moving to shard %d: %s.", r.Partition, r.Shards[0], r.Phase)
 		} else {
-			fmt.Fprintf(t, "Partition %d is being split onto shards %d and %d: %s.\n", r.Partition, r.Shards[0], r.Shards[1], r.Phase)
+			t.Line("Partition %d is being split onto shards %d and %d: %s.", r.Partition, r.Shards[0], r.Shards[1], r.Phase)
 		}
 		if r.Error != "" {
-			fmt.Fprintf(t, "The last attempt failed: %s\n", r.Error)
+			t.Line("The last attempt failed: %s", r.Error)
 		}
 	}
 	return t.Flush()

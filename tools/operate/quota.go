@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"io"
 	"strconv"
-	"text/tabwriter"
 
 	"ashlar/s3gw/store"
+	"ashlar/tools/internal/ui"
 )
 
 // Filled is the answer to BucketQuota: what a bucket may hold and what it does.
@@ -61,10 +61,10 @@ func (c *Cluster) quota(ctx context.Context, args []string) (*Filled, error) {
 
 // Render prints it for people.
 func (f *Filled) Render(w io.Writer) error {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(t, "%s\tHELD\tQUOTA\n", f.Bucket)
-	fmt.Fprintf(t, "bytes\t%d\t%s\n", f.Bytes, bound(f.QuotaBytes))
-	fmt.Fprintf(t, "objects\t%d\t%s\n", f.Objects, bound(f.QuotaObjects))
+	t := ui.NewTable(w)
+	t.Line("%s\tHELD\tQUOTA", f.Bucket)
+	t.Line("bytes\t%d\t%s", f.Bytes, bound(f.QuotaBytes))
+	t.Line("objects\t%d\t%s", f.Objects, bound(f.QuotaObjects))
 	if err := t.Flush(); err != nil {
 		return err
 	}

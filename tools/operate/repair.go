@@ -7,7 +7,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"ashlar"
@@ -15,6 +14,7 @@ import (
 	"ashlar/daemon/wire"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
+	"ashlar/tools/internal/ui"
 )
 
 // The verdicts of a Repairs, from best to worst.
@@ -141,100 +141,81 @@ func (r *Repairs) judge() {
 
 // Render prints it for people.
 func (r *Repairs) Render(out io.Writer) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := ui.NewTable(out)
 	if c := r.Count; c != nil {
 		r.renderCount(w, c)
 	} else {
-		fmt.Fprintf(w, "%s   nobody has counted the stripes yet\n", r.Verdict)
+		w.Line("%s   nobody has counted the stripes yet", r.Verdict)
 	}
-	line := func(n int, what string) {
-		if n > 0 {
-			fmt.Fprintf(w, "%d %s\n", n, what)
-		}
-	}
-	line(int(r.RepairPieces), "pieces wait for repair")
-	line(r.HostsChecking, "hosts still ask which pieces are missing")
+	countLine(w, r.RepairPieces, "pieces wait for repair")
+	countLine(w, r.HostsChecking, "hosts still ask which pieces are missing")
 	if r.SeatsFilling > 0 {
-		fmt.Fprintf(w, "%d positions of %d groups have a new disk that does not have everything yet\n", r.SeatsFilling, r.GroupsFilling)
+		w.Line("%d positions of %d groups have a new disk that does not have everything yet", r.SeatsFilling, r.GroupsFilling)
 	}
 	if n := len(r.Repaired); n > 0 {
 		last := r.Repaired[n-1]
-		fmt.Fprintf(w, "the last repair, of %s, made %.1f GB in %v and ended %v ago\n", strings.Join(last.Disks, ", "), float64(last.Bytes)/1e9,
+		w.Line("the last repair, of %s, made %.1f GB in %v and ended %v ago", strings.Join(last.Disks, ", "), float64(last.Bytes)/1e9,
 			last.Ended.Sub(last.Began).Round(time.Second), r.At.Sub(last.Ended).Round(time.Second))
 	}
-	if len(r.Away) > 0 {
-		fmt.Fprintf(w, "disks that do not respond: %s\n", strings.Join(r.Away, ", "))
-	}
+	namesLine(w, r.Away, "disks that do not respond")
 	if r.Scrub != nil {
-		fmt.Fprintf(w, "the oldest byte that nobody verified is %v old; scrub: %v\n", time.Duration(r.Scrub.OldestSeconds)*time.Second, r.Scrub)
+		w.Line("the oldest byte that nobody verified is %v old; scrub: %v", time.Duration(r.Scrub.OldestSeconds)*time.Second, r.Scrub)
 	}
 	switch {
 	case r.Count == nil || r.Stale:
-		fmt.Fprintln(w, "Next:  ashlar repair report --now")
+		w.Line("Next:  ashlar repair report --now")
 	case r.Verdict != StripesWhole:
-		fmt.Fprintln(w, "Next:  ashlar status")
+		w.Line("Next:  ashlar status")
 	}
 	return w.Flush()
 }
 
-func (r *Repairs) renderCount(w io.Writer, c *wire.Count) {
-	fmt.Fprintf(w, "%s   %d pieces of %d stripes, counted %v ago in %v\n", r.Verdict, c.Pieces, c.Stripes,
+func countLine[N int | uint64](w *ui.Table, n N, what string) {
+	if n > 0 {
+		w.Line("%d %s", n, what)
+	}
+}
+
+func namesLine(w *ui.Table, names []string, what string) {
+	if len(names) > 0 {
+		w.Line("%s: %s", what, strings.Join(names, ", "))
+	}
+}
+
+func (r *Repairs) renderCount(w *ui.Table, c *wire.Count) {
+	w.Line("%s   %d pieces of %d stripes, counted %v ago in %v", r.Verdict, c.Pieces, c.Stripes,
 		r.At.Sub(c.Ended).Round(time.Second), c.Ended.Sub(c.Began).Round(100*time.Millisecond))
 	if r.Stale {
-		fmt.Fprintln(w, "Disks or hosts came or went since then.")
+		w.Line("Disks or hosts came or went since then.")
 	}
 	if !c.RowsChecked {
-		fmt.Fprintf(w, "Stripes with no piece left may be missing from this count: %s.\n", cmp.Or(c.RowsError, "it was made by an older release"))
+		w.Line("Stripes with no piece left may be missing from this count: %s.", cmp.Or(c.RowsError, "it was made by an older release"))
 	}
 	if len(c.Codes) > 0 {
-		fmt.Fprintln(w, "CODE\tPIECES THERE\tSTRIPES")
+		w.Line("CODE\tPIECES THERE\tSTRIPES")
 	}
 	for _, code := range c.Codes {
 		for n, stripes := range slices.Backward(code.Have) {
 			if stripes > 0 || n == len(code.Have)-1 {
-				fmt.Fprintf(w, "%s\t%d of %d\t%d\n", code.Code, n, len(code.Have)-1, stripes)
+				w.Line("%s\t%d of %d\t%d", code.Code, n, len(code.Have)-1, stripes)
 			}
 		}
 	}
-	for _, l := range []struct {
-		n    uint64
-		what string
-	}{
-		{c.AtRisk, "stripes can lose no further piece"},
-		{c.Lost, "stripes have fewer pieces on responding disks than they need: their objects cannot be read"},
-		{c.Unknown, "stripes have fewer pieces than they need; whether anything refers to them is not known"},
-		{c.Leftover, "stripes with few pieces belong to nothing: left over from a delete or an upload that ended early, and freed in time"},
-		{c.Young, "stripes lacked pieces and were too young to be checked"},
-		{c.Displaced, "pieces are not on their own disk yet, and are being moved there"},
-	} {
-		if l.n > 0 {
-			fmt.Fprintf(w, "%d %s\n", l.n, l.what)
-		}
-	}
-	for _, l := range []struct {
-		names []string
-		what  string
-	}{
-		{c.Silent, "hosts that did not respond, so their disks count as missing"},
-		{c.Old, "hosts of an older version; stripes that are on such hosts alone were not seen"},
-	} {
-		if len(l.names) > 0 {
-			fmt.Fprintf(w, "%s: %s\n", l.what, strings.Join(l.names, ", "))
-		}
-	}
+	countLine(w, c.AtRisk, "stripes can lose no further piece")
+	countLine(w, c.Lost, "stripes have fewer pieces on responding disks than they need: their objects cannot be read")
+	countLine(w, c.Unknown, "stripes have fewer pieces than they need; whether anything refers to them is not known")
+	countLine(w, c.Leftover, "stripes with few pieces belong to nothing: left over from a delete or an upload that ended early, and freed in time")
+	countLine(w, c.Young, "stripes lacked pieces and were too young to be checked")
+	countLine(w, c.Displaced, "pieces are not on their own disk yet, and are being moved there")
+	namesLine(w, c.Silent, "hosts that did not respond, so their disks count as missing")
+	namesLine(w, c.Old, "hosts of an older version; stripes that are on such hosts alone were not seen")
 	if len(c.Objects) == 0 {
 		return
 	}
-	fmt.Fprintln(w, "\nOBJECT\tPIECES THERE\tSTRIPE\tMORE MAY BE ON")
+	w.Line("\nOBJECT\tPIECES THERE\tSTRIPE\tMORE MAY BE ON")
 	for _, o := range c.Objects {
-		name, away := o.Object, strings.Join(o.Away, ", ")
-		if name == "" {
-			name = "not known"
-		}
-		if away == "" {
-			away = "no disk that is known to be offline"
-		}
-		fmt.Fprintf(w, "%s\t%d of %s\t%s\t%s\n", name, o.Pieces, o.Code, o.Stripe, away)
+		away := cmp.Or(strings.Join(o.Away, ", "), "no disk that is known to be offline")
+		w.Line("%s\t%d of %s\t%s\t%s", cmp.Or(o.Object, "not known"), o.Pieces, o.Code, o.Stripe, away)
 	}
-	fmt.Fprintln(w)
+	w.Line("")
 }

@@ -3,6 +3,8 @@ package main
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -18,7 +20,10 @@ import (
 
 	"ashlar"
 	"ashlar/diskmgr/blockdev/looptest"
+	"ashlar/tools/internal/pages"
 )
+
+var update = flag.Bool("update", false, "write what the commands print into docs/container.md")
 
 func check(t *testing.T, err error) {
 	t.Helper()
@@ -69,7 +74,7 @@ func TestImage(t *testing.T) {
 	archive, bundle := filepath.Join(dir, "ashlar-image_1+2_"+runtime.GOARCH+".tar"), dir+"/bundle"
 	if !t.Run("build", func(t *testing.T) {
 		t.Chdir("../..")
-		output(t, "go", "build", "-ldflags=-s -w", "-o", dir+"/ashlar", "./tools/ashlar")
+		output(t, "go", "run", "-exec", "cp -t '"+dir+"'", "./tools/ashlar") // unlike go build, it caches the binary
 		if strings.Contains(output(t, "go", "version", "-m", dir+"/ashlar"), "go-containerregistry") {
 			t.Error("the binary has the library that builds the image")
 		}
@@ -131,6 +136,12 @@ func onVolume(t *testing.T, s store) {
 	c := s.run(t).healthy()
 	if status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.pid())); !strings.Contains(string(status), "Uid:\t65532") || !strings.Contains(c.log(), "It survives NO failure") {
 		t.Errorf("it runs as root, or does not say what it survives:\n%s", status)
+	}
+	shown, err := pages.Below("../../docs/container.md", "Build and run", "console")
+	check(t, err)
+	for _, command := range shown[0].Commands() {
+		out, err := c.exec(strings.Fields(strings.Replace(command.Line, "docker exec store ", "/usr/bin/", 1))...)
+		check(t, errors.Join(err, command.Check(out, *update)))
 	}
 	put(t, c.s3("ADMIN", rootSecret))
 	s.run(t).exits(3, "another container uses the volume")

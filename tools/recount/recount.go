@@ -119,17 +119,13 @@ func ofSlot(ctx context.Context, store meta.Store, shard ashlar.ShardID, slot ro
 
 func scan(ctx context.Context, store meta.Store, shard ashlar.ShardID, prefix []byte, each func(meta.Row) error) error {
 	req := meta.ScanRequest{Start: prefix, End: row.Successor(prefix)}
-	for req.Start != nil {
-		page, err := store.Scan(ctx, shard, req)
+	for r, err := range meta.Shard(store, shard).Rows(ctx, req) {
+		if err == nil {
+			err = each(r)
+		}
 		if err != nil {
 			return err
 		}
-		for _, r := range page.Rows {
-			if err := each(r); err != nil {
-				return err
-			}
-		}
-		req.Start = page.Next
 	}
 	return nil
 }

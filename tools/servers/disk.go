@@ -97,14 +97,3 @@ func settle(node, groups string, ended <-chan struct{}) {
 		}
 	}
 }
-
-// label is the name that the disk got when it was claimed, such as b1/d00.
-func (s *server) label(d *disk) (string, error) {
-	properties, err := diskmgr.UdevProperties(s.path(d.path))
-	for _, p := range properties {
-		if name, ok := strings.CutPrefix(p, "ID_FS_LABEL="); ok {
-			return name, nil
-		}
-	}
-	return "", err
-}

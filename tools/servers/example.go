@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,48 +48,30 @@ func (c *cluster) exampleService(s *server, file []string, role string, start []
 }
 
 func (c *cluster) exampleMembers() error {
-	page, err := commands(examplePage, "1. Placement members")
-	if err != nil {
-		return err
-	}
-	for _, s := range c.servers {
-		if err := c.exampleService(s, page[0], "placement", page[1][1:]); err != nil {
-			return err
-		}
-	}
-	return nil
+	page := c.manual.members
+	return c.inTurn(func(s *server) error { return c.exampleService(s, page[0], "placement", page[1][1:]) })
 }
 
 func (c *cluster) exampleHosts() error {
-	page, err := commands(examplePage, "2. Hosts")
-	if err != nil {
-		return err
-	}
-	return c.each(func(s *server) error { return c.exampleService(s, page[0], "storage", page[1]) })
+	return c.each(func(s *server) error { return c.exampleService(s, c.manual.hosts[0], "storage", c.manual.hosts[1]) })
 }
 
 func (c *cluster) exampleGateways() error {
-	page, err := commands(examplePage, "3. Gateways")
-	if err != nil {
-		return err
-	}
 	first := map[string]string{} // the secret files of the first server
 	for _, s := range c.servers {
-		if err := c.paste(s, page[0]); err != nil {
+		if err := c.paste(s, c.manual.gateways[0]); err != nil {
 			return err
 		}
 		for _, file := range []string{"/etc/ashlar/root.secret", "/etc/ashlar/keyring"} {
 			err := s.change(file, func(own string) (string, error) {
-				if first[file] == "" {
-					first[file] = own
-				}
+				first[file] = cmp.Or(first[file], own)
 				return first[file], nil
 			})
 			if err != nil {
 				return err
 			}
 		}
-		if err := c.exampleService(s, page[1], "gateway", page[2]); err != nil {
+		if err := c.exampleService(s, c.manual.gateways[1], "gateway", c.manual.gateways[2]); err != nil {
 			return err
 		}
 	}
@@ -108,18 +91,19 @@ func (c *cluster) exampleStatus(ctx context.Context, survives string) error {
 }
 
 func (c *cluster) exampleUser() error {
-	page, err := commands(identityPage, "A user for one bucket")
-	if err != nil {
-		return err
-	}
 	s := c.servers[0]
 	if err := c.aws(s.s3(), "mb", "s3://photos"); err != nil {
 		return err
 	}
-	out, err := s.sh("set -e\n" + strings.Join(page[0], "\n"))
+	out, err := s.sh("set -e\n" + strings.Join(c.manual.user[0], "\n"))
 	if err != nil {
 		return err
 	}
+	return c.limitedToPhotos(s, out)
+}
+
+// limitedToPhotos checks that the access key in out may use the bucket photos, and no other.
+func (c *cluster) limitedToPhotos(s *server, out string) error {
 	key := regexp.MustCompile(`(?s)AWS_ACCESS_KEY_ID=(\S+).*AWS_SECRET_ACCESS_KEY=(\S+)`).FindStringSubmatch(out)
 	if key == nil {
 		return fmt.Errorf("no access key was printed: %s", out)

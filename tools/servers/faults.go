@@ -5,9 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
+
+	"ashlar/diskmgr"
 )
+
+const replaceHeading = "Replace a failed disk"
 
 // restart restarts a gateway as the page says of upgrades.
 func (c *cluster) restart(ctx context.Context) error {
@@ -61,16 +66,15 @@ func (c *cluster) hang(ctx context.Context) error {
 // for orders before: without it the new disk must be left alone.
 func (c *cluster) replace(ctx context.Context) error {
 	s := c.servers[1]
-	old := s.disks[0]
-	name, err := s.label(old)
-	if err != nil {
-		return err
+	line := c.manual.replace[1][0]
+	bay := slices.IndexFunc(s.disks, func(d *disk) bool {
+		properties, _ := diskmgr.UdevProperties(s.path(d.path)) // a disk that cannot be read has no label
+		return slices.Contains(properties, "ID_FS_LABEL="+line[strings.LastIndex(line, " ")+1:])
+	})
+	if bay < 0 {
+		return fmt.Errorf("%s has no disk for %q", s.name, line)
 	}
-	page, err := commands(disksPage, "Replace a failed disk")
-	if err != nil {
-		return err
-	}
-	line := strings.Replace(page[0][0], "b1/d02", name, 1)
+	old := s.disks[bay]
 	if err := old.die(); err != nil {
 		return err
 	}
@@ -84,7 +88,7 @@ func (c *cluster) replace(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.disks[0] = fresh
+	s.disks[bay] = fresh
 	if err := s.plug(fresh); err != nil {
 		return err
 	}
@@ -101,10 +105,11 @@ func (c *cluster) replace(ctx context.Context) error {
 	if _, err := c.join(s, "operator"); err != nil {
 		return err
 	}
-	if _, err := s.sh(line); err != nil {
+	out, err := s.sh(line + " 2>&1")
+	if err != nil {
 		return err
 	}
-	if err := c.healthy(ctx); err != nil {
+	if err := errors.Join(c.shown(disksPage, replaceHeading, 1, out), c.healthy(ctx)); err != nil {
 		return err
 	}
 	return c.read(c.endpoints()...)

@@ -11,6 +11,7 @@
 // is placement member, host and gateway at once; HAProxy runs on the first. What is run on them
 // is taken from the fenced blocks of docs/install.md, in their order, and of the pages that it
 // sends its reader to. Only what a reader has to decide stands in this package (reader.go).
+// Blocks marked "console server" must show what their commands print; -update rewrites them.
 //
 // Every step prints one line with its time. The last line is "N passed, N failed", and the
 // exit status is 0 only if nothing failed.
@@ -52,8 +53,8 @@ const (
 
 func main() {
 	var err error
-	if len(os.Args) == 7 && os.Args[1] == inside {
-		err = within(os.Args[2], os.Args[3], os.Args[4], os.Args[5], os.Args[6])
+	if len(os.Args) == 8 && os.Args[1] == inside {
+		err = within(os.Args[2], os.Args[3], os.Args[4], os.Args[5], os.Args[6], os.Args[7] == "true")
 	} else {
 		err = command()
 	}
@@ -69,6 +70,7 @@ func command() error {
 		return err
 	}
 	cache := flag.String("cache", filepath.Join(base, "ashlar-servers"), "`folder` for the root file system of the servers")
+	update := flag.Bool("update", false, "write what the commands print into the console blocks of the manual")
 	kind := full
 	flag.BoolFunc("short", "install, store and read, and break nothing", func(string) error { kind = short; return nil })
 	flag.BoolFunc("upgrade", "take over servers that were set up by hand with the first release", func(string) error { kind = upgrade; return nil })
@@ -85,6 +87,9 @@ func command() error {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+	if *cache, err = filepath.Abs(*cache); err != nil {
+		return err
+	}
 	root, err := rootFS(ctx, *cache)
 	if err != nil {
 		return err
@@ -104,14 +109,19 @@ func command() error {
 		return err
 	}
 	defer os.Remove(dir) // what is in it is in memory, and gone
-	if err := newGroup(filepath.Base(dir)); err != nil {
+	groups, err := cgroupRoot()
+	if err != nil {
 		return err
 	}
-	err = isolated(ctx, kind, root, deb, dir, first)
+	group := filepath.Join(groups, filepath.Base(dir)) // of the servers
+	if err := os.Mkdir(group, 0o755); err != nil {
+		return err
+	}
+	err = isolated(ctx, kind, root, deb, dir, first, fmt.Sprint(*update))
 	if ctx.Err() != nil {
 		err = context.Cause(ctx) // the signal
 	}
-	return errors.Join(err, removeGroup(filepath.Base(dir)))
+	return errors.Join(err, removeGroup(group))
 }
 
 // buildPackage runs the command of the manual that builds the packages, and returns the path

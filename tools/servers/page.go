@@ -1,42 +1,80 @@
 package main
 
 import (
+	"errors"
 	"fmt"
-	"os"
+	"regexp"
+	"slices"
 	"strings"
+
+	"ashlar/tools/internal/pages"
 )
 
-// commands returns the lines of the shell blocks below a heading of a page.
-func commands(page, heading string) ([][]string, error) { return blocks(page, heading, "sh") }
+// commands returns the commands of the sh and console blocks below a heading of a page.
+func commands(page, heading string) ([][]string, error) {
+	return blocks(page, heading, "sh", "console")
+}
 
-// blocks returns the lines of the fenced blocks of a language below a heading of a page: one list
-// for each block. Lines are as they stand there, without the indentation of the block.
-func blocks(page, heading, language string) (found [][]string, err error) {
-	text, err := os.ReadFile(page)
-	if err != nil {
-		return nil, err
-	}
-	below, fenced, inside, indent := false, false, false, 0
-	for line := range strings.Lines(string(text)) {
-		line = strings.TrimRight(line, "\n")
-		bare := strings.TrimLeft(line, " ")
-		switch {
-		case fenced && bare == "```":
-			fenced, inside = false, false
-		case inside && bare != "":
-			found[len(found)-1] = append(found[len(found)-1], line[min(indent, len(line)-len(bare)):])
-		case fenced:
-		case strings.HasPrefix(line, "#"):
-			below = strings.TrimLeft(line, "# ") == heading
-		case strings.HasPrefix(bare, "```"):
-			fenced, inside, indent = true, below && bare == "```"+language, len(line)-len(bare)
-			if inside {
-				found = append(found, nil)
-			}
+// blocks returns the lines of the fenced blocks below a heading of a page, one list for each block,
+// without empty lines and without the output that a console block shows.
+func blocks(page, heading string, languages ...string) (found [][]string, err error) {
+	below, err := pages.Below(page, heading, languages...)
+	for _, b := range below {
+		var lines []string
+		for _, c := range b.Commands() {
+			lines = append(lines, c.Line)
 		}
+		if lines == nil {
+			lines = slices.DeleteFunc(b.Lines, func(line string) bool { return line == "" })
+		}
+		found = append(found, lines)
 	}
-	if len(found) == 0 {
-		return nil, fmt.Errorf("%s has no block of %q below %q", page, language, heading)
+	return found, err
+}
+
+// foreignDevice is a device of this machine that a server sees in /sys and does not have.
+var foreignDevice = regexp.MustCompile(`(?m)^/dev/\S+ .* not used: .*\n`)
+
+// shown compares the outputs of a block's commands with the page, if the block shows output.
+// A difference fails the run only at its end, because no later step depends on it.
+func (c *cluster) shown(page, heading string, block int, outputs ...string) error {
+	below, err := pages.Below(page, heading, "sh", "console")
+	if err != nil {
+		return err
 	}
-	return found, nil
+	echo := []string{"[y/N] ", "[y/N] y\n"} // as on a terminal
+	for i, s := range c.servers {
+		echo = append(echo, s.ip, fmt.Sprint("10.0.0.", i+1))
+	}
+	for i, command := range below[block].Commands() {
+		out := foreignDevice.ReplaceAllString(strings.NewReplacer(echo...).Replace(outputs[i]), "")
+		c.outdated = errors.Join(c.outdated, command.Check(out, c.update))
+	}
+	return nil
+}
+
+// manual has the commands that the steps follow, block by block.
+type manual struct {
+	install, start, upgrade, newCluster, secrets, buckets, user, replace [][]string
+	members, hosts, gateways                                             [][]string // of the example
+}
+
+func readManual() (m manual, failed error) {
+	read := func(page, heading string) [][]string {
+		found, err := commands(page, heading)
+		failed = errors.Join(failed, err)
+		return found
+	}
+	m.install = read(installPage, "Install the package")
+	m.start = read(installPage, "Configure and start the services")
+	m.upgrade = read(installPage, "Upgrade")
+	m.newCluster = read(securityPage, "A new cluster")
+	m.secrets = read(configurationPage, "Secret files")
+	m.buckets = read(singlePage, "Buckets and keys")
+	m.user = read(identityPage, "A user for one bucket")
+	m.replace = read(disksPage, replaceHeading)
+	m.members = read(examplePage, "1. Placement members")
+	m.hosts = read(examplePage, "2. Hosts")
+	m.gateways = read(examplePage, "3. Gateways")
+	return m, failed
 }

@@ -40,12 +40,14 @@ func TestPagesHaveWhatIsFollowed(t *testing.T) {
 		{installPage, "Configure and start the services", []string{"cp /usr/share/ashlar/examples/placement.toml", "systemctl start", "ashlar disk list", "ashlar disk claim"}},
 		{installPage, "Set up the servers", []string{"ashlar setup --servers 3", "ashlar setup --servers 3", "ashlar setup --join-file -", "ashlar setup --join-file -"}},
 		{recoveryPage, recoveryHeading, []string{"ashlar setup --recover --keyring /root/keyring", "ashlar setup", "ashlar setup --recover --join-file -", "ashlar setup", "ashlar setup --recover", "ashlar setup"}},
+		{singlePage, "Install", []string{"apt install ./dist/", "apt install ./dist/", "ashlar setup", "ashlar setup"}},
+		{installPage, changeHeading, []string{"ashlar setup --start-over", "ashlar setup --start-over"}},
 		{singlePage, "HTTPS", []string{"ashlar setup --tls-cert-file", "ashlar setup"}},
 		{singlePage, "Buckets and keys", []string{"ashlar bucket create photos", "ashlar key create --bucket photos"}},
 		{installPage, "Upgrade", []string{"systemctl restart ashlar-daemon ", "systemctl restart ashlar-daemon "}},
-		{securityPage, "A new cluster", []string{"ashlar cluster init", "ashlar cluster init", "ashlar cluster token --role placement", "ashlar cluster token"}},
+		{securityPage, "A new cluster", []string{"ashlar cert init", "ashlar cert init", "ashlar cert token --role placement", "ashlar cert token"}},
 		{configurationPage, "Secret files", []string{"install ", "openssl rand"}},
-		{disksPage, "Replace a failed disk", []string{"ashlar disk replace b1/d02", "ashlar disk replace"}},
+		{disksPage, "Replace a failed disk", []string{"ashlar status", "ashlar status", "ashlar disk replace b1/d02", "ashlar disk replace"}},
 	} {
 		blocks, err := commands(c.page, c.heading)
 		if err != nil {
@@ -63,11 +65,11 @@ func TestPagesHaveWhatIsFollowed(t *testing.T) {
 }
 
 func TestPortsThatAnswer(t *testing.T) {
-	text, err := os.ReadFile("../../" + securityPage)
+	text, err := os.ReadFile("../../" + installPage)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, want := openPorts(string(text)), []string{"9000", "9443", "9002", "7103", "7203", "9100"}; !slices.Equal(got, want) {
-		t.Errorf("%s lets %v answer strangers, want %v", securityPage, got, want)
+	if got, want := openPorts(string(text)), []string{"9000", "443", "9443", "9002", "7103", "7203", "9100"}; !slices.Equal(got, want) {
+		t.Errorf("%s lets %v answer strangers, want %v", installPage, got, want)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -60,14 +61,7 @@ func (c *cluster) addresses(s *server, text string) string {
 	return regexp.MustCompile(`10\.0\.[12]\.1:`).ReplaceAllString(text, s.ip+":")
 }
 
-func (c *cluster) number(s *server) int {
-	for i := range c.servers {
-		if c.servers[i] == s {
-			return i
-		}
-	}
-	panic("no server of this cluster")
-}
+func (c *cluster) number(s *server) int { return slices.Index(c.servers, s) }
 
 // change rewrites a file of the server.
 func (s *server) change(file string, f func(string) (string, error)) error {
@@ -112,8 +106,12 @@ func (c *cluster) follow(s *server, block []string, service string) error {
 
 var tlsDir = regexp.MustCompile(`(?m)^ *tls-dir = (".*")$`)
 
-// certificateDir is the tls-dir that a command which made a certificate said.
-func certificateDir(said string) (string, error) {
+// joinDir gets a server the certificate of a role, and returns the tls-dir that the command named.
+func (c *cluster) joinDir(s *server, role string) (string, error) {
+	said, err := c.join(s, role)
+	if err != nil {
+		return "", err
+	}
 	m := tlsDir.FindStringSubmatch(said)
 	if m == nil {
 		return "", errors.New("the command does not say which tls-dir to write: " + said)

@@ -34,10 +34,6 @@ rmdir "$memory"`
 
 // rootFS returns the root file system in the cache folder, and makes it if there is none.
 func rootFS(ctx context.Context, cache string) (string, error) {
-	cache, err := filepath.Abs(cache)
-	if err != nil {
-		return "", err
-	}
 	root := filepath.Join(cache, fmt.Sprintf("%s-%08x", suite, crc32.ChecksumIEEE([]byte(packages))))
 	return root, once(root, func(making string) error {
 		cmd := exec.CommandContext(ctx, "unshare", "--mount", "bash", "-ec", makeRoot, making, packages, suite)
@@ -87,25 +83,12 @@ func cgroupRoot() (string, error) {
 	return "", errors.New("this machine has no cgroup2 file system in /sys/fs/cgroup")
 }
 
-// newGroup makes the control group of the servers.
-func newGroup(name string) error {
-	root, err := cgroupRoot()
-	if err != nil {
-		return err
-	}
-	return os.Mkdir(filepath.Join(root, name), 0o755)
-}
-
 // removeGroup removes the group and those that the servers made in it. Their processes have
 // ended, but the kernel may not have buried them all.
-func removeGroup(name string) error {
-	root, err := cgroupRoot()
-	if err != nil {
-		return err
-	}
+func removeGroup(group string) error {
 	for until := time.Now().Add(10 * time.Second); ; time.Sleep(50 * time.Millisecond) {
 		var groups []string
-		err := filepath.WalkDir(filepath.Join(root, name), func(path string, d fs.DirEntry, err error) error {
+		err := filepath.WalkDir(group, func(path string, d fs.DirEntry, err error) error {
 			if err == nil && d.IsDir() {
 				groups = append(groups, path)
 			}

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"ashlar"
 	"ashlar/tools/network"
 )
 
@@ -181,10 +182,8 @@ func until(ctx context.Context, limit time.Duration, f func() error) error {
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if ashlar.Sleep(ctx, 500*time.Millisecond) != nil {
 			return fmt.Errorf("given up after %v: %w", time.Since(begun).Round(time.Second), err)
-		case <-time.After(500 * time.Millisecond):
 		}
 	}
 }

@@ -10,7 +10,11 @@ import (
 	"time"
 )
 
-const singlePage = "docs/single-server.md"
+const (
+	singlePage    = "docs/single-server.md"
+	setupHeading  = "Set up the servers"
+	changeHeading = "Change a server, or start over"
+)
 
 // certbot makes files as certbot does: links from live/ into archive/, both closed to all but root.
 const certbot = `set -e
@@ -53,12 +57,20 @@ func (c *cluster) setupSteps() []step {
 // setup runs the page's command, enters the token if there is one, agrees, and returns what it printed. The disks are in memory,
 // so they are measured briefly.
 func (c *cluster) setup(s *server, heading, page string, block int, token string) (string, error) {
+	out, err := c.setupUnshown(s, heading, page, block, token)
+	if err != nil {
+		return out, err
+	}
+	return out, c.shown(page, heading, block, strings.Replace(out, "Token: ", "Token: "+token, 1))
+}
+
+// setupUnshown is setup for a run whose output the page does not show.
+func (c *cluster) setupUnshown(s *server, heading, page string, block int, token string) (string, error) {
 	blocks, err := commands(page, heading)
 	if err != nil {
 		return "", err
 	}
-	line, _, _ := strings.Cut(strings.Join(blocks[block], "\n"), "#")
-	out, err := s.sh("printf '%s\\n' " + token + " y | " + strings.TrimSpace(line) + " --measure 1s")
+	out, err := s.sh("printf '%s\\n' " + token + " y | " + blocks[block][0] + " --measure 1s 2>&1")
 	if keys := keysLine.FindStringSubmatch(out); keys != nil {
 		c.secret = keys[2]
 	} else if err == nil {
@@ -97,32 +109,25 @@ func (c *cluster) setupAgain(s *server) error {
 }
 
 func (c *cluster) bucketAndKey(s *server) error {
-	page, err := commands(singlePage, "Buckets and keys")
+	created, err := s.sh(c.manual.buckets[0][0] + " 2>&1")
 	if err != nil {
 		return err
 	}
-	out, err := s.sh("set -e\n" + strings.Join(page[0], "\n"))
-	key := regexp.MustCompile(`AWS_ACCESS_KEY_ID=(\S+) AWS_SECRET_ACCESS_KEY=(\S+)`).FindStringSubmatch(out)
-	if err != nil || key == nil {
-		return errors.Join(err, errors.New("no access key was printed: "+out))
-	}
-	if err := c.awsAs(key[1], key[2], s.s3(), "ls", "s3://first/"); err == nil || !strings.Contains(err.Error(), "AccessDenied") {
-		return errors.Join(errors.New("the key is not denied another bucket"), err)
-	}
-	return c.awsAs(key[1], key[2], s.s3(), "cp", singlePage, "s3://photos/")
+	out, err := s.sh(c.manual.buckets[0][1] + " 2>&1")
+	return errors.Join(err, c.shown(singlePage, "Buckets and keys", 0, created, out), c.limitedToPhotos(s, out))
 }
 
 func (c *cluster) setupThree() error {
-	const heading = "Set up the servers"
-	out, err := c.setup(c.servers[0], heading, installPage, 0, "")
+	out, err := c.setup(c.servers[0], setupHeading, installPage, 0, "")
 	token := joinToken.FindString(out)
 	if err != nil || token == "" {
 		return errors.Join(err, errors.New("no token for the next server was printed: "+out))
 	}
-	for _, s := range c.servers[1:] {
-		if _, err := c.setup(s, heading, installPage, 1, token); err != nil {
-			return err
-		}
+	if _, err := c.setupUnshown(c.servers[1], setupHeading, installPage, 1, token); err != nil {
+		return err
+	}
+	if _, err := c.setup(c.servers[2], setupHeading, installPage, 1, token); err != nil {
+		return err
 	}
 	return c.store(c.servers[2].s3())
 }

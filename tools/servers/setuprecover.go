@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"time"
 )
 
 const (
@@ -68,12 +69,21 @@ func (c *cluster) moveAndBack(s *server) error {
 }
 
 func (c *cluster) startOver(s *server) error {
-	out, err := s.sh(`ashlar setup --start-over --yes 2>&1; test $? = 3 && systemctl is-active ashlar-daemon`)
+	out, err := s.sh(`ashlar setup --start-over --yes 2>&1; test $? = 3 && systemctl is-active --quiet ashlar-daemon`)
 	erase := regexp.MustCompile(`ashlar setup --start-over --erase \S+`).FindString(out)
 	if err != nil || erase == "" || !strings.Contains(out, "OBJECTS") {
 		return errors.Join(err, errors.New("it does not say what is lost, and how to agree: "+out))
 	}
-	_, err = s.sh(erase + " && ashlar setup --yes --measure 0 && ashlar bucket create first")
+	if err := c.shown(installPage, changeHeading, 0, out); err != nil {
+		return err
+	}
+	if _, err := s.sh(erase); err != nil {
+		return err
+	}
+	if _, err := c.setup(s, "Install", singlePage, 1, ""); err != nil {
+		return err
+	}
+	_, err = s.sh("ashlar bucket create first")
 	return err
 }
 
@@ -83,6 +93,14 @@ func (c *cluster) recoverOneOfThree(ctx context.Context) error {
 		return err
 	}
 	if _, err := lost.sh(`ashlar setup --recover --yes --keyring keyring; test $? = 3 && ` + nothingWritten); err != nil {
+		return err
+	}
+	// A server that still counts as running cannot be recovered.
+	err := until(ctx, time.Minute, func() error {
+		_, err := c.servers[1].sh("ashlar status | grep HOST_DOWN")
+		return err
+	})
+	if err != nil {
 		return err
 	}
 	out, err := c.servers[1].sh("ashlar setup")

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -18,13 +19,12 @@ func (c *cluster) steps(kind string) []step {
 	boot := step{"the servers boot", func(ctx context.Context) error {
 		return c.each(func(s *server) error { return s.boot(ctx, c.net, c.deb) })
 	}}
-	if kind == upgrade {
+	switch kind {
+	case upgrade:
 		return append([]step{boot}, c.upgradeSteps()...)
-	}
-	if kind == setup {
+	case setup:
 		return append([]step{boot}, c.setupSteps()...)
-	}
-	if kind == example {
+	case example:
 		return append([]step{boot}, c.exampleSteps()...)
 	}
 	steps := []step{
@@ -50,31 +50,19 @@ func (c *cluster) steps(kind string) []step {
 }
 
 func (c *cluster) install() error {
-	blocks, err := commands(installPage, "Install the package")
-	if err != nil {
-		return err
-	}
 	return c.each(func(s *server) error {
-		return c.follow(s, blocks[0][1:], "placement") // the first line has built it
+		return c.follow(s, c.manual.install[0][1:], "placement") // the first line has built it
 	})
 }
 
 // configure does on one server what the pages say for a service: its file, its certificate,
 // the commands that are its own, and the start.
 func (c *cluster) configure(s *server, service, role string, own []string) error {
-	start, err := commands(installPage, "Configure and start the services")
-	if err != nil {
+	last := len(c.manual.start[0]) - 1
+	if err := c.follow(s, c.manual.start[0][:last], service); err != nil {
 		return err
 	}
-	last := len(start[0]) - 1
-	if err := c.follow(s, start[0][:last], service); err != nil {
-		return err
-	}
-	said, err := c.join(s, role)
-	if err != nil {
-		return err
-	}
-	dir, err := certificateDir(said)
+	dir, err := c.joinDir(s, role)
 	if err != nil {
 		return err
 	}
@@ -85,21 +73,17 @@ func (c *cluster) configure(s *server, service, role string, own []string) error
 	if err := c.follow(s, own, service); err != nil {
 		return err
 	}
-	return c.follow(s, start[0][last:], service)
+	return c.follow(s, c.manual.start[0][last:], service)
 }
 
 // join gets a server the certificate of a role, and returns what the command said. The first
 // one makes the authority.
 func (c *cluster) join(s *server, role string) (string, error) {
-	page, err := commands(securityPage, "A new cluster")
-	if err != nil {
-		return "", err
-	}
 	first := c.servers[0]
 	if s == first && role == "placement" {
-		return s.sh(page[0][0])
+		return s.sh(c.manual.newCluster[0][0])
 	}
-	line, err := first.sh(strings.Replace(page[1][0], "--role placement", "--role "+role, 1))
+	line, err := first.sh(strings.Replace(c.manual.newCluster[1][0], "--role placement", "--role "+role, 1))
 	if err != nil {
 		return "", err
 	}
@@ -107,49 +91,31 @@ func (c *cluster) join(s *server, role string) (string, error) {
 }
 
 func (c *cluster) placement() error {
-	for _, s := range c.servers {
-		if err := c.configure(s, "placement", "placement", nil); err != nil {
-			return err
-		}
-	}
-	return nil
+	return c.inTurn(func(s *server) error { return c.configure(s, "placement", "placement", nil) })
 }
 
 func (c *cluster) hosts() error {
-	start, err := commands(installPage, "Configure and start the services")
-	if err != nil {
-		return err
-	}
 	return c.each(func(s *server) error {
-		return c.configure(s, "daemon", "storage", start[1])
+		return c.configure(s, "daemon", "storage", c.manual.start[1])
 	})
 }
 
 func (c *cluster) gateways() error {
-	for _, s := range c.servers {
+	return c.inTurn(func(s *server) error {
 		if err := c.secrets(s); err != nil {
 			return err
 		}
-		if err := c.configure(s, "gateway", "gateway", nil); err != nil {
-			return err
-		}
-	}
-	return nil
+		return c.configure(s, "gateway", "gateway", nil)
+	})
 }
 
 // secrets makes the secret of the first access key on one gateway and copies it to the others.
 func (c *cluster) secrets(s *server) error {
-	page, err := commands(configurationPage, "Secret files")
-	if err != nil {
-		return err
-	}
-	if err := c.follow(s, page[0], "gateway"); err != nil {
+	if err := c.follow(s, c.manual.secrets[0], "gateway"); err != nil {
 		return err
 	}
 	return s.change("/etc/ashlar/root.secret", func(made string) (string, error) {
-		if c.secret == "" {
-			c.secret = made
-		}
+		c.secret = cmp.Or(c.secret, made)
 		return c.secret, nil
 	})
 }

@@ -18,10 +18,6 @@ const firstCommit = "80bda36"
 // firstRelease returns a folder with the binary and the units of the first release, and builds
 // it if it is not in the cache.
 func firstRelease(ctx context.Context, cache string) (string, error) {
-	cache, err := filepath.Abs(cache)
-	if err != nil {
-		return "", err
-	}
 	folder := filepath.Join(cache, firstCommit)
 	return folder, once(folder, func(making string) error {
 		tree := filepath.Join(making, "tree")
@@ -133,10 +129,8 @@ func (c *cluster) byHand(s *server) error {
 }
 
 func (c *cluster) startByHand(ctx context.Context) error {
-	for _, s := range c.servers {
-		if err := c.secrets(s); err != nil {
-			return err
-		}
+	if err := c.inTurn(c.secrets); err != nil {
+		return err
 	}
 	for _, line := range []string{
 		"systemctl start ashlar-placement",
@@ -172,11 +166,7 @@ var hiding = regexp.MustCompile(`(/etc/systemd/system/\S+) hides`)
 // takeOver installs the package on a server that was set up by hand, and removes the units that
 // it names.
 func (c *cluster) takeOver(s *server) error {
-	page, err := commands(installPage, "Install the package")
-	if err != nil {
-		return err
-	}
-	said, err := s.sh(page[0][1])
+	said, err := s.sh(c.manual.install[0][1])
 	if err != nil {
 		return err
 	}
@@ -199,16 +189,12 @@ var roles = map[string]string{"placement": "placement", "daemon": "storage", "ga
 // rolling restarts the services in an order, one server after the other, each after its file was
 // changed. In between the cluster has to be well and the objects there.
 func (c *cluster) rolling(ctx context.Context, order []string, change func(s *server, service string) error) error {
-	page, err := commands(installPage, "Upgrade")
-	if err != nil {
-		return err
-	}
 	for _, service := range order {
 		for _, s := range c.servers {
 			if err := change(s, service); err != nil {
 				return err
 			}
-			if _, err := s.sh(strings.Replace(page[0][0], "ashlar-daemon", "ashlar-"+service, 1)); err != nil {
+			if _, err := s.sh(strings.Replace(c.manual.upgrade[0][0], "ashlar-daemon", "ashlar-"+service, 1)); err != nil {
 				return err
 			}
 			if err := errors.Join(c.healthy(ctx), c.read(c.servers[0].s3())); err != nil {
@@ -229,11 +215,7 @@ var moveOrder = []string{"placement", "daemon", "gateway"}
 // certify gives every service its certificate. It takes connections in the clear too.
 func (c *cluster) certify(ctx context.Context) error {
 	return c.rolling(ctx, moveOrder, func(s *server, service string) error {
-		said, err := c.join(s, roles[service])
-		if err != nil {
-			return err
-		}
-		dir, err := certificateDir(said)
+		dir, err := c.joinDir(s, roles[service])
 		if err != nil {
 			return err
 		}

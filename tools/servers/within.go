@@ -17,6 +17,7 @@ const stepTime = 10 * time.Minute
 
 // cluster is the servers and what a reader knows of them.
 type cluster struct {
+	manual  manual
 	net     *network.Network
 	servers []*server
 	dir     string // in memory, for everything that is written
@@ -24,11 +25,18 @@ type cluster struct {
 	first   string // folder of the first release
 	code    string // of large stripes
 	secret  string // of the first access key
+
+	update   bool  // write what commands print into the pages
+	outdated error // where the pages show something else
 }
 
 // within runs in the namespaces: it boots the servers and does all steps until one fails.
-func within(kind, root, deb, dir, first string) error {
-	c := &cluster{dir: dir, deb: deb, first: first, code: "8+4"}
+func within(kind, root, deb, dir, first string, update bool) error {
+	m, err := readManual()
+	if err != nil {
+		return err
+	}
+	c := &cluster{manual: m, dir: dir, deb: deb, first: first, update: update, code: "8+4"}
 	disks := 4 // three servers hold the widest stripe
 	if kind == short {
 		c.code, disks = "2+1", 1 // a disk is measured for 20 seconds when it is claimed
@@ -41,7 +49,8 @@ func within(kind, root, deb, dir, first string) error {
 		return err
 	}
 	passed := 0
-	for _, s := range c.steps(kind) {
+	last := step{"the pages show what the commands printed", func(context.Context) error { return c.outdated }}
+	for _, s := range append(c.steps(kind), last) {
 		begun := time.Now()
 		ended := make(chan error, 1)
 		go func() { ended <- s.do(context.Background()) }()
@@ -108,6 +117,16 @@ func (c *cluster) each(f func(*server) error) error {
 	}
 	all.Wait()
 	return errors.Join(errs...)
+}
+
+// inTurn does the same on one server after the other, until it fails.
+func (c *cluster) inTurn(f func(*server) error) error {
+	for _, s := range c.servers {
+		if err := f(s); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // explain prints what the servers have to say about a failure.

@@ -137,7 +137,14 @@ func (f *File) Remarks(cfg any) (remarks []string) {
 		}
 		members = slices.Sorted(maps.Values(c.RPC))
 	case *daemon.Config:
-		f.daemonRemarks(c, sayOn)
+		if c.BufferBytes > 0 && c.BufferBytes < bufferMin {
+			sayOn(f.line("buffer-bytes"), "buffer-bytes is too small for stripes of 16 MiB, whose uploads then fail: use %d or more", bufferMin)
+		}
+		for _, pattern := range c.Disks {
+			if paths, _ := diskmgr.Places([]string{pattern}); !slices.ContainsFunc(paths, exists) && pattern != diskmgr.Auto {
+				sayOn(f.lineWith(pattern), "this machine has no device %s", pattern)
+			}
+		}
 		members = c.Placement
 	case *s3gw.Config:
 		f.gatewayRemarks(c, say)
@@ -154,17 +161,6 @@ func (f *File) Remarks(cfg any) (remarks []string) {
 		}
 	}
 	return remarks
-}
-
-func (f *File) daemonRemarks(c *daemon.Config, sayOn func(line int, text string, args ...any)) {
-	if c.BufferBytes > 0 && c.BufferBytes < bufferMin {
-		sayOn(f.line("buffer-bytes"), "buffer-bytes is too small for stripes of 16 MiB, whose uploads then fail: use %d or more", bufferMin)
-	}
-	for _, pattern := range c.Disks {
-		if paths, _ := diskmgr.Places([]string{pattern}); !slices.ContainsFunc(paths, exists) && pattern != diskmgr.Auto {
-			sayOn(f.lineWith(pattern), "this machine has no device %s", pattern)
-		}
-	}
 }
 
 func exists(path string) bool {

@@ -52,6 +52,9 @@ func valueAt(v reflect.Value, path []string) string {
 
 // Every number and duration of the configuration is kept exactly, or rejected by name.
 func TestExtremeValues(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	const maxInt64, longest = "9223372036854775807", "'2562047h47m16.854775807s'"
 	type ends struct{ kept, rejected []string }
 	upTo := func(low, high string, beyond ...string) ends {

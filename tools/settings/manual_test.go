@@ -141,7 +141,7 @@ func newClusterDefaults(t *testing.T) map[string]any {
 			want["new-cluster.expect-disks"] = int(ashlar.Code{K: 8, M: 4}.Pieces())
 			continue
 		}
-		value := source(t, "placement/config.go", `(?m)c\.`+f.Name+` = orElse\(c\.`+f.Name+`, (.*)\)$`)
+		value := source(t, "placement/config.go", `(?m)c\.`+f.Name+` = cmp\.Or\(c\.`+f.Name+`, (.*)\)$`)
 		if span(f.Type) {
 			value = time.Duration(value.(int64))
 		}

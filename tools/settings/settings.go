@@ -132,12 +132,7 @@ func (f *File) line(key string) int {
 		return 0
 	}
 	sets := regexp.MustCompile(`^\s*(\[+\s*)?"?` + regexp.QuoteMeta(key) + `"?\s*[]=.]`)
-	for i, line := range f.lines() {
-		if sets.MatchString(line) {
-			return i + 1
-		}
-	}
-	return 0
+	return 1 + slices.IndexFunc(f.lines(), sets.MatchString)
 }
 
 // lineWith finds the first line that has a text in quotes; 0 if none does.

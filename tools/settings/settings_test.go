@@ -141,7 +141,7 @@ func TestCheckJudgesAsTheServiceWould(t *testing.T) {
 		{"gateway.toml", gateway + "console = ':9002'", "gateway", ", line 3: console: other machines can reach this address"},
 		{"gateway.toml", gateway + "console = '9002'", "gateway", "such as 127.0.0.1:9002"},
 		{"gateway.toml", gateway + "tls-dir = '/nonexistent/tls'", "gateway", ", line 3: tls-dir: stat /nonexistent/tls/ca.crt"},
-		{"daemon.toml", host + "tls-dir = '/nonexistent/tls'", "daemon", "`ashlar cluster join` makes the files"},
+		{"daemon.toml", host + "tls-dir = '/nonexistent/tls'", "daemon", "`ashlar cert join` makes the files"},
 		{"placement.toml", "tls-dir = '/nonexistent/tls'\ntls-mode = 'maybe'\n" + member, "placement", "want require or prefer"},
 		{"gateway.toml", gateway + "tls-mode = 'prefer'", "gateway", "no effect without tls-dir"},
 		{"gateway.toml", gateway + "root-secret-file = '/nonexistent/s'", "gateway", ", line 3: root-secret-file: open /nonexistent/s"},

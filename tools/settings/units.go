@@ -8,8 +8,8 @@ import (
 
 	"github.com/pelletier/go-toml/v2/unstable"
 
-	"ashlar/s3gw/changes"
-	"ashlar/tools/internal/units"
+	"ashlar"
+	"ashlar/tools/internal/ui"
 )
 
 // withoutUnits rewrites sizes such as "512MiB" and durations such as "7d" into what the types of
@@ -63,11 +63,11 @@ func plainValue(key string, t reflect.Type, value string) string {
 	}
 	switch zero := reflect.Zero(element(t)); {
 	case span(zero.Type()):
-		if d, err := changes.ParseSpan(value); err == nil && strings.HasSuffix(value, "d") {
+		if d, err := ui.ParseDuration(value); err == nil && strings.ContainsAny(value, "dw") {
 			return strconv.Quote(d.String())
 		}
 	case strings.Contains(key, "bytes") && (zero.CanInt() || zero.CanUint() || zero.CanFloat()):
-		if n, err := units.ParseSize(value); err == nil {
+		if n, err := ashlar.ParseSize(value); err == nil {
 			return strconv.FormatInt(n, 10)
 		}
 	}

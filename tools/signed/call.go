@@ -1,65 +1,52 @@
 package signed
 
 import (
-	"bytes"
 	"context"
-	"crypto/sha256"
-	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"net/url"
-	"time"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
-	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
-
-	"ashlar/s3gw/s3"
+	"ashlar/s3gw/s3client"
 )
 
+// Keys are those that requests are signed with.
+type Keys s3client.Keys
+
 // Call is a request for the service, a bucket or a key.
-type Call struct {
-	Method, Bucket, Key string
-	Query               url.Values
-	Header              http.Header
-	Body                []byte
+type Call s3client.Call
+
+// Request returns a signed request without a body. The bucket is empty for the service.
+func (k Keys) Request(ctx context.Context, method, gateway, bucket string, query url.Values) (*http.Request, error) {
+	return k.Sign(ctx, gateway, Call{Method: method, Bucket: bucket, Query: query}, nil, 0)
 }
 
 // Sign returns the request of a call. A stream is sent in place of the call's body, unsigned.
 func (k Keys) Sign(ctx context.Context, endpoint string, c Call, stream io.Reader, length int64) (*http.Request, error) {
-	if length == 0 {
-		return k.sign(ctx, endpoint, c)
+	if length != 0 {
+		c.Stream, c.Length = io.NopCloser(stream), length
 	}
-	r, err := k.signPayload(ctx, endpoint, c, "UNSIGNED-PAYLOAD")
-	if err == nil {
-		r.Body, r.GetBody, r.ContentLength = io.NopCloser(stream), nil, length
-	}
-	return r, err
+	return k.client(endpoint).Request(ctx, s3client.Call(c))
 }
 
-func (k Keys) sign(ctx context.Context, gateway string, c Call) (*http.Request, error) {
-	return k.signPayload(ctx, gateway, c, fmt.Sprintf("%x", sha256.Sum256(c.Body)))
+var httpClient = s3client.NewHTTP(nil, http.DefaultMaxIdleConnsPerHost, 0)
+
+func (k Keys) client(endpoint string) *s3client.Client {
+	return &s3client.Client{Endpoint: endpoint, Keys: s3client.Keys(k), HTTP: httpClient}
 }
 
-func (k Keys) signPayload(ctx context.Context, gateway string, c Call, sum string) (*http.Request, error) {
-	target, err := url.Parse(gateway)
-	if err != nil || target.Host == "" || target.Scheme != "http" && target.Scheme != "https" {
-		return nil, fmt.Errorf("%q is no address of a gateway: want http://HOST:PORT or https://HOST", gateway)
-	}
-	target.Path, target.RawPath, target.RawQuery = "/"+c.Bucket, "/"+url.PathEscape(c.Bucket), c.Query.Encode()
-	if c.Key != "" {
-		target.Path += "/" + c.Key
-		target.RawPath += "/" + string(s3.AppendEscaped(nil, c.Key, true))
-	}
-	r, err := http.NewRequestWithContext(ctx, c.Method, target.String(), bytes.NewReader(c.Body))
-	if err != nil {
-		return nil, err
-	}
-	maps.Copy(r.Header, c.Header)
-	r.Header.Set("X-Amz-Content-Sha256", sum)
-	keys := aws.Credentials{AccessKeyID: k.AccessKey, SecretAccessKey: k.SecretKey, SessionToken: k.Token}
-	plain := func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true }
-	err = v4.NewSigner().SignHTTP(ctx, keys, r, sum, "s3", k.Region, time.Now(), plain)
-	r.Header.Set("Accept-Encoding", "identity") // else net/http unpacks objects that are stored with gzip
-	return r, err
-}
+// Error is what a gateway rejected a call with.
+type Error s3client.Error
+
+func (e *Error) Error() string { return e.Unwrap().Error() }
+
+// Unwrap returns the same error as package s3client knows it.
+func (e *Error) Unwrap() error { return (*s3client.Error)(e) }
+
+// ErrorOf reads the error in a response.
+func ErrorOf(resp *http.Response) *Error { return (*Error)(s3client.ErrorOf(resp)) }
+
+// HasCode reports whether a gateway rejected a call with an error code of S3.
+func HasCode(err error, code string) bool { return code != "" && s3client.CodeOf(err) == code }
+
+// Transient is [s3client.Transient].
+func Transient(err error) bool { return s3client.Transient(err) }

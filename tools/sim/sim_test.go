@@ -68,6 +68,9 @@ func TestRefused(t *testing.T) {
 
 // TestOneDiskAmongMany: the share of a new disk is less than a seat of each other one.
 func TestOneDiskAmongMany(t *testing.T) {
+	if testing.Short() {
+		t.Skip("computes for seconds")
+	}
 	c := Cluster{Zones: 3, Racks: 9, Hosts: 90, Disks: 1800, Sizes: []int64{16e12}, Groups: 8192, Large: ashlar.Code{K: 8, M: 4}}
 	r, err := Placement(c, 0.5, Rates{Disk: 50e6, Host: 1e9})
 	if err != nil {

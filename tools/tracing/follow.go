@@ -18,6 +18,7 @@ import (
 	"sync"
 	"time"
 
+	"ashlar"
 	"ashlar/s3gw/trace"
 	"ashlar/tools/signed"
 )
@@ -58,10 +59,9 @@ func Follow(ctx context.Context, o Options, each func(*trace.Event) error) error
 		o.Note = func(string) {}
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	f := &follower{o: o, events: make(chan *trace.Event), begun: make(chan error, len(o.Gateways)), http: newHTTP()}
+	f := &follower{o: o, events: make(chan *trace.Event), begun: make(chan error, len(o.Gateways))}
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	defer f.http.CloseIdleConnections()
 	defer cancel(nil)
 	for _, g := range o.Gateways {
 		wg.Go(func() {
@@ -93,16 +93,8 @@ func Follow(ctx context.Context, o Options, each func(*trace.Event) error) error
 	}
 }
 
-func newHTTP() *http.Client {
-	return &http.Client{
-		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, ResponseHeaderTimeout: connectMax, TLSHandshakeTimeout: connectMax},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}
-}
-
 type follower struct {
 	o      Options
-	http   *http.Client
 	events chan *trace.Event
 	begun  chan error // one value for each gateway: how its first call went
 }
@@ -136,10 +128,7 @@ func (f *follower) follow(ctx context.Context, gateway string) error {
 			f.o.Note(again(fmt.Errorf("%s: %w", gateway, err)))
 		}
 		first, away = false, true
-		select {
-		case <-time.After(retryEvery):
-		case <-ctx.Done():
-		}
+		ashlar.Sleep(ctx, retryEvery)
 	}
 	return nil
 }
@@ -150,13 +139,14 @@ func again(err error) string { return err.Error() + "; retrying until it respond
 func (f *follower) read(ctx context.Context, gateway string, connected func()) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	silence := time.AfterFunc(silenceMax, func() { cancel(fmt.Errorf("no sign of life for %v", silenceMax)) })
-	defer silence.Stop()
+	connecting := time.AfterFunc(connectMax, func() { cancel(fmt.Errorf("no response for %v", connectMax)) })
 	resp, err := f.ask(ctx, gateway)
-	if err != nil {
+	if connecting.Stop(); err != nil {
 		return err
 	}
 	defer resp.Body.Close()
+	silence := time.AfterFunc(silenceMax, func() { cancel(fmt.Errorf("no sign of life for %v", silenceMax)) })
+	defer silence.Stop()
 	connected()
 	lines := bufio.NewScanner(resp.Body)
 	lines.Buffer(nil, lineBytesMax)
@@ -187,13 +177,12 @@ func (f *follower) read(ctx context.Context, gateway string, connected func()) e
 
 // ask sends the request and checks the head of the answer.
 func (f *follower) ask(ctx context.Context, gateway string) (*http.Response, error) {
-	r, err := f.o.Keys.Request(ctx, http.MethodGet, gateway, "", query(&f.o.Filter))
-	if err != nil {
+	client := signed.Client{Endpoint: gateway, Keys: f.o.Keys}
+	resp, err := client.Open(ctx, signed.Call{Method: http.MethodGet, Query: query(&f.o.Filter)})
+	if signed.Transient(err) {
+		return nil, err
+	} else if err != nil {
 		return nil, refusal{err}
-	}
-	resp, err := f.http.Do(r)
-	if err != nil {
-		return nil, fmt.Errorf("nothing responds at %s (%w): is the gateway running?", gateway, err)
 	}
 	if resp.StatusCode == http.StatusOK && resp.Header.Get("Content-Type") == "application/x-ndjson" {
 		return resp, nil

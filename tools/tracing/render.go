@@ -3,12 +3,12 @@ package tracing
 import (
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
+	"ashlar"
 	"ashlar/s3gw/trace"
+	"ashlar/tools/internal/ui"
 )
 
 const (
@@ -135,20 +135,10 @@ func call(s *trace.Step) string {
 
 // shown makes a name fit for a terminal.
 func shown(s string) string {
-	var b strings.Builder
-	n := 0
-	for _, r := range s {
-		if n++; n > nameRunesMax {
-			return b.String() + "…"
-		}
-		if !unicode.IsPrint(r) {
-			quoted := strconv.QuoteRuneToASCII(r)
-			b.WriteString(quoted[1 : len(quoted)-1])
-			continue
-		}
-		b.WriteRune(r)
+	if runes := []rune(s); len(runes) > nameRunesMax {
+		s = string(runes[:nameRunesMax]) + "…"
 	}
-	return b.String()
+	return ui.Escape(s)
 }
 
 func span(d trace.Duration) string {
@@ -160,14 +150,5 @@ func span(d trace.Duration) string {
 	}
 }
 
-func size(n int64) string {
-	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
-	v, i := float64(n), 0
-	for ; v >= 1000 && i+1 < len(units); i++ {
-		v /= 1024
-	}
-	if i == 0 {
-		return fmt.Sprintf("%dB", n)
-	}
-	return fmt.Sprintf("%.1f%s", v, units[i])
-}
+// size has no space, so that a column is one word.
+func size(n int64) string { return strings.ReplaceAll(ashlar.FormatSize(n), " ", "") }

@@ -97,6 +97,9 @@ var errEnough = errors.New("enough")
 // TestFollowAsksAgain: two gateways, one of which goes away twice, and the filter
 // reaches them.
 func TestFollowAsksAgain(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	var query atomic.Value
 	first := gateway(t, func(w http.ResponseWriter, r *http.Request) {
 		query.Store(r.URL.RawQuery)

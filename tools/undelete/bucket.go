@@ -4,12 +4,12 @@ import (
 	"context"
 	"encoding/xml"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"strconv"
 	"time"
 
+	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/store"
 	"ashlar/tools/signed"
 )
@@ -17,9 +17,8 @@ import (
 const (
 	pageVersions = 1000
 	// callTimeout bounds one call; the longest is the copy of a part.
-	callTimeout    = 10 * time.Minute
-	attemptsMax    = 5
-	answerBytesMax = 16 << 20
+	callTimeout = 10 * time.Minute
+	attemptsMax = 5
 )
 
 // bucket makes S3's calls. It reads their XML itself: AWS's SDK parts a listing into versions
@@ -46,18 +45,12 @@ func (v *version) call(method string) signed.Call {
 }
 
 // do repeats a call while that may help, and decodes the answer into doc unless that is nil.
-func (b *bucket) do(ctx context.Context, call signed.Call, doc any) (http.Header, error) {
-	for n := 1; ; n++ {
-		header, err := b.attempt(ctx, call, doc)
-		if !signed.Transient(err) || n == attemptsMax {
-			return header, err
-		}
-		select {
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		case <-time.After(100 * time.Millisecond << n):
-		}
-	}
+func (b *bucket) do(ctx context.Context, call signed.Call, doc any) (header http.Header, err error) {
+	err = s3client.Retry(ctx, attemptsMax, 200*time.Millisecond, s3client.Transient, func() (err error) {
+		header, err = b.attempt(ctx, call, doc)
+		return err
+	})
+	return header, err
 }
 
 func (b *bucket) send(ctx context.Context, call signed.Call) (*http.Response, error) {
@@ -73,21 +66,7 @@ func (b *bucket) attempt(ctx context.Context, call signed.Call, doc any) (http.H
 		return nil, err
 	}
 	defer resp.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, answerBytesMax))
-	var late struct { // a write that takes long can fail after its 200
-		XMLName xml.Name `xml:"Error"`
-		signed.Error
-	}
-	if xml.Unmarshal(text, &late) == nil {
-		return nil, &late.Error
-	}
-	if err == nil && doc != nil {
-		err = xml.Unmarshal(text, doc)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("the response of %s cannot be read: %w", b.client.Endpoint, err)
-	}
-	return resp.Header, nil
+	return resp.Header, s3client.Decode(resp, doc)
 }
 
 func (b *bucket) checkVersioning(ctx context.Context) error {

@@ -1,5 +1,7 @@
 package undelete
 
+import "cmp"
+
 // plan is what the versions of one key come to.
 type plan struct {
 	latest *version
@@ -14,9 +16,7 @@ type plan struct {
 
 // add takes the versions from the newest to the oldest.
 func (p *plan) add(v *version, undo bool) {
-	if p.latest == nil {
-		p.latest = v
-	}
+	p.latest = cmp.Or(p.latest, v)
 	p.touched = p.touched || undo
 	switch {
 	case p.before != nil:

@@ -8,10 +8,12 @@ package devtest
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -24,13 +26,26 @@ var dir string
 
 // Main runs a package's tests; it is for TestMain, and returns the exit status.
 func Main(m *testing.M) int {
-	var err error
-	if dir, err = os.MkdirTemp("", "ashlar-test"); err != nil {
+	err := coalesceTimers()
+	if err == nil {
+		dir, err = os.MkdirTemp("", "ashlar-test")
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
 	defer os.RemoveAll(dir)
 	return m.Run()
+}
+
+// MainInParallel is Main for tests that wait more than they work: atOnce of them run side by
+// side, unless -parallel says otherwise.
+func MainInParallel(m *testing.M, atOnce int) int {
+	if err := flag.Set("test.parallel", strconv.Itoa(atOnce)); err != nil { // Run parses the command line
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	return Main(m)
 }
 
 var build = sync.OnceValues(func() (string, error) {
@@ -77,6 +92,7 @@ func Eventually(t testing.TB, bound time.Duration, f func() error) {
 	t.Helper()
 	begin := time.Now()
 	for {
+		called := time.Now()
 		err := f()
 		if err == nil {
 			return
@@ -84,7 +100,7 @@ func Eventually(t testing.TB, bound time.Duration, f func() error) {
 		if time.Since(begin) > bound {
 			t.Fatalf("still not so after %v: %v", bound, err)
 		}
-		time.Sleep(100 * time.Millisecond)
+		time.Sleep(100*time.Millisecond + min(time.Since(called), time.Second)) // a costly f leaves CPU to the cluster
 	}
 }
 

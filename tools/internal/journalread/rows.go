@@ -3,6 +3,7 @@ package journalread
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -33,13 +34,8 @@ type Options struct {
 // the rows, which have no version. One of them, of journal.RowKind, makes the next journal of the
 // shard outrank everything on these disks.
 func (sh *Shard) Rows(ctx context.Context, opt Options, fn func(meta.Row) error) (err error) {
-	if opt.FS == nil {
-		opt.FS = vfs.Default
-	}
-	if opt.TempDir == "" {
-		opt.TempDir = os.TempDir()
-	}
-	dir := opt.FS.PathJoin(opt.TempDir, "journal-"+ashlar.NewID().String())
+	opt.FS = cmp.Or(opt.FS, vfs.Default)
+	dir := opt.FS.PathJoin(cmp.Or(opt.TempDir, os.TempDir()), "journal-"+ashlar.NewID().String())
 	if opt.FS == vfs.Default { // only for this user: the rows are as sensitive as a backup
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return err

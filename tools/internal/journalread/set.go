@@ -43,8 +43,8 @@ type Piece struct {
 // safe for concurrent use.
 type Set struct {
 	streams map[journal.Stream]stream
-	// witnesses has the indexes of the copies that were found, by the owner's key.
-	witnesses map[string][]uint8
+	// witnesses are by the owner's key.
+	witnesses map[string]Witness
 }
 
 // stream holds stripes by their number if they are changes, and otherwise by their offset.
@@ -68,13 +68,11 @@ func (s *Set) Add(p Piece) {
 		return
 	}
 	if s.streams == nil {
-		s.streams, s.witnesses = map[journal.Stream]stream{}, map[string][]uint8{}
+		s.streams, s.witnesses = map[journal.Stream]stream{}, map[string]Witness{}
 	}
 	name, ok := journal.ParseKey(p.Owner.Key)
 	if !ok {
-		if have := s.witnesses[p.Owner.Key]; !slices.Contains(have, p.Index) {
-			s.witnesses[p.Owner.Key] = append(have, p.Index)
-		}
+		s.witnesses[p.Owner.Key] = Witness{p.Stripe, append(s.witnesses[p.Owner.Key].Copies, p.Index)}
 		return
 	}
 	if s.streams[name] == nil {

@@ -17,6 +17,12 @@ import (
 )
 
 // Shard is what the journal holds of one shard.
+//
+// Invariants:
+//   - The last of Checkpoints is intact.
+//   - The first Records records form a chain of log indexes from that checkpoint to Index. Only a gap
+//     keeps a record out of the chain.
+//   - Sessions never go back from the checkpoint on, and none is after newest, which the recovered shard outranks.
 type Shard struct {
 	ID      ashlar.ShardID
 	Cluster ashlar.ClusterID
@@ -33,15 +39,21 @@ type Shard struct {
 	Last time.Time
 	// Superseded is when a newer history began that has no checkpoint yet; zero if none did.
 	Superseded time.Time
-	// Witnesses counts the copies of the stripe that is deleted before a change is acknowledged without
-	// the journal. It is 0 if the writer of the last record did not keep that.
-	Witnesses int
+	// Witness has no copies if the writer of the last record did not keep one.
+	Witness Witness
 
 	set       *Set
 	newest    uint64 // of all sessions
 	witnessed bool
 	base      journal.Stream
 	records   []record // the first Records of them have no gap
+}
+
+// Witness is the stripe that is deleted before a change is acknowledged without the journal.
+type Witness struct {
+	Stripe ashlar.StripeID
+	// Copies are the indexes that were found.
+	Copies []uint8
 }
 
 // Checkpoint is one copy of all rows.
@@ -86,7 +98,7 @@ func (s *Set) Shard(ctx context.Context, id ashlar.ShardID) (*Shard, error) {
 		return nil, w.newer
 	case found:
 		if w.sh.witnessed {
-			w.sh.Witnesses = len(s.witnesses[journal.WitnessKey(id)])
+			w.sh.Witness = s.witnesses[journal.WitnessKey(id)]
 		}
 		return w.sh, nil
 	}
@@ -95,6 +107,26 @@ func (s *Set) Shard(ctx context.Context, id ashlar.ShardID) (*Shard, error) {
 		cause = w.sh.Checkpoints[0].Err
 	}
 	return nil, ashlar.E(op, subject, ashlar.Corrupt, fmt.Errorf("no usable checkpoint: %w", cause))
+}
+
+// Check names the invariant that the shard violates. Its rows can be read all the same.
+func (sh *Shard) Check() error {
+	base := sh.Checkpoints[len(sh.Checkpoints)-1]
+	index, session := base.Index, sh.base.Session
+	for i, r := range sh.records {
+		if r.stream.Session < session || r.stream.Session > sh.newest {
+			return fmt.Errorf("invariant violated: the changes of %s are out of order", r.stream.Key())
+		}
+		if session = r.stream.Session; i < sh.Records && r.header.From == index {
+			index = r.header.To
+		} else if i < sh.Records || len(sh.Gaps) == 0 {
+			return fmt.Errorf("invariant violated: a gap after log index %d is not reported", index)
+		}
+	}
+	if base.Err != nil || index != sh.Index {
+		return fmt.Errorf("invariant violated: the checkpoint and its changes do not reach log index %d", sh.Index)
+	}
+	return nil
 }
 
 // walk follows the sessions of a shard from the newest back to a checkpoint.

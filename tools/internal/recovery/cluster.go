@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -37,6 +39,7 @@ func (r *Run) scratch() (Options, error) {
 // Prepare reads the journal of a whole cluster into WorkDir, and prints the findings and the
 // plan. It changes neither a disk nor the quorum.
 func (r *Run) Prepare(ctx context.Context) (err error) {
+	defer r.out().Clear()
 	ctx, release := context.WithCancel(ctx)
 	defer release()
 	f, set, err := r.gather(ctx)
@@ -47,7 +50,7 @@ func (r *Run) Prepare(ctx context.Context) (err error) {
 		return err
 	}
 	r.say("Verifying the journal.")
-	if err := f.examineShards(ctx, set, func(done, all int) { r.progress("%d of %d shards verified", done, all) }); err != nil {
+	if err := f.examineShards(ctx, set, func(done, all int) { r.progress(done, all, "%d of %d shards verified") }); err != nil {
 		return err
 	}
 	if f.opt, err = r.scratch(); err != nil {
@@ -56,7 +59,6 @@ func (r *Run) Prepare(ctx context.Context) (err error) {
 	defer func() {
 		os.RemoveAll(f.opt.TempDir)
 		if err != nil {
-			os.Remove(r.file(backupFile + ".new"))
 			os.Remove(r.WorkDir) // if it is empty
 		}
 	}()
@@ -64,13 +66,18 @@ func (r *Run) Prepare(ctx context.Context) (err error) {
 	f.see = func(shard ashlar.ShardID, row meta.Row) {
 		keys.see(ctx, row)
 		if rows++; rows%1024 == 0 {
-			r.progress("%d rows read, shard %d of %d", rows, shard+1, len(f.Shards))
+			r.out().Set(uint64(shard), uint64(len(f.Shards)), "%d rows read, shard %d of %d", rows, shard+1, len(f.Shards))
 		}
 	}
-	if err := cmp.Or(writeFile(r.file(backupFile+".new"), func(w io.Writer) error { return f.WriteBackup(ctx, w) }), r.failed.check()); err != nil {
+	draft := filepath.Join(f.opt.TempDir, backupFile) // the next run removes what a crash leaves there
+	err = ashlar.ReplaceFile(draft, 0o600, func(w *os.File) error { return f.WriteBackup(ctx, w) })
+	if err := cmp.Or(err, r.failed.check()); err != nil {
 		return err
 	}
-	problems := keys.problems()
+	var problems []string
+	for _, cause := range slices.Sorted(maps.Keys(keys.failed)) {
+		problems = append(problems, fmt.Sprintf("the keyring %s, which %d objects, uploads or access keys need", cause, keys.failed[cause]))
+	}
 	f.Warnings = append(f.Warnings, problems...)
 	err = r.consent(f,
 		fmt.Sprintf("Give the cluster map of epoch %d to the empty placement quorum.", f.Map.Epoch),
@@ -91,7 +98,7 @@ func (r *Run) Prepare(ctx context.Context) (err error) {
 	if r.DryRun {
 		return ErrDryRun
 	}
-	if err := os.Rename(r.file(backupFile+".new"), r.file(backupFile)); err != nil {
+	if err := ashlar.RenameFile(draft, r.file(backupFile)); err != nil {
 		return err
 	}
 	f.see, r.prepared = nil, f
@@ -101,27 +108,9 @@ func (r *Run) Prepare(ctx context.Context) (err error) {
 	return r.save(f)
 }
 
-func writeFile(path string, write func(io.Writer) error) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	return errors.Join(write(f), f.Sync(), f.Close())
-}
-
 // save keeps the findings for a run that continues this one.
 func (r *Run) save(f *Findings) error {
-	if err := writeFile(r.file(findingsFile+".new"), func(w io.Writer) error { return json.NewEncoder(w).Encode(f) }); err != nil {
-		return err
-	}
-	if err := os.Rename(r.file(findingsFile+".new"), r.file(findingsFile)); err != nil {
-		return err
-	}
-	dir, err := os.Open(r.WorkDir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return ashlar.ReplaceFile(r.file(findingsFile), 0o600, func(w *os.File) error { return json.NewEncoder(w).Encode(f) })
 }
 
 // load returns the findings of the recovery that the map comes from, nil if they are not here.
@@ -169,10 +158,11 @@ func (r *Run) restore(ctx context.Context, f *Findings) (*Report, error) {
 }
 
 func (r *Run) watchImport(ctx context.Context, read *atomic.Int64, size int64) {
-	for pause(ctx) == nil {
+	for ashlar.Sleep(ctx, pollEvery) == nil {
 		m := r.Place.Map()
 		if m.Laid() {
-			r.progress("%d %% of the rows written", 100*read.Load()/size)
+			done := read.Load()
+			r.out().Set(uint64(done), uint64(size), "rows written: %s of %s", ashlar.FormatSize(done), ashlar.FormatSize(size))
 			continue
 		}
 		up := 0
@@ -181,7 +171,7 @@ func (r *Run) watchImport(ctx context.Context, read *atomic.Int64, size int64) {
 				up++
 			}
 		}
-		r.progress("%d hosts have joined; waiting for expect-hosts of placement.toml", up)
+		r.out().Set(0, 0, "%d hosts have joined; waiting for expect-hosts of placement.toml", up)
 	}
 }
 

@@ -25,8 +25,8 @@ func (r *Run) discard(ctx context.Context, hosts []topology.Host) error {
 			if now := r.Place.Map().Host(h.ID); ashlar.Is(err, ashlar.Denied) && now != nil && now.Boot != h.Boot {
 				break // its store is not damaged any more
 			}
-			if ended := pause(ctx); ended != nil {
-				return fmt.Errorf("the daemon on %s has not started again: restart it, and run the command again: %w", h.Name, errors.Join(ended, err))
+			if ashlar.Sleep(ctx, pollEvery) != nil {
+				return fmt.Errorf("the daemon on %s has not started again: restart it, and run the command again: %w", h.Name, errors.Join(context.Cause(ctx), err))
 			}
 		}
 	}

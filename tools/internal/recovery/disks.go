@@ -8,6 +8,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -69,13 +70,7 @@ func Local(ctx context.Context, patterns []string, progress func(done, all int))
 		})
 	}
 	_ = g.Wait() // a failure is the Problem of its disk
-	var all []Disk
-	for _, d := range found {
-		if d.ID != (ashlar.DiskID{}) || named[d.Where] {
-			all = append(all, d)
-		}
-	}
-	return all, context.Cause(ctx)
+	return slices.DeleteFunc(found, func(d Disk) bool { return d.ID == ashlar.DiskID{} && !named[d.Where] }), context.Cause(ctx)
 }
 
 func scan(ctx context.Context, path string) Disk {
@@ -107,9 +102,7 @@ type unreachable struct {
 func (u *unreachable) note(err error) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.err == nil {
-		u.err = err
-	}
+	u.err = cmp.Or(u.err, err)
 	return err
 }
 

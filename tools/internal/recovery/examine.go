@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -24,6 +25,12 @@ type Options struct {
 }
 
 // Findings is what can be recovered.
+//
+// Invariants, checked before the operator is asked. The disks may hold the only copy, so a violation
+// counts as a loss, which the operator can accept:
+//   - Shards ascend, and the map has each of them.
+//   - A shard has the source that it names, and no other.
+//   - A damaged shard is never exact, nor is one in doubt. Damage is among Losses, so it needs consent.
 type Findings struct {
 	// ID names the recovery, and the backup that is made for it.
 	ID      ashlar.ID `json:"recovery"`
@@ -80,6 +87,27 @@ const (
 	fromNothing = "nothing"
 )
 
+// check puts the invariants that the findings violate first among the losses.
+func (f *Findings) check() {
+	for i, sh := range f.Shards {
+		var problem string
+		switch journal := sh.Source == fromJournal; {
+		case int(sh.Shard) >= len(f.Map.Shards) || i > 0 && sh.Shard <= f.Shards[i-1].Shard:
+			problem = "is repeated, or not in the cluster map"
+		case journal != (sh.journal != nil) || (sh.survivor != 0) == (journal || sh.Source == fromNothing):
+			problem = "would not be recovered from " + sh.Source
+		case sh.Exact && (sh.Damaged || sh.Doubt != ""):
+			problem = "is called exact, but may lack changes"
+		case sh.Damaged && len(f.Losses) == 0:
+			problem = "is damaged, but no loss is reported"
+		default:
+			continue
+		}
+		f.Shards[i].Exact = false
+		f.Losses = slices.Insert(f.Losses, 0, fmt.Sprintf("invariant violated: shard %d %s: report this as a bug", sh.Shard, problem))
+	}
+}
+
 func stamp(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05.000 UTC") }
 
 // Examine reads and verifies the newest cluster map and the journal of every shard. It writes nothing.
@@ -88,7 +116,9 @@ func Examine(ctx context.Context, set *journalread.Set, opt Options) (*Findings,
 	if err := f.examineMap(ctx, set); err != nil {
 		return nil, err
 	}
-	return f, f.examineShards(ctx, set, func(int, int) {})
+	err := f.examineShards(ctx, set, func(int, int) {})
+	f.check()
+	return f, err
 }
 
 func (f *Findings) examineMap(ctx context.Context, set *journalread.Set) error {
@@ -106,7 +136,7 @@ func (f *Findings) examineMap(ctx context.Context, set *journalread.Set) error {
 	if len(maps) > 0 {
 		return fmt.Errorf("none of the %d cluster maps on these disks can be read (%w): add the disks that are missing", len(maps), cmp.Or(maps[0].Err, errors.New("it is not formed")))
 	}
-	return errors.New("these disks hold no cluster map: add the disks of the other hosts with --hosts. " +
+	return errors.New("these disks hold no cluster map: add the disks of the other hosts with --host-addresses. " +
 		"If the cluster never ran a release that writes the journal, only `ashlar restore` can bring it back")
 }
 
@@ -162,6 +192,9 @@ func (f *Findings) examineShard(ctx context.Context, set *journalread.Set, id as
 		}
 		losses = append(losses, fmt.Sprintf("shard %d: the journal is damaged between %s and %s: %v", id, stamp(g.After), until, g.Err))
 	}
+	if err := j.Check(); err != nil {
+		losses = append(losses, fmt.Sprintf("shard %d: %v: report this as a bug", id, err))
+	}
 	if !j.Superseded.IsZero() {
 		losses = append(losses, fmt.Sprintf("shard %d: the journal since %s has no usable checkpoint, so the state before that is used", id, stamp(j.Superseded)))
 	}
@@ -177,7 +210,7 @@ func (f *Findings) examineShard(ctx context.Context, set *journalread.Set, id as
 func (f *Findings) doubt(j *journalread.Shard) string {
 	m := f.Map
 	switch {
-	case j.Witnesses == 0 || j.Witnesses+len(f.DisksMissing) < m.Settings.JournalCopies().Pieces():
+	case !f.intact(j.Witness):
 		return "later deletes, if the disks were full; any later change, if an older release ran"
 	case m.Level != 0 && !m.Supports(topology.Level4):
 		return "later changes, if a host of an older release led the shard"
@@ -187,12 +220,25 @@ func (f *Findings) doubt(j *journalread.Shard) string {
 	return ""
 }
 
+// intact reports whether no disk shows that the deletion of a witness has begun. A deletion can
+// time out after one copy, so only a missing disk of its own position excuses an absent one.
+func (f *Findings) intact(w journalread.Witness) bool {
+	missing := func(at topology.Seat) bool {
+		return slices.ContainsFunc(f.Map.Disks, func(d topology.Disk) bool { return d.ID == at.Disk && slices.Contains(f.DisksMissing, d.Name) })
+	}
+	for i := range f.Map.Settings.JournalCopies().Pieces() {
+		before, filling := f.Map.Before(w.Stripe, i)
+		if !slices.Contains(w.Copies, uint8(i)) && !missing(f.Map.Seat(w.Stripe, i)) && !(filling && missing(before)) {
+			return false
+		}
+	}
+	return len(w.Copies) > 0
+}
+
 // doubtAfter withdraws Exact if the data disks were written well after the end of all journals.
 func (f *Findings) doubtAfter(lastWrite time.Time) {
-	for _, sh := range f.Shards {
-		if lastWrite.Sub(sh.Until) < time.Second {
-			return
-		}
+	if slices.ContainsFunc(f.Shards, func(sh Shard) bool { return lastWrite.Sub(sh.Until) < time.Second }) {
+		return
 	}
 	for i := range f.Shards {
 		if sh := &f.Shards[i]; sh.Exact {

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/iam/directory"
@@ -41,11 +39,4 @@ func (k *keyCheck) see(ctx context.Context, r meta.Row) {
 	default:
 		k.failed[fmt.Sprintf("has a different key under the name %q", sealed.KeyID)]++
 	}
-}
-
-func (k *keyCheck) problems() (all []string) {
-	for _, cause := range slices.Sorted(maps.Keys(k.failed)) {
-		all = append(all, fmt.Sprintf("the keyring %s, which %d objects, uploads or access keys need", cause, k.failed[cause]))
-	}
-	return all
 }

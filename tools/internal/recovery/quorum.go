@@ -19,6 +19,7 @@ import (
 // newest map of the running daemons, starting with those at the given listen-rpc addresses, or
 // else the newest on the disks.
 func (r *Run) Quorum(ctx context.Context, daemons []string, fromDisks bool) error {
+	defer r.out().Clear()
 	have, err := r.currentMap(ctx)
 	if err != nil {
 		return err
@@ -29,7 +30,7 @@ func (r *Run) Quorum(ctx context.Context, daemons []string, fromDisks bool) erro
 	var m *topology.Map
 	switch {
 	case !fromDisks && len(daemons) == 0:
-		err = errors.New("no daemon is configured on this server: name the listen-rpc address of one with --hosts")
+		err = errors.New("no daemon is configured on this server: name the listen-rpc address of one with --host-addresses")
 	case !fromDisks:
 		m, err = r.newestOfHosts(ctx, daemons)
 	default:
@@ -81,7 +82,7 @@ func (r *Run) newestOfHosts(ctx context.Context, addrs []string) (newest *topolo
 			return nil, err
 		}
 		if newest == nil {
-			return nil, fmt.Errorf("no daemon has the cluster map: %w\nName the listen-rpc address of a running one with --hosts. If none is running, use --from-disks", errors.Join(failures...))
+			return nil, fmt.Errorf("no daemon has the cluster map: %w\nName the listen-rpc address of a running one with --host-addresses. If none is running, use --from-disks", errors.Join(failures...))
 		}
 		addrs = nil
 		for _, h := range newest.Hosts {

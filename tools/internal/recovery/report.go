@@ -10,7 +10,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"ashlar"
@@ -19,6 +18,7 @@ import (
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/store"
+	"ashlar/tools/internal/ui"
 	"ashlar/tools/operate"
 )
 
@@ -94,11 +94,11 @@ func (r *Run) check(ctx context.Context, c *operate.Cluster) (*wire.Count, error
 			return answer.Count, nil
 		default:
 			if heard = time.Now(); answer.Count.Done > 0 {
-				r.progress("%d of %d ranges compared", answer.Count.Done, answer.Count.Ranges)
+				r.progress(answer.Count.Done, answer.Count.Ranges, "%d of %d ranges compared")
 			}
 		}
-		if err := pause(ctx); err != nil {
-			return nil, err
+		if ashlar.Sleep(ctx, pollEvery) != nil {
+			return nil, context.Cause(ctx)
 		}
 	}
 }
@@ -109,8 +109,8 @@ func (f *Findings) render(out io.Writer) {
 	if n := len(f.DisksMissing); n > 0 {
 		fmt.Fprintf(out, ", %d missing: %s", n, strings.Join(f.DisksMissing[:min(n, namesMax)], ", "))
 	}
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "\nSHARD\tSOURCE\tROWS\tCOMPLETE UP TO\tMAY BE MISSING")
+	w := ui.NewTable(out)
+	w.Line("\nSHARD\tSOURCE\tROWS\tCOMPLETE UP TO\tMAY BE MISSING")
 	for _, sh := range f.Shards {
 		rows, until, missing := "-", "-", "later changes: those of the last 5 s, unless the journal was behind"
 		if sh.Rows > 0 {
@@ -131,7 +131,7 @@ func (f *Findings) render(out io.Writer) {
 		case sh.Exact:
 			missing = "nothing that was acknowledged"
 		}
-		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\n", sh.Shard, sh.Source, rows, until, missing)
+		w.Line("%d\t%s\t%s\t%s\t%s", sh.Shard, sh.Source, rows, until, missing)
 	}
 	w.Flush()
 	if !f.MapWritten.IsZero() {

@@ -17,6 +17,7 @@ import (
 	secure "ashlar/placement/wire"
 	"ashlar/s3gw/keyring"
 	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/ui"
 )
 
 // Run is one recovery.
@@ -45,8 +46,7 @@ type Run struct {
 	prepared *Findings
 	caughtUp bool // the quorum has been given the map from the disks
 	failed   unreachable
-	told     time.Time // when progress last printed a line
-	line     string
+	bar      *ui.Progress
 }
 
 // Refusal is an error for which nothing was changed, and that the operator has to decide about.
@@ -59,36 +59,27 @@ func refuse(format string, args ...any) error { return Refusal(fmt.Sprintf(forma
 // ErrDryRun ends a Run with DryRun before its first change.
 var ErrDryRun = errors.New("dry run: nothing was changed")
 
-const (
-	pollEvery     = 100 * time.Millisecond
-	progressEvery = 2 * time.Second
-)
+const pollEvery = 100 * time.Millisecond
 
-func (r *Run) say(format string, args ...any) { fmt.Fprintf(r.Out, format+"\n", args...) }
+func (r *Run) say(format string, args ...any) { fmt.Fprintf(r.out(), format+"\n", args...) }
 
-// progress prints a line unless it is the same as before, or one was printed a moment ago.
-func (r *Run) progress(format string, args ...any) {
-	if time.Since(r.told) < progressEvery {
-		return
+// out is Out with a progress bar. Each exported method calls it before it starts a goroutine.
+func (r *Run) out() *ui.Progress {
+	if r.bar == nil {
+		r.bar = ui.NewProgress(r.Out)
 	}
-	if line := fmt.Sprintf(format, args...); line != r.line {
-		r.told, r.line = time.Now(), line
-		r.say("  %s", line)
-	}
+	return r.bar
 }
 
-func pause(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(pollEvery):
-		return nil
-	}
+// progress takes a format for the two numbers.
+func (r *Run) progress(done, all int, format string) {
+	r.out().Set(uint64(done), uint64(all), format, done, all)
 }
 
 // Recover recovers what the quorum's state calls for: everything if it is empty, and otherwise
 // the given shards, or without any all that are unavailable. It continues an interrupted recovery.
 func (r *Run) Recover(ctx context.Context, shards []ashlar.ShardID) (*Report, error) {
+	defer r.out().Clear()
 	m, err := r.currentMap(ctx)
 	if err != nil {
 		return nil, err
@@ -149,8 +140,8 @@ func (r *Run) currentMap(ctx context.Context) (*topology.Map, error) {
 		if time.Since(began) > leaderMax {
 			return nil, errors.Join(errors.New("the placement quorum has no leader: start its members, or see `ashlar recover quorum --help`"), err)
 		}
-		if err := pause(ctx); err != nil {
-			return nil, err
+		if ashlar.Sleep(ctx, pollEvery) != nil {
+			return nil, context.Cause(ctx)
 		}
 	}
 }
@@ -158,10 +149,10 @@ func (r *Run) currentMap(ctx context.Context) (*topology.Map, error) {
 // gather reads the disks while no daemon runs, and the newest cluster map on them.
 func (r *Run) gather(ctx context.Context) (*Findings, *journalread.Set, error) {
 	if len(r.Devices)+len(r.Servers) == 0 {
-		return nil, nil, errors.New("no disks are known: write daemon.toml on this server, or name the other servers with --hosts")
+		return nil, nil, errors.New("no disks are known: write daemon.toml on this server, or name the other servers with --host-addresses")
 	}
 	r.say("Reading the disks.")
-	disks, err := Local(ctx, r.Devices, func(done, all int) { r.progress("%d of %d devices read", done, all) })
+	disks, err := Local(ctx, r.Devices, func(done, all int) { r.progress(done, all, "%d of %d devices read") })
 	if err != nil {
 		return nil, nil, err
 	}
@@ -238,7 +229,7 @@ func (r *Run) choose(disks []Disk) (best ashlar.ClusterID, err error) {
 	for id, n := range count {
 		all = append(all, fmt.Sprintf("%v (%d disks)", id, n))
 	}
-	return best, refuse("the disks belong to different clusters: %s. Choose one with --cluster", strings.Join(all, ", "))
+	return best, refuse("the disks belong to different clusters: %s. Choose one with --cluster-id", strings.Join(all, ", "))
 }
 
 func add(set *journalread.Set, disks []Disk) {
@@ -269,8 +260,9 @@ func (f *Findings) countDisks(disks []Disk) {
 
 // consent prints the findings and the plan, and stops where the operator has to decide.
 func (r *Run) consent(f *Findings, plan ...string) error {
+	f.check()
 	r.say("")
-	f.render(r.Out)
+	f.render(r.out())
 	r.list("Warning", f.Warnings)
 	r.list("Loss", f.Losses)
 	r.say("\nPlan")

@@ -76,11 +76,10 @@ func (r *Run) disksOf(ctx context.Context, h topology.Host) ([]Disk, error) {
 			p := d.Pieces[i]
 			b := make([]byte, ec.NewLayout(p.Code, int(p.StripeBytes)).PieceBytes())
 			err := host.GetPiece(ctx, at(p.PieceID), b)
-			if err != nil && !absent(err) {
-				return nil, r.failed.note(err)
-			}
-			if err != nil {
+			if absent(err) {
 				return nil, err
+			} else if err != nil {
+				return nil, r.failed.note(err)
 			}
 			return b, nil
 		}

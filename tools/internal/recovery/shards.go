@@ -49,8 +49,8 @@ func (r *Run) unavailable(ctx context.Context, wanted []ashlar.ShardID) (down []
 		if certain || time.Since(began) > electionMax {
 			return down, nil
 		}
-		if err := pause(ctx); err != nil {
-			return nil, err
+		if ashlar.Sleep(ctx, pollEvery) != nil {
+			return nil, context.Cause(ctx)
 		}
 	}
 }
@@ -244,7 +244,7 @@ func (r *Run) recoverShard(ctx context.Context, f *Findings, sh *Shard) error {
 	r.say("Writing shard %d.", sh.Shard)
 	f.see = func(ashlar.ShardID, meta.Row) {
 		if sh.Rows%1024 == 0 {
-			r.progress("%d rows written", sh.Rows)
+			r.out().Set(0, 0, "%d rows written", sh.Rows)
 		}
 	}
 	err := backup.ImportShard(ctx, backup.Cluster{Maps: r.Place.Map, Dial: r.Hosts.Shards}, sh.Shard, run, f.rows(ctx))

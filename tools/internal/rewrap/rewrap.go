@@ -19,11 +19,11 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/transit"
+	"ashlar/tools/internal/ui"
 )
 
 const (
@@ -39,8 +39,10 @@ type Cluster struct {
 	Meta   meta.Store
 	Shards int
 	Status func(context.Context) (health.Status, error)
-	// Say is told of the progress, also concurrently.
+	// Say is told what is being waited for.
 	Say func(format string, args ...any)
+	// Progress may be nil.
+	Progress *ui.Progress
 }
 
 // Request is what to re-wrap with.
@@ -62,9 +64,12 @@ func (c *Cluster) Rewrap(ctx context.Context, req Request) (*Report, error) {
 		if err == nil {
 			break
 		}
-		if !ashlar.Is(err, ashlar.Denied) || time.Now().After(deadline) || sleep(ctx, time.Second) != nil {
+		if !ashlar.Is(err, ashlar.Denied) || time.Now().After(deadline) || ashlar.Sleep(ctx, time.Second) != nil {
 			return nil, err
 		}
+	}
+	if err := c.awaitSwitch(ctx, req); err != nil {
+		return nil, err
 	}
 	var total int64
 	var lastUse func(*keyring.Roster) time.Time // the first pass does not wait
@@ -79,6 +84,29 @@ func (c *Cluster) Rewrap(ctx context.Context, req Request) (*Report, error) {
 			return report, nil
 		}
 	}
+}
+
+// awaitSwitch gives the gateways that are online time to use the key that check has accepted.
+// A scan before that finds the old key still current.
+func (c *Cluster) awaitSwitch(ctx context.Context, req Request) error {
+	st, err := c.status(ctx)
+	if err != nil {
+		return err
+	}
+	late := func(g keyring.Gateway) bool {
+		return g.Keyring != "" && !g.Vault && g.Current != req.Ring.Selected(store.SSES3, "") &&
+			slices.ContainsFunc(st.Gateways, func(o health.Gateway) bool { return o.Name == g.Name })
+	}
+	for deadline := time.Now().Add(patience); time.Now().Before(deadline); {
+		r, err := keyring.ReadRoster(ctx, c.Meta)
+		if err != nil || !slices.ContainsFunc(r.Gateways, late) {
+			return err
+		}
+		if err := ashlar.Sleep(ctx, time.Second); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // lastUse returns until when gateways may have begun a commit with a key that is being replaced.
@@ -104,7 +132,7 @@ func (c *Cluster) check(ctx context.Context, req Request) error {
 	targets := []keyring.Key{req.Ring.Selected(store.SSES3, "")}
 	for old, name := range req.KMS {
 		if _, chained := req.KMS[name]; chained || !req.Ring.Has(old) || req.Vault == nil && !req.Ring.Has(name) {
-			return reject(ashlar.Invalid, "--kms %s=%s: both must be kms keys of the keyring, and the second must not be replaced too", old, name)
+			return reject(ashlar.Invalid, "--move-kms %s=%s: both must be kms keys of the keyring, and the second must not be replaced too", old, name)
 		}
 		targets = append(targets, req.Ring.Selected(store.SSEKMS, name))
 	}
@@ -271,19 +299,4 @@ func (c *Cluster) Forget(ctx context.Context, gateways, keys []string) error {
 		return nil
 	})
 	return err
-}
-
-func (c *Cluster) reseal(ctx context.Context, shard int, fn store.Resealer) (store.Resealed, error) {
-	if shard == c.Shards {
-		return directory.Reseal(ctx, c.Meta, fn)
-	}
-	return store.Reseal(ctx, c.Meta, ashlar.ShardID(shard), fn)
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err()
 }

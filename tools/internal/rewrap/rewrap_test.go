@@ -151,3 +151,46 @@ func TestKMSKeyIsReplaced(t *testing.T) {
 		}
 	})
 }
+
+// TestRewrapRightAfterAdd runs before the gateway has begun to use the new key.
+func TestRewrapRightAfterAdd(t *testing.T) {
+	for _, online := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, path := t.Context(), filepath.Join(t.TempDir(), "keyring")
+			running, stop := context.WithCancel(ctx)
+			defer stop()
+			c := &Cluster{Meta: metatest.NewModel(), Shards: 1, Say: t.Logf, Status: func(context.Context) (st health.Status, _ error) {
+				if running.Err() == nil {
+					st.Gateways = []health.Gateway{{Name: "g1", ReportsKeys: true}}
+				}
+				return st, nil
+			}}
+			maps := func() *topology.Map {
+				return &topology.Map{Epoch: 1, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 1), Settings: topology.Settings{BucketShards: 1}}
+			}
+			old := must(keyring.Append(nil, keyring.KindS3, "old"))
+			must(0, os.WriteFile(path, old, 0o600))
+			g := must(keyring.Follow(path))
+			g.Self.Name = "g1"
+			go g.Join(keyring.Cluster{Meta: c.Meta, Maps: maps, Status: c.Status})(running)
+			time.Sleep(time.Minute + time.Second/2)
+			s := store.New(c.Meta, nil, maps, store.Options{Keys: g})
+			must(0, s.CreateBucket(ctx, "me", "bucket", ""))
+			must(s.CreateUpload(ctx, &store.Upload{Bucket: "bucket", Key: "k", Encryption: &store.Encryption{Mode: store.SSES3}}))
+
+			full := must(keyring.Append(old, keyring.KindS3, "new"))
+			must(0, os.WriteFile(path, full, 0o600))
+			if !online { // it has the key, and stops before it uses it
+				time.Sleep(2 * time.Second)
+				stop()
+			}
+			report := must(c.Rewrap(ctx, Request{Ring: must(keyring.Parse(full))}))
+			var text strings.Builder
+			must(0, report.Render(&text))
+			unused := !report.of(keyring.Key{Kind: keyring.KindS3, Name: "old"}).UnusedSince.IsZero()
+			if report.Rewrapped != 1 || unused != online || strings.Contains(text.String(), "is an old key") {
+				t.Errorf("online: %v\n%s", online, &text)
+			}
+		})
+	}
+}

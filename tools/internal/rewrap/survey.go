@@ -9,23 +9,18 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"text/tabwriter"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
+	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/inventory"
 	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 	"ashlar/s3gw/transit"
-)
-
-const (
-	parallelShards = 4
-	progressEvery  = 10 * time.Second
+	"ashlar/tools/internal/ui"
 )
 
 // Report says what needs each key. Fields are only ever added.
@@ -55,6 +50,8 @@ type Usage struct {
 	// CurrentOn are the gateways that seal with it, MissingOn those not known to have it.
 	CurrentOn []string `json:"current_on,omitempty"`
 	MissingOn []string `json:"missing_on,omitempty"`
+	// Newest is set if it is the last sse-s3 key in a gateway's file, used or not.
+	Newest bool `json:"newest,omitempty"`
 	// UnusedSince is set if the key may be removed from the gateways.
 	UnusedSince time.Time `json:"unused_since,omitzero"`
 	// Digest is that of the unused key. Another cluster may have a key of the same name.
@@ -86,7 +83,7 @@ func (c *Cluster) survey(ctx context.Context, fn store.Resealer, lastUse func(*k
 	roster, err := keyring.ReadRoster(ctx, c.Meta)
 	for n := 0; err == nil && lastUse != nil && n < passesMax && time.Since(lastUse(roster)) < settle; n++ {
 		c.Say("Waiting for writes that began with the previous key.")
-		if err = sleep(ctx, min(settle, settle-time.Since(lastUse(roster)))); err == nil {
+		if err = ashlar.Sleep(ctx, min(settle, settle-time.Since(lastUse(roster)))); err == nil {
 			roster, err = keyring.ReadRoster(ctx, c.Meta)
 		}
 	}
@@ -144,16 +141,14 @@ func switched(r *keyring.Roster) (latest time.Time) {
 
 func (c *Cluster) scan(ctx context.Context, roster *keyring.Roster, fn store.Resealer, report *Report) error {
 	var mu sync.Mutex
-	seen, told := 0, time.Now()
+	var seen, finished uint64
 	count := func(k *store.SealedKey) (bool, error) {
 		old := *k
 		changed, err := fn(k)
 		mu.Lock()
 		defer mu.Unlock()
-		if seen++; time.Since(told) > progressEvery {
-			told = time.Now()
-			c.Say("%d sealed keys read in this pass.", seen)
-		}
+		seen++
+		c.Progress.Set(finished, uint64(c.Shards+1), "%d sealed keys read in this pass", seen)
 		switch { // as it was: the change may be dropped
 		case transit.Sealed(old.Sealed), old.Row == row.KindDone: // that copy is never opened
 		case old.KeyID == "":
@@ -167,20 +162,20 @@ func (c *Cluster) scan(ctx context.Context, roster *keyring.Roster, fn store.Res
 		}
 		return changed, err
 	}
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(parallelShards)
-	for shard := range c.Shards + 1 { // and the secrets
-		group.Go(func() error {
-			done, err := c.reseal(ctx, shard, count)
-			mu.Lock()
-			defer mu.Unlock()
-			if report.Rewrapped += done.Changed; done.Unreadable > 0 {
-				report.Unsure = "some metadata rows are damaged, or of a newer version"
-			}
-			return err
-		})
+	add := func(done store.Resealed) {
+		mu.Lock()
+		defer mu.Unlock()
+		finished++
+		if report.Rewrapped += done.Changed; done.Unreadable > 0 {
+			report.Unsure = "some metadata rows are damaged, or of a newer version"
+		}
 	}
-	return group.Wait()
+	if err := store.ResealShards(ctx, c.Meta, c.Shards, count, add); err != nil {
+		return err
+	}
+	secrets, err := directory.Reseal(ctx, c.Meta, count)
+	add(secrets)
+	return err
 }
 
 // buckets finds the settings that name a key of the keyring.
@@ -188,31 +183,30 @@ func (c *Cluster) buckets(ctx context.Context, roster *keyring.Roster, report *R
 	if slices.ContainsFunc(roster.Gateways, func(g keyring.Gateway) bool { return g.Vault }) {
 		return nil // they name Vault's
 	}
-	for start := []byte{row.KindBucket}; start != nil; {
-		call, cancel := context.WithTimeout(ctx, time.Minute)
-		page, err := c.Meta.Scan(call, 0, meta.ScanRequest{Start: start, End: []byte{row.KindBucket + 1}})
-		cancel()
+	var scan meta.Scanner = func(ctx context.Context, req meta.ScanRequest) (meta.ScanPage, error) {
+		ctx, cancel := context.WithTimeout(ctx, time.Minute)
+		defer cancel()
+		return c.Meta.Scan(ctx, 0, req)
+	}
+	for r, err := range scan.Rows(ctx, meta.ScanRequest{Start: []byte{row.KindBucket}, End: []byte{row.KindBucket + 1}}) {
 		if err != nil {
 			return err
 		}
-		for _, r := range page.Rows {
-			var b row.Bucket
-			if err := row.Decode(r.Key, r.Value, &b); err != nil {
-				return err
-			}
-			named := []s3.Inventory{}
-			if i := slices.IndexFunc(b.Settings, func(s *row.Setting) bool { return s.Name == inventory.Reader.Name }); i >= 0 {
-				if err := json.Unmarshal(b.Settings[i].Value, &named); err != nil {
-					return fmt.Errorf("the inventory of bucket %s: %w", r.Key[1:], err)
-				}
-			}
-			for _, n := range append(named, s3.Inventory{KeyID: b.DefaultEncryption.GetKeyId()}) {
-				if k := roster.Resolve(store.SSEKMS, n.KeyID); k.Name != "" {
-					report.of(k).Buckets = slices.Compact(append(report.of(k).Buckets, string(r.Key[1:])))
-				}
+		var b row.Bucket
+		if err := row.Decode(r.Key, r.Value, &b); err != nil {
+			return err
+		}
+		named := []s3.Inventory{}
+		if i := slices.IndexFunc(b.Settings, func(s *row.Setting) bool { return s.Name == inventory.Reader.Name }); i >= 0 {
+			if err := json.Unmarshal(b.Settings[i].Value, &named); err != nil {
+				return fmt.Errorf("the inventory of bucket %s: %w", r.Key[1:], err)
 			}
 		}
-		start = page.Next
+		for _, n := range append(named, s3.Inventory{KeyID: b.DefaultEncryption.GetKeyId()}) {
+			if k := roster.Resolve(store.SSEKMS, n.KeyID); k.Name != "" {
+				report.of(k).Buckets = slices.Compact(append(report.of(k).Buckets, string(r.Key[1:])))
+			}
+		}
 	}
 	return nil
 }
@@ -225,6 +219,9 @@ func (r *Report) conclude(roster *keyring.Roster, began time.Time) {
 	}
 	for _, g := range roster.Gateways {
 		known = append(known, roster.Keyrings[g.Keyring]...)
+		if k := last(roster.Keyrings[g.Keyring]); k.Name != "" && !g.Vault {
+			r.of(k).Newest = true
+		}
 		for _, k := range slices.Compact([]keyring.Key{g.Current, g.Default}) {
 			if k.Name != "" {
 				r.of(k).CurrentOn = append(r.of(k).CurrentOn, g.Name)
@@ -260,8 +257,8 @@ func (r *Report) conclude(roster *keyring.Roster, began time.Time) {
 
 // Render prints the report for people.
 func (r *Report) Render(out io.Writer) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "KEY\tVERSIONS\tUPLOADS\tSECRETS\tBUCKETS\tSTATE\tNOT CONFIRMED ON")
+	w := ui.NewTable(out)
+	w.Line("KEY\tVERSIONS\tUPLOADS\tSECRETS\tBUCKETS\tSTATE\tNOT CONFIRMED ON")
 	var notes []string
 	note := func(format string, args ...any) { notes = append(notes, fmt.Sprintf(format, args...)) }
 	for _, u := range r.Keys {
@@ -275,13 +272,13 @@ func (r *Report) Render(out io.Writer) error {
 			state = "unused"
 			note("%s %s may be removed from the gateways. Keep a copy while you keep backups from before %s UTC.", u.Kind, u.Name, u.UnusedSince.Format(time.DateTime))
 		}
-		if state == "needed" && u.Kind == keyring.KindS3 && u.Versions+u.Uploads+u.Secrets > 0 {
+		if state == "needed" && u.Kind == keyring.KindS3 && !u.Newest && u.Versions+u.Uploads+u.Secrets > 0 {
 			note("%s %s is an old key: `ashlar keyring rewrap` replaces it.", u.Kind, u.Name)
 		}
 		if n := len(u.Buckets); n > 0 {
 			note("%s %s is named in the default encryption or inventory of %d buckets, such as %s.", u.Kind, u.Name, n, u.Buckets[0])
 		}
-		fmt.Fprintf(w, "%s %s\t%d\t%d\t%d\t%d\t%s\t%s\n", u.Kind, u.Name, u.Versions, u.Uploads, u.Secrets, len(u.Buckets), state, cmp.Or(strings.Join(u.MissingOn, ", "), "-"))
+		w.Line("%s %s\t%d\t%d\t%d\t%d\t%s\t%s", u.Kind, u.Name, u.Versions, u.Uploads, u.Secrets, len(u.Buckets), state, cmp.Or(strings.Join(u.MissingOn, ", "), "-"))
 	}
 	if r.Rewrapped > 0 {
 		note("Re-wrapped: %d.", r.Rewrapped)
@@ -293,7 +290,7 @@ func (r *Report) Render(out io.Writer) error {
 		note("Remove no key yet: %s.", r.Unsure)
 	}
 	for _, text := range notes {
-		fmt.Fprintln(w, text)
+		w.Line("%s", text)
 	}
 	return w.Flush()
 }

@@ -23,6 +23,7 @@ import (
 	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/textfile"
+	"ashlar/tools/internal/ui"
 )
 
 const (
@@ -112,11 +113,16 @@ func (r *run) agreeFirst(ctx context.Context) (err error) {
 		Cluster: cmp.Or(o.Cluster, "main"), Zone: rec.Zone, Servers: servers, Members: s.members(),
 		Large: code, Small: s.small(), DisksNeeded: s.disksNeeded(code),
 	}
-	r.say("Cluster       %s, with %s (--servers)", rec.Plan.Cluster, count(servers, "server"))
-	r.say("Erasure code  %v (--code): %d %% of the raw capacity is usable. `ashlar class set` changes it later.", code, 100*int(code.K)/code.Pieces())
+	r.say("Cluster       %s, with %s (--servers)", rec.Plan.Cluster, ui.Count(servers, "server"))
+	r.say("Erasure code  %v (--code): %d %% of the raw capacity is usable. `ashlar class set` changes it later.", code, usablePercent(code))
 	r.say("Survives      %s", s.survives(code))
+	if o.Code == (ashlar.Code{}) {
+		for _, offer := range s.offers() {
+			r.say("Also fits     %s", offer)
+		}
+	}
 	if servers > 1 {
-		r.say("Other servers need at least %s each.", count(rec.Plan.DisksNeeded, "blank disk"))
+		r.say("Other servers need at least %s each.", ui.Count(rec.Plan.DisksNeeded, "blank disk"))
 	}
 	if err := r.confirm(); err != nil {
 		return err
@@ -269,7 +275,7 @@ func (r *run) chooseJoiningDisks(ctx context.Context) error {
 		r.say("This server has disks of the cluster. `ashlar setup --recover` with this token takes them back under the previous name and zone, and claims no others.")
 	}
 	if n := owned + len(rec.Unclaimed); n < rec.Plan.DisksNeeded {
-		return denied("this server has %s, and the erasure code %v needs %d on each: add disks. The token was not used", count(n, "blank disk"), rec.Plan.Large, rec.Plan.DisksNeeded)
+		return denied("this server has %s, and the erasure code %v needs %d on each: add disks. The token was not used", ui.Count(n, "blank disk"), rec.Plan.Large, rec.Plan.DisksNeeded)
 	}
 	return nil
 }
@@ -301,8 +307,10 @@ func (r *run) confirm() error {
 	}
 	if rec.Recovery != nil {
 		r.say("The disks keep their data, and no blank disk is claimed.")
+	} else if len(rec.Unclaimed) == 0 {
+		r.say("The claimed disks are kept, and there is no blank disk to add.")
 	} else {
-		r.say("Ashlar will use and overwrite the %s.", count(len(rec.Unclaimed), "blank disk"))
+		r.say("Ashlar will use and overwrite %s.", ui.Count(len(rec.Unclaimed), "blank disk"))
 	}
 	return r.opt.Confirm()
 }

@@ -23,7 +23,9 @@ import (
 	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/textfile"
+	"ashlar/tools/internal/drives"
 	"ashlar/tools/internal/recovery"
+	"ashlar/tools/internal/ui"
 	"ashlar/tools/settings"
 )
 
@@ -61,7 +63,7 @@ func (r *run) labelledDisks(ctx context.Context, patterns []string, cluster ashl
 	}
 	paths, _ := diskmgr.Places(patterns)
 	found = slices.DeleteFunc(found, func(f diskmgr.Found) bool {
-		return f.State != diskmgr.Ours || len(patterns) > 0 && !slices.ContainsFunc(paths, func(p string) bool { return resolve(p) == f.Device.Path })
+		return f.State != diskmgr.Ours || len(patterns) > 0 && !slices.ContainsFunc(paths, func(p string) bool { return drives.Resolve(p) == f.Device.Path })
 	})
 	for _, f := range found {
 		if f.Label.Cluster != found[0].Label.Cluster {
@@ -193,7 +195,7 @@ func (r *run) agreeToRebuild(ctx context.Context, disks []diskmgr.Found, gateway
 		return invalid("--keyring: %w", err)
 	}
 	if !ring.Seals(store.SSES3) {
-		return invalid("%s has no sse-s3 key: name the cluster's keyring with --keyring, or run `ashlar keyring add --file %[1]s`", path)
+		return invalid("%s has no sse-s3 key: name the cluster's keyring with --keyring, or run `ashlar keyring add --keyring %[1]s`", path)
 	}
 	o.RootAccessKey = cmp.Or(o.RootAccessKey, gateway.RootAccessKey)
 	if o.RootSecretFile == "" && exists(gateway.RootSecretFile) {
@@ -215,7 +217,7 @@ func (r *run) agreeToRebuild(ctx context.Context, disks []diskmgr.Found, gateway
 		}
 	}
 	rec.Plan.DisksNeeded = s.disksNeeded(rec.Plan.Large)
-	r.say("Cluster       %s, recovered from the disks of %s (--servers)", rec.Plan.Cluster, count(s.servers, "server"))
+	r.say("Cluster       %s, recovered from the disks of %s (--servers)", rec.Plan.Cluster, ui.Count(s.servers, "server"))
 	if o.RootSecretFile == "" && !exists(r.config(secretFile)) {
 		r.say("Root key      %s gets a new secret (--root-secret-file). Other access keys stay.", keys.RootAccessKey)
 	}
@@ -231,7 +233,7 @@ func (r *run) readJournal(ctx context.Context, ring *keyring.Ring) error {
 	r.rebuild.CheckMap = func(m *topology.Map) error {
 		found = m
 		if len(m.Hosts) > 1 && r.opt.Servers == 0 {
-			return denied("nothing was changed, because the cluster had %s. %s", count(len(m.Hosts), "server"), severalServers)
+			return denied("nothing was changed, because the cluster had %s. %s", ui.Count(len(m.Hosts), "server"), severalServers)
 		}
 		return checkStopped(m)
 	}

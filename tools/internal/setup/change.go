@@ -140,15 +140,7 @@ func (r *run) changeListeners(ctx context.Context) error {
 			return err
 		}
 	}
-	err := r.editGateway(ctx, func(text []byte) []byte {
-		for key, value := range keys {
-			if value != "" {
-				text = setKey(text, key, value)
-			}
-		}
-		return text
-	})
-	if err != nil {
+	if err := r.editGateway(ctx, func(text []byte) []byte { return setKeys(text, keys) }); err != nil {
 		return err
 	}
 	return r.save()

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"ashlar"
+	"ashlar/tools/internal/ui"
 )
 
 // shape is a cluster of servers that have the same number of disks.
@@ -21,7 +22,7 @@ func (s shape) propose() ashlar.Code {
 		case 2: // each server holds enough to read everything
 			fits = code.K == code.M && all >= code.Pieces()
 		default:
-			fits = all-s.disks >= code.Pieces() && s.survivesServer(code)
+			fits = s.fitsWithoutAServer(code)
 		}
 		if fits {
 			return code
@@ -32,6 +33,24 @@ func (s shape) propose() ashlar.Code {
 	}
 	return ashlar.Code{K: 1, M: uint8(min(all-1, 1))}
 }
+
+func (s shape) fitsWithoutAServer(code ashlar.Code) bool {
+	return (s.servers-1)*s.disks >= code.Pieces() && s.survivesServer(code)
+}
+
+// offers describes the erasure codes that need less space than the proposed one and fit too. They
+// are not proposed, because they need more zones, and every read and rebuild takes more seeks.
+func (s shape) offers() (lines []string) {
+	for _, code := range []ashlar.Code{{K: 12, M: 4}, {K: 16, M: 4}} {
+		if s.fitsWithoutAServer(code) {
+			lines = append(lines, fmt.Sprintf("--code %v: %d %% is usable. It survives %s, but of a zone only if there are %d. A rebuild reads %d disks.",
+				code, usablePercent(code), s.survives(code), divideUp(code.Pieces(), int(code.M)), code.K))
+		}
+	}
+	return lines
+}
+
+func usablePercent(code ashlar.Code) int { return 100 * int(code.K) / code.Pieces() }
 
 // small is the erasure code of small objects: up to three copies.
 func (s shape) small() ashlar.Code { return ashlar.Code{K: 1, M: uint8(min(s.servers*s.disks-1, 2))} }
@@ -63,7 +82,7 @@ func (s shape) survives(code ashlar.Code) string {
 	if disks == 0 {
 		return "NO failure: when a disk fails, objects are lost"
 	}
-	text := "the loss of any " + count(disks, "disk")
+	text := "the loss of any " + ui.Count(disks, "disk")
 	quorum := max(code.Quorum(), s.small().Quorum())
 	switch {
 	case s.survivesServer(code) && all-s.disks >= quorum:
@@ -82,10 +101,3 @@ func (s shape) survives(code ashlar.Code) string {
 }
 
 func divideUp(n, by int) int { return (n + by - 1) / by }
-
-func count(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}

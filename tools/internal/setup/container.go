@@ -18,6 +18,7 @@ import (
 
 	"ashlar"
 	"ashlar/s3gw"
+	"ashlar/tools/internal/ui"
 	"ashlar/tools/signed"
 )
 
@@ -96,12 +97,7 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 // Serve sets the store up if the volume is new, and runs it until ctx ends.
 func (o *Container) Serve(ctx context.Context) error {
 	err := o.with(ctx, func(ctx context.Context, c *container) error {
-		for _, step := range []func(context.Context) error{c.prepare, c.configure, c.start, c.awaitGateway, c.createBuckets, c.serve} {
-			if err := step(ctx); err != nil {
-				return err
-			}
-		}
-		return nil
+		return inTurn(ctx, c.prepare, c.configure, c.start, c.awaitGateway, c.createBuckets, c.serve)
 	})
 	if ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
 		_, err = fmt.Fprintln(o.Out, "Stopped.")
@@ -141,7 +137,7 @@ func (c *container) prepare(ctx context.Context) error {
 	if c.out = out; err == nil {
 		code, disks := c.record.Plan.Large, len(c.record.Unclaimed)
 		survives := strings.Replace(shape{1, disks}.survives(code), "system disk needs `ashlar setup --", "volume needs `ashlar container ", 1)
-		c.say("Creating a store on %s with the erasure code %v. It survives %s.", count(disks, "disk"), code, survives)
+		c.say("Creating a store on %s with the erasure code %v. It survives %s.", ui.Count(disks, "disk"), code, survives)
 	}
 	return err
 }
@@ -158,17 +154,11 @@ func (c *container) configure(ctx context.Context) error {
 
 // start sets no time limit for a store that exists: rebuilding an index can take half an hour.
 func (c *container) start(ctx context.Context) error {
-	if err := c.startMember(ctx); err != nil {
-		return err
-	}
-	if err := c.claimDisks(ctx); err != nil {
+	if err := inTurn(ctx, c.startMember, c.claimDisks); err != nil {
 		return err
 	}
 	if !c.record.Done {
-		if err := c.rememberCluster(ctx); err != nil {
-			return err
-		}
-		return c.startServices(ctx)
+		return inTurn(ctx, c.rememberCluster, c.startServices)
 	}
 	return errors.Join(c.Start(ctx, daemonService.name), c.Start(ctx, gatewayService.name))
 }
@@ -191,17 +181,9 @@ func GatewayReady(ctx context.Context, url string) error {
 	return nil
 }
 
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err()
-}
-
 func (c *container) awaitGateway(ctx context.Context) error {
 	for GatewayReady(ctx, c.endpoint()) != nil { // the services log what they wait for
-		if err := pause(ctx, 100*time.Millisecond); err != nil {
+		if err := ashlar.Sleep(ctx, 100*time.Millisecond); err != nil {
 			return err
 		}
 	}
@@ -213,7 +195,7 @@ func (c *container) createBuckets(ctx context.Context) error {
 	state := c.record.Container
 	client := &signed.Client{Endpoint: c.endpoint(), Keys: signed.Keys{AccessKey: c.env.accessKey, SecretKey: c.env.secret, Region: cmp.Or(c.gateway.Region, "us-east-1")}}
 	for _, name := range c.env.buckets {
-		for wait := time.Second; !slices.Contains(state.Buckets, name); wait = min(2*wait, time.Minute) {
+		for n := 0; !slices.Contains(state.Buckets, name); n++ {
 			attempt, cancel := context.WithTimeout(ctx, time.Minute)
 			err := client.Do(attempt, http.MethodHead, name, nil)
 			if err != nil {
@@ -224,7 +206,7 @@ func (c *container) createBuckets(ctx context.Context) error {
 				err = c.save()
 			} else if ctx.Err() == nil {
 				c.say("ASHLAR_BUCKETS: %s was not created yet: %v", name, err)
-				err = pause(ctx, wait)
+				err = ashlar.Backoff{Min: time.Second, Max: time.Minute}.Sleep(ctx, n)
 			}
 			if err != nil {
 				return err
@@ -252,7 +234,7 @@ func (c *container) serve(ctx context.Context) error {
 				c.say("The metadata backup failed, and is tried again in an hour: %v", err)
 			}
 		}
-		if err := pause(ctx, time.Hour); err != nil {
+		if err := ashlar.Sleep(ctx, time.Hour); err != nil {
 			return err
 		}
 	}

@@ -13,7 +13,6 @@ import (
 	"ashlar"
 	"ashlar/diskmgr"
 	"ashlar/placement/client"
-	"ashlar/placement/wire"
 )
 
 // Recover gives a volume the configuration and the placement member that rebuild needs, which
@@ -40,10 +39,8 @@ func (o *Container) Recover(ctx context.Context, keyringPath string, rebuild fun
 			return err
 		}
 		adopt := func(context.Context) error { return c.adoptKeyring(ring) }
-		for _, step := range []func(context.Context) error{c.writeFiles, adopt, c.configure, c.startMember} {
-			if err := step(ctx); err != nil {
-				return err
-			}
+		if err := inTurn(ctx, c.writeFiles, adopt, c.configure, c.startMember); err != nil {
+			return err
 		}
 		if _, err := c.clusterMap(ctx); err != nil {
 			return err
@@ -107,8 +104,8 @@ func (c *container) adoptKeyring(ring []byte) error {
 	if !c.record.Container.Recovering {
 		return denied("--keyring differs from %s, which this volume's store uses: omit it", path)
 	}
-	if err := wire.WriteFile(fmt.Sprintf("%s.before-%d", path, time.Now().UnixNano()), old, 0o600); err != nil {
+	if err := ashlar.WriteFile(fmt.Sprintf("%s.before-%d", path, time.Now().UnixNano()), old, 0o600); err != nil {
 		return err
 	}
-	return wire.WriteFile(path, ring, 0o600)
+	return ashlar.WriteFile(path, ring, 0o600)
 }

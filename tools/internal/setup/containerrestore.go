@@ -40,10 +40,8 @@ func (o *Container) Restore(ctx context.Context, path string, restore func(ctx c
 			rec.Container.Restoring, rec.Done = &restoreState{info.ID, "etcd.before-" + timestamp()}, false
 			rec.Container.Recovering = true // which an older release knows too
 		}
-		for _, step := range []func(context.Context) error{c.emptyQuorum, c.startMember} {
-			if err := step(ctx); err != nil {
-				return err
-			}
+		if err := inTurn(ctx, c.emptyQuorum, c.startMember); err != nil {
+			return err
 		}
 		m, err := c.clusterMap(ctx)
 		if err == nil && !m.Formed() {
@@ -73,11 +71,11 @@ func (c *container) emptyQuorum(context.Context) error {
 	}
 	dir := c.state(placementService.name)
 	if kept := filepath.Join(dir, c.record.Container.Restoring.Kept); !exists(kept) {
-		err := os.Rename(filepath.Join(dir, "etcd"), kept)
+		err := ashlar.RenameFile(filepath.Join(dir, "etcd"), kept)
 		if errors.Is(err, fs.ErrNotExist) {
-			err = os.Mkdir(kept, 0o700)
+			err = errors.Join(os.Mkdir(kept, 0o700), syncDir(dir))
 		}
-		if err := errors.Join(err, syncDir(dir)); err != nil {
+		if err != nil {
 			return err
 		}
 	}

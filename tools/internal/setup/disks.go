@@ -6,14 +6,14 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
-	"text/tabwriter"
 
 	"ashlar"
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/blockdev"
 	"ashlar/placement/topology"
+	"ashlar/tools/internal/drives"
+	"ashlar/tools/internal/ui"
 )
 
 // disk is one that the operator agreed to. Paths may change with a reboot; the rest does not.
@@ -60,13 +60,6 @@ func leftovers(path string) (some, random bool) {
 	return slices.Max(start) > 0, slices.Max(counts[:]) < 64 // 16 of each value are expected
 }
 
-func resolve(path string) string {
-	if target, err := filepath.EvalSymlinks(path); err == nil {
-		return target
-	}
-	return path
-}
-
 // chooseDisks lists the devices and records the blank ones. It returns how many others belong
 // to the cluster already.
 func (r *run) chooseDisks(ctx context.Context, cluster ashlar.ClusterID) (owned int, err error) {
@@ -76,7 +69,7 @@ func (r *run) chooseDisks(ctx context.Context, cluster ashlar.ClusterID) (owned 
 	}
 	paths, named := diskmgr.Places(r.opt.Disks)
 	for _, path := range paths {
-		i := slices.IndexFunc(found, func(f diskmgr.Found) bool { return f.Device.Path == resolve(path) })
+		i := slices.IndexFunc(found, func(f diskmgr.Found) bool { return f.Device.Path == drives.Resolve(path) })
 		switch {
 		case !named[path]:
 		case i < 0:
@@ -85,11 +78,11 @@ func (r *run) chooseDisks(ctx context.Context, cluster ashlar.ClusterID) (owned 
 			return 0, denied("--disk %s is not blank, and setup claims blank disks only: %s", path, found[i].Why)
 		}
 	}
-	table, labelled := tabwriter.NewWriter(r.out, 0, 0, 2, ' ', 0), false
-	fmt.Fprintln(table, "DEVICE\tSIZE\tMODEL\tSERIAL\tSTATE")
+	table, labelled := ui.NewTable(r.out), false
+	table.Line("DEVICE\tSIZE\tMODEL\tSERIAL\tSTATE")
 	for _, f := range found {
 		d, state := f.Device, "blank"
-		if len(r.opt.Disks) > 0 && !slices.ContainsFunc(paths, func(p string) bool { return resolve(p) == d.Path }) {
+		if len(r.opt.Disks) > 0 && !slices.ContainsFunc(paths, func(p string) bool { return drives.Resolve(p) == d.Path }) {
 			continue
 		}
 		switch {
@@ -114,9 +107,9 @@ func (r *run) chooseDisks(ctx context.Context, cluster ashlar.ClusterID) (owned 
 			}
 			r.record.Unclaimed = append(r.record.Unclaimed, disk{d.Path, d.Serial, d.Bytes})
 		}
-		fmt.Fprintf(table, "%s\t%.1f GB\t%s\t%s\t%s\n", d.Path, float64(d.Bytes)/1e9, d.Model, d.Serial, state)
+		table.Line("%s\t%.1f GB\t%s\t%s\t%s", d.Path, float64(d.Bytes)/1e9, d.Model, d.Serial, state)
 	}
-	fmt.Fprintln(table)
+	table.Line("")
 	if err := table.Flush(); err != nil {
 		return 0, err
 	}
@@ -141,7 +134,7 @@ func (r *run) configuredDisks(links string) []string {
 	}
 	known, _ := filepath.Glob(links + "/*")
 	stable := func(path string) string {
-		if i := slices.IndexFunc(known, func(link string) bool { return resolve(link) == path }); i >= 0 {
+		if i := slices.IndexFunc(known, func(link string) bool { return drives.Resolve(link) == path }); i >= 0 {
 			return known[i]
 		}
 		return path
@@ -174,9 +167,15 @@ func (r *run) claimDisks(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	number := r.lastDiskNumber(m, found)
+	var labels []string
+	for _, f := range found {
+		if f.State == diskmgr.Ours {
+			labels = append(labels, f.Label.Name)
+		}
+	}
+	number := drives.LastNumber(r.record.Name, m, labels)
 	if r.opt.Measure > 0 {
-		r.say("Claiming %s; the measurement takes %v.", count(len(r.record.Unclaimed), "disk"), r.opt.Measure)
+		r.say("Claiming %s; the measurement takes %v.", ui.Count(len(r.record.Unclaimed), "disk"), r.opt.Measure)
 	}
 	errs := make([]error, len(r.record.Unclaimed))
 	var all sync.WaitGroup
@@ -209,25 +208,4 @@ func (r *run) claim(ctx context.Context, m *topology.Map, path, name string) err
 	}
 	// The udev rule does the same, but the daemon must not start with only some of its disks.
 	return errors.Join(d.Close(), r.Give(path, "", daemonService.user, 0o660))
-}
-
-func (r *run) lastDiskNumber(m *topology.Map, found []diskmgr.Found) (last int) {
-	var names []string
-	for _, d := range m.Disks {
-		names = append(names, d.Name)
-	}
-	for _, f := range found {
-		if f.State == diskmgr.Ours {
-			names = append(names, f.Label.Name)
-		}
-	}
-	for _, name := range names {
-		var n int
-		if rest, ok := strings.CutPrefix(name, r.record.Name+"/d"); ok {
-			if _, err := fmt.Sscanf(rest, "%d", &n); err == nil {
-				last = max(last, n)
-			}
-		}
-	}
-	return last
 }

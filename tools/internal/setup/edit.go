@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"ashlar/placement/wire"
+	"ashlar"
 	"ashlar/s3gw/textfile"
 )
 
@@ -23,7 +23,7 @@ func (r *run) edit(s service, change func(text []byte) []byte) error {
 	if err != nil {
 		return err
 	}
-	if err := wire.WriteFile(path, change(text), 0o600); err != nil {
+	if err := ashlar.WriteFile(path, change(text), 0o600); err != nil {
 		return err
 	}
 	return r.Give(path, "", s.user, info.Mode().Perm())
@@ -35,6 +35,16 @@ var firstTable = regexp.MustCompile(`(?m)^[ \t]*\[`)
 const tomlValue = `(?:\[(?:"[^"\n]*"|'[^'\n]*'|#.*|[^\]"'#])*\]|.*)`
 
 func setKey(text []byte, key, value string) []byte { return setValue(text, key, strconv.Quote(value)) }
+
+// setKeys sets the keys whose value is not empty.
+func setKeys(text []byte, values map[string]string) []byte {
+	for key, value := range values {
+		if value != "" {
+			text = setKey(text, key, value)
+		}
+	}
+	return text
+}
 
 // setValue sets a top-level key, in place of its line or its commented line if there is one.
 func setValue(text []byte, key, value string) []byte {
@@ -57,7 +67,7 @@ func (r *run) setAside(path string, wanted []byte) error {
 	}
 	kept := path + ".before-" + timestamp()
 	r.say("Kept the previous %s as %s.", path, kept)
-	return os.Rename(path, kept)
+	return ashlar.RenameFile(path, kept)
 }
 
 func timestamp() string { return time.Now().UTC().Format("20060102T150405.000") }

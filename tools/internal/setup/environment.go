@@ -13,10 +13,8 @@ import (
 	"github.com/pelletier/go-toml/v2"
 
 	"ashlar"
-	"ashlar/placement/wire"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/textfile"
-	"ashlar/tools/internal/units"
 	"ashlar/tools/settings"
 )
 
@@ -56,7 +54,7 @@ func readEnvironment(getenv func(string) string) (e environment, err error) {
 		}
 	}
 	if text := getenv("ASHLAR_CAPACITY"); text != "" {
-		if e.capacity, err = units.ParseSize(text); err != nil {
+		if e.capacity, err = ashlar.ParseSize(text); err != nil {
 			return e, invalid("ASHLAR_CAPACITY: %w", err)
 		}
 	}
@@ -78,7 +76,7 @@ func (c *container) followRootKey() error {
 		return nil
 	}
 	c.say("The root key in the environment has changed, and the previous one no longer works. Objects, users and their keys are not affected.")
-	if err := wire.WriteFile(c.config(secretFile), []byte(c.env.secret+"\n"), 0o600); err != nil {
+	if err := ashlar.WriteFile(c.config(secretFile), []byte(c.env.secret+"\n"), 0o600); err != nil {
 		return err
 	}
 	c.record.RootAccessKey = c.env.accessKey
@@ -120,7 +118,7 @@ func (c *container) writeGateway() error {
 		return err
 	}
 	if !bytes.Equal(old, text) {
-		if err := wire.WriteFile(path, text, 0o600); err != nil {
+		if err := ashlar.WriteFile(path, text, 0o600); err != nil {
 			return err
 		}
 	}

@@ -6,11 +6,12 @@ import (
 	"embed"
 	"errors"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"text/template"
+
+	"ashlar"
 
 	"ashlar/placement/wire"
 )
@@ -85,7 +86,7 @@ func create(path string, text []byte, mode fs.FileMode) error {
 	if exists(path) {
 		return nil
 	}
-	return wire.WriteFile(path, text, mode)
+	return ashlar.WriteFile(path, text, mode)
 }
 
 func (r *run) giveTree(dir, user string) error {
@@ -121,10 +122,5 @@ func (r *run) render(s service) ([]byte, error) {
 // forbidNewQuorum is for the first member once it has state. Its file lists only itself, so
 // without its directory it would form a second cluster.
 func (r *run) forbidNewQuorum() error {
-	path := r.config("placement.toml")
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	return wire.WriteFile(path, bytes.Replace(text, []byte("join-only = false"), []byte("join-only = true"), 1), 0o644)
+	return r.edit(placementService, func(text []byte) []byte { return setValue(text, "join-only", "true") })
 }

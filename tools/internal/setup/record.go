@@ -82,7 +82,7 @@ func (r *run) save() error {
 	if err != nil {
 		return err
 	}
-	return wire.WriteFile(r.config(recordFile), append(text, '\n'), 0o600)
+	return ashlar.WriteFile(r.config(recordFile), append(text, '\n'), 0o600)
 }
 
 // checkState rejects a configuration that was restored without the state directories.

@@ -19,6 +19,7 @@ import (
 	"ashlar/s3gw"
 	"ashlar/s3gw/keyring"
 	"ashlar/tools/internal/recovery"
+	"ashlar/tools/internal/ui"
 	"ashlar/tools/settings"
 )
 
@@ -72,11 +73,7 @@ func (r *run) replaceSaved(ctx context.Context) error {
 		}
 		err := r.edit(s, func(text []byte) []byte {
 			own["tls-dir"] = r.tlsDir(s)
-			for key, value := range own {
-				if value != "" {
-					text = setKey(text, key, value)
-				}
-			}
+			text = setKeys(text, own)
 			if s == daemonService {
 				text = setValue(setKey(text, "name", rec.Name), "disks", quoteAll(r.configuredDisks(linkDir)))
 			}
@@ -115,10 +112,7 @@ func (r *run) recoverData(ctx context.Context) error {
 	if err := step(ctx, &cfg); err != nil {
 		return err
 	}
-	if err := r.awaitDaemon(ctx); err != nil {
-		return err
-	}
-	if err := r.rememberCluster(ctx); err != nil {
+	if err := inTurn(ctx, r.awaitDaemon, r.rememberCluster); err != nil {
 		return err
 	}
 	rec.Recovery, rec.Plan.Recovering, rec.Recovered = nil, false, true
@@ -170,7 +164,7 @@ func (r *run) takeDisksBack(ctx context.Context, cfg *daemon.Config) error {
 		}
 	}
 	if exists(r.heldDir()) {
-		if err := os.Rename(r.heldDir(), r.tlsDir(daemonService)); err != nil {
+		if err := ashlar.RenameFile(r.heldDir(), r.tlsDir(daemonService)); err != nil {
 			return err
 		}
 	}
@@ -197,7 +191,7 @@ func (r *run) offerDisks(ctx context.Context, cfg *daemon.Config) error {
 		held := *cfg
 		held.TLSDir = r.heldDir()
 		err := recovery.Offer(ctx, &held, r.out, func(disks int) {
-			r.say("The first server reads the %s when all servers have joined. Leave this command running.", count(disks, "disk"))
+			r.say("The first server reads the %s when all servers have joined. Leave this command running.", ui.Count(disks, "disk"))
 		})
 		if err != nil {
 			return err
@@ -284,7 +278,7 @@ func (r *run) awaitServers(ctx context.Context) error {
 		if err := errors.Join(err, r.save()); err != nil {
 			return err
 		}
-		r.say("\nWaiting for %s. On each, run `ashlar setup --recover --join-file -` within an hour, and paste this token:\n\n  %s\n", count(missing, "more server"), state.Token)
+		r.say("\nWaiting for %s. On each, run `ashlar setup --recover --join-file -` within an hour, and paste this token:\n\n  %s\n", ui.Count(missing, "more server"), state.Token)
 	}
 	err := await(ctx, recoveryTimeout, "the other servers", func() error {
 		if err := r.noteJoined(); err != nil {

@@ -3,6 +3,7 @@ package setup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -45,6 +46,23 @@ func (s *server) rejects(t *testing.T, o Options, says string) {
 	if _, err := s.run(t, o); err == nil || !strings.Contains(err.Error(), says) {
 		t.Fatalf("want %q, got %v", says, err)
 	}
+}
+
+// awaitJournal waits until the data disks have all metadata. The status must say so for three
+// heartbeats, because a report may be older than the last change.
+func (s *server) awaitJournal(t *testing.T) {
+	t.Helper()
+	r, incomplete := &run{Machine: &s.Machine}, time.Now()
+	check(t, await(t.Context(), time.Minute, "the journal", func() error {
+		st, err := r.status(t.Context())
+		if j := st.Journal; err != nil || j == nil || j.Complete < st.Shards || j.Lag > 0 {
+			incomplete = time.Now()
+		}
+		if time.Since(incomplete) < 3*time.Second {
+			return errors.Join(err, fmt.Errorf("its state is: %v", st.Journal))
+		}
+		return nil
+	}))
 }
 
 // loseSystemDisk returns the previous configuration directory.
@@ -90,6 +108,7 @@ func wrongKeyring(t *testing.T) string {
 }
 
 func TestRecoverOneServer(t *testing.T) {
+	startsServices(t)
 	s := newServer(t, "a", 2)
 	s.withGateway = true
 	res := s.must(t, Options{Zone: "east"})
@@ -99,6 +118,7 @@ func TestRecoverOneServer(t *testing.T) {
 	s.rejects(t, Options{Servers: 3}, "once for each")
 	daemonFile, placementFile := s.file(t, "daemon.toml"), s.file(t, "placement.toml")
 
+	s.awaitJournal(t)
 	saved := s.loseSystemDisk(t)
 	s.files = append(s.files, filepath.Join(filepath.Dir(s.files[0]), "blank.disk"))
 	check(t, blockdev.Create(s.files[2], 64*ashlar.MiB, true))
@@ -134,6 +154,7 @@ func TestRecoverOneServer(t *testing.T) {
 
 	// A saved configuration keeps its edits and its root key, also at another address.
 	check(t, os.WriteFile(s.config("gateway.toml"), setKey([]byte(s.file(t, "gateway.toml")), "shutdown-grace", "1s"), 0o644))
+	s.awaitJournal(t)
 	check(t, os.CopyFS(s.ConfigDir, os.DirFS(s.loseSystemDisk(t))))
 	check(t, os.Chmod(s.config(keyringFile), 0o640))
 	s.address = newAddress()
@@ -199,12 +220,14 @@ func (c tokens) Write(p []byte) (int, error) {
 }
 
 func TestRecoverAllServers(t *testing.T) {
+	startsServices(t)
 	a, b := newServer(t, "a", 2), newServer(t, "b", 2)
 	a.withGateway = true
 	res := a.must(t, Options{Servers: 2})
 	b.must(t, Options{Join: res.Token})
 	a.s3(t, res, http.MethodPut, "photos")
 	a.s3(t, res, http.MethodPut, "photos/a")
+	a.awaitJournal(t)
 	b.loseSystemDisk(t)
 	saved := a.loseSystemDisk(t)
 	printed, ended := make(tokens, 1), make(chan error, 1)
@@ -233,6 +256,7 @@ func TestRecoverAllServers(t *testing.T) {
 }
 
 func TestStartOverAndHTTPSLater(t *testing.T) {
+	startsServices(t)
 	s := newServer(t, "a", 1)
 	s.must(t, Options{})
 	startOver := func(erase string) error {

@@ -110,14 +110,22 @@ func Run(ctx context.Context, m *Machine, opt Options, out io.Writer) (*Result, 
 		return nil, err
 	}
 	r.result.Changed, r.joined = !r.record.Done, !r.record.Done
-	for _, step := range []func(context.Context) error{
-		r.replaceSaved, r.writeFiles, r.moveAddress, r.startMember, r.recoverData, r.claimDisks, r.changeListeners, r.enableConsole, r.startServices, r.summarize,
-	} {
-		if err := step(ctx); err != nil {
-			return nil, fmt.Errorf("%w\nCorrect this and run `%s` again: it continues where it stopped", err, r.commandLine())
-		}
+	err = inTurn(ctx, r.replaceSaved, r.writeFiles, r.moveAddress, r.startMember, r.recoverData, r.claimDisks,
+		r.changeListeners, r.enableConsole, r.startServices, r.summarize)
+	if err != nil {
+		return nil, fmt.Errorf("%w\nCorrect this and run `%s` again: it continues where it stopped", err, r.commandLine())
 	}
 	return &r.result, nil
+}
+
+// inTurn runs steps until one fails.
+func inTurn(ctx context.Context, steps ...func(context.Context) error) error {
+	for _, step := range steps {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (r *run) commandLine() string {
@@ -178,10 +186,8 @@ func await(ctx context.Context, limit time.Duration, what string, check func() e
 		if time.Now().After(end) {
 			return fmt.Errorf("waited %v for %s: %w", limit, what, err)
 		}
-		select {
-		case <-ctx.Done():
+		if ashlar.Sleep(ctx, 200*time.Millisecond) != nil {
 			return errors.Join(ctx.Err(), err)
-		case <-time.After(200 * time.Millisecond):
 		}
 	}
 }

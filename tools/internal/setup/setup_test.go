@@ -15,12 +15,9 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"ashlar"
 	"ashlar/daemon"
 	"ashlar/daemon/meta"
-	"ashlar/daemon/meta/trash"
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/blockdev"
 	"ashlar/placement"
@@ -47,6 +44,18 @@ func TestProposals(t *testing.T) {
 				t.Errorf("%+v with %v: %d disks are left, and it survives %s", s, code, left, s.survives(code))
 			}
 		}
+	}
+}
+
+func TestWiderCodesAreOfferedWhereTheySurviveAServer(t *testing.T) {
+	for s, want := range map[shape]int{{1, 60}: 0, {3, 20}: 0, {4, 5}: 0, {4, 6}: 1, {5, 4}: 1, {5, 5}: 2, {21, 1}: 2} {
+		if got := s.offers(); len(got) != want {
+			t.Errorf("%+v: %q", s, got)
+		}
+	}
+	const want = "--code 16+4: 80 % is usable. It survives the loss of any 2 disks or of any 1 server, but of a zone only if there are 5. A rebuild reads 16 disks."
+	if got := (shape{5, 5}).offers()[1]; got != want {
+		t.Error(got)
 	}
 }
 
@@ -116,7 +125,7 @@ func newServer(t *testing.T, name string, disks int) *server {
 			case "daemon":
 				var cfg daemon.Config
 				_, _ = settings.Read(path, &cfg)
-				h, err := daemon.Start(ctx, cfg, daemon.Options{Referee: func(m meta.Store) trash.Referee { return store.NewReferences(m) }})
+				h, err := daemon.Start(ctx, cfg, daemon.Options{References: func(m meta.Store) daemon.References { return store.NewReferences(m) }})
 				if err != nil {
 					return err
 				}
@@ -125,9 +134,9 @@ func newServer(t *testing.T, name string, disks int) *server {
 				if s.withGateway {
 					var cfg s3gw.Config
 					_, _ = settings.Read(path, &cfg)
+					cfg.ShutdownDelay = new(s3gw.Duration) // no balancer has to notice
 					ctx, stop := context.WithCancel(ctx)
 					ended := make(chan error)
-					prometheus.DefaultRegisterer = prometheus.NewRegistry() // as in a new process
 					go func() { ended <- s3gw.Main(ctx, cfg, slog.New(slog.DiscardHandler)) }()
 					running[service] = func() { stop(); <-ended }
 				}
@@ -149,6 +158,7 @@ func (s *server) run(t *testing.T, o Options) (*Result, error) {
 }
 
 func TestThreeServers(t *testing.T) {
+	startsServices(t)
 	first := newServer(t, "a", 3)
 	foreign, err := os.OpenFile(first.files[2], os.O_RDWR, 0)
 	if err != nil {

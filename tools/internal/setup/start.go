@@ -56,25 +56,28 @@ func (r *run) withQuorum(f func(*client.Client) error) error {
 	return f(c)
 }
 
+// awaitQuorum is await for a check that asks the quorum.
+func (r *run) awaitQuorum(ctx context.Context, what string, check func(*client.Client) error) error {
+	return r.withQuorum(func(c *client.Client) error {
+		return await(ctx, startTimeout, what, func() error { return check(c) })
+	})
+}
+
 func (r *run) clusterMap(ctx context.Context) (m *topology.Map, err error) {
-	err = r.withQuorum(func(c *client.Client) error {
-		return await(ctx, startTimeout, "the placement quorum", func() error {
-			err := c.Refresh(ctx)
-			if m = c.Map(); m == nil {
-				return errors.Join(errors.New("it has no cluster map"), err)
-			}
-			return nil
-		})
+	err = r.awaitQuorum(ctx, "the placement quorum", func(c *client.Client) error {
+		err := c.Refresh(ctx)
+		if m = c.Map(); m == nil {
+			return errors.Join(errors.New("it has no cluster map"), err)
+		}
+		return nil
 	})
 	return m, err
 }
 
 func (r *run) status(ctx context.Context) (st health.Status, err error) {
-	err = r.withQuorum(func(c *client.Client) error {
-		return await(ctx, startTimeout, "the placement quorum", func() (err error) {
-			st, err = c.Status(ctx)
-			return err
-		})
+	err = r.awaitQuorum(ctx, "the placement quorum", func(c *client.Client) (err error) {
+		st, err = c.Status(ctx)
+		return err
 	})
 	return st, err
 }
@@ -90,14 +93,12 @@ func (r *run) replaceMember(ctx context.Context) error {
 	if rec.First || rec.Done || (placement.Config{Dir: r.state(placementService.name)}).HasState() {
 		return nil
 	}
-	return r.withQuorum(func(c *client.Client) error {
-		return await(ctx, startTimeout, "the placement quorum", func() error {
-			all, err := c.Members(ctx)
-			if err != nil || !slices.ContainsFunc(all, func(m client.Member) bool { return m.Name == rec.Name && m.State == client.MemberOffline }) {
-				return err
-			}
-			return c.ReplaceMember(ctx, rec.Name)
-		})
+	return r.awaitQuorum(ctx, "the placement quorum", func(c *client.Client) error {
+		all, err := c.Members(ctx)
+		if err != nil || !slices.ContainsFunc(all, func(m client.Member) bool { return m.Name == rec.Name && m.State == client.MemberOffline }) {
+			return err
+		}
+		return c.ReplaceMember(ctx, rec.Name)
 	})
 }
 
@@ -112,19 +113,17 @@ func (r *run) startMember(ctx context.Context) error {
 	if err := r.Start(ctx, placementService.name); err != nil {
 		return err
 	}
-	err := r.withQuorum(func(c *client.Client) error {
-		return await(ctx, startTimeout, "ashlar-placement", func() error {
-			if err := r.Ready(ctx, placementService.name); err != nil || r.record.Done {
-				return err
-			}
-			all, err := c.Members(ctx)
-			if err != nil || slices.ContainsFunc(all, func(m client.Member) bool {
-				return m.Name == r.record.Name && (m.State == client.MemberVoting || m.State == client.MemberLeader)
-			}) {
-				return err
-			}
-			return fmt.Errorf("it does not vote. The servers must reach each other on the ports %d and %d", r.Ports.Peer, r.Ports.Placement)
-		})
+	err := r.awaitQuorum(ctx, "ashlar-placement", func(c *client.Client) error {
+		if err := r.Ready(ctx, placementService.name); err != nil || r.record.Done {
+			return err
+		}
+		all, err := c.Members(ctx)
+		if err != nil || slices.ContainsFunc(all, func(m client.Member) bool {
+			return m.Name == r.record.Name && (m.State == client.MemberVoting || m.State == client.MemberLeader)
+		}) {
+			return err
+		}
+		return fmt.Errorf("it does not vote. The servers must reach each other on the ports %d and %d", r.Ports.Peer, r.Ports.Placement)
 	})
 	if err != nil || !r.record.First || r.record.Done {
 		return err

@@ -16,6 +16,7 @@ import (
 	"ashlar/diskmgr/label"
 	"ashlar/placement/client"
 	"ashlar/placement/health"
+	"ashlar/tools/internal/ui"
 	"ashlar/tools/settings"
 )
 
@@ -105,7 +106,7 @@ func (r *run) agreeToErase(ctx context.Context, erase string) ([]diskmgr.Found, 
 	if rec.Plan.ID == (ashlar.ClusterID{}) && len(rec.Unclaimed) > 0 { // any other belongs to another cluster
 		disks = r.agreedAmong(disks)
 	}
-	r.say("Starting over erases the metadata of %s in the cluster %s, and its %s:", rec.Name, rec.Plan.Cluster, count(len(disks), "disk"))
+	r.say("Starting over erases the metadata of %s in the cluster %s, and its %s:", rec.Name, rec.Plan.Cluster, ui.Count(len(disks), "disk"))
 	for _, f := range disks {
 		r.say("  %s  %s", f.Device.Path, f.Why)
 		rec.Plan.ID = f.Label.Cluster
@@ -117,9 +118,9 @@ func (r *run) agreeToErase(ctx context.Context, erase string) ([]diskmgr.Found, 
 		r.say("The cluster is not formed, so it has no objects. Its other servers, if any, must start over too.")
 	case st.Hosts.Total > 1:
 		r.say("The cluster has %s and stores %s. It loses the pieces on these disks, and OBJECTS that lack too many: first drain and remove this host and its placement member.",
-			count(st.Hosts.Total, "server"), health.Size(st.Capacity.StoredBytes))
+			ui.Count(st.Hosts.Total, "server"), ashlar.FormatSize(st.Capacity.StoredBytes))
 	default:
-		r.say("ALL BUCKETS, OBJECTS AND ACCESS KEYS of the cluster are lost. It stores %s.", health.Size(st.Capacity.StoredBytes))
+		r.say("ALL BUCKETS, OBJECTS AND ACCESS KEYS of the cluster are lost. It stores %s.", ashlar.FormatSize(st.Capacity.StoredBytes))
 	}
 	return disks, r.checkConsent(erase, "")
 }
@@ -142,7 +143,7 @@ func (r *run) remove(ctx context.Context, disks []diskmgr.Found) error {
 		if !exists(r.config(name)) {
 			return nil
 		}
-		return os.Rename(r.config(name), filepath.Join(kept, name))
+		return ashlar.RenameFile(r.config(name), filepath.Join(kept, name))
 	}
 	for _, name := range []string{"placement.toml", "daemon.toml", "gateway.toml", keyringFile, secretFile, operatorDir} {
 		if err := keep(name); err != nil {
@@ -160,8 +161,8 @@ func (r *run) remove(ctx context.Context, disks []diskmgr.Found) error {
 	if err := keep(recordFile); err != nil {
 		return err
 	}
-	r.say("Erased %s. The previous configuration and keyring are in %s.\nNext:  ashlar setup", count(len(disks), "disk"), kept)
-	return syncDir(r.ConfigDir)
+	r.say("Erased %s. The previous configuration and keyring are in %s.\nNext:  ashlar setup", ui.Count(len(disks), "disk"), kept)
+	return nil
 }
 
 // wipe checks the label again while it holds the device.

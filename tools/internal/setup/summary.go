@@ -13,6 +13,7 @@ import (
 	"ashlar/placement/health"
 	"ashlar/s3gw"
 	"ashlar/s3gw/textfile"
+	"ashlar/tools/internal/ui"
 	"ashlar/tools/settings"
 )
 
@@ -93,15 +94,15 @@ func (res *Result) Render(w io.Writer) error {
 		if st.Verdict != health.Healthy && st.Verdict != health.Repairing {
 			state, next = string(st.Verdict), "ashlar status"
 		}
-		fmt.Fprintf(&b, "\nThe cluster %s is %s: %s, %s, erasure code %s.\n", st.Cluster, state, count(st.Hosts.Total, "server"), count(st.Disks.Total, "disk"), st.Code)
+		fmt.Fprintf(&b, "\nThe cluster %s is %s: %s, %s, erasure code %s.\n", st.Cluster, state, ui.Count(st.Hosts.Total, "server"), ui.Count(st.Disks.Total, "disk"), st.Code)
 		// Zones and unequal servers can make this less than the proposal said.
-		switch disks := count(st.Reads.Disks, "disk"); {
+		switch disks := ui.Count(st.Reads.Disks, "disk"); {
 		case st.Reads.Disks <= 0:
 			fmt.Fprintln(&b, "Now it does NOT survive the loss of a disk.")
 		case st.Reads.Hosts <= 0:
 			fmt.Fprintf(&b, "Now it survives the loss of any %s, but NOT of a server.\n", disks)
 		default:
-			fmt.Fprintf(&b, "Now it survives the loss of any %s or of any %s.\n", disks, count(st.Reads.Hosts, "server"))
+			fmt.Fprintf(&b, "Now it survives the loss of any %s or of any %s.\n", disks, ui.Count(st.Reads.Hosts, "server"))
 		}
 	}
 	fmt.Fprintf(&b, "\nThe endpoint and the root key, for aws-cli and other clients:\n\n  export AWS_ENDPOINT_URL=%s AWS_DEFAULT_REGION=us-east-1 AWS_ACCESS_KEY_ID=%s AWS_SECRET_ACCESS_KEY=%s\n\n",
@@ -123,7 +124,7 @@ func (res *Result) Render(w io.Writer) error {
 	if res.Token != "" {
 		fmt.Fprintf(&b, "\nTo add up to %s within an hour, run `ashlar setup` with `--join-file -` on each, and paste this line or its token.\n"+
 			"The line also works as a command, but other local users can then see the token. Treat it as the root key:\n\n  %s%s\n",
-			count(res.TokenServers, "more server"), joinCommand, res.Token)
+			ui.Count(res.TokenServers, "more server"), joinCommand, res.Token)
 	}
 	if res.Formed {
 		fmt.Fprintf(&b, "\nNext:  %s\n", next)

@@ -14,8 +14,7 @@ import (
 	"ashlar"
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/blockdev"
-	"ashlar/placement/health"
-	"ashlar/tools/internal/units"
+	"ashlar/tools/internal/drives"
 )
 
 // Places in a container. The image links /etc/ashlar and /var/lib/ashlar to the volume, so that
@@ -56,6 +55,9 @@ func (c *container) openVolume() error {
 	if about.Type == unix.TMPFS_MAGIC {
 		c.say("Warning: %s is in memory. All objects are lost when it is unmounted.", volumeDir)
 	}
+	if err := c.checkNotMinIO(volumeDir); err != nil {
+		return err
+	}
 	for _, dir := range []string{volumeConfigDir, volumeStateDir, volumeDiskDir} {
 		err := os.MkdirAll(dir, 0o700)
 		if err == nil {
@@ -73,6 +75,21 @@ func (c *container) openVolume() error {
 	return syncDir(volumeDir)
 }
 
+// checkNotMinIO keeps an empty store from taking the place of MinIO on its volume.
+func (c *container) checkNotMinIO(volume string) error {
+	found, _ := filepath.Glob(volume + "/.minio.sys")
+	drives, _ := filepath.Glob(volume + "/*/.minio.sys")
+	if found = append(found, drives...); len(found) == 0 {
+		return nil
+	}
+	const remedy = "run MinIO on that data, and copy it with `ashlar import` (see import.md)"
+	if _, err := os.Stat(c.config(recordFile)); err == nil {
+		c.say("Warning: %s holds data of MinIO, which Ashlar does not serve: %s.", filepath.Dir(found[0]), remedy)
+		return nil
+	}
+	return denied("%s holds data of MinIO, which Ashlar cannot read. Nothing was changed. Give Ashlar a volume of its own, %s", filepath.Dir(found[0]), remedy)
+}
+
 func syncDir(path string) error {
 	dir, err := os.Open(path)
 	if err != nil {
@@ -84,7 +101,7 @@ func syncDir(path string) error {
 func examineContainerDisks(ctx context.Context, cluster ashlar.ClusterID) ([]diskmgr.Found, error) {
 	paths, _ := diskmgr.Places(containerDisks)
 	for i := range paths {
-		paths[i] = resolve(paths[i])
+		paths[i] = drives.Resolve(paths[i])
 	}
 	return diskmgr.Examine(ctx, paths, cluster), ctx.Err()
 }
@@ -115,7 +132,7 @@ func (c *container) chooseStorage(ctx context.Context) error {
 		case f.State != diskmgr.Blank || err != nil || unix.Access(path, unix.W_OK) != nil:
 			return denied("%s. No device was changed", problem(f))
 		case f.Device.Bytes < diskBytesMin:
-			return invalid("%s is smaller than %s", path, units.FormatSize(diskBytesMin))
+			return invalid("%s is smaller than %s", path, ashlar.ExactSize(diskBytesMin))
 		case st.Rdev != 0 && seen[st.Rdev] != "":
 			return invalid("%s and %s are the same device", seen[st.Rdev], path)
 		}
@@ -166,7 +183,7 @@ func diskFile(number int) string { return fmt.Sprintf("%s/%d.disk", volumeDiskDi
 func createDiskFile(number int, bytes int64) (disk, error) {
 	d, partial := disk{Path: diskFile(number), Bytes: bytes - bytes%ashlar.MiB}, volumeDiskDir+"/partial"
 	if bytes < diskBytesMin {
-		return d, invalid("ASHLAR_CAPACITY must be at least %s, and must grow by at least as much", units.FormatSize(diskBytesMin))
+		return d, invalid("ASHLAR_CAPACITY must be at least %s, and must grow by at least as much", ashlar.ExactSize(diskBytesMin))
 	}
 	if exists(d.Path) {
 		return d, denied("%s exists, but is not in %s: move it away", d.Path, recordFile)
@@ -174,15 +191,12 @@ func createDiskFile(number int, bytes int64) (disk, error) {
 	_ = os.Remove(partial) // Create reports one that stays
 	if free := freeBytes(); free < d.Bytes+metadataReserve {
 		return d, invalid("the volume has %s free, and needs %s for objects and %s for metadata: free some space, or lower ASHLAR_CAPACITY",
-			health.Size(uint64(free)), health.Size(uint64(d.Bytes)), health.Size(metadataReserve))
+			ashlar.FormatSize(free), ashlar.FormatSize(d.Bytes), ashlar.FormatSize(metadataReserve))
 	}
 	if err := blockdev.Create(partial, d.Bytes, false); err != nil {
 		return d, fmt.Errorf("%w: the volume must be a local file system that supports fallocate", err)
 	}
-	if err := os.Rename(partial, d.Path); err != nil {
-		return d, err
-	}
-	return d, syncDir(volumeDiskDir)
+	return d, ashlar.RenameFile(partial, d.Path)
 }
 
 // checkStorage is for later starts. The store runs without some of its disks, but not without all.
@@ -218,7 +232,7 @@ func (c *container) growVolume(found []diskmgr.Found) error {
 	case c.env.capacity == 0 || max(more, -more) < int64(state.Files)*ashlar.MiB: // each file is rounded
 		return nil
 	case more < 0:
-		return denied("ASHLAR_CAPACITY is less than the %s that this store has, and it cannot shrink", health.Size(uint64(state.FileBytes)))
+		return denied("ASHLAR_CAPACITY is less than the %s that this store has, and it cannot shrink", ashlar.FormatSize(state.FileBytes))
 	}
 	next := diskFile(state.Files + 1)
 	if slices.ContainsFunc(found, func(f diskmgr.Found) bool { return f.Device.Path == next && f.State == diskmgr.Blank }) {

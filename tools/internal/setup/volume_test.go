@@ -2,6 +2,8 @@ package setup
 
 import (
 	"context"
+	"errors"
+	"os"
 	"strings"
 	"testing"
 
@@ -17,5 +19,22 @@ func TestCodeOfTheEnvironmentDoesNotStopALaterStart(t *testing.T) {
 	}}
 	if err := c.checkStorage(t.Context()); err != nil || !strings.Contains(out.String(), "first start only") {
 		t.Errorf("%q, %v", &out, err)
+	}
+}
+
+func TestVolumeOfMinIO(t *testing.T) {
+	for _, drive := range []string{"", "/disk1"} {
+		var out strings.Builder
+		volume := t.TempDir()
+		c := &container{run: run{out: &out, Machine: &Machine{ConfigDir: t.TempDir()}}}
+		if err := errors.Join(c.checkNotMinIO(volume), os.MkdirAll(volume+drive+"/.minio.sys", 0o700)); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.checkNotMinIO(volume); err == nil || !strings.Contains(err.Error(), "`ashlar import`") {
+			t.Errorf("a first start: %v", err)
+		}
+		if err := errors.Join(os.WriteFile(c.config(recordFile), nil, 0o600), c.checkNotMinIO(volume)); err != nil || !strings.Contains(out.String(), "`ashlar import`") {
+			t.Errorf("a store that exists: %q, %v", &out, err)
+		}
 	}
 }

@@ -24,6 +24,7 @@ const (
 	HonestLoss   Property = "(e) a loss is reported and never hidden"
 	Recovery     Property = "(f) the cluster recovers"
 	Disaster     Property = "(g) the data disks alone suffice"
+	Invariants   Property = "(i) the product's own assertions hold"
 )
 
 // Failure is a violated property.
@@ -53,15 +54,15 @@ func (w *world) checkAppend(d *disk, r *segment.Record) {
 	} else if !bytes.Equal(first, r.Data) {
 		w.failLocked(Readable, "piece %v is written to %s with other bytes than before", r.Key, d.name)
 	}
-	if w.log != nil {
-		w.log.Debug("SIMULATION: append", "disk", d.name, "piece", r.Key, "key", r.Owner.Key)
+	if w.trace != nil {
+		w.trace.Debug("SIMULATION: append", "disk", d.name, "piece", r.Key, "key", r.Owner.Key)
 	}
 }
 
 // checkDelete requires another copy of a live piece.
 func (w *world) checkDelete(from *disk, key segment.Key) {
-	if w.log != nil {
-		w.log.Debug("SIMULATION: delete", "disk", from.name, "piece", key)
+	if w.trace != nil {
+		w.trace.Debug("SIMULATION: delete", "disk", from.name, "piece", key)
 	}
 	if slices.ContainsFunc(w.disks, func(d *disk) bool { return d != from && d.heldLately(key, verifiedFor) }) || key.Stripe.IsJournal() {
 		return
@@ -75,13 +76,7 @@ func (w *world) checkDelete(from *disk, key segment.Key) {
 // checkAcknowledged requires that a PUT stored as many pieces as the bucket demands.
 func (w *world) checkAcknowledged(o *object) {
 	for _, s := range o.stripes {
-		n := 0
-		for i := range s.Code.Pieces() {
-			key := segment.Key{Stripe: s.ID, Piece: uint8(i)}
-			if slices.ContainsFunc(w.disks, func(d *disk) bool { return d.heldLately(key, requestTimeout) }) {
-				n++
-			}
-		}
+		n := w.countPieces(s.Stripe, func(d *disk, key segment.Key) bool { return d.heldLately(key, requestTimeout) })
 		if want := w.shape.Ack.Pieces(s.Code); n < want {
 			w.failLocked(Readable, "%v is acknowledged with %d pieces of stripe %v, not %d", o, n, s.ID, want)
 		}
@@ -154,11 +149,7 @@ func (w *world) doubtStatus(m *topology.Map, st *health.Status) (all []doubt) {
 func (h holders) String() string {
 	var pieces []string
 	for _, disks := range h {
-		var names []string
-		for _, d := range disks {
-			names = append(names, d.name)
-		}
-		pieces = append(pieces, strings.Join(names, "+"))
+		pieces = append(pieces, strings.ReplaceAll(names(disks), " ", "+"))
 	}
 	return "[" + strings.Join(pieces, ", ") + "]"
 }
@@ -188,9 +179,10 @@ func (w *world) doubtPull(safe []*disk) (all []doubt) {
 	}
 	rest := w.locate(func(d *disk) bool { return d.exists() && !slices.Contains(safe, d) })
 	for _, d := range safe {
+		serves := d.serves() && time.Since(d.log.opened) > heartbeatLag // until then the leader takes it for failed
 		for key := range d.pieces {
 			s := w.model.stripes[key.Stripe]
-			if s == nil || len(rest[s][key.Piece]) > 0 || !d.serves() && rest[s].pieces() >= int(s.Code.K) {
+			if s == nil || len(rest[s][key.Piece]) > 0 || !serves && rest[s].pieces() >= int(s.Code.K) {
 				continue
 			}
 			if slices.ContainsFunc(w.disks, func(o *disk) bool { return !slices.Contains(safe, o) && o.heldLately(key, heartbeatLag) }) {
@@ -278,8 +270,8 @@ func (w *world) shardAwaitsDisks() bool {
 
 // insist repeats a request at full pace until it succeeds, for searchLag at most.
 func (w *world) insist(p Property, what string, request func() error) {
-	err := request()
-	for end := time.Now().Add(searchLag); err != nil && time.Now().Before(end) && !w.failed(); err = request() {
+	err := w.watch(request())
+	for end := time.Now().Add(searchLag); err != nil && time.Now().Before(end) && !w.failed(); err = w.watch(request()) {
 		w.setPace(fullPace, time.Time{})
 		time.Sleep(time.Second)
 	}

@@ -96,17 +96,6 @@ func (w *world) drainDisk(c choice) string { return w.drain(c, w.chooseDisks(c))
 
 func (w *world) drainHost(c choice) string { return w.drain(c, w.chooseHosts(c)[0].disks) }
 
-// pull removes the drained disks that are called safe to pull.
-func (w *world) pull(safe []*disk) {
-	for _, d := range safe {
-		if slices.Contains(w.pulls, d) {
-			w.note("%s is pulled", d.name)
-			w.destroyDisk(d)
-			w.disturb()
-		}
-	}
-}
-
 // drainCancel cancels the drains that run, or one that it has just begun.
 func (w *world) drainCancel(c choice) string {
 	if targets := w.cancelDrains(); targets != "" {

@@ -76,8 +76,6 @@ type doubtKey struct {
 // doubtAge is since when a statement is false, and since when that is watched at full pace.
 type doubtAge struct{ since, watched time.Time }
 
-func newDirector() director { return director{doubts: map[doubtKey]*doubtAge{}} }
-
 func (w *world) over() bool { return w.ruined || w.failed() }
 
 // after schedules a later part of the newest event.
@@ -192,7 +190,11 @@ func (w *world) check() {
 	}
 	m, drained := w.operator.Map(), w.drained()
 	w.status = st
-	if s := summarize(&st); s != w.summary {
+	var codes []string
+	for _, c := range st.Codes {
+		codes = append(codes, c.Code)
+	}
+	if s := strings.TrimSpace(string(st.Verdict) + " " + strings.Join(slices.Compact(codes), " ")); s != w.summary {
 		w.summary = s
 		w.note("  status: %s", s)
 	}
@@ -206,8 +208,12 @@ func (w *world) check() {
 	doubts := append(w.doubtStatus(m, &st), pull...)
 	w.mu.Unlock()
 	w.age(doubts)
-	if len(pull) == 0 {
-		w.pull(safe)
+	for _, d := range safe {
+		if len(pull) == 0 && slices.Contains(w.pulls, d) {
+			w.note("%s is pulled", d.name)
+			w.destroyDisk(d)
+			w.disturb()
+		}
 	}
 }
 
@@ -233,11 +239,11 @@ func (w *world) age(doubts []doubt) {
 		key := doubtKey{d.property, d.subject}
 		age := cmp.Or(w.doubts[key], &doubtAge{since: now})
 		still[key] = age
-		if age.watched.IsZero() && (d.lag == reportLag || now.Sub(age.since) >= d.lag) {
-			age.watched = now
-		}
 		if age.watched.IsZero() {
-			continue
+			if d.lag != reportLag && now.Sub(age.since) < d.lag {
+				continue
+			}
+			age.watched = now
 		}
 		w.hurry(eventPace + step)
 		if now.Sub(age.watched) >= d.lag {
@@ -247,16 +253,8 @@ func (w *world) age(doubts []doubt) {
 	w.doubts = still
 }
 
-func summarize(st *health.Status) string {
-	var codes []string
-	for _, c := range st.Codes {
-		codes = append(codes, c.Code)
-	}
-	return strings.TrimSpace(string(st.Verdict) + " " + strings.Join(slices.Compact(codes), " "))
-}
-
 func (w *world) logMap(m *topology.Map) {
-	if w.log == nil {
+	if w.trace == nil {
 		return
 	}
 	var disks []string
@@ -266,5 +264,5 @@ func (w *world) logMap(m *topology.Map) {
 		}
 		disks = append(disks, d.Name)
 	}
-	w.log.Debug("SIMULATION: map", "epoch", m.Epoch, "disks", disks, "groups", m.Groups, "shards", m.Shards)
+	w.trace.Debug("SIMULATION: map", "epoch", m.Epoch, "disks", disks, "groups", m.Groups, "shards", m.Shards)
 }

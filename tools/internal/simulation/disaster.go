@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -95,6 +96,7 @@ func (w *world) recoverShards() {
 func (w *world) believe(report *recovery.Report) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.watchLocked(strings.Join(report.Losses, "; "))
 	since := time.Now()
 	for _, sh := range report.Shards {
 		switch {

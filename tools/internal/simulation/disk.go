@@ -104,6 +104,7 @@ func (d *disk) serves() bool { return d.log != nil }
 type diskLog struct {
 	w         *world
 	d         *disk
+	opened    time.Time
 	suspended bool
 }
 
@@ -165,16 +166,22 @@ func (l *diskLog) Append(ctx context.Context, rec *segment.Record) error {
 	return err
 }
 
-func (l *diskLog) ReadAt(ctx context.Context, key segment.Key, dst []byte, off int64) error {
+// read runs do on a piece once the device responds.
+func (l *diskLog) read(ctx context.Context, key segment.Key, do func(*segment.Record) error) error {
 	if err := l.find(key); err != nil {
 		return err
 	}
 	return l.access(ctx, func() error {
-		r := l.d.pieces[key]
-		switch {
-		case r == nil:
-			return errAbsent
-		case off+int64(len(dst)) > int64(len(r.Data)):
+		if r := l.d.pieces[key]; r != nil {
+			return do(r)
+		}
+		return errAbsent
+	})
+}
+
+func (l *diskLog) ReadAt(ctx context.Context, key segment.Key, dst []byte, off int64) error {
+	return l.read(ctx, key, func(r *segment.Record) error {
+		if off+int64(len(dst)) > int64(len(r.Data)) {
 			return ashlar.E("disk", l.d.name, ashlar.Invalid, errors.New("the range is beyond the piece"))
 		}
 		copy(dst, r.Data[off:])
@@ -183,14 +190,7 @@ func (l *diskLog) ReadAt(ctx context.Context, key segment.Key, dst []byte, off i
 }
 
 func (l *diskLog) Describe(ctx context.Context, key segment.Key) (rec segment.Record, err error) {
-	if err := l.find(key); err != nil {
-		return rec, err
-	}
-	err = l.access(ctx, func() error {
-		r := l.d.pieces[key]
-		if r == nil {
-			return errAbsent
-		}
+	err = l.read(ctx, key, func(r *segment.Record) error {
 		rec = *r
 		rec.Data = nil
 		return nil

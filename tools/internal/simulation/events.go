@@ -33,6 +33,7 @@ var kinds = []struct {
 	{"partition", 2, (*world).partition},
 	{"one-way-cut", 2, (*world).oneWayCut},
 	{"gateway-cut", 1, (*world).gatewayCut},
+	{"gateway-dies", 0, (*world).gatewayDies}, // see addGatewayDeath
 	{"leader-lost", 2, (*world).leaderLost},
 	{"lost-replies", 3, (*world).lostReplies},
 	{"copies-dropped", 4, (*world).copiesDropped},

@@ -93,23 +93,19 @@ func (w *world) wipe(h *host) {
 	}
 }
 
-func (w *world) destroyHost(h *host) {
-	w.crash(h, 0)
-	w.change(func() {
-		h.destroyed = true
-		h.dark++
-		for _, d := range h.disks {
-			d.destroyed = true
-		}
-		w.wipe(h)
-	})
-}
-
 func (w *world) hostDies(c choice) string {
 	c.Count = min(c.Count, len(w.existingHosts())-1)
 	hosts := w.chooseHosts(c)
 	for _, h := range hosts {
-		w.destroyHost(h)
+		w.crash(h, 0)
+		w.change(func() {
+			h.destroyed = true
+			h.dark++
+			for _, d := range h.disks {
+				d.destroyed = true
+			}
+			w.wipe(h)
+		})
 	}
 	return names(hosts)
 }

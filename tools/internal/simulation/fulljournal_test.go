@@ -54,6 +54,23 @@ func TestOnlyRemovalsPassAFullJournal(t *testing.T) {
 	})
 }
 
+func TestRemovalsWaitUntilSlowDisksHaveDeletedTheWitness(t *testing.T) {
+	threeDisks := Shape{Hosts: 1, Zones: 1, Disks: 3, Large: ashlar.Code{K: 1, M: 2}, Small: ashlar.Code{K: 1, M: 2}}
+	runJournal(t, threeDisks, func(j *journalRun) {
+		capacity, slow := j.diskBytes, j.disks[0]
+		j.change(func() { j.diskBytes, slow.hung = 1, time.Now() })
+		if err := j.delete(j.model.objects[0]); err == nil {
+			t.Error("a delete was acknowledged while an online disk had a copy of the witness")
+		}
+		time.Sleep(ioTimeout)
+		j.syncDisks(slow.host)
+		if err := j.delete(j.model.objects[1]); err != nil {
+			t.Errorf("after the disk has failed: %v", err)
+		}
+		j.editDisk(slow, func() { j.diskBytes, slow.hung, slow.late = capacity, time.Time{}, nil })
+	})
+}
+
 // A follower's older release may have freed the journal, and its leader has not changed.
 func TestJournalIsVerifiedAfterAnyHostStarts(t *testing.T) {
 	runJournal(t, threeHosts, func(j *journalRun) {

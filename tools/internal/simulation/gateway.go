@@ -6,13 +6,13 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"ashlar"
 	"ashlar/daemon"
 	"ashlar/daemon/client"
 	"ashlar/daemon/wire"
 	"ashlar/placement/health"
+	"ashlar/s3gw/notify"
 	"ashlar/s3gw/store"
 )
 
@@ -48,6 +48,7 @@ func addClients(r *rand.Rand, s *Scenario) {
 		}
 	}
 	s.Shape.Clients = c
+	addGatewayDeath(s)
 }
 
 // users is the state of the gateways and their clients.
@@ -71,6 +72,7 @@ type gateway struct {
 	node     *node
 	registry *client.Hosts
 	rows     *client.Meta
+	writer   *writer
 	asked    atomic.Uint64 // the host of its last call to a shard
 	close    func()
 }
@@ -112,7 +114,7 @@ func (w *world) startGateway(p *process) *gateway {
 	maps := place.Map
 	registry := client.NewHosts(maps).Through(ashlar.WithPacer(w.ctx, w.gatewayPacer), w.dialer(p))
 	place.ReportUnreachable(registry.Unreachable)
-	g := &gateway{node: p.at, registry: registry}
+	g := &gateway{node: p.at, registry: registry, writer: w.newWriter(maps, registry)}
 	g.rows = client.NewMeta(maps, func(h ashlar.HostID) (wire.Shards, error) {
 		g.asked.Store(uint64(h))
 		return registry.Shards(h)
@@ -122,10 +124,12 @@ func (w *world) startGateway(p *process) *gateway {
 	if w.keyring != nil {
 		opt.Keys = w.joinKeyring(g, place)
 	}
-	g.Store = store.New(aimed{g.rows}, classed{client.NewStripes(maps, registry.Stripes, "").Avoid(registry.Lags).ReadWith(reader, registry)}, maps, opt)
+	stripes := client.NewStripes(maps, registry.Stripes, "").Avoid(registry.Lags).ReadWith(reader, registry).WriteWith(g.writer)
+	g.Store = store.New(aimed{g.rows}, classed{stripes}, maps, opt)
 	g.close = func() {
 		g.Close()
 		reader.Close()
+		g.writer.Close()
 		registry.Close()
 	}
 	return g
@@ -150,18 +154,6 @@ func (w *world) inBackground(requests func()) {
 	w.mu.Lock()
 	w.background--
 	w.mu.Unlock()
-}
-
-// stopClients waits for all requests, and lets none begin by itself.
-func (w *world) stopClients() {
-	idle := func() bool {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.calm = true
-		return w.background == 0
-	}
-	w.passUntil(time.Hour, idle)
-	w.clients.Wait()
 }
 
 // finishClients ends the uploads, and checks what clients can see of a healthy cluster.
@@ -192,7 +184,8 @@ func (w *world) configureBucket() error {
 		}
 	}
 	if w.shape.Events {
-		if err := w.setNotification(); err != nil {
+		rule := notify.Rule{ID: "all", ARN: "arn:ashlar:sqs::" + targetName + ":webhook", Events: []string{"s3:ObjectCreated:*", "s3:ObjectRemoved:*"}}
+		if err := w.s3.SetNotification(w.ctx, bucket, &notify.Config{Rules: []notify.Rule{rule}}, false); err != nil {
 			return err
 		}
 	}
@@ -206,16 +199,4 @@ func (w *world) configureBucket() error {
 	}
 	w.reader = &feedReader{gateway: w.gateways[len(w.gateways)-1]}
 	return w.subscribe()
-}
-
-// startClients begins what lasts for the whole run.
-func (w *world) startClients() {
-	if w.shape.LongUploads {
-		w.startUpload(w.gateways[0], w.fork())
-	}
-	w.clients.Wait()
-	w.readFeed()
-	if w.shape.Events {
-		w.clients.Go(w.sendEvents)
-	}
 }

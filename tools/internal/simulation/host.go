@@ -13,7 +13,6 @@ import (
 	"ashlar"
 	"ashlar/daemon"
 	"ashlar/daemon/meta"
-	"ashlar/daemon/meta/trash"
 	placement "ashlar/placement/client"
 	"ashlar/placement/health"
 	"ashlar/s3gw/store"
@@ -57,7 +56,7 @@ func (w *world) addHost(zone string, disks int) *host {
 	w.mu.Lock()
 	h := &host{
 		node: node{name: fmt.Sprintf("%s%d", zone, len(w.hosts)+1)}, zone: zone,
-		state: vfs.NewCrashableMem(), pacer: newPacer(slowedOnHost), ended: make(chan struct{}),
+		state: vfs.NewCrashableMem(), pacer: &pacer{slowed: slowedOnHost}, ended: make(chan struct{}),
 	}
 	close(h.ended)
 	w.hosts = append(w.hosts, h)
@@ -93,7 +92,7 @@ func (w *world) syncDisks(h *host) {
 			works := d.failed == 0 && !d.destroyed
 			switch {
 			case works && d.log == nil && d.hung.IsZero():
-				log := &diskLog{w: w, d: d}
+				log := &diskLog{opened: time.Now(), w: w, d: d}
 				d.log, p.seen[d] = log, true
 				calls = append(calls, func() { p.disks.Add(d.id, log) })
 			case !works && d.log != nil:
@@ -136,7 +135,7 @@ func (w *world) start(h *host) {
 			}
 			w.note("%s does not start: %v", h.name, err)
 			w.change(func() { h.closeDisks(p) })
-			sleep(ctx, restartPause)
+			_ = ashlar.Sleep(ctx, restartPause)
 		}
 	})
 }
@@ -168,7 +167,7 @@ func (h *host) config() daemon.Config {
 
 func (w *world) options(h *host, p *process, state vfs.FS) daemon.Options {
 	return daemon.Options{
-		Log: w.log, Referee: func(m meta.Store) trash.Referee { return store.NewReferences(m) },
+		Log: w.log, References: func(m meta.Store) daemon.References { return store.NewReferences(m) },
 		Machine: &daemon.Machine{
 			FS: state, Pebble: tunePebble, Hosts: w.dialer(p),
 			Placement: func(string) grpc.ClientConnInterface { return &quorumConn{w, p} },

@@ -83,15 +83,11 @@ func (j *journalRun) changes(n, valueBytes int) {
 // compare requires that the set gives the rows that the shard has.
 func (j *journalRun) compare(when string, set *journalread.Set) {
 	want, got := map[string]string{}, map[string]string{}
-	for start := []byte{1}; start != nil; {
-		page, err := j.rows.Scan(j.ctx, 0, meta.ScanRequest{Start: start})
+	for row, err := range meta.Shard(j.rows, 0).Rows(j.ctx, meta.ScanRequest{Start: []byte{1}}) {
 		if err != nil {
 			j.t.Errorf("%s: %v", when, err)
 		}
-		for _, row := range page.Rows {
-			want[string(row.Key)] = string(row.Value)
-		}
-		start = page.Next
+		want[string(row.Key)] = string(row.Value)
 	}
 	maps.DeleteFunc(want, func(key, _ string) bool { return !journal.Covers([]byte(key)) })
 	sh, err := set.Shard(j.ctx, 0)
@@ -171,6 +167,9 @@ func TestJournalHasWhatFewReplicasShowed(t *testing.T) {
 }
 
 func TestJournalFollowsLeadersAndStaysSmall(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	runJournal(t, threeHosts, func(j *journalRun) {
 		j.change(func() { j.diskBytes += 16 * ashlar.MiB })
 		time.Sleep(health.JournalLagMax)

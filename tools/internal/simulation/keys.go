@@ -150,7 +150,7 @@ func (w *world) rotate(r *rand.Rand, kinds []string) {
 		r := rand.New(rand.NewPCG(r.Uint64(), 0))
 		slow.Go(func() { w.putSlowly(r, &e, scanned.Done()) })
 	}
-	sleep(w.ctx, step)
+	_ = ashlar.Sleep(w.ctx, step)
 
 	req := rewrap.Request{KMS: map[string]string{}}
 	name := fmt.Sprint("kms", k.rotations)
@@ -161,7 +161,7 @@ func (w *world) rotate(r *rand.Rand, kinds []string) {
 	})
 	w.copyKeys(r)
 	if slices.Contains(kinds, keyring.KindKMS) {
-		sleep(w.ctx, 3*step)
+		_ = ashlar.Sleep(w.ctx, 3*step)
 		w.change(func() { k.kms, req.KMS[old] = name, name })
 		w.copyKeys(r)
 	}
@@ -171,7 +171,7 @@ func (w *world) rotate(r *rand.Rand, kinds []string) {
 	unused, err := w.rewrap(req)
 	w.note("the keys are re-wrapped, and %v are unused: %v", unused, err)
 	scanEnded()
-	sleep(w.ctx, oneOf(r, 0, step, loadTime))
+	_ = ashlar.Sleep(w.ctx, oneOf(r, 0, step, loadTime))
 	w.removeKeys(r, unused, recoveries)
 }
 
@@ -179,7 +179,7 @@ func (w *world) rotate(r *rand.Rand, kinds []string) {
 func (w *world) copyKeys(r *rand.Rand) {
 	for _, i := range r.Perm(len(w.gateways)) {
 		w.change(func() { w.keyring.copyTo(i) })
-		sleep(w.ctx, oneOf(r, 0, 0, 3*step))
+		_ = ashlar.Sleep(w.ctx, oneOf(r, 0, 0, 3*step))
 	}
 }
 
@@ -215,7 +215,7 @@ func (w *world) removeKeys(r *rand.Rand, names []string, recoveries int) {
 		return
 	}
 	w.copyKeys(r)
-	sleep(w.ctx, loadTime)
+	_ = ashlar.Sleep(w.ctx, loadTime)
 	kept := slices.ContainsFunc(k.rings, func(ring *keyring.Live) bool { return ring.Report().Problem != "" })
 	w.change(func() {
 		if w.count("removal of a key", nil); kept {
@@ -233,7 +233,7 @@ func (w *world) putSlowly(r *rand.Rand, e *store.Encryption, scanned <-chan stru
 	b.stall = func() {
 		select {
 		case <-scanned:
-			sleep(w.ctx, after)
+			_ = ashlar.Sleep(w.ctx, after)
 		case <-time.After(most):
 		}
 	}

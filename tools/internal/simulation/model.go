@@ -20,12 +20,14 @@ type model struct {
 	// written has the content that each piece had when it was first stored.
 	written map[segment.Key][]byte
 	keys    int
+	// imported has the id that an import gave the first version of a key.
+	imported map[string]store.VersionID
 	// recoveries counts the calls of mayForget, so it is odd during a recovery.
 	recoveries int
 }
 
 func newModel() model {
-	return model{stripes: map[ashlar.StripeID]*liveStripe{}, written: map[segment.Key][]byte{}}
+	return model{stripes: map[ashlar.StripeID]*liveStripe{}, written: map[segment.Key][]byte{}, imported: map[string]store.VersionID{}}
 }
 
 // object is a key, one version of a key in a bucket with versioning, or a part of an upload.

@@ -78,15 +78,11 @@ func (w *world) exchange(ctx context.Context, from *process, to *node, do func(*
 	switch {
 	case !w.await(ctx, callMax, func() bool { return from.dead || w.passes(to, from.at, true) && to.dark == 0 }):
 		return errTimeout
-	case server.dead || from.dead || w.losesReply(from.at, to):
+	case server.dead || from.dead,
+		to.flaky > 0 && from.at != to && from.at.name != operatorName && w.rand.IntN(3) == 0: // the reply is lost
 		return errRefused
 	}
 	return err
-}
-
-// losesReply reports whether a connection breaks between a request and its response.
-func (w *world) losesReply(from, to *node) bool {
-	return to.flaky > 0 && from != to && from.name != operatorName && w.rand.IntN(3) == 0
 }
 
 // conn is the connection from a process to a host.
@@ -192,7 +188,7 @@ func (c *conn) stream(ctx context.Context, do func(*daemon.Host) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
-		for sleep(ctx, lagMin); ctx.Err() == nil; sleep(ctx, time.Second) {
+		for pause := lagMin; ashlar.Sleep(ctx, pause) == nil; pause = time.Second {
 			c.w.mu.Lock()
 			stalled := !c.w.passes(c.from.at, &c.to.node, false) || !c.w.passes(&c.to.node, c.from.at, true)
 			c.w.mu.Unlock()

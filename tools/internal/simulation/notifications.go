@@ -22,12 +22,6 @@ const (
 	eventsKept = 6 * 24 * time.Hour
 )
 
-func (w *world) setNotification() error {
-	return w.s3.SetNotification(w.ctx, bucket, &notify.Config{Rules: []notify.Rule{{
-		ID: "all", ARN: "arn:ashlar:sqs::" + targetName + ":webhook", Events: []string{"s3:ObjectCreated:*", "s3:ObjectRemoved:*"},
-	}}}, false)
-}
-
 func (w *world) sendEvents() {
 	ctx, cancel := context.WithTimeout(w.ctx, sendTime)
 	defer cancel()

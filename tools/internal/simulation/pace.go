@@ -42,10 +42,6 @@ type poll struct {
 	period time.Duration
 }
 
-func newPacer(slowed func(time.Duration) time.Duration) *pacer {
-	return &pacer{slowed: slowed}
-}
-
 func slowedOnHost(d time.Duration) time.Duration {
 	if d == time.Second {
 		return slowHeartbeat

@@ -37,10 +37,13 @@ func (w *world) splitPartition(c choice) string {
 	}
 	number, to := c.IntN(int(b.Shards)), ashlar.ShardID(c.IntN(len(w.operator.Map().Shards)))
 	text := fmt.Sprint("partition ", number, " splits")
-	if c.IntN(3) == 0 {
+	switch c.IntN(4) {
+	case 0:
 		text, err = fmt.Sprint("partition ", number, " moves to shard ", to), w.s3.MovePartition(ctx, bucket, number, to)
-	} else {
+	case 1:
 		err = w.s3.SplitPartition(ctx, bucket, number)
+	default:
+		text, err = text+" by range", w.s3.SplitPartitionByRange(ctx, bucket, number)
 	}
 	if ashlar.Is(err, ashlar.Denied) || ashlar.Is(err, ashlar.Invalid) {
 		return ""
@@ -50,14 +53,11 @@ func (w *world) splitPartition(c choice) string {
 		paced := ashlar.WithPacer(context.WithValue(w.ctx, aimKey{}, w.aimAtRelocation(r)), w.gatewayPacer)
 		for limit := 10 * time.Millisecond; w.ctx.Err() == nil; limit = min(limit+limit/2, time.Minute) {
 			ctx, cancel := context.WithTimeout(paced, limit)
-			err := w.s3.Relocate(ctx, b.ID)
+			err := w.watch(w.s3.Relocate(ctx, b.ID))
 			if cancel(); err == nil {
 				return
 			}
-			select {
-			case <-w.ctx.Done():
-			case <-time.After(ashlar.PollPause(paced, time.Duration(r.Int64N(int64(time.Second))))):
-			}
+			_ = ashlar.Sleep(w.ctx, ashlar.PollPause(paced, time.Duration(r.Int64N(int64(time.Second)))))
 		}
 	})
 	w.requests(c.Rand, 4, eventPace)

@@ -151,13 +151,12 @@ type watchClient struct {
 func (c *watchClient) CloseSend() error { return nil }
 
 func (c *watchClient) SendMsg(req any) error {
-	w := c.conn.w
 	return c.conn.call(c.ctx, func(s wire.PlacementServer, term context.Context) error {
 		ctx, cancel := context.WithCancel(term)
 		context.AfterFunc(c.ctx, cancel)
 		go func() {
 			defer close(c.replies)
-			_ = s.Watch(req.(*wire.WatchRequest), &watchServer{client: c, ctx: ctx, w: w}) // the client sees the stream end
+			_ = s.Watch(req.(*wire.WatchRequest), &watchServer{client: c, ctx: ctx}) // the client sees the stream end
 		}()
 		return nil
 	})
@@ -178,7 +177,6 @@ func (c *watchClient) RecvMsg(into any) error {
 
 type watchServer struct {
 	grpc.ServerStream
-	w      *world
 	client *watchClient
 	ctx    context.Context
 }
@@ -187,7 +185,7 @@ func (s *watchServer) Context() context.Context     { return s.ctx }
 func (s *watchServer) SendHeader(metadata.MD) error { return nil }
 
 func (s *watchServer) Send(reply *wire.WatchReply) error {
-	w, to := s.w, s.client.conn.from.at
+	w, to := s.client.conn.w, s.client.conn.from.at
 	if reply.GetChange() != nil {
 		w.delay(s.ctx, w.shape.NetDelay)
 	}

@@ -1,7 +1,6 @@
 package simulation
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -157,7 +156,13 @@ func (c *contest) write(g *gateway, content []byte, expects *seen) (seen, error)
 	ctx, cancel := w.requestContext()
 	defer cancel()
 	call := c.begin(a)
-	stored, err := c.send(w.inSession(ctx), g, content, cond)
+	var stored store.Object
+	var err error
+	if ctx = w.inSession(ctx); content == nil {
+		_, err = g.DeleteObject(ctx, bucket, c.o.key, "", account, cond)
+	} else {
+		stored, err = g.PutObject(ctx, &store.PutRequest{Bucket: bucket, Key: c.o.key, Owner: account, Conditions: cond}, newBody(content))
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
@@ -180,14 +185,6 @@ func (c *contest) write(g *gateway, content []byte, expects *seen) (seen, error)
 	w.count("write in a race", err)
 	c.record(a, call)
 	return seen{a.content, stored.ETag}, err
-}
-
-func (c *contest) send(ctx context.Context, g *gateway, content []byte, cond store.Conditions) (store.Object, error) {
-	if content == nil {
-		_, err := g.DeleteObject(ctx, bucket, c.o.key, "", account, cond)
-		return store.Object{}, err
-	}
-	return g.PutObject(ctx, &store.PutRequest{Bucket: bucket, Key: c.o.key, Owner: account, Conditions: cond}, newBody(content))
 }
 
 // acknowledged enters a PUT. With versioning no later request of the race removes its stripes.
@@ -293,7 +290,7 @@ func (w *world) race(r *rand.Rand, o *object) {
 		wg.Go(func() {
 			var last seen
 			for range 2 {
-				sleep(w.ctx, time.Duration(r.Int64N(int64(w.shape.DiskDelay)+1)))
+				_ = ashlar.Sleep(w.ctx, time.Duration(r.Int64N(int64(w.shape.DiskDelay)+1)))
 				switch n := r.IntN(8); {
 				case n < 3:
 					last, _ = c.get(g)

@@ -10,6 +10,7 @@ import (
 
 	"ashlar"
 	"ashlar/placement/health"
+	"ashlar/placement/topology"
 	"ashlar/s3gw/store"
 	"ashlar/segment"
 )
@@ -35,7 +36,13 @@ func (w *world) recover() {
 	w.endRot()
 	w.pulls, w.recovering = nil, true
 	w.disturb()
-	w.stopClients()
+	w.passUntil(time.Hour, func() bool { // from now on no request begins by itself
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.calm = true
+		return w.background == 0
+	})
+	w.clients.Wait()
 	w.replaceDead()
 	for _, h := range slices.Clone(w.hosts) {
 		if h.destroyed {
@@ -275,7 +282,7 @@ func (w *world) stayUnavailable() {
 func (w *world) populate() {
 	ctx, cancel := context.WithTimeout(w.ctx, time.Minute)
 	defer cancel()
-	if _, err := w.operator.Wait(ctx, formed); err != nil {
+	if _, err := w.operator.Wait(ctx, (*topology.Map).Formed); err != nil {
 		w.fail(Recovery, "the cluster does not form: %v", err)
 		return
 	}
@@ -299,7 +306,14 @@ func (w *world) populate() {
 		r := w.fork()
 		w.clients.Go(func() { w.put(r, nil) })
 	}
-	w.startClients()
+	if w.shape.LongUploads {
+		w.startUpload(w.gateways[0], w.fork())
+	}
+	w.clients.Wait()
+	w.readFeed()
+	if w.shape.Events {
+		w.clients.Go(w.sendEvents)
+	}
 	w.clients.Wait()
 	if w.shape.Paused {
 		w.insist(Recovery, "pausing moves", func() error { _, err := w.operator.PauseMoves(w.ctx, true); return err })

@@ -96,7 +96,7 @@ func (w *world) operatorsJob() *rewrite.Cluster {
 }
 
 func (w *world) applyRewrite() error {
-	ctx, cancel := context.WithTimeout(w.ctx, requestTimeout)
+	ctx, cancel := w.requestContext()
 	defer cancel()
 	return w.operatorsJob().Apply(ctx, rewrite.PlanID(w.operator.Map()))
 }
@@ -122,7 +122,8 @@ func (w *world) startRewriter() {
 	place, crashed := w.rewrites.place, new(atomic.Bool)
 	w.rewrites.crash = func() { crashed.Store(true); cancel() }
 	open := func(expires bool) (*rewriter, *store.Store) {
-		g := &rewriter{Store: w.rows, Stripes: client.NewStripes(place.Map, w.registry.Stripes, ""), w: w, crashed: crashed, expires: expires}
+		stripes := client.NewStripes(place.Map, w.registry.Stripes, "").WriteWith(w.gateways[0].writer)
+		g := &rewriter{Store: w.rows, Stripes: stripes, w: w, crashed: crashed, expires: expires}
 		return g, store.New(g, g, place.Map, store.Options{Log: w.log, Day: lifecycleDay})
 	}
 	w.wg.Go(func() {
@@ -133,8 +134,8 @@ func (w *world) startRewriter() {
 	w.wg.Go(func() {
 		_, s := open(true)
 		defer s.Close()
-		for ; ctx.Err() == nil; sleep(ctx, ashlar.PollPause(ctx, lifecycleEvery)) {
-			_ = s.Expire(ctx, 3*lifecycleEvery) // what fails is due again
+		for ; ctx.Err() == nil; _ = ashlar.Sleep(ctx, ashlar.PollPause(ctx, lifecycleEvery)) {
+			_ = w.watch(s.Expire(ctx, 3*lifecycleEvery)) // what fails is due again
 		}
 	})
 }
@@ -239,7 +240,12 @@ func (w *world) switched(old trash.Entry, copies []ashlar.Extent, recoveries int
 	w.model.allow(o, o.contents[0])
 	if err == nil && w.model.settle(o, recoveries, o.contents[0]) {
 		w.model.protect(o, store.Object{Bucket: old.Bucket, Extents: copies, Modified: o.modified})
-		w.checkComplete(o)
+		for _, s := range o.stripes { // every piece must have been stored before the switch
+			n := w.countPieces(s.Stripe, func(d *disk, key segment.Key) bool { return d.heldLately(key, copyMax) })
+			if n < s.Code.Pieces() {
+				w.failLocked(SafeDelete, "%v is switched to a copy that lacks pieces of stripe %v: it has %d", o, s.ID, n)
+			}
+		}
 	}
 }
 
@@ -264,7 +270,7 @@ func (g *rewriter) decode(txn *meta.Txn) (dropped []trash.Entry, copies []ashlar
 
 // acquireKey waits until no request for a key is in flight, and returns its objects as busy.
 func (w *world) acquireKey(ctx context.Context, key string) (held []*object) {
-	for ; ctx.Err() == nil; sleep(ctx, 100*time.Millisecond) {
+	for ; ctx.Err() == nil; _ = ashlar.Sleep(ctx, 100*time.Millisecond) {
 		w.mu.Lock()
 		all := slices.DeleteFunc(slices.Clone(w.model.objects), func(o *object) bool { return o.key != key })
 		free := !slices.ContainsFunc(all, func(o *object) bool { return o.busy })
@@ -279,18 +285,6 @@ func (w *world) acquireKey(ctx context.Context, key string) (held []*object) {
 	return nil
 }
 
-// checkComplete requires that every piece of a copy was stored before the row was switched.
-func (w *world) checkComplete(o *object) {
-	for _, s := range o.stripes {
-		for i := range s.Code.Pieces() {
-			key := segment.Key{Stripe: s.ID, Piece: uint8(i)}
-			if !slices.ContainsFunc(w.disks, func(d *disk) bool { return d.heldLately(key, copyMax) }) {
-				w.failLocked(SafeDelete, "%v is switched to a copy that lacks piece %v", o, key)
-			}
-		}
-	}
-}
-
 // finishRewrites requires that the job ends, and that every version is then where it belongs.
 func (w *world) finishRewrites() {
 	if w.rewrites == nil {
@@ -302,7 +296,8 @@ func (w *world) finishRewrites() {
 	if w.rewrites.transitions || w.rewrites.expiry {
 		w.insist(Recovery, "setting the lifecycle", func() error { return w.setLifecycle(0) })
 	}
-	for began, wait := time.Now(), step; !w.failed(); wait = min(2*wait, time.Minute) {
+	for began, n := time.Now(), 0; !w.failed(); n++ {
+		wait := ashlar.Backoff{Min: step, Max: time.Minute}.Pause(n)
 		err := w.rewritten()
 		if err == nil {
 			break
@@ -323,7 +318,7 @@ func (w *world) finishRewrites() {
 
 // rewritten applies the plan if there is one, and says what is left to do.
 func (w *world) rewritten() error {
-	ctx, cancel := context.WithTimeout(w.ctx, requestTimeout)
+	ctx, cancel := w.requestContext()
 	defer cancel()
 	switch p, err := w.operatorsJob().Plan(ctx); {
 	case err != nil:

@@ -10,6 +10,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/journal"
 	"ashlar/placement/health"
 	"ashlar/placement/state"
 )
@@ -71,6 +72,9 @@ func (j *journalRun) serves() bool {
 }
 
 func TestRollbackOfAllStateIsNoticed(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	threeDisks := Shape{Hosts: 1, Zones: 1, Disks: 3, Large: ashlar.Code{K: 1, M: 2}, Small: ashlar.Code{K: 1, M: 2}}
 	offline := func(j *journalRun, by int, disks ...*disk) {
 		for _, d := range disks {
@@ -159,4 +163,54 @@ func TestRolledBackQuorumTakesTheLayoutFromTheDisks(t *testing.T) {
 			t.Errorf("the class is not back at epoch %d: %v", epoch, err)
 		}
 	})
+}
+
+// The image is taken after a new history has claimed its session, and before it has written anything.
+func TestRollbackToTheStartOfAHistoryIsNoticed(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
+	for name, since := range map[string]func(*journalRun){
+		"one change": (*journalRun).commitOnce,
+		"later checkpoints": func(j *journalRun) {
+			j.change(func() { j.diskBytes += 4 * ashlar.MiB })
+			for range 80 { // a stripe each
+				j.changes(1, 30*ashlar.KiB)
+				time.Sleep(time.Second)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runJournal(t, threeHosts, func(j *journalRun) {
+				stall := func(by int) {
+					for _, d := range j.disks {
+						j.editDisk(d, func() { d.stalled += by })
+					}
+					time.Sleep(10 * time.Second)
+				}
+				stall(1)
+				headless := &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Deletes: [][]byte{{journal.RowKind, 'h'}}}
+				if err := j.rows.Commit(j.ctx, 0, headless); err != nil {
+					t.Error(err)
+				}
+				j.restartAll()
+				time.Sleep(10 * time.Second)
+				j.restartAll()
+				if time.Sleep(10 * time.Second); !j.serves() {
+					t.Error("a restart passes for a rollback")
+				}
+				rollBack := j.image()
+				stall(-1)
+				since(j)
+				time.Sleep(10 * time.Second)
+				rollBack()
+				if time.Sleep(15 * time.Second); j.serves() {
+					t.Error("the old rows are served")
+				}
+				if j.status, _ = j.operator.Status(j.ctx); !j.raised(health.ShardsRolledBack) {
+					t.Errorf("status: %+v", j.status.Codes)
+				}
+			})
+		})
+	}
 }

@@ -1,7 +1,6 @@
 package simulation
 
 import (
-	"context"
 	"errors"
 
 	"ashlar/s3gw/store"
@@ -10,7 +9,7 @@ import (
 // checkRows requires that no version refers to an upload of which the cluster has deleted a piece.
 // Unlike the model, it covers what was never acknowledged, and what a recovery has brought back.
 func (w *world) checkRows() error {
-	ctx, cancel := context.WithTimeout(w.ctx, requestTimeout)
+	ctx, cancel := w.requestContext()
 	defer cancel()
 	buckets, _, err := w.s3.ListBuckets(ctx, account, "", "", store.ListMax)
 	for _, b := range buckets {
@@ -26,10 +25,10 @@ func (w *world) checkRows() error {
 }
 
 func (w *world) checkRow(bucket string, v store.Object) error {
-	ctx, cancel := context.WithTimeout(w.ctx, requestTimeout)
+	ctx, cancel := w.requestContext()
 	defer cancel()
 	o, err := w.s3.HeadObject(ctx, bucket, v.Key, v.Version)
-	if errors.Is(err, store.ErrNoSuchKey) || errors.Is(err, store.ErrNoSuchVersion) {
+	if notFound(err) {
 		return nil
 	}
 	w.mu.Lock()

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/placement/topology"
 	"ashlar/tools/internal/seeded"
 )
 
@@ -60,7 +59,7 @@ func run(t *testing.T, s Scenario, log *slog.Logger, direct func(*world)) (resul
 func (w *world) collect() {
 	heap, live := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}, uint64(0)
 	for w.ctx.Err() == nil {
-		sleep(w.ctx, w.gatewayPacer.Pause(time.Second))
+		_ = ashlar.Sleep(w.ctx, w.gatewayPacer.Pause(time.Second))
 		time.Sleep(time.Nanosecond)
 		if metrics.Read(heap); heap[0].Value.Uint64() > 2*live+garbageMax {
 			runtime.GC()
@@ -79,7 +78,9 @@ func (w *world) play(s Scenario) {
 			continue
 		}
 		lead := min(e.After, 4*w.shape.DiskDelay)
-		if w.passUntil(e.After-lead, w.moveBegins(e)); w.over() {
+		filling := w.operator.Map().Filling()
+		moveBegins := func() bool { return e.Moving && !filling && w.operator.Map().Filling() }
+		if w.passUntil(e.After-lead, moveBegins); w.over() {
 			return
 		}
 		w.requests(r, e.Requests/2, lead)
@@ -92,19 +93,11 @@ func (w *world) play(s Scenario) {
 	}
 }
 
-// moveBegins returns whether an event is to come early, because a move has just begun.
-func (w *world) moveBegins(e Event) func() bool {
-	before := w.operator.Map().Filling()
-	return func() bool { return e.Moving && !before && w.operator.Map().Filling() }
-}
-
 func (w *world) fork() *rand.Rand {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return rand.New(rand.NewPCG(w.rand.Uint64(), 0))
 }
-
-func formed(m *topology.Map) bool { return m.Formed() }
 
 // Shrink removes from a failing scenario what the failure does not need. Fails reports whether a
 // scenario shows the failure.

@@ -71,7 +71,7 @@ func (w *world) withoutJournal(c choice, span time.Duration, set func(d *disk, b
 	w.requests(c.Rand, 8, eventPace)
 	for _, pick := range []uint32{c.Uint32(), c.Uint32()} {
 		w.clients.Go(func() {
-			sleep(w.ctx, time.Second)
+			_ = ashlar.Sleep(w.ctx, time.Second)
 			if o := w.acquire(pick); o != nil {
 				defer w.release(o)
 				_ = w.delete(o) // the model keeps both outcomes

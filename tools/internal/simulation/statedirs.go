@@ -42,7 +42,10 @@ func (w *world) statesGoBack(c choice) string {
 			return
 		}
 		found, err := recovery.Examine(w.ctx, w.journal(), recovery.Options{FS: vfs.NewMem()})
-		if err != nil || len(found.Losses) > 0 {
+		if err == nil && len(found.Losses) > 0 {
+			err = errors.New(strings.Join(found.Losses, "; "))
+		}
+		if w.watch(err) != nil {
 			return
 		}
 		w.note("all state directories go back")
@@ -162,16 +165,12 @@ func (r rot) replace(fs vfs.FS, expected, with []byte) []byte {
 		return nil
 	}
 	f, err := fs.OpenReadWrite(r.file, vfs.WriteCategoryUnspecified)
-	if err != nil {
-		panic(err) // the file is in memory
-	}
+	must(err) // the file is in memory
 	defer f.Close()
 	was := make([]byte, len(with))
 	if _, err := f.ReadAt(was, r.offset); err == nil && (expected == nil || bytes.Equal(was, expected)) {
 		_, err = f.WriteAt(bytes.Clone(with), r.offset)
-		if err = errors.Join(err, f.Sync()); err != nil {
-			panic(err)
-		}
+		must(errors.Join(err, f.Sync()))
 	}
 	return was
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"ashlar"
+
 	"ashlar/placement/topology"
 	"ashlar/segment"
 )
@@ -45,6 +47,16 @@ func (w *world) eachStripe(counts func(*disk) bool) iter.Seq2[*liveStripe, holde
 			}
 		}
 	}
+}
+
+// countPieces counts the pieces of a stripe that some disk has.
+func (w *world) countPieces(s ashlar.Stripe, has func(*disk, segment.Key) bool) (n int) {
+	for i := range uint8(s.Code.Pieces()) {
+		if slices.ContainsFunc(w.disks, func(d *disk) bool { return has(d, segment.Key{Stripe: s.ID, Piece: i}) }) {
+			n++
+		}
+	}
+	return n
 }
 
 func (d *disk) exists() bool { return !d.destroyed }

@@ -95,22 +95,7 @@ func (w *world) putPart(g *gateway, r *rand.Rand, u *upload) {
 	ctx, cancel := w.requestContext()
 	defer cancel()
 	var stored store.Object // the response does not say where the part is
-	part, err := g.PutPart(context.WithValue(ctx, aimKey{}, notePart(&stored)), bucket, u.key, u.id, number, newBody(content))
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.count("PUT of a part", err)
-	if err != nil {
-		w.checkUploadError("PUT of a part of", u, err)
-	} else if !u.doubtful && w.model.settle(p, recoveries, content) {
-		p.version = part.ETag
-		w.model.protect(p, stored)
-		w.checkAcknowledged(p)
-	}
-}
-
-// notePart returns a function that finds the extents of a part in its transaction.
-func notePart(stored *store.Object) func(*meta.Txn) {
-	return func(txn *meta.Txn) {
+	notePart := func(txn *meta.Txn) {
 		for _, put := range txn.Puts {
 			var m row.Part
 			if put.Key[0] == row.KindPart && row.Decode(put.Key, put.Value, &m) == nil {
@@ -119,11 +104,16 @@ func notePart(stored *store.Object) func(*meta.Txn) {
 			}
 		}
 	}
-}
-
-func (w *world) checkUploadError(method string, u *upload, err error) {
-	if !u.doubtful || !errors.Is(err, store.ErrNoSuchUpload) {
-		w.checkError(method, u.parts[0], err)
+	part, err := g.PutPart(context.WithValue(ctx, aimKey{}, notePart), bucket, u.key, u.id, number, newBody(content))
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.count("PUT of a part", err)
+	if err != nil && (!u.doubtful || !errors.Is(err, store.ErrNoSuchUpload)) {
+		w.checkError("PUT of a part of", u.parts[0], err)
+	} else if err == nil && !u.doubtful && w.model.settle(p, recoveries, content) {
+		p.version = part.ETag
+		w.model.protect(p, stored)
+		w.checkAcknowledged(p)
 	}
 }
 

@@ -80,8 +80,12 @@ func (w *world) request(r *rand.Rand) {
 		_ = w.list(g, 2+r.IntN(8)) // it may fail; what it must not do, list checks
 	case n == 8:
 		w.race(r, o)
+	case o == nil && n < 4:
+		w.importObject(g, r)
 	case o == nil:
 		w.put(r, nil)
+	case n == 19 || n > 16 && w.wasImported(o):
+		w.removeImported(g, o)
 	case n == 9:
 		w.copy(g, r, o)
 	case n < 14:
@@ -129,13 +133,14 @@ func (w *world) release(o *object) {
 func (w *world) count(what string, err error) {
 	if err != nil {
 		what += " failed"
+		w.watchLocked(err.Error())
 	}
 	w.result.Counts.Requests[what]++
 }
 
 func (w *world) countFor(o *object, method string, err error) {
-	if w.count(method, err); w.log != nil {
-		w.log.Debug("SIMULATION: response", "method", method, "key", o.key, "version", o.version, "err", err)
+	if w.count(method, err); w.trace != nil {
+		w.trace.Debug("SIMULATION: response", "method", method, "key", o.key, "version", o.version, "error", err)
 	}
 }
 
@@ -309,13 +314,7 @@ func (w *world) checkReferenced(o *object, found store.Object) {
 	defer w.mu.Unlock()
 	for _, x := range found.Extents {
 		for s := range x.Stripes(found.Bucket, o.key, 0, x.Bytes) {
-			n := 0
-			for i := range s.Code.Pieces() {
-				key := segment.Key{Stripe: s.ID, Piece: uint8(i)}
-				if slices.ContainsFunc(w.disks, func(d *disk) bool { return d.pieces[key] != nil || !d.lost[key].IsZero() }) {
-					n++
-				}
-			}
+			n := w.countPieces(s, func(d *disk, key segment.Key) bool { return d.pieces[key] != nil || !d.lost[key].IsZero() })
 			if n < int(s.Code.K) {
 				w.failLocked(SafeDelete, "%v refers to stripe %v (%v), of which all but %d pieces were deleted", o, s.ID, s.Code, n)
 			}
@@ -375,7 +374,7 @@ func (w *world) requests(r *rand.Rand, n int, span time.Duration) {
 	for range n {
 		own := rand.New(rand.NewPCG(r.Uint64(), 0))
 		w.clients.Go(func() {
-			sleep(w.ctx, time.Duration(own.Int64N(int64(span)+1)))
+			_ = ashlar.Sleep(w.ctx, time.Duration(own.Int64N(int64(span)+1)))
 			w.request(own)
 		})
 	}

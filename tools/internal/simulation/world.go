@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -27,7 +28,8 @@ type world struct {
 	shape     Shape
 	diskBytes int64
 	reject    func(*segment.Record) error // if set, disks store only what it accepts
-	log       *slog.Logger                // nil unless the run is verbose
+	log       *slog.Logger                // for the product
+	trace     *slog.Logger                // for the simulation; nil unless the run is verbose
 	ctx       context.Context
 	wg        sync.WaitGroup
 	began     time.Time
@@ -69,12 +71,13 @@ type world struct {
 func newWorld(s Scenario, log *slog.Logger) (*world, func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	w := &world{
-		shape: s.Shape, diskBytes: diskBytes(s.Shape), log: log, ctx: ctx, began: time.Now(),
-		gateway: node{name: "gateway"}, gatewayPacer: newPacer(slowedOnHost), changed: make(chan struct{}),
+		shape: s.Shape, diskBytes: diskBytes(s.Shape), trace: log, ctx: ctx, began: time.Now(),
+		gateway: node{name: "gateway"}, gatewayPacer: &pacer{slowed: slowedOnHost}, changed: make(chan struct{}),
 		rand: rand.New(rand.NewPCG(s.Seed, 1)), wiped: map[ashlar.ReplicaID]bool{}, freed: map[ashlar.WriteID]string{}, model: newModel(),
-		result: Result{Seed: s.Seed, Counts: newCounts()}, director: newDirector(),
+		result: Result{Seed: s.Seed, Counts: newCounts()}, director: director{doubts: map[doubtKey]*doubtAge{}},
 	}
-	w.quorum.name, w.quorum.pacer = quorumName, newPacer(slowedOnLeader)
+	w.log = slog.New(watcher{w, cmp.Or(log, slog.New(slog.DiscardHandler)).Handler()})
+	w.quorum.name, w.quorum.pacer = quorumName, &pacer{slowed: slowedOnLeader}
 	w.elect()
 	for i := range s.Shape.Hosts {
 		w.addHost(string(rune('a'+i%s.Shape.Zones)), s.Shape.Disks)
@@ -102,9 +105,7 @@ func (w *world) follow(p *process, self health.Service) *placement.Client {
 	c, err := placement.New(placement.Config{
 		Members: []string{quorumAddr}, Service: self, Dial: func(string) grpc.ClientConnInterface { return &quorumConn{w, p} },
 	})
-	if err != nil {
-		panic(err) // the configuration is constant
-	}
+	must(err)                                                              // the configuration is constant
 	w.wg.Go(func() { _ = c.Run(ashlar.WithPacer(w.ctx, w.gatewayPacer)) }) // it returns nil
 	return c
 }
@@ -170,15 +171,6 @@ func (w *world) delay(ctx context.Context, mean time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-func sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
-}
-
 // note adds a line to the history of the run.
 func (w *world) note(format string, args ...any) {
 	w.mu.Lock()
@@ -188,11 +180,11 @@ func (w *world) note(format string, args ...any) {
 
 func (w *world) noteLocked(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
-	if w.result.Failure == nil {
+	if w.watchLocked(text); w.result.Failure == nil {
 		w.result.History = append(w.result.History, fmt.Sprintf("%12v  %s", time.Since(w.began).Round(time.Millisecond), text))
 	}
-	if w.log != nil {
-		w.log.Info("SIMULATION: " + text)
+	if w.trace != nil {
+		w.trace.Info("SIMULATION: " + text)
 	}
 }
 

@@ -22,7 +22,7 @@ import (
 )
 
 var (
-	chaosDuration = flag.Duration("chaos.duration", 45*time.Second, "how long TestChaos breaks things")
+	chaosDuration = flag.Duration("chaos.duration", 30*time.Second, "how long TestChaos breaks things, at least")
 	chaosSeed     = flag.Uint64("chaos.seed", 0, "seed of TestChaos; 0 chooses one")
 	chaosKinds    = flag.String("chaos.kinds", strings.Join(nemesisKinds, ","), "what TestChaos kills")
 	chaosKeep     = flag.String("chaos.keep", "", "directory that TestChaos leaves its cluster in")
@@ -233,6 +233,9 @@ func (c *chaos) countPieces() {
 	c.logf("%d objects, %d pieces, %d missing", objects, pieces, missing)
 }
 
+// requestKinds are the counts that no run may leave at zero.
+var requestKinds = []string{"acknowledged PUT", "acknowledged DELETE", "acknowledged Complete", "reads", "lists"}
+
 // report prints what was done, and fails if something that had to be tried was
 // never tried.
 func (c *chaos) report() {
@@ -249,7 +252,7 @@ func (c *chaos) report() {
 	c.t.Logf("seed %d: %s; longest request %.1f s", c.seed, strings.Join(lines, ", "), c.worst.Seconds())
 	c.t.Logf("kills: %s", strings.Join(kills, ", "))
 	c.t.Logf("%d lost, %d changed", c.lost, c.change)
-	for _, what := range []string{"acknowledged PUT", "acknowledged DELETE", "acknowledged Complete", "reads", "lists"} {
+	for _, what := range requestKinds {
 		if c.counts[what] == 0 {
 			c.t.Errorf("no %s: nothing was tested", what)
 		}

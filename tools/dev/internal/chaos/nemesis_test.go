@@ -49,7 +49,7 @@ func (n *nemesis) run(d time.Duration) {
 	n.dead, n.since, n.kinds = map[string]time.Time{}, time.Now(), strings.Split(*chaosKinds, ",")
 	wantAll := slices.Contains(n.kinds, killAll)
 	n.kinds = slices.DeleteFunc(n.kinds, func(kind string) bool { return kind == killAll })
-	for time.Since(n.since) < d {
+	for time.Since(n.since) < d || n.untried() && time.Since(n.since) < d+time.Minute {
 		time.Sleep(time.Duration(300+n.rng.IntN(1700)) * time.Millisecond)
 		n.revive(func(back time.Time) bool { return time.Now().After(back) })
 		// Everything at once at one and two thirds of the time, or every 30 s.
@@ -63,6 +63,14 @@ func (n *nemesis) run(d time.Duration) {
 	for ; wantAll && n.alls < 2; n.alls++ {
 		n.killEverything()
 	}
+}
+
+// untried reports whether a kind of fault or request has not happened yet, as on a busy machine.
+func (n *nemesis) untried() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.ContainsFunc(n.kinds, func(kind string) bool { return n.kills[kind] == 0 }) ||
+		slices.ContainsFunc(requestKinds, func(kind string) bool { return n.counts[kind] == 0 })
 }
 
 // step deals from a shuffled deck, so that every kind comes up.

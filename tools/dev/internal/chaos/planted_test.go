@@ -10,7 +10,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
-	"ashlar"
 	"ashlar/tools/dev/internal/clustertest"
 )
 
@@ -18,8 +17,7 @@ import (
 // never do, and demands that its next read or listing finds it.
 func TestChaosFinds(t *testing.T) {
 	t.Parallel()
-	cfg := clustertest.Config(t)
-	cfg.Hosts, cfg.Disks, cfg.Members, cfg.Profile = 1, 1, 1, ashlar.Code{K: 2, M: 1}
+	cfg := clustertest.Smallest(t)
 	c := clustertest.StartOne(t, cfg)
 	run := newChaos(t, c.Placement(), []string{c.S3()}, cfg, 12)
 	g := run.gateways[0]

@@ -43,7 +43,8 @@ type powered struct {
 func newPowered(t *testing.T, seed uint64) *powered {
 	cfg := clustertest.Config(t)
 	cfg.Zones, cfg.Hosts, cfg.Disks, cfg.Members, cfg.Profile = 3, 1, 2, 1, ashlar.Code{K: 4, M: 2}
-	p := &powered{T: t, rig: faultdisk.New(t, faultdisk.Options{Disks: 6, Bytes: 512 * ashlar.MiB, Seed: seed})}
+	cfg.MissingAfter = 2 * time.Second // each start waits for it
+	p := &powered{T: t, rig: faultdisk.New(t, faultdisk.Options{Disks: 6, Bytes: 128 * ashlar.MiB, Seed: seed})}
 	for i := range 6 {
 		cfg.Devices = append(cfg.Devices, p.rig.Disk(i).Path())
 	}

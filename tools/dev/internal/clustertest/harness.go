@@ -2,7 +2,7 @@ package clustertest
 
 import (
 	"context"
-	"flag"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
@@ -22,19 +22,20 @@ const RequestBound = 40 * time.Second
 // the worst piece. Asking too early costs work, nothing else.
 const MissingAfter = 6 * time.Second
 
-// The tests wait more than they work, so more of them run side by side than there are cores.
-// On two cores, go test runs two packages at a time.
-const testsAtOnce = "4"
+// testsAtOnce leaves room for a second package, which go test runs at the same time on two cores.
+// With more, the test's own process starves, and its clusters and disks seem to hang.
+const testsAtOnce = 4
 
 // Main is the TestMain of a package whose tests start clusters.
-func Main(m *testing.M) {
-	flag.Parse()
-	if f := flag.Lookup("test.parallel"); f.Value.String() == f.DefValue {
-		if err := f.Value.Set(testsAtOnce); err != nil {
-			panic(err)
-		}
+func Main(m *testing.M) { os.Exit(devtest.MainInParallel(m, testsAtOnce)) }
+
+// MainOnSmallServers is Main with one core for each process that a test starts. Dozens of them share
+// two cores, and a second scheduler thread in each only spins. Tests that search for races use Main.
+func MainOnSmallServers(m *testing.M) {
+	if err := os.Setenv("GOMAXPROCS", "1"); err != nil {
+		panic(err)
 	}
-	os.Exit(devtest.Main(m))
+	Main(m)
 }
 
 // Config is a small cluster on free ports in the test's directory.
@@ -52,10 +53,31 @@ func Config(t testing.TB) dev.Config {
 	return cfg
 }
 
-// StartOne starts a cluster in this process.
+// Smallest is Config with three hosts of one disk and one placement member, for tests of the gateway.
+func Smallest(t testing.TB) dev.Config {
+	cfg := Config(t)
+	cfg.Hosts, cfg.Disks, cfg.Members, cfg.Profile = 1, 1, 1, ashlar.Code{K: 2, M: 1}
+	return cfg
+}
+
+// StartOne starts a cluster in this process. If the test fails, its last warnings are printed.
 func StartOne(t testing.TB, cfg dev.Config) *dev.Cluster {
 	t.Helper()
-	c, err := dev.Start(t.Context(), cfg, dev.Options{})
+	logs := t.TempDir()
+	if err := os.Mkdir(filepath.Join(logs, "log"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	file, err := os.Create(filepath.Join(logs, "log", "warnings.log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if file.Close(); t.Failed() {
+			devtest.PrintLogs(t, logs)
+		}
+	})
+	log := slog.New(slog.NewTextHandler(file, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	c, err := dev.Start(t.Context(), cfg, dev.Options{Log: log})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"net/http"
 	"testing"
@@ -141,7 +140,9 @@ func Get(ctx context.Context, c *s3.Client, key, byteRange string) ([]byte, erro
 		return nil, err
 	}
 	defer out.Body.Close()
-	return io.ReadAll(out.Body)
+	body := bytes.NewBuffer(make([]byte, 0, aws.ToInt64(out.ContentLength)+bytes.MinRead))
+	_, err = body.ReadFrom(out.Body)
+	return body.Bytes(), err
 }
 
 // CheckAll reads every object whole and in ranges.

@@ -28,6 +28,7 @@ var (
 // TestDeletesShareFlushes deletes objects of two stripes of 12 pieces, like those of 32 MB.
 // The stripes are shorter, which a tombstone does not depend on.
 func TestDeletesShareFlushes(t *testing.T) {
+	t.Parallel()
 	const stripeBytes = 64 * ashlar.KiB
 	h, n := newHardDisks(t, stripeBytes, stripeBytes/16), *deletedObjects
 	body := clustertest.Content(1, "large", 1, 2*stripeBytes-6000)

@@ -21,6 +21,7 @@ var (
 // process take turns, one with the journal and one without. CPU includes the client and the cluster
 // that is idle.
 func TestJournalCost(t *testing.T) {
+	t.Parallel()
 	if *journalCostRounds < 1 || *journalCostPuts < 1 {
 		t.Fatal("-journalcost.rounds and -journalcost.puts must be at least 1")
 	}

@@ -22,23 +22,30 @@ import (
 
 // Budgets of resident memory: the buffers of a daemon and what it needs
 // besides (indexes, metadata, connections, garbage between collections). A
-// gateway keeps no bodies this long, a placement member none. Measured: 150, 50 and 50 MiB.
+// gateway holds the stripes of direct writes, a placement member no bodies.
 var budgets = map[byte]int64{
-	'a': daemonBudget, 'b': daemonBudget, 'c': daemonBudget, 'g': 192 * ashlar.MiB, 'p': 192 * ashlar.MiB,
+	'a': daemonBudget, 'b': daemonBudget, 'c': daemonBudget, 'g': gatewayBudget, 'p': 192 * ashlar.MiB,
 }
 
-const daemonBudget = devspec.HostBufferBytes + 128*ashlar.MiB
+const (
+	daemonBudget = devspec.HostBufferBytes + 128*ashlar.MiB
+	// The manual allows 512 MiB for direct writes, of which the admitted uploads take half.
+	gatewayBudget = 512 * ashlar.MiB
+)
 
 // TestMemory uploads 64 large objects at the same time: nothing grows beyond
 // its budget, and whoever is sent away succeeds later.
+// It runs alone, because it would starve the other tests.
 func TestMemory(t *testing.T) {
 	const uploads, size = 64, 32 * ashlar.MiB
 	cfg := clustertest.Config(t)
-	cfg.Gateways, cfg.DiskBytes = 2, 2*ashlar.GiB
+	cfg.Members, cfg.Gateways, cfg.DiskBytes = 1, 2, 2*ashlar.GiB
 	p := clustertest.StartMany(t, cfg)
 	client := clustertest.S3Client(t, p.S3(), cfg)
 	clustertest.MakeBucket(t, client)
 
+	content := clustertest.Content(11, "large", 1, size+uploads)
+	body := func(i int) []byte { return content[i : i+size] }
 	pids := p.PIDs()
 	var refused, stored atomic.Int64
 	var wg sync.WaitGroup
@@ -47,10 +54,9 @@ func TestMemory(t *testing.T) {
 		c := clustertest.S3Client(t, p.Gateways()[i%2], cfg)
 		key := fmt.Sprintf("large/%d", i)
 		wg.Go(func() {
-			b := clustertest.Content(11, key, 1, size)
 			for time.Since(begin) < 2*time.Minute {
 				ctx, done := context.WithTimeout(context.Background(), 2*time.Minute)
-				err := clustertest.Put(ctx, c, clustertest.Object{Key: key, Seq: 1, Body: b})
+				err := clustertest.Put(ctx, c, clustertest.Object{Key: key, Seq: 1, Body: body(i)})
 				done()
 				if err == nil {
 					stored.Add(1)
@@ -84,7 +90,7 @@ func TestMemory(t *testing.T) {
 	for i := range 8 {
 		key := fmt.Sprintf("large/%d", i*uploads/8)
 		b, err := clustertest.Get(t.Context(), client, key, "")
-		if err != nil || !bytes.Equal(b, clustertest.Content(11, key, 1, size)) {
+		if err != nil || !bytes.Equal(b, body(i*uploads/8)) {
 			t.Errorf("GET %s: %d bytes, %v", key, len(b), err)
 		}
 	}

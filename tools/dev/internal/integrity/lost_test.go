@@ -49,9 +49,7 @@ func TestAnObjectWithNoPieceLeftIsNamed(t *testing.T) {
 		for _, name := range disks {
 			clustertest.Apply(t, c, dev.KillDisk, name)
 		}
-		st := clustertest.AwaitStatus(t, c, func(s health.Status) bool {
-			return s.UnreadableStripes > 0 && s.Moves != nil && s.Moves.Stalled != ""
-		})
+		st := awaitStalled(t, c)
 		if st.Verdict != health.Unavailable || st.UnreadableStripes != 1 || safe(st) || !slices.Equal(st.UnreadableObjects, []string{clustertest.BucketName + "/small"}) {
 			t.Fatalf("%s, %d stripes of %v: %v", st.Verdict, st.UnreadableStripes, st.UnreadableObjects, st.Codes)
 		}
@@ -69,6 +67,31 @@ func TestAnObjectWithNoPieceLeftIsNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	clustertest.AwaitStatus(t, c, func(s health.Status) bool { return s.Verdict == health.Healthy && safe(s) })
+}
+
+// awaitStalled waits until a stripe is unreadable and its rebuild is reported as stalled.
+//
+// Hosts notice dead disks at different times, and one that still trusts its own may queue a piece
+// that can never be rebuilt. It then does not report that position as filled, and health calls the
+// rebuild stalled only after two minutes without progress. With empty queues it must not take that long.
+func awaitStalled(t *testing.T, c *dev.Cluster) health.Status {
+	t.Helper()
+	const stalledAfter = 2 * time.Minute
+	var queued time.Time // since when pieces wait for repair
+	for {
+		st := clustertest.AwaitStatus(t, c, func(s health.Status) bool {
+			return s.UnreadableStripes > 0 && s.Moves != nil && (s.Moves.Stalled != "" || s.RepairPieces > 0)
+		})
+		switch {
+		case st.Moves.Stalled != "":
+			return st
+		case queued.IsZero():
+			queued = time.Now()
+		case time.Since(queued) > stalledAfter+time.Minute:
+			t.Fatalf("not stalled after %v, with %d pieces queued: %v, %v", time.Since(queued), st.RepairPieces, st.Moves, st.Codes)
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
 }
 
 // onlyHolders returns the disks of an object's first stripe, unless another disk still has a piece

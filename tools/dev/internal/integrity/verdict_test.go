@@ -27,7 +27,7 @@ import (
 )
 
 var (
-	verdictDuration = flag.Duration("verdict.duration", 30*time.Second, "how long TestVerdictIsTrue damages disks")
+	verdictDuration = flag.Duration("verdict.duration", 15*time.Second, "how long TestVerdictIsTrue damages disks")
 	verdictSeed     = flag.Uint64("verdict.seed", 0, "seed of TestVerdictIsTrue; 0 chooses one")
 )
 

@@ -94,9 +94,11 @@ func agree(t *testing.T, c *dev.Cluster, when string) (same stripesHave) {
 	t.Helper()
 	began := time.Now()
 	devtest.Eventually(t, time.Minute, func() error {
-		reported, verified := reported(t, c), verified(t, c)
-		if same = reported; reported != verified {
-			return fmt.Errorf("%s: the report says %+v, the disks %+v", when, reported, verified)
+		if same = reported(t, c); same.young > 0 { // too early to read all disks
+			return fmt.Errorf("%s: the report says %+v", when, same)
+		}
+		if verified := verified(t, c); same != verified {
+			return fmt.Errorf("%s: the report says %+v, the disks %+v", when, same, verified)
 		}
 		return nil
 	})
@@ -110,7 +112,7 @@ func agree(t *testing.T, c *dev.Cluster, when string) (same stripesHave) {
 func TestReportAndDisksAgree(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
-	cfg.Members, cfg.TrashGrace = 1, time.Second
+	cfg.Disks, cfg.Members, cfg.TrashGrace = 3, 1, time.Second
 	c := clustertest.StartOne(t, cfg)
 	g := clustertest.S3Client(t, c.S3(), cfg)
 	clustertest.MakeBucket(t, g)
@@ -206,7 +208,7 @@ func destroy(t *testing.T, in *clustertest.Inspector, name string, but ashlar.St
 func TestNoFalseAlarm(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
-	cfg.Members, cfg.TrashGrace = 1, time.Second
+	cfg.Disks, cfg.Members, cfg.TrashGrace = 2, 1, time.Second
 	c := clustertest.StartOne(t, cfg)
 	g := clustertest.S3Client(t, c.S3(), cfg)
 	clustertest.MakeBucket(t, g)
@@ -217,7 +219,7 @@ func TestNoFalseAlarm(t *testing.T) {
 	for w := range 3 {
 		wg.Go(func() {
 			rng := rand.New(rand.NewPCG(77, uint64(w)))
-			for n := 0; ctx.Err() == nil; n++ {
+			for n := 0; ashlar.Sleep(ctx, 50*time.Millisecond) == nil; n++ {
 				key := fmt.Sprintf("busy/%d/%d", w, rng.IntN(20))
 				var err error
 				if rng.IntN(4) == 0 {
@@ -231,7 +233,7 @@ func TestNoFalseAlarm(t *testing.T) {
 			}
 		})
 	}
-	for began, n := time.Now(), 0; time.Since(began) < 20*time.Second || n < 3; n++ {
+	for began, n := time.Now(), 0; time.Since(began) < 2*clustertest.MissingAfter || n < 3; n++ {
 		for who, count := range map[string]func(*testing.T, *dev.Cluster) stripesHave{"the report": reported, "the disks": verified} {
 			s := count(t, c)
 			if t.Logf("%s: %+v", who, s); s.lacking+s.atRisk+s.lost+s.unknown+s.damaged+s.notAnswered > 0 {

@@ -35,7 +35,9 @@ func TestFullClusterSaysSo(t *testing.T) {
 	if n := len(stored) * devspec.StripeBytes; n < promised-devspec.StripeBytes || n > promised+promised/2 {
 		t.Errorf("%d bytes were promised, %d fit", promised, n)
 	}
-	st := clustertest.AwaitStatus(t, c, func(st health.Status) bool { return st.Verdict == health.IsFull })
+	// Two hosts' heartbeats make it FULL; those of the others may be older than the PUTs.
+	quorums := uint64(len(stored)) * devspec.StripeBytes * 5 / 6
+	st := clustertest.AwaitStatus(t, c, func(st health.Status) bool { return st.Verdict == health.IsFull && st.Capacity.StoredBytes >= quorums })
 	if !clustertest.Raised(st, health.Full, "") || st.Room.GroupsFull != st.Groups || st.Room.WritableBytes != 0 || st.Capacity.UsableBytes > st.Capacity.StoredBytes*3/2 {
 		t.Errorf("full: %+v, %+v, %v", st.Capacity, st.Room, st.Codes)
 	}

@@ -14,13 +14,14 @@ import (
 func TestGroupsDouble(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
+	cfg.Disks, cfg.Members = 2, 3
 	c := clustertest.StartOne(t, cfg)
 	g := clustertest.S3Client(t, c.S3(), cfg)
 	clustertest.MakeBucket(t, g)
 	old := clustertest.Samples(51, "before")
 	clustertest.PutAll(t, g, old)
 
-	stop := busy(t, g, old)
+	stop := busy(t, g, old, 0)
 	for range 2 {
 		groups := 2 * len(c.Placement().Map().Groups)
 		time.Sleep(time.Second) // requests of the map before

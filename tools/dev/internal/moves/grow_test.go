@@ -18,8 +18,8 @@ import (
 )
 
 // busy writes and reads until stop is called, which returns what was acknowledged. No request
-// may fail.
-func busy(t *testing.T, g *s3.Client, old []clustertest.Object) (stop func() []clustertest.Object) {
+// may fail. Each writer pauses between its objects.
+func busy(t *testing.T, g *s3.Client, old []clustertest.Object, pause time.Duration) (stop func() []clustertest.Object) {
 	const writers = 3
 	end := make(chan struct{})
 	written := make([][]clustertest.Object, writers)
@@ -30,7 +30,7 @@ func busy(t *testing.T, g *s3.Client, old []clustertest.Object) (stop func() []c
 				select {
 				case <-end:
 					return
-				default:
+				case <-time.After(pause):
 				}
 				key := fmt.Sprintf("during/%d/%d", w, n)
 				o := clustertest.Object{Key: key, Seq: 1, Body: clustertest.Content(51, key, 1, []int{500, 300_000, 2 << 20}[n%3])}
@@ -80,7 +80,7 @@ func TestClusterGrowsAndShrinks(t *testing.T) {
 	clustertest.PutAll(t, g, objects)
 	in := clustertest.Inspect(c)
 	ctx := t.Context()
-	stop := busy(t, g, objects)
+	stop := busy(t, g, objects, 500*time.Millisecond)
 
 	if err := c.Add(ctx, "b3", 0); err != nil {
 		t.Fatal(err)

@@ -23,7 +23,7 @@ func (f tripwire) Read([]byte) (int, error) { f(); return 0, io.EOF }
 func TestCoordinatorDiesInABody(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
-	cfg.Members = 1
+	cfg.Disks, cfg.Members = 2, 1
 	c := clustertest.StartOne(t, cfg)
 	clustertest.MakeBucket(t, clustertest.S3Client(t, c.S3(), cfg))
 	var asked []string

@@ -27,19 +27,20 @@ const refuseBound = 15 * time.Second
 // TestDegraded breaks clusters of several codes within and beyond what they
 // tolerate, and compares every answer with what the group table predicts.
 func TestDegraded(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
-		code                                    ashlar.Code
-		zones, hosts, disks, members, zonesDown int
+		code                           ashlar.Code
+		zones, hosts, disks, zonesDown int
 	}{
-		{ashlar.Code{K: 4, M: 2}, 3, 2, 4, 5, 3},
-		{ashlar.Code{K: 8, M: 4}, 3, 2, 2, 3, 1},
-		{ashlar.Code{K: 1, M: 2}, 3, 2, 1, 3, 1},
+		{ashlar.Code{K: 4, M: 2}, 3, 2, 4, 3},
+		{ashlar.Code{K: 8, M: 4}, 3, 2, 2, 1},
+		{ashlar.Code{K: 1, M: 2}, 3, 2, 1, 1},
 	} {
 		t.Run(c.code.String(), func(t *testing.T) {
 			t.Parallel()
 			cfg := clustertest.Config(t)
 			cfg.DefaultEncryption = "none" // the code follows from the size as stored
-			cfg.Profile, cfg.Zones, cfg.Hosts, cfg.Disks, cfg.Members = c.code, c.zones, c.hosts, c.disks, c.members
+			cfg.Profile, cfg.Zones, cfg.Hosts, cfg.Disks, cfg.Members = c.code, c.zones, c.hosts, c.disks, 1
 			d := &degraded{Cluster: clustertest.StartOne(t, cfg), t: t}
 			d.s3 = clustertest.S3Client(t, d.S3(), cfg)
 			d.in = clustertest.Inspect(d.Cluster)

@@ -16,7 +16,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
-	"ashlar"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
 	"ashlar/tools/dev/internal/clustertest"
@@ -56,8 +55,8 @@ func TestEventsSurviveKills(t *testing.T) {
 	l := &listener{told: map[string]int{}}
 	hook := httptest.NewServer(l)
 	defer hook.Close()
-	cfg := clustertest.Config(t)
-	cfg.Zones, cfg.Hosts, cfg.Disks, cfg.Profile, cfg.Gateways, cfg.Webhook = 3, 1, 1, ashlar.Code{K: 2, M: 1}, 2, hook.URL
+	cfg := clustertest.Smallest(t)
+	cfg.Gateways, cfg.Webhook = 2, hook.URL
 	p, err := dev.StartProcesses(t.Context(), cfg, dev.Options{Program: devtest.Program(t)})
 	if err != nil {
 		t.Fatal(err)

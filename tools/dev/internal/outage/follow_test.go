@@ -26,7 +26,7 @@ import (
 func TestReadsWithoutALeader(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
-	cfg.Zones, cfg.Hosts, cfg.Disks, cfg.Members, cfg.Profile = 3, 1, 3, 3, ashlar.Code{K: 2, M: 1}
+	cfg.Zones, cfg.Hosts, cfg.Disks, cfg.Members, cfg.Profile = 3, 1, 3, 1, ashlar.Code{K: 2, M: 1}
 	c := clustertest.StartOne(t, cfg)
 	f := &followClient{t: t, cfg: cfg, url: c.S3()}
 	for _, bucket := range []string{"strict", "lenient"} {

@@ -30,10 +30,14 @@ const noticeBound = 15 * time.Second
 // zoneCutRounds bounds what is written during a cut of any length, so that two zones can hold it.
 const zoneCutRounds = 200
 
+// roundMin paces a short cut. Two rounds begin after noticeBound.
+const roundMin = noticeBound / 3
+
 // TestZoneIsCutOff cuts one zone of three off while clients write and read objects of all
 // sizes. The zone's disks are never given up, so stripes go to others for a while; when the
 // network is back every piece comes to its seat.
 func TestZoneIsCutOff(t *testing.T) {
+	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("the processes are put into network namespaces, which needs root")
 	}
@@ -125,7 +129,7 @@ func writeDuring(t *testing.T, g *s3.Client, old []clustertest.Object, d time.Du
 		}
 	}
 	for n := 0; time.Since(began) < max(d, noticeBound+5*time.Second); n++ {
-		time.Sleep(time.Until(began.Add(d / zoneCutRounds * time.Duration(n))))
+		time.Sleep(time.Until(began.Add(max(d/zoneCutRounds, roundMin) * time.Duration(n))))
 		var round []clustertest.Object
 		for _, o := range samplesDuring(n) {
 			ctx, done := clustertest.Bounded(t, clustertest.RequestBound, "PUT "+o.Key)

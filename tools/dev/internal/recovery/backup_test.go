@@ -26,6 +26,7 @@ import (
 func TestRestoreFromBackup(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
+	cfg.Disks, cfg.Members = 2, 3
 	cfg.MissingPeriod, cfg.OrphanGrace = time.Second, 4*time.Second
 	c := clustertest.StartOne(t, cfg)
 	client := clustertest.S3Client(t, c.S3(), cfg)

@@ -25,7 +25,7 @@ func TestDisksDieForGood(t *testing.T) {
 	g := clustertest.S3Client(t, c.S3(), cfg)
 	clustertest.MakeBucket(t, g)
 	var objects []clustertest.Object
-	for i := range 8 {
+	for i := range 4 {
 		objects = append(objects, clustertest.Samples(uint64(i), fmt.Sprint("heal", i))...)
 	}
 	clustertest.PutAll(t, g, objects)

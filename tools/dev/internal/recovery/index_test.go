@@ -17,6 +17,7 @@ import (
 func TestIndexLost(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
+	cfg.Disks, cfg.Members = 2, 1
 	p := clustertest.StartMany(t, cfg)
 	c := clustertest.S3Client(t, p.S3(), cfg)
 	clustertest.MakeBucket(t, c)

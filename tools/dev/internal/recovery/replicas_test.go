@@ -26,7 +26,7 @@ import (
 func TestMetadataHeals(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
-	cfg.OutAfter = 6 * time.Second
+	cfg.Members, cfg.OutAfter = 1, 6*time.Second
 	c := clustertest.StartOne(t, cfg)
 	g := clustertest.S3Client(t, c.S3(), cfg)
 	clustertest.MakeBucket(t, g)

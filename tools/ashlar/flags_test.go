@@ -1,0 +1,132 @@
+package main
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+func eachFlag(visit func(*cobra.Command, *pflag.Flag)) {
+	for _, cmd := range allCommands(root()) {
+		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) { visit(cmd, f) })
+	}
+}
+
+// meanings has, for each flag whose help differs between commands, what all those texts say.
+var meanings = map[string]string{
+	"accept-data-loss": "loss|cannot be rebuilt|only copy", "accept-less-redundancy": "tolerates fewer failures",
+	"accept-missing-keys": "keyring does not open", "bucket": "bucket", "check": "^exit with 10", "code": "erasure code",
+	"config": "configuration", "processes": "a process of its own", "host-addresses": "addresses", "count": "after this many operations", "cpu-profile": "CPU profile",
+	"concurrent": "in flight", "devices": "devices", "dir": "directory .* cluster", "disk-size": "size of .* disk",
+	"disks": "^number of disks|^disks per", "dry-run": "change nothing", "duration": "length of|how long each",
+	"endpoint": "URL", "erase": "erase|destroyed", "for": "how long|after this duration", "gateway": "gateway (of this .name|that will not)",
+	"group": "group", "hosts": "^number of hosts|^hosts per", "json": "JSON", "keyring": "keyring|encryption keys", "kms": "a key for SSE-KMS",
+	"measure": "baseline benchmark", "name": "name (in the certificate|of this server)", "objects": "objects .*read from",
+	"partition-size": "partitions? ", "prefix": "begin with|prefix of", "region": "sign for", "role": "storage, gateway or operator",
+	"save": "as JSON to this", "seed": "^seed of", "since": "since this time or age", "size": "size of|length of", "small-max": "largest",
+	"smart-dir": "the results", "start": "^start recording|^create the index", "stop": "drop", "stripe-size": "stripe", "until": "before this time",
+	"verify": "check every byte|compare", "wait": "^return when", "warmup": "not measured", "yes": "do not ask", "zone": "a zone|failure domain",
+}
+
+func TestOneFlagNameHasOneMeaning(t *testing.T) {
+	// How many values a flag takes, and how wide a number is, is no other meaning.
+	kind := func(f *pflag.Flag) string {
+		return strings.NewReplacer("Slice", "", "Array", "", "uint64", "int", "bytes", "size", "code", "string").Replace(f.Value.Type())
+	}
+	first := map[string]*pflag.Flag{}
+	differs := map[string]bool{}
+	eachFlag(func(cmd *cobra.Command, f *pflag.Flag) {
+		if f.Hidden {
+			return
+		}
+		if first[f.Name] == nil {
+			first[f.Name] = f
+		}
+		if other := first[f.Name]; kind(other) != kind(f) {
+			t.Errorf("%s --%s takes a %s, and elsewhere a %s", cmd.CommandPath(), f.Name, kind(f), kind(other))
+		}
+		differs[f.Name] = differs[f.Name] || first[f.Name].Usage != f.Usage
+		if !regexp.MustCompile(meanings[f.Name]).MatchString(f.Usage) {
+			t.Errorf("%s --%s means %q, and elsewhere %q: choose another name", cmd.CommandPath(), f.Name, f.Usage, meanings[f.Name])
+		}
+	})
+	for name, d := range differs {
+		if _, listed := meanings[name]; d != listed {
+			t.Errorf("--%s: meanings must list exactly the flags whose help differs between commands", name)
+		}
+	}
+}
+
+func TestDurationsAndSizesHaveTheSameForms(t *testing.T) {
+	// By their names, so that a flag of another type cannot escape.
+	duration := regexp.MustCompile(`^(for|life|slow|settle|measure|duration|warmup|timeout)$|.-(for|after|time|age|period|grace|delay|day)$`)
+	size := regexp.MustCompile(`(^|-)(sizes?|bytes|memory|budget|max)$|^(disk|host)-rate$|^metadata-cache$`)
+	checked := 0
+	eachFlag(func(cmd *cobra.Command, f *pflag.Flag) {
+		var forms []string
+		switch kind := f.Value.Type(); {
+		case kind == "duration" || kind == "time" || duration.MatchString(f.Name):
+			forms = []string{"90s", "36h", "1d", "2w", "1d12h"}
+		case kind == "size" || kind == "bytes" || size.MatchString(f.Name):
+			forms = []string{"4096", "4GiB", "500MB", "1.5G", "64K"}
+		default:
+			return
+		}
+		checked++
+		for _, text := range append(forms, "4 furlongs") {
+			if err := f.Value.Set(text); (err == nil) != slices.Contains(forms, text) {
+				t.Errorf("%s --%s %s: %v", cmd.CommandPath(), f.Name, text, err)
+			}
+		}
+	})
+	if checked < 60 {
+		t.Errorf("only %d flags were checked", checked)
+	}
+	for line, want := range map[string]string{
+		"trace --for 2w": "336h0m0s", "cluster token --life 1d": "24h0m0s", "bench s3 put --size 1.5K": "1536", "bench s3 put --size 0B": "0",
+		"bench segment --size 1K,1MB": "[1024,1000000]", "find --max-size 500MB": "500000000",
+	} {
+		cmd, args, err := root().Find(strings.Fields(line))
+		if err != nil || cmd.ParseFlags(args) != nil || cmd.Flag(args[0][2:]).Value.String() != want {
+			t.Errorf("%s is not read as %s: %v", line, want, err)
+		}
+	}
+}
+
+func TestOldFlagsSetTheNewOnes(t *testing.T) {
+	values := map[string]string{"bool": "true", "code": "5+3", "duration": "7h0m0s"}
+	for _, r := range renamedFlags {
+		for path := range strings.SplitSeq(r.commands, ", ") {
+			cmd, _, err := root().Find(strings.Fields(path))
+			if err != nil || cmd.CommandPath() != "ashlar "+path {
+				t.Fatalf("there is no command %s: %v", path, err)
+			}
+			value := values[cmd.Flag(r.name).Value.Type()]
+			if value == "" {
+				value = "7"
+			}
+			err = cmd.ParseFlags([]string{"--" + r.old + "=" + value})
+			if got := flagValue(cmd, r.name); err != nil || got != value || !cmd.Flags().Changed(r.name) || !cmd.Flag(r.old).Hidden {
+				t.Errorf("%s --%s=%s makes --%s %q: %v", path, r.old, value, r.name, got, err)
+			}
+		}
+	}
+}
+
+func TestHelpNamesNothingHidden(t *testing.T) {
+	for _, cmd := range allCommands(root()) {
+		help := cmd.Long + "\n" + cmd.Example + "\n" + cmd.Use + "\n" + cmd.Flags().FlagUsages()
+		for _, name := range regexp.MustCompile(`--([a-z][a-z0-9-]*)`).FindAllStringSubmatch(help, -1) {
+			if f := cmd.Flag(name[1]); f != nil && f.Hidden {
+				t.Errorf("the help of %s names %s", cmd.CommandPath(), name[0])
+			}
+		}
+		if old := regexp.MustCompile(`ashlar (cluster|smart|placement (replace|groups))\b`).FindString(help); old != "" {
+			t.Errorf("the help of %s names %s", cmd.CommandPath(), old)
+		}
+	}
+}

@@ -1,0 +1,60 @@
+package python
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"ashlar"
+	"ashlar/tools/dev"
+	"ashlar/tools/dev/devtest"
+)
+
+// TestMain raises the default of -parallel, because clients and clusters often wait for one another.
+func TestMain(m *testing.M) { os.Exit(devtest.MainInParallel(m, 3)) }
+
+// TestDevCluster starts a cluster as the README does, and runs the clients that are installed.
+func TestDevCluster(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts a cluster")
+	}
+	clients := filepath.Join(t.TempDir(), "clients")
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", clients, "ashlar/tools/clients").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	cfg := dev.Defaults()
+	cfg.Dir, cfg.DiskBytes = t.TempDir(), ashlar.GiB
+	cfg.S3, cfg.Admin = "127.0.0.1:0", "127.0.0.1:0"
+	cfg.AccessKey, cfg.SecretKey = "clients", "clients-secret"
+	cluster, err := dev.Start(t.Context(), cfg, dev.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(cluster.Close)
+	for client, debian := range map[string]string{"aws": "awscli", "boto3": "python3-boto3", "s3cmd": "s3cmd"} {
+		t.Run(client, func(t *testing.T) {
+			t.Parallel()
+			if !installed(client) {
+				t.Skipf("not installed: apt-get install %s", debian)
+			}
+			args := []string{"-endpoint", cluster.S3(), "-access-key", cfg.AccessKey, "-secret-key", cfg.SecretKey, "-only", client, "-tree-files", "1010", "-file-mib", "40"}
+			if client == "aws" {
+				args = append(args, "-aws", forkingAWS(t))
+			}
+			out, err := exec.CommandContext(t.Context(), clients, args...).CombinedOutput()
+			if t.Logf("%s", out); err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+}
+
+func installed(client string) bool {
+	if client == "boto3" {
+		return slices.ContainsFunc(pythons, func(python string) bool { return exec.Command(python, "-c", "import boto3").Run() == nil })
+	}
+	_, err := exec.LookPath(client)
+	return err == nil
+}

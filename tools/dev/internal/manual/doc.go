@@ -1,0 +1,7 @@
+// Package manual tests that the console blocks of the manual show what their commands print.
+//
+// It has tests only. They follow the pages on one dev cluster of separate processes, in an order
+// in which each block finds the situation that its page describes. The flag -update writes the
+// real output into the pages. To add a block, write its commands into the page, add a step to
+// TestPages, and run that with -update. Package tools/internal/pages has the format.
+package manual

@@ -1,0 +1,134 @@
+package manual
+
+import (
+	"bytes"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"ashlar"
+	"ashlar/tools/dev"
+	"ashlar/tools/dev/devtest"
+	"ashlar/tools/dev/internal/clustertest"
+)
+
+// passing matches the lines of a status that go away by themselves.
+const passing = `repairing|Moving|Rebuilding|LAGGING|HOST_SLOW|LINK_DOWN`
+
+func TestPages(t *testing.T) {
+	var webhookFails atomic.Bool
+	r, cluster := start(t, &webhookFails)
+	client := clustertest.S3Client(t, cluster.S3(), cluster.Config())
+	put := func(key, tags string, size int) {
+		t.Helper()
+		_, err := client.PutObject(t.Context(), &s3.PutObjectInput{Bucket: aws.String("photos"), Key: &key, Tagging: &tags,
+			ContentType: aws.String("image/jpeg"), Body: bytes.NewReader(clustertest.Content(1, key, 0, size))})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	r.run("ashlar bucket create photos --versioning && ashlar bucket create photos-copy --versioning")
+	r.follow("changes.md", "Start and stop")
+	put("raw/moon.jpg", "project=apollo", 6e6)
+	put("trips/rome.jpg", "project=holiday", 2e5)
+	r.show("identity.md", "Users and access keys", 0)
+	r.show("quotas.md", "Bucket quotas", 0)
+	r.show("search.md", "Search", 0)
+	r.show("changes.md", "Change feed", 0)
+	r.show("changes.md", "History", 0)
+	r.show("metadata.md", "Grow the metadata", 0)
+	r.show("classes.md", "Storage classes and cluster settings", 0)
+	r.show("classes.md", "Change other settings", 0)
+	r.show("integrity.md", "Query the cluster", 0)
+	r.show("integrity.md", "Verify the disks", 0)
+	r.show("integrity.md", "Estimate durability", 0)
+	r.show("backup.md", "Create a backup", 0)
+	r.show("keys.md", "Rotate the keyring", 0)
+	r.await("ashlar keyring status", `sse-s3 \d.* current`, "")
+	r.show("keys.md", "Rotate the keyring", 1)
+
+	r.await("ashlar status", "^HEALTHY", passing)
+	r.show("status.md", "Health status and alerts", 0)
+	r.show("placement.md", "Add or remove members", 0)
+	for block := range 3 {
+		r.show("maintenance.md", "Restart or service a host", block)
+	}
+
+	r.run("ashlar dev add a1/d05 && ashlar dev add b1/d05 && ashlar dev add c1/d05")
+	r.show("disks.md", "Add disks, hosts, racks or zones", 0)
+	r.run("ashlar host out-after 1h && ashlar dev kill-disk b1/d02")
+	r.await("ashlar status", "DISK_FAILED", passing)
+	r.show("status.md", "Health status and alerts", 1)
+	r.run("ashlar host out-after 20s")
+
+	// These run while the disk is rebuilt.
+	r.follow("events.md", "Configure a bucket", "::lake:", "::dev:")
+	webhookFails.Store(true)
+	if _, err := client.DeleteObject(t.Context(), &s3.DeleteObjectInput{Bucket: aws.String("photos"), Key: aws.String("trips/rome.jpg")}); err != nil {
+		t.Fatal(err)
+	}
+	r.show("undelete.md", "Undelete", 0)
+	r.show("events.md", "Failures", 0)
+	webhookFails.Store(false)
+	r.follow("inventory.md", "Set up")
+	r.follow("replication.md", "Set up")
+	r.await("ashlar changes reports", "manifest.checksum", "")
+	r.show("inventory.md", "Read a report", 0)
+	r.await("ashlar replication status photos", "up to date", "")
+	r.show("replication.md", "Monitor", 0)
+
+	r.await("ashlar status", "safe to pull", passing)
+	r.run("ashlar host out-after 1h")
+	r.show("disks.md", "Replace a failed disk", 0)
+	r.show("disks.md", "Find a drive", 0)
+	r.show("status.md", "History", 0)
+	r.show("classes.md", "Change the erasure code", 0)
+	r.show("rewrite.md", "Rewrite stored data", 0)
+	r.show("disks.md", "Drain a disk, host or rack", 0)
+	r.show("rewrite.md", "Choose a class", 0)
+
+	cluster.Close()
+	r.run("rm -r ashlar-dev/placement ashlar-dev/hosts/*/state")
+	r.show("recovery.md", "Everything but the data disks", 0)
+	r.checkAllShown()
+}
+
+// start starts three hosts with four disks each. They replicate to their own endpoint.
+func start(t *testing.T, webhookFails *atomic.Bool) (*reader, *dev.Processes) {
+	cfg := clustertest.Config(t)
+	if _, err := exec.LookPath("aws"); err != nil {
+		t.Skip(err)
+	}
+	webhook := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if webhookFails.Load() {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	}))
+	t.Cleanup(webhook.Close)
+	free, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg.S3 = free.Addr().String()
+	free.Close()
+	dir := filepath.Dir(cfg.Dir)
+	cfg.Dir = filepath.Join(dir, "ashlar-dev")
+	cfg.Zones, cfg.Hosts, cfg.Disks, cfg.Members, cfg.Gateways, cfg.TLSInside = 3, 1, 4, 3, 1, true
+	cfg.StripeBytes, cfg.SmallMax, cfg.OutAfter, cfg.MissingAfter = 16*ashlar.MiB, ashlar.MiB, 10*time.Minute, time.Second
+	cfg.Webhook, cfg.ReplicateTo = webhook.URL, "http://"+cfg.S3
+	cluster := clustertest.StartMany(t, cfg)
+	return &reader{t: t, dir: dir, shown: map[string]int{}, env: []string{
+		"PATH=" + filepath.Dir(devtest.Program(t)) + ":" + os.Getenv("PATH"), "TZ=UTC", "AWS_EC2_METADATA_DISABLED=true",
+		"AWS_ENDPOINT_URL=" + cluster.S3(), "AWS_DEFAULT_REGION=us-east-1",
+		"AWS_ACCESS_KEY_ID=" + cfg.AccessKey, "AWS_SECRET_ACCESS_KEY=" + cfg.SecretKey,
+	}}, cluster
+}

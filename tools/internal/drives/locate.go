@@ -1,0 +1,62 @@
+package drives
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"time"
+
+	"ashlar"
+	"ashlar/diskmgr"
+	"ashlar/placement/health"
+	"ashlar/tools/internal/exit"
+)
+
+// Locate says where a disk is, and lights its drive bay for a period. Root is "/" except in tests.
+func Locate(ctx context.Context, out io.Writer, root string, hosts []health.Host, name string, period time.Duration) error {
+	var serials []string
+	for _, h := range hosts {
+		for _, d := range h.Disks {
+			if d.Name != name {
+				continue
+			}
+			serials = append(serials, d.Drive.Serial)
+			fmt.Fprintf(out, "%s: zone %s, rack %s, host %s, drive bay %s, serial %s, device %s\n", name, h.Zone, h.Rack, h.Name, cmp.Or(d.Drive.Slot, "–"), cmp.Or(d.Drive.Serial, "–"), cmp.Or(d.Drive.Path, "–"))
+			if d.Code == "" {
+				fmt.Fprintf(out, "It is in use. Before you pull it: ashlar disk drain %s\n", name)
+			} else {
+				fmt.Fprintf(out, "%s. `ashlar status` says whether it is safe to pull.\n", d.Code)
+			}
+		}
+	}
+	if len(serials) == 0 {
+		return exit.Errorf(exit.Usage, "the cluster has no disk %q: `ashlar status` names those to replace, `ashlar disk list` those of this host", name)
+	}
+	light, err := diskmgr.LightOf(root, serials[0])
+	if len(serials) > 1 {
+		err = errors.New("several drives have this name")
+	}
+	if err != nil {
+		_, err = fmt.Fprintf(out, "No light: %v.\n", err)
+		return err
+	}
+	return keepLit(ctx, out, light, period)
+}
+
+func keepLit(ctx context.Context, out io.Writer, light diskmgr.Light, period time.Duration) error {
+	if err := light.Set(true); errors.Is(err, fs.ErrPermission) {
+		return fmt.Errorf("%w: run this as root", err)
+	} else if err != nil {
+		_ = light.Set(false) // a slow enclosure must not light up later
+		return fmt.Errorf("%w: find the drive by its drive bay and serial number", err)
+	}
+	fmt.Fprintf(out, "Its light is on for %v, or until Ctrl-C. Check the serial number on the drive.\n", period)
+	_ = ashlar.Sleep(ctx, period) // Ctrl-C is the usual end
+	if err := light.Set(false); err != nil {
+		return fmt.Errorf("the light may still be on: %w", err)
+	}
+	return nil
+}

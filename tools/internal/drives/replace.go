@@ -1,0 +1,131 @@
+package drives
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon"
+	"ashlar/diskmgr"
+	"ashlar/placement/topology"
+	"ashlar/tools/internal/connect"
+	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/rebalance"
+)
+
+// joinTimeout is how long the daemon may take to find a disk that was claimed.
+const joinTimeout = time.Minute
+
+// Replace claims a drive under the name of a failed disk, and has it filled. Devices has the
+// drive's path, or nothing for the only blank one.
+func (c *Claim) Replace(ctx context.Context, name string, devices []string) error {
+	q, err := connect.Target{Members: c.Config.Placement}.Dial(ctx)
+	if err != nil {
+		return err
+	}
+	defer q.Close()
+	m, err := q.Await(ctx, (*topology.Map).Formed)
+	if err != nil {
+		return err
+	}
+	if err := replaceable(m, c.Config.Name, name); err != nil {
+		return exit.With(exit.Rejected, err)
+	}
+	// Who may not have the drive filled learns it before it is claimed.
+	if _, err := q.Plan(ctx); ashlar.Is(err, ashlar.Denied) {
+		return exit.With(exit.Rejected, err)
+	}
+	device, err := replacement(ctx, &c.Config, m, devices, c.Erase)
+	if err != nil {
+		return exit.With(exit.Rejected, err)
+	}
+	disk, err := c.claim(ctx, m, device, name)
+	if _, rejected := errors.AsType[*diskmgr.Refusal](err); rejected {
+		return exit.With(exit.Rejected, err)
+	}
+	if err != nil {
+		return err
+	}
+	id := disk.Label().Disk
+	if err := disk.Close(); err != nil {
+		return err
+	}
+	fmt.Fprintf(c.Out, "claimed  %s as %s\n", device, name)
+	wait, stop := context.WithTimeout(ctx, joinTimeout)
+	defer stop()
+	if _, err := q.Wait(wait, func(m *topology.Map) bool {
+		d, n := m.DiskByID(id)
+		return d != nil && m.Live(n)
+	}); err != nil {
+		return fmt.Errorf("the daemon of this host has not started using %s after %v: journalctl -u ashlar-daemon", name, joinTimeout)
+	}
+	p, err := q.Spread(ctx)
+	if err != nil {
+		return err
+	}
+	if p.ID != "" {
+		rebalance.RenderCost(c.Out, p.Cost)
+	}
+	_, err = fmt.Fprint(c.Out, "It is being filled.\nNext:  ashlar status\n")
+	return err
+}
+
+// replaceable refuses a name that is no dead disk of the host.
+func replaceable(m *topology.Map, host, name string) error {
+	var dead []string
+	for i, d := range m.Disks {
+		switch h := m.Host(d.Host); {
+		case h == nil || h.Name != host:
+			if d.Name == name {
+				return fmt.Errorf("%s is a disk of another host: run this there", name)
+			}
+		case m.Live(topology.DiskNum(i)):
+			if d.Name == name {
+				return fmt.Errorf("%s still serves: empty it first with `ashlar disk drain %s`, and pull it when that says so", name, name)
+			}
+		case d.Name == name:
+			return nil
+		default:
+			dead = append(dead, d.Name)
+		}
+	}
+	if len(dead) == 0 {
+		return fmt.Errorf("%s has no disk %s, and none that has failed; a new one is claimed with `ashlar disk claim`", host, name)
+	}
+	return fmt.Errorf("%s has no disk %s; the failed disks are %s", host, name, strings.Join(dead, ", "))
+}
+
+// replacement chooses the device: the one that was named, or the only blank one.
+func replacement(ctx context.Context, cfg *daemon.Config, m *topology.Map, named []string, accept string) (string, error) {
+	places, _ := diskmgr.Places(cfg.Disks)
+	if len(named) == 1 {
+		if !among(places, named[0]) {
+			return "", fmt.Errorf("%s is not in \"disks\" of the configuration: add it there first", named[0])
+		}
+		return named[0], nil
+	}
+	if accept != "" {
+		return "", errors.New("--erase goes with a DEVICE that you name")
+	}
+	found, err := diskmgr.Discover(ctx, diskmgr.DiscoverOptions{Cluster: m.Cluster, Files: places})
+	if err != nil {
+		return "", err
+	}
+	var blank []string
+	for _, f := range found {
+		if f.State == diskmgr.Blank && among(places, f.Device.Path) && !among(blank, f.Device.Path) { // a glob and /dev name it twice
+			blank = append(blank, filepath.Clean(f.Device.Path))
+		}
+	}
+	switch len(blank) {
+	case 0:
+		return "", errors.New("there is no blank device among \"disks\" of the configuration: `ashlar disk list --all` shows all devices, and why they cannot be used")
+	case 1:
+		return blank[0], nil
+	}
+	return "", fmt.Errorf("%d devices are blank: name one of %s", len(blank), strings.Join(blank, ", "))
+}

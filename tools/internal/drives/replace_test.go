@@ -1,0 +1,66 @@
+package drives
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"ashlar"
+	"ashlar/daemon"
+	"ashlar/diskmgr/blockdev"
+	"ashlar/placement/topology"
+)
+
+// TestReplaceableDisks names every reason for which a disk is not replaced.
+func TestReplaceableDisks(t *testing.T) {
+	m := &topology.Map{
+		Hosts: []topology.Host{{ID: 1, Name: "b1"}, {ID: 2, Name: "b2"}},
+		Disks: []topology.Disk{
+			{Host: 1, Name: "b1/d01"}, {Host: 1, Name: "b1/d02", State: topology.DiskOut}, {Host: 2, Name: "b2/d01", State: topology.DiskFailed},
+		},
+	}
+	for name, want := range map[string]string{
+		"b1/d02": "",
+		"b1/d01": "ashlar disk drain b1/d01",
+		"b2/d01": "run this there",
+		"b1/d07": "the failed disks are b1/d02",
+	} {
+		if err := replaceable(m, "b1", name); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", name, err, want)
+		}
+	}
+	m.Disks[1].State = topology.DiskUp
+	if err := replaceable(m, "b1", "b1/d07"); err == nil || !strings.Contains(err.Error(), "ashlar disk claim") {
+		t.Errorf("no disk is dead: %v", err)
+	}
+}
+
+// TestReplacementIsTheBlankDevice finds it once, though two paths lead to it.
+func TestReplacementIsTheBlankDevice(t *testing.T) {
+	dir := t.TempDir()
+	cfg := &daemon.Config{Disks: []string{filepath.Join(dir, "*.disk")}}
+	m := &topology.Map{Cluster: ashlar.ClusterID{1}}
+	if _, err := replacement(t.Context(), cfg, m, nil, ""); err == nil || !strings.Contains(err.Error(), "no blank device") {
+		t.Errorf("without a device: %v", err)
+	}
+	one := filepath.Join(dir, "1.disk")
+	if err := blockdev.Create(one, 64*ashlar.MiB, true); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Symlink(one, filepath.Join(dir, "link.disk")); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := replacement(t.Context(), cfg, m, nil, ""); err != nil || got != one && got != filepath.Join(dir, "link.disk") {
+		t.Errorf("one device: %q, %v", got, err)
+	}
+	if err := blockdev.Create(filepath.Join(dir, "2.disk"), 64*ashlar.MiB, true); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := replacement(t.Context(), cfg, m, nil, ""); err == nil || !strings.Contains(err.Error(), "name one of") {
+		t.Errorf("two devices: %v", err)
+	}
+	if _, err := replacement(t.Context(), cfg, m, []string{"/dev/other"}, ""); err == nil || !strings.Contains(err.Error(), "add it there first") {
+		t.Errorf("a device of nobody: %v", err)
+	}
+}

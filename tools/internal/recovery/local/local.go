@@ -1,0 +1,149 @@
+// Package local runs a recovery from the operator's server.
+//
+// It takes the disks, the keyring and the placement member from the configuration files in
+// /etc/ashlar, or from a dev cluster, which it starts if that is stopped. Package recovery does the
+// work and makes all decisions about data. The recover commands call this package.
+package local
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon"
+	"ashlar/s3gw"
+	"ashlar/s3gw/keyring"
+	"ashlar/tools/dev"
+	"ashlar/tools/internal/connect"
+	"ashlar/tools/internal/recovery"
+	"ashlar/tools/settings"
+)
+
+// WorkDirDefault takes the temporary copy of the metadata on a server.
+const WorkDirDefault = "/var/lib/ashlar/recover"
+
+// Recovery is a recovery.Run that completes its inputs from this server or from a dev cluster.
+type Recovery struct {
+	recovery.Run
+	Target connect.Target
+	// KeyringFile overrides that of gateway.toml.
+	KeyringFile string
+	// StartDaemon is nil where the operator starts the daemons.
+	StartDaemon func() error
+	// Version is that of the program, for the services of a dev cluster.
+	Version string
+}
+
+// Metadata recovers some shards, or whatever is lost. Next says what the operator does afterwards.
+func (r *Recovery) Metadata(ctx context.Context, shards []ashlar.ShardID) (report *recovery.Report, next string, err error) {
+	do, next := r.inCluster, "ashlar status; ashlar plan if disks have changed hosts"
+	if dir := r.Target.Dir; r.Target.IsDev() {
+		if r.WorkDir = cmp.Or(r.WorkDir, filepath.Join(dir, "recover")); !r.devRuns(ctx) {
+			do, next = r.inStoppedDev, "start the cluster again with ashlar dev --dir "+dir+" and its other flags"
+		}
+	}
+	r.WorkDir = cmp.Or(r.WorkDir, WorkDirDefault)
+	report, err = do(ctx, shards)
+	return report, next, err
+}
+
+func (r *Recovery) devRuns(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	_, err := r.Target.Status(ctx)
+	return err == nil
+}
+
+func (r *Recovery) inCluster(ctx context.Context, shards []ashlar.ShardID) (*recovery.Report, error) {
+	q, err := r.Target.Dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer q.Close()
+	q.Follow(ctx)
+	r.Place, r.Hosts, r.Identity = q.Client, q.Hosts, q.Identity
+	r.StartHosts = func() error {
+		if r.StartDaemon != nil {
+			return r.StartDaemon()
+		}
+		if m := q.Map(); m.Formed() {
+			return connect.CheckListening(m)
+		}
+		_, err := fmt.Fprintln(r.Out, "Run `systemctl start ashlar-daemon` on every server with disks.")
+		return err
+	}
+	if len(shards) == 0 {
+		if err := r.ownDisks(); err != nil {
+			return nil, err
+		}
+		var gateway s3gw.Config
+		if r.KeyringFile == "" {
+			if err := readIfThere("gateway", &gateway); err != nil {
+				return nil, err
+			}
+		}
+		if err := r.readKeyring(gateway.KeyringFile); err != nil {
+			return nil, err
+		}
+	}
+	return r.Recover(ctx, shards)
+}
+
+// readKeyring reads the file of --keyring, or else the usual one if it is there.
+func (r *Recovery) readKeyring(usual string) (err error) {
+	if _, err := os.Stat(usual); r.KeyringFile == "" && err != nil {
+		return nil
+	}
+	r.Keyring, err = keyring.Read(cmp.Or(r.KeyringFile, usual))
+	return err
+}
+
+// ownDisks adds the disks of this server's daemon, unless devices were named.
+func (r *Recovery) ownDisks() error {
+	if len(r.Devices) > 0 {
+		return nil
+	}
+	var cfg daemon.Config
+	err := readIfThere("daemon", &cfg)
+	r.Devices = cfg.Disks
+	return err
+}
+
+func readIfThere(service string, into any) error {
+	path := filepath.Join(connect.ConfigDir, service+".toml")
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	_, err := settings.Read(path, into)
+	return err
+}
+
+func (r *Recovery) inStoppedDev(ctx context.Context, shards []ashlar.ShardID) (*recovery.Report, error) {
+	c, err := dev.OpenStopped(r.Target.Dir, dev.Options{Version: r.Version})
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	if r.Devices, err = dev.DisksOf(r.Target.Dir); err != nil {
+		return nil, err
+	}
+	if err := r.readKeyring(c.Keyring()); err != nil {
+		return nil, err
+	}
+	if !c.HasQuorum() && len(shards) == 0 {
+		if err := r.Prepare(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if r.Place, r.Hosts, err = c.StartQuorum(ctx); err != nil {
+		return nil, err
+	}
+	r.StartHosts = func() error { return c.StartHosts(ctx) }
+	return r.Recover(ctx, shards)
+}

@@ -1,0 +1,26 @@
+package setup
+
+import (
+	"flag"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// TestMain raises the default of -parallel, because the tests that start services mostly wait.
+func TestMain(m *testing.M) {
+	if err := flag.Set("test.parallel", "4"); err != nil {
+		panic(err)
+	}
+	// Every gateway registers the same metrics. This registerer discards them.
+	prometheus.DefaultRegisterer = prometheus.WrapRegistererWith(nil, nil)
+	m.Run()
+}
+
+func startsServices(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("starts a cluster")
+	}
+	t.Parallel()
+}

@@ -1,0 +1,76 @@
+package simulation
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"ashlar/s3gw/store"
+)
+
+// What `ashlar import` asks of the store.
+
+// importObject brings a new key.
+func (w *world) importObject(g *gateway, r *rand.Rand) {
+	content, replica := someContent(r), &store.Replica{Imported: true, Null: !w.shape.Versioned, Modified: time.Now()}
+	binary.BigEndian.PutUint64(replica.ID[:8], uint64(replica.Modified.UnixNano()))
+	binary.BigEndian.PutUint64(replica.ID[8:], r.Uint64())
+	_ = w.write(write{method: "import", content: content, send: func(ctx context.Context, key string) (store.Object, error) {
+		w.mu.Lock()
+		w.model.imported[key] = replica.ID
+		w.mu.Unlock()
+		return g.PutObject(ctx, &store.PutRequest{Bucket: bucket, Key: key, Owner: account, Conditions: store.Conditions{Replica: replica}}, newBody(content))
+	}}) // the model keeps both outcomes
+}
+
+func (w *world) wasImported(o *object) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	_, ok := w.model.imported[o.key]
+	return ok
+}
+
+// removeImported asks to remove any version, as a final run with an outdated listing would. The model
+// keeps what a client wrote, tagged or locked, so its removal is found as a loss.
+func (w *world) removeImported(g *gateway, o *object) {
+	ctx, cancel := w.requestContext()
+	defer cancel()
+	w.mu.Lock()
+	live, recoveries := o.live(), w.model.recoveries
+	w.mu.Unlock()
+	if !live {
+		return
+	}
+	page, err := g.ListVersions(ctx, store.VersionsRequest{Bucket: bucket, Prefix: o.key, Max: 20})
+	at := slices.IndexFunc(page.Objects, func(v store.Object) bool { return v.Key == o.key && (o.version == "" || v.Version == o.version) })
+	if err != nil || at < 0 { // other requests check listings
+		return
+	}
+	found := page.Objects[at]
+	w.mu.Lock()
+	edited := (o.marks.tag != "" || o.marks.locked(time.Now().Add(requestTimeout))) && w.model.undisturbed(recoveries)
+	brought := found.Replication.ID == w.model.imported[o.key]
+	if brought && !edited {
+		w.model.doubt(o, nil)
+	}
+	w.mu.Unlock()
+	err = g.RemoveImported(ctx, bucket, o.key, found.Replication.ID)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if brought && edited && !w.model.undisturbed(recoveries) { // a recovery may have undone the edit
+		w.model.doubt(o, nil)
+	}
+	switch {
+	case errors.Is(err, store.ErrClientVersion):
+		w.count("removal of a client's version rejected", nil)
+	case err != nil:
+		w.countFor(o, "removal by an import", err)
+		w.checkError("removal by an import", o, err)
+	case brought && !edited:
+		w.countFor(o, "removal by an import", nil)
+		w.model.settle(o, recoveries, nil)
+	}
+}
