@@ -104,6 +104,9 @@ type Mover struct {
 	done atomic.Uint64 // bytes brought to their seats
 	// releasing holds the local copies that are being deleted.
 	releasing sync.Map // of localCopy
+	// moving holds the local copies that a visit works on. Visits overlap after the groups were
+	// doubled, and one would mistake the other's release for a delete of the stripe.
+	moving sync.Map // of localCopy
 
 	mu struct {
 		sync.Mutex

@@ -225,3 +225,24 @@ func TestDrainedDiskIsEmptyOnlyAfterItsCopiesAreReleased(t *testing.T) {
 		t.Errorf("in the end: %d bytes, known %t", n, known)
 	}
 }
+
+// A piece on a handoff disk, whose upload has no row yet.
+func TestOverlappingVisitsKeepThePiece(t *testing.T) {
+	r := newRig(t)
+	id := r.put(1, time.Now())
+	r.gone[id] = true
+	group, g := r.m.Group(id)
+	handoff, home := g.Disks[0], r.m.Groups[1-group].Disks[0]
+	r.edit(func(m *topology.Map) { m.Groups[group].Disks[0], m.Groups[group].Moved = home, m.Epoch })
+	r.before = func(wire.Piece) {
+		r.before = nil
+		r.edit(func(m *topology.Map) { m.Double(m.Epoch) })
+		r.work()
+	}
+	r.work()
+	if r.before != nil {
+		t.Fatalf("disk %d copied nothing", handoff)
+	}
+	r.work()
+	r.want("in the end", id, 0, int(home))
+}

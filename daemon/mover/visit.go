@@ -215,6 +215,11 @@ func (r *visit) piece(ctx context.Context, p *displaced) error {
 	if !p.seat.Live {
 		return fmt.Errorf("%s is not up", r.name(p.seat.Disk))
 	}
+	own := localCopy{r.at.disk, id(p)}
+	if _, taken := r.v.moving.LoadOrStore(own, true); taken {
+		return errMoved
+	}
+	defer r.v.moving.Delete(own)
 	switch {
 	case !p.there:
 		wanted, err := r.bring(ctx, p)
