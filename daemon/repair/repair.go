@@ -9,7 +9,7 @@
 //	             flipped on the way is no reason to write
 //	reads k others, rebuilds it, puts it, reads it back and compares
 //	looks again  that the stripe still stands: a stripe deleted meanwhile must
-//	             not leave the piece behind
+//	             not leave the piece behind, unless it may be an upload in progress
 //
 // and only then forgets it. A piece whose disk is down waits. One that the disk before
 // still has, while its seat is being filled, is not missing: it will be brought, and is

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"ashlar"
 	"ashlar/daemon/stripe"
@@ -131,13 +132,21 @@ func TestALostSourceIsNotTakenForADelete(t *testing.T) {
 		t.Skip("takes over a second")
 	}
 	t.Parallel()
+	t.Run("committed", func(t *testing.T) { loseSourcesDuringRepair(t, true) })
+	t.Run("uploading", func(t *testing.T) { loseSourcesDuringRepair(t, false) })
+}
+
+func loseSourcesDuringRepair(t *testing.T, hasRow bool) {
 	r := newRig(t)
 	s := r.settled(t)
+	if hasRow {
+		r.backdate(t, s, time.Now().Add(-2*uploadMax))
+	}
 	r.shift(t, s, 5, 5, -1)
 	var puts atomic.Int32
 	q, err := Open(Config{
 		Dir: t.TempDir(), Maps: r.m.Load, Memory: r.share,
-		Refers: func(context.Context, ashlar.StripeID, ashlar.Owner) (string, bool, error) { return "b/k1", true, nil },
+		Refers: func(context.Context, ashlar.StripeID, ashlar.Owner) (string, bool, error) { return "b/k1", hasRow, nil },
 		Dial: func(h ashlar.HostID) (wire.Pieces, error) {
 			return losing{r.stores[h-1], func() {
 				if puts.Add(1) == 1 {

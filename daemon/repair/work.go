@@ -397,7 +397,8 @@ func (w *work) store(i int, data []byte) error {
 		if failure != nil {
 			return failure
 		}
-		if refers {
+		// The row of a recent upload may be yet to come. If not, the orphan search frees the piece.
+		if refers || !id.Stripe.IsJournal() && time.Since(miss.Written) < uploadMax {
 			err = nil
 		}
 	}
