@@ -31,7 +31,7 @@ import (
 //	both     do the TLS handshake of any connection; without certificates the gateway sends localGo
 //	daemon   sends localMagic | cluster id | u32 host id, the last bytes that are encrypted
 //	gateway  sends localGo
-//	daemon   sends localGo with the file of the connection's Window
+//	daemon   sends localGo with the files of the connection's Window and ring
 //
 // The handshake makes roles, expiry and revocation apply as they do on the network. The fourth step
 // keeps the gateway's TLS layer from reading ahead into what the daemon sends next.
@@ -140,7 +140,7 @@ func (id *Identity) acceptLocal(c *LocalConn, self LocalHost) (err error) {
 	if err := expect(c.socket, localGo); err != nil {
 		return err
 	}
-	if c.window, err = sendWindow(c.socket); err != nil {
+	if err := c.sendShared(); err != nil {
 		return err
 	}
 	return c.SetDeadline(time.Time{})
@@ -202,7 +202,7 @@ func (id *Identity) beginLocal(c *LocalConn, want LocalHost) (err error) {
 		_, err = c.socket.Write([]byte{localGo})
 	}
 	if err == nil {
-		c.window, err = receiveWindow(c.socket)
+		err = c.receiveShared()
 	}
 	return err
 }

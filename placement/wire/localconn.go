@@ -3,6 +3,7 @@ package wire
 import (
 	"crypto/tls"
 	"errors"
+	"io"
 	"net"
 	"sync/atomic"
 
@@ -24,6 +25,9 @@ type LocalConn struct {
 	state  *tls.ConnectionState
 	secure *secureConn // through which a revocation closes the socket; nil without certificates
 	window *Window     // nil if the system provides none
+	ring   *Window     // likewise
+	in     io.Reader   // the socket, or on the daemon a ringReader
+	out    io.Writer   // the socket, or on the gateway a ringWriter
 	closed atomic.Bool
 
 	gathered *block // nil unless writes are gathered
@@ -33,8 +37,11 @@ type LocalConn struct {
 func newLocalConn(raw net.Conn) *LocalConn {
 	socket := raw.(*net.UnixConn)
 	_ = socket.SetWriteBuffer(localSendBytes) // the default works too
-	return &LocalConn{Conn: raw, socket: socket}
+	return &LocalConn{Conn: raw, socket: socket, in: socket, out: socket}
 }
+
+// Read implements net.Conn.
+func (c *LocalConn) Read(p []byte) (int, error) { return c.in.Read(p) }
 
 // Write implements net.Conn.
 func (c *LocalConn) Write(p []byte) (int, error) {
@@ -43,11 +50,11 @@ func (c *LocalConn) Write(p []byte) (int, error) {
 		return len(p), nil
 	}
 	if c.pending == 0 {
-		return c.socket.Write(p)
+		return c.out.Write(p)
 	}
 	both := net.Buffers{c.gathered[:c.pending], p}
 	c.pending = 0
-	if _, err := both.WriteTo(c.socket); err != nil {
+	if _, err := both.WriteTo(c.out); err != nil {
 		return 0, err
 	}
 	return len(p), nil
@@ -58,7 +65,7 @@ func (c *LocalConn) gather(write func() error) (err error) {
 	c.gathered = blocks.Get().(*block)
 	defer func() {
 		if c.pending > 0 {
-			_, failed := c.socket.Write(c.gathered[:c.pending])
+			_, failed := c.out.Write(c.gathered[:c.pending])
 			err = errors.Join(err, failed)
 		}
 		blocks.Put(c.gathered)
@@ -74,6 +81,9 @@ func (c *LocalConn) Close() error {
 	}
 	if c.window != nil && !c.closed.Swap(true) {
 		c.window.Release()
+		if c.ring != nil {
+			c.ring.Release()
+		}
 	}
 	return c.socket.Close()
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
@@ -23,7 +22,8 @@ const windowBytes = 16 * ashlar.MiB
 //     abandons a request closes the connection, so a late read lands in memory that nobody uses.
 //   - The kernel frees it when both ends have closed the connection or died.
 //
-// One goroutine uses it at a time. Closing the connection meanwhile is safe.
+// One goroutine uses it at a time. Closing the connection meanwhile is safe. The ring of ring.go is
+// mapped and released in the same way, but the gateway writes it.
 type Window struct {
 	bytes   []byte
 	holders atomic.Int32 // the connection until it is closed, and the user
@@ -43,7 +43,10 @@ func mapWindow(fd, protection int) (*Window, error) {
 }
 
 // newWindow returns a window and its file, which the caller closes. It fails before Linux 5.1.
-func newWindow() (w *Window, fd int, err error) {
+func newWindow() (w *Window, fd int, err error) { return newShared(unix.F_SEAL_FUTURE_WRITE) }
+
+// newShared returns shared memory of a fixed size, with more seals.
+func newShared(seals int) (w *Window, fd int, err error) {
 	if fd, err = unix.MemfdCreate("ashlar-window", unix.MFD_CLOEXEC|unix.MFD_ALLOW_SEALING); err != nil {
 		return nil, 0, err
 	}
@@ -51,7 +54,7 @@ func newWindow() (w *Window, fd int, err error) {
 		w, err = mapWindow(fd, unix.PROT_READ|unix.PROT_WRITE)
 	}
 	if err == nil {
-		const seals = unix.F_SEAL_SHRINK | unix.F_SEAL_GROW | unix.F_SEAL_FUTURE_WRITE | unix.F_SEAL_SEAL
+		seals |= unix.F_SEAL_SHRINK | unix.F_SEAL_GROW | unix.F_SEAL_SEAL
 		if _, err = unix.FcntlInt(uintptr(fd), unix.F_ADD_SEALS, seals); err == nil {
 			return w, fd, nil
 		}
@@ -61,24 +64,27 @@ func newWindow() (w *Window, fd int, err error) {
 	return nil, 0, err
 }
 
-// sendWindow sends localGo, with the file of a new window if the system provides one.
-func sendWindow(socket *net.UnixConn) (*Window, error) {
+// sendShared sends localGo, with the files of a window and a ring if the system provides them.
+func (c *LocalConn) sendShared() error {
 	var rights []byte
-	w, fd, err := newWindow()
-	if err == nil {
-		defer unix.Close(fd)
-		rights = unix.UnixRights(fd)
+	if window, first, err := newWindow(); err == nil {
+		defer unix.Close(first)
+		c.window, rights = window, unix.UnixRights(first)
+		if ring, second, err := newShared(0); err == nil {
+			defer unix.Close(second)
+			c.ring, c.in, rights = ring, newRingReader(c.socket, ring), unix.UnixRights(first, second)
+		}
 	}
-	_, _, err = socket.WriteMsgUnix([]byte{localGo}, rights, nil)
-	return w, err
+	_, _, err := c.socket.WriteMsgUnix([]byte{localGo}, rights, nil)
+	return err
 }
 
-// receiveWindow is the inverse of sendWindow.
-func receiveWindow(socket *net.UnixConn) (*Window, error) {
-	control := make([]byte, unix.CmsgSpace(4))
-	_, n, flags, _, err := socket.ReadMsgUnix(make([]byte, 1), control)
+// receiveShared is the inverse of sendShared.
+func (c *LocalConn) receiveShared() error {
+	control := make([]byte, unix.CmsgSpace(2*4))
+	_, n, flags, _, err := c.socket.ReadMsgUnix(make([]byte, 1), control)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	var fds []int
 	if messages, _ := unix.ParseSocketControlMessage(control[:n]); len(messages) > 0 {
@@ -89,26 +95,34 @@ func receiveWindow(socket *net.UnixConn) (*Window, error) {
 	}
 	switch {
 	case flags&unix.MSG_CTRUNC != 0:
-		return nil, errors.New("the daemon's shared memory did not arrive: too many open files, or a security module forbids it")
+		return errors.New("the daemon's shared memory did not arrive: too many open files, or a security module forbids it")
 	case len(fds) == 0:
-		return nil, nil
+		return nil
 	}
-	return mapWindow(fds[0], unix.PROT_READ)
+	if c.window, err = mapWindow(fds[0], unix.PROT_READ); err == nil && len(fds) > 1 {
+		c.ring, err = mapWindow(fds[1], unix.PROT_READ|unix.PROT_WRITE)
+		c.out = &ringWriter{socket: c.socket, ring: c.ring}
+	}
+	return err
 }
 
 // Window returns the connection's window, which the caller releases. It is nil if the connection
 // has none or is closed.
 func (c *LocalConn) Window() *Window {
-	for w := c.window; w != nil; {
+	if c.window == nil || !c.window.acquire() {
+		return nil
+	}
+	return c.window
+}
+
+// acquire begins a use of the window, unless it is unmapped.
+func (w *Window) acquire() bool {
+	for {
 		n := w.holders.Load()
-		if n == 0 {
-			break
-		}
-		if w.holders.CompareAndSwap(n, n+1) {
-			return w
+		if n == 0 || w.holders.CompareAndSwap(n, n+1) {
+			return n > 0
 		}
 	}
-	return nil
 }
 
 // WindowOf is LocalConn.Window for an HTTP handler whose server has ConnContext.
@@ -127,7 +141,7 @@ func (w *Window) Bytes(n int) []byte {
 	return w.bytes[:n:n]
 }
 
-// Reserve is Bytes for the daemon, which accounts for the pages that it touches for the first time:
+// Reserve is Bytes for the writer, which accounts for the pages that it touches for the first time:
 // pay returns the function to call when they are freed, or nil to decline.
 func (w *Window) Reserve(n int, pay func(bytes int) (refund func())) []byte {
 	if n > w.paid && n <= len(w.bytes) {
