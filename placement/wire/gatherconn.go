@@ -4,13 +4,15 @@ import (
 	"errors"
 	"net"
 	"sync"
+	"sync/atomic"
 )
 
 // GatherConn is a connection below a TLS server that can send many records with one system call.
-// It does not read ahead, so that it holds memory only during Gather.
+// It holds memory only during Gather, and for what ReadAhead has let it read.
 type GatherConn struct {
 	net.Conn
-	out stream
+	blocks stream
+	ahead  atomic.Int32
 
 	mu       sync.Mutex
 	flushing bool
@@ -19,11 +21,23 @@ type GatherConn struct {
 
 // NewGatherConn wraps conn.
 func NewGatherConn(conn net.Conn) *GatherConn {
-	return &GatherConn{Conn: conn, out: stream{Conn: conn}}
+	return &GatherConn{Conn: conn, blocks: stream{Conn: conn}}
 }
 
 // NetConn returns the wrapped connection.
 func (c *GatherConn) NetConn() net.Conn { return c.Conn }
+
+// ReadAhead receives many records with one system call, until end is called.
+func (c *GatherConn) ReadAhead() (end func()) {
+	c.ahead.Add(1)
+	return func() { c.ahead.Add(-1) }
+}
+
+// Read implements net.Conn.
+func (c *GatherConn) Read(p []byte) (int, error) {
+	c.blocks.more = c.ahead.Load() > 0
+	return c.blocks.Read(p)
+}
 
 // Write implements net.Conn. It does not wait for the end of a Gather: TLS sees no write in
 // progress then, so its Close would wait 5 s to send an alert to a client that has stopped reading.
@@ -35,13 +49,13 @@ func (c *GatherConn) Write(p []byte) (int, error) {
 		return len(p), nil
 	}
 	c.mu.Unlock()
-	return c.out.Write(p)
+	return c.blocks.Write(p)
 }
 
 // Gather sends what write writes in blocks of about 256 KiB, and the rest when write returns. If
 // that fails it closes the connection, because TLS takes those records for sent.
 func (c *GatherConn) Gather(write func() error) error {
-	c.out.gather()
+	c.blocks.gather()
 	err := write()
 	if failed := c.flush(); failed != nil {
 		return errors.Join(err, failed, c.Close())
@@ -53,7 +67,7 @@ func (c *GatherConn) flush() error {
 	c.mu.Lock()
 	c.flushing = true
 	c.mu.Unlock()
-	err := c.out.flush()
+	err := c.blocks.flush()
 	for {
 		c.mu.Lock()
 		late := c.late
