@@ -33,11 +33,14 @@ const (
 	// memTables exist.
 	memTableBytesMax = 64 * ashlar.MiB
 	memTables        = 4
-	// baseLevelBytes is the size up to which Pebble keeps one level below its newest
-	// files. A listing with a delimiter is all seeks, and a seek pays for each level.
-	baseLevelBytes = 2 * ashlar.GiB
-	// newestMax is how many overlapping newest files are left alone.
-	newestMax = 2
+	// baseLevelBytes is the size of the level below level 0. Keys arrive in any order, so each
+	// compaction of level 0 rewrites all of it. docs/profiling.md has the measurements.
+	baseLevelBytes = 64 * ashlar.MiB
+	// level0Threshold is twice the number of flushes that are compacted together. A listing's seeks
+	// pay for each that waits.
+	level0Threshold = 4
+	// level0Max flushes may wait before writes stop, those of the Raft logs too.
+	level0Max = 24
 	// proposingBytesMax bounds the transactions under way on this host; more are
 	// refused as Busy.
 	proposingBytesMax = 256 * ashlar.MiB
@@ -189,7 +192,8 @@ func (h *Host) openPebble() error {
 	h.cache = pebble.NewCache(h.cfg.CacheBytes + memTables*memTable)
 	opts := &pebble.Options{
 		Cache: h.cache, FS: h.cfg.fs, MemTableSize: uint64(memTable),
-		MemTableStopWritesThreshold: memTables, LBaseMaxBytes: baseLevelBytes, L0CompactionThreshold: newestMax,
+		MemTableStopWritesThreshold: memTables, LBaseMaxBytes: baseLevelBytes,
+		L0CompactionThreshold: level0Threshold, L0StopWritesThreshold: level0Max,
 		// Named, so that a newer Pebble does not lock the release before out.
 		FormatMajorVersion: pebble.FormatValueSeparation,
 		EventListener:      &pebble.EventListener{DataCorruption: h.damaged}, // the default ends the process

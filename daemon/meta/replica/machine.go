@@ -251,6 +251,10 @@ func (m *machine) rowKey(b *applyBatch, key []byte) []byte {
 
 // get looks a row up, first among what the batch wrote.
 func (m *machine) get(b *applyBatch, key []byte) (cell, bool, error) {
+	return m.getWith((*pebble.DB).Get, b, key)
+}
+
+func (m *machine) getWith(read lookup, b *applyBatch, key []byte) (cell, bool, error) {
 	full := m.rowKey(b, key)
 	if c, ok := b.cells[string(full)]; ok {
 		return c, !c.deleted, nil
@@ -258,7 +262,7 @@ func (m *machine) get(b *applyBatch, key []byte) (cell, bool, error) {
 	if c, ok := m.hot.get(key); ok {
 		return c, !c.deleted, nil
 	}
-	raw, closer, err := b.db.Get(full)
+	raw, closer, err := read(b.db, full)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return cell{deleted: true}, false, nil
 	}
@@ -274,7 +278,7 @@ func (m *machine) get(b *applyBatch, key []byte) (cell, bool, error) {
 
 func (m *machine) judge(b *applyBatch) (outcome, error) {
 	for i, c := range b.txn.Conds {
-		row, found, err := m.get(b, c.Key)
+		row, found, err := m.getWith(lookupFor(c.Kind), b, c.Key)
 		if err != nil {
 			return outcome{}, err
 		}
