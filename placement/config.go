@@ -63,6 +63,8 @@ type Config struct {
 	identity *wire.Identity // of TLSDir; nil: in the clear
 	// groupsFollow is up to how many groups follow the disks, 0 if their number is configured.
 	groupsFollow int
+	// defaultSmallMax says that small-max-bytes is not configured.
+	defaultSmallMax bool
 
 	alone bool // the engine drops all other members; see ContinueAlone
 
@@ -78,7 +80,7 @@ func (c *Config) storeBytesMax() int64 { return cmp.Or(c.quota, engineBytesMax) 
 type NewCluster struct {
 	Large      ashlar.Code `toml:"large"`           // 8+4
 	Small      ashlar.Code `toml:"small"`           // 1+2
-	SmallMax   uint32      `toml:"small-max-bytes"` // 1 MiB
+	SmallMax   uint32      `toml:"small-max-bytes"` // 1 MiB; 128 KiB on SSDs
 	StripeSize uint32      `toml:"stripe-bytes"`    // 16 MiB
 	// Groups is a power of two. By default it follows the number of disks, from 4096.
 	Groups int `toml:"groups"`
@@ -203,6 +205,7 @@ func (c *Config) fillDefaults() {
 	if c.New.Groups == 0 {
 		c.groupsFollow = NewCluster{Large: ashlar.Code{K: ashlar.PiecesMax}}.groupsFit()
 	}
+	c.defaultSmallMax = c.New.SmallMax == 0
 	c.New = c.New.withDefaults()
 }
 

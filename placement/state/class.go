@@ -19,7 +19,7 @@ import (
 )
 
 // ClassChange creates or changes a storage class. What is zero stays as it is; in a new class it
-// is as in STANDARD, but for the medium, which is any.
+// is as in STANDARD, but for the medium, which is any, and SmallMax, which suits the medium.
 type ClassChange struct {
 	Name   string `json:"name"`
 	Create bool   `json:"create,omitempty"`
@@ -98,7 +98,10 @@ func (s *Machine) SetClass(c ClassChange, fits func(*topology.Map) error) error 
 	case !defined:
 		was.Medium, was.SmallMedium, was.Table, was.SmallTable = topology.MediumAny, topology.MediumAny, uint8(m.TableCount()), uint8(m.TableCount())
 	}
-	want := c.applied(was)
+	want, defaultLimit := c.applied(was), !defined && c.SmallMax == 0
+	if defaultLimit {
+		want.SmallMax = inheritedSmallMax(want)
+	}
 	switch {
 	case defined && want == was:
 		return nil
@@ -117,6 +120,9 @@ func (s *Machine) SetClass(c ClassChange, fits func(*topology.Map) error) error 
 		if err := s.setTable(next, t.number, t.Table, c.AcceptLess); err != nil {
 			return err
 		}
+	}
+	if defaultLimit && want.Medium == topology.MediumSSD && want.SmallMedium == topology.MediumSSD {
+		lowerSmallMax(next, int(want.Table))
 	}
 	if err := fits(next); err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/bits"
+	"slices"
 	"time"
 
 	"ashlar"
@@ -95,6 +96,9 @@ func (s *Machine) lay() error {
 	m.Groups = make([]topology.Group, len(table))
 	for g, disks := range table {
 		m.Groups[g] = topology.Group{Disks: disks, Moved: s.nextEpoch()}
+	}
+	if s.cfg.DefaultSmallMax && !slices.ContainsFunc(m.Disks, func(d topology.Disk) bool { return d.Medium != topology.MediumSSD }) {
+		lowerSmallMax(m, 0)
 	}
 	return nil
 }

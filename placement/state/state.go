@@ -95,6 +95,8 @@ type Config struct {
 	// GroupsMax, unless it is zero, lets the number of placement groups follow the disks, from
 	// that of Settings up to this one.
 	GroupsMax int
+	// DefaultSmallMax says that Settings.SmallMax is not configured, so a cluster of SSDs may lower it.
+	DefaultSmallMax bool
 }
 
 // Heartbeat is what a host says of itself.

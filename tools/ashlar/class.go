@@ -21,7 +21,8 @@ func classCommand() *cobra.Command {
 		Short: "Create a storage class",
 		Long: `Create a storage class, with its own placement groups on the disks of its medium.
 
-Codes and sizes that are not given are those of STANDARD. A class cannot be deleted, and versions 1
+Codes and sizes that are not given are those of STANDARD, except that --small-max follows the
+medium: normally 128KiB on SSDs and 1MiB on hard disks. A class cannot be deleted, and versions 1
 and 2 cannot run a cluster that has one.`,
 		Example: "  ashlar class create COLD --medium hdd --code 8+4 --small-medium ssd",
 	}), classChangeCommand(false, &cobra.Command{
