@@ -25,6 +25,8 @@ func storeMetrics(s *store.Store) (list []prometheus.Collector) {
 	counter("ashlar_rewrite_bytes_total", "Bytes of objects that rewrites and transitions copied.", func(st store.Stats) int64 { return st.RewrittenBytes })
 	counter("ashlar_rewrite_failures_total", "Copies of rewrites and transitions that failed and will be repeated.", func(st store.Stats) int64 { return st.RewriteErrors })
 	counter("ashlar_feed_errors_total", "How often a reader of change feeds, or their trimming, failed and was started again.", func(st store.Stats) int64 { return st.FeedErrors })
+	counter("ashlar_list_scans_total", "Scans of bucket partitions for listings.", func(st store.Stats) int64 { return st.ListScans })
+	counter("ashlar_partition_delayed_writes_total", "How often a write waited so that a split or move could keep up.", func(st store.Stats) int64 { return st.DelayedWrites })
 	return append(list, s.Jobs(), prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "ashlar_lifecycle_behind_seconds", Help: "Delay of the lifecycle worker's latest entry.",
 	}, func() float64 { return s.Stats().Behind.Seconds() }), prometheus.NewGaugeFunc(prometheus.GaugeOpts{

@@ -149,7 +149,9 @@ const (
 // has won his own.
 func (s *Store) mutate(ctx context.Context, b *bucket, key string, fn func(*change) error) error {
 	return s.located(ctx, b, func(b *bucket) error {
-		cur, err := s.current(ctx, b.slotOf(key), key)
+		sl := b.slotOf(key)
+		defer s.awaitTurn(ctx, sl)()
+		cur, err := s.current(ctx, sl, key)
 		if err != nil {
 			return err
 		}
@@ -164,6 +166,7 @@ func (s *Store) mutateNew(ctx context.Context, b *bucket, key string, fn func(*c
 }
 
 func (s *Store) mutateGuessing(ctx context.Context, b *bucket, key string, fn func(*change) error) error {
+	defer s.awaitTurn(ctx, b.slotOf(key))()
 	if !s.guess.free() {
 		cur, err := s.current(ctx, b.slotOf(key), key)
 		if err != nil {

@@ -188,7 +188,7 @@ func TestRangesWaitForVersion3(t *testing.T) {
 			t.Helper()
 			b, err := r.lookupFresh(r.ctx, "b")
 			want(t, err, nil)
-			j, err := r.relocationOf(r.ctx, id)
+			j, err := r.relocationAt(r.ctx, row.RelocationKey(id))
 			if err != nil || b.rec.Format != bucket || j == nil != (relocation == 0) || j != nil && j.Format != relocation {
 				t.Fatalf("the bucket has format %d, and the relocation is %+v: %v", b.rec.Format, j, err)
 			}
@@ -197,9 +197,11 @@ func TestRangesWaitForVersion3(t *testing.T) {
 		spread(mixed) // by hash
 		formats(row.FormatWithPartitions, row.Format)
 		want(t, mixed.Relocate(r.ctx, id), nil)
-		spread(r.Store)
+		want(t, r.SplitPartitionByRange(r.ctx, "b", 0), nil)
 		want(t, mixed.Relocate(r.ctx, id), errOlderRelease)
 		formats(row.FormatWithPartitions, row.FormatRelocatesRange)
+		spread(r.Store) // the other partition, in parallel
+		formats(row.FormatWithRanges, row.FormatRelocatesRange)
 		want(t, r.Relocate(r.ctx, id), nil)
 		formats(row.FormatWithRanges, 0)
 		want(t, r.SetQuota(r.ctx, "b", Quota{Objects: 1000}), nil)

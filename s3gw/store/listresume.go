@@ -61,6 +61,7 @@ func (st *stream) fetchVersions(ctx context.Context) error {
 func (st *stream) scanVersions(ctx context.Context) (meta.ScanPage, error) {
 	s, sl, p := st.s, st.sl, st.behind
 	from := func(start []byte) (meta.ScanPage, error) {
+		s.stats.listScans.Add(1)
 		return s.scanIn(ctx, sl, meta.ScanRequest{Start: start, End: st.end, Limit: st.limit})
 	}
 	if p == nil {

@@ -77,12 +77,15 @@ func (s *Store) mendGuard(ctx context.Context, b *bucket, sl slot) (bool, error)
 	if err != nil || p.Stage == row.Copy_CLOSED || progress == nil && used != nil {
 		return false, err
 	}
-	j, err := s.relocationOf(ctx, b.ID)
-	if j != nil && int(j.Number) == sl.number && j.Phase == row.Relocation_SWITCHING {
-		return false, nil
-	}
-	if j != nil && int(j.Number) == sl.number && j.Phase == row.Relocation_COPYING { // its redo log starts over
-		err = j.enterPhase(ctx, b, row.Relocation_CANCELLING)
+	running, err := s.relocationsOf(ctx, b.ID)
+	for _, j := range running {
+		switch {
+		case err != nil || int(j.Number) != sl.number:
+		case j.Phase == row.Relocation_SWITCHING:
+			return false, nil
+		case j.Phase == row.Relocation_COPYING: // its redo log starts over
+			err = j.enterPhase(ctx, b, row.Relocation_CANCELLING)
+		}
 	}
 	if err != nil {
 		return false, err

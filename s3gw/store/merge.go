@@ -218,6 +218,7 @@ func (st *stream) fetch(ctx context.Context) error {
 			req.Collapse = append(req.Collapse, meta.Collapse{Delim: []byte(st.w.delimiter), From: from})
 		}
 	}
+	st.s.stats.listScans.Add(1)
 	page, err := st.s.scanIn(ctx, st.sl, req)
 	if err != nil {
 		return err

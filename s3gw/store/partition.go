@@ -141,7 +141,43 @@ func (s *Store) relocated(ctx context.Context, b *bucket) (*bucket, error) {
 	if cached := s.buckets.get(b.Name, s.clock()); cached != nil && cached.ID == b.ID && cached.rec.Layout > b.rec.Layout {
 		return cached, nil
 	}
-	return s.awaitLayout(ctx, b, s.lookupFresh)
+	ctx, cancel := context.WithTimeout(ctx, metaTimeout)
+	defer cancel()
+	for view, own := (layoutID{b.ID, b.rec.Layout}), (&layoutWait{done: make(chan struct{})}); ctx.Err() == nil; {
+		first, waits := s.layoutWaits.LoadOrStore(view, own)
+		if !waits {
+			own.fresh, own.err = s.awaitLayout(ctx, b, s.lookupFresh)
+			s.layoutWaits.Delete(view)
+			close(own.done)
+			return own.fresh, own.err
+		}
+		shared := first.(*layoutWait)
+		select {
+		case <-shared.done:
+			if shared.err == nil {
+				return shared.fresh, shared.err
+			}
+		case <-ctx.Done():
+		}
+	}
+	return nil, errMisplaced(b)
+}
+
+type layoutID struct {
+	bucket ashlar.BucketID
+	layout uint64
+}
+
+// layoutWait lets one request poll for all with the same view. A thousand would slow the switch
+// that they wait for.
+type layoutWait struct {
+	done  chan struct{} // closed by that request
+	fresh *bucket
+	err   error
+}
+
+func errMisplaced(b *bucket) error {
+	return ashlar.E("store: partition", b.Name, ashlar.Unavailable, errors.New("a partition is not where the bucket says: see `ashlar partition list`"))
 }
 
 func (s *Store) awaitLayout(ctx context.Context, b *bucket, read func(context.Context, string) (*bucket, error)) (*bucket, error) {
@@ -156,8 +192,7 @@ func (s *Store) awaitLayout(ctx context.Context, b *bucket, read func(context.Co
 			s.helpSwitch(ctx, b.ID)
 		}
 		if backoff.Sleep(waiting, n) != nil {
-			return nil, ashlar.E("store: partition", b.Name, ashlar.Unavailable,
-				errors.New("a partition is not where the bucket says: see `ashlar partition list`"))
+			return nil, errMisplaced(b)
 		}
 	}
 }

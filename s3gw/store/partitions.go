@@ -3,12 +3,16 @@ package store
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/zeebo/xxh3"
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/split"
 	"ashlar/s3gw/store/row"
 )
 
@@ -18,8 +22,12 @@ import (
 type Partitions struct {
 	Bucket     string      `json:"bucket"`
 	Partitions []Partition `json:"partitions"`
-	// Relocation is the split or move that is in progress, if any.
-	Relocation *Relocation `json:"relocation,omitempty"`
+	// Relocations are the splits and moves in progress, and Relocation is the first of them.
+	// Version 3 sets only that.
+	Relocation  *Relocation   `json:"relocation,omitempty"`
+	Relocations []*Relocation `json:"relocations,omitempty"`
+	// AtOnce is how many of them the gateways work on at the same time; 0 stands for one.
+	AtOnce int `json:"at_once,omitempty"`
 }
 
 // Partition is a share of a bucket's keys.
@@ -45,18 +53,19 @@ type Relocation struct {
 	Error string `json:"error,omitempty"`
 }
 
-// ErrRelocating says that a partition of the bucket is being split or moved: one does at a time.
+// ErrRelocating says that the partition is being split or moved or, while a service of version 3
+// runs, any of the bucket.
 var ErrRelocating = errors.New("a partition of the bucket is being split or moved: wait until that is done")
 
 // Partitions lists those of a bucket. Errors: ErrNoSuchBucket.
 func (s *Store) Partitions(ctx context.Context, name string) (*Partitions, error) {
 	var out *Partitions
-	var j *relocation
+	var running []*relocation
 	var b *bucket
 	for settled := false; !settled; { // the bucket must not be older than the end of a relocation
 		before, err := s.lookupFresh(ctx, name)
 		if err == nil {
-			j, err = s.relocationOf(ctx, before.ID)
+			running, err = s.relocationsOf(ctx, before.ID)
 		}
 		if err == nil {
 			b, err = s.lookupFresh(ctx, name)
@@ -66,11 +75,16 @@ func (s *Store) Partitions(ctx context.Context, name string) (*Partitions, error
 		}
 		settled, out = b.ID == before.ID && b.rec.Layout == before.rec.Layout, &Partitions{Bucket: name}
 	}
-	if j != nil {
-		out.Relocation = &Relocation{Partition: int(j.Number), Phase: strings.ToLower(j.Phase.String()), Error: j.Error}
+	for _, j := range running {
+		r := &Relocation{Partition: int(j.Number), Phase: strings.ToLower(j.Phase.String()), Error: j.Error}
 		for _, t := range j.Targets {
-			out.Relocation.Shards = append(out.Relocation.Shards, ashlar.ShardID(t.Shard))
+			r.Shards = append(r.Shards, ashlar.ShardID(t.Shard))
 		}
+		out.Relocations = append(out.Relocations, r)
+		out.Relocation = out.Relocations[0]
+	}
+	if m := s.newestMap(); m.Formed() && m.Supports(topology.Level4) {
+		out.AtOnce = split.AtOnce(len(m.Shards))
 	}
 	silent := map[ashlar.ShardID]error{}
 	for _, sl := range b.slots() {
@@ -81,7 +95,7 @@ func (s *Store) Partitions(ctx context.Context, name string) (*Partitions, error
 		p := Partition{Number: sl.number, Shard: sl.shard, OneIn: b.oneIn(sl), Versions: h.held.objects}
 		p.From, p.To = b.keyRange(sl)
 		switch {
-		case err == ErrRelocated && j != nil && int(j.Number) == sl.number:
+		case err == ErrRelocated && slices.ContainsFunc(running, func(j *relocation) bool { return j.occupies(sl.place) }):
 			p.Error = "it is switching"
 		case err == ErrRelocated:
 			p.Error = "its shard does not have it"
@@ -102,19 +116,19 @@ func (b *bucket) keyRange(sl slot) (from, to string) {
 // oneIn says that a partition has one key in so many of its range.
 func (b *bucket) oneIn(sl slot) int { return len(b.rec.Slots) << b.layout.Partitions[sl.number].Depth }
 
-// onPartition runs fn on a bucket that has the partition and no relocation, until fn is not overtaken.
+// onPartition runs fn on a bucket whose partition may begin a relocation, until fn is not overtaken.
 func (s *Store) onPartition(ctx context.Context, op, name string, number int, fn func(*bucket) error) error {
 	for n := 0; ; n++ {
 		b, err := s.lookupFresh(ctx, name)
 		if err != nil {
 			return fail(op, name, err)
 		}
-		switch j, err := s.relocationOf(ctx, b.ID); {
+		switch running, err := s.relocationsOf(ctx, b.ID); {
 		case err != nil:
 			return fail(op, name, err)
 		case number < 0 || number >= len(b.layout.Partitions):
 			return fail(op, name, invalid("the bucket has %d partitions, numbered from 0", len(b.layout.Partitions)))
-		case j != nil:
+		case s.mustWait(b.slot(number).place, running):
 			return fail(op, name, ErrRelocating)
 		}
 		err = fn(b)
@@ -149,7 +163,14 @@ func (s *Store) beginSplit(ctx context.Context, b *bucket, number int, cut []byt
 	if err != nil {
 		return err
 	}
-	return s.beginRelocation(ctx, b, number, cut, z.assign(b, b.slot(number), 2)...)
+	running, err := s.relocations(ctx)
+	if err != nil {
+		return err
+	}
+	for _, j := range running {
+		z.anticipate(j)
+	}
+	return s.beginUnlessMoved(ctx, b.Name, b.slot(number), cut, z.assign(b, b.slot(number), 2))
 }
 
 // MovePartition begins to move a partition, unless it is on that shard. Errors: those of SplitPartition.
@@ -162,18 +183,32 @@ func (s *Store) MovePartition(ctx context.Context, name string, number int, to a
 	})
 }
 
-// CancelRelocation gives up the split or move in a bucket, if there is one. It is Denied once the
-// switch has begun. Errors: ErrNoSuchBucket.
+// CancelRelocation gives up the splits and moves in a bucket. If the switch of one has begun, it
+// cancels the others and is Denied. Errors: ErrNoSuchBucket.
 func (s *Store) CancelRelocation(ctx context.Context, name string) error {
 	ctx = meta.WithRemoval(meta.WithJournaled(ctx, true)) // a full journal may be why the move has stalled
+	b, err := s.lookupFresh(ctx, name)
+	var running []*relocation
+	if err == nil {
+		running, err = s.relocationsOf(ctx, b.ID)
+	}
+	for _, j := range running {
+		if failed := s.cancelRelocation(ctx, name, j.key()); failed != nil && (err == nil || ashlar.Is(err, ashlar.Denied)) {
+			err = failed
+		}
+	}
+	return fail("cancel relocation", name, err)
+}
+
+func (s *Store) cancelRelocation(ctx context.Context, name string, key []byte) error {
 	for n := 0; ; n++ {
-		b, err := s.lookupFresh(ctx, name)
-		var j *relocation
-		if err == nil {
-			j, err = s.relocationOf(ctx, b.ID)
+		j, err := s.relocationAt(ctx, key)
+		var b *bucket
+		if j != nil {
+			b, err = s.lookupFresh(ctx, name)
 		}
 		switch {
-		case j == nil || j.Phase >= row.Relocation_CANCELLING:
+		case b == nil || b.ID != j.id || j.Phase >= row.Relocation_CANCELLING:
 		case j.Phase == row.Relocation_PREPARING: // the source must have the guard that the cancellation starts from
 			if err = j.prepare(ctx, b); err == nil {
 				continue
@@ -181,10 +216,10 @@ func (s *Store) CancelRelocation(ctx context.Context, name string) error {
 		case j.Phase == row.Relocation_COPYING:
 			err = j.enterPhase(ctx, b, row.Relocation_CANCELLING)
 		default:
-			err = ashlar.E("store", "", ashlar.Denied, errors.New("the rows are copied, and the switch cannot be taken back"))
+			err = ashlar.E("store", "", ashlar.Denied, fmt.Errorf("the rows of partition %d are copied, and the switch cannot be taken back", j.Number))
 		}
 		if _, _, changed := conditionAt(err); !changed || backoff.Sleep(ctx, n) != nil {
-			return fail("cancel relocation", name, err)
+			return err
 		}
 	}
 }

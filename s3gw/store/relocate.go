@@ -7,11 +7,12 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/split"
 	"ashlar/s3gw/store/row"
 )
 
@@ -38,6 +39,8 @@ var errOlderRelease = ashlar.E("store: partition", "", ashlar.Denied, errors.New
 //   - The bucket's record changes in the same transaction as Phase. In CLEANING it names all
 //     targets and not the source. In every other phase it names the source, under the guard of that
 //     phase, and no target. So neither CLEANING nor DISCARDING purges a partition that serves.
+//
+// The relocations of a bucket have no slot in common; beginRelocation ensures that.
 type relocation struct {
 	*row.Relocation
 	s       *Store
@@ -92,9 +95,36 @@ func decodeRelocation(s *Store, r *meta.Row) (*relocation, error) {
 	return j, nil
 }
 
-// relocationOf returns nil if no partition of the bucket is moving.
-func (s *Store) relocationOf(ctx context.Context, id ashlar.BucketID) (*relocation, error) {
-	r, err := s.get(ctx, directoryShard, row.RelocationKey(id))
+func (j *relocation) key() []byte {
+	if j.Parallel {
+		return row.ParallelRelocationKey(j.id, j.Number)
+	}
+	return row.RelocationKey(j.id)
+}
+
+// relocations returns those of all buckets.
+func (s *Store) relocations(ctx context.Context) ([]*relocation, error) {
+	return s.relocationsUnder(ctx, []byte{row.KindRelocation})
+}
+
+func (s *Store) relocationsOf(ctx context.Context, id ashlar.BucketID) ([]*relocation, error) {
+	return s.relocationsUnder(ctx, row.RelocationKey(id))
+}
+
+func (s *Store) relocationsUnder(ctx context.Context, prefix []byte) (all []*relocation, err error) {
+	err = s.eachRow(ctx, directoryShard, prefix, func(r *meta.Row) error {
+		j, err := decodeRelocation(s, r)
+		if err == nil {
+			all = append(all, j)
+		}
+		return err
+	})
+	return all, err
+}
+
+// relocationAt returns nil if there is no such row.
+func (s *Store) relocationAt(ctx context.Context, key []byte) (*relocation, error) {
+	r, err := s.get(ctx, directoryShard, key)
 	if r == nil {
 		return nil, err
 	}
@@ -112,69 +142,10 @@ func (j *relocation) slot(p *row.Partition) slot { return slotAt(j.id, int(j.Num
 
 func (j *relocation) logged() slot { return j.slot(j.sourceUnder(j.LoggedGuard)) }
 
-// beginRelocation starts to move a partition to one shard, or to split it onto two: at the key cut,
-// or by hash if that is empty.
-func (s *Store) beginRelocation(ctx context.Context, b *bucket, number int, cut []byte, shards ...ashlar.ShardID) error {
-	m, err := s.formed()
-	if err != nil {
-		return err
-	}
-	source := b.layout.Partitions[number]
-	switch {
-	case int(slices.Max(shards)) >= m.StartedShards():
-		return invalid("there are %d shards, numbered from 0", m.StartedShards())
-	case len(shards) > 1 && (len(b.layout.Partitions) == row.PartitionsMax || len(cut) == 0 && source.Depth == row.DepthMax):
-		return invalid("a bucket has at most %d partitions, and each splits by hash at most %d times", row.PartitionsMax, row.DepthMax)
-	case source.Moves == movesMax:
-		return invalid("a partition moves at most %d times", movesMax)
-	}
-	rec := proto.CloneOf(b.rec)
-	nextGuard := func() uint64 { rec.Layout++; return rec.Layout }
-	j := &relocation{s: s, id: b.ID, Relocation: &row.Relocation{
-		Bucket: b.Name, Number: uint32(number), Source: source, StartedNs: s.now().UnixNano(),
-		LoggedGuard: nextGuard(), SpareGuard: nextGuard(),
-	}}
-	taken := slices.Clone(b.layout.Partitions)
-	for i, t := range source.Divide(len(shards), cut) {
-		t.Shard, t.Guard, t.Parent, t.Moves = uint32(shards[i]), nextGuard(), source.Parent, source.Moves+1
-		if i > 0 {
-			t.Parent = uint32(number)
-		}
-		for slices.ContainsFunc(taken, func(p *row.Partition) bool { return p.Shard == t.Shard && p.Slot == t.Slot }) {
-			t.Slot++
-		}
-		if t.Slot > 0xff {
-			return invalid("shard %d has 256 partitions of the bucket: add shards", t.Shard)
-		}
-		j.Targets, taken = append(j.Targets, t), append(taken, t)
-	}
-	if !source.IsDividedBy(j.Targets) {
-		return s.violated(b.Name, fmt.Errorf("the key %q does not divide partition %d", cut, number))
-	}
-	if err := j.excludeOlderReleases(ctx); err != nil {
-		return err
-	}
-	rec.Partitions = b.layout.Partitions
-	return j.save(meta.WithJournaled(ctx, true), b, rec)
-}
-
-// excludeOlderReleases succeeds when none runs that cannot read the targets, and versions 1 and 2
-// cannot join the cluster any more.
-func (j *relocation) excludeOlderReleases(ctx context.Context) error {
-	switch m := j.s.maps(); {
-	case j.Targets[0].Cuts > j.Source.Cuts && !m.Supports(topology.Level4):
-	case m.PartitionsMove && m.PartitionsMoved:
-		return nil
-	case m.PartitionsMove && j.s.beginPartitionMoves != nil:
-		return j.s.beginPartitionMoves(ctx)
-	}
-	return errOlderRelease
-}
-
 // save writes the row, and with it a bucket's record if rec is not nil. A
 // *meta.ConditionError says that either has changed.
 func (j *relocation) save(ctx context.Context, b *bucket, rec *row.Bucket) error {
-	key := row.RelocationKey(j.id)
+	key := j.key()
 	j.Format = row.FormatOf(j.Relocation)
 	value, err := row.Encode(j.Relocation)
 	txn := &meta.Txn{Conds: []meta.Cond{{Key: key, Kind: meta.CondVersion, Version: j.version}}, Puts: []meta.Put{{Key: key, Value: value}}}
@@ -205,50 +176,89 @@ func useReserve(txn *meta.Txn, source slot) {
 
 // enterPhase ends a phase. The partitions, if any, take the place of the source.
 func (j *relocation) enterPhase(ctx context.Context, b *bucket, phase row.Relocation_Phase, partitions ...*row.Partition) error {
-	var rec *row.Bucket
-	if len(partitions) > 0 {
-		rec = proto.CloneOf(b.rec)
+	const condBucket = 1
+	j.Phase, j.Error = phase, ""
+	if len(partitions) == 0 {
+		return j.save(ctx, nil, nil)
+	}
+	for n := 0; ; n++ {
+		rec := proto.CloneOf(b.rec)
 		rec.Partitions[j.Number] = partitions[0]
 		rec.Partitions, rec.Layout = append(rec.Partitions, partitions[1:]...), rec.Layout+1
+		err := j.save(ctx, b, rec)
+		if at, _, changed := conditionAt(err); !changed || at != condBucket || n == attemptsMax {
+			return err
+		}
+		// Repeating the phase for a change of another partition would prolong a pause.
+		fresh, _ := j.s.directory(ctx, j.Bucket)
+		if fresh == nil || fresh.ID != j.id || len(fresh.rec.Partitions) < len(b.rec.Partitions) ||
+			!proto.Equal(fresh.rec.Partitions[j.Number], b.rec.Partitions[j.Number]) {
+			return err
+		}
+		b = fresh
 	}
-	j.Phase, j.Error = phase, ""
-	return j.save(ctx, b, rec)
 }
 
-// Relocate completes the split or move in a bucket, if there is one. Gateways do that by
+// Relocate completes the splits and moves that have begun in a bucket. Gateways do that by
 // themselves (RunPartitions); any number of calls may run at once.
 func (s *Store) Relocate(ctx context.Context, id ashlar.BucketID) error {
+	all, err := s.relocationsOf(ctx, id)
+	if err != nil {
+		return fail("relocate", id.String(), err)
+	}
+	var group errgroup.Group
+	group.SetLimit(split.AtOnce(s.jobs.Shards()))
+	for _, j := range all {
+		group.Go(func() error { return j.complete(ctx) })
+	}
+	return group.Wait()
+}
+
+// complete takes a relocation through its remaining phases.
+func (j *relocation) complete(ctx context.Context) error {
 	for n := 0; ; n++ {
-		done, err := s.advance(ctx, id, false)
+		done, err := j.s.advance(ctx, j.key(), false)
 		if _, _, overtaken := conditionAt(err); overtaken && backoff.Sleep(ctx, n) == nil {
 			continue
 		}
 		if done || err != nil {
-			return fail("relocate", id.String(), err)
+			return fail("relocate", j.id.String(), err)
 		}
 	}
 }
 
-// helpSwitch completes a switch whose gateway may have died. It returns at once.
+// helpSwitch completes a bucket's switches, whose gateway may have died. It returns at once.
 func (s *Store) helpSwitch(ctx context.Context, id ashlar.BucketID) {
 	if s.maps == nil {
 		return // it only reads
 	}
-	if _, helping := s.helping.LoadOrStore(id, nil); helping {
+	s.helpOnce(ctx, id, func(ctx context.Context) {
+		all, _ := s.relocationsOf(ctx, id) // the request looks at the result
+		for _, j := range all {
+			if j.Phase == row.Relocation_SWITCHING {
+				s.helpOnce(ctx, string(j.key()), func(ctx context.Context) { _, _ = s.advance(ctx, j.key(), true) })
+			}
+		}
+	})
+}
+
+// helpOnce runs fn in the background, unless one runs for that subject.
+func (s *Store) helpOnce(ctx context.Context, subject any, fn func(context.Context)) {
+	if _, helping := s.helping.LoadOrStore(subject, nil); helping {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), metaTimeout)
 	s.background.Go(func() {
-		defer s.helping.Delete(id)
+		defer s.helping.Delete(subject)
 		defer cancel()
-		_, _ = s.advance(ctx, id, true) // the request looks at the result
+		fn(ctx)
 	})
 }
 
 // advance does one phase, and reports whether there is none left.
-func (s *Store) advance(ctx context.Context, id ashlar.BucketID, switchOnly bool) (done bool, err error) {
+func (s *Store) advance(ctx context.Context, key []byte, switchOnly bool) (done bool, err error) {
 	ctx = meta.WithJournaled(ctx, true)
-	j, err := s.relocationOf(ctx, id)
+	j, err := s.relocationAt(ctx, key)
 	if j == nil || switchOnly && j.Phase != row.Relocation_SWITCHING {
 		return err == nil, err
 	}
@@ -256,13 +266,13 @@ func (s *Store) advance(ctx context.Context, id ashlar.BucketID, switchOnly bool
 	switch {
 	case err != nil:
 		return false, err
-	case b == nil || b.ID != id:
+	case b == nil || b.ID != j.id:
 		return false, j.abandon(ctx)
 	case j.Phase > row.Relocation_DISCARDING:
 		return false, invalid("phase %d of a split or move needs a newer release", j.Phase)
 	}
 	if broken := j.check(b); broken != nil {
-		if now, err := s.relocationOf(ctx, id); now == nil || now.version != j.version {
+		if now, err := s.relocationAt(ctx, key); now == nil || now.version != j.version {
 			return false, err // another gateway ended the phase between the two reads
 		}
 		return false, s.violated(j.Bucket, broken)
@@ -350,6 +360,7 @@ func (j *relocation) copy(ctx context.Context, b *bucket) error {
 
 // switchOver is the pause: from the fence until the bucket names the targets.
 func (j *relocation) switchOver(ctx context.Context, b *bucket) error {
+	defer j.s.switches.Begin()()
 	source, began := j.logged(), time.Now()
 	err := j.s.commitIn(ctx, source, &meta.Txn{
 		Deletes: [][]byte{source.Guard(source.guard)}, Puts: []meta.Put{{Key: source.Retired(source.guard), Value: guardValue(false)}},
@@ -368,137 +379,18 @@ func (j *relocation) switchOver(ctx context.Context, b *bucket) error {
 	for _, t := range j.Targets {
 		t.Former = former
 	}
-	if err := j.enterPhase(ctx, b, row.Relocation_CLEANING, j.Targets...); err != nil {
+	err = j.enterPhase(ctx, b, row.Relocation_CLEANING, j.Targets...)
+	if _, _, overtaken := conditionAt(err); err != nil && !overtaken { // a request that helped saw only the end of the pause
 		return err
 	}
 	paused := time.Since(began)
 	for was := j.s.stats.longestPause.Load(); was < int64(paused) && !j.s.stats.longestPause.CompareAndSwap(was, int64(paused)); {
 		was = j.s.stats.longestPause.Load()
 	}
+	if err != nil {
+		return err
+	}
 	j.s.log.Info("store: a partition was split or moved", "bucket", j.Bucket, "partition", j.Number, "targets", len(j.Targets),
 		"took", now.Sub(fromNS(j.StartedNs)), "pause", paused)
 	return nil
-}
-
-// incompleteCopy is the cursor of a target that was opened by a recovery, not by the end of its copy.
-const incompleteCopy = "incomplete"
-
-// checkTargets keeps the source from being purged while it may have the only copy of a row.
-func (j *relocation) checkTargets(ctx context.Context) error {
-	for _, t := range j.Targets {
-		sl, p := j.slot(t), &row.Copy{}
-		r, err := j.s.get(ctx, sl.shard, sl.Copy(sl.guard))
-		if r != nil {
-			err = row.Decode(r.Key, r.Value, p)
-		}
-		if err != nil {
-			return err
-		}
-		if p.Stage != row.Copy_CLOSED || string(p.Cursor) == incompleteCopy {
-			return ashlar.E("store: partition", j.Bucket, ashlar.Corrupt, fmt.Errorf(
-				"shard %d has lost rows that were copied to it, so shard %d keeps the originals", t.Shard, j.Source.Shard))
-		}
-	}
-	return nil
-}
-
-// purge deletes the rows of a retired slot. Each transaction requires that it still is: afterwards
-// it may hold another partition.
-func (s *Store) purge(ctx context.Context, sl slot) error {
-	retired := meta.Cond{Key: sl.Retired(sl.guard), Kind: meta.CondExists}
-	for _, kind := range []byte{
-		row.KindSubscription, row.KindChange, row.KindCounter, row.KindOpen, row.KindClosed, row.KindObject, row.KindManifest,
-		row.KindUpload, row.KindPart, row.KindDone, row.KindDerived, row.KindRedo, row.KindMark,
-	} {
-		req := meta.ScanRequest{Start: sl.Header(kind), End: row.Successor(sl.Header(kind)), Limit: batchRows / 2}
-		for req.KeysOnly = kind != row.KindObject && kind != row.KindUpload; req.Start != nil; {
-			page, err := s.scan(ctx, sl.shard, req)
-			txn, sizeBytes := &meta.Txn{Conds: []meta.Cond{retired}}, 0
-			for i := range page.Rows {
-				if sizeBytes += len(page.Rows[i].Key); sizeBytes > batchBytes {
-					page.Next = page.Rows[i].Key
-					break
-				}
-				txn.Deletes = append(txn.Deletes, page.Rows[i].Key)
-				if agenda, _, _ := companions(sl, &page.Rows[i]); agenda != nil { // others are dropped when due
-					txn.Deletes = append(txn.Deletes, agenda)
-				}
-			}
-			if len(txn.Deletes) > 0 {
-				err = s.commit(ctx, sl.shard, txn)
-			}
-			if _, _, purged := conditionAt(err); purged {
-				return nil
-			} else if err != nil {
-				return err
-			}
-			req.Start = page.Next
-		}
-	}
-	return s.commit(ctx, sl.shard, &meta.Txn{Deletes: [][]byte{retired.Key}})
-}
-
-// discardTargets ends a relocation that was cancelled.
-func (j *relocation) discardTargets(ctx context.Context) error {
-	log := j.logged().Series(row.KindRedo, j.LoggedGuard)
-	if err := j.s.deleteRange(ctx, ashlar.ShardID(j.Source.Shard), log, row.Successor(log)); err != nil {
-		return err
-	}
-	for _, t := range j.Targets {
-		if err := j.s.retireTarget(ctx, j.slot(t)); err != nil {
-			return err
-		}
-		if err := j.s.purge(ctx, j.slot(t)); err != nil {
-			return err
-		}
-	}
-	return j.end(ctx)
-}
-
-// retireTarget closes a target that has never served, once.
-func (s *Store) retireTarget(ctx context.Context, sl slot) error {
-	cond := meta.Cond{Key: sl.Copy(sl.guard), Kind: meta.CondAbsent}
-	r, err := s.get(ctx, sl.shard, cond.Key)
-	if r != nil {
-		var p row.Copy
-		if err = row.Decode(r.Key, r.Value, &p); p.Stage == row.Copy_CLOSED {
-			return err
-		}
-		cond.Kind, cond.Version = meta.CondVersion, r.Version
-	}
-	if err != nil {
-		return err
-	}
-	closed, err := row.Encode(&row.Copy{Format: row.Format, Stage: row.Copy_CLOSED})
-	if err != nil {
-		return err
-	}
-	return s.commit(ctx, sl.shard, &meta.Txn{Conds: []meta.Cond{cond}, Puts: []meta.Put{
-		{Key: cond.Key, Value: closed}, {Key: sl.Retired(sl.guard), Value: guardValue(false)},
-	}})
-}
-
-// abandon removes both sides of a relocation whose bucket was deleted.
-func (j *relocation) abandon(ctx context.Context) error {
-	for _, p := range append([]*row.Partition{j.Source}, j.Targets...) {
-		sl := j.slot(p)
-		err := j.s.commit(ctx, sl.shard, &meta.Txn{
-			Deletes: [][]byte{sl.Copy(sl.guard)}, Puts: []meta.Put{{Key: sl.Retired(sl.guard), Value: guardValue(false)}},
-		})
-		if err == nil {
-			err = j.s.purge(ctx, sl)
-		}
-		if err == nil {
-			err = j.s.deleteRange(ctx, sl.shard, sl.Header(row.KindGuard), row.Successor(sl.Header(row.KindGuard)))
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return j.end(ctx)
-}
-
-func (j *relocation) end(ctx context.Context) error {
-	key := row.RelocationKey(j.id)
-	return j.s.commit(ctx, directoryShard, &meta.Txn{Conds: []meta.Cond{{Key: key, Kind: meta.CondVersion, Version: j.version}}, Deletes: [][]byte{key}})
 }

@@ -205,8 +205,11 @@ func TestRelocationIsInterruptedAnywhere(t *testing.T) {
 				} else {
 					want(t, s.SplitPartition(r.ctx, "b", round/2), nil)
 				}
+				if round == 3 {
+					want(t, s.SplitPartition(r.ctx, "b", 0), nil) // in parallel
+				}
 				for n, err := 0, error(errLost); err != nil; n++ {
-					if left.Store(int64(1 + n%4)); round == 1 && n == int(seed)/2 {
+					if left.Store(int64(1 + n%(4*max(round-1, 1)))); round == 1 && n == int(seed)/2 {
 						if err := s.CancelRelocation(r.ctx, "b"); !ashlar.Is(err, ashlar.Denied) {
 							want(t, err, nil)
 						}
@@ -438,7 +441,7 @@ func TestBucketIsDeletedDuringASplit(t *testing.T) {
 		want(t, err, nil)
 		want(t, r.SplitPartition(r.ctx, "b", b.slotOf("k").number), nil)
 		for range phases {
-			_, err := r.advance(r.ctx, b.ID, false)
+			_, err := r.advance(r.ctx, row.RelocationKey(b.ID), false)
 			want(t, err, nil)
 		}
 		want(t, r.DeleteBucket(r.ctx, "b"), nil)
@@ -510,7 +513,9 @@ func TestOlderReleasesAreKeptOut(t *testing.T) {
 		t.Fatalf("split beside an older release: %v", err)
 	}
 	want(t, r.SplitPartition(r.ctx, "b", 0), nil)
-	want(t, r.SplitPartition(r.ctx, "b", 1), ErrRelocating)
+	want(t, r.SplitPartition(r.ctx, "b", 0), ErrRelocating)
+	third := New(r.meta, r.stripes, func() *topology.Map { m := testMap(); m.Level = topology.Level3; return m }, Options{})
+	want(t, third.SplitPartition(r.ctx, "b", 1), ErrRelocating)
 	if err := older.Relocate(r.ctx, r.bucketID(t)); !ashlar.Is(err, ashlar.Denied) {
 		t.Fatalf("switch beside an older release: %v", err)
 	}
@@ -643,7 +648,7 @@ func TestSwitchEndsAlthoughTheStateDirectoryFills(t *testing.T) {
 	want(t, err, nil)
 	s := r.mover()
 	want(t, s.SplitPartition(r.ctx, "b", b.slotOf("k").number), nil)
-	j, err := s.relocationOf(r.ctx, b.ID)
+	j, err := s.relocationAt(r.ctx, row.RelocationKey(b.ID))
 	want(t, err, nil)
 	var full atomic.Bool
 	r.meta.onCommit(func(_ context.Context, _ ashlar.ShardID, txn *meta.Txn, next func() error) error {

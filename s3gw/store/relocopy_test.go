@@ -15,12 +15,12 @@ func (r *rig) advanceTo(t *testing.T, key string, phase row.Relocation_Phase) *r
 	sl := b.slotOf(key)
 	want(t, r.MovePartition(r.ctx, "b", sl.number, (sl.shard+1)%testShards), nil)
 	for {
-		j, err := r.relocationOf(r.ctx, b.ID)
+		j, err := r.relocationAt(r.ctx, row.RelocationKey(b.ID))
 		want(t, err, nil)
 		if j.Phase == phase {
 			return j
 		}
-		_, err = r.advance(r.ctx, b.ID, false)
+		_, err = r.advance(r.ctx, row.RelocationKey(b.ID), false)
 		want(t, err, nil)
 	}
 }

@@ -16,10 +16,11 @@ import (
 const backlogEvery = 30 * time.Second
 
 var errOutpaced = ashlar.E("store: partition", "", ashlar.Busy, errors.New(
-	"clients write faster than their changes are copied: reduce the writes to the bucket until the copy has caught up"))
+	"clients write faster than their changes are copied, although each write is delayed: reduce the writes to the bucket until the copy has caught up"))
 
 // fill takes steps in all targets at once, until all catch up in the same step. What they lack then
-// was written during that one step, which bounds the pause of the switch.
+// was written during that one step, which bounds the pause of the switch. Until the fence, it slows
+// writers that are too fast.
 func (j *relocation) fill(ctx context.Context, b *bucket, fenced bool) error {
 	copiers := make([]*copier, len(j.Targets))
 	for i, t := range j.Targets {
@@ -30,13 +31,27 @@ func (j *relocation) fill(ctx context.Context, b *bucket, fenced bool) error {
 	}
 	done, errs := make([]bool, len(copiers)), make([]error, len(copiers))
 	var was backlog
+	pace := pacer{copiers: copiers}
+	if !fenced {
+		if err := pace.resume(ctx); err != nil {
+			return err
+		}
+	}
 	for measured := time.Now(); ; {
+		if !fenced {
+			j.s.switches.Yield(ctx)
+		}
+		began := time.Now()
 		var steps sync.WaitGroup
 		for i, c := range copiers {
 			steps.Go(func() { done[i], errs[i] = c.step(ctx, fenced) })
 		}
 		steps.Wait()
-		if err := cmp.Or(errs...); err != nil || !slices.Contains(done, false) {
+		filled, err := !slices.Contains(done, false), cmp.Or(errs...)
+		if err == nil && !fenced {
+			filled, err = pace.observe(ctx, time.Since(began), filled)
+		}
+		if err != nil || filled {
 			return err
 		}
 		if time.Since(measured) < backlogEvery {

@@ -23,7 +23,8 @@ func isCopyStep(txn *meta.Txn, j *relocation) bool {
 }
 
 // A step takes five seconds and about 120 writes, so a split can follow 24 writes a second. With a
-// feed, which has the attributes too, it can follow half as many.
+// feed, which has the attributes too, it can follow half as many. These clients do not wait for
+// responses, so no delay slows them.
 func TestSplitWaitsUntilItHasCaughtUp(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes some seconds")
@@ -42,7 +43,7 @@ func splitUnderWrites(t *testing.T, feed bool, tooFast, fast time.Duration) {
 			r.feed(t, "b", testReader)
 		}
 		want(t, r.SplitPartition(ctx, "b", 0), nil)
-		j, err := r.relocationOf(ctx, r.bucketID(t))
+		j, err := r.relocationAt(ctx, row.RelocationKey(r.bucketID(t)))
 		want(t, err, nil)
 		var fenced atomic.Bool
 		var stepsInPause, pace, written atomic.Int64
@@ -69,9 +70,11 @@ func splitUnderWrites(t *testing.T, feed bool, tooFast, fast time.Duration) {
 		all.Go(func() {
 			large := Attributes{User: map[string]string{"m": strings.Repeat("x", 8*ashlar.KiB)}}
 			for ; pace.Load() > 0; time.Sleep(time.Duration(pace.Load())) {
-				if _, err := r.PutObject(ctx, &PutRequest{Bucket: "b", Key: numbered(int(written.Add(1))), Attributes: large}, body(nil)); err != nil {
-					t.Error(err)
-				}
+				all.Go(func() {
+					if _, err := r.PutObject(ctx, &PutRequest{Bucket: "b", Key: numbered(int(written.Add(1))), Attributes: large}, body(nil)); err != nil {
+						t.Error(err)
+					}
+				})
 			}
 		})
 		time.Sleep(4*time.Minute + 30*time.Second)

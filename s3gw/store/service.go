@@ -15,6 +15,7 @@ import (
 	"ashlar/s3gw/internal/events"
 	"ashlar/s3gw/internal/feeds"
 	"ashlar/s3gw/internal/job"
+	"ashlar/s3gw/internal/split"
 	"ashlar/s3gw/lifecycle"
 )
 
@@ -56,6 +57,8 @@ type Options struct {
 	// BeginPartitionMoves has the placement quorum set Map.PartitionsMoved. Without it, the Store
 	// cannot begin the cluster's first split or move.
 	BeginPartitionMoves func(context.Context) error
+	// CopyRowsMax, unless it is zero, lowers the number of rows in one step of a split or move.
+	CopyRowsMax int
 }
 
 // Store carries out S3 requests. Its methods may be called from many
@@ -79,7 +82,13 @@ type Store struct {
 	idle    idleReaders
 
 	subjects map[string]func(rowKey []byte) string
-	helping  sync.Map // the ids of the buckets whose switch a request is completing
+	helping  sync.Map // the buckets and relocations whose switch a request is completing
+
+	layoutWaits sync.Map // layoutID to *layoutWait
+	writers     split.Writers
+	switches    split.Switches
+	load        split.Load
+	copyRowsMax int
 
 	beginPartitionMoves func(context.Context) error
 
@@ -92,7 +101,7 @@ type Store struct {
 		unknown, discarded, orphaned                 atomic.Uint64
 		expired, aborted, visits, unreadable, behind atomic.Int64
 		transitioned, rewritten, rewriteErrors       atomic.Int64
-		longestPause                                 atomic.Int64
+		longestPause, listScans                      atomic.Int64
 	}
 
 	// background counts the goroutines that discard stripes; discards bounds them.
@@ -124,6 +133,10 @@ type Stats struct {
 	Transitioned, RewrittenBytes, RewriteErrors int64
 	// LongestPause is the longest that this Store took to switch a partition to its new place.
 	LongestPause time.Duration
+	// DelayedWrites is how often a write waited for a split or move to keep up.
+	DelayedWrites int64
+	// ListScans counts the scans of partitions for listings.
+	ListScans int64
 }
 
 // New returns a Store over the given metadata and stripes. The function maps
@@ -134,7 +147,7 @@ func New(m meta.Store, stripes wire.Stripes, maps func() *topology.Map, opt Opti
 	if s.clock == nil {
 		s.clock = time.Now
 	}
-	s.beginPartitionMoves = opt.BeginPartitionMoves
+	s.beginPartitionMoves, s.copyRowsMax = opt.BeginPartitionMoves, max(opt.CopyRowsMax, 0)
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
 	}
@@ -174,7 +187,7 @@ func (s *Store) Stats() Stats {
 		Behind:     time.Duration(s.stats.behind.Load()),
 
 		Transitioned: s.stats.transitioned.Load(), RewrittenBytes: s.stats.rewritten.Load(), RewriteErrors: s.stats.rewriteErrors.Load(),
-		LongestPause: time.Duration(s.stats.longestPause.Load()),
+		LongestPause: time.Duration(s.stats.longestPause.Load()), DelayedWrites: s.writers.Delayed.Load(), ListScans: s.stats.listScans.Load(),
 	}
 }
 

@@ -3,6 +3,8 @@ package store
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -23,6 +25,8 @@ const (
 	// matter with rowBytesLarge, sampleRows are measured.
 	rowBytesUsual, rowBytesLarge = 400, 16 << 10
 	sampleRows                   = 64
+	// The load of a partition with fewer than versionsFew is not tracked.
+	versionsFew = 1000
 )
 
 // RunPartitions completes splits and moves until ctx ends, and begins those that Spread finds due.
@@ -31,23 +35,27 @@ func (s *Store) RunPartitions(ctx context.Context, partitionBytes int64) {
 	p := &split.Partitions{Runner: s.jobs, Spread: s.Spread}
 	p.List = func(ctx context.Context) (list []split.Relocation, err error) {
 		all, err := s.relocations(ctx)
-		for id, j := range all {
-			list = append(list, split.Relocation{ID: id, Bucket: j.Bucket, Cancelling: j.Phase == row.Relocation_CANCELLING})
+		for _, j := range all {
+			list = append(list, split.Relocation{
+				ID: fmt.Sprintf("%x", j.key()), Bucket: j.Bucket, Cancelling: j.Phase == row.Relocation_CANCELLING, Complete: j.completeOrRecord,
+			})
 		}
 		return list, err
 	}
-	p.Complete = func(ctx context.Context, id ashlar.BucketID) error {
-		err := s.Relocate(ctx, id)
-		if err == nil || ctx.Err() != nil {
-			return err
-		}
-		if j, _ := s.relocationOf(ctx, id); j != nil && j.Error != err.Error() { // the next attempt fails likewise
-			j.Error = err.Error()
-			_ = j.save(ctx, nil, nil)
-		}
+	p.Run(ctx, cmp.Or(partitionBytes, partitionBytesUsual))
+}
+
+// completeOrRecord leaves the cause of a failure in the row, for operators.
+func (j *relocation) completeOrRecord(ctx context.Context) error {
+	err := j.complete(ctx)
+	if err == nil || ctx.Err() != nil {
 		return err
 	}
-	p.Run(ctx, cmp.Or(partitionBytes, partitionBytesUsual))
+	if j, _ := j.s.relocationAt(ctx, j.key()); j != nil && j.Error != err.Error() { // the next attempt fails likewise
+		j.Error = err.Error()
+		_ = j.save(ctx, nil, nil)
+	}
+	return err
 }
 
 // StalledRelocation names a split or move that RunPartitions keeps failing to complete, and the
@@ -57,21 +65,12 @@ func (s *Store) StalledRelocation() string {
 	return cause
 }
 
-func (s *Store) relocations(ctx context.Context) (map[ashlar.BucketID]*relocation, error) {
-	all := map[ashlar.BucketID]*relocation{}
-	return all, s.eachRow(ctx, directoryShard, []byte{row.KindRelocation}, func(r *meta.Row) error {
-		j, err := decodeRelocation(s, r)
-		if err == nil {
-			all[j.id] = j
-		}
-		return err
-	})
-}
-
 // sizes are estimates of what the rows of versions take.
 type sizes struct {
-	shards []int64
-	slots  map[place]int64 // without guards
+	shards   []int64
+	slots    map[place]int64       // without guards
+	versions map[split.Place]int64 // of the partitions with versionsFew or more
+	running  []*relocation         // those that count as done
 }
 
 func (z *sizes) of(sl slot) int64 { return z.slots[place{Slot: sl.Slot, shard: sl.shard}] }
@@ -82,7 +81,7 @@ func (s *Store) measure(ctx context.Context, partitionBytes int64) (*sizes, erro
 	if err != nil {
 		return nil, err
 	}
-	z := &sizes{shards: make([]int64, m.StartedShards()), slots: map[place]int64{}}
+	z := &sizes{shards: make([]int64, m.StartedShards()), slots: map[place]int64{}, versions: map[split.Place]int64{}}
 	for shard := range ashlar.ShardID(len(z.shards)) {
 		versions := map[row.Slot]int64{}
 		err := s.eachRow(ctx, shard, []byte{row.KindCounter}, func(r *meta.Row) error {
@@ -98,6 +97,9 @@ func (s *Store) measure(ctx context.Context, partitionBytes int64) (*sizes, erro
 			return nil, err
 		}
 		for at, n := range versions {
+			if n >= versionsFew {
+				z.versions[split.Place{Slot: at, Shard: shard}] = n
+			}
 			rowBytes := int64(rowBytesUsual)
 			if n*rowBytesLarge > partitionBytes {
 				if rowBytes, err = s.rowBytes(ctx, shard, at); err != nil {
@@ -128,6 +130,14 @@ func (z *sizes) assign(b *bucket, sl slot, parts int) (shards []ashlar.ShardID) 
 			own[other.shard]++
 		}
 	}
+	for _, j := range z.running {
+		if j.id == b.ID && j.Phase < row.Relocation_CLEANING {
+			own[j.logged().shard]--
+			for _, t := range j.Targets {
+				own[ashlar.ShardID(t.Shard)]++
+			}
+		}
+	}
 	if int(sl.shard) < len(z.shards) {
 		z.shards[sl.shard] -= size
 	}
@@ -154,31 +164,36 @@ func (z *sizes) crowded(shard ashlar.ShardID, partitionBytes int64) bool {
 	return z.shards[shard] > max(partitionBytes/2, sum/int64(len(z.shards))*3/2)
 }
 
+// mayMove reports whether moving a partition makes the shards more even.
+func (z *sizes) mayMove(at place, partitionBytes int64) bool {
+	size := z.slots[at]
+	return size > 0 && size <= (z.shards[at.shard]-slices.Min(z.shards))*2/3 && z.crowded(at.shard, partitionBytes)
+}
+
 // Spread begins to split the partitions whose rows take more than partitionBytes, and to move
 // partitions from the largest shards to the smallest. It returns how many it has begun.
-// It splits by range, and by hash while a service of version 3 runs.
+// It splits by range, and by hash while a service of version 3 runs. It also splits by hash those
+// that its calls have found busy for minutes.
 func (s *Store) Spread(ctx context.Context, partitionBytes int64) (begun int, err error) {
-	busy, err := s.relocations(ctx)
-	if err != nil || len(busy) >= split.AtOnce {
+	running, err := s.relocations(ctx)
+	free := split.AtOnce(s.jobs.Shards()) - len(running)
+	if err != nil || free <= 0 {
 		return 0, err
 	}
 	z, err := s.measure(ctx, partitionBytes)
 	if err != nil {
 		return 0, err
 	}
-	for _, j := range busy {
+	s.load.Observe(z.versions)
+	for _, j := range running {
 		z.anticipate(j)
-	}
-	mayMove := func(at place) bool {
-		size := z.slots[at]
-		return size > 0 && size <= (z.shards[at.shard]-slices.Min(z.shards))*2/3 && z.crowded(at.shard, partitionBytes)
 	}
 	var names map[ashlar.BucketID]*bucket
 	for _, at := range slices.SortedFunc(maps.Keys(z.slots), func(a, b place) int { return cmp.Compare(z.slots[b], z.slots[a]) }) {
-		if len(busy) >= split.AtOnce {
+		if begun == free {
 			break
 		}
-		if _, moving := busy[at.Bucket]; moving || z.slots[at] <= partitionBytes && !mayMove(at) {
+		if z.slots[at] <= partitionBytes && !z.mayMove(at, partitionBytes) && s.relief(z, at) == nil || s.mustWait(at, z.running) {
 			continue
 		}
 		if names == nil {
@@ -196,39 +211,70 @@ func (s *Store) Spread(ctx context.Context, partitionBytes int64) (begun int, er
 		if b == nil || b.ID != at.Bucket || b.rec.State != row.Bucket_ACTIVE {
 			continue
 		}
-		number := slices.IndexFunc(b.slots(), func(sl slot) bool { return sl.Slot == at.Slot && sl.shard == at.shard })
-		parts := 1
-		if z.slots[at] > partitionBytes && len(b.layout.Partitions) < row.PartitionsMax {
-			parts = 2
-		}
-		var cut []byte
-		if number >= 0 && parts == 2 && s.maps().Supports(topology.Level4) {
-			switch cut, err = s.middle(ctx, b.slot(number)); err {
-			case nil:
-			case errOneKey:
-				parts = 1
-			case ErrRelocated:
-				continue
-			default:
-				return begun, err
-			}
-		}
-		if number < 0 || parts == 1 && !mayMove(at) {
+		err = s.spreadOne(ctx, z, b, at, partitionBytes)
+		if _, _, changed := conditionAt(err); changed || err == errStays || err == ErrRelocated || err == ErrRelocating || ashlar.Is(err, ashlar.Invalid) {
 			continue
 		}
-		err = s.beginRelocation(ctx, b, number, cut, z.assign(b, b.slot(number), parts)...)
-		if _, _, changed := conditionAt(err); err != nil && !changed && !ashlar.Is(err, ashlar.Invalid) {
-			return begun, err
-		}
 		if err == nil {
-			busy[b.ID], begun = nil, begun+1
+			begun++
+			z.running, err = s.relocations(ctx)
+		}
+		if err != nil {
+			return begun, err
 		}
 	}
 	return begun, nil
 }
 
+var errStays = errors.New("the partition stays as it is")
+
+// spreadOne begins the relocation that a partition needs most, or returns errStays.
+func (s *Store) spreadOne(ctx context.Context, z *sizes, b *bucket, at place, partitionBytes int64) (err error) {
+	number := slices.IndexFunc(b.slots(), func(sl slot) bool { return sl.Slot == at.Slot && sl.shard == at.shard })
+	if number < 0 {
+		return errStays
+	}
+	sl, divisible := b.slot(number), len(b.layout.Partitions) < row.PartitionsMax
+	large := divisible && z.slots[at] > partitionBytes
+	var cut []byte
+	if large && s.maps().Supports(topology.Level4) {
+		if cut, err = s.middle(ctx, sl); err != nil && err != errOneKey {
+			return err
+		}
+		large, divisible = err == nil, err == nil
+	}
+	var shards []ashlar.ShardID
+	switch idle := s.relief(z, at); {
+	case large:
+		shards = z.assign(b, sl, 2)
+	case divisible && idle != nil && 2*b.oneIn(sl) <= split.SharesMax:
+		shards = []ashlar.ShardID{sl.shard, slices.MinFunc(idle, func(a, b ashlar.ShardID) int { return cmp.Compare(z.shards[a], z.shards[b]) })}
+	case z.mayMove(at, partitionBytes):
+		shards = z.assign(b, sl, 1)
+	default:
+		return errStays
+	}
+	return s.beginUnlessMoved(ctx, b.Name, sl, cut, shards)
+}
+
+// relief returns the shards that could take half of a partition, or nil unless it is busy.
+func (s *Store) relief(z *sizes, at place) []ashlar.ShardID {
+	m, tracked := s.maps(), split.Place{Slot: at.Slot, Shard: at.shard}
+	if z.versions[tracked] == 0 || !m.Supports(topology.Level4) {
+		return nil
+	}
+	var filling []ashlar.ShardID
+	for _, j := range z.running {
+		for _, t := range j.Targets {
+			filling = append(filling, ashlar.ShardID(t.Shard))
+		}
+	}
+	return s.load.Relief(tracked, m.Shards[:min(len(z.shards), len(m.Shards))], filling)
+}
+
 // anticipate counts a relocation as done.
 func (z *sizes) anticipate(j *relocation) {
+	z.running = append(z.running, j)
 	size := z.of(j.logged())
 	if j.Phase >= row.Relocation_CANCELLING || int(j.Source.Shard) >= len(z.shards) {
 		return

@@ -14,11 +14,11 @@ import (
 
 func partitionCommand() *cobra.Command {
 	return group("partition", "List, split and move the partitions of a bucket", asking(&cobra.Command{
-		Use: "list BUCKET", Short: "List the partitions of a bucket, and a split or move in progress", Args: exactArgs(1, "a bucket"),
+		Use: "list BUCKET", Short: "List the partitions of a bucket, and the splits and moves in progress", Args: exactArgs(1, "a bucket"),
 	}, operate.BucketPartitions, &operate.Partitions{}, nil), partitionSplitCommand(), partitionMoveCommand(), partitionCancelCommand())
 }
 
-// changingPartitions makes cmd begin changes one after the other, and print the partitions.
+// changingPartitions makes cmd begin changes as fast as the gateways work on them, and print the partitions.
 func changingPartitions(cmd *cobra.Command, changes func(args []string, now *operate.Partitions) ([][]string, error)) *cobra.Command {
 	addTargetFlags(addJSON(cmd))
 	wait := cmd.Flags().Bool("wait", false, "return when it is done")
@@ -33,8 +33,12 @@ func changingPartitions(cmd *cobra.Command, changes func(args []string, now *ope
 			return exit.With(exit.Usage, err)
 		}
 		for i, change := range all {
-			if now, err = rebalance.Partitions(ctx, target, args[0], change...); err == nil && (*wait || i < len(all)-1) {
-				now, err = rebalance.AwaitPartitions(ctx, target, now, progress(cmd))
+			switch now, err = rebalance.Partitions(ctx, target, args[0], change...); {
+			case err != nil:
+			case i < len(all)-1:
+				now, err = rebalance.AwaitPartitions(ctx, target, now, max(now.AtOnce-1, 0), progress(cmd))
+			case *wait:
+				now, err = rebalance.AwaitPartitions(ctx, target, now, 0, progress(cmd))
 			}
 			if err != nil {
 				return err
@@ -107,7 +111,7 @@ func partitionMoveCommand() *cobra.Command {
 func partitionCancelCommand() *cobra.Command {
 	return changingPartitions(&cobra.Command{
 		Use:   "cancel BUCKET",
-		Short: "Cancel the split or move in a bucket while its rows are being copied",
+		Short: "Cancel the splits and moves in a bucket while their rows are being copied",
 		Args:  exactArgs(1, "a bucket"),
 	}, func([]string, *operate.Partitions) ([][]string, error) { return [][]string{{"cancel"}}, nil })
 }

@@ -337,8 +337,18 @@ func (n *Nemesis) move() (string, func(), error) {
 	return what, func() {}, nil
 }
 
-// split begins a split or a move. The gateways carry it out during the faults that follow.
+// split begins up to two splits or moves. The gateways carry them out during the faults that follow.
 func (n *Nemesis) split() (string, func(), error) {
+	text, heal, err := n.splitOne()
+	if err == nil {
+		if second, _, err := n.splitOne(); err == nil { // it may have drawn the same partition
+			text += ", " + second
+		}
+	}
+	return text, heal, err
+}
+
+func (n *Nemesis) splitOne() (string, func(), error) {
 	ctx, cancel := context.WithTimeout(context.Background(), orderTimeout)
 	defer cancel()
 	m := n.cluster.Map()

@@ -63,6 +63,14 @@ func (c *Cluster) partitions(ctx context.Context, bucket string, change []string
 	return out, nil
 }
 
+// InProgress returns the splits and moves, also from a response of version 3.
+func (p *Partitions) InProgress() []*store.Relocation {
+	if len(p.Relocations) == 0 && p.Relocation != nil {
+		return []*store.Relocation{p.Relocation}
+	}
+	return p.Relocations
+}
+
 // Render prints it for people.
 func (p *Partitions) Render(w io.Writer) error {
 	t := ui.NewTable(w)
@@ -81,7 +89,7 @@ func (p *Partitions) Render(w io.Writer) error {
 		}
 		t.Line("%d\t%d\t%s\t%s", one.Number, one.Shard, keys, versions)
 	}
-	if r := p.Relocation; r != nil {
+	for _, r := range p.InProgress() {
 		if len(r.Shards) == 1 {
 			t.Line("Partition %d is moving to shard %d: %s.", r.Partition, r.Shards[0], r.Phase)
 		} else {

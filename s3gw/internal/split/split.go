@@ -1,9 +1,9 @@
 // Package split has the two jobs that split and move bucket partitions.
 //
-// One begins the relocations that the sizes of the partitions call for. The other completes all
+// One begins the relocations that the size and load of partitions call for. The other completes all
 // that have begun, also those of an operator. Both have their lease on the first shard, so one
 // gateway does the work. The phases of a relocation are transactions of package store, because
-// requests complete a switch too.
+// requests complete a switch too. Throttle and Writers slow the clients that a copy cannot follow.
 package split
 
 import (
@@ -17,26 +17,29 @@ import (
 )
 
 const (
-	// Job is the name of the job that completes relocations, AtOnce of them at the same time.
-	Job    = "partitions"
-	AtOnce = 4
-	look   = time.Second
+	// Job is the name of the job that completes relocations.
+	Job  = "partitions"
+	look = time.Second
 	// growthBytes is about how fast the rows of a partition can grow in a second.
 	growthBytes = 10 << 20
 )
 
+// AtOnce is how many relocations run at the same time. Each fills two shards, and one gateway
+// holds the batches of all.
+func AtOnce(shards int) int { return min(max(shards/2, 4), 64) }
+
 // Relocation is a split or move that has begun.
 type Relocation struct {
-	ID         ashlar.BucketID
+	ID         string
 	Bucket     string
 	Cancelling bool
+	Complete   func(context.Context) error
 }
 
 // Partitions is the partitions of all buckets.
 type Partitions struct {
 	*job.Runner
-	List     func(context.Context) ([]Relocation, error)
-	Complete func(context.Context, ashlar.BucketID) error
+	List func(context.Context) ([]Relocation, error)
 	// Spread begins the relocations that are due for a size limit.
 	Spread func(ctx context.Context, partitionBytes int64) (begun int, err error)
 
@@ -82,7 +85,7 @@ func (p *Partitions) complete(ctx context.Context, t *job.Turn) error {
 	if mine, err := t.Hold(ctx); !mine {
 		return job.Skip(err)
 	}
-	t.Supervise(ctx, AtOnce, p.tasks)
+	t.Supervise(ctx, AtOnce(p.Shards()), p.tasks)
 	return nil
 }
 
@@ -91,7 +94,7 @@ func (p *Partitions) tasks(ctx context.Context) (map[string]job.Task, error) {
 	tasks := map[string]job.Task{}
 	for _, one := range all {
 		task := job.Task{Run: func(ctx context.Context) error {
-			if err := p.Complete(ctx, one.ID); err != nil {
+			if err := one.Complete(ctx); err != nil {
 				return fmt.Errorf("bucket %s: %w", one.Bucket, err)
 			}
 			p.ended.Store(true)
@@ -100,7 +103,7 @@ func (p *Partitions) tasks(ctx context.Context) (map[string]job.Task, error) {
 		if one.Cancelling { // interrupts the copy
 			task.Revision = 1
 		}
-		tasks[one.ID.String()] = task
+		tasks[one.ID] = task
 	}
 	return tasks, err
 }

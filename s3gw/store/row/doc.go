@@ -57,7 +57,7 @@
 //	'h'   H 0xff guard(8)                         Guard     the slot is retired
 //	'l'   H guard(8)                              counter   of the redo log
 //	'l'   H guard(8) number(8)                    Redo
-//	'M'   'M' bucket(16)                          Relocation shard 0
+//	'M'   'M' bucket(16) [partition(4)]           Relocation shard 0
 //	'i'   see s3gw/iam/directory                  its own   shard 0
 //	't'   see daemon/meta/trash                   its own   every shard
 //	'g'   see daemon/orphan (reports of hosts)    its own   shard 0
@@ -100,6 +100,12 @@
 //	           the marks, subscriptions and limits, and gets its guard; then the directory
 //	           names the targets. A request that has waited half a second does this itself
 //	CLEANING   the rows of the source are deleted
+//
+// While it copies, entry 0 of the log may be a Pace, which asks writers to wait.
+//
+// A Relocation that begins while the bucket has another is parallel: its key ends with the number of
+// its partition, it has format 2, and the directory row has format 3 from then on. No slot is the
+// source or a target of two.
 //
 // From COPYING an operator can lead to CANCELLING, which gives the source a guard without
 // a log, and DISCARDING. Trash and queue rows stay on the shard where they were written.

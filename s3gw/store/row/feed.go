@@ -17,12 +17,12 @@ const FormatWithFeed = 2
 
 // FormatOf returns the format that a message with this content has.
 func FormatOf(m Message) uint32 {
-	if b, ok := m.(*Bucket); ok && slices.ContainsFunc(b.Partitions, (*Partition).HasRange) {
+	if b, ok := m.(*Bucket); ok && (b.Parallel || slices.ContainsFunc(b.Partitions, (*Partition).HasRange)) {
 		return FormatWithRanges
 	} else if ok && len(b.Partitions) > 0 {
 		return FormatWithPartitions
 	}
-	if r, ok := m.(*Relocation); ok && slices.ContainsFunc(r.Targets, (*Partition).HasRange) {
+	if r, ok := m.(*Relocation); ok && (r.Parallel || slices.ContainsFunc(r.Targets, (*Partition).HasRange)) {
 		return FormatRelocatesRange
 	}
 	mark, ok := m.(*LifecycleMark)

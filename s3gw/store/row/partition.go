@@ -16,9 +16,10 @@ const (
 const (
 	// FormatWithPartitions is the format of a Bucket that lists its partitions.
 	FormatWithPartitions = 2
-	// FormatWithRanges is the format of a Bucket with a partition that has a range of keys.
+	// FormatWithRanges is the format of a Bucket with a partition that has a range of keys, or
+	// that has had parallel relocations.
 	FormatWithRanges = 3
-	// FormatRelocatesRange is the format of a Relocation whose targets have one.
+	// FormatRelocatesRange is the format of a Relocation whose targets have one, or that is parallel.
 	FormatRelocatesRange = 2
 	// FormatGuarded is the format of a LifecycleMark in a partition that has moved, or is moving.
 	FormatGuarded = 3
@@ -56,3 +57,8 @@ func (s Slot) Retired(guard uint64) []byte {
 
 // RelocationKey is the key of the row of a bucket's split or move.
 func RelocationKey(id ashlar.BucketID) []byte { return append([]byte{KindRelocation}, id[:]...) }
+
+// ParallelRelocationKey is the key of a split or move that began while the bucket had another.
+func ParallelRelocationKey(id ashlar.BucketID, partition uint32) []byte {
+	return binary.BigEndian.AppendUint32(RelocationKey(id), partition)
+}

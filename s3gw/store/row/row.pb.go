@@ -518,6 +518,7 @@ type Bucket struct {
 	Notification      *Notification          `protobuf:"bytes,15,opt,name=notification,proto3" json:"notification,omitempty"`                                    // unset: nobody is told of events
 	Partitions        []*Partition           `protobuf:"bytes,30,rep,name=partitions,proto3" json:"partitions,omitempty"`                                        // unset: as slots says. With them the format is 2, with ranges 3
 	Layout            uint64                 `protobuf:"varint,31,opt,name=layout,proto3" json:"layout,omitempty"`                                               // grows with every change of them, and gives out guards
+	Parallel          bool                   `protobuf:"varint,32,opt,name=parallel,proto3" json:"parallel,omitempty"`                                           // it has had a parallel Relocation; then the format is 3
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -669,6 +670,13 @@ func (x *Bucket) GetLayout() uint64 {
 		return x.Layout
 	}
 	return 0
+}
+
+func (x *Bucket) GetParallel() bool {
+	if x != nil {
+		return x.Parallel
+	}
+	return false
 }
 
 // Quota bounds what a bucket holds; 0 is no bound.
@@ -3834,7 +3842,8 @@ type Relocation struct {
 	Targets       []*Partition           `protobuf:"bytes,7,rep,name=targets,proto3" json:"targets,omitempty"`
 	Phase         Relocation_Phase       `protobuf:"varint,8,opt,name=phase,proto3,enum=ashlar.row.Relocation_Phase" json:"phase,omitempty"`
 	StartedNs     int64                  `protobuf:"varint,9,opt,name=started_ns,json=startedNs,proto3" json:"started_ns,omitempty"`
-	Error         string                 `protobuf:"bytes,10,opt,name=error,proto3" json:"error,omitempty"` // of the last attempt, for people
+	Error         string                 `protobuf:"bytes,10,opt,name=error,proto3" json:"error,omitempty"`        // of the last attempt, for people
+	Parallel      bool                   `protobuf:"varint,11,opt,name=parallel,proto3" json:"parallel,omitempty"` // it began while the bucket had another
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3939,6 +3948,13 @@ func (x *Relocation) GetError() string {
 	return ""
 }
 
+func (x *Relocation) GetParallel() bool {
+	if x != nil {
+		return x.Parallel
+	}
+	return false
+}
+
 // Copy says how far a target of a Relocation is.
 type Copy struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4024,6 +4040,75 @@ func (x *Copy) GetFeedCopied() uint64 {
 	return 0
 }
 
+// Pace asks the writers of a partition that is being copied to slow down.
+type Pace struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
+	DelayNs       int64                  `protobuf:"varint,2,opt,name=delay_ns,json=delayNs,proto3" json:"delay_ns,omitempty"` // before each write to the partition
+	Drain         bool                   `protobuf:"varint,3,opt,name=drain,proto3" json:"drain,omitempty"`                    // few writes to the bucket may be in flight: the switch is near
+	UntilNs       int64                  `protobuf:"varint,4,opt,name=until_ns,json=untilNs,proto3" json:"until_ns,omitempty"` // since 1970, UTC
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Pace) Reset() {
+	*x = Pace{}
+	mi := &file_s3gw_store_row_row_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Pace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Pace) ProtoMessage() {}
+
+func (x *Pace) ProtoReflect() protoreflect.Message {
+	mi := &file_s3gw_store_row_row_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Pace.ProtoReflect.Descriptor instead.
+func (*Pace) Descriptor() ([]byte, []int) {
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *Pace) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
+func (x *Pace) GetDelayNs() int64 {
+	if x != nil {
+		return x.DelayNs
+	}
+	return 0
+}
+
+func (x *Pace) GetDrain() bool {
+	if x != nil {
+		return x.Drain
+	}
+	return false
+}
+
+func (x *Pace) GetUntilNs() int64 {
+	if x != nil {
+		return x.UntilNs
+	}
+	return 0
+}
+
 // Redo is what one transaction did to the rows of a partition that is being copied.
 type Redo struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4038,7 +4123,7 @@ type Redo struct {
 
 func (x *Redo) Reset() {
 	*x = Redo{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[40]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4050,7 +4135,7 @@ func (x *Redo) String() string {
 func (*Redo) ProtoMessage() {}
 
 func (x *Redo) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[40]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4063,7 +4148,7 @@ func (x *Redo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redo.ProtoReflect.Descriptor instead.
 func (*Redo) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{40}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Redo) GetFormat() uint32 {
@@ -4111,7 +4196,7 @@ type Redo_Add struct {
 
 func (x *Redo_Add) Reset() {
 	*x = Redo_Add{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[41]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4123,7 +4208,7 @@ func (x *Redo_Add) String() string {
 func (*Redo_Add) ProtoMessage() {}
 
 func (x *Redo_Add) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[41]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4136,7 +4221,7 @@ func (x *Redo_Add) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redo_Add.ProtoReflect.Descriptor instead.
 func (*Redo_Add) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{40, 0}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{41, 0}
 }
 
 func (x *Redo_Add) GetCounter() uint32 {
@@ -4158,7 +4243,7 @@ var File_s3gw_store_row_row_proto protoreflect.FileDescriptor
 const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\n" +
 	"\x18s3gw/store/row/row.proto\x12\n" +
-	"ashlar.row\"\xc2\x06\n" +
+	"ashlar.row\"\xde\x06\n" +
 	"\x06Bucket\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\x14\n" +
@@ -4184,7 +4269,8 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x1e \x03(\v2\x15.ashlar.row.PartitionR\n" +
 	"partitions\x12\x16\n" +
-	"\x06layout\x18\x1f \x01(\x04R\x06layout\">\n" +
+	"\x06layout\x18\x1f \x01(\x04R\x06layout\x12\x1a\n" +
+	"\bparallel\x18  \x01(\bR\bparallel\">\n" +
 	"\x05State\x12\n" +
 	"\n" +
 	"\x06ACTIVE\x10\x00\x12\f\n" +
@@ -4522,7 +4608,7 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\buntil_ns\x18\x02 \x01(\x03R\auntilNs\"7\n" +
 	"\x05Guard\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x16\n" +
-	"\x06logged\x18\x02 \x01(\bR\x06logged\"\xc3\x03\n" +
+	"\x06logged\x18\x02 \x01(\bR\x06logged\"\xdf\x03\n" +
 	"\n" +
 	"Relocation\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x16\n" +
@@ -4537,7 +4623,8 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\n" +
 	"started_ns\x18\t \x01(\x03R\tstartedNs\x12\x14\n" +
 	"\x05error\x18\n" +
-	" \x01(\tR\x05error\"`\n" +
+	" \x01(\tR\x05error\x12\x1a\n" +
+	"\bparallel\x18\v \x01(\bR\bparallel\"`\n" +
 	"\x05Phase\x12\r\n" +
 	"\tPREPARING\x10\x00\x12\v\n" +
 	"\aCOPYING\x10\x01\x12\r\n" +
@@ -4561,7 +4648,12 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\bCOUNTING\x10\x02\x12\r\n" +
 	"\tFOLLOWING\x10\x03\x12\n" +
 	"\n" +
-	"\x06CLOSED\x10\x04\"\xd0\x01\n" +
+	"\x06CLOSED\x10\x04\"j\n" +
+	"\x04Pace\x12\x16\n" +
+	"\x06format\x18\x01 \x01(\rR\x06format\x12\x19\n" +
+	"\bdelay_ns\x18\x02 \x01(\x03R\adelayNs\x12\x14\n" +
+	"\x05drain\x18\x03 \x01(\bR\x05drain\x12\x19\n" +
+	"\buntil_ns\x18\x04 \x01(\x03R\auntilNs\"\xd0\x01\n" +
 	"\x04Redo\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x18\n" +
@@ -4585,7 +4677,7 @@ func file_s3gw_store_row_row_proto_rawDescGZIP() []byte {
 }
 
 var file_s3gw_store_row_row_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_s3gw_store_row_row_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
+var file_s3gw_store_row_row_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_s3gw_store_row_row_proto_goTypes = []any{
 	(Bucket_State)(0),          // 0: ashlar.row.Bucket.State
 	(Bucket_Versioning)(0),     // 1: ashlar.row.Bucket.Versioning
@@ -4636,8 +4728,9 @@ var file_s3gw_store_row_row_proto_goTypes = []any{
 	(*Guard)(nil),              // 46: ashlar.row.Guard
 	(*Relocation)(nil),         // 47: ashlar.row.Relocation
 	(*Copy)(nil),               // 48: ashlar.row.Copy
-	(*Redo)(nil),               // 49: ashlar.row.Redo
-	(*Redo_Add)(nil),           // 50: ashlar.row.Redo.Add
+	(*Pace)(nil),               // 49: ashlar.row.Pace
+	(*Redo)(nil),               // 50: ashlar.row.Redo
+	(*Redo_Add)(nil),           // 51: ashlar.row.Redo.Add
 }
 var file_s3gw_store_row_row_proto_depIdxs = []int32{
 	0,  // 0: ashlar.row.Bucket.state:type_name -> ashlar.row.Bucket.State
@@ -4692,7 +4785,7 @@ var file_s3gw_store_row_row_proto_depIdxs = []int32{
 	7,  // 49: ashlar.row.Relocation.phase:type_name -> ashlar.row.Relocation.Phase
 	8,  // 50: ashlar.row.Copy.stage:type_name -> ashlar.row.Copy.Stage
 	41, // 51: ashlar.row.Redo.puts:type_name -> ashlar.row.Tag
-	50, // 52: ashlar.row.Redo.adds:type_name -> ashlar.row.Redo.Add
+	51, // 52: ashlar.row.Redo.adds:type_name -> ashlar.row.Redo.Add
 	53, // [53:53] is the sub-list for method output_type
 	53, // [53:53] is the sub-list for method input_type
 	53, // [53:53] is the sub-list for extension type_name
@@ -4712,7 +4805,7 @@ func file_s3gw_store_row_row_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_s3gw_store_row_row_proto_rawDesc), len(file_s3gw_store_row_row_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   42,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

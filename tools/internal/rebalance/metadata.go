@@ -74,13 +74,15 @@ func Partitions(ctx context.Context, target connect.Target, bucket string, chang
 	return now, err
 }
 
-// AwaitPartitions returns when no partition of the bucket is moving.
-func AwaitPartitions(ctx context.Context, target connect.Target, now *operate.Partitions, bar *ui.Progress) (_ *operate.Partitions, err error) {
+// AwaitPartitions returns when at most so many partitions of the bucket are moving.
+func AwaitPartitions(ctx context.Context, target connect.Target, now *operate.Partitions, moving int, bar *ui.Progress) (_ *operate.Partitions, err error) {
 	defer bar.Clear()
-	for told, pause := "", shardMovePoll; err == nil && now.Relocation != nil; pause = min(pause+pause/4, 10*time.Second) {
-		if why := now.Relocation.Error; why != "" && why != told {
-			told = why
-			fmt.Fprintf(bar, "The last attempt failed, and is repeated: %s\n", why)
+	for told, pause := map[int]string{}, shardMovePoll; err == nil && len(now.InProgress()) > moving; pause = min(pause+pause/4, 10*time.Second) {
+		for _, r := range now.InProgress() {
+			if r.Error != "" && r.Error != told[r.Partition] {
+				told[r.Partition] = r.Error
+				fmt.Fprintf(bar, "The last attempt failed, and is repeated: %s\n", r.Error)
+			}
 		}
 		bar.Set(0, 0, "partition %d: %s", now.Relocation.Partition, now.Relocation.Phase)
 		if ashlar.Sleep(ctx, pause) != nil {

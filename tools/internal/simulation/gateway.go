@@ -120,7 +120,7 @@ func (w *world) startGateway(p *process) *gateway {
 		return registry.Shards(h)
 	}).Over(registry)
 	reader := daemon.NewReader(maps, registry)
-	opt := store.Options{Log: w.log, Day: lifecycleDay, BeginPartitionMoves: place.BeginPartitionMoves}
+	opt := store.Options{Log: w.log, Day: lifecycleDay, BeginPartitionMoves: place.BeginPartitionMoves, CopyRowsMax: copyRowsMax}
 	if w.keyring != nil {
 		opt.Keys = w.joinKeyring(g, place)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -17,6 +18,9 @@ import (
 // shardsMax keeps a run short.
 const shardsMax = 6
 
+// copyRowsMax makes a copy take several steps, and slow the clients after two writes in one.
+const copyRowsMax = 7
+
 func (w *world) addShards(c choice) string {
 	total := len(w.operator.Map().Shards) + 1 + c.IntN(2)
 	if total > shardsMax {
@@ -26,7 +30,7 @@ func (w *world) addShards(c choice) string {
 	return accepted(fmt.Sprint("to ", total), err)
 }
 
-// splitPartition splits or moves a partition of the bucket. The gateway that does it is stopped
+// splitPartition splits or moves up to three partitions at once. The gateway that does it is stopped
 // again and again, so that the phases overlap with other events.
 func (w *world) splitPartition(c choice) string {
 	ctx, cancel := context.WithTimeout(w.ctx, eventPace)
@@ -35,17 +39,13 @@ func (w *world) splitPartition(c choice) string {
 	if err != nil {
 		return ""
 	}
-	number, to := c.IntN(int(b.Shards)), ashlar.ShardID(c.IntN(len(w.operator.Map().Shards)))
-	text := fmt.Sprint("partition ", number, " splits")
-	switch c.IntN(4) {
-	case 0:
-		text, err = fmt.Sprint("partition ", number, " moves to shard ", to), w.s3.MovePartition(ctx, bucket, number, to)
-	case 1:
-		err = w.s3.SplitPartition(ctx, bucket, number)
-	default:
-		text, err = text+" by range", w.s3.SplitPartitionByRange(ctx, bucket, number)
+	var begun []string
+	for _, number := range c.Perm(int(b.Shards))[:min(1+c.IntN(3), int(b.Shards))] {
+		if text, err := w.beginRelocation(ctx, c, number); !ashlar.Is(err, ashlar.Denied) && !ashlar.Is(err, ashlar.Invalid) {
+			begun = append(begun, text)
+		}
 	}
-	if ashlar.Is(err, ashlar.Denied) || ashlar.Is(err, ashlar.Invalid) {
+	if len(begun) == 0 {
 		return ""
 	}
 	r := rand.New(rand.NewPCG(c.Uint64(), 0))
@@ -61,7 +61,19 @@ func (w *world) splitPartition(c choice) string {
 		}
 	})
 	w.requests(c.Rand, 4, eventPace)
-	return text
+	return strings.Join(begun, ", ")
+}
+
+func (w *world) beginRelocation(ctx context.Context, c choice, number int) (string, error) {
+	switch text := fmt.Sprint("partition ", number); c.IntN(4) {
+	case 0:
+		to := ashlar.ShardID(c.IntN(len(w.operator.Map().Shards)))
+		return fmt.Sprint(text, " moves to shard ", to), w.s3.MovePartition(ctx, bucket, number, to)
+	case 1:
+		return text + " splits", w.s3.SplitPartition(ctx, bucket, number)
+	default:
+		return text + " splits by range", w.s3.SplitPartitionByRange(ctx, bucket, number)
+	}
 }
 
 // aimed calls the function that a context has under aimKey before each commit.
@@ -76,22 +88,28 @@ func (a aimed) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) 
 	return a.Meta.Commit(ctx, shard, txn)
 }
 
-// aimAtRelocation has clients write just before the fence of a split or move, and before one of
-// its other commits.
+// aimAtRelocation has clients write just before the fence of a split or move, before one of
+// its other commits, and after it has first asked them to slow down.
 func (w *world) aimAtRelocation(from *rand.Rand) func(*meta.Txn) {
 	r := rand.New(rand.NewPCG(from.Uint64(), 0))
-	countdown, fenced := 1+r.IntN(12), false
+	countdown, paced, fenced := 1+r.IntN(12), false, map[string]bool{}
 	return func(txn *meta.Txn) {
-		fence := slices.ContainsFunc(txn.Puts, func(p meta.Put) bool { return p.Key[0] == row.KindGuard }) &&
+		fence := slices.ContainsFunc(txn.Puts, func(p meta.Put) bool { return p.Key[0] == row.KindGuard }) && len(txn.Puts) == 1 &&
 			slices.ContainsFunc(txn.Deletes, func(key []byte) bool { return key[0] == row.KindGuard })
 		var writers []*rand.Rand
 		w.mu.Lock()
-		if countdown--; fence && !fenced || countdown == 0 {
+		if fence = fence && !fenced[string(txn.Puts[0].Key)]; fence {
+			fenced[string(txn.Puts[0].Key)] = true
+		}
+		if countdown--; fence || countdown == 0 {
 			for range 3 {
 				writers = append(writers, rand.New(rand.NewPCG(r.Uint64(), 0)))
 			}
 		}
-		fenced = fenced || fence
+		if !paced && len(txn.Puts) > 0 && txn.Puts[0].Key[0] == row.KindRedo {
+			paced, countdown = true, 1
+			w.result.Counts.Requests["splits that slowed their writers"]++
+		}
 		w.mu.Unlock()
 		var wg sync.WaitGroup
 		for _, r := range writers {
