@@ -179,3 +179,19 @@ func TestPaceOfADeadGatewayExpires(t *testing.T) {
 		}
 	})
 }
+
+func TestManyIdlePartitionsAreMeasuredRarely(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := bareRig(t.Context())
+		var looks atomic.Int64
+		for range 2 {
+			p := &split.Partitions{Runner: r.again().jobs, List: func(context.Context) ([]split.Relocation, error) { return nil, nil }}
+			p.Now = time.Now
+			p.Spread = func(context.Context, int64) (int, int, error) { looks.Add(1); return 0, 4_000_000, nil }
+			go p.Run(t.Context(), partitionBytesUsual)
+		}
+		if time.Sleep(15 * time.Minute); looks.Load() != 2 {
+			t.Errorf("two gateways measured %d times in 15 minutes", looks.Load())
+		}
+	})
+}

@@ -32,7 +32,7 @@ const (
 // RunPartitions completes splits and moves until ctx ends, and begins those that Spread finds due.
 // Of all Stores one does the work. Zero partitionBytes stands for 2 GiB.
 func (s *Store) RunPartitions(ctx context.Context, partitionBytes int64) {
-	p := &split.Partitions{Runner: s.jobs, Spread: s.Spread}
+	p := &split.Partitions{Runner: s.jobs, Spread: s.spread}
 	p.List = func(ctx context.Context) (list []split.Relocation, err error) {
 		all, err := s.relocations(ctx)
 		for _, j := range all {
@@ -175,20 +175,26 @@ func (z *sizes) mayMove(at place, partitionBytes int64) bool {
 // It splits by range, and by hash while a service of version 3 runs. It also splits by hash those
 // that its calls have found busy for minutes.
 func (s *Store) Spread(ctx context.Context, partitionBytes int64) (begun int, err error) {
+	begun, _, err = s.spread(ctx, partitionBytes)
+	return begun, err
+}
+
+// spread also returns the number of partitions that it has measured.
+func (s *Store) spread(ctx context.Context, partitionBytes int64) (begun, measured int, err error) {
 	running, err := s.relocations(ctx)
 	free := split.AtOnce(s.jobs.Shards()) - len(running)
 	if err != nil || free <= 0 {
-		return 0, err
+		return 0, 0, err
 	}
 	z, err := s.measure(ctx, partitionBytes)
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	s.load.Observe(z.versions)
 	for _, j := range running {
 		z.anticipate(j)
 	}
-	var names map[ashlar.BucketID]*bucket
+	names := NewReferences(s.meta)
 	for _, at := range slices.SortedFunc(maps.Keys(z.slots), func(a, b place) int { return cmp.Compare(z.slots[b], z.slots[a]) }) {
 		if begun == free {
 			break
@@ -196,17 +202,13 @@ func (s *Store) Spread(ctx context.Context, partitionBytes int64) (begun int, er
 		if z.slots[at] <= partitionBytes && !z.mayMove(at, partitionBytes) && s.relief(z, at) == nil || s.mustWait(at, z.running) {
 			continue
 		}
-		if names == nil {
-			if names, err = NewReferences(s.meta).directory(ctx); err != nil {
-				return begun, err
-			}
+		var b *bucket
+		name, err := names.Name(ctx, at.Bucket)
+		if name != "" {
+			b, err = s.directory(ctx, name)
 		}
-		if names[at.Bucket] == nil {
-			continue
-		}
-		b, err := s.directory(ctx, names[at.Bucket].Name)
 		if err != nil {
-			return begun, err
+			return begun, len(z.slots), err
 		}
 		if b == nil || b.ID != at.Bucket || b.rec.State != row.Bucket_ACTIVE {
 			continue
@@ -220,10 +222,10 @@ func (s *Store) Spread(ctx context.Context, partitionBytes int64) (begun int, er
 			z.running, err = s.relocations(ctx)
 		}
 		if err != nil {
-			return begun, err
+			return begun, len(z.slots), err
 		}
 	}
-	return begun, nil
+	return begun, len(z.slots), nil
 }
 
 var errStays = errors.New("the partition stays as it is")

@@ -30,7 +30,7 @@ type Load struct {
 	mu       sync.Mutex
 	sampled  time.Time
 	versions map[Place]int64
-	since    map[Place]time.Time // of those that are above busyRate
+	above    map[Place]time.Duration // for how long they have exceeded busyRate
 	rates    map[ashlar.ShardID]float64
 }
 
@@ -42,21 +42,19 @@ func (l *Load) Observe(versions map[Place]int64) {
 	if elapsed < sampleMin {
 		return
 	}
-	since, rates := map[Place]time.Time{}, map[ashlar.ShardID]float64{}
+	above, rates := map[Place]time.Duration{}, map[ashlar.ShardID]float64{}
 	for at, n := range versions {
 		was, known := l.versions[at]
-		if !known || n <= was || elapsed >= busyFor { // one long sample may hide a burst
+		if !known || n <= was {
 			continue
 		}
 		rate := float64(n-was) / elapsed.Seconds()
 		if rates[at.Shard] += rate; rate < busyRate {
 			continue
 		}
-		if since[at] = l.since[at]; since[at].IsZero() {
-			since[at] = l.sampled
-		}
+		above[at] = l.above[at] + min(elapsed, busyFor/2) // one long sample may hide a burst
 	}
-	l.sampled, l.versions, l.since, l.rates = time.Now(), versions, since, rates
+	l.sampled, l.versions, l.above, l.rates = time.Now(), versions, above, rates
 }
 
 // Relief returns the shards that could take half of a partition, or none unless it is busy. Their
@@ -64,7 +62,7 @@ func (l *Load) Observe(versions map[Place]int64) {
 func (l *Load) Relief(at Place, shards []topology.Shard, filling []ashlar.ShardID) (idle []ashlar.ShardID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if since, above := l.since[at]; !above || l.sampled.Sub(since) < busyFor {
+	if l.above[at] < busyFor {
 		return nil
 	}
 	hosts := map[ashlar.HostID]float64{}

@@ -22,6 +22,8 @@ const (
 	look = time.Second
 	// growthBytes is about how fast the rows of a partition can grow in a second.
 	growthBytes = 10 << 20
+	// Each partition that was measured puts off the next look, so that idle buckets cost little.
+	restEach, restMax = 2 * time.Millisecond, 10 * time.Minute
 )
 
 // AtOnce is how many relocations run at the same time. Each fills two shards, and one gateway
@@ -40,8 +42,8 @@ type Relocation struct {
 type Partitions struct {
 	*job.Runner
 	List func(context.Context) ([]Relocation, error)
-	// Spread begins the relocations that are due for a size limit.
-	Spread func(ctx context.Context, partitionBytes int64) (begun int, err error)
+	// Spread begins the relocations that are due for a size limit, and counts the partitions.
+	Spread func(ctx context.Context, partitionBytes int64) (begun, measured int, err error)
 
 	ended atomic.Bool // a relocation has ended since the last look
 }
@@ -56,7 +58,7 @@ func (p *Partitions) Run(ctx context.Context, partitionBytes int64) {
 
 func (p *Partitions) spreadJob(partitionBytes int64) job.Job {
 	every := min(max(time.Duration(partitionBytes/growthBytes), 2), 60) * time.Second
-	due := time.Now().Add(every)
+	due, rested := time.Now().Add(every), time.Now()
 	return job.Job{Name: "spread", Shards: 1, Every: look, Lease: 3 * every, Turn: func(ctx context.Context, t *job.Turn) error {
 		m, ended := p.Map(), p.ended.Swap(false)
 		if !m.Formed() || !m.PartitionsMove { // it must last: an older gateway is not seen while it reconnects
@@ -70,7 +72,11 @@ func (p *Partitions) spreadJob(partitionBytes int64) job.Job {
 		if mine, err := t.Hold(ctx); !mine {
 			return job.Skip(err)
 		}
-		_, err := p.Spread(ctx, partitionBytes)
+		if !ended && time.Now().Before(rested) { // with the lease, or another gateway would look
+			return job.ErrSkipped
+		}
+		_, measured, err := p.Spread(ctx, partitionBytes)
+		rested = time.Now().Add(min(time.Duration(measured)*restEach, restMax))
 		return err
 	}}
 }

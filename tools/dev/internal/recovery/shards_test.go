@@ -19,7 +19,7 @@ import (
 )
 
 // TestPartitionsOnAddedShards adds shards to a running cluster, splits a bucket and moves it there
-// under load, and restores a backup that was taken during a split.
+// under load, and restores a backup that was taken during two parallel splits.
 func TestPartitionsOnAddedShards(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
@@ -30,7 +30,9 @@ func TestPartitionsOnAddedShards(t *testing.T) {
 	if _, err := c.Placement().AddShards(t.Context(), total); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.Placement().Wait(t.Context(), func(m *topology.Map) bool { return m.StartedShards() == total && m.PartitionsMove }); err != nil {
+	if _, err := c.Placement().Wait(t.Context(), func(m *topology.Map) bool {
+		return m.StartedShards() == total && m.PartitionsMove && m.Supports(topology.Level4)
+	}); err != nil {
 		t.Fatal(err)
 	}
 	client := clustertest.S3Client(t, c.S3(), cfg)
@@ -74,6 +76,7 @@ func TestPartitionsOnAddedShards(t *testing.T) {
 	close(stop)
 	load.Wait()
 	ask("split", "1")
+	ask("split", "2")
 	for r := ask().Relocation; r != nil && r.Phase == "preparing"; r = ask().Relocation {
 		time.Sleep(time.Millisecond)
 	}
@@ -98,7 +101,7 @@ func TestPartitionsOnAddedShards(t *testing.T) {
 	clustertest.CheckAll(t, clustertest.S3Client(t, c.S3(), cfg), objects, "after the restore")
 	await()
 	counted, err := recount.Of(t.Context(), clustertest.Inspect(c).Meta, clustertest.BucketName)
-	if n := len(ask().Partitions.Partitions); err != nil || counted.Err() != nil || counted.Rows.Objects != int64(len(objects)) || n != 6 {
-		t.Errorf("%d partitions with %+v, want 6 with %d objects: %v", n, counted, len(objects), err)
+	if n := len(ask().Partitions.Partitions); err != nil || counted.Err() != nil || counted.Rows.Objects != int64(len(objects)) || n != 7 {
+		t.Errorf("%d partitions with %+v, want 7 with %d objects: %v", n, counted, len(objects), err)
 	}
 }
