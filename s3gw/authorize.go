@@ -166,14 +166,14 @@ func (c *call) hasACL() bool { return c.header("X-Amz-Acl") != "" || s3.HasGrant
 
 // authorize decides whether the request may be served: no handler runs before
 // it said yes to every right. The keys of a DeleteObjects are in its body, so its
-// handler asks for each of them; there is nothing else that it does.
+// handler asks for each of them; there is nothing else that it does. The same holds for a bulk write.
 func (c *call) authorize() error {
 	if c.bucket != "" {
 		if _, err := c.access(c.bucket); err != nil && (c.route.op != "CreateBucket" || s3.Classify(err).Code != s3.NoSuchBucket) {
 			return withBucket(err, c.bucket)
 		}
 	}
-	if c.route.op == "DeleteObjects" {
+	if c.route.op == "DeleteObjects" || c.route.op == opBulkWrite {
 		return nil
 	}
 	if why := needsSender[c.route.op]; why != "" && c.who.Kind == iam.Anonymous && !c.s.minio && !c.underMinIO() {

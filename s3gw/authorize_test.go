@@ -80,6 +80,9 @@ func TestEveryRouteIsAuthorised(t *testing.T) {
 				if rt.copy {
 					c.headers["X-Amz-Copy-Source"] = "bucket/key"
 				}
+				if rt.op == opBulkWrite {
+					c.body = oneInBulk
+				}
 				perKey := rt.op == "DeleteObjects"
 				if perKey {
 					c.body, c.headers["Content-Md5"] = doc, base64.StdEncoding.EncodeToString(sum[:])
@@ -89,7 +92,7 @@ func TestEveryRouteIsAuthorised(t *testing.T) {
 					r.Header.Del("X-Amz-Content-Sha256") // nobody cannot sign chunks
 				}
 				w := g.serve(r)
-				good := w.Code == 403 || perKey && (w.Code == 200 && strings.Contains(w.Body.String(), "<Code>AccessDenied</Code>") || who == "" && w.Code == 400)
+				good := w.Code == 403 || deniedInBulk(w.Body.String()) || perKey && (w.Code == 200 && strings.Contains(w.Body.String(), "<Code>AccessDenied</Code>") || who == "" && w.Code == 400)
 				if !good {
 					t.Errorf("%s, %q, %s: %d %s", rt.op, who, f.name, w.Code, w.Body)
 				}

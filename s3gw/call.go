@@ -42,6 +42,8 @@ type call struct {
 	api     *api.Request // of a request to IAM or STS, nil otherwise
 	site    *site        // of a request under a website domain, nil otherwise
 	who     *iam.Identity
+	// inBulk marks an object of a bulk write, which has that request's connection and session.
+	inBulk bool
 	// ownBuckets limits a ListBuckets to the buckets that the sender may use.
 	ownBuckets bool
 	// running is for how long a stream has run that is authorized again; see guard.
@@ -300,7 +302,9 @@ func (c *call) resource() string {
 // finish releases what the request held, counts it and writes its line.
 func (c *call) finish() {
 	s := c.s
-	s.inflight.Add(-1)
+	if !c.inBulk {
+		s.inflight.Add(-1)
+	}
 	if !c.writeBy.IsZero() {
 		http.NewResponseController(c.w).SetWriteDeadline(time.Time{})
 	}

@@ -68,7 +68,7 @@ var coveredBy = map[string]string{
 		ListBucketMetricsConfigurations DeleteBucketMetricsConfiguration GetBucketWebsite PutBucketWebsite DeleteBucketWebsite
 		ListTagsForResource TagResource UntagResource PutObject GetObject HeadObject DeleteObject GetObjectAcl PutObjectAcl
 		GetObjectTagging PutObjectTagging DeleteObjectTagging GetObjectRetention PutObjectRetention GetObjectLegalHold PutObjectLegalHold
-		GetImportTarget GetImportRecord PutImportRecord
+		GetImportTarget GetImportRecord PutImportRecord BulkWrite
 		PutReplica CreateMultipartUpload UploadPart ListParts CompleteMultipartUpload AbortMultipartUpload`,
 }
 
@@ -77,6 +77,7 @@ const routesWithKeys = `GetBucketChanges SetBucketChanges SearchBucket SetBucket
 
 // exporting are documents that send something out of the bucket.
 var exporting = map[string]string{
+	opBulkWrite:            oneInBulk,
 	"DeleteObjects":        `<Delete><Object><Key>key</Key></Object></Delete>`,
 	"PutBucketReplication": replicationDoc(replicationRule("t0", "<Prefix></Prefix>")),
 	"PutBucketLogging":     `<BucketLoggingStatus><LoggingEnabled><TargetBucket>logs</TargetBucket><TargetPrefix/></LoggingEnabled></BucketLoggingStatus>`,
@@ -95,7 +96,7 @@ func (w *town) rejects(t *testing.T, who credential, rt *route) bool {
 		c.headers["X-Amz-Copy-Source"] = "bucket/key"
 	}
 	a := w.do(t, c)
-	return a.status == 403 || rt.op == "DeleteObjects" && strings.Contains(a.body, "<Code>AccessDenied</Code>")
+	return a.status == 403 || deniedInBulk(a.body) || rt.op == "DeleteObjects" && strings.Contains(a.body, "<Code>AccessDenied</Code>")
 }
 
 func TestDenialCoversEveryRoute(t *testing.T) {

@@ -203,6 +203,9 @@ func (c *call) admitUser() error {
 }
 
 func (c *call) admitBucket() error {
+	if c.route != nil && c.route.op == opBulkWrite { // its objects count
+		return nil
+	}
 	if err := tooFast(c.s.bucketRates.admit(string(c.bucket), c.s.now())); err != nil {
 		return err
 	}

@@ -23,6 +23,9 @@ const (
 // openSession reads the client's session. Only what changes nothing may read
 // from another state than the newest.
 func (c *call) openSession() (err error) {
+	if c.inBulk {
+		return nil
+	}
 	token := c.header(sessionHeader)
 	if c.session, err = store.NewSession(token); err != nil {
 		return invalidArgument("x-ashlar-session", token, "The session token is not one that this store issued; omit it to start a new session.")

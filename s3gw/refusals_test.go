@@ -33,7 +33,7 @@ type refusal struct {
 // fits reports whether a request of the route can come in this form. Nobody presigns for
 // S3 Control, whose requests are known by a header.
 func (f *form) fits(rt *route) bool {
-	return !(f.old && !withinVersion2(rt)) && !(f.presign && rt.on == onTags)
+	return !(f.old && !withinVersion2(rt)) && !(f.presign && rt.on == onTags) && (rt.op != opBulkWrite || hashed(f) || f.signsChunks())
 }
 
 func inQuery(f *form) bool  { return f.presign }
@@ -145,6 +145,9 @@ func plainCall(rt *route) testCall {
 	c := testCall{method: rt.method, target: rt.target(), headers: map[string]string{}}
 	if rt.copy {
 		c.headers["X-Amz-Copy-Source"] = "bucket/key"
+	}
+	if rt.op == opBulkWrite {
+		c.body = oneInBulk
 	}
 	if rt.op == "DeleteObjects" {
 		c.body = "<Delete><Object><Key>k</Key></Object></Delete>"

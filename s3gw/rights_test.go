@@ -30,11 +30,14 @@ func TestEveryRouteIsAuthorisedByACL(t *testing.T) {
 			if rt.copy {
 				c.headers["X-Amz-Copy-Source"] = "bucket/key"
 			}
+			if rt.op == opBulkWrite {
+				c.body = oneInBulk
+			}
 			perKey := rt.op == "DeleteObjects"
 			if perKey {
 				c.body, c.headers["Content-Md5"] = doc, base64.StdEncoding.EncodeToString(sum[:])
 			}
-			if a := g.do(t, c); a.status != 403 && !(perKey && strings.Contains(a.body, "<Code>AccessDenied</Code>")) {
+			if a := g.do(t, c); a.status != 403 && !deniedInBulk(a.body) && !(perKey && strings.Contains(a.body, "<Code>AccessDenied</Code>")) {
 				t.Errorf("%s, %s: %d %s", rt.op, who, a.status, a.body)
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"ashlar/s3gw/bulk"
 	"ashlar/s3gw/changes"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3"
@@ -32,6 +33,7 @@ const (
 	xmlBody                      // a document; checksum headers are the document's
 	completeBody                 // a document; checksum headers are the object's
 	formFile                     // the file of a form, which reads its body itself
+	bulkBody                     // the objects of a bulk write
 )
 
 // route is one line of the table: everything that a request can ask for.
@@ -128,6 +130,7 @@ var routes = []route{
 	{op: "GetBucketChanges", need: "ashlar:GetBucketChanges", method: "GET", on: onBucket, sub: changes.Subresource, serve: getChanges},
 	{op: "SetBucketSearch", need: "ashlar:SetBucketSearch", method: "POST", on: onBucket, sub: search.Subresource, serve: setSearch},
 	{op: "SearchBucket", need: "ashlar:SearchBucket", method: "GET", on: onBucket, sub: search.Subresource, serve: searchBucket},
+	{op: opBulkWrite, need: "s3:PutObject", method: "POST", on: onBucket, sub: bulk.Subresource, body: bulkBody, serve: bulkWrite},
 	{op: "GetImportRecord", need: "s3:GetBucketVersioning", method: "GET", on: onBucket, sub: replicator.SubresourceImport, serve: getImportRecord},
 	{op: "PutImportRecord", need: "s3:GetBucketVersioning", method: "PUT", on: onBucket, sub: replicator.SubresourceImport, body: xmlBody, serve: putImportRecord},
 
@@ -167,7 +170,7 @@ var subresources = nameSet(`abac accelerate acl analytics annotation annotations
 	metadataInventoryTable metadataJournalTable metadataTable metrics notification object-lock ownershipControls policy
 	policyStatus publicAccessBlock renameObject replication requestPayment restore retention select session tagging torrent
 	uploadId uploads versioning versions website x-ashlar-changes x-ashlar-reads x-ashlar-trace
-	x-ashlar-import x-ashlar-search
+	x-ashlar-bulk x-ashlar-import x-ashlar-search
 	x-ashlar-replica x-ashlar-replication-resync x-ashlar-replication-status x-ashlar-replication-verify`)
 
 // misspelled are the names that pick what is written or deleted, without regard to case: S3's are exact.

@@ -40,7 +40,7 @@
 //	authorization  authorize.go, access.go, conditions.go, grants.go, query.go (IAM and STS),
 //	               disclosure.go (what a denial covers), guard.go (running streams)
 //	objects        read.go, write.go, attributes.go, multipart.go, complete.go, tagging.go,
-//	               objectlock.go, encryption.go, sosapi.go
+//	               objectlock.go, encryption.go, sosapi.go, bulkwrite.go
 //	listings       list.go, versions.go
 //	buckets        buckets.go, settings.go, lifecycle.go, cors.go, website.go, reads.go,
 //	               control.go (S3 Control), unconfigured.go
@@ -277,6 +277,7 @@ type Server struct {
 	inflight atomic.Int64
 	gathers  atomic.Int64 // writes whose TLS records are gathered now
 	streams  streamCounts
+	bulks    bulkLimits
 	idSeed   uint64
 	idNext   atomic.Uint64
 }
@@ -311,7 +312,7 @@ func New(o Options) *Server {
 	accounts, _ := o.Credentials.(Accounts)
 	o.Limits.setDefaults()
 	s := &Server{
-		outages: rate.Sometimes{Interval: 10 * time.Second},
+		outages: rate.Sometimes{Interval: 10 * time.Second}, bulks: newBulkLimits(),
 		backend: o.Backend, now: o.Clock, region: o.Region, anyRegion: o.AnyRegion,
 		hostID: o.HostID, plainKeys: o.PlainKeys, proxies: o.TrustedProxies, log: o.Log, limits: o.Limits, refused: refusedBounds, routes: newRouteTable(routes), idSeed: rand.Uint64(),
 		accounts: accounts, ownership: o.ObjectOwnership, rgw: o.Answers == AnswersRGW, minio: o.Answers == AnswersMinIO,
@@ -413,11 +414,19 @@ func (c *call) run() (err error) {
 	if err = c.identifySender(); err != nil {
 		return err
 	}
+	return c.dispatch()
+}
+
+// dispatch routes, authorizes and serves a call whose sender and target are known.
+func (c *call) dispatch() (err error) {
 	if err = c.admitUser(); err != nil {
 		return err
 	}
-	if c.route, err = s.routes.find(c); err != nil {
+	if c.route, err = c.s.routes.find(c); err != nil {
 		return err
+	}
+	if c.inBulk && !c.fitsBulk() {
+		return s3.E(s3.InvalidRequest, "A bulk write only stores objects: send this operation as a request of its own.")
 	}
 	if err = c.checkSteering(); err != nil {
 		return err

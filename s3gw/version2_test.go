@@ -79,7 +79,7 @@ func signVersion2(r *http.Request, f form, c testCall) {
 var beyondVersion2 = []string{"TraceRequests", "GetBucketOwnershipControls", "PutBucketOwnershipControls", "DeleteBucketOwnershipControls", "GetBucketPolicyStatus",
 	"GetPublicAccessBlock", "PutPublicAccessBlock", "DeletePublicAccessBlock", "GetBucketReads", "PutBucketReads", "GetObjectAttributes",
 	"GetBucketChanges", "SetBucketChanges", "GetReplicationStatus", "VerifyReplication", "ResyncReplication", "PutReplica",
-	"SearchBucket", "SetBucketSearch", "GetImportTarget", "GetImportRecord", "PutImportRecord",
+	"SearchBucket", "SetBucketSearch", "GetImportTarget", "GetImportRecord", "PutImportRecord", opBulkWrite,
 	"GetBucketAbac", "PutBucketAbac", "ListBucketIntelligentTieringConfigurations", "DeleteBucketIntelligentTieringConfiguration"}
 
 func withinVersion2(rt *route) bool { return !slices.Contains(beyondVersion2, rt.op) }

@@ -130,6 +130,7 @@ type change struct {
 	expected   []*meta.Row    // what it has read beside cur, and depends on
 	written    []objectRow    // only where the slot has a feed
 	unrecorded bool           // it is no change for the feed
+	repeated   bool           // an earlier attempt was disturbed
 	of         *bucket
 	replica    *Replica // what put writes, if that comes from another bucket
 }
@@ -193,7 +194,7 @@ func (s *Store) mutateFrom(ctx context.Context, b *bucket, key string, cur curre
 		return err
 	}
 	for n := range attemptsMax {
-		ch := &change{s: s, of: b, bucket: b.Name, sl: sl, key: key, cur: cur, versioning: state, life: life, at: s.now(), notes: b.notes, owner: b.Owner}
+		ch := &change{s: s, of: b, bucket: b.Name, sl: sl, key: key, cur: cur, versioning: state, life: life, at: s.now(), notes: b.notes, owner: b.Owner, repeated: n > 0}
 		cond := meta.Cond{Key: sl.Object(key), Kind: meta.CondAbsent}
 		if cur.row != nil {
 			cond.Kind, cond.Version = meta.CondVersion, cur.version

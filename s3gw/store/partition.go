@@ -107,7 +107,7 @@ func (s *Store) commitKey(ctx context.Context, sl slot, key string, txn *meta.Tx
 			return err
 		}
 	}
-	err := s.commit(ctx, sl.shard, &guarded)
+	err := s.commitShared(ctx, sl.shard, &guarded)
 	switch at, there, refused := conditionAt(err); {
 	case !refused:
 		return err

@@ -137,8 +137,10 @@ func (ch *change) admitReplica(ctx context.Context, m *row.Object) error {
 		return cmp.Or(err, ErrReplicaExists)
 	}
 	tombstone := ch.sl.Tombstone(ch.at, r.ID)
-	if found, err := ch.s.getIn(ctx, ch.sl, tombstone); err != nil || found != nil {
-		return cmp.Or(err, ErrNoSuchVersion)
+	if !r.Imported || ch.cur.row != nil || ch.repeated { // a new key of an import rarely has one, and the condition finds it
+		if found, err := ch.s.getIn(ctx, ch.sl, tombstone); err != nil || found != nil {
+			return cmp.Or(err, ErrNoSuchVersion)
+		}
 	}
 	ch.rows = append(ch.rows, len(ch.Conds))
 	ch.Conds = append(ch.Conds, meta.Cond{Key: tombstone, Kind: meta.CondAbsent})

@@ -1,0 +1,170 @@
+package s3gw
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"ashlar/s3gw/bulk"
+	"ashlar/s3gw/replication/replicator"
+	"ashlar/s3gw/s3"
+	"ashlar/s3gw/sigv4"
+	"ashlar/s3gw/store"
+)
+
+// A bulk write is an envelope. Each object in it becomes a call that has the envelope's sender,
+// and takes every step that follows the signature check.
+
+const (
+	opBulkWrite = "BulkWrite"
+	// bulkBytesMax bounds the request bodies in a gateway's memory.
+	bulkBytesMax = 32 * bulk.BodyBytesMax
+	// bulksAtOnce requests are served at a time, each with bulkWritesAtOnce objects in flight.
+	// Together they fit the pipelined connection to a host, which carries 512 calls.
+	bulksAtOnce      = 3
+	bulkWritesAtOnce = 160
+)
+
+// bulkLimits are shared by the bulk writes of a gateway.
+type bulkLimits struct{ bytes, running *semaphore.Weighted }
+
+func newBulkLimits() bulkLimits {
+	return bulkLimits{semaphore.NewWeighted(bulkBytesMax), semaphore.NewWeighted(bulksAtOnce)}
+}
+
+var (
+	// envelopeHeaders describe the request to policies, so an object cannot have its own.
+	envelopeHeaders = []string{"User-Agent", "Referer", "X-Amz-Content-Sha256"}
+	// perObjectHeaders begin the names of those that would have no effect on the envelope.
+	perObjectHeaders = []string{
+		"If-", "X-Amz-Acl", "X-Amz-Grant-", "X-Amz-Meta-", "X-Amz-Object-Lock-", "X-Amz-Server-Side-Encryption", "X-Amz-Storage-Class", "X-Amz-Tagging",
+	}
+)
+
+func bulkWrite(c *call) error {
+	results, err := c.writeAll()
+	if err != nil {
+		return err
+	}
+	doc, err := json.Marshal(results)
+	if err == nil {
+		c.sendDocument(http.StatusOK, "application/json", doc)
+	}
+	return err
+}
+
+// writeAll writes nothing until the whole body is verified and parsed.
+func (c *call) writeAll() ([]bulk.Result, error) {
+	size, limits := c.body.Bytes(), c.s.bulks
+	if size > bulk.BodyBytesMax {
+		return nil, s3.E(s3.EntityTooLarge, "A bulk write has at most 4 MiB: send fewer objects.")
+	}
+	if err := c.checkEnvelope(); err != nil {
+		return nil, err
+	}
+	if !limits.bytes.TryAcquire(size) {
+		return nil, &s3.Error{Code: s3.SlowDown, RetryAfterSeconds: 1}
+	}
+	defer limits.bytes.Release(size)
+	body := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead))
+	if _, err := body.ReadFrom(c.body); err != nil {
+		return nil, err
+	}
+	if err := limits.running.Acquire(c.ctx, 1); err != nil {
+		return nil, err
+	}
+	defer limits.running.Release(1)
+	objects, err := bulk.Parse(body.Bytes())
+	if err != nil {
+		return nil, s3.E(s3.InvalidRequest, "The bulk write is invalid: "+err.Error()+".")
+	}
+	auth := *c.auth
+	auth.Payload = sigv4.Payload{} // it is verified
+	ctx, results := store.WithSharedCommits(c.ctx), make([]bulk.Result, len(objects))
+	each(len(objects), bulkWritesAtOnce, func(i int) { results[i] = c.writeOne(ctx, &auth, &objects[i]) })
+	return results, nil
+}
+
+func (c *call) checkEnvelope() error {
+	if p := &c.auth.Payload; c.auth.AccessKey == "" || c.auth.Presigned || !p.Hashed() && !p.Signed() {
+		return s3.E(s3.AccessDenied, "A bulk write needs an Authorization header that signs its body, because the keys and headers are in it.")
+	}
+	for name := range c.r.Header {
+		if slices.ContainsFunc(perObjectHeaders, func(prefix string) bool { return strings.HasPrefix(name, prefix) }) {
+			return s3.E(s3.InvalidRequest, "In a bulk write, give the header "+strings.ToLower(name)+" to each object.")
+		}
+	}
+	return nil
+}
+
+func (c *call) writeOne(ctx context.Context, auth *sigv4.Auth, o *bulk.Object) bulk.Result {
+	w := headersOnly{}
+	one := &call{
+		s: c.s, w: w, r: c.requestFor(o), ctx: ctx, id: c.s.newRequestID(), started: time.Now(), client: c.client,
+		auth: auth, who: c.who, bucket: c.bucket, session: c.session, inBulk: true,
+	}
+	one.watch()
+	defer one.finish()
+	err := one.runInBulk(o.Key)
+	c.received.bytes.Add(-one.received.bytes.Load()) // they count once
+	if err != nil {
+		one.fail(err)
+		return bulk.Result{Status: one.failed.Code.Status(), Code: one.failed.Code.String(), Message: one.failed.Text()}
+	}
+	return bulk.Result{Status: one.status, ETag: strings.Trim(strings.Join(w["ETag"], ""), `"`), Version: w.Header().Get("X-Amz-Version-Id")}
+}
+
+// requestFor returns the request that would have written the object alone.
+func (c *call) requestFor(o *bulk.Object) *http.Request {
+	r := &http.Request{
+		Method: http.MethodPut, Proto: c.r.Proto, Host: c.r.Host, Header: o.Header,
+		URL:  &url.URL{Path: strings.TrimSuffix(c.r.URL.Path, "/") + "/" + o.Key, RawQuery: o.Query},
+		Body: io.NopCloser(bytes.NewReader(o.Data)), ContentLength: int64(len(o.Data)),
+	}
+	if r.RequestURI = r.URL.RequestURI(); o.Query != "" {
+		r.Method = http.MethodPost
+	}
+	r.Header["Content-Length"] = []string{strconv.Itoa(len(o.Data))}
+	for _, name := range envelopeHeaders {
+		if delete(r.Header, name); c.r.Header[name] != nil {
+			r.Header[name] = c.r.Header[name]
+		}
+	}
+	return r
+}
+
+// runInBulk is run for an object of a bulk write.
+func (c *call) runInBulk(key string) (err error) {
+	if limit := c.s.limits.HeaderBytes; max(headerBytes(c.r), len(c.r.URL.RawQuery)) > limit {
+		return s3.E(s3.RequestHeaderSectionTooLarge, "")
+	}
+	if c.key, err = s3.ParseKey(key); err != nil {
+		return err
+	}
+	if c.query, err = s3.ParseQuery(c.r.URL.RawQuery); err != nil {
+		return err
+	}
+	return c.dispatch()
+}
+
+// fitsBulk reports whether the routed call stores its body as an object.
+func (c *call) fitsBulk() bool {
+	return c.route.op == "PutObject" || c.route.op == "PutReplica" && c.query.Value(replicator.Subresource) == replicator.ActionPut
+}
+
+// headersOnly is the response of an object in a bulk write.
+type headersOnly http.Header
+
+func (h headersOnly) Header() http.Header           { return http.Header(h) }
+func (headersOnly) Write(p []byte) (int, error)     { return len(p), nil }
+func (headersOnly) WriteHeader(int)                 {}
+func (headersOnly) SetReadDeadline(time.Time) error { return nil }
