@@ -2,6 +2,7 @@ package linear
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/md5"
 	"encoding/xml"
@@ -20,6 +21,7 @@ import (
 const (
 	region          = "us-east-1"
 	unsignedPayload = "UNSIGNED-PAYLOAD"
+	payloadHeader   = "X-Amz-Content-Sha256"
 	dialTimeout     = 2 * time.Second
 )
 
@@ -73,8 +75,9 @@ func (s *S3) call(ctx context.Context, method, path, query string, body []byte, 
 	for i := 0; i+1 < len(headers); i += 2 {
 		r.Header.Set(headers[i], headers[i+1])
 	}
-	r.Header.Set("X-Amz-Content-Sha256", unsignedPayload)
-	if err := s.sign.SignHTTP(ctx, s.keys, r, unsignedPayload, "s3", region, time.Now()); err != nil {
+	payload := cmp.Or(r.Header.Get(payloadHeader), unsignedPayload)
+	r.Header.Set(payloadHeader, payload)
+	if err := s.sign.SignHTTP(ctx, s.keys, r, payload, "s3", region, time.Now()); err != nil {
 		return a, err
 	}
 	resp, err := s.client.Do(r)

@@ -94,6 +94,10 @@ func (c *racer) step() {
 		c.list(ctx, g)
 		return
 	}
+	if n < 11 {
+		c.bulk(ctx, g)
+		return
+	}
 	k := c.ring.at(c.rng.IntN(c.Live))
 	o := Operation{Client: c.number, Gateway: g}
 	var err error
@@ -198,9 +202,8 @@ func (c *racer) read(ctx context.Context, k *Key, o *Operation) error {
 	return nil
 }
 
-// write puts, completes or deletes, half of the times under a condition.
-func (c *racer) write(ctx context.Context, k *Key, o *Operation) error {
-	var guard []string
+// guard gives half of the writes a condition, and returns its header and value.
+func (c *racer) guard(k *Key, o *Operation) (guard []string) {
 	etag, v, known := k.guess()
 	switch n := c.rng.IntN(4); {
 	case n == 0 && o.Kind != Delete:
@@ -208,7 +211,13 @@ func (c *racer) write(ctx context.Context, k *Key, o *Operation) error {
 	case n <= 1 && known:
 		o.Guard, o.Guarded, guard = IfValue, v, []string{"If-Match", `"` + etag + `"`}
 	}
-	g := c.Gateways[o.Gateway]
+	return guard
+}
+
+// write puts, completes or deletes, half of the times under a condition.
+func (c *racer) write(ctx context.Context, k *Key, o *Operation) error {
+	var etag string
+	g, guard := c.Gateways[o.Gateway], c.guard(k, o)
 	if o.Kind == Delete {
 		o.Call = c.ring.now()
 		return g.delete(ctx, Bucket, k.Name, guard...)

@@ -14,6 +14,7 @@
 // write that it guards. A request that failed or was not answered is open-ended:
 // it may take effect at any later time, or never. A page of a listing is a read
 // of every key in its range, at some point between its request and its answer.
+// Each object of a bulk write is a write of its own, with its own outcome.
 // After the last fault every key is read once more, and joins its history.
 //
 // A key is given up after some dozens of requests, or when a few of them are
@@ -43,14 +44,15 @@ const (
 	Get
 	Head
 	List
+	Bulk // one object of a bulk write
 	kinds
 )
 
 func (k Kind) String() string {
-	return [...]string{"PUT", "Complete", "DELETE", "GET", "HEAD", "LIST"}[k]
+	return [...]string{"PUT", "Complete", "DELETE", "GET", "HEAD", "LIST", "bulk PUT"}[k]
 }
 
-func (k Kind) reads() bool { return k >= Get }
+func (k Kind) reads() bool { return k == Get || k == Head || k == List }
 
 // Guard is the condition of a write.
 type Guard uint8
