@@ -32,16 +32,20 @@ type importFlags struct {
 func importCommand() *cobra.Command {
 	var o importFlags
 	cmd := &cobra.Command{
-		Use:   "import URL",
-		Short: "Copy buckets, versions and users from MinIO or another S3 store",
+		Use:   "import URL|DIR",
+		Short: "Copy buckets, versions and users from MinIO or another S3 store, or load a directory",
 		Example: `  ashlar import https://minio.example:9000 --iam minio-iam-info.zip
   ashlar import https://minio.example:9000 --bucket photos --verify
-  ashlar import https://minio.example:9000 --iam minio-iam-info.zip --final`,
-		Long: `Copy buckets, versions and users from MinIO or another S3 store.
+  ashlar import https://minio.example:9000 --iam minio-iam-info.zip --final
+  ashlar import /srv/photos --bucket photos`,
+		Long: `Copy buckets, versions and users from MinIO or another S3 store, or load a directory.
 
 Set ASHLAR_SOURCE_ACCESS_KEY and ASHLAR_SOURCE_SECRET_KEY to the source's keys. The import
 keeps versions, delete markers, times, ETags, metadata, tags, locks and bucket settings. It
 never writes to the source, and never replaces what a client wrote to the destination.
+
+A directory needs --bucket. Its files keep their paths and modification times, and get content
+types by their extensions. Symbolic links and special files are listed, and not imported.
 
 Run it again to continue after an interruption or to copy what has changed. It lists what it
 could not import, and then exits with code 1. Such a run deletes no object.
@@ -49,11 +53,11 @@ could not import, and then exits with code 1. Such a run deletes no object.
 --final is the cut-over, once the applications no longer write to the source. It lists and then
 removes what earlier runs brought and the source no longer has, and activates the lifecycle rules.
 If it exits with code 0, each key has the same current version on both sides.`,
-		Args: exactArgs(1, "the URL of the source"),
+		Args: exactArgs(1, "the URL of the source, or a directory"),
 		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0]) },
 	}
 	f := cmd.Flags()
-	f.StringSliceVar(&o.Buckets, "bucket", nil, "import only these buckets (default all)")
+	f.StringSliceVar(&o.Buckets, "bucket", nil, "import only these buckets (default all); for a directory, the bucket to load it into")
 	f.StringVar(&o.iamFile, "iam", "", "also import users, policies and keys from this `file` of mc admin cluster iam export")
 	f.BoolVar(&o.iamOnly, "iam-only", false, "import no buckets")
 	f.StringVar(&o.Source.Region, "source-region", "us-east-1", "region to sign for at the source")
@@ -71,7 +75,25 @@ If it exits with code 0, each key has the same current version on both sides.`,
 	return cmd
 }
 
-func (o *importFlags) check(source string) error {
+func (o *importFlags) checkDirectory(source string) error {
+	switch info, err := os.Stat(source); {
+	case err != nil: // without the argument, which may have keys in it
+		return fmt.Errorf("the source must be a directory, or a URL such as https://minio.example:9000: %w", errors.Unwrap(err))
+	case !info.IsDir():
+		return fmt.Errorf("%q is not a directory: name the one that contains the files", source)
+	case len(o.Buckets) != 1:
+		return errors.New("a directory is loaded into one bucket: name it with --bucket NAME")
+	case o.iamFile != "" || o.iamOnly || o.keysFile != "" || o.IgnoreETags:
+		return errors.New("--iam, --iam-only, --key-list and --ignore-etags are for S3 sources: leave them out for a directory")
+	}
+	o.Directory = source
+	return nil
+}
+
+func (o *importFlags) checkSource(source string) error {
+	if !strings.Contains(source, "://") {
+		return o.checkDirectory(source)
+	}
 	u, err := url.Parse(source)
 	o.Source.AccessKey, o.Source.SecretKey = os.Getenv("ASHLAR_SOURCE_ACCESS_KEY"), os.Getenv("ASHLAR_SOURCE_SECRET_KEY")
 	o.Source.Token = os.Getenv("ASHLAR_SOURCE_SESSION_TOKEN")
@@ -80,6 +102,19 @@ func (o *importFlags) check(source string) error {
 		return errors.New("the source must be a URL without keys, such as https://minio.example:9000")
 	case o.Source.AccessKey == "" || o.Source.SecretKey == "":
 		return errors.New("no keys for the source: set ASHLAR_SOURCE_ACCESS_KEY and ASHLAR_SOURCE_SECRET_KEY")
+	}
+	if bucket := strings.Trim(u.Path, "/"); bucket != "" {
+		o.Buckets = append(o.Buckets, bucket)
+	}
+	o.Source.Endpoint = u.Scheme + "://" + u.Host
+	return nil
+}
+
+func (o *importFlags) check(source string) error {
+	err := o.checkSource(source)
+	switch {
+	case err != nil:
+		return err
 	case o.Parallel < 1 || o.Parallel > 1024:
 		return fmt.Errorf("--parallel is %d: want 1 to 1024", o.Parallel)
 	case o.iamOnly && o.iamFile == "":
@@ -96,18 +131,14 @@ func (o *importFlags) check(source string) error {
 			return err
 		}
 	}
-	if bucket := strings.Trim(u.Path, "/"); bucket != "" {
-		o.Buckets = append(o.Buckets, bucket)
-	}
 	for _, name := range o.Buckets {
 		if _, err := s3.ParseBucket(name); err != nil {
 			return fmt.Errorf("%q is not a bucket name: want one such as photos, without a prefix", name)
 		}
 	}
-	o.Source.Endpoint = u.Scheme + "://" + u.Host
 	to, err := o.where.signedClient()
 	o.Destination = *to
-	if err == nil && strings.TrimSuffix(o.where.url, "/") == o.Source.Endpoint {
+	if err == nil && o.Directory == "" && strings.TrimSuffix(o.where.url, "/") == o.Source.Endpoint {
 		err = errors.New("source and destination are the same: name Ashlar's gateway with --endpoint")
 	}
 	return err
@@ -157,7 +188,7 @@ func (o *importFlags) run(cmd *cobra.Command, source string) (err error) {
 	if free, need := im.Target.FreeBytes, uint64(im.Bytes.Load()); err == nil && o.DryRun && free != nil && need > *free {
 		report(importer.Notice{Type: importer.Failed, Item: "space", Reason: fmt.Sprintf("%s are to copy, and %s are free: add disks first", ashlar.FormatSize(need), ashlar.FormatSize(*free))})
 	}
-	if err == nil && o.Final && export == nil {
+	if err == nil && o.Final && export == nil && o.Directory == "" {
 		report(importer.Notice{Type: importer.Changed, Item: "identities", Reason: "users, policies and keys were not compared: for MinIO, give a new export with --iam"})
 	}
 	if err = cmp.Or(err, lost); err == nil {

@@ -79,11 +79,17 @@ func (b *bucket) copyMethod() method {
 }
 
 func (b *bucket) copyListing() *listing {
+	if b.root != nil {
+		return b.listFiles(folderWindow, false)
+	}
 	return &listing{endpoint: b.from, bucket: b.name, method: b.copyMethod(), ended: b.deleted}
 }
 
 // checkListings differ from copyListing in the request, the size of a page and how they continue.
 func (b *bucket) checkListings() (list []*listing) {
+	if b.root != nil {
+		return []*listing{b.listFiles(folderWindow-checkPage, true)}
+	}
 	methods := []method{objectsByToken}
 	if b.versioned {
 		methods = []method{versionsByEntry, objectsByToken}
@@ -96,10 +102,13 @@ func (b *bucket) checkListings() (list []*listing) {
 
 // copy is the first pass. It closes the bucket as far as the source's is closed before it writes.
 func (b *bucket) copy(ctx context.Context) error {
-	if err := b.prepare(ctx); err != nil {
+	if b.root != nil {
+		if err := b.prepareForFiles(ctx); err != nil {
+			return err
+		}
+	} else if err := b.prepare(ctx); err != nil {
 		return err
-	}
-	if err := errors.Join(b.restrictAccess(ctx), b.reviewRules(ctx)); err != nil {
+	} else if err := errors.Join(b.restrictAccess(ctx), b.reviewRules(ctx)); err != nil {
 		return err
 	}
 	if b.deleted && !b.opt.Final {
@@ -132,11 +141,17 @@ func (b *bucket) copy(ctx context.Context) error {
 // complete is the last pass.
 func (b *bucket) complete(ctx context.Context) error {
 	if !b.opt.DryRun {
-		if err := b.walk(ctx, b.checkListings(), b.checkKey); err != nil {
+		listings := b.checkListings()
+		err := b.walk(ctx, listings, b.checkKey)
+		if err == nil && b.root != nil && b.opt.Final && b.failures.Load() == 0 {
+			err = listings[0].tree.recount(ctx)
+		}
+		if err != nil {
 			return fmt.Errorf("the check did not finish: %w", err)
 		}
 	}
 	switch {
+	case b.root != nil:
 	case !b.deleted:
 		return b.copySettings(ctx)
 	case !b.record.Created || b.ofClients.Load() || b.stale.Load() != b.earlier.Load():
@@ -159,23 +174,7 @@ func (b *bucket) prepare(ctx context.Context) error {
 	} else if root := rootOf(doc); missing == nil && root != "VersioningConfiguration" && root != "ListBucketResult" {
 		return b.from.unexpected("the versioning of the bucket " + b.name)
 	}
-	own, _, err := b.to.do(ctx, b.call(http.MethodGet, "versioning", nil))
-	if b.absent = signed.HasCode(err, "NoSuchBucket"); b.absent && !b.deleted && !b.opt.DryRun {
-		if err = b.create(ctx); err == nil {
-			own, _, err = b.to.do(ctx, b.call(http.MethodGet, "versioning", nil))
-		}
-	}
-	switch {
-	case b.absent:
-		err = nil
-	case err != nil:
-	case own.Get(replicator.ImportHeader) == "" || own.Get(replicator.ImportHeader) == "1":
-		err = b.oldGateway()
-	case own.Get(replicator.IdentityHeader) == source.Get(replicator.IdentityHeader):
-		err = errors.New("source and destination are the same bucket")
-	case !b.record.Created:
-		err = b.readRecord(ctx)
-	}
+	err := b.openDestination(ctx, source)
 	if err == nil && b.deleted && !slices.ContainsFunc(b.record.Sources, b.isSource) {
 		err = missing
 	}
@@ -195,6 +194,28 @@ func (b *bucket) prepare(ctx context.Context) error {
 		b.changed("versioning", "prefixes and folders cannot be excluded from versioning")
 	}
 	return b.copyVersioning(ctx, versioningOf(doc))
+}
+
+// openDestination finds or creates the bucket. source has the headers of the source's versioning.
+func (b *bucket) openDestination(ctx context.Context, source http.Header) error {
+	own, _, err := b.to.do(ctx, b.call(http.MethodGet, "versioning", nil))
+	if b.absent = signed.HasCode(err, "NoSuchBucket"); b.absent && !b.deleted && !b.opt.DryRun {
+		if err = b.create(ctx); err == nil {
+			own, _, err = b.to.do(ctx, b.call(http.MethodGet, "versioning", nil))
+		}
+	}
+	switch {
+	case b.absent:
+		err = nil
+	case err != nil:
+	case own.Get(replicator.ImportHeader) == "" || own.Get(replicator.ImportHeader) == "1":
+		err = b.oldGateway()
+	case own.Get(replicator.IdentityHeader) == source.Get(replicator.IdentityHeader):
+		err = errors.New("source and destination are the same bucket")
+	case !b.record.Created:
+		err = b.readRecord(ctx)
+	}
+	return err
 }
 
 func (b *bucket) create(ctx context.Context) error {

@@ -163,7 +163,7 @@ func (b *bucket) mayReadCopies(ctx context.Context, get s3client.Call) error {
 
 // reconcile brings the tags and the lock of a copy up to date.
 func (b *bucket) reconcile(ctx context.Context, p *pair) error {
-	if p.marker() || b.opt.Quick {
+	if p.marker() || b.opt.Quick || b.root != nil {
 		return nil
 	}
 	source, _, err := b.from.do(ctx, b.read(http.MethodHead, p))
@@ -231,7 +231,7 @@ func (b *bucket) sameAttributes(source, copied http.Header) bool {
 
 // compareData reads a version from both sides.
 func (b *bucket) compareData(ctx context.Context, p *pair) error {
-	want, err := digest(ctx, b.from, b.read(http.MethodGet, p))
+	want, err := b.sourceDigest(ctx, p)
 	if err != nil {
 		return err
 	}
@@ -240,6 +240,19 @@ func (b *bucket) compareData(ctx context.Context, p *pair) error {
 		err = errors.New("the data differs: delete this version at the destination and run the import again")
 	}
 	return err
+}
+
+func (b *bucket) sourceDigest(ctx context.Context, p *pair) (string, error) {
+	if b.root == nil {
+		return digest(ctx, b.from, b.read(http.MethodGet, p))
+	}
+	f, err := b.openFile(ctx, p.version)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	sum, err := f.sum(ctx, sha256.New(), 0, p.Size)
+	return string(sum), err
 }
 
 func digest(ctx context.Context, e *endpoint, get s3client.Call) (string, error) {

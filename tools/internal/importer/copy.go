@@ -175,7 +175,10 @@ func (c *counted) Read(p []byte) (int, error) {
 func (b *bucket) copyObject(ctx context.Context, p *pair) error {
 	get := b.read(http.MethodGet, p)
 	get.Header.Set("X-Amz-Checksum-Mode", "ENABLED")
-	return b.transfer(ctx, p, get, func(source *http.Response) error {
+	var put s3client.Call
+	var data []byte // of a version that goes into a batch
+	verifiable := false
+	err := b.transfer(ctx, p, get, func(source *http.Response) error {
 		if source.ContentLength >= 0 && source.ContentLength != p.Size {
 			return errChanged
 		}
@@ -187,22 +190,41 @@ func (b *bucket) copyObject(ctx context.Context, p *pair) error {
 		if a, sum, err := s3.ChecksumOf(source.Header); err == nil && sum != nil && sum.Parts == 0 {
 			h.Set(a.Header, s3.FormatChecksum(sum))
 		}
-		verifiable := b.verifiable(p, source.Header)
+		verifiable = b.verifiable(p, source.Header)
 		if digest, _ := hex.DecodeString(p.ETag); verifiable {
 			h.Set("Content-Md5", base64.StdEncoding.EncodeToString(digest))
 		}
-		_, err = b.to.upload(ctx, b.write(replicator.ActionPut, p, h), source.Body, p.Size)
-		if err == nil && !verifiable && !b.opt.IgnoreETags {
-			b.newETag(p, notADigest)
+		if put = b.write(replicator.ActionPut, p, h); source.ContentLength < 0 || !p.batcher.accepts(p) {
+			_, err = b.to.upload(ctx, put, source.Body, p.Size)
+			return err
 		}
-		return err
+		data = make([]byte, p.Size)
+		if _, err := io.ReadFull(source.Body, data); err != nil {
+			return s3client.ConnError{Err: fmt.Errorf("the source's response was interrupted: %w", err)}
+		}
+		return nil
 	})
+	if err == nil && data != nil {
+		if err = p.batcher.put(ctx, put, data); err != nil {
+			b.Bytes.Add(-p.Size)
+		}
+	}
+	if err == nil && !verifiable && !b.opt.IgnoreETags {
+		b.newETag(p, notADigest)
+	}
+	return err
+}
+
+// rangesOf chooses the parts of a version that has none.
+func rangesOf(p *pair) (count int, size int64) {
+	size = max(partBytes, (p.Size+store.PartsMax-1)/store.PartsMax)
+	return int(max(1, (p.Size+size-1)/size)), size
 }
 
 // copyRanges sends a version in parts of its own choice.
 func (b *bucket) copyRanges(ctx context.Context, p *pair) error {
-	size := max(partBytes, (p.Size+store.PartsMax-1)/store.PartsMax)
-	err := b.copyParts(ctx, p, int(max(1, (p.Size+size-1)/size)), size)
+	count, size := rangesOf(p)
+	err := b.copyParts(ctx, p, count, size)
 	if err == nil {
 		b.newETag(p, errLayout.Error())
 	}
@@ -228,10 +250,28 @@ func (b *bucket) copyParts(ctx context.Context, p *pair, count int, size int64) 
 	if err != nil {
 		return err
 	}
+	complete, verifiable := b.write(replicator.ActionComplete, p, h), size == 0 && b.verifiable(p, source)
+	if verifiable {
+		complete.Query.Set("etag", p.ETag)
+	}
+	err = b.uploadParts(ctx, p, b.attributes(source), complete, count, func(ctx context.Context, put s3client.Call, number int, sent *part) error {
+		return b.copyPart(ctx, p, put, number, size, sent)
+	})
+	if err == nil && size == 0 && !verifiable && !b.opt.IgnoreETags {
+		b.newETag(p, notADigest)
+	}
+	return err
+}
+
+// partSender sends the data of a part with the call put.
+type partSender func(ctx context.Context, put s3client.Call, number int, sent *part) error
+
+// uploadParts runs a multipart upload, and aborts it after an error.
+func (b *bucket) uploadParts(ctx context.Context, p *pair, attributes http.Header, complete s3client.Call, count int, send partSender) (err error) {
 	var upload struct {
 		ID string `xml:"UploadId"`
 	}
-	start := s3client.Call{Method: http.MethodPost, Bucket: b.name, Key: p.Key, Query: url.Values{"uploads": {""}}, Header: b.attributes(source)}
+	start := s3client.Call{Method: http.MethodPost, Bucket: b.name, Key: p.Key, Query: url.Values{"uploads": {""}}, Header: attributes}
 	if _, err := b.to.decode(ctx, start, "InitiateMultipartUploadResult", &upload); err != nil {
 		return err
 	}
@@ -247,23 +287,18 @@ func (b *bucket) copyParts(ctx context.Context, p *pair, count int, size int64) 
 	group.SetLimit(partsAtOnce)
 	for i := 0; i < count && groupCtx.Err() == nil; i++ {
 		group.Go(func() error {
-			return retry(groupCtx, func() error { return b.copyPart(groupCtx, p, upload.ID, i+1, size, &parts[i]) })
+			put := s3client.Call{Method: http.MethodPut, Bucket: b.name, Key: p.Key, Query: optional("uploadId", upload.ID, "partNumber", strconv.Itoa(i+1))}
+			return retry(groupCtx, func() error { return send(groupCtx, put, i+1, &parts[i]) })
 		})
 	}
 	if err := errors.Join(group.Wait(), ctx.Err()); err != nil {
 		return err
 	}
-	complete, verifiable := b.write(replicator.ActionComplete, p, h), size == 0 && b.verifiable(p, source)
 	complete.Query.Set(replicator.ParameterUpload, upload.ID)
-	if verifiable {
-		complete.Query.Set("etag", p.ETag)
-	}
 	if complete.Body, err = partList(parts, p.Size); err != nil {
 		return err
 	}
-	if _, _, err = b.to.do(ctx, complete); err == nil && size == 0 && !verifiable && !b.opt.IgnoreETags {
-		b.newETag(p, notADigest)
-	}
+	_, _, err = b.to.do(ctx, complete)
 	return err
 }
 
@@ -283,7 +318,7 @@ func partList(parts []part, size int64) ([]byte, error) {
 	return append(doc, "</CompleteMultipartUpload>"...), nil
 }
 
-func (b *bucket) copyPart(ctx context.Context, p *pair, upload string, number int, size int64, sent *part) error {
+func (b *bucket) copyPart(ctx context.Context, p *pair, put s3client.Call, number int, size int64, sent *part) error {
 	get := b.read(http.MethodGet, p)
 	if first := int64(number-1) * size; size == 0 {
 		get.Query.Set("partNumber", strconv.Itoa(number))
@@ -296,7 +331,6 @@ func (b *bucket) copyPart(ctx context.Context, p *pair, upload string, number in
 		if _, err := fmt.Sscanf(source.Header.Get("Content-Range"), "bytes %d-", &sent.first); err != nil && number > 1 || sent.size < 0 || sent.size > store.PutBytesMax {
 			return errLayout
 		}
-		put := s3client.Call{Method: http.MethodPut, Bucket: b.name, Key: p.Key, Query: optional("uploadId", upload, "partNumber", strconv.Itoa(number))}
 		h, err := b.to.upload(ctx, put, source.Body, sent.size)
 		sent.etag = h.Get("Etag")
 		return err

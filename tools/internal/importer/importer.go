@@ -1,4 +1,4 @@
-// Package importer copies buckets from any S3 store into Ashlar: `ashlar import`.
+// Package importer copies buckets from any S3 store, or a directory, into Ashlar: `ashlar import`.
 //
 // A run has three passes over the buckets. The first walks the listings of both sides together,
 // sends what is missing, and reports what only the destination has. The second, in a final run,
@@ -17,6 +17,8 @@
 //	removal.go    what a final run removes  record.go     what earlier runs did
 //	settings.go   a bucket's configuration  policy.go     its policy
 //	lifecycle.go  its lifecycle rules       predict.go    a copy in a dry run
+//	batch.go      bulk writes               directory.go  a directory as the source
+//	tree.go       its listing               file.go       the data of a file
 package importer
 
 import (
@@ -27,6 +29,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -39,6 +42,8 @@ import (
 // Options say what to import.
 type Options struct {
 	Source, Destination signed.Client
+	// Directory, if set, replaces Source. Its files go into the one bucket of Buckets.
+	Directory string
 	// Buckets are all of the source if empty.
 	Buckets []string
 	// Keys are imported also if the source does not list them; by bucket.
@@ -93,6 +98,9 @@ type Import struct {
 	slots    chan struct{} // one for each transfer
 	mu       sync.Mutex    // serializes report
 	report   func(Notice)
+
+	root            *os.Root     // of Options.Directory, or nil
+	bulkPausedUntil atomic.Int64 // in nanoseconds since 1970
 }
 
 // New returns an import that calls report for each notice, one at a time.
@@ -112,6 +120,12 @@ func (im *Import) Run(ctx context.Context) (err error) {
 	defer im.from.HTTP.CloseIdleConnections()
 	defer im.to.HTTP.CloseIdleConnections()
 	defer im.removals.close()
+	if im.opt.Directory != "" {
+		if err := im.openDirectory(); err != nil {
+			return err
+		}
+		defer im.root.Close()
+	}
 	if im.Target, err = im.askTarget(ctx, nil); err != nil {
 		return err
 	}
@@ -200,6 +214,9 @@ func (im *Import) askTarget(ctx context.Context, q url.Values) (t replicator.Imp
 
 // bucketNames returns the buckets to import, and learns what kind of store the source is.
 func (im *Import) bucketNames(ctx context.Context) ([]string, error) {
+	if im.root != nil {
+		return im.opt.Buckets, nil
+	}
 	err := im.source.survey(ctx, im.from)
 	switch {
 	case len(im.opt.Buckets) > 0 && !fatal(err): // the key need not be allowed to list buckets

@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -22,7 +23,11 @@ func (b *bucket) fail(v *version, reason string) {
 }
 
 func (b *bucket) tell(kind string, v *version, reason string) {
-	b.notice(Notice{Type: kind, Bucket: b.name, Key: v.Key, Version: v.ID, Reason: reason})
+	n := Notice{Type: kind, Bucket: b.name, Key: v.Key, Version: v.ID, Reason: reason}
+	if !v.changed.IsZero() { // a file has no version
+		n.Version = ""
+	}
+	b.notice(n)
 }
 
 // importKey is the first pass over a key.
@@ -104,10 +109,20 @@ func (b *bucket) importVersion(ctx context.Context, k *key, m *matched, p *pair)
 		return err
 	}
 	transfer := b.copyVersion
-	if b.opt.DryRun {
+	if b.root != nil {
+		transfer = b.copyFile
+	} else if b.opt.DryRun {
 		transfer = b.predictCopy
 	}
-	if err := transfer(ctx, p); signed.HasCode(err, "PreconditionFailed") {
+	if len(m.pairs) <= batchedVersionsMax {
+		p.batcher = k.batcher
+	}
+	err := transfer(ctx, p)
+	if err == errSendAlone {
+		p.batcher = nil
+		err = transfer(ctx, p)
+	}
+	if signed.HasCode(err, "PreconditionFailed") {
 		return errClientKey
 	} else if err != nil {
 		return err
@@ -115,7 +130,7 @@ func (b *bucket) importVersion(ctx context.Context, k *key, m *matched, p *pair)
 	if b.Copied.Add(1); p.unlisted && b.versioned && (p.ID != store.NullVersion || !strings.HasSuffix(p.Key, "/")) { // a folder has no versions
 		b.tell(Changed, p.version, "the source does not list this key, so its older versions were not imported")
 	}
-	if began := b.source.began; b.opt.Final && !began.IsZero() && !p.unlisted && p.LastModified.After(began.Add(time.Second)) && !b.written.Swap(true) {
+	if began := b.source.began; b.opt.Final && !began.IsZero() && !p.unlisted && cmp.Or(p.changed, p.LastModified).After(began.Add(time.Second)) && !b.written.Swap(true) {
 		b.fail(p.version, "it was written at the source after this run began: stop the applications' writes, and run the import again")
 	}
 	return nil

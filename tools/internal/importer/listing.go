@@ -37,6 +37,8 @@ type version struct {
 	StoredID string `xml:"StoredId"`
 	// unlisted says that only a HEAD has shown it: its time has whole seconds, and older versions may exist.
 	unlisted bool
+	// changed is the time of a file's last status change.
+	changed time.Time
 }
 
 func (v *version) marker() bool { return v.XMLName.Local == deleteMarker }
@@ -59,6 +61,7 @@ type position struct{ key, version, token string }
 // listing reads a bucket key by key. It holds one page and the versions of one key.
 type listing struct {
 	*endpoint
+	tree           *tree // if set, it replaces the endpoint
 	bucket, prefix string
 	method         method
 	pageSize       int // 0 is the store's own
@@ -98,7 +101,11 @@ func (l *listing) query() (q url.Values, root string) {
 	return q, root
 }
 
-func (l *listing) fetch(ctx context.Context) error {
+func (l *listing) fetch(ctx context.Context) (err error) {
+	if l.tree != nil {
+		l.ahead, l.ended, err = l.tree.next(ctx)
+		return err
+	}
 	q, root := l.query()
 	call, p := s3client.Call{Method: http.MethodGet, Bucket: l.bucket, Query: q}, page{}
 	if l.authors {

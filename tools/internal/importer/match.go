@@ -16,6 +16,8 @@ type pair struct {
 	*version
 	id   store.VersionID
 	copy *version // nil if there is none
+	// batcher is nil if the version must be sent alone.
+	batcher *batcher
 }
 
 // copyID is the version id that clients see at the destination.

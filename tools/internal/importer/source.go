@@ -96,9 +96,12 @@ func (b *bucket) recognize(ctx context.Context, versioning http.Header) {
 
 // lookUp asks the source for one key, with a listing of its own and a HEAD. It keeps the versions
 // that k has, because only a version that no view shows may be taken for deleted.
-func (b *bucket) lookUp(ctx context.Context, k *key) error {
+func (b *bucket) lookUp(ctx context.Context, k *key) (err error) {
 	if k.lookedUp = true; b.deleted {
 		return nil
+	} else if b.root != nil {
+		k.source, err = b.statFile(k.name)
+		return err
 	}
 	listed, err := (&listing{endpoint: b.from, bucket: b.name, method: b.copyMethod()}).only(ctx, k.name)
 	if err != nil {

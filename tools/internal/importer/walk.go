@@ -16,6 +16,8 @@ type key struct {
 	source, copies []version
 	// lookedUp says that source is confirmed by bucket.lookUp.
 	lookedUp bool
+	// batcher is that of the walk that found the key, if one did.
+	batcher *batcher
 }
 
 // keySet remembers keys in bounded memory. It forgets them when it is full, so only a line
@@ -50,8 +52,8 @@ func (s *keySet) has(name string) bool {
 // the key is looked up.
 func (b *bucket) walk(ctx context.Context, from []*listing, fn func(context.Context, *key) error) error {
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(b.opt.Parallel + 1)
-	to := b.listCopies()
+	unfinished := make(chan struct{}, b.opt.Parallel+batchedKeysMax)
+	to, batcher := b.listCopies(), b.newBatcher()
 	group.Go(func() error {
 		var irregular keySet // a store that does not list in byte order may show these again
 		for last := ""; ctx.Err() == nil; {
@@ -69,7 +71,11 @@ func (b *bucket) walk(ctx context.Context, from []*listing, fn func(context.Cont
 			} else if late || !agree || k.source == nil {
 				irregular.add(name)
 			}
+			k.batcher = batcher
+			unfinished <- struct{}{} // first: the keys that wait need working to finish
+			batcher.working <- struct{}{}
 			group.Go(func() error {
+				defer func() { <-batcher.working; <-unfinished }()
 				var err error
 				if late {
 					k.copies, err = b.listCopies().only(ctx, name)

@@ -1,0 +1,124 @@
+package importer
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"ashlar/s3gw/store"
+)
+
+// A directory is imported like a bucket without versioning or settings. Each regular file is the
+// null version of its path, and its size and times stand in for the ETag.
+
+// futureMax is how far a file's time may be ahead. A gateway accepts a day, by its own clock.
+const futureMax = 12 * time.Hour
+
+// openDirectory makes Options.Directory the source. No link leads a read out of it.
+func (im *Import) openDirectory() (err error) {
+	if len(im.opt.Buckets) != 1 {
+		return errors.New("a directory is imported into one bucket: name it with --bucket")
+	}
+	path, err := filepath.Abs(im.opt.Directory)
+	if err == nil {
+		im.root, err = os.OpenRoot(im.opt.Directory)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot open the directory: %w", err)
+	}
+	if resolved, err := filepath.EvalSymlinks(path); err == nil {
+		path = resolved
+	}
+	host, _ := os.Hostname() // the path alone is a name too
+	im.from.Endpoint, im.source.began = (&url.URL{Scheme: "file", Host: host, Path: path}).String(), time.Now()
+	return nil
+}
+
+// fileVersion describes a regular file. The time of its last status change reveals a write that
+// restored the modification time.
+func fileVersion(key string, info fs.FileInfo) version {
+	modified, changed := info.ModTime(), time.Unix(info.Sys().(*syscall.Stat_t).Ctim.Unix())
+	v := version{Key: key, ID: store.NullVersion, IsLatest: true, Size: info.Size(), LastModified: modified, changed: changed}
+	v.ETag = fmt.Sprint("file ", v.Size, modified.UnixNano(), changed.UnixNano())
+	if modified.Unix() < 0 || time.Until(modified) > futureMax {
+		v.LastModified = changed
+	} else if modified.UnixNano() == 0 { // a stored 0 means no time
+		v.LastModified = time.Unix(0, 1)
+	}
+	return v
+}
+
+// statFile is lookUp for a directory. A path that ends at a link or cannot be examined is not absent.
+func (b *bucket) statFile(key string) ([]version, error) {
+	if !fs.ValidPath(key) {
+		return nil, nil
+	}
+	end := -1
+	for name := range strings.SplitSeq(key, "/") {
+		end += 1 + len(name)
+		switch info, err := b.root.Lstat(key[:end]); {
+		case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENAMETOOLONG):
+			return nil, nil
+		case err != nil:
+			return nil, unreadable(err)
+		case info.IsDir():
+		case !info.Mode().IsRegular():
+			return nil, fmt.Errorf("%q is now %s, so the object was kept: delete one of the two", key[:end], kindOf(info))
+		case end == len(key):
+			return []version{fileVersion(key, info)}, nil
+		default:
+			return nil, nil
+		}
+	}
+	return nil, nil
+}
+
+func kindOf(info fs.FileInfo) string {
+	if info.Mode()&fs.ModeSymlink != 0 {
+		return "a symbolic link"
+	}
+	return "a device, socket or pipe"
+}
+
+// unreadable leaves out the path, which the notice has.
+func unreadable(err error) error {
+	if e, ok := errors.AsType[*fs.PathError](err); ok {
+		err = e.Err
+	}
+	return fmt.Errorf("it cannot be read: %w", err)
+}
+
+// prepareForFiles changes no setting of the bucket, and says what they mean for the files.
+func (b *bucket) prepareForFiles(ctx context.Context) error {
+	if err := b.openDestination(ctx, nil); err != nil {
+		return err
+	}
+	has := map[string][]byte{}
+	for _, name := range []string{"lifecycle", "object-lock", "policy", "versioning"} {
+		var err error
+		if has[name], err = b.setting(ctx, b.to, name); err != nil {
+			return fmt.Errorf("its setting %s cannot be read, so nothing was copied: %w", name, err)
+		}
+	}
+	if bytes.Contains(has["lifecycle"], []byte("<Expiration>")) {
+		return errors.New("its lifecycle rules could expire old files at once, because they keep their times: set the rules after the import")
+	}
+	if b.hasLocks = has["object-lock"] != nil; bytes.Contains(has["object-lock"], []byte("<DefaultRetention>")) {
+		b.changed("object-lock", "imported files do not get the default retention")
+	}
+	if isPublic(has["policy"], b.name) {
+		b.changed("policy", "the bucket is public, whatever the permissions of the files are")
+	}
+	if versioningOf(has["versioning"]) == "Enabled" {
+		b.changed("versioning", "each file is the null version of its key, which a later run replaces if the file has changed")
+	}
+	return b.noteSource(ctx)
+}
