@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"ashlar/s3gw/store"
@@ -13,17 +14,46 @@ import (
 
 // What `ashlar import` asks of the store.
 
-// importObject brings a new key.
-func (w *world) importObject(g *gateway, r *rand.Rand) {
+// importing returns a write that brings a new key.
+func (w *world) importing(g *gateway, r *rand.Rand) write {
 	content, replica := someContent(r), &store.Replica{Imported: true, Null: !w.shape.Versioned, Modified: time.Now()}
 	binary.BigEndian.PutUint64(replica.ID[:8], uint64(replica.Modified.UnixNano()))
 	binary.BigEndian.PutUint64(replica.ID[8:], r.Uint64())
-	_ = w.write(write{method: "import", content: content, send: func(ctx context.Context, key string) (store.Object, error) {
+	return write{method: "import", content: content, send: func(ctx context.Context, key string) (store.Object, error) {
 		w.mu.Lock()
 		w.model.imported[key] = replica.ID
 		w.mu.Unlock()
 		return g.PutObject(ctx, &store.PutRequest{Bucket: bucket, Key: key, Owner: account, Conditions: store.Conditions{Replica: replica}}, newBody(content))
-	}}) // the model keeps both outcomes
+	}}
+}
+
+// bulkLoad sends writes that share transactions: imports, PUTs, and sometimes one over an object,
+// which can make the shard reject the transaction of all.
+func (w *world) bulkLoad(g *gateway, r *rand.Rand) {
+	over := w.acquire(r.Uint32())
+	if over != nil {
+		defer w.release(over)
+	}
+	shared, cancel := context.WithTimeout(w.inSession(store.WithSharedCommits(w.ctx)), requestTimeout)
+	defer cancel()
+	var all sync.WaitGroup
+	for i := range 2 + r.IntN(4) {
+		req := w.importing(g, r)
+		send := req.send
+		if r.IntN(2) == 0 {
+			encryption := w.someEncryption(r)
+			send = func(ctx context.Context, key string) (store.Object, error) {
+				return g.PutObject(ctx, &store.PutRequest{Bucket: bucket, Key: key, Owner: account, Encryption: encryption}, newBody(req.content))
+			}
+			if i == 0 {
+				req.over = over
+			}
+		}
+		req.method = "write of a bulk load"
+		req.send = func(_ context.Context, key string) (store.Object, error) { return send(shared, key) }
+		all.Go(func() { _ = w.write(req) }) // the model keeps both outcomes
+	}
+	all.Wait()
 }
 
 func (w *world) wasImported(o *object) bool {

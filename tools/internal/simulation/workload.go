@@ -80,8 +80,10 @@ func (w *world) request(r *rand.Rand) {
 		_ = w.list(g, 2+r.IntN(8)) // it may fail; what it must not do, list checks
 	case n == 8:
 		w.race(r, o)
-	case o == nil && n < 4:
-		w.importObject(g, r)
+	case n == 2:
+		_ = w.write(w.importing(g, r)) // the model keeps both outcomes
+	case n == 3:
+		w.bulkLoad(g, r)
 	case o == nil:
 		w.put(r, nil)
 	case n == 19 || n > 16 && w.wasImported(o):
