@@ -63,8 +63,11 @@ func (s *side) ashlar(ctx context.Context, form ...string) error {
 	args := append([]string{
 		"dev", "--json", "--dir", dir, "--s3", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--zones", "1", "--members", "1",
 		"--hosts", fmt.Sprint(s.Hosts), "--disks", fmt.Sprint(s.disksPerHost()), "--disk-size", fmt.Sprint(192/(data+parity), "GiB"),
-		"--profile", code, "--read-cache=false", "--default-encryption", "none",
+		"--profile", code, "--read-cache=false",
 	}, form...)
+	if !s.EncryptBuckets {
+		args = append(args, "--default-encryption", "none")
+	}
 	if s.TLS == TLSAll {
 		args, s.CAFile = append(args, "--tls", "127.0.0.1:0"), filepath.Join(dir, "etc", "tls.crt")
 	}

@@ -59,6 +59,8 @@ type Options struct {
 	Hosts            int
 	TLS, Encryption  string
 	Progress         func(string)
+	// EncryptBuckets gives Ashlar's new buckets SSE-S3, for clients that do not ask for it.
+	EncryptBuckets bool
 }
 
 // Check rejects a set-up that not all servers can have, and programs that do not exist.
