@@ -46,11 +46,16 @@ const goneMax = 30 * time.Second
 // returns when it serves.
 func start(ctx context.Context, o *Options) (*cluster, error) {
 	o.Progress("starting the cluster")
-	c := &cluster{dir: filepath.Join(o.Dir, "cluster"), ended: make(chan struct{}), errors: &bytes.Buffer{}}
+	c := &cluster{dir: o.clusterDir(), ended: make(chan struct{}), errors: &bytes.Buffer{}}
 	args := []string{"dev", "--json", "--dir", c.dir, "--s3", "127.0.0.1:0", "--admin", "127.0.0.1:0",
 		"--metadata-cache", metadataCache}
 	if _, err := os.Stat(c.dir); err != nil {
-		args = append(args, "--zones", "3", "--hosts", "1", "--disks", "2", "--members", "1", "--disk-size", "64GiB") // sparse, for the journal
+		args = append(args, "--hosts", "1", "--members", "1", "--disk-size", "64GiB") // sparse, for the journal
+		if o.OneServer {
+			args = append(args, "--zones", "1", "--disks", "4", "--code", "2+2")
+		} else {
+			args = append(args, "--zones", "3", "--disks", "2")
+		}
 	}
 	if o.Processes {
 		args = append(args, "--processes", "--gateways", "1")
@@ -174,7 +179,7 @@ func (c *cluster) usage() (measure.Usage, error) {
 
 // metaBytes sums what the metadata stores of all hosts take on disk.
 func (c *cluster) metaBytes() (sum int64, hosts int, err error) {
-	stores, err := filepath.Glob(filepath.Join(c.dir, "hosts", "*", "state", "meta"))
+	stores, err := filepath.Glob(filepath.Join(c.dir, "hosts", "*", "state", "meta*"))
 	if err != nil {
 		return 0, 0, err
 	}
@@ -214,6 +219,23 @@ func (c *cluster) client() (*s3.Client, error) {
 // longestPause is that of all splits since the cluster started. Only a cluster in one process
 // reports it.
 func (c *cluster) longestPause(ctx context.Context) (time.Duration, error) {
+	seconds, err := c.metric(ctx, "ashlar_partition_longest_pause_seconds")
+	return time.Duration(seconds * float64(time.Second)), err
+}
+
+// listScans counts the scans of all listings so far. It is 0 for separate processes and older releases.
+func (c *cluster) listScans(ctx context.Context) (float64, error) {
+	n, err := c.metric(ctx, "ashlar_list_scans_total")
+	if errors.Is(err, errNoMetric) {
+		return 0, nil
+	}
+	return n, err
+}
+
+var errNoMetric = errors.New("the cluster lacks the metric")
+
+// metric reads one that has no labels.
+func (c *cluster) metric(ctx context.Context, name string) (float64, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.Admin+"/metrics", nil)
 	if err != nil {
 		return 0, err
@@ -228,11 +250,10 @@ func (c *cluster) longestPause(ctx context.Context) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	_, rest, _ := strings.Cut(string(text), "\nashlar_partition_longest_pause_seconds ")
-	value, _, _ := strings.Cut(rest, "\n")
-	seconds, err := strconv.ParseFloat(value, 64)
-	if err != nil {
-		return 0, fmt.Errorf("the cluster's metrics (%s) lack the pause of splits", resp.Status)
+	_, rest, found := strings.Cut(string(text), "\n"+name+" ")
+	if !found {
+		return 0, fmt.Errorf("%w %s (%s)", errNoMetric, name, resp.Status)
 	}
-	return time.Duration(seconds * float64(time.Second)), nil
+	value, _, _ := strings.Cut(rest, "\n")
+	return strconv.ParseFloat(value, 64)
 }

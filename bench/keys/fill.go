@@ -128,6 +128,9 @@ func (r *run) awaitSplits(ctx context.Context, point *Checkpoint) (err error) {
 			return fmt.Errorf("ashlar partition list: %w", err)
 		}
 		if list.Relocation != nil || len(list.Partitions) != point.Partitions {
+			if len(list.Partitions) != point.Partitions {
+				r.Progress(fmt.Sprintf("%d partitions", len(list.Partitions)))
+			}
 			quiet, point.Partitions = time.Now(), len(list.Partitions)
 		}
 	}

@@ -13,6 +13,10 @@
 //	kill      SIGKILL to every process of the cluster; start it again
 //	count     list the whole bucket: every key must be there, in order, once
 //
+// With Options.Bulk, bulk requests store all but the last keys before a checkpoint.
+// With Options.Recover, a backup, a data check and a recovery at each checkpoint
+// replace the kill.
+//
 // The number of directories is the same at every checkpoint, so that answers are
 // alike and only the bucket grows. A run that is interrupted goes on where it
 // was when it is started again on its directory.
@@ -42,6 +46,15 @@ type Options struct {
 	Concurrent  int // PUTs in flight
 	// Processes runs every service of the cluster as a process of its own.
 	Processes bool
+	// OneServer runs one host with four disks, so every shard has one replica.
+	OneServer bool
+	// Bulk fills by bulk requests, except for the last Puts keys before each checkpoint. One in
+	// BodyEvery of those objects has a body of 1 KiB; 0 means none.
+	Bulk            bool
+	Puts, BodyEvery int
+	// Recover measures a backup, a data check and a recovery from the disks at each checkpoint.
+	// It implies Processes.
+	Recover bool
 	// PartitionSize, if given, is the size at which partitions split, such as "64MiB".
 	PartitionSize string
 	// Profile, if given, is where the cluster writes a CPU profile.
@@ -65,6 +78,10 @@ func (o *Options) check() error {
 		return errors.New("checkpoints must be given in ascending order")
 	case o.Checkpoints[0] < 1 || o.Checkpoints[len(o.Checkpoints)-1] > KeysMax:
 		return fmt.Errorf("%d keys: want 1 to %d", o.Checkpoints[len(o.Checkpoints)-1], KeysMax)
+	case o.Bulk && o.Puts < 1:
+		return fmt.Errorf("--puts %d: want at least 1", o.Puts)
+	case o.BodyEvery < 0:
+		return fmt.Errorf("--body-every %d: want 0 or more", o.BodyEvery)
 	case o.Listings < 1:
 		return fmt.Errorf("%d listings: want at least 1", o.Listings)
 	case o.Concurrent < 1 || o.Concurrent > ConcurrentMax:
@@ -73,9 +90,15 @@ func (o *Options) check() error {
 	return nil
 }
 
+func (o *Options) clusterDir() string { return filepath.Join(o.Dir, "cluster") }
+
 // Checkpoint is what was measured at one size of the bucket.
 type Checkpoint struct {
 	Keys int `json:"keys"`
+	// Of the bulk requests before the PUTs.
+	Loaded        int     `json:"loaded,omitempty"`
+	LoadSeconds   float64 `json:"load_seconds,omitempty"`
+	LoadServerCPU float64 `json:"load_server_cpu_seconds,omitempty"`
 	// Of the stretch of PUTs that ended here.
 	Puts          int     `json:"puts"`
 	PutSeconds    float64 `json:"put_seconds"`
@@ -93,6 +116,7 @@ type Checkpoint struct {
 	LongestPause time.Duration `json:"longest_pause_ns"`
 
 	Kinds []Kind `json:"listings"`
+	Tasks []Task `json:"tasks,omitempty"`
 }
 
 // Kind is one kind of listing at a checkpoint.
@@ -104,15 +128,22 @@ type Kind struct {
 	P99     time.Duration `json:"p99_ns"`
 	// ServerCPU is the cluster's, per listing.
 	ServerCPU time.Duration `json:"server_cpu_ns"`
+	// Scans of partitions per listing; 0 if the cluster does not report them.
+	Scans float64 `json:"scans,omitempty"`
 }
 
 // Result is what a run found. It is saved in the directory after every step.
 type Result struct {
 	Seed   uint64 `json:"seed"`
 	Filled int    `json:"filled"` // keys that were acknowledged
+	// Bodies counts the objects that have one, and Samples has the numbers of some.
+	Bodies  int   `json:"bodies,omitempty"`
+	Samples []int `json:"samples,omitempty"`
+	// Recovering says that the state directories were deleted, and are not recovered yet.
+	Recovering bool `json:"recovering,omitempty"`
 	// Checkpoints are those that were passed, ascending.
 	Checkpoints []Checkpoint `json:"checkpoints"`
-	// Counted is what a full listing found after kill -9 of all, and how long that took.
+	// Counted is what a full listing found after kill -9 of all or a recovery, and how long that took.
 	Counted      int     `json:"counted"`
 	CountSeconds float64 `json:"count_seconds"`
 	StartSeconds float64 `json:"restart_seconds"`
@@ -149,6 +180,7 @@ func Run(ctx context.Context, o Options) (*Result, error) {
 	if o.Progress == nil {
 		o.Progress = func(string) {}
 	}
+	o.Processes = o.Processes || o.Recover // a backup needs hosts that listen
 	if err := o.check(); err != nil {
 		return nil, err
 	}
@@ -159,11 +191,16 @@ func Run(ctx context.Context, o Options) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := start(ctx, &o)
-	if err != nil {
+	r := &run{Options: o, result: res}
+	if res.Recovering {
+		o.Progress("repeating the unfinished recovery")
+		if err := r.rebuildState(ctx, &Task{}); err != nil {
+			return res, err
+		}
+	}
+	if r.cluster, err = start(ctx, &o); err != nil {
 		return res, err
 	}
-	r := &run{Options: o, cluster: c, result: res}
 	defer func() { r.cluster.kill() }()
 	if err := r.makeBucket(); err != nil {
 		return res, err
@@ -173,8 +210,12 @@ func Run(ctx context.Context, o Options) (*Result, error) {
 			return res, err
 		}
 	}
+	if o.Recover {
+		r.cluster.stop()
+		return res, res.failures()
+	}
 	o.Progress("kill -9 of every process of the cluster")
-	c.kill()
+	r.cluster.kill()
 	begin := time.Now()
 	again, err := start(ctx, &o)
 	if err != nil {
@@ -193,13 +234,14 @@ type run struct {
 	Options
 	cluster *cluster
 	result  *Result
+	written time.Time // of the last write
 }
 
 // reach fills the bucket up to n keys and measures there, unless that was done
 // before.
 func (r *run) reach(ctx context.Context, n int) error {
 	at := slices.IndexFunc(r.result.Checkpoints, func(c Checkpoint) bool { return c.Keys == n })
-	if r.result.Filled > n || at >= 0 && len(r.result.Checkpoints[at].Kinds) > 0 {
+	if r.result.Filled > n {
 		return nil
 	}
 	if at < 0 {
@@ -208,6 +250,19 @@ func (r *run) reach(ctx context.Context, n int) error {
 			return err
 		}
 	}
+	if len(r.result.Checkpoints[at].Kinds) == 0 {
+		if err := r.measureAt(ctx, at); err != nil {
+			return err
+		}
+	}
+	if !r.Recover {
+		return nil
+	}
+	return r.maintain(ctx, &r.result.Checkpoints[at])
+}
+
+// measureAt adds the listings and the size of the store to a checkpoint.
+func (r *run) measureAt(ctx context.Context, at int) error {
 	point := r.result.Checkpoints[at]
 	if err := r.measure(ctx, &point); err != nil {
 		return err
@@ -228,7 +283,13 @@ func (r *run) reach(ctx context.Context, n int) error {
 // fillTo fills the bucket up to n keys and appends a checkpoint with what that
 // cost. A run that goes on later cannot measure it again, so it is saved here.
 func (r *run) fillTo(ctx context.Context, n int) error {
-	point := Checkpoint{Keys: n, Puts: n - r.result.Filled}
+	point := Checkpoint{Keys: n}
+	if r.Bulk && r.result.Filled < n-r.Puts {
+		if err := r.loadTo(ctx, n-r.Puts, &point); err != nil {
+			return err
+		}
+	}
+	point.Puts = n - r.result.Filled
 	before, err := r.cluster.usage()
 	if err != nil {
 		return err
@@ -241,7 +302,7 @@ func (r *run) fillTo(ctx context.Context, n int) error {
 	if err := r.fill(ctx, n, &point); err != nil {
 		return err
 	}
-	point.PutSeconds = time.Since(begin).Seconds()
+	point.PutSeconds, r.written = time.Since(begin).Seconds(), time.Now()
 	// What the fill left to compact is part of its cost.
 	settled := errors.Join(r.awaitSplits(ctx, &point), r.settle(ctx))
 	after, err := r.cluster.usage()
@@ -255,5 +316,6 @@ func (r *run) fillTo(ctx context.Context, n int) error {
 	point.PutServerCPU = (after.CPU - before.CPU).Seconds()
 	point.PutClientCPU = (selfAfter.CPU - self.CPU).Seconds()
 	r.result.Checkpoints = append(r.result.Checkpoints, point)
+	r.Progress(rateLine(n, point.Puts, "PUT", point.PutSeconds, point.PutServerCPU))
 	return errors.Join(settled, r.result.save(r.Dir))
 }

@@ -33,6 +33,8 @@ func TestOptionsThatCannotWork(t *testing.T) {
 	for want, change := range map[string]func(*Options){
 		"ascending":      func(o *Options) { o.Checkpoints = []int{2, 1} },
 		"0 keys":         func(o *Options) { o.Checkpoints = []int{0} },
+		"--puts":         func(o *Options) { o.Bulk = true },
+		"--body-every":   func(o *Options) { o.BodyEvery = -1 },
 		"listings":       func(o *Options) { o.Listings = 0 },
 		"PUTs in flight": func(o *Options) { o.Concurrent = ConcurrentMax + 1 },
 	} {
@@ -62,10 +64,12 @@ func TestEveryKeyIsThereAfterKill(t *testing.T) {
 	if testing.Short() {
 		t.Skip("writes thousands of objects")
 	}
+	binary := program(t)
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
 	o := Options{
-		Program: program(t), Dir: t.TempDir(), Checkpoints: []int{2_000, 10_000}, Listings: 20, Concurrent: 256,
+		Program: binary, Dir: t.TempDir(), Checkpoints: []int{2_000, 10_000}, Listings: 20, Concurrent: 256,
 		Progress: func(text string) { t.Log(text) },
 	}
 	res, err := Run(ctx, o)
@@ -79,7 +83,7 @@ func TestEveryKeyIsThereAfterKill(t *testing.T) {
 		if c.Puts == 0 || c.PutServerCPU == 0 || c.MetaBytes == 0 || c.Replicas != 3 || len(c.Kinds) != 3 {
 			t.Errorf("%+v", c)
 		}
-		if root := c.Kinds[1]; root.Entries != teams || root.P50 == 0 || root.P99 < root.P50 {
+		if root := c.Kinds[1]; root.Entries != teams || root.Scans < 4 || root.P50 == 0 || root.P99 < root.P50 {
 			t.Errorf("%+v", root)
 		}
 	}
@@ -111,6 +115,36 @@ func TestEveryKeyIsThereAfterKill(t *testing.T) {
 	}
 	if again == nil || !reflect.DeepEqual(again.Checkpoints, res.Checkpoints) {
 		t.Errorf("measured again: %+v, want %+v", again, res)
+	}
+}
+
+func TestBulkLoadIsBackedUpCheckedAndRecovered(t *testing.T) {
+	if testing.Short() {
+		t.Skip("recovers a cluster")
+	}
+	binary := program(t)
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	res, err := Run(ctx, Options{
+		Program: binary, Dir: t.TempDir(), Checkpoints: []int{1600}, Listings: 5, Concurrent: 16,
+		OneServer: true, Bulk: true, Puts: 100, BodyEvery: 50, Recover: true, Progress: func(text string) { t.Log(text) },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := res.Checkpoints[0]
+	if res.Counted != 1600 || res.Bodies != 30 || c.Loaded != 1500 || c.Puts != 100 || c.Replicas != 1 || len(c.Tasks) != 3 {
+		t.Fatalf("%+v", res)
+	}
+	for _, task := range c.Tasks {
+		if task.Failed || task.CPU == 0 || task.PeakBytes == 0 {
+			t.Errorf("%+v", task)
+		}
+	}
+	var out bytes.Buffer
+	if err := res.Print(&out); err != nil || !strings.Contains(out.String(), "all 1600 keys listed, 25 bodies compared") {
+		t.Errorf("%v\n%s", err, &out)
 	}
 }
 

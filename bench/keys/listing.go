@@ -82,6 +82,7 @@ func (r *run) measure(ctx context.Context, point *Checkpoint) error {
 			return err
 		}
 		point.Kinds = append(point.Kinds, kind)
+		r.Progress(fmt.Sprintf("%d keys: p50 %s, CPU %s, scans %s", point.Keys, ms(kind.P50), ms(kind.ServerCPU), kind.scans()))
 	}
 	return nil
 }
@@ -96,6 +97,10 @@ func (r *run) measureKind(ctx context.Context, c *s3.Client, rng *rand.Rand, nam
 		if _, err := list(ctx, c, query, 0); err != nil {
 			return Kind{}, err
 		}
+	}
+	scansBefore, err := r.cluster.listScans(ctx)
+	if err != nil {
+		return Kind{}, err
 	}
 	before, err := r.cluster.usage()
 	if err != nil {
@@ -112,10 +117,14 @@ func (r *run) measureKind(ctx context.Context, c *s3.Client, rng *rand.Rand, nam
 		entries += n
 	}
 	after, err := r.cluster.usage()
+	if err != nil {
+		return Kind{}, err
+	}
+	scans, err := r.cluster.listScans(ctx)
 	n := float64(r.Listings)
 	return Kind{
 		Name: name, Count: r.Listings, Entries: float64(entries) / n, P50: h.Quantile(0.5), P99: h.Quantile(0.99),
-		ServerCPU: time.Duration(float64(after.CPU-before.CPU) / n),
+		ServerCPU: time.Duration(float64(after.CPU-before.CPU) / n), Scans: (scans - scansBefore) / n,
 	}, err
 }
 

@@ -28,7 +28,12 @@ func NewClient(endpointURL, accessKey, secretKey, region string, timeout time.Du
 // and the query must be escaped, the query's parameters in order. An answer that
 // is no success is an error that Status tells apart.
 func (c *Client) Do(method, path, query string) (body []byte, err error) {
-	a, err := c.c.send(&request{method: method, path: path, query: query}, time.Now())
+	return c.Send(method, path, query, nil)
+}
+
+// Send is Do with a request body, whose SHA-256 is signed.
+func (c *Client) Send(method, path, query string, payload []byte) (body []byte, err error) {
+	a, err := c.c.send(&request{method: method, path: path, query: query, raw: payload, bytes: int64(len(payload))}, time.Now())
 	if err != nil {
 		return nil, err
 	}
