@@ -73,7 +73,7 @@ type shardState struct {
 func (qs *Queues) Sender(target string, deliver func(context.Context, *notify.Event) error) *job.Worker {
 	q := &sender{Queues: qs, target: target, deliver: deliver, shards: map[ashlar.ShardID]*shardState{}, counts: map[ashlar.ShardID]counts{}}
 	q.changed = sync.NewCond(&q.mu)
-	q.worker = qs.Worker(job.Job{Name: "events " + target, Turn: q.turn, Every: pollEvery, AtOnce: 16, Lease: lease})
+	q.worker = qs.Worker(job.Job{Name: "events " + target, Turn: q.turn, Every: pollEvery, Rotate: true, AtOnce: 16, Lease: lease})
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	if qs.senders == nil {

@@ -38,7 +38,7 @@ type Agenda struct {
 
 // Job returns the job.
 func (a Agenda) Job(every, lease time.Duration) job.Job {
-	return job.Job{Name: "lifecycle", Every: every, Lease: lease, AtOnce: 1, Turn: func(ctx context.Context, t *job.Turn) error {
+	return job.Job{Name: "lifecycle", Every: every, Rotate: true, Lease: lease, AtOnce: 1, Turn: func(ctx context.Context, t *job.Turn) error {
 		// Versions 1 and 2 stored negative due times, which sort last and would never be reached.
 		overflowed := a.walk(ctx, t, row.AgendaEnd(math.MaxInt64), func(time.Time) []byte { return []byte{row.KindAgenda + 1} })
 		return errors.Join(overflowed, a.walk(ctx, t, []byte{row.KindAgenda}, func(now time.Time) []byte { return row.AgendaEnd(now.UnixNano()) }))

@@ -49,7 +49,7 @@ func Read(r *job.Runner, read func(ctx context.Context, shard ashlar.ShardID, at
 		})
 		return nil
 	}
-	return job.Job{Name: ReadJob, Turn: turn, Every: 2 * time.Second, Eager: true, Lease: 12 * time.Second, Exclusive: true}
+	return job.Job{Name: ReadJob, Turn: turn, Every: 2 * time.Second, Rotate: true, Eager: true, Lease: 12 * time.Second, Exclusive: true}
 }
 
 // Trimmer removes the changes that no reader needs, the rows of feeds and subscriptions that have
@@ -63,7 +63,7 @@ type Trimmer struct {
 
 // Job returns the job.
 func (m Trimmer) Job() job.Job {
-	return job.Job{Name: TrimJob, Turn: m.turn, Every: TrimEvery, Lease: 3 * TrimEvery}
+	return job.Job{Name: TrimJob, Turn: m.turn, Every: TrimEvery, Rotate: true, Lease: 3 * TrimEvery}
 }
 
 func (m Trimmer) turn(ctx context.Context, t *job.Turn) error {

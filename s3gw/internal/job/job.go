@@ -38,6 +38,9 @@ type Job struct {
 	// Every is the interval between turns. Slowdown, if set, may return a longer one.
 	Every    time.Duration
 	Slowdown func() time.Duration
+	// Rotate gives only idleShardsMax idle shards a turn in each interval but the first. A shard is
+	// idle if this gateway has not held it, woken it or failed in it for the length of Lease.
+	Rotate bool
 	// Eager skips the interval before the first turn.
 	Eager bool
 	// AtOnce bounds the turns that run at the same time. Zero is no bound.
@@ -106,6 +109,7 @@ type Worker struct {
 	turns  map[ashlar.ShardID]*Turn
 	start  func(*Turn) // nil unless Run runs
 	logged time.Time
+	order  []int // of the shards for Rotate; the next is first
 }
 
 // Worker returns a new worker for a job.
@@ -128,7 +132,8 @@ type Turn struct {
 	leased   bool      // the lease row may name this gateway
 	held     func()    // starts the renewal, once in a turn
 
-	busy, again bool // guarded by w.mu: it has a goroutine, and was woken meanwhile
+	busy, again bool      // guarded by w.mu: it has a goroutine, and was woken meanwhile
+	activeUntil time.Time // guarded by w.mu
 }
 
 // shards are in random order, so that gateways begin at different ones.
@@ -149,9 +154,7 @@ func (w *Worker) Run(ctx context.Context) {
 	w.start = func(t *Turn) { all.Go(func() { t.drain(ctx, slots) }) }
 	w.mu.Unlock()
 	for eager := w.job.Eager; eager || w.pause(ctx) == nil; eager = false {
-		for _, shard := range w.shards() {
-			w.Wake(ashlar.ShardID(shard))
-		}
+		w.poll()
 	}
 	w.mu.Lock()
 	w.start = nil
@@ -188,6 +191,11 @@ func (w *Worker) Wake(shard ashlar.ShardID) {
 		return
 	}
 	t := w.turnLocked(shard)
+	t.activeUntil = time.Now().Add(w.job.Lease)
+	w.wakeLocked(t)
+}
+
+func (w *Worker) wakeLocked(t *Turn) {
 	if t.again = t.busy; !t.busy {
 		t.busy = true
 		w.start(t)
@@ -245,6 +253,7 @@ func (t *Turn) take(ctx context.Context) error {
 	}
 	var rest time.Duration
 	if err != nil {
+		t.keepActive()
 		rest = t.w.job.Backoff.Pause(t.failures)
 		t.failures, t.retry = t.failures+1, time.Now().Add(rest)
 	}

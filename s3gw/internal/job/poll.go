@@ -1,0 +1,35 @@
+package job
+
+import (
+	"slices"
+	"time"
+
+	"ashlar"
+)
+
+// idleShardsMax keeps a gateway's polling independent of the number of shards. Each gateway has
+// its own order, so many of them together still see most shards in every interval.
+const idleShardsMax = 16
+
+// poll starts the turns of one interval.
+func (w *Worker) poll() {
+	shards, now := w.shards(), time.Now()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	due := min(idleShardsMax, len(shards))
+	if !w.job.Rotate || len(w.order) != len(shards) {
+		w.order, due = shards, len(shards)
+	}
+	for i, shard := range w.order {
+		if t := w.turnLocked(ashlar.ShardID(shard)); i < due || now.Before(t.activeUntil) {
+			w.wakeLocked(t)
+		}
+	}
+	w.order = slices.Concat(w.order[due:], w.order[:due])
+}
+
+func (t *Turn) keepActive() {
+	t.w.mu.Lock()
+	defer t.w.mu.Unlock()
+	t.activeUntil = time.Now().Add(t.w.job.Lease)
+}

@@ -1,0 +1,38 @@
+package job
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ashlar/daemon/meta/metatest"
+)
+
+func TestIdleShardsArePolledInRotation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const intervals, held, failing, woken = 10, 0, 1, 2
+		var turns [intervals * idleShardsMax]atomic.Int64
+		turn := func(ctx context.Context, t *Turn) (err error) {
+			switch turns[t.Shard].Add(1); t.Shard {
+			case held:
+				_, err = t.Hold(ctx)
+			case failing:
+				err = errTest
+			}
+			return err
+		}
+		w := newGateway(metatest.NewModel(), len(turns)).Worker(Job{Name: "test", Turn: turn, Every: time.Second, Eager: true, Rotate: true, Lease: testLease})
+		run(t, w)
+		pass(0)
+		w.Wake(woken)
+		pass(intervals * time.Second)
+		for shard := range turns {
+			want := max(2, map[int]int64{held: 1 + intervals, failing: 1 + intervals, woken: 2 + intervals}[shard])
+			if n := turns[shard].Load(); n != want {
+				t.Errorf("shard %d had %d turns, want %d", shard, n, want)
+			}
+		}
+	})
+}
