@@ -26,7 +26,7 @@
 // the first look found, at the second one it has been committed, or never will be.
 // Grace only keeps the search from looking at what is young.
 //
-//	bound    Grace + the period of the data check + Confirm
+//	bound    Grace + the period of the data check + Confirm + trashPause
 //
 // After a restore from a backup, what was written since the backup has its row
 // nowhere, and may be all that is left of what was lost. It is spared and counted
@@ -123,6 +123,8 @@ type Stats struct {
 // Search is the search of one host. It is safe for concurrent use.
 type Search struct {
 	cfg Config
+	// trashDue is when settle may read the trash again.
+	trashDue time.Time
 
 	mu struct {
 		sync.Mutex
@@ -280,7 +282,7 @@ func (s *Search) settle(ctx context.Context) {
 	maps.DeleteFunc(s.mu.kept, func(_ ashlar.StripeID, st Stripe) bool { return !s.unnamed(st) })
 	var due []candidate
 	for _, c := range s.mu.candidates {
-		if s.cfg.clock().Sub(c.found) >= s.cfg.Confirm {
+		if s.cfg.clock().Sub(c.found) >= s.cfg.Confirm && !s.cfg.clock().Before(s.trashDue) {
 			due = append(due, c)
 		}
 	}
@@ -309,11 +311,18 @@ func (s *Search) settle(ctx context.Context) {
 		s.cfg.Log.Warn("orphan: the trash cannot be read, nothing is freed", "candidates", len(nobodys), "error", err)
 		return
 	}
+	s.trashDue = s.cfg.clock().Add(s.trashPause())
 	for _, stripes := range nobodys {
 		for _, c := range stripes {
 			s.free(ctx, c)
 		}
 	}
+}
+
+// trashPause lets candidates share a read of the trash: 26 minutes for every 16 further shards by default.
+// No shard can be left out, because trash rows stay behind when their partition moves.
+func (s *Search) trashPause() time.Duration {
+	return s.cfg.Confirm / 32 * time.Duration(min((s.cfg.Shards()-1)/16, 8))
 }
 
 // spareTrash takes out what is on the trash list of a shard. Lists may be long:

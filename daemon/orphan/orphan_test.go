@@ -294,3 +294,20 @@ func TestTheRowsAreReadAgainBeforeEachDelete(t *testing.T) {
 		t.Errorf("deleted %v; %+v", r.deleted, st)
 	}
 }
+
+func TestCandidatesShareAReadOfManyShards(t *testing.T) {
+	r := newRig()
+	r.cfg.Shards = func() int { return 134 }
+	for write := range ashlar.WriteID(3) {
+		r.seen(t, write+1, 48*time.Hour)
+		r.later(t, time.Minute)
+	}
+	for _, step := range []struct {
+		after time.Duration
+		freed int
+	}{{DefaultConfirm - 3*time.Minute, 1}, {time.Hour, 1}, {DefaultConfirm/4 - time.Hour, 3}} {
+		if r.later(t, step.after); len(r.deleted) != step.freed {
+			t.Fatalf("after %v: %d freed, want %d", step.after, len(r.deleted), step.freed)
+		}
+	}
+}
