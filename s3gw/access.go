@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"ashlar"
+	"ashlar/s3gw/internal/bounded"
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
@@ -76,15 +77,16 @@ func newAccess(a store.Access) *access {
 type accessCache struct {
 	mu struct {
 		sync.Mutex
-		entries map[string]*access
+		entries bounded.Map[string, *access]
 	}
 }
 
-const accessCacheMax = 4096
+// An entry is estimated at accessBytes, plus four times its settings.
+const accessCacheBytesMax, accessBytes = 128 << 20, 512
 
 func (k *accessCache) of(a store.Access) *access {
 	k.mu.Lock()
-	e := k.mu.entries[a.Name]
+	e := k.mu.entries.Get(a.Name)
 	k.mu.Unlock()
 	if e != nil && e.ID == a.ID && e.Rev == a.Rev && a.ID != (ashlar.BucketID{}) {
 		return e
@@ -92,10 +94,7 @@ func (k *accessCache) of(a store.Access) *access {
 	e = newAccess(a)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.mu.entries == nil || len(k.mu.entries) >= accessCacheMax {
-		k.mu.entries = map[string]*access{}
-	}
-	k.mu.entries[a.Name] = e
+	k.mu.entries.Put(a.Name, e, accessBytes+4*a.SettingsBytes(), accessCacheBytesMax)
 	return e
 }
 

@@ -29,6 +29,14 @@ func (a *Access) Setting(name string) []byte {
 	return nil
 }
 
+// SettingsBytes returns the size of all configurations.
+func (a *Access) SettingsBytes() (n int) {
+	for _, m := range a.settings {
+		n += len(m.Name) + len(m.Value)
+	}
+	return n
+}
+
 // NewAccess makes an Access for tests and doubles of a Store.
 func NewAccess(b Bucket, rev uint64, settings map[string][]byte) Access {
 	a := Access{Bucket: b, Rev: rev}

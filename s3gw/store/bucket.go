@@ -12,6 +12,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/dircache"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/replication"
@@ -42,6 +43,7 @@ type bucket struct {
 	rec         *row.Bucket
 	layout      *row.Partitioning
 	version     uint64
+	rowBytes    int
 	life        *lifecycle.Config   // nil: none is set
 	notes       *notify.Config      // nil: nobody is told of events
 	replication *replication.Config // nil: none is set
@@ -53,6 +55,8 @@ type bucketCache struct {
 	mu      sync.Mutex
 	entries map[string]cached // guarded by mu
 	drops   uint64            // guarded by mu
+	// unchanged has the records beyond cacheFor.
+	unchanged dircache.Cache[*bucket]
 }
 
 type cached struct {
@@ -78,7 +82,7 @@ func (c *bucketCache) since() uint64 {
 
 // put remembers a record that was read after since, unless one was dropped
 // meanwhile: it may be the one that was read.
-func (c *bucketCache) put(name string, b *bucket, now time.Time, since uint64) {
+func (c *bucketCache) put(name string, b *bucket, now time.Time, since uint64, from dircache.Sources) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.drops != since {
@@ -88,12 +92,15 @@ func (c *bucketCache) put(name string, b *bucket, now time.Time, since uint64) {
 		c.entries = map[string]cached{}
 	}
 	c.entries[name] = cached{b: b, until: now.Add(cacheFor)}
+	from.Add(row.BucketKey(name), b.rowBytes)
+	c.unchanged.Put(name, b, from)
 }
 
 func (c *bucketCache) drop(name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.entries, name)
+	c.unchanged.Delete(name)
 	c.drops++
 }
 
@@ -114,7 +121,7 @@ func decodeBucket(name string, r *meta.Row) (*bucket, error) {
 	if err := row.Decode(r.Key, r.Value, rec); err != nil {
 		return nil, err
 	}
-	b := &bucket{rec: rec, version: r.Version, life: lifecycleConfig(rec.Lifecycle), notes: notification(rec.Notification)}
+	b := &bucket{rec: rec, version: r.Version, rowBytes: len(r.Value), life: lifecycleConfig(rec.Lifecycle), notes: notification(rec.Notification)}
 	var err error
 	if b.layout, err = row.PartitioningOf(rec); err != nil {
 		return nil, ashlar.E("store: directory", name, ashlar.Corrupt, err)
@@ -138,6 +145,9 @@ func (b *bucket) exists() bool { return b != nil && b.rec.State != row.Bucket_DR
 // lookup returns the bucket, from the cache if it may.
 func (s *Store) lookup(ctx context.Context, name string) (b *bucket, err error) {
 	if b = s.buckets.get(name, s.clock()); b == nil {
+		b, _ = s.buckets.unchanged.Get(ctx, name)
+	}
+	if b == nil {
 		b, err = s.lookupFresh(ctx, name)
 	}
 	if session := sessionOf(ctx); err == nil && session != nil {
@@ -148,6 +158,8 @@ func (s *Store) lookup(ctx context.Context, name string) (b *bucket, err error) 
 
 func (s *Store) lookupFresh(ctx context.Context, name string) (*bucket, error) {
 	since, asked := s.buckets.since(), s.clock() // a slow read must not prolong an old policy
+	from := s.buckets.unchanged.Begin()
+	name = strings.Clone(name) // the caches must not hold on to the request
 	b, err := s.directory(ctx, name)
 	if err != nil {
 		return nil, err
@@ -156,7 +168,7 @@ func (s *Store) lookupFresh(ctx context.Context, name string) (*bucket, error) {
 		s.buckets.drop(name)
 		return nil, ErrNoSuchBucket
 	}
-	s.buckets.put(name, b, asked, since)
+	s.buckets.put(name, b, asked, since, from)
 	return b, nil
 }
 
@@ -231,7 +243,12 @@ func (s *Store) ListBuckets(ctx context.Context, owner, prefix, after string, li
 	if string(start) >= string(end) {
 		return nil, false, nil
 	}
-	for r, err := range s.on(directoryShard).Rows(ctx, meta.ScanRequest{Start: start, End: end, Limit: directoryScan}) {
+	rows := limit + 1 // enough, unless other accounts' buckets lie in between
+	scan := meta.Scanner(func(ctx context.Context, req meta.ScanRequest) (meta.ScanPage, error) {
+		req.Limit, rows = rows, directoryScan
+		return s.scan(ctx, directoryShard, req)
+	})
+	for r, err := range scan.Rows(ctx, meta.ScanRequest{Start: start, End: end}) {
 		var b *bucket
 		if err == nil {
 			b, err = decodeBucket(string(r.Key[1:]), &r)

@@ -51,6 +51,9 @@ func (s *Store) commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn)
 	if err := s.awaitShard(ctx, shard); err != nil {
 		return err
 	}
+	if shard == directoryShard {
+		defer s.buckets.unchanged.Invalidate(s.buckets.unchanged.Announce(txn))
+	}
 	txn.ID = ashlar.RequestID(ashlar.NewID())
 	began, unknown := s.newestMap(), false
 	for n := 0; ; n++ {

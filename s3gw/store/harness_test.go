@@ -456,7 +456,9 @@ func (r *rig) census(t tester) map[byte]int {
 	out := map[byte]int{}
 	for shard := range ashlar.ShardID(testShards) {
 		for _, rw := range r.rows(t, shard) {
-			out[rw.Key[0]]++
+			if !bytes.HasPrefix(rw.Key, row.LeaseKey("changes ")) { // a fixed set that belongs to no bucket
+				out[rw.Key[0]]++
+			}
 		}
 	}
 	return out

@@ -32,6 +32,8 @@ type References struct {
 	slots map[ashlar.BucketID]*bucket
 	// read is when slots was. A shard that was started again empty does not reject an old layout.
 	read time.Time
+	// reread has the buckets that were read by name since then.
+	reread map[ashlar.BucketID]rereadBucket
 	// gone ids were not in the directory at that time. An id is never used again,
 	// but a backup may bring one back: this is not believed for long.
 	gone map[ashlar.BucketID]time.Time
@@ -155,6 +157,7 @@ func (r *References) relocated(ctx context.Context, b *bucket) (*bucket, error) 
 	defer r.mu.Unlock()
 	if r.slots != nil {
 		r.slots[b.ID] = fresh
+		delete(r.reread, b.ID)
 	}
 	return fresh, nil
 }
@@ -233,6 +236,9 @@ func (r *References) bucket(ctx context.Context, id ashlar.BucketID) (*bucket, e
 	if k, ok := r.cached(id); ok {
 		return k, nil
 	}
+	if b, known, err := r.readAgain(ctx, id); known {
+		return b, err
+	}
 	select {
 	case r.reading <- struct{}{}:
 		defer func() { <-r.reading }()
@@ -249,7 +255,7 @@ func (r *References) bucket(ctx context.Context, id ashlar.BucketID) (*bucket, e
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.slots, r.read = slots, begin
+	r.slots, r.read, r.reread = slots, begin, nil
 	if k, ok := slots[id]; ok {
 		return k, nil
 	}
@@ -275,17 +281,11 @@ func (r *References) cached(id ashlar.BucketID) (*bucket, bool) {
 func (r *References) directory(ctx context.Context) (map[ashlar.BucketID]*bucket, error) {
 	all := map[ashlar.BucketID]*bucket{}
 	err := r.scan(ctx, 0, []byte{row.KindBucket}, func(rw meta.Row) error {
-		var b row.Bucket
-		if err := row.Decode(rw.Key, rw.Value, &b); err != nil {
-			return err
+		b, err := decodeLayout(rw)
+		if err == nil {
+			all[b.ID] = b
 		}
-		layout, err := row.PartitioningOf(&b)
-		if err != nil {
-			return err
-		}
-		id := ashlar.BucketID(b.Id)
-		all[id] = &bucket{Bucket: Bucket{ID: id, Name: string(rw.Key[1:])}, rec: &row.Bucket{Layout: b.Layout}, layout: layout}
-		return nil
+		return err
 	})
 	return all, err
 }

@@ -12,11 +12,13 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/dircache"
 	"ashlar/s3gw/internal/events"
 	"ashlar/s3gw/internal/feeds"
 	"ashlar/s3gw/internal/job"
 	"ashlar/s3gw/internal/split"
 	"ashlar/s3gw/lifecycle"
+	"ashlar/s3gw/store/row"
 )
 
 // Bounds of the store's own work.
@@ -62,7 +64,7 @@ type Options struct {
 }
 
 // Store carries out S3 requests. Its methods may be called from many
-// goroutines. It holds no state but a short-lived cache of bucket records, so
+// goroutines. It holds no state but a cache of bucket records, so
 // any number of Stores may work on the same metadata.
 type Store struct {
 	meta    meta.Store
@@ -152,6 +154,7 @@ func New(m meta.Store, stripes wire.Stripes, maps func() *topology.Map, opt Opti
 		s.log = slog.New(slog.DiscardHandler)
 	}
 	s.discards, s.dealing = make(chan struct{}, discardsMax), make(chan struct{}, 1)
+	s.buckets.unchanged = dircache.Cache[*bucket]{Kind: row.KindBucket, Meta: m, Map: maps, Now: s.clock, Lag: cacheFor}
 	s.jobs = &job.Runner{Get: s.get, Scan: s.scan, Commit: s.commit, Map: s.newestMap, Now: s.clock, Log: s.log, Holder: ashlar.NewID()}
 	s.queues = &events.Queues{Runner: s.jobs, Max: int64(cmp.Or(opt.QueueMax, queueMaxDefault))}
 	return s

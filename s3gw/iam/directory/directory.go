@@ -44,7 +44,7 @@
 //
 // # Age
 //
-// Lookup answers from memory what it read at most CacheFor ago. So a key that was
+// Lookup answers from memory what it read or validated at most CacheFor ago. So a key that was
 // deleted, a policy that was taken away, a user that is gone stops working within that
 // time at every gateway, and at once at the one that was told. While the metadata
 // cannot be asked, users are refused (503) and root keys go on.
@@ -62,7 +62,9 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/iam"
+	"ashlar/s3gw/internal/dircache"
 	"ashlar/s3gw/s3"
+	"ashlar/s3gw/sigv4"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 )
@@ -93,6 +95,8 @@ type Directory struct {
 	cache cache
 	texts parsed
 	vault vault
+	// unchanged has the permanent keys beyond keepFor.
+	unchanged dircache.Cache[sigv4.Credential]
 
 	maps     func() *topology.Map
 	fallback fallback
@@ -106,6 +110,7 @@ func New(m meta.Store, accounts *iam.Static, opt Options) *Directory {
 		d.clock = time.Now
 	}
 	d.cache.loads = make(chan struct{}, loadsMax)
+	d.unchanged = dircache.Cache[sigv4.Credential]{Kind: row.KindIdentity, Meta: m, Map: opt.Maps, Now: d.clock, Lag: keepFor}
 	return d
 }
 
@@ -137,6 +142,7 @@ func (d *Directory) get(ctx context.Context, key []byte, m record) (version uint
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	r, err := d.meta.Get(ctx, shard, key)
+	noteSource(ctx, key, r)
 	if ashlar.Is(err, ashlar.NotFound) {
 		return 0, nil
 	}
@@ -225,6 +231,7 @@ func (d *Directory) change(ctx context.Context, fn func(*change) error) error {
 // commit applies the transaction, again under the same id until its outcome is known. After an
 // attempt without one, a failed condition may be the transaction's own effect.
 func (d *Directory) commit(ctx context.Context, txn *meta.Txn) error {
+	defer d.unchanged.Invalidate(d.unchanged.Announce(txn))
 	txn.ID = ashlar.RequestID(ashlar.NewID())
 	var unknown error
 	for n := 0; ; n++ {
@@ -256,6 +263,9 @@ func pause(ctx context.Context, n int) bool {
 // ListMax is the longest page of a list.
 const ListMax = 1000
 
+// firstPageRows keeps a short list from reading ListMax rows.
+const firstPageRows = 12
+
 // pages calls fn for each row whose key begins with prefix and is behind after, until fn
 // returns false.
 func (d *Directory) pages(ctx context.Context, prefix, after []byte, fn func(*meta.Row) (bool, error)) error {
@@ -263,7 +273,12 @@ func (d *Directory) pages(ctx context.Context, prefix, after []byte, fn func(*me
 	if after != nil {
 		start = append(after[:len(after):len(after)], 0)
 	}
-	for r, err := range meta.Scanner(d.scan).Rows(ctx, meta.ScanRequest{Start: start, End: row.Successor(prefix), Limit: ListMax}) {
+	rows := firstPageRows
+	scan := meta.Scanner(func(ctx context.Context, req meta.ScanRequest) (meta.ScanPage, error) {
+		req.Limit, rows = rows, min(8*rows, ListMax)
+		return d.scan(ctx, req)
+	})
+	for r, err := range scan.Rows(ctx, meta.ScanRequest{Start: start, End: row.Successor(prefix)}) {
 		if err != nil {
 			return err
 		}

@@ -43,12 +43,16 @@ func (d *Directory) Lookup(ctx context.Context, accessKey, token string) (sigv4.
 		return sigv4.Credential{}, sigv4.ErrUnknownKey
 	case token != "":
 		return sigv4.Credential{}, sigv4.ErrInvalidToken
+	default:
+		if cred, ok := d.unchanged.Get(ctx, accessKey); ok {
+			return cred, nil
+		}
 	}
 	return d.cache.get(ctx, d.clock, accessKey+tokenPart+token, func(ctx context.Context) (sigv4.Credential, time.Time, error) {
 		if token != "" {
 			return d.loadSession(ctx, accessKey, token)
 		}
-		cred, err := d.loadKey(ctx, accessKey)
+		cred, err := d.loadAndCacheKey(ctx, accessKey)
 		return cred, time.Time{}, err
 	})
 }
@@ -145,7 +149,8 @@ func (c *cache) remove(name string, e *entry) {
 
 // insertLocked makes room by what is over, or by all.
 func (c *cache) insertLocked(name string, e *entry, now time.Time) {
-	if len(c.mu.entries) >= cacheMax {
+	full := len(c.mu.entries) >= cacheMax
+	if full {
 		for n, old := range c.mu.entries {
 			select {
 			case <-old.done:
@@ -156,7 +161,7 @@ func (c *cache) insertLocked(name string, e *entry, now time.Time) {
 			}
 		}
 	}
-	if c.mu.entries == nil || len(c.mu.entries) >= cacheMax {
+	if c.mu.entries == nil || full && len(c.mu.entries) >= cacheMax*3/4 { // or the next insert would search again
 		c.mu.entries = map[string]*entry{}
 	}
 	c.mu.entries[name] = e
@@ -172,6 +177,9 @@ func (d *Directory) loadKey(ctx context.Context, accessKey string) (cred sigv4.C
 	a := d.Account(hex.EncodeToString(k.Account))
 	if version == 0 || !k.Active || a == nil || k.ExpiresS != 0 && d.clock().Unix() >= k.ExpiresS {
 		return cred, sigv4.ErrUnknownKey
+	}
+	if from := sourcesOf(ctx); from != nil && k.ExpiresS != 0 {
+		from.Expire(time.Unix(k.ExpiresS, 0))
 	}
 	u := &Principal{}
 	if version, err = d.get(ctx, keyOf(a, byte(User), k.User), u); err != nil {

@@ -50,6 +50,7 @@
 //	'a'   'a' due(8) what(1) bucket(16) slot(1) subject  Agenda  every shard
 //	'e'   'e' name                                Lease     every shard
 //	'e'   'e' 0x00: see daemon/meta/trash         its own   every shard
+//	'e'   see s3gw/internal/dircache              counter   shard 0
 //	'w'   'w' 't' bucket(16) key                  Mark      every shard
 //	'w'   others: see s3gw/rewrite                its own   every shard
 //	'h'   H guard(8)                              Guard     see Partitions

@@ -1,0 +1,81 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/metatest"
+)
+
+// readTally counts the rows that one goroutine reads.
+type readTally struct {
+	meta.Store
+	rows int
+}
+
+func (c *readTally) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
+	c.rows++
+	return c.Store.Get(ctx, shard, key)
+}
+
+func (c *readTally) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
+	page, err := c.Store.Scan(ctx, shard, req)
+	c.rows += len(page.Rows)
+	return page, err
+}
+
+func TestReadsDoNotGrowWithBuckets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const buckets = 200
+		ctx, m := t.Context(), &readTally{Store: metatest.NewModel()}
+		s, other, refs := New(m, nil, testMap, Options{}), New(m.Store, nil, testMap, Options{}), NewReferences(m)
+		expect := func(what string, rows int, err error) {
+			t.Helper()
+			if err != nil || m.rows != rows {
+				t.Fatalf("%s: %d rows read, want %d: %v", what, m.rows, rows, err)
+			}
+			m.rows = 0
+		}
+		useAll := func() (err error) {
+			time.Sleep(cacheFor)
+			for i := 0; i < buckets && err == nil; i++ {
+				_, err = s.Access(ctx, fmt.Sprint(i))
+			}
+			return err
+		}
+		for i := range buckets {
+			expect("create", 1, s.CreateBucket(ctx, "me", fmt.Sprint(i), ""))
+		}
+		expect("first uses", 2*buckets+1, errors.Join(useAll(), useAll()))
+		expect("later use", 1, useAll())
+		expect("use after a change", 4, errors.Join(other.PutSetting(ctx, "7", "policy", []byte("new")), useAll()))
+		a, err := s.Access(ctx, "7")
+		if err != nil || string(a.Setting("policy")) != "new" {
+			t.Fatal("the old policy is in use:", err)
+		}
+		_, _, err = s.ListBuckets(ctx, "me", "", "", 10)
+		expect("list", 11, err)
+
+		named := func(want string) error {
+			time.Sleep(goneFor)
+			name, err := refs.Name(ctx, a.ID)
+			if name != want {
+				t.Errorf("name %q, want %q", name, want)
+			}
+			return err
+		}
+		expect("unknown id", buckets, named("7"))
+		expect("known id", 1, named("7"))
+		expect("deleted", 1, errors.Join(other.DeleteBucket(ctx, "7"), named("")))
+		expect("created again", 1, errors.Join(other.CreateBucket(ctx, "you", "7", ""), named("")))
+		if a, err := s.Access(ctx, "7"); err != nil || a.Owner != "you" {
+			t.Error("the deleted bucket is in use:", err)
+		}
+	})
+}
