@@ -3,6 +3,7 @@
 //
 //	ashlar bench s3 put|get    load an S3 endpoint (package bench/s3)
 //	ashlar bench keys DIR      fill a bucket with millions of keys and list it (package bench/keys)
+//	ashlar bench buckets DIR   compare many buckets and users with ten (package bench/internal/buckets)
 //	ashlar bench segment PATH  measure the log on a blank device (package bench/segment)
 //	ashlar bench rebuild PATH  rebuild a lost index from a device (package bench/segment)
 //	ashlar bench compare A B   compare two saved reports (package bench/report)
@@ -43,7 +44,7 @@ func Command() *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() }}
 	s3.AddCommand(s3Command("put", "Store objects and measure"), s3Command("get", "Store a set of objects, read them and measure"),
 		s3Command("mix", "Measure 95 % gets and 5 % puts"))
-	root.AddCommand(s3, keysCommand(), segmentCommand(), rebuildCommand(), compareCommand(), peersCommand(), disksCommand())
+	root.AddCommand(s3, keysCommand(), bucketsCommand(), segmentCommand(), rebuildCommand(), compareCommand(), peersCommand(), disksCommand())
 	return root
 }
 

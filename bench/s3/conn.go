@@ -164,6 +164,9 @@ func (c *conn) head(r *request, now time.Time) {
 		b = strconv.AppendInt(append(b, "Content-Length: "...), r.bytes, 10)
 		b = append(b, "\r\n"...)
 	}
+	if c.sign.service == "iam" {
+		b = append(b, "Content-Type: application/x-www-form-urlencoded\r\n"...)
+	}
 	if r.contentMD5 != "" {
 		b = append(append(append(b, "Content-MD5: "...), r.contentMD5...), "\r\n"...)
 	}

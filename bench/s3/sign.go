@@ -20,7 +20,7 @@ const (
 // keyed hash of the day, so that a request costs two SHA-256 of a few hundred
 // bytes and one HMAC. It is not safe for concurrent use.
 type signer struct {
-	accessKey, secretKey, region string
+	accessKey, secretKey, region, service string
 
 	second int64  // of date
 	date   string // 20060102T150405Z
@@ -32,7 +32,7 @@ type signer struct {
 }
 
 func newSigner(accessKey, secretKey, region string) *signer {
-	return &signer{accessKey: accessKey, secretKey: secretKey, region: region, digest: sha256.New()}
+	return &signer{accessKey: accessKey, secretKey: secretKey, region: region, service: "s3", digest: sha256.New()}
 }
 
 // sign appends to dst the header lines that authenticate a request: x-amz-date,
@@ -86,9 +86,9 @@ func (s *signer) at(now time.Time) {
 		return
 	}
 	day = s.date[:8]
-	s.scope = strings.Join([]string{day, s.region, "s3", "aws4_request"}, "/")
+	s.scope = strings.Join([]string{day, s.region, s.service, "aws4_request"}, "/")
 	key := []byte("AWS4" + s.secretKey)
-	for _, part := range []string{day, s.region, "s3", "aws4_request"} {
+	for _, part := range []string{day, s.region, s.service, "aws4_request"} {
 		m := hmac.New(sha256.New, key)
 		m.Write([]byte(part))
 		key = m.Sum(nil)

@@ -1,0 +1,155 @@
+// Package buckets measures what many buckets and users cost, for `ashlar bench buckets`.
+//
+// It fills one cluster with ten buckets and users, and another with many. GETs read as many
+// objects in both. Those are empty, so that reading data does not hide the cost of authorizing. Each
+// operation then runs on both in alternating rounds, so that noise affects them alike. The caller
+// starts and stops the clusters.
+package buckets
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"text/tabwriter"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"ashlar"
+	"ashlar/bench/s3"
+)
+
+// Few is the number of buckets and users to compare with.
+const Few = 10
+
+const (
+	countMax = 10_000_000
+	rounds   = 4
+	// settleWait is for the compactions that follow the fill.
+	settleWait = 3 * time.Second
+)
+
+// Options describe a run.
+type Options struct {
+	Count, Requests int
+	Idle            time.Duration
+	Progress        func(string)
+}
+
+// Check rejects options that cannot work.
+func (o Options) Check() error {
+	switch {
+	case o.Count < Few || o.Count > countMax:
+		return fmt.Errorf("--buckets %d: want %d to %d", o.Count, Few, countMax)
+	case o.Requests < 100 || o.Requests > countMax:
+		return fmt.Errorf("--requests %d: want 100 to %d", o.Requests, countMax)
+	case o.Idle <= 0:
+		return fmt.Errorf("--idle %v: want a positive duration", o.Idle)
+	}
+	return nil
+}
+
+type comparison struct {
+	Options
+	sites [2]*site
+	table *tabwriter.Writer
+}
+
+// Run prints a table. After an error it has the rows that were measured until then.
+func Run(ctx context.Context, o Options, few, many Cluster, out io.Writer) error {
+	c := comparison{o, [2]*site{{few, make([]accessKey, Few), min(o.Count, o.Requests)}, {many, make([]accessKey, o.Count), o.Count}}, tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)}
+	if err := c.fill(ctx); err != nil {
+		return err
+	}
+	defer c.table.Flush()
+	fmt.Fprintf(c.table, "buckets and users\t%d\t%d\tratio\n", Few, o.Count)
+	if err := c.idle(ctx); err != nil {
+		return err
+	}
+	for _, m := range []struct {
+		what     string
+		first, n int
+		op       operation
+	}{
+		{"GET, ten active", 0, o.Requests, getAmong(Few)},
+		{"GET, all active, first request", 0, o.Count, getAmong(o.Count)},
+		{"GET, all active", 0, o.Requests, getAmong(o.Count)},
+		{"list ten buckets", 0, o.Requests / 5, (*site).listBuckets},
+		{"list ten users", 0, o.Requests / 5, (*site).listUsers},
+		{"create a bucket", o.Count, o.Requests / 20, (*site).createBucket},
+		{"create a user, policy and key", o.Count, o.Requests / 20, (*site).createUser},
+	} {
+		if err := c.measure(ctx, m.what, m.first, m.n, m.op); err != nil {
+			return fmt.Errorf("%s: %w", m.what, err)
+		}
+	}
+	var resident [2]float64
+	for i, s := range c.sites {
+		u, err := s.Usage()
+		if err != nil {
+			return err
+		}
+		resident[i] = float64(u.ResidentBytes) / ashlar.MiB
+	}
+	c.row("resident memory (MiB)", resident)
+	return c.table.Flush()
+}
+
+func (c *comparison) fill(ctx context.Context) error {
+	for _, s := range c.sites {
+		for _, step := range []struct {
+			what string
+			n    int
+			op   operation
+		}{{"buckets", len(s.keys), (*site).createBucket}, {"users", len(s.keys), (*site).createUser}, {"objects", s.objects, (*site).put}} {
+			c.Progress(fmt.Sprintf("creating %d %s", step.n, step.what))
+			if _, err := s.run(ctx, 0, step.n, step.op); err != nil {
+				return fmt.Errorf("creating %s: %w", step.what, err)
+			}
+		}
+	}
+	return ashlar.Sleep(ctx, min(c.Idle, settleWait))
+}
+
+func (c *comparison) measure(ctx context.Context, what string, first, n int, op operation) error {
+	c.Progress(what)
+	var each [2]float64
+	for round := range rounds {
+		for i, s := range c.sites {
+			n := min(n, max(s.objects, c.Requests))
+			cpu, err := s.run(ctx, first+n*round/rounds, first+n*(round+1)/rounds, op)
+			if err != nil {
+				return err
+			}
+			each[i] += float64(cpu.Microseconds()) / float64(n)
+		}
+	}
+	c.row(what+" (µs of CPU)", each)
+	return nil
+}
+
+func (c *comparison) idle(ctx context.Context) error {
+	c.Progress("idle")
+	var perSecond [2]float64
+	group, ctx := errgroup.WithContext(ctx)
+	for i, s := range c.sites {
+		group.Go(func() error {
+			cpu, err := s.run(ctx, 0, 1, func(*site, *s3.Client, int) error { return ashlar.Sleep(ctx, c.Idle) })
+			perSecond[i] = float64(cpu.Milliseconds()) / c.Idle.Seconds()
+			return err
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	c.row("idle (ms of CPU a second)", perSecond)
+	return nil
+}
+
+func (c *comparison) row(what string, v [2]float64) {
+	ratio := "-"
+	if v[0] > 0 {
+		ratio = fmt.Sprintf("%.2f", v[1]/v[0])
+	}
+	fmt.Fprintf(c.table, "%s\t%.1f\t%.1f\t%s\n", what, v[0], v[1], ratio)
+}

@@ -1,0 +1,26 @@
+package keys
+
+import (
+	"os"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestCompareBuckets(t *testing.T) {
+	o, dir := BucketOptions{Count: 9, Requests: 100, Idle: time.Millisecond, Progress: func(string) {}}, t.TempDir()
+	var out strings.Builder
+	if err := CompareBuckets(t.Context(), "", dir, o, &out); err == nil || !strings.Contains(err.Error(), "--buckets 9") {
+		t.Errorf("too few buckets: %v", err)
+	}
+	if testing.Short() {
+		t.Skip("starts two clusters")
+	}
+	o.Count = 20
+	if err := CompareBuckets(t.Context(), program(t), dir, o, &out); err != nil || strings.Count(out.String(), "of CPU") != 8 {
+		t.Errorf("%v\n%s", err, &out)
+	}
+	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+		t.Errorf("left behind: %v, %v", left, err)
+	}
+}
