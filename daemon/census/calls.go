@@ -45,6 +45,10 @@ type merge struct {
 	Complete bool
 	// Awaited positions are reported as filled, so nobody else looks for what they lack.
 	Awaited []health.Filled
+	// OneOf is about how many such shares the host gets in this check; 0 if this is all.
+	OneOf int `json:",omitempty"`
+	// Silent hosts have made the check incomplete already, and are not waited for again.
+	Silent []string `json:",omitempty"`
 }
 
 // source is a sorted list and the host that has it.

@@ -35,6 +35,10 @@
 // Only stripes that differ cost a lookup. If rows cannot be read the check is incomplete: it
 // confirms nothing, and clears nothing that an earlier one found (check.go).
 //
+// A restart costs only what it touches. A range that has missed a host is repeated (ranges.go), a
+// lost list is sorted again (sources.go), and a new coordinator continues from the stored position
+// (position.go). The result has the time and the epoch of its oldest part.
+//
 // The host that leads shard 0 runs a check once in a Period and whenever the placement leader
 // asks, and reports the last result in its heartbeats (report.go). `ashlar repair report` prints
 // the count, and asks for a new one. That host also keeps how long repairs took.
@@ -47,6 +51,8 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"golang.org/x/time/rate"
 
 	"ashlar"
 	"ashlar/daemon/internal/level"
@@ -108,12 +114,14 @@ type Config struct {
 type Census struct {
 	cfg    Config
 	levels *level.Hosts
+	limit  *rate.Limiter             // of the pieces that are listed for this host
 	beat   chan *health.CheckRequest // of capacity 1: a heartbeat of a leader of shard 0
 
 	mu struct {
 		sync.Mutex
 		ctx    context.Context // nil unless Run runs
 		runs   map[wire.CountRequest]*run
+		led    *run // the last check that this host ran as the leader
 		tables map[tableID]*table
 		report *health.Check // the stored result; nil unless this host leads shard 0 and has read it
 		swept  time.Time     // when this host last looked for orphans in its share
@@ -131,6 +139,7 @@ type run struct {
 func New(cfg Config) *Census {
 	cfg.confirm, cfg.Log = cmp.Or(cfg.confirm, confirmAfter), cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	c := &Census{cfg: cfg, levels: &level.Hosts{Dial: cfg.Dial}, beat: make(chan *health.CheckRequest, 1)}
+	c.limit = rate.NewLimiter(piecesPerSecond, piecesPerSecond)
 	c.mu.tables = map[tableID]*table{}
 	c.mu.runs = map[wire.CountRequest]*run{}
 	return c
@@ -148,8 +157,8 @@ func (c *Census) CountStripes(_ context.Context, req wire.CountRequest) (wire.Co
 var errNotRunning = errors.New("the host is starting or ending")
 
 // begin returns the tally of a count, which it starts if it is new. Rows is for a share that
-// merges them, awaited for a count of the whole cluster.
-func (c *Census) begin(req wire.CountRequest, rows *merge, awaited []health.Filled) (*tally, error) {
+// merges them, led for a check that this host runs as the leader of shard 0.
+func (c *Census) begin(req wire.CountRequest, rows *merge, led *health.CheckRequest) (*tally, error) {
 	const op = "census: count"
 	m := c.cfg.Maps()
 	if !m.Formed() {
@@ -169,18 +178,26 @@ func (c *Census) begin(req wire.CountRequest, rows *merge, awaited []health.Fill
 	if c.mu.ctx == nil {
 		return nil, ashlar.E(op, "", ashlar.Unavailable, errNotRunning)
 	}
+	if r := c.mu.led; led != nil && r != nil && r.ended.IsZero() { // there is one position
+		return nil, ashlar.E(op, "", ashlar.Busy, errors.New("a data check is in progress"))
+	}
 	if !c.makeRoomLocked() {
 		return nil, ashlar.E(op, "", ashlar.Busy, errors.New("other counts are under way: try again when they have ended"))
 	}
 	r := &run{tally: newTally(req.ID)}
-	c.mu.runs[req] = r
+	if c.mu.runs[req] = r; led != nil {
+		c.mu.led = r
+	}
 	ctx := c.mu.ctx
 	c.wg.Go(func() {
 		defer close(r.tally.done)
-		if req.Parts == 0 {
-			c.cluster(ctx, m, req, awaited, r.tally)
-		} else {
+		switch {
+		case req.Parts > 0:
 			c.share(ctx, m, req, rows, r.tally)
+		case c.cfg.Rows != nil:
+			c.check(ctx, m, req.ID, led, r.tally)
+		default:
+			c.cluster(ctx, m, req, r.tally)
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -235,7 +252,7 @@ func (c *Census) Run(ctx context.Context) {
 			due = last.Ended.Add(period)
 			continue
 		}
-		if _, err := c.CountStripes(ctx, wire.CountRequest{ID: ashlar.NewID()}); err == nil {
+		if _, err := c.begin(wire.CountRequest{ID: ashlar.NewID()}, nil, &health.CheckRequest{}); err == nil {
 			due = time.Now().Add(period)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math/bits"
 	"slices"
 	"strings"
 	"sync"
@@ -18,75 +17,36 @@ import (
 	"ashlar/placement/topology"
 )
 
-// check compares the rows with the disks, with the help of those hosts that can.
-func (c *Census) check(ctx context.Context, m *topology.Map, id ashlar.ID, able []ashlar.HostID, awaited []health.Filled, t *tally) {
-	hosts := c.checkers(ctx, able)
-	held, release := context.WithCancel(ctx)
-	var holders sync.WaitGroup
-	defer holders.Wait()
-	defer release()
-
-	plan := merge{Epoch: m.Epoch, GroupBits: m.Settings.GroupBits, Complete: true, Awaited: awaited}
-	tasks := min(len(hosts), len(m.Shards))
-	sources, results := make([]source, tasks), make([]sorted, tasks)
-	var sorting sync.WaitGroup
-	for i := range tasks {
-		req := request{Table: tableID{id, i}}
-		for shard := i; shard < len(m.Shards); shard += tasks {
-			req.Sort = append(req.Sort, ashlar.ShardID(shard))
-		}
-		sorting.Add(1)
-		holders.Go(func() {
-			done := func(r reply) bool { return r.Sorted.Done }
-			host, r, err := c.await(ctx, hosts[i*len(hosts)/tasks], req, done)
-			if r.Sorted.Error != "" && host != c.cfg.Self() { // the cause may be that host's alone
-				c.release(ctx, host, req.Table)
-				host, r, err = c.await(ctx, c.cfg.Self(), req, done)
+// check compares the rows with the disks, and stores the result. A check that is led has a stored
+// position. One that an operator asks for has none, so that all of it is newer than the command.
+func (c *Census) check(ctx context.Context, m *topology.Map, id ashlar.ID, led *health.CheckRequest, t *tally) {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	k := &coordinator{c: c, m: m, id: id, tally: t, position: newPosition(m)}
+	saving, stopSaving := context.WithCancel(ctx)
+	var saver sync.WaitGroup
+	if led != nil {
+		k.awaited, k.position = led.Filled, c.loadPosition(ctx, m)
+		saver.Go(func() {
+			if !k.keepPosition(saving) {
+				stop()
 			}
-			if sources[i], results[i] = (source{host, i}), r.Sorted; err != nil {
-				results[i].Error = err.Error()
-			}
-			sorting.Done()
-			c.hold(held, host, req)
 		})
 	}
-	sorting.Wait()
-	stripes := 0
-	for i, r := range results {
-		if stripes += r.Stripes; r.Stripes > 0 {
-			plan.Sources = append(plan.Sources, sources[i])
-		}
-		if r.Error != "" {
-			plan.Complete = false
-			t.fail(r.Error)
-		}
+	k.hosts = c.checkers(ctx, c.able(ctx, m, newTally(id))) // each range names the hosts that it has missed
+	k.run(ctx)
+	stopSaving()
+	if saver.Wait(); ctx.Err() != nil {
+		return
 	}
-
-	// A range is at least one placement group, and otherwise about one page of stripes.
-	rangeBits := m.Settings.GroupBits
-	if plan.Complete {
-		rangeBits = min(rangeBits, uint8(bits.Len(uint(max(stripes/listMax, len(hosts)-1)))))
+	c.violated(t, t.check())
+	p, found := k.position, t.findings()
+	t.add(func(own *wire.Count) { own.RowsChecked, own.RowsError = found.Error == "", found.Error })
+	c.finish(ctx, t, func(ctx context.Context, count wire.Count) error { return c.conclude(ctx, m, p.Epoch, count, found) })
+	continues := led != nil && k.gaveUp && !p.Retried && !p.Found.Overflow
+	if p.After, p.Retried = id, true; !continues || !k.savePosition(ctx) {
+		t.kept = 0
 	}
-	t.share(len(hosts))
-	var merging sync.WaitGroup
-	for i, host := range hosts {
-		part := plan
-		part.CountRequest = wire.CountRequest{ID: id, Part: uint32(i), Parts: uint32(len(hosts)), Bits: rangeBits}
-		merging.Go(func() {
-			_, r, err := c.await(ctx, host, request{Merge: &part}, func(r reply) bool {
-				if r.Count != nil {
-					t.tell(i, *r.Count)
-				}
-				return r.Found != nil
-			})
-			if err != nil {
-				t.fail(err.Error())
-				return
-			}
-			t.find(func(f *findings) { f.add(*r.Found) })
-		})
-	}
-	merging.Wait()
 }
 
 // checkers returns this host and those of the others that take part in checks.
@@ -103,35 +63,30 @@ func (c *Census) TakesPart(ctx context.Context, id ashlar.HostID) bool {
 	return c.levels.Of(ctx, c.cfg.Maps().Host(id)) >= topology.Level3
 }
 
-// await repeats a request until its reply is done. If the host fails, this one takes over.
-func (c *Census) await(ctx context.Context, host ashlar.HostID, req request, done func(reply) bool) (ashlar.HostID, reply, error) {
+// online reports whether a host is this one, or up in the newest map.
+func (c *Census) online(id ashlar.HostID) bool {
+	h := c.cfg.Maps().Host(id)
+	return id == c.cfg.Self() || h != nil && h.State == topology.HostUp
+}
+
+// await repeats a request until its reply is done, or the host has failed.
+func (c *Census) await(ctx context.Context, host ashlar.HostID, req request, done func(reply) bool) (reply, error) {
 	for polls, failures := 0, 0; ; polls++ {
 		r, err := c.call(ctx, host, req)
 		switch {
 		case err == nil && done(r):
-			return host, r, nil
+			return r, nil
 		case err == nil:
 			failures = 0
-		case failures < failuresMax:
-			failures++
-		case host == c.cfg.Self():
-			return host, reply{}, err
+		case failures == failuresMax || !c.online(host) || ashlar.Is(err, ashlar.NotFound):
+			return reply{}, err
 		default:
-			host, failures, polls = c.cfg.Self(), 0, 0
+			failures++
 		}
 		if pollBackoff.Sleep(ctx, polls) != nil {
-			return host, reply{}, context.Cause(ctx)
+			return reply{}, context.Cause(ctx)
 		}
 	}
-}
-
-// hold keeps a sorted list from expiring until ctx ends, and then releases it. A call that
-// fails here fails for the hosts that read the list too, and they report it.
-func (c *Census) hold(ctx context.Context, host ashlar.HostID, req request) {
-	for ashlar.Sleep(ctx, tableIdle/4) == nil {
-		_, _ = c.call(ctx, host, req)
-	}
-	c.release(ctx, host, req.Table)
 }
 
 // release frees a sorted list. If that fails, the list expires.
@@ -149,9 +104,9 @@ type checkRow struct {
 func checkKey() []byte { return []byte{KindCount, 'c'} }
 
 // conclude stores what a check means for health. An incomplete one proves nothing by what it
-// did not find, so it takes back nothing that an earlier one found.
-func (c *Census) conclude(ctx context.Context, m *topology.Map, count wire.Count, f findings) error {
-	r := health.Check{Epoch: m.Epoch, GroupBits: m.Settings.GroupBits, Unreadable: f.Unreadable, Objects: f.Objects, Error: f.Error,
+// did not find, so it takes back nothing that an earlier one found. Epoch is that of its oldest part.
+func (c *Census) conclude(ctx context.Context, m *topology.Map, epoch ashlar.Epoch, count wire.Count, f findings) error {
+	r := health.Check{Epoch: epoch, GroupBits: m.Settings.GroupBits, Unreadable: f.Unreadable, Objects: f.Objects, Error: f.Error,
 		Stored: f.Stored, Began: count.Began, Took: count.Ended.Sub(count.Began)}
 	if len(count.Silent) > 0 { // their pieces were not seen, but may be readable for others
 		r.Unreadable, r.Objects = 0, nil
@@ -172,7 +127,7 @@ func (c *Census) conclude(ctx context.Context, m *topology.Map, count wire.Count
 	}
 	for g := range m.Groups {
 		for _, fill := range m.Groups[g].Fills {
-			if id := ashlar.GroupID(g); f.Error == "" && f.Unfilled[id]&(1<<fill.Position) == 0 {
+			if id := ashlar.GroupID(g); f.Error == "" && fill.Since <= epoch && f.Unfilled[id]&(1<<fill.Position) == 0 {
 				r.Filled = append(r.Filled, health.Filled{Group: id, Position: fill.Position, Since: fill.Since})
 			}
 		}

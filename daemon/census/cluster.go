@@ -13,7 +13,6 @@ import (
 	"ashlar/daemon/internal/peer"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
-	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
 
@@ -28,37 +27,29 @@ const (
 
 func filling(g topology.Group) bool { return len(g.Fills) > 0 }
 
-// cluster shares the work among the hosts that can count, and keeps the result.
-func (c *Census) cluster(ctx context.Context, m *topology.Map, req wire.CountRequest, awaited []health.Filled, t *tally) {
+// cluster shares a count without rows among the hosts that can count, and keeps the result.
+func (c *Census) cluster(ctx context.Context, m *topology.Map, req wire.CountRequest, t *tally) {
 	able := c.able(ctx, m, t)
-	if c.cfg.Rows != nil {
-		c.check(ctx, m, req.ID, able, awaited, t)
-	} else {
-		t.share(len(able))
-		var wg sync.WaitGroup
-		for i, h := range able {
-			part := wire.CountRequest{ID: req.ID, Part: uint32(i), Parts: uint32(len(able)), Bits: m.Settings.GroupBits}
-			wg.Go(func() { c.follow(ctx, h, part, func(p wire.Count) { t.tell(i, p) }) })
-		}
-		wg.Wait()
+	t.share(len(able))
+	var wg sync.WaitGroup
+	for i, h := range able {
+		part := wire.CountRequest{ID: req.ID, Part: uint32(i), Parts: uint32(len(able)), Bits: m.Settings.GroupBits}
+		wg.Go(func() { c.follow(ctx, h, part, func(p wire.Count) { t.tell(i, p) }) })
 	}
-	if ctx.Err() != nil {
-		return
+	if wg.Wait(); ctx.Err() == nil {
+		c.finish(ctx, t, nil)
 	}
-	if c.cfg.Rows != nil {
-		c.violated(t, t.check())
-	}
-	found := t.findings()
-	t.add(func(own *wire.Count) {
-		own.RowsChecked, own.RowsError = c.cfg.Rows != nil && found.Error == "", found.Error
-	})
+}
+
+// finish stores a count, calls conclude if that is set, and ends the count.
+func (c *Census) finish(ctx context.Context, t *tally, conclude func(context.Context, wire.Count) error) {
 	done := t.count()
 	done.Ended = time.Now().UTC()
 	ctx, cancel := context.WithTimeout(ctx, storeMax)
 	defer cancel()
 	err := writeRow(ctx, c.cfg.Store, []byte{KindCount}, countRow{rowVersion, done})
-	if err == nil && c.cfg.Rows != nil {
-		err = c.conclude(ctx, m, done, found)
+	if err == nil && conclude != nil {
+		err = conclude(ctx, done)
 	}
 	if err != nil {
 		c.cfg.Log.Warn("census: the result is not kept", "error", err)

@@ -7,12 +7,10 @@ import (
 	"context"
 	"fmt"
 	"math/bits"
-	"slices"
 	"time"
 
 	"ashlar"
 	"ashlar/daemon/internal/expected"
-	"ashlar/daemon/internal/loop"
 	"ashlar/daemon/rollcall"
 	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
@@ -69,32 +67,6 @@ func (s *share) drop(from source, err error) {
 	s.failed[from] = true
 	s.mu.Unlock()
 	s.tally.fail(err.Error())
-}
-
-// rows returns stripes of the rows from one id on. All before end are among them; end is to
-// unless there are more.
-func (s *share) rows(ctx context.Context, from, to ashlar.StripeID) (all []row, end ashlar.StripeID) {
-	if end = to; s.merge == nil {
-		return nil, end
-	}
-	pages, more := make([][]expected.Stripe, len(s.merge.Sources)), make([]bool, len(s.merge.Sources))
-	loop.Each(hostsAtOnce, slices.All(s.merge.Sources), func(i int, src source) {
-		r, _ := s.fetch(ctx, src, request{Page: &pageRequest{From: from, To: to, Max: pageMax / len(pages)}})
-		page, err := expected.Decode(r.Page)
-		if err != nil {
-			s.drop(src, err)
-		}
-		pages[i], more[i] = page, r.More && len(page) > 1
-	})
-	for i, page := range pages {
-		for _, st := range page {
-			all = append(all, row{st, s.merge.Sources[i]})
-		}
-		if more[i] && before(page[len(page)-1].ID, end) {
-			end = page[len(page)-1].ID
-		}
-	}
-	return all, end
 }
 
 // before reports whether an id is before the end of a range; zero is no end.

@@ -73,11 +73,20 @@ func (c *Census) lead(ctx context.Context) {
 			return
 		case wanted = <-c.beat:
 		case <-done:
-			ended, took = time.Now(), time.Since(running.began)
+			ended, took = time.Now(), time.Since(running.began)-running.kept
+			if running.count().Began.Before(running.began) { // it was continued, so it may be too old for the request
+				last = health.CheckRequest{}
+			}
 			running, loaded = nil, time.Time{}
 		}
+		c.mu.Lock()
+		elected := c.mu.report == nil
+		c.mu.Unlock()
 		if time.Since(loaded) >= reloadEvery && c.load(ctx) {
 			loaded = time.Now()
+			if elected && wanted == nil && c.cfg.Leads() && !c.loadPosition(ctx, c.cfg.Maps()).Saved.IsZero() {
+				wanted = &health.CheckRequest{} // the previous leader did not finish
+			}
 		}
 		if wanted == nil || running != nil || c.cfg.Maps().Epoch < wanted.Epoch {
 			continue
@@ -86,11 +95,13 @@ func (c *Census) lead(ctx context.Context) {
 		if pause := time.Since(ended); pause < took || again && pause < max(repeatBackoff.Pause(repeats), repeatFactor*took) {
 			continue
 		}
+		if running, _ = c.begin(wire.CountRequest{ID: ashlar.NewID()}, nil, wanted); running == nil {
+			continue // the next heartbeat tries again
+		}
 		if repeats++; !again {
 			repeats = 0
 		}
 		last = *wanted
-		running, _ = c.begin(wire.CountRequest{ID: ashlar.NewID()}, nil, wanted.Filled) // nil: the next heartbeat tries again
 	}
 }
 

@@ -10,8 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/time/rate"
-
 	"ashlar"
 	"ashlar/daemon/internal/level"
 	"ashlar/daemon/internal/loop"
@@ -23,6 +21,8 @@ import (
 const (
 	// listMax is how many pieces of each disk are listed at once.
 	listMax = 1024
+	// holderListMax replaces it once only the hosts of one placement group are asked.
+	holderListMax = 4 * listMax
 	// piecesPerSecond bounds what a host has others list for it.
 	piecesPerSecond = 100_000
 	rangesAtOnce    = 4
@@ -42,7 +42,6 @@ const (
 type share struct {
 	c     *Census
 	tally *tally
-	limit *rate.Limiter
 	cut   time.Time // what was written later is young
 
 	mu    sync.Mutex
@@ -78,13 +77,19 @@ type found struct {
 
 func (c *Census) share(ctx context.Context, m *topology.Map, req wire.CountRequest, rows *merge, t *tally) {
 	s := &share{
-		c: c, merge: rows, tally: t, limit: rate.NewLimiter(piecesPerSecond, piecesPerSecond), cut: time.Now().Add(-c.cfg.Settle),
+		c: c, merge: rows, tally: t, cut: time.Now().Add(-c.cfg.Settle),
 		deaf: map[ashlar.HostID]bool{}, old: map[ashlar.HostID]bool{}, again: map[uint64]looked{},
 	}
 	if rows != nil {
 		s.sweeps, s.awaited, s.failed, s.answers = c.sweeps(m), map[ashlar.GroupID]uint64{}, map[source]bool{}, map[ashlar.WriteID]answer{}
 		for _, f := range rows.Awaited {
 			s.awaited[f.Group] |= 1 << f.Position
+		}
+		s.whose = whoseMax - whoseMax/max(rows.OneOf, 1)
+		for i := range m.Hosts {
+			if slices.Contains(rows.Silent, m.Hosts[i].Name) {
+				s.skip(ctx, &m.Hosts[i], errNotRunning)
+			}
 		}
 	}
 	var ranges []uint64
@@ -101,7 +106,7 @@ func (c *Census) share(ctx context.Context, m *topology.Map, req wire.CountReque
 	}
 	if ctx.Err() != nil {
 		t.fail(errNotRunning.Error())
-	} else if s.sweeps && s.complete() {
+	} else if s.sweeps && s.complete() && rows.OneOf == 0 {
 		c.mu.Lock()
 		c.mu.swept = time.Now()
 		c.mu.Unlock()
@@ -183,11 +188,19 @@ func bounds(n uint64, bits uint8) (from, to ashlar.StripeID) {
 func (s *share) walk(ctx context.Context, n uint64, bits uint8, first bool, fn func(*found)) {
 	from, to := bounds(n, bits)
 	var holders map[ashlar.HostID]bool
+	var ahead readAhead
 	for more := true; more && ctx.Err() == nil; {
 		m := s.c.cfg.Maps()
 		p := page{from: from}
-		p.rows, p.end = s.rows(ctx, from, to)
-		p.lists = s.list(ctx, m, wire.ListRequest{From: from, To: p.end, Max: listMax}, holders)
+		p.rows, p.end = s.rows(ctx, &ahead, from, to)
+		if len(p.rows) > listMax && holders == nil && bits >= m.Settings.GroupBits {
+			holders = s.holders(ctx, m, from, to)
+		}
+		req := wire.ListRequest{From: from, To: p.end, Max: listMax}
+		if holders != nil {
+			req.Max = holderListMax
+		}
+		p.lists = s.list(ctx, m, req, holders)
 		more = p.end != to
 		for _, l := range p.lists {
 			if last := len(l.Pieces) - 1; l.More && before(l.Pieces[last].Stripe, p.end) {
@@ -263,7 +276,7 @@ func (s *share) list(ctx context.Context, m *topology.Map, req wire.ListRequest,
 			all, pieces = append(all, placed{l, h.ID}), pieces+len(l.Pieces)
 		}
 	})
-	_ = s.limit.WaitN(ctx, min(pieces, piecesPerSecond)) // whoever called looks at ctx
+	_ = s.c.limit.WaitN(ctx, min(pieces, piecesPerSecond)) // whoever called looks at ctx
 	return all
 }
 

@@ -23,6 +23,8 @@ const objectsMax = 100
 type tally struct {
 	began time.Time
 	done  chan struct{} // closed when the count has ended
+	// kept is the time spent on ranges that the next check need not repeat. Read it after done.
+	kept time.Duration
 
 	mu    sync.Mutex
 	found findings

@@ -184,7 +184,7 @@ func namesLine(w *ui.Table, names []string, what string) {
 
 func (r *Repairs) renderCount(w *ui.Table, c *wire.Count) {
 	w.Line("%s   %d pieces of %d stripes, counted %v ago in %v", r.Verdict, c.Pieces, c.Stripes,
-		r.At.Sub(c.Ended).Round(time.Second), c.Ended.Sub(c.Began).Round(100*time.Millisecond))
+		r.At.Sub(c.Began).Round(time.Second), c.Ended.Sub(c.Began).Round(100*time.Millisecond))
 	if r.Stale {
 		w.Line("Disks or hosts came or went since then.")
 	}

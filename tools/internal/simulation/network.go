@@ -165,6 +165,10 @@ func (c *conn) HasPieces(ctx context.Context, disk ashlar.DiskID, ids []wire.Pie
 }
 
 func (c *conn) ListPieces(ctx context.Context, req wire.ListRequest) ([]wire.DiskList, error) {
+	c.w.mu.Lock()
+	mean := c.w.listDelay
+	c.w.mu.Unlock()
+	c.w.delay(ctx, mean)
 	return returning(ctx, c.http, func(h *daemon.Host) ([]wire.DiskList, error) { return h.ListPieces(ctx, req) })
 }
 

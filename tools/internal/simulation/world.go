@@ -59,6 +59,7 @@ type world struct {
 	freed map[ashlar.WriteID]string
 	// journalWasFull: the trash may have been freed without the journal.
 	journalWasFull bool
+	listDelay      time.Duration // the mean time that a host takes to list its pieces
 	trap           *trap
 	model          model
 	result         Result

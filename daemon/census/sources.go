@@ -1,0 +1,201 @@
+package census
+
+// The coordinator keeps one sorted list of each task's shards available. Every range needs all
+// of them, and sorting one takes longer than the time between two restarts of an upgrade. So once
+// a list is lost, each gets a standby copy on another host.
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"ashlar"
+)
+
+const (
+	// sortsMax attempts in a row may fail because their host does; two because of the rows.
+	sortsMax = 6
+	// resortFor is how long a lost list is replaced. Lists of different ages have all rows only
+	// while a partition remembers the shards that it has left, which it does for a day.
+	resortFor = 12 * time.Hour
+)
+
+// sortedList is the outcome of a sort. Its source is never used for another one, because
+// the references to owners differ.
+type sortedList struct {
+	source
+	sorted
+}
+
+// sources has the sorted lists of a check.
+type sources struct {
+	c       *Census
+	id      ashlar.ID
+	hosts   []ashlar.HostID
+	began   time.Time
+	standby chan struct{} // closed by lost
+	lost    func()
+	wg      sync.WaitGroup
+
+	mu      sync.Mutex
+	lists   [][2]*sortedList   // by task: the list and its standby; nil while it is sorted
+	at      [][2]ashlar.HostID // where they are, or were last
+	load    map[ashlar.HostID]int
+	sorts   int
+	changed chan struct{} // closed and replaced when lists changes
+	doubted chan struct{} // closed and replaced by doubt
+}
+
+// newSources has the shards sorted, and holds the lists until ctx ends. Wait for wg then.
+func (c *Census) newSources(ctx context.Context, id ashlar.ID, hosts []ashlar.HostID, shards int) *sources {
+	tasks := min(len(hosts), shards)
+	s := &sources{
+		c: c, id: id, hosts: hosts, began: time.Now(), lists: make([][2]*sortedList, tasks), at: make([][2]ashlar.HostID, tasks),
+		load: map[ashlar.HostID]int{}, standby: make(chan struct{}), changed: make(chan struct{}), doubted: make(chan struct{}),
+	}
+	s.lost = sync.OnceFunc(func() { close(s.standby) })
+	for task := range tasks {
+		var own []ashlar.ShardID
+		for shard := task; shard < shards; shard += tasks {
+			own = append(own, ashlar.ShardID(shard))
+		}
+		s.wg.Go(func() { s.maintain(ctx, task, 0, own) })
+		s.wg.Go(func() {
+			select {
+			case <-s.standby:
+				s.maintain(ctx, task, 1, own)
+			case <-ctx.Done():
+			}
+		})
+	}
+	return s
+}
+
+// maintain sorts one copy of a list, and again whenever it is lost.
+func (s *sources) maintain(ctx context.Context, task, nth int, shards []ashlar.ShardID) {
+	for ctx.Err() == nil {
+		l := s.sort(ctx, task, nth, shards)
+		s.publish(task, nth, &l)
+		req := request{Table: tableID{s.id, l.Task}, Sort: shards}
+		if l.Stripes == 0 { // nobody reads it
+			s.c.release(ctx, l.Host, req.Table)
+			return
+		}
+		s.hold(ctx, l.Host, req)
+		s.publish(task, nth, nil)
+		s.lost()
+		s.c.release(ctx, l.Host, req.Table)
+	}
+}
+
+func (s *sources) sort(ctx context.Context, task, nth int, shards []ashlar.ShardID) sortedList {
+	for n, unreadable := 1, 0; ; n++ {
+		l := sortedList{source: s.choose(task, nth, n == sortsMax || unreadable > 0)}
+		req := request{Table: tableID{s.id, l.Task}, Sort: shards}
+		r, err := s.c.await(ctx, l.Host, req, func(r reply) bool { return r.Sorted.Done })
+		switch l.sorted = r.Sorted; {
+		case err != nil:
+			l.Error = err.Error()
+		case l.Error != "":
+			unreadable++
+		case time.Since(s.began) > resortFor:
+			l.Error = "the metadata shards were read too far apart in time"
+			return l
+		}
+		if l.Error == "" || n == sortsMax || unreadable == 2 || ctx.Err() != nil {
+			return l
+		}
+		s.c.release(ctx, l.Host, req.Table)
+	}
+}
+
+// choose returns a new source on the online host that has been given the fewest. If the cause of
+// a failure may be the other hosts' alone, this one is preferred.
+func (s *sources) choose(task, nth int, here bool) source {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	best, first := s.c.cfg.Self(), (2*task+nth*len(s.lists))*len(s.hosts)/(2*len(s.lists))%len(s.hosts)
+	others := slices.DeleteFunc(slices.Concat(s.hosts[first:], s.hosts[:first]), func(h ashlar.HostID) bool {
+		return !s.c.online(h) || slices.Contains(s.at[task][:], h)
+	})
+	if len(others) > 0 && (!here || s.load[best] >= tablesMax/2) {
+		best = slices.MinFunc(others, func(a, b ashlar.HostID) int { return cmp.Compare(s.load[a], s.load[b]) })
+	}
+	s.at[task][nth] = best
+	s.load[best]++
+	s.sorts++
+	return source{best, s.sorts}
+}
+
+// hold keeps a list from expiring until it is lost or ctx ends.
+func (s *sources) hold(ctx context.Context, host ashlar.HostID, sort request) {
+	// A host that was restarted would sort again under the same name, so a page is read first.
+	probe := request{Table: sort.Table, Page: &pageRequest{}}
+	always := func(reply) bool { return true }
+	for {
+		s.mu.Lock()
+		doubted := s.doubted
+		s.mu.Unlock()
+		select {
+		case <-ctx.Done():
+			return
+		case <-doubted:
+		case <-time.After(tableIdle / 4):
+		}
+		if _, err := s.c.await(ctx, host, probe, always); err != nil {
+			return
+		}
+		if r, err := s.c.call(ctx, host, sort); err == nil && !r.Sorted.Done || ashlar.Sleep(ctx, patienceMin/8) != nil {
+			return
+		}
+	}
+}
+
+func (s *sources) publish(task, nth int, l *sortedList) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lists[task][nth] = l
+	close(s.changed)
+	s.changed = make(chan struct{})
+}
+
+// doubt has all lists probed.
+func (s *sources) doubt() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	close(s.doubted)
+	s.doubted = make(chan struct{})
+}
+
+// await returns a list of each task, and their sum, once there is one. Its Error says why rows are missing.
+func (s *sources) await(ctx context.Context) ([]source, sorted) {
+	for {
+		var all []source
+		sum := sorted{Done: true}
+		s.mu.Lock()
+		for _, both := range s.lists {
+			l := both[0]
+			if standby := both[1]; standby != nil && standby.Error == "" && (l == nil || l.Error != "") {
+				l = standby
+			}
+			if sum.Done = l != nil; !sum.Done {
+				break
+			}
+			if sum.Stripes, sum.Error = sum.Stripes+l.Stripes, cmp.Or(sum.Error, l.Error); l.Stripes > 0 {
+				all = append(all, l.source)
+			}
+		}
+		changed := s.changed
+		s.mu.Unlock()
+		if sum.Done {
+			return all, sum
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return nil, sorted{Error: errNotRunning.Error()}
+		}
+	}
+}
