@@ -136,9 +136,9 @@ type Survival struct {
 	Zones int `json:"zones"`
 }
 
-// Capacity is in bytes. Stored and Usable are user bytes of the large code:
-// Stored is estimated from the bytes in use on the disks, Usable is what fits
-// until the first disk of the group table is full.
+// Capacity is in bytes. Stored and Usable are user bytes: Stored is estimated from the bytes in use
+// on the disks and the last data check, Usable is what fits in the large code until the first disk
+// of the group table is full.
 type Capacity struct {
 	StoredBytes uint64 `json:"stored_bytes"`
 	UsableBytes uint64 `json:"usable_bytes"`

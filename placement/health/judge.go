@@ -103,7 +103,7 @@ func capacity(m *topology.Map, f Facts, t *seats) (Capacity, *Room) {
 	if large.K == 0 {
 		return c, nil
 	}
-	c.StoredBytes = c.UsedBytes * uint64(large.K) / uint64(large.Pieces())
+	c.StoredBytes = storedBytes(m, c.UsedBytes, f.Stored)
 	if !m.Formed() {
 		c.UsableBytes = c.RawBytes / uint64(large.Pieces()) * uint64(large.K)
 		return c, nil
@@ -114,7 +114,7 @@ func capacity(m *topology.Map, f Facts, t *seats) (Capacity, *Room) {
 		for n, slots := range r.slots {
 			used += uint64(one(slots > 0)) * f.Disks[topology.DiskNum(n)].UsedBytes
 		}
-		c.StoredBytes = used * uint64(large.K) / uint64(large.Pieces())
+		c.StoredBytes = storedBytes(m, used, f.Stored)
 	}
 	c.UsableBytes = r.usable()
 	room := r.room(c.UsableBytes)

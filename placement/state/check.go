@@ -45,6 +45,7 @@ type check struct {
 	looked *topology.Map
 	// began names the last check whose codes were noted. counted is when that was, or a class changed.
 	began, counted time.Time
+	used           uint64 // bytes on all disks at that time
 }
 
 func (c *check) pending() bool { return c.last == nil || c.last.Epoch < c.after }

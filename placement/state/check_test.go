@@ -240,3 +240,18 @@ func TestReportFromBeforeADrainDoesNotCount(t *testing.T) {
 		t.Error("the host knows of the drain, but its report does not count")
 	}
 }
+
+func TestDataThatHasDoubledIsCountedAgain(t *testing.T) {
+	c := newCheckingCrew(t)
+	c.beats[1].Disks[0].Used = 100 << 20
+	c.pass(time.Second)
+	c.checked(health.Check{Began: c.now})
+	c.pass(time.Second)
+	c.s.check.counted = c.now.Add(-2 * recountMin)
+	for _, factor := range []uint64{1, 3} {
+		c.beats[1].Disks[0].Used = factor * c.s.check.used
+		if c.pass(time.Second); (c.request() != nil) != (factor == 3) || c.s.Facts().Check.Pending {
+			t.Errorf("with %d times the data, %+v is requested", factor, c.request())
+		}
+	}
+}

@@ -435,8 +435,9 @@ func (s *Machine) onlineOf(m *topology.Map, medium topology.Medium) []layout.Dis
 // While a table has former codes, a data check is requested after recountMin, and at least
 // recountFactor times as long as the last one took.
 const (
-	recountMin    = 15 * time.Minute
-	recountFactor = 24
+	recountBytesMin = 16 << 20
+	recountMin      = 15 * time.Minute
+	recountFactor   = 24
 )
 
 // stored returns what the last complete data check has found.
@@ -447,11 +448,24 @@ func (s *Machine) stored() []health.Stored {
 	return s.check.last.Stored
 }
 
-// recountDue reports whether a data check should look for stripes of former codes.
+// recountDue reports whether a data check should look for stripes of former codes, or count data
+// that has doubled: the stored bytes of the status rest on the last count.
 func (s *Machine) recountDue() bool {
 	c := &s.check
-	return slices.ContainsFunc(s.Map().Tables, func(t topology.Table) bool { return len(t.Former) > 0 }) &&
-		s.ticked.Sub(c.counted) > max(recountMin, recountFactor*c.last.Took)
+	if s.ticked.Sub(c.counted) <= max(recountMin, recountFactor*c.last.Took) {
+		return false
+	}
+	return slices.ContainsFunc(s.Map().Tables, func(t topology.Table) bool { return len(t.Former) > 0 }) ||
+		!c.began.IsZero() && s.usedBytes() > 2*c.used+recountBytesMin
+}
+
+func (s *Machine) usedBytes() (sum uint64) {
+	for _, d := range s.Map().Disks {
+		if r, ok := s.reports[d.ID]; ok {
+			sum += r.Used
+		}
+	}
+	return sum
 }
 
 // tendCodes makes the former codes those that a new data check has found. It also adds codes:
@@ -459,10 +473,13 @@ func (s *Machine) recountDue() bool {
 // the pieces on the disks.
 func (s *Machine) tendCodes() {
 	c := &s.check
+	if s.ticked.Sub(c.counted) < 5*time.Second { // a new leader has not heard all hosts at once
+		c.used = s.usedBytes()
+	}
 	if c.last == nil || c.last.Began.Equal(c.began) || !s.Map().Formed() {
 		return
 	}
-	c.began, c.counted = c.last.Began, s.ticked
+	c.began, c.counted, c.used = c.last.Began, s.ticked, s.usedBytes()
 	for t := 0; t < s.Map().TableCount() && !c.began.IsZero(); t++ {
 		table := s.Map().Table(t)
 		was := table.Former
