@@ -9,7 +9,6 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/reseal"
 	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store/row"
 )
@@ -43,31 +42,16 @@ type Resealed struct{ Changed, Unreadable int64 }
 // If fn changes nothing, it sees every key that exists throughout the call. A change to a
 // version that a client moves at that moment is dropped: a second call finds it.
 func Reseal(ctx context.Context, m meta.Store, shard ashlar.ShardID, fn Resealer) (Resealed, error) {
-	r := &resealing{fn: fn}
-	changed, err := reseal.Shard(ctx, New(m, nil, nil, Options{}).jobs, shard, r.change)
-	return Resealed{changed, r.unreadable}, err
-}
-
-// ResealShards calls Reseal for the first shards, several at once, and gives each result to done. It
-// stops at the first error.
-func ResealShards(ctx context.Context, m meta.Store, shards int, fn Resealer, done func(Resealed)) error {
-	return reseal.Each(ctx, New(m, nil, nil, Options{}).jobs, shards, func(ctx context.Context, shard ashlar.ShardID) error {
-		result, err := Reseal(ctx, m, shard, fn)
-		done(result)
-		return err
-	})
-}
-
-type resealing struct {
-	fn         Resealer
-	unreadable int64
+	r := &resealing{s: New(m, nil, nil, Options{}), fn: fn}
+	err := r.shard(ctx, shard, ResealPass{})
+	return r.result(), err
 }
 
 // change returns the row with its new value, nil if it stays as it is.
 func (r *resealing) change(old meta.Row) (*meta.Row, error) {
 	m, e, key, ok := sealedRow(&old)
 	if !ok {
-		r.unreadable++
+		r.unreadable.Add(1)
 		return nil, nil
 	}
 	k, ok := sealedKey(old.Key, e, key)

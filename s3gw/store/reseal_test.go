@@ -3,6 +3,7 @@ package store
 import (
 	"bytes"
 	"context"
+	"sync"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -117,5 +118,85 @@ func TestPutRenewsItsSeal(t *testing.T) {
 	r.put(t, "b", "k", "slow")
 	if got := r.read(t, "b", "k"); got != "slow" {
 		t.Error(got)
+	}
+}
+
+// A split or move stands at each of its phases during one pass, and ends during or after the next.
+func TestResealDuringARelocation(t *testing.T) {
+	for n := range 10 {
+		r := sealedRig(t)
+		for i := range 40 {
+			r.put(t, "b", numbered(i), "x")
+		}
+		s, id := r.mover(), r.bucketID(t)
+		want(t, s.SplitPartition(r.ctx, "b", 0), nil)
+		for range n / 2 {
+			_, err := s.advance(r.ctx, row.RelocationKey(id), false)
+			want(t, err, nil)
+		}
+		var mu sync.Mutex
+		seen := map[string]bool{}
+		pass := ResealPass{Shards: testShards, Reseal: func(k *SealedKey) (bool, error) {
+			mu.Lock()
+			defer mu.Unlock()
+			if seen[k.Subject] = true; k.KeyID != "default" {
+				return false, nil
+			}
+			k.KeyID = "other"
+			return true, nil
+		}}
+		_, err := ResealShards(r.ctx, r.meta, pass)
+		want(t, err, nil)
+		clear(seen)
+		var m meta.Store = r.meta
+		if n%2 == 1 {
+			m = &overtakingRows{Store: m, move: sync.OnceFunc(func() {
+				want(t, s.Relocate(r.ctx, id), nil)
+				r.splitAllByRange(t)
+			})}
+		}
+		done, err := ResealShards(r.ctx, m, pass)
+		want(t, s.Relocate(r.ctx, id), nil)
+		if left := r.resealAll(t, false); err != nil || done.Changed > 0 || len(seen) != 40 || left > 0 {
+			t.Errorf("case %d: the second pass saw %d keys and changed %d; %d are left: %v", n, len(seen), done.Changed, left, err)
+		}
+		r.tidy(t)
+	}
+}
+
+// overtakingRows is the worst order of events: all rows move, and the scans of the shards see none.
+type overtakingRows struct {
+	meta.Store
+	move func()
+}
+
+func (o *overtakingRows) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
+	if len(req.Start) == 1 && req.Start[0] == row.KindObject {
+		o.move()
+		return meta.ScanPage{}, nil
+	}
+	return o.Store.Scan(ctx, shard, req)
+}
+
+func TestASplitReplaysAReseal(t *testing.T) {
+	r := sealedRig(t)
+	for i := range 40 {
+		r.put(t, "b", numbered(i), "x")
+	}
+	s, id := r.mover(), r.bucketID(t)
+	want(t, s.SplitPartition(r.ctx, "b", 0), nil)
+	for range 2 { // until the rows are copied
+		_, err := s.advance(r.ctx, row.RelocationKey(id), false)
+		want(t, err, nil)
+	}
+	b, err := r.lookupFresh(r.ctx, "b")
+	want(t, err, nil)
+	originals := &resealing{s: s, fn: func(k *SealedKey) (bool, error) { k.KeyID = "other"; return true, nil }}
+	for number := range b.slots() {
+		want(t, originals.partition(r.ctx, NewReferences(r.meta), b, number), nil)
+	}
+	want(t, s.Relocate(r.ctx, id), nil)
+	if left := r.resealAll(t, false); left > 0 {
+		t.Errorf("%d copies have the old key", left)
 	}
 }

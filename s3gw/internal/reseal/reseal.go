@@ -1,9 +1,9 @@
 // Package reseal is the job that passes every row with a data key to a function, and stores
 // what that changes.
 //
-// `ashlar keyring rewrap` runs it, with the operator's keyring. It takes no lease and keeps no
-// cursor: a key is only called unused if one command has seen every row itself. Package store
-// finds the sealed key in a row.
+// `ashlar keyring rewrap` runs it, with the operator's keyring. It takes no lease, and leaves
+// its position to the caller: a key is only called unused if one command has seen every row
+// itself. Package store finds the sealed key in a row.
 package reseal
 
 import (
@@ -12,6 +12,8 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"ashlar"
 	"ashlar/daemon/meta"
@@ -25,7 +27,16 @@ const (
 	txnRows, txnBytes = 100, ashlar.MiB
 	// attempts bounds the work on a row that clients keep changing.
 	attempts = 10
+	// shardsAtOnce bounds the pages in memory.
+	shardsAtOnce = 256
+	// retryFor is how long a shard may be unavailable, as during a restart of its leader.
+	retryFor = 30 * time.Second
 )
+
+var retryBackoff = ashlar.Backoff{Min: 100 * time.Millisecond, Max: 2 * time.Second}
+
+// kinds are in the order in which a data key moves.
+var kinds = []byte{row.KindUpload, row.KindDone, row.KindObject}
 
 // Change returns a row with its new value, nil if it stays as it is.
 type Change func(meta.Row) (*meta.Row, error)
@@ -34,7 +45,7 @@ type Change func(meta.Row) (*meta.Row, error)
 func Each(ctx context.Context, r *job.Runner, shards int, walk func(context.Context, ashlar.ShardID) error) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	_, err := r.Worker(job.Job{Name: "rewrap", Shards: shards, AtOnce: 4, Turn: func(ctx context.Context, t *job.Turn) error {
+	_, err := r.Worker(job.Job{Name: "rewrap", Shards: shards, AtOnce: shardsAtOnce, Turn: func(ctx context.Context, t *job.Turn) error {
 		err := walk(ctx, t.Shard)
 		if err != nil {
 			fail(err)
@@ -44,31 +55,58 @@ func Each(ctx context.Context, r *job.Runner, shards int, walk func(context.Cont
 	return cmp.Or(context.Cause(ctx), err)
 }
 
-// Shard walks one shard, and counts the rows that it has changed.
-func Shard(ctx context.Context, r *job.Runner, shard ashlar.ShardID, change Change) (changed int64, err error) {
-	w := &walker{Runner: r, shard: shard, change: change}
-	for _, kind := range []byte{row.KindUpload, row.KindDone, row.KindObject} { // the order in which a data key moves
-		if err := w.walk(ctx, kind); err != nil {
-			return w.changed, err
-		}
-	}
-	return w.changed, nil
+// Walker walks one shard, or one partition.
+type Walker struct {
+	// Within follows the kind in the keys of a partition's rows; nil for a shard.
+	Within []byte
+	Scan   meta.Scanner
+	// Commit is given rows of one partition.
+	Commit func(context.Context, *meta.Txn) error
+	Change Change
+	// Changed counts the rows that were stored.
+	Changed *atomic.Int64
+	// Reached, if set, is told after each page what From would continue there.
+	From    []byte
+	Reached func([]byte)
 }
 
-type walker struct {
-	*job.Runner
-	shard   ashlar.ShardID
-	change  Change
-	changed int64
+// Walk visits all rows that may have a data key.
+func (r *Walker) Walk(ctx context.Context) error {
+	first := slices.IndexFunc(kinds, func(kind byte) bool { return bytes.HasPrefix(r.From, []byte{kind}) })
+	for i := max(first, 0); i < len(kinds); i++ {
+		start := append([]byte{kinds[i]}, r.Within...)
+		end := row.Successor(start)
+		if i == first {
+			start = r.From
+		}
+		if err := r.walk(ctx, kinds[i], start, end); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// retry repeats a call while its shard is unavailable. A commit that was applied without a reply
+// then fails its conditions.
+func retry(ctx context.Context, call func() error) error {
+	for n, began := 0, time.Now(); ; n++ {
+		err := call()
+		if !ashlar.Is(err, ashlar.Unavailable) || time.Since(began) >= retryFor || retryBackoff.Sleep(ctx, n) != nil {
+			return err
+		}
+	}
 }
 
 // walk visits the rows of one kind. Each page begins with the last row of the one before. If
 // that row is gone, an older version may have become current behind the cursor, so the walk
 // returns to the first row of that object key.
-func (r *walker) walk(ctx context.Context, kind byte) error {
-	start, end := []byte{kind}, []byte{kind + 1}
+func (r *Walker) walk(ctx context.Context, kind byte, start, end []byte) error {
 	for overlaps := false; start != nil; {
-		page, err := r.Scan(ctx, r.shard, meta.ScanRequest{Start: start, End: end, Limit: pageRows})
+		var page meta.ScanPage
+		err := retry(ctx, func() (err error) {
+			page, err = r.Scan(ctx, meta.ScanRequest{Start: start, End: end, Limit: pageRows})
+			return err
+		})
 		if err != nil {
 			return err
 		}
@@ -83,34 +121,38 @@ func (r *walker) walk(ctx context.Context, kind byte) error {
 		if err := r.page(ctx, rows); err != nil {
 			return err
 		}
+		if r.Reached != nil && start != nil {
+			r.Reached(start)
+		}
 	}
 	return nil
 }
 
-func (r *walker) page(ctx context.Context, rows []meta.Row) error {
+func (r *Walker) page(ctx context.Context, rows []meta.Row) error {
 	var batch []meta.Row
 	size := 0
 	for _, old := range rows {
-		changed, err := r.change(old)
+		changed, err := r.Change(old)
 		if err != nil {
 			return err
 		}
 		if changed == nil {
 			continue
 		}
-		if batch, size = append(batch, *changed), size+2*len(changed.Key)+len(changed.Value); len(batch) == txnRows || size >= txnBytes {
+		if len(batch) == txnRows || size >= txnBytes || len(batch) > 0 && !bytes.HasPrefix(old.Key, batch[0].Key[:row.HeaderBytes]) {
 			if err := r.commit(ctx, batch); err != nil {
 				return err
 			}
 			batch, size = nil, 0
 		}
+		batch, size = append(batch, *changed), size+2*len(changed.Key)+len(changed.Value)
 	}
 	return r.commit(ctx, batch)
 }
 
 // commit writes rows that still have the versions that were read. One that has changed is taken
 // out, so that a busy object does not hold up the others, and is tried alone.
-func (r *walker) commit(ctx context.Context, batch []meta.Row) error {
+func (r *Walker) commit(ctx context.Context, batch []meta.Row) error {
 	for len(batch) > 0 {
 		at, there, err := r.put(ctx, batch)
 		if at < 0 {
@@ -118,7 +160,7 @@ func (r *walker) commit(ctx context.Context, batch []meta.Row) error {
 		}
 		batch = slices.Delete(batch, at, at+1)
 		for n := 0; there != nil && n < attempts; n++ {
-			again, err := r.change(*there)
+			again, err := r.Change(*there)
 			if there = nil; again != nil {
 				_, there, err = r.put(ctx, []meta.Row{*again})
 			}
@@ -131,18 +173,18 @@ func (r *walker) commit(ctx context.Context, batch []meta.Row) error {
 }
 
 // put returns the position of a row that has changed, or -1, and what is there now.
-func (r *walker) put(ctx context.Context, batch []meta.Row) (conflict int, there *meta.Row, err error) {
+func (r *Walker) put(ctx context.Context, batch []meta.Row) (conflict int, there *meta.Row, err error) {
 	txn := &meta.Txn{}
 	for _, one := range batch {
 		txn.Conds = append(txn.Conds, meta.Cond{Key: one.Key, Kind: meta.CondVersion, Version: one.Version})
 		txn.Puts = append(txn.Puts, meta.Put{Key: one.Key, Value: one.Value})
 	}
-	err = r.Commit(ctx, r.shard, txn)
+	err = retry(ctx, func() error { return r.Commit(ctx, txn) })
 	if conflict, ok := errors.AsType[*meta.ConditionError](err); ok {
 		return conflict.Index, conflict.Row, nil
 	}
 	if err == nil {
-		r.changed += int64(len(batch))
+		r.Changed.Add(int64(len(batch)))
 	}
 	return -1, nil, err
 }

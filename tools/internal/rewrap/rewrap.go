@@ -1,8 +1,8 @@
 // Package rewrap finds what needs each key of the keyring, and seals it again with the current one.
 //
 // It reads every object version, multipart upload and access key of the cluster. Object data
-// stays as it is: only the data keys in the metadata change. There is no saved progress, because
-// a row that is done needs no more work. A complete scan marks the keys that nothing needs in
+// stays as it is: only the data keys in the metadata change. The first pass stores its position,
+// and the last one reads everything again. A complete scan marks the keys that nothing needs in
 // the roster, which lets gateways load a file without them. `ashlar keyring` calls it.
 package rewrap
 
@@ -73,9 +73,9 @@ func (c *Cluster) Rewrap(ctx context.Context, req Request) (*Report, error) {
 	}
 	var total int64
 	var lastUse func(*keyring.Roster) time.Time // the first pass does not wait
-	for pass := 1; ; pass, lastUse = pass+1, req.lastUse {
+	for pass, at := 1, c.loadPosition(ctx, req); ; pass, lastUse, at = pass+1, req.lastUse, nil {
 		w := &wrapper{Request: req, ctx: ctx}
-		report, err := c.survey(ctx, w.wrap, lastUse)
+		report, err := c.survey(ctx, w.wrap, lastUse, at)
 		if err != nil {
 			return nil, fmt.Errorf("%w; run the command again to continue", err)
 		}

@@ -74,12 +74,12 @@ func (r *Report) of(k keyring.Key) *Usage {
 
 // Survey counts what needs each key. It needs no key itself.
 func (c *Cluster) Survey(ctx context.Context) (*Report, error) {
-	return c.survey(ctx, func(*store.SealedKey) (bool, error) { return false, nil }, nil)
+	return c.survey(ctx, func(*store.SealedKey) (bool, error) { return false, nil }, nil, nil)
 }
 
 // survey scans all metadata once. With lastUse, which says until when commits with an old key
-// may have begun, it first lets those finish.
-func (c *Cluster) survey(ctx context.Context, fn store.Resealer, lastUse func(*keyring.Roster) time.Time) (*Report, error) {
+// may have begun, it first lets those finish. At may be nil.
+func (c *Cluster) survey(ctx context.Context, fn store.Resealer, lastUse func(*keyring.Roster) time.Time, at *position) (*Report, error) {
 	roster, err := keyring.ReadRoster(ctx, c.Meta)
 	for n := 0; err == nil && lastUse != nil && n < passesMax && time.Since(lastUse(roster)) < settle; n++ {
 		c.Say("Waiting for writes that began with the previous key.")
@@ -96,19 +96,8 @@ func (c *Cluster) survey(ctx context.Context, fn store.Resealer, lastUse func(*k
 	}
 	stranger := strangerIn(st)
 	began, report := time.Now(), &Report{Keys: []*Usage{}, Unsure: cmp.Or(stranger(roster), olderGateway(st))}
-	before, _, err := store.LayoutDigest(ctx, c.Meta, c.Shards)
-	if err != nil {
+	if err := c.scan(ctx, roster, fn, at, report); err != nil {
 		return nil, err
-	}
-	if err := c.scan(ctx, roster, fn, report); err != nil {
-		return nil, err
-	}
-	after, settled, err := store.LayoutDigest(ctx, c.Meta, c.Shards)
-	if err != nil {
-		return nil, err
-	}
-	if !settled || after != before { // rows may have passed the scan
-		report.Unsure = cmp.Or(report.Unsure, "a bucket partition was being split or moved; repeat the command afterwards")
 	}
 	if err := c.buckets(ctx, roster, report); err != nil {
 		return nil, err
@@ -139,7 +128,7 @@ func switched(r *keyring.Roster) (latest time.Time) {
 	return latest
 }
 
-func (c *Cluster) scan(ctx context.Context, roster *keyring.Roster, fn store.Resealer, report *Report) error {
+func (c *Cluster) scan(ctx context.Context, roster *keyring.Roster, fn store.Resealer, at *position, report *Report) error {
 	var mu sync.Mutex
 	var seen, finished uint64
 	count := func(k *store.SealedKey) (bool, error) {
@@ -162,19 +151,28 @@ func (c *Cluster) scan(ctx context.Context, roster *keyring.Roster, fn store.Res
 		}
 		return changed, err
 	}
-	add := func(done store.Resealed) {
+	pass := store.ResealPass{Shards: c.Shards, Reseal: count, Finished: func() {
 		mu.Lock()
 		defer mu.Unlock()
 		finished++
-		if report.Rewrapped += done.Changed; done.Unreadable > 0 {
-			report.Unsure = "some metadata rows are damaged, or of a newer version"
-		}
+	}}
+	if at != nil {
+		at.track(ctx, &pass)
 	}
-	if err := store.ResealShards(ctx, c.Meta, c.Shards, count, add); err != nil {
+	if pass.From != nil {
+		report.Unsure = cmp.Or(report.Unsure, "this pass has left out the rows that an earlier command has read")
+	}
+	rows, err := store.ResealShards(ctx, c.Meta, pass)
+	if err != nil {
 		return err
 	}
+	if at != nil {
+		at.remove(ctx)
+	}
 	secrets, err := directory.Reseal(ctx, c.Meta, count)
-	add(secrets)
+	if report.Rewrapped = rows.Changed + secrets.Changed; rows.Unreadable+secrets.Unreadable > 0 {
+		report.Unsure = "some metadata rows are damaged, or of a newer version"
+	}
 	return err
 }
 
