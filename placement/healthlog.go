@@ -64,8 +64,9 @@ func (r *raised) look(codes []health.Code) (begun []health.Code, ended []subject
 // all that are raised.
 func (s *scheduler) tellHealth(ctx context.Context) {
 	r, took := &raised{told: map[subject]health.Severity{}}, time.Duration(0)
+	current := func() *topology.Map { return s.view.Load().m }
 	for {
-		if ashlar.Sleep(ctx, ashlar.PollPause(ctx, max(healthEvery, healthShare*took))) != nil {
+		if s.verdict.renewFor(ctx, ashlar.PollPause(ctx, max(healthEvery, healthShare*took)), current, s.judge) != nil {
 			return
 		}
 		begin := time.Now()

@@ -143,7 +143,7 @@ func (s *service) Status(ctx context.Context, req *wire.StatusRequest) (*wire.St
 	if sched := s.m.sched.Load(); sched != nil {
 		judge := sched.judge
 		if req.GetRecent() {
-			judge = func() (*judged, error) { return sched.verdict.recent(ctx, sched.view.Load().m.Epoch, sched.judge) }
+			judge = func() (*judged, error) { return sched.verdict.recent(sched.judge) }
 		}
 		j, err := judge()
 		if err != nil {

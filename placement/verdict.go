@@ -10,6 +10,7 @@ import (
 
 	"ashlar"
 	"ashlar/placement/health"
+	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 )
 
@@ -17,17 +18,19 @@ import (
 // a second each time with 65,536 groups, and everybody may ask.
 const verdictShare = 4
 
-// Above quickGroupsMax placement groups, those who only display the status get the last one while
-// the next is computed: at once if it is younger than recentAge, or than unchangedAge and of the
-// current map. Otherwise they wait for the next, but not for as long as forwardTimeout.
-// Nobody gets one that is older than servedAgeMax.
+// In a large cluster, those who only display the status get the last one at once, while the next
+// is computed. The leader renews it unasked when the map has changed, and at renewAge. Nobody gets
+// one that is older than servedAgeMax.
 const (
 	quickGroupsMax = 4096
-	recentAge      = 5 * time.Second
-	unchangedAge   = 30 * time.Second
-	awaitNextMax   = time.Second
+	quickDisksMax  = 1000
+	renewAge       = 20 * time.Second
 	servedAgeMax   = time.Minute
 )
+
+func isLarge(m *topology.Map) bool {
+	return len(m.Groups) > quickGroupsMax || len(m.Disks) > quickDisksMax
+}
 
 // verdict is the last judgment of a leader. It is given to all who ask while it is new.
 type verdict struct {
@@ -77,22 +80,27 @@ func (s *scheduler) viewAt(now time.Time) view {
 }
 
 // recent returns the last status where that is allowed, and starts to compute the next.
-func (v *verdict) recent(ctx context.Context, epoch ashlar.Epoch, judge func() (*judged, error)) (*judged, error) {
+func (v *verdict) recent(judge func() (*judged, error)) (*judged, error) {
 	last := v.judged.Load()
-	if last == nil || len(last.m.Groups) <= quickGroupsMax || time.Since(last.facts.Now) > servedAgeMax {
+	if last == nil || !isLarge(last.m) || time.Since(last.facts.Now) > servedAgeMax {
 		return judge()
 	}
-	next := v.next.DoChan("", func() (any, error) { return judge() })
-	if age := time.Since(last.facts.Now); age > unchangedAge || age > recentAge && last.m.Epoch != epoch {
-		ctx, cancel := context.WithTimeout(ctx, awaitNextMax)
-		defer cancel()
-		select {
-		case r := <-next:
-			return r.Val.(*judged), r.Err
-		case <-ctx.Done():
+	v.next.DoChan("", func() (any, error) { return judge() })
+	return last, nil
+}
+
+// renewFor waits for d, and meanwhile keeps the status of a large cluster recent.
+func (v *verdict) renewFor(ctx context.Context, d time.Duration, current func() *topology.Map, judge func() (*judged, error)) error {
+	end := time.Now().Add(d)
+	for isLarge(current()) && time.Until(end) > time.Second {
+		if last := v.judged.Load(); last == nil || last.m.Epoch != current().Epoch || time.Since(last.facts.Now) >= renewAge {
+			_, _ = judge() // whoever asks for the status is told
+		}
+		if err := ashlar.Sleep(ctx, ashlar.PollPause(ctx, time.Second)); err != nil {
+			return err
 		}
 	}
-	return last, nil
+	return ashlar.Sleep(ctx, time.Until(end))
 }
 
 // aged returns the status with its age, if that is a second or more.

@@ -2,6 +2,7 @@ package placement
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -24,9 +25,9 @@ func TestRecentStatus(t *testing.T) {
 		"a small cluster":             {quickGroupsMax, time.Second, 20 * time.Millisecond, 1, 20 * time.Millisecond, true},
 		"the same map":                {1 << 16, 20 * time.Second, 1300 * time.Millisecond, 1, 0, false},
 		"a new map, a recent result":  {1 << 16, 4 * time.Second, 1300 * time.Millisecond, 2, 0, false},
-		"a new map, an old result":    {1 << 16, 6 * time.Second, 500 * time.Millisecond, 2, 500 * time.Millisecond, true},
-		"the same map, an old result": {1 << 16, time.Minute, 500 * time.Millisecond, 1, 500 * time.Millisecond, true},
-		"the next takes too long":     {1 << 16, 40 * time.Second, time.Minute, 2, awaitNextMax, false},
+		"a new map, an old result":    {1 << 16, 6 * time.Second, 500 * time.Millisecond, 2, 0, false},
+		"the same map, an old result": {1 << 16, time.Minute, 500 * time.Millisecond, 1, 0, false},
+		"the next takes too long":     {1 << 16, 40 * time.Second, time.Minute, 2, 0, false},
 		"the last is too old":         {1 << 16, time.Hour, time.Minute, 1, time.Minute, true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -47,7 +48,7 @@ func TestRecentStatus(t *testing.T) {
 				v.judged.Store(last)
 				time.Sleep(c.age)
 				began := time.Now()
-				got, err := v.recent(t.Context(), c.epoch, judge)
+				got, err := v.recent(judge)
 				if err != nil || time.Since(began) != c.waits || (got != last) != c.getsTheNext {
 					t.Fatalf("after %v: the next result %t, %v", time.Since(began), got != last, err)
 				}
@@ -63,13 +64,34 @@ func TestRecentStatus(t *testing.T) {
 				if age := time.Duration(st.AgeSeconds) * time.Second; age != c.age+c.waits || !strings.Contains(text.String(), "seconds ago") {
 					t.Errorf("the age is %v in\n%s", age, &text)
 				}
-				if _, err := v.recent(t.Context(), c.epoch, judge); err != nil {
+				if _, err := v.recent(judge); err != nil {
 					t.Error(err)
 				}
 				if time.Sleep(2 * c.takes); computed.Load() != 1 || v.judged.Load() == last {
 					t.Errorf("two requests began %d computations", computed.Load())
 				}
 			})
+		})
+	}
+}
+
+func TestALargeClustersStatusIsRenewedUnasked(t *testing.T) {
+	for disks, want := range map[int][]int{quickDisksMax: nil, quickDisksMax + 1: {0, 3, 23}} {
+		synctest.Test(t, func(t *testing.T) {
+			var v verdict
+			var got []int
+			began := time.Now()
+			current := func() *topology.Map { // it changes after three seconds
+				return &topology.Map{Epoch: ashlar.Epoch(min(time.Since(began)/(3*time.Second), 1)), Disks: make([]topology.Disk, disks)}
+			}
+			err := v.renewFor(t.Context(), 30*time.Second, current, func() (*judged, error) {
+				got = append(got, int(time.Since(began).Seconds()))
+				v.judged.Store(&judged{view: view{current(), health.Facts{Now: time.Now()}}})
+				return v.judged.Load(), nil
+			})
+			if err != nil || !slices.Equal(got, want) || time.Since(began) != 30*time.Second {
+				t.Errorf("%d disks: computed at %v of %v: %v", disks, got, time.Since(began), err)
+			}
 		})
 	}
 }
