@@ -152,7 +152,11 @@ func TestResealDuringARelocation(t *testing.T) {
 		if n%2 == 1 {
 			m = &overtakingRows{Store: m, move: sync.OnceFunc(func() {
 				want(t, s.Relocate(r.ctx, id), nil)
-				r.splitAllByRange(t)
+				b, err := r.lookupFresh(r.ctx, "b")
+				want(t, err, nil)
+				for number := range b.slots() {
+					r.split(t, number)
+				}
 			})}
 		}
 		done, err := ResealShards(r.ctx, m, pass)

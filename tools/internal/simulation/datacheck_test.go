@@ -28,7 +28,7 @@ func TestADataCheckCompletesDuringARollingRestart(t *testing.T) {
 		w.change(func() { w.listDelay = 4 * time.Second })
 		w.destroyDisk(w.disks[0])
 		failed := time.Now()
-		for i, h := range slices.Repeat(w.hosts, max(1, 24/n)) {
+		for i, h := range slices.Repeat(w.hosts, max(1, 90/n)) {
 			w.crash(h, 100)
 			time.Sleep(2 * time.Second)
 			w.start(h)
