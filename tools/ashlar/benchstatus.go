@@ -32,7 +32,7 @@ cluster is contacted.`,
 	f := cmd.Flags()
 	f.IntVar(&o.Hosts, "host-count", 400, "number of hosts, in three zones")
 	f.IntVar(&o.DisksPerHost, "disks-per-host", 19, "number of disks in each host")
-	f.DurationVar(&o.Duration, "duration", 30*time.Second, "how long to measure")
+	f.DurationVar(&o.Duration, "duration", 30*time.Second, "length of the measurement")
 	bench.AddCommand(addJSON(cmd))
 	return bench
 }
