@@ -26,6 +26,9 @@ const (
 	// BackupDiscard makes a host whose metadata store is damaged start again with an empty one. Its
 	// BackupPosition is Corrupt until then.
 	BackupDiscard
+	// BackupPinFollower keeps the applied state of the replica whose id is in Start (8 bytes,
+	// little-endian). If its Index is that of BackupPin, an export can continue there.
+	BackupPinFollower
 )
 
 // BackupRequest is one step for one shard.
@@ -39,7 +42,7 @@ type BackupRequest struct {
 }
 
 // BackupReply is the answer: of BackupPin the applied index, of BackupExport
-// a page of rows.
+// a page of rows and, from feature level 4 on, that index.
 type BackupReply struct {
 	Index uint64
 	Page  meta.ScanPage

@@ -3,7 +3,6 @@ package backup
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -11,7 +10,6 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 )
@@ -58,29 +56,19 @@ func Create(ctx context.Context, c Cluster, out io.Writer) (Info, error) {
 	renewer.Go(func() { t.renew(renewing) })
 	defer renewer.Wait()
 	defer stop()
-	w := newWriter(out)
-	if err := w.begin(info); err != nil {
-		return info, err
-	}
-	for shard := range info.Shards {
-		n, err := t.export(ctx, ashlar.ShardID(shard), w)
-		if err != nil {
-			return info, ashlar.E("backup: create", fmt.Sprintf("shard=%d", shard), ashlar.KindOf(err), err)
-		}
-		info.Rows += n
-		_ = t.step(wire.BackupRelease)(ctx, ashlar.ShardID(shard)) // a pinned state holds disk space; release tries again
-	}
-	return info, w.end(info.Rows)
+	info.Rows, err = t.write(ctx, newWriter(out), info)
+	return info, err
 }
 
 // taking is a backup in the making.
 type taking struct {
-	c       Cluster
-	m       *topology.Map
-	token   ashlar.RequestID
-	at      []ashlar.HostID // who leads each shard
-	index   []uint64        // as of which its state is kept
-	created time.Time
+	c         Cluster
+	m         *topology.Map
+	token     ashlar.RequestID
+	at        []ashlar.HostID // who leads each shard
+	index     []uint64        // as of which its state is kept
+	followers [][]follower    // that were asked to keep it too
+	created   time.Time
 }
 
 // moment freezes all shards, keeps their states, and thaws them.
@@ -89,6 +77,7 @@ func (t *taking) moment(ctx context.Context) error {
 	for range pinRounds {
 		if added := len(t.m.Shards) - len(t.at); added > 0 {
 			t.at, t.index = append(t.at, make([]ashlar.HostID, added)...), append(t.index, make([]uint64, added)...)
+			t.followers = append(t.followers, make([][]follower, added)...)
 		}
 		err := t.each(ctx, t.freeze)
 		if err == nil {
@@ -154,9 +143,13 @@ func (t *taking) freeze(ctx context.Context, shard ashlar.ShardID) error {
 }
 
 func (t *taking) pin(ctx context.Context, shard ashlar.ShardID) error {
-	reply, err := t.call(ctx, t.at[shard], wire.BackupRequest{Shard: shard, Step: wire.BackupPin})
-	t.index[shard] = reply.Index
-	return err
+	for try := 1; ; try++ {
+		reply, err := t.call(ctx, t.at[shard], wire.BackupRequest{Shard: shard, Step: wire.BackupPin})
+		t.index[shard] = reply.Index
+		if err != nil || !t.m.Supports(topology.Level4) || !t.pinFollowers(ctx, shard) || try == pinTries {
+			return err
+		}
+	}
 }
 
 // step is a call to the host that was frozen, if one was.
@@ -183,8 +176,8 @@ func (t *taking) renew(ctx context.Context) {
 		case <-tick.C:
 		}
 		_ = t.each(ctx, func(ctx context.Context, shard ashlar.ShardID) error { // export reports a state that is gone
-			_, err := t.call(ctx, t.at[shard], wire.BackupRequest{Shard: shard, Step: wire.BackupExport, Start: behindAll})
-			return err
+			t.tellHolders(ctx, wire.BackupRequest{Shard: shard, Step: wire.BackupExport, Start: behindAll})
+			return nil
 		})
 	}
 }
@@ -192,27 +185,8 @@ func (t *taking) renew(ctx context.Context) {
 func (t *taking) release() {
 	ctx, cancel := context.WithTimeout(context.Background(), callMax)
 	defer cancel()
-	_ = t.each(ctx, t.step(wire.BackupRelease)) // what is not reached is forgotten after a while
-}
-
-// export copies the kept state of a shard.
-func (t *taking) export(ctx context.Context, shard ashlar.ShardID, w *writer) (n uint64, err error) {
-	head := binary.LittleEndian.AppendUint32(nil, uint32(shard))
-	if err := w.frame(frameShard, binary.LittleEndian.AppendUint64(head, t.index[shard])); err != nil {
-		return 0, err
-	}
-	scan := meta.Scanner(func(ctx context.Context, req meta.ScanRequest) (meta.ScanPage, error) {
-		reply, err := t.call(ctx, t.at[shard], wire.BackupRequest{Shard: shard, Step: wire.BackupExport, Start: req.Start})
-		return reply.Page, err
+	_ = t.each(ctx, func(ctx context.Context, shard ashlar.ShardID) error { // what is not reached is forgotten after a while
+		t.tellHolders(ctx, wire.BackupRequest{Shard: shard, Step: wire.BackupRelease})
+		return nil
 	})
-	for page, err := range scan.Pages(ctx, meta.ScanRequest{}) {
-		if err == nil && len(page.Rows) > 0 {
-			n += uint64(len(page.Rows))
-			err = w.rows(page.Rows)
-		}
-		if err != nil {
-			return n, err
-		}
-	}
-	return n, w.frame(frameEnd, binary.LittleEndian.AppendUint64(head, n))
 }

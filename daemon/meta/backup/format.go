@@ -15,7 +15,8 @@
 //  2. pin: when all are frozen, each leader proves that it still leads, in the
 //     same term and within its freeze, and keeps the state of that moment;
 //  3. thaw: transactions go on. Steps 1 to 3 take about two round trips;
-//  4. export: the kept states are read out, at leisure.
+//  4. export: the kept states are read out in parallel. Followers keep the same
+//     state, so an export continues on one of them if its host fails.
 //
 // If a step fails for a shard all are thawed, and it begins anew. Why the states
 // belong together: let a transaction Y be in the backup, and X be answered before
@@ -38,17 +39,20 @@
 // otherwise; bytes are a uvarint length and the bytes.
 //
 //	type  payload
-//	'H'   magic "ashlar backup" 0x0a, format version (1; 1 or 2), backup id (16),
+//	'H'   magic "ashlar backup" 0x0a, format version (1; 1 to 3), backup id (16),
 //	      nanoseconds since 1970 (8), number of shards (4)
 //	'M'   the map, as placement/wire.Map
 //	'S'   shard (4), applied index (8): its rows follow
 //	'R'   rows: version, key, value (bytes), one after the other, in key order;
 //	      at most about 4 MiB
+//	'P'   shard (4), and the payload of an R as one S2 block
 //	'E'   shard (4), number of its rows (8)
 //	'Z'   number of all rows (8), SHA-256 of all bytes of the stream before this frame (32)
 //
 // Order: H M (S R* E)* Z, shards ascending, each once. A stream without its Z was
 // cut off. A version, type or order that is not known is refused.
+//
+// Version 3 is H M (P | E)* Z: the shards are interleaved, and each ends with its E.
 package backup
 
 import (
@@ -76,13 +80,16 @@ const (
 	formatVersion = 1
 	// formatMoving has a map in which positions are being filled, or one of format 5. Older
 	// releases would drop that.
-	formatMoving  = 2
-	frameBytesMax = 64 * ashlar.MiB
+	formatMoving = 2
+	// formatInterleaved is written from feature level 4 on.
+	formatInterleaved = 3
+	frameBytesMax     = 64 * ashlar.MiB
 
 	frameHead  = 'H'
 	frameMap   = 'M'
 	frameShard = 'S'
 	frameRows  = 'R'
+	framePage  = 'P'
 	frameEnd   = 'E'
 	frameLast  = 'Z'
 )
@@ -107,16 +114,23 @@ type writer struct {
 
 func newWriter(w io.Writer) *writer { return &writer{bufio.NewWriterSize(w, 1<<20), sha256.New()} }
 
-func (w *writer) frame(kind byte, payload []byte) error {
-	head := binary.LittleEndian.AppendUint32([]byte{kind}, uint32(len(payload)))
-	crc := crc32.Update(crc32.Checksum(head, castagnoli), castagnoli, payload)
-	for _, b := range [][]byte{head, payload, binary.LittleEndian.AppendUint32(nil, crc)} {
-		w.sum.Write(b)
-		if _, err := w.w.Write(b); err != nil {
-			return err
-		}
-	}
-	return nil
+func encodeFrame(kind byte, payload []byte) []byte {
+	b := append(make([]byte, 0, 5+len(payload)+4), kind)
+	b = append(binary.LittleEndian.AppendUint32(b, uint32(len(payload))), payload...)
+	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+}
+
+// numbered is the payload of S and E.
+func numbered(shard ashlar.ShardID, n uint64) []byte {
+	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint32(nil, uint32(shard)), n)
+}
+
+func (w *writer) frame(kind byte, payload []byte) error { return w.write(encodeFrame(kind, payload)) }
+
+func (w *writer) write(frame []byte) error {
+	w.sum.Write(frame)
+	_, err := w.w.Write(frame)
+	return err
 }
 
 func (w *writer) begin(info Info) error {
@@ -124,6 +138,10 @@ func (w *writer) begin(info Info) error {
 	if info.Map.Filling() || info.Map.Format() >= topology.FormatClasses {
 		version = formatMoving
 	}
+	return w.beginVersion(info, version)
+}
+
+func (w *writer) beginVersion(info Info, version byte) error {
 	b := append([]byte(magic), version)
 	b = append(b, info.ID[:]...)
 	b = binary.LittleEndian.AppendUint64(b, uint64(info.Created.UnixNano()))
@@ -138,14 +156,15 @@ func (w *writer) begin(info Info) error {
 	return w.frame(frameMap, m)
 }
 
-func (w *writer) rows(rows []meta.Row) error {
-	var b []byte
+func (w *writer) rows(rows []meta.Row) error { return w.frame(frameRows, appendRows(nil, rows)) }
+
+func appendRows(b []byte, rows []meta.Row) []byte {
 	for _, r := range rows {
 		b = binary.AppendUvarint(b, r.Version)
 		b = append(binary.AppendUvarint(b, uint64(len(r.Key))), r.Key...)
 		b = append(binary.AppendUvarint(b, uint64(len(r.Value))), r.Value...)
 	}
-	return w.frame(frameRows, b)
+	return b
 }
 
 func (w *writer) end(rows uint64) error {
@@ -156,7 +175,8 @@ func (w *writer) end(rows uint64) error {
 	return w.w.Flush()
 }
 
-// Visitor is told what a stream holds; a nil function is not told.
+// Visitor is told what a stream holds; a nil function is not told. The rows of a shard come in key
+// order, and those of different shards may alternate.
 type Visitor struct {
 	Rows func(ashlar.ShardID, []meta.Row) error // it may keep the rows
 	End  func(shard ashlar.ShardID, rows uint64) error
@@ -167,7 +187,7 @@ type Visitor struct {
 // visitor before acting on it. Errors have kind Corrupt, or Invalid for what is no
 // backup or of a version that is not known, or are those of the visitor.
 func Read(r io.Reader, v Visitor) (Info, error) {
-	d := &reader{r: bufio.NewReaderSize(r, 1<<20), sum: sha256.New()}
+	d := &reader{r: bufio.NewReader(r), sum: sha256.New()}
 	if err := d.run(v); err != nil {
 		return d.info, err
 	}
@@ -175,9 +195,10 @@ func Read(r io.Reader, v Visitor) (Info, error) {
 }
 
 type reader struct {
-	r    *bufio.Reader
-	sum  hash.Hash
-	info Info
+	r       *bufio.Reader
+	sum     hash.Hash
+	info    Info
+	version byte
 }
 
 func corrupt(format string, args ...any) error {
@@ -187,25 +208,37 @@ func corrupt(format string, args ...any) error {
 // next reads a frame. The sum is that of everything before it.
 func (d *reader) next() (kind byte, payload, sum []byte, err error) {
 	sum = d.sum.Sum(nil)
-	head := make([]byte, 5)
-	if _, err := io.ReadFull(d.r, head); err != nil {
-		return 0, nil, nil, corrupt("the stream was cut off: %w", err)
+	frame, err := readFrame(d.r)
+	if err != nil {
+		return 0, nil, nil, err
 	}
-	n := binary.LittleEndian.Uint32(head[1:])
+	d.sum.Write(frame)
+	return frame[0], payloadOf(frame), sum, nil
+}
+
+func payloadOf(frame []byte) []byte { return frame[5 : len(frame)-4] }
+
+// readFrame returns a verified frame.
+func readFrame(r io.Reader) ([]byte, error) {
+	frame := make([]byte, 5)
+	if _, err := io.ReadFull(r, frame); err != nil {
+		return nil, corrupt("the stream was cut off: %w", err)
+	}
+	n := binary.LittleEndian.Uint32(frame[1:])
 	if n > frameBytesMax {
-		return 0, nil, nil, corrupt("a frame of %d bytes", n)
+		return nil, corrupt("a frame of %d bytes", n)
 	}
-	var body bytes.Buffer // grows with what is there, whatever the length claims
-	if _, err := io.CopyN(&body, d.r, int64(n)+4); err != nil {
-		return 0, nil, nil, corrupt("the stream was cut off: %w", err)
+	for size := 5 + int(n) + 4; len(frame) < size; { // grows with what is there, whatever the length claims
+		have := len(frame)
+		frame = append(frame, make([]byte, min(size-have, max(4*have, ashlar.MiB)))...)
+		if _, err := io.ReadFull(r, frame[have:]); err != nil {
+			return nil, corrupt("the stream was cut off: %w", err)
+		}
 	}
-	payload = body.Bytes()[:n]
-	if crc := crc32.Update(crc32.Checksum(head, castagnoli), castagnoli, payload); crc != binary.LittleEndian.Uint32(body.Bytes()[n:]) {
-		return 0, nil, nil, corrupt("a frame of type %q does not match its sum", head[0])
+	if crc32.Checksum(frame[:5+n], castagnoli) != binary.LittleEndian.Uint32(frame[5+n:]) {
+		return nil, corrupt("a frame of type %q does not match its sum", frame[0])
 	}
-	d.sum.Write(head)
-	d.sum.Write(body.Bytes())
-	return head[0], payload, sum, nil
+	return frame, nil
 }
 
 func (d *reader) want(kind byte, size int) ([]byte, error) {
@@ -223,10 +256,8 @@ func (d *reader) run(v Visitor) error {
 	if err := d.head(); err != nil {
 		return err
 	}
-	for shard := range d.info.Shards {
-		if err := d.shard(ashlar.ShardID(shard), v); err != nil {
-			return err
-		}
+	if err := d.shards(v); err != nil {
+		return err
 	}
 	kind, b, sum, err := d.next()
 	switch {
@@ -237,6 +268,18 @@ func (d *reader) run(v Visitor) error {
 	}
 	if _, err := d.r.ReadByte(); !errors.Is(err, io.EOF) {
 		return corrupt("something follows the end")
+	}
+	return nil
+}
+
+func (d *reader) shards(v Visitor) error {
+	if d.version == formatInterleaved {
+		return d.interleaved(v)
+	}
+	for shard := range d.info.Shards {
+		if err := d.shard(ashlar.ShardID(shard), v); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -253,8 +296,8 @@ func (d *reader) head() error {
 		return err
 	}
 	b = b[len(magic):]
-	if b[0] != formatVersion && b[0] != formatMoving {
-		return invalid("a backup of format version %d; this ashlar knows up to %d", b[0], formatMoving)
+	if d.version = b[0]; d.version < formatVersion || d.version > formatInterleaved {
+		return invalid("a backup of format version %d; this ashlar knows up to %d", b[0], formatInterleaved)
 	}
 	copy(d.info.ID[:], b[1:])
 	d.info.Created = time.Unix(0, int64(binary.LittleEndian.Uint64(b[17:]))).UTC()
@@ -283,41 +326,59 @@ func (d *reader) shard(shard ashlar.ShardID, v Visitor) error {
 	if binary.LittleEndian.Uint32(b) != uint32(shard) {
 		return corrupt("shard %d where %d should be", binary.LittleEndian.Uint32(b), shard)
 	}
-	var n uint64
-	var last []byte
-	for {
+	s := shardReader{shard: shard}
+	for !s.ended {
 		kind, b, _, err := d.next()
+		if err == nil {
+			err = s.frame(kind, frameRows, b, v)
+		}
 		if err != nil {
 			return err
-		}
-		if kind == frameEnd && len(b) == 12 && binary.LittleEndian.Uint32(b) == uint32(shard) && binary.LittleEndian.Uint64(b[4:]) == n {
-			d.info.Rows += n
-			if v.End != nil {
-				return v.End(shard, n)
-			}
-			return nil
-		}
-		if kind != frameRows {
-			return corrupt("a frame of type %q and %d bytes among the rows of shard %d", kind, len(b), shard)
-		}
-		rows, err := decodeRows(b, last)
-		if err != nil {
-			return err
-		}
-		if len(rows) > 0 {
-			last = rows[len(rows)-1].Key
-		}
-		n += uint64(len(rows))
-		if v.Rows != nil {
-			if err := v.Rows(shard, rows); err != nil {
-				return err
-			}
 		}
 	}
+	d.info.Rows += s.rows
+	return nil
 }
 
-// decodeRows reads rows whose keys must follow last and one another.
-func decodeRows(b, last []byte) (rows []meta.Row, err error) {
+// shardReader checks the frames of one shard.
+type shardReader struct {
+	shard    ashlar.ShardID
+	rows     uint64
+	last     []byte
+	ended    bool
+	pageRows int // of the last frame
+}
+
+// frame accepts the shard's end, or rows in a frame of type rowsKind.
+func (s *shardReader) frame(kind, rowsKind byte, b []byte, v Visitor) (err error) {
+	switch {
+	case !s.ended && kind == frameEnd && bytes.Equal(b, numbered(s.shard, s.rows)):
+		if s.ended = true; v.End != nil {
+			return v.End(s.shard, s.rows)
+		}
+		return nil
+	case s.ended || kind != rowsKind:
+		return corrupt("a frame of type %q and %d bytes among the rows of shard %d", kind, len(b), s.shard)
+	case kind == framePage:
+		if b, err = decompress(s.shard, b); err != nil {
+			return err
+		}
+	}
+	rows, err := decodeRows(make([]meta.Row, 0, s.pageRows+s.pageRows/8), b, s.last)
+	if err != nil {
+		return err
+	}
+	if s.pageRows = len(rows); len(rows) > 0 {
+		s.last = append(s.last[:0], rows[len(rows)-1].Key...)
+	}
+	if s.rows += uint64(len(rows)); v.Rows != nil {
+		return v.Rows(s.shard, rows)
+	}
+	return nil
+}
+
+// decodeRows appends rows whose keys must follow last and one another.
+func decodeRows(rows []meta.Row, b, last []byte) (_ []meta.Row, err error) {
 	take := func() []byte {
 		n, k := binary.Uvarint(b)
 		if k <= 0 || n > uint64(len(b)-k) {

@@ -1,13 +1,17 @@
 package backup
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"ashlar"
 	"ashlar/daemon/client"
@@ -17,8 +21,8 @@ import (
 )
 
 const (
-	// importersMax bounds the transactions under way, importBytes and importRows
-	// the size of one.
+	// importersMax bounds the transactions under way in a shard, importBytes and importRows
+	// the size of one. A restore that continues relies on the same sizes.
 	importersMax = 8
 	importBytes  = 1 * ashlar.MiB
 	importRows   = 2000
@@ -33,7 +37,8 @@ const (
 
 // Import writes the rows of a stream into the shards of a cluster whose map was
 // taken from it and that counts as importing. Writing the same stream again is
-// safe. At the end it counts: every shard must hold as many rows as the stream.
+// safe, and skips what the shards have already. At the end it counts: every
+// shard must hold as many rows as the stream.
 // Rows get new versions: nobody knows the old ones any more.
 func Import(ctx context.Context, c Cluster, in io.Reader) (Info, error) {
 	// For us, and nobody else, the cluster is formed.
@@ -49,7 +54,7 @@ func Import(ctx context.Context, c Cluster, in io.Reader) (Info, error) {
 		open.Restore.Importing = false
 		return &open
 	}
-	im := &importer{store: client.NewMeta(maps, c.Dial), room: make(chan struct{}, importersMax)}
+	im := &importer{store: client.NewMeta(maps, c.Dial), room: make(chan struct{}, 2*parallelism(c.Maps()))}
 	im.ctx, im.cancel = context.WithCancelCause(ctx)
 	defer im.cancel(nil)
 	counts := map[ashlar.ShardID]uint64{}
@@ -64,12 +69,12 @@ func Import(ctx context.Context, c Cluster, in io.Reader) (Info, error) {
 	if err != nil {
 		return info, err
 	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(parallelism(c.Maps()))
 	for shard, want := range counts {
-		if err := im.count(ctx, shard, want); err != nil {
-			return info, err
-		}
+		g.Go(func() error { return im.count(ctx, shard, want) })
 	}
-	return info, nil
+	return info, g.Wait()
 }
 
 // ImportShard writes rows into a shard that the map has as being imported by run. Writing the
@@ -93,12 +98,45 @@ type importer struct {
 	cancel context.CancelCauseFunc
 	room   chan struct{}
 	wg     sync.WaitGroup
+	shards map[ashlar.ShardID]*shardImport
+}
+
+type shardImport struct {
+	slots chan struct{}
+	wg    sync.WaitGroup
+	// writing is set from the first transaction that no earlier run has committed.
+	writing atomic.Bool
+}
+
+func (im *importer) shard(id ashlar.ShardID) *shardImport {
+	if im.shards == nil {
+		im.shards = map[ashlar.ShardID]*shardImport{}
+	}
+	if im.shards[id] == nil {
+		im.shards[id] = &shardImport{slots: make(chan struct{}, importersMax)}
+	}
+	return im.shards[id]
+}
+
+// commit skips a transaction whose last row the shard has. So the shards themselves hold the position
+// of a restore, and it cannot outlive them.
+func (im *importer) commit(shard ashlar.ShardID, s *shardImport, txn *meta.Txn) error {
+	if !s.writing.Load() {
+		last := txn.Puts[len(txn.Puts)-1]
+		page, err := im.store.Scan(im.ctx, shard, meta.ScanRequest{Start: last.Key, Limit: 1})
+		if err != nil || len(page.Rows) == 1 && bytes.Equal(page.Rows[0].Key, last.Key) && bytes.Equal(page.Rows[0].Value, last.Value) {
+			return err
+		}
+		s.writing.Store(true)
+	}
+	return im.store.Commit(im.ctx, shard, txn)
 }
 
 // rows cuts rows into transactions, some of which are under way at a time.
 func (im *importer) rows(shard ashlar.ShardID, rows []meta.Row) error {
+	s := im.shard(shard)
 	for len(rows) > 0 {
-		txn := &meta.Txn{ID: ashlar.RequestID(ashlar.NewID())}
+		txn := &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: make([]meta.Put, 0, min(len(rows), importRows))}
 		sum, n := 0, 0
 		for n < len(rows) && n < importRows && sum < importBytes {
 			txn.Puts = append(txn.Puts, meta.Put{Key: rows[n].Key, Value: rows[n].Value})
@@ -106,19 +144,24 @@ func (im *importer) rows(shard ashlar.ShardID, rows []meta.Row) error {
 			n++
 		}
 		rows = rows[n:]
-		select {
-		case im.room <- struct{}{}:
-		case <-im.ctx.Done():
-			return context.Cause(im.ctx)
+		for _, slots := range []chan struct{}{s.slots, im.room} {
+			select {
+			case slots <- struct{}{}:
+			case <-im.ctx.Done():
+				return context.Cause(im.ctx)
+			}
 		}
+		s.wg.Add(1)
 		im.wg.Go(func() {
-			defer func() { <-im.room }()
-			if err := im.store.Commit(im.ctx, shard, txn); err != nil {
+			defer func() { <-im.room; <-s.slots; s.wg.Done() }()
+			if err := im.commit(shard, s, txn); err != nil {
 				im.cancel(ashlar.E("backup: import", fmt.Sprintf("shard=%d", shard), ashlar.KindOf(err), err))
 			}
 		})
 		if slices.ContainsFunc(txn.Puts, func(p meta.Put) bool { return len(p.Key) > 0 && p.Key[0] == eventKind }) {
-			im.wg.Wait()
+			if s.wg.Wait(); im.ctx.Err() != nil {
+				return context.Cause(im.ctx)
+			}
 		}
 	}
 	return nil
@@ -173,7 +216,11 @@ func Restore(ctx context.Context, place Place, dial func(ashlar.HostID) (wire.Sh
 		return info, err
 	}
 	if _, err := readAll(open, func(r io.Reader) (Info, error) {
-		return Import(ctx, Cluster{Maps: place.Map, Dial: dial}, r)
+		again, err := Import(ctx, Cluster{Maps: place.Map, Dial: dial}, r)
+		if err == nil && again.ID != info.ID {
+			err = corrupt("the backup was replaced during the restore: start over with an empty placement quorum")
+		}
+		return again, err
 	}); err != nil {
 		return info, err
 	}

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"encoding/binary"
 	"io"
 
 	"ashlar"
@@ -11,7 +10,8 @@ import (
 // Source calls fn for the rows of a shard in key order. Fn may keep the row.
 type Source func(shard ashlar.ShardID, fn func(meta.Row) error) error
 
-// pages hands the rows on in pages of about importBytes, and returns their number.
+// pages hands the rows on in pages of about importBytes, and returns their number. Fn must not keep
+// the slice.
 func (s Source) pages(shard ashlar.ShardID, fn func([]meta.Row) error) (n uint64, err error) {
 	var page []meta.Row
 	size := 0
@@ -21,7 +21,7 @@ func (s Source) pages(shard ashlar.ShardID, fn func([]meta.Row) error) (n uint64
 			return nil
 		}
 		full := page
-		page, size = nil, 0
+		page, size = page[:0], 0
 		return fn(full)
 	})
 	if err == nil && len(page) > 0 {
@@ -39,17 +39,14 @@ func Write(out io.Writer, info Info, rows Source) error {
 	}
 	var all uint64
 	for shard := range info.Shards {
-		numbered := func(n uint64) []byte {
-			return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint32(nil, uint32(shard)), n)
-		}
-		if err := w.frame(frameShard, numbered(0)); err != nil {
+		if err := w.frame(frameShard, numbered(ashlar.ShardID(shard), 0)); err != nil {
 			return err
 		}
 		n, err := rows.pages(ashlar.ShardID(shard), w.rows)
 		if err != nil {
 			return err
 		}
-		if err := w.frame(frameEnd, numbered(n)); err != nil {
+		if err := w.frame(frameEnd, numbered(ashlar.ShardID(shard), n)); err != nil {
 			return err
 		}
 		all += n

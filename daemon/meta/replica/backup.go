@@ -3,6 +3,7 @@ package replica
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"sync"
 	"time"
@@ -48,6 +49,7 @@ type pin struct {
 	mu     sync.Mutex // held while it is read or closed
 	snap   *pebble.Snapshot
 	prefix []byte
+	index  uint64
 	used   time.Time
 }
 
@@ -74,13 +76,16 @@ func (h *Host) Backup(ctx context.Context, req wire.BackupRequest) (reply wire.B
 			return err
 		})
 		return reply, err
+	case wire.BackupPinFollower:
+		reply.Index, err = h.pinFollower(ctx, req)
+		return reply, err
 	case wire.BackupPosition:
 		reply.Index, err = h.position(ctx, req.Shard)
 		return reply, err
 	case wire.BackupDiscard:
 		return reply, h.discard()
 	case wire.BackupExport:
-		reply.Page, err = h.exportPinned(ctx, req)
+		reply.Page, reply.Index, err = h.exportPinned(ctx, req)
 		return reply, err
 	case wire.BackupRelease:
 		h.pins.drop(func(k pinKey, _ *pin) bool { return k == pinKey{req.Token, req.Shard} })
@@ -128,6 +133,27 @@ func (h *Host) pinState(r *replica, req wire.BackupRequest) (uint64, error) {
 	if !r.leading.Load() || r.core.term != f.term {
 		return stale("the leadership changed")
 	}
+	return h.pinApplied(r, req)
+}
+
+func (h *Host) pinFollower(ctx context.Context, req wire.BackupRequest) (uint64, error) {
+	const op = "meta: backup"
+	if _, err := h.position(ctx, req.Shard); err != nil { // it has no usable state
+		return 0, err
+	}
+	r := (*h.shards.Load())[req.Shard]
+	if r == nil || !bytes.Equal(req.Start, binary.LittleEndian.AppendUint64(nil, uint64(r.id))) {
+		return 0, &wire.NoReplica{Shard: req.Shard}
+	}
+	if err := h.pin(op); err != nil {
+		return 0, err
+	}
+	defer h.readers.RUnlock()
+	return h.pinApplied(r, req)
+}
+
+// pinApplied keeps the applied state of a replica, and returns its index.
+func (h *Host) pinApplied(r *replica, req wire.BackupRequest) (uint64, error) {
 	snap := h.db.NewSnapshot()
 	raw, closer, err := snap.Get(replicaKey(kindApplied, r.id))
 	if err != nil {
@@ -138,41 +164,41 @@ func (h *Host) pinState(r *replica, req wire.BackupRequest) (uint64, error) {
 	if err != nil {
 		return 0, errors.Join(err, snap.Close())
 	}
-	p := &pin{snap: snap, prefix: append(machinePrefix(r.id, state.generation), partRows), used: time.Now()}
+	p := &pin{snap: snap, index: state.index, prefix: append(machinePrefix(r.id, state.generation), partRows), used: time.Now()}
 	if !h.pins.add(pinKey{req.Token, req.Shard}, p) {
 		return 0, errors.Join(ashlar.E("meta: backup", r.String(), ashlar.Busy, nil), snap.Close())
 	}
 	return state.index, nil
 }
 
-// exportPinned returns a page of rows of the pinned state.
-func (h *Host) exportPinned(ctx context.Context, req wire.BackupRequest) (meta.ScanPage, error) {
+// exportPinned returns a page of rows of the pinned state, and its index.
+func (h *Host) exportPinned(ctx context.Context, req wire.BackupRequest) (meta.ScanPage, uint64, error) {
 	const op = "meta: backup"
 	if err := h.pin(op); err != nil {
-		return meta.ScanPage{}, err
+		return meta.ScanPage{}, 0, err
 	}
 	defer h.readers.RUnlock()
 	p := h.pins.get(pinKey{req.Token, req.Shard})
 	if p == nil {
-		return meta.ScanPage{}, ashlar.E(op, "", ashlar.Stale, errors.New("the pinned state is gone: start the backup again"))
+		return meta.ScanPage{}, 0, ashlar.E(op, "", ashlar.Stale, errors.New("the pinned state is gone: start the backup again"))
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.snap == nil {
-		return meta.ScanPage{}, ashlar.E(op, "", ashlar.Stale, errors.New("the pinned state is gone: start the backup again"))
+		return meta.ScanPage{}, 0, ashlar.E(op, "", ashlar.Stale, errors.New("the pinned state is gone: start the backup again"))
 	}
 	it, err := p.snap.NewIter(&pebble.IterOptions{
 		LowerBound: append(bytes.Clone(p.prefix), req.Start...), UpperBound: successor(p.prefix),
 	})
 	if err != nil {
-		return meta.ScanPage{}, ashlar.E(op, "", ashlar.Internal, err)
+		return meta.ScanPage{}, 0, ashlar.E(op, "", ashlar.Internal, err)
 	}
 	defer it.Close()
 	s := scan{it: it, req: &meta.ScanRequest{}, prefix: p.prefix}
 	if err := s.run(ctx); err != nil {
-		return meta.ScanPage{}, ashlar.E(op, "", ashlar.KindOf(err), err)
+		return meta.ScanPage{}, 0, ashlar.E(op, "", ashlar.KindOf(err), err)
 	}
-	return s.page, nil
+	return s.page, p.index, nil
 }
 
 func (p *pins) add(key pinKey, one *pin) bool {

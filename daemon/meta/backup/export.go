@@ -1,0 +1,172 @@
+package backup
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/wire"
+	"ashlar/placement/topology"
+)
+
+const (
+	// followerMax bounds how long a slow follower extends the freeze, in each of pinTries.
+	followerMax = 200 * time.Millisecond
+	pinTries    = 3
+	// pageMax is how long a page is retried. Hosts keep an unread state for as long.
+	pageMax = 2 * time.Minute
+)
+
+// parallelism is the number of shards that are worked on at once. Each needs about 15 MiB.
+func parallelism(m *topology.Map) int {
+	hosts := 0
+	if m != nil {
+		hosts = len(m.Hosts)
+	}
+	return min(max(2*hosts, 4), 64)
+}
+
+// follower is a host that may have pinned a shard's state.
+type follower struct {
+	host  ashlar.HostID
+	index uint64 // of that state; 0 if unknown
+}
+
+// pinFollowers has the followers of a frozen shard pin the state that its leader has pinned.
+// The backup does not depend on them. It reports whether one was ahead, by a transaction that was
+// in flight at the freeze.
+func (t *taking) pinFollowers(ctx context.Context, shard ashlar.ShardID) bool {
+	ctx, cancel := context.WithTimeout(ctx, followerMax)
+	defer cancel()
+	replicas := t.m.Shards[shard].Replicas
+	followers := make([]follower, 0, len(replicas))
+	var wg sync.WaitGroup
+	for _, r := range replicas {
+		if h := t.m.Host(r.Host); r.Host == t.at[shard] || h == nil || h.State != topology.HostUp {
+			continue
+		}
+		followers = append(followers, follower{host: r.Host})
+		f := &followers[len(followers)-1]
+		wg.Go(func() {
+			req := wire.BackupRequest{Shard: shard, Step: wire.BackupPinFollower, Start: binary.LittleEndian.AppendUint64(nil, uint64(r.ID))}
+			for range (ashlar.Backoff{Min: time.Millisecond, Max: followerMax / 8}).Attempts(ctx) {
+				if reply, err := t.call(ctx, r.Host, req); err != nil || reply.Index >= t.index[shard] {
+					f.index = reply.Index
+					return
+				}
+			}
+		})
+	}
+	wg.Wait()
+	t.followers[shard] = followers
+	return slices.ContainsFunc(followers, func(f follower) bool { return f.index > t.index[shard] })
+}
+
+// tellHolders sends a request to all hosts that may have pinned its shard, and ignores failures.
+func (t *taking) tellHolders(ctx context.Context, req wire.BackupRequest) {
+	var wg sync.WaitGroup
+	for _, f := range append([]follower{{host: t.at[req.Shard]}}, t.followers[req.Shard]...) {
+		if f.host != 0 {
+			wg.Go(func() { _, _ = t.call(ctx, f.host, req) })
+		}
+	}
+	wg.Wait()
+}
+
+// write exports the pinned states, and returns the number of rows. While an older release runs, it
+// writes the format that this can restore, one shard after the other.
+func (t *taking) write(ctx context.Context, w *writer, info Info) (_ uint64, err error) {
+	g, ctx := errgroup.WithContext(ctx)
+	interleaved := t.m.Supports(topology.Level4)
+	if interleaved {
+		g.SetLimit(parallelism(t.m))
+		err = w.beginVersion(info, formatInterleaved)
+	} else {
+		g.SetLimit(1)
+		err = w.begin(info)
+	}
+	if err != nil {
+		return 0, err
+	}
+	turn := make(chan struct{}, 1) // no mutex: the destination may be remote
+	emit := func(frame []byte) error {
+		turn <- struct{}{}
+		defer func() { <-turn }()
+		return w.write(frame)
+	}
+	var rows atomic.Uint64
+	for shard := range ashlar.ShardID(info.Shards) {
+		g.Go(func() error {
+			n, err := t.export(ctx, shard, interleaved, emit)
+			if err != nil {
+				return ashlar.E("backup: create", fmt.Sprintf("shard=%d", shard), ashlar.KindOf(err), err)
+			}
+			rows.Add(n)
+			t.tellHolders(ctx, wire.BackupRequest{Shard: shard, Step: wire.BackupRelease}) // a pinned state holds disk space
+			return nil
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return 0, err
+	}
+	return rows.Load(), w.end(rows.Load())
+}
+
+// export copies the pinned state of a shard.
+func (t *taking) export(ctx context.Context, shard ashlar.ShardID, interleaved bool, emit func(frame []byte) error) (n uint64, err error) {
+	encode := new(pageEncoder).frame
+	if !interleaved {
+		encode = func(_ ashlar.ShardID, rows []meta.Row) []byte { return encodeFrame(frameRows, appendRows(nil, rows)) }
+		if err := emit(encodeFrame(frameShard, numbered(shard, t.index[shard]))); err != nil {
+			return 0, err
+		}
+	}
+	for page, err := range t.pinned(shard).Pages(ctx, meta.ScanRequest{}) {
+		if err == nil && len(page.Rows) > 0 {
+			n += uint64(len(page.Rows))
+			err = emit(encode(shard, page.Rows))
+		}
+		if err != nil {
+			return n, err
+		}
+	}
+	return n, emit(encodeFrame(frameEnd, numbered(shard, n)))
+}
+
+// pinned reads the pinned state of a shard. A page that fails is requested from the next host that has it.
+func (t *taking) pinned(shard ashlar.ShardID) meta.Scanner {
+	hosts := []ashlar.HostID{t.at[shard]}
+	for _, f := range t.followers[shard] {
+		if f.index != 0 && f.index == t.index[shard] {
+			hosts = append(hosts, f.host)
+		}
+	}
+	return func(ctx context.Context, req meta.ScanRequest) (meta.ScanPage, error) {
+		began := time.Now()
+		for range (ashlar.Backoff{Min: 50 * time.Millisecond, Max: 5 * time.Second}).Attempts(ctx) {
+			host := hosts[0]
+			reply, err := t.call(ctx, host, wire.BackupRequest{Shard: shard, Step: wire.BackupExport, Start: req.Start})
+			if err == nil && reply.Index != 0 && reply.Index != t.index[shard] { // older releases send none
+				err = ashlar.E("backup", "", ashlar.Stale, fmt.Errorf("host %v has pinned another state: start the backup again", host))
+			}
+			if err == nil {
+				return reply.Page, nil
+			}
+			if hosts = hosts[1:]; ashlar.Is(err, ashlar.Unavailable) || ashlar.Is(err, ashlar.Busy) {
+				hosts = append(hosts, host)
+			}
+			if len(hosts) == 0 || time.Since(began) > pageMax {
+				return meta.ScanPage{}, err
+			}
+		}
+		return meta.ScanPage{}, context.Cause(ctx)
+	}
+}
