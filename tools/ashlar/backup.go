@@ -24,6 +24,11 @@ func backupCommand() *cobra.Command {
 	return group("backup", "Back up the cluster's metadata", backupCreateCommand(), backupVerifyCommand())
 }
 
+const backupURLHelp = `
+
+FILE can be in another S3 store: https://HOST/BUCKET/KEY. Set ASHLAR_BACKUP_ACCESS_KEY and
+ASHLAR_BACKUP_SECRET_KEY, and ASHLAR_BACKUP_REGION unless it is us-east-1.`
+
 // backupLine is what the commands print with --json.
 type backupLine struct {
 	Backup  string    `json:"backup"`
@@ -62,7 +67,7 @@ stays on the disks. Set --trash-grace to the daemons' value: it determines until
 object in the backup is guaranteed intact. FILE "-" is standard output.
 
 With --keep, FILE is a directory: the backup gets a new name there and is verified, and this
-cluster's older backups beyond that number are removed. ashlar-backup.timer does this daily.`,
+cluster's older backups beyond that number are removed. ashlar-backup.timer does this daily.` + backupURLHelp,
 		Args: exactArgs(1, "the file to write; it must not exist"),
 	}
 	grace := cmd.Flags().Duration("trash-grace", daemon.TrashGraceDefault, "trash-grace of the daemons")
@@ -87,6 +92,12 @@ cluster's older backups beyond that number are removed. ashlar-backup.timer does
 }
 
 func createBackup(cmd *cobra.Command, q *connect.Quorum, path string, keep int) (info backup.Info, err error) {
+	var remote backupfile.Remote
+	if backupfile.IsURL(path) {
+		if remote, err = backupfile.ParseURL(path, keep > 0); err != nil {
+			return info, exit.With(exit.Usage, err)
+		}
+	}
 	m, err := q.Await(cmd.Context(), (*topology.Map).Formed)
 	if err == nil {
 		err = connect.CheckListening(m)
@@ -100,15 +111,21 @@ func createBackup(cmd *cobra.Command, q *connect.Quorum, path string, keep int) 
 		info, err = backup.Create(cmd.Context(), backup.Cluster{Maps: q.Map, Dial: q.Hosts.Shards}, backupfile.Counted(w, bar))
 		return err
 	}
-	if keep == 0 {
-		err = writeBackup(cmd, path, write)
-		return info, err
-	}
-	path, err = backupfile.Rotate(path, m.Cluster.String(), keep, write, func(f *os.File) error {
-		_, err := backup.Read(backupfile.Shown(f, bar), backup.Visitor{})
+	verify := func(r io.Reader) error {
+		_, err := backup.Read(r, backup.Visitor{})
 		return err
-	})
-	if path != "" {
+	}
+	switch isURL := backupfile.IsURL(path); {
+	case keep == 0 && isURL:
+		err = remote.Create(cmd.Context(), write)
+	case keep == 0:
+		err = writeBackup(cmd, path, write)
+	case isURL:
+		path, err = remote.Rotate(cmd.Context(), m.Cluster.String(), keep, bar, write, verify)
+	default:
+		path, err = backupfile.Rotate(path, m.Cluster.String(), keep, write, func(f *os.File) error { return verify(backupfile.Shown(f, bar)) })
+	}
+	if keep > 0 && path != "" {
 		fmt.Fprintln(bar, "wrote", path)
 	}
 	return info, err
@@ -129,11 +146,12 @@ func backupVerifyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "verify FILE",
 		Short: `Read a backup and verify every checksum; FILE "-" is standard input`,
+		Long:  `Read a backup and verify every checksum. FILE "-" is standard input.` + backupURLHelp,
 		Args:  exactArgs(1, "a backup"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			in, bar := cmd.InOrStdin(), progress(cmd)
 			if args[0] != "-" {
-				f, err := backupfile.Open(args[0], bar)
+				f, err := backupfile.Open(cmd.Context(), args[0], bar)
 				if err != nil {
 					return err
 				}
@@ -159,7 +177,7 @@ func restoreCommand() *cobra.Command {
 Start a new placement quorum with empty directories, run this command, and start the daemons
 while it waits. Hosts are recognized by name and disks by label. A quorum that already has a
 host is rejected with exit code 3. If the restore is interrupted, run it again. Previous
-metadata directories are kept.`,
+metadata directories are kept.` + backupURLHelp,
 		Args: exactArgs(1, "a backup"),
 	}
 	return onQuorum(addJSON(cmd), func(ctx context.Context, q *connect.Quorum, args []string) error {
@@ -177,7 +195,7 @@ metadata directories are kept.`,
 func restore(ctx context.Context, cmd *cobra.Command, q *connect.Quorum, path string, startDaemons func() error) error {
 	q.Follow(ctx)
 	bar := progress(cmd)
-	info, err := backup.Restore(ctx, q.Client, q.Hosts.Shards, func() (io.ReadCloser, error) { return backupfile.Open(path, bar) },
+	info, err := backup.Restore(ctx, q.Client, q.Hosts.Shards, func() (io.ReadCloser, error) { return backupfile.Open(ctx, path, bar) },
 		func() error { bar.Clear(); return startDaemons() })
 	if bar.Clear(); err != nil {
 		return err

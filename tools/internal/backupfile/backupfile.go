@@ -1,4 +1,4 @@
-// Package backupfile keeps metadata backups in files.
+// Package backupfile keeps metadata backups in files, or in another S3 store.
 //
 // It names the backups of a directory by cluster and time, removes the oldest when a new one is
 // verified, and shows how far writing and reading are. It does not know what a backup contains:
@@ -6,6 +6,7 @@
 package backupfile
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -23,6 +24,20 @@ import (
 
 const backupStamp = "20060102T150405.000Z.bak"
 
+func namePrefix(cluster string) string { return "ashlar-" + cluster + "-" }
+
+// rotation names a new backup, and returns those among names that it makes outdated.
+func rotation(names []string, cluster string, keep int) (name string, outdated []string) {
+	name = namePrefix(cluster) + time.Now().UTC().Format(backupStamp)
+	names = slices.DeleteFunc(names, func(old string) bool {
+		stamp, ours := strings.CutPrefix(old, namePrefix(cluster))
+		_, err := time.Parse(backupStamp, stamp)
+		return !ours || err != nil || old == name
+	})
+	slices.Sort(names)
+	return name, names[:max(0, len(names)-(keep-1))]
+}
+
 // Rotate writes a new backup into a directory, verifies it, and only then removes all but
 // the newest keep. Those of another cluster stay: an empty cluster that was set up after a
 // disaster must not displace them.
@@ -35,17 +50,11 @@ func Rotate(path, cluster string, keep int, write func(io.Writer) error, verify 
 		return "", err
 	}
 	defer dir.Close()
-	prefix := "ashlar-" + cluster + "-"
-	older, err := dir.Readdirnames(0)
+	names, err := dir.Readdirnames(0)
 	if err != nil {
 		return "", err
 	}
-	older = slices.DeleteFunc(older, func(name string) bool {
-		stamp, ours := strings.CutPrefix(name, prefix)
-		_, err := time.Parse(backupStamp, stamp)
-		return !ours || err != nil
-	})
-	name := prefix + time.Now().UTC().Format(backupStamp)
+	name, outdated := rotation(names, cluster, keep)
 	partial := filepath.Join(path, ".backup.partial")
 	os.Remove(partial) // of a command that was killed
 	err = Create(partial, func(f *os.File) error {
@@ -63,27 +72,33 @@ func Rotate(path, cluster string, keep int, write func(io.Writer) error, verify 
 	if err != nil {
 		return "", err
 	}
-	slices.Sort(older)
-	for _, old := range older[:max(0, len(older)-(keep-1))] {
-		if old != name {
-			err = errors.Join(err, os.Remove(filepath.Join(path, old)))
-		}
+	for _, old := range outdated {
+		err = errors.Join(err, os.Remove(filepath.Join(path, old)))
 	}
 	return filepath.Join(path, name), err
 }
 
 // sparing stops a backup before it fills a file system that the metadata may be on too.
 type sparing struct {
-	file      *os.File
-	unchecked int
+	file *os.File
+	size uint64
+}
+
+// reserve is what a backup of some size leaves free of a file system.
+func reserve(size, total uint64) uint64 {
+	if size < 64*ashlar.MiB {
+		return min(total/20, ashlar.GiB)
+	}
+	return total / 5
 }
 
 func (s *sparing) Write(p []byte) (int, error) {
-	if s.unchecked += len(p); s.unchecked >= 64*ashlar.MiB {
-		s.unchecked = 0
-		var fs syscall.Statfs_t
-		if syscall.Fstatfs(int(s.file.Fd()), &fs) == nil && fs.Bavail < fs.Blocks/5 {
-			return 0, fmt.Errorf("%s has less than a fifth of its space free: use another directory, or a lower --keep", filepath.Dir(s.file.Name()))
+	s.size += uint64(len(p))
+	var fs syscall.Statfs_t
+	if syscall.Fstatfs(int(s.file.Fd()), &fs) == nil && fs.Blocks > 0 {
+		if want := reserve(s.size, fs.Blocks*uint64(fs.Bsize)); fs.Bavail*uint64(fs.Bsize) < want+uint64(len(p)) {
+			return 0, fmt.Errorf("the backup would leave less than %s free in %s: remove older backups and lower --keep, or use another directory or an S3 store",
+				ashlar.FormatSize(want), filepath.Dir(s.file.Name()))
 		}
 	}
 	return s.file.Write(p)
@@ -101,8 +116,15 @@ func Create(path string, write func(*os.File) error) error {
 	return nil
 }
 
-// Open opens a backup whose reading is shown on bar.
-func Open(path string, bar *ui.Progress) (io.ReadCloser, error) {
+// Open opens the backup at a path or URL, whose reading is shown on bar.
+func Open(ctx context.Context, path string, bar *ui.Progress) (io.ReadCloser, error) {
+	if IsURL(path) {
+		object, err := ParseURL(path, false)
+		if err != nil {
+			return nil, err
+		}
+		return object.Open(ctx, bar)
+	}
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -112,10 +134,15 @@ func Open(path string, bar *ui.Progress) (io.ReadCloser, error) {
 
 // Shown returns a reader of f that shows on bar how far it is.
 func Shown(f *os.File, bar *ui.Progress) io.ReadCloser {
-	m := &meter{bar: bar, format: "%s of the backup read"}
+	var size int64
 	if info, err := f.Stat(); err == nil { // without it there is no time left
-		m.total = uint64(info.Size())
+		size = info.Size()
 	}
+	return shown(f, size, bar)
+}
+
+func shown(f io.ReadCloser, size int64, bar *ui.Progress) io.ReadCloser {
+	m := &meter{bar: bar, format: "%s of the backup read", total: uint64(size)}
 	m.Write(nil) // a restore reads the file twice, and each time has its own estimate
 	return struct {
 		io.Reader

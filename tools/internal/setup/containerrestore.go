@@ -9,6 +9,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta/backup"
+	"ashlar/tools/internal/backupfile"
 )
 
 // restoreState is the part of a container's record that an unfinished restore has.
@@ -29,7 +30,7 @@ func (o *Container) Restore(ctx context.Context, path string, restore func(ctx c
 		if err := c.checkState(seeRecover); err != nil {
 			return err
 		}
-		info, err := verifyBackup(path)
+		info, err := verifyBackup(ctx, path)
 		if err != nil {
 			return invalid("%w. The daily backups are in %s", err, c.state("backup"))
 		}
@@ -55,8 +56,8 @@ func (o *Container) Restore(ctx context.Context, path string, restore func(ctx c
 	})
 }
 
-func verifyBackup(path string) (backup.Info, error) {
-	f, err := os.Open(path)
+func verifyBackup(ctx context.Context, path string) (backup.Info, error) {
+	f, err := backupfile.Open(ctx, path, nil)
 	if err != nil {
 		return backup.Info{}, err
 	}
