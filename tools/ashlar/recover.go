@@ -39,8 +39,9 @@ func recoverCommand() *cobra.Command {
 		Long: `Rebuild lost metadata and the cluster map from the data disks.
 
 If everything but the disks is lost: start an empty placement quorum, run "ashlar recover serve"
-on the other servers with disks, and name them with --host-addresses. Start the daemons when the
-command says so. If the quorum has its state, it recovers the shards that are unavailable.
+on the other servers with disks, and name their addresses or their network with --host-addresses.
+The cluster map on the disks supplies the rest. Start the daemons when the command says so.
+If the quorum has its state, it recovers the shards that are unavailable.
 With --dir it does all of this for a stopped dev cluster.
 
 It prints its findings and its plan before it changes anything. It stops with exit code 3 if
@@ -51,7 +52,7 @@ code 11 means that the metadata is recovered and some objects cannot be read.`,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return recoverMetadata(cmd, &r, nil) },
 	}
 	addRecoverFlags(cmd, &r)
-	addDiskSources(cmd, &r.Run, "`addresses` that ashlar recover serve prints on the other servers")
+	addDiskSources(cmd, &r.Run, "`addresses` that ashlar recover serve prints on the other servers, or networks such as 10.0.0.0/23:7201")
 	cmd.Flags().StringVar(&r.KeyringFile, "keyring", "", "`file` of encryption keys to check (default: keyring-file of gateway.toml)")
 	cmd.Flags().BoolVar(&r.AcceptMissingKeys, "accept-missing-keys", false, "continue although the keyring does not open everything")
 	cmd.AddCommand(recoverShardCommand(), recoverQuorumCommand(), recoverServeCommand())

@@ -21,6 +21,9 @@ type Selection struct {
 	salts map[int]uint64 // by segment
 }
 
+// wholeSegments bounds the memory of the Selects that run at once: a segment without a footer is read in one piece.
+var wholeSegments = make(chan struct{}, 4)
+
 // Select finds the pieces of the stripes that want accepts. It reads the footers, the segments
 // that have none, and the headers of those pieces.
 func Select(ctx context.Context, path string, want func(stripe [16]byte) bool) (*Selection, error) {
@@ -35,9 +38,14 @@ func Select(ctx context.Context, path string, want func(stripe [16]byte) bool) (
 	}
 	newest := map[key]Record{}
 	whole := func(d *disk, n int) (Segment, error) {
+		wholeSegments <- struct{}{}
+		defer func() { <-wholeSegments }()
 		defer d.forget(n)
 		return d.log.Segment(n)
 	}
+	dev := d.log.dev
+	d.log.dev = &footerReader{dev: dev, log: d.log}
+	defer func() { d.log.dev = dev }()
 	err = d.each(ctx, whole, func(int, error) { s.Unread++ }, func(r *Record) {
 		if !want(r.Stripe) {
 			if at := time.Unix(0, r.Written); !r.Tombstone && at.After(s.LastOther) {

@@ -5,8 +5,8 @@
 // each shard the newest checkpoint that can be read and the changes that follow it. It says up to
 // what time they are complete and where they are damaged, and streams the rows that result.
 //
-// Memory grows with the number of pieces, not with their bytes: one stripe is read at a time, and
-// changes are sorted in a temporary store.
+// Memory grows with the number of pieces, not with their bytes: a few stripes are read ahead, and
+// changes are sorted in a temporary file.
 package journalread
 
 import (
@@ -17,6 +17,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -35,12 +36,12 @@ type Piece struct {
 	Code        ashlar.Code
 	StripeBytes uint32
 	Owner       ashlar.Owner
-	// Read returns all its bytes, verified.
+	// Read returns all its bytes, verified. Many pieces are read at once.
 	Read func(context.Context) ([]byte, error)
 }
 
-// Set is the journal's pieces on the disks of one cluster. The zero value is empty. It is not
-// safe for concurrent use.
+// Set is the journal's pieces on the disks of one cluster. The zero value is empty. After the
+// last Add it is safe for concurrent use.
 type Set struct {
 	streams map[journal.Stream]stream
 	// witnesses are by the owner's key.
@@ -87,7 +88,9 @@ func (s *Set) Add(p Piece) {
 		st = &stripe{owner: p.Owner, code: p.Code, bytes: p.StripeBytes}
 		s.streams[name][at] = st
 	}
-	st.pieces = append(st.pieces, piece{p.Index, p.Read})
+	// Data pieces come first: they need no decoding.
+	i, _ := slices.BinarySearchFunc(st.pieces, p.Index, func(p piece, index uint8) int { return cmp.Compare(p.index, index) })
+	st.pieces = slices.Insert(st.pieces, i, piece{p.Index, p.Read})
 }
 
 // names returns the streams that keep selects, newest first.
@@ -125,6 +128,7 @@ func (s *Set) Maps(ctx context.Context) ([]Map, error) {
 	for _, name := range s.names(func(n journal.Stream) bool { return n.Kind == journal.Map }) {
 		r := s.extent(ctx, name)
 		b, err := io.ReadAll(r)
+		r.ahead.wait()
 		m, encoded := Map{Epoch: ashlar.Epoch(name.Number), Written: r.header.Time}, &wire.Map{}
 		if err == nil {
 			err = proto.Unmarshal(b, encoded)
@@ -153,6 +157,20 @@ func (st *stripe) read(ctx context.Context) (journal.Header, []byte, error) {
 	layout, k := ec.NewLayout(st.code, int(st.bytes)), int(st.code.K)
 	good, have := make([][]byte, st.code.Pieces()), 0
 	var failure error
+	first := make([]struct {
+		data []byte
+		err  error
+	}, min(k, len(st.pieces)))
+	var reading sync.WaitGroup
+	for i := range first {
+		read := func() { first[i].data, first[i].err = st.pieces[i].read(ctx) }
+		if i+1 < len(first) {
+			reading.Go(read)
+		} else {
+			read()
+		}
+	}
+	reading.Wait()
 	for i := 0; i < len(st.pieces) && have < k; i++ {
 		if ctx.Err() != nil {
 			return journal.Header{}, nil, ashlar.E("journal: read", st.owner.Key, ashlar.Unavailable, context.Cause(ctx))
@@ -161,7 +179,12 @@ func (st *stripe) read(ctx context.Context) (journal.Header, []byte, error) {
 		if int(p.index) >= len(good) || good[p.index] != nil {
 			continue
 		}
-		b, err := p.read(ctx)
+		var b []byte
+		if i < len(first) {
+			b, err = first[i].data, first[i].err
+		} else {
+			b, err = p.read(ctx)
+		}
 		if err == nil && len(b) != layout.PieceBytes() {
 			err = errors.New("a piece has the wrong length")
 		}
@@ -202,12 +225,11 @@ func (st *stripe) read(ctx context.Context) (journal.Header, []byte, error) {
 	return journal.Open(st.owner, data)
 }
 
-// recordReader reads the bytes of one record.
+// recordReader reads the bytes of one record. Its user waits for ahead at the end.
 type recordReader struct {
-	ctx    context.Context
 	name   journal.Stream
-	stream stream
-	next   uint64         // the position of the next stripe
+	ahead  *readAhead
+	sum    []byte         // the hashes of the stripes that were read
 	header journal.Header // of the last stripe that was read
 	rest   []byte
 	bytes  uint64 // of the stripes that were read
@@ -216,7 +238,11 @@ type recordReader struct {
 
 // extent reads a checkpoint or a map.
 func (s *Set) extent(ctx context.Context, name journal.Stream) *recordReader {
-	return &recordReader{ctx: ctx, name: name, stream: s.streams[name]}
+	var stripes []*stripe
+	for all, at := s.streams[name], uint64(0); all[at] != nil && all[at].bytes > 0; at += uint64(all[at].bytes) {
+		stripes = append(stripes, all[at])
+	}
+	return &recordReader{name: name, ahead: &readAhead{ctx: ctx, stripes: stripes}}
 }
 
 func (r *recordReader) Read(p []byte) (int, error) {
@@ -235,19 +261,13 @@ func (r *recordReader) advance() error {
 	if r.header.Last {
 		return io.EOF
 	}
-	st := r.stream[r.next]
+	st := r.ahead.next()
 	if st == nil {
 		return damaged(r.name.Key(), "it ends after %d bytes: the rest is on none of these disks, or was never written", r.bytes)
 	}
-	header, rest, err := st.read(r.ctx)
-	if err != nil {
-		return err
+	if st.err != nil {
+		return st.err
 	}
-	r.header, r.rest, r.bytes = header, rest, r.bytes+uint64(st.bytes)
-	if r.name.Kind == journal.Changes {
-		r.next++
-	} else {
-		r.next += uint64(st.bytes)
-	}
+	r.header, r.rest, r.bytes, r.sum = st.header, st.data, r.bytes+uint64(st.bytes), append(r.sum, st.sum[:]...)
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -46,6 +47,7 @@ type Shard struct {
 	newest    uint64 // of all sessions
 	witnessed bool
 	base      journal.Stream
+	baseSum   []byte
 	records   []record // the first Records of them have no gap
 }
 
@@ -73,11 +75,12 @@ type Gap struct {
 
 // record is a record of changes, or with err a place where one cannot be read.
 type record struct {
-	stream journal.Stream
-	first  uint64
-	header journal.Header
-	bytes  uint64
-	err    error
+	stream  journal.Stream
+	stripes []*stripe
+	sum     []byte // their hashes
+	header  journal.Header
+	bytes   uint64
+	err     error
 }
 
 // Shard reads and verifies everything that the shard's Rows will use. Kinds: NotFound, Corrupt if
@@ -107,6 +110,17 @@ func (s *Set) Shard(ctx context.Context, id ashlar.ShardID) (*Shard, error) {
 		cause = w.sh.Checkpoints[0].Err
 	}
 	return nil, ashlar.E(op, subject, ashlar.Corrupt, fmt.Errorf("no usable checkpoint: %w", cause))
+}
+
+// Digest identifies the bytes from which Rows with SkipGaps makes the rows, as Set.Shard has just read them.
+func (sh *Shard) Digest() []byte {
+	h := sha256.New()
+	fmt.Fprintln(h, sh.Cluster, sh.ID, sh.newest, len(sh.baseSum))
+	h.Write(sh.baseSum)
+	for _, r := range sh.records {
+		h.Write(r.sum)
+	}
+	return h.Sum(nil)
 }
 
 // Check names the invariant that the shard violates. Its rows can be read all the same.
@@ -199,12 +213,14 @@ func (w *walk) checkpoint(session, end uint64) bool {
 				break
 			}
 		}
+		r.ahead.wait()
 		if c.Index, c.Written, c.Bytes = r.header.To, r.header.Time, r.bytes; c.Err == io.EOF {
 			c.Err = nil
 		}
 		w.note(c.Err)
 		if w.sh.Checkpoints = append(w.sh.Checkpoints, c); c.Err == nil {
 			w.sh.base, w.sh.Cluster, w.sh.witnessed = name, r.header.Cluster, r.header.Witnessed
+			w.sh.baseSum = r.sum
 			return true
 		}
 	}
@@ -217,25 +233,29 @@ func (w *walk) scan(name journal.Stream, from, end uint64) (all []record) {
 	stripes := w.sh.set.streams[name]
 	var open *record
 	next := from
-	for _, n := range slices.Sorted(maps.Keys(stripes)) {
-		if n < from || n >= end {
-			continue
-		}
+	numbers := slices.DeleteFunc(slices.Sorted(maps.Keys(stripes)), func(n uint64) bool { return n < from || n >= end })
+	ahead := &readAhead{ctx: w.ctx}
+	for _, n := range numbers {
+		ahead.stripes = append(ahead.stripes, stripes[n])
+	}
+	for _, n := range numbers {
 		if n != next {
 			all, open = append(all, record{err: damaged(name.Key(), "stripes %d to %d are on none of these disks", next, n-1)}), nil
 		}
 		next = n + 1
-		header, _, err := stripes[n].read(w.ctx)
+		st := ahead.next()
+		header, err := st.header, st.err
 		if w.note(err); err != nil {
 			all, open = append(all, record{err: err}), nil
 			continue
 		}
 		if header.First {
-			open = &record{stream: name, first: n, header: header}
+			open = &record{stream: name, header: header}
 		}
 		if open == nil {
 			continue
 		}
+		open.stripes, open.sum = append(open.stripes, st.stripe), append(open.sum, st.sum[:]...)
 		if open.bytes += uint64(stripes[n].bytes); header.Last {
 			all, open = append(all, *open), nil
 		}

@@ -14,9 +14,9 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"ashlar"
-	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/backup"
 	"ashlar/placement/topology"
 )
@@ -26,6 +26,7 @@ const (
 	backupFile   = "recovered-metadata.bak"
 	findingsFile = "recovered-findings.json"
 	sortDir      = "recovered-changes"
+	shardsDir    = "recovered-shards"
 )
 
 func (r *Run) file(name string) string { return filepath.Join(r.WorkDir, name) }
@@ -35,6 +36,8 @@ func (r *Run) scratch() (Options, error) {
 	dir := r.file(sortDir)
 	return Options{TempDir: dir}, errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o700))
 }
+
+func (r *Run) verified(done, all int) { r.progress(done, all, "%d of %d shards verified") }
 
 // Prepare reads the journal of a whole cluster into WorkDir, and prints the findings and the
 // plan. It changes neither a disk nor the quorum.
@@ -50,7 +53,7 @@ func (r *Run) Prepare(ctx context.Context) (err error) {
 		return err
 	}
 	r.say("Verifying the journal.")
-	if err := f.examineShards(ctx, set, func(done, all int) { r.progress(done, all, "%d of %d shards verified") }); err != nil {
+	if err := cmp.Or(f.examineShards(ctx, set, r.verified), r.failed.check()); err != nil {
 		return err
 	}
 	if f.opt, err = r.scratch(); err != nil {
@@ -58,21 +61,23 @@ func (r *Run) Prepare(ctx context.Context) (err error) {
 	}
 	defer func() {
 		os.RemoveAll(f.opt.TempDir)
+		if _, refused := errors.AsType[Refusal](err); err == nil || refused || r.DryRun || errors.Is(err, syscall.ENOSPC) {
+			os.RemoveAll(r.file(shardsDir)) // otherwise the next run continues with them
+		}
 		if err != nil {
 			os.Remove(r.WorkDir) // if it is empty
 		}
 	}()
-	keys, rows := &keyCheck{ring: r.Keyring, failed: map[string]int{}}, 0
-	f.see = func(shard ashlar.ShardID, row meta.Row) {
-		keys.see(ctx, row)
-		if rows++; rows%1024 == 0 {
-			r.out().Set(uint64(shard), uint64(len(f.Shards)), "%d rows read, shard %d of %d", rows, shard+1, len(f.Shards))
-		}
+	files := &shardFiles{findings: f, dir: r.file(shardsDir), keys: newKeyCheck(r.Keyring), bar: r.out()}
+	if err := files.write(ctx); err != nil {
+		return cmp.Or(r.failed.check(), workDirFull(err))
 	}
-	draft := filepath.Join(f.opt.TempDir, backupFile) // the next run removes what a crash leaves there
-	err = ashlar.ReplaceFile(draft, 0o600, func(w *os.File) error { return f.WriteBackup(ctx, w) })
-	if err := cmp.Or(err, r.failed.check()); err != nil {
-		return err
+	if n := files.reused.Load(); n > 0 {
+		r.say("%d of %d shards are unchanged since the interrupted run, and were not sorted again.", n, len(f.Shards))
+	}
+	keys, rows := files.keys, uint64(0)
+	for _, sh := range f.Shards {
+		rows += sh.Rows
 	}
 	var problems []string
 	for _, cause := range slices.Sorted(maps.Keys(keys.failed)) {
@@ -98,14 +103,25 @@ func (r *Run) Prepare(ctx context.Context) (err error) {
 	if r.DryRun {
 		return ErrDryRun
 	}
+	draft := filepath.Join(f.opt.TempDir, backupFile) // the next run removes what a crash leaves there
+	if err := ashlar.ReplaceFile(draft, 0o600, func(w *os.File) error { return files.join(ctx, w) }); err != nil {
+		return workDirFull(err)
+	}
 	if err := ashlar.RenameFile(draft, r.file(backupFile)); err != nil {
 		return err
 	}
-	f.see, r.prepared = nil, f
+	r.prepared = f
 	for i := range f.Shards {
 		f.Shards[i].journal = nil // releases the list of pieces
 	}
 	return r.save(f)
+}
+
+func workDirFull(err error) error {
+	if errors.Is(err, syscall.ENOSPC) {
+		return fmt.Errorf("%w: free some space, or name another directory with --work-dir", err)
+	}
+	return err
 }
 
 // save keeps the findings for a run that continues this one.

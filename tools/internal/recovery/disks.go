@@ -47,18 +47,14 @@ type Piece struct {
 	Owner       ashlar.Owner
 }
 
-// disksAtOnce bounds the memory of a scan: a segment without a footer is read in one piece.
-const disksAtOnce = 4
-
-// Local reads the devices that paths or globs name, or "auto" finds. It writes nothing. The
-// devices stay open until ctx ends.
+// Local reads the devices that paths or globs name, or "auto" finds. It reads all at once, and writes
+// nothing. The devices stay open until ctx ends.
 func Local(ctx context.Context, patterns []string, progress func(done, all int)) ([]Disk, error) {
 	paths, named := diskmgr.Places(patterns)
 	found := make([]Disk, len(paths))
 	var mu sync.Mutex
 	done := 0
 	var g errgroup.Group
-	g.SetLimit(disksAtOnce)
 	for i, path := range paths {
 		g.Go(func() error {
 			found[i] = scan(ctx, path)

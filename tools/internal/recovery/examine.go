@@ -5,15 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
-	"ashlar/daemon/meta"
-	"ashlar/daemon/meta/backup"
 	"ashlar/placement/topology"
 	"ashlar/tools/internal/journalread"
 )
@@ -57,8 +55,6 @@ type Findings struct {
 	newerMap *topology.Map
 	// beyondTolerance: the end of a journal may be on the missing disks, and nothing would show that.
 	beyondTolerance bool
-	// see, if set, is shown every row that is read.
-	see func(ashlar.ShardID, meta.Row)
 }
 
 // Shard is what can be recovered of one shard.
@@ -134,7 +130,7 @@ func (f *Findings) examineMap(ctx context.Context, set *journalread.Set) error {
 		f.Warnings = append(f.Warnings, fmt.Sprintf("the cluster map of epoch %d cannot be read, so an older one is used: %v", m.Epoch, m.Err))
 	}
 	if len(maps) > 0 {
-		return fmt.Errorf("none of the %d cluster maps on these disks can be read (%w): add the disks that are missing", len(maps), cmp.Or(maps[0].Err, errors.New("it is not formed")))
+		return fmt.Errorf("none of the %d cluster maps on these disks can be read (%w): add the disks that are missing, with the other servers' addresses or network in --host-addresses", len(maps), cmp.Or(maps[0].Err, errors.New("it is not formed")))
 	}
 	return errors.New("these disks hold no cluster map: add the disks of the other hosts with --host-addresses. " +
 		"If the cluster never ran a release that writes the journal, only `ashlar restore` can bring it back")
@@ -158,16 +154,35 @@ func (f *Findings) addShards(ctx context.Context, set *journalread.Set, mapWritt
 }
 
 func (f *Findings) examineShards(ctx context.Context, set *journalread.Set, progress func(done, all int)) error {
+	var ids []ashlar.ShardID
 	for i := range f.Map.Shards {
-		sh, warnings, losses, err := f.examineShard(ctx, set, ashlar.ShardID(i))
-		if err != nil {
-			return err
-		}
-		f.Shards, f.Warnings, f.Losses = append(f.Shards, sh), append(f.Warnings, warnings...), append(f.Losses, losses...)
-		progress(i+1, len(f.Map.Shards))
+		ids = append(ids, ashlar.ShardID(i))
+	}
+	all, err := f.examineEach(ctx, set, ids, progress)
+	if err != nil {
+		return err
+	}
+	for _, e := range all {
+		f.Shards, f.Warnings, f.Losses = append(f.Shards, e.shard), append(f.Warnings, e.warnings...), append(f.Losses, e.losses...)
 	}
 	f.doubtAfter(f.lastWrite)
 	return nil
+}
+
+type examined struct {
+	shard            Shard
+	warnings, losses []string
+}
+
+func (f *Findings) examineEach(ctx context.Context, set *journalread.Set, ids []ashlar.ShardID, progress func(done, all int)) ([]examined, error) {
+	all := make([]examined, len(ids))
+	var done atomic.Int64
+	return all, eachShard(ctx, len(ids), func(i int) (err error) {
+		e := &all[i]
+		e.shard, e.warnings, e.losses, err = f.examineShard(ctx, set, ids[i])
+		progress(int(done.Add(1)), len(ids))
+		return err
+	})
 }
 
 func (f *Findings) examineShard(ctx context.Context, set *journalread.Set, id ashlar.ShardID) (sh Shard, warnings, losses []string, err error) {
@@ -245,29 +260,4 @@ func (f *Findings) doubtAfter(lastWrite time.Time) {
 			sh.Exact, sh.Doubt = false, "later changes, if an older release ran: objects were written until "+stamp(lastWrite)
 		}
 	}
-}
-
-// rows is a backup.Source. Changes that follow damage are applied too.
-func (f *Findings) rows(ctx context.Context) backup.Source {
-	return func(id ashlar.ShardID, fn func(meta.Row) error) error {
-		for i := range f.Shards {
-			sh := &f.Shards[i]
-			if sh.Shard != id || sh.journal == nil {
-				continue
-			}
-			sh.Rows = 0
-			return sh.journal.Rows(ctx, journalread.Options{TempDir: f.opt.TempDir, FS: f.opt.FS, SkipGaps: true}, func(r meta.Row) error {
-				if sh.Rows++; f.see != nil {
-					f.see(id, r)
-				}
-				return fn(r)
-			})
-		}
-		return nil
-	}
-}
-
-// WriteBackup writes all shards and the map as a backup. Restoring it keeps every piece without a row.
-func (f *Findings) WriteBackup(ctx context.Context, w io.Writer) error {
-	return backup.Write(w, backup.Info{ID: f.ID, Created: topology.KeepAll, Shards: len(f.Shards), Map: f.Map}, f.rows(ctx))
 }

@@ -19,6 +19,17 @@ type keyCheck struct {
 	failed map[string]int // by cause
 }
 
+func newKeyCheck(ring *keyring.Ring) *keyCheck {
+	return &keyCheck{ring: ring, failed: map[string]int{}}
+}
+
+func (k *keyCheck) add(other *keyCheck) {
+	k.opened += other.opened
+	for cause, n := range other.failed {
+		k.failed[cause] += n
+	}
+}
+
 func (k *keyCheck) see(ctx context.Context, r meta.Row) {
 	sealed, ok := store.SealedKeyOf(r)
 	if !ok {

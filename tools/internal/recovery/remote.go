@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"ashlar"
@@ -23,6 +24,9 @@ const (
 	// callMax bounds the transfer of one piece, listMax that of a server's list.
 	callMax = time.Minute
 	listMax = 30 * time.Minute
+	// pieceTries is how often a piece is requested before its server counts as failed.
+	pieceTries = 4
+	idleConns  = 16
 )
 
 var serveRules = secure.Rules{"recover": {secure.RoleOperator}}
@@ -68,7 +72,7 @@ var errDamaged = errors.New("damaged")
 
 // remote returns the disks of the server that runs Serve at an address.
 func (r *Run) remote(ctx context.Context, addr string) ([]Disk, error) {
-	client := &http.Client{Transport: &http.Transport{IdleConnTimeout: callMax, DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
+	client := &http.Client{Transport: &http.Transport{IdleConnTimeout: callMax, MaxIdleConnsPerHost: idleConns, DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, network, addr)
 		if err != nil {
 			return nil, err
@@ -100,18 +104,28 @@ func (r *Run) remote(ctx context.Context, addr string) ([]Disk, error) {
 	if err := get(ctx, disksPath, listMax, func(body io.Reader) error { return gob.NewDecoder(body).Decode(&disks) }); err != nil {
 		return nil, fmt.Errorf("%s does not offer its disks (%w): run `ashlar recover serve` there, and name the address that it prints", addr, err)
 	}
+	var failure atomic.Pointer[error] // later reads go to other servers at once
 	for i := range disks {
 		d := &disks[i]
 		d.Where = addr + " " + d.Where
 		d.read = func(ctx context.Context, piece int) (b []byte, err error) {
-			err = get(ctx, pieceName(d.ID, &d.Pieces[piece]), callMax, func(body io.Reader) (err error) {
-				b, err = io.ReadAll(io.LimitReader(body, wire.PieceBytesMax))
-				return err
-			})
-			if err != nil && !errors.Is(err, errDamaged) {
-				err = r.failed.note(err)
+			for try := range (ashlar.Backoff{Min: 250 * time.Millisecond, Max: callMax}).Attempts(ctx) {
+				if err := failure.Load(); err != nil {
+					return nil, *err
+				}
+				err := get(ctx, pieceName(d.ID, &d.Pieces[piece]), callMax, func(body io.Reader) (err error) {
+					b, err = io.ReadAll(io.LimitReader(body, wire.PieceBytesMax))
+					return err
+				})
+				if err == nil || errors.Is(err, errDamaged) {
+					return b, err
+				}
+				if try+1 == pieceTries {
+					failure.Store(new(r.failed.note(err)))
+					return nil, err
+				}
 			}
-			return b, err
+			return nil, context.Cause(ctx)
 		}
 	}
 	return disks, nil

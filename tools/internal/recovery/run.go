@@ -27,7 +27,10 @@ type Run struct {
 	Hosts    *client.Hosts
 	Identity *secure.Identity
 	// Devices on this server, and Servers that run Serve, have the disks while no daemon runs.
+	// A server is an address, or a network with a port.
 	Devices, Servers []string
+	// Discover also looks for missing disks at the addresses in the cluster map.
+	Discover bool
 	// Cluster is the start of the id of the cluster to recover. Empty: the one with most disks.
 	Cluster string
 	// Keyring is checked against the rows; nil if there is none.
@@ -151,23 +154,38 @@ func (r *Run) gather(ctx context.Context) (*Findings, *journalread.Set, error) {
 	if len(r.Devices)+len(r.Servers) == 0 {
 		return nil, nil, errors.New("no disks are known: write daemon.toml on this server, or name the other servers with --host-addresses")
 	}
+	servers, err := parseServers(r.Servers)
+	if err != nil {
+		return nil, nil, err
+	}
 	r.say("Reading the disks.")
 	disks, err := Local(ctx, r.Devices, func(done, all int) { r.progress(done, all, "%d of %d devices read") })
 	if err != nil {
 		return nil, nil, err
 	}
-	for _, addr := range r.Servers {
-		more, err := r.remote(ctx, addr)
-		if err != nil {
-			return nil, nil, err
-		}
-		disks = append(disks, more...)
+	found := &discovery{run: r, disks: disks, asked: map[string]bool{}}
+	if err := found.ask(ctx, servers); err != nil {
+		return nil, nil, err
 	}
+	for {
+		f, set, err := r.assemble(ctx, found.disks, found.warnings)
+		if err != nil || !r.Discover || len(f.DisksMissing) == 0 {
+			return f, set, err
+		}
+		before := len(found.disks) + len(found.warnings)
+		if err := found.ask(ctx, serversOf(f.Map)); err != nil || len(found.disks)+len(found.warnings) == before {
+			return f, set, err
+		}
+	}
+}
+
+// assemble finds the journal and the newest cluster map on some disks.
+func (r *Run) assemble(ctx context.Context, disks []Disk, warnings []string) (*Findings, *journalread.Set, error) {
 	cluster, err := r.choose(disks)
 	if err != nil {
 		return nil, nil, err
 	}
-	f := &Findings{ID: ashlar.NewID()}
+	f := &Findings{ID: ashlar.NewID(), Warnings: slices.Clone(warnings)}
 	var ours, unlabelled []Disk
 	for _, d := range disks {
 		switch {
@@ -232,9 +250,20 @@ func (r *Run) choose(disks []Disk) (best ashlar.ClusterID, err error) {
 	return best, refuse("the disks belong to different clusters: %s. Choose one with --cluster-id", strings.Join(all, ", "))
 }
 
+// readsPerDisk keeps a disk busy. More would only wait there, with their deadlines running.
+const readsPerDisk = 4
+
 func add(set *journalread.Set, disks []Disk) {
 	for _, d := range disks {
-		read := d.read
+		slots, readNow := make(chan struct{}, readsPerDisk), d.read
+		read := func(ctx context.Context, piece int) ([]byte, error) {
+			slots <- struct{}{}
+			defer func() { <-slots }()
+			if ctx.Err() != nil {
+				return nil, context.Cause(ctx)
+			}
+			return readNow(ctx, piece)
+		}
 		for i, p := range d.Pieces {
 			set.Add(journalread.Piece{Stripe: p.Stripe, Index: p.Index, Code: p.Code, StripeBytes: p.StripeBytes, Owner: p.Owner,
 				Read: func(ctx context.Context) ([]byte, error) { return read(ctx, i) }})

@@ -40,7 +40,8 @@ func (r *Run) running(ctx context.Context, m *topology.Map) (all []Disk, err err
 			return nil
 		})
 	}
-	return all, g.Wait()
+	err = g.Wait()
+	return all, err
 }
 
 func (r *Run) disksOf(ctx context.Context, h topology.Host) ([]Disk, error) {
@@ -56,22 +57,27 @@ func (r *Run) disksOf(ctx context.Context, h topology.Host) ([]Disk, error) {
 	if err != nil {
 		return nil, err
 	}
-	var disks []Disk
+	disks := make([]Disk, 0, len(listed))
+	var describing errgroup.Group
 	for id, ids := range listed {
 		at := func(p wire.PieceID) wire.PieceRange {
 			return wire.PieceRange{PieceID: p, Disk: id, Epoch: r.Place.Map().Epoch}
 		}
-		d := Disk{ID: id, Where: h.Name}
-		for _, p := range ids {
-			told, err := host.DescribePiece(ctx, at(p))
-			if absent(err) {
-				continue
+		disks = append(disks, Disk{ID: id, Where: h.Name})
+		d := &disks[len(disks)-1]
+		describing.Go(func() error {
+			for _, p := range ids {
+				told, err := host.DescribePiece(ctx, at(p))
+				if absent(err) {
+					continue
+				}
+				if err != nil {
+					return err
+				}
+				d.Pieces = append(d.Pieces, Piece{PieceID: p, Code: told.Code, StripeBytes: told.StripeBytes, Owner: told.Owner})
 			}
-			if err != nil {
-				return nil, err
-			}
-			d.Pieces = append(d.Pieces, Piece{PieceID: p, Code: told.Code, StripeBytes: told.StripeBytes, Owner: told.Owner})
-		}
+			return nil
+		})
 		d.read = func(ctx context.Context, i int) ([]byte, error) {
 			p := d.Pieces[i]
 			b := make([]byte, ec.NewLayout(p.Code, int(p.StripeBytes)).PieceBytes())
@@ -83,9 +89,8 @@ func (r *Run) disksOf(ctx context.Context, h topology.Host) ([]Disk, error) {
 			}
 			return b, nil
 		}
-		disks = append(disks, d)
 	}
-	return disks, nil
+	return disks, describing.Wait()
 }
 
 func absent(err error) bool { return ashlar.Is(err, ashlar.NotFound) || ashlar.Is(err, ashlar.Corrupt) }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"ashlar"
@@ -97,12 +98,17 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 		return nil, err
 	}
 	defer os.RemoveAll(f.opt.TempDir)
-	for i := range f.Shards {
-		if err := r.recoverShard(ctx, f, &f.Shards[i]); ashlar.Is(err, ashlar.Denied) {
-			return nil, Refusal(err.Error())
+	var written atomic.Uint64
+	err = eachShard(ctx, len(f.Shards), func(i int) error {
+		if err := r.recoverShard(ctx, f, &f.Shards[i], &written); ashlar.Is(err, ashlar.Denied) {
+			return Refusal(err.Error())
 		} else if err != nil {
-			return nil, fmt.Errorf("shard %d: %w\nRun the command again to continue", f.Shards[i].Shard, err)
+			return fmt.Errorf("shard %d: %w\nRun the command again to continue", f.Shards[i].Shard, err)
 		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	f.ID = r.Place.Map().Restore.Backup // the quorum keeps the first id
 	if err := r.save(f); err != nil {
@@ -129,12 +135,16 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 	add(set, disks)
 	f = &Findings{ID: ashlar.NewID(), Cluster: m.Name, Map: m}
 	f.countDisks(disks)
+	var ids []ashlar.ShardID
 	for _, state := range shards {
-		id := state.Shard
-		sh, warnings, losses, err := f.examineShard(ctx, set, id)
-		if err != nil {
-			return nil, nil, err
-		}
+		ids = append(ids, state.Shard)
+	}
+	all, err := f.examineEach(ctx, set, ids, r.verified)
+	if err != nil {
+		return nil, nil, err
+	}
+	for i, state := range shards {
+		id, sh, warnings, losses := state.Shard, all[i].shard, all[i].warnings, all[i].losses
 		best, offline, err := r.survivor(ctx, f, id)
 		if err != nil {
 			return nil, nil, err
@@ -219,7 +229,7 @@ func askHost(ctx context.Context, host wire.Shards, req wire.BackupRequest) (wir
 	return backups.Backup(ctx, req)
 }
 
-func (r *Run) recoverShard(ctx context.Context, f *Findings, sh *Shard) error {
+func (r *Run) recoverShard(ctx context.Context, f *Findings, sh *Shard, written *atomic.Uint64) error {
 	// Each run imports into replicas of its own: an earlier one may have read another journal.
 	run := ashlar.NewID()
 	await := func(epoch ashlar.Epoch, err error) error {
@@ -242,14 +252,13 @@ func (r *Run) recoverShard(ctx context.Context, f *Findings, sh *Shard) error {
 		return err
 	}
 	r.say("Writing shard %d.", sh.Shard)
-	f.see = func(ashlar.ShardID, meta.Row) {
-		if sh.Rows%1024 == 0 {
-			r.out().Set(0, 0, "%d rows written", sh.Rows)
+	rows := f.rows(ctx, sh, func(meta.Row) {
+		if sh.Rows%progressRows == 0 {
+			r.out().Set(0, 0, "%d rows written", written.Add(progressRows))
 		}
-	}
-	err := backup.ImportShard(ctx, backup.Cluster{Maps: r.Place.Map, Dial: r.Hosts.Shards}, sh.Shard, run, f.rows(ctx))
-	if err = cmp.Or(err, r.failed.check()); err != nil {
-		return err
+	})
+	if err := backup.ImportShard(ctx, backup.Cluster{Maps: r.Place.Map, Dial: r.Hosts.Shards}, sh.Shard, run, rows); err != nil {
+		return cmp.Or(r.failed.check(), err)
 	}
 	return await(r.Place.Imported(ctx, sh.Shard, run))
 }

@@ -68,6 +68,7 @@ func (r *Recovery) inCluster(ctx context.Context, shards []ashlar.ShardID) (*rec
 	defer q.Close()
 	q.Follow(ctx)
 	r.Place, r.Hosts, r.Identity = q.Client, q.Hosts, q.Identity
+	r.Discover = true
 	r.StartHosts = func() error {
 		if r.StartDaemon != nil {
 			return r.StartDaemon()

@@ -97,6 +97,7 @@ func (r *Recovery) adoptMap(ctx context.Context, fromDisks bool) error {
 	r.Place, r.Identity = q.Client, q.Identity
 	daemons := r.Servers
 	if fromDisks {
+		r.Discover = true
 		err = r.ownDisks()
 	} else if len(daemons) == 0 {
 		var cfg daemon.Config
