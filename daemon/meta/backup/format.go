@@ -187,7 +187,7 @@ type Visitor struct {
 // visitor before acting on it. Errors have kind Corrupt, or Invalid for what is no
 // backup or of a version that is not known, or are those of the visitor.
 func Read(r io.Reader, v Visitor) (Info, error) {
-	d := &reader{r: bufio.NewReader(r), sum: sha256.New()}
+	d := newReader(r)
 	if err := d.run(v); err != nil {
 		return d.info, err
 	}
@@ -200,6 +200,8 @@ type reader struct {
 	info    Info
 	version byte
 }
+
+func newReader(r io.Reader) *reader { return &reader{r: bufio.NewReader(r), sum: sha256.New()} }
 
 func corrupt(format string, args ...any) error {
 	return ashlar.E("backup: read", "", ashlar.Corrupt, fmt.Errorf(format, args...))

@@ -147,3 +147,36 @@ func TestImportContinues(t *testing.T) {
 		t.Errorf("a row was written again: versions %v", versions)
 	}
 }
+
+// emptyQuorum accepts a restore.
+type emptyQuorum struct {
+	Place
+	m *topology.Map
+}
+
+func (q emptyQuorum) Map() *topology.Map { return q.m }
+
+func (emptyQuorum) Restore(context.Context, ashlar.ID, ashlar.ID, time.Time, *topology.Map) error {
+	return nil
+}
+
+func (q emptyQuorum) Wait(context.Context, func(*topology.Map) bool) (*topology.Map, error) {
+	return q.m, nil
+}
+
+func TestAReplacedBackupReachesNoShard(t *testing.T) {
+	_, info, _ := image(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	_, err := Restore(ctx, emptyQuorum{m: info.Map}, func(ashlar.HostID) (wire.Shards, error) {
+		cancel()
+		return nil, ctx.Err()
+	}, func() (io.ReadCloser, error) {
+		info.ID = ashlar.NewID()
+		stream := &bytes.Buffer{}
+		return io.NopCloser(stream), Write(stream, info, func(ashlar.ShardID, func(meta.Row) error) error { return nil })
+	}, nil)
+	if ctx.Err() != nil || !ashlar.Is(err, ashlar.Corrupt) {
+		t.Errorf("a shard was called: %v; %v", ctx.Err() != nil, err)
+	}
+}

@@ -216,11 +216,16 @@ func Restore(ctx context.Context, place Place, dial func(ashlar.HostID) (wire.Sh
 		return info, err
 	}
 	if _, err := readAll(open, func(r io.Reader) (Info, error) {
-		again, err := Import(ctx, Cluster{Maps: place.Map, Dial: dial}, r)
-		if err == nil && again.ID != info.ID {
-			err = corrupt("the backup was replaced during the restore: start over with an empty placement quorum")
+		// Before the first row: a later run would take the rows of another backup for its own.
+		var head bytes.Buffer
+		again := newReader(io.TeeReader(r, &head))
+		if err := again.head(); err != nil {
+			return info, err
 		}
-		return again, err
+		if again.info.ID != info.ID {
+			return info, corrupt("the backup was replaced during the restore: run it again with backup %v, or start over with an empty placement quorum", info.ID)
+		}
+		return Import(ctx, Cluster{Maps: place.Map, Dial: dial}, io.MultiReader(&head, r))
 	}); err != nil {
 		return info, err
 	}
