@@ -23,9 +23,11 @@ const (
 	stallMax = 2 * time.Minute
 )
 
-// IsURL reports whether the location of a backup is in an S3 store.
+// IsURL reports whether the location of a backup is a URL. Every scheme counts, so that s3://BUCKET
+// is rejected and does not become a local directory.
 func IsURL(location string) bool {
-	return strings.HasPrefix(location, "http://") || strings.HasPrefix(location, "https://")
+	scheme, _, found := strings.Cut(location, "://")
+	return found && !strings.Contains(scheme, "/")
 }
 
 // Remote is an object in an S3 store, or for Rotate a prefix.
@@ -39,7 +41,7 @@ type Remote struct {
 // ParseURL parses https://HOST/BUCKET/KEY, and takes the access key from the environment.
 func ParseURL(location string, prefix bool) (Remote, error) {
 	u, err := url.Parse(location)
-	if err != nil || u.Host == "" || u.User != nil || strings.ContainsAny(location, "?#") { // not quoted: it may hold a secret
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || strings.ContainsAny(location, "?#") { // not quoted: it may hold a secret
 		return Remote{}, errors.New("the URL must look like https://HOST/BUCKET/KEY, without an access key or a query")
 	}
 	bucket, key, _ := strings.Cut(strings.TrimPrefix(u.Path, "/"), "/")

@@ -119,3 +119,41 @@ func TestEveryBackupLeavesSpace(t *testing.T) {
 		}
 	}
 }
+
+func TestAURLIsNeverADirectory(t *testing.T) {
+	t.Setenv("ASHLAR_BACKUP_ACCESS_KEY", "key")
+	t.Setenv("ASHLAR_BACKUP_SECRET_KEY", "secret")
+	for location, valid := range map[string]bool{"s3://bucket/prefix": false, "htps://host/b": false, "HTTPS://host/b": true} {
+		if _, err := ParseURL(location, true); !IsURL(location) || (err == nil) != valid {
+			t.Errorf("%s: a URL: %v; %v", location, IsURL(location), err)
+		}
+	}
+	if IsURL("./s3://bucket") {
+		t.Error("a path counts as a URL")
+	}
+}
+
+func TestAKeyThatCannotReadOverwritesNothing(t *testing.T) {
+	store := &flakyStore{objects: map[string][]byte{"k": {1}}}
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.Method == http.MethodHead:
+			w.WriteHeader(http.StatusForbidden)
+		case r.Header.Get("If-None-Match") == "*":
+			w.WriteHeader(http.StatusPreconditionFailed)
+		default:
+			store.ServeHTTP(w, r)
+		}
+	}))
+	t.Setenv("ASHLAR_BACKUP_ACCESS_KEY", "key")
+	t.Setenv("ASHLAR_BACKUP_SECRET_KEY", "secret")
+	r, err := ParseURL(server.URL+"/b/k", false)
+	if err == nil {
+		r.partBytes, r.pause = 1000, time.Millisecond
+		err = r.Create(t.Context(), func(w io.Writer) error { _, err := w.Write([]byte{2}); return err })
+	}
+	server.Close()
+	if !strings.Contains(fmt.Sprint(err), "exists") || !bytes.Equal(store.objects["k"], []byte{1}) {
+		t.Errorf("the object is %v: %v", store.objects["k"], err)
+	}
+}

@@ -25,11 +25,15 @@ const (
 
 // Create uploads a new object without a local copy. It repeats only the parts that fail.
 func (r Remote) Create(ctx context.Context, write func(io.Writer) error) error {
+	exists := fmt.Errorf("%v exists: choose another object key", r)
+	var condition http.Header
 	switch _, err := r.call(ctx, firstAttempts, s3client.Call{Method: http.MethodHead}, nil); {
 	case err == nil:
-		return fmt.Errorf("%v exists: choose another object key", r)
+		return exists
 	case s3client.Transient(err): // the next request explains other errors
 		return err
+	case s3client.StatusOf(err) != http.StatusNotFound: // only then, because some stores reject the header
+		condition = http.Header{"If-None-Match": {"*"}}
 	}
 	var begun struct {
 		ID string `xml:"UploadId"`
@@ -48,7 +52,9 @@ func (r Remote) Create(ctx context.Context, write func(io.Writer) error) error {
 		u.send()
 	}
 	if err = cmp.Or(u.sending.Wait(), err); err == nil {
-		err = u.complete(ctx)
+		if err = u.complete(ctx, condition); s3client.StatusOf(err) == http.StatusPreconditionFailed {
+			err = exists
+		}
 	}
 	if err != nil {
 		_ = r.remove(ctx, url.Values{"uploadId": {u.id}}) // otherwise the store's lifecycle rule does
@@ -99,7 +105,7 @@ func (u *upload) send() {
 	})
 }
 
-func (u *upload) complete(ctx context.Context) error {
+func (u *upload) complete(ctx context.Context, condition http.Header) error {
 	body, err := xml.Marshal(struct {
 		XMLName xml.Name `xml:"CompleteMultipartUpload"`
 		Part    []*part
@@ -107,7 +113,7 @@ func (u *upload) complete(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	_, err = u.object.call(ctx, attempts, s3client.Call{Method: http.MethodPost, Query: url.Values{"uploadId": {u.id}}, Body: body}, nil)
+	_, err = u.object.call(ctx, attempts, s3client.Call{Method: http.MethodPost, Query: url.Values{"uploadId": {u.id}}, Header: condition, Body: body}, nil)
 	if s3client.CodeOf(err) == "NoSuchUpload" { // the response to an earlier attempt may have been lost
 		header, failed := u.object.call(ctx, attempts, s3client.Call{Method: http.MethodHead}, nil)
 		if failed == nil && header.Get("Content-Length") == strconv.FormatInt(u.size, 10) {
