@@ -6,6 +6,8 @@ import (
 	"cmp"
 	"container/heap"
 	"errors"
+	"fmt"
+	"hash/crc32"
 	"io"
 	"slices"
 
@@ -72,14 +74,32 @@ func (s *sorter) spill() error {
 		}
 		s.file = file
 	}
-	w, start := bufio.NewWriterSize(s.file, 8*bufferBytes), s.size
+	sum := crc32.NewIEEE()
+	w, start := bufio.NewWriterSize(io.MultiWriter(sum, s.file), 8*bufferBytes), s.size
 	for _, c := range s.sorted() {
 		n, _ := w.Write(journal.AppendRow(w.AvailableBuffer(), c.key, c.value)) // Flush returns the error
 		s.size += int64(n)
 	}
 	clear(s.changes)
-	s.runs, s.changes, s.bytes = append(s.runs, io.NewSectionReader(s.file, start, s.size-start)), s.changes[:0], 0
-	return w.Flush()
+	err := w.Flush()
+	run := &runReader{r: io.NewSectionReader(s.file, start, s.size-start), dir: s.dir, want: sum.Sum32()}
+	s.runs, s.changes, s.bytes = append(s.runs, run), s.changes[:0], 0
+	return err
+}
+
+// runReader fails at the end of a run that differs from what was written.
+type runReader struct {
+	r         io.Reader
+	dir       string
+	sum, want uint32
+}
+
+func (r *runReader) Read(p []byte) (int, error) {
+	n, err := r.r.Read(p)
+	if r.sum = crc32.Update(r.sum, crc32.IEEETable, p[:n]); err == io.EOF && r.sum != r.want {
+		err = fmt.Errorf("the temporary file in %s is damaged: check its disk, and run the command again", r.dir)
+	}
+	return n, err
 }
 
 func (s *sorter) close() error {

@@ -48,3 +48,19 @@ func TestTheLastChangeCounts(t *testing.T) {
 		}
 	}
 }
+
+func TestADamagedRunIsNoticed(t *testing.T) {
+	for _, damaged := range [][]byte{nil, journal.AppendRow(nil, []byte("k"), []byte("w"))} {
+		s := &sorter{fs: vfs.Default, dir: t.TempDir(), runBytes: 1}
+		defer s.close()
+		if err := s.add([]byte("k"), []byte("v")); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(s.dir+"/runs", damaged, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if s.merge(bytes.NewReader(nil), func(meta.Row) error { return nil }) == nil {
+			t.Errorf("%q is accepted", damaged)
+		}
+	}
+}
