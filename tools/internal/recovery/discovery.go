@@ -97,7 +97,10 @@ func (d *discovery) ask(parent context.Context, servers []server) error {
 		if op, ok := errors.AsType[*net.OpError](err); err != nil && !(ok && op.Op == "dial") {
 			d.warnings = append(d.warnings, ui.Escape(err.Error()))
 		}
-		d.disks = append(d.disks, disks[i]...)
+		for _, disk := range disks[i] {
+			disk.discovered = !servers[i].named
+			d.disks = append(d.disks, disk)
+		}
 	}
 	return context.Cause(parent)
 }

@@ -36,7 +36,9 @@ type Disk struct {
 	// LastWrite is the time of its newest piece of an object; zero if that is not known.
 	LastWrite time.Time
 
-	read func(ctx context.Context, piece int) ([]byte, error)
+	// discovered: its server was found in a network or a cluster map, and not named.
+	discovered bool
+	read       func(ctx context.Context, piece int) ([]byte, error)
 }
 
 // Piece describes a piece of the journal.

@@ -175,3 +175,29 @@ func TestNetworksOfServers(t *testing.T) {
 		}
 	}
 }
+
+func TestDiscoveredDisksDoNotChooseTheCluster(t *testing.T) {
+	var wg sync.WaitGroup
+	t.Cleanup(wg.Wait)
+	offer := func(disks ...Disk) string {
+		ln, err := net.Listen("tcp", "127.0.0.1:0")
+		must(t, err)
+		wg.Go(func() { Serve(t.Context(), ln, nil, disks) })
+		return ln.Addr().String()
+	}
+	theirs := journaled(t, make([]string, 2), 1, func(int) string { return "v" }, func(int, string) error { return nil })
+	ours := offer(Disk{ID: ashlar.DiskID{7}, Cluster: ashlar.ClusterID{7}})
+	network := strings.Replace(offer(theirs...), ":", "/32:", 1)
+	for name, servers := range map[string][]string{
+		"a larger cluster in the network": {ours, network},
+		"one disk at two addresses":       {ours, offer(theirs[0]), offer(theirs[0])},
+	} {
+		r := &Run{Servers: servers, Out: io.Discard}
+		if _, _, err := r.gather(t.Context()); !errors.As(err, new(Refusal)) {
+			t.Errorf("%s: %v", name, err)
+		}
+		r.Cluster = theirs[0].Cluster.String()
+		_, _, err := r.gather(t.Context())
+		must(t, err)
+	}
+}

@@ -220,16 +220,22 @@ func (r *Run) assemble(ctx context.Context, disks []Disk, warnings []string) (*F
 	return f, set, nil
 }
 
-// choose returns the cluster to recover.
+// choose returns the cluster to recover. Among several it needs the majority both with and without
+// the discovered disks, which may be a neighbor's.
 func (r *Run) choose(disks []Disk) (best ashlar.ClusterID, err error) {
-	count := map[ashlar.ClusterID]int{}
+	count, named := map[ashlar.ClusterID]int{}, map[ashlar.ClusterID]int{}
+	seen := map[ashlar.DiskID]bool{} // a server can have several addresses
 	var problems, all []string
-	total := 0
+	total, totalNamed := 0, 0
 	for _, d := range disks {
 		if d.Cluster == (ashlar.ClusterID{}) {
 			problems = append(problems, "\n  "+d.Where+": "+d.Problem)
-		} else if strings.HasPrefix(d.Cluster.String(), r.Cluster) {
-			total++
+		} else if strings.HasPrefix(d.Cluster.String(), r.Cluster) && !seen[d.ID] {
+			seen[d.ID] = d.ID != ashlar.DiskID{}
+			if total++; !d.discovered {
+				totalNamed++
+				named[d.Cluster]++
+			}
 			if count[d.Cluster]++; count[d.Cluster] > count[best] {
 				best = d.Cluster
 			}
@@ -241,7 +247,7 @@ func (r *Run) choose(disks []Disk) (best ashlar.ClusterID, err error) {
 	if total == 0 {
 		return best, fmt.Errorf("none of the devices is an Ashlar disk%s", strings.Join(problems, ""))
 	}
-	if 2*count[best] > total {
+	if len(count) == 1 || 2*count[best] > total && 2*named[best] > totalNamed {
 		return best, nil
 	}
 	for id, n := range count {
