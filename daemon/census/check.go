@@ -115,15 +115,19 @@ func (c *Census) conclude(ctx context.Context, m *topology.Map, epoch ashlar.Epo
 	if f.Overflow {
 		r.Error = cmp.Or(r.Error, "more pieces are missing than the repair queues hold")
 	}
-	if r.Error != "" {
-		var was checkRow
-		if _, err := readRow(ctx, c.cfg.Store, checkKey(), &was, &was.Version); err != nil {
+	var was checkRow
+	if _, err := readRow(ctx, c.cfg.Store, checkKey(), &was, &was.Version); err != nil {
+		if r.Error != "" || !ashlar.Is(err, ashlar.Corrupt) && !ashlar.Is(err, ashlar.Invalid) {
 			return err
 		}
-		r.Stored, r.Began, r.Took = was.Check.Stored, was.Check.Began, was.Check.Took
-		if r.Epoch = was.Check.Epoch; was.Check.Unreadable > r.Unreadable {
-			r.Unreadable, r.Objects = was.Check.Unreadable, was.Check.Objects
-		}
+		was = checkRow{} // a complete check replaces a row that cannot be decoded
+	}
+	overtaken := was.Check.Began.After(r.Began) // that check may have seen a later loss
+	if (r.Error != "" || overtaken) && was.Check.Unreadable > r.Unreadable {
+		r.Unreadable, r.Objects = was.Check.Unreadable, was.Check.Objects
+	}
+	if r.Error != "" {
+		r.Epoch, r.Stored, r.Began, r.Took = was.Check.Epoch, was.Check.Stored, was.Check.Began, was.Check.Took
 	}
 	for g := range m.Groups {
 		for _, fill := range m.Groups[g].Fills {

@@ -173,3 +173,22 @@ func TestASourceIsAskedOnceForManyPages(t *testing.T) {
 		}
 	})
 }
+
+func TestAnOlderCheckClearsNothingOfANewerOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, hosts := newRestarting(t, 0)
+		for _, step := range []struct {
+			age         time.Duration
+			found, want uint64
+		}{{time.Minute, 3, 3}, {time.Hour, 0, 3}, {0, 0, 0}} {
+			count := wire.Count{Began: time.Now().Add(-step.age), Ended: time.Now()}
+			if err := hosts[0].conclude(t.Context(), o.m, o.m.Epoch, count, findings{Unreadable: step.found}); err != nil {
+				t.Fatal(err)
+			}
+			var r checkRow
+			if _, err := readRow(t.Context(), o.store, checkKey(), &r, &r.Version); err != nil || r.Check.Unreadable != step.want {
+				t.Errorf("after a check that began %v ago: %d unreadable, want %d: %v", step.age, r.Check.Unreadable, step.want, err)
+			}
+		}
+	})
+}
