@@ -86,7 +86,12 @@ func (v *verdict) recent(judge func() (*judged, error)) (*judged, error) {
 		return judge()
 	}
 	v.next.DoChan("", func() (any, error) { return judge() })
-	return last, nil
+	st, changed := last.status.WithoutRemovalAdvice()
+	if !changed {
+		return last, nil
+	}
+	reply, err := encodeStatus(st)
+	return &judged{last.view, st, reply}, err
 }
 
 // renewFor waits for d, and meanwhile keeps the status of a large cluster recent.

@@ -95,3 +95,31 @@ func TestALargeClustersStatusIsRenewedUnasked(t *testing.T) {
 		})
 	}
 }
+
+func TestACachedStatusAdvisesNoRemoval(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		last := &judged{view: view{&topology.Map{Disks: make([]topology.Disk, quickDisksMax+1)}, health.Facts{Now: time.Now()}}}
+		codes := []health.Code{
+			{Code: health.DiskReplace, Summary: "d1 (host a): it is emptied; safe to pull.", Next: "ashlar disk replace d1"},
+			{Code: health.HostOut, Next: "ashlar host remove b, if it does not come back"},
+		}
+		last.status.Codes = slices.Clone(codes)
+		last.reply, _ = encodeStatus(last.status)
+		var v verdict
+		v.judged.Store(last)
+		for range 2 { // without an age, and with one
+			got, err := v.recent(func() (*judged, error) { return last, nil })
+			if err != nil {
+				t.Fatal(err)
+			}
+			reply, err := got.aged()
+			if text := string(reply.GetStatus()); err != nil || strings.Contains(text, "safe to pull") || strings.Count(text, "status --check") != 2 {
+				t.Errorf("%+v, %v", got.status.Codes, err)
+			}
+			time.Sleep(renewAge)
+		}
+		if !slices.Equal(last.status.Codes, codes) {
+			t.Errorf("the shared result was changed: %+v", last.status.Codes)
+		}
+	})
+}

@@ -255,7 +255,7 @@ func (r *raiser) hosts() {
 		if h.State == topology.HostOut {
 			replaced, next := r.seats.replaced(r.m, h), "systemctl status ashlar-daemon on "+h.Name
 			if replaced && r.safe() {
-				next = "ashlar host remove " + h.Name + ", if it does not come back"
+				next = removeHost + h.Name + ", if it does not come back"
 			}
 			r.add(HostOut, h.Name, next, "%s (%s) has been marked out since %s. Its %s; %s.",
 				h.Name, place(h), clock(h), r.replicasOn(h.ID), r.piecesOn(h.ID))

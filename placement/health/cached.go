@@ -1,0 +1,28 @@
+package health
+
+import (
+	"slices"
+	"strings"
+)
+
+// The advice to give up a disk or a host.
+const (
+	safeToPull = "; safe to pull."
+	removeHost = "ashlar host remove "
+)
+
+// WithoutRemovalAdvice returns the status as a cache may serve it, and whether that differs. After a
+// later failure, a disk that was safe to pull may have pieces that are needed.
+func (st Status) WithoutRemovalAdvice() (_ Status, changed bool) {
+	st.Codes = slices.Clone(st.Codes)
+	for i := range st.Codes {
+		switch c := &st.Codes[i]; {
+		case c.Code == DiskReplace && strings.HasSuffix(c.Summary, safeToPull):
+			c.Summary = strings.TrimSuffix(c.Summary, safeToPull) + "."
+			c.Next, changed = "before you pull it, confirm with: ashlar status --check", true
+		case c.Code == HostOut && strings.HasPrefix(c.Next, removeHost):
+			c.Next, changed = "before you remove it, confirm with: ashlar status --check", true
+		}
+	}
+	return st, changed
+}
