@@ -174,3 +174,36 @@ func TestFoldersAreListedInKeyOrderWithAnyWindow(t *testing.T) {
 		t.Error("the count misses a file")
 	}
 }
+
+func TestAClientsTagsSurviveAChangeAtTheSource(t *testing.T) {
+	t.Parallel()
+	for _, directory := range []bool{true, false} {
+		f, from, to := someFiles(t), site{}, gateway(t, "aws")
+		opt, write := f.with(Options{}), func(data string) { f.write("a", data, fileTime) }
+		if !directory {
+			from, opt, write = gateway(t, "aws"), Options{}, func(data string) { from.put("data/a", data) }
+			from.do("PUT", "data", "")
+		}
+		write("first")
+		wantRun(t, from, to, opt)
+		to.do("PUT", "data/a|tagging", "<Tagging><TagSet><Tag><Key>secret</Key><Value>yes</Value></Tag></TagSet></Tagging>")
+		write("second")
+		wantPredicted(t, from, to, opt, "failed data/a")
+		if tags := to.read("data/a|tagging"); !strings.Contains(tags, "secret") {
+			t.Errorf("the tag is lost: %s", tags)
+		}
+		to.do("DELETE", "data/a", "")
+		wantRun(t, from, to, opt)
+		to.wantObjects(map[string]string{"data/a": "second"})
+	}
+}
+
+func TestAFileDoesNotReplaceTheObjectOfAnotherStore(t *testing.T) {
+	t.Parallel()
+	from, to := gateway(t, "aws"), gateway(t, "aws")
+	from.do("PUT", "data", "")
+	from.put("data/a", "the only copy")
+	wantRun(t, from, to, Options{})
+	someFiles(t, "a", "b").load(to, Options{}, "failed data/a: the object may come from")
+	to.wantObjects(map[string]string{"data/a": "the only copy", "data/b": "b"})
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -105,6 +106,11 @@ func (b *bucket) importVersion(ctx context.Context, k *key, m *matched, p *pair)
 		len(k.copies) > 0 && k.copies[0].Author == store.AuthorClient && p.id == m.pairs[0].id && above(p.id, k.copies[0].storedID()) {
 		return errClientKey
 	}
+	if p.ID == store.NullVersion && m.null != nil {
+		if err := b.checkReplace(m.null); err != nil {
+			return err
+		}
+	}
 	if err := b.beforeWrite(); err != nil {
 		return err
 	}
@@ -132,6 +138,19 @@ func (b *bucket) importVersion(ctx context.Context, k *key, m *matched, p *pair)
 	}
 	if began := b.source.began; b.opt.Final && !began.IsZero() && !p.unlisted && cmp.Or(p.changed, p.LastModified).After(began.Add(time.Second)) && !b.written.Swap(true) {
 		b.fail(p.version, "it was written at the source after this run began: stop the applications' writes, and run the import again")
+	}
+	return nil
+}
+
+// checkReplace says why an imported null version must stay. No history would keep it.
+func (b *bucket) checkReplace(old *version) error {
+	if old.Author == store.AuthorEdited {
+		return errors.New("it has changed at the source, but a client has changed the tags or lock of its copy: delete that version to import it again")
+	}
+	for _, o := range b.record.Sources {
+		if b.root != nil && !old.marker() && !strings.HasPrefix(o.URL, "file:") {
+			return fmt.Errorf("the object may come from %s, so a file does not replace it: delete that version, or use another bucket", o.URL)
+		}
 	}
 	return nil
 }
