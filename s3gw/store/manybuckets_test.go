@@ -52,6 +52,9 @@ func TestReadsDoNotGrowWithBuckets(t *testing.T) {
 		for i := range buckets {
 			expect("create", 1, s.CreateBucket(ctx, "me", fmt.Sprint(i), ""))
 		}
+		for i := range 30_000 { // so many are in use that none expires during the test
+			s.buckets.unchanged.Put(fmt.Sprint("other", i), nil, s.buckets.unchanged.Begin())
+		}
 		expect("first uses", 2*buckets+1, errors.Join(useAll(), useAll()))
 		expect("later use", 1, useAll())
 		expect("use after a change", 4, errors.Join(other.PutSetting(ctx, "7", "policy", []byte("new")), useAll()))

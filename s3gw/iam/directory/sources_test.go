@@ -4,17 +4,29 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/iam"
+	"ashlar/s3gw/sigv4"
 )
 
 // cachingWorld has users in a group, whose keys both gateways have cached.
 func cachingWorld(t *testing.T, users int) (w *world, keys []string) {
+	return worldBeside(t, users, 3000)
+}
+
+// worldBeside is cachingWorld with a number of other keys in use. 3,000 expire in a minute.
+func worldBeside(t *testing.T, users, others int) (w *world, keys []string) {
 	w = newWorld(t)
 	w.setMap(topology.Map{Epoch: 1, Level: topology.Level4})
+	for i := range others {
+		for _, d := range []*Directory{w.one, w.two} {
+			d.unchanged.Put(fmt.Sprint(i), sigv4.Credential{}, d.unchanged.Begin())
+		}
+	}
 	_, err := w.one.Create(t.Context(), w.home, Group, &Principal{Name: "g", Path: "/"})
 	err = errors.Join(err, w.one.PutInline(t.Context(), w.home, Group, "g", "p", allowAll))
 	for i := range users {
@@ -71,6 +83,22 @@ func TestCachedKeysAreRevokedInTime(t *testing.T) {
 		}
 		if w.pass(keepFor); permitted(t, w.two, keys[0]) {
 			t.Errorf("%s: still permitted at the other gateway", name)
+		}
+	}
+}
+
+func TestRevocationByAnOlderCommand(t *testing.T) {
+	for _, c := range []struct {
+		others, uses int
+		after        time.Duration
+	}{{80, 0, keepFor}, {3000, 100, keepFor}, {3000, 0, time.Minute}} {
+		w, keys := worldBeside(t, 1, c.others)
+		err := w.meta.Commit(t.Context(), shard, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Deletes: [][]byte{accessKeyRow(keys[0])}})
+		for range c.uses {
+			permitted(t, w.two, keys[0])
+		}
+		if w.pass(c.after); err != nil || permitted(t, w.two, keys[0]) || permitted(t, w.two, keys[0]) {
+			t.Errorf("%+v: still permitted: %v", c, err)
 		}
 	}
 }

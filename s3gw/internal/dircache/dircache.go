@@ -16,6 +16,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ashlar/daemon/meta"
@@ -24,8 +25,11 @@ import (
 )
 
 const (
-	// ageMax bounds the effect of a writer that the feature level does not know of.
-	ageMax = 10 * time.Minute
+	// The counters miss a withdrawn sealing key, and a writer that the feature level does not know of.
+	// So entries also expire: one every expiryInterval, and each after usesMax uses or ageMax.
+	expiryInterval = 20 * time.Millisecond
+	usesMax        = 100
+	ageMax         = 10 * time.Minute
 	// An entry is estimated at entryBytes, plus decodedFactor times the bytes of its rows.
 	bytesMax, entryBytes, decodedFactor = 256 << 20, 768, 4
 	// validateTimeout is short, because the caller can still read the rows themselves.
@@ -48,6 +52,8 @@ type Cache[V any] struct {
 	tick    uint64
 	changed map[uint16]uint64
 	cleared uint64
+	// lastTurn is the end of the queue in which entries expire.
+	lastTurn time.Time
 
 	failed     bool          // the last validation
 	last       *versions     // of the last one that succeeded
@@ -58,6 +64,8 @@ type Cache[V any] struct {
 
 type entry[V any] struct {
 	value V
+	turn  time.Time
+	uses  atomic.Int64
 	Sources
 }
 
@@ -105,8 +113,21 @@ func (c *Cache[V]) Put(name string, value V, from Sources) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	e := &entry[V]{value: value, turn: c.turnLocked(name), Sources: from}
+	e.Expire(e.turn)
 	// A copy of the name, which may be part of a large request header.
-	c.entries.Put(strings.Clone(name), &entry[V]{value, from}, entryBytes+decodedFactor*from.bytes, bytesMax)
+	c.entries.Put(strings.Clone(name), e, entryBytes+decodedFactor*from.bytes, bytesMax)
+}
+
+// turnLocked returns when a new entry expires. Only entries in use join the queue again, so a few
+// of them expire within Lag, and the caller's own short-lived cache decides when they are read.
+func (c *Cache[V]) turnLocked(name string) time.Time {
+	now := c.Now()
+	if old := c.entries.Get(name); old != nil && old.turn.After(now) {
+		return old.turn
+	}
+	c.lastTurn = now.Add(min(max(c.lastTurn.Sub(now), 0)+expiryInterval, ageMax))
+	return c.lastTurn
 }
 
 // Delete drops a value.
@@ -148,7 +169,7 @@ func (c *Cache[V]) Get(ctx context.Context, name string) (value V, ok bool) {
 		c.validate(ctx, m)
 		e, _ = c.find(name)
 	}
-	if e == nil {
+	if e == nil || e.uses.Add(1) > usesMax {
 		return value, false
 	}
 	return e.value, true
