@@ -103,15 +103,22 @@ func gatewayIsKeptOut(t *testing.T, p *dev.Processes) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, _, drained := place.Drain(ctx, nil, false)
-	for call, err := range map[string]error{
-		"put a piece":       pieces.PutPiece(ctx, &daemonwire.Piece{Disk: disk, Data: []byte("x")}),
-		"delete a piece":    pieces.DeletePiece(ctx, disk, m.Epoch, daemonwire.PieceID{}),
-		"install a replica": shards.InstallSnapshot(ctx, &daemonwire.SnapshotChunk{}),
-		"give an order":     drained,
-		"beat as a host":    place.Heartbeat(ctx, placeclient.Self{Name: "x"}, time.Second, func() placeclient.Report { return placeclient.Report{} }),
+	for call, try := range map[string]func() error{
+		"put a piece":       func() error { return pieces.PutPiece(ctx, &daemonwire.Piece{Disk: disk, Data: []byte("x")}) },
+		"delete a piece":    func() error { return pieces.DeletePiece(ctx, disk, m.Epoch, daemonwire.PieceID{}) },
+		"install a replica": func() error { return shards.InstallSnapshot(ctx, &daemonwire.SnapshotChunk{}) },
+		"give an order":     func() error { _, _, err := place.Drain(ctx, nil, false); return err },
+		"beat as a host": func() error {
+			return place.Heartbeat(ctx, placeclient.Self{Name: "x"}, time.Second, func() placeclient.Report { return placeclient.Report{} })
+		},
 	} {
-		if err == nil || !strings.Contains(err.Error(), "ashlar://ashlar-dev/gateway/g1") {
+		// On a busy machine a connection can time out before the call is evaluated.
+		const caller = "ashlar://ashlar-dev/gateway/g1"
+		err := try()
+		for ashlar.Is(err, ashlar.Unavailable) && !strings.Contains(err.Error(), caller) && ashlar.Sleep(ctx, 100*time.Millisecond) == nil {
+			err = try()
+		}
+		if err == nil || !strings.Contains(err.Error(), caller) {
 			t.Errorf("a gateway may %s: %v", call, err)
 		}
 	}
