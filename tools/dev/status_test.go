@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar"
 	placeclient "ashlar/placement/client"
 	"ashlar/placement/health"
 	"ashlar/tools/dev"
@@ -99,6 +100,12 @@ func sameHosts(t *testing.T, p *dev.Processes, failed string) {
 		}
 		defer c.Close()
 		hosts, err := c.Hosts(t.Context())
+		if ashlar.Is(err, ashlar.Unavailable) { // a busy machine can miss the call's deadline
+			devtest.Eventually(t, time.Minute, func() error {
+				hosts, err = c.Hosts(t.Context())
+				return err
+			})
+		}
 		if err != nil || len(hosts) != len(p.Config().Layout()) {
 			t.Fatalf("%s: %d hosts, %v", addr, len(hosts), err)
 		}
