@@ -14,7 +14,7 @@ import (
 )
 
 // CheckConsole judges the address of the console. Secrets are typed there: they leave
-// this machine by TLS only.
+// the browser by TLS only, to the gateway or to a trusted proxy.
 func (c *Config) CheckConsole() error {
 	if c.Console == "" {
 		return nil
@@ -23,8 +23,9 @@ func (c *Config) CheckConsole() error {
 	if err != nil {
 		return fmt.Errorf("%w: want an address such as 127.0.0.1:9002", err)
 	}
-	if !isLocal(host) && c.TLSCertFile == "" {
-		return errors.New("other machines can reach this address, and there is no certificate: set tls-listen, tls-cert-file and tls-key-file, or listen on 127.0.0.1")
+	if !isLocal(host) && c.TLSCertFile == "" && len(c.TrustedProxies) == 0 {
+		return errors.New("other machines can reach this address, and there is no certificate: set tls-listen, tls-cert-file and tls-key-file, " +
+			"name the proxy that terminates TLS in trusted-proxies, or listen on 127.0.0.1")
 	}
 	return nil
 }
@@ -63,6 +64,11 @@ func isLocal(host string) bool {
 	return host == "localhost" || err == nil && ip.IsLoopback()
 }
 
+func (c *Config) consoleBehindProxy() bool {
+	host, _, err := net.SplitHostPort(c.Console)
+	return err == nil && !isLocal(host) && c.TLSCertFile == ""
+}
+
 // openConsole opens the listener of the console, if there is to be one.
 func (c *Config) openConsole(log *slog.Logger) ([]Door, error) {
 	const op = "s3gw: config"
@@ -74,7 +80,7 @@ func (c *Config) openConsole(log *slog.Logger) ([]Door, error) {
 		return nil, ashlar.E(op, "console", ashlar.Unavailable, fmt.Errorf("%w: choose another address", err))
 	}
 	door, scheme := Door{Listener: ln}, "http"
-	if host, _, _ := net.SplitHostPort(c.Console); !isLocal(host) {
+	if host, _, _ := net.SplitHostPort(c.Console); !isLocal(host) && !c.consoleBehindProxy() {
 		if door, err = Secure(ln, c.TLSCertFile, c.TLSKeyFile, log); err != nil {
 			ln.Close()
 			return nil, err
@@ -89,7 +95,7 @@ func (c *Config) openConsole(log *slog.Logger) ([]Door, error) {
 func (o *Options) serveConsole(ctx context.Context, d Door, users *directory.Directory) {
 	c := console.New(console.Options{
 		Cluster: o.Cluster, Buckets: o.Backend, Identities: users, Credentials: users, Operator: o.Operator, Proxies: o.TrustedProxies, Clock: o.Clock, Log: o.Log,
-		Gateway: o.consoleGateway,
+		Gateway: o.consoleGateway, BehindProxy: o.consoleBehindProxy,
 	})
 	if err := c.Serve(ctx, d.Listener, d.TLS); err != nil && o.Log != nil {
 		o.Log.Error("the console is not served any more", "code", "s3gw-console", "addr", d.Addr(), "error", err)

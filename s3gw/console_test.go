@@ -16,6 +16,7 @@ import (
 	"ashlar/daemon/meta/metatest"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/peer"
 )
 
 // TestConsoleLeavesTheMachineByTLS, for secrets are typed there.
@@ -30,6 +31,10 @@ func TestConsoleLeavesTheMachineByTLS(t *testing.T) {
 		}
 		if err := (&Config{Console: addr, TLSCertFile: "x"}).CheckConsole(); err != nil && addr != "9002" {
 			t.Errorf("%q with a certificate: %v", addr, err)
+		}
+		proxied := Config{Console: addr, TrustedProxies: make(peer.Proxies, 1)}
+		if err := proxied.CheckConsole(); err != nil && addr != "9002" || proxied.options().consoleBehindProxy != (alone == "no certificate") {
+			t.Errorf("%q behind a proxy: %v", addr, err)
 		}
 	}
 }

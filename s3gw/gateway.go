@@ -52,7 +52,7 @@ type Config struct {
 	// reach it: name one that clients of S3 cannot. Empty: none.
 	MetricsListen string `toml:"metrics-listen,omitempty"`
 	// Console is the address of the operators' pages for browsers; see package console. Other
-	// machines reach it by TLS only, with the certificate above. Empty: there is none.
+	// machines reach it by TLS only, with the certificate above or through a trusted proxy. Empty: there is none.
 	Console string `toml:"console,omitempty"`
 	// ConsoleMode is status, which is taken if it is empty, read-only or read-write; see package
 	// console. ConsoleS3URL is the S3 endpoint in the presigned URLs that the console creates.
@@ -372,7 +372,7 @@ func (c *Config) options() Options {
 	return Options{
 		ObjectOwnership: c.ObjectOwnership, Region: c.Region, AnyRegion: c.AnyRegion, SignatureV2: c.SignatureV2, Domains: c.Domains, WebsiteDomains: c.WebsiteDomains, HostID: c.Name,
 		LifecycleDay: time.Duration(c.LifecycleDay), PlainKeys: c.PlainCustomerKeys, TrustedProxies: c.TrustedProxies, Answers: c.Answers,
-		DefaultEncryption: c.DefaultEncryption, ConsoleMode: c.ConsoleMode, ConsoleS3URL: c.ConsoleS3URL,
+		DefaultEncryption: c.DefaultEncryption, ConsoleMode: c.ConsoleMode, ConsoleS3URL: c.ConsoleS3URL, consoleBehindProxy: c.consoleBehindProxy(),
 		Targets: c.Notify, QueueMax: c.NotifyQueueMax, PartitionBytes: c.PartitionBytes, Issuers: c.OIDCIssuers, Rates: c.Rates, Limits: c.limits(),
 	}
 }

@@ -201,6 +201,7 @@ type Options struct {
 	// ConsoleMode and ConsoleS3URL are those of Config.
 	ConsoleMode, ConsoleS3URL string
 	consoleGateway            *console.Gateway // set by Run
+	consoleBehindProxy        bool
 	// Operator is the canonical id of the account that may ask the gateway what all
 	// accounts do. Run takes that of the root key if it is empty; else nobody may.
 	Operator string

@@ -75,6 +75,8 @@ type Options struct {
 	// Operator is the canonical id of the account whose keys may sign in.
 	Operator string
 	Proxies  peer.Proxies
+	// BehindProxy rejects clients on other machines unless a trusted proxy reports HTTPS.
+	BehindProxy bool
 	// Gateway is nil for a console that only shows the cluster to operators.
 	Gateway *Gateway
 	// Clock is time.Now if nil, Log discards if nil.
@@ -184,6 +186,10 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "same-origin")
 	h.Set("Cache-Control", "no-store")
+	if err := c.checkTransport(r); err != nil {
+		http.Error(w, "The console needs HTTPS, but "+err.Error()+".", http.StatusForbidden)
+		return
+	}
 	if err := c.origin.Check(r); err != nil {
 		c.render(w, http.StatusForbidden, "error", frame{Title: "Refused", Error: "The request came from a page of another site."})
 		return
