@@ -51,7 +51,7 @@ func (s *Machine) tendLevel(now time.Time) {
 		level = max(level, topology.Level3)
 	}
 	if level != m.Level {
-		s.edit().Level = level
+		s.edit().Level, s.edit().LevelSince = level, s.nextEpoch()
 		s.urgent = s.urgent || level < before
 	}
 }

@@ -46,6 +46,7 @@ func TestFeatureLevelIsTheLowest(t *testing.T) {
 	restart(0, current)
 	c.away[0] = false
 
+	since := c.m().LevelSince
 	others = topology.Level3
 	want(time.Second, topology.Level3, "with a gateway of version 3")
 	others = topology.Level4
@@ -54,6 +55,9 @@ func TestFeatureLevelIsTheLowest(t *testing.T) {
 	want(10*time.Second, topology.Level3, "while a member has not reported")
 	complete = true
 	want(time.Second, topology.Level4, "when it has")
+	if c.m().LevelSince <= since {
+		t.Error("the map does not reveal the rollback")
+	}
 
 	dropped := c.s.Current().Clone()
 	dropped.Level, dropped.PartitionsMove = 0, true

@@ -235,6 +235,8 @@ type Map struct {
 	Tables []Table
 	// Level is the lowest feature level of all services. An older leader drops it. Use Supports.
 	Level Level
+	// LevelSince is the epoch in which Level last changed. It reveals a rollback that is over.
+	LevelSince ashlar.Epoch
 }
 
 // Restore says how a map that came from a backup stands.

@@ -5241,6 +5241,7 @@ type Map struct {
 	PartitionsMoved bool     `protobuf:"varint,41,opt,name=partitions_moved,json=partitionsMoved,proto3" json:"partitions_moved,omitempty"`
 	// The lowest feature level of all services; 0 if it is not known.
 	Level         uint32 `protobuf:"varint,50,opt,name=level,proto3" json:"level,omitempty"`
+	LevelSince    uint64 `protobuf:"varint,51,opt,name=level_since,json=levelSince,proto3" json:"level_since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5390,6 +5391,13 @@ func (x *Map) GetPartitionsMoved() bool {
 func (x *Map) GetLevel() uint32 {
 	if x != nil {
 		return x.Level
+	}
+	return 0
+}
+
+func (x *Map) GetLevelSince() uint64 {
+	if x != nil {
+		return x.LevelSince
 	}
 	return 0
 }
@@ -6973,7 +6981,7 @@ const file_placement_proto_rawDesc = "" +
 	" \x03(\v2\x1c.ashlar.placement.v1.ServiceR\bwatchers\x12\x1d\n" +
 	"\n" +
 	"map_format\x18\x14 \x01(\rR\tmapFormat\x128\n" +
-	"\brejected\x18\x15 \x03(\v2\x1c.ashlar.placement.v1.ServiceR\brejected\"\xbf\x05\n" +
+	"\brejected\x18\x15 \x03(\v2\x1c.ashlar.placement.v1.ServiceR\brejected\"\xe0\x05\n" +
 	"\x03Map\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -6994,7 +7002,9 @@ const file_placement_proto_rawDesc = "" +
 	"\x06tables\x18\x0f \x03(\v2\x1a.ashlar.placement.v1.TableR\x06tables\x12'\n" +
 	"\x0fpartitions_move\x18( \x01(\bR\x0epartitionsMove\x12)\n" +
 	"\x10partitions_moved\x18) \x01(\bR\x0fpartitionsMoved\x12\x14\n" +
-	"\x05level\x182 \x01(\rR\x05level\"\xf7\x01\n" +
+	"\x05level\x182 \x01(\rR\x05level\x12\x1f\n" +
+	"\vlevel_since\x183 \x01(\x04R\n" +
+	"levelSince\"\xf7\x01\n" +
 	"\x05Table\x12\x14\n" +
 	"\x05class\x18\x01 \x01(\tR\x05class\x12\x1b\n" +
 	"\tfor_small\x18\x02 \x01(\bR\bforSmall\x12\x16\n" +
