@@ -12,3 +12,11 @@ func TestFormatSize(t *testing.T) {
 		}
 	}
 }
+
+func TestParseSizeOfKubernetes(t *testing.T) {
+	for text, want := range map[string]int64{"1Ki": KiB, "512Mi": 512 * MiB, "3Gi": 3 * GiB, "1.5Ti": 3 * TiB / 2, "3i": 0, "Gi": 0} {
+		if got, err := ParseSize(text); got != want || (err != nil) != (want == 0) {
+			t.Errorf("%s is %d, %v, want %d", text, got, err, want)
+		}
+	}
+}
