@@ -197,7 +197,7 @@ func (d *disks) openLog(ctx context.Context, s *slot, disk *diskmgr.Disk) (*segm
 	wal, err := segment.Open(ctx, disk.Device(), segment.Options{
 		Disk: label.Disk, IndexDir: filepath.Join(d.cfg.Dir, "index", label.Disk.String()),
 		SegmentBytes: label.Geometry.SegmentBytes, Writers: d.writers(rotating), Rotating: rotating, Log: d.log.With("name", s.name),
-		Progress: func(done, total int) { d.rebuilding(s, done, total) },
+		Unused: disk.Unused(), Progress: func(done, total int) { d.rebuilding(s, done, total) },
 	})
 	d.rebuilding(s, 0, 0)
 	if err != nil {

@@ -21,6 +21,7 @@ type Disk struct {
 	device  *blockdev.Device
 	monitor *monitor
 	data    *blockdev.Range
+	unused  bool
 
 	// label is the one last written; reading it waits for no device.
 	label atomic.Pointer[label.Label]
@@ -54,6 +55,10 @@ func (d *Disk) Label() label.Label { return *d.label.Load() }
 // Device returns the data area: offset 0 is its first byte, its size is a whole
 // number of segments, its block size that of the label. It is good until Close.
 func (d *Disk) Device() blockdev.IO { return d.data }
+
+// Unused reports whether no host has served the disk before this opening: each one rewrites
+// the label first.
+func (d *Disk) Unused() bool { return d.unused }
 
 // Path is where the disk was found.
 func (d *Disk) Path() string { return d.path }

@@ -105,7 +105,7 @@ func assemble(device *blockdev.Device, under blockdev.IO, l label.Label, o OpenO
 	}
 	b := l.Baseline
 	baseline := health.Latency{health.Read: b.ReadP99, health.Write: b.FlushP99, health.Flush: b.FlushP99}
-	d := &Disk{path: device.Path(), options: o, device: device}
+	d := &Disk{path: device.Path(), options: o, device: device, unused: l.Sequence <= 1 && l.Host == 0}
 	d.monitor = newMonitor(under, fmt.Sprintf("disk=%v path=%s", l.Disk, device.Path()), baseline, &d.options)
 	data, err := blockdev.NewRange(d.monitor, g.DataOffset, g.Data, g.BlockBytes)
 	if err != nil {

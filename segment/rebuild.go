@@ -48,6 +48,9 @@ func (r *recovery) collectAll() error {
 	if err != nil {
 		return err
 	}
+	if l.opt.Unused && r.anchor.Count == 0 && used < 0 {
+		return nil
+	}
 	for _, i := range silent {
 		if i > used+salvageBeyond {
 			break
@@ -131,24 +134,27 @@ func (r *recovery) produce(ctx context.Context, n int, queue chan<- chan loaded)
 		scanners = 1
 	}
 	scan := make(chan struct{}, scanners)
+	next := r.log.boundaryBefore(ctx, 0)
 	for i := range n {
+		front, back := next, r.log.boundaryBefore(ctx, i+1)
+		next = back
 		c := make(chan loaded, 1)
 		select {
 		case queue <- c:
 		case <-ctx.Done():
 			return
 		}
-		go func() { c <- r.loadAny(ctx, i, scan) }() // ends when the device answers or ctx ends
+		go func() { c <- r.loadAny(ctx, i, scan, front, back) }() // ends when the device answers or ctx ends
 	}
 }
 
 // loadAny examines a segment and loads what it holds. Scan has room for those
 // that may read a whole one at the same time.
-func (r *recovery) loadAny(ctx context.Context, i int, scan chan struct{}) (c loaded) {
-	v, err := r.examine(ctx, i)
+func (r *recovery) loadAny(ctx context.Context, i int, scan chan struct{}, near ...boundary) (c loaded) {
+	v, err := r.examine(ctx, i, near...)
 	if err != nil || v.state == segLost || v.state == segFree {
 		return loaded{contents{verdict: v}, err}
 	}
-	c.contents, c.err = r.load(ctx, i, v, scan)
+	c.contents, c.err = r.load(ctx, i, v, scan, near...)
 	return c
 }

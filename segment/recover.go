@@ -50,9 +50,9 @@ func (l *Log) window(ctx context.Context, i int) *window {
 }
 
 // examine reads the two headers and the trailer: the greatest generation holds.
-func (r *recovery) examine(ctx context.Context, i int) (verdict, error) {
+func (r *recovery) examine(ctx context.Context, i int, near ...boundary) (verdict, error) {
 	l := r.log
-	read := l.segmentReader(ctx, i)
+	read := l.readerBetween(ctx, i, near...)
 	v := verdict{state: segLost, blank: true}
 	block := int64(l.block)
 	p := aligned(l.block, l.block)
@@ -217,12 +217,12 @@ type contents struct {
 // load reads what a sealed or open segment holds. It changes nothing, so several
 // segments may be loaded at once; scanners, if not nil, has room for those that may
 // read a whole one.
-func (r *recovery) load(ctx context.Context, i int, v verdict, scanners chan struct{}) (contents, error) {
+func (r *recovery) load(ctx context.Context, i int, v verdict, scanners chan struct{}, near ...boundary) (contents, error) {
 	l := r.log
 	c := contents{verdict: v}
 	sealed := v.state == segSealed
 	if sealed && l.opt.Rebuild != RebuildFromRecords {
-		entries, err := l.footer(ctx, i, &v.trailer)
+		entries, err := l.footer(ctx, i, &v.trailer, near...)
 		if err == nil {
 			c.entries = entries
 			return c, nil
@@ -374,7 +374,7 @@ func supersede(b *pebble.Batch, x *row) error {
 }
 
 // footer reads and checks the entries of a sealed segment.
-func (l *Log) footer(ctx context.Context, i int, t *format.Trailer) ([]format.Entry, error) {
+func (l *Log) footer(ctx context.Context, i int, t *format.Trailer, near ...boundary) ([]format.Entry, error) {
 	n := t.ListBytes()
 	if int64(t.EntriesOffset)+n+int64(l.block) != l.segBytes || int64(t.End) > int64(t.EntriesOffset) {
 		return nil, format.ErrField
@@ -382,11 +382,10 @@ func (l *Log) footer(ctx context.Context, i int, t *format.Trailer) ([]format.En
 	if n == 0 {
 		return nil, nil
 	}
-	buf, p, err := l.fetch(ctx, l.offset(i)+int64(t.EntriesOffset), n)
-	if err != nil {
+	p := make([]byte, n)
+	if err := l.readerBetween(ctx, i, near...)(p, int64(t.EntriesOffset)); err != nil {
 		return nil, err
 	}
-	defer putBuffer(buf)
 	return t.DecodeEntries(p)
 }
 

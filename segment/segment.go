@@ -175,6 +175,9 @@ type Options struct {
 	// Zero means 32 MiB.
 	IndexCacheBytes int64
 
+	// Unused says that no log has stored a record on the device. If Open then finds neither an
+	// anchor nor a header, it does not search the first segments for records.
+	Unused bool
 	// Rebuild says what Open believes. Zero believes an index that fits the device.
 	Rebuild Rebuild
 	// Progress, if set, is told now and then how far a rebuild of the index has

@@ -1,0 +1,50 @@
+package segment
+
+import (
+	"bytes"
+	"context"
+	"sync"
+
+	"ashlar"
+	"ashlar/segment/format"
+)
+
+// footerBytes holds the footer of a segment with about a thousand records.
+const footerBytes = 64 * ashlar.KiB
+
+// boundary is the end of one segment and the headers of the next. They are adjacent, so a
+// rebuild needs one device request for each segment.
+type boundary struct {
+	off  int64         // on the device
+	data func() []byte // nil if the read failed
+}
+
+// boundaryBefore reads nothing until the bytes are needed. The anchors' areas lie before the
+// first segment and after the last.
+func (l *Log) boundaryBefore(ctx context.Context, i int) boundary {
+	block := int64(l.block)
+	before := format.AlignUp(min(footerBytes, l.segBytes/32), block)
+	off := l.offset(i) - before
+	return boundary{off, sync.OnceValue(func() []byte {
+		buf, p, err := l.fetch(ctx, off, before+2*block)
+		if err != nil {
+			return nil
+		}
+		defer putBuffer(buf)
+		return bytes.Clone(p)
+	})}
+}
+
+// readerBetween reads segment i from its boundaries, and from the device what they lack: a bad
+// sector must fail only the read that needs it.
+func (l *Log) readerBetween(ctx context.Context, i int, boundaries ...boundary) readSegment {
+	return func(p []byte, off int64) error {
+		for _, b := range boundaries {
+			if at := l.offset(i) + off - b.off; at >= 0 && at+int64(len(p)) <= int64(len(b.data())) {
+				copy(p, b.data()[at:])
+				return nil
+			}
+		}
+		return l.segmentReader(ctx, i)(p, off)
+	}
+}
