@@ -47,7 +47,7 @@ type Reporter struct {
 // Work is the store.Worker of Reader. That of slot 0 works for the whole bucket.
 func (r *Reporter) Work(ctx context.Context, sub *store.Subscription) error {
 	if sub.Slot != 0 {
-		_ = ashlar.Sleep(ctx, lookEvery) // and start again, because partition 0 may move into this slot
+		_ = ashlar.Sleep(ctx, sub.IdleInterval(lookEvery)) // and start again, because partition 0 may move into this slot
 		return nil
 	}
 	for ctx.Err() == nil {
@@ -56,7 +56,7 @@ func (r *Reporter) Work(ctx context.Context, sub *store.Subscription) error {
 			return err
 		}
 		if !tried {
-			_ = ashlar.Sleep(ctx, min(lookEvery, r.Day))
+			_ = ashlar.Sleep(ctx, min(sub.IdleInterval(lookEvery), r.Day))
 		}
 	}
 	return nil

@@ -41,7 +41,7 @@ func Keep(ctx context.Context, sub *store.Subscription) error {
 		if more {
 			continue
 		}
-		sub.Await(ctx, sub.Done, idleMax)
+		sub.Await(ctx, sub.Done, sub.IdleInterval(idleMax))
 		if ashlar.Sleep(ctx, keepEvery) != nil {
 			return nil
 		}

@@ -10,6 +10,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/job"
 	"ashlar/s3gw/store/row"
 )
 
@@ -20,6 +21,28 @@ const idleLook = time.Second
 type idleReaders struct {
 	mu      sync.Mutex
 	byShard map[ashlar.ShardID]*idleShard
+	workers map[ashlar.ShardID]int // that run, idle or not
+}
+
+func (i *idleReaders) addWorkers(shard ashlar.ShardID, n int) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if i.workers == nil {
+		i.workers = map[ashlar.ShardID]int{}
+	}
+	i.workers[shard] += n
+}
+
+func (i *idleReaders) stretch(shard ashlar.ShardID, interval time.Duration) time.Duration {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return job.Stretch(interval, i.workers[shard])
+}
+
+// IdleInterval lengthens a worker's polling interval in a shard with very many subscriptions, so
+// that their total cost is bounded. It may run beside Save.
+func (u *Subscription) IdleInterval(normal time.Duration) time.Duration {
+	return u.Feed.s.idle.stretch(u.Feed.b.slot(u.Slot).shard, normal)
 }
 
 type idleShard struct {
@@ -101,7 +124,7 @@ func (s *Store) removeIdle(shard ashlar.ShardID, w *idleReader) {
 }
 
 func (s *Store) pollIdle(ctx context.Context, shard ashlar.ShardID, i *idleShard) {
-	for ashlar.Sleep(ctx, idleLook) == nil {
+	for ashlar.Sleep(ctx, s.idle.stretch(shard, idleLook)) == nil {
 		s.idle.mu.Lock()
 		readers := slices.Collect(maps.Keys(i.readers))
 		s.idle.mu.Unlock()

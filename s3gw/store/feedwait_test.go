@@ -65,3 +65,29 @@ func TestIdleReadersShareOneScan(t *testing.T) {
 		after(idleLook, "a new setting", 4)
 	})
 }
+
+func TestIdleFeedsHaveABoundedCost(t *testing.T) {
+	idleReads := func(perShard int) (n int64) {
+		synctest.Test(t, func(t *testing.T) {
+			r := bareRig(t.Context())
+			for i := range perShard * testShards / 4 {
+				name := fmt.Sprint("b", i)
+				want(t, r.CreateBucket(r.ctx, "me", name, ""), nil)
+				r.feed(t, name, testReader)
+			}
+			reads := &countedReads{Store: r.meta}
+			go New(reads, r.stripes, testMap, Options{}).RunFeeds(r.ctx, nil)
+			time.Sleep(time.Second)
+			reads.n.Store(0)
+			time.Sleep(70 * time.Second)
+			n = reads.n.Load()
+		})
+		return n
+	}
+	if testing.Short() {
+		t.Skip("creates thousands of buckets")
+	}
+	if few, many := idleReads(1000), idleReads(2000); many > few*5/4 {
+		t.Errorf("%d reads with 1,000 feeds in a shard, %d with 2,000", few, many)
+	}
+}

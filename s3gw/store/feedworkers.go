@@ -22,6 +22,8 @@ type Worker func(ctx context.Context, sub *Subscription) error
 // lease this Store gets, and trims feeds, until ctx ends.
 func (s *Store) RunFeeds(ctx context.Context, workers map[string]Worker) {
 	read := func(ctx context.Context, shard ashlar.ShardID, at row.Slot, reader string) error {
+		s.idle.addWorkers(shard, 1)
+		defer s.idle.addWorkers(shard, -1)
 		err := s.readFeed(ctx, shard, at, reader, workers[reader])
 		ends := []error{nil, ErrSubscriptionChanged, ErrNoFeed, ErrNoSuchBucket, ErrRelocated, errFilling}
 		if slices.ContainsFunc(ends, func(end error) bool { return errors.Is(err, end) }) {
@@ -43,7 +45,7 @@ func (s *Store) readFeed(ctx context.Context, shard ashlar.ShardID, at row.Slot,
 		return err
 	}
 	if worker == nil {
-		return ashlar.Sleep(ctx, feeds.TrimEvery)
+		return ashlar.Sleep(ctx, sub.IdleInterval(feeds.TrimEvery))
 	}
 	if err := worker(ctx, sub); err != nil {
 		return fmt.Errorf("bucket %s: %w", sub.Feed.b.Name, err)

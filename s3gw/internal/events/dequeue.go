@@ -48,7 +48,7 @@ func (qs *Queues) dequeue(ctx context.Context, shard ashlar.ShardID, target stri
 // Sweeper returns the worker that drops the events older than Keep of all other targets. It needs
 // no lease.
 func (qs *Queues) Sweeper(targets []string) *job.Worker {
-	return qs.Worker(job.Job{Name: "event sweep", Every: time.Hour, AtOnce: 1, Turn: func(ctx context.Context, t *job.Turn) error {
+	return qs.Worker(job.Job{Name: "event sweep", Every: time.Hour, Rotate: true, AtOnce: 1, Turn: func(ctx context.Context, t *job.Turn) error {
 		return qs.sweep(ctx, t.Shard, targets)
 	}})
 }

@@ -6,9 +6,11 @@
 package feeds
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"ashlar"
@@ -66,27 +68,49 @@ func (m Trimmer) Job() job.Job {
 	return job.Job{Name: TrimJob, Turn: m.turn, Every: TrimEvery, Rotate: true, Lease: 3 * TrimEvery}
 }
 
+// turn trims up to job.WatchedMax series, and the next turn continues behind them.
 func (m Trimmer) turn(ctx context.Context, t *job.Turn) error {
 	failed := m.DeleteRange(ctx, t.Shard, []byte{row.KindTombstone}, row.Tombstones(m.Now().Add(-row.TombstonePeriod)))
-	for _, kind := range []byte{row.KindChange, row.KindDerived} {
-		for start := []byte{kind}; ; {
-			page, err := m.Scan(ctx, t.Shard, meta.ScanRequest{Start: start, End: []byte{kind + 1}, Limit: 1, KeysOnly: true})
-			if err != nil {
-				return err
+	for range job.WatchedMax {
+		series, err := m.nextSeries(ctx, t.Shard, t.Cursor)
+		if err != nil {
+			if ashlar.Is(err, ashlar.Corrupt) {
+				t.Cursor = nil
 			}
-			if len(page.Rows) == 0 {
-				break
-			}
-			key := page.Rows[0].Key
-			if len(key) < row.SeriesBytes {
-				return ashlar.E("store: feed", fmt.Sprintf("key=%x", key), ashlar.Corrupt, nil)
-			}
-			if mine, err := t.Hold(ctx); !mine {
-				return err
-			}
-			failed = errors.Join(failed, m.TrimSeries(ctx, t.Shard, key[:row.SeriesBytes]))
-			start = row.Successor(key[:row.SeriesBytes])
+			return err
 		}
+		if series == nil {
+			t.Cursor = nil
+			break
+		}
+		if mine, err := t.Hold(ctx); !mine {
+			return err
+		}
+		failed = errors.Join(failed, m.TrimSeries(ctx, t.Shard, series))
+		t.Cursor = row.Successor(series)
 	}
 	return failed
+}
+
+// nextSeries returns the first series from a key on, or nil.
+func (m Trimmer) nextSeries(ctx context.Context, shard ashlar.ShardID, from []byte) ([]byte, error) {
+	for _, kind := range []byte{row.KindChange, row.KindDerived} {
+		start := slices.MaxFunc([][]byte{from, {kind}}, bytes.Compare)
+		if start[0] != kind {
+			continue
+		}
+		page, err := m.Scan(ctx, shard, meta.ScanRequest{Start: start, End: []byte{kind + 1}, Limit: 1, KeysOnly: true})
+		if err != nil {
+			return nil, err
+		}
+		if len(page.Rows) == 0 {
+			continue
+		}
+		key := page.Rows[0].Key
+		if len(key) < row.SeriesBytes {
+			return nil, ashlar.E("store: feed", fmt.Sprintf("key=%x", key), ashlar.Corrupt, nil)
+		}
+		return key[:row.SeriesBytes], nil
+	}
+	return nil, nil
 }

@@ -153,7 +153,7 @@ func (w *Worker) Run(ctx context.Context) {
 	w.mu.Lock()
 	w.start = func(t *Turn) { all.Go(func() { t.drain(ctx, slots) }) }
 	w.mu.Unlock()
-	for eager := w.job.Eager; eager || w.pause(ctx) == nil; eager = false {
+	for eager := w.job.Eager; eager || w.pause(ctx, 0) == nil; eager = false {
 		w.poll()
 	}
 	w.mu.Lock()
@@ -175,8 +175,8 @@ func RunAll(ctx context.Context, workers ...*Worker) {
 	all.Wait()
 }
 
-func (w *Worker) pause(ctx context.Context) error {
-	d := w.job.Every
+func (w *Worker) pause(ctx context.Context, tasks int) error {
+	d := Stretch(w.job.Every, tasks)
 	if w.job.Slowdown != nil {
 		d = max(d, w.job.Slowdown())
 	}

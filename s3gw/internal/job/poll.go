@@ -11,6 +11,14 @@ import (
 // its own order, so many of them together still see most shards in every interval.
 const idleShardsMax = 16
 
+// WatchedMax is how many rows or tasks of a shard are polled in a normal interval.
+const WatchedMax = 1000
+
+// Stretch lengthens the interval of polling n things, so that more than WatchedMax cost no more.
+func Stretch(interval time.Duration, n int) time.Duration {
+	return max(interval, interval/WatchedMax*time.Duration(n))
+}
+
 // poll starts the turns of one interval.
 func (w *Worker) poll() {
 	shards, now := w.shards(), time.Now()

@@ -28,7 +28,7 @@ func (t *Turn) Supervise(ctx context.Context, limit int, list func(context.Conte
 	defer t.forgetTasks(nil)
 	defer all.Wait()
 	running := map[string]runningTask{}
-	for first := true; first || t.w.pause(ctx) == nil; first = false {
+	for first := true; first || t.w.pause(ctx, len(running)) == nil; first = false {
 		wanted, err := list(ctx)
 		if err != nil {
 			if Skip(err) != ErrSkipped {

@@ -104,9 +104,9 @@ func (l *lane) send(ctx context.Context) error {
 
 // rest is how long an idle lane has nothing to do.
 func (l *lane) rest() time.Duration {
-	d := sleepMax
+	d := l.slot.mu.sub.IdleInterval(sleepMax)
 	if l.slot.number == 0 {
-		d = awayMax - time.Since(l.checked)
+		d = l.slot.mu.sub.IdleInterval(awayMax) - time.Since(l.checked)
 	}
 	if l.progress().Failed.Objects > 0 {
 		d = min(d, time.Until(l.retries.at))

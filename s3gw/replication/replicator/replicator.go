@@ -211,7 +211,7 @@ func (r *Replicator) watch(ctx context.Context, s *slot, setting []byte, lanes [
 		}
 		if head, err := s.mu.sub.Feed.Head(ctx, s.number); err == nil && !slices.ContainsFunc(lanes, func(l *lane) bool { return l.progress().Counted != head.Seq }) {
 			start := time.Now()
-			s.await(ctx, head, sleepMax)
+			s.await(ctx, head, s.mu.sub.IdleInterval(sleepMax))
 			pause -= time.Since(start)
 		}
 	}
