@@ -3,6 +3,7 @@ package daemon
 import (
 	"fmt"
 	"net"
+	"strings"
 	"time"
 
 	"ashlar"
@@ -29,6 +30,9 @@ type Config struct {
 	// calls (gRPC). Other hosts reach us there, so the host part must be ours.
 	Listen    string `toml:"listen"`
 	ListenRPC string `toml:"listen-rpc"`
+	// Advertise is the DNS name or IP address at which the others reach both listeners, if
+	// that is not their own.
+	Advertise string `toml:"advertise,omitempty"`
 	// Placement lists the gRPC addresses of the placement members.
 	Placement []string `toml:"placement"`
 	// Metrics is the address of /metrics, in the form of Prometheus, and /healthz, for
@@ -109,6 +113,14 @@ func (c *Config) arrivalsAndCache() (arrivalsBytes, cacheBytes int64) {
 	return both - cacheBytes, cacheBytes
 }
 
+// advertised returns the address of a listener for the other services.
+func (c *Config) advertised(listen string) string {
+	if _, port, err := net.SplitHostPort(listen); err == nil && c.Advertise != "" {
+		return net.JoinHostPort(c.Advertise, port)
+	}
+	return listen
+}
+
 // duration is a time.Duration that reads "15m" from TOML.
 type duration time.Duration
 
@@ -134,10 +146,13 @@ func (c *Config) Check() error {
 		if err != nil {
 			return ashlar.E("daemon: config", f.key, ashlar.Invalid, fmt.Errorf("%s = %q: want host:port", f.key, f.value))
 		}
-		if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
+		if ip := net.ParseIP(host); c.Advertise == "" && (host == "" || ip != nil && ip.IsUnspecified()) {
 			return ashlar.E("daemon: config", f.key, ashlar.Invalid,
-				fmt.Errorf("%s = %q: name the address that the other hosts reach this one at", f.key, f.value))
+				fmt.Errorf("%s = %q: name the address that the other hosts reach this one at, or set advertise", f.key, f.value))
 		}
+	}
+	if ip := net.ParseIP(c.Advertise); ip.IsUnspecified() || ip == nil && strings.ContainsAny(c.Advertise, ":/@[], \t\r\n") {
+		return ashlar.E("daemon: config", "advertise", ashlar.Invalid, fmt.Errorf("advertise = %q: want this host's DNS name or IP address, without a port", c.Advertise))
 	}
 	if err := secure.CheckTLS(c.TLSDir, c.TLSMode); err != nil {
 		return ashlar.E("daemon: config", "tls-mode", ashlar.Invalid, err)

@@ -316,7 +316,7 @@ func (h *Host) join(ctx, run context.Context, cluster ashlar.ClusterID) error {
 	h.boot = ashlar.BootID(ashlar.NewID())
 	self := placement.Self{
 		Cluster: cluster, Name: h.cfg.Name, Zone: h.cfg.Zone, Rack: h.cfg.Rack, Boot: h.boot,
-		Addr: h.cfg.Listen, RPC: h.cfg.ListenRPC,
+		Addr: h.cfg.advertised(h.cfg.Listen), RPC: h.cfg.advertised(h.cfg.ListenRPC),
 		Learned: func(id ashlar.HostID, _ ashlar.ClusterID) { learned <- id },
 	}
 	h.wg.Go(func() {

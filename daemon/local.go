@@ -15,6 +15,7 @@ var localRetry = ashlar.Backoff{Min: time.Second, Max: time.Minute}
 // serveLocal serves the gateway of this server on the Unix socket that belongs to a TCP address.
 // The host works without it.
 func (h *Host) serveLocal(run context.Context, identity *secure.Identity, addr string, serve func(net.Listener) error) {
+	addr = h.cfg.advertised(addr)
 	self := secure.LocalHost{Cluster: h.place.Map().Cluster, Host: h.id}
 	ln, err := identity.ListenLocal(addr, self, h.log)
 	if err != nil {

@@ -3,6 +3,7 @@ package wire
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/binary"
@@ -42,6 +43,14 @@ const (
 	// localBeginMax bounds these steps for the gateway, which then tries the network.
 	localBeginMax = 2 * time.Second
 )
+
+// localSocket shortens a DNS name that does not fit into the 108 bytes of a socket's name.
+func localSocket(addr string) string {
+	if len(localPrefix+addr) >= len(unix.RawSockaddrUnix{}.Path) {
+		return fmt.Sprintf("%s%x", localPrefix, sha256.Sum256([]byte(addr)))
+	}
+	return localPrefix + addr
+}
 
 // The users of the packaged units.
 const (
@@ -93,7 +102,7 @@ var localGateway = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{{
 // ListenLocal opens the Unix socket that belongs to a daemon's TCP address. It accepts only
 // gateways. Its connections are for a server with ConnContext or LocalServerOptions.
 func (id *Identity) ListenLocal(addr string, self LocalHost, log *slog.Logger) (net.Listener, error) {
-	ln, err := net.Listen("unix", localPrefix+addr)
+	ln, err := net.Listen("unix", localSocket(addr))
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +115,7 @@ func (id *Identity) ListenLocal(addr string, self LocalHost, log *slog.Logger) (
 		}
 		conn.Close()
 		if !errors.Is(err, io.EOF) {
-			logged.Do(func() { log.Warn("a local connection was rejected", "socket", localPrefix+addr, "error", err) })
+			logged.Do(func() { log.Warn("a local connection was rejected", "socket", localSocket(addr), "error", err) })
 		}
 		return nil, err
 	}), nil
@@ -164,7 +173,7 @@ func expect(r io.Reader, want ...byte) error {
 func (id *Identity) DialLocal(ctx context.Context, addr string, want LocalHost) (*LocalConn, error) {
 	ctx, cancel := context.WithTimeout(ctx, localBeginMax)
 	defer cancel()
-	raw, err := (&net.Dialer{}).DialContext(ctx, "unix", localPrefix+addr)
+	raw, err := (&net.Dialer{}).DialContext(ctx, "unix", localSocket(addr))
 	if err != nil {
 		return nil, err
 	}

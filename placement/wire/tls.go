@@ -133,6 +133,9 @@ func (id *Identity) begin(ctx context.Context, raw net.Conn, addr string, config
 	defer cancel()
 	err := secure.HandshakeContext(ctx)
 	if err == nil {
+		err = id.checkName(addr, secure.ConnectionState().PeerCertificates[0])
+	}
+	if err == nil {
 		state := secure.ConnectionState()
 		conn := &secureConn{Conn: secure, below: below}
 		if err = id.peers.add(conn, state.PeerCertificates[0]); err == nil {
