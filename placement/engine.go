@@ -19,6 +19,7 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3client"
 	"go.etcd.io/etcd/server/v3/storage/wal"
+	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
 	"ashlar"
@@ -118,7 +119,24 @@ func (m *Member) begin(joined []*wire.QuorumMember) (err error) {
 		m.wg.Go(run)
 	}
 	m.tending.Go(m.tend)
+	m.tending.Go(m.electAlone)
 	return nil
+}
+
+// electAlone spares the only member of a quorum the election timeout. Raft ignores the request
+// until it has applied the list of members.
+func (m *Member) electAlone() {
+	const every = 5 * time.Millisecond
+	srv := m.etcd.Server
+	self := uint64(srv.MemberID())
+	for range electionMillis * time.Millisecond / every {
+		if len(m.cfg.Peers) > 1 || len(srv.Cluster().Members()) > 1 || srv.Leader() != 0 {
+			return
+		}
+		if srv.Process(m.ctx, &raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum(), From: &self, To: &self}) != nil || ashlar.Sleep(m.ctx, every) != nil {
+			return
+		}
+	}
 }
 
 // engine returns the running engine, nil before there is one.

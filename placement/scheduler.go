@@ -81,7 +81,7 @@ func (m *Member) schedule() {
 				m.log.Info("scheduler stopped", "term", term, "error", err)
 			}
 		}
-		ashlar.Sleep(m.ctx, retryPause)
+		ashlar.SleepUnless(m.ctx, retryPause, changed)
 	}
 }
 

@@ -58,13 +58,17 @@ func NewAuthority(cluster string, now time.Time) (*Authority, error) {
 	if err != nil {
 		return nil, err
 	}
+	return selfSign(key, cluster, pkix.Name{}, now.Add(-earlier), now.Add(authorityLife))
+}
+
+func selfSign(key *ecdsa.PrivateKey, cluster string, subject pkix.Name, from, until time.Time) (*Authority, error) {
 	name := label(cluster)
 	if name == "" {
 		return nil, ashlar.E("pki: authority", cluster, ashlar.Invalid, errors.New("the cluster needs a name with letters or digits"))
 	}
+	subject.CommonName, subject.OrganizationalUnit = "Ashlar cluster authority", []string{name}
 	template := &x509.Certificate{
-		Subject:   pkix.Name{CommonName: "Ashlar cluster authority", OrganizationalUnit: []string{name}},
-		NotBefore: now.Add(-earlier), NotAfter: now.Add(authorityLife),
+		Subject: subject, NotBefore: from, NotAfter: until,
 		KeyUsage: x509.KeyUsageCertSign, BasicConstraintsValid: true, IsCA: true, MaxPathLenZero: true,
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)

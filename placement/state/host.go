@@ -1,6 +1,7 @@
 package state
 
 import (
+	"slices"
 	"time"
 
 	"ashlar"
@@ -178,6 +179,7 @@ func (s *Machine) takeDisks(now time.Time, host ashlar.HostID, mem *heard, hb He
 	if hb.Full {
 		mem.full = true
 		clear(mem.disks)
+		s.failSuperseded(now, host, hb.Disks)
 	}
 	for _, r := range hb.Disks {
 		if s.takeDisk(now, host, r) {
@@ -197,6 +199,21 @@ func (s *Machine) takeDisks(now time.Time, host ashlar.HostID, mem *heard, hb He
 		}
 	}
 	return all
+}
+
+// failSuperseded fails the disks that a host has exchanged for others of the same name while it
+// was offline, so that they count as replaced.
+func (s *Machine) failSuperseded(now time.Time, host ashlar.HostID, reports []Disk) {
+	for _, r := range reports {
+		if _, known := s.numbers[r.ID]; known {
+			continue
+		}
+		for i, d := range s.Map().Disks {
+			if d.Host == host && d.Name == r.Name && !slices.ContainsFunc(reports, func(o Disk) bool { return o.ID == d.ID }) {
+				s.setDiskFailed(now, i)
+			}
+		}
+	}
 }
 
 // takeDisk takes in one report. It is false if the disk belongs to another
