@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"time"
 
@@ -20,23 +21,37 @@ import (
 func containerCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "container",
-		Short: "Run a single-server store in the container image",
-		Long: `Run a single-server store in the container image. This is the image's default command.
+		Short: "Run a store, or one host of a cluster, in the container image",
+		Long: `Run a store, or one host of a cluster, in the container image. This is its default command.
 
 The first start creates the store on the devices in /dev/ashlar or, without any, in a file on
 the volume at /data. The environment configures it:
 
-  ASHLAR_ACCESS_KEY, ASHLAR_SECRET_KEY   the root key; or ASHLAR_SECRET_KEY_FILE
+  ASHLAR_ACCESS_KEY, ASHLAR_SECRET_KEY   the root key
   ASHLAR_BUCKETS                         buckets to create, separated by commas
   ASHLAR_CAPACITY                        size of the objects' file on the volume (default 10GiB)
   ASHLAR_CODE                            erasure code at the first start (default: by the devices)
-  ASHLAR_GATEWAY_CONFIG                  further lines of gateway.toml`,
+  ASHLAR_GATEWAY_CONFIG                  further lines of gateway.toml
+  ASHLAR_DAEMON_CONFIG                   further lines of daemon.toml
+  ASHLAR_KEYRING_FILE                    the encryption keys (default: created at the first start)
+  ASHLAR_PROBE_LISTEN                    address of /live and /ready
+  ASHLAR_METRICS                         true serves /metrics on the ports 7103, 7203 and 9100
+  ASHLAR_LOG_LEVEL                       debug, info, warn (default) or error
+
+Three or more containers form a cluster with:
+
+  ASHLAR_PEERS                           the DNS names of all, in the same order everywhere
+  ASHLAR_CLUSTER_SECRET                  the source of their certificates and default keyring
+  ASHLAR_NAME                            which of them this is (default: the hostname)
+  ASHLAR_ZONE, ASHLAR_RACK               its failure domains
+
+The root key, the cluster secret and the zone can come from files: append _FILE to the name.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return exit.ByKind(thisContainer(cmd).Serve(cmd.Context()))
 		},
 	}
-	cmd.AddCommand(containerHealthCommand(), containerRecoverCommand(), containerRestoreCommand())
+	cmd.AddCommand(containerHealthCommand(), containerOkToStopCommand(), containerRecoverCommand(), containerRestoreCommand())
 	return cmd
 }
 
@@ -44,6 +59,7 @@ func thisContainer(cmd *cobra.Command) *setup.Container {
 	return &setup.Container{Getenv: os.Getenv, Out: cmd.OutOrStdout(), Command: func(ctx context.Context, args ...string) error {
 		inner := root()
 		inner.SetArgs(args)
+		inner.SetOut(io.Discard)
 		return inner.ExecuteContext(ctx)
 	}}
 }
@@ -86,6 +102,24 @@ func containerHealth(ctx context.Context) (health.Verdict, error) {
 		err = fmt.Errorf("%s: see `ashlar status`", st.Verdict)
 	}
 	return st.Verdict, err
+}
+
+func containerOkToStopCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "ok-to-stop",
+		Short: "Check that the cluster can spare this container",
+		Long: `Check that the cluster can spare this container, as "ashlar host ok-to-stop" does.
+
+The exit code is 0 if it can or if the container is not part of a cluster, and 3 otherwise.
+With --timeout it waits, as a preStop hook needs. The wait also ends with 0 after ten seconds
+without a placement quorum, so that an entire cluster can stop.`,
+		Args: cobra.NoArgs,
+	}
+	wait := cmd.Flags().Duration("timeout", 0, "how long to wait until the cluster can spare it")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		return exit.ByKind(setup.AwaitSpare(cmd.Context(), *wait, cmd.OutOrStdout()))
+	}
+	return cmd
 }
 
 func containerRecoverCommand() *cobra.Command {

@@ -12,11 +12,17 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
 	"ashlar"
+	"ashlar/diskmgr"
+	"ashlar/placement/client"
+	"ashlar/placement/pki"
+	"ashlar/placement/wire"
 	"ashlar/s3gw"
 	"ashlar/tools/internal/ui"
 	"ashlar/tools/signed"
@@ -40,10 +46,32 @@ type containerState struct {
 	Buckets []string `json:"buckets,omitempty"`
 	// Gateway is the SHA-256 of gateway.toml as it was written.
 	Gateway []byte `json:"gateway,omitempty"`
+	// Daemon is the same for daemon.toml, if the container writes that.
+	Daemon []byte `json:"daemon,omitempty"`
+	// Cluster is set for one of ASHLAR_PEERS, and Rebalance until its new disks have their share.
+	Cluster   bool `json:"cluster,omitempty"`
+	Rebalance bool `json:"rebalance,omitempty"`
 	// Recovering keeps the daemon from joining the empty quorum of an unfinished recovery.
 	Recovering bool `json:"recovering,omitempty"`
 	// Restoring is set beside Recovering if the metadata comes from a backup.
 	Restoring *restoreState `json:"restoring,omitempty"`
+}
+
+// firstFile notes the disk file of the first start, if there is one.
+func (s *containerState) firstFile(bytes int64) {
+	if s.FileBytes = bytes; bytes > 0 {
+		s.Files = 1
+	}
+}
+
+// countFiles notes the disk files that have outlived the record.
+func (s *containerState) countFiles(found []diskmgr.Found) {
+	for _, f := range found {
+		var number int
+		if _, err := fmt.Sscanf(f.Device.Path, volumeDiskDir+"/%d.disk", &number); err == nil && isOurs(f) {
+			s.Files, s.FileBytes = max(s.Files, number), s.FileBytes+f.Device.Bytes
+		}
+	}
 }
 
 // container is one run of a Container.
@@ -53,13 +81,21 @@ type container struct {
 	env       environment
 	gateway   s3gw.Config
 	fileBytes int64 // of the disk file that the first start has created
+
+	servers []*http.Server
+	unready atomic.Pointer[error] // why the start is not complete
+
+	// Only in a cluster:
+	authority   *pki.Authority
+	identity    *wire.Identity
+	established atomic.Bool // the volume belongs to a cluster
 }
 
 // with holds the volume while f runs, and then stops the services that f has started.
 func (o *Container) with(parent context.Context, f func(context.Context, *container) error) (err error) {
 	ctx, fail := context.WithCancelCause(parent)
 	defer fail(nil)
-	services := &supervisor{fail: fail, run: func(ctx context.Context, service string) error { return o.Command(ctx, service) }}
+	services := &supervisor{fail: fail}
 	c := &container{command: o.Command, run: run{out: o.Out, Machine: &Machine{
 		ConfigDir: volumeConfigDir, StateDir: volumeStateDir, Ports: usualPorts, Devices: examineContainerDisks, Start: services.start,
 		Give:  func(string, string, string, fs.FileMode) error { return nil }, // one user owns everything
@@ -67,6 +103,9 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 	}}}
 	if c.env, err = readEnvironment(o.Getenv); err != nil {
 		return err
+	}
+	services.run = func(ctx context.Context, service string) error {
+		return o.Command(ctx, service, "--log-level", c.env.logLevel)
 	}
 	if err := c.openVolume(); err != nil {
 		return err
@@ -84,6 +123,17 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 	if c.record != nil && c.record.Container == nil {
 		return denied("%s was written by `ashlar setup` on a server, and cannot be used in a container", c.config(recordFile))
 	}
+	if err := c.checkForm(); err != nil {
+		return err
+	}
+	if err := c.followKeyring(); err != nil {
+		return err
+	}
+	defer func() {
+		for _, server := range c.servers {
+			server.Close()
+		}
+	}()
 	c.opt = Options{Name: "container", Address: "127.0.0.1", Disks: containerDisks, Code: c.env.code, RootAccessKey: c.env.accessKey, rootSecret: c.env.secret}
 	if err = f(ctx, c); ctx.Err() != nil {
 		err = context.Cause(ctx)
@@ -97,7 +147,10 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 // Serve sets the store up if the volume is new, and runs it until ctx ends.
 func (o *Container) Serve(ctx context.Context) error {
 	err := o.with(ctx, func(ctx context.Context, c *container) error {
-		return inTurn(ctx, c.prepare, c.configure, c.start, c.awaitGateway, c.createBuckets, c.serve)
+		if c.env.cluster != nil {
+			return inTurn(ctx, c.serveProbes, c.preparePeer, c.issueCertificates, c.configure, c.servePeers, c.startPeer, c.serve)
+		}
+		return inTurn(ctx, c.serveProbes, c.prepare, c.configure, c.start, c.serve)
 	})
 	if ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
 		_, err = fmt.Fprintln(o.Out, "Stopped.")
@@ -106,6 +159,8 @@ func (o *Container) Serve(ctx context.Context) error {
 }
 
 const seeRecover = `see "Recover" in container.md`
+
+var errInCluster = denied("this command is for a single container: %s", seeLostVolumes)
 
 var errRestoring = denied("a restore has not finished: run `ashlar container restore` again")
 
@@ -126,9 +181,8 @@ func (c *container) prepare(ctx context.Context) error {
 		return err
 	}
 	c.opt.Confirm = func() error {
-		if c.record.Container = (&containerState{FileBytes: c.fileBytes}); c.fileBytes > 0 {
-			c.record.Container.Files = 1
-		}
+		c.record.Container = &containerState{}
+		c.record.Container.firstFile(c.fileBytes)
 		return nil
 	}
 	out := c.out
@@ -149,7 +203,12 @@ func (c *container) configure(ctx context.Context) error {
 	if err := c.followRootKey(); err != nil {
 		return err
 	}
-	return c.writeGateway()
+	if c.env.cluster == nil {
+		if err := c.followMemberMetrics(); err != nil {
+			return err
+		}
+	}
+	return errors.Join(c.writeDaemon(), c.writeGateway())
 }
 
 // start sets no time limit for a store that exists: rebuilding an index can take half an hour.
@@ -182,8 +241,8 @@ func GatewayReady(ctx context.Context, url string) error {
 }
 
 func (c *container) awaitGateway(ctx context.Context) error {
-	for GatewayReady(ctx, c.endpoint()) != nil { // the services log what they wait for
-		if err := ashlar.Sleep(ctx, 100*time.Millisecond); err != nil {
+	for began := time.Now(); GatewayReady(ctx, c.endpoint()) != nil; { // the services log what they wait for
+		if err := ashlar.Sleep(ctx, pollPause(began)); err != nil {
 			return err
 		}
 	}
@@ -216,9 +275,11 @@ func (c *container) createBuckets(ctx context.Context) error {
 	return nil
 }
 
-// serve locks the state directory for ContainerStarted, and stands in for ashlar-backup.timer.
-// A backup also renews the operator's certificate.
+// serve locks the state directory for ContainerStarted.
 func (c *container) serve(ctx context.Context) error {
+	if err := inTurn(ctx, c.awaitGateway, c.createBuckets); err != nil {
+		return err
+	}
 	started, err := os.Open(c.StateDir)
 	if err != nil {
 		return err
@@ -227,17 +288,36 @@ func (c *container) serve(ctx context.Context) error {
 	if err := unix.Flock(int(started.Fd()), unix.LOCK_EX); err != nil {
 		return err
 	}
-	c.say("S3 is served at %s. Keep a copy of %s elsewhere: objects cannot be read without it.", c.gateway.Listen, c.config(keyringFile))
-	for dir := c.state("backup"); ; {
-		if backupDue(dir, time.Now()) {
+	c.say("S3 is served at %s. Keep a copy of %s elsewhere: objects cannot be read without it.", c.gateway.Listen, c.keySource())
+	if c.env.cluster == nil {
+		c.unready.Store(nil)
+		return c.backUp(ctx)
+	}
+	all, ctx := errgroup.WithContext(ctx)
+	for _, task := range []func(context.Context, *client.Client) error{c.becomeReady, c.rebalance} {
+		all.Go(func() error { return c.withQuorum(func(q *client.Client) error { return task(ctx, q) }) })
+	}
+	all.Go(func() error {
+		_ = ashlar.Sleep(ctx, time.Duration(c.env.cluster.index)*time.Minute) // not all at once
+		return c.backUp(ctx)
+	})
+	return all.Wait()
+}
+
+// backUp stands in for ashlar-backup.timer. A backup also renews the operator's certificate.
+func (c *container) backUp(ctx context.Context) error {
+	for dir := c.state("backup"); ctx.Err() == nil; _ = ashlar.Sleep(ctx, time.Hour) {
+		if !c.record.Member { // three copies are enough
+			if _, err := c.authority.Revive(c.config(operatorDir), time.Now()); err != nil {
+				c.say("The certificate for commands was not renewed: %v", err)
+			}
+		} else if backupDue(dir, time.Now()) {
 			if err := c.command(ctx, "backup", "create", "--keep", "7", dir); err != nil && ctx.Err() == nil {
 				c.say("The metadata backup failed, and is tried again in an hour: %v", err)
 			}
 		}
-		if err := ashlar.Sleep(ctx, time.Hour); err != nil {
-			return err
-		}
 	}
+	return ctx.Err()
 }
 
 func backupDue(dir string, now time.Time) bool {

@@ -19,6 +19,9 @@ import (
 // is `ashlar recover`. The keyring at keyringPath becomes the store's.
 func (o *Container) Recover(ctx context.Context, keyringPath string, rebuild func(ctx context.Context, startDaemon func() error) error) error {
 	return o.with(ctx, func(ctx context.Context, c *container) (err error) {
+		if c.env.cluster != nil {
+			return errInCluster
+		}
 		var ring []byte
 		if keyringPath != "" {
 			_, ring, err = readKeyring(keyringPath)
@@ -66,15 +69,13 @@ func (c *container) agreeToRecover(ctx context.Context) error {
 		return err
 	}
 	state := &containerState{Recovering: true}
+	state.countFiles(found)
 	for _, f := range found {
-		var number int
 		if f.State != diskmgr.Ours {
 			c.say("Warning: %s.", problem(f))
-		} else if _, err := fmt.Sscanf(f.Device.Path, volumeDiskDir+"/%d.disk", &number); err == nil {
-			state.Files, state.FileBytes = max(state.Files, number), state.FileBytes+f.Device.Bytes
 		}
 	}
-	if !slices.ContainsFunc(found, func(f diskmgr.Found) bool { return f.State == diskmgr.Ours }) {
+	if !slices.ContainsFunc(found, isOurs) {
 		return denied("there is no disk of a store in %s or %s", deviceDir, volumeDiskDir)
 	}
 	keys, err := c.firstSecrets()

@@ -23,6 +23,9 @@ type restoreState struct {
 // backup at path.
 func (o *Container) Restore(ctx context.Context, path string, restore func(ctx context.Context, startDaemon func() error) error) error {
 	return o.with(ctx, func(ctx context.Context, c *container) error {
+		if c.env.cluster != nil {
+			return errInCluster
+		}
 		rec := c.record
 		if rec == nil || rec.Plan.ID == (ashlar.ClusterID{}) {
 			return denied("this volume has no store: %s", seeRecover)

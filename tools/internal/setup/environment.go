@@ -1,12 +1,11 @@
 package setup
 
 import (
-	"bytes"
-	"crypto/sha256"
-	"errors"
-	"io/fs"
-	"os"
-	"slices"
+	"cmp"
+	"fmt"
+	"log/slog"
+	"regexp"
+	"strconv"
 	"strings"
 	"unicode"
 
@@ -15,7 +14,6 @@ import (
 	"ashlar"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/textfile"
-	"ashlar/tools/settings"
 )
 
 // environment is the configuration of a container. Zero values were not set.
@@ -23,20 +21,27 @@ type environment struct {
 	accessKey, secret string
 	buckets           []string
 	capacity          int64
-	code              ashlar.Code
-	gateway           map[string]any
+	code              ashlar.Code // of a single container
+	keyring           *givenKeyring
+	cluster           *clusterEnvironment
+	zone              string
+	config            map[service]tomlKeys
+	metrics           bool
+	probeListen       string
+	logLevel          string
 }
 
+// validDomain matches the names of zones and racks, which may be those of Kubernetes nodes.
+var validDomain = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,252}$`)
+
 func readEnvironment(getenv func(string) string) (e environment, err error) {
-	e.accessKey, e.secret = getenv("ASHLAR_ACCESS_KEY"), getenv("ASHLAR_SECRET_KEY")
-	if path := getenv("ASHLAR_SECRET_KEY_FILE"); path != "" {
-		if e.secret != "" {
-			return e, invalid("set ASHLAR_SECRET_KEY or ASHLAR_SECRET_KEY_FILE, not both")
-		}
-		if e.secret, err = textfile.Secret(path); err != nil {
-			return e, invalid("ASHLAR_SECRET_KEY_FILE: %w", err)
+	var clusterSecret string
+	for name, value := range map[string]*string{"ASHLAR_ACCESS_KEY": &e.accessKey, "ASHLAR_SECRET_KEY": &e.secret, "ASHLAR_CLUSTER_SECRET": &clusterSecret, "ASHLAR_ZONE": &e.zone} {
+		if *value, err = valueOrFile(getenv, name); err != nil {
+			return e, err
 		}
 	}
+	clusterSecret = strings.TrimSpace(clusterSecret) // as from a file
 	switch {
 	case e.accessKey == "":
 		return e, invalid("ASHLAR_ACCESS_KEY is not set: choose a name for the root key, such as ADMIN")
@@ -46,8 +51,12 @@ func readEnvironment(getenv func(string) string) (e environment, err error) {
 		return e, invalid("ASHLAR_SECRET_KEY is not set, and there is no default: create a secret with `openssl rand -hex 20`")
 	case len(e.secret) < 8 || strings.ContainsFunc(e.secret, unicode.IsControl) || e.secret != strings.TrimSpace(e.secret):
 		return e, invalid("ASHLAR_SECRET_KEY: want one line of at least 8 characters, without spaces at its ends")
+	case clusterSecret != "" && len(clusterSecret) < clusterSecretMin:
+		return e, invalid("ASHLAR_CLUSTER_SECRET: want at least %d random characters, as from `openssl rand -hex 32`", clusterSecretMin)
+	case e.zone != "" && !validDomain.MatchString(e.zone):
+		return e, invalid("ASHLAR_ZONE %q: want letters, digits, dots, dashes and underscores", e.zone)
 	}
-	e.buckets = strings.FieldsFunc(getenv("ASHLAR_BUCKETS"), func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
+	e.buckets = splitList(getenv("ASHLAR_BUCKETS"))
 	for _, name := range e.buckets {
 		if _, err := s3.ParseBucket(name); err != nil {
 			return e, invalid("ASHLAR_BUCKETS: %q is not a bucket name: want 3 to 63 lowercase letters, digits, dots and dashes", name)
@@ -63,10 +72,58 @@ func readEnvironment(getenv func(string) string) (e environment, err error) {
 			return e, invalid("ASHLAR_CODE: %w", err)
 		}
 	}
-	if err := toml.Unmarshal([]byte(getenv("ASHLAR_GATEWAY_CONFIG")), &e.gateway); err != nil {
-		return e, invalid("ASHLAR_GATEWAY_CONFIG: want lines of gateway.toml, such as region = \"eu\": %w", err)
+	if e.keyring, err = readGivenKeyring(getenv("ASHLAR_KEYRING_FILE"), clusterSecret); err != nil {
+		return e, err
 	}
-	return e, nil
+	if e.cluster, err = readCluster(getenv, clusterSecret); err != nil {
+		return e, err
+	} else if e.cluster != nil {
+		e.cluster.code, e.code = e.code, ashlar.Code{}
+	}
+	err = e.readServices(getenv)
+	return e, err
+}
+
+func (e *environment) readServices(getenv func(string) string) (err error) {
+	e.probeListen, e.logLevel = getenv("ASHLAR_PROBE_LISTEN"), cmp.Or(getenv("ASHLAR_LOG_LEVEL"), "warn")
+	if new(slog.Level).UnmarshalText([]byte(e.logLevel)) != nil {
+		return invalid("ASHLAR_LOG_LEVEL %q: want debug, info, warn or error", e.logLevel)
+	}
+	if e.metrics, err = strconv.ParseBool(cmp.Or(getenv("ASHLAR_METRICS"), "false")); err != nil {
+		return invalid("ASHLAR_METRICS: want true or false")
+	}
+	e.config = map[service]tomlKeys{}
+	for s, example := range map[service]string{gatewayService: `region = "eu"`, daemonService: `trash-grace = "1h"`} {
+		var keys tomlKeys
+		if err := toml.Unmarshal([]byte(getenv(configVariable(s))), &keys); err != nil {
+			return invalid("%s: want lines of %s.toml, such as %s: %w", configVariable(s), s.name, example, err)
+		}
+		e.config[s] = keys
+	}
+	return nil
+}
+
+// valueOrFile returns a variable, or the content of the file that NAME_FILE names.
+func valueOrFile(getenv func(string) string, name string) (string, error) {
+	value, path := getenv(name), getenv(name+"_FILE")
+	if path == "" {
+		return value, nil
+	}
+	if value != "" {
+		return "", invalid("set %s or %[1]s_FILE, not both", name)
+	}
+	text, err := textfile.Read(path)
+	if value = strings.TrimSpace(string(text)); err == nil && value == "" && name != "ASHLAR_ZONE" { // a node may have no zone
+		err = fmt.Errorf("%s is empty", path)
+	}
+	if err != nil {
+		return "", invalid("%s_FILE: %w", name, err)
+	}
+	return value, nil
+}
+
+func splitList(text string) []string {
+	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
 }
 
 // followRootKey lets the environment decide, so that a restart changes the root key.
@@ -81,61 +138,4 @@ func (c *container) followRootKey() error {
 	}
 	c.record.RootAccessKey = c.env.accessKey
 	return c.save()
-}
-
-// gatewayText is setup's gateway.toml with the keys of the environment.
-func (c *container) gatewayText() ([]byte, error) {
-	// Docker kills a container ten seconds after SIGTERM.
-	keys := map[string]any{"shutdown-delay": "0s", "shutdown-grace": "5s"}
-	text, err := c.render(gatewayService)
-	if err != nil {
-		return nil, err
-	}
-	if err := toml.Unmarshal(text, &keys); err != nil {
-		return nil, err
-	}
-	for key, value := range c.env.gateway {
-		if _, taken := keys[key]; taken && !slices.Contains([]string{"listen", "shutdown-delay", "shutdown-grace"}, key) {
-			return nil, invalid("ASHLAR_GATEWAY_CONFIG: remove %s, which the container sets", key)
-		}
-		keys[key] = value
-	}
-	text, err = toml.Marshal(keys)
-	return append([]byte("# Written at every start of the container. Put changes into ASHLAR_GATEWAY_CONFIG.\n"), text...), err
-}
-
-// writeGateway replaces gateway.toml, unless that would discard an edit.
-func (c *container) writeGateway() error {
-	path, state := c.config("gateway.toml"), c.record.Container
-	text, err := c.gatewayText()
-	if err != nil {
-		return err
-	}
-	old, err := os.ReadFile(path)
-	if sum := sha256.Sum256(old); err == nil && state.Gateway != nil && !bytes.Equal(sum[:], state.Gateway) && !bytes.Equal(old, text) {
-		return denied("%s was edited: put the changes into ASHLAR_GATEWAY_CONFIG, and delete the file", path)
-	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	if !bytes.Equal(old, text) {
-		if err := ashlar.WriteFile(path, text, 0o600); err != nil {
-			return err
-		}
-	}
-	if sum := sha256.Sum256(text); !bytes.Equal(sum[:], state.Gateway) {
-		state.Gateway = sum[:]
-		if err := c.save(); err != nil {
-			return err
-		}
-	}
-	if !exists(c.config(keyringFile)) {
-		return denied("%s is missing, and objects cannot be read without it: restore it from your copy", c.config(keyringFile))
-	}
-	if _, _, err := settings.Check(path); err != nil {
-		return invalid("%w\nThat file has the settings of ASHLAR_GATEWAY_CONFIG", err)
-	}
-	if _, err = settings.Read(path, &c.gateway); err == nil && c.gateway.Listen == "" {
-		return invalid("ASHLAR_GATEWAY_CONFIG: the health check needs listen. \"127.0.0.1:9000\" keeps HTTP inside the container")
-	}
-	return err
 }

@@ -77,7 +77,9 @@ func (r *run) writeFiles(context.Context) error {
 			return err
 		}
 	}
-	r.say("Wrote the configuration and the keys to %s.", r.ConfigDir)
+	if rec.Container == nil {
+		r.say("Wrote the configuration and the keys to %s.", r.ConfigDir)
+	}
 	rec.Unwritten = nil
 	return r.save()
 }

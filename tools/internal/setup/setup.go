@@ -176,17 +176,22 @@ func denied(format string, args ...any) error {
 	return ashlar.E("setup", "", ashlar.Denied, fmt.Errorf(format, args...))
 }
 
+// pollPause adds about a tenth to a short wait.
+func pollPause(began time.Time) time.Duration {
+	return min(2*time.Millisecond+time.Since(began)/10, 200*time.Millisecond)
+}
+
 // await repeats a check until it passes, fails with kind Denied, or the limit is reached.
 func await(ctx context.Context, limit time.Duration, what string, check func() error) error {
-	for end := time.Now().Add(limit); ; {
+	for began := time.Now(); ; {
 		err := check()
 		if err == nil || ashlar.Is(err, ashlar.Denied) {
 			return err
 		}
-		if time.Now().After(end) {
+		if time.Since(began) > limit {
 			return fmt.Errorf("waited %v for %s: %w", limit, what, err)
 		}
-		if ashlar.Sleep(ctx, 200*time.Millisecond) != nil {
+		if ashlar.Sleep(ctx, pollPause(began)) != nil {
 			return errors.Join(ctx.Err(), err)
 		}
 	}

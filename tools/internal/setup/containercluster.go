@@ -1,0 +1,317 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"ashlar"
+	"ashlar/diskmgr"
+	"ashlar/placement"
+	"ashlar/placement/client"
+	"ashlar/placement/pki"
+	"ashlar/placement/topology"
+	"ashlar/placement/wire"
+	"ashlar/tools/internal/ui"
+)
+
+// A container in a cluster issues its own certificates, from the CA of the shared secret. With an
+// empty volume it then asks all others:
+//
+//	all are new too          the first three form a quorum
+//	one has a cluster        it waits for that quorum, which first forgets its former member
+//	some do not respond      it waits
+//
+// It records the cluster before it claims a disk, so whoever has data is never new.
+
+const seeLostVolumes = `see "Lost volumes" in container-cluster.md`
+
+// checkForm rejects a volume that belongs elsewhere.
+func (c *container) checkForm() error {
+	rec, e := c.record, c.env.cluster
+	switch {
+	case rec == nil:
+	case e == nil && rec.Container.Cluster:
+		return denied("this volume belongs to %s of a cluster, and cannot run alone: set ASHLAR_PEERS again", rec.Name)
+	case e == nil:
+	case !rec.Container.Cluster:
+		return denied("this volume has a single container's store, which cannot become a cluster: remove ASHLAR_PEERS. `ashlar import` copies its objects to a new cluster")
+	case rec.Plan.ID == (ashlar.ClusterID{}) && !c.memberHasState(): // a wrong name may be why it has never joined
+	case rec.Name != hostName(e.peers[e.index]):
+		return denied("this volume belongs to %s, and this container is %s: mount its own volume", rec.Name, hostName(e.peers[e.index]))
+	case !slices.Equal(rec.Members, e.members()):
+		return denied("the first three names of ASHLAR_PEERS cannot change: the placement members are at %s", strings.Join(c.memberAddresses(), ", "))
+	}
+	return nil
+}
+
+func (c *container) memberHasState() bool {
+	return placement.Config{Dir: c.state(placementService.name)}.HasState()
+}
+
+// preparePeer brings the record up to date with the environment and the disks.
+func (c *container) preparePeer(ctx context.Context) (err error) {
+	if c.record == nil {
+		err = c.newPeerRecord(ctx)
+	} else if c.record.Done {
+		err = c.checkPeerStorage(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	rec, e := c.record, c.env.cluster
+	rec.Address, rec.Name, rec.Zone = e.peers[e.index], hostName(e.peers[e.index]), cmp.Or(c.env.zone, rec.Zone)
+	rec.Member, rec.Members, rec.Plan.Servers = e.index < clusterMembers, e.members(), len(e.peers)
+	if rec.Plan.ID == (ashlar.ClusterID{}) {
+		s := shape{len(e.peers), len(rec.Unclaimed)}
+		code := cmp.Or(e.code, s.propose())
+		if code.Pieces() > s.servers*s.disks || !s.survivesServer(code) || (s.servers-1)*s.disks < code.Quorum() {
+			return invalid("ASHLAR_CODE: with %v, %d containers of %s each could not serve while one restarts. The default is %v", code, s.servers, ui.Count(s.disks, "disk"), s.propose())
+		}
+		rec.Plan.Large, rec.Plan.Small, rec.Plan.DisksNeeded = code, s.small(), s.disksNeeded(code)
+	}
+	return c.save()
+}
+
+// newPeerRecord keeps devices that have outlived the volume.
+func (c *container) newPeerRecord(ctx context.Context) error {
+	if c.checkUnused() != nil {
+		return denied("%s is missing, but the volume is not empty: restore that file, or %s", c.config(recordFile), seeLostVolumes)
+	}
+	copies := shape{clusterMembers, 1}.small()
+	c.record = &record{
+		Plan: plan{Cluster: "main", Large: copies, Small: copies}, Zone: "main", Patterns: c.opt.Disks, Listen: defaultListen,
+		RootAccessKey: c.env.accessKey, Container: &containerState{Cluster: true},
+	}
+	if err := ashlar.WriteFile(c.config(secretFile), []byte(c.env.secret+"\n"), 0o600); err != nil {
+		return err
+	}
+	found, err := c.Devices(ctx, ashlar.ClusterID{})
+	if err != nil {
+		return err
+	}
+	if i := slices.IndexFunc(found, isOurs); i >= 0 {
+		c.record.Plan.ID = found[i].Label.Cluster
+		c.record.Container.countFiles(found)
+		c.addBlankDevices(found)
+		return nil
+	}
+	if err := c.chooseStorage(ctx); err != nil {
+		return err
+	}
+	c.record.Container.firstFile(c.fileBytes)
+	quiet := c.run
+	quiet.out = io.Discard
+	_, err = quiet.chooseDisks(ctx, ashlar.ClusterID{})
+	return err
+}
+
+func isOurs(f diskmgr.Found) bool { return f.State == diskmgr.Ours }
+
+func (c *container) checkPeerStorage(ctx context.Context) error {
+	found, err := c.Devices(ctx, c.record.Plan.ID)
+	if err != nil {
+		return err
+	}
+	if c.addBlankDevices(found); len(c.record.Unclaimed) > 0 {
+		return nil
+	}
+	return c.checkStorage(ctx)
+}
+
+// addBlankDevices takes block volumes that were added or recreated. One with other bytes than
+// zeros may be a disk whose labels are damaged, and is left to the operator.
+func (c *container) addBlankDevices(found []diskmgr.Found) {
+	for _, f := range found {
+		d := disk{Path: f.Device.Path, Serial: f.Device.Serial, Bytes: f.Device.Bytes}
+		if f.State != diskmgr.Blank || !isBlockDevice(d.Path) || d.Bytes < diskBytesMin || slices.Contains(c.record.Unclaimed, d) {
+			continue
+		}
+		if some, _ := leftovers(d.Path); !some {
+			c.record.Unclaimed = append(c.record.Unclaimed, d)
+		}
+	}
+}
+
+// issueCertificates runs at every start, so none has expired however long the container was off.
+func (c *container) issueCertificates(context.Context) (err error) {
+	if c.authority, err = pki.DeriveAuthority(c.record.Plan.Cluster, c.env.cluster.secret, c.env.cluster.peers[0]); err != nil {
+		return err
+	}
+	dirs := map[wire.Role]string{wire.RoleOperator: c.config(operatorDir)}
+	for _, s := range services {
+		if s != placementService || c.record.Member {
+			dirs[s.role] = c.tlsDir(s)
+		}
+	}
+	for role, dir := range dirs {
+		files, err := c.authority.Issue(role, c.record.Name, time.Now(), pki.Life)
+		if err == nil {
+			err = files.Save(dir, true)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// startPeer waits for nobody if the volume has all that it had at the last stop.
+func (c *container) startPeer(ctx context.Context) error {
+	err := c.withQuorum(func(q *client.Client) error {
+		if c.record.Member {
+			if err := c.startPeerMember(ctx, q); err != nil {
+				return err
+			}
+		}
+		if c.record.Done && len(c.record.Unclaimed) == 0 {
+			return nil
+		}
+		if err := c.waitFor(ctx, func() error { return c.enterCluster(ctx, q) }); err != nil {
+			return err
+		}
+		return c.claimPeerDisks(ctx, q.Map())
+	})
+	if err != nil {
+		return err
+	}
+	return errors.Join(c.Start(ctx, daemonService.name), c.Start(ctx, gatewayService.name))
+}
+
+func (c *container) startPeerMember(ctx context.Context, q *client.Client) error {
+	newCluster := false
+	admit := func() (err error) {
+		if !c.established.Load() {
+			if newCluster, err = allNew(c.askPeers(ctx, "")); newCluster || err != nil {
+				return err
+			}
+		}
+		if err := c.enterCluster(ctx, q); err != nil {
+			return err
+		}
+		if err := q.ReplaceMember(ctx, c.record.Name); err != nil {
+			return fmt.Errorf("the quorum has not removed the former member of this name: %v", err)
+		}
+		return nil
+	}
+	if !c.memberHasState() {
+		if err := c.waitFor(ctx, admit); err != nil {
+			return err
+		}
+	}
+	if err := c.writeMember(newCluster); err != nil {
+		return err
+	}
+	return c.Start(ctx, placementService.name)
+}
+
+// enterCluster records the cluster, once that has a quorum and no running host of this name.
+func (c *container) enterCluster(ctx context.Context, q *client.Client) error {
+	st, err := q.Status(ctx)
+	if err == nil && st.AsOf != "" {
+		err = errors.New("no leader")
+	}
+	if err == nil {
+		err = q.Refresh(ctx)
+	}
+	rec, m := c.record, q.Map()
+	switch {
+	case err != nil || m == nil:
+		return fmt.Errorf("this container can join when two of %s, %s and %s run with their data. If two of those volumes are lost, %s (%v)",
+			rec.Members[0].Name, rec.Members[1].Name, rec.Members[2].Name, seeLostVolumes, err)
+	case differs(rec.Plan.ID, m.Cluster):
+		return denied("this container's volume or devices belong to the cluster %v, and ASHLAR_PEERS to %v: mount the right ones, or empty ones", rec.Plan.ID, m.Cluster)
+	case slices.ContainsFunc(m.Hosts, func(h topology.Host) bool { return h.Name == rec.Name && h.State == topology.HostUp }):
+		return fmt.Errorf("a host named %s is still online. If another container has that name, stop one of the two", rec.Name)
+	}
+	rec.Plan.ID = m.Cluster
+	c.established.Store(true)
+	return c.save()
+}
+
+// claimPeerDisks gives new disks the names of this host's missing ones, which they then replace.
+func (c *container) claimPeerDisks(ctx context.Context, m *topology.Map) error {
+	rec := c.record
+	found, err := c.Devices(ctx, m.Cluster)
+	if err != nil {
+		return err
+	}
+	var missing []string
+	for _, d := range m.Disks {
+		if h := m.Host(d.Host); h != nil && h.Name == rec.Name && !slices.ContainsFunc(found, func(f diskmgr.Found) bool { return isOurs(f) && f.Label.Name == d.Name }) {
+			missing = append(missing, d.Name)
+		}
+	}
+	switch {
+	case !m.Formed():
+		c.say("Creating a cluster of %d containers with the erasure code %v.", rec.Plan.Servers, m.Settings.Large)
+	case len(missing) > 0:
+		c.say("%s returns without %s. That data is rebuilt from the other containers.", rec.Name, ui.Some(missing))
+	default:
+		c.say("%s joins the cluster with %s.", rec.Name, ui.Count(len(rec.Unclaimed), "new disk"))
+	}
+	for _, d := range rec.Unclaimed {
+		if at := d.index(found); at >= 0 && !isOurs(found[at]) && len(missing) > 0 {
+			if err := c.claim(ctx, m, found[at].Device.Path, missing[0]); err != nil {
+				return err
+			}
+			missing = missing[1:]
+		}
+	}
+	rec.Container.Rebalance = rec.Container.Rebalance || len(rec.Unclaimed) > 0
+	if err := c.claimDisks(ctx); err != nil {
+		return err
+	}
+	rec.Done = true
+	return c.save()
+}
+
+const (
+	rebalanceEvery = 3 * time.Second
+	// gatherMax is how long a rebalance waits for other new containers, so that data moves once.
+	gatherMax = time.Minute
+)
+
+// rebalance does `ashlar plan` and `ashlar apply` once for the disks that this container has added.
+func (c *container) rebalance(ctx context.Context, q *client.Client) error {
+	for began := time.Now(); c.record.Container.Rebalance; {
+		if err := ashlar.Sleep(ctx, ashlar.PollPause(ctx, rebalanceEvery)); err != nil {
+			return err
+		}
+		expected := c.env.cluster.peers
+		if time.Since(began) > gatherMax {
+			expected = []string{c.record.Name}
+		}
+		if q.Refresh(ctx) != nil || !canRebalance(q.Map(), expected) {
+			continue
+		}
+		if p, err := q.Spread(ctx); err == nil && p.Filling == 0 {
+			c.record.Container.Rebalance = false
+			return c.save()
+		}
+	}
+	return nil
+}
+
+// canRebalance reports whether the expected hosts are online, and nothing is offline or moving.
+func canRebalance(m *topology.Map, expected []string) bool {
+	if !m.Formed() || m.Filling() || slices.ContainsFunc(m.Hosts, func(h topology.Host) bool { return h.State == topology.HostDown }) {
+		return false
+	}
+	online := onlineHosts(m)
+	return !slices.ContainsFunc(expected, func(peer string) bool { return !slices.Contains(online, hostName(peer)) })
+}
+
+func onlineHosts(m *topology.Map) (names []string) {
+	for _, h := range m.Hosts {
+		if h.State == topology.HostUp {
+			names = append(names, h.Name)
+		}
+	}
+	return names
+}

@@ -1,0 +1,157 @@
+package setup
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"strings"
+
+	"github.com/pelletier/go-toml/v2"
+
+	"ashlar"
+	"ashlar/tools/settings"
+)
+
+// The listeners of ASHLAR_METRICS.
+const (
+	placementMetrics = ":7103"
+	daemonMetrics    = ":7203"
+	gatewayMetrics   = ":9100"
+)
+
+type tomlKeys = map[string]any
+
+func anyAddress(port int) string { return fmt.Sprint(":", port) }
+
+func configVariable(s service) string { return "ASHLAR_" + strings.ToUpper(s.name) + "_CONFIG" }
+
+// keysOf returns the keys that setup writes for a service, with changes.
+func (c *container) keysOf(s service, changes tomlKeys) (tomlKeys, error) {
+	keys := tomlKeys{}
+	text, err := c.render(s)
+	if err == nil {
+		err = toml.Unmarshal(text, &keys)
+	}
+	maps.Copy(keys, changes)
+	return keys, err
+}
+
+// writeConfig replaces the file of a service, unless that would discard an edit. The environment
+// may add keys and override defaults. Written is the file's SHA-256 in the record.
+func (c *container) writeConfig(s service, fixed, defaults tomlKeys, written *[]byte) error {
+	path, variable := c.config(s.name+".toml"), configVariable(s)
+	keys, err := c.keysOf(s, fixed)
+	if err != nil {
+		return err
+	}
+	maps.Copy(keys, defaults)
+	for key, value := range c.env.config[s] {
+		if keys[key] != nil && defaults[key] == nil {
+			return invalid("%s: remove %s, which the container sets", variable, key)
+		}
+		keys[key] = value
+	}
+	text, err := toml.Marshal(keys)
+	if err != nil {
+		return err
+	}
+	text = fmt.Appendf(nil, "# Written at every start of the container. Put changes into %s.\n%s", variable, text)
+	old, err := os.ReadFile(path)
+	if sum := sha256.Sum256(old); err == nil && *written != nil && !bytes.Equal(sum[:], *written) && !bytes.Equal(old, text) {
+		return denied("%s was edited: put the changes into %s, and delete the file", path, variable)
+	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if !bytes.Equal(old, text) {
+		if err := ashlar.WriteFile(path, text, 0o600); err != nil {
+			return err
+		}
+	}
+	if sum := sha256.Sum256(text); !bytes.Equal(sum[:], *written) {
+		*written = sum[:]
+		if err := c.save(); err != nil {
+			return err
+		}
+	}
+	if _, _, err := settings.Check(path); err != nil {
+		return invalid("%w\nThat file has the settings of %s", err, variable)
+	}
+	return nil
+}
+
+func (c *container) writeGateway() error {
+	if !exists(c.config(keyringFile)) {
+		return denied("%s is missing, and objects cannot be read without it: restore it from your copy", c.config(keyringFile))
+	}
+	// Docker kills a container ten seconds after SIGTERM.
+	defaults := tomlKeys{"listen": c.record.Listen, "shutdown-delay": "0s", "shutdown-grace": "5s"}
+	if c.env.cluster != nil { // balancers need time to send clients elsewhere
+		defaults["shutdown-delay"], defaults["shutdown-grace"] = "5s", "20s"
+	}
+	if c.env.metrics {
+		defaults["metrics-listen"] = gatewayMetrics
+	}
+	if err := c.writeConfig(gatewayService, nil, defaults, &c.record.Container.Gateway); err != nil {
+		return err
+	}
+	_, err := settings.Read(c.config("gateway.toml"), &c.gateway)
+	if err == nil && c.gateway.Listen == "" {
+		return invalid("ASHLAR_GATEWAY_CONFIG: the health check needs listen. \"127.0.0.1:9000\" keeps HTTP inside the container")
+	}
+	return err
+}
+
+// writeDaemon leaves the file to the operator until the environment has something to add.
+func (c *container) writeDaemon() error {
+	fixed, defaults, state := tomlKeys{}, tomlKeys{}, c.record.Container
+	if cluster := c.env.cluster; cluster != nil {
+		fixed = tomlKeys{"advertise": c.record.Address, "listen": anyAddress(c.Ports.Data), "listen-rpc": anyAddress(c.Ports.Daemon), "rack": cluster.rack}
+	}
+	if c.env.metrics {
+		defaults["metrics"] = daemonMetrics
+	}
+	if state.Daemon == nil && len(fixed)+len(defaults)+len(c.env.config[daemonService]) == 0 {
+		return nil
+	}
+	if state.Daemon == nil && c.record.Done {
+		if err := c.setAside(c.config("daemon.toml"), nil); err != nil {
+			return err
+		}
+	}
+	return c.writeConfig(daemonService, fixed, defaults, &state.Daemon)
+}
+
+// followMemberMetrics edits the placement.toml of a single container.
+func (c *container) followMemberMetrics() error {
+	text, err := os.ReadFile(c.config("placement.toml"))
+	if err != nil || c.env.metrics == bytes.Contains(text, fmt.Appendf(nil, "metrics = %q # ASHLAR_METRICS", placementMetrics)) {
+		return err
+	}
+	value := `""`
+	if c.env.metrics {
+		value = fmt.Sprintf("%q # ASHLAR_METRICS", placementMetrics)
+	}
+	return c.edit(placementService, func(text []byte) []byte { return setValue(text, "metrics", value) })
+}
+
+// writeMember writes the placement.toml of a container in a cluster.
+func (c *container) writeMember(newCluster bool) error {
+	keys, err := c.keysOf(placementService, tomlKeys{
+		"join-only": !newCluster, "listen-peer": anyAddress(firstPeerPort + c.env.cluster.index), "listen-rpc": anyAddress(c.Ports.Placement),
+	})
+	if err != nil {
+		return err
+	}
+	if c.env.metrics {
+		keys["metrics"] = placementMetrics
+	}
+	text, err := toml.Marshal(keys)
+	if err != nil {
+		return err
+	}
+	return ashlar.WriteFile(c.config("placement.toml"), append([]byte("# Written at every start of the container.\n"), text...), 0o600)
+}
