@@ -60,6 +60,7 @@ func thisContainer(cmd *cobra.Command) *setup.Container {
 		inner := root()
 		inner.SetArgs(args)
 		inner.SetOut(io.Discard)
+		inner.SetErr(io.Discard) // the services log to the process's own
 		return inner.ExecuteContext(ctx)
 	}}
 }
