@@ -16,7 +16,11 @@ import (
 )
 
 // Signer signs requests, in the canonical form that Verifier checks.
-type Signer struct{ AccessKey, Secret, Region string }
+type Signer struct {
+	AccessKey, Secret, Region string
+	// Token is the session token of temporary credentials.
+	Token string
+}
 
 // Sign gives r the query q and signs its host and x-amz-* headers for a service, "s3" or "iam".
 // bodySHA256 is the digest of the body.
@@ -39,6 +43,9 @@ func (s Signer) sign(r *http.Request, q s3.Query, service string, c *claim, sign
 	stamp, scope := s.scope(service, now)
 	r.Header.Set("X-Amz-Date", stamp)
 	r.Header.Set("X-Amz-Content-Sha256", c.payload)
+	if s.Token != "" {
+		r.Header.Set("X-Amz-Security-Token", s.Token)
+	}
 	names := []string{"host"}
 	for name := range r.Header {
 		if signs(name) {
@@ -60,6 +67,9 @@ func (s Signer) Presign(u url.URL, q s3.Query, now time.Time, valid time.Duratio
 		{Name: "X-Amz-Date", Value: stamp}, {Name: "X-Amz-Expires", Value: strconv.Itoa(int(valid / time.Second))},
 		{Name: "X-Amz-SignedHeaders", Value: "host"},
 	})
+	if s.Token != "" {
+		q = append(q, s3.Param{Name: "X-Amz-Security-Token", Value: s.Token})
+	}
 	c := &claim{presigned: true, signedHeaders: "host", payload: "UNSIGNED-PAYLOAD"}
 	signature := s.signature(&http.Request{Method: http.MethodGet, Host: u.Host, URL: &u}, q, c, stamp, scope)
 	u.RawQuery = string(appendQuery(nil, q, true)) + "&X-Amz-Signature=" + signature
