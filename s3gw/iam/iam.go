@@ -73,6 +73,10 @@ type Identity struct {
 	Scope    []*policy.Policy
 	// Issued is when the credentials of a session were made, zero for permanent ones.
 	Issued time.Time
+	// Expires is when the credentials expire, zero if they never do.
+	Expires time.Time
+	// External says that the user belongs to an identity provider.
+	External bool
 	// KeyImported tells access keys with the same id apart: the time of the import in
 	// nanoseconds, 0 for a generated key.
 	KeyImported int64
@@ -126,6 +130,10 @@ func (id *Identity) Value(key string) []string {
 		v = id.Account.ID
 	case "aws:username":
 		v = id.Name
+	case "ldap:username", "jwt:preferred_username": // MinIO's names
+		if id.External {
+			v = id.Name
+		}
 	case policy.MinIOUser:
 		v = cmp.Or(id.MinIOName, id.Name)
 	case policy.MinIOKind:

@@ -14,7 +14,7 @@
 //
 //	key                       value          what
 //	'i' 'k' access-key        AccessKey      found in one read
-//	'i' 'u' A L(name)         Principal      a user
+//	'i' 'u' A L(name)         Principal      a user; format 2 for one of an identity provider (external.go)
 //	'i' 'g' A L(name)         Principal      a group
 //	'i' 'r' A L(name)         Principal      a role
 //	'i' 'p' A L(name)         Policy         a managed policy
@@ -155,6 +155,9 @@ func (d *Directory) get(ctx context.Context, key []byte, m record) (version uint
 func decode(r *meta.Row, m record) error {
 	if err := proto.Unmarshal(r.Value, m); err != nil {
 		return ashlar.E("directory: read", string(r.Key[:2]), ashlar.Corrupt, err)
+	}
+	if p, ok := m.(*Principal); ok && p.Format == externalFormat && p.External != nil {
+		return nil
 	}
 	if _, key := m.(*AccessKey); m.GetFormat() != format && !(key && m.GetFormat() == importedFormat) {
 		return ashlar.E("directory: read", string(r.Key[:2]), ashlar.Corrupt, errors.New("the row was written by a newer program"))

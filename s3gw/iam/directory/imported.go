@@ -61,6 +61,8 @@ func (d *Directory) ImportKey(ctx context.Context, a *iam.Account, user string, 
 		switch {
 		case err != nil:
 			return err
+		case p.External != nil:
+			return errExternal(user, "Its access keys cannot be imported: create one instead.")
 		case there:
 			return d.sameKey(ctx, stored, k, given)
 		case given.Ordinary && len(p.Keys) >= KeysMax:

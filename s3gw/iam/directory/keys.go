@@ -94,6 +94,7 @@ func (d *Directory) CreateKey(ctx context.Context, a *iam.Account, user string) 
 			return cmp.Or[error](err, ashlar.E("directory: create key", "", ashlar.Internal, errors.New("an access key came twice")))
 		}
 		k.UserId = p.Id
+		limitKey(p, k)
 		p.Keys = append(p.Keys, id)
 		return ch.put(accessKeyRow(id), k)
 	})

@@ -185,18 +185,22 @@ func (d *Directory) loadKey(ctx context.Context, accessKey string) (cred sigv4.C
 	if version, err = d.get(ctx, keyOf(a, byte(User), k.User), u); err != nil {
 		return cred, err
 	}
-	if version == 0 || u.Id != k.UserId {
+	if version == 0 || u.Id != k.UserId || d.lapsed(ctx, u) {
 		return cred, sigv4.ErrUnknownKey
 	}
 	secret, err := d.secretOf(ctx, k, accessKey)
 	if err != nil {
 		return cred, err
 	}
-	who := &iam.Identity{Kind: iam.User, Account: a, ARN: iam.ARN(a, "user", u.Path, u.Name), Name: u.Name, ID: u.Id, KeyDeactivations: k.Deactivations}
-	if err := d.empower(ctx, a, u, who); err != nil {
+	who, err := d.userIdentity(ctx, a, u)
+	if err != nil {
 		return cred, err
 	}
-	if who.MinIOName = MinIOName(u.Path, u.Name); who.MinIOName != "" {
+	who.KeyDeactivations = k.Deactivations
+	if k.ExpiresS != 0 {
+		who.Expires = time.Unix(k.ExpiresS, 0)
+	}
+	if who.MinIOName != "" {
 		who.ServiceAccount = accessKey != who.MinIOName
 	}
 	if k.Format == importedFormat {
@@ -205,18 +209,28 @@ func (d *Directory) loadKey(ctx context.Context, accessKey string) (cred sigv4.C
 	if k.Scope != "" {
 		who.Scope = []*policy.Policy{d.texts.parse(k.Scope)}
 	}
+	return sigv4.Credential{Secret: secret, Account: a.Canonical, Holder: who}, nil
+}
+
+// userIdentity returns a user with its own policies and those of its groups.
+func (d *Directory) userIdentity(ctx context.Context, a *iam.Account, u *Principal) (*iam.Identity, error) {
+	who := &iam.Identity{Kind: iam.User, Account: a, ARN: iam.ARN(a, "user", u.Path, u.Name), Name: u.Name, ID: u.Id,
+		MinIOName: MinIOName(u.Path, u.Name), External: u.External != nil}
+	if err := d.empower(ctx, a, u, who); err != nil {
+		return nil, err
+	}
 	for _, name := range u.Groups {
 		g := &Principal{}
 		if _, err := d.get(ctx, keyOf(a, byte(Group), name), g); err != nil {
-			return cred, err
+			return nil, err
 		}
 		list, err := d.policiesOf(ctx, a, g)
 		if err != nil {
-			return cred, err
+			return nil, err
 		}
 		who.Policies = append(who.Policies, list...)
 	}
-	return sigv4.Credential{Secret: secret, Account: a.Canonical, Holder: who}, nil
+	return who, nil
 }
 
 // loadSession opens a token and reads what it stands for now.
@@ -244,7 +258,7 @@ func (d *Directory) loadSession(ctx context.Context, accessKey, token string) (c
 	if err != nil {
 		return cred, expires, err
 	}
-	who.Issued, who.Provider, who.Claims = time.Unix(claims.Issued, 0), claims.Provider, claims.TokenClaims
+	who.Issued, who.Expires, who.Provider, who.Claims = time.Unix(claims.Issued, 0), expires, claims.Provider, claims.TokenClaims
 	return sigv4.Credential{Secret: keys.SecretKey, Account: a.Canonical, Holder: who}, expires, nil
 }
 
@@ -269,6 +283,12 @@ func (d *Directory) claimed(ctx context.Context, a *iam.Account, claims *session
 		if who.Account != a || who.KeyImported != claims.ParentImported {
 			return nil, sigv4.ErrInvalidToken
 		}
+	case session.OfExternal:
+		user, err := d.externalSession(ctx, a, claims)
+		if err != nil {
+			return nil, err
+		}
+		who = *user
 	case session.OfRole:
 		p := &Principal{}
 		version, err := d.get(ctx, keyOf(a, byte(Role), claims.Name), p)

@@ -153,6 +153,8 @@ func (d *Directory) Attach(ctx context.Context, a *iam.Account, sort Sort, name,
 		switch {
 		case found:
 			return nil
+		case p.External != nil:
+			return errExternal(name, "Its attached policies are those of its groups in gateway.toml: change these, or use an inline policy.")
 		case len(p.Attached) >= listMax(p, AttachedMax):
 			return s3.E(s3.LimitExceeded, fmt.Sprintf("Cannot exceed quota for PoliciesPer%s: %d", strings.ToUpper(sort.String()[:1])+sort.String()[1:], listMax(p, AttachedMax)))
 		}

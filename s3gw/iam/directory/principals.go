@@ -149,6 +149,9 @@ func (d *Directory) Rename(ctx context.Context, a *iam.Account, sort Sort, name,
 		if err != nil {
 			return err
 		}
+		if p.External != nil {
+			return errExternal(name, "Its name and path cannot be changed here.")
+		}
 		if newPath != "" {
 			p.Path = newPath
 		}

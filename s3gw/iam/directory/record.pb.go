@@ -44,6 +44,7 @@ type Principal struct {
 	Trust             string                 `protobuf:"bytes,11,opt,name=trust,proto3" json:"trust,omitempty"`                                                     // of a role: who may assume it
 	Description       string                 `protobuf:"bytes,12,opt,name=description,proto3" json:"description,omitempty"`                                         // of a role
 	SessionSecondsMax uint32                 `protobuf:"varint,13,opt,name=session_seconds_max,json=sessionSecondsMax,proto3" json:"session_seconds_max,omitempty"` // of a role
+	External          *External              `protobuf:"bytes,14,opt,name=external,proto3" json:"external,omitempty"`                                               // format 2: a user who signed on through an identity provider
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -169,6 +170,130 @@ func (x *Principal) GetSessionSecondsMax() uint32 {
 	return 0
 }
 
+func (x *Principal) GetExternal() *External {
+	if x != nil {
+		return x.External
+	}
+	return nil
+}
+
+// External is what an identity provider last said about a user. Times count from 1970, UTC.
+type External struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Provider      string                 `protobuf:"bytes,1,opt,name=provider,proto3" json:"provider,omitempty"` // the issuer's URL, or "ldap"
+	Subject       string                 `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`   // the provider's id of the person
+	Login         string                 `protobuf:"bytes,3,opt,name=login,proto3" json:"login,omitempty"`       // finds the person in an LDAP directory
+	Groups        []string               `protobuf:"bytes,4,rep,name=groups,proto3" json:"groups,omitempty"`     // those that have policies, ascending
+	AskedNs       int64                  `protobuf:"varint,5,opt,name=asked_ns,json=askedNs,proto3" json:"asked_ns,omitempty"`
+	ValidUntilS   int64                  `protobuf:"varint,6,opt,name=valid_until_s,json=validUntilS,proto3" json:"valid_until_s,omitempty"`    // credentials work until then; 0: the user was removed
+	NeededUntilS  int64                  `protobuf:"varint,7,opt,name=needed_until_s,json=neededUntilS,proto3" json:"needed_until_s,omitempty"` // all credentials have expired by then
+	KeySeconds    int64                  `protobuf:"varint,8,opt,name=key_seconds,json=keySeconds,proto3" json:"key_seconds,omitempty"`         // lifetime of new access keys
+	Removals      uint64                 `protobuf:"varint,9,opt,name=removals,proto3" json:"removals,omitempty"`                               // each ends all sessions
+	RefreshToken  []byte                 `protobuf:"bytes,10,opt,name=refresh_token,json=refreshToken,proto3" json:"refresh_token,omitempty"`   // sealed with the session secret, bound to the user's id
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *External) Reset() {
+	*x = External{}
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *External) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*External) ProtoMessage() {}
+
+func (x *External) ProtoReflect() protoreflect.Message {
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use External.ProtoReflect.Descriptor instead.
+func (*External) Descriptor() ([]byte, []int) {
+	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *External) GetProvider() string {
+	if x != nil {
+		return x.Provider
+	}
+	return ""
+}
+
+func (x *External) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *External) GetLogin() string {
+	if x != nil {
+		return x.Login
+	}
+	return ""
+}
+
+func (x *External) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *External) GetAskedNs() int64 {
+	if x != nil {
+		return x.AskedNs
+	}
+	return 0
+}
+
+func (x *External) GetValidUntilS() int64 {
+	if x != nil {
+		return x.ValidUntilS
+	}
+	return 0
+}
+
+func (x *External) GetNeededUntilS() int64 {
+	if x != nil {
+		return x.NeededUntilS
+	}
+	return 0
+}
+
+func (x *External) GetKeySeconds() int64 {
+	if x != nil {
+		return x.KeySeconds
+	}
+	return 0
+}
+
+func (x *External) GetRemovals() uint64 {
+	if x != nil {
+		return x.Removals
+	}
+	return 0
+}
+
+func (x *External) GetRefreshToken() []byte {
+	if x != nil {
+		return x.RefreshToken
+	}
+	return nil
+}
+
 // Document is a policy that has no row of its own.
 type Document struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -180,7 +305,7 @@ type Document struct {
 
 func (x *Document) Reset() {
 	*x = Document{}
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[1]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -192,7 +317,7 @@ func (x *Document) String() string {
 func (*Document) ProtoMessage() {}
 
 func (x *Document) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[1]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -205,7 +330,7 @@ func (x *Document) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Document.ProtoReflect.Descriptor instead.
 func (*Document) Descriptor() ([]byte, []int) {
-	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{1}
+	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Document) GetName() string {
@@ -241,7 +366,7 @@ type Policy struct {
 
 func (x *Policy) Reset() {
 	*x = Policy{}
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[2]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -253,7 +378,7 @@ func (x *Policy) String() string {
 func (*Policy) ProtoMessage() {}
 
 func (x *Policy) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[2]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -266,7 +391,7 @@ func (x *Policy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Policy.ProtoReflect.Descriptor instead.
 func (*Policy) Descriptor() ([]byte, []int) {
-	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{2}
+	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Policy) GetFormat() uint32 {
@@ -350,7 +475,7 @@ type PolicyVersion struct {
 
 func (x *PolicyVersion) Reset() {
 	*x = PolicyVersion{}
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[3]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -362,7 +487,7 @@ func (x *PolicyVersion) String() string {
 func (*PolicyVersion) ProtoMessage() {}
 
 func (x *PolicyVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[3]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -375,7 +500,7 @@ func (x *PolicyVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PolicyVersion.ProtoReflect.Descriptor instead.
 func (*PolicyVersion) Descriptor() ([]byte, []int) {
-	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{3}
+	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PolicyVersion) GetNumber() uint32 {
@@ -413,7 +538,7 @@ type AccessKey struct {
 	// Format 2, an imported key:
 	GivenSecret   []byte `protobuf:"bytes,8,opt,name=given_secret,json=givenSecret,proto3" json:"given_secret,omitempty"` // the secret as a stream of package sse, under `secret` and without a salt
 	Scope         string `protobuf:"bytes,9,opt,name=scope,proto3" json:"scope,omitempty"`                                // a policy that limits the user's permissions for this key; empty: none
-	ExpiresS      int64  `protobuf:"varint,10,opt,name=expires_s,json=expiresS,proto3" json:"expires_s,omitempty"`        // since 1970, UTC; 0: never
+	ExpiresS      int64  `protobuf:"varint,10,opt,name=expires_s,json=expiresS,proto3" json:"expires_s,omitempty"`        // since 1970, UTC; 0: never. Also in format 1, of an external user
 	Origin        string `protobuf:"bytes,12,opt,name=origin,proto3" json:"origin,omitempty"`                             // a note of the program that manages the key; older releases keep it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -421,7 +546,7 @@ type AccessKey struct {
 
 func (x *AccessKey) Reset() {
 	*x = AccessKey{}
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[4]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -433,7 +558,7 @@ func (x *AccessKey) String() string {
 func (*AccessKey) ProtoMessage() {}
 
 func (x *AccessKey) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[4]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -446,7 +571,7 @@ func (x *AccessKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessKey.ProtoReflect.Descriptor instead.
 func (*AccessKey) Descriptor() ([]byte, []int) {
-	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{4}
+	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *AccessKey) GetFormat() uint32 {
@@ -544,7 +669,7 @@ type Sealed struct {
 
 func (x *Sealed) Reset() {
 	*x = Sealed{}
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[5]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -556,7 +681,7 @@ func (x *Sealed) String() string {
 func (*Sealed) ProtoMessage() {}
 
 func (x *Sealed) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[5]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -569,7 +694,7 @@ func (x *Sealed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sealed.ProtoReflect.Descriptor instead.
 func (*Sealed) Descriptor() ([]byte, []int) {
-	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{5}
+	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Sealed) GetValue() []byte {
@@ -600,7 +725,7 @@ type Provider struct {
 
 func (x *Provider) Reset() {
 	*x = Provider{}
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[6]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -612,7 +737,7 @@ func (x *Provider) String() string {
 func (*Provider) ProtoMessage() {}
 
 func (x *Provider) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[6]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -625,7 +750,7 @@ func (x *Provider) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Provider.ProtoReflect.Descriptor instead.
 func (*Provider) Descriptor() ([]byte, []int) {
-	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{6}
+	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Provider) GetFormat() uint32 {
@@ -675,7 +800,7 @@ type SessionSecret struct {
 
 func (x *SessionSecret) Reset() {
 	*x = SessionSecret{}
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[7]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -687,7 +812,7 @@ func (x *SessionSecret) String() string {
 func (*SessionSecret) ProtoMessage() {}
 
 func (x *SessionSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[7]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -700,7 +825,7 @@ func (x *SessionSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionSecret.ProtoReflect.Descriptor instead.
 func (*SessionSecret) Descriptor() ([]byte, []int) {
-	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{7}
+	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SessionSecret) GetFormat() uint32 {
@@ -736,7 +861,7 @@ type FallbackKey struct {
 
 func (x *FallbackKey) Reset() {
 	*x = FallbackKey{}
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[8]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -748,7 +873,7 @@ func (x *FallbackKey) String() string {
 func (*FallbackKey) ProtoMessage() {}
 
 func (x *FallbackKey) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[8]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -761,7 +886,7 @@ func (x *FallbackKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FallbackKey.ProtoReflect.Descriptor instead.
 func (*FallbackKey) Descriptor() ([]byte, []int) {
-	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{8}
+	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *FallbackKey) GetFormat() uint32 {
@@ -789,7 +914,7 @@ var File_s3gw_iam_directory_record_proto protoreflect.FileDescriptor
 
 const file_s3gw_iam_directory_record_proto_rawDesc = "" +
 	"\n" +
-	"\x1fs3gw/iam/directory/record.proto\x12\x10ashlar.directory\"\xfa\x02\n" +
+	"\x1fs3gw/iam/directory/record.proto\x12\x10ashlar.directory\"\xb2\x03\n" +
 	"\tPrincipal\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
@@ -805,7 +930,21 @@ const file_s3gw_iam_directory_record_proto_rawDesc = "" +
 	" \x03(\tR\x04keys\x12\x14\n" +
 	"\x05trust\x18\v \x01(\tR\x05trust\x12 \n" +
 	"\vdescription\x18\f \x01(\tR\vdescription\x12.\n" +
-	"\x13session_seconds_max\x18\r \x01(\rR\x11sessionSecondsMax\"2\n" +
+	"\x13session_seconds_max\x18\r \x01(\rR\x11sessionSecondsMax\x126\n" +
+	"\bexternal\x18\x0e \x01(\v2\x1a.ashlar.directory.ExternalR\bexternal\"\xb5\x02\n" +
+	"\bExternal\x12\x1a\n" +
+	"\bprovider\x18\x01 \x01(\tR\bprovider\x12\x18\n" +
+	"\asubject\x18\x02 \x01(\tR\asubject\x12\x14\n" +
+	"\x05login\x18\x03 \x01(\tR\x05login\x12\x16\n" +
+	"\x06groups\x18\x04 \x03(\tR\x06groups\x12\x19\n" +
+	"\basked_ns\x18\x05 \x01(\x03R\aaskedNs\x12\"\n" +
+	"\rvalid_until_s\x18\x06 \x01(\x03R\vvalidUntilS\x12$\n" +
+	"\x0eneeded_until_s\x18\a \x01(\x03R\fneededUntilS\x12\x1f\n" +
+	"\vkey_seconds\x18\b \x01(\x03R\n" +
+	"keySeconds\x12\x1a\n" +
+	"\bremovals\x18\t \x01(\x04R\bremovals\x12#\n" +
+	"\rrefresh_token\x18\n" +
+	" \x01(\fR\frefreshToken\"2\n" +
 	"\bDocument\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\"\xa3\x02\n" +
@@ -875,28 +1014,30 @@ func file_s3gw_iam_directory_record_proto_rawDescGZIP() []byte {
 	return file_s3gw_iam_directory_record_proto_rawDescData
 }
 
-var file_s3gw_iam_directory_record_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_s3gw_iam_directory_record_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_s3gw_iam_directory_record_proto_goTypes = []any{
 	(*Principal)(nil),     // 0: ashlar.directory.Principal
-	(*Document)(nil),      // 1: ashlar.directory.Document
-	(*Policy)(nil),        // 2: ashlar.directory.Policy
-	(*PolicyVersion)(nil), // 3: ashlar.directory.PolicyVersion
-	(*AccessKey)(nil),     // 4: ashlar.directory.AccessKey
-	(*Sealed)(nil),        // 5: ashlar.directory.Sealed
-	(*Provider)(nil),      // 6: ashlar.directory.Provider
-	(*SessionSecret)(nil), // 7: ashlar.directory.SessionSecret
-	(*FallbackKey)(nil),   // 8: ashlar.directory.FallbackKey
+	(*External)(nil),      // 1: ashlar.directory.External
+	(*Document)(nil),      // 2: ashlar.directory.Document
+	(*Policy)(nil),        // 3: ashlar.directory.Policy
+	(*PolicyVersion)(nil), // 4: ashlar.directory.PolicyVersion
+	(*AccessKey)(nil),     // 5: ashlar.directory.AccessKey
+	(*Sealed)(nil),        // 6: ashlar.directory.Sealed
+	(*Provider)(nil),      // 7: ashlar.directory.Provider
+	(*SessionSecret)(nil), // 8: ashlar.directory.SessionSecret
+	(*FallbackKey)(nil),   // 9: ashlar.directory.FallbackKey
 }
 var file_s3gw_iam_directory_record_proto_depIdxs = []int32{
-	1, // 0: ashlar.directory.Principal.inline:type_name -> ashlar.directory.Document
-	3, // 1: ashlar.directory.Policy.versions:type_name -> ashlar.directory.PolicyVersion
-	5, // 2: ashlar.directory.AccessKey.secret:type_name -> ashlar.directory.Sealed
-	5, // 3: ashlar.directory.SessionSecret.secret:type_name -> ashlar.directory.Sealed
-	4, // [4:4] is the sub-list for method output_type
-	4, // [4:4] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	2, // 0: ashlar.directory.Principal.inline:type_name -> ashlar.directory.Document
+	1, // 1: ashlar.directory.Principal.external:type_name -> ashlar.directory.External
+	4, // 2: ashlar.directory.Policy.versions:type_name -> ashlar.directory.PolicyVersion
+	6, // 3: ashlar.directory.AccessKey.secret:type_name -> ashlar.directory.Sealed
+	6, // 4: ashlar.directory.SessionSecret.secret:type_name -> ashlar.directory.Sealed
+	5, // [5:5] is the sub-list for method output_type
+	5, // [5:5] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_s3gw_iam_directory_record_proto_init() }
@@ -910,7 +1051,7 @@ func file_s3gw_iam_directory_record_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_s3gw_iam_directory_record_proto_rawDesc), len(file_s3gw_iam_directory_record_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

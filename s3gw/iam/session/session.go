@@ -44,17 +44,21 @@ const (
 	OfRole = "role"
 	OfUser = "user"
 	OfRoot = "root"
+	// OfExternal is a user who signed on through an identity provider. Older releases reject it.
+	OfExternal = "external"
 )
 
 // Claims say what a session is.
 type Claims struct {
-	// Sort is OfRole, OfUser or OfRoot.
+	// Sort is OfRole, OfUser, OfRoot or OfExternal.
 	Sort string `json:"s"`
 	// Account is the canonical id of the account.
 	Account string `json:"a"`
-	// Name and ID are those of the role.
+	// Name and ID are those of the role or the external user.
 	Name string `json:"n,omitempty"`
 	ID   string `json:"i,omitempty"`
+	// Removals counts how often the external user had lost access before.
+	Removals uint64 `json:"v,omitempty"`
 	// Session is the name that was given to the session of a role.
 	Session string `json:"r,omitempty"`
 	// Parent is the access key that the session of a user or of the root came from.

@@ -1,0 +1,263 @@
+package directory
+
+// An external user belongs to an identity provider. Its row is a lease: keys and sessions work
+// only until the provider's last confirmation expires. So nothing has to happen for access to end.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"ashlar/placement/topology"
+	"ashlar/s3gw/iam"
+	"ashlar/s3gw/iam/session"
+	"ashlar/s3gw/s3"
+	"ashlar/s3gw/sigv4"
+)
+
+// ExternalPath is the path of users who signed on through an identity provider.
+const ExternalPath = "/sign-on/"
+
+const (
+	// externalFormat keeps older releases, which would ignore the lease, from reading the user.
+	externalFormat      = 2
+	externalPoliciesMax = 100
+)
+
+// ownKeys is for sessions without a policy of their own: a key must not create its successor,
+// nor a limited session an unlimited key.
+const ownKeys = `{"Version":"2012-10-17","Statement":{"Effect":"Allow",
+"Action":["iam:GetUser","iam:ListAccessKeys","iam:CreateAccessKey","iam:UpdateAccessKey","iam:DeleteAccessKey"],
+"Resource":"arn:aws:iam::*:user` + ExternalPath + `${aws:username}"}}`
+
+// Confirmation is what an identity provider says about a user.
+type Confirmation struct {
+	// Provider and Subject identify the person. Login finds them again in a directory.
+	Provider, Subject, Login, Name string
+	// Policies are names of managed policies. Without any, the user has no access.
+	Groups, Policies []string
+	RefreshToken     string
+	// Asked is a time before the provider responded. The confirmation holds for ValidFor from then.
+	Asked                 time.Time
+	ValidFor, KeyLifetime time.Duration
+}
+
+// Status is Active, Unconfirmed or Removed. Only an active user's credentials work.
+func (e *External) Status(now time.Time) string {
+	switch {
+	case e.valid(now):
+		return "Active"
+	case e.ValidUntilS == 0:
+		return "Removed"
+	}
+	return "Unconfirmed"
+}
+
+func (e *External) valid(now time.Time) bool { return now.Unix() < e.ValidUntilS }
+
+var errNoGroup = s3.E(s3.AccessDenied, "None of your groups has access to this store. Ask an administrator to add you to one.")
+
+func errExternal(name, what string) error {
+	return invalid("The user %s belongs to an identity provider. %s", name, what)
+}
+
+// SignOn creates or updates an external user, and returns a session with the times and scope of claims.
+func (d *Directory) SignOn(ctx context.Context, a *iam.Account, c Confirmation, claims session.Claims) (none session.Credentials, err error) {
+	if d.maps != nil && !d.maps().Supports(topology.Level4) {
+		return none, s3.E(s3.InvalidRequest, "Single sign-on needs feature level 4, because older gateways reject its users. "+
+			"Complete the upgrade, and start what is offline: `ashlar status` names those services.")
+	}
+	if checkName("", c.Name, userNameMax) != nil {
+		return none, s3.E(s3.AccessDenied, fmt.Sprintf("The identity provider gives you the name %.80q, but a user name has 1 to %d ASCII letters, digits and +=,.@_-. "+
+			"An administrator can choose another username-claim or username-attribute.", c.Name, userNameMax))
+	}
+	secret, err := d.sessionSecret(ctx, true)
+	if err != nil {
+		return none, err
+	}
+	var p *Principal
+	err = d.change(ctx, func(ch *change) (err error) {
+		if p, err = ch.externalUser(a, c); err != nil {
+			return err
+		}
+		if err := ch.confirm(a, p, c); err != nil {
+			return err
+		}
+		p.External.Login, p.External.NeededUntilS = c.Login, max(p.External.NeededUntilS, claims.Expires)
+		if c.RefreshToken != "" { // some providers issue one only at the first sign-in
+			if err := ch.setRefreshToken(p, c.RefreshToken); err != nil {
+				return err
+			}
+		}
+		return ch.put(keyOf(a, byte(User), p.Name), p)
+	})
+	if err != nil {
+		return none, err
+	}
+	if len(c.Policies) == 0 {
+		return none, errNoGroup
+	}
+	claims.Sort, claims.Account, claims.Name, claims.ID, claims.Removals = session.OfExternal, a.Canonical, p.Name, p.Id, p.External.Removals
+	return session.New(secret, claims)
+}
+
+// externalUser returns the user of a person, or a new one. Nobody inherits a name: policies refer to it.
+func (ch *change) externalUser(a *iam.Account, c Confirmation) (*Principal, error) {
+	p := &Principal{}
+	there, err := ch.read(keyOf(a, byte(User), c.Name), p)
+	same := p.External != nil && p.External.Subject == c.Subject
+	switch {
+	case err != nil:
+		return nil, err
+	case same && p.External.Provider == c.Provider:
+		return p, nil
+	case len(c.Policies) == 0:
+		return nil, errNoGroup
+	case !there:
+		return &Principal{Format: externalFormat, Name: c.Name, Id: newID(idPrefixes[User]), Path: ExternalPath, CreatedNs: ch.d.clock().UnixNano(),
+			External: &External{Provider: c.Provider, Subject: c.Subject}}, nil
+	case !same:
+		return nil, s3.E(s3.AccessDenied, "The user name "+p.Name+" belongs to another identity. If that is no longer needed, an administrator can delete the user.")
+	}
+	// The issuer's URL has changed. The new issuer does not vouch for the old one's credentials.
+	for _, id := range p.Keys {
+		ch.drop(accessKeyRow(id))
+	}
+	p.Keys, p.External = nil, &External{Provider: c.Provider, Subject: c.Subject, Removals: p.External.Removals + 1}
+	return p, nil
+}
+
+// confirm replaces the user's attached policies, and extends or ends the lease.
+func (ch *change) confirm(a *iam.Account, p *Principal, c Confirmation) error {
+	attached, err := ch.attachable(a, c.Policies)
+	if err != nil {
+		return err
+	}
+	for _, name := range slices.Concat(p.Attached, attached) {
+		if !slices.Contains(attached, name) {
+			ch.countAttached(a, name, -1)
+		} else if !slices.Contains(p.Attached, name) {
+			ch.countAttached(a, name, 1)
+		}
+	}
+	e := p.External
+	p.Attached, e.Groups, e.AskedNs, e.KeySeconds = attached, c.Groups, c.Asked.UnixNano(), int64(c.KeyLifetime/time.Second)
+	if len(attached) > 0 {
+		e.ValidUntilS = c.Asked.Add(c.ValidFor).Unix()
+	} else if e.ValidUntilS != 0 {
+		e.ValidUntilS, e.Removals = 0, e.Removals+1
+	}
+	return nil
+}
+
+// attachable resolves names of policies. It skips none that is missing, which might be a denial.
+func (ch *change) attachable(a *iam.Account, names []string) (attached []string, err error) {
+	if len(names) > externalPoliciesMax {
+		return nil, s3.E(s3.AccessDenied, fmt.Sprintf("The user's groups have more than %d policies. An administrator must merge some.", externalPoliciesMax))
+	}
+	for _, name := range names {
+		if builtin[name] != "" {
+			attached = append(attached, builtinMark+name)
+			continue
+		}
+		p := &Policy{}
+		there, err := ch.read(keyOf(a, sortPolicy, name), p)
+		if err != nil {
+			return nil, err
+		}
+		if !there {
+			return nil, s3.E(s3.AccessDenied, fmt.Sprintf("A group has the policy %q, which does not exist. An administrator must create it or correct gateway.toml.", name))
+		}
+		attached = append(attached, p.Name)
+	}
+	slices.Sort(attached)
+	return slices.Compact(attached), nil
+}
+
+var errSuperseded = errors.New("the user has signed on again")
+
+// alterExternal does nothing if the user was deleted or confirmed since it was read.
+func (d *Directory) alterExternal(ctx context.Context, a *iam.Account, was *Principal, fn func(*change, *Principal) error) error {
+	err := d.alter(ctx, a, User, was.Name, func(ch *change, p *Principal) error {
+		if p.Id != was.Id || p.External.AskedNs != was.External.AskedNs {
+			return errSuperseded
+		}
+		return fn(ch, p)
+	})
+	if err == nil || errors.Is(err, errSuperseded) || s3.Classify(err).Code == s3.NoSuchEntity {
+		return nil
+	}
+	return err
+}
+
+// Reconfirm stores the result of a periodic check of an external user.
+func (d *Directory) Reconfirm(ctx context.Context, a *iam.Account, was *Principal, c Confirmation) error {
+	return d.alterExternal(ctx, a, was, func(ch *change, p *Principal) error {
+		if err := ch.confirm(a, p, c); err != nil {
+			return err
+		}
+		return ch.setRefreshToken(p, c.RefreshToken)
+	})
+}
+
+// SetRefreshToken replaces only the refresh token of an external user. An empty one deletes it.
+func (d *Directory) SetRefreshToken(ctx context.Context, a *iam.Account, was *Principal, token string) error {
+	return d.alterExternal(ctx, a, was, func(ch *change, p *Principal) error { return ch.setRefreshToken(p, token) })
+}
+
+func (ch *change) setRefreshToken(p *Principal, token string) error {
+	if p.External.RefreshToken = nil; token == "" {
+		return nil
+	}
+	secret, err := ch.d.sessionSecret(ch.ctx, false)
+	if err == nil {
+		p.External.RefreshToken, err = session.Seal(secret, p.Id, token)
+	}
+	return err
+}
+
+// RefreshToken decrypts the refresh token of an external user who has one.
+func (d *Directory) RefreshToken(ctx context.Context, p *Principal) (string, error) {
+	secret, err := d.sessionSecret(ctx, false)
+	if err != nil {
+		return "", err
+	}
+	return session.Unseal(secret, p.Id, p.External.RefreshToken)
+}
+
+// limitKey makes a new key of an external user expire.
+func limitKey(p *Principal, k *AccessKey) {
+	if k.ExpiresS = 0; p.External != nil {
+		k.ExpiresS = k.CreatedNs/int64(time.Second) + p.External.KeySeconds
+		p.External.NeededUntilS = max(p.External.NeededUntilS, k.ExpiresS)
+	}
+}
+
+// lapsed reports whether a user's lease is over, and keeps caches from outliving it.
+func (d *Directory) lapsed(ctx context.Context, u *Principal) bool {
+	if u.External == nil {
+		return false
+	}
+	if from := sourcesOf(ctx); from != nil {
+		from.Expire(time.Unix(u.External.ValidUntilS, 0))
+	}
+	return !u.External.valid(d.clock())
+}
+
+// externalSession returns whom the session of an external user acts for.
+func (d *Directory) externalSession(ctx context.Context, a *iam.Account, claims *session.Claims) (*iam.Identity, error) {
+	u := &Principal{}
+	if _, err := d.get(ctx, keyOf(a, byte(User), claims.Name), u); err != nil {
+		return nil, err
+	}
+	if u.Id != claims.ID || u.External.GetRemovals() != claims.Removals || d.lapsed(ctx, u) {
+		return nil, sigv4.ErrInvalidToken
+	}
+	who, err := d.userIdentity(ctx, a, u)
+	if err == nil && !claims.Scoped {
+		who.Policies = append(who.Policies, d.texts.parse(ownKeys))
+	}
+	return who, err
+}
