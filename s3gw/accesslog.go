@@ -258,7 +258,7 @@ func (l *logLine) quoted(f string, first byte) {
 }
 
 // secretParameters are not for those who read logs.
-var secretParameters = []string{"X-Amz-Signature", "Signature", "X-Amz-Security-Token"}
+var secretParameters = []string{"X-Amz-Signature", "Signature", "X-Amz-Security-Token", "LDAPPassword"}
 
 // loggedURI is the request's path and query, without what would let it be sent again.
 func (c *call) loggedURI() string {

@@ -54,6 +54,7 @@ func (c *Config) check() error {
 	for _, u := range c.OIDCIssuers {
 		judge("oidc-issuers", oidc.CheckURL(u))
 	}
+	c.checkSignOn(judge)
 	judge("website-domains", c.checkDomains())
 	for key, d := range map[string]*Duration{"shutdown-delay": c.ShutdownDelay, "shutdown-grace": c.ShutdownGrace} {
 		if d != nil && *d < 0 { // a number without quotes does not pass UnmarshalText
@@ -109,6 +110,8 @@ func (c *Config) checkFiles() error {
 	} else {
 		_, err = c.accounts(root)
 	}
+	judge(err)
+	_, err = c.openSignOn()
 	judge(err)
 	_, err = c.openKeys()
 	judge(err)

@@ -95,7 +95,7 @@ func (c *Config) openConsole(log *slog.Logger) ([]Door, error) {
 func (o *Options) serveConsole(ctx context.Context, d Door, users *directory.Directory) {
 	c := console.New(console.Options{
 		Cluster: o.Cluster, Buckets: o.Backend, Identities: users, Credentials: users, Operator: o.Operator, Proxies: o.TrustedProxies, Clock: o.Clock, Log: o.Log,
-		Gateway: o.consoleGateway, BehindProxy: o.consoleBehindProxy,
+		Gateway: o.consoleGateway, BehindProxy: o.consoleBehindProxy, SignOn: o.signOn,
 	})
 	if err := c.Serve(ctx, d.Listener, d.TLS); err != nil && o.Log != nil {
 		o.Log.Error("the console is not served any more", "code", "s3gw-console", "addr", d.Addr(), "error", err)

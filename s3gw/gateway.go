@@ -24,7 +24,9 @@ import (
 	secure "ashlar/placement/wire"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/internal/job"
 	"ashlar/s3gw/internal/secrets"
+	"ashlar/s3gw/internal/signon"
 	ring "ashlar/s3gw/keyring"
 	"ashlar/s3gw/notify/courier"
 	"ashlar/s3gw/peer"
@@ -125,6 +127,10 @@ type Config struct {
 	// takes. The gateways fetch the keys from there, and from nowhere else; an account
 	// accepts a provider by CreateOpenIDConnectProvider.
 	OIDCIssuers []string `toml:"oidc-issuers,omitempty"`
+	// OIDC and LDAP are the providers of single sign-on.
+	OIDC   *signon.OIDCConfig `toml:"oidc,omitempty"`
+	LDAP   *signon.LDAPConfig `toml:"ldap,omitempty"`
+	SignOn *SignOnConfig      `toml:"sign-on,omitempty"`
 	// Rates bound what each user and each bucket may ask of this gateway.
 	Rates *Rates `toml:"rates,omitempty"`
 	// PartitionBytes is the size of the metadata of a bucket partition above which it is split.
@@ -292,6 +298,10 @@ func Main(ctx context.Context, cfg Config, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
+	providers, err := cfg.openSignOn()
+	if err != nil {
+		return err
+	}
 	reload := make(chan os.Signal, 1)
 	signal.Notify(reload, syscall.SIGHUP)
 	defer signal.Stop(reload)
@@ -323,6 +333,7 @@ func Main(ctx context.Context, cfg Config, log *slog.Logger) error {
 		return err
 	}
 	opt := cfg.options()
+	opt.providers = providers
 	if opt.Console, err = cfg.openConsole(log); err != nil {
 		closeDoors(doors)
 		return err
@@ -438,6 +449,10 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	work.Go(func() { watcher.Run(ctx) })
 	defer work.Wait()
 	defer cancel()
+	if users, ok := opt.Credentials.(*directory.Directory); ok && opt.providers != nil {
+		opt.signOn = signon.New(opt.providers, users, opt.Log)
+		work.Go(func() { job.RunAll(ctx, opt.signOn.Workers(backend.Jobs())...) })
+	}
 	gateway := New(opt)
 	opt.consoleGateway = gateway.forConsole(&opt, doors)
 	if users, ok := opt.Credentials.(*directory.Directory); ok {

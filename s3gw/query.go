@@ -16,11 +16,14 @@ import (
 
 // isQuery reports whether a request is one to IAM or STS: the form is what tells.
 func (c *call) isQuery() bool {
-	if c.s.identities == nil || c.r.Method != http.MethodPost || c.r.URL.EscapedPath() != "/" || len(c.query) > 0 {
+	if c.s.identities == nil || c.r.Method != http.MethodPost || c.r.URL.EscapedPath() != "/" {
 		return false
 	}
 	if _, virtual := c.bucketOfHost(); virtual {
 		return false
+	}
+	if len(c.query) > 0 { // some of MinIO's SDKs send this form in the URL
+		return c.query.Value("Action") == api.LDAPAction && sigv4.Anonymous(c.r, c.query)
 	}
 	kind, _, err := mime.ParseMediaType(c.r.Header.Get("Content-Type"))
 	return err == nil && kind == "application/x-www-form-urlencoded"
@@ -59,6 +62,9 @@ func (c *call) runQuery() error {
 }
 
 func (c *call) readQuery() ([]byte, error) {
+	if len(c.query) > 0 {
+		return []byte(c.r.URL.RawQuery), nil
+	}
 	if c.r.ContentLength > api.FormBytesMax {
 		return nil, s3.E(s3.EntityTooLarge, "")
 	}

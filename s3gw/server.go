@@ -34,7 +34,7 @@
 // The files of this folder, by job:
 //
 //	start-up       gateway.go (configuration, Main), check.go, serve.go, door.go (listeners),
-//	               certificate.go, console.go, workers.go, backend.go (what the store must do)
+//	               certificate.go, console.go, signon.go, workers.go, backend.go (what the store must do)
 //	request path   server.go, call.go, routes.go, body.go, refused.go, form.go, presigned.go,
 //	               rates.go, answers.go (other stores' responses), lines.go (streamed responses)
 //	authorization  authorize.go, access.go, conditions.go, grants.go, query.go (IAM and STS),
@@ -73,6 +73,7 @@ import (
 	"ashlar/s3gw/console"
 	"ashlar/s3gw/iam/api"
 	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/internal/signon"
 	ring "ashlar/s3gw/keyring"
 	"ashlar/s3gw/notify/courier"
 	"ashlar/s3gw/peer"
@@ -165,7 +166,9 @@ type Options struct {
 	Limits Limits
 	// Issuers are the identity providers whose tokens AssumeRoleWithWebIdentity may be
 	// given, by URL. An account must accept a provider too.
-	Issuers []string
+	Issuers   []string
+	providers *signon.Providers // of single sign-on, set by Main
+	signOn    *signon.Service   // set by Run
 	// Rates bounds what users and buckets may ask for. Nil has no bounds.
 	Rates *Rates
 	// Metrics receives the gateway's collectors. Nil keeps them private.
@@ -321,6 +324,7 @@ func New(o Options) *Server {
 	}
 	if users, ok := o.Credentials.(*directory.Directory); ok {
 		s.identities = api.New(users, o.Issuers, o.Clock)
+		s.identities.UseSignOn(o.signOn)
 	}
 	if s.extras = extrasOf(o.Backend); s.replicas != nil {
 		s.remotes, s.replicator = o.Replication, replicator.New(s.replicas, o.Replication, o.Log)

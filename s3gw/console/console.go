@@ -37,6 +37,7 @@ import (
 	"ashlar/placement/topology"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/internal/signon"
 	"ashlar/s3gw/peer"
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/sigv4"
@@ -77,6 +78,8 @@ type Options struct {
 	Proxies  peer.Proxies
 	// BehindProxy rejects clients on other machines unless a trusted proxy reports HTTPS.
 	BehindProxy bool
+	// SignOn is nil without an identity provider.
+	SignOn *signon.Service
 	// Gateway is nil for a console that only shows the cluster to operators.
 	Gateway *Gateway
 	// Clock is time.Now if nil, Log discards if nil.
@@ -90,6 +93,7 @@ type Console struct {
 	sessions   sessions
 	completing turns
 	attempts   peer.Attempts
+	signOns    peer.Attempts
 	origin     *http.CrossOriginProtection
 }
 
@@ -100,6 +104,7 @@ func New(o Options) *Console {
 	}
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	return &Console{Options: o, origin: http.NewCrossOriginProtection(),
+		signOns:  peer.Attempts{PerSecond: attemptsPerSecond, Burst: attemptsBurst},
 		attempts: peer.Attempts{PerSecond: attemptsPerSecond, Burst: attemptsBurst}}
 }
 
@@ -202,6 +207,9 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	case signInPath:
 		c.signIn(w, r)
+		return
+	case ldapPath, oidcPath, signon.CallbackPath:
+		c.signOn(w, r)
 		return
 	case "/sign-out":
 		c.signOut(w, r)

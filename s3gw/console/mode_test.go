@@ -25,11 +25,11 @@ func TestEndpoint(t *testing.T) {
 func TestOneKeyCannotSignOutOthers(t *testing.T) {
 	var s sessions
 	now := time.Now()
-	first := s.begin("ROOT", secret, keyLife{}, now)
+	first := s.begin(session{owner: "ROOT"}, now)
 	for range sessionsMax + 1 {
-		s.begin("ANN", secret, keyLife{}, now.Add(time.Second))
+		s.begin(session{owner: "ANN"}, now.Add(time.Second))
 	}
-	if one, _ := s.use(first, now); one.accessKey != "ROOT" || len(s.open) != sessionsMax {
-		t.Errorf("the first session is of %q, and %d are open", one.accessKey, len(s.open))
+	if one, _ := s.use(first, now); one.owner != "ROOT" || len(s.open) != sessionsMax {
+		t.Errorf("the first session is of %q, and %d are open", one.owner, len(s.open))
 	}
 }

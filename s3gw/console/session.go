@@ -44,7 +44,8 @@ type sessions struct {
 }
 
 type session struct {
-	accessKey string
+	// token is that of temporary credentials. owner is the access key, or the user who signed on.
+	accessKey, token, owner string
 	// The session ends when the secret or the life of the key is another.
 	secret      string
 	life        keyLife
@@ -63,9 +64,9 @@ type keyLife struct {
 
 func lifeOf(id *iam.Identity) keyLife { return keyLife{id.KeyImported, id.KeyDeactivations} }
 
-// begin opens a session. If there are too many, the oldest of the key with the most sessions
+// begin opens a session. If there are too many, the oldest of the owner with the most sessions
 // ends, so that one user cannot sign out the others.
-func (s *sessions) begin(accessKey, secret string, life keyLife, now time.Time) (cookie string) {
+func (s *sessions) begin(fresh session, now time.Time) (cookie string) {
 	s.Lock()
 	defer s.Unlock()
 	if s.open == nil {
@@ -77,15 +78,16 @@ func (s *sessions) begin(accessKey, secret string, life keyLife, now time.Time) 
 	if len(s.open) >= sessionsMax {
 		count := map[string]int{}
 		for _, one := range s.open {
-			count[one.accessKey]++
+			count[one.owner]++
 		}
 		delete(s.open, slices.MinFunc(slices.Collect(maps.Keys(s.open)), func(a, b string) int {
 			x, y := s.open[a], s.open[b]
-			return cmp.Or(count[y.accessKey]-count[x.accessKey], x.until.Compare(y.until))
+			return cmp.Or(count[y.owner]-count[x.owner], x.until.Compare(y.until))
 		}))
 	}
 	cookie = rand.Text()
-	s.open[cookie] = session{accessKey, secret, life, now.Add(sessionFor), now}
+	fresh.until, fresh.used = now.Add(sessionFor), now
+	s.open[cookie] = fresh
 	return cookie
 }
 
@@ -132,7 +134,7 @@ func (c *Console) visitor(w http.ResponseWriter, r *http.Request) (*visit, error
 	if !open {
 		return nil, errSignIn
 	}
-	id, current, err := c.lookup(r.Context(), one.accessKey)
+	id, current, err := c.lookup(r.Context(), one.accessKey, one.token)
 	operator := err == nil && c.mayView(id, r)
 	if err == nil && (!same(one.secret, current) || one.life != lifeOf(id) || !operator && c.Gateway == nil) {
 		err = errSignIn
@@ -143,7 +145,7 @@ func (c *Console) visitor(w http.ResponseWriter, r *http.Request) (*visit, error
 		}
 		return nil, err
 	}
-	v := &visit{Console: c, w: w, r: r, query: r.URL.Query(), id: id, operator: operator, signer: sigv4.Signer{AccessKey: one.accessKey, Secret: one.secret}}
+	v := &visit{Console: c, w: w, r: r, query: r.URL.Query(), id: id, operator: operator, signer: sigv4.Signer{AccessKey: one.accessKey, Secret: one.secret, Token: one.token}}
 	if c.Gateway != nil {
 		v.signer.Region = c.Gateway.Region
 	}
@@ -151,11 +153,11 @@ func (c *Console) visitor(w http.ResponseWriter, r *http.Request) (*visit, error
 }
 
 // lookup returns for whom a key acts, errSignIn if there is no such key.
-func (c *Console) lookup(ctx context.Context, accessKey string) (*iam.Identity, string, error) {
-	cred, err := c.Credentials.Lookup(ctx, accessKey, "")
+func (c *Console) lookup(ctx context.Context, accessKey, token string) (*iam.Identity, string, error) {
+	cred, err := c.Credentials.Lookup(ctx, accessKey, token)
 	id, known := cred.Holder.(*iam.Identity)
 	switch {
-	case errors.Is(err, sigv4.ErrUnknownKey), errors.Is(err, sigv4.ErrInvalidToken), err == nil && !known:
+	case errors.Is(err, sigv4.ErrUnknownKey), errors.Is(err, sigv4.ErrInvalidToken), errors.Is(err, sigv4.ErrExpiredToken), err == nil && !known:
 		return nil, "", errSignIn
 	case err != nil:
 		return nil, "", fmt.Errorf("the cluster cannot say now whether the key is good, but a root key can be used: %w", err)
@@ -187,7 +189,7 @@ func (c *Console) decide(id *iam.Identity, r *http.Request, action, resource str
 // signIn shows the form, and begins a session for a key with its secret.
 func (c *Console) signIn(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodPost {
-		c.render(w, http.StatusOK, "sign-in", frame{Title: "Sign in"})
+		c.showSignIn(w, r, http.StatusOK, "")
 		return
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, formBytesMax)
@@ -196,21 +198,27 @@ func (c *Console) signIn(w http.ResponseWriter, r *http.Request) {
 	id, status, err := c.check(r, accessKey, secret, client)
 	if err != nil {
 		c.Log.Warn("a sign-in to the console was rejected", "code", "s3gw-console-refused", "address", client.IP(), "error", err)
-		c.render(w, status, "sign-in", frame{Title: "Sign in", Error: err.Error()})
+		c.showSignIn(w, r, status, err.Error())
 		return
 	}
 	c.Log.Info("somebody signed in to the console", "access_key", accessKey, "address", client.IP())
-	http.SetCookie(w, cookie(c.sessions.begin(accessKey, secret, lifeOf(id), c.Clock()), client, int(sessionFor/time.Second)))
+	c.beginSession(w, client, session{accessKey: accessKey, owner: accessKey, secret: secret, life: lifeOf(id)})
 	http.Redirect(w, r, "/", http.StatusSeeOther)
 }
+
+func (c *Console) beginSession(w http.ResponseWriter, client peer.Client, s session) {
+	http.SetCookie(w, cookie(c.sessions.begin(s, c.Clock()), client, int(sessionFor/time.Second)))
+}
+
+var errAttempts = errors.New("too many sign-ins from this address failed: wait a minute")
 
 // check returns who signs in, or why they may not and the status of that response.
 func (c *Console) check(r *http.Request, accessKey, secret string, client peer.Client) (*iam.Identity, int, error) {
 	now := c.Clock()
 	if !c.attempts.May(client.IP(), now) {
-		return nil, http.StatusTooManyRequests, errors.New("too many sign-ins from this address failed: wait a minute")
+		return nil, http.StatusTooManyRequests, errAttempts
 	}
-	id, want, err := c.lookup(r.Context(), accessKey)
+	id, want, err := c.lookup(r.Context(), accessKey, "")
 	switch {
 	case errors.Is(err, errSignIn), err == nil && !same(secret, want):
 		c.attempts.Failed(client.IP(), now)

@@ -44,6 +44,9 @@ func (v *visit) share() error {
 		if u.Scheme, u.Host, err = v.Gateway.endpoint(v.r.Host); err != nil {
 			return err
 		}
+		if !v.id.Expires.IsZero() {
+			valid = max(min(valid, v.id.Expires.Sub(now)), time.Second)
+		}
 		p.URL, p.Until = v.signer.Presign(u, q, now, valid), now.Add(valid).UTC()
 	}
 	return v.page("share", "Share", p)

@@ -38,7 +38,7 @@ const judgedActions = `
 	iam:PutUserPolicy iam:RemoveClientIDFromOpenIDConnectProvider iam:RemoveUserFromGroup iam:SetDefaultPolicyVersion
 	iam:ImportAccessKey iam:UpdateOpenIDConnectProviderThumbprint
 	iam:UpdateAccessKey iam:UpdateAssumeRolePolicy iam:UpdateGroup iam:UpdateRole iam:UpdateUser
-	sts:AssumeRole sts:AssumeRoleWithWebIdentity sts:GetCallerIdentity sts:GetSessionToken`
+	sts:AssumeRole sts:AssumeRoleWithWebIdentity sts:AssumeRoleWithLDAPIdentity sts:GetCallerIdentity sts:GetSessionToken`
 
 // otherActions are those that S3 has on AWS besides. They allow and deny nothing here.
 const otherActions = `

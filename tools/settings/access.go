@@ -30,6 +30,12 @@ func unreadable(path, service string, cfg any) (remarks []string) {
 		if c.Vault != nil {
 			files = append(files, c.Vault.CAFile)
 		}
+		if c.OIDC != nil {
+			files = append(files, c.OIDC.CAFile)
+		}
+		if c.LDAP != nil {
+			files = append(files, c.LDAP.CAFile)
+		}
 		for _, t := range c.Replication {
 			files = append(files, t.CAFile)
 		}

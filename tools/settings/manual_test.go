@@ -118,6 +118,14 @@ func TestManualHasTheDefaults(t *testing.T) {
 		"replication.requests": source(t, "s3gw/replication/replicator/target.go", `requestsDefault = (.*)`),
 		"object-ownership":     s3.OwnerEnforced, "answers": s3gw.AnswersAWS, "console-mode": source(t, "s3gw/console/mode.go", `ModeStatus = (.*)`), "vault.mount": source(t, "s3gw/transit/transit.go", `cfg.Mount = (.*)`),
 	}}
+	for key, name := range map[string]string{"oidc.label": "label", "oidc.username-claim": "usernameClaim", "oidc.groups-claim": "groupsClaim", "ldap.username-attribute": "usernameAttribute",
+		"sign-on.check-every": "checkEvery", "sign-on.revoke-within": "revokeWithin", "sign-on.key-lifetime": "keyLifetime"} {
+		value := source(t, "s3gw/internal/signon/*.go", name+`Default += (.*)`)
+		if n, ok := value.(int64); ok {
+			value = time.Duration(n)
+		}
+		want["gateway"][key] = value
+	}
 	for service, keys := range manual(t) {
 		for key, written := range keys {
 			if value, ok := want[service][key]; !ok && written != "" {
@@ -174,7 +182,7 @@ func evaluate(t *testing.T, expression string) any {
 	t.Helper()
 	expression, _, _ = strings.Cut(expression, "//")
 	expression = regexp.MustCompile(`ashlar\.Code{K: (\d+), M: (\d+)}`).ReplaceAllString(expression, `"$1+$2"`)
-	for name, value := range map[string]int64{"c.Shards": 16, "time.Second": int64(time.Second), "time.Minute": int64(time.Minute), "ashlar.MiB": 1 << 20} {
+	for name, value := range map[string]int64{"c.Shards": 16, "time.Second": int64(time.Second), "time.Minute": int64(time.Minute), "time.Hour": int64(time.Hour), "ashlar.MiB": 1 << 20} {
 		expression = strings.ReplaceAll(expression, name, strconv.FormatInt(value, 10))
 	}
 	expression = strings.Replace(expression, "Duration(", "(", 1)

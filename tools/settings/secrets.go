@@ -28,6 +28,12 @@ func secretsOf(c *s3gw.Config) (files []secretFile) {
 	if c.Vault != nil {
 		add("token-file", c.Vault.TokenFile)
 	}
+	if c.OIDC != nil {
+		add("client-secret-file", c.OIDC.ClientSecretFile)
+	}
+	if c.LDAP != nil {
+		add("bind-password-file", c.LDAP.BindPasswordFile)
+	}
 	for _, t := range c.Replication {
 		add("secret-file", t.SecretFile)
 	}

@@ -29,6 +29,9 @@ func (q *query) writePrincipal(w *s3.Writer, s directory.Sort, element string, p
 		w.Optional("Description", p.Description)
 		w.Int("MaxSessionDuration", int64(p.SessionSecondsMax))
 	}
+	if p.External != nil {
+		q.writeSignOn(w, p.External)
+	}
 	if p.Boundary != "" {
 		arn, err := q.directory.PolicyARN(q.ctx, q.account, p.Boundary)
 		if err != nil {
@@ -48,6 +51,9 @@ func writeKey(w *s3.Writer, user, id string, k *directory.AccessKey) {
 	w.Text("AccessKeyId", id)
 	w.Raw("Status", map[bool]string{true: "Active", false: "Inactive"}[k.Active])
 	w.Raw("CreateDate", queryTime(k.CreatedNs))
+	if k.ExpiresS != 0 {
+		w.Raw("Expiration", time.Unix(k.ExpiresS, 0).UTC().Format(time.RFC3339))
+	}
 	if k.Imported() {
 		w.Text("Origin", cmp.Or(k.Origin, "given"))
 	}

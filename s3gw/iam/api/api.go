@@ -11,7 +11,7 @@
 //	principals.go   users, groups and roles    keys.go        access keys
 //	policies.go     managed policies           providers.go   identity providers
 //	sts.go          temporary credentials      webidentity.go those for tokens of providers
-//	answers.go      how the documents look
+//	answers.go      how the documents look     ldap.go        those for passwords
 //
 // A parameter that the action does not know is refused: what was asked for must not be
 // done by half.
@@ -24,6 +24,7 @@ import (
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/iam/oidc"
+	"ashlar/s3gw/internal/signon"
 	"ashlar/s3gw/peer"
 	"ashlar/s3gw/s3"
 )
@@ -34,13 +35,16 @@ type Server struct {
 	tokens    *oidc.Verifier
 	now       func() time.Time
 	failures  peer.Attempts // of tokens that were refused
+	passwords peer.Attempts
+	signOn    *signon.Service
 }
 
 // New returns a Server that takes the tokens of these identity providers, by URL.
 func New(d *directory.Directory, issuers []string, now func() time.Time) *Server {
 	return &Server{
 		directory: d, tokens: oidc.New(issuers, now), now: now,
-		failures: peer.Attempts{PerSecond: failuresPerSecond, Burst: failuresBurst},
+		failures:  peer.Attempts{PerSecond: failuresPerSecond, Burst: failuresBurst},
+		passwords: peer.Attempts{PerSecond: passwordsPerSecond, Burst: passwordsBurst},
 	}
 }
 

@@ -17,6 +17,7 @@ var stsActions = []action{
 	{name: "AssumeRole", sts: true, free: true, params: "RoleArn! RoleSessionName! DurationSeconds ExternalId Policy PolicyArns.member.#.arn", serve: assumeRole},
 	{name: "AssumeRoleWithWebIdentity", sts: true, free: true, anonymous: true,
 		params: "RoleArn! RoleSessionName! WebIdentityToken! DurationSeconds Policy PolicyArns.member.#.arn", serve: assumeWithWebIdentity},
+	{name: LDAPAction, sts: true, free: true, anonymous: true, params: "LDAPUsername LDAPPassword DurationSeconds Policy", serve: assumeWithLDAP},
 }
 
 // Lengths of sessions, in seconds.
@@ -38,10 +39,10 @@ func getCallerIdentity(q *query, w *s3.Writer) error {
 // getSessionToken gives a user, or the root, temporary credentials with its rights.
 func getSessionToken(q *query, w *s3.Writer) error {
 	sort, longest := session.OfUser, ownSessionMax
-	switch q.Sender.Kind {
-	case iam.Root:
+	switch {
+	case q.Sender.Kind == iam.Root:
 		sort, longest = session.OfRoot, directory.SessionSecondsDefault
-	case iam.User:
+	case q.Sender.Kind == iam.User && q.Sender.Issued.IsZero():
 	default:
 		return s3.E(s3.AccessDenied, "Cannot call GetSessionToken with session credentials")
 	}
@@ -60,13 +61,17 @@ func (q *query) mint(w *s3.Writer, claims session.Claims, seconds int) error {
 	if err != nil {
 		return err
 	}
+	writeCredentials(w, cred, claims.Expires)
+	return nil
+}
+
+func writeCredentials(w *s3.Writer, cred session.Credentials, expiresS int64) {
 	w.Open("Credentials")
 	w.Raw("AccessKeyId", cred.AccessKey)
 	w.Raw("SecretAccessKey", cred.SecretKey)
 	w.Raw("SessionToken", cred.Token)
-	w.Raw("Expiration", queryTime(claims.Expires*int64(time.Second)))
+	w.Raw("Expiration", queryTime(expiresS*int64(time.Second)))
 	w.Close("Credentials")
-	return nil
 }
 
 // assumption is a role that somebody wants to act for.
@@ -97,6 +102,9 @@ func (a *assumption) judgeTrust(r *policy.Request) policy.Decision {
 func assumeRole(q *query, w *s3.Writer) error {
 	if q.Sender.Kind == iam.Root {
 		return s3.E(s3.AccessDenied, "Roles may not be assumed by root accounts.")
+	}
+	if q.Sender.External {
+		return s3.E(s3.AccessDenied, "A user of an identity provider cannot assume a role, because the session would outlast the user's removal. Give the user's group the role's policies.")
 	}
 	a, err := q.assumption()
 	if err != nil {

@@ -13,7 +13,8 @@
 // before a key is looked for.
 //
 // Parsing and signatures are go-jose's. coreos/go-oidc was weighed: its remote keys are
-// fetched anew for every unknown key, and it bounds no answer.
+// fetched anew for every unknown key, and it bounds no answer. Client, which signs users in
+// to the console, adds x/oauth2.
 package oidc
 
 import (
@@ -110,6 +111,7 @@ type Token struct {
 	Claims map[string][]string
 	// Audience is the first of the token's parties that is among those that were asked for.
 	Audience string
+	all      map[string]any
 }
 
 // algorithms are those that AWS takes.
@@ -183,7 +185,7 @@ func (v *Verifier) judge(c *claims, issuer string, audiences []string) (*Token, 
 	case c.NotBefore != nil && now.Add(leeway).Before(c.NotBefore.Time()), c.IssuedAt != nil && now.Add(leeway).Before(c.IssuedAt.Time()):
 		return nil, refused("it is not valid yet")
 	}
-	return &Token{Subject: c.Subject, Audience: parties[at], Claims: c.conditionKeys()}, nil
+	return &Token{Subject: c.Subject, Audience: parties[at], Claims: c.conditionKeys(), all: c.all}, nil
 }
 
 // keyOf finds the provider's key that a header names: of the right kind, and one only.
@@ -237,19 +239,36 @@ func fits(key any, algorithm string) bool {
 	return false
 }
 
-// fetch asks a provider for its keys.
-func (v *Verifier) fetch(ctx context.Context, provider string) ([]jose.JSONWebKey, error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), fetchMax)
-	defer cancel()
-	var doc struct {
-		Issuer  string `json:"issuer"`
-		JWKSURI string `json:"jwks_uri"`
-	}
-	if err := v.document(ctx, provider+"/.well-known/openid-configuration", &doc); err != nil {
+// discovery is what a provider publishes about itself.
+type discovery struct {
+	Issuer        string   `json:"issuer"`
+	JWKSURI       string   `json:"jwks_uri"`
+	Authorization string   `json:"authorization_endpoint"`
+	Token         string   `json:"token_endpoint"`
+	UserInfo      string   `json:"userinfo_endpoint"`
+	Scopes        []string `json:"scopes_supported"`
+	AuthMethods   []string `json:"token_endpoint_auth_methods_supported"`
+	until         time.Time
+}
+
+func (v *Verifier) discover(ctx context.Context, provider string) (*discovery, error) {
+	var doc discovery
+	if err := v.document(ctx, provider+"/.well-known/openid-configuration", "", &doc); err != nil {
 		return nil, err
 	}
 	if trim(doc.Issuer) != provider {
 		return nil, fmt.Errorf("%s says to be the issuer %q", provider, doc.Issuer)
+	}
+	return &doc, nil
+}
+
+// fetch asks a provider for its keys.
+func (v *Verifier) fetch(ctx context.Context, provider string) ([]jose.JSONWebKey, error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), fetchMax)
+	defer cancel()
+	doc, err := v.discover(ctx, provider)
+	if err != nil {
+		return nil, err
 	}
 	u, err := url.Parse(doc.JWKSURI)
 	if err != nil || !trust.Private(u) {
@@ -258,7 +277,7 @@ func (v *Verifier) fetch(ctx context.Context, provider string) ([]jose.JSONWebKe
 	var set struct {
 		Keys []map[string]json.RawMessage `json:"keys"`
 	}
-	if err := v.document(ctx, doc.JWKSURI, &set); err != nil {
+	if err := v.document(ctx, doc.JWKSURI, "", &set); err != nil {
 		return nil, err
 	}
 	var keys []jose.JSONWebKey
@@ -275,10 +294,13 @@ func (v *Verifier) fetch(ctx context.Context, provider string) ([]jose.JSONWebKe
 	return keys, nil
 }
 
-func (v *Verifier) document(ctx context.Context, from string, into any) error {
+func (v *Verifier) document(ctx context.Context, from, accessToken string, into any) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, from, nil)
 	if err != nil {
 		return err
+	}
+	if accessToken != "" {
+		r.Header.Set("Authorization", "Bearer "+accessToken)
 	}
 	resp, err := v.client.Do(r)
 	if err != nil {
