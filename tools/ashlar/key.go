@@ -11,8 +11,11 @@ import (
 func keyCommand() *cobra.Command {
 	return group("key", "Create, list and delete access keys",
 		keyCreateCommand(),
-		onIdentity(&cobra.Command{Use: "list USER", Short: "List the access keys of a user", Args: exactArgs(1, "a user")},
+		onIdentity(&cobra.Command{Use: "list [USER]", Short: "List the access keys of a user, or of all users", Args: cobra.MaximumNArgs(1)},
 			func(ctx context.Context, c *identity.Client, args []string) (rendered, error) {
+				if len(args) == 0 {
+					return c.ListAllKeys(ctx)
+				}
 				return c.ListKeys(ctx, args[0])
 			}),
 		onIdentity(&cobra.Command{Use: "delete USER KEY", Short: "Delete an access key of a user", Args: exactArgs(2, "a user and an access key")},

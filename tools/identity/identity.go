@@ -85,6 +85,8 @@ type User struct {
 	ARN     string `json:"arn" xml:"Arn"`
 	Created string `json:"created" xml:"CreateDate"`
 	Key     *Key   `json:"key,omitempty" xml:"-"`
+	// SignOn is nil for a local user.
+	SignOn *SignOn `json:"sign_on,omitempty"`
 }
 
 // Key is an access key; its secret is known when it was just made, and never again.
@@ -94,6 +96,9 @@ type Key struct {
 	Secret  string `json:"secret_key,omitempty" xml:"SecretAccessKey"`
 	Status  string `json:"status" xml:"Status"`
 	Created string `json:"created" xml:"CreateDate"`
+	Expires string `json:"expires,omitempty" xml:"Expiration"`
+	// SignOn is that of the user, in the list of all keys.
+	SignOn *SignOn `json:"sign_on,omitempty" xml:"-"`
 }
 
 // Users and Keys are lists.
@@ -267,6 +272,9 @@ func (c *Client) CreateKey(ctx context.Context, user string) (*Key, error) {
 // Render prints a key that was just made, fit for a shell.
 func (k *Key) Render(w io.Writer) error {
 	_, err := fmt.Fprintf(w, "export AWS_ACCESS_KEY_ID=%s AWS_SECRET_ACCESS_KEY=%s\nThe secret is shown now and never again.\n", k.ID, k.Secret)
+	if err == nil && k.Expires != "" {
+		_, err = fmt.Fprintf(w, "The key expires at %s.\n", k.Expires)
+	}
 	return err
 }
 
@@ -284,6 +292,9 @@ func (k *Keys) Render(w io.Writer) error {
 	t := ui.NewTable(w)
 	t.Line("ACCESS KEY\tSTATUS\tCREATED")
 	for _, x := range k.Keys {
+		if x.Expires != "" {
+			x.Created += " (expires " + x.Expires + ")"
+		}
 		t.Line("%v\t%v\t%v", x.ID, x.Status, x.Created)
 	}
 	return t.Flush()

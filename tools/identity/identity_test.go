@@ -85,6 +85,9 @@ func TestTheCommands(t *testing.T) {
 	if err != nil || len(keys.Keys) != 1 || keys.Keys[0].Secret != "" {
 		t.Error(keys, err)
 	}
+	if all, err := c.ListAllKeys(ctx); err != nil || len(all.Keys) != 1 || all.Keys[0] != keys.Keys[0] {
+		t.Error(all, err)
+	}
 	if _, err := c.DeleteUser(ctx, "ann", false); code(err) != "DeleteConflict" {
 		t.Error(err)
 	}
