@@ -96,6 +96,10 @@ func TestExtremeValues(t *testing.T) {
 		"gateway.partition-bytes":      upTo("65536", maxInt64, "65535"),
 		"gateway.notify-queue-max":     count,
 		"gateway.replication.requests": upTo("1", "64", "4294967297"),
+
+		"gateway.sign-on.check-every":   duration("'1s'", "'10m0s'", "'1ms'", longest),
+		"gateway.sign-on.revoke-within": duration("'3s'", longest, "'2s'"),
+		"gateway.sign-on.key-lifetime":  duration("'1h0m0s'", longest, "'59m'"),
 	}
 	for _, of := range []string{"user", "bucket", "users.*", "buckets.*"} {
 		table["gateway.rates."+of+".requests-per-second"], table["gateway.rates."+of+".bytes-per-second"] = rate, rate
@@ -106,6 +110,7 @@ func TestExtremeValues(t *testing.T) {
 		"gateway":   "listen = '127.0.0.1:1'\nplacement = ['p:1']\n",
 	}
 	target := "[[replication]]\nname = 'r'\nendpoint = 'http://127.0.0.1:1'\naccess-key = 'key'\nsecret-file = '" + write(t, "secret", "a secret") + "'\n"
+	const provider = "ldap = {urls = ['ldap://127.0.0.1:1'], user-base = 'dc=test', policies = {'cn=g' = ['p']}}\nsign-on."
 	for _, s := range services {
 		keys := map[string]bool{}
 		numericKeys(s.config, s.name, keys)
@@ -115,7 +120,7 @@ func TestExtremeValues(t *testing.T) {
 				t.Errorf("the table lacks %s", key)
 			}
 			path := strings.Split(key, ".")[1:]
-			line := strings.NewReplacer("*", "anonymous", "replication.", target).Replace(strings.Join(path, "."))
+			line := strings.NewReplacer("*", "anonymous", "replication.", target, "sign-on.", provider).Replace(strings.Join(path, "."))
 			for _, v := range e.kept {
 				file, cfg := write(t, s.name+".toml", files[s.name]+line+" = "+v), reflect.New(s.config)
 				if _, _, err := Check(file); err != nil {
