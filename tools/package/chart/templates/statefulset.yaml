@@ -112,7 +112,7 @@ spec:
           lifecycle:
             preStop:
               exec:
-                command: [/usr/bin/ashlar, container, ok-to-stop, --wait, {{ int .Values.stopWaitSeconds }}s]
+                command: [/usr/bin/ashlar, container, ok-to-stop, --timeout, {{ int .Values.stopWaitSeconds }}s]
           {{- end }}
           terminationMessagePolicy: FallbackToLogsOnError
           {{- range $key := list "resources" "securityContext" }}
