@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 )
 
 // Neither list lets a key change the bucket's settings, ACLs or locks, or destroy old versions.
@@ -16,14 +17,22 @@ var (
 		"s3:ListBucketMultipartUploads", "s3:ListMultipartUploadParts"}
 )
 
+// BucketActions returns the actions that GrantBucket allows.
+func BucketActions(readOnly bool) []string {
+	if readOnly {
+		return slices.Clone(readActions)
+	}
+	return slices.Concat(writeActions, readActions)
+}
+
 const userNameMax = 64
 
 // GrantBucket lets a user read, or read and write, the objects of one bucket. A missing user is
 // created; an empty name is derived from the bucket. It returns the user's name.
 func (c *Client) GrantBucket(ctx context.Context, user, bucket string, readOnly bool) (string, error) {
-	actions, suffix := readActions, "-read"
+	actions, suffix := BucketActions(readOnly), "-read"
 	if !readOnly {
-		actions, suffix = append(writeActions, readActions...), "-read-write"
+		suffix = "-read-write"
 	}
 	// The path marks a user with a derived name as this bucket's: one that only happens to have
 	// the name may have other permissions.

@@ -16,6 +16,8 @@ type ImportedKey struct {
 	Expires time.Time
 	// Origin is a note of the program that manages the key.
 	Origin string
+	// Replace overwrites the user's key of this id in one step, if it differs.
+	Replace bool
 }
 
 // ImportKey gives a user an access key with a given id and secret. Repeating it changes
@@ -24,6 +26,9 @@ func (c *Client) ImportKey(ctx context.Context, user string, k ImportedKey) (*Ke
 	p := params{"UserName", user, "AccessKeyId", k.ID, "SecretAccessKey", k.Secret, "PolicyDocument", k.Policy, "Origin", k.Origin}
 	if k.Inactive {
 		p = append(p, "Status", "Inactive")
+	}
+	if k.Replace {
+		p = append(p, "Replace", "true")
 	}
 	if !k.Expires.IsZero() {
 		p = append(p, "Expiration", k.Expires.UTC().Format(time.RFC3339))

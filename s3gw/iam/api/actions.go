@@ -73,8 +73,8 @@ var userActions = []action{
 	{name: "DeleteUser", params: "UserName!", on: onThe(directory.User), serve: deletePrincipal(directory.User)},
 	{name: "ListGroupsForUser", params: "UserName! Marker MaxItems", on: onThe(directory.User), serve: listNames(directory.User, "Groups", (*directory.Principal).GetGroups, writeGroup)},
 	{name: "CreateAccessKey", params: "UserName", on: onSelf, serve: forUser(createAccessKey)},
-	{name: "ImportAccessKey", params: "UserName AccessKeyId! SecretAccessKey! Status PolicyDocument Expiration Origin", on: onSelf, serve: forUser(importAccessKey)},
-	{name: "ListAccessKeys", params: "UserName Marker MaxItems", on: onSelf, serve: forUser(listAccessKeys)},
+	{name: "ImportAccessKey", params: "UserName AccessKeyId! SecretAccessKey! Status PolicyDocument Expiration Origin Replace", on: onSelf, serve: forUser(importAccessKey)},
+	{name: "ListAccessKeys", params: "UserName Marker MaxItems AccessKeyId SecretAccessKey", on: onSelf, serve: forUser(listAccessKeys)},
 	{name: "UpdateAccessKey", params: "UserName AccessKeyId! Status! Origin", on: onSelf, serve: forUser(updateAccessKey)},
 	{name: "DeleteAccessKey", params: "UserName AccessKeyId!", on: onSelf, serve: forUser(deleteAccessKey)},
 }

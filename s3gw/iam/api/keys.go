@@ -60,6 +60,16 @@ func importAccessKey(q *query, w *s3.Writer, name string) error {
 			return s3.E(s3.ValidationError, "Expiration must be a future time such as 2035-01-31T12:00:00Z.")
 		}
 	}
+	switch q.or("Replace", "false") {
+	case "false":
+	case "true":
+		if err := q.demandOn("iam:DeleteAccessKey", on); err != nil {
+			return err
+		}
+		given.Replace = true
+	default:
+		return s3.E(s3.ValidationError, "Replace must be true or false.")
+	}
 	k, err := q.directory.ImportKey(q.ctx, q.account, name, given)
 	if err != nil {
 		return err
@@ -71,6 +81,9 @@ func importAccessKey(q *query, w *s3.Writer, name string) error {
 }
 
 func listAccessKeys(q *query, w *s3.Writer, name string) error {
+	if q.get("AccessKeyId") != "" || q.get("SecretAccessKey") != "" {
+		return describeAccessKey(q, w, name)
+	}
 	ids, keys, err := q.directory.Keys(q.ctx, q.account, name)
 	if err != nil {
 		return err
@@ -84,6 +97,32 @@ func listAccessKeys(q *query, w *s3.Writer, name string) error {
 	}
 	w.Close("AccessKeyMetadata")
 	truncated(w, "") // a user has few
+	return nil
+}
+
+// describeAccessKey is Ashlar's own form of ListAccessKeys. Only a caller who could create
+// a key for the user may compare a secret.
+func describeAccessKey(q *query, w *s3.Writer, name string) error {
+	id, secret := q.get("AccessKeyId"), q.get("SecretAccessKey")
+	on, err := onSelf(q)
+	if err == nil && secret != "" {
+		err = q.demandOn("iam:CreateAccessKey", on)
+	}
+	if err != nil {
+		return err
+	}
+	k, matches, err := q.directory.CompareKey(q.ctx, q.account, name, id, secret)
+	if err != nil {
+		return err
+	}
+	w.Open("AccessKey")
+	writeKey(w, name, id, k)
+	w.Close("AccessKey")
+	if k.ExpiresS != 0 {
+		w.Time("Expiration", time.Unix(k.ExpiresS, 0))
+	}
+	w.Optional("PolicyDocument", escapedDocument(k.Scope))
+	w.Bool("SecretMatches", matches)
 	return nil
 }
 

@@ -42,6 +42,8 @@ type ImportedKey struct {
 	Ordinary bool
 	// Origin is a note of the program that manages the key. It has no effect.
 	Origin string
+	// Replace overwrites the user's key of this id if it has another secret, scope or expiration.
+	Replace bool
 }
 
 // ImportKey gives a user an access key with a given id and secret. If the user has exactly
@@ -64,7 +66,14 @@ func (d *Directory) ImportKey(ctx context.Context, a *iam.Account, user string, 
 		case p.External != nil:
 			return errExternal(user, "Its access keys cannot be imported: create one instead.")
 		case there:
-			return d.sameKey(ctx, stored, k, given)
+			if same, err := d.sameKey(ctx, stored, k, given); err != nil || same {
+				return err
+			}
+			if !given.Replace {
+				return s3.E(s3.EntityAlreadyExists, "The user has the access key "+given.ID+" with another secret, policy or expiration. Delete it first.")
+			}
+			stored = k
+			return ch.put(accessKeyRow(given.ID), k)
 		case given.Ordinary && len(p.Keys) >= KeysMax:
 			return s3.E(s3.LimitExceeded, fmt.Sprintf("Cannot exceed quota for AccessKeysPerUser: %d. Importing more needs the permission iam:CreateUser on the user.", KeysMax))
 		case len(p.Keys) >= importedKeysMax:
@@ -142,19 +151,36 @@ func (d *Directory) sealImported(ctx context.Context, a *iam.Account, user strin
 	return k, err
 }
 
-// sameKey returns nil if storing k would only repeat what is stored.
-func (d *Directory) sameKey(ctx context.Context, stored, k *AccessKey, given ImportedKey) error {
+// sameKey reports whether storing k would only repeat what is stored.
+func (d *Directory) sameKey(ctx context.Context, stored, k *AccessKey, given ImportedKey) (bool, error) {
 	if stored.UserId != k.UserId {
-		return errKeyTaken(given.ID)
+		return false, errKeyTaken(given.ID)
 	}
-	secret, err := d.secretOf(ctx, stored, given.ID)
-	if err != nil {
-		return err
+	same, err := d.hasSecret(ctx, stored, given.ID, given.Secret)
+	return same && stored.Scope == k.Scope && stored.ExpiresS == k.ExpiresS, err
+}
+
+func (d *Directory) hasSecret(ctx context.Context, k *AccessKey, id, secret string) (bool, error) {
+	stored, err := d.secretOf(ctx, k, id)
+	return err == nil && subtle.ConstantTimeCompare([]byte(stored), []byte(secret)) == 1, err
+}
+
+// CompareKey returns an access key of a user without its secret, and whether that is the given one.
+func (d *Directory) CompareKey(ctx context.Context, a *iam.Account, user, id, secret string) (k *AccessKey, matches bool, err error) {
+	p, err := d.Get(ctx, a, User, user)
+	if k = (&AccessKey{}); err == nil && isAccessKey(id) {
+		_, err = d.get(ctx, accessKeyRow(id), k)
 	}
-	if subtle.ConstantTimeCompare([]byte(secret), []byte(given.Secret)) == 0 || stored.Scope != k.Scope || stored.ExpiresS != k.ExpiresS {
-		return s3.E(s3.EntityAlreadyExists, "The user has the access key "+given.ID+" with another secret, policy or expiration. Delete it first.")
+	switch {
+	case err != nil:
+		return nil, false, err
+	case k.UserId != p.Id:
+		return nil, false, noSuch("access key", id)
+	case secret != "":
+		matches, err = d.hasSecret(ctx, k, id, secret)
 	}
-	return nil
+	k.Secret, k.GivenSecret = nil, nil
+	return k, matches, err
 }
 
 // secretOf returns the secret that clients sign with.
