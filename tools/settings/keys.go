@@ -13,6 +13,7 @@ import (
 	"ashlar/daemon"
 	"ashlar/placement"
 	"ashlar/s3gw"
+	"ashlar/tools/internal/typo"
 )
 
 // services are the files that there are, by the name of their service.
@@ -93,7 +94,7 @@ func unknownKey(config reflect.Type, path []string) error {
 	last := path[len(path)-1]
 	table := path[:len(path)-1]
 	if known := find(config, table); known != nil {
-		if near := nearest(last, fields(known)); near != "" {
+		if near := typo.Nearest(last, fields(known)); near != "" {
 			return fmt.Errorf("unknown key %s: did you mean %s?", shown, near)
 		}
 	}
@@ -121,45 +122,6 @@ func show(path []string) string {
 		return "on this line"
 	}
 	return strings.Join(path, ".")
-}
-
-// nearest returns the key that a misspelt one is most like, or "".
-func nearest(word string, keys map[string]reflect.Type) string {
-	plain := func(s string) string { return strings.ToLower(strings.NewReplacer("-", "", "_", "").Replace(s)) }
-	best, least := "", 1+min(3, len(word)/3)
-	for key := range keys {
-		d := distance(plain(word), plain(key))
-		if len(word) > 3 && strings.HasPrefix(key, word) {
-			d = min(d, 1)
-		}
-		if d < least || d == least && best != "" && key < best {
-			best, least = key, d
-		}
-	}
-	return best
-}
-
-// distance counts the letters to insert, drop, change or swap to make b of a.
-func distance(a, b string) int {
-	rows := make([][]int, len(a)+1)
-	for i := range rows {
-		rows[i] = make([]int, len(b)+1)
-		for j := range rows[i] {
-			if i == 0 || j == 0 {
-				rows[i][j] = i + j
-				continue
-			}
-			change := rows[i-1][j-1]
-			if a[i-1] != b[j-1] {
-				change++
-			}
-			rows[i][j] = min(change, rows[i-1][j]+1, rows[i][j-1]+1)
-			if i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
-				rows[i][j] = min(rows[i][j], rows[i-2][j-2]+1)
-			}
-		}
-	}
-	return rows[len(a)][len(b)]
 }
 
 // secret reports whether the value of a key is not to be shown.
