@@ -15,7 +15,7 @@ var tasks = []struct {
 	{"Run a service", []string{"daemon", "gateway", "placement", "container"}},
 	{"Check the cluster", []string{"status", "capacity", "events", "repair", "durability", "inspect", "trace", "gc"}},
 	{"Manage disks and hosts", []string{"disk", "host", "rack", "plan", "apply", "moves", "shard", "partition", "member", "placement-groups", "class", "settings"}},
-	{"Manage buckets and objects", []string{"bucket", "changes", "find", "undelete", "import", "replication", "notify"}},
+	{"Manage buckets and objects", []string{"bucket", "provision", "changes", "find", "undelete", "import", "replication", "notify"}},
 	{"Manage access", []string{"user", "key", "policy", "keyring"}},
 	{"Back up and restore", []string{"backup", "restore", "recover"}},
 	{"Measure and simulate", []string{"bench", "sim"}},

@@ -96,6 +96,10 @@ func TestPages(t *testing.T) {
 	r.show("disks.md", "Drain a disk, host or rack", 0)
 	r.show("rewrite.md", "Choose a class", 0)
 
+	r.follow("provision.md", "Apply a file")
+	r.show("provision.md", "Apply a file", 0)
+	r.follow("provision.md", "Export a cluster")
+
 	cluster.Close()
 	r.run("rm -r ashlar-dev/placement ashlar-dev/hosts/*/state")
 	r.show("recovery.md", "Everything but the data disks", 0)
