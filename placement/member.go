@@ -59,6 +59,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"ashlar"
+	"ashlar/placement/internal/auditpb"
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 	"ashlar/systemd/notify"
@@ -197,10 +198,12 @@ func (m *Member) open() (err error) {
 	if err := m.serveMetrics(); err != nil {
 		return err
 	}
-	m.server = grpc.NewServer(append(m.secure(),
+	audit := newAuditor(m)
+	m.server = grpc.NewServer(append(m.secure(), grpc.UnaryInterceptor(audit.intercept),
 		grpc.MaxRecvMsgSize(wire.MessageBytesMax), grpc.MaxConcurrentStreams(streamsMax),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingMin, PermitWithoutStream: true}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}))...)
+	auditpb.RegisterAuditServer(m.server, audit)
 	wire.RegisterPlacementServer(m.server, &service{m: m})
 	wire.RegisterMaintenanceServer(m.server, &service{m: m})
 	wire.RegisterMembershipServer(m.server, &service{m: m})

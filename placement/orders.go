@@ -40,7 +40,7 @@ func atLeader[Reply any](ctx context.Context, s *service, op, method string, req
 	defer cancel()
 	*forwarded = true
 	reply := new(Reply)
-	if err := leader.Invoke(ctx, method, req, reply); err != nil {
+	if err := leader.Invoke(commandOf(ctx).forward(ctx), method, req, reply); err != nil {
 		return nil, err
 	}
 	return reply, nil

@@ -118,13 +118,15 @@ func (m *Member) writeRoster(ctx context.Context, seen roster, name string, at *
 	}
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	txn, err := m.cli.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(keyRoster), "=", seen.revision)).Then(clientv3.OpPut(keyRoster, string(value))).Commit()
+	txn, err := m.cli.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(keyRoster), "=", seen.revision)).
+		Then(commandOf(ctx).with(clientv3.OpPut(keyRoster, string(value)))...).Commit()
 	if err != nil {
 		return err
 	}
 	if !txn.Succeeded {
 		return errors.New("another command changed the members at the same time")
 	}
+	commandOf(ctx).settle()
 	next.revision = txn.Header.Revision
 	m.keepRoster(next)
 	return nil

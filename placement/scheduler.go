@@ -63,6 +63,8 @@ type order struct {
 	done  chan struct{} // closed when what follows is set
 	epoch ashlar.Epoch
 	err   error
+
+	command *command // its audit record, if it came by a call
 }
 
 // view is what Status is computed from. It is never changed.
@@ -161,7 +163,7 @@ func (s *scheduler) run(ctx context.Context, changed <-chan struct{}) error {
 			before := s.machine.Current().Epoch
 			o.err = o.do(s.machine)
 			s.machine.Hurry()
-			err := s.commit(ctx)
+			err := s.commit(o.audited(ctx))
 			if o.err == nil {
 				o.err = err
 			}
@@ -336,7 +338,7 @@ func (s *scheduler) obey(ctx context.Context, do func(*state.Machine) error) (as
 
 // obeyOperator is obey for an order that the history tells of, if it changes anything.
 func (s *scheduler) obeyOperator(ctx context.Context, subject, text string, do func(*state.Machine) error) (ashlar.Epoch, error) {
-	o := &order{do: do, done: make(chan struct{}), event: health.Event{At: time.Now(), Code: health.OrderCode, Severity: health.Notice, Subject: subject, Text: text}}
+	o := &order{do: do, command: commandOf(ctx), done: make(chan struct{}), event: health.Event{At: time.Now(), Code: health.OrderCode, Severity: health.Notice, Subject: subject, Text: text}}
 	select {
 	case s.orders <- o:
 	case <-s.ended:

@@ -149,7 +149,7 @@ func (c *claim) put(ctx context.Context, value []byte) error {
 		If(clientv3.Compare(clientv3.ModRevision(keyScheduler), "=", c.schedulerRev),
 			clientv3.Compare(clientv3.ModRevision(keyMap), "=", c.mapRev),
 			clientv3.Compare(clientv3.ModRevision(keyChange), "=", c.changeRev)).
-		Then(ops...).
+		Then(commandOf(ctx).with(ops...)...).
 		Commit()
 	if err != nil {
 		return ashlar.E(op, c.member, ashlar.Unavailable, err)
@@ -157,6 +157,7 @@ func (c *claim) put(ctx context.Context, value []byte) error {
 	if !txn.Succeeded {
 		return ashlar.E(op, c.member, ashlar.Stale, fmt.Errorf("another member schedules now"))
 	}
+	commandOf(ctx).settle()
 	next(txn.Header.Revision)
 	if format != c.claimFormat {
 		c.claimFormat, c.schedulerRev = format, txn.Header.Revision

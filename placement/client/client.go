@@ -33,6 +33,7 @@ import (
 
 	"ashlar"
 	"ashlar/placement/health"
+	"ashlar/placement/internal/auditpb"
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 )
@@ -103,6 +104,7 @@ type member struct {
 	wire.PlacementClient
 	wire.MaintenanceClient
 	wire.MembershipClient
+	auditpb.AuditClient
 }
 
 // method is a call of a member, such as member.Status.
@@ -155,7 +157,8 @@ func withCredentials(cfg Config, creds credentials.TransportCredentials) (*Clien
 }
 
 func newMember(addr string, conn grpc.ClientConnInterface) member {
-	return member{addr: addr, PlacementClient: wire.NewPlacementClient(conn), MaintenanceClient: wire.NewMaintenanceClient(conn), MembershipClient: wire.NewMembershipClient(conn)}
+	return member{addr: addr, PlacementClient: wire.NewPlacementClient(conn), MaintenanceClient: wire.NewMaintenanceClient(conn), MembershipClient: wire.NewMembershipClient(conn),
+		AuditClient: auditpb.NewAuditClient(conn)}
 }
 
 // Heard is when the quorum last answered a heartbeat of this host, zero if it
