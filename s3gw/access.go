@@ -37,13 +37,14 @@ type access struct {
 	acl       s3.ACL
 	website   *s3.Website // nil: it is none
 	logging   *s3.Logging // nil: there is no access log
+	audited   bool        // object requests go into the audit log
 }
 
 // lockedOut denies everything: it stands for a policy that cannot be read.
 var lockedOut, _ = policy.Parse([]byte(`{"Statement":{"Effect":"Deny","Principal":"*","Action":"*","Resource":"*"}}`), policy.Bucket, "")
 
 func newAccess(a store.Access) *access {
-	out := &access{Access: a, block: s3.ParsePublicAccessBlock(a.Setting(settingPublicBlock))}
+	out := &access{Access: a, block: s3.ParsePublicAccessBlock(a.Setting(settingPublicBlock)), audited: a.Setting(settingAudit) != nil}
 	if doc := a.Setting(settingPolicy); doc != nil {
 		p, err := policy.ParseMinIO(doc, policy.Bucket, a.Name)
 		if err != nil {
@@ -112,6 +113,7 @@ func (c *call) access(name s3.Bucket) (*access, error) {
 		c.known = map[s3.Bucket]*access{}
 	}
 	c.known[name] = a
+	c.auditBucket(a)
 	return a, nil
 }
 

@@ -41,6 +41,7 @@ func (c *call) document() ([]byte, error) {
 		buf.Grow(min(int(c.body.Bytes())+bytes.MinRead, documentStartBytes))
 		_, err := buf.ReadFrom(c.body)
 		c.doc = &document{buf.Bytes(), err}
+		c.auditDocument()
 	}
 	return c.doc.bytes, c.doc.err
 }

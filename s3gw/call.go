@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ashlar/daemon/wire"
+	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/api"
 	"ashlar/s3gw/peer"
@@ -42,6 +43,7 @@ type call struct {
 	api     *api.Request // of a request to IAM or STS, nil otherwise
 	site    *site        // of a request under a website domain, nil otherwise
 	who     *iam.Identity
+	change  *audit.Change // nil unless the request changes more than objects
 	// inBulk marks an object of a bulk write, which has that request's connection and session.
 	inBulk bool
 	// ownBuckets limits a ListBuckets to the buckets that the sender may use.
@@ -177,6 +179,7 @@ func (c *call) identify() {
 
 // writeHead sends the status line. Every answer passes here once.
 func (c *call) writeHead(status int) {
+	c.endAudit()
 	c.status, c.wrote, c.answered = status, true, time.Now()
 	c.chargeAnswer()
 	c.sessionHeaders()
@@ -334,6 +337,7 @@ func (c *call) finish() {
 	c.logLine(op, code, took)
 	c.tell(op, code, took)
 	s.accessLog.note(c)
+	c.auditRequest()
 	if c.cut {
 		panic(http.ErrAbortHandler)
 	}

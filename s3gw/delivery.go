@@ -26,6 +26,10 @@ func (s *Server) deliveryRequest(service string, source *store.Bucket, target *a
 
 // putDelivered stores what such a service has made.
 func (s *Server) putDelivered(ctx context.Context, req *store.PutRequest, content []byte) error {
-	_, err := s.backend.PutObject(ctx, req, newCopyBody(bytes.NewReader(content), uint64(len(content)), s3.AlgorithmOf(store.CRC64NVME)))
+	_, err := s.backend.PutObject(ctx, req, deliveredBody(content))
 	return err
+}
+
+func deliveredBody(content []byte) store.Body {
+	return newCopyBody(bytes.NewReader(content), uint64(len(content)), s3.AlgorithmOf(store.CRC64NVME))
 }

@@ -424,6 +424,7 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 		}
 		opt.Credentials = directory.New(rows, accounts, directory.Options{Keys: opt.Keys, Maps: maps, Clock: opt.Clock, MinIO: opt.Answers == AnswersMinIO})
 	}
+	opt.openAudit(backend, rows, targets)
 	if opt.Metrics != nil {
 		opt.Metrics.MustRegister(storeMetrics(backend)...)
 		if opt.Health != nil {
@@ -465,6 +466,7 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	work.Go(func() { backend.RunFeeds(ctx, workers) })
 	served, end := context.WithCancel(context.WithoutCancel(ctx))
 	work.Go(func() { gateway.RunAccessLog(served) })
+	work.Go(func() { opt.audit.Run(served) })
 	defer end() // when the last request is in the log
 	return gateway.Serve(ctx, doors...)
 }

@@ -44,7 +44,7 @@
 //	listings       list.go, versions.go
 //	buckets        buckets.go, settings.go, lifecycle.go, cors.go, website.go, reads.go,
 //	               control.go (S3 Control), unconfigured.go
-//	events, logs   notification.go, logging.go, accesslog.go, delivery.go
+//	events, logs   notification.go, logging.go, accesslog.go, delivery.go, audit.go, auditroutes.go
 //	change feed    changes.go, search.go, inventory.go, inventorydelivery.go
 //	replication    replication.go, replicationstatus.go, replica.go (the receiving side)
 //	observability  metrics.go, tracing.go
@@ -73,6 +73,7 @@ import (
 	"ashlar/s3gw/console"
 	"ashlar/s3gw/iam/api"
 	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/internal/auditlog"
 	"ashlar/s3gw/internal/signon"
 	ring "ashlar/s3gw/keyring"
 	"ashlar/s3gw/notify/courier"
@@ -230,6 +231,8 @@ type Options struct {
 	// LifecycleDay is how long the lifecycle worker of Run takes a day to be; 24
 	// hours if zero.
 	LifecycleDay time.Duration
+
+	audit *auditlog.Log // set by Run
 }
 
 // Server is one gateway.
@@ -271,6 +274,7 @@ type Server struct {
 	remotes    replicator.Targets
 	replicator *replicator.Replicator // nil unless the backend is a store
 	accessLog  *accessLog
+	audit      *auditlog.Log // nil unless Run made the gateway
 	operator   string
 	maps       func() *topology.Map // nil: there is none
 	trace      trace.Hub
@@ -347,7 +351,7 @@ func New(o Options) *Server {
 		Version2: &sigv4.Version2{Bucket: s.bucketOfHost, Steers: steers, LinksOnly: !o.SignatureV2},
 	})
 	s.metrics = newMetrics(o.Metrics)
-	s.accessLog = newAccessLog(s)
+	s.accessLog, s.audit = newAccessLog(s), o.audit
 	return s
 }
 
@@ -440,6 +444,7 @@ func (c *call) dispatch() (err error) {
 		return err
 	}
 	c.originate()
+	c.beginAudit()
 	if err = c.authorize(); err != nil {
 		return err
 	}

@@ -80,6 +80,7 @@ var beyondVersion2 = []string{"TraceRequests", "GetBucketOwnershipControls", "Pu
 	"GetPublicAccessBlock", "PutPublicAccessBlock", "DeletePublicAccessBlock", "GetBucketReads", "PutBucketReads", "GetObjectAttributes",
 	"GetBucketChanges", "SetBucketChanges", "GetReplicationStatus", "VerifyReplication", "ResyncReplication", "PutReplica",
 	"SearchBucket", "SetBucketSearch", "GetImportTarget", "GetImportRecord", "PutImportRecord", opBulkWrite,
+	"GetAuditLog", "GetAuditSettings", "SetAuditSettings",
 	"GetBucketAbac", "PutBucketAbac", "ListBucketIntelligentTieringConfigurations", "DeleteBucketIntelligentTieringConfiguration"}
 
 func withinVersion2(rt *route) bool { return !slices.Contains(beyondVersion2, rt.op) }

@@ -188,6 +188,7 @@ func deleteObjects(c *call) error {
 	each(len(keys), deletesAtOnce, func(i int) {
 		d, err := c.deleteOne(&keys[i])
 		results[i] = deleteResult{d, s3.Classify(err)}
+		c.auditObject(c.recorded(c.bucket), "s3:DeleteObject", keys[i].Key, cmp.Or(keys[i].VersionID, d.Version), results[i].failure)
 	})
 	return c.xml(http.StatusOK, func(w *s3.Writer) {
 		w.Begin("DeleteResult")

@@ -82,6 +82,8 @@ type Options struct {
 	SignOn *signon.Service
 	// Gateway is nil for a console that only shows the cluster to operators.
 	Gateway *Gateway
+	// Audit may be nil.
+	Audit AuditLog
 	// Clock is time.Now if nil, Log discards if nil.
 	Clock func() time.Time
 	Log   *slog.Logger

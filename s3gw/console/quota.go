@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"ashlar/s3gw/audit"
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/store"
 )
@@ -46,6 +47,10 @@ func (b bucket) QuotaForm() quotaForm {
 }
 
 func (v *visit) setQuota() error {
+	return v.audited(v.r, v.id, audit.Record{Action: setBucketQuota, Bucket: v.query.Get("bucket"), AccessKey: v.signer.AccessKey}, v.changeQuota)
+}
+
+func (v *visit) changeQuota(ctx context.Context) error {
 	b, err := bucketNamed(v.query.Get("bucket"))
 	if err != nil {
 		return err
@@ -69,7 +74,9 @@ func (v *visit) setQuota() error {
 	if overflow != 0 || size > store.QuotaMax {
 		return badRequest("A quota must be below 8 EiB.")
 	}
-	if err := v.Gateway.Quotas.SetQuota(v.r.Context(), b.bucket, store.Quota{Bytes: size, Objects: objects}); err != nil {
+	audit.Note(ctx, "Bytes", strconv.FormatUint(size, 10))
+	audit.Note(ctx, "Objects", strconv.FormatUint(objects, 10))
+	if err := v.Gateway.Quotas.SetQuota(ctx, b.bucket, store.Quota{Bytes: size, Objects: objects}); err != nil {
 		return err
 	}
 	v.Log.Info("a quota was set in the console", "bucket", b.bucket, "bytes", size, "objects", objects,

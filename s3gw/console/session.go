@@ -196,6 +196,7 @@ func (c *Console) signIn(w http.ResponseWriter, r *http.Request) {
 	accessKey, secret := strings.TrimSpace(r.PostFormValue("key")), strings.TrimSpace(r.PostFormValue("secret"))
 	client := c.Proxies.Of(r)
 	id, status, err := c.check(r, accessKey, secret, client)
+	c.recordKeySignIn(r, accessKey, id, status, err)
 	if err != nil {
 		c.Log.Warn("a sign-in to the console was rejected", "code", "s3gw-console-refused", "address", client.IP(), "error", err)
 		c.showSignIn(w, r, status, err.Error())

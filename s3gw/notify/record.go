@@ -28,6 +28,8 @@ type Event struct {
 	Sequence uint64
 	// Generation grows with each recovery of the metadata; 0 before the first.
 	Generation uint64
+	// AuditRecords, if set, are sent instead: JSON objects, separated by commas.
+	AuditRecords string
 }
 
 // sequencer is longer after a recovery. The F keeps it greater for receivers that compare strings
@@ -89,6 +91,9 @@ type (
 // Record returns the message that a target gets: one record, in the form of S3's, or
 // what S3 sends as a test.
 func (e *Event) Record(region string) ([]byte, error) {
+	if e.AuditRecords != "" {
+		return []byte(`{"AuditRecords":[` + e.AuditRecords + `]}`), nil
+	}
 	at := e.At.UTC().Format("2006-01-02T15:04:05.000Z")
 	if e.Name == Test {
 		return json.Marshal(test{"Amazon S3", e.Name, at, e.Bucket, e.Request, e.Host})

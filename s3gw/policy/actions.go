@@ -21,6 +21,7 @@ const judgedActions = `
 	s3:PutInventoryConfiguration s3:PutLifecycleConfiguration s3:PutMetricsConfiguration s3:PutObject s3:PutObjectAcl
 	s3:PutObjectLegalHold s3:PutObjectRetention s3:PutObjectTagging s3:PutObjectVersionAcl s3:PutObjectVersionTagging
 	s3:PutReplicationConfiguration s3:ReplicateDelete s3:ReplicateObject s3:TagResource s3:UntagResource
+	ashlar:GetAuditLog ashlar:ManageAuditLog
 	ashlar:GetBucketChanges ashlar:SetBucketChanges
 	ashlar:SearchBucket ashlar:SetBucketSearch
 	ashlar:GetBucketReads ashlar:PutBucketReads ashlar:TraceRequests ashlar:ViewConsole ashlar:SetBucketQuota
@@ -89,7 +90,7 @@ func knownAction(name string) bool {
 func bucketAction(name string) bool {
 	p, _ := parsePattern(lower(name), true, nil)
 	for action := range judged {
-		if p.match(action, nil) && action != "ashlar:tracerequests" && action != "ashlar:viewconsole" && action != "ashlar:setbucketquota" {
+		if p.match(action, nil) && action != "ashlar:tracerequests" && action != "ashlar:viewconsole" && action != "ashlar:setbucketquota" && !strings.HasSuffix(action, "auditlog") {
 			return true
 		}
 	}

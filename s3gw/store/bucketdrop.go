@@ -7,6 +7,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/audit"
 	"ashlar/s3gw/store/row"
 )
 
@@ -86,6 +87,7 @@ func (s *Store) moveBucket(ctx context.Context, b *bucket, state row.Bucket_Stat
 // settle carries a deletion that is under way to one of its ends: the bucket
 // is active again, or it is gone.
 func (s *Store) settle(ctx context.Context, name string) error {
+	ctx = audit.Without(ctx) // the deletion was recorded when it began
 	for n := range attemptsMax {
 		b, err := s.directory(ctx, name)
 		if err != nil {

@@ -10,6 +10,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/audit"
 	"ashlar/s3gw/store/row"
 )
 
@@ -121,7 +122,7 @@ func generationOf(m *topology.Map) uint64 {
 func (s *Store) tryCommit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
 	ctx, cancel := context.WithTimeout(ctx, commitAttemptTimeout)
 	defer cancel()
-	return s.meta.Commit(ctx, shard, txn)
+	return audit.Commit(ctx, s.meta, shard, txn)
 }
 
 // get reads one row, or nil if there is none.

@@ -163,6 +163,9 @@ func New(m meta.Store, stripes wire.Stripes, maps func() *topology.Map, opt Opti
 // Jobs returns the runner of this Store's background jobs, for the gateway's other packages.
 func (s *Store) Jobs() *job.Runner { return s.jobs }
 
+// Events returns the event queues, likewise.
+func (s *Store) Events() *events.Queues { return s.queues }
+
 // SetSubject tells a split which object key a row of a feed reader is about. Call it before any
 // other method.
 func (s *Store) SetSubject(reader string, subjectOf func(rowKey []byte) string) {

@@ -35,6 +35,11 @@ func (a *action) service() string {
 // need is the right that it needs.
 func (a *action) need() string { return a.service() + ":" + a.name }
 
+// audited reports whether the action belongs in the audit log. A new one does, unless it is named as a read.
+func (a *action) audited() bool {
+	return a.name == "GetSessionToken" || !strings.HasPrefix(a.name, "Get") && !strings.HasPrefix(a.name, "List") && !strings.HasPrefix(a.name, "Simulate")
+}
+
 // version is that of the service's API.
 func (a *action) version() string {
 	if a.sts {

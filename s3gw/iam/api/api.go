@@ -65,6 +65,9 @@ type Request struct {
 	Value func(key string) []string
 	// Admitted is called when the action was allowed and is about to run.
 	Admitted func()
+	// Audit, if set, is called before an action that changes something or issues credentials is
+	// authorized. The action runs in the context that it returns.
+	Audit func(action string, params map[string]string) context.Context
 
 	action *action // nil until the form was read
 	read   bool    // its parameters too
@@ -94,6 +97,9 @@ func (s *Server) Answer(ctx context.Context, r *Request) ([]byte, error) {
 	q := &query{Server: s, Request: r, ctx: ctx, account: r.Sender.Account}
 	if err := q.parse(); err != nil {
 		return nil, err
+	}
+	if r.Audit != nil && r.action.audited() {
+		q.ctx = r.Audit(r.action.need(), q.values)
 	}
 	if err := q.authorize(); err != nil {
 		return nil, err

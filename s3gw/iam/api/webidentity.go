@@ -4,6 +4,7 @@ import (
 	"maps"
 	"strings"
 
+	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/oidc"
 	"ashlar/s3gw/policy"
@@ -48,6 +49,7 @@ func (q *query) believe(w *s3.Writer) error {
 	if err != nil {
 		return err
 	}
+	audit.Identify(q.ctx, strings.TrimSuffix(issuer, "/")+"/"+token.Subject, a.account.ID)
 	var who policy.Principal
 	for _, name := range providerNames(accepted) {
 		arn := iam.ARN(a.account, "oidc-provider", "/", name)

@@ -61,6 +61,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/internal/dircache"
 	"ashlar/s3gw/s3"
@@ -255,7 +256,7 @@ func (d *Directory) commit(ctx context.Context, txn *meta.Txn) error {
 func (d *Directory) tryCommit(ctx context.Context, txn *meta.Txn) error {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
-	return d.meta.Commit(ctx, shard, txn)
+	return audit.Commit(ctx, d.meta, shard, txn)
 }
 
 // pause sleeps before attempt n+1; it reports false when ctx ended.

@@ -13,6 +13,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -51,6 +52,17 @@ type look struct {
 	until time.Time
 }
 
+// AuditQueue names the queue of a target's audit records. No target's name has a colon.
+func AuditQueue(target string) string { return "audit:" + target }
+
+// shardsOf returns on how many shards a queue lies, or 0 for all.
+func shardsOf(queue string) int {
+	if strings.HasPrefix(queue, AuditQueue("")) {
+		return 1
+	}
+	return 0
+}
+
 // Decode returns the event in a queue row.
 func Decode(r *meta.Row) (*notify.Event, error) {
 	at, ok := row.ParseEvent(r.Key)
@@ -64,7 +76,7 @@ func Decode(r *meta.Row) (*notify.Event, error) {
 	return &notify.Event{
 		Name: m.Name, At: time.Unix(0, m.AtNs).UTC(), Rule: m.Rule, Bucket: m.Bucket, Owner: m.Owner, Key: at.Key, Version: m.Version, ETag: m.Etag,
 		Bytes: m.Bytes, Principal: m.Principal, Source: m.Source, Request: m.Request, Host: m.Host,
-		ID: at.ID.String(), Sequence: uint64(m.Moves)<<logIndexBits | r.Version,
+		ID: at.ID.String(), Sequence: uint64(m.Moves)<<logIndexBits | r.Version, AuditRecords: string(m.AuditRecord),
 	}, nil
 }
 

@@ -23,7 +23,7 @@ func (q *sender) turn(ctx context.Context, t *job.Turn) error {
 	q.mu.Unlock()
 	if t.Cursor == nil {
 		switch now := q.Now(); {
-		case q.resting() || now.Before(st.others):
+		case q.Shards() == 0 || q.resting() || now.Before(st.others):
 			return job.ErrSkipped
 		case !st.retry.IsZero() && !now.Before(st.retry):
 			st.refused, st.retry = nil, time.Time{}

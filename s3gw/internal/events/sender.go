@@ -1,6 +1,7 @@
 package events
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -73,7 +74,7 @@ type shardState struct {
 func (qs *Queues) Sender(target string, deliver func(context.Context, *notify.Event) error) *job.Worker {
 	q := &sender{Queues: qs, target: target, deliver: deliver, shards: map[ashlar.ShardID]*shardState{}, counts: map[ashlar.ShardID]counts{}}
 	q.changed = sync.NewCond(&q.mu)
-	q.worker = qs.Worker(job.Job{Name: "events " + target, Turn: q.turn, Every: pollEvery, Rotate: true, AtOnce: 16, Lease: lease})
+	q.worker = qs.Worker(job.Job{Name: "events " + target, Turn: q.turn, Shards: shardsOf(target), Every: pollEvery, Rotate: true, AtOnce: 16, Lease: lease})
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	if qs.senders == nil {
@@ -92,7 +93,7 @@ type Stats struct {
 
 // Stats returns those of a target.
 func (qs *Queues) Stats(target string) Stats {
-	q, shards := qs.sender(target), qs.Shards()
+	q, shards := qs.sender(target), cmp.Or(shardsOf(target), qs.Shards())
 	if q == nil {
 		return Stats{}
 	}

@@ -60,6 +60,7 @@
 //	'l'   H guard(8) number(8)                    Redo
 //	'M'   'M' bucket(16) [partition(4)]           Relocation shard 0
 //	'i'   see s3gw/iam/directory                  its own   shard 0
+//	'A'   see s3gw/internal/auditlog              its own   shard 0
 //	't'   see daemon/meta/trash                   its own   every shard
 //	'g'   see daemon/orphan (reports of hosts)    its own   shard 0
 //	'j'   see daemon/meta/journal                 its own   every shard

@@ -2219,7 +2219,8 @@ type Event struct {
 	Source        string                 `protobuf:"bytes,11,opt,name=source,proto3" json:"source,omitempty"`       // the address that the request came from
 	Request       string                 `protobuf:"bytes,12,opt,name=request,proto3" json:"request,omitempty"`     // its id, and that of the gateway
 	Host          string                 `protobuf:"bytes,13,opt,name=host,proto3" json:"host,omitempty"`
-	Moves         uint32                 `protobuf:"varint,20,opt,name=moves,proto3" json:"moves,omitempty"` // of its partition: orders the events of a key across shards
+	Moves         uint32                 `protobuf:"varint,20,opt,name=moves,proto3" json:"moves,omitempty"`                               // of its partition: orders the events of a key across shards
+	AuditRecord   []byte                 `protobuf:"bytes,21,opt,name=audit_record,json=auditRecord,proto3" json:"audit_record,omitempty"` // only in the queues of the audit log, which older releases do not send
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2350,6 +2351,13 @@ func (x *Event) GetMoves() uint32 {
 		return x.Moves
 	}
 	return 0
+}
+
+func (x *Event) GetAuditRecord() []byte {
+	if x != nil {
+		return x.AuditRecord
+	}
+	return nil
 }
 
 // Marker is the value of an open or a closed marker.
@@ -4440,7 +4448,7 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\x04Kind\x12\t\n" +
 	"\x05QUEUE\x10\x00\x12\t\n" +
 	"\x05TOPIC\x10\x01\x12\f\n" +
-	"\bFUNCTION\x10\x02\"\xc8\x02\n" +
+	"\bFUNCTION\x10\x02\"\xeb\x02\n" +
 	"\x05Event\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x13\n" +
@@ -4456,7 +4464,8 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\x06source\x18\v \x01(\tR\x06source\x12\x18\n" +
 	"\arequest\x18\f \x01(\tR\arequest\x12\x12\n" +
 	"\x04host\x18\r \x01(\tR\x04host\x12\x14\n" +
-	"\x05moves\x18\x14 \x01(\rR\x05moves\"@\n" +
+	"\x05moves\x18\x14 \x01(\rR\x05moves\x12!\n" +
+	"\faudit_record\x18\x15 \x01(\fR\vauditRecord\"@\n" +
 	"\x06Marker\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x1e\n" +
 	"\n" +

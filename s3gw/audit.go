@@ -1,0 +1,172 @@
+package s3gw
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"strings"
+
+	"ashlar/s3gw/audit"
+	"ashlar/s3gw/iam"
+	"ashlar/s3gw/s3"
+)
+
+// settingAudit is present while the object requests of a bucket are recorded.
+const settingAudit = "audit"
+
+// changes reports whether a route can change anything but objects. A new one counts by its method.
+func (r *route) changes() bool {
+	return r.method != http.MethodGet && r.method != http.MethodHead && r.on != onObject &&
+		r.op != "PostObject" && r.op != "DeleteObjects" && r.op != opBulkWrite
+}
+
+func (r *route) auditAction() string {
+	if strings.HasPrefix(r.sub, "x-ashlar-") {
+		return "ashlar:" + r.op
+	}
+	return "s3:" + r.op
+}
+
+// auditRecord says who sent the request, and from where.
+func (c *call) auditRecord(action string) audit.Record {
+	r := audit.Record{Time: c.started, Request: c.id, Actor: "anonymous", Source: c.client.IP(), Via: c.s.hostID, Action: action, Bucket: string(c.bucket)}
+	if c.who != nil && c.who.Kind != iam.Anonymous {
+		r.Actor, r.Account, r.AccessKey = c.who.ARN, c.who.Account.ID, c.auth.AccessKey
+	}
+	return r
+}
+
+func (c *call) foreignOwner(a *access) string {
+	if a == nil || a.Owner == c.who.Account.Canonical {
+		return ""
+	}
+	return c.s.accountID(a.Owner)
+}
+
+// beginAudit makes the transaction of a changing request carry its record.
+func (c *call) beginAudit() {
+	if c.s.audit == nil || !c.route.changes() {
+		return
+	}
+	r := c.auditRecord(c.route.auditAction())
+	for _, p := range c.query {
+		if name := strings.ToLower(p.Name); p.Value != "" && !strings.HasPrefix(name, "x-amz-") && len(r.Details[name]) < auditListBytesMax {
+			r.Set(name, strings.TrimPrefix(r.Details[name]+","+p.Value, ","))
+		}
+	}
+	for name, values := range c.r.Header {
+		if auditedHeaders[name] {
+			r.Set(name, strings.Join(values, ","))
+		}
+	}
+	c.ctx, c.change = audit.Begin(c.ctx, r)
+}
+
+// auditListBytesMax bounds the values of a repeated parameter: the keys of 50 tags fit.
+const auditListBytesMax = 8 << 10
+
+var auditedHeaders = nameSet(`X-Amz-Acl X-Amz-Grant-Read X-Amz-Grant-Write X-Amz-Grant-Read-Acp X-Amz-Grant-Write-Acp
+	X-Amz-Grant-Full-Control X-Amz-Object-Ownership X-Amz-Bucket-Object-Lock-Enabled`)
+
+// beginQueryAudit is beginAudit for IAM and STS.
+func (c *call) beginQueryAudit(action string, params map[string]string) context.Context {
+	if c.s.audit == nil {
+		return c.ctx
+	}
+	r := c.auditRecord(action)
+	for name, value := range params {
+		r.Set(name, value)
+	}
+	for _, name := range strings.Fields("UserName GroupName RoleName RoleArn PolicyArn PolicyName OpenIDConnectProviderArn Url") {
+		r.Resource = cmp.Or(r.Resource, params[name])
+	}
+	if arn := strings.Split(params["RoleArn"], ":"); len(arn) > 4 && arn[4] != r.Account {
+		r.Owner = arn[4]
+	}
+	c.ctx, c.change = audit.Begin(c.ctx, r)
+	return c.ctx
+}
+
+// auditBucket is told of each bucket that the request looks up.
+func (c *call) auditBucket(a *access) {
+	switch {
+	case c.change != nil && a.Name == string(c.bucket):
+		owner := c.foreignOwner(a)
+		audit.Amend(c.ctx, func(r *audit.Record) { r.Owner = owner })
+	case a.audited && c.s.audit != nil && c.running == 0:
+		c.s.audit.Prepare(c.started)
+	}
+}
+
+// auditDocument records the new setting of a bucket. Documents of Ashlar's own routes may have secrets.
+func (c *call) auditDocument() {
+	if c.change != nil && len(c.doc.bytes) > 0 && !strings.HasPrefix(c.route.sub, "x-ashlar-") {
+		audit.Note(c.ctx, "Document", string(c.doc.bytes))
+	}
+}
+
+func resultOf(e *s3.Error) string {
+	if e == nil || e.Code == s3.NotModified {
+		return audit.OK
+	}
+	return e.Code.String()
+}
+
+// endAudit precedes the status line, so that no change is acknowledged without its record.
+func (c *call) endAudit() {
+	switch e := c.failed; {
+	case c.change != nil:
+		c.s.audit.Finish(c.ctx, c.change, resultOf(e))
+	case e != nil && c.who == nil && c.s.audit != nil && c.r.Method != http.MethodOptions &&
+		(e.Code.Status() == http.StatusForbidden || e.Code == s3.ExpiredToken || e.Code == s3.InvalidToken):
+		r := c.auditRecord("ashlar:Authenticate")
+		bucket, _, _ := c.target() // empty if it is malformed
+		r.Bucket = string(bucket)
+		for _, f := range e.Fields {
+			if f.Name == "AWSAccessKeyId" && e.Code == s3.SignatureDoesNotMatch { // an unknown one may be a misplaced secret
+				r.AccessKey = f.Value
+			}
+		}
+		_, change := audit.Begin(c.ctx, r)
+		c.s.audit.Finish(c.ctx, change, resultOf(e))
+	}
+}
+
+// auditRequest records a request that is over, for its bucket and for the source of a copy.
+func (c *call) auditRequest() {
+	if c.route == nil || c.change != nil {
+		return
+	}
+	failure := c.failed
+	if !c.wrote { // a handler panicked
+		failure = s3.E(s3.InternalError, "")
+	}
+	if a := c.recorded(c.bucket); a != nil {
+		version := c.query.Value("versionId")
+		if sent := c.w.Header()["X-Amz-Version-Id"]; version == "" && len(sent) > 0 {
+			version = sent[0]
+		}
+		c.auditObject(a, c.route.auditAction(), string(c.objectKey()), version, failure)
+	}
+	if c.route.copy {
+		if bucket, key, version, err := c.copySource(); err == nil {
+			c.auditObject(c.recorded(bucket), "s3:GetObject", string(key), version, failure)
+		}
+	}
+}
+
+// recorded returns nil unless the bucket's object requests are recorded.
+func (c *call) recorded(bucket s3.Bucket) *access {
+	if a := c.known[bucket]; a != nil && a.audited && c.s.audit != nil && c.who != nil {
+		return a
+	}
+	return nil
+}
+
+func (c *call) auditObject(a *access, action, key, version string, failure *s3.Error) {
+	if a != nil {
+		r := c.auditRecord(action)
+		r.Bucket, r.Owner, r.Resource, r.Version, r.Result = a.Name, c.foreignOwner(a), key, version, resultOf(failure)
+		c.s.audit.Request(&r)
+	}
+}

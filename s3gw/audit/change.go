@@ -1,0 +1,144 @@
+package audit
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/store/row"
+)
+
+// Change is a request or command whose record is still to be written.
+type Change struct {
+	mu                        sync.Mutex
+	record                    Record
+	started, committed, ended bool
+}
+
+type changeKey struct{}
+
+// Begin returns a context under which Commit writes the record, once.
+func Begin(ctx context.Context, r Record) (context.Context, *Change) {
+	c := &Change{record: r}
+	return context.WithValue(ctx, changeKey{}, c), c
+}
+
+// Without returns a context for transactions that are not part of the caller's change.
+func Without(ctx context.Context) context.Context {
+	return context.WithValue(ctx, changeKey{}, (*Change)(nil))
+}
+
+// Amend edits the record of ctx's change, if there is one.
+func Amend(ctx context.Context, edit func(*Record)) {
+	if c, _ := ctx.Value(changeKey{}).(*Change); c != nil {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		edit(&c.record)
+	}
+}
+
+// Note adds a detail to the record of ctx's change, if there is one.
+func Note(ctx context.Context, name, value string) {
+	Amend(ctx, func(r *Record) { r.Set(name, value) })
+}
+
+// Identify names the actor of a change that began without one.
+func Identify(ctx context.Context, actor, account string) {
+	Amend(ctx, func(r *Record) { r.Actor, r.Account = actor, account })
+}
+
+func (c *Change) recordLocked(result string) *Record {
+	r := c.record
+	r.Time, r.Result, r.Details = time.Now(), result, maps.Clone(r.Details)
+	if r.Failed() { // a rejected document can be any file, also one with secrets
+		maps.DeleteFunc(r.Details, func(name, _ string) bool { return strings.HasSuffix(name, "Document") || name == "Policy" })
+	}
+	return &r
+}
+
+// End returns the record that the caller must still write, or nil: that of a failure, or of a
+// success without a transaction. begun reports that the log has an earlier record of the change.
+func (c *Change) End(result string) (r *Record, begun bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.ended && (!c.committed || result != OK) {
+		r = c.recordLocked(result)
+	}
+	c.ended = true
+	return r, c.started || c.committed
+}
+
+// Txn returns a transaction of shard 0 that adds only this record to the log.
+func (r *Record) Txn() *meta.Txn {
+	id := row.NewVersionID(time.Now())
+	return &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{{Key: row.AuditKey(row.AuditPending, id[:]), Value: r.Append(nil)}}}
+}
+
+// Commit is store.Commit. If ctx has a change, its record becomes part of the first transaction
+// that writes a bucket's or an identity's row. It does not modify txn, except for Seen.
+func Commit(ctx context.Context, store meta.Store, shard ashlar.ShardID, txn *meta.Txn) error {
+	c, _ := ctx.Value(changeKey{}).(*Change)
+	if c == nil {
+		return store.Commit(ctx, shard, txn)
+	}
+	c.mu.Lock()
+	r, started, over := c.recordLocked(OK), c.started, c.committed || c.ended
+	c.mu.Unlock()
+	switch {
+	case over:
+	case shard == 0 && (puts(txn, decisive) || slices.ContainsFunc(txn.Deletes, decisive)):
+		if r.revokes() || len(txn.Puts) == 0 && !meta.Journaled(ctx) {
+			ctx = meta.WithRemoval(ctx)
+		}
+		with := *txn
+		with.Puts = slices.Concat(txn.Puts, r.Txn().Puts)
+		err := c.mark(&c.committed, store.Commit(ctx, shard, &with))
+		txn.Seen = with.Seen
+		return err
+	case !started && len(txn.Conds) > 0 && puts(txn, func(key []byte) bool { return key[0] == row.KindMark }):
+		// Versioning and lifecycle rules take effect partition by partition, before the bucket's row changes.
+		r.Result = Started
+		if err := c.mark(&c.started, store.Commit(ctx, 0, r.Txn())); err != nil {
+			return err
+		}
+	}
+	return store.Commit(ctx, shard, txn)
+}
+
+func (c *Change) mark(done *bool, err error) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	*done = *done || err == nil
+	return err
+}
+
+func puts(txn *meta.Txn, match func(key []byte) bool) bool {
+	return slices.ContainsFunc(txn.Puts, func(p meta.Put) bool { return match(p.Key) })
+}
+
+// decisive reports whether writing a row is the commit point of a change. Fallback keys, the
+// session secret and the keyring's roster are written by whichever request needs them first.
+func decisive(key []byte) bool {
+	switch key[0] {
+	case row.KindBucket, row.KindRelocation, row.KindAudit:
+		return true
+	case row.KindIdentity:
+		return key[1] != 'f' && key[1] != 's' && key[1] != 'w'
+	}
+	return false
+}
+
+// revokes reports whether the change takes access away, which a full store must allow.
+func (r *Record) revokes() bool {
+	service, name, _ := strings.Cut(r.Action, ":")
+	if service == "s3" {
+		return name == "DeleteBucketPolicy"
+	}
+	return name == "UpdateAccessKey" && r.Details["Status"] == "Inactive" ||
+		slices.ContainsFunc([]string{"Delete", "Detach", "Remove", "Revoke"}, func(verb string) bool { return strings.HasPrefix(name, verb) })
+}

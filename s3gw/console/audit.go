@@ -1,0 +1,60 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"ashlar/s3gw/audit"
+	"ashlar/s3gw/iam"
+	"ashlar/s3gw/s3"
+)
+
+// AuditLog records sign-ins, and the changes that the console does not relay to the gateway.
+type AuditLog interface {
+	Begin(context.Context, audit.Record) (context.Context, *audit.Change)
+	Finish(ctx context.Context, c *audit.Change, result string)
+}
+
+// audited runs change with a context that commits the record. id may be nil.
+func (c *Console) audited(r *http.Request, id *iam.Identity, record audit.Record, change func(context.Context) error) error {
+	if c.Audit == nil {
+		return change(r.Context())
+	}
+	if record.Actor, record.Source = "anonymous", c.Proxies.Of(r).IP(); id != nil {
+		record.Actor, record.Account = id.ARN, id.Account.ID
+	}
+	ctx, pending := c.Audit.Begin(r.Context(), record)
+	err, result := change(ctx), audit.OK
+	if f, ok := errors.AsType[*failure](err); ok {
+		if result = s3.InvalidRequest.String(); f.status == http.StatusForbidden {
+			result = s3.AccessDenied.String()
+		}
+	} else if err != nil {
+		result = s3.Classify(err).Code.String()
+	}
+	c.Audit.Finish(ctx, pending, result)
+	return err
+}
+
+// recordSignIn records an attempt under a user name or access key. id is nil unless it is proven.
+func (c *Console) recordSignIn(r *http.Request, method, name string, id *iam.Identity, err error) {
+	record := audit.Record{Action: "console:SignIn", Resource: name, Details: map[string]string{"Method": method}}
+	if err != nil {
+		record.Details["Reason"], err = err.Error(), s3.E(s3.AccessDenied, "")
+	}
+	_ = c.audited(r, id, record, func(context.Context) error { return err })
+}
+
+// recordKeySignIn leaves out an access key that is not known to exist: it may be a secret in the wrong field.
+func (c *Console) recordKeySignIn(r *http.Request, accessKey string, id *iam.Identity, status int, err error) {
+	if err != nil && (status != http.StatusForbidden || c.Audit == nil || !c.exists(r.Context(), accessKey)) {
+		accessKey = ""
+	}
+	c.recordSignIn(r, "access-key", accessKey, id, err)
+}
+
+func (c *Console) exists(ctx context.Context, accessKey string) bool {
+	_, err := c.Credentials.Lookup(ctx, accessKey, "")
+	return err == nil
+}

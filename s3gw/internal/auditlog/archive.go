@@ -1,0 +1,175 @@
+package auditlog
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/klauspost/compress/gzip"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/placement/topology"
+	"ashlar/s3gw/audit"
+	"ashlar/s3gw/internal/job"
+)
+
+const (
+	// Chained records go to the bucket every archiveEvery, or when they amount to archiveBytes.
+	archiveEvery, archiveBytes = time.Minute, 1 << 20
+	// An object's name has its last link. A locked name cannot change, so it anchors the chain.
+	logPrefix, objectSuffix = "log/", ".jsonl.gz"
+	// objectBytesMax bounds what is read of an object, before and after decompression.
+	objectBytesMax = 64 << 20
+	// expiryGrace outlasts clock skew, and the lock of a duplicate that a second gateway stored.
+	expiryGrace = time.Hour
+)
+
+// object is the row of an object with chained records.
+type object struct {
+	audit.Batch
+	Last audit.Link `json:"last"`
+}
+
+// archive does one step of moving records to the bucket, or of dropping the oldest.
+func (l *Log) archive(ctx context.Context, t *job.Turn, st *state) error {
+	settings, tail, now := st.settings.Value, &st.tail.Value, l.Now()
+	size := st.head.Value.Bytes - tail.Bytes
+	var step func(context.Context, *state) (*meta.Txn, error)
+	switch {
+	case st.head.Value.Last.Seq > tail.Moved && (size > l.keepBytes ||
+		settings.Bucket != "" && (size >= archiveBytes || now.Sub(tail.MovedAt).Abs() >= archiveEvery)):
+		step = l.move
+	case !tail.Expires.IsZero() && now.After(tail.Expires):
+		step = l.expire
+	default:
+		return nil
+	}
+	if mine, err := t.Hold(meta.WithRemoval(ctx)); !mine {
+		return job.Skip(err)
+	}
+	txn, err := step(ctx, st)
+	if err == nil {
+		err = l.Commit(meta.WithRemoval(ctx), 0, st.tail.replace(txn, sortTail))
+	}
+	t.Advanced = err == nil
+	return err
+}
+
+// move takes the oldest records out of the metadata: into the bucket or, without one, out of the log.
+func (l *Log) move(ctx context.Context, st *state) (*meta.Txn, error) {
+	tail, txn, limit := &st.tail.Value, &meta.Txn{}, audit.ObjectRecordsMax
+	if st.settings.Value.Bucket == "" {
+		limit = pageRows
+	}
+	rows, err := l.after(ctx, sortRecord, tail.Moved, limit)
+	if err != nil {
+		return nil, err
+	}
+	if len(rows) == 0 {
+		return nil, job.ErrSkipped // another gateway was quicker
+	}
+	var o object
+	var lines []byte
+	for i := range rows {
+		var r audit.Record
+		_ = json.Unmarshal(rows[i].Value, &r) // a damaged record is kept as it is, for verify to find
+		if widen(&o.Batch, r.Time); r.Batch != nil {
+			widen(&o.Batch, r.Batch.From)
+			widen(&o.Batch, r.Batch.To)
+		}
+		o.Last, o.Records = audit.Link{Seq: seqOf(&rows[i]), Hash: r.Hash}, o.Records+1
+		lines, txn.Deletes = append(append(lines, rows[i].Value...), '\n'), append(txn.Deletes, rows[i].Key)
+		tail.Bytes += int64(len(rows[i].Value))
+	}
+	if tail.Moved = o.Last.Seq; st.settings.Value.Bucket == "" {
+		tail.Expired = o.Last
+		return st.settings.replace(txn, sortSettings), nil // not if a bucket was set meanwhile
+	}
+	o.Key = fmt.Sprintf("%s%016d-%s%s", logPrefix, o.Last.Seq, o.Last.Hash, objectSuffix)
+	if err := l.store(ctx, st.settings.Value, &o.Batch, lines); err != nil {
+		return nil, err
+	}
+	if tail.MovedAt = l.Now(); tail.Expires.IsZero() {
+		tail.Expires = o.LockedUntil.Add(expiryGrace)
+	}
+	txn.Puts = append(txn.Puts, put(seqKey(sortObject, o.Last.Seq), o))
+	return txn, nil
+}
+
+func widen(b *audit.Batch, at time.Time) {
+	if b.From.IsZero() || at.Before(b.From) {
+		b.From = at.UTC().Truncate(time.Millisecond)
+	}
+	if at.After(b.To) {
+		b.To = at.UTC()
+	}
+}
+
+// expire drops the row of the oldest object once its lock has ended. The object is left to the bucket's lifecycle rules.
+func (l *Log) expire(ctx context.Context, st *state) (*meta.Txn, error) {
+	tail, txn := &st.tail.Value, &meta.Txn{}
+	rows, err := l.after(ctx, sortObject, tail.Expired.Seq, 1)
+	if tail.Expires = (time.Time{}); err != nil || len(rows) == 0 {
+		return txn, err
+	}
+	var o stored[object]
+	if err := o.decode(&rows[0]); err != nil {
+		return nil, err
+	}
+	until, err := l.Objects.LockedUntil(ctx, &o.Value.Batch) // it may have been extended
+	if err != nil && !ashlar.Is(err, ashlar.NotFound) {
+		return nil, err
+	}
+	if until.Before(o.Value.LockedUntil) {
+		until = o.Value.LockedUntil
+	}
+	if tail.Expires = l.Now().Add(min(until.Sub(l.Now()), 24*time.Hour) + expiryGrace); l.Now().After(tail.Expires) {
+		tail.Expired, txn.Deletes = o.Value.Last, [][]byte{rows[0].Key}
+	}
+	return txn, nil
+}
+
+var compressors = sync.Pool{New: func() any {
+	w, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
+	return w
+}}
+
+// store puts lines under b.Key, and completes b.
+func (l *Log) store(ctx context.Context, s audit.Settings, b *audit.Batch, lines []byte) error {
+	content, w := bytes.NewBuffer(make([]byte, 0, len(lines)/8)), compressors.Get().(*gzip.Writer)
+	w.Reset(content)
+	_, _ = w.Write(lines) // a buffer takes everything
+	_ = w.Close()
+	compressors.Put(w)
+	b.Bucket, b.SHA256 = s.Bucket, fmt.Sprintf("%x", sha256.Sum256(content.Bytes()))
+	b.LockedUntil = l.Now().UTC().AddDate(0, 0, s.Days).Truncate(time.Second)
+	// The object's row is on another shard. A recovery must not keep the reference and lose that.
+	ctx, cancel := context.WithTimeout(meta.WithJournaled(ctx, l.Map().Supports(topology.Level3)), objectTimeout)
+	defer cancel()
+	if err := l.Objects.Put(ctx, b, content.Bytes()); err != nil {
+		return fmt.Errorf("cannot write to the audit bucket %q: %w", s.Bucket, err)
+	}
+	return nil
+}
+
+// fetch returns the lines of an object. The error has kind Corrupt if the object was changed.
+func (l *Log) fetch(ctx context.Context, b *audit.Batch) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, objectTimeout)
+	defer cancel()
+	content, err := l.Objects.Get(ctx, b)
+	if err != nil {
+		return nil, err
+	}
+	r, err := gzip.NewReader(bytes.NewReader(content))
+	if err != nil || fmt.Sprintf("%x", sha256.Sum256(content)) != b.SHA256 {
+		return nil, ashlar.E("audit: read", b.Key, ashlar.Corrupt, errors.New("the object does not match its hash"))
+	}
+	return io.ReadAll(io.LimitReader(r, objectBytesMax))
+}
