@@ -18,7 +18,7 @@ import (
 const selectsCluster = "ashlar-selects-cluster"
 
 // readOnly are the names of commands that change no cluster. Any other counts as one that does.
-var readOnly = []string{"capacity", "changes", "durability", "events", "explain", "find", "groups", "list", "locate", "moves",
+var readOnly = []string{"audit", "capacity", "changes", "durability", "events", "explain", "find", "groups", "list", "locate", "moves",
 	"ok-to-stop", "placement-groups", "plan", "report", "settings", "show", "status", "trace", "verify"}
 
 func changesCluster(cmd *cobra.Command) bool {

@@ -39,6 +39,8 @@ type Cluster struct {
 	BeginPartitionMoves func(ctx context.Context) error
 	// Progress shows how far Keyring is. It may be nil.
 	Progress *ui.Progress
+
+	actor string // the subject of the caller's certificate
 }
 
 // The questions that Do knows.
@@ -65,8 +67,14 @@ const (
 func Do(ctx context.Context, c *Cluster, question string, args []string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, CallMax)
 	defer cancel()
-	var answer any
-	var err error
+	answer, err := audited(ctx, c, recordOf(question, args), func(ctx context.Context) (any, error) { return c.answer(ctx, question, args) })
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(answer)
+}
+
+func (c *Cluster) answer(ctx context.Context, question string, args []string) (answer any, err error) {
 	switch {
 	case question == GarbageStatus:
 		answer, err = c.garbage(ctx)
@@ -99,10 +107,7 @@ func Do(ctx context.Context, c *Cluster, question string, args []string) ([]byte
 	default:
 		err = fmt.Errorf("question %q with %d arguments is not known here", question, len(args))
 	}
-	if err != nil {
-		return nil, err
-	}
-	return json.Marshal(answer)
+	return answer, err
 }
 
 // Dial reaches a cluster through its placement members. Call the function that
@@ -133,6 +138,10 @@ func DialAs(ctx context.Context, members []string, identity *secure.Identity) (*
 		end()
 		return nil, nil, fmt.Errorf("no map of a formed cluster from %v: %w", members, err)
 	}
+	actor := ""
+	if identity != nil {
+		actor = identity.Self().String()
+	}
 	return &Cluster{Maps: place.Map, Meta: client.NewMeta(place.Map, hosts.Shards).Over(hosts), Pieces: hosts.Pieces, Release: place.Release, Status: place.Status,
-		BeginPartitionMoves: place.BeginPartitionMoves}, end, nil
+		BeginPartitionMoves: place.BeginPartitionMoves, actor: actor}, end, nil
 }

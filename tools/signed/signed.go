@@ -58,6 +58,9 @@ func (c *Client) Send(ctx context.Context, call Call) (*http.Response, error) {
 	}
 	if resp.StatusCode/100 != 2 {
 		defer resp.Body.Close()
+		if call.Bucket == "" {
+			return nil, ErrorOf(resp)
+		}
 		return nil, fmt.Errorf("bucket %s: %w", call.Bucket, ErrorOf(resp))
 	}
 	return resp, nil

@@ -87,6 +87,8 @@ var variable = []*regexp.Regexp{
 	// Ports and devices, and counts that depend on random ids or on the moment.
 	regexp.MustCompile(`(127\.0\.0\.1:|/dev/loop|epoch |leader p)\d+|\b[1-9]\d* (rows|stripes|groups|more stripes|sealed keys)\b`),
 	regexp.MustCompile(`\(groups [^)]*\)|^\d+ +journal +\d+|^(\d+ +){2}1/\d+ +\d+$|[\d.]+ +[\d.]+e-\d+`),
+	// The length of the audit log.
+	regexp.MustCompile(`records 1 to \d+|\d+ earlier heads?|Head +\d+`),
 	// The health at the moment when setup ends.
 	regexp.MustCompile(`is (ready|DEGRADED): |^Now it survives the loss of .*`),
 	// Who leads, and which disk is the fullest.

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/url"
@@ -210,12 +209,16 @@ func (c *feedCost) putsInTurns() {
 
 // signPuts makes the requests of a turn beforehand, so that the client's CPU does not thin out the ratio.
 func (c *feedCost) signPuts(bucket string, first, n, sizeBytes int) [][]byte {
+	return c.sign(http.MethodPut, bucket, first, n, sizeBytes)
+}
+
+func (c *feedCost) sign(method, bucket string, first, n, sizeBytes int) [][]byte {
 	const payload = "UNSIGNED-PAYLOAD"
 	requests, signer := make([][]byte, n), v4.NewSigner()
 	keys := aws.Credentials{AccessKeyID: c.client.AccessKey, SecretAccessKey: c.client.SecretKey}
 	for i := range requests {
 		key := c.key(first + i)
-		r, err := http.NewRequest(http.MethodPut, c.client.Endpoint+"/"+bucket+"/"+key, bytes.NewReader(clustertest.Content(1, key, 1, sizeBytes)))
+		r, err := http.NewRequest(method, c.client.Endpoint+"/"+bucket+"/"+key, bytes.NewReader(clustertest.Content(1, key, 1, sizeBytes)))
 		c.must(err)
 		r.Header.Set("X-Amz-Content-Sha256", payload)
 		c.must(signer.SignHTTP(c.Context(), keys, r, payload, "s3", c.client.Region, time.Now()))
@@ -234,7 +237,7 @@ func (c *feedCost) send(requests [][]byte) {
 		c.must(err)
 		all.Go(func() error {
 			defer conn.Close()
-			in := bufio.NewReader(conn)
+			in, text := bufio.NewReaderSize(conn, 16<<10), new(bytes.Buffer)
 			for _, request := range share {
 				_ = conn.SetDeadline(time.Now().Add(clustertest.RequestBound)) // if it fails, so does the write
 				if _, err := conn.Write(request); err != nil {
@@ -244,8 +247,9 @@ func (c *feedCost) send(requests [][]byte) {
 				if err != nil {
 					return err
 				}
-				if text, err := io.ReadAll(resp.Body); err != nil || resp.StatusCode != http.StatusOK {
-					return fmt.Errorf("PUT: %s %s, %v", resp.Status, text, err)
+				text.Reset()
+				if _, err := text.ReadFrom(resp.Body); err != nil || resp.StatusCode != http.StatusOK {
+					return fmt.Errorf("%s %s, %v", resp.Status, text, err)
 				}
 			}
 			return nil

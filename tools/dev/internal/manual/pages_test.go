@@ -41,6 +41,7 @@ func TestPages(t *testing.T) {
 	put("raw/moon.jpg", "project=apollo", 6e6)
 	put("trips/rome.jpg", "project=holiday", 2e5)
 	r.show("identity.md", "Users and access keys", 0)
+	r.show("audit.md", "Read the log", 0)
 	r.show("quotas.md", "Bucket quotas", 0)
 	r.show("search.md", "Search", 0)
 	r.show("changes.md", "Change feed", 0)
@@ -99,6 +100,10 @@ func TestPages(t *testing.T) {
 	r.follow("provision.md", "Apply a file")
 	r.show("provision.md", "Apply a file", 0)
 	r.follow("provision.md", "Export a cluster")
+
+	for _, heading := range []string{"Lock the records", "Verify the log", "Record object requests"} {
+		r.show("audit.md", heading, 0)
+	}
 
 	cluster.Close()
 	r.run("rm -r ashlar-dev/placement ashlar-dev/hosts/*/state")

@@ -1,0 +1,93 @@
+package operate
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/audit"
+)
+
+const recordTimeout = 15 * time.Second
+
+// recordOf describes a question that changes metadata. The action of any other is empty.
+func recordOf(question string, args []string) (r audit.Record) {
+	switch {
+	case question == BucketQuota && len(args) == 3:
+		r = audit.Record{Action: "ashlar:SetBucketQuota", Bucket: args[0], Details: map[string]string{"Bytes": args[1], "Objects": args[2]}}
+	case question == BucketAck && len(args) == 2:
+		r = audit.Record{Action: "ashlar:SetBucketAck", Bucket: args[0], Details: map[string]string{"Ack": args[1]}}
+	case question == BucketClass && len(args) == 2:
+		r = audit.Record{Action: "ashlar:SetBucketClass", Bucket: args[0], Details: map[string]string{"Class": args[1]}}
+	case question == BucketPartitions && len(args) > 1:
+		r = audit.Record{Action: "ashlar:ChangePartitions", Bucket: args[0], Details: map[string]string{"Change": strings.Join(args[1:], " ")}}
+	case question == RewriteApply:
+		r = audit.Record{Action: "cluster:Rewrite", Resource: strings.Join(args, " ")}
+	case question == GarbageEmpty:
+		r = audit.Record{Action: "cluster:EmptyTrash"}
+	}
+	return r
+}
+
+func (req *KeyringRequest) record() (r audit.Record) {
+	switch {
+	case len(req.ForgetGateways)+len(req.ForgetKeys) > 0:
+		r = audit.Record{Action: "cluster:ForgetKeys", Details: map[string]string{"Gateways": strings.Join(req.ForgetGateways, ","), "Keys": strings.Join(req.ForgetKeys, ",")}}
+	case len(req.Keyring) > 0:
+		r = audit.Record{Action: "cluster:RewrapKeys"}
+	}
+	return r
+}
+
+// audited runs a command that writes metadata directly. A change of a bucket commits with its
+// record. The others take many transactions, and do not begin before their start is recorded.
+func audited[T any](ctx context.Context, c *Cluster, r audit.Record, run func(context.Context) (T, error)) (answer T, err error) {
+	if r.Action == "" {
+		return run(ctx)
+	}
+	r.Request, r.Actor = ashlar.NewID().String(), cmp.Or(c.actor, "unauthenticated")
+	r.Source, _ = os.Hostname() // empty if there is none
+	changing, change := audit.Begin(ctx, r)
+	if r.Bucket == "" {
+		r.Time, r.Result, changing = time.Now(), audit.Started, ctx
+		if err := c.record(ctx, &r); err != nil {
+			return answer, fmt.Errorf("nothing was changed, because the audit log cannot be written: %w", err)
+		}
+	}
+	answer, err = run(changing)
+	if last, _ := change.End(resultOf(answer, err)); last != nil {
+		if unwritten := c.record(context.WithoutCancel(ctx), last); err == nil && unwritten != nil {
+			err = fmt.Errorf("the command has ended, but its result is missing from the audit log: %w", unwritten)
+		}
+	}
+	return answer, err
+}
+
+func resultOf(answer any, err error) string {
+	partitions, _ := answer.(*Partitions)
+	keys, _ := answer.(*KeyringReport)
+	switch {
+	case err != nil:
+		return "Failed"
+	case partitions != nil && partitions.Rejected != "", keys != nil && keys.Rejected != "":
+		return "Rejected"
+	}
+	return audit.OK
+}
+
+// record also works in a full store, which the command may be about to free.
+func (c *Cluster) record(ctx context.Context, r *audit.Record) error {
+	ctx, cancel := context.WithTimeout(meta.WithRemoval(ctx), recordTimeout)
+	defer cancel()
+	for txn := r.Txn(); ; {
+		err := c.Meta.Commit(ctx, 0, txn)
+		if !ashlar.Is(err, ashlar.Unavailable) && !ashlar.Is(err, ashlar.Busy) || ashlar.Sleep(ctx, 100*time.Millisecond) != nil {
+			return err
+		}
+	}
+}
