@@ -95,21 +95,9 @@ func (w *town) wantAudit(t *testing.T, who credential, query string, want ...str
 	}
 }
 
-// changing has what makes each changing route succeed: a document, or the rest of the query.
+// changing has what else a changing route needs to succeed: a document, or the rest of the query.
 var changing = map[string]string{
-	"PutBucketVersioning":             `<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>`,
-	"PutBucketRequestPayment":         `<RequestPaymentConfiguration><Payer>BucketOwner</Payer></RequestPaymentConfiguration>`,
-	"PutBucketAbac":                   `<AbacStatus><Status>Disabled</Status></AbacStatus>`,
-	"PutBucketOwnershipControls":      `<OwnershipControls><Rule><ObjectOwnership>ObjectWriter</ObjectOwnership></Rule></OwnershipControls>`,
-	"PutBucketPolicy":                 denyTo("s3:GetObject", wholeBucket),
-	"PutBucketTagging":                `<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>`,
-	"TagResource":                     `<TagResourceRequest><Tags><Tag><Key>a</Key><Value>b</Value></Tag></Tags></TagResourceRequest>`,
-	"PutBucketLifecycleConfiguration": `<LifecycleConfiguration><Rule><Filter/><Status>Enabled</Status><Expiration><Days>9</Days></Expiration></Rule></LifecycleConfiguration>`,
-	"PutBucketCors":                   `<CORSConfiguration><CORSRule><AllowedMethod>GET</AllowedMethod><AllowedOrigin>*</AllowedOrigin></CORSRule></CORSConfiguration>`,
-	"PutObjectLockConfiguration":      `<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>`,
-	"PutPublicAccessBlock":            `<PublicAccessBlockConfiguration><BlockPublicAcls>true</BlockPublicAcls></PublicAccessBlockConfiguration>`,
-	"PutBucketWebsite":                `<WebsiteConfiguration><IndexDocument><Suffix>i</Suffix></IndexDocument></WebsiteConfiguration>`,
-	"PutImportRecord":                 `{}`,
+	"PutBucketPolicy": denyTo("s3:GetObject", wholeBucket),
 
 	"PutBucketInventoryConfiguration": "&id=i", "DeleteBucketInventoryConfiguration": "&id=i", "SetAuditSettings": "&days=2",
 	"PutBucketReads": "=stale", "SetBucketChanges": "=start", "SetBucketSearch": "=start",
@@ -125,7 +113,7 @@ func TestEveryRouteIsAudited(t *testing.T) {
 	want := map[string]string{} // by request id
 	for i := range routes {
 		rt := &routes[i]
-		c := testCall{method: rt.method, target: rt.target(), body: exporting[rt.op], headers: map[string]string{}}
+		c := testCall{method: rt.method, target: rt.target(), body: cmp.Or(exporting[rt.op], documents[rt.op]), headers: map[string]string{}}
 		if more := changing[rt.op]; strings.IndexAny(more, "&=") == 0 {
 			c.target += more
 		} else {
@@ -137,7 +125,7 @@ func TestEveryRouteIsAudited(t *testing.T) {
 		case rt.on == onTags:
 			c.headers[controlAccount] = iam.RootID
 		case rt.op == "PutBucketAcl":
-			c.headers["X-Amz-Acl"] = "private"
+			c.body, c.headers = "", map[string]string{"X-Amz-Acl": "private"}
 		}
 		rows.changes.Store(0)
 		rows.recorded.Store(0)

@@ -284,6 +284,7 @@ func TestGoodCalls(t *testing.T) {
 		"GetBucketPolicy": "NoSuchBucketPolicy", "GetBucketPolicyStatus": "NoSuchBucketPolicy", "GetBucketTagging": "NoSuchTagSet",
 		"GetBucketLifecycleConfiguration": "NoSuchLifecycleConfiguration", "GetBucketEncryption": "ServerSideEncryptionConfigurationNotFoundError",
 		"GetPublicAccessBlock": "NoSuchPublicAccessBlockConfiguration", "GetBucketReplication": "ReplicationConfigurationNotFoundError",
+		"GetAuditLog": "InvalidRequest", "GetAuditSettings": "InvalidRequest", "SetAuditSettings": "InvalidRequest", // see auditedTown
 		"GetImportRecord": "NoSuchConfiguration", "GetBucketWebsite": "NoSuchWebsiteConfiguration", "GetObjectRetention": "NoSuchObjectLockConfiguration", "GetObjectLegalHold": "NoSuchObjectLockConfiguration",
 		"DeleteBucketAnalyticsConfiguration": "NoSuchConfiguration", "DeleteBucketInventoryConfiguration": "NoSuchConfiguration",
 		"DeleteBucketMetricsConfiguration": "NoSuchConfiguration", "DeleteBucketIntelligentTieringConfiguration": "NoSuchConfiguration",
