@@ -113,7 +113,7 @@ func containerOkToStopCommand() *cobra.Command {
 
 The exit code is 0 if it can or if the container is not part of a cluster, and 3 otherwise.
 With --timeout it waits, as a preStop hook needs. The wait also ends with 0 after ten seconds
-without a placement quorum, so that an entire cluster can stop.`,
+without a placement quorum, or in which all others wait too, so that an entire cluster can stop.`,
 		Args: cobra.NoArgs,
 	}
 	wait := cmd.Flags().Duration("timeout", 0, "how long to wait until the cluster can spare it")

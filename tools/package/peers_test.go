@@ -166,6 +166,14 @@ func (p *peers) prints(i int, command, want string) {
 	})
 }
 
+func (p *peers) succeeds(i int, command string) {
+	p.t.Helper()
+	p.await(i, command+": <nil>", func() string {
+		out, err := p.running[i].exec(strings.Fields("ashlar " + command)...)
+		return fmt.Sprintf("%s: %v\n%s", command, err, out)
+	})
+}
+
 func numbered(n int) []byte { return content(100 + n + n%5/4*2*ashlar.MiB) }
 
 func (p *peers) read(s3 *minio.Client, n int) {
@@ -261,6 +269,17 @@ func TestPeersMoveAndGrow(t *testing.T) {
 	p.ready(3, 4)
 	p.verify(4)
 
+	// One is removed as the manual says, and is added again with its old volume.
+	p.succeeds(0, "host drain store-4 --wait")
+	p.succeeds(4, "container ok-to-stop --timeout 2m")
+	p.signal(syscall.SIGTERM, 4)
+	p.succeeds(0, "host declare-lost store-4")
+	p.succeeds(0, "host remove store-4")
+	p.start(4)
+	p.ready(4)
+	p.prints(4, "plan --json", `"id":""`)
+	p.verify(4)
+
 	// The other two keep three empty members from forming a second cluster.
 	p.signal(syscall.SIGKILL, 0, 1, 2)
 	for i := range 3 {
@@ -328,4 +347,11 @@ func TestPeersOnBlockVolumes(t *testing.T) {
 	p.prints(0, "status", "HEALTHY")
 	p.signal(syscall.SIGTERM, 2)
 	p.verify(1)
+
+	// Neither can be spared, but both stop when the cluster is uninstalled.
+	other := p.running[0].runc("exec", p.running[0].id, "ashlar", "container", "ok-to-stop", "--timeout", "1m")
+	check(t, other.Start())
+	p.prints(1, "container ok-to-stop --timeout 1m", "the cluster is stopping")
+	p.signal(syscall.SIGTERM, 1)
+	check(t, other.Wait())
 }

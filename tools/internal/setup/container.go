@@ -329,8 +329,10 @@ func backupDue(dir string, now time.Time) bool {
 }
 
 // ContainerStarted reports whether Serve has started the services and created the buckets.
-func ContainerStarted() bool {
-	dir, err := os.Open(volumeStateDir)
+func ContainerStarted() bool { return isLocked(volumeStateDir) }
+
+func isLocked(path string) bool {
+	dir, err := os.Open(path)
 	if err != nil {
 		return false
 	}

@@ -277,9 +277,10 @@ const (
 	gatherMax = time.Minute
 )
 
-// rebalance does `ashlar plan` and `ashlar apply` once for the disks that this container has added.
+// rebalance does `ashlar plan` and `ashlar apply` once, if this container has added disks, or
+// returns with one whose data has moved elsewhere.
 func (c *container) rebalance(ctx context.Context, q *client.Client) error {
-	for began := time.Now(); c.record.Container.Rebalance; {
+	for began := time.Now(); ; {
 		if err := ashlar.Sleep(ctx, ashlar.PollPause(ctx, rebalanceEvery)); err != nil {
 			return err
 		}
@@ -290,12 +291,24 @@ func (c *container) rebalance(ctx context.Context, q *client.Client) error {
 		if q.Refresh(ctx) != nil || !canRebalance(q.Map(), expected) {
 			continue
 		}
+		if !c.record.Container.Rebalance && !hasUnusedDisk(q.Map(), c.record.Name) {
+			return nil
+		}
 		if p, err := q.Spread(ctx); err == nil && p.Filling == 0 {
 			c.record.Container.Rebalance = false
 			return c.save()
 		}
 	}
-	return nil
+}
+
+func hasUnusedDisk(m *topology.Map, host string) bool {
+	for i, d := range m.Disks {
+		n := topology.DiskNum(i)
+		if m.Live(n) && !d.Drain && m.Host(d.Host).Name == host && !slices.ContainsFunc(m.Groups, func(g topology.Group) bool { return slices.Contains(g.Disks, n) }) {
+			return true
+		}
+	}
+	return false
 }
 
 // canRebalance reports whether the expected hosts are online, and nothing is offline or moving.

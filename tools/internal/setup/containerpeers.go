@@ -94,6 +94,8 @@ type peerState struct {
 	// New: neither its volume nor its disks have ever belonged to a cluster.
 	New   bool `json:"new"`
 	Ready bool `json:"ready"`
+	// Leaving: AwaitSpare is waiting in it.
+	Leaving bool `json:"leaving"`
 	// Reaches: it has connected to the DNS name in the request.
 	Reaches bool `json:"reaches"`
 
@@ -112,11 +114,11 @@ func (c *container) servePeers(context.Context) (err error) {
 	}
 	c.established.Store(c.record.Plan.ID != ashlar.ClusterID{})
 	c.serveHTTP(c.identity.Listen(ln), func(w http.ResponseWriter, r *http.Request) {
-		state := peerState{New: !c.established.Load(), Ready: c.ready(r.Context()) == nil}
+		state := peerState{New: !c.established.Load(), Ready: c.ready(r.Context()) == nil, Leaving: isLocked(c.leavingLock())}
 		if name := r.URL.Query().Get("reach"); validDNSName.MatchString(name) {
 			ctx, cancel := context.WithTimeout(r.Context(), peerTimeout/2)
 			defer cancel()
-			state.Reaches = c.askPeer(ctx, name, "").err == nil
+			state.Reaches = askPeer(ctx, c.identity, name, "").err == nil
 		}
 		_ = json.NewEncoder(w).Encode(state) // the caller asks again
 	})
@@ -124,14 +126,14 @@ func (c *container) servePeers(context.Context) (err error) {
 }
 
 // askPeer opens a new connection, so it uses the present DNS record.
-func (c *container) askPeer(ctx context.Context, peer, reach string) (state peerState) {
+func askPeer(ctx context.Context, id *wire.Identity, peer, reach string) (state peerState) {
 	state.name = hostName(peer)
 	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(_ context.Context, network, addr string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 		if err != nil {
 			return nil, err
 		}
-		return c.identity.Client(ctx, conn, addr, daemonService.role)
+		return id.Client(ctx, conn, addr, daemonService.role)
 	}}
 	req := &http.Request{Header: http.Header{}, URL: &url.URL{Scheme: "http", Host: hostPort(peer, statePort), Path: "/", RawQuery: "reach=" + reach}}
 	resp, err := transport.RoundTrip(req.WithContext(ctx))
@@ -144,13 +146,17 @@ func (c *container) askPeer(ctx context.Context, peer, reach string) (state peer
 
 // askPeers returns the states of all other containers.
 func (c *container) askPeers(ctx context.Context, reach string) []peerState {
+	e := c.env.cluster
+	return askAll(ctx, c.identity, slices.Concat(e.peers[:e.index], e.peers[e.index+1:]), reach)
+}
+
+func askAll(ctx context.Context, id *wire.Identity, peers []string, reach string) []peerState {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
-	e := c.env.cluster
-	states := make([]peerState, len(e.peers)-1)
+	states := make([]peerState, len(peers))
 	var all sync.WaitGroup
-	for i, peer := range slices.Concat(e.peers[:e.index], e.peers[e.index+1:]) {
-		all.Go(func() { states[i] = c.askPeer(ctx, peer, reach) })
+	for i, peer := range peers {
+		all.Go(func() { states[i] = askPeer(ctx, id, peer, reach) })
 	}
 	all.Wait()
 	return states

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
+	"time"
 )
 
 // supervisor runs the services in this process. If one ends by itself, so does the container,
@@ -39,7 +41,26 @@ func (s *supervisor) start(ctx context.Context, name string) error {
 		}
 		done <- err
 	}()
+	awaitListener(ctx, name)
 	return nil
+}
+
+// listenerWait bounds awaitListener: a daemon may need its peers, or rebuild an index.
+const listenerWait = 2 * time.Second
+
+// awaitListener saves the next service the back-off after a rejected connection.
+func awaitListener(ctx context.Context, name string) {
+	port := map[string]int{placementService.name: usualPorts.Placement, daemonService.name: usualPorts.Daemon}[name]
+	if port == 0 {
+		return
+	}
+	_ = await(ctx, listenerWait, name, func() error { // without it, the start is only slower
+		conn, err := net.DialTimeout("tcp", hostPort("127.0.0.1", port), listenerWait)
+		if err == nil {
+			conn.Close()
+		}
+		return err
+	})
 }
 
 // stop ends the services in the reverse order of their start, so that requests in flight finish.
