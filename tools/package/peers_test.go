@@ -97,7 +97,10 @@ func (p *peers) run(i int, variables ...string) *container {
 	check(p.t, err)
 	check(p.t, json.Unmarshal(text, &spec))
 	process := spec["process"].(object)
-	process["args"], process["user"] = slices.Concat(imageConfig.Entrypoint, imageConfig.Cmd), object{"uid": imageUser, "gid": imageUser}
+	process["args"], process["user"] = imageConfig.Entrypoint, object{"uid": imageUser, "gid": imageUser}
+	if p.stores[i].args == nil {
+		process["args"] = slices.Concat(imageConfig.Entrypoint, imageConfig.Cmd)
+	}
 	spec["linux"].(object)["namespaces"] = []object{{"type": "pid"}, {"type": "ipc"}, {"type": "uts"}, {"type": "mount"}, {"type": "network", "path": "/run/netns/" + p.namespace(p.address[i])}}
 	text, err = json.Marshal(spec)
 	check(p.t, err)
@@ -310,13 +313,27 @@ func TestPeersLoseVolumes(t *testing.T) {
 	p.prints(0, "status", "HEALTHY")
 	p.verify(0)
 
-	// Two are lost permanently, and the manual's steps save the objects of the rebuilt third.
+	// Two are lost permanently, and the cluster continues from the rebuilt third.
+	p.signal(syscall.SIGKILL, 0, 1, 2)
+	p.stores[1].volume, p.stores[2].volume = newVolume(t), newVolume(t)
+	p.stores[0].args = []string{"recover", "quorum"}
+	p.run(0).exits(0, "store-0 continues")
+	p.stores[0].args = nil
+	p.start(0, 1, 2)
+	p.prints(0, "status", "SHARDS_LOST")
+	p.prints(0, "status", "3 of 3 voting")
+	p.succeeds(0, "recover")
+	p.ready(0, 1, 2)
+	p.prints(0, "status", "HEALTHY")
+	p.verify(1)
+
+	// The disk of one container is enough for a single one.
 	p.signal(syscall.SIGKILL, 0, 1, 2)
 	last := &p.stores[0]
 	for _, dir := range []string{"/config", "/state"} {
 		check(t, os.Rename(last.volume+dir, last.volume+dir+".old"))
 	}
-	last.args = []string{"recover", "--accept-data-loss"}
+	last.args = []string{"container", "recover", "--accept-data-loss"}
 	p.run(0, "ASHLAR_PEERS=").exits(0, "start the container as usual")
 	last.args = nil
 	p.run(0, "ASHLAR_PEERS=")
