@@ -31,8 +31,9 @@ func (s *service) Join(ctx context.Context, req *wire.JoinRequest) (*wire.JoinRe
 	case !held:
 		return wait("it starts")
 	}
-	// Only a current roster shows that a name is unknown.
-	if err := m.mayJoin(name); err != nil && m.has(name) {
+	// Only a current roster shows that a name is unknown. With a leader, this member first
+	// catches up, because the name may just have been replaced.
+	if err := m.mayJoin(name); err != nil && m.has(name) && m.Leader() == "" {
 		return nil, err
 	}
 	// A member that was behind may have missed that it took part.

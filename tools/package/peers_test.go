@@ -320,8 +320,8 @@ func TestPeersLoseVolumes(t *testing.T) {
 	p.run(0).exits(0, "store-0 continues")
 	p.stores[0].args = nil
 	p.start(0, 1, 2)
-	p.prints(0, "status", "SHARDS_LOST")
-	p.prints(0, "status", "3 of 3 voting")
+	p.prints(2, "status", "3 of 3 voting")
+	p.prints(2, "status", "! SHARDS_")
 	p.succeeds(0, "recover")
 	p.ready(0, 1, 2)
 	p.prints(0, "status", "HEALTHY")
