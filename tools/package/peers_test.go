@@ -27,7 +27,15 @@ import (
 
 var peerBinary = flag.String("peer-binary", "", "the ashlar binary for the cluster of containers (default: build it)")
 
-const peerAddresses = 7
+const peerAddresses = 6
+
+// peerDomain is too long for the name of a Unix socket.
+var peerDomain = strings.Repeat("a-long-name.", 9) + "test"
+
+const declared = `
+buckets: {photos: {quota: {objects: 100000}}}
+users: {app: {buckets: {photos: read-write}, keys: [{id: app-key, secret-env: APP_SECRET}]}}
+`
 
 // peers is a cluster of containers under runc. Each address is a network namespace on a private
 // bridge, and a shared /etc/hosts stands in for DNS.
@@ -66,6 +74,7 @@ func newPeers(t *testing.T) *peers {
 		ip("-n %s link set lo up", p.namespace(a))
 		p.address[a] = a
 	}
+	check(t, os.WriteFile(p.bundle+"/rootfs/etc/store.yaml", []byte(declared), 0o644))
 	p.publish()
 	p.add(3)
 	return p
@@ -77,6 +86,7 @@ func (p *peers) add(n int) {
 	for range n {
 		i := len(p.stores)
 		p.stores = append(p.stores, newStore(p.t, p.bundle).with(fmt.Sprint("ASHLAR_NAME=store-", i), fmt.Sprint("ASHLAR_ZONE=zone-", i%3), "ASHLAR_CAPACITY=3GiB",
+			"ASHLAR_PROVISION_FILE=/etc/store.yaml", "APP_SECRET=the-secret-of-app",
 			"ASHLAR_CLUSTER_SECRET="+strings.Repeat("s", 32), "ASHLAR_PROBE_LISTEN=:7300", "ASHLAR_METRICS=true", `ASHLAR_DAEMON_CONFIG=missing-after = "3s"`))
 	}
 }
@@ -85,7 +95,7 @@ func (p *peers) add(n int) {
 func (p *peers) publish() {
 	var text []byte
 	for i, a := range p.address {
-		text = fmt.Appendf(text, "192.0.2.%d store-%d.peers.test\n", a+1, i)
+		text = fmt.Appendf(text, "192.0.2.%d store-%d.%s\n", a+1, i, peerDomain)
 	}
 	check(p.t, ashlar.WriteFile(p.bundle+"/rootfs/etc/hosts", text, 0o644))
 }
@@ -107,7 +117,7 @@ func (p *peers) run(i int, variables ...string) *container {
 	check(p.t, os.WriteFile(p.bundle+"/config.json", text, 0o600))
 	names := "ASHLAR_PEERS="
 	for k := range p.stores {
-		names += fmt.Sprintf("store-%d.peers.test,", k)
+		names += fmt.Sprintf("store-%d.%s,", k, peerDomain)
 	}
 	p.running[i] = p.stores[i].with(names).with(variables...).run(p.t)
 	return p.running[i]
@@ -230,7 +240,7 @@ func (p *peers) form() {
 	p.probes("store-2 may have a cluster's data", 0, 1)
 	p.start(2)
 	p.ready(0, 1, 2)
-	put(p.t, p.running[0].s3("ADMIN", rootSecret))
+	put(p.t, p.running[0].s3("app-key", "the-secret-of-app"))
 	p.prints(0, "container ok-to-stop --timeout 1m", "OK to stop store-0")
 	p.t.Log(p.running[0].log())
 }

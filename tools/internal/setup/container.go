@@ -148,9 +148,9 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 func (o *Container) Serve(ctx context.Context) error {
 	err := o.with(ctx, func(ctx context.Context, c *container) error {
 		if c.env.cluster != nil {
-			return inTurn(ctx, c.serveProbes, c.preparePeer, c.issueCertificates, c.configure, c.servePeers, c.startPeer, c.serve)
+			return inTurn(ctx, c.serveProbes, c.preparePeer, c.issueCertificates, c.configure, c.servePeers, c.startPeer, c.awaitGateway, c.createBuckets, c.serve)
 		}
-		return inTurn(ctx, c.serveProbes, c.prepare, c.configure, c.start, c.serve)
+		return inTurn(ctx, c.serveProbes, c.prepare, c.configure, c.start, c.awaitGateway, c.createBuckets, c.serve)
 	})
 	if ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
 		_, err = fmt.Fprintln(o.Out, "Stopped.")
@@ -249,10 +249,14 @@ func (c *container) awaitGateway(ctx context.Context) error {
 	return nil
 }
 
+func (c *container) rootClient() signed.Client {
+	return signed.Client{Endpoint: c.endpoint(), Keys: signed.Keys{AccessKey: c.env.accessKey, SecretKey: c.env.secret, Region: cmp.Or(c.gateway.Region, "us-east-1")}}
+}
+
 // createBuckets keeps trying, because a store that cannot write must still serve reads.
 func (c *container) createBuckets(ctx context.Context) error {
 	state := c.record.Container
-	client := &signed.Client{Endpoint: c.endpoint(), Keys: signed.Keys{AccessKey: c.env.accessKey, SecretKey: c.env.secret, Region: cmp.Or(c.gateway.Region, "us-east-1")}}
+	client := c.rootClient()
 	for _, name := range c.env.buckets {
 		for n := 0; !slices.Contains(state.Buckets, name); n++ {
 			attempt, cancel := context.WithTimeout(ctx, time.Minute)
@@ -275,10 +279,12 @@ func (c *container) createBuckets(ctx context.Context) error {
 	return nil
 }
 
-// serve locks the state directory for ContainerStarted.
+// serve provisions the store, and then locks the state directory for ContainerStarted.
 func (c *container) serve(ctx context.Context) error {
-	if err := inTurn(ctx, c.awaitGateway, c.createBuckets); err != nil {
-		return err
+	first, cancel := context.WithTimeout(ctx, provisionWait)
+	provisioned := c.provision(first)
+	if cancel(); ctx.Err() != nil {
+		return ctx.Err()
 	}
 	started, err := os.Open(c.StateDir)
 	if err != nil {
@@ -289,11 +295,15 @@ func (c *container) serve(ctx context.Context) error {
 		return err
 	}
 	c.say("S3 is served at %s. Keep a copy of %s elsewhere: objects cannot be read without it.", c.gateway.Listen, c.keySource())
+	all, ctx := errgroup.WithContext(ctx)
+	if !provisioned {
+		all.Go(func() error { c.provision(ctx); return nil })
+	}
 	if c.env.cluster == nil {
 		c.unready.Store(nil)
-		return c.backUp(ctx)
+		all.Go(func() error { return c.backUp(ctx) })
+		return all.Wait()
 	}
-	all, ctx := errgroup.WithContext(ctx)
 	for _, task := range []func(context.Context, *client.Client) error{c.becomeReady, c.rebalance} {
 		all.Go(func() error { return c.withQuorum(func(q *client.Client) error { return task(ctx, q) }) })
 	}

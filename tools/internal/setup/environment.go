@@ -14,6 +14,7 @@ import (
 	"ashlar"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/textfile"
+	"ashlar/tools/internal/provision"
 )
 
 // environment is the configuration of a container. Zero values were not set.
@@ -23,6 +24,7 @@ type environment struct {
 	capacity          int64
 	code              ashlar.Code // of a single container
 	keyring           *givenKeyring
+	provision         *provision.File
 	cluster           *clusterEnvironment
 	zone              string
 	config            map[service]tomlKeys
@@ -79,6 +81,11 @@ func readEnvironment(getenv func(string) string) (e environment, err error) {
 		return e, err
 	} else if e.cluster != nil {
 		e.cluster.code, e.code = e.code, ashlar.Code{}
+	}
+	if path := getenv("ASHLAR_PROVISION_FILE"); path != "" {
+		if e.provision, err = provision.Load(path, getenv); err != nil {
+			return e, invalid("ASHLAR_PROVISION_FILE: %w", err)
+		}
 	}
 	err = e.readServices(getenv)
 	return e, err
