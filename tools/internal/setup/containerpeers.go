@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/diskmgr/label"
 	"ashlar/placement/client"
 	"ashlar/placement/wire"
 )
@@ -27,6 +28,8 @@ const (
 	// clusterMembers are the first of ASHLAR_PEERS, so that fewer replicas never shrink the quorum.
 	clusterMembers = 3
 	peersMax       = 100
+	// hostNameMax leaves space for the number in a disk's name.
+	hostNameMax = label.TextBytesMax - len("/d100")
 	// Each member has its own port from firstPeerPort. With one port, a stale DNS record could lead
 	// to another member, whose rejection etcd takes for its own removal from the quorum.
 	firstPeerPort = 7111
@@ -68,6 +71,9 @@ func readCluster(getenv func(string) string, secret string) (*clusterEnvironment
 	for _, peer := range e.peers {
 		if !validDNSName.MatchString(peer) || len(peer) > 254 || net.ParseIP(peer) != nil {
 			return nil, invalid("ASHLAR_PEERS: %q is not a DNS name. Use no IP address, scheme or port", peer)
+		}
+		if len(hostName(peer)) > hostNameMax {
+			return nil, invalid("ASHLAR_PEERS: %q has more than %d characters before its first dot", peer, hostNameMax)
 		}
 		if slices.Contains(names, hostName(peer)) {
 			return nil, invalid("ASHLAR_PEERS: two names begin with %q, which identifies a container", hostName(peer))
