@@ -1,0 +1,8 @@
+// Package counterparts tests single sign-on and the key server against real programs.
+//
+// A cluster of processes, with internal TLS and a keyring, meets Chromium behind a TLS proxy, the
+// OpenID Connect provider oidc-provider, OpenLDAP's slapd, minio-go and Vault. All listen on
+// loopback. With -older, a gateway of an earlier release must reject the users' credentials.
+//
+// The tests need the build tag "counterparts", and chromium, npm, slapd and vault in PATH.
+package counterparts
