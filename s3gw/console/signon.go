@@ -96,6 +96,7 @@ func attemptCookie(secret string, client peer.Client, seconds int) *http.Cookie 
 func (c *Console) admit(w http.ResponseWriter, r *http.Request, method string, authenticate func(signon.Terms) (signon.Session, error)) bool {
 	client := c.Proxies.Of(r)
 	got, id, err := c.checkSignOn(r, client, authenticate)
+	c.recordSignIn(r, method, got.User, id, err)
 	if err != nil {
 		c.Log.Warn("a sign-in to the console was rejected", "code", "s3gw-console-refused", "method", method, "user", got.User, "address", client.IP(), "error", err)
 		f := failureOf(err)

@@ -3,6 +3,7 @@ package api
 import (
 	"time"
 
+	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/internal/signon"
 	"ashlar/s3gw/s3"
@@ -22,6 +23,7 @@ const (
 func (s *Server) UseSignOn(service *signon.Service) { s.signOn = service }
 
 func assumeWithLDAP(q *query, w *s3.Writer) error {
+	audit.Amend(q.ctx, func(r *audit.Record) { delete(r.Details, "LDAPUsername") }) // it may be a misplaced password
 	if !q.passwords.May(q.Address, q.now()) {
 		return s3.E(s3.Throttling, "")
 	}
@@ -31,6 +33,7 @@ func assumeWithLDAP(q *query, w *s3.Writer) error {
 	}
 	terms := signon.Terms{Lifetime: time.Duration(seconds) * time.Second, Policy: q.get("Policy")}
 	got, err := q.signOn.Password(q.ctx, q.get("LDAPUsername"), q.get("LDAPPassword"), terms)
+	audit.Amend(q.ctx, func(r *audit.Record) { r.Resource = got.User })
 	if err != nil {
 		if s3.Classify(err).Code == s3.AccessDenied {
 			q.passwords.Failed(q.Address, q.now())

@@ -8,9 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
+	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/session"
 	"ashlar/s3gw/s3"
@@ -78,7 +81,8 @@ func (d *Directory) SignOn(ctx context.Context, a *iam.Account, c Confirmation, 
 		return none, err
 	}
 	var p *Principal
-	err = d.change(ctx, func(ch *change) (err error) {
+	// The sign-in can still be rejected after this commit, so its record is not part of it.
+	err = d.change(audit.Without(ctx), func(ch *change) (err error) {
 		if p, err = ch.externalUser(a, c); err != nil {
 			return err
 		}
@@ -124,6 +128,7 @@ func (ch *change) externalUser(a *iam.Account, c Confirmation) (*Principal, erro
 	// The issuer's URL has changed. The new issuer does not vouch for the old one's credentials.
 	for _, id := range p.Keys {
 		ch.drop(accessKeyRow(id))
+		ch.recordExternal(a, p, "iam:DeleteAccessKey", map[string]string{"AccessKeyId": id, "Reason": "the issuer has changed"})
 	}
 	p.Keys, p.External = nil, &External{Provider: c.Provider, Subject: c.Subject, Removals: p.External.Removals + 1}
 	return p, nil
@@ -143,6 +148,13 @@ func (ch *change) confirm(a *iam.Account, p *Principal, c Confirmation) error {
 		}
 	}
 	e := p.External
+	if !slices.Equal(p.Attached, attached) || !slices.Equal(e.Groups, c.Groups) {
+		action := "ashlar:UpdateSignOnUser"
+		if len(attached) == 0 {
+			action = "ashlar:RevokeSignOnUser"
+		}
+		ch.recordExternal(a, p, action, map[string]string{"Subject": e.Subject, "Groups": strings.Join(c.Groups, "; "), "Policies": strings.Join(c.Policies, " ")})
+	}
 	p.Attached, e.Groups, e.AskedNs, e.KeySeconds = attached, c.Groups, c.Asked.UnixNano(), int64(c.KeyLifetime/time.Second)
 	if len(attached) > 0 {
 		e.ValidUntilS = c.Asked.Add(c.ValidFor).Unix()
@@ -150,6 +162,12 @@ func (ch *change) confirm(a *iam.Account, p *Principal, c Confirmation) error {
 		e.ValidUntilS, e.Removals = 0, e.Removals+1
 	}
 	return nil
+}
+
+// recordExternal adds the audit record of a change that the provider caused to the transaction.
+func (ch *change) recordExternal(a *iam.Account, p *Principal, action string, details map[string]string) {
+	r := audit.Record{Time: ch.d.clock(), Action: action, Actor: p.External.Provider, Account: a.ID, Resource: p.Name, Result: audit.OK, Details: details}
+	ch.txn.Puts = append(ch.txn.Puts, r.Txn().Puts...)
 }
 
 // attachable resolves names of policies. It skips none that is missing, which might be a denial.
@@ -194,6 +212,9 @@ func (d *Directory) alterExternal(ctx context.Context, a *iam.Account, was *Prin
 
 // Reconfirm stores the result of a periodic check of an external user.
 func (d *Directory) Reconfirm(ctx context.Context, a *iam.Account, was *Principal, c Confirmation) error {
+	if len(c.Policies) == 0 && was.External.ValidUntilS != 0 {
+		ctx = meta.WithRemoval(ctx)
+	}
 	return d.alterExternal(ctx, a, was, func(ch *change, p *Principal) error {
 		if err := ch.confirm(a, p, c); err != nil {
 			return err

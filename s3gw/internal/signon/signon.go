@@ -16,6 +16,7 @@ import (
 	"log/slog"
 	"time"
 
+	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/iam/oidc"
@@ -103,6 +104,10 @@ func (s *Service) begin(ctx context.Context, c directory.Confirmation, t Terms) 
 	}
 	if err == nil {
 		result.Credentials, err = s.users.SignOn(ctx, a, c, claims)
+	}
+	if err == nil {
+		audit.Identify(ctx, iam.ARN(a, "user", directory.ExternalPath, c.Name), a.ID)
+		audit.Note(ctx, "AccessKeyId", result.AccessKey)
 	}
 	return result, err
 }

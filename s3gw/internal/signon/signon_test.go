@@ -51,6 +51,9 @@ func TestPermissionsFollowGroups(t *testing.T) {
 		s.pass(checkEvery)
 		s.can("rejected", all[0])
 		s.can("Get", all[1])
+		if rows := s.stored(); strings.Count(rows, "ashlar:UpdateSignOnUser") != 3 || strings.Count(rows, "ashlar:RevokeSignOnUser") != 1 {
+			s.t.Errorf("want one audit record for each change: %q", rows)
+		}
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"syscall"
@@ -62,6 +63,10 @@ func (c *cluster) configure(tables string) {
 	for _, gateway := range c.Gateways() {
 		awaitOK(c.t, http.DefaultClient, gateway+"/-/ready")
 	}
+}
+
+func withoutKey(config, key string) string {
+	return regexp.MustCompile(`(?m)^`+key+` =.*$`).ReplaceAllString(config, "")
 }
 
 func (c *cluster) ashlar(args ...string) string {

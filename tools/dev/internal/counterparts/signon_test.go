@@ -4,6 +4,7 @@ package counterparts
 
 import (
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -282,11 +283,23 @@ func (o *organisation) outage(local *credentials.Credentials) *credentials.Crede
 
 func (o *organisation) checkLogs() {
 	var all string
+	devtest.Eventually(o.t, time.Minute, func() error {
+		if all = o.ashlar("audit", "--json"); !strings.Contains(all, "the issuer has changed") {
+			return errors.New("the audit log lacks the last change")
+		}
+		return nil
+	})
+	for _, text := range []string{`"Method":"oidc"`, `"Method":"ldap"`, "wrong state", "password is incorrect", "sts:AssumeRoleWithLDAPIdentity", "ashlar:RevokeSignOnUser", "user/sign-on/ann"} {
+		if !strings.Contains(all, text) {
+			o.t.Errorf("the audit log lacks %s", text)
+		}
+	}
+	o.t.Log(o.ashlar("audit", "--prefix", "bob"), o.ashlar("audit", "verify"))
 	for _, name := range o.GatewayNames() {
 		all += string(must(os.ReadFile(filepath.Join(o.Config().Dir, "log", name+".log"))))
 	}
 	want(o.t, all, "visitors", "certificate")
-	for _, secret := range []string{password, url.QueryEscape(password), clientSecret} {
+	for _, secret := range []string{"wörd", url.QueryEscape(password), clientSecret, "(uid=*"} {
 		if strings.Contains(all, secret) {
 			o.t.Errorf("a log has %q", secret)
 		}
@@ -297,7 +310,7 @@ func (o *organisation) olderGateway(local, key *credentials.Credentials) {
 	session := o.sts("bob", password)
 	want(o.t, o.access(key)+o.access(session), writes+writes)
 	check(o.StopProcess("g2"))
-	start(o.t, exec.Command(*older, "gateway", "--config", file(o.t, o.original["g2"])))
+	start(o.t, exec.Command(*older, "gateway", "--config", file(o.t, withoutKey(o.original["g2"], "local-host"))))
 	awaitOK(o.t, http.DefaultClient, o.Gateways()[1]+"/-/ready")
 	o.await("older gateway, local key", local, writes)
 	for what, as := range map[string]*credentials.Credentials{"key": key, "session": session} {

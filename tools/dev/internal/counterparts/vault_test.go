@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -121,7 +120,7 @@ func TestVault(t *testing.T) {
 	check(c.put(key, "rotated", minio.PutObjectOptions{}))
 
 	for name, text := range c.original {
-		c.original[name] = regexp.MustCompile(`(?m)^keyring-file.*$`).ReplaceAllString(text, "")
+		c.original[name] = withoutKey(text, "keyring-file")
 	}
 	must(v.post("auth/token/revoke", fmt.Sprintf(`{"token": %q}`, must(os.ReadFile(v.TokenFile)))))
 	c.configure(table)
