@@ -1,0 +1,9 @@
+replicas: 1
+auth: {secretKey: the-root-secret, clusterSecret: a-cluster-secret-of-32-characters, keyringSecret: keyring}
+blockVolumes: {count: 2, storageClass: block}
+provision:
+  buckets:
+    photos: {quota: {objects: 10000000}}
+tls: {secretName: tls}
+console: {enabled: true}
+metrics: {enabled: true}
