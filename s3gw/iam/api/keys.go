@@ -118,9 +118,6 @@ func describeAccessKey(q *query, w *s3.Writer, name string) error {
 	w.Open("AccessKey")
 	writeKey(w, name, id, k)
 	w.Close("AccessKey")
-	if k.ExpiresS != 0 {
-		w.Time("Expiration", time.Unix(k.ExpiresS, 0))
-	}
 	w.Optional("PolicyDocument", escapedDocument(k.Scope))
 	w.Bool("SecretMatches", matches)
 	return nil

@@ -40,7 +40,7 @@ type response struct {
 	Boundary               string `xml:"User>PermissionsBoundary>PermissionsBoundaryArn"`
 	KeyStatus              string `xml:"AccessKey>Status"`
 	PolicyDocument, Marker string
-	Expiration             time.Time
+	Expiration             time.Time `xml:"AccessKey>Expiration"`
 	SecretMatches          bool
 }
 
