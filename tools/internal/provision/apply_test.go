@@ -202,7 +202,8 @@ func TestChangesOnlyWhatIsDeclared(t *testing.T) {
 	s := newSite(t)
 	s.apply(load(t, everything(t)))
 	for _, c := range [][2]string{
-		{"", ""},
+		{"# nothing", ""},
+		{"{}", ""},
 		{"{buckets: {photos: {}}, users: {ann: {keys: [{id: ann/1}]}, app: {keys: []}, gone: {remove: true}}}", ""},
 		{"users: {ann: {policies: listing}}", `~ user ann: policies ["AmazonS3ReadOnlyAccess","listing"] -> ["listing"]`},
 		{"users: {ann: {keys: [{id: ann/1, secret-env: NEW}]}}", "~ access key ann/1 of ann: secret"},

@@ -28,6 +28,9 @@ func isTOML(path string, text []byte) bool {
 
 // parse returns both formats as YAML's tree, which has line numbers.
 func parse(path string, text []byte) (*yaml.Node, error) {
+	if len(bytes.TrimSpace(text)) == 0 {
+		return nil, fmt.Errorf("%s is empty: to declare nothing, put a comment into it", path)
+	}
 	lines := strings.SplitAfter(string(text), "\n")
 	if i := slices.IndexFunc(lines, func(line string) bool { return !utf8.ValidString(line) }); i >= 0 {
 		return nil, errorAt(i+1, "a character is not in UTF-8: save the file with that encoding")
@@ -56,11 +59,20 @@ var tabIndent = regexp.MustCompile(`^ *\t`)
 
 func yamlError(path string, lines []string, err error) error {
 	message, line := strings.TrimPrefix(err.Error(), "yaml: "), 0
-	if _, err := fmt.Sscanf(message, "line %d:", &line); err != nil {
-		return fmt.Errorf("%s: invalid YAML: %s", path, message)
+	_, noLine := fmt.Sscanf(message, "line %d:", &line)
+	for n := max(line-1, 1); n <= min(line+1, len(lines)); n++ { // the parser's line is approximate
+		text := strings.TrimSuffix(lines[n-1], "\n")
+		switch strange := typo.StrangeCharacter(text); {
+		case tabIndent.MatchString(text):
+			return errorAt(n, "YAML does not allow a tab here: indent with spaces")
+		case strings.HasPrefix(text, "```"), strings.HasPrefix(strings.TrimSpace(text), "//"):
+			return errorAt(n, "this is not YAML: delete the line, or begin it with #")
+		case strange != nil && !strings.Contains(text, "`"):
+			return &lineError{n, strange}
+		}
 	}
-	if line > 0 && line <= len(lines) && tabIndent.MatchString(lines[line-1]) {
-		return errorAt(line, "YAML does not allow a tab here: indent with spaces")
+	if noLine != nil {
+		return fmt.Errorf("%s: invalid YAML: %s", path, message)
 	}
 	_, message, _ = strings.Cut(message, ": ")
 	return errorAt(line, "invalid YAML here or just below (%s): check the indentation, and quote values with * or \": \"", message)

@@ -55,7 +55,7 @@ func distance(a, b string) int {
 
 // InTOML explains the decoder's message about a line of text, which sets key.
 func InTOML(text, key, message string) error {
-	if err := strangeCharacter(text); err != nil {
+	if err := StrangeCharacter(text); err != nil {
 		return err
 	}
 	for _, known := range mistakes {
@@ -80,8 +80,8 @@ var mistakes = []struct {
 	{regexp.MustCompile(`table name|close`), "%s: a [table] has no end"},
 }
 
-// strangeCharacter names what word processors and web pages put in place of ASCII.
-func strangeCharacter(text string) error {
+// StrangeCharacter names what word processors and web pages put in place of ASCII.
+func StrangeCharacter(text string) error {
 	if !utf8.ValidString(text) {
 		return errors.New("a letter is not in UTF-8: save the file with that encoding")
 	}
