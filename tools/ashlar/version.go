@@ -9,8 +9,9 @@ import (
 	"ashlar/systemd/metrics"
 )
 
-// version is set by the release build (-ldflags "-X main.version=…").
-var version = "development"
+// version is the one source of all version numbers. Between releases, tools/package adds the
+// commit to it (-ldflags "-X main.version=…").
+var version = "4.0.0-dev"
 
 func versionCommand() *cobra.Command {
 	return &cobra.Command{

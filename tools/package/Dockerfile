@@ -4,7 +4,7 @@
 #   docker build -f tools/package/Dockerfile -t localhost/ashlar .
 FROM --platform=$BUILDPLATFORM docker.io/library/golang:1.26 AS build
 ARG TARGETARCH
-ARG VERSION=source
+ARG VERSION
 ARG SOURCE_DATE_EPOCH=0
 WORKDIR /src
 COPY . .

@@ -11,7 +11,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"regexp"
 	"slices"
 	"time"
 
@@ -108,11 +107,9 @@ func rootFS(path, arch, stage string, date time.Time) error {
 	), date)
 }
 
-var notInTag = regexp.MustCompile(`[^A-Za-z0-9_.-]`)
-
 // image writes an OCI layout as a tar file. It also has the manifest.json that `docker load`
 // needs without the containerd image store.
-func image(path, arch, version, stage string, date time.Time) error {
+func image(path, repository, arch, version, stage string, date time.Time) error {
 	if err := rootFS(stage+"/layer.tar", arch, stage, date); err != nil {
 		return err
 	}
@@ -135,7 +132,7 @@ func image(path, arch, version, stage string, date time.Time) error {
 	if err != nil {
 		return err
 	}
-	names := slices.Compact([]string{"localhost/ashlar:" + notInTag.ReplaceAllString(version, "-"), "localhost/ashlar:latest"})
+	names := slices.Compact([]string{repository + ":" + imageTag(version), repository + ":latest"})
 	for _, name := range names {
 		err := dir.AppendImage(img, layout.WithPlatform(v1.Platform{OS: "linux", Architecture: arch}),
 			layout.WithAnnotations(map[string]string{"org.opencontainers.image.ref.name": name, "io.containerd.image.name": name}))
@@ -167,9 +164,6 @@ func image(path, arch, version, stage string, date time.Time) error {
 	})
 	if err == nil {
 		err = writeTar(path, entries, date)
-	}
-	if err == nil {
-		fmt.Printf("created image %s: %s\n", names[0], path)
 	}
 	return err
 }

@@ -80,7 +80,7 @@ func TestImage(t *testing.T) {
 		}
 		var builds [2][]byte
 		for i := range builds {
-			check(t, build(runtime.GOARCH, "1+2", dir+"/ashlar", dir, []string{"image"}))
+			check(t, release{arches: []string{runtime.GOARCH}, formats: []string{"image"}, version: "1+2", binary: dir + "/ashlar", out: dir, repository: localRepository}.build())
 			builds[i], _ = os.ReadFile(archive)
 		}
 		if !bytes.Equal(builds[0], builds[1]) {

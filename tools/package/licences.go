@@ -15,12 +15,12 @@ var licenceFile = regexp.MustCompile(`(?i)^(licen[cs]e|copying|notice|patents|co
 
 // licences writes third-party.gz: the licences of Go and of every module that is linked, which
 // whoever passes the binary on has to pass on too.
-func licences(stage string) error {
+func licences(stage, arch string) error {
 	root, err := run(nil, "go", "env", "GOROOT")
 	if err != nil {
 		return err
 	}
-	list, err := run([]string{"CGO_ENABLED=0"}, "go", "list", "-deps", "-f", "{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}}\t{{.Dir}}{{end}}{{end}}", "./tools/ashlar")
+	list, err := run(goEnv(arch), "go", "list", "-deps", "-f", "{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}}\t{{.Dir}}{{end}}{{end}}", "./tools/ashlar")
 	if err != nil {
 		return err
 	}

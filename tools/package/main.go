@@ -1,7 +1,7 @@
-// Command package builds the deb and the rpm package of Ashlar, and its container image:
+// Command package builds a release of Ashlar: packages, images, the chart, SBOMs and checksums.
 //
 //	go run ./tools/package                     # into dist/, for this machine's architecture
-//	go run ./tools/package -arch arm64 -version 2
+//	go run ./tools/package -arch amd64,arm64
 //	go run ./tools/package -formats image      # see image.go; needs no Docker
 //
 // nfpm.yaml says what is in the packages, scripts/ what happens when they are installed, upgraded
@@ -20,9 +20,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"runtime"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -31,75 +29,23 @@ import (
 const settings = "tools/package/nfpm.yaml"
 
 func main() {
-	arch := flag.String("arch", runtime.GOARCH, "architecture, as Go names it")
-	version := flag.String("version", "", "version; without it the last release and the commit")
-	binary := flag.String("binary", "", "an ashlar that was built already, instead of building it")
-	out := flag.String("out", "dist", "directory for the packages")
-	formats := flag.String("formats", "deb,rpm,image", "what to build; rootfs is the image's files, for the Dockerfile")
+	var r release
+	arches := flag.String("arch", runtime.GOARCH, "architectures as Go names them, with commas")
+	formats := flag.String("formats", "deb,rpm,image,chart,sbom", "what to build; rootfs is the image's files, for the Dockerfile")
+	flag.StringVar(&r.version, "version", "", "version; without it that of "+versionFile+", and between releases the commit")
+	flag.StringVar(&r.binary, "binary", "", "an ashlar that was built already, for tests: it keeps its own version")
+	flag.StringVar(&r.out, "out", "dist", "directory for the results")
+	flag.StringVar(&r.repository, "image", localRepository, "name of the image, without a tag")
 	flag.Parse()
-	if err := build(*arch, *version, *binary, *out, strings.Split(*formats, ",")); err != nil {
+	if flag.NArg() > 0 {
+		flag.Usage()
+		os.Exit(2)
+	}
+	r.arches, r.formats = strings.Split(*arches, ","), strings.Split(*formats, ",")
+	if err := r.build(); err != nil {
 		fmt.Fprintln(os.Stderr, "package:", err)
 		os.Exit(1)
 	}
-}
-
-func build(arch, version, binary, out string, formats []string) error {
-	for _, format := range formats {
-		if !slices.Contains([]string{"deb", "rpm", "image", "rootfs"}, format) {
-			return fmt.Errorf("-formats %q: want deb, rpm, image or rootfs", format)
-		}
-	}
-	if _, err := os.Stat(settings); err != nil {
-		return fmt.Errorf("%w: run this at the top of the repository", err)
-	}
-	date, err := commitTime()
-	if err != nil {
-		return err
-	}
-	if version == "" {
-		if version, err = versionOf(date); err != nil {
-			return err
-		}
-	}
-	if err := os.MkdirAll(out, 0o755); err != nil {
-		return err
-	}
-	stage, err := os.MkdirTemp(out, ".stage-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(stage)
-	if binary != "" {
-		_, err = run(nil, "cp", binary, stage+"/ashlar")
-	} else {
-		err = compile(stage, arch, version)
-	}
-	if err != nil {
-		return err
-	}
-	if slices.Contains(formats, "deb") || slices.Contains(formats, "rpm") {
-		if err := generate(stage, arch, date); err != nil {
-			return err
-		}
-	}
-	if err := licences(stage); err != nil {
-		return err
-	}
-	for _, format := range formats {
-		archive := filepath.Join(out, fmt.Sprintf("ashlar-%s_%s_%s.tar", format, version, arch))
-		switch format {
-		case "image":
-			err = image(archive, arch, version, stage, date)
-		case "rootfs":
-			err = rootFS(archive, arch, stage, date)
-		default:
-			err = pack(format, arch, version, stage, out, date)
-		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", format, err)
-		}
-	}
-	return nil
 }
 
 // run returns what a command printed.
@@ -114,35 +60,14 @@ func run(env []string, name string, args ...string) (string, error) {
 	return strings.TrimSpace(string(b)), nil
 }
 
-func commitTime() (time.Time, error) {
-	text := os.Getenv("SOURCE_DATE_EPOCH")
-	if text == "" {
-		var err error
-		if text, err = run(nil, "git", "log", "-1", "--format=%ct"); err != nil {
-			return time.Time{}, fmt.Errorf("%w: outside a clone set SOURCE_DATE_EPOCH and -version", err)
-		}
-	}
-	seconds, err := strconv.ParseInt(text, 10, 64)
-	return time.Unix(seconds, 0).UTC(), err
-}
-
-// versionOf names a build between releases: it is newer than the last one.
-func versionOf(date time.Time) (string, error) {
-	text, err := os.ReadFile("CHANGELOG.md")
-	if err != nil {
-		return "", err
-	}
-	release := regexp.MustCompile(`(?m)^## Version (\S+)`).FindSubmatch(text)
-	if release == nil {
-		return "", errors.New("CHANGELOG.md names no release: set -version")
-	}
-	commit, err := run(nil, "git", "rev-parse", "--short=8", "HEAD")
-	return string(release[1]) + "+" + date.Format("20060102150405") + "." + commit, err
+// goEnv overrides the builder's own settings, which would change the binary.
+func goEnv(arch string) []string {
+	return []string{"CGO_ENABLED=0", "GOOS=linux", "GOARCH=" + arch, "GOFLAGS=-mod=readonly", "GOWORK=off",
+		"GOAMD64=v1", "GOARM64=v8.0", "GOEXPERIMENT=", "GOFIPS140=off"}
 }
 
 func compile(stage, arch, version string) error {
-	_, err := run([]string{"CGO_ENABLED=0", "GOFLAGS=", "GOOS=linux", "GOARCH=" + arch},
-		"go", "build", "-trimpath", "-ldflags=-s -w -X main.version="+version, "-o", stage+"/ashlar", "./tools/ashlar")
+	_, err := run(goEnv(arch), "go", "build", "-trimpath", "-ldflags=-s -w -X main.version="+version, "-o", stage+"/ashlar", "./tools/ashlar")
 	return err
 }
 
@@ -190,13 +115,13 @@ func compress(page string) error {
 	return errors.Join(w.Close(), os.Remove(page))
 }
 
-// pack writes one package. nfpm prints its path.
+// pack writes one package.
 func pack(format, arch, version, stage, out string, date time.Time) error {
 	text, err := os.ReadFile(settings)
 	if err != nil {
 		return err
 	}
-	values := map[string]string{"ARCH": arch, "VERSION": version, "OUT": stage, "ZSH": "/usr/share/zsh/vendor-completions"}
+	values := map[string]string{"ARCH": arch, "VERSION": packageVersion(version), "OUT": stage, "ZSH": "/usr/share/zsh/vendor-completions"}
 	if format == "rpm" {
 		values["ZSH"] = "/usr/share/zsh/site-functions"
 	}
@@ -205,8 +130,7 @@ func pack(format, arch, version, stage, out string, date time.Time) error {
 	if err := os.WriteFile(config, text, 0o644); err != nil {
 		return err
 	}
-	said, err := run([]string{epoch(date)}, "go", "tool", "-modfile=tools/package/nfpm.mod", "nfpm", "package", "--config", config, "--packager", format, "--target", out)
-	fmt.Println(said)
+	_, err = run([]string{epoch(date)}, "go", "tool", "-modfile=tools/package/nfpm.mod", "nfpm", "package", "--config", config, "--packager", format, "--target", out)
 	return err
 }
 

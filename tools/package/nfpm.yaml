@@ -15,6 +15,8 @@ description: |
 license: Apache-2.0
 depends: [systemd, udev]
 recommends: [smartmontools]
+rpm:
+  buildhost: localhost # the default, this machine's name, is not reproducible
 overrides:
   rpm:
     depends: [systemd, systemd-udev]
