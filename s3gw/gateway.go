@@ -445,6 +445,7 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 		rewrites := &rewrite.Cluster{Store: backend, Meta: rows, Maps: maps, Status: status, Log: opt.Log}
 		work.Go(func() { rewrites.Run(ctx, lifecycleEvery(opt.LifecycleDay)) })
 	}
+	work.Go(func() { backend.IndexBuilder().Run(ctx) })
 	work.Go(func() { backend.RunPartitions(ctx, opt.PartitionBytes) })
 	work.Go(func() { backend.RunQueues(ctx, targets) })
 	work.Go(func() { watcher.Run(ctx) })
@@ -457,6 +458,7 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	gateway := New(opt)
 	opt.consoleGateway = gateway.forConsole(&opt, doors)
 	if users, ok := opt.Credentials.(*directory.Directory); ok {
+		work.Go(func() { users.IndexBuilder(backend.Jobs()).Run(ctx) })
 		work.Go(func() { users.KeepFallback(ctx, opt.Log) })
 		for _, d := range opt.Console {
 			work.Go(func() { opt.serveConsole(ctx, d, users) })

@@ -111,6 +111,10 @@ type Remote struct {
 	Unlisted bool `json:",omitempty"`
 }
 
+// BindingsSetting lists the destinations that a bucket has or had, as JSON of []Remote. It outlives
+// the rules, because the copies do.
+const BindingsSetting = "replication-bindings"
+
 // Generation changes with Renewed, and is never 0.
 func (r *Remote) Generation() int64 {
 	if r.Renewed.IsZero() {

@@ -243,28 +243,18 @@ func (s *Store) ListBuckets(ctx context.Context, owner, prefix, after string, li
 	if string(start) >= string(end) {
 		return nil, false, nil
 	}
-	rows := limit + 1 // enough, unless other accounts' buckets lie in between
-	scan := meta.Scanner(func(ctx context.Context, req meta.ScanRequest) (meta.ScanPage, error) {
-		req.Limit, rows = rows, directoryScan
-		return s.scan(ctx, directoryShard, req)
-	})
-	for r, err := range scan.Rows(ctx, meta.ScanRequest{Start: start, End: end}) {
-		var b *bucket
-		if err == nil {
-			b, err = decodeBucket(string(r.Key[1:]), &r)
-		}
-		if err != nil {
-			return nil, false, fail("list buckets", owner, err)
-		}
-		if b.Owner != owner || !b.exists() {
-			continue
-		}
-		if len(list) == limit {
-			return list, true, nil
+	err = s.index.Search(ctx, byOwner+owner, start, end, limit+1, func(r *meta.Row) (bool, error) {
+		b, err := decodeBucket(string(r.Key[1:]), r)
+		if err != nil || b.Owner != owner || !b.exists() {
+			return false, err
 		}
 		list = append(list, b.Bucket)
+		return true, nil
+	})
+	if err != nil {
+		return nil, false, fail("list buckets", owner, err)
 	}
-	return list, false, nil
+	return list[:min(len(list), limit)], len(list) > limit, nil
 }
 
 // CreateBucket makes a bucket. It returns ErrBucketOwned or ErrBucketExists if
@@ -367,10 +357,12 @@ func (s *Store) tryCreate(ctx context.Context, owner, name, region string, opt B
 		return err
 	}
 	key := row.BucketKey(name)
-	err = s.commit(ctx, directoryShard, &meta.Txn{
+	txn := &meta.Txn{
 		Conds: []meta.Cond{{Key: key, Kind: meta.CondAbsent}},
 		Puts:  []meta.Put{{Key: key, Value: value}},
-	})
+	}
+	s.index.Update(txn, key, nil, termsOf(b.rec))
+	err = s.commit(ctx, directoryShard, txn)
 	if _, _, taken := conditionAt(err); taken {
 		// The markers of the id that lost mean nothing to anybody; an error here
 		// leaves a few bytes behind.

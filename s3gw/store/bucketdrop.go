@@ -255,11 +255,12 @@ func (s *Store) dropBucket(ctx context.Context, b *bucket) error {
 		}
 	}
 	key := row.BucketKey(b.Name)
-	err := s.commit(ctx, directoryShard, &meta.Txn{
+	txn := &meta.Txn{
 		Conds:   []meta.Cond{{Key: key, Kind: meta.CondVersion, Version: b.version}},
 		Deletes: [][]byte{key},
-	})
-	if err != nil {
+	}
+	s.index.Update(txn, key, termsOf(b.rec), nil)
+	if err := s.commit(ctx, directoryShard, txn); err != nil {
 		return err
 	}
 	s.buckets.drop(b.Name)

@@ -456,7 +456,8 @@ func (r *rig) census(t tester) map[byte]int {
 	out := map[byte]int{}
 	for shard := range ashlar.ShardID(testShards) {
 		for _, rw := range r.rows(t, shard) {
-			if !bytes.HasPrefix(rw.Key, row.LeaseKey("changes ")) { // a fixed set that belongs to no bucket
+			// The counters belong to no bucket. TestBucketIndex checks that the ids expire.
+			if !bytes.HasPrefix(rw.Key, row.LeaseKey("changes ")) && !bytes.HasPrefix(rw.Key, row.LeaseKey("index bucket\x00"+byID)) {
 				out[rw.Key[0]]++
 			}
 		}

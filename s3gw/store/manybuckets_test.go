@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,20 +14,20 @@ import (
 	"ashlar/daemon/meta/metatest"
 )
 
-// readTally counts the rows that one goroutine reads.
+// readTally counts the rows that are read.
 type readTally struct {
 	meta.Store
-	rows int
+	rows atomic.Int64
 }
 
 func (c *readTally) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
-	c.rows++
+	c.rows.Add(1)
 	return c.Store.Get(ctx, shard, key)
 }
 
 func (c *readTally) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
 	page, err := c.Store.Scan(ctx, shard, req)
-	c.rows += len(page.Rows)
+	c.rows.Add(int64(len(page.Rows)))
 	return page, err
 }
 
@@ -37,10 +38,9 @@ func TestReadsDoNotGrowWithBuckets(t *testing.T) {
 		s, other, refs := New(m, nil, testMap, Options{}), New(m.Store, nil, testMap, Options{}), NewReferences(m)
 		expect := func(what string, rows int, err error) {
 			t.Helper()
-			if err != nil || m.rows != rows {
-				t.Fatalf("%s: %d rows read, want %d: %v", what, m.rows, rows, err)
+			if read := m.rows.Swap(0); err != nil || int(read) != rows {
+				t.Fatalf("%s: %d rows read, want %d: %v", what, read, rows, err)
 			}
-			m.rows = 0
 		}
 		useAll := func() (err error) {
 			time.Sleep(cacheFor)
@@ -73,7 +73,7 @@ func TestReadsDoNotGrowWithBuckets(t *testing.T) {
 			}
 			return err
 		}
-		expect("unknown id", buckets, named("7"))
+		expect("unknown id", 2, named("7"))
 		expect("known id", 1, named("7"))
 		expect("deleted", 1, errors.Join(other.DeleteBucket(ctx, "7"), named("")))
 		expect("created again", 1, errors.Join(other.CreateBucket(ctx, "you", "7", ""), named("")))

@@ -157,8 +157,8 @@ func (r *References) relocated(ctx context.Context, b *bucket) (*bucket, error) 
 	defer r.mu.Unlock()
 	if r.slots != nil {
 		r.slots[b.ID] = fresh
-		delete(r.reread, b.ID)
 	}
+	delete(r.reread, b.ID)
 	return fresh, nil
 }
 

@@ -13,6 +13,7 @@ import (
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/dircache"
+	"ashlar/s3gw/internal/dirindex"
 	"ashlar/s3gw/internal/events"
 	"ashlar/s3gw/internal/feeds"
 	"ashlar/s3gw/internal/job"
@@ -74,6 +75,7 @@ type Store struct {
 	log     *slog.Logger
 	region  string
 	buckets bucketCache
+	index   *dirindex.Index
 	guess   guess
 	rules   ruleCache
 	limited limited
@@ -156,6 +158,7 @@ func New(m meta.Store, stripes wire.Stripes, maps func() *topology.Map, opt Opti
 	s.discards, s.dealing = make(chan struct{}, discardsMax), make(chan struct{}, 1)
 	s.buckets.unchanged = dircache.Cache[*bucket]{Kind: row.KindBucket, Meta: m, Map: maps, Now: s.clock, Lag: cacheFor}
 	s.jobs = &job.Runner{Get: s.get, Scan: s.scan, Commit: s.commit, Map: s.newestMap, Now: s.clock, Log: s.log, Holder: ashlar.NewID()}
+	s.index = newBucketIndex(s.jobs)
 	s.queues = &events.Queues{Runner: s.jobs, Max: int64(cmp.Or(opt.QueueMax, queueMaxDefault))}
 	return s
 }

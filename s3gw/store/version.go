@@ -206,6 +206,7 @@ func (s *Store) changeBucketAnd(ctx context.Context, name string, fn func(b *buc
 			return err
 		}
 		txn.Puts = append(txn.Puts, meta.Put{Key: key, Value: value})
+		s.index.Update(txn, key, termsOf(b.rec), termsOf(rec))
 		err = s.commit(ctx, directoryShard, txn)
 		s.buckets.drop(name)
 		if _, _, changed := conditionAt(err); !changed {

@@ -64,6 +64,7 @@ import (
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/internal/dircache"
+	"ashlar/s3gw/internal/dirindex"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/sigv4"
 	"ashlar/s3gw/store"
@@ -98,6 +99,7 @@ type Directory struct {
 	vault vault
 	// unchanged has the permanent keys beyond keepFor.
 	unchanged dircache.Cache[sigv4.Credential]
+	members   *dirindex.Index
 
 	maps     func() *topology.Map
 	fallback fallback
@@ -112,6 +114,7 @@ func New(m meta.Store, accounts *iam.Static, opt Options) *Directory {
 	}
 	d.cache.loads = make(chan struct{}, loadsMax)
 	d.unchanged = dircache.Cache[sigv4.Credential]{Kind: row.KindIdentity, Meta: m, Map: opt.Maps, Now: d.clock, Lag: keepFor}
+	d.members = d.newMemberIndex()
 	return d
 }
 

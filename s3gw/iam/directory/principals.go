@@ -75,12 +75,6 @@ func (d *Directory) List(ctx context.Context, a *iam.Account, sort Sort, prefix,
 		func(p *Principal) bool { return strings.HasPrefix(p.Path, prefix) })
 }
 
-// Members returns at most limit users of a group, as List does.
-func (d *Directory) Members(ctx context.Context, a *iam.Account, group, marker string, limit int) (list []*Principal, next string, err error) {
-	return named(ctx, d, a, byte(User), marker, limit, func() *Principal { return &Principal{} },
-		func(p *Principal) bool { return slices.Contains(p.Groups, group) })
-}
-
 // named lists rows of a sort by name, those that are wanted.
 func named[R interface {
 	record
@@ -171,6 +165,8 @@ func (d *Directory) Rename(ctx context.Context, a *iam.Account, sort Sort, name,
 			}
 		}
 		p.Name = newName
+		d.members.Update(&ch.txn, key, p.Groups, nil)
+		d.members.Update(&ch.txn, target, nil, p.Groups)
 		for _, id := range p.Keys {
 			k := &AccessKey{}
 			if there, err := ch.read(accessKeyRow(id), k); err != nil || !there {
@@ -303,6 +299,7 @@ func (d *Directory) Join(ctx context.Context, a *iam.Account, user, group string
 		}
 		p.Groups = slices.Insert(p.Groups, at, group)
 		ch.count(counterOf(a, byte(Group), group), 1)
+		d.members.Update(&ch.txn, keyOf(a, byte(User), user), nil, []string{group})
 		return nil
 	})
 }
@@ -316,6 +313,7 @@ func (d *Directory) Leave(ctx context.Context, a *iam.Account, user, group strin
 		}
 		p.Groups = slices.Delete(p.Groups, at, at+1)
 		ch.count(counterOf(a, byte(Group), group), -1)
+		d.members.Update(&ch.txn, keyOf(a, byte(User), user), []string{group}, nil)
 		return nil
 	})
 }

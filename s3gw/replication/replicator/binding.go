@@ -14,12 +14,7 @@ import (
 	"ashlar/s3gw/store"
 )
 
-const (
-	// bindingsSetting lists the destinations that a bucket has or had, as JSON of
-	// []replication.Remote. It outlives the rules, because the copies do.
-	bindingsSetting = "replication-bindings"
-	bindingsMax     = 64
-)
+const bindingsMax = 64
 
 // checkDestination checks an entry of allowed-destinations: [ACCOUNT/]SOURCE:DESTINATION.
 func checkDestination(entry string) error {
@@ -48,7 +43,7 @@ func (r *Replicator) awaitsOperator(b *store.Access, to *replication.Remote) boo
 }
 
 func bindingsOf(b *store.Access) (list []replication.Remote, err error) {
-	if setting := b.Setting(bindingsSetting); setting != nil {
+	if setting := b.Setting(replication.BindingsSetting); setting != nil {
 		err = json.Unmarshal(setting, &list)
 	}
 	return list, err
@@ -66,7 +61,7 @@ func (r *Replicator) sameBucket(a, b *replication.Remote) bool {
 // has one of them; rival names one that the author does not have.
 func (r *Replicator) holders(ctx context.Context, source *store.Access, to *replication.Remote, by *Author) (bound bool, rival string, err error) {
 	wholeAccount := by.MayWrite("")
-	err = r.source.EachBucket(ctx, func(b *store.Access) error {
+	err = r.source.EachSource(ctx, to.Bucket, func(b *store.Access) error {
 		list, errBindings := bindingsOf(b)
 		c, errRules := replication.Decode(b.Setting(replication.Setting))
 		if c != nil {
@@ -127,7 +122,7 @@ func (r *Replicator) bind(ctx context.Context, b *store.Access, list []replicati
 }
 
 func (r *Replicator) changeBindings(ctx context.Context, b *store.Access, remove, add []replication.Remote) error {
-	return r.source.ChangeSetting(ctx, b.Name, bindingsSetting, func(now store.Access) ([]byte, error) {
+	return r.source.ChangeSetting(ctx, b.Name, replication.BindingsSetting, func(now store.Access) ([]byte, error) {
 		list, err := bindingsOf(&now)
 		if err != nil {
 			return nil, err

@@ -51,6 +51,7 @@
 //	'e'   'e' name                                Lease     every shard
 //	'e'   'e' 0x00: see daemon/meta/trash         its own   every shard
 //	'e'   see s3gw/internal/dircache              counter   shard 0
+//	'e'   see s3gw/internal/dirindex              its own   shard 0
 //	'w'   'w' 't' bucket(16) key                  Mark      every shard
 //	'w'   others: see s3gw/rewrite                its own   every shard
 //	'h'   H guard(8)                              Guard     see Partitions
