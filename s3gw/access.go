@@ -130,6 +130,9 @@ func (s *Server) displayName(canonical string) string {
 
 // accountID returns the id of the account with a canonical id.
 func (s *Server) accountID(canonical string) string {
+	if s.tenants != nil {
+		return s.tenants.idOf(canonical)
+	}
 	if s.accounts != nil {
 		if a := s.accounts.Account(canonical); a != nil {
 			return a.ID

@@ -298,6 +298,9 @@ func (c *call) judge(r *right) (bool, error) {
 	if err != nil {
 		return false, withBucket(err, r.bucket)
 	}
+	if err := c.checkOwner(a); err != nil {
+		return false, err
+	}
 	home := c.who.Kind != iam.Anonymous && c.who.Account.Canonical == a.Owner
 	said := a.policy.Evaluate(&q)
 	switch {
@@ -356,7 +359,8 @@ func (c *call) isInitiator() (bool, error) {
 
 // ofTheGateway are the actions that show what all accounts do. The others' root keys
 // cannot allow them.
-var ofTheGateway = map[string]bool{"ashlar:TraceRequests": true, "ashlar:ManageAuditLog": true}
+var ofTheGateway = map[string]bool{"ashlar:ListAccounts": true, "ashlar:ManageAccounts": true, "ashlar:GetUsage": true,
+	"ashlar:TraceRequests": true, "ashlar:ManageAuditLog": true}
 
 // policyAdministration are the actions that nobody can take from the account of a
 // bucket, lest a policy locks everybody out for ever.

@@ -333,6 +333,7 @@ func (c *call) finish() {
 			status = c.failed.Code.Status()
 		}
 	}
+	c.countUsage()
 	s.traffic.Count(c.started.Add(took), op, status, c.received.bytes.Load(), c.bytesOut)
 	c.logLine(op, code, took)
 	c.tell(op, code, took)

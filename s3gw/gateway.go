@@ -434,6 +434,10 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 			opt.Metrics.MustRegister(queueMetrics(backend, name)...)
 		}
 	}
+	if users, ok := opt.Credentials.(*directory.Directory); ok && opt.providers != nil {
+		opt.signOn = signon.New(opt.providers, users, opt.Log)
+	}
+	gateway := New(opt) // before the jobs, which use its meter
 	var work sync.WaitGroup
 	ctx, cancel := context.WithCancel(ctx)
 	if opt.Keyring != nil {
@@ -451,11 +455,9 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	work.Go(func() { watcher.Run(ctx) })
 	defer work.Wait()
 	defer cancel()
-	if users, ok := opt.Credentials.(*directory.Directory); ok && opt.providers != nil {
-		opt.signOn = signon.New(opt.providers, users, opt.Log)
+	if opt.signOn != nil {
 		work.Go(func() { job.RunAll(ctx, opt.signOn.Workers(backend.Jobs())...) })
 	}
-	gateway := New(opt)
 	opt.consoleGateway = gateway.forConsole(&opt, doors)
 	if users, ok := opt.Credentials.(*directory.Directory); ok {
 		work.Go(func() { users.IndexBuilder(backend.Jobs()).Run(ctx) })
@@ -467,6 +469,7 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	workers := gateway.feedWorkers(backend, &opt)
 	work.Go(func() { backend.RunFeeds(ctx, workers) })
 	served, end := context.WithCancel(context.WithoutCancel(ctx))
+	work.Go(func() { gateway.tenants.run(served) })
 	work.Go(func() { gateway.RunAccessLog(served) })
 	work.Go(func() { opt.audit.Run(served) })
 	defer end() // when the last request is in the log

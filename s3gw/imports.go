@@ -20,7 +20,7 @@ func getImportTarget(c *call) error {
 		t.HasKMSKey = err == nil
 	}
 	if c.s.capacity != nil {
-		if used, total, err := c.s.capacity.read(c.ctx); err == nil {
+		if used, total, err := c.capacityOf(c.who.Account.Canonical); err == nil {
 			t.FreeBytes = new(total - min(used, total))
 		}
 	}

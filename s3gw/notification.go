@@ -51,7 +51,9 @@ func (c *call) checkTarget(arn string) error {
 	if err == nil && (region == "" || region == c.s.region || c.s.anyRegion) {
 		for i := range c.s.targets {
 			if t := &c.s.targets[i]; t.Name == name && t.Kind == kind {
-				return nil
+				if ok, err := c.mayNotify(name); ok || err != nil {
+					return err
+				}
 			}
 		}
 	}

@@ -108,7 +108,10 @@ func (l *limiter) admit(name string, now time.Time) (wait time.Duration) {
 	if l == nil {
 		return 0
 	}
-	rate := l.rateOf(name)
+	return l.admitAt(name, l.rateOf(name), now)
+}
+
+func (l *limiter) admitAt(name string, rate Rate, now time.Time) (wait time.Duration) {
 	if rate == (Rate{}) {
 		return 0
 	}
@@ -195,11 +198,11 @@ func (c *call) payer() string {
 // admitUser counts the request of a sender, and admitBucket that of a bucket: after it
 // was authorised, so that nobody uses up what is others'.
 func (c *call) admitUser() error {
-	if c.s.userRates == nil {
-		return nil
-	}
 	c.user = c.payer()
-	return tooFast(c.s.userRates.admit(c.user, c.s.now()))
+	if err := tooFast(c.s.userRates.admit(c.user, c.s.now())); err != nil {
+		return err
+	}
+	return c.admitAccount(c.who.Account.Canonical)
 }
 
 func (c *call) admitBucket() error {
@@ -207,6 +210,9 @@ func (c *call) admitBucket() error {
 		return nil
 	}
 	if err := tooFast(c.s.bucketRates.admit(string(c.bucket), c.s.now())); err != nil {
+		return err
+	}
+	if err := c.admitOwner(); err != nil {
 		return err
 	}
 	c.admitted = true

@@ -280,6 +280,7 @@ func TestRefusedBodies(t *testing.T) {
 // In every form, every route does what it is for, or says why this world does not let it.
 func TestGoodCalls(t *testing.T) {
 	excuses := map[string]string{
+		"ListAccounts": "NotImplemented", "ManageAccount": "InvalidArgument", "GetUsage": "NotImplemented", // there is no directory
 		"DeleteBucket": "BucketNotEmpty", "GetBucketOwnershipControls": "OwnershipControlsNotFoundError", "PostObject": "MalformedPOSTRequest", "PutBucketEncryption": "KMS.NotFoundException",
 		"GetBucketPolicy": "NoSuchBucketPolicy", "GetBucketPolicyStatus": "NoSuchBucketPolicy", "GetBucketTagging": "NoSuchTagSet",
 		"GetBucketLifecycleConfiguration": "NoSuchLifecycleConfiguration", "GetBucketEncryption": "ServerSideEncryptionConfigurationNotFoundError",

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"ashlar/s3gw/account"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/bulk"
 	"ashlar/s3gw/changes"
@@ -55,6 +56,10 @@ type route struct {
 // every line refuses a request that is not authenticated.
 var routes = []route{
 	{op: "ListBuckets", need: "s3:ListAllMyBuckets", method: "GET", on: onService, serve: listBuckets},
+
+	{op: "ListAccounts", need: "ashlar:ListAccounts", method: "GET", on: onService, sub: account.Subresource, serve: listAccounts},
+	{op: "ManageAccount", need: "ashlar:ManageAccounts", method: "POST", on: onService, sub: account.Subresource, serve: manageAccount},
+	{op: "GetUsage", need: "ashlar:GetUsage", method: "GET", on: onService, sub: account.SubresourceUsage, serve: getUsage},
 
 	{op: "GetAuditLog", need: "ashlar:GetAuditLog", method: "GET", on: onService, sub: audit.Subresource, serve: getAuditLog},
 	{op: "GetAuditSettings", need: "ashlar:ManageAuditLog", method: "GET", on: onService, sub: audit.SettingsSubresource, serve: getAuditSettings},
@@ -174,7 +179,7 @@ var subresources = nameSet(`abac accelerate acl analytics annotation annotations
 	metadataInventoryTable metadataJournalTable metadataTable metrics notification object-lock ownershipControls policy
 	policyStatus publicAccessBlock renameObject replication requestPayment restore retention select session tagging torrent
 	uploadId uploads versioning versions website x-ashlar-changes x-ashlar-reads x-ashlar-trace
-	x-ashlar-audit x-ashlar-audit-settings x-ashlar-bulk x-ashlar-import x-ashlar-search
+	x-ashlar-accounts x-ashlar-usage x-ashlar-audit x-ashlar-audit-settings x-ashlar-bulk x-ashlar-import x-ashlar-search
 	x-ashlar-replica x-ashlar-replication-resync x-ashlar-replication-status x-ashlar-replication-verify`)
 
 // misspelled are the names that pick what is written or deleted, without regard to case: S3's are exact.

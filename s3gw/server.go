@@ -39,6 +39,7 @@
 //	               rates.go, answers.go (other stores' responses), lines.go (streamed responses)
 //	authorization  authorize.go, access.go, conditions.go, grants.go, query.go (IAM and STS),
 //	               disclosure.go (what a denial covers), guard.go (running streams)
+//	accounts       accounts.go (the administrator's requests), tenants.go (limits and usage)
 //	objects        read.go, write.go, attributes.go, multipart.go, complete.go, tagging.go,
 //	               objectlock.go, encryption.go, sosapi.go, bulkwrite.go
 //	listings       list.go, versions.go
@@ -265,6 +266,7 @@ type Server struct {
 
 	accounts   Accounts    // nil: every key is the root of its account
 	identities *api.Server // answers IAM and STS; nil: there are no users
+	tenants    *tenancy
 	ownership  string
 	rgw        bool // answers as RGW's
 	minio      bool // as MinIO's
@@ -334,6 +336,7 @@ func New(o Options) *Server {
 		s.remotes, s.replicator = o.Replication, replicator.New(s.replicas, o.Replication, o.Log)
 		s.replicator.AccountID = s.accountID
 	}
+	s.tenants = newTenancy(&o)
 	if o.Rates != nil {
 		s.userRates, s.bucketRates = newLimiter(o.Rates.User, o.Rates.Users), newLimiter(o.Rates.Bucket, o.Rates.Buckets)
 	}

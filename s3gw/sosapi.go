@@ -61,15 +61,15 @@ func systemXML(*call) ([]byte, error) {
 // none, what the cluster holds and can hold. More than the cluster has room for is
 // never available.
 func capacityXML(c *call) ([]byte, error) {
-	used, total, err := c.s.capacity.read(c.ctx)
-	if err != nil {
-		return nil, err
-	}
-	available := total - min(used, total)
 	b, err := c.s.backend.HeadBucket(c.ctx, string(c.bucket))
 	if err != nil {
 		return nil, withBucket(err, c.bucket)
 	}
+	used, total, err := c.capacityOf(c.who.Account.Canonical, b.Owner)
+	if err != nil {
+		return nil, err
+	}
+	available := total - min(used, total)
 	if quota := b.Quota.Bytes; quota > 0 {
 		u, err := c.s.backend.BucketUsage(c.ctx, string(c.bucket))
 		if err != nil {

@@ -81,6 +81,7 @@ var beyondVersion2 = []string{"TraceRequests", "GetBucketOwnershipControls", "Pu
 	"GetBucketChanges", "SetBucketChanges", "GetReplicationStatus", "VerifyReplication", "ResyncReplication", "PutReplica",
 	"SearchBucket", "SetBucketSearch", "GetImportTarget", "GetImportRecord", "PutImportRecord", opBulkWrite,
 	"GetAuditLog", "GetAuditSettings", "SetAuditSettings",
+	"ListAccounts", "ManageAccount", "GetUsage",
 	"GetBucketAbac", "PutBucketAbac", "ListBucketIntelligentTieringConfigurations", "DeleteBucketIntelligentTieringConfiguration"}
 
 func withinVersion2(rt *route) bool { return !slices.Contains(beyondVersion2, rt.op) }

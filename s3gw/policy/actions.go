@@ -26,6 +26,7 @@ const judgedActions = `
 	ashlar:SearchBucket ashlar:SetBucketSearch
 	ashlar:GetBucketReads ashlar:PutBucketReads ashlar:TraceRequests ashlar:ViewConsole ashlar:SetBucketQuota
 	ashlar:GetReplicationStatus ashlar:VerifyReplication
+	ashlar:ListAccounts ashlar:ManageAccounts ashlar:GetUsage
 	iam:AddClientIDToOpenIDConnectProvider iam:AddUserToGroup iam:AttachGroupPolicy iam:AttachRolePolicy iam:AttachUserPolicy
 	iam:CreateAccessKey iam:CreateGroup iam:CreateOpenIDConnectProvider iam:CreatePolicy iam:CreatePolicyVersion iam:CreateRole
 	iam:CreateUser iam:DeleteAccessKey iam:DeleteGroup iam:DeleteGroupPolicy iam:DeleteOpenIDConnectProvider iam:DeletePolicy
@@ -86,11 +87,14 @@ func knownAction(name string) bool {
 	return matchesAny(&p, judged) || matchesAny(&p, others)
 }
 
+var notOfBuckets = words(`ashlar:TraceRequests ashlar:ViewConsole ashlar:SetBucketQuota
+	ashlar:ListAccounts ashlar:ManageAccounts ashlar:GetUsage ashlar:GetAuditLog ashlar:ManageAuditLog`)
+
 // bucketAction reports whether a pattern matches one of our own actions on a bucket.
 func bucketAction(name string) bool {
 	p, _ := parsePattern(lower(name), true, nil)
 	for action := range judged {
-		if p.match(action, nil) && action != "ashlar:tracerequests" && action != "ashlar:viewconsole" && action != "ashlar:setbucketquota" && !strings.HasSuffix(action, "auditlog") {
+		if p.match(action, nil) && !notOfBuckets[action] {
 			return true
 		}
 	}

@@ -281,6 +281,7 @@ func (v *Verifier) signedWith(secret string, r *http.Request, q s3.Query, c *cla
 
 func lookupError(err error, accessKey string) error {
 	switch {
+	case errors.As(err, new(*s3.Error)): // it says more
 	case errors.Is(err, ErrUnknownKey):
 		return s3.E(s3.InvalidAccessKeyID, "").With("AWSAccessKeyId", accessKey)
 	case errors.Is(err, ErrInvalidToken):

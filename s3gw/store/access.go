@@ -18,6 +18,7 @@ type Access struct {
 
 // Setting returns a configuration, nil if there is none. It must not be changed.
 func (a *Access) Setting(name string) []byte {
+	name = storedName(a.settings, name)
 	for _, m := range a.settings {
 		if m.Name == name {
 			if m.Value == nil {

@@ -4,14 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/account"
 	"ashlar/s3gw/internal/dircache"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/notify"
@@ -335,9 +334,7 @@ func (s *Store) tryCreate(ctx context.Context, owner, name, region string, opt B
 	if b.layout, err = row.PartitioningOf(b.rec); err != nil {
 		return err
 	}
-	for _, name := range slices.Sorted(maps.Keys(opt.Settings)) {
-		b.rec.Settings = append(b.rec.Settings, &row.Setting{Name: name, Value: opt.Settings[name]})
-	}
+	b.rec.Settings = initialSettings(owner, opt.Settings)
 	mark, err := row.Encode(&row.Mark{Format: row.Format})
 	if err != nil {
 		return err
@@ -362,8 +359,12 @@ func (s *Store) tryCreate(ctx context.Context, owner, name, region string, opt B
 		Puts:  []meta.Put{{Key: key, Value: value}},
 	}
 	s.index.Update(txn, key, nil, termsOf(b.rec))
+	requireOwner(txn, owner)
 	err = s.commit(ctx, directoryShard, txn)
-	if _, _, taken := conditionAt(err); taken {
+	if at, _, taken := conditionAt(err); taken {
+		if at == 1 && account.IDOf(owner) != "" {
+			err = errOwnerDeleted
+		}
 		// The markers of the id that lost mean nothing to anybody; an error here
 		// leaves a few bytes behind.
 		_ = s.eachShard(ctx, b, func(sl slot, txn *meta.Txn) error {

@@ -264,6 +264,7 @@ func (s *Store) dropBucket(ctx context.Context, b *bucket) error {
 		return err
 	}
 	s.buckets.drop(b.Name)
+	s.shrank(b)
 	for _, sl := range b.slots() {
 		if sl.guard != 0 { // an error leaves a few bytes behind
 			_ = s.deleteRange(ctx, sl.shard, sl.Header(row.KindGuard), row.Successor(sl.Header(row.KindGuard)))

@@ -352,6 +352,7 @@ func (s *Store) abortUpload(ctx context.Context, bucketName, key, uploadID strin
 // afterUpload throws away the parts that an ended upload left: nobody can add
 // to them any more. What fails here is done again when the upload is forgotten.
 func (s *Store) afterUpload(ctx context.Context, b *bucket, up *openUpload) {
+	defer s.shrank(b)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), metaTimeout)
 	defer cancel()
 	err := s.located(ctx, b, func(b *bucket) error {

@@ -79,6 +79,7 @@ type Store struct {
 	guess   guess
 	rules   ruleCache
 	limited limited
+	meter   Meter         // may be nil
 	dealing chan struct{} // holds a token while a quota is dealt out
 	keys    Keys
 	days    lifecycle.Clock

@@ -21,6 +21,7 @@ func (s *Store) Setting(ctx context.Context, name, setting string) ([]byte, erro
 	if err != nil {
 		return nil, fail("setting", name, err)
 	}
+	setting = storedName(b.rec.Settings, setting)
 	for _, m := range b.rec.Settings {
 		if m.Name == setting {
 			return m.Value, nil
@@ -53,6 +54,7 @@ func putSetting(rec *row.Bucket, setting string, value []byte) error {
 	if len(value) > settingBytesMax {
 		return invalid("%s of %d bytes", setting, len(value))
 	}
+	setting = storedName(rec.Settings, setting)
 	at, found := slices.BinarySearchFunc(rec.Settings, setting, func(m *row.Setting, n string) int {
 		return strings.Compare(m.Name, n)
 	})

@@ -296,7 +296,7 @@ func (s *Store) commitPart(ctx context.Context, b *bucket, up *openUpload, numbe
 			txn.Adds = []meta.Add{{Key: up.sl.Counter(row.CountPartBytes), Delta: delta}}
 		}
 		quota := s.limited.hold(txn, up.sl)
-		err = s.commitKey(ctx, up.sl, up.Key, txn)
+		err = s.commitMetered(ctx, b, up.sl, up.Key, txn)
 		at, _, refused := conditionAt(err)
 		switch {
 		case !refused:

@@ -21,6 +21,9 @@
 //	'i' 'o' A url             Provider       an OpenID Connect provider, without its scheme and a slash at the end
 //	'i' 'n' A 'g' L(name)     counter        members of a group
 //	'i' 'n' A 'p' L(name)     counter        how often a policy is attached, or a boundary
+//	'i' 'a' id                Tenant         an account that was created at run time; stays after its deletion
+//	'i' 'A' name              Tenant         only its id
+//	'i' 'c' id                counter        see row.CreationsKey
 //	'i' 's' 0                 SessionSecret  seals session tokens; made when first needed
 //	'i' 'f' id                FallbackKey    wrapped with the root secret
 //	'e' "fallback " id        FallbackKey    as it is; the journal leaves it out

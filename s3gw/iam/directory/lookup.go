@@ -1,9 +1,11 @@
 package directory
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -174,12 +176,22 @@ func (d *Directory) loadKey(ctx context.Context, accessKey string) (cred sigv4.C
 	if err != nil {
 		return cred, err
 	}
-	a := d.Account(hex.EncodeToString(k.Account))
+	a, rootKeys, err := d.activeAccount(ctx, hex.EncodeToString(k.Account))
+	if err != nil {
+		return cred, err
+	}
 	if version == 0 || !k.Active || a == nil || k.ExpiresS != 0 && d.clock().Unix() >= k.ExpiresS {
 		return cred, sigv4.ErrUnknownKey
 	}
 	if from := sourcesOf(ctx); from != nil && k.ExpiresS != 0 {
 		from.Expire(time.Unix(k.ExpiresS, 0))
+	}
+	if slices.Contains(rootKeys, accessKey) {
+		secret, err := d.secretOf(ctx, k, accessKey)
+		if err != nil {
+			return cred, err
+		}
+		return sigv4.Credential{Secret: secret, Account: a.Canonical, Holder: iam.RootOf(a)}, nil
 	}
 	u := &Principal{}
 	if version, err = d.get(ctx, keyOf(a, byte(User), k.User), u); err != nil {
@@ -250,9 +262,9 @@ func (d *Directory) loadSession(ctx context.Context, accessKey, token string) (c
 	if !d.clock().Before(expires) {
 		return cred, expires, sigv4.ErrExpiredToken
 	}
-	a := d.Account(claims.Account)
+	a, _, err := d.activeAccount(ctx, claims.Account)
 	if a == nil {
-		return cred, expires, sigv4.ErrInvalidToken
+		return cred, expires, cmp.Or(err, sigv4.ErrInvalidToken)
 	}
 	who, err := d.claimed(ctx, a, &claims)
 	if err != nil {
@@ -269,7 +281,7 @@ func (d *Directory) claimed(ctx context.Context, a *iam.Account, claims *session
 	case session.OfRoot, session.OfUser:
 		// Such a session is as good as the key that it was made with, and not better.
 		parent, err := d.Static.Lookup(ctx, claims.Parent, "")
-		if err == sigv4.ErrUnknownKey && claims.Sort == session.OfUser {
+		if err == sigv4.ErrUnknownKey && (claims.Sort == session.OfUser || d.tenantID(a.Canonical) != "") {
 			parent, err = d.loadKey(ctx, claims.Parent)
 		}
 		if errors.Is(err, sigv4.ErrUnknownKey) {
@@ -280,7 +292,7 @@ func (d *Directory) claimed(ctx context.Context, a *iam.Account, claims *session
 		}
 		who = *parent.Holder.(*iam.Identity)
 		who.Plain = true
-		if who.Account != a || who.KeyImported != claims.ParentImported {
+		if who.Account.Canonical != a.Canonical || who.KeyImported != claims.ParentImported {
 			return nil, sigv4.ErrInvalidToken
 		}
 	case session.OfExternal:

@@ -59,9 +59,9 @@ func (d *Directory) Scope(ctx context.Context, a *iam.Account, c *session.Claims
 func (d *Directory) RoleOf(ctx context.Context, arn string) (*iam.Account, *Principal, error) {
 	rest, ok := strings.CutPrefix(arn, "arn:aws:iam::")
 	id, path, found := strings.Cut(rest, ":role/")
-	a := d.AccountByID(id)
+	a, err := d.activeByID(ctx, id)
 	if !ok || !found || a == nil {
-		return nil, nil, nil
+		return nil, nil, err
 	}
 	p := &Principal{}
 	version, err := d.get(ctx, keyOf(a, byte(Role), path[strings.LastIndexByte(path, '/')+1:]), p)

@@ -1,0 +1,194 @@
+package s3gw
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"ashlar/s3gw/account"
+	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/internal/usage"
+	"ashlar/s3gw/notify/courier"
+	"ashlar/s3gw/s3"
+)
+
+// The administrator's requests of package account.
+
+// A limit on requests per second is between these, where the limiter is accurate.
+const accountRateMin, accountRateMax = 0.001, 1e7
+
+var limitParameters = []string{account.ParameterBytes, account.ParameterRate, account.ParameterTargets}
+
+// accountActions has the parameters of each action.
+var accountActions = map[string][]string{
+	account.Create: limitParameters, account.Set: limitParameters, account.RotateKey: {account.ParameterOverlap},
+	account.Suspend: nil, account.Resume: nil, account.Delete: nil,
+}
+
+// checkAccountRequest rejects parameters that would be ignored.
+func (c *call) checkAccountRequest(parameters ...string) error {
+	if c.s.tenants == nil {
+		return s3.E(s3.NotImplemented, "The backend of this gateway has no accounts.")
+	}
+	for _, p := range c.query {
+		if p.Name != c.route.sub && !slices.Contains(parameters, p.Name) && !strings.HasPrefix(p.Name, "X-Amz-") {
+			return invalidArgument(p.Name, p.Value, "This request does not have that parameter.")
+		}
+	}
+	return nil
+}
+
+func tenantInfo(t *directory.Tenant) *account.Info {
+	info := &account.Info{ID: t.Id, Canonical: account.CanonicalOf(t.Id), Name: t.Name, State: strings.ToLower(t.State.String()),
+		Created: time.Unix(0, t.CreatedNs).UTC(), MaxBytes: t.MaxBytes, RequestsPerSecond: t.RequestsPerSecond, NotifyTargets: t.NotifyTargets}
+	if n := len(t.RootKeys); n > 0 {
+		info.AccessKey = t.RootKeys[n-1]
+	}
+	return info
+}
+
+func listAccounts(c *call) error {
+	if err := c.checkAccountRequest(); err != nil {
+		return err
+	}
+	users, meter := c.s.tenants.users, c.s.tenants.meter
+	_ = meter.Flush(c.ctx) // a full cluster still shows what is stored
+	return c.answerLines(func(l *lines) error {
+		line := func(info *account.Info) (err error) {
+			if info.Bytes, err = meter.Total(c.ctx, info.Canonical); err != nil {
+				return err
+			}
+			return l.Line(account.Line[account.Info]{Item: info})
+		}
+		for _, a := range users.Static.Accounts() {
+			if err := line(&account.Info{ID: a.ID, Canonical: a.Canonical, Name: a.Name, State: account.Configured}); err != nil {
+				return err
+			}
+		}
+		for t, err := range users.Tenants(c.ctx) {
+			if err == nil {
+				err = line(tenantInfo(t))
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return l.Line(account.Line[account.Info]{End: true})
+	})
+}
+
+func manageAccount(c *call) error {
+	action := c.query.Value(account.Subresource)
+	parameters, known := accountActions[action]
+	if !known {
+		return invalidArgument(account.Subresource, action, "Want create, set, suspend, resume, rotate-key or delete.")
+	}
+	if err := c.checkAccountRequest(append([]string{account.ParameterAccount}, parameters...)...); err != nil {
+		return err
+	}
+	t, secret, err := c.changeAccount(action, c.query.Value(account.ParameterAccount))
+	if err != nil {
+		return err
+	}
+	info := tenantInfo(t)
+	info.SecretKey = secret
+	info.Bytes, _ = c.s.tenants.meter.Total(c.ctx, info.Canonical) // must not withhold the secret
+	doc, err := json.Marshal(info)
+	if err == nil {
+		c.set("Cache-Control", "no-store")
+		c.sendDocument(http.StatusOK, "application/json", doc)
+	}
+	return err
+}
+
+func (c *call) changeAccount(action, name string) (t *directory.Tenant, secret string, err error) {
+	switch users := c.s.tenants.users; action {
+	case account.Create:
+		t = &directory.Tenant{Name: name}
+		if err = c.setLimits(t); err == nil {
+			secret, err = users.CreateTenant(c.ctx, t)
+		}
+	case account.Set:
+		t, err = users.LimitTenant(c.ctx, name, c.setLimits)
+	case account.Suspend, account.Resume:
+		t, err = users.SuspendTenant(c.ctx, name, action == account.Suspend)
+	case account.Delete:
+		t, err = users.DeleteTenant(c.ctx, name, c.s.checkNoBuckets)
+	case account.RotateKey:
+		text := cmp.Or(c.query.Value(account.ParameterOverlap), "0")
+		overlap, err := time.ParseDuration(text)
+		if err != nil {
+			return nil, "", invalidArgument(account.ParameterOverlap, text, "Want a duration such as 1h.")
+		}
+		return users.RotateRootKey(c.ctx, name, overlap)
+	}
+	return t, secret, err
+}
+
+func (s *Server) checkNoBuckets(ctx context.Context, owner string) error {
+	list, _, err := s.backend.ListBuckets(ctx, owner, "", "", 1)
+	if len(list) > 0 {
+		return s3.E(s3.DeleteConflict, "The account still owns buckets, such as "+list[0].Name+". Delete them with its own key first, or suspend the account instead.")
+	}
+	return err
+}
+
+// setLimits changes those that the request names.
+func (c *call) setLimits(t *directory.Tenant) (err error) {
+	if text, given := c.query.Get(account.ParameterBytes); given {
+		if t.MaxBytes, err = strconv.ParseInt(text, 10, 64); err != nil || t.MaxBytes < 0 {
+			return invalidArgument(account.ParameterBytes, text, "A quota is a number of bytes below 8 EiB, or 0 for none.")
+		}
+	}
+	if text, given := c.query.Get(account.ParameterRate); given {
+		rate, err := strconv.ParseFloat(text, 64)
+		if t.RequestsPerSecond = rate; err != nil || rate != 0 && !(rate >= accountRateMin && rate <= accountRateMax) {
+			return invalidArgument(account.ParameterRate, text, "A rate is between 0.001 and 10,000,000 requests per second, or 0 for no limit.")
+		}
+	}
+	if text, given := c.query.Get(account.ParameterTargets); given {
+		t.NotifyTargets = slices.Compact(slices.Sorted(strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' })))
+		for _, name := range t.NotifyTargets {
+			if !slices.ContainsFunc(c.s.targets, func(target courier.Config) bool { return target.Name == name }) {
+				return invalidArgument(account.ParameterTargets, name, fmt.Sprintf("There is no target %.70q under [[notify]] in gateway.toml.", name))
+			}
+		}
+	}
+	return nil
+}
+
+func getUsage(c *call) error {
+	if err := c.checkAccountRequest(account.ParameterAccount, account.ParameterMonth); err != nil {
+		return err
+	}
+	users, meter, now := c.s.tenants.users, c.s.tenants.meter, c.s.now().UTC()
+	text := cmp.Or(c.query.Value(account.ParameterMonth), now.Format(account.MonthLayout))
+	month, err := time.Parse(account.MonthLayout, text)
+	if oldest := usage.Oldest(now); err != nil || month.After(now) || month.Before(oldest) {
+		return invalidArgument(account.ParameterMonth, text, "Want a month from "+oldest.Format(account.MonthLayout)+" to "+now.Format(account.MonthLayout)+".")
+	}
+	owner := c.query.Value(account.ParameterAccount)
+	if a := users.Configured(owner); a != nil {
+		owner = a.Canonical
+	} else if c.query.Has(account.ParameterAccount) {
+		t, err := users.FindTenant(c.ctx, owner)
+		if err != nil {
+			return err
+		}
+		owner = account.CanonicalOf(t.Id)
+	}
+	_ = meter.Flush(c.ctx) // a full cluster still shows what is stored
+	return c.answerLines(func(l *lines) error {
+		err := meter.Report(c.ctx, month, owner, func(u *account.Usage) error { return l.Line(account.Line[account.Usage]{Item: u}) })
+		if err != nil {
+			return err
+		}
+		return l.Line(account.Line[account.Usage]{End: true})
+	})
+}

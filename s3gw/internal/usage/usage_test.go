@@ -1,0 +1,238 @@
+package usage
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/metatest"
+	"ashlar/placement/topology"
+	"ashlar/s3gw/account"
+	"ashlar/s3gw/internal/job"
+	"ashlar/s3gw/store/row"
+)
+
+// cluster has the rows, and the true sizes of the buckets. Its clock starts on 1 January 2000.
+type cluster struct {
+	*testing.T
+	rows     meta.Store
+	quota    int64
+	sizes    sync.Map // bucket to *atomic.Int64
+	measured atomic.Int64
+	// lose returns whether the next commit's request or response is lost.
+	lose func() (request, response bool)
+}
+
+var lab = account.CanonicalOf("123456789012")
+
+func inCluster(t *testing.T, test func(*cluster)) {
+	synctest.Test(t, func(t *testing.T) {
+		test(&cluster{T: t, rows: metatest.NewModel(), lose: func() (_, _ bool) { return }})
+	})
+}
+
+func (c *cluster) size(bucket string) *atomic.Int64 {
+	n, _ := c.sizes.LoadOrStore(bucket, new(atomic.Int64))
+	return n.(*atomic.Int64)
+}
+
+func (c *cluster) commit(ctx context.Context, _ ashlar.ShardID, txn *meta.Txn) (err error) {
+	request, response := c.lose()
+	if txn.ID = ashlar.RequestID(ashlar.NewID()); !request {
+		err = c.rows.Commit(ctx, 0, txn)
+	}
+	if request || response {
+		return ashlar.E("test", "", ashlar.Unavailable, nil)
+	}
+	return err
+}
+
+func (c *cluster) gateway() *Meter {
+	r := &job.Runner{Scan: c.rows.Scan, Commit: c.commit, Now: time.Now, Log: slog.New(slog.DiscardHandler), Holder: ashlar.NewID()}
+	r.Map = func() *topology.Map { return nil }
+	r.Get = func(ctx context.Context, _ ashlar.ShardID, key []byte) (*meta.Row, error) {
+		if r, err := c.rows.Get(ctx, 0, key); err == nil {
+			return &r, nil
+		}
+		return nil, ctx.Err()
+	}
+	return New(Config{Runner: r, ID: func(owner string) string { return owner },
+		Describe: func(_ context.Context, owner string) (account.Info, error) {
+			return account.Info{ID: owner, MaxBytes: c.quota}, nil
+		},
+		SizeOf: func(_ context.Context, _, bucket string) (int64, int64, error) {
+			c.measured.Add(1)
+			return c.size(bucket).Load(), 0, nil
+		}})
+}
+
+func (c *cluster) running() *Meter {
+	m := c.gateway()
+	go m.Run(c.Context())
+	synctest.Wait()
+	return m
+}
+
+func (c *cluster) write(m *Meter, bucket string, bytes int64) bool {
+	if bytes > 0 && m.Reserve(c.Context(), lab, bytes) != nil {
+		return false
+	}
+	c.size(bucket).Add(bytes)
+	m.Changed(lab, bucket, max(bytes, 0), bytes)
+	return true
+}
+
+func (c *cluster) expect(m *Meter, month time.Month, want string) {
+	c.Helper()
+	got, flushed := "", m.Flush(c.Context())
+	err := m.Report(c.Context(), time.Date(2000, month, 1, 0, 0, 0, 0, time.UTC), "", func(u *account.Usage) error {
+		got += fmt.Sprint([]any{u.Bucket, u.Bytes / 1e9, u.GBHours, u.Requests, u.ReceivedBytes, u.SentBytes})
+		return nil
+	})
+	if flushed != nil || err != nil || got != want {
+		c.Errorf("%v: %s, want %s: %v, %v", month, got, want, flushed, err)
+	}
+}
+
+func TestMonths(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		const day = 24 * time.Hour
+		m := c.gateway()
+		time.Sleep(30 * day)
+		c.write(m, "a", 2e9)
+		c.expect(m, 1, "[a 2 0 0 0 0]")
+		for _, bucket := range []string{"", "a", "a", "a-b"} {
+			m.Count(lab, bucket, 3, 4)
+		}
+		time.Sleep(30*day + 10*time.Hour)
+		c.write(m, "a", -2e9)
+		c.expect(m, 1, "[ 0 0 1 3 4][a 2 48 2 6 8][a-b 0 0 1 3 4]")
+		c.expect(m, 2, "[a 2 1392 0 0 0]")
+		c.expect(m, 3, "[a 0 20 0 0 0]")
+		time.Sleep(765 * day)
+		c.expect(m, 4, "")
+		c.running()
+		time.Sleep(5 * time.Minute)
+		c.expect(m, 1, "")
+	})
+}
+
+func TestRequestsCountOnce(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		m, n := c.gateway(), 0
+		c.lose = func() (bool, bool) { n++; return n < 20 && n%3 == 0, n < 20 && n%4 == 1 }
+		for range 30 {
+			m.Count(lab, "a", 1, 2)
+			_ = m.Flush(c.Context())
+		}
+		c.expect(m, 1, "[a 0 0 30 30 60]")
+	})
+}
+
+func TestQuotaAtOneGateway(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		c.quota = 500
+		m := c.running()
+		var writers sync.WaitGroup
+		for i := range 16 {
+			writers.Go(func() {
+				for c.write(m, fmt.Sprint(i%2), 1) {
+					time.Sleep(time.Second / 4)
+				}
+			})
+		}
+		for writers.Wait(); c.write(m, "0", 1); {
+		}
+		if held := c.size("0").Load() + c.size("1").Load(); held != c.quota {
+			c.Errorf("%d bytes", held)
+		}
+	})
+}
+
+func TestQuotaAtSeveralGateways(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		c.quota = 1000
+		var writers sync.WaitGroup
+		gateways := []*Meter{c.running(), c.running(), c.running()}
+		for i, m := range gateways {
+			writers.Go(func() {
+				for c.write(m, fmt.Sprint(i%2), 1) {
+					time.Sleep(time.Second / 10)
+				}
+			})
+		}
+		writers.Wait()
+		if held := c.size("0").Load() + c.size("1").Load(); held < c.quota-2 || held > c.quota+2*6*10 {
+			c.Errorf("%d bytes: want the quota, and at most six seconds of the other gateways", held)
+		}
+		c.write(c.running(), "0", -300)
+		if time.Sleep(6 * time.Second); !c.write(gateways[0], "1", 100) {
+			c.Error("a delete at another gateway has freed nothing")
+		}
+	})
+}
+
+func TestSurveyFindsWhatNobodyReported(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		crashed, txn := c.gateway(), &meta.Txn{}
+		c.write(crashed, "gone", 5e9)
+		c.expect(crashed, 1, "[gone 5 0 0 0 0]")
+		c.write(crashed, "gone", -5e9)
+		value, _ := row.Encode(&row.Bucket{Format: row.Format, Owner: lab})
+		for i := range 2 * surveyRows {
+			c.size(fmt.Sprint(i)).Store(1)
+			txn.Puts = append(txn.Puts, meta.Put{Key: row.BucketKey(fmt.Sprint(i)), Value: value})
+		}
+		failed, m, _ := c.commit(c.Context(), 0, txn), c.running(), c.running()
+		time.Sleep(time.Second)
+		for c.measured.Store(0); time.Now().Minute() < 10; {
+			if time.Sleep(time.Minute); c.measured.Swap(0) > surveyRows {
+				c.Error("the survey exceeds its budget")
+			}
+		}
+		if total, err := m.Total(c.Context(), lab); total != 2*surveyRows {
+			c.Error(total, err, failed)
+		}
+	})
+}
+
+func TestMetricsAreBounded(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		const buckets = 2*seriesMax + 10
+		m, reg := c.running(), prometheus.NewPedanticRegistry()
+		reg.MustRegister(m.Collector())
+		for i := range buckets {
+			name := fmt.Sprint(i)
+			c.size(name).Store(1)
+			m.Changed(name, name, 0, 1)
+			m.Count(name, name, 1, 1)
+		}
+		time.Sleep(3 * time.Minute)
+		m.gauges()
+		synctest.Wait()
+		all, err := reg.Gather()
+		sums := map[string]float64{}
+		for _, f := range all {
+			for _, s := range f.Metric {
+				sums[f.GetName()] += s.GetCounter().GetValue() + s.GetGauge().GetValue()
+			}
+			if len(f.Metric) > seriesMax+1 {
+				c.Errorf("%s has %d series", f.GetName(), len(f.Metric))
+			}
+		}
+		for _, name := range []string{"bucket_bytes", "account_bytes", "bucket_requests_total", "account_sent_bytes_total"} {
+			if err != nil || sums["ashlar_"+name] != buckets {
+				c.Errorf("%s adds up to %v: %v", name, sums["ashlar_"+name], err)
+			}
+		}
+	})
+}

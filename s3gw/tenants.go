@@ -1,0 +1,148 @@
+package s3gw
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"ashlar/s3gw/account"
+	"ashlar/s3gw/iam"
+	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/internal/usage"
+	"ashlar/s3gw/s3"
+	"ashlar/s3gw/store"
+)
+
+// tenancy applies the limits of accounts that were created at run time, and counts the usage of all.
+// It is nil unless the gateway has a store and a directory.
+type tenancy struct {
+	users *directory.Directory
+	meter *usage.Meter
+	rates limiter
+}
+
+// newTenancy must be called before the backend is used.
+func newTenancy(o *Options) *tenancy {
+	users, _ := o.Credentials.(*directory.Directory)
+	backend, _ := o.Backend.(*store.Store)
+	if users == nil || backend == nil {
+		return nil
+	}
+	t := &tenancy{users: users}
+	t.rates.mu.meters = map[string]*meter{}
+	t.meter = usage.New(usage.Config{Runner: backend.Jobs(), SizeOf: backend.SizeOf, Describe: t.describe, ID: t.idOf})
+	backend.SetMeter(t.meter)
+	if o.Metrics != nil {
+		o.Metrics.MustRegister(t.meter.Collector())
+	}
+	return t
+}
+
+func (t *tenancy) run(ctx context.Context) {
+	if t != nil {
+		t.meter.Run(ctx)
+	}
+}
+
+// tenant returns nil for an account that is none.
+func (t *tenancy) tenant(ctx context.Context, canonical string) (*directory.Tenant, error) {
+	if t == nil {
+		return nil, nil
+	}
+	return t.users.Tenant(ctx, canonical)
+}
+
+// idOf needs no read, so policies that name the account hold while the metadata is unavailable.
+func (t *tenancy) idOf(canonical string) string {
+	if a := t.users.Static.Account(canonical); a != nil {
+		return a.ID
+	}
+	return cmp.Or(account.IDOf(canonical), canonical)
+}
+
+func (t *tenancy) describe(ctx context.Context, canonical string) (account.Info, error) {
+	if a := t.users.Static.Account(canonical); a != nil {
+		return account.Info{ID: a.ID, Name: a.Name}, nil
+	}
+	found, err := t.tenant(ctx, canonical)
+	return account.Info{ID: cmp.Or(found.GetId(), canonical), Name: found.GetName(), MaxBytes: found.GetMaxBytes()}, err
+}
+
+// checkOwner closes the buckets of a suspended account to everybody.
+func (c *call) checkOwner(a *access) error {
+	t, err := c.s.tenants.tenant(c.ctx, a.Owner)
+	if t.GetState() != directory.Tenant_ACTIVE {
+		return s3.E(s3.AccessDenied, "All access to this bucket has been disabled.")
+	}
+	return err
+}
+
+// admitAccount counts the request against an account's rate.
+func (c *call) admitAccount(canonical string) error {
+	t, err := c.s.tenants.tenant(c.ctx, canonical)
+	if t.GetRequestsPerSecond() == 0 {
+		return err
+	}
+	return tooFast(c.s.tenants.rates.admitAt(t.Id, Rate{RequestsPerSecond: t.RequestsPerSecond}, c.s.now()))
+}
+
+// admitOwner counts an anonymous request against the account that allows it.
+func (c *call) admitOwner() error {
+	a := c.chargedBucket()
+	if a == nil || c.who.Kind != iam.Anonymous {
+		return nil
+	}
+	if err := c.checkOwner(a); err != nil { // a website's redirects need no permission
+		return err
+	}
+	return c.admitAccount(a.Owner)
+}
+
+// chargedBucket returns the bucket of an authorized request. Two operations get that far without
+// the consent of its owner, who must not pay for strangers.
+func (c *call) chargedBucket() *access {
+	a := c.known[c.bucket]
+	if a != nil && a.Owner != c.who.Account.Canonical && (c.route.op == "CreateBucket" || c.route.op == "DeleteObjects") {
+		return nil
+	}
+	return a
+}
+
+// countUsage counts a finished request for its bucket if that allowed it, or else for its sender.
+func (c *call) countUsage() {
+	switch t := c.s.tenants; {
+	case t == nil || c.who == nil:
+	case c.admitted && c.chargedBucket() != nil:
+		a := c.chargedBucket()
+		t.meter.Count(a.Owner, a.Name, c.received.bytes.Load(), c.bytesOut)
+	case c.who.Kind != iam.Anonymous:
+		t.meter.Count(c.who.Account.Canonical, "", c.received.bytes.Load(), c.bytesOut)
+	}
+}
+
+// mayNotify reports whether the request's bucket may send events to a target. All accounts share
+// its queue and its receiver, so a tenant needs the administrator's consent.
+func (c *call) mayNotify(target string) (bool, error) {
+	a, err := c.access(c.bucket)
+	if err != nil {
+		return false, err
+	}
+	t, err := c.s.tenants.tenant(c.ctx, a.Owner)
+	return t == nil || slices.Contains(t.NotifyTargets, target), err
+}
+
+// unlimitedBytes is the free space that a tenant without a quota is told.
+const unlimitedBytes = 1 << 60
+
+// capacityOf returns the cluster's used and total bytes, but a tenant's own if any account is one.
+func (c *call) capacityOf(accounts ...string) (used, total uint64, err error) {
+	for _, canonical := range accounts {
+		if t, err := c.s.tenants.tenant(c.ctx, canonical); err != nil {
+			return 0, 0, err
+		} else if t != nil {
+			held, err := c.s.tenants.meter.Total(c.ctx, canonical)
+			return uint64(max(held, 0)), uint64(cmp.Or(t.MaxBytes, unlimitedBytes)), err
+		}
+	}
+	return c.s.capacity.read(c.ctx)
+}
