@@ -65,7 +65,8 @@ var ofOwnAccount = []string{"ListBuckets", "GetImportTarget", "GetAuditLog"}
 
 func TestForeignAccountIsDeniedOnEveryRoute(t *testing.T) {
 	for _, victim := range []string{"the administrator", "a tenant"} {
-		w, owner, ownerID, denied := tenantTown(t), rootOfHome, iam.RootID, 0
+		w, _ := auditedTown(t)
+		owner, ownerID, denied := rootOfHome, iam.RootID, 0
 		if victim == "a tenant" {
 			owner, ownerID = w.tenant(t, "victim")
 		}
@@ -77,7 +78,7 @@ func TestForeignAccountIsDeniedOnEveryRoute(t *testing.T) {
 				case rt.op == "CreateBucket":
 					w.as(t, who, rt.method, rt.target(), "").want(t, 409, "BucketAlreadyExists")
 				case slices.Contains(ofOwnAccount, rt.op):
-					if a := w.as(t, who, rt.method, rt.target(), ""); strings.Contains(a.body, ">bucket<") || strings.Contains(a.body, ownerID) {
+					if a := w.as(t, who, rt.method, rt.target(), ""); strings.Contains(a.body, ">bucket<") || strings.Contains(a.body, ownerID) || strings.Contains(a.body, owner.key) {
 						t.Errorf("%s shows %s to a foreign %s: %s", rt.op, victim, name, a.body)
 					}
 				case w.rejects(t, who, rt):

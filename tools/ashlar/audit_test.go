@@ -36,6 +36,12 @@ policy attach all --user ann | iam:AttachUserPolicy OK
 policy detach all --user ann | iam:DetachUserPolicy OK
 policy delete all | iam:DeletePolicy OK
 user delete ann | iam:DeleteUser OK
+account create lab | ashlar:ManageAccount OK
+account set lab --max-bytes 1GB | ashlar:ManageAccount OK
+account rotate-key lab | ashlar:ManageAccount OK
+account suspend lab | ashlar:ManageAccount OK
+account resume lab | ashlar:ManageAccount OK
+account delete lab | ashlar:ManageAccount OK
 class create COLD --code 2+1 | cluster:SetClass OK
 class set COLD --stripe-size 2MiB | cluster:SetClass OK
 bucket class photos COLD | ashlar:SetBucketClass OK

@@ -1,0 +1,105 @@
+package main
+
+import (
+	"fmt"
+	"net/url"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"ashlar/s3gw/account"
+	"ashlar/tools/internal/accounts"
+	"ashlar/tools/internal/exit"
+	"ashlar/tools/signed"
+)
+
+func accountCommand() *cobra.Command {
+	create := &cobra.Command{Use: "create NAME", Short: "Create an account, and print its root key",
+		Example: "  ashlar account create physics --max-bytes 10TB --requests-per-second 500"}
+	set := &cobra.Command{Use: "set ACCOUNT", Short: "Change the limits of an account",
+		Long:    "Change the limits of an account. Those that you omit stay, and 0 removes one.",
+		Example: "  ashlar account set physics --max-bytes 20TB"}
+	rotate := &cobra.Command{Use: "rotate-key ACCOUNT", Short: "Replace the root key of an account",
+		Example: "  ashlar account rotate-key physics --overlap 1d"}
+	overlap := rotate.Flags().Duration("overlap", 0, "how long the earlier root keys keep working")
+	list := &cobra.Command{Use: "list", Short: "List the accounts", Args: cobra.NoArgs}
+	cmd := group("account", "Create, limit, suspend and delete accounts, and report their usage",
+		onAccount(create, addLimitFlags(create)), onAccount(set, addLimitFlags(set)),
+		onAccount(rotate, func(q url.Values) { q.Set(account.ParameterOverlap, overlap.String()) }),
+		onAccount(&cobra.Command{Use: "suspend ACCOUNT", Short: "Reject an account's keys, and all requests to its buckets"}, nil),
+		onAccount(&cobra.Command{Use: "resume ACCOUNT", Short: "End the suspension of an account"}, nil),
+		onAccount(&cobra.Command{Use: "delete ACCOUNT", Short: "Delete an account that has no buckets",
+			Long: "Delete an account with its users, keys and policies. One with buckets is rejected with exit code 3."}, nil),
+		asAdministrator(list, func(c *signed.Client, _ []string) error {
+			all, err := accounts.All(list.Context(), c)
+			if err != nil {
+				return err
+			}
+			return render(list, all)
+		}),
+		accountReportCommand())
+	cmd.Long = cmd.Short + `.
+
+Each account has its own root key, users and buckets. ACCOUNT is a name or an id.
+These commands need the cluster's root key, or a permitted user of its account.`
+	return cmd
+}
+
+func asAdministrator(cmd *cobra.Command, run func(*signed.Client, []string) error) *cobra.Command {
+	var where endpointFlags
+	where.add(cmd)
+	cmd.RunE = func(_ *cobra.Command, args []string) error {
+		c, err := where.signedClient()
+		if err != nil {
+			return err
+		}
+		return run(c, args)
+	}
+	return addJSON(cmd)
+}
+
+// onAccount sends the action that has the command's name. parameters may be nil.
+func onAccount(cmd *cobra.Command, parameters func(url.Values)) *cobra.Command {
+	cmd.Args = exactArgs(1, "an account")
+	return asAdministrator(cmd, func(c *signed.Client, args []string) error {
+		query := url.Values{}
+		if parameters != nil {
+			parameters(query)
+		}
+		if cmd.Name() == account.Set && len(query) == 0 {
+			return exit.Errorf(exit.Usage, "nothing to set: give --max-bytes, --requests-per-second or --notify-targets")
+		}
+		changed, err := accounts.Change(cmd.Context(), c, cmd.Name(), args[0], query)
+		if err != nil {
+			return err
+		}
+		return render(cmd, changed)
+	})
+}
+
+func addLimitFlags(cmd *cobra.Command) func(url.Values) {
+	var bytes int64
+	f := cmd.Flags()
+	f.Var(sizeFlag{&bytes}, account.ParameterBytes, "maximum size, for example 10TB")
+	rate := f.Float64(account.ParameterRate, 0, "maximum request rate at each gateway")
+	targets := f.StringSlice(account.ParameterTargets, nil, "notification targets that its buckets may use")
+	return func(q url.Values) {
+		for name, value := range map[string]any{account.ParameterBytes: bytes, account.ParameterRate: *rate, account.ParameterTargets: strings.Join(*targets, ",")} {
+			if f.Changed(name) {
+				q.Set(name, fmt.Sprint(value))
+			}
+		}
+	}
+}
+
+func accountReportCommand() *cobra.Command {
+	var r accounts.Report
+	cmd := &cobra.Command{Use: "report [ACCOUNT]", Aliases: []string{"usage"}, Short: "Print a month's storage, requests and traffic as CSV", Args: cobra.MaximumNArgs(1),
+		Example: "  ashlar account report --month 2026-11 --totals"}
+	cmd.Flags().StringVar(&r.Month, "month", "", "month in UTC, as `YYYY-MM` (default: the current one)")
+	cmd.Flags().BoolVar(&r.Totals, "totals", false, "one line for each account instead of each bucket")
+	return asAdministrator(cmd, func(c *signed.Client, args []string) error {
+		r.Account, r.JSON = args, wantsJSON(cmd)
+		return r.Write(cmd.Context(), c, cmd.OutOrStdout())
+	})
+}
