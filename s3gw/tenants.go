@@ -1,11 +1,14 @@
 package s3gw
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"slices"
 
 	"ashlar/s3gw/account"
+	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/internal/usage"
@@ -145,4 +148,18 @@ func (c *call) capacityOf(accounts ...string) (used, total uint64, err error) {
 		}
 	}
 	return c.s.capacity.read(c.ctx)
+}
+
+// Line keeps an account from learning who owns a bucket by the record of a request that it was denied.
+func (l auditLines) Line(v any) error {
+	if line, isRecord := v.(json.RawMessage); isRecord && l.c.who.Account.Canonical != l.c.s.operator {
+		var r audit.Record
+		if err := json.Unmarshal(line, &r); err != nil {
+			return err
+		}
+		if r.Failed() && r.Owner != l.c.who.Account.ID {
+			v = json.RawMessage(bytes.Replace(line, []byte(`,"owner":"`+r.Owner+`"`), nil, 1))
+		}
+	}
+	return l.lines.Line(v)
 }

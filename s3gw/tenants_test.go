@@ -79,7 +79,7 @@ func TestForeignAccountIsDeniedOnEveryRoute(t *testing.T) {
 					w.as(t, who, rt.method, rt.target(), "").want(t, 409, "BucketAlreadyExists")
 				case slices.Contains(ofOwnAccount, rt.op):
 					if a := w.as(t, who, rt.method, rt.target(), ""); strings.Contains(a.body, ">bucket<") || strings.Contains(a.body, ownerID) || strings.Contains(a.body, owner.key) {
-						t.Errorf("%s shows %s to a foreign %s: %s", rt.op, victim, name, a.body)
+						t.Errorf("%s shows %s to a foreign %s: %.2000s", rt.op, victim, name, a.body)
 					}
 				case w.rejects(t, who, rt):
 					denied++
