@@ -51,6 +51,8 @@ type containerState struct {
 	// Cluster is set for one of ASHLAR_PEERS, and Rebalance until its new disks have their share.
 	Cluster   bool `json:"cluster,omitempty"`
 	Rebalance bool `json:"rebalance,omitempty"`
+	// Host is the id under which the cluster has had this container online.
+	Host ashlar.HostID `json:"host,omitempty"`
 	// Recovering keeps the daemon from joining the empty quorum of an unfinished recovery.
 	Recovering bool `json:"recovering,omitempty"`
 	// Restoring is set beside Recovering if the metadata comes from a backup.

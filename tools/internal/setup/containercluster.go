@@ -161,13 +161,16 @@ func (c *container) issueCertificates(context.Context) (err error) {
 	return nil
 }
 
-// startPeer waits for nobody if the volume has all that it had at the last stop.
+// startPeer needs no quorum if the volume has all that it had at the last stop.
 func (c *container) startPeer(ctx context.Context) error {
 	err := c.withQuorum(func(q *client.Client) error {
 		if c.record.Member {
 			if err := c.startPeerMember(ctx, q); err != nil {
 				return err
 			}
+		}
+		if err := c.forgetRemovedHost(ctx, q); err != nil {
+			return err
 		}
 		if c.record.Done && len(c.record.Unclaimed) == 0 {
 			return nil
@@ -269,62 +272,4 @@ func (c *container) claimPeerDisks(ctx context.Context, m *topology.Map) error {
 	}
 	rec.Done = true
 	return c.save()
-}
-
-const (
-	rebalanceEvery = 3 * time.Second
-	// gatherMax is how long a rebalance waits for other new containers, so that data moves once.
-	gatherMax = time.Minute
-)
-
-// rebalance does `ashlar plan` and `ashlar apply` once, if this container has added disks, or
-// returns with one whose data has moved elsewhere.
-func (c *container) rebalance(ctx context.Context, q *client.Client) error {
-	for began := time.Now(); ; {
-		if err := ashlar.Sleep(ctx, ashlar.PollPause(ctx, rebalanceEvery)); err != nil {
-			return err
-		}
-		expected := c.env.cluster.peers
-		if time.Since(began) > gatherMax {
-			expected = []string{c.record.Name}
-		}
-		if q.Refresh(ctx) != nil || !canRebalance(q.Map(), expected) {
-			continue
-		}
-		if !c.record.Container.Rebalance && !hasUnusedDisk(q.Map(), c.record.Name) {
-			return nil
-		}
-		if p, err := q.Spread(ctx); err == nil && p.Filling == 0 {
-			c.record.Container.Rebalance = false
-			return c.save()
-		}
-	}
-}
-
-func hasUnusedDisk(m *topology.Map, host string) bool {
-	for i, d := range m.Disks {
-		n := topology.DiskNum(i)
-		if m.Live(n) && !d.Drain && m.Host(d.Host).Name == host && !slices.ContainsFunc(m.Groups, func(g topology.Group) bool { return slices.Contains(g.Disks, n) }) {
-			return true
-		}
-	}
-	return false
-}
-
-// canRebalance reports whether the expected hosts are online, and nothing is offline or moving.
-func canRebalance(m *topology.Map, expected []string) bool {
-	if !m.Formed() || m.Filling() || slices.ContainsFunc(m.Hosts, func(h topology.Host) bool { return h.State == topology.HostDown }) {
-		return false
-	}
-	online := onlineHosts(m)
-	return !slices.ContainsFunc(expected, func(peer string) bool { return !slices.Contains(online, hostName(peer)) })
-}
-
-func onlineHosts(m *topology.Map) (names []string) {
-	for _, h := range m.Hosts {
-		if h.State == topology.HostUp {
-			names = append(names, h.Name)
-		}
-	}
-	return names
 }
