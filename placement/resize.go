@@ -25,7 +25,7 @@ func (s *service) Members(ctx context.Context, _ *wire.MembersRequest) (*wire.Me
 	if m.engine() == nil {
 		return nil, wire.Refuse(ashlar.Unavailable, "%s has not joined the quorum yet", m.cfg.Name)
 	}
-	if err := m.readRoster(ctx, serializable); err != nil {
+	if err := m.readOwnRoster(ctx); err != nil {
 		return nil, wire.Status(err)
 	}
 	var all sync.WaitGroup

@@ -15,9 +15,6 @@ import (
 // keyRoster is absent until a command adds or removes a member.
 const keyRoster = "ashlar/roster"
 
-// serializable reads this member's own copy of the store.
-var serializable = clientv3.WithSerializable()
-
 // roster is how the quorum differs from the configuration files of its members, so that a
 // change needs neither an edit nor a restart on the others. It is never changed once shared.
 type roster struct {
@@ -90,6 +87,19 @@ func (m *Member) readRoster(ctx context.Context, options ...clientv3.OpOption) e
 	}
 	m.keepRoster(r)
 	return nil
+}
+
+// readOwnRoster needs no quorum. The engine of a removed member stops by itself, and must wait for
+// the read, which would panic on a closed store.
+func (m *Member) readOwnRoster(ctx context.Context) error {
+	done := make(chan error, 1)
+	m.etcd.Server.GoAttach(func() { done <- m.readRoster(ctx, clientv3.WithSerializable()) })
+	select {
+	case err := <-done:
+		return err
+	case <-m.etcd.Server.StopNotify():
+		return errStopping
+	}
 }
 
 func (m *Member) keepRoster(r *roster) {

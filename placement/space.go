@@ -30,7 +30,7 @@ const (
 // stops.
 func (m *Member) tend() {
 	for m.ctx.Err() == nil {
-		if err := m.readRoster(m.ctx, serializable); err != nil && m.ctx.Err() == nil {
+		if err := m.readOwnRoster(m.ctx); err != nil && m.ctx.Err() == nil {
 			m.log.Warn("the list of members cannot be read", "error", err)
 		}
 		if err := m.takePart(); err != nil && m.ctx.Err() == nil {
