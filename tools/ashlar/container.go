@@ -117,7 +117,7 @@ With --timeout it waits, as a preStop hook needs. The wait also ends with 0 afte
 without a placement quorum, or in which all others wait too, so that an entire cluster can stop.`,
 		Args: cobra.NoArgs,
 	}
-	wait := cmd.Flags().Duration("timeout", 0, "how long to wait until the cluster can spare it")
+	wait := cmd.Flags().Duration("timeout", 0, "maximum wait until the cluster can spare it")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return exit.ByKind(setup.AwaitSpare(cmd.Context(), *wait, cmd.OutOrStdout()))
 	}
