@@ -69,7 +69,7 @@ func Claim(ctx context.Context, path string, o ClaimOptions) (*Disk, error) {
 		}
 		return nil, ashlar.E(op, path, kind, err)
 	}
-	device, err := blockdev.OpenWith(path, blockdev.Options{Engine: o.Engine})
+	device, err := openDevice(path, o.Engine)
 	if err != nil {
 		return nil, ashlar.E(op, path, ashlar.KindOf(err), err)
 	}
@@ -81,7 +81,7 @@ func Claim(ctx context.Context, path string, o ClaimOptions) (*Disk, error) {
 	return disk, nil
 }
 
-func claimHeld(ctx context.Context, facts probe.Device, device *blockdev.Device, o *ClaimOptions) (*Disk, error) {
+func claimHeld(ctx context.Context, facts probe.Device, device held, o *ClaimOptions) (*Disk, error) {
 	under := o.Wrap(device)
 	found, err := judge(ctx, facts, under, o.Cluster)
 	if err != nil {
@@ -91,6 +91,9 @@ func claimHeld(ctx context.Context, facts probe.Device, device *blockdev.Device,
 		return nil, err
 	}
 	geometry, err := geometryOf(device.Bytes(), device.BlockBytes(), o.SegmentBytes)
+	if err == nil && device.space != nil && o.SegmentBytes == 0 {
+		geometry, err = geometryOf(device.Bytes(), device.BlockBytes(), max(geometry.SegmentBytes, directorySegmentMin))
+	}
 	if err != nil {
 		return nil, ashlar.E("diskmgr: geometry", "", ashlar.Invalid, err)
 	}
@@ -105,7 +108,7 @@ func claimHeld(ctx context.Context, facts probe.Device, device *blockdev.Device,
 		return nil, err
 	}
 	l := newLabel(found, geometry, o)
-	if o.Measure > 0 {
+	if o.Measure > 0 && device.space == nil { // it could fill a file system
 		if l.Baseline, err = measure(ctx, under, geometry, o.Measure); err != nil {
 			return nil, err
 		}

@@ -103,6 +103,7 @@ func Discover(ctx context.Context, o DiscoverOptions) ([]Found, error) {
 		relocate(&devices[i], o.Dev)
 	}
 	for _, path := range o.Files {
+		path = FileOf(path)
 		d := probe.Device{Name: filepath.Base(path), Path: path}
 		if info, err := os.Stat(path); err == nil {
 			d.Bytes = info.Size()
@@ -169,6 +170,9 @@ func look(ctx context.Context, d probe.Device, cluster ashlar.ClusterID) Found {
 
 func unreadable(d probe.Device, err error) Found {
 	why := "cannot be read: " + rootCause(err)
+	if ashlar.Is(err, ashlar.NotFound) && InDirectory(d.Path) {
+		why = rootCause(missingFile(d.Path))
+	}
 	if ashlar.Is(err, ashlar.Denied) {
 		why += ": run as root, or as an owner of " + d.Path
 	}

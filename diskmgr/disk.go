@@ -18,7 +18,7 @@ import (
 type Disk struct {
 	path    string
 	options OpenOptions
-	device  *blockdev.Device
+	device  held
 	monitor *monitor
 	data    *blockdev.Range
 	unused  bool
@@ -59,6 +59,9 @@ func (d *Disk) Device() blockdev.IO { return d.data }
 // Unused reports whether no host has served the disk before this opening: each one rewrites
 // the label first.
 func (d *Disk) Unused() bool { return d.unused }
+
+// Space returns the file system of a disk in a directory, and nil for any other.
+func (d *Disk) Space() *Space { return d.device.space }
 
 // Path is where the disk was found.
 func (d *Disk) Path() string { return d.path }
@@ -126,6 +129,9 @@ func (d *Disk) SetHost(host ashlar.HostID) error {
 // long as the device does; Tick notices when that is too long.
 func (d *Disk) CheckOwner() error {
 	const op = "diskmgr: check owner"
+	if s := d.Space(); s != nil && s.deleted() {
+		d.Fence("its file was deleted")
+	}
 	now, _, err := label.Read(countedReads{d.monitor, &d.labelReads})
 	if err != nil {
 		return ashlar.E(op, d.path, ashlar.KindOf(err), err)

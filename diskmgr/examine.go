@@ -19,7 +19,9 @@ func Examine(ctx context.Context, paths []string, cluster ashlar.ClusterID) []Fo
 		all.Go(func() {
 			tokens <- struct{}{}
 			defer func() { <-tokens }()
-			if d, err := factsOf(os.DirFS("/"), path); err != nil {
+			if d, err := factsOf(os.DirFS("/"), path); InDirectory(path) && os.IsNotExist(err) {
+				list[i] = unreadable(probe.Device{Path: path}, missingFile(path))
+			} else if err != nil {
 				list[i] = notOurs(probe.Device{Path: path}, ashlar.Invalid, err.Error())
 			} else {
 				list[i] = lookInTime(ctx, d, cluster)

@@ -20,11 +20,13 @@ const Auto = "auto"
 // Places returns the devices and files that the patterns stand for now: a path
 // for itself, whether it is there or not, a glob for what it matches, Auto for
 // every whole block device. A device that several patterns or links reach is
-// returned once. Named says of each whether a pattern named it exactly.
+// returned once. A directory stands for its disk file. Named says of each whether
+// a pattern named it exactly.
 func Places(patterns []string) (paths []string, named map[string]bool) {
 	named = map[string]bool{}
 	seen := map[string]bool{}
 	add := func(path string, exact bool) {
+		path = FileOf(path)
 		real, err := filepath.EvalSymlinks(path)
 		if err != nil {
 			real = path

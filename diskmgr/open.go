@@ -56,7 +56,7 @@ func (o *OpenOptions) fill() {
 func Open(path string, o OpenOptions) (*Disk, error) {
 	const op = "diskmgr: open"
 	o.fill()
-	device, err := blockdev.OpenWith(path, blockdev.Options{Engine: o.Engine})
+	device, err := openDevice(path, o.Engine)
 	if err != nil {
 		return nil, ashlar.E(op, path, ashlar.KindOf(err), err)
 	}
@@ -69,7 +69,7 @@ func Open(path string, o OpenOptions) (*Disk, error) {
 }
 
 // adopt reads the label of a device that is held, checks it, and takes over.
-func adopt(device *blockdev.Device, o OpenOptions) (*Disk, error) {
+func adopt(device held, o OpenOptions) (*Disk, error) {
 	under := o.Wrap(device)
 	l, _, err := label.Read(under)
 	if err != nil {
@@ -77,6 +77,11 @@ func adopt(device *blockdev.Device, o OpenOptions) (*Disk, error) {
 	}
 	if o.Cluster != (ashlar.ClusterID{}) && l.Cluster != o.Cluster {
 		return nil, ashlar.E("diskmgr: adopt", "", ashlar.Denied, errors.New(foreignText(l)))
+	}
+	if g := l.Geometry; device.space != nil && device.Bytes() > g.Device { // see Directory.Grow
+		if l.Geometry, err = geometryOf(device.Bytes(), g.BlockBytes, g.SegmentBytes); err != nil {
+			return nil, err
+		}
 	}
 	disk, err := assemble(device, under, l, o)
 	if err != nil {
@@ -97,11 +102,14 @@ func adopt(device *blockdev.Device, o OpenOptions) (*Disk, error) {
 }
 
 // assemble puts the layers of a disk together.
-func assemble(device *blockdev.Device, under blockdev.IO, l label.Label, o OpenOptions) (*Disk, error) {
+func assemble(device held, under blockdev.IO, l label.Label, o OpenOptions) (*Disk, error) {
 	g := l.Geometry
 	if device.Bytes() < g.Device {
 		return nil, ashlar.E("diskmgr: adopt", "", ashlar.Invalid, fmt.Errorf(
 			"the device has %s, the label says %s: it was cut off (a controller or a host protected area?)", sizeText(device.Bytes()), sizeText(g.Device)))
+	}
+	if device.space != nil {
+		device.space.segmentBytes = g.SegmentBytes
 	}
 	b := l.Baseline
 	baseline := health.Latency{health.Read: b.ReadP99, health.Write: b.FlushP99, health.Flush: b.FlushP99}

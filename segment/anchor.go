@@ -48,7 +48,9 @@ func (r *recovery) findAnchor() error {
 	if r.anchor.Count == 0 {
 		return r.withoutAnchor()
 	}
-	if damaged > 2 || damaged > 0 && r.anchor.Count > 1 {
+	if n, _ := format.Segments(bytes, int64(r.anchor.SegmentBytes), l.block); l.opt.Space != nil && n > int(r.anchor.Segments) {
+		r.anchor.Segments, r.grown = uint32(n), true
+	} else if damaged > 2 || damaged > 0 && r.anchor.Count > 1 {
 		l.opt.Log.Warn("segment: copies of the anchor cannot be read", "disk", l.opt.Disk, "damaged", damaged)
 	}
 	return r.checkGeometry()
@@ -149,6 +151,13 @@ func (r *recovery) writeAnchor() error {
 	p := aligned(l.block, l.block)
 	a.Encode(p)
 	err := l.timed(r.ctx, func() error {
+		if r.grown { // the new end lacks the other slot too
+			previous := aligned(l.block, l.block)
+			r.anchor.Encode(previous)
+			if _, err := l.dev.WriteAt(previous, format.AnchorOffsets(int(r.anchor.Count%2), l.dev.Bytes(), l.block)[1]); err != nil {
+				return err
+			}
+		}
 		for _, off := range format.AnchorOffsets(int(a.Count%2), l.dev.Bytes(), l.block) {
 			if _, err := l.dev.WriteAt(p, off); err != nil {
 				return err

@@ -108,7 +108,15 @@ func (l *Log) Delete(ctx context.Context, key Key) error {
 // store submits what a caller wants, and waits for room if that is to be had.
 func (l *Log) store(ctx context.Context, op string, rec *Record, key Key, bytes int64) error {
 	w := l.writers[l.partitionOf(key)]
-	try := func() error { return l.submit(ctx, op, newRequest(rec, key, nil, bytes), w) }
+	try := func() error {
+		if l.opt.Space != nil && !l.mayShare(rec == nil, urgent(rec), bytes) {
+			if err := l.admit(ctx, key, bytes); err != nil {
+				return err
+			}
+			defer l.space.writing.Add(-bytes)
+		}
+		return l.submit(ctx, op, newRequest(rec, key, nil, bytes), w)
+	}
 	err := try()
 	if !ashlar.Is(err, ashlar.Full) {
 		return err

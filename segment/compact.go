@@ -110,12 +110,15 @@ func (c *compactor) stepLocked(ctx context.Context, paced bool) (bool, error) {
 	if ctx.Err() != nil {
 		return false, l.fail("compact", "", ashlar.Unavailable, context.Cause(ctx))
 	}
+	l.measureSpace(true)
 	i, empty := c.pick()
 	switch {
 	case empty:
 		return true, c.free(ctx, i)
 	case l.freeSegments() == 0:
 		return c.undo(ctx)
+	case l.outOfSpace():
+		return c.shrink(ctx)
 	case i < 0:
 		return c.sealDead(ctx)
 	}
@@ -132,7 +135,7 @@ func (c *compactor) classed(ctx context.Context) context.Context {
 
 func (c *compactor) short() bool {
 	l := c.log
-	return l.freeSegments() <= l.reserve()+int(freeShareShort*float64(len(l.table)))+1
+	return l.outOfSpace() || l.freeSegments() <= l.reserve()+int(freeShareShort*float64(len(l.table)))+1
 }
 
 // pick chooses a segment: an empty one at once, else the one with the best
@@ -273,7 +276,7 @@ func (l *Log) writeFree(ctx context.Context, i int, life format.Life) error {
 	l.encodeHeader(p, i, life, format.Free)
 	// Without a deadline, as the writers: the kernel may abort and repeat a command for
 	// minutes, and then it succeeds.
-	_, err := l.dev.WriteAt(p, l.offset(i))
+	err := l.writeAt(p, l.offset(i))
 	if err == nil {
 		err = l.flushing.flush(l, false)
 	}
@@ -328,11 +331,16 @@ func (c *compactor) forgetOne(x *row) error {
 func (l *Log) erase(ctx context.Context, i int) error {
 	off, block := l.offset(i), int64(l.block)
 	zero := aligned(l.block, l.block)
-	if err := l.dev.Discard(off+2*block, l.segBytes-2*block); err != nil {
-		l.opt.Log.Debug("segment: discard", "disk", l.opt.Disk, "segment", i, "error", err)
-	}
-	if _, err := l.dev.WriteAt(zero, off+l.segBytes-block); err != nil {
+	l.discard(i)
+	if err := l.writeAt(zero, off+l.segBytes-block); err != nil {
 		return l.fence("erase", err)
 	}
 	return nil
+}
+
+func (l *Log) discard(i int) {
+	headers := 2 * int64(l.block)
+	if err := l.dev.Discard(l.offset(i)+headers, l.segBytes-headers); err != nil {
+		l.opt.Log.Debug("segment: discard", "disk", l.opt.Disk, "segment", i, "error", err)
+	}
 }

@@ -156,6 +156,7 @@ type Log struct {
 	queue   *sched.Queue // of reads and, on a rotating disk, of batches
 	compact compactor
 	room    room
+	space   space
 
 	// closing is closed first; writers then drain their queues and end.
 	closing   chan struct{}
@@ -306,6 +307,9 @@ func (l *Log) Usage() Usage {
 		if s := &l.table[i]; s.is(segSealed) || s.is(segFreeing) {
 			u.Dead += l.segBytes - l.overhead() - s.live.Load()
 		}
+	}
+	if l.opt.Space != nil {
+		l.limitUsage(&u)
 	}
 	return u
 }

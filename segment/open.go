@@ -65,6 +65,10 @@ func Open(ctx context.Context, dev Device, opt Options) (*Log, error) {
 		}
 		return nil, err
 	}
+	if opt.Space != nil {
+		l.discardFreed()
+		l.measureSpace(true)
+	}
 	l.start()
 	return l, nil
 }
@@ -109,6 +113,7 @@ type recovery struct {
 	anchor format.Anchor // of the run before; Count 0 if the device is new
 	run_   uint64        // the run that begins
 	known  bool          // the index has seen the run before
+	grown  bool          // the device has more segments than the run before
 	seals  []seal
 	sink   sink
 	seen   *seen  // the keys that were entered, if the index began empty

@@ -173,22 +173,12 @@ func (c *compactor) force(ctx context.Context, bytes int64, isDelete bool) (bool
 	}
 	best := -1
 	var owner *writer
-	consider := func(i int, w *writer) {
+	l.eachWritten(func(i int, w *writer) {
 		s := &l.table[i]
 		if gain := l.gain(s); gain >= least && s.stuck.Load() != s.live.Load() {
 			best, owner, least = i, w, gain+1
 		}
-	}
-	for i := range l.table {
-		if l.table[i].is(segSealed) {
-			consider(i, nil)
-		}
-	}
-	for _, w := range l.writers {
-		if i := int(w.filling.Load()) - 1; i >= 0 {
-			consider(i, w)
-		}
-	}
+	})
 	if best < 0 || l.freeSegments() < free {
 		if isDelete { // the next delete tries the segments again whose move has failed
 			for i := range l.table {
@@ -197,12 +187,30 @@ func (c *compactor) force(ctx context.Context, bytes int64, isDelete bool) (bool
 		}
 		return false, nil
 	}
-	if owner != nil {
-		if err := c.seal(ctx, owner); err != nil || !l.table[best].is(segSealed) {
-			return true, err
+	return true, c.sealAndMove(ctx, best, owner)
+}
+
+// eachWritten visits the sealed segments, and the open ones with their writers.
+func (l *Log) eachWritten(visit func(i int, owner *writer)) {
+	for i := range l.table {
+		if l.table[i].is(segSealed) {
+			visit(i, nil)
 		}
 	}
-	return true, c.move(ctx, best, false)
+	for _, w := range l.writers {
+		if i := int(w.filling.Load()) - 1; i >= 0 {
+			visit(i, w)
+		}
+	}
+}
+
+func (c *compactor) sealAndMove(ctx context.Context, i int, owner *writer) error {
+	if owner != nil {
+		if err := c.seal(ctx, owner); err != nil || !c.log.table[i].is(segSealed) {
+			return err
+		}
+	}
+	return c.move(ctx, i, false)
 }
 
 // sealDead seals an open segment that is mostly dead, when space is short: its writer may

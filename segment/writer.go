@@ -506,7 +506,7 @@ func (w *writer) write(p []byte, off int64) error {
 			w.log.stats.writeRetries.Add(1)
 		}
 		w.busy.Store(w.log.pulse.beats.Load())
-		_, err = w.log.dev.WriteAt(p, off)
+		err = w.log.writeAt(p, off)
 		if err == nil {
 			w.log.stats.bytesWritten.Add(uint64(len(p)))
 			return nil

@@ -104,6 +104,7 @@ func openOnce(path string, readOnly bool, o Options) (*Device, error) {
 		file.Close()
 		return nil, openError(op, path, err)
 	}
+	d.serve.sparse = d.serve.sparse || regular && o.Sparse
 	d.io = newEngine(file, direct, o)
 	return d, nil
 }

@@ -35,6 +35,8 @@ type Options struct {
 	// Pool, if set, is registered with the ring: I/O on its buffers saves
 	// looking up their pages. It must outlive the device.
 	Pool *Pool
+	// Sparse makes Discard free the space of a regular file, even if it looks fully allocated.
+	Sparse bool
 }
 
 // Choose returns the engine that will serve when want is asked for, and, where

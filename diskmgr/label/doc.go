@@ -87,6 +87,9 @@
 // either. Because all four are written every time, a copy that was damaged or
 // old is repaired by the next change of the label; opening a disk is one.
 //
+// When the file of a directory has grown, the next opening writes the new D and
+// data length, with copies 2 and 3 at the new end.
+//
 // # Two owners
 //
 // O_EXCL keeps a second process of the same machine away; it does nothing for a

@@ -37,7 +37,8 @@
 //
 // Written once at every opening of the log, before anything else is: into slot
 // (count mod 2) at both ends, then flushed. The valid one with the greatest
-// count holds. It fixes the geometry for ever and names the run of the log
+// count holds. It fixes the geometry, of which only the number of segments may
+// grow, and names the run of the log
 // that last wrote to the device; an index that does not know that run is stale.
 //
 //	offset  size  meaning

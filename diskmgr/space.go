@@ -1,0 +1,174 @@
+package diskmgr
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"ashlar"
+	"ashlar/diskmgr/blockdev"
+)
+
+const (
+	// reserveMin is the reserve of an empty disk. Its last reserveForOpening are for the label, the
+	// anchor and the footers: a copy-on-write file system needs space to overwrite them.
+	reserveMin        = 8 * ashlar.MiB
+	reserveForOpening = 4 * ashlar.MiB
+	// reserveStep is released beyond what a write needs, for the file system's own records and the index.
+	reserveStep = 8 * ashlar.MiB
+	// overshoot covers the pieces that were admitted last.
+	overshoot   = 64 * ashlar.MiB
+	refillPause = 5 * time.Second
+)
+
+// keptFree is the part of a file system that pieces may not take. It exceeds what a state directory
+// keeps free, so pieces are rejected before metadata on the same file system is.
+func keptFree(bytes int64) int64 { return min(bytes/10, 2*ashlar.GiB) + overshoot }
+
+// Space is the file system of a disk in a directory. It implements segment.Space.
+//
+// Other programs can fill the file system entirely. So the ReserveFile occupies what deleting needs:
+// space for tombstones and the copy of one segment. It shrinks when a write needs that, and no piece
+// is accepted until it is complete again. That also finds a quota which statfs does not show.
+type Space struct {
+	path string
+
+	mu           sync.Mutex
+	disk         *os.File // for its attributes
+	reserve      *os.File
+	reserved     int64
+	segmentBytes int64
+	serving      bool // the opening is over
+	failed       time.Time
+}
+
+// openDevice holds the device at path. Space is nil unless that is the file of a directory.
+func openDevice(path string, engine blockdev.Engine) (held, error) {
+	device, err := blockdev.OpenWith(path, blockdev.Options{Engine: engine, Sparse: InDirectory(path)})
+	switch {
+	case !InDirectory(path):
+		return held{Device: device}, err
+	case ashlar.Is(err, ashlar.NotFound):
+		return held{}, missingFile(path)
+	case err != nil:
+		return held{}, err
+	}
+	h := held{device, &Space{path: path}}
+	if err := h.space.open(); err != nil {
+		h.Close()
+		return held{}, ashlar.E("diskmgr: reserve", "", ashlar.Unavailable, err)
+	}
+	return h, nil
+}
+
+func (s *Space) open() (err error) {
+	if s.disk, err = os.Open(s.path); err != nil {
+		return err
+	}
+	if s.reserve, err = os.OpenFile(filepath.Join(filepath.Dir(s.path), ReserveFile), os.O_WRONLY|os.O_CREATE|unix.O_NOFOLLOW, 0o600); err != nil {
+		return err
+	}
+	var st unix.Stat_t
+	if err := unix.Fstat(int(s.reserve.Fd()), &st); err != nil {
+		return err
+	}
+	if st.Blocks*512 >= st.Size/2 { // a copy may be sparse
+		s.reserved = st.Size
+	}
+	return nil
+}
+
+// held is an open device whose writes may use the reserve.
+type held struct {
+	*blockdev.Device
+	space *Space
+}
+
+func (h held) WriteAt(p []byte, off int64) (int, error) {
+	for {
+		n, err := h.Device.WriteAt(p, off)
+		if h.space == nil || !ashlar.Is(err, ashlar.Full) || !h.space.release(int64(len(p))) {
+			return n, err
+		}
+	}
+}
+
+func (h held) Close() error {
+	if s := h.space; s != nil {
+		s.disk.Close()
+		s.reserve.Close()
+	}
+	return h.Device.Close()
+}
+
+func (s *Space) stat() (file unix.Stat_t, bytes, free int64, err error) {
+	conn, err := s.disk.SyscallConn()
+	if err != nil {
+		return file, 0, 0, err
+	}
+	var about unix.Statfs_t
+	closed := conn.Control(func(fd uintptr) { err = errors.Join(unix.Fstat(int(fd), &file), unix.Fstatfs(int(fd), &about)) })
+	bytes, free = sizesOf(&about)
+	return file, bytes, free, errors.Join(closed, err)
+}
+
+// deleted reports whether the file will vanish when it is closed.
+func (s *Space) deleted() bool {
+	file, _, _, err := s.stat()
+	return err == nil && file.Nlink == 0
+}
+
+// Free completes the reserve if it can. It returns how many bytes pieces may still take, and how
+// many compaction may use for a moment.
+func (s *Space) Free() (pieces, compaction int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.serving = true
+	file, bytes, free, err := s.stat()
+	if err != nil {
+		return 0, 0 // its reads and writes report a file system that has failed
+	}
+	compaction = free + s.reserved - reserveForOpening
+	stored := file.Blocks * 512
+	missing := reserveMin + min(stored-stored%ashlar.MiB, s.segmentBytes) - s.reserved
+	if pieces = free - keptFree(bytes) - max(0, missing); missing <= 0 {
+		return pieces, compaction
+	}
+	if pieces < -overshoot || time.Since(s.failed) < refillPause {
+		return 0, compaction
+	}
+	if err := blockdev.Occupy(s.reserve, s.reserved, s.reserved+missing); err != nil {
+		s.failed = time.Now()
+		_ = s.reserve.Truncate(s.reserved) // otherwise the next release does it
+		return 0, compaction
+	}
+	s.reserved += missing
+	return pieces, compaction
+}
+
+// Prepare makes that many bytes free, so that compaction does not take the last ones from the metadata.
+func (s *Space) Prepare(bytes int64) {
+	if _, _, free, err := s.stat(); err == nil && free < bytes+reserveStep {
+		s.release(bytes - free)
+	}
+}
+
+// release shrinks the reserve, and reports whether there was any.
+func (s *Space) release(bytes int64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	keep := max(s.reserved-bytes-reserveForOpening/8, 0)
+	if s.serving {
+		keep = max(s.reserved-bytes-reserveStep, reserveForOpening)
+	}
+	if keep -= keep % blockdev.BlockBytesMin; keep >= s.reserved || s.reserve.Truncate(keep) != nil {
+		return false
+	}
+	s.reserved = keep
+	_ = s.reserve.Sync() // some file systems reuse blocks only after a commit
+	return true
+}
