@@ -8,6 +8,7 @@
 //	ashlar bench rebuild PATH  rebuild a lost index from a device (package bench/segment)
 //	ashlar bench compare A B   compare two saved reports (package bench/report)
 //	ashlar bench peers FILE    compare servers that run, in turns (package bench/peers)
+//	ashlar bench idle DIR      start time and idle cost beside other servers (package bench/internal/installed)
 //	ashlar bench import DIR    time the import of a directory beside rclone (package bench/internal/load)
 //	ashlar bench disks DIR     provide modelled hard disks (package bench/internal/harddisks)
 //
@@ -45,7 +46,7 @@ func Command() *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() }}
 	s3.AddCommand(s3Command("put", "Store objects and measure"), s3Command("get", "Store a set of objects, read them and measure"),
 		s3Command("mix", "Measure 95 % gets and 5 % puts"))
-	root.AddCommand(s3, keysCommand(), bucketsCommand(), segmentCommand(), rebuildCommand(), compareCommand(), peersCommand(), disksCommand(), importCommand())
+	root.AddCommand(s3, keysCommand(), bucketsCommand(), segmentCommand(), rebuildCommand(), compareCommand(), peersCommand(), idleCommand(), disksCommand(), importCommand())
 	return root
 }
 

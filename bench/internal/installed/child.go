@@ -1,6 +1,7 @@
 package installed
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -29,7 +30,7 @@ func (s *side) run(cmd *exec.Cmd) (*child, error) {
 	if cmd.Stderr = log; cmd.Stdout == nil {
 		cmd.Stdout = log
 	}
-	c, err := start(cmd, &syscall.SysProcAttr{})
+	c, err := start(cmd, cmp.Or(cmd.SysProcAttr, &syscall.SysProcAttr{}))
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +75,7 @@ func (s *side) await(ctx context.Context, ready func() error) error {
 			default:
 			}
 		}
-		if ashlar.Sleep(ctx, 100*time.Millisecond) != nil {
+		if ashlar.Sleep(ctx, 20*time.Millisecond) != nil {
 			return s.children[len(s.children)-1].failure(fmt.Errorf("%w: %w", ctx.Err(), err))
 		}
 	}

@@ -1,4 +1,4 @@
-// Package installed starts the servers that `ashlar bench peers --start-in` compares.
+// Package installed starts the servers that `ashlar bench peers --start-in` and `ashlar bench idle` compare.
 //
 // Ashlar runs as users install it: a gateway, a placement member and one or three daemons as
 // separate processes. The same cluster can also run in one process, which shows what the path
@@ -17,6 +17,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"ashlar/bench/peers"
@@ -55,10 +56,12 @@ type Options struct {
 	Ashlar, Other string
 	// MinIO and SeaweedFS need a network namespace: see Isolate.
 	MinIO, SeaweedFS string
-	OneProcess       bool
-	Hosts            int
-	TLS, Encryption  string
-	Progress         func(string)
+	// Garage is for Idle only.
+	Garage          string
+	OneProcess      bool
+	Hosts           int
+	TLS, Encryption string
+	Progress        func(string)
 	// EncryptBuckets gives Ashlar's new buckets SSE-S3, for clients that do not ask for it.
 	EncryptBuckets bool
 }
@@ -78,7 +81,12 @@ func (o *Options) Check() error {
 	case o.Encryption == SSEKMS && o.SeaweedFS != "":
 		return errors.New("--encryption sse-kms: SeaweedFS would need an external key service; use sse-s3 or none")
 	}
-	for _, program := range []*string{&o.Other, &o.MinIO, &o.SeaweedFS} {
+	return o.FindPrograms()
+}
+
+// FindPrograms makes the paths of the programs absolute.
+func (o *Options) FindPrograms() error {
+	for _, program := range []*string{&o.Other, &o.Garage, &o.MinIO, &o.SeaweedFS} {
 		if *program == "" {
 			continue
 		}
@@ -127,6 +135,8 @@ type side struct {
 	Options
 	program, dir string
 	children     []*child
+	// mounted is a mount point below dir, if there is one.
+	mounted string
 	// stop ends its processes.
 	stop os.Signal
 	// leftovers, if not nil, returns the files that its processes have created outside dir.
@@ -228,6 +238,11 @@ func (s *Servers) Stop() (err error) {
 			kill := time.AfterFunc(stopMax, func() { _ = c.cmd.Process.Kill() })
 			<-c.ended
 			kill.Stop()
+		}
+		if d.mounted != "" {
+			if err := syscall.Unmount(d.mounted, syscall.MNT_DETACH); err != nil {
+				return fmt.Errorf("%s was not removed: %w", s.dir, err)
+			}
 		}
 		if d.leftovers != nil {
 			for _, path := range d.leftovers() {

@@ -20,7 +20,7 @@ const (
 	isolatedVariable = "ASHLAR_BENCH_ISOLATED"
 )
 
-// Isolate runs this program again, with the same arguments, in a new network namespace, and
+// Isolate runs this program again, with the same arguments, in new network and mount namespaces, and
 // returns how that ended. In the new process it sets the namespace up and reports inside.
 func Isolate() (inside bool, err error) {
 	if os.Getenv(isolatedVariable) == fmt.Sprint(os.Getppid()) {
@@ -40,9 +40,9 @@ func Isolate() (inside bool, err error) {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(signals)
-	c, err := start(cmd, &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET})
+	c, err := start(cmd, &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Unshareflags: syscall.CLONE_NEWNS})
 	if err != nil {
-		return false, fmt.Errorf("--minio and --seaweedfs need a network namespace, so run the command as root: %w", err)
+		return false, fmt.Errorf("the servers need a network namespace, so run the command as root: %w", err)
 	}
 	for {
 		select {

@@ -29,6 +29,16 @@ func weedSockets(first int) []string {
 	return paths
 }
 
+// chooseWeedPorts returns the first of a range that no other SeaweedFS uses.
+func (s *side) chooseWeedPorts() int {
+	first := 11_000 + weedPorts*rand.IntN(500)
+	for len(weedSockets(first)) > 0 {
+		first += weedPorts
+	}
+	s.leftovers = func() []string { return weedSockets(first) }
+	return first
+}
+
 // seaweedFS starts master, filer, S3 and a volume server in one process, as its manual does for
 // one machine, and a volume server for each further host.
 func (s *side) seaweedFS(ctx context.Context) error {
@@ -39,11 +49,7 @@ func (s *side) seaweedFS(ctx context.Context) error {
 		flushes:    "whatever its setting -fsync flushes",
 		endpoints:  "one",
 	}
-	first := 11_000 + weedPorts*rand.IntN(500)
-	for len(weedSockets(first)) > 0 {
-		first += weedPorts
-	}
-	s.leftovers = func() []string { return weedSockets(first) }
+	first := s.chooseWeedPorts()
 	port := func(n int) string { return fmt.Sprint(first + n) }
 	at := func(n int) string { return address + ":" + port(n) }
 	replication := "000"
