@@ -22,6 +22,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/internal/loop"
 	"ashlar/daemon/meta"
+	"ashlar/diskmgr/blockdev"
 	"ashlar/placement/health"
 )
 
@@ -30,7 +31,9 @@ const (
 	// The reserve is a tenth of the volume, at most reserveMax: room to compact what is
 	// deleted on a volume of any size.
 	reserveShare, reserveMax = 10, 2 * ashlar.GiB
-	// The ballast is a fiftieth of the volume, at most ballastMax.
+	// The ballast is a fiftieth of the volume, at most ballastMax. A small store needs no more
+	// than ballastMin and the size of its files, which are added up every sizeEvery.
+	ballastMin, sizeEvery    = 16 * ashlar.MiB, 10 * time.Second
 	ballastShare, ballastMax = 50, 64 * ashlar.MiB
 	ballastName              = "ballast"
 )
@@ -41,6 +44,7 @@ type Dir struct {
 	log   *slog.Logger
 	usage atomic.Pointer[health.Volume]
 	ask   *func() health.Volume // set by Reported; a pointer keeps Dir comparable
+	sized time.Time
 }
 
 // Open makes the directory if it is missing and looks at its volume.
@@ -120,28 +124,41 @@ func (d *Dir) look() error {
 func (d *Dir) ballast(u health.Volume) error {
 	want := min(u.Size/ballastShare, ballastMax)
 	path := filepath.Join(d.path, ballastName)
-	_, err := os.Stat(path)
+	info, err := os.Stat(path)
 	switch {
 	case err == nil && u.Free < want/4:
 		d.log.Error("the volume of the state directory is full: its ballast file is removed, so that deletes can continue", "dir", d.path, "bytes", want)
 		return os.Remove(path)
-	case errors.Is(err, fs.ErrNotExist) && u.Free >= u.Reserve+2*want:
-		return reserve(path, int64(want))
+	case u.Free >= u.Reserve+2*want && (errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() < int64(want) && time.Since(d.sized) > sizeEvery):
+		d.sized = time.Now()
+		return reserve(path, min(int64(want), ballastMin+d.fileBytes()&^(ashlar.MiB-1)))
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	}
 	return err
 }
 
-// reserve makes a file that takes up bytes.
+func (d *Dir) fileBytes() (sum int64) {
+	_ = fs.WalkDir(os.DirFS(d.path), ".", func(path string, e fs.DirEntry, err error) error { // files come and go
+		if err == nil && path != ballastName {
+			if info, err := e.Info(); err == nil {
+				sum += info.Size()
+			}
+		}
+		return nil
+	})
+	return sum
+}
+
+// reserve makes a file that takes up at least bytes.
 func reserve(path string, bytes int64) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
-	err = unix.Fallocate(int(f.Fd()), 0, 0, bytes)
-	if errors.Is(err, unix.EOPNOTSUPP) {
-		err = nil // the reserve has to do
+	info, err := f.Stat()
+	if err == nil && info.Size() < bytes {
+		err = blockdev.Occupy(f, info.Size(), bytes)
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
 		return errors.Join(err, os.Remove(path))

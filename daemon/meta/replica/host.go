@@ -199,6 +199,9 @@ func (h *Host) openPebble() error {
 		EventListener:      &pebble.EventListener{DataCorruption: h.damaged}, // the default ends the process
 		Logger:             pebbleLog{h.log},
 	}
+	if opts.FS == nil {
+		opts.FS = gradualFS{vfs.Default}
+	}
 	for i := range opts.Levels {
 		opts.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 	}
