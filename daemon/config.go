@@ -43,7 +43,7 @@ type Config struct {
 	// if it is empty, or prefer.
 	TLSDir  string `toml:"tls-dir,omitempty"`
 	TLSMode string `toml:"tls-mode,omitempty"`
-	// Disks says where this host's disks are: paths of devices or files, globs, or
+	// Disks says where this host's disks are: devices, directories, files, globs, or
 	// "auto" for all block devices. A disk is known by its label, so order and names
 	// may change. Each must have been claimed (`ashlar disk claim`): a path that
 	// holds anything else is refused; of the others only the cluster's disks are taken.
@@ -92,6 +92,8 @@ type Config struct {
 	// ScrubBytes bounds what the scrub reads of each disk in a second. 0 means
 	// scrub.DefaultBytesPerSecond.
 	ScrubBytes int64 `toml:"scrub-bytes-per-second"`
+	// SpinDown sends idle disks no periodic request, and scrubs each in one go.
+	SpinDown bool `toml:"spin-down,omitempty"`
 }
 
 // Defaults of Config.

@@ -76,6 +76,7 @@ type slot struct {
 	model      blockdev.HardDisk // see Config.ModelHardDisks
 	// The plugs at the last search and at the last reading of the label; the watcher's.
 	sought, probed uint64
+	requests       uint64 // see resting
 	// started is closed when the opening at the host's start has ended.
 	started chan struct{}
 
@@ -194,11 +195,13 @@ func (d *disks) openLog(ctx context.Context, s *slot, disk *diskmgr.Disk) (*segm
 	s.label = label
 	s.mu.Unlock()
 	rotating := label.Rotating || d.cfg.ModelHardDisks
-	wal, err := segment.Open(ctx, disk.Device(), segment.Options{
+	opt := segment.Options{
 		Disk: label.Disk, IndexDir: filepath.Join(d.cfg.Dir, "index", label.Disk.String()),
 		SegmentBytes: label.Geometry.SegmentBytes, Writers: d.writers(rotating), Rotating: rotating, Log: d.log.With("name", s.name),
 		Unused: disk.Unused(), Progress: func(done, total int) { d.rebuilding(s, done, total) },
-	})
+	}
+	d.adaptToDirectory(disk, &opt)
+	wal, err := segment.Open(ctx, disk.Device(), opt)
 	d.rebuilding(s, 0, 0)
 	if err != nil {
 		return nil, errors.Join(err, disk.Close())
@@ -286,7 +289,7 @@ func (d *disks) watch(ctx context.Context, s *slot) {
 				s.fault.Kill()
 			}
 			plugs := atomic.LoadUint64(&d.plugs)
-			d.judge(s, disk, wal, off || n%probeEvery == 0 && !d.eventsOnly || plugs != s.probed)
+			d.judge(s, disk, wal, off || n%probeEvery == 0 && !d.eventsOnly && !d.resting(s, disk) || plugs != s.probed)
 			s.probed = plugs
 		}
 	}
@@ -311,7 +314,9 @@ func (d *disks) judge(s *slot, disk *diskmgr.Disk, wal *segment.Log, probe bool)
 	if probe {
 		smart := d.smartOf(disk.Label().Serial)
 		s.mu.Lock()
-		s.smart = smart
+		if smart.Known || !d.cfg.SpinDown { // a disk that rests is not asked
+			s.smart = smart
+		}
 		s.mu.Unlock()
 		if err := disk.CheckOwner(); err != nil {
 			d.log.Warn("label not readable, or not ours any more", "disk", s.name, "path", s.path, "error", err)
@@ -431,7 +436,7 @@ func (s *slot) report() (r client.Disk, known bool) {
 		return r, true
 	}
 	s.last = client.Disk{
-		ID: s.id, Name: s.name, CapacityBytes: uint64(usage.Capacity), UsedBytes: uint64(usage.Used),
+		ID: s.id, Name: s.name, CapacityBytes: steadyCapacity(s.last.CapacityBytes, usage), UsedBytes: uint64(usage.Used),
 		FreeSegments: uint32(usage.SegmentsFree),
 		Room:         placehealth.DiskRoom{Segments: uint32(usage.SegmentsWritable), SegmentBytes: uint64(usage.SegmentRoom)},
 		ReadErrors:   facts.Counters.Errors[diskhealth.Read], WriteErrors: facts.Counters.Errors[diskhealth.Write],

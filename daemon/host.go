@@ -229,7 +229,7 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	pieces := piece.NewStore(h.place.Map)
 	h.scrub = scrub.New(scrub.Config{
 		Dir: filepath.Join(h.cfg.Dir, "scrub"), Period: time.Duration(h.cfg.ScrubPeriod), BytesPerSecond: h.cfg.ScrubBytes,
-		Report: h.missed, Log: h.log,
+		AtOnce: h.cfg.SpinDown, Report: h.missed, Log: h.log,
 	})
 	h.census = h.newCensus()
 	h.roll = rollcall.New(rollcall.Config{

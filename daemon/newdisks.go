@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -41,7 +42,8 @@ func (d *disks) taken(path string) bool {
 	return slices.ContainsFunc(d.all(), func(s *slot) bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		return s.path == path && (s.disk != nil || s.id == ashlar.DiskID{})
+		named := s.path == path || filepath.Join(s.path, diskmgr.DiskFile) == path
+		return named && (s.disk != nil || s.id == ashlar.DiskID{})
 	})
 }
 
@@ -88,6 +90,10 @@ func (d *disks) seekNew(ctx context.Context) (took []*slot) {
 
 // claimed opens the device of a slot that had no disk of ours, if it has one now.
 func (d *disks) claimed(ctx context.Context, s *slot) {
+	path := diskmgr.FileOf(s.path) // a directory may have been mounted since
+	s.mu.Lock()
+	s.path = path
+	s.mu.Unlock()
 	for id := range diskmgr.Locate(ctx, []string{s.path}, d.cluster) {
 		if d.has(id) {
 			return

@@ -53,6 +53,9 @@ func (d *disks) seek(ctx context.Context, s *slot, n int) {
 		return
 	}
 	paths, _ := diskmgr.Places(d.cfg.Disks)
+	if d.cfg.SpinDown {
+		paths = slices.DeleteFunc(paths, d.inService)
+	}
 	at, found := diskmgr.Locate(ctx, paths, d.cluster)[id]
 	if !found {
 		s.mu.Lock()

@@ -130,7 +130,7 @@ func (s *Space) Free() (pieces, compaction int64) {
 	s.serving = true
 	file, bytes, free, err := s.stat()
 	if err != nil {
-		return 0, 0 // its reads and writes report a file system that has failed
+		return directoryBytesMax, 0 // the next write reports a file system that has failed
 	}
 	compaction = free + s.reserved - reserveForOpening
 	stored := file.Blocks * 512
@@ -142,8 +142,11 @@ func (s *Space) Free() (pieces, compaction int64) {
 		return 0, compaction
 	}
 	if err := blockdev.Occupy(s.reserve, s.reserved, s.reserved+missing); err != nil {
-		s.failed = time.Now()
 		_ = s.reserve.Truncate(s.reserved) // otherwise the next release does it
+		if !errors.Is(err, unix.ENOSPC) && !errors.Is(err, unix.EDQUOT) {
+			return pieces, compaction
+		}
+		s.failed = time.Now()
 		return 0, compaction
 	}
 	s.reserved += missing

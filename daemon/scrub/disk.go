@@ -77,7 +77,7 @@ func (d *disk) step(ctx context.Context) time.Time {
 		d.endPass(now)
 		return p.due(0, d.cfg.Period)
 	}
-	next := p.due(p.Next, d.cfg.Period)
+	next := d.nextDue()
 	if now.Before(next) {
 		if len(p.Waiting) > 0 {
 			next = earlier(next, d.looked.Add(d.rest()))
@@ -99,7 +99,14 @@ func (d *disk) step(ctx context.Context) time.Time {
 		}
 		return now
 	}
-	return p.due(p.Next, d.cfg.Period)
+	return d.nextDue()
+}
+
+func (d *disk) nextDue() time.Time {
+	if d.cfg.AtOnce {
+		return d.pos.Pass
+	}
+	return d.pos.due(d.pos.Next, d.cfg.Period)
 }
 
 func earlier(a, b time.Time) time.Time {

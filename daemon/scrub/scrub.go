@@ -99,6 +99,8 @@ type Config struct {
 	Period time.Duration
 	// BytesPerSecond bounds what is read of each disk. Zero means DefaultBytesPerSecond.
 	BytesPerSecond int64
+	// AtOnce reads a disk at the start of each period, and leaves it alone for the rest.
+	AtOnce bool
 	// Report is told of every piece that is not what was written, and may be
 	// told of one again. It must not block. An Owner that nobody could read is zero.
 	Report func(stripe.Missed)

@@ -14,7 +14,7 @@ import (
 
 func diskCommand() *cobra.Command {
 	return group("disk", "List, claim, locate, replace and drain disks",
-		diskListCommand(), diskClaimCommand(), diskLocateCommand(), diskReplaceCommand(), diskUdevCommand(), diskDrainCommand(), diskMediumCommand(), smartCommand())
+		diskListCommand(), diskClaimCommand(), diskGrowCommand(), diskLocateCommand(), diskReplaceCommand(), diskUdevCommand(), diskDrainCommand(), diskMediumCommand(), smartCommand())
 }
 
 func diskListCommand() *cobra.Command {
@@ -25,8 +25,8 @@ func diskListCommand() *cobra.Command {
 		Short: "List this host's devices and whether Ashlar can use them",
 		Long: `List this host's devices and whether Ashlar can use them.
 
-Without --all, only claimed and blank devices are listed. You can also name regular files that
-serve as devices.`,
+Without --all, only claimed and blank devices are listed. You can also name directories and
+regular files that serve as devices.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			found, err := diskmgr.Discover(cmd.Context(), diskmgr.DiscoverOptions{Files: args})
 			if err != nil {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"ashlar/daemon"
 	"ashlar/diskmgr"
@@ -20,7 +21,9 @@ func diskClaimCommand() *cobra.Command {
 
 The devices must match "disks" in the daemon's configuration. Each gets the next free name on
 its host (HOST/dNN) and keeps it. A device that holds anything is rejected with the reason and
-left untouched, unless --erase names its serial number.`,
+left untouched, unless --erase names its serial number.
+
+A directory can take the place of a device. Its disk is a file that takes space as it fills.`,
 	}
 	allBlank := cmd.Flags().Bool("all-blank", false, "all devices of the configuration that are blank")
 	return claiming(cmd, func(c *drives.Claim, args []string) error {
@@ -42,6 +45,7 @@ func claiming(cmd *cobra.Command, run func(*drives.Claim, []string) error) *cobr
 	f := cmd.Flags()
 	config := f.String("config", "/etc/ashlar/daemon.toml", "configuration of the daemon on this host")
 	f.StringVar(&c.Erase, "erase", "", "`serial` (or name) of the device whose content may be destroyed")
+	directoryFlags(f, &c.Directory)
 	f.DurationVar(&c.Measure, "measure", 20*time.Second, "duration of the disk's baseline benchmark; 0 skips it")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if c.Config, err = loadConfig[daemon.Config](*config); err != nil {
@@ -53,6 +57,30 @@ func claiming(cmd *cobra.Command, run func(*drives.Claim, []string) error) *cobr
 		c.Out, c.Progress = cmd.OutOrStdout(), progress(cmd)
 		return run(&c, args)
 	}
+	return cmd
+}
+
+const capacityUsage = "size of the disk in a directory, such as 500GiB (default: that of its file system)"
+
+func directoryFlags(f *pflag.FlagSet, o *drives.DirectoryOptions) {
+	f.Int64Var(&o.Capacity, "capacity", 0, capacityUsage)
+	f.BoolVar(&o.AcceptNoFlush, "accept-no-flush", false, "use a directory although a power cut can lose its objects")
+}
+
+func diskGrowCommand() *cobra.Command {
+	var capacity int64
+	cmd := &cobra.Command{
+		Use:   "grow DIRECTORY",
+		Short: "Enlarge the disk in a directory",
+		Long: `Enlarge the disk in a directory, for example after its file system has grown.
+
+The daemon uses the new space from its next start. A disk cannot shrink.`,
+		Args: exactArgs(1, "a directory"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return exit.ByKind(drives.Grow(cmd.OutOrStdout(), args[0], capacity))
+		},
+	}
+	cmd.Flags().Int64Var(&capacity, "capacity", 0, capacityUsage)
 	return cmd
 }
 

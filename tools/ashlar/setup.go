@@ -47,6 +47,7 @@ If all servers of a cluster have lost theirs, begin on one with --keyring and --
 installation and erases its disks.`,
 		Example: `  ashlar setup
   ashlar setup --console
+  ashlar setup --disk /srv/ashlar
   ashlar setup --servers 3
   ashlar setup --join-file -
   ashlar setup --recover --keyring /root/keyring
@@ -113,7 +114,8 @@ installation and erases its disks.`,
 	f.StringVar(&o.Name, "name", "", "permanent name of this server (default: its host name)")
 	f.StringVar(&o.Address, "address", "", "fixed IP address at which the other servers reach this one (default: detected)")
 	f.StringVar(&o.Zone, "zone", "", "failure domain of this server (default: that of the first server, or main)")
-	f.StringSliceVar(&o.Disks, "disk", nil, "`DEVICE` or pattern to use; can be repeated (default: all blank disks)")
+	f.StringSliceVar(&o.Disks, "disk", nil, "`DEVICE`, directory or pattern to use; can be repeated (default: all blank disks)")
+	directoryFlags(f, &o.Directory)
 	f.DurationVar(&o.Measure, "measure", 20*time.Second, "duration of the disks' baseline benchmark; 0 skips it")
 	f.StringVar(&o.Listen, "listen", "", "address of S3 over HTTP (default :9000)")
 	f.StringVar(&o.TLSListen, "tls-listen", "", "address of S3 over HTTPS (default :443, with the two files)")
@@ -133,7 +135,9 @@ func checkSetupFlags(cmd *cobra.Command, recovering, startOver bool) (err error)
 			err = fmt.Errorf("--%s has no effect with --start-over: run `ashlar setup` with it afterwards", name)
 		case name == "erase" && !startOver:
 			err = errors.New("--erase needs --start-over")
-		case !recovering && (name == "keyring" || strings.HasPrefix(name, "accept-")):
+		case recovering && (name == "capacity" || name == "accept-no-flush"):
+			err = fmt.Errorf("--%s has no effect with --recover", name)
+		case !recovering && (name == "keyring" || name == "accept-data-loss" || name == "accept-missing-keys"):
 			err = fmt.Errorf("--%s needs --recover", name)
 		case name == "join" && cmd.Flags().Changed("join-file"):
 			err = errors.New("pass either --join or --join-file")

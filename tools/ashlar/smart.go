@@ -10,8 +10,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"ashlar"
+	"ashlar/daemon"
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/smart"
+	"ashlar/tools/internal/drives"
 )
 
 func smartCommand() *cobra.Command {
@@ -31,6 +33,11 @@ smartmontools) is missing or a disk has no SMART data.`,
 			if ashlar.Is(err, ashlar.NotFound) {
 				_, err := fmt.Fprintln(cmd.OutOrStdout(), "nothing is asked:", err)
 				return err
+			}
+			if cfg, err := loadConfig[daemon.Config]("/etc/ashlar/daemon.toml"); err == nil && cfg.SpinDown {
+				return drives.WithActive(os.DirFS("/"), dir, func(paths []string) error {
+					return askAll(cmd.Context(), cmd.OutOrStdout(), tool, dir, diskmgr.Examine(cmd.Context(), paths, ashlar.ClusterID{}))
+				})
 			}
 			found, err := diskmgr.Discover(cmd.Context(), diskmgr.DiscoverOptions{})
 			if err != nil {

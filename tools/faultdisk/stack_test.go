@@ -28,6 +28,7 @@ var stackCluster = ashlar.ClusterID{0xfa, 1}
 type stack struct {
 	*testing.T
 	dev   *faultdisk.Disk
+	path  string
 	index string
 	// ioTimeout is that of the log.
 	ioTimeout time.Duration
@@ -39,19 +40,23 @@ type stack struct {
 // newStack claims the device and opens its log.
 func newStack(t *testing.T, dev *faultdisk.Disk) *stack {
 	t.Helper()
-	s := &stack{T: t, dev: dev, index: indexDir(t), ioTimeout: 10 * time.Second, writers: stackWriters}
+	s := &stack{T: t, dev: dev, path: dev.Path(), index: indexDir(t), ioTimeout: 10 * time.Second, writers: stackWriters}
+	t.Cleanup(func() { dev.Clear(); s.close() })
+	s.claim()
+	return s
+}
+
+func (s *stack) claim() {
 	var err error
-	s.disk, err = diskmgr.Claim(t.Context(), dev.Path(), diskmgr.ClaimOptions{
+	s.disk, err = diskmgr.Claim(s.Context(), s.path, diskmgr.ClaimOptions{
 		OpenOptions: diskmgr.OpenOptions{Cluster: stackCluster}, ClusterName: "test", Name: "h/d01", SegmentBytes: stackSegmentBytes,
 	})
 	if err != nil {
-		t.Fatal(err)
+		s.Fatal(err)
 	}
-	t.Cleanup(func() { dev.Clear(); s.close() })
 	if err := s.openLog(); err != nil {
-		t.Fatal(err)
+		s.Fatal(err)
 	}
-	return s
 }
 
 // indexDir is a directory for an index, in memory where that can be had: what
@@ -73,7 +78,7 @@ func newDisk(t *testing.T, seed uint64) *faultdisk.Disk {
 
 // open takes hold of the disk and recovers its log.
 func (s *stack) open() error {
-	disk, err := diskmgr.Open(s.dev.Path(), diskmgr.OpenOptions{Cluster: stackCluster})
+	disk, err := diskmgr.Open(s.path, diskmgr.OpenOptions{Cluster: stackCluster})
 	if err != nil {
 		return err
 	}
@@ -87,9 +92,13 @@ func (s *stack) open() error {
 
 func (s *stack) openLog() error {
 	l := s.disk.Label()
-	log, err := segment.Open(s.Context(), s.disk.Device(), segment.Options{
+	opt := segment.Options{
 		Disk: l.Disk, IndexDir: s.index, SegmentBytes: l.Geometry.SegmentBytes, Writers: s.writers, IOTimeout: s.ioTimeout,
-	})
+	}
+	if s.disk.Space() != nil {
+		opt.Space = s.disk.Space()
+	}
+	log, err := segment.Open(s.Context(), s.disk.Device(), opt)
 	if err == nil {
 		s.log = log
 	}

@@ -56,7 +56,7 @@ func TestFault05CutAtEveryWrite(t *testing.T) {
 	for _, op := range []faultdisk.Op{faultdisk.Write, faultdisk.Flush} {
 		for n := 0; ; n++ {
 			dev.Rot(0, sweepDisk, true)
-			s := &stack{T: t, dev: dev, index: index, ioTimeout: 10 * time.Second, writers: 1}
+			s := &stack{T: t, dev: dev, path: dev.Path(), index: index, ioTimeout: 10 * time.Second, writers: 1}
 			if err := os.RemoveAll(s.index); err != nil {
 				t.Fatal(err)
 			}

@@ -28,12 +28,22 @@ type Claim struct {
 	// Erase is the serial number of a device whose content may be destroyed.
 	Erase string
 	// Measure is the duration of each disk's baseline benchmark.
-	Measure  time.Duration
-	Out      io.Writer
-	Progress *ui.Progress
+	Measure   time.Duration
+	Out       io.Writer
+	Progress  *ui.Progress
+	Directory DirectoryOptions
+
+	restart bool // the running daemon cannot write to a new directory
 }
 
 func (c *Claim) claim(ctx context.Context, m *topology.Map, path, name string) (disk *diskmgr.Disk, err error) {
+	if path, err = c.prepare(path); err != nil {
+		return nil, err
+	}
+	restart, err := OpenSandbox(ctx, path)
+	if c.restart = c.restart || restart; err != nil {
+		return nil, err
+	}
 	began := time.Now()
 	err = c.Progress.During(func() (err error) {
 		disk, err = diskmgr.Claim(ctx, path, diskmgr.ClaimOptions{
@@ -63,6 +73,10 @@ func (c *Claim) All(ctx context.Context, paths []string, allBlank bool) error {
 		if !among(places, path) {
 			return exit.Errorf(exit.Usage, "%s is not in \"disks\" of the configuration: add it there first", path)
 		}
+		if allBlank && diskmgr.InDirectory(path) { // its file system may not be mounted
+			fmt.Fprintf(c.Out, "left     %s: a directory is claimed only by name\n", path)
+			continue
+		}
 		name := fmt.Sprintf("%s/d%02d", c.Config.Name, last+1)
 		disk, err := c.claim(ctx, m, path, name)
 		var refusal *diskmgr.Refusal
@@ -82,12 +96,18 @@ func (c *Claim) All(ctx context.Context, paths []string, allBlank bool) error {
 			refused++
 			err = nil
 		}
-		if err != nil {
+		if ashlar.Is(err, ashlar.Invalid) {
+			return exit.With(exit.Usage, err)
+		} else if err != nil {
 			return err
 		}
 	}
 	if refused > 0 {
 		return exit.Errorf(exit.Rejected, "%d of %d devices were rejected; nothing was written to them", refused, len(paths))
+	}
+	if c.restart {
+		fmt.Fprintf(c.Out, "Next:  %s && ashlar plan\n", restartDaemon)
+		return nil
 	}
 	fmt.Fprintln(c.Out, "A running daemon starts using them within seconds.\nNext:  ashlar plan")
 	return nil

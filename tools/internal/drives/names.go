@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"ashlar/diskmgr"
 	"ashlar/placement/topology"
 )
 
@@ -25,8 +26,13 @@ func LastNumber(host string, m *topology.Map, labels []string) (last int) {
 	return last
 }
 
-// Resolve returns the device that a link names, or else the path.
+// Resolve returns the device that a link names, the disk file of a directory, or else the path.
 func Resolve(path string) string {
+	if file := diskmgr.FileOf(path); diskmgr.InDirectory(file) {
+		if dir, err := diskmgr.StatDirectory(filepath.Dir(file)); err == nil {
+			return dir.File()
+		}
+	}
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		return target
 	}

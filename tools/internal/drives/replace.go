@@ -44,7 +44,7 @@ func (c *Claim) Replace(ctx context.Context, name string, devices []string) erro
 		return exit.With(exit.Rejected, err)
 	}
 	disk, err := c.claim(ctx, m, device, name)
-	if _, rejected := errors.AsType[*diskmgr.Refusal](err); rejected {
+	if _, rejected := errors.AsType[*diskmgr.Refusal](err); rejected || ashlar.Is(err, ashlar.Denied) {
 		return exit.With(exit.Rejected, err)
 	}
 	if err != nil {
@@ -55,6 +55,10 @@ func (c *Claim) Replace(ctx context.Context, name string, devices []string) erro
 		return err
 	}
 	fmt.Fprintf(c.Out, "claimed  %s as %s\n", device, name)
+	if c.restart {
+		_, err := fmt.Fprintf(c.Out, "Next:  %s && ashlar plan\n", restartDaemon)
+		return err
+	}
 	wait, stop := context.WithTimeout(ctx, joinTimeout)
 	defer stop()
 	if _, err := q.Wait(wait, func(m *topology.Map) bool {

@@ -98,13 +98,21 @@ func (a Account) obstacles(path string) (all []obstacle) {
 // hidden are the directories that the sandbox of the units hides.
 var hidden = []string{"/home", "/root", "/run/user", "/tmp", "/var/tmp"}
 
+// Hidden returns the directory on the way to a path that the sandbox hides, or "".
+func Hidden(path string) string {
+	for _, step := range route(path) {
+		if slices.Contains(hidden, step) {
+			return step
+		}
+	}
+	return ""
+}
+
 // CheckGrantable rejects a file that a change of its group would not open, or would close to
 // another service.
 func (a Account) CheckGrantable(path string) error {
-	for _, step := range route(path) {
-		if slices.Contains(hidden, step) {
-			return fmt.Errorf("%s cannot be read by the service, whose sandbox hides %s: move it, for example to /etc/ashlar", path, step)
-		}
+	if dir := Hidden(path); dir != "" {
+		return fmt.Errorf("%s cannot be read by the service, whose sandbox hides %s: move it, for example to /etc/ashlar", path, dir)
 	}
 	for _, o := range a.obstacles(path) {
 		if gid := o.info.Sys().(*syscall.Stat_t).Gid; gid != 0 && o.info.Mode()&needed(o.info) != 0 {

@@ -57,7 +57,7 @@ func (r *run) readSaved() (saved savedFiles, err error) {
 // labelledDisks returns the Ashlar disks among those that the patterns name, or among all. A zero
 // cluster stands for any, but they must belong to one.
 func (r *run) labelledDisks(ctx context.Context, patterns []string, cluster ashlar.ClusterID) ([]diskmgr.Found, error) {
-	found, err := r.Devices(ctx, cluster)
+	found, err := r.devices(ctx, patterns, cluster)
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +107,7 @@ func (r *run) agreeToRecover(ctx context.Context) error {
 		return err
 	}
 	if len(disks) == 0 {
-		return denied("this server has no disk of an Ashlar cluster: connect its disks, or name them with --disk. `ashlar disk list --all` shows the devices")
+		return denied("this server has no disk of an Ashlar cluster: connect its disks, or name them or their directories with --disk. `ashlar disk list --all` shows the devices")
 	}
 	for _, f := range disks {
 		r.say("Found %s: %s.", f.Device.Path, f.Why)

@@ -21,6 +21,8 @@ type disk struct {
 	Path   string `json:"path"`
 	Serial string `json:"serial,omitempty"`
 	Bytes  int64  `json:"bytes"`
+	// Mount is the mount point of a directory, whose file is created when it is claimed.
+	Mount string `json:"mount,omitempty"`
 }
 
 // index finds the disk at its path, or at another if its serial number is unique. It is -1 otherwise.
@@ -63,17 +65,21 @@ func leftovers(path string) (some, random bool) {
 // chooseDisks lists the devices and records the blank ones. It returns how many others belong
 // to the cluster already.
 func (r *run) chooseDisks(ctx context.Context, cluster ashlar.ClusterID) (owned int, err error) {
-	found, err := r.Devices(ctx, cluster)
+	found, err := r.devices(ctx, r.opt.Disks, cluster)
+	if err != nil {
+		return 0, err
+	}
+	mounts, err := r.proposeDirectories(found)
 	if err != nil {
 		return 0, err
 	}
 	paths, named := diskmgr.Places(r.opt.Disks)
 	for _, path := range paths {
 		i := slices.IndexFunc(found, func(f diskmgr.Found) bool { return f.Device.Path == drives.Resolve(path) })
-		switch {
-		case !named[path]:
+		switch _, proposed := mounts[drives.Resolve(path)]; {
+		case !named[path], proposed:
 		case i < 0:
-			return 0, invalid("--disk %s: this server has no such disk. Ashlar needs entire disks; `ashlar disk list --all` shows them", path)
+			return 0, invalid("--disk %s: this server has no such disk. Name an entire disk, which `ashlar disk list --all` shows, or a directory that exists", path)
 		case found[i].State != diskmgr.Blank && found[i].State != diskmgr.Ours:
 			return 0, denied("--disk %s is not blank, and setup claims blank disks only: %s", path, found[i].Why)
 		}
@@ -105,7 +111,7 @@ func (r *run) chooseDisks(ctx context.Context, cluster ashlar.ClusterID) (owned 
 			if some {
 				state = "blank, but not empty: it has data in no known format"
 			}
-			r.record.Unclaimed = append(r.record.Unclaimed, disk{d.Path, d.Serial, d.Bytes})
+			r.record.Unclaimed = append(r.record.Unclaimed, disk{d.Path, d.Serial, d.Bytes, mounts[d.Path]})
 		}
 		table.Line("%s\t%.1f GB\t%s\t%s\t%s", d.Path, float64(d.Bytes)/1e9, d.Model, d.Serial, state)
 	}
@@ -121,7 +127,7 @@ func (r *run) chooseDisks(ctx context.Context, cluster ashlar.ClusterID) (owned 
 	if usable {
 		return owned, nil
 	}
-	return 0, denied("this server has no blank disk: add one, or erase one whose data you do not need. `ashlar dev` runs a trial cluster on files")
+	return 0, denied("this server has no blank disk: add one, or erase one whose data you do not need. Or name a directory with --disk")
 }
 
 const linkDir = "/dev/disk/by-id"
@@ -144,6 +150,10 @@ func (r *run) configuredDisks(links string) []string {
 		if abs, err := filepath.Abs(pattern); err == nil && pattern != diskmgr.Auto {
 			pattern = abs
 		}
+		if file := drives.Resolve(pattern); diskmgr.InDirectory(file) && !exists(file) && r.record.Recovery == nil &&
+			!slices.ContainsFunc(r.record.Unclaimed, func(d disk) bool { return d.Path == file }) {
+			continue // it shares the file system of another
+		}
 		all = append(all, stable(pattern))
 		for _, d := range r.record.Unclaimed { // after a reboot, /dev/sd[b-e] may miss some
 			if matches, _ := filepath.Match(pattern, d.Path); matches && stable(d.Path) != d.Path && !slices.Contains(all, stable(d.Path)) {
@@ -163,7 +173,11 @@ func (r *run) claimDisks(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	found, err := r.Devices(ctx, m.Cluster)
+	files, err := r.createDiskFiles()
+	if err != nil {
+		return err
+	}
+	found, err := r.devices(ctx, append(files, r.record.Patterns...), m.Cluster)
 	if err != nil {
 		return err
 	}
@@ -174,7 +188,7 @@ func (r *run) claimDisks(ctx context.Context) error {
 		}
 	}
 	number := drives.LastNumber(r.record.Name, m, labels)
-	if r.opt.Measure > 0 {
+	if r.opt.Measure > 0 && len(files) < len(r.record.Unclaimed) {
 		r.say("Claiming %s; the measurement takes %v.", ui.Count(len(r.record.Unclaimed), "disk"), r.opt.Measure)
 	}
 	errs := make([]error, len(r.record.Unclaimed))
@@ -185,7 +199,7 @@ func (r *run) claimDisks(ctx context.Context) error {
 		case at < 0:
 			errs[i] = denied("%s is no longer the disk that was agreed: put it back, or delete its entry in %s", d.Path, r.config(recordFile))
 		case found[at].State == diskmgr.Ours:
-			errs[i] = r.Give(found[at].Device.Path, "", daemonService.user, 0o660)
+			errs[i] = r.giveDisk(ctx, found[at].Device.Path)
 		default:
 			number++
 			name := fmt.Sprintf("%s/d%02d", r.record.Name, number)
@@ -207,5 +221,5 @@ func (r *run) claim(ctx context.Context, m *topology.Map, path, name string) err
 		return fmt.Errorf("%w\nTo continue without %s, delete its entry in %s", err, path, r.config(recordFile))
 	}
 	// The udev rule does the same, but the daemon must not start with only some of its disks.
-	return errors.Join(d.Close(), r.Give(path, "", daemonService.user, 0o660))
+	return errors.Join(d.Close(), r.giveDisk(ctx, path))
 }

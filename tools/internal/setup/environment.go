@@ -21,6 +21,7 @@ import (
 type environment struct {
 	accessKey, secret string
 	buckets           []string
+	acceptNoFlush     bool
 	capacity          int64
 	code              ashlar.Code // of a single container
 	keyring           *givenKeyring
@@ -64,6 +65,7 @@ func readEnvironment(getenv func(string) string) (e environment, err error) {
 			return e, invalid("ASHLAR_BUCKETS: %q is not a bucket name: want 3 to 63 lowercase letters, digits, dots and dashes", name)
 		}
 	}
+	e.acceptNoFlush = getenv("ASHLAR_ACCEPT_NO_FLUSH") == "true"
 	if text := getenv("ASHLAR_CAPACITY"); text != "" {
 		if e.capacity, err = ashlar.ParseSize(text); err != nil {
 			return e, invalid("ASHLAR_CAPACITY: %w", err)

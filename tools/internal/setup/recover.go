@@ -159,7 +159,7 @@ func (r *run) takeDisksBack(ctx context.Context, cfg *daemon.Config) error {
 		return err
 	}
 	for _, f := range disks { // udev has seen them before the package was installed
-		if err := r.Give(f.Device.Path, "", daemonService.user, 0o660); err != nil {
+		if err := r.giveDisk(ctx, f.Device.Path); err != nil {
 			return err
 		}
 	}

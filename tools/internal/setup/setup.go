@@ -22,6 +22,7 @@ import (
 
 	"ashlar"
 	"ashlar/placement/health"
+	"ashlar/tools/internal/drives"
 	"ashlar/tools/internal/recovery"
 )
 
@@ -39,6 +40,8 @@ type Options struct {
 	// Disks are paths or patterns. Without any, all blank disks are proposed.
 	Disks   []string
 	Measure time.Duration
+	// Directory applies to the Disks that are directories.
+	Directory drives.DirectoryOptions
 
 	Listen, TLSListen, TLSCertFile, TLSKeyFile string
 	// Console turns the console on, also in a later run.

@@ -175,7 +175,9 @@ func wipe(f diskmgr.Found) error {
 	if err == nil && l.Disk != f.Label.Disk {
 		err = ashlar.E("setup", f.Device.Path, ashlar.Denied, errors.New("it is no longer the disk that was listed"))
 	}
-	if err == nil {
+	if err == nil && diskmgr.InDirectory(f.Device.Path) {
+		err = removeDiskFiles(f.Device.Path)
+	} else if err == nil {
 		err = label.Wipe(dev)
 	}
 	return errors.Join(err, dev.Close())

@@ -25,9 +25,10 @@ const (
 	volumeStateDir  = volumeDir + "/state"
 	volumeDiskDir   = volumeDir + "/disks"
 	deviceDir       = "/dev/ashlar"
+	directoriesDir  = "/disks"
 )
 
-var containerDisks = []string{deviceDir + "/*", volumeDiskDir + "/*.disk"}
+var containerDisks = []string{deviceDir + "/*", volumeDiskDir + "/*.disk", directoriesDir + "/*"}
 
 const (
 	// diskBytesMin gives a disk segments that hold an entire stripe.
@@ -72,6 +73,7 @@ func (c *container) openVolume() error {
 			return err
 		}
 	}
+	c.releaseBallast()
 	return syncDir(volumeDir)
 }
 
@@ -116,7 +118,7 @@ func problem(f diskmgr.Found) string {
 }
 
 // chooseStorage prepares the first start. All devices must be usable, because the erasure code
-// follows their number. Without any, it creates the first disk file.
+// follows their number. Without devices and further volumes, the disk is on the container's volume.
 func (c *container) chooseStorage(ctx context.Context) error {
 	found, err := c.Devices(ctx, ashlar.ClusterID{})
 	if err != nil {
@@ -129,6 +131,7 @@ func (c *container) chooseStorage(ctx context.Context) error {
 		switch err := unix.Stat(path, &st); {
 		case f.State == diskmgr.Ours || f.State == diskmgr.Foreign:
 			return denied("%s is a disk of a store whose configuration is not on this volume: mount that store's volume at %s. If it is lost, see \"Recover\" in container.md", path, volumeDir)
+		case diskmgr.InDirectory(path) && (f.State == diskmgr.Blank || os.IsNotExist(err) || err == nil && st.Size == 0): // createInDirectories checks it
 		case f.State != diskmgr.Blank || err != nil || unix.Access(path, unix.W_OK) != nil:
 			return denied("%s. No device was changed", problem(f))
 		case f.Device.Bytes < diskBytesMin:
@@ -139,7 +142,10 @@ func (c *container) chooseStorage(ctx context.Context) error {
 		seen[st.Rdev] = path
 	}
 	if c.env.code.Pieces() > max(1, len(found)) {
-		return invalid("ASHLAR_CODE: %v needs %d devices in %s", c.env.code, c.env.code.Pieces(), deviceDir)
+		return invalid("ASHLAR_CODE: %v needs %d devices in %s or volumes in %s", c.env.code, c.env.code.Pieces(), deviceDir, directoriesDir)
+	}
+	if dirs := mountedDirectories(); len(dirs) > 0 {
+		return c.createInDirectories(dirs)
 	}
 	if devices, _ := filepath.Glob(deviceDir + "/*"); len(devices) > 0 {
 		return c.checkNoCapacity()
@@ -149,10 +155,13 @@ func (c *container) chooseStorage(ctx context.Context) error {
 			return invalid("only devices in %s are used: pass %s with --device %[2]s:%[1]s/1, or set ASHLAR_CAPACITY to store objects on the volume", deviceDir, others[i])
 		}
 	}
-	if len(found) > 0 { // of a start that was interrupted
-		if err := os.Remove(diskFile(1)); err != nil {
+	for _, path := range []string{diskFile(1), diskmgr.FileOf(volumeDiskDir)} { // blank, of a start that was interrupted
+		if err := os.Remove(path); err != nil && !os.IsNotExist(err) {
 			return err
 		}
+	}
+	if err := c.createInDirectories([]string{volumeDiskDir}); !errors.Is(err, diskmgr.ErrNoHoles) {
+		return err
 	}
 	c.fileBytes = cmp.Or(c.env.capacity, max(diskBytesMin, min(capacityDefault, freeBytes()/2)))
 	_, err = createDiskFile(1, c.fileBytes)
@@ -179,7 +188,8 @@ func freeBytes() int64 {
 
 func diskFile(number int) string { return fmt.Sprintf("%s/%d.disk", volumeDiskDir, number) }
 
-// createDiskFile allocates all its space, so that a full volume does not fail the disk.
+// createDiskFile is for volumes of earlier releases, and those that cannot free parts of a file.
+// It allocates all its space, so that a full volume does not fail the disk.
 func createDiskFile(number int, bytes int64) (disk, error) {
 	d, partial := disk{Path: diskFile(number), Bytes: bytes - bytes%ashlar.MiB}, volumeDiskDir+"/partial"
 	if bytes < diskBytesMin {
@@ -227,6 +237,8 @@ func (c *container) growVolume(found []diskmgr.Found) error {
 	state := c.record.Container
 	more := c.env.capacity - state.FileBytes
 	switch {
+	case state.Files == 0 && slices.ContainsFunc(found, func(f diskmgr.Found) bool { return diskmgr.InDirectory(f.Device.Path) }):
+		return c.growDirectories(found)
 	case state.Files == 0:
 		return c.checkNoCapacity()
 	case c.env.capacity == 0 || max(more, -more) < int64(state.Files)*ashlar.MiB: // each file is rounded

@@ -1,0 +1,29 @@
+package daemon
+
+import (
+	"slices"
+
+	"ashlar/diskmgr"
+	diskhealth "ashlar/diskmgr/health"
+)
+
+// resting reports whether the periodic read of a disk's label is left out: with spin-down, unless the
+// disk has had other requests since the last call. Only the slot's watcher calls it.
+func (d *disks) resting(s *slot, disk *diskmgr.Disk) bool {
+	if !d.cfg.SpinDown {
+		return false
+	}
+	counters, _ := disk.IO()
+	before := s.requests
+	s.requests = counters.Ops[diskhealth.Read] + counters.Ops[diskhealth.Write] - disk.LabelReads()
+	return s.requests == before
+}
+
+// inService reports whether the disk at a path is open, so that a search need not read its label.
+func (d *disks) inService(path string) bool {
+	return slices.ContainsFunc(d.all(), func(s *slot) bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.path == path && s.disk != nil
+	})
+}

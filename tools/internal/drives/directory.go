@@ -1,0 +1,82 @@
+package drives
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"ashlar"
+	"ashlar/diskmgr"
+)
+
+// DirectoryOptions say how a directory becomes a disk.
+type DirectoryOptions struct {
+	// Capacity is the size of the disk. Zero means that of the file system.
+	Capacity      int64
+	AcceptNoFlush bool
+}
+
+// Check rejects a directory that cannot be a disk, and returns the size that the disk would have.
+func (o DirectoryOptions) Check(dir diskmgr.Directory) (bytes int64, err error) {
+	if err := dir.Check(o.AcceptNoFlush); errors.Is(err, diskmgr.ErrNoFlush) {
+		return 0, fmt.Errorf("%w. If that is acceptable, add --accept-no-flush", err)
+	} else if err != nil {
+		return 0, err
+	}
+	return dir.FileBytes(o.Capacity)
+}
+
+// Missing reports whether there is nothing at a path.
+func Missing(path string) bool {
+	_, err := os.Lstat(path)
+	return os.IsNotExist(err)
+}
+
+// prepare gives a directory that the operator has named its disk file, and returns what to claim.
+func (c *Claim) prepare(path string) (string, error) {
+	file := diskmgr.FileOf(path)
+	if !diskmgr.InDirectory(file) && c.Directory != (DirectoryOptions{}) {
+		return "", ashlar.E("disk claim", path, ashlar.Invalid, errors.New("--capacity and --accept-no-flush are for directories"))
+	} else if !diskmgr.InDirectory(file) {
+		return path, nil
+	}
+	dir, err := diskmgr.StatDirectory(filepath.Dir(file))
+	if err != nil {
+		return "", err
+	}
+	places, _ := diskmgr.Places(c.Config.Disks)
+	if other := dir.Sibling(slices.DeleteFunc(places, Missing)); other != "" {
+		return "", ashlar.E("disk claim", path, ashlar.Denied, fmt.Errorf("its file system already has the disk in %s, and both would fail together: `ashlar disk grow` enlarges that one", other))
+	}
+	if _, err := c.Directory.Check(dir); err != nil {
+		return "", err
+	}
+	if err := CheckSandbox(dir); err != nil {
+		return "", err
+	}
+	if err := dir.Create(c.Directory.Capacity); err != nil {
+		return "", err
+	}
+	fmt.Fprintf(c.Out, "using    %s on the %s file system at %s\n", dir.Path, dir.Mount.Type, dir.Mount.Point)
+	return file, nil
+}
+
+// Grow enlarges the disk in a directory.
+func Grow(out io.Writer, path string, capacity int64) error {
+	dir, err := diskmgr.StatDirectory(path)
+	if err != nil {
+		return err
+	}
+	before, after, err := dir.Grow(capacity)
+	switch {
+	case err != nil:
+	case before == after:
+		_, err = fmt.Fprintf(out, "The disk in %s has %s already.\n", dir.Path, ashlar.FormatSize(after))
+	default:
+		_, err = fmt.Fprintf(out, "The disk in %s grows from %s to %s.\nNext:  %s\n", dir.Path, ashlar.FormatSize(before), ashlar.FormatSize(after), restartDaemon)
+	}
+	return err
+}
