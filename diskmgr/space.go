@@ -18,8 +18,13 @@ const (
 	// anchor and the footers: a copy-on-write file system needs space to overwrite them.
 	reserveMin        = 8 * ashlar.MiB
 	reserveForOpening = 4 * ashlar.MiB
-	// reserveStep is released beyond what a write needs, for the file system's own records and the index.
-	reserveStep = 8 * ashlar.MiB
+	// reserveStep is released beyond what a write needs, for the file system's own records. It is
+	// small, because another program may take it.
+	reserveStep = 128 * ashlar.KiB
+	// forMetadata stays free while a segment is copied.
+	forMetadata = 4 * ashlar.MiB
+	// The reserve also covers the blocks that ext4 keeps for root, unless they exceed forRootMax.
+	forRootMax = 2 * ashlar.GiB
 	// overshoot covers the pieces that were admitted last.
 	overshoot   = 64 * ashlar.MiB
 	refillPause = 5 * time.Second
@@ -42,7 +47,7 @@ type Space struct {
 	reserve      *os.File
 	reserved     int64
 	segmentBytes int64
-	serving      bool // the opening is over
+	kept         int64 // of the reserve, for the next opening; 0 during this one
 	failed       time.Time
 }
 
@@ -82,6 +87,11 @@ func (s *Space) open() (err error) {
 	return nil
 }
 
+func (s *Space) close() {
+	s.disk.Close()
+	s.reserve.Close()
+}
+
 // held is an open device whose writes may use the reserve.
 type held struct {
 	*blockdev.Device
@@ -89,37 +99,53 @@ type held struct {
 }
 
 func (h held) WriteAt(p []byte, off int64) (int, error) {
-	for {
+	for step := int64(reserveStep); ; step *= 2 {
 		n, err := h.Device.WriteAt(p, off)
-		if h.space == nil || !ashlar.Is(err, ashlar.Full) || !h.space.release(int64(len(p))) {
+		if h.space == nil || !ashlar.Is(err, ashlar.Full) || !h.space.release(int64(len(p))+step) {
 			return n, err
 		}
 	}
 }
 
 func (h held) Close() error {
-	if s := h.space; s != nil {
-		s.disk.Close()
-		s.reserve.Close()
+	if h.space != nil {
+		h.space.close()
 	}
 	return h.Device.Close()
 }
 
-func (s *Space) stat() (file unix.Stat_t, bytes, free int64, err error) {
+// usage is the state of the disk file and its file system.
+type usage struct {
+	stored, bytes, free int64
+	deleted             bool
+	// ext4 keeps blocks for root. If root has used them, what others free pays them back first.
+	ext4    bool
+	forRoot int64
+}
+
+func (s *Space) usage() (u usage, err error) {
 	conn, err := s.disk.SyscallConn()
 	if err != nil {
-		return file, 0, 0, err
+		return u, err
 	}
+	var file unix.Stat_t
 	var about unix.Statfs_t
 	closed := conn.Control(func(fd uintptr) { err = errors.Join(unix.Fstat(int(fd), &file), unix.Fstatfs(int(fd), &about)) })
-	bytes, free = sizesOf(&about)
-	return file, bytes, free, errors.Join(closed, err)
+	if err := errors.Join(closed, err); err != nil {
+		return u, err
+	}
+	u = usage{stored: file.Blocks * 512, deleted: file.Nlink == 0, ext4: about.Type == unix.EXT4_SUPER_MAGIC}
+	u.bytes, u.free = sizesOf(&about)
+	if n := int64(about.Bfree-about.Bavail) * int64(about.Frsize); u.ext4 && n <= forRootMax {
+		u.forRoot = n
+	}
+	return u, nil
 }
 
 // deleted reports whether the file will vanish when it is closed.
 func (s *Space) deleted() bool {
-	file, _, _, err := s.stat()
-	return err == nil && file.Nlink == 0
+	u, _ := s.usage() // reading the label reports a file system that has failed
+	return u.deleted
 }
 
 // Free completes the reserve if it can. It returns how many bytes pieces may still take, and how
@@ -127,15 +153,14 @@ func (s *Space) deleted() bool {
 func (s *Space) Free() (pieces, compaction int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.serving = true
-	file, bytes, free, err := s.stat()
+	s.kept = reserveForOpening
+	u, err := s.makeFreeLocked(forMetadata, reserveMin+s.segmentBytes)
 	if err != nil {
 		return directoryBytesMax, 0 // the next write reports a file system that has failed
 	}
-	compaction = free + s.reserved - reserveForOpening
-	stored := file.Blocks * 512
-	missing := reserveMin + min(stored-stored%ashlar.MiB, s.segmentBytes) - s.reserved
-	if pieces = free - keptFree(bytes) - max(0, missing); missing <= 0 {
+	compaction = u.free + s.reserved - s.kept
+	missing := reserveMin + min(u.stored, s.segmentBytes+u.forRoot)&^(ashlar.MiB-1) - s.reserved
+	if pieces = u.free - keptFree(u.bytes) - max(0, missing); missing <= 0 {
 		return pieces, compaction
 	}
 	if pieces < -overshoot || time.Since(s.failed) < refillPause {
@@ -155,19 +180,41 @@ func (s *Space) Free() (pieces, compaction int64) {
 
 // Prepare makes that many bytes free, so that compaction does not take the last ones from the metadata.
 func (s *Space) Prepare(bytes int64) {
-	if _, _, free, err := s.stat(); err == nil && free < bytes+reserveStep {
-		s.release(bytes - free)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, _ = s.makeFreeLocked(bytes+forMetadata, s.kept) // the writes report a failure
+}
+
+// MakeFree shrinks the reserve of a disk that is not open, if less than bytes are free.
+func (d Directory) MakeFree(bytes int64) error {
+	s := &Space{path: d.File()}
+	defer s.close()
+	err := s.open()
+	if err == nil {
+		_, err = s.makeFreeLocked(bytes, reserveMin)
+	}
+	return err
+}
+
+// makeFreeLocked checks the effect only on ext4. Others may count freed blocks much later.
+func (s *Space) makeFreeLocked(bytes, keep int64) (usage, error) {
+	for {
+		u, err := s.usage()
+		if err != nil || u.free >= bytes || !s.releaseLocked(bytes-u.free, keep) || !u.ext4 {
+			return u, err
+		}
 	}
 }
 
-// release shrinks the reserve, and reports whether there was any.
 func (s *Space) release(bytes int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	keep := max(s.reserved-bytes-reserveForOpening/8, 0)
-	if s.serving {
-		keep = max(s.reserved-bytes-reserveStep, reserveForOpening)
-	}
+	return s.releaseLocked(bytes, s.kept)
+}
+
+// releaseLocked shrinks the reserve, but not below keep, and reports whether it could.
+func (s *Space) releaseLocked(bytes, keep int64) bool {
+	keep = max(keep, s.reserved-bytes)
 	if keep -= keep % blockdev.BlockBytesMin; keep >= s.reserved || s.reserve.Truncate(keep) != nil {
 		return false
 	}

@@ -372,6 +372,20 @@ func TestFault09LatentSectorErrorIsRepaired(t *testing.T) {
 	r.sound(t)
 }
 
+func TestPassAtOnceLeavesTheRestOfThePeriod(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.cfg.AtOnce = true
+	r.write(t, 1)
+	d := r.begin(0)
+	for d.pos.Last.IsZero() {
+		r.clock.wait(t.Context(), d.step(t.Context()))
+	}
+	if d.pos.Last.Sub(noon) > time.Second || !r.clock.t.Equal(noon.Add(r.cfg.Period)) {
+		t.Errorf("the pass ended at %v, and the next step is at %v", d.pos.Last, r.clock.t)
+	}
+}
+
 // TestPassIsSpreadAndBounded looks at when segments are read.
 func TestPassIsSpreadAndBounded(t *testing.T) {
 	if testing.Short() {

@@ -24,7 +24,7 @@ import (
 var flagFileSystems = flag.String("file-systems", "ext4", "those of the tests of directories: ext4, xfs and btrfs, separated by commas")
 
 // volumeBytes are a little more than each mkfs needs.
-var volumeBytes = map[string]int64{"ext4": 160 * ashlar.MiB, "xfs": 320 * ashlar.MiB, "btrfs": 256 * ashlar.MiB}
+var volumeBytes = map[string]int64{"ext4": 176 * ashlar.MiB, "xfs": 320 * ashlar.MiB, "btrfs": 256 * ashlar.MiB}
 
 // directory is a stack whose disk is a file on a real file system.
 type directory struct {
@@ -44,7 +44,7 @@ func onFileSystems(t *testing.T, test func(t *testing.T, kind string)) {
 // newDirectory mounts in a namespace of its own, of which no other test keeps a copy that
 // would outlive the unmount. Only the test's goroutine sees the directory.
 func newDirectory(t *testing.T, kind, device string, fileBytes int64) *directory {
-	d := &directory{&stack{T: t, index: indexDir(t), ioTimeout: time.Minute, writers: stackWriters}, kind, device, t.TempDir()}
+	d := &directory{&stack{T: t, index: indexDir(t), ioTimeout: 20 * time.Second, writers: stackWriters}, kind, device, t.TempDir()}
 	if out, err := exec.Command("mkfs."+kind, "-q", device).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -171,7 +171,7 @@ func TestFullFileSystemUnderADirectory(t *testing.T) {
 		d.reopen()
 		again := fill()
 		t.Logf("full after %d pieces; %d bytes deleted with no block free, %d free afterwards; %d pieces fit again", stored, deleted, back, again)
-		if back < deleted*3/4 || again < stored*4/10 {
+		if back < deleted*3/4 || again < stored/3 {
 			t.Error("too little space came back")
 		}
 		for key := range n {

@@ -132,8 +132,13 @@ func get(t *testing.T, s3 *minio.Client) {
 }
 
 func onVolume(t *testing.T, s store) {
-	s = s.with("ASHLAR_CAPACITY=3GiB")
+	s = s.with("ASHLAR_CAPACITY=3Gi")
 	c := s.run(t).healthy()
+	var used int
+	du, _ := exec.Command("du", "-s", "-B1", s.volume).Output() // it fails if a file vanishes
+	if _, err := fmt.Sscan(string(du), &used); err != nil || used > 100e6 {
+		t.Errorf("an empty store takes %d bytes, %v", used, err)
+	}
 	if status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.pid())); !strings.Contains(string(status), "Uid:\t65532") || !strings.Contains(c.log(), "It survives NO failure") {
 		t.Errorf("it runs as root, or does not say what it survives:\n%s", status)
 	}
@@ -164,7 +169,7 @@ func onVolume(t *testing.T, s store) {
 	check(t, os.Chmod(filepath.Dir(secretFile), 0o755))
 	c = s.run(t).healthy()
 	get(t, c.s3("OTHER", "another-secret"))
-	if _, err := c.s3("ADMIN", rootSecret).ListBuckets(t.Context()); err == nil || !strings.Contains(c.log(), "root key in the environment has changed") || !strings.Contains(c.log(), "Added /data/disks/2.disk") {
+	if _, err := c.s3("ADMIN", rootSecret).ListBuckets(t.Context()); err == nil || !strings.Contains(c.log(), "root key in the environment has changed") || !strings.Contains(c.log(), "grows from 3.0 GiB to 6.0 GiB") {
 		t.Errorf("with the previous key: %v", err)
 	}
 	if out, err := c.exec("/usr/bin/ashlar", "bucket", "list"); err != nil || !strings.Contains(out, "new ") || strings.Contains(out, "logs") {

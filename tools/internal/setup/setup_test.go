@@ -152,7 +152,9 @@ func (s *server) run(t *testing.T, o Options) (*Result, error) {
 	if !o.Recover {
 		o.Name = s.name
 	}
-	o.Address, o.Listen, o.Disks = s.address, s.address+":27900", []string{filepath.Join(filepath.Dir(s.files[0]), "*.disk")}
+	if o.Address, o.Listen = s.address, s.address+":27900"; o.Disks == nil {
+		o.Disks = []string{filepath.Join(filepath.Dir(s.files[0]), "*.disk")}
+	}
 	o.Confirm = func() error { return nil }
 	return Run(t.Context(), &s.Machine, o, t.Output())
 }

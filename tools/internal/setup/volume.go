@@ -73,7 +73,6 @@ func (c *container) openVolume() error {
 			return err
 		}
 	}
-	c.releaseBallast()
 	return syncDir(volumeDir)
 }
 
@@ -211,6 +210,7 @@ func createDiskFile(number int, bytes int64) (disk, error) {
 
 // checkStorage is for later starts. The store runs without some of its disks, but not without all.
 func (c *container) checkStorage(ctx context.Context) error {
+	c.releaseBallast()
 	if c.env.code != (ashlar.Code{}) && c.env.code != c.record.Plan.Large {
 		c.say("ASHLAR_CODE applies to the first start only. `ashlar class list` shows the erasure code, and `ashlar class set` changes it.")
 	}
