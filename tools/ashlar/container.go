@@ -30,7 +30,7 @@ the volume at /data. The environment configures it:
   ASHLAR_ACCESS_KEY, ASHLAR_SECRET_KEY   the root key
   ASHLAR_BUCKETS                         buckets to create, separated by commas
   ASHLAR_PROVISION_FILE                  a file for "ashlar provision", applied at every start
-  ASHLAR_CAPACITY                        size of the objects' file on the volume (default 10GiB)
+  ASHLAR_CAPACITY                        upper limit of the objects' file (default: the volume's size)
   ASHLAR_CODE                            erasure code at the first start (default: by the devices)
   ASHLAR_GATEWAY_CONFIG                  further lines of gateway.toml
   ASHLAR_DAEMON_CONFIG                   further lines of daemon.toml

@@ -1,7 +1,11 @@
 package main
 
 import (
+	"context"
 	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
+	"time"
 
 	"ashlar"
 )
@@ -15,5 +19,23 @@ const heapFloorBytes = 32 * ashlar.MiB
 func withHeapFloor(run func() error) error {
 	floor := make([]byte, heapFloorBytes)
 	defer runtime.KeepAlive(floor)
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	go trimIdleHeap(ctx)
 	return run()
+}
+
+// trimIdleHeap returns garbage to the system while little is allocated, because the floor would
+// let it pile up for minutes. Collecting a large heap is not worth that. It ends with ctx.
+func trimIdleHeap(ctx context.Context) {
+	const every, little, liveMax = 5 * time.Second, 6 * ashlar.MiB, 256 * ashlar.MiB
+	m := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/objects:bytes"}}
+	for before := uint64(0); ashlar.Sleep(ctx, every) == nil; {
+		metrics.Read(m)
+		allocated, live, objects := m[0].Value.Uint64(), m[1].Value.Uint64(), m[2].Value.Uint64()
+		if allocated-before < little && live < liveMax && objects > live+little {
+			debug.FreeOSMemory()
+		}
+		before = allocated
+	}
 }
