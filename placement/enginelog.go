@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"strings"
 	"sync/atomic"
+	"syscall"
 
 	"go.uber.org/zap/zapcore"
 
@@ -68,6 +69,9 @@ func (e *engineEnd) begun(err *error) {
 }
 
 func (e *engineEnd) damaged(words string) error {
+	if strings.Contains(words, syscall.ENOSPC.Error()) || strings.Contains(words, syscall.EDQUOT.Error()) {
+		return ashlar.E("placement: run", e.cfg.Name, ashlar.Full, fmt.Errorf("%s: free some space on the volume of %s", words, e.cfg.Dir))
+	}
 	return ashlar.E("placement: run", e.cfg.Name, ashlar.Corrupt, fmt.Errorf("%s: %s is damaged or an older copy of itself. If the other members run, rename it, run `ashlar member replace %s` and start the member again", words, engineDir(e.cfg), e.cfg.Name))
 }
 
