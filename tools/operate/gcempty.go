@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/trash"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
@@ -48,7 +49,7 @@ func (c *Cluster) empty(ctx context.Context) (*Emptied, error) {
 			}
 		})
 		if err == nil && !due[i].IsZero() {
-			err = trash.EndGrace(ctx, c.Meta, ashlar.ShardID(i), due[i])
+			err = trash.EndGrace(meta.WithRemoval(ctx), c.Meta, ashlar.ShardID(i), due[i]) // also on a full state volume
 		}
 		if err != nil {
 			return nil, fmt.Errorf("trash of shard %d: %w", i, err)
