@@ -289,7 +289,8 @@ func (d *disks) watch(ctx context.Context, s *slot) {
 				s.fault.Kill()
 			}
 			plugs := atomic.LoadUint64(&d.plugs)
-			d.judge(s, disk, wal, off || n%probeEvery == 0 && !d.eventsOnly && !d.resting(s, disk) || plugs != s.probed)
+			due := n%probeEvery == 0 && !d.eventsOnly || plugs != s.probed
+			d.judge(s, disk, wal, off || due && !d.resting(s, disk))
 			s.probed = plugs
 		}
 	}

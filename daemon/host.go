@@ -208,6 +208,8 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	} else if h.state, err = statedir.Open(h.cfg.Dir, h.log); err != nil {
 		return err
 	} else {
+		places, _ := diskmgr.Places(h.cfg.Disks)
+		diskmgr.FreeForStart(h.cfg.Dir, places)
 		h.wg.Go(func() { h.state.Run(run) })
 	}
 	self := health.Service{Role: string(secure.RoleStorage), Name: h.cfg.Name, Version: metrics.Release(opt.Version)}

@@ -1,14 +1,15 @@
 package daemon
 
 import (
+	"os"
 	"slices"
 
 	"ashlar/diskmgr"
 	diskhealth "ashlar/diskmgr/health"
 )
 
-// resting reports whether the periodic read of a disk's label is left out: with spin-down, unless the
-// disk has had other requests since the last call. Only the slot's watcher calls it.
+// resting reports whether a read of a disk's label is left out: with spin-down, unless the
+// disk is gone or has had other requests since the last call. Only the slot's watcher calls it.
 func (d *disks) resting(s *slot, disk *diskmgr.Disk) bool {
 	if !d.cfg.SpinDown {
 		return false
@@ -16,7 +17,8 @@ func (d *disks) resting(s *slot, disk *diskmgr.Disk) bool {
 	counters, _ := disk.IO()
 	before := s.requests
 	s.requests = counters.Ops[diskhealth.Read] + counters.Ops[diskhealth.Write] - disk.LabelReads()
-	return s.requests == before
+	_, err := os.Stat(disk.Path())
+	return s.requests == before && err == nil
 }
 
 // inService reports whether the disk at a path is open, so that a search need not read its label.

@@ -23,6 +23,8 @@ const (
 	reserveStep = 128 * ashlar.KiB
 	// forMetadata stays free while a segment is copied.
 	forMetadata = 4 * ashlar.MiB
+	// forStart is what the services write and preallocate when they start.
+	forStart = 32 * ashlar.MiB
 	// The reserve also covers the blocks that ext4 keeps for root, unless they exceed forRootMax.
 	forRootMax = 2 * ashlar.GiB
 	// overshoot covers the pieces that were admitted last.
@@ -154,7 +156,7 @@ func (s *Space) Free() (pieces, compaction int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.kept = reserveForOpening
-	u, err := s.makeFreeLocked(forMetadata, reserveMin+s.segmentBytes)
+	u, err := s.usage()
 	if err != nil {
 		return directoryBytesMax, 0 // the next write reports a file system that has failed
 	}
@@ -180,41 +182,35 @@ func (s *Space) Free() (pieces, compaction int64) {
 
 // Prepare makes that many bytes free, so that compaction does not take the last ones from the metadata.
 func (s *Space) Prepare(bytes int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	_, _ = s.makeFreeLocked(bytes+forMetadata, s.kept) // the writes report a failure
-}
-
-// MakeFree shrinks the reserve of a disk that is not open, if less than bytes are free.
-func (d Directory) MakeFree(bytes int64) error {
-	s := &Space{path: d.File()}
-	defer s.close()
-	err := s.open()
-	if err == nil {
-		_, err = s.makeFreeLocked(bytes, reserveMin)
-	}
-	return err
-}
-
-// makeFreeLocked checks the effect only on ext4. Others may count freed blocks much later.
-func (s *Space) makeFreeLocked(bytes, keep int64) (usage, error) {
-	for {
-		u, err := s.usage()
-		if err != nil || u.free >= bytes || !s.releaseLocked(bytes-u.free, keep) || !u.ext4 {
-			return u, err
+	for bytes += forMetadata; ; {
+		// Only on ext4 is the effect checked. Others may count freed blocks much later.
+		if u, err := s.usage(); err != nil || u.free >= bytes || !s.release(bytes-u.free) || !u.ext4 {
+			return
 		}
 	}
 }
 
+// FreeForStart shrinks the reserve of a disk among the paths that is not open yet, if it shares a
+// full file system with a state directory. Services that cannot start delete nothing.
+func FreeForStart(stateDir string, paths []string) {
+	state, err := StatDirectory(stateDir)
+	if err != nil || state.FreeBytes >= forStart {
+		return
+	}
+	if dir := state.Sibling(paths); dir != "" {
+		s := &Space{path: FileOf(dir), kept: reserveMin}
+		defer s.close()
+		if s.open() == nil { // otherwise Open reports it
+			s.Prepare(forStart)
+		}
+	}
+}
+
+// release shrinks the reserve, and reports whether it could.
 func (s *Space) release(bytes int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.releaseLocked(bytes, s.kept)
-}
-
-// releaseLocked shrinks the reserve, but not below keep, and reports whether it could.
-func (s *Space) releaseLocked(bytes, keep int64) bool {
-	keep = max(keep, s.reserved-bytes)
+	keep := max(s.kept, s.reserved-bytes)
 	if keep -= keep % blockdev.BlockBytesMin; keep >= s.reserved || s.reserve.Truncate(keep) != nil {
 		return false
 	}

@@ -195,6 +195,6 @@ func withSizes(cmd *cobra.Command) *cobra.Command {
 	for _, c := range cmd.Commands() {
 		withSizes(c)
 	}
-	acceptSizes(cmd, "size", "file-size", "partition-size", "disk-size", "read-max", "capacity")
+	acceptSizes(cmd, "size", "file-size", "partition-size", "disk-size", "read-max")
 	return cmd
 }

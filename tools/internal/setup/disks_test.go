@@ -67,7 +67,7 @@ func TestAgreedDiskIsFoundAfterAReboot(t *testing.T) {
 		found = append(found, diskmgr.Found{Device: probe.Device{Path: d[0], Serial: d[1], Bytes: 1}})
 	}
 	for d, want := range map[disk]int{
-		{"/dev/sda", "A", 1}: 1, {"/dev/sda", "A", 2}: -1, {"/dev/sdd", "same", 1}: 3, {"/dev/sde", "same", 1}: -1, {"/dev/vda", "", 1}: 4, {"/dev/vdb", "", 1}: -1,
+		{"/dev/sda", "A", 1, ""}: 1, {"/dev/sda", "A", 2, ""}: -1, {"/dev/sdd", "same", 1, ""}: 3, {"/dev/sde", "same", 1, ""}: -1, {"/dev/vda", "", 1, ""}: 4, {"/dev/vdb", "", 1, ""}: -1,
 	} {
 		if got := d.index(found); got != want {
 			t.Errorf("%+v: %d, want %d", d, got, want)

@@ -87,13 +87,10 @@ func (c *container) growDirectories(found []diskmgr.Found) error {
 	return nil
 }
 
-// startBytes are what the services write and preallocate when they start.
-const startBytes = 32 * ashlar.MiB
-
 // releaseBallast lets the steps before the daemon's start write to a volume that is full.
 func (c *container) releaseBallast() {
 	if dir := c.state(daemonService.name); !isEmpty(dir) {
 		_, _ = statedir.Open(dir, slog.New(slog.DiscardHandler)) // the daemon reports what is wrong
-		_ = diskmgr.Directory{Path: volumeDiskDir}.MakeFree(startBytes)
+		diskmgr.FreeForStart(dir, []string{diskmgr.FileOf(volumeDiskDir)})
 	}
 }
