@@ -58,7 +58,7 @@ servers run in namespaces without access to the network.`,
 	f.StringVar(&o.MinIO, "minio", "", "also run this `PROGRAM` as MinIO")
 	f.StringVar(&o.Garage, "garage", "", "also run this `PROGRAM` as Garage")
 	f.StringVar(&o.SeaweedFS, "seaweedfs", "", "also run this `PROGRAM` as SeaweedFS")
-	f.DurationVar(&warmup, "warmup", 15*time.Second, "idle time before the measurement")
+	f.DurationVar(&warmup, "warmup", 15*time.Second, "idle time after the starts, not measured")
 	f.DurationVar(&duration, "duration", 30*time.Second, "length of the measurement")
 	return c
 }

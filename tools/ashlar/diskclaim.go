@@ -63,7 +63,7 @@ func claiming(cmd *cobra.Command, run func(*drives.Claim, []string) error) *cobr
 const capacityUsage = "size of the disk in a directory, such as 500GiB (default: that of its file system)"
 
 func directoryFlags(f *pflag.FlagSet, o *drives.DirectoryOptions) {
-	f.Int64Var(&o.Capacity, "capacity", 0, capacityUsage)
+	f.Var(sizeFlag{&o.Capacity}, "capacity", capacityUsage)
 	f.BoolVar(&o.AcceptNoFlush, "accept-no-flush", false, "use a directory although a power cut can lose its objects")
 }
 
@@ -80,7 +80,7 @@ The daemon uses the new space from its next start. A disk cannot shrink.`,
 			return exit.ByKind(drives.Grow(cmd.OutOrStdout(), args[0], capacity))
 		},
 	}
-	cmd.Flags().Int64Var(&capacity, "capacity", 0, capacityUsage)
+	cmd.Flags().Var(sizeFlag{&capacity}, "capacity", capacityUsage)
 	return cmd
 }
 
