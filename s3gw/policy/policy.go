@@ -17,6 +17,7 @@
 //	condition.go  operators
 //	keys.go       the condition keys that there are    actions.go    the actions
 //	check.go      what should not be kept although it can be read
+//	explain.go    which statements apply to a request
 //	public.go     whether a bucket policy makes a bucket public
 //	minio.go      documents that keep MinIO's rules    minioconditions.go    their conditions
 package policy
@@ -86,6 +87,7 @@ func (r *Request) values(key string) []string {
 type Policy struct {
 	statements []statement
 	minio      *minioPolicy // in place of statements
+	observer   func(Match)  // nil, except in the result of Observed
 }
 
 type statement struct {
@@ -105,6 +107,9 @@ func (p *Policy) Evaluate(r *Request) Decision {
 	best := None
 	if p == nil {
 		return best
+	}
+	if p.observer != nil {
+		p.report(r)
 	}
 	if p.minio != nil {
 		return p.minio.evaluate(r)
