@@ -1,0 +1,66 @@
+package directory
+
+import (
+	"context"
+
+	"ashlar/s3gw/iam"
+	"ashlar/s3gw/internal/inquiry"
+	"ashlar/s3gw/policy"
+)
+
+// Observe returns the identity of a user's access keys, with policies that report the statements
+// that apply whenever they are evaluated.
+func (d *Directory) Observe(ctx context.Context, a *iam.Account, user string, report func(inquiry.Statement)) (*iam.Identity, error) {
+	u, err := d.Get(ctx, a, User, user)
+	if err != nil {
+		return nil, err
+	}
+	sources, err := d.documentsOf(ctx, a, u, inquiry.Source{User: u.Name})
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range u.Groups {
+		g, err := d.Get(ctx, a, Group, name)
+		if err != nil {
+			return nil, err
+		}
+		more, err := d.documentsOf(ctx, a, g, inquiry.Source{Group: g.Name})
+		if err != nil {
+			return nil, err
+		}
+		sources = append(sources, more...)
+	}
+	who := &iam.Identity{Kind: iam.User, Account: a, ARN: iam.ARN(a, "user", u.Path, u.Name), Name: u.Name, ID: u.Id, MinIOName: MinIOName(u.Path, u.Name)}
+	for _, s := range sources {
+		p := d.texts.parse(s.Document).Observed(func(m policy.Match) { report(inquiry.Statement{Source: s, Match: m}) })
+		if s.Boundary {
+			who.Boundary = p
+		} else {
+			who.Policies = append(who.Policies, p)
+		}
+	}
+	return who, nil
+}
+
+// documentsOf returns the inline policies, the attached ones and the boundary of a principal.
+func (d *Directory) documentsOf(ctx context.Context, a *iam.Account, p *Principal, s inquiry.Source) (list []inquiry.Source, err error) {
+	for _, doc := range p.Inline {
+		s.Name, s.Document = doc.Name, doc.Text
+		list = append(list, s)
+	}
+	for i, name := range append([]string{p.Boundary}, p.Attached...) {
+		if name == "" {
+			continue
+		}
+		if s.ARN, err = d.PolicyARN(ctx, a, name); err != nil {
+			return nil, err
+		}
+		managed, _, err := d.Policy(ctx, a, s.ARN)
+		if err != nil {
+			return nil, err
+		}
+		s.Name, s.Document, s.Boundary = managed.Name, managed.Version(managed.Current).GetText(), i == 0
+		list = append(list, s)
+	}
+	return list, nil
+}
