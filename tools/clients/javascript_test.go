@@ -1,14 +1,13 @@
 package main
 
 import (
-	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
 )
 
 // TestJavaScriptTypes checks the programs in JavaScript against the types of the
-// packages that they use, and the console's script.
+// packages that they use. .ci/typecheck checks the console's scripts.
 func TestJavaScriptTypes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs the TypeScript compiler")
@@ -19,13 +18,6 @@ func TestJavaScriptTypes(t *testing.T) {
 	}
 	dir := t.TempDir()
 	if err := prepareJavaScript(dir); err != nil {
-		t.Fatal(err)
-	}
-	script, err := os.ReadFile("../../s3gw/console/pages/upload.mjs")
-	if err == nil {
-		err = os.WriteFile(filepath.Join(dir, "upload.mjs"), script, 0o600)
-	}
-	if err != nil {
 		t.Fatal(err)
 	}
 	tsc := exec.CommandContext(t.Context(), filepath.Join(dir, "node_modules", ".bin", "tsc"))
