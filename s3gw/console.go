@@ -56,7 +56,7 @@ func (s *Server) forConsole(o *Options, doors []Door) *console.Gateway {
 	s.traffic = new(console.Traffic)
 	door := doors[len(doors)-1] // the one with TLS, if there is one
 	return &console.Gateway{Handler: s.Handler(), Region: s.region, Writable: o.ConsoleMode == console.ModeReadWrite,
-		URL: o.ConsoleS3URL, Listen: door.Addr().String(), Secure: door.TLS != nil, Quotas: s.quotas, Traffic: s.traffic}
+		URL: o.ConsoleS3URL, Listen: door.Addr().String(), Secure: door.TLS != nil, Quotas: s.quotas, Traffic: s.traffic, Authorizer: s.Authorizer()}
 }
 
 func isLocal(host string) bool {

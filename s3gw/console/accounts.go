@@ -2,15 +2,15 @@ package console
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
-	"ashlar"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/policy"
 	"ashlar/s3gw/store"
 )
 
@@ -28,19 +28,42 @@ type accountPage[T any] struct {
 	Rows     []T
 	// Next is behind which name the next page begins, empty at the end.
 	Next string
-	// After is the same for this page.
-	After string
+	// Own is the visitor's account.
+	Own bool
+	// Error says why there is no list.
+	Error error
+	// complete says that the visitor sees everything, as an operator.
+	complete bool
 }
 
-// newAccountPage takes the account that the request names, or the operator's.
-func newAccountPage[T any](c *Console, r *http.Request) (*accountPage[T], error) {
-	p := &accountPage[T]{Accounts: c.Identities.Accounts(), After: r.URL.Query().Get("after")}
-	id := r.URL.Query().Get("account")
-	at := slices.IndexFunc(p.Accounts, func(a *iam.Account) bool { return a.ID == id || id == "" && a.Canonical == c.Operator })
-	if at < 0 {
-		return nil, ashlar.E("console: account", id, ashlar.NotFound, errors.New("there is no such account"))
+// oversees returns why the visitor may not see a page for all accounts.
+func (v *visit) oversees(path string) error {
+	if !v.operator {
+		return errNotOperator
 	}
-	p.Account = p.Accounts[at]
+	for _, d := range discloses[path] {
+		if v.decide(v.id, v.r, d.action, d.resource(v.id)) == policy.Deny {
+			return denied("A policy denies you " + d.action + ", and that denial covers this page too.")
+		}
+	}
+	return nil
+}
+
+// newAccountPage takes the account that the request names, or the visitor's.
+func newAccountPage[T any](v *visit, path string) (*accountPage[T], error) {
+	id := v.query.Get("account")
+	if err := v.oversees(path); err != nil {
+		if v.Gateway == nil || id != "" && id != v.id.Account.ID {
+			return nil, err
+		}
+		return &accountPage[T]{Account: v.id.Account, Own: true}, nil
+	}
+	p := &accountPage[T]{Accounts: v.Identities.Accounts(), complete: true}
+	at := slices.IndexFunc(p.Accounts, func(a *iam.Account) bool { return a.ID == id || id == "" && a.Canonical == v.Operator })
+	if at < 0 {
+		return nil, &failure{status: http.StatusNotFound, message: "There is no such account."}
+	}
+	p.Account, p.Own = p.Accounts[at], p.Accounts[at].Canonical == v.Operator
 	return p, nil
 }
 
@@ -62,16 +85,22 @@ func (p *accountPage[T]) each(ask func(*T)) {
 type bucket struct {
 	store.Bucket
 	Usage store.Usage
+	// Hidden says that the visitor sees only the name and the date.
+	Hidden bool
 	// Error says why the usage is not known.
 	Error error
 }
 
-func (c *Console) buckets(r *http.Request) (any, error) {
-	p, err := newAccountPage[bucket](c, r)
+func (v *visit) buckets(r *http.Request) (any, error) {
+	p, err := newAccountPage[bucket](v, bucketsPath)
 	if err != nil {
 		return nil, err
 	}
-	list, more, err := c.Buckets.ListBuckets(r.Context(), p.Account.Canonical, "", r.URL.Query().Get("after"), rowsMax)
+	if !p.complete {
+		v.ownBuckets(r.Context(), p)
+		return p, nil
+	}
+	list, more, err := v.Buckets.ListBuckets(r.Context(), p.Account.Canonical, "", r.URL.Query().Get("after"), rowsMax)
 	if err != nil {
 		return nil, err
 	}
@@ -81,8 +110,53 @@ func (c *Console) buckets(r *http.Request) (any, error) {
 	if more {
 		p.Next = list[len(list)-1].Name
 	}
-	p.each(func(b *bucket) { b.Usage, b.Error = c.Buckets.BucketUsage(r.Context(), b.Name) })
+	p.each(func(b *bucket) { b.Usage, b.Error = v.Buckets.BucketUsage(r.Context(), b.Name) })
 	return p, nil
+}
+
+// ownBuckets lists what ListBuckets shows the visitor.
+func (v *visit) ownBuckets(ctx context.Context, p *accountPage[bucket]) {
+	var list struct {
+		Buckets []struct {
+			Name         string
+			CreationDate time.Time
+		} `xml:"Buckets>Bucket"`
+		ContinuationToken string
+	}
+	p.Error = v.call(request{method: http.MethodGet, query: params("max-buckets", strconv.Itoa(rowsMax), "continuation-token", v.query.Get("after"))}, &list)
+	p.Next = list.ContinuationToken
+	for _, b := range list.Buckets {
+		p.Rows = append(p.Rows, bucket{Bucket: store.Bucket{Name: b.Name, Created: b.CreationDate}})
+	}
+	p.each(func(b *bucket) { v.measure(ctx, p, b) })
+}
+
+// measure adds a bucket's record and usage, if the visitor could also count its versions.
+func (v *visit) measure(ctx context.Context, p *accountPage[bucket], b *bucket) {
+	if b.Hidden = !p.complete && !(v.holds("s3:ListBucket", b.Name) && v.holds("s3:ListBucketVersions", b.Name)); b.Hidden {
+		return
+	}
+	record, err := v.bucketOf(ctx, p.Account, b.Name)
+	if record == nil {
+		b.Hidden, b.Error = err == nil, err
+		return
+	}
+	if b.Bucket = *record; !p.complete {
+		b.ObjectLock = b.ObjectLock && v.holds("s3:GetBucketObjectLockConfiguration", b.Name)
+		if !v.holds("s3:GetBucketVersioning", b.Name) {
+			b.Versioning = ""
+		}
+	}
+	b.Usage, b.Error = v.Buckets.BucketUsage(ctx, b.Name)
+}
+
+// bucketOf returns nil if the account has no such bucket.
+func (c *Console) bucketOf(ctx context.Context, a *iam.Account, name string) (*store.Bucket, error) {
+	list, _, err := c.Buckets.ListBuckets(ctx, a.Canonical, name, "", 1)
+	if err != nil || len(list) == 0 || list[0].Name != name {
+		return nil, err
+	}
+	return &list[0], nil
 }
 
 // Bytes are all that the bucket holds, as its quota counts them.
@@ -101,25 +175,33 @@ func (b bucket) QuotaPercent() uint64 {
 // user is one with the keys that it has, without their secrets.
 type user struct {
 	*directory.Principal
-	Keys  []key
-	Error error
+	Keys []key
+	// Hidden says that the visitor sees only the name and the date.
+	Hidden bool
+	Error  error
 }
 
 type key struct {
-	ID      string
-	Active  bool
-	Created time.Time
+	ID               string
+	Active           bool
+	Created, Expires time.Time // Expires is the Unix epoch for never
 }
 
 // Created is when the user was made.
 func (u user) Created() time.Time { return time.Unix(0, u.CreatedNs).UTC() }
 
-func (c *Console) users(r *http.Request) (any, error) {
-	p, err := newAccountPage[user](c, r)
+// userDetails are the requests whose results a row of the Users page shows.
+var userDetails = []string{"iam:ListAccessKeys", "iam:ListAttachedUserPolicies", "iam:ListUserPolicies", "iam:ListGroupsForUser"}
+
+func (v *visit) users(r *http.Request) (any, error) {
+	p, err := newAccountPage[user](v, usersPath)
+	if err == nil && !p.complete {
+		err = v.iam("ListUsers", nil, "MaxItems", "1")
+	}
 	if err != nil {
 		return nil, err
 	}
-	list, next, err := c.Identities.List(r.Context(), p.Account, directory.User, "", r.URL.Query().Get("after"), rowsMax)
+	list, next, err := v.Identities.List(r.Context(), p.Account, directory.User, "", r.URL.Query().Get("after"), rowsMax)
 	if err != nil {
 		return nil, err
 	}
@@ -127,14 +209,19 @@ func (c *Console) users(r *http.Request) (any, error) {
 	for _, u := range list {
 		p.Rows = append(p.Rows, user{Principal: u})
 	}
-	p.each(func(u *user) { u.Keys, u.Error = c.keysOf(r.Context(), p.Account, u.Name) })
+	p.each(func(u *user) {
+		u.Hidden = !p.complete && slices.ContainsFunc(userDetails, func(action string) bool { return !v.holds(action, u.Name) })
+		if !u.Hidden {
+			u.Keys, u.Error = v.keysOf(r.Context(), p.Account, u.Name)
+		}
+	})
 	return p, nil
 }
 
 func (c *Console) keysOf(ctx context.Context, a *iam.Account, name string) (keys []key, err error) {
 	ids, found, err := c.Identities.Keys(ctx, a, name)
 	for i, k := range found {
-		keys = append(keys, key{ids[i], k.Active, time.Unix(0, k.CreatedNs).UTC()})
+		keys = append(keys, key{ids[i], k.Active, time.Unix(0, k.CreatedNs).UTC(), time.Unix(k.ExpiresS, 0)})
 	}
 	return keys, err
 }

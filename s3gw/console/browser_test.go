@@ -54,6 +54,14 @@ func (*content) DeleteStripes(context.Context, ashlar.BucketID, string, []ashlar
 	return nil
 }
 
+// onlyMap is a cluster of which the pages for users need nothing else.
+type onlyMap struct {
+	console.Cluster
+	m *topology.Map
+}
+
+func (c onlyMap) Map() *topology.Map { return c.m }
+
 // site is a writable console on a real gateway, with the bucket "docs".
 type site struct {
 	*console.Console
@@ -80,8 +88,9 @@ func newSite(t *testing.T) *site {
 	t.Cleanup(s.store.Close)
 	users := directory.New(rows, accounts, directory.Options{})
 	gateway := s3gw.New(s3gw.Options{Backend: s.store, Credentials: users, Region: region, TrustedProxies: proxies, Domains: []string{"com"}})
-	s.Console = console.New(console.Options{Buckets: s.store, Identities: users, Credentials: users, Operator: accounts.Operator().Canonical, Proxies: proxies,
-		Gateway: &console.Gateway{Handler: gateway.Handler(), Region: region, Writable: true, URL: "https://S3.example.test:443/", Quotas: s.store, Traffic: new(console.Traffic)}})
+	s.Console = console.New(console.Options{Cluster: onlyMap{m: m}, Buckets: s.store, Identities: users, Credentials: users, Operator: accounts.Operator().Canonical, Proxies: proxies,
+		Gateway: &console.Gateway{Handler: gateway.Handler(), Region: region, Writable: true, URL: "https://S3.example.test:443/", Quotas: s.store, Traffic: new(console.Traffic),
+			Authorizer: gateway.Authorizer()}})
 	s.root = s.signIn("ROOT", rootSecret)
 	s.root.post("/files", "name=docs&versioning=on").want(303)
 	return s
@@ -141,12 +150,15 @@ func (r result) first(pattern string) string {
 }
 
 // api sends a request to the gateway with the root key; one to IAM if target is "/".
-func (s *site) api(method, target, body string) result {
+func (s *site) api(method, target, body string, headers ...string) result {
 	s.t.Helper()
 	r := httptest.NewRequest(method, "http://gateway"+target, strings.NewReader(body))
 	q, err := s3.ParseQuery(r.URL.RawQuery)
 	if err != nil {
 		s.t.Fatal(err)
+	}
+	for i := 0; i < len(headers); i += 2 {
+		r.Header.Set(headers[i], headers[i+1])
 	}
 	service, sum := "s3", sha256.Sum256([]byte(body))
 	if target == "/" {
@@ -205,4 +217,23 @@ func checksum(body string) string {
 
 func (b *browser) upload(key, body, more string) result {
 	return b.send("POST", "/upload"+object(key)+"&step=put&sha256="+url.QueryEscape(checksum(body))+more, "text/html", body)
+}
+
+// submit posts the form of a confirmation or an editor, with more fields.
+func (b *browser) submit(page result, pairs ...string) result {
+	b.t.Helper()
+	form, values := url.Values{}, page.all(`type="hidden" name="[^"]+" value="([^"]*)"`)
+	for i, name := range page.all(`type="hidden" name="([^"]+)" value=`) {
+		form.Add(name, values[i])
+	}
+	for i := 0; i < len(pairs); i += 2 {
+		form.Set(pairs[i], pairs[i+1])
+	}
+	return b.post(page.first(`<form class="card[^"]*" method="post" action="([^"]+)"`), form.Encode())
+}
+
+// follow opens the page that a response redirects to.
+func (b *browser) follow(r result) result {
+	b.t.Helper()
+	return b.get(r.want(303).Header().Get("Location"))
 }

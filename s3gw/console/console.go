@@ -1,8 +1,8 @@
 // Package console serves browsers. It shows operators the state of the cluster and, if it is
 // given a Gateway, lets anybody with an access key work with their buckets and keys.
 //
-// Pages are rendered here with html/template, so names that users chose are always text. The
-// only script is the one for uploads. Objects leave only as attachments.
+// Pages are rendered here with html/template, so names that users chose are always text. Only
+// uploads need a script; the other one adds conveniences. Objects leave only as attachments.
 //
 // A request passes these steps:
 //
@@ -14,7 +14,8 @@
 // The pages about the cluster show all accounts. They need a root key of the operator's account,
 // or a user of it with ashlar:ViewConsole. The routes have no authorization of their own, except
 // for quotas and traffic: they send signed S3 and IAM requests to the gateway's handler
-// (relay.go). Sessions are in the memory of this gateway and end with it.
+// (relay.go). What a page offers is decided by the gateway's authorizer (permissions.go).
+// Sessions are in the memory of this gateway and end with it.
 package console
 
 import (
@@ -22,9 +23,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"embed"
 	"errors"
-	"html/template"
 	"log/slog"
 	"net"
 	"net/http"
@@ -39,7 +38,6 @@ import (
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/internal/signon"
 	"ashlar/s3gw/peer"
-	"ashlar/s3gw/policy"
 	"ashlar/s3gw/sigv4"
 	"ashlar/s3gw/store"
 )
@@ -93,7 +91,8 @@ type Options struct {
 type Console struct {
 	Options
 	sessions   sessions
-	completing turns
+	completing turns // of requests that hold much in memory for a moment
+	archiving  turns
 	attempts   peer.Attempts
 	signOns    peer.Attempts
 	origin     *http.CrossOriginProtection
@@ -110,22 +109,21 @@ func New(o Options) *Console {
 		attempts: peer.Attempts{PerSecond: attemptsPerSecond, Burst: attemptsBurst}}
 }
 
-// page is one that somebody who is signed in may see. One that is under another is not in
-// the list of pages.
+// page is one that every console has. One that is under another is not in the menu.
 type page struct {
 	path, title, under string
 	// show returns what the template of the page is given.
-	show func(*Console, *http.Request) (any, error)
+	show func(*visit, *http.Request) (any, error)
 }
 
 var pages = []page{
-	{"/", "Overview", "", (*Console).overview},
-	{"/racks", "Racks", "", (*Console).racks},
-	{"/disk", "Disk", "/racks", (*Console).disk},
-	{"/room", "Capacity", "", (*Console).room},
-	{"/events", "Events", "", (*Console).events},
-	{"/buckets", "Buckets", "", (*Console).buckets},
-	{"/users", "Users", "", (*Console).users},
+	{"/", "Overview", "", (*visit).overview},
+	{"/racks", "Racks", "", (*visit).racks},
+	{"/disk", "Disk", "/racks", (*visit).disk},
+	{"/room", "Capacity", "", (*visit).room},
+	{"/events", "Events", "", (*visit).events},
+	{bucketsPath, "Buckets", "", (*visit).buckets},
+	{usersPath, "Users", "", (*visit).users},
 }
 
 // discloses are the requests whose results a page shows. A denial of one covers the page.
@@ -133,58 +131,19 @@ var discloses = map[string][]struct {
 	action   string
 	resource func(*iam.Identity) string
 }{
-	"/buckets": {{"s3:ListAllMyBuckets", func(*iam.Identity) string { return allBuckets }}},
-	"/users":   {{"iam:ListUsers", allUsers}, {"iam:ListAccessKeys", allUsers}},
+	bucketsPath: {{"s3:ListAllMyBuckets", func(*iam.Identity) string { return allBuckets }}},
+	usersPath:   {{"iam:ListUsers", allUsers}, {"iam:ListAccessKeys", allUsers}},
 }
 
 const allBuckets = "arn:aws:s3:::*"
 
 func allUsers(id *iam.Identity) string { return iam.ARN(id.Account, "user", "/", "*") }
 
-var (
-	//go:embed pages
-	files     embed.FS
-	templates = template.Must(template.New("").Funcs(words).ParseFS(files, "pages/*.html"))
-	style, _  = files.ReadFile("pages/style.css")
-	script, _ = files.ReadFile("pages/upload.mjs")
-)
-
-// words are what templates may call.
-var words = template.FuncMap{
-	"size": health.Size, "bytes": func(n int64) string { return health.Size(uint64(max(n, 0))) },
-	"next": splitNext, "policy": directory.AttachedName,
-}
-
-// frame is what all pages are given.
-type frame struct {
-	Title string
-	// Here is the path of the page, Who is signed in; nobody if that is empty.
-	Here, Who string
-	Pages     []page
-	Now       time.Time
-	// Follow has the browser ask again every few seconds; Other is the query of the same
-	// page where it is the other way.
-	Follow bool
-	Other  string
-	// Error says why there is nothing to show.
-	Error string
-	// Back is where to go after an error.
-	Back string
-	// Writable shows the forms that change something, Quotas those for quotas.
-	Writable, Quotas bool
-	Data             any
-}
-
 // follow is the parameter of a page that is to be asked for again and again.
 const follow = "follow"
 
-// Path, Title and Listed are for templates.
-func (p page) Path() string  { return p.path }
-func (p page) Title() string { return p.title }
-func (p page) Listed() bool  { return p.under == "" }
-
-// contentPolicy lets a page load its stylesheet and post its own forms, and nothing more.
-const contentPolicy = "default-src 'none'; style-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
+// contentPolicy lets a page load its stylesheet and icons and post its own forms, and nothing more.
+const contentPolicy = "default-src 'none'; style-src 'self'; img-src 'self' data:; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
 // ServeHTTP implements http.Handler.
 func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -202,10 +161,8 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	switch r.URL.Path {
-	case "/style.css":
-		h.Set("Content-Type", "text/css; charset=utf-8")
-		h.Set("Cache-Control", "max-age=300")
-		_, _ = w.Write(style) // a client that left is seen by the server
+	case "/style.css", "/icons.css", "/logo.svg":
+		serveAsset(w, r)
 		return
 	case signInPath:
 		c.signIn(w, r)
@@ -225,9 +182,8 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		c.render(w, http.StatusBadRequest, "error", frame{Title: "Two sessions", Error: err.Error()})
 	case err != nil:
 		c.render(w, http.StatusServiceUnavailable, "error", frame{Title: "Not now", Error: err.Error()})
-	case c.Gateway != nil && r.URL.Path == "/upload.mjs":
-		h.Set("Content-Type", "text/javascript; charset=utf-8")
-		_, _ = w.Write(script) // a client that left is seen by the server
+	case c.Gateway != nil && (r.URL.Path == "/upload.mjs" || r.URL.Path == "/console.mjs"):
+		serveAsset(w, r)
 	case c.Gateway != nil && v.serveUser():
 	case r.Method != http.MethodGet && r.Method != http.MethodHead:
 		h.Set("Allow", "GET, HEAD")
@@ -235,23 +191,16 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		f.Error = "Pages can only be read."
 		c.render(w, http.StatusMethodNotAllowed, "error", f)
 	default:
-		for _, d := range discloses[r.URL.Path] {
-			if c.decide(v.id, r, d.action, d.resource(v.id)) == policy.Deny {
-				f := v.frame("Access denied")
-				f.Error = "A policy denies you " + d.action + ", and that denial covers this page too."
-				c.render(w, http.StatusForbidden, "error", f)
-				return
-			}
-		}
-		c.show(w, r, v.frame("Not found"))
+		v.show(r.URL.Path)
 	}
 }
 
-// show answers with the page of the path.
-func (c *Console) show(w http.ResponseWriter, r *http.Request, f frame) {
+// show responds with one of pages.
+func (v *visit) show(path string) {
+	c, w, r, f := v.Console, v.w, v.r, v.frame("Not found")
 	f.Error = "There is no such page."
 	for _, p := range pages {
-		if p.path != r.URL.Path {
+		if p.path != path {
 			continue
 		}
 		f.Title, f.Here, f.Error = p.title, cmp.Or(p.under, p.path), ""
@@ -266,7 +215,11 @@ func (c *Console) show(w http.ResponseWriter, r *http.Request, f frame) {
 		ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
 		defer cancel()
 		var err error
-		if f.Data, err = p.show(c, r.WithContext(ctx)); err != nil {
+		if f.Data, err = p.show(v, r.WithContext(ctx)); err != nil {
+			if known, ok := errors.AsType[*failure](err); ok {
+				v.fail(known)
+				return
+			}
 			status := http.StatusServiceUnavailable
 			if ashlar.Is(err, ashlar.NotFound) {
 				status = http.StatusNotFound
@@ -289,6 +242,9 @@ func (c *Console) render(w http.ResponseWriter, status int, name string, f frame
 		c.Log.Error("a page of the console cannot be made", "code", "s3gw-console", "page", name, "error", err)
 		http.Error(w, "This page cannot be made; the gateway's log says why.", http.StatusInternalServerError)
 		return
+	}
+	if f.ForUsers() {
+		w.Header().Set("Content-Security-Policy", contentPolicy+"; script-src 'self'; connect-src 'self'")
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)

@@ -30,13 +30,16 @@ func (a *attachment) WriteHeader(status int) {
 	if a.status = status; status != http.StatusOK {
 		return
 	}
-	h := a.browser.Header()
+	saveAs(a.browser.Header(), a.name)
+	a.browser.Header()["Content-Length"] = a.header["Content-Length"]
+	a.browser.WriteHeader(status)
+}
+
+func saveAs(h http.Header, name string) {
 	h.Set("Content-Type", "application/octet-stream")
-	h.Set("Content-Disposition", "attachment; filename*=UTF-8''"+string(s3.AppendEscaped(nil, a.name, false)))
+	h.Set("Content-Disposition", "attachment; filename*=UTF-8''"+string(s3.AppendEscaped(nil, name, false)))
 	h.Set("Content-Security-Policy", contentPolicy+"; sandbox")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
-	h["Content-Length"] = a.header["Content-Length"]
-	a.browser.WriteHeader(status)
 }
 
 func (a *attachment) Write(p []byte) (int, error) {

@@ -1,120 +1,43 @@
 package console
 
 import (
-	"encoding/xml"
-	"fmt"
+	"cmp"
 	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"ashlar/s3gw/s3"
 )
 
-// entriesMax is how many buckets, objects or users a page lists.
-const entriesMax = 200
-
-// bucketList is a page of the visitor's buckets.
-type bucketList struct {
-	Buckets []struct {
-		Name         string
-		CreationDate time.Time
-	} `xml:"Buckets>Bucket"`
-	ContinuationToken string
-	// Error says why there is no list. A bucket can still be opened by name.
-	Error error `xml:"-"`
-}
-
-func (v *visit) files() error {
-	if v.query.Has("bucket") {
-		return v.folder()
-	}
-	var list bucketList
-	list.Error = v.call(request{method: http.MethodGet, query: params("max-buckets", strconv.Itoa(entriesMax), "continuation-token", v.query.Get("after"))}, &list)
-	return v.page("bucket-list", "Files", list)
-}
-
-func (v *visit) createBucket() error {
-	b, err := bucketNamed(strings.TrimSpace(v.r.PostFormValue("name")))
-	if err != nil {
-		return err
-	}
-	if v.call(request{method: http.MethodHead, target: b}, nil) == nil { // in us-east-1, CreateBucket would succeed
-		return &failure{status: http.StatusConflict, message: "The bucket " + b.bucket + " already exists."}
-	}
-	if err := v.call(request{method: http.MethodPut, target: b}, nil); err != nil {
-		return err
-	}
-	if v.r.PostFormValue("versioning") != "" {
-		doc := []byte("<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
-		if err := v.call(request{method: http.MethodPut, target: b, query: s3.Query{{Name: "versioning"}}, doc: doc}, nil); err != nil {
-			f := failureOf(err)
-			return &failure{f.status, f.code, "The bucket was created, but versioning is not enabled: " + f.message}
-		}
-	}
-	return v.redirect(folderURL(b.bucket, ""))
-}
-
-// entry is an object, a version or a delete marker.
-type entry struct {
-	XMLName      xml.Name
-	Key          string
-	Version      string `xml:"VersionId"`
-	IsLatest     bool
-	LastModified time.Time
-	Size         int64
-}
-
-// Deleted reports whether the entry is a delete marker.
-func (e entry) Deleted() bool { return e.XMLName.Local == "DeleteMarker" }
-
-// listing is a page of ListObjectsV2 or ListObjectVersions.
-type listing struct {
-	Folders []string `xml:"CommonPrefixes>Prefix"`
-	// Entries take every other element, which keeps versions and delete markers in order.
-	Entries               []entry `xml:",any"`
-	NextContinuationToken string
-	NextKeyMarker         string
-	NextVersion           string `xml:"NextVersionIdMarker"`
-}
-
-// list returns a page of a bucket. Keys travel URL-encoded, because XML cannot hold all of them.
-func (v *visit) list(b target, q s3.Query) (l listing, err error) {
-	if err := v.call(request{method: http.MethodGet, target: b, query: append(q, params("encoding-type", "url")...)}, &l); err != nil {
-		return l, err
-	}
-	decode := func(key *string) {
-		text, ok := s3.Unescape(*key, false)
-		if !ok {
-			err = fmt.Errorf("the listing has a key that is not URL-encoded: %q", *key)
-		}
-		*key = text
-	}
-	l.Entries = slices.DeleteFunc(l.Entries, func(e entry) bool { return e.Key == "" })
-	for i := range l.Entries {
-		decode(&l.Entries[i].Key)
-	}
-	for i := range l.Folders {
-		decode(&l.Folders[i])
-	}
-	decode(&l.NextKeyMarker)
-	return l, err
-}
+const (
+	// entriesMax is how many objects, groups or policies a page lists.
+	entriesMax = 200
+	// sortedMax bounds a folder that is sorted. S3 lists only by name, so all of it is read.
+	sortedMax = 10_000
+)
 
 // folderPage is a page of the keys that start with Folder and Filter.
 type folderPage struct {
 	listing
 	Bucket, Folder, Filter string
 	Versions               bool
-	// Later is any page but the first.
+	// Sort is a key of orders, with a minus for descending, or empty for S3's order.
+	Sort           string
+	TooLargeToSort bool
+	// Later is any page but the first. Next is the URL of the next one.
 	Later bool
-	// Error says why there is no list. Uploads may still be allowed.
-	Error error
+	Next  string
+	// The visitor may do this with something on the page.
+	MayDownload, MayDelete, MaySeeVersions, MaySeeSettings bool
 }
 
-func (v *visit) folder() error {
+func (v *visit) files() error {
+	if !v.query.Has("bucket") {
+		v.show(bucketsPath)
+		return nil
+	}
 	b, err := bucketNamed(strings.TrimSpace(v.query.Get("bucket")))
 	if err != nil {
 		return err
@@ -124,64 +47,161 @@ func (v *visit) folder() error {
 	if err != nil {
 		return badRequest("The folder is not URL-encoded.")
 	}
-	prefix, after := within+v.query.Get("prefix"), v.query.Get("after")
-	p := folderPage{Bucket: b.bucket, Folder: folderOf(prefix), Versions: v.query.Has("versions"), Later: after != ""}
+	prefix := within + v.query.Get("prefix")
+	p := folderPage{Bucket: b.bucket, Folder: folderOf(prefix), Versions: v.query.Has("versions")}
 	p.Filter = prefix[len(p.Folder):]
-	// An empty prefix is sent too, as S3 clients do: policies compare s3:prefix with "".
-	q := append(params("delimiter", "/", "max-keys", strconv.Itoa(entriesMax)), s3.Param{Name: "prefix", Value: prefix})
-	if p.Versions {
-		q = append(append(q, s3.Param{Name: "versions"}), params("key-marker", after, "version-id-marker", v.query.Get("version"))...)
-	} else {
-		q = append(q, params("list-type", "2", "continuation-token", after)...)
+	if sort := v.query.Get("sort"); !p.Versions && orders[strings.TrimPrefix(sort, "-")] != nil {
+		err = v.listSorted(&p, sort)
 	}
-	status := http.StatusOK
-	if p.listing, p.Error = v.list(b, q); p.Error != nil {
-		if status = failureOf(p.Error).status; status != http.StatusForbidden {
-			return p.Error
+	if err == nil && p.Sort == "" {
+		err = v.listByName(&p)
+	}
+	if err != nil && failureOf(err).status != http.StatusForbidden { // uploads may still be allowed
+		return err
+	}
+	if !p.Versions {
+		p.Entries = slices.DeleteFunc(p.Entries, func(e entry) bool { return e.marks(p.Folder) })
+		p.MayDownload, p.MayDelete = v.mayOnAny("s3:GetObject", &p), v.Gateway.Writable && v.mayOnAny("s3:DeleteObject", &p)
+	}
+	p.MaySeeVersions, p.MaySeeSettings = v.mayList("s3:ListBucketVersions", p.Bucket, prefix), v.maySeeSettings(p.Bucket)
+	return v.pageWith(err, "folder", b.bucket, p)
+}
+
+// marks reports whether the entry is the empty object that keeps a folder in existence.
+func (e entry) marks(folder string) bool { return e.Key == folder && e.Size == 0 }
+
+func pageUnder(prefix string) s3.Query {
+	return under(prefix, "delimiter", "/", "max-keys", strconv.Itoa(entriesMax))
+}
+
+func (v *visit) listByName(p *folderPage) (err error) {
+	after := v.query.Get("after")
+	q := params("list-type", "2", "continuation-token", after)
+	if p.Versions {
+		q = subresource("versions", "key-marker", after, "version-id-marker", v.query.Get("version"))
+	}
+	p.Later = after != ""
+	p.listing, err = v.list(target{bucket: p.Bucket}, append(q, pageUnder(p.Prefix())...))
+	if next := p.NextContinuationToken + p.NextKeyMarker; next != "" { // a listing has one of them
+		p.Next = link(p.First(), "after", next, "version", p.NextVersion)
+	}
+	return err
+}
+
+var orders = map[string]func(a, b entry) int{
+	"name":     func(a, b entry) int { return cmp.Compare(a.Key, b.Key) },
+	"size":     func(a, b entry) int { return cmp.Compare(a.Size, b.Size) },
+	"modified": func(a, b entry) int { return a.LastModified.Compare(b.LastModified) },
+}
+
+// listSorted leaves p.Sort empty if the folder is too large.
+func (v *visit) listSorted(p *folderPage, sort string) error {
+	done, err := v.completing.enter(v.r.Context(), v.signer.AccessKey)
+	if err != nil {
+		return err
+	}
+	defer done()
+	var all listing
+	for token, more := "", true; more; more = token != "" {
+		l, err := v.list(target{bucket: p.Bucket}, under(p.Prefix(), "list-type", "2", "delimiter", "/", "continuation-token", token))
+		all.Folders, all.Entries, token = append(all.Folders, l.Folders...), append(all.Entries, l.Entries...), l.NextContinuationToken
+		if p.TooLargeToSort = len(all.Folders)+len(all.Entries) > sortedMax; p.TooLargeToSort || err != nil {
+			return err
 		}
 	}
-	f := v.frame(b.bucket)
-	if f.Data = p; f.Writable {
-		v.w.Header().Set("Content-Security-Policy", contentPolicy+"; script-src 'self'; connect-src 'self'")
+	column, descending := strings.CutPrefix(sort, "-")
+	if slices.SortStableFunc(all.Entries, orders[column]); descending {
+		slices.Reverse(all.Entries)
 	}
-	v.render(v.w, status, "folder", f)
+	if sort == "-name" {
+		slices.Reverse(all.Folders)
+	}
+	from, _ := strconv.Atoi(v.query.Get("from"))
+	from = min(max(from, 0), sortedMax)
+	p.Sort, p.Later, p.Folders, p.Entries = sort, from > 0, window(all.Folders, from), window(all.Entries, from-len(all.Folders))
+	if from+entriesMax < len(all.Folders)+len(all.Entries) {
+		p.Next = link(p.First(), "from", strconv.Itoa(from+entriesMax))
+	}
 	return nil
+}
+
+// window copies the part of a list that is on a page which starts at from, possibly before the list.
+func window[T any](list []T, from int) []T {
+	clamp := func(i int) int { return min(max(i, 0), len(list)) }
+	return slices.Clone(list[clamp(from):clamp(from+entriesMax)])
+}
+
+func (v *visit) mayOnAny(action string, p *folderPage) bool {
+	return slices.ContainsFunc(p.Entries, func(e entry) bool { return v.may(action, p.Bucket, e.Key) }) ||
+		slices.ContainsFunc(p.Folders, func(folder string) bool {
+			q := v.question(action, p.Bucket, folder)
+			q.AnyName = true
+			return v.offers(q)
+		})
+}
+
+func (v *visit) createFolder() error {
+	t, err := bucketNamed(v.query.Get("bucket"))
+	if err != nil {
+		return err
+	}
+	parent, name := folderOf(v.query.Get("prefix")), strings.TrimSuffix(v.field("name"), "/")
+	v.back, t.key = folderURL(t.bucket, parent), parent+name+"/"
+	if slices.ContainsFunc(strings.Split(name, "/"), func(part string) bool { return part == "" || part == "." || part == ".." }) {
+		err = badRequest(`A folder's name cannot be empty, "." or "..".`)
+	} else if err = v.call(request{method: http.MethodPut, target: t, header: http.Header{"If-None-Match": {"*"}}}, nil); hasCode(err, s3.PreconditionFailed) {
+		err = conflict("This folder already exists.")
+	}
+	return v.created("folder", folderURL(t.bucket, t.key), err)
 }
 
 // folderOf returns a key up to its last slash.
 func folderOf(key string) string { return key[:strings.LastIndexByte(key, '/')+1] }
 
 func folderURL(bucket, prefix string) string {
-	return filesPath + "?" + url.Values{"bucket": {bucket}, "prefix": {prefix}}.Encode()
+	return link(filesPath, "bucket", bucket, "prefix", prefix)
 }
 
+// Prefix is what the page's keys start with.
+func (p folderPage) Prefix() string { return p.Folder + p.Filter }
+
 // Name returns a key relative to the folder.
-func (p folderPage) Name(key string) string { return strings.TrimPrefix(key, p.Folder) }
+func (p folderPage) Name(key string) string {
+	return cmp.Or(strings.TrimPrefix(key, p.Folder), "(this folder)")
+}
 
 // URL returns the first page of a prefix, in the same view.
 func (p folderPage) URL(prefix string) string {
 	if p.Versions {
 		return folderURL(p.Bucket, prefix) + "&versions"
 	}
-	return folderURL(p.Bucket, prefix)
+	return link(folderURL(p.Bucket, prefix), "sort", p.Sort)
 }
 
 // First is the URL of the first page.
-func (p folderPage) First() string { return p.URL(p.Folder + p.Filter) }
+func (p folderPage) First() string { return p.URL(p.Prefix()) }
 
-// OtherView is the URL of the first page with versions if this one has none, and the reverse.
-func (p folderPage) OtherView() string {
-	p.Versions = !p.Versions
-	return p.First()
-}
+// column is a heading that sorts. Order is its aria-sort.
+type column struct{ Title, URL, Order string }
 
-// Next is the URL of the next page, empty at the end.
-func (p folderPage) Next() string {
-	after := p.NextContinuationToken + p.NextKeyMarker // a listing has one of them
-	if after == "" {
-		return ""
+// Columns sort names in ascending order first, and the others in descending order.
+func (p folderPage) Columns() (all []column) {
+	for _, title := range []string{"Name", "Size", "Modified"} {
+		c, name, next := column{Title: title}, strings.ToLower(title), p
+		next.Sort = "-" + name
+		switch cmp.Or(p.Sort, "name") {
+		case name:
+			c.Order = "ascending"
+		case "-" + name:
+			c.Order, next.Sort = "descending", name
+		}
+		if name == "name" && c.Order != "ascending" {
+			next.Sort = ""
+		}
+		c.URL = next.First()
+		all = append(all, c)
 	}
-	return p.First() + "&" + url.Values{"after": {after}, "version": {p.NextVersion}}.Encode()
+	return all
 }
 
 type crumb struct{ Name, URL string }
@@ -191,7 +211,7 @@ func (p folderPage) Trail() []crumb {
 	trail, end := []crumb{{p.Bucket, p.URL("")}}, 0
 	for name := range strings.SplitAfterSeq(p.Folder, "/") {
 		if end += len(name); name != "" {
-			trail = append(trail, crumb{name, p.URL(p.Folder[:end])})
+			trail = append(trail, crumb{cmp.Or(name[:len(name)-1], "(no name)"), p.URL(p.Folder[:end])})
 		}
 	}
 	return trail

@@ -19,7 +19,7 @@ func TestOddKeys(t *testing.T) {
 		s.root.upload(key, markup+key, "").want(200)
 		page := s.root.get("/files?bucket=docs&prefix=" + fmt.Sprint(i))
 		for range 2 {
-			page = s.root.get(page.want(200).without("<img").first(`colspan="4"><a class="key" href="([^"]+)"`))
+			page = s.root.get(page.want(200).without("<img").first(`colspan="4"><a class="key i-folder" href="([^"]+)"`))
 		}
 		page.want(200, name).without("<img")
 		s.root.get("/files?bucket=docs&in="+url.QueryEscape(page.first(`name="in" value="([^"]+)"`))+"&prefix="+url.QueryEscape(name)).want(200, "Download")
@@ -46,11 +46,14 @@ func TestPaging(t *testing.T) {
 		s.root.upload("f/"+want[i], "", "").want(200)
 	}
 	s.root.upload("f/"+want[199], "newer", "&replace").want(200) // its versions are on two pages
-	for view, want := range map[string][]string{"": want, "&versions": slices.Insert(slices.Clone(want), 199, want[199])} {
+	reversed := slices.Clone(want)
+	slices.Reverse(reversed)
+	bySize := slices.Concat(want[:199], want[200:], want[199:200])
+	for view, want := range map[string][]string{"": want, "&sort=-name": reversed, "&sort=size": bySize, "&sort=x&from=-1": want, "&versions": slices.Insert(slices.Clone(want), 199, want[199])} {
 		var got []string
 		for next := []string{"/files?bucket=docs&prefix=f/" + view}; next != nil; {
 			page := s.root.get(next[0]).want(200)
-			got, next = append(got, page.all(`<th scope="row" class="key">([^<]+)`)...), page.all(`href="([^"]+)">Next page`)
+			got, next = append(got, page.all(`<a class="key i-file"[^>]*>([^<]+)`)...), page.all(`href="([^"]+)">Next page`)
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("view %q: %q", view, got)
@@ -125,7 +128,7 @@ func TestBadShares(t *testing.T) {
 func TestCreateBucket(t *testing.T) {
 	s := newSite(t)
 	s.root.post("/files", "name=docs").want(409, "already exists")
-	s.root.post("/files", "name=docs/key").want(400, "InvalidBucketName")
+	s.root.post("/files", "name=docs/key").want(400, "InvalidBucketName", "3 to 63 lowercase", `value="docs/key"`)
 	s.user("maker", `{"Effect":"Allow","Action":"s3:CreateBucket","Resource":"*"}`).post("/files", "name=made&versioning=on").want(403, "was created, but")
 	s.root.get("/files").want(200, ">docs<", ">made<")
 	s.signIn("TENANT", rootSecret).get("/files").want(200, "no buckets")

@@ -2,118 +2,112 @@ package console
 
 import (
 	"cmp"
-	"net/url"
-	"strconv"
-	"strings"
+	"slices"
 	"time"
 
 	"ashlar/s3gw/iam"
+	"ashlar/s3gw/s3"
 )
 
-// userList is a page of the users of the visitor's account.
-type userList struct {
-	Users []struct {
-		UserName   string
-		CreateDate time.Time
-	} `xml:"ListUsersResult>Users>member"`
-	Next string `xml:"ListUsersResult>Marker"`
-}
-
+// people serves the Users page at its other address.
 func (v *visit) people() error {
-	var list userList
-	if err := v.iam("ListUsers", &list, "MaxItems", strconv.Itoa(entriesMax), "Marker", v.query.Get("after")); err != nil {
-		return err
-	}
-	return v.page("people", "Manage users", list)
+	v.section = ""
+	v.show(usersPath)
+	return nil
 }
 
 func (v *visit) createUser() error {
-	name := strings.TrimSpace(v.r.PostFormValue("name"))
-	if err := v.iam("CreateUser", nil, "UserName", name); err != nil {
-		return err
-	}
-	return v.redirect(userURL(name))
+	u := principal{"User", v.field("name")}
+	return v.created("user", u.URL(), v.iamOn(u, "CreateUser", nil))
 }
 
-func userURL(name string) string { return keysPath + "?user=" + url.QueryEscape(name) }
-
-// userPage shows a user's access keys and policies. The visitor may be allowed to see only one
-// of them.
+// userPage shows what the visitor may see of a user.
 type userPage struct {
-	Name string `xml:"-"`
-	Keys []struct {
-		ID         string `xml:"AccessKeyId"`
-		Status     string
-		CreateDate time.Time
-	} `xml:"ListAccessKeysResult>AccessKeyMetadata>member"`
-	Attached  []struct{ PolicyName, PolicyArn string } `xml:"ListAttachedUserPoliciesResult>AttachedPolicies>member"`
-	Available []struct{ PolicyName, Arn string }       `xml:"ListPoliciesResult>Policies>member"`
-
-	KeysError, PoliciesError error `xml:"-"`
+	principalPage
+	Keys, Groups section[iamList]
+	// Joinable are the groups to which the visitor may add the user.
+	Joinable []string
+	Record   userRecord
 	// Own is the visitor's own page.
-	Own bool `xml:"-"`
+	Own, MayCheck bool
+}
+
+type userRecord struct {
+	ARN      string `xml:"GetUserResult>User>Arn"`
+	Boundary string `xml:"GetUserResult>User>PermissionsBoundary>PermissionsBoundaryArn"`
+	SignOn   *struct {
+		Provider, Status string
+		ConfirmedDate    time.Time
+		Groups           []string `xml:"Groups>member"`
+	} `xml:"GetUserResult>User>SignOn"`
 }
 
 // user returns the user that the query names, or the visitor, and marks the page's section.
-func (v *visit) user() (name string, own bool, err error) {
+func (v *visit) user() (u principal, own bool, err error) {
 	self := ""
 	if v.id.Kind == iam.User {
 		self = v.id.Name
 	}
-	if name = cmp.Or(v.query.Get("user"), self); name != self || name == "" {
-		v.section = peoplePath
+	if u = (principal{"User", cmp.Or(v.query.Get("user"), self)}); u.Name != self || u.Name == "" {
+		v.section = usersPath
 	}
-	if name == "" {
-		err = badRequest("Root keys are set in gateway.toml. Create a user to get more access keys.")
+	if u.Name == "" {
+		err = badRequest("Root keys are set in gateway.toml or by the operator. Create a user to get more access keys.")
 	}
-	return name, name == self, err
+	return u, u.Name == self, err
 }
 
-func (v *visit) keys() (err error) {
-	var p userPage
-	if p.Name, p.Own, err = v.user(); err != nil {
+func (v *visit) keys() error {
+	u, own, err := v.user()
+	if err != nil {
 		return err
 	}
-	p.KeysError = v.iam("ListAccessKeys", &p, "UserName", p.Name)
-	p.PoliciesError = v.iam("ListAttachedUserPolicies", &p, "UserName", p.Name)
-	if p.PoliciesError == nil && v.Gateway.Writable {
-		_ = v.iam("ListPolicies", &p, "MaxItems", "1000") // without the list, the form asks for an ARN
+	p := userPage{principalPage: v.principalPage(u), Own: own, Keys: v.sectionOf(u, "ListAccessKeys", ""), Groups: v.sectionOf(u, "ListGroupsForUser", "")}
+	nothing := !p.Keys.Shown && !p.Groups.Shown && !p.Attached.Shown && !p.Inline.Shown && !v.may("iam:CreateAccessKey", u.Name)
+	if nothing || v.may("iam:GetUser", u.Name) {
+		if err := v.iamOn(u, "GetUser", &p.Record); err != nil && (nothing || !hasCode(err, s3.AccessDenied)) {
+			return err
+		}
 	}
-	return v.page("user", "User "+p.Name, p)
+	p.Mapped, p.MayCheck = p.Record.SignOn != nil, v.mayCheck(p.Record.ARN)
+	if v.Gateway.Writable && p.Groups.Shown {
+		p.Joinable = slices.DeleteFunc(v.sectionOf(principal{}, "ListGroups", "").Value.Groups, func(name string) bool {
+			return slices.Contains(p.Groups.Value.Groups, name) || !v.may("iam:AddUserToGroup", name)
+		})
+	}
+	return v.page("user", "User "+u.Name, p)
 }
 
 // newKey is shown once.
 type newKey struct {
-	ID     string `xml:"CreateAccessKeyResult>AccessKey>AccessKeyId"`
-	Secret string `xml:"CreateAccessKeyResult>AccessKey>SecretAccessKey"`
-	User   string `xml:"CreateAccessKeyResult>AccessKey>UserName"`
+	ID         string    `xml:"CreateAccessKeyResult>AccessKey>AccessKeyId"`
+	Secret     string    `xml:"CreateAccessKeyResult>AccessKey>SecretAccessKey"`
+	User       string    `xml:"CreateAccessKeyResult>AccessKey>UserName"`
+	Expiration time.Time `xml:"CreateAccessKeyResult>AccessKey>Expiration"`
 }
 
 // changeUser serves the forms of a user's page.
 func (v *visit) changeUser() error {
-	name, _, err := v.user()
+	u, _, err := v.user()
 	if err != nil {
 		return err
 	}
-	form, next := v.r.PostFormValue, userURL(name)
-	switch action := form("action"); action {
-	case "CreateAccessKey":
+	v.back = u.URL()
+	switch action := v.field("action"); {
+	case action == "CreateAccessKey":
 		var key newKey
-		if err := v.iam(action, &key, "UserName", name); err != nil {
+		if err := v.iamOn(u, action, &key); err != nil {
 			return err
 		}
 		return v.page("new-key", "New access key", key)
-	case "UpdateAccessKey", "DeleteAccessKey":
-		err = v.iam(action, nil, "UserName", name, "AccessKeyId", form("key"), "Status", form("status"))
-	case "AttachUserPolicy", "DetachUserPolicy":
-		err = v.iam(action, nil, "UserName", name, "PolicyArn", strings.TrimSpace(form("policy")))
-	case "DeleteUser":
-		err, next = v.iam(action, nil, "UserName", name), peoplePath
-	default:
-		err = badRequest("The form names no action that the console knows.")
+	case action == "DeleteAccessKey" && v.asks():
+		return v.confirm(confirmation{Title: "Delete this access key?", Names: []string{v.field("key")}, Button: "Delete access key",
+			Text: "Programs, sessions and presigned URLs that use it stop working. This cannot be undone."})
+	case action == "DeleteAccessKey", action == "UpdateAccessKey":
+		if err := v.iamOn(u, action, nil, "AccessKeyId", v.field("key"), "Status", v.field("status")); err != nil {
+			return err
+		}
+		return v.finish(v.back, "saved")
 	}
-	if err != nil {
-		return err
-	}
-	return v.redirect(next)
+	return v.change(u, u.Name, v.field("group"))
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+
+	"ashlar/s3gw/internal/inquiry"
 )
 
 // The modes of a console.
@@ -54,4 +56,6 @@ type Gateway struct {
 	// Quotas may be nil: then they cannot be changed.
 	Quotas  Quotas
 	Traffic *Traffic
+	// Authorizer may be nil: then pages offer every action, and there is no access check.
+	Authorizer inquiry.Authorizer
 }

@@ -12,6 +12,9 @@ import (
 var changes = map[string]string{
 	"/files": "name=another", "/restore" + object("gone"): "", "/upload" + object("new") + "&step=begin": "",
 	"/iam": "name=eve", "/keys?user=ann": "action=CreateAccessKey", "/quota?bucket=docs": "amount=1&unit=GB",
+	"/folder?bucket=docs": "name=f", "/versioning?bucket=docs": "status=Enabled", "/rule?bucket=docs": "id=r&abort=1", "/groups": "name=staff",
+	"/delete?bucket=docs&prefix=kept": "all=on&until=2999-01-01T00:00:00Z", "/delete-bucket?bucket=spare": "", "/policy?bucket=docs": "delete=",
+	"/lifecycle?bucket=docs": "delete=", "/group?group=team": "action=AddUserToGroup&user=ann", "/policy": "name=p&text=" + url.QueryEscape(readPolicy),
 }
 
 func TestChangesAreGuarded(t *testing.T) {
@@ -19,6 +22,8 @@ func TestChangesAreGuarded(t *testing.T) {
 	s.root.upload("gone", "private", "").want(200)
 	s.root.upload("kept", "private", "").want(200)
 	s.api("DELETE", "/docs/gone", "").want(204)
+	s.root.post("/files", "name=spare").want(303)
+	s.root.post("/groups", "name=team").want(303)
 	ann, elsewhere := s.user("ann", `{"Effect":"Allow","Action":"s3:GetBucketLocation","Resource":"*"}`), s.signIn("ROOT", rootSecret)
 	for target, form := range changes {
 		ann.post(target, form).want(403)
@@ -31,8 +36,9 @@ func TestChangesAreGuarded(t *testing.T) {
 		s.Gateway.Writable = true
 	}
 	s.Gateway.Writable = false
-	for _, page := range []string{"/files", "/files?bucket=docs&versions", "/iam", "/keys?user=ann", "/buckets"} {
-		if forms := s.root.get(page).want(200, "read-only").without("<script").all(`<button[^>]*>((?:Create|Restore|Delete|Deactivate|Set|Attach)[^<]*)`); forms != nil {
+	for _, page := range []string{"/files", "/files?bucket=docs&versions", "/iam", "/keys?user=ann", "/buckets",
+		"/files?bucket=docs", "/object" + object("kept"), "/bucket?bucket=docs", "/groups", "/group?group=team", "/policies", "/policy?user=ann&name=p", "/rule?bucket=docs"} {
+		if forms := s.root.get(page).want(200, "read-only").without("upload.mjs", "i-plus").all(`<button[^>]*>((?:Create|Restore|Delete|Deactivate|Set|Attach|Save|Suspend|Add)[^<]*)`); forms != nil {
 			t.Errorf("%s offers %q", page, forms)
 		}
 	}
@@ -62,18 +68,26 @@ func TestUsersStayWithinTheirPermissions(t *testing.T) {
 		{"Effect":"Allow","Action":["s3:GetObject","s3:PutObject"],"Resource":"arn:aws:s3:::docs/ann/*"}`)
 	ann.upload("ann/own", "of ann", "").want(200)
 	ann.get("/files?bucket=docs&prefix=ann/").want(200, ">own<")
-	ann.get("/files").want(200, "open one by name").without("docs", "Racks", "Manage users")
+	ann.get("/files").want(200, "open one by name").without("docs", "Racks", "Users")
 	ann.upload("bob/new", "", "").want(403, "AccessDenied")
 	for _, b := range []*browser{ann, s.signIn("TENANT", rootSecret)} {
 		if to := b.get("/").want(303).Header().Get("Location"); to != "/files" {
 			t.Errorf("the first page is %s", to)
 		}
 		for _, page := range []string{"/files?bucket=docs&prefix=bob/", "/download" + object("bob/private"), "/share" + object("bob/private"),
-			"/racks", "/disk", "/room", "/events", "/buckets", "/users", "/traffic"} {
+			"/racks", "/disk", "/room", "/events", "/traffic", "/object" + object("bob/private"), "/bucket?bucket=docs", "/policy?bucket=docs", "/lifecycle?bucket=docs"} {
 			b.get(page).want(403).without("private<", "of bob")
 		}
 	}
-	ann.get("/iam").want(403)
+	for _, page := range []string{"/iam", "/users", "/groups", "/policies", "/check", "/keys", "/buckets?account=tenant"} {
+		ann.get(page).want(403)
+	}
+	tenant := s.signIn("TENANT", rootSecret)
+	for _, page := range []string{"/buckets?", "/users?"} {
+		tenant.get(page).want(200).without("docs", ">ann<", "000000000001")
+		tenant.get(page + "account=000000000001").want(403)
+	}
+	tenant.get("/bucket?bucket=docs&account=000000000001").want(403)
 	s.api("PUT", "/docs?policy", `{"Statement":{"Effect":"Deny","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::docs/ann/own"}}`).want(204)
 	ann.get("/download" + object("ann/own")).want(403)
 }
@@ -130,7 +144,7 @@ func TestQuota(t *testing.T) {
 	}
 	const all, quota = `{"Effect":"Allow","Action":"ashlar:*","Resource":"*"}`, "/quota?bucket=docs"
 	s.user("admin", all).post(quota, "amount=3&unit=TB&objects=1").want(303)
-	s.root.get("/buckets").want(200, `value="3"`, "<option selected>TB", `value="1"`)
+	s.root.get("/bucket?bucket=docs").want(200, `value="3"`, "<option selected>TB", `value="1"`)
 	for _, b := range []*browser{
 		s.signIn("TENANT", rootSecret), s.user("viewer", `{"Effect":"Allow","Action":["ashlar:ViewConsole","s3:*"],"Resource":"*"}`),
 		s.user("barred", all+`,{"Effect":"Deny","Action":"s3:*","Resource":"arn:aws:s3:::docs"}`),

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"math/bits"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -46,6 +45,12 @@ func (b bucket) QuotaForm() quotaForm {
 	return quotaForm{b.Quota.Bytes / u.bytes, u.Name, units}
 }
 
+func (v *visit) maySetQuota(bucket string) bool {
+	decide := func(action string) policy.Decision { return v.decide(v.id, v.r, action, "arn:aws:s3:::"+bucket) }
+	return v.operator && v.Gateway.Quotas != nil && decide(setBucketQuota) == policy.Allow &&
+		decide("s3:ListBucket") != policy.Deny && decide("s3:ListBucketVersions") != policy.Deny
+}
+
 func (v *visit) setQuota() error {
 	return v.audited(v.r, v.id, audit.Record{Action: setBucketQuota, Bucket: v.query.Get("bucket"), AccessKey: v.signer.AccessKey}, v.changeQuota)
 }
@@ -55,9 +60,8 @@ func (v *visit) changeQuota(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	decide := func(action string) policy.Decision { return v.decide(v.id, v.r, action, "arn:aws:s3:::"+b.bucket) }
-	if !v.operator || v.Gateway.Quotas == nil || decide(setBucketQuota) != policy.Allow ||
-		decide("s3:ListBucket") == policy.Deny || decide("s3:ListBucketVersions") == policy.Deny {
+	v.back = link("/bucket", "bucket", b.bucket, "account", v.query.Get("account"))
+	if !v.maySetQuota(b.bucket) {
 		return denied("Changing a quota needs the permissions " + viewConsole + " and " + setBucketQuota + " in the root account, and no denial to list the bucket.")
 	}
 	number := func(field string) (uint64, bool) {
@@ -81,5 +85,5 @@ func (v *visit) changeQuota(ctx context.Context) error {
 	}
 	v.Log.Info("a quota was set in the console", "bucket", b.bucket, "bytes", size, "objects", objects,
 		"access_key", v.signer.AccessKey, "address", v.Proxies.Of(v.r).IP())
-	return v.redirect("/buckets?" + url.Values{"account": {v.query.Get("account")}, "after": {v.query.Get("after")}}.Encode())
+	return v.finish(v.back, "saved")
 }

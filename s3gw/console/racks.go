@@ -58,7 +58,7 @@ func (d disk) Word() string { return word(d.Code) }
 // word is a health code of a disk or a host as an adjective, or nearly.
 func word(code string) string {
 	if code == "" {
-		return "well"
+		return "healthy"
 	}
 	return strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(code, "DISK_"), "_", " "))
 }

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"time"
 
+	"ashlar"
 	"ashlar/s3gw/peer"
 	"ashlar/s3gw/s3"
 )
@@ -120,6 +121,33 @@ func (v *visit) call(q request, result any) error {
 		return err
 	}
 	return xml.Unmarshal(a.body.Bytes(), result)
+}
+
+// fetch sends a request and returns its response, with the names of the headers in Go's spelling.
+func (v *visit) fetch(q request) (*response, error) {
+	a, canonical := &response{header: http.Header{}}, http.Header{}
+	v.send(q, a)
+	for name, values := range a.header {
+		canonical[http.CanonicalHeaderKey(name)] = values
+	}
+	a.header = canonical
+	return a, a.err()
+}
+
+// patiently repeats one of a series of requests while the gateway asks to slow down.
+func (v *visit) patiently(send func() error) (err error) {
+	const repeatsMax = 10
+	for n := range (ashlar.Backoff{Min: 100 * time.Millisecond, Max: 2 * time.Second}).Attempts(v.r.Context()) {
+		if err = send(); !hasCode(err, s3.SlowDown) || n == repeatsMax {
+			break
+		}
+	}
+	return err
+}
+
+// subresource makes a query of a name without a value, and params.
+func subresource(name string, pairs ...string) s3.Query {
+	return append(params(pairs...), s3.Param{Name: name})
 }
 
 // iam calls an action of the IAM API with names and values.

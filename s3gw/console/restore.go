@@ -5,15 +5,51 @@ import (
 	"slices"
 
 	"ashlar/s3gw/s3"
+	"ashlar/s3gw/store"
 )
 
-// restore makes the newest version of a deleted object current again. It takes no version id
-// from the browser, and removes only what the gateway has just listed as delete markers.
+// restore makes a version current: the one that the query names, or the newest of a deleted object.
 func (v *visit) restore() error {
 	t, err := v.object()
 	if err != nil {
 		return err
 	}
+	version := v.query.Get("version")
+	if v.back = objectURL(t); v.asks() {
+		return v.confirmRestore(t, version)
+	}
+	if version == "" {
+		err = v.undelete(t)
+	} else {
+		err = v.copyVersion(t, version, nil)
+	}
+	if err != nil {
+		return err
+	}
+	return v.finish(v.back, "restored")
+}
+
+func (v *visit) confirmRestore(t target, version string) error {
+	c := confirmation{Title: "Restore this object?", Names: []string{t.key}, Text: "Its newest version becomes current again.", Button: "Restore", Safe: true}
+	if version == "" {
+		return v.confirm(c)
+	}
+	h, err := v.head(t, version)
+	if err != nil {
+		return err
+	}
+	c.Title, c.Text = "Restore this version?", "A copy of the version of "+h.Get("Last-Modified")+" becomes the current version."
+	if state, _ := v.versioning(t.bucket); state == store.VersioningEnabled {
+		c.Text += " All other versions are kept."
+	} else {
+		c.Text, c.Safe = c.Text+" Unless versioning is enabled, it permanently replaces a version that was written without versioning.", false
+	}
+	return v.confirm(c)
+}
+
+// undelete takes no version id from the browser, and removes only what the gateway has just
+// listed as delete markers.
+func (v *visit) undelete(t target) error {
 	l, err := v.list(target{bucket: t.bucket}, append(params("prefix", t.key), s3.Param{Name: "versions"}))
 	if err != nil {
 		return err
@@ -31,18 +67,12 @@ func (v *visit) restore() error {
 	markers := own[:newest]
 	if slices.ContainsFunc(markers, func(e entry) bool { return e.Version == "null" }) {
 		// A concurrent PUT could take this id, and deleting it would then destroy that object.
-		source := t.url()
-		source.RawQuery = "versionId=" + string(s3.AppendEscaped(nil, own[newest].Version, false))
-		header := http.Header{"X-Amz-Copy-Source": {source.String()}, "If-None-Match": {"*"}}
-		if err := v.call(request{method: http.MethodPut, target: t, header: header}, nil); err != nil {
-			return err
-		}
-		markers = nil
+		return v.copyVersion(t, own[newest].Version, http.Header{"If-None-Match": {"*"}})
 	}
 	for _, m := range slices.Backward(markers) {
 		if err := v.call(request{method: http.MethodDelete, target: t, query: s3.Query{{Name: "versionId", Value: m.Version}}}, nil); err != nil {
 			return err
 		}
 	}
-	return v.redirect(folderURL(t.bucket, t.key) + "&versions")
+	return nil
 }

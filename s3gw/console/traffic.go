@@ -102,7 +102,7 @@ func (t *Traffic) page(now time.Time) (p trafficPage) {
 
 func (v *visit) traffic() error {
 	if !v.operator {
-		v.section = filesPath
+		v.section = bucketsPath
 		return errNotOperator
 	}
 	return v.page("traffic", "Traffic", v.Gateway.Traffic.page(v.Clock()))

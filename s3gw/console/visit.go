@@ -6,9 +6,9 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 
 	"ashlar/s3gw/iam"
-	"ashlar/s3gw/policy"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/sigv4"
 )
@@ -27,15 +27,24 @@ type visit struct {
 	operator bool
 	// section is the path that the navigation marks.
 	section string
+	// back is where to go after an error, or instead of confirming.
+	back string
 }
 
 const (
-	filesPath   = "/files"
-	keysPath    = "/keys"
-	peoplePath  = "/iam"
-	trafficPath = "/traffic"
-	uploadPath  = "/upload"
+	bucketsPath  = "/buckets"
+	filesPath    = "/files"
+	usersPath    = "/users"
+	keysPath     = "/keys"
+	groupsPath   = "/groups"
+	policiesPath = "/policies"
+	checkPath    = "/check"
+	trafficPath  = "/traffic"
+	uploadPath   = "/upload"
 )
+
+// largeFormBytesMax has space for a page of the longest keys, or 1,000 lifecycle rules.
+const largeFormBytesMax = 1 << 20
 
 // route is a request that a console for users accepts. Whatever changes something is a POST,
 // which other sites cannot send.
@@ -44,21 +53,43 @@ type route struct {
 	serve                 func(*visit) error
 	// harmless is a POST that changes nothing.
 	harmless bool
+	// large takes a selection or a document.
+	large bool
 }
 
 var routes = []route{
-	{method: "GET", path: filesPath, section: filesPath, serve: (*visit).files},
-	{method: "GET", path: "/download", section: filesPath, serve: (*visit).download},
-	{method: "GET", path: "/share", section: filesPath, serve: (*visit).share},
-	{method: "POST", path: "/share", section: filesPath, serve: (*visit).share, harmless: true},
-	{method: "POST", path: uploadPath, section: filesPath, serve: (*visit).upload},
-	{method: "POST", path: "/restore", section: filesPath, serve: (*visit).restore},
-	{method: "POST", path: filesPath, section: filesPath, serve: (*visit).createBucket},
+	{method: "GET", path: filesPath, section: bucketsPath, serve: (*visit).files},
+	{method: "POST", path: filesPath, section: bucketsPath, serve: (*visit).createBucket},
+	{method: "POST", path: "/folder", section: bucketsPath, serve: (*visit).createFolder},
+	{method: "GET", path: "/object", section: bucketsPath, serve: (*visit).details},
+	{method: "GET", path: "/download", section: bucketsPath, serve: (*visit).download},
+	{method: "POST", path: "/archive", section: bucketsPath, serve: (*visit).archive, harmless: true, large: true},
+	{method: "GET", path: "/share", section: bucketsPath, serve: (*visit).share},
+	{method: "POST", path: "/share", section: bucketsPath, serve: (*visit).share, harmless: true},
+	{method: "POST", path: uploadPath, section: bucketsPath, serve: (*visit).upload},
+	{method: "POST", path: "/delete", section: bucketsPath, serve: (*visit).deleteSelection, large: true},
+	{method: "POST", path: "/delete-version", section: bucketsPath, serve: (*visit).deleteVersion},
+	{method: "POST", path: "/restore", section: bucketsPath, serve: (*visit).restore},
+	{method: "GET", path: "/bucket", section: bucketsPath, serve: (*visit).settings},
+	{method: "POST", path: "/versioning", section: bucketsPath, serve: (*visit).setVersioning},
+	{method: "POST", path: "/quota", section: bucketsPath, serve: (*visit).setQuota},
+	{method: "POST", path: "/delete-bucket", section: bucketsPath, serve: (*visit).deleteBucket},
+	{method: "GET", path: "/rule", section: bucketsPath, serve: (*visit).rule},
+	{method: "POST", path: "/rule", section: bucketsPath, serve: (*visit).rule},
+	{method: "GET", path: "/lifecycle", section: bucketsPath, serve: (*visit).editLifecycle},
+	{method: "POST", path: "/lifecycle", section: bucketsPath, serve: (*visit).editLifecycle, large: true},
+	{method: "GET", path: "/iam", section: usersPath, serve: (*visit).people},
+	{method: "POST", path: "/iam", section: usersPath, serve: (*visit).createUser},
 	{method: "GET", path: keysPath, section: keysPath, serve: (*visit).keys},
 	{method: "POST", path: keysPath, section: keysPath, serve: (*visit).changeUser},
-	{method: "GET", path: peoplePath, section: peoplePath, serve: (*visit).people},
-	{method: "POST", path: peoplePath, section: peoplePath, serve: (*visit).createUser},
-	{method: "POST", path: "/quota", section: "/buckets", serve: (*visit).setQuota},
+	{method: "GET", path: groupsPath, section: groupsPath, serve: (*visit).groups},
+	{method: "POST", path: groupsPath, section: groupsPath, serve: (*visit).createGroup},
+	{method: "GET", path: "/group", section: groupsPath, serve: (*visit).group},
+	{method: "POST", path: "/group", section: groupsPath, serve: (*visit).changeGroup},
+	{method: "GET", path: policiesPath, section: policiesPath, serve: (*visit).policies},
+	{method: "GET", path: "/policy", section: policiesPath, serve: (*visit).editPolicy},
+	{method: "POST", path: "/policy", section: policiesPath, serve: (*visit).editPolicy, large: true},
+	{method: "GET", path: checkPath, section: checkPath, serve: (*visit).checkAccess},
 	{method: "GET", path: trafficPath, section: trafficPath, serve: (*visit).traffic},
 }
 
@@ -81,6 +112,11 @@ func badRequest(message string) error {
 
 func denied(message string) error { return &failure{status: http.StatusForbidden, message: message} }
 
+func conflict(message string) error { return &failure{status: http.StatusConflict, message: message} }
+
+// hasCode reports whether the gateway responded with that error.
+func hasCode(err error, code s3.Code) bool { return err != nil && failureOf(err).code == code.String() }
+
 var errNotOperator = denied("This page needs the permission " + viewConsole + " in the root account.")
 
 func failureOf(err error) *failure {
@@ -91,8 +127,8 @@ func failureOf(err error) *failure {
 	return &failure{e.Code.Status(), e.Code.String(), e.Text()}
 }
 
-// serveUser serves what only a console for users has. It reports false if the request is for a
-// page about the cluster that the visitor may see, or for none at all.
+// serveUser serves what only a console for users has. It reports false if the request is for
+// one of pages that the visitor may open, or for none at all.
 func (v *visit) serveUser() bool {
 	path := v.r.URL.Path
 	at := slices.IndexFunc(routes, func(r route) bool { return r.path == path && r.method == v.r.Method })
@@ -101,7 +137,7 @@ func (v *visit) serveUser() bool {
 		if err := v.follow(routes[at]); err != nil {
 			v.fail(failureOf(err))
 		}
-	case v.operator || !slices.ContainsFunc(pages, func(p page) bool { return p.path == path }):
+	case v.operator || path == bucketsPath || path == usersPath || !slices.ContainsFunc(pages, func(p page) bool { return p.path == path }):
 		return false
 	case path == "/":
 		http.Redirect(v.w, v.r, filesPath, http.StatusSeeOther)
@@ -117,13 +153,33 @@ func (v *visit) follow(r route) error {
 		return denied(`This console is read-only. An administrator can set console-mode = "` + ModeReadWrite + `" in gateway.toml.`)
 	}
 	if r.method == http.MethodPost && r.path != uploadPath {
-		v.r.Body = http.MaxBytesReader(v.w, v.r.Body, formBytesMax)
-		if v.r.ParseForm() != nil {
-			return badRequest("The form is too large or malformed.")
+		if err := v.readForm(r.large); err != nil {
+			return err
 		}
 	}
 	return r.serve(v)
 }
+
+// readForm reads one large form of an access key at a time, since no permission is checked yet.
+func (v *visit) readForm(large bool) error {
+	limit := int64(formBytesMax)
+	if large {
+		done, err := v.completing.enter(v.r.Context(), v.signer.AccessKey)
+		if err != nil {
+			return err
+		}
+		defer done()
+		limit = largeFormBytesMax
+	}
+	v.r.Body = http.MaxBytesReader(v.w, v.r.Body, limit)
+	if v.r.ParseForm() != nil {
+		return badRequest("The form is too large or malformed.")
+	}
+	return nil
+}
+
+// field returns a field of the posted form, without surrounding space.
+func (v *visit) field(name string) string { return strings.TrimSpace(v.r.PostForm.Get(name)) }
 
 func (v *visit) fail(f *failure) {
 	if v.r.URL.Path == uploadPath {
@@ -134,42 +190,26 @@ func (v *visit) fail(f *failure) {
 	if f.status == http.StatusForbidden {
 		page.Title = "Access denied"
 	}
-	page.Error, page.Back = f.Error(), cmp.Or(v.section, filesPath)
+	page.Error, page.Back = f.Error(), cmp.Or(v.back, v.section, "/")
 	if key := v.query.Get("key"); key != "" {
 		page.Back = folderURL(v.query.Get("bucket"), folderOf(key))
 	}
 	v.render(v.w, f.status, "error", page)
 }
 
-// frame returns the frame of a page for this visitor.
-func (v *visit) frame(title string) frame {
-	f := frame{Title: title, Here: v.section, Who: v.id.Name}
-	if v.id.Kind == iam.Root {
-		f.Who = "root key " + v.signer.AccessKey
-	}
-	if v.Gateway == nil {
-		f.Pages = pages
-		return f
-	}
-	f.Writable, f.Quotas = v.Gateway.Writable, v.Gateway.Writable && v.Gateway.Quotas != nil
-	if v.operator {
-		f.Pages = append(slices.Clone(pages), page{path: trafficPath, title: "Traffic"})
-	}
-	f.Pages = append(f.Pages, page{path: filesPath, title: "Files"})
-	if v.id.Kind == iam.User {
-		f.Pages = append(f.Pages, page{path: keysPath, title: "My keys"})
-	}
-	if v.decide(v.id, v.r, "iam:ListUsers", iam.ARN(v.id.Account, "user", "/", "")) == policy.Allow {
-		f.Pages = append(f.Pages, page{path: peoplePath, title: "Manage users"})
-	}
-	return f
-}
-
 // page responds with a template.
 func (v *visit) page(name, title string, data any) error {
-	f := v.frame(title)
-	f.Data = data
-	v.render(v.w, http.StatusOK, name, f)
+	return v.pageWith(nil, name, title, data)
+}
+
+// pageWith responds with a template that shows the problem, if there is one.
+func (v *visit) pageWith(problem error, name, title string, data any) error {
+	f, status := v.frame(title), http.StatusOK
+	if f.Data = data; problem != nil {
+		failed := failureOf(problem)
+		f.Error, status = failed.Error(), failed.status
+	}
+	v.render(v.w, status, name, f)
 	return nil
 }
 

@@ -16,8 +16,8 @@ import (
 )
 
 var (
-	consoleKeys  = flag.Int("console-keys", 2000, "keys in the large folder of TestConsole, at least 1000")
-	consoleShots = flag.String("console-shots", "", "`folder` for the screenshots of TestConsole")
+	consoleKeys  = flag.Int("console-keys", 1100, "keys that TestConsole selects, from 400 to 100,000")
+	consoleShots = flag.String("console-shots", "", "`folder` for the screenshots of TestConsole, which then checks every page at both widths")
 )
 
 // TestConsole uses the console of a development cluster in Chromium.

@@ -1,16 +1,29 @@
-// Uploads the selected files and shows their progress. The other side is upload.go.
+// Uploads selected or dropped files and folders, and shows their progress. The other side is upload.go.
 
 const partBytesMin = 16 * 2 ** 20
 const partsMax = 10_000
 const attemptsMax = 4
+const filesAtOnce = 4
+const failuresShown = 20
 
 const form = /** @type {HTMLFormElement} */ (document.getElementById('upload'))
-const picker = /** @type {HTMLInputElement} */ (form.querySelector('[type=file]'))
+const pickers = /** @type {NodeListOf<HTMLInputElement>} */ (form.querySelectorAll('[type=file]'))
 const replace = /** @type {HTMLInputElement} */ (form.querySelector('[name=replace]'))
-const list = /** @type {HTMLElement} */ (document.getElementById('uploads'))
+const panel = /** @type {HTMLElement} */ (document.getElementById('uploads'))
+const state = /** @type {HTMLElement} */ (panel.querySelector('p'))
+const bar = /** @type {HTMLProgressElement} */ (panel.querySelector('progress'))
+const failures = /** @type {HTMLElement} */ (panel.querySelector('ul'))
+
+/**
+ * A file, or an empty folder if the path ends with a slash.
+ * @typedef {{path: string, file: Blob}} Item
+ */
 
 /** An error after which the same request may succeed. */
 class Temporary extends Error {}
+
+/** A request that a rate limit rejected, so that it has changed nothing. */
+class Throttled extends Temporary {}
 
 /**
  * Sends one step of an upload.
@@ -31,6 +44,7 @@ function send(object, params, body, progress) {
       const { status, response } = request
       if (status === 200 && response) resolve(response)
       else if (status === 200) reject(new Error('Your session has ended. Sign in again.'))
+      else if (response?.Error.endsWith('(SlowDown)')) reject(new Throttled(response.Error))
       else reject(new (status >= 500 ? Temporary : Error)(response?.Error ?? `HTTP status ${status}`))
     }
     request.send(body)
@@ -40,14 +54,15 @@ function send(object, params, body, progress) {
 /**
  * @template T
  * @param {() => Promise<T>} step
+ * @param {typeof Temporary} after the errors that allow another attempt
  * @returns {Promise<T>}
  */
-async function retry(step) {
+async function retry(step, after = Temporary) {
   for (let attempt = 1; ; attempt++) {
     try {
       return await step()
     } catch (e) {
-      if (!(e instanceof Temporary) || attempt === attemptsMax) throw e
+      if (!(e instanceof after) || attempt === attemptsMax) throw e
       await new Promise((resolve) => setTimeout(resolve, 1000 * 2 ** attempt))
     }
   }
@@ -63,21 +78,22 @@ async function checksum(blob) {
 }
 
 /**
- * @param {File} file
+ * @param {Item} item
  * @param {boolean} overwrite
  * @param {(bytes: number) => void} progress
  * @returns {Promise<void>}
  */
-async function upload(file, overwrite, progress) {
+async function upload({ path, file }, overwrite, progress) {
   if (!isSecureContext) throw new Error('Uploads need HTTPS or a loopback address.')
   const object = new URL(form.action)
-  object.searchParams.set('key', (object.searchParams.get('key') ?? '') + file.name)
+  object.searchParams.set('key', (object.searchParams.get('key') ?? '') + path)
   if (overwrite) object.searchParams.set('replace', '')
   if (file.size <= partBytesMin) {
-    await send(object, { step: 'put', sha256: await checksum(file) }, file, progress)
+    const sha256 = await checksum(file)
+    await retry(() => send(object, { step: 'put', sha256 }, file, progress), Throttled)
     return
   }
-  const { UploadID: upload } = await send(object, { step: 'begin' }, new Blob([], { type: file.type }))
+  const { UploadID: upload } = await retry(() => send(object, { step: 'begin' }, new Blob([], { type: file.type })), Throttled)
   const abandon = () => navigator.sendBeacon(`${object}&${new URLSearchParams({ step: 'abort', upload })}`)
   addEventListener('pagehide', abandon)
   try {
@@ -99,46 +115,119 @@ async function upload(file, overwrite, progress) {
   }
 }
 
-/**
- * Adds a file to the list.
- * @param {File} file
- */
-function addRow(file) {
-  const name = Object.assign(document.createElement('span'), { className: 'key', textContent: file.name })
-  const bar = Object.assign(document.createElement('progress'), { max: file.size || 1, value: 0 })
-  const state = Object.assign(document.createElement('span'), { textContent: 'waiting' })
-  list.appendChild(document.createElement('li')).append(name, bar, state)
-  return { file, bar, state }
+/** What was chosen since the page was last idle. */
+const noBatch = () => ({ files: 0, uploaded: 0, failed: 0, bytes: 0, sent: 0, running: 0 })
+let batch = noBatch()
+
+function showProgress() {
+  const { files, uploaded, failed, bytes, sent } = batch
+  bar.value = (sent + uploaded) / (bytes + files || 1)
+  state.textContent = `Uploaded ${uploaded} of ${files}${failed ? `; ${failed} failed` : ''}`
 }
 
-/** @param {Event} event */
-const confirmLeaving = (event) => event.preventDefault()
+/**
+ * @param {string} path
+ * @param {unknown} error
+ */
+function fail(path, error) {
+  if (++batch.failed > failuresShown) return
+  const textContent = `Not uploaded: ${path}: ${error instanceof Error ? error.message : error}`
+  failures.append(Object.assign(document.createElement('li'), { className: 'problem key', textContent }))
+}
 
-picker.addEventListener('change', async () => {
-  list.replaceChildren()
-  const rows = [...(picker.files ?? [])].map(addRow)
-  const overwrite = replace.checked
-  let failed = false
-  picker.disabled = true
-  addEventListener('beforeunload', confirmLeaving)
-  for (const { file, bar, state } of rows) {
+/**
+ * Adds a dropped file, or all that is in a dropped folder, to items.
+ * @param {FileSystemEntry} entry
+ * @param {Item[]} items
+ * @returns {Promise<void>}
+ */
+async function collect(entry, items) {
+  const path = entry.fullPath.slice(1)
+  try {
+    if (entry.isFile) {
+      items.push({ path, file: await new Promise((resolve, reject) => /** @type {FileSystemFileEntry} */ (entry).file(resolve, reject)) })
+      return
+    }
+    const reader = /** @type {FileSystemDirectoryEntry} */ (entry).createReader()
+    /** @returns {Promise<FileSystemEntry[]>} the next entries; Chromium returns 100 at a time */
+    const read = () => new Promise((resolve, reject) => reader.readEntries(resolve, reject))
+    let children = await read()
+    if (children.length === 0) items.push({ path: `${path}/`, file: new Blob() })
+    for (; children.length > 0; children = await read()) await Promise.all(children.map((child) => collect(child, items)))
+  } catch (e) {
+    batch.files++
+    fail(path, e)
+  }
+}
+
+/**
+ * @param {Iterable<Item>} queue shared with other workers
+ * @param {boolean} overwrite
+ */
+async function work(queue, overwrite) {
+  for (const item of queue) {
+    let sent = 0
+    /** @param {number} bytes */
+    const progress = (bytes) => {
+      batch.sent += bytes - sent
+      sent = bytes
+      showProgress()
+    }
     try {
-      await upload(file, overwrite, (bytes) => {
-        bar.value = bytes
-        state.textContent = `${Math.floor(100 * bar.position)} %`
-      })
-      bar.value = bar.max
-      state.textContent = 'uploaded'
+      await upload(item, overwrite, progress)
+      batch.uploaded++
+      progress(item.file.size)
     } catch (e) {
-      failed = true
-      bar.value = 0
-      state.className = 'problem'
-      state.textContent = `Not uploaded: ${e instanceof Error ? e.message : e}`
+      fail(item.path, e)
+      progress(0)
     }
   }
-  removeEventListener('beforeunload', confirmLeaving)
-  picker.value = ''
+}
+
+/**
+ * @param {Item[]} items
+ * @param {FileSystemEntry[]} dropped
+ */
+async function start(items, dropped = []) {
+  if (items.length + dropped.length === 0) return
+  if (batch.running === 0) {
+    batch = noBatch()
+    failures.replaceChildren()
+  }
+  batch.running++
+  panel.hidden = false
+  state.textContent = 'Reading the files…'
+  const overwrite = replace.checked
+  for (const entry of dropped) await collect(entry, items)
+  batch.files += items.length
+  for (const { file } of items) batch.bytes += file.size
+  showProgress()
+  const queue = items.values()
+  await Promise.all(Array.from({ length: filesAtOnce }, () => work(queue, overwrite)))
+  if (--batch.running > 0) return
+  const next = new URL(location.href)
+  next.searchParams.set('uploaded', String(batch.uploaded))
+  if (batch.failed === 0) location.replace(next)
+  else if (batch.uploaded > 0) state.append('. ', Object.assign(document.createElement('a'), { href: next.href, textContent: 'Refresh the list' }))
+}
+
+for (const picker of pickers) {
+  picker.addEventListener('change', () => {
+    void start([...(picker.files ?? [])].map((file) => ({ path: file.webkitRelativePath || file.name, file })))
+    picker.value = ''
+  })
   picker.disabled = false
-  if (!failed) location.reload()
+}
+addEventListener('beforeunload', (event) => batch.running > 0 && event.preventDefault())
+addEventListener('dragover', (event) => {
+  if (!event.dataTransfer?.types.includes('Files')) return
+  event.preventDefault()
+  document.body.classList.add('dropping')
 })
-picker.disabled = false
+addEventListener('dragleave', (event) => event.relatedTarget || document.body.classList.remove('dropping'))
+addEventListener('drop', (event) => {
+  if (!event.dataTransfer?.types.includes('Files')) return
+  event.preventDefault()
+  document.body.classList.remove('dropping')
+  void start([], [...event.dataTransfer.items].flatMap((item) => item.webkitGetAsEntry() ?? []))
+})
