@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// A ZIP file's directory stays in memory until the end, so an access key gets one archive
+	// A ZIP file's directory stays in memory until the end, so a user gets one archive
 	// with more than smallArchiveMax objects at a time.
 	smallArchiveMax = entriesMax
 	// omissionsName lists what could not be read, in at most omissionsBytesMax.
@@ -40,7 +40,7 @@ func (v *visit) archive() error {
 	if t.objects > smallArchiveMax {
 		ctx, cancel := context.WithTimeout(v.r.Context(), time.Second)
 		defer cancel()
-		done, err := v.archiving.enter(ctx, v.signer.AccessKey)
+		done, err := v.archiving.enter(ctx, v.id.ARN)
 		if err != nil {
 			return &failure{status: http.StatusTooManyRequests, message: "You are downloading another large selection. Try again when it is complete."}
 		}

@@ -97,6 +97,29 @@ func (v *visit) versioning(bucket string) (store.Versioning, error) {
 	return doc.Status, err
 }
 
+// promiseVersions reports whether a confirmation may say that versions are kept, and notes that in its form.
+func (v *visit) promiseVersions(bucket string) (bool, error) {
+	state, err := v.versioning(bucket)
+	if state == store.VersioningEnabled {
+		v.r.PostForm.Set("versioned", "on")
+	}
+	return state == store.VersioningEnabled, err
+}
+
+// checkPromise fails if that has stopped being true.
+func (v *visit) checkPromise(bucket string) error {
+	if !v.r.PostForm.Has("versioned") {
+		return nil
+	}
+	return v.patiently(func() error {
+		state, err := v.versioning(bucket)
+		if err == nil && state != store.VersioningEnabled {
+			return conflict("Versioning is no longer enabled, so this could not be undone. Start again if you still want it.")
+		}
+		return err
+	})
+}
+
 func (v *visit) putVersioning(b target, status string) error {
 	var w s3.Writer
 	w.Begin("VersioningConfiguration")

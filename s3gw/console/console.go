@@ -205,6 +205,7 @@ func (v *visit) show(path string) {
 		}
 		f.Title, f.Here, f.Error = p.title, cmp.Or(p.under, p.path), ""
 		query := r.URL.Query()
+		query.Del("done")
 		if f.Follow = query.Has(follow); f.Follow {
 			w.Header().Set("Refresh", "10")
 			query.Del(follow)

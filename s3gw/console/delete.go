@@ -85,9 +85,9 @@ func (v *visit) confirmDeletion(s selection) error {
 	}
 	v.r.PostForm.Set("until", t.newest.Format(time.RFC3339Nano))
 	effect := "Versioning is not enabled, so this cannot be undone."
-	if state, err := v.versioning(s.bucket); err != nil {
+	if versioned, err := v.promiseVersions(s.bucket); err != nil {
 		effect = "Unless the bucket keeps versions, this cannot be undone."
-	} else if state == store.VersioningEnabled {
+	} else if versioned {
 		effect = "The bucket keeps versions, so deleted objects can be restored under Versions."
 	}
 	return v.confirm(confirmation{Title: "Delete " + what + "?", Text: size + " in the bucket " + s.bucket + ". " + effect,
@@ -96,6 +96,9 @@ func (v *visit) confirmDeletion(s selection) error {
 
 // deleteStep returns the key after which the next step starts, or "" at the end.
 func (v *visit) deleteStep(s selection, after string, until time.Time, d *deletion) (last string, err error) {
+	if err := v.checkPromise(s.bucket); err != nil {
+		return "", err
+	}
 	var batch []entry
 	seen := 0
 	for e, err := range v.objects(s, after) {

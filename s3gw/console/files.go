@@ -96,7 +96,7 @@ var orders = map[string]func(a, b entry) int{
 
 // listSorted leaves p.Sort empty if the folder is too large.
 func (v *visit) listSorted(p *folderPage, sort string) error {
-	done, err := v.completing.enter(v.r.Context(), v.signer.AccessKey)
+	done, err := v.completing.enter(v.r.Context(), v.id.ARN)
 	if err != nil {
 		return err
 	}

@@ -31,7 +31,11 @@ func (v *visit) confirm(c confirmation) error {
 }
 
 // notices are fixed, so that a link cannot put its own words on a page.
-var notices = map[string]string{"saved": "Your change was saved.", "created": "Created.", "deleted": "Deleted.", "restored": "The object was restored."}
+var notices = map[string]string{
+	"saved": "Your change was saved.", "deleted": "The deletion is complete.", "restored": "The object was restored.",
+	"bucket": "The bucket was created.", "folder": "The folder was created.", "group": "The group was created.",
+	"user": "The user was created. It needs an access key, and a policy or a group.",
+}
 
 // finish leads to a page that shows one of notices.
 func (v *visit) finish(to, notice string) error { return v.redirect(link(to, "done", notice)) }
@@ -70,7 +74,7 @@ func (f nameForm) To(action string) nameForm {
 // created leads to what a nameForm has created, or shows the form again with the error.
 func (v *visit) created(kind, to string, err error) error {
 	if err == nil {
-		return v.finish(to, "created")
+		return v.finish(to, kind)
 	}
 	f := nameForms[kind].To(v.r.URL.RequestURI())
 	f.Name, f.Versioning = v.field("name"), v.field("versioning") != ""

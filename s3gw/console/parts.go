@@ -21,9 +21,9 @@ const (
 var errPartList = badRequest("The list of parts is too long or malformed.")
 
 // complete sends the list of parts. The gateway checks permissions only after the list is in
-// memory, so an access key has one at a time.
+// memory, so a user has one at a time.
 func (v *visit) complete(q request, result *uploaded) error {
-	done, err := v.completing.enter(v.r.Context(), v.signer.AccessKey)
+	done, err := v.completing.enter(v.r.Context(), v.id.ARN)
 	if err != nil {
 		return err
 	}

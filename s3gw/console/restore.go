@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"ashlar/s3gw/s3"
-	"ashlar/s3gw/store"
 )
 
 // restore makes a version current: the one that the query names, or the newest of a deleted object.
@@ -20,7 +19,7 @@ func (v *visit) restore() error {
 	}
 	if version == "" {
 		err = v.undelete(t)
-	} else {
+	} else if err = v.checkPromise(t.bucket); err == nil {
 		err = v.copyVersion(t, version, nil)
 	}
 	if err != nil {
@@ -39,7 +38,7 @@ func (v *visit) confirmRestore(t target, version string) error {
 		return err
 	}
 	c.Title, c.Text = "Restore this version?", "A copy of the version of "+h.Get("Last-Modified")+" becomes the current version."
-	if state, _ := v.versioning(t.bucket); state == store.VersioningEnabled {
+	if versioned, _ := v.promiseVersions(t.bucket); versioned {
 		c.Text += " All other versions are kept."
 	} else {
 		c.Text, c.Safe = c.Text+" Unless versioning is enabled, it permanently replaces a version that was written without versioning.", false

@@ -144,3 +144,15 @@ func TestLockedVersionStays(t *testing.T) {
 	s.root.post(s.root.get("/object"+object("k")).want(200, "GOVERNANCE").first(`formaction="(/delete-version[^"]+)"`), "").want(403)
 	s.wantKeys("k")
 }
+
+func TestConfirmationEndsWithVersioning(t *testing.T) {
+	s := newSite(t)
+	b := s.root
+	s.put("k", "k")
+	questions := []result{b.post("/delete?bucket=docs", "all=on"), b.post(b.get("/object"+object("k")).first(`formaction="(/restore[^"]+)"`), "ask=")}
+	b.post("/versioning?bucket=docs", "status=Suspended").want(303)
+	for _, question := range questions {
+		b.submit(question).want(409, "no longer enabled")
+	}
+	s.wantKeys("k")
+}

@@ -160,11 +160,11 @@ func (v *visit) follow(r route) error {
 	return r.serve(v)
 }
 
-// readForm reads one large form of an access key at a time, since no permission is checked yet.
+// readForm reads one large form of a user at a time, since no permission is checked yet.
 func (v *visit) readForm(large bool) error {
 	limit := int64(formBytesMax)
 	if large {
-		done, err := v.completing.enter(v.r.Context(), v.signer.AccessKey)
+		done, err := v.completing.enter(v.r.Context(), v.id.ARN)
 		if err != nil {
 			return err
 		}

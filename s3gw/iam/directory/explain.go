@@ -6,6 +6,7 @@ import (
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/internal/inquiry"
 	"ashlar/s3gw/policy"
+	"ashlar/s3gw/s3"
 )
 
 // Observe returns the identity of a user's access keys, with policies that report the statements
@@ -14,6 +15,9 @@ func (d *Directory) Observe(ctx context.Context, a *iam.Account, user string, re
 	u, err := d.Get(ctx, a, User, user)
 	if err != nil {
 		return nil, err
+	}
+	if d.lapsed(ctx, u) {
+		return nil, s3.E(s3.AccessDenied, "Every request of this user is denied, because the identity provider no longer confirms the user.")
 	}
 	sources, err := d.documentsOf(ctx, a, u, inquiry.Source{User: u.Name})
 	if err != nil {
@@ -30,7 +34,11 @@ func (d *Directory) Observe(ctx context.Context, a *iam.Account, user string, re
 		}
 		sources = append(sources, more...)
 	}
-	who := &iam.Identity{Kind: iam.User, Account: a, ARN: iam.ARN(a, "user", u.Path, u.Name), Name: u.Name, ID: u.Id, MinIOName: MinIOName(u.Path, u.Name)}
+	who, err := d.userIdentity(ctx, a, u)
+	if err != nil {
+		return nil, err
+	}
+	who.Policies, who.Boundary = nil, nil
 	for _, s := range sources {
 		p := d.texts.parse(s.Document).Observed(func(m policy.Match) { report(inquiry.Statement{Source: s, Match: m}) })
 		if s.Boundary {
