@@ -32,7 +32,7 @@ func TestConsole(t *testing.T) {
 	cfg := dev.Defaults()
 	cfg.Dir = t.TempDir()
 	cfg.S3, cfg.Admin = "127.0.0.1:0", "127.0.0.1:0"
-	cfg.DiskBytes = ashlar.GiB
+	cfg.Hosts, cfg.Disks, cfg.Members, cfg.DiskBytes = 1, 2, 1, ashlar.GiB
 	cfg.AccessKey, cfg.SecretKey = "clients", "clients-secret"
 	cluster, err := dev.Start(t.Context(), cfg, dev.Options{})
 	if err != nil {

@@ -14,6 +14,7 @@ export const desktop = { width: 1280, height: 760 }
 export const phone = { width: 375, height: 700 }
 export const page = await browser.newPage({ viewport: desktop, permissions: ['clipboard-read', 'clipboard-write'] })
 page.setDefaultTimeout(120_000)
+const devTools = await page.context().newCDPSession(page)
 
 /** @type {string[]} scripts that ran or failed */
 export const incidents = []
@@ -43,7 +44,7 @@ async function runAxe(title) {
  * @param {string} title
  */
 export async function inspect(title) {
-  await page.evaluate(axe.source)
+  await devTools.send('Runtime.evaluate', { expression: axe.source })
   await runAxe(title)
   if (!SHOTS) return
   await page.screenshot({ path: `${SHOTS}/${title}.png`, fullPage: true })
@@ -121,9 +122,8 @@ export async function download(within) {
  * @param {string[]} files
  */
 export async function drop(files) {
-  const session = await page.context().newCDPSession(page)
   for (const type of /** @type {const} */ (['dragEnter', 'dragOver', 'drop'])) {
-    await session.send('Input.dispatchDragEvent', { type, x: 600, y: 400, data: { items: [], files, dragOperationsMask: 1 } })
+    await devTools.send('Input.dispatchDragEvent', { type, x: 600, y: 400, data: { items: [], files, dragOperationsMask: 1 } })
   }
 }
 

@@ -198,7 +198,7 @@ let [key, secret] = ['', '']
 await check('creates a policy, a user and a group, with an error at its line', async () => {
   await page.goto(`${site}/policy`)
   await page.fill('#name', 'photo-uploads')
-  await edit({ 'BUCKET/': `${Bucket}/<b>`, BUCKET: Bucket, 's3:GetObject': '<b>Put' })
+  await edit({ 'BUCKET/': `${Bucket}/${folder}`, BUCKET: Bucket, 's3:GetObject': '<b>Put' })
   await shows(/Line 8: Policy has invalid action/)
   assert.equal(await page.textContent('.editor mark'), '8\n')
   await inspect('policy')
