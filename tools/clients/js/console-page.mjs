@@ -57,7 +57,7 @@ export async function inspect(title) {
 }
 
 /**
- * Is inspect for a page that only combines the parts of others; it needs SHOTS.
+ * Like inspect, but only with SHOTS, which keeps the default run short.
  * @param {string} title
  */
 export const inspectVariant = async (title) => SHOTS && inspect(title)

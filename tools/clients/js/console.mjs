@@ -35,7 +35,7 @@ async function edit(changes) {
 
 await check('creates a bucket and a folder, and explains an invalid name', async () => {
   await page.goto(site)
-  await inspect('sign-in')
+  await inspectVariant('sign-in')
   await signIn(accessKeyId, secretAccessKey)
   await inspect('overview')
   await go('Buckets')
@@ -80,7 +80,7 @@ await check('overwrites only when told to', async () => {
   const newer = { ...small, buffer: Buffer.from('newer') }
   await picker.setInputFiles(newer)
   await page.getByText('An object with this name exists').waitFor()
-  await inspect('upload')
+  await inspectVariant('upload')
   await page.check('[name=replace]')
   await leadsOn(picker.setInputFiles(newer))
   assert.equal(await content(), 'newer')
@@ -104,7 +104,7 @@ await check('downloads and deletes a selection, after confirmation', async () =>
   await inspectVariant('selection')
   assert.deepEqual(zipNames(await download()), [name, ...tree])
   await go('Delete')
-  await inspect('confirm')
+  await inspectVariant('confirm')
   assert.ok((await stored()).includes(name))
   await go(`Delete ${tree.length + 1} objects`)
   assert.deepEqual(await stored(), ['', 'chosen/one', 'large.bin'])
@@ -143,7 +143,7 @@ await check('edits the quota, lifecycle rules, bucket policy and versioning', as
   await go('Add rule')
   await page.fill('#id', '<i>old')
   await page.fill('[name=noncurrent]', '30')
-  await inspect('rule')
+  await inspectVariant('rule')
   await go('Save rule')
   await go('Save rule')
   await go('Edit as XML')
@@ -236,7 +236,7 @@ await check('names the statement that allows or denies a request', async () => {
   await page.fill('[name=resource]', `${Bucket}/${folder}denied.bin`)
   await go('Check')
   await shows(/Denied[^]*Statement 1 of the bucket policy[^]*"Effect": "Deny"/)
-  await inspect('check')
+  await inspectVariant('check')
 })
 
 await check('on a phone, that user sees and does only what is allowed', async () => {
