@@ -91,7 +91,7 @@ func (s *site) start(cfg signon.Config) {
 	s.workers = s.service.Workers(backend.Jobs())
 	gateway := s3gw.New(s3gw.Options{Backend: backend, Credentials: s.users, Clock: s.now})
 	s.console = console.New(console.Options{Buckets: backend, Identities: s.users, Credentials: s.users, Operator: iam.RootCanonical(), Clock: s.now, SignOn: s.service,
-		Gateway: &console.Gateway{Handler: gateway.Handler(), Region: "us-east-1", Writable: true}})
+		Gateway: &console.Gateway{Handler: gateway.Handler(), Region: "us-east-1", Writable: true, Authorizer: gateway.Authorizer()}})
 }
 
 // pass advances the clock, and gives each job a turn.
