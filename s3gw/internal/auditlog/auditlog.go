@@ -173,6 +173,8 @@ type head struct {
 	Generation uint64 `json:"generation"`
 	// Collected are the ids of the records last taken from the quorum, which may still have them.
 	Collected []string `json:"collected"`
+	// Notify are the targets as of the last record, so that a target learns of its removal.
+	Notify []string `json:"notify"`
 }
 
 type tail struct {

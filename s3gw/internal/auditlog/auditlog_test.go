@@ -424,9 +424,14 @@ func TestTargetsGetAllRecordsInOrder(t *testing.T) {
 		}))
 		g.changes(300)
 		g.gets(1100, strings.Repeat("k", 1000))
+		time.Sleep(2 * pollEvery)
+		removal, _ := audit.Begin(w.Context(), audit.Record{})
+		w.must(g.Configure(removal, func(s *audit.Settings) error { s.Notify = nil; return nil }))
+		g.intact()
+		g.changes(5)
 		ctx, cancel := context.WithTimeout(w.Context(), 3*time.Minute)
 		defer cancel()
-		if sender.Run(ctx); !chain.Finish() || chain.Records != 301 || requests != 1100 {
+		if sender.Run(ctx); !chain.Finish() || chain.Records != 302 || requests != 1100 {
 			w.Errorf("%d records, %d requests: %v", chain.Records, requests, chain.Problems)
 		}
 	})

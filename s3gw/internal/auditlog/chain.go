@@ -19,7 +19,7 @@ import (
 
 const (
 	// TargetsMax and chainBytesMax keep a transaction within its limit: each target gets a copy of each record.
-	TargetsMax, chainBytesMax = 8, 256 << 10
+	TargetsMax, chainBytesMax = 4, 256 << 10
 	// roundsMax keeps steady writers from holding up a reader or the archive.
 	roundsMax = 64
 )
@@ -80,7 +80,9 @@ func (l *Log) chain(ctx context.Context, st *state, collect bool) error {
 		h.Bytes += int64(len(records[i]))
 		txn.Puts = append(txn.Puts, meta.Put{Key: seqKey(sortRecord, h.Last.Seq), Value: records[i]})
 	}
-	queues, err := l.enqueue(ctx, txn, st.settings.Value.Notify, records)
+	targets := slices.Compact(slices.Sorted(slices.Values(slices.Concat(h.Notify, st.settings.Value.Notify))))
+	h.Notify = st.settings.Value.Notify
+	queues, err := l.enqueue(ctx, txn, targets, records)
 	if err != nil {
 		return err
 	}
