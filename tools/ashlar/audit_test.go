@@ -67,7 +67,7 @@ host remove a1 | cluster:RemoveHost Rejected
 host declare-lost a1 | cluster:DeclareLost Rejected
 apply plan-00000000 | cluster:Apply Rejected
 shard move 0 --from-host a1 --to-host b1 | cluster:MoveReplica Rejected
-shard accept-rollback 0 | cluster:Restore Rejected
+shard accept-rollback 99 | cluster:Restore Rejected
 cert revoke --role gateway g9 | cluster:RemoveHost OK
 member add p2 127.0.0.1 --peer-port PEER --rpc-port RPC | cluster:AddMember OK
 member remove p2 | cluster:RemoveMember OK

@@ -18,6 +18,7 @@ func eachFlag(visit func(*cobra.Command, *pflag.Flag)) {
 
 // meanings has, for each flag whose help differs between commands, what all those texts say.
 var meanings = map[string]string{
+	"actor": "this user or session", "follow": "^wait for more", "keep-for": "for this .duration",
 	"accept-data-loss": "loss|cannot be rebuilt|only copy", "accept-less-redundancy": "tolerates fewer failures",
 	"accept-missing-keys": "keyring does not open", "bucket": "bucket", "check": "^exit with 10", "code": "erasure code",
 	"config": "configuration", "processes": "a process of its own", "host-addresses": "addresses", "count": "after this many operations", "cpu-profile": "CPU profile",
