@@ -259,7 +259,7 @@ func TestPeersMoveAndGrow(t *testing.T) {
 		p.start(2)
 		p.ready(2)
 	})
-	p.prints(0, "status", "HEALTHY")
+	p.prints(0, "status", "HEALTHY ")
 
 	// All restart at each other's addresses, and the names follow later.
 	p.signal(syscall.SIGKILL, 0, 1, 2)
@@ -320,7 +320,7 @@ func TestPeersLoseVolumes(t *testing.T) {
 	p.stores[1].volume = kept
 	p.start(1)
 	p.ready(0, 1, 2)
-	p.prints(0, "status", "HEALTHY")
+	p.prints(0, "status", "HEALTHY ")
 	p.verify(0)
 
 	// Two are lost permanently, and the cluster continues from the rebuilt third.
@@ -334,7 +334,7 @@ func TestPeersLoseVolumes(t *testing.T) {
 	p.prints(2, "status", "! SHARDS_")
 	p.succeeds(0, "recover")
 	p.ready(0, 1, 2)
-	p.prints(0, "status", "HEALTHY")
+	p.prints(0, "status", "HEALTHY ")
 	p.verify(1)
 
 	// The disk of one container is enough for a single one.
@@ -371,7 +371,7 @@ func TestPeersOnBlockVolumes(t *testing.T) {
 			p.ready(i)
 		}
 	})
-	p.prints(0, "status", "HEALTHY")
+	p.prints(0, "status", "HEALTHY ")
 	p.signal(syscall.SIGTERM, 2)
 	p.verify(1)
 

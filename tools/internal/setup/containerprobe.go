@@ -16,6 +16,7 @@ import (
 	"ashlar"
 	"ashlar/placement/client"
 	"ashlar/placement/wire"
+	"ashlar/tools/internal/ui"
 )
 
 const (
@@ -104,7 +105,7 @@ func (c *container) becomeReady(ctx context.Context, q *client.Client) error {
 			return fmt.Errorf("%s does not reach this container at %s yet", others[i].name, c.record.Address)
 		}
 		if err := c.canSpareOthers(ctx, q); err != nil {
-			return fmt.Errorf("this container is ready when the cluster can spare another one. %v", err)
+			return fmt.Errorf("this container is ready when the cluster can spare another one: %v", err)
 		}
 		return nil
 	})
@@ -132,6 +133,13 @@ func (c *container) canSpareOthers(ctx context.Context, q *client.Client) error 
 	online := onlineHosts(q.Map())
 	if !slices.Contains(online, c.record.Name) {
 		return errors.New("its daemon is not online yet")
+	}
+	st, err := q.Status(ctx)
+	if err != nil {
+		return err
+	}
+	if st.Moves != nil && len(st.Moves.Rebuilding) > 0 { // the next stop could leave a single copy
+		return fmt.Errorf("the data of %s is being rebuilt", ui.Some(st.Moves.Rebuilding))
 	}
 	all, ctx := errgroup.WithContext(ctx)
 	all.SetLimit(spareCallsMax)
