@@ -143,6 +143,9 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 	if stopped := services.stop(); stopped != nil {
 		return stopped
 	}
+	if parent.Err() != nil && c.env.cluster != nil && len(services.running) > 0 {
+		_ = ashlar.Sleep(context.WithoutCancel(parent), lingerAfterStop)
+	}
 	return err
 }
 

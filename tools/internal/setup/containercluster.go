@@ -29,6 +29,10 @@ import (
 //
 // It records the cluster before it claims a disk, so whoever has data is never new.
 
+// lingerAfterStop keeps the container's address until the quorum has marked its host down. Until
+// then the others still dial it, and a rejected connection costs them less than a timeout.
+const lingerAfterStop = 4 * time.Second
+
 const seeLostVolumes = `see "Lost volumes" in container-cluster.md`
 
 // checkForm rejects a volume that belongs elsewhere.
