@@ -4,7 +4,7 @@
 // below each what it printed. Command.Check compares that with a real run, or writes the run
 // into the page. The package runs nothing itself: tools/dev/internal/manual runs the blocks on a
 // dev cluster, tools/servers those marked "console server" on installed servers, and the test of
-// tools/package those marked "console container".
+// tools/package those marked "console container" and "console kubernetes".
 package pages
 
 import (

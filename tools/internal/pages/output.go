@@ -85,7 +85,7 @@ var variable = []*regexp.Regexp{
 	// Sizes and durations.
 	regexp.MustCompile(`\b(\d[\d.,]* ?([KMGT]i?B|kB|B|[Bb]ytes?|[µm]?s|m|seconds?|min|minutes?))+\b`),
 	// Ports and devices, and counts that depend on random ids or on the moment.
-	regexp.MustCompile(`(127\.0\.0\.1:|/dev/loop|epoch |leader p)\d+|\b[1-9]\d* (rows|stripes|groups|more stripes|sealed keys)\b`),
+	regexp.MustCompile(`(127\.0\.0\.1:|/dev/loop|epoch |leader p|leader ashlar-)\d+|\b[1-9]\d* (rows|stripes|groups|more stripes|sealed keys)\b`),
 	regexp.MustCompile(`\(groups [^)]*\)|^\d+ +journal +\d+|^(\d+ +){2}1/\d+ +\d+$|[\d.]+ +[\d.]+e-\d+`),
 	// The length of the audit log.
 	regexp.MustCompile(`records 1 to \d+|\d+ earlier heads?|Head +\d+`),
