@@ -433,6 +433,12 @@ func ownExtremes() (list []extreme) {
 		{"search.min-size", "min-size", sizes, badSizes, found("min-size", sizes[:2]...)},
 		{"search.max-size", "max-size", sizes, badSizes, found("max-size", sizes[1:]...)},
 		{"search.limit", "limit", sizes, badSizes, found("limit", sizes...)},
+		{"days", "days", []string{"1", "36500"}, append([]string{"0", "36501"}, badCounts...), func(s *extremeSite, v string) (answer, bool) {
+			const route = "/?x-ashlar-audit-settings"
+			w, _ := auditedTown(s.t)
+			a := w.as(s.t, rootOfHome, "POST", route+"&bucket=logs&days="+v, "")
+			return a, regexp.MustCompile(`"days":` + v + `\b`).MatchString(w.as(s.t, rootOfHome, "GET", route, "").body)
+		}},
 		{"quota", "quota", []string{"100", wraps32, maxInt64}, []string{overInt64}, func(s *extremeSite, v string) (answer, bool) {
 			n, _ := strconv.ParseUint(v, 10, 64)
 			q := store.Quota{Bytes: n, Objects: n}
