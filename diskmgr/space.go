@@ -165,7 +165,10 @@ func (s *Space) Free() (pieces, compaction int64) {
 	if pieces = u.free - keptFree(u.bytes) - max(0, missing); missing <= 0 {
 		return pieces, compaction
 	}
-	if pieces < -overshoot || time.Since(s.failed) < refillPause {
+	if time.Since(s.failed) < refillPause {
+		return 0, s.reserved - s.kept
+	}
+	if pieces < -overshoot {
 		return 0, compaction
 	}
 	if err := blockdev.Occupy(s.reserve, s.reserved, s.reserved+missing); err != nil {
@@ -174,7 +177,7 @@ func (s *Space) Free() (pieces, compaction int64) {
 			return pieces, compaction
 		}
 		s.failed = time.Now()
-		return 0, compaction
+		return 0, s.reserved - s.kept // a quota keeps it from the free space
 	}
 	s.reserved += missing
 	return pieces, compaction

@@ -108,9 +108,10 @@ func (l *Log) Delete(ctx context.Context, key Key) error {
 // store submits what a caller wants, and waits for room if that is to be had.
 func (l *Log) store(ctx context.Context, op string, rec *Record, key Key, bytes int64) error {
 	w := l.writers[l.partitionOf(key)]
+	shares := l.mayShare(rec == nil, urgent(rec), bytes)
 	try := func() error {
-		if l.opt.Space != nil && !l.mayShare(rec == nil, urgent(rec), bytes) {
-			if err := l.admit(ctx, key, bytes); err != nil {
+		if l.opt.Space != nil && rec != nil {
+			if err := l.admit(ctx, key, bytes, shares); err != nil {
 				return err
 			}
 			defer l.space.writing.Add(-bytes)
@@ -121,7 +122,7 @@ func (l *Log) store(ctx context.Context, op string, rec *Record, key Key, bytes 
 	if !ashlar.Is(err, ashlar.Full) {
 		return err
 	}
-	if l.mayShare(rec == nil, urgent(rec), bytes) {
+	if shares && !errors.Is(err, errNoSpace) { // a forced move gains nothing in the file system
 		return l.whenReclaimed(ctx, bytes, rec == nil, try)
 	}
 	return l.whenFreed(ctx, err, try)

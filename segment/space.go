@@ -1,7 +1,7 @@
 package segment
 
 // A log in a sparse file can run out of space while it has free segments. It then behaves as a
-// full log: it rejects pieces, accepts deletes and the journal, and compacts what gives space back.
+// full log: it rejects pieces, accepts deletes and some of the journal, and compacts what gives space back.
 
 import (
 	"cmp"
@@ -24,7 +24,11 @@ type Space interface {
 	Prepare(bytes int64)
 }
 
-const spaceEvery = 100 * time.Millisecond
+const (
+	spaceEvery = 100 * time.Millisecond
+	// forTombstones is kept from the journal, beside the space to copy half a segment.
+	forTombstones = ashlar.MiB
+)
 
 var errNoSpace = errors.New("the file system is full")
 
@@ -35,6 +39,8 @@ type space struct {
 	pieces, compaction atomic.Int64
 	// left is pieces less what was admitted and may not have been written by then.
 	left, writing atomic.Int64
+	// journal is the same for urgent records.
+	journal atomic.Int64
 }
 
 // measureSpace does not wait for another measurement, unless the result must be current.
@@ -53,20 +59,28 @@ func (l *Log) measureSpace(current bool) {
 	s.pieces.Store(pieces)
 	s.compaction.Store(compaction)
 	s.left.Store(pieces - s.writing.Load())
+	copied := l.segBytes
+	if pieces <= 0 {
+		copied = min(copied, l.writtenBytes())
+	}
+	s.journal.Store(max(pieces, compaction-copied/2-forTombstones) - s.writing.Load())
 	s.at.Store(new(time.Now()))
 }
 
 func (l *Log) outOfSpace() bool { return l.opt.Space != nil && l.space.pieces.Load() <= 0 }
 
-// admit adds a piece to those that are being written, if the file system has space for pieces.
-func (l *Log) admit(ctx context.Context, key Key, bytes int64) error {
-	s := &l.space
-	if s.left.Load() <= 0 || time.Since(*s.at.Load()) > spaceEvery {
+// admit adds a record to those that are being written, if the file system has space for its kind.
+func (l *Log) admit(ctx context.Context, key Key, bytes int64, urgent bool) error {
+	s, left := &l.space, &l.space.left
+	if urgent {
+		left = &s.journal
+	}
+	if left.Load() <= 0 || time.Since(*s.at.Load()) > spaceEvery {
 		if err := l.timed(ctx, func() error { l.measureSpace(false); return nil }); err != nil {
 			return l.fail("append", key, ashlar.Unavailable, err)
 		}
 	}
-	if s.left.Add(-bytes)+bytes <= 0 {
+	if left.Add(-bytes)+bytes <= 0 {
 		return l.fail("append", key, ashlar.Full, errNoSpace)
 	}
 	s.writing.Add(bytes)
@@ -89,15 +103,19 @@ func (l *Log) writeAt(p []byte, off int64) error {
 	}
 }
 
-// limitUsage lowers the capacity to what the file system has left.
-func (l *Log) limitUsage(u *Usage) {
-	free, written := max(0, l.space.pieces.Load()), int64(0)
+func (l *Log) writtenBytes() (sum int64) {
 	for i := range l.table {
 		if s := &l.table[i]; !s.is(segFree) {
-			written += int64(s.end.Load())
+			sum += int64(s.end.Load())
 		}
 	}
-	u.Capacity = min(u.Capacity, max(written+free, u.SegmentRoom))
+	return sum
+}
+
+// limitUsage lowers the capacity to what the file system has left.
+func (l *Log) limitUsage(u *Usage) {
+	free := max(0, l.space.pieces.Load())
+	u.Capacity = min(u.Capacity, max(l.writtenBytes()+free, u.SegmentRoom))
 	u.SegmentsWritable = min(u.SegmentsWritable, int(max(free/l.segBytes, min(free, 1))))
 }
 

@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"encoding/binary"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -26,6 +27,44 @@ func (f *sparseFile) WriteAt(p []byte, off int64) (int, error) {
 		return 0, ashlar.E("write", "", ashlar.Full, syscall.ENOSPC)
 	}
 	return f.Device.WriteAt(p, off)
+}
+
+// crowdedFile is on a file system that has only a reserve left.
+type crowdedFile struct {
+	Device
+	reserve atomic.Int64
+}
+
+func (f *crowdedFile) Free() (pieces, compaction int64) { return 0, f.reserve.Load() }
+func (f *crowdedFile) Prepare(int64)                    {}
+
+func (f *crowdedFile) WriteAt(p []byte, off int64) (int, error) {
+	f.reserve.Add(-int64(len(p)))
+	return f.Device.WriteAt(p, off)
+}
+
+func TestTheJournalLeavesSpaceForDeletes(t *testing.T) {
+	dev := &crowdedFile{Device: simdev.New(32*ashlar.MiB, 512, 1)}
+	l, err := Open(t.Context(), dev, Options{Disk: ashlar.DiskID{1}, IndexDir: "index", SegmentBytes: ashlar.MiB, Space: dev, hooks: hooks{fs: vfs.NewMem()}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	dev.reserve.Store(3 * ashlar.MiB)
+	var last Key
+	for n := 0; err == nil && dev.reserve.Load() > 0; n++ {
+		rec := &Record{Key: Key{Stripe: ashlar.StripeID{byte(n)}}, Data: make([]byte, 50_000)}
+		binary.BigEndian.PutUint64(rec.Stripe[8:], uint64(ashlar.JournalWrite))
+		if err = l.Append(t.Context(), rec); err == nil {
+			last = rec.Key
+		}
+	}
+	if left := dev.reserve.Load(); !ashlar.Is(err, ashlar.Full) || left < forTombstones || left > 2*ashlar.MiB {
+		t.Fatalf("the journal ends with %v, and %d bytes are left", err, left)
+	}
+	if !l.Has(last) || l.Delete(t.Context(), last) != nil {
+		t.Error("its last record cannot be deleted")
+	}
 }
 
 func TestALogWithoutAnySpaceIsNotFenced(t *testing.T) {
