@@ -1,11 +1,14 @@
 package daemon
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 
+	"ashlar"
 	"ashlar/diskmgr"
+	"ashlar/diskmgr/label"
 	"ashlar/segment"
 )
 
@@ -18,11 +21,50 @@ func (d *disks) adaptToDirectory(disk *diskmgr.Disk, opt *segment.Options) {
 	if d.cfg.Writers == 0 { // each has two segments that objects cannot count on
 		opt.Writers = min(opt.Writers, max(1, int(disk.Label().Geometry.Segments()/64)))
 	}
+}
+
+// noteSibling lets the status warn of a directory that was moved to the file system of another. The
+// disk still serves: that may be how its data was rescued.
+func (d *disks) noteSibling(s *slot, disk *diskmgr.Disk) {
 	paths, _ := diskmgr.Places(d.cfg.Disks)
 	paths = slices.DeleteFunc(paths, func(path string) bool { _, err := os.Stat(path); return err != nil })
-	if dir, err := diskmgr.StatDirectory(filepath.Dir(disk.Path())); err == nil && dir.Sibling(paths) != "" {
-		d.log.Error("two disks are on one file system and will fail together: move or drain one", "path", dir.Path, "other", dir.Sibling(paths))
+	other := ""
+	if dir, err := diskmgr.StatDirectory(filepath.Dir(disk.Path())); err == nil {
+		other = dir.Sibling(paths)
 	}
+	if other != "" {
+		d.log.Error("two disks are on one file system and will fail together: move or drain one", "path", disk.Path(), "other", other)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.shares = other
+}
+
+// openingFile has the owner epoch and the owner under which this host last served a directory.
+func (d *disks) openingFile(id ashlar.DiskID) string {
+	return filepath.Join(d.cfg.Dir, "opened-"+id.String())
+}
+
+func openingOf(l label.Label) string { return fmt.Sprintf("%d %v\n", l.OwnerEpoch, l.Owner) }
+
+// noteOpening does not stop a disk: deletes must work on a full state volume.
+func (d *disks) noteOpening(l label.Label) {
+	if err := ashlar.WriteFile(d.openingFile(l.Disk), []byte(openingOf(l)), 0o600); err != nil {
+		d.log.Warn("an older copy of this disk may not be recognized", "disk", l.Name, "error", err)
+	}
+}
+
+// rejectOlderCopy finds what is left after a directory was copied, such as the original below a
+// mount point. New pieces would go to one file, and those before would be in the other.
+func (d *disks) rejectOlderCopy(l label.Label) error {
+	path := d.openingFile(l.Disk)
+	last, _ := os.ReadFile(path)
+	var epoch uint64
+	if _, err := fmt.Sscan(string(last), &epoch); err != nil || l.OwnerEpoch > epoch || openingOf(l) == string(last) {
+		return nil
+	}
+	return ashlar.E("daemon: open disk", "", ashlar.Stale, fmt.Errorf(
+		"it is an older copy of %s: mount or name the directory that was in use last. If that is lost, delete %s to use this copy without the newer pieces", l.Name, path))
 }
 
 // steadyCapacity ignores small changes. That of a directory follows the free space of its file

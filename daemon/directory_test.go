@@ -3,7 +3,9 @@ package daemon
 import (
 	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -41,6 +43,68 @@ func TestADirectoryThatIsMountedLate(t *testing.T) {
 		if r, known := d.slots[1].report(); len(took) > 0 || !known || r.Failed || r.ID != id {
 			t.Errorf("after the mount: %+v, and %d new disks", r, len(took))
 		}
+	}
+}
+
+// directories returns a host whose only disk is the first directory. The others are empty.
+func directories(t *testing.T, n int) (*disks, []diskmgr.Directory) {
+	var dirs []diskmgr.Directory
+	for range n {
+		dirs = append(dirs, diskmgr.Directory{Path: t.TempDir()})
+	}
+	d := testDisks(t, 0)
+	d.cfg.Disks = []string{dirs[0].Path}
+	if err := errors.Join(dirs[0].Create(ashlar.GiB), openDisks(t.Context(), d)); err != nil {
+		t.Fatal(err)
+	}
+	return d, dirs
+}
+
+func TestAnOlderCopyOfADirectoryIsNotServed(t *testing.T) {
+	d, dirs := directories(t, 2)
+	id := d.slots[0].id
+	start := func(dirs ...diskmgr.Directory) error {
+		d, d.cfg.Disks = d.again(t), nil
+		for _, dir := range dirs {
+			d.cfg.Disks = append(d.cfg.Disks, dir.Path)
+		}
+		return openDisks(t.Context(), d)
+	}
+	d.close()
+	if out, err := exec.Command("cp", "--sparse=always", dirs[0].File(), dirs[1].File()).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	// The two are equal, so either may be used. From then on it must be the same one.
+	if err := start(dirs...); err != nil || len(d.report()) != 1 {
+		t.Fatalf("both at once: %v, %+v", err, d.report())
+	}
+	if d.report()[0].Drive.Path != dirs[0].File() {
+		slices.Reverse(dirs)
+	}
+	for range 3 {
+		if err := start(dirs[1]); err == nil || !strings.Contains(err.Error(), "older copy") {
+			t.Fatalf("the copy: %v", err)
+		}
+	}
+	if err := start(dirs[0]); err != nil {
+		t.Errorf("the directory that was in use: %v", err)
+	}
+	if err := errors.Join(os.Remove(d.openingFile(id)), start(dirs[1])); err != nil {
+		t.Errorf("the copy, after the remedy: %v", err)
+	}
+}
+
+func TestDirectoriesOnOneFileSystemAreReported(t *testing.T) {
+	d, dirs := directories(t, 2)
+	if len(d.unused()) > 0 {
+		t.Errorf("one directory: %q", d.unused())
+	}
+	d, d.cfg.Disks = d.again(t), []string{dirs[0].Path, dirs[1].Path}
+	if err := errors.Join(dirs[1].Create(ashlar.GiB), openDisks(t.Context(), d)); err != nil {
+		t.Fatal(err)
+	}
+	if got := d.unused(); len(d.report()) != 2 || len(got) != 2 || !strings.Contains(got[0], "fail together") {
+		t.Errorf("%d disks serve, and the heartbeat says %q", len(d.report()), got)
 	}
 }
 

@@ -87,6 +87,7 @@ type slot struct {
 	wal    *segment.Log  // nil while failed
 	reason string
 	hung   string // what hangs on the disk: until it ends, the disk is left alone
+	shares string // another directory of the configuration on the same file system
 	// rebuilt says how far the disk's index has been rebuilt, while it is.
 	rebuilt string
 	label   label.Label           // of the disk whose log is being opened, or was last
@@ -162,6 +163,9 @@ func (d *disks) openDevice(ctx context.Context, s *slot) (*diskmgr.Disk, error) 
 	opt := diskmgr.OpenOptions{Cluster: d.cluster, Engine: d.engine, Changed: func(st diskhealth.State, why string) {
 		d.log.Warn("disk changed its state", "disk", name, "path", path, "state", st, "why", why)
 	}}
+	if diskmgr.InDirectory(path) {
+		opt.Accept = d.rejectOlderCopy
+	}
 	if d.cfg.FaultDir != "" {
 		opt.Wrap = s.fault.Wrap
 	}
@@ -205,6 +209,10 @@ func (d *disks) openLog(ctx context.Context, s *slot, disk *diskmgr.Disk) (*segm
 	d.rebuilding(s, 0, 0)
 	if err != nil {
 		return nil, errors.Join(err, disk.Close())
+	}
+	if disk.Space() != nil {
+		d.noteOpening(label)
+		d.noteSibling(s, disk)
 	}
 	return wal, nil
 }
@@ -404,6 +412,8 @@ func (d *disks) unused() (all []string) {
 		s.mu.Lock()
 		if s.id == (ashlar.DiskID{}) && s.reason != "" && s.rebuilt == "" {
 			all = append(all, s.path+": "+s.reason)
+		} else if s.disk != nil && s.shares != "" {
+			all = append(all, fmt.Sprintf("%s as an independent disk: it shares a file system with %s, and both will fail together", s.path, s.shares))
 		}
 		s.mu.Unlock()
 	}

@@ -28,6 +28,8 @@ type OpenOptions struct {
 	// the goroutine whose I/O or Tick caused it. It must not block and not call
 	// the disk.
 	Changed func(health.State, string)
+	// Accept, if set, is asked before Open writes the label. Its error is that of Open.
+	Accept func(label.Label) error
 	// Limits are those of health; zero means health.DefaultLimits.
 	Limits health.Limits
 	// Now is the clock; nil means time.Now.
@@ -77,6 +79,11 @@ func adopt(device held, o OpenOptions) (*Disk, error) {
 	}
 	if o.Cluster != (ashlar.ClusterID{}) && l.Cluster != o.Cluster {
 		return nil, ashlar.E("diskmgr: adopt", "", ashlar.Denied, errors.New(foreignText(l)))
+	}
+	if o.Accept != nil {
+		if err := o.Accept(l); err != nil {
+			return nil, err
+		}
 	}
 	if g := l.Geometry; device.space != nil && device.Bytes() > g.Device { // see Directory.Grow
 		if l.Geometry, err = geometryOf(device.Bytes(), g.BlockBytes, g.SegmentBytes); err != nil {
