@@ -112,6 +112,7 @@ const (
 	creating
 	configuring
 	granting
+	unbounding // after the policies that a permissions boundary has limited are gone
 	issuing
 	removingGroups
 	removingPolicies

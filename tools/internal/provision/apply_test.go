@@ -50,7 +50,7 @@ func writeFile(t *testing.T, path, text string) string {
 }
 
 func getenv(name string) string {
-	if name == "UNSET" {
+	if strings.HasPrefix(name, "UNSET") {
 		return ""
 	}
 	return "value-of-" + name
@@ -209,6 +209,9 @@ func TestChangesOnlyWhatIsDeclared(t *testing.T) {
 		{"users: {ann: {keys: [{id: ann/1, secret-env: NEW}]}}", "~ access key ann/1 of ann: secret"},
 		{everything(t), `~ user ann: policies ["listing"] -> ["AmazonS3ReadOnlyAccess","listing"]` + "\n~ access key ann/1 of ann: secret"},
 		{`users: {ann: {path: /, boundary: ""}}`, "~ user ann: path /staff/ -> /\n" + `~ user ann: boundary ["AmazonS3FullAccess"] -> none`},
+		{"users: {ann: {boundary: listing}}", `~ user ann: boundary none -> ["listing"]`},
+		// A run that stops in between must not leave the old policies without their boundary.
+		{`users: {ann: {boundary: "", policies: []}}`, `~ user ann: policies ["AmazonS3ReadOnlyAccess","listing"] -> none` + "\n" + `~ user ann: boundary ["listing"] -> none`},
 		{"users: {app: {keys: [{id-env: APP, expires: 2020-01-01}]}}", "~ access key value-of-APP of app: disabled false -> true"},
 	} {
 		if got := s.apply(load(t, c[0])); got != c[1] {

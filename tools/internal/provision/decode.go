@@ -209,6 +209,9 @@ func (d *decoder) decodeStruct(name string, n *yaml.Node, v reflect.Value) error
 		f, known := fields[key]
 		switch {
 		case !known:
+			if _, isKey := fields["secret-file"]; isKey { // {secret:VALUE} is one key
+				key = key[:strings.IndexAny(key+" ", ":= ")]
+			}
 			return errorAt(e.key.Line, "unknown key %.32q in %s: %s", key, name, suggest(key, fields))
 		case !top && (isNull(e.value) || e.value.Alias != nil && isNull(e.value.Alias)):
 			return errNoValue(key, e.key)

@@ -124,6 +124,7 @@ type sources struct {
 }
 
 // resolve returns the value of KEY, KEY-file or KEY-env, or "" if the table has none of them.
+// An error does not repeat a secret's reference that leads nowhere, because that may be the secret itself.
 func (s sources) resolve(p *position, key, value, file, variable string) (string, error) {
 	given := slices.DeleteFunc([]string{key, key + "-file", key + "-env"}, func(k string) bool { return p.keys[k] == 0 })
 	switch {
@@ -136,14 +137,18 @@ func (s sources) resolve(p *position, key, value, file, variable string) (string
 			file = filepath.Join(s.dir, file)
 		}
 		text, err := readText(file)
-		if err != nil {
+		if key == "secret" && errors.Is(err, fs.ErrNotExist) {
+			return "", errorAt(p.keys[given[0]], "%s: there is no such file: want the path of a file that has the secret, absolute or relative to %s", given[0], s.dir)
+		} else if err != nil {
 			return "", errorAt(p.keys[given[0]], "%s: %w", given[0], err)
 		}
 		value = string(text)
 	default:
 		value = s.getenv(variable)
 	}
-	if value = strings.TrimSpace(value); value == "" {
+	if value = strings.TrimSpace(value); value == "" && key == "secret" && variable != "" {
+		return "", errorAt(p.keys[given[0]], "%s: the variable is empty or not set: want its name, without $", given[0])
+	} else if value == "" {
 		return "", errorAt(p.keys[given[0]], "%s: %q is empty or not set", given[0], file+variable)
 	}
 	return value, nil

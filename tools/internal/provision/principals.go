@@ -142,6 +142,10 @@ func (p *principalPlan) do(ctx context.Context, action string, parameters ...str
 
 // set adds a step if two values differ.
 func (p *principalPlan) set(key string, has, want any, do func() error) {
+	p.setIn(granting, key, has, want, do)
+}
+
+func (p *principalPlan) setIn(when phase, key string, has, want any, do func() error) {
 	change := Change{update, p.kind.item(p.name), key, show(has), show(want)}
 	if change.From == change.To {
 		return
@@ -149,7 +153,7 @@ func (p *principalPlan) set(key string, has, want any, do func() error) {
 	if !p.exists {
 		change.Action, change.From = create, ""
 	}
-	p.add(granting, &p.want.position, change, do)
+	p.add(when, &p.want.position, change, do)
 }
 
 // references checks that policies or groups exist after the run, and returns their sorted names.
@@ -218,10 +222,11 @@ func (p *principalPlan) boundary(ctx context.Context) error {
 	}
 	list := func(name *string) []string { return without([]string{value(name)}, []string{""}) }
 	want, err := p.references(kindPolicy, "boundary", list(p.want.Boundary)...)
+	if len(want) == 0 {
+		p.setIn(unbounding, "boundary", list(p.has.Boundary), want, func() error { return unless(p.do(ctx, "Delete*PermissionsBoundary"), "NoSuchEntity") })
+		return err
+	}
 	p.set("boundary", list(p.has.Boundary), want, func() error {
-		if len(want) == 0 {
-			return unless(p.do(ctx, "Delete*PermissionsBoundary"), "NoSuchEntity")
-		}
 		return p.withPolicy(ctx, "Put*PermissionsBoundary", "PermissionsBoundary", want[0])
 	})
 	return err

@@ -58,11 +58,26 @@ type transition struct {
 	Keep       positive  `key:"keep-noncurrent"`
 }
 
+// emptyFilter finds what a template leaves of an unset variable in quotes, in a rule that deletes versions.
+func (r *lifecycleRule) emptyFilter() (key string) {
+	switch {
+	case r.Days == 0 && r.Date == "" && r.NoncurrentDays == 0 && r.NoncurrentKeep == 0:
+	case r.keys["prefix"] != 0 && r.Prefix == "":
+		return "prefix"
+	case r.keys["tags"] != 0 && len(r.Tags) == 0:
+		return "tags"
+	}
+	return ""
+}
+
 func encodeLifecycle(b *bucket) ([]byte, error) {
 	var config lifecycle.Config
 	for i, r := range b.Lifecycle {
 		if r.Days > 0 && r.Date != "" || value(r.Markers) && (r.Days > 0 || r.Date != "") || r.Markers != nil && r.Date != "" {
 			return nil, errorAt(r.line, "a rule has only one of expire-days, expire-date and expire-delete-markers")
+		}
+		if key := r.emptyFilter(); key != "" {
+			return nil, errorAt(r.keys[key], "%s is empty, so it selects all objects: give it a value, or delete it if that is meant", key)
 		}
 		rule := lifecycle.Rule{ID: ruleID(r.ID, i), Enabled: !r.Disabled, Prefix: r.Prefix, Tags: r.Tags,
 			Greater: (*uint64)(r.LargerThan), Less: (*uint64)(r.SmallerThan), Days: int(r.Days), Date: r.Date.time(),
