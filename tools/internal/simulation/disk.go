@@ -36,10 +36,12 @@ type disk struct {
 	used     int64
 	sequence uint64
 
-	failed    int       // the number of events that keep it out of service
-	crammed   int       // the number of events that leave it no space, not even the journal's reserve
-	forgets   int       // the number of events that make it acknowledge copies of pieces without storing them
-	stalled   int       // the number of events that make it fail the journal's writes
+	failed    int // the number of events that keep it out of service
+	crammed   int // the number of events that leave it no space, not even the journal's reserve
+	forgets   int // the number of events that make it acknowledge copies of pieces without storing them
+	stalled   int // the number of events that make it fail the journal's writes
+	squeezed  int // the number of events that lower its capacity to left
+	left      int64
 	destroyed bool      // it never serves again
 	replaced  bool      // the operator has claimed another in its place
 	hung      time.Time // since when; zero if it responds
@@ -141,7 +143,7 @@ func (l *diskLog) Append(ctx context.Context, rec *segment.Record) error {
 	}
 	err := l.access(ctx, func() error {
 		switch journal := r.Stripe.IsJournal(); {
-		case !l.d.fits(&r, l.w.diskBytes):
+		case !l.d.fits(&r, l.d.capacity(l.w.diskBytes)):
 			l.w.journalWasFull = l.w.journalWasFull || journal
 			return ashlar.E("disk", l.d.name, ashlar.Full, nil)
 		case journal && l.d.stalled > 0:

@@ -38,6 +38,7 @@ var kinds = []struct {
 	{"lost-replies", 3, (*world).lostReplies},
 	{"copies-dropped", 4, (*world).copiesDropped},
 	{"disks-full", 3, (*world).disksFull},
+	{"file-system-fills", 0, (*world).fileSystemFills}, // see addFullFileSystem
 	{"journal-stalls", 5, (*world).journalStalls},
 	{"state-full", 3, (*world).stateFull},
 	{"recover-shard", 4, (*world).loseShard},

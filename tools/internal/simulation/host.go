@@ -182,7 +182,7 @@ func (w *world) options(h *host, p *process, state vfs.FS) daemon.Options {
 				all := make([]placement.Disk, 0, len(h.disks))
 				for _, d := range h.disks {
 					if p.seen[d] {
-						all = append(all, d.report(w.diskBytes))
+						all = append(all, d.report(d.capacity(w.diskBytes)))
 					}
 				}
 				return all

@@ -78,6 +78,7 @@ func Generate(seed uint64) Scenario {
 	}
 	s.Tail = randomSpan(r)
 	addClients(r, &s)
+	addFullFileSystem(&s)
 	return s
 }
 
