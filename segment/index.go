@@ -153,6 +153,8 @@ func openIndex(dir string, fs vfs.FS, cacheBytes int64, log *slog.Logger) (*inde
 			MemTableSize: memTableBytes, MemTableStopWritesThreshold: memTables,
 			L0CompactionThreshold: compactAt,
 		}
+		// With one compaction at a time, the default's ten polls a second find nothing.
+		opt.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
 		opt.EventListener = &pebble.EventListener{DataCorruption: x.corruption} // the default ends the process
 		for i := range opt.Levels {
 			opt.Levels[i].FilterPolicy = filter

@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// lookEvery is the time between two looks, firstEvery that before the first good one.
+	// lookEvery is the time between two looks, firstEvery the most before the first good one.
 	lookEvery  = time.Second
 	firstEvery = 100 * time.Millisecond
 	// askTimeout bounds a question.
@@ -70,7 +70,8 @@ func (w *Watcher) Ready() bool { return w.ready.Load() }
 
 // Run looks until ctx ends.
 func (w *Watcher) Run(ctx context.Context) {
-	w.good = time.Now()
+	began := time.Now()
+	w.good = began
 	first := true
 	for ctx.Err() == nil {
 		err := w.look(ctx)
@@ -86,7 +87,7 @@ func (w *Watcher) Run(ctx context.Context) {
 		}
 		pause := lookEvery
 		if first {
-			pause = firstEvery
+			pause = min(firstEvery, (firstEvery+time.Since(began))/10)
 		}
 		_ = ashlar.Sleep(ctx, pause)
 	}
