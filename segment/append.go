@@ -54,6 +54,8 @@ func (r *request) done() {
 	requests.Put(r)
 }
 
+func (r *request) deletes() bool { return r.rec == nil && !r.seal }
+
 func (r *request) typ() format.Type {
 	if r.rec == nil {
 		return format.Tombstone
@@ -155,6 +157,9 @@ func (l *Log) submit(ctx context.Context, op string, r *request, w *writer) erro
 		beat := l.pulse.wait()
 		select {
 		case err = <-r.answered:
+			if err != nil && r.deletes() && l.fenced.Load() {
+				l.deleteFailed(key, nil)
+			}
 			r.done()
 			return err
 		case <-ctx.Done():
@@ -170,7 +175,7 @@ func (l *Log) submit(ctx context.Context, op string, r *request, w *writer) erro
 			}
 		}
 	}
-	return r.abandon(l.fail(op, key, ashlar.Unavailable, err))
+	return l.abandon(r, l.fail(op, key, ashlar.Unavailable, err))
 }
 
 // enqueue counts the beats that pass meanwhile.
@@ -203,16 +208,21 @@ func (l *Log) enqueue(ctx context.Context, op string, r *request, w *writer, bea
 }
 
 // abandon returns when the writer can no longer be reading the caller's data.
-func (r *request) abandon(err error) error {
+func (l *Log) abandon(r *request, err error) error {
 	if r.state.CompareAndSwap(reqQueued, reqRefused) {
 		return err
 	}
 	for r.state.Load() == reqTaken {
 		time.Sleep(20 * time.Microsecond) // encoding a batch; no I/O in between
 	}
+	response := r.answered
 	select {
-	case err = <-r.answered: // it came while we gave up
+	case err = <-response: // it came while we gave up
+		response = nil
 	default:
+	}
+	if err != nil && r.deletes() && (response != nil || l.fenced.Load()) {
+		l.deleteFailed(r.key, response)
 	}
 	return err
 }

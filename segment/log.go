@@ -158,6 +158,8 @@ type Log struct {
 	room    room
 	space   space
 
+	unsettled unsettled
+
 	// closing is closed first; writers then drain their queues and end.
 	closing   chan struct{}
 	closeOnce sync.Once

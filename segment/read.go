@@ -208,8 +208,12 @@ func (l *Log) fetch(ctx context.Context, off, n int64) (*buffer, []byte, error) 
 	return nil, nil, err
 }
 
-// Has reports whether the key is stored. It asks the index only.
+// Has reports whether the key is stored, and no failed delete can still remove it. It does not
+// read the device.
 func (l *Log) Has(key Key) bool {
+	if l.mayVanish(key) { // first: the index changes before a delete is settled
+		return false
+	}
 	_, err := l.lookup("has", key)
 	return err == nil
 }

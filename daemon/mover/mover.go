@@ -179,18 +179,12 @@ func (v *Mover) Remove(id ashlar.DiskID) {
 	defer v.mu.Unlock()
 	delete(v.mu.logs, id)
 	delete(v.mu.fresh, id)
-	for c := range v.releasing.Range {
-		if c.(localCopy).disk == id {
-			v.releasing.CompareAndDelete(c, uncertain)
-		}
-	}
 	maps.DeleteFunc(v.mu.todo, func(p place, _ *job) bool { return p.disk == id })
 	maps.DeleteFunc(v.mu.ready, func(s seat, _ target) bool { return s.disk == id })
 }
 
 // Stored is told of every piece that a local disk took.
 func (v *Mover) Stored(p *wire.Piece) {
-	v.releasing.CompareAndDelete(localCopy{p.Disk, p.PieceID}, uncertain) // the log keeps the order
 	m := v.cfg.Maps()
 	if !m.Formed() || m.Seat(p.Stripe, int(p.Index)).Disk == p.Disk {
 		return

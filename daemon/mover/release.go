@@ -25,13 +25,6 @@ type localCopy struct {
 	id   wire.PieceID
 }
 
-// The values of Mover.releasing.
-const (
-	underWay = iota
-	// uncertain: the delete failed, but the log may still carry it out.
-	uncertain
-)
-
 // Releasing reports whether a local copy is being deleted, so that nobody may count on it.
 func (v *Mover) Releasing(disk ashlar.DiskID, id wire.PieceID) bool {
 	_, marked := v.releasing.Load(localCopy{disk, id})
@@ -44,21 +37,12 @@ func (r *visit) release(ctx context.Context, p *displaced) error {
 		return nil // deleted with its stripe meanwhile
 	}
 	mark := localCopy{r.at.disk, id(p)}
-	was, marked := r.v.releasing.Swap(mark, underWay)
+	r.v.releasing.Store(mark, nil)
+	defer r.v.releasing.Delete(mark) // the log hides a copy whose failed delete may still take effect
 	if err := r.confirm(ctx, p); err != nil {
-		if marked {
-			r.v.releasing.Store(mark, was)
-		} else {
-			r.v.releasing.Delete(mark)
-		}
 		return err
 	}
-	if err := r.log.Delete(ctx, p.Key); err != nil {
-		r.v.releasing.Store(mark, uncertain)
-		return err
-	}
-	r.v.releasing.Delete(mark)
-	return nil
+	return r.log.Delete(ctx, p.Key)
 }
 
 // confirm checks that the copy at the position exists now, and that the newest map counts on it.

@@ -17,6 +17,7 @@ type hooked struct {
 	Log
 	onDelete func()
 	broken   error
+	rejects  error // deletes
 	damaged  bool // the headers
 }
 
@@ -24,6 +25,9 @@ func (h *hooked) Delete(ctx context.Context, key segment.Key) error {
 	if f := h.onDelete; f != nil {
 		h.onDelete = nil
 		f()
+	}
+	if h.rejects != nil {
+		return h.rejects
 	}
 	return h.Log.Delete(ctx, key)
 }
@@ -101,6 +105,21 @@ func TestPositionReturnsDuringDelete(t *testing.T) {
 	r.work()
 	for _, id := range ids {
 		r.want("in the end", id, 0, 0)
+	}
+}
+
+func TestCopyIsFoundAfterItsDeleteHasFailed(t *testing.T) {
+	r := newRig(t)
+	h := r.hook(0)
+	ids := r.copied()
+	h.rejects = ashlar.E("test", "", ashlar.Unavailable, errors.New("the device hangs"))
+	r.visit(0)
+	for _, id := range ids {
+		r.want("after the failed delete", id, 0, 0, 4)
+		has, err := r.stores[0].HasPieces(t.Context(), r.m.Disks[0].ID, []wire.PieceID{{Stripe: id}})
+		if err != nil || !has[0] {
+			t.Errorf("HasPieces denies a stored piece of %v: %v, %v", id, has, err)
+		}
 	}
 }
 
