@@ -63,6 +63,8 @@ type comparison struct {
 
 	// The result says nothing about silent disks, which did not respond.
 	silent map[ashlar.DiskID]bool
+	// waited is the time spent in calls to which a disk did not respond.
+	waited time.Duration
 	// failed: a local disk could not be read, or repair did not accept a piece.
 	failed bool
 	// unsettled: a required stripe was too young.
@@ -326,11 +328,18 @@ func (s *candidate) query(i int) *query { return &query{stripe: s, position: i, 
 
 // send sets the results of queries, with one call for each disk, and returns the queries.
 func (c *comparison) send(ctx context.Context, queries []*query) []*query {
-	all := make([]peer.Query[*query], len(queries))
-	for i, q := range queries {
+	all := make([]peer.Query[*query], 0, len(queries))
+	newest := c.r.cfg.Maps()
+	for _, q := range queries {
+		// A host that failed during the comparison would cost a timeout in each of its steps.
+		if h := newest.Host(q.at.Host); h == nil || h.State != topology.HostUp {
+			c.silent[q.at.Disk], q.result = true, unknown
+			continue
+		}
 		id := wire.PieceID{Stripe: q.stripe.Stripe, Index: uint8(q.position)}
-		all[i] = peer.Query[*query]{PieceID: id, At: q.at, For: q}
+		all = append(all, peer.Query[*query]{PieceID: id, At: q.at, For: q})
 	}
+	began := time.Now()
 	silent := peer.Ask(ctx, c.r.cfg.Dial, callsMax, callMax, all, func(q peer.Query[*query], has bool) {
 		c.r.asked.Add(1)
 		if q.For.result = absent; has {
@@ -339,6 +348,9 @@ func (c *comparison) send(ctx context.Context, queries []*query) []*query {
 	})
 	for _, disk := range silent {
 		c.silent[disk] = true
+	}
+	if len(silent) > 0 {
+		c.waited += time.Since(began)
 	}
 	return queries
 }

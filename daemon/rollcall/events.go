@@ -139,7 +139,8 @@ func (r *Roll) pendingDue(m *topology.Map, now time.Time) bool {
 }
 
 // comparePending compares the settled stripes of the pending checks, and ends or shortens those.
-func (r *Roll) comparePending(ctx context.Context, m *topology.Map, now time.Time) {
+// It returns how long it waited for disks that did not respond.
+func (r *Roll) comparePending(ctx context.Context, m *topology.Map, now time.Time) (waited time.Duration) {
 	r.mu.Lock()
 	c := r.newComparison(scope{m: m, settled: now.Add(-r.cfg.Settle), disks: r.pendingLocked(m)})
 	from := now
@@ -159,7 +160,7 @@ func (r *Roll) comparePending(ctx context.Context, m *topology.Map, now time.Tim
 		c.compareIndexes(ctx, from, func(int) {})
 	}
 	if ctx.Err() != nil {
-		return
+		return c.waited
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -174,4 +175,5 @@ func (r *Roll) comparePending(ctx context.Context, m *topology.Map, now time.Tim
 		}
 	}
 	r.updateCheckedLocked(m)
+	return c.waited
 }

@@ -57,7 +57,7 @@ const (
 	pollEvery = 250 * time.Millisecond
 	saveEvery = 10 * time.Second
 	// A comparison is repeated after retryPause at the earliest. One for events also rests for
-	// restFactor times its duration.
+	// restFactor times its duration, without timeouts: they are no load.
 	retryPause = 2 * time.Second
 	restFactor = 4
 )
@@ -214,8 +214,8 @@ func (r *Roll) Run(ctx context.Context) {
 		now := time.Now()
 		changed := r.noteEvents(m, now)
 		if now.After(nextPending) && r.pendingDue(m, now) {
-			r.comparePending(ctx, m, now)
-			nextPending, changed = time.Now().Add(max(retryPause, restFactor*time.Since(now))), true
+			waited := r.comparePending(ctx, m, now)
+			nextPending, changed = time.Now().Add(max(retryPause, restFactor*(time.Since(now)-waited))), true
 		}
 		if now.After(nextLate) && r.compareLate(ctx, m, now) {
 			nextLate = time.Now().Add(retryPause)
