@@ -18,7 +18,7 @@ type hooked struct {
 	onDelete func()
 	broken   error
 	rejects  error // deletes
-	damaged  bool // the headers
+	damaged  bool  // the headers
 }
 
 func (h *hooked) Delete(ctx context.Context, key segment.Key) error {
