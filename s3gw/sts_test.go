@@ -19,6 +19,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"ashlar/s3gw/iam"
+	"ashlar/s3gw/peer"
 )
 
 // trusting makes a role that a principal may assume, with an inline policy, and returns
@@ -336,4 +337,27 @@ func TestWebIdentity(t *testing.T) {
 	}
 	w.api(t, rootOfHome, "DeleteOpenIDConnectProvider", "OpenIDConnectProviderArn", arn).wants(t, 200, "")
 	assume(good).wants(t, 400, "InvalidIdentityToken")
+}
+
+func TestPasswordsNeedAConfidentialConnection(t *testing.T) {
+	w := startTown(t, func(o *Options) { o.TrustedProxies, _ = peer.ParseProxies([]string{"192.0.2.1", "127.0.0.2"}) })
+	const form = "Action=AssumeRoleWithLDAPIdentity&Version=2011-06-15&LDAPUsername=bob&LDAPPassword=p"
+	const accepted, rejected = "has no [ldap] table", "needs HTTPS"
+	for _, c := range []struct{ scheme, from, forwarded, want string }{
+		{"https", "192.0.2.9", "", accepted}, {"http", "127.0.0.1", "", accepted}, {"http", "192.0.2.1", "https", accepted},
+		{"http", "192.0.2.9", "", rejected}, {"http", "192.0.2.9", "https", rejected}, {"http", "192.0.2.1", "", rejected},
+		{"https", "192.0.2.1", "http", rejected}, {"http", "127.0.0.2", "http", rejected},
+	} {
+		for query, body := range map[string]string{"": form, "?" + form: ""} {
+			r, response := httptest.NewRequest("POST", c.scheme+"://gateway/"+query, strings.NewReader(body)), httptest.NewRecorder()
+			r.RemoteAddr = c.from + ":1234"
+			r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+			if c.forwarded != "" {
+				r.Header.Set("X-Forwarded-Proto", c.forwarded)
+			}
+			if w.server.Handler().ServeHTTP(response, r); !strings.Contains(response.Body.String(), c.want) {
+				t.Errorf("%+v: %s", c, response.Body)
+			}
+		}
+	}
 }

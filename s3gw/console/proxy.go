@@ -9,7 +9,7 @@ import (
 // checkTransport keeps a console without a certificate from asking for secrets over plain HTTP.
 func (c *Console) checkTransport(r *http.Request) error {
 	switch client := c.Proxies.Of(r); {
-	case !c.BehindProxy, client.Secure, client.Address.IsLoopback() && !client.Proxy.IsValid():
+	case !c.BehindProxy, client.Confidential():
 		return nil
 	case client.Proxy.IsValid(), c.Proxies.Trust(client.Address):
 		return errors.New("the proxy does not report it: open the https:// address, and have the proxy send X-Forwarded-Proto")

@@ -69,6 +69,10 @@ func (c Client) Scheme() string {
 	return "http"
 }
 
+// Confidential reports whether the client may send a password: it used TLS, or is on this
+// machine and used no proxy.
+func (c Client) Confidential() bool { return c.Secure || c.Address.IsLoopback() && !c.Proxy.IsValid() }
+
 // Of returns the client of a request.
 func (p Proxies) Of(r *http.Request) Client {
 	var c Client

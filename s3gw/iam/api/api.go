@@ -60,6 +60,8 @@ type Request struct {
 	AccessKey, Service string
 	// Address is the client's. By it refused tokens are counted.
 	Address string
+	// Confidential says that the connection may carry a password.
+	Confidential bool
 	// Value returns the values of a condition key, given in lower case, that is about the
 	// request and not about its sender, such as aws:sourceip.
 	Value func(key string) []string

@@ -24,6 +24,10 @@ func (s *Server) UseSignOn(service *signon.Service) { s.signOn = service }
 
 func assumeWithLDAP(q *query, w *s3.Writer) error {
 	audit.Amend(q.ctx, func(r *audit.Record) { delete(r.Details, "LDAPUsername") }) // it may be a misplaced password
+	if !q.Confidential {
+		return s3.E(s3.AccessDenied, LDAPAction+" needs HTTPS, because the request contains a password. Use the https:// address. "+
+			"A proxy that terminates TLS must be in trusted-proxies, and send X-Forwarded-Proto.")
+	}
 	if !q.passwords.May(q.Address, q.now()) {
 		return s3.E(s3.Throttling, "")
 	}

@@ -120,7 +120,7 @@ func (s *site) iam(as session.Credentials, action string, pairs ...string) strin
 	for i := 0; i < len(pairs); i += 2 {
 		form.Set(pairs[i], pairs[i+1])
 	}
-	r := &api.Request{Form: []byte(form.Encode()), Sender: iam.Unknown, AccessKey: as.AccessKey, Service: "iam", Value: func(string) []string { return nil }, Admitted: func() {}}
+	r := &api.Request{Form: []byte(form.Encode()), Sender: iam.Unknown, AccessKey: as.AccessKey, Service: "iam", Confidential: true, Value: func(string) []string { return nil }, Admitted: func() {}}
 	if as.AccessKey != "" {
 		r.Sender = must(s.users.Lookup(s.t.Context(), as.AccessKey, as.Token)).Holder.(*iam.Identity)
 	}
