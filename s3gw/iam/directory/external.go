@@ -111,7 +111,8 @@ func (d *Directory) SignOn(ctx context.Context, a *iam.Account, c Confirmation, 
 func (ch *change) externalUser(a *iam.Account, c Confirmation) (*Principal, error) {
 	p := &Principal{}
 	there, err := ch.read(keyOf(a, byte(User), c.Name), p)
-	same := p.External != nil && p.External.Subject == c.Subject
+	// Only users of a directory have a login. Its ids are unrelated to an issuer's subjects.
+	same := p.External != nil && p.External.Subject == c.Subject && (p.External.Login == "") == (c.Login == "")
 	switch {
 	case err != nil:
 		return nil, err
@@ -160,6 +161,27 @@ func (ch *change) confirm(a *iam.Account, p *Principal, c Confirmation) error {
 		e.ValidUntilS = c.Asked.Add(c.ValidFor).Unix()
 	} else if e.ValidUntilS != 0 {
 		e.ValidUntilS, e.Removals = 0, e.Removals+1
+		return ch.deactivateKeys(a, p)
+	}
+	return nil
+}
+
+// deactivateKeys keeps a removed user's keys from working again when the user returns. It does not
+// delete them, because a mistake in the directory or in gateway.toml looks like a removal.
+func (ch *change) deactivateKeys(a *iam.Account, p *Principal) error {
+	for _, id := range p.Keys {
+		k := &AccessKey{}
+		if _, err := ch.read(accessKeyRow(id), k); err != nil {
+			return err
+		}
+		if !k.Active {
+			continue
+		}
+		k.Active, k.Deactivations = false, k.Deactivations+1
+		ch.recordExternal(a, p, "iam:UpdateAccessKey", map[string]string{"AccessKeyId": id, "Status": "Inactive", "Reason": "the user was removed"})
+		if err := ch.put(accessKeyRow(id), k); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -49,9 +49,13 @@ func TestPermissionsFollowGroups(t *testing.T) {
 
 		s.setGroups("readers")
 		s.pass(checkEvery)
+		s.can("rejected", all...)
+		s.want(s.iam(root, "ListUsers"), "<Status>Active")
+		s.want(s.iam(root, "ListAccessKeys", "UserName", user), "<Status>Inactive")
+		s.iam(root, "UpdateAccessKey", "UserName", user, "AccessKeyId", all[1].AccessKey, "Status", "Active")
 		s.can("rejected", all[0])
 		s.can("Get", all[1])
-		if rows := s.stored(); strings.Count(rows, "ashlar:UpdateSignOnUser") != 3 || strings.Count(rows, "ashlar:RevokeSignOnUser") != 1 {
+		if rows := s.stored(); strings.Count(rows, "ashlar:UpdateSignOnUser") != 3 || strings.Count(rows, "ashlar:RevokeSignOnUser") != 1 || strings.Count(rows, "the user was removed") != 1 {
 			s.t.Errorf("want one audit record for each change: %q", rows)
 		}
 	})
@@ -70,10 +74,14 @@ func TestRemovedUsers(t *testing.T) {
 			s := newSite(t)
 			s.with(func() { set("accountExpires", "9223372036854775807")(s); set("userAccountControl", "512")(s) })
 			all := s.signOn(name[:3])
+			claims, bob := maps.Clone(s.claims), maps.Clone(s.bob)
 			s.with(func() { remove(s) })
 			if err := s.pass(checkEvery); err != nil {
 				t.Fatal(err)
 			}
+			s.can("rejected", all...)
+			s.with(func() { s.claims, s.bob = claims, bob })
+			s.can("GetPut", s.signOn(name[:3])...)
 			s.can("rejected", all...)
 		})
 	}
@@ -227,6 +235,7 @@ func TestRejectedCallbacks(t *testing.T) {
 		"username-claim":              claims(object{"preferred_username": "a/*"}),
 		"local belongs to another":    claims(object{"preferred_username": "LOCAL"}),
 		"bob belongs to another":      claims(object{"preferred_username": "bob"}),
+		"bob belongs to another id":   claims(object{"preferred_username": "bob", "sub": "2"}), // its id in the directory
 		"feature level 4":             func(s *site, _ url.Values) { s.cluster.Level = topology.Level3 },
 	} {
 		t.Run(want, func(t *testing.T) {
