@@ -39,7 +39,7 @@ func (w *town) tenant(t *testing.T, name string) (root credential, id string) {
 // administratorOf returns a user who may do everything in the account of a root key.
 func (w *town) administratorOf(t *testing.T, root credential) credential {
 	w.api(t, root, "CreateUser", "UserName", "admin").wants(t, 200, "")
-	w.api(t, root, "PutUserPolicy", "UserName", "admin", "PolicyName", "p", "PolicyDocument", allow(`"*"`, "*")).wants(t, 200, "")
+	w.api(t, root, "PutUserPolicy", "UserName", "admin", "PolicyName", "p", "PolicyDocument", policyOfStatements(allowAll)).wants(t, 200, "")
 	return w.api(t, root, "CreateAccessKey", "UserName", "admin").wants(t, 200, "").credential()
 }
 
@@ -73,6 +73,7 @@ func TestForeignAccountIsDeniedOnEveryRoute(t *testing.T) {
 		w.fill(t, owner)
 		root, _ := w.tenant(t, "foreign")
 		for name, who := range map[string]credential{"root": root, "user": w.administratorOf(t, root), "configured root": rootOfOther} {
+			w.as(t, who, "GET", "/", "").want(t, 200, "") // an invalid key would be rejected everywhere too
 			for i := range routes {
 				switch rt := &routes[i]; {
 				case rt.op == "CreateBucket":
@@ -92,6 +93,27 @@ func TestForeignAccountIsDeniedOnEveryRoute(t *testing.T) {
 		w.do(t, testCall{method: "PUT", target: "/own/k", key: root.key, secret: root.secret, headers: map[string]string{"X-Amz-Copy-Source": "bucket/key"}}).want(t, 403, "AccessDenied")
 		w.as(t, owner, "GET", "/bucket/key", "").want(t, 200, "")
 		t.Logf("%s: %d routes, %d requests denied", victim, len(routes), denied)
+	}
+}
+
+func TestWildcardsDoNotManageTheCluster(t *testing.T) {
+	w, _ := auditedTown(t)
+	w.tenant(t, "lab")
+	ann := w.user(t, "ann", policyOfStatements(allowAll))
+	w.api(t, rootOfHome, "PutUserPermissionsBoundary", "UserName", "ann", "PermissionsBoundary", "arn:aws:iam::aws:policy/AdministratorAccess").wants(t, 200, "")
+	for document, status := range map[string]int{
+		allow(`"*"`, "*"): 403, allow(`"ashlar:*"`, "*"): 403, allow(`"ashlar:*A*"`, "*"): 403,
+		policyOfStatements(`{"Effect":"Allow","NotAction":"iam:*","Resource":"*"}`):                403,
+		policyOfStatements(allowAll, `{"Effect":"Deny","Action":"ashlar:Manage*","Resource":"*"}`): 403,
+		allow(`["ashlar:List*","ashlar:ManageAccounts","ashlar:manageauditlog"]`, "*"):             200,
+	} {
+		w.api(t, rootOfHome, "PutUserPolicy", "UserName", "ann", "PolicyName", "p", "PolicyDocument", document).wants(t, 200, "")
+		w.as(t, ann, "GET", "/?"+account.Subresource, "").want(t, 200, "")
+		for _, query := range []string{account.Subresource + "=rotate-key&account=lab", "x-ashlar-audit-settings&bucket=logs&days=1"} {
+			if a := w.as(t, ann, "POST", "/?"+query, ""); a.status != status {
+				t.Errorf("%s: %d with %s, want %d", query, a.status, document, status)
+			}
+		}
 	}
 }
 

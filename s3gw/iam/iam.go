@@ -185,7 +185,7 @@ func (id *Identity) Judge(r *policy.Request) policy.Decision {
 	if id.Kind == Anonymous {
 		return policy.None
 	}
-	own := evaluate(id.Policies, r)
+	own := evaluate(id.Policies, granting(r))
 	if id.Kind == Root {
 		own = max(own, policy.Allow)
 	}
@@ -196,6 +196,17 @@ func (id *Identity) Judge(r *policy.Request) policy.Decision {
 		return policy.Allow
 	}
 	return policy.None
+}
+
+// granting returns the request for the policies that grant permissions. No wildcard grants control
+// of other accounts or of the audit log, so that an upgrade does not widen existing policies.
+func granting(r *policy.Request) *policy.Request {
+	if r.Action != "ashlar:ManageAccounts" && r.Action != "ashlar:ManageAuditLog" {
+		return r
+	}
+	literal := *r
+	literal.Literal = true
+	return &literal
 }
 
 // Admits reports whether the identity may have what somebody else's policy gives it:

@@ -72,6 +72,8 @@ type Request struct {
 	// Named ignores statements that allow the action only through a wildcard that covers
 	// s3:PutObject too: s3:Replicate* counts, s3:* does not.
 	Named bool
+	// Literal ignores statements that allow the action only through a wildcard or NotAction.
+	Literal bool
 	// MinIO concerns only documents with MinIOVersion.
 	MinIO MinIOView
 }
@@ -135,7 +137,7 @@ func (s *statement) judge(r *Request) Decision {
 	if d == None || anyMatch(s.actions, lower(r.Action), r) == s.notActions {
 		return None
 	}
-	if s.resources != nil && !s.covers(r) || r.Named && !s.deny && !s.names(r) {
+	if s.resources != nil && !s.covers(r) || (r.Named || r.Literal) && !s.deny && !s.names(r) {
 		return None
 	}
 	for i := range s.conditions {
@@ -164,10 +166,10 @@ func (s *statement) covers(r *Request) bool {
 	return s.notResources
 }
 
-// names reports whether the statement lists the action apart from ordinary writes.
+// names reports whether the statement lists the action as Named and Literal ask.
 func (s *statement) names(r *Request) bool {
 	return !s.notActions && slices.ContainsFunc(s.actions, func(p pattern) bool {
-		return p.match(lower(r.Action), r) && !p.match("s3:putobject", r)
+		return p.match(lower(r.Action), r) && !p.match("s3:putobject", r) && (p.isText || !r.Literal)
 	})
 }
 

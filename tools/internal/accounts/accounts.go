@@ -65,7 +65,7 @@ func explain(err error) error {
 	}
 	switch rejected.Code {
 	case "AccessDenied":
-		return errors.New("access denied: use the cluster's root key, or a user of its account with ashlar:ListAccounts, ashlar:ManageAccounts or ashlar:GetUsage")
+		return errors.New("access denied: use the cluster's root key, or a user of its account with ashlar:ListAccounts, ashlar:GetUsage or, for changes, a policy that names ashlar:ManageAccounts without a wildcard")
 	case "MethodNotAllowed":
 		return errors.New("this gateway cannot manage accounts: upgrade it")
 	case "DeleteConflict":
