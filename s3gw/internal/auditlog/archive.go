@@ -43,7 +43,7 @@ func (l *Log) archive(ctx context.Context, t *job.Turn, st *state) error {
 	size := st.head.Value.Bytes - tail.Bytes
 	var step func(context.Context, *state) (*meta.Txn, error)
 	switch {
-	case st.head.Value.Last.Seq > tail.Moved && (size > l.keepBytes ||
+	case st.head.Value.Last.Seq > tail.Moved && (size > l.KeepBytes ||
 		settings.Bucket != "" && (size >= archiveBytes || now.Sub(tail.MovedAt).Abs() >= archiveEvery)):
 		step = l.move
 	case !tail.Expires.IsZero() && now.After(tail.Expires):

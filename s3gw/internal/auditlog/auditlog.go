@@ -77,9 +77,10 @@ type Config struct {
 // Log is a gateway's access to the audit log.
 type Log struct {
 	Config
-	worker *job.Worker
-	// keepBytes bounds the records in the metadata while there is no audit bucket.
-	keepBytes int64
+	// KeepBytes bounds the records in the metadata while there is no audit bucket.
+	KeepBytes int64
+
+	worker    *job.Worker
 	collected time.Time // when the job last asked the quorum
 
 	backlog  backlog
@@ -88,7 +89,7 @@ type Log struct {
 
 // New returns a Log, which needs Run.
 func New(c Config) *Log {
-	l := &Log{Config: c, keepBytes: 128 << 20}
+	l := &Log{Config: c, KeepBytes: 128 << 20}
 	l.worker = c.Worker(job.Job{Name: "audit", Turn: l.turn, Shards: 1, Every: pollEvery, Lease: 3 * pollEvery, Yield: true})
 	l.backlog.init()
 	l.requests.init()

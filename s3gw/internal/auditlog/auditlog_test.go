@@ -148,7 +148,7 @@ func (w *world) gateway() *gateway {
 		return &topology.Map{Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 4), Generation: w.generation.Load()}
 	}, store.Options{Log: slog.New(slog.DiscardHandler)})
 	l := New(Config{Queues: s.Events(), Meta: k, Objects: w, Quorum: w, Gateway: "g"})
-	l.keepBytes = 400 << 10
+	l.KeepBytes = 400 << 10
 	ctx, cancel := context.WithCancel(w.Context())
 	var running sync.WaitGroup
 	running.Go(func() { l.Run(ctx) })
@@ -384,7 +384,7 @@ func TestOldRecordsLeave(t *testing.T) {
 		g.changes(2000)
 		time.Sleep(time.Minute)
 		r := g.intact()
-		if size := int64(len(slices.Concat(r.lines...))); size > g.keepBytes || size < g.keepBytes/2 || r.Head.Seq != 2000 {
+		if size := int64(len(slices.Concat(r.lines...))); size > g.KeepBytes || size < g.KeepBytes/2 || r.Head.Seq != 2000 {
 			w.Errorf("without a bucket, records %d to %d take %d bytes", r.First, r.Head.Seq, size)
 		}
 		g.withBucket()

@@ -66,6 +66,9 @@ func momentsOf(txn *meta.Txn) (before, after []Moment) {
 	if slices.ContainsFunc(txn.Puts, func(p meta.Put) bool { return p.Key[0] == row.KindObject }) {
 		return []Moment{rowSent}, []Moment{rowCommitted, rowSwitched, splitStep}
 	}
+	if slices.ContainsFunc(txn.Puts, func(p meta.Put) bool { return p.Key[0] == row.KindAudit }) {
+		return []Moment{rowSent}, []Moment{rowCommitted}
+	}
 	return nil, []Moment{splitStep}
 }
 

@@ -28,6 +28,10 @@ type Clients struct {
 	Encrypted bool
 	// LongUploads leaves multipart uploads open until the orphan search has passed.
 	LongUploads bool
+	// Tenants has administrators change accounts, with an audit log. AuditDays is how long its
+	// bucket keeps records; without one, the metadata keeps only a few.
+	Tenants   bool
+	AuditDays int
 }
 
 // addClients completes a scenario. Some begin with an event that aims requests at a critical moment:
@@ -49,6 +53,7 @@ func addClients(r *rand.Rand, s *Scenario) {
 	}
 	s.Shape.Clients = c
 	addGatewayDeath(s)
+	addTenants(s)
 }
 
 // users is the state of the gateways and their clients.
@@ -56,6 +61,7 @@ type users struct {
 	gateways []*gateway // the first is world.s3
 	keyring  *keyFiles  // nil without encryption
 	reader   *feedReader
+	admin    *administration // nil without tenants
 	// session is shared by all writes, so a read with it must see every acknowledged one.
 	session store.Session
 
@@ -161,6 +167,7 @@ func (w *world) finishClients() {
 	w.finishEvents()
 	w.finishUploads()
 	w.finishFeed()
+	w.checkTenants()
 	w.resolveDoubts()
 	w.insist(Recovery, "listing the versions", func() error { return w.list(w.gateways[0], store.ListMax) })
 }

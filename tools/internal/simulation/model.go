@@ -138,4 +138,5 @@ func (w *world) mayForget(since time.Time) {
 		}
 	}
 	w.restoreKeys()
+	w.admin.mayForget(since)
 }

@@ -17,6 +17,7 @@ import (
 	"ashlar/placement"
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
+	"ashlar/s3gw/audit"
 )
 
 const (
@@ -36,6 +37,8 @@ type quorum struct {
 	down    int // the number of events that keep it without a leader
 	service wire.PlacementServer
 	ctx     context.Context // ends with the term
+	// commands are the audit records that no gateway has collected.
+	commands []audit.Record
 }
 
 // elect starts a term, unless one runs or the quorum is down.

@@ -68,8 +68,13 @@ func (w *world) recover() {
 	w.finishRewrites()
 	w.finishClients()
 	w.awaitCleanDisks()
-	if w.awaitHealthy() && w.result.Seed%disasterEvery == 1 {
+	if !w.awaitHealthy() {
+		return
+	}
+	w.endAdministration()
+	if w.result.Seed%disasterEvery == 1 {
 		w.loseAllMetadata()
+		w.checkTenants()
 	}
 }
 
@@ -301,11 +306,13 @@ func (w *world) populate() {
 		}
 		return w.s3.SetBucketAck(w.ctx, bucket, w.shape.Ack)
 	})
+	w.startAdministration()
 	w.configured = time.Now()
 	for range w.shape.Objects {
 		r := w.fork()
 		w.clients.Go(func() { w.put(r, nil) })
 	}
+	w.administer(2, 0)
 	if w.shape.LongUploads {
 		w.startUpload(w.gateways[0], w.fork())
 	}

@@ -373,6 +373,7 @@ func (w *world) checkError(method string, o *object, err error) {
 
 // requests sends n requests in the background, at random times within the span.
 func (w *world) requests(r *rand.Rand, n int, span time.Duration) {
+	w.administer(n, span)
 	for range n {
 		own := rand.New(rand.NewPCG(r.Uint64(), 0))
 		w.clients.Go(func() {

@@ -1,0 +1,228 @@
+package simulation
+
+// The audit log. Its bucket and the quorum's records are in memory: the log's own rows, job and
+// reader are real.
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"ashlar"
+	"ashlar/s3gw/audit"
+	"ashlar/s3gw/store"
+)
+
+const (
+	// auditKeepBytes is about twenty records.
+	auditKeepBytes = 6 * ashlar.KiB
+	commandAction  = "cluster:Command"
+	// collectMax is small, so that collecting takes several calls.
+	collectMax = 2
+)
+
+func (w *world) configureAudit() {
+	if w.shape.AuditDays == 0 {
+		return
+	}
+	w.insist(Administered, "naming the audit bucket", func() error {
+		return w.admin.gateways[0].log.Configure(w.ctx, func(s *audit.Settings) error {
+			s.Bucket, s.Days = "audit", w.shape.AuditDays
+			return nil
+		})
+	})
+}
+
+// auditBucket keeps every version, and loses the response to some writes. world.mu guards it.
+type auditBucket struct {
+	w        *world
+	versions []auditObject
+}
+
+type auditObject struct {
+	audit.Batch
+	content []byte
+}
+
+func (k *auditBucket) Put(ctx context.Context, b *audit.Batch, content []byte) (err error) {
+	if !k.w.delay(ctx, 4*k.w.shape.DiskDelay) {
+		return errTimeout
+	}
+	k.w.mu.Lock()
+	defer k.w.mu.Unlock()
+	b.Version, k.versions = strconv.Itoa(len(k.versions)), append(k.versions, auditObject{*b, content})
+	if k.w.rand.IntN(4) == 0 {
+		err = errTimeout
+	}
+	k.w.count("PUT to the audit bucket", err)
+	return err
+}
+
+func (k *auditBucket) version(b *audit.Batch) auditObject {
+	k.w.mu.Lock()
+	defer k.w.mu.Unlock()
+	n, err := strconv.Atoi(b.Version)
+	must(err) // Put has set it
+	return k.versions[n]
+}
+
+func (k *auditBucket) Get(_ context.Context, b *audit.Batch) ([]byte, error) {
+	return k.version(b).content, nil
+}
+
+func (k *auditBucket) LockedUntil(_ context.Context, b *audit.Batch) (time.Time, error) {
+	return k.version(b).LockedUntil, nil
+}
+
+func (k *auditBucket) Locked(_ context.Context, _, prefix string) iter.Seq2[string, error] {
+	k.w.mu.Lock()
+	defer k.w.mu.Unlock()
+	all := k.versions
+	return func(yield func(string, error) bool) {
+		for _, o := range all {
+			if strings.HasPrefix(o.Key, prefix) && o.LockedUntil.After(time.Now()) && !yield(o.Key, nil) {
+				return
+			}
+		}
+	}
+}
+
+// recordCommand leaves the records of a few operator commands in the quorum.
+func (w *world) recordCommand() {
+	for range collectMax + 1 {
+		c := &change{action: commandAction, request: ashlar.NewID().String()}
+		_ = w.send(c, func(context.Context) error { // it cannot fail
+			w.change(func() {
+				w.quorum.commands = append(w.quorum.commands, audit.Record{Time: time.Now(), Request: c.request, Action: c.action, Result: audit.OK})
+			})
+			return nil
+		})
+	}
+}
+
+// commandRecords is a gateway's connection to those.
+type commandRecords struct {
+	w    *world
+	from *process
+}
+
+func (c commandRecords) CollectAudit(ctx context.Context, collected []string) (records [][]byte, err error) {
+	q := &c.w.quorum
+	err = c.w.exchange(ctx, c.from, &q.node, func(*process) error {
+		c.w.mu.Lock()
+		defer c.w.mu.Unlock()
+		q.commands = slices.DeleteFunc(q.commands, func(r audit.Record) bool { return slices.Contains(collected, r.Request) })
+		for _, r := range q.commands[:min(len(q.commands), collectMax)] {
+			records = append(records, r.Append(nil))
+		}
+		return nil
+	})
+	return records, err
+}
+
+// auditReading is a response to `ashlar audit verify`.
+type auditReading struct {
+	audit.Verifier
+	anchors []audit.Link
+	lines   [][]byte
+	// start is the last record that has left the log, and succeeded counts the records with the result OK by request.
+	start     uint64
+	succeeded map[string]int
+}
+
+func (a *auditReading) Flush() error                        { return nil }
+func (a *auditReading) Withholds(_, _ string) (bool, error) { return false, nil }
+
+func (a *auditReading) Line(v any) error {
+	control, _ := v.(audit.Control)
+	if control.Anchor != nil {
+		a.anchors = append(a.anchors, *control.Anchor)
+		return nil
+	}
+	if control.Start != nil {
+		a.start = control.Start.Seq
+	}
+	line, err := json.Marshal(v)
+	var r audit.Record
+	if a.lines = append(a.lines, line); audit.IsRecord(line) && json.Unmarshal(line, &r) == nil && r.Result == audit.OK && r.Request != "" {
+		a.succeeded[r.Request]++
+	}
+	return err
+}
+
+// readAudit requires an intact chain, in which no change occurs twice. It returns an error if the
+// record of a command is missing, which waits while the quorum does not respond.
+func (w *world) readAudit(g *adminGateway) (*auditReading, error) {
+	ctx, cancel := w.requestContext()
+	defer cancel()
+	w.mu.Lock()
+	a, recoveries := w.admin, w.model.recoveries
+	acknowledged := slices.DeleteFunc(slices.Clone(a.changes), func(c *change) bool { return !c.sure || c.request == "" })
+	w.mu.Unlock()
+	read := &auditReading{succeeded: map[string]int{}}
+	err := g.log.Read(ctx, audit.Query{Verify: true}, read)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.count("audit verify", err); err != nil || !w.model.undisturbed(recoveries) {
+		return read, err
+	}
+	for i := 0; i < len(read.anchors) && !a.rewound; i++ { // a recovery uses the numbers of lost records again
+		read.Expect(read.anchors[i])
+	}
+	for _, line := range read.lines {
+		read.Add(line)
+	}
+	if !read.Finish() {
+		w.failLocked(Administered, "the audit log is damaged: %s", strings.Join(read.Problems, "; "))
+	}
+	if a.head = max(a.head, read.Head.Seq); read.start > 0 {
+		w.count("audit verify after records have left the log", nil)
+	}
+	for _, c := range a.changes {
+		if n := read.succeeded[c.request]; n > 1 {
+			w.failLocked(Administered, "%s %s is in the audit log %d times", c.action, c.name, n)
+		}
+	}
+	for _, c := range acknowledged {
+		if read.succeeded[c.request] == 0 && w.mustKeep(c, read.start) {
+			if err = fmt.Errorf("%s %s was acknowledged, and is not in the audit log", c.action, c.name); c.action != commandAction {
+				w.failLocked(Administered, "%v", err)
+			}
+		}
+	}
+	return read, err
+}
+
+// mustKeep reports whether the record of a change cannot be among those up to start, which have left the log.
+func (w *world) mustKeep(c *change, start uint64) bool {
+	return start == 0 || !w.admin.rewound && start <= c.after || time.Since(c.sent) < time.Duration(w.shape.AuditDays)*24*time.Hour
+}
+
+// checkAudit also requires that a bucket whose creation had no clear outcome exists if and only if it has a record.
+func (w *world) checkAudit(g *adminGateway) error {
+	read, err := w.readAudit(g)
+	ctx, cancel := w.requestContext()
+	defer cancel()
+	for _, t := range w.admin.tenants {
+		for _, b := range t.buckets {
+			if err != nil || b.made.sure || b.unmade != nil || w.admin.rewound || !w.mustKeep(b.made, read.start) {
+				continue
+			}
+			_, err = g.HeadBucket(ctx, b.name)
+			exists, recorded := err == nil, read.succeeded[b.made.request] > 0
+			if errors.Is(err, store.ErrNoSuchBucket) {
+				err = nil
+			}
+			if err == nil && exists != recorded {
+				err = fmt.Errorf("the bucket %s exists: %t, and its creation is recorded: %t", b.name, exists, recorded)
+			}
+		}
+	}
+	return err
+}
