@@ -295,10 +295,17 @@ func (x *extent) first() ashlar.Stripe {
 }
 
 // exists reports whether most disks have their piece of a checkpoint's first stripe. One that was
-// offline when the checkpoint was deleted still has. False proves nothing without witnesses.
+// offline when the checkpoint was deleted still has, and so do handoff disks, which therefore do not
+// count. False proves nothing without witnesses.
 func (c *comparison) exists(ctx context.Context, x *extent) bool {
 	first := x.first()
-	have := len(c.find(ctx, []ashlar.Stripe{first})[first.ID])
+	have := 0
+	for _, h := range c.find(ctx, []ashlar.Stripe{first})[first.ID] {
+		before, _ := c.m.Before(first.ID, int(h.Index))
+		if h.At.Disk == c.m.Seat(first.ID, int(h.Index)).Disk || h.At.Disk == before.Disk {
+			have++
+		}
+	}
 	asked, _ := c.witnesses(first)
 	return 2*have > asked
 }

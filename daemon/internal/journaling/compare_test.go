@@ -11,12 +11,13 @@ import (
 	"ashlar/placement/topology"
 )
 
-// lateHost has an empty disk 2, and a disk 1 with the journal, which fails some calls but is always listed.
+// lateHost has a handoff disk 2 with one stripe at most, and a disk 1 with the journal, which fails some calls but is always listed.
 type lateHost struct {
 	wire.Pieces
 	wire.Counter
 	owners  map[ashlar.StripeID]ashlar.Owner
 	data    map[ashlar.StripeID][]byte
+	handoff ashlar.StripeID
 	calls   int
 	silence [2]int // the first call that fails, and the first after them
 }
@@ -31,6 +32,9 @@ func (h *lateHost) call() error {
 func (h *lateHost) HasPieces(_ context.Context, disk ashlar.DiskID, ids []wire.PieceID) ([]bool, error) {
 	has := make([]bool, len(ids))
 	if disk[0] == 2 {
+		for i, id := range ids {
+			has[i] = id.Stripe == h.handoff
+		}
 		return has, nil
 	}
 	for i, id := range ids {
@@ -93,8 +97,12 @@ func TestSilentDiskDoesNotChangeTheComparison(t *testing.T) {
 		for _, n := range test.checkpoints {
 			h.owners[checkpoint(n).first().ID] = ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: checkpoint(n).Stream.Key()}
 		}
-		for i := range 10 * 4 {
-			h.calls, h.silence = 0, [2]int{i / 4, i/4 + i%4}
+		for n := range 2 * 10 * 4 {
+			i := n / 2
+			h.calls, h.silence, h.handoff = 0, [2]int{i / 4, i/4 + i%4}, ashlar.StripeID{}
+			if n%2 == 1 { // a delete does not reach this copy
+				h.handoff = old.Checkpoint.first().ID
+			}
 			w := &Writer{cfg: Config{
 				Maps:     func() *topology.Map { return m },
 				Counters: func(ashlar.HostID) (wire.Pieces, error) { return h, nil },
@@ -110,7 +118,7 @@ func TestSilentDiskDoesNotChangeTheComparison(t *testing.T) {
 				newer, err = c.run(t.Context())
 			}
 			if newer != test.newer || err != nil {
-				t.Errorf("%s, silent for calls %v: newer is %t, error %v", name, h.silence, newer, err)
+				t.Errorf("%s, silent for calls %v, handoff copy %t: newer is %t, error %v", name, h.silence, n%2 == 1, newer, err)
 			}
 		}
 	}
