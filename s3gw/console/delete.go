@@ -53,6 +53,11 @@ func (v *visit) deleteSelection() error {
 		return errSelection
 	}
 	count := func(name string) int { n, _ := strconv.ParseUint(v.field(name), 10, 31); return int(n) }
+	if len(after) == 0 && v.r.PostForm.Has("total") {
+		if err := v.checkTotal(s, until, count("total")); err != nil {
+			return err
+		}
+	}
 	d := deletion{count("deleted"), count("kept"), v.field("why")}
 	last, err := v.deleteStep(s, string(after), until, &d)
 	switch {
@@ -92,6 +97,23 @@ func (v *visit) confirmDeletion(s selection) error {
 	}
 	return v.confirm(confirmation{Title: "Delete " + what + "?", Text: size + " in the bucket " + s.bucket + ". " + effect,
 		Names: t.first, More: t.objects > len(t.first), Button: "Delete " + what})
+}
+
+// checkTotal fails if more would be deleted than was confirmed. Times do not show that: imported
+// and replicated objects keep their source's.
+func (v *visit) checkTotal(s selection, until time.Time, total int) error {
+	for e, err := range v.objects(s, "") {
+		if err != nil {
+			return err
+		}
+		if !e.LastModified.After(until) {
+			total--
+		}
+		if total < 0 {
+			return conflict("Objects were added to the selection after it was counted, so the deletion did not start. Select again.")
+		}
+	}
+	return nil
 }
 
 // deleteStep returns the key after which the next step starts, or "" at the end.

@@ -156,3 +156,15 @@ func TestConfirmationEndsWithVersioning(t *testing.T) {
 	}
 	s.wantKeys("k")
 }
+
+// In virtual time the new object is no newer than the others, like an imported or replicated one.
+func TestDeleteNoticesAddedObjects(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		s.put("f/b")
+		question := s.root.post("/delete?bucket=docs&prefix=f/", "all=on").want(200, "Delete 1 object?")
+		s.put("f/a")
+		s.root.submit(question).want(409, "were added")
+		s.wantKeys("f/a", "f/b")
+	})
+}
