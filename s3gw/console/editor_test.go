@@ -113,3 +113,18 @@ func TestEditLifecycle(t *testing.T) {
 	b.post("/rule?bucket=docs&id=logs", "delete=").want(303)
 	b.follow(b.post("/rule?bucket=docs&id=tagged", "delete=")).want(200, "no rules")
 }
+
+func TestRuleThatOnlyKeepsVersions(t *testing.T) {
+	b := newSite(t).root
+	b.submit(b.get("/rule?bucket=docs"), "id", "r", "keep", "2", "enabled", "on", "ask", "").want(400, "also needs the days")
+}
+
+func TestRuleConflictSurvivesAMistake(t *testing.T) {
+	b := newSite(t).root
+	b.post("/rule?bucket=docs", "id=r&days=5").want(303)
+	form := b.get("/rule?bucket=docs&id=r")
+	b.submit(form, "id", "r", "days", "500").want(303)
+	form = b.submit(form, "id", "r", "days", "5", "markers", "on").want(400)
+	form = b.submit(form, "id", "r", "days", "5").want(409, "Somebody has changed")
+	b.submit(form, "id", "r", "days", "5").want(303)
+}

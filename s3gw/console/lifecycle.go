@@ -121,8 +121,11 @@ type rule struct{ lifecycle.Rule }
 
 // Simple reports whether the rule's form shows all of it.
 func (r rule) Simple() bool {
-	return len(r.Tags)+len(r.Transitions) == 0 && r.Greater == nil && r.Less == nil && r.Date.IsZero() && !strings.ContainsAny(r.ID+r.Prefix, "\r\n")
+	return len(r.Tags)+len(r.Transitions) == 0 && r.Greater == nil && r.Less == nil && r.Date.IsZero() && !strings.ContainsAny(r.ID+r.Prefix, "\r\n") && !deletesAtOnce(&r.Rule)
 }
+
+// deletesAtOnce reports MinIO's rule for noncurrent versions without days, for which the form would say "never".
+func deletesAtOnce(r *lifecycle.Rule) bool { return r.NoncurrentKeep > 0 && r.NoncurrentDays == 0 }
 
 // Scope says which objects the rule is for.
 func (r rule) Scope() string {
@@ -211,9 +214,10 @@ func (v *visit) rule() error {
 	if v.r.Method == http.MethodPost {
 		switch err = v.readRule(&p.Rule); {
 		case err != nil:
+			p.Was = v.field("was")
 		case id != "" && v.field("was") != p.Was:
 			err = conflict("Somebody has changed this rule since you opened it. Save again to replace their version.")
-		case v.asks() && p.Enabled && p.Days+p.NoncurrentDays+p.NoncurrentKeep > 0:
+		case v.asks() && p.Enabled && p.Days+p.NoncurrentDays > 0:
 			return v.confirm(confirmation{Title: "Save a rule that deletes data?", Names: p.Effects(), Button: "Save rule",
 				Text: p.Scope() + " in the bucket " + b.bucket + " are affected. What is already old enough is deleted soon."})
 		default:
@@ -233,6 +237,9 @@ func (v *visit) readRule(r *lifecycle.Rule) (err error) {
 		if *to = int(n); v.field(name) != "" && (bad != nil || n == 0) {
 			err = badRequest("Days and versions are whole numbers from 1. Leave a field empty to omit its action.")
 		}
+	}
+	if err == nil && deletesAtOnce(r) {
+		return badRequest("A number of versions to keep also needs the days after which the others are deleted. Leave both empty to keep all.")
 	}
 	if r.Days > 0 && r.LoneMarkers {
 		return badRequest("One rule cannot both delete objects and remove delete markers. Add a second rule.")
