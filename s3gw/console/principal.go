@@ -115,6 +115,8 @@ func (v *visit) deletePrincipal(p principal) error {
 		text := "Its access keys and inline policies are deleted too. Buckets and objects stay."
 		if p.Kind == "Group" {
 			text = "Its inline policies are deleted too. Its members stay, and its policies no longer apply to them."
+		} else if u := (userRecord{}); v.iamOn(p, "GetUser", &u) == nil && u.SignOn != nil {
+			text += " The person can sign in again while the identity provider allows it, and the denials and boundary that were added here are then gone."
 		}
 		v.r.PostForm.Set("all", "on")
 		return v.confirm(confirmation{Title: "Delete this " + p.Noun() + "?", Names: []string{p.Name}, Text: text, Button: "Delete " + p.Noun()})
@@ -132,18 +134,19 @@ func (v *visit) deletePrincipal(p principal) error {
 }
 
 // strip removes all that a principal has. Keys and members go first, so that after an error
-// nobody is left with a permission but without the denial that limited it.
+// nobody is left with a permission but without the denial that limited it. The sessions of
+// single sign-on need no key: they end with the first policy that is detached.
 func (v *visit) strip(p principal) (err error) {
-	listings := []string{"ListAccessKeys", "ListGroupsForUser"}
+	listings := []string{"ListAccessKeys", "ListAttached*Policies", "ListGroupsForUser"}
 	if p.Kind == "Group" {
-		listings = []string{"GetGroup"}
+		listings = []string{"GetGroup", "ListAttached*Policies"}
 	}
 	remove := func(pattern, param, value string) {
 		if err == nil {
 			err = v.iamOn(p, pattern, nil, param, value)
 		}
 	}
-	for _, listing := range append(listings, "ListAttached*Policies", "List*Policies") {
+	for _, listing := range append(listings, "List*Policies") {
 		for l, more := (iamList{}), true; more && err == nil; more = l.Next != "" {
 			l, err = v.listOf(p, listing, l.Next)
 			for _, k := range l.Keys {

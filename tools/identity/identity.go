@@ -248,10 +248,11 @@ func (c *Client) strip(ctx context.Context, name string) error {
 			return err
 		}
 	}
+	// Detaching comes first: it ends the sessions of single sign-on before a denial is removed.
 	for _, take := range []struct {
 		action, param string
 		names         []string
-	}{{"DeleteUserPolicy", "PolicyName", has.Inline}, {"DetachUserPolicy", "PolicyArn", has.Attached}, {"RemoveUserFromGroup", "GroupName", has.Groups}} {
+	}{{"DetachUserPolicy", "PolicyArn", has.Attached}, {"DeleteUserPolicy", "PolicyName", has.Inline}, {"RemoveUserFromGroup", "GroupName", has.Groups}} {
 		for _, n := range take.names {
 			if err := c.call(ctx, take.action, params{"UserName", name, take.param, n}, nil); err != nil {
 				return err

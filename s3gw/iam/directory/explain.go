@@ -9,7 +9,7 @@ import (
 	"ashlar/s3gw/s3"
 )
 
-// Observe returns the identity of a user's access keys, with policies that report the statements
+// Observe returns the identity of a user, with policies that report the statements
 // that apply whenever they are evaluated.
 func (d *Directory) Observe(ctx context.Context, a *iam.Account, user string, report func(inquiry.Statement)) (*iam.Identity, error) {
 	u, err := d.Get(ctx, a, User, user)
@@ -22,6 +22,9 @@ func (d *Directory) Observe(ctx context.Context, a *iam.Account, user string, re
 	sources, err := d.documentsOf(ctx, a, u, inquiry.Source{User: u.Name})
 	if err != nil {
 		return nil, err
+	}
+	if u.External != nil {
+		sources = append(sources, inquiry.Source{User: u.Name, SignOn: true, Document: ownKeys})
 	}
 	for _, name := range u.Groups {
 		g, err := d.Get(ctx, a, Group, name)

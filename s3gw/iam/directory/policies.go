@@ -180,6 +180,9 @@ func (d *Directory) Detach(ctx context.Context, a *iam.Account, sort Sort, name,
 		}
 		p.Attached = slices.Delete(p.Attached, at, at+1)
 		ch.countAttached(a, policyName, -1)
+		if p.External != nil { // a step of deleting the user, whose sessions must not outlast its denials
+			p.External.Removals++
+		}
 		return nil
 	})
 }

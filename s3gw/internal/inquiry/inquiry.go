@@ -59,5 +59,7 @@ type Source struct {
 	Name, ARN string
 	// Boundary marks a permissions boundary, which limits permissions and grants none.
 	Boundary bool
+	// SignOn marks the built-in policy of a session that single sign-on began. It has no name.
+	SignOn   bool
 	Document string
 }
