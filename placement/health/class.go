@@ -164,7 +164,7 @@ func (st Status) classLines() (lines []Line) {
 			text = c.Name + ": some objects cannot be read"
 		}
 		if c.Room != nil {
-			text += "; " + Size(c.Room.WritableBytes) + " free"
+			text += "; " + Size(c.Room.IntactBytes()) + " free"
 		}
 		if former != "" {
 			text += "; older stripes may have " + former

@@ -120,7 +120,7 @@ func capacity(m *topology.Map, f Facts, t *seats) (Capacity, *Room) {
 	room := r.room(c.UsableBytes)
 	if room != nil {
 		// Short objects lie closer than whole stripes.
-		c.UsableBytes = max(c.UsableBytes, c.StoredBytes+room.WritableBytes)
+		c.UsableBytes = max(c.UsableBytes, c.StoredBytes+room.IntactBytes())
 	}
 	return c, room
 }

@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
 	"ashlar"
@@ -35,6 +36,9 @@ func (d DiskRoom) full() bool { return d.SegmentBytes > 0 && d.Segments == 0 }
 type Room struct {
 	// WritableBytes fit until some PUT is refused because disks are full.
 	WritableBytes uint64 `json:"writable_bytes"`
+	// DegradedBytes of those would lack pieces, because some disks have more than their share of
+	// the groups and are full first. They do not count as usable.
+	DegradedBytes uint64 `json:"degraded_bytes,omitempty"`
 	// ReclaimableBytes fit on top when compaction has given back what was deleted.
 	ReclaimableBytes uint64 `json:"reclaimable_bytes"`
 	// UsedPercent is the share of what fits that is taken, and will be after compaction.
@@ -127,6 +131,8 @@ func (r *rooms) userBytes(perPiece float64) uint64 {
 func (r *rooms) room(usable uint64) *Room {
 	room := &Room{}
 	now, later := make([]float64, len(r.m.Disks)), make([]float64, len(r.m.Disks))
+	empty := make([]float64, len(r.m.Disks))
+	fullest, fullestLater := math.Inf(1), math.Inf(1)
 	said := false
 	for i, slots := range r.slots {
 		if slots == 0 || !r.m.Live(topology.DiskNum(i)) {
@@ -140,33 +146,44 @@ func (r *rooms) room(usable uint64) *Room {
 		room.DisksTooSmall += one(r.known(i) && r.f.Disks[topology.DiskNum(i)].Room.SegmentBytes < r.record())
 		n, l := r.writable(i)
 		now[i], later[i] = float64(n)/float64(slots), float64(l)/float64(slots)
+		empty[i] = float64(r.fits(i)) / float64(slots)
+		fullest, fullestLater = min(fullest, now[i]), min(fullestLater, later[i])
 	}
 	if !said {
 		return nil
 	}
-	worst, worstLater := -1.0, -1.0
 	for i := range r.m.Groups {
 		if r.groupFull(&r.m.Groups[i]) {
 			room.GroupsFull++
 		}
-		if takes, ok := r.takes(&r.m.Groups[i], now); ok && (worst < 0 || takes < worst) {
-			worst = takes
-		}
-		if takes, ok := r.takes(&r.m.Groups[i], later); ok && (worstLater < 0 || takes < worstLater) {
-			worstLater = takes
-		}
 	}
+	worst := r.leastTaken(now)
 	if worst < 0 { // a zone is away: what comes is spread over other disks than it will stay on
 		return nil
 	}
 	room.Handoff = room.GroupsFull > 0 && r.handoff()
 	room.WritableBytes = r.userBytes(worst)
-	all := r.userBytes(max(worstLater, 0))
+	all := r.userBytes(r.leastTaken(later))
 	room.ReclaimableBytes = all - room.WritableBytes
+	// A PUT needs only a quorum, so more than the usable bytes can be accepted.
+	beyond := max(r.userBytes(r.leastTaken(empty)), usable) - usable
+	room.DegradedBytes = min(beyond, room.WritableBytes-r.userBytes(fullest))
+	all -= min(beyond, all-r.userBytes(fullestLater))
 	if usable > 0 {
 		room.UsedPercent = int((usable - min(all, usable)) * 100 / usable)
 	}
 	return room
+}
+
+// leastTaken is the least that a group takes; it is negative if all have too few disks.
+func (r *rooms) leastTaken(perDisk []float64) float64 {
+	least := -1.0
+	for i := range r.m.Groups {
+		if takes, ok := r.takes(&r.m.Groups[i], perDisk); ok && (least < 0 || takes < least) {
+			least = takes
+		}
+	}
+	return least
 }
 
 // takes is how much of each piece the group can take until a PUT of a whole stripe has too
@@ -213,6 +230,9 @@ func (r *rooms) handoff() bool {
 	return free >= max(r.m.Settings.Large.Quorum(), r.m.Settings.Small.Quorum())
 }
 
+// IntactBytes can be written with all their pieces.
+func (r *Room) IntactBytes() uint64 { return r.WritableBytes - r.DegradedBytes }
+
 // near reports whether there is reason to act before PUTs are refused.
 func (r *Room) near() bool { return r != nil && r.UsedPercent >= nearFullPercent }
 
@@ -221,7 +241,7 @@ func (r *Room) tooSmall() bool { return r != nil && r.DisksTooSmall > 0 && r.Wri
 
 // of says in words how much can still be written to so many groups.
 func (r *Room) of(groups int) string {
-	s := Size(r.WritableBytes) + " more can be written"
+	s := Size(r.IntactBytes()) + " more can be written"
 	if r.tooSmall() {
 		s = fmt.Sprintf("large objects get 503: a piece of a full stripe does not fit the segments of %s; "+
 			"use larger disks, or set a smaller stripe size with `ashlar class set`", plural(r.DisksTooSmall, "disk"))
@@ -264,6 +284,9 @@ func (r *raiser) room() {
 		}
 		r.add(Full, room.Class, makeRoom, "PUTs to %d of %s get 503: %d of %s are full (%s). Reads and deletes continue.", room.GroupsFull,
 			plural(r.m.TableLen(), "group")+room.inClass(), room.DisksFull, plural(len(r.m.Disks), "disk"), list(names))
+	case room.near() && room.DegradedBytes > room.IntactBytes():
+		r.add(NearFull, room.Class, "add disks where `ashlar plan` shows the limit, or "+makeRoom,
+			"%d %% of the capacity is used: %s. Then new objects lack pieces and survive fewer failures.", room.UsedPercent, room.of(len(r.m.Groups)))
 	case room.near():
 		r.add(NearFull, room.Class, makeRoom, "%d %% of the capacity is used: %s. Then PUTs are rejected.", room.UsedPercent, room.of(len(r.m.Groups)))
 	}

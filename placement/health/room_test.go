@@ -149,3 +149,22 @@ func TestFullStateVolumeRejectsWrites(t *testing.T) {
 		}
 	}
 }
+
+// With 1+2 a PUT needs two zones, but only what fits the smallest one has three copies.
+func TestSmallestZoneLimitsTheCapacity(t *testing.T) {
+	m, f := cluster(t, 3, 1, 1, ashlar.Code{K: 1, M: 2}), facts("p2")
+	m.Disks[0].Bytes /= 2
+	for _, used := range []uint64{0, 4, 7, 8} { // of the small disk's eight segments
+		for i := range m.Disks {
+			f.Disks[topology.DiskNum(i)] = DiskFacts{UsedBytes: used * testSegment}
+		}
+		roomy(m, &f, func(n int) uint32 { return uint32(m.Disks[n].Bytes/testSegment - used) })
+		st := Judge(m, f)
+		if st.Capacity.UsableBytes > m.Disks[0].Bytes || st.Room.UsedPercent != int(used*100/8) || (st.Verdict == IsNearFull) != (used >= 7) {
+			t.Errorf("%d segments used: %s, %+v, %+v", used, st.Verdict, st.Capacity, st.Room)
+		}
+		if text := st.Room.of(st.Groups); !strings.HasPrefix(text, Size((8-used)*(testSegment-testStripe))) {
+			t.Errorf("%d segments used: %s", used, text)
+		}
+	}
+}

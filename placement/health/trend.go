@@ -105,7 +105,7 @@ func (h History) Trend(st Status, now time.Time) Trend {
 	if len(st.Classes) > 0 && st.Classes[0].Room != nil { // the samples are those of STANDARD
 		room = st.Classes[0].Room
 	}
-	left := room.WritableBytes + room.ReclaimableBytes
+	left := room.IntactBytes() + room.ReclaimableBytes
 	if t.Full = room.GroupsFull > 0 || left == 0; !t.Full {
 		t.forecast(left)
 	}

@@ -175,7 +175,7 @@ func hasSpace(st *health.Status, to topology.Class, small bool, raw uint64) erro
 	if room == nil {
 		return errNoStatus
 	}
-	writable, free := int64(room.WritableBytes), int64(room.WritableBytes+room.ReclaimableBytes)
+	writable, free := int64(room.IntactBytes()), int64(room.IntactBytes()+room.ReclaimableBytes)
 	usable := free / int64(max(100-room.UsedPercent, 1)) * 100
 	if int64(raw)/int64(code.Pieces())*int64(code.K) >= max(free-usable/reserveShare, writable-usable/writableReserveShare) {
 		return waitError("class " + to.Name + " needs free space; the old pieces are freed after trash-grace")

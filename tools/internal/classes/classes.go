@@ -31,7 +31,7 @@ func Render(out io.Writer, classes []health.ClassStatus) error {
 			stored = ashlar.FormatSize(c.StoredBytes())
 		}
 		if c.Room != nil {
-			free = ashlar.FormatSize(c.Room.WritableBytes)
+			free = ashlar.FormatSize(c.Room.IntactBytes())
 		}
 		w.Line("%s\t%v\t%v\t%s\t%v on %v, up to %s\t%s\t%s\t%d/%d/%d", c.Name, c.Medium, c.Large, ashlar.ExactSize(int64(c.StripeBytes)),
 			c.Small, c.SmallMedium, ashlar.ExactSize(int64(c.SmallMax)), stored, free, c.Reads.Disks, c.Reads.Hosts, c.Reads.Zones)
