@@ -300,6 +300,29 @@ func TestCleanStopHandsOverAndThePreferredTakesBack(t *testing.T) {
 	mustRead(t, store, "k", "w")
 }
 
+func TestHandOverOutlastsAQuorumCheck(t *testing.T) {
+	c := newCluster(t, 3, 1, 3, false)
+	c.startAll()
+	preferred := c.topology().Shards[0].Replicas[0].Host
+	c.eventually("a stop right after the leader's quorum check", func() bool {
+		r, leads := c.replicaOn(preferred, 0), make(chan bool)
+		if r == nil || !r.leading.Load() {
+			return false
+		}
+		c.host(preferred).events.put(0, event{kind: eventCall, call: func(core *core) {
+			for range electionTicks {
+				r.core.node.Tick()
+			}
+			still := r.leading.Load() && r.core.node.BasicStatus().Lead == uint64(r.id)
+			if still && core.handOverAll() == 0 {
+				t.Error("the host would stop as the leader")
+			}
+			leads <- still
+		}})
+		return <-leads
+	})
+}
+
 func TestWrongDirectoryIsRefused(t *testing.T) {
 	c := newCluster(t, 2, 1, 1, false)
 	c.start(1)

@@ -124,15 +124,22 @@ func (c *core) handOverAll() (left int) {
 			continue
 		}
 		var best, match uint64
+		alone := true
 		r.core.node.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
-			if id != uint64(r.id) && !pr.IsLearner && pr.RecentActive && pr.Match >= match {
+			if id == uint64(r.id) || pr.IsLearner {
+				return
+			}
+			if alone = false; pr.RecentActive && pr.Match >= match {
 				best, match = id, pr.Match
 			}
 		})
-		if best == 0 {
+		if alone {
 			continue
 		}
 		left++
+		if best == 0 { // raft has just forgotten who is active: one responds, or we step down
+			continue
+		}
 		c.guard(r, func() {
 			if r.core.node.BasicStatus().LeadTransferee == raft.None {
 				r.core.node.TransferLeader(best)
