@@ -113,7 +113,8 @@ func containerOkToStopCommand() *cobra.Command {
 		Long: `Check that the cluster can spare this container, as "ashlar host ok-to-stop" does.
 
 The exit code is 0 if it can or if the container is not part of a cluster, and 3 otherwise.
-With --timeout it waits, as a preStop hook needs. The wait also ends with 0 after ten seconds
+With --timeout it waits, as a preStop hook needs, and then keeps the others waiting for a minute
+or until this container has stopped. The wait also ends with 0 after ten seconds
 without a placement quorum, or in which all others wait too, so that an entire cluster can stop.`,
 		Args: cobra.NoArgs,
 	}

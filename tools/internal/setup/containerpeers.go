@@ -102,6 +102,8 @@ type peerState struct {
 	Ready bool `json:"ready"`
 	// Leaving: AwaitSpare is waiting in it.
 	Leaving bool `json:"leaving"`
+	// Stopping: it has claimed the turn to stop, or has got the signal.
+	Stopping bool `json:"stopping"`
 	// Reaches: it has connected to the DNS name in the request.
 	Reaches bool `json:"reaches"`
 
@@ -110,7 +112,8 @@ type peerState struct {
 }
 
 // servePeers responds to holders of the cluster's certificates.
-func (c *container) servePeers(context.Context) (err error) {
+func (c *container) servePeers(ctx context.Context) (err error) {
+	c.claimStop(false)
 	if c.identity, err = wire.OpenIdentity(c.tlsDir(daemonService), "", daemonService.role, nil); err != nil {
 		return err
 	}
@@ -121,6 +124,7 @@ func (c *container) servePeers(context.Context) (err error) {
 	c.established.Store(c.record.Plan.ID != ashlar.ClusterID{})
 	c.serveHTTP(c.identity.Listen(ln), func(w http.ResponseWriter, r *http.Request) {
 		state := peerState{New: !c.established.Load(), Ready: c.ready(r.Context()) == nil, Leaving: isLocked(c.leavingLock())}
+		state.Stopping = c.stopClaimed() || ctx.Err() != nil
 		if name := r.URL.Query().Get("reach"); validDNSName.MatchString(name) {
 			ctx, cancel := context.WithTimeout(r.Context(), peerTimeout/2)
 			defer cancel()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"slices"
@@ -15,7 +14,6 @@ import (
 
 	"ashlar"
 	"ashlar/placement/client"
-	"ashlar/placement/wire"
 	"ashlar/tools/internal/ui"
 )
 
@@ -23,13 +21,10 @@ const (
 	// A wait is logged after waitQuiet, and again every waitRepeat.
 	waitQuiet  = 10 * time.Second
 	waitRepeat = time.Minute
-	spareEvery = time.Second
 	// spareCallsMax are the questions that the placement leader evaluates at once for a container.
 	spareCallsMax = 8
 	// majorityPatience keeps one lost response from releasing a rolling update.
 	majorityPatience = 5 * time.Second
-	// quorumPatience outlasts an election.
-	quorumPatience = 10 * time.Second
 )
 
 // serveHTTP serves until the services have stopped.
@@ -160,66 +155,4 @@ func canSpare(ctx context.Context, q *client.Client, host string) error {
 		return neededError{fmt.Errorf("%s is needed now: %s", host, strings.Join(stop.Reasons, "; "))}
 	}
 	return err
-}
-
-func (r *run) leavingLock() string { return r.tlsDir(daemonService) }
-
-// anotherStays reports whether any other container runs and is not about to stop.
-func (r *run) anotherStays(ctx context.Context, q *client.Client, id *wire.Identity) bool {
-	if q.Refresh(ctx) != nil {
-		return false
-	}
-	var peers []string
-	for _, h := range q.Map().Hosts {
-		if peer, _, err := net.SplitHostPort(h.Addr); err == nil && h.Name != r.record.Name {
-			peers = append(peers, peer)
-		}
-	}
-	return slices.ContainsFunc(askAll(ctx, id, peers, ""), func(s peerState) bool { return s.err == nil && !s.Leaving })
-}
-
-// AwaitSpare returns when the running container may stop, or after the wait with kind Denied.
-// It does not hold a container where that would help nobody.
-func AwaitSpare(ctx context.Context, wait time.Duration, out io.Writer) (err error) {
-	r := &run{out: out, Machine: &Machine{ConfigDir: volumeConfigDir, StateDir: volumeStateDir}}
-	if r.record, err = r.readRecord(); err != nil {
-		return err
-	}
-	if r.record == nil || r.record.Container == nil || !r.record.Container.Cluster || !r.record.Done {
-		r.say("This container is not part of a cluster.")
-		return nil
-	}
-	id, err := wire.OpenIdentity(r.tlsDir(daemonService), "", daemonService.role, nil)
-	if err != nil {
-		return err
-	}
-	leaving := false
-	return r.withQuorum(func(q *client.Client) error {
-		for began, heard := time.Now(), time.Now(); ; {
-			if wait > 0 && !leaving { // a peer's question holds the lock for a moment
-				if unlock, err := lock(r.leavingLock()); err == nil {
-					leaving = true
-					defer unlock()
-				}
-			}
-			attempt, cancel := context.WithTimeout(ctx, 2*quorumPatience)
-			err := canSpare(attempt, q, r.record.Name)
-			if cancel(); errors.As(err, &neededError{}) && (wait == 0 || r.anotherStays(ctx, q, id)) {
-				heard = time.Now()
-			}
-			switch {
-			case err == nil:
-				r.say("OK to stop %s.", r.record.Name)
-				return nil
-			case time.Since(began) >= wait:
-				return denied("%v", err)
-			case time.Since(heard) > quorumPatience && ctx.Err() == nil:
-				r.say("Not waiting, because the cluster is stopping or has no quorum: %v", err)
-				return nil
-			}
-			if err := ashlar.Sleep(ctx, ashlar.PollPause(ctx, spareEvery)); err != nil {
-				return err
-			}
-		}
-	})
 }

@@ -174,9 +174,8 @@ func (r *release) deletePods(t *testing.T) {
 		t.Fatalf("a second eviction: %v", err)
 	}
 	r.await(t, "ashlar", 3, old["ashlar-0"])
-	// The second deletion does not wait for the first pod to return.
-	run(t, "kubectl", "delete", "--timeout=5m", "pod/ashlar-1")
-	run(t, "kubectl", "delete", "--wait=false", "pod/ashlar-2")
+	// The disruption budget does not apply to deletions: the pods must take turns by themselves.
+	run(t, "kubectl", "delete", "--wait=false", "pod/ashlar-1", "pod/ashlar-2")
 	r.await(t, "ashlar", 3, old["ashlar-1"], old["ashlar-2"])
 }
 
