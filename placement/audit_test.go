@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"ashlar"
 	"ashlar/placement/client"
 	"ashlar/placement/wire"
 )
@@ -53,6 +54,9 @@ func TestEveryCommandIsAudited(t *testing.T) {
 			_, err := operator.PauseMoves(t.Context(), true)
 			return err == nil
 		})
+	}
+	if _, err := operator.CollectAudit(t.Context(), nil); !ashlar.Is(err, ashlar.Denied) {
+		t.Errorf("an operator collects records: %v", err)
 	}
 	got := slices.DeleteFunc(collect(), func(r string) bool { return strings.HasSuffix(r, "Rejected") }) // until the leader knows the members' levels
 	if !slices.Equal(got, []string{"ashlar://test/operator/ann 127.0.0.1 cluster:SetMoves OK"}) {

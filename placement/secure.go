@@ -43,7 +43,7 @@ func allRules() wire.Rules {
 	all["BeginPartitionMoves"] = append(all["BeginPartitionMoves"], wire.RoleGateway)
 	all["Members"], all["JoinServer"] = wire.Roles, []wire.Role{wire.RoleJoiner}
 	all["AddMember"], all["RemoveMember"] = []wire.Role{wire.RoleOperator}, []wire.Role{wire.RoleOperator}
-	all["CollectAudit"] = []wire.Role{wire.RoleGateway, wire.RoleOperator} // the gateway of `ashlar dev` has the operator's certificate
+	all["CollectAudit"] = []wire.Role{wire.RoleGateway} // an operator could drop the records of its own commands
 	return all
 }
 

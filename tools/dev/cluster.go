@@ -111,6 +111,8 @@ type Cluster struct {
 	stopGateway func()
 
 	hosts map[string]*daemon.Host // without those that are killed
+
+	collector *placeclient.Client // see auditCollector
 }
 
 // Start brings a cluster up and returns when it serves S3.
@@ -257,6 +259,9 @@ func (c *Cluster) startPlacement(ctx, run context.Context, st *state) error {
 	if err != nil {
 		return err
 	}
+	if c.collector, err = c.cfg.auditCollector(rpcAddrs(cfgs)); err != nil {
+		return err
+	}
 	c.wg.Go(func() { c.place.Run(run) })
 	c.registry = client.NewHosts(c.place.Map)
 	return nil
@@ -352,7 +357,7 @@ func (c *Cluster) serve(run context.Context) {
 		defer close(ended)
 		if err := s3gw.Run(serving, c.doors, c.place.Map, c.registry, s3gw.Options{
 			Credentials: accounts, ObjectOwnership: c.cfg.ObjectOwnership, Answers: c.cfg.Answers, Region: c.cfg.Region, AnyRegion: c.cfg.AnyRegion, SignatureV2: c.cfg.SignatureV2,
-			DefaultEncryption: c.cfg.DefaultEncryption, Console: c.console, ConsoleMode: c.cfg.ConsoleMode, Cluster: c.place, Splits: c.place, Replication: c.remotes,
+			DefaultEncryption: c.cfg.DefaultEncryption, Console: c.console, ConsoleMode: c.cfg.ConsoleMode, Cluster: gatewayQuorum{c.place, c.collector}, Splits: c.place, Replication: c.remotes,
 			HostID: "dev", Metrics: all, Log: c.log, Keys: c.keys, Keyring: c.keys, LifecycleDay: c.cfg.LifecycleDay, PartitionBytes: c.cfg.PartitionBytes, Capacity: c.place.Capacity,
 			WebsiteDomains: []string{websiteDomain}, Targets: c.cfg.targets(), Issuers: c.cfg.OIDCIssuers, TrustedProxies: c.cfg.proxies(),
 			Limits: s3gw.Limits{ShutdownDelay: c.cfg.ShutdownDelay, ShutdownGrace: max(c.cfg.ShutdownGrace, 1)}, // zero is the default of Limits
@@ -496,6 +501,9 @@ func (c *Cluster) Close() {
 	c.wg.Wait()
 	if c.registry != nil {
 		c.registry.Close()
+	}
+	if c.collector != nil {
+		c.collector.Close()
 	}
 	if c.place != nil {
 		c.place.Close()

@@ -20,7 +20,7 @@ import (
 // directory for each service, and one for the operator.
 func identityRoot(dir string) string { return filepath.Join(dir, "tls") }
 
-const operatorName = "operator"
+const operatorName, collectorName = "operator", "dev"
 
 // OperatorDir is where the dev cluster in a directory has the operator's certificate; empty
 // if its services speak in the clear.
@@ -52,7 +52,7 @@ func (c *Config) identityDir(role wire.Role, name string) (string, error) {
 	}
 	dir := filepath.Join(root, name)
 	if _, err := os.Stat(dir); err == nil {
-		if role == wire.RoleOperator { // services renew their own, but this one is needed to start them
+		if role == wire.RoleOperator || name == collectorName { // no service renews these
 			_, err = authority.Revive(dir, time.Now())
 		}
 		return dir, err
@@ -75,6 +75,29 @@ func (c *Config) operator() (*wire.Identity, error) {
 		return nil, err
 	}
 	return wire.OpenIdentity(dir, "", wire.RoleOperator, nil)
+}
+
+// auditCollector connects with the role gateway, which alone may take audit records from the quorum.
+func (c *Config) auditCollector(members []string) (*placeclient.Client, error) {
+	dir, err := c.identityDir(wire.RoleGateway, collectorName)
+	if err != nil {
+		return nil, err
+	}
+	identity, err := wire.OpenIdentity(dir, "", wire.RoleGateway, nil)
+	if err != nil {
+		return nil, err
+	}
+	return placeclient.New(placeclient.Config{Members: members, Identity: identity})
+}
+
+// gatewayQuorum is the quorum for the gateway in this process, which otherwise calls as the operator.
+type gatewayQuorum struct {
+	*placeclient.Client
+	collector *placeclient.Client
+}
+
+func (q gatewayQuorum) CollectAudit(ctx context.Context, collected []string) ([][]byte, error) {
+	return q.collector.CollectAudit(ctx, collected)
 }
 
 // readmit discards the revoked certificates of hosts, so that they get new ones: a dev cluster
