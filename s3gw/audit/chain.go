@@ -56,6 +56,8 @@ type Verifier struct {
 	Lost     int64 `json:"lost"`
 	// Interruptions counts records that report a loss of unknown size.
 	Interruptions int64 `json:"interruptions"`
+	// Dropped is that of Control.
+	Dropped uint64 `json:"dropped"`
 	// Anchors counts the expected links that were found.
 	Anchors int `json:"anchors"`
 	// Problems are the first hundred gaps and edits.
@@ -96,6 +98,8 @@ func (v *Verifier) Add(line []byte) {
 		v.AddRecord(line)
 	case l.Problem != "":
 		v.problem("%s", l.Problem)
+	case l.Dropped > 0:
+		v.Dropped = l.Dropped
 	case l.Anchor != nil:
 		v.Expect(*l.Anchor)
 	case l.Start != nil:

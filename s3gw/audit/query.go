@@ -34,6 +34,8 @@ type Settings struct {
 type Control struct {
 	// Start is what precedes the next record: older ones have expired or were not asked for.
 	Start *Link `json:"start,omitempty"`
+	// Dropped counts the records that were pushed out of a log without an audit bucket.
+	Dropped uint64 `json:"dropped,omitempty"`
 	// Anchor is a link in the name of a locked object.
 	Anchor *Link `json:"anchor,omitempty"`
 	// Problem names records that cannot be read.

@@ -90,6 +90,9 @@ func (l *Log) move(ctx context.Context, st *state) (*meta.Txn, error) {
 	}
 	if tail.Moved = o.Last.Seq; st.settings.Value.Bucket == "" {
 		tail.Expired = o.Last
+		l.dropping.Do(func() {
+			l.Log.Warn("the audit log is full and drops its oldest records: to keep them, run `ashlar audit set --bucket NAME --keep-for DURATION`", "until", o.To)
+		})
 		return st.settings.replace(txn, sortSettings), nil // not if a bucket was set meanwhile
 	}
 	o.Key = fmt.Sprintf("%s%016d-%s%s", logPrefix, o.Last.Seq, o.Last.Hash, objectSuffix)

@@ -11,7 +11,7 @@
 //	'A' 'd'          tail: what has left the metadata, and what has expired
 //	'A' 'h'          head: the last record
 //	'A' 'i' id(16)   a pending record
-//	'A' 'j' id(16)   a gateway has object requests in memory
+//	'A' 'j' id(16)   a gateway has records in memory
 //	'A' 'l' seq(8)   a chained record
 //	'A' 's' seq(8)   an object in the audit bucket, by its last record
 package auditlog
@@ -25,6 +25,8 @@ import (
 	"iter"
 	"sync"
 	"time"
+
+	"golang.org/x/time/rate"
 
 	"ashlar"
 	"ashlar/daemon/meta"
@@ -82,6 +84,7 @@ type Log struct {
 
 	worker    *job.Worker
 	collected time.Time // when the job last asked the quorum
+	dropping  rate.Sometimes
 
 	backlog  backlog
 	requests requests
@@ -89,7 +92,7 @@ type Log struct {
 
 // New returns a Log, which needs Run.
 func New(c Config) *Log {
-	l := &Log{Config: c, KeepBytes: 128 << 20}
+	l := &Log{Config: c, KeepBytes: 128 << 20, dropping: rate.Sometimes{Interval: time.Hour}}
 	l.worker = c.Worker(job.Job{Name: "audit", Turn: l.turn, Shards: 1, Every: pollEvery, Lease: 3 * pollEvery, Yield: true})
 	l.backlog.init()
 	l.requests.init()

@@ -34,6 +34,7 @@ type world struct {
 	*testing.T
 	rows              meta.Store
 	flaky, bucketDown atomic.Bool
+	full              atomic.Bool
 	commits, scans    atomic.Int64
 	generation        atomic.Uint64
 	objects           sync.Map // *lockedObject by key
@@ -121,6 +122,9 @@ func (k *link) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) 
 	}
 	if k.dead.Load() || k.w.fault() != nil {
 		return errDown
+	}
+	if k.w.full.Load() && !meta.Removal(ctx) {
+		return ashlar.E("test", "", ashlar.Full, nil)
 	}
 	k.w.commits.Add(1)
 	if err := k.Store.Commit(ctx, shard, txn); err != nil {
@@ -356,6 +360,42 @@ func TestLossIsInTheLog(t *testing.T) {
 	})
 }
 
+func TestCrashAfterSignIns(t *testing.T) {
+	for name, c := range map[string]struct {
+		result         string
+		full, recovers bool
+		pause          time.Duration
+		sent, recorded int
+		waiting        string // empty without an interruption
+	}{
+		"failed":          {result: "AccessDenied", sent: 50, recorded: 50},
+		"above the limit": {result: "AccessDenied", sent: failuresBurst + 7, pause: 2 * pollEvery, recorded: failuresBurst, waiting: "7"},
+		"full, at once":   {result: audit.OK, full: true, sent: 1, waiting: "1"},
+		"full, later":     {result: audit.OK, full: true, sent: 3, pause: time.Hour, waiting: "3"},
+		"no longer full":  {result: audit.OK, full: true, recovers: true, sent: 3, pause: 2 * markerIdle, recorded: 3},
+	} {
+		inWorld(t, func(w *world) {
+			reader, g := w.gateway(), w.gateway()
+			w.full.Store(c.full)
+			for range c.sent {
+				ctx, change := g.Begin(w.Context(), audit.Record{Action: "console:SignIn", Resource: "ann"})
+				g.Finish(ctx, change, c.result)
+			}
+			w.full.Store(c.full && !c.recovers)
+			time.Sleep(c.pause)
+			g.kill()
+			time.Sleep(2 * markerLife)
+			var interruption audit.Record
+			for _, line := range reader.read(audit.Query{Action: audit.ActionInterrupted}).lines {
+				w.must(json.Unmarshal(line, &interruption))
+			}
+			if n := reader.intact().resources["ann"]; n != c.recorded || interruption.Details["Waiting"] != c.waiting {
+				w.Errorf("%s: %d records, and the interruption %v", name, n, interruption.Details)
+			}
+		})
+	}
+}
+
 func TestFailuresAreBounded(t *testing.T) {
 	inWorld(t, func(w *world) {
 		g := w.gateway()
@@ -386,6 +426,9 @@ func TestOldRecordsLeave(t *testing.T) {
 		r := g.intact()
 		if size := int64(len(slices.Concat(r.lines...))); size > g.KeepBytes || size < g.KeepBytes/2 || r.Head.Seq != 2000 {
 			w.Errorf("without a bucket, records %d to %d take %d bytes", r.First, r.Head.Seq, size)
+		}
+		if r.Dropped != r.First-1 {
+			w.Errorf("the log begins at %d, and reports %d dropped records", r.First, r.Dropped)
 		}
 		g.withBucket()
 		time.Sleep(23 * time.Hour)

@@ -3,7 +3,9 @@ package auditlog
 import (
 	"context"
 	"strconv"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -32,12 +34,14 @@ type backlog struct {
 	anonymous *rate.Limiter
 	wake      chan struct{}
 	writing   *semaphore.Weighted
+	stuck     atomic.Bool // the last attempt to write it failed
 
 	mu        sync.Mutex
 	txns      []*meta.Txn // each keeps its id, so that a repetition adds no second record
 	bytes     int
 	lost      map[string]int64 // by cause
 	lostSince time.Time
+	txnsSince time.Time
 }
 
 func (b *backlog) init() {
@@ -63,18 +67,29 @@ func (l *Log) Begin(ctx context.Context, r audit.Record) (context.Context, *audi
 // It does not fail: users must be able to sign in to a store that is full or unavailable.
 func (l *Log) Finish(ctx context.Context, c *audit.Change, result string) {
 	r, begun := c.End(result)
-	switch {
-	case r == nil:
+	if r == nil {
 		l.worker.Wake(0)
-	case r.Failed() && !begun:
-		if txn := r.Txn(); l.admitFailure(r, len(txn.Puts[0].Value)) {
-			l.postpone(txn)
+		return
+	}
+	txn, signIn := r.Txn(), r.Action == "console:SignIn" || strings.HasPrefix(r.Action, "sts:")
+	if r.Failed() && !begun {
+		if !l.admitFailure(r, len(txn.Puts[0].Value)) {
+			return
 		}
-	default:
-		txn := r.Txn()
-		if l.write(context.WithoutCancel(ctx), txn) != nil {
+		if !signIn || l.backlog.stuck.Load() { // strangers must not occupy a gateway during an outage
 			l.postpone(txn)
+			return
 		}
+	}
+	err := l.write(context.WithoutCancel(ctx), txn)
+	if err == nil {
+		return
+	}
+	if l.postpone(txn); signIn { // during an outage, nothing else survives a crash
+		l.Log.Warn("a sign-in is not in the audit log yet", "action", r.Action, "actor", r.Actor, "address", r.Source, "result", r.Result, "error", err)
+	}
+	if ashlar.Is(err, ashlar.Full) { // the marker can still be written
+		l.Prepare(l.Now())
 	}
 }
 
@@ -103,7 +118,7 @@ func (l *Log) postpone(txn *meta.Txn) {
 	b.mu.Lock()
 	full := b.bytes >= backlogBytesMax
 	if !full {
-		b.addLocked(txn)
+		b.addLocked(txn, l.Now())
 	}
 	b.mu.Unlock()
 	if signal(b.wake); full {
@@ -111,8 +126,21 @@ func (l *Log) postpone(txn *meta.Txn) {
 	}
 }
 
-func (b *backlog) addLocked(txn *meta.Txn) {
+func (b *backlog) addLocked(txn *meta.Txn, at time.Time) {
+	if len(b.txns) == 0 {
+		b.txnsSince = at
+	}
 	b.txns, b.bytes = append(b.txns, txn), b.bytes+len(txn.Puts[0].Value)
+}
+
+// describe adds what a crash would lose to a marker.
+func (b *backlog) describe(m *marker) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	m.add(int64(len(b.txns)), b.txnsSince)
+	for _, n := range b.lost {
+		m.add(n, b.lostSince)
+	}
 }
 
 func (l *Log) lose(cause string, records int) {
@@ -140,7 +168,7 @@ func (l *Log) next(lossAge time.Duration) (txn *meta.Txn, idle bool) {
 			r.Details[cause], r.Lost = strconv.FormatInt(n, 10), r.Lost+n
 		}
 		clear(b.lost)
-		b.addLocked(r.Txn())
+		b.addLocked(r.Txn(), b.lostSince)
 	}
 	if len(b.txns) == 0 {
 		return nil, len(b.lost) == 0
@@ -174,6 +202,9 @@ func (l *Log) runBacklog(ctx context.Context) {
 	warn := rate.Sometimes{Interval: time.Minute}
 	whileBusy(ctx, l.backlog.wake, func(bool) bool {
 		idle, err := l.drain(ctx, lossEvery)
+		if l.backlog.stuck.Store(err != nil); !idle {
+			l.requests.active(l.Now())
+		}
 		if err != nil && ashlar.Sleep(ctx, time.Second) == nil {
 			warn.Do(func() { l.Log.Warn("audit records wait in memory", "error", err) })
 		}

@@ -67,7 +67,7 @@ func (l *Log) chain(ctx context.Context, st *state, collect bool) error {
 		var m stored[marker]
 		if m.decode(&r) != nil || l.Now().After(m.Value.Expires) {
 			lost := l.notice(audit.ActionInterrupted, "Since", m.Value.Since.UTC().Format(time.RFC3339))
-			lost.Via = m.Value.Gateway
+			lost.Via, lost.Details["Waiting"] = m.Value.Gateway, strconv.FormatInt(m.Value.Records, 10)
 			txn.Conds = append(txn.Conds, meta.Cond{Key: r.Key, Kind: meta.CondVersion, Version: r.Version})
 			records, txn.Deletes = append(records, lost.Append(nil)), append(txn.Deletes, r.Key)
 		}

@@ -54,6 +54,11 @@ func (l *Log) Read(ctx context.Context, q audit.Query, out Lines) error {
 	if q.After > start.Seq {
 		start = audit.Link{Seq: q.After}
 	}
+	if q.Verify && start.Seq > q.After && st.settings.Value.Bucket == "" {
+		if err := out.Line(audit.Control{Dropped: start.Seq - q.After}); err != nil {
+			return err
+		}
+	}
 	r.end = end.Seq
 	for err = r.start(start); err == nil && r.at < r.end; {
 		err = r.page(ctx)

@@ -25,11 +25,18 @@ const (
 	markerIdle, markerLife = time.Minute, 2 * time.Minute
 )
 
-// marker says that a gateway has requests in memory only. If it expires, the log records that.
+// marker says that a gateway has records in memory only. If it expires, the log records that.
 type marker struct {
 	Gateway string    `json:"gateway"`
 	Since   time.Time `json:"since"`
 	Expires time.Time `json:"expires"`
+	Records int64     `json:"records"`
+}
+
+func (m *marker) add(records int64, since time.Time) {
+	if m.Records += records; records > 0 && since.Before(m.Since) {
+		m.Since = since
+	}
 }
 
 type batch struct {
@@ -56,6 +63,13 @@ func (q *requests) init() {
 	q.anonymous, q.wake, q.writing = rate.NewLimiter(1, anonymousBurst), make(chan struct{}, 1), semaphore.NewWeighted(1)
 }
 
+// active has the marker written, unless it exists.
+func (q *requests) active(now time.Time) <-chan struct{} {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.activeLocked(now)
+}
+
 func (q *requests) activeLocked(now time.Time) <-chan struct{} {
 	if q.last = now; q.marked == nil {
 		q.marked = make(chan struct{})
@@ -67,11 +81,7 @@ func (q *requests) activeLocked(now time.Time) <-chan struct{} {
 // Prepare precedes a request that will be recorded. After an idle minute it waits for the marker,
 // so that a crash cannot lose records unnoticed.
 func (l *Log) Prepare(now time.Time) {
-	q := &l.requests
-	q.mu.Lock()
-	marked := q.activeLocked(now)
-	q.mu.Unlock()
-	if !isClosed(marked) {
+	if marked := l.requests.active(now); !isClosed(marked) {
 		select {
 		case <-marked:
 		case <-time.After(callTimeout):
@@ -161,17 +171,12 @@ func (l *Log) mark(ctx context.Context, idleFor time.Duration) (idle bool, err e
 	q, now := &l.requests, l.Now()
 	m := marker{Gateway: l.Gateway, Since: now, Expires: now.Add(markerLife)}
 	q.mu.Lock()
-	if len(q.batches) > 0 {
-		m.Since = q.batches[0].From
+	for _, b := range q.batches {
+		m.add(int64(b.Records), b.From)
 	}
-	l.backlog.mu.Lock()
-	uncounted := len(l.backlog.lost) > 0
-	if uncounted && l.backlog.lostSince.Before(m.Since) {
-		m.Since = l.backlog.lostSince
-	}
-	l.backlog.mu.Unlock()
+	l.backlog.describe(&m)
 	marked := q.marked
-	if idle = len(q.batches) == 0 && !uncounted && now.Sub(q.last).Abs() >= idleFor; idle {
+	if idle = m.Records == 0 && now.Sub(q.last).Abs() >= idleFor; idle {
 		q.marked, q.spare = nil, nil
 	}
 	q.mu.Unlock()
@@ -206,7 +211,7 @@ func (l *Log) runRequests(ctx context.Context) {
 			err = errors.Join(err, markErr)
 		}
 		if err != nil && ctx.Err() == nil {
-			warn.Do(func() { l.Log.Warn("audit records of object requests wait in memory", "error", err) })
+			warn.Do(func() { l.Log.Warn("audit records wait in memory", "error", err) })
 		}
 		return idle
 	})
@@ -228,8 +233,9 @@ func (l *Log) stop(ctx context.Context) error {
 	q.batches = nil
 	q.mu.Unlock()
 	_, err := l.drain(ctx, 0)
-	if err == nil && q.marker() != nil {
-		_, err = l.mark(ctx, 0)
+	if err == nil && q.marker() != nil || ashlar.Is(err, ashlar.Full) {
+		_, markErr := l.mark(ctx, 0)
+		err = errors.Join(err, markErr)
 	}
 	return errors.Join(flushErr, err)
 }
