@@ -32,12 +32,12 @@ func (o *Options) openAudit(backend *store.Store, rows meta.Store, targets map[s
 	write := func(ctx context.Context, req *store.PutRequest, content []byte) (store.Object, error) {
 		return backend.PutObject(ctx, req, deliveredBody(content))
 	}
-	o.audit = auditlog.New(auditlog.Config{
+	o.Audit = auditlog.New(auditlog.Config{
 		Queues: backend.Events(), Meta: rows, Quorum: quorum, Gateway: cmp.Or(o.HostID, "ashlar"),
 		Objects: auditlog.Bucket{Store: backend, Owner: o.Operator, Write: write},
 	})
 	for name, send := range maps.Clone(targets) {
-		targets[events.AuditQueue(name)] = o.audit.Deliver(send)
+		targets[events.AuditQueue(name)] = o.Audit.Deliver(send)
 	}
 }
 

@@ -97,8 +97,8 @@ func (o *Options) serveConsole(ctx context.Context, d Door, users *directory.Dir
 		Cluster: o.Cluster, Buckets: o.Backend, Identities: users, Credentials: users, Operator: o.Operator, Proxies: o.TrustedProxies, Clock: o.Clock, Log: o.Log,
 		Gateway: o.consoleGateway, BehindProxy: o.consoleBehindProxy, SignOn: o.signOn,
 	})
-	if o.audit != nil {
-		c.Audit = o.audit
+	if o.Audit != nil {
+		c.Audit = o.Audit
 	}
 	if err := c.Serve(ctx, d.Listener, d.TLS); err != nil && o.Log != nil {
 		o.Log.Error("the console is not served any more", "code", "s3gw-console", "addr", d.Addr(), "error", err)

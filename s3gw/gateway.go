@@ -471,7 +471,7 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	served, end := context.WithCancel(context.WithoutCancel(ctx))
 	work.Go(func() { gateway.tenants.run(served) })
 	work.Go(func() { gateway.RunAccessLog(served) })
-	work.Go(func() { opt.audit.Run(served) })
+	work.Go(func() { opt.Audit.Run(served) })
 	defer end() // when the last request is in the log
 	return gateway.Serve(ctx, doors...)
 }

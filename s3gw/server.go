@@ -233,7 +233,8 @@ type Options struct {
 	// hours if zero.
 	LifecycleDay time.Duration
 
-	audit *auditlog.Log // set by Run
+	// Audit is set by Run. Without it nothing is recorded.
+	Audit *auditlog.Log
 }
 
 // Server is one gateway.
@@ -354,7 +355,7 @@ func New(o Options) *Server {
 		Version2: &sigv4.Version2{Bucket: s.bucketOfHost, Steers: steers, LinksOnly: !o.SignatureV2},
 	})
 	s.metrics = newMetrics(o.Metrics)
-	s.accessLog, s.audit = newAccessLog(s), o.audit
+	s.accessLog, s.audit = newAccessLog(s), o.Audit
 	return s
 }
 
