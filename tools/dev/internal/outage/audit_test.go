@@ -37,29 +37,38 @@ func TestAuditSurvivesKills(t *testing.T) {
 		_, err := auditing.Ask(t.Context(), gateway(0), http.MethodPost, url.Values{"bucket": {"audit-log"}, "days": {"1"}})
 		return err
 	})
-	user := func(n int, action, name string) (status int) {
-		resp, err := gateway(n).Open(t.Context(), signed.Call{Method: http.MethodPost, Service: "iam", Body: []byte("Action=" + action + "&UserName=" + name),
+	user := func(ctx context.Context, n int, action, name string) (status int, err error) {
+		resp, err := gateway(n).Open(ctx, signed.Call{Method: http.MethodPost, Service: "iam", Body: []byte("Action=" + action + "&UserName=" + name),
 			Header: http.Header{"Content-Type": {"application/x-www-form-urlencoded"}}})
 		if err != nil {
-			return 0
+			return 0, err
 		}
 		defer resp.Body.Close()
-		_, _ = io.Copy(io.Discard, resp.Body) // the status is the acknowledgement
-		return resp.StatusCode
+		if body, _ := io.ReadAll(resp.Body); resp.StatusCode != http.StatusOK { // the status is the acknowledgement
+			err = fmt.Errorf("%s: %s", resp.Status, body)
+		}
+		return resp.StatusCode, err
 	}
-	changes := []func(n int) (name string, acknowledged bool){
-		func(n int) (string, bool) {
-			return fmt.Sprint("u", n), user(n, "CreateUser", fmt.Sprint("u", n)) == http.StatusOK
+	statusOf := func(name string) int {
+		ctx, cancel := context.WithTimeout(t.Context(), clustertest.RequestBound)
+		defer cancel()
+		status, _ := user(ctx, 0, "GetUser", name)
+		return status
+	}
+	changes := []func(ctx context.Context, n int) (name string, err error){
+		func(ctx context.Context, n int) (string, error) {
+			_, err := user(ctx, n, "CreateUser", fmt.Sprint("u", n))
+			return fmt.Sprint("u", n), err
 		},
-		func(n int) (string, bool) {
-			return fmt.Sprint("bucket-", n), gateway(n).Do(t.Context(), http.MethodPut, fmt.Sprint("bucket-", n), nil) == nil
+		func(ctx context.Context, n int) (string, error) {
+			return fmt.Sprint("bucket-", n), gateway(n).Do(ctx, http.MethodPut, fmt.Sprint("bucket-", n), nil)
 		},
-		func(n int) (string, bool) {
-			_, err := p.Placement().SetMoveBytes(t.Context(), uint64(1e8+n))
-			return fmt.Sprint(int(1e8) + n), err == nil
+		func(ctx context.Context, n int) (string, error) {
+			_, err := p.Placement().SetMoveBytes(ctx, uint64(1e8+n))
+			return fmt.Sprint(int(1e8) + n), err
 		},
 	}
-	var attempts sync.Map
+	var attempts, lastErrors sync.Map
 	var next atomic.Int64
 	var done [3]atomic.Int64
 	var clients sync.WaitGroup
@@ -69,11 +78,14 @@ func TestAuditSurvivesKills(t *testing.T) {
 	for _, kind := range []int{0, 0, 0, 0, 1, 1, 2} {
 		clients.Go(func() {
 			for load.Err() == nil {
-				name, ok := changes[kind](int(next.Add(1)))
-				if attempts.Store(name, ok); ok {
+				ctx, cancel := context.WithTimeout(t.Context(), clustertest.RequestBound)
+				name, err := changes[kind](ctx, int(next.Add(1)))
+				cancel()
+				lastErrors.Store(kind, err)
+				if attempts.Store(name, err == nil); err == nil {
 					done[kind].Add(1)
 				}
-				if !ok || kind == 2 {
+				if err != nil || kind == 2 {
 					time.Sleep(100 * time.Millisecond)
 				}
 			}
@@ -84,7 +96,8 @@ func TestAuditSurvivesKills(t *testing.T) {
 			want := done[kind].Load() + more
 			eventually(func() error {
 				if done[kind].Load() < want {
-					return fmt.Errorf("changes of kind %d make no progress", kind)
+					last, _ := lastErrors.Load(kind)
+					return fmt.Errorf("round %d lacks %d of %d changes of kind %d; the last one ended with %v", round, want-done[kind].Load(), more, kind, last)
 				}
 				return nil
 			})
@@ -111,7 +124,7 @@ func TestAuditSurvivesKills(t *testing.T) {
 		for key, acknowledged := range attempts.Range {
 			name := key.(string)
 			if n := records[name]; n > 1 || acknowledged == true && n == 0 ||
-				acknowledged == false && name[0] == 'u' && user(0, "GetUser", name) != []int{http.StatusNotFound, http.StatusOK}[n] {
+				acknowledged == false && name[0] == 'u' && statusOf(name) != []int{http.StatusNotFound, http.StatusOK}[n] {
 				return fmt.Errorf("%s (acknowledged: %v) has %d records; %v", name, acknowledged, n, err)
 			}
 		}
