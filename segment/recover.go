@@ -139,6 +139,11 @@ func (r *recovery) collectOpen() error {
 	if err != nil {
 		return l.wrapIndex("open", "", err)
 	}
+	if l.opt.Space != nil {
+		if err := r.checkRollback(open); err != nil {
+			return err
+		}
+	}
 	for _, i := range open {
 		v, err := r.examine(r.ctx, i)
 		if err != nil {
