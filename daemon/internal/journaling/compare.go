@@ -182,7 +182,7 @@ func (c *comparison) run(ctx context.Context) (newer bool, err error) {
 	defer time.AfterFunc(health.JournalLagMax, c.slow).Stop()
 	for {
 		newest, err := c.w.survey.after(ctx, c.shard, known, c.responds, limit)
-		if newest.session > c.last {
+		if newest.session > c.last || c.old != nil && !trimmed && c.listedBeyond(ctx, end, reach) {
 			return true, nil
 		}
 		if trimmed && (position{c.last, uint64(end)}).before(newest) {
@@ -198,6 +198,17 @@ func (c *comparison) run(ctx context.Context) (newer bool, err error) {
 		}
 		known = newest
 	}
+}
+
+// listedBeyond reports whether the survey has seen a record of the last session that the replica never
+// reached. The head's checkpoint does not rule that out: its delete can fail, and the mover can bring it back.
+func (c *comparison) listedBeyond(ctx context.Context, end uint32, reach uint64) bool {
+	listed := c.w.survey.newestCopy(c.shard)
+	if !(position{c.last, uint64(end)}).before(listed.position) {
+		return false
+	}
+	header, ok := c.read(ctx, listed.holder)
+	return ok && header.To > reach
 }
 
 // examine reports whether the last session went beyond the rows, given that the survey has seen it

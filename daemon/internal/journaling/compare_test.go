@@ -55,7 +55,7 @@ func (h *lateHost) GetPiece(_ context.Context, at wire.PieceRange, b []byte) err
 func (h *lateHost) ListPieces(context.Context, wire.ListRequest) ([]wire.DiskList, error) {
 	list := wire.DiskList{Disk: ashlar.DiskID{1}}
 	for id := range h.owners {
-		list.Pieces = append(list.Pieces, wire.ListedPiece{PieceID: wire.PieceID{Stripe: id}})
+		list.Pieces = append(list.Pieces, wire.ListedPiece{PieceID: wire.PieceID{Stripe: id}, Code: ashlar.Code{K: 1}})
 	}
 	return []wire.DiskList{list}, nil
 }
@@ -83,6 +83,8 @@ func TestSilentDiskDoesNotChangeTheComparison(t *testing.T) {
 		"damaged change":         {map[uint32]uint64{3: 99, 4: damaged}, []uint64{5}, false},
 		"later change":           {map[uint32]uint64{3: reach + 1}, []uint64{1}, true},
 		"much later change":      {map[uint32]uint64{90: 500}, []uint64{90}, true},
+		"checkpoint came back":   {map[uint32]uint64{90: 500}, []uint64{1, 90}, true},
+		"change after a gap":     {map[uint32]uint64{90: reach}, []uint64{1}, false},
 		"later checkpoint":       {nil, []uint64{90}, true},
 		"later damaged change":   {map[uint32]uint64{90: damaged}, []uint64{90}, true},
 	} {

@@ -34,8 +34,15 @@ type survey struct {
 
 	mu          sync.Mutex
 	newest      map[ashlar.ShardID]position
-	checkpoints map[ashlar.ShardID]position // the newest of each shard, complete or not
+	checkpoints map[ashlar.ShardID]position   // the newest of each shard, complete or not
+	copies      map[ashlar.ShardID]listedCopy // the newest of each shard
 	seen        map[ashlar.StripeID]bool
+}
+
+// listedCopy is a piece that holds its entire stripe, so that one disk can show its header.
+type listedCopy struct {
+	position
+	holder
 }
 
 // listing is how far the disks of one host have been listed.
@@ -47,7 +54,7 @@ type listing struct {
 
 func newSurvey(cfg *Config) *survey {
 	return &survey{
-		cfg: cfg, turn: make(chan struct{}, 1), hosts: map[ashlar.HostID]*listing{},
+		cfg: cfg, turn: make(chan struct{}, 1), hosts: map[ashlar.HostID]*listing{}, copies: map[ashlar.ShardID]listedCopy{},
 		newest: map[ashlar.ShardID]position{}, checkpoints: map[ashlar.ShardID]position{}, seen: map[ashlar.StripeID]bool{},
 	}
 }
@@ -64,6 +71,13 @@ func (v *survey) checkpoint(shard ashlar.ShardID) position {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.checkpoints[shard]
+}
+
+// newestCopy is like found, but considers only copies.
+func (v *survey) newestCopy(shard ashlar.ShardID) listedCopy {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.copies[shard]
 }
 
 // after lists the disks that respond, until it finds a position after known or the time is up.
@@ -149,7 +163,7 @@ func (v *survey) describe(ctx context.Context, host ashlar.HostID, list wire.Dis
 		at := wire.PieceRange{PieceID: p.PieceID, Disk: list.Disk, Epoch: v.cfg.Maps().Epoch}
 		told, err := peer.Call(ctx, v.cfg.Dial, host, compareCall, wire.Pieces.DescribePiece, at)
 		if err == nil {
-			v.note(p.Stripe, told.Owner)
+			v.note(holder{PieceID: p.PieceID, At: topology.Seat{Host: host, Disk: list.Disk}}, p.Code, told.Owner)
 		} else if !ashlar.Is(err, ashlar.NotFound) && !ashlar.Is(err, ashlar.Corrupt) {
 			return
 		}
@@ -162,10 +176,10 @@ func (v *survey) knows(id ashlar.StripeID) bool {
 	return v.seen[id]
 }
 
-func (v *survey) note(id ashlar.StripeID, owner ashlar.Owner) {
+func (v *survey) note(h holder, code ashlar.Code, owner ashlar.Owner) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.seen[id] = true
+	v.seen[h.Stripe] = true
 	stream, ok := journal.ParseKey(owner.Key)
 	at := position{session: stream.Session}
 	switch stream.Kind {
@@ -178,5 +192,8 @@ func (v *survey) note(id ashlar.StripeID, owner ashlar.Owner) {
 	}
 	if ok && v.newest[stream.Shard].before(at) {
 		v.newest[stream.Shard] = at
+	}
+	if ok && code.K == 1 && v.copies[stream.Shard].before(at) {
+		v.copies[stream.Shard] = listedCopy{at, h}
 	}
 }
