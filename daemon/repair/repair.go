@@ -215,6 +215,8 @@ func (q *Queue) openStore() error {
 			q.cfg.Log.Error("repair: the queue is damaged; the next start resets it", "file", info.Path, "error", info.Details)
 		}},
 	}
+	// With one compaction at a time, the default's ten polls a second find nothing.
+	opts.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
 	if q.cfg.Pebble != nil {
 		q.cfg.Pebble(opts)
 	}

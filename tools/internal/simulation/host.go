@@ -191,11 +191,8 @@ func (w *world) options(h *host, p *process, state vfs.FS) daemon.Options {
 	}
 }
 
-// tunePebble removes a poll that would run ten times a second, and makes the store small.
+// tunePebble makes the store small.
 func tunePebble(o *pebble.Options) {
-	if o.Experimental.CompactionScheduler == nil {
-		o.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
-	}
 	o.MemTableSize = 128 * ashlar.KiB
 }
 
