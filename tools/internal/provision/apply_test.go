@@ -230,6 +230,15 @@ func TestChangesOnlyWhatIsDeclared(t *testing.T) {
 	}
 }
 
+func TestPublicReadAddsNoBlock(t *testing.T) {
+	s := newSite(t)
+	s.apply(load(t, "buckets: {open: {block-public-access: false}, half: {block-public-access: BlockPublicPolicy}}"))
+	got := s.apply(load(t, "buckets: {open: {policy: public-read}, half: {policy: public-read}}"))
+	if strings.Contains(got, "Acls") || !strings.Contains(got, `half: block-public-access ["BlockPublicPolicy"] -> false`) {
+		t.Error(got)
+	}
+}
+
 func TestDeclaredKeyWorksDespiteLostReplies(t *testing.T) {
 	s := newSite(t)
 	for _, secret := range []string{"OLD", "NEW"} {

@@ -156,6 +156,9 @@ func (p *plan) setting(ctx context.Context, name string, want bucket, s *setting
 	if e := value(want.Encryption); has.Encryption != nil && e.Algorithm == "" {
 		e.Algorithm, e.Key, want.Encryption = has.Encryption.Algorithm, has.Encryption.Key, &e
 	}
+	if s.key == "block-public-access" && want.keys[s.key] == 0 && exists { // public-read only lifts blocks
+		want.PublicBlock = without(has.PublicBlock, without(publicSwitches, want.PublicBlock))
+	}
 	change := Change{Action: update, Item: "bucket " + name, Key: s.key, From: has.show(s), To: want.show(s)}
 	if change.From == change.To && (exists || !s.preset) {
 		return nil
