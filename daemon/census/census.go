@@ -33,7 +33,7 @@
 //	pieces, no row        the search for orphans decides
 //
 // Only stripes that differ cost a lookup. If rows cannot be read the check is incomplete: it
-// confirms nothing, and clears nothing that an earlier one found (check.go).
+// confirms nothing, and clears nothing that an earlier one found (result.go).
 //
 // A restart costs only what it touches. A range that has missed a host is repeated (ranges.go), a
 // lost list is sorted again (sources.go), and a new coordinator continues from the stored position

@@ -96,15 +96,7 @@ func (c *Census) release(ctx context.Context, host ashlar.HostID, id tableID) {
 	_, _ = c.call(ctx, host, request{Table: id, Release: true})
 }
 
-type checkRow struct {
-	Version int          `json:"version"`
-	Check   health.Check `json:"check"`
-}
-
-func checkKey() []byte { return []byte{KindCount, 'c'} }
-
-// conclude stores what a check means for health. An incomplete one proves nothing by what it
-// did not find, so it takes back nothing that an earlier one found. Epoch is that of its oldest part.
+// conclude stores what a check means for health. Epoch is that of its oldest part.
 func (c *Census) conclude(ctx context.Context, m *topology.Map, epoch ashlar.Epoch, count wire.Count, f findings) error {
 	r := health.Check{Epoch: epoch, GroupBits: m.Settings.GroupBits, Unreadable: f.Unreadable, Objects: f.Objects, Error: f.Error,
 		Stored: f.Stored, Began: count.Began, Took: count.Ended.Sub(count.Began)}
@@ -115,20 +107,6 @@ func (c *Census) conclude(ctx context.Context, m *topology.Map, epoch ashlar.Epo
 	if f.Overflow {
 		r.Error = cmp.Or(r.Error, "more pieces are missing than the repair queues hold")
 	}
-	var was checkRow
-	if _, err := readRow(ctx, c.cfg.Store, checkKey(), &was, &was.Version); err != nil {
-		if r.Error != "" || !ashlar.Is(err, ashlar.Corrupt) && !ashlar.Is(err, ashlar.Invalid) {
-			return err
-		}
-		was = checkRow{} // a complete check replaces a row that cannot be decoded
-	}
-	overtaken := was.Check.Began.After(r.Began) // that check may have seen a later loss
-	if (r.Error != "" || overtaken) && was.Check.Unreadable > r.Unreadable {
-		r.Unreadable, r.Objects = was.Check.Unreadable, was.Check.Objects
-	}
-	if r.Error != "" {
-		r.Epoch, r.Stored, r.Began, r.Took = was.Check.Epoch, was.Check.Stored, was.Check.Began, was.Check.Took
-	}
 	for g := range m.Groups {
 		for _, fill := range m.Groups[g].Fills {
 			if id := ashlar.GroupID(g); f.Error == "" && fill.Since <= epoch && f.Unfilled[id]&(1<<fill.Position) == 0 {
@@ -137,7 +115,7 @@ func (c *Census) conclude(ctx context.Context, m *topology.Map, epoch ashlar.Epo
 		}
 	}
 	r.Filled = r.Filled[:min(len(r.Filled), filledMax)]
-	return writeRow(ctx, c.cfg.Store, checkKey(), checkRow{rowVersion, r})
+	return c.storeResult(ctx, r, count.Ended)
 }
 
 // filledMax keeps the result within the size of a row. The next check confirms the rest.

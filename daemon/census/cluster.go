@@ -128,7 +128,6 @@ func Last(ctx context.Context, store meta.Store) (*wire.Count, error) {
 
 // readRow reads a row whose version it checks, false if there is none.
 func readRow(ctx context.Context, store meta.Store, key []byte, into any, version *int) (bool, error) {
-	const op = "census: read"
 	r, err := store.Get(ctx, 0, key)
 	if ashlar.Is(err, ashlar.NotFound) {
 		return false, nil
@@ -136,11 +135,17 @@ func readRow(ctx context.Context, store meta.Store, key []byte, into any, versio
 	if err != nil {
 		return false, err
 	}
-	if err := json.Unmarshal(r.Value, into); err != nil {
-		return false, ashlar.E(op, string(key), ashlar.Corrupt, err)
+	err = decodeRow(key, r.Value, into, version)
+	return err == nil, err
+}
+
+func decodeRow(key, value []byte, into any, version *int) error {
+	const op = "census: read"
+	if err := json.Unmarshal(value, into); err != nil {
+		return ashlar.E(op, string(key), ashlar.Corrupt, err)
 	}
 	if *version != rowVersion {
-		return false, ashlar.E(op, string(key), ashlar.Invalid, fmt.Errorf("version %d is unknown", *version))
+		return ashlar.E(op, string(key), ashlar.Invalid, fmt.Errorf("version %d is unknown", *version))
 	}
-	return true, nil
+	return nil
 }

@@ -102,10 +102,10 @@ func (c *Census) keepRepair(ctx context.Context, ended Repaired) error {
 	return writeRow(ctx, c.cfg.Store, repairsKey(), repairsRow{rowVersion, all[max(0, len(all)-repairsKept):]})
 }
 
-func writeRow(ctx context.Context, store meta.Store, key []byte, row any) error {
+func writeRow(ctx context.Context, store meta.Store, key []byte, row any, conds ...meta.Cond) error {
 	value, err := json.Marshal(row)
 	if err != nil {
 		return ashlar.E("census: keep", "", ashlar.Internal, err)
 	}
-	return store.Commit(ctx, 0, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{{Key: key, Value: value}}})
+	return store.Commit(ctx, 0, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Conds: conds, Puts: []meta.Put{{Key: key, Value: value}}})
 }
