@@ -13,7 +13,7 @@ import (
 // transitions returns the worker that empties the transition queues.
 func (w *worker) transitions(every time.Duration) *jobs.Worker {
 	slowdown := func() time.Duration { return w.pollTime(w.Store.Jobs().Shards()) }
-	return w.shardWorker(jobs.Job{Name: "transitions", Turn: w.drain, Every: every, Slowdown: slowdown, Backoff: backoff})
+	return w.shardWorker(jobs.Job{Name: "transitions", Turn: w.drain, Every: every, Rotate: true, Slowdown: slowdown, Backoff: backoff})
 }
 
 func mayTransition(m *topology.Map) error {

@@ -39,7 +39,7 @@ type Job struct {
 	Every    time.Duration
 	Slowdown func() time.Duration
 	// Rotate gives only idleShardsMax idle shards a turn in each interval but the first. A shard is
-	// idle if this gateway has not held it, woken it or failed in it for the length of Lease.
+	// idle if this gateway has not held it, woken it or failed in it lately.
 	Rotate bool
 	// Eager skips the interval before the first turn.
 	Eager bool
@@ -253,8 +253,8 @@ func (t *Turn) take(ctx context.Context) error {
 	}
 	var rest time.Duration
 	if err != nil {
-		t.keepActive()
 		rest = t.w.job.Backoff.Pause(t.failures)
+		t.keepActive(rest)
 		t.failures, t.retry = t.failures+1, time.Now().Add(rest)
 	}
 	return t.note("", err, rest)

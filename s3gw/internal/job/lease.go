@@ -38,7 +38,7 @@ func (t *Turn) fenced(ctx context.Context) error {
 		t.w.counts.running.Add(1)
 		renewal.Go(func() {
 			defer t.w.counts.running.Add(-1)
-			defer t.keepActive()
+			defer t.keepActive(0)
 			defer cancel()
 			t.renew(turn)
 		})

@@ -36,8 +36,10 @@ func (w *Worker) poll() {
 	w.order = slices.Concat(w.order[due:], w.order[:due])
 }
 
-func (t *Turn) keepActive() {
+// keepActive keeps a shard out of the rotation until its first turn after a rest. Otherwise each
+// failure would be forgotten before the next, and none reported.
+func (t *Turn) keepActive(rest time.Duration) {
 	t.w.mu.Lock()
 	defer t.w.mu.Unlock()
-	t.activeUntil = time.Now().Add(t.w.job.Lease)
+	t.activeUntil = time.Now().Add(max(t.w.job.Lease, rest+2*t.w.job.Every))
 }

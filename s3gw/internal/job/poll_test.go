@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ashlar"
 	"ashlar/daemon/meta/metatest"
 )
 
@@ -35,4 +36,26 @@ func TestIdleShardsArePolledInRotation(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestAFailingShardIsReportedDespiteRotation(t *testing.T) {
+	for _, j := range []Job{
+		{Every: time.Hour},
+		{Every: time.Minute, Lease: 20 * time.Second, Backoff: ashlar.Backoff{Min: 3 * time.Minute, Max: 3 * time.Minute}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			j.Name, j.Rotate, j.Turn = "test", true, func(_ context.Context, t *Turn) error {
+				if t.Shard == 0 {
+					return errTest
+				}
+				return nil
+			}
+			g := newGateway(metatest.NewModel(), 10*idleShardsMax)
+			run(t, g.Worker(j))
+			pass(30 * j.Every)
+			if name, _ := g.Failing(func(string) bool { return true }); name != j.Name {
+				t.Errorf("a job that runs every %v is not reported after %d failures", j.Every, g.Failures(j.Name))
+			}
+		})
+	}
 }
