@@ -67,7 +67,8 @@ stays on the disks. Set --trash-grace to the daemons' value: it determines until
 object in the backup is guaranteed intact. FILE "-" is standard output.
 
 With --keep, FILE is a directory: the backup gets a new name there and is verified, and this
-cluster's older backups beyond that number are removed. ashlar-backup.timer does this daily.` + backupURLHelp,
+cluster's older backups beyond that number are removed. ashlar-backup.timer does this daily.
+If the command is killed, run it again within 90 seconds: in a local directory it continues.` + backupURLHelp,
 		Args: exactArgs(1, "the file to write; it must not exist"),
 	}
 	grace := cmd.Flags().Duration("trash-grace", daemon.TrashGraceDefault, "trash-grace of the daemons")
@@ -107,8 +108,16 @@ func createBackup(cmd *cobra.Command, q *connect.Quorum, path string, keep int) 
 	}
 	bar := progress(cmd)
 	defer bar.Clear()
+	cluster := backup.Cluster{Maps: q.Map, Dial: q.Hosts.Shards}
 	write := func(w io.Writer) (err error) {
-		info, err = backup.Create(cmd.Context(), backup.Cluster{Maps: q.Map, Dial: q.Hosts.Shards}, backupfile.Counted(w, bar))
+		info, err = backup.Create(cmd.Context(), cluster, backupfile.Counted(w, bar))
+		return err
+	}
+	resume := func(f *os.File, w io.Writer) (err error) {
+		var kept int64
+		if info, kept, err = backup.Resume(cmd.Context(), cluster, f, backupfile.Counted(w, bar)); kept > 0 {
+			fmt.Fprintf(bar, "continued the interrupted backup of %s after %s\n", info.Created.Format(time.RFC3339), ashlar.FormatSize(kept))
+		}
 		return err
 	}
 	verify := func(r io.Reader) error {
@@ -123,7 +132,7 @@ func createBackup(cmd *cobra.Command, q *connect.Quorum, path string, keep int) 
 	case isURL:
 		path, err = remote.Rotate(cmd.Context(), m.Cluster.String(), keep, bar, write, verify)
 	default:
-		path, err = backupfile.Rotate(path, m.Cluster.String(), keep, write, func(f *os.File) error { return verify(backupfile.Shown(f, bar)) })
+		path, err = backupfile.Rotate(path, m.Cluster.String(), keep, resume, func(f *os.File) error { return verify(backupfile.Shown(f, bar)) })
 	}
 	if keep > 0 && path != "" {
 		fmt.Fprintln(bar, "wrote", path)

@@ -36,6 +36,11 @@ type Cluster struct {
 
 // Create writes a backup of all shards as of one moment.
 func Create(ctx context.Context, c Cluster, out io.Writer) (Info, error) {
+	return create(ctx, c, out, func(snapshot) error { return nil })
+}
+
+// create calls pinned before it writes anything.
+func create(ctx context.Context, c Cluster, out io.Writer, pinned func(snapshot) error) (Info, error) {
 	m := c.Maps()
 	if !m.Formed() {
 		return Info{}, ashlar.E("backup: create", "", ashlar.Unavailable, errors.New("the cluster is not formed"))
@@ -51,11 +56,10 @@ func Create(ctx context.Context, c Cluster, out io.Writer) (Info, error) {
 	if err != nil {
 		return info, ashlar.E("backup: create", "", ashlar.KindOf(err), err)
 	}
-	renewing, stop := context.WithCancel(ctx)
-	var renewer sync.WaitGroup
-	renewer.Go(func() { t.renew(renewing) })
-	defer renewer.Wait()
-	defer stop()
+	defer t.keepPinned(ctx)()
+	if err := pinned(t.snapshot(info.ID)); err != nil {
+		return info, err
+	}
 	info.Rows, err = t.write(ctx, newWriter(out), info)
 	return info, err
 }
@@ -163,10 +167,19 @@ func (t *taking) step(s wire.BackupStep) func(context.Context, ashlar.ShardID) e
 	}
 }
 
+func (t *taking) keepPinned(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var renewer sync.WaitGroup
+	renewer.Go(func() { t.renew(ctx) })
+	return func() { cancel(); renewer.Wait() }
+}
+
+// behindAll is the start of an empty page.
+var behindAll = bytes.Repeat([]byte{0xff}, 8)
+
 // renew keeps the pinned states until ctx ends, however slow other shards or the destination are.
 // It reads an empty page of each, which hosts of every release count as use.
 func (t *taking) renew(ctx context.Context) {
-	behindAll := bytes.Repeat([]byte{0xff}, 8)
 	tick := ashlar.PollTicker(ctx, renewEvery)
 	defer tick.Stop()
 	for {

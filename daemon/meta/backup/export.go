@@ -84,28 +84,41 @@ func (t *taking) tellHolders(ctx context.Context, req wire.BackupRequest) {
 // write exports the pinned states, and returns the number of rows. While an older release runs, it
 // writes the format that this can restore, one shard after the other.
 func (t *taking) write(ctx context.Context, w *writer, info Info) (_ uint64, err error) {
-	g, ctx := errgroup.WithContext(ctx)
 	interleaved := t.m.Supports(topology.Level4)
 	if interleaved {
-		g.SetLimit(parallelism(t.m))
 		err = w.beginVersion(info, formatInterleaved)
 	} else {
-		g.SetLimit(1)
 		err = w.begin(info)
 	}
 	if err != nil {
 		return 0, err
 	}
+	return t.writeRest(ctx, w, newShardReaders(info.Shards), interleaved)
+}
+
+// writeRest exports the rows that follow those in the stream, and ends it.
+func (t *taking) writeRest(ctx context.Context, w *writer, written []shardReader, interleaved bool) (uint64, error) {
+	g, ctx := errgroup.WithContext(ctx)
+	if g.SetLimit(1); interleaved {
+		g.SetLimit(parallelism(t.m))
+	}
 	turn := make(chan struct{}, 1) // no mutex: the destination may be remote
 	emit := func(frame []byte) error {
 		turn <- struct{}{}
 		defer func() { <-turn }()
-		return w.write(frame)
+		if err := w.write(frame); err != nil || frame[0] != frameEnd {
+			return err
+		}
+		return w.w.Flush() // the shard's state is released next, so Resume could not read it again
 	}
 	var rows atomic.Uint64
-	for shard := range ashlar.ShardID(info.Shards) {
+	for shard := range ashlar.ShardID(len(written)) {
+		if written[shard].ended {
+			rows.Add(written[shard].rows)
+			continue
+		}
 		g.Go(func() error {
-			n, err := t.export(ctx, shard, interleaved, emit)
+			n, err := t.export(ctx, written[shard], interleaved, emit)
 			if err != nil {
 				return ashlar.E("backup: create", fmt.Sprintf("shard=%d", shard), ashlar.KindOf(err), err)
 			}
@@ -120,8 +133,12 @@ func (t *taking) write(ctx context.Context, w *writer, info Info) (_ uint64, err
 	return rows.Load(), w.end(rows.Load())
 }
 
-// export copies the pinned state of a shard.
-func (t *taking) export(ctx context.Context, shard ashlar.ShardID, interleaved bool, emit func(frame []byte) error) (n uint64, err error) {
+// export copies the rest of the pinned state of a shard.
+func (t *taking) export(ctx context.Context, written shardReader, interleaved bool, emit func(frame []byte) error) (uint64, error) {
+	shard, n, rest := written.shard, written.rows, meta.ScanRequest{}
+	if n > 0 {
+		rest.Start = append(written.last, 0)
+	}
 	encode := new(pageEncoder).frame
 	if !interleaved {
 		encode = func(_ ashlar.ShardID, rows []meta.Row) []byte { return encodeFrame(frameRows, appendRows(nil, rows)) }
@@ -129,7 +146,7 @@ func (t *taking) export(ctx context.Context, shard ashlar.ShardID, interleaved b
 			return 0, err
 		}
 	}
-	for page, err := range t.pinned(shard).Pages(ctx, meta.ScanRequest{}) {
+	for page, err := range t.pinned(shard).Pages(ctx, rest) {
 		if err == nil && len(page.Rows) > 0 {
 			n += uint64(len(page.Rows))
 			err = emit(encode(shard, page.Rows))
@@ -141,14 +158,20 @@ func (t *taking) export(ctx context.Context, shard ashlar.ShardID, interleaved b
 	return n, emit(encodeFrame(frameEnd, numbered(shard, n)))
 }
 
-// pinned reads the pinned state of a shard. A page that fails is requested from the next host that has it.
-func (t *taking) pinned(shard ashlar.ShardID) meta.Scanner {
+// holders returns the hosts that have pinned the same state of a shard, its leader first.
+func (t *taking) holders(shard ashlar.ShardID) []ashlar.HostID {
 	hosts := []ashlar.HostID{t.at[shard]}
 	for _, f := range t.followers[shard] {
 		if f.index != 0 && f.index == t.index[shard] {
 			hosts = append(hosts, f.host)
 		}
 	}
+	return hosts
+}
+
+// pinned reads the pinned state of a shard. A page that fails is requested from the next host that has it.
+func (t *taking) pinned(shard ashlar.ShardID) meta.Scanner {
+	hosts := t.holders(shard)
 	return func(ctx context.Context, req meta.ScanRequest) (meta.ScanPage, error) {
 		began := time.Now()
 		for range (ashlar.Backoff{Min: 50 * time.Millisecond, Max: 5 * time.Second}).Attempts(ctx) {

@@ -199,6 +199,8 @@ type reader struct {
 	sum     hash.Hash
 	info    Info
 	version byte
+	size    int64 // of the frames in sum
+	torn    bool  // the frame after them is incomplete or damaged
 }
 
 func newReader(r io.Reader) *reader { return &reader{r: bufio.NewReader(r), sum: sha256.New()} }
@@ -211,10 +213,11 @@ func corrupt(format string, args ...any) error {
 func (d *reader) next() (kind byte, payload, sum []byte, err error) {
 	sum = d.sum.Sum(nil)
 	frame, err := readFrame(d.r)
-	if err != nil {
+	if d.torn = err != nil; d.torn {
 		return 0, nil, nil, err
 	}
 	d.sum.Write(frame)
+	d.size += int64(len(frame))
 	return frame[0], payloadOf(frame), sum, nil
 }
 
@@ -276,7 +279,7 @@ func (d *reader) run(v Visitor) error {
 
 func (d *reader) shards(v Visitor) error {
 	if d.version == formatInterleaved {
-		return d.interleaved(v)
+		return d.interleaved(newShardReaders(d.info.Shards), v)
 	}
 	for shard := range d.info.Shards {
 		if err := d.shard(ashlar.ShardID(shard), v); err != nil {

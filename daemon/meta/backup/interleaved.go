@@ -33,11 +33,15 @@ func decompress(shard ashlar.ShardID, payload []byte) ([]byte, error) {
 	return nil, corrupt("a page of shard %d does not decode", shard)
 }
 
-func (d *reader) interleaved(v Visitor) error {
-	shards := make([]shardReader, d.info.Shards)
+func newShardReaders(n int) []shardReader {
+	shards := make([]shardReader, n)
 	for i := range shards {
 		shards[i].shard = ashlar.ShardID(i)
 	}
+	return shards
+}
+
+func (d *reader) interleaved(shards []shardReader, v Visitor) error {
 	for open := len(shards); open > 0; {
 		kind, b, _, err := d.next()
 		if err != nil {

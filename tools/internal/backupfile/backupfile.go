@@ -40,8 +40,9 @@ func rotation(names []string, cluster string, keep int) (name string, outdated [
 
 // Rotate writes a new backup into a directory, verifies it, and only then removes all but
 // the newest keep. Those of another cluster stay: an empty cluster that was set up after a
-// disaster must not displace them.
-func Rotate(path, cluster string, keep int, write func(io.Writer) error, verify func(*os.File) error) (string, error) {
+// disaster must not displace them. Write gets the file, with what a killed command has left in it,
+// and the writer to it.
+func Rotate(path, cluster string, keep int, write func(*os.File, io.Writer) error, verify func(*os.File) error) (string, error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return "", err
 	}
@@ -56,9 +57,12 @@ func Rotate(path, cluster string, keep int, write func(io.Writer) error, verify 
 	}
 	name, outdated := rotation(names, cluster, keep)
 	partial := filepath.Join(path, ".backup.partial")
-	os.Remove(partial) // of a command that was killed
-	err = Create(partial, func(f *os.File) error {
-		if err := write(&sparing{file: f}); err != nil {
+	f, err := openPartial(partial)
+	if err != nil {
+		return "", err
+	}
+	err = fill(f, func(f *os.File) error {
+		if err := write(f, &sparing{file: f}); err != nil {
 			return err
 		}
 		if _, err := f.Seek(0, io.SeekStart); err != nil {
@@ -78,11 +82,21 @@ func Rotate(path, cluster string, keep int, write func(io.Writer) error, verify 
 	return filepath.Join(path, name), err
 }
 
-// sparing stops a backup before it fills a file system that the metadata may be on too.
-type sparing struct {
-	file *os.File
-	size uint64
+// openPartial replaces a file that others could read, or that has a second name.
+func openPartial(path string) (*os.File, error) {
+	if f, err := os.OpenFile(path, os.O_RDWR|syscall.O_NOFOLLOW, 0); err == nil {
+		var st syscall.Stat_t
+		if syscall.Fstat(int(f.Fd()), &st) == nil && st.Mode == syscall.S_IFREG|0o600 && int(st.Uid) == os.Geteuid() && st.Nlink == 1 {
+			return f, nil
+		}
+		f.Close()
+	}
+	os.Remove(path)
+	return os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 }
+
+// sparing stops a backup before it fills a file system that the metadata may be on too.
+type sparing struct{ file *os.File }
 
 // reserve is what a backup of some size leaves free of a file system.
 func reserve(size, total uint64) uint64 {
@@ -93,10 +107,13 @@ func reserve(size, total uint64) uint64 {
 }
 
 func (s *sparing) Write(p []byte) (int, error) {
-	s.size += uint64(len(p))
+	size, err := s.file.Seek(0, io.SeekCurrent)
+	if err != nil {
+		return 0, err
+	}
 	var fs syscall.Statfs_t
 	if syscall.Fstatfs(int(s.file.Fd()), &fs) == nil && fs.Blocks > 0 {
-		if want := reserve(s.size, fs.Blocks*uint64(fs.Bsize)); fs.Bavail*uint64(fs.Bsize) < want+uint64(len(p)) {
+		if want := reserve(uint64(size)+uint64(len(p)), fs.Blocks*uint64(fs.Bsize)); fs.Bavail*uint64(fs.Bsize) < want+uint64(len(p)) {
 			return 0, fmt.Errorf("the backup would leave less than %s free in %s: remove older backups and lower --keep, or use another directory or an S3 store",
 				ashlar.FormatSize(want), filepath.Dir(s.file.Name()))
 		}
@@ -110,8 +127,12 @@ func Create(path string, write func(*os.File) error) error {
 	if err != nil {
 		return err
 	}
-	if err = errors.Join(write(f), f.Sync(), f.Close()); err != nil {
-		return errors.Join(err, os.Remove(path))
+	return fill(f, write)
+}
+
+func fill(f *os.File, write func(*os.File) error) error {
+	if err := errors.Join(write(f), f.Sync(), f.Close()); err != nil {
+		return errors.Join(err, os.Remove(f.Name()))
 	}
 	return nil
 }
