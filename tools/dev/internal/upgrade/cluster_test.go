@@ -58,7 +58,7 @@ type cluster struct {
 }
 
 // newCluster has a release create the cluster, and leaves it stopped.
-func newCluster(t *testing.T, older string) *cluster {
+func newCluster(t *testing.T, older string, flags ...string) *cluster {
 	c := &cluster{t: t, cfg: clustertest.Config(t), current: devtest.Program(t), running: map[string]*exec.Cmd{}}
 	t.Cleanup(func() {
 		for name := range c.running {
@@ -73,7 +73,7 @@ func newCluster(t *testing.T, older string) *cluster {
 	cmd := c.command(ctx, older, "dev", "--processes", "--json", "--dir", c.cfg.Dir, "--tls-inside", "--kms-keys", "k1", "--out-after", "1h",
 		"--zones", "3", "--hosts", "1", "--disks", "2", "--disk-size", "1GiB", "--members", "3", "--gateways", "1",
 		"--s3", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--console", "")
-	cmd.Stderr = t.Output()
+	cmd.Args, cmd.Stderr = append(cmd.Args, flags...), t.Output()
 	out, err := cmd.StdoutPipe()
 	must(t, err)
 	must(t, cmd.Start())
