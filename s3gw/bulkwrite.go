@@ -2,7 +2,6 @@ package s3gw
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"io"
 	"net/http"
@@ -89,8 +88,8 @@ func (c *call) writeAll() ([]bulk.Result, error) {
 	}
 	auth := *c.auth
 	auth.Payload = sigv4.Payload{} // it is verified
-	ctx, results := store.WithSharedCommits(c.ctx), make([]bulk.Result, len(objects))
-	each(len(objects), bulkWritesAtOnce, func(i int) { results[i] = c.writeOne(ctx, &auth, &objects[i]) })
+	shared, results := store.NewSharedCommits(), make([]bulk.Result, len(objects))
+	each(len(objects), bulkWritesAtOnce, func(i int) { results[i] = c.writeOne(shared, &auth, &objects[i]) })
 	return results, nil
 }
 
@@ -106,11 +105,11 @@ func (c *call) checkEnvelope() error {
 	return nil
 }
 
-func (c *call) writeOne(ctx context.Context, auth *sigv4.Auth, o *bulk.Object) bulk.Result {
+func (c *call) writeOne(shared *store.SharedCommits, auth *sigv4.Auth, o *bulk.Object) bulk.Result {
 	w := headersOnly{}
 	one := &call{
-		s: c.s, w: w, r: c.requestFor(o), ctx: ctx, id: c.s.newRequestID(), started: time.Now(), client: c.client,
-		auth: auth, who: c.who, bucket: c.bucket, session: c.session, inBulk: true,
+		s: c.s, w: w, r: c.requestFor(o), ctx: c.ctx, id: c.s.newRequestID(), started: time.Now(), client: c.client,
+		auth: auth, who: c.who, bucket: c.bucket, session: c.session, bulk: shared,
 	}
 	one.watch()
 	defer one.finish()

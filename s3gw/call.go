@@ -44,8 +44,8 @@ type call struct {
 	site    *site        // of a request under a website domain, nil otherwise
 	who     *iam.Identity
 	change  *audit.Change // nil unless the request changes more than objects
-	// inBulk marks an object of a bulk write, which has that request's connection and session.
-	inBulk bool
+	// bulk is set for an object of a bulk write, which has that request's connection and session.
+	bulk *store.SharedCommits
 	// ownBuckets limits a ListBuckets to the buckets that the sender may use.
 	ownBuckets bool
 	// running is for how long a stream has run that is authorized again; see guard.
@@ -305,7 +305,7 @@ func (c *call) resource() string {
 // finish releases what the request held, counts it and writes its line.
 func (c *call) finish() {
 	s := c.s
-	if !c.inBulk {
+	if c.bulk == nil {
 		s.inflight.Add(-1)
 	}
 	if !c.writeBy.IsZero() {

@@ -23,7 +23,7 @@ const (
 // openSession reads the client's session. Only what changes nothing may read
 // from another state than the newest.
 func (c *call) openSession() (err error) {
-	if c.inBulk {
+	if c.bulk != nil {
 		return nil
 	}
 	token := c.header(sessionHeader)

@@ -50,5 +50,5 @@ func (c *call) linger() {
 // unreadBody reports whether the client may still be sending a body that
 // nobody will read.
 func (c *call) unreadBody() bool {
-	return c.r.ContentLength != 0 && (c.body == nil || !c.body.ended()) && !c.formRead && !c.inBulk
+	return c.r.ContentLength != 0 && (c.body == nil || !c.body.ended()) && !c.formRead && c.bulk == nil
 }

@@ -139,7 +139,7 @@ func (c *call) replica(action string) (*store.Replica, error) {
 }
 
 func (c *call) putReplicaContent(r *store.Replica) (err error) {
-	w := &store.PutRequest{Bucket: string(c.bucket), Key: string(c.key), Conditions: c.writeConditions()}
+	w := &store.PutRequest{Bucket: string(c.bucket), Key: string(c.key), Conditions: c.writeConditions(), Shared: c.bulk}
 	if w.Attributes, err = c.attributes(); err != nil {
 		return err
 	}

@@ -438,7 +438,7 @@ func (c *call) dispatch() (err error) {
 	if c.route, err = c.s.routes.find(c); err != nil {
 		return err
 	}
-	if c.inBulk && !c.fitsBulk() {
+	if c.bulk != nil && !c.fitsBulk() {
 		return s3.E(s3.InvalidRequest, "A bulk write only stores objects: send this operation as a request of its own.")
 	}
 	if err = c.checkSteering(); err != nil {

@@ -55,7 +55,7 @@ func (c *call) writeConditions() store.Conditions {
 // the call, or of an upload that will be one. Forms have no conditions: nobody signs
 // the headers that say them.
 func (c *call) newWrite() (*store.PutRequest, error) {
-	w := &store.PutRequest{Bucket: string(c.bucket), Key: string(c.key)}
+	w := &store.PutRequest{Bucket: string(c.bucket), Key: string(c.key), Shared: c.bulk}
 	if c.form == nil {
 		w.Conditions = c.writeConditions()
 	}

@@ -211,7 +211,7 @@ func (s *Store) mutateFrom(ctx context.Context, b *bucket, key string, cur curre
 			if ch.bounded {
 				quota = s.limited.hold(&ch.Txn, sl)
 			}
-			if err = s.commitMetered(ch.asRemoval(ctx), b, sl, key, &ch.Txn); err == nil {
+			if err = s.commitMetered(ch.asRemoval(ctx), b, ch.sl, key, &ch.Txn); err == nil {
 				s.queues.Wake(sl.shard, ch.told)
 			}
 		}

@@ -28,6 +28,8 @@ type slot struct {
 	moves  uint32
 	// follows is that of the view.
 	follows *following
+	// shared, if not nil, merges its commits with those of other requests.
+	shared *SharedCommits
 }
 
 // place is where the rows of a partition are, and under which guard.
@@ -39,7 +41,7 @@ type place struct {
 }
 
 func slotAt(id ashlar.BucketID, number int, p *row.Partition) slot {
-	return slot{place{row.Slot{Bucket: id, Slot: uint8(p.Slot)}, ashlar.ShardID(p.Shard), p.Guard, p.Logged}, number, p.Moves, nil}
+	return slot{place{row.Slot{Bucket: id, Slot: uint8(p.Slot)}, ashlar.ShardID(p.Shard), p.Guard, p.Logged}, number, p.Moves, nil, nil}
 }
 
 func (b *bucket) slotOf(key string) slot { return b.slot(b.layout.Of(key)) }
@@ -107,7 +109,7 @@ func (s *Store) commitKey(ctx context.Context, sl slot, key string, txn *meta.Tx
 			return err
 		}
 	}
-	err := s.commitShared(ctx, sl.shard, &guarded)
+	err := s.commitShared(ctx, sl.shared, sl.shard, &guarded)
 	switch at, there, refused := conditionAt(err); {
 	case !refused:
 		return err

@@ -23,22 +23,16 @@ const (
 	sharedBytesMax = 256 * ashlar.KiB
 )
 
-type sharedCommitsKey struct{}
-
-// WithSharedCommits lets the concurrent writes of one Store that get the context share metadata
-// transactions. That saves CPU time and adds latency. It does not change their results.
-func WithSharedCommits(ctx context.Context) context.Context {
-	return context.WithValue(ctx, sharedCommitsKey{}, &sharedCommits{newest: map[ashlar.ShardID]*sharedTxn{}})
-}
-
-func sharedCommitsOf(ctx context.Context) *sharedCommits {
-	c, _ := ctx.Value(sharedCommitsKey{}).(*sharedCommits)
-	return c
-}
-
-type sharedCommits struct {
+// SharedCommits lets the concurrent PUTs of one Store that name it share metadata transactions.
+// That saves CPU time and adds latency. It does not change their results.
+type SharedCommits struct {
 	mu     sync.Mutex // also guards each sharedTxn until it is sealed
 	newest map[ashlar.ShardID]*sharedTxn
+}
+
+// NewSharedCommits returns one without transactions.
+func NewSharedCommits() *SharedCommits {
+	return &SharedCommits{newest: map[ashlar.ShardID]*sharedTxn{}}
 }
 
 // sharedTxn has the effect of its members, because none of them writes a row that another names.
@@ -60,8 +54,7 @@ type rowUse struct {
 }
 
 // commitShared is commit for a transaction that may be shared.
-func (s *Store) commitShared(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
-	commits := sharedCommitsOf(ctx)
+func (s *Store) commitShared(ctx context.Context, commits *SharedCommits, shard ashlar.ShardID, txn *meta.Txn) error {
 	appends := func(p meta.Put) bool { return txn.AppendsTo(p) >= 0 } // a transaction can append to a sequence only once
 	if commits == nil || ctx.Err() != nil || meta.Removal(ctx) || meta.Journaled(ctx) || slices.ContainsFunc(txn.Puts, appends) {
 		return s.commit(ctx, shard, txn)
@@ -95,7 +88,7 @@ func (s *Store) commitBy(ctx context.Context, deadline time.Time, shard ashlar.S
 }
 
 // join adds txn to the shard's open transaction, or as the first member to a new one.
-func (c *sharedCommits) join(shard ashlar.ShardID, txn *meta.Txn, deadline time.Time) (shared, previous *sharedTxn, first bool) {
+func (c *SharedCommits) join(shard ashlar.ShardID, txn *meta.Txn, deadline time.Time) (shared, previous *sharedTxn, first bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	shared = c.newest[shard]
@@ -110,7 +103,7 @@ func (c *sharedCommits) join(shard ashlar.ShardID, txn *meta.Txn, deadline time.
 }
 
 // gather waits for more members, and seals the transaction.
-func (c *sharedCommits) gather(ctx context.Context, shared, previous *sharedTxn) {
+func (c *SharedCommits) gather(ctx context.Context, shared, previous *sharedTxn) {
 	if ashlar.Sleep(ctx, gatherFor) == nil && previous != nil {
 		select {
 		case <-previous.done:

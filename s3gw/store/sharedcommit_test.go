@@ -17,10 +17,10 @@ import (
 func (r *rig) putTogether(t *testing.T, n, keys int, cond Conditions, rejection error) int64 {
 	var stored atomic.Int64
 	var all sync.WaitGroup
-	ctx := WithSharedCommits(r.ctx)
+	shared := NewSharedCommits()
 	for i := range n {
 		all.Go(func() {
-			if _, err := r.PutObject(ctx, &PutRequest{Bucket: "b", Key: numbered(i % keys), Conditions: cond}, body([]byte(numbered(i)))); err == nil {
+			if _, err := r.PutObject(r.ctx, &PutRequest{Bucket: "b", Key: numbered(i % keys), Conditions: cond, Shared: shared}, body([]byte(numbered(i)))); err == nil {
 				stored.Add(1)
 			} else if !errors.Is(err, rejection) {
 				t.Errorf("object %d: %v", i, err)

@@ -225,6 +225,8 @@ type PutRequest struct {
 	ACL []byte
 	// Posted says that it is the file of a form.
 	Posted bool
+	// Shared, if not nil, lets PutObject share a transaction with other requests.
+	Shared *SharedCommits
 }
 
 // CopyRequest describes a CopyObject; the destination may be the source.

@@ -15,7 +15,7 @@ import (
 // What `ashlar import` asks of the store.
 
 // importing returns a write that brings a new key.
-func (w *world) importing(g *gateway, r *rand.Rand) write {
+func (w *world) importing(g *gateway, r *rand.Rand, commits *store.SharedCommits) write {
 	content, replica := someContent(r), &store.Replica{Imported: true, Null: !w.shape.Versioned, Modified: time.Now()}
 	binary.BigEndian.PutUint64(replica.ID[:8], uint64(replica.Modified.UnixNano()))
 	binary.BigEndian.PutUint64(replica.ID[8:], r.Uint64())
@@ -23,7 +23,7 @@ func (w *world) importing(g *gateway, r *rand.Rand) write {
 		w.mu.Lock()
 		w.model.imported[key] = replica.ID
 		w.mu.Unlock()
-		return g.PutObject(ctx, &store.PutRequest{Bucket: bucket, Key: key, Owner: account, Conditions: store.Conditions{Replica: replica}}, newBody(content))
+		return g.PutObject(ctx, &store.PutRequest{Bucket: bucket, Key: key, Owner: account, Conditions: store.Conditions{Replica: replica}, Shared: commits}, newBody(content))
 	}}
 }
 
@@ -34,16 +34,17 @@ func (w *world) bulkLoad(g *gateway, r *rand.Rand) {
 	if over != nil {
 		defer w.release(over)
 	}
-	shared, cancel := context.WithTimeout(w.inSession(store.WithSharedCommits(w.ctx)), requestTimeout)
+	shared, cancel := context.WithTimeout(w.inSession(w.ctx), requestTimeout)
 	defer cancel()
+	commits := store.NewSharedCommits()
 	var all sync.WaitGroup
 	for i := range 2 + r.IntN(4) {
-		req := w.importing(g, r)
+		req := w.importing(g, r, commits)
 		send := req.send
 		if r.IntN(2) == 0 {
 			encryption := w.someEncryption(r)
 			send = func(ctx context.Context, key string) (store.Object, error) {
-				return g.PutObject(ctx, &store.PutRequest{Bucket: bucket, Key: key, Owner: account, Encryption: encryption}, newBody(req.content))
+				return g.PutObject(ctx, &store.PutRequest{Bucket: bucket, Key: key, Owner: account, Encryption: encryption, Shared: commits}, newBody(req.content))
 			}
 			if i == 0 {
 				req.over = over

@@ -81,7 +81,7 @@ func (w *world) request(r *rand.Rand) {
 	case n == 8:
 		w.race(r, o)
 	case n == 2:
-		_ = w.write(w.importing(g, r)) // the model keeps both outcomes
+		_ = w.write(w.importing(g, r, nil)) // the model keeps both outcomes
 	case n == 3:
 		w.bulkLoad(g, r)
 	case o == nil:
