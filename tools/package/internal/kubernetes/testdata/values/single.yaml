@@ -1,6 +1,6 @@
 replicas: 1
 auth: {secretKey: the-root-secret, clusterSecret: a-cluster-secret-of-32-characters, keyringSecret: keyring}
-blockVolumes: {count: 2, storageClass: block}
+blockVolumes: {count: 2, size: 20Gi, storageClass: block}
 provision:
   buckets:
     photos: {quota: {objects: 10000000}}
