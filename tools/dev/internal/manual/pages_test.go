@@ -96,6 +96,7 @@ func TestPages(t *testing.T) {
 	r.run("ashlar host out-after 1h")
 	r.show("disks.md", "Replace a failed disk", 0)
 	r.show("disks.md", "Find a drive", 0)
+	r.await("ashlar events", "REPAIR_DONE", "")
 	r.show("status.md", "History", 0)
 	r.show("classes.md", "Change the erasure code", 0)
 	r.show("rewrite.md", "Rewrite stored data", 0)
