@@ -88,7 +88,10 @@ func (l *Log) VerifyPaced(ctx context.Context, i int, pace func(bytes int)) (Rep
 			return rep, l.fail("verify", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, err)
 		}
 	}
-	if sum.end == 0 || !s.is(segSealed) {
+	if rep.Sealed && !s.is(segSealed) {
+		return Report{}, nil
+	}
+	if sum.end == 0 {
 		return rep, nil
 	}
 	if rep.SumMatches = sum.at == sum.end && sum.sum == trailer.SegmentSum; !rep.SumMatches {

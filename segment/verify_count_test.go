@@ -47,3 +47,29 @@ func TestVerifyReadsEachByteOnce(t *testing.T) {
 		t.Errorf("with damage outside the records: %+v, %v", rep, err)
 	}
 }
+
+func TestVerifyReportsNoDamageOfASegmentThatIsFreed(t *testing.T) {
+	dev := simdev.New(160*ashlar.MiB, 4096, 1)
+	log, err := Open(t.Context(), dev, Options{
+		Disk: ashlar.DiskID{1}, IndexDir: t.TempDir(), SegmentBytes: 16 * ashlar.MiB, Writers: 1, IOTimeout: time.Minute, CompactBytesPerSecond: -1,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	data := make([]byte, 9*ashlar.MiB) // one record in each segment, longer than a read
+	for n := range 3 {
+		if err := log.Append(t.Context(), &Record{Key: Key{Stripe: ashlar.StripeID{byte(n)}}, Code: ashlar.Code{K: 1, M: 2}, StripeBytes: uint32(len(data)), Data: data}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	reads := 0
+	rep, err := log.VerifyPaced(t.Context(), 0, func(int) {
+		if reads++; reads == 2 {
+			log.table[0].state.CompareAndSwap(uint32(segSealed), uint32(segFreeing))
+		}
+	})
+	if !log.table[0].is(segFreeing) || err != nil || rep.Sealed {
+		t.Errorf("after %d reads: %+v, %v", reads, rep, err)
+	}
+}
