@@ -26,7 +26,6 @@ import (
 	"sync/atomic"
 
 	"golang.org/x/sync/semaphore"
-	"golang.org/x/sys/unix"
 
 	"ashlar"
 )
@@ -87,7 +86,7 @@ func (p *Pool) take(class int64) ([]byte, error) {
 	if class < mapMin {
 		return make([]byte, class), nil
 	}
-	b, err := unix.Mmap(-1, 0, int(class), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON)
+	b, err := mapBuffer(int(class))
 	if err != nil {
 		p.mu.Lock()
 		p.total -= class
@@ -112,7 +111,7 @@ func (p *Pool) evictLocked(class int64) {
 
 func (p *Pool) drop(b []byte) {
 	if len(b) >= mapMin {
-		_ = unix.Munmap(b) // cannot fail for a slice that Mmap returned
+		unmapBuffer(b)
 	}
 }
 
