@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"syscall"
 	"time"
 
 	"ashlar"
@@ -17,12 +18,19 @@ const heapFloorBytes = 32 * ashlar.MiB
 
 // withHeapFloor runs a service with memory beside it that counts as live. Nobody touches it.
 func withHeapFloor(run func() error) error {
-	floor := make([]byte, heapFloorBytes)
+	floor := newHeapFloor()
 	defer runtime.KeepAlive(floor)
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go trimIdleHeap(ctx)
 	return run()
+}
+
+// newHeapFloor takes no memory, although the runtime clears all of it if one page was used before.
+func newHeapFloor() []byte {
+	floor := make([]byte, heapFloorBytes)
+	_ = syscall.Madvise(floor, syscall.MADV_DONTNEED) // with pages over 8 KiB it may be unaligned, and stays
+	return floor
 }
 
 // trimIdleHeap returns garbage to the system while little is allocated, because the floor would

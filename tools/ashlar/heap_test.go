@@ -1,9 +1,13 @@
 package main
 
 import (
+	"bytes"
 	"io"
+	"os"
 	"runtime"
+	"syscall"
 	"testing"
+	"unsafe"
 )
 
 func TestHeapFloorOutlivesCollections(t *testing.T) {
@@ -15,5 +19,20 @@ func TestHeapFloorOutlivesCollections(t *testing.T) {
 	})
 	if err != io.EOF || m.HeapAlloc < heapFloorBytes {
 		t.Errorf("%v, %d bytes are live", err, m.HeapAlloc)
+	}
+}
+
+func TestHeapFloorIsNotResident(t *testing.T) {
+	if os.Getpagesize() > 8<<10 {
+		t.Skip("the heap is not aligned to pages of this size")
+	}
+	runtime.KeepAlive(bytes.Repeat([]byte{1}, heapFloorBytes))
+	runtime.GC() // the floor gets those pages
+	floor, pages := newHeapFloor(), make([]byte, heapFloorBytes/os.Getpagesize())
+	if _, _, errno := syscall.Syscall(syscall.SYS_MINCORE, uintptr(unsafe.Pointer(&floor[0])), heapFloorBytes, uintptr(unsafe.Pointer(&pages[0]))); errno != 0 {
+		t.Fatal(errno)
+	}
+	if resident := bytes.Count(pages, []byte{1}); resident > len(pages)/4 { // a huge page may cover each end
+		t.Errorf("%d of %d pages are resident", resident, len(pages))
 	}
 }
