@@ -344,7 +344,20 @@ func (s *Search) spareTrash(ctx context.Context, nobodys map[ashlar.WriteID][]ca
 	return nil
 }
 
+// freedElsewhere reports whether the piece is gone before this host has tried to delete it. Two data
+// checks can hand one stripe to different hosts.
+func (s *Search) freedElsewhere(ctx context.Context, c candidate) bool {
+	if c.tries > 0 || c.PieceID.Stripe.IsJournal() {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, callMax)
+	defer cancel()
+	_, err := s.cfg.Describe(ctx, c.Disk, c.PieceID)
+	return ashlar.Is(err, ashlar.NotFound)
+}
+
 func (s *Search) free(ctx context.Context, c candidate) {
+	counted := s.freedElsewhere(ctx, c) // the delete is still sent: other pieces may be left
 	ctx, cancel := context.WithTimeout(ctx, callMax)
 	defer cancel()
 	// Reading the trash and freeing the others may have taken hours.
@@ -363,7 +376,11 @@ func (s *Search) free(ctx context.Context, c candidate) {
 	}
 	s.cfg.Log.Info("orphan: a stripe that nothing refers to was freed", "stripe", c.PieceID.Stripe, "bucket", c.owner.Bucket,
 		"key", c.owner.Key, "part", c.owner.Part, "offset", c.owner.Offset, "written", c.Written, "bytes", c.Bytes)
-	s.forget(c, func(st *Stats) { st.Freed++; st.Bytes += uint64(c.Bytes) })
+	s.forget(c, func(st *Stats) {
+		if !counted {
+			st.Freed, st.Bytes = st.Freed+1, st.Bytes+uint64(c.Bytes)
+		}
+	})
 }
 
 // retry lets an orphan that was not deleted wait for another try, or for the next

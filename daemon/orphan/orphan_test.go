@@ -114,6 +114,18 @@ func TestOnlyWhatNothingRefersToIsFreed(t *testing.T) {
 	}
 }
 
+func TestAnOrphanThatAnotherHostFreedIsNotCounted(t *testing.T) {
+	r := newRig()
+	id := r.seen(t, 1, 48*time.Hour)
+	r.cfg.Describe = func(context.Context, ashlar.DiskID, wire.PieceID) (wire.Piece, error) {
+		return wire.Piece{}, ashlar.E("describe", "", ashlar.NotFound, nil)
+	}
+	r.later(t, DefaultConfirm)
+	if s := r.Stats(); s.Freed != 0 || s.Bytes != 0 || s.Candidates != 0 || !slices.Equal(r.deleted, []ashlar.StripeID{id}) {
+		t.Errorf("%+v, deleted %v", s, r.deleted)
+	}
+}
+
 func TestDoubtKeeps(t *testing.T) {
 	r := newRig()
 	r.refuse = errors.New("no leader")
