@@ -82,7 +82,8 @@ type accessCache struct {
 	}
 }
 
-// An entry is estimated at accessBytes, plus four times its settings.
+// An entry is estimated at accessBytes, plus four times its settings. The public access block, which
+// every new bucket has, counts once: it is parsed into four flags.
 const accessCacheBytesMax, accessBytes = 128 << 20, 512
 
 func (k *accessCache) of(a store.Access) *access {
@@ -95,7 +96,7 @@ func (k *accessCache) of(a store.Access) *access {
 	e = newAccess(a)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.mu.entries.Put(a.Name, e, accessBytes+4*a.SettingsBytes(), accessCacheBytesMax)
+	k.mu.entries.Put(a.Name, e, accessBytes+4*a.SettingsBytes()-3*len(a.Setting(settingPublicBlock)), accessCacheBytesMax)
 	return e
 }
 

@@ -76,10 +76,15 @@ func (k *signingKey) sign(algorithm, stamp, scope string, what []byte) [32]byte 
 }
 
 func (k *signingKey) mac(b []byte) (out [32]byte) {
-	h := k.hmacs.Get().(hash.Hash)
-	h.Reset()
+	var h hash.Hash
+	if k.kept {
+		h = k.hmacs.Get().(hash.Hash)
+		defer k.hmacs.Put(h)
+		h.Reset()
+	} else { // the first use of a pool takes a global lock, and keeps the key for two collections
+		h = k.hmacs.New().(hash.Hash)
+	}
 	h.Write(b)
 	h.Sum(out[:0])
-	k.hmacs.Put(h)
 	return out
 }
