@@ -37,11 +37,12 @@ func (c *cluster) watch(t *testing.T) *Watcher {
 		},
 		Shard: func(ctx context.Context, shard ashlar.ShardID) error {
 			c.asked.Add(1)
-			if int32(shard) >= c.silent.Load() {
-				return nil
+			for int32(shard) < c.silent.Load() { // the real client repeats the call too
+				if err := ashlar.Sleep(ctx, 70*time.Millisecond); err != nil {
+					return err
+				}
 			}
-			<-ctx.Done()
-			return ctx.Err()
+			return nil
 		},
 	})
 	ctx, cancel := context.WithCancel(t.Context())
@@ -120,11 +121,11 @@ func TestLostAndFound(t *testing.T) {
 			t.Errorf("%d questions in 10 s to a cluster that is well", n)
 		}
 		c.silent.Store(4)
-		time.Sleep(3 * time.Second)
-		c.silent.Store(0)
-		time.Sleep(3 * time.Second)
-		if !w.Ready() {
-			t.Error("given up for an election")
+		time.AfterFunc(3*time.Second, func() { c.silent.Store(0) })
+		for range 60 {
+			if time.Sleep(100 * time.Millisecond); !w.Ready() {
+				t.Fatal("given up for an election")
+			}
 		}
 		c.silent.Store(4)
 		time.Sleep(12 * time.Second)
