@@ -160,6 +160,9 @@ func (s *Store) SplitPartitionByRange(ctx context.Context, name string, number i
 
 func (s *Store) beginSplit(ctx context.Context, b *bucket, number int, cut []byte) error {
 	z, err := s.measure(ctx, partitionBytesUsual)
+	if err == nil {
+		err = z.unread[b.slot(number).shard]
+	}
 	if err != nil {
 		return err
 	}

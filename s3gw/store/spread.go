@@ -68,49 +68,63 @@ func (s *Store) StalledRelocation() string {
 // sizes are estimates of what the rows of versions take.
 type sizes struct {
 	shards   []int64
-	slots    map[place]int64       // without guards
-	versions map[split.Place]int64 // of the partitions with versionsFew or more
-	running  []*relocation         // those that count as done
+	unread   map[ashlar.ShardID]error // these shards are neither sources nor targets
+	slots    map[place]int64          // without guards
+	versions map[split.Place]int64    // of the partitions with versionsFew or more
+	running  []*relocation            // those that count as done
 }
 
 func (z *sizes) of(sl slot) int64 { return z.slots[place{Slot: sl.Slot, shard: sl.shard}] }
 
-// measure reads the counters of all shards.
+// measure reads the counters of all shards. Only the directory's must be available.
 func (s *Store) measure(ctx context.Context, partitionBytes int64) (*sizes, error) {
 	m, err := s.formed()
 	if err != nil {
 		return nil, err
 	}
-	z := &sizes{shards: make([]int64, m.StartedShards()), slots: map[place]int64{}, versions: map[split.Place]int64{}}
-	for shard := range ashlar.ShardID(len(z.shards)) {
-		versions := map[row.Slot]int64{}
-		err := s.eachRow(ctx, shard, []byte{row.KindCounter}, func(r *meta.Row) error {
-			at, which, _ := row.CutHeader(r.Key)
-			if len(which) != 1 || !slices.Contains(objectCounters, which[0]) {
-				return nil
-			}
-			n, err := counter(r)
-			versions[at] += n
-			return err
-		})
-		if err != nil {
+	n := m.StartedShards()
+	z := &sizes{shards: make([]int64, n), unread: map[ashlar.ShardID]error{}, slots: map[place]int64{}, versions: map[split.Place]int64{}}
+	for shard := range ashlar.ShardID(n) {
+		err := s.measureShard(ctx, z, shard, partitionBytes)
+		if err == nil {
+			continue
+		}
+		if shard == directoryShard || ctx.Err() != nil {
 			return nil, err
 		}
-		for at, n := range versions {
-			if n >= versionsFew {
-				z.versions[split.Place{Slot: at, Shard: shard}] = n
-			}
-			rowBytes := int64(rowBytesUsual)
-			if n*rowBytesLarge > partitionBytes {
-				if rowBytes, err = s.rowBytes(ctx, shard, at); err != nil {
-					return nil, err
-				}
-			}
-			z.slots[place{Slot: at, shard: shard}] = n * rowBytes
-			z.shards[shard] += n * rowBytes
-		}
+		z.unread[shard] = err
 	}
 	return z, nil
+}
+
+func (s *Store) measureShard(ctx context.Context, z *sizes, shard ashlar.ShardID, partitionBytes int64) error {
+	versions := map[row.Slot]int64{}
+	err := s.eachRow(ctx, shard, []byte{row.KindCounter}, func(r *meta.Row) error {
+		at, which, _ := row.CutHeader(r.Key)
+		if len(which) != 1 || !slices.Contains(objectCounters, which[0]) {
+			return nil
+		}
+		n, err := counter(r)
+		versions[at] += n
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for at, n := range versions {
+		if n >= versionsFew {
+			z.versions[split.Place{Slot: at, Shard: shard}] = n
+		}
+		rowBytes := int64(rowBytesUsual)
+		if n*rowBytesLarge > partitionBytes {
+			if rowBytes, err = s.rowBytes(ctx, shard, at); err != nil {
+				return err
+			}
+		}
+		z.slots[place{Slot: at, shard: shard}] = n * rowBytes
+		z.shards[shard] += n * rowBytes
+	}
+	return nil
 }
 
 func (s *Store) rowBytes(ctx context.Context, shard ashlar.ShardID, at row.Slot) (n int64, err error) {
@@ -144,7 +158,7 @@ func (z *sizes) assign(b *bucket, sl slot, parts int) (shards []ashlar.ShardID) 
 	for range parts {
 		var best ashlar.ShardID
 		for shard := range ashlar.ShardID(len(z.shards)) {
-			if cmp.Or(cmp.Compare(z.shards[shard], z.shards[best]), own[shard]-own[best]) < 0 {
+			if z.unread[shard] == nil && cmp.Or(cmp.Compare(z.shards[shard], z.shards[best]), own[shard]-own[best]) < 0 {
 				best = shard
 			}
 		}
@@ -164,16 +178,17 @@ func (z *sizes) crowded(shard ashlar.ShardID, partitionBytes int64) bool {
 	return z.shards[shard] > max(partitionBytes/2, sum/int64(len(z.shards))*3/2)
 }
 
-// mayMove reports whether moving a partition makes the shards more even.
+// mayMove reports whether moving a partition makes the shards more even. That takes all their sizes.
 func (z *sizes) mayMove(at place, partitionBytes int64) bool {
 	size := z.slots[at]
-	return size > 0 && size <= (z.shards[at.shard]-slices.Min(z.shards))*2/3 && z.crowded(at.shard, partitionBytes)
+	return len(z.unread) == 0 && size > 0 && size <= (z.shards[at.shard]-slices.Min(z.shards))*2/3 && z.crowded(at.shard, partitionBytes)
 }
 
 // Spread begins to split the partitions whose rows take more than partitionBytes, and to move
 // partitions from the largest shards to the smallest. It returns how many it has begun.
 // It splits by range, and by hash while a service of version 3 runs. It also splits by hash those
-// that its calls have found busy for minutes.
+// that its calls have found busy for minutes. If a shard cannot be read, it begins the splits among
+// the others, and returns that shard's error.
 func (s *Store) Spread(ctx context.Context, partitionBytes int64) (begun int, err error) {
 	begun, _, err = s.spread(ctx, partitionBytes)
 	return begun, err
@@ -199,7 +214,7 @@ func (s *Store) spread(ctx context.Context, partitionBytes int64) (begun, measur
 		if begun == free {
 			break
 		}
-		if z.slots[at] <= partitionBytes && !z.mayMove(at, partitionBytes) && s.relief(z, at) == nil || s.mustWait(at, z.running) {
+		if z.unread[at.shard] != nil || z.slots[at] <= partitionBytes && !z.mayMove(at, partitionBytes) && s.relief(z, at) == nil || s.mustWait(at, z.running) {
 			continue
 		}
 		var b *bucket
@@ -225,7 +240,10 @@ func (s *Store) spread(ctx context.Context, partitionBytes int64) (begun, measur
 			return begun, len(z.slots), err
 		}
 	}
-	return begun, len(z.slots), nil
+	if len(z.unread) > 0 {
+		err = z.unread[slices.Min(slices.Collect(maps.Keys(z.unread)))]
+	}
+	return begun, len(z.slots), err
 }
 
 var errStays = errors.New("the partition stays as it is")
@@ -265,7 +283,7 @@ func (s *Store) relief(z *sizes, at place) []ashlar.ShardID {
 	if z.versions[tracked] == 0 || !m.Supports(topology.Level4) {
 		return nil
 	}
-	var filling []ashlar.ShardID
+	filling := slices.Collect(maps.Keys(z.unread)) // their hosts are avoided likewise
 	for _, j := range z.running {
 		for _, t := range j.Targets {
 			filling = append(filling, ashlar.ShardID(t.Shard))
