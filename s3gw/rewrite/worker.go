@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -20,6 +21,8 @@ const (
 	idleEvery = 10 * time.Minute
 	// pollPerRead keeps the polls of all gateways to a thousand reads a second.
 	pollPerRead = time.Millisecond
+	// shardsPerStep keeps the polls of a gateway independent of the number of shards.
+	shardsPerStep = 16
 	// saveEvery is how often progress is stored.
 	saveEvery = 2 * time.Second
 )
@@ -32,6 +35,11 @@ type worker struct {
 	rewriter *store.Rewriter
 	gate     *gate
 	log      *slog.Logger
+
+	// unfinished are the shards that runJob has not seen done since the job's row has jobVersion; the
+	// next is first. It only saves reads: the rows decide when a round ends.
+	unfinished []int
+	jobVersion uint64
 }
 
 // Run does this gateway's share of the job and of the transitions until ctx ends. It looks for
@@ -85,12 +93,20 @@ func (j *job) mayProceed(m *topology.Map) error {
 	return nil
 }
 
-// step gives each shard a turn, and ends the round if all are done. It reports whether the job
-// has advanced.
-func (w *worker) step(ctx context.Context, j *job) bool {
-	walk := func(ctx context.Context, t *jobs.Turn) (err error) {
-		if p, err := w.progress(ctx, j, t.Shard); err != nil || p.Done {
+// visit gives the next unfinished shards a turn. It reports whether any has advanced or was found done.
+func (w *worker) visit(ctx context.Context, j *job) bool {
+	if len(w.unfinished) == 0 || w.jobVersion != j.version {
+		w.unfinished, w.jobVersion = rand.Perm(len(w.Maps().Shards)), j.version
+	}
+	due := w.unfinished[:min(shardsPerStep, len(w.unfinished))]
+	seen := make([]round, len(due))
+	walk := func(ctx context.Context, t *jobs.Turn) error {
+		p, err := w.progress(ctx, j, t.Shard)
+		if err != nil {
 			return jobs.Skip(err)
+		}
+		if seen[slices.Index(due, int(t.Shard))] = p.round; p.Done {
+			return jobs.ErrSkipped
 		}
 		if mine, err := t.Hold(ctx); !mine {
 			return jobs.Skip(err)
@@ -98,8 +114,23 @@ func (w *worker) step(ctx context.Context, j *job) bool {
 		t.Advanced, err = w.walk(ctx, j, t.Shard)
 		return err
 	}
-	if advanced, _ := w.shardWorker(jobs.Job{Name: "rewrite", Turn: walk}).Round(ctx); advanced { // the rows keep the failures
-		return true
+	advanced, _ := w.shardWorker(jobs.Job{Name: "rewrite", Turn: walk}).RoundOf(ctx, due) // the rows keep the failures
+	w.unfinished = w.unfinished[len(due):]
+	for i, r := range seen {
+		if r.Done || r.Round > j.Round {
+			advanced = true
+		} else {
+			w.unfinished = append(w.unfinished, due[i])
+		}
+	}
+	return advanced
+}
+
+// step visits some shards, and ends the round if all are done. It reports whether the job
+// has advanced.
+func (w *worker) step(ctx context.Context, j *job) bool {
+	if advanced := w.visit(ctx, j); len(w.unfinished) > 0 {
+		return advanced
 	}
 	all, err := w.allProgress(ctx, j)
 	if i := slices.IndexFunc(all, func(p progress) bool { return p.Round > j.Round }); err == nil && i >= 0 {

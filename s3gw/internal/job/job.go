@@ -221,17 +221,21 @@ func (t *Turn) drain(ctx context.Context, slots chan struct{}) {
 
 // Round gives each shard one turn, and reports whether any has advanced.
 func (w *Worker) Round(ctx context.Context) (advanced bool, err error) {
-	shards := w.shards()
+	return w.RoundOf(ctx, w.shards())
+}
+
+// RoundOf is Round for some shards.
+func (w *Worker) RoundOf(ctx context.Context, shards []int) (advanced bool, err error) {
 	errs, moved := make([]error, len(shards)), make([]bool, len(shards))
 	var group errgroup.Group
 	group.SetLimit(cmp.Or(w.job.AtOnce, -1))
-	for _, n := range shards {
+	for i, n := range shards {
 		w.mu.Lock()
 		t := w.turnLocked(ashlar.ShardID(n))
 		w.mu.Unlock()
 		group.Go(func() error {
-			errs[n] = t.take(ctx)
-			moved[n] = t.Advanced
+			errs[i] = t.take(ctx)
+			moved[i] = t.Advanced
 			return nil
 		})
 	}
