@@ -15,6 +15,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
+	secure "ashlar/placement/wire"
 	"ashlar/s3gw/ready"
 	"ashlar/systemd/notify"
 )
@@ -91,7 +92,7 @@ func (s *Server) Serve(ctx context.Context, doors ...Door) error {
 	}
 	done := make(chan error, len(doors))
 	for _, d := range doors {
-		ln := s.proxies.Listen(netutil.LimitListener(d, s.limits.Connections), s.limits.HeaderTimeout)
+		ln := s.proxies.Listen(netutil.LimitListener(secure.Nonblocking(d), s.limits.Connections), s.limits.HeaderTimeout)
 		if d.TLS != nil {
 			ln = tls.NewListener(gatherListener{ln}, d.TLS)
 		}

@@ -35,7 +35,7 @@ func (q queue) reap(atLeast int, into []aioEvent) (int, error) {
 		return wait.call(unix.SYS_IO_GETEVENTS, uintptr(q), uintptr(atLeast), uintptr(len(into)), uintptr(unsafe.Pointer(unsafe.SliceData(into))))
 	}
 	var now unix.Timespec
-	n, _, errno := unix.Syscall6(unix.SYS_IO_GETEVENTS, uintptr(q), 0, uintptr(len(into)),
+	n, _, errno := unix.RawSyscall6(unix.SYS_IO_GETEVENTS, uintptr(q), 0, uintptr(len(into)),
 		uintptr(unsafe.Pointer(unsafe.SliceData(into))), uintptr(unsafe.Pointer(&now)), 0)
 	if errno != 0 {
 		return 0, errno

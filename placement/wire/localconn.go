@@ -27,17 +27,23 @@ type LocalConn struct {
 	window *Window     // nil if the system provides none
 	ring   *Window     // likewise
 	in     io.Reader   // the socket, or on the daemon a ringReader
-	out    io.Writer   // the socket, or on the gateway a ringWriter
+	out    pairWriter  // the socket, or on the gateway a ringWriter
 	closed atomic.Bool
 
 	gathered *block // nil unless writes are gathered
 	pending  int
 }
 
+// pairWriter can write two slices at once.
+type pairWriter interface {
+	io.Writer
+	writeBoth(head, p []byte) (int, error)
+}
+
 func newLocalConn(raw net.Conn) *LocalConn {
-	socket := raw.(*net.UnixConn)
-	_ = socket.SetWriteBuffer(localSendBytes) // the default works too
-	return &LocalConn{Conn: raw, socket: socket, in: socket, out: socket}
+	conn, data := raw.(*net.UnixConn), newSocket(raw).(*socket)
+	_ = conn.SetWriteBuffer(localSendBytes) // the default works too
+	return &LocalConn{Conn: raw, socket: conn, in: data, out: data}
 }
 
 // Read implements net.Conn.
@@ -52,9 +58,9 @@ func (c *LocalConn) Write(p []byte) (int, error) {
 	if c.pending == 0 {
 		return c.out.Write(p)
 	}
-	both := net.Buffers{c.gathered[:c.pending], p}
+	head := c.gathered[:c.pending]
 	c.pending = 0
-	if _, err := both.WriteTo(c.out); err != nil {
+	if _, err := c.out.writeBoth(head, p); err != nil {
 		return 0, err
 	}
 	return len(p), nil

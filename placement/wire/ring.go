@@ -46,30 +46,32 @@ func takenFrom(ring *Window) *atomic.Uint64 {
 
 // ringWriter is the gateway's end.
 type ringWriter struct {
-	socket io.Writer
+	socket pairWriter
 	ring   *Window
 	put    uint64
 	header [chunkHeader]byte
-	parts  [2][]byte
-	send   net.Buffers
 	err    error // a chunk may be incomplete after it
 }
 
 func (w *ringWriter) Write(p []byte) (n int, _ error) {
 	for n < len(p) && w.err == nil {
 		chunk := p[n:min(len(p), n+chunkMax)]
-		header := uint32(len(chunk))
-		w.send = append(w.parts[:0], w.header[:], chunk)
+		header, inline := uint32(len(chunk)), chunk
 		if w.share(chunk) {
-			header, w.send = header|inRing, w.send[:1]
+			header, inline = header|inRing, nil
 		}
 		binary.LittleEndian.PutUint32(w.header[:], header)
-		if _, w.err = w.send.WriteTo(w.socket); w.err == nil {
+		if _, w.err = w.socket.writeBoth(w.header[:], inline); w.err == nil {
 			n += len(chunk)
 		}
 	}
-	w.parts[1] = nil
 	return n, w.err
+}
+
+func (w *ringWriter) writeBoth(head, p []byte) (int, error) {
+	first, _ := w.Write(head) // the error stays
+	n, err := w.Write(p)
+	return first + n, err
 }
 
 // share copies a chunk into the ring, if it is worth it and fits.

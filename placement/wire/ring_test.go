@@ -35,7 +35,13 @@ func newRing(t *testing.T) (*ringWriter, *ringReader, *bytes.Buffer) {
 		t.Fatal("a gateway can take the pages from below the daemon")
 	}
 	socket := new(bytes.Buffer)
-	return &ringWriter{socket: socket, ring: gateway}, newRingReader(socket, daemon), socket
+	return &ringWriter{socket: pairBuffer{socket}, ring: gateway}, newRingReader(socket, daemon), socket
+}
+
+type pairBuffer struct{ *bytes.Buffer }
+
+func (b pairBuffer) writeBoth(head, p []byte) (int, error) {
+	return b.Write(append(bytes.Clone(head), p...))
 }
 
 func TestRingKeepsTheOrderOfBytes(t *testing.T) {

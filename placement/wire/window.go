@@ -72,7 +72,7 @@ func (c *LocalConn) sendShared() error {
 		c.window, rights = window, unix.UnixRights(first)
 		if ring, second, err := newShared(0); err == nil {
 			defer unix.Close(second)
-			c.ring, c.in, rights = ring, newRingReader(c.socket, ring), unix.UnixRights(first, second)
+			c.ring, c.in, rights = ring, newRingReader(c.in, ring), unix.UnixRights(first, second)
 		}
 	}
 	_, _, err := c.socket.WriteMsgUnix([]byte{localGo}, rights, nil)
@@ -101,7 +101,7 @@ func (c *LocalConn) receiveShared() error {
 	}
 	if c.window, err = mapWindow(fds[0], unix.PROT_READ); err == nil && len(fds) > 1 {
 		c.ring, err = mapWindow(fds[1], unix.PROT_READ|unix.PROT_WRITE)
-		c.out = &ringWriter{socket: c.socket, ring: c.ring}
+		c.out = &ringWriter{socket: c.out, ring: c.ring}
 	}
 	return err
 }
