@@ -235,7 +235,7 @@ func (l *Lease) Get(n int) (*Buf, error) {
 		l.credit(class)
 		return nil, ashlar.E("buffer: get", "", ashlar.Busy, err)
 	}
-	buf := &Buf{B: b[:n], lease: l}
+	buf := &Buf{B: b[:n], own: b, lease: l}
 	buf.holders.Store(1)
 	return buf, nil
 }
@@ -274,14 +274,20 @@ func (l *Lease) Close() {
 
 // Buf is one buffer. B may be used by its holders until each has released it.
 type Buf struct {
-	B       []byte
-	holders atomic.Int32
-	mu      sync.Mutex // guards lease
-	lease   *Lease
+	B        []byte
+	own      []byte // from the pool
+	giveBack func() // set if B is borrowed
+	holders  atomic.Int32
+	mu       sync.Mutex // guards lease
+	lease    *Lease
 }
 
 // Retain adds a holder.
 func (b *Buf) Retain() *Buf { b.holders.Add(1); return b }
+
+// Borrow fills the buffer without a copy: B becomes bytes, which may be read-only, until the last
+// holder's Release calls giveBack. Only the holder that was to fill B may call it, once.
+func (b *Buf) Borrow(bytes []byte, giveBack func()) { b.B, b.giveBack = bytes, giveBack }
 
 // Release drops a holder. The last one gives the buffer back; B must not be
 // touched by anybody afterwards.
@@ -290,8 +296,11 @@ func (b *Buf) Release() {
 	case n < 0:
 		panic("buffer: released more often than held")
 	case n == 0:
-		raw := b.B[:cap(b.B)]
+		raw := b.own
 		b.B = nil
+		if b.giveBack != nil {
+			b.giveBack()
+		}
 		b.mu.Lock()
 		lease := b.lease
 		b.mu.Unlock()
@@ -304,7 +313,7 @@ func (b *Buf) Release() {
 // own. It reports false, and changes nothing, if the other has too little. The
 // caller must be a holder.
 func (b *Buf) Move(to *Lease) bool {
-	size := int64(cap(b.B))
+	size := int64(len(b.own))
 	if !to.charge(size) {
 		return false
 	}

@@ -103,7 +103,7 @@ func (f *fetch) start(piece int, at locate.Places, r ec.Range, buf *buffer.Buf, 
 	buf.Retain() // the read's hold; the answer passes it on
 	ctx, cancel := context.WithTimeout(f.ctx, f.c.cfg.ReadTimeout)
 	a, answers, under := answer{piece: piece, extra: extra, buf: buf}, f.answers, &reading{}
-	go func() { // ends with its calls, which have a deadline together
+	f.c.calls.Go(func() { // ends with its calls, which have a deadline together
 		defer cancel()
 		a.err = at.Ask(ctx, func(place topology.Seat) error {
 			if !slowToo && f.c.slow.avoid(place.Disk) {
@@ -117,7 +117,7 @@ func (f *fetch) start(piece int, at locate.Places, r ec.Range, buf *buffer.Buf, 
 		})
 		a.hurt = a.hurt || ashlar.Is(a.err, ashlar.NotFound)
 		answers <- a
-	}()
+	})
 	return under
 }
 
@@ -125,7 +125,7 @@ func (f *fetch) start(piece int, at locate.Places, r ec.Range, buf *buffer.Buf, 
 func (f *fetch) readAt(ctx context.Context, under *reading, at topology.Seat, piece int, r ec.Range, buf *buffer.Buf) error {
 	tell := f.rec.Begin(wire.Step{Kind: wire.StepRead, Host: at.Host, Disk: at.Disk})
 	under.now.Store(&asking{at.Disk, tell})
-	err := f.getPiece(ctx, at, piece, r.Lo, buf.B)
+	err := f.getPiece(ctx, at, piece, r.Lo, buf)
 	if err != nil && f.ctx.Err() != nil { // nobody wants it any more
 		tell.Forget()
 	}

@@ -105,12 +105,12 @@ func (r *Reader) Close() {
 }
 
 // getPiece reads from one disk, in the way that this process is permitted to.
-func (f *fetch) getPiece(ctx context.Context, at topology.Seat, piece, off int, dst []byte) error {
+func (f *fetch) getPiece(ctx context.Context, at topology.Seat, piece, off int, buf *buffer.Buf) error {
 	if u := &f.u; f.c.direct != nil {
 		return f.c.direct(ctx, at.Host, wire.PieceRead{
 			Bucket: u.owner.Bucket, Key: u.owner.Key, Extent: u.extent, Stripe: uint32(u.stripe.Offset / uint64(u.extent.StripeBytes)),
-			Index: uint8(piece), Disk: at.Disk, Epoch: f.m.Epoch, Off: uint32(off),
-		}, dst)
+			Index: uint8(piece), Disk: at.Disk, Epoch: f.m.Epoch, Off: uint32(off), Into: buf,
+		}, buf.B)
 	}
 	host, err := f.c.cfg.Dial(at.Host)
 	if err != nil {
@@ -118,7 +118,7 @@ func (f *fetch) getPiece(ctx context.Context, at topology.Seat, piece, off int, 
 	}
 	return host.GetPiece(ctx, wire.PieceRange{
 		PieceID: wire.PieceID{Stripe: f.u.stripe.ID, Index: uint8(piece)}, Disk: at.Disk, Epoch: f.m.Epoch, Off: uint32(off),
-	}, dst)
+	}, buf.B)
 }
 
 // ReadPiece implements wire.PieceReader for the disks of Config.Local.

@@ -156,11 +156,11 @@ func (f *flight) send(i int, on topology.DiskNum, handoff bool, at func(*topolog
 	p := &f.courses[i]
 	p.on, p.late, p.calls = on, false, p.calls+1
 	buf := f.p.bufs[i].Retain()
-	go func() { // ends with its call, which has the flight's deadline
+	f.c.calls.Go(func() { // ends with its call, which has the flight's deadline
 		err := f.put(f.m, piece, at, handoff)
 		buf.Release()
 		f.landings <- landing{i, handoff, err}
-	}()
+	})
 }
 
 func (f *flight) land(l landing) {

@@ -51,6 +51,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/buffer"
+	"ashlar/daemon/internal/workers"
 	"ashlar/daemon/locate"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
@@ -161,6 +162,7 @@ type Coordinator struct {
 	slow  *slowness
 	find  *locate.Finder
 	cache *cache
+	calls *workers.Pool
 	// direct replaces Config.Dial in a Reader.
 	direct readPieceFunc
 	// local, if set, reports whether a host is on the server of a Reader.
@@ -203,7 +205,7 @@ func New(cfg Config) *Coordinator {
 	return &Coordinator{
 		cfg: cfg, ctx: ctx, stop: stop, sweep: make(chan struct{}, sweepsMax), late: newLateness(), slow: newSlowness(time.Now),
 		find: locate.NewFinder(cfg.Maps, cfg.Dial), cache: newCache(cfg.Cache, time.Now),
-		batches: batches{queued: map[batchKey][]queuedDelete{}},
+		batches: batches{queued: map[batchKey][]queuedDelete{}}, calls: workers.New(ctx),
 	}
 }
 
@@ -242,7 +244,7 @@ func (c *Coordinator) background(f func()) bool {
 		return false
 	}
 	c.bg.Add(1)
-	go func() { defer c.bg.Done(); f() }()
+	c.calls.Go(func() { defer c.bg.Done(); f() })
 	return true
 }
 

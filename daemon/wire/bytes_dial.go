@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/buffer"
 )
 
 // Bounds of a connection pool to one host. Each connection keeps two buffers.
@@ -224,11 +225,11 @@ func (b *bytesConn) PutPiece(ctx context.Context, p *Piece) error {
 
 // GetPiece implements Pieces.
 func (b *bytesConn) GetPiece(ctx context.Context, r PieceRange, dst []byte) error {
-	return b.fetchAnyWay(ctx, packetGetPiece, func(c *codec) { c.pieceRange(&r) }, dst)
+	return b.fetchAnyWay(ctx, packetGetPiece, func(c *codec) { c.pieceRange(&r) }, dst, nil)
 }
 
 // fetch does a call whose response is bytes of a piece.
-func (b *bytesConn) fetch(ctx context.Context, name string, m message, dst []byte) error {
+func (b *bytesConn) fetch(ctx context.Context, name string, m message, dst []byte, into *buffer.Buf) error {
 	op := "wire: " + name
 	ctx, cancel := withDeadline(ctx)
 	defer cancel()
@@ -240,7 +241,7 @@ func (b *bytesConn) fetch(ctx context.Context, name string, m message, dst []byt
 	}
 	defer resp.Body.Close()
 	if resp.Header.Get(windowHeader) != "" {
-		if err = copyFromWindow(resp, dst); err != nil {
+		if err = takeFromWindow(resp, dst, into); err != nil {
 			err = ashlar.E(op, "host="+b.addr, ashlar.Unavailable, err)
 		}
 		b.peer.seenCall(ctx, time.Since(started), int64(len(dst)), err)

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	secure "ashlar/placement/wire"
@@ -22,6 +23,8 @@ import (
 type inline struct {
 	like  *http.Transport // says how to dial
 	slots chan struct{}   // one token for each exchange under way
+	// windowsHeld is the memory of the windows whose pieces are in use.
+	windowsHeld atomic.Int64
 
 	mu     sync.Mutex
 	idle   []*inlineConn // the one that was used last is last
@@ -33,8 +36,8 @@ type inlineConn struct {
 	in    *bufio.Reader
 	since time.Time // when it became idle
 
-	local      *secure.LocalConn // nil through the network
-	windowUsed bool
+	local       *secure.LocalConn // nil through the network
+	windowBytes int64             // that were used
 }
 
 func newInlineConn(conn net.Conn) *inlineConn {
@@ -156,7 +159,7 @@ func (t *inline) take() *inlineConn {
 		return nil
 	}
 	for i := last; i >= 0 && t.idle[i].local != nil; i-- {
-		if t.idle[i].windowUsed {
+		if t.idle[i].windowBytes > 0 {
 			last = i
 			break
 		}
@@ -208,6 +211,7 @@ type inlineBody struct {
 	r    io.Reader
 	stop func() bool
 	keep bool
+	held bool // the caller of drainAndHold frees the connection
 
 	mu  sync.Mutex
 	err error // set when the connection is no longer the body's
@@ -241,8 +245,22 @@ func (b *inlineBody) Close() error {
 
 func (b *inlineBody) end(err error) {
 	b.err = err
-	if !b.stop() || err != io.EOF || !b.keep || b.conn.in.Buffered() > 0 || !b.t.keep(b.conn) {
-		b.conn.Close()
+	b.keep = b.stop() && err == io.EOF && b.keep && b.conn.in.Buffered() == 0
+	if !b.held {
+		b.free()
 	}
 	<-b.t.slots
+}
+
+func (b *inlineBody) free() {
+	if !b.keep || !b.t.keep(b.conn) {
+		b.conn.Close()
+	}
+}
+
+// drainAndHold ends the exchange, but keeps its connection from the next one until free is called.
+func (b *inlineBody) drainAndHold() (free func(), err error) {
+	b.held = true
+	_, err = io.Copy(io.Discard, b)
+	return b.free, err
 }

@@ -3,8 +3,8 @@ package wire
 import (
 	"context"
 	"errors"
-	"io"
 	"net/http"
+	"strconv"
 
 	"ashlar"
 	"ashlar/daemon/buffer"
@@ -12,12 +12,17 @@ import (
 )
 
 // On a Unix socket, a host reads a long piece into the connection's secure.Window, and the gateway
-// copies it from there. The response has windowHeader, and a body of one byte that keeps the
-// connection from the next call until then. It has no sum: the bytes cross no network.
+// uses it there or copies it. The response has windowHeader, and a body of one byte; the connection
+// takes no other call until the gateway is done. There is no sum: the bytes cross no network.
 const (
+	// windowHeader has the bytes of all windows that the gateway may hold at its clients' pace.
 	windowHeader = "Ashlar-Window"
 	// windowMin is the length from which a piece is worth a window.
 	windowMin = 64 * ashlar.KiB
+	// borrowMin is the length from which a saved copy is worth holding a connection.
+	borrowMin = 256 * ashlar.KiB
+	// borrowsMin pieces must fit that limit. Otherwise a few streams would force the others onto the socket.
+	borrowsMin = 24
 	// windowsSpare is the memory that idle windows always leave to other calls: the longest record.
 	windowsSpare = 32 * ashlar.MiB
 )
@@ -25,14 +30,19 @@ const (
 // payForWindow charges a window's pages to the handler's memory. They stay with an idle
 // connection, so all windows together get at most half of it, and none waits.
 func (h *bytesHandler) payForWindow(bytes int) (refund func()) {
-	n, budget := int64(bytes), h.cfg.Memory.Budget()
-	if h.windowBytes.Add(n) <= min(budget/2, budget-windowsSpare) {
+	n := int64(bytes)
+	if h.windowBytes.Add(n) <= h.windowsMax() {
 		if release := h.cfg.Memory.TryCharge(n); release != nil {
 			return func() { release(); h.windowBytes.Add(-n) }
 		}
 	}
 	h.windowBytes.Add(-n)
 	return nil
+}
+
+func (h *bytesHandler) windowsMax() int64 {
+	budget := h.cfg.Memory.Budget()
+	return min(budget/2, budget-windowsSpare)
 }
 
 // serveInWindow reports false if the piece has to be sent through the connection.
@@ -52,27 +62,36 @@ func (h *bytesHandler) serveInWindow(ctx context.Context, in *incoming, n int, r
 	if err := read(ctx, dst[:n]); err != nil {
 		return true, err
 	}
-	in.w.Header().Set(windowHeader, "1")
+	in.w.Header().Set(windowHeader, strconv.FormatInt(h.windowsMax()*3/4, 10))
 	return true, in.ok([]byte{0})
 }
 
 var errNoWindow = errors.New("the response names shared memory that the connection does not have")
 
-// copyFromWindow fills dst from a response that has windowHeader.
-func copyFromWindow(resp *http.Response, dst []byte) error {
+// takeFromWindow fills dst from a response that has windowHeader, or lends the window to into.
+func takeFromWindow(resp *http.Response, dst []byte, into *buffer.Buf) error {
 	body, ok := resp.Body.(*inlineBody)
 	if !ok || body.conn.local == nil || resp.ContentLength != 1 {
 		return errNoWindow
 	}
-	window := body.conn.local.Window()
+	t, conn := body.t, body.conn
+	window := conn.local.Window()
 	if window == nil {
 		return errNoWindow
 	}
-	defer window.Release()
-	if copy(dst, window.Bytes(len(dst))) < len(dst) {
+	conn.windowBytes = max(conn.windowBytes, int64(len(dst)))
+	bytes, held := window.Bytes(len(dst)), conn.windowBytes
+	free, err := body.drainAndHold()
+	inUse := t.windowsHeld.Add(held)
+	giveBack := func() { t.windowsHeld.Add(-held); window.Release(); free() }
+	limit, _ := strconv.ParseInt(resp.Header.Get(windowHeader), 10, 64) // without one, nothing is lent
+	if err == nil && into != nil && len(bytes) >= borrowMin && borrowsMin*int64(len(bytes)) <= limit && inUse <= limit {
+		into.Borrow(bytes, giveBack)
+		return nil
+	}
+	defer giveBack()
+	if copy(dst, bytes) < len(dst) {
 		return errNoWindow
 	}
-	body.conn.windowUsed = true
-	_, err := io.Copy(io.Discard, body)
 	return err
 }

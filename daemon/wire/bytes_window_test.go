@@ -111,3 +111,52 @@ func TestRejectedLongCallKeepsItsError(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestBorrowedPiecesStayUntilTheyAreReleased(t *testing.T) {
+	memory := buffer.NewPool().Share(windowsSpare + 32*borrowMin)
+	c := serveLocally(t, &pieceSource{}, memory)
+	lease := buffer.NewPool().Share(64 * borrowMin).TryLease(64 * borrowMin)
+	var held []*buffer.Buf
+	read := func(n int) (borrowed bool) {
+		buf, err := lease.Get(n)
+		if err != nil {
+			t.Fatal(err)
+		}
+		own := buf.B
+		held = append(held, buf)
+		if err := c.ReadPiece(t.Context(), PieceRead{Index: uint8(len(held)), Into: buf}, own); err != nil {
+			t.Fatal(err)
+		}
+		return &buf.B[0] != &own[0]
+	}
+	release := func() {
+		for i, buf := range held {
+			if bytes.Count(buf.B, []byte{byte(i + 1)}) != len(buf.B) {
+				t.Errorf("piece %d has changed", i+1)
+			}
+			buf.Release()
+		}
+		held = nil
+	}
+	for range 2 { // the second round reuses the windows
+		for i := range 30 {
+			if borrowed := read(borrowMin); borrowed != (i < 24) {
+				t.Errorf("piece %d: borrowed %v, want three quarters of the windows", i+1, borrowed)
+			}
+		}
+		if n := len(c.shortCalls.slots); n != 0 {
+			t.Errorf("borrowed pieces count as %d calls", n)
+		}
+		release()
+		awaitUsed(t, memory, 25*borrowMin)
+	}
+	conn := c.shortCalls.idle[len(c.shortCalls.idle)-1]
+	if read(borrowMin-1) || !read(borrowMin) || read(2*borrowMin) {
+		t.Error("the wrong lengths are borrowed")
+	}
+	conn.Close() // as a revocation does
+	c.Close()
+	awaitUsed(t, memory, 0)
+	release()
+	checkPiece(t, c, 99, borrowMin)
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"ashlar"
+	"ashlar/daemon/buffer"
 )
 
 // PieceRead asks for bytes of one piece of an object. Unlike a PieceRange it names the object
@@ -20,6 +21,9 @@ type PieceRead struct {
 	Epoch  ashlar.Epoch
 	// Off is the first byte that is wanted; the length is that of the destination.
 	Off uint32
+	// Into is not sent. If it is the destination's buffer, the call may let it borrow shared memory
+	// instead of filling the destination.
+	Into *buffer.Buf
 }
 
 // PieceReader is a host that serves the pieces of objects to gateways, which saves them the way
@@ -44,7 +48,7 @@ func (c *codec) pieceRead(r *PieceRead) {
 
 // ReadPiece implements PieceReader.
 func (b *bytesConn) ReadPiece(ctx context.Context, r PieceRead, dst []byte) error {
-	return b.fetchAnyWay(ctx, packetReadPiece, func(c *codec) { c.pieceRead(&r) }, dst)
+	return b.fetchAnyWay(ctx, packetReadPiece, func(c *codec) { c.pieceRead(&r) }, dst, r.Into)
 }
 
 func (cfg *BytesConfig) pieceReader() (PieceReader, error) {

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"ashlar"
+	"ashlar/daemon/buffer"
 	"ashlar/daemon/wire/shardspb"
 	secure "ashlar/placement/wire"
 )
@@ -164,14 +165,14 @@ func (b *bytesConn) pipedRead(ctx context.Context, kind packetType, length uint6
 }
 
 // fetchAnyWay is fetch, through a pipe if possible.
-func (b *bytesConn) fetchAnyWay(ctx context.Context, kind packetType, m message, dst []byte) error {
+func (b *bytesConn) fetchAnyWay(ctx context.Context, kind packetType, m message, dst []byte, into *buffer.Buf) error {
 	n := uint64(len(dst))
 	result, err := b.pipedRead(ctx, kind, n, func(c *codec) { m(c); c.uint(&n) })
 	switch {
 	case err != nil:
 		return err
 	case result == nil:
-		return b.fetch(ctx, pipeCalls[kind].name, m, dst)
+		return b.fetch(ctx, pipeCalls[kind].name, m, dst, into)
 	}
 	copy(dst, result.body())
 	result.release()

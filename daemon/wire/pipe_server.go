@@ -8,10 +8,10 @@ import (
 	"fmt"
 	"io"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/internal/workers"
 	secure "ashlar/placement/wire"
 )
 
@@ -20,18 +20,17 @@ const pipeAccepted = "HTTP/1.1 101 Switching Protocols\r\n\r\n"
 // PipeServer serves the pipes that callers open at a bytes server. Closing that server does not
 // end them.
 type PipeServer struct {
-	rows shardsServer
-	ctx  context.Context
-	stop context.CancelFunc
-
-	work chan func() // to an idle worker; never closed
-	idle atomic.Int32
+	rows    shardsServer
+	ctx     context.Context
+	stop    context.CancelFunc
+	workers *workers.Pool
 }
 
 // NewPipeServer returns the value for BytesConfig.Pipes. Rows are read and written in shards.
 func NewPipeServer(shards Shards) *PipeServer {
-	s := &PipeServer{rows: shardsServer{shards: shards}, work: make(chan func())}
+	s := &PipeServer{rows: shardsServer{shards: shards}}
 	s.ctx, s.stop = context.WithCancel(context.Background())
+	s.workers = workers.New(s.ctx)
 	return s
 }
 
@@ -39,31 +38,6 @@ func NewPipeServer(shards Shards) *PipeServer {
 func (s *PipeServer) Close() error {
 	s.stop()
 	return nil
-}
-
-// start runs a call in a goroutine of its own, if possible one whose stack has grown already.
-func (s *PipeServer) start(call func()) {
-	select {
-	case s.work <- call:
-	default:
-		go s.worker(call)
-	}
-}
-
-func (s *PipeServer) worker(call func()) {
-	for {
-		call()
-		if s.idle.Add(1) > callWorkers {
-			s.idle.Add(-1)
-			return
-		}
-		select {
-		case call = <-s.work:
-			s.idle.Add(-1)
-		case <-s.ctx.Done():
-			return
-		}
-	}
 }
 
 // servedPipe is the host's end of a pipe.
@@ -160,7 +134,7 @@ func (p *servedPipe) start(request *packet) {
 	p.mu.Lock()
 	p.mu.calls[id] = cancel
 	p.mu.Unlock()
-	p.cfg.Pipes.start(func() {
+	p.cfg.Pipes.workers.Go(func() {
 		response, kind := newPacket(), packetResult
 		if err := p.serve(ctx, request.kind(), args, response); err != nil {
 			text := err.Error()
