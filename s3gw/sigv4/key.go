@@ -5,25 +5,35 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"hash"
+	"strings"
 	"sync"
+	"sync/atomic"
+
+	"ashlar/s3gw/internal/bounded"
 )
 
-// cachedKeysMax bounds the cache; a full cache is emptied, which costs four
-// HMACs per key.
-const cachedKeysMax = 4096
+const (
+	// cachedKeysMax bounds the cache to about 50 MiB. A miss costs four HMACs.
+	cachedKeysMax = 1 << 17
+	// busyAfter is the number of uses from which a key gets a pool of HMACs. The first use of a pool
+	// after each collection takes a global lock.
+	busyAfter = 64
+)
 
 // signingKey is the key of one access key, day and region.
 type signingKey struct {
-	secret string
-	kept   bool      // it is in a cache; set before it can be found there
-	hmacs  sync.Pool // hash.Hash, keyed; Reset brings back the keyed state
+	secret  string
+	derived [sha256.Size]byte
+	kept    bool // it is in a cache; set before it can be found there
+	uses    atomic.Int32
+	hmacs   sync.Pool // hash.Hash, keyed; Reset brings back the keyed state
 }
 
 type keyName struct{ accessKey, date, region, service string }
 
 type keyCache struct {
 	mu   sync.RWMutex
-	keys map[keyName]*signingKey
+	keys bounded.Map[keyName, *signingKey]
 }
 
 // get returns the signing key, deriving it if the secret is new or was rotated. What is
@@ -31,15 +41,13 @@ type keyCache struct {
 // know an access key could put any number of days and regions into the cache.
 func (kc *keyCache) get(name keyName, secret string) *signingKey {
 	kc.mu.RLock()
-	k := kc.keys[name]
+	k := kc.keys.Get(name)
 	kc.mu.RUnlock()
 	if k != nil && k.secret == secret {
 		return k
 	}
 	derived := mac(mac(mac(mac([]byte("AWS4"+secret), name.date), name.region), name.service), scopeTail)
-	k = &signingKey{secret: secret}
-	k.hmacs.New = func() any { return hmac.New(sha256.New, derived) }
-	return k
+	return &signingKey{secret: secret, derived: [sha256.Size]byte(derived)}
 }
 
 // keep puts a key that get returned into the cache.
@@ -48,12 +56,11 @@ func (kc *keyCache) keep(name keyName, k *signingKey) {
 		return
 	}
 	k.kept = true
+	// Copies, because the name is a part of a request's header.
+	name = keyName{strings.Clone(name.accessKey), strings.Clone(name.date), strings.Clone(name.region), strings.Clone(name.service)}
 	kc.mu.Lock()
 	defer kc.mu.Unlock()
-	if kc.keys == nil || len(kc.keys) >= cachedKeysMax {
-		kc.keys = make(map[keyName]*signingKey)
-	}
-	kc.keys[name] = k
+	kc.keys.Put(name, k, 1+len(name.region)/64, cachedKeysMax)
 }
 
 func mac(key []byte, data string) []byte {
@@ -77,12 +84,14 @@ func (k *signingKey) sign(algorithm, stamp, scope string, what []byte) [32]byte 
 
 func (k *signingKey) mac(b []byte) (out [32]byte) {
 	var h hash.Hash
-	if k.kept {
-		h = k.hmacs.Get().(hash.Hash)
-		defer k.hmacs.Put(h)
-		h.Reset()
-	} else { // the first use of a pool takes a global lock, and keeps the key for two collections
-		h = k.hmacs.New().(hash.Hash)
+	if k.uses.Load() >= busyAfter {
+		h, _ = k.hmacs.Get().(hash.Hash)
+		defer func() { h.Reset(); k.hmacs.Put(h) }()
+	} else {
+		k.uses.Add(1)
+	}
+	if h == nil {
+		h = hmac.New(sha256.New, k.derived[:])
 	}
 	h.Write(b)
 	h.Sum(out[:0])

@@ -369,14 +369,14 @@ func TestKeysAreKeptWhenTheyAreGood(t *testing.T) {
 	if codeOf(err) != "SignatureDoesNotMatch" {
 		t.Fatal(err)
 	}
-	if n := len(v.keys.keys); n != 0 {
+	if n := v.keys.keys.Len(); n != 0 {
 		t.Fatalf("%d keys of signatures that were not good are kept", n)
 	}
 	for i := range cachedKeysMax + 10 {
 		name := keyName{testKey, "20260228", "region-" + strconv.Itoa(i), serviceS3}
 		v.keys.keep(name, v.keys.get(name, testSecret))
-		if len(v.keys.keys) > cachedKeysMax {
-			t.Fatalf("%d keys are kept", len(v.keys.keys))
+		if v.keys.keys.Len() > cachedKeysMax {
+			t.Fatalf("%d keys are kept", v.keys.keys.Len())
 		}
 	}
 	last := keyName{testKey, "20260228", "region-" + strconv.Itoa(cachedKeysMax+9), serviceS3}
