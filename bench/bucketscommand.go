@@ -42,6 +42,7 @@ creations. The clusters are removed at the end.`,
 	f.IntVar(&o.Count, "buckets", 100_000, "number of buckets, and of users")
 	f.IntVar(&o.Requests, "requests", 20_000, "GETs in each measurement; listings and creations are fewer")
 	f.DurationVar(&o.Idle, "idle", 15*time.Second, "how long to measure the idle clusters")
+	f.BoolVar(&o.OneServer, "one-server", false, "give each cluster one host and separate processes, instead of three hosts in one process")
 	f.StringVar(&program, "program", "", "ashlar binary to run the cluster with (default this one)")
 	return c
 }

@@ -30,7 +30,8 @@ func CompareBuckets(ctx context.Context, program, dir string, o BucketOptions, o
 	defer os.RemoveAll(dir)
 	var both [2]bucketCluster
 	for i, name := range []string{"few", "many"} {
-		if both[i].cluster, err = start(ctx, &Options{Program: program, Dir: filepath.Join(dir, name), Progress: o.Progress}); err != nil {
+		form := Options{Program: program, Dir: filepath.Join(dir, name), Progress: o.Progress, OneServer: o.OneServer, Processes: o.OneServer}
+		if both[i].cluster, err = start(ctx, &form); err != nil {
 			return err
 		}
 		defer both[i].kill()

@@ -34,6 +34,8 @@ type Options struct {
 	Count, Requests int
 	Idle            time.Duration
 	Progress        func(string)
+	// OneServer is for the caller, which starts the clusters.
+	OneServer bool
 }
 
 // Check rejects options that cannot work.
