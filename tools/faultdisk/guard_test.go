@@ -25,7 +25,7 @@ func TestKilledWhileHung(t *testing.T) {
 		return
 	}
 	if testing.Short() {
-		t.Skip("takes a minute")
+		t.Skip("mounts a file system")
 	}
 	if os.Geteuid() != 0 {
 		t.Skip("not root: the faulty block devices need mount(2) and loop devices")
@@ -42,7 +42,7 @@ func TestKilledWhileHung(t *testing.T) {
 	}
 	lines := bufio.NewScanner(out)
 	device := ""
-	for lines.Scan() && device == "" {
+	for device == "" && lines.Scan() {
 		t.Log(lines.Text())
 		device, _ = strings.CutPrefix(lines.Text(), "hung ")
 		if device == lines.Text() {

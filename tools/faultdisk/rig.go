@@ -127,6 +127,7 @@ func (r *Rig) unmount(t testing.TB) {
 // died: then it aborts the file system, which fails every I/O that still waits
 // for it, and takes the rig apart.
 const guardScript = `trap 'umount -f "$0"; for l in $(losetup -n -O NAME,BACK-FILE | grep -F "$0/" | cut -d" " -f1); do losetup -d $l; done; umount -l "$0"; exit' TERM
+echo; exec >/dev/null
 while :; do sleep 0.2; done`
 
 // guard starts the process that cleans up after a test process that was killed
@@ -135,6 +136,10 @@ while :; do sleep 0.2; done`
 func (r *Rig) guard(t testing.TB) {
 	cmd := exec.Command("/bin/sh", "-c", guardScript, r.dir)
 	cmd.SysProcAttr = &unix.SysProcAttr{Pdeathsig: unix.SIGTERM, Setpgid: true}
+	armed, err := cmd.StdoutPipe()
+	if err != nil {
+		t.Fatalf("guard: %v", err)
+	}
 	started, stop, ended := make(chan error), make(chan struct{}), make(chan struct{})
 	go func() { // ends with the test
 		defer close(ended)
@@ -153,6 +158,9 @@ func (r *Rig) guard(t testing.TB) {
 		t.Fatalf("guard: %v", err)
 	}
 	t.Cleanup(func() { close(stop); <-ended })
+	if _, err := armed.Read(make([]byte, 1)); err != nil { // before its trap is set, the signal would end it
+		t.Fatalf("guard: %v", err)
+	}
 }
 
 // SetReadOnly marks the loop device read-only, also for those who have it open.
