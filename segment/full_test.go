@@ -149,7 +149,7 @@ func TestFullDiskComesBackByCompactionAlone(t *testing.T) {
 	t.Parallel()
 	dev := segmenttest.Loop(t, fullBytes, looptest.Attach)
 	log, err := segment.Open(t.Context(), dev, segment.Options{
-		Disk: ashlar.DiskID{1}, IndexDir: t.TempDir(), SegmentBytes: fullSegmentBytes, Writers: fullWriters,
+		Disk: ashlar.DiskID{1}, IndexDir: segmenttest.MemoryDir(t), SegmentBytes: fullSegmentBytes, Writers: fullWriters,
 		CompactBytesPerSecond: -1, // when this test says so
 	})
 	if err != nil {
@@ -211,7 +211,7 @@ func TestCompactionOfWhatDoesNotPack(t *testing.T) {
 	t.Parallel()
 	dev := segmenttest.Loop(t, 64*ashlar.MiB, looptest.Attach)
 	log, err := segment.Open(t.Context(), dev, segment.Options{
-		Disk: ashlar.DiskID{1}, IndexDir: t.TempDir(), SegmentBytes: fullSegmentBytes, Writers: fullWriters, CompactBytesPerSecond: -1,
+		Disk: ashlar.DiskID{1}, IndexDir: segmenttest.MemoryDir(t), SegmentBytes: fullSegmentBytes, Writers: fullWriters, CompactBytesPerSecond: -1,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -268,7 +268,7 @@ func TestAFullLogWaitsForItsCompaction(t *testing.T) {
 	t.Parallel()
 	const writes, callers, length, percent = 5_000, 8, 100_000, 80
 	log, err := segment.Open(t.Context(), segmenttest.Loop(t, fullBytes, looptest.Attach), segment.Options{
-		Disk: ashlar.DiskID{1}, IndexDir: t.TempDir(), SegmentBytes: fullSegmentBytes, Writers: fullWriters,
+		Disk: ashlar.DiskID{1}, IndexDir: segmenttest.MemoryDir(t), SegmentBytes: fullSegmentBytes, Writers: fullWriters,
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -100,7 +100,7 @@ var _ segment.Device = (*File)(nil)
 // over it by attach, which is looptest.Attach.
 func Loop(t testing.TB, bytes int64, attach func(t testing.TB, file string, logical uint32) string) *File {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), "backing")
+	path := filepath.Join(MemoryDir(t), "backing")
 	f, err := os.Create(path)
 	if err != nil {
 		t.Fatal(err)

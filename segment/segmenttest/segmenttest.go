@@ -46,7 +46,7 @@ func Run(t *testing.T, device func(t *testing.T) segment.Device) {
 		{"ReopenOften", reopenOften},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			c.test(&bench{T: t, dev: device(t), dir: t.TempDir(), disk: ashlar.DiskID(ashlar.NewID()), rng: rand.New(rand.NewPCG(1, 2))})
+			c.test(&bench{T: t, dev: device(t), dir: MemoryDir(t), disk: ashlar.DiskID(ashlar.NewID()), rng: rand.New(rand.NewPCG(1, 2))})
 		})
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"ashlar"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/audit"
+	"ashlar/segment/segmenttest"
 	"ashlar/tools/dev"
 	"ashlar/tools/internal/exit"
 )
@@ -96,7 +97,7 @@ func TestEveryCommandIsAudited(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts a cluster")
 	}
-	tmp, cfg := t.TempDir(), dev.Defaults()
+	tmp, cfg := segmenttest.MemoryDir(t), dev.Defaults()
 	cfg.Dir, cfg.S3, cfg.Admin, cfg.DiskBytes, cfg.TLSInside = filepath.Join(tmp, "dev"), "127.0.0.1:0", "127.0.0.1:0", ashlar.GiB, true
 	cfg.Hosts, cfg.Disks, cfg.Members, cfg.Profile = 1, 1, 1, ashlar.Code{K: 2, M: 1}
 	cluster, err := dev.Start(t.Context(), cfg, dev.Options{})

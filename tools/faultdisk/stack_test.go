@@ -13,6 +13,7 @@ import (
 	"ashlar"
 	"ashlar/diskmgr"
 	"ashlar/segment"
+	"ashlar/segment/segmenttest"
 	"ashlar/tools/faultdisk"
 )
 
@@ -63,12 +64,7 @@ func (s *stack) claim() {
 // the index flushes is not what is tested here, and the machine's disk is slow.
 func indexDir(t *testing.T) string {
 	t.Helper()
-	dir, err := os.MkdirTemp("/dev/shm", "faultdisk")
-	if err != nil {
-		dir = t.TempDir()
-	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	return filepath.Join(dir, "index")
+	return filepath.Join(segmenttest.MemoryDir(t), "index")
 }
 
 func newDisk(t *testing.T, seed uint64) *faultdisk.Disk {

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"ashlar/placement/health"
+	"ashlar/segment/segmenttest"
 )
 
 const (
@@ -152,6 +153,7 @@ func TestAlertsFire(t *testing.T) {
 	if testing.Short() {
 		t.Skip("evaluates the rules over days of samples")
 	}
+	t.Setenv("TMPDIR", segmenttest.MemoryDir(t)) // each case creates a database
 	promtool(t, "test", "rules", "testdata/alerts.yml", "testdata/alerts-over-hours.yml")
 }
 

@@ -2,12 +2,14 @@ package replica
 
 import (
 	"context"
+	"path/filepath"
 	"testing"
 	"time"
 
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/metatest"
+	"ashlar/segment/segmenttest"
 )
 
 // fresh gives each subtest two shards of one cluster that nobody used before.
@@ -30,8 +32,12 @@ func (f fresh) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) 
 
 func conform(t *testing.T, hosts, replicas int, overGRPC bool) {
 	const shards = 50
+	root := segmenttest.MemoryDir(t) // first, so that it outlives the hosts
 	c := newCluster(t, hosts, shards, replicas, false)
 	c.overGRPC, c.tick, c.cacheBytes = overGRPC, 30*time.Millisecond, defaultCacheBytes
+	for _, n := range c.hosts {
+		n.dir = filepath.Join(root, filepath.Base(n.dir))
+	}
 	c.startAll()
 	store, next := c.store(), ashlar.ShardID(0)
 	metatest.Run(t, func(t *testing.T) meta.Store {
