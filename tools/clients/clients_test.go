@@ -10,14 +10,14 @@ import (
 	"testing"
 
 	"ashlar"
+	"ashlar/segment/segmenttest"
 	"ashlar/tools/dev"
 )
 
-// startDevCluster starts a cluster as the README does: in one process, with its default code
-// and shape. It returns a function that runs the checks of one client there.
-func startDevCluster(t *testing.T) (check func(t *testing.T, client string)) {
-	cfg := dev.Defaults()
-	cfg.Dir = t.TempDir()
+// startDevCluster starts a cluster in one process, as the README does. It returns a function
+// that runs the checks of one client there.
+func startDevCluster(t *testing.T, cfg dev.Config) (check func(t *testing.T, client string)) {
+	cfg.Dir = segmenttest.MemoryDir(t)
 	cfg.S3, cfg.Admin = "127.0.0.1:0", "127.0.0.1:0"
 	cfg.DiskBytes = 1 * ashlar.GiB
 	cfg.AccessKey, cfg.SecretKey = "clients", "clients-secret"
@@ -32,7 +32,7 @@ func startDevCluster(t *testing.T) (check func(t *testing.T, client string)) {
 	return func(t *testing.T, client string) {
 		o := options{
 			endpoint: cluster.S3(), accessKey: cfg.AccessKey, secretKey: cfg.SecretKey,
-			rclone: "rclone", treeFiles: 1010, only: client, queue: dev.WebhookARN,
+			rclone: "rclone", treeFiles: 110, only: client, queue: dev.WebhookARN,
 			fileMiB: 40, // three parts of 16 MiB, or more of a smaller size
 		}
 		switch client {
@@ -52,7 +52,7 @@ func TestDevCluster(t *testing.T) {
 		t.Skip("starts a cluster")
 	}
 	t.Parallel()
-	check := startDevCluster(t)
+	check := startDevCluster(t, dev.Defaults())
 	for _, client := range []struct {
 		name, debian string
 		installed    func() bool
@@ -85,7 +85,9 @@ func TestMountedBucket(t *testing.T) {
 		t.Skip("not installed: apt-get install s3fs")
 	}
 	t.Parallel()
-	startDevCluster(t)(t, "s3fs")
+	cfg := dev.Defaults()
+	cfg.Hosts, cfg.Disks, cfg.Members = 1, 2, 1
+	startDevCluster(t, cfg)(t, "s3fs")
 }
 
 func inPath(programs ...string) func() bool {

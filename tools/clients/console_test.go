@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ashlar"
+	"ashlar/segment/segmenttest"
 	"ashlar/tools/dev"
 )
 
@@ -30,7 +31,7 @@ func TestConsole(t *testing.T) {
 		t.Skip("not installed: apt-get install npm chromium")
 	}
 	cfg := dev.Defaults()
-	cfg.Dir = t.TempDir()
+	cfg.Dir = segmenttest.MemoryDir(t)
 	cfg.S3, cfg.Admin = "127.0.0.1:0", "127.0.0.1:0"
 	cfg.Hosts, cfg.Disks, cfg.Members, cfg.DiskBytes = 1, 2, 1, ashlar.GiB
 	cfg.AccessKey, cfg.SecretKey = "clients", "clients-secret"

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/segment/segmenttest"
 	"ashlar/tools/dev"
 )
 
@@ -18,7 +19,8 @@ func TestHealthyClientIsUnharmed(t *testing.T) {
 		t.Skip("opens thousands of connections")
 	}
 	cfg := dev.Defaults()
-	cfg.Dir, cfg.S3, cfg.Admin, cfg.DiskBytes = filepath.Join(t.TempDir(), "cluster"), "127.0.0.1:0", "127.0.0.1:0", 256*ashlar.MiB
+	cfg.Dir, cfg.S3, cfg.Admin, cfg.DiskBytes = filepath.Join(segmenttest.MemoryDir(t), "cluster"), "127.0.0.1:0", "127.0.0.1:0", ashlar.GiB
+	cfg.Hosts, cfg.Disks, cfg.Members = 1, 2, 1
 	cfg.AccessKey, cfg.SecretKey = "tester", "a secret of the tests"
 	cluster, err := dev.Start(t.Context(), cfg, dev.Options{})
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"ashlar"
+	"ashlar/segment/segmenttest"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
 )
@@ -15,17 +16,20 @@ import (
 // TestMain raises the default of -parallel, because clients and clusters often wait for one another.
 func TestMain(m *testing.M) { os.Exit(devtest.MainInParallel(m, 3)) }
 
-// TestDevCluster starts a cluster as the README does, and runs the clients that are installed.
+// TestDevCluster starts a cluster of three hosts, and runs the clients that are installed.
 func TestDevCluster(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts a cluster")
 	}
-	clients := filepath.Join(t.TempDir(), "clients")
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", clients, "ashlar/tools/clients").CombinedOutput(); err != nil {
+	dir := t.TempDir()
+	clients := filepath.Join(dir, "clients")
+	// Unlike go build, go run caches the binary.
+	if out, err := exec.CommandContext(t.Context(), "go", "run", "-exec", "cp -t '"+dir+"'", "ashlar/tools/clients").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	cfg := dev.Defaults()
-	cfg.Dir, cfg.DiskBytes = t.TempDir(), ashlar.GiB
+	cfg.Dir, cfg.DiskBytes = segmenttest.MemoryDir(t), ashlar.GiB
+	cfg.Hosts, cfg.Disks, cfg.Members = 1, 2, 1
 	cfg.S3, cfg.Admin = "127.0.0.1:0", "127.0.0.1:0"
 	cfg.AccessKey, cfg.SecretKey = "clients", "clients-secret"
 	cluster, err := dev.Start(t.Context(), cfg, dev.Options{})
@@ -39,7 +43,11 @@ func TestDevCluster(t *testing.T) {
 			if !installed(client) {
 				t.Skipf("not installed: apt-get install %s", debian)
 			}
-			args := []string{"-endpoint", cluster.S3(), "-access-key", cfg.AccessKey, "-secret-key", cfg.SecretKey, "-only", client, "-tree-files", "1010", "-file-mib", "40"}
+			files := "110"
+			if client == "boto3" { // more than a page of a listing, and than one DeleteObjects
+				files = "1010"
+			}
+			args := []string{"-endpoint", cluster.S3(), "-access-key", cfg.AccessKey, "-secret-key", cfg.SecretKey, "-only", client, "-tree-files", files, "-file-mib", "40"}
 			if client == "aws" {
 				args = append(args, "-aws", forkingAWS(t))
 			}

@@ -13,11 +13,17 @@ import sys
 
 
 def serve(path: str) -> None:
+    import functools
     import gc
 
     import awscli.clidriver
 
-    awscli.clidriver.create_clidriver()  # imports the commands
+    session = awscli.clidriver.create_clidriver().session  # imports the commands
+    loader = session.get_component("data_loader")
+    files = type(loader.file_loader)
+    files.load_file = staticmethod(functools.cache(files().load_file))  # each fork has its own copy
+    loader.load_data("endpoints")
+    loader.load_service_model("s3", "service-2")
     gc.freeze()
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
     with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as listener:
