@@ -17,9 +17,12 @@ func packages(t *testing.T) (deb, rpm string) {
 		t.Skip("builds the whole binary and two packages")
 	}
 	dir := t.TempDir()
+	// The packages get a script that calls the binary, which takes long to compress and unpack.
+	// tools/servers installs the real package.
+	put(t, dir+"/script", []byte("#!/bin/sh\nexec '"+dir+"/ashlar' \"$@\"\n"), 0o755)
 	for _, args := range [][]string{
 		{"run", "-exec", "cp -t '" + dir + "'", "./tools/ashlar"}, // unlike go build, it caches the binary
-		{"run", "./tools/package", "-binary", dir + "/ashlar", "-formats", "deb,rpm", "-version", "1.2", "-out", dir},
+		{"run", "./tools/package", "-binary", dir + "/script", "-formats", "deb,rpm", "-version", "1.2", "-out", dir},
 	} {
 		cmd := exec.Command("go", args...)
 		cmd.Dir = ".."
@@ -54,7 +57,7 @@ func TestPackages(t *testing.T) {
 	put(t, root+"/usr/lib/systemd/catalog/systemd.catalog", []byte("-- f77379a8490b408bbe5f6940505a777b\nSubject: x\nDefined-By: systemd\n\nx\n"), 0o644)
 	dpkg := func(args ...string) string {
 		t.Helper()
-		args = append([]string{"--root=" + root, "--force-script-chrootless", "--force-depends", "--log=" + root + "/log"}, args...)
+		args = append([]string{"--root=" + root, "--force-script-chrootless", "--force-depends", "--force-unsafe-io", "--log=" + root + "/log"}, args...)
 		out, err := exec.Command("dpkg", args...).CombinedOutput()
 		if err != nil {
 			t.Fatalf("dpkg %v: %v\n%s", args, err, out)
