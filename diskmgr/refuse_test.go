@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"hash/maphash"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -191,7 +193,7 @@ func TestADeviceWithPartitions(t *testing.T) {
 
 func refuseThenConsent(t *testing.T, path, file, why string) {
 	t.Helper()
-	before := contents(t, file)
+	before := digest(t, file)
 	name := filepath.Base(path) // neither files nor loop devices have a serial
 	for _, accept := range []string{"", "ZL2A7K3B"} {
 		o := options()
@@ -205,7 +207,7 @@ func refuseThenConsent(t *testing.T, path, file, why string) {
 		if accept == "" && (!strings.Contains(refusal.Why, why) || !strings.HasSuffix(refusal.Why, "--erase "+name)) {
 			t.Errorf("the refusal says %q; it should name %q and the remedy", refusal.Why, why)
 		}
-		if !bytes.Equal(before, contents(t, file)) {
+		if digest(t, file) != before {
 			t.Fatal("a refused claim changed the device")
 		}
 	}
@@ -335,4 +337,21 @@ sdf GONE not ours: cannot be read: stat /dev/sdf: no such file or directory
 // checksum is the format's crc32c, written here again on purpose.
 func checksum(parts ...[]byte) uint32 {
 	return crc32.Checksum(bytes.Join(parts, nil), crc32.MakeTable(crc32.Castagnoli))
+}
+
+var digestSeed = maphash.MakeSeed()
+
+func digest(t *testing.T, path string) uint64 {
+	t.Helper()
+	f, err := os.Open(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	var h maphash.Hash
+	h.SetSeed(digestSeed)
+	if _, err := io.Copy(&h, f); err != nil {
+		t.Fatal(err)
+	}
+	return h.Sum64()
 }

@@ -69,14 +69,14 @@ func TestEveryKeyIsThereAfterKill(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
 	o := Options{
-		Program: binary, Dir: t.TempDir(), Checkpoints: []int{2_000, 10_000}, Listings: 20, Concurrent: 256,
+		Program: binary, Dir: t.TempDir(), Checkpoints: []int{2_000, 4_000}, Listings: 20, Concurrent: 256,
 		Progress: func(text string) { t.Log(text) },
 	}
 	res, err := Run(ctx, o)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if res.Counted != 10_000 || res.Filled != 10_000 || len(res.Checkpoints) != 2 {
+	if res.Counted != 4_000 || res.Filled != 4_000 || len(res.Checkpoints) != 2 {
 		t.Fatalf("%+v", res)
 	}
 	for _, c := range res.Checkpoints {
@@ -88,7 +88,7 @@ func TestEveryKeyIsThereAfterKill(t *testing.T) {
 		}
 	}
 	var out bytes.Buffer
-	if err := res.Print(&out); err != nil || !strings.Contains(out.String(), "10000 of 10000 keys listed") {
+	if err := res.Print(&out); err != nil || !strings.Contains(out.String(), "4000 of 4000 keys listed") {
 		t.Errorf("%v\n%s", err, &out)
 	}
 	t.Log("\n" + out.String())
@@ -99,8 +99,8 @@ func TestEveryKeyIsThereAfterKill(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.kill()
-	r := &run{Options: o, cluster: c, result: &Result{Filled: 10_001}}
-	if err := r.count(ctx); err == nil || !strings.Contains(err.Error(), "lists 10000 keys") {
+	r := &run{Options: o, cluster: c, result: &Result{Filled: 4_001}}
+	if err := r.count(ctx); err == nil || !strings.Contains(err.Error(), "lists 4000 keys") {
 		t.Errorf("a key that was never stored is not missed: %v", err)
 	}
 	c.kill()

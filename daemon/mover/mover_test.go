@@ -55,7 +55,7 @@ func newRig(t testing.TB) *rig {
 		r.m.Hosts = append(r.m.Hosts, topology.Host{ID: ashlar.HostID(i + 1)})
 		r.m.Disks = append(r.m.Disks, topology.Disk{ID: ashlar.DiskID{byte(i + 1)}, Host: ashlar.HostID(i + 1), Name: fmt.Sprint("d", i)})
 		log, err := segment.Open(t.Context(), simdev.New(64*ashlar.MiB, 4096, uint64(i)), segment.Options{
-			Disk: r.m.Disks[i].ID, IndexDir: filepath.Join(dir, fmt.Sprint(i)), SegmentBytes: 4 * ashlar.MiB,
+			Disk: r.m.Disks[i].ID, IndexDir: filepath.Join(dir, fmt.Sprint(i)), SegmentBytes: 4 * ashlar.MiB, Unused: true,
 		})
 		if err != nil {
 			t.Fatal(err)

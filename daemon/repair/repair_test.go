@@ -112,7 +112,7 @@ func (r *rig) open(t *testing.T, i int) {
 	t.Helper()
 	r.lives++
 	log, err := segment.Open(context.Background(), r.devs[i], segment.Options{
-		Disk: ashlar.DiskID{byte(i + 1)}, IndexDir: filepath.Join(r.dir, fmt.Sprint(r.lives)),
+		Disk: ashlar.DiskID{byte(i + 1)}, IndexDir: filepath.Join(r.dir, fmt.Sprint(r.lives)), Unused: r.logs[i] == nil,
 		SegmentBytes: 4 * ashlar.MiB, IOTimeout: 5 * time.Second,
 	})
 	if err != nil {

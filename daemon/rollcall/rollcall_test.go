@@ -58,7 +58,7 @@ func newRig(t testing.TB) *rig {
 	r.set(time.Now())
 	for i := range seats {
 		log, err := segment.Open(t.Context(), simdev.New(64*ashlar.MiB, 4096, uint64(i)), segment.Options{
-			Disk: m.Disks[i].ID, IndexDir: filepath.Join(r.dir, "index", fmt.Sprint(i)), SegmentBytes: 4 * ashlar.MiB,
+			Disk: m.Disks[i].ID, IndexDir: filepath.Join(r.dir, "index", fmt.Sprint(i)), SegmentBytes: 4 * ashlar.MiB, Unused: true,
 		})
 		if err != nil {
 			t.Fatal(err)

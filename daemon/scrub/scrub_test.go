@@ -121,7 +121,7 @@ func (r *rig) open(t *testing.T, i int) {
 	t.Helper()
 	r.lives++
 	log, err := segment.Open(context.Background(), r.devs[i], segment.Options{
-		Disk: ashlar.DiskID{byte(i + 1)}, IndexDir: filepath.Join(r.dir, fmt.Sprint(r.lives)),
+		Disk: ashlar.DiskID{byte(i + 1)}, IndexDir: filepath.Join(r.dir, fmt.Sprint(r.lives)), Unused: r.logs[i] == nil,
 		SegmentBytes: segmentBytes, IOTimeout: 5 * time.Second, CompactBytesPerSecond: -1,
 	})
 	if err != nil {
