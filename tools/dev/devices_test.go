@@ -68,7 +68,10 @@ func TestLoopDevices(t *testing.T) {
 		devtest.AwaitHealthy(t, clustertest.HealBound, c.Status)
 		when := fmt.Sprintf("start %d with devices %v", i+1, order)
 		clustertest.CheckAll(t, client, objects, when)
-		more := clustertest.Samples(8, when)
+		more := clustertest.ShortSamples(8, when)
+		if i == 0 {
+			more = clustertest.Samples(8, when)
+		}
 		clustertest.PutAll(t, client, more)
 		objects = append(objects, more...)
 		clustertest.CheckAll(t, client, objects, when)

@@ -48,6 +48,7 @@ type running interface {
 
 func restart(t *testing.T, start func(dev.Config) (running, error)) {
 	cfg := clustertest.Config(t)
+	cfg.MissingAfter = clustertest.MissingSoon
 	cfg.Zones, cfg.Hosts, cfg.Disks, cfg.Members, cfg.Profile = 3, 1, 3, 3, ashlar.Code{K: 2, M: 1}
 	if c, err := start(foreign(t, cfg)); err == nil {
 		c.Close()
@@ -73,6 +74,7 @@ func restart(t *testing.T, start func(dev.Config) (running, error)) {
 	// Without flags and keys: everything is as it was.
 	again := dev.Defaults()
 	again.Dir, again.S3, again.Admin = cfg.Dir, cfg.S3, cfg.Admin
+	again.MissingAfter = cfg.MissingAfter
 	if c, err = start(again); err != nil {
 		t.Fatal(err)
 	}

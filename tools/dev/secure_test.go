@@ -167,6 +167,9 @@ func (tr *traffic) run(ctx context.Context) {
 	for n := 1; ctx.Err() == nil; n++ {
 		key, size := fmt.Sprint("o", n%20), 1000
 		if n%2 == 0 {
+			size = 300_000
+		}
+		if n%8 == 0 {
 			size = 3 << 20
 		}
 		if err := tr.round(ctx, n, key, clustertest.Content(1, key, n, size)); err != nil {

@@ -22,6 +22,7 @@ import (
 func TestStatus(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
+	cfg.MissingAfter = clustertest.MissingSoon
 	p := clustertest.StartMany(t, cfg)
 	client := clustertest.S3Client(t, p.S3(), cfg)
 	clustertest.MakeBucket(t, client)

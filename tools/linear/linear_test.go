@@ -32,7 +32,9 @@ const healBound = 2 * time.Minute
 // progressEvery is how often a long run says how far it is.
 const progressEvery = 30 * time.Second
 
-func TestMain(m *testing.M) { os.Exit(devtest.Main(m)) }
+func TestMain(m *testing.M) {
+	os.Exit(devtest.MainOfClusters(m, 2, "TestLinear", "TestTwoSites", "TestTwoSitesFindALostChange", "TestPositionOutlivesItsReplicas"))
+}
 
 // start brings up a cluster of processes: six hosts in three zones, three
 // members and two gateways.
@@ -44,6 +46,7 @@ func start(t *testing.T, isolate bool, changes ...func(*dev.Config)) *dev.Proces
 	if isolate && os.Geteuid() != 0 {
 		t.Skip("the processes are put into network namespaces, which needs root")
 	}
+	devtest.Admit(t)
 	cfg := dev.Defaults()
 	cfg.Disks, cfg.Members, cfg.Gateways, cfg.DiskBytes = 1, 3, 2, 4*ashlar.GiB
 	cfg.S3, cfg.Admin, cfg.AccessKey, cfg.SecretKey = "127.0.0.1:0", "127.0.0.1:0", "tester", "a secret of the tests"

@@ -82,6 +82,9 @@ func planted(t *testing.T, p *dev.Processes, wrap func(ashlar.HostID, wire.Shard
 	return all
 }
 
+// forPlanted leaves out the processes that planted gateways do not need.
+func forPlanted(cfg *dev.Config) { cfg.Hosts, cfg.Disks, cfg.Members, cfg.Gateways = 1, 2, 1, 1 }
+
 func noWrap(_ ashlar.HostID, s wire.Shards) wire.Shards { return s }
 func noTell(s meta.Store) meta.Store                    { return s }
 
@@ -137,7 +140,7 @@ func (s early) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) 
 // only shortly before the commit.
 func TestFindsConditionOutsideTransaction(t *testing.T) {
 	t.Parallel()
-	p := start(t, false)
+	p := start(t, false, forPlanted)
 	all := planted(t, p, noWrap, func(s meta.Store) meta.Store { return early{s} })
 	found := rounds(t, all, chooseSeed(), 4, func() {})
 	if len(found) == 0 {
@@ -257,7 +260,7 @@ func (s stubborn) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (me
 func TestFindsReadFromDeposedLeader(t *testing.T) {
 	t.Parallel()
 	seed := chooseSeed()
-	p := start(t, true)
+	p := start(t, true, forPlanted)
 	m := newMemory()
 	all := planted(t, p, m.host, func(s meta.Store) meta.Store { return stubborn{s, m} })
 	n := NewNemesis(p, seed, t.Logf)

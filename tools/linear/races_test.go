@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"ashlar/tools/dev"
 )
 
 var raceKeys = flag.Int("linear.races", 50, "keys for which TestRaces races 32 creations each")
@@ -88,7 +90,7 @@ func winnerStays(t *testing.T, all []*S3, key string, body []byte) {
 // a key, of 32 updates of one generation and of 32 completions exactly one wins.
 // It runs alone: it needs the CPU, and accepts no 503.
 func TestRaces(t *testing.T) {
-	p := start(t, false)
+	p := start(t, false, func(cfg *dev.Config) { cfg.Members = 1 })
 	all := gateways(t, p, racers)
 	t.Run("If-None-Match", func(t *testing.T) { raceCreations(t, all) })
 	t.Run("If-Match", func(t *testing.T) { raceUpdates(t, all) })

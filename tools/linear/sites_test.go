@@ -49,7 +49,7 @@ func startSites(t *testing.T, tell func(*twoSites, meta.Store) meta.Store) *twoS
 	links := [2]*siteLink{newSiteLink(t), newSiteLink(t)}
 	for i := range r.sites {
 		p := start(t, false, func(cfg *dev.Config) {
-			cfg.Hosts, cfg.Disks, cfg.Members = 1, 2, 1
+			cfg.Hosts, cfg.Disks, cfg.Members, cfg.MissingAfter = 1, 2, 1, 3*time.Second
 			cfg.ReplicateTo, cfg.DeleteVersions = "http://"+links[1-i].Addr().String(), true
 		})
 		s := &site{Processes: p, link: links[i], client: clientOf(p), nemesis: NewNemesis(p, r.seed+uint64(i), t.Logf)}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -41,6 +42,8 @@ const (
 	chaosOutAfter = 4 * time.Second
 	// errorPause is what a client waits after an error, as any would.
 	errorPause = 100 * time.Millisecond
+	// calmPause is what a client waits after each request while no fault is near, except in a campaign.
+	calmPause = 150 * time.Millisecond
 )
 
 // TestChaos writes with several clients while a nemesis kills processes, hosts
@@ -72,6 +75,9 @@ func TestChaos(t *testing.T) {
 					return
 				default:
 					c.step()
+					if run.calm.Load() {
+						time.Sleep(calmPause)
+					}
 				}
 			}
 		})
@@ -100,6 +106,7 @@ type chaos struct {
 	gateways []*s3.Client
 	clients  []*chaosClient
 	inspect  *clustertest.Inspector
+	calm     atomic.Bool // no fault is near
 
 	mu     sync.Mutex
 	counts map[string]int

@@ -37,6 +37,7 @@ type chaosKey struct {
 type chaosWrite struct {
 	size  int
 	parts []int
+	etag  string
 }
 
 func (c *chaos) newClient(i int) *chaosClient {
@@ -148,8 +149,10 @@ func (c *chaosClient) written(what string, k *chaosKey, seq int, err error) {
 
 func (c *chaosClient) next(k *chaosKey, w chaosWrite) (seq int, b []byte) {
 	c.seq++
+	b = clustertest.Content(c.seed, k.key, c.seq, w.size)
+	w.etag = clustertest.ETag(b, w.parts)
 	k.writes[c.seq] = w
-	return c.seq, clustertest.Content(c.seed, k.key, c.seq, w.size)
+	return c.seq, b
 }
 
 func seqAttributes(seq int) map[string]string { return map[string]string{"seq": strconv.Itoa(seq)} }
@@ -179,7 +182,7 @@ func (c *chaosClient) upload(ctx context.Context, g *s3.Client, k *chaosKey) err
 	for _, n := range parts {
 		size += n
 	}
-	seq, b := c.next(k, chaosWrite{size, parts})
+	seq, b := c.next(k, chaosWrite{size: size, parts: parts})
 	up, err := g.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{
 		Bucket: aws.String(clustertest.BucketName), Key: &k.key, Metadata: seqAttributes(seq),
 	})
@@ -235,8 +238,8 @@ func (c *chaosClient) get(ctx context.Context, g *s3.Client, k *chaosKey, began 
 	switch {
 	case !bytes.Equal(b, want):
 		return k.wrong("write %d: %d bytes of which the first wrong one is %d, want %d bytes", seq, len(b), firstDifference(b, want), w.size)
-	case aws.ToString(out.ETag) != clustertest.ETag(want, w.parts):
-		return k.wrong("write %d: ETag %s, want %s", seq, aws.ToString(out.ETag), clustertest.ETag(want, w.parts))
+	case aws.ToString(out.ETag) != w.etag:
+		return k.wrong("write %d: ETag %s, want %s", seq, aws.ToString(out.ETag), w.etag)
 	}
 	return nil
 }
@@ -306,8 +309,7 @@ func (c *chaosClient) listed(k *chaosKey, o types.Object, ok bool) error {
 	}
 	for _, cl := range k.allowed {
 		w, written := k.writes[cl.seq]
-		if written && int64(w.size) == aws.ToInt64(o.Size) &&
-			aws.ToString(o.ETag) == clustertest.ETag(clustertest.Content(c.seed, k.key, cl.seq, w.size), w.parts) {
+		if written && int64(w.size) == aws.ToInt64(o.Size) && aws.ToString(o.ETag) == w.etag {
 			return nil
 		}
 	}

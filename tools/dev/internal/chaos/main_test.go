@@ -6,4 +6,11 @@ import (
 	"ashlar/tools/dev/internal/clustertest"
 )
 
-func TestMain(m *testing.M) { clustertest.Main(m) }
+func TestMain(m *testing.M) {
+	clustertest.Main(m,
+		"TestChaos",
+		"TestFault01PowerCutOfOneHost",
+		"TestFault02PowerCutOfAllHosts",
+		"TestFault15AllDisksLie",
+	)
+}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ashlar/tools/dev"
+	"ashlar/tools/dev/devtest"
 )
 
 // What the nemesis kills. A process is started again by the supervisor, hosts
@@ -50,8 +51,9 @@ func (n *nemesis) run(d time.Duration) {
 	wantAll := slices.Contains(n.kinds, killAll)
 	n.kinds = slices.DeleteFunc(n.kinds, func(kind string) bool { return kind == killAll })
 	for time.Since(n.since) < d || n.untried() && time.Since(n.since) < d+time.Minute {
-		time.Sleep(time.Duration(300+n.rng.IntN(1700)) * time.Millisecond)
+		time.Sleep(time.Duration(50+n.rng.IntN(1700)) * time.Millisecond)
 		n.revive(func(back time.Time) bool { return time.Now().After(back) })
+		n.hurryClients()
 		// Everything at once at one and two thirds of the time, or every 30 s.
 		if wantAll && time.Since(n.since) > time.Duration(n.alls+1)*min(d/3, 30*time.Second) && n.alls < max(2, int(d/(30*time.Second))) {
 			n.alls++
@@ -61,7 +63,17 @@ func (n *nemesis) run(d time.Duration) {
 		n.step()
 	}
 	for ; wantAll && n.alls < 2; n.alls++ {
+		n.hurryClients()
 		n.killEverything()
+	}
+}
+
+// hurryClients returns when the clients send without a pause, so that a fault meets requests in flight.
+func (n *nemesis) hurryClients() {
+	n.calm.Store(false)
+	time.Sleep(calmPause + 100*time.Millisecond)
+	if !devtest.IsCampaign() && !n.untried() {
+		time.AfterFunc(40*time.Millisecond, func() { n.calm.Store(true) }) // before the next call
 	}
 }
 

@@ -22,27 +22,38 @@ const RequestBound = 40 * time.Second
 // the worst piece. Asking too early costs work, nothing else.
 const MissingAfter = 6 * time.Second
 
+// MissingSoon is for tests that wait for repairs, and do not mind a needless one. The first comparison
+// after a fault then covers all stripes; a second would follow up to ten seconds later.
+const MissingSoon = 3 * time.Second
+
 // testsAtOnce leaves room for a second package, which go test runs at the same time on two cores.
 // With more, the test's own process starves, and its clusters and disks seem to hang.
 const testsAtOnce = 4
 
-// Main is the TestMain of a package whose tests start clusters.
-func Main(m *testing.M) { os.Exit(devtest.MainInParallel(m, testsAtOnce)) }
+// Main is the TestMain of a package whose tests start clusters. If it names its longest tests, those
+// start first, and the clusters are in memory where there is room.
+func Main(m *testing.M, longest ...string) {
+	if len(longest) == 0 {
+		os.Exit(devtest.MainInParallel(m, testsAtOnce))
+	}
+	os.Exit(devtest.MainOfClusters(m, testsAtOnce, longest...))
+}
 
 // MainOnSmallServers is Main with one core for each process that a test starts. Dozens of them share
 // two cores, and a second scheduler thread in each only spins. Tests that search for races use Main.
-func MainOnSmallServers(m *testing.M) {
+func MainOnSmallServers(m *testing.M, longest ...string) {
 	if err := os.Setenv("GOMAXPROCS", "1"); err != nil {
 		panic(err)
 	}
-	Main(m)
+	Main(m, longest...)
 }
 
-// Config is a small cluster on free ports in the test's directory.
+// Config is a small cluster on free ports in the test's directory. It waits for the test's turn.
 func Config(t testing.TB) dev.Config {
 	if testing.Short() {
 		t.Skip("starts a cluster")
 	}
+	devtest.Admit(t)
 	cfg := dev.Defaults()
 	cfg.Dir = filepath.Join(t.TempDir(), "cluster")
 	cfg.S3, cfg.Admin = "127.0.0.1:0", "127.0.0.1:0"

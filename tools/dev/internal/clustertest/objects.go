@@ -3,12 +3,14 @@ package clustertest
 import (
 	"bytes"
 	"context"
+	"crypto/aes"
+	"crypto/cipher"
 	"crypto/md5"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"math/rand/v2"
+	"io"
 	"net/http"
 	"testing"
 	"time"
@@ -65,7 +67,9 @@ func Bounded(t testing.TB, bound time.Duration, what string) (context.Context, f
 // number of the write.
 func Content(seed uint64, key string, seq, size int) []byte {
 	b := make([]byte, size)
-	rand.NewChaCha8(sha256.Sum256(fmt.Appendf(nil, "%d/%s/%d", seed, key, seq))).Read(b)
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d/%s/%d", seed, key, seq))
+	block, _ := aes.NewCipher(sum[:aes.BlockSize]) // the length is valid
+	cipher.NewCTR(block, sum[aes.BlockSize:]).XORKeyStream(b, b)
 	return b
 }
 
@@ -103,9 +107,32 @@ type Object struct {
 
 // Samples are objects of all kinds of size: empty, one byte, copies on both
 // sides of the border to erasure coding, one stripe, two stripes.
-func Samples(seed uint64, prefix string) []Object {
+func Samples(seed uint64, prefix string) []Object { return samples(seed, prefix, devspec.StripeBytes) }
+
+// ShortStripeBytes is a length of stripes with which a test moves less data.
+const ShortStripeBytes = 1 << 20
+
+// ShortSamples are the Samples for stripes of ShortStripeBytes. They also serve where only the number
+// of objects matters.
+func ShortSamples(seed uint64, prefix string) []Object {
+	return samples(seed, prefix, ShortStripeBytes)
+}
+
+// ManySamples are sets of ShortSamples between two sets of Samples.
+func ManySamples(sets int, prefix string) (all []Object) {
+	for i := range sets {
+		set := ShortSamples
+		if i == 0 || i == sets-1 {
+			set = Samples
+		}
+		all = append(all, set(uint64(i), fmt.Sprint(prefix, i))...)
+	}
+	return all
+}
+
+func samples(seed uint64, prefix string, stripeBytes int) []Object {
 	var all []Object
-	for i, size := range []int{0, 1, 4097, devspec.SmallMax, devspec.SmallMax + 1, 777_777, 3 << 20, devspec.StripeBytes, devspec.StripeBytes + 123_456} {
+	for i, size := range []int{0, 1, 4097, devspec.SmallMax, devspec.SmallMax + 1, 777_777, stripeBytes * 3 / 8, stripeBytes, stripeBytes + 123_456} {
 		key := fmt.Sprintf("%s/%d", prefix, i)
 		all = append(all, Object{key, 1, Content(seed, key, 1, size)})
 	}
@@ -129,13 +156,17 @@ func PutAll(t testing.TB, c *s3.Client, objects []Object) {
 	}
 }
 
-// Get reads an object whole.
-func Get(ctx context.Context, c *s3.Client, key, byteRange string) ([]byte, error) {
+func open(ctx context.Context, c *s3.Client, key, byteRange string) (*s3.GetObjectOutput, error) {
 	in := &s3.GetObjectInput{Bucket: aws.String(BucketName), Key: &key}
 	if byteRange != "" {
 		in.Range = &byteRange
 	}
-	out, err := c.GetObject(ctx, in)
+	return c.GetObject(ctx, in)
+}
+
+// Get reads an object whole.
+func Get(ctx context.Context, c *s3.Client, key, byteRange string) ([]byte, error) {
+	out, err := open(ctx, c, key, byteRange)
 	if err != nil {
 		return nil, err
 	}
@@ -143,6 +174,28 @@ func Get(ctx context.Context, c *s3.Client, key, byteRange string) ([]byte, erro
 	body := bytes.NewBuffer(make([]byte, 0, aws.ToInt64(out.ContentLength)+bytes.MinRead))
 	_, err = body.ReadFrom(out.Body)
 	return body.Bytes(), err
+}
+
+// compare reads an object in small pieces, and fails unless it is exactly want.
+func compare(ctx context.Context, c *s3.Client, key, byteRange string, want []byte) error {
+	out, err := open(ctx, c, key, byteRange)
+	if err != nil {
+		return err
+	}
+	defer out.Body.Close()
+	buf := make([]byte, min(len(want)+1, 128<<10))
+	for at := 0; ; {
+		n, err := out.Body.Read(buf)
+		if !bytes.HasPrefix(want[at:], buf[:n]) {
+			return fmt.Errorf("wrong bytes between %d and %d", at, at+n)
+		}
+		if at += n; err == io.EOF && at == len(want) {
+			return nil
+		}
+		if err != nil {
+			return fmt.Errorf("after %d of %d bytes: %w", at, len(want), err)
+		}
+	}
 }
 
 // CheckAll reads every object whole and in ranges.
@@ -160,8 +213,11 @@ func CheckOne(t testing.TB, c *s3.Client, o Object, when string) {
 		ranges = append(ranges, struct{ off, end int }{n / 3, n/3 + 1}, struct{ off, end int }{n / 2, n},
 			struct{ off, end int }{n - 1, n}, struct{ off, end int }{max(0, n/2-70_000), min(n, n/2+70_000)})
 	}
-	if n := len(o.Body); n > devspec.StripeBytes {
-		ranges = append(ranges, struct{ off, end int }{devspec.StripeBytes - 5, devspec.StripeBytes + 5})
+	for _, border := range []int{devspec.StripeBytes, ShortStripeBytes} {
+		if len(o.Body) >= border+5 {
+			ranges = append(ranges, struct{ off, end int }{border - 5, border + 5})
+			break
+		}
 	}
 	for i, r := range ranges {
 		spec := ""
@@ -169,12 +225,10 @@ func CheckOne(t testing.TB, c *s3.Client, o Object, when string) {
 			spec = fmt.Sprintf("bytes=%d-%d", r.off, r.end-1)
 		}
 		ctx, done := Bounded(t, RequestBound, "GET "+o.Key)
-		b, err := Get(ctx, c, o.Key, spec)
+		err := compare(ctx, c, o.Key, spec, o.Body[r.off:r.end])
 		done()
 		if err != nil {
 			t.Errorf("%s: GET %s %s of %d bytes: %v", when, o.Key, spec, len(o.Body), err)
-		} else if !bytes.Equal(b, o.Body[r.off:r.end]) {
-			t.Errorf("%s: GET %s %s: %d wrong bytes", when, o.Key, spec, len(b))
 		}
 	}
 }

@@ -6,4 +6,12 @@ import (
 	"ashlar/tools/dev/internal/clustertest"
 )
 
-func TestMain(m *testing.M) { clustertest.MainOnSmallServers(m) }
+func TestMain(m *testing.M) {
+	clustertest.MainOnSmallServers(m,
+		"TestAnObjectWithNoPieceLeftIsNamed",
+		"TestVerdictIsTrue",
+		"TestForgottenPieces",
+		"TestReportAndDisksAgree",
+		"TestScrubFindsAndRepairsRot",
+	)
+}

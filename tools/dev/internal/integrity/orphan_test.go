@@ -32,7 +32,7 @@ import (
 func TestGarbage(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
-	cfg.Members, cfg.TrashGrace = 1, 2*time.Second
+	cfg.Disks, cfg.Members, cfg.TrashGrace = 2, 1, 2*time.Second
 	cfg.MissingPeriod, cfg.OrphanGrace = time.Second, 4*time.Second
 	c := clustertest.StartOne(t, cfg)
 	g := clustertest.S3Client(t, c.S3(), cfg)

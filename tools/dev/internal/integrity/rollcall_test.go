@@ -21,6 +21,7 @@ import (
 func TestForgottenPieces(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
+	cfg.MissingAfter = clustertest.MissingSoon
 	cfg.Disks, cfg.Members = 2, 1
 	c := clustertest.StartOne(t, cfg)
 	g := clustertest.S3Client(t, c.S3(), cfg)

@@ -45,6 +45,7 @@ func (l scrubLog) Handle(_ context.Context, r slog.Record) error {
 func TestScrubFindsAndRepairsRot(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
+	cfg.MissingAfter = clustertest.MissingSoon
 	cfg.Disks, cfg.Members, cfg.DiskBytes, cfg.ScrubPeriod = 2, 1, 128*ashlar.MiB, 3*time.Second
 	first := clustertest.StartOne(t, cfg)
 	client := clustertest.S3Client(t, first.S3(), cfg)

@@ -1,7 +1,6 @@
 package integrity
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"flag"
@@ -34,6 +33,7 @@ var (
 const (
 	verdictHosts, verdictDisks = 3, 3 // hosts, disks of each
 	verdictBytes               = 128 * ashlar.MiB
+	firstSegmentAt             = 65536 // in a log
 	// verdictLag is how long after the last fault the status may be behind the truth.
 	verdictLag = 2 * time.Minute
 	// verdictRates: what the manual's lag is made of, shortened.
@@ -222,6 +222,32 @@ type truth struct {
 	which                        []string // pieces are missing, the first few
 }
 
+// logOf returns a snapshot of a disk's log, and where it begins. The blank segments at its end are
+// left out: they are most of it.
+func (v *verdictRun) logOf(disk int) (*inspect.Log, int64) {
+	image := v.rig.Disk(disk).Snapshot()
+	area, from, err := inspect.DataArea(image, image.Size())
+	if err != nil {
+		v.Fatal(err)
+	}
+	log, err := inspect.OpenLog(area, area.Size())
+	if err != nil {
+		v.Fatal(err)
+	}
+	blank := func(at int64) bool {
+		b := make([]byte, 2*log.BlockBytes)
+		_, err := area.ReadAt(b, at)
+		return err == nil && slices.Max(b) == 0
+	}
+	for ; log.Segments > 0; log.Segments-- {
+		end := firstSegmentAt + int64(log.Segments)*log.SegmentBytes
+		if !blank(end-log.SegmentBytes) || !blank(end-2*log.BlockBytes) { // its headers, its footer
+			break
+		}
+	}
+	return log, from
+}
+
 // count reads the devices with a program of its own, and the rows of all keys.
 func (v *verdictRun) count() truth {
 	v.Helper()
@@ -232,15 +258,7 @@ func (v *verdictRun) count() truth {
 	}
 	have, seen := map[piece]bool{}, map[piece]string{}
 	for i := range verdictHosts * verdictDisks {
-		image := v.rig.Disk(i).Image()
-		area, _, err := inspect.DataArea(bytes.NewReader(image), int64(len(image)))
-		if err != nil {
-			v.Fatal(err)
-		}
-		log, err := inspect.OpenLog(area, area.Size())
-		if err != nil {
-			v.Fatal(err)
-		}
+		log, _ := v.logOf(i)
 		records, err := log.Pieces()
 		if err != nil {
 			v.Fatal(err)
@@ -386,15 +404,7 @@ func TestVerdictFindsALie(t *testing.T) {
 		t.Fatal("no disk has the piece")
 	}
 	for i := range verdictHosts * verdictDisks { // the rig's numbers are not the map's
-		image := v.rig.Disk(i).Image()
-		area, from, err := inspect.DataArea(bytes.NewReader(image), int64(len(image)))
-		if err != nil {
-			t.Fatal(err)
-		}
-		log, err := inspect.OpenLog(area, area.Size())
-		if err != nil {
-			t.Fatal(err)
-		}
+		log, from := v.logOf(i)
 		if ashlar.DiskID(log.Disk) != v.Placement().Map().Disks[disk].ID {
 			continue
 		}
@@ -404,7 +414,7 @@ func TestVerdictFindsALie(t *testing.T) {
 		}
 		for _, r := range records {
 			if ashlar.StripeID(r.Stripe) == stripes[0].ID {
-				v.rig.Disk(i).Wipe(from+65536+int64(r.Segment)*log.SegmentBytes+int64(r.Offset), 4096)
+				v.rig.Disk(i).Wipe(from+firstSegmentAt+int64(r.Segment)*log.SegmentBytes+int64(r.Offset), 4096)
 			}
 		}
 	}

@@ -118,7 +118,7 @@ func TestReportAndDisksAgree(t *testing.T) {
 	clustertest.MakeBucket(t, g)
 	objects := clustertest.Samples(1, "live")
 	for i := range 5 {
-		objects = append(objects, clustertest.Samples(uint64(i), fmt.Sprint("more", i))...)
+		objects = append(objects, clustertest.ShortSamples(uint64(i), fmt.Sprint("more", i))...)
 	}
 	clustertest.PutAll(t, g, objects)
 	for _, o := range objects[40:] {
@@ -225,7 +225,7 @@ func TestNoFalseAlarm(t *testing.T) {
 				if rng.IntN(4) == 0 {
 					_, err = g.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: aws.String(clustertest.BucketName), Key: &key})
 				} else {
-					err = clustertest.Put(ctx, g, clustertest.Object{Key: key, Seq: n, Body: clustertest.Content(77, key, n, []int{10, 5000, 200_000, 3 << 20}[rng.IntN(4)])})
+					err = clustertest.Put(ctx, g, clustertest.Object{Key: key, Seq: n, Body: clustertest.Content(77, key, n, []int{10, 5000, 200_000, 10, 5000, 200_000, 500_000, 3 << 20}[rng.IntN(8)])})
 				}
 				if err != nil && ctx.Err() == nil {
 					t.Errorf("%s: %v", key, err)
@@ -234,6 +234,7 @@ func TestNoFalseAlarm(t *testing.T) {
 		})
 	}
 	for began, n := time.Now(), 0; time.Since(began) < 2*clustertest.MissingAfter || n < 3; n++ {
+		time.Sleep(time.Until(began.Add(time.Duration(n) * time.Second)))
 		for who, count := range map[string]func(*testing.T, *dev.Cluster) stripesHave{"the report": reported, "the disks": verified} {
 			s := count(t, c)
 			if t.Logf("%s: %+v", who, s); s.lacking+s.atRisk+s.lost+s.unknown+s.damaged+s.notAnswered > 0 {

@@ -6,4 +6,11 @@ import (
 	"ashlar/tools/dev/internal/clustertest"
 )
 
-func TestMain(m *testing.M) { clustertest.MainOnSmallServers(m) }
+func TestMain(m *testing.M) {
+	clustertest.MainOnSmallServers(m,
+		"TestClusterGrowsAndShrinks",
+		"TestMoverTargetFillsUp",
+		"TestMoverIsKilled",
+		"TestCodeChangesUnderLoad",
+	)
+}

@@ -31,21 +31,26 @@ func TestDegraded(t *testing.T) {
 	for _, c := range []struct {
 		code                           ashlar.Code
 		zones, hosts, disks, zonesDown int
+		shortStripes                   bool
 	}{
-		{ashlar.Code{K: 4, M: 2}, 3, 2, 4, 3},
-		{ashlar.Code{K: 8, M: 4}, 3, 2, 2, 1},
-		{ashlar.Code{K: 1, M: 2}, 3, 2, 1, 1},
+		{ashlar.Code{K: 4, M: 2}, 3, 2, 4, 3, true},
+		{ashlar.Code{K: 8, M: 4}, 3, 2, 2, 1, false},
+		{ashlar.Code{K: 1, M: 2}, 3, 2, 1, 1, true},
 	} {
 		t.Run(c.code.String(), func(t *testing.T) {
 			t.Parallel()
 			cfg := clustertest.Config(t)
 			cfg.DefaultEncryption = "none" // the code follows from the size as stored
 			cfg.Profile, cfg.Zones, cfg.Hosts, cfg.Disks, cfg.Members = c.code, c.zones, c.hosts, c.disks, 1
-			d := &degraded{Cluster: clustertest.StartOne(t, cfg), t: t}
+			d := &degraded{t: t, samples: clustertest.Samples}
+			if c.shortStripes {
+				cfg.StripeBytes, d.samples = clustertest.ShortStripeBytes, clustertest.ShortSamples
+			}
+			d.Cluster = clustertest.StartOne(t, cfg)
 			d.s3 = clustertest.S3Client(t, d.S3(), cfg)
 			d.in = clustertest.Inspect(d.Cluster)
 			clustertest.MakeBucket(t, d.s3)
-			d.objects = clustertest.Samples(7, "before")
+			d.objects = d.samples(7, "before")
 			clustertest.PutAll(t, d.s3, d.objects)
 			devtest.AwaitHealthy(t, clustertest.HealBound, d.Status)
 			d.disksOfGroup()
@@ -64,6 +69,7 @@ type degraded struct {
 	in      *clustertest.Inspector
 	objects []clustertest.Object
 	round   int
+	samples func(seed uint64, prefix string) []clustertest.Object
 }
 
 // disksOfGroup kills the disks of one group one by one, beyond the tolerance,
@@ -126,7 +132,7 @@ func (d *degraded) check(when string) {
 		}
 	}
 	stored, refused := 0, 0
-	for _, o := range clustertest.Samples(uint64(100+d.round), fmt.Sprintf("round%d", d.round)) {
+	for _, o := range d.samples(uint64(100+d.round), fmt.Sprintf("round%d", d.round)) {
 		if !d.writable(len(o.Body)) {
 			d.wantRefused(o, when)
 			refused++

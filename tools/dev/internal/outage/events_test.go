@@ -78,6 +78,7 @@ func TestEventsSurviveKills(t *testing.T) {
 	var failed, kills int
 	stop := make(chan struct{})
 	var clients sync.WaitGroup
+	var calm atomic.Bool // no kill is near
 	for n, url := range append(p.Gateways(), p.Gateways()...) {
 		client := clustertest.S3Client(t, url, cfg)
 		clients.Go(func() {
@@ -101,8 +102,11 @@ func TestEventsSurviveKills(t *testing.T) {
 				if err != nil {
 					failed++
 				}
+				rests := calm.Load() && len(acknowledged) >= changesWanted
 				mu.Unlock()
-				if err != nil { // the gateway is about to come back
+				if rests {
+					time.Sleep(100 * time.Millisecond)
+				} else if err != nil { // the gateway is about to come back
 					time.Sleep(20 * time.Millisecond)
 				}
 			}
@@ -118,7 +122,10 @@ func TestEventsSurviveKills(t *testing.T) {
 		if name := p.GatewayNames()[rand.IntN(2)]; p.Kill(name) {
 			kills++
 		}
-		time.Sleep(time.Second)
+		calm.Store(true)
+		time.Sleep(800 * time.Millisecond)
+		calm.Store(false)
+		time.Sleep(200 * time.Millisecond)
 	}
 	close(stop)
 	clients.Wait()

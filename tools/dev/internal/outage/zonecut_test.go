@@ -45,6 +45,7 @@ func TestZoneIsCutOff(t *testing.T) {
 		t.Run(code.String(), func(t *testing.T) {
 			t.Parallel()
 			cfg := clustertest.Config(t)
+			cfg.MissingAfter = clustertest.MissingSoon
 			cfg.Profile, cfg.Members, cfg.Gateways = code, 3, 1
 			clustertest.AttachLoops(t, &cfg)
 			p, err := dev.StartProcesses(t.Context(), cfg, dev.Options{Program: devtest.Program(t), Isolate: true})

@@ -26,6 +26,7 @@ import (
 func TestRestoreFromBackup(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
+	cfg.MissingAfter = clustertest.MissingSoon
 	cfg.Disks, cfg.Members = 2, 3
 	cfg.MissingPeriod, cfg.OrphanGrace = time.Second, 4*time.Second
 	c := clustertest.StartOne(t, cfg)
@@ -96,7 +97,7 @@ func TestRestoreFromBackup(t *testing.T) {
 	if _, err := clustertest.Get(t.Context(), client, "noise", ""); err != nil {
 		t.Errorf("what was written during the backup: %v", err)
 	}
-	clustertest.PutAll(t, client, clustertest.Samples(42, "later"))
+	clustertest.PutAll(t, client, clustertest.ShortSamples(42, "later"))
 	devtest.AwaitHealthy(t, clustertest.HealBound, c.Status)
 	// What was written after the backup has no row: it stays until it is released.
 	sums := func() (kept, freed uint64) {
@@ -128,6 +129,7 @@ func TestRestoreFromBackup(t *testing.T) {
 func TestRestoreOfABackupFromBeforeMoves(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
+	cfg.MissingAfter = clustertest.MissingSoon
 	cfg.Members, cfg.OutAfter = 1, 10*time.Second
 	clustertest.AttachLoops(t, &cfg)
 	c := clustertest.StartOne(t, cfg)

@@ -26,6 +26,7 @@ func TestRestoreReportsFreedObjects(t *testing.T) {
 	}
 	t.Parallel()
 	cfg := clustertest.Config(t)
+	cfg.MissingAfter = clustertest.MissingSoon
 	cfg.Disks, cfg.Members, cfg.TrashGrace = 1, 1, time.Second
 	c := clustertest.StartOne(t, cfg)
 	client := clustertest.S3Client(t, c.S3(), cfg)

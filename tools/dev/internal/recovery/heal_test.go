@@ -19,15 +19,13 @@ import (
 func TestDisksDieForGood(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
+	cfg.MissingAfter = clustertest.MissingSoon
 	cfg.Members, cfg.OutAfter = 1, 10*time.Second
 	clustertest.AttachLoops(t, &cfg)
 	c := clustertest.StartOne(t, cfg)
 	g := clustertest.S3Client(t, c.S3(), cfg)
 	clustertest.MakeBucket(t, g)
-	var objects []clustertest.Object
-	for i := range 4 {
-		objects = append(objects, clustertest.Samples(uint64(i), fmt.Sprint("heal", i))...)
-	}
+	objects := clustertest.ManySamples(4, "heal")
 	clustertest.PutAll(t, g, objects)
 	devtest.AwaitHealthy(t, clustertest.HealBound, c.Status)
 	in := clustertest.Inspect(c)

@@ -6,4 +6,16 @@ import (
 	"ashlar/tools/dev/internal/clustertest"
 )
 
-func TestMain(m *testing.M) { clustertest.MainOnSmallServers(m) }
+func TestMain(m *testing.M) {
+	clustertest.MainOnSmallServers(m,
+		"TestShardsFromOneReplicaAndFromTheJournal",
+		"TestDisksDieForGood",
+		"TestRestoreFromBackup",
+		"TestMetadataHeals",
+		"TestIndexLost",
+		"TestQuorumFromOneMemberAndFromTheHosts",
+		"TestRestoreOfABackupFromBeforeMoves",
+		"TestSixServers",
+		"TestStatusWhileADiskHeals",
+	)
+}

@@ -41,7 +41,7 @@ func TestMetadataHeals(t *testing.T) {
 		t.Fatal(err)
 	}
 	clustertest.Apply(t, c, dev.ReviveHost, "a1")
-	more := clustertest.Samples(32, "second")
+	more := clustertest.ShortSamples(32, "second")
 	clustertest.PutAll(t, g, more)
 	objects = append(objects, more...)
 	awaitShards(t, c, "a1 is back", func(id ashlar.ReplicaID) bool { return true })

@@ -23,7 +23,7 @@ import (
 func TestPartitionsOnAddedShards(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
-	cfg.Members = 1
+	cfg.Disks, cfg.Members = 1, 1
 	c := clustertest.StartOne(t, cfg)
 	first := len(c.Placement().Map().Shards)
 	total := first + 2

@@ -29,6 +29,7 @@ func statusSays(t *testing.T, members []string, text string) {
 
 func TestShardsFromOneReplicaAndFromTheJournal(t *testing.T) {
 	cfg := config(t, 3, 1, 2)
+	cfg.MissingAfter = clustertest.MissingSoon
 	p := clustertest.StartMany(t, cfg)
 	c := clustertest.S3Client(t, p.S3(), cfg)
 	prepare(t, p, c)
@@ -102,6 +103,7 @@ func awaitSettledJournals(t *testing.T, p *dev.Processes) {
 
 func TestQuorumFromOneMemberAndFromTheHosts(t *testing.T) {
 	cfg := config(t, 1, 1, 6)
+	cfg.MissingAfter = clustertest.MissingSoon
 	cfg.Members = 5
 	p := clustertest.StartMany(t, cfg)
 	c := clustertest.S3Client(t, p.S3(), cfg)

@@ -1,0 +1,78 @@
+package devtest
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+const (
+	admitEvery = 50 * time.Millisecond
+	// waitingMax is the default of -parallel, so that all tests reach Admit.
+	waitingMax = "64"
+)
+
+var admission struct {
+	sync.Mutex
+	atOnce           int // 0 admits all
+	longest          []string
+	waiting, running []testing.TB
+}
+
+// MainOfClusters is Main for tests that start clusters and call Admit. atOnce of them run side by side.
+// The tests named in longest start first, in that order.
+// Their directories are in memory if there is room, unless GOTMPDIR is set.
+func MainOfClusters(m *testing.M, atOnce int, longest ...string) int {
+	err := coalesceTimers() // restarts the program, so nothing may be created before
+	if err == nil {
+		err = flag.Set("test.parallel", waitingMax)
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	flag.Parse()
+	defer useMemory()()
+	admission.atOnce, admission.longest = atOnce, longest
+	return Main(m)
+}
+
+// Admit waits until the test may start clusters; call it after t.Parallel. The permission
+// includes its subtests, and ends with the test.
+func Admit(t testing.TB) {
+	a := &admission
+	a.Lock()
+	defer a.Unlock()
+	if a.atOnce == 0 || slices.ContainsFunc(a.running, func(r testing.TB) bool { return within(t, r.Name()) }) {
+		return
+	}
+	a.waiting = append(a.waiting, t)
+	slices.SortStableFunc(a.waiting, func(x, y testing.TB) int { return rankLocked(x) - rankLocked(y) })
+	began := time.Now()
+	for admitted := false; !admitted; admitted = a.waiting[0] == t && len(a.running) < a.atOnce {
+		a.Unlock()
+		time.Sleep(admitEvery) // the first time, for the other tests to arrive
+		a.Lock()
+	}
+	a.waiting, a.running = a.waiting[1:], append(a.running, t)
+	t.Logf("waited %.1f s for other tests", time.Since(began).Seconds())
+	t.Cleanup(func() {
+		a.Lock()
+		defer a.Unlock()
+		a.running = slices.DeleteFunc(a.running, func(r testing.TB) bool { return r == t })
+	})
+}
+
+func within(t testing.TB, name string) bool { return strings.HasPrefix(t.Name()+"/", name+"/") }
+
+func rankLocked(t testing.TB) int {
+	if i := slices.IndexFunc(admission.longest, func(name string) bool { return within(t, name) }); i >= 0 {
+		return i
+	}
+	return len(admission.longest)
+}
