@@ -32,7 +32,7 @@ func startDevCluster(t *testing.T, cfg dev.Config) (check func(t *testing.T, cli
 	return func(t *testing.T, client string) {
 		o := options{
 			endpoint: cluster.S3(), accessKey: cfg.AccessKey, secretKey: cfg.SecretKey,
-			rclone: "rclone", treeFiles: 110, only: client, queue: dev.WebhookARN,
+			rclone: "rclone", treeFiles: 1010, only: client, queue: dev.WebhookARN,
 			fileMiB: 40, // three parts of 16 MiB, or more of a smaller size
 		}
 		switch client {

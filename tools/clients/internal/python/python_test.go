@@ -43,11 +43,7 @@ func TestDevCluster(t *testing.T) {
 			if !installed(client) {
 				t.Skipf("not installed: apt-get install %s", debian)
 			}
-			files := "110"
-			if client == "boto3" { // more than a page of a listing, and than one DeleteObjects
-				files = "1010"
-			}
-			args := []string{"-endpoint", cluster.S3(), "-access-key", cfg.AccessKey, "-secret-key", cfg.SecretKey, "-only", client, "-tree-files", files, "-file-mib", "40"}
+			args := []string{"-endpoint", cluster.S3(), "-access-key", cfg.AccessKey, "-secret-key", cfg.SecretKey, "-only", client, "-tree-files", "1010", "-file-mib", "40"}
 			if client == "aws" {
 				args = append(args, "-aws", forkingAWS(t))
 			}
