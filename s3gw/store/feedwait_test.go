@@ -87,7 +87,10 @@ func TestIdleFeedsHaveABoundedCost(t *testing.T) {
 	if testing.Short() {
 		t.Skip("creates thousands of buckets")
 	}
-	if few, many := idleReads(1000), idleReads(2000); many > few*5/4 {
-		t.Errorf("%d reads with 1,000 feeds in a shard, %d with 2,000", few, many)
+	// Buckets land on random shards, and one just above job.WatchedMax trims almost nothing in its second turn.
+	few, many := idleReads(920), idleReads(2000)
+	t.Logf("%d reads with 920 feeds in a shard, %d with 2,000", few, many)
+	if many > few*5/4 {
+		t.Error("the cost grows with the number of feeds")
 	}
 }
