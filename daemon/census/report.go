@@ -17,8 +17,10 @@ const (
 	// reloadEvery is how soon the result of a check on another host is reported.
 	reloadEvery = 3 * time.Second
 	// A check that is requested again without a new cause waits for repeatBackoff, and at least
-	// repeatFactor times as long as the last one took.
+	// repeatFactor times as long as the last one worked.
 	repeatFactor = 4
+	// These generously bound the work of a check. The rest of its time went into timeouts, which are no load.
+	workPerCheck, workPerItem, workPerLookup = time.Second, 100 * time.Microsecond, 5 * time.Millisecond
 )
 
 var repeatBackoff = ashlar.Backoff{Min: 3 * time.Second, Max: 30 * time.Second}
@@ -73,8 +75,9 @@ func (c *Census) lead(ctx context.Context) {
 			return
 		case wanted = <-c.beat:
 		case <-done:
-			ended, took = time.Now(), time.Since(running.began)-running.kept
-			if running.count().Began.Before(running.began) { // it was continued, so it may be too old for the request
+			count := running.count()
+			ended, took = time.Now(), min(time.Since(running.began)-running.kept, workMax(count))
+			if count.Began.Before(running.began) { // it was continued, so it may be too old for the request
 				last = health.CheckRequest{}
 			}
 			running, loaded = nil, time.Time{}
@@ -103,6 +106,10 @@ func (c *Census) lead(ctx context.Context) {
 		}
 		last = *wanted
 	}
+}
+
+func workMax(c wire.Count) time.Duration {
+	return workPerCheck + time.Duration(c.Stripes+c.Pieces)*workPerItem + time.Duration(c.Lost)*workPerLookup
 }
 
 // covers reports whether a request asks for nothing beyond an earlier one.

@@ -24,6 +24,7 @@ type restarting struct {
 	stop    func()
 	lists   [4]atomic.Int64 // by range
 	pages   atomic.Int64
+	cutOff  atomic.Bool // its lists time out
 }
 
 var errStopped = ashlar.E("test", "", ashlar.Unavailable, nil)
@@ -42,6 +43,10 @@ func (h *restarting) start(t *testing.T) {
 }
 
 func (h *restarting) ListPieces(ctx context.Context, req wire.ListRequest) ([]wire.DiskList, error) {
+	if h.cutOff.Load() {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
 	c := h.running.Load()
 	if n := req.From.Group(2); req.Max > 1 {
 		h.lists[n].Add(1)
@@ -121,6 +126,27 @@ func TestARestartRepeatsOnlyUnfinishedRanges(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTimeoutsDoNotDelayTheNextCheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, hosts := newRestarting(t, 100)
+		leader, wanted := hosts[0], &health.CheckRequest{Epoch: 1}
+		hosts[1].cutOff.Store(true)
+		leader.running.Load().Report(wanted)
+		if r := leader.result(t); r.Error == "" {
+			t.Fatalf("complete without a host: %+v", r)
+		}
+		hosts[1].cutOff.Store(false)
+		back := time.Now()
+		for hosts[1].lists[0].Load() == 0 && time.Since(back) < time.Hour {
+			leader.running.Load().Report(wanted)
+			time.Sleep(time.Second)
+		}
+		if waited := time.Since(back); waited > repeatBackoff.Max {
+			t.Errorf("the next check began after %v", waited)
+		}
+	})
 }
 
 func TestAContinuedCheckIsAsOldAsItsOldestPart(t *testing.T) {
