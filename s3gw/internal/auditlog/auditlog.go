@@ -85,6 +85,8 @@ type Log struct {
 	worker    *job.Worker
 	collected time.Time // when the job last asked the quorum
 	dropping  rate.Sometimes
+	// catchingUp: the last turn removed records, and more than KeepBytes are left.
+	catchingUp bool
 
 	backlog  backlog
 	requests requests
@@ -117,7 +119,9 @@ func (l *Log) Run(ctx context.Context) {
 const chainEvery = 250 * time.Millisecond
 
 func (l *Log) turn(ctx context.Context, t *job.Turn) error {
-	if l.Shards() == 0 || ashlar.Sleep(ctx, chainEvery) != nil {
+	catchingUp := l.catchingUp
+	l.catchingUp = false
+	if l.Shards() == 0 || !catchingUp && ashlar.Sleep(ctx, chainEvery) != nil {
 		return job.ErrSkipped
 	}
 	ctx = meta.WithGeneration(ctx, l.Map().Generation)
@@ -132,6 +136,7 @@ func (l *Log) turn(ctx context.Context, t *job.Turn) error {
 	if err = l.archive(ctx, t, st); conflict(err) {
 		return nil
 	}
+	l.catchingUp = t.Advanced && st.head.Value.Bytes-st.tail.Value.Bytes > l.KeepBytes
 	return err
 }
 

@@ -442,6 +442,17 @@ func TestOldRecordsLeave(t *testing.T) {
 	})
 }
 
+func TestABurstLeavesWithoutPauses(t *testing.T) {
+	inWorld(t, func(w *world) {
+		g := w.gateway()
+		g.changes(5000)
+		time.Sleep(2 * chainEvery)
+		if size := int64(len(slices.Concat(g.intact().lines...))); size > g.KeepBytes || size < g.KeepBytes/2 {
+			w.Errorf("the records take %d bytes, want nearly %d", size, g.KeepBytes)
+		}
+	})
+}
+
 func TestTargetsGetAllRecordsInOrder(t *testing.T) {
 	inWorld(t, func(w *world) {
 		g := w.gateway().withBucket("siem")
