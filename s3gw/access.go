@@ -1,6 +1,7 @@
 package s3gw
 
 import (
+	"bytes"
 	"sync"
 
 	"ashlar"
@@ -43,8 +44,24 @@ type access struct {
 // lockedOut denies everything: it stands for a policy that cannot be read.
 var lockedOut, _ = policy.Parse([]byte(`{"Statement":{"Effect":"Deny","Principal":"*","Action":"*","Resource":"*"}}`), policy.Bucket, "")
 
+// New buckets have this public access block.
+var (
+	blockAllDocument = s3.BlockAllPublicAccess()
+	blockAll         = s3.ParsePublicAccessBlock(blockAllDocument)
+)
+
+// needsParsing is false if newAccess costs less than a cache entry.
+func needsParsing(a *store.Access) bool {
+	block := a.Setting(settingPublicBlock)
+	return block != nil && !bytes.Equal(block, blockAllDocument) ||
+		a.Setting(settingPolicy) != nil || a.Setting(settingACL) != nil || a.Setting(settingWebsite) != nil || a.Setting(settingLogging) != nil
+}
+
 func newAccess(a store.Access) *access {
-	out := &access{Access: a, block: s3.ParsePublicAccessBlock(a.Setting(settingPublicBlock)), audited: a.Setting(settingAudit) != nil}
+	out := &access{Access: a, block: blockAll, audited: a.Setting(settingAudit) != nil}
+	if doc := a.Setting(settingPublicBlock); !bytes.Equal(doc, blockAllDocument) {
+		out.block = s3.ParsePublicAccessBlock(doc)
+	}
 	if doc := a.Setting(settingPolicy); doc != nil {
 		p, err := policy.ParseMinIO(doc, policy.Bucket, a.Name)
 		if err != nil {
@@ -87,6 +104,9 @@ type accessCache struct {
 const accessCacheBytesMax, accessBytes = 128 << 20, 512
 
 func (k *accessCache) of(a store.Access) *access {
+	if !needsParsing(&a) {
+		return newAccess(a)
+	}
 	k.mu.Lock()
 	e := k.mu.entries.Get(a.Name)
 	k.mu.Unlock()

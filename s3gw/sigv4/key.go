@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"hash"
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -30,6 +29,15 @@ type signingKey struct {
 }
 
 type keyName struct{ accessKey, date, region, service string }
+
+// clone makes one allocation, so that a lookup and the collector follow one pointer.
+func (n keyName) clone() keyName {
+	all := n.accessKey + n.date + n.region + n.service
+	for _, part := range []*string{&n.accessKey, &n.date, &n.region, &n.service} {
+		*part, all = all[:len(*part)], all[len(*part):]
+	}
+	return n
+}
 
 type keyCache struct {
 	mu   sync.RWMutex
@@ -56,8 +64,7 @@ func (kc *keyCache) keep(name keyName, k *signingKey) {
 		return
 	}
 	k.kept = true
-	// Copies, because the name is a part of a request's header.
-	name = keyName{strings.Clone(name.accessKey), strings.Clone(name.date), strings.Clone(name.region), strings.Clone(name.service)}
+	name = name.clone() // it is a part of a request's header
 	kc.mu.Lock()
 	defer kc.mu.Unlock()
 	kc.keys.Put(name, k, 1+len(name.region)/64, cachedKeysMax)

@@ -49,8 +49,11 @@ func PartitioningOf(b *Bucket) (*Partitioning, error) {
 	}
 	l := &Partitioning{Partitions: b.Partitions, id: ashlar.BucketID(b.Id), roots: uint64(len(b.Slots))}
 	if len(b.Partitions) == 0 {
+		all := make([]Partition, len(b.Slots)) // one object for the collector, in each cached bucket
+		l.Partitions = make([]*Partition, len(all))
 		for i, shard := range b.Slots {
-			l.Partitions = append(l.Partitions, &Partition{Shard: shard, Slot: uint32(i), Root: uint32(i)})
+			all[i] = Partition{Shard: shard, Slot: uint32(i), Root: uint32(i)}
+			l.Partitions[i] = &all[i]
 		}
 		return l, nil
 	}
