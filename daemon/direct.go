@@ -41,3 +41,6 @@ func NewWriter(maps func() *topology.Map, hosts *client.Hosts) client.Writer {
 func NewReader(maps func() *topology.Map, hosts *client.Hosts) client.Reader {
 	return stripe.NewReader(maps, hosts.ReadPiece, hostmem.Gateway(os.DirFS("/"))).SharingMemory(hosts.IsLocal)
 }
+
+// GatewayGarbageBytes returns how much more heap garbage than usual a gateway may have on this server.
+func GatewayGarbageBytes() int64 { return hostmem.Garbage(os.DirFS("/")) }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"os"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
@@ -46,4 +47,22 @@ func trimIdleHeap(ctx context.Context) {
 		}
 		before = allocated
 	}
+}
+
+// paceCollector allows up to extraMax more garbage while the caches of buckets and users are large:
+// each collection follows all their pointers. It runs again after each collection, when the heap has
+// no garbage, until ctx ends. An operator's GOGC turns it off.
+func paceCollector(ctx context.Context, extraMax uint64) {
+	if ctx.Err() != nil || os.Getenv("GOGC") != "" {
+		return
+	}
+	const usualBytes, factor = 64 * ashlar.MiB, 6
+	m := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}, {Name: "/gc/gogc:percent"}}
+	metrics.Read(m)
+	live := max(m[0].Value.Uint64(), 1)
+	withPointers := max(min(m[1].Value.Uint64(), live), usualBytes)
+	if percent := 100 + 100*min(factor*(withPointers-usualBytes), extraMax)/live; percent != m[2].Value.Uint64() {
+		debug.SetGCPercent(int(percent))
+	}
+	runtime.AddCleanup(new(*byte), func(extraMax uint64) { paceCollector(ctx, extraMax) }, extraMax)
 }

@@ -5,9 +5,14 @@ import (
 	"io"
 	"os"
 	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
 	"syscall"
 	"testing"
+	"time"
 	"unsafe"
+
+	"ashlar"
 )
 
 func TestHeapFloorOutlivesCollections(t *testing.T) {
@@ -35,4 +40,27 @@ func TestHeapFloorIsNotResident(t *testing.T) {
 	if resident := bytes.Count(pages, []byte{1}); resident > len(pages)/4 { // a huge page may cover each end
 		t.Errorf("%d of %d pages are resident", resident, len(pages))
 	}
+}
+
+func TestCollectorIsPacedByPointers(t *testing.T) {
+	const size, extraMax = 128 * ashlar.MiB, 64 * ashlar.MiB
+	t.Setenv("GOGC", "")
+	before := debug.SetGCPercent(100)
+	t.Cleanup(func() { debug.SetGCPercent(before) })
+	paceCollector(t.Context(), extraMax)
+	await := func(heap any, least, most uint64) {
+		t.Helper()
+		defer runtime.KeepAlive(heap)
+		m := []metrics.Sample{{Name: "/gc/gogc:percent"}}
+		for range 200 {
+			runtime.GC()
+			time.Sleep(10 * time.Millisecond)
+			if metrics.Read(m); m[0].Value.Uint64() >= least && m[0].Value.Uint64() <= most {
+				return
+			}
+		}
+		t.Errorf("with %T, GOGC is %d, want %d to %d", heap, m[0].Value.Uint64(), least, most)
+	}
+	await(make([]*byte, size/8), 101, 100+100*extraMax/size)
+	await(make([]byte, size), 100, 100)
 }
