@@ -24,9 +24,11 @@ const Few = 10
 
 const (
 	countMax = 10_000_000
-	rounds   = 4
-	// settleWait is for the compactions that follow the fill.
-	settleWait = 3 * time.Second
+	// roundRequests keeps the rounds short, because a machine's speed changes within seconds.
+	roundRequests, roundsMin = 10_000, 4
+	// The fill leaves compactions and audit records to process. They count as done once the large cluster
+	// uses under settledShare more of a core than the small one for settleStep, or after settleSteps.
+	settleStep, settleSteps, settledShare = 5 * time.Second, 60, 0.05
 )
 
 // Options describe a run.
@@ -65,9 +67,12 @@ func Run(ctx context.Context, o Options, few, many Cluster, out io.Writer) error
 	}
 	defer c.table.Flush()
 	fmt.Fprintf(c.table, "buckets and users\t%d\t%d\tratio\n", Few, o.Count)
-	if err := c.idle(ctx); err != nil {
+	c.Progress("idle")
+	share, err := c.idle(ctx, o.Idle)
+	if err != nil {
 		return err
 	}
+	c.row("idle (ms of CPU a second)", [2]float64{1000 * share[0], 1000 * share[1]})
 	for _, m := range []struct {
 		what     string
 		first, n int
@@ -110,12 +115,19 @@ func (c *comparison) fill(ctx context.Context) error {
 			}
 		}
 	}
-	return ashlar.Sleep(ctx, min(c.Idle, settleWait))
+	c.Progress("waiting for background work to end")
+	for range settleSteps {
+		if share, err := c.idle(ctx, min(c.Idle, settleStep)); err != nil || share[1]-share[0] < settledShare {
+			return err
+		}
+	}
+	return nil
 }
 
 func (c *comparison) measure(ctx context.Context, what string, first, n int, op operation) error {
 	c.Progress(what)
 	var each [2]float64
+	rounds := max(n/roundRequests, roundsMin)
 	for round := range rounds {
 		for i, s := range c.sites {
 			n := min(n, max(s.objects, c.Requests))
@@ -130,22 +142,18 @@ func (c *comparison) measure(ctx context.Context, what string, first, n int, op 
 	return nil
 }
 
-func (c *comparison) idle(ctx context.Context) error {
-	c.Progress("idle")
-	var perSecond [2]float64
+// idle returns the share of a core that each cluster uses without requests.
+func (c *comparison) idle(ctx context.Context, d time.Duration) (share [2]float64, err error) {
 	group, ctx := errgroup.WithContext(ctx)
 	for i, s := range c.sites {
 		group.Go(func() error {
-			cpu, err := s.run(ctx, 0, 1, func(*site, *s3.Client, int) error { return ashlar.Sleep(ctx, c.Idle) })
-			perSecond[i] = float64(cpu.Milliseconds()) / c.Idle.Seconds()
+			cpu, err := s.run(ctx, 0, 1, func(*site, *s3.Client, int) error { return ashlar.Sleep(ctx, d) })
+			share[i] = cpu.Seconds() / d.Seconds()
 			return err
 		})
 	}
-	if err := group.Wait(); err != nil {
-		return err
-	}
-	c.row("idle (ms of CPU a second)", perSecond)
-	return nil
+	err = group.Wait()
+	return share, err
 }
 
 func (c *comparison) row(what string, v [2]float64) {
