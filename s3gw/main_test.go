@@ -2,6 +2,7 @@ package s3gw
 
 import (
 	"flag"
+	"runtime/debug"
 	"testing"
 )
 
@@ -10,5 +11,6 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", "8"); err != nil {
 		panic(err)
 	}
+	debug.SetGCPercent(400) // less CPU time
 	m.Run()
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime/debug"
 	"strconv"
 	"strings"
 	"sync"
@@ -49,6 +50,7 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", "6"); err != nil { // the long tests wait for flushes
 		panic(err)
 	}
+	debug.SetGCPercent(400) // less CPU time
 	os.Exit(m.Run())
 }
 

@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime/debug"
 	"strconv"
 	"sync"
 	"testing"
@@ -35,6 +36,7 @@ func Main(m *testing.M) int {
 		return 1
 	}
 	defer os.RemoveAll(dir)
+	debug.SetGCPercent(300) // a cluster in this process lacks the heap floor of the services
 	return m.Run()
 }
 
@@ -116,7 +118,8 @@ func AwaitHealthy(t testing.TB, bound time.Duration, ask func(context.Context) (
 			return err
 		}
 		if s.Verdict != health.Healthy || s.RepairPieces != 0 {
-			return fmt.Errorf("%s, %d pieces to repair, %v", s.Verdict, s.RepairPieces, s.Codes)
+			return fmt.Errorf("%s, %d pieces to repair, %d hosts checking, data check pending %t, its error %q, moves %+v, %v",
+				s.Verdict, s.RepairPieces, s.HostsChecking, s.CheckPending, s.CheckError, s.Moves, s.Codes)
 		}
 		return nil
 	})
