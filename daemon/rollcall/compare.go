@@ -63,7 +63,7 @@ type comparison struct {
 
 	// The result says nothing about silent disks, which did not respond.
 	silent map[ashlar.DiskID]bool
-	// waited is the time spent in calls to which a disk did not respond.
+	// waited is the time spent in pauses, and in calls to which a disk did not respond.
 	waited time.Duration
 	// failed: a local disk could not be read, or repair did not accept a piece.
 	failed bool
@@ -261,6 +261,7 @@ func (c *comparison) confirmMissing(ctx context.Context, stripes []*candidate) {
 	if len(queries) == 0 || ashlar.Sleep(ctx, c.r.cfg.confirm) != nil {
 		return
 	}
+	c.waited += c.r.cfg.confirm
 	c.send(ctx, queries)
 	until := time.Now().Add(describeFor)
 	for _, q := range queries {

@@ -139,7 +139,7 @@ func (r *Roll) pendingDue(m *topology.Map, now time.Time) bool {
 }
 
 // comparePending compares the settled stripes of the pending checks, and ends or shortens those.
-// It returns how long it waited for disks that did not respond.
+// It returns how much of that time it only waited.
 func (r *Roll) comparePending(ctx context.Context, m *topology.Map, now time.Time) (waited time.Duration) {
 	r.mu.Lock()
 	c := r.newComparison(scope{m: m, settled: now.Add(-r.cfg.Settle), disks: r.pendingLocked(m)})

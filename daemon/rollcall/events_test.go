@@ -67,9 +67,9 @@ func TestHostThatDiesDuringAComparisonDelaysTheNextByOneTimeout(t *testing.T) {
 		if !reported.Load() {
 			t.Error("the comparison still waits for a host that is down")
 		}
-		time.Sleep((restFactor+1)*confirmAfter + firstTryAfter + time.Second)
+		time.Sleep(confirmAfter + firstTryAfter)
 		if got := r.Checked(); got != down.Epoch {
-			t.Errorf("checked up to epoch %d, want %d: the timeout was counted as work", got, down.Epoch)
+			t.Errorf("checked up to epoch %d, want %d: waiting was counted as work", got, down.Epoch)
 		}
 	})
 }

@@ -57,7 +57,7 @@ const (
 	pollEvery = 250 * time.Millisecond
 	saveEvery = 10 * time.Second
 	// A comparison is repeated after retryPause at the earliest. One for events also rests for
-	// restFactor times its duration, without timeouts: they are no load.
+	// restFactor times its duration, without pauses and timeouts: they are no load.
 	retryPause = 2 * time.Second
 	restFactor = 4
 )
