@@ -52,6 +52,7 @@ func (k *coordinator) run(ctx context.Context) {
 	defer release()
 	_, rows := k.sources.await(ctx)
 	merging := time.Now()
+	k.tally.sorting = rows.Worked
 	todo := k.plan(rows)
 	planned, atOnce := len(todo), rangesAtOnce
 	if slices.ContainsFunc(k.m.Hosts, func(h topology.Host) bool { return h.Level < topology.Level4 }) {

@@ -20,7 +20,7 @@ const (
 	// repeatFactor times as long as the last one worked.
 	repeatFactor = 4
 	// These generously bound the work of a check. The rest of its time went into timeouts, which are no load.
-	workPerCheck, workPerItem, workPerLookup = time.Second, 100 * time.Microsecond, 5 * time.Millisecond
+	workPerCheck, workPerItem, workPerLookup = time.Second, 100 * time.Microsecond, 2 * time.Millisecond
 )
 
 var repeatBackoff = ashlar.Backoff{Min: 3 * time.Second, Max: 30 * time.Second}
@@ -76,7 +76,7 @@ func (c *Census) lead(ctx context.Context) {
 		case wanted = <-c.beat:
 		case <-done:
 			count := running.count()
-			ended, took = time.Now(), min(time.Since(running.began)-running.kept, workMax(count))
+			ended, took = time.Now(), min(time.Since(running.began)-running.kept, running.sorting+workMax(count))
 			if count.Began.Before(running.began) { // it was continued, so it may be too old for the request
 				last = health.CheckRequest{}
 			}
@@ -109,7 +109,7 @@ func (c *Census) lead(ctx context.Context) {
 }
 
 func workMax(c wire.Count) time.Duration {
-	return workPerCheck + time.Duration(c.Stripes+c.Pieces)*workPerItem + time.Duration(c.Lost)*workPerLookup
+	return workPerCheck + time.Duration(c.Stripes+c.Pieces)*workPerItem + time.Duration(c.Lost+c.AtRisk+c.Unknown+c.Leftover)*workPerLookup
 }
 
 // covers reports whether a request asks for nothing beyond an earlier one.

@@ -218,3 +218,34 @@ func TestAnOlderCheckClearsNothingOfANewerOne(t *testing.T) {
 		}
 	})
 }
+
+// Reading rows takes a minute without any timeout: most have no stripe. Some objects are lost.
+func TestRowScansCountAsWork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, hosts := newRestarting(t, 100)
+		var scanning atomic.Int64
+		for _, h := range hosts {
+			h.stop()
+			cfg := h.cfg
+			cfg.Rows = func(ctx context.Context, s []ashlar.ShardID, fn func(ashlar.BucketID, string, []ashlar.Extent) error) error {
+				scanning.Add(1)
+				defer scanning.Add(-1)
+				_ = ashlar.Sleep(ctx, time.Minute)
+				return o.each(ctx, s, fn)
+			}
+			h.member.Census = New(cfg)
+			h.start(t)
+		}
+		const seconds = 1800
+		busy := 0
+		for range seconds {
+			hosts[0].running.Load().Report(&health.CheckRequest{Epoch: 1})
+			if time.Sleep(time.Second); scanning.Load() > 0 {
+				busy++
+			}
+		}
+		if busy == 0 || busy > seconds/4 {
+			t.Errorf("rows were scanned in %d of %d seconds, want about a fifth", busy, seconds)
+		}
+	})
+}

@@ -32,6 +32,8 @@ type tableID struct {
 type sorted struct {
 	Done    bool
 	Stripes int
+	// Worked is the time that the list took, without the timeouts of a failed scan.
+	Worked time.Duration `json:",omitempty"`
 	// Error says why rows are missing from the list.
 	Error string
 }
@@ -80,6 +82,7 @@ func (c *Census) keep(ctx context.Context, t *table, shards []ashlar.ShardID) {
 	list := expected.New(c.cfg.TempDir, c.cfg.TempSpace)
 	defer list.Close()
 	var full error
+	began, rows := time.Now(), 0
 	add := func(bucket ashlar.BucketID, key string, extents []ashlar.Extent, trash bool) error {
 		for i := 0; i < len(extents) && full == nil; i++ {
 			full = list.Add(bucket, key, extents[i], trash)
@@ -87,6 +90,7 @@ func (c *Census) keep(ctx context.Context, t *table, shards []ashlar.ShardID) {
 		return full
 	}
 	err := c.cfg.Rows(ctx, shards, func(bucket ashlar.BucketID, key string, extents []ashlar.Extent) error {
+		rows++
 		return add(bucket, key, extents, false)
 	})
 	// The trash is read last: references only move towards it. If it cannot be read, what is
@@ -105,8 +109,8 @@ func (c *Census) keep(ctx context.Context, t *table, shards []ashlar.ShardID) {
 	} else {
 		t.list, t.state.Stripes = list, list.Len()
 	}
-	if err != nil {
-		t.state.Error = err.Error()
+	if t.state.Worked = time.Since(began); err != nil {
+		t.state.Error, t.state.Worked = err.Error(), min(t.state.Worked, time.Duration(rows)*workPerItem)
 	}
 	t.mu.Unlock()
 	<-ctx.Done()

@@ -183,6 +183,7 @@ func (s *sources) await(ctx context.Context) ([]source, sorted) {
 			if sum.Done = l != nil; !sum.Done {
 				break
 			}
+			sum.Worked = max(sum.Worked, l.Worked)
 			if sum.Stripes, sum.Error = sum.Stripes+l.Stripes, cmp.Or(sum.Error, l.Error); l.Stripes > 0 {
 				all = append(all, l.source)
 			}

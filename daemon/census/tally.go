@@ -23,8 +23,9 @@ const objectsMax = 100
 type tally struct {
 	began time.Time
 	done  chan struct{} // closed when the count has ended
-	// kept is the time spent on ranges that the next check need not repeat. Read it after done.
-	kept time.Duration
+	// kept is the time spent on ranges that the next check need not repeat, and sorting that of the
+	// slowest list of rows. Read them after done.
+	kept, sorting time.Duration
 
 	mu    sync.Mutex
 	found findings
