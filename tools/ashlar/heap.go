@@ -49,20 +49,21 @@ func trimIdleHeap(ctx context.Context) {
 	}
 }
 
-// paceCollector allows up to extraMax more garbage while the caches of buckets and users are large:
-// each collection follows all their pointers. It runs again after each collection, when the heap has
-// no garbage, until ctx ends. An operator's GOGC turns it off.
-func paceCollector(ctx context.Context, extraMax uint64) {
-	if ctx.Err() != nil || os.Getenv("GOGC") != "" {
+// raiseHeapFloor adds up to bytesMax to the floor while the caches of buckets and users are large: each
+// collection follows all their pointers. It runs again after each collection, with what it has added,
+// until ctx ends. An operator's own settings turn it off.
+func raiseHeapFloor(ctx context.Context, bytesMax int64, added [][]byte) {
+	if ctx.Err() != nil || os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}
 	const usualBytes, factor = 64 * ashlar.MiB, 6
-	m := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}, {Name: "/gc/gogc:percent"}}
+	m := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}}
 	metrics.Read(m)
-	live := max(m[0].Value.Uint64(), 1)
-	withPointers := max(min(m[1].Value.Uint64(), live), usualBytes)
-	if percent := 100 + 100*min(factor*(withPointers-usualBytes), extraMax)/live; percent != m[2].Value.Uint64() {
-		debug.SetGCPercent(int(percent))
+	live := int64(m[0].Value.Uint64()) - int64(len(added))*heapFloorBytes
+	withPointers := min(int64(m[1].Value.Uint64()), live) // the metric includes new garbage
+	floors := make([][]byte, min(factor*max(withPointers-usualBytes, 0), bytesMax)/heapFloorBytes)
+	for i := copy(floors, added); i < len(floors); i++ {
+		floors[i] = newHeapFloor()
 	}
-	runtime.AddCleanup(new(*byte), func(extraMax uint64) { paceCollector(ctx, extraMax) }, extraMax)
+	runtime.AddCleanup(new(*byte), func(floors [][]byte) { raiseHeapFloor(ctx, bytesMax, floors) }, floors)
 }

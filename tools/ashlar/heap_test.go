@@ -5,8 +5,6 @@ import (
 	"io"
 	"os"
 	"runtime"
-	"runtime/debug"
-	"runtime/metrics"
 	"syscall"
 	"testing"
 	"time"
@@ -42,25 +40,31 @@ func TestHeapFloorIsNotResident(t *testing.T) {
 	}
 }
 
-func TestCollectorIsPacedByPointers(t *testing.T) {
-	const size, extraMax = 128 * ashlar.MiB, 64 * ashlar.MiB
+func TestHeapFloorRisesWithPointers(t *testing.T) {
+	const size, bytesMax = 128 * ashlar.MiB, 128 * ashlar.MiB
 	t.Setenv("GOGC", "")
-	before := debug.SetGCPercent(100)
-	t.Cleanup(func() { debug.SetGCPercent(before) })
-	paceCollector(t.Context(), extraMax)
-	await := func(heap any, least, most uint64) {
+	t.Setenv("GOMEMLIMIT", "")
+	live := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	live() // pools take two collections
+	before := live()
+	raiseHeapFloor(t.Context(), bytesMax, nil)
+	await := func(heap any, want int64) {
 		t.Helper()
 		defer runtime.KeepAlive(heap)
-		m := []metrics.Sample{{Name: "/gc/gogc:percent"}}
+		var added int64
 		for range 200 {
-			runtime.GC()
-			time.Sleep(10 * time.Millisecond)
-			if metrics.Read(m); m[0].Value.Uint64() >= least && m[0].Value.Uint64() <= most {
+			if added = live() - before - size; max(added-want, want-added) < heapFloorBytes {
 				return
 			}
+			time.Sleep(10 * time.Millisecond)
 		}
-		t.Errorf("with %T, GOGC is %d, want %d to %d", heap, m[0].Value.Uint64(), least, most)
+		t.Errorf("with %T, the floor has risen by %d bytes, want %d", heap, added, want)
 	}
-	await(make([]*byte, size/8), 101, 100+100*extraMax/size)
-	await(make([]byte, size), 100, 100)
+	await(make([]*byte, size/8), bytesMax)
+	await(make([]byte, size), 0)
 }

@@ -40,10 +40,10 @@ func Gateway(root fs.FS) int64 {
 	return min(min(ram(root), cgroupLimit(root))/8, 512*ashlar.MiB)
 }
 
-// ram returns the machine's memory, math.MaxInt64 if it is not known.
 // Garbage returns how much more heap garbage than usual a gateway may have.
 func Garbage(root fs.FS) int64 { return min(min(ram(root), cgroupLimit(root))/16, ashlar.GiB) }
 
+// ram returns the machine's memory, math.MaxInt64 if it is not known.
 func ram(root fs.FS) int64 {
 	for line := range strings.Lines(read(root, "proc/meminfo")) {
 		if f := strings.Fields(line); len(f) == 3 && f[0] == "MemTotal:" {
