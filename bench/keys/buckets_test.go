@@ -17,7 +17,7 @@ func TestCompareBuckets(t *testing.T) {
 		t.Skip("starts two clusters")
 	}
 	o.Count = 20
-	if err := CompareBuckets(t.Context(), program(t), dir, o, &out); err != nil || strings.Count(out.String(), "of CPU") != 8 {
+	if err := CompareBuckets(t.Context(), program(t), dir, o, &out); err != nil || strings.Count(out.String(), "of CPU") != 9 {
 		t.Errorf("%v\n%s", err, &out)
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {

@@ -13,10 +13,8 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"ashlar"
-	"ashlar/bench/s3"
+	"ashlar/bench/measure"
 )
 
 // Few is the number of buckets and users to compare with.
@@ -67,6 +65,9 @@ func Run(ctx context.Context, o Options, few, many Cluster, out io.Writer) error
 	}
 	defer c.table.Flush()
 	fmt.Fprintf(c.table, "buckets and users\t%d\t%d\tratio\n", Few, o.Count)
+	if err := c.settle(ctx); err != nil {
+		return err
+	}
 	c.Progress("idle")
 	share, err := c.idle(ctx, o.Idle)
 	if err != nil {
@@ -90,15 +91,11 @@ func Run(ctx context.Context, o Options, few, many Cluster, out io.Writer) error
 			return fmt.Errorf("%s: %w", m.what, err)
 		}
 	}
-	var resident [2]float64
-	for i, s := range c.sites {
-		u, err := s.Usage()
-		if err != nil {
-			return err
-		}
-		resident[i] = float64(u.ResidentBytes) / ashlar.MiB
+	u, err := c.usage()
+	if err != nil {
+		return err
 	}
-	c.row("resident memory (MiB)", resident)
+	c.row("resident memory (MiB)", [2]float64{float64(u[0].ResidentBytes) / ashlar.MiB, float64(u[1].ResidentBytes) / ashlar.MiB})
 	return c.table.Flush()
 }
 
@@ -110,50 +107,87 @@ func (c *comparison) fill(ctx context.Context) error {
 			op   operation
 		}{{"buckets", len(s.keys), (*site).createBucket}, {"users", len(s.keys), (*site).createUser}, {"objects", s.objects, (*site).put}} {
 			c.Progress(fmt.Sprintf("creating %d %s", step.n, step.what))
-			if _, err := s.run(ctx, 0, step.n, step.op); err != nil {
+			if err := s.run(ctx, 0, step.n, step.op); err != nil {
 				return fmt.Errorf("creating %s: %w", step.what, err)
 			}
-		}
-	}
-	c.Progress("waiting for background work to end")
-	for range settleSteps {
-		if share, err := c.idle(ctx, min(c.Idle, settleStep)); err != nil || share[1]-share[0] < settledShare {
-			return err
 		}
 	}
 	return nil
 }
 
+// settle waits for the background work that the fill has caused, and prints its cost.
+func (c *comparison) settle(ctx context.Context) error {
+	c.Progress("waiting for background work to end")
+	step, state := min(c.Idle, settleStep), "unfinished background work"
+	var seconds [2]float64
+	for range settleSteps {
+		share, err := c.idle(ctx, step)
+		if err != nil {
+			return err
+		}
+		for i := range share {
+			seconds[i] += share[i] * step.Seconds()
+		}
+		if share[1]-share[0] < settledShare {
+			state = "background work"
+			break
+		}
+	}
+	c.row(state+" after creation (s of CPU)", seconds)
+	return nil
+}
+
 func (c *comparison) measure(ctx context.Context, what string, first, n int, op operation) error {
 	c.Progress(what)
-	var each [2]float64
 	rounds := max(n/roundRequests, roundsMin)
-	for round := range rounds {
-		for i, s := range c.sites {
-			n := min(n, max(s.objects, c.Requests))
-			cpu, err := s.run(ctx, first+n*round/rounds, first+n*(round+1)/rounds, op)
-			if err != nil {
-				return err
+	count := func(s *site) int { return min(n, max(s.objects, c.Requests)) }
+	each, err := c.cpuSeconds(func() error { // a collection may outlast its round
+		for round := range rounds {
+			for _, s := range c.sites {
+				if err := s.run(ctx, first+count(s)*round/rounds, first+count(s)*(round+1)/rounds, op); err != nil {
+					return err
+				}
 			}
-			each[i] += float64(cpu.Microseconds()) / float64(n)
 		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	for i, s := range c.sites {
+		each[i] *= 1e6 / float64(count(s))
 	}
 	c.row(what+" (µs of CPU)", each)
 	return nil
 }
 
 // idle returns the share of a core that each cluster uses without requests.
-func (c *comparison) idle(ctx context.Context, d time.Duration) (share [2]float64, err error) {
-	group, ctx := errgroup.WithContext(ctx)
-	for i, s := range c.sites {
-		group.Go(func() error {
-			cpu, err := s.run(ctx, 0, 1, func(*site, *s3.Client, int) error { return ashlar.Sleep(ctx, d) })
-			share[i] = cpu.Seconds() / d.Seconds()
-			return err
-		})
+func (c *comparison) idle(ctx context.Context, d time.Duration) ([2]float64, error) {
+	used, err := c.cpuSeconds(func() error { return ashlar.Sleep(ctx, d) })
+	return [2]float64{used[0] / d.Seconds(), used[1] / d.Seconds()}, err
+}
+
+// cpuSeconds returns what each cluster uses while work runs.
+func (c *comparison) cpuSeconds(work func() error) (used [2]float64, err error) {
+	before, err := c.usage()
+	if err != nil {
+		return used, err
 	}
-	err = group.Wait()
-	return share, err
+	if err := work(); err != nil {
+		return used, err
+	}
+	after, err := c.usage()
+	for i := range used {
+		used[i] = (after[i].CPU - before[i].CPU).Seconds()
+	}
+	return used, err
+}
+
+func (c *comparison) usage() (both [2]measure.Usage, err error) {
+	if both[0], err = c.sites[0].Usage(); err == nil {
+		both[1], err = c.sites[1].Usage()
+	}
+	return both, err
 }
 
 func (c *comparison) row(what string, v [2]float64) {

@@ -6,7 +6,6 @@ import (
 	"encoding/xml"
 	"fmt"
 	"sync/atomic"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -43,12 +42,8 @@ func name(i int) string { return fmt.Sprintf("t%08x", uint32(i)*2654435761) }
 
 func (s *site) path(i int) string { return "/" + name(i%len(s.keys)) + "/" + name(i) }
 
-// run calls op for the numbers from first up to end, and returns the cluster's CPU time.
-func (s *site) run(ctx context.Context, first, end int, op operation) (time.Duration, error) {
-	before, err := s.Usage()
-	if err != nil {
-		return 0, err
-	}
+// run calls op for the numbers from first up to end.
+func (s *site) run(ctx context.Context, first, end int, op operation) error {
 	var taken atomic.Int64
 	group, ctx := errgroup.WithContext(ctx)
 	for range min(connections, end-first) {
@@ -70,11 +65,7 @@ func (s *site) run(ctx context.Context, first, end int, op operation) (time.Dura
 			return ctx.Err()
 		})
 	}
-	if err := group.Wait(); err != nil {
-		return 0, err
-	}
-	after, err := s.Usage()
-	return after.CPU - before.CPU, err
+	return group.Wait()
 }
 
 func (s *site) createBucket(c *s3.Client, i int) error {
