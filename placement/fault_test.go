@@ -106,7 +106,7 @@ func TestLeaderDies(t *testing.T) {
 	q := startQuorum(t, 3, newCluster())
 	hosts := sixHosts(q)
 	c := q.client()
-	before := wait(t, c, "formed", (*topology.Map).Formed)
+	before := wait(t, c, "formed, with all disks", func(m *topology.Map) bool { return m.Formed() && len(m.Disks) == 4*len(hosts) })
 	old := q.leader()
 	started := time.Now()
 	q.kill(old)
