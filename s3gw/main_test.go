@@ -11,6 +11,8 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", "8"); err != nil {
 		panic(err)
 	}
-	debug.SetGCPercent(400) // less CPU time
+	if flag.Parse(); flag.Lookup("test.bench").Value.String() == "" {
+		debug.SetGCPercent(400) // less CPU time
+	}
 	m.Run()
 }

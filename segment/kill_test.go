@@ -50,7 +50,9 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", "6"); err != nil { // the long tests wait for flushes
 		panic(err)
 	}
-	debug.SetGCPercent(400) // less CPU time
+	if flag.Parse(); flag.Lookup("test.bench").Value.String() == "" {
+		debug.SetGCPercent(400) // less CPU time
+	}
 	os.Exit(m.Run())
 }
 

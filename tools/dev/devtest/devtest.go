@@ -36,7 +36,9 @@ func Main(m *testing.M) int {
 		return 1
 	}
 	defer os.RemoveAll(dir)
-	debug.SetGCPercent(300) // a cluster in this process lacks the heap floor of the services
+	if flag.Parse(); !IsCampaign() {
+		debug.SetGCPercent(300) // a cluster in this process lacks the heap floor of the services
+	}
 	return m.Run()
 }
 
