@@ -106,7 +106,9 @@ func TestLeaderDies(t *testing.T) {
 	q := startQuorum(t, 3, newCluster())
 	hosts := sixHosts(q)
 	c := q.client()
-	before := wait(t, c, "formed, with all disks", func(m *topology.Map) bool { return m.Formed() && len(m.Disks) == 4*len(hosts) })
+	before := wait(t, c, "all features are on", func(m *topology.Map) bool {
+		return m.Formed() && m.PartitionsMove && m.Level == topology.CurrentLevel()
+	})
 	old := q.leader()
 	started := time.Now()
 	q.kill(old)
@@ -116,10 +118,12 @@ func TestLeaderDies(t *testing.T) {
 		st := status(t, c)
 		return st.Placement == health.Placement{Voting: 2, Members: 3, Leader: q.members[now].Name()} && raised(st, health.QuorumDegraded)
 	})
+	// This takes one epoch: the new leader does not know the release of the dead member.
+	wait(t, c, "partition moves wait", func(m *topology.Map) bool { return !m.PartitionsMove })
 	hosts[1].stop()
 	m := wait(t, c, "b2 is down", func(m *topology.Map) bool { return hostState(m, "b2") == topology.HostDown })
-	if m.Epoch != before.Epoch+1 {
-		t.Errorf("epoch %d, want %d: the change of leaders itself changed the map", m.Epoch, before.Epoch+1)
+	if m.Epoch != before.Epoch+2 {
+		t.Errorf("epoch %d, want %d: the change of leaders changed more of the map", m.Epoch, before.Epoch+2)
 	}
 	q.start(old)
 	await(t, q.members[old].Ready(), "the killed member is back")
