@@ -112,6 +112,7 @@ func Eventually(t testing.TB, bound time.Duration, f func() error) {
 // waits for repair. Ask is Status of a cluster.
 func AwaitHealthy(t testing.TB, bound time.Duration, ask func(context.Context) (health.Status, error)) {
 	t.Helper()
+	began, reports := time.Now(), 0
 	Eventually(t, bound, func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
@@ -120,9 +121,13 @@ func AwaitHealthy(t testing.TB, bound time.Duration, ask func(context.Context) (
 			return err
 		}
 		if s.Verdict != health.Healthy || s.RepairPieces != 0 {
-			return fmt.Errorf("%s, %d pieces to repair, %d hosts checking, data check pending %t, its error %q, moves %+v, %v",
+			err = fmt.Errorf("%s, %d pieces to repair, %d hosts checking, data check pending %t, its error %q, moves %+v, %v",
 				s.Verdict, s.RepairPieces, s.HostsChecking, s.CheckPending, s.CheckError, s.Moves, s.Codes)
 		}
-		return nil
+		if n := int(time.Since(began) / (10 * time.Second)); err != nil && n > reports {
+			reports = n
+			t.Logf("after %.0f s: %v", time.Since(began).Seconds(), err)
+		}
+		return err
 	})
 }
