@@ -96,6 +96,11 @@ func TestHostsComeAndGo(t *testing.T) {
 	}
 }
 
+// allFeaturesOn holds for the last map that a new cluster writes by itself.
+func allFeaturesOn(m *topology.Map) bool {
+	return m.Formed() && m.PartitionsMove && m.Level == topology.CurrentLevel()
+}
+
 // TestLeaderDies: the next leader goes on with the same map, calls nobody
 // silent for the change, and notices who is.
 func TestLeaderDies(t *testing.T) {
@@ -106,9 +111,7 @@ func TestLeaderDies(t *testing.T) {
 	q := startQuorum(t, 3, newCluster())
 	hosts := sixHosts(q)
 	c := q.client()
-	before := wait(t, c, "all features are on", func(m *topology.Map) bool {
-		return m.Formed() && m.PartitionsMove && m.Level == topology.CurrentLevel()
-	})
+	before := wait(t, c, "all features are on", allFeaturesOn)
 	old := q.leader()
 	started := time.Now()
 	q.kill(old)
@@ -203,7 +206,7 @@ func TestQuorumAway(t *testing.T) {
 	t.Parallel()
 	q := startQuorum(t, 3, newCluster())
 	hosts := sixHosts(q)
-	before := wait(t, hosts[0].c, "formed", (*topology.Map).Formed)
+	before := wait(t, hosts[0].c, "all features are on", allFeaturesOn)
 	rest := q.leader()
 	q.kill((rest+1)%3, (rest+2)%3)
 	eventually(t, "the last member stops scheduling", func() bool { return !q.members[rest].Leads() })
