@@ -32,8 +32,9 @@ func (s *service) Join(ctx context.Context, req *wire.JoinRequest) (*wire.JoinRe
 		return wait("it starts")
 	}
 	// Only a current roster shows that a name is unknown. With a leader, this member first
-	// catches up, because the name may just have been replaced.
-	if err := m.mayJoin(name); err != nil && m.has(name) && m.Leader() == "" {
+	// catches up, because the name may just have been replaced. A leader that asks has lost its state.
+	leader := m.Leader()
+	if err := m.mayJoin(name); err != nil && m.has(name) && (leader == "" || leader == name) {
 		return nil, err
 	}
 	// A member that was behind may have missed that it took part.

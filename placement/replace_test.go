@@ -54,6 +54,26 @@ func (q *quorum) refused(i int, words ...string) {
 	}
 }
 
+// The others still follow it, and would wait for it before they respond.
+func TestLeaderWithoutItsDirectoryIsRejectedAtOnce(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
+	t.Parallel()
+	q := startQuorum(t, 3, newCluster())
+	join(q, 1)
+	lost := q.leader()
+	q.kill(lost)
+	q.lose(lost)
+	m, err := placement.Start(t.Context(), q.configs[lost])
+	if err == nil {
+		m.Kill()
+	}
+	if !ashlar.Is(err, ashlar.Denied) {
+		t.Errorf("the start returned %v", err)
+	}
+}
+
 func replace(t *testing.T, c *client.Client, name string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
