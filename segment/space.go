@@ -59,11 +59,11 @@ func (l *Log) measureSpace(current bool) {
 	s.pieces.Store(pieces)
 	s.compaction.Store(compaction)
 	s.left.Store(pieces - s.writing.Load())
-	copied := l.segBytes
-	if pieces <= 0 {
-		copied = min(copied, l.writtenBytes())
+	journal := compaction - forTombstones - l.segBytes/2
+	if pieces <= 0 { // a log of less than a segment has less to copy, but each record adds to that
+		journal = max(journal, (compaction-forTombstones-l.writtenBytes()/2)/3*2)
 	}
-	s.journal.Store(max(pieces, compaction-copied/2-forTombstones) - s.writing.Load())
+	s.journal.Store(max(pieces, journal) - s.writing.Load())
 	s.at.Store(new(time.Now()))
 }
 

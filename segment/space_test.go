@@ -55,9 +55,6 @@ func TestTheJournalLeavesSpaceForDeletes(t *testing.T) {
 	for n := 0; err == nil && dev.reserve.Load() > 0; n++ {
 		rec := &Record{Key: Key{Stripe: ashlar.StripeID{byte(n)}}, Data: make([]byte, 50_000)}
 		binary.BigEndian.PutUint64(rec.Stripe[8:], uint64(ashlar.JournalWrite))
-		if n == 20 { // a segment is written, and the measurement in the background may be late
-			l.measureSpace(true)
-		}
 		if err = l.Append(t.Context(), rec); err == nil {
 			last = rec.Key
 		}
