@@ -31,6 +31,8 @@ const (
 	batchLen = 4096
 	callsMax = 8 // at once
 	callMax  = 15 * time.Second
+	// queryWorkMax bounds the load of one query. A slower call has waited for a host or a link.
+	queryWorkMax = 200 * time.Microsecond
 	// confirmAfter lies between the two queries for a missing piece.
 	confirmAfter = 2 * time.Second
 	// describeFor bounds the time for reading the owners of a batch, so that the pieces of a
@@ -63,7 +65,7 @@ type comparison struct {
 
 	// The result says nothing about silent disks, which did not respond.
 	silent map[ashlar.DiskID]bool
-	// waited is the time spent in pauses, and in calls to which a disk did not respond.
+	// waited is the time spent in pauses, and in calls beyond the work that they can cause.
 	waited time.Duration
 	// failed: a local disk could not be read, or repair did not accept a piece.
 	failed bool
@@ -350,8 +352,6 @@ func (c *comparison) send(ctx context.Context, queries []*query) []*query {
 	for _, disk := range silent {
 		c.silent[disk] = true
 	}
-	if len(silent) > 0 {
-		c.waited += time.Since(began)
-	}
+	c.waited += max(0, time.Since(began)-time.Duration(len(all))*queryWorkMax)
 	return queries
 }

@@ -16,11 +16,11 @@ import (
 	"ashlar/segment"
 )
 
-// lastCopy is a disk with the last of five copies of a stripe. The first three disks never respond,
-// and the fourth lacks its copy.
+// lastCopy is a disk with the last of five copies of a stripe. The others lack theirs, and the
+// first three respond only when their host resumes.
 type lastCopy struct {
 	lonePiece
-	written time.Time
+	written, resumes time.Time
 }
 
 func (l lastCopy) EachFrom(_ context.Context, _ ashlar.StripeID, fn func(segment.Info) bool) error {
@@ -28,38 +28,58 @@ func (l lastCopy) EachFrom(_ context.Context, _ ashlar.StripeID, fn func(segment
 	return nil
 }
 
-func (lastCopy) HasPieces(ctx context.Context, disk ashlar.DiskID, ids []wire.PieceID) ([]bool, error) {
-	if disk[0] < 3 {
-		<-ctx.Done()
+func (l lastCopy) HasPieces(ctx context.Context, disk ashlar.DiskID, ids []wire.PieceID) ([]bool, error) {
+	if disk[0] < 3 && ashlar.Sleep(ctx, time.Until(l.resumes)) != nil {
 		return nil, ctx.Err()
 	}
 	return make([]bool, len(ids)), nil
 }
 
+func compareLastCopy(t *testing.T, resumes time.Time) (r *Roll, newest *atomic.Pointer[topology.Map], reported *atomic.Bool) {
+	m := &topology.Map{
+		Epoch: 1, Shards: []topology.Shard{{}}, Groups: []topology.Group{{Disks: []topology.DiskNum{0, 1, 2, 3, 4}}},
+		Hosts: []topology.Host{{ID: 1}, {ID: 2}},
+	}
+	for i, host := range []ashlar.HostID{1, 1, 1, 2, 2} {
+		m.Disks = append(m.Disks, topology.Disk{ID: ashlar.DiskID{byte(i)}, Host: host})
+	}
+	newest, reported = new(atomic.Pointer[topology.Map]), new(atomic.Bool)
+	newest.Store(m)
+	disk := lastCopy{written: time.Now().Add(-time.Minute), resumes: resumes}
+	r = New(Config{
+		Dir: "state", FS: vfs.NewMem(), Maps: newest.Load,
+		Dial:          func(ashlar.HostID) (wire.Pieces, error) { return disk, nil },
+		Missing:       func(stripe.Missed) bool { reported.Store(true); return true },
+		LastDataCheck: func(context.Context) time.Time { return time.Now() },
+	})
+	r.Add(m.Disks[4].ID, disk)
+	go r.Run(t.Context())
+	return r, newest, reported
+}
+
+func TestPausedHostDoesNotDelayTheNextComparison(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pause := firstTryAfter + callMax - time.Second
+		r, newest, reported := compareLastCopy(t, time.Now().Add(pause))
+		time.Sleep(pause + confirmAfter + time.Second)
+		if !reported.Load() {
+			t.Fatal("the first comparison has not ended")
+		}
+		down := newest.Load().Clone()
+		down.Epoch, down.Hosts[0].State = 2, topology.HostDown
+		newest.Store(down)
+		time.Sleep(firstTryAfter + confirmAfter + time.Second)
+		if got := r.Checked(); got != down.Epoch {
+			t.Errorf("checked up to epoch %d, want %d: waiting was counted as work", got, down.Epoch)
+		}
+	})
+}
+
 func TestHostThatDiesDuringAComparisonDelaysTheNextByOneTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := &topology.Map{
-			Epoch: 1, Shards: []topology.Shard{{}}, Groups: []topology.Group{{Disks: []topology.DiskNum{0, 1, 2, 3, 4}}},
-			Hosts: []topology.Host{{ID: 1}, {ID: 2}},
-		}
-		for i, host := range []ashlar.HostID{1, 1, 1, 2, 2} {
-			m.Disks = append(m.Disks, topology.Disk{ID: ashlar.DiskID{byte(i)}, Host: host})
-		}
-		var newest atomic.Pointer[topology.Map]
-		newest.Store(m)
-		var reported atomic.Bool
-		disk := lastCopy{written: time.Now().Add(-time.Minute)}
-		r := New(Config{
-			Dir: "state", FS: vfs.NewMem(), Maps: newest.Load,
-			Dial:          func(ashlar.HostID) (wire.Pieces, error) { return disk, nil },
-			Missing:       func(stripe.Missed) bool { reported.Store(true); return true },
-			LastDataCheck: func(context.Context) time.Time { return time.Now() },
-		})
-		r.Add(m.Disks[4].ID, disk)
-		go r.Run(t.Context())
-
+		r, newest, reported := compareLastCopy(t, time.Now().Add(time.Hour))
 		time.Sleep(firstTryAfter + time.Second)
-		down := m.Clone()
+		down := newest.Load().Clone()
 		down.Epoch, down.Hosts[0].State = 2, topology.HostDown
 		newest.Store(down)
 
