@@ -203,6 +203,7 @@ func (r *References) Extents(ctx context.Context, shards []ashlar.ShardID, fn fu
 	}
 	var failure error
 	failed := map[ashlar.ShardID]bool{}
+	occupied := map[ashlar.ShardID]map[row.Slot]bool{}
 	for id, b := range buckets {
 		see := func(ref Reference) {
 			if ctx.Err() != nil {
@@ -219,7 +220,13 @@ func (r *References) Extents(ctx context.Context, shards []ashlar.ShardID, fn fu
 			if !wanted[sl.shard] && !left || failed[sl.shard] {
 				continue
 			}
-			err := r.walk(ctx, b, sl.number, see)
+			var err error
+			if sl.guard == 0 && occupied[sl.shard] == nil {
+				occupied[sl.shard], err = r.occupied(ctx, sl.shard)
+			}
+			if sl.guard != 0 || occupied[sl.shard][sl.Slot] {
+				err = r.walk(ctx, b, sl.number, see)
+			}
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
@@ -453,14 +460,17 @@ func (r *References) versions(ctx context.Context, sl slot, bucket string, of []
 	})
 }
 
-// scan calls fn for every row under a prefix.
-func (r *References) scan(ctx context.Context, shard ashlar.ShardID, prefix []byte, fn func(meta.Row) error) error {
-	scan := meta.Scanner(func(ctx context.Context, req meta.ScanRequest) (meta.ScanPage, error) {
+func (r *References) scanner(shard ashlar.ShardID) meta.Scanner {
+	return func(ctx context.Context, req meta.ScanRequest) (meta.ScanPage, error) {
 		ctx, cancel := bounded(ctx, metaTimeout)
 		defer cancel()
 		return r.meta.Scan(ctx, shard, req)
-	})
-	for rw, err := range scan.Rows(ctx, under(prefix, 0)) {
+	}
+}
+
+// scan calls fn for every row under a prefix.
+func (r *References) scan(ctx context.Context, shard ashlar.ShardID, prefix []byte, fn func(meta.Row) error) error {
+	for rw, err := range r.scanner(shard).Rows(ctx, under(prefix, 0)) {
 		if err == nil {
 			err = fn(rw)
 		}
