@@ -143,16 +143,22 @@ func (b *bucket) exists() bool { return b != nil && b.rec.State != row.Bucket_DR
 
 // lookup returns the bucket, from the cache if it may.
 func (s *Store) lookup(ctx context.Context, name string) (b *bucket, err error) {
-	if b = s.buckets.get(name, s.clock()); b == nil {
-		b, _ = s.buckets.unchanged.Get(ctx, name)
-	}
-	if b == nil {
+	if b = s.lookupCached(ctx, name); b == nil {
 		b, err = s.lookupFresh(ctx, name)
 	}
 	if session := sessionOf(ctx); err == nil && session != nil {
 		session.allow(b.reads())
 	}
 	return b, err
+}
+
+// lookupCached returns nil if the record must be read. It needs no deadline.
+func (s *Store) lookupCached(ctx context.Context, name string) *bucket {
+	b := s.buckets.get(name, s.clock())
+	if b == nil {
+		b, _ = s.buckets.unchanged.Get(ctx, name)
+	}
+	return b
 }
 
 func (s *Store) lookupFresh(ctx context.Context, name string) (*bucket, error) {

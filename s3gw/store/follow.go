@@ -79,6 +79,10 @@ func (s *Store) lookupAt(ctx context.Context, name string) (*bucket, error) {
 	if session == nil || session.Newest || !ok {
 		return s.lookup(ctx, name)
 	}
+	if b := s.lookupCached(ctx, name); b != nil { // without the cost of a timer
+		session.allow(b.reads())
+		return b, nil
+	}
 	try, cancel := context.WithTimeout(ctx, s.trouble.patience())
 	defer cancel()
 	b, err := s.lookup(try, name)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sort"
+	"sync"
 
 	"github.com/zeebo/xxh3"
 
@@ -49,11 +50,9 @@ func PartitioningOf(b *Bucket) (*Partitioning, error) {
 	}
 	l := &Partitioning{Partitions: b.Partitions, id: ashlar.BucketID(b.Id), roots: uint64(len(b.Slots))}
 	if len(b.Partitions) == 0 {
-		all := make([]Partition, len(b.Slots)) // one object for the collector, in each cached bucket
-		l.Partitions = make([]*Partition, len(all))
+		l.Partitions = make([]*Partition, len(b.Slots))
 		for i, shard := range b.Slots {
-			all[i] = Partition{Shard: shard, Slot: uint32(i), Root: uint32(i)}
-			l.Partitions[i] = &all[i]
+			l.Partitions[i] = initial(shard, uint32(i))
 		}
 		return l, nil
 	}
@@ -80,6 +79,18 @@ func PartitioningOf(b *Bucket) (*Partitioning, error) {
 		return corrupt()
 	}
 	return l, nil
+}
+
+// initials has the partitions of new buckets, by shard and slot. All buckets share them, because
+// they would be the largest part of a cached one.
+var initials sync.Map
+
+func initial(shard, slot uint32) *Partition {
+	p, ok := initials.Load([2]uint32{shard, slot})
+	if !ok {
+		p, _ = initials.LoadOrStore([2]uint32{shard, slot}, &Partition{Shard: shard, Slot: slot, Root: slot})
+	}
+	return p.(*Partition)
 }
 
 // cover reports whether partitions of a share, and of its halves, fill the gaps exactly, and how many do.
