@@ -175,13 +175,14 @@ func (c *Cache[V]) Get(ctx context.Context, name string) (value V, ok bool) {
 	return e.value, true
 }
 
-// find returns a valid entry, or whether a validation might yield one.
+// find returns a valid entry, or whether a validation is due.
 func (c *Cache[V]) find(name string) (valid *entry[V], due bool) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	switch e, now := c.entries.Get(name), c.Now(); {
 	case e == nil || !now.Before(e.expires):
-		return nil, false
+		// The first validation drops all entries, so it must come before there are many.
+		return nil, c.last == nil && c.lastTurn.Sub(now) > c.Lag && !now.Before(c.next)
 	case !now.Before(c.next):
 		return nil, true
 	case c.failed || e.tick < c.cleared || slices.ContainsFunc(e.counters, func(n uint16) bool { return e.tick < c.changed[n] }):
