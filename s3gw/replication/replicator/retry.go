@@ -8,29 +8,27 @@ import (
 	"slices"
 	"time"
 
+	"ashlar"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 )
 
 // The pause between two passes over the failed jobs grows while they keep failing.
-const (
-	retryMin = 2 * time.Second
-	retryMax = 5 * time.Minute
-)
+var retryBackoff = ashlar.Backoff{Min: 2 * time.Second, Max: 5 * time.Minute}
 
 // retries is a lane's pass over its failed jobs.
 type retries struct {
 	next   []byte // where it goes on; nil between passes
 	at     time.Time
-	pause  time.Duration
+	pauses int    // since a job last succeeded
 	oldest amount // of the jobs that failed again
 }
 
 // soon has new failures tried early, unless there are old ones that would be tried with them.
 func (r *retries) soon() {
-	if r.pause == 0 {
-		r.at = time.Now().Add(retryMin)
-		r.pause = retryMin
+	if r.pauses == 0 {
+		r.at = time.Now().Add(retryBackoff.Pause(0))
+		r.pauses = 1
 	}
 }
 
@@ -91,12 +89,11 @@ func (l *lane) retry(ctx context.Context) (busy bool, err error) {
 	}
 	again := slices.DeleteFunc(slices.Clone(jobs), func(j job) bool { return j.Error == "" })
 	if r.oldest.count(again, 1); len(again) < len(jobs) {
-		r.pause = 0
+		r.pauses = 0
 	}
 	since := r.oldest.Since
 	if r.next = next; next == nil {
-		pause := min(max(2*r.pause, retryMin), retryMax)
-		*r = retries{pause: pause, at: time.Now().Add(pause)}
+		*r = retries{pauses: r.pauses + 1, at: time.Now().Add(retryBackoff.Pause(r.pauses))}
 	}
 	return true, l.save(ctx, jobs, func(p *progress) {
 		if next == nil && !since.IsZero() {
