@@ -329,7 +329,8 @@ func New(o Options) *Server {
 		accounts: accounts, ownership: o.ObjectOwnership, rgw: o.Answers == AnswersRGW, minio: o.Answers == AnswersMinIO,
 		targets: o.Targets, operator: o.Operator, maps: o.Maps, ready: o.Ready, keys: o.Keys, plainBuckets: o.DefaultEncryption == EncryptNothing,
 	}
-	if users, ok := o.Credentials.(*directory.Directory); ok {
+	users, ok := o.Credentials.(*directory.Directory)
+	if ok {
 		s.identities = api.New(users, o.Issuers, o.Clock)
 		s.identities.UseSignOn(o.signOn)
 	}
@@ -337,7 +338,7 @@ func New(o Options) *Server {
 		s.remotes, s.replicator = o.Replication, replicator.New(s.replicas, o.Replication, o.Log)
 		s.replicator.AccountID = s.accountID
 	}
-	s.tenants = newTenancy(&o)
+	s.tenants = newTenancy(users, s.replicas, o.Metrics)
 	if o.Rates != nil {
 		s.userRates, s.bucketRates = newLimiter(o.Rates.User, o.Rates.Users), newLimiter(o.Rates.Bucket, o.Rates.Buckets)
 	}

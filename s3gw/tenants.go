@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"slices"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"ashlar/s3gw/account"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
@@ -25,9 +27,7 @@ type tenancy struct {
 }
 
 // newTenancy must be called before the backend is used.
-func newTenancy(o *Options) *tenancy {
-	users, _ := o.Credentials.(*directory.Directory)
-	backend, _ := o.Backend.(*store.Store)
+func newTenancy(users *directory.Directory, backend *store.Store, metrics prometheus.Registerer) *tenancy {
 	if users == nil || backend == nil {
 		return nil
 	}
@@ -35,8 +35,8 @@ func newTenancy(o *Options) *tenancy {
 	t.rates.mu.meters = map[string]*meter{}
 	t.meter = usage.New(usage.Config{Runner: backend.Jobs(), SizeOf: backend.SizeOf, Describe: t.describe, ID: t.idOf})
 	backend.SetMeter(t.meter)
-	if o.Metrics != nil {
-		o.Metrics.MustRegister(t.meter.Collector())
+	if metrics != nil {
+		metrics.MustRegister(t.meter.Collector())
 	}
 	return t
 }
