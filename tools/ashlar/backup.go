@@ -68,7 +68,8 @@ object in the backup is guaranteed intact. FILE "-" is standard output.
 
 With --keep, FILE is a directory: the backup gets a new name there and is verified, and this
 cluster's older backups beyond that number are removed. ashlar-backup.timer does this daily.
-If the command is killed, run it again within 90 seconds: in a local directory it continues.` + backupURLHelp,
+
+A killed backup continues if you repeat the command within 90 seconds, unless FILE is "-".` + backupURLHelp,
 		Args: exactArgs(1, "the file to write; it must not exist"),
 	}
 	grace := cmd.Flags().Duration("trash-grace", daemon.TrashGraceDefault, "trash-grace of the daemons")
@@ -113,24 +114,29 @@ func createBackup(cmd *cobra.Command, q *connect.Quorum, path string, keep int) 
 		info, err = backup.Create(cmd.Context(), cluster, backupfile.Counted(w, bar))
 		return err
 	}
-	resume := func(f *os.File, w io.Writer) (err error) {
-		var kept int64
-		if info, kept, err = backup.Resume(cmd.Context(), cluster, f, backupfile.Counted(w, bar)); kept > 0 {
+	report := func(written backup.Info, kept int64, err error) error {
+		if info = written; kept > 0 {
 			fmt.Fprintf(bar, "continued the interrupted backup of %s after %s\n", info.Created.Format(time.RFC3339), ashlar.FormatSize(kept))
 		}
 		return err
 	}
+	resume := func(f *os.File, w io.Writer) error {
+		return report(backup.Resume(cmd.Context(), cluster, f, backupfile.Counted(w, bar)))
+	}
+	upload := func(u *backupfile.Upload) error { return report(backup.ResumeUpload(cmd.Context(), cluster, u)) }
 	verify := func(r io.Reader) error {
 		_, err := backup.Read(r, backup.Visitor{})
 		return err
 	}
 	switch isURL := backupfile.IsURL(path); {
 	case keep == 0 && isURL:
-		err = remote.Create(cmd.Context(), write)
+		err = remote.Create(cmd.Context(), bar, upload)
+	case path == "-":
+		err = streamBackup(cmd, write)
 	case keep == 0:
-		err = writeBackup(cmd, path, write)
+		err = backupfile.Create(path, resume)
 	case isURL:
-		path, err = remote.Rotate(cmd.Context(), m.Cluster.String(), keep, bar, write, verify)
+		path, err = remote.Rotate(cmd.Context(), m.Cluster.String(), keep, bar, upload, verify)
 	default:
 		path, err = backupfile.Rotate(path, m.Cluster.String(), keep, resume, func(f *os.File) error { return verify(backupfile.Shown(f, bar)) })
 	}
@@ -140,15 +146,11 @@ func createBackup(cmd *cobra.Command, q *connect.Quorum, path string, keep int) 
 	return info, err
 }
 
-// writeBackup writes to a new file, which it removes on failure. For "-" it writes to standard
-// output, and diverts what the command prints afterwards to standard error.
-func writeBackup(cmd *cobra.Command, path string, write func(io.Writer) error) error {
-	if path == "-" {
-		out := cmd.OutOrStdout()
-		cmd.SetOut(cmd.ErrOrStderr())
-		return write(out)
-	}
-	return backupfile.Create(path, func(f *os.File) error { return write(f) })
+// streamBackup writes to standard output, and diverts what the command prints afterwards to standard error.
+func streamBackup(cmd *cobra.Command, write func(io.Writer) error) error {
+	out := cmd.OutOrStdout()
+	cmd.SetOut(cmd.ErrOrStderr())
+	return write(out)
 }
 
 func backupVerifyCommand() *cobra.Command {

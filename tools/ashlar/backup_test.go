@@ -15,7 +15,7 @@ func TestBackupToStandardOutput(t *testing.T) {
 	cmd := &cobra.Command{}
 	cmd.SetOut(&stdout)
 	cmd.SetErr(&stderr)
-	if err := writeBackup(cmd, "-", func(w io.Writer) error { _, err := io.WriteString(w, "rows"); return err }); err != nil {
+	if err := streamBackup(cmd, func(w io.Writer) error { _, err := io.WriteString(w, "rows"); return err }); err != nil {
 		t.Fatal(err)
 	}
 	cmd.Print("summary")

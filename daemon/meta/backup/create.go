@@ -36,11 +36,11 @@ type Cluster struct {
 
 // Create writes a backup of all shards as of one moment.
 func Create(ctx context.Context, c Cluster, out io.Writer) (Info, error) {
-	return create(ctx, c, out, func(snapshot) error { return nil })
+	return create(ctx, c, out, func(*taking, Info) error { return nil })
 }
 
 // create calls pinned before it writes anything.
-func create(ctx context.Context, c Cluster, out io.Writer, pinned func(snapshot) error) (Info, error) {
+func create(ctx context.Context, c Cluster, out io.Writer, pinned func(*taking, Info) error) (Info, error) {
 	m := c.Maps()
 	if !m.Formed() {
 		return Info{}, ashlar.E("backup: create", "", ashlar.Unavailable, errors.New("the cluster is not formed"))
@@ -57,7 +57,7 @@ func create(ctx context.Context, c Cluster, out io.Writer, pinned func(snapshot)
 		return info, ashlar.E("backup: create", "", ashlar.KindOf(err), err)
 	}
 	defer t.keepPinned(ctx)()
-	if err := pinned(t.snapshot(info.ID)); err != nil {
+	if err := pinned(t, info); err != nil {
 		return info, err
 	}
 	info.Rows, err = t.write(ctx, newWriter(out), info)
@@ -73,6 +73,7 @@ type taking struct {
 	index     []uint64        // as of which its state is kept
 	followers [][]follower    // that were asked to keep it too
 	created   time.Time
+	marker    *marker // only for an Upload
 }
 
 // moment freezes all shards, keeps their states, and thaws them.

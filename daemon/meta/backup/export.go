@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -103,13 +104,14 @@ func (t *taking) writeRest(ctx context.Context, w *writer, written []shardReader
 		g.SetLimit(parallelism(t.m))
 	}
 	turn := make(chan struct{}, 1) // no mutex: the destination may be remote
-	emit := func(frame []byte) error {
+	emit := func(frame []byte, after shardReader) error {
 		turn <- struct{}{}
-		defer func() { <-turn }()
-		if err := w.write(frame); err != nil || frame[0] != frameEnd {
-			return err
+		done, err := t.writeFrame(w, frame, after)
+		<-turn
+		for _, shard := range done {
+			t.tellHolders(ctx, wire.BackupRequest{Shard: shard, Step: wire.BackupRelease}) // a pinned state holds disk space
 		}
-		return w.w.Flush() // the shard's state is released next, so Resume could not read it again
+		return err
 	}
 	var rows atomic.Uint64
 	for shard := range ashlar.ShardID(len(written)) {
@@ -123,18 +125,34 @@ func (t *taking) writeRest(ctx context.Context, w *writer, written []shardReader
 				return ashlar.E("backup: create", fmt.Sprintf("shard=%d", shard), ashlar.KindOf(err), err)
 			}
 			rows.Add(n)
-			t.tellHolders(ctx, wire.BackupRequest{Shard: shard, Step: wire.BackupRelease}) // a pinned state holds disk space
 			return nil
 		})
 	}
 	if err := g.Wait(); err != nil {
 		return 0, err
 	}
-	return rows.Load(), w.end(rows.Load())
+	err := w.end(rows.Load())
+	if err == nil && t.marker != nil {
+		err = t.marker.upload.Flush() // while the states are still pinned
+	}
+	return rows.Load(), err
+}
+
+// writeFrame writes a frame of a shard, and returns the shards that no continuation will read again.
+func (t *taking) writeFrame(w *writer, frame []byte, after shardReader) (done []ashlar.ShardID, err error) {
+	switch err := w.write(frame); {
+	case err != nil:
+		return nil, err
+	case t.marker != nil:
+		return t.marker.advance(w, after)
+	case after.ended:
+		return []ashlar.ShardID{after.shard}, w.w.Flush()
+	}
+	return nil, nil
 }
 
 // export copies the rest of the pinned state of a shard.
-func (t *taking) export(ctx context.Context, written shardReader, interleaved bool, emit func(frame []byte) error) (uint64, error) {
+func (t *taking) export(ctx context.Context, written shardReader, interleaved bool, emit func(frame []byte, after shardReader) error) (uint64, error) {
 	shard, n, rest := written.shard, written.rows, meta.ScanRequest{}
 	if n > 0 {
 		rest.Start = append(written.last, 0)
@@ -142,20 +160,20 @@ func (t *taking) export(ctx context.Context, written shardReader, interleaved bo
 	encode := new(pageEncoder).frame
 	if !interleaved {
 		encode = func(_ ashlar.ShardID, rows []meta.Row) []byte { return encodeFrame(frameRows, appendRows(nil, rows)) }
-		if err := emit(encodeFrame(frameShard, numbered(shard, t.index[shard]))); err != nil {
+		if err := emit(encodeFrame(frameShard, numbered(shard, t.index[shard])), written); err != nil {
 			return 0, err
 		}
 	}
 	for page, err := range t.pinned(shard).Pages(ctx, rest) {
 		if err == nil && len(page.Rows) > 0 {
 			n += uint64(len(page.Rows))
-			err = emit(encode(shard, page.Rows))
+			err = emit(encode(shard, page.Rows), shardReader{shard: shard, rows: n, last: bytes.Clone(page.Rows[len(page.Rows)-1].Key)})
 		}
 		if err != nil {
 			return n, err
 		}
 	}
-	return n, emit(encodeFrame(frameEnd, numbered(shard, n)))
+	return n, emit(encodeFrame(frameEnd, numbered(shard, n)), shardReader{shard: shard, rows: n, ended: true})
 }
 
 // holders returns the hosts that have pinned the same state of a shard, its leader first.

@@ -108,11 +108,12 @@ type Info struct {
 
 // writer writes frames.
 type writer struct {
-	w   *bufio.Writer
-	sum hash.Hash
+	w    *bufio.Writer
+	sum  hash.Hash
+	size int64
 }
 
-func newWriter(w io.Writer) *writer { return &writer{bufio.NewWriterSize(w, 1<<20), sha256.New()} }
+func newWriter(w io.Writer) *writer { return &writer{bufio.NewWriterSize(w, 1<<20), sha256.New(), 0} }
 
 func encodeFrame(kind byte, payload []byte) []byte {
 	b := append(make([]byte, 0, 5+len(payload)+4), kind)
@@ -129,6 +130,7 @@ func (w *writer) frame(kind byte, payload []byte) error { return w.write(encodeF
 
 func (w *writer) write(frame []byte) error {
 	w.sum.Write(frame)
+	w.size += int64(len(frame))
 	_, err := w.w.Write(frame)
 	return err
 }

@@ -35,6 +35,17 @@ func (t *taking) snapshot(backup ashlar.ID) snapshot {
 	return s
 }
 
+func (s snapshot) valid() bool {
+	return s.Version == snapshotVersion && len(s.Index) > 0 && len(s.Index) == len(s.Holders)
+}
+
+// resumable reports whether the hosts have the states of all unfinished shards. Without any state,
+// even a complete backup may be old.
+func (t *taking) resumable(written []shardReader) bool {
+	return t.m.Supports(topology.Level4) && slices.Max(t.at) != 0 &&
+		!slices.ContainsFunc(written, func(r shardReader) bool { return !r.ended && t.at[r.shard] == 0 })
+}
+
 // Resume is Create for a file that may hold the beginning of a backup whose process was killed. It
 // completes that backup, which keeps its point in time, or else starts over. Kept is the number of
 // bytes that it did not write again. Out must write to f, which nobody else may use. While it runs,
@@ -43,7 +54,7 @@ func Resume(ctx context.Context, c Cluster, f *os.File, out io.Writer) (info Inf
 	path := f.Name() + ".snapshot"
 	defer os.Remove(path)
 	var s snapshot
-	if b, err := os.ReadFile(path); err == nil && json.Unmarshal(b, &s) == nil && s.Version == snapshotVersion && len(s.Index) == len(s.Holders) {
+	if b, err := os.ReadFile(path); err == nil && json.Unmarshal(b, &s) == nil && s.valid() {
 		if info, kept, err := s.complete(ctx, c, f, out); kept > 0 {
 			return info, kept, err
 		}
@@ -51,8 +62,8 @@ func Resume(ctx context.Context, c Cluster, f *os.File, out io.Writer) (info Inf
 	if err := cutAt(f, 0); err != nil {
 		return info, 0, err
 	}
-	info, err = create(ctx, c, out, func(s snapshot) error {
-		b, err := json.Marshal(s)
+	info, err = create(ctx, c, out, func(t *taking, info Info) error {
+		b, err := json.Marshal(t.snapshot(info.ID))
 		if err != nil {
 			return err
 		}
@@ -68,16 +79,16 @@ func (s snapshot) complete(ctx context.Context, c Cluster, f *os.File, out io.Wr
 	defer t.keepPinned(ctx)()
 	d, written := newReader(io.NewSectionReader(f, 0, math.MaxInt64)), newShardReaders(len(t.at))
 	if d.head() != nil || d.info.ID != s.Backup || d.info.Shards != len(t.at) || d.version != formatInterleaved ||
-		!t.m.Supports(topology.Level4) || slices.Max(t.at) == 0 {
+		d.info.Map.Cluster != t.m.Cluster || slices.Max(t.at) == 0 {
 		return Info{}, 0, nil
 	}
 	err = d.interleaved(written, Visitor{})
-	if err != nil && !d.torn || slices.ContainsFunc(written, func(r shardReader) bool { return !r.ended && t.at[r.shard] == 0 }) {
+	if err != nil && !d.torn || !t.resumable(written) {
 		return Info{}, 0, nil
 	}
 	if err = cutAt(f, d.size); err == nil {
 		w := newWriter(out)
-		w.sum = d.sum
+		w.sum, w.size = d.sum, d.size
 		d.info.Rows, err = t.writeRest(ctx, w, written, true)
 	}
 	return d.info, d.size, err

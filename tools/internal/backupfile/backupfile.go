@@ -57,12 +57,13 @@ func Rotate(path, cluster string, keep int, write func(*os.File, io.Writer) erro
 	}
 	name, outdated := rotation(names, cluster, keep)
 	partial := filepath.Join(path, ".backup.partial")
+	removeTemporary(partial)
 	f, err := openPartial(partial)
 	if err != nil {
 		return "", err
 	}
 	err = fill(f, func(f *os.File) error {
-		if err := write(f, &sparing{file: f}); err != nil {
+		if err := write(f, &sparing{file: f, rotating: true}); err != nil {
 			return err
 		}
 		if _, err := f.Seek(0, io.SeekStart); err != nil {
@@ -85,8 +86,7 @@ func Rotate(path, cluster string, keep int, write func(*os.File, io.Writer) erro
 // openPartial replaces a file that others could read, or that has a second name.
 func openPartial(path string) (*os.File, error) {
 	if f, err := os.OpenFile(path, os.O_RDWR|syscall.O_NOFOLLOW, 0); err == nil {
-		var st syscall.Stat_t
-		if syscall.Fstat(int(f.Fd()), &st) == nil && st.Mode == syscall.S_IFREG|0o600 && int(st.Uid) == os.Geteuid() && st.Nlink == 1 {
+		if isPrivate(f) {
 			return f, nil
 		}
 		f.Close()
@@ -96,7 +96,10 @@ func openPartial(path string) (*os.File, error) {
 }
 
 // sparing stops a backup before it fills a file system that the metadata may be on too.
-type sparing struct{ file *os.File }
+type sparing struct {
+	file     *os.File
+	rotating bool // otherwise it leaves only the reserve of a small backup
+}
 
 // reserve is what a backup of some size leaves free of a file system.
 func reserve(size, total uint64) uint64 {
@@ -111,23 +114,53 @@ func (s *sparing) Write(p []byte) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+	size, remedy := size+int64(len(p)), "remove older backups and lower --keep"
+	if !s.rotating {
+		size, remedy = 0, "free some space"
+	}
 	var fs syscall.Statfs_t
 	if syscall.Fstatfs(int(s.file.Fd()), &fs) == nil && fs.Blocks > 0 {
-		if want := reserve(uint64(size)+uint64(len(p)), fs.Blocks*uint64(fs.Bsize)); fs.Bavail*uint64(fs.Bsize) < want+uint64(len(p)) {
-			return 0, fmt.Errorf("the backup would leave less than %s free in %s: remove older backups and lower --keep, or use another directory or an S3 store",
-				ashlar.FormatSize(want), filepath.Dir(s.file.Name()))
+		if want := reserve(uint64(size), fs.Blocks*uint64(fs.Bsize)); fs.Bavail*uint64(fs.Bsize) < want+uint64(len(p)) {
+			return 0, fmt.Errorf("the backup would leave less than %s free in %s: %s, or use another directory or an S3 store",
+				ashlar.FormatSize(want), filepath.Dir(s.file.Name()), remedy)
 		}
 	}
 	return s.file.Write(p)
 }
 
-// Create writes a new file, which it removes on failure.
-func Create(path string, write func(*os.File) error) error {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
+// Create writes a new file, which gets its name when it is complete. Write is that of Rotate.
+func Create(path string, write func(*os.File, io.Writer) error) error {
+	if err := checkAbsent(path); err != nil {
 		return err
 	}
-	return fill(f, write)
+	dir, name := filepath.Split(path)
+	prefix := dir + ".ashlar-partial-"
+	f, err := claim(prefix + digest(name))
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	defer f.Close()
+	sweep(prefix, discard)
+	if err = errors.Join(write(f, &sparing{file: f}), f.Sync(), checkAbsent(path)); !hasItsName(f) {
+		return errors.Join(err, fmt.Errorf("%s was removed during the backup: run the command again", f.Name()))
+	}
+	if err == nil {
+		err = ashlar.RenameFile(f.Name(), path)
+	}
+	if hasItsName(f) {
+		discard(f.Name())
+	}
+	return err
+}
+
+func checkAbsent(path string) error {
+	_, err := os.Lstat(path)
+	if err == nil {
+		return &os.PathError{Op: "open", Path: path, Err: syscall.EEXIST}
+	} else if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	return err
 }
 
 func fill(f *os.File, write func(*os.File) error) error {

@@ -129,14 +129,14 @@ func (r Remote) remove(ctx context.Context, query url.Values) error {
 }
 
 // Rotate is the function Rotate for a prefix. It verifies the backup by reading it back.
-func (r Remote) Rotate(ctx context.Context, cluster string, keep int, bar *ui.Progress, write func(io.Writer) error, verify func(io.Reader) error) (string, error) {
+func (r Remote) Rotate(ctx context.Context, cluster string, keep int, bar *ui.Progress, write func(*Upload) error, verify func(io.Reader) error) (string, error) {
 	names, err := r.list(ctx, namePrefix(cluster))
 	if err != nil {
 		return "", err
 	}
 	name, outdated := rotation(names, cluster, keep)
-	object := r.at(r.key + name)
-	if err := object.Create(ctx, write); err != nil {
+	object, err := r.at(r.key+name).upload(ctx, "prefix "+r.key+namePrefix(cluster), bar, write)
+	if err != nil {
 		return "", err
 	}
 	in, err := object.Open(ctx, bar)
@@ -147,6 +147,9 @@ func (r Remote) Rotate(ctx context.Context, cluster string, keep int, bar *ui.Pr
 		return "", errors.Join(err, object.remove(ctx, nil))
 	}
 	for _, old := range outdated {
+		if object.key <= r.key+old && old < name { // begun after the backup that was continued
+			continue
+		}
 		err = errors.Join(err, r.at(r.key+old).remove(ctx, nil))
 	}
 	return object.String(), err

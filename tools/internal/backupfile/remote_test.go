@@ -47,7 +47,7 @@ func (s *flakyStore) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		s.parts[w.Header().Get("ETag")] = body
 	case q.Has("uploadId"):
-		var doc struct{ Part []part }
+		var doc struct{ Part []*part }
 		_ = xml.Unmarshal(body, &doc) // an abort has none
 		for _, p := range doc.Part {
 			s.objects[key] = append(s.objects[key], s.parts[p.ETag]...)
@@ -68,6 +68,7 @@ func (s *flakyStore) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func TestRotationInAFlakyStore(t *testing.T) {
 	const old, foreign = "p/ashlar-a-20200101T000000.000Z.bak", "p/ashlar-b-20200101T000000.000Z.bak"
+	t.Setenv("STATE_DIRECTORY", t.TempDir())
 	store := &flakyStore{objects: map[string][]byte{old: {1}, foreign: {1}}}
 	server := httptest.NewServer(store)
 	defer server.Close()
@@ -85,7 +86,7 @@ func TestRotationInAFlakyStore(t *testing.T) {
 	r.partBytes, r.pause = 1000, time.Millisecond
 	content := make([]byte, 9500)
 	rand.NewChaCha8([32]byte{}).Read(content)
-	write := func(w io.Writer) error { _, err := w.Write(content); return err }
+	write := func(w *Upload) error { _, err := w.Write(content); return err }
 	verify := func(in io.Reader) error {
 		if got, err := io.ReadAll(in); err != nil || !bytes.Equal(got, content) {
 			return fmt.Errorf("%d bytes: %v", len(got), err)
@@ -103,12 +104,12 @@ func TestRotationInAFlakyStore(t *testing.T) {
 		}
 	}
 	check(err == nil, 11)
-	err = r.at(key).Create(t.Context(), write)
+	err = r.at(key).Create(t.Context(), nil, write)
 	check(err != nil, 11)
 	failure := errors.New("failure")
 	_, err = r.Rotate(t.Context(), "a", 1, nil, write, func(io.Reader) error { return failure })
 	check(errors.Is(err, failure), 21)
-	_, err = r.Rotate(t.Context(), "a", 1, nil, func(w io.Writer) error { return errors.Join(write(w), failure) }, verify)
+	_, err = r.Rotate(t.Context(), "a", 1, nil, func(w *Upload) error { return errors.Join(write(w), failure) }, verify)
 	check(errors.Is(err, failure), 30)
 }
 
@@ -134,6 +135,7 @@ func TestAURLIsNeverADirectory(t *testing.T) {
 }
 
 func TestAKeyThatCannotReadOverwritesNothing(t *testing.T) {
+	t.Setenv("STATE_DIRECTORY", t.TempDir())
 	store := &flakyStore{objects: map[string][]byte{"k": {1}}}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
@@ -150,7 +152,7 @@ func TestAKeyThatCannotReadOverwritesNothing(t *testing.T) {
 	r, err := ParseURL(server.URL+"/b/k", false)
 	if err == nil {
 		r.partBytes, r.pause = 1000, time.Millisecond
-		err = r.Create(t.Context(), func(w io.Writer) error { _, err := w.Write([]byte{2}); return err })
+		err = r.Create(t.Context(), nil, func(w *Upload) error { _, err := w.Write([]byte{2}); return err })
 	}
 	server.Close()
 	if !strings.Contains(fmt.Sprint(err), "exists") || !bytes.Equal(store.objects["k"], []byte{1}) {
