@@ -63,7 +63,7 @@ func Rotate(path, cluster string, keep int, write func(*os.File, io.Writer) erro
 		return "", err
 	}
 	err = fill(f, func(f *os.File) error {
-		if err := write(f, &sparing{file: f, rotating: true}); err != nil {
+		if err := write(f, &sparing{file: f}); err != nil {
 			return err
 		}
 		if _, err := f.Seek(0, io.SeekStart); err != nil {
@@ -96,10 +96,7 @@ func openPartial(path string) (*os.File, error) {
 }
 
 // sparing stops a backup before it fills a file system that the metadata may be on too.
-type sparing struct {
-	file     *os.File
-	rotating bool // otherwise it leaves only the reserve of a small backup
-}
+type sparing struct{ file *os.File }
 
 // reserve is what a backup of some size leaves free of a file system.
 func reserve(size, total uint64) uint64 {
@@ -114,15 +111,11 @@ func (s *sparing) Write(p []byte) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	size, remedy := size+int64(len(p)), "remove older backups and lower --keep"
-	if !s.rotating {
-		size, remedy = 0, "free some space"
-	}
 	var fs syscall.Statfs_t
 	if syscall.Fstatfs(int(s.file.Fd()), &fs) == nil && fs.Blocks > 0 {
-		if want := reserve(uint64(size), fs.Blocks*uint64(fs.Bsize)); fs.Bavail*uint64(fs.Bsize) < want+uint64(len(p)) {
-			return 0, fmt.Errorf("the backup would leave less than %s free in %s: %s, or use another directory or an S3 store",
-				ashlar.FormatSize(want), filepath.Dir(s.file.Name()), remedy)
+		if want := reserve(uint64(size)+uint64(len(p)), fs.Blocks*uint64(fs.Bsize)); fs.Bavail*uint64(fs.Bsize) < want+uint64(len(p)) {
+			return 0, fmt.Errorf("the backup would leave less than %s free in %s: remove older backups and lower --keep, or use another directory or an S3 store",
+				ashlar.FormatSize(want), filepath.Dir(s.file.Name()))
 		}
 	}
 	return s.file.Write(p)
@@ -141,7 +134,7 @@ func Create(path string, write func(*os.File, io.Writer) error) error {
 	}
 	defer f.Close()
 	sweep(prefix, discard)
-	if err = errors.Join(write(f, &sparing{file: f}), f.Sync(), checkAbsent(path)); !hasItsName(f) {
+	if err = errors.Join(write(f, f), f.Sync(), checkAbsent(path)); !hasItsName(f) {
 		return errors.Join(err, fmt.Errorf("%s was removed during the backup: run the command again", f.Name()))
 	}
 	if err == nil {
