@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"hash/crc32"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -31,6 +32,11 @@ type checkpoint struct {
 	Size     int64   `json:"size"` // of Parts
 	Tail     []byte  `json:"tail"` // from there to Position: some stores require parts of equal size
 	Position []byte  `json:"position"`
+	CRC      uint32  `json:"crc"` // of Tail and Position: the store checks only the parts
+}
+
+func (c checkpoint) crc() uint32 {
+	return crc32.Update(crc32.ChecksumIEEE(c.Tail), crc32.IEEETable, c.Position)
 }
 
 func checkpointDir() (string, error) {
@@ -83,12 +89,15 @@ func readCheckpoint(claimed string) (c checkpoint) {
 	if b, err := os.ReadFile(claimed + checkpointSuffix); err != nil || json.Unmarshal(b, &c) != nil || c.Version != checkpointVersion {
 		return checkpoint{}
 	}
+	if c.CRC != c.crc() {
+		c.Position = nil
+	}
 	return c
 }
 
 // save does not fail the backup: the previous checkpoint stays valid.
 func (u *Upload) save(c checkpoint) {
-	c.Version, c.Key, c.Upload = checkpointVersion, u.object.key, u.id
+	c.Version, c.Key, c.Upload, c.CRC = checkpointVersion, u.object.key, u.id, c.crc()
 	if u.claimed != "" {
 		if ashlar.ReplaceFile(u.claimed+checkpointSuffix, 0o600, func(f *os.File) error { return json.NewEncoder(&sparing{file: f}).Encode(c) }) != nil {
 			return

@@ -2,6 +2,7 @@ package backupfile
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"io"
 	"math/rand/v2"
@@ -10,9 +11,13 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"ashlar/tools/internal/ui"
 )
 
 // killed runs a command that ends with runtime.Goexit. Like a kill, that only closes its files.
@@ -73,7 +78,7 @@ func TestAKilledUploadContinuesOrIsAborted(t *testing.T) {
 	content := make([]byte, 4500)
 	rand.NewChaCha8([32]byte{}).Read(content)
 	const first, newer = "ashlar-a-20200101T000000.000Z.bak", "ashlar-a-20200101T000001.000Z.bak"
-	for _, name := range []string{"continued", "restarted", "expired", "another cluster"} {
+	for _, name := range []string{"continued", "restarted", "expired", "damaged", "another cluster"} {
 		t.Run(name, func(t *testing.T) {
 			dir, store, aborted := t.TempDir()+"/", &flakyStore{objects: map[string][]byte{newer: {1}}}, false
 			t.Setenv("STATE_DIRECTORY", dir)
@@ -108,6 +113,14 @@ func TestAKilledUploadContinuesOrIsAborted(t *testing.T) {
 				store.Lock()
 				store.parts = nil
 				store.Unlock()
+			case "damaged":
+				claimed := withPrefix(dir)[0]
+				c := readCheckpoint(claimed)
+				c.Tail[0]++
+				b, _ := json.Marshal(c)
+				if err := os.WriteFile(claimed+checkpointSuffix, b, 0o600); err != nil {
+					t.Fatal(err)
+				}
 			case "another cluster":
 				cluster = "b"
 				age(t, dir)
@@ -129,5 +142,35 @@ func TestAKilledUploadContinuesOrIsAborted(t *testing.T) {
 				t.Errorf("aborted: %v; the first backup has %d bytes, a newer one %d", aborted, len(store.objects[first]), len(store.objects[newer]))
 			}
 		})
+	}
+}
+
+func TestAnUploadThatCannotBeAbortedBlocksNoBackup(t *testing.T) {
+	dir, store := t.TempDir()+"/", &flakyStore{objects: map[string][]byte{}}
+	t.Setenv("STATE_DIRECTORY", dir)
+	t.Setenv("ASHLAR_BACKUP_ACCESS_KEY", "key")
+	t.Setenv("ASHLAR_BACKUP_SECRET_KEY", "secret")
+	var down atomic.Bool
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if down.Load() || r.Method == http.MethodDelete {
+			w.WriteHeader(http.StatusInternalServerError)
+			return
+		}
+		store.ServeHTTP(w, r)
+	}))
+	defer server.Close()
+	r, err := ParseURL(server.URL+"/b/k", false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.partBytes, r.pause = 1000, time.Millisecond
+	killed(func() { t.Error(r.Create(t.Context(), nil, func(*Upload) error { runtime.Goexit(); return nil })) })
+	var out strings.Builder
+	for _, outage := range []bool{true, false} { // an outage keeps the checkpoint
+		down.Store(outage)
+		err := r.Create(t.Context(), ui.NewProgress(&out), func(u *Upload) error { _, err := u.Write([]byte{1}); return err })
+		if files := withPrefix(dir); (err != nil) != outage || (len(files) > 0) != outage || strings.Contains(out.String(), "warning") == outage {
+			t.Errorf("outage: %v; %v; left: %q; printed %q", outage, err, files, &out)
+		}
 	}
 }

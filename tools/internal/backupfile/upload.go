@@ -36,7 +36,7 @@ func (r Remote) Create(ctx context.Context, bar *ui.Progress, write func(*Upload
 
 // upload returns the object that it has created: r, or that of a killed command with the same destination.
 func (r Remote) upload(ctx context.Context, destination string, bar *ui.Progress, write func(*Upload) error) (Remote, error) {
-	u := &Upload{object: r, newKey: r.key, progress: Counted(io.Discard, bar)}
+	u := &Upload{object: r, newKey: r.key, bar: bar, progress: Counted(io.Discard, bar)}
 	var left checkpoint
 	switch f, err := r.claimUpload(ctx, destination); {
 	case errors.Is(err, errClaimed):
@@ -87,6 +87,7 @@ type Upload struct {
 	object   Remote
 	newKey   string // of the object, unless it is continued
 	id       string
+	bar      *ui.Progress
 	progress io.Writer
 	sending  *errgroup.Group
 	pending  []byte
@@ -125,21 +126,24 @@ func (u *Upload) begin(left checkpoint) error {
 
 // Restart aborts the upload of a killed command, and starts a new one. Call it before Write.
 func (u *Upload) Restart() error {
-	if err := u.object.abort(u.ctx, u.id); err != nil {
-		return err
+	object, errAbort := u.object.at(u.newKey), u.object.abort(u.ctx, u.id)
+	if errAbort == nil {
+		u.id = ""
 	}
-	u.object.key, u.id = u.newKey, ""
 	u.parts, u.marked, u.size, u.position, u.pending = nil, 0, 0, nil, nil
-	if _, err := u.object.checkAbsent(u.ctx, firstAttempts); err != nil {
+	if _, err := object.checkAbsent(u.ctx, firstAttempts); err != nil {
 		return err
 	}
 	var begun struct {
 		ID string `xml:"UploadId"`
 	}
-	if _, err := u.object.call(u.ctx, attempts, s3client.Call{Method: http.MethodPost, Query: url.Values{"uploads": {""}}}, &begun); err != nil {
+	if _, err := object.call(u.ctx, attempts, s3client.Call{Method: http.MethodPost, Query: url.Values{"uploads": {""}}}, &begun); err != nil {
 		return err
 	}
-	if u.id = begun.ID; u.id == "" {
+	if errAbort != nil { // the store works, so this may fail in every later backup too
+		fmt.Fprintf(u.bar, "warning: cannot abort the multipart upload %s of an earlier backup: %v. Abort it in the store.\n", u.id, errAbort)
+	}
+	if u.object, u.id = object, begun.ID; u.id == "" {
 		return fmt.Errorf("%v: the response has no upload id: is this an S3 endpoint?", u.object)
 	}
 	u.save(checkpoint{})
