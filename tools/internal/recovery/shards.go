@@ -145,7 +145,7 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 	}
 	for i, state := range shards {
 		id, sh, warnings, losses := state.Shard, all[i].shard, all[i].warnings, all[i].losses
-		best, offline, err := r.survivor(ctx, f, id)
+		best, offline, err := f.survivor(ctx, r.ask, id)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -185,22 +185,26 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 
 // survivor returns the replica with the longest log, if any has state, and the offline hosts
 // that have a replica. It notes the hosts with a damaged store.
-func (r *Run) survivor(ctx context.Context, f *Findings, id ashlar.ShardID) (best Shard, offline []string, err error) {
+func (f *Findings) survivor(ctx context.Context, ask askFunc, id ashlar.ShardID) (best Shard, offline []string, err error) {
 	m, asked := f.Map, map[ashlar.HostID]bool{}
+	// An unfinished import has no state to keep, but a damaged store would fail the next one too.
+	importing := !m.Shards[id].Import.IsZero()
 	for _, v := range m.Shards[id].All() {
 		h := m.Host(v.Host)
-		if asked[v.Host] || !m.Shards[id].Import.IsZero() {
+		if asked[v.Host] || importing && h.State != topology.HostUp {
 			continue
 		}
 		if asked[v.Host] = true; h.State != topology.HostUp {
 			offline = append(offline, h.Name)
 			continue
 		}
-		reply, err := r.ask(ctx, v.Host, wire.BackupRequest{Shard: id, Step: wire.BackupPosition})
+		reply, err := ask(ctx, v.Host, wire.BackupRequest{Shard: id, Step: wire.BackupPosition})
 		if ashlar.Is(err, ashlar.Corrupt) {
 			if !slices.ContainsFunc(f.damaged, func(d topology.Host) bool { return d.ID == h.ID }) {
 				f.damaged = append(f.damaged, *h)
 			}
+		} else if importing {
+			continue
 		} else if err != nil && !ashlar.Is(err, ashlar.NotFound) {
 			return best, nil, fmt.Errorf("host %s does not say what it has of shard %d: %w", h.Name, id, err)
 		}
@@ -210,6 +214,8 @@ func (r *Run) survivor(ctx context.Context, f *Findings, id ashlar.ShardID) (bes
 	}
 	return best, offline, nil
 }
+
+type askFunc func(context.Context, ashlar.HostID, wire.BackupRequest) (wire.BackupReply, error)
 
 func (r *Run) ask(ctx context.Context, host ashlar.HostID, req wire.BackupRequest) (wire.BackupReply, error) {
 	shards, err := r.Hosts.Shards(host)
