@@ -55,7 +55,7 @@ func TestReadsDoNotGrowWithBuckets(t *testing.T) {
 		for i := range 30_000 { // so many are in use that none expires during the test
 			s.buckets.unchanged.Put(fmt.Sprint("other", i), nil, s.buckets.unchanged.Begin())
 		}
-		expect("first uses", 2*buckets+1, errors.Join(useAll(), useAll()))
+		expect("first uses", buckets+2, errors.Join(useAll(), useAll()))
 		expect("later use", 1, useAll())
 		expect("use after a change", 4, errors.Join(other.PutSetting(ctx, "7", "policy", []byte("new")), useAll()))
 		a, err := s.Access(ctx, "7")
