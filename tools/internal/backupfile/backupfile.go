@@ -50,7 +50,7 @@ func Rotate(path, cluster string, keep int, write func(*os.File, io.Writer) erro
 	if err != nil {
 		return "", err
 	}
-	defer dir.Close()
+	defer fileaccess.Unlock(dir)
 	names, err := dir.Readdirnames(0)
 	if err != nil {
 		return "", err
@@ -132,7 +132,7 @@ func Create(path string, write func(*os.File, io.Writer) error) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	defer f.Close()
+	defer fileaccess.Unlock(f)
 	sweep(prefix, discard)
 	if err = errors.Join(write(f, f), f.Sync(), checkAbsent(path)); !hasItsName(f) {
 		return errors.Join(err, fmt.Errorf("%s was removed during the backup: run the command again", f.Name()))

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ashlar/s3gw/s3client"
+	"ashlar/tools/internal/fileaccess"
 	"ashlar/tools/internal/ui"
 )
 
@@ -44,7 +45,7 @@ func (r Remote) upload(ctx context.Context, destination string, bar *ui.Progress
 	case err != nil:
 		fmt.Fprintf(bar, "warning: this backup cannot continue after a kill: %v. Set STATE_DIRECTORY to a writable directory.\n", err)
 	default:
-		defer f.Close()
+		defer fileaccess.Unlock(f)
 		u.claimed, left = f.Name(), readCheckpoint(f.Name())
 	}
 	u.sending, u.ctx = errgroup.WithContext(ctx)

@@ -11,7 +11,7 @@ import (
 	"syscall"
 )
 
-// Lock keeps other commands out of a directory until the result is closed.
+// Lock keeps other commands out of a directory until the result is passed to Unlock.
 func Lock(path string) (*os.File, error) {
 	dir, err := os.Open(path)
 	if err == nil && syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == syscall.EWOULDBLOCK {
@@ -19,6 +19,12 @@ func Lock(path string) (*os.File, error) {
 		return nil, fmt.Errorf("another command is writing to %s", path)
 	}
 	return dir, err
+}
+
+// Unlock closes a locked file. Closing alone leaves the lock to a child process that is just starting.
+func Unlock(f *os.File) {
+	_ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN) // the file system may have no locks
+	f.Close()
 }
 
 // Own gives what is in a directory to a service's user, if we may and there is one.

@@ -36,7 +36,7 @@ func Edit(name string, change func([]byte) ([]byte, error)) error {
 	if err != nil {
 		return err
 	}
-	defer dir.Close()
+	defer fileaccess.Unlock(dir)
 	info, err := os.Stat(path)
 	if err != nil {
 		return err

@@ -24,6 +24,7 @@ import (
 	"ashlar/placement/pki"
 	"ashlar/placement/wire"
 	"ashlar/s3gw"
+	"ashlar/tools/internal/fileaccess"
 	"ashlar/tools/internal/ui"
 	"ashlar/tools/signed"
 )
@@ -295,7 +296,7 @@ func (c *container) serve(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer started.Close()
+	defer fileaccess.Unlock(started)
 	if err := unix.Flock(int(started.Fd()), unix.LOCK_EX); err != nil {
 		return err
 	}

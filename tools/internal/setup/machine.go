@@ -49,7 +49,7 @@ func lock(path string) (unlock func(), err error) {
 		dir.Close()
 		return nil, denied("another `ashlar setup` is running on this server: %w", err)
 	}
-	return func() { dir.Close() }, nil
+	return func() { fileaccess.Unlock(dir) }, nil
 }
 
 // Local returns this server, which must have the package and systemd.
