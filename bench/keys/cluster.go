@@ -78,6 +78,7 @@ func start(ctx context.Context, o *Options) (*cluster, error) {
 		// The signal of a parent's death goes with the thread that forked, so this
 		// one stays for as long as the child lives.
 		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
 		defer close(c.ended)
 		err := c.cmd.Start()
 		forked <- err

@@ -58,6 +58,7 @@ func newSupervisor(log *slog.Logger, program string) *supervisor {
 		// A parent-death signal is sent when the forking thread ends, so one
 		// thread that lives as long as we do forks all children.
 		runtime.LockOSThread()
+		defer runtime.UnlockOSThread() // its end would kill what others have forked on it
 		for f := range s.spawn {
 			f()
 		}
@@ -192,6 +193,9 @@ func (s *supervisor) close(groups ...[]string) {
 			s.waitOrKill(ctx, name)
 		}
 		cancel()
+	}
+	for name := range s.pids() {
+		s.signal(name, os.Kill)
 	}
 	close(s.spawn)
 	s.wg.Wait()

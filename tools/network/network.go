@@ -110,13 +110,7 @@ func (n *Network) make(names []string) (err error) {
 
 // newNamespace makes a namespace that only its handle holds.
 func newNamespace() (h netns.NsHandle, err error) {
-	done := make(chan struct{})
-	go func() { // its thread is in the new namespace and ends with it
-		defer close(done)
-		runtime.LockOSThread()
-		h, err = netns.New()
-	}()
-	<-done
+	err = visit(func() (err error) { h, err = netns.New(); return err }, func() {})
 	return h, err
 }
 
@@ -234,6 +228,12 @@ func (n *Network) Enter(name string, f func()) error {
 	if nd == nil {
 		return fmt.Errorf("no node %q", name)
 	}
+	return visit(func() error { return netns.Set(nd.ns) }, f)
+}
+
+// visit calls f on a thread that enter has moved to another namespace. The thread returns
+// afterwards: its end would send the parent-death signal to whatever was forked on it.
+func visit(enter func() error, f func()) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	home, err := netns.Get()
@@ -241,7 +241,7 @@ func (n *Network) Enter(name string, f func()) error {
 		return err
 	}
 	defer home.Close()
-	if err := netns.Set(nd.ns); err != nil {
+	if err := enter(); err != nil {
 		return err
 	}
 	defer func() {

@@ -46,6 +46,7 @@ func start(cmd *exec.Cmd, attr *syscall.SysProcAttr) (*child, error) {
 	c, forked := &child{cmd: cmd, ended: make(chan struct{})}, make(chan error)
 	go func() {
 		runtime.LockOSThread() // Pdeathsig is sent when the thread that forked ends
+		defer runtime.UnlockOSThread()
 		defer close(c.ended)
 		err := cmd.Start()
 		if forked <- err; err == nil {
