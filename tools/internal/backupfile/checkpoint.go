@@ -32,11 +32,14 @@ type checkpoint struct {
 	Size     int64   `json:"size"` // of Parts
 	Tail     []byte  `json:"tail"` // from there to Position: some stores require parts of equal size
 	Position []byte  `json:"position"`
-	CRC      uint32  `json:"crc"` // of Tail and Position: the store checks only the parts
+	CRC      uint32  `json:"crc"` // of all other fields
 }
 
 func (c checkpoint) crc() uint32 {
-	return crc32.Update(crc32.ChecksumIEEE(c.Tail), crc32.IEEETable, c.Position)
+	sum := crc32.NewIEEE()
+	c.CRC = 0
+	_ = json.NewEncoder(sum).Encode(c) // neither the types nor the hash can fail
+	return sum.Sum32()
 }
 
 func checkpointDir() (string, error) {
@@ -97,7 +100,8 @@ func readCheckpoint(claimed string) (c checkpoint) {
 
 // save does not fail the backup: the previous checkpoint stays valid.
 func (u *Upload) save(c checkpoint) {
-	c.Version, c.Key, c.Upload, c.CRC = checkpointVersion, u.object.key, u.id, c.crc()
+	c.Version, c.Key, c.Upload = checkpointVersion, u.object.key, u.id
+	c.CRC = c.crc()
 	if u.claimed != "" {
 		if ashlar.ReplaceFile(u.claimed+checkpointSuffix, 0o600, func(f *os.File) error { return json.NewEncoder(&sparing{file: f}).Encode(c) }) != nil {
 			return

@@ -78,7 +78,7 @@ func TestAKilledUploadContinuesOrIsAborted(t *testing.T) {
 	content := make([]byte, 4500)
 	rand.NewChaCha8([32]byte{}).Read(content)
 	const first, newer = "ashlar-a-20200101T000000.000Z.bak", "ashlar-a-20200101T000001.000Z.bak"
-	for _, name := range []string{"continued", "restarted", "expired", "damaged", "another cluster"} {
+	for _, name := range []string{"continued", "restarted", "expired", "damaged", "lost part", "another cluster"} {
 		t.Run(name, func(t *testing.T) {
 			dir, store, aborted := t.TempDir()+"/", &flakyStore{objects: map[string][]byte{newer: {1}}}, false
 			t.Setenv("STATE_DIRECTORY", dir)
@@ -113,10 +113,14 @@ func TestAKilledUploadContinuesOrIsAborted(t *testing.T) {
 				store.Lock()
 				store.parts = nil
 				store.Unlock()
-			case "damaged":
+			case "damaged", "lost part":
 				claimed := withPrefix(dir)[0]
 				c := readCheckpoint(claimed)
-				c.Tail[0]++
+				if name == "damaged" {
+					c.Tail[0]++
+				} else {
+					c.Parts = c.Parts[:1]
+				}
 				b, _ := json.Marshal(c)
 				if err := os.WriteFile(claimed+checkpointSuffix, b, 0o600); err != nil {
 					t.Fatal(err)
