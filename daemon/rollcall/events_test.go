@@ -2,6 +2,7 @@ package rollcall
 
 import (
 	"context"
+	"encoding/binary"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -90,6 +91,52 @@ func TestHostThatDiesDuringAComparisonDelaysTheNextByOneTimeout(t *testing.T) {
 		time.Sleep(confirmAfter + firstTryAfter)
 		if got := r.Checked(); got != down.Epoch {
 			t.Errorf("checked up to epoch %d, want %d: waiting was counted as work", got, down.Epoch)
+		}
+	})
+}
+
+// fewRecent is a long index with one recent piece in each page.
+type fewRecent struct {
+	lastCopy
+	entries uint64
+}
+
+func (l fewRecent) EachFrom(_ context.Context, from ashlar.StripeID, fn func(segment.Info) bool) error {
+	for n := binary.BigEndian.Uint64(from[:]); n < l.entries; n++ {
+		i := segment.Info{Code: ashlar.Code{K: 1, M: 1}}
+		if binary.BigEndian.PutUint64(i.Stripe[:], n); n%batchLen == 0 {
+			i.Written = l.written
+		}
+		if !fn(i) {
+			break
+		}
+	}
+	return nil
+}
+
+func TestPausesDependOnTheComparedPiecesNotOnTheIndex(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &topology.Map{
+			Groups: []topology.Group{{Disks: []topology.DiskNum{0, 1}}}, Hosts: []topology.Host{{ID: 1}},
+			Disks: []topology.Disk{{ID: ashlar.DiskID{3}, Host: 1}, {ID: ashlar.DiskID{4}, Host: 1}},
+		}
+		disk := fewRecent{lastCopy{written: time.Now()}, 5*batchLen + 1}
+		for _, want := range []struct {
+			from           time.Time
+			pieces, pauses int
+		}{{disk.written, 6, 1}, {time.Time{}, int(disk.entries), 6}} {
+			missing := map[wire.PieceID]bool{}
+			r := New(Config{
+				Dir: "state", FS: vfs.NewMem(), Maps: func() *topology.Map { return m },
+				Dial:    func(ashlar.HostID) (wire.Pieces, error) { return disk, nil },
+				Missing: func(p stripe.Missed) bool { missing[p.PieceID] = true; return true },
+			})
+			r.Add(m.Disks[0].ID, disk)
+			c := r.newComparison(scope{m: m, settled: time.Now()})
+			c.compareIndexes(t.Context(), want.from, func(int) {})
+			if pauses := int(c.waited / confirmAfter); len(missing) != want.pieces || c.reported != want.pieces || pauses != want.pauses {
+				t.Errorf("%d reports of %d pieces after %d pauses, want %+v", c.reported, len(missing), pauses, want)
+			}
 		}
 	})
 }

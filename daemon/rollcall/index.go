@@ -7,6 +7,7 @@ import (
 	"context"
 	"encoding/binary"
 	"maps"
+	"slices"
 	"time"
 
 	"ashlar"
@@ -64,11 +65,11 @@ func (r *Roll) ListPieces(ctx context.Context, req wire.ListRequest) (all []wire
 }
 
 // compareIndexes compares the settled local pieces that were written from a time on. After each
-// batch it calls pace with the number of index entries that it has read.
+// page of an index it calls pace with the number of entries that it has read.
 func (c *comparison) compareIndexes(ctx context.Context, from time.Time, pace func(entries int)) {
+	var batch []Held // of many pages: each comparison that misses a piece pauses
 	for id, log := range c.r.logs() {
 		for next, more := (ashlar.StripeID{}), true; more && ctx.Err() == nil; {
-			var batch []Held
 			entries := 0
 			more = false
 			err := log.EachFrom(ctx, next, func(i segment.Info) bool {
@@ -87,9 +88,15 @@ func (c *comparison) compareIndexes(ctx context.Context, from time.Time, pace fu
 				c.failed = true
 				break
 			}
-			c.compare(ctx, batch)
+			if len(batch) >= batchLen {
+				c.compare(ctx, batch[:batchLen])
+				batch = batch[batchLen:]
+			}
 			pace(entries)
 		}
+	}
+	for rest := range slices.Chunk(batch, batchLen) {
+		c.compare(ctx, rest)
 	}
 }
 
