@@ -4,21 +4,65 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"ashlar"
 	"ashlar/daemon/wire"
+	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
 
 // restartMax bounds the wait for a daemon that starts again.
 const restartMax = 2 * time.Minute
 
+// examineAffected examines the shards that are down, and those that would go with a damaged store.
+func (r *Run) examineAffected(ctx context.Context, wanted []ashlar.ShardID, down []health.Shard) (*Findings, []string, error) {
+	for {
+		f, plan, err := r.examineRunning(ctx, r.Place.Map(), down)
+		if err != nil {
+			return nil, nil, err
+		}
+		more := f.alsoDiscarded()
+		if len(more) == 0 {
+			return f, plan, nil
+		}
+		for _, id := range more {
+			if len(wanted) > 0 && !slices.Contains(wanted, id) {
+				return nil, nil, refuse("a damaged metadata store has to be replaced, and shard %d has no replica elsewhere: run `ashlar recover` for all shards", id)
+			}
+		}
+		if down, err = r.Place.Shards(ctx); err != nil {
+			return nil, nil, err
+		}
+		down = slices.DeleteFunc(down, func(sh health.Shard) bool { return f.shard(sh.Shard) == nil && !slices.Contains(more, sh.Shard) })
+	}
+}
+
+// alsoDiscarded returns the shards that were not examined, and have all their voters in damaged stores.
+func (f *Findings) alsoDiscarded() (ids []ashlar.ShardID) {
+	intact := func(v topology.Replica) bool { return !f.isDamaged(v.Host) }
+	for i, sh := range f.Map.Shards {
+		if id := ashlar.ShardID(i); len(sh.Replicas) > 0 && !slices.ContainsFunc(sh.Replicas, intact) && f.shard(id) == nil {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+func (f *Findings) isDamaged(host ashlar.HostID) bool {
+	return slices.ContainsFunc(f.damaged, func(h topology.Host) bool { return h.ID == host })
+}
+
 // discard has hosts start again with an empty metadata store, and waits until they respond.
 func (r *Run) discard(ctx context.Context, hosts []topology.Host) error {
 	ctx, cancel := context.WithTimeout(ctx, restartMax)
 	defer cancel()
 	for _, h := range hosts {
+		if slices.Contains(r.discarded, h.ID) {
+			return fmt.Errorf("the new metadata store on %s is damaged too: replace the disk of its state directory, and run the command again", h.Name)
+		}
+		r.discarded = append(r.discarded, h.ID)
 		r.say("Restarting the daemon on %s with an empty metadata store.", h.Name)
 		for {
 			_, err := r.ask(ctx, h.ID, wire.BackupRequest{Step: wire.BackupDiscard})

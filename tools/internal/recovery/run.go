@@ -46,10 +46,11 @@ type Run struct {
 
 	DryRun, AcceptDataLoss, AcceptMissingKeys bool
 
-	prepared *Findings
-	caughtUp bool // the quorum has been given the map from the disks
-	failed   unreachable
-	bar      *ui.Progress
+	prepared  *Findings
+	caughtUp  bool            // the quorum has been given the map from the disks
+	discarded []ashlar.HostID // their metadata stores
+	failed    unreachable
+	bar       *ui.Progress
 }
 
 // Refusal is an error for which nothing was changed, and that the operator has to decide about.

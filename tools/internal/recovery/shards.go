@@ -71,8 +71,7 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 	case len(down) == 0:
 		return nil, refuse("nothing needs recovery: the placement quorum has the cluster map, and the shards have a majority of their replicas")
 	}
-	m := r.Place.Map()
-	f, plan, err := r.examineRunning(ctx, m, down)
+	f, plan, err := r.examineAffected(ctx, wanted, down)
 	if err != nil {
 		return nil, err
 	}
@@ -178,7 +177,7 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 		}
 	}
 	for _, h := range f.damaged {
-		plan = slices.Insert(plan, 0, fmt.Sprintf("Rename the damaged metadata store on %s and restart its daemon. Then read the journal again. All shards of that store need recovery.", h.Name))
+		plan = slices.Insert(plan, 0, fmt.Sprintf("Rename the damaged metadata store on %s and restart its daemon. Then read the journal again.", h.Name))
 	}
 	return f, plan, r.failed.check()
 }
@@ -200,7 +199,7 @@ func (f *Findings) survivor(ctx context.Context, ask askFunc, id ashlar.ShardID)
 		}
 		reply, err := ask(ctx, v.Host, wire.BackupRequest{Shard: id, Step: wire.BackupPosition})
 		if ashlar.Is(err, ashlar.Corrupt) {
-			if !slices.ContainsFunc(f.damaged, func(d topology.Host) bool { return d.ID == h.ID }) {
+			if !f.isDamaged(h.ID) {
 				f.damaged = append(f.damaged, *h)
 			}
 		} else if importing {
