@@ -108,6 +108,8 @@ type chaos struct {
 	inspect  *clustertest.Inspector
 	calm     atomic.Bool // no fault is near
 
+	gatewayKilled atomic.Int64 // when one last was, as a duration since began
+
 	mu     sync.Mutex
 	counts map[string]int
 	kills  map[string]int

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"strconv"
+	"syscall"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -110,12 +111,18 @@ func (c *chaosClient) ended(ctx context.Context, err error, begin time.Time, key
 		c.t.Errorf("%8.3f s  %s: no end after %v: %v", time.Since(c.began).Seconds(), key, took, err)
 	case code >= 500:
 		c.count("answers " + strconv.Itoa(code))
-	case code != 0:
+	case code != 0 && !c.cutByKill(err, begin):
 		c.t.Errorf("%8.3f s  %s: unexpected answer: %v", time.Since(c.began).Seconds(), key, err)
 	default:
 		c.count("broken connections")
 	}
 	time.Sleep(errorPause)
+}
+
+// cutByKill reports whether a response broke off when a gateway was killed, which takes a moment.
+func (c *chaos) cutByKill(err error, begin time.Time) bool {
+	killed := time.Duration(c.gatewayKilled.Load())
+	return killed > 0 && begin.Sub(c.began) < killed+time.Second && (errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET))
 }
 
 // size is mostly small, sometimes of two stripes.

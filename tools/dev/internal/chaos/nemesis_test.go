@@ -135,15 +135,22 @@ func (n *nemesis) signal(kind, name string) {
 	if _, running := n.p.PIDs()[name]; !running {
 		return
 	}
-	n.p.Kill(name)
+	n.kill(name)
 	n.kills[kind]++
 	n.logf("nemesis: kill -9 %s", name)
+}
+
+func (n *nemesis) kill(name string) {
+	if slices.Contains(n.p.GatewayNames(), name) {
+		n.gatewayKilled.Store(int64(time.Since(n.began)))
+	}
+	n.p.Kill(name)
 }
 
 func (n *nemesis) killEverything() {
 	pids := n.p.PIDs()
 	for name := range pids {
-		n.p.Kill(name)
+		n.kill(name)
 	}
 	n.kills[killAll]++
 	n.logf("nemesis: kill -9 of all %d processes", len(pids))
