@@ -45,16 +45,16 @@ func TestConfigReachesTheServer(t *testing.T) {
 	}
 }
 
-// TestManualNamesEveryKey: docs/configuration.md has all keys of gateway.toml.
+// TestManualNamesEveryKey: docs/reference/configuration.md has all keys of gateway.toml.
 func TestManualNamesEveryKey(t *testing.T) {
-	page, err := os.ReadFile("../docs/configuration.md")
+	page, err := os.ReadFile("../docs/reference/configuration.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for f := range reflect.TypeFor[Config]().Fields() {
 		key, _, _ := strings.Cut(f.Tag.Get("toml"), ",")
 		if key != "-" && !regexp.MustCompile("`\\[*"+key+"\\]*`").Match(page) {
-			t.Errorf("docs/configuration.md lacks %s", key)
+			t.Errorf("docs/reference/configuration.md lacks %s", key)
 		}
 	}
 }

@@ -79,7 +79,7 @@ func TestPackages(t *testing.T) {
 	for _, path := range []string{"/usr/bin/ashlar", "/etc/needrestart/conf.d/ashlar.conf", "/usr/lib/systemd/system/" + renewTimer,
 		"/usr/lib/udev/rules.d/65-ashlar.rules", "/usr/share/ashlar/examples/daemon.toml",
 		"/usr/share/ashlar/alerts/ashlar.yml", "/usr/share/man/man8/ashlar-daemon.8.gz", "/usr/share/doc/ashlar/copyright",
-		"/usr/share/doc/ashlar/README.md", "/usr/share/doc/ashlar/docs/status.md", "/usr/share/doc/ashlar/docs/images/architecture.svg"} {
+		"/usr/share/doc/ashlar/README.md", "/usr/share/doc/ashlar/docs/tasks/status.md", "/usr/share/doc/ashlar/docs/images/architecture.svg"} {
 		if !there(path) {
 			t.Errorf("%s is not installed", path)
 		}

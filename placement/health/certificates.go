@@ -41,7 +41,7 @@ func (r *raiser) certificates() {
 			"The certificate of %s could not be renewed and expires on %s.", s, dateOf(s.Certificate.Until))
 	})
 	if !ends.IsZero() {
-		r.add(AuthorityEnds, "authority", "ashlar cert init --tls-dir /root/next --operator-dir /root/next-operator on a placement member, then as docs/security.md says",
+		r.add(AuthorityEnds, "authority", "ashlar cert init --tls-dir /root/next --operator-dir /root/next-operator on a placement member, then as docs/tasks/security.md says",
 			"The cluster's certificate authority expires on %s, and all certificates with it.", dateOf(ends))
 	}
 }

@@ -50,5 +50,5 @@ func (u *Unauthenticated) String() string {
 	if u.Prefer != nil {
 		text += fmt.Sprintf(" tls-mode = \"prefer\" on %s;", Version{Services: u.Prefer}.where())
 	}
-	return text + " see docs/security.md"
+	return text + " see docs/tasks/security.md"
 }

@@ -122,7 +122,7 @@ func (s *Machine) othersKeepMajority(shard ashlar.ShardID) error {
 	for other := range ashlar.ShardID(len(s.Map().Shards)) {
 		if other != shard && s.needsForgotten(other) {
 			return notRecovered(shard, ashlar.Denied, "shard %d depends on replicas that the cluster map lacks, and this recovery would erase them: "+
-				"recover everything from the data disks, see docs/recovery.md", other)
+				"recover everything from the data disks, see docs/tasks/recovery.md", other)
 		}
 	}
 	return nil

@@ -30,7 +30,7 @@ const (
 )
 
 // errClear is a peer that does not know TLS.
-var errClear = errors.New("it does not use TLS: set tls-dir there too, or follow docs/security.md to enable TLS in a running cluster")
+var errClear = errors.New("it does not use TLS: set tls-dir there too, or follow docs/tasks/security.md to enable TLS in a running cluster")
 
 // serverConfig is one for the whole life of the identity: sessions are resumed by its keys.
 func (id *Identity) serverConfig() *tls.Config {

@@ -18,7 +18,7 @@
 //
 // An Identity is a service's certificate. It makes and takes all connections between
 // services, and Rules say which roles may make which call. Without one everything is in the
-// clear. Package pki makes certificates; docs/security.md says how they are used.
+// clear. Package pki makes certificates; docs/tasks/security.md says how they are used.
 //
 // # Errors
 //

@@ -2,7 +2,7 @@
 //
 // Stream turns a store.Feed into lines: a snapshot where the reader has no position that
 // the feed reaches back to, and then the changes. It knows neither HTTP nor who may read.
-// The gateway calls it, and the tools decode its types. docs/changes.md describes the
+// The gateway calls it, and the tools decode its types. docs/tasks/changes.md describes the
 // lines; fields and types are added, never taken away.
 package changes
 

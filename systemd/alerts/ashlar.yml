@@ -18,7 +18,7 @@ groups:
         annotations:
           summary: Some data cannot be read now
           description: Too few pieces of some stripes, or too few replicas of some metadata shards, are available.
-          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarunreadable
+          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarunreadable
       - alert: AshlarNoRedundancy
         expr: min without (instance) (ashlar_survives_disks < ashlar_survives_disks_whole) == 0
         for: 5m
@@ -26,7 +26,7 @@ groups:
         annotations:
           summary: The next disk that fails can lose data
           description: All data is readable, but some has no spare piece.
-          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarnoredundancy
+          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarnoredundancy
       - alert: AshlarLowRedundancy
         expr: min without (instance) (ashlar_survives_disks < ashlar_survives_disks_whole) == 1
         for: 15m
@@ -34,7 +34,7 @@ groups:
         annotations:
           summary: Only one more disk may fail
           description: Some data has had only one spare piece for 15 minutes, longer than a restart lasts.
-          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarlowredundancy
+          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarlowredundancy
       - alert: AshlarReducedRedundancy
         expr: min without (instance) (ashlar_survives_disks < ashlar_survives_disks_whole) > 1
         for: 1h
@@ -42,7 +42,7 @@ groups:
         annotations:
           summary: Pieces are missing, {{ $value }} more disks may fail
           description: They were not rebuilt within an hour.
-          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarreducedredundancy
+          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarreducedredundancy
       - alert: AshlarMetadataAtEdge
         expr: max without (instance) (ashlar_metadata_shards{state="at_edge"}) > 0
         for: 20m
@@ -50,7 +50,7 @@ groups:
         annotations:
           summary: The next host failure makes objects unavailable
           description: '{{ $value }} metadata shards have only a bare majority of their replicas, and the missing ones were not replaced.'
-          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarmetadataatedge
+          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarmetadataatedge
       - alert: AshlarWritesRefused
         expr: max without (instance) (ashlar_health{code=~"FULL|WRITES_REFUSED|STATE_DIR_FULL",severity!=""}) > 0
         for: 1m
@@ -58,7 +58,7 @@ groups:
         annotations:
           summary: '{{ $labels.code }}{{ with $labels.subject }} on {{ . }}{{ end }}: PUTs are rejected'
           description: Clients get 503 for some or all PUTs. Reads and deletes continue.
-          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarwritesrefused
+          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarwritesrefused
       - alert: AshlarQuorumLost
         expr: max without (instance, member) (ashlar_placement_has_leader) == 0
         for: 2m
@@ -66,7 +66,7 @@ groups:
         annotations:
           summary: The placement quorum has no leader
           description: Whether objects can be read and written is unknown. New failures are neither noticed nor repaired.
-          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarquorumlost
+          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarquorumlost
       - alert: AshlarRecoveryNeeded
         expr: max without (instance) (ashlar_health{code=~"QUORUM_OUTDATED|SHARDS_MISSING|RECOVERY_UNFINISHED",severity!=""}) > 0
         for: 1m
@@ -74,7 +74,7 @@ groups:
         annotations:
           summary: '{{ $labels.code }}: the cluster map or the metadata does not match the stored data'
           description: Requests can fail until ashlar recover has run.
-          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarrecoveryneeded
+          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarrecoveryneeded
       - alert: AshlarNotWatched
         expr: absent(ashlar_verdict)
         for: 10m
@@ -82,7 +82,7 @@ groups:
         annotations:
           summary: The cluster is not monitored
           description: The placement leader is not scraped, so all other cluster alerts are silent.
-          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarnotwatched
+          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarnotwatched
       - alert: AshlarCertificateEnds
         expr: min without (instance, certificate) (ashlar_certificate_end_timestamp_seconds) - time() < 14 * 86400
         for: 10m
@@ -90,7 +90,7 @@ groups:
         annotations:
           summary: Certificates expire within two weeks
           description: The first one expires in {{ $value | humanizeDuration }}. The other services then reject its service.
-          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarcertificateends
+          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarcertificateends
       - alert: AshlarS3Errors
         expr: |
           sum without (instance, operation, code) (rate(ashlar_s3_requests_total{code=~"InternalError|ServiceUnavailable"}[5m]))
@@ -100,7 +100,7 @@ groups:
         annotations:
           summary: '{{ $value | humanizePercentage }} of the S3 requests fail'
           description: More than 1 % of the requests have failed with InternalError or ServiceUnavailable for 10 minutes.
-          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlars3errors
+          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlars3errors
       - alert: AshlarNearFull
         expr: max without (instance) (ashlar_health{code=~"NEARFULL|DISK_FULL|STATE_DIR_NEARFULL",severity!=""}) > 0
         for: 30m
@@ -108,7 +108,7 @@ groups:
         annotations:
           summary: '{{ $labels.code }}{{ with $labels.subject }} on {{ . }}{{ end }}: free space is low'
           description: PUTs will be rejected when it runs out.
-          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarnearfull
+          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarnearfull
       - alert: AshlarFullWithinTwoWeeks
         expr: predict_linear(max without (instance) (ashlar_writable_bytes)[1d:10m], 14 * 86400) < 0
         for: 6h
@@ -116,7 +116,7 @@ groups:
         annotations:
           summary: At the last day's growth rate, the cluster is full within two weeks
           description: Add disks, or delete objects.
-          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarnearfull
+          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarnearfull
       - alert: AshlarRepairStalled
         expr: max without (instance) (ashlar_health{code=~"MOVES_STALLED|GROUPS_NO_DISK|LAYOUT_BROKEN|REPLICAS_NO_HOST|REPLICAS_TOO_FEW",severity="warning"}) > 0
         for: 30m
@@ -124,7 +124,7 @@ groups:
         annotations:
           summary: A rebuild or move makes no progress
           description: '{{ $labels.code }} has been raised for 30 minutes. Redundancy is not restored until the cause is removed.'
-          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarrepairstalled
+          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarrepairstalled
       - alert: AshlarDiskAttention
         expr: max without (instance) (ashlar_health{code=~"DISK_REPLACE|DISK_SMART|DISK_LOST_DATA|DISK_SET_BACK|DEVICE_REFUSED",severity!=""}) > 0
         for: 10m
@@ -132,7 +132,7 @@ groups:
         annotations:
           summary: '{{ $labels.subject }}: {{ $labels.code }}'
           description: No data is at risk because of it. Replace or check the drive when convenient.
-          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlardiskattention
+          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlardiskattention
       - alert: AshlarHostAttention
         expr: max without (instance) (ashlar_health{code=~"HOST_DOWN|HOST_OUT|ZONE_DOWN|LINK_DOWN|HOST_SLOW|CLOCK_SKEW|PARTITION_SUSPECTED|HOSTS_SHARE_MACHINE",severity!=""}) > 0
         for: 30m
@@ -140,7 +140,7 @@ groups:
         annotations:
           summary: '{{ $labels.subject }}: {{ $labels.code }}'
           description: A host has been offline or slow, or its clock wrong, for 30 minutes.
-          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarhostattention
+          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarhostattention
       - alert: AshlarCertificateAttention
         expr: max without (instance, subject) (ashlar_health{code=~"CERTIFICATE_ENDS|AUTHORITY_ENDS",severity!=""}) > 0
         for: 2h
@@ -148,7 +148,7 @@ groups:
         annotations:
           summary: '{{ $labels.code }}: certificates are not renewed automatically'
           description: Weeks remain to fix this. After expiry, the services reject each other.
-          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarcertificateends
+          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarcertificateends
       - alert: AshlarGatewayAttention
         expr: max without (instance) (ashlar_health{code=~"KEYRING_MISMATCH|SECRET_FILE_PROBLEM|KEYRINGS_DIFFER|ROOT_KEYS_DIFFER|HTTPS_CERTIFICATE_ENDS|SPLIT_STALLED|JOB_FAILING",severity!=""}) > 0
         for: 30m
@@ -156,7 +156,7 @@ groups:
         annotations:
           summary: '{{ $labels.code }}{{ with $labels.subject }}: {{ . }}{{ end }}'
           description: The keyring, root key or HTTPS certificate of a gateway needs attention, or it cannot complete a split or another job.
-          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlargatewayattention
+          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlargatewayattention
       - alert: AshlarBackupOld
         expr: max without (instance) (ashlar_health{code="BACKUP_OLD",severity!=""}) > 0
         for: 1h
@@ -164,7 +164,7 @@ groups:
         annotations:
           summary: The newest metadata backup is too old
           description: The daily backup fails, or no server runs it.
-          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarbackupold
+          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarbackupold
       - alert: AshlarJournalBehind
         expr: max without (instance) (ashlar_health{code="JOURNAL_BEHIND",severity!=""}) > 0
         for: 15m
@@ -172,7 +172,7 @@ groups:
         annotations:
           summary: The metadata journal on the data disks is behind
           description: A recovery from the data disks would lack the latest changes.
-          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarjournalbehind
+          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarjournalbehind
       - alert: AshlarScrubOverdue
         expr: max without (instance) (ashlar_health{code="SCRUB_OVERDUE",severity!=""}) > 0
         for: 1h
@@ -180,7 +180,7 @@ groups:
         annotations:
           summary: '{{ $labels.subject }} is overdue for a scrub'
           description: Damage on it would be found only when the data is read.
-          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarscruboverdue
+          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarscruboverdue
       - alert: AshlarQuorumAttention
         expr: max without (instance) (ashlar_health{code=~"QUORUM_DEGRADED|QUORUM_NEARFULL",severity!=""}) > 0
         for: 15m
@@ -188,7 +188,7 @@ groups:
         annotations:
           summary: '{{ $labels.code }}{{ with $labels.subject }}: {{ . }}{{ end }}'
           description: The quorum works, but a member is offline or its store needs attention.
-          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarquorumattention
+          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarquorumattention
       - alert: AshlarServiceTooOld
         expr: max without (instance) (ashlar_health{code="SERVICE_TOO_OLD",severity!=""}) > 0
         for: 5m
@@ -196,7 +196,7 @@ groups:
         annotations:
           summary: '{{ $labels.subject }} runs a release that is too old for the cluster'
           description: A host or gateway is rejected, or a placement member cannot lead.
-          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarservicetooold
+          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarservicetooold
       - alert: AshlarVersionsMixed
         expr: count without (instance, service, version, revision, go) (count without (instance, service, go) (ashlar_build_info)) > 1
         for: 1d
@@ -204,7 +204,7 @@ groups:
         annotations:
           summary: '{{ $value }} builds have run side by side for a day'
           description: An upgrade is incomplete.
-          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarversionsmixed
+          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarversionsmixed
       - alert: AshlarReplicationBehind
         expr: max without (instance) (ashlar_replication_lag_seconds) > 3600
         for: 5m
@@ -212,7 +212,7 @@ groups:
         annotations:
           summary: '{{ $labels.bucket }} is over an hour behind at {{ $labels.destination }}'
           description: Newer writes have no copy at that destination.
-          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarreplicationbehind
+          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarreplicationbehind
       - alert: AshlarReplicationStopped
         expr: ashlar_replication_away == 1
         for: 15m
@@ -220,4 +220,4 @@ groups:
         annotations:
           summary: 'A gateway cannot replicate {{ $labels.bucket }} to {{ $labels.destination }}'
           description: The destination is offline or missing, or this gateway's configuration lacks the target.
-          runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarreplicationstopped
+          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarreplicationstopped

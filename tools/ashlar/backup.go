@@ -206,7 +206,7 @@ metadata directories are kept.` + backupURLHelp,
 			return err
 		})
 		if ashlar.Is(err, ashlar.Denied) {
-			return exit.Errorf(exit.Rejected, "%w. See backup.md; a container needs `ashlar container restore`", err)
+			return exit.Errorf(exit.Rejected, "%w. See docs/tasks/backup.md; a container needs `ashlar container restore`", err)
 		}
 		return err
 	})

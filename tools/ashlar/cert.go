@@ -109,7 +109,7 @@ func certRevokeCommand() *cobra.Command {
 
 Placement members and daemons close their connections, reject new ones and do not renew them.
 The name can join again with a new token. ashlar host remove does this for the role storage.
-A placement member has the CA's key: to exclude one, rotate the CA as docs/security.md says.`,
+A placement member has the CA's key: to exclude one, rotate the CA as docs/tasks/security.md says.`,
 		Example: "  ashlar cert revoke --role gateway g1",
 		Args:    exactArgs(1, "the name in the certificate, for example g1"),
 	}
@@ -117,7 +117,7 @@ A placement member has the CA's key: to exclude one, rotate the CA as docs/secur
 	var role wire.Role
 	cmd.PreRunE = func(_ *cobra.Command, args []string) (err error) {
 		if role, err = wire.ParseRole(*name); err != nil || role == wire.RolePlacement || args[0] == "" {
-			return exit.Errorf(exit.Usage, "want a name, and --role storage, gateway or operator; to exclude a placement member, rotate the CA as docs/security.md says")
+			return exit.Errorf(exit.Usage, "want a name, and --role storage, gateway or operator; to exclude a placement member, rotate the CA as docs/tasks/security.md says")
 		}
 		return nil
 	}

@@ -21,7 +21,7 @@ const repository = "../.."
 func pages(t *testing.T) map[string]string {
 	t.Helper()
 	texts := map[string]string{}
-	for _, pattern := range []string{"*.md", "docs/*.md", "systemd/ashlar.catalog"} {
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "systemd/ashlar.catalog"} {
 		paths, err := filepath.Glob(filepath.Join(repository, pattern))
 		if err != nil || len(paths) == 0 {
 			t.Fatalf("no pages match %s: %v", pattern, err)
@@ -161,23 +161,23 @@ func TestManualCommandsExist(t *testing.T) {
 }
 
 func TestTroubleshootingHasEveryHealthCode(t *testing.T) {
-	page := pages(t)[filepath.Join(repository, "docs/troubleshooting.md")]
+	page := pages(t)[filepath.Join(repository, "docs/tasks/troubleshooting.md")]
 	var listed []string
 	// A row has the code, its meaning, its cause and its remedy.
 	for _, row := range regexp.MustCompile(`(?m)^\| ([A-Z_]{4,}) (?:\| [^|\n]+ ){3}\|$`).FindAllStringSubmatch(page, -1) {
 		listed = append(listed, row[1])
 		if !slices.Contains(health.Names(), row[1]) {
-			t.Errorf("docs/troubleshooting.md lists %s, which is not a health code", row[1])
+			t.Errorf("docs/tasks/troubleshooting.md lists %s, which is not a health code", row[1])
 		}
 	}
 	for _, code := range health.Names() {
 		if !slices.Contains(listed, code) {
-			t.Errorf("docs/troubleshooting.md needs a row with the meaning, cause and remedy of %s", code)
+			t.Errorf("docs/tasks/troubleshooting.md needs a row with the meaning, cause and remedy of %s", code)
 		}
 	}
 }
 
-// discouraged matches terms that have a standard replacement; docs/concepts.md defines those.
+// discouraged matches terms that have a standard replacement; docs/start/concepts.md defines those.
 var discouraged = regexp.MustCompile(`(?i)\b(room|verdicts?|whole|seats?|stand-ins?|roll call|anew|made again|given up|for good|in the clear|` +
 	`called back|(is|are) away|gets? on|go(es)? on|believe[sd]?|judge[sd]?|refus(e[sd]?|als?)|answer(s|ed)?|slots?|rights|span of time)\b`)
 

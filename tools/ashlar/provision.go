@@ -34,7 +34,7 @@ func provisionCommand() *cobra.Command {
         keys: [{id: gallery, secret-env: GALLERY_SECRET}]
 
 What the file omits stays as it is. An identity is removed only if it has "remove: true", and
-a bucket is never deleted. Several hosts may apply the same file at once. provision.md in the
+a bucket is never deleted. Several hosts may apply the same file at once. docs/tasks/provision.md in the
 manual lists all keys.`,
 		Example: `  ashlar provision store.yaml --dry-run
   ashlar provision store.yaml

@@ -25,7 +25,7 @@ import (
 )
 
 // TestMoveOverToTLS gives the services of a running cluster certificates, one after the other,
-// as docs/security.md says, while objects are written and read.
+// as docs/tasks/security.md says, while objects are written and read.
 func TestMoveOverToTLS(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)

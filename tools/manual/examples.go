@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// examples makes a commented file for each service of docs/configuration.md: the keys of the
+// examples makes a commented file for each service of docs/reference/configuration.md: the keys of the
 // page's example with their values, and all others as comments with their defaults.
 func examples(text string, files map[string][]byte) {
 	sections := regexp.MustCompile(`(?m)^## `).Split(links.ReplaceAllString(text, "$1"), -1)

@@ -3,9 +3,9 @@
 //
 //	man/ashlar-….1, .8          a page for each command, from the command table; section 8
 //	                            has the services, as their units say
-//	man/ashlar-config.5         docs/configuration.md; ashlar-SERVICE.toml.5 lead to it
-//	man/ashlar-health.7         docs/troubleshooting.md
-//	examples/SERVICE.toml       commented configurations, from docs/configuration.md
+//	man/ashlar-config.5         docs/reference/configuration.md; ashlar-SERVICE.toml.5 lead to it
+//	man/ashlar-health.7         docs/tasks/troubleshooting.md
+//	examples/SERVICE.toml       commented configurations, from docs/reference/configuration.md
 //	completions/{bash,zsh,fish}/…   the files under the names that the shells look for
 //
 // The same sources give the same bytes: pages have the date of SOURCE_DATE_EPOCH, or none
@@ -35,8 +35,8 @@ var services = []string{"ashlar-daemon", "ashlar-gateway", "ashlar-placement"}
 
 // pages are those that come from the manual.
 var pages = []struct{ source, name, section, about string }{
-	{"configuration.md", "ashlar-config", "5", "configuration files of Ashlar"},
-	{"troubleshooting.md", "ashlar-health", "7", "health codes of Ashlar, with causes and remedies"},
+	{"reference/configuration.md", "ashlar-config", "5", "configuration files of Ashlar"},
+	{"tasks/troubleshooting.md", "ashlar-health", "7", "health codes of Ashlar, with causes and remedies"},
 }
 
 // Write writes everything below dir. docs is the folder of the manual.
@@ -54,7 +54,7 @@ func Write(root *cobra.Command, docs, dir string) error {
 		if err != nil {
 			return fmt.Errorf("%w: run this where the sources are, or name their docs folder", err)
 		}
-		if p.source == "configuration.md" {
+		if p.source == "reference/configuration.md" {
 			examples(string(text), files)
 		}
 		files["man/"+p.name+"."+p.section] = page(string(text), p.name, p.section, p.about, date)
@@ -157,7 +157,7 @@ func section(name string) string {
 }
 
 // links are those to pages of the manual.
-var links = regexp.MustCompile(`\[([^]]*)\]\((#|[a-z0-9-]+\.md)[^)]*\)`)
+var links = regexp.MustCompile(`\[([^]]*)\]\((#|[a-z0-9./-]+\.md)[^)]*\)`)
 
 // page makes a man page of a page of the manual. Links to other pages are only their text.
 func page(text, name, section, about string, date time.Time) []byte {

@@ -18,8 +18,8 @@ import (
 const (
 	alertsFile = "../../systemd/alerts/ashlar.yml"
 	dashboards = "../../systemd/dashboards"
-	manual     = "../../docs/monitoring.md"
-	runbook    = "../../docs/status.md"
+	manual     = "../../docs/tasks/monitoring.md"
+	runbook    = "../../docs/tasks/status.md"
 )
 
 func read(t *testing.T, path string) string {
@@ -133,7 +133,7 @@ func TestAlerts(t *testing.T) {
 
 	headings := strings.ToLower(read(t, runbook))
 	table := "| alert | severity | after | says |\n|---|---|---|---|\n"
-	alerts := regexp.MustCompile(`(?s)- alert: (\w+)\n.*?\n +for: (\w+)\n +labels: \{severity: ([\w-]+)\}\n.*?summary: '?([^\n]*?)'?\n.*?runbook_url: file:///usr/share/doc/ashlar/docs/status.md#(\w+)\n`).FindAllStringSubmatch(text, -1)
+	alerts := regexp.MustCompile(`(?s)- alert: (\w+)\n.*?\n +for: (\w+)\n +labels: \{severity: ([\w-]+)\}\n.*?summary: '?([^\n]*?)'?\n.*?runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#(\w+)\n`).FindAllStringSubmatch(text, -1)
 	if len(alerts) != strings.Count(text, "- alert:") {
 		t.Errorf("%d alerts of %d have a time, a severity, a summary and a runbook", len(alerts), strings.Count(text, "- alert:"))
 	}

@@ -1,4 +1,4 @@
-# A cluster of three containers; see docs/container-cluster.md. It survives the loss of one container or
+# A cluster of three containers; see docs/start/container-cluster.md. It survives the loss of one container or
 # volume, but not of the machine. Put the secrets into a file .env beside this one, and keep a copy
 # of it: objects cannot be read without the cluster secret.
 #

@@ -1,4 +1,4 @@
-# One server on a volume; see docs/container.md. Put the secret into a file .env beside this one:
+# One server on a volume; see docs/start/container.md. Put the secret into a file .env beside this one:
 #
 #   echo "ASHLAR_SECRET_KEY=$(openssl rand -hex 20)" > .env
 #   docker compose up --detach --wait

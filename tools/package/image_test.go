@@ -23,7 +23,7 @@ import (
 	"ashlar/tools/internal/pages"
 )
 
-var update = flag.Bool("update", false, "write what the commands print into docs/container.md")
+var update = flag.Bool("update", false, "write what the commands print into docs/start/container.md")
 
 func check(t *testing.T, err error) {
 	t.Helper()
@@ -142,7 +142,7 @@ func onVolume(t *testing.T, s store) {
 	if status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.pid())); !strings.Contains(string(status), "Uid:\t65532") || !strings.Contains(c.log(), "It survives NO failure") {
 		t.Errorf("it runs as root, or does not say what it survives:\n%s", status)
 	}
-	shown, err := pages.Below("../../docs/container.md", "Build and run", "console")
+	shown, err := pages.Below("../../docs/start/container.md", "Build and run", "console")
 	check(t, err)
 	for _, command := range shown[0].Commands() {
 		out, err := c.exec(strings.Fields(strings.Replace(command.Line, "docker exec store ", "/usr/bin/", 1))...)

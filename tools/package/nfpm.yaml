@@ -44,6 +44,14 @@ contents:
   - {src: "${OUT}/examples/*.toml", dst: /usr/share/ashlar/examples/, file_info: {mode: 0644}}
   - {src: "*.md", dst: /usr/share/doc/ashlar/, file_info: {mode: 0644}}
   - {src: "docs/*.md", dst: /usr/share/doc/ashlar/docs/, file_info: {mode: 0644}}
+  - {src: "docs/start/*.md", dst: /usr/share/doc/ashlar/docs/start/, file_info: {mode: 0644}}
+  - {src: "docs/tasks/*.md", dst: /usr/share/doc/ashlar/docs/tasks/, file_info: {mode: 0644}}
+  - {src: "docs/reference/*.md", dst: /usr/share/doc/ashlar/docs/reference/, file_info: {mode: 0644}}
+  - {src: "docs/internals/*.md", dst: /usr/share/doc/ashlar/docs/internals/, file_info: {mode: 0644}}
+  # Messages and alert rules of older releases name these pages.
+  - {src: tasks/recovery.md, dst: /usr/share/doc/ashlar/docs/recovery.md, type: symlink}
+  - {src: tasks/security.md, dst: /usr/share/doc/ashlar/docs/security.md, type: symlink}
+  - {src: tasks/status.md, dst: /usr/share/doc/ashlar/docs/status.md, type: symlink}
   - {src: "docs/images/*", dst: /usr/share/doc/ashlar/docs/images/, file_info: {mode: 0644}}
   - {src: LICENSE, dst: /usr/share/doc/ashlar/copyright, file_info: {mode: 0644}}
   - {src: "${OUT}/third-party.gz", dst: /usr/share/doc/ashlar/third-party.gz, file_info: {mode: 0644}}

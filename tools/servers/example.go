@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	examplePage  = "docs/install-example.md"
-	identityPage = "docs/identity.md"
+	examplePage  = "docs/start/install-example.md"
+	identityPage = "docs/tasks/identity.md"
 )
 
 // exampleSteps follow the example installation, which has complete files instead of edited ones.

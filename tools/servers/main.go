@@ -4,12 +4,12 @@
 //	go run ./tools/servers              # as root, at the top of the repository
 //	go run ./tools/servers -short       # installs, stores and reads: for .ci/run
 //	go run ./tools/servers -upgrade     # from the first release, set up by hand, to the package and to TLS
-//	go run ./tools/servers -example     # follows docs/install-example.md
+//	go run ./tools/servers -example     # follows docs/start/install-example.md
 //	go run ./tools/servers -setup       # ashlar setup on one server, and on three others
 //
 // The servers boot systemd in containers of systemd-nspawn. Their disks are loop devices, and each
 // is placement member, host and gateway at once; HAProxy runs on the first. What is run on them
-// is taken from the fenced blocks of docs/install.md, in their order, and of the pages that it
+// is taken from the fenced blocks of docs/start/install.md, in their order, and of the pages that it
 // sends its reader to. Only what a reader has to decide stands in this package (reader.go).
 // Blocks marked "console server" must show what their commands print; -update rewrites them.
 //

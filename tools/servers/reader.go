@@ -12,11 +12,11 @@ import (
 
 // The pages that are followed.
 const (
-	installPage       = "docs/install.md"
-	securityPage      = "docs/security.md"
-	configurationPage = "docs/configuration.md"
-	disksPage         = "docs/disks.md"
-	proxiesPage       = "docs/proxies.md"
+	installPage       = "docs/start/install.md"
+	securityPage      = "docs/tasks/security.md"
+	configurationPage = "docs/reference/configuration.md"
+	disksPage         = "docs/tasks/disks.md"
+	proxiesPage       = "docs/tasks/proxies.md"
 )
 
 // answers are what a reader decides: the values of keys in the example of a service.

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	singlePage    = "docs/single-server.md"
+	singlePage    = "docs/start/single-server.md"
 	setupHeading  = "Set up the servers"
 	changeHeading = "Change a server, or start over"
 )

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	recoveryPage    = "docs/recovery.md"
+	recoveryPage    = "docs/tasks/recovery.md"
 	recoveryHeading = "A server's system disk"
 	nothingWritten  = `test -z "$(find /etc/ashlar /var/lib/ashlar -type f)"`
 )

@@ -23,11 +23,11 @@ import (
 	"ashlar/s3gw/s3"
 )
 
-// manual reads the tables of docs/configuration.md: the keys of each file, with their
+// manual reads the tables of docs/reference/configuration.md: the keys of each file, with their
 // defaults as they are printed there.
 func manual(t *testing.T) map[string]map[string]string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/configuration.md")
+	page, err := os.ReadFile("../../docs/reference/configuration.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +69,7 @@ func keysOf(t reflect.Type, prefix string, into map[string]reflect.Type) map[str
 }
 
 func TestManualNamesEveryKey(t *testing.T) {
-	events, err := os.ReadFile("../../docs/events.md")
+	events, err := os.ReadFile("../../docs/tasks/events.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,12 +80,12 @@ func TestManualNamesEveryKey(t *testing.T) {
 				continue
 			}
 			if _, ok := written[key]; !ok && !strings.HasPrefix(key, "rates.") {
-				t.Errorf("docs/configuration.md lacks %s of %s.toml", key, s.name)
+				t.Errorf("docs/reference/configuration.md lacks %s of %s.toml", key, s.name)
 			}
 		}
 		for key := range written {
 			if real[key] == nil && key != "rates" {
-				t.Errorf("docs/configuration.md has %s, which %s.toml cannot have", key, s.name)
+				t.Errorf("docs/reference/configuration.md has %s, which %s.toml cannot have", key, s.name)
 			}
 		}
 	}
@@ -129,14 +129,14 @@ func TestManualHasTheDefaults(t *testing.T) {
 	for service, keys := range manual(t) {
 		for key, written := range keys {
 			if value, ok := want[service][key]; !ok && written != "" {
-				t.Errorf("%s.toml: %s has the default %s in docs/configuration.md, and none in the code", service, key, written)
+				t.Errorf("%s.toml: %s has the default %s in docs/reference/configuration.md, and none in the code", service, key, written)
 			} else if ok && !same(written, value) {
-				t.Errorf("%s.toml: %s has the default %s in docs/configuration.md, and %v in the code", service, key, written, value)
+				t.Errorf("%s.toml: %s has the default %s in docs/reference/configuration.md, and %v in the code", service, key, written, value)
 			}
 			delete(want[service], key)
 		}
 		for key, value := range want[service] {
-			t.Errorf("docs/configuration.md lacks %s of %s.toml and its default %v", key, service, value)
+			t.Errorf("docs/reference/configuration.md lacks %s of %s.toml and its default %v", key, service, value)
 		}
 	}
 }

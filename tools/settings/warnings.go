@@ -48,7 +48,7 @@ func Warnings(path string) ([]string, error) {
 func tlsWarnings(dir, mode string) (warnings []string) {
 	switch {
 	case dir == "":
-		return []string{"internal traffic is unauthenticated and unencrypted, because tls-dir is not set: see docs/security.md"}
+		return []string{"internal traffic is unauthenticated and unencrypted, because tls-dir is not set: see docs/tasks/security.md"}
 	case mode == secure.TLSPrefer:
 		warnings = append(warnings, `internal traffic is unauthenticated, because tls-mode = "prefer" accepts connections without a certificate: remove it once all services have one`)
 	}

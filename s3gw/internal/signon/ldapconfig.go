@@ -17,7 +17,7 @@ import (
 
 const usernameAttributeDefault = "uid"
 
-// LDAPConfig is [ldap] of gateway.toml; docs/configuration.md describes the keys.
+// LDAPConfig is [ldap] of gateway.toml; docs/reference/configuration.md describes the keys.
 type LDAPConfig struct {
 	URLs              []string `toml:"urls"`
 	CAFile            string   `toml:"ca-file,omitempty"`

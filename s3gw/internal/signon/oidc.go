@@ -31,7 +31,7 @@ const (
 	groupsClaimDefault   = "groups"
 )
 
-// OIDCConfig is [oidc] of gateway.toml; docs/configuration.md describes the keys.
+// OIDCConfig is [oidc] of gateway.toml; docs/reference/configuration.md describes the keys.
 type OIDCConfig struct {
 	Issuer           string   `toml:"issuer"`
 	ClientID         string   `toml:"client-id"`

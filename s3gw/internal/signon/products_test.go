@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	providersPage = "sign-on-providers.md"
+	providersPage = "reference/sign-on-providers.md"
 	zitadelRoles  = "urn:zitadel:iam:org:project:roles"
 )
 
@@ -32,7 +32,7 @@ var standard = product{token: object{"preferred_username": "ann", "groups": []st
 	offline: func(q url.Values) bool { return asksOffline(q) && q.Get("prompt") == "consent" }}
 
 func newStandard(t *testing.T, p product) *issuer {
-	cfg := fromManual(t, "sign-on.md", "OpenID Connect")
+	cfg := fromManual(t, "tasks/sign-on.md", "OpenID Connect")
 	cfg.OIDC.Policies["staff"] = []string{"AmazonS3ReadOnlyAccess"} // without the policy that the reader writes
 	return newIssuer(t, p, cfg)
 }

@@ -1,7 +1,7 @@
 // Package metricstest judges the metrics of a service: whether they are as
 // Prometheus wants them, and whether the manual has them.
 //
-// The manual's table for a service stands in docs/monitoring.md below a heading.
+// The manual's table for a service stands in docs/tasks/monitoring.md below a heading.
 // Each row is a metric with its type, its labels and its help text; what Go and
 // the kernel say of a process is not listed. A test gives Check a gatherer whose
 // metrics all have a value, and the heading. If the table is not what the code

@@ -1,6 +1,6 @@
 // Command campaigns runs the long tests before a release, and prints one table of their results.
 //
-// The table in docs/testing.md is the only list of campaigns. Arguments name the ones to run, and
+// The table in docs/internals/testing.md is the only list of campaigns. Arguments name the ones to run, and
 // give the values of the variables in their commands. A campaign passes only if all of it ran: one
 // that lacks a variable or a program, or that skips a test, does not. The exit code is 0 only if
 // all have passed. Run the command at the top of the repository.
@@ -15,7 +15,7 @@ import (
 	"syscall"
 )
 
-const listFile = "docs/testing.md"
+const listFile = "docs/internals/testing.md"
 
 func main() {
 	logs := flag.String("logs", "", "the directory for each campaign's output (default: a new temporary one)")

@@ -102,7 +102,7 @@ func (s service) keep(out io.Writer, files pki.Files, role wire.Role, replace bo
 	if role != wire.RoleOperator && !s.says {
 		file := cmp.Or(s.path, filepath.Join(connect.ConfigDir, places[role].service+".toml"))
 		fmt.Fprintf(out, "Write this into %s, above the first [table], and restart the service:\n\n  tls-dir = %q\n\n"+
-			"If the cluster already runs without certificates, follow \"Enable TLS in a running cluster\" in docs/security.md.\n", file, s.TLSDir)
+			"If the cluster already runs without certificates, follow \"Enable TLS in a running cluster\" in docs/tasks/security.md.\n", file, s.TLSDir)
 	}
 	return nil
 }

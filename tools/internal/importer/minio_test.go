@@ -98,7 +98,7 @@ func TestPage(t *testing.T) {
 	}
 	names := strings.NewReplacer("https://minio.example:9000", from.Endpoint, "old-iam", "m-iam")
 	show := func(heading string, number int, succeeds bool) {
-		blocks, err := pages.Below("../../../docs/import.md", heading, "console")
+		blocks, err := pages.Below("../../../docs/tasks/import.md", heading, "console")
 		must(t, err)
 		shown := blocks[number].Commands()[0]
 		out, err := command(devtest.Program(t), strings.Fields(names.Replace(shown.Line))[1:]...).CombinedOutput()

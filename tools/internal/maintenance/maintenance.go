@@ -161,5 +161,5 @@ func accessAfterRemoval(before, after *topology.Map, host string) string {
 		text = "Its storage certificate is revoked.\n"
 	}
 	return text + "If the server also had a gateway or operator certificate, revoke that with `ashlar cert revoke`.\n" +
-		"If it was a placement member, it has the CA's key: erase its system disk or rotate the CA (docs/security.md).\n"
+		"If it was a placement member, it has the CA's key: erase its system disk or rotate the CA (docs/tasks/security.md).\n"
 }

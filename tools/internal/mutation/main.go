@@ -3,7 +3,7 @@
 // It draws a seeded sample of small changes to the code that targets.txt lists. Each one is compiled
 // with "go test -overlay", so the work tree stays as it is. The package's tests run first, then the
 // simulation's fixed seeds if the mutation has survived. equivalent.txt lists the mutations that
-// change no behaviour. Run the command at the top of the repository; docs/testing.md has its use.
+// change no behaviour. Run the command at the top of the repository; docs/internals/testing.md has its use.
 package main
 
 import (

@@ -78,7 +78,7 @@ func (r *run) newRecord() error {
 func (r *run) checkUnused() error {
 	for _, s := range services {
 		if path := r.config(s.name + ".toml"); exists(path) {
-			return denied("%s exists, so this server was configured by hand: setup changes nothing. See \"Configure and start the services\" in install.md. If it has lost its system disk, %s", path, recoverCommands)
+			return denied("%s exists, so this server was configured by hand: setup changes nothing. See \"Configure and start the services\" in docs/start/install.md. If it has lost its system disk, %s", path, recoverCommands)
 		}
 		if !isEmpty(r.state(s.name)) {
 			return denied("%s has the state of an earlier installation: restore its configuration, or move the directory away if its objects are not needed", r.state(s.name))

@@ -29,7 +29,7 @@ import (
 	"ashlar/tools/settings"
 )
 
-const recoverCommands = "`ashlar setup --recover --keyring FILE` brings back a single server, and `ashlar setup --recover --join-file -` one of a running cluster: see recovery.md"
+const recoverCommands = "`ashlar setup --recover --keyring FILE` brings back a single server, and `ashlar setup --recover --join-file -` one of a running cluster: see docs/tasks/recovery.md"
 
 // savedFiles are the services' files of a restored configuration directory. A missing one is zero.
 type savedFiles struct {

@@ -167,7 +167,7 @@ func (o *Container) Serve(ctx context.Context) error {
 	return err
 }
 
-const seeRecover = `see "Recover" in container.md`
+const seeRecover = `see "Recover" in docs/start/container.md`
 
 var errInCluster = denied("this command is for a single container: %s", seeLostVolumes)
 

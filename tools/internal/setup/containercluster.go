@@ -33,7 +33,7 @@ import (
 // then the others still dial it, and a rejected connection costs them less than a timeout.
 const lingerAfterStop = 4 * time.Second
 
-const seeLostVolumes = `see "Lost volumes" in container-cluster.md`
+const seeLostVolumes = `see "Lost volumes" in docs/start/container-cluster.md`
 
 // checkForm rejects a volume that belongs elsewhere.
 func (c *container) checkForm() error {

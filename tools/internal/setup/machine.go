@@ -62,7 +62,7 @@ func Local() (*Machine, error) {
 	}
 	for _, s := range services {
 		if _, err := user.Lookup(s.user); err != nil {
-			return nil, invalid("the user %s is missing: install the package first, as install.md describes", s.user)
+			return nil, invalid("the user %s is missing: install the package first, as docs/start/install.md describes", s.user)
 		}
 	}
 	gateway, err := fileaccess.Lookup(gatewayService.user)

@@ -83,7 +83,7 @@ func (c *container) checkNotMinIO(volume string) error {
 	if found = append(found, drives...); len(found) == 0 {
 		return nil
 	}
-	const remedy = "run MinIO on that data, and copy it with `ashlar import` (see import.md)"
+	const remedy = "run MinIO on that data, and copy it with `ashlar import` (see docs/tasks/import.md)"
 	if _, err := os.Stat(c.config(recordFile)); err == nil {
 		c.say("Warning: %s holds data of MinIO, which Ashlar does not serve: %s.", filepath.Dir(found[0]), remedy)
 		return nil
@@ -129,7 +129,7 @@ func (c *container) chooseStorage(ctx context.Context) error {
 		path := f.Device.Path
 		switch err := unix.Stat(path, &st); {
 		case f.State == diskmgr.Ours || f.State == diskmgr.Foreign:
-			return denied("%s is a disk of a store whose configuration is not on this volume: mount that store's volume at %s. If it is lost, see \"Recover\" in container.md", path, volumeDir)
+			return denied("%s is a disk of a store whose configuration is not on this volume: mount that store's volume at %s. If it is lost, see \"Recover\" in docs/start/container.md", path, volumeDir)
 		case diskmgr.InDirectory(path) && (f.State == diskmgr.Blank || os.IsNotExist(err) || err == nil && st.Size == 0): // createInDirectories checks it
 		case f.State != diskmgr.Blank || err != nil || unix.Access(path, unix.W_OK) != nil:
 			return denied("%s. No device was changed", problem(f))

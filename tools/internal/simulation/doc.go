@@ -11,5 +11,5 @@
 //	                     disks ──► truth.go ──► check.go ◄── status
 //
 // The checker takes nothing on trust: it knows the pieces from the disks, and the versions
-// from the responses that clients got. docs/simulation.md lists the properties and the limits.
+// from the responses that clients got. docs/internals/simulation.md lists the properties and the limits.
 package simulation

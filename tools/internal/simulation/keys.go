@@ -21,7 +21,7 @@ import (
 	"ashlar/tools/internal/rewrap"
 )
 
-// Encryption with the real keyring, and its rotation as docs/keys.md describes it.
+// Encryption with the real keyring, and its rotation as docs/tasks/keys.md describes it.
 
 const (
 	// rewrapMax bounds the step that seals all data keys again.

@@ -322,7 +322,7 @@ tests:
             exp_annotations:
               summary: Certificates expire within two weeks
               description: The first one expires in 13d 23h 30m 0s. The other services then reject its service.
-              runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlarcertificateends
+              runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarcertificateends
   - name: an authority that ends pages too
     interval: 1m
     input_series:
@@ -385,7 +385,7 @@ tests:
             exp_annotations:
               summary: 'b1/d02: DISK_REPLACE'
               description: No data is at risk because of it. Replace or check the drive when convenient.
-              runbook_url: file:///usr/share/doc/ashlar/docs/status.md#ashlardiskattention
+              runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlardiskattention
   - name: one gateway that cannot replicate raises an alert without any lag
     interval: 1m
     input_series:

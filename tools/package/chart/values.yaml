@@ -1,4 +1,4 @@
-# docs/kubernetes.md explains the tasks. "Fixed" values cannot change after the installation.
+# docs/start/kubernetes.md explains the tasks. "Fixed" values cannot change after the installation.
 
 # 1, or 3 to 100. A cluster can grow and shrink, but one pod cannot become a cluster.
 replicas: 3
@@ -42,7 +42,7 @@ blockVolumes:
 # Erasure code of a new store, such as "4+2". Default: by the number of pods and volumes.
 erasureCode: ""
 
-# Buckets, users, groups and policies, as in docs/provision.md. Every pod applies them when it starts.
+# Buckets, users, groups and policies, as in docs/tasks/provision.md. Every pod applies them when it starts.
 provision: {}
 # Secrets that are mounted at /secrets/NAME, for "secret-file" in provision and in gatewayConfig.
 mountSecrets: []

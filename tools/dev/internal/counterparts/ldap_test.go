@@ -29,7 +29,7 @@ import (
 )
 
 const (
-	signOnPage = "../../../../docs/sign-on.md"
+	signOnPage = "../../../../docs/tasks/sign-on.md"
 	people     = "ou=people," + suffix
 	groups     = "ou=groups," + suffix
 	staff      = "cn=staff," + groups

@@ -25,7 +25,7 @@ const patience = 3 * time.Minute
 // TestOIDCByTheManual changes only the addresses and the secret's file in the manual's table.
 func TestOIDCByTheManual(t *testing.T) {
 	o, _ := startOrganisation(t)
-	table := strings.Join(must(pages.Below("../../../../docs/sign-on.md", "OpenID Connect", "toml"))[0].Lines, "\n")
+	table := strings.Join(must(pages.Below("../../../../docs/tasks/sign-on.md", "OpenID Connect", "toml"))[0].Lines, "\n")
 	table = strings.NewReplacer("https://id.example.com/realms/main", o.issuer, "/etc/ashlar/oidc.secret", file(t, clientSecret+"\n"),
 		"https://console.example.com/sign-in/callback", o.redirectURL).Replace(table)
 	o.configure(table + "\n[sign-on]\ncheck-every = \"2s\"\nrevoke-within = \"40s\"\n")

@@ -246,7 +246,7 @@ func (o *organisation) removeLDAPUser() {
 	want(o.t, o.access(o.sts("bob", password, credentials.LDAPIdentityPolicyOpt(`{"Statement":{"Effect":"Allow","Action":"s3:Get*","Resource":"*"}}`))), reads)
 	inURL := url.Values{"Action": {"AssumeRoleWithLDAPIdentity"}, "Version": {"2011-06-15"}, "LDAPUsername": {"bob"}, "LDAPPassword": {password}}
 	want(o.t, body(http.Post(o.S3()+"?"+inURL.Encode(), "", nil)), "<SessionToken>")
-	shown := must(pages.Below("../../../../docs/sign-on.md", "Users and their keys", "console"))[0].Commands()[0]
+	shown := must(pages.Below("../../../../docs/tasks/sign-on.md", "Users and their keys", "console"))[0].Commands()[0]
 	check(shown.Check(strings.ReplaceAll(o.ashlar("key", "list"), o.issuer, "https://id.example.com/realms/main"), *update))
 
 	o.slapd.member((*ldap.ModifyRequest).Delete, "bob", "writers")

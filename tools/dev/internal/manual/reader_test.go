@@ -124,7 +124,7 @@ func (r *reader) show(page, heading string, number int) {
 
 // checkAllShown fails if a page has a console block for a dev cluster that was not run.
 func (r *reader) checkAllShown() {
-	paths, _ := filepath.Glob(filepath.Join(repository, "docs", "*.md")) // the pattern is valid
+	paths, _ := filepath.Glob(filepath.Join(repository, "docs", "*", "*.md")) // the pattern is valid
 	for _, path := range paths {
 		blocks, err := pages.Read(path)
 		if err != nil {

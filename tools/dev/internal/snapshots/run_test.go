@@ -16,7 +16,7 @@ import (
 
 const (
 	pollEvery = 300 * time.Millisecond
-	// statusLag is how long the status may lag behind the cluster, by docs/status.md, and a margin.
+	// statusLag is how long the status may lag behind the cluster, by docs/tasks/status.md, and a margin.
 	statusLag = 15 * time.Second
 )
 
@@ -108,7 +108,7 @@ func (r *run) goOn() {
 // restore ends the chosen servers in the way that their image was made, and starts them from it.
 func (r *run) restore() {
 	if r.restored == 3 && r.running && r.parts.has(metadata) {
-		time.Sleep(health.JournalLagMax) // by docs/recovery.md, the journal may lack the writes of this time
+		time.Sleep(health.JournalLagMax) // by docs/tasks/recovery.md, the journal may lack the writes of this time
 	}
 	if r.running {
 		killServices(servicesOf(r.chosen)...)

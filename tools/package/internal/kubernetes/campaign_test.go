@@ -21,7 +21,7 @@ import (
 	"ashlar/tools/internal/pages"
 )
 
-var update = flag.Bool("update", false, "write what the commands print into docs/kubernetes.md")
+var update = flag.Bool("update", false, "write what the commands print into docs/start/kubernetes.md")
 
 func TestCampaign(t *testing.T) {
 	sandbox(t, func(t *testing.T, dir string) {

@@ -12,7 +12,7 @@ import (
 const (
 	repository = "../../../.."
 	chart      = "../../chart"
-	page       = repository + "/docs/kubernetes.md"
+	page       = repository + "/docs/start/kubernetes.md"
 )
 
 type object = map[string]any
