@@ -2,6 +2,8 @@ package layout
 
 import (
 	"fmt"
+	"slices"
+	"sync"
 
 	"ashlar"
 	"ashlar/placement/topology"
@@ -21,10 +23,12 @@ func (v Violation) String() string {
 // Check verifies every group of the map against the zone rule and returns what
 // it breaks; nothing for a map that is not formed. The caps are those of the
 // disks that the table itself uses, so that disks which came later and hold
-// nothing yet are no reproach.
+// nothing yet are no reproach. A group also passes if it keeps the rule with those
+// disks counted, as Build and Rebalance count them: their weight can allow a rack
+// one more piece, and no plan would move that piece.
 func Check(m *topology.Map) (all []Violation) {
 	for t := range m.TableCount() {
-		c := newChecker(m.View(t))
+		c := newChecker(m.View(t), m.Table(t).Medium)
 		for g := range c.m.Groups {
 			c.medium(ashlar.GroupID(g), m.Table(t))
 			c.group(ashlar.GroupID(g))
@@ -49,12 +53,13 @@ func (c *checker) medium(g ashlar.GroupID, t topology.Table) {
 
 type checker struct {
 	judge
-	m     *topology.Map
-	width int
-	found []Violation
+	withUnused func() *judge // also knows the disks that the table could use; built on demand
+	m          *topology.Map
+	width      int
+	found      []Violation
 }
 
-func newChecker(m *topology.Map) *checker {
+func newChecker(m *topology.Map, medium topology.Medium) *checker {
 	used := make([]bool, len(m.Disks))
 	for _, g := range m.Groups {
 		for _, n := range g.Disks {
@@ -71,7 +76,12 @@ func newChecker(m *topology.Map) *checker {
 		}
 	}
 	width := m.Table(0).Width()
-	return &checker{judge: newJudge(grow(disks), width), m: m, width: width}
+	withUnused := sync.OnceValue(func() *judge {
+		unused := slices.DeleteFunc(OfMedium(m, Disks(m), medium), func(d Disk) bool { return used[d.Num] || m.Disks[d.Num].Drain })
+		j := newJudge(grow(slices.Concat(disks, unused)), width)
+		return &j
+	})
+	return &checker{judge: newJudge(grow(disks), width), withUnused: withUnused, m: m, width: width}
 }
 
 func (n *node) walk(fn func(*node)) {
@@ -89,7 +99,7 @@ func (c *checker) group(g ashlar.GroupID) {
 	disks := c.m.Groups[g].Disks
 	if len(disks) != c.width {
 		c.report(g, "width", "%d disks, want %d", len(disks), c.width)
-	} else if c.breaches(disks) == 0 {
+	} else if c.breaches(disks) == 0 || c.withUnused().breaches(disks) == 0 {
 		return
 	}
 	count := map[*node]int{} // pieces below a node

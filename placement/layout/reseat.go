@@ -48,6 +48,7 @@ func MendExcept(disks []Disk, table [][]topology.DiskNum, pinned Pinned) ([]Chan
 	}
 	p.vacate()
 	p.spread()
+	p.spreadRest()
 	return p.changes(), nil
 }
 
@@ -69,6 +70,9 @@ func RebalanceExcept(disks []Disk, table [][]topology.DiskNum, pinned Pinned) ([
 	p.spread()
 	p.scatter()
 	p.level()
+	if p.spreadRest() {
+		p.level()
+	}
 	return p.changes(), nil
 }
 
@@ -238,32 +242,58 @@ func (p *reseat) swap(row []topology.DiskNum, filled []int) {
 	}
 }
 
-// spread moves pieces of groups that breach the zone rule, as long as that helps.
+// spread moves pieces of groups that breach the zone rule, as long as that helps. It tries
+// only the positions that are likely to.
 func (p *reseat) spread() {
-	for g, row := range p.table {
-		for have := p.breaches(row); have > 0; {
-			best, at, cost := (*node)(nil), 0, have
-			for i, d := range row {
-				row[i] = noDisk
-				// With one piece fewer in its zone the caps may be lower, and the breach no smaller.
-				without := p.breaches(row) - costTwice
-				helps := without < have || have >= costRack && without/costRack == have/costRack
-				row[i] = d
-				if !helps || p.pinned(ashlar.GroupID(g), i) {
-					continue
-				}
-				if to, c := p.successor(g, i); to != nil && c < cost {
-					best, at, cost = to, i, c
-				}
-			}
-			if best == nil {
-				break
-			}
-			p.put(g, at, best)
-			have = cost
-		}
-		p.reorder(g)
+	for g := range p.table {
+		p.spreadGroup(g, p.likelyHelps)
 	}
+}
+
+// spreadRest tries every position of the groups that still have too many pieces in one place,
+// and reports whether any moved. It is the last step, because it is slower than spread and
+// levelling removes most of these violations with moves that are needed anyway.
+func (p *reseat) spreadRest() (moved bool) {
+	for g, row := range p.table {
+		if have := p.breaches(row); have >= costRack {
+			p.spreadGroup(g, func([]topology.DiskNum, int, int) bool { return true })
+			moved = moved || p.breaches(row) < have
+		}
+	}
+	return moved
+}
+
+// spreadGroup makes the best move among the positions that try accepts, until none helps.
+func (p *reseat) spreadGroup(g int, try func(row []topology.DiskNum, position, have int) bool) {
+	row := p.table[g]
+	for have := p.breaches(row); have > 0; {
+		best, at, cost := (*node)(nil), 0, have
+		for i := range row {
+			if !try(row, i, have) || p.pinned(ashlar.GroupID(g), i) {
+				continue
+			}
+			if to, c := p.successor(g, i); to != nil && c < cost {
+				best, at, cost = to, i, c
+			}
+		}
+		if best == nil {
+			break
+		}
+		p.put(g, at, best)
+		have = cost
+	}
+	p.reorder(g)
+}
+
+// likelyHelps reports whether a row, whose violations cost have, is no worse without a position.
+// That misses some useful moves: with one piece fewer in its zone the caps may be lower, so that
+// the row looks worse until the piece has its new disk.
+func (p *reseat) likelyHelps(row []topology.DiskNum, position, have int) bool {
+	disk := row[position]
+	row[position] = noDisk
+	without := p.breaches(row) - costTwice
+	row[position] = disk
+	return without < have || have >= costRack && without/costRack == have/costRack
 }
 
 // successor returns the best disk for a seat, whoever has it now, and what the
