@@ -83,5 +83,5 @@ func TestMetrics(t *testing.T) {
 	}
 	reg := prometheus.NewPedanticRegistry()
 	reg.MustRegister(h.Collector())
-	metricstest.Check(t, reg, "../docs/tasks/monitoring.md", "### Daemons")
+	metricstest.Check(t, reg, "../docs/reference/metrics.md", "## Daemons")
 }

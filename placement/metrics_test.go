@@ -101,7 +101,7 @@ func TestMetrics(t *testing.T) {
 	}
 	reg := prometheus.NewPedanticRegistry()
 	reg.MustRegister(m.Collector())
-	metricstest.Check(t, reg, "../docs/tasks/monitoring.md", "### Placement members")
+	metricstest.Check(t, reg, "../docs/reference/metrics.md", "## Placement members")
 	m.Stop()
 	if _, err := http.Get("http://" + addr + "/metrics"); err == nil {
 		t.Error("it answers after its end")

@@ -45,20 +45,6 @@ func TestConfigReachesTheServer(t *testing.T) {
 	}
 }
 
-// TestManualNamesEveryKey: docs/reference/configuration.md has all keys of gateway.toml.
-func TestManualNamesEveryKey(t *testing.T) {
-	page, err := os.ReadFile("../docs/reference/configuration.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for f := range reflect.TypeFor[Config]().Fields() {
-		key, _, _ := strings.Cut(f.Tag.Get("toml"), ",")
-		if key != "-" && !regexp.MustCompile("`\\[*"+key+"\\]*`").Match(page) {
-			t.Errorf("docs/reference/configuration.md lacks %s", key)
-		}
-	}
-}
-
 // TestShutdownTimes: what gateway.toml says, zero too, and defaults that the unit allows.
 func TestShutdownTimes(t *testing.T) {
 	none, long := Duration(0), Duration(time.Hour)

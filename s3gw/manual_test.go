@@ -39,5 +39,5 @@ func TestManualNamesEveryMetric(t *testing.T) {
 	site.replicate(replicationRule("", ""))
 	site.await(upToDate)
 	reg.MustRegister(site.server.replicator)
-	metricstest.Check(t, reg, "../docs/tasks/monitoring.md", "### Gateways")
+	metricstest.Check(t, reg, "../docs/reference/metrics.md", "## Gateways")
 }

@@ -255,7 +255,7 @@ func TestUsageIsReported(t *testing.T) {
 			break
 		}
 	}
-	metricstest.Check(t, reg, "../docs/tasks/accounts.md", "## Metrics")
+	metricstest.Check(t, reg, "../docs/reference/metrics.md", "## Accounts and buckets")
 }
 
 func TestAccountReadsOnlyItsOwnUsage(t *testing.T) {

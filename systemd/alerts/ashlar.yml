@@ -7,7 +7,8 @@
 #   ticket    handle it on a working day
 #
 # Only the placement leader exports the cluster's metrics, and the leader changes: hence
-# "without (instance)". runbook_url points to the manual that the package installs.
+# "without (instance)". runbook_url points to the manual that the package installs. That page,
+# docs/reference/alerts.md, is generated from this file.
 groups:
   - name: ashlar
     rules:
@@ -18,7 +19,10 @@ groups:
         annotations:
           summary: Some data cannot be read now
           description: Too few pieces of some stripes, or too few replicas of some metadata shards, are available.
-          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarunreadable
+          remedy: >-
+            Bring back the hosts and disks that `ashlar status` names, the most recent failure first. Do not remove,
+            wipe or replace anything until the alert clears. `ashlar repair report` shows what is missing.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarunreadable
       - alert: AshlarNoRedundancy
         expr: min without (instance) (ashlar_survives_disks < ashlar_survives_disks_whole) == 0
         for: 5m
@@ -26,7 +30,10 @@ groups:
         annotations:
           summary: The next disk that fails can lose data
           description: All data is readable, but some has no spare piece.
-          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarnoredundancy
+          remedy: >-
+            Do not restart a host or pull a disk. Bring back what is offline if that is quick. Otherwise check that the
+            rebuild is making progress.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarnoredundancy
       - alert: AshlarLowRedundancy
         expr: min without (instance) (ashlar_survives_disks < ashlar_survives_disks_whole) == 1
         for: 15m
@@ -34,7 +41,11 @@ groups:
         annotations:
           summary: Only one more disk may fail
           description: Some data has had only one spare piece for 15 minutes, longer than a restart lasts.
-          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarlowredundancy
+          remedy: >-
+            Check that the rebuild is making progress, and postpone maintenance. Small objects have three copies by
+            default, so every disk failure causes this state. If your rebuilds exceed 15 minutes and should not page
+            anybody, increase the alert's `for`.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarlowredundancy
       - alert: AshlarReducedRedundancy
         expr: min without (instance) (ashlar_survives_disks < ashlar_survives_disks_whole) > 1
         for: 1h
@@ -42,7 +53,9 @@ groups:
         annotations:
           summary: Pieces are missing, {{ $value }} more disks may fail
           description: They were not rebuilt within an hour.
-          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarreducedredundancy
+          remedy: >-
+            `ashlar status` shows why.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarreducedredundancy
       - alert: AshlarMetadataAtEdge
         expr: max without (instance) (ashlar_metadata_shards{state="at_edge"}) > 0
         for: 20m
@@ -50,7 +63,9 @@ groups:
         annotations:
           summary: The next host failure makes objects unavailable
           description: '{{ $value }} metadata shards have only a bare majority of their replicas, and the missing ones were not replaced.'
-          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarmetadataatedge
+          remedy: >-
+            `ashlar shard list` shows them. They need three online hosts with free space in their state directories.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarmetadataatedge
       - alert: AshlarWritesRefused
         expr: max without (instance) (ashlar_health{code=~"FULL|WRITES_REFUSED|STATE_DIR_FULL",severity!=""}) > 0
         for: 1m
@@ -58,7 +73,9 @@ groups:
         annotations:
           summary: '{{ $labels.code }}{{ with $labels.subject }} on {{ . }}{{ end }}: PUTs are rejected'
           description: Clients get 503 for some or all PUTs. Reads and deletes continue.
-          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarwritesrefused
+          remedy: >-
+            Free space, or bring hosts and disks back. See docs/reference/health-codes.md#capacity.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarwritesrefused
       - alert: AshlarQuorumLost
         expr: max without (instance, member) (ashlar_placement_has_leader) == 0
         for: 2m
@@ -66,7 +83,10 @@ groups:
         annotations:
           summary: The placement quorum has no leader
           description: Whether objects can be read and written is unknown. New failures are neither noticed nor repaired.
-          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarquorumlost
+          remedy: >-
+            Check whether clients are served. Start `ashlar-placement` on the offline members. If most are permanently
+            lost, see docs/tasks/placement.md#recover-the-quorum.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarquorumlost
       - alert: AshlarRecoveryNeeded
         expr: max without (instance) (ashlar_health{code=~"QUORUM_OUTDATED|SHARDS_MISSING|RECOVERY_UNFINISHED",severity!=""}) > 0
         for: 1m
@@ -74,7 +94,10 @@ groups:
         annotations:
           summary: '{{ $labels.code }}: the cluster map or the metadata does not match the stored data'
           description: Requests can fail until ashlar recover has run.
-          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarrecoveryneeded
+          remedy: >-
+            A part of the cluster was restored from an older copy, or its recovery is unfinished. Run the command that
+            `ashlar status` prints. See docs/tasks/snapshots.md and docs/tasks/recovery.md#an-unfinished-recovery.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarrecoveryneeded
       - alert: AshlarNotWatched
         expr: absent(ashlar_verdict)
         for: 10m
@@ -82,7 +105,9 @@ groups:
         annotations:
           summary: The cluster is not monitored
           description: The placement leader is not scraped, so all other cluster alerts are silent.
-          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarnotwatched
+          remedy: >-
+            Check that all placement members are running, have `metrics` set, and are scraped.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarnotwatched
       - alert: AshlarCertificateEnds
         expr: min without (instance, certificate) (ashlar_certificate_end_timestamp_seconds) - time() < 14 * 86400
         for: 10m
@@ -90,7 +115,10 @@ groups:
         annotations:
           summary: Certificates expire within two weeks
           description: The first one expires in {{ $value | humanizeDuration }}. The other services then reject its service.
-          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarcertificateends
+          remedy: >-
+            Run `ashlar cert renew` on the server that CERTIFICATE_ENDS names; it prints the cause. A lost CA key or
+            AUTHORITY_ENDS needs a new CA: see docs/tasks/security.md#lost-or-leaked-keys.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarcertificateends
       - alert: AshlarS3Errors
         expr: |
           sum without (instance, operation, code) (rate(ashlar_s3_requests_total{code=~"InternalError|ServiceUnavailable"}[5m]))
@@ -100,7 +128,10 @@ groups:
         annotations:
           summary: '{{ $value | humanizePercentage }} of the S3 requests fail'
           description: More than 1 % of the requests have failed with InternalError or ServiceUnavailable for 10 minutes.
-          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlars3errors
+          remedy: >-
+            `ashlar trace --errors` shows failing requests, and `journalctl -p warning -u ashlar-gateway` the gateways'
+            logs.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlars3errors
       - alert: AshlarNearFull
         expr: max without (instance) (ashlar_health{code=~"NEARFULL|DISK_FULL|STATE_DIR_NEARFULL",severity!=""}) > 0
         for: 30m
@@ -108,7 +139,10 @@ groups:
         annotations:
           summary: '{{ $labels.code }}{{ with $labels.subject }} on {{ . }}{{ end }}: free space is low'
           description: PUTs will be rejected when it runs out.
-          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarnearfull
+          remedy: >-
+            The cluster, a disk or a state directory is running out of space. `ashlar status` shows how much can still
+            be written. Delete objects, or add disks and run `ashlar plan`.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarnearfull
       - alert: AshlarFullWithinTwoWeeks
         expr: predict_linear(max without (instance) (ashlar_writable_bytes)[1d:10m], 14 * 86400) < 0
         for: 6h
@@ -116,7 +150,9 @@ groups:
         annotations:
           summary: At the last day's growth rate, the cluster is full within two weeks
           description: Add disks, or delete objects.
-          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarnearfull
+          remedy: >-
+            `ashlar capacity` shows the growth. After you add disks, run `ashlar plan`.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarfullwithintwoweeks
       - alert: AshlarRepairStalled
         expr: max without (instance) (ashlar_health{code=~"MOVES_STALLED|GROUPS_NO_DISK|LAYOUT_BROKEN|REPLICAS_NO_HOST|REPLICAS_TOO_FEW",severity="warning"}) > 0
         for: 30m
@@ -124,7 +160,9 @@ groups:
         annotations:
           summary: A rebuild or move makes no progress
           description: '{{ $labels.code }} has been raised for 30 minutes. Redundancy is not restored until the cause is removed.'
-          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarrepairstalled
+          remedy: >-
+            `ashlar status` shows the cause: no eligible disk, a full or offline one, or an incomplete upgrade.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarrepairstalled
       - alert: AshlarDiskAttention
         expr: max without (instance) (ashlar_health{code=~"DISK_REPLACE|DISK_SMART|DISK_LOST_DATA|DISK_SET_BACK|DEVICE_REFUSED",severity!=""}) > 0
         for: 10m
@@ -132,7 +170,10 @@ groups:
         annotations:
           summary: '{{ $labels.subject }}: {{ $labels.code }}'
           description: No data is at risk because of it. Replace or check the drive when convenient.
-          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlardiskattention
+          remedy: >-
+            A drive can be replaced, predicts its failure, or lost acknowledged writes. `ashlar status` shows its serial
+            number and whether it is safe to pull. See docs/tasks/disks.md#replace-a-failed-disk.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlardiskattention
       - alert: AshlarHostAttention
         expr: max without (instance) (ashlar_health{code=~"HOST_DOWN|HOST_OUT|ZONE_DOWN|LINK_DOWN|HOST_SLOW|CLOCK_SKEW|PARTITION_SUSPECTED|HOSTS_SHARE_MACHINE",severity!=""}) > 0
         for: 30m
@@ -140,7 +181,10 @@ groups:
         annotations:
           summary: '{{ $labels.subject }}: {{ $labels.code }}'
           description: A host has been offline or slow, or its clock wrong, for 30 minutes.
-          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarhostattention
+          remedy: >-
+            It may also share its machine with another host. See docs/reference/health-codes.md#hosts-and-network. If it
+            is permanently lost, run `ashlar host remove`.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarhostattention
       - alert: AshlarCertificateAttention
         expr: max without (instance, subject) (ashlar_health{code=~"CERTIFICATE_ENDS|AUTHORITY_ENDS",severity!=""}) > 0
         for: 2h
@@ -148,7 +192,10 @@ groups:
         annotations:
           summary: '{{ $labels.code }}: certificates are not renewed automatically'
           description: Weeks remain to fix this. After expiry, the services reject each other.
-          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarcertificateends
+          remedy: >-
+            Run `ashlar cert renew` on the server that CERTIFICATE_ENDS names; it prints the cause. A lost CA key or
+            AUTHORITY_ENDS needs a new CA: see docs/tasks/security.md#lost-or-leaked-keys.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarcertificateattention
       - alert: AshlarGatewayAttention
         expr: max without (instance) (ashlar_health{code=~"KEYRING_MISMATCH|SECRET_FILE_PROBLEM|KEYRINGS_DIFFER|ROOT_KEYS_DIFFER|HTTPS_CERTIFICATE_ENDS|SPLIT_STALLED|JOB_FAILING",severity!=""}) > 0
         for: 30m
@@ -156,7 +203,10 @@ groups:
         annotations:
           summary: '{{ $labels.code }}{{ with $labels.subject }}: {{ . }}{{ end }}'
           description: The keyring, root key or HTTPS certificate of a gateway needs attention, or it cannot complete a split or another job.
-          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlargatewayattention
+          remedy: >-
+            `ashlar status` names the gateway and the cause. See docs/reference/health-codes.md#keys-and-backups,
+            docs/reference/health-codes.md#split_stalled and docs/reference/health-codes.md#job_failing.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlargatewayattention
       - alert: AshlarBackupOld
         expr: max without (instance) (ashlar_health{code="BACKUP_OLD",severity!=""}) > 0
         for: 1h
@@ -164,7 +214,10 @@ groups:
         annotations:
           summary: The newest metadata backup is too old
           description: The daily backup fails, or no server runs it.
-          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarbackupold
+          remedy: >-
+            No backup has succeeded for two days. `journalctl -u ashlar-backup` on the placement members shows why. See
+            docs/tasks/backup.md.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarbackupold
       - alert: AshlarJournalBehind
         expr: max without (instance) (ashlar_health{code="JOURNAL_BEHIND",severity!=""}) > 0
         for: 15m
@@ -172,7 +225,9 @@ groups:
         annotations:
           summary: The metadata journal on the data disks is behind
           description: A recovery from the data disks would lack the latest changes.
-          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarjournalbehind
+          remedy: >-
+            Bring failed disks and hosts back, or free space. See docs/reference/health-codes.md#journal_behind.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarjournalbehind
       - alert: AshlarScrubOverdue
         expr: max without (instance) (ashlar_health{code="SCRUB_OVERDUE",severity!=""}) > 0
         for: 1h
@@ -180,7 +235,9 @@ groups:
         annotations:
           summary: '{{ $labels.subject }} is overdue for a scrub'
           description: Damage on it would be found only when the data is read.
-          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarscruboverdue
+          remedy: >-
+            The disk is slow or busy, or `scrub-bytes-per-second` is too low for its size.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarscruboverdue
       - alert: AshlarQuorumAttention
         expr: max without (instance) (ashlar_health{code=~"QUORUM_DEGRADED|QUORUM_NEARFULL",severity!=""}) > 0
         for: 15m
@@ -188,7 +245,9 @@ groups:
         annotations:
           summary: '{{ $labels.code }}{{ with $labels.subject }}: {{ . }}{{ end }}'
           description: The quorum works, but a member is offline or its store needs attention.
-          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarquorumattention
+          remedy: >-
+            Start the member, or replace it: see docs/tasks/placement.md#replace-a-member.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarquorumattention
       - alert: AshlarServiceTooOld
         expr: max without (instance) (ashlar_health{code="SERVICE_TOO_OLD",severity!=""}) > 0
         for: 5m
@@ -196,7 +255,10 @@ groups:
         annotations:
           summary: '{{ $labels.subject }} runs a release that is too old for the cluster'
           description: A host or gateway is rejected, or a placement member cannot lead.
-          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarservicetooold
+          remedy: >-
+            The cluster uses a feature that rules out this downgrade. Install the newer release on that server, and
+            restart the service. See docs/reference/compatibility.md#formats.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarservicetooold
       - alert: AshlarVersionsMixed
         expr: count without (instance, service, version, revision, go) (count without (instance, service, go) (ashlar_build_info)) > 1
         for: 1d
@@ -204,7 +266,9 @@ groups:
         annotations:
           summary: '{{ $value }} builds have run side by side for a day'
           description: An upgrade is incomplete.
-          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarversionsmixed
+          remedy: >-
+            The builds work together, but new features need the upgrade completed. `ashlar status` lists the versions.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarversionsmixed
       - alert: AshlarReplicationBehind
         expr: max without (instance) (ashlar_replication_lag_seconds) > 3600
         for: 5m
@@ -212,7 +276,10 @@ groups:
         annotations:
           summary: '{{ $labels.bucket }} is over an hour behind at {{ $labels.destination }}'
           description: Newer writes have no copy at that destination.
-          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarreplicationbehind
+          remedy: >-
+            `ashlar replication status BUCKET` shows whether the destination is offline, rejects versions, or is slow.
+            See docs/tasks/replication.md#monitor.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarreplicationbehind
       - alert: AshlarReplicationStopped
         expr: ashlar_replication_away == 1
         for: 15m
@@ -220,4 +287,7 @@ groups:
         annotations:
           summary: 'A gateway cannot replicate {{ $labels.bucket }} to {{ $labels.destination }}'
           description: The destination is offline or missing, or this gateway's configuration lacks the target.
-          runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#ashlarreplicationstopped
+          remedy: >-
+            `ashlar replication status BUCKET` gives the reason. If the target is not declared, give that gateway the
+            same `[[replication]]` as the others.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarreplicationstopped

@@ -9,7 +9,7 @@
 // Family is for collectors that read what a service has in memory anyway. A
 // request for metrics must wait for no disk and no other machine: they are
 // asked for when something is wrong. The package knows no service; which metrics
-// there are is written where they are collected, and in docs/tasks/monitoring.md.
+// there are is written where they are collected, and in docs/reference/metrics.md.
 package metrics
 
 import (

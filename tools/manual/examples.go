@@ -50,14 +50,14 @@ func (e *example) read(text string) {
 	}
 }
 
-var tableTitle = regexp.MustCompile("^`(\\[+)([a-z-]+)\\]+`(.*)")
+var tableTitle = regexp.MustCompile("(?s)^`(\\[+)([a-z-]+)\\]+`(.*)")
 
 // write goes through the tables of the page. Tables of the file come after all other keys.
 func (e *example) write(text string) {
 	table, mark := "", ""
 	var below strings.Builder
-	for line := range strings.Lines(text) {
-		if m := tableTitle.FindStringSubmatch(line); m != nil {
+	for paragraph := range strings.SplitSeq(text, "\n\n") {
+		if m := tableTitle.FindStringSubmatch(paragraph); m != nil {
 			e.out.WriteString(below.String())
 			below.Reset()
 			table, mark = m[2], "#"
@@ -68,14 +68,16 @@ func (e *example) write(text string) {
 			fmt.Fprintf(&e.out, "\n%s%s%s\n", wrap(title+strings.TrimSuffix(plain(m[3]), ":")), mark, title)
 			continue
 		}
-		if strings.Contains(line, " = {") {
-			e.out.WriteString("#" + line)
+		for line := range strings.SplitSeq(paragraph, "\n") {
+			if strings.Contains(line, " = {") {
+				e.out.WriteString("#" + line + "\n")
+			}
+			// A row has the keys, their defaults, their types and their meaning.
+			cells := strings.Split(line, "|")
+			if len(cells) >= 6 && strings.HasPrefix(cells[1], " `") && !strings.Contains(cells[4], "test clusters only") {
+				e.row(table, cells, &below)
+			}
 		}
-		cells := strings.Split(strings.TrimSpace(line), "|")
-		if len(cells) < 5 || !strings.HasPrefix(cells[1], " `") || strings.Contains(cells[3], "test clusters only") {
-			continue
-		}
-		e.row(table, cells, &below)
 	}
 	e.out.WriteString(below.String())
 }
@@ -84,10 +86,10 @@ func (e *example) write(text string) {
 func (e *example) row(table string, cells []string, below *strings.Builder) {
 	keys, values := strings.Split(cells[1], ","), strings.Split(cells[2], ",")
 	if name := strings.Trim(cells[1], " `"); strings.HasPrefix(name, "[") {
-		e.group(name, cells[3], below)
+		e.group(name, cells[4], below)
 		return
 	}
-	fmt.Fprintf(&e.out, "\n%s", wrap(plain(cells[3])))
+	fmt.Fprintf(&e.out, "\n%s", wrap(plain(cells[4])))
 	for i, key := range keys {
 		key = strings.Trim(key, " `")
 		if line := e.set[table+"."+key]; line != "" {

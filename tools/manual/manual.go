@@ -4,7 +4,7 @@
 //	man/ashlar-….1, .8          a page for each command, from the command table; section 8
 //	                            has the services, as their units say
 //	man/ashlar-config.5         docs/reference/configuration.md; ashlar-SERVICE.toml.5 lead to it
-//	man/ashlar-health.7         docs/tasks/troubleshooting.md
+//	man/ashlar-health.7         docs/reference/health-codes.md
 //	examples/SERVICE.toml       commented configurations, from docs/reference/configuration.md
 //	completions/{bash,zsh,fish}/…   the files under the names that the shells look for
 //
@@ -36,7 +36,7 @@ var services = []string{"ashlar-daemon", "ashlar-gateway", "ashlar-placement"}
 // pages are those that come from the manual.
 var pages = []struct{ source, name, section, about string }{
 	{"reference/configuration.md", "ashlar-config", "5", "configuration files of Ashlar"},
-	{"tasks/troubleshooting.md", "ashlar-health", "7", "health codes of Ashlar, with causes and remedies"},
+	{"reference/health-codes.md", "ashlar-health", "7", "health codes of Ashlar, with causes and remedies"},
 }
 
 // Write writes everything below dir. docs is the folder of the manual.
@@ -161,7 +161,8 @@ var links = regexp.MustCompile(`\[([^]]*)\]\((#|[a-z0-9./-]+\.md)[^)]*\)`)
 
 // page makes a man page of a page of the manual. Links to other pages are only their text.
 func page(text, name, section, about string, date time.Time) []byte {
-	_, text, _ = strings.Cut(text, "\n") // the title
+	_, text, _ = strings.Cut(text, "\n# ") // the comment that names the page's source
+	_, text, _ = strings.Cut(text, "\n")   // the title
 	text = links.ReplaceAllString(text, "$1")
 	head := fmt.Sprintf("%% \"%s\" \"%s\" \"%s\" \"Ashlar\" \"Ashlar Manual\"\n# NAME\n%s \\- %s\n\n# DESCRIPTION\n",
 		strings.ToUpper(name), section, date.Format("Jan 2006"), name, about)

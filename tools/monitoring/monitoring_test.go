@@ -18,8 +18,7 @@ import (
 const (
 	alertsFile = "../../systemd/alerts/ashlar.yml"
 	dashboards = "../../systemd/dashboards"
-	manual     = "../../docs/tasks/monitoring.md"
-	runbook    = "../../docs/tasks/status.md"
+	manual     = "../../docs/reference/metrics.md"
 )
 
 func read(t *testing.T, path string) string {
@@ -130,22 +129,6 @@ func TestAlerts(t *testing.T) {
 			t.Errorf("%s: named by an alert: %v, told by something else: %q", code, named[code], instead)
 		}
 	}
-
-	headings := strings.ToLower(read(t, runbook))
-	table := "| alert | severity | after | says |\n|---|---|---|---|\n"
-	alerts := regexp.MustCompile(`(?s)- alert: (\w+)\n.*?\n +for: (\w+)\n +labels: \{severity: ([\w-]+)\}\n.*?summary: '?([^\n]*?)'?\n.*?runbook_url: file:///usr/share/doc/ashlar/docs/tasks/status.md#(\w+)\n`).FindAllStringSubmatch(text, -1)
-	if len(alerts) != strings.Count(text, "- alert:") {
-		t.Errorf("%d alerts of %d have a time, a severity, a summary and a runbook", len(alerts), strings.Count(text, "- alert:"))
-	}
-	for _, a := range alerts {
-		if !strings.Contains(headings, "\n### "+a[5]+"\n") {
-			t.Errorf("%s: %s has no heading %s", a[1], runbook, a[5])
-		}
-		table += fmt.Sprintf("| [%s](status.md#%s) | %s | %s | %s |\n", a[1], a[5], a[3], a[2], plain(a[4]))
-	}
-	if !strings.Contains(read(t, manual), table) {
-		t.Errorf("%s must have\n%s", manual, table)
-	}
 	promtool(t, "check", "rules", alertsFile)
 }
 
@@ -155,13 +138,4 @@ func TestAlertsFire(t *testing.T) {
 	}
 	t.Setenv("TMPDIR", segmenttest.MemoryDir(t)) // each case creates a database
 	promtool(t, "test", "rules", "testdata/alerts.yml", "testdata/alerts-over-hours.yml")
-}
-
-// plain is a summary without what is filled in when the alert is raised.
-func plain(summary string) string {
-	s := regexp.MustCompile(`\{\{ with .*?\{\{ end \}\}`).ReplaceAllString(summary, "")
-	for from, to := range map[string]string{"{{ $labels.code }}": "*code*", "{{ $labels.subject }}": "*subject*", "{{ $labels.bucket }}": "*bucket*", "{{ $labels.destination }}": "*destination*", "{{ $value }}": "*n*", "{{ $value | humanizePercentage }}": "*n* %"} {
-		s = strings.ReplaceAll(s, from, to)
-	}
-	return s
 }

@@ -51,7 +51,7 @@ contents:
   # Messages and alert rules of older releases name these pages.
   - {src: tasks/recovery.md, dst: /usr/share/doc/ashlar/docs/recovery.md, type: symlink}
   - {src: tasks/security.md, dst: /usr/share/doc/ashlar/docs/security.md, type: symlink}
-  - {src: tasks/status.md, dst: /usr/share/doc/ashlar/docs/status.md, type: symlink}
+  - {src: reference/alerts.md, dst: /usr/share/doc/ashlar/docs/status.md, type: symlink}
   - {src: "docs/images/*", dst: /usr/share/doc/ashlar/docs/images/, file_info: {mode: 0644}}
   - {src: LICENSE, dst: /usr/share/doc/ashlar/copyright, file_info: {mode: 0644}}
   - {src: "${OUT}/third-party.gz", dst: /usr/share/doc/ashlar/third-party.gz, file_info: {mode: 0644}}

@@ -57,40 +57,6 @@ func manual(t *testing.T) map[string]map[string]string {
 	return tables
 }
 
-// keysOf lists the keys of a file, also those of its tables.
-func keysOf(t reflect.Type, prefix string, into map[string]reflect.Type) map[string]reflect.Type {
-	for key, value := range fields(t) {
-		into[prefix+key] = value
-		if prefix == "" {
-			keysOf(value, key+".", into)
-		}
-	}
-	return into
-}
-
-func TestManualNamesEveryKey(t *testing.T) {
-	events, err := os.ReadFile("../../docs/tasks/events.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, s := range services {
-		written, real := manual(t)[s.name], keysOf(s.config, "", map[string]reflect.Type{})
-		for key := range real {
-			if rest, ok := strings.CutPrefix(key, "notify."); ok && strings.Contains(string(events), "`"+rest+"`") {
-				continue
-			}
-			if _, ok := written[key]; !ok && !strings.HasPrefix(key, "rates.") {
-				t.Errorf("docs/reference/configuration.md lacks %s of %s.toml", key, s.name)
-			}
-		}
-		for key := range written {
-			if real[key] == nil && key != "rates" {
-				t.Errorf("docs/reference/configuration.md has %s, which %s.toml cannot have", key, s.name)
-			}
-		}
-	}
-}
-
 // TestManualHasTheDefaults compares each default, and thereby its unit, with the code.
 func TestManualHasTheDefaults(t *testing.T) {
 	host := daemon.Config{Name: "a1", Zone: "a", Dir: "d", Listen: "10.0.0.1:1", ListenRPC: "10.0.0.1:2", Placement: []string{"p:1"}, Disks: []string{"auto"}}

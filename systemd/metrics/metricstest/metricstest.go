@@ -1,16 +1,18 @@
 // Package metricstest judges the metrics of a service: whether they are as
 // Prometheus wants them, and whether the manual has them.
 //
-// The manual's table for a service stands in docs/tasks/monitoring.md below a heading.
+// The manual's table for a service stands in docs/reference/metrics.md below a heading.
 // Each row is a metric with its type, its labels and its help text; what Go and
 // the kernel say of a process is not listed. A test gives Check a gatherer whose
 // metrics all have a value, and the heading. If the table is not what the code
-// says, the test prints the right one.
+// says, the test fails, and with -update-metrics it writes the right one.
 package metricstest
 
 import (
+	"flag"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -19,6 +21,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 	dto "github.com/prometheus/client_model/go"
 )
+
+var update = flag.Bool("update-metrics", false, "write the tables of metrics into the manual")
 
 // Check gathers, lints, and compares with the table below the heading of page.
 func Check(t *testing.T, from prometheus.Gatherer, page, heading string) {
@@ -48,8 +52,19 @@ func Check(t *testing.T, from prometheus.Gatherer, page, heading string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(text), "\n"+heading+"\n")
-	if section, _, _ = strings.Cut(section, "\n#"); !strings.Contains(section, want.String()) {
-		t.Errorf("%s: the table below %q must be:\n%s", page, heading, want.String())
+	// The table is the first one below the heading.
+	at := regexp.MustCompile(`(?s)\n` + regexp.QuoteMeta(heading) + `\n.*?\n((?:\|[^\n]*\n)+)`).FindSubmatchIndex(text)
+	if at == nil {
+		t.Fatalf("%s has no table below %q", page, heading)
+	}
+	before, table, after := string(text[:at[2]]), string(text[at[2]:at[3]]), string(text[at[3]:])
+	switch {
+	case table == want.String():
+	case *update:
+		if err := os.WriteFile(page, []byte(before+want.String()+after), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	default:
+		t.Errorf("%s: run this test with -update-metrics. The table below %q must be:\n%s", page, heading, want.String())
 	}
 }

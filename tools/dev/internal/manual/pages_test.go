@@ -25,6 +25,13 @@ import (
 // passing matches the lines of a status that go away by themselves.
 const passing = `repairing|Moving|Rebuilding|LAGGING|HOST_SLOW|LINK_DOWN`
 
+// independent are the pages whose blocks need only the healthy cluster with the bucket photos,
+// and change nothing that another page shows.
+var independent = []string{
+	"tasks/monitoring.md",
+	"tasks/troubleshooting.md",
+}
+
 func TestPages(t *testing.T) {
 	var webhookFails atomic.Bool
 	r, cluster := start(t, &webhookFails)
@@ -44,6 +51,13 @@ func TestPages(t *testing.T) {
 	r.follow("tasks/changes.md", "Start and stop")
 	put("raw/moon.jpg", "project=apollo", 6e6)
 	put("trips/rome.jpg", "project=holiday", 2e5)
+	if *only != "" {
+		r.await("ashlar status", "^HEALTHY", passing)
+		for page := range strings.SplitSeq(*only, ",") {
+			r.showPage(page)
+		}
+		return
+	}
 	r.show("tasks/identity.md", "Users and access keys", 0)
 	r.show("tasks/audit.md", "Read the log", 0)
 	r.show("tasks/quotas.md", "Bucket quotas", 0)
@@ -68,6 +82,9 @@ func TestPages(t *testing.T) {
 
 	r.await("ashlar status", "^HEALTHY", passing)
 	r.show("tasks/status.md", "Health status and alerts", 0)
+	for _, page := range independent {
+		r.showPage(page)
+	}
 	r.show("tasks/placement.md", "Add or remove members", 0)
 	for block := range 3 {
 		r.show("tasks/maintenance.md", "Restart or service a host", block)

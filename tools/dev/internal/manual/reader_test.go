@@ -18,7 +18,10 @@ import (
 	"ashlar/tools/internal/pages"
 )
 
-var update = flag.Bool("update", false, "write what the commands print into the pages")
+var (
+	update = flag.Bool("update", false, "write what the commands print into the pages")
+	only   = flag.String("pages", "", "run only these pages, such as tasks/quotas.md,tasks/search.md, on a healthy cluster")
+)
 
 // In memory, the status does not report how full the disk of this machine is.
 func TestMain(m *testing.M) { clustertest.MainOnSmallServers(m, "TestPages") }
@@ -102,7 +105,25 @@ func (r *reader) follow(page, heading string, replace ...string) {
 // show runs a console block below a heading, and compares its output with the page.
 func (r *reader) show(page, heading string, number int) {
 	r.t.Helper()
-	b := r.block(page, heading, "console", number)
+	r.showBlock(r.block(page, heading, "console", number))
+}
+
+// showPage runs all console blocks of a page in their order, except those that another rig runs.
+func (r *reader) showPage(page string) {
+	r.t.Helper()
+	blocks, err := pages.Read(filepath.Join(repository, "docs", page))
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	for _, b := range blocks {
+		if b.Language == "console" {
+			r.showBlock(b)
+		}
+	}
+}
+
+func (r *reader) showBlock(b pages.Block) {
+	r.t.Helper()
 	r.shown[b.Page]++
 	for _, c := range b.Commands() {
 		out, err := r.try(c.Line)

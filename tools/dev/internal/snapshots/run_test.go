@@ -16,7 +16,7 @@ import (
 
 const (
 	pollEvery = 300 * time.Millisecond
-	// statusLag is how long the status may lag behind the cluster, by docs/tasks/status.md, and a margin.
+	// statusLag is how long the status may lag behind the cluster, by docs/reference/health-status.md, and a margin.
 	statusLag = 15 * time.Second
 )
 
