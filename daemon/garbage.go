@@ -57,7 +57,10 @@ var errKept = errors.New("replaced data is kept while a version of its key may b
 // not if all of them are readable, or if there is none. A zero bucket means that the key is not known.
 func (h *Host) mayFree(ctx context.Context, bucket ashlar.BucketID, key string) error {
 	rows, ok := h.referee.(versioner)
-	if !ok || bucket == ashlar.JournalBucket() || !health.KeepsReplaced(h.place.Map()) {
+	if !ok || bucket == ashlar.JournalBucket() {
+		return nil
+	}
+	if m := h.place.Map(); !health.KeepsReplaced(m) && !h.signs.unseen(m, h.id, h.boot) {
 		return nil
 	}
 	if bucket != (ashlar.BucketID{}) {

@@ -130,6 +130,7 @@ type Host struct {
 
 	lastBeat atomic.Pointer[time.Time]        // on the monotonic clock, which nobody sets
 	told     atomic.Pointer[placement.Report] // what the last heartbeat said; nil before the first
+	signs    restoreSigns
 
 	endMetrics func() // nil without metrics
 
@@ -327,6 +328,7 @@ func (h *Host) join(ctx, run context.Context, cluster ashlar.ClusterID) error {
 			now := time.Now()
 			h.lastBeat.Store(&now)
 			r := placement.Report{Disks: sequences.replay(h.reportDisks(), h.place.Heard()), UnusedDevices: h.disks.unused(), Checked: max(h.roll.Checked(), 1)}
+			h.signs.beat(h.place.Heard(), sequences.replaying())
 			if q := h.repairs.Load(); q != nil {
 				backlog := h.roll.Backlog() // first: its pieces move to the queue
 				st := q.Stats()

@@ -2,37 +2,43 @@ package daemon
 
 import (
 	"context"
-	"sync"
+	"slices"
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/internal/peer"
 	"ashlar/daemon/locate"
 	"ashlar/daemon/wire"
+	"ashlar/ec"
 	"ashlar/placement/topology"
 )
 
 const (
-	// stripesPerLookup is the number of stripes whose pieces are looked up together.
+	// stripesPerLookup is the number of stripes whose pieces are looked up together, on disksPerLookup disks at a time.
 	stripesPerLookup = 512
-	// lookupTimeout bounds the wait for one disk's index.
+	disksPerLookup   = 64
+	// lookupTimeout bounds the wait for one disk's index, and verifyTimeout that for verifyBytes of a piece.
 	lookupTimeout = 2 * time.Second
+	verifyTimeout = 10 * time.Second
+	verifyBytes   = ashlar.MiB
 )
 
-// pieceLookup asks the indexes of the disks whether stripes are readable. A piece counts only if a
-// disk confirms it at its position, or at the previous one during a move.
+// pieceLookup finds out whether stripes are readable. A piece counts only if a disk confirms it at its
+// position, or at the previous one during a move.
 type pieceLookup struct {
 	m    *topology.Map
-	dial func(ashlar.HostID) (wire.Pieces, error)
+	dial peer.Dial
 	// silent has the disks that did not respond. They are not asked again.
-	silent map[topology.Seat]bool
+	silent []ashlar.DiskID
+	buffer []byte
 }
 
 // readable reports whether every stripe of the extents has enough pieces now.
-func readable(ctx context.Context, m *topology.Map, dial func(ashlar.HostID) (wire.Pieces, error), bucket ashlar.BucketID, key string, extents []ashlar.Extent) bool {
+func readable(ctx context.Context, m *topology.Map, dial peer.Dial, bucket ashlar.BucketID, key string, extents []ashlar.Extent) bool {
 	if !m.Formed() {
 		return false
 	}
-	l := pieceLookup{m: m, dial: dial, silent: map[topology.Seat]bool{}}
+	l := pieceLookup{m: m, dial: dial}
 	var batch []ashlar.Stripe
 	for _, x := range extents {
 		for s := range x.Stripes(bucket, key, 0, x.Bytes) {
@@ -48,52 +54,76 @@ func readable(ctx context.Context, m *topology.Map, dial func(ashlar.HostID) (wi
 	return l.enough(ctx, batch)
 }
 
+// enough reads the stripes that lack a piece, because an index also lists a piece whose damage nobody has
+// noticed. A restore has taken nothing from the others, so they are as safe as at any other time.
 func (l *pieceLookup) enough(ctx context.Context, stripes []ashlar.Stripe) bool {
-	found := l.find(ctx, stripes)
+	holders := l.find(ctx, stripes)
+	var incomplete []ashlar.Stripe
 	for _, s := range stripes {
 		n := 0
 		for i := range s.Code.Pieces() {
-			if found[wire.PieceID{Stripe: s.ID, Index: uint8(i)}] {
+			if len(holders[wire.PieceID{Stripe: s.ID, Index: uint8(i)}]) > 0 {
 				n++
 			}
 		}
 		if n < int(s.Code.K) {
 			return false
 		}
+		if n < s.Code.Pieces() {
+			incomplete = append(incomplete, s)
+		}
+	}
+	for _, s := range incomplete {
+		if !l.verify(ctx, s, holders) {
+			return false
+		}
 	}
 	return true
 }
 
-// find returns the pieces that are confirmed, with one call for each disk.
-func (l *pieceLookup) find(ctx context.Context, stripes []ashlar.Stripe) map[wire.PieceID]bool {
-	wanted := map[topology.Seat][]wire.PieceID{}
+// find returns the disks whose indexes list each piece.
+func (l *pieceLookup) find(ctx context.Context, stripes []ashlar.Stripe) map[wire.PieceID][]topology.Seat {
+	var queries []peer.Query[struct{}]
 	for _, s := range stripes {
 		for i := range s.Code.Pieces() {
 			for _, at := range locate.Piece(l.m, s.ID, i).Live {
-				if !l.silent[at] {
-					wanted[at] = append(wanted[at], wire.PieceID{Stripe: s.ID, Index: uint8(i)})
+				if !slices.Contains(l.silent, at.Disk) {
+					queries = append(queries, peer.Query[struct{}]{PieceID: wire.PieceID{Stripe: s.ID, Index: uint8(i)}, At: at})
 				}
 			}
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
-	defer cancel()
-	found := map[wire.PieceID]bool{}
-	var mu sync.Mutex // guards found and silent
-	var wg sync.WaitGroup
-	for at, ids := range wanted {
-		wg.Go(func() {
-			has := locate.Has(ctx, l.dial, at, ids)
-			mu.Lock()
-			defer mu.Unlock()
-			l.silent[at] = has == nil
-			for i, yes := range has {
-				if yes {
-					found[ids[i]] = true
-				}
-			}
-		})
+	holders := map[wire.PieceID][]topology.Seat{}
+	silent := peer.Ask(ctx, l.dial, disksPerLookup, lookupTimeout, queries, func(q peer.Query[struct{}], has bool) {
+		if has {
+			holders[q.PieceID] = append(holders[q.PieceID], q.At)
+		}
+	})
+	l.silent = append(l.silent, silent...)
+	return holders
+}
+
+// verify reports whether k pieces of a stripe can be read.
+func (l *pieceLookup) verify(ctx context.Context, s ashlar.Stripe, holders map[wire.PieceID][]topology.Seat) bool {
+	needed, size := int(s.Code.K), ec.LayoutOf(s).PieceBytes()
+	for i := 0; i < s.Code.Pieces() && needed > 0; i++ {
+		id := wire.PieceID{Stripe: s.ID, Index: uint8(i)}
+		if slices.ContainsFunc(holders[id], func(at topology.Seat) bool { return l.read(ctx, at, id, size) == nil }) {
+			needed--
+		}
 	}
-	wg.Wait()
-	return found
+	return needed == 0
+}
+
+// read reads a piece to its end, which verifies its checksums.
+func (l *pieceLookup) read(ctx context.Context, at topology.Seat, id wire.PieceID, size int) error {
+	for off := 0; off < size; off += verifyBytes {
+		n := min(size-off, verifyBytes)
+		l.buffer = slices.Grow(l.buffer[:0], n)[:n]
+		r := wire.PieceRange{PieceID: id, Disk: at.Disk, Epoch: l.m.Epoch, Off: uint32(off)}
+		if err := peer.Get(ctx, l.dial, at.Host, verifyTimeout, r, l.buffer); err != nil {
+			return err
+		}
+	}
+	return nil
 }

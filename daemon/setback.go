@@ -42,3 +42,13 @@ func (s setBacks) replay(disks []placement.Disk, heard time.Time) []placement.Di
 	}
 	return disks
 }
+
+// replaying reports whether the quorum has yet to hear of a set-back.
+func (s setBacks) replaying() bool {
+	for _, b := range s {
+		if len(b.replay) > 0 {
+			return true
+		}
+	}
+	return false
+}

@@ -307,9 +307,6 @@ func (w *Worker) freeRow(ctx context.Context, row meta.Row) (e Entry, rest []ash
 	if err := w.look(ctx, e); err != nil {
 		return e, rest, err
 	}
-	if err := w.mayFree(ctx, e); err != nil {
-		return e, rest, err
-	}
 	var kept []ashlar.Extent
 	for len(rest) > 0 {
 		n := batch(rest)
@@ -327,15 +324,28 @@ func (w *Worker) freeRow(ctx context.Context, row meta.Row) (e Entry, rest []ash
 	return e, kept, err
 }
 
-// look refuses to free what something refers to.
+// look fails if an entry must stay. It asks once for the entry, not for each batch: MayFree may look
+// up every piece of the key.
 func (w *Worker) look(ctx context.Context, e Entry) error {
-	if w.Referee == nil {
-		return nil
-	}
 	w.looks <- struct{}{}
 	defer func() { <-w.looks }()
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+	if err := w.unreferenced(ctx, e); err != nil || w.MayFree == nil {
+		return err
+	}
+	err := w.MayFree(ctx, e.Bucket, e.Key)
+	if ashlar.Is(err, ashlar.Busy) {
+		return errKept
+	}
+	return err
+}
+
+// unreferenced fails if something refers to an entry.
+func (w *Worker) unreferenced(ctx context.Context, e Entry) error {
+	if w.Referee == nil {
+		return nil
+	}
 	refers, err := w.Referee.Refers(ctx, e.Bucket, e.Key, e.Extents)
 	if err != nil {
 		return err
@@ -348,22 +358,6 @@ func (w *Worker) look(ctx context.Context, e Entry) error {
 		}
 	}
 	return nil
-}
-
-// mayFree asks once for an entry, not for each batch: the answer may need a lookup of every piece of the key.
-func (w *Worker) mayFree(ctx context.Context, e Entry) error {
-	if w.MayFree == nil {
-		return nil
-	}
-	w.looks <- struct{}{}
-	defer func() { <-w.looks }()
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	err := w.MayFree(ctx, e.Bucket, e.Key)
-	if ashlar.Is(err, ashlar.Busy) {
-		return errKept
-	}
-	return err
 }
 
 func (w *Worker) deleteStripes(ctx context.Context, e Entry, extents []ashlar.Extent) error {

@@ -147,6 +147,58 @@ func TestRestoreThatUndoesAWriteFreesNoLastCopy(t *testing.T) {
 	}
 }
 
+// Without a placement leader, no map shows the restore.
+func TestRestoreThatNoMapShowsFreesNoLastCopy(t *testing.T) {
+	runSetBack(t, func(j *journalRun) {
+		o := j.model.objects[0]
+		previous, restore := o.stripes, j.imageDevices(j.hosts)
+		pieces := j.piecesLeft(previous)
+		j.put(j.fork(), o)
+		j.pass(reportLag)
+		j.depose()
+		restore()
+		j.nap(2 * trashGrace)
+		j.pass(time.Minute)
+		if left := j.piecesLeft(previous); left != pieces {
+			t.Errorf("%d of %d previous pieces are left", left, pieces)
+		}
+		j.elect()
+		j.recover()
+	})
+}
+
+func TestDrainMovesTheLastCopy(t *testing.T) {
+	runSetBack(t, func(j *journalRun) {
+		o := j.model.objects[0]
+		previous, restore := o.stripes, j.imageDevices(j.hosts)
+		pieces := j.piecesLeft(previous)
+		j.put(j.fork(), o)
+		restore()
+		j.pass(2 * searchLag)
+		j.nap(2 * trashGrace)
+		old := slices.Clone(j.disks)
+		for _, h := range j.hosts {
+			j.addDisk(h, "")
+		}
+		j.pass(reportLag)
+		if _, _, err := j.operator.Drain(j.ctx, j.numbers(old), true); err != nil {
+			t.Error(err)
+		}
+		j.pass(5 * time.Minute)
+		j.passDays()
+		moved := 0
+		j.change(func() {
+			for _, s := range previous {
+				moved += j.countPieces(s.Stripe, func(d *disk, key segment.Key) bool { return !slices.Contains(old, d) && d.pieces[key] != nil })
+			}
+		})
+		if moved != pieces {
+			t.Errorf("%d of %d previous pieces are on the new disks", moved, pieces)
+		}
+		j.recover()
+	})
+}
+
 func TestFreeingResumesAfterOneDiskWasSetBack(t *testing.T) {
 	runSetBack(t, func(j *journalRun) {
 		o := j.model.objects[0]

@@ -1,0 +1,101 @@
+package daemon
+
+import (
+	"context"
+	"testing"
+
+	"ashlar"
+	"ashlar/daemon/wire"
+	"ashlar/placement/topology"
+)
+
+// shelf is a host with one disk, which has every piece but those that are missing.
+type shelf struct {
+	wire.Pieces
+	missing, damaged map[ashlar.StripeID]bool // in the last byte of a piece
+	read             int
+}
+
+const shelfPiece = verifyBytes + 4096
+
+func (s *shelf) HasPieces(_ context.Context, _ ashlar.DiskID, ids []wire.PieceID) (has []bool, _ error) {
+	for _, id := range ids {
+		has = append(has, !s.missing[id.Stripe])
+	}
+	return has, nil
+}
+
+func (s *shelf) GetPiece(_ context.Context, r wire.PieceRange, dst []byte) error {
+	s.read += len(dst)
+	switch end := int(r.Off) + len(dst); {
+	case end > shelfPiece:
+		return ashlar.E("get", "", ashlar.Invalid, nil)
+	case end == shelfPiece && s.damaged[r.Stripe]:
+		return ashlar.E("get", "", ashlar.Corrupt, nil)
+	}
+	return nil
+}
+
+// fourHosts has one placement group of the code 2+1. The fourth disk has no position in it.
+func fourHosts() *topology.Map {
+	m := &topology.Map{Epoch: 1, Groups: []topology.Group{{Disks: []topology.DiskNum{0, 1, 2}}}, Shards: []topology.Shard{{}}}
+	m.Settings.Large, m.Settings.Small = ashlar.Code{K: 2, M: 1}, ashlar.Code{K: 1, M: 2}
+	for i := range 4 {
+		m.Hosts = append(m.Hosts, topology.Host{ID: ashlar.HostID(i), Boot: ashlar.BootID{1}})
+		m.Disks = append(m.Disks, topology.Disk{ID: ashlar.DiskID{byte(i)}, Host: ashlar.HostID(i)})
+	}
+	return m
+}
+
+// moveFirst moves the first position to the fourth disk.
+func moveFirst(m *topology.Map) {
+	m.Groups[0].Disks[0], m.Groups[0].Fills = 3, []topology.Fill{{Position: 0, From: 0}}
+}
+
+func TestReadableCountsEachGoodPieceOnce(t *testing.T) {
+	const stripes = 2*stripesPerLookup + 1
+	code, bucket := ashlar.Code{K: 2, M: 1}, ashlar.BucketID{1}
+	x := ashlar.Extent{Write: 1, Bytes: stripes * 2 * shelfPiece, StripeBytes: 2 * shelfPiece, Large: code, Small: code}
+	for name, c := range map[string]struct {
+		missing, damaged []int // disks
+		move             bool
+		down             int // a disk other than the first
+		want             bool
+	}{
+		"complete":                        {want: true},
+		"one missing":                     {missing: []int{1}, want: true},
+		"two missing":                     {missing: []int{1, 2}},
+		"one missing, one damaged":        {missing: []int{1}, damaged: []int{2}},
+		"one missing, one offline":        {missing: []int{1}, down: 2},
+		"not moved yet":                   {move: true, missing: []int{1, 3}, want: true},
+		"moved":                           {move: true, missing: []int{0, 1}, want: true},
+		"at neither position":             {move: true, missing: []int{0, 1, 3}},
+		"at both positions, and no other": {move: true, missing: []int{1, 2}},
+		"damaged at the new position":     {move: true, missing: []int{1}, damaged: []int{3}, want: true},
+		"damaged at both positions":       {move: true, missing: []int{1}, damaged: []int{0, 3}},
+	} {
+		for _, n := range []uint32{0, stripesPerLookup - 1, stripesPerLookup, stripes - 1} {
+			m, affected := fourHosts(), map[ashlar.StripeID]bool{x.Stripe(bucket, "key", n).ID: true}
+			hosts := []*shelf{{}, {}, {}, {}}
+			if c.move {
+				moveFirst(m)
+			}
+			if c.down != 0 {
+				m.Disks[c.down].State = topology.DiskFailed
+			}
+			for _, i := range c.missing {
+				hosts[i].missing = affected
+			}
+			for _, i := range c.damaged {
+				hosts[i].damaged = affected
+			}
+			dial := func(id ashlar.HostID) (wire.Pieces, error) { return hosts[id], nil }
+			if got := readable(t.Context(), m, dial, bucket, "key", []ashlar.Extent{x}); got != c.want {
+				t.Errorf("%s, stripe %d: readable is %t", name, n, got)
+			}
+			if c.down == 0 && hosts[0].read > shelfPiece {
+				t.Errorf("%s, stripe %d: complete stripes are read too", name, n)
+			}
+		}
+	}
+}
