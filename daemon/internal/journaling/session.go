@@ -194,6 +194,9 @@ func (s *session) begin(ctx context.Context) error {
 	}
 	stored, err := readHeadRow(ctx, s.l.Get, s.w.cfg.Maps(), s.l.Shard())
 	old := stored.written()
+	if old != nil {
+		s.l.ContinuesJournal()
+	}
 	if ashlar.Is(err, ashlar.Invalid) {
 		s.l.SetMode(replica.JournalOff)
 		s.serve()
@@ -222,7 +225,7 @@ func (s *session) begin(ctx context.Context) error {
 	var seen *journal.Horizon
 	overridden := s.overridden(stored)
 	if overridden {
-		if seen, err = s.l.Horizon(); err != nil {
+		if seen, err = s.horizon(); err != nil {
 			return err
 		}
 	}
@@ -266,6 +269,17 @@ func (s *session) begin(ctx context.Context) error {
 	s.l.update(func() { s.l.unusable, s.l.claimed = !s.head.usable(), true })
 	loop.Wake(s.w.peers.wake)
 	return nil
+}
+
+// horizon returns that of the recovery which has overridden the journal, or nil. One that was interrupted
+// before it changed the map has left a horizon too, which must not narrow a later accept-rollback.
+func (s *session) horizon() (*journal.Horizon, error) {
+	seen, err := s.l.Horizon()
+	sh := s.shard()
+	if seen == nil || sh.Blind || sh.Survivor != 0 || !s.w.cfg.Maps().Supports(topology.Level5) { // version 4 drops Blind
+		return seen, err
+	}
+	return nil, s.l.DropHorizon()
 }
 
 // commitRows commits to the replica that this session belongs to, and to no other of its shard on this host.

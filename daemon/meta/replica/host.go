@@ -309,7 +309,6 @@ func (h *Host) Update(m *topology.Map) {
 				r = h.newReplica(shard, peer.ID)
 				r.gone = h.gone[peer.ID]
 				r.confirmed.Store(m.Shards[s].Starting || m.Restore.Importing) // it begins a history
-				r.restored = m.Restore.Importing
 				byID[peer.ID] = r
 			}
 			if r.shard != shard {

@@ -37,8 +37,6 @@ type replica struct {
 	outdated atomic.Bool
 	// confirmed: it is known not to be older than the journal, rolledBack: to be older; see confirm.go.
 	confirmed, rolledBack atomic.Bool
-	// restored: it was created for the rows of a restore, in this run of the host.
-	restored bool
 	// starting: the map does not say yet that the shard has existed, but will.
 	starting atomic.Bool
 	// importing is the map's Shard.Import.

@@ -114,8 +114,8 @@ type Tenure struct {
 	end  context.CancelFunc
 	// inherited is the end of the log that it was elected with.
 	inherited uint64
-	// restored: it began after a restore, and before the journal of the new history.
-	restored bool
+	// restored: it began after a restore, and no journal of the new history is known.
+	restored atomic.Bool
 	// rival: it has met a replica of another history. An operator gives that up (overruled), and then has (decided).
 	rival, overruled, decided atomic.Bool
 	// blind: the operator has been shown no other history, and so has abandoned none.
@@ -135,7 +135,7 @@ func (c *core) beginTenure(r *replica, term, inherited uint64) {
 		return
 	}
 	t := &Tenure{h: c.h, r: r, term: term, inherited: inherited, changes: make(chan struct{}, 1), waiters: make(chan struct{}, 1)}
-	t.restored = r.restored && !r.machine.journal.advanced.Load()
+	t.restored.Store(!c.h.restore.Load().Run.IsZero() && !r.machine.journal.advanced.Load())
 	t.ctx, t.end = context.WithCancel(c.h.ctx)
 	r.tenure.Store(t)
 	c.h.cfg.Journal(t)
@@ -257,10 +257,13 @@ func (h *Host) synchronous(ctx context.Context, r *replica) bool {
 	return (few || meta.Journaled(ctx)) && wire.ImportOf(ctx).IsZero()
 }
 
+// ContinuesJournal says that an earlier session has begun the journal since the last restore.
+func (t *Tenure) ContinuesJournal() { t.restored.Store(false) }
+
 // beginsJournal reports whether writes wait because the data disks show nothing of a restore yet. The
 // metadata from before it could serve again without them, and nobody would notice. t may be nil.
 func (t *Tenure) beginsJournal(ctx context.Context) bool {
-	return t != nil && t.restored && t.Durable() == 0 && wire.ImportOf(ctx).IsZero()
+	return t != nil && t.restored.Load() && t.Durable() == 0 && wire.ImportOf(ctx).IsZero()
 }
 
 // removes reports whether a transaction only takes something away. Counters and the trash follow that.

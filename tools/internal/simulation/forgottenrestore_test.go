@@ -80,30 +80,41 @@ func TestMetadataFromBeforeARestoreDoesNotServe(t *testing.T) {
 
 // Until then, nothing would tell the metadata from before the restore that it lacks the write.
 func TestWritesAfterARestoreWaitForTheJournal(t *testing.T) {
-	runHistories(t, threeHosts, func(h *histories) {
-		stall := func(by int) {
-			h.change(func() {
-				for _, d := range h.disks {
-					d.stalled += by
+	for _, restart := range []bool{false, true} {
+		t.Run(fmt.Sprintf("restart=%t", restart), func(t *testing.T) {
+			runHistories(t, threeHosts, func(h *histories) {
+				stall := func(by int) {
+					h.change(func() {
+						for _, d := range h.disks {
+							d.stalled += by
+						}
+					})
 				}
+				settle := func() {
+					if h.wait(10 * time.Second); restart {
+						h.restartAll()
+						h.wait(30 * time.Second)
+					}
+				}
+				stream := h.createBackup()
+				stall(1)
+				h.restoreFrom(stream)
+				settle()
+				ctx, cancel := context.WithTimeout(h.ctx, 10*time.Second)
+				defer cancel()
+				if err := h.s3.SetVersioning(ctx, bucket, store.VersioningEnabled); err == nil {
+					t.Error("a write was acknowledged before the journal had begun")
+				}
+				stall(-1)
+				h.wait(30 * time.Second)
+				stall(1) // three replicas need not wait any more
+				settle()
+				h.write("later", 3)
+				stall(-1)
+				h.requireAll()
 			})
-		}
-		stream := h.createBackup()
-		stall(1)
-		h.restoreFrom(stream)
-		h.wait(10 * time.Second)
-		ctx, cancel := context.WithTimeout(h.ctx, 10*time.Second)
-		defer cancel()
-		if err := h.s3.SetVersioning(ctx, bucket, store.VersioningEnabled); err == nil {
-			t.Error("a write was acknowledged before the journal had begun")
-		}
-		stall(-1)
-		h.wait(30 * time.Second)
-		stall(1) // three replicas need not wait any more
-		h.write("later", 3)
-		stall(-1)
-		h.requireAll()
-	})
+		})
+	}
 }
 
 // replaceReplica erases a state directory, and waits for its replacement.

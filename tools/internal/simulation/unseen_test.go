@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -18,6 +19,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/journal"
+	"ashlar/daemon/wire"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/store"
@@ -343,6 +345,42 @@ func TestRestOfAJoinedHistoryReturns(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A recovery has stored its horizon, and has ended before it changed the cluster map.
+func TestLeftoverHorizonDoesNotNarrowARollback(t *testing.T) {
+	shape := Shape{Hosts: 1, Zones: 1, Disks: 4, Large: ashlar.Code{K: 1, M: 2}, Small: ashlar.Code{K: 1, M: 2}}
+	runHistories(t, shape, func(h *histories) {
+		offline := func(by int, disks []*disk) {
+			for _, d := range disks {
+				h.takeOffline(d, by)
+			}
+		}
+		restore := h.imageOf(h.hosts, false, true)
+		offline(1, h.disks[:2])
+		h.wait(20 * time.Second)
+		h.write("lost", 5)
+		restore()
+		offline(-1, h.disks[:2])
+		offline(1, h.disks[2:])
+		h.power(h.hosts[0], -1)
+		h.wait(30 * time.Second)
+		h.write("later", 2)
+		offline(-1, h.disks[2:])
+		h.wait(10 * time.Second)
+		h.requireRolledBack("after the return")
+		survivor := h.operator.Map().Shards[0].Replicas[0]
+		sawNothing := append(binary.LittleEndian.AppendUint64(nil, uint64(survivor.ID)), "{}"...)
+		host, err := h.operatorsHosts.Shards(survivor.Host)
+		if err == nil {
+			_, err = host.(wire.Backups).Backup(h.ctx, wire.BackupRequest{Step: wire.BackupHorizon, Start: sawNothing})
+		}
+		if err := errors.Join(err, h.operator.AcceptRollback(h.ctx, 0)); err != nil {
+			t.Error(err)
+		}
+		maps.DeleteFunc(h.want, func(key, _ string) bool { return strings.HasPrefix(key, "lost") })
+		h.requireAll()
+	})
 }
 
 // So many devices go back that nothing shows the drain, and the shard serves until the added disks return.
