@@ -175,7 +175,7 @@ func TestDrainMovesTheLastCopy(t *testing.T) {
 		j.put(j.fork(), o)
 		restore()
 		j.pass(2 * searchLag)
-		j.nap(2 * trashGrace)
+		j.passDays() // a drain moves young pieces in any case
 		old := slices.Clone(j.disks)
 		for _, h := range j.hosts {
 			j.addDisk(h, "")
