@@ -65,11 +65,11 @@ func TestPagesHaveWhatIsFollowed(t *testing.T) {
 }
 
 func TestPortsThatAnswer(t *testing.T) {
-	text, err := os.ReadFile("../../" + installPage)
+	text, err := os.ReadFile("../../" + portsPage)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got, want := openPorts(string(text)), []string{"9000", "443", "9443", "9002", "7103", "7203", "9100"}; !slices.Equal(got, want) {
-		t.Errorf("%s lets %v answer strangers, want %v", installPage, got, want)
+		t.Errorf("%s lets %v answer strangers, want %v", portsPage, got, want)
 	}
 }

@@ -15,7 +15,7 @@ import (
 // strangers asks every port of the services without a certificate. Those of which the page says
 // that they answer must do so, and no others.
 func (c *cluster) strangers() error {
-	text, err := os.ReadFile(installPage)
+	text, err := os.ReadFile(portsPage)
 	if err != nil {
 		return err
 	}

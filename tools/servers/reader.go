@@ -13,6 +13,7 @@ import (
 // The pages that are followed.
 const (
 	installPage       = "docs/start/install.md"
+	portsPage         = "docs/reference/installation.md"
 	securityPage      = "docs/tasks/security.md"
 	configurationPage = "docs/reference/configuration.md"
 	disksPage         = "docs/tasks/disks.md"

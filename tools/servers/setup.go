@@ -123,11 +123,10 @@ func (c *cluster) setupThree() error {
 	if err != nil || token == "" {
 		return errors.Join(err, errors.New("no token for the next server was printed: "+out))
 	}
-	if _, err := c.setupUnshown(c.servers[1], setupHeading, installPage, 1, token); err != nil {
-		return err
-	}
-	if _, err := c.setup(c.servers[2], setupHeading, installPage, 1, token); err != nil {
-		return err
+	for _, s := range c.servers[1:3] {
+		if _, err := c.setupUnshown(s, setupHeading, installPage, 1, token); err != nil {
+			return err
+		}
 	}
 	return c.store(c.servers[2].s3())
 }

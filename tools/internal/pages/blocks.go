@@ -3,8 +3,9 @@
 // A block of the language "console" has commands, each on one line that begins with "$ ", and
 // below each what it printed. Command.Check compares that with a real run, or writes the run
 // into the page. The package runs nothing itself: tools/dev/internal/manual runs the blocks on a
-// dev cluster, tools/servers those marked "console server" on installed servers, and the test of
-// tools/package those marked "console container" and "console kubernetes".
+// dev cluster, also those marked "console dev", which start their own. tools/servers runs those
+// marked "console server" on installed servers, and the test of tools/package those marked
+// "console container" and "console kubernetes".
 package pages
 
 import (

@@ -102,10 +102,11 @@ func (r *reader) follow(page, heading string, replace ...string) {
 	r.run("set -e\n" + strings.NewReplacer(replace...).Replace(strings.Join(r.block(page, heading, "sh", 0).Lines, "\n")))
 }
 
-// show runs a console block below a heading, and compares its output with the page.
-func (r *reader) show(page, heading string, number int) {
+// show runs a console block below a heading, and compares its output with the page. It returns
+// what the last command printed.
+func (r *reader) show(page, heading string, number int) string {
 	r.t.Helper()
-	r.showBlock(r.block(page, heading, "console", number))
+	return r.showBlock(r.block(page, heading, "console", number))
 }
 
 // showPage runs all console blocks of a page in their order, except those that another rig runs.
@@ -122,17 +123,18 @@ func (r *reader) showPage(page string) {
 	}
 }
 
-func (r *reader) showBlock(b pages.Block) {
+// showBlock returns what the last command printed.
+func (r *reader) showBlock(b pages.Block) (out string) {
 	r.t.Helper()
 	r.shown[b.Page]++
 	for _, c := range b.Commands() {
-		out, err := r.try(c.Line)
-		if err != nil {
+		var err error
+		if out, err = r.try(c.Line); err != nil {
 			r.t.Fatal(err)
 		}
 		err = c.Check(out, *update)
 		// On a busy machine, a status can have passing lines such as a lagging replica.
-		for begun := time.Now(); err != nil && c.Line == "ashlar status" && time.Since(begun) < 20*time.Second; {
+		for begun := time.Now(); err != nil && strings.HasPrefix(c.Line, "ashlar status") && time.Since(begun) < 20*time.Second; {
 			time.Sleep(time.Second)
 			out, err = r.try(c.Line)
 			err = errors.Join(err, c.Check(out, false))
@@ -141,6 +143,7 @@ func (r *reader) showBlock(b pages.Block) {
 			r.t.Error(err)
 		}
 	}
+	return out
 }
 
 // checkAllShown fails if a page has a console block for a dev cluster that was not run.
