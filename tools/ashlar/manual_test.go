@@ -167,7 +167,6 @@ var discouraged = regexp.MustCompile(`(?i)\b(room|verdicts?|whole|seats?|stand-i
 
 func TestManualAndHelpUseStandardTerms(t *testing.T) {
 	texts := pages(t)
-	delete(texts, filepath.Join(repository, "CHANGELOG.md")) // released entries stay as they were
 	for _, cmd := range allCommands(root()) {
 		flags := regexp.MustCompile(`--[a-z-]+`).ReplaceAllString(cmd.Flags().FlagUsages(), "")
 		texts[cmd.CommandPath()] = strings.Join([]string{cmd.Short, cmd.Long, flags}, "\n")

@@ -32,7 +32,7 @@ const (
 	memTableBytesMax = 64 * ashlar.MiB
 	memTables        = 4
 	// baseLevelBytes is the size of the level below level 0. Keys arrive in any order, so each
-	// compaction of level 0 rewrites all of it. docs/internals/profiling.md has the measurements.
+	// compaction of level 0 rewrites all of it. A smaller one adds levels, which listings pay for.
 	baseLevelBytes = 64 * ashlar.MiB
 	// level0Threshold is twice the number of flushes that are compacted together. A listing's seeks
 	// pay for each that waits.

@@ -8,6 +8,9 @@
 // has changed, that nothing is more open, and that each difference has a line. At the end, time
 // passes for the lifecycle rules of both sides.
 //
+// MinIO's clock cannot be set. To apply a source's lifecycle rules, the test writes its versions to
+// another MinIO with older times (X-Minio-Source-Mtime) and waits for that server's scanner.
+//
 // The tests know nothing of how the import works: they run the command and read its output. A source
 // is a gateway of Ashlar, or with the build tag minio a real MinIO. The package has only tests.
 package differential
