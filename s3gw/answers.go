@@ -39,6 +39,9 @@ import (
 //	lifecycle rules                  need no filter, and NewerNoncurrentVersions no NoncurrentDays
 //	policies                         may have ID, and statements for admin: and kms: without a resource
 //	/minio/health/…                  live, ready, cluster and cluster/read are health checks
+//	/minio/admin/…                   is the API of mc admin: see package minioadmin
+//	AssumeRole                       needs no role
+//	response-* parameters            need no credentials
 //
 // Both:
 //

@@ -14,7 +14,6 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/audit"
-	"ashlar/s3gw/iam"
 	"ashlar/s3gw/internal/auditlog"
 	"ashlar/s3gw/internal/events"
 	"ashlar/s3gw/notify/courier"
@@ -61,7 +60,7 @@ type auditLines struct{ *lines }
 
 // Withholds keeps object keys from a user who is denied their listing. No bucket policy hides them from a root key.
 func (l auditLines) Withholds(bucket, key string) (denied bool, err error) {
-	if key == "" || l.c.who.Kind == iam.Root {
+	if key == "" || l.c.who.IsFullRoot() {
 		return false, nil
 	}
 	reader, err := l.reader()

@@ -332,7 +332,7 @@ func (c *call) judge(r *right) (bool, error) {
 	case own == policy.Deny:
 		return false, nil
 	case said == policy.Deny:
-		return home && c.who.Kind == iam.Root && policyAdministration[r.action], nil
+		return home && c.who.IsFullRoot() && policyAdministration[r.action], nil
 	case a.block.Restrict && a.public && !home, said != policy.None && !c.who.Admits(&q):
 		said = policy.None
 	}

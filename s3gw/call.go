@@ -14,6 +14,7 @@ import (
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/api"
+	"ashlar/s3gw/internal/minioadmin"
 	"ashlar/s3gw/peer"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/sigv4"
@@ -42,6 +43,7 @@ type call struct {
 	form    *postForm    // of an upload by a form, nil otherwise
 	api     *api.Request // of a request to IAM or STS, nil otherwise
 	site    *site        // of a request under a website domain, nil otherwise
+	admin   bool         // it is a request to MinIO's admin API
 	who     *iam.Identity
 	change  *audit.Change // nil unless the request changes more than objects
 	// bulk is set for an object of a bulk write, which has that request's connection and session.
@@ -266,7 +268,7 @@ func (c *call) fail(err error) {
 	c.identify()
 	c.setCORS()
 	c.nameCluster()
-	if c.api == nil && c.site == nil && e.Code != s3.NoSuchBucket && e.Code != s3.NoSuchResource { // SDKs take the header as proof that the bucket exists
+	if c.api == nil && !c.admin && c.site == nil && e.Code != s3.NoSuchBucket && e.Code != s3.NoSuchResource { // SDKs take the header as proof that the bucket exists
 		c.set("X-Amz-Bucket-Region", c.bucketRegion())
 	}
 	for _, h := range e.Headers {
@@ -284,6 +286,9 @@ func (c *call) fail(err error) {
 	case c.api != nil:
 		status, doc := c.api.Refusal(e)
 		c.sendDocument(status, "text/xml", doc)
+	case c.admin:
+		status, doc := minioadmin.Refusal(e, c.id)
+		c.sendDocument(status, "application/json", doc)
 	case c.site != nil:
 		c.errorHeaders(e)
 		c.sendDocument(e.Code.Status(), "text/html; charset=utf-8", s3.AppendErrorPage(nil, e, c.site.custom, c.id, c.s.hostID))

@@ -149,7 +149,7 @@ func (c *call) checkNotification(doc []byte) error {
 		return err
 	}
 	for i := range config.Rules {
-		if err := c.checkTarget(config.Rules[i].ARN); err != nil {
+		if err := c.checkTarget(&config.Rules[i]); err != nil {
 			return err
 		}
 	}

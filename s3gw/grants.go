@@ -6,7 +6,6 @@ import (
 	"strconv"
 
 	"ashlar/placement/topology"
-	"ashlar/s3gw/iam"
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/s3"
 )
@@ -358,7 +357,7 @@ func errLocksOut() error {
 
 // locksOut reports whether a new policy keeps its own author from changing it.
 func (c *call) locksOut(p *policy.Policy, a *access) bool {
-	if c.who.Kind == iam.Root && c.who.Account.Canonical == a.Owner {
+	if c.who.IsFullRoot() && c.who.Account.Canonical == a.Owner {
 		return false
 	}
 	r := right{action: "s3:PutBucketPolicy", bucket: c.bucket}

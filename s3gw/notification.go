@@ -1,6 +1,7 @@
 package s3gw
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -33,7 +34,7 @@ func putNotification(c *call) error {
 	}
 	if config != nil {
 		for i := range config.Rules {
-			if err := c.checkTarget(config.Rules[i].ARN); err != nil {
+			if err := c.checkTarget(&config.Rules[i]); err != nil {
 				return err
 			}
 		}
@@ -49,9 +50,14 @@ func putNotification(c *call) error {
 }
 
 // checkTarget refuses an ARN that is none of a target of this gateway.
-func (c *call) checkTarget(arn string) error {
-	region, name, kind, err := notify.ParseARN(arn)
-	if err == nil && (region == "" || region == c.s.region || c.s.anyRegion) {
+func (c *call) checkTarget(rule *notify.Rule) error {
+	arn := cmp.Or(rule.MinIOARN(), rule.ARN)
+	region, name, kind, err := notify.ParseARN(rule.ARN)
+	_, atMinIO, ofMinIO := notify.FromMinIO(arn)
+	if ofMinIO {
+		region = atMinIO
+	}
+	if err == nil && (c.s.minio || !ofMinIO) && (region == "" || region == c.s.region || c.s.anyRegion) {
 		for i := range c.s.targets {
 			if t := &c.s.targets[i]; t.Name == name && t.Kind == kind {
 				if ok, err := c.mayNotify(name); ok || err != nil {

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"time"
 
-	"ashlar/s3gw/iam"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
@@ -107,7 +106,7 @@ func (c *call) replica(action string) (*store.Replica, error) {
 	if err != nil {
 		return nil, s3.E(s3.InvalidArgument, err.Error())
 	}
-	if r.Imported && c.who.Kind != iam.Root { // an import does not get the bucket's default retention
+	if r.Imported && !c.who.IsFullRoot() { // an import does not get the bucket's default retention
 		if ok, err := c.judge(&right{action: c.route.need, bucket: c.bucket, key: c.key, named: true}); err != nil {
 			return nil, err
 		} else if !ok {

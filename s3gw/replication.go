@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"ashlar/s3gw/iam"
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/replication/replicator"
@@ -67,7 +66,7 @@ func putReplication(c *call) error {
 
 func (c *call) replicationAuthor(owner string) *replicator.Author {
 	return &replicator.Author{
-		Account: c.s.accountID(owner), Root: c.who.Kind == iam.Root && c.who.Account.Canonical == owner,
+		Account: c.s.accountID(owner), Root: c.who.IsFullRoot() && c.who.Account.Canonical == owner,
 		Operator: c.s.operator != "" && c.who.Account.Canonical == c.s.operator,
 		MayRead: func(prefix string) (ok bool, err error) {
 			for _, action := range readContent {

@@ -23,7 +23,7 @@
 //	          which becomes XML in one place
 //
 // Requests to IAM and STS, which are forms, leave it when it is known who sent them
-// (query.go): package iam/api answers them.
+// (query.go): package iam/api answers them. Those of mc admin do likewise (minioadmin.go).
 //
 // One question comes unsigned, a browser's CORS preflight; it is answered before
 // all this and from the bucket's CORS rules alone. And what comes for a host under a
@@ -75,6 +75,7 @@ import (
 	"ashlar/s3gw/iam/api"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/internal/auditlog"
+	"ashlar/s3gw/internal/minioadmin"
 	"ashlar/s3gw/internal/signon"
 	ring "ashlar/s3gw/keyring"
 	"ashlar/s3gw/notify/courier"
@@ -268,8 +269,9 @@ type Server struct {
 	routes                 routeTable
 	metrics                *counters
 
-	accounts   Accounts    // nil: every key is the root of its account
-	identities *api.Server // answers IAM and STS; nil: there are no users
+	accounts   Accounts           // nil: every key is the root of its account
+	identities *api.Server        // answers IAM and STS; nil: there are no users
+	admin      *minioadmin.Server // nil unless it answers as MinIO
 	tenants    *tenancy
 	ownership  string
 	rgw        bool // answers as RGW's
@@ -336,6 +338,11 @@ func New(o Options) *Server {
 	if ok {
 		s.identities = api.New(users, o.Issuers, o.Clock)
 		s.identities.UseSignOn(o.signOn)
+		s.identities.Roleless = s.minio
+	}
+	if ok && s.minio {
+		s.admin = minioadmin.New(minioadmin.Config{Directory: users, IAM: s.identities, Buckets: o.Backend, Quotas: auditedQuotas{s},
+			Cluster: o.Cluster, Operator: o.Operator, Now: o.Clock})
 	}
 	if s.extras = extrasOf(o.Backend); s.replicas != nil {
 		s.remotes, s.replicator = o.Replication, replicator.New(s.replicas, o.Replication, o.Log)
@@ -423,6 +430,8 @@ func (c *call) run() (err error) {
 		return c.preflight()
 	case c.isQuery():
 		return c.runQuery()
+	case c.isAdmin():
+		return c.runAdmin()
 	case c.isForm():
 		err = c.openForm()
 	default:

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"net/http"
 
-	"ashlar/s3gw/iam"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
@@ -145,5 +144,5 @@ func (c *call) writeVersion(w *s3.Writer, o *store.Object, t told, author bool) 
 // metadata, so only the root key of the version's owner gets it.
 func (c *call) showsPlain(o *store.Object) bool {
 	return o.Replication.Author == store.AuthorImport && !o.DeleteMarker && len(o.Tags) == 0 && o.Lock.Mode == "" && o.Lock.Hold != store.HoldOn &&
-		c.who.Kind == iam.Root && o.Owner == c.who.Account.Canonical
+		c.who.IsFullRoot() && o.Owner == c.who.Account.Canonical
 }

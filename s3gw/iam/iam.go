@@ -89,7 +89,7 @@ type Identity struct {
 	// and for a role session of an earlier release.
 	Origin *session.Origin
 	// Plain says that a session is only a copy of its maker's rights, from
-	// GetSessionToken: it cannot administer identities.
+	// GetSessionToken or from AssumeRole without a role: it cannot administer identities.
 	Plain bool
 	// Provider is the ARN of the identity provider that vouched for a session.
 	Provider string
@@ -108,6 +108,9 @@ var Unknown = &Identity{Kind: Anonymous, Account: Nobody}
 func RootOf(a *Account) *Identity {
 	return &Identity{Kind: Root, Account: a, ARN: "arn:aws:iam::" + a.ID + ":root", ID: a.ID}
 }
+
+// IsFullRoot reports whether the identity is an account's root, and no session policy limits it.
+func (id *Identity) IsFullRoot() bool { return id.Kind == Root && id.Scope == nil }
 
 // Principal is the identity as policies see it.
 func (id *Identity) Principal() policy.Principal {

@@ -30,6 +30,8 @@ type Event struct {
 	Generation uint64
 	// AuditRecords, if set, are sent instead: JSON objects, separated by commas.
 	AuditRecords string
+	// MinIO sends it in MinIO's form.
+	MinIO bool
 }
 
 // sequencer is longer after a recovery. The F keeps it greater for receivers that compare strings
@@ -110,6 +112,9 @@ func (e *Event) Record(region string) ([]byte, error) {
 		},
 	}
 	e.likeS3(&r)
+	if e.MinIO {
+		return e.likeMinIO(r)
+	}
 	return json.Marshal(map[string][]record{"Records": {r}})
 }
 

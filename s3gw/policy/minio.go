@@ -10,8 +10,8 @@ import (
 )
 
 // MinIOVersion as a document's Version selects MinIO's rules for it: which action a request
-// needs, how resources match, and what conditions see. Such a document concerns only S3 actions,
-// and as a bucket policy only anonymous requests. Versions 1 to 3 read it as a denial of everything.
+// needs, how resources match, and what conditions see. Such a document concerns only S3 actions and
+// MinIO's admin API, and as a bucket policy only anonymous requests. Versions 1 to 3 read it as a denial of everything.
 const MinIOVersion = "MinIO"
 
 // MinIOBytesMax bounds such a document, without its spaces. It is twice MinIO's bound.
@@ -169,6 +169,8 @@ func (p *minioPolicy) question(r *Request) minioQuestion {
 	writes := op == "PutObject" || op == "PostObject" || op == "CopyObject" || op == "CreateMultipartUpload"
 	private := strings.HasSuffix(asked, "acl") && slices.Equal(r.values("s3:x-amz-acl"), []string{"private"})
 	switch {
+	case strings.HasPrefix(asked, adminPrefix) && !p.ofBucket:
+		q.action, q.resource = asked, ""
 	case !strings.HasPrefix(asked, "s3:"), op == "PutObjectRetention" && p.ofBucket:
 		q.action = ""
 	case writes && (private || asked == "s3:putobjecttagging" || asked == "s3:putobjectlegalhold"):
@@ -226,6 +228,9 @@ func (p *minioPolicy) evaluate(r *Request) Decision {
 }
 
 func (s *minioStatement) applies(q *minioQuestion) bool {
+	if strings.HasPrefix(q.action, adminPrefix) {
+		return s.appliesToAdmin(q)
+	}
 	if !s.hasAction(q.action) && !(s.deny && q.alsoDenied != "" && s.hasAction(q.alsoDenied)) ||
 		q.Named && !s.deny && !s.names(q.Request) || !s.hasResource(q) {
 		return false
@@ -236,6 +241,39 @@ func (s *minioStatement) applies(q *minioQuestion) bool {
 		return s.holds(q, false) || s.holds(q, true)
 	}
 	return s.holds(q, false) && s.holds(q, true)
+}
+
+// adminPrefix begins the actions of MinIO's admin API.
+const adminPrefix = "admin:"
+
+// appliesToAdmin ignores the resources of a statement that names the admin API. No other statement
+// allows that API, so that a policy for all of S3 with the action * makes nobody an administrator.
+func (s *minioStatement) appliesToAdmin(q *minioQuestion) bool {
+	named := !s.notActions && slices.ContainsFunc(s.actions, func(p pattern) bool {
+		return strings.HasPrefix(p.example(&Request{}), adminPrefix) && p.match(q.action, nil)
+	})
+	return (named || s.deny && s.hasAction(q.action) && s.hasResource(q)) && s.holds(q, false)
+}
+
+// minioOnly are the actions that MinIO accepts in a policy besides those of minioActions.
+var minioOnly = words(`s3:DeleteBucketCors s3:DeleteObjectVersion s3:DeleteObjectVersionTagging s3:ForceDeleteBucket s3:GetBucketPolicy
+	s3:GetObjectVersion s3:GetObjectVersionForReplication s3:GetObjectVersionTagging s3:HeadBucket s3:ListenBucketNotification
+	s3:ListenNotification s3:PutBucketPolicy s3:PutObjectFanOut s3:PutObjectVersionTagging s3:ReplicateTags
+	s3:ResetBucketReplicationState s3:RestoreObject`)
+
+// CheckMinIOAction returns an error unless an action or wildcard of S3 means something by MinIO's
+// rules. A statement that only allows may also have AWS's other actions of S3, without effect.
+func CheckMinIOAction(name string, allows bool) error {
+	p, _ := parsePattern(lower(name), true, nil)
+	if matchesAny(&p, minioOnly) || allows && strings.HasPrefix(name, "s3:") && knownAction(name) {
+		return nil
+	}
+	for _, action := range minioActions {
+		if p.match(action, nil) {
+			return nil
+		}
+	}
+	return fmt.Errorf("the action %q is not one of MinIO's S3 actions: correct it, or give an admin: action a statement of its own", name)
 }
 
 func (s *minioStatement) hasAction(action string) bool {

@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"cmp"
 	"crypto/rand"
 	"slices"
 	"strconv"
@@ -98,8 +99,11 @@ func checkNotificationRule(r *notify.Rule) error {
 	if len(r.Events) == 0 {
 		return malformed("a rule without events")
 	}
+	r.ARN, _, _ = notify.FromMinIO(r.ARN)
+	// mc asks for reads too unless it is told otherwise, so they may stand beside other events.
+	mayRead := r.MinIOARN() != "" && slices.ContainsFunc(r.Events, notify.Known)
 	for _, e := range r.Events {
-		if !notify.Known(e) {
+		if !notify.Known(e) && !(mayRead && notify.IsRead(e)) {
 			return notificationArgument("Event", e, "The event is not supported for notifications")
 		}
 	}
@@ -166,7 +170,7 @@ func (w *Writer) notificationRule(r *notify.Rule) {
 	k := notificationKinds[r.Kind]
 	w.Open(k.rule)
 	w.Text("Id", r.ID)
-	w.Text(k.target, r.ARN)
+	w.Text(k.target, cmp.Or(r.MinIOARN(), r.ARN))
 	for _, e := range r.Events {
 		w.Text("Event", e)
 	}

@@ -80,7 +80,9 @@ func (s *Store) tellTest(ctx context.Context, name string, c *notify.Config, rec
 	copy(at.Bucket[:], rec.Id)
 	targets := map[string]bool{}
 	for i := range c.Rules {
-		targets[c.Rules[i].Target()] = true
+		if c.Rules[i].MinIOARN() == "" { // MinIO's receivers expect no test
+			targets[c.Rules[i].Target()] = true
+		}
 	}
 	for _, target := range slices.Sorted(maps.Keys(targets)) {
 		full, err := s.queues.Full(ctx, directoryShard, target)
@@ -149,7 +151,7 @@ func (ch *change) tell(ctx context.Context, name string, m *row.Object) error {
 	}
 	e := &row.Event{
 		Format: row.Format, Name: name, AtNs: ch.at.UnixNano(), Rule: rule.ID, Bucket: ch.bucket, Owner: ch.owner,
-		Version: writtenVersion(m), Moves: ch.sl.moves, Principal: byS3, Source: byS3,
+		Version: writtenVersion(m), Moves: ch.sl.moves, Principal: byS3, Source: byS3, Minio: rule.MinIOARN() != "",
 	}
 	if !ch.byRule {
 		originOf(ctx, e)

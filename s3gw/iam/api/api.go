@@ -13,6 +13,7 @@
 //	sts.go          temporary credentials      webidentity.go those for tokens of providers
 //	answers.go      how the documents look     ldap.go        those for passwords
 //	dryrun.go       whether an action would be accepted
+//	minio.go        what MinIO's clients need
 //
 // A parameter that the action does not know is refused: what was asked for must not be
 // done by half.
@@ -38,6 +39,8 @@ type Server struct {
 	failures  peer.Attempts // of tokens that were refused
 	passwords peer.Attempts
 	signOn    *signon.Service
+	// Roleless lets AssumeRole do without a role, as at MinIO. It is set before the first request.
+	Roleless bool
 }
 
 // New returns a Server that takes the tokens of these identity providers, by URL.
@@ -96,6 +99,8 @@ type query struct {
 	values map[string]string
 	// account is the sender's; nothing is ever done in another one.
 	account *iam.Account
+	// atMinIO is the action that policies with MinIO's rules evaluate in place of IAM's.
+	atMinIO string
 }
 
 // Answer does what a form asks for, if its sender may, and returns the document that

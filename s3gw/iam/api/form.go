@@ -45,7 +45,7 @@ func (q *query) parse() error {
 	for _, p := range strings.Fields(a.params) {
 		p, must := strings.CutSuffix(p, "!")
 		known = append(known, p)
-		if must && q.values[p] == "" {
+		if must && q.values[p] == "" && !(q.Roleless && a.name == "AssumeRole") {
 			return s3.E(s3.ValidationError, "Value null at '"+p+"' failed to satisfy constraint: Member must not be null")
 		}
 	}

@@ -110,6 +110,14 @@ func (a *assumption) judgeTrust(r *policy.Request) policy.Decision {
 
 // assumeRole gives a user or session temporary credentials of a role that trusts it.
 func assumeRole(q *query, w *s3.Writer) error {
+	if q.Roleless {
+		// SDKs insist on an ARN, so MinIO's clients send any. One of a real account means a real role.
+		if account, _, err := q.directory.RoleOf(q.ctx, q.get("RoleArn")); err != nil {
+			return err
+		} else if account == nil {
+			return assumeSelf(q, w)
+		}
+	}
 	if q.Sender.Kind == iam.Root {
 		return s3.E(s3.AccessDenied, "Roles may not be assumed by root accounts.")
 	}

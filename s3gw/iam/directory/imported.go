@@ -2,6 +2,7 @@ package directory
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/subtle"
@@ -45,6 +46,8 @@ type ImportedKey struct {
 	Ordinary bool
 	// Origin is a note of the program that manages the key. It has no effect.
 	Origin string
+	// Name and Description are for people.
+	Name, Description string
 	// Replace overwrites the user's key of this id if it has another secret, scope or expiration.
 	Replace bool
 	// From, with Replace, names another user who may have the key now, and then loses it.
@@ -149,7 +152,7 @@ func (given ImportedKey) Check() error {
 	case given.Ordinary && n < ordinarySecretLengthMin:
 		return s3.E(s3.AccessDenied, fmt.Sprintf("Importing a secret of fewer than %d bytes needs the permission iam:CreateUser on the user.", ordinarySecretLengthMin))
 	}
-	return checkOrigin(given.Origin)
+	return cmp.Or(checkLabels(given.Name, given.Description), checkOrigin(given.Origin))
 }
 
 func checkOrigin(origin string) error {
@@ -167,7 +170,8 @@ func errKeyTaken(id string) error {
 }
 
 func (d *Directory) sealImported(ctx context.Context, a *iam.Account, user string, given ImportedKey) (k *AccessKey, err error) {
-	k = &AccessKey{Format: importedFormat, User: user, Active: !given.Inactive, CreatedNs: d.clock().UnixNano(), Scope: given.Scope, Origin: given.Origin}
+	k = &AccessKey{Format: importedFormat, User: user, Active: !given.Inactive, CreatedNs: d.clock().UnixNano(), Scope: given.Scope, Origin: given.Origin,
+		Name: given.Name, Description: given.Description}
 	if !given.Expires.IsZero() {
 		k.ExpiresS = given.Expires.Unix()
 	}

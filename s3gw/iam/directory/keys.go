@@ -137,13 +137,8 @@ func (d *Directory) SetKeyWithOrigin(ctx context.Context, a *iam.Account, user, 
 	}
 	var stored *AccessKey
 	err := d.alterKey(ctx, a, user, id, func(ch *change, _ *Principal, k *AccessKey) error {
-		if k.Active && !active {
-			k.Deactivations++
-		}
-		if !k.Active && active && (k.Deactivations > 0 || k.ActivatedS != 0) { // a key that was imported as inactive has not ended here
-			k.ActivatedS = d.nextSecond()
-		}
-		k.Active, k.Origin = active, cmp.Or(origin, k.Origin)
+		d.switchKey(k, active)
+		k.Origin = cmp.Or(origin, k.Origin)
 		stored = k
 		return ch.put(accessKeyRow(id), k)
 	})
@@ -151,6 +146,16 @@ func (d *Directory) SetKeyWithOrigin(ctx context.Context, a *iam.Account, user, 
 		d.awaitActivation(stored)
 	}
 	return err
+}
+
+func (d *Directory) switchKey(k *AccessKey, active bool) {
+	if k.Active && !active {
+		k.Deactivations++
+	}
+	if !k.Active && active && (k.Deactivations > 0 || k.ActivatedS != 0) { // a key that was imported as inactive has not ended here
+		k.ActivatedS = d.nextSecond()
+	}
+	k.Active = active
 }
 
 // nextSecond is the time of an activation. Signatures are dated in whole seconds, so one of the

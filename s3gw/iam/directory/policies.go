@@ -144,47 +144,68 @@ func (d *Directory) SetBoundary(ctx context.Context, a *iam.Account, sort Sort, 
 
 // Attach gives a principal a managed policy; one that it has stays.
 func (d *Directory) Attach(ctx context.Context, a *iam.Account, sort Sort, name, arn string) error {
-	return d.alter(ctx, a, sort, name, func(ch *change, p *Principal) error {
-		as, err := ch.attachedAs(a, arn)
-		if err != nil {
-			return err
-		}
-		at, found := slices.BinarySearch(p.Attached, as)
-		switch {
-		case found:
-			return nil
-		case p.External != nil:
-			return errExternal(name, "Its attached policies are those of its groups in gateway.toml: change these, or use an inline policy.")
-		case len(p.Attached) >= listMax(p, AttachedMax):
-			return s3.E(s3.LimitExceeded, fmt.Sprintf("Cannot exceed quota for PoliciesPer%s: %d", strings.ToUpper(sort.String()[:1])+sort.String()[1:], listMax(p, AttachedMax)))
-		}
-		p.Attached = slices.Insert(p.Attached, at, as)
-		ch.countAttached(a, as, 1)
-		return nil
-	})
+	return d.ChangeAttached(ctx, a, sort, name, []string{arn}, nil)
 }
 
 // Detach takes a managed policy from a principal.
 func (d *Directory) Detach(ctx context.Context, a *iam.Account, sort Sort, name, arn string) error {
-	policyName, every, err := policyName(a, arn)
+	return d.ChangeAttached(ctx, a, sort, name, nil, []string{arn})
+}
+
+// ChangeAttached attaches and detaches managed policies, all or none.
+func (d *Directory) ChangeAttached(ctx context.Context, a *iam.Account, sort Sort, name string, attach, detach []string) error {
+	return d.alter(ctx, a, sort, name, func(ch *change, p *Principal) error {
+		for _, arn := range detach {
+			if err := ch.detach(a, p, arn); err != nil {
+				return err
+			}
+		}
+		for _, arn := range attach {
+			if err := ch.attach(a, sort, p, arn); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func (ch *change) attach(a *iam.Account, sort Sort, p *Principal, arn string) error {
+	as, err := ch.attachedAs(a, arn)
+	if err != nil {
+		return err
+	}
+	at, found := slices.BinarySearch(p.Attached, as)
+	switch {
+	case found:
+		return nil
+	case p.External != nil:
+		return errExternal(p.Name, "Its attached policies are those of its groups in gateway.toml: change these, or use an inline policy.")
+	case len(p.Attached) >= listMax(p, AttachedMax):
+		return s3.E(s3.LimitExceeded, fmt.Sprintf("Cannot exceed quota for PoliciesPer%s: %d", strings.ToUpper(sort.String()[:1])+sort.String()[1:], listMax(p, AttachedMax)))
+	}
+	p.Attached = slices.Insert(p.Attached, at, as)
+	ch.countAttached(a, as, 1)
+	return nil
+}
+
+func (ch *change) detach(a *iam.Account, p *Principal, arn string) error {
+	as, every, err := policyName(a, arn)
 	if err != nil {
 		return err
 	}
 	if every {
-		policyName = builtinMark + policyName
+		as = builtinMark + as
 	}
-	return d.alter(ctx, a, sort, name, func(ch *change, p *Principal) error {
-		at, found := slices.BinarySearch(p.Attached, policyName)
-		if !found {
-			return s3.E(s3.NoSuchEntity, "Policy "+arn+" was not found.")
-		}
-		p.Attached = slices.Delete(p.Attached, at, at+1)
-		ch.countAttached(a, policyName, -1)
-		if p.External != nil { // a step of deleting the user, whose sessions must not outlast its denials
-			p.External.Removals++
-		}
-		return nil
-	})
+	at, found := slices.BinarySearch(p.Attached, as)
+	if !found {
+		return s3.E(s3.NoSuchEntity, "Policy "+arn+" was not found.")
+	}
+	p.Attached = slices.Delete(p.Attached, at, at+1)
+	ch.countAttached(a, as, -1)
+	if p.External != nil { // a step of deleting the user, whose sessions must not outlast its denials
+		p.External.Removals++
+	}
+	return nil
 }
 
 // CreatePolicy makes a managed policy.

@@ -633,6 +633,8 @@ type AccessKey struct {
 	ActivatedS    int64        `protobuf:"varint,13,opt,name=activated_s,json=activatedS,proto3" json:"activated_s,omitempty"`                 // when it last returned from an end, rounded up; 0: never. Older releases keep it, and do not set it
 	FormerSecrets []uint32     `protobuf:"varint,14,rep,packed,name=former_secrets,json=formerSecrets,proto3" json:"former_secrets,omitempty"` // of an imported key with activated_s 0: a 16-bit hash of each replaced secret. Older releases drop them with a replacement
 	Former        []*FormerKey `protobuf:"bytes,15,rep,name=former,proto3" json:"former,omitempty"`                                            // oldest first; older releases keep them until they replace the key
+	Name          string       `protobuf:"bytes,16,opt,name=name,proto3" json:"name,omitempty"`                                                // of a service account of MinIO, for people; older releases keep it likewise
+	Description   string       `protobuf:"bytes,17,opt,name=description,proto3" json:"description,omitempty"`                                  // likewise
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -770,6 +772,20 @@ func (x *AccessKey) GetFormer() []*FormerKey {
 		return x.Former
 	}
 	return nil
+}
+
+func (x *AccessKey) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *AccessKey) GetDescription() string {
+	if x != nil {
+		return x.Description
+	}
+	return ""
 }
 
 // FormerKey is what an imported key was before it was replaced. It signs nothing.
@@ -1290,7 +1306,7 @@ const file_s3gw_iam_directory_record_proto_rawDesc = "" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x1d\n" +
 	"\n" +
-	"created_ns\x18\x03 \x01(\x03R\tcreatedNs\"\xe4\x03\n" +
+	"created_ns\x18\x03 \x01(\x03R\tcreatedNs\"\x9a\x04\n" +
 	"\tAccessKey\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x18\n" +
 	"\aaccount\x18\x02 \x01(\fR\aaccount\x12\x12\n" +
@@ -1309,7 +1325,9 @@ const file_s3gw_iam_directory_record_proto_rawDesc = "" +
 	"\vactivated_s\x18\r \x01(\x03R\n" +
 	"activatedS\x12%\n" +
 	"\x0eformer_secrets\x18\x0e \x03(\rR\rformerSecrets\x123\n" +
-	"\x06former\x18\x0f \x03(\v2\x1b.ashlar.directory.FormerKeyR\x06former\"\xb2\x01\n" +
+	"\x06former\x18\x0f \x03(\v2\x1b.ashlar.directory.FormerKeyR\x06former\x12\x12\n" +
+	"\x04name\x18\x10 \x01(\tR\x04name\x12 \n" +
+	"\vdescription\x18\x11 \x01(\tR\vdescription\"\xb2\x01\n" +
 	"\tFormerKey\x12!\n" +
 	"\fgiven_secret\x18\x01 \x01(\fR\vgivenSecret\x12\x12\n" +
 	"\x04salt\x18\x02 \x01(\fR\x04salt\x12\x14\n" +

@@ -76,7 +76,7 @@ func Decode(r *meta.Row) (*notify.Event, error) {
 	return &notify.Event{
 		Name: m.Name, At: time.Unix(0, m.AtNs).UTC(), Rule: m.Rule, Bucket: m.Bucket, Owner: m.Owner, Key: at.Key, Version: m.Version, ETag: m.Etag,
 		Bytes: m.Bytes, Principal: m.Principal, Source: m.Source, Request: m.Request, Host: m.Host,
-		ID: at.ID.String(), Sequence: uint64(m.Moves)<<logIndexBits | r.Version, AuditRecords: string(m.AuditRecord),
+		ID: at.ID.String(), Sequence: uint64(m.Moves)<<logIndexBits | r.Version, AuditRecords: string(m.AuditRecord), MinIO: m.Minio,
 	}, nil
 }
 

@@ -2229,6 +2229,7 @@ type Event struct {
 	Host          string                 `protobuf:"bytes,13,opt,name=host,proto3" json:"host,omitempty"`
 	Moves         uint32                 `protobuf:"varint,20,opt,name=moves,proto3" json:"moves,omitempty"`                               // of its partition: orders the events of a key across shards
 	AuditRecord   []byte                 `protobuf:"bytes,21,opt,name=audit_record,json=auditRecord,proto3" json:"audit_record,omitempty"` // only in the queues of the audit log, which older releases do not send
+	Minio         bool                   `protobuf:"varint,22,opt,name=minio,proto3" json:"minio,omitempty"`                               // it is sent in MinIO's form; older releases send S3's
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2366,6 +2367,13 @@ func (x *Event) GetAuditRecord() []byte {
 		return x.AuditRecord
 	}
 	return nil
+}
+
+func (x *Event) GetMinio() bool {
+	if x != nil {
+		return x.Minio
+	}
+	return false
 }
 
 // Marker is the value of an open or a closed marker.
@@ -4465,7 +4473,7 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\x04Kind\x12\t\n" +
 	"\x05QUEUE\x10\x00\x12\t\n" +
 	"\x05TOPIC\x10\x01\x12\f\n" +
-	"\bFUNCTION\x10\x02\"\xeb\x02\n" +
+	"\bFUNCTION\x10\x02\"\x81\x03\n" +
 	"\x05Event\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x13\n" +
@@ -4482,7 +4490,8 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\arequest\x18\f \x01(\tR\arequest\x12\x12\n" +
 	"\x04host\x18\r \x01(\tR\x04host\x12\x14\n" +
 	"\x05moves\x18\x14 \x01(\rR\x05moves\x12!\n" +
-	"\faudit_record\x18\x15 \x01(\fR\vauditRecord\"@\n" +
+	"\faudit_record\x18\x15 \x01(\fR\vauditRecord\x12\x14\n" +
+	"\x05minio\x18\x16 \x01(\bR\x05minio\"@\n" +
 	"\x06Marker\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x1e\n" +
 	"\n" +

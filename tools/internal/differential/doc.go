@@ -11,6 +11,8 @@
 // MinIO's clock cannot be set. To apply a source's lifecycle rules, the test writes its versions to
 // another MinIO with older times (X-Minio-Source-Mtime) and waits for that server's scanner.
 //
+// With the build tag minio, another scenario sends the same mc commands to MinIO and to a gateway.
+//
 // The tests know nothing of how the import works: they run the command and read its output. A source
 // is a gateway of Ashlar, or with the build tag minio a real MinIO. The package has only tests.
 package differential

@@ -38,7 +38,7 @@ func freeAddress(t *testing.T) string {
 }
 
 // startMinIO returns a server and its drive, which is in memory if possible.
-func startMinIO(t *testing.T, scanner string) (*site, string) {
+func startMinIO(t *testing.T, scanner string, variables ...string) (*site, string) {
 	dir, err := os.MkdirTemp("/dev/shm", "ashlar-minio-")
 	if err != nil {
 		dir = t.TempDir()
@@ -50,6 +50,7 @@ func startMinIO(t *testing.T, scanner string) (*site, string) {
 	server.Env = []string{"HOME=" + dir, "MINIO_UPDATE=off", "MINIO_BROWSER=off", "MINIO_CALLHOME_ENABLE=off", "MINIO_API_ODIRECT=off",
 		scanner, "GOMAXPROCS=1", "GOGC=400",
 		"MINIO_ROOT_USER=" + s.root, "MINIO_ROOT_PASSWORD=" + secretOf(s.root)}
+	server.Env = append(server.Env, variables...)
 	server.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	must(t, server.Start())
 	t.Cleanup(func() { _, _ = server.Process.Kill(), server.Wait() })

@@ -97,7 +97,7 @@ func (*stripes) DeleteStripes(context.Context, ashlar.BucketID, string, []ashlar
 func gateway(t *testing.T, root, answers string) *site { return gatewayAt(t, root, answers, 0) }
 
 // gatewayAt knows the feature level, unless that is 0. Then it spares the slow sealing of secrets.
-func gatewayAt(t *testing.T, root, answers string, level topology.Level) *site {
+func gatewayAt(t *testing.T, root, answers string, level topology.Level, changes ...func(*s3gw.Options)) *site {
 	m, meta := &topology.Map{Epoch: 1, Level: level, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 2)}, metatest.NewModel()
 	maps := func() *topology.Map { return m }
 	var ahead atomic.Int64
@@ -115,7 +115,11 @@ func gatewayAt(t *testing.T, root, answers string, level topology.Level) *site {
 		maps = nil
 	}
 	users := directory.New(meta, accounts, directory.Options{Maps: maps})
-	server := s3gw.New(s3gw.Options{Backend: backend, Credentials: users, Region: "us-east-1", Answers: answers, Maps: maps})
+	options := s3gw.Options{Backend: backend, Credentials: users, Region: "us-east-1", Answers: answers, Maps: maps}
+	for _, change := range changes {
+		change(&options)
+	}
+	server := s3gw.New(options)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	ctx, stop := context.WithCancel(context.Background())

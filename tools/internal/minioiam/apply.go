@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"ashlar/s3gw/minioapi"
 	"ashlar/s3gw/policy"
 	"ashlar/tools/identity"
 	"ashlar/tools/internal/importplan"
@@ -22,14 +23,14 @@ const (
 // The inline policies that the import sets.
 const (
 	// rootPolicy is for the user that stands for MinIO's root and holds its service accounts.
-	rootPolicy = "minio-root"
+	rootPolicy = minioapi.RootPolicy
 	// suspendedPolicy denies a user everything while its permissions are incomplete.
 	suspendedPolicy = "minio-suspended"
 	// disabledPolicy denies a disabled group's members everything, as MinIO does.
-	disabledPolicy = "minio-disabled"
+	disabledPolicy = minioapi.DisabledPolicy
 )
 
-var allOfS3 = document(policy.MinIOVersion, statement{Effect: "Allow", Action: list{"s3:*"}, Resource: list{"*"}})
+var allOfS3 = minioapi.Document(policy.MinIOVersion, statement{Effect: "Allow", Action: list{"s3:*"}, Resource: list{"*"}})
 
 // The types of reports. They are those of package importer.
 const (

@@ -3,22 +3,18 @@ package minioiam
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/minioapi"
 	"ashlar/tools/internal/reconcile"
 )
 
 // Limits of IAM.
 const (
-	userNameMax  = 64
-	otherNameMax = 128
 	pathBytesMax = 512
 	listMax      = 1000 // of an imported user's or group's policies, groups and keys
 )
-
-var notInNames = regexp.MustCompile(`[^A-Za-z0-9_+=,.@-]`)
 
 // name gives each planned entity of a kind its name and path. One of an earlier run keeps them.
 // Otherwise a name that IAM rejects, or has in any case, is replaced by one with a hash.
@@ -31,9 +27,9 @@ func (r *Part) name(kind reconcile.Kind) {
 			p.has = e
 		}
 	}
-	bytesMax := otherNameMax
+	bytesMax := minioapi.OtherNameMax
 	if kind == kindUser {
-		bytesMax = userNameMax
+		bytesMax = minioapi.UserNameMax
 	}
 	rivals := r.rivals(kind)
 	for source, p := range sorted(r.wants[kind]) {
@@ -46,19 +42,14 @@ func (r *Part) name(kind reconcile.Kind) {
 			p.fail(fmt.Errorf("the destination has %s, which was kept", describeOwner(p.rival, "user of this name")))
 		case source == "" || len(directory.MinIOPathOf(source)) > pathBytesMax:
 			p.fail(errors.New("its name is empty or too long: rename it at the source"))
-		case taken[strings.ToLower(source)] || len(source) > bytesMax || notInNames.MatchString(source):
-			p.name, p.path = hashedName(source, "", bytesMax), directory.MinIOPathOf(source)
+		case taken[strings.ToLower(source)] || !minioapi.FitsIAM(source, bytesMax):
+			p.name, p.path = minioapi.HashedName(source, "", bytesMax), directory.MinIOPathOf(source)
 			if taken[strings.ToLower(p.name)] { // by another source
-				p.name = hashedName(source, "-"+r.own.source[:min(len(r.own.source), 8)], bytesMax)
+				p.name = minioapi.HashedName(source, "-"+r.own.source[:min(len(r.own.source), 8)], bytesMax)
 			}
 		}
 		taken[strings.ToLower(p.name)] = true
 	}
-}
-
-func hashedName(source, infix string, bytesMax int) string {
-	suffix, stem := infix+directory.MinIOSuffix(source), notInNames.ReplaceAllString(source, "_")
-	return stem[:min(len(stem), bytesMax-len(suffix))] + suffix
 }
 
 // rivals returns the entities that the run does not own, by their names here and at MinIO.

@@ -2,7 +2,6 @@ package minioiam
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
@@ -11,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"ashlar/s3gw/minioapi"
 	"ashlar/s3gw/policy"
 	"ashlar/tools/identity"
 	"ashlar/tools/internal/reconcile"
@@ -109,7 +109,7 @@ func (r *Part) planRoot() *planned {
 	}
 	r.wants[kindPolicy][renamedRootPolicy] = p
 	// The empty inline policy lets later runs recognize the root.
-	return &planned{root: true, document: string(document(policy.MinIOVersion)), policies: []string{renamedRootPolicy}}
+	return &planned{root: true, document: string(minioapi.Document(policy.MinIOVersion)), policies: []string{renamedRootPolicy}}
 }
 
 func (r *Part) planAccounts() {
@@ -131,7 +131,7 @@ func (r *Part) planAccounts() {
 			err = fmt.Errorf("its parent %s is not a user of MinIO itself; if that is the root user, import with its key", a.Parent)
 		case known && slices.ContainsFunc(a.Groups, func(g string) bool { return !slices.Contains(users[a.Parent].groups, g) }):
 			err = errors.New("it has groups that its parent is not in: create it again at the source")
-		case !a.inherits():
+		case !minioapi.Inherits(a.SessionPolicy):
 			k.Policy, notes, err = identityPolicy(a.SessionPolicy, !known, r.names)
 		}
 		if err != nil {
@@ -160,13 +160,4 @@ func (a *serviceAccount) expires() time.Time {
 		return time.Unix(int64(seconds), 0)
 	}
 	return time.Time{}
-}
-
-// inherits reports whether the account has no policy of its own. An empty list of statements is one.
-func (a *serviceAccount) inherits() bool {
-	var doc struct {
-		Version, ID string
-		Statement   any
-	}
-	return a.SessionPolicy == nil || json.Unmarshal(a.SessionPolicy, &doc) == nil && doc.Version+doc.ID == "" && doc.Statement == nil
 }

@@ -1,69 +1,28 @@
 package minioiam
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
+	"ashlar/s3gw/minioapi"
 	"ashlar/s3gw/policy"
 )
 
-const awsVersion = "2012-10-17"
+type (
+	list      = minioapi.List
+	statement = minioapi.Statement
+)
 
-// list is a JSON string, or a list of them.
-type list []string
-
-func (l *list) UnmarshalJSON(text []byte) error {
-	if text[0] == '"' {
-		text = slices.Concat([]byte("["), text, []byte("]"))
-	}
-	return json.Unmarshal(text, (*[]string)(l))
-}
-
-type statement struct {
-	Effect                                   string
-	Principal, NotPrincipal                  any                       `json:",omitempty"`
-	Action, NotAction, Resource, NotResource list                      `json:",omitempty"`
-	Condition                                map[string]map[string]any `json:",omitempty"`
-}
-
+// parse leaves out the statements' ids, which have no effect.
 func parse(doc []byte) ([]statement, error) {
-	var head struct{ Statement json.RawMessage }
-	if err := json.Unmarshal(doc, &head); err != nil || head.Statement == nil {
-		return nil, err
-	}
-	if head.Statement[0] == '{' {
-		head.Statement = slices.Concat([]byte("["), head.Statement, []byte("]"))
-	}
-	var statements []statement
-	d := json.NewDecoder(bytes.NewReader(head.Statement))
-	d.UseNumber()
-	err := d.Decode(&statements)
-	return statements, err
-}
-
-// document sorts the lists, which MinIO writes in random order.
-func document(version string, statements ...statement) []byte {
-	statements = append([]statement{}, statements...)
+	statements, err := minioapi.Statements(doc)
 	for i := range statements {
-		s := &statements[i]
-		for _, l := range []*list{&s.Action, &s.NotAction, &s.Resource, &s.NotResource} {
-			*l = slices.Compact(slices.Sorted(slices.Values(*l)))
-		}
-		for _, keys := range s.Condition {
-			for _, values := range keys {
-				if values, ok := values.([]any); ok {
-					slices.SortFunc(values, func(a, b any) int { return strings.Compare(fmt.Sprint(a), fmt.Sprint(b)) })
-				}
-			}
-		}
+		statements[i].Sid = ""
 	}
-	doc, _ := json.Marshal(map[string]any{"Version": version, "Statement": statements}) // it came from JSON
-	return doc
+	return statements, err
 }
 
 // translation makes one policy. Each of its notes begins with the requests that it concerns.
@@ -85,7 +44,7 @@ func (t *translation) note(requests, text string) {
 }
 
 func (t *translation) check(statements ...statement) error {
-	p, err := policy.Parse(document(t.version, statements...), t.kind, t.bucket)
+	p, err := policy.Parse(minioapi.Document(t.version, statements...), t.kind, t.bucket)
 	if err != nil {
 		return err
 	}
@@ -145,7 +104,7 @@ func (t *translation) keep(s statement) {
 // keepMinIO adds the part of a statement of MinIO that concerns S3.
 func (t *translation) keepMinIO(s statement) {
 	if s.Effect == "Allow" && slices.ContainsFunc(s.Action, func(a string) bool { return strings.HasPrefix(a, "admin:") }) {
-		t.note("mc admin", "there is no such API: attach AdministratorAccess, and use `ashlar`")
+		t.note("mc admin", "its actions were left out: attach AdministratorAccess")
 	}
 	hadResources := len(s.Resource) > 0
 	s.Action = slices.DeleteFunc(s.Action, func(a string) bool {
@@ -176,7 +135,7 @@ func resourcesOfS3(resources list) (out list) {
 // noteStricter names the requests with which MinIO lets a client get around a statement.
 func (t *translation) noteStricter(s statement) {
 	only := statement{Effect: "Allow", Action: s.Action, NotAction: s.NotAction, Resource: list{"*"}}
-	p, _ := policy.Parse(document(policy.MinIOVersion, only), policy.Identity, "") // nil allows nothing
+	p, _ := policy.Parse(minioapi.Document(policy.MinIOVersion, only), policy.Identity, "") // nil allows nothing
 	covers := func(action string) bool { return p.Evaluate(&policy.Request{Action: action}) == policy.Allow }
 	conditions := strings.ToLower(fmt.Sprint(s.Condition))
 	if covers("s3:GetObject") && strings.Contains(conditions, "objecttag") {
@@ -204,7 +163,7 @@ func identityPolicy(doc []byte, ofRoot bool, names bucketNames) (out string, not
 	if err := t.check(t.kept...); err != nil {
 		return "", nil, fmt.Errorf("%w: split it at the source", err)
 	}
-	return string(document(t.version, t.kept...)), t.notes, nil
+	return string(minioapi.Document(t.version, t.kept...)), t.notes, nil
 }
 
 // BucketPolicy translates the bucket policy of another store, and says what it changed. The
@@ -217,7 +176,7 @@ func BucketPolicy(doc []byte, bucket string, minio bool) (out []byte, notes []st
 	if policy.HasMinIOVersion(doc) { // another cluster has imported it
 		return doc, nil, nil
 	}
-	t := translation{version: awsVersion, kind: policy.Bucket, bucket: bucket}
+	t := translation{version: minioapi.AWSVersion, kind: policy.Bucket, bucket: bucket}
 	if minio {
 		t.version = policy.MinIOVersion
 	}
@@ -239,7 +198,7 @@ func BucketPolicy(doc []byte, bucket string, minio bool) (out []byte, notes []st
 	if t.kept == nil {
 		return nil, t.notes, nil
 	}
-	return document(t.version, t.kept...), t.notes, t.check(t.kept...)
+	return minioapi.Document(t.version, t.kept...), t.notes, t.check(t.kept...)
 }
 
 // principals returns the names of AWS principals in a Principal element.

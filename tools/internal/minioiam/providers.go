@@ -3,26 +3,17 @@ package minioiam
 // MinIO's export does not show its identity providers, so the import asks its admin API.
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"crypto/aes"
-	"crypto/cipher"
-	"crypto/pbkdf2"
-	"crypto/sha256"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
-	"slices"
 	"sync"
 	"time"
 
-	"golang.org/x/crypto/argon2"
-	"golang.org/x/crypto/chacha20poly1305"
-
+	"ashlar/s3gw/minioapi"
 	"ashlar/tools/signed"
 )
 
@@ -122,71 +113,12 @@ func askAdmin(ctx context.Context, source signed.Client, path string) ([]byte, e
 }
 
 func decodeAdmin(body []byte, secret string, into any) error {
-	if text, err := decryptAdmin(body, secret); err != nil || json.Unmarshal(text, into) != nil {
+	key, err := minioapi.KeyOf(secret, body)
+	if err != nil {
+		return errNotMinIO
+	}
+	if text, err := key.Open(body); err != nil || json.Unmarshal(text, into) != nil {
 		return errNotMinIO
 	}
 	return nil
-}
-
-// An encrypted response has a salt, a byte that names the algorithms, and a nonce. Fragments follow,
-// each sealed with the nonce and its number.
-const (
-	saltBytes     = 32
-	nonceBytes    = 8
-	tagBytes      = 16
-	fragmentBytes = 16 << 10
-	lastFragment  = 0x80
-)
-
-func decryptAdmin(body []byte, secret string) (text []byte, err error) {
-	if len(body) <= saltBytes+1+nonceBytes {
-		return nil, io.ErrUnexpectedEOF
-	}
-	aead, err := adminCipher(body[saltBytes], secret, body[:saltBytes])
-	if err != nil {
-		return nil, err
-	}
-	body = body[saltBytes+1:]
-	nonce := func(n int) []byte { return binary.LittleEndian.AppendUint32(bytes.Clone(body[:nonceBytes]), uint32(n)) }
-	// Each fragment authenticates a flag, and the tag of an empty fragment with the number 0.
-	associated := aead.Seal([]byte{0}, nonce(0), nil, nil)
-	fragments := slices.Collect(slices.Chunk(body[nonceBytes:], fragmentBytes+tagBytes))
-	for i, fragment := range fragments {
-		if i == len(fragments)-1 {
-			associated[0] = lastFragment
-		}
-		if text, err = aead.Open(text, nonce(i+1), fragment, associated); err != nil {
-			return nil, err
-		}
-	}
-	return text, nil
-}
-
-// The algorithms of a response.
-const (
-	argon2AES = iota
-	argon2ChaCha
-	pbkdf2AES // of builds for FIPS 140
-)
-
-func adminCipher(algorithms byte, secret string, salt []byte) (aead cipher.AEAD, err error) {
-	var key []byte
-	switch algorithms {
-	case argon2AES, argon2ChaCha:
-		key = argon2.IDKey([]byte(secret), salt, 1, 64<<10, 4, 32)
-	case pbkdf2AES:
-		if key, err = pbkdf2.Key(sha256.New, secret, salt, 8192, 32); err != nil {
-			return nil, err
-		}
-	default:
-		return nil, errors.New("unknown algorithm")
-	}
-	if algorithms == argon2ChaCha {
-		return chacha20poly1305.New(key)
-	}
-	block, err := aes.NewCipher(key)
-	if err != nil {
-		return nil, err
-	}
-	return cipher.NewGCM(block)
 }

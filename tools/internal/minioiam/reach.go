@@ -57,7 +57,7 @@ func (x *exposure) effectOf(document string) effect {
 		allows := s.Effect == "Allow" && (len(s.NotAction) > 0 || slices.ContainsFunc(s.Action, concernsExistingBucket))
 		deniesAll := s.Effect == "Deny" && len(s.Condition) == 0 && (slices.Contains(s.Action, "s3:*") || slices.Contains(s.Action, "*"))
 		for _, bucket := range x.buckets {
-			if allows && s.mayMatch(bucket) {
+			if allows && mayMatch(s, bucket) {
 				e.allowed = append(e.allowed, bucket)
 			} else if deniesAll && coversBucket(s.Resource, bucket) {
 				e.denied = append(e.denied, bucket)

@@ -171,7 +171,7 @@ func (t *translation) rename(s statement) (renamed statement, applies bool) {
 func (t *translation) closeVacated() {
 	var closed list
 	for _, name := range t.names.vacated() {
-		if slices.ContainsFunc(t.kept, func(s statement) bool { return s.Effect == "Allow" && s.mayMatch(name) }) {
+		if slices.ContainsFunc(t.kept, func(s statement) bool { return s.Effect == "Allow" && mayMatch(s, name) }) {
 			closed = append(closed, bucketARN+name+"/*")
 		}
 	}
@@ -181,7 +181,7 @@ func (t *translation) closeVacated() {
 }
 
 // mayMatch reports whether a statement can apply to a bucket or to any of its objects.
-func (s statement) mayMatch(bucket string) bool {
+func mayMatch(s statement, bucket string) bool {
 	if len(s.Resource) == 0 {
 		return !coversBucket(s.NotResource, bucket)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"ashlar/s3gw/minioapi"
 	"ashlar/s3gw/policy"
 )
 
@@ -44,7 +45,7 @@ func TestPoliciesFollowRenamedBuckets(t *testing.T) {
 			}
 			statements = append(statements, s)
 		}
-		opt, source := options[random.IntN(len(options))], document(policy.MinIOVersion, statements...)
+		opt, source := options[random.IntN(len(options))], minioapi.Document(policy.MinIOVersion, statements...)
 		names := brought(opt)
 		text, notes, err := identityPolicy(source, false, newBucketNames(opt, names))
 		before, _ := policy.Parse(source, policy.Identity, "")

@@ -14,7 +14,7 @@ import (
 )
 
 // DenyAll is the document of Principal.Suspension.
-const DenyAll = `{"Statement":[{"Effect":"Deny","Action":["*"],"Resource":["*"]}],"Version":"2012-10-17"}`
+const DenyAll = directory.DenyAll
 
 // principalPlan plans the steps for one user or group.
 type principalPlan struct {

@@ -1,0 +1,94 @@
+package s3gw
+
+import (
+	"cmp"
+	"strings"
+
+	"ashlar/s3gw/iam/api"
+	"ashlar/s3gw/internal/minioadmin"
+	"ashlar/s3gw/s3"
+)
+
+// MinIO's admin API. Here a request is verified and read; package minioadmin does what it asks for.
+
+func (c *call) isAdmin() bool {
+	if c.s.admin == nil || !minioadmin.IsPath(c.r.URL.EscapedPath()) {
+		return false
+	}
+	_, virtual := c.bucketOfHost()
+	return !virtual
+}
+
+// runAdmin is run for that API. No step may be left out or moved.
+func (c *call) runAdmin() (err error) {
+	c.admin = true
+	if !strings.HasPrefix(c.header("Authorization"), "AWS4-HMAC-SHA256 ") { // the other forms sign too little
+		return s3.E(s3.AccessDenied, "The admin API needs Signature Version 4 in the Authorization header.")
+	}
+	if err = c.openSigned(); err != nil {
+		return err
+	}
+	c.bucket, c.key = "", "" // the path names no object
+	if err = c.identifySender(); err != nil {
+		return err
+	}
+	if err = c.admitUser(); err != nil {
+		return err
+	}
+	found, err := minioadmin.Find(c.r.Method, c.r.URL.EscapedPath())
+	if err != nil {
+		return err
+	}
+	c.route = &route{op: "Admin" + found.Name}
+	r := &minioadmin.Request{Route: found, Query: c.query, Token: c.header("X-Amz-Security-Token"), AuthorizeQuota: c.authorizeQuota,
+		Request: api.Request{Sender: c.who, AccessKey: c.auth.AccessKey, Value: c.requestKey, Audit: c.beginQueryAudit}}
+	if r.Body, err = c.readAdminBody(found); err != nil {
+		return err
+	}
+	response, err := c.s.admin.Answer(c.ctx, r)
+	if err != nil {
+		return err
+	}
+	c.admit()
+	if response.Body == nil {
+		return c.empty(response.Status)
+	}
+	c.set("Cache-Control", "no-store")
+	c.sendDocument(response.Status, "application/json", response.Body)
+	return nil
+}
+
+func (c *call) readAdminBody(found *minioadmin.Route) ([]byte, error) {
+	switch {
+	case !found.HasBody:
+		return nil, c.openBody()
+	case c.r.ContentLength > minioadmin.BodyBytesMax:
+		return nil, s3.E(s3.EntityTooLarge, "The request has more than 256 KiB. Split the policy or the list.")
+	}
+	c.route.body = xmlBody
+	return c.document()
+}
+
+// authorizeQuota has the console's rule for a change. Those of the bucket's account who may list it can read its quota too.
+func (c *call) authorizeQuota(bucket s3.Bucket, adminAction string, changes bool) error {
+	c.bucket = bucket
+	a, err := c.access(bucket)
+	if err != nil {
+		return withBucket(err, bucket)
+	}
+	if !changes && a.Owner == c.who.Account.Canonical && c.demand(&right{action: "s3:ListBucket", bucket: bucket, atMinIO: adminAction}) == nil {
+		return nil
+	}
+	for _, d := range keysUnder(bucket, "") {
+		if denied, err := c.denies(&d, nil); denied || err != nil {
+			return cmp.Or[error](err, s3.E(s3.AccessDenied, "A policy denies you "+d.action+", and that denial covers the bucket's quota too."))
+		}
+	}
+	if ok, err := c.judge(&right{action: setBucketQuota, bucket: bucket, atMinIO: adminAction}); !ok {
+		return cmp.Or[error](err, s3.E(s3.AccessDenied, "This needs "+setBucketQuota+" or "+adminAction+" in the operator's account."))
+	}
+	if c.s.quotas == nil {
+		return s3.E(s3.NotImplemented, "The backend of this gateway has no quotas.")
+	}
+	return nil
+}
