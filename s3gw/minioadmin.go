@@ -5,11 +5,27 @@ import (
 	"strings"
 
 	"ashlar/s3gw/iam/api"
+	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/internal/minioadmin"
 	"ashlar/s3gw/s3"
+	"ashlar/s3gw/sigv4"
 )
 
 // MinIO's admin API. Here a request is verified and read; package minioadmin does what it asks for.
+
+type adminAPI struct {
+	*minioadmin.Server
+	// verifier accepts any region, because mc signs these requests for none.
+	verifier *sigv4.Verifier
+}
+
+func (s *Server) newAdminAPI(o *Options, users *directory.Directory) *adminAPI {
+	config := minioadmin.Config{Directory: users, IAM: s.identities, Buckets: o.Backend, Quotas: auditedQuotas{s}, Cluster: o.Cluster, Operator: o.Operator, Now: o.Clock}
+	for _, target := range o.Targets {
+		config.Targets = append(config.Targets, "arn:minio:sqs::"+target.Name+":"+target.Kind)
+	}
+	return &adminAPI{minioadmin.New(config), sigv4.New(sigv4.Options{Credentials: users, Region: o.Region, AnyRegion: true, Now: o.Clock})}
+}
 
 func (c *call) isAdmin() bool {
 	if c.s.admin == nil || !minioadmin.IsPath(c.r.URL.EscapedPath()) {
@@ -25,10 +41,9 @@ func (c *call) runAdmin() (err error) {
 	if !strings.HasPrefix(c.header("Authorization"), "AWS4-HMAC-SHA256 ") { // the other forms sign too little
 		return s3.E(s3.AccessDenied, "The admin API needs Signature Version 4 in the Authorization header.")
 	}
-	if err = c.openSigned(); err != nil {
+	if c.auth, err = c.verify(func() (*sigv4.Auth, error) { return c.s.admin.verifier.Verify(c.r, c.query) }); err != nil {
 		return err
 	}
-	c.bucket, c.key = "", "" // the path names no object
 	if err = c.identifySender(); err != nil {
 		return err
 	}

@@ -216,6 +216,7 @@ func TestAdminRequestsAreVerified(t *testing.T) {
 	w.do(t, testCall{method: "PUT", target: "/minio/admin/v3/add-canned-policy?name=p", body: readsBucket, tamper: func(r *http.Request) {
 		r.Body = io.NopCloser(strings.NewReader(strings.Replace(readsBucket, "bucket", "basket", 1)))
 	}}).has(t, 400, "XAmzContentSHA256Mismatch")
+	w.do(t, testCall{method: "GET", target: "/minio/admin/v3/info", region: "elsewhere"}).has(t, 200, "arn:minio:sqs::lake:webhook")
 	w.as(t, rootOfHome, "GET", "/minio/admin/v4/info", "").has(t, 426, "XMinioAdminVersionMismatch")
 	w.mc(t, rootOfHome, "POST", "service?action=restart", "").has(t, 501, "not supported")
 	for _, body := range []string{"", `{"secretKey":"12345678"}`, strings.Repeat("\x02", 100), sealed + "[", sealed + `{"secretKey":"short"}`} {

@@ -340,7 +340,7 @@ func (c *call) overrides() error {
 			continue
 		}
 		value := c.query[i].Value
-		if c.who.Kind == iam.Anonymous && !c.s.minio {
+		if c.who.Kind == iam.Anonymous && (!c.s.minio || c.site != nil) {
 			return s3.E(s3.InvalidRequest, "Request specific response headers cannot be used for anonymous GET requests.")
 		}
 		for j := 0; j < len(value); j++ {

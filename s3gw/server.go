@@ -75,7 +75,6 @@ import (
 	"ashlar/s3gw/iam/api"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/internal/auditlog"
-	"ashlar/s3gw/internal/minioadmin"
 	"ashlar/s3gw/internal/signon"
 	ring "ashlar/s3gw/keyring"
 	"ashlar/s3gw/notify/courier"
@@ -269,9 +268,9 @@ type Server struct {
 	routes                 routeTable
 	metrics                *counters
 
-	accounts   Accounts           // nil: every key is the root of its account
-	identities *api.Server        // answers IAM and STS; nil: there are no users
-	admin      *minioadmin.Server // nil unless it answers as MinIO
+	accounts   Accounts    // nil: every key is the root of its account
+	identities *api.Server // answers IAM and STS; nil: there are no users
+	admin      *adminAPI   // nil unless it answers as MinIO
 	tenants    *tenancy
 	ownership  string
 	rgw        bool // answers as RGW's
@@ -339,10 +338,9 @@ func New(o Options) *Server {
 		s.identities = api.New(users, o.Issuers, o.Clock)
 		s.identities.UseSignOn(o.signOn)
 		s.identities.Roleless = s.minio
-	}
-	if ok && s.minio {
-		s.admin = minioadmin.New(minioadmin.Config{Directory: users, IAM: s.identities, Buckets: o.Backend, Quotas: auditedQuotas{s},
-			Cluster: o.Cluster, Operator: o.Operator, Now: o.Clock})
+		if s.minio {
+			s.admin = s.newAdminAPI(&o, users)
+		}
 	}
 	if s.extras = extrasOf(o.Backend); s.replicas != nil {
 		s.remotes, s.replicator = o.Replication, replicator.New(s.replicas, o.Replication, o.Log)

@@ -22,10 +22,11 @@ type count struct {
 
 // summary shows the hosts as the servers of one pool, with one erasure set.
 type summary struct {
-	Mode         string `json:"mode"`
-	DeploymentID string `json:"deploymentID,omitempty"`
-	Buckets      count  `json:"buckets"`
-	Objects      count  `json:"objects"`
+	Mode         string   `json:"mode"`
+	DeploymentID string   `json:"deploymentID,omitempty"`
+	Targets      []string `json:"sqsARN,omitempty"`
+	Buckets      count    `json:"buckets"`
+	Objects      count    `json:"objects"`
 	Usage        struct {
 		Size int64 `json:"size"`
 	} `json:"usage"`
@@ -65,7 +66,7 @@ func serverInfo(c *call) (any, error) {
 	if c.account.Canonical != c.Operator || c.decide("ashlar:ViewConsole", "arn:aws:s3:::*") != policy.Allow {
 		return nil, s3.E(s3.AccessDenied, "This needs ashlar:ViewConsole or "+c.adminAction+" in the operator's account.")
 	}
-	out := &summary{Mode: "online"}
+	out := &summary{Mode: "online", Targets: c.Targets}
 	out.Backend.Type = "Erasure"
 	if err := c.sumBuckets(out); err != nil || c.Cluster == nil {
 		return out, err

@@ -58,6 +58,8 @@ type Config struct {
 		Hosts(ctx context.Context) ([]health.Host, error)
 		Map() *topology.Map
 	}
+	// Targets are the ARNs of the notification targets.
+	Targets []string
 	// Operator is the canonical id of the account that may see the cluster.
 	Operator string
 	Now      func() time.Time

@@ -13,13 +13,22 @@ import (
 // permit returns an error unless the sender may do these IAM actions with these parameters.
 func (c *call) permit(params map[string]string, actions ...string) error {
 	for _, action := range actions {
-		if err := c.IAM.AuthorizeMinIO(c.ctx, c.Request.Request, c.adminAction, action, params); is(err, s3.AccessDenied) && !c.Sender.Plain {
-			return s3.E(s3.AccessDenied, s3.Classify(err).Text()+" (in a policy from mc: "+c.adminAction+")")
-		} else if err != nil {
-			return err
+		if err := c.IAM.AuthorizeMinIO(c.ctx, c.Request.Request, c.adminAction, action, params); err != nil {
+			return c.explain(err)
 		}
 	}
 	return nil
+}
+
+// explain words a denial of IAM for somebody who uses mc.
+func (c *call) explain(err error) error {
+	switch {
+	case !is(err, s3.AccessDenied):
+		return err
+	case c.Sender.Plain:
+		return s3.E(s3.AccessDenied, "Temporary credentials without a role cannot administer identities. Use an access key.")
+	}
+	return s3.E(s3.AccessDenied, s3.Classify(err).Text()+" (in a policy from mc: "+c.adminAction+")")
 }
 
 // permitOn is permit for actions on a user or group, which need not exist.

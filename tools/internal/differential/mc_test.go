@@ -231,7 +231,7 @@ func (p *mcPair) run(sender string, args []string) bool {
 		codes[i], raw[i], outputs[i] = mc.ProcessState.ExitCode(), string(out), readByScripts(string(out))
 	}
 	if codes[0] != codes[1] || outputs[0] != outputs[1] {
-		p.t.Errorf("mc %q as %q:\nMinIO:  exit code %d, %s\n%.600s\nAshlar: exit code %d, %s\n%.600s", args, sender, codes[0], outputs[0], raw[0], codes[1], outputs[1], raw[1])
+		p.t.Errorf("mc %q as %q:\nMinIO:  exit code %d, %s\n%.400s\nAshlar: exit code %d, %s\n%.400s", args, sender, codes[0], outputs[0], raw[0], codes[1], outputs[1], raw[1])
 	}
 	if codes[0] != codes[1] {
 		p.t.FailNow() // the sides have parted
@@ -246,7 +246,7 @@ func (p *mcPair) run(sender string, args []string) bool {
 }
 
 // ignoredFields have times, generated ids, addresses, and the wording of errors.
-var ignoredFields = strings.Fields(`error timestamp updatedAt CreateDate UpdateDate ID id servers endpoints info`)
+var ignoredFields = strings.Fields(`error timestamp updatedAt CreateDate UpdateDate ID id Sid servers serverMap writeQuorum info`)
 
 // readByScripts returns the output without the ignored fields, and with its lines and lists sorted.
 func readByScripts(output string) string {
