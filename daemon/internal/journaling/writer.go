@@ -1,22 +1,3 @@
-// Package journaling keeps the metadata on the data disks, in the format of daemon/meta/journal.
-//
-// The leader of each shard runs a session. It writes the rows that changed once a second, or at
-// once if somebody waits for them. When the changes take as much space as the last checkpoint, it
-// writes another in the background, and then deletes what came before. The leader of shard 0 also
-// writes the cluster map.
-//
-// Two rows in the shard track its journal. A session first claims a number in one of them, which
-// fences the sessions before it. The other is the head (head.go): it lists the stripes that are
-// needed, and is committed every few seconds. A new leader continues from the head with the help of
-// the raft log, so a change of leader costs no checkpoint. Nothing is deleted before a committed head
-// has ceased to list it. What a crash leaves behind is found by the orphan search.
-//
-// After a start, a shard serves only when the disks have shown no journal that is newer than its rows
-// (compare.go). Disks that appear later are compared then (inspect.go).
-//
-// The journal can always be written again from the shard. So its loss is not a loss of data: a
-// session checks that its stripes exist (verify.go), has missing pieces repaired, and writes a new
-// checkpoint if a stripe is lost.
 package journaling
 
 import (

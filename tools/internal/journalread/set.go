@@ -1,12 +1,3 @@
-// Package journalread reads the metadata journal (daemon/meta/journal) from the pieces on a set
-// of disks. It needs no cluster map and no running service.
-//
-// The caller adds every piece that it finds to a Set. The Set lists the cluster maps, and for
-// each shard the newest checkpoint that can be read and the changes that follow it. It says up to
-// what time they are complete and where they are damaged, and streams the rows that result.
-//
-// Memory grows with the number of pieces, not with their bytes: a few stripes are read ahead, and
-// changes are sorted in a temporary file.
 package journalread
 
 import (

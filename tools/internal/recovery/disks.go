@@ -1,10 +1,3 @@
-// Package recovery brings a cluster's metadata back without a backup: from the journal on the data
-// disks, from one surviving replica, or from the cluster map that running hosts have.
-//
-// For a whole cluster it turns the journal into an ordinary backup, which daemon/meta/backup then
-// restores. The disks are only read until then, and the backup file lets an interrupted recovery
-// continue. For one shard of a running cluster it reads the journal through the daemons. Either
-// way it ends with a data check, and pieces without a row are kept until an operator releases them.
 package recovery
 
 import (

@@ -1,0 +1,105 @@
+// Package journaling keeps a copy of each metadata shard on the data disks, so that a cluster can be
+// recovered from those disks alone, and can notice that its metadata has gone back in time.
+//
+// Package daemon/meta/journal defines the format. Package tools/internal/journalread reads it.
+//
+// # Terms
+//
+//	changes     a record with the rows that were written between two indexes of the shard's Raft log
+//	checkpoint  a record with all rows of the shard; it replaces the changes before it
+//	session     one leader's run of writes, under a number that is higher than any before it
+//	head        a row in the shard that lists the stripes of which its journal consists
+//	history     a chain of sessions, each of which names the one that it continues
+//	lineage     a row with the last 256 changes of session, and the log entry at which each took place
+//	mark        how far a copy of the shard is: its newest session and a committed log entry
+//
+// The journal is the newest checkpoint and the changes after it. Both are ordinary stripes with a
+// reserved owner, so they are repaired and moved like objects. They survive as many lost disks as the
+// better of the cluster's two erasure codes: changes are m+1 copies, and checkpoints use the large
+// code. Only a shard's leader writes. The leader of shard 0 also writes the cluster map.
+//
+// # The steps of a session
+//
+// Writer.Lead is called when a replica becomes the leader. Its session (session.go) then does this:
+//
+//  1. It compares the rows with the journal on the disks; see below. Until then the shard does not
+//     serve, because it would acknowledge writes on top of outdated rows.
+//  2. It claims its number in a row, together with the lineage. Every commit of the head depends on
+//     that row, so a deposed leader can no longer change the head. Its stripes do no harm, because a
+//     reader follows the links back from the newest session.
+//  3. It writes the changes, once a second or as soon as a response waits for them. The Raft log tells
+//     which rows have changed, and a snapshot of the store what they are. So followers do nothing, an
+//     idle shard writes nothing, and a new leader continues without a checkpoint.
+//  4. It commits the head every few seconds. That bounds what the next leader has to write again.
+//  5. It writes a checkpoint in the background (chores.go) when the changes are as large as the last
+//     one or 1 MiB, and at least weekly. A shard therefore occupies at most two checkpoints and m+1
+//     copies of as many changes: with 8+4, about eight times the size of its rows.
+//  6. It deletes what the checkpoint has replaced, but only after a committed head has listed that as
+//     old. Otherwise the next leader could continue a journal whose beginning is gone. The orphan
+//     search frees what a crash leaves behind.
+//
+// The journal can always be written again from the shard, so a lost stripe is no lost data. A session
+// looks for its stripes when disks change, when a host starts, and every six hours (verify.go). It
+// queues missing pieces for repair, and writes a checkpoint if a stripe is lost.
+//
+// # Who waits for the journal
+//
+// With three replicas, Raft protects a write, and the journal follows within seconds. With fewer, the
+// loss of one system disk could lose it, so responses wait for the journal and share its writes. Reads
+// wait too if they would show something that it lacks, except at a follower without a leader.
+//
+// In both cases the trash is freed only when the journal has the deletion (trash.go). Otherwise a
+// recovery would bring back an object whose pieces are gone.
+//
+// # Full disks
+//
+// A full disk keeps half a segment per writer for changes. If that is used up on all disks, a shard
+// with fewer than three replicas rejects writes. It still accepts deletes and the cancelling of a
+// split, without the journal, because nothing else would make space. The leader first deletes a
+// witness stripe (witness.go), which tells a recovery that acknowledged changes may be missing. A copy
+// of the witness on an offline disk stays until it can be deleted. If the shard is lost before that
+// and the disk returns, a recovery can wrongly report that no delete is missing.
+//
+// The trash then frees the deletions that the journal has. If that makes no space within two minutes,
+// it frees the others too. A recovery would list those objects again, as unreadable.
+//
+// # The comparison at a start
+//
+// All replicas can be restored from snapshots together, and then only the data disks show it. So a new
+// leader looks for a journal that is newer than its rows (compare.go). It skips that if it has followed
+// a serving leader within the last ten seconds, so that a failover needs no disk.
+//
+//  1. It asks every disk for the stripes whose names it can derive: the next changes of its last
+//     session, the stripe that each successor leaves, and its own checkpoint. It asks every disk
+//     because the cluster map may have gone back too.
+//  2. A history that a restore or a recovery has begun has no such name, so it also lists the disks
+//     (survey.go). It does so only for seconds, because a large cluster cannot be listed at each start.
+//     It lists them to the end if its checkpoint is gone, or if it finds a restore marker that it does
+//     not know (restores.go). The earlier metadata can serve for a while if all copies of the marker
+//     are offline, or if version 4, which writes none, made the restore.
+//  3. If the journal is newer, the shard stops with SHARDS_ROLLED_BACK until `ashlar recover` runs.
+//  4. If the checkpoint is on no disk, or has left most of its disks, the journal may have been drained
+//     to disks that an old configuration does not name (drained.go). The shard waits until such a disk
+//     appears, or for the operator.
+//
+// Changes that the journal never had cannot be noticed.
+//
+// # Two histories
+//
+// If everything that knows better is offline, the comparison passes, and the shard serves from restored
+// rows. It then has two histories: the forgotten one, and its own. They share no stripe, because session
+// numbers follow the clock and have a random part. The lineage tells them apart: a session between two
+// of its entries, or a log entry after the point at which a session was left, is of another history.
+//
+//  1. Each host lists a disk of its own whenever that comes into service, and compares the journal on
+//     it with the lineages (inspect.go). So the cost does not grow with the cluster. No piece of the
+//     journal leaves a disk before that, since the disk that it would move to is not listed again.
+//  2. It compares a replica that was replaced in the same way, before it erases that.
+//  3. If it finds another history, it commits a row that stops the shard. Package
+//     tools/internal/recovery then joins the two.
+//  4. It records in shard 0 what it has compared (compared.go). The orphan search waits for all online
+//     hosts, because a stripe without a row may be an object of the forgotten history.
+//
+// A leader of version 4 ignores the row that stops a shard. No journal begins while a host runs a
+// release that would take its stripes for orphans (peers.go).
+package journaling

@@ -1,0 +1,74 @@
+// Package recovery brings a cluster's metadata back without a backup: from the journal on the data
+// disks, from a surviving replica, or from the cluster map that running hosts have. It implements
+// `ashlar recover`. Package daemon/internal/journaling explains the journal and its terms.
+//
+// The disks may hold the only copy, so every recovery follows three rules:
+//
+//   - It reads and verifies first, and changes nothing before it has printed its Findings and its plan.
+//     Anything that may be lost is listed there, and needs the operator's consent (Run.consent).
+//   - It saves in Run.WorkDir what it is about to replace and still needs, so that an interrupted run
+//     can be repeated.
+//   - It frees no piece. Those without a row are kept until `ashlar gc release`.
+//
+// Run.Recover chooses the procedure by the state of the placement quorum: an empty quorum means that
+// everything is lost, and a formed one that some shards are.
+//
+// # Everything is lost (cluster.go)
+//
+//  1. It checks that no daemon runs. Daemons serve without a quorum, so whatever they acknowledged after
+//     the disks were read would be lost.
+//  2. It lists the journal's pieces on this server's disks (disks.go), and on those that other servers
+//     offer (offer.go, remote.go, discovery.go). It takes the newest cluster map among them.
+//  3. It verifies each shard's journal, writes the rows to a file for each shard (shardfiles.go), and
+//     tries the keyring on their sealed keys. A wrong keyring thus stops it while nothing has changed.
+//  4. After consent, it joins the files and the map into an ordinary backup. So the restore of package
+//     daemon/meta/backup does the rest, and a repeated run continues from that file.
+//  5. The restore gives the quorum the map, waits for the daemons, and imports the rows.
+//
+// # Some shards are lost or outdated (shards.go)
+//
+//  1. It waits for indexes that are being rebuilt, because their part of the journal would count as lost.
+//  2. It reads the journal through the daemons (running.go), and asks the hosts how far their replicas
+//     are. That includes replicas that were replaced, and those that the map has forgotten (unlisted.go).
+//  3. It chooses each shard's source (sources.go). The newest replica is preferred, unless the journal is
+//     further or has changes of a later session. A long log proves nothing: a leader that was cut off has
+//     entries that were never committed. If the journal has a gap, an old replica fills it in (base.go).
+//  4. After consent, it removes two obstacles, and starts again at step 1 after each. A quorum that is
+//     older than the map on the disks gets what it lacks, since it may not know all shards and replicas
+//     (rollback.go, forgotten.go). A damaged metadata store is set aside (damage.go).
+//  5. It recovers the shards in parallel. A surviving replica drops the others from its Raft
+//     configuration, and so commits its entire log, whose last entries may have been acknowledged.
+//     Otherwise the rows are imported into new replicas, which serve nobody until the last row is there.
+//
+// Both procedures end in report.go. The shards may be complete up to different times, so it makes them
+// agree about each bucket. It then runs a data check, which names the objects that cannot be read.
+//
+// # Two histories (fork.go, adopt.go)
+//
+// A shard that has served from restored rows has two histories, and clients were told of writes in both.
+//
+//  1. The buckets and object versions that only the shard's own history has are saved in WorkDir. Its
+//     other changes, such as those of users and policies, cannot be merged, and are listed as losses.
+//  2. The cluster map names the recovery (unfinished.go), because WorkDir is about to hold the only copy.
+//     The status shows that, and `ashlar gc release` is rejected.
+//  3. The shard continues with the forgotten history, from its replica or its journal.
+//  4. The saved rows are added by ordinary transactions. Versions keep their ids, so the later write of an
+//     object key wins. A version that both have gets the legal hold and the longer retention of either,
+//     in compliance mode if either still is.
+//
+// The roles of the two histories are swapped if the forgotten journal has lost its checkpoint, or if row
+// versions cannot tell what has changed: when no replica is left, or an import lies in between.
+//
+// # A recovery gives up only what it has seen (horizon.go)
+//
+// An offline disk or replica may have later changes. So the recovered shard's lineage records the
+// furthest point that the recovery saw, and anything beyond it counts as another history, which stops the
+// shard when it appears. A surviving replica stores that point before the cluster map changes, so that
+// an interruption gives up no more. Services of version 4 ignore it, and the findings warn of that.
+//
+// # Only the quorum is lost (quorum.go)
+//
+// Run.Quorum gives an empty quorum the newest map of the running daemons, or else that on the disks, and
+// leaves the shards as they are. An empty quorum does not reject running hosts for this reason: they may
+// have the last copy of the map.
+package recovery
