@@ -23,7 +23,11 @@ func classCommand() *cobra.Command {
 
 Codes and sizes that are not given are those of STANDARD, except that --small-max follows the
 medium: normally 128KiB on SSDs and 1MiB on hard disks. A class cannot be deleted, and versions 1
-and 2 cannot run a cluster that has one.`,
+and 2 cannot run a cluster that has one.
+
+NAME has up to 32 capital letters, digits and underscores. Some S3 clients accept only Amazon's
+names, such as STANDARD_IA. Each class, and each separate medium for small objects, adds as many
+placement groups as STANDARD has. There can be 64 such sets, or as many as fit the cluster map.`,
 		Example: "  ashlar class create COLD --medium hdd --code 8+4 --small-medium ssd",
 	}), classChangeCommand(false, &cobra.Command{
 		Use:   "set NAME",
@@ -156,8 +160,12 @@ which has no effect once the cluster is formed.`,
 
 func settingsSetCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "set KEY VALUE",
-		Short:   "Change a setting while the cluster runs",
+		Use:   "set KEY VALUE",
+		Short: "Change a setting while the cluster runs",
+		Long: `Change a setting while the cluster runs.
+
+"ashlar settings" lists the keys, and the effect of a change. down-after can be 2s to 1m, and
+out-after from down-after to 30d.`,
 		Example: "  ashlar settings set down-after 10s\n  ashlar settings set large 8+4",
 		Args:    exactArgs(2, "a key and a value; `ashlar settings` lists the keys"),
 	}

@@ -29,7 +29,12 @@ func keyringCommand() *cobra.Command {
 		Short: "Show what needs each key, and which keys may be removed",
 		Long: `Show what needs each key, and which keys may be removed.
 
-It reads the metadata of every object version, multipart upload and access key.`,
+It reads the metadata of every object version, multipart upload and access key.
+
+A key is "waiting" for 35 seconds after a write has named it, and a later write makes it "needed"
+again. A write that names an SSE-KMS key which was called "unused" meanwhile gets 503. A key that was
+replaced and then called "unused" does not become current again, whatever the keyring file says.
+While partitions split or move, their versions can be counted more than once.`,
 	}, func(cmd *cobra.Command) error { return reportKeyring(cmd, operate.KeyringRequest{}) }))
 }
 
@@ -105,7 +110,10 @@ func keyringRewrapCommand() *cobra.Command {
 
 Only the sealed keys in the metadata change. Object data, version ids, ETags, times and locks
 stay, and no event is sent. Clients continue to work. If it is interrupted, run it again.
-While a gateway lacks the current key, it is rejected with exit code 3.`,
+While a gateway lacks the current key, it is rejected with exit code 3.
+
+Other keyring commands may run at the same time. If one of them removes or abandons a key that
+the rewrap seals with, the rewrap stops with exit code 3.`,
 	}, func(cmd *cobra.Command) error {
 		for _, move := range moves {
 			old, name, _ := strings.Cut(move, "=")

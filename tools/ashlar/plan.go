@@ -25,7 +25,9 @@ func planCommand() *cobra.Command {
 Use this after adding disks, hosts, racks or zones, or after replacing disks with larger ones:
 they receive data only when a plan is applied. After a class got another erasure code, the plan
 also rewrites the stored versions. This command changes nothing. A plan's name
-identifies its content, so an outdated plan is rejected.`,
+identifies its content, so an outdated plan is rejected.
+
+With more than 200,000 versions, the numbers of a rewrite are estimates from a sample.`,
 		Args: cobra.NoArgs,
 	}
 	return onFormed(addJSON(cmd), func(ctx context.Context, q *connect.Quorum, _ []string) error {
@@ -67,7 +69,9 @@ func movesCommand() *cobra.Command {
 
 Data moves when a plan is applied, when disks are drained, and when disks or hosts are marked
 out. Rewrites and lifecycle transitions count as moves. Rebuilds share the budget, and continue
-while moves are paused.`,
+while moves are paused.
+
+The budget is 32MiB a second for each disk of a host, unless you set another.`,
 		Args: cobra.NoArgs,
 	}
 	cmd.AddCommand(movesPauseCommand("pause", "Pause data movement; rebuilds continue", true),
@@ -188,7 +192,8 @@ func placementGroupsDoubleCommand() *cobra.Command {
 Each placement group becomes two on the same disks. No data moves, and reads and writes
 continue. Smaller groups can be spread more evenly when disks are lost or added. The cluster
 map grows accordingly, and the number cannot be halved again. In a large cluster,
-"ashlar plan" then moves the halves apart, so that more disks share a rebuild.`,
+"ashlar plan" then moves the halves apart, so that more disks share a rebuild. That moves about half
+of the data. One plan moves up to about 65,000 positions: repeat it until nothing is left to move.`,
 		Args: cobra.NoArgs,
 	}
 	return onFormed(cmd, func(ctx context.Context, q *connect.Quorum, _ []string) error {

@@ -46,7 +46,10 @@ With --dir it does all of this for a stopped dev cluster.
 
 It prints its findings and its plan before it changes anything. It stops with exit code 3 if
 the journal is damaged or the keyring does not fit. If it is interrupted, run it again. Exit
-code 11 means that the metadata is recovered and some objects cannot be read.`,
+code 11 means that the metadata is recovered and some objects cannot be read.
+
+--work-dir needs space for about twice the metadata. A repeated run reuses what is there, so leave
+"ashlar recover serve" running. A network in --host-addresses can have up to 4,096 addresses.`,
 		Example: "  ashlar recover --host-addresses 10.0.0.2:7201,10.0.0.3:7201 --keyring /root/keyring\n  ashlar recover --dir ashlar-dev",
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return recoverMetadata(cmd, &r, nil) },
@@ -140,7 +143,10 @@ If no member is left: leave the daemons running, start the members with empty di
 run this on a server with a daemon. The quorum takes the newest cluster map that any daemon has.
 If the daemons have stopped too, --from-disks reads the map as "ashlar recover" does.
 
-Changes to the cluster map that the source had not learned of are lost.`,
+Changes to the cluster map that the source had not learned of are lost.
+
+If the map lacks shards, moves or settings, the status shows QUORUM_OUTDATED, and no data moves
+until "ashlar recover" has given the quorum the newest map from the data disks.`,
 		Args: cobra.NoArgs,
 	}
 	var r local.Recovery

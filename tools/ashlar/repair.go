@@ -30,7 +30,14 @@ func repairReportCommand() *cobra.Command {
 		Long: `Count stripes by their pieces, and list unreadable objects and running repairs.
 
 The hosts count all stripes once a day, and the report shows when. With --now they count again,
-and missing pieces are queued for repair.`,
+and missing pieces are queued for repair.
+
+The first word of the report is one of these:
+  WHOLE       every stripe has all its pieces on responding disks
+  DEGRADED    pieces are missing, but every stripe can lose one more
+  AT RISK     a stripe cannot lose another piece
+  UNREADABLE  a stripe has too few pieces on responding disks; --json lists up to 100 objects
+  INCOMPLETE  no missing piece was seen, but some metadata could not be read`,
 		Args: cobra.NoArgs,
 	}
 	addTargetFlags(addJSON(cmd))

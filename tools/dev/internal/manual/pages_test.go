@@ -28,7 +28,10 @@ const passing = `repairing|Moving|Rebuilding|LAGGING|HOST_SLOW|LINK_DOWN`
 // independent are the pages whose blocks need only the healthy cluster with the bucket photos,
 // and change nothing that another page shows.
 var independent = []string{
+	"tasks/directories.md",
 	"tasks/monitoring.md",
+	"tasks/proxies.md",
+	"tasks/snapshots.md",
 	"tasks/troubleshooting.md",
 }
 
@@ -131,6 +134,8 @@ func TestPages(t *testing.T) {
 	for _, heading := range []string{"Lock the records", "Verify the log", "Record object requests"} {
 		r.show("tasks/audit.md", heading, 0)
 	}
+
+	r.show("tasks/security.md", "Revocation", 0)
 
 	cluster.Close()
 	r.run("rm -r ashlar-dev/placement ashlar-dev/hosts/*/state")
