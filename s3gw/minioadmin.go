@@ -75,8 +75,8 @@ func (c *call) runAdmin() (err error) {
 
 func (c *call) readAdminBody(found *minioadmin.Route) ([]byte, error) {
 	switch {
-	case !found.HasBody:
-		return nil, c.openBody()
+	case !found.HasBody: // mc sends an empty one without a length
+		return nil, nil
 	case c.r.ContentLength > minioadmin.BodyBytesMax:
 		return nil, s3.E(s3.EntityTooLarge, "The request has more than 256 KiB. Split the policy or the list.")
 	}

@@ -218,6 +218,9 @@ func TestAdminRequestsAreVerified(t *testing.T) {
 	}}).has(t, 400, "XAmzContentSHA256Mismatch")
 	w.do(t, testCall{method: "GET", target: "/minio/admin/v3/info", region: "elsewhere"}).has(t, 200, "arn:minio:sqs::lake:webhook")
 	w.as(t, rootOfHome, "GET", "/minio/admin/v4/info", "").has(t, 426, "XMinioAdminVersionMismatch")
+	w.do(t, testCall{method: "PUT", target: "/minio/admin/v3/set-user-status?accessKey=ann&status=enabled", tamper: func(r *http.Request) {
+		r.Body, r.ContentLength, r.TransferEncoding = io.NopCloser(strings.NewReader("")), -1, []string{"chunked"} // as mc sends it
+	}}).has(t, 404, "XMinioAdminNoSuchUser")
 	w.mc(t, rootOfHome, "POST", "service?action=restart", "").has(t, 501, "not supported")
 	for _, body := range []string{"", `{"secretKey":"12345678"}`, strings.Repeat("\x02", 100), sealed + "[", sealed + `{"secretKey":"short"}`} {
 		w.mc(t, rootOfHome, "PUT", "add-user?accessKey=ann", body).has(t, 400)
@@ -363,6 +366,8 @@ func TestNotificationWithARNOfMinIO(t *testing.T) {
 		w.as(t, rootOfHome, "PUT", "/bucket", "").want(t, 200, "")
 		if w.as(t, rootOfHome, "PUT", "/bucket?notification", c.doc).has(t, c.status); c.status == 200 {
 			w.as(t, rootOfHome, "GET", "/bucket?notification", "").has(t, 200, arn)
+			twice := strings.Replace(c.doc+c.doc, "</NotificationConfiguration><NotificationConfiguration>", "", 1)
+			w.as(t, rootOfHome, "PUT", "/bucket?notification", twice).has(t, 400, "overlapping prefixes")
 		}
 	}
 }

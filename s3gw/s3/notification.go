@@ -52,11 +52,18 @@ func ParseNotification(doc []byte) (*notify.Config, error) {
 		c.Rules = append(c.Rules, r)
 	}
 	if a, b := c.Overlap(); a != nil {
+		if a.MinIOARN() != "" && a.ARN == b.ARN && a.Prefix == b.Prefix && a.Suffix == b.Suffix && slices.Equal(a.Events, b.Events) {
+			return nil, notificationArgument(b.ID, strings.Join(b.Events, ", "), duplicateRule)
+		}
 		return nil, notificationArgument(b.ID, strings.Join(b.Events, ", "),
 			"Configurations overlap. Configurations on the same bucket cannot share a common event type: "+printable(a.ID)+" and "+printable(b.ID)+".")
 	}
 	return c, nil
 }
+
+// duplicateRule has S3's words, by which mc event add --ignore-existing knows that the rule exists.
+const duplicateRule = "An object key name filtering rule defined with overlapping prefixes, overlapping suffixes, " +
+	"or overlapping combinations of prefixes and suffixes for the same event types."
 
 func notificationArgument(name, value, message string) error {
 	return E(InvalidArgument, message).With("ArgumentName", printable(name)).With("ArgumentValue", printable(value))

@@ -29,7 +29,7 @@ import (
 
 var (
 	mcProgram  = flag.String("mc", "mc", "MinIO's client")
-	mcCommands = flag.Int("mc-commands", 60, "random mc commands of each seed")
+	mcCommands = flag.Int("mc-commands", 50, "random mc commands of each seed")
 )
 
 // The names that commands choose from. Some differ only in case, or are no names of IAM.
@@ -89,6 +89,10 @@ const mcChecks = `
 	admin user add m abc 1234567
 	admin user add m ROOT 12345678
 	admin user add m key1 12345678
+	admin user disable m app_user
+	admin user enable m app_user
+	admin group disable m staff
+	admin group enable m staff
 	admin user policy m ann
 	admin policy ls m
 	admin policy rm m readwrite
@@ -111,7 +115,7 @@ type mcPair struct {
 	sites  [2]*site
 	dir    string
 	random *rand.Rand
-	// secrets has the working secret of each user.
+	// secrets has the last secret of each user, also of a removed one.
 	secrets                              map[string]string
 	commands, succeeded, probes, allowed int
 }
@@ -163,12 +167,18 @@ func (p *mcPair) runRandom() {
 			s.do("PUT", name, "")
 		}
 	}
-	for _, start := range []string{"user add m " + mcUsers[0] + " 12345678", "user add m " + p.pick(mcUsers[1:]) + " 12345678", "policy create m app bucket.json"} {
+	other := p.pick(mcUsers[1:])
+	for _, start := range []string{
+		"user add m ann 12345678", "user add m " + other + " 12345678", "policy create m app bucket.json", "group add m staff " + other,
+		"policy attach m " + p.pick(mcPolicies[:6]) + " --user ann", "policy attach m " + p.pick(mcPolicies[:6]) + " --group staff",
+		"user svcacct add m " + other + " --access-key key1 --secret-key 12345678",
+		"user svcacct add m ann --access-key scoped1 --secret-key 12345678 --policy read.json",
+	} {
 		p.run("", strings.Fields("admin "+start))
 	}
 	for range *mcCommands {
 		line, sender := p.command(), ""
-		if user := p.pick(mcUsers); p.random.IntN(4) == 0 && p.secrets[user] != "" && !strings.HasPrefix(line, "anonymous") {
+		if user := p.pick(keysOf(p.secrets)); p.random.IntN(5) == 0 && !strings.HasPrefix(line, "anonymous") {
 			sender = user
 		}
 		if p.run(sender, strings.Fields(line)) {
@@ -178,8 +188,9 @@ func (p *mcPair) runRandom() {
 }
 
 func (p *mcPair) command() string {
-	user, group, policy, bucket := p.pick(mcUsers), p.pick(mcGroups), p.pick(mcPolicies), "m/"+p.pick(mcBuckets)
-	file, secret, key, plain := p.pick(keysOf(mcFiles)), p.pick(mcSecrets), p.pick(mcPlain, mcScoped), p.pick(mcPlain)
+	known := keysOf(p.secrets)
+	user, group, policy, bucket := p.pick(mcUsers, known, known, known), p.pick(mcGroups, mcGroups[:1]), p.pick(mcPolicies), "m/"+p.pick(mcBuckets)
+	file, secret, key, plain := p.pick(keysOf(mcFiles)), p.pick(mcSecrets), p.pick(mcPlain, mcScoped), p.pick(mcPlain, mcPlain[:1])
 	holder := p.pick([]string{"--user " + user, "--user ann", "--group " + group})
 	scope := p.pick([]string{"bucket.json", "read.json", "deny.json", "comma.json"})
 	changes := []string{
@@ -267,6 +278,11 @@ func normalized(v any) any {
 	case map[string]any:
 		if info, ok := v["info"].(map[string]any); ok {
 			v["mode"] = info["mode"]
+		}
+		accounts, _ := v["svcaccs"].([]any)
+		for i := range accounts { // MinIO leaves the other fields of this listing empty
+			account := accounts[i].(map[string]any)
+			accounts[i] = fmt.Sprint(account["accessKey"], account["expiration"])
 		}
 		for _, name := range ignoredFields {
 			delete(v, name)
