@@ -1,37 +1,3 @@
-// Package importer copies buckets from any S3 store, or a directory, into Ashlar: `ashlar import`.
-//
-// A run has four phases. The plan only reads: it identifies the source, and a final run names what it
-// is going to remove. Then come the guards and the question. The changes have three passes over the
-// buckets. The first walks the listings of both sides together, sends what is missing, and reports
-// what only the destination has. The second, in a final run, removes what the plan has named. The third
-// lists the source in other ways, checks each key, and then sets the bucket's configuration. A dry
-// run makes all its predictions in the first.
-//
-// Every step can be repeated: the id of a copy is its source's time and a hash of its source's id.
-// The destination marks each version with its source, and keeps a record of each source of a bucket.
-// The source receives only GET and HEAD.
-//
-//	endpoint.go   requests and retries      listing.go    listings, key by key
-//	source.go     what kind of store it is  walk.go       several listings side by side
-//	plan.go       the plan and its guards   origin.go     which source it is
-//	bucket.go     the passes over a bucket  match.go      versions and their copies
-//	key.go        the import of a key       check.go      the check of a key
-//	copy.go       the data of a version     compare.go    tags, locks and data
-//	removal.go    what a final run removes  tally.go      whether that is plausible
-//	keep.go       the copies for an undo    undo.go       the undo
-//	record.go     what earlier runs did     ownership.go  whose a setting is
-//	settings.go   a bucket's configuration  policy.go     its policy
-//	lifecycle.go  its lifecycle rules       predict.go    a copy in a dry run
-//	batch.go      bulk writes               directory.go  a directory as the source
-//	tree.go       its listing               file.go       the data of a file
-//
-//	settingsplan.go  the settings' part of the plan   settingsundo.go  their undo
-//	absence.go       what proves that there is none   publicblock.go   the public access block
-//	policytext.go    edits of a policy                effect.go        rules that MinIO applies otherwise
-//	difference.go    ids and acknowledgements         miniodata.go     MinIO's drives as a directory
-//	writes.go        imports that run at once         confirm.go       whether it is still the same source
-//	repetition.go    the undo of interrupted runs     differing.go     the short copy of a directory
-//	witness.go       whose a missing bucket is        shown.go         what --allow-removals covers
 package importer
 
 import (
