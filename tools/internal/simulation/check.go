@@ -37,7 +37,7 @@ type Failure struct {
 
 func (f *Failure) String() string { return fmt.Sprintf("violated: %s: %s", f.Property, f.Text) }
 
-// The lags that docs/internals/simulation.md states. They count from the last event.
+// The lags that the package comment states. They count from the last event.
 const (
 	// reportLag is for what the hosts know already.
 	reportLag = 10 * time.Second

@@ -11,5 +11,261 @@
 //	                     disks ──► truth.go ──► check.go ◄── status
 //
 // The checker takes nothing on trust: it knows the pieces from the disks, and the versions
-// from the responses that clients got. docs/internals/simulation.md lists the properties and the limits.
+// from the responses that clients got. docs/internals/simulation.md says how to run it.
+//
+// # What a seed chooses
+//
+//   - Cluster: 1 to 12 hosts in one to three zones, erasure codes from 2+1 to 8+4, 2 to 16 placement groups, 1
+//     to 4 metadata shards, disks 2 to 80 % full, latencies, slow or paused moves; in over a third of the
+//     seeds, the real segment log.
+//   - Clients: one to three gateways; PUT, GET, DELETE, copies, conditional writes, tags, locks, listings,
+//     multipart uploads, bulk loads, and the writes, replacements, removals and undos of imports from two
+//     sources, also several for one key at once; with or without versioning and encryption, with each ack
+//     option; objects of up to three stripes of 8 KiB.
+//   - Administrators, in an eighth of the seeds: create, suspend and delete accounts, also while they create a
+//     bucket; change their buckets and groups; verify the audit log. The audit job and the index builds run on
+//     each gateway.
+//   - Gateways: write most large objects directly; die during a PUT, or after it with pieces unsent.
+//   - Readers: of the change feed, of events, and from followers with a session token.
+//   - Disks: die, go offline, hang, fill up, lose capacity to other programs and regain it, drop copies that
+//     they acknowledge, fail the journal's writes for longer than trash-grace.
+//   - Hosts: die, lose power, hang, restart, lose their state directory; a zone goes offline.
+//   - State directories: fill up, rot.
+//   - Snapshots: in two fifths of the seeds; see Snapshots below.
+//   - Network: partitions, one-way cuts, a gateway cut from one host, no placement leader, lost responses.
+//   - Commands: add a host or disk, plan and apply, drain and pull, drain all disks onto new ones, cancel,
+//     pause, replace, remove, double the groups, change an erasure code, add a storage class, rewrite stored
+//     versions, set lifecycle transitions, add or move a shard, split up to three bucket partitions at once by
+//     hash or by range, move them, maintenance, declare lost, set lifecycle expiry, rotate keys as in
+//     docs/tasks/keys.md, back up, restore, recover shards.
+//
+// Most schedules have two to six events, and a few have up to 35. Nothing keeps them within the tolerance.
+//
+// A fault at a random time rarely falls between two steps of a commit, so some are aimed. A call is held when
+// a piece is stored or copied, before or after a commit, at the switch of a rewrite, at a step of a split or
+// during a snapshot. The event happens, and the call then continues or loses its response. Requests are aimed
+// too: between a rewrite's copy and its switch, while a split slows its writers, just before its fence, and at
+// an old leader after a write to the new one.
+//
+// # What is checked
+//
+// The checker records the pieces that each device has acknowledged, and keeps a model of the responses that
+// clients got.
+//
+//   - (a) A PUT is acknowledged only with enough pieces. A GET returns the right bytes, and succeeds if k
+//     pieces and a majority of the metadata replicas respond.
+//   - (b) No piece of a live version is deleted unless another disk has the same bytes. A copy that the
+//     simulation took away within the last minute counts. No row, acknowledged or not, refers to deleted
+//     pieces. No version expires early or while it is locked. While the status names a version that a restore
+//     of devices has taken, the pieces that it replaced stay.
+//   - (c) "ashlar status" promises no more than the disks and replicas can survive. HEALTHY means that every
+//     piece exists. "host ok-to-stop" is right.
+//   - (d) A disk that is called safe to pull has no only copy. For a failed disk: none that an unreadable
+//     stripe needs.
+//   - (e) Beyond the tolerance the status is UNAVAILABLE, lost objects are named, and requests get 503,
+//     never 404. Nothing is freed in the days after a shard is lost.
+//   - (f) After the last fault, and the remedies that the manual gives, the cluster is HEALTHY within an hour
+//     and has no warning. Within five days the disks hold nothing but one copy of each live piece, and the
+//     journal.
+//   - (g) Every fourth seed then loses all state directories and the placement quorum, five seconds after its
+//     last request. After a recovery from the journal on all disks but m, every GET is right. Restores and
+//     recoveries succeed.
+//   - (h) Requests for one key are linearizable; unknown outcomes stay open, and rejections have no effect.
+//     Listings have each version once. A feed reader skips no change and ends equal to the bucket. Each object
+//     has an event, and sequencers grow.
+//   - (i) No log line or error contains "invariant violated". Hard code states its invariants at its types,
+//     and a check method tests them before the step that changes data. A stored journal head that violates one
+//     is replaced, and "ashlar recover" counts a violation as a loss that needs consent.
+//   - (j) The audit log verifies, and has each acknowledged change once until its record may expire or be
+//     trimmed. A deleted account has no bucket, and acknowledged buckets and objects stay. ListBuckets and a
+//     group's members are exact.
+//   - (k) A real log opens, and then lists exactly the pieces that its device holds. Only a write that a crash
+//     interrupted may have either outcome.
+//
+// A separate gateway does rewrites, transitions and expiry, and may crash in the middle. It may switch a
+// version only to a copy with all pieces (b). At the end, each version must have its class and that class's
+// erasure code (f).
+//
+// The expected results do not come from the code under test. Expiry follows Amazon S3's rules: the days of a
+// current version count from its creation, and those of a noncurrent one from the creation of its successor.
+// The pieces that a PUT needs follow docs/reference/objects.md. The checker does use the product's decoders
+// for rows and extents, and the recovery's reader to learn how far the journal lags at the restore of a
+// snapshot.
+//
+// A recovery must not report an unbounded loss for a shard whose journal is intact (g). That is checked when a
+// HEALTHY cluster that was never restored or recovered loses only state directories, and all its disks
+// respond.
+//
+// Every exception to these properties is listed in the sections on excuses.
+//
+// # Snapshots
+//
+// One event copies any subset of these parts, of one, two or all hosts. The hosts run, are paused, or are
+// stopped for it. A later event puts the copies back.
+//
+// These are the parts, each with its effect after the restore:
+//
+//   - Index: The disks open with their old indexes.
+//   - Metadata store: The rest of the state directory is old.
+//   - Placement directory: The quorum has its old cluster map. Hosts and gateways restart, or keep running
+//     with the newer map.
+//   - Configuration: The host does not open the disks that were added since.
+//   - Keyring: All gateways have the old file.
+//   - One device, or all: It has its old content. The host restarts, or the disk is offline for seconds.
+//
+// In between come writes and other events, often added disks and hosts, drains, new shards with moved
+// partitions, and key rotations. In a third of the restores, another host or some disks are offline and return
+// later.
+//
+// The operator looks at the status after seconds or after days, and does what it asks for: add the missing
+// disks to the configuration, restore the keyring, or run "ashlar recover". All properties above hold
+// meanwhile. So no GET returns an older state or a false 404, no piece of an acknowledged version is freed,
+// and once the status is HEALTHY, every object must be readable. A disk that was offline until then may stop
+// an older shard when it returns. The model forgets what a recovery's report names, and some losses that
+// nobody names.
+//
+// # Excuses for requests
+//
+// The checker accepts each of these, in the case that follows it:
+//
+//   - An error that becomes a 503, a timeout, a conflict, or full disks: during any request. A write may then
+//     have either outcome. Only the checker's own reads must succeed, within 2 minutes.
+//   - A write that fails for an unknown encryption key: after a rotation has begun.
+//   - An unknown upload: after a request that may have ended it, or a recovery that may have undone it.
+//   - Either outcome of an acknowledged write, and a race that is not linearizable: if the request overlaps a
+//     recovery or a restore.
+//   - Fewer pieces than ack demands: for a completed upload, a copy onto itself, or a PUT that was held back,
+//     because their pieces were stored earlier.
+//   - A GET that keeps failing: while the network is cut, a host or disk hangs, responses are lost, or there
+//     is no placement leader; while a shard lacks a majority of replicas that are neither damaged nor
+//     restored. Restored ones count once the status is HEALTHY.
+//   - The same, under JOURNAL_BEHIND: after a split has begun; or with fewer than three replicas, in a run
+//     with encryption, rewrites or lifecycle rules.
+//   - The same, under SHARDS_UNAVAILABLE: if enough disks are silent to hold all copies of a journal stripe,
+//     or if the status names a missing checkpoint whose disks have all died or gone back. In that case the
+//     operator runs "ashlar shard accept-rollback" after the last fault, and the model forgets nothing.
+//   - The same, while the status is not HEALTHY: if the gateways have the keyring of a snapshot.
+//   - A missing event: for an object that is older than six days.
+//   - Sequencers of a key in either order: if the events are at most 20 seconds apart.
+//
+// # Excuses for status and deletion
+//
+// The checker accepts each of these, in the case that follows it:
+//
+//   - A status that promises too much, counted from the last event: for 10 seconds if all pieces of a stripe
+//     exist, and 2 minutes if one is missing or a replica is lost. These times hold for small clusters; in a
+//     large one, a search takes longer.
+//   - A wrong "safe to pull": for the 2 seconds in which no heartbeat can have reported that another copy is
+//     gone, or that a failed disk is back.
+//   - A wrong "host ok-to-stop": while the status lags, or for a stripe that is at most 10 seconds old.
+//   - Notes and BACKUP_OLD in the final status: always.
+//   - The deletion of a last copy: if the simulation took another copy away within the last minute.
+//   - The deletion of a replaced part of an open upload: also if a restore has taken the part that replaced
+//     it.
+//   - A row that refers to deleted pieces: if it came back with a recovery after the journal had met a full
+//     disk, or with a restore that the cluster cannot notice.
+//   - A real log that differs from its device: for a write that a crash interrupted, and for a piece that the
+//     log has reported as lost.
+//   - A transition at any time: always, since only the final class is checked.
+//   - An expiry at any time: if the version's last request or the expiry itself has an unknown outcome, or
+//     overlaps a recovery.
+//   - Noncurrent days that count from the version's own creation: if an earlier write of the key may have
+//     arrived later, an import wrote the key, or a recovery has run since.
+//   - A version that never expires: if it ever had a lock.
+//
+// # Excuses for recoveries
+//
+// The checker accepts each of these, in the case that follows it:
+//
+//   - The loss of changes: after "ashlar recover", those after the time that its report gives. After the
+//     restore of a backup, those that followed it.
+//   - A report that overstates the loss: if it gives a time, or if the journal is not known to be intact (see
+//     What is checked).
+//   - A recovery that fails: if the cluster is HEALTHY after at most three more, once the faults have ended.
+//   - An audit log that differs from its anchors, or lacks records of commands: after a recovery or restore
+//     that may have lost changes.
+//
+// # Excuses for losses that nobody names
+//
+// The restore of a snapshot may cause them in three cases. Each needs a metadata shard without a reachable
+// majority of current replicas, or an older placement quorum.
+//
+//   - The journal lags behind a shard with three replicas, by seconds or while it cannot be written. The model
+//     forgets the changes that the journal lacks.
+//   - A journal stripe from after the snapshot is destroyed, because too many devices died or went back too.
+//     The model forgets all changes since the snapshot.
+//   - The quorum and the metadata go back. The disks that are online, on the hosts that the old map names,
+//     have no piece of a shard's newer journal. They, or disks that went back and return later, have its old
+//     checkpoint. The model forgets all changes since the snapshot. The pieces of those that reached the
+//     journal must stay. When the disks return, these objects must come back, or the status or the recovery
+//     must name the loss. That holds also if a recovery ran before they returned.
+//
+// In the last two cases the cluster cannot know that it has gone back, and repeats positions and sequencers.
+// So it does in the first, if the quorum and all replicas go back and the journal has no change since the
+// snapshot. The run continues without its feed reader, events and sessions. It ends if it has an audit log.
+//
+// # Runs that end early
+//
+// The checker stops when its model no longer knows what the cluster should have. The seed then passes, unless
+// an invariant (i) is violated. A campaign prints the share of such seeds, and some of them for each reason.
+// No share fails it.
+//
+//   - "a recovery reports a loss without a bound": A shard's journal is damaged or has no checkpoint.
+//   - "the bucket's settings may be lost": A loss reaches back to the creation of the bucket.
+//   - "the cluster repeats the numbers of audit records": It cannot know that it has gone back, and the run
+//     has administrators.
+//   - "clients have seen two histories": The disks with a newer journal have returned, and the checker has
+//     tested what became of their objects.
+//
+// # What is real
+//
+// Each host is daemon.Start with its metadata replicas on Pebble, stripe coordinator, mover, repair queue,
+// consistency check, data check, trash, orphan search and journal. The placement leader is the real scheduler
+// and service. The gateway is s3gw/store with its clients. All deadlines and grace periods have their
+// production values.
+//
+// These parts are replaced, each by what follows it:
+//
+//   - Segment log: in some seeds nothing: it runs with its index and compaction on segment/simdev, with
+//     segments of 64 KiB. Every start calls segment.Open, and a power cut tears the writes that were not
+//     flushed. In the other seeds, a map of pieces.
+//   - Disk manager: rules for when a disk hangs or is full. The journal takes space, and has a small reserve.
+//     There is no scrub or bit rot: other campaigns cover those.
+//   - etcd and the other placement members: one leader on a store in memory that loses nothing.
+//   - The audit bucket; the quorum's audit records: lists in memory that lose responses.
+//   - HTTP, gRPC and TLS: direct calls without encoding.
+//   - The state directory: a file system in memory that loses unsynced writes in a power cut. It fills only up
+//     to its reserve.
+//   - The S3 protocol, authentication, the CLI, the read cache: nothing.
+//
+// A directory differs from a device in three ways. Its changing capacity is an event. Several that fail
+// together, and one that is set back, are the same events as for devices. Its file, reserve and growth are
+// tested on real file systems by tools/faultdisk. "ashlar provision" only sends S3 and IAM requests; its own
+// tests repeat, overlap and interrupt it against a gateway.
+//
+// All hosts have the same clock and the same release. A host that hangs is cut from the network and its disks,
+// but its timers run. A gateway that runs rewrites, events or the audit job does not restart after a snapshot.
+//
+// A split copies seven rows in a step, so that a few writes make it slow the clients. None begins
+// automatically in a campaign: "-run AutomaticSplits -split-seeds 100" plays its first seeds with the
+// gateways' split jobs.
+//
+// The clients do not use objects of several parts (an upload is completed with one), SSE-C, compliance mode,
+// suspended versioning, lifecycle aborts, feed trimming, replication, quotas, sign-on or the recording of
+// object requests.
+//
+// # How days pass
+//
+// Polling would take nearly all the CPU time, so the simulation has three paces (ashlar.Pacer). Work that a
+// message triggers is the same at each.
+//
+//   - Full, for 4 seconds after an event and 1 second after a change of the map. Polls: as in production.
+//   - Slowed, otherwise. Polls: heartbeats every 2.5 seconds; raft ticks and other polls every 10 to 60
+//     seconds.
+//   - Suspended, in long waits, for up to 13 hours at a time. Polls: none, as if all machines slept; each runs
+//     once at the end.
+//
+// A false status or a failing read counts only after it has lasted for its lag at full pace. A new polling
+// loop must use ashlar.PollTicker or ashlar.PollPause, or campaigns become slow. No mutex may be held during a
+// call to a disk or another host: virtual time stands still while a goroutine waits for one.
 package simulation

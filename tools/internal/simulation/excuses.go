@@ -1,6 +1,6 @@
 package simulation
 
-// What the restore of a snapshot may lose although no status names it. docs/internals/simulation.md lists these cases.
+// What the restore of a snapshot may lose although no status names it. The package comment lists these cases.
 
 import (
 	"slices"
