@@ -336,9 +336,9 @@ func TestFullControlForTheBucketsOwner(t *testing.T) {
 	}
 }
 
-// TestManualNamesTheConditionKeys: docs/tasks/identity.md lists those that there are.
+// TestManualNamesTheConditionKeys: docs/reference/permissions.md lists those that there are.
 func TestManualNamesTheConditionKeys(t *testing.T) {
-	page, err := os.ReadFile("../docs/tasks/identity.md")
+	page, err := os.ReadFile("../docs/reference/permissions.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -347,7 +347,7 @@ func TestManualNamesTheConditionKeys(t *testing.T) {
 			key += "KEY"
 		}
 		if !strings.Contains(string(page), "`"+key+"`") {
-			t.Errorf("docs/tasks/identity.md lacks %s", key)
+			t.Errorf("docs/reference/permissions.md lacks %s", key)
 		}
 	}
 }

@@ -4,6 +4,13 @@
 // body. The gateway serves each as a request of its own, all at once, and responds with a JSON
 // array of [Result] in the same order. This package knows nothing of what the headers mean.
 //
+// A request has up to 1,000 objects in 4 MiB. It is not atomic, and its objects are written in any
+// order. Each is authorized, checked, logged and rate-limited like a PUT, and one with a status of
+// 500 or more may have been stored. The objects share disk flushes and metadata transactions, except
+// that each has its own transaction in a bucket with a change feed, and in a partition that is being
+// split or moved. A gateway serves three requests at a time, and responds with 503 SlowDown if it has
+// more than 128 MiB of them in memory.
+//
 // The body is a sequence of objects. Numbers are unsigned varints, and a string is its length
 // followed by its bytes:
 //

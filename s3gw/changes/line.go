@@ -2,8 +2,24 @@
 //
 // Stream turns a store.Feed into lines: a snapshot where the reader has no position that
 // the feed reaches back to, and then the changes. It knows neither HTTP nor who may read.
-// The gateway calls it, and the tools decode its types. docs/tasks/changes.md describes the
-// lines; fields and types are added, never taken away.
+// The gateway calls it, and the tools decode its types. Fields and types of [Line] are added,
+// never taken away.
+//
+// # HTTP API
+//
+// Requests are signed with Signature Version 4. Times are RFC 3339.
+//
+//	GET  /BUCKET?x-ashlar-changes        with from, follow, prefix, since, until, actor, gateway
+//	POST /BUCKET?x-ashlar-changes=start  with keep, keep-changes
+//	POST /BUCKET?x-ashlar-changes=stop
+//
+// A response with follow has a line at least every 5 seconds, and ends after five minutes. Any
+// response may end early: without an End line, repeat the request from your position. A gateway
+// serves 64 responses at once, and 64 more to users who have fewer than four. Beyond that it
+// returns 503 SlowDown.
+//
+// A PUT to a versioned bucket has two edits: the new version, and the previous latest one.
+// Metadata bytes that are not UTF-8 become U+FFFD.
 package changes
 
 import (

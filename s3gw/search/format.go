@@ -6,6 +6,24 @@
 // not reached, or has passed meanwhile. The package knows neither HTTP nor who may search.
 // The gateway calls it, and the tools use its types.
 //
+// # HTTP API
+//
+// Requests are signed with Signature Version 4. Sizes are bytes, and times are RFC 3339.
+//
+//	POST /BUCKET?x-ashlar-search=start, =stop, =rebuild
+//	GET  /BUCKET?x-ashlar-search  with prefix, min-size, max-size, since, until, tag, meta,
+//	                              storage-class, after, limit
+//
+// Unknown parameters are rejected, and a bucket without an index returns 404 NoSuchConfiguration.
+// A gateway serves 64 searches at once, and 64 more to users who have fewer than four. Beyond that
+// it returns 503 SlowDown. The response is JSON lines, and is complete only if the last has the
+// type end. Clients ignore unknown types and fields.
+//
+//	object    a match, with key, size, modified and storage_class
+//	end       position, matches, and truncated if more than limit objects match
+//	building  the only line while the index is being built or lags by about 50,000 changes; retry
+//	working   keeps the connection alive
+//
 // # Format, version 1
 //
 // An object has a row for its size, its time, each tag, each item of metadata, and its

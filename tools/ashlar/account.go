@@ -17,7 +17,13 @@ func accountCommand() *cobra.Command {
 	create := &cobra.Command{Use: "create NAME", Short: "Create an account, and print its root key",
 		Example: "  ashlar account create physics --max-bytes 10TB --requests-per-second 500"}
 	set := &cobra.Command{Use: "set ACCOUNT", Short: "Change the limits of an account",
-		Long:    "Change the limits of an account. Those that you omit stay, and 0 removes one.",
+		Long: `Change the limits of an account. Those that you omit stay, and 0 removes one.
+
+The quota counts all versions and incomplete uploads in the account's buckets, whoever wrote them.
+Deletes always work. With several gateways, an account can exceed it by what the others accept in
+about six seconds, and the last changes of a crashed gateway count late. Bucket quotas are exact.
+
+The rate counts the requests of the account's keys, and the anonymous ones that its buckets allow.`,
 		Example: "  ashlar account set physics --max-bytes 20TB"}
 	rotate := &cobra.Command{Use: "rotate-key ACCOUNT", Short: "Replace the root key of an account",
 		Example: "  ashlar account rotate-key physics --overlap 1d"}
@@ -26,10 +32,17 @@ func accountCommand() *cobra.Command {
 	cmd := group("account", "Create, limit, suspend and delete accounts, and report their usage",
 		onAccount(create, addLimitFlags(create)), onAccount(set, addLimitFlags(set)),
 		onAccount(rotate, func(q url.Values) { q.Set(account.ParameterOverlap, overlap.String()) }),
-		onAccount(&cobra.Command{Use: "suspend ACCOUNT", Short: "Reject an account's keys, and all requests to its buckets"}, nil),
+		onAccount(&cobra.Command{Use: "suspend ACCOUNT", Short: "Reject an account's keys, and all requests to its buckets",
+			Long: `Reject an account's keys, sessions and presigned URLs, and all requests to its buckets.
+
+That applies within two seconds, and transfers that have begun finish. Inventory reports wait.
+Lifecycle rules, replication and notifications continue.`}, nil),
 		onAccount(&cobra.Command{Use: "resume ACCOUNT", Short: "End the suspension of an account"}, nil),
 		onAccount(&cobra.Command{Use: "delete ACCOUNT", Short: "Delete an account that has no buckets",
-			Long: "Delete an account with its users, keys and policies. One with buckets is rejected with exit code 3."}, nil),
+			Long: `Delete an account with its users, keys and policies. One with buckets is rejected with exit code 3.
+
+If the list shows "deleting", repeat the command. A later account of the same name has another id,
+so it inherits no permission, limit or usage.`}, nil),
 		asAdministrator(list, func(c *signed.Client, _ []string) error {
 			all, err := accounts.All(list.Context(), c)
 			if err != nil {
@@ -98,7 +111,22 @@ func accountReportCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "report [ACCOUNT]", Aliases: []string{"usage"}, Short: "Print a month's storage, requests and traffic as CSV", Args: cobra.MaximumNArgs(1),
 		Long: `Print a month's storage, requests and traffic as CSV.
 
-The cluster's root key gets all accounts. A key of any other account gets that account.`,
+The cluster's root key gets all accounts. A key of any other account gets that account.
+The last 24 months are kept, also for deleted buckets and accounts.
+
+bytes, objects    all versions, parts and delete markers at the end of the month, or now
+gb_hours          storage over time, in units of 10^9 bytes for one hour
+requests          requests; received_bytes and sent_bytes count their bodies
+
+A request counts for the bucket that allowed it. Others, such as denied ones and IAM, count for
+the sender's account, in a line without a bucket. Import ids and names into a spreadsheet as text.
+A name that it would evaluate gets a leading apostrophe.
+
+A gateway stores its counts every minute and when it stops. With more than 2,000 buckets in use it
+waits longer, up to an hour. A crash loses the requests since then, and none is counted twice.
+Each minute, it measures up to 1,000 buckets that it has changed. A survey measures 200 buckets a
+minute, and rests for an hour after each pass. After an upgrade, an idle bucket counts from when
+the survey reaches it.`,
 		Example: "  ashlar account report --month 2026-11 --totals"}
 	cmd.Flags().StringVar(&r.Month, "month", "", "month in UTC, as `YYYY-MM` (default: the current one)")
 	cmd.Flags().BoolVar(&r.Totals, "totals", false, "one line for each account instead of each bucket")

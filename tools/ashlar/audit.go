@@ -93,7 +93,11 @@ cluster and pass it to --head next time: that also exposes a log that was rewrit
 
 With a directory, it checks a copy of the audit bucket, including its object requests. With a
 file, or - for standard input, it checks only the chain. Neither needs a cluster, and both print
-what they could not check. The exit code is 1 if the log is damaged.`,
+what they could not check. The exit code is 1 if the log is damaged.
+
+A truncated copy is found only with a later --head. If the log has used several buckets, copy all
+of them into the directory. If a file is named by no record, copy again a minute later: one that
+remains is not part of the log.`,
 		Args: cobra.MaximumNArgs(1),
 	})
 	verify := func(report *auditing.Report, args []string) error {
@@ -161,7 +165,12 @@ func auditSetCommand() *cobra.Command {
 The bucket is created in the operator's account; one that exists must be empty and have object
 lock. From then on, only the log can write to it. Its objects are locked in compliance mode:
 nobody can delete them before --keep-for has passed. Later you can name another bucket, but not
-go without one. A setting that you omit stays as it is.`,
+go without one. A setting that you omit stays as it is. --keep-for is at most 36500d.
+
+Up to four notification targets get all later records, in order and at least once, as
+{"AuditRecords":[...]}. Adding one needs ashlar:GetAuditLog too. ashlar notify status shows its
+queue as audit:NAME. If that overflows, the receiver sees a gap in seq, which you can fill with
+ashlar audit --json --after-record NUMBER.`,
 		Args: cobra.NoArgs,
 	}
 	f := cmd.Flags()
@@ -212,7 +221,8 @@ func auditRequestsCommand() *cobra.Command {
 		Long: `Show or set whether a bucket's object requests are recorded.
 
 That includes reads, listings and denials. It needs an audit bucket: see ashlar audit set.
-Gateways apply a change within two seconds, and store their records every ten.`,
+Gateways apply a change within two seconds, and store their records every ten.
+A request never fails because it cannot be recorded. The setting needs ashlar:ManageAuditLog.`,
 		Args: oneOrTwoArgs("want a bucket, and on or off to change it"),
 	}, func(args []string) (string, url.Values, error) {
 		switch {

@@ -37,11 +37,25 @@ func changesCommand() *cobra.Command {
 Without --from, or with a position that has expired, a snapshot of all versions comes first.
 Store the position of the last line that you processed, and pass it to --from next time.
 
+snapshot-begin  discard your state and position
+object          store this version
+snapshot-end    your state now matches this position
+change          for each of its versions, store "after"; without that, delete "before"
+position        there is no change for you up to here
+gap             the history lacks part of the requested period
+end             everything that was acknowledged before the request has been sent
+
+Ignore unknown types and fields. The command reconnects when a gateway restarts.
+
 With --since, --until, --actor or --gateway, the command prints the history instead: who did
-what through which gateway.
+what through which gateway. Lifecycle rules appear as the actor s3.amazonaws.com, and changes
+from another site as the operation PutReplica.
 
 Changes are recorded from the first read or --start until --stop. Upgrade all gateways first:
-a version 1 gateway rejects writes to a bucket whose changes are recorded.`,
+a version 1 gateway rejects writes to a bucket whose changes are recorded.
+
+Reading needs ashlar:GetBucketChanges, which covers the entire bucket except what a policy denies.
+--start and --stop need ashlar:SetBucketChanges.`,
 		PreRunE: func(cmd *cobra.Command, _ []string) error { return exit.With(exit.Usage, o.check(cmd)) },
 	}
 	f := cmd.Flags()

@@ -34,11 +34,24 @@ func findCommand() *cobra.Command {
   ashlar find photos --meta camera --storage-class STANDARD_IA --json`,
 		Long: `Find the current objects of a bucket that meet all conditions, sorted by key.
 
-The result includes every previously acknowledged write, and names the change feed position
-for which it is exact.
+Values must match exactly; only metadata names and classes are case-insensitive. A search can have
+ten tags and metadata items. Write = within a name as \=. Programs should use --json, because keys
+with control characters are printed quoted. The result includes every previously acknowledged
+write, and names the change feed position for which it is exact.
 
 The first search creates the bucket's index and waits for it. The index is kept until --stop.
-Upgrade all gateways first: a version 1 gateway rejects writes to an indexed bucket.`,
+It takes two metadata rows for each object, and one more for each tag, metadata item and class
+other than STANDARD. Writes do not wait for it. It is rebuilt after a restore or a recovery, or if
+it lags by a day or 10,000,000 changes.
+Upgrade all gateways first: a version 1 gateway rejects writes to an indexed bucket.
+
+A search with a NAME=VALUE or such a class costs as much as its most selective one has matches.
+Any other scans all versions under the prefix if it has over about 100,000 matches. A search is
+interrupted if 16 MiB of unread keys change, and may be after 15 minutes. It then prints its last
+key, from which --after continues.
+
+Searching needs ashlar:SearchBucket, which reveals object keys and lets its holder test tags and
+metadata. Creating, dropping or rebuilding the index needs ashlar:SetBucketSearch.`,
 		Args: exactArgs(1, "a bucket"),
 		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0]) },
 	}

@@ -34,8 +34,17 @@ func provisionCommand() *cobra.Command {
         keys: [{id: gallery, secret-env: GALLERY_SECRET}]
 
 What the file omits stays as it is. An identity is removed only if it has "remove: true", and
-a bucket is never deleted. Several hosts may apply the same file at once. docs/tasks/provision.md in the
-manual lists all keys.`,
+a bucket is never deleted. Several hosts may apply the same file at once, but different files
+must not give one setting different values. docs/reference/provision-file.md lists all keys.
+
+A mistake in the file is reported with its line (exit code 2). The gateway then checks every step,
+also in a dry run. If one would fail, nothing changes (exit code 1). A gateway of version 4 cannot
+do that, so a run through it can stop halfway.
+
+A run revokes keys first, and creates keys only after the buckets and permissions. While a user's
+policies are exchanged, the old and the new ones both apply for a moment. After an outage, the
+next run continues. Replication rules come last, so that two clusters can provision rules to each
+other. If a destination cannot be used, the run applies everything else and exits with code 1.`,
 		Example: `  ashlar provision store.yaml --dry-run
   ashlar provision store.yaml
   ashlar provision --export store.toml`,

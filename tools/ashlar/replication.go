@@ -32,8 +32,23 @@ func onReplicated(cmd *cobra.Command, run bucketFunc) *cobra.Command {
 
 func replicationStatusCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "status BUCKET",
-		Short:   "Show the backlog and the failures of each destination",
+		Use:   "status BUCKET",
+		Short: "Show the backlog and the failures of each destination",
+		Long: `Show the backlog and the failures of each destination.
+
+up to date  every change was sent, and the destination still has the newest version
+sending     changes wait, or existing versions are being checked
+incomplete  the destination lacks versions that only resync sends: replicas, or versions that it
+            had before. If they were deleted there on purpose, delete them here too
+unknown     the destination could not be checked; verify compares both sides
+failing     it rejects versions; each is retried at least every 5 minutes, and the others continue
+away        it accepts nothing, and is retried every 15 seconds
+disabled    all its rules are disabled
+
+The status misses the deletion of an older version at the destination, and a restored snapshot
+that lacks only changes to older versions. verify finds both.
+
+The command needs ashlar:GetReplicationStatus.`,
 		Example: "  ashlar replication status photos",
 	}
 	asJSON := cmd.Flags().Bool("json", false, "print JSON")
@@ -57,7 +72,8 @@ func replicationResyncCommand() *cobra.Command {
 		Long: `Resend what the destinations lack, including replicas.
 
 Every version is looked up at each destination, and only missing ones are sent. Use this after
-a destination has lost data, or to fill a new site from the surviving one.`,
+a destination has lost data, or to fill a new site from the surviving one.
+The command needs s3:PutReplicationConfiguration.`,
 		Example: "  ashlar replication resync photos",
 	}
 	return onReplicated(cmd, func(c *signed.Client, bucket string) error {
@@ -79,7 +95,8 @@ pending  it has not been sent yet
 extra    only the destination has it
 differs  size, content, or which version is current; with --deep also metadata, tags, lock
 
-Concurrent writes may be listed too. The exit code is 10 if anything differs.`,
+Concurrent writes may be listed too. The exit code is 10 if anything differs.
+The command needs ashlar:VerifyReplication.`,
 		Example: `  ashlar replication verify photos
   ashlar replication verify photos --prefix raw/ --deep`,
 	}

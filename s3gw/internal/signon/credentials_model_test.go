@@ -1,6 +1,6 @@
 package signon_test
 
-// The model of docs/tasks/identity.md, "When credentials end", and of docs/tasks/sign-on.md, "When access ends".
+// The model of docs/reference/permissions.md, "When credentials end", and of docs/tasks/sign-on.md, "When access ends".
 // It knows no row, token or counter: a credential has parts, and works while all of them do.
 
 import (

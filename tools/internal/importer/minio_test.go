@@ -78,7 +78,7 @@ func startMinIO(t *testing.T, dir string) (from, to site, command func(string, .
 	return from, to, command, execute
 }
 
-// TestPage runs the commands of the manual's page.
+// TestPage runs the commands of the manual's pages.
 func TestPage(t *testing.T) {
 	dir := t.TempDir()
 	from, to, command, execute := startMinIO(t, dir)
@@ -97,8 +97,8 @@ func TestPage(t *testing.T) {
 		execute(*mcProgram, strings.Fields(line)...)
 	}
 	names := strings.NewReplacer("https://minio.example:9000", from.Endpoint, "old-iam", "m-iam")
-	show := func(heading string, number int, succeeds bool) {
-		blocks, err := pages.Below("../../../docs/tasks/import.md", heading, "console")
+	show := func(page, heading string, number int, succeeds bool) {
+		blocks, err := pages.Below("../../../docs/tasks/"+page, heading, "console")
 		must(t, err)
 		shown := blocks[number].Commands()[0]
 		out, err := command(devtest.Program(t), strings.Fields(names.Replace(shown.Line))[1:]...).CombinedOutput()
@@ -107,12 +107,13 @@ func TestPage(t *testing.T) {
 		}
 		must(t, shown.Check(string(out), *update))
 	}
-	show("Prepare", 0, true)
+	show("import-users.md", "Users and policies from MinIO", 0, true)
+	show("import.md", "Prepare", 0, true)
 	execute(devtest.Program(t), "import", from.Endpoint, "--iam", "m-iam-info.zip")
 	from.do("DELETE", "reports/2026/draft.pdf", "")
 	from.put("photos/new.jpg", "new")
-	show("Prepare", 1, false)
-	show("Cut over", 0, true)
+	show("import.md", "Prepare", 1, false)
+	show("import.md", "Cut over", 0, true)
 }
 
 // TestMinIO imports a real MinIO into a real cluster with the real command, and kills it twice.

@@ -114,7 +114,7 @@ func TestMistakesNameTheirLine(t *testing.T) {
 }
 
 func TestManualHasEveryKey(t *testing.T) {
-	page, err := textfile.Read("../../../docs/tasks/provision.md")
+	page, err := textfile.Read("../../../docs/reference/provision-file.md")
 	must(t, err)
 	var visit func(reflect.Type)
 	visit = func(typ reflect.Type) {
@@ -124,7 +124,7 @@ func TestManualHasEveryKey(t *testing.T) {
 		case reflect.Struct:
 			for key, f := range fieldsOf(typ) {
 				if visit(f.Type); !strings.Contains(string(page), "`"+key+"`") {
-					t.Errorf("docs/tasks/provision.md lacks the key %s", key)
+					t.Errorf("docs/reference/provision-file.md lacks the key %s", key)
 				}
 			}
 		}

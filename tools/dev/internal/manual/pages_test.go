@@ -127,6 +127,8 @@ func TestPages(t *testing.T) {
 	r.show("tasks/disks.md", "Drain a disk, host or rack", 0)
 	r.show("tasks/rewrite.md", "Choose a class", 0)
 
+	r.showPage("tasks/console.md")
+	r.showPage("tasks/import-directory.md")
 	r.follow("tasks/provision.md", "Apply a file")
 	r.show("tasks/provision.md", "Apply a file", 0)
 	r.follow("tasks/provision.md", "Export a cluster")
