@@ -1,7 +1,11 @@
-# docs/start/kubernetes.md explains the tasks. "Fixed" values cannot change after the installation.
+# docs/start/kubernetes.md explains the tasks. Helm rejects a change of a "fixed" value after the installation.
 
 # 1, or 3 to 100. A cluster can grow and shrink, but one pod cannot become a cluster.
 replicas: 3
+
+# A parent chart's values. imageRegistry replaces the registry of image.repository, and
+# imagePullSecrets are added to the chart's own. Others are ignored.
+global: {}
 
 image:
   repository: localhost/ashlar
@@ -14,21 +18,29 @@ imagePullSecrets: []
 
 auth:
   # A Secret with the keys accessKey, secretKey and clusterSecret, in place of the next three values.
+  # After you change a Secret of your own, run `kubectl rollout restart` on the StatefulSet.
   existingSecret: ""
   # The root key.
   accessKey: ADMIN
   secretKey: ""
   # At least 32 characters; fixed. The CA and the keyring are derived from it, so keep a copy.
   clusterSecret: ""
-  # A Secret whose key "keyring" is used in place of the derived keyring.
+  # A Secret whose key "keyring" is used in place of the derived keyring, so that you can rotate it.
   keyringSecret: ""
 
-# Each pod's file system volume: metadata and, without block volumes, objects. Size and class are fixed.
+# Each pod's file system volume: metadata and, without block volumes, objects. All but capacity are fixed.
 persistence:
+  # false is for tests: the objects are lost with the pods.
+  enabled: true
+  # A claim of your own, for replicas: 1. The pods of a cluster use existing claims named data-NAME-0 and so on.
+  existingClaim: ""
+  # To raise it, see "Expand the volumes" in kubernetes.md.
   size: 20Gi
   # Default: the cluster's default class. "-" selects volumes without a class.
+  # Prefer a class without replication of its own.
   storageClass: ""
-  # Upper limit for the objects on a volume that does not enforce its size. It can be raised.
+  # Upper limit for the objects on a volume that does not enforce its size, such as a directory of
+  # the node. It can be raised.
   capacity: ""
 
 # Each pod's raw block volumes for objects. Count, size and class are fixed.
@@ -36,13 +48,16 @@ blockVolumes:
   count: 0
   size: 100Gi
   storageClass: ""
-  # The group that owns block devices on the nodes, usually "disk". null adds no group.
+  # The group that owns block devices on the nodes, usually "disk". A pod's log names it if it is
+  # another. null adds no group.
   group: 6
 
 # Erasure code of a new store, such as "4+2". Default: by the number of pods and volumes.
 erasureCode: ""
 
-# Buckets, users, groups and policies, as in docs/tasks/provision.md. Every pod applies them when it starts.
+# Buckets, users, groups and policies, as in docs/tasks/provision.md. A change restarts the pods, and
+# each applies them when it starts. Helm checks the keys and the form of the values. What only the
+# store can reject, such as a policy, appears in `ashlar status` as PROVISION_FAILED.
 provision: {}
 # Secrets that are mounted at /secrets/NAME, for "secret-file" in provision and in gatewayConfig.
 mountSecrets: []
@@ -54,15 +69,22 @@ daemonConfig: ""
 trustedProxies: []
 
 tls:
-  # A Secret of the type kubernetes.io/tls. It adds HTTPS to the Service.
+  # A Secret of the type kubernetes.io/tls. The pods then serve HTTPS themselves, also for the console.
   secretName: ""
 
 service:
   type: ClusterIP
   port: 9000
   httpsPort: 9443
+  # For the types NodePort and LoadBalancer. 0 lets Kubernetes choose.
+  nodePort: 0
+  httpsNodePort: 0
+  # For the type LoadBalancer: the networks of the clients. Default: all.
+  loadBalancerSourceRanges: []
   annotations: {}
 
+# It needs trustedProxies. Use its annotations to lift the limit on request bodies and to turn
+# buffering off, as docs/tasks/proxies.md says for any proxy.
 ingress:
   enabled: false
   className: ""
@@ -76,6 +98,7 @@ console:
   enabled: false
   mode: read-write
   # Sessions are local to a pod, so this Ingress needs your controller's setting for sticky sessions.
+  # Also put console-s3-url = "https://s3.example.com" into gatewayConfig.
   ingress:
     enabled: false
     className: ""
@@ -86,15 +109,27 @@ console:
 metrics:
   # Serves /metrics without authentication. A ServiceMonitor implies it.
   enabled: false
+  # It needs the Prometheus operator. docs/tasks/monitoring.md has the alert rules.
   serviceMonitor:
     enabled: false
     interval: 30s
     labels: {}
 
-# How long a deleted pod keeps running while the cluster cannot spare it.
+# Closes the internal ports to all other pods. Outgoing traffic is not restricted.
+networkPolicy:
+  enabled: false
+  # false limits S3, the console and the metrics to pods with the label NAME-client: "true", and to "from".
+  allowExternal: true
+  # As in a NetworkPolicy: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: ingress}}}]
+  from: []
+
+# How long a deleted pod keeps running while the cluster cannot spare it. Stopping it then loses no
+# data, but requests can fail until it is back. A forced deletion skips the wait.
 stopWaitSeconds: 3600
 podDisruptionBudget:
   enabled: true
+  # AlwaysAllow lets a node drain evict a pod that is not ready. "" omits the field.
+  unhealthyPodEvictionPolicy: AlwaysAllow
 
 # "required", "preferred" or "none".
 spread:
@@ -103,11 +138,13 @@ spread:
   # At most one pod on a node.
   nodes: preferred
 
-resources:
-  requests:
-    cpu: 100m
-    memory: 512Mi
+# Unless you set a request or limit for them, a pod requests 500m of CPU, and the memory of
+# docs/start/sizing.md: 4Gi, plus 256Mi for each block volume beyond two. null requests nothing.
+# Buffers, caches and the Go heap follow a memory limit. For a trial: {limits: {memory: 1Gi}}.
+resources: {}
 
+# true omits runAsUser, runAsGroup and fsGroup of podSecurityContext, which OpenShift assigns.
+openshift: false
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532
@@ -123,17 +160,29 @@ securityContext:
   capabilities:
     drop: [ALL]
 
+# The pods get no token for the Kubernetes API.
+serviceAccount:
+  create: false
+  # Default: with create, NAME; otherwise the namespace's default account.
+  name: ""
+  annotations: {}
+# The same as serviceAccount.name.
+serviceAccountName: ""
+
 nodeSelector: {}
 tolerations: []
 affinity: {}
 priorityClassName: ""
-serviceAccountName: ""
+# For all resources and the pods, but not for the claims.
+commonLabels: {}
 podLabels: {}
 podAnnotations: {}
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
 
-# Both are part of the pods' DNS names, and fixed.
+# These three are part of the pods' DNS names, and fixed. NAME is fullnameOverride, or else the
+# release's name followed by nameOverride, which defaults to the chart's name or alias.
+nameOverride: ""
 fullnameOverride: ""
 clusterDomain: cluster.local

@@ -1,5 +1,16 @@
+{{/* With --reuse-values, Helm keeps the defaults of the installed version. So a newer value may be
+missing, which (.Values.a).b tolerates. */}}
+
+{{/* The chart's name, or its alias in a parent chart. */}}
+{{- define "ashlar.alias" -}}
+{{- .Chart.Name | lower | replace "_" "-" -}}
+{{- end }}
+
+{{/* An alias is always appended, because the release's name may contain two of them. */}}
 {{- define "ashlar.name" -}}
-{{- .Values.fullnameOverride | default (contains "ashlar" .Release.Name | ternary .Release.Name (printf "%s-ashlar" .Release.Name)) -}}
+{{- $own := .Values.nameOverride | default (include "ashlar.alias" .) }}
+{{- $inRelease := and (or .Values.nameOverride (eq $own "ashlar")) (contains $own .Release.Name) }}
+{{- .Values.fullnameOverride | default (empty $inRelease | ternary (printf "%s-%s" .Release.Name $own) .Release.Name) -}}
 {{- end }}
 
 {{/* Not empty if the pods form a cluster. */}}
@@ -27,10 +38,71 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- $root := first . -}}
 name: {{ print (include "ashlar.name" $root) (last .) | quote }}
 namespace: {{ $root.Release.Namespace | quote }}
-labels:
-  {{- include "ashlar.selector" $root | nindent 2 }}
-  app.kubernetes.io/version: {{ $root.Chart.AppVersion | quote }}
-  app.kubernetes.io/managed-by: {{ $root.Release.Service }}
+labels: {{- include "ashlar.labels" $root | nindent 2 }}
+{{- end }}
+
+{{- define "ashlar.labels" -}}
+{{- $own := dict "app.kubernetes.io/version" .Chart.AppVersion "app.kubernetes.io/managed-by" .Release.Service }}
+{{- merge (include "ashlar.selector" . | fromYaml) $own (omit (.Values.commonLabels | default dict) "app.kubernetes.io/component") | toYaml }}
+{{- end }}
+
+{{- define "ashlar.image" -}}
+{{- $repository := .Values.image.repository }}
+{{- with (.Values.global).imageRegistry | default "" | trimSuffix "/" }}
+  {{- if not (hasPrefix (print . "/") $repository) }}
+    {{- $repository = print . "/" (regexReplaceAll "^(localhost|[^/]*[.:][^/]*)/" $repository "") }}
+  {{- end }}
+{{- end }}
+{{- /* Helm reads the numbers of a values file as floats. */}}
+{{- $tag := kindIs "float64" .Values.image.tag | ternary (int64 .Values.image.tag) .Values.image.tag | toString }}
+{{- $repository }}:{{ has $tag (list "" "<nil>") | ternary .Chart.AppVersion $tag }}{{ with .Values.image.digest }}@{{ . }}{{ end }}
+{{- end }}
+
+{{/* Parent charts list either names or references. */}}
+{{- define "ashlar.pullSecrets" -}}
+{{- $all := .Values.imagePullSecrets | default list }}
+{{- range (.Values.global).imagePullSecrets }}
+  {{- $all = append $all (kindIs "string" . | ternary (dict "name" .) .) }}
+{{- end }}
+{{- with $all }}imagePullSecrets: {{ uniq . | toJson }}{{ end }}
+{{- end }}
+
+{{- define "ashlar.serviceAccount" -}}
+{{- (.Values.serviceAccount).name | default .Values.serviceAccountName | default (empty (.Values.serviceAccount).create | ternary "" (include "ashlar.name" .)) }}
+{{- end }}
+
+{{/* A default in values.yaml would be merged with the user's limit, and could exceed it. */}}
+{{- define "ashlar.resources" -}}
+{{- $resources := deepCopy .Values.resources }}
+{{- $requests := $resources.requests | default dict }}
+{{- $memory := printf "%dMi" (sub (int .Values.blockVolumes.count) 2 | max 0 | mul 256 | add 4096) }}
+{{- range $name, $amount := dict "cpu" "500m" "memory" $memory }}
+  {{- if not (or (hasKey $requests $name) (hasKey ($resources.limits | default dict) $name)) }}
+    {{- $_ := set $requests $name $amount }}
+  {{- end }}
+{{- end }}
+{{- set $resources "requests" $requests | toYaml }}
+{{- end }}
+
+{{/* Not empty if the pods keep their volumes. */}}
+{{- define "ashlar.persistent" -}}
+{{- if ne (toString .Values.persistence.enabled) "false" }}true{{ end -}}
+{{- end }}
+
+{{/* The values of the StatefulSet that cannot change, as strings; see fixed.yaml. */}}
+{{- define "ashlar.fixed" -}}
+replicas: {{ empty (include "ashlar.cluster" .) | ternary "1" "3 or more" | quote }}
+persistence.enabled: {{ include "ashlar.persistent" . | default "false" | quote }}
+persistence.existingClaim: {{ .Values.persistence.existingClaim | default "" | quote }}
+{{- if and (include "ashlar.persistent" .) (not .Values.persistence.existingClaim) }}
+persistence.size: {{ quote .Values.persistence.size }}
+persistence.storageClass: {{ .Values.persistence.storageClass | default "" | quote }}
+{{- end }}
+blockVolumes.count: {{ int .Values.blockVolumes.count | quote }}
+{{- if int .Values.blockVolumes.count }}
+blockVolumes.size: {{ quote .Values.blockVolumes.size }}
+blockVolumes.storageClass: {{ .Values.blockVolumes.storageClass | default "" | quote }}
+{{- end }}
 {{- end }}
 
 {{/* A second spread constraint would not do: the scheduler ignores both on nodes without a zone. */}}

@@ -21,3 +21,19 @@
 {{- if and .Values.console.ingress.enabled (not (include "ashlar.consoleService" .)) }}
   {{- fail "console.ingress needs console.enabled, and trustedProxies or tls.secretName" }}
 {{- end }}
+{{- if and .Values.persistence.existingClaim (or (include "ashlar.cluster" .) (not (include "ashlar.persistent" .))) }}
+  {{- fail (printf "persistence.existingClaim needs replicas: 1 and persistence.enabled. The pods of a cluster use the claims data-%s-0 and so on, if those exist" $name) }}
+{{- end }}
+{{- if and (int .Values.blockVolumes.count) (not (include "ashlar.persistent" .)) }}
+  {{- fail "blockVolumes need persistence.enabled, for their metadata" }}
+{{- end }}
+{{- with .Values.service }}
+  {{- if and (or .nodePort .httpsNodePort) (eq .type "ClusterIP") }}
+    {{- fail "service.nodePort and service.httpsNodePort need service.type NodePort or LoadBalancer" }}
+  {{- else if and .loadBalancerSourceRanges (ne .type "LoadBalancer") }}
+    {{- fail "service.loadBalancerSourceRanges needs service.type LoadBalancer" }}
+  {{- end }}
+{{- end }}
+{{- if and (.Values.networkPolicy).from (ne (toString (.Values.networkPolicy).allowExternal) "false") }}
+  {{- fail "networkPolicy.from restricts nothing unless networkPolicy.allowExternal is false" }}
+{{- end }}

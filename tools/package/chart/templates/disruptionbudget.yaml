@@ -5,6 +5,9 @@ metadata:
   {{- include "ashlar.metadata" (list . "") | nindent 2 }}
 spec:
   maxUnavailable: 1
+  {{- with dig "unhealthyPodEvictionPolicy" "AlwaysAllow" .Values.podDisruptionBudget }}
+  unhealthyPodEvictionPolicy: {{ . }}
+  {{- end }}
   selector:
     matchLabels: {{- include "ashlar.selector" . | nindent 6 }}
 {{- end }}

@@ -3,10 +3,7 @@
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  {{- include "ashlar.metadata" (list $ "") | nindent 2 }}
-    {{- with .labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+  {{- merge (dict "labels" (deepCopy (.labels | default dict))) (include "ashlar.metadata" (list $ "") | fromYaml) | toYaml | nindent 2 }}
 spec:
   jobLabel: app.kubernetes.io/name
   selector:

@@ -7,11 +7,14 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.service.type }}
+  {{- with .Values.service.loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
   selector: {{- include "ashlar.selector" . | nindent 4 }}
   ports:
-    - {name: http, port: {{ .Values.service.port }}, targetPort: http}
+    - {name: http, port: {{ .Values.service.port }}, targetPort: http{{ with .Values.service.nodePort }}, nodePort: {{ . }}{{ end }}}
     {{- if .Values.tls.secretName }}
-    - {name: https, port: {{ .Values.service.httpsPort }}, targetPort: https}
+    - {name: https, port: {{ .Values.service.httpsPort }}, targetPort: https{{ with .Values.service.httpsNodePort }}, nodePort: {{ . }}{{ end }}}
     {{- end }}
 ---
 apiVersion: v1

@@ -1,11 +1,14 @@
 {{- $name := include "ashlar.name" . }}
 {{- $cluster := include "ashlar.cluster" . }}
 {{- $component := empty $cluster | ternary "single" "cluster" }}
+{{- $ownClaim := and (include "ashlar.persistent" .) (not .Values.persistence.existingClaim) }}
 {{- $disks := untilStep 1 (add1 .Values.blockVolumes.count | int) 1 }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   {{- include "ashlar.metadata" (list . "") | nindent 2 }}
+  annotations:
+    ashlar/fixed-values: {{ include "ashlar.fixed" . | fromYaml | toJson | quote }}
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ $name }}-peers
@@ -24,10 +27,11 @@ spec:
   template:
     metadata:
       {{- $labels := set (include "ashlar.selector" . | fromYaml) "app.kubernetes.io/component" $component }}
-      labels: {{- merge $labels (.Values.podLabels | default dict) | toYaml | nindent 8 }}
+      labels: {{- merge $labels (.Values.podLabels | default dict) (.Values.commonLabels | default dict) | toYaml | nindent 8 }}
       annotations:
-        {{- /* The cluster secret keeps a weak root secret from being guessed through the checksum. */}}
-        checksum/config: {{ list .Values.provision .Values.auth | toJson | sha256sum | quote }}
+        {{- /* The cluster secret keeps a weak root secret from being guessed through the checksum.
+        A pod grows into an expanded volume when it starts. */}}
+        checksum/config: {{ list .Values.provision .Values.auth .Values.persistence.size | toJson | sha256sum | quote }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -36,11 +40,20 @@ spec:
       enableServiceLinks: false
       terminationGracePeriodSeconds: {{ empty $cluster | ternary 0 .Values.stopWaitSeconds | add 60 }}
       {{- $security := deepCopy (.Values.podSecurityContext | default dict) }}
+      {{- if .Values.openshift }}
+      {{- $security = omit $security "runAsUser" "runAsGroup" "fsGroup" }}
+      {{- end }}
       {{- if and $disks (not (kindIs "invalid" .Values.blockVolumes.group)) }}
       {{- $_ := set $security "supplementalGroups" (append ($security.supplementalGroups | default list) .Values.blockVolumes.group) }}
       {{- end }}
       securityContext: {{- toYaml $security | nindent 8 }}
-      {{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" "serviceAccountName" }}
+      {{- with include "ashlar.pullSecrets" . }}
+      {{ . }}
+      {{- end }}
+      {{- with include "ashlar.serviceAccount" . }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
+      {{- range $key := list "nodeSelector" "tolerations" "priorityClassName" }}
       {{- with index $.Values $key }}
       {{- dict $key . | toYaml | nindent 6 }}
       {{- end }}
@@ -58,10 +71,8 @@ spec:
       {{- end }}
       containers:
         - name: ashlar
-          {{- with .Values.image }}
-          image: "{{ .repository }}:{{ .tag | default $.Chart.AppVersion }}{{ with .digest }}@{{ . }}{{ end }}"
-          imagePullPolicy: {{ .pullPolicy }}
-          {{- end }}
+          image: {{ include "ashlar.image" . | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
           env:
             - {name: ASHLAR_ACCESS_KEY_FILE, value: /auth/accessKey}
             - {name: ASHLAR_SECRET_KEY_FILE, value: /auth/secretKey}
@@ -115,10 +126,11 @@ spec:
                 command: [/usr/bin/ashlar, container, ok-to-stop, --timeout, {{ int .Values.stopWaitSeconds }}s]
           {{- end }}
           terminationMessagePolicy: FallbackToLogsOnError
-          {{- range $key := list "resources" "securityContext" }}
-          {{- with index $.Values $key }}
-          {{- dict $key . | toYaml | nindent 10 }}
+          {{- if kindIs "map" .Values.resources }}
+          resources: {{- include "ashlar.resources" . | nindent 12 }}
           {{- end }}
+          {{- with .Values.securityContext }}
+          securityContext: {{- toYaml . | nindent 12 }}
           {{- end }}
           volumeMounts:
             - {name: data, mountPath: /data}
@@ -142,6 +154,11 @@ spec:
             {{- end }}
           {{- end }}
       volumes:
+        {{- if .Values.persistence.existingClaim }}
+        - {name: data, persistentVolumeClaim: {claimName: {{ quote .Values.persistence.existingClaim }}}}
+        {{- else if not $ownClaim }}
+        - {name: data, emptyDir: {}}
+        {{- end }}
         - name: auth
           projected:
             defaultMode: 288 # 0440
@@ -169,7 +186,10 @@ spec:
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
+  {{- if or $ownClaim $disks }}
   volumeClaimTemplates:
+  {{- end }}
+    {{- if $ownClaim }}
     - apiVersion: v1
       kind: PersistentVolumeClaim
       metadata:
@@ -178,6 +198,7 @@ spec:
       spec:
         volumeMode: Filesystem
         {{- include "ashlar.claim" .Values.persistence | nindent 8 }}
+    {{- end }}
     {{- range $disks }}
     - apiVersion: v1
       kind: PersistentVolumeClaim

@@ -9,8 +9,6 @@ import (
 	"fmt"
 	"maps"
 	"net"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -32,7 +30,7 @@ func TestCampaign(t *testing.T) {
 		t.Setenv("AWS_MAX_ATTEMPTS", "1")
 		t.Setenv("AWS_DEFAULT_REGION", "us-east-1")
 		c := startCluster(t, dir)
-		c.addVolumes(t, "Filesystem", 4)
+		c.addVolumes(t, "Filesystem", 8)
 		run(t, "kubectl", "create", "--filename", dir+"/monitor.json")
 		run(t, "kubectl", "label", "namespace/default", "pod-security.kubernetes.io/enforce=restricted")
 		step(t, "manifests", func(t *testing.T) {
@@ -40,6 +38,7 @@ func TestCampaign(t *testing.T) {
 				apply(t, render(t, "--values", values), "--dry-run=server", "--validate=strict")
 			}
 		})
+		t.Run("restores", (&release{cluster: c}).restores)
 		step(t, "single", c.single)
 		step(t, "compose", c.compose)
 		t.Run("cluster", (&release{cluster: c}).test)
@@ -54,6 +53,9 @@ func step(t *testing.T, name string, f func(*testing.T)) bool {
 	return ok
 }
 
+// smallRequests let five pods fit on the nodes, however small the machine is.
+const smallRequests = "resources: {requests: {cpu: 100m, memory: 512Mi}}"
+
 // release is the installation that the manual describes.
 type release struct {
 	*cluster
@@ -61,7 +63,7 @@ type release struct {
 }
 
 func (r *release) test(t *testing.T) {
-	if !step(t, "install", r.install) {
+	if !step(t, "install", func(t *testing.T) { r.install(t, smallRequests) }) {
 		return
 	}
 	clients := []*client{{}, {}}
@@ -139,15 +141,22 @@ func (r *release) healthy(t *testing.T, hosts int) {
 	})
 }
 
-func (r *release) install(t *testing.T) {
-	tools, err := filepath.Abs(repository + "/tools")
-	check(t, err)
-	check(t, os.Symlink(tools, r.dir+"/tools"))
+// useChart decides which chart the manual's commands find.
+func (r *release) useChart(t *testing.T, path string) {
+	run(t, "mkdir", "-p", r.dir+"/dist")
+	run(t, "ln", "-sfnr", path, r.dir+"/dist/ashlar-VERSION.tgz")
+}
+
+// install adds some lines to the manual's values.
+func (r *release) install(t *testing.T, values string) {
+	run(t, "ln", "-sfnr", repository+"/tools", r.dir+"/tools")
+	r.useChart(t, chart)
 	blocks, err := pages.Below(page, "Install", "yaml", "console")
 	check(t, err)
 	write(t, r.dir+"/values.yaml", strings.Join(blocks[0].Lines, "\n")+`
 metrics: {serviceMonitor: {enabled: true}}
-extraEnv: [{name: ASHLAR_LOG_LEVEL, value: info}, {name: GOMAXPROCS, value: "1"}]`)
+extraEnv: [{name: ASHLAR_LOG_LEVEL, value: info}, {name: GOMAXPROCS, value: "1"}]
+`+values)
 	r.follow(t, "Install")
 	r.await(t, "ashlar", 3)
 	r.address = serviceAddress(t, "ashlar", "9000")
@@ -195,6 +204,7 @@ func (r *release) emptyVolume(t *testing.T) {
 
 func (r *release) upgrade(t *testing.T) {
 	old := r.pods(t, "ashlar")
+	r.useChart(t, r.dir+"/images/ashlar-4.0.1.tgz")
 	r.follow(t, "Upgrade")
 	if _, unready := r.await(t, "ashlar", 3, slices.Collect(maps.Values(old))...); unready != 1 {
 		t.Errorf("%d pods were not ready at the same time", unready)

@@ -1,13 +1,17 @@
 package kubernetes
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -68,7 +72,11 @@ func TestTemplatesDependOnlyOnValues(t *testing.T) {
 		t.Fatal("no templates")
 	}
 	for _, file := range files {
-		if found := unstable.FindString(read(t, file)); found != "" {
+		text := read(t, file)
+		if filepath.Base(file) == "fixed.yaml" { // its lookups can only fail
+			_, text, _ = strings.Cut(text, "\napiVersion:")
+		}
+		if found := unstable.FindString(text); found != "" {
 			t.Errorf("%s has %s", file, found)
 		}
 	}
@@ -97,19 +105,85 @@ func TestWhatAnUpgradeChanges(t *testing.T) {
 func TestBadValuesAreRejected(t *testing.T) {
 	needHelm(t)
 	for set, want := range map[string]string{
-		"replicas=2":                 "use 1, or 3 and more",
-		"replicas=101":               "replicas",
-		"persistance.size=1Gi":       "persistance",
-		"persistence.size=10GB":      "size",
-		"auth.existingSecret=":       "no default secrets",
-		"auth.secretKey=long-enough": "not both",
-		"ingress.enabled=true":       "ingress.hosts",
-		"fullnameOverride=my.store":  "cannot name pods",
+		"replicas=2":                                             "use 1, or 3 and more",
+		"replicas=101":                                           "replicas",
+		"persistance.size=1Gi":                                   "persistance",
+		"persistence.size=10GB":                                  "size",
+		"auth.existingSecret=":                                   "no default secrets",
+		"auth.secretKey=long-enough":                             "not both",
+		"ingress.enabled=true":                                   "ingress.hosts",
+		"fullnameOverride=my.store":                              "cannot name pods",
+		"provision.buckets.photos.versoning=true":                "versoning",
+		"persistence.existingClaim=mine":                         "needs replicas: 1",
+		"service.nodePort=30900":                                 "service.type",
 		"console.ingress.enabled=true,console.ingress.hosts={a}": "trustedProxies",
 	} {
 		_, err := try("", "helm", "template", chart, "--set=auth.existingSecret=a", "--set", set)
 		if _, said, _ := strings.Cut(fmt.Sprint(err), "\n"); !strings.Contains(said, want) {
 			t.Errorf("%s: %v; want %q", set, err, want)
 		}
+	}
+}
+
+func TestValuesReachThePod(t *testing.T) {
+	needHelm(t)
+	for values, want := range map[string]map[string]string{
+		"{}": {"containers 0 resources": `{"requests":{"cpu":"500m","memory":"4096Mi"}}`, "containers 0 image": `"localhost/ashlar:latest"`},
+		"{blockVolumes: {count: 4}, image: {tag: 20261229}, global: {imageRegistry: mirror.test/all/, imagePullSecrets: [a]}, serviceAccount: {create: true}}": {
+			"containers 0 resources requests memory": `"4608Mi"`, "containers 0 image": `"mirror.test/all/ashlar:20261229"`,
+			"imagePullSecrets": `[{"name":"a"}]`, "serviceAccountName": `"ashlar"`,
+		},
+		"{resources: {limits: {cpu: 200m, memory: 1Gi}}, openshift: true, image: {repository: team/ashlar, tag: 0}, global: {imageRegistry: mirror.test}}": {
+			"containers 0 resources requests": "{}", "containers 0 image": `"mirror.test/team/ashlar:0"`,
+			"securityContext": `{"fsGroupChangePolicy":"OnRootMismatch","runAsNonRoot":true,"seccompProfile":{"type":"RuntimeDefault"}}`,
+		},
+		"{resources: null}": {"containers 0 resources": "null"},
+	} {
+		manifests := parse(t, render(t, "--set=auth.existingSecret=a", "--values", write(t, t.TempDir()+"/values.yaml", values)))
+		for path, want := range want {
+			value := at(manifests["StatefulSet/ashlar"], "spec", "template", "spec")
+			for _, step := range strings.Fields(path) {
+				if step == "0" {
+					value = at(value, 0)
+				} else {
+					value = at(value, step)
+				}
+			}
+			if got, _ := json.Marshal(value); string(got) != want {
+				t.Errorf("%s: %s is %s, want %s", values, path, got, want)
+			}
+		}
+	}
+}
+
+func copyChart(t *testing.T, to string) string {
+	check(t, os.CopyFS(to, os.DirFS(chart)))
+	return to
+}
+
+func TestReleasedDefaultsKeepWorking(t *testing.T) {
+	needHelm(t)
+	reused := copyChart(t, t.TempDir())
+	write(t, reused+"/values.yaml", read(t, "testdata/released-values.yaml"))
+	got, want := parse(t, run(t, "helm", "template", "ashlar", reused, "--namespace=default", "--set=auth.existingSecret=a")),
+		parse(t, render(t, "--set=auth.existingSecret=a,resources.requests.cpu=100m,resources.requests.memory=512Mi"))
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v\nwant %v", got, want)
+	}
+}
+
+func TestTwoAliasesShareNoName(t *testing.T) {
+	needHelm(t)
+	parent := t.TempDir()
+	copyChart(t, parent+"/charts/ashlar")
+	write(t, parent+"/Chart.yaml", `{apiVersion: v2, name: parent, version: 1.0.0, dependencies: [
+  {name: ashlar, version: ">=0.0.0-0", alias: hot}, {name: ashlar, version: ">=0.0.0-0", alias: Cold_1}]}`)
+	write(t, parent+"/values.yaml", `{global: {imageRegistry: mirror.test, theirs: 1}, hot: {auth: {existingSecret: a}, openshift: true}, Cold_1: {auth: {existingSecret: b}}}`)
+	text := run(t, "helm", "template", "hot-cold-1", parent)
+	if manifests := parse(t, text); len(manifests) != strings.Count(text, "\nkind: ") || manifests["StatefulSet/hot-cold-1-hot"] == nil {
+		t.Errorf("the names are %v", slices.Sorted(maps.Keys(manifests)))
+	}
+	if strings.Count(text, `image: "mirror.test/ashlar:latest"`) != 2 || strings.Count(text, "runAsUser") != 1 {
+		t.Errorf("the parent's values are not used:\n%s", text)
 	}
 }

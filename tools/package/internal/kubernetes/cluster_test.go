@@ -98,7 +98,7 @@ func (c *cluster) startControlPlane(t *testing.T) {
 	lean := []string{"--kubeconfig=" + config, "--leader-elect=false", "--secure-port=0"}
 	c.start(t, "scheduler", "kube-scheduler", lean...)
 	c.start(t, "controllers", "kube-controller-manager", append(lean, "--flex-volume-plugin-dir=/run/flex",
-		"--controllers=statefulset,endpointslice,disruption,garbagecollector,serviceaccount,nodelifecycle,persistentvolume-binder,pvc-protection")...)
+		"--controllers=statefulset,job,endpointslice,disruption,garbagecollector,serviceaccount,nodelifecycle,persistentvolume-binder,pvc-protection")...)
 }
 
 func (c *cluster) startNode(t *testing.T, zone string, port int) {

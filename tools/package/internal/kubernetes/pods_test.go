@@ -27,7 +27,7 @@ func (c *cluster) pods(t *testing.T, release string) map[string]pod {
 	t.Helper()
 	logs, _ := filepath.Glob(c.dir + "/?/logs/*/*/*.log")
 	for _, log := range logs { // the kubelet deletes them with the pod
-		_, name, _ := strings.Cut(log, "/logs/default_")
+		_, name, _ := strings.Cut(log, "/logs/")
 		_ = os.Link(log, c.dir+"/log/"+strings.ReplaceAll(name, "/", "_"))
 	}
 	var list struct{ Items []pod }

@@ -12,6 +12,7 @@ import (
 const (
 	repository = "../../../.."
 	chart      = "../../chart"
+	importJob  = "../../import-minio.yaml"
 	page       = repository + "/docs/start/kubernetes.md"
 )
 

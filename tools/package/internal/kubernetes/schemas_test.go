@@ -93,6 +93,9 @@ func TestManifestsMatchTheAPI(t *testing.T) {
 			}
 		}
 	}
+	if err := validate(parse(t, read(t, importJob))["Job/import-minio"]); err != nil {
+		t.Errorf("%s: %v", importJob, err)
+	}
 	text := render(t, "--values", "testdata/values/everything.yaml")
 	for _, fault := range []struct{ manifest, right, wrong string }{
 		{"StatefulSet/ashlar", "preStop", "preStopp"},

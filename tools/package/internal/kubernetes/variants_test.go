@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -29,6 +30,10 @@ func (c *cluster) single(t *testing.T) {
 	}
 	p := install()
 	s3.put(t, 0)
+	load(t, s3.s3)
+	if found := regexp.MustCompile(`(?m)^go_gc_gomemlimit_bytes (.*)`).FindStringSubmatch(metrics(t, p, "9100")); found == nil || !strings.HasSuffix(found[1], "e+08") {
+		t.Errorf("under a limit of 1Gi, that of the heap is %q", found)
+	}
 	for port, want := range map[string]string{"7103": "ashlar_disk_up", "7203": `device="/dev/ashlar/2"`, "9100": "ashlar_s3_requests_total"} {
 		if !strings.Contains(metrics(t, p, port), want) {
 			t.Errorf("the metrics at port %s lack %s", port, want)
@@ -37,7 +42,7 @@ func (c *cluster) single(t *testing.T) {
 	for address, path := range map[string]string{serviceAddress(t, "one-ashlar", "9443"): "/-/ready", serviceAddress(t, "one-ashlar-console", "9002"): "/"} {
 		run(t, "curl", "--fail", "--location", "--cacert", c.dir+"/api.crt", "--connect-to", "::"+address, "https://127.0.0.1"+path)
 	}
-	for set, want := range map[string]string{"replicas=3": "Forbidden", "auth.clusterSecret=" + rand.Text() + rand.Text(): "immutable"} {
+	for set, want := range map[string]string{"replicas=3": "replicas is fixed", "auth.clusterSecret=" + rand.Text() + rand.Text(): "clusterSecret is fixed"} {
 		if _, err := try("", "helm", "upgrade", "one", chart, "--values=testdata/values/single.yaml", "--set", set); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("an upgrade with %s: %v", set, err)
 		}

@@ -6,7 +6,7 @@ spec:
   storageClassName: $CLASS
   volumeMode: $MODE
   accessModes: [ReadWriteOnce]
-  capacity: {storage: 20Gi}
+  capacity: {storage: 40Gi}
   local: {path: $PATH}
   nodeAffinity:
     required:

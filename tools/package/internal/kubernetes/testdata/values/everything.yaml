@@ -16,7 +16,7 @@ gatewayConfig: |
 daemonConfig: spin-down = true
 trustedProxies: [10.0.0.0/24, "fd00::/64"]
 tls: {secretName: tls}
-service: {type: LoadBalancer, port: 80, httpsPort: 443, annotations: {a: "true"}}
+service: {type: LoadBalancer, port: 80, httpsPort: 443, annotations: {a: "true"}, nodePort: 30900, httpsNodePort: 30943, loadBalancerSourceRanges: [192.0.2.0/24]}
 ingress:
   enabled: true
   className: haproxy
@@ -46,3 +46,7 @@ extraEnv: [{name: ASHLAR_LOG_LEVEL, value: info}]
 extraVolumes: [{name: ca, configMap: {name: ca}}]
 extraVolumeMounts: [{name: ca, mountPath: /ca}]
 clusterDomain: example.test
+global: {imageRegistry: mirror.example.test, imagePullSecrets: [mirror, {name: registry}]}
+networkPolicy: {enabled: true, allowExternal: false, from: [{namespaceSelector: {matchLabels: {a: b}}}]}
+serviceAccount: {create: true, annotations: {a: b}}
+commonLabels: {release: all, app.kubernetes.io/component: mine}

@@ -1,5 +1,5 @@
 auth: {existingSecret: ashlar}
-persistence: {capacity: 3Gi}
+persistence: {enabled: false, capacity: 3Gi}
 podDisruptionBudget: {enabled: false}
 spread: {zones: none, nodes: none}
 resources: null

@@ -7,3 +7,4 @@ provision:
 tls: {secretName: tls}
 console: {enabled: true}
 metrics: {enabled: true}
+resources: {limits: {memory: 1Gi}}

@@ -1,0 +1,11 @@
+{{- if (.Values.serviceAccount).create }}
+{{- $metadata := include "ashlar.metadata" (list . "") | fromYaml }}
+{{- $_ := set $metadata "name" (include "ashlar.serviceAccount" .) }}
+{{- with .Values.serviceAccount.annotations }}
+{{- $_ := set $metadata "annotations" . }}
+{{- end }}
+apiVersion: v1
+kind: ServiceAccount
+metadata: {{- toYaml $metadata | nindent 2 }}
+automountServiceAccountToken: false
+{{- end }}
