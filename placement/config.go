@@ -52,6 +52,8 @@ type Config struct {
 
 	// Version of the build, for metrics and the cluster's status.
 	Version string `toml:"-"`
+	// InContainer words the remedies of the status for containers.
+	InContainer bool `toml:"-"`
 	// Log receives the member's own messages and those of its engine; nil discards them.
 	Log *slog.Logger `toml:"-"`
 	// RPCListener is used instead of ListenRPC if it is not nil; the member closes it.

@@ -16,6 +16,16 @@ import (
 // HasState reports whether the member's directory holds its part of a quorum.
 func (c Config) HasState() bool { return hasLog(&c) && !neverBegan(&c) }
 
+// Progress says how new the directory of a stopped member is. Of several members, the one with the
+// greatest result by slices.Compare should continue alone.
+func (c Config) Progress() ([]uint64, error) {
+	d, err := readDirectory(&c)
+	if err != nil {
+		return nil, err
+	}
+	return []uint64{d.Mark.EpochMax(), d.Mark.Commit, d.Mark.Last}, nil
+}
+
 // ContinueAlone makes a stopped member a quorum by itself, and returns the map that it has.
 // Members that start with empty directories then join it. Maps that it had not learned of are lost.
 // It runs the member for a moment, so it fails if that is running.

@@ -266,7 +266,7 @@ func (s *service) lastStatus(ctx context.Context, cause error) (*wire.StatusRepl
 	st := health.Judge(m, facts)
 	s.m.explainQuorum(&st)
 	st.AsOf = fmt.Sprintf("the last map that %s holds, epoch %d: no leader responds to it", s.m.cfg.Name, m.Epoch)
-	return encodeStatus(st)
+	return encodeStatus(s.m.worded(st))
 }
 
 func encodeStatus(st health.Status) (*wire.StatusReply, error) {

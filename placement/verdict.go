@@ -56,7 +56,7 @@ func (s *scheduler) judge() (*judged, error) {
 		return s.verdict.judged.Load(), nil
 	}
 	j := &judged{view: s.viewAt(now)}
-	j.status = health.Judge(j.m, j.facts)
+	j.status = s.m.worded(health.Judge(j.m, j.facts))
 	var err error
 	if j.reply, err = encodeStatus(j.status); err != nil {
 		return nil, err
@@ -65,6 +65,14 @@ func (s *scheduler) judge() (*judged, error) {
 	s.verdict.judged.Store(j)
 	s.verdict.until = end.Add((verdictShare - 1) * end.Sub(now))
 	return j, nil
+}
+
+// worded gives a status the remedies that apply where this member runs.
+func (m *Member) worded(st health.Status) health.Status {
+	if m.cfg.InContainer {
+		return st.InContainers()
+	}
+	return st
 }
 
 // viewAt adds what the scheduler knows to the facts of the machine.

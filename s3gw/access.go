@@ -116,7 +116,7 @@ func (k *accessCache) of(a store.Access) *access {
 	e = newAccess(a)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.mu.entries.Put(a.Name, e, accessBytes+4*a.SettingsBytes()-3*len(a.Setting(settingPublicBlock)), accessCacheBytesMax)
+	k.mu.entries.Put(a.Name, e, accessBytes+4*a.SettingsBytes()-3*len(a.Setting(settingPublicBlock)), bounded.Within(accessCacheBytesMax, 16))
 	return e
 }
 

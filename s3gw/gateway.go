@@ -142,6 +142,8 @@ type Config struct {
 
 	// Version of the build, for the cluster's status.
 	Version string `toml:"-"`
+	// ProvisionProblem, if set, says why the container has not applied its provision file, for the same status.
+	ProvisionProblem func() string `toml:"-"`
 	// NewReader, if set, makes Options.Reader.
 	NewReader func(func() *topology.Map, *hosts.Hosts) hosts.Reader `toml:"-"`
 	// NewWriter, if set, makes Options.Writer.
@@ -346,7 +348,13 @@ func Main(ctx context.Context, cfg Config, log *slog.Logger) error {
 	}
 	opt.Keyring = cfg.keyringOf(keys)
 	files := cfg.watchSecrets(opt.Keyring, key, root, doors[len(doors)-1].TLS, log)
-	place.ReportGateway(files.Report)
+	place.ReportGateway(func() health.GatewayReport {
+		report := files.Report()
+		if cfg.ProvisionProblem != nil {
+			report.Provisioning = cfg.ProvisionProblem()
+		}
+		return report
+	})
 	go place.Run(serving)         // ends with serving
 	go files.Run(serving, reload) // the same
 	registry := hosts.NewHosts(place.Map).Secure(identity).Local(cfg.LocalHost, log)

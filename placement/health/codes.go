@@ -75,6 +75,7 @@ const (
 	HostsShareMachine = "HOSTS_SHARE_MACHINE"
 
 	RecoveryUnfinished = "RECOVERY_UNFINISHED"
+	ProvisionFailed    = "PROVISION_FAILED"
 )
 
 // Names lists the codes, the gravest first.
@@ -105,6 +106,7 @@ func Names() []string {
 		MovesStalled,
 		SplitStalled,
 		JobFailing,
+		ProvisionFailed,
 		Full,
 		WritesRefused,
 		HostsShareMachine,
@@ -181,6 +183,7 @@ func raise(m *topology.Map, f Facts, t *seats, st *Status, shared []machine) []C
 	r.gateways()
 	r.partitions()
 	r.jobs()
+	r.provisioning()
 	r.backups()
 	r.versions()
 	r.adviseUpgrade()

@@ -31,6 +31,8 @@ type GatewayReport struct {
 	KeyringMismatch string
 	// MissingShard is zero unless a bucket has a shard that the gateway's map lacks.
 	MissingShard BucketShard
+	// Provisioning says why the gateway's container has not applied its provision file.
+	Provisioning string
 }
 
 // BucketShard is a metadata shard, and a bucket that has a partition on it.
@@ -136,6 +138,17 @@ func (r *raiser) jobs() {
 		if why := s.Gateway.FailingJob; why != "" {
 			r.add(JobFailing, s.String(), "see the log of the gateway on "+s.Name, "A background job of gateway %s keeps failing: %s.", s.Name, oneLine(why))
 			r.note()
+			return
+		}
+	}
+}
+
+// provisioning names one container, because all usually have the same file.
+func (r *raiser) provisioning() {
+	for _, s := range gatewaysOf(r.f.Services) {
+		if why := s.Gateway.Provisioning; why != "" {
+			r.add(ProvisionFailed, s.String(), "correct the file of ASHLAR_PROVISION_FILE, or the chart's value provision, and restart the containers one at a time",
+				"%s serves, but has not applied its provision file: %s.", s.Name, oneLine(why))
 			return
 		}
 	}

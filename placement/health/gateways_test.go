@@ -27,6 +27,8 @@ func TestGatewayAndBackupCodes(t *testing.T) {
 			"SPLIT_STALLED warning A split or move of a partition makes no progress: bucket b: no leader."},
 		"job": {func(g *GatewayReport, _ *Backups) { g.FailingJob = "lifecycle: shard 3: no leader" },
 			"JOB_FAILING notice A background job of gateway g2 keeps failing: lifecycle: shard 3: no leader."},
+		"provision file": {func(g *GatewayReport, _ *Backups) { g.Provisioning = "line 3: unknown key" },
+			"PROVISION_FAILED warning g2 serves, but has not applied its provision file: line 3: unknown key."},
 		"renewal is due":     {func(g *GatewayReport, _ *Backups) { g.HTTPS = cert(90*testDay, 29*testDay) }, ""},
 		"short-lived":        {func(g *GatewayReport, _ *Backups) { g.HTTPS = cert(6*testDay, 2*testDay) }, ""},
 		"renewal has failed": {func(g *GatewayReport, _ *Backups) { g.HTTPS = cert(90*testDay, 20*testDay) }, "HTTPS_CERTIFICATE_ENDS warning The HTTPS certificate of gateway g2 expires on 2026-03-21."},

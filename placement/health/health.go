@@ -56,10 +56,12 @@ const (
 
 // Status is how a cluster is. Fields are only ever added.
 type Status struct {
-	Verdict Verdict      `json:"verdict"`
-	Cluster string       `json:"cluster"`
-	Epoch   ashlar.Epoch `json:"epoch"`
-	Formed  bool         `json:"formed"`
+	Verdict Verdict `json:"verdict"`
+	Cluster string  `json:"cluster"`
+	// Containers: the hosts run in the container image, and the remedies are worded for that.
+	Containers bool         `json:"containers,omitempty"`
+	Epoch      ashlar.Epoch `json:"epoch"`
+	Formed     bool         `json:"formed"`
 	// Reads says how many more losses leave every stripe readable and every
 	// shard with a majority; Writes how many leave every PUT its quorum.
 	Reads  Survival `json:"survives_reads"`

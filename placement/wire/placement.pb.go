@@ -986,6 +986,7 @@ type GatewayReport struct {
 	KeyringMismatch    string                 `protobuf:"bytes,9,opt,name=keyring_mismatch,json=keyringMismatch,proto3" json:"keyring_mismatch,omitempty"`
 	MissingShardBucket string                 `protobuf:"bytes,10,opt,name=missing_shard_bucket,json=missingShardBucket,proto3" json:"missing_shard_bucket,omitempty"`
 	MissingShard       uint32                 `protobuf:"varint,11,opt,name=missing_shard,json=missingShard,proto3" json:"missing_shard,omitempty"`
+	Provisioning       string                 `protobuf:"bytes,12,opt,name=provisioning,proto3" json:"provisioning,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -1095,6 +1096,13 @@ func (x *GatewayReport) GetMissingShard() uint32 {
 		return x.MissingShard
 	}
 	return 0
+}
+
+func (x *GatewayReport) GetProvisioning() string {
+	if x != nil {
+		return x.Provisioning
+	}
+	return ""
 }
 
 // Term is the time in which a certificate is good.
@@ -6987,7 +6995,7 @@ const file_placement_proto_rawDesc = "" +
 	"\n" +
 	"map_format\x18\x0f \x01(\rR\tmapFormat\x12\x14\n" +
 	"\x05level\x18\x10 \x01(\rR\x05level\x12\x18\n" +
-	"\amachine\x18\x11 \x01(\tR\amachine\"\x96\x03\n" +
+	"\amachine\x18\x11 \x01(\tR\amachine\"\xba\x03\n" +
 	"\rGatewayReport\x12\x18\n" +
 	"\akeyring\x18\x01 \x01(\tR\akeyring\x12\x19\n" +
 	"\broot_key\x18\x02 \x01(\tR\arootKey\x12\x1b\n" +
@@ -7001,7 +7009,8 @@ const file_placement_proto_rawDesc = "" +
 	"\x10keyring_mismatch\x18\t \x01(\tR\x0fkeyringMismatch\x120\n" +
 	"\x14missing_shard_bucket\x18\n" +
 	" \x01(\tR\x12missingShardBucket\x12#\n" +
-	"\rmissing_shard\x18\v \x01(\rR\fmissingShard\"X\n" +
+	"\rmissing_shard\x18\v \x01(\rR\fmissingShard\x12\"\n" +
+	"\fprovisioning\x18\f \x01(\tR\fprovisioning\"X\n" +
 	"\x04Term\x12&\n" +
 	"\x0ffrom_unix_nanos\x18\x01 \x01(\x03R\rfromUnixNanos\x12(\n" +
 	"\x10until_unix_nanos\x18\x02 \x01(\x03R\x0euntilUnixNanos\"\x8a\x02\n" +

@@ -132,6 +132,8 @@ type diskPage struct {
 	// Codes are those of the disk and of its host.
 	Codes []health.Code
 	Old   string
+	// containers have no systemd.
+	containers bool
 }
 
 func (c *Console) disk(r *http.Request) (any, error) {
@@ -147,6 +149,7 @@ func (c *Console) disk(r *http.Request) (any, error) {
 		}
 		page := diskPage{disk: disk{h.Disks[at]}, Host: h, Old: old}
 		if st, err := c.Cluster.Status(r.Context()); err == nil { // else Old says that there is no answer
+			page.containers = st.Containers
 			page.Codes = slices.DeleteFunc(slices.Clone(st.Codes), func(c health.Code) bool { return c.Subject != name && c.Subject != h.Name })
 		}
 		return page, nil
@@ -157,12 +160,17 @@ func (c *Console) disk(r *http.Request) (any, error) {
 // Commands are what an operator may do about the disk.
 func (p diskPage) Commands() []command {
 	look := command{"List the host's devices, with their drive bays and SMART data", "ashlar disk list", p.Host.Name}
+	showLog, showState, on := "journalctl -u ashlar-daemon", "systemctl status ashlar-daemon", p.Host.Name
+	if p.containers {
+		showLog, on = "kubectl logs "+p.Host.Name+"  # or: docker compose logs "+p.Host.Name, ""
+		showState = showLog
+	}
 	switch p.Code {
 	case health.DiskFailed, health.DiskReplace:
 		return []command{{"Put a new drive in its place, once it is safe to pull", "ashlar disk replace " + p.Name, p.Host.Name},
-			{"See why it failed", "journalctl -u ashlar-daemon", p.Host.Name}, look}
+			{"See why it failed", showLog, on}, look}
 	case health.HostDown, health.HostOut:
-		return []command{{"See why the host does not respond", "systemctl status ashlar-daemon", p.Host.Name}}
+		return []command{{"See why the host does not respond", showState, on}}
 	case health.DiskDraining:
 		return []command{{"See how far that is", "ashlar moves", ""}, {"Let it keep the data that it still has", "ashlar disk drain " + p.Name + " --cancel", ""}, look}
 	case health.DiskUnused:

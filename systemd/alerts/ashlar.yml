@@ -197,15 +197,16 @@ groups:
             AUTHORITY_ENDS needs a new CA: see docs/tasks/security.md#lost-or-leaked-keys.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarcertificateattention
       - alert: AshlarGatewayAttention
-        expr: max without (instance) (ashlar_health{code=~"KEYRING_MISMATCH|SECRET_FILE_PROBLEM|KEYRINGS_DIFFER|ROOT_KEYS_DIFFER|HTTPS_CERTIFICATE_ENDS|SPLIT_STALLED|JOB_FAILING",severity!=""}) > 0
+        expr: max without (instance) (ashlar_health{code=~"KEYRING_MISMATCH|SECRET_FILE_PROBLEM|KEYRINGS_DIFFER|ROOT_KEYS_DIFFER|HTTPS_CERTIFICATE_ENDS|SPLIT_STALLED|JOB_FAILING|PROVISION_FAILED",severity!=""}) > 0
         for: 30m
         labels: {severity: ticket}
         annotations:
           summary: '{{ $labels.code }}{{ with $labels.subject }}: {{ . }}{{ end }}'
-          description: The keyring, root key or HTTPS certificate of a gateway needs attention, or it cannot complete a split or another job.
+          description: The keyring, root key or HTTPS certificate of a gateway needs attention, it cannot complete a split or another job, or its container has not applied the provision file.
           remedy: >-
             `ashlar status` names the gateway and the cause. See docs/reference/health-codes.md#keys-and-backups,
-            docs/reference/health-codes.md#split_stalled and docs/reference/health-codes.md#job_failing.
+            docs/reference/health-codes.md#split_stalled, docs/reference/health-codes.md#job_failing and
+            docs/reference/health-codes.md#provision_failed.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlargatewayattention
       - alert: AshlarBackupOld
         expr: max without (instance) (ashlar_health{code="BACKUP_OLD",severity!=""}) > 0

@@ -1,11 +1,14 @@
 package main
 
 import (
+	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,6 +19,7 @@ import (
 	"ashlar/tools/internal/recovery"
 	"ashlar/tools/internal/recovery/local"
 	"ashlar/tools/internal/setup"
+	"ashlar/tools/internal/ui"
 )
 
 func containerCommand() *cobra.Command {
@@ -49,6 +53,7 @@ Three or more containers form a cluster with:
 The root key, the cluster secret and the zone can come from files: append _FILE to the name.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			limitHeap()
 			return exit.ByKind(thisContainer(cmd).Serve(cmd.Context()))
 		},
 	}
@@ -133,25 +138,44 @@ func containerRecoverCommand() *cobra.Command {
 	var r local.Recovery
 	cmd := &cobra.Command{
 		Use:   "recover",
-		Short: "Rebuild a container's lost volume from its devices",
-		Long: `Rebuild a container's lost volume from its devices.
+		Short: "Recover containers after lost volumes, or under other DNS names",
+		Long: `Recover containers after lost volumes, or under other DNS names.
 
-Run this in place of the default command, with an empty volume, the store's devices and a copy
-of its keyring. It does the steps of "ashlar recover", and ends. Then start the container as
-usual. If it is interrupted, run it again.`,
+In a cluster, start all containers as usual, and run this inside one of them. If two of the first
+three have lost their volumes, or the volumes come from another namespace, the placement quorum
+continues from the newest member that is left. Then it does the steps of "ashlar recover", if the
+metadata needs them. It changes nothing in a store that works.
+
+For a single container, run this in place of the default command, with an empty volume, the
+store's devices and a copy of its keyring. Then start the container as usual.
+
+If it is interrupted, run it again.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var report *recovery.Report
-			r.Out = cmd.OutOrStdout()
-			err := thisContainer(cmd).Recover(cmd.Context(), r.KeyringFile, func(ctx context.Context, startDaemon func() error) (err error) {
-				r.StartDaemon = startDaemon
+			r.Out, r.InContainer = cmd.OutOrStdout(), true
+			rebuild := func(ctx context.Context) (err error) {
 				report, _, err = r.Metadata(ctx, nil)
 				return err
-			})
+			}
+			next := "ashlar status"
+			running, err := thisContainer(cmd).Running()
+			if running != nil {
+				err = running.Recover(cmd.Context(), rebuild)
+			} else if err == nil {
+				next = "start the container as usual"
+				err = thisContainer(cmd).Recover(cmd.Context(), r.KeyringFile, func(ctx context.Context, startDaemon func() error) error {
+					r.StartDaemon = startDaemon
+					return rebuild(ctx)
+				})
+			}
 			if err != nil {
 				return exit.ByKind(recoveryError(cmd, err))
 			}
-			return printRecovery(cmd, report, "start the container as usual")
+			if report == nil {
+				return say(cmd, "The placement quorum has a leader, and the metadata needs no recovery.\nNext:  %s\n", next)
+			}
+			return printRecovery(cmd, report, next)
 		},
 	}
 	cmd.Flags().StringVar(&r.KeyringFile, "keyring", "", "`file` with the store's encryption keys (default: the volume's)")
@@ -161,28 +185,87 @@ usual. If it is interrupted, run it again.`,
 }
 
 func containerRestoreCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:   "restore FILE",
-		Short: "Restore a backup of a container's metadata",
-		Long: `Restore a backup of a container's metadata.
+	cmd := &cobra.Command{
+		Use:   "restore [FILE]",
+		Short: "Restore a backup of the containers' metadata",
+		Long: `Restore a backup of the containers' metadata, as "ashlar restore" does on servers.
 
-Run this in place of the default command, with the store's volume and devices. It does the steps
-of "ashlar restore", and ends. Objects that were written after the backup are no longer listed.
-If it is interrupted, run it again.`,
-		Args: exactArgs(1, "a backup; the daily ones are in /data/state/backup"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			err := thisContainer(cmd).Restore(cmd.Context(), args[0], func(ctx context.Context, startDaemon func() error) error {
-				q, err := connect.Target{}.Dial(ctx)
-				if err != nil {
-					return err
-				}
-				defer q.Close()
-				return restore(ctx, cmd, q, args[0], startDaemon)
-			})
-			if err == nil {
-				_, err = fmt.Fprintln(cmd.OutOrStdout(), "The backup is restored.\nNext:  start the container as usual")
+Run this inside a running container; in a cluster, all must run. It asks, backs up the present
+state so that you can undo the restore, and stops the services of all containers until it is done.
+Objects that were written after the backup are no longer listed. Without FILE, it names the
+backups on this container's volume. FILE "-" is standard input.
+
+A single container that does not start can run this in place of its default command.
+If it is interrupted, run it again.` + backupURLHelp,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 { // the image has no ls
+				return exit.Errorf(exit.Usage, "name a backup. This container has:\n  %s", cmp.Or(strings.Join(setup.ContainerBackups(), "\n  "), "none"))
 			}
-			return exit.ByKind(err)
+			return exactArgs(1, "a backup")(cmd, args)
 		},
 	}
+	yes := cmd.Flags().Bool("yes", false, "do not ask")
+	withoutUndo := cmd.Flags().Bool("accept-data-loss", false, "do not back up the present state first")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		path := args[0]
+		if path == "-" {
+			copied, err := copyInput(cmd.InOrStdin())
+			if err != nil {
+				return err
+			}
+			defer copied.Close()
+			path = fmt.Sprint("/proc/self/fd/", copied.Fd())
+		}
+		steps := setup.RestoreSteps{WithoutUndo: *withoutUndo}
+		steps.Restore = func(ctx context.Context, startDaemons func() error) error {
+			q, err := connect.Target{}.Dial(ctx)
+			if err != nil {
+				return err
+			}
+			defer q.Close()
+			return restore(ctx, cmd, q, path, startDaemons)
+		}
+		steps.Confirm = func(question string) error {
+			if err := say(cmd, "%s\n", question); err != nil || *yes {
+				return err
+			}
+			if !ui.IsTerminal(cmd.InOrStdin()) {
+				return exit.Errorf(exit.Rejected, "nothing was changed. Confirm with --yes")
+			}
+			return confirm(cmd.Context(), bufio.NewReader(cmd.InOrStdin()), cmd.OutOrStdout(), "Continue?", "nothing was changed")
+		}
+		next := "ashlar status"
+		running, err := thisContainer(cmd).Running()
+		if running != nil {
+			err = running.Restore(cmd.Context(), path, steps)
+		} else if err == nil {
+			next = "start the container as usual"
+			err = thisContainer(cmd).Restore(cmd.Context(), path, steps.Restore)
+		}
+		if err != nil {
+			return exit.ByKind(err)
+		}
+		return say(cmd, "The backup is restored.\nNext:  %s\n", next)
+	}
+	return cmd
+}
+
+// copyInput returns a temporary file without a name, because a restore reads its backup several times.
+func copyInput(in io.Reader) (*os.File, error) {
+	f, err := os.CreateTemp("", "ashlar-restore-")
+	if err != nil {
+		return nil, err
+	}
+	var size int64
+	if err = os.Remove(f.Name()); err == nil {
+		size, err = io.Copy(f, in)
+	}
+	if err == nil && size == 0 {
+		err = exit.Errorf(exit.Usage, "standard input is empty: kubectl exec and docker exec need -i")
+	}
+	if err != nil {
+		f.Close()
+		return nil, err
+	}
+	return f, nil
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 
 	"ashlar"
 	"ashlar/s3gw/s3"
+	"ashlar/s3gw/textfile"
 	"ashlar/tools/internal/exit"
 	"ashlar/tools/internal/importer"
 	"ashlar/tools/internal/minioiam"
@@ -28,6 +30,7 @@ type importFlags struct {
 	where                endpointFlags
 	iamFile, keysFile    string
 	signOnFile           string
+	sourceKeyFile        string
 	undo                 string
 	renames              []string
 	iamOnly, asJSON, yes bool
@@ -46,11 +49,12 @@ func importCommand() *cobra.Command {
   ashlar import /srv/photos --bucket photos`,
 		Long: `Copy buckets, versions and users from MinIO or another S3 store, or load a directory.
 
-Set ASHLAR_SOURCE_ACCESS_KEY and ASHLAR_SOURCE_SECRET_KEY to the source's keys. The import
-keeps versions, delete markers, times, ETags, metadata, tags, locks and bucket settings. It
-never writes to the source, and changes only what the same source brought: never what a client
-wrote to the destination, or another source. If the source, its key or its buckets are not those
-of earlier runs, it changes nothing until you accept that with the code that it prints.
+Set ASHLAR_SOURCE_ACCESS_KEY and ASHLAR_SOURCE_SECRET_KEY to the source's keys, or name them with
+--source-key-file. The import keeps versions, delete markers, times, ETags, metadata, tags, locks
+and bucket settings. It never writes to the source, and changes only what the same source
+brought: never what a client wrote to the destination, or another source. If the source, its key
+or its buckets are not those of earlier runs, it changes nothing until you accept that with the
+code that it prints.
 
 A directory needs --bucket. Its files keep their paths and modification times, and get content
 types by their extensions. Symbolic links and special files are listed, and not imported.
@@ -79,6 +83,7 @@ what it removed or replaced.`,
 	f.StringSliceVar(&o.Buckets, "bucket", nil, "import only these buckets (default all); for a directory, the bucket to load it into")
 	f.StringVar(&o.iamFile, "iam", "", "also import users, policies and keys from this `file` of mc admin cluster iam export")
 	f.StringVar(&o.signOnFile, "sign-on-file", "", "write MinIO's LDAP and OpenID Connect settings to this new `file`, as tables for gateway.toml")
+	f.StringVar(&o.sourceKeyFile, "source-key-file", "", "`file` with the source's access key and its secret on two lines, or - for standard input")
 	f.BoolVar(&o.iamOnly, "iam-only", false, "import no buckets")
 	f.StringVar(&o.Source.Region, "source-region", "us-east-1", "region to sign for at the source")
 	f.IntVar(&o.Parallel, "parallel", 16, "transfers at once")
@@ -117,18 +122,42 @@ func (o *importFlags) checkDirectory(source string) error {
 	return nil
 }
 
+// readSourceKey needs no variables with --source-key-file: a container has no shell to set them.
+func (o *importFlags) readSourceKey(in io.Reader) (err error) {
+	var text []byte
+	switch o.sourceKeyFile {
+	case "":
+		o.Source.AccessKey, o.Source.SecretKey = os.Getenv("ASHLAR_SOURCE_ACCESS_KEY"), os.Getenv("ASHLAR_SOURCE_SECRET_KEY")
+		o.Source.Token = os.Getenv("ASHLAR_SOURCE_SESSION_TOKEN")
+		return nil
+	case "-":
+		if text, err = io.ReadAll(io.LimitReader(in, 64*ashlar.KiB)); err == nil {
+			text = bytes.TrimPrefix(text, []byte("\uFEFF"))
+		}
+	default:
+		text, err = textfile.Read(o.sourceKeyFile)
+	}
+	if err != nil {
+		return fmt.Errorf("--source-key-file: %w", err)
+	}
+	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
+	if len(lines) != 2 {
+		return errors.New("--source-key-file: want two lines, the access key and its secret. With -, kubectl exec and docker exec need -i")
+	}
+	o.Source.AccessKey, o.Source.SecretKey = strings.TrimSpace(lines[0]), strings.TrimSpace(lines[1])
+	return nil
+}
+
 func (o *importFlags) checkSource(source string) error {
 	if !strings.Contains(source, "://") {
 		return o.checkDirectory(source)
 	}
 	u, err := url.Parse(source)
-	o.Source.AccessKey, o.Source.SecretKey = os.Getenv("ASHLAR_SOURCE_ACCESS_KEY"), os.Getenv("ASHLAR_SOURCE_SECRET_KEY")
-	o.Source.Token = os.Getenv("ASHLAR_SOURCE_SESSION_TOKEN")
 	switch {
 	case err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || u.User != nil || u.RawQuery != "":
 		return errors.New("the source must be a URL without keys, such as https://minio.example:9000")
 	case o.Source.AccessKey == "" || o.Source.SecretKey == "":
-		return errors.New("no keys for the source: set ASHLAR_SOURCE_ACCESS_KEY and ASHLAR_SOURCE_SECRET_KEY")
+		return errors.New("no keys for the source: set ASHLAR_SOURCE_ACCESS_KEY and ASHLAR_SOURCE_SECRET_KEY, or use --source-key-file")
 	}
 	if bucket := strings.Trim(u.Path, "/"); bucket != "" {
 		o.Buckets = append(o.Buckets, bucket)
@@ -183,6 +212,9 @@ func (o *importFlags) check(source string) error {
 }
 
 func (o *importFlags) run(cmd *cobra.Command, source string) (err error) {
+	if err := o.readSourceKey(cmd.InOrStdin()); err != nil {
+		return exit.With(exit.Usage, err)
+	}
 	if err := o.check(source); err != nil {
 		return exit.With(exit.Usage, err)
 	}

@@ -23,6 +23,7 @@ import (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal ends the process at once
+	useVolumeForScratch()
 	err := root().ExecuteContext(ctx)
 	stop()
 	os.Exit(exitCode(err))
@@ -50,6 +51,7 @@ func root() *cobra.Command {
 	groupByTask(cmd)
 	refuseUnknown(cmd)
 	resolveClusters(cmd)
+	rewordHelp(cmd)
 	cmd.PersistentPreRunE = checkNumbers
 	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return exit.With(exit.Usage, err) })
 	return cmd
@@ -71,7 +73,7 @@ func refuseUnknown(cmd *cobra.Command) {
 func exitCode(err error) int {
 	code := exit.Code(err)
 	if code != 0 && code != exit.Interrupted && err.Error() != "" {
-		fmt.Fprintln(os.Stderr, "ashlar:", err)
+		fmt.Fprintln(os.Stderr, "ashlar:", forThisMachine(err.Error()))
 	}
 	return code
 }

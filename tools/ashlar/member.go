@@ -87,7 +87,7 @@ The member copies the state and then votes. The other servers need no change.`,
 		if !st.Formed {
 			fmt.Fprintln(cmd.ErrOrStderr(), "The cluster is not formed yet: append [new-cluster] of the other members to the file.")
 		}
-		fmt.Fprintf(cmd.ErrOrStderr(), "%s may join. Save this as %s/placement.toml on its server, and start ashlar-placement there.\n", added.Name, connect.ConfigDir)
+		fmt.Fprintf(cmd.ErrOrStderr(), forThisMachine("%s may join. Save this as %s/placement.toml on its server, and start ashlar-placement there.\n"), added.Name, connect.ConfigDir)
 		return say(cmd, "%s\n[rpc]\n%s", &file, &rpc)
 	})
 }
@@ -129,6 +129,6 @@ learn its address. Replacing a running member is rejected with exit code 3.`,
 		if err := q.ReplaceMember(ctx, args[0]); err != nil {
 			return exit.ByKind(err)
 		}
-		return say(cmd, "%s may rejoin: start ashlar-placement on its machine, with an empty directory. `ashlar status` says when it votes.\n", args[0])
+		return say(cmd, forThisMachine("%s may rejoin: start ashlar-placement on its machine, with an empty directory. `ashlar status` says when it votes.\n"), args[0])
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"ashlar/tools/internal/exit"
 	"ashlar/tools/internal/recovery"
 	"ashlar/tools/internal/recovery/local"
+	"ashlar/tools/internal/setup"
 )
 
 func addRecoverFlags(cmd *cobra.Command, r *local.Recovery) {
@@ -97,6 +98,7 @@ func recoverMetadata(cmd *cobra.Command, r *local.Recovery, shards []ashlar.Shar
 	if r.Out, r.Target, r.Version = cmd.OutOrStdout(), targetOf(cmd), version; wantsJSON(cmd) {
 		r.Out = cmd.ErrOrStderr()
 	}
+	r.InContainer = setup.InContainer()
 	report, next, err := r.Metadata(cmd.Context(), shards)
 	if err != nil {
 		return recoveryError(cmd, err)
@@ -159,7 +161,7 @@ until "ashlar recover" has given the quorum the newest map from the data disks.`
 		if !cmd.Flags().Changed("config") {
 			config = nil
 		}
-		r.Out, r.Target = cmd.OutOrStdout(), targetOf(cmd)
+		r.Out, r.Target, r.InContainer = cmd.OutOrStdout(), targetOf(cmd), setup.InContainer()
 		return recoveryError(cmd, r.PlacementQuorum(cmd.Context(), config, *fromDisks))
 	}
 	return cmd
@@ -186,7 +188,7 @@ metadata journal. It ends when the placement quorum has the cluster map.`,
 				fmt.Fprintf(out, "Offering %d disks at %s. Name this address in `ashlar recover --host-addresses`.\n", disks, cfg.Listen)
 			})
 			if err == nil {
-				_, err = fmt.Fprintln(out, "The quorum has the cluster map.\nNext:  systemctl start ashlar-daemon")
+				_, err = fmt.Fprintln(out, forThisMachine("The quorum has the cluster map.\nNext:  systemctl start ashlar-daemon"))
 			}
 			return err
 		},

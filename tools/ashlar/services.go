@@ -18,6 +18,7 @@ import (
 	"ashlar/s3gw/store"
 	"ashlar/systemd/metrics"
 	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/setup"
 	"ashlar/tools/settings"
 )
 
@@ -36,6 +37,9 @@ func gatewayCommand() *cobra.Command {
 	return serviceCommand("gateway", "Run an S3 gateway", func(ctx context.Context, cfg s3gw.Config, log *slog.Logger) error {
 		prometheus.MustRegister(metrics.Build("gateway", version), metrics.SIMDInUse().Collector())
 		cfg.Version, cfg.NewReader, cfg.NewWriter = version, daemon.NewReader, daemon.NewWriter
+		if setup.InContainer() {
+			cfg.ProvisionProblem = setup.ContainerProvisionStatus
+		}
 		raiseHeapFloor(ctx, daemon.GatewayGarbageBytes(), nil)
 		return withHeapFloor(func() error { return s3gw.Main(ctx, cfg, log) })
 	})
@@ -47,7 +51,7 @@ func placementCommand() *cobra.Command {
 
 // runPlacement gives the member its log the way its Config takes it.
 func runPlacement(ctx context.Context, cfg placement.Config, log *slog.Logger) error {
-	cfg.Log, cfg.Version = log, version
+	cfg.Log, cfg.Version, cfg.InContainer = log, version, setup.InContainer()
 	err := placement.Main(ctx, cfg)
 	if ashlar.Is(err, ashlar.Denied) {
 		return exit.With(exit.Rejected, err) // the unit does not try again

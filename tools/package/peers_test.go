@@ -42,6 +42,7 @@ users: {app: {buckets: {photos: read-write}, keys: [{id: app-key, secret-env: AP
 type peers struct {
 	t               *testing.T
 	bundle, network string
+	domain          string
 	stores          []store
 	running         map[int]*container
 	address         map[int]int
@@ -50,7 +51,7 @@ type peers struct {
 
 func newPeers(t *testing.T) *peers {
 	t.Chdir("../..")
-	p := &peers{t: t, bundle: t.TempDir(), network: "ashlar-" + rand.Text()[:8], running: map[int]*container{}, address: map[int]int{}}
+	p := &peers{t: t, domain: peerDomain, bundle: t.TempDir(), network: "ashlar-" + rand.Text()[:8], running: map[int]*container{}, address: map[int]int{}}
 	if *peerBinary == "" {
 		output(t, "go", "build", "-o", p.bundle, "./tools/ashlar")
 	} else {
@@ -95,9 +96,15 @@ func (p *peers) add(n int) {
 func (p *peers) publish() {
 	var text []byte
 	for i, a := range p.address {
-		text = fmt.Appendf(text, "192.0.2.%d store-%d.%s\n", a+1, i, peerDomain)
+		text = fmt.Appendf(text, "192.0.2.%d store-%d.%s\n", a+1, i, p.domain)
 	}
 	check(p.t, ashlar.WriteFile(p.bundle+"/rootfs/etc/hosts", text, 0o644))
+}
+
+// rename gives the containers that start from now on other DNS names.
+func (p *peers) rename(domain string) {
+	p.domain = domain
+	p.publish()
 }
 
 func (p *peers) run(i int, variables ...string) *container {
@@ -117,7 +124,7 @@ func (p *peers) run(i int, variables ...string) *container {
 	check(p.t, os.WriteFile(p.bundle+"/config.json", text, 0o600))
 	names := "ASHLAR_PEERS="
 	for k := range p.stores {
-		names += fmt.Sprintf("store-%d.%s,", k, peerDomain)
+		names += fmt.Sprintf("store-%d.%s,", k, p.domain)
 	}
 	p.running[i] = p.stores[i].with(names).with(variables...).run(p.t)
 	return p.running[i]
@@ -300,6 +307,7 @@ func TestPeersMoveAndGrow(t *testing.T) {
 	}
 	p.start(0, 1, 2)
 	p.probes("this container can join when two of", 0, 1, 2)
+	p.fails(0, "container recover", 3, "no volume has the placement quorum")
 }
 
 func TestPeersLoseVolumes(t *testing.T) {
@@ -326,13 +334,9 @@ func TestPeersLoseVolumes(t *testing.T) {
 	// Two are lost permanently, and the cluster continues from the rebuilt third.
 	p.signal(syscall.SIGKILL, 0, 1, 2)
 	p.stores[1].volume, p.stores[2].volume = newVolume(t), newVolume(t)
-	p.stores[0].args = []string{"recover", "quorum"}
-	p.run(0).exits(0, "store-0 continues")
-	p.stores[0].args = nil
 	p.start(0, 1, 2)
-	p.prints(2, "status", "3 of 3 voting")
-	p.prints(2, "status", "! SHARDS_")
-	p.succeeds(0, "recover")
+	p.probes("run `ashlar container recover`", 1, 2)
+	p.once(2, "container recover", "RECOVERED")
 	p.ready(0, 1, 2)
 	p.prints(0, "status", "HEALTHY ")
 	p.verify(1)

@@ -45,3 +45,14 @@ func TestGatewayBuffersFollowMemory(t *testing.T) {
 		}
 	}
 }
+
+func TestHeapLeavesTheBuffersTheirMemory(t *testing.T) {
+	for limit, mib := range map[string]int64{"max": 0, "9223372036854771712": 0, "4294967296": 2150, "1073741824": 409, "536870912": 170} {
+		root := fstest.MapFS{
+			"proc/meminfo": {Data: []byte("MemTotal: 268435456 kB\n")}, "proc/self/cgroup": {Data: []byte("0::/\n")}, "sys/fs/cgroup/memory.max": {Data: []byte(limit)},
+		}
+		if got, limited := Heap(root, 1, 512*ashlar.MiB); got/ashlar.MiB != mib || limited != (mib > 0) {
+			t.Errorf("a limit of %s leaves %d MiB (%v), want %d", limit, got/ashlar.MiB, limited, mib)
+		}
+	}
+}

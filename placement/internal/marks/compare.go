@@ -120,7 +120,7 @@ func (c *Comparison) findOlderMajority() {
 	for _, witness := range c.marks {
 		lacks := func(m *Mark) bool { return m.Last > 0 && m.Last < witness.Commit } // a new member's log is empty at first
 		if witness.Legacy {
-			lacks = func(m *Mark) bool { return m.epochMax() < witness.Epoch }
+			lacks = func(m *Mark) bool { return m.EpochMax() < witness.Epoch }
 		} else if witness != c.Newest || witness.Leader != "" { // under a leader, marks of different moments differ
 			continue
 		}
@@ -152,7 +152,7 @@ func (c *Comparison) outnumbered() bool {
 
 // Survivor names the member from which the quorum should be recovered, or "" if there is none.
 func (c *Comparison) Survivor() string {
-	name, epoch := c.Newest.GetName(), c.Newest.epochMax()
+	name, epoch := c.Newest.GetName(), c.Newest.EpochMax()
 	for _, m := range c.marks {
 		if m.Legacy && (m.Epoch > epoch || m.Epoch >= c.Newest.GetEpoch() && c.Older[name] != "") {
 			name, epoch = m.Name, m.Epoch
@@ -209,8 +209,8 @@ func (m *Mark) Voters() (names []string) {
 
 func (m *Mark) votes() bool { return slices.Contains(m.Voters(), m.Name) }
 
-// epochMax allows for a map in each entry that is not applied yet.
-func (m *Mark) epochMax() uint64 {
+// EpochMax allows for a map in each entry that is not applied yet.
+func (m *Mark) EpochMax() uint64 {
 	return m.GetEpoch() + max(m.GetLast(), m.GetApplied()) - m.GetApplied()
 }
 

@@ -116,7 +116,7 @@ func (c *Cache[V]) Put(name string, value V, from Sources) {
 	e := &entry[V]{value: value, turn: c.turnLocked(name), Sources: from}
 	e.Expire(e.turn)
 	// A copy of the name, which may be part of a large request header.
-	c.entries.Put(strings.Clone(name), e, entryBytes+decodedFactor*from.bytes, bytesMax)
+	c.entries.Put(strings.Clone(name), e, entryBytes+decodedFactor*from.bytes, bounded.Within(bytesMax, 8))
 }
 
 // turnLocked returns when a new entry expires. Only entries in use join the queue again, so a few

@@ -61,6 +61,11 @@ type containerState struct {
 	Recovering bool `json:"recovering,omitempty"`
 	// Restoring is set beside Recovering if the metadata comes from a backup.
 	Restoring *restoreState `json:"restoring,omitempty"`
+	// Hold is set while a running container waits for a restore. RestoredHosts have taken part in the last one.
+	Hold          *hold `json:"hold,omitempty"`
+	RestoredHosts int   `json:"restored_hosts,omitempty"`
+	// QuorumAt has the members' previous DNS names, until the cluster runs under those of ASHLAR_PEERS.
+	QuorumAt []client.Member `json:"quorum_at,omitempty"`
 }
 
 // firstFile notes the disk file of the first start, if there is one.
@@ -91,9 +96,13 @@ type container struct {
 	servers []*http.Server
 	unready atomic.Pointer[error] // why the start is not complete
 
+	supervisor *supervisor
+	identity   *wire.Identity
+	standing   atomic.Pointer[standing]
+	orders     chan order
+
 	// Only in a cluster:
 	authority   *pki.Authority
-	identity    *wire.Identity
 	established atomic.Bool // the volume belongs to a cluster
 }
 
@@ -110,6 +119,7 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 	if c.env, err = readEnvironment(o.Getenv); err != nil {
 		return err
 	}
+	c.supervisor = services
 	services.run = func(ctx context.Context, service string) error {
 		return o.Command(ctx, service, "--log-level", c.env.logLevel)
 	}
@@ -157,10 +167,15 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 func (o *Container) Serve(ctx context.Context) error {
 	err := o.with(ctx, func(ctx context.Context, c *container) error {
 		if c.env.cluster != nil {
-			return inTurn(ctx, c.serveProbes, c.preparePeer, c.issueCertificates, c.configure, c.servePeers, c.startPeer, c.awaitGateway, c.createBuckets, c.serve)
+			return inTurn(ctx, c.serveProbes, c.preparePeer, c.issueCertificates, c.configure, c.servePeers,
+				c.untilOrder(c.awaitRelease, c.awaitMove, c.startPeer, c.awaitGateway, c.createBuckets, c.serve))
 		}
-		return inTurn(ctx, c.serveProbes, c.prepare, c.configure, c.start, c.awaitGateway, c.createBuckets, c.serve)
+		return inTurn(ctx, c.serveProbes, c.checkFirstProvision, c.prepare, c.configure, c.serveCommands,
+			c.untilOrder(c.awaitRelease, c.start, c.awaitGateway, c.createBuckets, c.serve))
 	})
+	if errors.Is(err, errRestart) && ctx.Err() == nil {
+		return restartProcess()
+	}
 	if ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
 		_, err = fmt.Fprintln(o.Out, "Stopped.")
 	}
@@ -169,7 +184,7 @@ func (o *Container) Serve(ctx context.Context) error {
 
 const seeRecover = `see "Recover" in docs/start/container.md`
 
-var errInCluster = denied("this command is for a single container: %s", seeLostVolumes)
+var errInCluster = denied("in a cluster, start all containers as usual, and run this command inside one of them, with `kubectl exec` or `docker exec`")
 
 var errRestoring = denied("a restore has not finished: run `ashlar container restore` again")
 
@@ -226,7 +241,9 @@ func (c *container) start(ctx context.Context) error {
 		return err
 	}
 	if !c.record.Done {
-		return inTurn(ctx, c.rememberCluster, c.startServices)
+		err := inTurn(ctx, c.rememberCluster, c.startServices)
+		c.updateStanding(func(s *standing) { s.Cluster, s.Member = c.record.Plan.ID, true })
+		return err
 	}
 	return errors.Join(c.Start(ctx, daemonService.name), c.Start(ctx, gatewayService.name))
 }

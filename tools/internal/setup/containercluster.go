@@ -48,8 +48,8 @@ func (c *container) checkForm() error {
 	case rec.Plan.ID == (ashlar.ClusterID{}) && !c.memberHasState(): // a wrong name may be why it has never joined
 	case rec.Name != hostName(e.peers[e.index]):
 		return denied("this volume belongs to %s, and this container is %s: mount its own volume", rec.Name, hostName(e.peers[e.index]))
-	case !slices.Equal(rec.Members, e.members()):
-		return denied("the first three names of ASHLAR_PEERS cannot change: the placement members are at %s", strings.Join(c.memberAddresses(), ", "))
+	case !slices.EqualFunc(rec.Members, e.members(), func(a, b client.Member) bool { return a.Name == b.Name }):
+		return denied("the first three names of ASHLAR_PEERS cannot change before their first dot: the placement members are at %s", strings.Join(c.memberAddresses(), ", "))
 	}
 	return nil
 }
@@ -68,6 +68,7 @@ func (c *container) preparePeer(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	c.noteMove()
 	rec, e := c.record, c.env.cluster
 	rec.Address, rec.Name, rec.Zone = e.peers[e.index], hostName(e.peers[e.index]), cmp.Or(c.env.zone, rec.Zone)
 	rec.Member, rec.Members, rec.Plan.Servers = e.index < clusterMembers, e.members(), len(e.peers)
@@ -211,26 +212,26 @@ func (c *container) startPeerMember(ctx context.Context, q *client.Client) error
 			return err
 		}
 	}
+	if newCluster {
+		if err := c.rejectProvisionFile(); err != nil {
+			return err
+		}
+	}
 	if err := c.writeMember(newCluster); err != nil {
 		return err
 	}
+	c.updateStanding(func(s *standing) { s.Member = true })
 	return c.Start(ctx, placementService.name)
 }
 
 // enterCluster records the cluster, once that has a quorum and no running host of this name.
 func (c *container) enterCluster(ctx context.Context, q *client.Client) error {
-	st, err := q.Status(ctx)
-	if err == nil && st.AsOf != "" {
-		err = errors.New("no leader")
-	}
-	if err == nil {
-		err = q.Refresh(ctx)
-	}
-	rec, m := c.record, q.Map()
+	rec := c.record
+	m, err := ledMap(ctx, q)
 	switch {
-	case err != nil || m == nil:
-		return fmt.Errorf("this container can join when two of %s, %s and %s run with their data. If two of those volumes are lost, %s (%v)",
-			rec.Members[0].Name, rec.Members[1].Name, rec.Members[2].Name, seeLostVolumes, err)
+	case err != nil:
+		return fmt.Errorf("this container can join when two of %s, %s and %s run with their data. If two of those volumes are lost permanently, run `ashlar container recover` in one container (%v)",
+			rec.Members[0].Name, rec.Members[1].Name, rec.Members[2].Name, err)
 	case differs(rec.Plan.ID, m.Cluster):
 		return denied("this container's volume or devices belong to the cluster %v, and ASHLAR_PEERS to %v: mount the right ones, or empty ones", rec.Plan.ID, m.Cluster)
 	case slices.ContainsFunc(m.Hosts, func(h topology.Host) bool { return h.Name == rec.Name && h.State == topology.HostUp }):
@@ -238,7 +239,23 @@ func (c *container) enterCluster(ctx context.Context, q *client.Client) error {
 	}
 	rec.Plan.ID = m.Cluster
 	c.established.Store(true)
+	c.updateStanding(func(s *standing) { s.Cluster = m.Cluster })
 	return c.save()
+}
+
+// ledMap returns the cluster map if the quorum has a leader.
+func ledMap(ctx context.Context, q *client.Client) (*topology.Map, error) {
+	st, err := q.Status(ctx)
+	if err == nil && st.AsOf != "" {
+		err = errors.New("no leader")
+	}
+	if err == nil {
+		err = q.Refresh(ctx)
+	}
+	if err == nil && q.Map() == nil {
+		err = errors.New("no cluster map")
+	}
+	return q.Map(), err
 }
 
 // claimPeerDisks gives new disks the names of this host's missing ones, which they then replace.

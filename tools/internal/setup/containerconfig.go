@@ -152,6 +152,9 @@ func (c *container) writeMember(newCluster bool) error {
 	if c.env.metrics {
 		keys["metrics"] = placementMetrics
 	}
+	if hosts := c.record.Container.RestoredHosts; hosts > 0 { // a restore waits for them
+		keys["new-cluster"].(tomlKeys)["expect-hosts"] = hosts
+	}
 	text, err := toml.Marshal(keys)
 	if err != nil {
 		return err

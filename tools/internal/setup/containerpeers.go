@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -9,7 +10,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/url"
 	"os"
 	"regexp"
 	"slices"
@@ -112,17 +112,14 @@ type peerState struct {
 }
 
 // servePeers responds to holders of the cluster's certificates.
-func (c *container) servePeers(ctx context.Context) (err error) {
+func (c *container) servePeers(ctx context.Context) error {
 	c.claimStop(false)
-	if c.identity, err = wire.OpenIdentity(c.tlsDir(daemonService), "", daemonService.role, nil); err != nil {
-		return err
-	}
-	ln, err := net.Listen("tcp", anyAddress(statePort))
-	if err != nil {
-		return err
-	}
 	c.established.Store(c.record.Plan.ID != ashlar.ClusterID{})
-	c.serveHTTP(c.identity.Listen(ln), func(w http.ResponseWriter, r *http.Request) {
+	return c.listenForPeers(anyAddress(statePort), func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == standingPath || r.URL.Path == orderPath {
+			c.serveOrders(w, r)
+			return
+		}
 		state := peerState{New: !c.established.Load(), Ready: c.ready(r.Context()) == nil, Leaving: isLocked(c.leavingLock())}
 		state.Stopping = c.stopClaimed() || ctx.Err() != nil
 		if name := r.URL.Query().Get("reach"); validDNSName.MatchString(name) {
@@ -132,12 +129,29 @@ func (c *container) servePeers(ctx context.Context) (err error) {
 		}
 		_ = json.NewEncoder(w).Encode(state) // the caller asks again
 	})
-	return nil
 }
 
-// askPeer opens a new connection, so it uses the present DNS record.
+func (c *container) listenForPeers(address string, handler http.HandlerFunc) (err error) {
+	c.orders = make(chan order, 1)
+	c.noteStanding()
+	if c.identity, err = wire.OpenIdentity(c.tlsDir(daemonService), "", daemonService.role, nil); err != nil {
+		return err
+	}
+	ln, err := net.Listen("tcp", address)
+	if err == nil {
+		c.serveHTTP(c.identity.Listen(ln), handler)
+	}
+	return err
+}
+
 func askPeer(ctx context.Context, id *wire.Identity, peer, reach string) (state peerState) {
-	state.name = hostName(peer)
+	err := callPeer(ctx, id, peer, "/?reach="+reach, nil, &state)
+	state.name, state.err = hostName(peer), err
+	return state
+}
+
+// callPeer opens a new connection, so it uses the present DNS record. It posts the order, if there is one.
+func callPeer(ctx context.Context, id *wire.Identity, peer, path string, o *order, result any) error {
 	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(_ context.Context, network, addr string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 		if err != nil {
@@ -145,13 +159,20 @@ func askPeer(ctx context.Context, id *wire.Identity, peer, reach string) (state 
 		}
 		return id.Client(ctx, conn, addr, daemonService.role)
 	}}
-	req := &http.Request{Header: http.Header{}, URL: &url.URL{Scheme: "http", Host: hostPort(peer, statePort), Path: "/", RawQuery: "reach=" + reach}}
-	resp, err := transport.RoundTrip(req.WithContext(ctx))
-	if err == nil {
-		err = errors.Join(json.NewDecoder(io.LimitReader(resp.Body, 4*ashlar.KiB)).Decode(&state), resp.Body.Close())
+	method, body := http.MethodGet, []byte(nil)
+	if o != nil {
+		method = http.MethodPost
+		body, _ = json.Marshal(o) // it has only strings
 	}
-	state.err = err
-	return state
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+hostPort(peer, statePort)+path, bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	resp, err := transport.RoundTrip(req)
+	if err != nil {
+		return err
+	}
+	return errors.Join(json.NewDecoder(io.LimitReader(resp.Body, orderBytesMax)).Decode(result), resp.Body.Close())
 }
 
 // askPeers returns the states of all other containers.

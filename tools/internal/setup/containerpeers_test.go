@@ -45,7 +45,6 @@ func TestClusterEnvironment(t *testing.T) {
 		"CLUSTER_SECRET_FILE=/x": "not both",
 		"KEYRING_FILE=missing":   "ASHLAR_KEYRING_FILE",
 		"ZONE=a\x1bb":            `"a\x1bb"`,
-		"PROVISION_FILE=x.yaml":  "ASHLAR_PROVISION_FILE",
 		"RACK=a/b":               "ASHLAR_RACK",
 		"METRICS=on":             "true or false",
 		"LOG_LEVEL=loud":         "want debug",

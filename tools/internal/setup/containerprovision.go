@@ -2,8 +2,10 @@ package setup
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"ashlar"
@@ -41,8 +43,38 @@ func (c *container) noteProvisionProblem(problem string) {
 	}
 }
 
+// rejectProvisionFile ends the start of a new store whose file is malformed. One that may have
+// objects keeps serving them, and shows the problem in its status.
+func (c *container) rejectProvisionFile() error {
+	if c.env.provisionErr != nil {
+		return invalid("ASHLAR_PROVISION_FILE: %w", c.env.provisionErr)
+	}
+	return nil
+}
+
+// checkFirstProvision does that for a single container.
+func (c *container) checkFirstProvision(context.Context) error {
+	if c.record != nil {
+		return nil
+	}
+	return c.rejectProvisionFile()
+}
+
+// ContainerProvisionStatus is the cause of ContainerProvisionProblem on one short line, for the cluster's status.
+func ContainerProvisionStatus() string { return shortProblem(ContainerProvisionProblem()) }
+
+func shortProblem(problem string) string {
+	const lengthMax = 400
+	_, cause, _ := strings.Cut(strings.TrimPrefix(problem, "Warning: "), ": ")
+	return fmt.Sprintf("%.*s", lengthMax, strings.Join(strings.Fields(cause), " "))
+}
+
 // provision applies ASHLAR_PROVISION_FILE. It reports false if ctx has ended first.
 func (c *container) provision(ctx context.Context) (finished bool) {
+	if err := c.env.provisionErr; err != nil {
+		c.noteProvisionProblem("Warning: ASHLAR_PROVISION_FILE was not applied: " + err.Error())
+		return true
+	}
 	if c.env.provision == nil {
 		c.noteProvisionProblem("")
 		return true

@@ -45,3 +45,25 @@ func TestRejectedProvisionFileIsKeptForTheHealthCheck(t *testing.T) {
 		}
 	}
 }
+
+func TestMalformedProvisionFileStopsOnlyANewStore(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "store.yaml")
+	if err := os.WriteFile(path, []byte("buckets: {photos: {versoning: true}}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	env, err := peerEnvironment("PROVISION_FILE=" + path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &container{env: env, run: run{out: io.Discard, Machine: &Machine{StateDir: t.TempDir()}}}
+	if err := c.checkFirstProvision(t.Context()); err == nil {
+		t.Error("a new store starts")
+	}
+	c.record = &record{}
+	if err := c.checkFirstProvision(t.Context()); err != nil || !c.provision(t.Context()) {
+		t.Errorf("an existing store does not start: %v", err)
+	}
+	if status := shortProblem(provisionProblem(c.StateDir)); !strings.HasPrefix(status, path+", line 1: unknown key") {
+		t.Errorf("the status says %q", status)
+	}
+}

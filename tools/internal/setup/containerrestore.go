@@ -54,9 +54,16 @@ func (o *Container) Restore(ctx context.Context, path string, restore func(ctx c
 		if err != nil {
 			return err
 		}
-		rec.Container.Restoring, rec.Container.Recovering, rec.Done = nil, false, true
+		rec.Container.Restoring, rec.Container.Hold, rec.Container.Recovering, rec.Done = nil, nil, false, true
 		return c.save()
 	})
+}
+
+// ContainerBackups returns the daily backups on the container's volume, and those that undo a restore.
+func ContainerBackups() []string {
+	daily, _ := filepath.Glob(volumeStateDir + "/backup/*.bak")
+	others, _ := filepath.Glob(volumeStateDir + "/*.bak")
+	return append(daily, others...)
 }
 
 func verifyBackup(ctx context.Context, path string) (backup.Info, error) {
@@ -83,5 +90,9 @@ func (c *container) emptyQuorum(context.Context) error {
 			return err
 		}
 	}
+	return c.allowNewQuorum()
+}
+
+func (c *container) allowNewQuorum() error {
 	return c.edit(placementService, func(text []byte) []byte { return setValue(text, "join-only", "false") })
 }

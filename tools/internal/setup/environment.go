@@ -26,6 +26,7 @@ type environment struct {
 	code              ashlar.Code // of a single container
 	keyring           *givenKeyring
 	provision         *provision.File
+	provisionErr      error // why ASHLAR_PROVISION_FILE cannot be loaded
 	cluster           *clusterEnvironment
 	zone              string
 	config            map[service]tomlKeys
@@ -85,9 +86,7 @@ func readEnvironment(getenv func(string) string) (e environment, err error) {
 		e.cluster.code, e.code = e.code, ashlar.Code{}
 	}
 	if path := getenv("ASHLAR_PROVISION_FILE"); path != "" {
-		if e.provision, err = provision.Load(path, getenv); err != nil {
-			return e, invalid("ASHLAR_PROVISION_FILE: %w", err)
-		}
+		e.provision, e.provisionErr = provision.Load(path, getenv)
 	}
 	err = e.readServices(getenv)
 	return e, err

@@ -13,6 +13,7 @@ import (
 
 	"ashlar"
 
+	"ashlar/placement/health"
 	"ashlar/placement/wire"
 )
 
@@ -118,6 +119,9 @@ func (r *run) render(s service) ([]byte, error) {
 		"ExpectDisks": r.record.Plan.Servers * r.record.Plan.DisksNeeded,
 		"SecretFile":  r.config(secretFile), "KeyringFile": r.config(keyringFile),
 	})
+	if r.record.Container != nil {
+		return []byte(health.ForContainer(text.String())), err
+	}
 	return text.Bytes(), err
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon"
+	"ashlar/placement/health"
 	"ashlar/s3gw"
 	"ashlar/s3gw/keyring"
 	"ashlar/tools/dev"
@@ -38,6 +39,17 @@ type Recovery struct {
 	StartDaemon func() error
 	// Version is that of the program, for the services of a dev cluster.
 	Version string
+	// InContainer words the next steps for a container.
+	InContainer bool
+}
+
+// advise prints what the operator does next.
+func (r *Recovery) advise(text string) error {
+	if r.InContainer {
+		text = health.ForContainer(text)
+	}
+	_, err := fmt.Fprintln(r.Out, text)
+	return err
 }
 
 // Metadata recovers some shards, or whatever is lost. Next says what the operator does afterwards.
@@ -76,8 +88,7 @@ func (r *Recovery) inCluster(ctx context.Context, shards []ashlar.ShardID) (*rec
 		if m := q.Map(); m.Formed() {
 			return connect.CheckListening(m)
 		}
-		_, err := fmt.Fprintln(r.Out, "Run `systemctl start ashlar-daemon` on every server with disks.")
-		return err
+		return r.advise("Run `systemctl start ashlar-daemon` on every server with disks.")
 	}
 	if len(shards) == 0 {
 		if err := r.ownDisks(); err != nil {

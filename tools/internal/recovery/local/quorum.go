@@ -3,7 +3,6 @@ package local
 import (
 	"context"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"time"
@@ -34,7 +33,7 @@ func (r *Recovery) PlacementQuorum(ctx context.Context, config *string, fromDisk
 		if led, err := checkStopped(ctx, member); err != nil {
 			return err
 		} else if !led {
-			return continueAlone(ctx, r.Out, member, r.DryRun)
+			return r.continueAlone(ctx, member)
 		}
 	}
 	if len(r.Target.Members) == 0 && config != nil {
@@ -70,10 +69,10 @@ func checkStopped(ctx context.Context, member placement.Config) (led bool, err e
 	return false, nil
 }
 
-func continueAlone(ctx context.Context, out io.Writer, member placement.Config, dryRun bool) error {
-	fmt.Fprintf(out, "Member %s becomes a quorum by itself, with its state in %s.\n", member.Name, member.Dir)
-	fmt.Fprintln(out, "Risk: changes to the cluster map that it had not learned of are lost. Start this member before the others: without it, they could form a second quorum.")
-	if dryRun {
+func (r *Recovery) continueAlone(ctx context.Context, member placement.Config) error {
+	fmt.Fprintf(r.Out, "Member %s becomes a quorum by itself, with its state in %s.\n", member.Name, member.Dir)
+	fmt.Fprintln(r.Out, "Risk: changes to the cluster map that it had not learned of are lost. Start this member before the others: without it, they could form a second quorum.")
+	if r.DryRun {
 		return recovery.ErrDryRun
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
@@ -82,9 +81,8 @@ func continueAlone(ctx context.Context, out io.Writer, member placement.Config, 
 	if err != nil {
 		return exit.RejectedIf(err, ashlar.Denied)
 	}
-	_, err = fmt.Fprintf(out, "%s continues with cluster %q at epoch %d.\nNext:  systemctl start ashlar-placement here, then on the other members. They are rebuilt from this one; on one of version 4 or older, first rename the directory etcd\n",
-		member.Name, m.Name, m.Epoch)
-	return err
+	return r.advise(fmt.Sprintf("%s continues with cluster %q at epoch %d.\nNext:  systemctl start ashlar-placement here, then on the other members. They are rebuilt from this one; on one of version 4 or older, first rename the directory etcd",
+		member.Name, m.Name, m.Epoch))
 }
 
 func (r *Recovery) adoptMap(ctx context.Context, fromDisks bool) error {

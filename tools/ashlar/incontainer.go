@@ -1,0 +1,54 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"runtime/debug"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"ashlar/daemon"
+	"ashlar/placement/health"
+	"ashlar/tools/internal/setup"
+)
+
+// forThisMachine rewords advice about systemd in the container image.
+func forThisMachine(text string) string {
+	if setup.InContainer() {
+		return health.ForContainer(text)
+	}
+	return text
+}
+
+// rewordHelp does that for the help of a command and of those below it.
+func rewordHelp(cmd *cobra.Command) {
+	cmd.Long, cmd.Example = forThisMachine(cmd.Long), forThisMachine(cmd.Example)
+	for _, sub := range cmd.Commands() {
+		rewordHelp(sub)
+	}
+}
+
+// useVolumeForScratch gives the commands of a container with a read-only root a place for their
+// temporary files and checkpoints. A volume at /tmp would keep Kubernetes from draining the node.
+func useVolumeForScratch() {
+	const stateDir = "/var/lib/ashlar"
+	if !setup.InContainer() || unix.Access(stateDir, unix.W_OK) != nil {
+		return
+	}
+	if os.Getenv("TMPDIR") == "" && unix.Access("/tmp", unix.W_OK) != nil {
+		os.Setenv("TMPDIR", stateDir)
+	}
+	if os.Getenv("XDG_CACHE_HOME") == "" && unix.Access(os.Getenv("HOME"), unix.W_OK) != nil {
+		os.Setenv("XDG_CACHE_HOME", filepath.Join(stateDir, "cache"))
+	}
+}
+
+// limitHeap makes the collector work harder before the container reaches its memory limit, at which
+// the kernel would kill it. An operator's GOMEMLIMIT takes precedence.
+func limitHeap() {
+	const floors = 2 * heapFloorBytes // of the daemon and the gateway: they count, but take no memory
+	if bytes, limited := daemon.SharedHeapBytes(setup.ContainerDisks()); limited && os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(bytes + floors)
+	}
+}

@@ -1,0 +1,294 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	"ashlar"
+	"ashlar/placement"
+	"ashlar/placement/client"
+	"ashlar/tools/settings"
+)
+
+// A pod cannot be run once with other arguments, and a variable that asks for a restore could stay
+// set. So `ashlar container restore` and `recover` run inside a container, and send orders to all:
+//
+//	hold      run no service until released
+//	empty     set the member's directory aside, and run only a member of a new quorum
+//	release   run as usual
+//	continue  make the member a quorum by itself
+//
+// A container stops its services, changes its volume, and replaces its process with a new one. That
+// keeps the container, and the command in it, alive. An order names the process that the command has
+// examined, and is never stored, so neither a restart nor a snapshot can repeat it.
+const (
+	orderHold     = "hold"
+	orderEmpty    = "empty"
+	orderRelease  = "release"
+	orderContinue = "continue"
+
+	loopback     = "127.0.0.1"
+	standingPath = "/standing"
+	orderPath    = "/order"
+	// orderBytesMax holds the names of all peers.
+	orderBytesMax = 64 * ashlar.KiB
+)
+
+type order struct {
+	Do      string `json:"do"`
+	Process string `json:"process"`
+	// Restore and Peers are those of the hold.
+	Restore ashlar.ID `json:"restore,omitzero"`
+	Peers   []string  `json:"peers,omitempty"`
+}
+
+// hold is the part of a container's record during a restore from a running container.
+type hold struct {
+	Restore ashlar.ID `json:"restore"`
+	// Peers take part. ASHLAR_PEERS is outdated in a container that started before a change of it.
+	Peers []string `json:"peers"`
+	// Emptied: this restore has set the quorum aside. Begun: it or an interrupted one may have.
+	Emptied bool `json:"emptied,omitempty"`
+	Begun   bool `json:"begun,omitempty"`
+}
+
+// standing is what a container tells the commands that send orders.
+type standing struct {
+	// Process is new at every start.
+	Process string           `json:"process"`
+	Cluster ashlar.ClusterID `json:"cluster"`
+	Hold    *hold            `json:"hold,omitempty"`
+	// Member: it has a placement member with state, under the present DNS names.
+	Member bool `json:"member,omitempty"`
+	// Moved is the progress of a member whose directory has other names.
+	Moved []uint64 `json:"moved,omitempty"`
+
+	peer string
+	err  error
+}
+
+// noteStanding publishes the record for the goroutines that serve the peers.
+func (c *container) noteStanding() {
+	state := c.record.Container
+	s := &standing{Process: rand.Text(), Cluster: c.record.Plan.ID, Member: c.memberHasState()}
+	if state.Hold != nil {
+		s.Hold = new(*state.Hold)
+	}
+	if s.Member && state.QuorumAt != nil {
+		var err error
+		if s.Moved, err = (placement.Config{Name: c.record.Name, Dir: c.state(placementService.name)}).Progress(); err != nil {
+			c.say("Warning: the placement quorum cannot continue from this volume: %v", err)
+		}
+		s.Member = false
+	}
+	c.standing.Store(s)
+}
+
+// updateStanding publishes what has changed since the start.
+func (c *container) updateStanding(change func(*standing)) {
+	s := *c.standing.Load()
+	change(&s)
+	c.standing.Store(&s)
+}
+
+// serveOrders responds with the container's standing, and takes the first order for this process.
+func (c *container) serveOrders(w http.ResponseWriter, r *http.Request) {
+	now := c.standing.Load()
+	var o order
+	if r.URL.Path == orderPath && json.NewDecoder(io.LimitReader(r.Body, orderBytesMax)).Decode(&o) == nil && o.Process == now.Process {
+		select {
+		case c.orders <- o:
+		default:
+		}
+	}
+	_ = json.NewEncoder(w).Encode(now) // the caller asks again
+}
+
+// serveCommands lets the commands inside a single container send it orders. It serves objects without that.
+func (c *container) serveCommands(context.Context) error {
+	if err := c.listenForPeers(hostPort(loopback, statePort), c.serveOrders); err != nil {
+		c.say("Warning: `ashlar container restore` cannot run while this container does: %v", err)
+	}
+	return nil
+}
+
+// errRestart ends a run whose process is replaced.
+var errRestart = errors.New("the container starts again")
+
+func restartProcess() error {
+	program, err := os.Executable()
+	if err == nil {
+		err = syscall.Exec(program, os.Args, os.Environ())
+	}
+	return fmt.Errorf("start the container again: %w", err)
+}
+
+// untilOrder runs the steps of a start. If an order interrupts them, it returns errRestart.
+func (c *container) untilOrder(steps ...func(context.Context) error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		running, interrupt := context.WithCancel(ctx)
+		taken := make(chan order, 1)
+		go func() { // ends with running
+			defer close(taken)
+			select {
+			case o := <-c.orders:
+				taken <- o
+				interrupt()
+			case <-running.Done():
+			}
+		}()
+		err := inTurn(running, steps...)
+		interrupt()
+		o, ordered := <-taken
+		if !ordered || ctx.Err() != nil {
+			return err
+		}
+		c.unready.Store(&errRestart)
+		if err := c.supervisor.stop(); err != nil {
+			return err
+		}
+		c.supervisor.running = nil
+		return cmp.Or(c.obey(ctx, o), errRestart)
+	}
+}
+
+// obey runs while the services are stopped.
+func (c *container) obey(ctx context.Context, o order) error {
+	state := c.record.Container
+	switch held := state.Hold != nil; {
+	case o.Do == orderHold:
+		c.say("The services stop for the restore of a backup.")
+		state.Hold = &hold{Restore: o.Restore, Peers: o.Peers, Begun: held && state.Hold.Begun}
+	case o.Do == orderEmpty && held:
+		state.Hold.Begun = true
+		if err := c.save(); err != nil {
+			return err
+		}
+		if err := c.setQuorumAside(); err != nil {
+			return err
+		}
+		state.Hold.Emptied, state.QuorumAt, state.RestoredHosts = true, nil, len(state.Hold.Peers)
+	case o.Do == orderRelease && held:
+		if state.Hold = nil; c.env.cluster == nil && c.memberHasState() {
+			if err := c.forbidNewQuorum(); err != nil {
+				return err
+			}
+		}
+	case o.Do == orderContinue && !held && c.env.cluster != nil:
+		if err := c.continueAlone(ctx); err != nil {
+			return err
+		}
+		state.QuorumAt = nil
+	}
+	return c.save()
+}
+
+// setQuorumAside renames the member's directory, if there is one.
+func (c *container) setQuorumAside() error {
+	dir := filepath.Join(c.state(placementService.name), "etcd")
+	kept := dir + ".before-" + timestamp()
+	err := ashlar.RenameFile(dir, kept)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err == nil {
+		c.say("The placement member's previous directory is kept as %s.", kept)
+	}
+	return err
+}
+
+func (c *container) continueAlone(ctx context.Context) error {
+	if err := c.writeMember(false); err != nil {
+		return err
+	}
+	var member placement.Config
+	if _, err := settings.Read(c.config("placement.toml"), &member); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	m, err := placement.ContinueAlone(ctx, member)
+	if err == nil {
+		c.say("The placement quorum continues from this container, at epoch %d.", m.Epoch)
+	}
+	return err
+}
+
+// awaitRelease keeps a container that is held from running, until the next order.
+func (c *container) awaitRelease(ctx context.Context) (err error) {
+	held := c.record.Container.Hold
+	if held == nil {
+		return nil
+	}
+	if held.Emptied && c.record.Member {
+		if c.env.cluster != nil {
+			err = c.writeMember(true)
+		} else {
+			err = c.allowNewQuorum()
+		}
+		if err == nil {
+			err = c.Start(ctx, placementService.name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return c.waitFor(ctx, func() error {
+		return errors.New("a backup is being restored. If `ashlar container restore` was interrupted, run it again in a container. " +
+			"If it has finished or is not wanted, run `ashlar container recover`")
+	})
+}
+
+// noteMove remembers the names in the member's directory when ASHLAR_PEERS has others. It forgets
+// them if they return, so a wrong ASHLAR_PEERS changes nothing.
+func (c *container) noteMove() {
+	rec, state, members := c.record, c.record.Container, c.env.cluster.members()
+	if state.QuorumAt == nil && (rec.Plan.ID != ashlar.ClusterID{} || c.memberHasState()) {
+		state.QuorumAt = rec.Members
+	}
+	if slices.Equal(state.QuorumAt, members) {
+		state.QuorumAt = nil
+	}
+}
+
+// awaitMove holds a volume from other DNS names until its cluster has a quorum under the new ones.
+// Its member then joins that as a new one. The CA follows the first name, so a copy in another
+// namespace cannot reach its original.
+func (c *container) awaitMove(ctx context.Context) error {
+	rec, state := c.record, c.record.Container
+	if state.QuorumAt == nil {
+		return nil
+	}
+	err := c.withQuorum(func(q *client.Client) error {
+		return c.waitFor(ctx, func() error {
+			m, err := ledMap(ctx, q)
+			if err != nil {
+				return fmt.Errorf("this volume is from a cluster at %s, and ASHLAR_PEERS has other names. To continue under these, run `ashlar container recover` in one container. "+
+					"Otherwise set the previous names again", state.QuorumAt[0].RPC)
+			}
+			if differs(rec.Plan.ID, m.Cluster) {
+				return denied("this volume belongs to the cluster %v, and ASHLAR_PEERS to %v: give all containers the volumes of one cluster", rec.Plan.ID, m.Cluster)
+			}
+			return nil
+		})
+	})
+	if err != nil {
+		return err
+	}
+	c.updateStanding(func(s *standing) { s.Moved = nil })
+	if err := c.setQuorumAside(); err != nil {
+		return err
+	}
+	state.QuorumAt = nil
+	return c.save()
+}

@@ -1,0 +1,87 @@
+package setup
+
+import (
+	"errors"
+	"io"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"ashlar"
+)
+
+func TestSurvivor(t *testing.T) {
+	empty, present := standing{}, standing{Member: true}
+	moved := func(epoch, commit uint64) standing { return standing{Moved: []uint64{epoch, commit}} }
+	for name, c := range map[string]struct {
+		members []standing
+		want    string
+	}{
+		"a majority is left":     {[]standing{present, empty, present}, "nobody"},
+		"two are lost":           {[]standing{empty, empty, present}, "c"},
+		"all are lost":           {[]standing{empty, empty, empty}, "rejected"},
+		"all have moved":         {[]standing{moved(7, 90), moved(9, 50), moved(9, 49)}, "b"},
+		"one has moved":          {[]standing{empty, moved(1, 1), empty}, "b"},
+		"two are from before it": {[]standing{moved(9, 9), present, moved(9, 9)}, "b"},
+		"a single container":     {[]standing{present}, "nobody"},
+	} {
+		for i := range c.members {
+			c.members[i].peer = string(rune('a' + i))
+		}
+		got := "nobody"
+		if from, err := survivor(c.members); ashlar.Is(err, ashlar.Denied) {
+			got = "rejected"
+		} else if from != nil {
+			got = from.peer
+		}
+		if got != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestOrdersNeedAllContainersOfOneCluster(t *testing.T) {
+	ours, other := standing{Cluster: ashlar.ClusterID{1}}, standing{Cluster: ashlar.ClusterID{2}}
+	if cluster, err := checkResponding([]standing{{}, ours, {}}); err != nil || cluster != ours.Cluster {
+		t.Errorf("with empty volumes: %v, %v", cluster, err)
+	}
+	for _, last := range []standing{other, {err: errors.New("timeout")}} {
+		if _, err := checkResponding([]standing{ours, {}, last}); !ashlar.Is(err, ashlar.Denied) {
+			t.Errorf("%+v: %v", last, err)
+		}
+	}
+}
+
+func TestOrderIsForOneProcess(t *testing.T) {
+	c := &container{orders: make(chan order, 1)}
+	c.standing.Store(&standing{Process: "new"})
+	for _, process := range []string{"", "old", "new", "new"} {
+		c.serveOrders(httptest.NewRecorder(), httptest.NewRequest("POST", orderPath, strings.NewReader(`{"do": "hold", "process": "`+process+`"}`)))
+		if taken := len(c.orders) == 1; taken != (process == "new") {
+			t.Errorf("an order for %q was taken: %v", process, taken)
+		}
+	}
+}
+
+func TestOnlyAHeldContainerSetsItsQuorumAside(t *testing.T) {
+	env, err := peerEnvironment()
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &container{env: env, run: run{out: io.Discard, record: &record{Container: &containerState{}}, Machine: &Machine{ConfigDir: t.TempDir(), StateDir: t.TempDir()}}}
+	dir := filepath.Join(c.state(placementService.name), "etcd")
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for i, do := range []string{orderEmpty, orderHold, orderRelease, orderEmpty, orderHold, orderEmpty, orderHold} {
+		if err := c.obey(t.Context(), order{Do: do}); err != nil {
+			t.Fatal(err)
+		}
+		kept, _ := filepath.Glob(dir + ".before-*")
+		if begun := i >= 5; exists(dir) == begun || (len(kept) == 1) != begun || begun && !c.record.Container.Hold.Begun {
+			t.Errorf("after order %d, %s: kept %q, %+v", i, do, kept, c.record.Container.Hold)
+		}
+	}
+}

@@ -1,0 +1,22 @@
+package setup
+
+import (
+	"os"
+	"sync"
+
+	"ashlar/diskmgr"
+)
+
+// InContainer reports whether this process runs in the container image.
+func InContainer() bool { return inContainer() }
+
+var inContainer = sync.OnceValue(func() bool {
+	target, _ := os.Readlink("/etc/ashlar") // on a server it is a directory
+	return target == volumeConfigDir
+})
+
+// ContainerDisks counts the devices and volumes on which this container may store objects.
+func ContainerDisks() int {
+	paths, _ := diskmgr.Places(containerDisks)
+	return max(1, len(paths))
+}
