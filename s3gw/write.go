@@ -48,7 +48,7 @@ func (c *call) attributes() (a store.Attributes, err error) {
 // dates there.
 func (c *call) writeConditions() store.Conditions {
 	cond := s3.Conditions(c.r.Header, "")
-	return store.Conditions{IfMatch: cond.IfMatch, IfNoneMatch: cond.IfNoneMatch}
+	return store.Conditions{IfMatch: cond.IfMatch, IfNoneMatch: cond.IfNoneMatch, Versioned: c.header(s3.IfVersioned) != ""}
 }
 
 // newWrite reads all that a request says of the object that it makes: of the key of

@@ -308,3 +308,6 @@ func decimal(s string) (uint64, bool) {
 	}
 	return n, true
 }
+
+// IfVersioned is Ashlar's own condition of a write or deletion: see store.Conditions.Versioned.
+const IfVersioned = "X-Ashlar-If-Versioned"

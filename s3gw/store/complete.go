@@ -265,6 +265,9 @@ func (s *Store) commitUpload(ctx context.Context, b *bucket, a *assembled, cond 
 		if err := judgeCompletion(cond, &ch.cur, up); err != nil {
 			return err
 		}
+		if err := ch.checkVersioned(cond); err != nil {
+			return err
+		}
 		ch.replica = cond.Replica
 		if err := ch.put(ctx, a.object, a.extents, a.sums, a.salts); err != nil {
 			return err

@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"errors"
 	"slices"
 	"time"
 
@@ -42,6 +43,17 @@ func judgeWrite(c Conditions, exists bool, etag string) error {
 	}
 	if len(c.IfNoneMatch) > 0 && exists && matches(c.IfNoneMatch, etag) {
 		return unmet("If-None-Match")
+	}
+	return nil
+}
+
+// errUnversioned makes mutate read the versioning again: what the change believes may be outdated.
+var errUnversioned = errors.New("versioning is not enabled")
+
+// checkVersioned evaluates Conditions.Versioned. The transaction depends on the versioning that it sees.
+func (ch *change) checkVersioned(c Conditions) error {
+	if c.Versioned && !enabled(ch.versioning) {
+		return errUnversioned
 	}
 	return nil
 }

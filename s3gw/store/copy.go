@@ -66,7 +66,7 @@ func (s *Store) copyObject(ctx context.Context, req *CopyRequest) (Object, error
 		if !req.changes(&source, b.Encryption) {
 			return Object{}, ErrCopyUnchanged
 		}
-		if !enabled(b.rec.Versioning) && req.keepsSeal(source.Encryption, b) &&
+		if !enabled(b.rec.Versioning) && !req.Put.Conditions.Versioned && req.keepsSeal(source.Encryption, b) &&
 			(req.ChecksumAlgorithm == "" || source.Checksum != nil && req.ChecksumAlgorithm == source.Checksum.Algorithm) {
 			o, err := s.rewriteObject(ctx, req, &source)
 			if err != errVersioned {

@@ -219,6 +219,10 @@ func (s *Store) mutateFrom(ctx context.Context, b *bucket, key string, cur curre
 		switch {
 		case err == errMoved:
 			err = nil
+		case err == errUnversioned:
+			if state, err = s.slotVersioning(ctx, sl); err == nil && !enabled(state) {
+				err = ErrBucketState
+			}
 		case refused && at == quota:
 			err = s.refused(ctx, b, sl, &ch.Txn)
 		case !refused:

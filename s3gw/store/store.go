@@ -205,6 +205,9 @@ type Conditions struct {
 	// PartSums has a CompleteUpload list the checksum of each part if the upload's is
 	// computed over them.
 	PartSums bool
+	// Versioned makes a write, or a deletion without a version, fail with ErrBucketState unless
+	// versioning is enabled when it commits. It then cannot replace a null version.
+	Versioned bool
 	// Replica makes the object of a PUT or a CompleteUpload a version of another bucket.
 	// Errors then: also those of PutMarkerReplica.
 	Replica *Replica
