@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/s3"
@@ -24,6 +25,8 @@ type folderPage struct {
 	listing
 	Bucket, Folder, Filter string
 	Versions               bool
+	// AsOf, unless zero, is the time whose objects are shown, in the tab of the versions.
+	AsOf time.Time
 	// Sort is a key of orders, with a minus for descending, or empty for S3's order.
 	Sort           string
 	TooLargeToSort bool
@@ -53,10 +56,16 @@ func (v *visit) files() error {
 	prefix := within + v.query.Get("prefix")
 	p := folderPage{Bucket: b.bucket, Folder: folderOf(prefix), Versions: v.query.Has("versions")}
 	p.Filter = prefix[len(p.Folder):]
-	if sort := v.query.Get("sort"); !p.Versions && orders[strings.TrimPrefix(sort, "-")] != nil {
+	if at := v.query.Get("at"); at != "" {
+		if p.AsOf, err = parseAsOf(at, v.Clock()); err != nil {
+			return err
+		}
+		p.Versions = true
+		err = v.listAsOf(&p)
+	} else if sort := v.query.Get("sort"); !p.Versions && orders[strings.TrimPrefix(sort, "-")] != nil {
 		err = v.listSorted(&p, sort)
 	}
-	if err == nil && p.Sort == "" {
+	if err == nil && p.Sort == "" && p.AsOf.IsZero() {
 		err = v.listByName(&p)
 	}
 	if err != nil && failureOf(err).status != http.StatusForbidden { // uploads may still be allowed
@@ -180,6 +189,9 @@ func (p folderPage) Name(key string) string {
 
 // URL returns the first page of a prefix, in the same view.
 func (p folderPage) URL(prefix string) string {
+	if !p.AsOf.IsZero() {
+		return link(folderURL(p.Bucket, prefix), "at", p.AsOfText())
+	}
 	if p.Versions {
 		return folderURL(p.Bucket, prefix) + "&versions"
 	}
