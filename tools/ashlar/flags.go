@@ -99,20 +99,25 @@ func (f momentFlag) String() string {
 }
 
 func (f momentFlag) Set(text string) error {
-	if ago, err := ui.ParseDuration(text); err == nil {
-		*f.at = time.Now().Add(-ago)
-		return nil
+	at, _, err := ui.ParseTime(text, time.Now())
+	if err != nil {
+		return err
 	}
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
-		if at, err := time.ParseInLocation(layout, strings.Replace(text, " ", "T", 1), time.Local); err == nil {
-			if !at.After(time.Time{}) || at.After(store.LastDate) { // the zero time stands for none
-				return errors.New("want a time after 0001-01-01T00:00:00Z and up to the year 9999, in UTC")
-			}
-			*f.at = at
-			return nil
-		}
+	if !at.After(time.Time{}) || at.After(store.LastDate) { // the zero time stands for none
+		return errors.New("want a time after 0001-01-01T00:00:00Z and up to the year 9999, in UTC")
 	}
-	return fmt.Errorf("want how long ago, such as 90m or 7d, or a time such as %q", time.Now().Format("2006-01-02 15:04"))
+	*f.at = at
+	return nil
+}
+
+// exactMomentFlag is a momentFlag that rejects a local time which exists twice, or not at all.
+type exactMomentFlag struct{ momentFlag }
+
+func (f exactMomentFlag) Set(text string) error {
+	if at, ambiguous, _ := ui.ParseTime(text, time.Now()); ambiguous {
+		return fmt.Errorf("the clocks were changed at that local time: add the offset, as in %s", at.Format(time.RFC3339))
+	}
+	return f.momentFlag.Set(text)
 }
 
 func oneOrTwoArgs(message string) cobra.PositionalArgs {

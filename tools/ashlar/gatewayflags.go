@@ -38,9 +38,12 @@ func onBucket(cmd *cobra.Command, run bucketFunc) *cobra.Command {
 	return cmd
 }
 
+// bucketNamed accepts s3://BUCKET/ too.
+func bucketNamed(arg string) string { return strings.TrimSuffix(strings.TrimPrefix(arg, "s3://"), "/") }
+
 // bucketClient returns a client of the gateway, and the bucket that an argument names.
 func (e *endpointFlags) bucketClient(arg string) (c *signed.Client, bucket string, err error) {
-	bucket = strings.TrimSuffix(strings.TrimPrefix(arg, "s3://"), "/")
+	bucket = bucketNamed(arg)
 	if _, err := s3.ParseBucket(bucket); err != nil {
 		return nil, "", exit.Errorf(exit.Usage, "%q is no name of a bucket: want one such as photos, without a path", arg)
 	}

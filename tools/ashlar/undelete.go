@@ -17,27 +17,42 @@ import (
 type undeleteFlags struct {
 	undelete.Options
 	asJSON bool
+	// to, into and acceptRisks are those of a restore to a time.
+	to          time.Time
+	into        string
+	acceptRisks bool
 }
 
 func undeleteCommand() *cobra.Command {
 	var o undeleteFlags
 	cmd := &cobra.Command{
-		Use:   "undelete BUCKET --since TIME",
+		Use:   "undelete BUCKET --since TIME | --to TIME",
 		Short: "Revert deletions and overwrites in a versioned bucket",
 		Example: `  ashlar undelete photos --prefix trips/ --since 2h --dry-run
-  ashlar undelete photos --since 2h --until 1h --overwrites --actor backup`,
+  ashlar undelete photos --since 2h --until 1h --overwrites --actor backup
+  ashlar undelete photos --to "yesterday 14:00" --dry-run
+  ashlar undelete photos --to 2030-01-31T14:00Z --prefix trips/ --into photos-restored`,
 		Long: `Revert deletions and overwrites in a versioned bucket.
 
-The command removes the delete markers of the period. With --overwrites it also copies the
+--since removes the delete markers of the period. With --overwrites it also copies the
 earlier version on top of what was written then. It destroys no data, skips objects that
 changed again afterwards, and can be repeated.
 
---actor and --gateway need the history that "ashlar changes BUCKET --start" records.`,
-		PreRunE: func(cmd *cobra.Command, _ []string) error { return exit.With(exit.Usage, o.check(cmd)) },
+--actor and --gateway need the history that "ashlar changes BUCKET --start" records.
+
+--to returns the objects to a point in time. It copies the versions of that time on top, and
+adds delete markers for objects that did not exist. It removes nothing, and prints the
+commands that continue and undo it. Without the history it cannot see which versions were
+permanently deleted, and reports the result as unproven. The exit code is then 10, as it is if
+objects were skipped. It is 1 if an object failed or cannot be restored.`,
+		PreRunE: func(cmd *cobra.Command, args []string) error { return exit.With(exit.Usage, o.check(cmd, args[0])) },
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.Changes.Prefix, "prefix", "", "only keys that begin with this")
 	f.Var(momentFlag{&o.Changes.Since}, "since", "revert changes since this time or age")
+	f.Var(exactMomentFlag{momentFlag{&o.to}}, "to", "return the objects to their state at this time or age")
+	f.StringVar(&o.into, "into", "", "with --to, write to this versioned `bucket` instead")
+	f.BoolVar(&o.acceptRisks, "accept-risks", false, "with --to, continue in spite of lifecycle rules, a lack of space or other objects in the destination")
 	f.Var(momentFlag{&o.Changes.Until}, "until", "only changes before this time (default now)")
 	f.StringVar(&o.Changes.Actor, "actor", "", "only changes by this user or session, by `name` or ARN; root for an account's own key")
 	f.StringVar(&o.Changes.Gateway, "gateway", "", "only changes through the gateway of this `name`")
@@ -48,14 +63,19 @@ changed again afterwards, and can be repeated.
 }
 
 // check also ends an open period.
-func (o *undeleteFlags) check(cmd *cobra.Command) error {
+func (o *undeleteFlags) check(cmd *cobra.Command, bucket string) error {
 	c, given := &o.Changes, cmd.Flags().Changed
+	if given("to") {
+		return o.checkRestore(given, bucket)
+	}
 	if now := time.Now(); c.Until.IsZero() || c.Until.After(now) {
 		c.Until = now // what is written during the run stays
 	}
 	switch {
+	case given("into"), given("accept-risks"):
+		return errors.New("--into and --accept-risks need --to: name the time to return to, such as --to 2h")
 	case c.Since.IsZero():
-		return errors.New("--since is missing: say from when on changes are undone, such as --since 2h")
+		return errors.New("--since is missing: say from when on changes are undone, such as --since 2h, or return to a time with --to")
 	case !c.Since.Before(c.Until):
 		return fmt.Errorf("--since is %s: want a time in the past and before --until", c.Since.Format(time.RFC3339))
 	case given("actor") && c.Actor == "", given("gateway") && c.Gateway == "":
@@ -65,7 +85,9 @@ func (o *undeleteFlags) check(cmd *cobra.Command) error {
 }
 
 func (o *undeleteFlags) run(cmd *cobra.Command, c *signed.Client, bucket string) (err error) {
-	o.Bucket = bucket
+	if o.Bucket = bucket; !o.to.IsZero() {
+		return o.restore(cmd, c)
+	}
 	sums := map[string]int{undelete.Undeleted: 0, undelete.Reverted: 0, undelete.Skipped: 0, undelete.Failed: 0}
 	bar, keys := progress(cmd), 0
 	err = undelete.Run(cmd.Context(), c, o.Options, func(r undelete.Result) error {
@@ -95,11 +117,11 @@ func (o *undeleteFlags) printResult(out io.Writer, r undelete.Result) error {
 	what, detail := r.Type, r.Reason
 	if r.Version != "" {
 		detail = "version " + r.Version
-		if o.DryRun {
-			what = "would be " + what
-		}
 	}
-	_, err := fmt.Fprintf(out, "%s %q: %s\n", what, r.Key, detail)
+	if o.DryRun && (r.Version != "" || r.Type == undelete.Deleted) {
+		what = "would be " + what
+	}
+	_, err := fmt.Fprintf(out, "%s %q: %s\n", what, r.Key, ui.Escape(detail))
 	return err
 }
 

@@ -28,6 +28,8 @@ const (
 type Client struct {
 	Endpoint string
 	Keys
+	// HTTP, unless nil, replaces the shared client, which keeps only two idle connections.
+	HTTP *http.Client
 }
 
 // Do sends a request whose answer has no content.
@@ -43,7 +45,11 @@ func (c *Client) Do(ctx context.Context, method, bucket string, query url.Values
 
 // Open returns the response, whatever its status. The caller closes its body. Only ctx bounds it.
 func (c *Client) Open(ctx context.Context, call Call) (*http.Response, error) {
-	resp, err := c.client(c.Endpoint).Open(ctx, s3client.Call(call))
+	client := c.client(c.Endpoint)
+	if c.HTTP != nil {
+		client.HTTP = c.HTTP
+	}
+	resp, err := client.Open(ctx, s3client.Call(call))
 	if Transient(err) {
 		err = fmt.Errorf("nothing responds at %s (%w): is the gateway running?", c.Endpoint, err)
 	}

@@ -1,6 +1,7 @@
 package undelete
 
 import (
+	"cmp"
 	"context"
 	"encoding/xml"
 	"fmt"
@@ -9,8 +10,10 @@ import (
 	"strconv"
 	"time"
 
+	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/store"
+	"ashlar/s3gw/store/row"
 	"ashlar/tools/signed"
 )
 
@@ -18,7 +21,10 @@ const (
 	pageVersions = 1000
 	// callTimeout bounds one call; the longest is the copy of a part.
 	callTimeout = 10 * time.Minute
-	attemptsMax = 5
+	// copyBytesPerSecondMin extends callTimeout for a copy that is larger than a part.
+	copyBytesPerSecondMin = 1 << 20
+	attemptsMax           = 5
+	markerElement         = "DeleteMarker"
 )
 
 // bucket makes S3's calls. It reads their XML itself: AWS's SDK parts a listing into versions
@@ -36,18 +42,41 @@ type version struct {
 	ID           string `xml:"VersionId"`
 	LastModified time.Time
 	Size         int64
+	// StoredID is the id that orders the version, which a null version has too.
+	StoredID string `xml:"StoredId"`
 }
 
-func (v *version) marker() bool { return v.XMLName.Local == "DeleteMarker" }
+// written is when the version was written. Listings have only seconds, and the id has the rest,
+// unless it was raised to sort above a version with a later time.
+func (v *version) written() time.Time {
+	if id, ok := row.ParseVersionID(cmp.Or(v.StoredID, v.ID)); ok && id.Time().Unix() == v.LastModified.Unix() {
+		return id.Time()
+	}
+	return v.LastModified
+}
+
+// is compares more than the ids, because the id "null" is given out again.
+func (v *version) is(other *version) bool {
+	return v.ID == other.ID && v.ETag == other.ETag && v.LastModified.Unix() == other.LastModified.Unix()
+}
+
+// live reports whether there is an object. It accepts nil.
+func (v *version) live() bool { return v != nil && !v.marker() }
+
+func (v *version) marker() bool { return v.XMLName.Local == markerElement }
 
 func (v *version) call(method string) signed.Call {
 	return signed.Call{Method: method, Key: v.Key, Query: url.Values{"versionId": {v.ID}}, Header: http.Header{}}
 }
 
 // do repeats a call while that may help, and decodes the answer into doc unless that is nil.
-func (b *bucket) do(ctx context.Context, call signed.Call, doc any) (header http.Header, err error) {
+func (b *bucket) do(ctx context.Context, call signed.Call, doc any) (http.Header, error) {
+	return b.doWithin(ctx, callTimeout, call, doc)
+}
+
+func (b *bucket) doWithin(ctx context.Context, timeout time.Duration, call signed.Call, doc any) (header http.Header, err error) {
 	err = s3client.Retry(ctx, attemptsMax, 200*time.Millisecond, s3client.Transient, func() (err error) {
-		header, err = b.attempt(ctx, call, doc)
+		header, err = b.attempt(ctx, timeout, call, doc)
 		return err
 	})
 	return header, err
@@ -58,8 +87,8 @@ func (b *bucket) send(ctx context.Context, call signed.Call) (*http.Response, er
 	return b.client.Send(ctx, call)
 }
 
-func (b *bucket) attempt(ctx context.Context, call signed.Call, doc any) (http.Header, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+func (b *bucket) attempt(ctx context.Context, timeout time.Duration, call signed.Call, doc any) (http.Header, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	resp, err := b.send(ctx, call)
 	if err != nil {
@@ -69,24 +98,53 @@ func (b *bucket) attempt(ctx context.Context, call signed.Call, doc any) (http.H
 	return resp.Header, s3client.Decode(resp, doc)
 }
 
-func (b *bucket) checkVersioning(ctx context.Context) error {
+// setting reads a subresource of the bucket.
+func (b *bucket) setting(ctx context.Context, name string, doc any) (http.Header, error) {
+	return b.do(ctx, signed.Call{Method: http.MethodGet, Query: url.Values{name: {""}}}, doc)
+}
+
+func (b *bucket) versioning(ctx context.Context) (store.Versioning, http.Header, error) {
 	var doc struct {
 		XMLName xml.Name `xml:"VersioningConfiguration"`
 		Status  store.Versioning
 	}
-	_, err := b.do(ctx, signed.Call{Method: http.MethodGet, Query: url.Values{"versioning": {""}}}, &doc)
-	enable := "`aws s3api put-bucket-versioning --bucket " + b.name + " --versioning-configuration Status=Enabled`"
-	switch {
-	case err != nil, doc.Status == store.VersioningEnabled:
+	header, err := b.setting(ctx, "versioning", &doc)
+	return doc.Status, header, err
+}
+
+func (b *bucket) enableCommand() string {
+	return "`aws s3api put-bucket-versioning --bucket " + b.name + " --versioning-configuration Status=Enabled`"
+}
+
+func (b *bucket) checkVersioning(ctx context.Context) error {
+	switch status, _, err := b.versioning(ctx); {
+	case err != nil, status == store.VersioningEnabled:
 		return err
-	case doc.Status == store.VersioningSuspended:
-		return refuse("the versioning of bucket %s is suspended, so an undo could destroy content: enable it first with %s", b.name, enable)
+	case status == store.VersioningSuspended:
+		return refuse("the versioning of bucket %s is suspended, so an undo could destroy content: enable it first with %s", b.name, b.enableCommand())
 	}
-	return refuse("bucket %s keeps no versions, so what was deleted or overwritten in it cannot be brought back: %s keeps them from now on", b.name, enable)
+	return b.keepsNoVersions()
+}
+
+func (b *bucket) keepsNoVersions() error {
+	return refuse("bucket %s keeps no versions, so what was deleted or overwritten in it cannot be brought back: %s keeps them from now on", b.name, b.enableCommand())
+}
+
+// nextSecond returns a time that follows every write so far, by the gateway's clock.
+func (b *bucket) nextSecond(ctx context.Context) (time.Time, error) {
+	_, header, err := b.versioning(ctx)
+	if err != nil {
+		return time.Time{}, err
+	}
+	now, err := http.ParseTime(header.Get("Date"))
+	if err != nil {
+		return time.Time{}, fmt.Errorf("the response of %s has no Date header: let the proxy pass it on", b.client.Endpoint)
+	}
+	return now.Add(time.Second), nil
 }
 
 // list calls each with every version: by key, the newest first.
-func (b *bucket) list(ctx context.Context, prefix string, each func(*version)) error {
+func (b *bucket) list(ctx context.Context, prefix string, each func(*version) error) error {
 	q := url.Values{"versions": {""}, "prefix": {prefix}, "encoding-type": {"url"}, "max-keys": {strconv.Itoa(b.pageVersions)}}
 	for {
 		var page struct {
@@ -94,7 +152,7 @@ func (b *bucket) list(ctx context.Context, prefix string, each func(*version)) e
 			NextKeyMarker, NextVersionIdMarker string
 			Elements                           []*version `xml:",any"`
 		}
-		_, err := b.do(ctx, signed.Call{Method: http.MethodGet, Query: q}, &page)
+		_, err := b.do(ctx, signed.Call{Method: http.MethodGet, Query: q, Header: http.Header{replicator.AuthorsHeader: {"1"}}}, &page)
 		if err != nil {
 			return fmt.Errorf("list versions: %w", err)
 		}
@@ -105,7 +163,9 @@ func (b *bucket) list(ctx context.Context, prefix string, each func(*version)) e
 			if v.Key, err = url.QueryUnescape(v.Key); err != nil {
 				return fmt.Errorf("list versions: %w", err)
 			}
-			each(v)
+			if err := each(v); err != nil {
+				return err
+			}
 		}
 		if !page.IsTruncated {
 			return nil

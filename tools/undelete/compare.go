@@ -18,10 +18,15 @@ const compareBytesFirst = 64 << 10
 // described are the headers, beside user metadata, that a write takes as a read gives them.
 var described = []string{
 	"Cache-Control", "Content-Disposition", "Content-Encoding", "Content-Language", "Content-Type", "Expires",
-	"X-Amz-Storage-Class", "X-Amz-Website-Redirect-Location", encryption, encryption + "-Aws-Kms-Key-Id", encryption + "-Bucket-Key-Enabled",
+	storageClass, "X-Amz-Website-Redirect-Location", encryption, encryption + "-Aws-Kms-Key-Id", encryption + "-Bucket-Key-Enabled",
 }
 
 const encryption = "X-Amz-Server-Side-Encryption"
+
+const (
+	storageClass = "X-Amz-Storage-Class"
+	tagging      = "X-Amz-Tagging"
+)
 
 // describe returns the headers with which a version would be written again.
 func (b *bucket) describe(ctx context.Context, v *version) (http.Header, error) {
@@ -29,28 +34,48 @@ func (b *bucket) describe(ctx context.Context, v *version) (http.Header, error) 
 	if err != nil {
 		return nil, fmt.Errorf("read version %s: %w", v.ID, err)
 	}
-	if h.Get("X-Amz-Storage-Class") == "" { // otherwise a copy gets the bucket's default
-		h.Set("X-Amz-Storage-Class", "STANDARD")
+	tags, err := b.tags(ctx, v)
+	return writable(h, tags), err
+}
+
+// writable turns the headers of a read into those of a write.
+func writable(read http.Header, tags string) http.Header {
+	h := http.Header{storageClass: {"STANDARD"}} // otherwise a copy gets the bucket's default
+	for name, values := range read {
+		if strings.HasPrefix(name, "X-Amz-Meta-") || slices.Contains(described, name) {
+			h[name] = values
+		}
 	}
-	maps.DeleteFunc(h, func(name string, _ []string) bool {
-		return !strings.HasPrefix(name, "X-Amz-Meta-") && !slices.Contains(described, name)
-	})
+	if tags != "" {
+		h.Set(tagging, tags)
+	}
+	return h
+}
+
+// tags returns those of a version, as encodeTags does.
+func (b *bucket) tags(ctx context.Context, v *version) (string, error) {
 	var doc struct {
 		Tags []struct{ Key, Value string } `xml:"TagSet>Tag"`
 	}
 	call := v.call(http.MethodGet)
 	call.Query.Set("tagging", "")
 	if _, err := b.do(ctx, call, &doc); err != nil {
-		return nil, fmt.Errorf("read the tags of version %s: %w", v.ID, err)
+		return "", fmt.Errorf("read the tags of version %s: %w", v.ID, err)
 	}
-	tags := url.Values{}
+	tags := map[string]string{}
 	for _, t := range doc.Tags {
-		tags.Set(t.Key, t.Value)
+		tags[t.Key] = t.Value
 	}
-	if len(tags) > 0 {
-		h.Set("X-Amz-Tagging", strings.ReplaceAll(tags.Encode(), "+", "%20"))
+	return encodeTags(tags), nil
+}
+
+// encodeTags returns the value of the tagging header, sorted.
+func encodeTags(tags map[string]string) string {
+	values := url.Values{}
+	for name, value := range tags {
+		values.Set(name, value)
 	}
-	return h, nil
+	return strings.ReplaceAll(values.Encode(), "+", "%20")
 }
 
 // same reports whether latest is what a copy of before would be, which want describes.
@@ -62,12 +87,22 @@ func (b *bucket) same(ctx context.Context, latest, before *version, want http.He
 	if needsCustomerKey(err) {
 		return false, nil
 	}
+	if err != nil || !sameHeaders(got, want) {
+		return false, err
+	}
+	return b.sameContent(ctx, latest, b, before)
+}
+
+// sameHeaders reports whether a write with the headers want could have resulted in got, which it changes.
+func sameHeaders(got, want http.Header) bool {
 	maps.DeleteFunc(got, func(name string, _ []string) bool { // the bucket's default applies to a copy
 		return strings.HasPrefix(name, encryption) && want[name] == nil
 	})
-	if err != nil || !maps.EqualFunc(got, want, slices.Equal) {
-		return false, err
-	}
+	return maps.EqualFunc(got, want, slices.Equal)
+}
+
+// sameContent compares latest with a version of the same size in the bucket source.
+func (b *bucket) sameContent(ctx context.Context, latest *version, source *bucket, before *version) (bool, error) {
 	if latest.ETag == before.ETag {
 		return true, nil
 	}
@@ -77,7 +112,7 @@ func (b *bucket) same(ctx context.Context, latest, before *version, want http.He
 		if err != nil {
 			return false, err
 		}
-		if other, err := b.hash(ctx, before, from, n); err != nil || one != other {
+		if other, err := source.hash(ctx, before, from, n); err != nil || one != other {
 			return false, err
 		}
 	}

@@ -1,10 +1,17 @@
-// Package undelete is what `ashlar undelete` does: it takes back the deletions, and on
-// request the overwrites, of a span of time in a bucket with versions.
+// Package undelete is what `ashlar undelete` does to a bucket with versions.
 //
-// It lists the versions and judges each key by its newest ones. It does two things to a
-// bucket: it removes delete markers by their ids, and it copies a version on top under a
-// condition. So it destroys no content, and whoever writes meanwhile wins. It keeps no
-// state: a second run finds what is left to do.
+// [Run] reverts the deletions, and on request the overwrites, of a period. It lists the versions
+// and evaluates each key by its newest ones. It removes delete markers by their ids, and copies a
+// version on top under a condition.
+//
+// [Restore] returns the objects to a point in time. It only adds versions and delete markers:
+//
+//	listing ─┐                  evidence.go     restoreplan.go     guards.go    restore.go
+//	history ─┴─► sorted by key ─► what a key ─► steps, in a ─────► all pass ──► conditional
+//	                              held then     temporary file                  writes
+//
+// Neither destroys content, and whoever writes meanwhile wins. Neither keeps state: a second run
+// finds what is left to do.
 package undelete
 
 import (
@@ -40,6 +47,11 @@ const (
 	Reverted  = "reverted"
 	Skipped   = "skipped"
 	Failed    = "failed"
+	// The others are those of a Restore.
+	Restored   = "restored"
+	Deleted    = "deleted"
+	Impossible = "impossible"
+	Unchanged  = "unchanged" // only counted
 )
 
 // Result tells of one key.
@@ -87,7 +99,7 @@ func run(ctx context.Context, b *bucket, o Options, each func(Result) error) err
 // disturb the next page.
 func (b *bucket) plans(ctx context.Context, o Options, selected func(*version) bool, each func(plan)) error {
 	var p plan
-	err := b.list(ctx, o.Changes.Prefix, func(v *version) {
+	err := b.list(ctx, o.Changes.Prefix, func(v *version) error {
 		if p.latest != nil && p.latest.Key != v.Key {
 			if p.touched {
 				each(p)
@@ -95,6 +107,7 @@ func (b *bucket) plans(ctx context.Context, o Options, selected func(*version) b
 			p = plan{}
 		}
 		p.add(v, (v.marker() || o.Overwrites) && selected(v))
+		return nil
 	})
 	if err == nil && p.touched {
 		each(p)
@@ -117,10 +130,16 @@ func (b *bucket) undo(ctx context.Context, p *plan, dryRun bool) Result {
 		return r
 	case errors.Is(err, errSame):
 		return Result{Type: Skipped, Key: r.Key, Reason: err.Error()}
-	case signed.HasCode(err, "PreconditionFailed"), signed.HasCode(err, "ConditionalRequestConflict"), signed.HasCode(err, "NoSuchKey"):
-		return Result{Type: Skipped, Key: r.Key, Reason: "it was changed during this run"}
+	case conditionFailed(err):
+		return Result{Type: Skipped, Key: r.Key, Reason: changedMeanwhile}
 	}
 	return Result{Type: Failed, Key: r.Key, Reason: err.Error()}
+}
+
+const changedMeanwhile = "it was changed during this run"
+
+func conditionFailed(err error) bool {
+	return signed.HasCode(err, "PreconditionFailed") || signed.HasCode(err, "ConditionalRequestConflict") || signed.HasCode(err, "NoSuchKey")
 }
 
 // selection returns what tells whether a version was made by the changes that are undone.

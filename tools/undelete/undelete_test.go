@@ -34,7 +34,7 @@ func TestHistoriesOfKeys(t *testing.T) {
 			}
 		}
 		var old []*version
-		w.must(w.g1.list(t.Context(), "", func(v *version) { old = append(old, v) }))
+		w.must(w.g1.list(t.Context(), "", func(v *version) error { old = append(old, v); return nil }))
 		o, before := hourOne(overwrites), w.listing()
 		o.Changes.Prefix, o.DryRun = prefix, true
 		foretold := w.run(o)
@@ -210,11 +210,12 @@ func TestListingSurvivesItsMarker(t *testing.T) {
 			w.put(w.g1, "k", "content")
 		}
 		listed := 0
-		w.must(w.g1.list(t.Context(), "", func(v *version) {
+		w.must(w.g1.list(t.Context(), "", func(v *version) error {
 			if listed++; listed == 3 || last == store.VersioningEnabled {
 				_, err := w.g2.do(t.Context(), v.call("DELETE"), nil)
 				w.must(err)
 			}
+			return nil
 		}))
 		if listed != 6 {
 			t.Errorf("versioning %s: %d of 6 versions are listed", last, listed)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -76,15 +75,6 @@ func (r *run) summarize(ctx context.Context) (err error) {
 	return nil
 }
 
-var plainWord = regexp.MustCompile(`^[A-Za-z0-9@%_+=:,./-]*$`)
-
-func shellWord(s string) string {
-	if plainWord.MatchString(s) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-}
-
 // Render prints the result for people.
 func (res *Result) Render(w io.Writer) error {
 	var b strings.Builder
@@ -106,7 +96,7 @@ func (res *Result) Render(w io.Writer) error {
 		}
 	}
 	fmt.Fprintf(&b, "\nThe endpoint and the root key, for aws-cli and other clients:\n\n  export AWS_ENDPOINT_URL=%s AWS_DEFAULT_REGION=us-east-1 AWS_ACCESS_KEY_ID=%s AWS_SECRET_ACCESS_KEY=%s\n\n",
-		shellWord(res.Endpoint), shellWord(res.AccessKey), shellWord(res.SecretKey))
+		ui.ShellWord(res.Endpoint), ui.ShellWord(res.AccessKey), ui.ShellWord(res.SecretKey))
 	switch {
 	case res.Console == "":
 		fmt.Fprintln(&b, "`ashlar setup --console` turns on the web console.")

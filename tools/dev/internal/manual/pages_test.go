@@ -54,9 +54,18 @@ func TestPages(t *testing.T) {
 	r.follow("tasks/changes.md", "Start and stop")
 	put("raw/moon.jpg", "project=apollo", 6e6)
 	put("trips/rome.jpg", "project=holiday", 2e5)
+	r.env = append(r.env, "BEFORE="+time.Now().Format(time.RFC3339Nano))
+	deleteByMistake := func() {
+		if _, err := client.DeleteObject(t.Context(), &s3.DeleteObjectInput{Bucket: aws.String("photos"), Key: aws.String("trips/rome.jpg")}); err != nil {
+			t.Fatal(err)
+		}
+	}
 	if *only != "" {
 		r.await("ashlar status", "^HEALTHY", passing)
 		for page := range strings.SplitSeq(*only, ",") {
+			if page == "tasks/undelete.md" {
+				deleteByMistake()
+			}
 			r.showPage(page)
 		}
 		return
@@ -103,10 +112,8 @@ func TestPages(t *testing.T) {
 	// These run while the disk is rebuilt.
 	r.follow("tasks/events.md", "Configure a bucket", "::lake:", "::dev:")
 	webhookFails.Store(true)
-	if _, err := client.DeleteObject(t.Context(), &s3.DeleteObjectInput{Bucket: aws.String("photos"), Key: aws.String("trips/rome.jpg")}); err != nil {
-		t.Fatal(err)
-	}
-	r.show("tasks/undelete.md", "Undelete", 0)
+	deleteByMistake()
+	r.showPage("tasks/undelete.md")
 	r.show("tasks/events.md", "Failures", 0)
 	webhookFails.Store(false)
 	r.follow("tasks/inventory.md", "Set up")

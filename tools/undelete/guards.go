@@ -1,0 +1,117 @@
+package undelete
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"ashlar"
+	"ashlar/s3gw/s3client"
+	"ashlar/tools/internal/ui"
+	"ashlar/tools/signed"
+)
+
+// capacityKey is the document in which a gateway tells what still fits into a bucket.
+const capacityKey = ".system-d26a9498-cb7c-4a87-a44a-8ae204f5ba6c/capacity.xml"
+
+// rule is what a restore must know of a lifecycle rule. Its tags and sizes count as matching.
+type rule struct {
+	ID, Status     string
+	Prefix         string
+	FilterPrefix   string    `xml:"Filter>Prefix"`
+	AndPrefix      string    `xml:"Filter>And>Prefix"`
+	Date           time.Time `xml:"Expiration>Date"`
+	NoncurrentDays int       `xml:"NoncurrentVersionExpiration>NoncurrentDays"`
+	NoncurrentKeep int       `xml:"NoncurrentVersionExpiration>NewerNoncurrentVersions"`
+}
+
+// guards collects what speaks against a plan.
+type guards struct {
+	rules []rule
+	now   time.Time
+	// into is the destination, if that is not the source.
+	into string
+	// objections stop a restore unless its risks are accepted. Both are sets of sentences.
+	objections, warnings map[string]bool
+}
+
+// readSettings reads what the guards and the plan must know of the destination.
+func (r *restore) readSettings(ctx context.Context, now time.Time) error {
+	b, g := r.destination, &r.guards
+	*g = guards{now: now, into: r.Into, objections: map[string]bool{}, warnings: map[string]bool{}}
+	var lifecycle struct{ Rule []rule }
+	switch _, err := b.setting(ctx, "lifecycle", &lifecycle); {
+	case denied(err):
+		g.objections["this access key may not read the lifecycle rules (s3:GetLifecycleConfiguration), which can delete older versions when one is added"] = true
+	case err != nil && !signed.HasCode(err, "NoSuchLifecycleConfiguration"):
+		return err
+	}
+	g.rules = slices.DeleteFunc(lifecycle.Rule, func(r rule) bool { return r.Status != "Enabled" })
+
+	var lock struct {
+		Mode string `xml:"Rule>DefaultRetention>Mode"`
+	}
+	if _, err := b.setting(ctx, "object-lock", &lock); err == nil && lock.Mode != "" { // no more than a warning depends on it
+		g.warnings["each copy gets the bucket's default retention, in "+lock.Mode+" mode"] = true
+	}
+
+	if r.Into != "" { // the grants of one bucket must not open another
+		return nil
+	}
+	var ownership struct {
+		Mode string `xml:"Rule>ObjectOwnership"`
+	}
+	switch _, err := b.setting(ctx, "ownershipControls", &ownership); {
+	case denied(err):
+		g.warnings["ACLs are not copied: this access key may not ask whether the bucket has any (s3:GetBucketOwnershipControls)"] = true
+	case err != nil && !signed.HasCode(err, "OwnershipControlsNotFoundError"):
+		return err
+	default:
+		r.withACLs = ownership.Mode != "BucketOwnerEnforced"
+	}
+	return nil
+}
+
+func denied(err error) bool { return s3client.StatusOf(err) == http.StatusForbidden }
+
+// check evaluates a step that adds to a key with so many versions.
+func (g *guards) check(s *step, versions int) {
+	if g.into != "" && s.Current.live() {
+		g.objections["bucket "+g.into+" has other objects, which would be overwritten or deleted: choose an empty bucket"] = true
+	}
+	for _, r := range g.rules {
+		if !strings.HasPrefix(s.Result.Key, r.Prefix+r.FilterPrefix+r.AndPrefix) { // it has one of them
+			continue
+		}
+		switch {
+		case r.NoncurrentKeep > 0 && versions > r.NoncurrentKeep:
+			g.objections[fmt.Sprintf("lifecycle rule %q keeps %s, so added versions would make it delete older ones: disable it",
+				r.ID, ui.Count(r.NoncurrentKeep, "noncurrent version"))] = true
+		case r.NoncurrentKeep == 0 && r.NoncurrentDays > 0 && s.Current.live():
+			g.warnings[fmt.Sprintf("lifecycle rule %q deletes the replaced versions after %s, and the restore can be undone only until then",
+				r.ID, ui.Count(r.NoncurrentDays, "day"))] = true
+		}
+		if s.Result.Type == Restored && !r.Date.IsZero() && r.Date.Before(g.now) {
+			g.objections[fmt.Sprintf("lifecycle rule %q has a date in the past, so it would expire the restored objects at once: disable it", r.ID)] = true
+		}
+	}
+}
+
+// checkSpace objects if the copies do not fit. If the gateway does not tell, a write that does not fit ends the run.
+func (g *guards) checkSpace(ctx context.Context, b *bucket, bytes int64) {
+	if bytes == 0 {
+		return
+	}
+	var doc struct{ Capacity, Available int64 }
+	_, err := b.attempt(ctx, time.Minute, signed.Call{Method: http.MethodGet, Key: capacityKey}, &doc)
+	if err == nil && doc.Capacity > 0 && bytes > doc.Available {
+		g.objections[fmt.Sprintf("the copies need %v, but %v are available to bucket %s: raise the quota, add capacity or restore a prefix",
+			ashlar.FormatSize(bytes), ashlar.FormatSize(doc.Available), b.name)] = true
+	}
+}
+
+func sentences(set map[string]bool) []string { return slices.Sorted(maps.Keys(set)) }

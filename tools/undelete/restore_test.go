@@ -1,0 +1,293 @@
+package undelete
+
+import (
+	"crypto/md5"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"ashlar/s3gw/store"
+)
+
+func contentMD5(body string) string {
+	sum := md5.Sum([]byte(body))
+	return base64.StdEncoding.EncodeToString(sum[:])
+}
+
+func (s *site) setRule(prefix, action string) {
+	doc := "<LifecycleConfiguration><Rule><ID>r</ID><Status>Enabled</Status><Filter><Prefix>" + prefix + "</Prefix></Filter>" + action + "</Rule></LifecycleConfiguration>"
+	s.call("PUT", "bucket?lifecycle", doc, "Content-MD5", contentMD5(doc))
+}
+
+// wantRejected requires that neither bucket changes.
+func (s *site) wantRejected(o RestoreOptions, cause string) {
+	s.t.Helper()
+	before := s.listing("bucket") + s.listing("other")
+	if err := s.restore(s.t.Context(), o).err; !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), cause) {
+		s.t.Errorf("got %v, want a rejection with %q", err, cause)
+	}
+	if s.listing("bucket")+s.listing("other") != before {
+		s.t.Error("a rejected restore has changed a bucket")
+	}
+}
+
+// upload starts a multipart upload, and returns the function that completes it.
+func (s *site) upload(target string, parts []string, header ...string) (complete func()) {
+	text, _, err := s.try("POST", target+"?uploads", "", header...)
+	s.must(err)
+	target += "?uploadId=" + regexp.MustCompile(`<UploadId>(\w+)`).FindStringSubmatch(text)[1]
+	list := "<CompleteMultipartUpload>"
+	for i, part := range parts {
+		sum := store.NewHash("SHA256")
+		io.WriteString(sum, part)
+		checksum := base64.StdEncoding.EncodeToString(sum.Sum(nil))
+		_, h, err := s.try("PUT", fmt.Sprint(target, "&partNumber=", i+1), part, "X-Amz-Checksum-Sha256", checksum)
+		s.must(err)
+		list += fmt.Sprintf("<Part><PartNumber>%d</PartNumber><ETag>%s</ETag><ChecksumSHA256>%s</ChecksumSHA256></Part>", i+1, h.Get("ETag"), checksum)
+	}
+	return func() { s.call("POST", target, list+"</CompleteMultipartUpload>") }
+}
+
+func TestRestoreKeepsAttributes(t *testing.T) {
+	onSiteInRealTime(t, func(s *site) {
+		s.call("DELETE", "bucket?ownershipControls", "")
+		s.call("DELETE", "bucket?publicAccessBlock", "")
+		header := []string{"Content-Type", "text/x", "Cache-Control", "no-cache", "X-Amz-Meta-A", "b c", "X-Amz-Tagging", "k=v%20w", "X-Amz-Acl", "public-read",
+			"X-Amz-Website-Redirect-Location", "/x", "X-Amz-Storage-Class", "REDUCED_REDUNDANCY"}
+		large := strings.Repeat("x", store.PartBytesMin+1)
+		s.call("PUT", "bucket/single", large+"tail", header...)
+		s.upload("bucket/parts", []string{large, "tail"}, append(header, "X-Amz-Checksum-Algorithm", "SHA256")...)()
+		unfinished := s.upload("bucket/unfinished", []string{"x"}, "X-Amz-Checksum-Algorithm", "SHA256")
+		describe := func(key string) string {
+			o, err := s.store.HeadObject(s.t.Context(), "bucket", key, "")
+			s.must(err)
+			return fmt.Sprint(o.Attributes, o.Checksum.Algorithm, len(o.PartBytes), s.read("bucket/"+key+"?acl"), contentMD5(s.read("bucket/"+key)))
+		}
+		single, parts, to := describe("single"), describe("parts"), moment()
+		s.call("PUT", "bucket/single", "damaged")
+		s.call("DELETE", "bucket/parts", "")
+		unfinished()
+		s.restoreTo(RestoreOptions{To: to}, "single", Restored, "parts", Restored, "unfinished", Deleted)
+		for key, want := range map[string]string{"single": single, "parts": parts} {
+			if got := describe(key); got != want {
+				t.Errorf("%s is\n%s, want\n%s", key, got, want)
+			}
+		}
+		s.restoreTo(RestoreOptions{To: to}) // the copy in parts has another ETag
+		s.restoreTo(RestoreOptions{To: to, Into: "other", Prefix: "single"}, "single", Restored)
+		if strings.Contains(s.read("other/single?acl"), "AllUsers") {
+			t.Error("the copy in another bucket is public")
+		}
+	})
+}
+
+func TestRestoreNamesWhatIsImpossible(t *testing.T) {
+	onSite(t, func(s *site) {
+		key := strings.Repeat("k", 32)
+		sseC := []string{encryption + "-Customer-Algorithm", "AES256", encryption + "-Customer-Key", base64.StdEncoding.EncodeToString([]byte(key)),
+			encryption + "-Customer-Key-Md5", contentMD5(key)}
+		s.record("bucket")
+		s.call("PUT", "bucket/tmp/expired", "older")
+		s.call("PUT", "bucket/tmp/expired", "good")
+		s.call("PUT", "bucket/sealed", "good", sseC...)
+		s.call("PUT", "bucket/sealed-untouched", "good", sseC...)
+		s.call("PUT", "bucket/ransom", "good")
+		purged := s.call("PUT", "bucket/purged", "good")
+		to := moment()
+		s.call("PUT", "bucket/tmp/expired", "evil")
+		s.call("PUT", "bucket/sealed", "evil")
+		s.call("PUT", "bucket/ransom", "evil", sseC...)
+		s.call("DELETE", "bucket/purged?versionId="+purged, "")
+		s.setRule("tmp/", "<NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration>")
+		time.Sleep(72 * time.Hour)
+		for range 3 {
+			s.must(s.store.Expire(s.t.Context(), time.Minute))
+		}
+		out := s.restoreTo(RestoreOptions{To: to}, "tmp/expired", Impossible, "sealed", Impossible, "purged", Impossible, "ransom", Restored)
+		for key, cause := range map[string]string{"tmp/expired": "a lifecycle rule", "sealed": "SSE-C", "purged": "DeleteObject by arn:"} {
+			if !strings.Contains(out.results[key].Reason, cause) {
+				t.Errorf("%+v does not name %q", out.results[key], cause)
+			}
+		}
+		s.want("bucket/ransom", "good")
+		// A history that begins later still names what it can.
+		if out := s.restoreTo(RestoreOptions{To: to.Add(-time.Hour), Prefix: "purged"}); !strings.Contains(out.Unproven, "does not reach back") {
+			t.Errorf("the result is %+v", out.Summary)
+		}
+	})
+}
+
+func TestPartialHistoryNamesRemovals(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.call("PUT", "bucket/k", "older")
+		moment()
+		id, to := s.call("PUT", "bucket/k", "good"), moment()
+		s.record("bucket")
+		s.call("DELETE", "bucket/k?versionId="+id, "")
+		if s.restoreTo(RestoreOptions{To: to}, "k", Impossible).Unproven == "" {
+			t.Error("the result is proven")
+		}
+	})
+}
+
+func TestRestoreGuards(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.call("PUT", "bucket/k", "good")
+		s.call("PUT", "other/foreign", "kept")
+		s.call("PUT", "plain", "")
+		o := RestoreOptions{To: moment()}
+		s.call("PUT", "bucket/k", "evil")
+
+		s.wantRejected(RestoreOptions{To: time.Now().Add(time.Minute)}, "in the future")
+		s.wantRejected(RestoreOptions{To: o.To, Bucket: "plain"}, "keeps no versions")
+		s.wantRejected(RestoreOptions{To: o.To, Into: "plain", AcceptRisks: true}, "is not enabled")
+		s.wantRejected(RestoreOptions{To: o.To, Into: "other"}, "has other objects")
+		s.wantRejected(RestoreOptions{To: o.To, Into: "other", DryRun: true}, "has other objects")
+		s.restoreTo(RestoreOptions{To: o.To, Into: "other", AcceptRisks: true}, "k", Restored, "foreign", Deleted)
+
+		s.must(s.store.SetVersioning(s.t.Context(), "bucket", store.VersioningSuspended))
+		s.wantRejected(o, "is suspended")
+		s.restoreTo(RestoreOptions{To: o.To, Into: "other"})
+		s.must(s.store.SetVersioning(s.t.Context(), "bucket", store.VersioningEnabled))
+
+		s.must(s.store.SetQuota(s.t.Context(), "bucket", store.Quota{Bytes: 10}))
+		s.wantRejected(o, "raise the quota")
+		s.must(s.store.SetQuota(s.t.Context(), "bucket", store.Quota{}))
+
+		s.setRule("", "<Expiration><Date>1999-01-01T00:00:00Z</Date></Expiration>")
+		s.wantRejected(o, "date in the past")
+		const keep = "<NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays><NewerNoncurrentVersions>%d</NewerNoncurrentVersions></NoncurrentVersionExpiration>"
+		s.setRule("k", fmt.Sprintf(keep, 1))
+		s.wantRejected(o, "keeps 1 noncurrent version")
+		o.DryRun = true
+		s.setRule("x", fmt.Sprintf(keep, 1))
+		s.restoreTo(o, "k", Restored)
+		s.setRule("k", fmt.Sprintf(keep, 2))
+		s.restoreTo(o, "k", Restored)
+		s.setRule("k", "<NoncurrentVersionExpiration><NoncurrentDays>3</NoncurrentDays></NoncurrentVersionExpiration>")
+		if warnings := s.restoreTo(o, "k", Restored).Warnings; len(warnings) != 1 {
+			t.Errorf("the warnings are %q", warnings)
+		}
+	})
+}
+
+func TestRestoreWithFewPermissions(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.record("bucket")
+		s.call("PUT", "bucket/k", "good")
+		s.call("PUT", "bucket/secret", "good")
+		o := RestoreOptions{To: moment()}
+		s.call("DELETE", "bucket/k", "")
+		s.call("DELETE", "bucket/secret", "")
+		policy := `{"Version":"2012-10-17","Statement":[
+			{"Effect":"Deny","Principal":"*","Action":["s3:GetLifecycleConfiguration","s3:GetBucketOwnershipControls","ashlar:GetBucketChanges"],"Resource":"arn:aws:s3:::bucket"},
+			{"Effect":"Deny","Principal":"*","Action":"s3:GetObjectVersion","Resource":"arn:aws:s3:::bucket/secret"}]}`
+		s.call("PUT", "bucket?policy", policy)
+		s.wantRejected(o, "s3:GetLifecycleConfiguration")
+		o.AcceptRisks = true
+		if out := s.restoreTo(o, "k", Restored, "secret", Failed); !strings.Contains(out.Unproven, "ashlar:GetBucketChanges") || len(out.Warnings) != 2 {
+			t.Errorf("the result is %+v", out.Summary)
+		}
+	})
+}
+
+func TestClientsWinAgainstRestore(t *testing.T) {
+	onSite(t, func(s *site) {
+		for _, key := range []string{"overwritten", "deleted", "quiet"} {
+			s.call("PUT", "bucket/"+key, "good")
+		}
+		o := RestoreOptions{To: moment()}
+		for _, key := range []string{"overwritten", "created", "quiet"} {
+			s.call("PUT", "bucket/"+key, "evil")
+		}
+		s.call("DELETE", "bucket/deleted", "")
+		contested := []string{"overwritten", "deleted", "created"}
+		o.Planned = func(Summary) error {
+			time.Sleep(time.Second)
+			for _, key := range contested {
+				s.call("PUT", "bucket/"+key, "client")
+			}
+			return nil
+		}
+		first := s.restoreTo(o, "overwritten", Skipped, "deleted", Skipped, "created", Skipped, "quiet", Restored)
+		s.restoreTo(RestoreOptions{To: o.To, Until: first.Until}, "overwritten", Skipped, "deleted", Skipped, "created", Skipped)
+		for _, key := range contested {
+			s.want("bucket/"+key, "client")
+		}
+	})
+}
+
+// With suspended versioning, each kind of write would replace the null version.
+func TestRestoreNeverReplacesNullVersion(t *testing.T) {
+	t.Parallel()
+	for name, then := range map[string][]string{"marker": nil, "copy": {"good"}, "parts": {strings.Repeat("x", store.PartBytesMin), "x"}} {
+		t.Run(name, func(t *testing.T) {
+			onSiteInRealTime(t, func(s *site) {
+				if then != nil {
+					s.upload("bucket/k", then, "X-Amz-Checksum-Algorithm", "SHA256")()
+				}
+				suspend := func(Summary) error { return s.store.SetVersioning(s.t.Context(), "bucket", store.VersioningSuspended) }
+				o := RestoreOptions{To: moment(), Planned: suspend}
+				s.must(suspend(Summary{}))
+				s.call("PUT", "bucket/k", "only copy")
+				s.must(s.store.SetVersioning(s.t.Context(), "bucket", store.VersioningEnabled))
+				if err := s.restore(s.t.Context(), o).err; !errors.Is(err, errSuspended) {
+					t.Errorf("got %v", err)
+				}
+				s.want("bucket/k?versionId=null", "only copy")
+			})
+		})
+	}
+}
+
+func TestRestoreStopsWhenNothingSucceeds(t *testing.T) {
+	onSite(t, func(s *site) {
+		to := moment()
+		for i := range 2 * unavailableMax {
+			s.call("PUT", fmt.Sprint("bucket/", i), "")
+		}
+		s.intercept.Store(new(func(r *http.Request) (*http.Response, error) {
+			if isWrite(r) {
+				return &http.Response{StatusCode: http.StatusServiceUnavailable, Body: http.NoBody}, nil
+			}
+			return s.gateway.RoundTrip(r)
+		}))
+		if out := s.restore(s.t.Context(), RestoreOptions{To: to}); out.err == nil || out.Keys[Deleted] != 0 || out.Keys[Failed] >= unavailableMax {
+			t.Errorf("got %v and %v", out.Keys, out.err)
+		}
+	})
+}
+
+func TestSorter(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("TMPDIR", dir)
+	s, r := &sorter[*evidence]{bytesMax: 1}, rand.New(rand.NewPCG(1, 1))
+	defer s.close()
+	var want, got []evidence
+	for i := range runsAtOnce*runsAtOnce + 3*runsAtOnce + 7 { // three levels
+		want = append(want, evidence{Key: fmt.Sprint(r.IntN(50)), Versions: i})
+		if err := s.add(new(want[i])); err != nil {
+			t.Fatal(err)
+		}
+	}
+	slices.SortStableFunc(want, func(a, b evidence) int { return strings.Compare(a.Key, b.Key) })
+	err := s.each(func(e *evidence) error {
+		got = append(got, *e)
+		return nil
+	})
+	if err != nil || !slices.EqualFunc(got, want, func(a, b evidence) bool { return a.Key == b.Key && a.Versions == b.Versions }) {
+		t.Errorf("the records are not in stable order: %v", err)
+	}
+	if left, _ := os.ReadDir(dir); len(left) > 0 || len(s.runs) > runsAtOnce {
+		t.Errorf("%d files have a name, and %d are open", len(left), len(s.runs))
+	}
+}
