@@ -70,6 +70,7 @@ func (w *world) recover() {
 	}
 	w.insistOnRows()
 	w.checkReads(len(w.model.objects))
+	w.finishUndelete()
 	w.resolveDoubts()
 	w.finishRewrites()
 	w.finishClients()

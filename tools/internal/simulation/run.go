@@ -78,6 +78,9 @@ func heapBytes() uint64 {
 
 func (w *world) play(s Scenario) {
 	w.populate()
+	if s.Undelete && !w.over() {
+		w.rememberPast(s.Seed)
+	}
 	for _, e := range s.Events {
 		r := rand.New(rand.NewPCG(e.Pick, 1))
 		if e.At != "" {
@@ -92,6 +95,7 @@ func (w *world) play(s Scenario) {
 		}
 		w.requests(r, e.Requests/2, lead)
 		w.pass(lead)
+		w.undeleteBefore()
 		w.apply(e)
 		w.requests(r, e.Requests-e.Requests/2, oneOf(r, time.Second, 2*eventPace))
 	}

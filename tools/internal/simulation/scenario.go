@@ -18,6 +18,8 @@ type Scenario struct {
 	Events []Event
 	// Tail is the time from the last event until all faults end.
 	Tail time.Duration
+	// Undelete is set by WithUndelete.
+	Undelete bool
 }
 
 // Shape is the cluster at the start.
@@ -153,6 +155,9 @@ func (s Shape) String() string {
 func (s Scenario) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d: %v, clients %+v\n", s.Seed, s.Shape, s.Shape.Clients)
+	if s.Undelete {
+		b.WriteString("  during each event: a restore to a time (-undelete)\n")
+	}
 	for _, e := range s.Events {
 		when := fmt.Sprint("after ", e.After)
 		if e.At != "" {

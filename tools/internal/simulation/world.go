@@ -45,6 +45,7 @@ type world struct {
 	registry       *client.Hosts
 	rows           meta.Store // as the gateway reaches them
 	rewrites       *rewrites  // nil until an event needs it
+	past           *pastState // nil without Scenario.Undelete
 
 	// mu guards the state of everything that is simulated. It is never held during a call
 	// of the product, nor while waiting.
