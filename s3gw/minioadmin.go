@@ -15,7 +15,7 @@ import (
 
 type adminAPI struct {
 	*minioadmin.Server
-	// verifier accepts any region, because mc signs these requests for none.
+	// verifier accepts any region, because mc signs these requests for none, and MinIO's SDKs those to STS.
 	verifier *sigv4.Verifier
 }
 

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/minio/minio-go/v7/pkg/credentials"
+
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/internal/minioadmin"
@@ -200,6 +202,11 @@ func TestLimitedUsersAreDeniedOnEveryAdminRoute(t *testing.T) {
 	}
 	w.mcAccount(t, mcKey("scoped"), "", "wider", "").has(t, 403)
 	w.mc(t, mcKey("scoped"), "POST", "update-service-account?accessKey=scoped", sealed+`{"newPolicy":{}}`).has(t, 403)
+	for _, action := range []string{"AttachUserOrGroupPolicy", "UpdatePolicyAssociation"} {
+		w.mc(t, rootOfHome, "PUT", "add-canned-policy?name=attacher", allow(`"admin:`+action+`"`, "*")).has(t, 200)
+		attacher := w.mcUser(t, "attacher", "attacher")
+		w.mc(t, attacher, "POST", "idp/builtin/policy/attach", sealed+`{"policies":["diagnostics"],"user":"attacher"}`).has(t, 200)
+	}
 	w.api(t, admin, "ListUsers").wants(t, 403, "AccessDenied")
 	w.mc(t, admin, "DELETE", "remove-user?accessKey=victim", "").has(t, 200)
 	w.mc(t, admin, "PUT", "set-bucket-quota?bucket=bucket", `{"size":1}`).has(t, 200)
@@ -329,6 +336,9 @@ func TestAssumeRoleWithoutRole(t *testing.T) {
 		w.as(t, who, "DELETE", "/bucket?policy", "").want(t, 403, "AccessDenied") // only the root itself overrides that denial
 		w.api(t, who, "AssumeRole").wants(t, 403, "AccessDenied")
 		w.mcAccount(t, who, "reader", "lasting", "").has(t, 403)
+	}
+	if _, err := (&credentials.STSAssumeRole{STSEndpoint: w.url, Options: credentials.STSAssumeRoleOptions{AccessKey: reader.key, SecretKey: reader.secret}}).RetrieveWithCredContext(nil); err != nil {
+		t.Errorf("MinIO's SDK, which signs for no region: %v", err)
 	}
 	w.api(t, mcKey("key"), "AssumeRole").wants(t, 403, "AccessDenied")
 	w.api(t, reader, "AssumeRole", "DurationSeconds", "899").wants(t, 400, "ValidationError")

@@ -36,9 +36,13 @@ func (c *call) runQuery() error {
 	if err != nil {
 		return err
 	}
+	verifier := c.s.verifier
+	if c.s.admin != nil {
+		verifier = c.s.admin.verifier
+	}
 	if sigv4.Anonymous(c.r, nil) {
 		c.auth = &sigv4.Auth{}
-	} else if c.auth, err = c.verify(func() (*sigv4.Auth, error) { return c.s.verifier.VerifyQuery(c.r, form) }); err != nil {
+	} else if c.auth, err = c.verify(func() (*sigv4.Auth, error) { return verifier.VerifyQuery(c.r, form) }); err != nil {
 		return err
 	}
 	if err = c.identifySender(); err != nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/policy"
 	"ashlar/s3gw/s3"
 )
 
@@ -44,6 +45,9 @@ func (c *call) openAssociation() (association, error) {
 	var body struct {
 		Policies    []string
 		User, Group string
+	}
+	if c.decide("iam:AttachUserPolicy", "*") == policy.None { // MinIO also accepts the permission for the older request
+		c.adminAction = "admin:AttachUserOrGroupPolicy"
 	}
 	switch err := c.open(&body); {
 	case err != nil:

@@ -3,6 +3,7 @@
 package differential
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"flag"
@@ -53,7 +54,7 @@ var mcFiles = map[string]string{
 	"home.json": `{"version":"2012-10-17","statement":[{"effect":"Allow","action":["s3:PutObject","s3:GetObject"],"resource":["arn:aws:s3:::two/${aws:username}/*"]},` +
 		`{"Effect":"Allow","Action":["s3:ListBucket"],"Resource":["arn:aws:s3:::two"],"Condition":{"StringLike":{"s3:prefix":["${aws:username}/*"]}}}]}`,
 	"deny.json":  `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":["s3:PutObject","s3:DeleteObject"],"Resource":["arn:aws:s3:::one/*"]}]}`,
-	"admin.json": `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["admin:ListUsers","admin:GetGroup","admin:ListGroups"]}]}`,
+	"admin.json": `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["admin:ListUsers","admin:GetGroup","admin:ListGroups","admin:AttachUserOrGroupPolicy"]}]}`,
 	"typo.json":  `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":["s3:DeleteObjekt"],"Resource":["arn:aws:s3:::*"]}]}`,
 	"comma.json": `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:*"],"Resource":["arn:aws:s3:::*"]},]}`,
 }
@@ -83,7 +84,7 @@ const mcScript = `
 	admin user svcacct add m ann --access-key scoped1 --secret-key 12345678 --policy read.json --name backup --description nightly~job
 	admin user svcacct add m ROOT --access-key key1 --secret-key 12345678`
 
-// mcChecks follow the script, and cover what the random commands leave out.
+// mcChecks follow the script, and cover what the random commands leave out. A user's commands begin with its name.
 const mcChecks = `
 	admin user add m ab 12345678
 	admin user add m abc 1234567
@@ -107,7 +108,21 @@ const mcChecks = `
 	event add m/two arn:minio:sqs::OTHER:webhook
 	event rm m/one arn:minio:sqs::PRIMARY:webhook
 	event ls m/one
-	quota info m/missing`
+	quota info m/missing
+	ann: admin user svcacct add m ann --access-key KEY2 --secret-key 12345678
+	ann: admin user svcacct ls m ann
+	ann: admin user svcacct info m KEY2
+	ann: admin user svcacct disable m KEY2
+	ann: admin user svcacct rm m KEY2
+	ann: admin user svcacct rm m key1
+	ann: admin user svcacct add m app_user
+	ann: admin user add m ann another-secret/+ü
+	ann: admin policy attach m readwrite --user ann
+	admin policy create m App admin.json
+	admin policy attach m App --user ann
+	ann: admin group info m staff
+	ann: admin policy attach m writeonly --group staff
+	ann: admin user rm m app_user`
 
 // mcPair is a MinIO and a gateway that get the same commands.
 type mcPair struct {
@@ -117,6 +132,7 @@ type mcPair struct {
 	random *rand.Rand
 	// secrets has the last secret of each user, also of a removed one.
 	secrets                              map[string]string
+	disabled                             map[string]bool // of groups
 	commands, succeeded, probes, allowed int
 }
 
@@ -131,7 +147,12 @@ func TestSameCommands(t *testing.T) {
 			p := newMCPair(t, seed)
 			if seed == 0 {
 				for line := range strings.Lines(strings.TrimSpace(mcScript + mcScript + mcChecks)) {
-					p.run("", strings.Fields(line))
+					args := strings.Fields(line)
+					if sender, ok := strings.CutSuffix(args[0], ":"); ok {
+						p.run(sender, args[1:])
+					} else {
+						p.run("", args)
+					}
 				}
 			} else {
 				p.runRandom()
@@ -145,7 +166,7 @@ func TestSameCommands(t *testing.T) {
 func newMCPair(t *testing.T, seed uint64) *mcPair {
 	hook := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(hook.Close)
-	p := &mcPair{t: t, dir: t.TempDir(), random: rand.New(rand.NewPCG(seed, 59)), secrets: map[string]string{}}
+	p := &mcPair{t: t, dir: t.TempDir(), random: rand.New(rand.NewPCG(seed, 59)), secrets: map[string]string{}, disabled: map[string]bool{}}
 	p.sites[0], _ = startMinIO(t, scannerOff, "MINIO_NOTIFY_WEBHOOK_ENABLE_PRIMARY=on", "MINIO_NOTIFY_WEBHOOK_ENDPOINT_PRIMARY="+hook.URL)
 	p.sites[1] = gatewayAt(t, sourceRoot, "minio", 0, func(o *s3gw.Options) {
 		o.Operator, o.Targets = iam.RootCanonical(), []courier.Config{{Name: "primary", Kind: "webhook"}}
@@ -192,6 +213,9 @@ func (p *mcPair) command() string {
 	user, group, policy, bucket := p.pick(mcUsers, known, known, known), p.pick(mcGroups, mcGroups[:1]), p.pick(mcPolicies), "m/"+p.pick(mcBuckets)
 	file, secret, key, plain := p.pick(keysOf(mcFiles)), p.pick(mcSecrets), p.pick(mcPlain, mcScoped), p.pick(mcPlain, mcPlain[:1])
 	holder := p.pick([]string{"--user " + user, "--user ann", "--group " + group})
+	if p.disabled[group] { // MinIO cannot change its policies
+		holder = "--user " + user
+	}
 	scope := p.pick([]string{"bucket.json", "read.json", "deny.json", "comma.json"})
 	changes := []string{
 		"admin user add m " + user + " " + secret,
@@ -253,6 +277,9 @@ func (p *mcPair) run(sender string, args []string) bool {
 	if p.succeeded++; len(args) == 6 && slices.Equal(args[:3], []string{"admin", "user", "add"}) {
 		p.secrets[args[4]] = args[5]
 	}
+	if len(args) == 5 && args[1] == "group" && args[2] != "info" { // disable, enable or rm
+		p.disabled[strings.ReplaceAll(args[4], " ", "~")] = args[2] == "disable"
+	}
 	return true
 }
 
@@ -278,6 +305,14 @@ func normalized(v any) any {
 	case map[string]any:
 		if info, ok := v["info"].(map[string]any); ok {
 			v["mode"] = info["mode"]
+		}
+		// MinIO hides the policies of a disabled group, and a user's groups do not show their status.
+		if v["groupStatus"] == "disabled" {
+			delete(v, "groupPolicy")
+		}
+		groups, _ := v["memberOf"].([]any)
+		for _, group := range groups {
+			delete(group.(map[string]any), "policies")
 		}
 		accounts, _ := v["svcaccs"].([]any)
 		for i := range accounts { // MinIO leaves the other fields of this listing empty
@@ -317,20 +352,14 @@ func (p *mcPair) comparePermissions(after string) {
 			p.compareKeys(after, key+" with "+secret, [2]signed.Keys{keys, keys}, public)
 		}
 	}
-	user, file := p.pick(mcUsers, mcPlain), p.pick([]string{"", "bucket.json", "read.json"})
-	if strings.Contains(user, ":") { // MinIO's library cannot sign for STS with it
-		return
-	}
+	user, file := p.pick(keysOf(p.secrets), mcPlain[:1]), p.pick([]string{"", "bucket.json", "read.json"})
 	var sessions [2]signed.Keys
 	for i, s := range p.sites {
-		provider, err := credentials.NewSTSAssumeRole(s.url, credentials.STSAssumeRoleOptions{AccessKey: user, SecretKey: mcSecrets[0], Policy: mcFiles[file]})
+		provider, err := credentials.NewSTSAssumeRole(s.url, credentials.STSAssumeRoleOptions{AccessKey: user, SecretKey: cmp.Or(p.secrets[user], mcSecrets[0]), Policy: mcFiles[file]})
 		must(p.t, err)
 		if v, err := provider.GetWithContext(nil); err == nil {
 			sessions[i] = signed.Keys{AccessKey: v.AccessKeyID, SecretKey: v.SecretAccessKey, Token: v.SessionToken}
 		}
-	}
-	if sessions[0].AccessKey == "" && sessions[1].AccessKey != "" {
-		p.t.Errorf("after %s: only Ashlar gives %s a session", after, user)
 	}
 	if sessions[0].AccessKey != "" || sessions[1].AccessKey != "" {
 		p.compareKeys(after, "a session of "+user+" with "+file, sessions, public)
