@@ -1,0 +1,85 @@
+package main
+
+import (
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"ashlar/tools/internal/reference"
+)
+
+// The manual must stay short enough to be read in an evening. Past a limit, cut a repetition or
+// move details into a command's help.
+const (
+	guideWordsMax  = 30_000 // getting started and tasks
+	manualWordsMax = 55_000 // all that is written by hand
+)
+
+// docsPages returns the text of each page below docs, by its path there.
+func docsPages(t *testing.T) map[string]string {
+	t.Helper()
+	texts := map[string]string{}
+	for path, text := range pages(t) {
+		if name, ok := strings.CutPrefix(path, filepath.Join(repository, "docs")+"/"); ok {
+			texts[name] = text
+		}
+	}
+	return texts
+}
+
+// metricRow matches the generated rows of reference/metrics.md.
+var metricRow = regexp.MustCompile("(?m)^\\| `ashlar_.*$")
+
+func TestManualIsShort(t *testing.T) {
+	var guide, all int
+	for name, text := range docsPages(t) {
+		if strings.HasPrefix(text, reference.Marker) {
+			continue
+		}
+		if name == "reference/metrics.md" {
+			text = metricRow.ReplaceAllString(text, "")
+		}
+		words := len(strings.Fields(text))
+		all += words
+		switch filepath.Dir(name) {
+		case "start", "tasks":
+			guide += words
+		case "reference", "internals":
+		default:
+			if name != "README.md" {
+				t.Errorf("docs/%s belongs in start, tasks, reference or internals", name)
+			}
+		}
+	}
+	report := t.Logf
+	if guide > guideWordsMax || all > manualWordsMax {
+		report = t.Errorf
+	}
+	report("start and tasks have %d words of at most %d; all pages written by hand have %d of at most %d", guide, guideWordsMax, all, manualWordsMax)
+}
+
+// Tables and images cannot be wrapped, and fenced blocks have real commands and their output.
+func TestManualLinesAreWrapped(t *testing.T) {
+	for name, text := range docsPages(t) {
+		for line := range strings.SplitSeq(fencedCode.ReplaceAllString(text, ""), "\n") {
+			bare := strings.TrimSpace(line)
+			if utf8.RuneCountInString(line) > reference.LineMax && !strings.HasPrefix(bare, "|") && !strings.HasPrefix(bare, "![") {
+				t.Errorf("docs/%s: wrap this line at %d characters: %s", name, reference.LineMax, line)
+			}
+		}
+	}
+}
+
+// shownOutput matches a console block in which a command is followed by its output. The word
+// after "console" names the test that runs the block: see package tools/internal/pages.
+var shownOutput = regexp.MustCompile("```console[ a-z]*\n( *\\$ .*\n)+ *[^$` \n]")
+
+func TestManualTasksShowOutput(t *testing.T) {
+	for name, text := range docsPages(t) {
+		if filepath.Dir(name) == "tasks" && !shownOutput.MatchString(text) {
+			t.Errorf("docs/%s needs a console block with a command and its output: see CONTRIBUTING.md", name)
+		}
+	}
+}
