@@ -140,6 +140,9 @@ func tryFile(file *os.File) error {
 	if err := unix.Fdatasync(int(file.Fd())); err != nil {
 		return fmt.Errorf("its file system cannot flush: %w", err)
 	}
+	if err := tryDirect(file.Name()); err != nil {
+		return err
+	}
 	if err := unix.Flock(int(file.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		return fmt.Errorf("its file system cannot lock files: %w", err)
 	}
@@ -153,6 +156,19 @@ func tryFile(file *os.File) error {
 	}
 	if err := unix.Fallocate(int(file.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, 0, blockdev.BlockBytesMin); err != nil {
 		return fmt.Errorf("%w: %w", ErrNoHoles, err)
+	}
+	return nil
+}
+
+// tryDirect passes a file system that rejects O_DIRECT when a file is opened: the disk then does without.
+func tryDirect(path string) error {
+	file, err := os.OpenFile(path, os.O_RDWR|unix.O_DIRECT, 0)
+	if err != nil {
+		return nil
+	}
+	defer file.Close()
+	if _, err := file.WriteAt(blockdev.Aligned(blockdev.BlockBytesMin), 0); errors.Is(err, unix.EINVAL) {
+		return errors.New("its file system accepts direct I/O and then fails it. Use a local file system such as ext4 or XFS; with mergerfs, use its branches")
 	}
 	return nil
 }

@@ -51,6 +51,9 @@ var walSize = sync.OnceFunc(func() { wal.SegmentSizeBytes = walSegmentBytes })
 // this process. Ctx ends when the member is about to stop the engine. Removed is
 // set when the engine ends because the quorum does not have the member any more.
 func startEngine(ctx context.Context, cfg *Config, joined []*wire.QuorumMember, alone bool, log *slog.Logger, removed *atomic.Bool) (engine *embed.Etcd, err error) {
+	if err := CheckDir(cfg.Dir); err != nil {
+		return nil, err
+	}
 	walSize()
 	advertise, err := peerURL(cfg.Peers[cfg.Name])
 	if err != nil {
