@@ -64,7 +64,11 @@ func (st Status) Lines() (lines []Line) {
 	}
 	c := st.Capacity
 	line("Capacity", "%s stored of %s usable (%s raw, %s)", Size(c.StoredBytes), Size(c.UsableBytes), Size(c.RawBytes), st.Code)
-	if st.Room != nil {
+	switch full := st.fullStateVolumes(); {
+	case st.Room == nil:
+	case len(full) > 0 && len(full) >= st.Hosts.Up: // the disks' figure would contradict "New writes"
+		line("Free space", "nothing more can be written until the state volume has free space")
+	default:
 		line("Free space", "%s", st.Room.of(st.Groups))
 	}
 	lines = append(lines, st.classLines()...)
@@ -161,21 +165,26 @@ func (st Status) goOn() string {
 	return "accepted after losing " + st.survives(writes)
 }
 
-// rejected says which PUTs fail although enough disks are online, and why. It is empty if none do.
-func (st Status) rejected() string {
-	var full []string
+// fullStateVolumes names the hosts that reject new metadata.
+func (st Status) fullStateVolumes() (hosts []string) {
 	for _, c := range st.Codes {
 		if c.Code == StateDirFull && c.Subject != "" {
-			full = append(full, c.Subject)
+			hosts = append(hosts, c.Subject)
 		}
 	}
+	return hosts
+}
+
+// rejected says which PUTs fail although enough disks are online, and why. It is empty if none do.
+func (st Status) rejected() string {
+	full := st.fullStateVolumes()
 	switch {
 	case st.noGatewayHasKeys():
 		return ": no gateway has the cluster's keyring"
+	case len(full) > 0 && len(full) >= st.Hosts.Up: // disks in directories on that volume are full for the same reason
+		return ": the state volume is full on " + list(full)
 	case st.Room != nil && st.Room.GroupsFull == st.Groups && !st.Room.Handoff:
 		return st.Room.inClass() + ": the disks are full"
-	case len(full) > 0 && len(full) >= st.Hosts.Up:
-		return ": the state volume is full on " + list(full)
 	case len(full) > 0:
 		return " for metadata shards whose leader has a full state volume: " + list(full)
 	case st.Room.tooSmall():

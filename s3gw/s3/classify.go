@@ -22,7 +22,7 @@ const (
 
 // clusterFull is told with SlowDown. S3 has no word for it, as S3 is never full; the code
 // is one that every SDK backs off from and tries again.
-const clusterFull = "The cluster is full: its disks have no free space for new data. Reads and deletes continue. Delete objects to free space; `ashlar status` says which disks are full."
+const clusterFull = "The cluster is full: its disks, or the volumes that hold them, have no free space for new data. Reads and deletes continue. Delete objects or add space; `ashlar status` says what is full."
 
 // volumeFull is told instead when the data disks are not the cause.
 const volumeFull = "The state volume of a server is full: it has no free space for new metadata. Reads and deletes continue. Free space on that volume or enlarge it; `ashlar status` names the server."
