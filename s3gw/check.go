@@ -49,6 +49,7 @@ func (c *Config) check() error {
 	if c.ObjectOwnership != "" && s3.CheckOwnership(c.ObjectOwnership) != nil {
 		judge("object-ownership", fmt.Errorf("want %s, %s or %s", s3.OwnerEnforced, s3.OwnerPreferred, s3.ObjectWriter))
 	}
+	judge("cors-origins", checkOrigins(c.CORSOrigins))
 	judge("answers", CheckAnswers(c.Answers))
 	judge("default-encryption", CheckDefaultEncryption(c.DefaultEncryption))
 	for _, u := range c.OIDCIssuers {

@@ -16,7 +16,7 @@ import (
 )
 
 // CheckConsole judges the address of the console. Secrets are typed there: they leave
-// the browser by TLS only, to the gateway or to a trusted proxy.
+// the browser by TLS only, to the gateway or to a trusted proxy, unless ConsoleUnencrypted is set.
 func (c *Config) CheckConsole() error {
 	if c.Console == "" {
 		return nil
@@ -25,7 +25,7 @@ func (c *Config) CheckConsole() error {
 	if err != nil {
 		return fmt.Errorf("%w: want an address such as 127.0.0.1:9002", err)
 	}
-	if !isLocal(host) && c.TLSCertFile == "" && len(c.TrustedProxies) == 0 {
+	if !isLocal(host) && c.TLSCertFile == "" && len(c.TrustedProxies) == 0 && !c.ConsoleUnencrypted {
 		return errors.New("other machines can reach this address, and there is no certificate: set tls-listen, tls-cert-file and tls-key-file, " +
 			"name the proxy that terminates TLS in trusted-proxies, or listen on 127.0.0.1")
 	}
@@ -93,7 +93,7 @@ func isLocal(host string) bool {
 
 func (c *Config) consoleBehindProxy() bool {
 	host, _, err := net.SplitHostPort(c.Console)
-	return err == nil && !isLocal(host) && c.TLSCertFile == ""
+	return err == nil && !isLocal(host) && c.TLSCertFile == "" && !c.ConsoleUnencrypted
 }
 
 // openConsole opens the listener of the console, if there is to be one.
@@ -107,7 +107,7 @@ func (c *Config) openConsole(log *slog.Logger) ([]Door, error) {
 		return nil, ashlar.E(op, "console", ashlar.Unavailable, fmt.Errorf("%w: choose another address", err))
 	}
 	door, scheme := Door{Listener: ln}, "http"
-	if host, _, _ := net.SplitHostPort(c.Console); !isLocal(host) && !c.consoleBehindProxy() {
+	if host, _, _ := net.SplitHostPort(c.Console); !isLocal(host) && c.TLSCertFile != "" {
 		if door, err = Secure(ln, c.TLSCertFile, c.TLSKeyFile, log); err != nil {
 			ln.Close()
 			return nil, err

@@ -32,6 +32,10 @@ func TestConsoleLeavesTheMachineByTLS(t *testing.T) {
 		if err := (&Config{Console: addr, TLSCertFile: "x"}).CheckConsole(); err != nil && addr != "9002" {
 			t.Errorf("%q with a certificate: %v", addr, err)
 		}
+		plain := Config{Console: addr, ConsoleUnencrypted: true}
+		if err := plain.CheckConsole(); err != nil && addr != "9002" || plain.options().consoleBehindProxy {
+			t.Errorf("%q with console-unencrypted: %v", addr, err)
+		}
 		proxied := Config{Console: addr, TrustedProxies: make(peer.Proxies, 1)}
 		if err := proxied.CheckConsole(); err != nil && addr != "9002" || proxied.options().consoleBehindProxy != (alone == "no certificate") {
 			t.Errorf("%q behind a proxy: %v", addr, err)

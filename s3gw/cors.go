@@ -2,6 +2,7 @@ package s3gw
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -9,11 +10,38 @@ import (
 	"ashlar/s3gw/s3"
 )
 
-// corsRules returns the CORS rules of the bucket, nil if it has none.
+// exposedByDefault are the response headers that pages read. Browsers ignore the * for a request with cookies.
+var exposedByDefault = []string{"ETag", "Date", "Accept-Ranges", "Content-Range", "Content-Encoding", "Content-Disposition", "Location",
+	"X-Amz-Version-Id", "X-Amz-Request-Id", "*"}
+
+// allowOrigins returns rules that allow these origins everything.
+func allowOrigins(origins []string) (rules []s3.CORSRule) {
+	for _, origin := range origins {
+		rules = append(rules, s3.CORSRule{Origins: []string{origin}, Methods: []string{"GET", "PUT", "POST", "DELETE", "HEAD"}, Headers: []string{"*"}, Expose: exposedByDefault})
+	}
+	return rules
+}
+
+func checkOrigins(origins []string) error {
+	for _, origin := range origins {
+		if origin == "" || strings.Count(origin, "*") > 1 {
+			return fmt.Errorf("%q: want an origin such as https://app.example.com, with at most one *", origin)
+		}
+	}
+	return nil
+}
+
+// corsRules returns the CORS rules of the bucket, or the gateway's if it has none or does not exist.
 func (c *call) corsRules() ([]s3.CORSRule, error) {
+	if c.bucket == "" {
+		return c.s.defaultCORS, nil
+	}
 	doc, err := c.s.backend.Setting(c.ctx, string(c.bucket), settingCORS)
-	if err != nil || doc == nil {
+	if err != nil && s3.Classify(err).Code != s3.NoSuchBucket {
 		return nil, err
+	}
+	if doc == nil {
+		return c.s.defaultCORS, nil
 	}
 	return s3.ParseCORS(doc)
 }
@@ -28,16 +56,18 @@ func (c *call) allowOrigin() {
 		return
 	}
 	bucket, _, err := c.target()
-	if err != nil || bucket == "" {
-		return
-	}
-	a, err := c.s.backend.Access(c.ctx, string(bucket)) // from memory mostly, as nobody has paid for it yet
 	if err != nil {
 		return
 	}
-	rules, err := s3.ParseCORS(a.Setting(settingCORS))
-	if err != nil {
-		return
+	rules := c.s.defaultCORS
+	if bucket != "" {
+		a, err := c.s.backend.Access(c.ctx, string(bucket)) // from memory mostly, as nobody has paid for it yet
+		if err == nil && a.Setting(settingCORS) != nil {
+			rules, err = s3.ParseCORS(a.Setting(settingCORS))
+		}
+		if err != nil && s3.Classify(err).Code != s3.NoSuchBucket {
+			return
+		}
 	}
 	method := c.header("Access-Control-Request-Method") // also without a preflight, as on AWS
 	if method == "" {
@@ -62,7 +92,7 @@ func (c *call) varyByOrigin() {
 	if c.header("Origin") != "" {
 		return // see allowOrigin
 	}
-	if a, err := c.access(c.bucket); err == nil && a.Setting(settingCORS) != nil {
+	if a, err := c.access(c.bucket); err == nil && (a.Setting(settingCORS) != nil || c.s.defaultCORS != nil) {
 		c.set("Vary", s3.CORSVary)
 	}
 }
@@ -90,11 +120,11 @@ func (c *call) preflight() error {
 		return s3.E(s3.BadRequest, "Invalid Access-Control-Request-Method: "+strings.ToValidUTF8(method, "?"))
 	case err != nil:
 		return err
-	case c.bucket == "":
+	case c.bucket == "" && c.s.defaultCORS == nil:
 		return refuse("")
 	}
 	rules, err := c.corsRules()
-	if err != nil && s3.Classify(err).Code != s3.NoSuchBucket {
+	if err != nil {
 		return err
 	}
 	if len(rules) == 0 {

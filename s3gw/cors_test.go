@@ -121,3 +121,28 @@ func TestBadCORS(t *testing.T) {
 		g.do(t, testCall{method: "PUT", target: "/bucket?cors", body: doc}).want(t, 400, code)
 	}
 }
+
+func TestOriginsOfTheGateway(t *testing.T) {
+	g := startReal(t, "bucket", func(o *Options) { o.CORSOrigins = []string{"https://*.example.test"} })
+	const page = "https://app.example.test"
+	allowed := func(method, target, origin string) bool {
+		r, err := http.NewRequest(method, g.url+target, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Header = http.Header{"Origin": {origin}, "Access-Control-Request-Method": {"PUT"}, "Access-Control-Request-Headers": {"content-type"}}
+		return g.send(t, r).header.Get("Access-Control-Allow-Origin") == origin
+	}
+	for _, method := range []string{"OPTIONS", "GET"} {
+		for _, target := range []string{"/bucket/k", "/missing/k", "/"} {
+			if !allowed(method, target, page) || allowed(method, target, "https://other.test") {
+				t.Errorf("%s %s", method, target)
+			}
+		}
+	}
+	g.do(t, testCall{method: "PUT", target: "/bucket?cors",
+		body: "<CORSConfiguration><CORSRule><AllowedOrigin>https://other.test</AllowedOrigin><AllowedMethod>PUT</AllowedMethod></CORSRule></CORSConfiguration>"}).want(t, 200, "")
+	if allowed("OPTIONS", "/bucket/k", page) || allowed("GET", "/bucket/k", page) {
+		t.Error("the bucket's rules do not replace the gateway's")
+	}
+}

@@ -61,6 +61,11 @@ type Config struct {
 	// console. ConsoleS3URL is the S3 endpoint in the presigned URLs that the console creates.
 	ConsoleMode  string `toml:"console-mode,omitempty"`
 	ConsoleS3URL string `toml:"console-s3-url,omitempty"`
+	// ConsoleUnencrypted lets other machines reach a console without a certificate, as in a
+	// container whose port is published on loopback. Secrets then cross that network unencrypted.
+	ConsoleUnencrypted bool `toml:"console-unencrypted,omitempty"`
+	// CORSOrigins may send any request to a bucket that has no CORS rules. Each may have one *.
+	CORSOrigins []string `toml:"cors-origins,omitempty"`
 	// Placement lists the gRPC addresses of the placement members.
 	Placement []string `toml:"placement"`
 	// TLSDir has the gateway's certificate for the cluster's other services, its key and
@@ -397,7 +402,7 @@ func (c *Config) options() Options {
 	return Options{
 		ObjectOwnership: c.ObjectOwnership, Region: c.Region, AnyRegion: c.AnyRegion, SignatureV2: c.SignatureV2, Domains: c.Domains, WebsiteDomains: c.WebsiteDomains, HostID: c.Name,
 		LifecycleDay: time.Duration(c.LifecycleDay), PlainKeys: c.PlainCustomerKeys, TrustedProxies: c.TrustedProxies, Answers: c.Answers,
-		DefaultEncryption: c.DefaultEncryption, ConsoleMode: c.ConsoleMode, ConsoleS3URL: c.ConsoleS3URL, consoleBehindProxy: c.consoleBehindProxy(),
+		CORSOrigins: c.CORSOrigins, DefaultEncryption: c.DefaultEncryption, ConsoleMode: c.ConsoleMode, ConsoleS3URL: c.ConsoleS3URL, consoleBehindProxy: c.consoleBehindProxy(),
 		Targets: c.Notify, QueueMax: c.NotifyQueueMax, PartitionBytes: c.PartitionBytes, Issuers: c.OIDCIssuers, Rates: c.Rates, Limits: c.limits(),
 	}
 }

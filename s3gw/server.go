@@ -183,6 +183,8 @@ type Options struct {
 	// DefaultEncryption is that of new buckets: AES256 (SSE-S3) if empty, as on AWS, where
 	// Keys has a key for it. EncryptNothing has none.
 	DefaultEncryption string
+	// CORSOrigins may send any request to a bucket that has no CORS rules.
+	CORSOrigins []string
 	// PlainKeys takes customers' keys over plain HTTP too: for tests.
 	PlainKeys bool
 	// TrustedProxies are believed who the client is; see package peer.
@@ -251,6 +253,8 @@ type Server struct {
 	domains   []string
 	websites  []string
 	hostID    string
+	// defaultCORS applies where no bucket has rules.
+	defaultCORS []s3.CORSRule
 	// plainKeys allows customers' keys without TLS.
 	plainKeys bool
 	proxies   peer.Proxies
@@ -329,7 +333,7 @@ func New(o Options) *Server {
 	s := &Server{
 		outages: rate.Sometimes{Interval: 10 * time.Second}, bulks: newBulkLimits(),
 		backend: o.Backend, now: o.Clock, region: o.Region, anyRegion: o.AnyRegion,
-		hostID: o.HostID, plainKeys: o.PlainKeys, proxies: o.TrustedProxies, log: o.Log, limits: o.Limits, refused: refusedBounds, routes: newRouteTable(routes), idSeed: rand.Uint64(),
+		defaultCORS: allowOrigins(o.CORSOrigins), hostID: o.HostID, plainKeys: o.PlainKeys, proxies: o.TrustedProxies, log: o.Log, limits: o.Limits, refused: refusedBounds, routes: newRouteTable(routes), idSeed: rand.Uint64(),
 		accounts: accounts, ownership: o.ObjectOwnership, rgw: o.Answers == AnswersRGW, minio: o.Answers == AnswersMinIO,
 		targets: o.Targets, operator: o.Operator, maps: o.Maps, ready: o.Ready, keys: o.Keys, keyring: o.Keyring, plainBuckets: o.DefaultEncryption == EncryptNothing,
 	}

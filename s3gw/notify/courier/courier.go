@@ -67,6 +67,8 @@ type Config struct {
 	// CAFile holds the certificates, in PEM, that a target's own must lead to; empty
 	// takes those of the system.
 	CAFile string `toml:"ca-file,omitempty"`
+	// Unencrypted allows a token or password to go to another machine without TLS.
+	Unencrypted bool `toml:"unencrypted,omitempty"`
 }
 
 // ARN is how clients name the target.
@@ -110,9 +112,9 @@ func secret(path string) (string, error) {
 }
 
 // readable reports whether a password that is sent as it is can be read on the way to
-// one of the servers, each HOST:PORT or a URL, with commas.
+// one of the servers, each HOST:PORT or a URL, with commas, and the operator has not accepted that.
 func (c *Config) readable() bool {
-	if c.TLS || c.CAFile != "" {
+	if c.TLS || c.CAFile != "" || c.Unencrypted {
 		return false
 	}
 	return slices.ContainsFunc(strings.Split(c.Address, ","), func(server string) bool {

@@ -298,6 +298,7 @@ func TestOpenRefuses(t *testing.T) {
 		}
 	}
 	for _, c := range []Config{
+		{Name: "x", Kind: KindWebhook, Address: "http://h/", TokenFile: file(t, "t"), Unencrypted: true},
 		{Name: "x", Kind: KindWebhook, Address: "https://h/", TokenFile: file(t, "t")}, {Name: "x", Kind: KindWebhook, Address: "http://h/"}, {Name: "x", Kind: KindWebhook, Address: "http://[::1]:80/", TokenFile: file(t, "t")},
 		{Name: "x", Kind: KindKafka, Address: "h:1", Topic: "t", User: "u", PasswordFile: file(t, "p"), SASL: "plain", TLS: true}, {Name: "x", Kind: KindKafka, Address: "h:1", Topic: "t", User: "u", PasswordFile: file(t, "p")},
 	} {

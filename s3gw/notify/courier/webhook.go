@@ -40,7 +40,7 @@ func webhookClient(c *Config) (connect, error) {
 		return nil, err
 	}
 	if token != "" {
-		if !trust.Private(u) {
+		if !trust.Private(u) && !c.Unencrypted {
 			return nil, errors.New("token-file: a token goes by https only, or by http to this machine")
 		}
 		w.bearer = "Bearer " + token
