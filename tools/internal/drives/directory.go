@@ -57,6 +57,9 @@ func (c *Claim) prepare(path string) (string, error) {
 	if err := CheckSandbox(dir); err != nil {
 		return "", err
 	}
+	if err := checkReachable(dir); err != nil {
+		return "", err
+	}
 	if err := dir.Create(c.Directory.Capacity); err != nil {
 		return "", err
 	}

@@ -48,6 +48,16 @@ func CheckSandbox(dir diskmgr.Directory) (err error) {
 	return nil
 }
 
+// checkReachable rejects a directory whose parents keep the daemon out. They are not Ashlar's, so
+// only the operator may open them, or setup after it has asked.
+func checkReachable(dir diskmgr.Directory) error {
+	account, installed := daemonAccount()
+	if advice := account.Advice(filepath.Dir(dir.Path)); installed && advice != "" {
+		return ashlar.E("disk", "", ashlar.Denied, fmt.Errorf("the user %s cannot reach %s: run %s", account.Name, dir.Path, advice))
+	}
+	return nil
+}
+
 // OpenSandbox lets the daemon's unit use the disk file of a directory. It reports whether a
 // running daemon must restart for that.
 func OpenSandbox(ctx context.Context, file string) (restart bool, err error) {
@@ -58,6 +68,9 @@ func OpenSandbox(ctx context.Context, file string) (restart bool, err error) {
 	dir, err := diskmgr.StatDirectory(filepath.Dir(file))
 	if err == nil {
 		err = CheckSandbox(dir)
+	}
+	if err == nil {
+		err = checkReachable(dir)
 	}
 	if err == nil {
 		err = giveFiles(dir, account)

@@ -1,9 +1,10 @@
 // Package fileaccess finds out why the user of a service cannot read a file, and corrects it.
 //
 // A file is reached through directories and links, as certbot's are: live/ has links into
-// archive/, and both are closed to all but root. The remedy gives the service's group the
-// right to pass those directories and to read the file, and nothing to anybody else. Certbot
-// keeps the group and mode of a key when it renews.
+// archive/, and both are closed to all but root. The remedy lets the service pass those
+// directories and read the file, and changes nothing for anybody else. A directory gets an
+// ACL entry. A file gets the service's group, because certbot keeps the group and mode of a key
+// when it renews, but not its ACL.
 package fileaccess
 
 import (
@@ -13,6 +14,7 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -36,27 +38,20 @@ func Lookup(name string) (Account, error) {
 	return Account{Name: name, UID: u.Uid, GID: u.Gid, Groups: groups}, err
 }
 
-// May reports whether the account may read a file or pass a directory.
-func (a Account) May(info fs.FileInfo) bool {
+// May reports whether the mode lets the account read a file or pass a directory.
+func (a Account) May(info fs.FileInfo) bool { return a.allowedBy(aclOfMode(info.Mode()), info) }
+
+func (a Account) allowedBy(list acl, info fs.FileInfo) bool {
 	owner, ok := info.Sys().(*syscall.Stat_t)
-	mode, need := info.Mode().Perm(), needed(info)
-	switch {
-	case !ok:
-		return true
-	case strconv.Itoa(int(owner.Uid)) == a.UID:
-		return mode&(need<<3) != 0
-	case slices.Contains(a.Groups, strconv.Itoa(int(owner.Gid))):
-		return mode&need != 0
-	}
-	return mode&(need>>3) != 0
+	return !ok || list.allows(a, owner, needed(info))
 }
 
-// needed is the permission bit of the group.
-func needed(info fs.FileInfo) fs.FileMode {
+// needed is the permission bit: x for a directory, r for a file.
+func needed(info fs.FileInfo) uint16 {
 	if info.IsDir() {
-		return 0o010
+		return 1
 	}
-	return 0o040
+	return 4
 }
 
 // route lists the directories that lead to a file, through its links, and the file.
@@ -84,15 +79,30 @@ func route(path string) (all []string) {
 type obstacle struct {
 	path string
 	info fs.FileInfo
+	acl  acl
 }
 
+// byACL reports whether the remedy is an ACL entry, and not the service's group.
+func (o obstacle) byACL() bool { return o.acl.extended() || o.acl.supported && o.info.IsDir() }
+
+// obstacles leaves out the directories on the way whose ACL it cannot evaluate.
 func (a Account) obstacles(path string) (all []obstacle) {
-	for _, step := range route(path) {
-		if info, err := os.Stat(step); err == nil && !a.May(info) {
-			all = append(all, obstacle{step, info})
+	steps := route(path)
+	for i, step := range steps {
+		info, err := os.Stat(step)
+		if err != nil || i < len(steps)-1 && hasForeignACL(step) {
+			continue
+		}
+		if list := readACL(step, info); !a.allowedBy(list, info) {
+			all = append(all, obstacle{step, info, list})
 		}
 	}
 	return all
+}
+
+func (a Account) uid() uint32 {
+	uid, _ := strconv.ParseUint(a.UID, 10, 32) // decimal on Linux
+	return uint32(uid)
 }
 
 // hidden are the directories that the sandbox of the units hides.
@@ -108,45 +118,78 @@ func Hidden(path string) string {
 	return ""
 }
 
-// CheckGrantable rejects a file that a change of its group would not open, or would close to
-// another service.
+// CheckGrantable rejects a file that Grant would not open, or only by changing what others may do.
 func (a Account) CheckGrantable(path string) error {
 	if dir := Hidden(path); dir != "" {
 		return fmt.Errorf("%s cannot be read by the service, whose sandbox hides %s: move it, for example to /etc/ashlar", path, dir)
 	}
+	return a.checkHarmless(path)
+}
+
+func (a Account) checkHarmless(path string) error {
 	for _, o := range a.obstacles(path) {
-		if gid := o.info.Sys().(*syscall.Stat_t).Gid; gid != 0 && o.info.Mode()&needed(o.info) != 0 {
+		gid := o.info.Sys().(*syscall.Stat_t).Gid
+		switch {
+		case o.byACL() && o.acl.withholds(needed(o.info), a.uid()):
+			return fmt.Errorf("%s cannot be read by the user %s, and a wider ACL mask on %s would give others access too: review `getfacl %s`",
+				path, a.Name, o.path, quote(o.path))
+		case !o.byACL() && gid != 0 && o.acl.mask()&needed(o.info) != 0:
 			group := strconv.Itoa(int(gid))
 			if g, err := user.LookupGroupId(group); err == nil {
 				group = g.Name
 			}
-			return fmt.Errorf("%s cannot be read by the user %s: run usermod -aG %s %s", path, a.Name, group, a.Name)
+			return fmt.Errorf("%s cannot be read by the user %s, because %s belongs to the group %s. If that group needs its access, run usermod -aG %[4]s %[2]s; otherwise run %[5]s",
+				path, a.Name, o.path, group, a.command(o))
 		}
 	}
 	return nil
 }
 
-// Advice returns the commands that let the account read a file, or "" if it can.
-func (a Account) Advice(path string) string {
-	var commands []string
-	for _, o := range a.obstacles(path) {
-		mode := "g=r"
-		if o.info.IsDir() {
-			mode = "g=x"
-		}
-		commands = append(commands, fmt.Sprintf("chgrp %s %s && chmod %s %s", a.Name, o.path, mode, o.path))
+func (a Account) command(o obstacle) string {
+	need := needed(o.info)
+	if o.byACL() {
+		return fmt.Sprintf("setfacl -m u:%s:%s,m::%s %s", a.Name, letters(need), letters(o.acl.mask()|need), quote(o.path))
 	}
-	return strings.Join(commands, " && ")
+	return fmt.Sprintf("chgrp %s %s && chmod g=%s %[2]s", a.Name, quote(o.path), strings.ReplaceAll(letters(need), "-", ""))
 }
+
+var plainWord = regexp.MustCompile(`^[A-Za-z0-9_./@+=:,-]+$`)
+
+// quote makes a path one word for a shell.
+func quote(path string) string {
+	if plainWord.MatchString(path) {
+		return path
+	}
+	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
+}
+
+// Commands returns those that let the account read a file: one for each file or directory to change.
+func (a Account) Commands(path string) (commands []string) {
+	for _, o := range a.obstacles(path) {
+		commands = append(commands, a.command(o))
+	}
+	return commands
+}
+
+// Advice returns the Commands as one line, or "" if the account can read the file.
+func (a Account) Advice(path string) string { return strings.Join(a.Commands(path), " && ") }
 
 // Grant does what Advice says.
 func (a Account) Grant(path string) error {
 	gid, err := strconv.Atoi(a.GID)
+	if err == nil {
+		err = a.checkHarmless(path)
+	}
 	if err != nil {
 		return err
 	}
 	for _, o := range a.obstacles(path) {
-		if err := errors.Join(os.Chown(o.path, -1, gid), os.Chmod(o.path, o.info.Mode()&^0o070|needed(o.info))); err != nil {
+		if o.byACL() {
+			err = o.acl.with(a.uid(), needed(o.info)).write(o.path)
+		} else {
+			err = errors.Join(os.Chown(o.path, -1, gid), os.Chmod(o.path, o.info.Mode()&^0o070|fs.FileMode(needed(o.info))<<3))
+		}
+		if err != nil {
 			return err
 		}
 	}

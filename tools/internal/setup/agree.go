@@ -164,7 +164,7 @@ func (r *run) createAuthority(keys secrets) error {
 // firstSecrets keeps a keyring and a root secret that the operator has put in place.
 func (r *run) firstSecrets() (s secrets, err error) {
 	s.RootAccessKey = cmp.Or(r.opt.RootAccessKey, "ADMIN")
-	if !validAccessKey.MatchString(s.RootAccessKey) {
+	if r.opt.rootSecret == "" && !validAccessKey.MatchString(s.RootAccessKey) { // a container has checked its own
 		return s, invalid("--root-access-key: want 3 to 128 letters, digits, dots, dashes and underscores")
 	}
 	s.RootSecret, err = textfile.Secret(cmp.Or(r.opt.RootSecretFile, r.config(secretFile)))
@@ -305,6 +305,7 @@ func (r *run) confirm() error {
 	if rec.TLSKeyFile != "" {
 		r.say("HTTPS         at %s; the gateway gets read access to %s", rec.TLSListen, rec.TLSKeyFile)
 	}
+	r.proposeAccess()
 	if rec.Recovery != nil {
 		r.say("The disks keep their data, and no blank disk is claimed.")
 	} else if len(rec.Unclaimed) == 0 {

@@ -136,6 +136,9 @@ func (r *run) changeListeners(ctx context.Context) error {
 		return err
 	}
 	if keys["tls-listen"] != "" {
+		if err := r.askForAccess(r.accessCommands(gatewayService, rec.TLSCertFile, rec.TLSKeyFile)); err != nil {
+			return err
+		}
 		if err := errors.Join(r.LetGatewayRead(rec.TLSCertFile), r.LetGatewayRead(rec.TLSKeyFile)); err != nil {
 			return err
 		}

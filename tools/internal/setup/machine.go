@@ -29,6 +29,10 @@ type Machine struct {
 	Give func(path, owner, group string, mode fs.FileMode) error
 	// CheckVisible rejects a file that the gateway could not be given; LetGatewayRead gives it.
 	CheckVisible, LetGatewayRead func(path string) error
+	// LetDaemonPass opens the way to a directory.
+	LetDaemonPass func(dir string) error
+	// AccessCommands shows what those two would change for a user. It is nil in a container.
+	AccessCommands func(user, path string) []string
 	// Start starts a service without waiting. Ready fails with kind Denied if the service has
 	// failed, and with another error while it starts.
 	Start, Ready func(ctx context.Context, service string) error
@@ -65,8 +69,9 @@ func Local() (*Machine, error) {
 			return nil, invalid("the user %s is missing: install the package first, as docs/start/install.md describes", s.user)
 		}
 	}
-	gateway, err := fileaccess.Lookup(gatewayService.user)
-	if err != nil {
+	gateway, errGateway := fileaccess.Lookup(gatewayService.user)
+	daemon, errDaemon := fileaccess.Lookup(daemonService.user)
+	if err := errors.Join(errGateway, errDaemon); err != nil {
 		return nil, err
 	}
 	return &Machine{
@@ -75,6 +80,13 @@ func Local() (*Machine, error) {
 			return diskmgr.Discover(ctx, diskmgr.DiscoverOptions{Cluster: cluster})
 		},
 		Give: give, CheckVisible: gateway.CheckGrantable, LetGatewayRead: gateway.Grant, Start: startUnit, Ready: unitReady,
+		LetDaemonPass: daemon.Grant,
+		AccessCommands: func(user, path string) []string {
+			if user == daemon.Name {
+				return daemon.Commands(path)
+			}
+			return gateway.Commands(path)
+		},
 		Stop: func(ctx context.Context, service string) error {
 			_, err := systemctl(ctx, "stop", "ashlar-"+service)
 			return err

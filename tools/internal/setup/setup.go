@@ -52,7 +52,7 @@ type Options struct {
 	Keyring                           string
 	AcceptDataLoss, AcceptMissingKeys bool
 
-	// Confirm is called once, after the proposal was written. An error ends the setup.
+	// Confirm is called after a proposal was written. An error ends the setup.
 	Confirm func() error
 
 	rootSecret string // from a container's environment
@@ -93,6 +93,8 @@ type run struct {
 	result Result
 	// joined: this run completes the setup.
 	joined bool
+	// proposedAccess are the changes of permissions that this run has shown.
+	proposedAccess []string
 	// rebuild has read the journal, if this run began a recovery of a single server.
 	rebuild *recovery.Run
 }
@@ -113,7 +115,7 @@ func Run(ctx context.Context, m *Machine, opt Options, out io.Writer) (*Result, 
 		return nil, err
 	}
 	r.result.Changed, r.joined = !r.record.Done, !r.record.Done
-	err = inTurn(ctx, r.replaceSaved, r.writeFiles, r.moveAddress, r.startMember, r.recoverData, r.claimDisks,
+	err = inTurn(ctx, r.replaceSaved, r.grantAccess, r.writeFiles, r.moveAddress, r.startMember, r.recoverData, r.claimDisks,
 		r.changeListeners, r.enableConsole, r.startServices, r.summarize)
 	if err != nil {
 		return nil, fmt.Errorf("%w\nCorrect this and run `%s` again: it continues where it stopped", err, r.commandLine())
