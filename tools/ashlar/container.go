@@ -50,7 +50,9 @@ Three or more containers form a cluster with:
   ASHLAR_NAME                            which of them this is (default: the hostname)
   ASHLAR_ZONE, ASHLAR_RACK               its failure domains
 
-The root key, the cluster secret and the zone can come from files: append _FILE to the name.`,
+The root key, the cluster secret and the zone can come from files: append _FILE to the name.
+
+The image also accepts the command and the variables of MinIO: see replace-minio.md.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			limitHeap()
@@ -62,7 +64,7 @@ The root key, the cluster secret and the zone can come from files: append _FILE 
 }
 
 func thisContainer(cmd *cobra.Command) *setup.Container {
-	return &setup.Container{Getenv: os.Getenv, Out: cmd.OutOrStdout(), Command: func(ctx context.Context, args ...string) error {
+	return &setup.Container{Environ: os.Environ(), Out: cmd.OutOrStdout(), Command: func(ctx context.Context, args ...string) error {
 		inner := root()
 		inner.SetArgs(args)
 		inner.SetOut(io.Discard)
@@ -70,6 +72,9 @@ func thisContainer(cmd *cobra.Command) *setup.Container {
 		return inner.ExecuteContext(ctx)
 	}}
 }
+
+// healthTimeout is below that of the image's health check.
+const healthTimeout = 8 * time.Second
 
 func containerHealthCommand() *cobra.Command {
 	return &cobra.Command{
@@ -83,7 +88,7 @@ can serve, so monitor it with "ashlar status --check". If ASHLAR_PROVISION_FILE 
 a second line says why, and the check still passes.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), 8*time.Second)
+			ctx, cancel := context.WithTimeout(cmd.Context(), healthTimeout)
 			defer cancel()
 			verdict, err := containerHealth(ctx)
 			if err != nil {

@@ -24,7 +24,12 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal ends the process at once
 	useVolumeForScratch()
-	err := root().ExecuteContext(ctx)
+	var err error
+	if args := asMinIO(os.Args); args != nil {
+		err = runAsMinIO(ctx, args)
+	} else {
+		err = root().ExecuteContext(ctx)
+	}
 	stop()
 	os.Exit(exitCode(err))
 }

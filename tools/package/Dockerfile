@@ -2,6 +2,7 @@
 # At the top of the repository:
 #
 #   docker build -f tools/package/Dockerfile -t localhost/ashlar .
+#   docker build -f tools/package/Dockerfile -t localhost/ashlar:minio --target minio .
 FROM --platform=$BUILDPLATFORM docker.io/library/golang:1.26 AS build
 ARG TARGETARCH
 ARG VERSION
@@ -9,8 +10,9 @@ ARG SOURCE_DATE_EPOCH=0
 WORKDIR /src
 COPY . .
 RUN go run ./tools/package -formats rootfs -arch "$TARGETARCH" -version "$VERSION" -out /out && mkdir /rootfs && tar -xpf /out/*.tar -C /rootfs
+RUN mkdir /minio && tar -xpf /out/*.minio-layer -C /minio
 
-FROM scratch
+FROM scratch AS plain
 COPY --from=build /rootfs /
 USER 65532:65532
 ENV PATH=/usr/bin
@@ -19,3 +21,11 @@ EXPOSE 9000
 HEALTHCHECK --interval=10s --timeout=10s --start-period=30m --retries=3 CMD ["/usr/bin/ashlar","container","health"]
 ENTRYPOINT ["/usr/bin/ashlar"]
 CMD ["container"]
+
+FROM plain AS minio
+COPY --from=build /minio /
+USER 0:0
+CMD ["server"]
+
+# The last stage is the default.
+FROM plain

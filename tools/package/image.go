@@ -21,6 +21,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"github.com/google/go-containerregistry/pkg/v1/types"
 	"golang.org/x/crypto/x509roots/fallback/bundle"
+
+	"ashlar/tools/internal/minioshell"
 )
 
 // imageUser is the usual id of an unprivileged user in images without a distribution.
@@ -38,6 +40,39 @@ var imageConfig = v1.Config{
 	Healthcheck: &v1.HealthConfig{
 		Test: []string{"CMD", "/usr/bin/ashlar", "container", "health"}, Interval: 10 * time.Second, Timeout: 10 * time.Second, StartPeriod: 30 * time.Minute, Retries: 3,
 	},
+}
+
+// minioTag names the variant that takes the place of MinIO's image. Like that, it runs as root,
+// because Docker creates the directory of a bind mount for root.
+const minioTag = "minio"
+
+func minioConfig() v1.Config {
+	config := imageConfig
+	config.User, config.Cmd = "0:0", []string{"server"}
+	return config
+}
+
+// minioLayer has the programs that Compose files run in MinIO's image, and directories to which
+// any user can write.
+func minioLayer(path string, date time.Time) error {
+	link := func(name, target string) entry {
+		return entry{Header: tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: target, Mode: 0o777}}
+	}
+	dir := func(name string, mode int64) entry {
+		return entry{Header: tar.Header{Typeflag: tar.TypeDir, Name: name, Mode: mode}}
+	}
+	entries := []entry{
+		link("bin", "usr/bin"), dir("bitnami/", 0o755), dir("bitnami/minio/", 0o755), dir("bitnami/minio/data/", 0o777), dir("data/", 0o777),
+		file("etc/passwd", 0o644, passwd("/root")), dir("opt/", 0o755), link("opt/bin", "../usr/bin"), dir("root/", 0o755), dir("usr/", 0o755), dir("usr/bin/", 0o755),
+	}
+	for _, name := range minioshell.Names {
+		entries = append(entries, link("usr/bin/"+name, "ashlar"))
+	}
+	return writeTar(path, entries, date)
+}
+
+func passwd(rootHome string) []byte {
+	return fmt.Appendf(nil, "root:x:0:0::%s:/sbin/nologin\nashlar:x:%d:%[2]d::/:/sbin/nologin\n", rootHome, imageUser)
 }
 
 type entry struct {
@@ -67,7 +102,7 @@ func writeTar(path string, entries []entry, date time.Time) error {
 	return errors.Join(err, w.Close(), f.Close())
 }
 
-// rootFS writes the image's only layer.
+// rootFS writes the layer with the binary.
 func rootFS(path, arch, stage string, date time.Time) error {
 	binary, errBinary := os.ReadFile(stage + "/ashlar")
 	licence, errLicence := os.ReadFile("LICENSE")
@@ -98,7 +133,7 @@ func rootFS(path, arch, stage string, date time.Time) error {
 		entry{Header: tar.Header{Typeflag: tar.TypeDir, Name: "tmp/", Mode: 0o1777}},
 		entry{Header: tar.Header{Typeflag: tar.TypeSymlink, Name: "etc/ashlar", Linkname: "/data/config", Mode: 0o777}},
 		entry{Header: tar.Header{Typeflag: tar.TypeSymlink, Name: "var/lib/ashlar", Linkname: "/data/state", Mode: 0o777}},
-		file("etc/passwd", 0o644, fmt.Appendf(nil, "root:x:0:0::/:/sbin/nologin\nashlar:x:%d:%[1]d::/:/sbin/nologin\n", imageUser)),
+		file("etc/passwd", 0o644, passwd("/")),
 		file("etc/group", 0o644, fmt.Appendf(nil, "root:x:0:\nashlar:x:%d:\n", imageUser)),
 		file("etc/ssl/certs/ca-certificates.crt", 0o644, authorities),
 		file("usr/bin/ashlar", 0o755, binary),
@@ -107,45 +142,75 @@ func rootFS(path, arch, stage string, date time.Time) error {
 	), date)
 }
 
-// image writes an OCI layout as a tar file. It also has the manifest.json that `docker load`
-// needs without the containerd image store.
-func image(path, repository, arch, version, stage string, date time.Time) error {
-	if err := rootFS(stage+"/layer.tar", arch, stage, date); err != nil {
-		return err
-	}
-	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return os.Open(stage + "/layer.tar") },
-		tarball.WithMediaType(types.OCILayer), tarball.WithCompressedCaching)
-	if err != nil {
-		return err
-	}
-	config := imageConfig
-	config.Labels = map[string]string{"org.opencontainers.image.title": "Ashlar", "org.opencontainers.image.version": version, "org.opencontainers.image.licenses": "Apache-2.0"}
+func openLayer(path string) (v1.Layer, error) {
+	return tarball.LayerFromOpener(func() (io.ReadCloser, error) { return os.Open(path) }, tarball.WithMediaType(types.OCILayer), tarball.WithCompressedCaching)
+}
+
+// variant is one image of the archive.
+type variant struct {
+	config v1.Config
+	layers []v1.Layer
+	names  []string
+}
+
+// add writes the variant into an OCI layout, and returns its entry for Docker's manifest.json.
+func (v variant) add(dir layout.Path, arch, version string, date time.Time) (tarball.Descriptor, error) {
+	var none tarball.Descriptor
+	v.config.Labels = map[string]string{"org.opencontainers.image.title": "Ashlar", "org.opencontainers.image.version": version, "org.opencontainers.image.licenses": "Apache-2.0"}
 	img, err := mutate.ConfigFile(mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON),
-		&v1.ConfigFile{OS: "linux", Architecture: arch, Created: v1.Time{Time: date}, Config: config, RootFS: v1.RootFS{Type: "layers"}})
+		&v1.ConfigFile{OS: "linux", Architecture: arch, Created: v1.Time{Time: date}, Config: v.config, RootFS: v1.RootFS{Type: "layers"}})
 	if err != nil {
-		return err
+		return none, err
 	}
-	if img, err = mutate.Append(img, mutate.Addendum{Layer: layer, History: v1.History{Created: v1.Time{Time: date}, CreatedBy: "tools/package"}}); err != nil {
-		return err
+	for _, layer := range v.layers {
+		if img, err = mutate.Append(img, mutate.Addendum{Layer: layer, History: v1.History{Created: v1.Time{Time: date}, CreatedBy: "tools/package"}}); err != nil {
+			return none, err
+		}
 	}
-	dir, err := layout.Write(stage+"/image", empty.Index)
-	if err != nil {
-		return err
-	}
-	names := slices.Compact([]string{repository + ":" + imageTag(version), repository + ":latest"})
-	for _, name := range names {
+	for _, name := range v.names {
 		err := dir.AppendImage(img, layout.WithPlatform(v1.Platform{OS: "linux", Architecture: arch}),
 			layout.WithAnnotations(map[string]string{"org.opencontainers.image.ref.name": name, "io.containerd.image.name": name}))
 		if err != nil {
-			return err
+			return none, err
 		}
 	}
 	manifest, err := img.Manifest()
 	if err != nil {
-		return err
+		return none, err
 	}
 	const blobs = "blobs/sha256/"
-	forDocker, err := json.Marshal(tarball.Manifest{{Config: blobs + manifest.Config.Digest.Hex, RepoTags: names, Layers: []string{blobs + manifest.Layers[0].Digest.Hex}}})
+	forDocker := tarball.Descriptor{Config: blobs + manifest.Config.Digest.Hex, RepoTags: v.names}
+	for _, layer := range manifest.Layers {
+		forDocker.Layers = append(forDocker.Layers, blobs+layer.Digest.Hex)
+	}
+	return forDocker, nil
+}
+
+// image writes an OCI layout with both variants as a tar file. It also has the manifest.json that
+// `docker load` needs without the containerd image store.
+func image(path, repository, arch, version, stage string, date time.Time) error {
+	if err := errors.Join(rootFS(stage+"/layer.tar", arch, stage, date), minioLayer(stage+"/minio.tar", date)); err != nil {
+		return err
+	}
+	base, errBase := openLayer(stage + "/layer.tar")
+	links, errLinks := openLayer(stage + "/minio.tar")
+	dir, errDir := layout.Write(stage+"/image", empty.Index)
+	if err := errors.Join(errBase, errLinks, errDir); err != nil {
+		return err
+	}
+	versioned := repository + ":" + imageTag(version)
+	var manifest tarball.Manifest
+	for _, v := range []variant{
+		{imageConfig, []v1.Layer{base}, slices.Compact([]string{versioned, repository + ":latest"})},
+		{minioConfig(), []v1.Layer{base, links}, []string{versioned + "-" + minioTag, repository + ":" + minioTag}},
+	} {
+		added, err := v.add(dir, arch, version, date)
+		if err != nil {
+			return err
+		}
+		manifest = append(manifest, added)
+	}
+	forDocker, err := json.Marshal(manifest)
 	if err != nil {
 		return err
 	}

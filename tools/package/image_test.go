@@ -23,7 +23,7 @@ import (
 	"ashlar/tools/internal/pages"
 )
 
-var update = flag.Bool("update", false, "write what the commands print into docs/start/container.md")
+var update = flag.Bool("update", false, "write what the commands print into the manual")
 
 func check(t *testing.T, err error) {
 	t.Helper()
@@ -48,6 +48,7 @@ func TestDockerfileAndComposeAgreeWithTheImage(t *testing.T) {
 	for name, lines := range map[string][]string{
 		"compose.yaml": {"test: " + list(h.Test)},
 		"Dockerfile": {"USER " + c.User, "ENV " + c.Env[0], "ENTRYPOINT " + list(c.Entrypoint), "CMD " + list(c.Cmd),
+			"USER " + minioConfig().User, "CMD " + list(minioConfig().Cmd),
 			fmt.Sprintf("HEALTHCHECK --interval=%v --timeout=%v --start-period=%.0fm --retries=%d CMD %s", h.Interval, h.Timeout, h.StartPeriod.Minutes(), h.Retries, list(h.Test[1:]))},
 	} {
 		text, err := os.ReadFile(name)
@@ -60,8 +61,11 @@ func TestDockerfileAndComposeAgreeWithTheImage(t *testing.T) {
 	}
 }
 
-// TestImage builds the image, unpacks it with other programs than wrote it, and runs it with runc.
-func TestImage(t *testing.T) {
+// bundles are the variants of the image, ready for runc.
+type bundles struct{ plain, minio string }
+
+// unpackImages builds the image, and unpacks it with other programs than wrote it.
+func unpackImages(t *testing.T) bundles {
 	if testing.Short() || os.Geteuid() != 0 {
 		t.Skip("builds the binary, and needs root for namespaces and loop devices")
 	}
@@ -91,13 +95,26 @@ func TestImage(t *testing.T) {
 		}
 		output(t, "skopeo", "--insecure-policy", "copy", "oci-archive:"+archive+":localhost/ashlar:latest", "oci:"+dir+"/oci:image")
 		output(t, "umoci", "unpack", "--image", dir+"/oci:image", bundle)
+		output(t, "skopeo", "--insecure-policy", "copy", "oci-archive:"+archive+":localhost/ashlar:minio", "oci:"+dir+"/oci:minio")
+		output(t, "umoci", "unpack", "--image", dir+"/oci:minio", bundle+"-minio")
 	}) {
-		return
+		t.FailNow()
+	}
+	return bundles{bundle, bundle + "-minio"}
+}
+
+func TestImage(t *testing.T) {
+	images := unpackImages(t)
+	for name, test := range map[string]func(*testing.T, string){"minio": inMinIOsPlace, "minio drives": onMinIOsDrives, "minio volume": onMinIOsVolume} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, images.minio)
+		})
 	}
 	for name, test := range map[string]func(*testing.T, store){"volume": onVolume, "devices": onDevices, "mistakes": mistakes} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			test(t, newStore(t, bundle))
+			test(t, newStore(t, images.plain))
 		})
 	}
 }

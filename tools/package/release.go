@@ -104,7 +104,7 @@ func (r *release) buildFor(arch, work string) error {
 		case "image":
 			err = image(name+".tar", r.repository, arch, r.version, stage, r.date)
 		case "rootfs":
-			err = rootFS(name+".tar", arch, stage, r.date)
+			err = errors.Join(rootFS(name+".tar", arch, stage, r.date), minioLayer(name+".minio-layer", r.date))
 		case "sbom":
 			err = sbom(name+".cdx.json", stage+"/ashlar", r.version, r.date)
 		case "deb", "rpm":

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"net"
@@ -35,7 +36,13 @@ type store struct {
 	env, args      []string
 	devices        []string
 	groups         []int
-	mounts         map[string]string
+	// mounts are read-only, and volumes are not. Both map a path inside to one outside.
+	mounts, volumes map[string]string
+	// command replaces the image's entry point and command, and uid, unless it is 0, its user.
+	command []string
+	uid     int
+	// network is the path of a namespace to share.
+	network string
 }
 
 func newVolume(t *testing.T) string {
@@ -73,6 +80,17 @@ func (s store) spec(t *testing.T) []byte {
 	for _, arg := range s.args {
 		process["args"] = append(process["args"].([]any), arg)
 	}
+	if s.command != nil {
+		process["args"] = s.command
+	}
+	if s.uid != 0 {
+		process["user"].(object)["uid"] = s.uid
+	}
+	for _, namespace := range linux["namespaces"].([]any) {
+		if namespace.(object)["type"] == "network" && s.network != "" {
+			namespace.(object)["path"] = s.network
+		}
+	}
 	process["terminal"], process["capabilities"], process["user"].(object)["additionalGids"] = false, object{}, append([]int{}, s.groups...)
 	delete(process, "rlimits")
 	spec["root"] = object{"path": s.bundle + "/rootfs", "readonly": true}
@@ -84,6 +102,9 @@ func (s store) spec(t *testing.T) []byte {
 	}
 	for inside, outside := range s.mounts {
 		mounts = append(mounts, object{"destination": inside, "source": outside, "options": []string{"bind", "ro"}})
+	}
+	for inside, outside := range s.volumes {
+		mounts = append(mounts, object{"destination": inside, "source": outside, "options": []string{"bind"}})
 	}
 	devices, rules := []object{}, []object{{"allow": false, "access": "rwm"}}
 	for i, path := range s.devices {
@@ -103,6 +124,7 @@ type container struct {
 	id, dir string
 	cmd     *exec.Cmd
 	ended   chan struct{}
+	tls     *tls.Config // for requests with HTTPS
 }
 
 func (c *container) runc(args ...string) *exec.Cmd {
@@ -172,6 +194,12 @@ func (c *container) exec(args ...string) (string, error) {
 // healthy waits for the image's health check to pass.
 func (c *container) healthy() *container {
 	c.t.Helper()
+	return c.passes(imageConfig.Healthcheck.Test[1:]...)
+}
+
+// passes waits for a command in the container to succeed.
+func (c *container) passes(args ...string) *container {
+	c.t.Helper()
 	for limit := time.After(waitMax); ; {
 		select {
 		case <-c.ended:
@@ -180,16 +208,18 @@ func (c *container) healthy() *container {
 			c.t.Fatal("the container is not healthy")
 		case <-time.After(250 * time.Millisecond):
 		}
-		if _, err := c.exec(imageConfig.Healthcheck.Test[1:]...); err == nil {
+		if _, err := c.exec(args...); err == nil {
 			return c
 		}
 	}
 }
 
-// s3 connects from inside the container's network namespace.
-func (c *container) s3(access, secret string) *minio.Client {
-	path := filepath.Join("/proc", fmt.Sprint(c.pid()), "ns/net")
-	transport := &http.Transport{DialContext: func(_ context.Context, network, address string) (conn net.Conn, err error) {
+func (c *container) network() string { return filepath.Join("/proc", fmt.Sprint(c.pid()), "ns/net") }
+
+// transport connects from inside the container's network namespace.
+func (c *container) transport() *http.Transport {
+	path := c.network()
+	transport := &http.Transport{TLSClientConfig: c.tls, DialContext: func(_ context.Context, network, address string) (conn net.Conn, err error) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
@@ -207,7 +237,11 @@ func (c *container) s3(access, secret string) *minio.Client {
 		return conn, err
 	}}
 	c.t.Cleanup(transport.CloseIdleConnections)
-	client, err := minio.New("127.0.0.1:9000", &minio.Options{Creds: credentials.NewStaticV4(access, secret, ""), Region: "us-east-1", Transport: transport})
+	return transport
+}
+
+func (c *container) s3(access, secret string) *minio.Client {
+	client, err := minio.New("127.0.0.1:9000", &minio.Options{Creds: credentials.NewStaticV4(access, secret, ""), Region: "us-east-1", Transport: c.transport()})
 	check(c.t, err)
 	return client
 }

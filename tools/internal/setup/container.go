@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -25,6 +26,7 @@ import (
 	"ashlar/placement/wire"
 	"ashlar/s3gw"
 	"ashlar/tools/internal/fileaccess"
+	"ashlar/tools/internal/minioserver"
 	"ashlar/tools/internal/ui"
 	"ashlar/tools/signed"
 )
@@ -32,10 +34,22 @@ import (
 // Container is one server without systemd and root: the same steps set it up on a volume, from
 // the environment, and its services run in this process.
 type Container struct {
-	Getenv func(string) string
+	// Environ has the variables as NAME=VALUE. Of two with one name, the later counts.
+	Environ []string
+	// MinIOArgs are set if the container was started with MinIO's command.
+	MinIOArgs []string
 	// Command runs an ashlar command in this process.
 	Command func(ctx context.Context, args ...string) error
 	Out     io.Writer
+}
+
+func (o *Container) getenv(name string) string {
+	for _, line := range slices.Backward(o.Environ) {
+		if value, ok := strings.CutPrefix(line, name+"="); ok {
+			return value
+		}
+	}
+	return ""
 }
 
 // containerState is the part of the record that only a container has.
@@ -93,6 +107,11 @@ type container struct {
 	gateway   s3gw.Config
 	fileBytes int64 // of the disk file that the first start has created
 
+	// home has the folders of the volume. It differs from volumeDir, and there are drives, only
+	// for the paths of MinIO's command. Each drive is a directory that is a disk.
+	home   string
+	drives []string
+
 	servers []*http.Server
 	unready atomic.Pointer[error] // why the start is not complete
 
@@ -111,12 +130,17 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 	ctx, fail := context.WithCancelCause(parent)
 	defer fail(nil)
 	services := &supervisor{fail: fail}
-	c := &container{command: o.Command, run: run{out: o.Out, Machine: &Machine{
-		ConfigDir: volumeConfigDir, StateDir: volumeStateDir, Ports: usualPorts, Devices: examineContainerDisks, Start: services.start,
+	c := &container{command: o.Command, home: volumeDir, run: run{out: o.Out, Machine: &Machine{
+		ConfigDir: volumeConfigDir, StateDir: volumeStateDir, Ports: usualPorts, Start: services.start,
 		Give:  func(string, string, string, fs.FileMode) error { return nil }, // one user owns everything
 		Ready: func(context.Context, string) error { return nil },             // a failure ends ctx
 	}}}
-	if c.env, err = readEnvironment(o.Getenv); err != nil {
+	c.Devices = c.examineDisks
+	minio, err := o.readMinIO()
+	if err != nil {
+		return err
+	}
+	if c.env, err = readEnvironment(o.getenv, minio); err != nil {
 		return err
 	}
 	c.supervisor = services
@@ -128,7 +152,7 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 	}
 	unlock, err := lock(volumeDiskDir) // `ashlar keyring` locks the configuration directory
 	if ashlar.Is(err, ashlar.Denied) {
-		return denied("another container uses the volume at %s: stop it first", volumeDir)
+		return denied("another container uses the volume at %s: stop it first", c.home)
 	} else if err != nil {
 		return err
 	}
@@ -150,7 +174,7 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 			server.Close()
 		}
 	}()
-	c.opt = Options{Name: "container", Address: "127.0.0.1", Disks: containerDisks, Code: c.env.code, RootAccessKey: c.env.accessKey, rootSecret: c.env.secret}
+	c.opt = Options{Name: "container", Address: "127.0.0.1", Disks: c.diskPatterns(), Code: c.env.code, RootAccessKey: c.env.accessKey, rootSecret: c.env.secret}
 	if err = f(ctx, c); ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
@@ -227,6 +251,9 @@ func (c *container) configure(ctx context.Context) error {
 	if err := c.followRootKey(); err != nil {
 		return err
 	}
+	if err := c.followMinIO(); err != nil {
+		return err
+	}
 	if c.env.cluster == nil {
 		if err := c.followMemberMetrics(); err != nil {
 			return err
@@ -249,6 +276,13 @@ func (c *container) start(ctx context.Context) error {
 }
 
 func (c *container) endpoint() string { return endpoint("http", c.gateway.Listen, "127.0.0.1") }
+
+func (c *container) listeners() string {
+	if c.gateway.TLSListen != "" {
+		return c.gateway.Listen + ", and with HTTPS at " + c.gateway.TLSListen
+	}
+	return c.gateway.Listen
+}
 
 var errKeyringRejected = errors.New("the gateway lacks an encryption key that the cluster uses: supply the cluster's newest keyring, " +
 	"in a container as ASHLAR_KEYRING_FILE; `ashlar status` names the key")
@@ -301,18 +335,16 @@ func (c *container) rootClient() signed.Client {
 func (c *container) createBuckets(ctx context.Context) error {
 	state := c.record.Container
 	client := c.rootClient()
-	for _, name := range c.env.buckets {
+	for _, bucket := range c.env.buckets {
+		name := bucket.Name
 		for n := 0; !slices.Contains(state.Buckets, name); n++ {
 			attempt, cancel := context.WithTimeout(ctx, time.Minute)
-			err := client.Do(attempt, http.MethodHead, name, nil)
-			if err != nil {
-				err = client.Do(attempt, http.MethodPut, name, nil)
-			}
-			if cancel(); err == nil || signed.HasCode(err, "BucketAlreadyOwnedByYou") {
+			err := createBucket(attempt, client, bucket)
+			if cancel(); err == nil {
 				state.Buckets = append(state.Buckets, name)
 				err = c.save()
 			} else if ctx.Err() == nil {
-				c.say("ASHLAR_BUCKETS: %s was not created yet: %v", name, err)
+				c.say("The bucket %s was not created yet: %v", name, err)
 				err = ashlar.Backoff{Min: time.Second, Max: time.Minute}.Sleep(ctx, n)
 			}
 			if err != nil {
@@ -321,6 +353,29 @@ func (c *container) createBuckets(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func createBucket(ctx context.Context, client signed.Client, bucket minioserver.Bucket) error {
+	err := client.Do(ctx, http.MethodHead, bucket.Name, nil)
+	if err != nil {
+		err = client.Do(ctx, http.MethodPut, bucket.Name, nil)
+	}
+	if err != nil && !signed.HasCode(err, "BucketAlreadyOwnedByYou") {
+		return err
+	}
+	if bucket.Policy == nil {
+		return nil
+	}
+	// A policy that exists was set by a user, or by an attempt that was interrupted.
+	query := url.Values{"policy": {""}}
+	if err := client.Do(ctx, http.MethodGet, bucket.Name, query); !signed.HasCode(err, "NoSuchBucketPolicy") {
+		return err
+	}
+	resp, err := client.Send(ctx, signed.Call{Method: http.MethodPut, Bucket: bucket.Name, Query: query, Body: bucket.Policy})
+	if err != nil {
+		return err
+	}
+	return resp.Body.Close()
 }
 
 // serve provisions the store, and then locks the state directory for ContainerStarted.
@@ -338,7 +393,7 @@ func (c *container) serve(ctx context.Context) error {
 	if err := unix.Flock(int(started.Fd()), unix.LOCK_EX); err != nil {
 		return err
 	}
-	c.say("S3 is served at %s. Keep a copy of %s elsewhere: objects cannot be read without it.", c.gateway.Listen, c.keySource())
+	c.say("S3 is served at %s. Keep a copy of %s elsewhere: objects cannot be read without it.", c.listeners(), c.keySource())
 	all, ctx := errgroup.WithContext(ctx)
 	if !provisioned {
 		all.Go(func() error { c.provision(ctx); return nil })

@@ -95,6 +95,9 @@ func (c *container) writeGateway() error {
 	if c.env.metrics {
 		defaults["metrics-listen"] = gatewayMetrics
 	}
+	if c.env.minio != nil {
+		maps.Copy(defaults, c.env.minio.Gateway)
+	}
 	if err := c.writeConfig(gatewayService, nil, defaults, &c.record.Container.Gateway); err != nil {
 		return err
 	}

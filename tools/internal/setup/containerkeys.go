@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path/filepath"
 	"slices"
 
 	"ashlar"
@@ -126,7 +127,7 @@ func (c *container) noteKeyring(rejected bool) error {
 func (c *container) keySource() string {
 	switch {
 	case c.env.keyring == nil:
-		return c.config(keyringFile)
+		return filepath.Join(c.home, "config", keyringFile)
 	case c.env.keyring.derived:
 		return "ASHLAR_CLUSTER_SECRET"
 	}

@@ -22,7 +22,7 @@ func peerEnvironment(changes ...string) (environment, error) {
 		name, value, _ := strings.Cut(change, "=")
 		all["ASHLAR_"+name] = value
 	}
-	return readEnvironment(func(name string) string { return all[name] })
+	return readEnvironment(func(name string) string { return all[name] }, nil)
 }
 
 func TestClusterEnvironment(t *testing.T) {

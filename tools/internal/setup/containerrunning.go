@@ -15,6 +15,7 @@ import (
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
+	"ashlar/tools/internal/minioserver"
 	"ashlar/tools/internal/ui"
 )
 
@@ -41,7 +42,7 @@ func (o *Container) Running() (*Running, error) {
 	if !InContainer() || !isLocked(volumeDiskDir) {
 		return nil, nil
 	}
-	env, err := readEnvironment(o.Getenv)
+	env, err := readEnvironment(o.getenv, &minioserver.Settings{}) // the root key is not needed, and may be MinIO's
 	if err != nil {
 		return nil, err
 	}

@@ -14,13 +14,16 @@ import (
 	"ashlar"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/textfile"
+	"ashlar/tools/internal/minioserver"
 	"ashlar/tools/internal/provision"
 )
 
 // environment is the configuration of a container. Zero values were not set.
 type environment struct {
 	accessKey, secret string
-	buckets           []string
+	defaultKey        bool // no variable names the root key
+	minio             *minioserver.Settings
+	buckets           []minioserver.Bucket
 	acceptNoFlush     bool
 	capacity          int64
 	code              ashlar.Code // of a single container
@@ -38,30 +41,31 @@ type environment struct {
 // validDomain matches the names of zones and racks, which may be those of Kubernetes nodes.
 var validDomain = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,252}$`)
 
-func readEnvironment(getenv func(string) string) (e environment, err error) {
+func readEnvironment(getenv func(string) string, minio *minioserver.Settings) (e environment, err error) {
 	var clusterSecret string
 	for name, value := range map[string]*string{"ASHLAR_ACCESS_KEY": &e.accessKey, "ASHLAR_SECRET_KEY": &e.secret, "ASHLAR_CLUSTER_SECRET": &clusterSecret, "ASHLAR_ZONE": &e.zone} {
 		if *value, err = valueOrFile(getenv, name); err != nil {
 			return e, err
 		}
 	}
+	if minio != nil {
+		e.minio, e.buckets = minio, minio.Buckets
+		err = e.useMinIOKey()
+	} else {
+		err = e.checkRootKey()
+	}
+	if err != nil {
+		return e, err
+	}
 	clusterSecret = strings.TrimSpace(clusterSecret) // as from a file
 	switch {
-	case e.accessKey == "":
-		return e, invalid("ASHLAR_ACCESS_KEY is not set: choose a name for the root key, such as ADMIN")
-	case !validAccessKey.MatchString(e.accessKey):
-		return e, invalid("ASHLAR_ACCESS_KEY: want 3 to 128 letters, digits, dots, dashes and underscores")
-	case e.secret == "":
-		return e, invalid("ASHLAR_SECRET_KEY is not set, and there is no default: create a secret with `openssl rand -hex 20`")
-	case len(e.secret) < 8 || strings.ContainsFunc(e.secret, unicode.IsControl) || e.secret != strings.TrimSpace(e.secret):
-		return e, invalid("ASHLAR_SECRET_KEY: want one line of at least 8 characters, without spaces at its ends")
 	case clusterSecret != "" && len(clusterSecret) < clusterSecretMin:
 		return e, invalid("ASHLAR_CLUSTER_SECRET: want at least %d random characters, as from `openssl rand -hex 32`", clusterSecretMin)
 	case e.zone != "" && !validDomain.MatchString(e.zone):
 		return e, invalid("ASHLAR_ZONE %q: want letters, digits, dots, dashes and underscores", e.zone)
 	}
-	e.buckets = splitList(getenv("ASHLAR_BUCKETS"))
-	for _, name := range e.buckets {
+	for _, name := range splitList(getenv("ASHLAR_BUCKETS")) {
+		e.buckets = append(e.buckets, minioserver.Bucket{Name: name})
 		if _, err := s3.ParseBucket(name); err != nil {
 			return e, invalid("ASHLAR_BUCKETS: %q is not a bucket name: want 3 to 63 lowercase letters, digits, dots and dashes", name)
 		}
@@ -90,6 +94,20 @@ func readEnvironment(getenv func(string) string) (e environment, err error) {
 	}
 	err = e.readServices(getenv)
 	return e, err
+}
+
+func (e *environment) checkRootKey() error {
+	switch {
+	case e.accessKey == "":
+		return invalid("ASHLAR_ACCESS_KEY is not set: choose a name for the root key, such as ADMIN")
+	case !validAccessKey.MatchString(e.accessKey):
+		return invalid("ASHLAR_ACCESS_KEY: want 3 to 128 letters, digits, dots, dashes and underscores")
+	case e.secret == "":
+		return invalid("ASHLAR_SECRET_KEY is not set, and there is no default: create a secret with `openssl rand -hex 20`")
+	case len(e.secret) < 8 || strings.ContainsFunc(e.secret, unicode.IsControl) || e.secret != strings.TrimSpace(e.secret):
+		return invalid("ASHLAR_SECRET_KEY: want one line of at least 8 characters, without spaces at its ends")
+	}
+	return nil
 }
 
 func (e *environment) readServices(getenv func(string) string) (err error) {
@@ -139,6 +157,9 @@ func (c *container) followRootKey() error {
 	old, _ := textfile.Secret(c.config(secretFile)) // a lost file is written again
 	if old == c.env.secret && c.record.RootAccessKey == c.env.accessKey {
 		return nil
+	}
+	if c.env.defaultKey { // a forgotten variable must not open the store to everybody
+		return denied("this store has a root key of its own, and no variable names one: set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD")
 	}
 	c.say("The root key in the environment has changed, and the previous one no longer works. Objects, users and their keys are not affected.")
 	if err := ashlar.WriteFile(c.config(secretFile), []byte(c.env.secret+"\n"), 0o600); err != nil {

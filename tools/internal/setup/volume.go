@@ -14,6 +14,7 @@ import (
 	"ashlar"
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/blockdev"
+	"ashlar/placement"
 	"ashlar/tools/internal/drives"
 )
 
@@ -43,52 +44,68 @@ func (c *container) openVolume() error {
 	if target, _ := os.Readlink("/etc/ashlar"); target != volumeConfigDir {
 		return invalid("this command runs in the container image only: on a server, use `ashlar setup`")
 	}
-	var volume, root unix.Stat_t
-	var about unix.Statfs_t
-	if err := errors.Join(unix.Stat(volumeDir, &volume), unix.Stat("/", &root), unix.Statfs(volumeDir, &about)); err != nil {
-		return err
-	}
-	var mount unix.Statx_t
-	_ = unix.Statx(unix.AT_FDCWD, volumeDir, 0, 0, &mount) // before Linux 5.8, the device tells
-	if volume.Dev == root.Dev && mount.Attributes&unix.STATX_ATTR_MOUNT_ROOT == 0 {
-		return invalid("%s is not a volume, so the objects would be lost with the container: mount one, for example with -v ashlar:%[1]s", volumeDir)
-	}
-	if about.Type == unix.TMPFS_MAGIC {
-		c.say("Warning: %s is in memory. All objects are lost when it is unmounted.", volumeDir)
-	}
-	if err := c.checkNotMinIO(volumeDir); err != nil {
-		return err
-	}
-	for _, dir := range []string{volumeConfigDir, volumeStateDir, volumeDiskDir} {
-		err := os.MkdirAll(dir, 0o700)
-		if err == nil {
-			err = unix.Access(dir, unix.R_OK|unix.W_OK|unix.X_OK)
+	switch {
+	case c.env.minio != nil:
+		if err := c.placeOnMinIOPaths(); err != nil {
+			return err
 		}
-		if errors.Is(err, unix.EROFS) {
-			return invalid("the volume at %s is read-only: mount it writable", volumeDir)
-		} else if errors.Is(err, os.ErrPermission) {
-			return invalid("the user %d cannot write to %s: run `chown -R %[1]d:%[3]d` on the volume's directory, or run the container as its owner with --user. With SELinux, add :Z to the mount",
-				os.Geteuid(), dir, os.Getegid())
-		} else if err != nil {
+	case !isOnVolume(volumeDir):
+		return invalid("%s is not a volume, so the objects would be lost with the container: mount one, for example with -v ashlar:%[1]s", volumeDir)
+	default:
+		if err := c.checkNotMinIO(volumeDir); err != nil {
 			return err
 		}
 	}
-	return syncDir(volumeDir)
+	var about unix.Statfs_t
+	if err := unix.Statfs(c.home, &about); err != nil {
+		return err
+	}
+	if about.Type == unix.TMPFS_MAGIC {
+		c.say("Warning: %s is in memory. All objects are lost when it is unmounted.", c.home)
+	}
+	for _, dir := range volumeFolders {
+		if err := makeWritable(dir); err != nil {
+			return err
+		}
+	}
+	if err := placement.CheckDir(volumeStateDir); err != nil {
+		return err
+	}
+	return syncDir(c.home)
 }
 
-// checkNotMinIO keeps an empty store from taking the place of MinIO on its volume.
-func (c *container) checkNotMinIO(volume string) error {
-	found, _ := filepath.Glob(volume + "/.minio.sys")
-	drives, _ := filepath.Glob(volume + "/*/.minio.sys")
-	if found = append(found, drives...); len(found) == 0 {
-		return nil
+// isOnVolume reports whether a path, which need not exist, is outside the container's own file system.
+func isOnVolume(path string) bool {
+	for ; path != "/"; path = filepath.Dir(path) {
+		if isMountPoint(path) {
+			return true
+		}
 	}
-	const remedy = "run MinIO on that data, and copy it with `ashlar import` (see docs/tasks/import.md)"
-	if _, err := os.Stat(c.config(recordFile)); err == nil {
-		c.say("Warning: %s holds data of MinIO, which Ashlar does not serve: %s.", filepath.Dir(found[0]), remedy)
-		return nil
+	return false
+}
+
+func isMountPoint(path string) bool {
+	var dir, parent unix.Stat_t
+	var mount unix.Statx_t
+	_ = unix.Statx(unix.AT_FDCWD, path, 0, 0, &mount) // before Linux 5.8, the device tells
+	return mount.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 ||
+		unix.Stat(path, &dir) == nil && unix.Stat(filepath.Dir(path), &parent) == nil && dir.Dev != parent.Dev
+}
+
+// makeWritable creates a folder of a volume, and says why the container cannot write to it.
+func makeWritable(dir string) error {
+	err := os.MkdirAll(dir, 0o700)
+	if err == nil {
+		err = unix.Access(dir, unix.R_OK|unix.W_OK|unix.X_OK)
 	}
-	return denied("%s holds data of MinIO, which Ashlar cannot read. Nothing was changed. Give Ashlar a volume of its own, %s", filepath.Dir(found[0]), remedy)
+	switch {
+	case errors.Is(err, unix.EROFS):
+		return invalid("the volume at %s is read-only: mount it writable", filepath.Dir(dir))
+	case errors.Is(err, os.ErrPermission):
+		return invalid("the user %d cannot write to %s: run `chown -R %[1]d:%[3]d` on the volume's directory, or run the container as its owner with --user. "+
+			"The image's tag minio runs as root, as MinIO does. With SELinux, add :Z to the mount", os.Geteuid(), dir, os.Getegid())
+	}
+	return err
 }
 
 func syncDir(path string) error {
@@ -99,8 +116,10 @@ func syncDir(path string) error {
 	return errors.Join(dir.Sync(), dir.Close())
 }
 
-func examineContainerDisks(ctx context.Context, cluster ashlar.ClusterID) ([]diskmgr.Found, error) {
-	paths, _ := diskmgr.Places(containerDisks)
+func (c *container) diskPatterns() []string { return slices.Concat(containerDisks, c.drives) }
+
+func (c *container) examineDisks(ctx context.Context, cluster ashlar.ClusterID) ([]diskmgr.Found, error) {
+	paths, _ := diskmgr.Places(c.diskPatterns())
 	for i := range paths {
 		paths[i] = drives.Resolve(paths[i])
 	}
@@ -143,13 +162,13 @@ func (c *container) chooseStorage(ctx context.Context) error {
 	if c.env.code.Pieces() > max(1, len(found)) {
 		return invalid("ASHLAR_CODE: %v needs %d devices in %s or volumes in %s", c.env.code, c.env.code.Pieces(), deviceDir, directoriesDir)
 	}
-	if dirs := mountedDirectories(); len(dirs) > 0 {
+	if dirs := append(mountedDirectories(), c.drives...); len(dirs) > 0 {
 		return c.createInDirectories(dirs)
 	}
 	if devices, _ := filepath.Glob(deviceDir + "/*"); len(devices) > 0 {
 		return c.checkNoCapacity()
 	}
-	if others, _ := filepath.Glob("/dev/*"); c.env.capacity == 0 {
+	if others, _ := filepath.Glob("/dev/*"); c.env.capacity == 0 && c.env.minio == nil { // a privileged container sees all devices
 		if i := slices.IndexFunc(others, isBlockDevice); i >= 0 {
 			return invalid("only devices in %s are used: pass %s with --device %[2]s:%[1]s/1, or set ASHLAR_CAPACITY to store objects on the volume", deviceDir, others[i])
 		}
@@ -181,7 +200,7 @@ func isBlockDevice(path string) bool {
 
 func freeBytes() int64 {
 	var about unix.Statfs_t
-	_ = unix.Statfs(volumeDir, &about) // openVolume has checked it
+	_ = unix.Statfs(volumeDiskDir, &about) // openVolume has checked it
 	return int64(about.Bavail) * int64(about.Bsize)
 }
 

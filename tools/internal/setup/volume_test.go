@@ -23,18 +23,23 @@ func TestCodeOfTheEnvironmentDoesNotStopALaterStart(t *testing.T) {
 }
 
 func TestVolumeOfMinIO(t *testing.T) {
-	for _, drive := range []string{"", "/disk1"} {
+	for _, at := range []struct{ drive, path string }{{"", ""}, {"/disk1", ""}, {"/minio/data", ""}, {"", "/new/store"}} {
 		var out strings.Builder
 		volume := t.TempDir()
-		c := &container{run: run{out: &out, Machine: &Machine{ConfigDir: t.TempDir()}}}
-		if err := errors.Join(c.checkNotMinIO(volume), os.MkdirAll(volume+drive+"/.minio.sys", 0o700)); err != nil {
+		c := &container{home: volume + at.path, run: run{out: &out}}
+		if err := errors.Join(c.checkNotMinIO(c.home), os.MkdirAll(volume+at.drive+"/.minio.sys", 0o700)); err != nil {
 			t.Fatal(err)
 		}
-		if err := c.checkNotMinIO(volume); err == nil || !strings.Contains(err.Error(), "`ashlar import`") {
-			t.Errorf("a first start: %v", err)
+		if err := c.checkNotMinIO(c.home); err == nil || !strings.Contains(err.Error(), "`ashlar import`") {
+			t.Errorf("%v, a first start: %v", at, err)
 		}
-		if err := errors.Join(os.WriteFile(c.config(recordFile), nil, 0o600), c.checkNotMinIO(volume)); err != nil || !strings.Contains(out.String(), "`ashlar import`") {
-			t.Errorf("a store that exists: %q, %v", &out, err)
+		err := errors.Join(os.MkdirAll(c.home+"/config", 0o700), os.WriteFile(c.home+"/config/"+recordFile, nil, 0o600), c.checkNotMinIO(c.home))
+		if err != nil || !strings.Contains(out.String(), "`ashlar import`") {
+			t.Errorf("%v, a store that exists: %q, %v", at, &out, err)
+		}
+		other := t.TempDir()
+		if err := os.Mkdir(other+"/.minio.sys", 0o700); err != nil || c.checkNotMinIO(other) == nil {
+			t.Errorf("%v: a store that exists accepts a further drive of MinIO: %v", at, err)
 		}
 	}
 }

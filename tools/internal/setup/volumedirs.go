@@ -46,7 +46,7 @@ func (c *container) checkDirectory(path string) (diskmgr.Directory, error) {
 	if err != nil {
 		return dir, err
 	}
-	if dir.Mount.Point == "/" {
+	if dir.Mount.Point == "/" && (c.env.minio == nil || path != volumeDiskDir) { // for MinIO, openVolume has warned
 		return dir, invalid("%s is not a volume, so its objects would be lost with the container", path)
 	}
 	if err := c.checkNotMinIO(path); err != nil {

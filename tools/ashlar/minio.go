@@ -1,0 +1,47 @@
+package main
+
+import (
+	"context"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/minioserver"
+	"ashlar/tools/internal/minioshell"
+)
+
+// asMinIO returns the command line if it is meant for a program of MinIO's image, and nil otherwise.
+func asMinIO(args []string) []string {
+	switch {
+	case len(args) == 0:
+	case minioshell.Has(args[0]):
+		return args
+	case minioserver.IsCommand(args[1:]):
+		return append([]string{"minio"}, args[1:]...)
+	}
+	return nil
+}
+
+func runAsMinIO(ctx context.Context, args []string) error {
+	programs := minioshell.Programs{
+		Version: versionLine(),
+		Serve: func(ctx context.Context, args, environ []string) error {
+			limitHeap()
+			c := thisContainer(&cobra.Command{})
+			c.MinIOArgs, c.Environ = args, environ
+			return exit.ByKind(c.Serve(ctx))
+		},
+		Health: func(ctx context.Context) error {
+			ctx, cancel := context.WithTimeout(ctx, healthTimeout)
+			defer cancel()
+			_, err := containerHealth(ctx)
+			return exit.With(exit.Failed, err)
+		},
+	}
+	dir, err := os.Getwd()
+	if err != nil {
+		return err
+	}
+	return programs.Run(ctx, minioshell.Call{Args: args, Environ: os.Environ(), Dir: dir, In: os.Stdin, Out: os.Stdout, Err: os.Stderr})
+}

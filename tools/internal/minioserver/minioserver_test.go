@@ -1,0 +1,94 @@
+package minioserver
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"ashlar"
+)
+
+func TestRead(t *testing.T) {
+	dir := t.TempDir()
+	for name, text := range map[string]string{
+		"user": "from-file\r\n", "empty": "", "public.crt": "c", "private.key": "k",
+		"config.env": "# a comment\r\nexport MINIO_ROOT_USER=\"in-env\"\r\nMINIO_ROOT_PASSWORD='a = password'\n", "kms.env": "MINIO_KMS_SECRET_KEY=k:HIDDEN",
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const hook = "MINIO_NOTIFY_WEBHOOK_"
+	// want lists parts of the settings or the error. One that begins with ! must be absent.
+	for _, c := range []struct{ args, environ, want string }{
+		{"server /data", "", "Paths:[/data] User: Password: |answers:minio|listen::9000|cors-origins:[http* *]|!console|Notes:[]"},
+		{"minio --quiet server -address=:80 /data/ --console-address :81 --anonymous", "", "Paths:[/data]|listen::80|console::81|console-unencrypted:true|Notes:[]"},
+		{"server /d{1...2}/x{09...10} /e", "", "[/d1/x09 /d1/x10 /d2/x09 /d2/x10 /e]"},
+		{"server /data --json --sftp address=:22", "MINIO_COMPRESSION_ENABLE=on MINIO_BUCKET=HIDDEN MINIO_EMPTY= MINIO_SERVICE_HOST=h MINIO_PORT_9000_TCP=x MINIO_UPDATE=off",
+			"no effect: --json, --sftp, MINIO_BUCKET, MINIO_COMPRESSION_ENABLE. "},
+		{"server", "MINIO_VOLUMES=/mnt/{1...2} MINIO_CONSOLE_ADDRESS=:9090 MINIO_SERVER_URL=https://s3.example.com", "[/mnt/1 /mnt/2]|console::9090|console-s3-url:https://s3.example.com"},
+		{"", "MINIO_API_PORT_NUMBER=7000 MINIO_DEFAULT_BUCKETS=one,two:download;three:none", "Paths:[]|listen::7000|console::9001|{Name:one Policy:[]} {Name:two Policy:[123|{Name:three Policy:[]}"},
+		{"server /data --console-address :9001", "MINIO_BROWSER=off", "!console"},
+		{"server /data -S DIR --console-address :9001", "", "tls-listen::9000|listen:127.0.0.1:7290|tls-key-file:DIR/private.key|!unencrypted"},
+		{"server /data -S DIR/none", "", "served unencrypted"},
+		{"server /data", "MINIO_REGION_NAME=eu MINIO_DOMAIN=a.test,b.test MINIO_API_CORS_ALLOW_ORIGIN=https://a.test", "region:eu|domains:[a.test b.test]|cors-origins:[https://a.test]|Notes:[]"},
+		{"server /data", "MINIO_ACCESS_KEY=old MINIO_SECRET_KEY=old-secret", "User:old Password:old-secret"},
+		{"server /data", "MINIO_ACCESS_KEY=old MINIO_ROOT_USER=new MINIO_ROOT_USER_FILE=DIR/user MINIO_ROOT_PASSWORD=12345678", "User:from-file Password:12345678"},
+		{"server /data", "MINIO_ROOT_USER=lost MINIO_CONFIG_ENV_FILE=DIR/config.env", "User:in-env Password:a = password"},
+		{"server /data", "MINIO_ROOT_USER_FILE=access_key MINIO_KMS_SECRET_KEY_FILE=kms_master_key MINIO_CONFIG_ENV_FILE=config.env", "User: |Notes:[]"},
+		{"server /data", hook + "ENABLE_MY_HOOK=on " + hook + "ENDPOINT_MY_HOOK=http://app/ " + hook + "AUTH_TOKEN_MY_HOOK=token " + hook + "QUEUE_DIR_MY_HOOK=/q " + hook + "ENABLE_B=off " + hook + "ENDPOINT_B=x",
+			"[{Name:my-hook Kind:webhook Address:http://app/|TokenFile:/secrets/notify-my-hook.secret|notify-my-hook.secret:token|Notes:[]"},
+		{"server /data", "MINIO_NOTIFY_KAFKA_ENABLE=on MINIO_NOTIFY_KAFKA_BROKERS=k:9092 MINIO_NOTIFY_KAFKA_TOPIC=t MINIO_NOTIFY_NATS_ENABLE=on MINIO_NOTIFY_REDIS_ENABLE=on",
+			"Name:- Kind:kafka Address:k:9092 Topic:t|no effect: MINIO_NOTIFY_NATS_ENABLE, MINIO_NOTIFY_REDIS_ENABLE"},
+		{"server /data", "MINIO_KMS_AUTO_ENCRYPTION=off MINIO_IDENTITY_LDAP_ENABLE=off MINIO_IDENTITY_LDAP_SERVER_ADDR=h MINIO_IDENTITY_OPENID_CLIENT_ID=", "Notes:[]"},
+
+		{"server /data", "MINIO_KMS_SECRET_KEY=k:HIDDEN MINIO_IDENTITY_OPENID_CLIENT_SECRET=HIDDEN", "error|remove MINIO_KMS_SECRET_KEY,|remove MINIO_IDENTITY_OPENID_CLIENT_SECRET,"},
+		{"server /data", "MINIO_IDENTITY_OPENID_ENABLE=off MINIO_IDENTITY_OPENID_ENABLE_A=on MINIO_IDENTITY_OPENID_CLIENT_ID_A=x", "error|CLIENT_ID_A"},
+		{"server /data", "MINIO_CONFIG_ENV_FILE=DIR/kms.env", "error|MINIO_KMS_SECRET_KEY"},
+		{"server /data", "MINIO_API_ROOT_ACCESS=off", "error|root key always works"},
+		{"server /data", "MINIO_ROOT_PASSWORD=HIDDEN-12", "error|set both"},
+		{"server /data", "MINIO_ROOT_USER=admin MINIO_ROOT_PASSWORD=HIDDEN", "error|at least 8"},
+		{"server /data", "MINIO_ROOT_USER_FILE=DIR/missing MINIO_ROOT_PASSWORD_FILE=DIR/missing", "error|MINIO_ROOT_USER_FILE"},
+		{"server /data", "MINIO_ROOT_USER_FILE=DIR/empty", "error|is empty"},
+		{"server /data", "MINIO_DEFAULT_BUCKETS=one:everybody", "error|after the colon"},
+		{"server /data", hook + "ENABLE=on", "error|address"},
+		{"", "MINIO_SCHEME=https", "error|public.crt"},
+		{"", "MINIO_DISTRIBUTED_MODE_ENABLED=yes", "error|container-cluster.md"},
+		{"server http://minio{1...4}/data{1...2}", "", "error|container-cluster.md"},
+		{"server /d{1...999999999}", "", "error|at most 256"},
+		{"server /{1...99}/{1...99}/{1...99}", "", "error|at most 256"},
+		{"server /d{1..4}", "", "error|/data{1...4}"},
+		{"server /data /data", "", "error|twice"},
+		{"server /data --address", "", "error|needs a value"},
+		{"server /data --address 9000", "", "error|such as :9000"},
+		{"server /data --console-address :9000", "", "error|both have the port"},
+		{"server /data --adress :1", "", "error|no flag"},
+		{"server --config x.yaml", "", "error|--config"},
+		{"minio gateway nas /data", "", "error|only `server`"},
+	} {
+		words := func(text string) []string { return strings.Fields(strings.ReplaceAll(text, "DIR/", dir+"/")) }
+		s, err := Read(words(strings.ReplaceAll(c.args, "DIR ", "DIR/ ")), words(c.environ), "/secrets")
+		got := fmt.Sprintf("%+v", s)
+		if ashlar.Is(err, ashlar.Invalid) {
+			got = "error " + err.Error()
+		}
+		for want := range strings.SplitSeq(strings.ReplaceAll(c.want, "DIR/", dir+"/")+"|!HIDDEN", "|") {
+			if want, absent := strings.CutPrefix(want, "!"); strings.Contains(got, want) == absent || err != nil && !strings.HasPrefix(c.want, "error") {
+				t.Errorf("%s with %s: %q is wrong in\n%s", c.args, c.environ, want, got)
+			}
+		}
+	}
+}
+
+func TestIsCommand(t *testing.T) {
+	for args, want := range map[string]bool{
+		"server /data": true, "minio server": true, "/usr/bin/minio --version": true, "--certs-dir /c server /data": true,
+		"": false, "container": false, "--help": false, "--version": false, "--json bucket create server": false, "gateway": false,
+	} {
+		if IsCommand(strings.Fields(args)) != want {
+			t.Errorf("%q: want %v", args, want)
+		}
+	}
+}

@@ -1,0 +1,51 @@
+package minioserver
+
+import (
+	"os"
+	"path/filepath"
+)
+
+// IsDrive reports whether a directory holds MinIO's data. All its layouts have this folder.
+func IsDrive(dir string) bool {
+	_, err := os.Lstat(filepath.Join(dir, ".minio.sys"))
+	return err == nil
+}
+
+// DriveAround returns the drive of MinIO that a path is or lies in, or "". The path need not exist.
+func DriveAround(path string) string {
+	for ; path != filepath.Dir(path); path = filepath.Dir(path) {
+		if IsDrive(path) {
+			return path
+		}
+	}
+	return ""
+}
+
+// DriveNear is DriveAround that also looks two levels below the path, where a volume with
+// several drives has them.
+func DriveNear(path string) string {
+	if drive := DriveAround(path); drive != "" {
+		return drive
+	}
+	return driveBelow(path, 2)
+}
+
+func driveBelow(dir string, levels int) string {
+	entries, _ := os.ReadDir(dir) // a directory that cannot be read is rejected later
+	for _, e := range entries {
+		below := filepath.Join(dir, e.Name())
+		if IsDrive(below) {
+			return below
+		}
+		if e.IsDir() && levels > 1 {
+			if drive := driveBelow(below, levels-1); drive != "" {
+				return drive
+			}
+		}
+	}
+	return ""
+}
+
+// CopyAdvice says what to do with a drive of MinIO.
+const CopyAdvice = "run MinIO on that volume beside Ashlar, and copy the objects with `ashlar import`: " +
+	`see "Copy an existing volume" in ` + Page

@@ -1,0 +1,225 @@
+package setup
+
+// A container that takes MinIO's place keeps its store where MinIO's command says. All other code
+// knows only /data, so the folders there become links.
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"ashlar"
+	"ashlar/diskmgr"
+	"ashlar/s3gw/s3"
+	"ashlar/tools/internal/minioserver"
+)
+
+const bitnamiDir = "/bitnami/minio/data"
+
+var volumeFolders = []string{volumeConfigDir, volumeStateDir, volumeDiskDir}
+
+// readMinIO returns nil unless the container has MinIO's command, or only MinIO's root key.
+func (o *Container) readMinIO() (*minioserver.Settings, error) {
+	if o.MinIOArgs == nil && (o.getenv("ASHLAR_ACCESS_KEY")+o.getenv("ASHLAR_ACCESS_KEY_FILE") != "" || !minioserver.NamesRootKey(o.getenv)) {
+		return nil, nil
+	}
+	return minioserver.Read(o.MinIOArgs, o.Environ, volumeConfigDir)
+}
+
+// useMinIOKey takes the root key from MinIO's variables, unless only Ashlar's are set.
+func (e *environment) useMinIOKey() error {
+	m, own := e.minio, e.accessKey+e.secret != ""
+	switch {
+	case m.User == "" && own:
+		return e.checkRootKey()
+	case m.User == "":
+		e.accessKey, e.secret, e.defaultKey = minioserver.DefaultKey, minioserver.DefaultKey, true
+	case own && (e.accessKey != m.User || e.secret != m.Password):
+		return invalid("the variables of Ashlar and of MinIO name different root keys: remove one pair")
+	default:
+		e.accessKey, e.secret = m.User, m.Password
+	}
+	return nil
+}
+
+// checkNotMinIO keeps an empty store from taking the place of MinIO on its volume.
+func (c *container) checkNotMinIO(volume string) error {
+	drive := minioserver.DriveNear(volume)
+	switch {
+	case drive == "":
+	case exists(filepath.Join(c.home, "config", recordFile)) && (within(drive, c.home) || within(c.home, drive)): // they share the volume already
+		c.say("Warning: %s holds data of MinIO, which Ashlar does not serve. To have it here, %s.", drive, minioserver.CopyAdvice)
+	default:
+		return denied("%s holds data of MinIO, which Ashlar cannot read. Nothing was changed. Give Ashlar a new volume, %s", drive, minioserver.CopyAdvice)
+	}
+	return nil
+}
+
+func within(path, dir string) bool { return strings.HasPrefix(path+"/", dir+"/") }
+
+// placeOnMinIOPaths chooses the store's home and its further drives. It writes nothing until it
+// has checked all paths for MinIO's data.
+func (c *container) placeOnMinIOPaths() error {
+	m := c.env.minio
+	if len(m.Paths) == 0 {
+		m.Paths = []string{volumeDir}
+		if isOnVolume(bitnamiDir) {
+			m.Paths = []string{bitnamiDir}
+		}
+	}
+	mounted := slices.DeleteFunc(slices.Clone(m.Paths), func(path string) bool { return !isOnVolume(path) })
+	if len(mounted) > 0 {
+		hasStore := func(path string) bool { return exists(filepath.Join(path, "config", recordFile)) }
+		c.home = mounted[max(0, slices.IndexFunc(mounted, hasStore))]
+	}
+	for _, path := range append([]string{volumeDir}, m.Paths...) {
+		if err := c.checkNotMinIO(path); err != nil {
+			return err
+		}
+	}
+	if previous, err := os.Readlink(volumeConfigDir); err == nil && len(mounted) == 0 {
+		return denied("this container's store is in %s, and no volume is mounted at %s: mount it again", filepath.Dir(previous), m.Paths[0])
+	}
+	if len(mounted) == 0 {
+		c.say("Warning: no volume is mounted at %s, so the objects may be lost with the container.", m.Paths[0])
+	}
+	if err := c.linkHome(); err != nil {
+		return err
+	}
+	return c.chooseDrives(mounted)
+}
+
+func (c *container) linkHome() error {
+	for _, link := range volumeFolders {
+		target := filepath.Join(c.home, filepath.Base(link))
+		previous, _ := os.Readlink(link) // empty for anything else
+		if c.home == volumeDir && previous == "" {
+			continue
+		}
+		if previous == "" && !isEmpty(link) {
+			return denied("%s is not empty, but the command names %s. If it belongs to your store, name %s; otherwise mount an empty volume there", link, c.home, volumeDir)
+		}
+		if c.home != volumeDir {
+			if err := makeWritable(target); err != nil {
+				return err
+			}
+		}
+		if previous == target {
+			continue
+		}
+		err := os.Remove(link)
+		if c.home != volumeDir && (err == nil || os.IsNotExist(err)) {
+			err = os.Symlink(target, link)
+		}
+		if err != nil {
+			return invalid("%w. %s must be writable for links to %s: mount an empty volume there, or move the store's volume and the command's path to %[2]s", err, volumeDir, c.home)
+		}
+	}
+	return syncDir(c.home)
+}
+
+// chooseDrives takes one path of each file system, because two would fail together.
+func (c *container) chooseDrives(mounted []string) error {
+	files := []string{filepath.Join(c.home, diskmgr.DiskFile)}
+	for _, path := range mounted {
+		if path == c.home {
+			continue
+		}
+		dir, err := diskmgr.StatDirectory(nearestExisting(path))
+		if err != nil {
+			return err
+		}
+		disks := filepath.Join(path, "disks")
+		if !exists(diskmgr.FileOf(disks)) && (dir.Path == c.home || dir.Sibling(files) != "") {
+			continue
+		}
+		if err := makeWritable(disks); err != nil {
+			return err
+		}
+		files, c.drives = append(files, diskmgr.FileOf(disks)), append(c.drives, disks)
+	}
+	unused := slices.DeleteFunc(slices.Clone(c.env.minio.Paths), func(path string) bool {
+		return path == c.home || slices.Contains(c.drives, filepath.Join(path, "disks"))
+	})
+	if len(unused) > 0 && len(mounted) > 0 {
+		c.say("Warning: Ashlar uses one path of each mounted file system, so these stay empty and add no redundancy: %s.", strings.Join(unused, ", "))
+	}
+	if len(c.drives) > 0 {
+		c.drives = append([]string{volumeDiskDir}, c.drives...)
+	}
+	return nil
+}
+
+func nearestExisting(path string) string {
+	for path != "/" && !exists(path) {
+		path = filepath.Dir(path)
+	}
+	return path
+}
+
+// addFolderBuckets makes a bucket of each folder in the first path, as MinIO does.
+func (c *container) addFolderBuckets() {
+	first := c.env.minio.Paths[0]
+	entries, _ := os.ReadDir(first) // without a volume it may not exist
+	for _, e := range entries {
+		name, path := e.Name(), filepath.Join(first, e.Name())
+		if _, err := s3.ParseBucket(name); err != nil || !e.IsDir() || slices.Contains(volumeFolders, filepath.Join(volumeDir, name)) {
+			continue
+		}
+		c.env.buckets = append(c.env.buckets, minioserver.Bucket{Name: name})
+		if isMountPoint(path) {
+			c.say("Warning: %s is a volume of its own, but the objects of the bucket %s are stored in %s.", path, name, c.home)
+		}
+		if !isEmpty(path) {
+			c.say("Warning: the files in %s are not served. To load them, run `ashlar import %[1]s --bucket %s` in the container.", path, name)
+		}
+	}
+}
+
+// followMinIO logs the translation, and writes the files that its settings name.
+func (c *container) followMinIO() error {
+	m := c.env.minio
+	if m == nil {
+		return nil
+	}
+	for _, note := range m.Notes {
+		c.say("%s", note)
+	}
+	if c.env.secret == minioserver.DefaultKey {
+		c.say("Warning: the root key has MinIO's default password, which everybody knows. Set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD.")
+	}
+	c.addFolderBuckets()
+	var all []error
+	for path, secret := range m.Secrets {
+		all = append(all, ashlar.WriteFile(path, []byte(secret+"\n"), 0o600))
+	}
+	c.copyKeyringToDrives()
+	return errors.Join(all...)
+}
+
+// copyKeyringToDrives lets the store be recovered without its first drive, which MinIO survives too.
+func (c *container) copyKeyringToDrives() {
+	text, err := os.ReadFile(c.config(keyringFile))
+	if err != nil || c.record.Container.Recovering { // writeGateway reports a missing one
+		return
+	}
+	for _, disks := range c.drives {
+		path := filepath.Join(filepath.Dir(disks), "keyring.copy")
+		old, _ := os.ReadFile(path) // the first start has none
+		if disks == volumeDiskDir || string(old) == string(text) {
+			continue
+		}
+		var err error
+		if len(old) > 0 { // it may have a key that this one lacks
+			err = ashlar.RenameFile(path, path+".before-"+timestamp())
+		}
+		if err == nil {
+			err = ashlar.WriteFile(path, text, 0o600)
+		}
+		if err != nil {
+			c.say("Warning: the keyring was not copied to %s: %v.", path, err)
+		}
+	}
+}

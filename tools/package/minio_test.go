@@ -1,0 +1,182 @@
+package main
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math/big"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+	"golang.org/x/sys/unix"
+
+	"ashlar/tools/internal/pages"
+)
+
+// asMinIO returns the image's variant for MinIO, on a directory of root as Docker creates it.
+func asMinIO(t *testing.T, bundle string, command string, env ...string) store {
+	return store{bundle: bundle, volume: t.TempDir(), env: env, command: append([]string{"/usr/bin/ashlar"}, strings.Fields(command)...)}
+}
+
+func rootKey(user, password string) []string {
+	return []string{"MINIO_ROOT_USER=" + user, "MINIO_ROOT_PASSWORD=" + password}
+}
+
+// request sends one without credentials, and returns the status, the headers and the body.
+func (c *container) request(method, url string, header ...string) string {
+	c.t.Helper()
+	r, err := http.NewRequestWithContext(c.t.Context(), method, url, nil)
+	check(c.t, err)
+	for i := 0; i < len(header); i += 2 {
+		r.Header.Set(header[i], header[i+1])
+	}
+	resp, err := c.transport().RoundTrip(r)
+	check(c.t, err)
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	check(c.t, err)
+	return fmt.Sprint(resp.StatusCode, " ", resp.Header, " ", string(body))
+}
+
+func contains(t *testing.T, text string, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if !strings.Contains(text, part) {
+			t.Errorf("no %q in %s", part, text)
+		}
+	}
+}
+
+func putSmall(t *testing.T, s3 *minio.Client, bucket string) {
+	t.Helper()
+	_, err := s3.PutObject(t.Context(), bucket, "note", strings.NewReader("the text"), 8, minio.PutObjectOptions{})
+	check(t, err)
+}
+
+func inMinIOsPlace(t *testing.T, bundle string) {
+	const page = "../../docs/tasks/replace-minio.md"
+	s := asMinIO(t, bundle, "server /data --console-address :9001", rootKey("admin+1", rootSecret)...).
+		with("MINIO_DEFAULT_BUCKETS=photos:download,logs", "MINIO_PROMETHEUS_AUTH_TYPE=public", "MINIO_REGION=eu", "MINIO_DOMAIN=s3.test",
+			"MINIO_NOTIFY_WEBHOOK_ENABLE_APP=on", "MINIO_NOTIFY_WEBHOOK_ENDPOINT_APP=http://127.0.0.1:3000/", "MINIO_NOTIFY_WEBHOOK_AUTH_TOKEN_APP=token")
+	c := s.run(t).healthy()
+	putSmall(t, c.s3("admin+1", rootSecret), "photos")
+	shown, err := pages.Below(page, "Change the image", "console")
+	check(t, err)
+	check(t, shown[0].Commands()[0].Check(c.log(), *update))
+	contains(t, c.request("GET", "http://127.0.0.1:9000/photos/note"), "200 ", "the text")
+	contains(t, c.request("GET", "http://127.0.0.1:9000/logs"), "403 ")
+	contains(t, c.request("GET", "http://127.0.0.1:9000/minio/health/cluster"), "200 ")
+	contains(t, c.request("OPTIONS", "http://127.0.0.1:9000/logs/k", "Origin", "http://app.test", "Access-Control-Request-Method", "PUT"), "200 ", "[http://app.test]")
+	contains(t, c.request("GET", "http://127.0.0.1:9001/sign-in"), "200 ", `type="password"`)
+	for _, health := range [][]string{{"mc", "ready", "local"}, {"/bin/sh", "-c", "curl -f http://localhost:9000/minio/health/live || exit 1"}} {
+		if out, err := c.exec(health...); err != nil {
+			t.Errorf("%s: %s%v", health, out, err)
+		}
+	}
+	c.stop()
+
+	s.env = nil
+	s.run(t).exits(3, "has a root key of its own")
+
+	// Another path, password and user, and a shell that creates a bucket.
+	s.volumes, s.volume, s.uid = map[string]string{"/export": s.volume}, t.TempDir(), 1000
+	output(t, "chown", "-R", "1000", s.volume, s.volumes["/export"])
+	s.env = []string{"MINIO_ACCESS_KEY=other", "MINIO_SECRET_KEY=another-secret", "BUCKET=uploads"}
+	s.command = []string{"sh", "-c", `mkdir -p /export/$BUCKET && exec minio server --quiet /export`}
+	c = s.run(t).healthy()
+	putSmall(t, c.s3("other", "another-secret"), "uploads")
+	contains(t, c.request("GET", "http://127.0.0.1:9000/photos/note"), "the text")
+	c.stop()
+	s.volumes, s.command = nil, []string{"minio", "server", "/export"}
+	s.run(t).exits(3, "mount it again")
+}
+
+// onMinIOsDrives has three paths on two file systems, HTTPS, and the default root key.
+func onMinIOsDrives(t *testing.T, bundle string) {
+	s := asMinIO(t, bundle, "minio server /mnt/d{1...3} --address :9443 --certs-dir /certs", "ASHLAR_ACCEPT_NO_FLUSH=true", "MINIO_DEFAULT_BUCKETS=photos:public")
+	inMemory := func() string {
+		dir := t.TempDir()
+		check(t, unix.Mount("tmpfs", dir, "tmpfs", 0, "size=2g"))
+		t.Cleanup(func() { check(t, unix.Unmount(dir, unix.MNT_DETACH)) })
+		return dir
+	}
+	first := inMemory()
+	check(t, errors.Join(os.Mkdir(first+"/1", 0o755), os.Mkdir(first+"/2", 0o755)))
+	s.volumes = map[string]string{"/mnt/d1": first + "/1", "/mnt/d2": first + "/2", "/mnt/d3": inMemory(), "/certs": t.TempDir()}
+	trusted := writeCertificate(t, s.volumes["/certs"])
+	c := s.run(t).healthy()
+	c.tls = &tls.Config{RootCAs: trusted, ServerName: "minio"}
+	contains(t, c.log(), "on 2 disks", "add no redundancy: /mnt/d2.", "default password")
+	contains(t, c.request("PUT", "https://127.0.0.1:9443/photos/empty"), "200 ")
+	c.stop()
+
+	// The first drive is lost.
+	s.volumes["/mnt/d1"] = first + "/2"
+	s.run(t).exits(3, `see "Recover"`)
+	recovery := s.with(append(rootKey("minioadmin", "minioadmin"), "MINIO_VOLUMES=/mnt/d{1...3}")...)
+	recovery.command = strings.Fields("ashlar container recover --keyring /mnt/d3/keyring.copy")
+	recovery.run(t).exits(0, "start the container as usual")
+	c = s.run(t).healthy()
+	c.tls = &tls.Config{RootCAs: trusted, ServerName: "minio"}
+	contains(t, c.request("GET", "https://127.0.0.1:9443/photos/empty"), "200 ")
+}
+
+func writeCertificate(t *testing.T, dir string) *x509.CertPool {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	check(t, err)
+	template := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{"minio"}, NotAfter: time.Now().AddDate(1, 0, 0)}
+	der, errCert := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	private, errKey := x509.MarshalPKCS8PrivateKey(key)
+	cert := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
+	check(t, errors.Join(errCert, errKey, os.WriteFile(dir+"/public.crt", cert, 0o644),
+		os.WriteFile(dir+"/private.key", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}), 0o600)))
+	pool := x509.NewCertPool()
+	pool.AppendCertsFromPEM(cert)
+	return pool
+}
+
+// fingerprint changes with any write below a directory.
+func fingerprint(t *testing.T, dir string) string {
+	var all strings.Builder
+	check(t, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+		var st unix.Stat_t
+		err = errors.Join(err, unix.Lstat(path, &st))
+		fmt.Fprintln(&all, path, st.Size, st.Ctim)
+		return err
+	}))
+	return all.String()
+}
+
+func onMinIOsVolume(t *testing.T, bundle string) {
+	for _, c := range []struct{ mount, drive, command string }{
+		{"/data", "", "minio server /data"},
+		{"/data", "", "mkdir -p /data/new && minio server /data"},
+		{"/data", "", "minio server /data/new"},
+		{"/data", "/d2", "mkdir -p /data/d1; minio server /data/d{1...4}"},
+		{"/data2", "", "minio server /data /data2"},
+		{"/bitnami", "/minio/data", "ashlar server"},
+	} {
+		s, old := asMinIO(t, bundle, ""), t.TempDir()
+		check(t, os.MkdirAll(old+c.drive+"/.minio.sys", 0o755))
+		s.command, s.volumes = []string{"sh", "-c", c.command}, map[string]string{c.mount: old}
+		before := fingerprint(t, old) + fingerprint(t, s.volume)
+		s.run(t).exits(3, `"Copy an existing volume"`)
+		if after := fingerprint(t, old) + fingerprint(t, s.volume); after != before {
+			t.Errorf("%s: before\n%safter\n%s", c.command, before, after)
+		}
+	}
+	asMinIO(t, bundle, "server http://minio{1...4}/data").run(t).exits(2, "container-cluster.md")
+	asMinIO(t, bundle, "server /data", "MINIO_KMS_SECRET_KEY=k:x").run(t).exits(2, "remove MINIO_KMS_SECRET_KEY")
+}
