@@ -15,7 +15,7 @@ import (
 
 var dnsCache = flag.Duration("dns-cache", 5*time.Second, "how long the cluster's DNS server repeats a response, also a negative one")
 
-// serveDNS resolves POD.SERVICE.NAMESPACE.svc.cluster.local. Like CoreDNS, it follows the
+// serveDNS resolves [POD.]SERVICE.NAMESPACE.svc.cluster.local. Like CoreDNS, it follows the
 // EndpointSlices, and its cache returns outdated addresses.
 func (c *cluster) serveDNS(t *testing.T) {
 	conn, err := net.ListenPacket("udp", nodeAddress+":53")
@@ -57,6 +57,9 @@ func (c *cluster) serveDNS(t *testing.T) {
 func (c *cluster) resolve(name string) (address netip.Addr) {
 	name, local := strings.CutSuffix(name, ".svc.cluster.local.")
 	labels := strings.Split(name, ".")
+	if len(labels) == 2 { // a Service: the pods have no route to its own address, so any ready pod stands for it
+		labels = []string{"", labels[0], labels[1]}
+	}
 	var found struct {
 		Items []struct {
 			Endpoints []struct {
@@ -72,7 +75,7 @@ func (c *cluster) resolve(name string) (address netip.Addr) {
 	}
 	for _, slice := range found.Items {
 		for _, e := range slice.Endpoints {
-			if e.Hostname == labels[0] && e.Conditions.Ready {
+			if (labels[0] == "" || e.Hostname == labels[0]) && e.Conditions.Ready {
 				address = e.Addresses[0]
 			}
 		}

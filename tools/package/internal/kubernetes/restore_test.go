@@ -25,6 +25,10 @@ import (
 func (r *release) restores(t *testing.T) {
 	useNamespace(t, "first")
 	defer useNamespace(t, "default")
+	defer func() { // also after a failure: later tests use the same names
+		r.follow(t, "Uninstall")
+		r.await(t, "ashlar", 0)
+	}()
 	// What a pod requests by default is its limit here.
 	request := at(parse(t, render(t, "--set=auth.existingSecret=a"))["StatefulSet/ashlar"], "spec", "template", "spec", "containers", 0, "resources", "requests", "memory")
 	r.install(t, fmt.Sprintf("resources: {limits: {memory: %s}}\ngatewayConfig: answers = \"minio\"", request))
@@ -45,8 +49,6 @@ func (r *release) restores(t *testing.T) {
 			s3.connect(t, serviceAddress(t, "ashlar", "9000"), "app-key", r.secret, false).compareAll(t)
 		})
 	}
-	r.follow(t, "Uninstall")
-	r.await(t, "ashlar", 0)
 }
 
 func useNamespace(t *testing.T, name string) {
