@@ -58,6 +58,7 @@ erasureCode: ""
 # Buckets, users, groups and policies, as in docs/tasks/provision.md. A change restarts the pods, and
 # each applies them when it starts. Helm checks the keys and the form of the values. What only the
 # store can reject, such as a policy, appears in `ashlar status` as PROVISION_FAILED.
+# The value goes into a ConfigMap, so name secrets with "secret-file".
 provision: {}
 # Secrets that are mounted at /secrets/NAME, for "secret-file" in provision and in gatewayConfig.
 mountSecrets: []

@@ -42,3 +42,4 @@ immutable: true
 data:
   name: {{ quote $name }}
   clusterDomain: {{ quote .Values.clusterDomain }}
+  existingClaim: {{ .Values.persistence.existingClaim | default "" | quote }}

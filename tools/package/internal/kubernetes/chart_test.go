@@ -102,6 +102,20 @@ func TestWhatAnUpgradeChanges(t *testing.T) {
 	}
 }
 
+// Kubernetes accepts another claim in a pod's template, and the pod would serve an empty store.
+func TestToolsThatOnlyRenderCannotChangeTheClaim(t *testing.T) {
+	needHelm(t)
+	fixed := func(set string) object {
+		return parse(t, render(t, "--set=auth.existingSecret=a,replicas=1", "--set", set))["ConfigMap/ashlar-ashlar-fixed"]
+	}
+	before := fixed("persistence.existingClaim=mine")
+	for _, set := range []string{"persistence.existingClaim=other", "persistence.enabled=false"} {
+		if before["immutable"] != true || reflect.DeepEqual(fixed(set), before) {
+			t.Errorf("%s does not change the immutable %v", set, before)
+		}
+	}
+}
+
 func TestBadValuesAreRejected(t *testing.T) {
 	needHelm(t)
 	for set, want := range map[string]string{
