@@ -13,7 +13,15 @@ services:
     environment: &root
       MINIO_ROOT_USER: ${MINIO_ROOT_USER:?name the root user}
       MINIO_ROOT_PASSWORD: ${MINIO_ROOT_PASSWORD:?name its password}
-    volumes: ["old:/data"]
+    volumes: &drives ["old:/data"]
+    depends_on:
+      find-drive: {condition: service_completed_successfully}
+  # If this fails, the volume or the path is wrong. MinIO would format it, and the import would
+  # succeed without your objects. The path is the first in the command of "old".
+  find-drive:
+    image: ${MC_IMAGE:-quay.io/minio/mc}
+    entrypoint: [mc, stat, /data/.minio.sys/format.json]
+    volumes: *drives
   new:
     image: localhost/ashlar:minio
     command: [server, /data]

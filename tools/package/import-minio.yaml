@@ -24,8 +24,15 @@ spec:
         runAsNonRoot: true
         seccompProfile: {type: RuntimeDefault}
       initContainers:
-        - name: minio
+        # If this fails, the claim or the path is wrong. MinIO would format it, and the import would
+        # succeed without your objects. For a drive in a folder of the volume, add a subPath to &old.
+        - name: find-drive
           image: &minio quay.io/minio/minio:RELEASE.2025-01-20T14-49-07Z # EDIT: the one that you run
+          command: [mc, --config-dir, /tmp/mc, stat, /old/.minio.sys/format.json]
+          securityContext: &restricted {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
+          volumeMounts: [&old {name: old, mountPath: /old}, &work {name: work, mountPath: /tmp}]
+        - name: minio
+          image: *minio
           restartPolicy: Always # it runs until the import ends
           command: [minio, server, /old, --certs-dir, /tmp/certs]
           env: &source # add your other settings of MinIO, such as those of its encryption
@@ -41,8 +48,8 @@ spec:
             periodSeconds: 3
             timeoutSeconds: 5
             failureThreshold: 200
-          securityContext: &restricted {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
-          volumeMounts: [{name: old, mountPath: /old}, &work {name: work, mountPath: /tmp}]
+          securityContext: *restricted
+          volumeMounts: [*old, *work]
         - name: sign-in
           image: *minio
           command: [mc, alias, set, --, old, "http://127.0.0.1:9000", $(MINIO_ROOT_USER), $(MINIO_ROOT_PASSWORD)]

@@ -186,10 +186,21 @@ func fromExistingVolume(t *testing.T, bundle string) {
 		t.Cleanup(stop)
 		return stop
 	}
+	findsDrive := func() bool {
+		args, env := service("find-drive", "/data", volume)
+		return c.beside(env, args...).Run() == nil
+	}
+	if findsDrive() {
+		t.Error("an empty volume passes as MinIO's")
+	}
 	stop := startOld()
 	c.script(env, strings.ReplaceAll(awaitAlias, "9000", "9010")+"mc ready s; mc mb s/files; mc version enable s/files; printf 'the text' | mc pipe s/files/note\n"+
 		policy(`"s3:ListBucket"`, `"s3:GetObject"`))
 	stop()
+
+	if !findsDrive() {
+		t.Error("MinIO's volume does not pass")
+	}
 
 	naive := asMinIO(t, bundle, usualCommand, env...)
 	naive.volume = volume
