@@ -98,7 +98,19 @@ func inMinIOsPlace(t *testing.T, bundle string) {
 	c = s.run(t).healthy()
 	putSmall(t, c.s3("other", "another-secret"), "uploads")
 	contains(t, c.request("GET", "http://127.0.0.1:9000/photos/note"), "the text")
+	second := s
+	second.volumes, second.command = map[string]string{"/other": t.TempDir()}, []string{"minio", "server", "/other"}
+	second.run(t).exits(3, "another container uses the volume at /data")
 	c.stop()
+
+	// Another path does not get an empty store, with the links to the first or without them.
+	second.volumes["/export"], second.uid = s.volumes["/export"], 0
+	for _, path := range []string{"/other", "/data"} {
+		second.command = []string{"minio", "server", path}
+		second.run(t).exits(3, "the store is in /export")
+	}
+	second.volume, second.command = t.TempDir(), []string{"minio", "server", "/export/new"}
+	second.run(t).exits(3, "the store is in /export")
 	s.volumes, s.command = nil, []string{"minio", "server", "/export"}
 	s.run(t).exits(3, "mount it again")
 }
@@ -178,5 +190,6 @@ func onMinIOsVolume(t *testing.T, bundle string) {
 		}
 	}
 	asMinIO(t, bundle, "server http://minio{1...4}/data").run(t).exits(2, "container-cluster.md")
+	asMinIO(t, bundle, "server /data", "ASHLAR_PEERS=a,b,c", "ASHLAR_NAME=a", "ASHLAR_CLUSTER_SECRET="+strings.Repeat("s", 32)).run(t).exits(2, "no default root key")
 	asMinIO(t, bundle, "server /data", "MINIO_KMS_SECRET_KEY=k:x").run(t).exits(2, "remove MINIO_KMS_SECRET_KEY")
 }

@@ -104,11 +104,11 @@ func (v variables) takeOrFile(name string) (string, error) {
 }
 
 func isOn(value string) bool {
-	return slices.Contains([]string{"on", "true", "yes", "1", "enabled"}, strings.ToLower(value))
+	return slices.Contains([]string{"on", "true", "t", "yes", "1", "enabled"}, strings.ToLower(value))
 }
 
 func isOff(value string) bool {
-	return slices.Contains([]string{"off", "false", "no", "0", "disabled"}, strings.ToLower(value))
+	return slices.Contains([]string{"off", "false", "f", "no", "0", "disabled"}, strings.ToLower(value))
 }
 
 func (v variables) sorted() []string { return slices.Sorted(maps.Keys(v)) }
@@ -154,6 +154,9 @@ func (v variables) turnedOff(name string) bool {
 	off := false
 	for other, value := range v {
 		feature, id, ok := strings.Cut(other, "_ENABLE")
+		if feature == "MINIO" || id != "" && id[0] != '_' { // an application's MINIO_ENABLE or MINIO_KMS_ENABLED means nothing to MinIO
+			continue
+		}
 		if ok && strings.HasPrefix(name, feature+"_") && strings.HasSuffix(name, id) {
 			if !isOff(value) {
 				return false

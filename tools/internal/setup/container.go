@@ -59,6 +59,8 @@ type containerState struct {
 	FileBytes int64 `json:"file_bytes,omitempty"`
 	// Buckets were created once, and may have been deleted since.
 	Buckets []string `json:"buckets,omitempty"`
+	// Creating did not exist before, so it may get its public policy after an interruption too.
+	Creating string `json:"creating,omitempty"`
 	// Gateway is the SHA-256 of gateway.toml as it was written.
 	Gateway []byte `json:"gateway,omitempty"`
 	// Daemon is the same for daemon.toml, if the container writes that.
@@ -143,16 +145,26 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 	if c.env, err = readEnvironment(o.getenv, minio); err != nil {
 		return err
 	}
+	if c.env.defaultKey && c.env.cluster != nil { // an empty volume cannot tell that the others have a key
+		return invalid("a cluster has no default root key: set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD, the same in all containers")
+	}
 	c.supervisor = services
 	services.run = func(ctx context.Context, service string) error {
 		return o.Command(ctx, service, "--log-level", c.env.logLevel)
 	}
+	// openVolume may replace the links through which another container reaches its store.
+	switch unlock, err := lock(volumeDir); {
+	case err == nil:
+		defer unlock()
+	case ashlar.Is(err, ashlar.Denied):
+		return volumeInUse(volumeDir)
+	} // openVolume explains any other error
 	if err := c.openVolume(); err != nil {
 		return err
 	}
 	unlock, err := lock(volumeDiskDir) // `ashlar keyring` locks the configuration directory
 	if ashlar.Is(err, ashlar.Denied) {
-		return denied("another container uses the volume at %s: stop it first", c.home)
+		return volumeInUse(c.home)
 	} else if err != nil {
 		return err
 	}
@@ -185,6 +197,10 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 		_ = ashlar.Sleep(context.WithoutCancel(parent), lingerAfterStop)
 	}
 	return err
+}
+
+func volumeInUse(path string) error {
+	return denied("another container uses the volume at %s: stop it first, or give each a volume of its own", path)
 }
 
 // Serve sets the store up if the volume is new, and runs it until ctx ends.
@@ -339,9 +355,9 @@ func (c *container) createBuckets(ctx context.Context) error {
 		name := bucket.Name
 		for n := 0; !slices.Contains(state.Buckets, name); n++ {
 			attempt, cancel := context.WithTimeout(ctx, time.Minute)
-			err := createBucket(attempt, client, bucket)
+			err := c.createBucket(attempt, client, bucket)
 			if cancel(); err == nil {
-				state.Buckets = append(state.Buckets, name)
+				state.Buckets, state.Creating = append(state.Buckets, name), ""
 				err = c.save()
 			} else if ctx.Err() == nil {
 				c.say("The bucket %s was not created yet: %v", name, err)
@@ -355,21 +371,36 @@ func (c *container) createBuckets(ctx context.Context) error {
 	return nil
 }
 
-func createBucket(ctx context.Context, client signed.Client, bucket minioserver.Bucket) error {
-	err := client.Do(ctx, http.MethodHead, bucket.Name, nil)
-	if err != nil {
-		err = client.Do(ctx, http.MethodPut, bucket.Name, nil)
-	}
-	if err != nil && !signed.HasCode(err, "BucketAlreadyOwnedByYou") {
-		return err
-	}
-	if bucket.Policy == nil {
+// createBucket never opens a bucket that exists: its owner may have made it private, before an
+// import, a recovery or the replacement of this volume.
+func (c *container) createBucket(ctx context.Context, client signed.Client, bucket minioserver.Bucket) error {
+	create := func() error {
+		if err := client.Do(ctx, http.MethodPut, bucket.Name, nil); !signed.HasCode(err, "BucketAlreadyOwnedByYou") {
+			return err
+		}
 		return nil
 	}
-	// A policy that exists was set by a user, or by an attempt that was interrupted.
-	query := url.Values{"policy": {""}}
-	if err := client.Do(ctx, http.MethodGet, bucket.Name, query); !signed.HasCode(err, "NoSuchBucketPolicy") {
+	if bucket.Policy == nil {
+		if client.Do(ctx, http.MethodHead, bucket.Name, nil) == nil {
+			return nil
+		}
+		return create()
+	}
+	state, query := c.record.Container, url.Values{"policy": {""}}
+	switch err := client.Do(ctx, http.MethodGet, bucket.Name, query); {
+	case signed.HasCode(err, "NoSuchBucket"):
+		state.Creating = bucket.Name
+		if err := c.save(); err != nil {
+			return err
+		}
+		if err := create(); err != nil {
+			return err
+		}
+	case !signed.HasCode(err, "NoSuchBucketPolicy"): // nil if it has one
 		return err
+	case state.Creating != bucket.Name:
+		c.say("The bucket %s exists, so MINIO_DEFAULT_BUCKETS does not allow anonymous access to it. `mc anonymous set` does that.", bucket.Name)
+		return nil
 	}
 	resp, err := client.Send(ctx, signed.Call{Method: http.MethodPut, Bucket: bucket.Name, Query: query, Body: bucket.Policy})
 	if err != nil {

@@ -49,12 +49,31 @@ func (c *container) checkNotMinIO(volume string) error {
 	drive := minioserver.DriveNear(volume)
 	switch {
 	case drive == "":
-	case exists(filepath.Join(c.home, "config", recordFile)) && (within(drive, c.home) || within(c.home, drive)): // they share the volume already
+	case hasStore(c.home) && (within(drive, c.home) || within(c.home, drive)): // they share the volume already
 		c.say("Warning: %s holds data of MinIO, which Ashlar does not serve. To have it here, %s.", drive, minioserver.CopyAdvice)
 	default:
 		return denied("%s holds data of MinIO, which Ashlar cannot read. Nothing was changed. Give Ashlar a new volume, %s", drive, minioserver.CopyAdvice)
 	}
 	return nil
+}
+
+// hasStore is false for a volume that has only the links to one.
+func hasStore(home string) bool {
+	info, err := os.Lstat(filepath.Join(home, "config"))
+	return err == nil && info.IsDir() && exists(filepath.Join(home, "config", recordFile))
+}
+
+// storeNear returns the store that the volume's links lead to, or one that a path lies in, or "".
+func storeNear(path string) string {
+	if previous, err := os.Readlink(volumeConfigDir); err == nil && hasStore(filepath.Dir(previous)) {
+		return filepath.Dir(previous)
+	}
+	for ; path != "/"; path = filepath.Dir(path) {
+		if hasStore(path) {
+			return path
+		}
+	}
+	return ""
 }
 
 func within(path, dir string) bool { return strings.HasPrefix(path+"/", dir+"/") }
@@ -71,7 +90,6 @@ func (c *container) placeOnMinIOPaths() error {
 	}
 	mounted := slices.DeleteFunc(slices.Clone(m.Paths), func(path string) bool { return !isOnVolume(path) })
 	if len(mounted) > 0 {
-		hasStore := func(path string) bool { return exists(filepath.Join(path, "config", recordFile)) }
 		c.home = mounted[max(0, slices.IndexFunc(mounted, hasStore))]
 	}
 	for _, path := range append([]string{volumeDir}, m.Paths...) {
@@ -81,6 +99,9 @@ func (c *container) placeOnMinIOPaths() error {
 	}
 	if previous, err := os.Readlink(volumeConfigDir); err == nil && len(mounted) == 0 {
 		return denied("this container's store is in %s, and no volume is mounted at %s: mount it again", filepath.Dir(previous), m.Paths[0])
+	}
+	if other := storeNear(c.home); other != "" && !hasStore(c.home) { // it would look as if all objects were lost
+		return denied("the store is in %s, and %s would get an empty one: name %[1]s in the command or in MINIO_VOLUMES. For a new store, use new volumes", other, c.home)
 	}
 	if len(mounted) == 0 {
 		c.say("Warning: no volume is mounted at %s, so the objects may be lost with the container.", m.Paths[0])

@@ -18,6 +18,7 @@ import (
 	"ashlar"
 	"ashlar/placement"
 	"ashlar/placement/client"
+	"ashlar/placement/wire"
 	"ashlar/tools/settings"
 )
 
@@ -102,8 +103,15 @@ func (c *container) updateStanding(change func(*standing)) {
 	c.standing.Store(&s)
 }
 
+// orderRules keep a gateway's or a daemon's certificate from stopping the store and replacing its quorum.
+var orderRules = wire.Rules{standingPath: {wire.RoleOperator}, orderPath: {wire.RoleOperator}}
+
 // serveOrders responds with the container's standing, and takes the first order for this process.
 func (c *container) serveOrders(w http.ResponseWriter, r *http.Request) {
+	if err := orderRules.Check(r.URL.Path, wire.StateOf(r.Context())); err != nil {
+		http.Error(w, err.Error(), http.StatusForbidden)
+		return
+	}
 	now := c.standing.Load()
 	var o order
 	if r.URL.Path == orderPath && json.NewDecoder(io.LimitReader(r.Body, orderBytesMax)).Decode(&o) == nil && o.Process == now.Process {

@@ -1,15 +1,21 @@
 package setup
 
 import (
+	"context"
 	"errors"
 	"io"
+	"net"
+	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"ashlar"
+	"ashlar/placement/pki"
+	"ashlar/placement/wire"
 )
 
 func TestSurvivor(t *testing.T) {
@@ -61,6 +67,51 @@ func TestOrderIsForOneProcess(t *testing.T) {
 		c.serveOrders(httptest.NewRecorder(), httptest.NewRequest("POST", orderPath, strings.NewReader(`{"do": "hold", "process": "`+process+`"}`)))
 		if taken := len(c.orders) == 1; taken != (process == "new") {
 			t.Errorf("an order for %q was taken: %v", process, taken)
+		}
+	}
+}
+
+func TestOnlyAnOperatorSendsOrders(t *testing.T) {
+	authority, err := pki.DeriveAuthority("main", strings.Repeat("s", clusterSecretMin), "a.test")
+	if err != nil {
+		t.Fatal(err)
+	}
+	identity := func(role wire.Role) *wire.Identity {
+		dir := t.TempDir()
+		files, err := authority.Issue(role, "a", time.Now(), pki.Life)
+		if err := errors.Join(err, files.Save(dir, true)); err != nil {
+			t.Fatal(err)
+		}
+		id, err := wire.OpenIdentity(dir, "", role, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return id
+	}
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &container{orders: make(chan order, 1)}
+	c.standing.Store(&standing{Process: "p"})
+	c.serveHTTP(identity(daemonService.role).Listen(ln), c.serveOrders)
+	defer c.servers[0].Close()
+	for _, role := range []wire.Role{wire.RoleGateway, wire.RoleStorage, wire.RolePlacement, wire.RoleOperator} {
+		id := identity(role)
+		client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := net.Dial(network, addr)
+			if err != nil {
+				return nil, err
+			}
+			return id.Client(ctx, conn, addr, daemonService.role)
+		}}}
+		resp, err := client.Post("http://"+ln.Addr().String()+orderPath, "", strings.NewReader(`{"do": "hold", "process": "p"}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		resp.Body.Close()
+		if taken := len(c.orders) == 1; taken != (role == wire.RoleOperator) {
+			t.Fatalf("an order of the role %s was taken: %v, with %s", role, taken, resp.Status)
 		}
 	}
 }

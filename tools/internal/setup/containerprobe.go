@@ -14,6 +14,7 @@ import (
 
 	"ashlar"
 	"ashlar/placement/client"
+	"ashlar/placement/wire"
 	"ashlar/tools/internal/ui"
 )
 
@@ -29,7 +30,7 @@ const (
 
 // serveHTTP serves until the services have stopped.
 func (c *container) serveHTTP(ln net.Listener, handler http.HandlerFunc) {
-	server := &http.Server{Handler: handler, ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second, MaxHeaderBytes: 8 * ashlar.KiB}
+	server := &http.Server{Handler: handler, ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second, MaxHeaderBytes: 8 * ashlar.KiB, ConnContext: wire.ConnContext}
 	c.servers = append(c.servers, server)
 	go server.Serve(ln) // a failure fails the probes
 }
