@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -15,6 +16,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/minio/minio-go/v7"
 
@@ -41,7 +43,7 @@ func (r *release) restores(t *testing.T) {
 		name string
 		run  func(*testing.T)
 	}{
-		{"import", r.importMinIO}, {"load", func(t *testing.T) { load(t, s3.s3) }}, {"fixed", r.changeFixedValues}, {"backup", r.restoreBackup},
+		{"import", r.importMinIO}, {"load", func(t *testing.T) { load(t, s3.s3); r.await(t, "ashlar", 3) }}, {"fixed", r.changeFixedValues}, {"backup", r.restoreBackup},
 		{"provision", r.wrongProvisionFile}, {"expand", r.expand}, {"move", r.move}, {"lose", r.loseTwoVolumes},
 	} {
 		step(t, s.name, func(t *testing.T) {
@@ -61,19 +63,28 @@ func inPod(t *testing.T, args ...string) string {
 	return run(t, "kubectl", append([]string{"exec", "ashlar-0", "--", "ashlar"}, args...)...)
 }
 
-// load writes and reads large objects side by side. A pod that is killed for its memory fails a later step.
+// load writes and reads large objects side by side. A pod that is killed for its memory fails the test.
+// All nodes share the CPU that this saturates, so they can miss heartbeats: a 503 is repeated, as clients do.
 func load(t *testing.T, s3 *minio.Client) {
 	data := make([]byte, 24<<20)
 	rand.Read(data)
+	transfer := func(key string) (int64, error) {
+		_, err := s3.PutObject(t.Context(), bucket, key, bytes.NewReader(data), int64(len(data)), minio.PutObjectOptions{DisableContentSha256: true, DisableMultipart: true})
+		if err != nil {
+			return 0, err
+		}
+		object, _ := s3.GetObject(t.Context(), bucket, key, minio.GetObjectOptions{}) // the read has the error
+		return io.Copy(io.Discard, object)
+	}
 	var transfers sync.WaitGroup
 	for n := range 24 {
 		transfers.Go(func() {
 			key := fmt.Sprint("load/", n)
-			_, err := s3.PutObject(t.Context(), bucket, key, bytes.NewReader(data), int64(len(data)), minio.PutObjectOptions{DisableContentSha256: true, DisableMultipart: true})
-			var read int64
-			if err == nil {
-				object, _ := s3.GetObject(t.Context(), bucket, key, minio.GetObjectOptions{}) // the read has the error
-				read, err = io.Copy(io.Discard, object)
+			read, err := transfer(key)
+			for retries := 0; retries < 5 && minio.ToErrorResponse(err).StatusCode == http.StatusServiceUnavailable; retries++ {
+				t.Logf("%s is repeated: %v", key, err)
+				time.Sleep(5 * time.Second)
+				read, err = transfer(key)
 			}
 			if err != nil || read != int64(len(data)) {
 				t.Errorf("%s: %d bytes, %v", key, read, err)

@@ -31,6 +31,7 @@ func (c *cluster) single(t *testing.T) {
 	p := install()
 	s3.put(t, 0)
 	load(t, s3.s3)
+	c.await(t, "one", 1)
 	if found := regexp.MustCompile(`(?m)^go_gc_gomemlimit_bytes (.*)`).FindStringSubmatch(metrics(t, p, "9100")); found == nil || !strings.HasSuffix(found[1], "e+08") {
 		t.Errorf("under a limit of 1Gi, that of the heap is %q", found)
 	}
