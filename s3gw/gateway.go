@@ -149,6 +149,8 @@ type Config struct {
 	Version string `toml:"-"`
 	// ProvisionProblem, if set, says why the container has not applied its provision file, for the same status.
 	ProvisionProblem func() string `toml:"-"`
+	// CopyKeyring, if set, must succeed before the gateway uses a changed KeyringFile.
+	CopyKeyring func() error `toml:"-"`
 	// NewReader, if set, makes Options.Reader.
 	NewReader func(func() *topology.Map, *hosts.Hosts) hosts.Reader `toml:"-"`
 	// NewWriter, if set, makes Options.Writer.
@@ -213,6 +215,7 @@ func (c *Config) openKeys() (keys store.Keys, err error) {
 	if err != nil {
 		return nil, invalid("keyring-file", err)
 	}
+	live.BeforeLoad = c.CopyKeyring
 	if c.KeyringFile != "" {
 		keys = live
 	}

@@ -23,6 +23,9 @@ type Live struct {
 	Self Gateway
 	// Vault is the gateway's key server, if it has one. Set it before Join.
 	Vault store.Keys
+	// BeforeLoad, if set, must succeed before a changed file is used. Its error appears in the
+	// cluster's status. Set it before Join.
+	BeforeLoad func() error
 
 	path   string
 	view   atomic.Pointer[view]
@@ -164,6 +167,8 @@ func (l *Live) reload(hurry bool) (loaded bool, err error) {
 		if lost := l.neededLocked(next); len(lost) > 0 {
 			problem = fmt.Sprintf("keyring-file has lost or changed %s, which data may need, so it keeps the previous keys until it restarts", names(lost))
 			err = errors.New(problem)
+		} else if err = l.beforeLoad(); err != nil {
+			problem = fmt.Sprintf("keyring-file has changed, but it keeps the previous keys: %v", err)
 		} else {
 			l.mu.file, loaded = next, true
 		}
@@ -174,6 +179,13 @@ func (l *Live) reload(hurry bool) (loaded bool, err error) {
 		l.publishLocked()
 	}
 	return loaded, err
+}
+
+func (l *Live) beforeLoad() error {
+	if l.BeforeLoad == nil {
+		return nil
+	}
+	return l.BeforeLoad()
 }
 
 // neededLocked returns the keys that next drops although no scan has found them unused.

@@ -38,7 +38,7 @@ func gatewayCommand() *cobra.Command {
 		prometheus.MustRegister(metrics.Build("gateway", version), metrics.SIMDInUse().Collector())
 		cfg.Version, cfg.NewReader, cfg.NewWriter = version, daemon.NewReader, daemon.NewWriter
 		if setup.InContainer() {
-			cfg.ProvisionProblem = setup.ContainerProvisionStatus
+			cfg.ProvisionProblem, cfg.CopyKeyring = setup.ContainerProvisionStatus, setup.CopyContainerKeyring
 		}
 		raiseHeapFloor(ctx, daemon.GatewayGarbageBytes(), nil)
 		return withHeapFloor(func() error { return s3gw.Main(ctx, cfg, log) })

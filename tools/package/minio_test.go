@@ -131,6 +131,9 @@ func onMinIOsDrives(t *testing.T, bundle string) {
 	c := s.run(t).healthy()
 	c.tls = &tls.Config{RootCAs: trusted, ServerName: "minio"}
 	contains(t, c.log(), "on 2 disks", "add no redundancy: /mnt/d2.", "default password")
+	// A new key reaches the other drive without a restart.
+	c.passes("ashlar", "keyring", "add", "second")
+	c.passes("bash", "-c", "[[ $(</mnt/d3/keyring.copy) == *second* ]]")
 	contains(t, c.request("PUT", "https://127.0.0.1:9443/photos/empty"), "200 ")
 	c.stop()
 

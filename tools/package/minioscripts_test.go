@@ -31,8 +31,8 @@ const (
 )
 
 // setups have the settings and the mc calls of docker-compose.minio.yml in public repositories,
-// with names of our own. They are the first fifteen in an alphabetical list that run mc in a second
-// container. Two use commands that today's mc has renamed.
+// with names of our own. They are the first fourteen in an alphabetical list that run mc in a second
+// container, and sorry-cypress. Two use commands that today's mc has renamed, and have the new names here.
 var setups = []struct {
 	source, command, health, volume string
 	env                             []string

@@ -73,6 +73,8 @@ type containerState struct {
 	// KeyringRejected is set while the gateway lacks a key of the cluster. An unrelated keyring may
 	// then replace the volume's.
 	KeyringRejected bool `json:"keyring_rejected,omitempty"`
+	// KeyringCopies are the files on MinIO's further drives that follow the keyring.
+	KeyringCopies []string `json:"keyring_copies,omitempty"`
 	// Recovering keeps the daemon from joining the empty quorum of an unfinished recovery.
 	Recovering bool `json:"recovering,omitempty"`
 	// Restoring is set beside Recovering if the metadata comes from a backup.
