@@ -133,9 +133,10 @@ func (c *call) auditBucket(a *access) {
 	}
 }
 
-// auditDocument records the new setting of a bucket. Documents of Ashlar's own routes may have secrets.
+// auditDocument records the new setting of a bucket. Documents of Ashlar's own routes, and of
+// the admin API, may have secrets.
 func (c *call) auditDocument() {
-	if c.change != nil && len(c.doc.bytes) > 0 && !strings.HasPrefix(c.route.sub, "x-ashlar-") {
+	if c.change != nil && len(c.doc.bytes) > 0 && !c.admin && !strings.HasPrefix(c.route.sub, "x-ashlar-") {
 		audit.Note(c.ctx, "Document", string(c.doc.bytes))
 	}
 }

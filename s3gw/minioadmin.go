@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strings"
 
+	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/api"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/internal/minioadmin"
@@ -41,10 +42,7 @@ func (c *call) runAdmin() (err error) {
 	if !strings.HasPrefix(c.header("Authorization"), "AWS4-HMAC-SHA256 ") { // the other forms sign too little
 		return s3.E(s3.AccessDenied, "The admin API needs Signature Version 4 in the Authorization header.")
 	}
-	if c.auth, err = c.verify(func() (*sigv4.Auth, error) { return c.s.admin.verifier.Verify(c.r, c.query) }); err != nil {
-		return err
-	}
-	if err = c.identifySender(); err != nil {
+	if _, err = c.verifyAdmin(); err != nil {
 		return err
 	}
 	if err = c.admitUser(); err != nil {
@@ -55,8 +53,11 @@ func (c *call) runAdmin() (err error) {
 		return err
 	}
 	c.route = &route{op: "Admin" + found.Name}
-	r := &minioadmin.Request{Route: found, Query: c.query, Token: c.header("X-Amz-Security-Token"), AuthorizeQuota: c.authorizeQuota,
-		Request: api.Request{Sender: c.who, AccessKey: c.auth.AccessKey, Value: c.requestKey, Audit: c.beginQueryAudit}}
+	if found.Changes() {
+		c.beginQueryAudit(found.AuditAction(), nil)
+	}
+	r := &minioadmin.Request{Route: found, Query: c.query, Token: c.header("X-Amz-Security-Token"), Verify: c.verifyAdmin, AuthorizeQuota: c.authorizeQuota,
+		Request: api.Request{Sender: c.who, AccessKey: c.auth.AccessKey, Value: c.requestKey}}
 	if r.Body, err = c.readAdminBody(found); err != nil {
 		return err
 	}
@@ -71,6 +72,17 @@ func (c *call) runAdmin() (err error) {
 	c.set("Cache-Control", "no-store")
 	c.sendDocument(response.Status, "application/json", response.Body)
 	return nil
+}
+
+// verifyAdmin checks the signature, and returns the sender as it is now.
+func (c *call) verifyAdmin() (*iam.Identity, error) {
+	auth, err := c.verify(func() (*sigv4.Auth, error) { return c.s.admin.verifier.Verify(c.r, c.query) })
+	if err != nil {
+		return nil, err
+	}
+	c.auth = auth
+	err = c.identifySender()
+	return c.who, err
 }
 
 func (c *call) readAdminBody(found *minioadmin.Route) ([]byte, error) {

@@ -31,17 +31,24 @@ func minioTown(t *testing.T) (*town, *watchedRows) {
 // sealed begins a body that goes out encrypted.
 const sealed = "sealed "
 
+// sealFor encrypts a body if it begins with sealed.
+func sealFor(t *testing.T, who credential, body string) string {
+	t.Helper()
+	text, ok := strings.CutPrefix(body, sealed)
+	if !ok {
+		return body
+	}
+	key, err := minioapi.KeyOf(who.secret, bytes.Repeat([]byte{2}, 64)) // 2 selects PBKDF2, which is quick
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(key.Seal([]byte(text)))
+}
+
 // mc sends a request to the admin API, and decrypts the response.
 func (w *town) mc(t *testing.T, who credential, method, target, body string) answer {
 	t.Helper()
-	if text, ok := strings.CutPrefix(body, sealed); ok {
-		key, err := minioapi.KeyOf(who.secret, bytes.Repeat([]byte{2}, 64)) // 2 selects PBKDF2, which is quick
-		if err != nil {
-			t.Fatal(err)
-		}
-		body = string(key.Seal([]byte(text)))
-	}
-	a := w.as(t, who, method, "/minio/admin/v3/"+target, body)
+	a := w.as(t, who, method, "/minio/admin/v3/"+target, sealFor(t, who, body))
 	if a.body != "" && !json.Valid([]byte(a.body)) {
 		key, err := minioapi.KeyOf(who.secret, []byte(a.body))
 		if err != nil {

@@ -146,7 +146,7 @@ func (id *Identity) Value(key string) []string {
 	case policy.MinIOUser:
 		v = cmp.Or(id.MinIOName, id.Name)
 	case policy.MinIOKind:
-		if v = string(id.Kind); id.ServiceAccount {
+		if v = string(id.Kind); id.ServiceAccount || id.Plain && id.Kind == User {
 			v = string(Session)
 		}
 	case "aws:userid":

@@ -11,8 +11,11 @@ const (
 	// RootPolicy marks the user that holds the service accounts of MinIO's root, and has its permissions.
 	RootPolicy = "minio-root"
 	// DisabledPolicy denies everything to a disabled user, or to the members of a disabled group.
-	DisabledPolicy = "minio-disabled"
+	DisabledPolicy = directory.DisabledPolicy
 )
+
+// Origin marks what mc has created, so that an import does not take it for its own.
+const Origin = "mc"
 
 // The lengths of IAM's names: of a user, and of a group or policy.
 const (

@@ -71,13 +71,16 @@ func Document(version string, statements ...Statement) []byte {
 	return doc
 }
 
-// Inherits reports whether the policy of a service account stands for none. An empty list of statements is a policy.
+// Inherits reports whether the policy of a service account stands for none. An empty list of statements
+// is a policy, and so is a document with other elements: it was meant to limit the key.
 func Inherits(doc []byte) bool {
 	var head struct {
 		Version, ID string
 		Statement   any
 	}
-	return doc == nil || json.Unmarshal(doc, &head) == nil && head.Version+head.ID == "" && head.Statement == nil
+	d := json.NewDecoder(bytes.NewReader(doc))
+	d.DisallowUnknownFields()
+	return doc == nil || d.Decode(&head) == nil && head.Version+head.ID == "" && head.Statement == nil
 }
 
 // needsNoResource reports whether a statement has only actions of MinIO's own services.

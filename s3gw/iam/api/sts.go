@@ -112,9 +112,9 @@ func (a *assumption) judgeTrust(r *policy.Request) policy.Decision {
 func assumeRole(q *query, w *s3.Writer) error {
 	if q.Roleless {
 		// SDKs insist on an ARN, so MinIO's clients send any. One of a real account means a real role.
-		if account, _, err := q.directory.RoleOf(q.ctx, q.get("RoleArn")); err != nil {
+		if ofRole, err := q.directory.NamesAccount(q.ctx, q.get("RoleArn")); err != nil {
 			return err
-		} else if account == nil {
+		} else if !ofRole {
 			return assumeSelf(q, w)
 		}
 	}

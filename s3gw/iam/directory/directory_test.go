@@ -255,6 +255,12 @@ func TestSessions(t *testing.T) {
 	if none := mint(session.Claims{Sort: session.OfRoot, Parent: "ROOT", Scoped: true}); may(t, d, none.AccessKey, none.Token, "s3:GetObject", "x") != policy.None {
 		t.Error("an empty scope allows")
 	}
+	limited := mint(session.Claims{Sort: session.OfRoot, Parent: "ROOT", Scoped: true})
+	secret, err := d.sessionSecret(ctx, false)
+	must(t, err)
+	if claims, _, _ := session.Open(secret, limited.AccessKey, limited.Token); claims.Sort != session.OfLimitedRoot {
+		t.Errorf("older gateways accept a limited session of the root as %q", claims.Sort)
+	}
 	for name, bad := range map[string][2]string{
 		"another's": {plain.AccessKey, scoped.Token}, "none": {plain.AccessKey, ""}, "of a permanent key": {key, plain.Token}, "of a root key": {"ROOT", plain.Token},
 	} {
@@ -264,6 +270,7 @@ func TestSessions(t *testing.T) {
 	}
 	for name, claims := range map[string]session.Claims{
 		"a sort that is none": {Sort: "admin"}, "a parent that is none": {Sort: session.OfUser, Parent: "AKIA2222222222222222"},
+		"a limited root by a user's key": {Sort: session.OfRoot, Parent: key, Scoped: true}, "a user by a root key": {Sort: session.OfUser, Parent: "ROOT"},
 		"the root by a user's key": {Sort: session.OfRoot, Parent: key}, "another account's root": {Sort: session.OfRoot, Parent: "OTHER"},
 	} {
 		cred := mint(claims)

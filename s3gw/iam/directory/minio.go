@@ -14,6 +14,9 @@ import (
 // MinIOPath begins the paths of the users, groups and policies that were imported from MinIO.
 const MinIOPath = "/minio/"
 
+// DisabledPolicy names the inline policy that denies everything to a disabled user, or to the members of a disabled group.
+const DisabledPolicy = "minio-disabled"
+
 // minioListMax replaces GroupsMax and AttachedMax under MinIOPath: MinIO has no such limits.
 const minioListMax = 1000
 

@@ -48,6 +48,11 @@ type userState struct {
 	row *Principal
 }
 
+func (u *userState) isDisabled() bool {
+	_, found := findInline(u.row, DisabledPolicy)
+	return found
+}
+
 // rejection is the error for a known credential that does not work.
 type rejection struct {
 	iam.Standing
@@ -88,6 +93,8 @@ func (o *origin) check(now time.Time) *rejection {
 		r.Reason = "the identity provider was deleted"
 	case slices.Contains(o.states, Tenant_SUSPENDED):
 		r.Reason, r.Paused, r.public = "the account is suspended", true, errSuspended
+	case o.claims != nil && o.user != nil && o.user.isDisabled(): // its denial does not reach the session of a role
+		r.Reason, r.Paused = "the user is disabled", true
 	case o.external() != nil && !o.external().valid(now):
 		r.Reason, r.Paused = "the identity provider has not confirmed the user", true
 	default:
@@ -106,7 +113,7 @@ func (o *origin) external() *External {
 
 // issued reports whether a session began with the key as it is now, and not in an earlier life.
 func (k *keyState) issued(c *session.Claims) bool {
-	if c.Sort != session.OfRole && (k.account.Canonical != c.Account || (c.Sort == session.OfRoot) != (k.row.User == "")) {
+	if c.Sort != session.OfRole && (k.account.Canonical != c.Account || (c.Sort == session.OfUser) == (k.row.User == "")) {
 		return false
 	}
 	if c.Origin.Known() {
@@ -128,7 +135,7 @@ func (d *Directory) readOrigin(ctx context.Context, accessKey string, claims *se
 		return nil, err
 	}
 	switch claims.Sort {
-	case session.OfRoot, session.OfUser:
+	case session.OfRoot, session.OfLimitedRoot, session.OfUser:
 		err = d.readKey(ctx, o, claims.Parent)
 	case session.OfExternal:
 		err = d.readUser(ctx, o, o.account, claims.Name, claims.ID)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"ashlar/s3gw/account"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/session"
 	"ashlar/s3gw/policy"
@@ -17,6 +18,9 @@ func (d *Directory) Mint(ctx context.Context, c session.Claims) (session.Credent
 	secret, err := d.sessionSecret(ctx, true)
 	if err != nil {
 		return session.Credentials{}, err
+	}
+	if c.Sort == session.OfRoot && c.Scoped {
+		c.Sort = session.OfLimitedRoot
 	}
 	return session.New(secret, c)
 }
@@ -84,6 +88,20 @@ func (d *Directory) Scope(ctx context.Context, a *iam.Account, c *session.Claims
 		c.Attached = append(c.Attached, as)
 	}
 	return nil
+}
+
+// NamesAccount reports whether an ARN names an account of the cluster, even a suspended or deleted one.
+func (d *Directory) NamesAccount(ctx context.Context, arn string) (bool, error) {
+	fields := strings.Split(arn, ":")
+	if len(fields) < 5 {
+		return false, nil
+	}
+	id := fields[4]
+	if configured := d.Static.AccountByID(id) != nil; configured || !account.IsID(id) {
+		return configured, nil
+	}
+	version, err := d.get(ctx, tenantRow(id), &Tenant{})
+	return version != 0, err
 }
 
 // RoleOf returns the role of an ARN and its account; a nil role where there is none, or

@@ -47,13 +47,16 @@ const (
 	OfRole = "role"
 	OfUser = "user"
 	OfRoot = "root"
+	// OfLimitedRoot is the root with a policy. Older releases reject it: they would give it the
+	// root's exemptions, whatever the policy says.
+	OfLimitedRoot = "limited root"
 	// OfExternal is a user who signed on through an identity provider. Older releases reject it.
 	OfExternal = "external"
 )
 
 // Claims say what a session is.
 type Claims struct {
-	// Sort is OfRole, OfUser, OfRoot or OfExternal.
+	// Sort is one of the sorts of claims.
 	Sort string `json:"s"`
 	// Account is the canonical id of the account.
 	Account string `json:"a"`

@@ -76,11 +76,11 @@ func addAccount(c *call) (any, error) {
 		Comment                                             string // the description, from older clients
 		Expiration                                          time.Time
 	}
-	if err := c.open(&body); err != nil {
+	if err := c.decode(&body); err != nil {
 		return nil, err
 	}
 	key := directory.ImportedKey{ID: cmp.Or(body.AccessKey, rand.Text()[:accessKeyLength]), Secret: cmp.Or(body.SecretKey, (rand.Text() + rand.Text())[:secretKeyLength]),
-		Origin: origin, Name: body.Name, Description: cmp.Or(body.Description, body.Comment)}
+		Origin: minioapi.Origin, Name: body.Name, Description: cmp.Or(body.Description, body.Comment)}
 	p, err := c.findParent(body.TargetUser)
 	if err != nil {
 		return nil, err
@@ -176,7 +176,7 @@ func updateAccount(c *call) (any, error) {
 		NewSecretKey, NewStatus, NewName, NewDescription, NewComment string
 		NewExpiration                                                *time.Time
 	}
-	if err := c.open(&body); err != nil {
+	if err := c.decode(&body); err != nil {
 		return nil, err
 	}
 	if string(body.NewPolicy) == "null" {

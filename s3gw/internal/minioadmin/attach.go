@@ -49,7 +49,7 @@ func (c *call) openAssociation() (association, error) {
 	if c.decide("iam:AttachUserPolicy", "*") == policy.None { // MinIO also accepts the permission for the older request
 		c.adminAction = "admin:AttachUserOrGroupPolicy"
 	}
-	switch err := c.open(&body); {
+	switch err := c.decode(&body); {
 	case err != nil:
 		return association{}, err
 	case len(body.Policies) == 0 || (body.User == "") == (body.Group == ""):

@@ -71,6 +71,15 @@ func serverInfo(c *call) (any, error) {
 	if err := c.sumBuckets(out); err != nil || c.Cluster == nil {
 		return out, err
 	}
+	status, err := c.Cluster.Status(c.ctx)
+	switch {
+	case err != nil:
+		return nil, err
+	case status.Verdict == health.Unknown: // the hosts would be shown as they last were
+		return nil, s3.E(s3.ServiceUnavailable, "The state of the hosts is unknown, because the placement quorum has no leader. See `ashlar status`.")
+	case status.Verdict == health.Unavailable:
+		out.Mode = "offline"
+	}
 	hosts, err := c.Cluster.Hosts(c.ctx)
 	if err != nil {
 		return nil, err
@@ -121,7 +130,7 @@ func (c *call) addHost(out *summary, m *topology.Map, h *health.Host) {
 	for _, d := range h.Disks {
 		drive := driveSummary{Endpoint: d.Name, State: "offline", Total: d.Bytes, Used: d.UsedBytes, Available: d.Bytes - min(d.UsedBytes, d.Bytes),
 			Index: out.Backend.OnlineDisks + out.Backend.OfflineDisks}
-		if disk, _ := m.DiskByID(d.ID); h.State == "up" && disk != nil && disk.State == topology.DiskUp {
+		if disk, _ := m.DiskByID(d.ID); h.State == "up" && d.Heard && disk != nil && disk.State == topology.DiskUp {
 			drive.State = "ok"
 			out.Backend.OnlineDisks++
 		} else {
@@ -169,7 +178,7 @@ func setQuota(c *call) (any, error) {
 		return nil, err
 	}
 	var q quota
-	switch err := decode(c.Body, &q); {
+	switch err := c.decode(&q); {
 	case err != nil:
 		return nil, err
 	case q.Type != "" && q.Type != "hard" || q.Rate != 0 || q.Requests != 0:

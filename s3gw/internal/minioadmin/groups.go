@@ -16,7 +16,7 @@ func updateGroupMembers(c *call) (any, error) {
 		Members  []string
 		IsRemove bool
 	}
-	if err := decode(c.Body, &body); err != nil {
+	if err := c.decode(&body); err != nil {
 		return nil, err
 	}
 	actions := []string{"AddUserToGroup"}

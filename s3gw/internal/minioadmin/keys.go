@@ -86,16 +86,15 @@ func (c *call) derive(fromSecret func(string) (*minioapi.Key, error)) error {
 
 var errNotEncrypted = s3.E(s3.InvalidRequest, "The body is not encrypted with the secret key that signed the request. Send it with mc, or with a MinIO SDK.")
 
-// open decrypts and reads the request's body.
-func (c *call) open(into any) error {
-	if err := c.derive(func(secret string) (*minioapi.Key, error) { return minioapi.KeyOf(secret, c.Body) }); err != nil {
-		return err
+func (c *call) decrypt(body []byte) ([]byte, error) {
+	if err := c.derive(func(secret string) (*minioapi.Key, error) { return minioapi.KeyOf(secret, body) }); err != nil {
+		return nil, err
 	}
-	text, err := c.key.Open(c.Body)
+	text, err := c.key.Open(body)
 	if err != nil {
-		return errNotEncrypted
+		return nil, errNotEncrypted
 	}
-	return decode(text, into)
+	return text, nil
 }
 
 // seal encrypts the response. It uses the request's key if there is one, so that it cannot fail after a change.

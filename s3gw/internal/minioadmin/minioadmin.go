@@ -55,6 +55,7 @@ type Config struct {
 	}
 	// Cluster may be nil. The summary then has no hosts.
 	Cluster interface {
+		Status(ctx context.Context) (health.Status, error)
 		Hosts(ctx context.Context) ([]health.Host, error)
 		Map() *topology.Map
 	}
@@ -76,13 +77,15 @@ func New(c Config) *Server { return &Server{Config: c} }
 
 // Request is a verified request.
 type Request struct {
-	// Request needs Sender, AccessKey, Value and Audit.
+	// Request needs Sender, AccessKey and Value.
 	api.Request
 	// Token is that of temporary credentials.
 	Token string
 	Route *Route
 	Query s3.Query
 	Body  []byte
+	// Verify checks the signature again, and returns the sender as it is now.
+	Verify func() (*iam.Identity, error)
 	// AuthorizeQuota returns an error unless the sender may read or change a bucket's quota.
 	AuthorizeQuota func(bucket s3.Bucket, adminAction string, changes bool) error
 }
@@ -110,10 +113,10 @@ const attemptsMax = 5
 
 // Answer does what a request asks for, if its sender may. Refusal writes its errors.
 func (s *Server) Answer(ctx context.Context, r *Request) (Response, error) {
-	if r.Route.Changes() {
-		ctx = r.Audit(r.Route.AuditAction(), nil)
-	}
 	c := &call{Server: s, Request: r, ctx: ctx, account: r.Sender.Account, adminAction: "admin:" + r.Route.action}
+	if err := c.openBody(); err != nil {
+		return Response{}, err
+	}
 	result, err := r.Route.serve(c)
 	for attempt := 1; err == errRaced && attempt < attemptsMax; attempt++ {
 		result, err = r.Route.serve(c)
@@ -133,9 +136,27 @@ func (s *Server) Answer(ctx context.Context, r *Request) (Response, error) {
 	return Response{Status: http.StatusOK, Body: body}, err
 }
 
-// decode reads a body that is not encrypted.
-func decode(text []byte, into any) error {
-	if err := json.Unmarshal(text, into); err != nil {
+// openBody decrypts the body if the route's is encrypted, and then verifies the sender again. A client
+// decides how long its body takes to arrive and to get its turn, and must not outlast a revocation so.
+func (c *call) openBody() (err error) {
+	if !c.Route.HasBody {
+		return nil
+	}
+	if c.Route.sealedBody {
+		if c.Body, err = c.decrypt(c.Body); err != nil {
+			return err
+		}
+	}
+	if c.Sender, err = c.Verify(); err != nil {
+		return err
+	}
+	c.account = c.Sender.Account
+	return nil
+}
+
+// decode reads the body.
+func (c *call) decode(into any) error {
+	if err := json.Unmarshal(c.Body, into); err != nil {
 		return s3.E(s3.InvalidRequest, "The body is not the JSON that this request needs. Send it with mc, or with a MinIO SDK.")
 	}
 	return nil

@@ -11,9 +11,6 @@ import (
 	"ashlar/s3gw/minioapi"
 )
 
-// origin marks what mc has created, so that an import does not take it for its own.
-const origin = "mc"
-
 // place is where IAM has something, or would have it.
 type place struct {
 	// shown is the name that mc sees.
@@ -141,7 +138,7 @@ func (c *call) demand(p *principal, actions ...string) error {
 
 // create stores a principal that does not exist.
 func (c *call) create(p *principal, inline ...*directory.Document) (err error) {
-	p.row, err = c.Directory.Create(c.ctx, c.account, p.sort, &directory.Principal{Name: p.name, Path: p.path, Origin: origin, Inline: inline})
+	p.row, err = c.Directory.Create(c.ctx, c.account, p.sort, &directory.Principal{Name: p.name, Path: p.path, Origin: minioapi.Origin, Inline: inline})
 	return racedIfExists(err)
 }
 

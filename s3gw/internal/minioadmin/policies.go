@@ -104,7 +104,7 @@ func (m *managed) params() map[string]string {
 }
 
 func (c *call) createPolicy(m managed, text string) error {
-	_, err := c.Directory.CreateMarkedPolicy(c.ctx, c.account, m.name, m.path, "", text, directory.Mark{Origin: origin})
+	_, err := c.Directory.CreateMarkedPolicy(c.ctx, c.account, m.name, m.path, "", text, directory.Mark{Origin: minioapi.Origin})
 	return racedIfExists(err)
 }
 

@@ -15,8 +15,8 @@ type Route struct {
 	Path    string
 	HasBody bool
 	// action is MinIO's permission, without "admin:".
-	action                   string
-	sealsResponse, noContent bool
+	action                               string
+	sealedBody, sealsResponse, noContent bool
 	// serve returns what becomes the response's JSON, or nil.
 	serve func(*call) (any, error)
 }
@@ -27,7 +27,7 @@ var Routes = []Route{
 	{Name: "GetBucketQuota", Method: "GET", Path: "get-bucket-quota", action: "GetBucketQuota", serve: getQuota},
 	{Name: "SetBucketQuota", Method: "PUT", Path: "set-bucket-quota", action: "SetBucketQuota", HasBody: true, serve: setQuota},
 
-	{Name: "AddUser", Method: "PUT", Path: "add-user", action: "CreateUser", HasBody: true, serve: addUser},
+	{Name: "AddUser", Method: "PUT", Path: "add-user", action: "CreateUser", HasBody: true, sealedBody: true, serve: addUser},
 	{Name: "ListUsers", Method: "GET", Path: "list-users", action: "ListUsers", sealsResponse: true, serve: listUsers},
 	{Name: "GetUser", Method: "GET", Path: "user-info", action: "GetUser", serve: getUser},
 	{Name: "SetUserStatus", Method: "PUT", Path: "set-user-status", action: "EnableUser", serve: setUserStatus},
@@ -40,17 +40,17 @@ var Routes = []Route{
 	{Name: "AddPolicy", Method: "PUT", Path: "add-canned-policy", action: "CreatePolicy", HasBody: true, serve: addPolicy},
 	{Name: "ListPolicies", Method: "GET", Path: "list-canned-policies", action: "ListUserPolicies", serve: listPolicies},
 	{Name: "GetPolicy", Method: "GET", Path: "info-canned-policy", action: "GetPolicy", serve: getPolicy},
-	{Name: "AttachPolicy", Method: "POST", Path: "idp/builtin/policy/attach", action: "UpdatePolicyAssociation", HasBody: true, sealsResponse: true, serve: attachPolicies},
+	{Name: "AttachPolicy", Method: "POST", Path: "idp/builtin/policy/attach", action: "UpdatePolicyAssociation", HasBody: true, sealedBody: true, sealsResponse: true, serve: attachPolicies},
 	{Name: "ListPolicyEntities", Method: "GET", Path: "idp/builtin/policy-entities", action: "ListUserPolicies", sealsResponse: true, serve: listPolicyEntities},
-	{Name: "DetachPolicy", Method: "POST", Path: "idp/builtin/policy/detach", action: "UpdatePolicyAssociation", HasBody: true, sealsResponse: true, serve: detachPolicies},
+	{Name: "DetachPolicy", Method: "POST", Path: "idp/builtin/policy/detach", action: "UpdatePolicyAssociation", HasBody: true, sealedBody: true, sealsResponse: true, serve: detachPolicies},
 	{Name: "SetPolicy", Method: "PUT", Path: "set-user-or-group-policy", action: "AttachUserOrGroupPolicy", serve: setPolicies},
 
-	{Name: "AddServiceAccount", Method: "PUT", Path: "add-service-account", action: "CreateServiceAccount", HasBody: true, sealsResponse: true, serve: addAccount},
+	{Name: "AddServiceAccount", Method: "PUT", Path: "add-service-account", action: "CreateServiceAccount", HasBody: true, sealedBody: true, sealsResponse: true, serve: addAccount},
 	{Name: "ListServiceAccounts", Method: "GET", Path: "list-service-accounts", action: "ListServiceAccounts", sealsResponse: true, serve: listAccounts},
 	{Name: "ListAccessKeys", Method: "GET", Path: "list-access-keys-bulk", action: "ListServiceAccounts", sealsResponse: true, serve: listAccessKeys},
 	{Name: "GetServiceAccount", Method: "GET", Path: "info-service-account", action: "ListServiceAccounts", sealsResponse: true, serve: getAccount},
 	{Name: "GetAccessKey", Method: "GET", Path: "info-access-key", action: "ListServiceAccounts", sealsResponse: true, serve: getAccessKey},
-	{Name: "UpdateServiceAccount", Method: "POST", Path: "update-service-account", action: "UpdateServiceAccount", HasBody: true, noContent: true, serve: updateAccount},
+	{Name: "UpdateServiceAccount", Method: "POST", Path: "update-service-account", action: "UpdateServiceAccount", HasBody: true, sealedBody: true, noContent: true, serve: updateAccount},
 
 	{Name: "DeleteServiceAccount", Method: "DELETE", Path: "delete-service-account", action: "RemoveServiceAccount", noContent: true, serve: deleteAccount},
 	{Name: "RemoveUser", Method: "DELETE", Path: "remove-user", action: "DeleteUser", serve: removeUser},

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/minioapi"
 	"ashlar/s3gw/s3"
 )
 
@@ -29,7 +30,7 @@ func addUser(c *call) (any, error) {
 		}
 	}
 	var body struct{ SecretKey, Status string }
-	if err := c.open(&body); err != nil {
+	if err := c.decode(&body); err != nil {
 		return nil, err
 	}
 	status := cmp.Or(body.Status, enabled)
@@ -38,7 +39,7 @@ func addUser(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	key := directory.ImportedKey{ID: name, Secret: body.SecretKey, Origin: origin, Inactive: status == disabled}
+	key := directory.ImportedKey{ID: name, Secret: body.SecretKey, Origin: minioapi.Origin, Inactive: status == disabled}
 	if err := c.checkUserKey(p, key); err != nil {
 		return nil, err
 	}
