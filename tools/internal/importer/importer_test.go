@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/s3gw/minioapi"
 	"ashlar/s3gw/s3client"
 	"ashlar/tools/identity"
 	"ashlar/tools/internal/importplan"
@@ -316,6 +317,19 @@ func TestUsers(t *testing.T) {
 	wantAccess(t, to)
 	denied("taken", "plain/a")
 	denied("ldap", "plain/a")
+
+	// A service account from mc follows its user's status at the source.
+	_, err = client(to).ImportKey(t.Context(), "bob", identity.ImportedKey{ID: "own", Secret: "own-secret", Origin: minioapi.Origin})
+	must(t, err)
+	enabled := files["users"]
+	files["users"] = strings.Replace(enabled, user("bob", "enabled"), user("bob", "disabled"), 1)
+	apply()
+	denied("own", "plain/a")
+	files["users"] = enabled
+	apply()
+	_, _, err = to.as("own", "own-secret").try("GET", "plain/a", "")
+	must(t, err)
+
 	if _, err := client(to.as("eve", "eve-secret")).ListUsers(t.Context()); err == nil || !strings.Contains(err.Error(), "AccessDenied") {
 		t.Errorf(`"Action": "*" administers users: %v`, err)
 	}

@@ -29,6 +29,7 @@ type planned struct {
 	policies, groups []string // names at MinIO, sorted
 	disabled         bool     // of a group
 	root, dormant    bool     // of a user
+	inactive         bool     // of a user that is disabled at the source
 	keys             []identity.ImportedKey
 }
 
@@ -55,7 +56,7 @@ func (r *Part) translate() {
 	}
 	dormant := r.usesLDAP()
 	for name, u := range r.users {
-		users[name] = &planned{policies: r.attached(r.userPolicies[name]), dormant: dormant}
+		users[name] = &planned{policies: r.attached(r.userPolicies[name]), inactive: u.Status != "enabled", dormant: dormant}
 		users[name].keys = []identity.ImportedKey{{ID: name, Secret: u.SecretKey, Inactive: u.Status != "enabled"}}
 	}
 	for name, g := range sorted(r.groups) {

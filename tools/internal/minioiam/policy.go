@@ -101,10 +101,15 @@ func (t *translation) keep(s statement) {
 	t.kept = append(t.kept, s)
 }
 
-// keepMinIO adds the part of a statement of MinIO that concerns S3.
+// keepMinIO adds the part of a statement of MinIO that concerns S3, and its denials of the admin API.
 func (t *translation) keepMinIO(s statement) {
-	if s.Effect == "Allow" && slices.ContainsFunc(s.Action, func(a string) bool { return strings.HasPrefix(a, "admin:") }) {
+	admin := slices.DeleteFunc(slices.Clone(s.Action), func(a string) bool { return !strings.HasPrefix(a, "admin:") })
+	switch {
+	case len(admin) == 0:
+	case s.Effect == "Allow":
 		t.note("mc admin", "its actions were left out: attach AdministratorAccess")
+	case t.kind == policy.Identity: // only a denial keeps a user from changing its secret or creating service accounts
+		t.keep(statement{Effect: s.Effect, Action: admin, Resource: list{"*"}, Condition: s.Condition})
 	}
 	hadResources := len(s.Resource) > 0
 	s.Action = slices.DeleteFunc(s.Action, func(a string) bool {

@@ -49,3 +49,16 @@ func TestConditionOnAVersionIDOnlyNarrows(t *testing.T) {
 		t.Errorf("%s %q %v", doc, notes, err)
 	}
 }
+
+func TestDenialOfAdminActionsIsKept(t *testing.T) {
+	for _, condition := range []string{"", `,"Condition":{"StringEquals":{"unknown":"x"}}`} {
+		doc, _, err := identityPolicy([]byte(`{"Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"arn:aws:s3:::*"},
+			{"Effect":"Deny","Action":["admin:CreateServiceAccount","admin:CreateUser"]`+condition+`}]}`), false, bucketNames{})
+		p, _ := policy.Parse([]byte(doc), policy.Identity, "")
+		create := &policy.Request{Action: "iam:CreateAccessKey", MinIO: policy.MinIOView{Action: "admin:CreateServiceAccount"}}
+		read := &policy.Request{Action: "s3:GetObject", Resource: "arn:aws:s3:::web/x"}
+		if err != nil || p.Evaluate(create) != policy.Deny || p.Evaluate(read) != policy.Allow {
+			t.Errorf("%s %v", doc, err)
+		}
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"ashlar/s3gw/minioapi"
 	"ashlar/tools/internal/reconcile"
 )
 
@@ -103,6 +104,10 @@ func (r *Part) planUser(source string, p *planned) {
 	want := r.principal(p)
 	want.Inline = []reconcile.InlineSet{{Field: fieldInline, Documents: map[string]string{rootPolicy: p.document}}}
 	want.Suspension, want.Suspended = suspendedPolicy, p.err != nil
+	if p.inactive && p.has != nil && slices.ContainsFunc(p.has.Keys, func(k reconcile.ListedKey) bool { return k.Origin == minioapi.Origin }) {
+		want.Suspended = true // the import leaves the status of those keys alone
+		r.report(Changed, kindUser.Item(source), "it is suspended, because it is disabled at the source and has service accounts from here")
+	}
 	if p.err == nil {
 		want.Keys = r.wantedKeys(p)
 	}
