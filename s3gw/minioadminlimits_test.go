@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"ashlar"
 	"ashlar/placement/health"
@@ -151,4 +152,21 @@ func TestAdminInfoReportsNoFalseHealth(t *testing.T) {
 			t.Errorf("%+v: %s, want %s", cluster, a.body, want)
 		}
 	}
+}
+
+func TestPolicyFromMCLimitsLifetimes(t *testing.T) {
+	w, _ := minioTown(t)
+	w.mc(t, rootOfHome, "PUT", "add-canned-policy?name=p", policyOfStatements(
+		`{"Effect":"Deny","Action":"admin:*","Condition":{"NumericGreaterThan":{"svc:DurationSeconds":"7200"}}}`,
+		`{"Effect":"Deny","Action":"sts:AssumeRole","Condition":{"NumericGreaterThan":{"sts:DurationSeconds":"7200"}}}`)).has(t, 200)
+	in := func(d time.Duration) string { return `"` + time.Now().Add(d).UTC().Format(time.RFC3339) + `"` }
+	ann, admin := w.mcUser(t, "ann", "p"), w.mcUser(t, "admin", "p", "consoleAdmin")
+	w.mcAccount(t, ann, "", "key", `,"expiration":`+in(time.Hour)).has(t, 200)
+	w.mcAccount(t, ann, "", "long", "").has(t, 403)
+	for _, late := range []string{in(3 * time.Hour), `"1970-01-01T00:00:00Z"`} {
+		w.mcAccount(t, ann, "", "long", `,"expiration":`+late).has(t, 403)
+		w.mc(t, admin, "POST", "update-service-account?accessKey=key", sealed+`{"newExpiration":`+late+`}`).has(t, 403)
+	}
+	w.api(t, ann, "AssumeRole").wants(t, 200, "")
+	w.api(t, ann, "AssumeRole", "DurationSeconds", "7201").wants(t, 403, "AccessDenied")
 }

@@ -169,7 +169,7 @@ func (p *minioPolicy) question(r *Request) minioQuestion {
 	writes := op == "PutObject" || op == "PostObject" || op == "CopyObject" || op == "CreateMultipartUpload"
 	private := strings.HasSuffix(asked, "acl") && slices.Equal(r.values("s3:x-amz-acl"), []string{"private"})
 	switch {
-	case strings.HasPrefix(asked, adminPrefix) && !p.ofBucket:
+	case (strings.HasPrefix(asked, adminPrefix) || r.MinIO.Action == MinIOAssumeRole) && !p.ofBucket:
 		q.action, q.resource = asked, ""
 	case !strings.HasPrefix(asked, "s3:"), op == "PutObjectRetention" && p.ofBucket:
 		q.action = ""
@@ -231,6 +231,9 @@ func (s *minioStatement) applies(q *minioQuestion) bool {
 	if strings.HasPrefix(q.action, adminPrefix) {
 		return s.appliesToAdmin(q)
 	}
+	if q.MinIO.Action == MinIOAssumeRole {
+		return s.namesService("sts:", q.action) && s.holds(q, false)
+	}
 	if !s.hasAction(q.action) && !(s.deny && q.alsoDenied != "" && s.hasAction(q.alsoDenied)) ||
 		q.Named && !s.deny && !s.names(q.Request) || !s.hasResource(q) {
 		return false
@@ -243,16 +246,23 @@ func (s *minioStatement) applies(q *minioQuestion) bool {
 	return s.holds(q, false) && s.holds(q, true)
 }
 
+// MinIOAssumeRole as MinIOView.Action asks for AssumeRole without a role. Such a document has no say on real roles.
+const MinIOAssumeRole = "sts:AssumeRole"
+
 // adminPrefix begins the actions of MinIO's admin API.
 const adminPrefix = "admin:"
 
 // appliesToAdmin ignores the resources of a statement that names the admin API. No other statement
 // allows that API, so that a policy for all of S3 with the action * makes nobody an administrator.
 func (s *minioStatement) appliesToAdmin(q *minioQuestion) bool {
-	named := !s.notActions && slices.ContainsFunc(s.actions, func(p pattern) bool {
-		return strings.HasPrefix(p.example(&Request{}), adminPrefix) && p.match(q.action, nil)
+	return (s.namesService(adminPrefix, q.action) || s.deny && s.hasAction(q.action) && s.hasResource(q)) && s.holds(q, false)
+}
+
+// namesService reports whether the statement has the action through a pattern that begins with its service.
+func (s *minioStatement) namesService(prefix, action string) bool {
+	return !s.notActions && slices.ContainsFunc(s.actions, func(p pattern) bool {
+		return strings.HasPrefix(p.example(&Request{}), prefix) && p.match(action, nil)
 	})
-	return (named || s.deny && s.hasAction(q.action) && s.hasResource(q)) && s.holds(q, false)
 }
 
 // minioOnly are the actions that MinIO accepts in a policy besides those of minioActions.

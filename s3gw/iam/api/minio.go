@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"strconv"
 
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
@@ -33,12 +34,14 @@ func assumeSelf(q *query, w *s3.Writer) error {
 	if !who.Issued.IsZero() || who.ServiceAccount || who.Scope != nil {
 		return s3.E(s3.AccessDenied, "AssumeRole without a role needs a user's own access key: not temporary credentials, a service account, or a key with a policy.")
 	}
-	if who.Judge(q.question(who, "sts:AssumeRole", subject{arn: who.ARN})) == policy.Deny {
-		return notAuthorized(who, "sts:AssumeRole", who.ARN)
-	}
 	seconds, err := q.number("DurationSeconds", directory.SessionSecondsDefault, directory.SessionSecondsMin, selfSessionMax)
 	if err != nil {
 		return err
+	}
+	q.atMinIO = policy.MinIOAssumeRole
+	on := subject{arn: who.ARN, values: map[string][]string{"sts:durationseconds": {strconv.Itoa(seconds)}}}
+	if who.Judge(q.question(who, "sts:AssumeRole", on)) == policy.Deny {
+		return notAuthorized(who, "sts:AssumeRole", who.ARN)
 	}
 	claims := session.Claims{Sort: session.OfUser, Account: q.account.Canonical, Parent: q.AccessKey, ParentImported: who.KeyImported}
 	if who.Kind == iam.Root {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"crypto/rand"
 	"encoding/json"
+	"math"
+	"strconv"
 	"time"
 
 	"ashlar/s3gw/iam"
@@ -62,6 +64,22 @@ func (c *call) expirationOf(t time.Time) (time.Time, error) {
 	return t.Truncate(time.Second).UTC(), nil
 }
 
+// setLifetime gives policies the condition key svc:DurationSeconds. A key that never expires
+// exceeds every limit.
+func (c *call) setLifetime(expires time.Time) {
+	seconds := int64(math.MaxInt64)
+	if !expires.IsZero() && !expires.Equal(never) {
+		seconds = expires.Unix() - c.Now().Unix()
+	}
+	ofRequest := c.Value
+	c.Value = func(key string) []string {
+		if key == "svc:durationseconds" {
+			return []string{strconv.FormatInt(seconds, 10)}
+		}
+		return ofRequest(key)
+	}
+}
+
 func timeDetail(t time.Time) string {
 	if t.IsZero() {
 		return ""
@@ -86,6 +104,7 @@ func addAccount(c *call) (any, error) {
 		return nil, err
 	}
 	c.record(p.shown, "AccessKeyId", key.ID, "Expiration", timeDetail(body.Expiration))
+	c.setLifetime(body.Expiration)
 	if key.Ordinary, err = c.permitNewAccount(p); err != nil {
 		return nil, err
 	}
@@ -167,16 +186,19 @@ func (c *call) findAccount(permit func(*principal, ...string) error, actions ...
 }
 
 func updateAccount(c *call) (any, error) {
-	p, _, err := c.findAccount(c.permitOn, "UpdateAccessKey")
-	if err != nil {
-		return nil, err
-	}
 	var body struct {
 		NewPolicy                                                    json.RawMessage
 		NewSecretKey, NewStatus, NewName, NewDescription, NewComment string
 		NewExpiration                                                *time.Time
 	}
 	if err := c.decode(&body); err != nil {
+		return nil, err
+	}
+	if body.NewExpiration != nil {
+		c.setLifetime(*body.NewExpiration)
+	}
+	p, _, err := c.findAccount(c.permitOn, "UpdateAccessKey")
+	if err != nil {
 		return nil, err
 	}
 	if string(body.NewPolicy) == "null" {
