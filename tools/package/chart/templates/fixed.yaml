@@ -30,6 +30,7 @@ applied some. So Helm compares them with the installation first. What it finds n
   {{- end }}
 {{- end }}
 # Tools that only render the chart find no installation. For them, Kubernetes rejects a change of this.
+# That includes a further key: a later version that needs one must give the ConfigMap another name.
 apiVersion: v1
 kind: ConfigMap
 metadata:
