@@ -13,7 +13,6 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 
@@ -33,7 +32,7 @@ type model struct {
 type shard struct {
 	index   uint64
 	rows    map[string]meta.Row
-	keys    []string // of rows, sorted
+	keys    sortedKeys // of rows
 	answers map[ashlar.RequestID]answer
 }
 
@@ -99,8 +98,7 @@ func (m *model) Scan(ctx context.Context, id ashlar.ShardID, req meta.ScanReques
 	}
 	var page meta.ScanPage
 	var skip string // a prefix whose first row was returned
-	first, _ := slices.BinarySearch(s.keys, string(req.Start))
-	for _, key := range s.keys[first:] {
+	for key := range s.keys.from(string(req.Start)) {
 		if len(req.End) > 0 && key >= string(req.End) {
 			break
 		}
@@ -214,12 +212,7 @@ func (s *shard) apply(txn *meta.Txn) answer {
 		}
 	}
 	for key, row := range writes {
-		switch at, listed := slices.BinarySearch(s.keys, key); {
-		case row == nil && listed:
-			s.keys = slices.Delete(s.keys, at, at+1)
-		case row != nil && !listed:
-			s.keys = slices.Insert(s.keys, at, key)
-		}
+		s.keys.set(key, row != nil)
 		if row == nil {
 			delete(s.rows, key)
 		} else {
