@@ -85,6 +85,7 @@ type Client struct {
 	closed    bool
 
 	unreachable atomic.Pointer[func() []ashlar.HostID]
+	site        atomic.Pointer[func() health.SiteReport]
 	gateway     atomic.Pointer[func() health.GatewayReport]
 	stalled     atomic.Pointer[func() string]
 	failing     atomic.Pointer[func() string]
@@ -188,6 +189,9 @@ func (c *Client) self() health.Service {
 	}
 	if failing := c.failing.Load(); failing != nil {
 		s.Gateway.FailingJob = (*failing)()
+	}
+	if site := c.site.Load(); site != nil {
+		s.Gateway.Site = (*site)()
 	}
 	if missing := c.missing.Load(); missing != nil {
 		s.Gateway.MissingShard = (*missing)()

@@ -21,6 +21,9 @@ func (c *Client) ReportFailingJob(report func() string) { c.failing.Store(&repor
 // ReportMissingShard does the same for a bucket with a shard that the map lacks.
 func (c *Client) ReportMissingShard(report func() health.BucketShard) { c.missing.Store(&report) }
 
+// ReportSite does the same for a pair of sites.
+func (c *Client) ReportSite(report func() health.SiteReport) { c.site.Store(&report) }
+
 // BackedUp records that a backup was completed now. BACKUP_OLD is raised if no other follows
 // within maxAge.
 func (c *Client) BackedUp(ctx context.Context, maxAge time.Duration) error {

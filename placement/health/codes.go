@@ -76,6 +76,9 @@ const (
 
 	RecoveryUnfinished = "RECOVERY_UNFINISHED"
 	ProvisionFailed    = "PROVISION_FAILED"
+
+	SiteBehind    = "SITE_BEHIND"
+	SiteConflicts = "SITE_CONFLICTS"
 )
 
 // Names lists the codes, the gravest first.
@@ -115,6 +118,8 @@ func Names() []string {
 		QuorumNearFull,
 		StateDirFull,
 		JournalBehind,
+		SiteBehind,
+		SiteConflicts,
 		LinkDown,
 		HostSlow,
 		ClockSkew,
@@ -184,6 +189,7 @@ func raise(m *topology.Map, f Facts, t *seats, st *Status, shared []machine) []C
 	r.partitions()
 	r.jobs()
 	r.provisioning()
+	r.sites()
 	r.backups()
 	r.versions()
 	r.adviseUpgrade()
@@ -211,7 +217,7 @@ func (r *raiser) note() { r.out[len(r.out)-1].Note = true }
 // wantsAction reports whether somebody should do something about a note, when convenient.
 func (c Code) wantsAction() bool {
 	return c.Code == HostOut || c.Code == DiskReplace || c.Code == DiskUnused || c.Code == MovesStalled || c.Code == VersionsMixed || c.Code == KeyringsDiffer ||
-		c.Code == JobFailing
+		c.Code == JobFailing || c.Code == SiteConflicts
 }
 
 // service raises what stops the cluster from serving.

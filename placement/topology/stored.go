@@ -20,6 +20,8 @@ const (
 	StoresFallbackKeys
 	// StoresAuditedBuckets: the object requests of a bucket must be recorded.
 	StoresAuditedBuckets
+	// StoresSitePair: the cluster is or was one of two sites, so it may have to reject or log writes.
+	StoresSitePair
 )
 
 // storedFormats says who must understand each format. Gateways must understand all.
@@ -35,6 +37,7 @@ var storedFormats = []struct {
 	{StoresMinIOPolicies, "policies with MinIO's rules", Level4, false},
 	{StoresFallbackKeys, "secrets that are sealed without a keyring", Level4, false},
 	{StoresAuditedBuckets, "buckets whose requests are audited", Level4, false},
+	{StoresSitePair, "a pair of sites", Level5, true},
 }
 
 // String names the formats for people.

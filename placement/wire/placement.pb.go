@@ -987,6 +987,8 @@ type GatewayReport struct {
 	MissingShardBucket string                 `protobuf:"bytes,10,opt,name=missing_shard_bucket,json=missingShardBucket,proto3" json:"missing_shard_bucket,omitempty"`
 	MissingShard       uint32                 `protobuf:"varint,11,opt,name=missing_shard,json=missingShard,proto3" json:"missing_shard,omitempty"`
 	Provisioning       string                 `protobuf:"bytes,12,opt,name=provisioning,proto3" json:"provisioning,omitempty"`
+	SiteBehind         string                 `protobuf:"bytes,13,opt,name=site_behind,json=siteBehind,proto3" json:"site_behind,omitempty"`
+	SiteConflicts      bool                   `protobuf:"varint,14,opt,name=site_conflicts,json=siteConflicts,proto3" json:"site_conflicts,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -1103,6 +1105,20 @@ func (x *GatewayReport) GetProvisioning() string {
 		return x.Provisioning
 	}
 	return ""
+}
+
+func (x *GatewayReport) GetSiteBehind() string {
+	if x != nil {
+		return x.SiteBehind
+	}
+	return ""
+}
+
+func (x *GatewayReport) GetSiteConflicts() bool {
+	if x != nil {
+		return x.SiteConflicts
+	}
+	return false
 }
 
 // Term is the time in which a certificate is good.
@@ -6995,7 +7011,7 @@ const file_placement_proto_rawDesc = "" +
 	"\n" +
 	"map_format\x18\x0f \x01(\rR\tmapFormat\x12\x14\n" +
 	"\x05level\x18\x10 \x01(\rR\x05level\x12\x18\n" +
-	"\amachine\x18\x11 \x01(\tR\amachine\"\xba\x03\n" +
+	"\amachine\x18\x11 \x01(\tR\amachine\"\x82\x04\n" +
 	"\rGatewayReport\x12\x18\n" +
 	"\akeyring\x18\x01 \x01(\tR\akeyring\x12\x19\n" +
 	"\broot_key\x18\x02 \x01(\tR\arootKey\x12\x1b\n" +
@@ -7010,7 +7026,10 @@ const file_placement_proto_rawDesc = "" +
 	"\x14missing_shard_bucket\x18\n" +
 	" \x01(\tR\x12missingShardBucket\x12#\n" +
 	"\rmissing_shard\x18\v \x01(\rR\fmissingShard\x12\"\n" +
-	"\fprovisioning\x18\f \x01(\tR\fprovisioning\"X\n" +
+	"\fprovisioning\x18\f \x01(\tR\fprovisioning\x12\x1f\n" +
+	"\vsite_behind\x18\r \x01(\tR\n" +
+	"siteBehind\x12%\n" +
+	"\x0esite_conflicts\x18\x0e \x01(\bR\rsiteConflicts\"X\n" +
 	"\x04Term\x12&\n" +
 	"\x0ffrom_unix_nanos\x18\x01 \x01(\x03R\rfromUnixNanos\x12(\n" +
 	"\x10until_unix_nanos\x18\x02 \x01(\x03R\x0euntilUnixNanos\"\x8a\x02\n" +

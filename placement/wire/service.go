@@ -47,13 +47,15 @@ func fromGateway(g health.GatewayReport) *GatewayReport {
 	valid := func(s string) string { return strings.ToValidUTF8(s, "?") } // or the watch could not be encoded
 	return &GatewayReport{Keyring: g.Keyring, RootKey: g.RootKey, KeyNames: valid(g.KeyNames), Problem: valid(g.Problem), Waiting: valid(g.Waiting), Https: fromTerm(g.HTTPS),
 		StalledPartition: valid(g.StalledPartition), FailingJob: valid(g.FailingJob), KeyringMismatch: valid(g.KeyringMismatch),
-		MissingShardBucket: valid(g.MissingShard.Bucket), MissingShard: uint32(g.MissingShard.Shard), Provisioning: valid(g.Provisioning)}
+		MissingShardBucket: valid(g.MissingShard.Bucket), MissingShard: uint32(g.MissingShard.Shard), Provisioning: valid(g.Provisioning),
+		SiteBehind: valid(g.Site.Behind), SiteConflicts: g.Site.Conflicts}
 }
 
 func toGateway(w *GatewayReport) health.GatewayReport {
 	return health.GatewayReport{Keyring: w.GetKeyring(), RootKey: w.GetRootKey(), KeyNames: w.GetKeyNames(), Problem: w.GetProblem(), Waiting: w.GetWaiting(), HTTPS: toTerm(w.GetHttps()),
 		StalledPartition: w.GetStalledPartition(), FailingJob: w.GetFailingJob(), KeyringMismatch: w.GetKeyringMismatch(), Provisioning: w.GetProvisioning(),
-		MissingShard: health.BucketShard{Bucket: w.GetMissingShardBucket(), Shard: ashlar.ShardID(w.GetMissingShard())}}
+		MissingShard: health.BucketShard{Bucket: w.GetMissingShardBucket(), Shard: ashlar.ShardID(w.GetMissingShard())},
+		Site:         health.SiteReport{Behind: w.GetSiteBehind(), Conflicts: w.GetSiteConflicts()}}
 }
 
 func fromTerm(t health.Term) *Term {

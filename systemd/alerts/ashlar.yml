@@ -208,6 +208,16 @@ groups:
             docs/reference/health-codes.md#split_stalled, docs/reference/health-codes.md#job_failing and
             docs/reference/health-codes.md#provision_failed.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlargatewayattention
+      - alert: AshlarSiteAttention
+        expr: max without (instance) (ashlar_health{code=~"SITE_BEHIND|SITE_CONFLICTS",severity!=""}) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.code }}: the pair of sites needs attention'
+          description: The standby site is behind, neither site accepts writes, or both have accepted changes that conflict.
+          remedy: >-
+            `ashlar site status` shows up to when the standby is complete, and why. See docs/tasks/standby.md.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarsiteattention
       - alert: AshlarBackupOld
         expr: max without (instance) (ashlar_health{code="BACKUP_OLD",severity!=""}) > 0
         for: 1h
