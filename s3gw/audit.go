@@ -20,7 +20,7 @@ const settingAudit = store.AuditSetting
 // changes reports whether a route can change anything but objects. A new one counts by its method.
 func (r *route) changes() bool {
 	return r.method != http.MethodGet && r.method != http.MethodHead && r.on != onObject &&
-		r.op != "PostObject" && r.op != "DeleteObjects" && r.op != opBulkWrite && r.op != "DryRunBucketChange"
+		r.op != "PostObject" && r.op != "DeleteObjects" && r.op != opBulkWrite && r.op != "DryRunBucketChange" && r.op != opSitePeer
 }
 
 func (r *route) auditAction() string {

@@ -106,8 +106,8 @@ var changing = map[string]string{
 	"DryRunBucketChange": "=ownershipControls&method=PUT&bucket=logs", "PutBucketReads": "=stale", "SetBucketChanges": "=start", "SetBucketSearch": "=start",
 }
 
-// rejectedChanges cannot succeed here: there is no such configuration, or no keyring.
-var rejectedChanges = nameSet(`DeleteBucketAnalyticsConfiguration DeleteBucketIntelligentTieringConfiguration DeleteBucketMetricsConfiguration PutBucketEncryption`)
+// rejectedChanges cannot succeed here: there is no such configuration, no keyring, or no other site.
+var rejectedChanges = nameSet(`DeleteBucketAnalyticsConfiguration DeleteBucketIntelligentTieringConfiguration DeleteBucketMetricsConfiguration PutBucketEncryption ManageSites`)
 
 // What a route changed is read from the transactions, not from the table that decides what is recorded.
 func TestEveryRouteIsAudited(t *testing.T) {
@@ -141,7 +141,8 @@ func TestEveryRouteIsAudited(t *testing.T) {
 		if rt.changes() && a.status >= 300 && !rejectedChanges[rt.op] {
 			t.Errorf("%s needs an entry in changing: %s", rt.op, a.body)
 		}
-		if rt.on != onService || rt.method != "GET" && rt.op != "DryRunBucketChange" { // it only reads
+		// A dry run only reads. What the other site sends was recorded there, and changes of role have records of their own.
+		if rt.on != onService || rt.method != "GET" && rt.op != "DryRunBucketChange" && rt.op != opSitePeer {
 			want[a.header.Get("X-Amz-Request-Id")] = rt.auditAction()
 		}
 		if rt.op == "CreateBucket" || rt.op == "DeleteBucket" {

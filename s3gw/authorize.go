@@ -472,7 +472,7 @@ func (s *Server) onlyOperator(action string) bool {
 // ofTheGateway are the actions that show what all accounts do. The others' root keys
 // cannot allow them.
 var ofTheGateway = map[string]bool{"ashlar:ListAccounts": true, "ashlar:ManageAccounts": true,
-	"ashlar:TraceRequests": true, "ashlar:ManageAuditLog": true}
+	"ashlar:TraceRequests": true, "ashlar:ManageAuditLog": true, "ashlar:GetSiteStatus": true, manageSitesAction: true}
 
 // policyAdministration are the actions that nobody can take from the account of a
 // bucket, lest a policy locks everybody out for ever.

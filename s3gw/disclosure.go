@@ -56,7 +56,8 @@ func objectsUnder(bucket s3.Bucket, prefix string, actions ...[]string) (list []
 // disclosures lists what the request discloses beyond its own action.
 func (c *call) disclosures() []disclosure {
 	switch c.route.op {
-	case "TraceRequests", "GetAuditLog", "GetAuditSettings", "SetAuditSettings", "ListAccounts", "ManageAccount", "GetUsage":
+	case "TraceRequests", "GetAuditLog", "GetAuditSettings", "SetAuditSettings", "ListAccounts", "ManageAccount", "GetUsage",
+		"GetSiteStatus", "ManageSites", "ReportSites", opSitePeer:
 		return []disclosure{{right: right{action: "s3:ListAllMyBuckets"}}}
 	case "GetBucketChanges", "SearchBucket", "VerifyReplication":
 		return keysUnder(c.bucket, c.query.Value("prefix"))

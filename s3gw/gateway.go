@@ -386,7 +386,7 @@ func Main(ctx context.Context, cfg Config, log *slog.Logger) error {
 	opt.Credentials, opt.Keys, opt.Log, opt.Replication = root, keys, log, remotes
 	opt.Metrics, opt.Capacity, opt.Health = prometheus.DefaultRegisterer, place.Capacity, place.Status
 	opt.Quorum, opt.Placement, opt.Cluster, opt.Splits = place.Refresh, cfg.Placement, place, place
-	opt.ReportJobs, opt.Disturbances = place.ReportFailingJob, place.Disturbances
+	opt.ReportJobs, opt.ReportSite, opt.Disturbances = place.ReportFailingJob, place.ReportSite, place.Disturbances
 	return Run(ctx, doors, place.Map, registry, opt)
 }
 
@@ -468,6 +468,7 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	if users, ok := opt.Credentials.(*directory.Directory); ok && opt.providers != nil {
 		opt.signOn = signon.New(opt.providers, users, opt.Log)
 	}
+	opt.sites = opt.openSites(backend, storeOpt.RecordFormats)
 	gateway := New(opt) // before the jobs, which use its meter
 	var work sync.WaitGroup
 	ctx, cancel := context.WithCancel(ctx)
@@ -475,7 +476,12 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 		follow := opt.Keyring.Join(ring.Cluster{Meta: rows, Maps: maps, Status: opt.Health, Secrets: directory.SampleSealedKeys, Log: opt.Log})
 		work.Go(func() { follow(ctx) })
 	}
-	work.Go(func() { backend.RunLifecycle(ctx, lifecycleEvery(opt.LifecycleDay)) })
+	if opt.sites != nil {
+		work.Go(func() { opt.sites.Run(ctx) })
+	}
+	work.Go(func() {
+		gateway.whileNotStandby(ctx, func(ctx context.Context) { backend.RunLifecycle(ctx, lifecycleEvery(opt.LifecycleDay)) })
+	})
 	if status := opt.status(); status != nil {
 		rewrites := &rewrite.Cluster{Store: backend, Meta: rows, Maps: maps, Status: status, Log: opt.Log}
 		work.Go(func() { rewrites.Run(ctx, lifecycleEvery(opt.LifecycleDay)) })
@@ -497,7 +503,9 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	if opt.signOn != nil {
 		work.Go(func() {
 			workers := append(opt.signOn.Workers(backend.Jobs()), backend.Jobs().Worker(opt.signOn.GroupsJob()))
-			withKeys(ctx, func(ctx context.Context) { job.RunAll(ctx, workers...) })
+			withKeys(ctx, func(ctx context.Context) {
+				gateway.whileNotStandby(ctx, func(ctx context.Context) { job.RunAll(ctx, workers...) })
+			})
 		})
 	}
 	opt.consoleGateway = gateway.forConsole(&opt, doors)

@@ -30,7 +30,7 @@ func TestManualNamesEveryMetric(t *testing.T) {
 	inventory.NewMetrics(reg)
 	newMetrics(reg).observe("GetObject", "OK", time.Second)
 	reg.MustRegister(storeMetrics(s)...)
-	reg.MustRegister(localMetric(func() int { return 1 }))
+	reg.MustRegister(localMetric(func() int { return 1 }), siteMetric(time.Now))
 	reg.MustRegister(queueMetrics(s, "lake")...)
 	reg.MustRegister(clusterMetrics{func(context.Context) (health.Status, error) {
 		return health.Status{Scrub: &health.Scrub{}, Room: &health.Room{}}, nil

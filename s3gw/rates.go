@@ -199,6 +199,9 @@ func (c *call) payer() string {
 // was authorised, so that nobody uses up what is others'.
 func (c *call) admitUser() error {
 	c.user = c.payer()
+	if err := c.admitAtSite(); err != nil {
+		return err
+	}
 	if err := tooFast(c.s.userRates.admit(c.user, c.s.now())); err != nil {
 		return err
 	}

@@ -284,6 +284,7 @@ func TestRefusedBodies(t *testing.T) {
 func TestGoodCalls(t *testing.T) {
 	excuses := map[string]string{
 		"ListAccounts": "NotImplemented", "ManageAccount": "InvalidArgument", "GetUsage": "NotImplemented", // there is no directory
+		"GetSiteStatus": "NotImplemented", "ManageSites": "NotImplemented", "ReportSites": "NotImplemented", opSitePeer: "NotImplemented",
 		"DeleteBucket": "BucketNotEmpty", "GetBucketOwnershipControls": "OwnershipControlsNotFoundError", "PostObject": "MalformedPOSTRequest", "PutBucketEncryption": "KMS.NotFoundException",
 		"GetBucketPolicy": "NoSuchBucketPolicy", "GetBucketPolicyStatus": "NoSuchBucketPolicy", "GetBucketTagging": "NoSuchTagSet",
 		"GetBucketLifecycleConfiguration": "NoSuchLifecycleConfiguration", "GetBucketEncryption": "ServerSideEncryptionConfigurationNotFoundError",

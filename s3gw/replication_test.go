@@ -4,10 +4,13 @@ import (
 	"encoding/base64"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
 	"ashlar/s3gw/iam"
+	"ashlar/s3gw/internal/pair"
+	"ashlar/s3gw/replication"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/store"
 )
@@ -304,4 +307,48 @@ func TestTargetKeepsNoVersionsOfFolders(t *testing.T) {
 	a.await("failing 1 1")
 	a.must("PUT", "/bucket/folder/", "xy")
 	awaitTrue(t, "the advice fits the key", func() bool { return strings.Contains(fmt.Sprint(a.await("failing 2 3")), "rename the object") })
+}
+
+// Of two writes that did not see each other, one is reported, at the site whose write prevails.
+func TestTwoWayReplicationReportsConflicts(t *testing.T) {
+	t.Parallel()
+	east, west := newReplicaSite(t), newReplicaSite(t)
+	east.start(declare(t, false, west)).version(t, "Enabled")
+	west.start(declare(t, false, east)).version(t, "Enabled")
+	var ids []string
+	for _, s := range []*replicaSite{east, west} {
+		s.must("PUT", "/bucket?replication", replicationDoc(replicationRule("t0", "")))
+	}
+	ids = append(ids, east.must("PUT", "/bucket/lock", "east", "If-None-Match", "*"), west.must("PUT", "/bucket/lock", "west"))
+	east.must("PUT", "/bucket/calm", "one")
+	for _, s := range []*replicaSite{east, west} {
+		s.work(s.server.replicator)
+	}
+	east.await(upToDate)
+	west.must("PUT", "/bucket/calm", "two")
+	west.await(upToDate)
+
+	var found []*replication.Conflict
+	for _, s := range []*replicaSite{east, west} {
+		sites := pair.New(pair.Config{Store: s.server.replicas})
+		err := sites.Conflicts(t.Context(), func(line replication.SiteLine) error {
+			if c := line.Conflict; c != nil {
+				found = append(found, c)
+				return sites.Resolve(t.Context(), c.ID, true)
+			}
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	slices.Sort(ids)
+	if len(found) != 1 || found[0].Key != "lock" || !found[0].Conditional || found[0].Other.ID != ids[0] || found[0].Current.ID != ids[1] {
+		t.Fatalf("%+v", found)
+	}
+	west.await(upToDate)
+	east.await(upToDate)
+	if got, want := east.call("GET", "/bucket/lock", "").body, east.call("GET", "/bucket/lock?versionId="+ids[0], "").body; got != want {
+		t.Errorf("after the choice the key is %q, want %q", got, want)
+	}
 }

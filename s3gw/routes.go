@@ -9,6 +9,7 @@ import (
 	"ashlar/s3gw/bulk"
 	"ashlar/s3gw/changes"
 	"ashlar/s3gw/dryrun"
+	"ashlar/s3gw/replication"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/search"
@@ -37,6 +38,7 @@ const (
 	completeBody                 // a document; checksum headers are the object's
 	formFile                     // the file of a form, which reads its body itself
 	bulkBody                     // the objects of a bulk write
+	siteBody                     // a request of the other site, with up to a part of stored bytes
 )
 
 // route is one line of the table: everything that a request can ask for.
@@ -65,6 +67,10 @@ var routes = []route{
 	{op: "GetAuditLog", need: "ashlar:GetAuditLog", method: "GET", on: onService, sub: audit.Subresource, serve: getAuditLog},
 	{op: "GetAuditSettings", need: "ashlar:ManageAuditLog", method: "GET", on: onService, sub: audit.SettingsSubresource, serve: getAuditSettings},
 	{op: "SetAuditSettings", need: "ashlar:ManageAuditLog", method: "POST", on: onService, sub: audit.SettingsSubresource, serve: setAuditSettings},
+	{op: "GetSiteStatus", need: "ashlar:GetSiteStatus", method: "GET", on: onService, sub: replication.SiteSubresource, serve: onSites(getSiteStatus)},
+	{op: "ManageSites", need: manageSitesAction, method: "POST", on: onService, sub: replication.SiteSubresource, serve: onSites(manageSites)},
+	{op: "ReportSites", need: manageSitesAction, method: "GET", on: onService, sub: replication.SiteReportSubresource, serve: onSites(reportSites)},
+	{op: opSitePeer, need: manageSitesAction, method: "POST", on: onService, sub: replication.SitePeerSubresource, body: siteBody, serve: onSites(callSite)},
 	{op: "TraceRequests", need: "ashlar:TraceRequests", method: "GET", on: onService, sub: subTrace, serve: traceRequests},
 	{op: "DryRunBucketChange", need: "s3:ListAllMyBuckets", method: "PUT", on: onService, sub: dryrun.Subresource, body: xmlBody, serve: dryRunBucketChange},
 	{op: "GetImportTarget", need: "s3:ListAllMyBuckets", method: "GET", on: onService, sub: replicator.SubresourceImport, serve: getImportTarget},
@@ -182,7 +188,7 @@ var subresources = nameSet(`abac accelerate acl analytics annotation annotations
 	policyStatus publicAccessBlock renameObject replication requestPayment restore retention select session tagging torrent
 	uploadId uploads versioning versions website x-ashlar-changes x-ashlar-reads x-ashlar-trace
 	x-ashlar-accounts x-ashlar-usage x-ashlar-audit x-ashlar-audit-settings x-ashlar-bulk x-ashlar-dry-run x-ashlar-import x-ashlar-search
-	x-ashlar-replica x-ashlar-replication-resync x-ashlar-replication-status x-ashlar-replication-verify`)
+	x-ashlar-site x-ashlar-site-peer x-ashlar-site-report x-ashlar-replica x-ashlar-replication-resync x-ashlar-replication-status x-ashlar-replication-verify`)
 
 // misspelled are the names that pick what is written or deleted, without regard to case: S3's are exact.
 var misspelled = func() map[string]string {

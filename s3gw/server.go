@@ -47,7 +47,7 @@
 //	               control.go (S3 Control), unconfigured.go, dryrun.go (whether a change would be accepted)
 //	events, logs   notification.go, logging.go, accesslog.go, delivery.go, audit.go, auditroutes.go
 //	change feed    changes.go, search.go, inventory.go, inventorydelivery.go
-//	replication    replication.go, replicationstatus.go, replica.go (the receiving side)
+//	replication    replication.go, replicationstatus.go, replica.go (the receiving side), sites.go (a standby site)
 //	observability  metrics.go, tracing.go
 package s3gw
 
@@ -75,6 +75,7 @@ import (
 	"ashlar/s3gw/iam/api"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/internal/auditlog"
+	"ashlar/s3gw/internal/pair"
 	"ashlar/s3gw/internal/signon"
 	ring "ashlar/s3gw/keyring"
 	"ashlar/s3gw/notify/courier"
@@ -231,6 +232,9 @@ type Options struct {
 	Splits         SplitQuorum
 	// ReportJobs, if set, is given a function that names a background job of Run that keeps failing.
 	ReportJobs func(func() string)
+	// ReportSite does the same for a pair of sites.
+	ReportSite func(func() health.SiteReport)
+	sites      *pair.Service // set by Run
 	// Disturbances is that of store.Options, for the Backend of Run.
 	Disturbances func() (count uint64, complete bool)
 	// LifecycleDay is how long the lifecycle worker of Run takes a day to be; 24
@@ -284,6 +288,7 @@ type Server struct {
 	targets    []courier.Config
 	remotes    replicator.Targets
 	replicator *replicator.Replicator // nil unless the backend is a store
+	sites      *pair.Service          // nil unless Run made the gateway
 	accessLog  *accessLog
 	audit      *auditlog.Log // nil unless Run made the gateway
 	operator   string
@@ -368,7 +373,7 @@ func New(o Options) *Server {
 		Version2: &sigv4.Version2{Bucket: s.bucketOfHost, Steers: steers, LinksOnly: !o.SignatureV2},
 	})
 	s.metrics = newMetrics(o.Metrics)
-	s.accessLog, s.audit = newAccessLog(s), o.Audit
+	s.accessLog, s.audit, s.sites = newAccessLog(s), o.Audit, o.sites
 	return s
 }
 
@@ -468,6 +473,9 @@ func (c *call) dispatch() (err error) {
 	c.originate()
 	c.beginAudit()
 	if err = c.authorize(); err != nil {
+		return err
+	}
+	if err = c.admitWrite(); err != nil {
 		return err
 	}
 	if err = c.admitBucket(); err != nil {

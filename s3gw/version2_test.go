@@ -81,7 +81,7 @@ var beyondVersion2 = []string{"TraceRequests", "GetBucketOwnershipControls", "Pu
 	"GetBucketChanges", "SetBucketChanges", "GetReplicationStatus", "VerifyReplication", "ResyncReplication", "PutReplica",
 	"SearchBucket", "SetBucketSearch", "DryRunBucketChange", "GetImportTarget", "GetImportRecord", "PutImportRecord", opBulkWrite,
 	"GetAuditLog", "GetAuditSettings", "SetAuditSettings",
-	"ListAccounts", "ManageAccount", "GetUsage",
+	"ListAccounts", "ManageAccount", "GetUsage", "GetSiteStatus", "ManageSites", "ReportSites", opSitePeer,
 	"GetBucketAbac", "PutBucketAbac", "ListBucketIntelligentTieringConfigurations", "DeleteBucketIntelligentTieringConfiguration"}
 
 func withinVersion2(rt *route) bool { return !slices.Contains(beyondVersion2, rt.op) }

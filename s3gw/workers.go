@@ -44,8 +44,8 @@ func (s *Server) feedWorkers(backend *store.Store, opt *Options) map[string]stor
 		opt.Metrics.MustRegister(s.replicator)
 	}
 	return map[string]store.Worker{
-		inventory.Reader.Name:  s.inventoryReporter(opt).Work,
-		replicator.Reader.Name: s.replicator.Work,
+		inventory.Reader.Name:  s.unlessStandby(s.inventoryReporter(opt).Work),
+		replicator.Reader.Name: s.unlessStandby(s.replicator.Work),
 		search.Reader.Name:     search.Keep,
 	}
 }

@@ -26,7 +26,7 @@ const judgedActions = `
 	ashlar:SearchBucket ashlar:SetBucketSearch
 	ashlar:GetBucketReads ashlar:PutBucketReads ashlar:TraceRequests ashlar:ViewConsole ashlar:SetBucketQuota
 	ashlar:GetReplicationStatus ashlar:VerifyReplication
-	ashlar:ListAccounts ashlar:ManageAccounts ashlar:GetUsage
+	ashlar:ListAccounts ashlar:ManageAccounts ashlar:GetUsage ashlar:GetSiteStatus ashlar:ManageSites
 	iam:AddClientIDToOpenIDConnectProvider iam:AddUserToGroup iam:AttachGroupPolicy iam:AttachRolePolicy iam:AttachUserPolicy
 	iam:CreateAccessKey iam:CreateGroup iam:CreateOpenIDConnectProvider iam:CreatePolicy iam:CreatePolicyVersion iam:CreateRole
 	iam:CreateUser iam:DeleteAccessKey iam:DeleteGroup iam:DeleteGroupPolicy iam:DeleteOpenIDConnectProvider iam:DeletePolicy
@@ -87,7 +87,7 @@ func knownAction(name string) bool {
 	return matchesAny(&p, judged) || matchesAny(&p, others)
 }
 
-var notOfBuckets = words(`ashlar:TraceRequests ashlar:ViewConsole ashlar:SetBucketQuota
+var notOfBuckets = words(`ashlar:TraceRequests ashlar:ViewConsole ashlar:SetBucketQuota ashlar:GetSiteStatus ashlar:ManageSites
 	ashlar:ListAccounts ashlar:ManageAccounts ashlar:GetUsage ashlar:GetAuditLog ashlar:ManageAuditLog`)
 
 // bucketAction reports whether a pattern matches one of our own actions on a bucket.

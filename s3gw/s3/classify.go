@@ -31,6 +31,7 @@ var bySentinel = []struct {
 	err  error
 	code Code
 }{
+	{store.ErrStandby, ReadOnlySite},
 	{store.ErrNoSuchKey, NoSuchKey},
 	{store.ErrNoSuchBucket, NoSuchBucket},
 	{store.ErrPreconditionFailed, PreconditionFailed},
@@ -141,6 +142,9 @@ func Classify(err error) *Error {
 			}
 			return e.explain()
 		}
+	}
+	if errors.Is(err, store.ErrSitePaused) {
+		return &Error{Code: ServiceUnavailable, Message: "The sites are changing roles. Repeat the request.", RetryAfterSeconds: retrySeconds}
 	}
 	if errors.Is(err, context.Canceled) {
 		return &Error{Code: RequestTimeout, Message: "The request was cancelled.", Err: err}

@@ -116,6 +116,7 @@ const (
 	// New codes go here, at the end: programs may have stored the numbers.
 
 	NoSuchResource
+	ReadOnlySite
 )
 
 type codeInfo struct {
@@ -236,6 +237,7 @@ var codes = [...]codeInfo{
 	MalformedPolicyDocument:         {"MalformedPolicyDocument", 400, "The policy document was malformed."},
 	MissingAuthenticationToken:      {"MissingAuthenticationToken", 403, "Request is missing Authentication Token"},
 	NoSuchEntity:                    {"NoSuchEntity", 404, "The request was rejected because it referenced a resource that does not exist."},
+	ReadOnlySite:                    {"ReadOnlySite", 403, "This site is a read-only standby. Send writes to the primary site, or run `ashlar site promote` here."},
 	NoSuchResource:                  {"NoSuchResource", 404, "The specified resource doesn't exist."},
 	PackedPolicyTooLarge:            {"PackedPolicyTooLarge", 400, "The session policies are larger than allowed."},
 	Throttling:                      {"Throttling", 400, "Rate exceeded"},

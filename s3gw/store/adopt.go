@@ -12,6 +12,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/store/row"
 )
 
@@ -79,7 +80,10 @@ func (a *Adopter) Add(ctx context.Context, r meta.Row) error {
 		if b.ID != from.Bucket {
 			return ErrNoSuchBucket
 		}
-		return a.s.mutate(ctx, b, key, func(ch *change) error { return ch.adopt(ctx, version) })
+		return a.s.mutate(ctx, b, key, func(ch *change) error {
+			ch.pass.Writer = gate.Recovery
+			return ch.adopt(ctx, version)
+		})
 	})
 	switch {
 	case err == errNothing:

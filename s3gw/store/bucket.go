@@ -10,8 +10,10 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/placement/topology"
 	"ashlar/s3gw/account"
 	"ashlar/s3gw/internal/dircache"
+	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/replication"
@@ -316,6 +318,8 @@ func (s *Store) CreateBucketWith(ctx context.Context, owner, name, region string
 	return fail("create bucket", name, errContended)
 }
 
+func defaultSlots(m *topology.Map) int { return cmp.Or(int(m.Settings.BucketShards), slotsDefault) }
+
 // tryCreate puts the markers of a fresh bucket and then claims the name. A
 // *meta.ConditionError says that the name was taken meanwhile.
 func (s *Store) tryCreate(ctx context.Context, owner, name, region string, opt BucketOptions) error {
@@ -326,13 +330,17 @@ func (s *Store) tryCreate(ctx context.Context, owner, name, region string, opt B
 	if region == "" {
 		region = s.region
 	}
-	slots := cmp.Or(opt.Slots, int(m.Settings.BucketShards), slotsDefault)
+	slots := cmp.Or(opt.Slots, defaultSlots(m))
 	state := row.Bucket_NEVER
 	if opt.Locked {
 		state = row.Bucket_LOCKED
 	}
+	g, err := s.gates.Admit(ctx, directoryShard, &gate.Write{})
+	if err != nil {
+		return err
+	}
 	id := ashlar.BucketID(ashlar.NewID())
-	b := &bucket{Bucket: Bucket{ID: id}, rec: &row.Bucket{
+	b := &bucket{Bucket: Bucket{ID: id, Name: name}, rec: &row.Bucket{
 		Format: row.Format, Id: id[:], Owner: owner, CreatedNs: s.now().UnixNano(), Region: region,
 		Slots: row.SpreadSlots(id, min(slots, row.SlotsMax), s.startedShards(ctx)), Generation: generationFirst,
 		Versioning: state, DefaultEncryption: defaultEncryption(opt.Encryption),
@@ -348,6 +356,11 @@ func (s *Store) tryCreate(ctx context.Context, owner, name, region string, opt B
 	if err := s.eachShard(ctx, b, func(sl slot, txn *meta.Txn) error {
 		if state != row.Bucket_NEVER {
 			txn.Puts = append(txn.Puts, marksOf(sl, state, mark)...)
+		}
+		if g.Paired() {
+			if err := putRules(txn, sl, &row.LifecycleMark{Bucket: name, Owner: owner, Paired: true}); err != nil {
+				return err
+			}
 		}
 		put, err := markerPut(sl.Header(row.KindOpen), generationFirst)
 		txn.Puts = append(txn.Puts, put)
@@ -366,15 +379,21 @@ func (s *Store) tryCreate(ctx context.Context, owner, name, region string, opt B
 	}
 	s.index.Update(txn, key, nil, termsOf(b.rec))
 	requireOwner(txn, owner)
-	err = s.commit(ctx, directoryShard, txn)
+	txn.Conds = append(txn.Conds, g.Cond()) // the marks were chosen by it
+	err = s.commitBucket(ctx, gate.Pass{}, b, txn)
 	if at, _, taken := conditionAt(err); taken {
-		if at == 1 && account.IDOf(owner) != "" {
+		if at == len(txn.Conds)-1 {
+			_, _ = s.gates.Read(ctx, directoryShard) // otherwise the next attempt ends here too
+		} else if at == 1 && account.IDOf(owner) != "" {
 			err = errOwnerDeleted
 		}
 		// The markers of the id that lost mean nothing to anybody; an error here
 		// leaves a few bytes behind.
 		_ = s.eachShard(ctx, b, func(sl slot, txn *meta.Txn) error {
 			txn.Deletes = append(txn.Deletes, sl.Header(row.KindOpen))
+			if g.Paired() {
+				txn.Deletes = append(txn.Deletes, sl.Mark(row.MarkLifecycle), sl.Mark(row.MarkRules))
+			}
 			for _, put := range marksOf(sl, state, nil) {
 				txn.Deletes = append(txn.Deletes, put.Key)
 			}

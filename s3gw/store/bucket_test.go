@@ -13,6 +13,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/store/row"
 )
 
@@ -369,7 +370,7 @@ func TestDeletionThatSparesUploads(t *testing.T) {
 	want(t, r.DeleteUnusedBucket(r.ctx, "b"), ErrBucketNotEmpty)
 	b, err := r.directory(r.ctx, "b")
 	want(t, err, nil)
-	want(t, r.beginDeletion(r.ctx, b, true), nil)
+	want(t, r.beginDeletion(r.ctx, gate.Pass{}, b, true), nil)
 	want(t, other.settle(r.ctx, "b"), nil)
 	want(t, r.AbortUpload(r.ctx, "b", "k", id), nil)
 	want(t, r.DeleteUnusedBucket(r.ctx, "b"), nil)

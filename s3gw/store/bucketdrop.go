@@ -8,6 +8,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/audit"
+	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/store/row"
 )
 
@@ -51,7 +52,7 @@ func (s *Store) deleteBucket(ctx context.Context, name string, spareUploads bool
 		if u.Objects > 0 || u.Others > 0 {
 			return ErrBucketNotEmpty
 		}
-		err = s.beginDeletion(ctx, b, spareUploads)
+		err = s.beginDeletion(ctx, gate.Pass{}, b, spareUploads)
 		if _, _, changed := conditionAt(err); changed {
 			_ = backoff.Sleep(ctx, n)
 			continue
@@ -76,31 +77,36 @@ func (s *Store) deleteBucket(ctx context.Context, name string, spareUploads bool
 
 // beginDeletion records in the directory row whether uploads stop the deletion, because any
 // gateway may carry it on.
-func (s *Store) beginDeletion(ctx context.Context, b *bucket, spareUploads bool) error {
+func (s *Store) beginDeletion(ctx context.Context, pass gate.Pass, b *bucket, spareUploads bool) error {
 	rec := proto.CloneOf(b.rec)
 	if rec.State = row.Bucket_DELETING; spareUploads {
 		rec.SparesUploads = rec.Generation
 	}
-	return s.swapBucketRow(ctx, b, rec)
+	txn, err := swapBucketRow(b, rec)
+	if err != nil {
+		return err
+	}
+	return s.commitBucket(ctx, pass, b, txn)
 }
 
 // moveBucket changes the state in the directory row.
 func (s *Store) moveBucket(ctx context.Context, b *bucket, state row.Bucket_State, generation uint64) error {
 	rec := proto.CloneOf(b.rec)
 	rec.State, rec.Generation = state, generation
-	return s.swapBucketRow(ctx, b, rec)
-}
-
-// swapBucketRow writes the directory row by compare-and-set on the version that b was read at.
-func (s *Store) swapBucketRow(ctx context.Context, b *bucket, rec *row.Bucket) error {
-	key := row.BucketKey(b.Name)
-	txn := &meta.Txn{Conds: []meta.Cond{{Key: key, Kind: meta.CondVersion, Version: b.version}}}
-	value, err := row.Encode(rec)
+	txn, err := swapBucketRow(b, rec)
 	if err != nil {
 		return err
 	}
-	txn.Puts = []meta.Put{{Key: key, Value: value}}
 	return s.commit(ctx, directoryShard, txn)
+}
+
+// swapBucketRow returns what writes the directory row by compare-and-set on the version that b was read at.
+func swapBucketRow(b *bucket, rec *row.Bucket) (*meta.Txn, error) {
+	key := row.BucketKey(b.Name)
+	txn := &meta.Txn{Conds: []meta.Cond{{Key: key, Kind: meta.CondVersion, Version: b.version}}}
+	value, err := row.Encode(rec)
+	txn.Puts = []meta.Put{{Key: key, Value: value}}
+	return txn, err
 }
 
 // settle carries a deletion that is under way to one of its ends: the bucket

@@ -268,6 +268,7 @@ func (s *Store) commitUpload(ctx context.Context, b *bucket, a *assembled, cond 
 		if err := ch.checkVersioned(cond); err != nil {
 			return err
 		}
+		ch.noteConditions(a.object, cond)
 		ch.replica = cond.Replica
 		if err := ch.put(ctx, a.object, a.extents, a.sums, a.salts); err != nil {
 			return err

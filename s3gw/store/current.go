@@ -11,6 +11,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/trash"
+	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/store/row"
 )
@@ -128,11 +129,15 @@ type change struct {
 	byRule     bool           // a rule of the bucket wants it, and no client
 	told       []string       // the targets that it queues events for
 	expected   []*meta.Row    // what it has read beside cur, and depends on
-	written    []objectRow    // only where the slot has a feed
+	written    []objectRow    // only where the slot has a feed, or is paired
 	unrecorded bool           // it is no change for the feed
 	repeated   bool           // an earlier attempt was disturbed
 	of         *bucket
-	replica    *Replica // what put writes, if that comes from another bucket
+	replica    *Replica  // what put writes, if that comes from another bucket
+	pass       gate.Pass // who writes, in a paired cluster
+	released   bool      // the primary site has lifted the legal hold
+	inserted   bool      // it stores a version of the other site
+	prepares   bool      // it only makes way for one
 }
 
 // The positions of the first conditions of every change.
@@ -211,7 +216,7 @@ func (s *Store) mutateFrom(ctx context.Context, b *bucket, key string, cur curre
 			if ch.bounded {
 				quota = s.limited.hold(&ch.Txn, sl)
 			}
-			if err = s.commitMetered(ch.asRemoval(ctx), b, ch.sl, key, &ch.Txn); err == nil {
+			if err = ch.commit(ch.asRemoval(ctx)); err == nil {
 				s.queues.Wake(sl.shard, ch.told)
 			}
 		}
@@ -397,7 +402,7 @@ func (ch *change) add(counter byte, delta int64) {
 }
 
 func (ch *change) store(key []byte, m row.Message) error {
-	if o, ok := m.(*row.Object); ok && ch.life.feed != nil {
+	if o, ok := m.(*row.Object); ok && (ch.life.feed != nil || ch.life.paired) {
 		ch.written = append(ch.written, objectRow{key, o})
 	}
 	value, err := row.Encode(m)

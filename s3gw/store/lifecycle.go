@@ -23,6 +23,7 @@ type ruleSet struct {
 	at                place  // where the mark is
 	bucket, owner     string
 	feed              *row.Feed // nil: changes are not recorded
+	paired            bool      // writes must pass the gate of the shard
 }
 
 // cond is the condition that these rules still hold.
@@ -95,7 +96,7 @@ func (s *Store) readRules(ctx context.Context, sl slot) (r ruleSet, err error) {
 			if err := row.Decode(rules.Key, rules.Value, &m); err != nil {
 				return r, err
 			}
-			r = ruleSet{Config: lifecycleConfig(m.Lifecycle), version: mark.Version, at: sl.place, bucket: m.Bucket, owner: m.Owner, feed: m.Feed}
+			r = ruleSet{Config: lifecycleConfig(m.Lifecycle), version: mark.Version, at: sl.place, bucket: m.Bucket, owner: m.Owner, feed: m.Feed, paired: m.Paired}
 			s.rules.put(sl, r)
 			return r, nil
 		}

@@ -120,7 +120,7 @@ func (ch *change) lock(ctx context.Context, m *row.Object) error {
 // judgeLock says whether a version with this lock may be deleted.
 func (ch *change) judgeLock(l Lock) error {
 	switch {
-	case l.Hold == HoldOn:
+	case l.Hold == HoldOn && !ch.released:
 		return ErrLocked
 	case l.Mode == "", !l.Until.After(ch.at):
 		return nil

@@ -75,8 +75,9 @@ func TestReadsDoNotGrowWithBuckets(t *testing.T) {
 		}
 		expect("unknown id", 2, named("7"))
 		expect("known id", 1, named("7"))
-		expect("deleted", 1, errors.Join(other.DeleteBucket(ctx, "7"), named("")))
-		expect("created again", 1, errors.Join(other.CreateBucket(ctx, "you", "7", ""), named("")))
+		// Its name, and the row that says whether a standby site has renamed it.
+		expect("deleted", 2, errors.Join(other.DeleteBucket(ctx, "7"), named("")))
+		expect("created again", 2, errors.Join(other.CreateBucket(ctx, "you", "7", ""), named("")))
 		if a, err := s.Access(ctx, "7"); err != nil || a.Owner != "you" {
 			t.Error("the deleted bucket is in use:", err)
 		}

@@ -192,13 +192,13 @@ func TestConditionIsForeseen(t *testing.T) {
 	}
 }
 
-// gate is a body that waits at its first byte until all racers are there.
-type gate struct {
+// barrier is a body that waits at its first byte until all racers are there.
+type barrier struct {
 	*testBody
 	wait func()
 }
 
-func (g *gate) Read(p []byte) (int, error) { g.wait(); return g.testBody.Read(p) }
+func (g *barrier) Read(p []byte) (int, error) { g.wait(); return g.testBody.Read(p) }
 
 func race(n int) (wait func()) {
 	var here atomic.Int64
@@ -240,7 +240,7 @@ func TestRacersHaveOneWinner(t *testing.T) {
 			wg.Go(func() {
 				st := []*Store{r.Store, second}[i%2]
 				var once sync.Once
-				g := &gate{body([]byte("content " + numbered(i))), func() { once.Do(wait) }}
+				g := &barrier{body([]byte("content " + numbered(i))), func() { once.Do(wait) }}
 				_, err := st.PutObject(r.ctx, &PutRequest{Bucket: "b", Key: "k", Conditions: cond}, g)
 				switch {
 				case err == nil:
@@ -271,7 +271,7 @@ func TestUnconditionalOverwritesAllWin(t *testing.T) {
 	for i := range racers {
 		wg.Go(func() {
 			var once sync.Once
-			g := &gate{body([]byte(numbered(i))), func() { once.Do(wait) }}
+			g := &barrier{body([]byte(numbered(i))), func() { once.Do(wait) }}
 			if _, err := r.PutObject(r.ctx, &PutRequest{Bucket: "b", Key: "k"}, g); err != nil {
 				t.Errorf("put: %v", err)
 			}

@@ -17,8 +17,8 @@ type rereadBucket struct {
 	key []byte
 }
 
-// readAgain finds a bucket whose name is known or indexed, without a scan of the directory. Buckets are never
-// renamed, so one that is not under its name is gone.
+// readAgain finds a bucket whose name is known or indexed, without a scan of the directory. One that is not
+// under its name is gone, unless a standby site has renamed it.
 func (r *References) readAgain(ctx context.Context, id ashlar.BucketID) (b *bucket, known bool, err error) {
 	r.mu.Lock()
 	old, last := r.slots[id], r.reread[id]
@@ -38,17 +38,15 @@ func (r *References) readAgain(ctx context.Context, id ashlar.BucketID) (b *buck
 		return nil, err != nil, err
 	}
 	begin := time.Now()
-	switch rw, err := r.meta.Get(ctx, directoryShard, key); {
-	case ashlar.Is(err, ashlar.NotFound):
-	case err != nil:
+	if b, err = r.under(ctx, key, id); err == nil && b == nil {
+		var name string
+		if name, err = renamed(ctx, r.get, id); name != "" {
+			key = row.BucketKey(name)
+			b, err = r.under(ctx, key, id)
+		}
+	}
+	if err != nil {
 		return nil, true, err
-	default:
-		if b, err = decodeLayout(rw); err != nil {
-			return nil, true, err
-		}
-		if b.ID != id {
-			b = nil
-		}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -57,6 +55,30 @@ func (r *References) readAgain(ctx context.Context, id ashlar.BucketID) (b *buck
 	}
 	r.reread[id] = rereadBucket{b, begin, key}
 	return b, true, nil
+}
+
+// under returns the bucket in a directory row, or nil unless it has this id.
+func (r *References) under(ctx context.Context, key []byte, id ashlar.BucketID) (*bucket, error) {
+	rw, err := r.get(ctx, directoryShard, key)
+	if rw == nil {
+		return nil, err
+	}
+	b, err := decodeLayout(*rw)
+	if err != nil || b.ID != id {
+		return nil, err
+	}
+	return b, nil
+}
+
+// get returns nil if there is no such row.
+func (r *References) get(ctx context.Context, shard ashlar.ShardID, key []byte) (*meta.Row, error) {
+	rw, err := r.meta.Get(ctx, shard, key)
+	if ashlar.Is(err, ashlar.NotFound) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	return &rw, nil
 }
 
 // decodeLayout decodes only what References needs of a directory row.

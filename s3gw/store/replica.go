@@ -53,6 +53,8 @@ type Replica struct {
 	// Replaces, if set, is the id that the key's null version must have if this one replaces it.
 	// The sender has then seen the key, so the marks are not compared.
 	Replaces *VersionID
+	// Conditional is that of Replication.
+	Conditional bool
 }
 
 func (ch *change) checkReplica(r *Replica) error {
@@ -73,7 +75,7 @@ func (ch *change) putReplica(ctx context.Context, m *row.Object, extents []ashla
 	}
 	m.Format, m.Version, m.ModifiedNs, m.NullAt, m.DueNs = row.Format, r.ID[:], r.Modified.UnixNano(), nil, 0
 	m.NullVersion = r.Null && !cur.GetNullVersion() && len(cur.GetNullAt()) == 0
-	m.Replication = &row.Replication{Replica: !r.Imported, Imported: r.Imported, TagsNs: r.Stamps.Tags, RetentionNs: r.Stamps.Retention, HoldNs: r.Stamps.Hold}
+	m.Replication = &row.Replication{Replica: !r.Imported, Imported: r.Imported, TagsNs: r.Stamps.Tags, RetentionNs: r.Stamps.Retention, HoldNs: r.Stamps.Hold, Conditional: r.Conditional}
 	if !m.DeleteMarker {
 		m.Attributes.Tags, m.Lock = rowTags(r.Tags), rowLock(r.Lock)
 	}
@@ -101,7 +103,7 @@ func (ch *change) putReplica(ctx context.Context, m *row.Object, extents []ashla
 	if ch.life.Touches(ch.key) {
 		ch.visited, ch.next = true, soonest(ch.at.UnixNano())
 	}
-	return errors.Join(ch.storeCurrent(top), ch.store(ch.sl.OldObject(ch.key, r.ID), m))
+	return errors.Join(ch.reportCovered(m), ch.storeCurrent(top), ch.store(ch.sl.OldObject(ch.key, r.ID), m))
 }
 
 // placeImported protects the versions of clients and other sources, and prepares to replace an imported null version.

@@ -42,6 +42,8 @@ type Replication struct {
 	Author Author
 	// Source is Replica.Source of an imported version.
 	Source uint64
+	// Conditional says that the version was written with If-Match or If-None-Match.
+	Conditional bool
 }
 
 // Delivery says how far a version has come to one remote.
@@ -109,6 +111,7 @@ func (b *bucket) describeReplication(o *Object, m *row.Object) {
 	o.Replication = Replication{ID: VersionID(m.Version), Replica: r.GetReplica(), Stamps: Stamps{r.GetTagsNs(), r.GetRetentionNs(), r.GetHoldNs()}}
 	o.Replication.ByLifecycle, o.Replication.Bypassed = r.GetByLifecycle(), r.GetBypassedNs()
 	o.Replication.Author, o.Replication.Source = authorOf(m), r.GetImportSource()
+	o.Replication.Conditional = r.GetConditional()
 	for _, d := range r.GetDeliveries() {
 		o.Replication.Deliveries = append(o.Replication.Deliveries, Delivery{
 			d.Remote, d.Version, fromNS(d.SentNs), d.Digest, d.Failed, d.Generation, Stamps{d.TagsNs, d.RetentionNs, d.HoldNs},

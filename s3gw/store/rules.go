@@ -18,12 +18,12 @@ func (s *Store) changeRules(ctx context.Context, b *bucket, sl slot, fn func(*ro
 		if err != nil {
 			return err
 		}
-		m := &row.LifecycleMark{Lifecycle: rowLifecycle(old.Config), Feed: proto.CloneOf(old.feed), Bucket: b.Name, Owner: b.Owner, Guarded: sl.guard != 0}
+		m := &row.LifecycleMark{Lifecycle: rowLifecycle(old.Config), Feed: proto.CloneOf(old.feed), Bucket: b.Name, Owner: b.Owner, Guarded: sl.guard != 0, Paired: old.paired}
 		txn := &meta.Txn{Conds: []meta.Cond{condOpen: {Key: sl.Header(row.KindOpen), Kind: meta.CondExists}, condRules: old.cond(sl)}}
 		if err := fn(m, txn); err != nil {
 			return err
 		}
-		if old.version == 0 && m.Lifecycle == nil && m.Feed == nil && !m.Guarded {
+		if old.version == 0 && m.Lifecycle == nil && m.Feed == nil && !m.Guarded && !m.Paired {
 			return nil // there is nothing to take away
 		}
 		if err := putRules(txn, sl, m); err != nil {

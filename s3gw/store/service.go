@@ -16,6 +16,7 @@ import (
 	"ashlar/s3gw/internal/dirindex"
 	"ashlar/s3gw/internal/events"
 	"ashlar/s3gw/internal/feeds"
+	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/internal/job"
 	"ashlar/s3gw/internal/split"
 	"ashlar/s3gw/lifecycle"
@@ -107,6 +108,7 @@ type Store struct {
 
 	undoBytes atomic.Int64 // of all snapshots
 
+	gates  gate.Keeper
 	jobs   *job.Runner
 	queues *events.Queues
 
@@ -168,6 +170,7 @@ func New(m meta.Store, stripes wire.Stripes, maps func() *topology.Map, opt Opti
 	s.discards, s.dealing = make(chan struct{}, discardsMax), make(chan struct{}, 1)
 	s.buckets.unchanged = dircache.Cache[*bucket]{Kind: row.KindBucket, Meta: m, Map: maps, Now: s.clock, Lag: cacheFor}
 	s.jobs = &job.Runner{Get: s.get, Scan: s.scan, Commit: s.commit, Map: s.newestMap, Now: s.clock, Log: s.log, Holder: ashlar.NewID()}
+	s.gates.Get = s.get
 	s.index = newBucketIndex(s.jobs)
 	s.queues = &events.Queues{Runner: s.jobs, Max: int64(cmp.Or(opt.QueueMax, queueMaxDefault))}
 	return s

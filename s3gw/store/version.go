@@ -10,6 +10,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/store/row"
 )
 
@@ -178,6 +179,11 @@ func (s *Store) changeBucket(ctx context.Context, name string, fn func(b *bucket
 // changeBucketAnd is changeBucket with a transaction of the directory's shard to which fn
 // may add.
 func (s *Store) changeBucketAnd(ctx context.Context, name string, fn func(b *bucket, rec *row.Bucket, txn *meta.Txn) error) error {
+	return s.changeBucketAs(ctx, gate.Pass{}, name, fn)
+}
+
+// changeBucketAs is changeBucketAnd for any writer.
+func (s *Store) changeBucketAs(ctx context.Context, pass gate.Pass, name string, fn func(b *bucket, rec *row.Bucket, txn *meta.Txn) error) error {
 	for n := range attemptsMax {
 		b, err := s.directory(ctx, name)
 		switch {
@@ -207,7 +213,7 @@ func (s *Store) changeBucketAnd(ctx context.Context, name string, fn func(b *buc
 		}
 		txn.Puts = append(txn.Puts, meta.Put{Key: key, Value: value})
 		s.index.Update(txn, key, termsOf(b.rec), termsOf(rec))
-		err = s.commit(ctx, directoryShard, txn)
+		err = s.commitBucket(ctx, pass, b, txn)
 		s.buckets.drop(name)
 		if _, _, changed := conditionAt(err); !changed {
 			return err

@@ -45,6 +45,10 @@ account rotate-key lab | ashlar:ManageAccount OK
 account suspend lab | ashlar:ManageAccount OK
 account resume lab | ashlar:ManageAccount OK
 account delete lab | ashlar:ManageAccount OK
+site add other | ashlar:ManageSites InvalidRequest
+site promote | ashlar:ManageSites InvalidRequest
+site conflicts --dismiss 0000000000000000 | ashlar:ManageSites InvalidRequest
+site remove | ashlar:ManageSites InvalidRequest
 class create COLD --code 2+1 | cluster:SetClass OK
 class set COLD --stripe-size 2MiB | cluster:SetClass OK
 bucket class photos COLD | ashlar:SetBucketClass OK

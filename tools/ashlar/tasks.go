@@ -17,7 +17,7 @@ var tasks = []struct {
 	{"Manage disks and hosts", []string{"disk", "host", "rack", "plan", "apply", "moves", "shard", "partition", "member", "placement-groups", "class", "settings"}},
 	{"Manage buckets and objects", []string{"bucket", "provision", "changes", "find", "undelete", "import", "replication", "notify"}},
 	{"Manage access", []string{"account", "user", "key", "policy", "sign-on", "keyring", "audit"}},
-	{"Back up and restore", []string{"backup", "restore", "recover"}},
+	{"Back up and restore", []string{"backup", "restore", "recover", "site"}},
 	{"Measure and simulate", []string{"bench", "sim"}},
 }
 

@@ -73,6 +73,7 @@ import (
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/internal/dircache"
 	"ashlar/s3gw/internal/dirindex"
+	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/sigv4"
 	"ashlar/s3gw/store"
@@ -113,6 +114,7 @@ type Directory struct {
 	// unchanged has the permanent keys beyond keepFor.
 	unchanged dircache.Cache[sigv4.Credential]
 	members   *dirindex.Index
+	gates     gate.Keeper
 
 	maps     func() *topology.Map
 	fallback fallback
@@ -133,6 +135,7 @@ func New(m meta.Store, accounts *iam.Static, opt Options) *Directory {
 	d.cache.loads = make(chan struct{}, loadsMax)
 	d.unchanged = dircache.Cache[sigv4.Credential]{Kind: row.KindIdentity, Meta: m, Map: opt.Maps, Now: d.clock, Lag: keepFor}
 	d.members = d.newMemberIndex()
+	d.gates.Get = d.members.Get
 	return d
 }
 
@@ -192,6 +195,9 @@ type change struct {
 	d   *Directory
 	ctx context.Context
 	txn meta.Txn
+	// pass says who writes, in a paired cluster. A local change means nothing to the other site.
+	pass  gate.Pass
+	local bool
 }
 
 // read fills m with the row under key and reports whether there is one. The change
@@ -238,7 +244,7 @@ func (d *Directory) change(ctx context.Context, fn func(*change) error) error {
 		if err := fn(ch); err != nil {
 			return err
 		}
-		err := d.commit(ctx, &ch.txn)
+		err := ch.commit()
 		var refused *meta.ConditionError
 		switch {
 		case err == nil:

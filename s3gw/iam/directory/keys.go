@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/placement/topology"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/session"
@@ -189,10 +190,11 @@ func (d *Directory) alterKey(ctx context.Context, a *iam.Account, user, id strin
 	})
 }
 
-// vault remembers the session secret, which never changes.
+// vault remembers the session secret, which changes only when a cluster becomes a standby site.
 type vault struct {
 	mu     sync.Mutex
 	secret *session.Secret
+	read   time.Time
 }
 
 // sessionSecret returns what session tokens are sealed with. make has it made if there
@@ -200,7 +202,7 @@ type vault struct {
 func (d *Directory) sessionSecret(ctx context.Context, make bool) (session.Secret, error) {
 	d.vault.mu.Lock()
 	defer d.vault.mu.Unlock()
-	if d.vault.secret != nil {
+	if d.vault.secret != nil && (!d.paired() || d.clock().Sub(d.vault.read) < keepFor) {
 		return *d.vault.secret, nil
 	}
 	const of = sessionName
@@ -231,6 +233,15 @@ func (d *Directory) sessionSecret(ctx context.Context, make bool) (session.Secre
 		return session.Secret{}, err
 	}
 	secret := session.Secret(raw)
-	d.vault.secret = &secret
+	d.vault.secret, d.vault.read = &secret, d.clock()
 	return secret, nil
+}
+
+// paired reports whether the cluster is or was one of two sites.
+func (d *Directory) paired() bool {
+	if d.maps == nil {
+		return false
+	}
+	m := d.maps()
+	return m != nil && m.Stored&topology.StoresSitePair != 0
 }

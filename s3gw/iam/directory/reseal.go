@@ -112,6 +112,7 @@ func (d *Directory) reseal(ctx context.Context, r *meta.Row, fn store.Resealer) 
 		if changed = there && string(rec.GetSecret().GetValue()) == string(was.Value); err != nil || !changed {
 			return err
 		}
+		ch.local = true
 		rec.GetSecret().By, rec.GetSecret().Value = k.KeyID, k.Sealed
 		return ch.put(r.Key, rec)
 	})

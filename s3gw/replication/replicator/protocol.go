@@ -53,6 +53,9 @@ func replicaQuery(action string, o *store.Object) url.Values {
 	if o.Version == store.NullVersion {
 		q.Set("null", "")
 	}
+	if o.Replication.Conditional {
+		q.Set("conditional", "")
+	}
 	if !o.DeleteMarker && !o.EncryptedBy(store.SSEKMS) {
 		q.Set("etag", o.ETag)
 	}
@@ -88,6 +91,6 @@ func ParseReplica(q s3.Query) (*store.Replica, error) {
 		}
 		r.Replaces = &replaces
 	}
-	r.Modified = time.Unix(0, modified)
+	r.Modified, r.Conditional = time.Unix(0, modified), q.Has("conditional")
 	return r, nil
 }

@@ -117,6 +117,12 @@ func open(c Config) (*Target, error) {
 	return &Target{Config: c, base: base, slots: make(chan struct{}, c.Requests), http: client}, nil
 }
 
+// Client returns a client that signs with the target's access key, as its file has it now.
+func (t *Target) Client() (*s3client.Client, error) {
+	secret, err := textfile.Secret(t.SecretFile)
+	return &s3client.Client{Endpoint: t.Endpoint, Keys: s3client.Keys{AccessKey: t.AccessKey, SecretKey: secret, Region: t.Region}, HTTP: t.http}, err
+}
+
 // Close closes the connections, once nothing is sent any more.
 func (ts Targets) Close() {
 	for _, t := range ts {

@@ -63,6 +63,7 @@
 //	'i'   see s3gw/iam/directory                  its own   shard 0
 //	'A'   see s3gw/internal/auditlog              its own   shard 0
 //	'U'   see s3gw/internal/usage                 its own   shard 0
+//	'S'   see s3gw/internal/gate                  its own   every shard
 //	't'   see daemon/meta/trash                   its own   every shard
 //	'g'   see daemon/orphan (reports of hosts)    its own   shard 0
 //	'j'   see daemon/meta/journal                 its own   every shard

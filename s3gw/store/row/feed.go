@@ -15,6 +15,10 @@ const (
 // FormatWithFeed is the format of a LifecycleMark that has a feed.
 const FormatWithFeed = 2
 
+// FormatPaired is the format of a LifecycleMark whose writes must pass a gate. A gateway that
+// knows no gates cannot read it, and so writes nothing.
+const FormatPaired = 4
+
 // FormatOf returns the format that a message with this content has.
 func FormatOf(m Message) uint32 {
 	if b, ok := m.(*Bucket); ok && (b.Parallel || slices.ContainsFunc(b.Partitions, (*Partition).HasRange)) {
@@ -26,6 +30,9 @@ func FormatOf(m Message) uint32 {
 		return FormatRelocatesRange
 	}
 	mark, ok := m.(*LifecycleMark)
+	if ok && mark.Paired {
+		return FormatPaired
+	}
 	if ok && mark.Guarded {
 		return FormatGuarded
 	}

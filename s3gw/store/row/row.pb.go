@@ -1033,6 +1033,7 @@ type LifecycleMark struct {
 	Owner         string                 `protobuf:"bytes,4,opt,name=owner,proto3" json:"owner,omitempty"`         // of the bucket, and of delete markers that expiry makes
 	Feed          *Feed                  `protobuf:"bytes,5,opt,name=feed,proto3" json:"feed,omitempty"`           // unset: changes are not recorded. With it the format is 2
 	Guarded       bool                   `protobuf:"varint,10,opt,name=guarded,proto3" json:"guarded,omitempty"`   // writes must name a guard other than 0. With it the format is 3
+	Paired        bool                   `protobuf:"varint,11,opt,name=paired,proto3" json:"paired,omitempty"`     // writes must pass the gate of their shard; see s3gw/internal/gate. With it the format is 4
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1105,6 +1106,13 @@ func (x *LifecycleMark) GetFeed() *Feed {
 func (x *LifecycleMark) GetGuarded() bool {
 	if x != nil {
 		return x.Guarded
+	}
+	return false
+}
+
+func (x *LifecycleMark) GetPaired() bool {
+	if x != nil {
+		return x.Paired
 	}
 	return false
 }
@@ -2630,6 +2638,8 @@ type Replication struct {
 	BypassedNs    int64                  `protobuf:"varint,7,opt,name=bypassed_ns,json=bypassedNs,proto3" json:"bypassed_ns,omitempty"`        // retention_ns of the last change that bypassed a governance retention
 	Imported      bool                   `protobuf:"varint,8,opt,name=imported,proto3" json:"imported,omitempty"`                              // an import wrote it, and a later one may cover or replace it
 	ImportSource  uint64                 `protobuf:"fixed64,9,opt,name=import_source,json=importSource,proto3" json:"import_source,omitempty"` // the source that it was imported from; 0: not known
+	Conditional   bool                   `protobuf:"varint,10,opt,name=conditional,proto3" json:"conditional,omitempty"`                       // it was written with If-Match or If-None-Match
+	DoomedNs      int64                  `protobuf:"varint,11,opt,name=doomed_ns,json=doomedNs,proto3" json:"doomed_ns,omitempty"`             // at a standby: when the primary deleted it; 0: it has not
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2723,6 +2733,20 @@ func (x *Replication) GetImported() bool {
 func (x *Replication) GetImportSource() uint64 {
 	if x != nil {
 		return x.ImportSource
+	}
+	return 0
+}
+
+func (x *Replication) GetConditional() bool {
+	if x != nil {
+		return x.Conditional
+	}
+	return false
+}
+
+func (x *Replication) GetDoomedNs() int64 {
+	if x != nil {
+		return x.DoomedNs
 	}
 	return 0
 }
@@ -4346,7 +4370,7 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"\x1e\n" +
 	"\x04Mark\x12\x16\n" +
-	"\x06format\x18\x01 \x01(\rR\x06format\"\xca\x01\n" +
+	"\x06format\x18\x01 \x01(\rR\x06format\"\xe2\x01\n" +
 	"\rLifecycleMark\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x123\n" +
 	"\tlifecycle\x18\x02 \x01(\v2\x15.ashlar.row.LifecycleR\tlifecycle\x12\x16\n" +
@@ -4354,7 +4378,8 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\x05owner\x18\x04 \x01(\tR\x05owner\x12$\n" +
 	"\x04feed\x18\x05 \x01(\v2\x10.ashlar.row.FeedR\x04feed\x12\x18\n" +
 	"\aguarded\x18\n" +
-	" \x01(\bR\aguarded\"c\n" +
+	" \x01(\bR\aguarded\x12\x16\n" +
+	"\x06paired\x18\v \x01(\bR\x06paired\"c\n" +
 	"\x04Feed\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x1d\n" +
 	"\n" +
@@ -4523,7 +4548,7 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"encryption\x18\x11 \x01(\v2\x16.ashlar.row.EncryptionR\n" +
 	"encryption\x12\x10\n" +
 	"\x03acl\x18\x12 \x01(\fR\x03acl\x129\n" +
-	"\vreplication\x18\x13 \x01(\v2\x17.ashlar.row.ReplicationR\vreplication\"\xb7\x02\n" +
+	"\vreplication\x18\x13 \x01(\v2\x17.ashlar.row.ReplicationR\vreplication\"\xf6\x02\n" +
 	"\vReplication\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\bR\areplica\x12\x17\n" +
 	"\atags_ns\x18\x02 \x01(\x03R\x06tagsNs\x12!\n" +
@@ -4536,7 +4561,10 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\vbypassed_ns\x18\a \x01(\x03R\n" +
 	"bypassedNs\x12\x1a\n" +
 	"\bimported\x18\b \x01(\bR\bimported\x12#\n" +
-	"\rimport_source\x18\t \x01(\x06R\fimportSource\"\xfa\x01\n" +
+	"\rimport_source\x18\t \x01(\x06R\fimportSource\x12 \n" +
+	"\vconditional\x18\n" +
+	" \x01(\bR\vconditional\x12\x1b\n" +
+	"\tdoomed_ns\x18\v \x01(\x03R\bdoomedNs\"\xfa\x01\n" +
 	"\bDelivery\x12\x16\n" +
 	"\x06remote\x18\x01 \x01(\x06R\x06remote\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x17\n" +

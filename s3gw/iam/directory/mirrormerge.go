@@ -1,0 +1,292 @@
+package directory
+
+// How a primary takes what a former one has done to identities. A row that only the former primary
+// has changed is taken. Otherwise the primary's stays and a conflict says so, but the end of a
+// key, a role or an account counts from either site.
+
+import (
+	"bytes"
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/iam"
+	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/replication"
+	"ashlar/s3gw/store/row"
+)
+
+// MergeOrder sorts states for Merge: what exists, then access keys, then what is gone, users first.
+func MergeOrder(state *RowState) int {
+	switch {
+	case isSort(state.Key, sortKey):
+		return 1
+	case state.Key[0] == row.KindAudit: // earlier, it would say that the primary has deleted the key
+		return 4
+	case state.Value != nil:
+		return 0
+	case isSort(state.Key, byte(User)), isSort(state.Key, byte(Role)):
+		return 2
+	}
+	return 3
+}
+
+// merging is the merge of one row.
+type merging struct {
+	*change
+	m      *Mirror
+	theirs *RowState
+	ours   *meta.Row // nil if there is none
+	// take says that the former primary's state is the later one.
+	take bool
+}
+
+// Merge takes a row of a former primary.
+func (m *Mirror) Merge(ctx context.Context, how gate.Merge, state *RowState) error {
+	if key := state.Key; !mirrored(key) || isSort(key, sortCounter) || isSort(key, sortSession) {
+		return nil // the counters follow the rows that they count
+	}
+	return m.d.change(ctx, func(ch *change) (err error) {
+		ch.pass = gate.Pass{Writer: gate.Returning}
+		g := &merging{change: ch, m: m, theirs: state}
+		logged, err := ch.readRow(gate.Subject{Row: state.Key}.LogKey())
+		if err != nil {
+			return err
+		}
+		if g.ours, err = ch.readRow(state.Key); err != nil {
+			return err
+		}
+		g.take = how.Trusted && logged == nil
+		detail, err := g.merge()
+		if err != nil || detail == "" {
+			return err
+		}
+		c := replication.Conflict{ID: replication.ConflictID(how.Term, state.Key), Kind: replication.ConflictIdentity,
+			Found: m.d.clock().UTC(), Name: m.Describe(state.Key), Detail: detail}
+		value, err := json.Marshal(c)
+		ch.txn.Puts = append(ch.txn.Puts, meta.Put{Key: gate.Key(gate.SortConflict, []byte(c.ID)...), Value: value})
+		return err
+	})
+}
+
+// readRow is read for any row. It returns nil if there is none.
+func (ch *change) readRow(key []byte) (*meta.Row, error) {
+	r, err := ch.d.row(ch.ctx, key)
+	cond := meta.Cond{Key: key, Kind: meta.CondAbsent}
+	if r != nil {
+		cond.Kind, cond.Version = meta.CondVersion, r.Version
+	}
+	ch.txn.Conds = append(ch.txn.Conds, cond)
+	return r, err
+}
+
+// merge fills the transaction, and describes the conflict, if there is one.
+func (g *merging) merge() (conflict string, err error) {
+	key, theirs := g.theirs.Key, g.theirs.Value
+	switch {
+	case g.ours == nil && theirs == nil, g.ours != nil && bytes.Equal(g.ours.Value, theirs):
+		return "", nil
+	case key[0] == row.KindAudit, isSort(key, sortCreations):
+		if g.ours == nil && (g.take || key[0] == row.KindAudit) {
+			g.txn.Puts = append(g.txn.Puts, meta.Put{Key: key, Value: theirs})
+		}
+		return "", nil
+	case isSort(key, sortKey):
+		return g.mergeKey()
+	case isSort(key, byte(User)), isSort(key, byte(Role)), isSort(key, byte(Group)) && theirs != nil:
+		return g.mergePrincipal()
+	case isSort(key, sortTenant) && g.ours != nil && theirs != nil:
+		return g.mergeTenant()
+	case !g.take, theirs == nil && (isSort(key, sortTenant) || isSort(key, sortTenantName)):
+		return g.notTaken(), nil
+	case theirs != nil:
+		g.txn.Puts = append(g.txn.Puts, meta.Put{Key: key, Value: theirs})
+		return "", nil
+	}
+	if isSort(key, byte(Group)) || isSort(key, sortPolicy) {
+		counter := counterOf(g.account(), key[1], string(key[len(under(g.account(), 0)):]))
+		if uses, err := g.d.counter(g.ctx, counter); err != nil || uses != 0 {
+			return g.notTaken(), err
+		}
+		g.retire(key, counter)
+	} else {
+		g.drop(key)
+	}
+	if was := new(Principal); isSort(key, byte(Group)) && decode(g.ours, was) == nil {
+		g.recount(was, nil)
+	}
+	return "", nil
+}
+
+func (g *merging) notTaken() string {
+	switch {
+	case g.theirs.Value == nil:
+		return "the former primary deleted it; it was kept"
+	case g.ours == nil:
+		return "only the former primary had it; it was not created"
+	}
+	return "the former primary had another state of it; the primary's applies"
+}
+
+// account returns that of a row within one.
+func (g *merging) account() *iam.Account {
+	const accountBytes = 32
+	return &iam.Account{Canonical: hex.EncodeToString(g.theirs.Key[2:min(2+accountBytes, len(g.theirs.Key))])}
+}
+
+// both decodes the two states. A state without a row leaves its message as it is.
+func (g *merging) both(ours, theirs record) error {
+	if g.ours != nil {
+		if err := decode(g.ours, ours); err != nil {
+			return err
+		}
+	}
+	if g.theirs.Value == nil {
+		return nil
+	}
+	return decode(&meta.Row{Key: g.theirs.Key, Value: g.theirs.Value}, theirs)
+}
+
+// recount changes the counters and the index for a principal that is replaced. Either may be nil.
+func (g *merging) recount(was, is *Principal) {
+	for delta, p := range map[int64]*Principal{-1: was, 1: is} {
+		for _, group := range p.GetGroups() {
+			g.count(counterOf(g.account(), byte(Group), group), delta)
+		}
+		for _, attached := range append(slices.Clip(p.GetAttached()), p.GetBoundary()) {
+			g.countAttached(g.account(), attached, delta)
+		}
+	}
+	g.d.members.Update(&g.txn, g.theirs.Key, was.GetGroups(), is.GetGroups())
+}
+
+// mergePrincipal leaves the list of access keys to mergeKey.
+func (g *merging) mergePrincipal() (conflict string, err error) {
+	ours, theirs := &Principal{}, &Principal{}
+	if err := g.both(ours, theirs); err != nil {
+		return "", err
+	}
+	if g.theirs.Value == nil {
+		if g.take && len(ours.Keys) == 0 || isSort(g.theirs.Key, byte(Role)) {
+			g.recount(ours, nil)
+			if g.drop(g.theirs.Key); !g.take {
+				conflict = "the former primary deleted it, so it is deleted"
+			}
+			return conflict, nil
+		}
+		return g.notTaken(), nil
+	}
+	if theirs.Keys, theirs.DeletedKeys = ours.Keys, ours.DeletedKeys; proto.Equal(ours, theirs) {
+		return "", nil
+	}
+	if !g.take {
+		return g.notTaken(), nil
+	}
+	g.recount(ours, theirs)
+	return "", g.put(g.theirs.Key, theirs)
+}
+
+func (g *merging) mergeTenant() (conflict string, err error) {
+	ours, theirs := &Tenant{}, &Tenant{}
+	if err := g.both(ours, theirs); err != nil {
+		return "", err
+	}
+	switch {
+	case ours.State > Tenant_SUSPENDED:
+		return "", nil
+	case g.take && theirs.State <= Tenant_SUSPENDED:
+		return "", g.put(g.theirs.Key, theirs)
+	case theirs.State != Tenant_ACTIVE && ours.State == Tenant_ACTIVE:
+		ours.State = Tenant_SUSPENDED
+		return "the former primary suspended or deleted it, so it is suspended", g.put(g.theirs.Key, ours)
+	}
+	return g.notTaken(), nil
+}
+
+// mergeKey never makes a key work that the primary has ended.
+func (g *merging) mergeKey() (conflict string, err error) {
+	ours, theirs, id := &AccessKey{}, &AccessKey{}, string(g.theirs.Key[2:])
+	if err := g.both(ours, theirs); err != nil {
+		return "", err
+	}
+	if g.theirs.Value == nil {
+		if !g.take && !g.theirs.Deleted {
+			return "", nil // the former primary never had it
+		}
+		g.drop(g.theirs.Key)
+		return "", g.assignKey(id, ours, nil)
+	}
+	if g.ours == nil {
+		if was, err := g.readRow(deletedKeyRow(id)); err != nil || was != nil && !theirs.Imported() {
+			return "", err
+		} else if was != nil || !g.take {
+			return g.notTaken(), nil
+		}
+		return g.takeKey(id, nil, theirs)
+	}
+	state, err := g.m.stateOf(g.ctx, g.ours)
+	if err == nil && bytes.Equal(state.Value, g.theirs.Value) && bytes.Equal(state.Secret, g.theirs.Secret) {
+		return "", nil
+	}
+	if g.take && (ours.Active || !theirs.Active) {
+		return g.takeKey(id, ours, theirs)
+	}
+	ended := !theirs.Active || theirs.Deactivations > ours.Deactivations || theirs.CreatedNs > ours.CreatedNs ||
+		theirs.ExpiresS != 0 && (ours.ExpiresS == 0 || theirs.ExpiresS < ours.ExpiresS)
+	if !ended || !ours.Active {
+		return g.notTaken(), nil
+	}
+	ours.Active, ours.Deactivations = false, max(ours.Deactivations+1, theirs.Deactivations)
+	return "the former primary deactivated, replaced or limited it, so it is inactive", g.put(g.theirs.Key, ours)
+}
+
+func (g *merging) takeKey(id string, ours, theirs *AccessKey) (conflict string, err error) {
+	if theirs.User != "" {
+		holder := &Principal{}
+		if _, err := g.d.get(g.ctx, holderRow(theirs), holder); err != nil {
+			return "", err
+		}
+		if holder.Id != theirs.UserId && ours == nil {
+			return g.notTaken(), nil
+		}
+	}
+	value, err := g.m.sealed(g.ctx, g.theirs)
+	if err != nil {
+		return "", err
+	}
+	g.txn.Puts = append(g.txn.Puts, meta.Put{Key: g.theirs.Key, Value: value})
+	return "", g.assignKey(id, ours, theirs)
+}
+
+func holderRow(k *AccessKey) []byte {
+	return keyOf(&iam.Account{Canonical: hex.EncodeToString(k.GetAccount())}, byte(User), k.GetUser())
+}
+
+// assignKey makes the lists of users follow a key that passes from one state to another. Either may be nil.
+func (g *merging) assignKey(id string, was, is *AccessKey) error {
+	for i, k := range []*AccessKey{was, is} {
+		if k.GetUser() == "" || i == 0 && bytes.Equal(holderRow(was), holderRow(is)) {
+			continue
+		}
+		p := &Principal{}
+		there, err := g.read(holderRow(k), p)
+		if err != nil {
+			return err
+		}
+		if listed, holds := slices.Contains(p.Keys, id), k == is && p.Id == k.UserId; !there || listed == holds {
+			continue
+		} else if holds {
+			p.Keys = append(p.Keys, id)
+		} else {
+			p.Keys = slices.DeleteFunc(p.Keys, func(other string) bool { return other == id })
+		}
+		if err := g.put(holderRow(k), p); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,450 @@
+package pair
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/replication"
+	"ashlar/s3gw/s3"
+)
+
+const (
+	// A primary pauses for a switch-over only if the standby is at most yieldLagMax behind, and
+	// only until yieldFor after the standby has asked last.
+	yieldLagMax, yieldFor = time.Minute, 15 * time.Second
+	// promoteWait is how long one call of Promote waits.
+	promoteWait = 20 * time.Second
+	// behindAfter is the lag at which the health status has SITE_BEHIND.
+	behindAfter = 5 * time.Minute
+	// KeepDeletedMax bounds the delay of deletions: a promotion must apply them all.
+	KeepDeletedMax = 30 * 24 * time.Hour
+)
+
+// refusal is an error that the operator is told.
+func refusal(format string, args ...any) error {
+	return s3.E(s3.InvalidRequest, fmt.Sprintf(format, args...))
+}
+
+// paired returns the state of a cluster that is one of two sites.
+func (s *Service) paired(ctx context.Context) (*state, error) {
+	st, err := s.current(ctx)
+	if err == nil && !st.paired() {
+		err = refusal("This cluster belongs to no pair of sites: `ashlar site add` at the primary makes one.")
+	}
+	return st, err
+}
+
+var errLevel = errors.New("a pair of sites needs feature level 5, because older gateways would accept writes at a standby: " +
+	"complete the upgrade, and start what is offline; `ashlar status` names those services")
+
+// ruleOutOlder keeps older releases from this cluster.
+func (s *Service) ruleOutOlder(ctx context.Context) error {
+	if !s.rows.Map().Supports(topology.Level5) {
+		return errLevel
+	}
+	return s.cfg.RecordFormats(ctx, topology.StoresSitePair)
+}
+
+// Add makes this cluster a primary, and the one behind a target its standby. For a primary's own
+// standby it only changes keepDeleted.
+func (s *Service) Add(ctx context.Context, target string, keepDeleted time.Duration) error {
+	was, err := s.current(ctx)
+	switch {
+	case err != nil:
+		return err
+	case keepDeleted < 0 || keepDeleted > KeepDeletedMax:
+		return refusal("A standby keeps deleted versions for 0 to 30 days.")
+	case s.cfg.Peers[target] == nil:
+		return refusal("There is no target %.70q under [[replication]] in gateway.toml. Declare the other site there, with its root key, on all gateways.", target)
+	case was.Role == standby:
+		return refusal("This site is a standby. Run the command at the primary.")
+	case was.Role == primary && was.Peer != target:
+		return refusal("This site has the standby %q already. Run `ashlar site remove` first.", was.Peer)
+	case !s.rows.Map().Supports(topology.Level5):
+		return refusal("This cluster cannot be paired yet: %v.", errLevel)
+	}
+	next := &state{Peer: target, KeepDeleted: keepDeleted, Since: s.now(), Incarnation: incarnationOf(s.rows.Map()), standing: was.standing}
+	if was.Role != primary {
+		next.standing = standing{Pair: newID(), Site: newID(), Role: primary}
+		next.Term = term{}.next(next.Site, s.now())
+		next.rebase(standing{}, s.now())
+	}
+	rep, err := s.ask(ctx, next, opHello, request{})
+	switch {
+	case err != nil:
+	case rep.Cluster == s.rows.Map().Cluster:
+		return refusal("The target %q leads to this cluster itself. Correct it in gateway.toml.", target)
+	case rep.From == nil || rep.From.Pair != next.Pair || rep.From.Role == none:
+		err = s.invite(ctx, next)
+	}
+	if err != nil {
+		return refusal("%s cannot become the standby: %s.", target, strings.TrimPrefix(err.Error(), "the other site: "))
+	}
+	if err := errors.Join(s.ruleOutOlder(ctx), s.identities.Prepare(ctx)); err != nil {
+		return err
+	}
+	_, err = s.update(ctx, func(st *state) error {
+		switch {
+		case st.Pair != was.Pair || st.Role != was.Role:
+			return refusal("The pair was changed meanwhile. See `ashlar site status`.")
+		case st.Role == primary:
+			st.KeepDeleted = keepDeleted
+		default:
+			version, step, shards := st.version, st.Step, st.Shards
+			*st = *next
+			st.version, st.Step, st.Shards, st.PeerCluster, st.action = version, step, shards, rep.Cluster, "Add"
+		}
+		return nil
+	})
+	return err
+}
+
+// invite asks an empty cluster to become the standby.
+func (s *Service) invite(ctx context.Context, st *state) error {
+	ctx, cancel := context.WithTimeout(ctx, 3*greetTimeout)
+	defer cancel()
+	_, err := s.call(ctx, st, opJoin, request{Accounts: s.identities.Accounts(), KeepDeleted: st.KeepDeleted})
+	return err
+}
+
+// join makes this cluster a standby, if it is empty.
+func (s *Service) join(ctx context.Context, req *request) error {
+	if own := s.identities.Accounts(); !slices.Equal(own, req.Accounts) {
+		return fmt.Errorf("its gateway.toml has the accounts %s, and the primary's has %s: declare the same at both sites", strings.Join(own, ", "), strings.Join(req.Accounts, ", "))
+	}
+	free := func(st *state) error {
+		// A primary whose `site add` was interrupted may ask again.
+		if st.Role == primary || st.Role == standby && st.PeerCluster != req.Cluster {
+			return errors.New("it belongs to another pair: run `ashlar site status` there")
+		}
+		return nil
+	}
+	st, err := s.current(ctx)
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(free(st), s.checkEmpty(ctx)); err != nil {
+		return err
+	}
+	target, err := s.targetOf(ctx, req.Cluster)
+	if err != nil {
+		return err
+	}
+	if err := s.ruleOutOlder(ctx); err != nil {
+		return err
+	}
+	_, err = s.update(ctx, func(st *state) error {
+		if err := free(st); err != nil {
+			return err
+		}
+		*st = state{version: st.version, Step: st.Step, Shards: st.Shards, Peer: target, KeepDeleted: req.KeepDeleted, Since: s.now(),
+			Incarnation: incarnationOf(s.rows.Map()), Joining: true, Outdated: true, PeerRole: primary,
+			standing: standing{Pair: req.From.Pair, Site: newID(), Role: standby, Term: req.From.Term, Token: token{ID: newID()}, Partial: true, PeerCluster: req.Cluster}}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return s.finishJoin(ctx)
+}
+
+var errNotEmpty = errors.New("a standby must be empty, and nothing is ever erased for it")
+
+func (s *Service) checkEmpty(ctx context.Context) error {
+	what, err := s.identities.Any(ctx)
+	for after := []byte{byte(gate.Buckets)}; what == "" && err == nil && after != nil; {
+		var buckets []gate.Item
+		if buckets, after, err = s.list(ctx, after, nil); len(buckets) > 0 {
+			what = s.describe(buckets[0].Subject)
+		}
+	}
+	if what != "" {
+		return fmt.Errorf("it has %s; %w", what, errNotEmpty)
+	}
+	return err
+}
+
+// finishJoin looks once more, now that no client can add anything.
+func (s *Service) finishJoin(ctx context.Context) error {
+	st, err := s.current(ctx)
+	if err == nil {
+		err = s.setGates(ctx, st)
+	}
+	if err != nil || !st.Joining {
+		return err
+	}
+	occupied := s.checkEmpty(ctx)
+	if occupied != nil && !errors.Is(occupied, errNotEmpty) {
+		return occupied
+	}
+	_, err = s.update(ctx, func(now *state) error {
+		if !now.Joining || now.Site != st.Site {
+			occupied = nil // another gateway has decided, and the primary may have sent something since
+		} else if now.Joining, now.action = false, "Join"; occupied != nil {
+			now.Role, now.action = none, ""
+		}
+		return nil
+	})
+	return cmp.Or(err, occupied)
+}
+
+// targetOf returns the name of the target that leads to a cluster.
+func (s *Service) targetOf(ctx context.Context, cluster ashlar.ClusterID) (string, error) {
+	names := slices.Sorted(maps.Keys(s.cfg.Peers))
+	causes := make([]error, len(names))
+	_ = each(len(names), func(i int) error {
+		rep, err := s.ask(ctx, &state{Peer: names[i]}, opHello, request{})
+		if causes[i] = err; err == nil && rep.Cluster != cluster {
+			causes[i] = errors.New("it is another cluster")
+		}
+		return nil
+	})
+	text := "it has no target that leads to the primary: declare one under [[replication]] in its gateway.toml, with the primary's root key"
+	for i, name := range names {
+		if causes[i] == nil {
+			return name, nil
+		}
+		text += fmt.Sprintf(" (%s: %v)", name, causes[i])
+	}
+	return "", errors.New(text)
+}
+
+// Promote makes this site the primary. It returns what it is waiting for if that takes longer; the
+// caller then repeats it. Without force, nothing that was acknowledged is lost.
+func (s *Service) Promote(ctx context.Context, force bool) (waiting string, err error) {
+	for began := s.now(); s.now().Sub(began) < promoteWait; {
+		st, err := s.paired(ctx)
+		switch {
+		case err != nil:
+			return "", err
+		case st.Role == primary:
+			return "", s.setGates(ctx, st)
+		case st.Joining || st.Ending == leaving:
+			return "", refusal("This site is joining or leaving its pair. See `ashlar site status`.")
+		case st.Ending != "":
+			if waiting = "applying the deletions that the standby has delayed"; s.tryEndStandby(ctx) {
+				continue
+			}
+		case force:
+			if err := s.beginAlone(ctx, true); err != nil {
+				return "", err
+			}
+			continue
+		default:
+			if waiting, err = s.askToYield(ctx); err != nil {
+				return "", err
+			}
+		}
+		if err := ashlar.Sleep(ctx, busyEvery); err != nil {
+			return "", err
+		}
+	}
+	return cmp.Or(waiting, "changing roles"), nil
+}
+
+// tryEndStandby reports whether the role has ended. Otherwise the job continues, and shows what fails.
+func (s *Service) tryEndStandby(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, promoteWait)
+	defer cancel()
+	return s.endStandby(ctx) == nil
+}
+
+// beginAlone begins a term that the other site has not handed over.
+func (s *Service) beginAlone(ctx context.Context, mayLack bool) error {
+	_, err := s.update(ctx, func(st *state) error {
+		if st.Role == standby && st.Ending == "" {
+			st.Term, st.Ending, st.PeerRole = st.Term.next(st.Site, s.now()), forced, ""
+			if st.Forced = mayLack; mayLack {
+				st.MissingSince = st.Complete
+			}
+		}
+		return nil
+	})
+	return err
+}
+
+// askToYield takes one step of a switch-over.
+func (s *Service) askToYield(ctx context.Context) (waiting string, err error) {
+	st, other, err := s.contact(ctx)
+	switch {
+	case err != nil:
+		if st, _ = s.read(ctx); st == nil {
+			return "", err
+		}
+		return "", refusal("A switch-over needs the other site: %v. With --force this site becomes the primary alone, and %s.", err, missing(st.Complete))
+	case st.Role == primary || st.Ending != "":
+		return "", nil
+	case other.Role == primary:
+		rep, err := s.ask(ctx, st, opYield, request{})
+		if err != nil {
+			return textOf(err), nil
+		}
+		return rep.Waiting, nil
+	case other.Ending != "" || !other.Returning && st.Term.Primary != st.Site:
+		return "the other site is becoming the primary", nil
+	case st.Partial && !other.Partial, st.Partial == other.Partial && st.Token.older(other.Token):
+		return "", refusal("Neither site is the primary, and the other one has the newer state. Run the command there. " +
+			"With --force this site becomes the primary, and takes what it lacks from the other.")
+	}
+	return "", s.beginAlone(ctx, false)
+}
+
+func missing(since time.Time) string {
+	if since.IsZero() {
+		return "anything may be missing, because it has never been complete"
+	}
+	return "writes from " + since.Format(time.DateTime) + " UTC on may be missing"
+}
+
+// yield pauses a primary, and hands its term over if the standby has everything.
+func (s *Service) yield(ctx context.Context, other standing) (waiting string, err error) {
+	st, err := s.update(ctx, func(st *state) error {
+		if err := st.expect(other, standby); err != nil {
+			return err
+		}
+		switch waiting = ""; {
+		case other.Returning:
+			waiting = "this site is giving the primary what only it has"
+		case other.Partial || st.Scan != nil:
+			waiting = "this site is being filled"
+		case s.now().Sub(st.Complete) > yieldLagMax:
+			waiting = "this site is complete only up to " + st.Complete.Format(time.DateTime) + " UTC"
+		case st.YieldUntil.IsZero():
+			st.action = "Pause"
+			fallthrough
+		default:
+			if until := s.now().Add(yieldFor); until.Sub(st.YieldUntil) > time.Second {
+				st.YieldUntil = until
+			}
+		}
+		return nil
+	})
+	if err != nil || waiting != "" {
+		return waiting, err
+	}
+	if err := s.setGates(ctx, st); err != nil {
+		return "", err
+	}
+	paused := s.now()
+	const sending = "the primary has paused writes, and is sending the rest"
+	for shard := range ashlar.ShardID(st.Shards) {
+		page, err := s.rows.Scan(ctx, shard, meta.ScanRequest{Start: gate.Key(gate.SortLog), End: gate.Key(gate.SortLog + 1), Limit: 1, KeysOnly: true})
+		if err != nil || len(page.Rows) > 0 {
+			return sending, err
+		}
+	}
+	_, err = s.update(ctx, func(now *state) error {
+		if waiting = sending; now.Step != st.Step || now.Scan != nil || now.Token != (token{Number: other.Token.Number, ID: other.Token.ID}) {
+			return nil
+		}
+		now.Role, now.Term, now.YieldUntil = standby, now.Term.next(other.Site, s.now()), time.Time{}
+		now.SendProblem, now.action, waiting = "", "HandOver", ""
+		now.reach(paused)
+		return nil
+	})
+	return waiting, err
+}
+
+// Remove takes this site out of its pair. It keeps all that it has, and accepts writes. A standby
+// needs force while its primary has not left.
+func (s *Service) Remove(ctx context.Context, force bool) error {
+	st, err := s.paired(ctx)
+	if err != nil {
+		return err
+	}
+	if st.Role == standby && st.Ending == "" && !force {
+		if rep, err := s.ask(ctx, st, opHello, request{}); err != nil || rep.From == nil || rep.From.Pair == st.Pair && rep.From.Role != none {
+			return refusal("Run `ashlar site remove` at the primary first. With --force this standby leaves anyway: both sites then accept writes, and %s.", missing(st.Complete))
+		}
+	}
+	_, err = s.update(ctx, func(st *state) error {
+		if st.Role == standby {
+			st.Ending, st.Joining = leaving, false
+			st.step(s.now())
+		} else {
+			st.Role, st.YieldUntil, st.action = none, time.Time{}, "Remove"
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return s.endStandby(ctx)
+}
+
+// Status returns what this site knows. It does not ask the other one.
+func (s *Service) Status(ctx context.Context) (*replication.SiteStatus, error) {
+	st, err := s.current(ctx)
+	if err != nil {
+		return nil, err
+	}
+	status := &replication.SiteStatus{Role: none, Now: s.now()}
+	if st.Role != "" {
+		if status.AuditBuckets, status.KeptBuckets, err = s.objects.LocalBuckets(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if !st.paired() {
+		return status, nil
+	}
+	status.Role, status.Peer, status.PeerRole, status.Contact = st.Role, st.Peer, st.PeerRole, st.Contact
+	status.CompleteUpTo, status.Behind, status.KeepDeletedSeconds = st.Complete, st.behind(status.Now) != "", int64(st.KeepDeleted/time.Second)
+	status.Activity, status.Problem, status.Forced, status.MissingSince = st.activity(), st.problem(), st.Forced, st.MissingSince
+	if status.Conflicts, err = s.hasConflicts(ctx); err != nil { // a shard is unavailable
+		status.Conflicts = st.Conflicts
+	}
+	return status, nil
+}
+
+// leaderless reports whether neither site accepts writes, and neither is about to.
+func (st *state) leaderless() bool {
+	return st.Role == standby && st.Ending == "" && st.PeerRole == standby && (st.Returning && st.Term.Primary == st.Site || st.PeerReturning)
+}
+
+func (st *state) problem() string {
+	if st.leaderless() && st.ContactProblem == "" {
+		return "neither site is the primary, because that went back in time: run `ashlar site promote` at the site that did not"
+	}
+	return cmp.Or(st.ContactProblem, st.SendProblem)
+}
+
+func (st *state) activity() string {
+	switch {
+	case st.Ending != "":
+		return "applying the deletions that the standby has delayed"
+	case !st.YieldUntil.IsZero():
+		return "writes are paused for a switch-over"
+	case st.leaderless():
+		return ""
+	case st.Returning, st.PeerReturning:
+		return "the former primary is giving the primary what only it has"
+	case st.Role == primary && st.Scan != nil, st.Role == standby && st.Partial:
+		return "the sites are being compared, and the standby is being filled"
+	}
+	return ""
+}
+
+// behind is the text of SITE_BEHIND, or empty. It changes at most once a minute with the lag.
+func (st *state) behind(now time.Time) string {
+	if !st.paired() || !st.leaderless() && now.Sub(later(st.Complete, st.Since)) < behindAfter {
+		return ""
+	}
+	text := "it has never been complete"
+	if !st.Complete.IsZero() {
+		text = "it is complete up to " + st.Complete.Format("2006-01-02 15:04") + " UTC"
+	}
+	if st.leaderless() {
+		text += ", and neither site accepts writes"
+	}
+	return text
+}

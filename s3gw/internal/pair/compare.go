@@ -1,0 +1,322 @@
+package pair
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/replication"
+	"ashlar/s3gw/store"
+	"ashlar/s3gw/store/row"
+)
+
+// All subjects of a site are in one order. The first byte of a position names its section: the
+// records of deleted access keys, buckets, identities, and versions.
+var (
+	sections      = []byte{row.KindAudit, row.KindBucket, row.KindIdentity, row.KindObject}
+	firstPosition = sections[:1]
+	sectionsOf    = map[gate.Lane][]byte{gate.Identities: {row.KindAudit, row.KindIdentity}, gate.Buckets: {row.KindBucket}, gate.Objects: {row.KindObject}}
+)
+
+const (
+	listRows = 1000
+	// scanAhead is how many entries a scan logs before it waits for the lanes.
+	scanAhead = 4096
+	// settleWait is how long verify waits for a change that is on its way.
+	settleWait = 15 * time.Second
+)
+
+// list returns items behind a position, within its section. last is where it has stopped, and nil
+// at the section's end.
+func (s *Service) list(ctx context.Context, after, until []byte) (items []gate.Item, last []byte, err error) {
+	switch {
+	case len(after) == 0:
+		return nil, nil, errors.New("a listing has no position")
+	case after[0] == row.KindBucket:
+		return s.objects.ListBuckets(ctx, after, listRows)
+	case after[0] == row.KindObject:
+		return s.objects.ListVersions(ctx, after, until, listRows)
+	}
+	return s.identities.List(ctx, after, listRows)
+}
+
+// pairing is a position at both sites. One of the items may be nil.
+type pairing struct{ here, there *gate.Item }
+
+func (p pairing) item() *gate.Item {
+	if p.here != nil {
+		return p.here
+	}
+	return p.there
+}
+
+func (p pairing) differs() bool {
+	return p.here == nil || p.there == nil || !bytes.Equal(p.here.Digest, p.there.Digest)
+}
+
+// compare lists a page at both sites. next continues behind it, and is nil at the end.
+func (s *Service) compare(ctx context.Context, st *state, after []byte) (page []pairing, next []byte, err error) {
+	here, next, err := s.list(ctx, after, nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	rep, err := s.call(ctx, st, opList, request{After: after, Until: next})
+	if err != nil {
+		return nil, nil, err
+	}
+	if rep.Last != nil && (next == nil || bytes.Compare(rep.Last, next) < 0) {
+		next = rep.Last
+	}
+	for there := rep.Items; len(here)+len(there) > 0; {
+		var p pairing
+		order := len(there) - len(here)
+		if len(here) > 0 && len(there) > 0 {
+			order = bytes.Compare(here[0].Position, there[0].Position)
+		}
+		if order <= 0 {
+			p.here, here = &here[0], here[1:]
+		}
+		if order >= 0 {
+			p.there, there = &there[0], there[1:]
+		}
+		if next != nil && bytes.Compare(p.item().Position, next) > 0 {
+			break
+		}
+		page = append(page, p)
+	}
+	if i := bytes.IndexByte(sections, after[0]) + 1; next == nil && i < len(sections) {
+		next = sections[i : i+1]
+	}
+	return page, next, nil
+}
+
+// scan logs every subject on which the sites differ, from where the last one has stopped.
+func (s *sender) scan(ctx context.Context) error {
+	st, err := s.own(ctx, nil)
+	if err != nil || st.Scan == nil {
+		return err
+	}
+	// What changes behind the scan must reach the log.
+	if err := s.setGates(ctx, st); err != nil {
+		return err
+	}
+	for logged := 0; st.Scan != nil; {
+		page, next, err := s.compare(ctx, st, st.Scan)
+		if err != nil {
+			return err
+		}
+		err = each(len(page), func(i int) error {
+			if item := page[i].here; item != nil && item.Lane() == gate.Buckets {
+				return s.objects.Pair(ctx, string(item.Row[1:]))
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		page = slices.DeleteFunc(page, func(p pairing) bool { return !p.differs() })
+		if err := s.logAll(ctx, page); err != nil {
+			return err
+		}
+		from := st.Scan
+		st, err = s.own(ctx, func(st *state) error {
+			if bytes.Equal(st.Scan, from) {
+				st.Scan = next
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		// Objects need their buckets.
+		if logged += len(page); logged >= scanAhead || logged > 0 && bytes.Equal(next, []byte{row.KindObject}) {
+			if err := s.awaitLanes(ctx); err != nil {
+				return err
+			}
+			logged = 0
+		}
+	}
+	return nil
+}
+
+func (s *Service) logAll(ctx context.Context, page []pairing) error {
+	txn, now := &meta.Txn{}, s.now()
+	for _, p := range page {
+		txn.Puts = append(txn.Puts, p.item().Changed(now))
+		if p.here != nil && p.there != nil && !bytes.Equal(p.here.LogKey(), p.there.LogKey()) {
+			txn.Puts = append(txn.Puts, p.there.Changed(now))
+		}
+	}
+	if len(txn.Puts) == 0 {
+		return nil
+	}
+	return s.rows.Commit(ctx, 0, txn)
+}
+
+// awaitLanes returns when each lane has made a pass.
+func (s *sender) awaitLanes(ctx context.Context) error {
+	now := s.now()
+	behind := func(l *lane) bool {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		return l.passed.Before(now)
+	}
+	for slices.ContainsFunc(s.lanes, behind) {
+		if err := ashlar.Sleep(ctx, pollEvery/4); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Verify lists both sites, and emits where they differ. It uses neither the log nor the token.
+// With deep, both sites also read all content. The last line has End.
+func (s *Service) Verify(ctx context.Context, deep bool, emit func(replication.SiteLine) error) error {
+	st, err := s.paired(ctx)
+	if err != nil {
+		return err
+	}
+	var compared int64
+	patient := true
+	for after := firstPosition; after != nil; {
+		page, next, err := s.compare(ctx, st, after)
+		if err == nil && patient && slices.ContainsFunc(page, pairing.differs) {
+			if patient = s.awaitComplete(ctx); patient {
+				page, next, err = s.compareAgain(ctx, st, after, page)
+			}
+		}
+		if err != nil {
+			return err
+		}
+		for _, p := range page {
+			if !p.differs() {
+				continue
+			}
+			d := &replication.Difference{Type: "differs", Subject: s.describe(p.item().Subject)}
+			if p.there == nil {
+				d.Type = "only here"
+			} else if p.here == nil {
+				d.Type = "only there"
+			}
+			if err := emit(replication.SiteLine{Difference: d}); err != nil {
+				return err
+			}
+		}
+		if compared, after = compared+int64(len(page)), next; deep {
+			err = s.compareContent(ctx, st, page, compared, emit)
+		}
+		if err := errors.Join(err, emit(replication.SiteLine{Compared: compared, End: err == nil && after == nil})); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitComplete reports whether the standby is soon complete up to now.
+func (s *Service) awaitComplete(ctx context.Context) bool {
+	for now := s.now(); s.now().Sub(now) < settleWait && ashlar.Sleep(ctx, pollEvery/2) == nil; {
+		if st, err := s.read(ctx); err == nil && st.Complete.After(now) {
+			return true
+		}
+	}
+	return false
+}
+
+// compareAgain is compare without the differences that an earlier page did not have in the same way:
+// those are changes on their way.
+func (s *Service) compareAgain(ctx context.Context, st *state, after []byte, earlier []pairing) ([]pairing, []byte, error) {
+	page, next, err := s.compare(ctx, st, after)
+	signature := func(p pairing) string {
+		text := slices.Clone(p.item().Position)
+		for _, item := range []*gate.Item{p.here, p.there} {
+			if text = append(text, 0); item != nil {
+				text = append(text, item.Digest...)
+			}
+		}
+		return string(text)
+	}
+	seen, end := map[string]bool{}, earlier[len(earlier)-1].item().Position
+	for _, p := range earlier {
+		seen[signature(p)] = true
+	}
+	if next == nil || bytes.Compare(end, next) < 0 { // what lies behind the earlier page gets two looks of its own
+		next = end
+	}
+	return slices.DeleteFunc(page, func(p pairing) bool {
+		return bytes.Compare(p.item().Position, next) > 0 || p.differs() && !seen[signature(p)]
+	}), next, err
+}
+
+// compareContent has both sites read the versions on which their rows agree.
+func (s *Service) compareContent(ctx context.Context, st *state, page []pairing, compared int64, emit func(replication.SiteLine) error) error {
+	var mu sync.Mutex
+	say := func(line replication.SiteLine) error {
+		mu.Lock()
+		defer mu.Unlock()
+		return emit(line)
+	}
+	return each(len(page), func(i int) error {
+		p := page[i]
+		if p.differs() || p.here.Lane() != gate.Objects {
+			return nil
+		}
+		v, err := s.objects.Export(ctx, p.here.Object)
+		for part := 0; err == nil && part < len(v.Parts); part++ {
+			if err = s.comparePart(ctx, st, v, part); err == nil && v.Parts[part].Bytes > inlineBytesMax/2 {
+				err = say(replication.SiteLine{Compared: compared}) // the reader waits only so long for a line
+			}
+		}
+		if err == nil || errors.Is(err, store.ErrNoSuchBucket) {
+			return nil
+		}
+		if now, failed := s.objects.Export(ctx, p.here.Object); failed == nil && v != nil && !bytes.Equal(now.Row, v.Row) {
+			return nil // it was changed meanwhile
+		}
+		return say(replication.SiteLine{Difference: &replication.Difference{Type: "differs", Subject: s.describe(p.here.Subject), Detail: err.Error()}})
+	})
+}
+
+func (s *Service) comparePart(ctx context.Context, st *state, v *store.VersionState, part int) error {
+	here, err := s.sum(ctx, v, part)
+	if err != nil {
+		return err
+	}
+	rep, err := s.call(ctx, st, opChecksum, request{Version: &store.VersionState{Object: v.Object}, Part: part})
+	if err == nil && !bytes.Equal(here, rep.Digest) {
+		err = errors.New("the content differs")
+	}
+	return err
+}
+
+// checksum is sum for a version that the other site names.
+func (s *Service) checksum(ctx context.Context, named *store.VersionState, part int) ([]byte, error) {
+	if named == nil {
+		return nil, errors.New("no version is named")
+	}
+	v, err := s.objects.Export(ctx, named.Object)
+	if err != nil || part < 0 || part >= len(v.Parts) {
+		return nil, err
+	}
+	return s.sum(ctx, v, part)
+}
+
+// sum hashes a part as it is stored, and what decrypts it.
+func (s *Service) sum(ctx context.Context, v *store.VersionState, part int) ([]byte, error) {
+	r, err := s.objects.OpenPart(ctx, v, part)
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	h := sha256.New()
+	h.Write(slices.Concat(v.DataKey, v.Salts))
+	_, err = io.Copy(h, r)
+	return h.Sum(nil), err
+}

@@ -1,0 +1,239 @@
+package pair
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/store"
+)
+
+// The operations.
+const (
+	// Of either site.
+	opHello     = "hello"
+	opList      = "list"
+	opChecksum  = "checksum"
+	opConflicts = "conflicts"
+	opDismiss   = "dismiss"
+	opStage     = "stage" // with content
+
+	// Of a primary.
+	opJoin     = "join"
+	opOpen     = "open"
+	opProgress = "progress"
+	opPut      = "put"
+	opContent  = "content" // with content
+
+	// Of a standby.
+	opYield        = "yield"
+	opMerge        = "merge"
+	opMergeContent = "merge-content" // with content
+	opMerged       = "merged"
+)
+
+// versionChange is a state of the lane of objects.
+type versionChange struct {
+	*store.VersionState
+	// At is when the version was changed last.
+	At time.Time
+}
+
+// Handle serves a request of the other site, and returns the reply. The caller has checked that it
+// was signed with this cluster's root key.
+func (s *Service) Handle(ctx context.Context, operation string, body io.Reader) ([]byte, error) {
+	rep := &reply{}
+	req, content, err := decodeRequest(body, operation == opStage || operation == opContent || operation == opMergeContent)
+	if err == nil {
+		err = s.serve(ctx, operation, req, content, rep)
+	}
+	if err != nil {
+		rep = &reply{outcome: outcomeOf(err)}
+		_, _ = io.Copy(io.Discard, body) // or the caller sees only a broken connection
+	}
+	return json.Marshal(rep)
+}
+
+var errOtherTerm = fmt.Errorf("the roles of the sites have changed: %w", gate.ErrSession)
+
+// expect fails unless the caller has one role in the site's term, and this site has the other.
+func (st *state) expect(from standing, role string) error {
+	if from.Pair != st.Pair || from.Term != st.Term || from.Role != role || st.Role == role || !st.paired() || st.Ending != "" || st.Joining {
+		return errOtherTerm
+	}
+	if role == primary && st.Returning {
+		return errOtherTerm
+	}
+	return nil
+}
+
+func (s *Service) serve(ctx context.Context, operation string, req *request, content io.Reader, rep *reply) (err error) {
+	var st *state
+	switch operation {
+	case opHello:
+		if st, err = s.hear(ctx, req.From); err == nil {
+			rep.From, rep.Cluster = &st.standing, s.rows.Map().Cluster
+		}
+		return err
+	case opJoin:
+		return s.join(ctx, req)
+	case opOpen:
+		st, err = s.update(ctx, func(st *state) error {
+			st.step(s.now())
+			return st.expect(req.From, primary)
+		})
+		if err == nil {
+			rep.Session = st.Step
+		}
+		return err
+	case opProgress:
+		_, err = s.update(ctx, func(st *state) error { return st.progress(req) })
+		return err
+	case opYield:
+		rep.Waiting, err = s.yield(ctx, req.From)
+		return err
+	case opMerged:
+		st, err = s.update(ctx, func(st *state) error {
+			if err := st.expect(req.From, standby); err != nil {
+				return err
+			}
+			st.rebase(req.From, s.now())
+			st.Partial, st.action = st.Partial && req.From.Partial, "Merge"
+			if !req.From.Partial && req.From.Token.Number != 0 {
+				st.Forced, st.MissingSince = false, time.Time{}
+			}
+			return nil
+		})
+		if err == nil {
+			rep.From = &st.standing
+		}
+		return err
+	}
+	if st, err = s.current(ctx); err != nil {
+		return err
+	}
+	if !st.paired() || req.From.Pair != st.Pair {
+		return errors.New("it does not belong to this pair")
+	}
+	switch operation {
+	case opList:
+		rep.Items, rep.Last, err = s.list(ctx, req.After, req.Until)
+	case opChecksum:
+		rep.Digest, err = s.checksum(ctx, req.Version, req.Part)
+	case opConflicts:
+		err = s.conflictPage(ctx, req, rep)
+	case opDismiss:
+		err = s.dismissHere(ctx, req.ID)
+	case opStage:
+		err = s.objects.Stage(ctx, req.Version, req.Part, content)
+	case opPut, opContent:
+		if err = st.expect(req.From, primary); err == nil && content != nil {
+			rep.Lacks, err = s.objects.Put(ctx, req.Session, req.Version, content)
+		} else if err == nil {
+			rep.Outcomes, err = s.put(ctx, req)
+		}
+	case opMerge, opMergeContent:
+		if err = st.expect(req.From, standby); err == nil && req.Version != nil {
+			rep.MergeResult, err = s.objects.Merge(ctx, req.Merge, req.Version, req.Witness, content)
+		} else if err == nil {
+			rep.Outcomes, err = s.mergeRows(ctx, req)
+		}
+	default:
+		err = fmt.Errorf("it does not know the operation %.40q: upgrade it", operation)
+	}
+	return err
+}
+
+// progress takes a primary's token, and what it says of the standby.
+func (st *state) progress(req *request) error {
+	if err := st.expect(req.From, primary); err != nil {
+		return err
+	}
+	next := req.From.Token
+	if next.ID != st.Token.ID && next.Previous != st.Token.ID {
+		return errors.New("one of the sites has gone back in time")
+	}
+	if st.Rebase != req.Rebase {
+		st.Rebase, st.Partial, st.Outdated = req.Rebase, true, true
+	}
+	st.Token, st.KeepDeleted, st.SendProblem = token{Number: next.Number, ID: next.ID}, req.KeepDeleted, req.Problem
+	st.Outdated = st.Outdated && !req.Current
+	st.reach(req.Complete)
+	return nil
+}
+
+func decodeStates[T any](req *request) ([]*T, error) {
+	states := make([]*T, len(req.States))
+	for i, text := range req.States {
+		states[i] = new(T)
+		if err := json.Unmarshal(text, states[i]); err != nil {
+			return nil, err
+		}
+	}
+	return states, nil
+}
+
+// put applies a batch at a standby.
+func (s *Service) put(ctx context.Context, req *request) ([]outcome, error) {
+	outcomes := make([]outcome, len(req.States))
+	switch req.Lane {
+	case gate.Identities:
+		states, err := decodeStates[directory.RowState](req)
+		if err != nil {
+			return nil, err
+		}
+		failed, err := s.identities.Put(ctx, req.Session, states)
+		for i, cause := range failed {
+			outcomes[i] = outcome{Error: cause.Error()}
+		}
+		return outcomes, err
+	case gate.Buckets:
+		states, err := decodeStates[store.BucketState](req)
+		if err != nil {
+			return nil, err
+		}
+		return outcomes, each(len(states), func(i int) error {
+			outcomes[i] = outcomeOf(s.objects.PutBucket(ctx, req.Session, states[i]))
+			return nil
+		})
+	}
+	changes, err := decodeStates[versionChange](req)
+	if err != nil {
+		return nil, err
+	}
+	return outcomes, each(len(changes), func(i int) error {
+		switch c := changes[i]; {
+		case c.VersionState == nil:
+			return errors.New("a change names no version")
+		case c.Row == nil:
+			outcomes[i] = outcomeOf(s.objects.Doom(ctx, req.Session, c.Object, c.At))
+		default:
+			lacks, err := s.objects.Put(ctx, req.Session, c.VersionState, nil)
+			outcomes[i] = outcomeOf(err)
+			outcomes[i].Lacks = lacks
+		}
+		return nil
+	})
+}
+
+// mergeRows takes a returning site's identities or buckets, in their order.
+func (s *Service) mergeRows(ctx context.Context, req *request) ([]outcome, error) {
+	var outcomes []outcome
+	if req.Lane == gate.Identities {
+		states, err := decodeStates[directory.RowState](req)
+		for _, state := range states {
+			outcomes = append(outcomes, outcomeOf(s.identities.Merge(ctx, req.Merge, state)))
+		}
+		return outcomes, err
+	}
+	states, err := decodeStates[store.BucketState](req)
+	for _, state := range states {
+		outcomes = append(outcomes, outcomeOf(s.objects.MergeBucket(ctx, req.Merge, state)))
+	}
+	return outcomes, err
+}

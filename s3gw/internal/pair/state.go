@@ -1,0 +1,374 @@
+package pair
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"reflect"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/placement/topology"
+	"ashlar/s3gw/audit"
+	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/internal/job"
+	"ashlar/s3gw/replication"
+	"ashlar/s3gw/store"
+)
+
+// Config is what a Service is made of.
+type Config struct {
+	Store     *store.Store
+	Directory *directory.Directory
+	// Peers are the declared replication targets by name. One of them leads to the other site.
+	Peers map[string]Peer
+	// RecordFormats is that of store.Options.
+	RecordFormats func(context.Context, topology.StoredFormats) error
+	// WithKeys, if set, runs a task for as long as the gateway has the cluster's keys.
+	WithKeys func(context.Context, func(context.Context))
+	// Gateway names this gateway in audit records.
+	Gateway string
+}
+
+// Service is a gateway's part in a pair of sites. It is safe for concurrent use.
+type Service struct {
+	cfg        Config
+	rows       *job.Runner
+	log        *slog.Logger
+	objects    *store.Mirror
+	identities *directory.Mirror
+	gates      gate.Keeper
+
+	// seen is the state as this gateway last read it.
+	seen atomic.Pointer[state]
+	mu   struct {
+		sync.Mutex
+		// role ends when seen becomes or ceases to be a standby's.
+		role    context.Context
+		endRole context.CancelFunc
+	}
+}
+
+// New returns a Service, which needs Run.
+func New(cfg Config) *Service {
+	s := &Service{cfg: cfg, rows: cfg.Store.Jobs(), objects: store.NewMirror(cfg.Store), identities: directory.NewMirror(cfg.Directory)}
+	s.log, s.gates.Get = s.rows.Log, s.rows.Get
+	s.mu.role, s.mu.endRole = context.WithCancel(context.Background())
+	return s
+}
+
+const (
+	primary, standby, none = replication.RolePrimary, replication.RoleStandby, replication.RoleNone
+
+	stateFormat = 1
+	// atOnce bounds the rows, versions or requests that one loop works on at the same time.
+	atOnce = 16
+	// pageRows is the size of a batch, and of a page of a scan.
+	pageRows = 256
+)
+
+// How a standby's role is ending.
+const (
+	handed  = "handed"
+	forced  = "forced"
+	leaving = "leaving"
+)
+
+// term is the time in which one site is the primary.
+type term struct {
+	// Number is at least the time of the promotion in milliseconds, so that the later of two wins.
+	Number  int64
+	Primary string
+}
+
+func (t term) after(other term) bool {
+	return t.Number > other.Number || t.Number == other.Number && t.Primary > other.Primary
+}
+
+func (t term) next(primary string, now time.Time) term {
+	return term{max(t.Number+1, now.UnixMilli()), primary}
+}
+
+// token tells whether a site has gone back in time.
+type token struct {
+	Number int64
+	ID     string
+	// Previous is the id before, at a primary whose standby has not confirmed this one.
+	Previous string `json:",omitempty"`
+}
+
+func newID() string { return rand.Text()[:16] }
+
+// agrees reports whether neither site has lost what it sent or received.
+func (t token) agrees(other token) bool {
+	return t.ID == other.ID || t.Previous == other.ID || other.Previous == t.ID
+}
+
+func (t token) older(other token) bool { return !t.agrees(other) && t.Number < other.Number }
+
+// incarnation changes when the metadata are restored or recovered.
+type incarnation struct {
+	Cluster    ashlar.ClusterID
+	Restore    ashlar.ID
+	Generation uint64
+	Epoch      ashlar.Epoch
+}
+
+func incarnationOf(m *topology.Map) incarnation {
+	return incarnation{m.Cluster, m.Restore.Run, m.Generation, m.Epoch}
+}
+
+// follows is false for the map of a gateway that is behind.
+func (i incarnation) follows(was incarnation) bool {
+	return i.Cluster != was.Cluster || i.Generation > was.Generation || i.Restore != was.Restore && i.Epoch >= was.Epoch
+}
+
+// standing is the part of the state that the other site is told.
+type standing struct {
+	// Pair and Site are random ids. Role is empty in a cluster that was never paired.
+	Pair, Site, Role string
+	Term             term
+	Token            token
+	// Ending says that a standby is about to open its gates.
+	Ending string `json:",omitempty"`
+	// Returning says that the site may have what the primary lacks.
+	Returning bool `json:",omitempty"`
+	// Partial says that the site has not been complete since it was rebased.
+	Partial bool `json:",omitempty"`
+	// Complete is the time up to which the standby has every change. Horizon is the latest that this
+	// site has known: it goes back only with the site's own rows.
+	Complete, Horizon time.Time `json:",omitzero"`
+	// PeerCluster is the id of the other site's cluster.
+	PeerCluster ashlar.ClusterID
+}
+
+// state is the row that says what a cluster is to its pair.
+type state struct {
+	Format int
+	standing
+	// Peer names the target that leads to the other site.
+	Peer        string
+	KeepDeleted time.Duration
+	Incarnation incarnation
+	Since       time.Time // when the standby was added
+
+	// Step is that of the gates. Shards is how many of them there may be.
+	Step   uint64
+	Shards int
+
+	// Joining says that a new standby has yet to be found empty with its gates closed.
+	Joining bool `json:",omitempty"`
+	// Outdated says that a standby's identities and settings may be far behind, so it serves no user.
+	Outdated bool `json:",omitempty"`
+	// YieldUntil is when a primary that has paused for a switch-over gives that up.
+	YieldUntil time.Time `json:",omitzero"`
+	// Rebase is the number of the token with which the standby was last rebased. Scan is the position
+	// of the primary's scan, and nil after it.
+	Rebase int64
+	Scan   []byte
+
+	// The rest is for people.
+	Forced                      bool      `json:",omitempty"`
+	MissingSince, Contact       time.Time `json:",omitzero"`
+	PeerRole                    string
+	PeerReturning, Conflicts    bool
+	ContactProblem, SendProblem string
+
+	version uint64 // of the row; 0 if there is none
+	// action is the audit record that an update commits with the row.
+	action string
+}
+
+func (st *state) paired() bool { return st.Role == primary || st.Role == standby }
+
+func (st *state) mode() gate.Mode {
+	switch {
+	case st.Role == standby:
+		return gate.Closed
+	case st.Role != primary:
+		return gate.Free
+	case !st.YieldUntil.IsZero():
+		return gate.Paused
+	}
+	return gate.Open
+}
+
+// step makes the gates outdated. Steps follow the clock, so that a restore repeats no session.
+func (st *state) step(now time.Time) { st.Step = max(st.Step+1, uint64(now.UnixNano())) }
+
+// stepDown makes the site a standby that has yet to give the primary what it has.
+func (st *state) stepDown() {
+	if st.Role == primary {
+		st.action = "StepDown"
+	}
+	st.Role, st.Ending, st.YieldUntil, st.Returning, st.Outdated = standby, "", time.Time{}, true, true
+	st.Forced, st.MissingSince, st.SendProblem = false, time.Time{}, ""
+}
+
+// rebase makes a primary fill a standby anew. The standby will accept the new token.
+func (st *state) rebase(other standing, now time.Time) {
+	st.Token = token{Number: max(st.Token.Number+1, other.Token.Number+1, now.UnixMilli()), ID: newID(), Previous: other.Token.ID}
+	st.Rebase, st.Scan, st.Complete = st.Token.Number, firstPosition, other.Complete
+}
+
+// reach notes that the standby is complete up to a time.
+func (st *state) reach(complete time.Time) {
+	if complete.IsZero() {
+		return
+	}
+	st.Partial, st.Forced, st.MissingSince = false, false, time.Time{}
+	st.Complete, st.Horizon = later(st.Complete, complete), later(st.Horizon, complete)
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+var stateKey = gate.Key(gate.SortState)
+
+func (s *Service) now() time.Time { return s.rows.Now().UTC().Round(0) }
+
+// read returns the state row as it is stored.
+func (s *Service) read(ctx context.Context) (*state, error) {
+	r, err := s.rows.Get(ctx, 0, stateKey)
+	if err != nil {
+		return nil, err
+	}
+	st := &state{}
+	if r != nil {
+		if err := json.Unmarshal(r.Value, st); err != nil || st.Format != stateFormat {
+			return nil, ashlar.E("site: state", "", ashlar.Invalid, errors.New("the row is damaged, or was written by a newer program"))
+		}
+		st.version = r.Version
+	}
+	s.see(st)
+	return st, nil
+}
+
+// current returns the state, after it has noted a restore or recovery of the metadata.
+func (s *Service) current(ctx context.Context) (*state, error) {
+	return s.update(ctx, func(*state) error { return nil })
+}
+
+// update changes the state by compare-and-set, and returns the result. fn may run again. If the
+// gates must change, they have when it returns nil.
+func (s *Service) update(ctx context.Context, fn func(*state) error) (*state, error) {
+	for n := 0; ; n++ {
+		was, err := s.read(ctx)
+		if err != nil {
+			return nil, err
+		}
+		m := s.rows.Map()
+		if !m.Formed() {
+			return nil, ashlar.E("site", "", ashlar.Unavailable, errors.New("the cluster is not formed"))
+		}
+		st := new(*was)
+		if now := incarnationOf(m); st.paired() && now.follows(st.Incarnation) {
+			st.Incarnation, st.Token, st.Horizon = now, token{ID: newID()}, time.Time{}
+			if st.step(s.now()); st.Role == standby {
+				st.Complete, st.Partial, st.Outdated = time.Time{}, true, true
+			}
+		}
+		if err := fn(st); err != nil {
+			return nil, err
+		}
+		if st.Role != "" && (st.mode() != was.mode() || st.Term != was.Term || len(m.Shards) > st.Shards) {
+			st.step(s.now())
+			st.Shards = max(st.Shards, len(m.Shards))
+		}
+		if reflect.DeepEqual(st, was) {
+			return st, nil
+		}
+		switch err := s.store(ctx, st); {
+		case err == nil && st.Step != was.Step:
+			return st, s.setGates(ctx, st)
+		case err == nil:
+			return st, nil
+		case !errors.As(err, new(*meta.ConditionError)):
+			return nil, err
+		}
+		if err := (ashlar.Backoff{Min: time.Millisecond, Max: 100 * time.Millisecond, Jitter: true}).Sleep(ctx, n); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (s *Service) store(ctx context.Context, st *state) error {
+	st.Format = stateFormat
+	value, err := json.Marshal(st)
+	if err != nil {
+		return err
+	}
+	txn := &meta.Txn{Conds: []meta.Cond{{Key: stateKey, Kind: meta.CondAbsent}}, Puts: []meta.Put{{Key: stateKey, Value: value}}}
+	if st.version != 0 {
+		txn.Conds[0].Kind, txn.Conds[0].Version = meta.CondVersion, st.version
+	}
+	if st.action != "" {
+		r := audit.Record{Time: s.now(), Actor: "site", Via: s.cfg.Gateway, Action: "site:" + st.action, Resource: st.Peer, Result: audit.OK}
+		r.Set("Role", st.Role)
+		txn.Puts = append(txn.Puts, r.Txn().Puts...)
+	}
+	// A cluster that is full must still change its role, and send its revocations.
+	if err := s.rows.Commit(meta.WithRemoval(audit.Without(ctx)), 0, txn); err != nil {
+		return err
+	}
+	if st.action != "" {
+		s.log.Info("the pair of sites has changed", "change", st.action, "role", st.Role, "peer", st.Peer)
+	}
+	st.action = ""
+	return nil
+}
+
+// setGates brings the gates of all shards up to a state. It never takes one back to an earlier step.
+func (s *Service) setGates(ctx context.Context, st *state) error {
+	var mu sync.Mutex
+	var highest uint64
+	err := each(st.Shards, func(shard int) error {
+		for {
+			g, err := s.gates.Read(ctx, ashlar.ShardID(shard))
+			if err != nil || g.Step >= st.Step {
+				mu.Lock()
+				defer mu.Unlock()
+				highest = max(highest, g.Step)
+				return err
+			}
+			err = s.rows.Commit(meta.WithRemoval(ctx), ashlar.ShardID(shard), g.Replace(st.mode(), st.Step))
+			if !errors.As(err, new(*meta.ConditionError)) {
+				return err
+			}
+		}
+	})
+	if err != nil || highest <= st.Step {
+		return err
+	}
+	// Either the state has moved on, or shard 0 has gone back in time.
+	_, err = s.update(ctx, func(now *state) error {
+		if now.Step < highest {
+			now.Step = highest
+			now.step(s.now())
+		}
+		return nil
+	})
+	return err
+}
+
+// each calls fn for 0 to n-1, several at once, and returns the first error after all calls.
+func each(n int, fn func(i int) error) error {
+	var group errgroup.Group
+	group.SetLimit(atOnce)
+	for i := range n {
+		group.Go(func() error { return fn(i) })
+	}
+	return group.Wait()
+}

@@ -1,0 +1,168 @@
+package pair
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"ashlar"
+	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/store"
+)
+
+const (
+	// tombstonesFor is how far tombstones reach back from the horizon. It must exceed clockMargin.
+	tombstonesFor = time.Hour
+	// stagedFor is how long content may wait for its version.
+	stagedFor = 7 * 24 * time.Hour
+	// The log of a standby and the conflicts are looked at every lookEvery, all old rows every sweepEvery.
+	lookEvery, sweepEvery = 20 * time.Second, 10 * time.Minute
+)
+
+// tidy applies the deletions that are due, and removes the rows that have done their work, until ctx ends.
+func (s *Service) tidy(ctx context.Context) {
+	var looked, swept time.Time
+	for ashlar.Sleep(ctx, tickEvery) == nil {
+		st, err := s.current(ctx)
+		if err != nil {
+			continue
+		}
+		following := st.Role == standby && !st.Returning && st.Ending == ""
+		if following && !st.Partial {
+			// A compliance retention may end later by this site's clock.
+			err = s.tasks(ctx, st, gate.SortRemoval, st.Complete.Add(-st.KeepDeleted), func(e *entry) error {
+				return s.objects.Purge(ctx, st.Step, e.Entry, true)
+			})
+		}
+		if now := s.now(); now.Sub(looked).Abs() >= lookEvery {
+			looked, err = now, errors.Join(err, s.lookForConflicts(ctx))
+			if following { // the gate rejects that once the site has been promoted
+				err = errors.Join(err, s.sweep(ctx, st, gate.SortLog, gate.Pass{Writer: gate.Primary, Session: st.Step}, now.Add(stagedFor)))
+			}
+		}
+		if now := s.now(); now.Sub(swept).Abs() >= sweepEvery {
+			swept, err = now, errors.Join(err, s.sweepOld(ctx, st))
+		}
+		if err != nil && ctx.Err() == nil {
+			s.log.Debug("the rows of the pair of sites are tidied again", "error", err)
+		}
+	}
+}
+
+func (s *Service) sweepOld(ctx context.Context, st *state) error {
+	anyway := gate.Pass{Writer: gate.Recovery}
+	err := s.tasks(ctx, st, gate.SortUpload, s.now().Add(-stagedFor), func(e *entry) error { return s.objects.Unstage(ctx, e.Object) })
+	if st.paired() {
+		return errors.Join(err, s.sweep(ctx, st, gate.SortTombstone, anyway, st.Horizon.Add(-tombstonesFor)))
+	}
+	// A new pair may begin meanwhile, and its rows are newer.
+	before := s.now().Add(-clockMargin)
+	return errors.Join(err, s.sweep(ctx, st, gate.SortTombstone, anyway, before), s.sweep(ctx, st, gate.SortLog, anyway, before))
+}
+
+// inPages calls fn with the rows of a range, a page at a time, in all shards. It goes on after an error.
+func (s *Service) inPages(ctx context.Context, st *state, start, end []byte, fn func([]*entry) error) (failure error) {
+	note := func(err error) {
+		if failure == nil {
+			failure = err
+		}
+	}
+	for shard := range ashlar.ShardID(st.Shards) {
+		var page []*entry
+		note(s.entries(ctx, shard, start, end, func(e *entry) error {
+			if page = append(page, e); len(page) == pageRows {
+				note(fn(page))
+				page = nil
+			}
+			return nil
+		}))
+		if page != nil {
+			note(fn(page))
+		}
+	}
+	return failure
+}
+
+// sweep removes the rows of a sort from before a time.
+func (s *Service) sweep(ctx context.Context, st *state, sort byte, pass gate.Pass, before time.Time) error {
+	return s.inPages(ctx, st, gate.Key(sort), gate.Key(sort+1), func(page []*entry) error {
+		var old []*entry
+		for _, e := range page {
+			if e.At.Before(before) {
+				old = append(old, e)
+			}
+		}
+		return s.remove(ctx, pass, old)
+	})
+}
+
+// tasks does those of a sort from before a time, and removes each that is done.
+func (s *Service) tasks(ctx context.Context, st *state, sort byte, before time.Time, do func(*entry) error) error {
+	return s.inPages(ctx, st, gate.Key(sort), gate.Until(sort, before), func(page []*entry) error {
+		failure := each(len(page), func(i int) error {
+			page[i].err = do(page[i])
+			return page[i].err
+		})
+		var done []*entry
+		for _, e := range page {
+			if e.err == nil {
+				done = append(done, e)
+			}
+		}
+		return errors.Join(failure, s.remove(ctx, gate.Pass{Writer: gate.Recovery}, done))
+	})
+}
+
+// endStandby applies the deletions that the standby has delayed, and then opens its gates. A
+// deletion from after the time up to which it is complete may depend on a write that it lacks, so
+// that version stays, as a conflict.
+func (s *Service) endStandby(ctx context.Context) error {
+	st, err := s.current(ctx)
+	if err != nil || st.Ending == "" {
+		return err
+	}
+	if err := s.setGates(ctx, st); err != nil { // ends the former primary's session
+		return err
+	}
+	unchanged := func(now *state) error {
+		if now.Step != st.Step {
+			return errOtherTerm
+		}
+		return nil
+	}
+	forever := time.Unix(0, 1<<63-1)
+	err = s.tasks(ctx, st, gate.SortRemoval, forever, func(e *entry) error {
+		err := s.objects.Purge(ctx, st.Step, e.Entry, st.Ending == handed || e.At.Before(st.Complete))
+		if !errors.Is(err, store.ErrLocked) {
+			return err
+		}
+		_, err = s.update(ctx, func(now *state) error { // the other site needs the version again
+			now.Scan = firstPosition
+			return unchanged(now)
+		})
+		if err != nil {
+			return err
+		}
+		return s.objects.Purge(ctx, st.Step, e.Entry, false)
+	})
+	if err != nil {
+		return err
+	}
+	_, err = s.update(ctx, func(now *state) error {
+		if now.Ending == "" && now.Term == st.Term { // another gateway was faster
+			return nil
+		}
+		now.Role, now.action = primary, "Promote"
+		switch now.Ending {
+		case handed:
+			now.PeerRole = standby
+		case forced:
+			now.action = "PromoteAlone"
+		case leaving:
+			now.Role, now.action = none, "Remove"
+		}
+		now.Ending, now.Returning, now.Outdated, now.SendProblem = "", false, false, ""
+		return unchanged(now)
+	})
+	return err
+}

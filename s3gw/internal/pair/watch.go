@@ -1,0 +1,147 @@
+package pair
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"ashlar"
+	"ashlar/placement/health"
+	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/s3"
+)
+
+// Every gateway reads the state once a second. That only makes rejections early and clear, and
+// stops the jobs that a standby must not run: the gates decide what is written.
+
+// Run does this gateway's part until ctx ends. In a cluster that was never paired, that is one read
+// at the start and after each restore.
+func (s *Service) Run(ctx context.Context) {
+	var worker sync.WaitGroup
+	defer worker.Wait()
+	var looked *incarnation
+	for working := false; ctx.Err() == nil; _ = ashlar.Sleep(ctx, ashlar.PollPause(ctx, pollEvery)) {
+		m := s.rows.Map()
+		if !m.Formed() || !working && m.Stored&topology.StoresSitePair == 0 && looked != nil && !incarnationOf(m).follows(*looked) {
+			continue
+		}
+		st, err := s.read(ctx)
+		if err != nil {
+			continue
+		}
+		if looked = new(incarnationOf(m)); st.Role == "" {
+			continue
+		}
+		if m.Stored&topology.StoresSitePair == 0 { // the map has gone back, or the metadata are in a new cluster
+			_ = s.cfg.RecordFormats(ctx, topology.StoresSitePair)
+		}
+		if !working {
+			working = true
+			worker.Go(func() {
+				if run := s.rows.Worker(s.job()).Run; s.cfg.WithKeys == nil {
+					run(ctx)
+				} else {
+					s.cfg.WithKeys(ctx, run)
+				}
+			})
+		}
+	}
+}
+
+func (s *Service) see(st *state) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if was := s.seen.Swap(st); (was != nil && was.Role == standby) != (st.Role == standby) {
+		s.mu.endRole()
+		s.mu.role, s.mu.endRole = context.WithCancel(context.Background())
+	}
+}
+
+// Access is what a request does, as far as the role of the site matters.
+type Access struct {
+	// Write says that it changes a bucket or an object.
+	Write bool
+	// User says that it depends on identities and policies, unlike the root key.
+	User bool
+}
+
+var errOutdated = &s3.Error{Code: s3.ServiceUnavailable, RetryAfterSeconds: 5,
+	Message: "This site is a standby that is catching up, and serves only its root key until then. Use the primary site."}
+
+// Admit rejects a request that the role of the site rules out.
+func (s *Service) Admit(ctx context.Context, a Access) error {
+	st := s.seen.Load()
+	if st != nil && st.admit(a) == nil {
+		return nil
+	}
+	if m := s.rows.Map(); st == nil && (!a.User || m == nil || m.Stored&topology.StoresSitePair == 0) {
+		return nil
+	}
+	st, err := s.read(ctx) // the site may just have been promoted
+	if err != nil {
+		return err
+	}
+	return st.admit(a)
+}
+
+func (st *state) admit(a Access) error {
+	switch mode := st.mode(); {
+	case a.Write && (mode == gate.Paused || st.Ending != ""):
+		return gate.ErrPaused
+	case a.Write && mode == gate.Closed:
+		return gate.ErrStandby
+	case a.User && mode == gate.Closed && st.Outdated:
+		return errOutdated
+	}
+	return nil
+}
+
+// Paired reports whether the cluster is or was one of two sites.
+func (s *Service) Paired() bool {
+	st := s.seen.Load()
+	return st != nil && st.Role != ""
+}
+
+// UnlessStandby runs a job that must act at one site only. Its context ends if the site becomes a
+// standby. At a standby the job does not run, and the call returns when that has changed.
+func (s *Service) UnlessStandby(ctx context.Context, run func(context.Context)) {
+	s.mu.Lock()
+	st, role := s.seen.Load(), s.mu.role
+	s.mu.Unlock()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(role, cancel)()
+	if st != nil && st.Role == standby {
+		<-ctx.Done()
+		return
+	}
+	run(ctx)
+}
+
+// WhileNotStandby is UnlessStandby, again after each change of the role, until ctx ends.
+func (s *Service) WhileNotStandby(ctx context.Context, run func(context.Context)) {
+	for ctx.Err() == nil {
+		s.UnlessStandby(ctx, func(ctx context.Context) {
+			run(ctx)
+			<-ctx.Done()
+		})
+	}
+}
+
+// Report is this gateway's part of the health status. It does not block.
+func (s *Service) Report() health.SiteReport {
+	st := s.seen.Load()
+	if st == nil {
+		return health.SiteReport{}
+	}
+	return health.SiteReport{Behind: st.behind(s.now()), Conflicts: st.Conflicts}
+}
+
+// CompleteUpTo returns the time up to which the standby is complete. It is zero without a pair.
+func (s *Service) CompleteUpTo() time.Time {
+	if st := s.seen.Load(); st != nil && st.paired() {
+		return st.Complete
+	}
+	return time.Time{}
+}

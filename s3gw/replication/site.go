@@ -1,0 +1,131 @@
+package replication
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/zeebo/xxh3"
+)
+
+// The routes of a pair of sites. GET /?x-ashlar-site returns a SiteStatus. GET
+// /?x-ashlar-site-report=ACTION returns lines of SiteLine, and POST /?x-ashlar-site=ACTION a
+// SiteStatus. The sites call each other with POST /?x-ashlar-site-peer.
+const (
+	SiteSubresource       = "x-ashlar-site"
+	SiteReportSubresource = "x-ashlar-site-report"
+	SitePeerSubresource   = "x-ashlar-site-peer"
+)
+
+// The actions of those routes, and their parameters.
+const (
+	SiteAdd       = "add"     // target, keep-deleted
+	SitePromote   = "promote" // force; repeat it until the role is primary
+	SiteRemove    = "remove"
+	SiteChoose    = "choose"  // id
+	SiteDismiss   = "dismiss" // id
+	SiteVerify    = "verify"  // deep
+	SiteConflicts = "conflicts"
+)
+
+// The roles of a site.
+const (
+	RolePrimary = "primary"
+	RoleStandby = "standby"
+	RoleNone    = "none"
+)
+
+// SiteStatus is what a site knows of its pair. Fields are only ever added.
+type SiteStatus struct {
+	Role string `json:"role"`
+	// Peer is the replication target that leads to the other site. PeerRole is its role at Contact.
+	Peer     string    `json:"peer,omitempty"`
+	PeerRole string    `json:"peer_role,omitempty"`
+	Contact  time.Time `json:"contact,omitzero"`
+	// CompleteUpTo: the standby has every change that was acknowledged before. It is zero until the
+	// standby has been complete once.
+	CompleteUpTo time.Time `json:"complete_up_to,omitzero"`
+	// Now is the gateway's time. Behind says that the health status has SITE_BEHIND.
+	Now    time.Time `json:"now"`
+	Behind bool      `json:"behind,omitempty"`
+	// Activity is what the sites are doing beyond the ordinary, and Problem what stops them.
+	Activity string `json:"activity,omitempty"`
+	Problem  string `json:"problem,omitempty"`
+	// Forced says that this primary may lack what the former one acknowledged from MissingSince on.
+	Forced       bool      `json:"forced,omitempty"`
+	MissingSince time.Time `json:"missing_since,omitzero"`
+	// KeepDeletedSeconds is how long the standby keeps a version that the primary has deleted.
+	KeepDeletedSeconds int64 `json:"keep_deleted_seconds"`
+	Conflicts          bool  `json:"conflicts,omitempty"`
+	// AuditBuckets and KeptBuckets, the copies of deleted buckets, belong to this site alone.
+	AuditBuckets []string `json:"audit_buckets,omitempty"`
+	KeptBuckets  []string `json:"kept_buckets,omitempty"`
+}
+
+// SiteLine is a line of a report. The last one has End or Error.
+type SiteLine struct {
+	Conflict   *Conflict   `json:"conflict,omitempty"`
+	Difference *Difference `json:"difference,omitempty"`
+	// Compared counts the identities, buckets and versions so far.
+	Compared int64  `json:"compared,omitempty"`
+	End      bool   `json:"end,omitempty"`
+	Error    string `json:"error,omitempty"`
+}
+
+// Difference is an identity, bucket or version on which two sites disagree.
+type Difference struct {
+	// Type is "only here", "only there" or "differs".
+	Type    string `json:"type"`
+	Subject string `json:"subject"`
+	Detail  string `json:"detail,omitempty"`
+}
+
+// The kinds of conflicts.
+const (
+	// ConflictWrite: both sites wrote a key. Both versions exist.
+	ConflictWrite = "write"
+	// ConflictDeletion: one site deleted a version permanently. It was kept.
+	ConflictDeletion = "deletion"
+	// ConflictAttributes: the sites gave a version other tags, grants or locks.
+	ConflictAttributes = "attributes"
+	// ConflictBucket and ConflictIdentity: a change of one site was not applied, or not fully.
+	ConflictBucket   = "bucket"
+	ConflictIdentity = "identity"
+)
+
+// Conflict is a change that two sites could not both keep in force.
+type Conflict struct {
+	ID    string    `json:"id"`
+	Kind  string    `json:"kind"`
+	Found time.Time `json:"found"`
+	// Bucket and Key, or Name for an identity, say what it is about.
+	Bucket string `json:"bucket,omitempty"`
+	Key    string `json:"key,omitempty"`
+	Name   string `json:"name,omitempty"`
+	// Current is what prevailed, and Other what `--choose` puts into its place. Nil is a deletion.
+	Current *ConflictVersion `json:"current,omitempty"`
+	Other   *ConflictVersion `json:"other,omitempty"`
+	// Conditional says that a write had If-None-Match or If-Match, which held only at its own site.
+	Conditional bool   `json:"conditional,omitempty"`
+	Detail      string `json:"detail,omitempty"`
+}
+
+// ConflictVersion is one side of a conflict.
+type ConflictVersion struct {
+	// ID is the version's id. Clients call it "null" if Null is set.
+	ID           string            `json:"id"`
+	Null         bool              `json:"null,omitempty"`
+	Modified     time.Time         `json:"modified"`
+	ETag         string            `json:"etag,omitempty"`
+	Bytes        uint64            `json:"bytes"`
+	DeleteMarker bool              `json:"delete_marker,omitempty"`
+	Tags         map[string]string `json:"tags,omitempty"`
+	ACL          []byte            `json:"acl,omitempty"`
+	// Remote says that the other site wrote it.
+	Remote bool `json:"remote,omitempty"`
+}
+
+// ConflictID returns the id of the conflict that these values identify, so that finding it again
+// adds no second one.
+func ConflictID(values ...any) string {
+	return fmt.Sprintf("%016x", xxh3.HashString(fmt.Sprintf("%q", fmt.Sprintln(values...))))
+}

@@ -1,0 +1,213 @@
+package s3gw
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"ashlar/placement/topology"
+	"ashlar/s3gw/iam"
+	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/internal/pair"
+	"ashlar/s3gw/replication"
+	"ashlar/s3gw/s3"
+	"ashlar/s3gw/store"
+)
+
+// The routes of a pair of sites, and what the role of a site rules out. Package pair does the work.
+
+const (
+	opSitePeer        = "CallSite"
+	manageSitesAction = "ashlar:ManageSites"
+)
+
+// admitAtSite rejects users at a standby whose identities are outdated.
+func (c *call) admitAtSite() error {
+	if c.s.sites == nil {
+		return nil
+	}
+	return c.s.sites.Admit(c.ctx, pair.Access{User: !c.hasRootKey()})
+}
+
+// admitWrite rejects a write to a standby's bucket before its body is read. All other changes, those
+// of identities for example, are rejected when they commit.
+func (c *call) admitWrite() error {
+	r := c.route
+	if c.s.sites == nil || !c.s.sites.Paired() || r.on == onService || r.method == http.MethodGet || r.method == http.MethodHead {
+		return nil
+	}
+	switch b, err := c.access(c.bucket); {
+	case err != nil:
+	case b.Setting(store.SettingAuditLog) != nil: // it belongs to this site
+		return nil
+	case b.Setting(store.SettingKept) == nil:
+	case r.op == "DeleteObject" || r.op == "DeleteObjects" || r.op == "DeleteBucket" || r.op == "AbortMultipartUpload":
+		return nil
+	default:
+		return s3.E(s3.InvalidBucketState, "This bucket is the copy of one that was deleted at the other site. It can only be read and deleted.")
+	}
+	return c.s.sites.Admit(c.ctx, pair.Access{Write: true})
+}
+
+// hasRootKey reports whether the request was signed with a configured key of the operator's account.
+func (c *call) hasRootKey() bool {
+	return c.who != nil && c.who.Kind == iam.Root && c.who.Issued.IsZero() && c.s.operator != "" && c.who.Account.Canonical == c.s.operator
+}
+
+// onSites checks what all routes of sites need. All but the status can read or change the data and
+// the secrets of every account, so no policy grants them.
+func onSites(serve func(*call, *pair.Service) error) func(*call) error {
+	return func(c *call) error {
+		if c.s.sites == nil {
+			if err := c.finishSiteBody(); err != nil {
+				return err
+			}
+			return s3.E(s3.NotImplemented, "The backend of this gateway cannot be one of two sites.")
+		}
+		if c.route.need == manageSitesAction && !c.hasRootKey() {
+			return s3.E(s3.AccessDenied, "Only the cluster's root key can do this.")
+		}
+		return serve(c, c.s.sites)
+	}
+}
+
+func getSiteStatus(c *call, sites *pair.Service) error { return c.sendSiteStatus(sites, "") }
+
+func (c *call) sendSiteStatus(sites *pair.Service, activity string) error {
+	status, err := sites.Status(c.ctx)
+	if err != nil {
+		return err
+	}
+	if activity != "" {
+		status.Activity = activity
+	}
+	doc, err := json.Marshal(status)
+	if err == nil {
+		c.sendDocument(http.StatusOK, "application/json", doc)
+	}
+	return err
+}
+
+func manageSites(c *call, sites *pair.Service) (err error) {
+	var waiting string
+	force := c.query.Value("force") == "true"
+	switch action := c.query.Value(replication.SiteSubresource); action {
+	case replication.SiteAdd:
+		text := c.query.Value("keep-deleted")
+		keep, bad := time.ParseDuration(text)
+		if bad != nil {
+			return invalidArgument("keep-deleted", text, "Want a duration such as 1h.")
+		}
+		err = sites.Add(c.ctx, c.query.Value("target"), keep)
+	case replication.SitePromote:
+		waiting, err = sites.Promote(c.ctx, force)
+	case replication.SiteRemove:
+		err = sites.Remove(c.ctx, force)
+	case replication.SiteChoose, replication.SiteDismiss:
+		err = sites.Resolve(c.ctx, c.query.Value("id"), action == replication.SiteChoose)
+	default:
+		return invalidArgument(replication.SiteSubresource, action, "Want add, promote, remove, choose or dismiss.")
+	}
+	if err != nil {
+		return err
+	}
+	return c.sendSiteStatus(sites, waiting)
+}
+
+func reportSites(c *call, sites *pair.Service) error {
+	action := c.query.Value(replication.SiteReportSubresource)
+	if action != replication.SiteVerify && action != replication.SiteConflicts {
+		return invalidArgument(replication.SiteReportSubresource, action, "Want verify or conflicts.")
+	}
+	return c.answerLines(func(l *lines) (err error) {
+		emit := func(line replication.SiteLine) error {
+			if err := l.Line(line); err != nil || line.Compared == 0 {
+				return err
+			}
+			return l.Flush()
+		}
+		if action == replication.SiteVerify {
+			err = sites.Verify(c.ctx, c.query.Value("deep") == "true", emit)
+		} else {
+			err = sites.Conflicts(c.ctx, emit)
+		}
+		if err == nil || errors.Is(err, errStreamOver) || errors.As(err, new(*s3.Error)) {
+			return err
+		}
+		return l.Line(replication.SiteLine{Error: err.Error()})
+	})
+}
+
+func callSite(c *call, sites *pair.Service) error {
+	doc, err := sites.Handle(c.ctx, c.query.Value(replication.SitePeerSubresource), c.body)
+	if err == nil {
+		err = c.finishSiteBody()
+	}
+	if err == nil {
+		c.sendDocument(http.StatusOK, "application/json", doc)
+	}
+	return err
+}
+
+// finishSiteBody reads the rest of the other site's request, and returns what is wrong with its body.
+func (c *call) finishSiteBody() (err error) {
+	if c.route.body == siteBody {
+		_, err = io.Copy(io.Discard, c.body)
+	}
+	return err
+}
+
+// openSites returns the gateway's part in a pair of sites, or nil if it cannot have one.
+func (o *Options) openSites(backend *store.Store, recordFormats func(context.Context, topology.StoredFormats) error) *pair.Service {
+	users, ok := o.Credentials.(*directory.Directory)
+	if !ok || recordFormats == nil {
+		return nil
+	}
+	config := pair.Config{Store: backend, Directory: users, Peers: pair.PeersOf(o.Replication), RecordFormats: recordFormats, Gateway: o.HostID}
+	if o.Keyring != nil {
+		config.WithKeys = o.Keyring.WhileMatching
+	}
+	sites := pair.New(config)
+	if o.ReportSite != nil {
+		o.ReportSite(sites.Report)
+	}
+	if o.Metrics != nil {
+		o.Metrics.MustRegister(siteMetric(sites.CompleteUpTo))
+	}
+	return sites
+}
+
+func siteMetric(complete func() time.Time) prometheus.Collector {
+	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "ashlar_site_complete_timestamp_seconds", Help: "Time up to which the standby site is complete; 0 without one, and until it first is.",
+	}, func() float64 { return float64(max(complete().Unix(), 0)) })
+}
+
+// whileNotStandby runs a job that must not act at both sites, until ctx ends.
+func (s *Server) whileNotStandby(ctx context.Context, run func(context.Context)) {
+	if s.sites == nil {
+		run(ctx)
+	} else {
+		s.sites.WhileNotStandby(ctx, run)
+	}
+}
+
+// unlessStandby keeps a reader of change feeds from acting at both sites.
+func (s *Server) unlessStandby(work store.Worker) store.Worker {
+	if s.sites == nil {
+		return work
+	}
+	return func(ctx context.Context, sub *store.Subscription) (err error) {
+		s.sites.UnlessStandby(ctx, func(ctx context.Context) {
+			if err = work(ctx, sub); ctx.Err() != nil {
+				err = nil
+			}
+		})
+		return err
+	}
+}

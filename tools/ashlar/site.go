@@ -1,0 +1,140 @@
+package main
+
+import (
+	"context"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/sites"
+)
+
+func siteCommand() *cobra.Command {
+	return group("site", "Keep a standby site, switch over to it, and review conflicts",
+		siteAddCommand(), siteStatusCommand(), siteVerifyCommand(), sitePromoteCommand(), siteConflictsCommand(), siteRemoveCommand())
+}
+
+// onSite connects a command to a gateway. With withJSON, it has the flag --json.
+func onSite(cmd *cobra.Command, withJSON bool, run func(context.Context, *sites.Command, []string) error) *cobra.Command {
+	var where endpointFlags
+	var asJSON bool
+	if where.add(cmd); withJSON {
+		cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	}
+	if cmd.Args == nil {
+		cmd.Args = cobra.NoArgs
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		client, err := where.signedClient()
+		if err != nil {
+			return err
+		}
+		return run(cmd.Context(), &sites.Command{Client: client, Out: cmd.OutOrStdout(), Notes: cmd.ErrOrStderr(), JSON: asJSON}, args)
+	}
+	return cmd
+}
+
+func siteAddCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "add TARGET",
+		Short: "Make another cluster the standby of this one",
+		Long: `Make another cluster the standby of this one.
+
+TARGET is its name under [[replication]] in gateway.toml. Each site declares the other there, with
+the other's root key. The standby must have no users and no buckets. It receives all identities,
+buckets and objects, serves reads, and rejects writes.
+
+Run the command again to change --keep-deleted.`,
+		Example: "  ashlar site add west",
+		Args:    exactArgs(1, "the name of a replication target"),
+	}
+	keep := cmd.Flags().Duration("keep-deleted", time.Hour, "how long the standby keeps a version that was deleted permanently")
+	return onSite(cmd, false, func(ctx context.Context, c *sites.Command, args []string) error { return c.Add(ctx, args[0], *keep) })
+}
+
+func siteStatusCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "status",
+		Short:   "Show the role of this site, and up to when the standby is complete",
+		Example: "  ashlar site status",
+	}
+	check := cmd.Flags().Bool("check", false, "exit with 10 unless there is a standby that is complete and keeps up")
+	return onSite(cmd, true, func(ctx context.Context, c *sites.Command, _ []string) error { return c.Status(ctx, *check) })
+}
+
+func siteVerifyCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "verify",
+		Short: "Compare both sites, and list what differs",
+		Long: `Compare both sites, and list what differs.
+
+Each site lists its identities, buckets and versions. A change that is on its way is waited for.
+The exit code is 10 if anything differs.`,
+		Example: "  ashlar site verify --deep",
+	}
+	deep := cmd.Flags().Bool("deep", false, "read every version on both sides")
+	return onSite(cmd, true, func(ctx context.Context, c *sites.Command, _ []string) error { return c.Verify(ctx, *deep) })
+}
+
+func sitePromoteCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "promote",
+		Short: "Make this site the primary",
+		Long: `Make this site the primary.
+
+Run it at the standby. The primary pauses writes, sends the rest, and becomes the standby. Nothing
+that it has acknowledged is lost, except multipart uploads that are still open.
+
+With --force the primary is not asked. The command says from when writes may be missing. If the
+former primary returns, it gives them to this site, and becomes the standby.`,
+		Example: `  ashlar site promote
+  ashlar site promote --force`,
+	}
+	force := cmd.Flags().Bool("force", false, "do it without the primary; its last writes may be missing")
+	timeout := cmd.Flags().Duration("timeout", 5*time.Minute, "maximum wait for the standby to catch up")
+	return onSite(cmd, false, func(ctx context.Context, c *sites.Command, _ []string) error { return c.Promote(ctx, *force, *timeout) })
+}
+
+func siteConflictsCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "conflicts",
+		Short: "List the changes that two sites have accepted at the same time",
+		Long: `List the changes that two sites have accepted at the same time.
+
+Of two writes to a key, the later one is current and the other is kept as a version. --choose
+copies the other one on top; for a deletion, it deletes. --dismiss leaves things as they are.
+
+Conflicts of two-way bucket replication are listed at the site whose write has prevailed.`,
+		Example: `  ashlar site conflicts
+  ashlar site conflicts --choose 3f2a9c0d41e6b758`,
+	}
+	choose := cmd.Flags().StringSlice("choose", nil, "put the other side of these conflicts in force")
+	dismiss := cmd.Flags().StringSlice("dismiss", nil, "remove these conflicts from the list")
+	return onSite(cmd, true, func(ctx context.Context, c *sites.Command, _ []string) error {
+		switch {
+		case len(*choose)+len(*dismiss) == 0 && !cmd.Flags().Changed("choose") && !cmd.Flags().Changed("dismiss"):
+			return c.Conflicts(ctx)
+		case len(*choose)+len(*dismiss) == 0 || c.JSON:
+			return exit.Errorf(exit.Usage, "--choose and --dismiss take the ids that the list shows, and print no JSON")
+		}
+		if err := c.Resolve(ctx, *choose, true); err != nil {
+			return err
+		}
+		return c.Resolve(ctx, *dismiss, false)
+	})
+}
+
+func siteRemoveCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "remove",
+		Short: "Take this site out of its pair",
+		Long: `Take this site out of its pair.
+
+Run it at the primary, and then at the standby, which accepts writes from then on. Both keep
+their data and users.`,
+		Example: "  ashlar site remove",
+	}
+	force := cmd.Flags().Bool("force", false, "at a standby, leave although the primary has not; its last writes may be missing")
+	return onSite(cmd, false, func(ctx context.Context, c *sites.Command, _ []string) error { return c.Remove(ctx, *force) })
+}
