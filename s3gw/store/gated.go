@@ -72,6 +72,8 @@ func (s *Store) commitCopied(ctx context.Context, b *bucket, sl slot, key string
 // gateWrite derives the log entries and tombstones from the writes themselves, as the feed does.
 func (ch *change) gateWrite() (*gate.Write, error) {
 	w := &gate.Write{Pass: ch.pass, Paired: true}
+	// The primary may still have a version that a standby evicts. A tombstone would keep it from returning.
+	evicts := ch.prepares && ch.pass.Writer == gate.Primary
 	edits, err := ch.edits()
 	for _, e := range edits {
 		if e.Same {
@@ -83,7 +85,7 @@ func (ch *change) gateWrite() (*gate.Write, error) {
 		}
 		w.Log = append(w.Log, gate.Subject{Object: ch.of.subjectOf(ch.key, changed)}.Changed(ch.at))
 		stays := func(o objectRow) bool { return bytes.Equal(o.m.Version, e.Before.Version) }
-		if e.Before != nil && !slices.ContainsFunc(ch.written, stays) {
+		if e.Before != nil && !evicts && !slices.ContainsFunc(ch.written, stays) {
 			w.Tombstones = append(w.Tombstones, ch.of.objectOf(ch.key, e.Before).Tombstone(ch.at))
 		}
 	}

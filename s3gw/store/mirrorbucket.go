@@ -391,6 +391,16 @@ func (m *Mirror) rename(ctx context.Context, pass gate.Pass, b *bucket, name str
 	return s.gates.Commit(ctx, directoryShard, &gate.Write{Pass: pass}, txn, func(txn *meta.Txn) error { return s.commit(ctx, directoryShard, txn) })
 }
 
+// AwaitRenames returns when no gateway has cached a renamed bucket under its former name. The
+// partitions of that bucket are still open, so a write to the name would end up in the kept copy.
+func (m *Mirror) AwaitRenames(ctx context.Context) error {
+	page, err := m.s.scan(ctx, directoryShard, under(gate.Key(gate.SortRenamed), 1))
+	if err != nil || len(page.Rows) == 0 {
+		return err
+	}
+	return ashlar.Sleep(ctx, cacheFor)
+}
+
 func renamedKey(id ashlar.BucketID) []byte { return gate.Key(gate.SortRenamed, id[:]...) }
 
 // renamed returns the name that a bucket was given last, or "" if it has its first one.

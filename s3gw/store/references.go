@@ -156,7 +156,16 @@ func (r *References) walk(ctx context.Context, b *bucket, number int, fn func(Re
 // relocated returns the bucket once it has another layout, nil if it is gone.
 func (r *References) relocated(ctx context.Context, b *bucket) (*bucket, error) {
 	s := New(r.meta, nil, nil, Options{})
-	fresh, err := s.awaitLayout(ctx, b, s.directory)
+	fresh, err := s.awaitLayout(ctx, b, func(ctx context.Context, name string) (*bucket, error) {
+		found, err := s.directory(ctx, name)
+		if err != nil || found != nil && found.ID == b.ID {
+			return found, err
+		}
+		if name, err = renamed(ctx, r.get, b.ID); name == "" {
+			return nil, err
+		}
+		return s.directory(ctx, name)
+	})
 	if err != nil || fresh == nil || fresh.ID != b.ID {
 		return nil, err
 	}

@@ -68,7 +68,7 @@ func (s *Service) compare(ctx context.Context, st *state, after []byte) (page []
 	if err != nil {
 		return nil, nil, err
 	}
-	rep, err := s.call(ctx, st, opList, request{After: after, Until: next})
+	rep, err := s.call(ctx, st, opList, request{After: after, Until: next, Mark: st.Scan != nil})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -113,13 +113,13 @@ func (s *sender) scan(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		err = each(len(page), func(i int) error {
-			if item := page[i].here; item != nil && item.Lane() == gate.Buckets {
-				return s.objects.Pair(ctx, string(item.Row[1:]))
+		var own []gate.Item
+		for _, p := range page {
+			if p.here != nil {
+				own = append(own, *p.here)
 			}
-			return nil
-		})
-		if err != nil {
+		}
+		if err := s.markBuckets(ctx, own); err != nil {
 			return err
 		}
 		page = slices.DeleteFunc(page, func(p pairing) bool { return !p.differs() })
@@ -145,6 +145,17 @@ func (s *sender) scan(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// markBuckets makes the writes to the buckets among the items pass the gates. A scan does that at
+// both sites: a standby lacks marks if it was recovered, or was a primary whose scan did not end.
+func (s *Service) markBuckets(ctx context.Context, items []gate.Item) error {
+	return each(len(items), func(i int) error {
+		if items[i].Lane() != gate.Buckets {
+			return nil
+		}
+		return s.objects.Pair(ctx, string(items[i].Row[1:]))
+	})
 }
 
 func (s *Service) logAll(ctx context.Context, page []pairing) error {

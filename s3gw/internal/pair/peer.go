@@ -108,6 +108,8 @@ type request struct {
 	After, Until []byte `json:",omitempty"`
 	Shard        int    `json:",omitempty"`
 	ID           string `json:",omitempty"`
+	// Mark says that the listing is part of a scan.
+	Mark bool `json:",omitempty"`
 }
 
 // reply has the fields of all operations.

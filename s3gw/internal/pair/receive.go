@@ -122,7 +122,9 @@ func (s *Service) serve(ctx context.Context, operation string, req *request, con
 	}
 	switch operation {
 	case opList:
-		rep.Items, rep.Last, err = s.list(ctx, req.After, req.Until)
+		if rep.Items, rep.Last, err = s.list(ctx, req.After, req.Until); err == nil && req.Mark {
+			err = s.markBuckets(ctx, rep.Items)
+		}
 	case opChecksum:
 		rep.Digest, err = s.checksum(ctx, req.Version, req.Part)
 	case opConflicts:

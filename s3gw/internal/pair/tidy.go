@@ -115,7 +115,7 @@ func (s *Service) tasks(ctx context.Context, st *state, sort byte, before time.T
 
 // endStandby applies the deletions that the standby has delayed, and then opens its gates. A
 // deletion from after the time up to which it is complete may depend on a write that it lacks, so
-// that version stays, as a conflict.
+// that version stays, as a conflict. So does one that is not due yet, at a site that leaves its pair.
 func (s *Service) endStandby(ctx context.Context) error {
 	st, err := s.current(ctx)
 	if err != nil || st.Ending == "" {
@@ -130,9 +130,15 @@ func (s *Service) endStandby(ctx context.Context) error {
 		}
 		return nil
 	}
-	forever := time.Unix(0, 1<<63-1)
+	forever, applyBefore := time.Unix(0, 1<<63-1), st.Complete
+	switch st.Ending {
+	case handed:
+		applyBefore = forever
+	case leaving:
+		applyBefore = st.Complete.Add(-st.KeepDeleted)
+	}
 	err = s.tasks(ctx, st, gate.SortRemoval, forever, func(e *entry) error {
-		err := s.objects.Purge(ctx, st.Step, e.Entry, st.Ending == handed || e.At.Before(st.Complete))
+		err := s.objects.Purge(ctx, st.Step, e.Entry, e.At.Before(applyBefore))
 		if !errors.Is(err, store.ErrLocked) {
 			return err
 		}
@@ -145,6 +151,9 @@ func (s *Service) endStandby(ctx context.Context) error {
 		}
 		return s.objects.Purge(ctx, st.Step, e.Entry, false)
 	})
+	if err == nil {
+		err = s.objects.AwaitRenames(ctx)
+	}
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,174 @@
+package pair
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"ashlar/daemon/meta"
+	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/replication"
+	"ashlar/s3gw/store"
+	"ashlar/s3gw/store/row"
+)
+
+// A write to a bucket without marks is not logged, and the standby would be called complete without it.
+func TestStandbyGetsTheMarksThatItLacks(t *testing.T) {
+	for name, prepare := range map[string]func(t *testing.T, w *world, east, west *site) (unmarked *site){
+		"its own scan did not end": func(t *testing.T, w *world, east, west *site) *site {
+			w.tap.Store(new(func(operation string, _ []byte) error {
+				if operation == opList {
+					return errLink
+				}
+				return nil
+			}))
+			w.must(east.any().Add(t.Context(), "west", 0))
+			west.promote(true)
+			w.await("east has stepped down", func() bool { return east.status().Role == standby })
+			w.tap.Store(nil)
+			return east
+		},
+		"a recovery lost them": func(t *testing.T, w *world, _, west *site) *site {
+			w.pair(0)
+			west.halt()
+			repair := store.New(west.rows, west.stripes, west.m.Load, store.Options{})
+			defer repair.Close()
+			jobs := repair.Jobs()
+			for _, c := range west.rows.log {
+				for _, put := range c.txn.Puts {
+					if put.Key[0] == row.KindMark {
+						w.must(jobs.Commit(t.Context(), c.shard, &meta.Txn{Deletes: [][]byte{put.Key}}))
+					}
+				}
+			}
+			west.changeMap(func(m *topology.Map) { m.Generation++ })
+			west.start()
+			return west
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world, east, west *site) {
+				w.must(east.createBucket("bucket", ""))
+				unmarked := prepare(t, w, east, west)
+				w.sync()
+				unmarked.promote(false)
+				unmarked.put("bucket", "k", "logged")
+				w.sync()
+				unmarked.other().has("bucket", "k", "logged")
+			})
+		})
+	}
+}
+
+func TestNoWriteGoesIntoAKeptCopy(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, east, west *site) {
+		ctx := t.Context()
+		w.must(east.createBucket("bucket", ""))
+		east.put("bucket", "old", "x")
+		w.pair(time.Hour)
+		east.remove("bucket", "old", "")
+		w.sync()
+		w.tap.Store(new(func(operation string, _ []byte) error {
+			for _, g := range *west.gateways.Load() {
+				if operation == opPut { // clients use the bucket just before it is renamed
+					_, _ = g.store.HeadBucket(ctx, "bucket")
+				}
+			}
+			return nil
+		}))
+		w.must(errors.Join(east.any().store.DeleteBucket(ctx, "bucket"), east.createBucket("bucket", "")))
+		west.promote(false)
+		for i, g := range *west.gateways.Load() {
+			_, err := g.put(ctx, store.PutRequest{Bucket: "bucket", Key: fmt.Sprint(i)}, "new")
+			w.must(err)
+		}
+		w.sync()
+		for i := range *west.gateways.Load() {
+			east.has("bucket", fmt.Sprint(i), "new")
+		}
+	})
+}
+
+// What a gateway or host does not find referred to is freed.
+func TestKeptCopyIsReferredToAfterASplit(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, east, west *site) {
+		ctx, g := t.Context(), west.any()
+		go g.store.RunPartitions(g.ctx, 1<<30)
+		w.must(east.createBucket("bucket", ""))
+		east.put("bucket", "k", "kept")
+		w.pair(time.Hour)
+		o, err := g.store.HeadObject(ctx, "bucket", "k", "")
+		w.must(err)
+		references := store.NewReferences(west.rows)
+		check := func() {
+			t.Helper()
+			if found, err := references.Refers(ctx, o.Bucket, "k", o.Extents); err == nil && !found[0] {
+				t.Fatal("nothing refers to the content")
+			}
+		}
+		check() // it remembers the name and the layout
+		east.remove("bucket", "k", "")
+		w.must(east.any().store.DeleteBucket(ctx, "bucket"))
+		w.sync()
+		kept := west.status().KeptBuckets[0]
+		for partition := range 2 {
+			w.must(g.store.SplitPartition(ctx, kept, partition))
+			for range 15 {
+				time.Sleep(time.Second)
+				check()
+			}
+		}
+	})
+}
+
+// A subject can have entries in two shards, so one batch can carry two of its states in any order.
+func TestOvertakenWriteReturnsWithItsSite(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, east, west *site) {
+		ctx, from, to := t.Context(), east.any(), west.any()
+		w.must(east.createBucket("bucket", ""))
+		w.pair(0)
+		w.cut.Store(true)
+		var states []*store.VersionState
+		for _, content := range []string{"first", "second"} {
+			o := east.put("bucket", "k", content)
+			v, err := from.objects.Export(ctx, gate.Object{Bucket: "bucket", BucketID: o.Bucket, Key: "k"})
+			w.must(err)
+			states = append(states, v)
+		}
+		st, err := to.current(ctx)
+		w.must(err)
+		for _, v := range []*store.VersionState{states[1], states[0]} {
+			content, err := from.objects.OpenPart(ctx, v, 0)
+			w.must(err)
+			_, err = to.objects.Put(ctx, st.Step, v, content)
+			w.must(errors.Join(err, content.Close()))
+		}
+		west.promote(true)
+		w.cut.Store(false)
+		w.sync()
+		west.has("bucket", "k", "second")
+		east.has("bucket", "k", "second")
+	})
+}
+
+func TestLeavingKeepsWhatIsDelayed(t *testing.T) {
+	for _, force := range []bool{false, true} {
+		inWorld(t, func(t *testing.T, w *world, east, west *site) {
+			w.must(east.createBucket("bucket", ""))
+			east.put("bucket", "k", "the last copy")
+			w.pair(time.Hour)
+			east.remove("bucket", "k", "")
+			w.sync()
+			if !force {
+				w.must(east.any().Remove(t.Context(), false))
+			}
+			w.must(west.any().Remove(t.Context(), force))
+			west.has("bucket", "k", "the last copy")
+			if all := west.conflicts(); len(all) != 1 || all[0].Kind != replication.ConflictDeletion {
+				t.Errorf("force %t: the conflicts are %+v", force, all)
+			}
+		})
+	}
+}
