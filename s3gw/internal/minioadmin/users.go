@@ -82,6 +82,12 @@ func (c *call) checkUserKey(p *principal, key directory.ImportedKey) error {
 		return err
 	}
 	_, err := c.Directory.CheckImport(c.ctx, c.account, p.name, key)
+	if is(err, s3.EntityAlreadyExists) && p.row == nil {
+		// Another request may just have created this user, and under another name in IAM.
+		if now, err := c.find(directory.User, p.shown); err != nil || now.row != nil {
+			return cmp.Or(err, errRaced)
+		}
+	}
 	if is(err, s3.EntityAlreadyExists) || err == nil && p.row != nil && !p.exists() {
 		return coded(s3.AccessDenied, "XMinioInvalidIAMCredentials",
 			"The name %q is taken by a root key, another access key, or a user of an identity provider. Choose another.", key.ID)
