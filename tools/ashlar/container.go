@@ -210,7 +210,7 @@ If it is interrupted, run it again.` + backupURLHelp,
 		},
 	}
 	yes := cmd.Flags().Bool("yes", false, "do not ask")
-	withoutUndo := cmd.Flags().Bool("accept-data-loss", false, "do not back up the present state first")
+	withoutUndo := cmd.Flags().Bool("accept-data-loss", false, "accept the loss of the present state, and do not back it up first")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		path := args[0]
 		if path == "-" {
