@@ -263,6 +263,9 @@ func (c *call) demand(r *right) error {
 	reason := c.auditLogDenial(r.action)
 	if a := c.known[r.bucket]; a != nil && a.Owner == c.who.Account.Canonical { // strangers do not learn what the bucket is
 		reason, _ = c.auditDenial(a, r) // without a reason it is still denied
+		if a.Setting(store.SettingKept) != nil {
+			reason = "This bucket is the copy of one that was deleted at the other site. Only its account's root key has access."
+		}
 	}
 	return s3.E(s3.AccessDenied, reason)
 }
@@ -325,6 +328,9 @@ func (c *call) judge(r *right) (bool, error) {
 		return false, err
 	}
 	home := c.who.Kind != iam.Anonymous && c.who.Account.Canonical == a.Owner
+	if a.Setting(store.SettingKept) != nil { // denials do not know the copy's name, and its grants cannot be revoked
+		return home && c.who.IsFullRoot(), nil
+	}
 	said := a.policy.Evaluate(&q)
 	switch {
 	case unknown != nil:

@@ -88,6 +88,9 @@ func (c *call) replicationAuthor(owner string) *replicator.Author {
 // findRemotes resolves the destinations of the rules among the targets that an account may use.
 func (c *call) findRemotes(config *replication.Config, owner string) error {
 	usable := slices.DeleteFunc(slices.Sorted(maps.Keys(c.s.remotes)), func(name string) bool {
+		if c.s.sites != nil && c.s.sites.IsPeer(name) { // its root key can write and list the other site's audit bucket
+			return true
+		}
 		return owner != c.s.operator && !slices.Contains(c.s.remotes[name].Accounts, c.s.accountID(owner))
 	})
 	config.Remotes = nil

@@ -185,7 +185,8 @@ func (m *Mirror) PutBucket(ctx context.Context, session uint64, state *BucketSta
 		case !bytes.Equal(b.rec.Id, want.GetId()):
 			err = m.retire(ctx, pass, b)
 		default:
-			if err := m.configure(ctx, pass, b, want, state.Readers); err != nil {
+			// A standby that is full must still learn of a stricter policy.
+			if err := m.configure(meta.WithRemoval(ctx), pass, b, want, state.Readers); err != nil {
 				return err
 			}
 			return m.checkDefaultKey(ctx, b, want.DefaultEncryption)
@@ -339,7 +340,7 @@ func (m *Mirror) retire(ctx context.Context, pass gate.Pass, b *bucket) error {
 	if u.Objects+u.Others == 0 { // the deletion is taken back if that has changed
 		return m.s.beginDeletion(ctx, pass, b, false)
 	}
-	// Only its owner can read the copy, and nothing acts on it.
+	// Only its owner's root key can read the copy, and nothing acts on it.
 	settings := map[string][]byte{SettingKept: []byte(b.Name)}
 	for _, name := range []string{"ownership", "public-access-block"} {
 		if value := new(b.access()).Setting(name); value != nil {

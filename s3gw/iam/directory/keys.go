@@ -190,7 +190,7 @@ func (d *Directory) alterKey(ctx context.Context, a *iam.Account, user, id strin
 	})
 }
 
-// vault remembers the session secret, which changes only when a cluster becomes a standby site.
+// vault remembers the session secret, which changes only when a cluster becomes a standby site, or leaves as one.
 type vault struct {
 	mu     sync.Mutex
 	secret *session.Secret

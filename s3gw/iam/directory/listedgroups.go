@@ -29,22 +29,22 @@ func (d *Directory) HasDenial(ctx context.Context, a *iam.Account, names []strin
 			}
 			text = p.Version(p.Current).GetText()
 		}
-		if text != "" && mayDeny(text) {
+		if text != "" && !allHaveEffect(text, "Allow") {
 			return true, nil
 		}
 	}
 	return false, nil
 }
 
-// mayDeny is false only for a policy whose statements all allow.
-func mayDeny(text string) bool {
+// allHaveEffect reports whether a policy can be read, and all its statements have an effect.
+func allHaveEffect(text, effect string) bool {
 	type statement struct{ Effect string }
 	var one struct{ Statement statement }
 	if json.Unmarshal([]byte(text), &one) == nil {
-		return one.Statement.Effect != "Allow"
+		return one.Statement.Effect == effect
 	}
 	var list struct{ Statement []statement }
-	return json.Unmarshal([]byte(text), &list) != nil || slices.ContainsFunc(list.Statement, func(s statement) bool { return s.Effect != "Allow" })
+	return json.Unmarshal([]byte(text), &list) == nil && !slices.ContainsFunc(list.Statement, func(s statement) bool { return s.Effect != effect })
 }
 
 // ListedGroupID returns the id that a group had when it was last seen, or "".

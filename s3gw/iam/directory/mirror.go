@@ -224,7 +224,7 @@ func (m *Mirror) List(ctx context.Context, after []byte, limit int) (items []gat
 	return items, last, err
 }
 
-// Put makes rows of a standby equal to the primary's, in one transaction. A row whose secret
+// Put makes rows of a standby equal to the primary's. A row whose secret
 // cannot be sealed is removed, so that no former secret goes on working; failed has the cause by
 // its position.
 func (m *Mirror) Put(ctx context.Context, session uint64, states []*RowState) (failed map[int]error, err error) {
@@ -241,18 +241,36 @@ func (m *Mirror) Put(ctx context.Context, session uint64, states []*RowState) (f
 			failed[i] = err
 		}
 	}
-	return failed, m.d.change(ctx, func(ch *change) error {
-		ch.pass = gate.Pass{Writer: gate.Primary, Session: session}
-		for i, state := range states {
-			if values[i] == nil {
-				ch.drop(state.Key)
-				continue
+	// A standby that is full must still take a revocation, and most of those write rows.
+	ctx = meta.WithRemoval(ctx)
+	for done := 0; done < len(states) && err == nil; {
+		from := done
+		err = m.d.change(ctx, func(ch *change) error {
+			ch.pass = gate.Pass{Writer: gate.Primary, Session: session}
+			size := 0
+			for done = from; done < len(states) && len(ch.txn.Puts) < putRowsMax && size < putBytesMax; done++ {
+				key, value := states[done].Key, values[done]
+				if value == nil {
+					ch.drop(key)
+					continue
+				}
+				ch.txn.Puts, size = append(ch.txn.Puts, meta.Put{Key: key, Value: value}), size+len(value)
+				if p := new(Principal); isSort(key, byte(User)) && proto.Unmarshal(value, p) == nil {
+					m.d.members.Update(&ch.txn, key, nil, p.Groups) // outdated entries do no harm
+				}
 			}
-			ch.txn.Puts = append(ch.txn.Puts, meta.Put{Key: state.Key, Value: values[i]})
-			if p := new(Principal); isSort(state.Key, byte(User)) && proto.Unmarshal(state.Value, p) == nil {
-				m.d.members.Update(&ch.txn, state.Key, nil, p.Groups) // outdated entries do no harm
-			}
-		}
-		return nil
-	})
+			return nil
+		})
+	}
+	return failed, err
+}
+
+// A transaction of Put ends at these bounds, which leave room for one more row with its index entries.
+const putRowsMax, putBytesMax = meta.TxnItemsMax / 8, meta.TxnBytesMax / 8
+
+// EndSessions removes the secret of session tokens from a standby that leaves its pair. Otherwise
+// each cluster would go on accepting the tokens that the other issues by its own trust policies.
+func (m *Mirror) EndSessions(ctx context.Context, session uint64) error {
+	_, err := m.Put(ctx, session, []*RowState{{Key: sessionRow()}})
+	return err
 }

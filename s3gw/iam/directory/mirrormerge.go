@@ -1,15 +1,18 @@
 package directory
 
 // How a primary takes what a former one has done to identities. A row that only the former primary
-// has changed is taken. Otherwise the primary's stays and a conflict says so, but the end of a
-// key, a role or an account counts from either site.
+// has changed is taken. Otherwise the primary's stays and a conflict says so, but what can only
+// take access away counts from either site: the end of a key, user, role, identity provider or
+// account, and an inline policy that only denies.
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/hex"
 	"encoding/json"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -43,6 +46,7 @@ type merging struct {
 	ours   *meta.Row // nil if there is none
 	// take says that the former primary's state is the later one.
 	take bool
+	how  gate.Merge
 }
 
 // Merge takes a row of a former primary.
@@ -50,9 +54,9 @@ func (m *Mirror) Merge(ctx context.Context, how gate.Merge, state *RowState) err
 	if key := state.Key; !mirrored(key) || isSort(key, sortCounter) || isSort(key, sortSession) {
 		return nil // the counters follow the rows that they count
 	}
-	return m.d.change(ctx, func(ch *change) (err error) {
+	return m.d.change(meta.WithRemoval(ctx), func(ch *change) (err error) { // as in Put
 		ch.pass = gate.Pass{Writer: gate.Returning}
-		g := &merging{change: ch, m: m, theirs: state}
+		g := &merging{change: ch, m: m, theirs: state, how: how}
 		logged, err := ch.readRow(gate.Subject{Row: state.Key}.LogKey())
 		if err != nil {
 			return err
@@ -101,6 +105,12 @@ func (g *merging) merge() (conflict string, err error) {
 		return g.mergePrincipal()
 	case isSort(key, sortTenant) && g.ours != nil && theirs != nil:
 		return g.mergeTenant()
+	case isSort(key, sortProvider) && theirs == nil:
+		p := &Provider{}
+		if err := decode(g.ours, p); err != nil {
+			return "", err
+		}
+		return g.mergeDeletion(p.CreatedNs, nil), nil
 	case !g.take, theirs == nil && (isSort(key, sortTenant) || isSort(key, sortTenantName)):
 		return g.notTaken(), nil
 	case theirs != nil:
@@ -170,24 +180,83 @@ func (g *merging) mergePrincipal() (conflict string, err error) {
 	if err := g.both(ours, theirs); err != nil {
 		return "", err
 	}
-	if g.theirs.Value == nil {
-		if g.take && len(ours.Keys) == 0 || isSort(g.theirs.Key, byte(Role)) {
-			g.recount(ours, nil)
-			if g.drop(g.theirs.Key); !g.take {
-				conflict = "the former primary deleted it, so it is deleted"
-			}
-			return conflict, nil
-		}
-		return g.notTaken(), nil
+	role := isSort(g.theirs.Key, byte(Role))
+	switch replaced := theirs.CreatedNs > ours.CreatedNs && g.ours != nil && g.predatesTerm(ours.CreatedNs); {
+	case role && (g.theirs.Value == nil || replaced && !g.take):
+		return g.mergeDeletion(ours.CreatedNs, ours), nil
+	case g.theirs.Value == nil:
+		return g.mergeDeletedUser(ours)
 	}
 	if theirs.Keys, theirs.DeletedKeys = ours.Keys, ours.DeletedKeys; proto.Equal(ours, theirs) {
 		return "", nil
 	}
-	if !g.take {
+	if g.take {
+		g.recount(ours, theirs)
+		return "", g.put(g.theirs.Key, theirs)
+	}
+	if ours.Id != theirs.Id || !addDenials(ours, theirs) {
 		return g.notTaken(), nil
 	}
-	g.recount(ours, theirs)
-	return "", g.put(g.theirs.Key, theirs)
+	return "the former primary had another state of it; the primary's applies, with the other's inline denials", g.put(g.theirs.Key, ours)
+}
+
+// addDenials gives a principal another's inline policies that only deny, unless it has their names.
+func addDenials(p, from *Principal) (added bool) {
+	for _, doc := range from.Inline {
+		if at, found := findInline(p, doc.Name); !found && allHaveEffect(doc.Text, "Deny") {
+			p.Inline, added = slices.Insert(p.Inline, at, doc), true
+		}
+	}
+	return added
+}
+
+// predatesTerm reports whether a row was created before the promotion, so that the former primary may have had it.
+func (g *merging) predatesTerm(createdNs int64) bool {
+	return createdNs < time.UnixMilli(g.how.Term).UnixNano()
+}
+
+const deletedAnyway = "the former primary deleted it, so it is deleted"
+
+// mergeDeletion deletes a role, or an identity provider if role is nil.
+func (g *merging) mergeDeletion(createdNs int64, role *Principal) (conflict string) {
+	if !g.take && !g.theirs.Deleted && !g.predatesTerm(createdNs) {
+		return "" // the former primary never had it
+	}
+	if g.drop(g.theirs.Key); role != nil {
+		g.recount(role, nil)
+	}
+	if g.take {
+		return ""
+	}
+	return deletedAnyway
+}
+
+// mergeDeletedUser keeps a user who has access keys that the former primary did not know, and deactivates those.
+func (g *merging) mergeDeletedUser(ours *Principal) (conflict string, err error) {
+	switch deleted := g.how.Trusted && g.theirs.Deleted && g.predatesTerm(ours.CreatedNs); {
+	case !g.take && !deleted:
+		return g.notTaken(), nil
+	case len(ours.Keys) == 0:
+		g.recount(ours, nil)
+		if g.drop(g.theirs.Key); !g.take {
+			conflict = deletedAnyway
+		}
+		return conflict, nil
+	}
+	for _, id := range ours.Keys {
+		k := &AccessKey{}
+		if _, err := g.read(accessKeyRow(id), k); err != nil {
+			return "", err
+		}
+		if k.Active {
+			g.d.switchKey(k, false)
+			err = cmp.Or(err, g.put(accessKeyRow(id), k))
+		}
+	}
+	if ours.External != nil {
+		ours.External.Removals++
+	}
+	return "the former primary deleted it; it was kept, and its access keys are inactive", cmp.Or(err, g.put(g.theirs.Key, ours))
 }
 
 func (g *merging) mergeTenant() (conflict string, err error) {
@@ -258,8 +327,23 @@ func (g *merging) takeKey(id string, ours, theirs *AccessKey) (conflict string, 
 	if err != nil {
 		return "", err
 	}
-	g.txn.Puts = append(g.txn.Puts, meta.Put{Key: g.theirs.Key, Value: value})
-	return "", g.assignKey(id, ours, theirs)
+	k := &AccessKey{}
+	if err := decode(&meta.Row{Key: g.theirs.Key, Value: value}, k); err != nil {
+		return "", err
+	}
+	// Whoever has a key that the primary has revoked could create another at the former primary,
+	// or rename the user whom the primary has restricted.
+	if k.Active && k.User != "" && (ours == nil || !bytes.Equal(holderRow(ours), holderRow(k))) {
+		changed, err := g.readRow(gate.Subject{Row: holderRow(cmp.Or(ours, k))}.LogKey())
+		if err != nil {
+			return "", err
+		}
+		if changed != nil {
+			g.d.switchKey(k, false)
+			conflict = "the former primary created or moved it, and the primary has changed its user, so it is inactive"
+		}
+	}
+	return conflict, cmp.Or(g.put(g.theirs.Key, k), g.assignKey(id, ours, theirs))
 }
 
 func holderRow(k *AccessKey) []byte {

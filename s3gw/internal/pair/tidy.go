@@ -157,6 +157,12 @@ func (s *Service) endStandby(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if st.Ending == leaving {
+		// After ErrSession, the update below tells whether another gateway has done it.
+		if err := s.identities.EndSessions(ctx, st.Step); err != nil && !errors.Is(err, gate.ErrSession) {
+			return err
+		}
+	}
 	_, err = s.update(ctx, func(now *state) error {
 		if now.Ending == "" && now.Term == st.Term { // another gateway was faster
 			return nil

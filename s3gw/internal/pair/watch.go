@@ -72,7 +72,7 @@ var errOutdated = &s3.Error{Code: s3.ServiceUnavailable, RetryAfterSeconds: 5,
 // Admit rejects a request that the role of the site rules out.
 func (s *Service) Admit(ctx context.Context, a Access) error {
 	st := s.seen.Load()
-	if st != nil && st.admit(a) == nil {
+	if st != nil && st.admit(a, s.rows.Map()) == nil {
 		return nil
 	}
 	if m := s.rows.Map(); st == nil && (!a.User || m == nil || m.Stored&topology.StoresSitePair == 0) {
@@ -82,16 +82,18 @@ func (s *Service) Admit(ctx context.Context, a Access) error {
 	if err != nil {
 		return err
 	}
-	return st.admit(a)
+	return st.admit(a, s.rows.Map())
 }
 
-func (st *state) admit(a Access) error {
+func (st *state) admit(a Access, m *topology.Map) error {
 	switch mode := st.mode(); {
 	case a.Write && (mode == gate.Paused || st.Ending != ""):
 		return gate.ErrPaused
 	case a.Write && mode == gate.Closed:
 		return gate.ErrStandby
 	case a.User && mode == gate.Closed && st.Outdated:
+		return errOutdated
+	case a.User && mode == gate.Closed && m.Formed() && incarnationOf(m).follows(st.Incarnation): // restored, before the job has noted it
 		return errOutdated
 	}
 	return nil
@@ -101,6 +103,12 @@ func (st *state) admit(a Access) error {
 func (s *Service) Paired() bool {
 	st := s.seen.Load()
 	return st != nil && st.Role != ""
+}
+
+// IsPeer reports whether a replication target leads to the other site.
+func (s *Service) IsPeer(target string) bool {
+	st := s.seen.Load()
+	return st != nil && st.paired() && st.Peer == target
 }
 
 // UnlessStandby runs a job that must act at one site only. Its context ends if the site becomes a

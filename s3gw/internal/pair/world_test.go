@@ -197,6 +197,8 @@ type rows struct {
 	mu        sync.Mutex
 	log       []committed
 	forgetful bool
+	// full rejects all but removals, as a full journal does.
+	full atomic.Bool
 }
 
 type committed struct {
@@ -229,6 +231,9 @@ func (p *process) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Tx
 	}
 	if p.alive.Err() != nil {
 		return ashlar.E("test", "", ashlar.Denied, errors.New("the gateway has ended"))
+	}
+	if p.full.Load() && len(txn.Puts) > 0 && !meta.Removal(ctx) {
+		return ashlar.E("test", "", ashlar.Denied, errors.New("the journal is full"))
 	}
 	return p.rows.Commit(ctx, shard, txn)
 }

@@ -1,6 +1,8 @@
 package manual
 
 import (
+	"crypto/md5"
+	"encoding/base64"
 	"flag"
 	"fmt"
 	"net"
@@ -117,6 +119,25 @@ func TestStandby(t *testing.T) {
 	for name, method := range map[string]string{"x-ashlar-site": "POST", "x-ashlar-site-peer": "POST", "x-ashlar-site-report": "GET"} {
 		want(ann, signed.Call{Method: method, Query: url.Values{name: {"promote"}}}, "AccessDenied")
 	}
+
+	rule := "<ReplicationConfiguration><Role></Role><Rule><Status>Enabled</Status><Destination><Bucket>arn:aws:s3:other::ruled</Bucket></Destination></Rule></ReplicationConfiguration>"
+	secret := signed.Call{Method: "PUT", Bucket: "secret", Key: "k", Body: []byte("data")}
+	east.run("ashlar bucket create secret && ashlar bucket create ruled --versioning")
+	want(clients[0], secret, "")
+	west.await("ashlar site verify", " 0 differ", "")
+	sum := md5.Sum([]byte(rule))
+	_, err = clients[0].Send(t.Context(), signed.Call{Method: "PUT", Bucket: "ruled", Query: url.Values{"replication": {""}}, Body: []byte(rule),
+		Header: http.Header{"Content-Md5": {base64.StdEncoding.EncodeToString(sum[:])}}})
+	if err == nil || !strings.Contains(err.Error(), "No target") {
+		t.Errorf("a rule with the other site's root key: %v", err)
+	}
+	want(clients[0], signed.Call{Method: "DELETE", Bucket: "secret", Key: "k"}, "")
+	east.run("ashlar bucket delete secret")
+	west.await("ashlar site status", "secret-deleted-", "")
+	status, _ := west.try("ashlar site status")
+	kept := signed.Call{Method: "GET", Bucket: regexp.MustCompile(`secret-deleted-\w+`).FindString(status), Key: "k"}
+	want(ann, kept, "AccessDenied")
+	want(clients[1], kept, "")
 
 	west.showAtSite("Switch over")
 	want(ann, put, "")
