@@ -168,7 +168,7 @@ func (o *Options) openSites(backend *store.Store, recordFormats func(context.Con
 	if !ok || recordFormats == nil {
 		return nil
 	}
-	config := pair.Config{Store: backend, Directory: users, Peers: pair.PeersOf(o.Replication), RecordFormats: recordFormats, Gateway: o.HostID}
+	config := pair.Config{Store: backend, Directory: users, Peers: pair.PeersOf(o.Replication), RecordFormats: recordFormats, Health: o.status(), Gateway: o.HostID}
 	if o.Keyring != nil {
 		config.WithKeys = o.Keyring.WhileMatching
 	}

@@ -32,12 +32,14 @@ func (w *Witness) dropped(m *row.Object) bool {
 	return slices.Contains(w.Dropped, VersionID(m.Version))
 }
 
-// MergeResult is what a primary still needs. If it is empty, the version is merged.
+// MergeResult is what a primary still needs. Without Rivals and Lacks, the version is merged.
 type MergeResult struct {
 	// Rivals are the versions for which it needs a Witness.
 	Rivals []VersionID `json:",omitempty"`
 	// Lacks are the positions of missing parts, as for Put.
 	Lacks []int `json:",omitempty"`
+	// Named says that a null version is kept under its id. The former primary must then call Name.
+	Named bool `json:",omitempty"`
 }
 
 // Merge takes a version of a former primary, or its absence. It deletes nothing, except a null
@@ -58,12 +60,15 @@ func (m *Mirror) Merge(ctx context.Context, how gate.Merge, v *VersionState, wit
 			return ch.reportDeletion(found.row)
 		})
 	}
+	wasNull := v.Version == VersionID{}
 	merge := func(ch *change, a *arrival) error {
+		result.Named = false
 		found, err := ch.version(ctx, a.id())
 		if err != nil {
 			return err
 		}
 		if found.row != nil {
+			result.Named = wasNull && !found.row.NullVersion
 			return ch.mergeAttributes(ctx, how, found, a)
 		}
 		if dropped, err := ch.hasRow(ctx, ch.of.objectOf(ch.key, a.row).TombstoneKey()); err != nil {
@@ -97,10 +102,32 @@ func (m *Mirror) Merge(ctx context.Context, how gate.Merge, v *VersionState, wit
 		if err := ch.reportRival(ctx, how, a, witness); err != nil {
 			return err
 		}
+		result.Named = wasNull && !a.row.NullVersion
 		return ch.insert(ctx, a)
 	}
 	result.Lacks, err = m.arrive(ctx, pass, v, content, merge)
 	return result, err
+}
+
+// Name makes a former primary keep a null version under its id, as the primary does. Otherwise the
+// key's next null version could arrive first, and replace it. Errors: ErrNoSuchBucket.
+func (m *Mirror) Name(ctx context.Context, session uint64, v *VersionState) error {
+	a, err := newArrival(v)
+	if err != nil {
+		return err
+	}
+	return m.change(ctx, gate.Pass{Writer: gate.Primary, Session: session}, v.Object, func(ch *change) error {
+		found, err := ch.version(ctx, a.id())
+		if err != nil {
+			return err
+		}
+		if !found.row.GetNullVersion() {
+			return errIdle
+		}
+		named := proto.CloneOf(found.row)
+		named.NullVersion = false
+		return ch.replace(found, named)
+	})
 }
 
 // reportRival reports an arrival whose writer did not know what this site has done to the key. A

@@ -7,11 +7,16 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/store/row"
 )
 
 // OperationLifecycle is the Origin.Operation of what a lifecycle rule does.
 const OperationLifecycle = "Lifecycle"
+
+// OperationSite is the Origin.Operation of what the other site of a pair has changed. Such a change
+// has the time of its arrival, and may stand for several.
+const OperationSite = "CallSite"
 
 // objectRow is an object row that a transaction writes.
 type objectRow struct {
@@ -35,6 +40,9 @@ func (ch *change) record(ctx context.Context) error {
 	}
 	if ch.byRule {
 		c.Operation, c.Actor = OperationLifecycle, byS3
+	}
+	if ch.pass.Writer == gate.Primary || ch.pass.Writer == gate.Returning {
+		c.Operation = OperationSite
 	}
 	value, err := row.Encode(c)
 	ch.Append(ch.sl.Series(row.KindChange, ch.life.feed.Id), value)

@@ -166,6 +166,9 @@ func (r *restore) gatherHistory(ctx context.Context, all *sorter[*evidence]) err
 		if err := json.Unmarshal(text, &l); err != nil {
 			return err
 		}
+		if l.Operation == store.OperationSite && r.summary.Unproven == "" {
+			r.summary.Unproven = "bucket " + name + " got changes from the other site after that time, and its change feed says only when they arrived"
+		}
 		read++
 		r.Progress.Set(0, 0, "reading the history: %d changes", read)
 		if e := evidenceOf(&l, r.To); e.Changed || len(e.Removals) > 0 {

@@ -291,3 +291,22 @@ func TestSorter(t *testing.T) {
 		t.Errorf("%d files have a name, and %d are open", len(left), len(s.runs))
 	}
 }
+
+// The other site may have made the change before the time, however late it has arrived.
+func TestRestoreAcrossArrivalsIsUnproven(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.record("bucket")
+		s.call("PUT", "bucket/k", "old")
+		lagging := moment()
+		arriving := store.WithOrigin(s.t.Context(), &store.Origin{Operation: store.OperationSite})
+		_, err := s.store.DeleteObject(arriving, "bucket", "k", "", "", store.Conditions{})
+		s.must(err)
+		promoted := moment()
+		if out := s.restoreTo(RestoreOptions{To: lagging}, "k", Restored); !strings.Contains(out.Unproven, "the other site") {
+			s.t.Errorf("a time before the arrival is unproven because of %q", out.Unproven)
+		}
+		if out := s.restore(s.t.Context(), RestoreOptions{To: promoted}); out.err != nil || out.Unproven != "" {
+			s.t.Errorf("a time after the arrival: %q, %v", out.Unproven, out.err)
+		}
+	})
+}

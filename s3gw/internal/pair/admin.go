@@ -222,7 +222,7 @@ func (s *Service) targetOf(ctx context.Context, cluster ashlar.ClusterID) (strin
 // Promote makes this site the primary. It returns what it is waiting for if that takes longer; the
 // caller then repeats it. Without force, nothing that was acknowledged is lost.
 func (s *Service) Promote(ctx context.Context, force bool) (waiting string, err error) {
-	for began := s.now(); s.now().Sub(began) < promoteWait; {
+	for began, checked := s.now(), false; s.now().Sub(began) < promoteWait; {
 		st, err := s.paired(ctx)
 		switch {
 		case err != nil:
@@ -239,6 +239,12 @@ func (s *Service) Promote(ctx context.Context, force bool) (waiting string, err 
 			if err := s.beginAlone(ctx, true); err != nil {
 				return "", err
 			}
+			continue
+		case !checked:
+			if err := s.noteHealth(ctx); err != nil {
+				return "", refusal("A switch-over needs the health status of this cluster: %v. See `ashlar status`.", err)
+			}
+			checked = true
 			continue
 		default:
 			if waiting, err = s.askToYield(ctx); err != nil {
@@ -284,6 +290,8 @@ func (s *Service) askToYield(ctx context.Context) (waiting string, err error) {
 		return "", refusal("A switch-over needs the other site: %v. With --force this site becomes the primary alone, and %s.", err, missing(st.Complete))
 	case st.Role == primary || st.Ending != "":
 		return "", nil
+	case other.Role == primary && st.Unavailable:
+		return "", refusal("The primary keeps its role, because %s.", unavailableProblem)
 	case other.Role == primary:
 		rep, err := s.ask(ctx, st, opYield, request{})
 		if err != nil {
@@ -398,7 +406,7 @@ func (s *Service) Status(ctx context.Context) (*replication.SiteStatus, error) {
 		return status, nil
 	}
 	status.Role, status.Peer, status.PeerRole, status.Contact = st.Role, st.Peer, st.PeerRole, st.Contact
-	status.CompleteUpTo, status.Behind, status.KeepDeletedSeconds = st.Complete, st.behind(status.Now) != "", int64(st.KeepDeleted/time.Second)
+	status.CompleteUpTo, status.Behind, status.KeepDeletedSeconds = st.readableUpTo(), st.behind(status.Now) != "", int64(st.KeepDeleted/time.Second)
 	status.Activity, status.Problem, status.Forced, status.MissingSince = st.activity(), st.problem(), st.Forced, st.MissingSince
 	if status.Conflicts, err = s.hasConflicts(ctx); err != nil { // a shard is unavailable
 		status.Conflicts = st.Conflicts
@@ -414,6 +422,9 @@ func (st *state) leaderless() bool {
 func (st *state) problem() string {
 	if st.leaderless() && st.ContactProblem == "" {
 		return "neither site is the primary, because that went back in time: run `ashlar site promote` at the site that did not"
+	}
+	if st.standbyUnavailable() && st.ContactProblem == "" {
+		return unavailableProblem
 	}
 	return cmp.Or(st.ContactProblem, st.SendProblem)
 }
@@ -436,6 +447,9 @@ func (st *state) activity() string {
 
 // behind is the text of SITE_BEHIND, or empty. It changes at most once a minute with the lag.
 func (st *state) behind(now time.Time) string {
+	if st.standbyUnavailable() {
+		return "its cluster is UNAVAILABLE"
+	}
 	if !st.paired() || !st.leaderless() && now.Sub(later(st.Complete, st.Since)) < behindAfter {
 		return ""
 	}

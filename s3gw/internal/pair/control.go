@@ -31,6 +31,7 @@ func (s *Service) job() job.Job {
 			var tidying sync.WaitGroup
 			defer tidying.Wait()
 			tidying.Go(func() { s.tidy(ctx) })
+			tidying.Go(func() { s.watchHealth(ctx) })
 			var w work
 			defer w.stop()
 			for ticked := true; ticked; ticked = ashlar.Sleep(ctx, tickEvery) == nil {
@@ -205,6 +206,7 @@ func (s *Service) contact(ctx context.Context) (st *state, other standing, err e
 				st.stepDown()
 			}
 		}
+		st.PeerUnavailable = other.Role == standby && other.Unavailable
 		if st.PeerRole != other.Role || st.PeerReturning != other.Returning || st.ContactProblem != "" || now.Sub(st.Contact).Abs() >= contactEvery {
 			st.Contact, st.PeerRole, st.PeerReturning, st.PeerCluster = now, other.Role, other.Returning, rep.Cluster
 		}

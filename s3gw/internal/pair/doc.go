@@ -72,5 +72,5 @@
 //	receive.go  the other site's requests                      merge.go    returning
 //	peer.go     their format and transport                     tidy.go     delayed deletions, old rows
 //	admin.go    add, promote, remove, status                   conflicts.go
-//	watch.go    what every gateway knows of its role
+//	watch.go    what every gateway knows of its role           health.go   a standby that cannot read
 package pair

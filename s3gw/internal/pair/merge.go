@@ -241,6 +241,8 @@ func (m *merger) version(ctx context.Context, o gate.Object) error {
 			if req.Witness, err = m.witness(ctx, o, rep.Rivals); err != nil {
 				return sourceError{err}
 			}
+		case rep.Lacks == nil && rep.Named:
+			return m.objects.Name(ctx, m.st.Step, v)
 		case rep.Lacks == nil:
 			return nil
 		case inline(v):

@@ -15,6 +15,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam/directory"
@@ -34,6 +35,8 @@ type Config struct {
 	RecordFormats func(context.Context, topology.StoredFormats) error
 	// WithKeys, if set, runs a task for as long as the gateway has the cluster's keys.
 	WithKeys func(context.Context, func(context.Context))
+	// Health, if set, returns the status of this cluster.
+	Health func(context.Context) (health.Status, error)
 	// Gateway names this gateway in audit records.
 	Gateway string
 }
@@ -143,6 +146,8 @@ type standing struct {
 	Returning bool `json:",omitempty"`
 	// Partial says that the site has not been complete since it was rebased.
 	Partial bool `json:",omitempty"`
+	// Unavailable says that a standby's cluster cannot read all that it has stored.
+	Unavailable bool `json:",omitempty"`
 	// Complete is the time up to which the standby has every change. Horizon is the latest that this
 	// site has known: it goes back only with the site's own rows.
 	Complete, Horizon time.Time `json:",omitzero"`
@@ -180,6 +185,7 @@ type state struct {
 	MissingSince, Contact       time.Time `json:",omitzero"`
 	PeerRole                    string
 	PeerReturning, Conflicts    bool
+	PeerUnavailable             bool `json:",omitempty"`
 	ContactProblem, SendProblem string
 
 	version uint64 // of the row; 0 if there is none

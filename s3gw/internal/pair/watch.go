@@ -149,7 +149,7 @@ func (s *Service) Report() health.SiteReport {
 // CompleteUpTo returns the time up to which the standby is complete. It is zero without a pair.
 func (s *Service) CompleteUpTo() time.Time {
 	if st := s.seen.Load(); st != nil && st.paired() {
-		return st.Complete
+		return st.readableUpTo()
 	}
 	return time.Time{}
 }

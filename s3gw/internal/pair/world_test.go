@@ -21,6 +21,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/metatest"
 	"ashlar/daemon/wire"
+	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
@@ -55,6 +56,8 @@ type site struct {
 	m        atomic.Pointer[topology.Map]
 	gateways atomic.Pointer[[]*gateway] // nil while the site is down
 	stop     func()
+	// unavailable is what the cluster's health status says.
+	unavailable atomic.Bool
 }
 
 type gateway struct {
@@ -109,6 +112,7 @@ func (s *site) other() *site {
 
 // wipe makes a site that is down a new, empty cluster.
 func (s *site) wipe() {
+	s.unavailable.Store(false)
 	s.rows, s.stripes = &rows{Store: metatest.NewModel()}, &heap{data: map[ashlar.WriteID][]byte{}}
 	s.m.Store(&topology.Map{Cluster: ashlar.ClusterID(ashlar.NewID()), Epoch: 1, Level: topology.Level5, Groups: make([]topology.Group, 1),
 		Shards: make([]topology.Shard, 2), Settings: topology.Settings{BucketShards: 2}, PartitionsMove: true, PartitionsMoved: true})
@@ -144,7 +148,7 @@ func (s *site) start() {
 		rows := &process{s.rows, ctx}
 		g := &gateway{ctx: ctx, store: store.New(rows, s.stripes, s.m.Load, store.Options{Keys: s.keys, RecordFormats: record})}
 		g.users = directory.New(rows, accounts, directory.Options{Keys: s.keys, Maps: s.m.Load, RecordFormats: record})
-		g.Service = New(Config{Store: g.store, Directory: g.users, Peers: map[string]Peer{s.other().name: link{s.other()}}, RecordFormats: record, Gateway: fmt.Sprint(s.name, i)})
+		g.Service = New(Config{Store: g.store, Directory: g.users, Peers: map[string]Peer{s.other().name: link{s.other()}}, RecordFormats: record, Health: s.health, Gateway: fmt.Sprint(s.name, i)})
 		running.Go(func() { g.Run(ctx) })
 		gateways = append(gateways, g)
 	}
@@ -156,6 +160,13 @@ func (s *site) start() {
 			g.store.Close()
 		}
 	}
+}
+
+func (s *site) health(context.Context) (health.Status, error) {
+	if s.unavailable.Load() {
+		return health.Status{Verdict: health.Unavailable}, nil
+	}
+	return health.Status{Verdict: health.Healthy}, nil
 }
 
 // halt ends a site's gateways as a power cut does: nothing that they do afterwards is stored.
@@ -199,6 +210,8 @@ type rows struct {
 	forgetful bool
 	// full rejects all but removals, as a full journal does.
 	full atomic.Bool
+	// hold sees each transaction on its way to a shard, and may delay it.
+	hold atomic.Pointer[func(ashlar.ShardID, *meta.Txn)]
 }
 
 type committed struct {
@@ -228,6 +241,9 @@ type slowKey struct{}
 func (p *process) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
 	if d, slow := ctx.Value(slowKey{}).(time.Duration); slow {
 		time.Sleep(d)
+	}
+	if hold := p.hold.Load(); hold != nil {
+		(*hold)(shard, txn)
 	}
 	if p.alive.Err() != nil {
 		return ashlar.E("test", "", ashlar.Denied, errors.New("the gateway has ended"))

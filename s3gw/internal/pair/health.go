@@ -1,0 +1,64 @@
+package pair
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"ashlar"
+	"ashlar/placement/health"
+)
+
+// The token and the scans see only rows. A standby that has lost pieces learns that from the health
+// status of its cluster, and does not count as complete while that is UNAVAILABLE.
+
+// healthEvery is how often a standby that can read its data asks whether that is still so.
+const healthEvery = 10 * time.Second
+
+const unavailableProblem = "the standby's cluster is UNAVAILABLE: follow `ashlar status` there. If objects stay lost, install the standby again, " +
+	"empty, with the same address, root key and [[replication]] table, and the primary fills it"
+
+// watchHealth keeps the state up to date with the health status, until ctx ends.
+func (s *Service) watchHealth(ctx context.Context) {
+	var asked time.Time
+	for ashlar.Sleep(ctx, tickEvery) == nil {
+		st := s.seen.Load()
+		if st.Unavailable || st.Role == standby && s.now().Sub(asked).Abs() >= healthEvery {
+			asked = s.now()
+			_ = s.noteHealth(ctx) // the last result stands
+		}
+	}
+}
+
+// noteHealth stores whether this cluster is a standby that is UNAVAILABLE.
+func (s *Service) noteHealth(ctx context.Context) error {
+	if s.cfg.Health == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, greetTimeout)
+	defer cancel()
+	status, err := s.cfg.Health(ctx)
+	if err != nil {
+		return err
+	}
+	if status.Verdict == health.Unknown {
+		return errors.New("it is UNKNOWN")
+	}
+	_, err = s.update(ctx, func(st *state) error {
+		st.Unavailable = st.Role == standby && status.Verdict == health.Unavailable
+		return nil
+	})
+	return err
+}
+
+func (st *state) standbyUnavailable() bool {
+	return st.Role == standby && st.Unavailable || st.Role == primary && st.PeerUnavailable
+}
+
+// readableUpTo is the time up to which operators are told that the standby is complete.
+func (st *state) readableUpTo() time.Time {
+	if st.standbyUnavailable() {
+		return time.Time{}
+	}
+	return st.Complete
+}
