@@ -217,7 +217,7 @@ func (r *raiser) note() { r.out[len(r.out)-1].Note = true }
 // wantsAction reports whether somebody should do something about a note, when convenient.
 func (c Code) wantsAction() bool {
 	return c.Code == HostOut || c.Code == DiskReplace || c.Code == DiskUnused || c.Code == MovesStalled || c.Code == VersionsMixed || c.Code == KeyringsDiffer ||
-		c.Code == JobFailing || c.Code == SiteConflicts
+		c.Code == JobFailing
 }
 
 // service raises what stops the cluster from serving.

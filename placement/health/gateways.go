@@ -171,7 +171,6 @@ func (r *raiser) sites() {
 	}
 	if slices.ContainsFunc(all, func(s Service) bool { return s.Gateway.Site.Conflicts }) {
 		r.add(SiteConflicts, "", "ashlar site conflicts", "Both sites have accepted changes that conflict.")
-		r.note()
 	}
 }
 

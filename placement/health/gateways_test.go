@@ -32,7 +32,7 @@ func TestGatewayAndBackupCodes(t *testing.T) {
 		"standby": {func(g *GatewayReport, _ *Backups) { g.Site.Behind = "it was never complete" },
 			"SITE_BEHIND warning The standby site is behind: it was never complete."},
 		"conflicts": {func(g *GatewayReport, _ *Backups) { g.Site.Conflicts = true },
-			"SITE_CONFLICTS notice Both sites have accepted changes that conflict."},
+			"SITE_CONFLICTS warning Both sites have accepted changes that conflict."},
 		"renewal is due":     {func(g *GatewayReport, _ *Backups) { g.HTTPS = cert(90*testDay, 29*testDay) }, ""},
 		"short-lived":        {func(g *GatewayReport, _ *Backups) { g.HTTPS = cert(6*testDay, 2*testDay) }, ""},
 		"renewal has failed": {func(g *GatewayReport, _ *Backups) { g.HTTPS = cert(90*testDay, 20*testDay) }, "HTTPS_CERTIFICATE_ENDS warning The HTTPS certificate of gateway g2 expires on 2026-03-21."},
