@@ -300,6 +300,27 @@ func (m *Mirror) configure(ctx context.Context, pass gate.Pass, b *bucket, want 
 	})
 }
 
+// DealQuotas divides each bucket's quota among its partitions again. No limit holds for what a
+// standby receives, so its partitions have shares of room that is taken.
+func (m *Mirror) DealQuotas(ctx context.Context) error {
+	for r, err := range m.s.on(directoryShard).Rows(ctx, under([]byte{row.KindBucket}, ListMax)) {
+		if err != nil {
+			return err
+		}
+		b, err := decodeBucket(string(r.Key[1:]), &r)
+		if err == nil && b.exists() && b.rec.Quota != nil {
+			err = m.s.located(ctx, b, func(b *bucket) error {
+				_, err := m.s.deal(ctx, b, b.slot(0), growth{})
+				return err
+			})
+		}
+		if err != nil && !errors.Is(err, ErrNoSuchBucket) {
+			return err
+		}
+	}
+	return nil
+}
+
 // setReaders subscribes these readers to the bucket's feed, and no others.
 func (m *Mirror) setReaders(ctx context.Context, b *bucket, readers []Reader) error {
 	ids, slots := map[string]uint64{}, uint64(len(b.layout.Partitions))

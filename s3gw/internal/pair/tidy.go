@@ -152,6 +152,9 @@ func (s *Service) endStandby(ctx context.Context) error {
 		return s.objects.Purge(ctx, st.Step, e.Entry, false)
 	})
 	if err == nil {
+		err = s.objects.DealQuotas(ctx)
+	}
+	if err == nil {
 		err = s.objects.AwaitRenames(ctx)
 	}
 	if err != nil {
