@@ -19,12 +19,12 @@ func TestConfigReachesTheServer(t *testing.T) {
 	c := Config{
 		Name: "x", Region: "x", AnyRegion: true, SignatureV2: true, Domains: list, WebsiteDomains: list, PlainCustomerKeys: true, ObjectOwnership: "x", Answers: "x",
 		Notify: []courier.Config{{}}, NotifyQueueMax: 1, PartitionBytes: 1 << 20, OIDCIssuers: list, Rates: &Rates{}, LifecycleDay: Duration(time.Second), TrustedProxies: make(peer.Proxies, 1),
-		DefaultEncryption: "x", ConsoleMode: "x", ConsoleS3URL: "x", ShutdownGrace: new(Duration),
+		DefaultEncryption: "x", ConsoleMode: "x", ConsoleS3URL: "x", ShutdownGrace: new(Duration), CORSOrigins: list,
 	}
 	// What these name is opened or looked up first.
 	elsewhere := map[string]bool{"Listen": true, "TLSListen": true, "TLSCertFile": true, "TLSKeyFile": true, "TLSDir": true, "TLSMode": true, "MetricsListen": true, "Console": true, "Placement": true,
 		"RootAccessKey": true, "RootSecretFile": true, "ShutdownDelay": true, "KeyringFile": true, "Vault": true, "Accounts": true, "Replication": true, "LocalHost": true,
-		"OIDC": true, "LDAP": true, "SignOn": true}
+		"OIDC": true, "LDAP": true, "SignOn": true, "ConsoleUnencrypted": true}
 	given := 0
 	for f, v := range reflect.ValueOf(c).Fields() {
 		if f.Tag.Get("toml") != "-" && !elsewhere[f.Name] && v.IsZero() {

@@ -11,8 +11,8 @@ import (
 
 func TestFullNamesItsCause(t *testing.T) {
 	for want, cause := range map[string]error{
-		"state volume":             meta.VolumeFull("/var/lib/ashlar", errors.New("1 MiB free")),
-		"disks have no free space": ashlar.E("stripe: write", "", ashlar.Full, nil),
+		"state volume": meta.VolumeFull("/var/lib/ashlar", errors.New("1 MiB free")),
+		"its disks, or the volumes that hold them, have no free space": ashlar.E("stripe: write", "", ashlar.Full, nil),
 	} {
 		e := Classify(ashlar.E("store: put", "", ashlar.Full, cause))
 		if e.Code != SlowDown || !strings.Contains(e.Message, want) || strings.Contains(e.Message, "/var") {
