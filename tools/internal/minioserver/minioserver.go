@@ -131,7 +131,7 @@ func (t *translation) readRootKey() error {
 	case t.User == "" || t.Password == "":
 		return fmt.Errorf("set both %s and %s", names[pair], names[pair+1])
 	case !validUser.MatchString(t.User):
-		return fmt.Errorf("%s: want 3 to 128 characters, without spaces and , = / :", names[pair])
+		return fmt.Errorf("%s: want 3 to 128 characters, without spaces, commas, equals signs, slashes and colons", names[pair])
 	case len(t.Password) < 8 || strings.ContainsAny(t.Password, "\r\n") || t.Password != strings.TrimSpace(t.Password):
 		return fmt.Errorf("%s: want one line of at least 8 characters, without spaces at its ends", names[pair+1])
 	}
