@@ -64,10 +64,18 @@ func (r *recovery) compare(i int, device verdict) error {
 	case segOpen: // the index learns of an opening first
 		older = earlier && (device.state == segSealed || device.state == segOpen)
 	}
-	if older {
-		return errDeviceOlder
+	if !older {
+		return nil
 	}
-	return nil
+	if device.state == segOpen && (s.is(segFree) || s.is(segOpen)) {
+		// Recovery frees a segment without records in the index alone, so its header stays until
+		// the next one is flushed. That is no sign of a snapshot.
+		c, err := r.load(r.ctx, i, device, nil)
+		if err != nil || len(c.found.entries) == 0 {
+			return err
+		}
+	}
+	return errDeviceOlder
 }
 
 // compareSuspects compares the segments that are not open. Its table is the index's, after the sweep.
