@@ -260,9 +260,24 @@ func (s *minioStatement) appliesToAdmin(q *minioQuestion) bool {
 
 // namesService reports whether the statement has the action through a pattern that begins with its service.
 func (s *minioStatement) namesService(prefix, action string) bool {
-	return !s.notActions && slices.ContainsFunc(s.actions, func(p pattern) bool {
+	return !s.notActions && s.listsInService(prefix, action)
+}
+
+// listsInService is namesService for Action and NotAction alike.
+func (s *statement) listsInService(prefix, action string) bool {
+	return slices.ContainsFunc(s.actions, func(p pattern) bool {
 		return strings.HasPrefix(p.example(&Request{}), prefix) && p.match(action, nil)
 	})
+}
+
+// withholdsAdmin reports whether a statement with AWS's rules denies the request's admin: action, or
+// excludes it from what it allows. As in appliesToAdmin, naming the admin API makes resources irrelevant.
+func (s *statement) withholdsAdmin(r *Request) bool {
+	action := lower(r.MinIO.Action)
+	if s.listsInService(adminPrefix, action) {
+		return s.deny != s.notActions
+	}
+	return s.deny && anyMatch(s.actions, action, r) != s.notActions && s.covers(r)
 }
 
 // minioOnly are the actions that MinIO accepts in a policy besides those of minioActions.

@@ -61,7 +61,7 @@ func Parse(doc []byte, kind Kind, bucket string) (*Policy, error) {
 }
 
 // ParseMinIO is Parse for documents that may have MinIO's forms too: the element ID, and
-// statements without a resource about MinIO's own services, which allow and deny nothing
+// statements without a resource about MinIO's own services, which allow nothing
 // here. Stored documents are read with it, whichever gateway accepted them.
 func ParseMinIO(doc []byte, kind Kind, bucket string) (*Policy, error) {
 	return builder{kind: kind, bucket: bucket, minio: true}.parse(doc)

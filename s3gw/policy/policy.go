@@ -76,7 +76,7 @@ type Request struct {
 	Named bool
 	// Literal ignores statements that allow the action only through a wildcard or NotAction.
 	Literal bool
-	// MinIO concerns only documents with MinIOVersion.
+	// MinIO concerns documents with MinIOVersion. Others only deny or exclude its admin: actions.
 	MinIO MinIOView
 }
 
@@ -138,10 +138,7 @@ func (s *statement) judge(r *Request) Decision {
 			d = Allow
 		}
 	}
-	if d == None || anyMatch(s.actions, lower(r.Action), r) == s.notActions {
-		return None
-	}
-	if s.resources != nil && !s.covers(r) || (r.Named || r.Literal) && !s.deny && !s.names(r) {
+	if d == None || !s.concerns(r) || (r.Named || r.Literal) && !s.deny && !s.names(r) {
 		return None
 	}
 	for i := range s.conditions {
@@ -157,6 +154,14 @@ func (s *statement) judge(r *Request) Decision {
 		return Deny
 	}
 	return d
+}
+
+// concerns reports whether the statement is about the action and the resource of the request.
+func (s *statement) concerns(r *Request) bool {
+	if strings.HasPrefix(r.MinIO.Action, adminPrefix) && s.withholdsAdmin(r) {
+		return s.deny
+	}
+	return anyMatch(s.actions, lower(r.Action), r) != s.notActions && (s.resources == nil || s.covers(r))
 }
 
 // covers reports whether the statement is about the resource of the request.

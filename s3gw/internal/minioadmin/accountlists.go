@@ -93,6 +93,9 @@ func listAccessKeys(c *call) (any, error) {
 func (c *call) listedParents() (users []*principal, err error) {
 	names := c.values("users")
 	if c.Query.Value("all") == "true" {
+		if err := c.rejectDenied("admin:ListUsers"); err != nil {
+			return nil, err
+		}
 		if users, err = c.all(directory.User); err != nil {
 			return nil, err
 		}

@@ -23,8 +23,17 @@ type association struct {
 // policiesMax bounds the names in one request. A user or group cannot have more.
 const policiesMax = 1000
 
+// The permissions for attaching and detaching, and for the older request that does both.
+const (
+	associateAction = "admin:UpdatePolicyAssociation"
+	setAction       = "admin:AttachUserOrGroupPolicy"
+)
+
 func (c *call) associate(sort directory.Sort, name string, policies []string) (a association, err error) {
 	c.record(name, "Kind", sort.String(), "Policies", strings.Join(policies, ","))
+	if err := c.rejectDenied(associateAction, setAction); err != nil {
+		return a, err
+	}
 	if a.names = slices.Compact(slices.Sorted(slices.Values(policies))); len(a.names) > policiesMax {
 		return a, invalid("A user or group has at most %d policies.", policiesMax)
 	}
@@ -46,8 +55,8 @@ func (c *call) openAssociation() (association, error) {
 		Policies    []string
 		User, Group string
 	}
-	if c.decide("iam:AttachUserPolicy", "*") == policy.None { // MinIO also accepts the permission for the older request
-		c.adminAction = "admin:AttachUserOrGroupPolicy"
+	if c.decide(c.adminAction, "*") == policy.None && c.decideAs(setAction, setAction, "*") == policy.Allow {
+		c.adminAction = setAction // MinIO also accepts the permission for the older request
 	}
 	switch err := c.decode(&body); {
 	case err != nil:

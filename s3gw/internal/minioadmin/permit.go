@@ -43,9 +43,24 @@ func (c *call) permitLink(verb string, p *principal, arn string) error {
 	return c.permit(params, verb+p.word()+"Policy")
 }
 
+// rejectDenied returns an error if a policy denies one of these admin: actions. It is for a request
+// that also does what they stand for, although it does not need their permissions.
+func (c *call) rejectDenied(adminActions ...string) error {
+	for _, action := range adminActions {
+		if c.decideAs(action, action, "*") == policy.Deny {
+			return s3.E(s3.AccessDenied, "A policy denies you "+action+", and that denial covers this request too.")
+		}
+	}
+	return nil
+}
+
 func (c *call) decide(action, arn string) policy.Decision {
+	return c.decideAs(c.adminAction, action, arn)
+}
+
+func (c *call) decideAs(adminAction, action, arn string) policy.Decision {
 	return c.Sender.Judge(&policy.Request{Principal: c.Sender.Principal(), Action: action, Resource: arn,
-		MinIO: policy.MinIOView{Action: c.adminAction}, Values: func(key string) []string {
+		MinIO: policy.MinIOView{Action: adminAction}, Values: func(key string) []string {
 			if v := c.Sender.Value(key); v != nil {
 				return v
 			}

@@ -73,6 +73,13 @@ func (c *call) checkNewStatus(p *principal, status string) (switches bool, err e
 	if now == status {
 		return false, nil
 	}
+	action := "admin:EnableUser"
+	if status == disabled {
+		action = "admin:DisableUser"
+	}
+	if err := c.rejectDenied(action); err != nil {
+		return false, err
+	}
 	return true, c.permitOn(p, statusActions(p, status)...)
 }
 
