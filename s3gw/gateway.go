@@ -498,6 +498,9 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	work.Go(func() { backend.RunQueues(ctx, gateway.withoutPausedEvents(targets)) })
 	work.Go(func() { backend.Jobs().Worker(gateway.exportsJob()).Run(ctx) })
 	work.Go(func() { watcher.Run(ctx) })
+	if gateway.admin != nil {
+		work.Go(func() { gateway.admin.WarnOfEarlierAccounts(ctx, gateway.log) })
+	}
 	defer work.Wait()
 	defer cancel()
 	if opt.signOn != nil {

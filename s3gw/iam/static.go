@@ -39,6 +39,7 @@ type Static struct {
 	byEmail     map[string]*Account
 	byID        map[string]*Account
 	operator    *Account
+	rootKey     string
 	rootSecret  *atomic.Pointer[string]
 }
 
@@ -63,7 +64,7 @@ func NewStatic(root KeyConfig, accounts []AccountConfig) (*Static, error) {
 		}
 	}
 	if k, ok := s.keys[root.AccessKey]; ok {
-		s.operator, s.rootSecret = k.who.Account, k.secret
+		s.operator, s.rootKey, s.rootSecret = k.who.Account, root.AccessKey, k.secret
 	}
 	return s, nil
 }
@@ -135,6 +136,9 @@ func (s *Static) Account(canonical string) *Account { return s.byCanonical[canon
 
 // Operator returns the account of the root key, nil if there is none.
 func (s *Static) Operator() *Account { return s.operator }
+
+// RootKey returns the id of the root key, empty if there is none.
+func (s *Static) RootKey() string { return s.rootKey }
 
 // RootSecret returns the current secret of the root key, empty if there is none.
 func (s *Static) RootSecret() string {

@@ -9,7 +9,7 @@ import (
 // The names of inline policies that stand for what IAM lacks.
 const (
 	// RootPolicy marks the user that holds the service accounts of MinIO's root, and has its permissions.
-	RootPolicy = "minio-root"
+	RootPolicy = directory.RootPolicy
 	// DisabledPolicy denies everything to a disabled user, or to the members of a disabled group.
 	DisabledPolicy = directory.DisabledPolicy
 )

@@ -178,6 +178,9 @@ func (d *Directory) replacement(ctx context.Context, a *iam.Account, stored *Acc
 	if k.ActivatedS, k.FormerSecrets, err = d.historyOfReplacement(ctx, stored, given); err != nil {
 		return nil, err
 	}
+	if k.Root, err = d.rootOfReplacement(ctx, stored, given); err != nil {
+		return nil, err
+	}
 	return k, d.keepFormer(ctx, stored, k, given)
 }
 

@@ -62,6 +62,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -118,6 +119,8 @@ type Directory struct {
 
 	maps     func() *topology.Map
 	fallback fallback
+	// rootHashes has the results of hashOfRoot.
+	rootHashes sync.Map
 
 	recordFormats func(context.Context, topology.StoredFormats) error
 }

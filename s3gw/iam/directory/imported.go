@@ -88,6 +88,9 @@ func (d *Directory) ImportKey(ctx context.Context, a *iam.Account, user string, 
 			if err := d.keepFormer(ctx, stored, k, given); err != nil {
 				return err
 			}
+			if k.Root, err = d.rootOfReplacement(ctx, stored, given); err != nil {
+				return err
+			}
 			stored = k
 			return ch.put(accessKeyRow(given.ID), k)
 		case there && !(given.Replace && stored.heldBy(a, given.From)):
@@ -104,6 +107,9 @@ func (d *Directory) ImportKey(ctx context.Context, a *iam.Account, user string, 
 			if err := d.keepFormer(ctx, stored, k, given); err != nil {
 				return err
 			}
+		}
+		if k.Root, err = d.rootOf(ctx, a, p); err != nil {
+			return err
 		}
 		deleted, err := ch.mayBeDeleted(given.ID)
 		if err != nil {

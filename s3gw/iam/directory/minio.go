@@ -17,6 +17,9 @@ const MinIOPath = "/minio/"
 // DisabledPolicy names the inline policy that denies everything to a disabled user, or to the members of a disabled group.
 const DisabledPolicy = "minio-disabled"
 
+// RootPolicy names the inline policy of the user that holds a root's service accounts.
+const RootPolicy = "minio-root"
+
 // minioListMax replaces GroupsMax and AttachedMax under MinIOPath: MinIO has no such limits.
 const minioListMax = 1000
 

@@ -41,15 +41,19 @@ type keyState struct {
 	// row and account are nil if the key does not exist. A configured key has an empty, active row.
 	row     *AccessKey
 	account *iam.Account
+	// rootReplaced says that it is a service account of a root key that is gone.
+	rootReplaced bool
 }
 
 type userState struct {
 	// row is nil if the user was deleted, even if another one has the name now.
 	row *Principal
+	// inDisabledGroup is read only for the session of a role. The group's denial stops all else.
+	inDisabledGroup bool
 }
 
-func (u *userState) isDisabled() bool {
-	_, found := findInline(u.row, DisabledPolicy)
+func isDisabled(p *Principal) bool {
+	_, found := findInline(p, DisabledPolicy)
 	return found
 }
 
@@ -91,10 +95,14 @@ func (o *origin) check(now time.Time) *rejection {
 		r.Reason = "the role was deleted"
 	case o.providerDeleted:
 		r.Reason = "the identity provider was deleted"
+	case o.key != nil && o.key.rootReplaced:
+		r.Reason, r.Paused, r.public = "the root key of the service account was replaced", o.key.row.Root.isConfigured(), errRootReplaced
 	case slices.Contains(o.states, Tenant_SUSPENDED):
 		r.Reason, r.Paused, r.public = "the account is suspended", true, errSuspended
-	case o.claims != nil && o.user != nil && o.user.isDisabled(): // its denial does not reach the session of a role
+	case o.claims != nil && o.user != nil && isDisabled(o.user.row): // its denial does not reach the session of a role
 		r.Reason, r.Paused = "the user is disabled", true
+	case o.user != nil && o.user.inDisabledGroup:
+		r.Reason, r.Paused = "a group of the user is disabled", true
 	case o.external() != nil && !o.external().valid(now):
 		r.Reason, r.Paused = "the identity provider has not confirmed the user", true
 	default:
@@ -156,6 +164,9 @@ func (d *Directory) readChain(ctx context.Context, o *origin, from *session.Orig
 	}
 	if from.Key != nil {
 		if err := d.readKey(ctx, o, from.Key.ID); err != nil {
+			return err
+		}
+		if err := d.readGroups(ctx, o); err != nil {
 			return err
 		}
 	}
@@ -231,6 +242,9 @@ func (d *Directory) readKey(ctx context.Context, o *origin, id string) error {
 		if o.key.account, err = d.readAccount(ctx, o, hex.EncodeToString(k.Account)); err != nil || slices.Contains(o.rootKeys, id) {
 			return err
 		}
+		if o.key.rootReplaced, err = d.isReplaced(ctx, o.key.account, k.Root); err != nil {
+			return err
+		}
 		if err := d.readUser(ctx, o, o.key.account, k.User, k.UserId); err != nil || o.user.row != nil {
 			return err
 		}
@@ -241,6 +255,21 @@ func (d *Directory) readUser(ctx context.Context, o *origin, a *iam.Account, nam
 	p, err := d.readPrincipal(ctx, a, User, name, id)
 	o.user = &userState{row: p}
 	return err
+}
+
+// readGroups reads whether the key's user is in a disabled group.
+func (d *Directory) readGroups(ctx context.Context, o *origin) error {
+	if o.user == nil {
+		return nil
+	}
+	for _, name := range o.user.row.GetGroups() {
+		g := &Principal{}
+		if _, err := d.get(ctx, keyOf(o.key.account, byte(Group), name), g); err != nil {
+			return err
+		}
+		o.user.inDisabledGroup = o.user.inDisabledGroup || isDisabled(g)
+	}
+	return nil
 }
 
 func (d *Directory) readRole(ctx context.Context, o *origin, a *iam.Account, name, id string) error {

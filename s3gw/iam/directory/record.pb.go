@@ -635,6 +635,7 @@ type AccessKey struct {
 	Former        []*FormerKey `protobuf:"bytes,15,rep,name=former,proto3" json:"former,omitempty"`                                            // oldest first; older releases keep them until they replace the key
 	Name          string       `protobuf:"bytes,16,opt,name=name,proto3" json:"name,omitempty"`                                                // of a service account of MinIO, for people; older releases keep it likewise
 	Description   string       `protobuf:"bytes,17,opt,name=description,proto3" json:"description,omitempty"`                                  // likewise
+	Root          *RootKey     `protobuf:"bytes,18,opt,name=root,proto3" json:"root,omitempty"`                                                // of a service account of a root; older releases keep it likewise, and ignore it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -788,6 +789,75 @@ func (x *AccessKey) GetDescription() string {
 	return ""
 }
 
+func (x *AccessKey) GetRoot() *RootKey {
+	if x != nil {
+		return x.Root
+	}
+	return nil
+}
+
+// RootKey is the root key that a service account belongs to. See rootaccounts.go.
+type RootKey struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// These are set only for a configured key:
+	Cluster       string `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`                           // the id of the cluster whose configuration has it
+	SecretHash    uint32 `protobuf:"fixed32,3,opt,name=secret_hash,json=secretHash,proto3" json:"secret_hash,omitempty"` // of its secret when the service account got its own
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RootKey) Reset() {
+	*x = RootKey{}
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RootKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RootKey) ProtoMessage() {}
+
+func (x *RootKey) ProtoReflect() protoreflect.Message {
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RootKey.ProtoReflect.Descriptor instead.
+func (*RootKey) Descriptor() ([]byte, []int) {
+	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *RootKey) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *RootKey) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+func (x *RootKey) GetSecretHash() uint32 {
+	if x != nil {
+		return x.SecretHash
+	}
+	return 0
+}
+
 // FormerKey is what an imported key was before it was replaced. It signs nothing.
 type FormerKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -803,7 +873,7 @@ type FormerKey struct {
 
 func (x *FormerKey) Reset() {
 	*x = FormerKey{}
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[6]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -815,7 +885,7 @@ func (x *FormerKey) String() string {
 func (*FormerKey) ProtoMessage() {}
 
 func (x *FormerKey) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[6]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -828,7 +898,7 @@ func (x *FormerKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerKey.ProtoReflect.Descriptor instead.
 func (*FormerKey) Descriptor() ([]byte, []int) {
-	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{6}
+	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *FormerKey) GetGivenSecret() []byte {
@@ -885,7 +955,7 @@ type DeletedKey struct {
 
 func (x *DeletedKey) Reset() {
 	*x = DeletedKey{}
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[7]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -897,7 +967,7 @@ func (x *DeletedKey) String() string {
 func (*DeletedKey) ProtoMessage() {}
 
 func (x *DeletedKey) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[7]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -910,7 +980,7 @@ func (x *DeletedKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletedKey.ProtoReflect.Descriptor instead.
 func (*DeletedKey) Descriptor() ([]byte, []int) {
-	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{7}
+	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DeletedKey) GetFormat() uint32 {
@@ -945,7 +1015,7 @@ type ListedGroup struct {
 
 func (x *ListedGroup) Reset() {
 	*x = ListedGroup{}
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[8]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -957,7 +1027,7 @@ func (x *ListedGroup) String() string {
 func (*ListedGroup) ProtoMessage() {}
 
 func (x *ListedGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[8]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -970,7 +1040,7 @@ func (x *ListedGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedGroup.ProtoReflect.Descriptor instead.
 func (*ListedGroup) Descriptor() ([]byte, []int) {
-	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{8}
+	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListedGroup) GetFormat() uint32 {
@@ -998,7 +1068,7 @@ type Sealed struct {
 
 func (x *Sealed) Reset() {
 	*x = Sealed{}
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[9]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1010,7 +1080,7 @@ func (x *Sealed) String() string {
 func (*Sealed) ProtoMessage() {}
 
 func (x *Sealed) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[9]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1023,7 +1093,7 @@ func (x *Sealed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sealed.ProtoReflect.Descriptor instead.
 func (*Sealed) Descriptor() ([]byte, []int) {
-	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{9}
+	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Sealed) GetValue() []byte {
@@ -1054,7 +1124,7 @@ type Provider struct {
 
 func (x *Provider) Reset() {
 	*x = Provider{}
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[10]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1066,7 +1136,7 @@ func (x *Provider) String() string {
 func (*Provider) ProtoMessage() {}
 
 func (x *Provider) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[10]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1079,7 +1149,7 @@ func (x *Provider) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Provider.ProtoReflect.Descriptor instead.
 func (*Provider) Descriptor() ([]byte, []int) {
-	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{10}
+	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Provider) GetFormat() uint32 {
@@ -1129,7 +1199,7 @@ type SessionSecret struct {
 
 func (x *SessionSecret) Reset() {
 	*x = SessionSecret{}
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[11]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1141,7 +1211,7 @@ func (x *SessionSecret) String() string {
 func (*SessionSecret) ProtoMessage() {}
 
 func (x *SessionSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[11]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1154,7 +1224,7 @@ func (x *SessionSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionSecret.ProtoReflect.Descriptor instead.
 func (*SessionSecret) Descriptor() ([]byte, []int) {
-	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{11}
+	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SessionSecret) GetFormat() uint32 {
@@ -1190,7 +1260,7 @@ type FallbackKey struct {
 
 func (x *FallbackKey) Reset() {
 	*x = FallbackKey{}
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[12]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1202,7 +1272,7 @@ func (x *FallbackKey) String() string {
 func (*FallbackKey) ProtoMessage() {}
 
 func (x *FallbackKey) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[12]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1215,7 +1285,7 @@ func (x *FallbackKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FallbackKey.ProtoReflect.Descriptor instead.
 func (*FallbackKey) Descriptor() ([]byte, []int) {
-	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{12}
+	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *FallbackKey) GetFormat() uint32 {
@@ -1306,7 +1376,7 @@ const file_s3gw_iam_directory_record_proto_rawDesc = "" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x1d\n" +
 	"\n" +
-	"created_ns\x18\x03 \x01(\x03R\tcreatedNs\"\x9a\x04\n" +
+	"created_ns\x18\x03 \x01(\x03R\tcreatedNs\"\xc9\x04\n" +
 	"\tAccessKey\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x18\n" +
 	"\aaccount\x18\x02 \x01(\fR\aaccount\x12\x12\n" +
@@ -1327,7 +1397,13 @@ const file_s3gw_iam_directory_record_proto_rawDesc = "" +
 	"\x0eformer_secrets\x18\x0e \x03(\rR\rformerSecrets\x123\n" +
 	"\x06former\x18\x0f \x03(\v2\x1b.ashlar.directory.FormerKeyR\x06former\x12\x12\n" +
 	"\x04name\x18\x10 \x01(\tR\x04name\x12 \n" +
-	"\vdescription\x18\x11 \x01(\tR\vdescription\"\xb2\x01\n" +
+	"\vdescription\x18\x11 \x01(\tR\vdescription\x12-\n" +
+	"\x04root\x18\x12 \x01(\v2\x19.ashlar.directory.RootKeyR\x04root\"T\n" +
+	"\aRootKey\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
+	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1f\n" +
+	"\vsecret_hash\x18\x03 \x01(\aR\n" +
+	"secretHash\"\xb2\x01\n" +
 	"\tFormerKey\x12!\n" +
 	"\fgiven_secret\x18\x01 \x01(\fR\vgivenSecret\x12\x12\n" +
 	"\x04salt\x18\x02 \x01(\fR\x04salt\x12\x14\n" +
@@ -1375,7 +1451,7 @@ func file_s3gw_iam_directory_record_proto_rawDescGZIP() []byte {
 	return file_s3gw_iam_directory_record_proto_rawDescData
 }
 
-var file_s3gw_iam_directory_record_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_s3gw_iam_directory_record_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_s3gw_iam_directory_record_proto_goTypes = []any{
 	(*Principal)(nil),     // 0: ashlar.directory.Principal
 	(*External)(nil),      // 1: ashlar.directory.External
@@ -1383,26 +1459,28 @@ var file_s3gw_iam_directory_record_proto_goTypes = []any{
 	(*Policy)(nil),        // 3: ashlar.directory.Policy
 	(*PolicyVersion)(nil), // 4: ashlar.directory.PolicyVersion
 	(*AccessKey)(nil),     // 5: ashlar.directory.AccessKey
-	(*FormerKey)(nil),     // 6: ashlar.directory.FormerKey
-	(*DeletedKey)(nil),    // 7: ashlar.directory.DeletedKey
-	(*ListedGroup)(nil),   // 8: ashlar.directory.ListedGroup
-	(*Sealed)(nil),        // 9: ashlar.directory.Sealed
-	(*Provider)(nil),      // 10: ashlar.directory.Provider
-	(*SessionSecret)(nil), // 11: ashlar.directory.SessionSecret
-	(*FallbackKey)(nil),   // 12: ashlar.directory.FallbackKey
+	(*RootKey)(nil),       // 6: ashlar.directory.RootKey
+	(*FormerKey)(nil),     // 7: ashlar.directory.FormerKey
+	(*DeletedKey)(nil),    // 8: ashlar.directory.DeletedKey
+	(*ListedGroup)(nil),   // 9: ashlar.directory.ListedGroup
+	(*Sealed)(nil),        // 10: ashlar.directory.Sealed
+	(*Provider)(nil),      // 11: ashlar.directory.Provider
+	(*SessionSecret)(nil), // 12: ashlar.directory.SessionSecret
+	(*FallbackKey)(nil),   // 13: ashlar.directory.FallbackKey
 }
 var file_s3gw_iam_directory_record_proto_depIdxs = []int32{
-	2, // 0: ashlar.directory.Principal.inline:type_name -> ashlar.directory.Document
-	1, // 1: ashlar.directory.Principal.external:type_name -> ashlar.directory.External
-	4, // 2: ashlar.directory.Policy.versions:type_name -> ashlar.directory.PolicyVersion
-	9, // 3: ashlar.directory.AccessKey.secret:type_name -> ashlar.directory.Sealed
-	6, // 4: ashlar.directory.AccessKey.former:type_name -> ashlar.directory.FormerKey
-	9, // 5: ashlar.directory.SessionSecret.secret:type_name -> ashlar.directory.Sealed
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	2,  // 0: ashlar.directory.Principal.inline:type_name -> ashlar.directory.Document
+	1,  // 1: ashlar.directory.Principal.external:type_name -> ashlar.directory.External
+	4,  // 2: ashlar.directory.Policy.versions:type_name -> ashlar.directory.PolicyVersion
+	10, // 3: ashlar.directory.AccessKey.secret:type_name -> ashlar.directory.Sealed
+	7,  // 4: ashlar.directory.AccessKey.former:type_name -> ashlar.directory.FormerKey
+	6,  // 5: ashlar.directory.AccessKey.root:type_name -> ashlar.directory.RootKey
+	10, // 6: ashlar.directory.SessionSecret.secret:type_name -> ashlar.directory.Sealed
+	7,  // [7:7] is the sub-list for method output_type
+	7,  // [7:7] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_s3gw_iam_directory_record_proto_init() }
@@ -1416,7 +1494,7 @@ func file_s3gw_iam_directory_record_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_s3gw_iam_directory_record_proto_rawDesc), len(file_s3gw_iam_directory_record_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

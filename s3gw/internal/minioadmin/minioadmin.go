@@ -11,7 +11,8 @@
 //
 // A request needs the permissions for all the IAM actions that it stands for, and they are checked
 // before its first change. A policy with MinIO's rules evaluates the route's admin: action in their
-// place. As at MinIO, a user needs no permission for its own secret and service accounts.
+// place, and a denial of that action counts in every policy. As at MinIO, a user needs no permission
+// for its own secret and service accounts.
 //
 //	routes.go    the table of requests           errors.go    MinIO's error codes
 //	permit.go    whether the sender may          names.go     from MinIO's names to IAM's
@@ -20,6 +21,7 @@
 //	accounts.go  service accounts                cluster.go   the summary, and quotas
 //	status.go    enabled and disabled            accountlists.go  what service accounts show
 //	keys.go      encrypted bodies, and the limit on their cost
+//	rootkey.go   the warning of service accounts that outlast a root secret
 package minioadmin
 
 import (
