@@ -59,7 +59,7 @@ func auditedTown(t *testing.T, options ...func(*Options)) (*town, *watchedRows) 
 	t.Cleanup(s.Close)
 	var users *directory.Directory
 	w := startTown(t, func(o *Options) {
-		users = directory.New(rows, o.Credentials.(*directory.Directory).Static, directory.Options{})
+		users = directory.New(rows, o.Credentials.(*directory.Directory).Static, directory.Options{MinIO: true})
 		o.Backend, o.Credentials, o.Maps, o.Operator, o.ObjectOwnership = s, users, maps, iam.RootCanonical(), "ObjectWriter"
 		o.Replication, o.Targets = someTarget(t), []courier.Config{{Name: "lake", Kind: "webhook"}}
 		for _, option := range options {

@@ -2,6 +2,7 @@ package s3gw
 
 import (
 	"cmp"
+	"net/http"
 	"strings"
 
 	"ashlar/s3gw/iam"
@@ -47,6 +48,10 @@ func (c *call) runAdmin() (err error) {
 	}
 	if err = c.admitUser(); err != nil {
 		return err
+	}
+	if body := minioadmin.TraceRefusal(c.r.Method, c.r.URL.EscapedPath(), c.s.now()); body != nil {
+		c.sendDocument(http.StatusOK, "application/json", body)
+		return nil
 	}
 	found, err := minioadmin.Find(c.r.Method, c.r.URL.EscapedPath())
 	if err != nil {

@@ -31,8 +31,13 @@ const (
 	NotReadyKeyring = "keyring"
 )
 
-// minioLive is where MinIO says that its process runs, ready or not.
-const minioLive = "/minio/health/live"
+// MinIO's health paths say that its process runs, ready or not, and that its cluster has the disks
+// for writes and for reads.
+const (
+	minioLive     = "/minio/health/live"
+	minioWritable = "/minio/health/cluster"
+	minioReadable = "/minio/health/cluster/read"
+)
 
 // asksIfReady reports whether a request is the question of a balancer: for ReadyPath, or
 // for what is no request of S3 and balancers send by default, HEAD / and OPTIONS / without
@@ -44,7 +49,7 @@ func (s *Server) asksIfReady(r *http.Request) bool {
 	}
 	switch r.URL.EscapedPath() {
 	case ReadyPath:
-	case minioLive, "/minio/health/ready", "/minio/health/cluster", "/minio/health/cluster/read":
+	case minioLive, "/minio/health/ready", minioWritable, minioReadable:
 		// With a query MinIO says whether a server may be taken down, which a gateway cannot know.
 		if !s.minio || r.URL.RawQuery != "" && r.URL.RawQuery != "maintenance=false" || r.Header.Get("Authorization") != "" {
 			return false
@@ -68,7 +73,7 @@ func (s *Server) sayIfReady(w http.ResponseWriter, r *http.Request) {
 	status, text := http.StatusOK, "ready\n"
 	if r.URL.Path == minioLive {
 		text = "live\n"
-	} else if s.stopping.Load() || !s.ready() {
+	} else if s.stopping.Load() || !s.ready() || s.lacksDisks(r.URL.Path) {
 		status, text = http.StatusServiceUnavailable, "not ready\n"
 		if s.keyring != nil && s.keyring.Mismatched() {
 			w.Header().Set(NotReadyHeader, NotReadyKeyring)
@@ -78,6 +83,15 @@ func (s *Server) sayIfReady(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
 	_, _ = io.WriteString(w, text) // a client that left is seen by the server
+}
+
+// lacksDisks reports whether too few data disks are online for what a health path asks about.
+func (s *Server) lacksDisks(path string) bool {
+	if s.maps == nil || path != minioWritable && path != minioReadable {
+		return false
+	}
+	reads, writes := s.disks.Suffice(s.maps())
+	return !reads || path == minioWritable && !writes
 }
 
 // Serve answers on all doors until ctx ends. Then it says that it is not ready, goes on

@@ -80,6 +80,7 @@ import (
 	ring "ashlar/s3gw/keyring"
 	"ashlar/s3gw/notify/courier"
 	"ashlar/s3gw/peer"
+	"ashlar/s3gw/ready"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/sigv4"
@@ -297,6 +298,7 @@ type Server struct {
 	traffic    *console.Traffic // nil unless a console shows it
 
 	ready    func() bool
+	disks    ready.Disks
 	stopping atomic.Bool
 	inflight atomic.Int64
 	gathers  atomic.Int64 // writes whose TLS records are gathered now

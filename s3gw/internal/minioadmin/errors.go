@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"time"
 
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/s3"
@@ -53,6 +54,19 @@ func racedIfExists(err error) error {
 		return errRaced
 	}
 	return err
+}
+
+// TraceRefusal returns the body for a request of mc admin trace, and nil for any other. That command
+// discards the body of an error, so this one is a trace with one record, and needs the status 200.
+// mc prints the record, and fails when the trace ends.
+func TraceRefusal(method, path string, now time.Time) []byte {
+	if method != http.MethodGet || path != "/minio/admin/v3/trace" {
+		return nil
+	}
+	const ofSystem = 1 // the type of record that mc prints without request and response
+	body, _ := json.Marshal(map[string]any{"type": ofSystem, "nodename": "Ashlar", "funcname": "trace", "time": now.UTC(),
+		"error": "mc admin trace is not supported by Ashlar. Use `ashlar trace`."}) // plain values
+	return body
 }
 
 // Refusal returns the status and the body of the response to a failed request.
