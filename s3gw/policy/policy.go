@@ -18,7 +18,7 @@
 //	keys.go       the condition keys that there are    actions.go    the actions
 //	check.go      what should not be kept although it can be read
 //	explain.go    which statements apply to a request    folders.go    the folders that a policy names
-//	public.go     whether a bucket policy makes a bucket public
+//	public.go     whether a bucket policy makes a bucket public    intersect.go    what two documents both allow
 //	minio.go      documents that keep MinIO's rules    minioconditions.go    their conditions
 package policy
 

@@ -1,7 +1,9 @@
 package replication
 
 import (
+	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/zeebo/xxh3"
@@ -107,6 +109,35 @@ type Conflict struct {
 	// Conditional says that a write had If-None-Match or If-Match, which held only at its own site.
 	Conditional bool   `json:"conditional,omitempty"`
 	Detail      string `json:"detail,omitempty"`
+	// Withheld has the policies, memberships and grants of either site that are not in force, for people.
+	Withheld []string `json:"withheld,omitempty"`
+}
+
+// Narrowed is the Detail of a conflict that has taken access away.
+const Narrowed = "the sites gave other access; only what both allow applies, and what either denies"
+
+// An entry of Conflict.Withheld begins with one of these.
+const OfPrimary, OfFormerPrimary = "the primary's ", "the former primary's "
+
+// Withheld describes those of two sites' values that differ from the one in force. "" is no value.
+func Withheld(what, ours, theirs, inForce string) (list []string) {
+	if ours != "" && ours != inForce {
+		list = append(list, OfPrimary+what+": "+ours)
+	}
+	if theirs != "" && theirs != inForce {
+		list = append(list, OfFormerPrimary+what+": "+theirs)
+	}
+	return list
+}
+
+// KeepWithheld adds what an earlier report of the same conflict has withheld, which is stored nowhere else.
+func (c *Conflict) KeepWithheld(earlier []byte) {
+	var was Conflict
+	if json.Unmarshal(earlier, &was) != nil || was.Withheld == nil {
+		return
+	}
+	added := slices.DeleteFunc(c.Withheld, func(text string) bool { return slices.Contains(was.Withheld, text) })
+	c.Detail, c.Withheld = was.Detail, append(was.Withheld, added...)
 }
 
 // ConflictVersion is one side of a conflict.

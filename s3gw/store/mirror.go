@@ -17,14 +17,17 @@ import (
 
 // Mirror is the store's side of a pair of sites: it reads and writes buckets and versions as
 // complete states. Package pair decides what is sent when. This file reads them; mirrorput.go,
-// mirrorbucket.go and mirrormerge.go write them.
+// mirrorbucket.go, mirrormerge.go and mirrornarrow.go write them.
 //
 // A bucket has the same id at both sites, and encrypted content is bound to that id and the key.
 // So content travels as it is stored, also that of SSE-C, and only data keys are sealed again.
-type Mirror struct{ s *Store }
+type Mirror struct {
+	s      *Store
+	narrow map[string]Narrow
+}
 
-// NewMirror returns the Mirror of a Store.
-func NewMirror(s *Store) *Mirror { return &Mirror{s} }
+// NewMirror returns the Mirror of a Store. narrow has the settings that give access, by name.
+func NewMirror(s *Store, narrow map[string]Narrow) *Mirror { return &Mirror{s, narrow} }
 
 // VersionState is all that a site has of a version, except the content.
 type VersionState struct {

@@ -445,13 +445,13 @@ func (m *Mirror) MergeBucket(ctx context.Context, how gate.Merge, state *BucketS
 	if err != nil {
 		return err
 	}
-	conflict := func(detail string) error {
+	conflict := func(detail string, withheld ...string) error {
 		txn := &meta.Txn{}
-		c := &replication.Conflict{ID: replication.ConflictID(how.Term, state.Name), Kind: replication.ConflictBucket, Found: m.s.now(), Bucket: state.Name, Detail: detail}
-		if err := report(txn, c); err != nil {
+		c := &replication.Conflict{ID: replication.ConflictID(how.Term, state.Name), Kind: replication.ConflictBucket, Found: m.s.now(), Bucket: state.Name, Detail: detail, Withheld: withheld}
+		if err := m.s.reportAgain(ctx, txn, directoryShard, c); err != nil {
 			return err
 		}
-		return m.s.commit(ctx, directoryShard, txn)
+		return m.s.commit(meta.WithRemoval(ctx), directoryShard, txn)
 	}
 	if state.Record == nil {
 		if b == nil || b.local() {
@@ -479,7 +479,16 @@ func (m *Mirror) MergeBucket(ctx context.Context, how gate.Merge, state *BucketS
 	case how.Trusted && logged == nil:
 		return m.configure(ctx, pass, b, want, state.Readers)
 	}
-	if err := conflict("the former primary had other settings (" + differences(b.rec, want) + "); the primary's apply"); err != nil {
+	// The conflict comes first, because it is the only place that keeps what is withheld.
+	withheld, err := m.narrowed(b.Name, proto.CloneOf(b.rec), want)
+	if err != nil {
+		return err
+	}
+	detail := "the former primary had other settings (" + differences(b.rec, want) + "); the primary's apply, but only the access that both give"
+	if err := conflict(detail, withheld...); err != nil {
+		return err
+	}
+	if err := m.narrowBucket(ctx, b, want); err != nil {
 		return err
 	}
 	return m.keepVersions(ctx, b.Name, want.Versioning)

@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -69,7 +70,7 @@ func (m *Mirror) Merge(ctx context.Context, how gate.Merge, v *VersionState, wit
 		}
 		if found.row != nil {
 			result.Named = wasNull && !found.row.NullVersion
-			return ch.mergeAttributes(ctx, how, found, a)
+			return ch.mergeAttributes(ctx, how, found, a, m.narrow[settingACL])
 		}
 		if dropped, err := ch.hasRow(ctx, ch.of.objectOf(ch.key, a.row).TombstoneKey()); err != nil {
 			return err
@@ -183,8 +184,8 @@ func (ch *change) deletedNull(ctx context.Context, how gate.Merge) (bool, error)
 }
 
 // mergeAttributes takes the tags and grants of a version that both sites have, unless both have
-// changed them. The version gets the protection of both locks.
-func (ch *change) mergeAttributes(ctx context.Context, how gate.Merge, found current, a *arrival) error {
+// changed them: then it keeps the grants that both give. The version gets the protection of both locks.
+func (ch *change) mergeAttributes(ctx context.Context, how gate.Merge, found current, a *arrival, narrow Narrow) error {
 	old, next := found.row, proto.CloneOf(found.row)
 	theirs := lock(a.row.Lock, a.row.ModifiedNs)
 	joined := joinLocks(lock(old.Lock, old.ModifiedNs), theirs, ch.at)
@@ -202,6 +203,8 @@ func (ch *change) mergeAttributes(ctx context.Context, how gate.Merge, found cur
 			next.Attributes = &row.Attributes{}
 		}
 		next.Attributes.Tags, next.Acl = a.row.Attributes.GetTags(), a.row.Acl
+	} else if !bytes.Equal(old.Acl, a.row.Acl) {
+		next.Acl = narrow(ch.bucket, cmp.Or(old.Owner, ch.of.Owner), old.Acl, a.row.Acl)
 	}
 	if weaker := !proto.Equal(next.Lock, rowLock(theirs)); weaker || !take && !sameTags {
 		c := ch.conflict(replication.ConflictAttributes, old.Version, how.Term)
@@ -210,7 +213,10 @@ func (ch *change) mergeAttributes(ctx context.Context, how gate.Merge, found cur
 		if c.Detail = "the sites gave the version other tags or grants"; weaker {
 			c.Detail = "the former primary had a weaker lock, or other tags or grants; the stronger lock applies"
 		}
-		if err := report(&ch.Txn, c); err != nil {
+		if !take {
+			c.Withheld = replication.Withheld(settingACL, string(old.Acl), string(a.row.Acl), string(next.Acl))
+		}
+		if err := ch.s.reportAgain(ctx, &ch.Txn, ch.sl.shard, c); err != nil {
 			return err
 		}
 	}

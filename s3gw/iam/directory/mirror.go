@@ -67,6 +67,8 @@ type RowState struct {
 	Value, Secret []byte `json:",omitempty"`
 	// Deleted says that an access key without a row is known to have been deleted.
 	Deleted bool `json:",omitempty"`
+	// Denials are those that a principal has through its attached policies and groups. Only a merge needs them.
+	Denials map[string][]string `json:",omitempty"`
 }
 
 // Mirror reads and writes identities as complete states.

@@ -3,7 +3,7 @@ package directory
 // How a primary takes what a former one has done to identities. A row that only the former primary
 // has changed is taken. Otherwise the primary's stays and a conflict says so, but what can only
 // take access away counts from either site: the end of a key, user, role, identity provider or
-// account, and an inline policy that only denies.
+// account, and a stricter policy (mirrornarrow.go).
 
 import (
 	"bytes"
@@ -23,13 +23,16 @@ import (
 	"ashlar/s3gw/store/row"
 )
 
-// MergeOrder sorts states for Merge: what exists, then access keys, then what is gone, users first.
+// MergeOrder sorts states for Merge: what exists, managed policies first, then access keys, then
+// what is gone, users first.
 func MergeOrder(state *RowState) int {
 	switch {
 	case isSort(state.Key, sortKey):
 		return 1
 	case state.Key[0] == row.KindAudit: // earlier, it would say that the primary has deleted the key
 		return 4
+	case state.Value != nil && isSort(state.Key, sortPolicy):
+		return -1
 	case state.Value != nil:
 		return 0
 	case isSort(state.Key, byte(User)), isSort(state.Key, byte(Role)):
@@ -47,6 +50,8 @@ type merging struct {
 	// take says that the former primary's state is the later one.
 	take bool
 	how  gate.Merge
+	// withheld becomes that of the conflict.
+	withheld []string
 }
 
 // Merge takes a row of a former primary.
@@ -70,9 +75,15 @@ func (m *Mirror) Merge(ctx context.Context, how gate.Merge, state *RowState) err
 			return err
 		}
 		c := replication.Conflict{ID: replication.ConflictID(how.Term, state.Key), Kind: replication.ConflictIdentity,
-			Found: m.d.clock().UTC(), Name: m.Describe(state.Key), Detail: detail}
+			Found: m.d.clock().UTC(), Name: m.Describe(state.Key), Detail: detail, Withheld: g.withheld}
+		key := gate.Key(gate.SortConflict, []byte(c.ID)...)
+		if earlier, err := ch.readRow(key); err != nil {
+			return err
+		} else if earlier != nil {
+			c.KeepWithheld(earlier.Value)
+		}
 		value, err := json.Marshal(c)
-		ch.txn.Puts = append(ch.txn.Puts, meta.Put{Key: gate.Key(gate.SortConflict, []byte(c.ID)...), Value: value})
+		ch.txn.Puts = append(ch.txn.Puts, meta.Put{Key: key, Value: value})
 		return err
 	})
 }
@@ -111,6 +122,10 @@ func (g *merging) merge() (conflict string, err error) {
 			return "", err
 		}
 		return g.mergeDeletion(p.CreatedNs, nil), nil
+	case !g.take && g.ours != nil && theirs != nil && isSort(key, sortPolicy):
+		return g.narrowPolicy()
+	case !g.take && g.ours != nil && isSort(key, sortProvider):
+		return g.narrowProvider()
 	case !g.take, theirs == nil && (isSort(key, sortTenant) || isSort(key, sortTenantName)):
 		return g.notTaken(), nil
 	case theirs != nil:
@@ -143,9 +158,11 @@ func (g *merging) notTaken() string {
 }
 
 // account returns that of a row within one.
-func (g *merging) account() *iam.Account {
+func (g *merging) account() *iam.Account { return accountOfRow(g.theirs.Key) }
+
+func accountOfRow(key []byte) *iam.Account {
 	const accountBytes = 32
-	return &iam.Account{Canonical: hex.EncodeToString(g.theirs.Key[2:min(2+accountBytes, len(g.theirs.Key))])}
+	return &iam.Account{Canonical: hex.EncodeToString(key[2:min(2+accountBytes, len(key))])}
 }
 
 // both decodes the two states. A state without a row leaves its message as it is.
@@ -181,7 +198,8 @@ func (g *merging) mergePrincipal() (conflict string, err error) {
 		return "", err
 	}
 	role := isSort(g.theirs.Key, byte(Role))
-	switch replaced := theirs.CreatedNs > ours.CreatedNs && g.ours != nil && g.predatesTerm(ours.CreatedNs); {
+	replaced := theirs.CreatedNs > ours.CreatedNs && g.ours != nil && g.predatesTerm(ours.CreatedNs)
+	switch {
 	case role && (g.theirs.Value == nil || replaced && !g.take):
 		return g.mergeDeletion(ours.CreatedNs, ours), nil
 	case g.theirs.Value == nil:
@@ -194,20 +212,11 @@ func (g *merging) mergePrincipal() (conflict string, err error) {
 		g.recount(ours, theirs)
 		return "", g.put(g.theirs.Key, theirs)
 	}
-	if ours.Id != theirs.Id || !addDenials(ours, theirs) {
+	// Users name a group by its name, so another group of the same name counts too.
+	if g.ours == nil || ours.Id != theirs.Id && !replaced && !isSort(g.theirs.Key, byte(Group)) {
 		return g.notTaken(), nil
 	}
-	return "the former primary had another state of it; the primary's applies, with the other's inline denials", g.put(g.theirs.Key, ours)
-}
-
-// addDenials gives a principal another's inline policies that only deny, unless it has their names.
-func addDenials(p, from *Principal) (added bool) {
-	for _, doc := range from.Inline {
-		if at, found := findInline(p, doc.Name); !found && allHaveEffect(doc.Text, "Deny") {
-			p.Inline, added = slices.Insert(p.Inline, at, doc), true
-		}
-	}
-	return added
+	return g.narrowPrincipal(ours, theirs)
 }
 
 // predatesTerm reports whether a row was created before the promotion, so that the former primary may have had it.
@@ -269,9 +278,15 @@ func (g *merging) mergeTenant() (conflict string, err error) {
 		return "", nil
 	case g.take && theirs.State <= Tenant_SUSPENDED:
 		return "", g.put(g.theirs.Key, theirs)
+	}
+	targets := len(ours.NotifyTargets)
+	ours.NotifyTargets, _ = g.narrowList(ours.NotifyTargets, theirs.NotifyTargets, func(name string) string { return "notification target " + name })
+	switch {
 	case theirs.State != Tenant_ACTIVE && ours.State == Tenant_ACTIVE:
 		ours.State = Tenant_SUSPENDED
 		return "the former primary suspended or deleted it, so it is suspended", g.put(g.theirs.Key, ours)
+	case len(ours.NotifyTargets) < targets:
+		return replication.Narrowed, g.put(g.theirs.Key, ours)
 	}
 	return g.notTaken(), nil
 }

@@ -62,6 +62,7 @@
 //   - Tombstones keep it from taking back a version that it has deleted. They last for an hour beyond
 //     the horizon, up to which it has heard of every write. Older entries of an older site are skipped.
 //   - What cannot be in force at the same time becomes a conflict.
+//   - Where both may have changed who has access, only what both allow stays in force.
 //
 // The returning site keeps its log until all is merged, and starts again after any error. Then it is rebased.
 //
@@ -71,6 +72,6 @@
 //	control.go  the job: contact, terms and tokens             compare.go  scans, and verify
 //	receive.go  the other site's requests                      merge.go    returning
 //	peer.go     their format and transport                     tidy.go     delayed deletions, old rows
-//	admin.go    add, promote, remove, status                   conflicts.go
+//	admin.go    add, promote, remove, status                   conflicts.go, narrow.go
 //	watch.go    what every gateway knows of its role           health.go   a standby that cannot read
 package pair

@@ -147,7 +147,7 @@ func (m *merger) mergeIdentities(ctx context.Context) error {
 			}
 			listed[string(e.Row)] = true
 			var state *directory.RowState
-			if state, e.err = m.identities.Export(ctx, e.Row); e.err != nil {
+			if state, e.err = m.identities.ExportToMerge(ctx, e.Row); e.err != nil {
 				m.fail(e)
 				continue
 			}

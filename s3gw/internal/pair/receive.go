@@ -8,6 +8,7 @@ import (
 	"io"
 	"time"
 
+	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/store"
@@ -229,13 +230,23 @@ func (s *Service) mergeRows(ctx context.Context, req *request) ([]outcome, error
 	if req.Lane == gate.Identities {
 		states, err := decodeStates[directory.RowState](req)
 		for _, state := range states {
-			outcomes = append(outcomes, outcomeOf(s.identities.Merge(ctx, req.Merge, state)))
+			audited := s.auditMerge(ctx, audit.Record{Action: "site:MergeIdentity", Resource: s.identities.Describe(state.Key)})
+			outcomes = append(outcomes, outcomeOf(s.identities.Merge(audited, req.Merge, state)))
 		}
 		return outcomes, err
 	}
 	states, err := decodeStates[store.BucketState](req)
 	for _, state := range states {
-		outcomes = append(outcomes, outcomeOf(s.objects.MergeBucket(ctx, req.Merge, state)))
+		audited := s.auditMerge(ctx, audit.Record{Action: "site:MergeBucket", Bucket: state.Name})
+		outcomes = append(outcomes, outcomeOf(s.objects.MergeBucket(audited, req.Merge, state)))
 	}
 	return outcomes, err
+}
+
+// auditMerge returns a context in which the first change of an identity or bucket is committed with
+// a record. Who made the change is only in the former primary's audit log.
+func (s *Service) auditMerge(ctx context.Context, r audit.Record) context.Context {
+	r.Actor, r.Via = "site", s.cfg.Gateway
+	ctx, _ = audit.Begin(ctx, r)
+	return ctx
 }

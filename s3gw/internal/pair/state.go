@@ -62,7 +62,7 @@ type Service struct {
 
 // New returns a Service, which needs Run.
 func New(cfg Config) *Service {
-	s := &Service{cfg: cfg, rows: cfg.Store.Jobs(), objects: store.NewMirror(cfg.Store), identities: directory.NewMirror(cfg.Directory)}
+	s := &Service{cfg: cfg, rows: cfg.Store.Jobs(), objects: store.NewMirror(cfg.Store, accessSettings), identities: directory.NewMirror(cfg.Directory)}
 	s.log, s.gates.Get = s.rows.Log, s.rows.Get
 	s.mu.role, s.mu.endRole = context.WithCancel(context.Background())
 	return s
@@ -219,7 +219,7 @@ func (st *state) stepDown() {
 	st.Forced, st.MissingSince, st.SendProblem = false, time.Time{}, ""
 }
 
-// rebase makes a primary fill a standby anew. The standby will accept the new token.
+// rebase makes a primary compare both sites and send what differs. The standby will accept the new token.
 func (st *state) rebase(other standing, now time.Time) {
 	st.Token = token{Number: max(st.Token.Number+1, other.Token.Number+1, now.UnixMilli()), ID: newID(), Previous: other.Token.ID}
 	st.Rebase, st.Scan, st.Complete = st.Token.Number, firstPosition, other.Complete

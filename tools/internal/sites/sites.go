@@ -14,6 +14,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 
 	"ashlar/s3gw/replication"
@@ -279,6 +280,9 @@ func printConflict(w io.Writer, c *replication.Conflict) error {
 	}
 	if c.Detail != "" {
 		t.Line("  %s", c.Detail)
+	}
+	for _, text := range c.Withheld {
+		t.Line("  not in force: %s", strings.Join(strings.Fields(text), " "))
 	}
 	return t.Flush()
 }
