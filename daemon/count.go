@@ -3,6 +3,7 @@ package daemon
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -47,6 +48,28 @@ func (h *Host) tempSpace() error {
 	return nil
 }
 
+// readOwner reads from the record of a piece whose it is.
+func (h *Host) readOwner(ctx context.Context, at topology.Seat, id wire.PieceID) (ashlar.Owner, error) {
+	host, err := h.registry.Pieces(at.Host)
+	if err != nil {
+		return ashlar.Owner{}, err
+	}
+	told, err := host.DescribePiece(ashlar.WithIOClass(ctx, ashlar.IORepair), wire.PieceRange{PieceID: id, Disk: at.Disk, Epoch: h.place.Map().Epoch})
+	return told.Owner, err
+}
+
+// keepsPiece reports whether mayFree keeps the garbage of a piece's key.
+func (h *Host) keepsPiece(ctx context.Context, at topology.Seat, id wire.PieceID) (bool, error) {
+	owner, err := h.readOwner(ctx, at, id)
+	if err == nil {
+		err = h.mayFree(wire.WithUnjournaled(ctx), owner.Bucket, owner.Key)
+	}
+	if errors.Is(err, errKept) {
+		return true, nil
+	}
+	return false, err
+}
+
 // newCensus makes what counts the pieces of stripes.
 func (h *Host) newCensus() *census.Census {
 	cfg := census.Config{
@@ -60,16 +83,13 @@ func (h *Host) newCensus() *census.Census {
 	}
 	if refers := h.refers(); refers != nil {
 		cfg.Whose = func(ctx context.Context, at topology.Seat, id wire.PieceID) (string, bool, error) {
-			host, err := h.registry.Pieces(at.Host)
+			owner, err := h.readOwner(ctx, at, id)
 			if err != nil {
 				return "", false, err
 			}
-			told, err := host.DescribePiece(ashlar.WithIOClass(ctx, ashlar.IORepair), wire.PieceRange{PieceID: id, Disk: at.Disk, Epoch: h.place.Map().Epoch})
-			if err != nil {
-				return "", false, err
-			}
-			return refers(ctx, id.Stripe, told.Owner)
+			return refers(ctx, id.Stripe, owner)
 		}
+		cfg.Kept = h.keepsPiece
 	}
 	if rows, ok := h.referee.(lister); ok {
 		// Lost objects must be named although the journal has lost its disks too.

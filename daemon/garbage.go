@@ -60,16 +60,31 @@ func (h *Host) mayFree(ctx context.Context, bucket ashlar.BucketID, key string) 
 	if !ok || bucket == ashlar.JournalBucket() {
 		return nil
 	}
-	if m := h.place.Map(); !health.KeepsReplaced(m) && !h.signs.unseen(m, h.id, h.boot) {
+	kept := ashlar.E("free", key, ashlar.Busy, errKept)
+	if bucket == (ashlar.BucketID{}) {
+		if h.suspectsRestore() {
+			return kept
+		}
 		return nil
 	}
-	if bucket != (ashlar.BucketID{}) {
-		extents, err := rows.VersionExtents(ctx, bucket, key)
-		if err != nil || readable(ctx, h.place.Map(), h.registry.Pieces, bucket, key, extents) {
-			return err
-		}
+	extents, err := rows.VersionExtents(ctx, bucket, key)
+	if err != nil {
+		return err
 	}
-	return ashlar.E("free", key, ashlar.Busy, errKept)
+	// The other signs of a restore take seconds to arrive, so the disks are always asked.
+	if !h.suspectsRestore() && !lacksPieces(ctx, h.place.Map(), h.registry.Pieces, bucket, key, extents) {
+		return nil
+	}
+	if !readable(ctx, h.place.Map(), h.registry.Pieces, bucket, key, extents) {
+		return kept
+	}
+	return nil
+}
+
+// suspectsRestore reports whether the map shows that disks may have been set back, or may fail to show it.
+func (h *Host) suspectsRestore() bool {
+	m := h.place.Map()
+	return health.KeepsReplaced(m) || h.signs.unseen(m, h.id, h.boot)
 }
 
 func (h *Host) lookForOrphans(ctx context.Context, all []rollcall.Held) { h.orphans.Look(ctx, all) }

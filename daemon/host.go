@@ -415,7 +415,8 @@ func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.
 	h.arrivals, h.relays = pool.Share(arrivalsBytes), memory.Write
 	repairs, err := repair.Open(repair.Config{
 		Dir: filepath.Join(h.cfg.Dir, "repair"), Maps: h.place.Map, Dial: h.registry.Pieces,
-		Memory: rebuild, Busy: h.busy, Refers: h.refers(), Owner: h.ownerOf(), Log: h.log, FS: h.machine.FS, Pebble: h.machine.Pebble, Values: run,
+		Memory: rebuild, Busy: h.busy, Refers: h.refers(), Owner: h.ownerOf(), MayFree: h.mayFree,
+		Log: h.log, FS: h.machine.FS, Pebble: h.machine.Pebble, Values: run,
 	})
 	if err != nil {
 		return err

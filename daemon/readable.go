@@ -54,6 +54,61 @@ func readable(ctx context.Context, m *topology.Map, dial peer.Dial, bucket ashla
 	return l.enough(ctx, batch)
 }
 
+// lacksPieces reports whether the indexes show what a restore leaves behind: a stripe of the extents with
+// too few pieces, or without one that an online disk should have. It runs before every delete of garbage,
+// so it reads no piece, and looks up only a sample of a large key.
+func lacksPieces(ctx context.Context, m *topology.Map, dial peer.Dial, bucket ashlar.BucketID, key string, extents []ashlar.Extent) bool {
+	if !m.Formed() {
+		return true
+	}
+	l, stripes := pieceLookup{m: m, dial: dial}, sampleStripes(bucket, key, extents)
+	holders := l.find(ctx, stripes)
+	for _, s := range stripes {
+		found := 0
+		for i := range s.Code.Pieces() {
+			if len(holders[wire.PieceID{Stripe: s.ID, Index: uint8(i)}]) > 0 {
+				found++
+			} else if l.askedEverywhere(s.ID, i) {
+				return true
+			}
+		}
+		if found < int(s.Code.K) {
+			return true
+		}
+	}
+	return false
+}
+
+// sampleStripes returns all stripes of the extents, or at most stripesPerLookup at even distances.
+func sampleStripes(bucket ashlar.BucketID, key string, extents []ashlar.Extent) (sample []ashlar.Stripe) {
+	var total uint64
+	for _, x := range extents {
+		total += stripeCount(x)
+	}
+	step := (total + stripesPerLookup - 1) / stripesPerLookup
+	var n uint64 // within x
+	for _, x := range extents {
+		for ; n < stripeCount(x); n += step {
+			sample = append(sample, x.Stripe(bucket, key, uint32(n)))
+		}
+		n -= stripeCount(x)
+	}
+	return sample
+}
+
+func stripeCount(x ashlar.Extent) uint64 {
+	if x.StripeBytes == 0 {
+		return 0
+	}
+	return (x.Bytes + uint64(x.StripeBytes) - 1) / uint64(x.StripeBytes)
+}
+
+// askedEverywhere reports whether every disk that may hold a piece has responded.
+func (l *pieceLookup) askedEverywhere(id ashlar.StripeID, i int) bool {
+	places := locate.Piece(l.m, id, i)
+	return !places.Away && !slices.ContainsFunc(places.Live, func(at topology.Seat) bool { return slices.Contains(l.silent, at.Disk) })
+}
+
 // enough reads the stripes that lack a piece, because an index also lists a piece whose damage nobody has
 // noticed. A restore has taken nothing from the others, so they are as safe as at any other time.
 func (l *pieceLookup) enough(ctx context.Context, stripes []ashlar.Stripe) bool {

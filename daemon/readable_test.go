@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"slices"
 	"testing"
 
 	"ashlar"
@@ -96,6 +97,65 @@ func TestReadableCountsEachGoodPieceOnce(t *testing.T) {
 			if c.down == 0 && hosts[0].read > shelfPiece {
 				t.Errorf("%s, stripe %d: complete stripes are read too", name, n)
 			}
+		}
+	}
+}
+
+func TestOnlyAnUnexplainedGapIsASignOfARestore(t *testing.T) {
+	code, bucket := ashlar.Code{K: 2, M: 1}, ashlar.BucketID{1}
+	x := ashlar.Extent{Write: 1, Bytes: 3 * 2 * shelfPiece, StripeBytes: 2 * shelfPiece, Large: code, Small: code}
+	for name, c := range map[string]struct {
+		missing, down, silent []int // disks
+		move, want            bool
+	}{
+		"complete":            {},
+		"one offline":         {down: []int{1}},
+		"one silent":          {silent: []int{1}},
+		"not moved yet":       {move: true, missing: []int{3}},
+		"not rebuilt yet":     {move: true, missing: []int{3}, down: []int{0}},
+		"one missing":         {missing: []int{1}, want: true},
+		"at neither position": {move: true, missing: []int{0, 3}, want: true},
+		"too few respond":     {down: []int{1}, silent: []int{2}, want: true},
+	} {
+		m, hosts := fourHosts(), []*shelf{{}, {}, {}, {}}
+		if c.move {
+			moveFirst(m)
+		}
+		for _, i := range c.down {
+			m.Disks[i].State = topology.DiskFailed
+		}
+		for _, i := range c.missing {
+			hosts[i].missing = map[ashlar.StripeID]bool{x.Stripe(bucket, "key", 2).ID: true}
+		}
+		dial := func(id ashlar.HostID) (wire.Pieces, error) {
+			if slices.Contains(c.silent, int(id)) {
+				return nil, ashlar.E("dial", "", ashlar.Unavailable, nil)
+			}
+			return hosts[id], nil
+		}
+		if got := lacksPieces(t.Context(), m, dial, bucket, "key", []ashlar.Extent{x}); got != c.want {
+			t.Errorf("%s: lacksPieces is %t", name, got)
+		}
+		if slices.ContainsFunc(hosts, func(s *shelf) bool { return s.read > 0 }) {
+			t.Errorf("%s: a piece was read", name)
+		}
+	}
+}
+
+func TestSampleIsBoundedAndSpansAllExtents(t *testing.T) {
+	code := ashlar.Code{K: 2, M: 1}
+	for _, c := range []struct{ extents, stripes, want int }{
+		{0, 1, 0}, {3, 0, 0}, {1, 1, 1}, {4, 128, 512}, {1, 513, 257}, {1024, 1, 512}, {10_000, 64, 512},
+	} {
+		var extents []ashlar.Extent
+		for i := range c.extents {
+			extents = append(extents, ashlar.Extent{Write: ashlar.WriteID(i + 1), Bytes: uint64(c.stripes) * 4096, StripeBytes: 4096, Large: code, Small: code})
+		}
+		sample := sampleStripes(ashlar.BucketID{1}, "key", extents)
+		if len(sample) != c.want {
+			t.Errorf("%+v: %d stripes", c, len(sample))
+		} else if c.want > 0 && int(sample[c.want-1].ID.Write()) < c.extents*99/100 {
+			t.Errorf("%+v: the sample ends in extent %d", c, sample[c.want-1].ID.Write())
 		}
 	}
 }

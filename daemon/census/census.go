@@ -38,6 +38,9 @@ type Config struct {
 	// Whose names the object that a piece on a disk belongs to, and whether a row refers to
 	// its stripe. Nil: nobody knows.
 	Whose func(ctx context.Context, at topology.Seat, id wire.PieceID) (object string, refers bool, err error)
+	// Kept reports whether a piece that no row refers to may be the last copy of an unreadable version.
+	// Nil: none is.
+	Kept func(ctx context.Context, at topology.Seat, id wire.PieceID) (bool, error)
 	// Rows calls fn for every version and part on some shards. It continues past a shard that
 	// fails, and returns the error at the end. Nil: stripes are counted from the disks alone,
 	// and the next five fields are not used.

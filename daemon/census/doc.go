@@ -34,6 +34,7 @@
 //	a row, missing pieces   they are queued for repair, and a position that is being filled and lacks
 //	                        one is not confirmed
 //	pieces, no row          the orphan search decides; they may be left from a delete or an upload
+//	kept, missing pieces    garbage that may be the last copy of an unreadable version is queued for repair
 //
 // # Failures
 //

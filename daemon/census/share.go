@@ -15,6 +15,7 @@ import (
 	"ashlar/daemon/internal/loop"
 	"ashlar/daemon/internal/peer"
 	"ashlar/daemon/wire"
+	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
 
@@ -50,6 +51,8 @@ type share struct {
 	again map[uint64]looked      // by range
 	kept  int                    // in again, ever
 	whose int
+	// keptTimedOut: a call of Config.Kept has timed out, and every further one would wait as long.
+	keptTimedOut bool
 
 	// The rest is for a share that merges rows.
 	merge        *merge
@@ -376,9 +379,28 @@ func (s *share) count(ctx context.Context, f *found) {
 			})
 		}
 	})
-	if has > 0 && has < n && (refers || has > k && f.row == nil) { // repair looks an orphan up
+	if has > 0 && has < n && (refers || has > k && f.row == nil || has >= k && s.lastCopy(ctx, f)) { // repair looks an orphan up
 		s.miss(ctx, f)
 	}
+}
+
+// lastCopy reports whether garbage that repair could complete is kept after a restore of disks.
+func (s *share) lastCopy(ctx context.Context, f *found) bool {
+	s.mu.Lock()
+	timedOut := s.keptTimedOut
+	s.mu.Unlock()
+	if s.c.cfg.Kept == nil || timedOut || !health.KeepsReplaced(f.m) || len(s.missing(f)) == 0 {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, callMax)
+	defer cancel()
+	kept, err := s.c.cfg.Kept(ctx, f.at, f.PieceID)
+	if err != nil && ctx.Err() != nil {
+		s.mu.Lock()
+		s.keptTimedOut = true
+		s.mu.Unlock()
+	}
+	return kept
 }
 
 // ask finds out whose a stripe is and whether anything refers to it.
@@ -417,9 +439,16 @@ func (s *share) away(f *found) []string {
 	return slices.Compact(names)
 }
 
-// miss queues for repair the pieces that no disk has. It leaves out those of a rebuild, which has its
-// own backlog, and those that a host that does not respond may have.
+// miss queues the missing pieces for repair.
 func (s *share) miss(ctx context.Context, f *found) {
+	for _, i := range s.missing(f) {
+		s.repair(ctx, f, i)
+	}
+}
+
+// missing returns the pieces that no disk has. It leaves out those of a rebuild, which has its
+// own backlog, and those that a host that does not respond may have.
+func (s *share) missing(f *found) (pieces []int) {
 	for i := range f.Code.Pieces() {
 		previous, filling := f.m.Before(f.Stripe, i)
 		at := f.m.Seat(f.Stripe, i)
@@ -427,7 +456,8 @@ func (s *share) miss(ctx context.Context, f *found) {
 		known := at.Live && (!s.deaf[at.Host] || s.old[at.Host]) && (!filling || previous.Live && !s.deaf[previous.Host])
 		s.mu.Unlock()
 		if f.pieces&(1<<i) == 0 && known {
-			s.repair(ctx, f, i)
+			pieces = append(pieces, i)
 		}
 	}
+	return pieces
 }

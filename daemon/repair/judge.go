@@ -83,9 +83,9 @@ func (w *work) unreferenced(cause error) error {
 	return nil
 }
 
-// orphaned reports whether a stripe is too old for an upload, and has no row. The orphan search may
-// be deleting it piece by piece, and a repair would bring it back. A rebuild does not pay for the
-// lookup, and no repair waits long for it.
+// orphaned reports whether a stripe is too old for an upload, has no row, and is not kept. The orphan
+// search may be deleting it piece by piece, and a repair would bring it back. A rebuild does not pay for
+// the lookup, and no repair waits long for it.
 func (w *work) orphaned() bool {
 	miss := w.job.missed
 	filling := func(i int) bool { _, ok := w.m.Before(miss.Stripe, i); return ok }
@@ -102,9 +102,14 @@ func (w *work) orphaned() bool {
 		if ctx.Err() != nil {
 			w.q.noLookupUntil.Store(time.Now().Add(lookupPause).UnixNano())
 		}
-		return err == nil && !refers
+		return err == nil && !refers && !w.kept(ctx, miss.Owner)
 	}
 	return false
+}
+
+// kept reports whether a stripe without a row may be the last copy of an unreadable version.
+func (w *work) kept(ctx context.Context, o ashlar.Owner) bool {
+	return w.q.cfg.MayFree != nil && w.q.cfg.MayFree(ctx, o.Bucket, o.Key) != nil
 }
 
 func (w *work) search() bool {

@@ -96,6 +96,9 @@ type Config struct {
 	// object for people. Nil: a stripe that lacks more pieces than the parity counts as
 	// deleted.
 	Refers func(context.Context, ashlar.StripeID, ashlar.Owner) (object string, refers bool, err error)
+	// MayFree fails while the stripes of a key are kept although no row refers to them. They are then
+	// repaired like any others. Nil: none are kept.
+	MayFree func(ctx context.Context, bucket ashlar.BucketID, key string) error
 	// Owner finds out whose a stripe is that has no readable record. It does not block:
 	// looked is false until it knows. Nil: nobody knows.
 	Owner func(ashlar.StripeID) (owner ashlar.Owner, refers, looked bool)

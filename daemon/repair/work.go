@@ -398,7 +398,7 @@ func (w *work) store(i int, data []byte) error {
 			return failure
 		}
 		// The row of a recent upload may be yet to come. If not, the orphan search frees the piece.
-		if refers || !id.Stripe.IsJournal() && time.Since(miss.Written) < uploadMax {
+		if refers || !id.Stripe.IsJournal() && time.Since(miss.Written) < uploadMax || w.kept(ctx, miss.Owner) {
 			err = nil
 		}
 	}

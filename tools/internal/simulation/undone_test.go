@@ -10,6 +10,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta/backup"
+	"ashlar/daemon/meta/trash"
 	"ashlar/placement/state"
 	"ashlar/placement/topology"
 	"ashlar/segment"
@@ -165,6 +166,101 @@ func TestRestoreThatNoMapShowsFreesNoLastCopy(t *testing.T) {
 		j.elect()
 		j.recover()
 	})
+}
+
+// dropPieces takes pieces of some stripes from the disks, at most limit of each, without any other trace.
+func (j *journalRun) dropPieces(stripes []*liveStripe, limit int) {
+	j.change(func() {
+		for _, s := range stripes {
+			for i := range uint8(min(limit, s.Code.Pieces())) {
+				key := segment.Key{Stripe: s.ID, Piece: i}
+				for _, d := range j.disks {
+					if d.pieces[key] != nil {
+						d.drop(key)
+						d.lost[key] = time.Now()
+					}
+				}
+			}
+		}
+	})
+}
+
+// The trash becomes due when the new pieces are gone already, and no heartbeat has shown the restore yet.
+func TestRestoreWithoutAnySignFreesNoLastCopy(t *testing.T) {
+	runSetBack(t, func(j *journalRun) {
+		j.pass(2 * searchLag)
+		if j.check(); j.status.KeepsReplaced {
+			t.Error("the map shows a restore")
+		}
+		o, other := j.model.objects[0], j.model.objects[1]
+		previous, garbage, restore := o.stripes, other.stripes, j.imageDevices(j.hosts)
+		pieces := j.piecesLeft(previous)
+		j.put(j.fork(), o)
+		j.put(j.fork(), other)
+		j.pass(reportLag)
+		j.dropPieces(o.stripes, ashlar.PiecesMax)
+		if err := trash.EndGrace(j.ctx, j.rows, 0, time.Now()); err != nil {
+			t.Error(err)
+		}
+		for end := time.Now().Add(trashGrace); j.piecesLeft(garbage) > 0 && time.Now().Before(end); {
+			time.Sleep(time.Second)
+		}
+		time.Sleep(time.Second) // both entries are on one page
+		if j.piecesLeft(garbage) > 0 {
+			t.Error("the trash of a readable key is kept")
+		}
+		if left := j.piecesLeft(previous); left != pieces {
+			t.Errorf("%d of %d previous pieces are left", left, pieces)
+		}
+		restore()
+		j.pass(2 * searchLag)
+		j.recover()
+	})
+}
+
+// The last copy is in the trash, or is an orphan that the restore has brought back.
+func TestLastCopyIsRepaired(t *testing.T) {
+	for n := range 4 {
+		orphan, diskDies := n&1 != 0, n&2 != 0
+		t.Run(fmt.Sprintf("orphan=%t,diskDies=%t", orphan, diskDies), func(t *testing.T) {
+			runSetBack(t, func(j *journalRun) {
+				o := j.model.objects[0]
+				previous, restore := o.stripes, j.imageDevices(j.hosts)
+				pieces := j.piecesLeft(previous)
+				if j.put(j.fork(), o); orphan {
+					j.nap(2 * trashGrace)
+					j.pass(afterNap)
+				}
+				restore()
+				j.pass(2 * searchLag)
+				j.passDays() // young pieces are repaired in any case
+				if diskDies {
+					var holder *disk
+					j.change(func() {
+						holds := func(d *disk) bool { return d.pieces[segment.Key{Stripe: previous[0].ID}] != nil }
+						holder = j.disks[slices.IndexFunc(j.disks, holds)]
+					})
+					j.destroyDisk(holder)
+					j.pass(reportLag)
+					j.replaceDead()
+					j.pass(5 * time.Minute)
+				} else {
+					j.dropPieces(previous, 1)
+				}
+				j.passDays()
+				left := 0
+				j.change(func() {
+					for _, s := range previous {
+						left += j.countPieces(s.Stripe, func(d *disk, key segment.Key) bool { return d.exists() && d.pieces[key] != nil })
+					}
+				})
+				if left != pieces {
+					t.Errorf("%d of %d previous pieces are left", left, pieces)
+				}
+				j.recover()
+			})
+		})
+	}
 }
 
 func TestDrainMovesTheLastCopy(t *testing.T) {
