@@ -94,6 +94,7 @@ func (w *world) disturb() {
 	w.disturbed, w.read = time.Now(), false
 	w.hurry(eventPace)
 	clear(w.doubts)
+	w.wakeSites()
 }
 
 // hurry keeps the cluster at full pace for d.

@@ -82,6 +82,17 @@
 //   - (k) A real log opens, and then lists exactly the pieces that its device holds. Only a write that a crash
 //     interrupted may have either outcome.
 //
+// Two flags add a property each. Without them, a seed has neither its clients nor its checks.
+//
+//   - (l) With -undelete, the bucket has versioning, and "ashlar undelete --to" runs and is killed during each
+//     event. In the end it returns each key to its content at that time, or names the key if that version is
+//     gone. A second restore undoes it. A result that the command calls unproven is accepted for a key whose
+//     version is gone, or that an import wrote.
+//   - (m) With -sites, the cluster is paired with a site in memory; see A pair of sites below. A standby has
+//     every version, marker, tag and setting from before the time that it calls complete, and (a) to (e) hold
+//     for their pieces. What it has dropped does not return. Within 5 minutes of HEALTHY both sites equal the
+//     model, also after a switch-over. They still do when the garbage is collected, and no piece is left over.
+//
 // A separate gateway does rewrites, transitions and expiry, and may crash in the middle. It may switch a
 // version only to a copy with all pieces (b). At the end, each version must have its class and that class's
 // erasure code (f).
@@ -123,6 +134,22 @@
 // and once the status is HEALTHY, every object must be readable. A disk that was offline until then may stop
 // an older shard when it returns. The model forgets what a recovery's report names, and some losses that
 // nobody names.
+//
+// # A pair of sites
+//
+// Both sites run the real service of s3gw/internal/pair, for 20 seconds after each event. The cluster begins
+// as the standby in two thirds of the seeds. Clients write to mirrored buckets at the primary, and create and
+// delete one. Their partitions split, responses between the sites are lost, some content is staged, and the
+// operator switches over. If a primary has gone back in time, the operator promotes the other site. The other
+// clients' bucket is not mirrored, and there are no administrators.
+//
+// The checker accepts each of these, in the case that follows it:
+//
+//   - A deleted version at the standby: until it was seen without it, and again after its recovery.
+//   - Either outcome of a change that the cluster had not sent: after its recovery. A new version must
+//     survive, unless the recovery's report allows its loss.
+//   - Sites that differ: after a snapshot of one of several shards may have lost changes that nobody names.
+//     Every version must still be readable, and no piece may be left over.
 //
 // # Excuses for requests
 //
@@ -214,6 +241,8 @@
 //   - "the bucket's settings may be lost": A loss reaches back to the creation of the bucket.
 //   - "the cluster repeats the numbers of audit records": It cannot know that it has gone back, and the run
 //     has administrators.
+//   - "a former primary has lost versions that it has not sent": It cannot finish its return, and must be
+//     installed again.
 //   - "clients have seen two histories": The disks with a newer journal have returned, and the checker has
 //     tested what became of their objects.
 //

@@ -23,6 +23,7 @@ const (
 	unboundedLoss StopReason = "a recovery reports a loss without a bound"
 	settingsLost  StopReason = "the bucket's settings may be lost"
 	numbersRepeat StopReason = "the cluster repeats the numbers of audit records"
+	cannotReturn  StopReason = "a former primary has lost versions that it has not sent"
 	twoHistories  StopReason = "clients have seen two histories"
 )
 
@@ -65,6 +66,9 @@ func (w *world) excuseFor(s *snapshot) excuse {
 	atRisk := s.parts.has(partMetadata|partPlacement) && (spare < 0 || !w.connected())
 	gone, hidden := w.journalIsGone(s.taken), s.parts.has(partPlacement) && s.parts.has(partMetadata) && w.journalIsHidden(s)
 	w.shardAtRisk = w.shardAtRisk || atRisk
+	if w.sites != nil && atRisk && len(w.operator.Map().Shards) > 1 {
+		w.sites.unnoticed = true
+	}
 	w.mu.Unlock()
 	since := s.taken.Add(-health.JournalLagMax)
 	switch {

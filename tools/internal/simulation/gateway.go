@@ -11,7 +11,9 @@ import (
 	"ashlar/daemon"
 	"ashlar/daemon/client"
 	"ashlar/daemon/wire"
+	placement "ashlar/placement/client"
 	"ashlar/placement/health"
+	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/store"
 )
@@ -80,6 +82,8 @@ type gateway struct {
 	*store.Store
 	node     *node
 	process  *process
+	place    *placement.Client
+	ring     *keyring.Live // nil without encryption
 	registry *client.Hosts
 	rows     *client.Meta
 	writer   *writer
@@ -120,7 +124,7 @@ func (w *world) killGateways() {
 // restartGateways makes them forget the cluster map and load their keyrings again. Those that run
 // jobs of their own continue instead, as if on another machine.
 func (w *world) restartGateways() {
-	if w.shape.Tenants || w.shape.Events || w.rewrites != nil || w.keyring != nil && w.keyring.rotating.Load() {
+	if w.shape.Tenants || w.shape.Events || w.rewrites != nil || w.sites != nil || w.keyring != nil && w.keyring.rotating.Load() {
 		return
 	}
 	w.note("the gateways restart")
@@ -144,7 +148,7 @@ func (w *world) startGateway(at *node) *gateway {
 	maps := place.Map
 	registry := client.NewHosts(maps).Through(ashlar.WithPacer(p.ctx, w.gatewayPacer), w.dialer(p))
 	place.ReportUnreachable(registry.Unreachable)
-	g := &gateway{node: at, process: p, registry: registry, writer: w.newWriter(maps, registry)}
+	g := &gateway{node: at, process: p, place: place, registry: registry, writer: w.newWriter(maps, registry)}
 	g.rows = client.NewMeta(maps, func(h ashlar.HostID) (wire.Shards, error) {
 		g.asked.Store(uint64(h))
 		return registry.Shards(h)
@@ -152,7 +156,8 @@ func (w *world) startGateway(at *node) *gateway {
 	reader := daemon.NewReader(maps, registry)
 	opt := store.Options{Log: w.log, Day: lifecycleDay, BeginPartitionMoves: place.BeginPartitionMoves, Disturbances: place.Disturbances, CopyRowsMax: copyRowsMax}
 	if w.keyring != nil {
-		opt.Keys = w.joinKeyring(g, place)
+		g.ring = w.joinKeyring(g, place)
+		opt.Keys = g.ring
 	}
 	stripes := client.NewStripes(maps, registry.Stripes, "").Avoid(registry.Lags).ReadWith(reader, registry).WriteWith(g.writer)
 	g.Store = store.New(aimed{g.rows}, classed{stripes}, maps, opt)

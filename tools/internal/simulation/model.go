@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -45,6 +46,8 @@ func newModel() model {
 // object is a key, one version of a key in a bucket with versioning, or a part of an upload.
 type object struct {
 	key, version string
+	// bucket is set for those of a mirrored bucket, which are not among model.objects.
+	bucket string
 	// contents are what a read may return; nil stands for "no such object". There are several
 	// after a request whose outcome is unknown.
 	contents   [][]byte
@@ -71,7 +74,7 @@ type liveStripe struct {
 	since time.Time
 }
 
-func (o *object) String() string { return bucket + "/" + o.key }
+func (o *object) String() string { return cmp.Or(o.bucket, bucket) + "/" + o.key }
 
 // live reports whether the object certainly exists.
 func (o *object) live() bool { return len(o.stripes) > 0 }
@@ -155,4 +158,5 @@ func (w *world) mayForget(since time.Time) {
 		w.restoreKeys()
 	}
 	w.admin.mayForget(since)
+	w.sitesMayForget(since)
 }

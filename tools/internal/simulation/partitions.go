@@ -41,7 +41,7 @@ func (w *world) splitPartition(c choice) string {
 	}
 	var begun []string
 	for _, number := range c.Perm(int(b.Shards))[:min(1+c.IntN(3), int(b.Shards))] {
-		if text, err := w.beginRelocation(ctx, c, number); !ashlar.Is(err, ashlar.Denied) && !ashlar.Is(err, ashlar.Invalid) {
+		if text, err := w.beginRelocation(ctx, c, bucket, number); !ashlar.Is(err, ashlar.Denied) && !ashlar.Is(err, ashlar.Invalid) {
 			begun = append(begun, text)
 		}
 	}
@@ -64,15 +64,15 @@ func (w *world) splitPartition(c choice) string {
 	return strings.Join(begun, ", ")
 }
 
-func (w *world) beginRelocation(ctx context.Context, c choice, number int) (string, error) {
+func (w *world) beginRelocation(ctx context.Context, c choice, name string, number int) (string, error) {
 	switch text := fmt.Sprint("partition ", number); c.IntN(4) {
 	case 0:
 		to := ashlar.ShardID(c.IntN(len(w.operator.Map().Shards)))
-		return fmt.Sprint(text, " moves to shard ", to), w.s3.MovePartition(ctx, bucket, number, to)
+		return fmt.Sprint(text, " moves to shard ", to), w.s3.MovePartition(ctx, name, number, to)
 	case 1:
-		return text + " splits", w.s3.SplitPartition(ctx, bucket, number)
+		return text + " splits", w.s3.SplitPartition(ctx, name, number)
 	default:
-		return text + " splits by range", w.s3.SplitPartitionByRange(ctx, bucket, number)
+		return text + " splits by range", w.s3.SplitPartitionByRange(ctx, name, number)
 	}
 }
 

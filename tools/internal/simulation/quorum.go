@@ -92,7 +92,7 @@ type quorumConn struct {
 	from *process
 }
 
-var methods = slices.Concat(wire.Placement_ServiceDesc.Methods, wire.Maintenance_ServiceDesc.Methods)
+var methods = slices.Concat(wire.Placement_ServiceDesc.Methods, wire.Maintenance_ServiceDesc.Methods, wire.Formats_ServiceDesc.Methods)
 
 // assign copies a message. Its parts are shared: neither side changes them.
 func assign(to, from any) { reflect.ValueOf(to).Elem().Set(reflect.ValueOf(from).Elem()) }

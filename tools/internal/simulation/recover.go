@@ -72,8 +72,10 @@ func (w *world) recover() {
 	w.checkReads(len(w.model.objects))
 	w.finishUndelete()
 	w.resolveDoubts()
+	w.finishSites()
 	w.finishRewrites()
 	w.finishClients()
+	w.protectAllMirrored()
 	w.awaitCleanDisks()
 	if !w.awaitHealthy() {
 		return
@@ -83,12 +85,13 @@ func (w *world) recover() {
 		w.loseAllMetadata()
 		w.checkTenants()
 	}
+	w.rereadMirrored()
 }
 
 // awaitHealthy returns false if a metadata shard is lost, or the run has failed.
 func (w *world) awaitHealthy() bool {
 	began := time.Now()
-	for wait := 2 * step; !w.failed(); wait = min(wait+step, time.Minute) {
+	for wait := 2 * step; !w.failed() && w.result.Stopped != cannotReturn; wait = min(wait+step, time.Minute) {
 		w.check()
 		trouble := w.trouble()
 		switch elapsed := time.Since(began); {
@@ -225,6 +228,7 @@ func (w *world) enlarge() {
 // becoming healthy.
 func (w *world) deleteLost() {
 	for _, name := range w.status.UnreadableObjects {
+		w.deleteLostMirrored(name)
 		key := strings.TrimPrefix(name, bucket+"/")
 		w.mu.Lock()
 		_, lost := w.readable()

@@ -78,12 +78,16 @@ func heapBytes() uint64 {
 
 func (w *world) play(s Scenario) {
 	w.populate()
+	if s.Sites && !w.over() {
+		w.startSites(s.Seed)
+	}
 	if s.Undelete && !w.over() {
 		w.rememberPast(s.Seed)
 	}
 	for _, e := range s.Events {
 		r := rand.New(rand.NewPCG(e.Pick, 1))
 		if e.At != "" {
+			w.sitesBefore(e)
 			w.applyAt(r, e)
 			continue
 		}
@@ -96,6 +100,7 @@ func (w *world) play(s Scenario) {
 		w.requests(r, e.Requests/2, lead)
 		w.pass(lead)
 		w.undeleteBefore()
+		w.sitesBefore(e)
 		w.apply(e)
 		w.requests(r, e.Requests-e.Requests/2, oneOf(r, time.Second, 2*eventPace))
 	}

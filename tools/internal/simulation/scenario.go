@@ -18,8 +18,8 @@ type Scenario struct {
 	Events []Event
 	// Tail is the time from the last event until all faults end.
 	Tail time.Duration
-	// Undelete is set by WithUndelete.
-	Undelete bool
+	// Undelete is set by WithUndelete, and Sites by WithSites.
+	Undelete, Sites bool
 }
 
 // Shape is the cluster at the start.
@@ -157,6 +157,9 @@ func (s Scenario) String() string {
 	fmt.Fprintf(&b, "seed %d: %v, clients %+v\n", s.Seed, s.Shape, s.Shape.Clients)
 	if s.Undelete {
 		b.WriteString("  during each event: a restore to a time (-undelete)\n")
+	}
+	if s.Sites {
+		b.WriteString("  during each event: changes of a pair of sites (-sites)\n")
 	}
 	for _, e := range s.Events {
 		when := fmt.Sprint("after ", e.After)

@@ -33,7 +33,7 @@ const (
 )
 
 // Returns is the property of a restore to a time.
-const Returns Property = "a restore to a time returns each object, or names it"
+const Returns Property = "(l) a restore to a time returns each object, or names it"
 
 // WithUndelete returns the scenario with versioning, and with restores to a time.
 func (s Scenario) WithUndelete() Scenario {

@@ -46,6 +46,7 @@ type world struct {
 	rows           meta.Store // as the gateway reaches them
 	rewrites       *rewrites  // nil until an event needs it
 	past           *pastState // nil without Scenario.Undelete
+	sites          *sitePair  // nil without Scenario.Sites
 
 	// mu guards the state of everything that is simulated. It is never held during a call
 	// of the product, nor while waiting.
