@@ -1,4 +1,4 @@
-// Package minioshell stands in for the programs that Compose files run in MinIO's image.
+// Package minioshell replaces the programs that Compose files run in MinIO's image.
 //
 // Many start the server through a shell, to create buckets with mkdir first, and check its health
 // with curl or mc. The image's variant for MinIO links those names to the ashlar binary. The
@@ -26,7 +26,7 @@ import (
 // Names are the programs that the image links to the binary.
 var Names = []string{"minio", "docker-entrypoint.sh", "sh", "bash", "mkdir", "sleep", "curl", "mc"}
 
-// Programs are what the stand-ins do in the end.
+// Programs are the actions that the built-in programs call.
 type Programs struct {
 	// Serve runs the container with MinIO's arguments and environment.
 	Serve func(ctx context.Context, args, environ []string) error

@@ -124,7 +124,7 @@ func readScript(c Call) (script, name string, params []string, err error) {
 	return script, name, slices.Concat(params, []string{"--"}, args), nil
 }
 
-// exec runs a program for a script. One that the user has mounted takes the place of a stand-in.
+// exec runs a program for a script. One that the user has mounted overrides a built-in one.
 func (p *Programs) exec(ctx context.Context, args []string) error {
 	in := interp.HandlerCtx(ctx)
 	path, missing := interp.LookPathDir(in.Dir, in.Env, args[0])
