@@ -183,7 +183,8 @@ extraVolumes: []
 extraVolumeMounts: []
 
 # These three are part of the pods' DNS names, and fixed. NAME is fullnameOverride, or else the
-# release's name followed by nameOverride, which defaults to the chart's name or alias.
+# release's name followed by nameOverride, which defaults to "ashlar". If a parent chart has
+# several copies without either value, each has its alias there: name the copy that you add.
 nameOverride: ""
 fullnameOverride: ""
 clusterDomain: cluster.local

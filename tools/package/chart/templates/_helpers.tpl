@@ -6,9 +6,11 @@ missing, which (.Values.a).b tolerates. */}}
 {{- .Chart.Name | lower | replace "_" "-" -}}
 {{- end }}
 
-{{/* An alias is always appended, because the release's name may contain two of them. */}}
+{{/* The name selects the claims, so an alias changes it only if several copies of the chart would share it.
+The alias is then always appended, because the release's name may contain two of them. */}}
 {{- define "ashlar.name" -}}
-{{- $own := .Values.nameOverride | default (include "ashlar.alias" .) }}
+{{- $shared := gt (int .Release.AshlarCopies) 1 }}
+{{- $own := .Values.nameOverride | default ($shared | ternary (include "ashlar.alias" .) "ashlar") }}
 {{- $inRelease := and (or .Values.nameOverride (eq $own "ashlar")) (contains $own .Release.Name) }}
 {{- .Values.fullnameOverride | default (empty $inRelease | ternary (printf "%s-%s" .Release.Name $own) .Release.Name) -}}
 {{- end }}

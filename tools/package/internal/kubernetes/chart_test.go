@@ -67,7 +67,9 @@ func parse(t *testing.T, text string) map[string]object {
 // Argo CD renders without a cluster, always as an installation, and applies every difference.
 func TestTemplatesDependOnlyOnValues(t *testing.T) {
 	unstable := regexp.MustCompile(`\{\{[^}]*\b(lookup|rand[A-Z]\w*|uuidv4|now|gen[A-Z]\w*|Release\.(Is\w+|Revision))\b|helm\.sh/hook`)
-	files, _ := filepath.Glob(chart + "/templates/*")
+	files, _ := filepath.Glob(chart + "/templates/*.*")
+	early, _ := filepath.Glob(chart + "/templates/early/*")
+	files = append(files, early...)
 	if len(files) == 0 {
 		t.Fatal("no templates")
 	}
@@ -178,11 +180,59 @@ func copyChart(t *testing.T, to string) string {
 func TestReleasedDefaultsKeepWorking(t *testing.T) {
 	needHelm(t)
 	reused := copyChart(t, t.TempDir())
-	write(t, reused+"/values.yaml", read(t, "testdata/released-values.yaml"))
+	write(t, reused+"/values.yaml", read(t, "testdata/released/values.yaml"))
 	got, want := parse(t, run(t, "helm", "template", "ashlar", reused, "--namespace=default", "--set=auth.existingSecret=a")),
 		parse(t, render(t, "--set=auth.existingSecret=a,resources.requests.cpu=100m,resources.requests.memory=512Mi"))
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v\nwant %v", got, want)
+	}
+}
+
+// Argo CD cannot look up an installation, so any other name would start an empty store beside its claims.
+func TestReleasedNamesStay(t *testing.T) {
+	needHelm(t)
+	const own = `{auth: {secretKey: long-enough, clusterSecret: "01234567890123456789012345678901"}, blockVolumes: {count: 1}%s}`
+	values, named := fmt.Sprintf(own, ""), fmt.Sprintf(own, ", fullnameOverride: other")
+	const dependency = `{name: ashlar, version: ">=0.0.0-0", alias: %q}`
+	for name, c := range map[string]struct {
+		aliases []string
+		values  string
+	}{
+		"plain":               {nil, values},
+		"subchart":            {[]string{""}, "ashlar: " + values},
+		"alias":               {[]string{"hot"}, "hot: " + values},
+		"alias and named one": {[]string{"hot", "cold"}, "hot: " + values + "\ncold: " + named},
+	} {
+		manifests := func(from, release string) map[string]object {
+			dir, file := t.TempDir(), write(t, t.TempDir()+"/values.yaml", c.values)
+			if c.aliases == nil {
+				return parse(t, run(t, "helm", "template", release, from, "--values", file))
+			}
+			var dependencies []string
+			for _, alias := range c.aliases {
+				dependencies = append(dependencies, fmt.Sprintf(dependency, alias))
+			}
+			check(t, os.CopyFS(dir+"/charts/ashlar", os.DirFS(from)))
+			write(t, dir+"/Chart.yaml", "{apiVersion: v2, name: parent, version: 1.0.0, dependencies: ["+strings.Join(dependencies, ", ")+"]}")
+			return parse(t, run(t, "helm", "template", release, dir, "--values", file))
+		}
+		for _, release := range []string{"app", "my-ashlar"} {
+			now := manifests(chart, release)
+			for key, was := range manifests("testdata/released", release) {
+				if now[key] == nil {
+					t.Errorf("%s, release %s: %s is not among %v", name, release, key, slices.Sorted(maps.Keys(now)))
+					continue
+				}
+				if was["kind"] != "StatefulSet" {
+					continue
+				}
+				for _, field := range []string{"selector", "serviceName", "volumeClaimTemplates"} { // Kubernetes cannot change them
+					if got, want := at(now[key], "spec", field), at(was, "spec", field); !reflect.DeepEqual(got, want) {
+						t.Errorf("%s, release %s: the %s of %s is %v, want %v", name, release, field, key, got, want)
+					}
+				}
+			}
+		}
 	}
 }
 
