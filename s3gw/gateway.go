@@ -151,6 +151,8 @@ type Config struct {
 	ProvisionProblem func() string `toml:"-"`
 	// CopyKeyring, if set, must succeed before the gateway uses a changed KeyringFile.
 	CopyKeyring func() error `toml:"-"`
+	// KeyringCopyProblem, if set, names a copy of KeyringFile that is out of date, for the cluster's status.
+	KeyringCopyProblem func() string `toml:"-"`
 	// NewReader, if set, makes Options.Reader.
 	NewReader func(func() *topology.Map, *hosts.Hosts) hosts.Reader `toml:"-"`
 	// NewWriter, if set, makes Options.Writer.
@@ -360,6 +362,9 @@ func Main(ctx context.Context, cfg Config, log *slog.Logger) error {
 		report := files.Report()
 		if cfg.ProvisionProblem != nil {
 			report.Provisioning = cfg.ProvisionProblem()
+		}
+		if cfg.KeyringCopyProblem != nil && report.Problem == "" {
+			report.Problem = cfg.KeyringCopyProblem()
 		}
 		return report
 	})

@@ -149,7 +149,8 @@ func containerRecoverCommand() *cobra.Command {
 In a cluster, start all containers as usual, and run this inside one of them. If two of the first
 three have lost their volumes, or the volumes come from another namespace, the placement quorum
 continues from the newest member that is left. Then it does the steps of "ashlar recover", if the
-metadata needs them. It changes nothing in a store that works.
+metadata needs them. If two containers have lost their disks too, the last writes may be lost, and
+it needs --accept-data-loss. It changes nothing in a store that works.
 
 For a single container, run this in place of the default command, with an empty volume, the
 store's devices and a copy of its keyring. Then start the container as usual.
@@ -166,7 +167,7 @@ If it is interrupted, run it again.`,
 			next := "ashlar status"
 			running, err := thisContainer(cmd).Running()
 			if running != nil {
-				err = running.Recover(cmd.Context(), rebuild)
+				err = running.Recover(cmd.Context(), r.AcceptDataLoss, rebuild)
 			} else if err == nil {
 				next = "start the container as usual"
 				err = thisContainer(cmd).Recover(cmd.Context(), r.KeyringFile, func(ctx context.Context, startDaemon func() error) error {
@@ -195,8 +196,8 @@ func containerRestoreCommand() *cobra.Command {
 		Short: "Restore a backup of the containers' metadata",
 		Long: `Restore a backup of the containers' metadata, as "ashlar restore" does on servers.
 
-Run this inside a running container; in a cluster, all must run. It asks, backs up the present
-state so that you can undo the restore, and stops the services of all containers until it is done.
+Run this inside a running container; in a cluster, all must run. It asks, stops S3 in all
+containers until it is done, and backs up the present state so that you can undo the restore.
 Objects that were written after the backup are no longer listed. Without FILE, it names the
 backups on this container's volume. FILE "-" is standard input.
 
@@ -211,6 +212,7 @@ If it is interrupted, run it again.` + backupURLHelp,
 	}
 	yes := cmd.Flags().Bool("yes", false, "do not ask")
 	withoutUndo := cmd.Flags().Bool("accept-data-loss", false, "accept the loss of the present state, and do not back it up first")
+	moved := cmd.Flags().Bool("accept-moved-data", false, "restore a backup from before a change of hosts or disks, although objects may be unreadable")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		path := args[0]
 		if path == "-" {
@@ -221,7 +223,7 @@ If it is interrupted, run it again.` + backupURLHelp,
 			defer copied.Close()
 			path = fmt.Sprint("/proc/self/fd/", copied.Fd())
 		}
-		steps := setup.RestoreSteps{WithoutUndo: *withoutUndo}
+		steps := setup.RestoreSteps{WithoutUndo: *withoutUndo, AcceptMovedData: *moved}
 		steps.Restore = func(ctx context.Context, startDaemons func() error) error {
 			q, err := connect.Target{}.Dial(ctx)
 			if err != nil {
@@ -245,7 +247,7 @@ If it is interrupted, run it again.` + backupURLHelp,
 			err = running.Restore(cmd.Context(), path, steps)
 		} else if err == nil {
 			next = "start the container as usual"
-			err = thisContainer(cmd).Restore(cmd.Context(), path, steps.Restore)
+			err = thisContainer(cmd).Restore(cmd.Context(), path, steps)
 		}
 		if err != nil {
 			return exit.ByKind(err)

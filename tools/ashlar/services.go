@@ -39,6 +39,7 @@ func gatewayCommand() *cobra.Command {
 		cfg.Version, cfg.NewReader, cfg.NewWriter = version, daemon.NewReader, daemon.NewWriter
 		if setup.InContainer() {
 			cfg.ProvisionProblem, cfg.CopyKeyring = setup.ContainerProvisionStatus, setup.CopyContainerKeyring
+			cfg.KeyringCopyProblem = setup.ContainerKeyringProblem
 		}
 		raiseHeapFloor(ctx, daemon.GatewayGarbageBytes(), nil)
 		return withHeapFloor(func() error { return s3gw.Main(ctx, cfg, log) })

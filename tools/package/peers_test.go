@@ -277,6 +277,7 @@ func TestPeersMoveAndGrow(t *testing.T) {
 	p.ready(0, 1, 2)
 	p.verify(0)
 
+	p.once(0, "backup create /data/state/three.bak", "")
 	p.underLoad(0, func() {
 		p.add(2)
 		p.start(3, 4)
@@ -284,6 +285,7 @@ func TestPeersMoveAndGrow(t *testing.T) {
 		p.prints(3, "plan --json", `"id":""`)
 		p.prints(3, "plan --json", `"seats_being_filled":0`)
 	})
+	p.fails(0, "container restore --yes /data/state/three.bak", 3, "the store has gained store-")
 	p.signal(syscall.SIGTERM, 3, 4)
 	p.start(3, 4)
 	p.ready(3, 4)
@@ -336,7 +338,8 @@ func TestPeersLoseVolumes(t *testing.T) {
 	p.stores[1].volume, p.stores[2].volume = newVolume(t), newVolume(t)
 	p.start(0, 1, 2)
 	p.probes("run `ashlar container recover`", 1, 2)
-	p.once(2, "container recover", "RECOVERED")
+	p.fails(2, "container recover", 3, "last known to be online at")
+	p.once(2, "container recover --accept-data-loss", "RECOVERED")
 	p.ready(0, 1, 2)
 	p.prints(0, "status", "HEALTHY ")
 	p.verify(1)

@@ -21,8 +21,10 @@ import (
 
 	"ashlar"
 	"ashlar/diskmgr"
+	"ashlar/placement"
 	"ashlar/placement/client"
 	"ashlar/placement/pki"
+	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 	"ashlar/s3gw"
 	"ashlar/tools/internal/fileaccess"
@@ -127,6 +129,8 @@ type container struct {
 	// Only in a cluster:
 	authority   *pki.Authority
 	established atomic.Bool // the volume belongs to a cluster
+	// continueMember is placement.ContinueAlone.
+	continueMember func(context.Context, placement.Config) (*topology.Map, error)
 }
 
 // with holds the volume while f runs, and then stops the services that f has started.
@@ -139,7 +143,7 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 		Give:  func(string, string, string, fs.FileMode) error { return nil }, // one user owns everything
 		Ready: func(context.Context, string) error { return nil },             // a failure ends ctx
 	}}}
-	c.Devices = c.examineDisks
+	c.Devices, c.continueMember = c.examineDisks, placement.ContinueAlone
 	minio, err := o.readMinIO()
 	if err != nil {
 		return err
@@ -270,6 +274,9 @@ func (c *container) configure(ctx context.Context) error {
 		return err
 	}
 	if err := c.followMinIO(); err != nil {
+		return err
+	}
+	if err := c.copyKeyringToDrives(ctx); err != nil {
 		return err
 	}
 	if c.env.cluster == nil {
@@ -436,7 +443,7 @@ func (c *container) serve(ctx context.Context) error {
 		all.Go(func() error { return c.backUp(ctx) })
 		return all.Wait()
 	}
-	for _, task := range []func(context.Context, *client.Client) error{c.becomeReady, c.rebalance} {
+	for _, task := range []func(context.Context, *client.Client) error{c.becomeReady, c.rebalance, c.noteContacts} {
 		all.Go(func() error { return c.withQuorum(func(q *client.Client) error { return task(ctx, q) }) })
 	}
 	all.Go(func() error {
@@ -446,7 +453,7 @@ func (c *container) serve(ctx context.Context) error {
 	return all.Wait()
 }
 
-// backUp stands in for ashlar-backup.timer. A backup also renews the operator's certificate.
+// backUp replaces ashlar-backup.timer. A backup also renews the operator's certificate.
 func (c *container) backUp(ctx context.Context) error {
 	for dir := c.state("backup"); ctx.Err() == nil; _ = ashlar.Sleep(ctx, time.Hour) {
 		if !c.record.Member { // three copies are enough

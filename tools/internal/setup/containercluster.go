@@ -244,7 +244,7 @@ func (c *container) enterCluster(ctx context.Context, q *client.Client) error {
 }
 
 // ledMap returns the cluster map if the quorum has a leader.
-func ledMap(ctx context.Context, q *client.Client) (*topology.Map, error) {
+func ledMap(ctx context.Context, q quorum) (*topology.Map, error) {
 	st, err := q.Status(ctx)
 	if err == nil && st.AsOf != "" {
 		err = errors.New("no leader")

@@ -4,9 +4,7 @@ package setup
 // knows only /data, so the folders there become links.
 
 import (
-	"bytes"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -205,7 +203,7 @@ func (c *container) addFolderBuckets() {
 func (c *container) followMinIO() error {
 	m := c.env.minio
 	if m == nil {
-		return c.copyKeyringToDrives() // those of an earlier start
+		return nil
 	}
 	for _, note := range m.Notes {
 		c.say("%s", note)
@@ -218,62 +216,5 @@ func (c *container) followMinIO() error {
 	for path, secret := range m.Secrets {
 		all = append(all, ashlar.WriteFile(path, []byte(secret+"\n"), 0o600))
 	}
-	return errors.Join(append(all, c.copyKeyringToDrives())...)
-}
-
-// copyKeyringToDrives lets the store be recovered without its first drive, which MinIO survives too.
-// A drive that has failed does not stop the start.
-func (c *container) copyKeyringToDrives() error {
-	state := c.record.Container
-	if state.Recovering {
-		return nil
-	}
-	// The store keeps using a drive that the command no longer names.
-	paths := slices.Clone(state.KeyringCopies)
-	for _, disks := range c.drives {
-		if path := filepath.Join(filepath.Dir(disks), "keyring.copy"); disks != volumeDiskDir && !slices.Contains(paths, path) {
-			paths = append(paths, path)
-		}
-	}
-	if len(paths) == 0 || !exists(c.config(keyringFile)) { // writeGateway reports a missing one
-		return nil
-	}
-	state.KeyringCopies = slices.DeleteFunc(paths, func(path string) bool {
-		err := copyKeyring(c.config(keyringFile), path)
-		if err != nil {
-			c.say("Warning: the keyring was not copied to %s: %v.", path, err)
-		}
-		return err != nil
-	})
-	return c.save()
-}
-
-// CopyContainerKeyring updates those copies. The gateway calls it before it uses a new key.
-func CopyContainerKeyring() error {
-	r := &run{Machine: &Machine{ConfigDir: volumeConfigDir}}
-	rec, err := r.readRecord()
-	if err != nil || rec == nil || rec.Container == nil {
-		return err
-	}
-	for _, path := range rec.Container.KeyringCopies {
-		if err := copyKeyring(r.config(keyringFile), path); err != nil {
-			return fmt.Errorf("%s cannot be updated. Repair that drive, or restart the container to continue without this copy (%w)", path, err)
-		}
-	}
-	return nil
-}
-
-// copyKeyring keeps the previous copy if it may have a key that the keyring lacks.
-func copyKeyring(from, to string) error {
-	text, err := os.ReadFile(from)
-	old, _ := os.ReadFile(to) // the first start has none
-	if err != nil || bytes.Equal(old, text) {
-		return err
-	}
-	if !bytes.HasPrefix(text, old) {
-		if err := ashlar.WriteFile(to+".before-"+timestamp(), old, 0o600); err != nil {
-			return err
-		}
-	}
-	return ashlar.WriteFile(to, text, 0o600)
+	return errors.Join(all...)
 }

@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 	"syscall"
+	"time"
 
 	"ashlar"
 	"ashlar/placement"
@@ -25,6 +26,7 @@ import (
 // A pod cannot be run once with other arguments, and a variable that asks for a restore could stay
 // set. So `ashlar container restore` and `recover` run inside a container, and send orders to all:
 //
+//	pause     run no gateway until released, so that a backup has every acknowledged write
 //	hold      run no service until released
 //	empty     set the member's directory aside, and run only a member of a new quorum
 //	release   run as usual
@@ -34,6 +36,7 @@ import (
 // keeps the container, and the command in it, alive. An order names the process that the command has
 // examined, and is never stored, so neither a restart nor a snapshot can repeat it.
 const (
+	orderPause    = "pause"
 	orderHold     = "hold"
 	orderEmpty    = "empty"
 	orderRelease  = "release"
@@ -49,9 +52,11 @@ const (
 type order struct {
 	Do      string `json:"do"`
 	Process string `json:"process"`
-	// Restore and Peers are those of the hold.
+	// These are those of the hold.
 	Restore ashlar.ID `json:"restore,omitzero"`
 	Peers   []string  `json:"peers,omitempty"`
+	Disks   string    `json:"disks,omitempty"`
+	Undo    bool      `json:"undo,omitempty"`
 }
 
 // hold is the part of a container's record during a restore from a running container.
@@ -59,6 +64,12 @@ type hold struct {
 	Restore ashlar.ID `json:"restore"`
 	// Peers take part. ASHLAR_PEERS is outdated in a container that started before a change of it.
 	Peers []string `json:"peers"`
+	// Disks is disksInUse before the restore.
+	Disks string `json:"disks,omitempty"`
+	// Undo: the store has served until this restore, so a repeated command backs it up too.
+	Undo bool `json:"undo,omitempty"`
+	// Paused: the placement member and the daemon run for that backup.
+	Paused bool `json:"paused,omitempty"`
 	// Emptied: this restore has set the quorum aside. Begun: it or an interrupted one may have.
 	Emptied bool `json:"emptied,omitempty"`
 	Begun   bool `json:"begun,omitempty"`
@@ -74,6 +85,8 @@ type standing struct {
 	Member bool `json:"member,omitempty"`
 	// Moved is the progress of a member whose directory has other names.
 	Moved []uint64 `json:"moved,omitempty"`
+	// Contact is when it was last known to be online in its cluster, or zero.
+	Contact time.Time `json:"contact,omitzero"`
 
 	peer string
 	err  error
@@ -82,7 +95,7 @@ type standing struct {
 // noteStanding publishes the record for the goroutines that serve the peers.
 func (c *container) noteStanding() {
 	state := c.record.Container
-	s := &standing{Process: rand.Text(), Cluster: c.record.Plan.ID, Member: c.memberHasState()}
+	s := &standing{Process: rand.Text(), Cluster: c.record.Plan.ID, Member: c.memberHasState(), Contact: c.lastContact()}
 	if state.Hold != nil {
 		s.Hold = new(*state.Hold)
 	}
@@ -175,10 +188,11 @@ func (c *container) untilOrder(steps ...func(context.Context) error) func(contex
 func (c *container) obey(ctx context.Context, o order) error {
 	state := c.record.Container
 	switch held := state.Hold != nil; {
-	case o.Do == orderHold:
+	case o.Do == orderPause || o.Do == orderHold:
 		c.say("The services stop for the restore of a backup.")
-		state.Hold = &hold{Restore: o.Restore, Peers: o.Peers, Begun: held && state.Hold.Begun}
-	case o.Do == orderEmpty && held:
+		begun := held && state.Hold.Begun
+		state.Hold = &hold{Restore: o.Restore, Peers: o.Peers, Disks: o.Disks, Undo: o.Undo, Paused: o.Do == orderPause && !begun, Begun: begun}
+	case o.Do == orderEmpty && held && !state.Hold.Paused:
 		state.Hold.Begun = true
 		if err := c.save(); err != nil {
 			return err
@@ -225,7 +239,7 @@ func (c *container) continueAlone(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	m, err := placement.ContinueAlone(ctx, member)
+	m, err := c.continueMember(ctx, member)
 	if err == nil {
 		c.say("The placement quorum continues from this container, at epoch %d.", m.Epoch)
 	}
@@ -251,10 +265,33 @@ func (c *container) awaitRelease(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	if held.Paused {
+		if err := c.startWithoutGateway(ctx); err != nil {
+			return err
+		}
+	}
 	return c.waitFor(ctx, func() error {
 		return errors.New("a backup is being restored. If `ashlar container restore` was interrupted, run it again in a container. " +
 			"If it has finished or is not wanted, run `ashlar container recover`")
 	})
+}
+
+// startWithoutGateway starts nothing on a volume that has yet to join its cluster.
+func (c *container) startWithoutGateway(ctx context.Context) error {
+	if !c.record.Done || c.record.Container.QuorumAt != nil {
+		return nil
+	}
+	if c.standing.Load().Member {
+		if c.env.cluster != nil {
+			if err := c.writeMember(false); err != nil {
+				return err
+			}
+		}
+		if err := c.Start(ctx, placementService.name); err != nil {
+			return err
+		}
+	}
+	return c.Start(ctx, daemonService.name)
 }
 
 // noteMove remembers the names in the member's directory when ASHLAR_PEERS has others. It forgets

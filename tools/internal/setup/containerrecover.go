@@ -38,6 +38,9 @@ func (o *Container) Recover(ctx context.Context, keyringPath string, rebuild fun
 		} else {
 			err = c.checkState("move " + c.ConfigDir + " away too, and name its keyring with --keyring")
 		}
+		if err == nil && ring != nil {
+			err = c.checkNoNewerCopy(ring)
+		}
 		if err != nil {
 			return err
 		}

@@ -19,9 +19,9 @@ type restoreState struct {
 	Kept string `json:"kept"`
 }
 
-// Restore gives a volume the empty quorum that restore needs, which is `ashlar restore` of the
-// backup at path.
-func (o *Container) Restore(ctx context.Context, path string, restore func(ctx context.Context, startDaemon func() error) error) error {
+// Restore gives a volume the empty quorum that steps.Restore needs for the backup at path. No
+// service runs, so it neither asks nor backs up the present state.
+func (o *Container) Restore(ctx context.Context, path string, steps RestoreSteps) error {
 	return o.with(ctx, func(ctx context.Context, c *container) error {
 		if c.env.cluster != nil {
 			return errInCluster
@@ -41,6 +41,11 @@ func (o *Container) Restore(ctx context.Context, path string, restore func(ctx c
 			return denied("%s is a backup of another store", path)
 		}
 		if rec.Container.Restoring == nil || rec.Container.Restoring.Backup != info.ID {
+			if !steps.AcceptMovedData {
+				if err := c.checkDisksKnown(ctx, info.Map); err != nil {
+					return err
+				}
+			}
 			rec.Container.Restoring, rec.Done = &restoreState{info.ID, "etcd.before-" + timestamp()}, false
 			rec.Container.Recovering = true // which an older release knows too
 		}
@@ -49,7 +54,7 @@ func (o *Container) Restore(ctx context.Context, path string, restore func(ctx c
 		}
 		m, err := c.clusterMap(ctx)
 		if err == nil && !m.Formed() {
-			err = restore(ctx, func() error { return c.Start(ctx, daemonService.name) })
+			err = steps.Restore(ctx, func() error { return c.Start(ctx, daemonService.name) })
 		}
 		if err != nil {
 			return err

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ashlar"
+	"ashlar/daemon/meta/backup"
 	"ashlar/placement/client"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
@@ -26,13 +27,24 @@ const (
 	// long all must serve before a recovery counts as needless.
 	shardPatience = 45 * time.Second
 	shardsSettled = 5 * time.Second
+	// undoAttempts outlast an election among services that have just started.
+	undoAttempts = 3
 )
+
+// quorum is what a command reads from the placement quorum.
+type quorum interface {
+	Status(context.Context) (health.Status, error)
+	Refresh(context.Context) error
+	Map() *topology.Map
+}
 
 // Running is a store as a command inside one of its running containers sees it; see containerorders.go.
 type Running struct {
 	run
-	command  func(ctx context.Context, args ...string) error
-	identity *wire.Identity
+	command func(ctx context.Context, args ...string) error
+	// call is callPeer with the operator's certificate, and onQuorum is withQuorum.
+	call     func(ctx context.Context, peer, path string, o *order, result *standing) error
+	onQuorum func(func(quorum) error) error
 	// members and peers are the DNS names of the environment.
 	members, peers []string
 }
@@ -51,8 +63,15 @@ func (o *Container) Running() (*Running, error) {
 	if env.cluster != nil {
 		r.members, r.peers = env.cluster.peers[:clusterMembers], env.cluster.peers
 	}
-	if r.identity, err = wire.OpenRenewable(r.config(operatorDir), "", wire.RoleOperator, nil); err != nil {
+	identity, err := wire.OpenRenewable(r.config(operatorDir), "", wire.RoleOperator, nil)
+	if err != nil {
 		return nil, fmt.Errorf("the container has not started yet: %w", err)
+	}
+	r.call = func(ctx context.Context, peer, path string, o *order, result *standing) error {
+		return callPeer(ctx, identity, peer, path, o, result)
+	}
+	r.onQuorum = func(f func(quorum) error) error {
+		return r.withQuorum(func(q *client.Client) error { return f(q) })
 	}
 	return r, nil
 }
@@ -72,10 +91,23 @@ func (s survey) led() bool { return s.status.Placement.Leader != "" }
 
 func (s survey) importing() bool { return s.m != nil && s.m.Restore.Importing }
 
+// begun reports whether a restore may have set a member's directory aside.
+func (s survey) begun() bool {
+	return slices.ContainsFunc(s.held, func(c standing) bool { return c.Hold.Begun })
+}
+
+// canBackUp reports whether the store serves, or would if an interrupted restore had not stopped it.
+func (s survey) canBackUp() bool {
+	if s.led() && s.status.Formed && s.status.Worst.NoMajority == 0 {
+		return true
+	}
+	return !s.begun() && slices.ContainsFunc(s.held, func(c standing) bool { return c.Hold.Undo })
+}
+
 // survey asks the containers of an interrupted restore, or else those of the cluster map, or else
 // those of the environment.
 func (r *Running) survey(ctx context.Context) (s survey, err error) {
-	err = r.withQuorum(func(q *client.Client) error {
+	err = r.onQuorum(func(q quorum) error {
 		if st, err := q.Status(ctx); err == nil && st.AsOf == "" {
 			s.status = st
 		}
@@ -121,7 +153,7 @@ func (r *Running) ask(ctx context.Context, peer string, o *order) (s standing) {
 	if o != nil {
 		path = orderPath
 	}
-	err := callPeer(ctx, r.identity, peer, path, o, &s)
+	err := r.call(ctx, peer, path, o, &s)
 	if s.peer, s.err = peer, err; err == nil && s.Process == "" {
 		s.err = errors.New("it runs an older release")
 	}
@@ -186,6 +218,8 @@ type RestoreSteps struct {
 	Confirm func(question string) error
 	// WithoutUndo skips the backup of the present state.
 	WithoutUndo bool
+	// AcceptMovedData allows a backup from before a change of hosts or disks.
+	AcceptMovedData bool
 	// Restore is `ashlar restore`.
 	Restore func(ctx context.Context, startDaemons func() error) error
 }
@@ -197,6 +231,10 @@ func (r *Running) Restore(ctx context.Context, path string, steps RestoreSteps) 
 	if err != nil {
 		return invalid("%w. The daily backups are in %s", err, r.state("backup"))
 	}
+	return r.restore(ctx, info, steps)
+}
+
+func (r *Running) restore(ctx context.Context, info backup.Info, steps RestoreSteps) error {
 	found, err := r.survey(ctx)
 	if err != nil {
 		return err
@@ -215,10 +253,10 @@ func (r *Running) Restore(ctx context.Context, path string, steps RestoreSteps) 
 	for _, c := range all {
 		peers = append(peers, c.peer)
 	}
-	if len(info.Map.Hosts) != len(peers) {
-		r.say("Warning: the backup has %s, and the store has %d. Objects whose data has moved since can be unreadable after the restore.", ui.Count(len(info.Map.Hosts), "host"), len(peers))
+	if changes := found.changesSince(info.Map); len(changes) > 0 && !steps.AcceptMovedData {
+		return rejectMovedData(changes)
 	}
-	undo := !steps.WithoutUndo && found.led() && found.status.Formed && found.status.Worst.NoMajority == 0 && len(found.held) == 0
+	undo := !steps.WithoutUndo && found.canBackUp()
 	question := fmt.Sprintf("The store goes back to %s, and serves nothing meanwhile. Later objects are no longer listed, and later changes of users and keys are undone.", info.Created.UTC().Format(time.DateTime+" MST"))
 	if !undo {
 		question += " The present state is not backed up first."
@@ -226,21 +264,18 @@ func (r *Running) Restore(ctx context.Context, path string, steps RestoreSteps) 
 	if err := steps.Confirm(question); err != nil {
 		return err
 	}
+	o := order{Restore: ashlar.NewID(), Peers: peers, Disks: found.disksInUse(), Undo: undo}
 	if undo {
-		before := r.state("before-restore-" + time.Now().UTC().Format("20060102-150405") + ".bak")
-		if err := r.command(ctx, "backup", "create", before); err != nil {
-			return denied("nothing was changed, because the present state cannot be backed up: %v. --accept-data-loss continues without that", err)
+		if err := r.backUpPaused(ctx, all, o); err != nil {
+			return err
 		}
-		r.say("To undo the restore, restore %s.", before)
 	}
 
 	r.say("Stopping the services of %s.", ui.Count(len(all), "container"))
-	o := order{Do: orderHold, Restore: ashlar.NewID(), Peers: peers}
-	holds := func(c standing) bool { return c.Hold != nil && c.Hold.Restore == o.Restore }
-	for _, some := range [][]standing{all[:len(r.members)], all[len(r.members):]} { // the reverse of release
-		if err := r.send(ctx, some, o, holds); err != nil {
-			return fmt.Errorf("%w. `ashlar container recover` cancels the restore", err)
-		}
+	o.Do = orderHold
+	holds := func(c standing) bool { return c.Hold != nil && c.Hold.Restore == o.Restore && !c.Hold.Paused }
+	if err := r.stop(ctx, all, o, holds); err != nil {
+		return err
 	}
 	r.say("Starting an empty placement quorum.")
 	if err := r.send(ctx, all, order{Do: orderEmpty}, func(c standing) bool { return holds(c) && c.Hold.Emptied }); err != nil {
@@ -252,18 +287,55 @@ func (r *Running) Restore(ctx context.Context, path string, steps RestoreSteps) 
 	})
 }
 
+// stop sends a pause or a hold, in the reverse order of release.
+func (r *Running) stop(ctx context.Context, all []standing, o order, obeyed func(standing) bool) error {
+	for _, some := range [][]standing{all[:len(r.members)], all[len(r.members):]} {
+		if err := r.send(ctx, some, o, obeyed); err != nil {
+			return fmt.Errorf("%w. `ashlar container recover` cancels the restore", err)
+		}
+	}
+	return nil
+}
+
+// backUpPaused writes the backup that undoes a restore. The gateways stop first, because neither the
+// journal nor a recovery returns a write that it lacks.
+func (r *Running) backUpPaused(ctx context.Context, all []standing, o order) error {
+	r.say("Stopping S3, and backing up the present state.")
+	o.Do = orderPause
+	if err := r.stop(ctx, all, o, func(c standing) bool { return c.Hold != nil && c.Hold.Restore == o.Restore }); err != nil {
+		return err
+	}
+	var err error
+	for range undoAttempts {
+		// The services have just started again.
+		if err := r.onQuorum(func(q quorum) error { _, err := needsRecovery(ctx, q); return err }); err != nil {
+			return err
+		}
+		before := r.state("before-restore-" + time.Now().UTC().Format("20060102-150405") + ".bak")
+		if err = r.command(ctx, "backup", "create", before); err == nil {
+			r.say("To undo the restore, restore %s.", before)
+			return nil
+		}
+	}
+	// An earlier restore may have left a container without its quorum.
+	paused := slices.DeleteFunc(slices.Clone(all), func(c standing) bool { return !c.Hold.Paused })
+	if err := r.release(ctx, paused); err != nil {
+		return fmt.Errorf("the present state cannot be backed up, and %w. `ashlar container recover` cancels the restore", err)
+	}
+	return denied("nothing was changed, because the present state cannot be backed up: %v. --accept-data-loss continues without that", err)
+}
+
 var errUnfinishedRestore = denied("a restore has replaced the placement quorum, and has not finished: run `ashlar container restore` again, with that backup or another")
 
 // Recover gives the containers a quorum under their present names, from the newest member that is
 // left. It calls rebuild, which is `ashlar recover`, if the metadata needs that. It changes nothing
-// in a store that works.
-func (r *Running) Recover(ctx context.Context, rebuild func(context.Context) error) error {
+// in a store that works. With acceptLoss it continues although the last writes may be lost.
+func (r *Running) Recover(ctx context.Context, acceptLoss bool, rebuild func(context.Context) error) error {
 	found, err := r.survey(ctx)
 	if err != nil {
 		return err
 	}
-	begun := slices.ContainsFunc(found.held, func(c standing) bool { return c.Hold.Begun })
-	if found.importing() || begun && !found.status.Formed {
+	if found.importing() || found.begun() && !found.status.Formed {
 		return errUnfinishedRestore
 	}
 	if len(found.held) > 0 {
@@ -272,9 +344,9 @@ func (r *Running) Recover(ctx context.Context, rebuild func(context.Context) err
 			return err
 		}
 	}
-	return r.withQuorum(func(q *client.Client) error {
+	return r.onQuorum(func(q quorum) error {
 		if await(ctx, quorumPatience, "a leader", func() error { _, err := ledMap(ctx, q); return err }) != nil {
-			if err := r.continueQuorum(ctx); err != nil {
+			if err := r.continueQuorum(ctx, found.all, acceptLoss); err != nil {
 				return err
 			}
 		}
@@ -288,7 +360,7 @@ func (r *Running) Recover(ctx context.Context, rebuild func(context.Context) err
 	})
 }
 
-func (r *Running) continueQuorum(ctx context.Context) error {
+func (r *Running) continueQuorum(ctx context.Context, all []standing, acceptLoss bool) error {
 	members := r.askAll(ctx, r.members)
 	if _, err := checkResponding(members); err != nil || ctx.Err() != nil {
 		return errors.Join(ctx.Err(), err)
@@ -296,6 +368,12 @@ func (r *Running) continueQuorum(ctx context.Context) error {
 	from, err := survivor(members)
 	if err != nil || from == nil {
 		return err
+	}
+	if loss := possibleLoss(*from, slices.Concat(members, all[len(members):])); loss != "" {
+		if !acceptLoss {
+			return denied("nothing was changed, because data may be lost: %s.\nBring back one of those volumes, or continue with --accept-data-loss", loss)
+		}
+		r.say("Loss: %s.", loss)
 	}
 	r.say("The placement quorum continues from %s, and the other two members are rebuilt.", hostName(from.peer))
 	return r.send(ctx, []standing{*from}, order{Do: orderContinue}, func(c standing) bool { return c.Member })
@@ -318,7 +396,7 @@ func survivor(members []standing) (*standing, error) {
 }
 
 // awaitContainers waits for the quorum, and for the daemons of the containers that have responded.
-func (r *Running) awaitContainers(ctx context.Context, q *client.Client, all []standing) error {
+func (r *Running) awaitContainers(ctx context.Context, q quorum, all []standing) error {
 	said := time.Now()
 	return await(ctx, time.Hour, "the containers", func() error {
 		m, err := ledMap(ctx, q)
@@ -339,7 +417,7 @@ func (r *Running) awaitContainers(ctx context.Context, q *client.Client, all []s
 }
 
 // needsRecovery waits until the shards serve, or it is clear that some will not.
-func needsRecovery(ctx context.Context, q *client.Client) (bool, error) {
+func needsRecovery(ctx context.Context, q quorum) (bool, error) {
 	for began, doubted := time.Now(), time.Now(); ; {
 		st, err := q.Status(ctx)
 		has := func(codes ...string) bool {

@@ -203,7 +203,10 @@ func (r *release) loseTwoVolumes(t *testing.T) {
 	run(t, "kubectl", "delete", "--wait=false", "pvc/data-ashlar-0", "pvc/data-ashlar-1")
 	run(t, "kubectl", "delete", "--force", "--grace-period=0", "pod/ashlar-0", "pod/ashlar-1")
 	r.awaitProbes(t, "If two of those volumes are lost", "ashlar-0", "ashlar-1")
-	t.Log(inPod(t, "container", "recover"))
+	if _, err := try("", "kubectl", "exec", "ashlar-0", "--", "ashlar", "container", "recover"); !strings.Contains(fmt.Sprint(err), "--accept-data-loss") {
+		t.Errorf("a recovery without consent: %v", err)
+	}
+	t.Log(inPod(t, "container", "recover", "--accept-data-loss"))
 	r.await(t, "ashlar", 3)
 	r.healthy(t, 3)
 }

@@ -1,0 +1,220 @@
+package setup
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta/backup"
+	"ashlar/diskmgr"
+	"ashlar/placement/topology"
+)
+
+var orderSeeds = flag.Uint64("order-seeds", 25, "seeds for each kind of interruption of the containers' orders")
+
+const never = -1
+
+// forSeeds gives each seed a cluster of three or four containers.
+func forSeeds(t *testing.T, f func(*testing.T, *model, *rand.Rand)) {
+	seeds := *orderSeeds
+	if testing.Short() {
+		seeds = min(seeds, 3)
+	}
+	for seed := range seeds {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f(t, newModel(t, seed, []string{"a", "b", "c", "d"}[:3+seed%2]...), rand.New(rand.NewPCG(seed, 1)))
+			})
+		})
+	}
+}
+
+// finishRestore repeats the command as its messages ask, once nothing interrupts it any more.
+func finishRestore(t *testing.T, w *model, info backup.Info) {
+	w.locked(func() { w.crashes = false })
+	time.Sleep(time.Minute)
+	check(t, w.command(never).restore(info, RestoreSteps{}))
+	w.checkServes()
+	w.locked(func() {
+		if q := w.serving(); q == nil || q.m.Restore.Backup != info.ID {
+			t.Error("the store does not have the backup")
+		}
+	})
+}
+
+func TestOrdersOfAKilledRestore(t *testing.T) {
+	forSeeds(t, func(t *testing.T, w *model, r *rand.Rand) {
+		for range 1 + r.IntN(3) {
+			_ = w.command(1+r.IntN(170)).restore(w.info, RestoreSteps{}) // killed, or not
+			time.Sleep(5 * time.Second)
+			if r.IntN(3) > 0 {
+				continue
+			}
+			if err := w.command(never).recover(false); err == nil {
+				w.checkServes()
+			} else if !errors.Is(err, errUnfinishedRestore) {
+				t.Errorf("recover neither cancels the restore nor names it: %v", err)
+			}
+		}
+		finishRestore(t, w, w.info)
+		w.checkNothingLost(false)
+	})
+}
+
+func TestOrdersAtOnceAndWithCrashes(t *testing.T) {
+	forSeeds(t, func(t *testing.T, w *model, r *rand.Rand) {
+		other := w.info
+		other.ID = ashlar.ID{2}
+		crashes := r.IntN(2) == 0
+		w.locked(func() { w.crashes = crashes })
+		var all sync.WaitGroup
+		for i := range 2 + r.IntN(3) {
+			c, kind, wait := w.command(1+r.IntN(400)), r.IntN(4), time.Duration(i)*w.delay(r, 15*time.Second)
+			n, pause := w.nodes[r.IntN(len(w.nodes))], w.delay(r, 30*time.Second)
+			all.Go(func() { // any of them may fail
+				switch time.Sleep(wait); {
+				case i == 0 || kind == 0:
+					_ = c.restore(w.info, RestoreSteps{})
+				case kind == 1:
+					_ = c.restore(other, RestoreSteps{})
+				case kind == 2 || !crashes:
+					_ = c.recover(false)
+				default:
+					w.locked(func() { w.crash(n, pause) })
+				}
+			})
+		}
+		all.Wait()
+		finishRestore(t, w, []backup.Info{w.info, other}[r.IntN(2)])
+		w.checkNothingLost(true)
+	})
+}
+
+func TestOrdersAfterLostVolumes(t *testing.T) {
+	forSeeds(t, func(t *testing.T, w *model, r *rand.Rand) {
+		order, disksLost := r.Perm(clusterMembers), r.IntN(3)
+		survivor, lost := w.nodes[order[0]], []*modelNode{w.nodes[order[1]], w.nodes[order[2]]}
+		w.locked(func() {
+			w.must(os.WriteFile(survivor.dir+"/"+contactFile, []byte("1999-12-31T23:00:00Z"), 0o600))
+			for i, n := range lost {
+				if i < disksLost {
+					w.newVolume(n, ashlar.ClusterID{})
+				} else {
+					w.newVolume(n, w.info.Map.Cluster)
+				}
+				w.start(n)
+			}
+			w.crash(survivor, time.Minute)
+		})
+		if err := w.command(never).recover(true); !strings.Contains(fmt.Sprint(err), "does not respond") {
+			t.Errorf("with the survivor offline: %v", err)
+		}
+		time.Sleep(time.Minute)
+		if disksLost == 2 {
+			err := w.command(never).recover(false)
+			for _, want := range []string{"have lost their disks", "1999-12-31 23:00:00", "--accept-data-loss"} {
+				if !ashlar.Is(err, ashlar.Denied) || !strings.Contains(err.Error(), want) {
+					t.Errorf("without consent: %v; want %q", err, want)
+				}
+			}
+		}
+		w.checkUntouched()
+
+		w.locked(func() { w.crashes = true })
+		var all sync.WaitGroup
+		for range 2 {
+			c, wait := w.command(1+r.IntN(80)), w.delay(r, 5*time.Second)
+			all.Go(func() { time.Sleep(wait); _ = c.recover(disksLost == 2) }) // it may be killed
+		}
+		all.Wait()
+		w.locked(func() { w.crashes = false })
+		time.Sleep(5 * time.Second)
+		check(t, w.command(never).recover(disksLost == 2))
+		w.checkServes()
+		w.locked(func() {
+			if id, _ := w.leader(); id != firstQuorum {
+				t.Errorf("the quorum is %q", id)
+			}
+		})
+	})
+}
+
+func TestRestoreThatCannotBeUndoneChangesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newModel(t, 1, "a", "b", "c", "d")
+		w.locked(func() { w.crash(w.nodes[3], time.Minute) })
+		if err := w.command(never).restore(w.info, RestoreSteps{}); !strings.Contains(fmt.Sprint(err), "d.test does not respond") {
+			t.Errorf("with a container offline: %v", err)
+		}
+		w.checkUntouched()
+
+		time.Sleep(time.Minute)
+		c := w.command(never)
+		c.command = func(context.Context, ...string) error { return errors.New("no space left") }
+		if err := c.restore(w.info, RestoreSteps{}); !ashlar.Is(err, ashlar.Denied) || !strings.Contains(err.Error(), "no space left") {
+			t.Errorf("with a backup that fails: %v", err)
+		}
+		w.checkServes()
+		w.checkNothingLost(false)
+	})
+}
+
+func TestRestoreFromBeforeAChangeOfHosts(t *testing.T) {
+	replaced, rebalanced := modelMap("a", "b", "c", "d"), modelMap("a", "b", "c", "d")
+	replaced.Disks[1].ID = ashlar.DiskID{9}
+	rebalanced.Groups[0].Disks = []topology.DiskNum{1, 0, 2, 3}
+	for name, c := range map[string]struct {
+		saved *topology.Map
+		want  string
+	}{
+		"added":      {modelMap("a", "b", "c"), "has gained d"},
+		"removed":    {modelMap("a", "b", "c", "d", "e"), "no longer has e"},
+		"exchanged":  {modelMap("a", "b", "c", "e"), "has gained d, and the store no longer has e"},
+		"replaced":   {replaced, "data has moved"},
+		"rebalanced": {rebalanced, "data has moved"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newModel(t, 1, "a", "b", "c", "d")
+			old := backup.Info{ID: ashlar.ID{2}, Map: c.saved}
+			rejected := func(when string) {
+				err := w.command(never).restore(old, RestoreSteps{WithoutUndo: true})
+				if !ashlar.Is(err, ashlar.Denied) || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), "--accept-moved-data") {
+					t.Errorf("%s, %s: %v", name, when, err)
+				}
+			}
+			rejected("in a store that serves")
+			w.checkUntouched()
+			if name != "rebalanced" { // only the map shows that
+				stop := errors.New("interrupted")
+				steps := RestoreSteps{Confirm: func(string) error { return nil }, Restore: func(context.Context, func() error) error { return stop }}
+				first := w.command(never)
+				if err := first.ended("restore", first.Running.restore(first.ctx, w.info, steps)); !errors.Is(err, stop) {
+					t.Fatal(err)
+				}
+				rejected("after another restore has emptied the quorum")
+			}
+			check(t, w.command(never).restore(old, RestoreSteps{AcceptMovedData: true}))
+			w.checkNothingLost(false)
+		})
+	}
+}
+
+func TestStoppedContainerRejectsABackupThatLacksADisk(t *testing.T) {
+	found := diskmgr.Found{State: diskmgr.Ours}
+	found.Device.Path, found.Label.Disk = "/dev/ashlar/2", ashlar.DiskID{'b'}
+	c := &container{run: run{Machine: &Machine{}}}
+	c.Devices = func(context.Context, ashlar.ClusterID) ([]diskmgr.Found, error) { return []diskmgr.Found{found}, nil }
+	check(t, c.checkDisksKnown(t.Context(), modelMap("a", "b")))
+	if err := c.checkDisksKnown(t.Context(), modelMap("a")); !ashlar.Is(err, ashlar.Denied) || !strings.Contains(err.Error(), "/dev/ashlar/2") {
+		t.Error(err)
+	}
+}
