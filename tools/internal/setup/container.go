@@ -129,8 +129,9 @@ type container struct {
 	// Only in a cluster:
 	authority   *pki.Authority
 	established atomic.Bool // the volume belongs to a cluster
-	// continueMember is placement.ContinueAlone.
+	// These are placement.ContinueAlone and askPeers, except in the model of the orders.
 	continueMember func(context.Context, placement.Config) (*topology.Map, error)
+	askOthers      func(ctx context.Context, reach string) []peerState
 }
 
 // with holds the volume while f runs, and then stops the services that f has started.
@@ -143,7 +144,7 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 		Give:  func(string, string, string, fs.FileMode) error { return nil }, // one user owns everything
 		Ready: func(context.Context, string) error { return nil },             // a failure ends ctx
 	}}}
-	c.Devices, c.continueMember = c.examineDisks, placement.ContinueAlone
+	c.Devices, c.continueMember, c.askOthers = c.examineDisks, placement.ContinueAlone, c.askPeers
 	minio, err := o.readMinIO()
 	if err != nil {
 		return err

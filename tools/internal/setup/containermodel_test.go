@@ -133,6 +133,14 @@ func (w *model) newContainer(n *modelNode) *container {
 	w.must(err)
 	c := &container{env: env, orders: make(chan order, 1), run: run{out: io.Discard, Machine: &Machine{ConfigDir: n.dir, StateDir: n.dir, Ports: usualPorts}}}
 	c.Start = func(_ context.Context, service string) error { n.runs[service] = true; return nil }
+	c.askOthers = func(context.Context, string) (all []peerState) {
+		for _, other := range w.nodes {
+			if other != n && other.c != nil {
+				all = append(all, peerState{Member: other.c.standing.Load().Member})
+			}
+		}
+		return all
+	}
 	c.continueMember = func(context.Context, placement.Config) (*topology.Map, error) {
 		q := w.quorums[n.quorum]
 		for _, other := range w.nodes {

@@ -208,6 +208,11 @@ func (c *container) obey(ctx context.Context, o order) error {
 			}
 		}
 	case o.Do == orderContinue && !held && c.env.cluster != nil:
+		// Another command may have rebuilt a member since this one looked, and that can be ahead by now.
+		if slices.ContainsFunc(c.askOthers(ctx, ""), func(s peerState) bool { return s.Member }) {
+			c.say("The placement quorum does not continue from this container, because another has a member again.")
+			return nil
+		}
 		if err := c.continueAlone(ctx); err != nil {
 			return err
 		}

@@ -100,6 +100,8 @@ type peerState struct {
 	// New: neither its volume nor its disks have ever belonged to a cluster.
 	New   bool `json:"new"`
 	Ready bool `json:"ready"`
+	// Member is that of its standing.
+	Member bool `json:"member,omitempty"`
 	// Leaving: AwaitSpare is waiting in it.
 	Leaving bool `json:"leaving"`
 	// Stopping: it has claimed the turn to stop, or has got the signal.
@@ -121,6 +123,7 @@ func (c *container) servePeers(ctx context.Context) error {
 			return
 		}
 		state := peerState{New: !c.established.Load(), Ready: c.ready(r.Context()) == nil, Leaving: isLocked(c.leavingLock())}
+		state.Member = c.standing.Load().Member
 		state.Stopping = c.stopClaimed() || ctx.Err() != nil
 		if name := r.URL.Query().Get("reach"); validDNSName.MatchString(name) {
 			ctx, cancel := context.WithTimeout(r.Context(), peerTimeout/2)

@@ -148,6 +148,15 @@ func TestOrdersAfterLostVolumes(t *testing.T) {
 	})
 }
 
+// The model fails if the member continues.
+func TestLateOrderDoesNotSplitTheQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newModel(t, 1, "a", "b", "c")
+		w.locked(func() { w.obey(w.nodes[0], w.nodes[0].c, order{Do: orderContinue}) })
+		w.checkServes()
+	})
+}
+
 func TestRestoreThatCannotBeUndoneChangesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newModel(t, 1, "a", "b", "c", "d")
