@@ -2,10 +2,12 @@ package main
 
 import (
 	"context"
+	"errors"
 	"os"
 
 	"github.com/spf13/cobra"
 
+	"ashlar/tools/internal/connect"
 	"ashlar/tools/internal/exit"
 	"ashlar/tools/internal/minioserver"
 	"ashlar/tools/internal/minioshell"
@@ -36,6 +38,15 @@ func runAsMinIO(ctx context.Context, args []string) error {
 			ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 			defer cancel()
 			_, err := containerHealth(ctx)
+			return exit.With(exit.Failed, err)
+		},
+		Writable: func(ctx context.Context) error {
+			ctx, cancel := context.WithTimeout(ctx, healthTimeout)
+			defer cancel()
+			st, err := connect.Target{}.Status(ctx)
+			if err == nil && st.Worst.Unwritable > 0 {
+				err = errors.New("too few disks are online for writes: see `ashlar status`")
+			}
 			return exit.With(exit.Failed, err)
 		},
 	}

@@ -31,8 +31,10 @@ type Programs struct {
 	// Serve runs the container with MinIO's arguments and environment.
 	Serve func(ctx context.Context, args, environ []string) error
 	// Health is the container's health check.
-	Health  func(context.Context) error
-	Version string
+	Health func(context.Context) error
+	// Writable returns an error if too few disks are online for writes.
+	Writable func(context.Context) error
+	Version  string
 }
 
 // Call is one start of a program.
@@ -88,7 +90,18 @@ func (p *Programs) curl(ctx context.Context, c Call) error {
 	if !slices.ContainsFunc(c.Args[1:], asksForHealth) {
 		return exit.Errorf(exit.Usage, "this image's curl only checks the container's own health, with /minio/health/live. %s", healthAdvice)
 	}
-	return p.Health(ctx)
+	return p.check(ctx, slices.ContainsFunc(c.Args[1:], func(arg string) bool {
+		path, _, _ := strings.Cut(arg, "?")
+		return strings.HasSuffix(path, "/minio/health/cluster")
+	}))
+}
+
+// check adds to the health check what MinIO's check of the cluster has.
+func (p *Programs) check(ctx context.Context, writes bool) error {
+	if err := p.Health(ctx); err != nil || !writes {
+		return err
+	}
+	return p.Writable(ctx)
 }
 
 func (p *Programs) mc(ctx context.Context, c Call) error {
@@ -97,7 +110,7 @@ func (p *Programs) mc(ctx context.Context, c Call) error {
 		return exit.Errorf(exit.Usage, "this image's mc has only `mc ready`: run other commands in a container of the image minio/mc, "+
 			"or create buckets with MINIO_DEFAULT_BUCKETS. %s", healthAdvice)
 	}
-	for p.Health(ctx) != nil { // the real one waits too
+	for p.check(ctx, !slices.Contains(c.Args, "--cluster-read")) != nil { // the real one waits too
 		if err := ashlar.Sleep(ctx, 250*time.Millisecond); err != nil {
 			return err
 		}

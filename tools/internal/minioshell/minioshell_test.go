@@ -12,6 +12,24 @@ import (
 	"ashlar/tools/internal/exit"
 )
 
+func passes(context.Context) error { return nil }
+
+func TestChecksOfTheClusterNeedDisksForWrites(t *testing.T) {
+	for command, want := range map[string]bool{
+		"mc ready local": false, "mc ready --cluster-read local": true, "curl -f http://localhost:9000/minio/health/cluster": false,
+		"curl localhost:9000/minio/health/cluster/read": true, "curl localhost:9000/minio/health/live": true,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			p := Programs{Health: passes, Writable: func(context.Context) error { return exit.Errorf(exit.Failed, "too few disks") }}
+			if err := p.Run(ctx, Call{Args: strings.Fields(command), Out: new(strings.Builder)}); (err == nil) != want {
+				t.Errorf("%s: %v", command, err)
+			}
+		})
+	}
+}
+
 func TestScripts(t *testing.T) {
 	for _, c := range []struct {
 		script, want string
@@ -30,7 +48,7 @@ func TestScripts(t *testing.T) {
 		{`if`, "", 2},
 	} {
 		var out strings.Builder
-		p := Programs{Health: func(context.Context) error { return nil }, Serve: func(_ context.Context, args, environ []string) error {
+		p := Programs{Health: passes, Writable: passes, Serve: func(_ context.Context, args, environ []string) error {
 			if args[len(args)-1] == "bad" {
 				return exit.Errorf(exit.Rejected, "rejected")
 			}
