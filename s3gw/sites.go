@@ -105,7 +105,9 @@ func manageSites(c *call, sites *pair.Service) (err error) {
 		}
 		err = sites.Add(c.ctx, c.query.Value("target"), keep)
 	case replication.SitePromote:
-		waiting, err = sites.Promote(c.ctx, force)
+		if err = sites.DecideDeletions(c.ctx, c.query.Value("deletions")); err == nil {
+			waiting, err = sites.Promote(c.ctx, force)
+		}
 	case replication.SiteRemove:
 		err = sites.Remove(c.ctx, force)
 	case replication.SiteChoose, replication.SiteDismiss:
@@ -131,10 +133,13 @@ func reportSites(c *call, sites *pair.Service) error {
 			}
 			return l.Flush()
 		}
-		if action == replication.SiteVerify {
-			err = sites.Verify(c.ctx, c.query.Value("deep") == "true", emit)
-		} else {
+		switch {
+		case action == replication.SiteConflicts:
 			err = sites.Conflicts(c.ctx, emit)
+		case c.query.Value("repair") == "true":
+			err = sites.Repair(c.ctx, emit)
+		default:
+			err = sites.Verify(c.ctx, c.query.Value("deep") == "true", emit)
 		}
 		if err == nil || errors.Is(err, errStreamOver) || errors.As(err, new(*s3.Error)) {
 			return err

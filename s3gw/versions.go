@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"ashlar/s3gw/replication/replicator"
+	"ashlar/placement/topology"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )
@@ -15,6 +16,9 @@ func getBucketVersioning(c *call) error {
 		return withBucket(err, c.bucket)
 	}
 	c.identifyBucket(&b)
+	if c.header(s3.IfVersioned) != "" && (c.s.maps == nil || c.s.maps().Supports(topology.Level5)) {
+		c.w.Header().Set(s3.IfVersioned, "true")
+	}
 	return c.xml(http.StatusOK, func(w *s3.Writer) {
 		w.Begin("VersioningConfiguration")
 		if b.Versioning != "" {

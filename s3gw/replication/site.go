@@ -21,13 +21,22 @@ const (
 // The actions of those routes, and their parameters.
 const (
 	SiteAdd       = "add"     // target, keep-deleted
-	SitePromote   = "promote" // force; repeat it until the role is primary
+	SitePromote   = "promote" // force, deletions; repeat it until the role is primary
 	SiteRemove    = "remove"
 	SiteChoose    = "choose"  // id
 	SiteDismiss   = "dismiss" // id
-	SiteVerify    = "verify"  // deep
+	SiteVerify    = "verify"  // deep, repair
 	SiteConflicts = "conflicts"
 )
+
+// What a promotion does with the deletions that the standby still delays.
+const (
+	DeletionsApply = "apply"
+	DeletionsKeep  = "keep"
+)
+
+// Repaired is the Type of a Difference that was sent again.
+const Repaired = "repaired"
 
 // The roles of a site.
 const (
@@ -75,7 +84,7 @@ type SiteLine struct {
 
 // Difference is an identity, bucket or version on which two sites disagree.
 type Difference struct {
-	// Type is "only here", "only there" or "differs".
+	// Type is "only here", "only there", "differs" or Repaired.
 	Type    string `json:"type"`
 	Subject string `json:"subject"`
 	Detail  string `json:"detail,omitempty"`

@@ -310,4 +310,5 @@ func decimal(s string) (uint64, bool) {
 }
 
 // IfVersioned is Ashlar's own condition of a write or deletion: see store.Conditions.Versioned.
+// GetBucketVersioning repeats it if all gateways of the cluster know it.
 const IfVersioned = "X-Ashlar-If-Versioned"

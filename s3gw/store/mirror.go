@@ -43,6 +43,13 @@ type VersionState struct {
 	extents []ashlar.Extent // at the site that has exported it
 }
 
+// SameVersion reports whether both states exist, and have the same id.
+func (v *VersionState) SameVersion(other *VersionState) bool {
+	a, errA := newArrival(v)
+	b, errB := newArrival(other)
+	return errA == nil && errB == nil && a.id() == b.id()
+}
+
 // StoredPart is a part of a version's content as it is stored.
 type StoredPart struct {
 	Number uint32

@@ -94,6 +94,33 @@ func (m *Mirror) Put(ctx context.Context, session uint64, v *VersionState, conte
 	})
 }
 
+// ReplaceContent gives a version the content that was staged for it, in place of one that is
+// damaged. Nothing else of it changes, so no lock forbids that. The result is that of Put.
+func (m *Mirror) ReplaceContent(ctx context.Context, pass gate.Pass, v *VersionState) (lacks []int, err error) {
+	return m.arrive(ctx, pass, v, nil, func(ch *change, a *arrival) error {
+		found, at, err := ch.versionAt(ctx, a.id())
+		if err == errNothing || err == nil && !a.sameContent(found.row) {
+			return ErrNoSuchVersion
+		} else if err != nil {
+			return err
+		}
+		extents, err := ch.content(ctx, a)
+		if err != nil {
+			return err
+		}
+		next := proto.CloneOf(found.row)
+		if len(next.Manifest) > 0 {
+			ch.Deletes = append(ch.Deletes, ch.sl.Manifest(next.Manifest))
+		}
+		ch.replica = &Replica{} // the manifest gets an id of its own
+		if err := ch.setContent(next, extents, a.Sums, a.Salts); err != nil {
+			return err
+		}
+		ch.bounded, ch.unrecorded = false, true
+		return errors.Join(throwAway(&ch.Txn, ch.sl, ch.key, found.extents, ch.at), ch.store(at, next))
+	})
+}
+
 // arrive receives the content, if any, and commits what fn decides.
 func (m *Mirror) arrive(ctx context.Context, pass gate.Pass, v *VersionState, content io.Reader, fn func(*change, *arrival) error) ([]int, error) {
 	a, err := newArrival(v)
@@ -412,6 +439,19 @@ func (m *Mirror) Doom(ctx context.Context, session uint64, o gate.Object, at tim
 		ch.Puts = append(ch.Puts, named.Task(gate.SortRemoval, at), named.Tombstone(ch.at), o.Tombstone(ch.at))
 		return ch.replace(found, next)
 	})
+}
+
+// Doomed reports whether Purge would find the version of a task. Errors: ErrNoSuchBucket.
+func (m *Mirror) Doomed(ctx context.Context, task gate.Entry) (doomed bool, err error) {
+	err = m.change(ctx, gate.Pass{}, task.Object, func(ch *change) error {
+		found, err := ch.version(ctx, task.Object.Version)
+		if err != nil {
+			return err
+		}
+		doomed = found.row.GetReplication().GetDoomedNs() == task.At.UnixNano()
+		return errIdle
+	})
+	return doomed, err
 }
 
 // Purge ends a task of Doom. With remove, the version is deleted; only a compliance retention

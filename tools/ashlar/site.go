@@ -70,11 +70,17 @@ func siteVerifyCommand() *cobra.Command {
 		Long: `Compare both sites, and list what differs.
 
 Each site lists its identities, buckets and versions. A change that is on its way is waited for.
-The exit code is 10 if anything differs.`,
-		Example: "  ashlar site verify --deep",
+The exit code is 10 if anything differs.
+
+A standby that is found to have lost something does not count as complete until a run with --deep
+or --repair finds it intact. --repair at the primary sends that again. At the standby, it sends the
+content that the primary cannot read.`,
+		Example: `  ashlar site verify --deep
+  ashlar site verify --repair`,
 	}
 	deep := cmd.Flags().Bool("deep", false, "read every version on both sides")
-	return onSite(cmd, true, func(ctx context.Context, c *sites.Command, _ []string) error { return c.Verify(ctx, *deep) })
+	repair := cmd.Flags().Bool("repair", false, "like --deep, and send again what the other site has lost")
+	return onSite(cmd, true, func(ctx context.Context, c *sites.Command, _ []string) error { return c.Verify(ctx, *deep, *repair) })
 }
 
 func sitePromoteCommand() *cobra.Command {
@@ -87,13 +93,19 @@ Run it at the standby. The primary pauses writes, sends the rest, and becomes th
 that it has acknowledged is lost, except multipart uploads that are still open.
 
 With --force the primary is not asked. The command says from when writes may be missing. If the
-former primary returns, it gives them to this site, and becomes the standby.`,
+former primary returns, it gives them to this site, and becomes the standby.
+
+If the standby still keeps versions that the primary has deleted (--keep-deleted), the command
+counts them and changes nothing, unless --deletions says what happens to them.`,
 		Example: `  ashlar site promote
   ashlar site promote --force`,
 	}
 	force := cmd.Flags().Bool("force", false, "do it without the primary; its last writes may be missing")
 	timeout := cmd.Flags().Duration("timeout", 5*time.Minute, "maximum wait for the standby to catch up")
-	return onSite(cmd, false, func(ctx context.Context, c *sites.Command, _ []string) error { return c.Promote(ctx, *force, *timeout) })
+	deletions := cmd.Flags().String("deletions", "", "apply the deletions that the standby delays, or keep those versions as conflicts (apply, keep)")
+	return onSite(cmd, false, func(ctx context.Context, c *sites.Command, _ []string) error {
+		return c.Promote(ctx, *force, *deletions, *timeout)
+	})
 }
 
 func siteConflictsCommand() *cobra.Command {
@@ -105,7 +117,7 @@ func siteConflictsCommand() *cobra.Command {
 Of two writes to a key, the later one is current and the other is kept as a version. --choose
 copies the other one on top; for a deletion, it deletes. --dismiss leaves things as they are.
 
-Conflicts of two-way bucket replication are listed at the site whose write has prevailed.`,
+Conflicts of two-way bucket replication are listed at the site whose write has prevailed: ask both.`,
 		Example: `  ashlar site conflicts
   ashlar site conflicts --choose 3f2a9c0d41e6b758`,
 	}

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
 
 	"ashlar"
+	"ashlar/s3gw/s3"
 	"ashlar/s3gw/s3client"
 	"ashlar/tools/internal/ui"
 	"ashlar/tools/signed"
@@ -43,6 +45,14 @@ type guards struct {
 func (r *restore) readSettings(ctx context.Context, now time.Time) error {
 	b, g := r.destination, &r.guards
 	*g = guards{now: now, into: r.Into, objections: map[string]bool{}, warnings: map[string]bool{}}
+	h, err := b.do(ctx, signed.Call{Method: http.MethodGet, Query: url.Values{"versioning": {""}}, Header: http.Header{s3.IfVersioned: {"true"}}}, nil)
+	if err != nil {
+		return err
+	}
+	if h.Get(s3.IfVersioned) == "" {
+		g.objections["the cluster is below feature level 5, so an older gateway would destroy null versions if versioning were suspended during the run: complete the upgrade"] = true
+	}
+
 	var lifecycle struct{ Rule []rule }
 	switch _, err := b.setting(ctx, "lifecycle", &lifecycle); {
 	case denied(err):

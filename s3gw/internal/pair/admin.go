@@ -271,8 +271,10 @@ func (s *Service) beginAlone(ctx context.Context, mayLack bool) error {
 		if st.Role == standby && st.Ending == "" {
 			st.Term, st.Ending, st.PeerRole = st.Term.next(st.Site, s.now()), forced, ""
 			if st.Forced = mayLack; mayLack {
-				st.MissingSince = st.Complete
+				st.MissingSince = st.readableUpTo()
 			}
+			// The other site must then offer every difference, or the rebase would remove what was lost here.
+			st.Partial = st.Partial || st.Damaged
 		}
 		return nil
 	})
@@ -287,11 +289,11 @@ func (s *Service) askToYield(ctx context.Context) (waiting string, err error) {
 		if st, _ = s.read(ctx); st == nil {
 			return "", err
 		}
-		return "", refusal("A switch-over needs the other site: %v. With --force this site becomes the primary alone, and %s.", err, missing(st.Complete))
+		return "", refusal("A switch-over needs the other site: %v. With --force this site becomes the primary alone, and %s.", err, missing(st.readableUpTo()))
 	case st.Role == primary || st.Ending != "":
 		return "", nil
-	case other.Role == primary && st.Unavailable:
-		return "", refusal("The primary keeps its role, because %s.", unavailableProblem)
+	case other.Role == primary && st.loss() != "":
+		return "", refusal("The primary keeps its role, because %s.", st.loss())
 	case other.Role == primary:
 		rep, err := s.ask(ctx, st, opYield, request{})
 		if err != nil {
@@ -309,7 +311,7 @@ func (s *Service) askToYield(ctx context.Context) (waiting string, err error) {
 
 func missing(since time.Time) string {
 	if since.IsZero() {
-		return "anything may be missing, because it has never been complete"
+		return "anything may be missing, because it is not complete"
 	}
 	return "writes from " + since.Format(time.DateTime) + " UTC on may be missing"
 }
@@ -372,7 +374,7 @@ func (s *Service) Remove(ctx context.Context, force bool) error {
 	}
 	if st.Role == standby && st.Ending == "" && !force {
 		if rep, err := s.ask(ctx, st, opHello, request{}); err != nil || rep.From == nil || rep.From.Pair == st.Pair && rep.From.Role != none {
-			return refusal("Run `ashlar site remove` at the primary first. With --force this standby leaves anyway: both sites then accept writes, and %s.", missing(st.Complete))
+			return refusal("Run `ashlar site remove` at the primary first. With --force this standby leaves anyway: both sites then accept writes, and %s.", missing(st.readableUpTo()))
 		}
 	}
 	_, err = s.update(ctx, func(st *state) error {
@@ -423,10 +425,7 @@ func (st *state) problem() string {
 	if st.leaderless() && st.ContactProblem == "" {
 		return "neither site is the primary, because that went back in time: run `ashlar site promote` at the site that did not"
 	}
-	if st.standbyUnavailable() && st.ContactProblem == "" {
-		return unavailableProblem
-	}
-	return cmp.Or(st.ContactProblem, st.SendProblem)
+	return cmp.Or(st.ContactProblem, st.loss(), st.SendProblem)
 }
 
 func (st *state) activity() string {
@@ -449,6 +448,9 @@ func (st *state) activity() string {
 func (st *state) behind(now time.Time) string {
 	if st.standbyUnavailable() {
 		return "its cluster is UNAVAILABLE"
+	}
+	if st.loss() != "" {
+		return "it has lost data"
 	}
 	if !st.paired() || !st.leaderless() && now.Sub(later(st.Complete, st.Since)) < behindAfter {
 		return ""

@@ -3,18 +3,12 @@ package pair
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"errors"
-	"io"
 	"slices"
-	"sync"
-	"time"
 
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/internal/gate"
-	"ashlar/s3gw/replication"
-	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 )
 
@@ -30,8 +24,6 @@ const (
 	listRows = 1000
 	// scanAhead is how many entries a scan logs before it waits for the lanes.
 	scanAhead = 4096
-	// settleWait is how long verify waits for a change that is on its way.
-	settleWait = 15 * time.Second
 )
 
 // list returns items behind a position, within its section. last is where it has stopped, and nil
@@ -186,148 +178,4 @@ func (s *sender) awaitLanes(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// Verify lists both sites, and emits where they differ. It uses neither the log nor the token.
-// With deep, both sites also read all content. The last line has End.
-func (s *Service) Verify(ctx context.Context, deep bool, emit func(replication.SiteLine) error) error {
-	st, err := s.paired(ctx)
-	if err != nil {
-		return err
-	}
-	var compared int64
-	patient := true
-	for after := firstPosition; after != nil; {
-		page, next, err := s.compare(ctx, st, after)
-		if err == nil && patient && slices.ContainsFunc(page, pairing.differs) {
-			if patient = s.awaitComplete(ctx); patient {
-				page, next, err = s.compareAgain(ctx, st, after, page)
-			}
-		}
-		if err != nil {
-			return err
-		}
-		for _, p := range page {
-			if !p.differs() {
-				continue
-			}
-			d := &replication.Difference{Type: "differs", Subject: s.describe(p.item().Subject)}
-			if p.there == nil {
-				d.Type = "only here"
-			} else if p.here == nil {
-				d.Type = "only there"
-			}
-			if err := emit(replication.SiteLine{Difference: d}); err != nil {
-				return err
-			}
-		}
-		if compared, after = compared+int64(len(page)), next; deep {
-			err = s.compareContent(ctx, st, page, compared, emit)
-		}
-		if err := errors.Join(err, emit(replication.SiteLine{Compared: compared, End: err == nil && after == nil})); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// awaitComplete reports whether the standby is soon complete up to now.
-func (s *Service) awaitComplete(ctx context.Context) bool {
-	for now := s.now(); s.now().Sub(now) < settleWait && ashlar.Sleep(ctx, pollEvery/2) == nil; {
-		if st, err := s.read(ctx); err == nil && st.Complete.After(now) {
-			return true
-		}
-	}
-	return false
-}
-
-// compareAgain is compare without the differences that an earlier page did not have in the same way:
-// those are changes on their way.
-func (s *Service) compareAgain(ctx context.Context, st *state, after []byte, earlier []pairing) ([]pairing, []byte, error) {
-	page, next, err := s.compare(ctx, st, after)
-	signature := func(p pairing) string {
-		text := slices.Clone(p.item().Position)
-		for _, item := range []*gate.Item{p.here, p.there} {
-			if text = append(text, 0); item != nil {
-				text = append(text, item.Digest...)
-			}
-		}
-		return string(text)
-	}
-	seen, end := map[string]bool{}, earlier[len(earlier)-1].item().Position
-	for _, p := range earlier {
-		seen[signature(p)] = true
-	}
-	if next == nil || bytes.Compare(end, next) < 0 { // what lies behind the earlier page gets two looks of its own
-		next = end
-	}
-	return slices.DeleteFunc(page, func(p pairing) bool {
-		return bytes.Compare(p.item().Position, next) > 0 || p.differs() && !seen[signature(p)]
-	}), next, err
-}
-
-// compareContent has both sites read the versions on which their rows agree.
-func (s *Service) compareContent(ctx context.Context, st *state, page []pairing, compared int64, emit func(replication.SiteLine) error) error {
-	var mu sync.Mutex
-	say := func(line replication.SiteLine) error {
-		mu.Lock()
-		defer mu.Unlock()
-		return emit(line)
-	}
-	return each(len(page), func(i int) error {
-		p := page[i]
-		if p.differs() || p.here.Lane() != gate.Objects {
-			return nil
-		}
-		v, err := s.objects.Export(ctx, p.here.Object)
-		for part := 0; err == nil && part < len(v.Parts); part++ {
-			if err = s.comparePart(ctx, st, v, part); err == nil && v.Parts[part].Bytes > inlineBytesMax/2 {
-				err = say(replication.SiteLine{Compared: compared}) // the reader waits only so long for a line
-			}
-		}
-		if err == nil || errors.Is(err, store.ErrNoSuchBucket) {
-			return nil
-		}
-		if now, failed := s.objects.Export(ctx, p.here.Object); failed == nil && v != nil && !bytes.Equal(now.Row, v.Row) {
-			return nil // it was changed meanwhile
-		}
-		return say(replication.SiteLine{Difference: &replication.Difference{Type: "differs", Subject: s.describe(p.here.Subject), Detail: err.Error()}})
-	})
-}
-
-func (s *Service) comparePart(ctx context.Context, st *state, v *store.VersionState, part int) error {
-	here, err := s.sum(ctx, v, part)
-	if err != nil {
-		return err
-	}
-	rep, err := s.call(ctx, st, opChecksum, request{Version: &store.VersionState{Object: v.Object}, Part: part})
-	if err == nil && !bytes.Equal(here, rep.Digest) {
-		err = errors.New("the content differs")
-	}
-	return err
-}
-
-// checksum is sum for a version that the other site names.
-func (s *Service) checksum(ctx context.Context, named *store.VersionState, part int) ([]byte, error) {
-	if named == nil {
-		return nil, errors.New("no version is named")
-	}
-	v, err := s.objects.Export(ctx, named.Object)
-	if err != nil || part < 0 || part >= len(v.Parts) {
-		return nil, err
-	}
-	return s.sum(ctx, v, part)
-}
-
-// sum hashes a part as it is stored, and what decrypts it.
-func (s *Service) sum(ctx context.Context, v *store.VersionState, part int) ([]byte, error) {
-	r, err := s.objects.OpenPart(ctx, v, part)
-	if err != nil {
-		return nil, err
-	}
-	defer r.Close()
-	h := sha256.New()
-	h.Write(slices.Concat(v.DataKey, v.Salts))
-	_, err = io.Copy(h, r)
-	return h.Sum(nil), err
 }

@@ -207,6 +207,7 @@ func (s *Service) contact(ctx context.Context) (st *state, other standing, err e
 			}
 		}
 		st.PeerUnavailable = other.Role == standby && other.Unavailable
+		st.PeerDamaged = other.Role == standby && other.Damaged
 		if st.PeerRole != other.Role || st.PeerReturning != other.Returning || st.ContactProblem != "" || now.Sub(st.Contact).Abs() >= contactEvery {
 			st.Contact, st.PeerRole, st.PeerReturning, st.PeerCluster = now, other.Role, other.Returning, rep.Cluster
 		}

@@ -49,7 +49,8 @@
 //	             asking before that, the primary opens its gates again.
 //	forced       The standby begins a term alone.
 //
-// Either way, the new primary first applies the deletions that it has delayed, and then opens its gates.
+// Either way, the new primary first settles the deletions that it has delayed, and then opens its gates.
+// Those that are not due yet need the operator's consent. Without it the versions stay, as conflicts.
 //
 // # Returning
 //
@@ -69,9 +70,10 @@
 // # Files
 //
 //	state.go    the state row, and the gates that follow it    send.go     the lanes
-//	control.go  the job: contact, terms and tokens             compare.go  scans, and verify
+//	control.go  the job: contact, terms and tokens             compare.go  scans
 //	receive.go  the other site's requests                      merge.go    returning
-//	peer.go     their format and transport                     tidy.go     delayed deletions, old rows
+//	peer.go     their format and transport                     tidy.go     due deletions, old rows
 //	admin.go    add, promote, remove, status                   conflicts.go, narrow.go
 //	watch.go    what every gateway knows of its role           health.go   a standby that cannot read
+//	verify.go   verify and repair                              delayed.go  deletions at a promotion
 package pair

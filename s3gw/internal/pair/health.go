@@ -15,8 +15,11 @@ import (
 // healthEvery is how often a standby that can read its data asks whether that is still so.
 const healthEvery = 10 * time.Second
 
-const unavailableProblem = "the standby's cluster is UNAVAILABLE: follow `ashlar status` there. If objects stay lost, install the standby again, " +
-	"empty, with the same address, root key and [[replication]] table, and the primary fills it"
+const (
+	repairAdvice       = "run `ashlar site verify --repair` at the primary"
+	unavailableProblem = "the standby's cluster is UNAVAILABLE: follow `ashlar status` there. If objects stay lost, " + repairAdvice
+	damagedProblem     = "the standby has lost data that it had received: " + repairAdvice
+)
 
 // watchHealth keeps the state up to date with the health status, until ctx ends.
 func (s *Service) watchHealth(ctx context.Context) {
@@ -55,9 +58,20 @@ func (st *state) standbyUnavailable() bool {
 	return st.Role == standby && st.Unavailable || st.Role == primary && st.PeerUnavailable
 }
 
+// loss says why the standby lacks data although its rows may be complete, or is empty.
+func (st *state) loss() string {
+	switch {
+	case st.standbyUnavailable():
+		return unavailableProblem
+	case st.Role == standby && st.Damaged, st.Role == primary && st.PeerDamaged:
+		return damagedProblem
+	}
+	return ""
+}
+
 // readableUpTo is the time up to which operators are told that the standby is complete.
 func (st *state) readableUpTo() time.Time {
-	if st.standbyUnavailable() {
+	if st.loss() != "" {
 		return time.Time{}
 	}
 	return st.Complete

@@ -36,6 +36,7 @@ var (
 //   - After a switch-over, the new primary has every write, and the old one accepts none.
 //   - A revoked key stops at both sites, and a site that has rejected it never accepts it again.
 //   - Two writes to a key that did not see each other are listed as a conflict, and no others.
+//   - A standby that is found to have lost content is not complete until it is repaired.
 func TestAgainstModel(t *testing.T) {
 	counts := map[string]int{}
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
@@ -321,7 +322,6 @@ func (h *history) client(s *site) {
 // operator does one thing to the sites, or has it happen.
 func (h *history) operator() {
 	s := pick(h, h.sites[:]...)
-	ctx := h.t.Context()
 	switch n := h.rand.IntN(100); {
 	case !s.up():
 		h.count("start", s)
@@ -349,7 +349,7 @@ func (h *history) operator() {
 		}
 		// A primary that turns out to be restored hands nothing over. The command says so.
 		handsOver := s.other().up() && s.other().status().Role == primary
-		if waiting, err := s.any().Promote(ctx, false); err == nil && waiting == "" && handsOver && s.status().Activity == "" {
+		if waiting, err := h.promote(s, false); err == nil && waiting == "" && handsOver && s.status().Activity == "" {
 			h.count("switch over to", s)
 			h.checkComplete(s, time.Now().Add(time.Nanosecond))
 		} else {
@@ -364,7 +364,7 @@ func (h *history) operator() {
 		}
 		h.cut.Store(h.rand.IntN(4) > 0)
 		h.separated = true
-		if _, err := s.any().Promote(ctx, true); err == nil {
+		if _, err := h.promote(s, true); err == nil {
 			h.count("force", s)
 		}
 		if key, bucket := h.name("once"), pick(h, "plain", "versions"); s.other().up() && s.other().status().Role == primary {
@@ -379,9 +379,44 @@ func (h *history) operator() {
 		if s.start(); wasUp {
 			s.other().start()
 		}
+	case n < 97:
+		h.loseContent()
 	default:
 		h.heal()
 	}
+}
+
+// promote makes one of the operator's choices about delayed deletions.
+func (h *history) promote(s *site, force bool) (waiting string, err error) {
+	choice := pick(h, replication.DeletionsApply, replication.DeletionsKeep)
+	h.note("%s will %s its deletions", s.name, choice)
+	h.separated = h.separated || choice == replication.DeletionsKeep
+	if err := s.any().DecideDeletions(h.t.Context(), choice); err != nil {
+		return "", err
+	}
+	return s.any().Promote(h.t.Context(), force)
+}
+
+// loseContent destroys the content of a version at the standby, and repairs it.
+func (h *history) loseContent() {
+	h.heal()
+	s := h.sites[0]
+	if s.status().Role != standby {
+		s = s.other()
+	}
+	all := slices.DeleteFunc(s.other().versions("versions", ""), func(o store.Object) bool { return o.DeleteMarker })
+	if len(all) == 0 {
+		return
+	}
+	o := pick(h, all...)
+	h.count("lose content", s)
+	s.lose("versions", o.Key, o.Version)
+	h.snapshots[s] = nil // its rows refer to that content
+	if s.differences(true) == nil || !s.status().CompleteUpTo.IsZero() {
+		h.t.Errorf("%s is still complete", s.name)
+	}
+	s.other().repair()
+	h.sync()
 }
 
 // damage restores a site to its snapshot, or replaces it with an empty cluster.

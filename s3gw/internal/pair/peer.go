@@ -104,6 +104,9 @@ type request struct {
 	Merge   gate.Merge          `json:",omitzero"`
 	Witness *store.Witness      `json:",omitempty"`
 
+	// Damaged is the result of a verification.
+	Damaged bool `json:",omitempty"`
+
 	// Of listings.
 	After, Until []byte `json:",omitempty"`
 	Shard        int    `json:",omitempty"`

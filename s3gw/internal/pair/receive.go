@@ -22,12 +22,14 @@ const (
 	opChecksum  = "checksum"
 	opConflicts = "conflicts"
 	opDismiss   = "dismiss"
+	opRepair    = "repair"
 	opStage     = "stage" // with content
 
 	// Of a primary.
 	opJoin     = "join"
 	opOpen     = "open"
 	opProgress = "progress"
+	opVerified = "verified"
 	opPut      = "put"
 	opContent  = "content" // with content
 
@@ -128,6 +130,10 @@ func (s *Service) serve(ctx context.Context, operation string, req *request, con
 		}
 	case opChecksum:
 		rep.Digest, err = s.checksum(ctx, req.Version, req.Part)
+	case opVerified:
+		err = s.noteDamaged(ctx, req.Damaged)
+	case opRepair:
+		rep.Lacks, err = s.replaceContent(ctx, st, req.Version)
 	case opConflicts:
 		err = s.conflictPage(ctx, req, rep)
 	case opDismiss:

@@ -148,6 +148,8 @@ type standing struct {
 	Partial bool `json:",omitempty"`
 	// Unavailable says that a standby's cluster cannot read all that it has stored.
 	Unavailable bool `json:",omitempty"`
+	// Damaged says that a verification has found a standby without something that it had received.
+	Damaged bool `json:",omitempty"`
 	// Complete is the time up to which the standby has every change. Horizon is the latest that this
 	// site has known: it goes back only with the site's own rows.
 	Complete, Horizon time.Time `json:",omitzero"`
@@ -173,6 +175,8 @@ type state struct {
 	Joining bool `json:",omitempty"`
 	// Outdated says that a standby's identities and settings may be far behind, so it serves no user.
 	Outdated bool `json:",omitempty"`
+	// ApplyDelayed is the operator's consent to the deletions that are not due when the standby is promoted.
+	ApplyDelayed bool `json:",omitempty"`
 	// YieldUntil is when a primary that has paused for a switch-over gives that up.
 	YieldUntil time.Time `json:",omitzero"`
 	// Rebase is the number of the token with which the standby was last rebased. Scan is the position
@@ -181,12 +185,12 @@ type state struct {
 	Scan   []byte
 
 	// The rest is for people.
-	Forced                      bool      `json:",omitempty"`
-	MissingSince, Contact       time.Time `json:",omitzero"`
-	PeerRole                    string
-	PeerReturning, Conflicts    bool
-	PeerUnavailable             bool `json:",omitempty"`
-	ContactProblem, SendProblem string
+	Forced                       bool      `json:",omitempty"`
+	MissingSince, Contact        time.Time `json:",omitzero"`
+	PeerRole                     string
+	PeerReturning, Conflicts     bool
+	PeerUnavailable, PeerDamaged bool `json:",omitempty"`
+	ContactProblem, SendProblem  string
 
 	version uint64 // of the row; 0 if there is none
 	// action is the audit record that an update commits with the row.

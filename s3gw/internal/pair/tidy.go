@@ -3,6 +3,7 @@ package pair
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"ashlar"
@@ -30,7 +31,7 @@ func (s *Service) tidy(ctx context.Context) {
 		following := st.Role == standby && !st.Returning && st.Ending == ""
 		if following && !st.Partial {
 			// A compliance retention may end later by this site's clock.
-			err = s.tasks(ctx, st, gate.SortRemoval, st.Complete.Add(-st.KeepDeleted), func(e *entry) error {
+			err = s.tasks(ctx, st, gate.SortRemoval, st.dueBefore(), func(e *entry) error {
 				return s.objects.Purge(ctx, st.Step, e.Entry, true)
 			})
 		}
@@ -113,9 +114,8 @@ func (s *Service) tasks(ctx context.Context, st *state, sort byte, before time.T
 	})
 }
 
-// endStandby applies the deletions that the standby has delayed, and then opens its gates. A
-// deletion from after the time up to which it is complete may depend on a write that it lacks, so
-// that version stays, as a conflict. So does one that is not due yet, at a site that leaves its pair.
+// endStandby applies the deletions that the standby has delayed, as far as applyBefore allows, and
+// then opens its gates. The other versions stay, as conflicts.
 func (s *Service) endStandby(ctx context.Context) error {
 	st, err := s.current(ctx)
 	if err != nil || st.Ending == "" {
@@ -130,23 +130,22 @@ func (s *Service) endStandby(ctx context.Context) error {
 		}
 		return nil
 	}
-	forever, applyBefore := time.Unix(0, 1<<63-1), st.Complete
-	switch st.Ending {
-	case handed:
-		applyBefore = forever
-	case leaving:
-		applyBefore = st.Complete.Add(-st.KeepDeleted)
-	}
-	err = s.tasks(ctx, st, gate.SortRemoval, forever, func(e *entry) error {
-		err := s.objects.Purge(ctx, st.Step, e.Entry, e.At.Before(applyBefore))
-		if !errors.Is(err, store.ErrLocked) {
-			return err
-		}
-		_, err = s.update(ctx, func(now *state) error { // the other site needs the version again
+	rescan := sync.OnceValue(func() error { // the other site needs the versions that stay
+		_, err := s.update(ctx, func(now *state) error {
 			now.Scan = firstPosition
 			return unchanged(now)
 		})
-		if err != nil {
+		return err
+	})
+	err = s.tasks(ctx, st, gate.SortRemoval, forever, func(e *entry) error {
+		if e.At.Before(st.applyBefore()) {
+			if err := s.objects.Purge(ctx, st.Step, e.Entry, true); !errors.Is(err, store.ErrLocked) {
+				return err
+			}
+		} else if st.Ending != handed { // the rebase after its return finds them
+			return s.objects.Purge(ctx, st.Step, e.Entry, false)
+		}
+		if err := rescan(); err != nil {
 			return err
 		}
 		return s.objects.Purge(ctx, st.Step, e.Entry, false)
@@ -180,6 +179,7 @@ func (s *Service) endStandby(ctx context.Context) error {
 			now.Role, now.action = none, "Remove"
 		}
 		now.Ending, now.Returning, now.Outdated, now.SendProblem = "", false, false, ""
+		now.ApplyDelayed, now.Damaged = false, false
 		return unchanged(now)
 	})
 	return err

@@ -407,6 +407,12 @@ func (w *world) pair(keepDeleted time.Duration) {
 
 func (s *site) promote(force bool) {
 	s.w.t.Helper()
+	s.promoteWith(force, replication.DeletionsApply)
+}
+
+func (s *site) promoteWith(force bool, deletions string) {
+	s.w.t.Helper()
+	s.w.must(s.any().DecideDeletions(s.w.t.Context(), deletions))
 	if waiting, err := s.any().Promote(s.w.t.Context(), force); err != nil || waiting != "" {
 		s.w.t.Fatalf("promote %s: %q, %v", s.name, waiting, err)
 	}

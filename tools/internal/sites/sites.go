@@ -82,7 +82,7 @@ func (c *Command) Remove(ctx context.Context, force bool) error {
 }
 
 // Promote makes the site the primary, and waits for that.
-func (c *Command) Promote(ctx context.Context, force bool, timeout time.Duration) error {
+func (c *Command) Promote(ctx context.Context, force bool, deletions string, timeout time.Duration) error {
 	was, err := c.status(ctx)
 	if err != nil {
 		return err
@@ -91,7 +91,7 @@ func (c *Command) Promote(ctx context.Context, force bool, timeout time.Duration
 		return c.say("This site is the primary already.")
 	}
 	for began, told := time.Now(), ""; ; {
-		status, err := c.change(ctx, replication.SitePromote, url.Values{"force": {strconv.FormatBool(force)}})
+		status, err := c.change(ctx, replication.SitePromote, url.Values{"force": {strconv.FormatBool(force)}, "deletions": {deletions}})
 		switch {
 		case err != nil:
 			return err
@@ -112,7 +112,7 @@ func (c *Command) Promote(ctx context.Context, force bool, timeout time.Duration
 
 func missing(status *replication.SiteStatus) string {
 	if status.MissingSince.IsZero() {
-		return "It was never complete, so anything of " + status.Peer + " may be missing"
+		return "It was not complete, so anything of " + status.Peer + " may be missing"
 	}
 	return "Writes that " + status.Peer + " accepted from " + stamp(status.MissingSince) + " on may be missing"
 }
@@ -158,7 +158,7 @@ func printStatus(w io.Writer, s *replication.SiteStatus) error {
 			t.Line("Other site\t%s: %s", s.Peer, s.PeerRole)
 		}
 		if s.CompleteUpTo.IsZero() {
-			t.Line("Standby\tnot complete yet")
+			t.Line("Standby\tnot complete")
 		} else {
 			t.Line("Standby\tcomplete up to %s", ago(s.CompleteUpTo))
 		}
@@ -208,16 +208,19 @@ func (c *Command) report(ctx context.Context, query url.Values, each func(*repli
 	return last, err
 }
 
-// Verify prints where the sites differ, and fails if they do.
-func (c *Command) Verify(ctx context.Context, deep bool) error {
+// Verify prints where the sites differ, and fails if they do. With repair, what the other site has lost is sent again.
+func (c *Command) Verify(ctx context.Context, deep, repair bool) error {
 	differ := 0
-	query := url.Values{replication.SiteReportSubresource: {replication.SiteVerify}, "deep": {strconv.FormatBool(deep)}}
+	query := url.Values{replication.SiteReportSubresource: {replication.SiteVerify}, "deep": {strconv.FormatBool(deep)}, "repair": {strconv.FormatBool(repair)}}
 	last, err := c.report(ctx, query, func(line *replication.SiteLine) error {
 		d := line.Difference
 		if d == nil {
 			return nil
 		}
-		if differ++; c.JSON {
+		if d.Type != replication.Repaired {
+			differ++
+		}
+		if c.JSON {
 			return nil
 		}
 		if d.Detail != "" {
@@ -247,7 +250,13 @@ func (c *Command) Conflicts(ctx context.Context) error {
 	if err != nil || c.JSON {
 		return err
 	}
-	return c.say("%s", ui.Count(count, "conflict"))
+	if err := c.say("%s", ui.Count(count, "conflict")); err != nil {
+		return err
+	}
+	if status, err := c.status(ctx); err == nil && status.Role == replication.RoleNone {
+		fmt.Fprintln(c.Notes, "Two-way bucket replication reports each conflict at one site only: run this command at the other too.")
+	}
+	return nil
 }
 
 func printConflict(w io.Writer, c *replication.Conflict) error {

@@ -142,6 +142,8 @@ func TestStandby(t *testing.T) {
 	west.showAtSite("Switch over")
 	want(ann, put, "")
 	want(clients[0], put, "ReadOnlySite")
+	west.await("ashlar site verify --repair", " 0 differ", "")
+	east.rejected("ashlar site promote --deletions all", "apply or keep")
 	east.await("ashlar audit --action 'site:*'", "site:HandOver", "")
 
 	cut.Store(true)
@@ -226,7 +228,7 @@ func TestStandbyDrill(t *testing.T) {
 			}
 		})
 		from.await(`cat "$SHARED/acknowledged"`, fmt.Sprintf("load%d-2", round), "")
-		to.showAtSite("Switch over")
+		to.await("ashlar site promote --deletions apply", "This site is the primary", "") // restic has deleted its locks
 		load.Wait()
 		check(to)
 		work(to)
@@ -248,7 +250,8 @@ func TestStandbyDrill(t *testing.T) {
 	if err := os.RemoveAll(east.cfg.Dir); err != nil {
 		t.Fatal(err)
 	}
-	west.showAtSite("The primary is lost")
+	west.rejected("ashlar site promote --force", "--deletions apply")
+	west.await("ashlar site promote --force --deletions apply", "may be missing", "")
 	check(west)
 	work(west)
 	east = start(0)

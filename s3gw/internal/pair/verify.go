@@ -1,0 +1,355 @@
+package pair
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"ashlar"
+	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/replication"
+	"ashlar/s3gw/store"
+)
+
+// A verification that finds the standby without something that it claims to have marks it as
+// damaged. It then does not count as complete until a deep verification finds all of it intact.
+
+// settleWait is how long a verification waits for a change that is on its way.
+const settleWait = 15 * time.Second
+
+// verification is one run of Verify or Repair.
+type verification struct {
+	*Service
+	st           *state
+	deep, repair bool
+	compared     int64
+	// patient says that the standby has kept up so far, so what differs is no change on its way.
+	patient bool
+	// logged says that a repair has logged subjects to be sent again.
+	logged bool
+
+	mu   sync.Mutex // guards the rest, while content is compared
+	emit func(replication.SiteLine) error
+	// marked says that the standby was told that it is damaged, and unrepaired that it may still be.
+	marked, unrepaired bool
+}
+
+// Verify lists both sites, and emits where they differ. It uses neither the log nor the token.
+// With deep, both sites also read all content. The last line has End.
+func (s *Service) Verify(ctx context.Context, deep bool, emit func(replication.SiteLine) error) error {
+	return (&verification{Service: s, deep: deep, emit: emit}).run(ctx)
+}
+
+// Repair is a deep Verify that sends again what the other site lacks or cannot read. It removes nothing.
+func (s *Service) Repair(ctx context.Context, emit func(replication.SiteLine) error) error {
+	return (&verification{Service: s, deep: true, repair: true, emit: emit}).run(ctx)
+}
+
+func (v *verification) run(ctx context.Context) (err error) {
+	if v.st, err = v.paired(ctx); err != nil {
+		return err
+	}
+	v.patient = true
+	for after := firstPosition; after != nil; {
+		page, next, err := v.compare(ctx, v.st, after)
+		if err == nil && v.patient && slices.ContainsFunc(page, pairing.differs) {
+			if v.patient = v.awaitComplete(ctx); v.patient {
+				page, next, err = v.compareAgain(ctx, v.st, after, page)
+			}
+		}
+		if err != nil {
+			return err
+		}
+		if err := v.reportRows(ctx, page); err != nil {
+			return err
+		}
+		if v.compared, after = v.compared+int64(len(page)), next; v.deep {
+			err = each(len(page), func(i int) error { return v.compareContent(ctx, page[i]) })
+		}
+		if err == nil && after == nil {
+			err = v.conclude(ctx)
+		}
+		if err := errors.Join(err, v.say(replication.SiteLine{Compared: v.compared, End: err == nil && after == nil})); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (v *verification) say(line replication.SiteLine) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.emit(line)
+}
+
+// reportRows emits the differences of a page. A repair at the primary logs those that it has.
+func (v *verification) reportRows(ctx context.Context, page []pairing) error {
+	var again []pairing
+	var found []*replication.Difference
+	for _, p := range page {
+		if !p.differs() {
+			continue
+		}
+		d := &replication.Difference{Type: "differs", Subject: v.describe(p.item().Subject)}
+		if p.there == nil {
+			d.Type = "only here"
+		} else if p.here == nil {
+			d.Type = "only there"
+		}
+		lacks := v.st.Role == primary && p.there == nil || v.st.Role == standby && p.here == nil
+		if lacks && v.patient {
+			if err := v.markDamaged(ctx); err != nil {
+				return err
+			}
+		}
+		if lacks && v.repair && v.st.Role == primary {
+			again, d.Type, v.logged = append(again, p), replication.Repaired, true
+		} else if lacks {
+			v.unrepaired = true
+		}
+		found = append(found, d)
+	}
+	if err := v.logAll(ctx, again); err != nil {
+		return err
+	}
+	for _, d := range found {
+		if err := v.say(replication.SiteLine{Difference: d}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (v *verification) markDamaged(ctx context.Context) error {
+	v.mu.Lock()
+	marked := v.marked
+	v.marked = true
+	v.mu.Unlock()
+	if marked {
+		return nil
+	}
+	return v.tellDamaged(ctx, true)
+}
+
+// conclude ends the mark if the standby was found intact.
+func (v *verification) conclude(ctx context.Context) error {
+	if !v.deep || v.unrepaired {
+		return nil
+	}
+	if v.logged && !v.awaitComplete(ctx) {
+		return errors.New("what the standby lacks is still being sent: run the command again later")
+	}
+	return v.tellDamaged(ctx, false)
+}
+
+// tellDamaged stores the result at the standby, and makes both sites show it.
+func (v *verification) tellDamaged(ctx context.Context, damaged bool) (err error) {
+	if v.st.Role == standby {
+		return v.noteDamaged(ctx, damaged)
+	}
+	if _, err = v.ask(ctx, v.st, opVerified, request{Damaged: damaged}); err == nil {
+		_, _, err = v.contact(ctx)
+	}
+	return err
+}
+
+func (s *Service) noteDamaged(ctx context.Context, damaged bool) error {
+	_, err := s.update(ctx, func(st *state) error {
+		st.Damaged = damaged && st.Role == standby
+		return nil
+	})
+	return err
+}
+
+// awaitComplete reports whether the standby is soon complete up to now.
+func (s *Service) awaitComplete(ctx context.Context) bool {
+	for now := s.now(); s.now().Sub(now) < settleWait && ashlar.Sleep(ctx, pollEvery/2) == nil; {
+		if st, err := s.read(ctx); err == nil && st.Complete.After(now) {
+			return true
+		}
+	}
+	return false
+}
+
+// compareAgain is compare without the differences that an earlier page did not have in the same way:
+// those are changes on their way.
+func (s *Service) compareAgain(ctx context.Context, st *state, after []byte, earlier []pairing) ([]pairing, []byte, error) {
+	page, next, err := s.compare(ctx, st, after)
+	signature := func(p pairing) string {
+		text := slices.Clone(p.item().Position)
+		for _, item := range []*gate.Item{p.here, p.there} {
+			if text = append(text, 0); item != nil {
+				text = append(text, item.Digest...)
+			}
+		}
+		return string(text)
+	}
+	seen, end := map[string]bool{}, earlier[len(earlier)-1].item().Position
+	for _, p := range earlier {
+		seen[signature(p)] = true
+	}
+	if next == nil || bytes.Compare(end, next) < 0 { // what lies behind the earlier page gets two looks of its own
+		next = end
+	}
+	return slices.DeleteFunc(page, func(p pairing) bool {
+		return bytes.Compare(p.item().Position, next) > 0 || p.differs() && !seen[signature(p)]
+	}), next, err
+}
+
+// compareContent has both sites read a version on which their rows agree.
+func (v *verification) compareContent(ctx context.Context, p pairing) error {
+	if p.differs() || p.here.Lane() != gate.Objects {
+		return nil
+	}
+	own, err := v.objects.Export(ctx, p.here.Object)
+	if errors.Is(err, store.ErrNoSuchBucket) {
+		return nil
+	}
+	r := reading{here: err}
+	if err == nil {
+		if r, err = v.readAtBoth(ctx, own); err != nil {
+			return err
+		}
+	}
+	if r == (reading{}) {
+		return nil
+	}
+	if now, failed := v.objects.Export(ctx, p.here.Object); failed == nil && own != nil && !now.SameVersion(own) {
+		return nil // it was replaced or deleted meanwhile
+	}
+	d := &replication.Difference{Type: "differs", Subject: v.describe(p.here.Subject), Detail: r.String()}
+	// What the primary has lost too is not the standby's damage.
+	damaged := r.differs || (r.here == nil) != (r.there == nil) && (r.here == nil) == (v.st.Role == primary)
+	if damaged {
+		if err := v.markDamaged(ctx); err != nil {
+			return err
+		}
+	}
+	if v.repair && r.here == nil && !r.differs {
+		if err := v.sendAgain(ctx, own); err != nil {
+			d.Detail += "; the repair has failed: " + err.Error()
+		} else {
+			d.Type, damaged = replication.Repaired, false
+		}
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.unrepaired = v.unrepaired || damaged
+	return v.emit(replication.SiteLine{Difference: d})
+}
+
+// reading is what is wrong with the content of a version.
+type reading struct {
+	// here and there say why a site cannot read a part.
+	here, there error
+	// differs says that both can read a part, and it is not the same. Nothing tells which is right.
+	differs bool
+}
+
+func (r reading) String() string {
+	switch {
+	case r.here != nil && r.there != nil:
+		return fmt.Sprintf("neither site can read it: %v; %v", r.here, r.there)
+	case r.here != nil:
+		return fmt.Sprintf("this site cannot read it, and `ashlar site verify --repair` at the other sends it again: %v", r.here)
+	case r.differs:
+		return "the content differs"
+	}
+	return r.there.Error()
+}
+
+// readAtBoth compares all parts of a version. It fails if the other site cannot be asked.
+func (v *verification) readAtBoth(ctx context.Context, own *store.VersionState) (r reading, err error) {
+	for part := range own.Parts {
+		here, failed := v.sum(ctx, own, part)
+		if failed != nil {
+			r.here = failed
+		}
+		rep, err := v.call(ctx, v.st, opChecksum, request{Version: &store.VersionState{Object: own.Object, Row: own.Row}, Part: part})
+		switch rejected, ok := errors.AsType[*rejection](err); {
+		case ok && rejected.NoBucket, err == nil && rep.Digest == nil: // it was replaced or deleted there
+			return reading{}, nil
+		case ok:
+			r.there = err
+		case err != nil:
+			return r, err
+		case failed == nil && !bytes.Equal(here, rep.Digest):
+			r.differs = true
+		}
+		if own.Parts[part].Bytes > inlineBytesMax/2 { // the reader waits only so long for a line
+			if err := v.say(replication.SiteLine{Compared: v.compared}); err != nil {
+				return r, err
+			}
+		}
+	}
+	return r, ctx.Err()
+}
+
+// sendAgain replaces the other site's content of a version, and has it read back.
+func (v *verification) sendAgain(ctx context.Context, own *store.VersionState) error {
+	for {
+		rep, err := v.call(ctx, v.st, opRepair, request{Version: own})
+		if err != nil {
+			return err
+		}
+		if rep.Lacks == nil {
+			break
+		}
+		for _, part := range rep.Lacks {
+			if part < 0 || part >= len(own.Parts) {
+				return errors.New("the other site asks for a part that does not exist")
+			}
+			if err := errors.Join(v.stage(ctx, v.st, own, []int{part}), v.say(replication.SiteLine{Compared: v.compared})); err != nil {
+				return err
+			}
+		}
+	}
+	r, err := v.readAtBoth(ctx, own)
+	if err == nil && r != (reading{}) {
+		err = errors.New(r.String())
+	}
+	return err
+}
+
+// replaceContent serves opRepair, in either role.
+func (s *Service) replaceContent(ctx context.Context, st *state, v *store.VersionState) (lacks []int, err error) {
+	if v == nil {
+		return nil, errors.New("no version is named")
+	}
+	pass := gate.Pass{Writer: gate.Returning}
+	if st.Role == standby {
+		pass = gate.Pass{Writer: gate.Primary, Session: st.Step}
+	}
+	return s.objects.ReplaceContent(ctx, pass, v)
+}
+
+// checksum is sum for a version that the other site names. It is nil if this site does not have that.
+func (s *Service) checksum(ctx context.Context, named *store.VersionState, part int) ([]byte, error) {
+	if named == nil {
+		return nil, errors.New("no version is named")
+	}
+	v, err := s.objects.Export(ctx, named.Object)
+	if err != nil || !v.SameVersion(named) || part < 0 || part >= len(v.Parts) {
+		return nil, err
+	}
+	return s.sum(ctx, v, part)
+}
+
+// sum hashes a part as it is stored, and what decrypts it.
+func (s *Service) sum(ctx context.Context, v *store.VersionState, part int) ([]byte, error) {
+	r, err := s.objects.OpenPart(ctx, v, part)
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	h := sha256.New()
+	h.Write(slices.Concat(v.DataKey, v.Salts))
+	_, err = io.Copy(h, r)
+	return h.Sum(nil), err
+}
