@@ -121,7 +121,7 @@ func (c *Config) openConsole(log *slog.Logger) ([]Door, error) {
 // serveConsole answers on a door of the console until ctx ends.
 func (o *Options) serveConsole(ctx context.Context, d Door, users *directory.Directory) {
 	c := console.New(console.Options{
-		Cluster: o.Cluster, Buckets: o.Backend, Identities: users, Credentials: users, Operator: o.Operator, Proxies: o.TrustedProxies, Clock: o.Clock, Log: o.Log,
+		Cluster: o.Cluster, Buckets: o.Backend, Identities: users, Credentials: admittedUsers{users, o.sites}, Operator: o.Operator, Proxies: o.TrustedProxies, Clock: o.Clock, Log: o.Log,
 		Gateway: o.consoleGateway, BehindProxy: o.consoleBehindProxy, SignOn: o.signOn,
 	})
 	if o.Audit != nil {

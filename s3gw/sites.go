@@ -16,6 +16,7 @@ import (
 	"ashlar/s3gw/internal/pair"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/s3"
+	"ashlar/s3gw/sigv4"
 	"ashlar/s3gw/store"
 )
 
@@ -32,6 +33,22 @@ func (c *call) admitAtSite() error {
 		return nil
 	}
 	return c.s.sites.Admit(c.ctx, pair.Access{User: !c.hasRootKey()})
+}
+
+// admittedUsers does the same for the console, whose pages read the directory without a request to the gateway.
+type admittedUsers struct {
+	*directory.Directory
+	sites *pair.Service // nil if the gateway cannot be part of a pair
+}
+
+func (u admittedUsers) Lookup(ctx context.Context, accessKey, token string) (sigv4.Credential, error) {
+	cred, err := u.Directory.Lookup(ctx, accessKey, token)
+	if who, known := cred.Holder.(*iam.Identity); err == nil && known && u.sites != nil {
+		if err := u.sites.Admit(ctx, pair.Access{User: !isRootKey(who, u.Operator().Canonical)}); err != nil {
+			return sigv4.Credential{}, err
+		}
+	}
+	return cred, err
 }
 
 // admitWrite rejects a write to a standby's bucket before its body is read. All other changes, those
@@ -55,8 +72,10 @@ func (c *call) admitWrite() error {
 }
 
 // hasRootKey reports whether the request was signed with a configured key of the operator's account.
-func (c *call) hasRootKey() bool {
-	return c.who != nil && c.who.Kind == iam.Root && c.who.Issued.IsZero() && c.s.operator != "" && c.who.Account.Canonical == c.s.operator
+func (c *call) hasRootKey() bool { return isRootKey(c.who, c.s.operator) }
+
+func isRootKey(who *iam.Identity, operator string) bool {
+	return who != nil && who.Kind == iam.Root && who.Issued.IsZero() && operator != "" && who.Account.Canonical == operator
 }
 
 // onSites checks what all routes of sites need. All but the status can read or change the data and

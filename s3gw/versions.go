@@ -4,8 +4,8 @@ import (
 	"errors"
 	"net/http"
 
-	"ashlar/s3gw/replication/replicator"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )

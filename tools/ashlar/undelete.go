@@ -52,7 +52,7 @@ objects were skipped. It is 1 if an object failed or cannot be restored.`,
 	f.Var(momentFlag{&o.Changes.Since}, "since", "revert changes since this time or age")
 	f.Var(exactMomentFlag{momentFlag{&o.to}}, "to", "return the objects to their state at this time or age")
 	f.StringVar(&o.into, "into", "", "with --to, write to this versioned `bucket` instead")
-	f.BoolVar(&o.acceptRisks, "accept-risks", false, "with --to, continue in spite of lifecycle rules, a lack of space or other objects in the destination")
+	f.BoolVar(&o.acceptRisks, "accept-risks", false, "with --to, continue in spite of lifecycle rules, older gateways, a lack of space or other objects in the destination")
 	f.Var(momentFlag{&o.Changes.Until}, "until", "only changes before this time (default now)")
 	f.StringVar(&o.Changes.Actor, "actor", "", "only changes by this user or session, by `name` or ARN; root for an account's own key")
 	f.StringVar(&o.Changes.Gateway, "gateway", "", "only changes through the gateway of this `name`")

@@ -57,8 +57,6 @@ type world struct {
 	g1, g2 *bucket
 	store  *store.Store
 	hour   atomic.Int64
-	// older says that the cluster has a gateway of an older release.
-	older atomic.Bool
 	// refuse sees the requests to g1; a status other than 0 is answered in its place.
 	refuse atomic.Pointer[func(*http.Request) int]
 }
@@ -80,13 +78,7 @@ func (w *world) gateway(name string) *bucket {
 	keys := signed.Keys{AccessKey: "undelete", SecretKey: "undelete-secret", Region: "us-east-1"}
 	accounts, err := iam.NewStatic(iam.KeyConfig{AccessKey: keys.AccessKey, SecretKey: keys.SecretKey}, nil)
 	w.must(err)
-	maps := func() *topology.Map {
-		if w.older.Load() {
-			return &topology.Map{Level: topology.Level4}
-		}
-		return &topology.Map{Level: topology.Level5}
-	}
-	gateway := s3gw.New(s3gw.Options{Backend: w.store, Maps: maps, Credentials: accounts, Region: keys.Region, HostID: name})
+	gateway := s3gw.New(s3gw.Options{Backend: w.store, Credentials: accounts, Region: keys.Region, HostID: name})
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	w.must(err)
 	ctx, stop := context.WithCancel(context.Background())

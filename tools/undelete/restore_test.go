@@ -159,6 +159,11 @@ func TestRestoreGuards(t *testing.T) {
 		s.restoreTo(RestoreOptions{To: o.To, Into: "other"})
 		s.must(s.store.SetVersioning(s.t.Context(), "bucket", store.VersioningEnabled))
 
+		current := s.gateway
+		s.gateway.Handler = olderCluster(s)
+		s.wantRejected(o, "below feature level 5")
+		s.gateway = current
+
 		s.must(s.store.SetQuota(s.t.Context(), "bucket", store.Quota{Bytes: 10}))
 		s.wantRejected(o, "raise the quota")
 		s.must(s.store.SetQuota(s.t.Context(), "bucket", store.Quota{}))

@@ -46,6 +46,14 @@ func newGateway(t *testing.T, shards int) (*store.Store, *s3gw.Server) {
 		Capacity: func(context.Context) (used, total uint64, err error) { return 0, 1 << 40, nil }})
 }
 
+// olderCluster returns a gateway of the site, in a cluster that still has one of an older release.
+func olderCluster(s *site) http.Handler {
+	accounts, err := iam.NewStatic(iam.KeyConfig{AccessKey: rootKeys.AccessKey, SecretKey: rootKeys.SecretKey}, nil)
+	s.must(err)
+	maps := func() *topology.Map { return &topology.Map{Level: topology.Level4} }
+	return s3gw.New(s3gw.Options{Backend: s.store, Credentials: accounts, Region: rootKeys.Region, Maps: maps}).Handler()
+}
+
 func onSite(t *testing.T, test func(*site)) {
 	synctest.Test(t, func(t *testing.T) { test(newSite(t)) })
 }

@@ -113,6 +113,8 @@ func (s *Service) begin(ctx context.Context, c directory.Confirmation, t Terms) 
 		audit.Note(ctx, "AccessKeyId", result.AccessKey)
 	} else if c.Unclear != "" && s3.Classify(err).Code == s3.AccessDenied {
 		err = s3.E(s3.AccessDenied, unclearMessage(c))
+	} else if s3.Classify(err).Code == s3.ReadOnlySite {
+		err = s3.E(s3.ReadOnlySite, "This site is a read-only standby. Sign on at the primary site: its credentials and access keys work here too.")
 	}
 	return result, err
 }

@@ -64,6 +64,7 @@ func TestPages(t *testing.T) {
 		r.await("ashlar status", "^HEALTHY", passing)
 		for page := range strings.SplitSeq(*only, ",") {
 			if page == "tasks/undelete.md" {
+				r.await("ashlar status --json", `"feature_level": ?5`, "")
 				deleteByMistake()
 			}
 			r.showPage(page)
