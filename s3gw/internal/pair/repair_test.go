@@ -153,6 +153,9 @@ func TestPromotionDestroysNothingUnasked(t *testing.T) {
 					} else if waiting, err := west.any().Promote(ctx, force); waiting != "" || err != nil {
 						t.Fatal(waiting, err)
 					}
+					if choice == replication.DeletionsApply && !force && west.status().Activity != "" {
+						t.Error("the sites are compared, although no version has come back")
+					}
 					w.cut.Store(false)
 					w.sync()
 					time.Sleep(2 * time.Minute)
@@ -171,4 +174,22 @@ func TestPromotionDestroysNothingUnasked(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestFullStandbyIsPromoted(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, east, west *site) {
+		w.must(errors.Join(east.createBucket("bucket", ""), east.any().store.SetQuota(t.Context(), "bucket", store.Quota{Objects: 10})))
+		w.pair(time.Hour)
+		for _, key := range []string{"a", "b", "c"} {
+			east.put("bucket", key, "x")
+		}
+		w.must(east.any().store.SetQuota(t.Context(), "bucket", store.Quota{Objects: 1})) // less than it has
+		w.sync()
+		east.remove("bucket", "a", "")
+		w.sync()
+		west.rows.full.Store(true)
+		w.cut.Store(true)
+		west.promoteWith(true, replication.DeletionsKeep)
+		west.has("bucket", "a", "x")
+	})
 }

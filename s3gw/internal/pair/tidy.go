@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/meta"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/store"
 )
@@ -124,6 +125,7 @@ func (s *Service) endStandby(ctx context.Context) error {
 	if err := s.setGates(ctx, st); err != nil { // ends the former primary's session
 		return err
 	}
+	ctx = meta.WithRemoval(ctx) // a cluster that is full must still change its role
 	unchanged := func(now *state) error {
 		if now.Step != st.Step {
 			return errOtherTerm
@@ -142,11 +144,14 @@ func (s *Service) endStandby(ctx context.Context) error {
 			if err := s.objects.Purge(ctx, st.Step, e.Entry, true); !errors.Is(err, store.ErrLocked) {
 				return err
 			}
-		} else if st.Ending != handed { // the rebase after its return finds them
-			return s.objects.Purge(ctx, st.Step, e.Entry, false)
 		}
-		if err := rescan(); err != nil {
+		switch stays, err := s.objects.Doomed(ctx, e.Entry); {
+		case err != nil && !errors.Is(err, store.ErrNoSuchBucket):
 			return err
+		case stays && st.Ending == handed: // otherwise the rebase after its return finds them
+			if err := rescan(); err != nil {
+				return err
+			}
 		}
 		return s.objects.Purge(ctx, st.Step, e.Entry, false)
 	})

@@ -98,7 +98,7 @@ func (c *Command) Promote(ctx context.Context, force bool, deletions string, tim
 		case status.Role == replication.RolePrimary && status.Forced:
 			return c.say("This site is the primary. %s.\nKeep clients away from %s until it says that it is the standby.", missing(status), status.Peer)
 		case status.Role == replication.RolePrimary && status.Activity != "":
-			return c.say("This site is the primary. Point the clients here. What only %s has accepted is still on its way.", status.Peer)
+			return c.say("This site is the primary. Point the clients here. Changes from and to %s are still on their way.", status.Peer)
 		case status.Role == replication.RolePrimary:
 			return c.say("This site is the primary, and %s is the standby. Point the clients here.", status.Peer)
 		case time.Since(began) >= timeout:
