@@ -140,8 +140,9 @@
 // Both sites run the real service of s3gw/internal/pair, for 20 seconds after each event. The cluster begins
 // as the standby in two thirds of the seeds. Clients write to mirrored buckets at the primary, and create and
 // delete one. Their partitions split, responses between the sites are lost, some content is staged, and the
-// operator switches over. If a primary has gone back in time, the operator promotes the other site. The other
-// clients' bucket is not mirrored, and there are no administrators.
+// operator switches over and runs "ashlar site verify --repair". That must bring back every lost version that the
+// other site has. If a primary has gone back in time, the operator promotes the other site. The other clients'
+// bucket is not mirrored, and there are no administrators.
 //
 // The checker accepts each of these, in the case that follows it:
 //
@@ -241,8 +242,8 @@
 //   - "the bucket's settings may be lost": A loss reaches back to the creation of the bucket.
 //   - "the cluster repeats the numbers of audit records": It cannot know that it has gone back, and the run
 //     has administrators.
-//   - "a former primary has lost versions that it has not sent": It cannot finish its return, and must be
-//     installed again.
+//   - "a standby has lost versions that the primary lacks": It was the primary and had not sent them, or a
+//     snapshot has brought them back. Nobody can delete them there.
 //   - "clients have seen two histories": The disks with a newer journal have returned, and the checker has
 //     tested what became of their objects.
 //

@@ -23,7 +23,7 @@ const (
 	unboundedLoss StopReason = "a recovery reports a loss without a bound"
 	settingsLost  StopReason = "the bucket's settings may be lost"
 	numbersRepeat StopReason = "the cluster repeats the numbers of audit records"
-	cannotReturn  StopReason = "a former primary has lost versions that it has not sent"
+	cannotReturn  StopReason = "a standby has lost versions that the primary lacks"
 	twoHistories  StopReason = "clients have seen two histories"
 )
 

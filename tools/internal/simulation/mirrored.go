@@ -27,6 +27,7 @@ const (
 	plainBucket, versionedBucket = "mirrored", "mirrored-versions"
 	// passingBucket is created and deleted. The standby may keep a copy under a longer name.
 	passingBucket = "mirrored-passing"
+	passingKey    = "passing"
 	mirroredKeys  = 4
 	// uploadKey is the only key that clients write in parts.
 	uploadKey   = "m0"
@@ -265,11 +266,10 @@ func (w *world) tagMirrored(r *rand.Rand, at *site, s *subject) error {
 func (w *world) stepPassing(r *rand.Rand, at *site) error {
 	ctx, cancel := w.requestContext()
 	defer cancel()
-	const key = "passing"
 	err := at.CreateBucket(ctx, account, passingBucket, "")
 	if err == nil {
-		_, err = w.putMirrored(ctx, r, at, passingBucket, key, someContent(r))
-	} else if _, err = at.DeleteObject(ctx, passingBucket, key, "", account, store.Conditions{}); err == nil {
+		_, err = w.putMirrored(ctx, r, at, passingBucket, passingKey, someContent(r))
+	} else if _, err = at.DeleteObject(ctx, passingBucket, passingKey, "", account, store.Conditions{}); err == nil {
 		err = at.DeleteBucket(ctx, passingBucket)
 		w.change(func() { w.count("deletion of a mirrored bucket", err) })
 	}
@@ -463,52 +463,71 @@ func (w *world) rereadMirrored() {
 	}
 }
 
-// deleteLostMirrored deletes a key that the status calls unreadable, if it is in a mirrored bucket.
-func (w *world) deleteLostMirrored(object string) {
-	name, key, _ := strings.Cut(object, "/")
-	if w.sites == nil || name == bucket {
+// repairMirrored has the site in memory send what the status calls unreadable. Only a primary may
+// have lost something for good, or the copy of a deleted bucket. The operator deletes that.
+func (w *world) repairMirrored() {
+	lost := slices.DeleteFunc(slices.Clone(w.status.UnreadableObjects), func(name string) bool { return strings.HasPrefix(name, bucket+"/") })
+	p := w.sites
+	if p == nil || len(lost) == 0 {
 		return
 	}
 	w.wakeSites()
 	w.restorePrimary()
-	ctx, cancel := w.requestContext()
-	defer cancel()
+	repaired := w.repairFrom(p.memory) == nil
 	_ = w.eachMirroredUpload(func(ctx context.Context, name string, up store.Upload) error {
+		if !slices.Contains(lost, name+"/"+up.Key) {
+			return nil
+		}
 		return w.s3.AbortUpload(ctx, name, up.Key, up.ID)
 	}) // the next round tries again
-	at := w.sites.cluster
-	if !strings.HasPrefix(name, passingBucket+"-") {
-		at = w.writablePrimary()
+	isPrimary := w.role(p.cluster, replication.RolePrimary) != nil
+	for _, object := range lost {
+		if name, key, _ := strings.Cut(object, "/"); repaired && isPrimary && !strings.HasPrefix(name, passingBucket+"-") {
+			w.deleteUnreadable(name, key)
+		}
 	}
-	if at == nil {
-		w.giveUpReturn()
+	ctx, cancel := w.requestContext()
+	defer cancel()
+	buckets, _ := w.mirroredBuckets(ctx, p.cluster) // the same
+	for _, b := range buckets {
+		if strings.HasPrefix(b.Name, passingBucket+"-") { // the status may have its former name
+			w.deleteUnreadable(b.Name, passingKey)
+		}
+	}
+	if time.Since(w.disturbed) < catchUpMax {
 		return
 	}
-	page, _ := at.ListVersions(ctx, store.VersionsRequest{Bucket: name, Prefix: key, Max: store.ListMax}) // the same
+	// Nobody can delete a version at a standby.
+	if status := w.role(p.cluster, replication.RoleStandby); status != nil && (p.unnoticed || strings.Contains(status.Activity, "former primary")) {
+		w.note("ashlar site status: %+v", *status)
+		w.change(func() { w.stopChecking(cannotReturn) })
+	}
+}
+
+// deleteUnreadable deletes the versions of a key that the cluster cannot read.
+func (w *world) deleteUnreadable(name, key string) {
+	ctx, cancel := w.requestContext()
+	defer cancel()
+	at := w.sites.cluster
+	page, _ := at.ListVersions(ctx, store.VersionsRequest{Bucket: name, Prefix: key, Max: store.ListMax}) // the next round tries again
 	for _, v := range page.Objects {
-		if name == versionedBucket {
-			_ = w.deleteMirrored(at, name, key, v.Version) // the same
+		if _, _, err := w.readSubject(at, &subject{bucket: name, key: key, version: v.Version}); err == nil {
 			continue
+		}
+		version := v.Version
+		if name != versionedBucket {
+			version = ""
 		}
 		remove := func(ctx context.Context) (string, error) {
 			_, err := at.DeleteObject(ctx, name, key, v.Version, account, store.Conditions{})
 			return "", err
 		}
-		if name == plainBucket {
-			_ = w.changeSubject(at, name, key, "", absent, remove) // the same
+		var err error
+		if key == passingKey {
+			_, err = remove(ctx)
 		} else {
-			_, _ = remove(ctx) // the same
+			err = w.changeSubject(at, name, key, version, absent, remove)
 		}
-	}
-	w.note("%s is lost, and deleted at the %s", object, at.name)
-}
-
-// giveUpReturn ends the run if the cluster cannot give the primary a version, because that is lost.
-// Nobody can delete it there, so the status tells the operator to install the site again.
-func (w *world) giveUpReturn() {
-	status := w.role(w.sites.cluster, replication.RoleStandby)
-	if status != nil && strings.Contains(status.Activity, "former primary") && time.Since(w.disturbed) > searchLag {
-		w.note("ashlar site status: %s", status.Problem)
-		w.change(func() { w.stopChecking(cannotReturn) })
+		w.note("%s/%s is lost, and is deleted: %v", name, key, cmp.Or[any](err, "done"))
 	}
 }

@@ -180,6 +180,7 @@ func (w *world) operate() {
 		w.recoverShards()
 	}
 	w.deleteLost()
+	w.repairMirrored()
 	if kept := w.operator.Map().Restore; !kept.Created.IsZero() && w.status.Verdict == health.Healthy {
 		_ = w.operator.Release(w.ctx, kept.Backup) // the next round tries again
 	}
@@ -228,7 +229,6 @@ func (w *world) enlarge() {
 // becoming healthy.
 func (w *world) deleteLost() {
 	for _, name := range w.status.UnreadableObjects {
-		w.deleteLostMirrored(name)
 		key := strings.TrimPrefix(name, bucket+"/")
 		w.mu.Lock()
 		_, lost := w.readable()

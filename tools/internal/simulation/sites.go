@@ -90,7 +90,7 @@ func (w *world) startSites(seed uint64) {
 		w.join(p, p.cluster, config, g.rows, g.ring)
 	}
 	w.startMemorySite(p)
-	primary, keepDeleted := oneOf(p.rand, p.memory, p.memory, p.cluster), time.Duration(0)
+	primary, keepDeleted := oneOf(p.rand, p.memory, p.memory, p.cluster), oneOf(p.rand, 0, 0, 10*time.Second)
 	w.change(func() { w.sites = p })
 	w.insist(Mirrored, "ashlar site add", func() error {
 		w.disturb()
@@ -262,7 +262,7 @@ func (w *world) sitesBefore(e Event) {
 	if e.Kind == "split-partition" || p.rand.IntN(6) == 0 {
 		w.splitMirrored(choice{e, rand.New(rand.NewPCG(p.rand.Uint64(), 0))})
 	}
-	switches := p.rand.IntN(5) == 0
+	switches, repairs := p.rand.IntN(5) == 0, p.rand.IntN(4) == 0
 	w.clients.Go(func() {
 		w.restorePrimary()
 		w.changeMirrored(r, 4)
@@ -273,6 +273,9 @@ func (w *world) sitesBefore(e Event) {
 			_ = ashlar.Sleep(w.ctx, time.Duration(r.Int64N(int64(2*eventPace))))
 			w.checkStandby()
 			w.changeMirrored(r, 2)
+		}
+		if repairs {
+			_ = w.repairFrom(oneOf(r, p.memory, p.memory, p.cluster)) // it may fail
 		}
 	})
 	most, calls := oneOf(p.rand, 0, eventPace, eventPace), oneOf[int64](p.rand, 1, 2, 2, 3)
@@ -321,9 +324,12 @@ func (w *world) inRole(role string) (*site, *replication.SiteStatus) {
 func (w *world) promote(s *site) error {
 	ctx, cancel := w.requestContext()
 	defer cancel()
-	waiting, err := s.service.Promote(ctx, false)
-	if err == nil && waiting != "" {
-		err = errors.New(waiting)
+	err := s.service.DecideDeletions(ctx, replication.DeletionsApply)
+	if err == nil {
+		var waiting string
+		if waiting, err = s.service.Promote(ctx, false); err == nil && waiting != "" {
+			err = errors.New(waiting)
+		}
 	}
 	w.note("ashlar site promote at the %s: %v", s.name, cmp.Or[any](err, "done"))
 	w.change(func() { w.count("promotion of the "+s.name, err) })
@@ -336,6 +342,23 @@ func (w *world) switchOver() error {
 		return errors.New("there is no standby")
 	}
 	return w.promote(s)
+}
+
+// repairFrom runs `ashlar site verify --repair`. That replaces whatever the other site cannot read just then.
+func (w *world) repairFrom(s *site) error {
+	p := w.sites
+	w.change(func() { p.changes, p.writing = p.changes+1, p.writing+1; w.unprotect("") })
+	ctx, cancel := context.WithTimeout(w.ctx, time.Minute)
+	defer cancel()
+	err := s.service.Repair(ctx, func(line replication.SiteLine) error {
+		if d := line.Difference; d != nil && d.Type == replication.Repaired {
+			w.note("the %s has sent %s again", s.name, d.Subject)
+			w.change(func() { w.count("repair of a version at the "+p.other(s).name, nil) })
+		}
+		return nil
+	})
+	w.change(func() { p.changes, p.writing = p.changes+1, p.writing-1; w.count("verification of the sites", err) })
+	return err
 }
 
 // restorePrimary does what the status asks for after a primary has gone back in time.
@@ -370,6 +393,9 @@ func (w *world) awaitSites(holds func() error) {
 	for began := time.Now(); !w.over(); {
 		w.wakeSites()
 		w.restorePrimary()
+		if s, status := w.inRole(replication.RolePrimary); s != nil && strings.Contains(status.Problem, "--repair") {
+			_ = w.repairFrom(s) // the next round tries again
+		}
 		err := w.watch(holds())
 		if err == nil {
 			return
