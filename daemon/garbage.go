@@ -71,11 +71,8 @@ func (h *Host) mayFree(ctx context.Context, bucket ashlar.BucketID, key string) 
 	if err != nil {
 		return err
 	}
-	// The other signs of a restore take seconds to arrive, so the disks are always asked.
-	if !h.suspectsRestore() && !lacksPieces(ctx, h.place.Map(), h.registry.Pieces, bucket, key, extents) {
-		return nil
-	}
-	if !readable(ctx, h.place.Map(), h.registry.Pieces, bucket, key, extents) {
+	suspected := h.suspectsRestore()
+	if !survives(ctx, h.place.Map(), h.registry.Pieces, bucket, key, extents, suspected) {
 		return kept
 	}
 	return nil

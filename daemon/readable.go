@@ -3,9 +3,11 @@ package daemon
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/internal/loop"
 	"ashlar/daemon/internal/peer"
 	"ashlar/daemon/locate"
 	"ashlar/daemon/wire"
@@ -23,22 +25,31 @@ const (
 	verifyBytes   = ashlar.MiB
 )
 
-// pieceLookup finds out whether stripes are readable. A piece counts only if a disk confirms it at its
+// pieceLookup finds out whether stripes are readable. A piece counts if a disk confirms it at its
 // position, or at the previous one during a move.
 type pieceLookup struct {
 	m    *topology.Map
 	dial peer.Dial
+	// handoffs says that a piece on any other disk counts too.
+	handoffs bool
 	// silent has the disks that did not respond. They are not asked again.
 	silent []ashlar.DiskID
 	buffer []byte
 }
 
-// readable reports whether every stripe of the extents has enough pieces now.
-func readable(ctx context.Context, m *topology.Map, dial peer.Dial, bucket ashlar.BucketID, key string, extents []ashlar.Extent) bool {
+// survives reports whether the extents need none of their key's garbage. The other signs of a restore take
+// seconds to arrive, so the disks are asked even if none is suspected. Handoff disks count then: their
+// pieces cannot move to a full disk before garbage is freed there.
+func survives(ctx context.Context, m *topology.Map, dial peer.Dial, bucket ashlar.BucketID, key string, extents []ashlar.Extent, suspected bool) bool {
 	if !m.Formed() {
 		return false
 	}
-	l := pieceLookup{m: m, dial: dial}
+	l := pieceLookup{m: m, dial: dial, handoffs: !suspected}
+	return !suspected && !l.lacksPieces(ctx, bucket, key, extents) || l.readable(ctx, bucket, key, extents)
+}
+
+// readable reports whether every stripe of the extents has enough pieces now.
+func (l *pieceLookup) readable(ctx context.Context, bucket ashlar.BucketID, key string, extents []ashlar.Extent) bool {
 	var batch []ashlar.Stripe
 	for _, x := range extents {
 		for s := range x.Stripes(bucket, key, 0, x.Bytes) {
@@ -57,11 +68,8 @@ func readable(ctx context.Context, m *topology.Map, dial peer.Dial, bucket ashla
 // lacksPieces reports whether the indexes show what a restore leaves behind: a stripe of the extents with
 // too few pieces, or without one that an online disk should have. It runs before every delete of garbage,
 // so it reads no piece, and looks up only a sample of a large key.
-func lacksPieces(ctx context.Context, m *topology.Map, dial peer.Dial, bucket ashlar.BucketID, key string, extents []ashlar.Extent) bool {
-	if !m.Formed() {
-		return true
-	}
-	l, stripes := pieceLookup{m: m, dial: dial}, sampleStripes(bucket, key, extents)
+func (l *pieceLookup) lacksPieces(ctx context.Context, bucket ashlar.BucketID, key string, extents []ashlar.Extent) bool {
+	stripes := sampleStripes(bucket, key, extents)
 	holders := l.find(ctx, stripes)
 	for _, s := range stripes {
 		found := 0
@@ -155,7 +163,43 @@ func (l *pieceLookup) find(ctx context.Context, stripes []ashlar.Stripe) map[wir
 		}
 	})
 	l.silent = append(l.silent, silent...)
+	if l.handoffs {
+		l.findHandoffs(ctx, stripes, holders)
+	}
 	return holders
+}
+
+// findHandoffs asks all online disks for the pieces that their own disks lack, and adds them to holders.
+func (l *pieceLookup) findHandoffs(ctx context.Context, stripes []ashlar.Stripe, holders map[wire.PieceID][]topology.Seat) {
+	var ids []wire.PieceID
+	for _, s := range stripes {
+		for i := range s.Code.Pieces() {
+			if id := (wire.PieceID{Stripe: s.ID, Index: uint8(i)}); len(holders[id]) == 0 && l.askedEverywhere(s.ID, i) {
+				ids = append(ids, id)
+			}
+		}
+	}
+	if len(ids) == 0 {
+		return
+	}
+	var mu sync.Mutex
+	loop.Each(disksPerLookup, slices.All(l.m.Disks), func(n int, _ topology.Disk) {
+		at := locate.Disk(l.m, topology.DiskNum(n))
+		if !at.Live || slices.Contains(l.silent, at.Disk) {
+			return
+		}
+		has, err := peer.Has(ctx, l.dial, at, lookupTimeout, ids...)
+		if err != nil || len(has) != len(ids) {
+			return
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		for i, id := range ids {
+			if has[i] {
+				holders[id] = append(holders[id], at)
+			}
+		}
+	})
 }
 
 // verify reports whether k pieces of a stripe can be read.

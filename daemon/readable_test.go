@@ -91,7 +91,7 @@ func TestReadableCountsEachGoodPieceOnce(t *testing.T) {
 				hosts[i].damaged = affected
 			}
 			dial := func(id ashlar.HostID) (wire.Pieces, error) { return hosts[id], nil }
-			if got := readable(t.Context(), m, dial, bucket, "key", []ashlar.Extent{x}); got != c.want {
+			if got := survives(t.Context(), m, dial, bucket, "key", []ashlar.Extent{x}, true); got != c.want {
 				t.Errorf("%s, stripe %d: readable is %t", name, n, got)
 			}
 			if c.down == 0 && hosts[0].read > shelfPiece {
@@ -133,8 +133,37 @@ func TestOnlyAnUnexplainedGapIsASignOfARestore(t *testing.T) {
 			}
 			return hosts[id], nil
 		}
-		if got := lacksPieces(t.Context(), m, dial, bucket, "key", []ashlar.Extent{x}); got != c.want {
+		l := pieceLookup{m: m, dial: dial}
+		if got := l.lacksPieces(t.Context(), bucket, "key", []ashlar.Extent{x}); got != c.want {
 			t.Errorf("%s: lacksPieces is %t", name, got)
+		}
+		if slices.ContainsFunc(hosts, func(s *shelf) bool { return s.read > 0 }) {
+			t.Errorf("%s: a piece was read", name)
+		}
+	}
+}
+
+// A version that was written while disks were full must not keep the garbage that fills them.
+func TestPiecesOnHandoffDisksKeepNoGarbage(t *testing.T) {
+	code, bucket := ashlar.Code{K: 2, M: 1}, ashlar.BucketID{1}
+	x := ashlar.Extent{Write: 1, Bytes: 3 * 2 * shelfPiece, StripeBytes: 2 * shelfPiece, Large: code, Small: code}
+	affected := map[ashlar.StripeID]bool{x.Stripe(bucket, "key", 2).ID: true}
+	for name, c := range map[string]struct {
+		missing         []int // disks; the fourth is the handoff disk
+		suspected, want bool
+	}{
+		"one handed off":               {missing: []int{1}, want: true},
+		"all handed off":               {missing: []int{0, 1, 2}, want: true},
+		"all handed off, in a restore": {missing: []int{0, 1, 2}, suspected: true},
+		"on no disk":                   {missing: []int{0, 1, 2, 3}},
+	} {
+		hosts := []*shelf{{}, {}, {}, {}}
+		for _, i := range c.missing {
+			hosts[i].missing = affected
+		}
+		dial := func(id ashlar.HostID) (wire.Pieces, error) { return hosts[id], nil }
+		if got := survives(t.Context(), fourHosts(), dial, bucket, "key", []ashlar.Extent{x}, c.suspected); got != c.want {
+			t.Errorf("%s: survives is %t", name, got)
 		}
 		if slices.ContainsFunc(hosts, func(s *shelf) bool { return s.read > 0 }) {
 			t.Errorf("%s: a piece was read", name)
