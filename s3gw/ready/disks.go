@@ -50,18 +50,21 @@ func readable(m *topology.Map) bool {
 // filled has the older pieces on its former disk.
 func piecesOnline(m *topology.Map, g *topology.Group, positions int) (n int) {
 	for i, disk := range g.Disks[:min(positions, len(g.Disks))] {
-		if f := g.Fill(i); m.Live(disk) && (f == nil || !f.Gap && m.Live(f.From)) {
+		if f := g.Fill(i); holds(m, disk) && (f == nil || !f.Gap && holds(m, f.From)) {
 			n++
 		}
 	}
 	return n
 }
 
-// writable counts all disks, because each can be a handoff disk.
+// holds is false for a disk that was set back, until it is known what it lacks, as in the health status.
+func holds(m *topology.Map, n topology.DiskNum) bool { return m.Live(n) && m.Disks[n].Doubt == 0 }
+
+// writable counts all disks, because each can be a handoff disk, unless a drain has emptied it.
 func writable(m *topology.Map) bool {
-	online := 0
+	online, emptied := 0, m.Emptied()
 	for n := range m.Disks {
-		if m.Live(topology.DiskNum(n)) {
+		if disk := topology.DiskNum(n); m.Live(disk) && !emptied[disk] {
 			online++
 		}
 	}
