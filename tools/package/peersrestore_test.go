@@ -12,6 +12,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"ashlar"
+	"ashlar/diskmgr/blockdev/looptest"
 )
 
 // The placement directories of two containers go back in time, and no command is needed.
@@ -170,6 +173,28 @@ func TestPeersMoveToOtherNames(t *testing.T) {
 	p.prints(1, "status", "3 of 3 voting")
 	p.prints(1, "status", "did you mean versioning?")
 	p.verify(0)
+}
+
+// The member that is left has missed writes, and the journal on the others' devices has them.
+func TestPeersRecoverFromAStaleMember(t *testing.T) {
+	p := newPeers(t)
+	for i := range p.stores {
+		device, _ := looptest.Device(t, 3*ashlar.GiB, 512)
+		p.stores[i] = p.stores[i].with("ASHLAR_CAPACITY=")
+		p.stores[i].devices, p.stores[i].groups = []string{device}, []int{deviceGroup}
+	}
+	p.form()
+	p.signal(syscall.SIGTERM, 2)
+	p.underLoad(0, func() { p.succeeds(0, "bucket create later") })
+	p.prints(0, "status", "all metadata is on the data disks, lag 0.0 s")
+	p.signal(syscall.SIGTERM, 0, 1)
+	p.stores[0].volume, p.stores[1].volume = newVolume(t), newVolume(t)
+	p.start(0, 1, 2)
+	p.probes("run `ashlar container recover`", 0, 1)
+	p.once(2, "container recover", "from the journal")
+	p.ready(0, 1, 2)
+	p.once(2, "bucket list", "later")
+	p.verify(2)
 }
 
 // A single container restores a backup without another start, as a pod must.
