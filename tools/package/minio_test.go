@@ -143,9 +143,12 @@ func onMinIOsDrives(t *testing.T, bundle string) {
 	recovery := s.with(append(rootKey("minioadmin", "minioadmin"), "MINIO_VOLUMES=/mnt/d{1...3}")...)
 	recovery.command = strings.Fields("ashlar container recover --keyring /mnt/d3/keyring.copy")
 	recovery.run(t).exits(0, "start the container as usual")
+	copied := s.volumes["/mnt/d3"] + "/keyring.copy" // which cannot be written at this start
+	check(t, errors.Join(os.Remove(copied), os.Mkdir(copied, 0o700)))
 	c = s.run(t).healthy()
 	c.tls = &tls.Config{RootCAs: trusted, ServerName: "minio"}
 	contains(t, c.request("GET", "https://127.0.0.1:9443/photos/empty"), "200 ")
+	c.passes("bash", "-c", "[[ $(ashlar status) == *SECRET_FILE_PROBLEM*keyring.copy* ]]")
 }
 
 func writeCertificate(t *testing.T, dir string) *x509.CertPool {
