@@ -59,8 +59,9 @@ type subject struct {
 	bucket, key, version string
 	states               []*subjectState
 	busy                 bool
-	// gone is the deletion after which the standby was seen without it.
-	gone *subjectState
+	// gone is the deletion after which the standby goneAt was seen without it.
+	gone   *subjectState
+	goneAt *site
 }
 
 // subjectState is the effect of a request.
@@ -350,7 +351,7 @@ func (w *world) checkStandby() {
 	complete := status.CompleteUpTo
 	for _, s := range subjects {
 		w.mu.Lock()
-		gone, changes, idle := s.gone, p.changes, p.writing == 0
+		gone, goneAt, changes, idle := s.gone, s.goneAt, p.changes, p.writing == 0
 		w.mu.Unlock()
 		value, found, err := w.readSubject(at, s)
 		w.mu.Lock()
@@ -361,12 +362,12 @@ func (w *world) checkStandby() {
 		last, allowed := s.last(), s.since(complete)
 		settled := last.sure && last.answered.Before(complete)
 		switch delayed := slices.Contains(allowed, absent); {
-		case gone == last && value != absent:
+		case gone == last && goneAt == at && value != absent:
 			w.failLocked(Mirrored, "%v was deleted, and the %s has it again: %s", s, at.name, s.history(w.began))
 		case !slices.Contains(allowed, value) && !(delayed && slices.Contains(s.since(time.Time{}), value)):
 			w.failLocked(Mirrored, "the %s is complete up to %v, and %v is %q there: %s", at.name, complete.Sub(w.began), s, value, s.history(w.began))
 		case settled && value == absent:
-			s.gone = last
+			s.gone, s.goneAt = last, at
 		case settled && value == last.value && at == p.cluster && idle && changes == p.changes && w.rewrites == nil:
 			w.protectMirrored(s.bucket, found)
 		}
