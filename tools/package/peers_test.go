@@ -277,7 +277,7 @@ func TestPeersMoveAndGrow(t *testing.T) {
 	p.ready(0, 1, 2)
 	p.verify(0)
 
-	p.once(0, "backup create /data/state/three.bak", "")
+	p.succeeds(0, "backup create /data/state/three.bak") // a shard may still be electing its leader
 	p.underLoad(0, func() {
 		p.add(2)
 		p.start(3, 4)
