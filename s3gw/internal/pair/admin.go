@@ -274,7 +274,7 @@ func (s *Service) beginAlone(ctx context.Context, mayLack bool) error {
 				st.MissingSince = st.readableUpTo()
 			}
 			// The other site must then offer every difference, or the rebase would remove what was lost here.
-			st.Partial = st.Partial || st.Damaged
+			st.Partial, st.OnlyDamaged = st.Partial || st.Damaged, st.Damaged && !st.Partial
 		}
 		return nil
 	})

@@ -45,7 +45,8 @@ func (s *Service) merge(ctx context.Context, st *state, primary standing) error 
 	}
 	agree, older := st.Token.agrees(primary.Token), st.Token.older(primary.Token)
 	m := &merger{Service: s, st: st, gone: map[string]bool{}, all: !agree && !older || st.Scan != nil || primary.Partial}
-	m.how = gate.Merge{Term: st.Term.Number, Trusted: !st.Partial && (!older || primary.Partial), Known: primary.Horizon}
+	unfilled := primary.Partial && !primary.OnlyDamaged
+	m.how = gate.Merge{Term: st.Term.Number, Trusted: !st.Partial && (!older || unfilled), Known: primary.Horizon}
 	if m.absences = m.how.Trusted && !older; older {
 		m.skipBefore = primary.Horizon.Add(-clockMargin)
 	}

@@ -150,6 +150,8 @@ type standing struct {
 	Unavailable bool `json:",omitempty"`
 	// Damaged says that a verification has found a standby without something that it had received.
 	Damaged bool `json:",omitempty"`
+	// OnlyDamaged says that a primary is Partial for no other reason, so it has received every change.
+	OnlyDamaged bool `json:",omitempty"`
 	// Complete is the time up to which the standby has every change. Horizon is the latest that this
 	// site has known: it goes back only with the site's own rows.
 	Complete, Horizon time.Time `json:",omitzero"`

@@ -115,7 +115,7 @@ func (v *verification) reportRows(ctx context.Context, page []pairing) error {
 		}
 		found = append(found, d)
 	}
-	if err := v.logAll(ctx, again); err != nil {
+	if err := v.logAgain(ctx, again); err != nil {
 		return err
 	}
 	for _, d := range found {
@@ -124,6 +124,22 @@ func (v *verification) reportRows(ctx context.Context, page []pairing) error {
 		}
 	}
 	return nil
+}
+
+// logAgain logs subjects, unless the site has lost its role. What only a restored or former primary
+// has may have been deleted, and its merge would take the entries for new writes.
+func (v *verification) logAgain(ctx context.Context, page []pairing) error {
+	if len(page) == 0 {
+		return nil
+	}
+	now, _, err := v.contact(ctx)
+	if err != nil {
+		return err
+	}
+	if now.Role != primary || now.Term != v.st.Term {
+		return errors.New("the role of this site has changed: see `ashlar site status`, and run the command again at the primary")
+	}
+	return v.logAll(ctx, page)
 }
 
 func (v *verification) markDamaged(ctx context.Context) error {

@@ -1,0 +1,63 @@
+package pair
+
+import (
+	"errors"
+	"testing"
+
+	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/replication"
+)
+
+// A standby that has lost an object still has newer identities than a primary that was restored.
+func TestRestoredPrimaryRevivesNothingAtDamagedStandby(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, east, west *site) {
+		ctx := t.Context()
+		_, err := east.createUser("ann")
+		w.must(errors.Join(err, east.createBucket("bucket", "")))
+		east.put("bucket", "k", "content")
+		w.pair(0)
+		restore := east.snapshot()
+		w.must(east.any().users.PutInline(ctx, w.root, directory.User, "ann", "stop", directory.DenyAll))
+		w.sync()
+		west.lose("bucket", "k", "")
+		west.differences(true)
+		east.halt()
+		west.promote(true)
+		restore()
+		east.start()
+		w.sync()
+		for _, s := range w.sites {
+			if len(s.principal(directory.User, "ann").Inline) != 1 {
+				t.Errorf("the denial has ended at %s", s.name)
+			}
+		}
+	})
+}
+
+// What only a restored primary has was deleted, and not lost.
+func TestRepairAtRestoredPrimaryRevivesNothing(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, east, west *site) {
+		ctx := t.Context()
+		w.must(east.createBucket("bucket", ""))
+		east.put("bucket", "k", "deleted")
+		w.pair(0)
+		restore := east.snapshot()
+		east.remove("bucket", "k", "")
+		w.sync()
+		g := west.any()
+		st, err := g.read(ctx)
+		w.must(err)
+		w.must(g.sweep(ctx, st, gate.SortTombstone, gate.Pass{Writer: gate.Recovery}, forever)) // as it does an hour later
+		east.halt()
+		restore()
+		east.start()
+		err = east.any().Repair(ctx, func(replication.SiteLine) error { return nil })
+		west.promote(true)
+		w.sync()
+		if len(west.versions("bucket", "")) != 0 {
+			t.Error("the deleted version has come back")
+		}
+		wantError(t, err, "role")
+	})
+}
