@@ -103,6 +103,15 @@ func (m *Mirror) Merge(ctx context.Context, how gate.Merge, v *VersionState, wit
 		if err := ch.reportRival(ctx, how, a, witness); err != nil {
 			return err
 		}
+		// A site that was filled again has no tombstones from before. It had heard of this write, so
+		// the version was deleted, unless the clock of the site that went back in time is wrong.
+		if !how.Trusted && fromNS(a.row.ModifiedNs).Before(how.Known) {
+			c := ch.conflict(replication.ConflictDeletion, a.row.Version)
+			c.Current, c.Detail = conflictVersion(a.row, true), "only a restored site had this version, which was probably deleted since; it was kept"
+			if err := report(&ch.Txn, c); err != nil {
+				return err
+			}
+		}
 		result.Named = wasNull && !a.row.NullVersion
 		return ch.insert(ctx, a)
 	}

@@ -160,7 +160,7 @@ type Merge struct {
 	// Trusted says that the former primary has not gone back in time. Its state then counts where
 	// the primary has changed nothing since they last agreed.
 	Trusted bool
-	// Known is the time up to which the primary has heard of every bucket. One from before that it
-	// lacks was deleted.
+	// Known is the time up to which the primary has heard of every bucket and version. One from
+	// before that it lacks was deleted.
 	Known time.Time
 }

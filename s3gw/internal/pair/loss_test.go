@@ -172,3 +172,29 @@ func TestLeavingKeepsWhatIsDelayed(t *testing.T) {
 		})
 	}
 }
+
+// The restored site had not sent the version yet, and no site has its tombstone any more.
+func TestVersionThatARestoreRevivesIsReported(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, east, west *site) {
+		w.must(east.createBucket("bucket", ""))
+		w.pair(0)
+		w.cut.Store(true)
+		east.put("bucket", "k", "deleted")
+		restore := east.snapshot()
+		w.cut.Store(false)
+		east.remove("bucket", "k", "")
+		w.sync()
+		west.halt()
+		west.wipe()
+		west.start()
+		w.sync()
+		east.halt()
+		restore()
+		east.start()
+		west.promote(true)
+		w.sync()
+		if all := west.conflicts(); len(all) != 1 || all[0].Kind != replication.ConflictDeletion {
+			t.Errorf("the conflicts are %+v", all)
+		}
+	})
+}
