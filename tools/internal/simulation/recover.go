@@ -285,6 +285,12 @@ func (w *world) awaitCleanDisks() {
 		if garbage == "" && n > 0 {
 			return
 		}
+		// Orphans wait for a host that is out. It may have been too early to remove it until the cluster was healthy.
+		if n > garbageNaps && w.removeDead() != "" {
+			w.note("the dead hosts are removed")
+			w.pass(afterNap)
+			n = 0
+		}
 		if n > garbageNaps {
 			w.fail(Recovery, "days after the last fault, %s", garbage)
 			return
