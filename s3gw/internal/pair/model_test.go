@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"ashlar/placement/topology"
+	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store"
 )
@@ -528,8 +529,14 @@ func (h *history) observe() {
 		}
 		for _, c := range h.keys {
 			at, revoked := firm(c.revocations)
-			works := slices.ContainsFunc(*s.gateways.Load(), func(g *gateway) bool { return g.accepts(c.accessKey) })
+			accepts := func(g *gateway) bool { return g.accepts(c.accessKey) }
+			works := slices.ContainsFunc(*s.gateways.Load(), accepts)
 			cached := time.Since(status.CompleteUpTo) < 2*time.Second || time.Since(at) < 2*time.Second
+			// A merge gives the primary an old time of completeness, and the revocation just before.
+			if revoked && works && !c.rejectedAt[s] && status.Role == primary && at.Before(status.CompleteUpTo) && !cached {
+				time.Sleep(directory.CacheFor)
+				works = slices.ContainsFunc(*s.gateways.Load(), accepts)
+			}
 			switch {
 			case !revoked:
 			case works && (c.rejectedAt[s] || at.Before(status.CompleteUpTo) && !cached):
