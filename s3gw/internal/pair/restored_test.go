@@ -3,6 +3,7 @@ package pair
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/internal/gate"
@@ -59,5 +60,27 @@ func TestRepairAtRestoredPrimaryRevivesNothing(t *testing.T) {
 			t.Error("the deleted version has come back")
 		}
 		wantError(t, err, "role")
+	})
+}
+
+func TestDamageIsRememberedAfterFailback(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, east, west *site) {
+		w.must(east.createBucket("bucket", ""))
+		east.put("bucket", "k", "content")
+		w.pair(0)
+		west.lose("bucket", "k", "")
+		west.differences(true)
+		west.promote(true)
+		w.sync()
+		east.promote(false)
+		time.Sleep(time.Minute)
+		for _, s := range w.sites {
+			if status := s.status(); !status.CompleteUpTo.IsZero() || status.Problem != damagedProblem {
+				t.Errorf("%s says %+v", s.name, status)
+			}
+		}
+		east.repair()
+		w.sync()
+		west.has("bucket", "k", "content")
 	})
 }

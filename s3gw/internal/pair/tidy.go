@@ -184,7 +184,7 @@ func (s *Service) endStandby(ctx context.Context) error {
 			now.Role, now.action = none, "Remove"
 		}
 		now.Ending, now.Returning, now.Outdated, now.SendProblem = "", false, false, ""
-		now.ApplyDelayed, now.Damaged = false, false
+		now.ApplyDelayed = false // Damaged stays, and counts again after a failback
 		return unchanged(now)
 	})
 	return err
