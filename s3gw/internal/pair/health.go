@@ -17,8 +17,9 @@ const healthEvery = 10 * time.Second
 
 const (
 	repairAdvice       = "run `ashlar site verify --repair` at the primary"
-	unavailableProblem = "the standby's cluster is UNAVAILABLE: follow `ashlar status` there. If objects stay lost, " + repairAdvice
-	damagedProblem     = "the standby has lost data that it had received: " + repairAdvice
+	unavailableProblem = "the standby's cluster is UNAVAILABLE: follow `ashlar status` there. If objects stay lost, " + repairAdvice +
+		". If it is a former primary that has lost what it never sent, it cannot return: copy what you still need from it, and install it again, empty"
+	damagedProblem = "the standby has lost data that it had received: " + repairAdvice
 )
 
 // watchHealth keeps the state up to date with the health status, until ctx ends.
