@@ -84,6 +84,8 @@ type containerState struct {
 	// Hold is set while a running container waits for a restore. RestoredHosts have taken part in the last one.
 	Hold          *hold `json:"hold,omitempty"`
 	RestoredHosts int   `json:"restored_hosts,omitempty"`
+	// Resumed is when a pause ended without a restore, or zero.
+	Resumed time.Time `json:"resumed,omitzero"`
 	// QuorumAt has the members' previous DNS names, until the cluster runs under those of ASHLAR_PEERS.
 	QuorumAt []client.Member `json:"quorum_at,omitempty"`
 }
@@ -125,6 +127,9 @@ type container struct {
 	identity   *wire.Identity
 	standing   atomic.Pointer[standing]
 	orders     chan order
+
+	// lastAsked is the time of the start, or of the last request of a command; see containerpause.go.
+	lastAsked atomic.Pointer[time.Time]
 
 	// Only in a cluster:
 	authority   *pki.Authority

@@ -247,7 +247,7 @@ func (w *model) serving() *modelQuorum {
 	return nil
 }
 
-// tick lets the members follow the leader, and the client write.
+// tick lets the members follow the leader, the client write, and leases end.
 func (w *model) tick() {
 	id, q := w.leader()
 	for _, n := range w.nodes {
@@ -258,6 +258,11 @@ func (w *model) tick() {
 	}
 	if q := w.serving(); q != nil && w.running(gatewayService) > 0 {
 		q.writes++
+	}
+	for _, n := range w.nodes {
+		if n.c != nil {
+			w.mayOrder(n, n.c.endAbandonedPause)
+		}
 	}
 }
 
@@ -294,14 +299,20 @@ func (w *model) delay(r *rand.Rand, most time.Duration) time.Duration {
 }
 
 func (w *model) deliver(n *modelNode, path string, o *order, result *standing) error {
-	c := n.c
-	if c == nil {
+	if n.c == nil {
 		return errModelOffline
 	}
 	body, err := json.Marshal(o)
 	response := httptest.NewRecorder()
+	w.mayOrder(n, func() { n.c.serveOrders(response, httptest.NewRequest("POST", path, bytes.NewReader(body))) })
+	return errors.Join(err, json.Unmarshal(response.Body.Bytes(), result))
+}
+
+// mayOrder lets the container obey the order that f gives it, if any.
+func (w *model) mayOrder(n *modelNode, f func()) {
+	c := n.c
 	taken := len(c.orders) > 0
-	c.serveOrders(response, httptest.NewRequest("POST", path, bytes.NewReader(body)))
+	f()
 	if !taken && len(c.orders) > 0 {
 		stopping := w.delay(w.rand, time.Second)
 		w.tasks.Go(func() {
@@ -309,7 +320,6 @@ func (w *model) deliver(n *modelNode, path string, o *order, result *standing) e
 			w.locked(func() { w.obey(n, c, <-c.orders) })
 		})
 	}
-	return errors.Join(err, json.Unmarshal(response.Body.Bytes(), result))
 }
 
 // modelCommand is one run of a command. Each of its calls is a step.
@@ -346,7 +356,9 @@ func (c *modelCommand) step(peer string, f func() error) error {
 	if err := c.ctx.Err(); err != nil {
 		return err
 	}
-	time.Sleep(c.w.delay(c.rands[peer], 400*time.Millisecond))
+	var delay time.Duration
+	c.w.locked(func() { delay = c.w.delay(c.rands[peer], 400*time.Millisecond) })
+	time.Sleep(delay)
 	c.w.mu.Lock()
 	defer c.w.mu.Unlock()
 	err := f()

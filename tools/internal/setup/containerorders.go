@@ -26,7 +26,7 @@ import (
 // A pod cannot be run once with other arguments, and a variable that asks for a restore could stay
 // set. So `ashlar container restore` and `recover` run inside a container, and send orders to all:
 //
-//	pause     run no gateway until released, so that a backup has every acknowledged write
+//	pause     run no gateway while the command runs, so that a backup has every acknowledged write
 //	hold      run no service until released
 //	empty     set the member's directory aside, and run only a member of a new quorum
 //	release   run as usual
@@ -87,6 +87,8 @@ type standing struct {
 	Moved []uint64 `json:"moved,omitempty"`
 	// Contact is when it was last known to be online in its cluster, or zero.
 	Contact time.Time `json:"contact,omitzero"`
+	// Resumed is that of its record.
+	Resumed time.Time `json:"resumed,omitzero"`
 
 	peer string
 	err  error
@@ -95,7 +97,8 @@ type standing struct {
 // noteStanding publishes the record for the goroutines that serve the peers.
 func (c *container) noteStanding() {
 	state := c.record.Container
-	s := &standing{Process: rand.Text(), Cluster: c.record.Plan.ID, Member: c.memberHasState(), Contact: c.lastContact()}
+	s := &standing{Process: rand.Text(), Cluster: c.record.Plan.ID, Member: c.memberHasState(), Contact: c.lastContact(), Resumed: state.Resumed}
+	c.lastAsked.Store(new(time.Now()))
 	if state.Hold != nil {
 		s.Hold = new(*state.Hold)
 	}
@@ -125,15 +128,23 @@ func (c *container) serveOrders(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusForbidden)
 		return
 	}
+	c.lastAsked.Store(new(time.Now()))
 	now := c.standing.Load()
 	var o order
 	if r.URL.Path == orderPath && json.NewDecoder(io.LimitReader(r.Body, orderBytesMax)).Decode(&o) == nil && o.Process == now.Process {
-		select {
-		case c.orders <- o:
-		default:
-		}
+		c.take(o)
 	}
 	_ = json.NewEncoder(w).Encode(now) // the caller asks again
+}
+
+// take reports false if another order is waiting.
+func (c *container) take(o order) bool {
+	select {
+	case c.orders <- o:
+		return true
+	default:
+		return false
+	}
 }
 
 // serveCommands lets the commands inside a single container send it orders. It serves objects without that.
@@ -190,6 +201,7 @@ func (c *container) obey(ctx context.Context, o order) error {
 	switch held := state.Hold != nil; {
 	case o.Do == orderPause || o.Do == orderHold:
 		c.say("The services stop for the restore of a backup.")
+		state.Resumed = time.Time{}
 		begun := held && state.Hold.Begun
 		state.Hold = &hold{Restore: o.Restore, Peers: o.Peers, Disks: o.Disks, Undo: o.Undo, Paused: o.Do == orderPause && !begun, Begun: begun}
 	case o.Do == orderEmpty && held && !state.Hold.Paused:
@@ -202,6 +214,9 @@ func (c *container) obey(ctx context.Context, o order) error {
 		}
 		state.Hold.Emptied, state.QuorumAt, state.RestoredHosts = true, nil, len(state.Hold.Peers)
 	case o.Do == orderRelease && held:
+		if state.Hold.Paused {
+			state.Resumed = time.Now().UTC()
+		}
 		if state.Hold = nil; c.env.cluster == nil && c.memberHasState() {
 			if err := c.forbidNewQuorum(); err != nil {
 				return err
@@ -276,6 +291,7 @@ func (c *container) awaitRelease(ctx context.Context) (err error) {
 		}
 	}
 	return c.waitFor(ctx, func() error {
+		c.endAbandonedPause()
 		return errors.New("a backup is being restored. If `ashlar container restore` was interrupted, run it again in a container. " +
 			"If it has finished or is not wanted, run `ashlar container recover`")
 	})

@@ -101,7 +101,7 @@ func (s survey) canBackUp() bool {
 	if s.led() && s.status.Formed && s.status.Worst.NoMajority == 0 {
 		return true
 	}
-	return !s.begun() && slices.ContainsFunc(s.held, func(c standing) bool { return c.Hold.Undo })
+	return !s.begun() && (s.resuming() || slices.ContainsFunc(s.held, func(c standing) bool { return c.Hold.Undo }))
 }
 
 // survey asks the containers of an interrupted restore, or else those of the cluster map, or else
@@ -266,6 +266,7 @@ func (r *Running) restore(ctx context.Context, info backup.Info, steps RestoreSt
 	}
 	o := order{Restore: ashlar.NewID(), Peers: peers, Disks: found.disksInUse(), Undo: undo}
 	if undo {
+		defer r.renewPause(ctx, peers)()
 		if err := r.backUpPaused(ctx, all, o); err != nil {
 			return err
 		}

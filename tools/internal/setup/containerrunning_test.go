@@ -5,10 +5,12 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -41,7 +43,7 @@ func forSeeds(t *testing.T, f func(*testing.T, *model, *rand.Rand)) {
 // finishRestore repeats the command as its messages ask, once nothing interrupts it any more.
 func finishRestore(t *testing.T, w *model, info backup.Info) {
 	w.locked(func() { w.crashes = false })
-	time.Sleep(time.Minute)
+	time.Sleep(time.Minute + pauseLease) // a container may restart, and then end its pause
 	check(t, w.command(never).restore(info, RestoreSteps{}))
 	w.checkServes()
 	w.locked(func() {
@@ -66,6 +68,71 @@ func TestOrdersOfAKilledRestore(t *testing.T) {
 			}
 		}
 		finishRestore(t, w, w.info)
+		w.checkNothingLost(false)
+	})
+}
+
+func TestOrdersOfARestoreKilledInThePause(t *testing.T) {
+	forSeeds(t, func(t *testing.T, w *model, r *rand.Rand) {
+		c := w.command(never)
+		c.command = func(context.Context, ...string) error { c.kill(); return c.ctx.Err() }
+		if c.restore(w.info, RestoreSteps{}) == nil {
+			t.Fatal("the restore was not killed")
+		}
+		if r.IntN(2) == 0 {
+			time.Sleep(pauseLease)
+			w.checkServes()
+			return
+		}
+		// The operator repeats it at about the end of the lease.
+		time.Sleep(pauseLease - 6*time.Second + w.delay(r, 8*time.Second))
+		if w.command(never).restore(w.info, RestoreSteps{}) != nil {
+			finishRestore(t, w, w.info)
+		}
+		w.checkNothingLost(false)
+	})
+}
+
+func TestPausedContainerWatchesItsLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &container{orders: make(chan order, 1), run: run{out: io.Discard}}
+		c.record = &record{Container: &containerState{Hold: &hold{Paused: true}}}
+		began := time.Now()
+		c.lastAsked.Store(&began)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*pauseLease)
+		defer cancel()
+		go func() { _ = c.awaitRelease(ctx) }() // ends with ctx
+		if o := <-c.orders; o.Do != orderRelease || time.Since(began) < pauseLease {
+			t.Errorf("the order %q after %v", o.Do, time.Since(began))
+		}
+	})
+}
+
+// The backup outlasts the lease. With some seeds, the renewals do not reach one container.
+func TestOrdersAfterASlowBackup(t *testing.T) {
+	forSeeds(t, func(t *testing.T, w *model, r *rand.Rand) {
+		c, cutOff, peer := w.command(never), r.IntN(2) == 0, w.nodes[r.IntN(len(w.nodes))].peer
+		var unreachable atomic.Bool
+		call := c.call
+		c.call = func(ctx context.Context, to, path string, o *order, result *standing) error {
+			if to == peer && unreachable.Load() {
+				return errModelOffline
+			}
+			return call(ctx, to, path, o, result)
+		}
+		c.command = func(context.Context, ...string) error {
+			err := c.backUp()
+			unreachable.Store(cutOff)
+			time.Sleep(pauseLease + 10*time.Second)
+			unreachable.Store(false)
+			return err
+		}
+		if err := c.restore(w.info, RestoreSteps{}); (err != nil) != cutOff {
+			t.Errorf("cut off: %v; the restore returns %v", cutOff, err)
+		}
+		if cutOff {
+			finishRestore(t, w, w.info)
+		}
 		w.checkNothingLost(false)
 	})
 }

@@ -1,0 +1,48 @@
+package setup
+
+// A pause is a lease: the command renews it with every request, and a container that gets none
+// releases itself. That replaces its process, so the command's order to hold no longer applies to
+// it, and the restore cannot continue with a backup that lacks the writes since.
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"ashlar"
+)
+
+const (
+	pauseLease   = time.Minute
+	pauseRenewal = 5 * time.Second
+	// resumeTime bounds the start of the services after a pause.
+	resumeTime = 5 * time.Minute
+)
+
+// renewPause keeps the containers paused until stop is called.
+func (r *Running) renewPause(ctx context.Context, peers []string) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var all sync.WaitGroup
+	for _, peer := range peers {
+		all.Go(func() {
+			for ashlar.Sleep(ctx, pauseRenewal) == nil {
+				r.ask(ctx, peer, nil) // the next order finds a container whose lease has ended
+			}
+		})
+	}
+	return func() { cancel(); all.Wait() }
+}
+
+// endAbandonedPause releases a paused container whose lease has ended.
+func (c *container) endAbandonedPause() {
+	held := c.record.Container.Hold
+	if held != nil && held.Paused && time.Since(*c.lastAsked.Load()) > pauseLease && c.take(order{Do: orderRelease}) {
+		c.say("S3 starts again, because `ashlar container restore` was interrupted. It has changed nothing in this container.")
+	}
+}
+
+// resuming reports whether a pause has just ended, so that the store may be about to serve again.
+func (s survey) resuming() bool {
+	return slices.ContainsFunc(s.all, func(c standing) bool { return time.Since(c.Resumed) < resumeTime })
+}
