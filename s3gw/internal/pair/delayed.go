@@ -27,8 +27,14 @@ func (s *Service) DecideDeletions(ctx context.Context, choice string) error {
 		return refusal("--deletions is apply or keep, not %.40q.", choice)
 	}
 	st, err := s.paired(ctx)
-	if err != nil || st.Role != standby || st.Ending != "" {
+	if err != nil || st.Role != standby {
 		return err
+	}
+	if st.Ending != "" {
+		if st.ApplyDelayed && choice == replication.DeletionsKeep {
+			return refusal("A promotion with --deletions apply has already begun to delete. Repeat it with that choice to finish it.")
+		}
+		return nil
 	}
 	_, err = s.update(ctx, func(st *state) error {
 		if st.Role == standby && st.Ending == "" {

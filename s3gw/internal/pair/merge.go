@@ -30,6 +30,8 @@ type merger struct {
 	all, absences bool
 	// skipBefore: the primary has heard of what is older, and has the later state of it.
 	skipBefore time.Time
+	// damaged says that the primary has lost something, so a version that it lacks may not be deleted.
+	damaged bool
 
 	mu sync.Mutex
 	// failure is the first subject that could not be merged. The others are, but the site keeps returning.
@@ -45,6 +47,7 @@ func (s *Service) merge(ctx context.Context, st *state, primary standing) error 
 	}
 	agree, older := st.Token.agrees(primary.Token), st.Token.older(primary.Token)
 	m := &merger{Service: s, st: st, gone: map[string]bool{}, all: !agree && !older || st.Scan != nil || primary.Partial}
+	m.damaged = primary.Damaged || primary.OnlyDamaged
 	unfilled := primary.Partial && !primary.OnlyDamaged
 	m.how = gate.Merge{Term: st.Term.Number, Trusted: !st.Partial && (!older || unfilled), Known: primary.Horizon}
 	if m.absences = m.how.Trusted && !older; older {
@@ -111,7 +114,7 @@ func (m *merger) subjects(ctx context.Context, l gate.Lane, fn func(page []*entr
 			}
 			page, after = nil, next
 			for _, p := range pairings {
-				if p.differs() && (l == gate.Identities || m.offers(p)) {
+				if p.differs() && (l == gate.Identities || m.offers(l, p)) {
 					page = append(page, &entry{Entry: gate.Entry{Subject: p.item().Subject}})
 				}
 			}
@@ -125,11 +128,12 @@ func (m *merger) subjects(ctx context.Context, l gate.Lane, fn func(page []*entr
 
 // offers reports whether the primary must hear of a bucket or version on which the sites differ. If
 // only the primary has it, that is so if this site must have had it.
-func (m *merger) offers(p pairing) bool {
+func (m *merger) offers(l gate.Lane, p pairing) bool {
 	if p.here == nil {
 		return m.absences && p.there.Modified.Before(m.st.Horizon)
 	}
-	return !p.here.Modified.Before(m.skipBefore)
+	lastCopy := m.damaged && l == gate.Objects && p.there == nil
+	return lastCopy || !p.here.Modified.Before(m.skipBefore)
 }
 
 // mergeIdentities comes first, because of the revocations. Identities refer to each other, so

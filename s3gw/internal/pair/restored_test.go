@@ -84,3 +84,42 @@ func TestDamageIsRememberedAfterFailback(t *testing.T) {
 		west.has("bucket", "k", "content")
 	})
 }
+
+// The restored site has the last copy, and it is too old for an ordinary merge.
+func TestRestoredPrimaryReturnsWhatADamagedStandbyLost(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
+	inWorld(t, func(t *testing.T, w *world, east, west *site) {
+		w.must(east.createBucket("bucket", ""))
+		east.put("bucket", "oldest", "content")
+		w.pair(0)
+		restore := east.snapshot()
+		time.Sleep(2 * clockMargin)
+		east.put("bucket", "later", "content")
+		w.sync()
+		west.loseRow("oldest")
+		west.differences(true)
+		east.halt()
+		west.promote(true)
+		restore()
+		east.start()
+		w.sync()
+		for _, s := range w.sites {
+			s.has("bucket", "oldest", "content")
+		}
+	})
+}
+
+func TestKeepIsRejectedWhileAPromotionDeletes(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, _, west *site) {
+		w.pair(time.Hour)
+		ctx, g := t.Context(), west.any()
+		_, err := g.update(ctx, func(st *state) error {
+			st.Ending, st.ApplyDelayed = forced, true
+			return nil
+		})
+		w.must(err)
+		wantError(t, g.DecideDeletions(ctx, replication.DeletionsKeep), "already")
+	})
+}
