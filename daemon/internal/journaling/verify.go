@@ -110,15 +110,23 @@ func (s *session) startVerify(ctx context.Context) {
 			}
 			current := s.head.Map == cluster // else it may have been deleted meanwhile
 			if maps.lost && current && !s.mapping.busy && cluster.Stream.Session == s.id {
-				s.epoch, s.attempted = 0, nil
-				if cluster.Stream.Number == uint64(s.w.cfg.Maps().Epoch) {
-					s.attempted = cluster
-				}
+				s.writeMapAgain(s.w.cfg.Maps().Epoch)
 			}
 			v.confirmed, v.boots = !rows.short && !(maps.short && current), runs
 			v.ended(began, rows.open || maps.open || !v.confirmed)
 		}
 	})
+}
+
+// writeMapAgain makes a map due, because the session's last one is lost. A failed attempt at a later
+// epoch stays known: its pieces may be on the disks, so the next attempt must have the same bytes.
+func (s *session) writeMapAgain(current ashlar.Epoch) {
+	s.epoch = 0
+	if lost := s.head.Map; lost.Stream.Number == uint64(current) {
+		s.attempted = lost
+	} else if s.attempted != nil && s.attempted.Stream == lost.Stream {
+		s.attempted = nil // the head still names it, so it is not old yet
+	}
 }
 
 // ended schedules the next check.
