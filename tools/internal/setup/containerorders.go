@@ -224,7 +224,9 @@ func (c *container) obey(ctx context.Context, o order) error {
 		}
 	case o.Do == orderContinue && !held && c.env.cluster != nil:
 		// Another command may have rebuilt a member since this one looked, and that can be ahead by now.
-		if slices.ContainsFunc(c.askOthers(ctx, ""), func(s peerState) bool { return s.Member }) {
+		if rebuilt, err := c.anotherHasMember(ctx); err != nil {
+			return err
+		} else if rebuilt {
 			c.say("The placement quorum does not continue from this container, because another has a member again.")
 			return nil
 		}
@@ -234,6 +236,23 @@ func (c *container) obey(ctx context.Context, o order) error {
 		state.QuorumAt = nil
 	}
 	return c.save()
+}
+
+// anotherHasMember waits for the other members' containers, because a silent one may have a member too.
+func (c *container) anotherHasMember(ctx context.Context) (found bool, err error) {
+	err = c.waitFor(ctx, func() error {
+		others := c.askOthers(ctx, "")
+		if found = slices.ContainsFunc(others, func(s peerState) bool { return s.Member }); found {
+			return nil
+		}
+		for _, s := range others[:min(len(others), clusterMembers-1)] {
+			if s.err != nil {
+				return fmt.Errorf("%s may have a newer placement quorum, and does not respond: start it, with an empty volume if its own is lost (%v)", s.name, s.err)
+			}
+		}
+		return nil
+	})
+	return found, err
 }
 
 // setQuorumAside renames the member's directory, if there is one.

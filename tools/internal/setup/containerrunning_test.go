@@ -224,6 +224,24 @@ func TestLateOrderDoesNotSplitTheQuorum(t *testing.T) {
 	})
 }
 
+func TestASilentContainerMayHaveAMember(t *testing.T) {
+	for _, member := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c, back := &container{run: run{out: io.Discard}}, time.Now().Add(time.Minute)
+			c.askOthers = func(context.Context, string) []peerState {
+				second := peerState{Member: member}
+				if time.Now().Before(back) {
+					second = peerState{err: errModelOffline}
+				}
+				return []peerState{{}, second, {err: errModelOffline}} // the fourth container is no member
+			}
+			if found, err := c.anotherHasMember(t.Context()); err != nil || found != member || time.Now().Before(back) {
+				t.Errorf("found %v at %v before the response (%v), want %v", found, time.Until(back), err, member)
+			}
+		})
+	}
+}
+
 func TestRestoreThatCannotBeUndoneChangesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newModel(t, 1, "a", "b", "c", "d")
