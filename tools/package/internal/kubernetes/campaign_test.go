@@ -217,7 +217,7 @@ func (r *release) restartWhileDegraded(t *testing.T) {
 	old := r.pods(t, "ashlar")
 	run(t, "kubectl", "cordon", old["ashlar-0"].Spec.NodeName)
 	run(t, "kubectl", "delete", "--timeout=5m", "pod/ashlar-0")
-	run(t, "helm", "upgrade", "ashlar", chart, "--reuse-values", "--set=provision.buckets.logs.versioning=true,provision.users.app.buckets.logs=read")
+	run(t, "helm", "upgrade", "ashlar", r.dir+"/dist/ashlar-VERSION.tgz", "--reuse-values", "--set=provision.buckets.logs.versioning=true,provision.users.app.buckets.logs=read")
 	run(t, "kubectl", "wait", "--for=jsonpath={.metadata.deletionTimestamp}", "pod/ashlar-2")
 	time.Sleep(30 * time.Second) // longer than a pod takes to stop
 	if p := r.pods(t, "ashlar")["ashlar-2"]; p.Metadata.UID != old["ashlar-2"].Metadata.UID || !p.runs() {
