@@ -34,7 +34,8 @@
 // Both sites store a token: a number and a random id. The primary makes the next one only after the
 // standby has confirmed the last, so it cannot count past the standby alone, and ids never repeat.
 // A restore or recovery of the metadata, which the cluster map shows, sets the number to zero. If
-// the ids differ, the site with the lower number has gone back in time.
+// the ids differ, the site with the lower number has gone back in time. A recovery may add
+// rows long after that. When it has finished, the sites are compared again; a returning site waits for it.
 //
 //   - An older standby is rebased: the primary lists both sites, and logs what differs. A new standby
 //     is filled that way too. The scan also marks each bucket, so that its writes reach the gates.

@@ -20,6 +20,9 @@ import (
 // rejected beyond it.
 const clockMargin = 15 * time.Minute
 
+// errUnfinished keeps a site returning. As a standby it would never offer the rows that are added later.
+var errUnfinished = errors.New("a recovery of the former primary has objects to add: follow `ashlar status` there")
+
 // merger gives the primary what a returning site has.
 type merger struct {
 	*Service
@@ -45,6 +48,7 @@ func (s *Service) merge(ctx context.Context, st *state, primary standing) error 
 	if err := s.setGates(ctx, st); err != nil { // the log must not grow behind the merge
 		return err
 	}
+	unfinished := incarnationOf(s.rows.Map()).Unfinished // read first: rows may be added behind the merge
 	agree, older := st.Token.agrees(primary.Token), st.Token.older(primary.Token)
 	m := &merger{Service: s, st: st, gone: map[string]bool{}, all: !agree && !older || st.Scan != nil || primary.Partial}
 	m.damaged = primary.Damaged || primary.OnlyDamaged
@@ -60,6 +64,9 @@ func (s *Service) merge(ctx context.Context, st *state, primary standing) error 
 	}
 	if m.failure != nil {
 		return m.failure
+	}
+	if unfinished {
+		return errUnfinished
 	}
 	rep, err := s.ask(ctx, st, opMerged, request{})
 	if err != nil {

@@ -123,15 +123,22 @@ type incarnation struct {
 	Restore    ashlar.ID
 	Generation uint64
 	Epoch      ashlar.Epoch
+	// Unfinished says that the recovery has yet to add the rows of a shard's second history.
+	Unfinished bool `json:",omitempty"`
 }
 
 func incarnationOf(m *topology.Map) incarnation {
-	return incarnation{m.Cluster, m.Restore.Run, m.Generation, m.Epoch}
+	return incarnation{m.Cluster, m.Restore.Run, m.Generation, m.Epoch, !m.Restore.Unfinished.ID.IsZero()}
 }
 
 // follows is false for the map of a gateway that is behind.
 func (i incarnation) follows(was incarnation) bool {
 	return i.Cluster != was.Cluster || i.Generation > was.Generation || i.Restore != was.Restore && i.Epoch >= was.Epoch
+}
+
+// finishes reports whether a recovery has added its last rows since.
+func (i incarnation) finishes(was incarnation) bool {
+	return was.Unfinished && !i.Unfinished && i.Epoch > was.Epoch
 }
 
 // standing is the part of the state that the other site is told.
@@ -181,8 +188,8 @@ type state struct {
 	ApplyDelayed bool `json:",omitempty"`
 	// YieldUntil is when a primary that has paused for a switch-over gives that up.
 	YieldUntil time.Time `json:",omitzero"`
-	// Rebase is the number of the token with which the standby was last rebased. Scan is the position
-	// of the primary's scan, and nil after it.
+	// Rebase is the number of the token with which the standby was last rebased, or a higher one for
+	// a scan without that. Scan is the position of the primary's scan, and nil after it.
 	Rebase int64
 	Scan   []byte
 
@@ -223,6 +230,29 @@ func (st *state) stepDown() {
 	}
 	st.Role, st.Ending, st.YieldUntil, st.Returning, st.Outdated = standby, "", time.Time{}, true, true
 	st.Forced, st.MissingSince, st.SendProblem = false, time.Time{}, ""
+}
+
+// noteIncarnation reacts to a restore or recovery, and to the rows that a recovery has added afterwards.
+func (st *state) noteIncarnation(i incarnation, now time.Time) {
+	switch {
+	case i.follows(st.Incarnation):
+		st.forgetToken(now)
+	case !i.finishes(st.Incarnation), st.Ending != "": // the new primary notes it
+		return
+	case st.Role == primary: // it has lost nothing more, but the log does not name an added bucket
+		st.Rebase, st.Scan, st.Complete = max(st.Rebase+1, now.UnixMilli()), firstPosition, time.Time{}
+	case !st.Returning: // a returning site has waited for this, and is rebased after its merge
+		st.forgetToken(now)
+	}
+	st.Incarnation = i
+}
+
+// forgetToken makes the site the older one.
+func (st *state) forgetToken(now time.Time) {
+	st.Token, st.Horizon = token{ID: newID()}, time.Time{}
+	if st.step(now); st.Role == standby {
+		st.Complete, st.Partial, st.Outdated = time.Time{}, true, true
+	}
 }
 
 // rebase makes a primary compare both sites and send what differs. The standby will accept the new token.
@@ -286,11 +316,8 @@ func (s *Service) update(ctx context.Context, fn func(*state) error) (*state, er
 			return nil, ashlar.E("site", "", ashlar.Unavailable, errors.New("the cluster is not formed"))
 		}
 		st := new(*was)
-		if now := incarnationOf(m); st.paired() && now.follows(st.Incarnation) {
-			st.Incarnation, st.Token, st.Horizon = now, token{ID: newID()}, time.Time{}
-			if st.step(s.now()); st.Role == standby {
-				st.Complete, st.Partial, st.Outdated = time.Time{}, true, true
-			}
+		if st.paired() {
+			st.noteIncarnation(incarnationOf(m), s.now())
 		}
 		if err := fn(st); err != nil {
 			return nil, err
