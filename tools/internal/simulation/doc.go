@@ -149,7 +149,7 @@
 //   - A deleted version at the standby: until it was seen without it, and again after its recovery.
 //   - Either outcome of a change that the cluster had not sent: after its recovery. A new version must
 //     survive, unless the recovery's report allows its loss.
-//   - Sites that differ: after a snapshot of one of several shards may have lost changes that nobody names.
+//   - Sites that differ: after a snapshot of one of several shards, if the journal may lack its last changes too.
 //     Every version must still be readable, and no piece may be left over.
 //
 // # Excuses for requests

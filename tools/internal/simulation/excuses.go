@@ -66,8 +66,8 @@ func (w *world) excuseFor(s *snapshot) excuse {
 	atRisk := s.parts.has(partMetadata|partPlacement) && (spare < 0 || !w.connected())
 	gone, hidden := w.journalIsGone(s.taken), s.parts.has(partPlacement) && s.parts.has(partMetadata) && w.journalIsHidden(s)
 	w.shardAtRisk = w.shardAtRisk || atRisk
-	if w.sites != nil && atRisk && len(w.operator.Map().Shards) > 1 {
-		w.sites.unnoticed = true
+	if atRisk && (gone || hidden) {
+		w.sitesMayNotNotice()
 	}
 	w.mu.Unlock()
 	since := s.taken.Add(-health.JournalLagMax)
@@ -89,9 +89,13 @@ func (w *world) excuseFor(s *snapshot) excuse {
 	found, err := recovery.Examine(w.ctx, w.journal(), recovery.Options{FS: vfs.NewMem()})
 	if w.watch(err) != nil {
 		w.note("the journal cannot be read: %v", err)
+		w.change(w.sitesMayNotNotice)
 		return excuse{apply: func() { w.change(func() { w.rewind(since) }) }}
 	}
 	w.change(func() {
+		if slices.ContainsFunc(found.Shards, w.journalLags) {
+			w.sitesMayNotNotice()
+		}
 		if w.leavesNoWitness(s, found) {
 			w.noteLocked("nothing is left of the changes since the snapshot")
 			w.count("restore that leaves no witness", nil)

@@ -18,6 +18,7 @@ import (
 	"ashlar"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store"
+	"ashlar/tools/internal/recovery"
 )
 
 // Mirrored is the property of a pair of sites.
@@ -140,6 +141,19 @@ func (w *world) sitesMayForget(since time.Time) {
 			}
 		}
 	}
+}
+
+// sitesMayNotNotice is called if a shard goes back, and its journal may not show that. The caller holds mu.
+func (w *world) sitesMayNotNotice() {
+	if w.sites != nil && len(w.operator.Map().Shards) > 1 {
+		w.sites.unnoticed = true
+		w.count("restore that the pair may not notice", nil)
+	}
+}
+
+// journalLags reports whether a shard's journal may lack a committed change. The caller holds mu.
+func (w *world) journalLags(sh recovery.Shard) bool {
+	return !sh.Exact && (sh.Damaged || !sh.Until.After(w.model.committed[sh.Shard]))
 }
 
 // survivesMerge reports whether a state is a new version. Other changes of a returning site may become conflicts.
