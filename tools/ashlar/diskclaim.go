@@ -54,7 +54,7 @@ func claiming(cmd *cobra.Command, run func(*drives.Claim, []string) error) *cobr
 		if err := c.Config.Check(); err != nil {
 			return exit.With(exit.Usage, err)
 		}
-		c.Out, c.Progress = cmd.OutOrStdout(), progress(cmd)
+		c.Out, c.Progress = rewordingWriter{cmd.OutOrStdout()}, progress(cmd)
 		return run(&c, args)
 	}
 	return cmd
@@ -77,7 +77,7 @@ func diskGrowCommand() *cobra.Command {
 The daemon uses the new space from its next start. A disk cannot shrink.`,
 		Args: exactArgs(1, "a directory"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return exit.ByKind(drives.Grow(cmd.OutOrStdout(), args[0], capacity))
+			return exit.ByKind(drives.Grow(rewordingWriter{cmd.OutOrStdout()}, args[0], capacity))
 		},
 	}
 	cmd.Flags().Var(sizeFlag{&capacity}, "capacity", capacityUsage)

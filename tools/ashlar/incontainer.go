@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io"
 	"os"
 	"path/filepath"
 	"runtime/debug"
@@ -13,12 +14,25 @@ import (
 	"ashlar/tools/internal/setup"
 )
 
+// inContainer is a variable for tests.
+var inContainer = setup.InContainer
+
 // forThisMachine rewords advice about systemd in the container image.
 func forThisMachine(text string) string {
-	if setup.InContainer() {
+	if inContainer() {
 		return health.ForContainer(text)
 	}
 	return text
+}
+
+// rewordingWriter does that for the output of a package that writes each message in one call.
+type rewordingWriter struct{ out io.Writer }
+
+func (w rewordingWriter) Write(message []byte) (int, error) {
+	if _, err := io.WriteString(w.out, forThisMachine(string(message))); err != nil {
+		return 0, err
+	}
+	return len(message), nil
 }
 
 // rewordHelp does that for the help of a command and of those below it.

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"ashlar/diskmgr"
 	"ashlar/placement/health"
 )
 
@@ -48,6 +49,24 @@ func TestAdviceHasAWordingForContainers(t *testing.T) {
 	}
 	if found < 20 {
 		t.Errorf("found only %d strings", found)
+	}
+}
+
+func TestDiskGrowAdvisesForThisMachine(t *testing.T) {
+	defer func(was func() bool) { inContainer = was }(inContainer)
+	for container, want := range map[bool]string{false: "Next:  systemctl restart ashlar-daemon\n", true: "Next:  restart the container\n"} {
+		inContainer = func() bool { return container }
+		dir := t.TempDir()
+		if err := os.WriteFile(filepath.Join(dir, diskmgr.DiskFile), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		var out strings.Builder
+		cmd := diskGrowCommand()
+		cmd.SetOut(&out)
+		cmd.SetArgs([]string{dir, "--capacity=1GiB"})
+		if err := cmd.Execute(); err != nil || !strings.HasSuffix(out.String(), want) {
+			t.Errorf("got %q, %v; want %q", &out, err, want)
+		}
 	}
 }
 
