@@ -175,7 +175,12 @@ func onVolume(t *testing.T, s store) {
 	check(t, syscall.Kill(c.pid(), syscall.SIGKILL))
 	<-c.ended
 
-	s.with("ASHLAR_CAPACITY=1GiB").run(t).exits(3, "cannot shrink")
+	c = s.with("ASHLAR_CAPACITY=1GiB").run(t).healthy()
+	get(t, c.s3("ADMIN", rootSecret))
+	if !strings.Contains(c.log(), "cannot shrink") {
+		t.Error("no warning about the lower capacity")
+	}
+	c.stop()
 	s.with("ASHLAR_GATEWAY_CONFIG=regoin = 'x'").run(t).exits(2, "regoin")
 	s.with("ASHLAR_GATEWAY_CONFIG=keyring-file = '/x'").run(t).exits(2, "remove keyring-file")
 

@@ -251,7 +251,7 @@ func (c *container) checkStorage(ctx context.Context) error {
 	return c.growVolume(found)
 }
 
-// growVolume adds a disk file for a larger ASHLAR_CAPACITY.
+// growVolume adds a disk file for a larger ASHLAR_CAPACITY. One that cannot apply does not stop the store.
 func (c *container) growVolume(found []diskmgr.Found) error {
 	state := c.record.Container
 	more := c.env.capacity - state.FileBytes
@@ -259,11 +259,15 @@ func (c *container) growVolume(found []diskmgr.Found) error {
 	case state.Files == 0 && slices.ContainsFunc(found, func(f diskmgr.Found) bool { return diskmgr.InDirectory(f.Device.Path) }):
 		return c.growDirectories(found)
 	case state.Files == 0:
-		return c.checkNoCapacity()
+		if err := c.checkNoCapacity(); err != nil {
+			c.say("Warning: %v.", err)
+		}
+		return nil
 	case c.env.capacity == 0 || max(more, -more) < int64(state.Files)*ashlar.MiB: // each file is rounded
 		return nil
 	case more < 0:
-		return denied("ASHLAR_CAPACITY is less than the %s that this store has, and it cannot shrink", ashlar.FormatSize(state.FileBytes))
+		c.say("Warning: ASHLAR_CAPACITY is ignored: the store has %s, and cannot shrink. Correct or remove it.", ashlar.FormatSize(state.FileBytes))
+		return nil
 	}
 	next := diskFile(state.Files + 1)
 	if slices.ContainsFunc(found, func(f diskmgr.Found) bool { return f.Device.Path == next && f.State == diskmgr.Blank }) {

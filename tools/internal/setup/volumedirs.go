@@ -77,7 +77,7 @@ func (c *container) growDirectories(found []diskmgr.Found) error {
 		}
 		switch before, after, err := dir.Grow(c.env.capacity); {
 		case ashlar.Is(err, ashlar.Denied), ashlar.Is(err, ashlar.Invalid):
-			return fmt.Errorf("%w: correct ASHLAR_CAPACITY", err)
+			c.say("Warning: ASHLAR_CAPACITY is ignored: %v. Correct or remove it.", err)
 		case err != nil:
 			c.say("Warning: the disk in %s cannot grow: %v.", dir.Path, err)
 		case after > before:
