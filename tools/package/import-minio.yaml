@@ -12,7 +12,7 @@ spec:
   backoffLimit: 0
   template:
     metadata:
-      labels: {ashlar-client: "true"} # for the chart's networkPolicy
+      labels: {ashlar-client: "true"} # EDIT: the release's Service and "-client", for its networkPolicy
     spec:
       restartPolicy: Never
       automountServiceAccountToken: false
@@ -67,13 +67,13 @@ spec:
         - name: import
           image: localhost/ashlar # EDIT: that of the chart
           imagePullPolicy: IfNotPresent
-          args: [import, "http://127.0.0.1:9000", --iam, /tmp/old-iam-info.zip, --final]
+          args: [import, "http://127.0.0.1:9000", --iam, /tmp/old-iam-info.zip, --final, --verify]
           env:
             - {name: ASHLAR_SOURCE_ACCESS_KEY, valueFrom: *user}
             - {name: ASHLAR_SOURCE_SECRET_KEY, valueFrom: *password}
-            - {name: AWS_ENDPOINT_URL, value: "http://ashlar:9000"} # EDIT: the release's Service and Secret
-            - {name: ASHLAR_ACCESS_KEY, valueFrom: {secretKeyRef: {name: ashlar-auth, key: accessKey}}}
-            - {name: ASHLAR_SECRET_KEY, valueFrom: {secretKeyRef: {name: ashlar-auth, key: secretKey}}}
+            - {name: AWS_ENDPOINT_URL, value: "http://ashlar:9000"} # EDIT: the release's Service
+            - {name: ASHLAR_ACCESS_KEY, valueFrom: {secretKeyRef: {name: ashlar-auth, key: accessKey}}} # EDIT
+            - {name: ASHLAR_SECRET_KEY, valueFrom: {secretKeyRef: {name: ashlar-auth, key: secretKey}}} # EDIT
           securityContext: *restricted
           volumeMounts: [*work]
       volumes:

@@ -9,7 +9,7 @@ global: {}
 
 image:
   repository: localhost/ashlar
-  # Default: the chart's appVersion.
+  # Default: the chart's appVersion. Use quotes: without them, YAML turns 1.0 into 1.
   tag: ""
   # "sha256:..."; it takes precedence over the tag.
   digest: ""
@@ -33,6 +33,8 @@ persistence:
   # false is for tests: the objects are lost with the pods.
   enabled: true
   # A claim of your own, for replicas: 1. The pods of a cluster use existing claims named data-NAME-0 and so on.
+  # Never name MinIO's claim: Kubernetes changes the group and mode of its files before Ashlar can
+  # reject it. Helm recognises only the usual labels, and tools that only render recognise nothing.
   existingClaim: ""
   # To raise it, see "Expand the volumes" in kubernetes.md.
   size: 20Gi
@@ -40,7 +42,7 @@ persistence:
   # Prefer a class without replication of its own.
   storageClass: ""
   # Upper limit for the objects on a volume that does not enforce its size, such as a directory of
-  # the node. It can be raised.
+  # the node. It can be raised; a lower value is ignored with a warning.
   capacity: ""
 
 # Each pod's raw block volumes for objects. Count, size and class are fixed.
@@ -49,16 +51,20 @@ blockVolumes:
   size: 100Gi
   storageClass: ""
   # The group that owns block devices on the nodes, usually "disk". A pod's log names it if it is
-  # another. null adds no group.
+  # another. false adds no group; so does null, except in a parent chart.
   group: 6
 
 # Erasure code of a new store, such as "4+2". Default: by the number of pods and volumes.
 erasureCode: ""
 
 # Buckets, users, groups and policies, as in docs/tasks/provision.md. A change restarts the pods, and
-# each applies them when it starts. Helm checks the keys and the form of the values. What only the
-# store can reject, such as a policy, appears in `ashlar status` as PROVISION_FAILED.
-# The value goes into a ConfigMap, so name secrets with "secret-file".
+# each applies them when it starts. Helm rejects most mistakes, but reads no files, and only a policy's
+# outline. If a pod finds the value malformed, a new store exits with the reason in its log; one
+# with data keeps serving. That one shows PROVISION_FAILED in `ashlar status`, as any store does for
+# a step that fails.
+# The value goes into a ConfigMap, so name secrets with "secret-file". Helm requires a mount for files
+# below /secrets, and extraEnv for variables, unless a label or annotation of the pods contains
+# "inject", "vault" or "secret".
 provision: {}
 # Secrets that are mounted at /secrets/NAME, for "secret-file" in provision and in gatewayConfig.
 mountSecrets: []
@@ -140,7 +146,8 @@ spread:
   nodes: preferred
 
 # Unless you set a request or limit for them, a pod requests 500m of CPU, and the memory of
-# docs/start/sizing.md: 4Gi, plus 256Mi for each block volume beyond two. null requests nothing.
+# docs/start/sizing.md: 4Gi, plus 256Mi for each block volume beyond two.
+# false requests nothing; so does null, except in a parent chart.
 # Buffers, caches and the Go heap follow a memory limit. For a trial: {limits: {memory: 1Gi}}.
 resources: {}
 
@@ -185,6 +192,8 @@ extraVolumeMounts: []
 # These three are part of the pods' DNS names, and fixed. NAME is fullnameOverride, or else the
 # release's name followed by nameOverride, which defaults to "ashlar". If a parent chart has
 # several copies without either value, each has its alias there: name the copy that you add.
+# Disabled copies do not count, so name every copy that has a condition or tags. Otherwise the
+# retained ConfigMap NAME-owner reserves the name, and so the claims, for the first that was enabled.
 nameOverride: ""
 fullnameOverride: ""
 clusterDomain: cluster.local

@@ -37,3 +37,8 @@
 {{- if and (.Values.networkPolicy).from (ne (toString (.Values.networkPolicy).allowExternal) "false") }}
   {{- fail "networkPolicy.from restricts nothing unless networkPolicy.allowExternal is false" }}
 {{- end }}
+{{- /* Helm reads numbers as floats, which are exact below 2^53. It cannot tell 1.0 from 1. */}}
+{{- if and (kindIs "float64" .Values.image.tag) (ge (float64 .Values.image.tag) 9007199254740992.0) }}
+  {{- fail "image.tag is too long for a number: put it in quotes" }}
+{{- end }}
+{{- include "ashlar.provision" . }}

@@ -43,7 +43,7 @@ spec:
       {{- if .Values.openshift }}
       {{- $security = omit $security "runAsUser" "runAsGroup" "fsGroup" }}
       {{- end }}
-      {{- if and $disks (not (kindIs "invalid" .Values.blockVolumes.group)) }}
+      {{- if and $disks (not (has (kindOf .Values.blockVolumes.group) (list "invalid" "bool"))) }}
       {{- $_ := set $security "supplementalGroups" (append ($security.supplementalGroups | default list) .Values.blockVolumes.group) }}
       {{- end }}
       securityContext: {{- toYaml $security | nindent 8 }}

@@ -153,7 +153,8 @@ func TestValuesReachThePod(t *testing.T) {
 			"containers 0 resources requests": "{}", "containers 0 image": `"mirror.test/team/ashlar:0"`,
 			"securityContext": `{"fsGroupChangePolicy":"OnRootMismatch","runAsNonRoot":true,"seccompProfile":{"type":"RuntimeDefault"}}`,
 		},
-		"{resources: null}": {"containers 0 resources": "null"},
+		"{resources: null}":     {"containers 0 resources": "null"},
+		`{image: {tag: "1.0"}}`: {"containers 0 image": `"localhost/ashlar:1.0"`},
 	} {
 		manifests := parse(t, render(t, "--set=auth.existingSecret=a", "--values", write(t, t.TempDir()+"/values.yaml", values)))
 		for path, want := range want {

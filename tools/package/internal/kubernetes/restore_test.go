@@ -137,7 +137,7 @@ func (r *release) restoreBackup(t *testing.T) {
 func (r *release) wrongProvisionFile(t *testing.T) {
 	old := r.pods(t, "ashlar")
 	defer new(client).connect(t, r.address, "app-key", r.secret, true).work(t)()
-	run(t, "helm", "upgrade", "--reuse-values", "--set=provision.buckets.photos.policy-file=/secrets/missing.json", "ashlar", chart)
+	run(t, "helm", "upgrade", "--reuse-values", "--set=provision.buckets.photos.policy-file=/secrets/app/missing.json", "ashlar", chart)
 	r.await(t, "ashlar", 3, slices.Collect(maps.Values(old))...)
 	if status := inPod(t, "status"); !strings.Contains(status, "PROVISION_FAILED") || !strings.Contains(status, "missing.json") {
 		t.Errorf("the status does not name the mistake:\n%s", status)
