@@ -95,16 +95,15 @@ func onSites(serve func(*call, *pair.Service) error) func(*call) error {
 	}
 }
 
-func getSiteStatus(c *call, sites *pair.Service) error { return c.sendSiteStatus(sites, "") }
-
-func (c *call) sendSiteStatus(sites *pair.Service, activity string) error {
+func getSiteStatus(c *call, sites *pair.Service) error {
 	status, err := sites.Status(c.ctx)
 	if err != nil {
 		return err
 	}
-	if activity != "" {
-		status.Activity = activity
-	}
+	return c.sendSiteStatus(status)
+}
+
+func (c *call) sendSiteStatus(status *replication.SiteStatus) error {
 	doc, err := json.Marshal(status)
 	if err == nil {
 		c.sendDocument(http.StatusOK, "application/json", doc)
@@ -112,21 +111,38 @@ func (c *call) sendSiteStatus(sites *pair.Service, activity string) error {
 	return err
 }
 
+// siteDuration returns the value of a parameter, or absent if the request has none.
+func (c *call) siteDuration(name string, absent time.Duration) (time.Duration, error) {
+	text := c.query.Value(name)
+	if text == "" {
+		return absent, nil
+	}
+	d, err := time.ParseDuration(text)
+	if err != nil {
+		return 0, invalidArgument(name, text, "Want a duration such as 1h.")
+	}
+	return d, nil
+}
+
 func manageSites(c *call, sites *pair.Service) (err error) {
-	var waiting string
 	force := c.query.Value("force") == "true"
 	switch action := c.query.Value(replication.SiteSubresource); action {
 	case replication.SiteAdd:
-		text := c.query.Value("keep-deleted")
-		keep, bad := time.ParseDuration(text)
+		keep, bad := c.siteDuration("keep-deleted", pair.KeepDeletedAsIs)
 		if bad != nil {
-			return invalidArgument("keep-deleted", text, "Want a duration such as 1h.")
+			return bad
 		}
 		err = sites.Add(c.ctx, c.query.Value("target"), keep)
 	case replication.SitePromote:
-		if err = sites.DecideDeletions(c.ctx, c.query.Value("deletions")); err == nil {
-			waiting, err = sites.Promote(c.ctx, force)
+		wait, err := c.siteDuration("wait", 0)
+		if err != nil {
+			return err
 		}
+		status, err := sites.RunPromotion(c.ctx, pair.Promotion{Force: force, Deletions: c.query.Value("deletions"), Wait: wait})
+		if err != nil {
+			return err
+		}
+		return c.sendSiteStatus(status)
 	case replication.SiteRemove:
 		err = sites.Remove(c.ctx, force)
 	case replication.SiteChoose, replication.SiteDismiss:
@@ -137,7 +153,7 @@ func manageSites(c *call, sites *pair.Service) (err error) {
 	if err != nil {
 		return err
 	}
-	return c.sendSiteStatus(sites, waiting)
+	return getSiteStatus(c, sites)
 }
 
 func reportSites(c *call, sites *pair.Service) error {

@@ -20,8 +20,8 @@ const (
 
 // The actions of those routes, and their parameters.
 const (
-	SiteAdd       = "add"     // target, keep-deleted
-	SitePromote   = "promote" // force, deletions; repeat it until the role is primary
+	SiteAdd       = "add"     // target, keep-deleted (optional)
+	SitePromote   = "promote" // force, deletions, wait (optional); repeat it until the role is primary
 	SiteRemove    = "remove"
 	SiteChoose    = "choose"  // id
 	SiteDismiss   = "dismiss" // id
@@ -34,6 +34,9 @@ const (
 	DeletionsApply = "apply"
 	DeletionsKeep  = "keep"
 )
+
+// KeepDeletedDefault is how long a new standby keeps deleted versions, unless SiteAdd says otherwise.
+const KeepDeletedDefault = time.Hour
 
 // Repaired is the Type of a Difference that was sent again.
 const Repaired = "repaired"
@@ -118,6 +121,8 @@ type Conflict struct {
 	// Conditional says that a write had If-None-Match or If-Match, which held only at its own site.
 	Conditional bool   `json:"conditional,omitempty"`
 	Detail      string `json:"detail,omitempty"`
+	// Unseen says that the site which deleted the key may never have had Current, so no choice deletes that.
+	Unseen bool `json:"unseen,omitempty"`
 	// Withheld has the policies, memberships and grants of either site that are not in force, for people.
 	Withheld []string `json:"withheld,omitempty"`
 }

@@ -44,22 +44,33 @@ type MergeResult struct {
 }
 
 // Merge takes a version of a former primary, or its absence. It deletes nothing, except a null
-// version that a client has replaced knowingly, and it brings back nothing that was deleted here.
+// version that a client has overwritten knowingly, and it brings back nothing that was deleted here.
 // witness is nil until the result has named rivals. Errors: ErrNoSuchBucket.
 func (m *Mirror) Merge(ctx context.Context, how gate.Merge, v *VersionState, witness *Witness, content io.Reader) (result MergeResult, err error) {
 	pass := gate.Pass{Writer: gate.Returning}
 	if v.Row == nil {
-		return result, m.change(ctx, pass, v.Object, func(ch *change) error {
+		err = m.change(ctx, pass, v.Object, func(ch *change) error {
 			found, err := ch.subject(ctx, v.Version)
-			if err != nil {
+			switch {
+			case err != nil:
 				return err
-			}
-			if found.row == nil { // the former primary may be restored, and have it again
+			case found.row == nil: // the former primary may be restored, and have it again
 				ch.Puts = append(ch.Puts, v.Tombstone(ch.at))
 				return nil
+			case v.Version != VersionID{}:
+				return ch.reportDeletion(found.row)
+			case witness == nil: // it may have deleted another null version than this one
+				result.Rivals = []VersionID{VersionID(found.row.Version)}
+				return errIdle
+			case witness.dropped(found.row):
+				return ch.reportDeletion(found.row)
 			}
-			return ch.reportDeletion(found.row)
+			c := ch.conflict(replication.ConflictDeletion, found.row.Version)
+			c.Current, c.Unseen = conflictVersion(found.row, false), true
+			c.Detail = "the former primary deleted the key, but may never have had this version; it was kept"
+			return report(&ch.Txn, c)
 		})
+		return result, err
 	}
 	wasNull := v.Version == VersionID{}
 	merge := func(ch *change, a *arrival) error {
@@ -90,7 +101,9 @@ func (m *Mirror) Merge(ctx context.Context, how gate.Merge, v *VersionState, wit
 			}
 			return errIdle
 		}
-		if null.row != nil && !witness.dropped(null.row) { // both keep their content, under their ids
+		// A null delete marker is a permanent deletion of the version that it has replaced.
+		deleted := null.row != nil && witness.dropped(null.row) && a.row.DeleteMarker && !null.row.DeleteMarker
+		if deleted || null.row != nil && !witness.dropped(null.row) { // both keep their content, under their ids
 			if ch.of.rec.Versioning == row.Bucket_NEVER {
 				if err := m.keepVersions(ctx, ch.bucket, row.Bucket_SUSPENDED); err != nil {
 					return err
@@ -98,6 +111,11 @@ func (m *Mirror) Merge(ctx context.Context, how gate.Merge, v *VersionState, wit
 			}
 			named := proto.CloneOf(null.row)
 			named.NullVersion, ch.prepares = false, true
+			if deleted {
+				if err := ch.reportDeletion(named); err != nil {
+					return err
+				}
+			}
 			return ch.replace(null, named)
 		}
 		if err := ch.reportRival(ctx, how, a, witness); err != nil {
@@ -161,7 +179,7 @@ func (ch *change) reportRival(ctx context.Context, how gate.Merge, a *arrival, w
 	case !witness.knew(cur) && (theirs == nil || theirs.ID != VersionID(cur.Version).String()):
 		ours, c.Conditional = conflictVersion(cur, false), c.Conditional || cur.Replication.GetConditional()
 	case earlier != nil:
-	case !a.row.NullVersion || cur.GetNullVersion() || len(cur.GetNullAt()) > 0:
+	case !a.row.NullVersion || a.row.DeleteMarker || cur.GetNullVersion() || len(cur.GetNullAt()) > 0:
 		return nil
 	default:
 		if deleted, err := ch.deletedNull(ctx, how); !deleted {
@@ -235,12 +253,19 @@ func (ch *change) mergeAttributes(ctx context.Context, how gate.Merge, found cur
 // ErrNoChoice says that a conflict has no other side that could be put in force.
 var ErrNoChoice = errors.New("this conflict has nothing to choose: repeat the change yourself if you want it, and dismiss the conflict")
 
+// ErrChoiceDestroys says that the other side of a conflict would take the place of a null version.
+var ErrChoiceDestroys = errors.New("the choice would destroy the key's null version, which the other site may never have had")
+
 // Choose puts the other side of a conflict in force, as a client would. A write is repeated as a
-// new version. Errors: ErrNoChoice, ErrNoSuchBucket, ErrNoSuchVersion, ErrLocked, and
-// ErrPreconditionFailed if the key has changed since.
+// new version. It destroys only a version that the other site has deleted. Errors: ErrNoChoice,
+// ErrChoiceDestroys, ErrNoSuchBucket, ErrNoSuchVersion, ErrLocked, and ErrPreconditionFailed if the
+// key has changed since.
 func (m *Mirror) Choose(ctx context.Context, c *replication.Conflict) error {
 	if c.Current == nil {
 		return ErrNoChoice
+	}
+	if c.Unseen {
+		return ErrChoiceDestroys
 	}
 	if _, err := m.s.gates.Admit(ctx, directoryShard, &gate.Write{}); err != nil { // before any content is copied
 		return err
@@ -251,19 +276,26 @@ func (m *Mirror) Choose(ctx context.Context, c *replication.Conflict) error {
 	}
 	prevailed, _ := ParseVersionID(c.Current.ID)
 	o := gate.Object{Bucket: b.Name, BucketID: b.ID, Key: c.Key, Version: prevailed}
-	unchanged := func(ch *change) error {
+	mayCover := func(ch *change) error {
 		if !bytes.Equal(ch.cur.row.GetVersion(), prevailed[:]) {
 			return ErrPreconditionFailed
 		}
-		return nil
+		null, err := ch.subject(ctx, VersionID{})
+		if err != nil || enabled(ch.versioning) || null.row == nil || null.row.DeleteMarker {
+			return err
+		}
+		if c.Other != nil && c.Other.ID == VersionID(null.row.Version).String() { // its own copy replaces it
+			return nil
+		}
+		return ErrChoiceDestroys
 	}
 	if c.Kind == replication.ConflictWrite && c.Other != nil && !c.Other.DeleteMarker {
 		o.Version, _ = ParseVersionID(c.Other.ID)
-		return m.repeat(ctx, o, unchanged)
+		return m.repeat(ctx, o, mayCover)
 	}
 	return m.change(ctx, gate.Pass{}, o, func(ch *change) error {
 		if c.Kind == replication.ConflictWrite {
-			if err := unchanged(ch); err != nil {
+			if err := mayCover(ch); err != nil {
 				return err
 			}
 			_, err := ch.deleteCurrent(ctx, b.Owner)

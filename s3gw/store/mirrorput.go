@@ -84,6 +84,9 @@ func (m *Mirror) Put(ctx context.Context, session uint64, v *VersionState, conte
 		case err != nil:
 			return err
 		case found.row == nil:
+			if err := ch.spareNull(ctx, a); err != nil || ch.prepares {
+				return err
+			}
 			return ch.insert(ctx, a)
 		case !a.sameContent(found.row), a.row.NullVersion && !found.row.NullVersion:
 			return ch.evict(ctx, found)
@@ -92,6 +95,29 @@ func (m *Mirror) Put(ctx context.Context, session uint64, v *VersionState, conte
 		}
 		return ch.update(found, a.row)
 	})
+}
+
+// spareNull keeps a null version that was deleted, and that the arrival would replace at a standby.
+// The version waits under its id for Purge, so later writes to the key leave it alone. If anything
+// changes, the caller decides again.
+func (ch *change) spareNull(ctx context.Context, a *arrival) error {
+	if !a.row.NullVersion {
+		return nil
+	}
+	old, err := ch.subject(ctx, VersionID{})
+	if err != nil || old.row == nil || old.row.DeleteMarker {
+		return err
+	}
+	// A bucket without versioning has no place for a second version.
+	if waits := doomed(old.row) && ch.versioning != row.Bucket_NEVER; !waits && !a.row.DeleteMarker {
+		return nil
+	}
+	next := proto.CloneOf(old.row)
+	if !doomed(next) {
+		ch.doom(next, ch.at)
+	}
+	next.NullVersion, ch.prepares = false, true
+	return ch.replace(old, next)
 }
 
 // ReplaceContent gives a version the content that was staged for it, in place of one that is
@@ -431,14 +457,21 @@ func (m *Mirror) Doom(ctx context.Context, session uint64, o gate.Object, at tim
 		if doomed(found.row) {
 			return errIdle
 		}
-		next, named := proto.CloneOf(found.row), ch.of.objectOf(ch.key, found.row)
-		if next.Replication == nil {
-			next.Replication = &row.Replication{}
-		}
-		next.Replication.DoomedNs = at.UnixNano()
-		ch.Puts = append(ch.Puts, named.Task(gate.SortRemoval, at), named.Tombstone(ch.at), o.Tombstone(ch.at))
+		next := proto.CloneOf(found.row)
+		ch.doom(next, at)
+		ch.Puts = append(ch.Puts, o.Tombstone(ch.at))
 		return ch.replace(found, next)
 	})
+}
+
+// doom marks a row as deleted at a time, and adds the task for Purge. The caller stores the row.
+func (ch *change) doom(m *row.Object, at time.Time) {
+	if m.Replication == nil {
+		m.Replication = &row.Replication{}
+	}
+	m.Replication.DoomedNs = at.UnixNano()
+	named := ch.of.objectOf(ch.key, m)
+	ch.Puts = append(ch.Puts, named.Task(gate.SortRemoval, at), named.Tombstone(ch.at))
 }
 
 // Doomed reports whether Purge would find the version of a task. Errors: ErrNoSuchBucket.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ashlar/s3gw/replication"
 	"ashlar/tools/internal/exit"
 	"ashlar/tools/internal/sites"
 )
@@ -45,12 +46,17 @@ TARGET is its name under [[replication]] in gateway.toml. Each site declares the
 the other's root key. The standby must have no users and no buckets. It receives all identities,
 buckets and objects, serves reads, and rejects writes.
 
-Run the command again to change --keep-deleted.`,
+Run the command again to change --keep-deleted. Without that flag, the pair keeps its value.`,
 		Example: "  ashlar site add west",
 		Args:    exactArgs(1, "the name of a replication target"),
 	}
-	keep := cmd.Flags().Duration("keep-deleted", time.Hour, "how long the standby keeps a version that was deleted permanently")
-	return onSite(cmd, false, func(ctx context.Context, c *sites.Command, args []string) error { return c.Add(ctx, args[0], *keep) })
+	keep := cmd.Flags().Duration("keep-deleted", replication.KeepDeletedDefault, "how long the standby keeps a version that was deleted permanently")
+	return onSite(cmd, false, func(ctx context.Context, c *sites.Command, args []string) error {
+		if !cmd.Flags().Changed("keep-deleted") {
+			return c.Add(ctx, args[0], nil)
+		}
+		return c.Add(ctx, args[0], keep)
+	})
 }
 
 func siteStatusCommand() *cobra.Command {
@@ -93,7 +99,8 @@ Run it at the standby. The primary pauses writes, sends the rest, and becomes th
 that it has acknowledged is lost, except multipart uploads that are still open.
 
 With --force the primary is not asked. The command says from when writes may be missing. If the
-former primary returns, it gives them to this site, and becomes the standby.
+former primary returns, it gives them to this site, and becomes the standby. A standby that has
+not been filled yet rejects --force while the primary responds.
 
 If the standby still keeps versions that the primary has deleted (--keep-deleted), the command
 counts them and changes nothing, unless --deletions says what happens to them.`,
@@ -115,7 +122,8 @@ func siteConflictsCommand() *cobra.Command {
 		Long: `List the changes that two sites have accepted at the same time.
 
 Of two writes to a key, the later one is current and the other is kept as a version. --choose
-copies the other one on top; for a deletion, it deletes. --dismiss leaves things as they are.
+copies the other one on top; for a deletion, it deletes the version permanently. It is rejected if
+it would destroy a version that the other site never had. --dismiss leaves things as they are.
 
 Conflicts of two-way bucket replication are listed at the site whose write has prevailed: ask both.`,
 		Example: `  ashlar site conflicts
@@ -144,7 +152,9 @@ func siteRemoveCommand() *cobra.Command {
 		Long: `Take this site out of its pair.
 
 Run it at the primary, and then at the standby, which accepts writes from then on. Both keep
-their data and users.`,
+their data and users.
+
+This cannot be undone: "ashlar site add" accepts only an empty standby.`,
 		Example: "  ashlar site remove",
 	}
 	force := cmd.Flags().Bool("force", false, "at a standby, leave although the primary has not; its last writes may be missing")

@@ -117,6 +117,9 @@ func (o *undeleteFlags) commandLine(cmd *cobra.Command, bucket, into string, to,
 	if o.acceptRisks && bucket == o.Bucket && to.Equal(o.to) { // an undo has its own risks
 		words = append(words, "--accept-risks")
 	}
+	if o.DryRun {
+		words = append(words, "--dry-run")
+	}
 	return strings.Join(words, " ")
 }
 

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"ashlar/daemon/meta/metatest"
 	"ashlar/placement/topology"
 	"ashlar/s3gw"
@@ -79,4 +81,12 @@ func TestUndeleteTo(t *testing.T) {
 	}
 	run(strings.TrimPrefix(end.Continue, "ashlar "), 0, "0 restored, 0 deleted, 1 unchanged")
 	run(strings.TrimPrefix(end.Undo, "ashlar ")+" --dry-run", 0, "0 restored, 1 deleted")
+}
+
+func TestDryRunAdvisesADryRun(t *testing.T) {
+	var o undeleteFlags
+	o.DryRun = true
+	if line := o.commandLine(&cobra.Command{}, "photos", "", time.Now(), time.Time{}); !strings.HasSuffix(line, " --dry-run") {
+		t.Errorf("the advice is %q", line)
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -28,6 +29,8 @@ const (
 	behindAfter = 5 * time.Minute
 	// KeepDeletedMax bounds the delay of deletions: a promotion must apply them all.
 	KeepDeletedMax = 30 * 24 * time.Hour
+	// KeepDeletedAsIs makes Add leave a primary's delay as it is, and gives a new pair the default.
+	KeepDeletedAsIs time.Duration = math.MinInt64
 )
 
 // refusal is an error that the operator is told.
@@ -59,9 +62,16 @@ func (s *Service) ruleOutOlder(ctx context.Context) error {
 // standby it only changes keepDeleted.
 func (s *Service) Add(ctx context.Context, target string, keepDeleted time.Duration) error {
 	was, err := s.current(ctx)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
+	}
+	given := keepDeleted != KeepDeletedAsIs
+	if !given && was.Role == primary {
+		keepDeleted = was.KeepDeleted
+	} else if !given {
+		keepDeleted = replication.KeepDeletedDefault
+	}
+	switch {
 	case keepDeleted < 0 || keepDeleted > KeepDeletedMax:
 		return refusal("A standby keeps deleted versions for 0 to 30 days.")
 	case s.cfg.Peers[target] == nil:
@@ -98,7 +108,9 @@ func (s *Service) Add(ctx context.Context, target string, keepDeleted time.Durat
 		case st.Pair != was.Pair || st.Role != was.Role:
 			return refusal("The pair was changed meanwhile. See `ashlar site status`.")
 		case st.Role == primary:
-			st.KeepDeleted = keepDeleted
+			if given {
+				st.KeepDeleted = keepDeleted
+			}
 		default:
 			version, step, shards := st.version, st.Step, st.Shards
 			*st = *next
@@ -219,9 +231,48 @@ func (s *Service) targetOf(ctx context.Context, cluster ashlar.ClusterID) (strin
 	return "", errors.New(text)
 }
 
+// Promotion is a request of `ashlar site promote`.
+type Promotion struct {
+	Force bool
+	// Deletions is the choice of DecideDeletions.
+	Deletions string
+	// Wait, if positive, shortens the wait of one call.
+	Wait time.Duration
+}
+
+// RunPromotion is DecideDeletions and Promote. It returns a primary's status only if the deletions
+// were treated as asked. Otherwise the status has what the promotion is waiting for as its Activity.
+func (s *Service) RunPromotion(ctx context.Context, p Promotion) (*replication.SiteStatus, error) {
+	if err := s.DecideDeletions(ctx, p.Deletions); err != nil {
+		return nil, err
+	}
+	if p.Wait <= 0 || p.Wait > promoteWait {
+		p.Wait = promoteWait
+	}
+	waiting, err := s.promote(ctx, p.Force, p.Wait)
+	if err != nil {
+		return nil, err
+	}
+	status, err := s.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	status.Activity = cmp.Or(waiting, status.Activity)
+	st, err := s.current(ctx) // after the status: another command may end the promotion at any time
+	if err != nil {
+		return nil, err
+	}
+	return status, st.checkChoice(p.Deletions)
+}
+
 // Promote makes this site the primary. It returns what it is waiting for if that takes longer; the
 // caller then repeats it. Without force, nothing that was acknowledged is lost.
 func (s *Service) Promote(ctx context.Context, force bool) (waiting string, err error) {
+	return s.promote(ctx, force, promoteWait)
+}
+
+// promote takes the steps that need no waiting even if wait is over.
+func (s *Service) promote(ctx context.Context, force bool, wait time.Duration) (waiting string, err error) {
 	for began, checked := s.now(), false; s.now().Sub(began) < promoteWait; {
 		st, err := s.paired(ctx)
 		switch {
@@ -232,10 +283,13 @@ func (s *Service) Promote(ctx context.Context, force bool) (waiting string, err 
 		case st.Joining || st.Ending == leaving:
 			return "", refusal("This site is joining or leaving its pair. See `ashlar site status`.")
 		case st.Ending != "":
-			if waiting = "applying the deletions that the standby has delayed"; s.tryEndStandby(ctx) {
+			if waiting = "applying the deletions that the standby has delayed"; s.tryEndStandby(ctx, max(wait, time.Second)) {
 				continue
 			}
 		case force:
+			if err := s.checkFilled(ctx, st); err != nil {
+				return "", err
+			}
 			if err := s.beginAlone(ctx, true); err != nil {
 				return "", err
 			}
@@ -251,6 +305,9 @@ func (s *Service) Promote(ctx context.Context, force bool) (waiting string, err 
 				return "", err
 			}
 		}
+		if s.now().Sub(began) >= wait {
+			break
+		}
 		if err := ashlar.Sleep(ctx, busyEvery); err != nil {
 			return "", err
 		}
@@ -258,9 +315,21 @@ func (s *Service) Promote(ctx context.Context, force bool) (waiting string, err 
 	return cmp.Or(waiting, "changing roles"), nil
 }
 
+// checkFilled keeps a standby that has yet to be filled from deposing a primary that works.
+func (s *Service) checkFilled(ctx context.Context, st *state) error {
+	if !st.Partial || !st.Complete.IsZero() {
+		return nil
+	}
+	if _, other, err := s.contact(ctx); err != nil || other.Role != primary {
+		return ctx.Err()
+	}
+	return refusal("This site has not been filled yet, so clients would miss buckets, objects and keys here, and %s responds as the primary. "+
+		"Wait until `ashlar site status --check` succeeds, and promote without --force. If %[1]s is beyond repair, stop its gateways first.", st.Peer)
+}
+
 // tryEndStandby reports whether the role has ended. Otherwise the job continues, and shows what fails.
-func (s *Service) tryEndStandby(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, promoteWait)
+func (s *Service) tryEndStandby(ctx context.Context, wait time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	return s.endStandby(ctx) == nil
 }

@@ -121,6 +121,10 @@ func (s *Service) Resolve(ctx context.Context, id string, choose bool) error {
 		switch err := s.objects.Choose(ctx, found); {
 		case errors.Is(err, store.ErrNoChoice):
 			return refusal("Nothing was changed: %v.", store.ErrNoChoice)
+		case errors.Is(err, store.ErrChoiceDestroys) && found.Unseen:
+			return refusal("Nothing was changed: %v. Delete the key yourself if you want that, and dismiss the conflict.", store.ErrChoiceDestroys)
+		case errors.Is(err, store.ErrChoiceDestroys):
+			return refusal("Nothing was changed: %v. Enable versioning for the bucket and choose again, or dismiss the conflict.", store.ErrChoiceDestroys)
 		case errors.Is(err, store.ErrPreconditionFailed):
 			return refusal("The key has changed since the conflict, so nothing was chosen. Copy the version that you want, and dismiss the conflict.")
 		case errors.Is(err, store.ErrNoSuchVersion), errors.Is(err, store.ErrNoSuchBucket):

@@ -18,31 +18,35 @@ import (
 // previewMax bounds the versions that are counted for the operator.
 const previewMax = 1000
 
+// keepFor is how long a command's choice to keep rules out the other one. A command that is still
+// running repeats it sooner.
+const keepFor = promoteWait + greetTimeout
+
 var forever = time.Unix(0, 1<<63-1)
 
 // DecideDeletions says what the next promotion does with deletions that are not due yet. Without a
 // choice it fails if there are any, and describes them. Those that arrive afterwards are kept.
+// Of two commands at the same time, the one that keeps prevails until a promotion has begun to delete.
 func (s *Service) DecideDeletions(ctx context.Context, choice string) error {
 	if choice != "" && choice != replication.DeletionsApply && choice != replication.DeletionsKeep {
 		return refusal("--deletions is apply or keep, not %.40q.", choice)
 	}
-	st, err := s.paired(ctx)
-	if err != nil || st.Role != standby {
+	if _, err := s.paired(ctx); err != nil {
 		return err
 	}
-	if st.Ending != "" {
-		if st.ApplyDelayed && choice == replication.DeletionsKeep {
-			return refusal("A promotion with --deletions apply has already begun to delete. Repeat it with that choice to finish it.")
+	st, err := s.update(ctx, func(st *state) error {
+		switch now := s.now(); {
+		case st.Role != standby || st.Ending != "":
+			return st.checkChoice(choice)
+		case choice == replication.DeletionsKeep:
+			st.KeepAsked = now
+		case choice == replication.DeletionsApply && st.KeepDeleted > 0 && now.Sub(st.KeepAsked).Abs() < keepFor:
+			return refusal("Another command is promoting this site with --deletions keep, so nothing is destroyed. If that has ended, repeat this one in %v.", keepFor)
 		}
-		return nil
-	}
-	_, err = s.update(ctx, func(st *state) error {
-		if st.Role == standby && st.Ending == "" {
-			st.ApplyDelayed = choice == replication.DeletionsApply
-		}
+		st.ApplyDelayed = choice == replication.DeletionsApply
 		return nil
 	})
-	if err != nil || choice != "" || st.KeepDeleted == 0 {
+	if err != nil || choice != "" || st.Role != standby || st.Ending != "" || st.KeepDeleted == 0 {
 		return err
 	}
 	count, first, err := s.delayed(ctx, st)
@@ -56,6 +60,31 @@ func (s *Service) DecideDeletions(ctx context.Context, choice string) error {
 	return refusal("This site may have the last copy of versions that the primary has deleted permanently: %s, such as %s, deleted at %s UTC. "+
 		"Repeat the command with --deletions apply to destroy them here too, or with --deletions keep to bring them back, each as a conflict.",
 		number, s.describe(first.Subject), first.At.Format(time.DateTime))
+}
+
+// choice is what a promotion that begins now does with the deletions that are not due yet.
+func (st *state) choice() string {
+	switch {
+	case st.KeepDeleted == 0:
+		return ""
+	case st.ApplyDelayed:
+		return replication.DeletionsApply
+	}
+	return replication.DeletionsKeep
+}
+
+// checkChoice fails if a promotion has begun or ended with another choice than a command's.
+func (st *state) checkChoice(asked string) error {
+	differs := func(made string) bool { return asked != "" && made != "" && made != asked }
+	switch promoting := st.Ending == handed || st.Ending == forced; {
+	case promoting && differs(st.choice()):
+		return refusal("A promotion with --deletions %s has already begun. Repeat it with that choice to finish it.", st.choice())
+	case st.Role != primary || !differs(st.PromotedWith):
+		return nil
+	case st.PromotedWith == replication.DeletionsApply:
+		return refusal("This site is the primary, but it was promoted with --deletions apply: the deleted versions that it had kept are destroyed.")
+	}
+	return refusal("This site is the primary, but another command has kept the deleted versions. `ashlar site conflicts` lists them.")
 }
 
 var errEnough = errors.New("enough versions were counted")

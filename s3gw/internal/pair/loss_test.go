@@ -25,7 +25,9 @@ func TestStandbyGetsTheMarksThatItLacks(t *testing.T) {
 				return nil
 			}))
 			w.must(east.any().Add(t.Context(), "west", 0))
+			w.cut.Store(true)
 			west.promote(true)
+			w.cut.Store(false)
 			w.await("east has stepped down", func() bool { return east.status().Role == standby })
 			w.tap.Store(nil)
 			return east

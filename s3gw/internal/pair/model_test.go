@@ -153,6 +153,9 @@ func (h *history) run() {
 	h.heal()
 	for _, s := range h.sites { // that applies the deletions which are delayed
 		if s.status().Role == standby {
+			st, err := s.any().read(h.t.Context())
+			h.must(err)
+			time.Sleep(time.Until(st.KeepAsked.Add(keepFor)))
 			s.promote(false)
 			break
 		}
@@ -363,11 +366,13 @@ func (h *history) operator() {
 		if !s.up() || s.status().Role != standby {
 			return
 		}
-		h.cut.Store(h.rand.IntN(4) > 0)
+		cut := h.rand.IntN(4) > 0
+		h.cut.Store(cut || s.status().CompleteUpTo.IsZero()) // a standby that is not filled deposes no primary that responds
 		h.separated = true
 		if _, err := h.promote(s, true); err == nil {
 			h.count("force", s)
 		}
+		h.cut.Store(cut)
 		if key, bucket := h.name("once"), pick(h, "plain", "versions"); s.other().up() && s.other().status().Role == primary {
 			_, _ = h.write(s, bucket, key, true), h.write(s.other(), bucket, key, true)
 		}

@@ -186,6 +186,10 @@ type state struct {
 	Outdated bool `json:",omitempty"`
 	// ApplyDelayed is the operator's consent to the deletions that are not due when the standby is promoted.
 	ApplyDelayed bool `json:",omitempty"`
+	// KeepAsked is when a command last asked to keep those versions instead.
+	KeepAsked time.Time `json:",omitzero"`
+	// PromotedWith is what a primary's promotion has done with them, or empty if it delayed none.
+	PromotedWith string `json:",omitempty"`
 	// YieldUntil is when a primary that has paused for a switch-over gives that up.
 	YieldUntil time.Time `json:",omitzero"`
 	// Rebase is the number of the token with which the standby was last rebased, or a higher one for

@@ -174,7 +174,7 @@ func (s *Service) endStandby(ctx context.Context) error {
 		if now.Ending == "" && now.Term == st.Term { // another gateway was faster
 			return nil
 		}
-		now.Role, now.action = primary, "Promote"
+		now.Role, now.action, now.PromotedWith = primary, "Promote", now.choice()
 		switch now.Ending {
 		case handed:
 			now.PeerRole = standby
@@ -184,7 +184,7 @@ func (s *Service) endStandby(ctx context.Context) error {
 			now.Role, now.action = none, "Remove"
 		}
 		now.Ending, now.Returning, now.Outdated, now.SendProblem = "", false, false, ""
-		now.ApplyDelayed = false // Damaged stays, and counts again after a failback
+		now.ApplyDelayed, now.KeepAsked = false, time.Time{} // Damaged stays, and counts again after a failback
 		return unchanged(now)
 	})
 	return err

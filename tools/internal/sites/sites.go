@@ -63,9 +63,13 @@ func (c *Command) say(format string, args ...any) error {
 	return err
 }
 
-// Add makes the cluster behind a target the standby.
-func (c *Command) Add(ctx context.Context, target string, keepDeleted time.Duration) error {
-	status, err := c.change(ctx, replication.SiteAdd, url.Values{"target": {target}, "keep-deleted": {keepDeleted.String()}})
+// Add makes the cluster behind a target the standby. Without keepDeleted, a pair keeps its delay.
+func (c *Command) Add(ctx context.Context, target string, keepDeleted *time.Duration) error {
+	query := url.Values{"target": {target}}
+	if keepDeleted != nil {
+		query.Set("keep-deleted", keepDeleted.String())
+	}
+	status, err := c.change(ctx, replication.SiteAdd, query)
 	if err != nil {
 		return err
 	}
@@ -87,11 +91,18 @@ func (c *Command) Promote(ctx context.Context, force bool, deletions string, tim
 	if err != nil {
 		return err
 	}
+	query := url.Values{"force": {strconv.FormatBool(force)}, "deletions": {deletions}}
 	if was.Role == replication.RolePrimary {
+		if deletions == replication.DeletionsKeep { // the gateway rejects it if the versions were destroyed
+			if _, err := c.change(ctx, replication.SitePromote, query); err != nil {
+				return err
+			}
+		}
 		return c.say("This site is the primary already.")
 	}
 	for began, told := time.Now(), ""; ; {
-		status, err := c.change(ctx, replication.SitePromote, url.Values{"force": {strconv.FormatBool(force)}, "deletions": {deletions}})
+		query.Set("wait", max(timeout-time.Since(began), time.Millisecond).Round(time.Millisecond).String())
+		status, err := c.change(ctx, replication.SitePromote, query)
 		switch {
 		case err != nil:
 			return err
@@ -191,7 +202,7 @@ func (c *Command) report(ctx context.Context, query url.Values, each func(*repli
 		if err := json.Unmarshal(text, &last); err != nil {
 			return err
 		}
-		if c.JSON && (last.Compared == 0 || last.End) {
+		if progress := last == (replication.SiteLine{Compared: last.Compared}); c.JSON && !progress {
 			if _, err := c.Out.Write(text); err != nil {
 				return err
 			}
