@@ -160,6 +160,7 @@ func (f *Findings) examineShards(ctx context.Context, set *journalread.Set, prog
 	for _, e := range all {
 		e = withRemains(ctx, set, f.joinJournals(ctx, set, e)).withIdentities()
 		e.shard.noteHorizon(ctx, set, nil)
+		e.shard.Until = e.shard.completeUntil()
 		f.Shards, f.Warnings, f.Losses = append(f.Shards, e.shard), append(f.Warnings, e.warnings...), append(f.Losses, e.losses...)
 	}
 	f.doubtAfter(f.lastWrite)

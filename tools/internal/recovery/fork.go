@@ -40,6 +40,9 @@ type fork struct {
 	added rowSource
 }
 
+// lostInSwap ends the loss of a fork that is Swapped.
+const lostInSwap = "its deletes and other changes are lost, and objects that the shard has deleted since may come back"
+
 // rowSource calls fn for rows in the order of their keys, until that fails.
 type rowSource func(fn func(meta.Row) error) error
 
@@ -133,22 +136,22 @@ func (f *Findings) joinJournals(ctx context.Context, set *journalread.Set, e exa
 func (k *fork) forgottenChanges(ctx context.Context, set *journalread.Set, id ashlar.ShardID) (forgotten *journalread.Shard, loss string) {
 	set, from := k.forgotten(set, id), k.At.From
 	since := set.Select(id, func(session uint64) bool { return session >= from.Session }) // earlier ones may have had another log
-	forgotten, revived := since.Changes(ctx, id, from.Index), ""
+	forgotten = since.Changes(ctx, id, from.Index)
 	if j, err := set.Shard(ctx, id); err == nil {
 		trimmed := j.Checkpoints[len(j.Checkpoints)-1].Index > from.Index && j.EndSession() >= from.Session
 		if imported := j.EndSession() > from.Session && j.End() < from.Index; trimmed || imported {
-			forgotten, revived = j, ", and objects that the shard has deleted since may come back"
+			forgotten = j
 		}
 	}
 	return forgotten, fmt.Sprintf("shard %d has served from old rows, and the disks hold a second history of it. "+
-		"The buckets and objects of that are added; its deletes and other changes are lost%s", id, revived)
+		"The buckets and objects of that are added; %s", id, lostInSwap)
 }
 
 // addReplica adds the rows that a replica of the forgotten history has written since the fork, and returns the loss.
 func (r *Run) addReplica(ctx context.Context, id ashlar.ShardID, k *fork, v replica) (loss string) {
 	k.Swapped, k.added = true, adoptable(writtenAfter(k.At.From.Index, r.replicaRows(ctx, id, v)))
 	return fmt.Sprintf("shard %d has served from old rows, and only a replaced replica on %s "+
-		"has the newer ones. Its buckets and objects are added; its deletes and other changes are lost", id, v.hostName)
+		"has the newer ones. Its buckets and objects are added; %s", id, v.hostName, lostInSwap)
 }
 
 // examineImported is examineFork for a shard that a recovery has imported since the fork. The versions
@@ -206,7 +209,7 @@ func (r *Run) examineFork(ctx context.Context, f *Findings, set *journalread.Set
 		if changes := set.Changes(ctx, id, after); changes.Records > 0 {
 			k.added = adoptable(f.journalRows(ctx, changes))
 			e.losses = []string{fmt.Sprintf("shard %d has served from old rows, and the newer journal has lost its checkpoint. "+
-				"The buckets and objects in its changes are added; its deletes and other changes are lost", id)}
+				"The buckets and objects in its changes are added; %s", id, lostInSwap)}
 		}
 		return k.conclude(e, continueFrom(e.shard))
 	}
@@ -247,6 +250,15 @@ func (k *fork) attach(e examined) examined {
 		e.shard.Exact, e.shard.Doubt = false, "changes of its other history"
 	}
 	return e
+}
+
+// completeUntil is the time that a report may state. Rows that are added without a comparison can undo
+// any delete since the fork, because an older version counts as written once its tags or its due time change.
+func (sh *Shard) completeUntil() time.Time {
+	if k := sh.fork; k != nil && k.Swapped && k.added != nil && forkTime(k.At).Before(sh.Until) {
+		return forkTime(k.At)
+	}
+	return sh.Until
 }
 
 func (k *fork) conclude(e examined, step string) (examined, []string, error) {
@@ -461,11 +473,14 @@ func object(r meta.Row) *row.Object {
 }
 
 func (d *difference) beforeFork(m *row.Object) bool {
-	forked := d.at.Time
-	if forked.IsZero() { // the session that followed is named by its time
-		forked = time.Unix(0, int64(d.at.To))
+	return m != nil && m.ModifiedNs/1e6 <= forkTime(d.at).UnixMilli()
+}
+
+func forkTime(at journal.Handover) time.Time {
+	if at.Time.IsZero() { // the session that followed is named by its time
+		return time.Unix(0, int64(at.To))
 	}
-	return m != nil && m.ModifiedNs/1e6 <= forked.UnixMilli()
+	return at.Time
 }
 
 func (d *difference) onlyOther(r meta.Row) {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/journal"
@@ -86,5 +87,25 @@ func TestElectionsDoNotMakeAReplicaNewer(t *testing.T) {
 	fromDisks := examined{shard: Shard{Source: fromJournal, Index: 70, journal: &journalread.Shard{Index: 70}}}
 	if e, _ := f.newest(fromDisks, all[2:], false); e.shard.Source != fromJournal {
 		t.Errorf("the %s is preferred to a journal that is further", e.shard.Source)
+	}
+}
+
+func TestAddedRowsLimitCompletenessToTheFork(t *testing.T) {
+	forked, end := time.Unix(100, 0), time.Unix(200, 0)
+	rows := rowSource(func(func(meta.Row) error) error { return nil })
+	for name, c := range map[string]struct {
+		fork        *fork
+		until, want time.Time
+	}{
+		"one history":      {nil, end, end},
+		"compared":         {&fork{At: journal.Handover{Time: forked}, added: rows}, end, end},
+		"nothing is added": {&fork{At: journal.Handover{Time: forked}, Swapped: true}, end, end},
+		"added":            {&fork{At: journal.Handover{Time: forked}, Swapped: true, added: rows}, end, forked},
+		"no time":          {&fork{At: journal.Handover{To: uint64(forked.UnixNano())}, Swapped: true, added: rows}, end, forked},
+		"no bound":         {&fork{At: journal.Handover{Time: forked}, Swapped: true, added: rows}, time.Time{}, time.Time{}},
+	} {
+		if got := (&Shard{Until: c.until, fork: c.fork}).completeUntil(); !got.Equal(c.want) {
+			t.Errorf("%s: complete up to %v, want %v", name, got, c.want)
+		}
 	}
 }

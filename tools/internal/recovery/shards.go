@@ -207,6 +207,7 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 		}
 		plan, e = append(plan, steps...), withRemains(ctx, set, e).withIdentities()
 		e.shard.noteHorizon(ctx, set, slices.Concat(replicas, retired))
+		e.shard.Until = e.shard.completeUntil()
 		sh, warnings, losses := e.shard, e.warnings, e.losses
 		if k == nil && slices.ContainsFunc(replicas, func(v replica) bool { return v.Forked }) {
 			losses = append(losses, fmt.Sprintf("shard %d has served from old rows, and the disk or replica with its other history cannot be read now", id))
