@@ -91,7 +91,12 @@ func (w *world) recoverShards() (loss bool) {
 	}
 	if errors.Is(err, recovery.ErrDryRun) && w.believe(plan) {
 		var report *recovery.Report
-		if report, err = command(false); err != nil {
+		report, err = command(false)
+		if err != nil && ctx.Err() == nil && strings.Contains(err.Error(), "Run the command again") {
+			w.note("ashlar recover: %v", err)
+			report, err = command(false)
+		}
+		if err != nil {
 			report = plan
 		}
 		w.believe(report)
