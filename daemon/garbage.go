@@ -55,7 +55,32 @@ var errKept = errors.New("replaced data is kept while a version of its key may b
 
 // mayFree fails with Busy while the garbage of a key may be the last copy of one of its versions. It is
 // not if all of them are readable, or if there is none. A zero bucket means that the key is not known.
+//
+// It is asked for each stripe without a row, so it looks up only a sample of a large key. That is enough:
+// the orphans that a restore creates are found by a data check, long after the signs of the restore.
 func (h *Host) mayFree(ctx context.Context, bucket ashlar.BucketID, key string) error {
+	return h.keepUnless(ctx, bucket, key, func(extents []ashlar.Extent) bool {
+		d := h.depth(someIndexed)
+		return survives(ctx, h.place.Map(), h.registry.Pieces, bucket, key, extents, d)
+	})
+}
+
+// mayFreeTrash is mayFree for a trash entry, which can be due in the seconds between a restore and its
+// first sign. So it looks up every stripe. For a large key that can outlast the deadline of ctx, and
+// the entry would never be freed. That lookup ends with run instead; each of its calls has a timeout.
+func (h *Host) mayFreeTrash(run, ctx context.Context, bucket ashlar.BucketID, key string) error {
+	return h.keepUnless(ctx, bucket, key, func(extents []ashlar.Extent) bool {
+		d := h.depth(allIndexed)
+		if totalStripes(extents) <= stripesPerLookup {
+			return survives(ctx, h.place.Map(), h.registry.Pieces, bucket, key, extents, d)
+		}
+		// A sign that arrives meanwhile may concern stripes that were already looked up.
+		return survives(run, h.place.Map(), h.registry.Pieces, bucket, key, extents, d) && h.depth(d) == d
+	})
+}
+
+// keepUnless fails with Busy unless the extents of the key's versions survive.
+func (h *Host) keepUnless(ctx context.Context, bucket ashlar.BucketID, key string, survive func([]ashlar.Extent) bool) error {
 	rows, ok := h.referee.(versioner)
 	if !ok || bucket == ashlar.JournalBucket() {
 		return nil
@@ -71,11 +96,18 @@ func (h *Host) mayFree(ctx context.Context, bucket ashlar.BucketID, key string) 
 	if err != nil {
 		return err
 	}
-	suspected := h.suspectsRestore()
-	if !survives(ctx, h.place.Map(), h.registry.Pieces, bucket, key, extents, suspected) {
+	if !survive(extents) {
 		return kept
 	}
 	return nil
+}
+
+// depth returns the usual depth of a lookup, unless a restore is suspected.
+func (h *Host) depth(usual depth) depth {
+	if h.suspectsRestore() {
+		return allReadable
+	}
+	return usual
 }
 
 // suspectsRestore reports whether the map shows that disks may have been set back, or may fail to show it.

@@ -449,7 +449,10 @@ func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.
 	h.metadata.Store(h.shards)
 	h.wg.Go(func() { h.followMap(run) })
 	worker := &trash.Worker{
-		Store: h.startJournal(run), Stripes: h.coord, Referee: h.referee, MayFree: h.mayFree, Led: h.shards.Led,
+		Store: h.startJournal(run), Stripes: h.coord, Referee: h.referee, Led: h.shards.Led,
+		MayFree: func(ctx context.Context, bucket ashlar.BucketID, key string) error {
+			return h.mayFreeTrash(run, ctx, bucket, key)
+		},
 		Grace: time.Duration(h.cfg.TrashGrace), Log: h.log,
 	}
 	if h.owners != nil {

@@ -37,39 +37,55 @@ type pieceLookup struct {
 	buffer []byte
 }
 
+// depth says how closely survives looks at a key.
+type depth int
+
+const (
+	// someIndexed looks for a sample of the stripes in the indexes, and allIndexed for all. Handoff disks
+	// count: their pieces cannot move to a full disk before garbage is freed there.
+	someIndexed depth = iota
+	allIndexed
+	// allReadable requires k good pieces of each stripe at their positions. It is for a suspected restore.
+	allReadable
+)
+
 // survives reports whether the extents need none of their key's garbage. The other signs of a restore take
-// seconds to arrive, so the disks are asked even if none is suspected. Handoff disks count then: their
-// pieces cannot move to a full disk before garbage is freed there.
-func survives(ctx context.Context, m *topology.Map, dial peer.Dial, bucket ashlar.BucketID, key string, extents []ashlar.Extent, suspected bool) bool {
+// seconds to arrive, so the disks are asked even if none is suspected.
+func survives(ctx context.Context, m *topology.Map, dial peer.Dial, bucket ashlar.BucketID, key string, extents []ashlar.Extent, d depth) bool {
 	if !m.Formed() {
 		return false
 	}
-	l := pieceLookup{m: m, dial: dial, handoffs: !suspected}
-	return !suspected && !l.lacksPieces(ctx, bucket, key, extents) || l.readable(ctx, bucket, key, extents)
+	l := pieceLookup{m: m, dial: dial, handoffs: d != allReadable}
+	if d == someIndexed && l.indexed(ctx, sampleStripes(bucket, key, extents)) {
+		return true
+	}
+	if d == allIndexed && everyBatch(ctx, bucket, key, extents, l.indexed) {
+		return true
+	}
+	return everyBatch(ctx, bucket, key, extents, l.enough)
 }
 
-// readable reports whether every stripe of the extents has enough pieces now.
-func (l *pieceLookup) readable(ctx context.Context, bucket ashlar.BucketID, key string, extents []ashlar.Extent) bool {
+// everyBatch reports whether all stripes of the extents pass the check, which gets stripesPerLookup at a time.
+func everyBatch(ctx context.Context, bucket ashlar.BucketID, key string, extents []ashlar.Extent, check func(context.Context, []ashlar.Stripe) bool) bool {
 	var batch []ashlar.Stripe
 	for _, x := range extents {
 		for s := range x.Stripes(bucket, key, 0, x.Bytes) {
 			if batch = append(batch, s); len(batch) < stripesPerLookup {
 				continue
 			}
-			if !l.enough(ctx, batch) {
+			if !check(ctx, batch) {
 				return false
 			}
 			batch = batch[:0]
 		}
 	}
-	return l.enough(ctx, batch)
+	return check(ctx, batch)
 }
 
-// lacksPieces reports whether the indexes show what a restore leaves behind: a stripe of the extents with
-// too few pieces, or without one that an online disk should have. It runs before every delete of garbage,
-// so it reads no piece, and looks up only a sample of a large key.
-func (l *pieceLookup) lacksPieces(ctx context.Context, bucket ashlar.BucketID, key string, extents []ashlar.Extent) bool {
-	stripes := sampleStripes(bucket, key, extents)
+// indexed reports whether the indexes are free of what a restore leaves behind: a stripe with too few
+// pieces, or without one that an online disk should have. It runs before every delete of garbage, so it
+// reads no piece.
+func (l *pieceLookup) indexed(ctx context.Context, stripes []ashlar.Stripe) bool {
 	holders := l.find(ctx, stripes)
 	for _, s := range stripes {
 		found := 0
@@ -77,23 +93,19 @@ func (l *pieceLookup) lacksPieces(ctx context.Context, bucket ashlar.BucketID, k
 			if len(holders[wire.PieceID{Stripe: s.ID, Index: uint8(i)}]) > 0 {
 				found++
 			} else if l.askedEverywhere(s.ID, i) {
-				return true
+				return false
 			}
 		}
 		if found < int(s.Code.K) {
-			return true
+			return false
 		}
 	}
-	return false
+	return true
 }
 
 // sampleStripes returns all stripes of the extents, or at most stripesPerLookup at even distances.
 func sampleStripes(bucket ashlar.BucketID, key string, extents []ashlar.Extent) (sample []ashlar.Stripe) {
-	var total uint64
-	for _, x := range extents {
-		total += stripeCount(x)
-	}
-	step := (total + stripesPerLookup - 1) / stripesPerLookup
+	step := (totalStripes(extents) + stripesPerLookup - 1) / stripesPerLookup
 	var n uint64 // within x
 	for _, x := range extents {
 		for ; n < stripeCount(x); n += step {
@@ -102,6 +114,13 @@ func sampleStripes(bucket ashlar.BucketID, key string, extents []ashlar.Extent) 
 		n -= stripeCount(x)
 	}
 	return sample
+}
+
+func totalStripes(extents []ashlar.Extent) (total uint64) {
+	for _, x := range extents {
+		total += stripeCount(x)
+	}
+	return total
 }
 
 func stripeCount(x ashlar.Extent) uint64 {

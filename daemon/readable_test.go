@@ -91,7 +91,7 @@ func TestReadableCountsEachGoodPieceOnce(t *testing.T) {
 				hosts[i].damaged = affected
 			}
 			dial := func(id ashlar.HostID) (wire.Pieces, error) { return hosts[id], nil }
-			if got := survives(t.Context(), m, dial, bucket, "key", []ashlar.Extent{x}, true); got != c.want {
+			if got := survives(t.Context(), m, dial, bucket, "key", []ashlar.Extent{x}, allReadable); got != c.want {
 				t.Errorf("%s, stripe %d: readable is %t", name, n, got)
 			}
 			if c.down == 0 && hosts[0].read > shelfPiece {
@@ -134,8 +134,8 @@ func TestOnlyAnUnexplainedGapIsASignOfARestore(t *testing.T) {
 			return hosts[id], nil
 		}
 		l := pieceLookup{m: m, dial: dial}
-		if got := l.lacksPieces(t.Context(), bucket, "key", []ashlar.Extent{x}); got != c.want {
-			t.Errorf("%s: lacksPieces is %t", name, got)
+		if got := !l.indexed(t.Context(), sampleStripes(bucket, "key", []ashlar.Extent{x})); got != c.want {
+			t.Errorf("%s: a gap is reported: %t", name, got)
 		}
 		if slices.ContainsFunc(hosts, func(s *shelf) bool { return s.read > 0 }) {
 			t.Errorf("%s: a piece was read", name)
@@ -149,12 +149,13 @@ func TestPiecesOnHandoffDisksKeepNoGarbage(t *testing.T) {
 	x := ashlar.Extent{Write: 1, Bytes: 3 * 2 * shelfPiece, StripeBytes: 2 * shelfPiece, Large: code, Small: code}
 	affected := map[ashlar.StripeID]bool{x.Stripe(bucket, "key", 2).ID: true}
 	for name, c := range map[string]struct {
-		missing         []int // disks; the fourth is the handoff disk
-		suspected, want bool
+		missing []int // disks; the fourth is the handoff disk
+		depth   depth
+		want    bool
 	}{
 		"one handed off":               {missing: []int{1}, want: true},
 		"all handed off":               {missing: []int{0, 1, 2}, want: true},
-		"all handed off, in a restore": {missing: []int{0, 1, 2}, suspected: true},
+		"all handed off, in a restore": {missing: []int{0, 1, 2}, depth: allReadable},
 		"on no disk":                   {missing: []int{0, 1, 2, 3}},
 	} {
 		hosts := []*shelf{{}, {}, {}, {}}
@@ -162,11 +163,36 @@ func TestPiecesOnHandoffDisksKeepNoGarbage(t *testing.T) {
 			hosts[i].missing = affected
 		}
 		dial := func(id ashlar.HostID) (wire.Pieces, error) { return hosts[id], nil }
-		if got := survives(t.Context(), fourHosts(), dial, bucket, "key", []ashlar.Extent{x}, c.suspected); got != c.want {
+		if got := survives(t.Context(), fourHosts(), dial, bucket, "key", []ashlar.Extent{x}, c.depth); got != c.want {
 			t.Errorf("%s: survives is %t", name, got)
 		}
 		if slices.ContainsFunc(hosts, func(s *shelf) bool { return s.read > 0 }) {
 			t.Errorf("%s: a piece was read", name)
+		}
+	}
+}
+
+// Without a sign of the restore, a loss in any stripe of a large key keeps its trash.
+func TestTrashLookupMissesNoStripe(t *testing.T) {
+	code, bucket := ashlar.Code{K: 2, M: 1}, ashlar.BucketID{1}
+	for _, shape := range []struct{ extents, stripes int }{{1, 1}, {1, 512}, {1, 1025}, {1025, 1}, {13, 100}} {
+		var extents []ashlar.Extent
+		for i := range shape.extents {
+			extents = append(extents, ashlar.Extent{Write: ashlar.WriteID(i + 1), Bytes: uint64(shape.stripes) * 4096, StripeBytes: 4096, Large: code, Small: code})
+		}
+		total := shape.extents * shape.stripes
+		for _, lost := range []int{-1, 0, 1, stripesPerLookup - 1, stripesPerLookup, total - 2, total - 1} { // -1: none
+			if lost >= total {
+				continue
+			}
+			host := &shelf{}
+			if lost >= 0 {
+				host.missing = map[ashlar.StripeID]bool{extents[lost/shape.stripes].Stripe(bucket, "key", uint32(lost%shape.stripes)).ID: true}
+			}
+			dial := func(ashlar.HostID) (wire.Pieces, error) { return host, nil }
+			if got := survives(t.Context(), fourHosts(), dial, bucket, "key", extents, allIndexed); got != (lost < 0) {
+				t.Errorf("%+v without stripe %d: survives is %t", shape, lost, got)
+			}
 		}
 	}
 }
