@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// tools/internal/differential compares the rules with a real MinIO. These are the cases that it cannot send.
+// tools/internal/rigs/differential compares the rules with a real MinIO. These are the cases that it cannot send.
 
 func ofMinIO(statement string) []byte {
 	return []byte(`{"Version":"MinIO","Statement":[{` + statement + `}]}`)

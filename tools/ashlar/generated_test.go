@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"ashlar/tools/internal/reference"
+	"ashlar/tools/internal/rigs/reference"
 )
 
 var update = flag.Bool("update", false, "write the generated pages of docs/reference")

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"ashlar/tools/internal/reference"
+	"ashlar/tools/internal/rigs/reference"
 )
 
 // The manual must stay short enough to be read in an evening. Past a limit, cut a repetition or
@@ -73,7 +73,7 @@ func TestManualLinesAreWrapped(t *testing.T) {
 }
 
 // shownOutput matches a console block in which a command is followed by its output. The word
-// after "console" names the test that runs the block: see package tools/internal/pages.
+// after "console" names the test that runs the block: see package tools/internal/rigs/pages.
 var shownOutput = regexp.MustCompile("```console[ a-z]*\n( *\\$ .*\n)+ *[^$` \n]")
 
 func TestManualTasksShowOutput(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"ashlar/tools/dev/internal/clustertest"
+	"ashlar/tools/internal/rigs/clustertest"
 )
 
 // TestAnswers: a cluster of either form comes up with RGW's answers, and gives them, and takes

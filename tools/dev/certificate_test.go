@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"ashlar/tools/dev"
-	"ashlar/tools/dev/internal/clustertest"
+	"ashlar/tools/internal/rigs/clustertest"
 )
 
 // TestTLS asks the gateway of both forms by TLS, trusting the cluster's own

@@ -33,7 +33,7 @@ import (
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/store"
 	"ashlar/systemd/metrics"
-	"ashlar/tools/dev/internal/devspec"
+	"ashlar/tools/internal/devparams"
 	"ashlar/tools/operate"
 )
 
@@ -586,7 +586,7 @@ func prepareDisks(cfg *Config, spec hostSpec) error {
 func hostConfig(cfg *Config, spec hostSpec, members []string, bytes, rpc string) daemon.Config {
 	h := daemon.Config{
 		Name: spec.Name, Zone: spec.Zone, Rack: spec.Name, Dir: filepath.Join(cfg.hostDir(spec.Name), "state"),
-		Listen: bytes, ListenRPC: rpc, Placement: members, BufferBytes: devspec.HostBufferBytes, MetadataCache: cfg.MetadataCache,
+		Listen: bytes, ListenRPC: rpc, Placement: members, BufferBytes: devparams.HostBufferBytes, MetadataCache: cfg.MetadataCache,
 		ClaimBlank: true, FaultDir: cfg.faultDir(), NoReadCache: !cfg.ReadCache, ModelHardDisks: cfg.HardDisks,
 	}
 	switch {

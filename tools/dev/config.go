@@ -41,6 +41,7 @@ import (
 	"ashlar/s3gw/notify/courier"
 	"ashlar/s3gw/peer"
 	"ashlar/tools/dev/internal/devspec"
+	"ashlar/tools/internal/devparams"
 	"ashlar/tools/network"
 )
 
@@ -138,7 +139,7 @@ type Config struct {
 // WebhookARN is how clients name the target at Config.Webhook.
 var WebhookARN = notify.ARN(webhookName, courier.KindWebhook)
 
-const webhookName = devspec.WebhookName
+const webhookName = devparams.WebhookName
 
 // targets declares what Webhook says.
 func (c *Config) targets() []courier.Config {
@@ -157,7 +158,7 @@ func (c *Config) proxies() peer.Proxies {
 // Bounds of a dev cluster: it is for one machine.
 const (
 	zonesMax, hostsMax, disksMax = 9, 64, 64
-	diskBytesMin                 = devspec.DiskBytesMin
+	diskBytesMin                 = devparams.DiskBytesMin
 	stateFile                    = "dev.json"
 	// websiteDomain ends in what browsers take for this machine without a name server.
 	websiteDomain = "website.localhost"

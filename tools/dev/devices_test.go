@@ -16,7 +16,7 @@ import (
 	"ashlar/diskmgr/blockdev/looptest"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
-	"ashlar/tools/dev/internal/clustertest"
+	"ashlar/tools/internal/rigs/clustertest"
 )
 
 const loopBytes = 128 * ashlar.MiB

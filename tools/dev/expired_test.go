@@ -14,7 +14,7 @@ import (
 	"ashlar/placement/pki"
 	"ashlar/placement/wire"
 	"ashlar/tools/dev/devtest"
-	"ashlar/tools/dev/internal/clustertest"
+	"ashlar/tools/internal/rigs/clustertest"
 )
 
 // TestCertificatesExpireAndAreRevoked starts a cluster of processes whose certificates have all

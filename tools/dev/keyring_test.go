@@ -10,7 +10,7 @@ import (
 	"ashlar"
 	"ashlar/placement/health"
 	"ashlar/tools/dev"
-	"ashlar/tools/dev/internal/clustertest"
+	"ashlar/tools/internal/rigs/clustertest"
 )
 
 func TestTheStatusNamesAnotherKeyringOfTheGatewayInProcess(t *testing.T) {

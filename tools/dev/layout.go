@@ -17,7 +17,7 @@ import (
 	placeclient "ashlar/placement/client"
 	"ashlar/placement/wire"
 	"ashlar/s3gw"
-	"ashlar/tools/dev/internal/devspec"
+	"ashlar/tools/internal/devparams"
 )
 
 // Sizes of a dev cluster's tables: enough to spread, small enough to read.
@@ -65,8 +65,8 @@ func memberConfigs(cfg *Config, st *state) ([]placement.Config, error) {
 // Stripes of a dev cluster whose Config names none. A segment of the smallest
 // disk holds a piece of devPieceMax, and no longer one.
 const (
-	devSmallMax    = devspec.SmallMax
-	devStripeBytes = devspec.StripeBytes
+	devSmallMax    = devparams.SmallMax
+	devStripeBytes = devparams.StripeBytes
 	devPieceMax    = 2 << 20
 )
 

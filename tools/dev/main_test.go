@@ -3,7 +3,7 @@ package dev_test
 import (
 	"testing"
 
-	"ashlar/tools/dev/internal/clustertest"
+	"ashlar/tools/internal/rigs/clustertest"
 )
 
 func TestMain(m *testing.M) {

@@ -10,7 +10,7 @@ import (
 
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
-	"ashlar/tools/dev/internal/clustertest"
+	"ashlar/tools/internal/rigs/clustertest"
 )
 
 // TestMetrics: the admin listener tells of all services, to those who have the key.

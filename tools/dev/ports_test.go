@@ -18,7 +18,7 @@ import (
 	placeclient "ashlar/placement/client"
 	"ashlar/placement/wire"
 	"ashlar/tools/dev"
-	"ashlar/tools/dev/internal/clustertest"
+	"ashlar/tools/internal/rigs/clustertest"
 	"ashlar/tools/ports"
 )
 

@@ -3,7 +3,7 @@ package dev_test
 import (
 	"testing"
 
-	"ashlar/tools/dev/internal/clustertest"
+	"ashlar/tools/internal/rigs/clustertest"
 )
 
 // Tests that damage disks and then read would prove nothing with a cache in between.

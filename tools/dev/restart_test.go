@@ -20,7 +20,7 @@ import (
 	"ashlar"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
-	"ashlar/tools/dev/internal/clustertest"
+	"ashlar/tools/internal/rigs/clustertest"
 )
 
 // TestRestart closes a cluster and starts it again on its directory.

@@ -21,7 +21,7 @@ import (
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 	"ashlar/tools/dev"
-	"ashlar/tools/dev/internal/clustertest"
+	"ashlar/tools/internal/rigs/clustertest"
 )
 
 // TestMoveOverToTLS gives the services of a running cluster certificates, one after the other,

@@ -14,7 +14,7 @@ import (
 	"ashlar/placement/health"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
-	"ashlar/tools/dev/internal/clustertest"
+	"ashlar/tools/internal/rigs/clustertest"
 )
 
 // TestStatus asks every placement member, the admin endpoint and the command

@@ -14,7 +14,7 @@ import (
 
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
-	"ashlar/tools/dev/internal/clustertest"
+	"ashlar/tools/internal/rigs/clustertest"
 )
 
 // TestStoppingLetsDownloadsEnd: of both forms, with the time that the configuration gives.

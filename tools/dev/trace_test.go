@@ -16,7 +16,7 @@ import (
 	"ashlar/daemon/wire"
 	"ashlar/s3gw/trace"
 	"ashlar/tools/dev"
-	"ashlar/tools/dev/internal/clustertest"
+	"ashlar/tools/internal/rigs/clustertest"
 	"ashlar/tools/tracing"
 )
 

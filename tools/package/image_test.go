@@ -20,7 +20,7 @@ import (
 
 	"ashlar"
 	"ashlar/diskmgr/blockdev/looptest"
-	"ashlar/tools/internal/pages"
+	"ashlar/tools/internal/rigs/pages"
 )
 
 var update = flag.Bool("update", false, "write what the commands print into the manual")

@@ -22,7 +22,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"golang.org/x/sys/unix"
 
-	"ashlar/tools/internal/pages"
+	"ashlar/tools/internal/rigs/pages"
 )
 
 // asMinIO returns the image's variant for MinIO, on a directory of root as Docker creates it.

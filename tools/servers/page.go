@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"ashlar/tools/internal/pages"
+	"ashlar/tools/internal/rigs/pages"
 )
 
 // commands returns the commands of the sh and console blocks below a heading of a page.

@@ -23,7 +23,7 @@ import (
 type object = map[string]any
 
 // providers imitates an OpenID Connect provider with the user ann, and a directory with bob.
-// The campaign in tools/dev/internal/counterparts uses real ones.
+// The campaign in tools/internal/rigs/counterparts uses real ones.
 type providers struct {
 	sync.Mutex
 	issuer, ldapURL string

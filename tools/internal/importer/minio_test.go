@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ashlar/tools/dev/devtest"
-	"ashlar/tools/internal/pages"
+	"ashlar/tools/internal/rigs/pages"
 )
 
 var (

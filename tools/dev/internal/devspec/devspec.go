@@ -1,12 +1,9 @@
-// Package devspec describes the hosts, disks and stripes of a dev cluster.
+// Package devspec describes the hosts and disks of a dev cluster.
 //
-// Package dev builds a cluster from these values. The test packages next to this
-// one read them to find the files of a disk, and to choose object sizes on both
-// sides of each boundary. They are here rather than in package dev so that they
-// can change between releases.
+// Package dev builds a cluster from these values, and tests get them from
+// dev.Config.Layout to find the files of a disk. That method is released with these
+// types in its signature, so they cannot move to another package.
 package devspec
-
-import "ashlar"
 
 // Host is one host of the layout.
 type Host struct {
@@ -19,16 +16,3 @@ type Disk struct {
 	Name, Path string
 	Bytes      int64
 }
-
-const (
-	// SmallMax is the size of the largest object that is stored as copies.
-	SmallMax = 128 << 10
-	// StripeBytes is the length of a full stripe.
-	StripeBytes = 8 << 20
-	// DiskBytesMin is the size of the smallest disk.
-	DiskBytesMin = 64 * ashlar.MiB
-	// HostBufferBytes limits the request bodies in flight in one host.
-	HostBufferBytes = 256 * ashlar.MiB
-	// WebhookName names the event target of Config.Webhook.
-	WebhookName = "dev"
-)

@@ -1,9 +1,0 @@
-package cost
-
-import (
-	"testing"
-
-	"ashlar/tools/dev/internal/clustertest"
-)
-
-func TestMain(m *testing.M) { clustertest.Main(m) }

@@ -1,0 +1,339 @@
+package cost
+
+import (
+	"bytes"
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	"golang.org/x/sync/errgroup"
+
+	"ashlar"
+	"ashlar/tools/dev"
+	"ashlar/tools/dev/devtest"
+	"ashlar/tools/internal/rigs/clustertest"
+)
+
+var (
+	hardDiskObjects = flag.Int("harddisk.objects", 1, "objects of 32 MB in TestHardDisks; from 32 on it also measures scrub and rebuild")
+	hardDiskStripe  = flag.Int64("harddisk.stripe", 16, "stripe size of TestHardDisks in MiB")
+	hardDiskTime    = flag.Duration("harddisk.time", 5*time.Second, "how long TestHardDisks measures latency, idle and during a scrub; 0 leaves out all background work")
+)
+
+const megabyte = 1_000_000
+
+// hardDisks is a cluster of 15 modelled hard disks: 8+4, encrypted, without a read cache.
+type hardDisks struct {
+	*testing.T
+	cfg     dev.Config
+	cluster *dev.Cluster
+	client  *s3.Client
+}
+
+func newHardDisks(t *testing.T, stripeBytes, smallMax int64) *hardDisks {
+	h := &hardDisks{T: t, cfg: clustertest.Config(t)}
+	c := &h.cfg
+	c.Hosts, c.Disks, c.Members, c.DiskBytes, c.Profile = 1, 5, 1, 4*ashlar.GiB, ashlar.Code{K: 8, M: 4}
+	c.HardDisks, c.StripeBytes, c.SmallMax = true, stripeBytes, smallMax
+	c.OutAfter, c.TrashGrace = 20*time.Second, time.Second
+	h.start()
+	clustertest.MakeBucket(t, h.client)
+	return h
+}
+
+// TestHardDisks counts the requests that the daemons issue to their disks.
+func TestHardDisks(t *testing.T) {
+	h, n := newHardDisks(t, *hardDiskStripe*ashlar.MiB, ashlar.MiB), *hardDiskObjects
+	body := clustertest.Content(1, "large", 1, 32*megabyte)
+	h.count("PUT of 1 MiB", 1, 1, func(i int) error { return h.put("round", i, body[:ashlar.MiB]) })
+	h.count("PUT of 32 MB", n, 4, func(i int) error { return h.put("large", i, body) })
+	if got := h.atMost(1, "GET of 1 MiB", 1, 1, func(i int) error { return h.get("round", i, "") }); got.bytesRead < ashlar.MiB || got.reads < 1 {
+		t.Errorf("the disks counted %+v", got)
+	}
+	began := time.Now()
+	h.atMost(16, "GET of 32 MB, 1 client", min(n, 8), 1, func(i int) error { return h.get("large", i, "") })
+	if took := time.Since(began); took < 20*time.Millisecond {
+		t.Errorf("eight hard disks read 4 MB each in %v", took)
+	}
+	short := func(i, at int) error { return h.get("large", i%n, fmt.Sprintf("bytes=%d-%d", at, at+64*ashlar.KiB-1)) }
+	for _, at := range []int{100_000, 16*ashlar.MiB - 1000, len(body) - 64*ashlar.KiB} {
+		h.atMost(2, fmt.Sprint("range of 64 KiB at ", at), 1, 1, func(i int) error { return short(i, at) })
+	}
+	if n < 32 {
+		return
+	}
+	h.atMost(16, "GET of 32 MB, 32 clients", n, 32, func(i int) error { return h.get("large", i%n, "") })
+	h.atMost(2, "range of 64 KiB", 32, 1, func(i int) error { return short(i, rand.IntN(len(body)-64*ashlar.KiB)) })
+	h.count("PUT of 32 MB in parts of 8 MiB", 2, 1, func(i int) error { return h.putParts(i, body) })
+	h.atMost(32, "GET of the same", 2, 1, func(i int) error { return h.get("parts", i, "") })
+	huge := bytes.Repeat(body[:25*megabyte], 8)
+	h.count("PUT of 200 MB", 1, 1, func(i int) error { return h.put("huge", i, huge) })
+	h.count("GET of 200 MB", 1, 1, func(i int) error { return h.get("huge", i, "") })
+	if *hardDiskTime > 0 {
+		h.count("PUT of 0.5 MB", smallObjects, 8, func(i int) error { return h.put("small", i, body[:megabyte/2]) })
+		h.background()
+	}
+	h.cluster.Close()
+	h = newHardDisks(t, *hardDiskStripe*ashlar.MiB, ashlar.MiB)
+	h.count("PUT of 32 MB", n, 4, func(i int) error { return h.put("large", i, body) })
+	h.Log("with objects of 32 MB alone:")
+	if got := h.rebuild("a1/d02", false); got.reads > 5 {
+		t.Errorf("%.2f reads for a rebuilt MB, want 5 or fewer", got.reads)
+	}
+}
+
+const smallObjects = 128 // some for each disk
+
+func (h *hardDisks) background() {
+	timed := func() { time.Sleep(*hardDiskTime) }
+	h.latency("idle", timed)
+
+	h.scrub()
+	before, began := h.counts(), time.Now()
+	gets := h.latency("during a scrub", timed)
+	h.Logf("scrub: %.0f MB/s a disk", (h.counts().minus(before).bytesRead/megabyte-float64(gets)/2)/15/time.Since(began).Seconds())
+	h.cluster.Close()
+	h.cfg.ScrubPeriod = 0
+	h.start()
+
+	h.rebuild("b1/d02", true)
+	if _, err := h.cluster.Placement().SetMoveBytes(h.Context(), 2*ashlar.GiB); err != nil { // so that the disks are the limit
+		h.Fatal(err)
+	}
+	h.rebuild("c1/d02", false)
+}
+
+// rebuild fails a disk and measures from the first write to the last. It returns the cost of a MB.
+func (h *hardDisks) rebuild(disk string, withClients bool) diskCounts {
+	h.awaitRest()
+	before := h.counts()
+	clustertest.Apply(h, h.cluster, dev.KillDisk, disk)
+	h.await("the rebuild", func(now diskCounts) bool { return now.minus(before).bytesWritten > megabyte }) // more than the journal writes
+	began := time.Now()
+	var ended time.Time
+	if withClients {
+		h.latencyUntil("during a rebuild", func() time.Time { ended = h.awaitRest(); return ended })
+	} else {
+		ended = h.awaitRest()
+	}
+	got := h.counts().minus(before)
+	mb := got.bytesWritten / megabyte
+	h.Logf("rebuild, with clients %v: %.0f MB at %.1f MB/s", withClients, mb, mb/ended.Sub(began).Seconds())
+	if !withClients {
+		h.Logf("%-32s %v", "a rebuilt MB", got.per(mb))
+		moved := mb + got.bytesRead/megabyte
+		h.Logf("each of 13 disks moved %.0f MB/s, and %.0f MB per busy second", moved/13/ended.Sub(began).Seconds(), moved/got.seconds())
+	}
+	return got.per(mb)
+}
+
+func (h *hardDisks) await(what string, done func(diskCounts) bool) {
+	devtest.Eventually(h, 2*time.Minute, func() error {
+		if !done(h.counts()) {
+			time.Sleep(50 * time.Millisecond)
+			return fmt.Errorf("still waiting for %s", what)
+		}
+		return nil
+	})
+}
+
+// awaitRest waits until nothing was written for two seconds, and returns when the last write was seen.
+func (h *hardDisks) awaitRest() time.Time {
+	last, at := h.counts().writes, time.Now()
+	for time.Since(at) < 2*time.Second {
+		time.Sleep(100 * time.Millisecond)
+		if now := h.counts().writes; now != last {
+			last, at = now, time.Now()
+		}
+	}
+	return at
+}
+
+func (h *hardDisks) latency(when string, during func()) int {
+	return h.latencyUntil(when, func() time.Time { during(); return time.Now() })
+}
+
+// latencyUntil starts 200 GETs of 0.5 MB a second, at random times, and reports on those that
+// began before the time that during returns.
+func (h *hardDisks) latencyUntil(when string, during func() time.Time) int {
+	ctx, stop := context.WithCancel(h.Context())
+	var wg sync.WaitGroup
+	var mu sync.Mutex
+	all := map[time.Time]time.Duration{}
+	inFlight := make(chan struct{}, 32) // reached only on a machine that cannot keep up
+	wg.Go(func() {
+		for next := time.Now(); ctx.Err() == nil; time.Sleep(time.Until(next)) {
+			next = next.Add(time.Duration(rand.ExpFloat64() * float64(5*time.Millisecond)))
+			inFlight <- struct{}{}
+			wg.Go(func() {
+				defer func() { <-inFlight }()
+				began := time.Now()
+				if err := h.get("small", rand.IntN(smallObjects), ""); err != nil {
+					h.Error(err)
+				}
+				mu.Lock()
+				defer mu.Unlock()
+				all[began] = time.Since(began)
+			})
+		}
+	})
+	end := during()
+	stop()
+	wg.Wait()
+	var took []time.Duration
+	for began, d := range all {
+		if began.Before(end) {
+			took = append(took, d.Round(100*time.Microsecond))
+		}
+	}
+	if slices.Sort(took); len(took) > 0 {
+		h.Logf("%d GETs of 0.5 MB %s: p50 %v, p99 %v", len(took), when, took[len(took)/2], took[len(took)*99/100])
+	}
+	return len(took)
+}
+
+func (h *hardDisks) start() {
+	h.cluster = clustertest.StartOne(h, h.cfg)
+	h.client = clustertest.S3Client(h, h.cluster.S3(), h.cfg)
+}
+
+func (h *hardDisks) put(prefix string, i int, body []byte) error {
+	return clustertest.Put(h.Context(), h.client, clustertest.Object{Key: fmt.Sprint(prefix, "/", i), Body: body})
+}
+
+func (h *hardDisks) putParts(i int, body []byte) error {
+	bucket, key := aws.String(clustertest.BucketName), aws.String(fmt.Sprint("parts/", i))
+	upload, err := h.client.CreateMultipartUpload(h.Context(), &s3.CreateMultipartUploadInput{Bucket: bucket, Key: key})
+	if err != nil {
+		return err
+	}
+	var parts []types.CompletedPart
+	for part := range slices.Chunk(body, 8*ashlar.MiB) {
+		number := aws.Int32(int32(len(parts) + 1))
+		out, err := h.client.UploadPart(h.Context(), &s3.UploadPartInput{Bucket: bucket, Key: key, UploadId: upload.UploadId, PartNumber: number, Body: bytes.NewReader(part)})
+		if err != nil {
+			return err
+		}
+		parts = append(parts, types.CompletedPart{PartNumber: number, ETag: out.ETag})
+	}
+	_, err = h.client.CompleteMultipartUpload(h.Context(), &s3.CompleteMultipartUploadInput{
+		Bucket: bucket, Key: key, UploadId: upload.UploadId, MultipartUpload: &types.CompletedMultipartUpload{Parts: parts},
+	})
+	return err
+}
+
+func (h *hardDisks) get(prefix string, i int, byteRange string) error {
+	in := &s3.GetObjectInput{Bucket: aws.String(clustertest.BucketName), Key: aws.String(fmt.Sprint(prefix, "/", i))}
+	if byteRange != "" {
+		in.Range = &byteRange
+	}
+	out, err := h.client.GetObject(h.Context(), in)
+	if err != nil {
+		return err
+	}
+	defer out.Body.Close()
+	_, err = io.Copy(io.Discard, out.Body)
+	return err
+}
+
+// count runs n operations and reports what each cost the disks.
+func (h *hardDisks) count(what string, n, clients int, do func(i int) error) diskCounts {
+	before := h.counts()
+	var all errgroup.Group
+	all.SetLimit(clients)
+	for i := range n {
+		all.Go(func() error { return do(i) })
+	}
+	if err := all.Wait(); err != nil {
+		h.Fatalf("%s: %v", what, err)
+	}
+	time.Sleep(200 * time.Millisecond) // for pieces beyond the quorum
+	got := h.counts().minus(before).per(float64(n))
+	h.Logf("%-32s %v", what, got)
+	return got
+}
+
+// atMost is count for reads that have a limit. A busy machine makes reads late, and late ones are
+// hedged, so the best of several tries counts.
+func (h *hardDisks) atMost(reads float64, what string, n, clients int, do func(i int) error) (got diskCounts) {
+	for range 10 {
+		if got = h.count(what, n, clients, do); got.reads <= reads {
+			return got
+		}
+	}
+	h.Errorf("%s: %.2f reads, want %v or fewer", what, got.reads, reads)
+	return got
+}
+
+type diskCounts struct{ reads, writes, seeks, flushes, bytesRead, bytesWritten, used float64 }
+
+func (c diskCounts) minus(b diskCounts) diskCounts {
+	return diskCounts{c.reads - b.reads, c.writes - b.writes, c.seeks - b.seeks, c.flushes - b.flushes, c.bytesRead - b.bytesRead, c.bytesWritten - b.bytesWritten, c.used - b.used}
+}
+
+func (c diskCounts) per(n float64) diskCounts {
+	return diskCounts{c.reads / n, c.writes / n, c.seeks / n, c.flushes / n, c.bytesRead / n, c.bytesWritten / n, c.used / n}
+}
+
+// seconds is the time of disks that others use too, so that each read and each flush costs a seek.
+func (c diskCounts) seconds() float64 {
+	return (c.reads+c.flushes)*0.008 + (c.bytesRead+c.bytesWritten)/(200*megabyte)
+}
+
+func (c diskCounts) String() string {
+	return fmt.Sprintf("%6.2f reads %6.2f writes %6.2f seeks %6.2f flushes %7.2f MB read %7.1f ms of busy disks",
+		c.reads, c.writes, c.seeks, c.flushes, c.bytesRead/megabyte, c.seconds()*1000)
+}
+
+// counts sums the metrics of all disks, without the periodic reads of their labels.
+func (h *hardDisks) counts() diskCounts { return h.countsOf("") }
+
+// countsOf is counts for one disk, or for all if it has no name.
+func (h *hardDisks) countsOf(disk string) (c diskCounts) {
+	req, err := http.NewRequestWithContext(h.Context(), http.MethodGet, h.cluster.Admin()+"/metrics", nil)
+	if err != nil {
+		h.Fatal(err)
+	}
+	req.Header.Set("Authorization", "Bearer "+h.cfg.SecretKey)
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		h.Fatal(err)
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	if err != nil {
+		h.Fatal(err)
+	}
+	var labelReads float64
+	sums := map[string]*float64{
+		"ashlar_disk_label_reads_total ": &labelReads, "ashlar_disk_used_bytes ": &c.used,
+		"ashlar_disk_io_seconds_count read": &c.reads, "ashlar_disk_io_seconds_count write": &c.writes, "ashlar_disk_io_seconds_count flush": &c.flushes,
+		"ashlar_disk_seeks_total ": &c.seeks, "ashlar_disk_io_bytes_total read": &c.bytesRead, "ashlar_disk_io_bytes_total write": &c.bytesWritten,
+	}
+	for line := range strings.Lines(string(text)) {
+		name, rest, _ := strings.Cut(strings.TrimSpace(line), "{")
+		labels, value, _ := strings.Cut(rest, `"} `)
+		_, op, _ := strings.Cut(labels, `,op="`)
+		if sum := sums[name+" "+op]; sum != nil && (disk == "" || strings.Contains(labels+`"`, `disk="`+disk+`"`)) {
+			n, err := strconv.ParseFloat(value, 64)
+			if err != nil {
+				h.Fatal(err)
+			}
+			*sum += n
+		}
+	}
+	c.reads, c.seeks, c.bytesRead = c.reads-labelReads, c.seeks-labelReads, c.bytesRead-4096*labelReads
+	return c
+}

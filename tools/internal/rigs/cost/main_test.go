@@ -1,0 +1,9 @@
+package cost
+
+import (
+	"testing"
+
+	"ashlar/tools/internal/rigs/clustertest"
+)
+
+func TestMain(m *testing.M) { clustertest.Main(m) }

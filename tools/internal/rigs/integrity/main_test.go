@@ -1,0 +1,17 @@
+package integrity
+
+import (
+	"testing"
+
+	"ashlar/tools/internal/rigs/clustertest"
+)
+
+func TestMain(m *testing.M) {
+	clustertest.MainOnSmallServers(m,
+		"TestAnObjectWithNoPieceLeftIsNamed",
+		"TestVerdictIsTrue",
+		"TestForgottenPieces",
+		"TestReportAndDisksAgree",
+		"TestScrubFindsAndRepairsRot",
+	)
+}

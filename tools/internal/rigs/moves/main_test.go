@@ -1,0 +1,16 @@
+package moves
+
+import (
+	"testing"
+
+	"ashlar/tools/internal/rigs/clustertest"
+)
+
+func TestMain(m *testing.M) {
+	clustertest.MainOnSmallServers(m,
+		"TestClusterGrowsAndShrinks",
+		"TestMoverTargetFillsUp",
+		"TestMoverIsKilled",
+		"TestCodeChangesUnderLoad",
+	)
+}

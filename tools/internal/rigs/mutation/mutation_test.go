@@ -1,0 +1,222 @@
+package main
+
+import (
+	"bytes"
+	"go/parser"
+	"go/token"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+const example = `package p
+
+func (s *store) free(n int) (bool, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	err := s.check()
+	if err != nil {
+		s.log.Warn("no")
+		return false, err
+	}
+	switch {
+	case n < s.used:
+		s.used -= n
+	}
+	return s.used == 0 && s.lastErr == nil, nil
+}
+`
+
+func mutate(t *testing.T, source string) (keys, changes []string) {
+	t.Helper()
+	all, err := mutationsOf("p.go", []byte(source))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, m := range all {
+		if _, err := parser.ParseFile(token.NewFileSet(), m.file, m.apply(), 0); err != nil {
+			t.Errorf("%v: %v", m, err)
+		}
+		keys, changes = append(keys, m.key), append(changes, m.String())
+	}
+	return keys, changes
+}
+
+func TestKindsOfMutations(t *testing.T) {
+	want := []string{
+		"p.go:7: err != nil -> (false && err != nil)",
+		"p.go:12: n < s.used -> !(n < s.used)",
+		"p.go:13: s.used -= n -> if false { s.used -= n }",
+		"p.go:12: n < s.used -> n <= s.used",
+		"p.go:15: s.used == 0 && s.lastErr == nil -> !(s.used == 0 && s.lastErr == nil)",
+		"p.go:15: s.lastErr == nil -> (true || s.lastErr == nil)",
+	}
+	if _, got := mutate(t, example); !slices.Equal(got, want) {
+		t.Errorf("the mutations are\n%s", strings.Join(got, "\n"))
+	}
+}
+
+func TestKeysFollowTheFunction(t *testing.T) {
+	keys, _ := mutate(t, example)
+	moved := strings.NewReplacer("package p\n", "package p\n\nvar a int\n", "\tswitch", "\n\t// A comment.\n\tswitch").Replace(example)
+	if got, _ := mutate(t, moved); !slices.Equal(got, keys) {
+		t.Errorf("lines have moved, and the keys %v became %v", keys, got)
+	}
+	changed, _ := mutate(t, strings.Replace(example, "s.check()", "s.verify()", 1))
+	if slices.ContainsFunc(changed, func(key string) bool { return slices.Contains(keys, key) }) {
+		t.Errorf("the function has changed, and has the keys %v after %v", changed, keys)
+	}
+}
+
+func TestListsAndSeeds(t *testing.T) {
+	if _, err := readEquivalent(equivalent); err != nil {
+		t.Error(err)
+	}
+	if _, err := readEquivalent("p.go:f:00:drop:1\n"); err == nil {
+		t.Error("a mutation is equivalent without a reason")
+	}
+	tree := os.DirFS("../../../..")
+	if _, err := readTargets(tree, "segment no-such-file"); err == nil {
+		t.Error("a pattern without a file is accepted")
+	}
+	all, err := readTargets(tree, targets)
+	if err != nil {
+		t.Fatal(err)
+	}
+	keys := map[string]bool{}
+	for _, m := range all {
+		if keys[m.key] {
+			t.Errorf("two mutations have the key %s", m.key)
+		}
+		keys[m.key] = true
+	}
+	first := func(seed uint64, from []mutation) (keys []string) {
+		drawn, err := (&sample{seed: seed}).draw(from)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range drawn[:10] {
+			keys = append(keys, m.key)
+		}
+		return keys
+	}
+	one := first(1, all)
+	if slices.Reverse(all); !slices.Equal(first(1, all), one) || slices.Equal(first(2, all), one) {
+		t.Error("the sample does not depend on the seed alone")
+	}
+}
+
+// Each function of the module has one mutation.
+var module = map[string]string{
+	"go.mod": "module m\n\ngo 1.26\n",
+	"p/p.go": `package p
+
+var Tested, Simulated, Untested, unread int
+
+func SetTested()    { Tested++ }
+func SetSimulated() { Simulated++ }
+func SetUntested()  { Untested++ }
+func SetUnread()    { unread++ }
+func Fail() int     { panic("without this, a return is missing") }
+`,
+	"p/p_test.go":     testOf("p", "", "SetTested(); Tested != 1"),
+	"sim/sim_test.go": testOf("sim", `import "m/p"`, "p.SetSimulated(); p.Simulated != 1"),
+}
+
+func testOf(pkg, imports, fails string) string {
+	return "package " + pkg + "\nimport \"testing\"\n" + imports + "\nfunc TestIt(t *testing.T) { if " + fails + " { t.Fail() } }\n"
+}
+
+func write(t *testing.T, root, name, text string) {
+	t.Helper()
+	file := filepath.Join(root, name)
+	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func newSample(t *testing.T) *sample {
+	if testing.Short() {
+		t.Skip("runs go test")
+	}
+	t.Parallel()
+	s := &sample{targets: "p *", size: 10, results: filepath.Join(t.TempDir(), "results")}
+	s.tester = tester{root: t.TempDir(), simulation: []string{"./sim"}, timeout: time.Hour}
+	for name, text := range module {
+		write(t, s.root, name, text)
+	}
+	return s
+}
+
+func (s *sample) expect(t *testing.T, want ...string) {
+	t.Helper()
+	var out bytes.Buffer
+	s.out = &out
+	if err := s.run(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for _, text := range want {
+		if !strings.Contains(out.String(), text) {
+			t.Fatalf("%q is missing in\n%s", text, &out)
+		}
+	}
+}
+
+func TestSampleIsRunAndContinued(t *testing.T) {
+	s := newSample(t)
+	keys, _ := mutate(t, module["p/p.go"])
+	s.equivalent = "p/" + keys[3] + " nothing reads it\np/p.go:Gone:00:drop:1 it was equivalent\n"
+	summary := []string{"1 found by package tests", "1 found by the simulation", "1 survived", "1 equivalent", "Found 2 of 3 that are not equivalent: 66 %",
+		"Survivor p/" + keys[2], "p/p.go:Gone:00:drop:1 has changed"}
+	s.expect(t, summary...)
+	if source, err := os.ReadFile(filepath.Join(s.root, "p/p.go")); err != nil || string(source) != module["p/p.go"] {
+		t.Errorf("the work tree has changed: %v\n%s", err, source)
+	}
+
+	write(t, s.root, "p/p_test.go", testOf("p", "", "SetUntested(); Untested != 1"))
+	s.expect(t, summary...) // nothing runs again
+	s.retry = true
+	s.expect(t, "2 found by package tests", "1 found by the simulation", "100 %")
+	s.size, s.equivalent = 2, ""
+	s.only = "Fail|SetTested|SetSimulated|SetUntested"
+	s.expect(t, "Found 2 of 2")
+}
+
+// Tests that fail, do not compile or exceed the timeout in any case must give no result.
+func TestBrokenTestsFindNothing(t *testing.T) {
+	for _, test := range []struct {
+		fails   string
+		timeout time.Duration
+		want    string
+	}{
+		{"true", time.Hour, "fails also without a mutation"},
+		{"undefined", time.Hour, "fails also without a mutation"},
+		{"time.Sleep(time.Hour); false", time.Second, "raise -timeout"},
+	} {
+		t.Run(test.fails, func(t *testing.T) {
+			s := newSample(t)
+			s.only, s.timeout, s.out = "SetTested", test.timeout, new(bytes.Buffer)
+			write(t, s.root, "p/p_test.go", testOf("p", "import \"time\"\nvar _ time.Time", test.fails))
+			if err := s.run(t.Context()); err == nil || !strings.Contains(err.Error(), test.want) {
+				t.Errorf("the error is %v, want %q", err, test.want)
+			}
+			if results, err := readResults(s.results); err != nil || len(results) > 0 {
+				t.Errorf("the results are %v: %v", results, err)
+			}
+		})
+	}
+}
+
+func TestEndlessTestIsATimeout(t *testing.T) {
+	s := newSample(t)
+	write(t, s.root, "p/p_test.go", testOf("p", `import "time"`, "SetTested(); func() bool { time.Sleep(time.Duration(1-Tested) * time.Hour); return false }()"))
+	s.only, s.timeout = "SetTested", time.Second
+	s.passing = map[string]bool{"./p": true} // on a busy machine, the run without a mutation would time out too
+	s.expect(t, "1 found by a timeout", "100 %")
+}

@@ -1,0 +1,167 @@
+//go:build upgrade
+
+package upgrade
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/pelletier/go-toml/v2"
+
+	"ashlar/placement/health"
+	"ashlar/tools/dev"
+	"ashlar/tools/dev/devtest"
+	"ashlar/tools/internal/rigs/clustertest"
+)
+
+// patience bounds every wait.
+const patience = 3 * time.Minute
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// release returns the binary at a path, or builds that of a commit.
+func release(t *testing.T, from string) string {
+	if _, err := os.Stat(from); err == nil {
+		return from
+	}
+	dir := t.TempDir()
+	build := exec.Command("bash", "-o", "pipefail", "-c",
+		`git -C "$(git rev-parse --show-toplevel)" archive "$0" | tar -x -C "$1" && cd "$1" && go build -o ashlar ./tools/ashlar`, from, dir)
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%s is no file, and cannot be built from the git history: %v\n%s", from, err, out)
+	}
+	return filepath.Join(dir, "ashlar")
+}
+
+// cluster runs each service of a dev cluster from its configuration file, with a binary of its own.
+type cluster struct {
+	t       *testing.T
+	cfg     dev.Config
+	current string // the binary of this tree
+	url     string
+	members string // their addresses
+	running map[string]*exec.Cmd
+}
+
+// newCluster has a release create the cluster, and leaves it stopped.
+func newCluster(t *testing.T, older string, flags ...string) *cluster {
+	c := &cluster{t: t, cfg: clustertest.Config(t), current: devtest.Program(t), running: map[string]*exec.Cmd{}}
+	t.Cleanup(func() {
+		for name := range c.running {
+			c.stop(syscall.SIGKILL, name)
+		}
+		if t.Failed() {
+			devtest.PrintLogs(t, c.cfg.Dir)
+		}
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	cmd := c.command(ctx, older, "dev", "--processes", "--json", "--dir", c.cfg.Dir, "--tls-inside", "--kms-keys", "k1", "--out-after", "1h",
+		"--zones", "3", "--hosts", "1", "--disks", "2", "--disk-size", "1GiB", "--members", "3", "--gateways", "1",
+		"--s3", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--console", "")
+	cmd.Args, cmd.Stderr = append(cmd.Args, flags...), t.Output()
+	out, err := cmd.StdoutPipe()
+	must(t, err)
+	must(t, cmd.Start())
+	c.running["dev"] = cmd
+	_, err = bufio.NewReader(out).ReadString('\n') // it is ready
+	must(t, err)
+	c.stop(syscall.SIGTERM, "dev")
+	var gateway struct {
+		Listen    string
+		Placement []string
+	}
+	file, err := os.ReadFile(c.file("g1"))
+	must(t, err)
+	must(t, toml.Unmarshal(file, &gateway))
+	c.url, c.members = "http://"+gateway.Listen, strings.Join(gateway.Placement, ",")
+	return c
+}
+
+func (c *cluster) file(name string) string { return filepath.Join(c.cfg.Dir, "etc", name+".toml") }
+
+func (c *cluster) log(name string) string { return filepath.Join(c.cfg.Dir, "log", name+".log") }
+
+func (c *cluster) command(ctx context.Context, program string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Env = append(os.Environ(), "ASHLAR_ACCESS_KEY="+c.cfg.AccessKey, "ASHLAR_SECRET_KEY="+c.cfg.SecretKey)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	return cmd
+}
+
+// restart stops services if they run, and starts them with a binary.
+func (c *cluster) restart(program string, names ...string) {
+	c.stop(syscall.SIGTERM, names...)
+	for _, name := range names {
+		service, ok := map[byte]string{'p': "placement", 'g': "gateway"}[name[0]]
+		if !ok {
+			service = "daemon"
+		}
+		log, err := os.OpenFile(c.log(name), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+		must(c.t, err)
+		cmd := c.command(context.Background(), program, service, "--config", c.file(name))
+		cmd.Stdout, cmd.Stderr = log, log
+		must(c.t, cmd.Start())
+		c.running[name] = cmd
+		must(c.t, log.Close())
+	}
+}
+
+func (c *cluster) stop(signal os.Signal, names ...string) {
+	for _, name := range names {
+		if cmd := c.running[name]; cmd != nil {
+			cmd.Process.Signal(signal)
+			cmd.Wait()
+			delete(c.running, name)
+		}
+	}
+}
+
+// try runs a command of this tree, and returns its standard output.
+func (c *cluster) try(args ...string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
+	defer cancel()
+	cmd := c.command(ctx, c.current, args...)
+	cmd.Env = append(cmd.Env, "ASHLAR_TLS_DIR="+filepath.Join(c.cfg.Dir, "tls", "operator"))
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		err = fmt.Errorf("ashlar %s: %w\n%s%s", strings.Join(args, " "), err, out, &stderr)
+	}
+	return out, err
+}
+
+// await asks for the status until it is as wanted.
+func (c *cluster) await(what string, ok func(health.Status) bool) (st health.Status) {
+	c.t.Helper()
+	began := time.Now()
+	devtest.Eventually(c.t, patience, func() error {
+		time.Sleep(time.Second)
+		st = health.Status{}
+		out, err := c.try("status", "--json", "--placement", c.members)
+		if len(out) > 0 { // the exit code may say that the cluster is not healthy
+			err = json.Unmarshal(out, &st)
+		}
+		if err == nil && !ok(st) {
+			err = fmt.Errorf("want %s: %s, level %d, journal %+v, %+v", what, st.Verdict, st.FeatureLevel, st.Journal, st.Codes)
+		}
+		return err
+	})
+	c.t.Logf("%s after %.0f s", what, time.Since(began).Seconds())
+	return st
+}

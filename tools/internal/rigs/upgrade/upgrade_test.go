@@ -1,0 +1,213 @@
+//go:build upgrade
+
+package upgrade
+
+import (
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"ashlar/daemon/orphan"
+	"ashlar/placement/health"
+	"ashlar/placement/topology"
+	"ashlar/tools/dev/devtest"
+	"ashlar/tools/internal/rigs/clustertest"
+	"ashlar/tools/operate"
+)
+
+var from = flag.String("upgrade.from", "02a6e66,00d1a08,6c558a74", "the releases to upgrade from: commits, or absolute paths of binaries")
+
+func TestMain(m *testing.M) { clustertest.Main(m) }
+
+// services are in the order of an upgrade.
+var services = []string{"a1", "b1", "c1", "p1", "p2", "p3", "g1"}
+
+func healthy(st health.Status) bool { return st.Verdict == health.Healthy }
+
+func upgraded(st health.Status) bool {
+	j := st.Journal
+	return healthy(st) && st.FeatureLevel == topology.CurrentLevel() && len(st.Versions) == 1 && j != nil && j.Complete == st.Shards && j.Unconfirmed == 0
+}
+
+func TestUpgradeAndRollback(t *testing.T) {
+	for name := range strings.SplitSeq(*from, ",") {
+		t.Run(filepath.Base(name), func(t *testing.T) {
+			older := release(t, name)
+			c := newCluster(t, older)
+			c.restart(older, services...)
+			c.await("the release is healthy", healthy)
+			w := startWriter(t, clustertest.S3Client(t, c.url, c.cfg))
+
+			for _, name := range services {
+				c.restart(c.current, name)
+				w.awaitWrites(t)
+				c.await(name+" is upgraded", healthy)
+			}
+			c.await("the upgrade is complete", upgraded)
+
+			level := rollBack(c, older, w)
+			c.restart(c.current, "b1", "p2")
+			c.await("the second upgrade is complete", upgraded)
+			if level < topology.Level3 {
+				rollBackTooLate(c, older)
+			}
+			w.awaitWrites(t)
+			objects := w.stop()
+			clustertest.CheckAll(t, w.s3, objects, "at the end")
+			t.Logf("read %d objects; %d PUTs failed", len(objects), w.failed)
+
+			c.await("the journal is complete", upgraded)
+			c.stop(syscall.SIGKILL, services...)
+			states, err := filepath.Glob(filepath.Join(c.cfg.Dir, "hosts", "*", "state"))
+			must(t, err)
+			if len(states) != 3 {
+				t.Fatalf("state directories: %v", states)
+			}
+			for _, dir := range append(states, filepath.Join(c.cfg.Dir, "placement")) {
+				must(t, os.RemoveAll(dir))
+			}
+			out, err := c.try("recover", "--dry-run", "--dir", c.cfg.Dir)
+			must(t, err)
+			t.Logf("ashlar recover --dry-run\n%s", out)
+		})
+	}
+}
+
+// rollBack runs the second server with the older release until that has searched for orphans, and
+// returns the feature level of that release.
+func rollBack(c *cluster, older string, w *writer) topology.Level {
+	t := c.t
+	config, err := os.ReadFile(c.file("b1"))
+	must(t, err)
+	hasty := "orphan-grace = '5s'\norphan-confirm = '10s'\nmissing-period = '5s'\n" + regexp.MustCompile(`(?m)^(orphan-|missing-period).*\n`).ReplaceAllString(string(config), "")
+	must(t, os.WriteFile(c.file("b1"), []byte(hasty), 0o600))
+	defer func() { must(t, os.WriteFile(c.file("b1"), config, 0o600)) }()
+	c.restart(older, "b1", "p2")
+	st := c.await("the rollback lowers the level", func(st health.Status) bool {
+		return healthy(st) && st.FeatureLevel != 0 && st.FeatureLevel < topology.CurrentLevel() && clustertest.Raised(st, health.VersionsMixed, "")
+	})
+	_, err = c.try("user", "create", "ann", "--endpoint", c.url)
+	must(t, err)
+	_, err = c.try("key", "create", "ann", "--id", "given", "--secret-file", c.secretFile(), "--endpoint", c.url)
+	if rejected := err != nil && strings.Contains(err.Error(), "version 3"); rejected != (st.FeatureLevel < topology.Level3) || !rejected && err != nil {
+		t.Errorf("a given access key at level %d: %v", st.FeatureLevel, err)
+	}
+	time.Sleep(35 * time.Second) // two searches, and the confirmation between them
+	w.awaitWrites(t)
+	out, err := c.try("gc", "status", "--json", "--placement", c.members)
+	must(t, err)
+	var garbage operate.Garbage
+	must(t, json.Unmarshal(out, &garbage))
+	if !slices.ContainsFunc(garbage.Hosts, func(r orphan.Report) bool { return r.Name == "b1" && r.Looked > 0 }) {
+		t.Errorf("the older daemon has not searched for orphans: %s", out)
+	}
+	log, err := os.ReadFile(c.log("b1"))
+	must(t, err)
+	// Later releases know the journal, and free the stripes that they no longer need.
+	if freed := regexp.MustCompile(`.*nothing refers to was freed.* key=(shard-[0-9]+|map)/.*`).Find(log); freed != nil && st.FeatureLevel < topology.Level3 {
+		t.Errorf("the older daemon freed the journal: %s", freed)
+	}
+	return st.FeatureLevel
+}
+
+func (c *cluster) secretFile() string {
+	path := filepath.Join(c.t.TempDir(), "secret")
+	must(c.t, os.WriteFile(path, []byte("a given secret"), 0o600))
+	return path
+}
+
+// rollBackTooLate starts version 2 in a cluster that has a storage class.
+func rollBackTooLate(c *cluster, older string) {
+	_, err := c.try("class", "create", "FAST", "--code", "2+2", "--stripe-size", "2MiB", "--placement", c.members)
+	must(c.t, err)
+	// One after the other: a daemon that asks only the older member is not seen by the others.
+	c.restart(older, "b1")
+	c.await("the status names the host", func(st health.Status) bool {
+		return clustertest.Raised(st, health.ServiceTooOld, "b1") && st.Hosts.Up == 2
+	})
+	c.restart(older, "p2")
+	st := c.await("the status names both services", func(st health.Status) bool {
+		return clustertest.Raised(st, health.ServiceTooOld, "b1") && clustertest.Raised(st, health.ServiceTooOld, "p2") && st.Hosts.Up == 2
+	})
+	if st.Placement.Voting != 2 || slices.ContainsFunc(st.Codes, func(c health.Code) bool { return strings.Contains(c.Next, "power") }) {
+		c.t.Errorf("%+v, %+v", st.Placement, st.Codes)
+	}
+	c.restart(c.current, "b1", "p2")
+	c.await("both are back", func(st health.Status) bool {
+		return upgraded(st) && !clustertest.Raised(st, health.ServiceTooOld, "b1")
+	})
+}
+
+// writer stores two objects a second. A PUT may fail while the only gateway restarts, and a large
+// one while a host does: four disks are too few for 4+2.
+type writer struct {
+	s3     *s3.Client
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+	failed int // belongs to the goroutine until stop returns
+
+	mu     sync.Mutex
+	stored []clustertest.Object
+}
+
+func startWriter(t *testing.T, client *s3.Client) *writer {
+	clustertest.MakeBucket(t, client)
+	w := &writer{s3: client, stored: clustertest.Samples(1, "first")}
+	clustertest.PutAll(t, client, w.stored)
+	ctx, cancel := context.WithCancel(t.Context())
+	w.cancel = cancel
+	t.Cleanup(func() { w.stop() })
+	w.wg.Go(func() {
+		for n := 0; ctx.Err() == nil; n++ {
+			o := clustertest.Object{Key: fmt.Sprint("meanwhile/", n), Seq: 1}
+			o.Body = clustertest.Content(1, o.Key, 1, []int{100, 5000, 70_000, 1_100_000}[n%4])
+			if err := clustertest.Put(ctx, client, o); err == nil {
+				w.mu.Lock()
+				w.stored = append(w.stored, o)
+				w.mu.Unlock()
+			} else if ctx.Err() == nil {
+				w.failed++
+				t.Logf("PUT %s: %v", o.Key, err)
+			}
+			time.Sleep(500 * time.Millisecond)
+		}
+	})
+	return w
+}
+
+func (w *writer) count() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return len(w.stored)
+}
+
+// awaitWrites returns when an object of each size has been stored.
+func (w *writer) awaitWrites(t *testing.T) {
+	t.Helper()
+	want := w.count() + 4
+	devtest.Eventually(t, patience, func() error {
+		if n := w.count(); n < want {
+			return fmt.Errorf("%d objects are stored, want %d", n, want)
+		}
+		return nil
+	})
+}
+
+// stop returns the objects that were acknowledged.
+func (w *writer) stop() []clustertest.Object {
+	w.cancel()
+	w.wg.Wait()
+	return w.stored
+}
