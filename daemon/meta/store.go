@@ -48,7 +48,7 @@ type Store interface {
 	// condition does not hold, nothing is applied and the error is a
 	// *ConditionError. An error of kind Unavailable leaves it open whether the
 	// transaction was applied. Calling again with the same Txn.ID is safe within
-	// one generation (WithGeneration), but no error of that call says anything
+	// one generation (Options), but no error of that call says anything
 	// about the earlier one, except a *ConditionError from the same generation.
 	Commit(ctx context.Context, shard ashlar.ShardID, txn *Txn) error
 }

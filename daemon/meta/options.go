@@ -1,0 +1,129 @@
+package meta
+
+import (
+	"context"
+
+	"ashlar"
+)
+
+// Options decide how a call is fenced and how durable its result is. The zero value asks for nothing.
+//
+// A caller gives them to a store with [Bind]. An implementation of [Store] reads them once, with
+// [OptionsOf], and passes them on as an argument.
+type Options struct {
+	// Guard makes gets and scans fail with a *ConditionError unless it holds in the state that they
+	// read. Transactions ignore it; they take Guard.Cond.
+	Guard Guard
+	// Removal says that transactions only take something away, although they write rows too: a delete
+	// that uncovers an older version, or queues an event. Only removals proceed while the journal is full.
+	Removal bool
+	// Journaled makes calls return only when the journal on the data disks has what they wrote or show.
+	// That orders writes to different shards even across a recovery.
+	Journaled bool
+	// Generation, if set, makes calls fail as Unavailable on a host that knows of a later
+	// topology.Map.Generation. Versions, indexes and request ids mean nothing across generations.
+	Generation *uint64
+}
+
+// IsZero reports whether o asks for nothing.
+func (o Options) IsZero() bool {
+	return o.Guard.Key == nil && !o.Removal && !o.Journaled && o.Generation == nil
+}
+
+// With returns o with everything that more asks for. Where both have a guard or a generation, that of
+// more counts. It never turns an option off.
+func (o Options) With(more Options) Options {
+	if more.Guard.Key != nil {
+		o.Guard = more.Guard
+	}
+	if more.Generation != nil {
+		o.Generation = more.Generation
+	}
+	o.Removal = o.Removal || more.Removal
+	o.Journaled = o.Journaled || more.Journaled
+	return o
+}
+
+// Bind returns a view of store whose calls all have the options, in addition to those that store is
+// bound to already (see [Options.With]). The view implements [Followers] if store does. It is cheap
+// enough to make for one call.
+func Bind(store Store, options Options) Store {
+	if options.IsZero() {
+		return store
+	}
+	store, earlier := unbind(store)
+	options = earlier.With(options)
+	bound := boundStore{store, options}
+	if followers, ok := store.(Followers); ok {
+		return &boundReplicas{bound, boundFollowers{followers, options}}
+	}
+	return &bound
+}
+
+// BindFollowers is Bind for reads from any replica.
+func BindFollowers(followers Followers, options Options) Followers {
+	if options.IsZero() {
+		return followers
+	}
+	switch view := followers.(type) {
+	case *boundFollowers:
+		return &boundFollowers{view.followers, view.options.With(options)}
+	case *boundReplicas:
+		return BindFollowers(&view.boundFollowers, options)
+	}
+	return &boundFollowers{followers, options}
+}
+
+// OptionsFor returns the options that a call of store under ctx has. It is for code between a caller and
+// the store that depends on them. It sees only the outermost view, so bind a store after wrapping it.
+func OptionsFor(ctx context.Context, store Store) Options {
+	_, bound := unbind(store)
+	return OptionsOf(ctx).With(bound)
+}
+
+// unbind takes a result of Bind apart. Any other store has no options.
+func unbind(store Store) (Store, Options) {
+	switch view := store.(type) {
+	case *boundStore:
+		return view.store, view.options
+	case *boundReplicas:
+		return unbind(&view.boundStore)
+	}
+	return store, Options{}
+}
+
+// boundReplicas is the view of a store that also has Followers.
+type boundReplicas struct {
+	boundStore
+	boundFollowers
+}
+
+type boundStore struct {
+	store   Store
+	options Options
+}
+
+func (b *boundStore) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (Row, error) {
+	return b.store.Get(b.options.attach(ctx), shard, key)
+}
+
+func (b *boundStore) Scan(ctx context.Context, shard ashlar.ShardID, req ScanRequest) (ScanPage, error) {
+	return b.store.Scan(b.options.attach(ctx), shard, req)
+}
+
+func (b *boundStore) Commit(ctx context.Context, shard ashlar.ShardID, txn *Txn) error {
+	return b.store.Commit(b.options.attach(ctx), shard, txn)
+}
+
+type boundFollowers struct {
+	followers Followers
+	options   Options
+}
+
+func (b *boundFollowers) GetAt(ctx context.Context, shard ashlar.ShardID, key []byte, at At) (Row, Seen, error) {
+	return b.followers.GetAt(b.options.attach(ctx), shard, key, at)
+}
+
+func (b *boundFollowers) ScanAt(ctx context.Context, shard ashlar.ShardID, req ScanRequest, at At) (ScanPage, Seen, error) {
+	return b.followers.ScanAt(b.options.attach(ctx), shard, req, at)
+}
