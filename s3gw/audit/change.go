@@ -92,7 +92,7 @@ func Commit(ctx context.Context, store meta.Store, shard ashlar.ShardID, txn *me
 	switch {
 	case over:
 	case shard == 0 && (puts(txn, decisive) || slices.ContainsFunc(txn.Deletes, decisive)):
-		if r.revokes() || len(txn.Puts) == 0 && !meta.Journaled(ctx) {
+		if r.revokes() || len(txn.Puts) == 0 && !meta.OptionsFor(ctx, store).Journaled {
 			ctx = meta.WithRemoval(ctx)
 		}
 		with := *txn
