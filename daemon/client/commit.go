@@ -21,17 +21,19 @@ func (m *Meta) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) 
 	if err := txn.Check(); err != nil {
 		return err
 	}
+	hasGeneration, imports := meta.OptionsOf(ctx).Generation != nil, !wire.ImportOf(ctx).IsZero()
 	var began *topology.Map // as of the first attempt that may have been applied
 	err := m.do(ctx, op, wire.Step{Kind: wire.StepCommit, Shard: shard}, func(ctx context.Context, s wire.Shards) error {
 		now := m.maps()
 		if began != nil && now.RecoveredSince(began, shard) {
 			return errRecovered
 		}
-		if _, bound := meta.GenerationOf(ctx); began != nil && !bound { // the host may have a newer map
-			ctx = meta.WithGeneration(ctx, began.Generation)
+		var fence meta.Options
+		if began != nil && !hasGeneration { // the host may have a newer map
+			fence.Generation = new(began.Generation)
 		}
-		err := s.Commit(ctx, shard, txn)
-		if began == nil && mayBeApplied(err) && wire.ImportOf(ctx).IsZero() { // an import may be applied twice
+		err := meta.Bind(s, fence).Commit(ctx, shard, txn)
+		if began == nil && mayBeApplied(err) && !imports { // an import may be applied twice
 			began = now
 		}
 		return err

@@ -91,7 +91,7 @@ func (c *shardsClient) GetAt(ctx context.Context, shard ashlar.ShardID, key []by
 }
 
 func (c *shardsClient) get(ctx context.Context, shard ashlar.ShardID, key []byte, at *shardspb.At) (meta.Row, meta.Seen, error) {
-	reply, err := c.rpc.Get(ctx, &shardspb.GetRequest{Shard: uint32(shard), Key: key, At: at, Demands: demandsOf(ctx)})
+	reply, err := c.rpc.Get(ctx, &shardspb.GetRequest{Shard: uint32(shard), Key: key, At: at, Demands: optionsToPB(meta.OptionsOf(ctx))})
 	if err != nil {
 		return meta.Row{}, meta.Seen{}, c.transportError("meta: get", err)
 	}
@@ -116,7 +116,7 @@ func (c *shardsClient) scan(ctx context.Context, shard ashlar.ShardID, req meta.
 		return meta.ScanPage{}, meta.Seen{}, err
 	}
 	m := scanToPB(shard, req)
-	m.At, m.Demands = at, demandsOf(ctx)
+	m.At, m.Demands = at, optionsToPB(meta.OptionsOf(ctx))
 	reply, err := c.rpc.Scan(ctx, m)
 	if err != nil {
 		return meta.ScanPage{}, meta.Seen{}, c.transportError("meta: scan", err)
@@ -139,7 +139,7 @@ func (c *shardsClient) Commit(ctx context.Context, shard ashlar.ShardID, txn *me
 		return err
 	}
 	m := txnToPB(shard, txn)
-	m.Demands = demandsOf(ctx)
+	m.Demands = optionsToPB(meta.OptionsOf(ctx))
 	reply, err := c.rpc.Commit(ctx, m)
 	if err != nil {
 		return c.transportError("meta: commit", err)

@@ -82,10 +82,11 @@ func resultOf(answer any, err error) string {
 
 // record also works in a full store, which the command may be about to free.
 func (c *Cluster) record(ctx context.Context, r *audit.Record) error {
-	ctx, cancel := context.WithTimeout(meta.WithRemoval(ctx), recordTimeout)
+	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
+	removing := meta.Bind(c.Meta, meta.Options{Removal: true})
 	for txn := r.Txn(); ; {
-		err := c.Meta.Commit(ctx, 0, txn)
+		err := removing.Commit(ctx, 0, txn)
 		if !ashlar.Is(err, ashlar.Unavailable) && !ashlar.Is(err, ashlar.Busy) || ashlar.Sleep(ctx, 100*time.Millisecond) != nil {
 			return err
 		}

@@ -37,6 +37,7 @@ func (c *Cluster) empty(ctx context.Context) (*Emptied, error) {
 		return nil, ashlar.E(GarbageEmpty, "", ashlar.Denied, errors.New("a service runs an older release: upgrade those that `ashlar status` names, or wait for trash-grace"))
 	}
 	began, e := time.Now(), &Emptied{}
+	removing := meta.Bind(c.Meta, meta.Options{Removal: true}) // the command must work on a full state volume
 	due := make([]time.Time, len(m.Shards))
 	for i := range due {
 		err := trash.Each(ctx, c.Meta, ashlar.ShardID(i), func(entry trash.Entry) {
@@ -49,7 +50,7 @@ func (c *Cluster) empty(ctx context.Context) (*Emptied, error) {
 			}
 		})
 		if err == nil && !due[i].IsZero() {
-			err = trash.EndGrace(meta.WithRemoval(ctx), c.Meta, ashlar.ShardID(i), due[i]) // also on a full state volume
+			err = trash.EndGrace(ctx, removing, ashlar.ShardID(i), due[i])
 		}
 		if err != nil {
 			return nil, fmt.Errorf("trash of shard %d: %w", i, err)

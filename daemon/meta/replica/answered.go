@@ -10,10 +10,10 @@ import (
 )
 
 // answered reports whether the shard is known to remember the answer to a request id.
-func (h *Host) answered(ctx context.Context, r *replica, id ashlar.RequestID) bool {
+func (h *Host) answered(ctx context.Context, opts callOptions, r *replica, id ashlar.RequestID) bool {
 	const op = "meta: commit"
 	// A new leader may not have applied the first attempt yet.
-	if _, err := h.readable(ctx, op, r.shard); err != nil || h.pin(op) != nil {
+	if _, err := h.readable(ctx, opts, op, r.shard); err != nil || h.pin(op) != nil {
 		return false
 	}
 	defer h.readers.RUnlock()

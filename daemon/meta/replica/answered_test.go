@@ -46,7 +46,7 @@ func TestRepeatedCalls(t *testing.T) {
 	for generation, want := range []bool{true, false} {
 		host, err := c.dialFrom(0)(1)
 		if err == nil {
-			err = host.Commit(meta.WithGeneration(ctx, uint64(generation)), 0, txn)
+			err = meta.Bind(host, meta.Options{Generation: new(uint64(generation))}).Commit(ctx, 0, txn)
 		}
 		if ashlar.Is(err, ashlar.Unavailable) != want {
 			t.Errorf("repeated in generation %d of 1: %v", generation, err)

@@ -79,14 +79,14 @@ func (h *Host) Backup(ctx context.Context, req wire.BackupRequest) (reply wire.B
 	const op = "meta: backup"
 	switch req.Step {
 	case wire.BackupFreeze, wire.BackupThaw:
-		r, err := h.leader(ctx, op, req.Shard)
+		r, err := h.leader(ctx, optionsOf(ctx), op, req.Shard)
 		if err != nil {
 			return reply, err
 		}
 		return reply, h.onCore(ctx, op, r, func(*core) error { return r.setFreeze(req) })
 	case wire.BackupPin:
 		// The read index says that we lead now; the freeze, that nobody led since.
-		r, err := h.readable(ctx, op, req.Shard)
+		r, err := h.readable(ctx, optionsOf(ctx), op, req.Shard)
 		if err != nil {
 			return reply, err
 		}

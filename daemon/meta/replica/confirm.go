@@ -30,7 +30,8 @@ func (t *Tenure) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (met
 	const op = "meta: get"
 	ctx, cancel := bounded(ctx)
 	defer cancel()
-	r, err := t.h.leading(ctx, op, shard)
+	opts := optionsOf(ctx)
+	r, err := t.h.leading(ctx, opts, op, shard)
 	if err == nil && r.shard == t.r.shard && r != t.r { // the rows of another replica say nothing about this one
 		err = &wire.NoReplica{Shard: shard}
 	}
@@ -40,7 +41,7 @@ func (t *Tenure) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (met
 	if err != nil {
 		return meta.Row{}, err
 	}
-	return t.h.shownRow(ctx, op, r, key)
+	return t.h.shownRow(ctx, opts, op, r, key)
 }
 
 // NoteKey returns the key of the row that Note writes.
@@ -52,7 +53,7 @@ func (t *Tenure) Note(ctx context.Context, value []byte) error {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
 	txn := &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{{Key: NoteKey(), Value: value}}}
-	return t.h.replicate(ctx, "meta: note", t.r, txn)
+	return t.h.replicate(ctx, optionsOf(ctx), "meta: note", t.r, txn)
 }
 
 // isFinding reports whether a transaction only writes the note, or the row that stops the shard. Old copies

@@ -1,15 +1,10 @@
 package replica
 
-import (
-	"context"
+import "ashlar/daemon/meta"
 
-	"ashlar/daemon/meta"
-)
-
-// guarded is read, if the guard of the call holds.
-func guarded[T any](ctx context.Context, h *Host, op string, r *replica, read func() (T, error)) (none T, err error) {
-	g := meta.GuardOf(ctx)
-	if g.Exists { // a follower may not have come so far
+// guarded returns the result of read if the guard held while it ran, and a *meta.ConditionError otherwise.
+func guarded[T any](h *Host, op string, r *replica, g meta.Guard, read func() (T, error)) (none T, err error) {
+	if g.Exists { // a follower may not have applied the row yet
 		if err := h.holds(op, r, g); err != nil {
 			return none, err
 		}

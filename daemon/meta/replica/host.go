@@ -335,7 +335,8 @@ func (h *Host) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) 
 	}
 	ctx, cancel := bounded(ctx)
 	defer cancel()
-	r, err := h.leader(ctx, op, shard)
+	opts := optionsOf(ctx)
+	r, err := h.leader(ctx, opts, op, shard)
 	if other, ok := errors.AsType[*wire.NotLeader](err); ok {
 		other.Unproposed = true
 	}
@@ -343,18 +344,18 @@ func (h *Host) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) 
 		err = ashlar.E(op, r.String(), ashlar.Unavailable, errStarting)
 	}
 	if err == nil {
-		if err = h.admit(ctx, r, txn); err != nil && h.answered(ctx, r, txn.ID) {
+		if err = h.admit(opts, r, txn); err != nil && h.answered(ctx, opts, r, txn.ID) {
 			err = nil // it writes nothing again, and gets the remembered answer
 		}
 	}
 	if err != nil {
 		return err
 	}
-	return h.replicate(ctx, op, r, txn)
+	return h.replicate(ctx, opts, op, r, txn)
 }
 
 // replicate appends a transaction to the log of a leader, and returns its outcome.
-func (h *Host) replicate(ctx context.Context, op string, r *replica, txn *meta.Txn) error {
+func (h *Host) replicate(ctx context.Context, opts callOptions, op string, r *replica, txn *meta.Txn) error {
 	data := encodeCommand(time.Now().UnixMilli(), txn)
 	defer h.proposing.Add(-int64(len(data)))
 	if h.proposing.Add(int64(len(data))) > proposingBytesMax {
@@ -369,7 +370,7 @@ func (h *Host) replicate(ctx context.Context, op string, r *replica, txn *meta.T
 	if ctx.Err() != nil {
 		r.forget(txn.ID, ch)
 	}
-	if err = h.committed(ctx, r, tenure, txn, err); err == nil {
+	if err = h.committed(ctx, opts, r, tenure, txn, err); err == nil {
 		txn.Seen = r.machine.applying.Load()
 	}
 	return err
@@ -384,16 +385,16 @@ func bounded(ctx context.Context) (context.Context, context.CancelFunc) {
 }
 
 // leader is leading for a shard that serves.
-func (h *Host) leader(ctx context.Context, op string, shard ashlar.ShardID) (*replica, error) {
-	r, err := h.leading(ctx, op, shard)
-	if err == nil && h.unconfirmed(r) && wire.ImportOf(ctx).IsZero() {
+func (h *Host) leader(ctx context.Context, opts callOptions, op string, shard ashlar.ShardID) (*replica, error) {
+	r, err := h.leading(ctx, opts, op, shard)
+	if err == nil && h.unconfirmed(r) && !opts.imports() {
 		return nil, r.heldBack(op)
 	}
 	return r, err
 }
 
 // leading returns the replica if it leads its shard here and now, as far as it knows.
-func (h *Host) leading(ctx context.Context, op string, shard ashlar.ShardID) (*replica, error) {
+func (h *Host) leading(ctx context.Context, opts callOptions, op string, shard ashlar.ShardID) (*replica, error) {
 	if err := h.usable(ctx, op); err != nil {
 		return nil, err
 	}
@@ -401,7 +402,7 @@ func (h *Host) leading(ctx context.Context, op string, shard ashlar.ShardID) (*r
 	if r == nil {
 		return nil, &wire.NoReplica{Shard: shard}
 	}
-	if err := h.mayCall(ctx, op, r); err != nil {
+	if err := h.mayCall(opts, op, r); err != nil {
 		return nil, err
 	}
 	if !r.leading.Load() {
@@ -412,12 +413,12 @@ func (h *Host) leading(ctx context.Context, op string, shard ashlar.ShardID) (*r
 
 // mayCall keeps ordinary calls off shards whose rows are not all back, and an
 // import that came too late off those that serve.
-func (h *Host) mayCall(ctx context.Context, op string, r *replica) error {
+func (h *Host) mayCall(opts callOptions, op string, r *replica) error {
 	unavailable := func(why string) error { return ashlar.E(op, r.String(), ashlar.Unavailable, errors.New(why)) }
-	if generation, bound := meta.GenerationOf(ctx); bound && generation < h.generation.Load() {
+	if opts.Generation != nil && *opts.Generation < h.generation.Load() {
 		return unavailable("metadata was recovered since the request began")
 	}
-	run, now := wire.ImportOf(ctx), h.restore.Load()
+	run, now := opts.importRun, h.restore.Load()
 	switch own := *r.importing.Load(); {
 	case !own.IsZero() && run == own:
 		return nil

@@ -22,8 +22,8 @@ const (
 
 // readable waits until a read here sees everything that was acknowledged
 // before it began.
-func (h *Host) readable(ctx context.Context, op string, shard ashlar.ShardID) (*replica, error) {
-	r, err := h.leader(ctx, op, shard)
+func (h *Host) readable(ctx context.Context, opts callOptions, op string, shard ashlar.ShardID) (*replica, error) {
+	r, err := h.leader(ctx, opts, op, shard)
 	if err != nil {
 		return nil, err
 	}
@@ -46,11 +46,12 @@ func (h *Host) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.
 	}
 	ctx, cancel := bounded(ctx)
 	defer cancel()
-	r, err := h.readable(ctx, op, shard)
+	opts := optionsOf(ctx)
+	r, err := h.readable(ctx, opts, op, shard)
 	if err != nil {
 		return meta.Row{}, err
 	}
-	return h.shownRow(ctx, op, r, key)
+	return h.shownRow(ctx, opts, op, r, key)
 }
 
 // row reads what the replica has applied.
@@ -114,11 +115,12 @@ func (h *Host) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequ
 	}
 	ctx, cancel := bounded(ctx)
 	defer cancel()
-	r, err := h.readable(ctx, op, shard)
+	opts := optionsOf(ctx)
+	r, err := h.readable(ctx, opts, op, shard)
 	if err != nil {
 		return meta.ScanPage{}, err
 	}
-	return h.shownRows(ctx, op, r, &req)
+	return h.shownRows(ctx, opts, op, r, &req)
 }
 
 // rows scans what the replica has applied.

@@ -19,7 +19,6 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/journal"
 	"ashlar/daemon/meta/trash"
-	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 )
 
@@ -206,13 +205,20 @@ func (t *Tenure) announce() {
 // Await returns nil when the journal has everything up to an index, or the mode is not JournalOn.
 // A call that asks for the journal also waits for one to begin, and for space unless it is a removal.
 func (t *Tenure) Await(ctx context.Context, index uint64) error {
-	return t.await(ctx, index, !meta.Journaled(ctx) || meta.Removal(ctx))
+	return t.awaitRead(ctx, meta.OptionsOf(ctx), index)
 }
 
-func (t *Tenure) await(ctx context.Context, index uint64, unlessFull bool) error {
+// awaitRead is Await for a read with those options.
+func (t *Tenure) awaitRead(ctx context.Context, opts meta.Options, index uint64) error {
+	return t.await(ctx, opts, index, !opts.Journaled || opts.Removal)
+}
+
+// await waits until the journal has everything up to an index. With unlessFull, it does not wait for a
+// journal that has no space.
+func (t *Tenure) await(ctx context.Context, opts meta.Options, index uint64, unlessFull bool) error {
 	has := func() bool {
 		mode := t.Mode()
-		return t.durable.Load() >= index || mode == JournalFull && unlessFull || mode == JournalOff && !meta.Journaled(ctx)
+		return t.durable.Load() >= index || mode == JournalFull && unlessFull || mode == JournalOff && !opts.Journaled
 	}
 	for !has() {
 		t.mu.Lock()
@@ -247,14 +253,14 @@ func (t *Tenure) wake() { loop.Wake(t.changes) }
 
 // synchronous reports whether the replica's responses wait for the journal. The import of a backup
 // does not: its rows are elsewhere too.
-func (h *Host) synchronous(ctx context.Context, r *replica) bool {
+func (h *Host) synchronous(opts callOptions, r *replica) bool {
 	if h.cfg.Journal == nil {
 		return false
 	}
 	conf := r.conf.Load().conf
 	outgoing := len(conf.GetVotersOutgoing())
 	few := len(conf.GetVoters()) < topology.ShardReplicas || outgoing > 0 && outgoing < topology.ShardReplicas
-	return (few || meta.Journaled(ctx)) && wire.ImportOf(ctx).IsZero()
+	return (few || opts.Journaled) && !opts.imports()
 }
 
 // ContinuesJournal says that an earlier session has begun the journal since the last restore.
@@ -262,23 +268,23 @@ func (t *Tenure) ContinuesJournal() { t.restored.Store(false) }
 
 // beginsJournal reports whether writes wait because the data disks show nothing of a restore yet. The
 // metadata from before it could serve again without them, and nobody would notice. t may be nil.
-func (t *Tenure) beginsJournal(ctx context.Context) bool {
-	return t != nil && t.restored.Load() && t.Durable() == 0 && wire.ImportOf(ctx).IsZero()
+func (t *Tenure) beginsJournal(opts callOptions) bool {
+	return t != nil && t.restored.Load() && t.Durable() == 0 && !opts.imports()
 }
 
 // removes reports whether a transaction only takes something away. Counters and the trash follow that.
 // A call that asks for the journal depends on its order, and is one only if it says so.
-func removes(ctx context.Context, txn *meta.Txn) bool {
+func removes(opts callOptions, txn *meta.Txn) bool {
 	adds := func(p meta.Put) bool { return journal.Covers(p.Key) && p.Key[0] != trash.Kind }
-	return meta.Removal(ctx) || len(txn.Deletes) > 0 && !slices.ContainsFunc(txn.Puts, adds) && !meta.Journaled(ctx)
+	return opts.Removal || len(txn.Deletes) > 0 && !slices.ContainsFunc(txn.Puts, adds) && !opts.Journaled
 }
 
 // admit rejects a transaction for which there is no space.
-func (h *Host) admit(ctx context.Context, r *replica, txn *meta.Txn) error {
-	if removes(ctx, txn) || len(txn.Puts) > 0 && txn.Puts[0].Key[0] == journal.RowKind {
+func (h *Host) admit(opts callOptions, r *replica, txn *meta.Txn) error {
+	if removes(opts, txn) || len(txn.Puts) > 0 && txn.Puts[0].Key[0] == journal.RowKind {
 		return nil
 	}
-	if t := r.tenure.Load(); t != nil && t.Mode() == JournalFull && h.synchronous(ctx, r) && writesCovered(txn) {
+	if t := r.tenure.Load(); t != nil && t.Mode() == JournalFull && h.synchronous(opts, r) && writesCovered(txn) {
 		return ashlar.E("meta: commit", r.String(), ashlar.Full, errJournalFull)
 	}
 	if h.cfg.Room != nil && len(txn.Deletes) == 0 {
@@ -289,12 +295,12 @@ func (h *Host) admit(ctx context.Context, r *replica, txn *meta.Txn) error {
 
 // journaled waits until the journal has the state up to an index. A follower does not learn of
 // that in time, and refers to the leader while there is one.
-func (h *Host) journaled(ctx context.Context, r *replica, index uint64) error {
-	if wire.Unjournaled(ctx) {
+func (h *Host) journaled(ctx context.Context, opts callOptions, r *replica, index uint64) error {
+	if opts.unjournaled {
 		return nil
 	}
 	if t := r.tenure.Load(); t != nil {
-		return t.Await(ctx, index)
+		return t.awaitRead(ctx, opts.Options, index)
 	}
 	if known := r.machine.journal.journaled.Load(); known != 0 && index > known && r.lead.Load() != 0 {
 		return r.notLeader()
@@ -303,8 +309,8 @@ func (h *Host) journaled(ctx context.Context, r *replica, index uint64) error {
 }
 
 // committed returns the outcome of a transaction once it may be told. A failed condition shows a row.
-func (h *Host) committed(ctx context.Context, r *replica, t *Tenure, txn *meta.Txn, outcome error) error {
-	if !h.synchronous(ctx, r) && !t.beginsJournal(ctx) || !writesCovered(txn) {
+func (h *Host) committed(ctx context.Context, opts callOptions, r *replica, t *Tenure, txn *meta.Txn, outcome error) error {
+	if !h.synchronous(opts, r) && !t.beginsJournal(opts) || !writesCovered(txn) {
 		return outcome
 	}
 	if _, refused := errors.AsType[*meta.ConditionError](outcome); outcome != nil && !refused {
@@ -313,33 +319,33 @@ func (h *Host) committed(ctx context.Context, r *replica, t *Tenure, txn *meta.T
 	if t == nil {
 		return r.notLeader()
 	}
-	if err := t.await(ctx, t.Changed(), removes(ctx, txn)); err != nil {
+	if err := t.await(ctx, opts.Options, t.Changed(), removes(opts, txn)); err != nil {
 		return err
 	}
 	return outcome
 }
 
 // shownRow is row, once the journal has what the result shows.
-func (h *Host) shownRow(ctx context.Context, op string, r *replica, key []byte) (meta.Row, error) {
-	row, err := guarded(ctx, h, op, r, func() (meta.Row, error) { return h.row(op, r, key) })
-	if !h.synchronous(ctx, r) || !journal.Covers(key) || err != nil && !ashlar.Is(err, ashlar.NotFound) {
+func (h *Host) shownRow(ctx context.Context, opts callOptions, op string, r *replica, key []byte) (meta.Row, error) {
+	row, err := guarded(h, op, r, opts.Guard, func() (meta.Row, error) { return h.row(op, r, key) })
+	if !h.synchronous(opts, r) || !journal.Covers(key) || err != nil && !ashlar.Is(err, ashlar.NotFound) {
 		return row, err
 	}
 	index := row.Version
 	if err != nil {
 		index = r.machine.journal.deleted.Load()
 	}
-	if err := h.journaled(ctx, r, index); err != nil {
+	if err := h.journaled(ctx, opts, r, index); err != nil {
 		return meta.Row{}, err
 	}
 	return row, err
 }
 
 // shownRows is rows, once the journal has what the result shows.
-func (h *Host) shownRows(ctx context.Context, op string, r *replica, req *meta.ScanRequest) (meta.ScanPage, error) {
-	page, err := guarded(ctx, h, op, r, func() (meta.ScanPage, error) { return h.rows(ctx, op, r, req) })
+func (h *Host) shownRows(ctx context.Context, opts callOptions, op string, r *replica, req *meta.ScanRequest) (meta.ScanPage, error) {
+	page, err := guarded(h, op, r, opts.Guard, func() (meta.ScanPage, error) { return h.rows(ctx, op, r, req) })
 	uncovered := len(req.Start) > 0 && !journal.Covers(req.Start) && len(req.End) > 0 && bytes.Compare(req.End, []byte{req.Start[0] + 1}) <= 0
-	if err != nil || uncovered || !h.synchronous(ctx, r) {
+	if err != nil || uncovered || !h.synchronous(opts, r) {
 		return page, err
 	}
 	index := r.machine.journal.deleted.Load()
@@ -348,7 +354,7 @@ func (h *Host) shownRows(ctx context.Context, op string, r *replica, req *meta.S
 			index = max(index, row.Version)
 		}
 	}
-	if err := h.journaled(ctx, r, index); err != nil {
+	if err := h.journaled(ctx, opts, r, index); err != nil {
 		return meta.ScanPage{}, err
 	}
 	return page, nil
