@@ -24,6 +24,9 @@ func (c IOClass) String() string {
 type ioClassKey struct{}
 
 // WithIOClass returns a context whose disk I/O has that class, on this host and on others.
+//
+// Like a deadline, the class belongs to the work as a whole and must reach every disk that it touches, so
+// it is a context value. It only orders I/O: it never decides what is durable, fenced or audited.
 func WithIOClass(ctx context.Context, c IOClass) context.Context {
 	return context.WithValue(ctx, ioClassKey{}, min(c, IOScrub))
 }

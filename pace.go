@@ -17,6 +17,9 @@ type Pacer interface {
 type pacerKey struct{}
 
 // WithPacer returns a context whose polling loops follow p.
+//
+// The pacer is a context value because it must reach every loop that a service starts, as cancellation
+// does. It only changes how often they poll: it never decides what is durable, fenced or audited.
 func WithPacer(ctx context.Context, p Pacer) context.Context {
 	return context.WithValue(ctx, pacerKey{}, p)
 }

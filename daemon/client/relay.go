@@ -9,7 +9,7 @@ import (
 )
 
 // Relay returns the Shards of the host self, which passes on the calls that are meant for
-// another host (wire.WithRelay). A call is passed on once at most.
+// another host (wire.BindRelay). A call is passed on once at most.
 func (h *Hosts) Relay(self ashlar.HostID, local wire.Shards) wire.Shards {
 	return relay{Shards: local, self: self, hosts: h}
 }

@@ -180,7 +180,7 @@ func (m *Meta) attempt(ctx context.Context, step wire.Step, host, via ashlar.Hos
 		return ashlar.E("meta: dial", "host="+via.String(), ashlar.Unavailable, err)
 	}
 	if via != host {
-		ctx = wire.WithRelay(ctx, host)
+		s = wire.BindRelay(s, host)
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"ashlar"
+	"ashlar/daemon/meta"
 )
 
 // importHeader carries the name of a restore's run with the calls of its import.
@@ -13,8 +14,13 @@ const importHeader = "ashlar-import-bin"
 
 type importKey struct{}
 
-// WithImport marks calls of Shards as those of the import that brings the rows
-// of a backup back in the named run.
+// BindImport returns a view of store whose calls are those of the import that
+// brings the rows of a backup back in the named run.
+func BindImport(store meta.Store, run ashlar.ID) meta.Store {
+	return markedStore{store, func(ctx context.Context) context.Context { return WithImport(ctx, run) }}
+}
+
+// WithImport is BindImport for all calls of Shards under the returned context.
 func WithImport(ctx context.Context, run ashlar.ID) context.Context {
 	return metadata.AppendToOutgoingContext(context.WithValue(ctx, importKey{}, run), importHeader, string(run[:]))
 }

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"ashlar"
+	"ashlar/daemon/meta"
 )
 
 // relayHeader names the host that a call is meant for.
@@ -14,8 +15,31 @@ const relayHeader = "ashlar-relay"
 
 type relayKey struct{}
 
-// WithRelay asks whoever gets a Get, Scan or Commit to pass it on to a host that the caller
-// cannot reach. A host of an older release responds itself.
+// BindRelay returns a view of one host that asks it to pass each Get, Scan and Commit on to another
+// host, which the caller cannot reach. A host of an older release responds itself.
+func BindRelay(via Shards, to ashlar.HostID) Shards {
+	return relayedShards{via, markedStore{via, func(ctx context.Context) context.Context { return WithRelay(ctx, to) }}}
+}
+
+// relayedShards leaves the other calls of Shards as they are: no host passes those on.
+type relayedShards struct {
+	Shards
+	relayed meta.Store
+}
+
+func (s relayedShards) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
+	return s.relayed.Get(ctx, shard, key)
+}
+
+func (s relayedShards) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
+	return s.relayed.Scan(ctx, shard, req)
+}
+
+func (s relayedShards) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
+	return s.relayed.Commit(ctx, shard, txn)
+}
+
+// WithRelay is BindRelay for all calls under the returned context.
 func WithRelay(ctx context.Context, to ashlar.HostID) context.Context {
 	return metadata.AppendToOutgoingContext(context.WithValue(ctx, relayKey{}, to), relayHeader, strconv.FormatUint(uint64(to), 10))
 }

@@ -3,8 +3,11 @@ package wire
 import "context"
 
 // A disk computes the checksum of the bytes that it reads while it verifies them. Sending that one
-// saves a pass over them, and also covers their time in the host's memory. It travels in the
-// context, because the signatures of Pieces and PieceReader are released.
+// saves a pass over them, and also covers their time in the host's memory.
+//
+// The checksum returns through the context, because Pieces, PieceReader and ReportSum are released:
+// a second method that returned it would bypass every wrapper that overrides GetPiece. It is a result
+// and no option. If none is reported, or one for other bytes, the server computes it.
 
 type knownSumKey struct{}
 

@@ -42,9 +42,6 @@ const (
 // Rows get new versions: nobody knows the old ones any more.
 func Import(ctx context.Context, c Cluster, in io.Reader) (Info, error) {
 	// For us, and nobody else, the cluster is formed.
-	if m := c.Maps(); m != nil {
-		ctx = wire.WithImport(ctx, m.Restore.Run)
-	}
 	maps := func() *topology.Map {
 		m := c.Maps()
 		if m == nil || !m.Restore.Importing {
@@ -54,7 +51,11 @@ func Import(ctx context.Context, c Cluster, in io.Reader) (Info, error) {
 		open.Restore.Importing = false
 		return &open
 	}
-	im := &importer{store: client.NewMeta(maps, c.Dial), room: make(chan struct{}, 2*parallelism(c.Maps()))}
+	var store meta.Store = client.NewMeta(maps, c.Dial)
+	if m := c.Maps(); m != nil {
+		store = wire.BindImport(store, m.Restore.Run)
+	}
+	im := &importer{store: store, room: make(chan struct{}, 2*parallelism(c.Maps()))}
 	im.ctx, im.cancel = context.WithCancelCause(ctx)
 	defer im.cancel(nil)
 	counts := map[ashlar.ShardID]uint64{}
@@ -80,8 +81,7 @@ func Import(ctx context.Context, c Cluster, in io.Reader) (Info, error) {
 // ImportShard writes rows into a shard that the map has as being imported by run. Writing the
 // same rows again is safe. At the end it counts them.
 func ImportShard(ctx context.Context, c Cluster, shard ashlar.ShardID, run ashlar.ID, rows Source) error {
-	ctx = wire.WithImport(ctx, run)
-	im := &importer{store: client.NewMeta(c.Maps, c.Dial), room: make(chan struct{}, importersMax)}
+	im := &importer{store: wire.BindImport(client.NewMeta(c.Maps, c.Dial), run), room: make(chan struct{}, importersMax)}
 	im.ctx, im.cancel = context.WithCancelCause(ctx)
 	defer im.cancel(nil)
 	n, err := rows.pages(shard, func(page []meta.Row) error { return im.rows(shard, page) })

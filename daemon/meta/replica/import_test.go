@@ -28,8 +28,8 @@ func TestOnlyTheImportIsServedWhileRowsAreMissing(t *testing.T) {
 		return s
 	}()
 	ctx := testCtx(t, 60*time.Second)
-	importing := wire.WithImport(ctx, run)
 	for _, s := range []wire.Shards{direct, remote} {
+		importing := wire.BindImport(s, run)
 		demand := func(what string, want ashlar.Kind, err error) {
 			t.Helper()
 			if err == nil || !ashlar.Is(err, want) {
@@ -43,14 +43,14 @@ func TestOnlyTheImportIsServedWhileRowsAreMissing(t *testing.T) {
 		_, _, err = s.ScanAt(ctx, 0, meta.ScanRequest{}, meta.At{})
 		demand("a read of any age", ashlar.Unavailable, err)
 		demand("another import", ashlar.Unavailable, s.Commit(wire.WithImport(ctx, ashlar.ID{8}), 0, simplePut("k", "other")))
-		if err := s.Commit(importing, 0, simplePut("k", "saved")); err != nil {
+		if err := importing.Commit(ctx, 0, simplePut("k", "saved")); err != nil {
 			t.Fatal(err)
 		}
-		if page, err := s.Scan(importing, 0, meta.ScanRequest{}); err != nil || len(page.Rows) != 1 {
+		if page, err := importing.Scan(ctx, 0, meta.ScanRequest{}); err != nil || len(page.Rows) != 1 {
 			t.Fatal(page, err)
 		}
 		c.setMap(restoring(c.topology(), false))
-		demand("an import that is late", ashlar.Denied, s.Commit(importing, 0, simplePut("k", "late")))
+		demand("an import that is late", ashlar.Denied, importing.Commit(ctx, 0, simplePut("k", "late")))
 		if row, err := s.Get(ctx, 0, []byte("k")); err != nil || string(row.Value) != "saved" {
 			t.Errorf("%q %v", row.Value, err)
 		}
