@@ -56,6 +56,9 @@ type command struct {
 
 type commandKey struct{}
 
+// commandOf returns the record of the call that a handler serves, nil if that is not audited. It is the
+// call's identity, and gRPC gives an interceptor only the context to hand it over. Whatever writes to
+// the store takes it as an argument.
 func commandOf(ctx context.Context) *command {
 	c, _ := ctx.Value(commandKey{}).(*command)
 	return c
@@ -85,13 +88,14 @@ func (c *command) forward(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, callerHeader, c.Actor, callerHeader, c.Source)
 }
 
-// audited returns the context in which the map of an order is written.
-func (o *order) audited(ctx context.Context) context.Context {
+// auditRecord completes the record that is stored with the map of an order. It returns nil if the order
+// is not audited, or has failed: intercept records a rejection.
+func (o *order) auditRecord() *command {
 	if o.command == nil || o.err != nil {
-		return ctx
+		return nil
 	}
 	o.command.Resource, o.command.Details["Summary"] = shorten(cmp.Or(o.event.Subject, o.command.Resource)), shorten(o.event.Text)
-	return context.WithValue(ctx, commandKey{}, o.command)
+	return o.command
 }
 
 func shorten(text string) string {

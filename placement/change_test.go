@@ -57,7 +57,7 @@ func TestOneSeatWritesLittle(t *testing.T) {
 	term := m.etcd.Server.Term()
 	c, _ := claimOf(t, m, term+1)
 	next := plannedMap(1000)
-	if err := c.write(ctx, next); err != nil {
+	if err := c.write(ctx, next, nil); err != nil {
 		t.Fatal(err)
 	}
 	c.wholeMax = wholeBytesMax
@@ -67,7 +67,7 @@ func TestOneSeatWritesLittle(t *testing.T) {
 		g := &next.Groups[n*1600]
 		g.Fills = []topology.Fill{{Position: 3, From: g.Disks[3], Since: next.Epoch}}
 		g.Disks[3], g.Moved = 17, next.Epoch
-		if err := c.write(ctx, next); err != nil {
+		if err := c.write(ctx, next, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -99,7 +99,7 @@ func TestOneSeatWritesLittle(t *testing.T) {
 	if have.Epoch != next.Epoch || len(have.Groups[1600].Fills) != 1 {
 		t.Fatalf("the next scheduler begins at epoch %d, not %d", have.Epoch, next.Epoch)
 	}
-	if err := c.put(ctx, c.encoded); err != nil {
+	if err := c.put(ctx, c.encoded, nil); err != nil {
 		t.Fatal(err)
 	}
 	all, err := m.cli.Get(ctx, "ashlar/", clientv3.WithPrefix())

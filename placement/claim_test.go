@@ -48,7 +48,7 @@ func TestDeposedWriterIsFenced(t *testing.T) {
 		return c
 	}
 	first := next(have)
-	if err := older.write(ctx, first); err != nil {
+	if err := older.write(ctx, first, nil); err != nil {
 		t.Fatal(err)
 	}
 	newer, have, err := takeClaim(ctx, m.cli, "new", term+2)
@@ -58,7 +58,7 @@ func TestDeposedWriterIsFenced(t *testing.T) {
 	if have.Epoch != first.Epoch {
 		t.Fatalf("the new claim sees epoch %d, the old one wrote %d", have.Epoch, first.Epoch)
 	}
-	if err := older.write(ctx, next(first)); !ashlar.Is(err, ashlar.Stale) {
+	if err := older.write(ctx, next(first), nil); !ashlar.Is(err, ashlar.Stale) {
 		t.Errorf("the deposed scheduler wrote: %v", err)
 	}
 	if _, _, err := takeClaim(ctx, m.cli, "old", term+1); !ashlar.Is(err, ashlar.Stale) {
@@ -66,12 +66,12 @@ func TestDeposedWriterIsFenced(t *testing.T) {
 	}
 	second := next(have)
 	second.Name = "renamed"
-	if err := newer.write(ctx, second); err != nil {
+	if err := newer.write(ctx, second, nil); err != nil {
 		t.Fatal(err)
 	}
 	// The same claim with an outdated view of the map.
 	newer.mapRev--
-	if err := newer.write(ctx, next(second)); !ashlar.Is(err, ashlar.Stale) {
+	if err := newer.write(ctx, next(second), nil); !ashlar.Is(err, ashlar.Stale) {
 		t.Errorf("a write over a map that changed: %v", err)
 	}
 	_, have, err = takeClaim(ctx, m.cli, "reader", term+3)

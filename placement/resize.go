@@ -59,11 +59,11 @@ func (s *service) AddMember(ctx context.Context, req *wire.AddMemberRequest) (*w
 	if s.m.engine() == nil || s.m.readRoster(ctx) != nil {
 		return nil, errNoMajority
 	}
-	return &wire.MembersChanged{}, s.m.add(ctx, req.GetName(), addresses{Peer: req.GetPeer(), RPC: req.GetRpc()})
+	return &wire.MembersChanged{}, s.m.add(ctx, req.GetName(), addresses{Peer: req.GetPeer(), RPC: req.GetRpc()}, commandOf(ctx))
 }
 
 // add needs m.changes and a current roster.
-func (m *Member) add(ctx context.Context, name string, at addresses) error {
+func (m *Member) add(ctx context.Context, name string, at addresses, record *command) error {
 	seen, names := m.currentRoster(), m.names()
 	if _, err := peerURL(at.Peer); err != nil {
 		return wire.Refuse(ashlar.Invalid, "%v", err)
@@ -86,7 +86,7 @@ func (m *Member) add(ctx context.Context, name string, at addresses) error {
 	if err := m.allReadRoster(ctx); err != nil {
 		return err
 	}
-	if err := m.writeRoster(ctx, seen, name, &at); err != nil {
+	if err := m.writeRoster(ctx, seen, name, &at, record); err != nil {
 		return wire.Refuse(ashlar.Unavailable, "%s cannot be added now: %v", name, err)
 	}
 	m.log.Info("a member was added to the quorum", "name", name, "rpc", at.RPC)
@@ -144,7 +144,7 @@ func (s *service) RemoveMember(ctx context.Context, req *wire.RemoveMemberReques
 		}
 	}
 	// If the leader was removed, there is an election first.
-	for m.readRoster(ctx) != nil || m.writeRoster(ctx, m.currentRoster(), name, nil) != nil {
+	for m.readRoster(ctx) != nil || m.writeRoster(ctx, m.currentRoster(), name, nil, commandOf(ctx)) != nil {
 		if ashlar.Sleep(ctx, retryPause) != nil || m.ctx.Err() != nil {
 			return nil, wire.Refuse(ashlar.Unavailable, "%s no longer votes, but is still listed: repeat the command", name)
 		}

@@ -117,8 +117,9 @@ func (m *Member) keepRoster(r *roster) {
 }
 
 // writeRoster stores that a member has addresses, or with nil that it was removed. It fails if
-// the roster has changed since the caller based its decision on it.
-func (m *Member) writeRoster(ctx context.Context, seen roster, name string, at *addresses) error {
+// the roster has changed since the caller based its decision on it. The command's audit record is stored
+// in the same transaction.
+func (m *Member) writeRoster(ctx context.Context, seen roster, name string, at *addresses, record *command) error {
 	next := &roster{Added: map[string]addresses{}, Removed: slices.DeleteFunc(slices.Clone(seen.Removed), func(n string) bool { return n == name })}
 	maps.Copy(next.Added, seen.Added)
 	if at != nil {
@@ -134,14 +135,14 @@ func (m *Member) writeRoster(ctx context.Context, seen roster, name string, at *
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	txn, err := m.cli.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(keyRoster), "=", seen.revision)).
-		Then(commandOf(ctx).with(clientv3.OpPut(keyRoster, string(value)))...).Commit()
+		Then(record.with(clientv3.OpPut(keyRoster, string(value)))...).Commit()
 	if err != nil {
 		return err
 	}
 	if !txn.Succeeded {
 		return errors.New("another command changed the members at the same time")
 	}
-	commandOf(ctx).settle()
+	record.settle()
 	next.revision = txn.Header.Revision
 	m.keepRoster(next)
 	return nil

@@ -129,7 +129,7 @@ func (m *Member) lead(changed <-chan struct{}, term uint64) error {
 	}
 	s.past.open(history)
 	s.forget(ctx)
-	if err := s.commit(ctx); err != nil {
+	if err := s.commit(ctx, nil); err != nil {
 		return err
 	}
 	s.publish()
@@ -172,7 +172,7 @@ func (s *scheduler) run(ctx context.Context, changed <-chan struct{}) error {
 			before := s.machine.Current().Epoch
 			o.err = o.do(s.machine)
 			s.machine.Hurry()
-			err := s.commit(o.audited(ctx))
+			err := s.commit(ctx, o.auditRecord())
 			if o.err == nil {
 				o.err = err
 			}
@@ -195,7 +195,7 @@ func (s *scheduler) run(ctx context.Context, changed <-chan struct{}) error {
 			lowest, complete := s.lowestLevel()
 			s.machine.HearLevel(time.Now(), lowest, complete)
 			s.machine.AllowPartitionMoves(lowest < topology.Level3 || s.doubtfulMember() != "")
-			if err := s.commit(ctx); err != nil {
+			if err := s.commit(ctx, nil); err != nil {
 				return err
 			}
 			s.publish()
@@ -232,7 +232,7 @@ func (s *scheduler) beats(ctx context.Context, first *beat) error {
 		replies[i].answer, replies[i].err = s.machine.Heartbeat(b.at, b.hb)
 	}
 	wrote := s.machine.Pending() != nil
-	err := s.commit(ctx)
+	err := s.commit(ctx, nil)
 	for i, b := range batch {
 		if replies[i].m = s.machine.Current(); replies[i].err == nil {
 			replies[i].err = err
@@ -245,8 +245,9 @@ func (s *scheduler) beats(ctx context.Context, first *beat) error {
 	return err
 }
 
-// commit writes the pending map, if one is due.
-func (s *scheduler) commit(ctx context.Context) error {
+// commit writes the pending map, if one is due, and with it the audit record of
+// the command that caused it. The record is nil for the scheduler's own changes.
+func (s *scheduler) commit(ctx context.Context, record *command) error {
 	s.claim.wholeMax = -1
 	if !s.ending && s.takeChanges() {
 		s.claim.wholeMax = cmp.Or(s.m.cfg.wholeMax, wholeBytesMax)
@@ -257,7 +258,7 @@ func (s *scheduler) commit(ctx context.Context) error {
 		unfenced := s.claim.claimFormat != s.claim.needs(s.claim.changeRev != 0)
 		if unfenced || s.claim.changeRev != 0 && (s.claim.wholeMax < 0 || time.Since(s.wrote) > quiet) {
 			s.claim.wholeMax = -1
-			if err := s.claim.put(ctx, s.claim.encoded); err != nil {
+			if err := s.claim.put(ctx, s.claim.encoded, record); err != nil {
 				return err
 			}
 			s.forget(ctx)
@@ -265,7 +266,7 @@ func (s *scheduler) commit(ctx context.Context) error {
 		return nil
 	}
 	s.claim.mapFormat = next.LeaderFormat()
-	if err := s.claim.write(ctx, next); err != nil {
+	if err := s.claim.write(ctx, next, record); err != nil {
 		return err
 	}
 	s.wrote = time.Now()

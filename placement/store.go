@@ -124,16 +124,16 @@ func takeClaim(ctx context.Context, cli *clientv3.Client, name string, term uint
 
 // write stores the next map. Kind Stale means that the claim has ended or the
 // map was changed by somebody else; after Unavailable it is open whether the
-// map was stored.
-func (c *claim) write(ctx context.Context, m *topology.Map) error {
+// map was stored. The audit record, unless nil, is stored in the same transaction.
+func (c *claim) write(ctx context.Context, m *topology.Map, record *command) error {
 	value, err := wire.Encode(m)
 	if err != nil {
 		return err
 	}
-	return c.put(ctx, value)
+	return c.put(ctx, value, record)
 }
 
-func (c *claim) put(ctx context.Context, value []byte) error {
+func (c *claim) put(ctx context.Context, value []byte, record *command) error {
 	const op = "placement: write map"
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout+time.Duration(len(value))*time.Second/storeBytesPerSecond)
 	defer cancel()
@@ -149,7 +149,7 @@ func (c *claim) put(ctx context.Context, value []byte) error {
 		If(clientv3.Compare(clientv3.ModRevision(keyScheduler), "=", c.schedulerRev),
 			clientv3.Compare(clientv3.ModRevision(keyMap), "=", c.mapRev),
 			clientv3.Compare(clientv3.ModRevision(keyChange), "=", c.changeRev)).
-		Then(commandOf(ctx).with(ops...)...).
+		Then(record.with(ops...)...).
 		Commit()
 	if err != nil {
 		return ashlar.E(op, c.member, ashlar.Unavailable, err)
@@ -157,7 +157,7 @@ func (c *claim) put(ctx context.Context, value []byte) error {
 	if !txn.Succeeded {
 		return ashlar.E(op, c.member, ashlar.Stale, fmt.Errorf("another member schedules now"))
 	}
-	commandOf(ctx).settle()
+	record.settle()
 	next(txn.Header.Revision)
 	if format != c.claimFormat {
 		c.claimFormat, c.schedulerRev = format, txn.Header.Revision
