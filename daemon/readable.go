@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/daemon/internal/loop"
 	"ashlar/daemon/internal/peer"
 	"ashlar/daemon/locate"
 	"ashlar/daemon/wire"
 	"ashlar/ec"
+	"ashlar/internal/parallel"
 	"ashlar/placement/topology"
 )
 
@@ -202,7 +202,7 @@ func (l *pieceLookup) findHandoffs(ctx context.Context, stripes []ashlar.Stripe,
 		return
 	}
 	var mu sync.Mutex
-	loop.Each(disksPerLookup, slices.All(l.m.Disks), func(n int, _ topology.Disk) {
+	parallel.Each(disksPerLookup, slices.All(l.m.Disks), func(n int, _ topology.Disk) {
 		at := locate.Disk(l.m, topology.DiskNum(n))
 		if !at.Live || slices.Contains(l.silent, at.Disk) {
 			return

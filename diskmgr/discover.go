@@ -7,8 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
@@ -18,6 +18,7 @@ import (
 	"ashlar/diskmgr/blockdev"
 	"ashlar/diskmgr/label"
 	"ashlar/diskmgr/probe"
+	"ashlar/internal/parallel"
 )
 
 // State is what a device is to us.
@@ -111,16 +112,9 @@ func Discover(ctx context.Context, o DiscoverOptions) ([]Found, error) {
 		devices = append(devices, d)
 	}
 	list := make([]Found, len(devices))
-	var all sync.WaitGroup
-	tokens := make(chan struct{}, lookersMax)
-	for i, d := range devices {
-		all.Go(func() {
-			tokens <- struct{}{}
-			defer func() { <-tokens }()
-			list[i] = lookInTime(ctx, d, o.Cluster)
-		})
-	}
-	all.Wait()
+	parallel.Each(lookersMax, slices.All(devices), func(i int, d probe.Device) {
+		list[i] = lookInTime(ctx, d, o.Cluster)
+	})
 	if err := ctx.Err(); err != nil {
 		return nil, ashlar.E(op, "", ashlar.Unavailable, err)
 	}

@@ -6,13 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"sync"
+	"slices"
 	"time"
 
 	"github.com/zeebo/xxh3"
 
 	"ashlar/bench/measure"
 	"ashlar/bench/s3"
+	"ashlar/internal/parallel"
 )
 
 // The kinds of listings that are measured.
@@ -171,16 +172,9 @@ func (r *run) count(ctx context.Context) error {
 	}
 	found := make([]tally, teams)
 	failed := make([]error, teams)
-	slots := make(chan struct{}, countersMax)
-	var all sync.WaitGroup
-	for team := range teams {
-		slots <- struct{}{}
-		all.Go(func() {
-			defer func() { <-slots }()
-			found[team], failed[team] = r.countTeam(ctx, team)
-		})
-	}
-	all.Wait()
+	parallel.Each(countersMax, slices.All(found), func(team int, _ tally) {
+		found[team], failed[team] = r.countTeam(ctx, team)
+	})
 	if err := errors.Join(failed...); err != nil {
 		return err
 	}

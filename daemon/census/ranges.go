@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/daemon/internal/loop"
 	"ashlar/daemon/wire"
+	"ashlar/internal/parallel"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
@@ -79,7 +79,7 @@ func (k *coordinator) run(ctx context.Context) {
 	none := merge{CountRequest: wire.CountRequest{ID: k.id, Part: 1, Parts: 2}, Complete: true}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	loop.Each(hostsAtOnce, slices.All(k.hosts), func(_ int, h ashlar.HostID) {
+	parallel.Each(hostsAtOnce, slices.All(k.hosts), func(_ int, h ashlar.HostID) {
 		_, _ = k.c.call(ctx, h, request{Merge: &none}) // the stored result says so too
 	})
 }

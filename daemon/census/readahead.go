@@ -9,7 +9,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/internal/expected"
-	"ashlar/daemon/internal/loop"
+	"ashlar/internal/parallel"
 )
 
 const (
@@ -48,7 +48,7 @@ func (s *share) rows(ctx context.Context, ahead *readAhead, from, to ashlar.Stri
 			low = append(low, i)
 		}
 	}
-	loop.Each(hostsAtOnce, slices.All(low), func(_, i int) { s.refill(ctx, sources[i], &(*ahead)[i], from, to) })
+	parallel.Each(hostsAtOnce, slices.All(low), func(_, i int) { s.refill(ctx, sources[i], &(*ahead)[i], from, to) })
 	for i, l := range *ahead {
 		page := l.stripes[:min(len(l.stripes), each)]
 		for _, st := range page {

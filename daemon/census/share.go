@@ -12,9 +12,9 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/internal/level"
-	"ashlar/daemon/internal/loop"
 	"ashlar/daemon/internal/peer"
 	"ashlar/daemon/wire"
+	"ashlar/internal/parallel"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
@@ -100,12 +100,12 @@ func (c *Census) share(ctx context.Context, m *topology.Map, req wire.CountReque
 		ranges = append(ranges, n)
 	}
 	t.add(func(c *wire.Count) { c.Ranges = len(ranges) })
-	loop.Each(rangesAtOnce, slices.All(ranges), func(_ int, n uint64) { s.first(ctx, n, req.Bits) })
+	parallel.Each(rangesAtOnce, slices.All(ranges), func(_ int, n uint64) { s.first(ctx, n, req.Bits) })
 	for look := 2; len(s.again) > 0 && ctx.Err() == nil; look++ {
 		_ = ashlar.Sleep(ctx, c.cfg.confirm)
 		last := s.again
 		s.again = map[uint64]looked{}
-		loop.Each(rangesAtOnce, maps.All(last), func(n uint64, was looked) { s.next(ctx, n, req.Bits, was, look == looksMax) })
+		parallel.Each(rangesAtOnce, maps.All(last), func(n uint64, was looked) { s.next(ctx, n, req.Bits, was, look == looksMax) })
 	}
 	if ctx.Err() != nil {
 		t.fail(errNotRunning.Error())
@@ -267,7 +267,7 @@ func (s *share) list(ctx context.Context, m *topology.Map, req wire.ListRequest,
 	s.mu.Unlock()
 	var mu sync.Mutex
 	pieces := 0
-	loop.Each(hostsAtOnce, slices.All(hosts), func(_ int, h *topology.Host) {
+	parallel.Each(hostsAtOnce, slices.All(hosts), func(_ int, h *topology.Host) {
 		lists, err := s.c.list(ctx, h, req)
 		if err != nil {
 			s.skip(ctx, h, err)

@@ -59,6 +59,7 @@ import (
 	"ashlar/daemon/meta/trash"
 	"ashlar/daemon/rollcall"
 	"ashlar/daemon/wire"
+	"ashlar/internal/parallel"
 	"ashlar/placement/topology"
 )
 
@@ -205,7 +206,7 @@ func (s *Search) Look(ctx context.Context, stripes []Stripe) {
 	}
 	ctx = ashlar.WithIOClass(ctx, ashlar.IOScrub)
 	cut := s.cfg.clock().Add(-s.cfg.Grace)
-	loop.Each(lookersMax, slices.All(stripes), func(_ int, st Stripe) {
+	parallel.Each(lookersMax, slices.All(stripes), func(_ int, st Stripe) {
 		if ctx.Err() == nil && st.Written.Before(cut) && !s.known(st) {
 			s.look(ctx, st)
 		}

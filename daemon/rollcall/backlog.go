@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/daemon/internal/loop"
+	"ashlar/internal/parallel"
 	"ashlar/placement/topology"
 	"ashlar/segment"
 )
@@ -124,7 +124,7 @@ func (r *Roll) feed(ctx context.Context, now time.Time) (fed, open bool) {
 		untried = r.cfg.Untried()
 	}
 	var progress atomic.Bool
-	loop.Each(callsMax, slices.All(all[:min(len(all), backlogsMax)]), func(_ int, b *backlog) {
+	parallel.Each(callsMax, slices.All(all[:min(len(all), backlogsMax)]), func(_ int, b *backlog) {
 		switch {
 		case untried[b.group] > window/2:
 		case r.advance(ctx, b):

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
+	"ashlar/internal/parallel"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/policy"
@@ -76,16 +76,7 @@ func newAccountPage[T any](v *visit, path string) (*accountPage[T], error) {
 
 // each asks about every row, a few at a time.
 func (p *accountPage[T]) each(ask func(*T)) {
-	var all sync.WaitGroup
-	turns := make(chan struct{}, asksMax)
-	for i := range p.Rows {
-		turns <- struct{}{}
-		all.Go(func() {
-			ask(&p.Rows[i])
-			<-turns
-		})
-	}
-	all.Wait()
+	parallel.Each(asksMax, slices.All(p.Rows), func(i int, _ T) { ask(&p.Rows[i]) })
 }
 
 // bucket is one with what it holds.

@@ -25,10 +25,9 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/parallel"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/store"
@@ -166,12 +165,7 @@ func (c *Cluster) allProgress(ctx context.Context, j *job) ([]progress, error) {
 }
 
 func eachShard(shards int, fn func(ashlar.ShardID) error) error {
-	var group errgroup.Group
-	group.SetLimit(readsAtOnce)
-	for shard := range ashlar.ShardID(shards) {
-		group.Go(func() error { return fn(shard) })
-	}
-	return group.Wait()
+	return parallel.Try(readsAtOnce, shards, func(i int) error { return fn(ashlar.ShardID(i)) })
 }
 
 // read decodes a row and returns its version, 0 if there is none.

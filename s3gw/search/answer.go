@@ -5,8 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
+	"ashlar/internal/parallel"
 	"ashlar/s3gw/changes"
 	"ashlar/s3gw/store"
 )
@@ -71,7 +70,7 @@ func (c *matchCounter) Line(v any) error {
 
 func answer(ctx context.Context, feed *store.Feed, req *Request, share bounds, out changes.Output) error {
 	slots := make([]*slot, feed.Slots())
-	err := forEach(len(slots), func(i int) error {
+	err := parallel.Try(slotsAtOnce, len(slots), func(i int) error {
 		slots[i] = &slot{req: req, share: share}
 		return slots[i].open(ctx, feed, i)
 	})
@@ -91,7 +90,7 @@ func answer(ctx context.Context, feed *store.Feed, req *Request, share bounds, o
 	if progress.SlotsReady < len(slots) {
 		return out.Line(&Line{Type: Building, Progress: progress})
 	}
-	if err := forEach(len(slots), func(i int) error { return slots[i].start(ctx) }); err != nil {
+	if err := parallel.Try(slotsAtOnce, len(slots), func(i int) error { return slots[i].start(ctx) }); err != nil {
 		return err
 	}
 	summary, err := merge(ctx, slots, req.limit, out)
@@ -100,15 +99,6 @@ func answer(ctx context.Context, feed *store.Feed, req *Request, share bounds, o
 	}
 	summary.Position = position.String()
 	return out.Line(&Line{Type: End, Summary: &summary})
-}
-
-func forEach(slots int, fn func(slot int) error) error {
-	var g errgroup.Group
-	g.SetLimit(slotsAtOnce)
-	for i := range slots {
-		g.Go(func() error { return fn(i) })
-	}
-	return g.Wait()
 }
 
 func merge(ctx context.Context, slots []*slot, limit uint64, out changes.Output) (sum Summary, err error) {

@@ -14,10 +14,10 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/internal/level"
-	"ashlar/daemon/internal/loop"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/replica"
 	"ashlar/daemon/meta/trash"
+	"ashlar/internal/parallel"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
@@ -114,7 +114,7 @@ func (w *Writer) watchPeers(ctx context.Context) {
 
 func (w *Writer) releases(ctx context.Context, m *topology.Map, levels *level.Hosts) releases {
 	of := make([]topology.Level, len(m.Hosts))
-	loop.Each(probesMax, slices.All(m.Hosts), func(i int, h topology.Host) {
+	parallel.Each(probesMax, slices.All(m.Hosts), func(i int, h topology.Host) {
 		if of[i] = topology.CurrentLevel(); h.ID != w.cfg.Self {
 			of[i] = levels.Of(ctx, &h)
 		}

@@ -1,14 +1,13 @@
 // Package loop has the loops that the daemon's background work is made of.
 //
-// A worker ranges over Ticks if it polls, or over Receive if others Wake it. Each shares one step
-// among a few goroutines. All of it works in the simulation's virtual time. Waiting and back-off are
-// in the root package.
+// A worker ranges over Ticks if it polls, or over Receive if others Wake it. All of it works in the
+// simulation's virtual time. Waiting and back-off are in the root package, and package parallel
+// shares one step among a few goroutines.
 package loop
 
 import (
 	"context"
 	"iter"
-	"sync"
 	"time"
 
 	"ashlar"
@@ -45,15 +44,4 @@ func Wake(ch chan<- struct{}) {
 	case ch <- struct{}{}:
 	default:
 	}
-}
-
-// Each calls do for all, at most limit at once, and waits for them.
-func Each[K, V any](limit int, all iter.Seq2[K, V], do func(K, V)) {
-	var wg sync.WaitGroup
-	running := make(chan struct{}, limit)
-	for k, v := range all {
-		running <- struct{}{}
-		wg.Go(func() { do(k, v); <-running })
-	}
-	wg.Wait()
 }

@@ -17,13 +17,3 @@ func TestTicksEndWithTheContext(t *testing.T) {
 		}
 	})
 }
-
-func TestEachKeepsToItsLimitAndWaits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		began, done := time.Now(), make([]bool, 7)
-		Each(3, slices.All(done), func(i int, _ bool) { time.Sleep(time.Second); done[i] = true })
-		if took := time.Since(began); took != 3*time.Second || slices.Contains(done, false) {
-			t.Errorf("%v after %v", done, took)
-		}
-	})
-}

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/daemon/internal/loop"
 	"ashlar/daemon/wire"
+	"ashlar/internal/parallel"
 	"ashlar/placement/topology"
 )
 
@@ -91,7 +91,7 @@ func Ask[T any](ctx context.Context, dial Dial, atOnce int, limit time.Duration,
 		}
 		return true
 	}
-	loop.Each(atOnce, maps.All(byDisk), func(at topology.Seat, all []*Query[T]) {
+	parallel.Each(atOnce, maps.All(byDisk), func(at topology.Seat, all []*Query[T]) {
 		for some := range slices.Chunk(all, askMax) {
 			if !call(at, some) {
 				return

@@ -13,6 +13,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/parallel"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/replication"
@@ -214,7 +215,7 @@ func (s *Service) finishJoin(ctx context.Context) error {
 func (s *Service) targetOf(ctx context.Context, cluster ashlar.ClusterID) (string, error) {
 	names := slices.Sorted(maps.Keys(s.cfg.Peers))
 	causes := make([]error, len(names))
-	_ = each(len(names), func(i int) error {
+	_ = parallel.Try(atOnce, len(names), func(i int) error {
 		rep, err := s.ask(ctx, &state{Peer: names[i]}, opHello, request{})
 		if causes[i] = err; err == nil && rep.Cluster != cluster {
 			causes[i] = errors.New("it is another cluster")

@@ -8,6 +8,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/parallel"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/store/row"
 )
@@ -142,7 +143,7 @@ func (s *sender) scan(ctx context.Context) error {
 // markBuckets makes the writes to the buckets among the items pass the gates. A scan does that at
 // both sites: a standby lacks marks if it was recovered, or was a primary whose scan did not end.
 func (s *Service) markBuckets(ctx context.Context, items []gate.Item) error {
-	return each(len(items), func(i int) error {
+	return parallel.Try(atOnce, len(items), func(i int) error {
 		if items[i].Lane() != gate.Buckets {
 			return nil
 		}

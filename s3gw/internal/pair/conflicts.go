@@ -8,6 +8,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/parallel"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store"
@@ -145,7 +146,7 @@ func (s *Service) Resolve(ctx context.Context, id string, choose bool) error {
 
 func (s *Service) dismissHere(ctx context.Context, id string) error {
 	key := gate.Key(gate.SortConflict, []byte(id)...)
-	return each(s.rows.Shards(), func(shard int) error {
+	return parallel.Try(atOnce, s.rows.Shards(), func(shard int) error {
 		if r, err := s.rows.Get(ctx, ashlar.ShardID(shard), key); r == nil {
 			return err
 		}

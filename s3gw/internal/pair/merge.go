@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"ashlar/internal/parallel"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/store"
@@ -214,7 +215,7 @@ func (m *merger) mergeObjects(ctx context.Context) error {
 			}
 			keys[at[key]] = append(keys[at[key]], e)
 		}
-		return each(len(keys), func(i int) error {
+		return parallel.Try(atOnce, len(keys), func(i int) error {
 			for _, e := range keys[i] {
 				if e.err = m.version(ctx, e.Object); e.err != nil && !affectsOne(e.err) {
 					return e.err

@@ -8,6 +8,7 @@ import (
 	"io"
 	"time"
 
+	"ashlar/internal/parallel"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/internal/gate"
@@ -206,7 +207,7 @@ func (s *Service) put(ctx context.Context, req *request) ([]outcome, error) {
 		if err != nil {
 			return nil, err
 		}
-		return outcomes, each(len(states), func(i int) error {
+		return outcomes, parallel.Try(atOnce, len(states), func(i int) error {
 			outcomes[i] = outcomeOf(s.objects.PutBucket(ctx, req.Session, states[i]))
 			return nil
 		})
@@ -215,7 +216,7 @@ func (s *Service) put(ctx context.Context, req *request) ([]outcome, error) {
 	if err != nil {
 		return nil, err
 	}
-	return outcomes, each(len(changes), func(i int) error {
+	return outcomes, parallel.Try(atOnce, len(changes), func(i int) error {
 		switch c := changes[i]; {
 		case c.VersionState == nil:
 			return errors.New("a change names no version")

@@ -13,6 +13,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/parallel"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
@@ -325,7 +326,7 @@ func (s *sender) deliver(ctx context.Context, st *state, l gate.Lane, batch []*e
 	if err := s.offer(ctx, st, opPut, request{Session: session, Lane: l}, batch, states); err != nil {
 		return err
 	}
-	err = each(len(batch), func(i int) error {
+	err = parallel.Try(atOnce, len(batch), func(i int) error {
 		e := batch[i]
 		if e.lacks == nil || !inline(e.version) {
 			return nil
@@ -357,7 +358,7 @@ func affectsOne(err error) bool {
 // export reads the states of a batch. That of an entry with an error, or with nothing to send, is nil.
 func (s *Service) export(ctx context.Context, batch []*entry) []json.RawMessage {
 	states := make([]json.RawMessage, len(batch))
-	_ = each(len(batch), func(i int) error { // the errors are in the entries
+	_ = parallel.Try(atOnce, len(batch), func(i int) error { // the errors are in the entries
 		var state any
 		switch e := batch[i]; e.Lane() {
 		case gate.Identities:
@@ -412,7 +413,7 @@ func (s *Service) remove(ctx context.Context, pass gate.Pass, entries []*entry) 
 		byShard[e.shard] = append(byShard[e.shard], e)
 	}
 	shards := slices.Collect(maps.Keys(byShard))
-	return each(len(shards), func(i int) error { return s.removeIn(ctx, pass, shards[i], byShard[shards[i]]) })
+	return parallel.Try(atOnce, len(shards), func(i int) error { return s.removeIn(ctx, pass, shards[i], byShard[shards[i]]) })
 }
 
 func (s *Service) removeIn(ctx context.Context, pass gate.Pass, shard ashlar.ShardID, entries []*entry) error {
@@ -433,7 +434,7 @@ func (s *Service) removeIn(ctx context.Context, pass gate.Pass, shard ashlar.Sha
 
 // stage sends the parts of a version that the other site lacks.
 func (s *Service) stage(ctx context.Context, st *state, v *store.VersionState, lacks []int) error {
-	return each(len(lacks), func(i int) error {
+	return parallel.Try(atOnce, len(lacks), func(i int) error {
 		_, err := s.sendPart(ctx, st, opStage, request{Version: v, Part: lacks[i]})
 		return err
 	})

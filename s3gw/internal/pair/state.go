@@ -11,10 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/parallel"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/audit"
@@ -377,7 +376,7 @@ func (s *Service) store(ctx context.Context, st *state) error {
 func (s *Service) setGates(ctx context.Context, st *state) error {
 	var mu sync.Mutex
 	var highest uint64
-	err := each(st.Shards, func(shard int) error {
+	err := parallel.Try(atOnce, st.Shards, func(shard int) error {
 		for {
 			g, err := s.gates.Read(ctx, ashlar.ShardID(shard))
 			if err != nil || g.Step >= st.Step {
@@ -404,14 +403,4 @@ func (s *Service) setGates(ctx context.Context, st *state) error {
 		return nil
 	})
 	return err
-}
-
-// each calls fn for 0 to n-1, several at once, and returns the first error after all calls.
-func each(n int, fn func(i int) error) error {
-	var group errgroup.Group
-	group.SetLimit(atOnce)
-	for i := range n {
-		group.Go(func() error { return fn(i) })
-	}
-	return group.Wait()
 }

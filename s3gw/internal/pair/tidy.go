@@ -8,6 +8,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/parallel"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/store"
 )
@@ -101,7 +102,7 @@ func (s *Service) sweep(ctx context.Context, st *state, sort byte, pass gate.Pas
 // tasks does those of a sort from before a time, and removes each that is done.
 func (s *Service) tasks(ctx context.Context, st *state, sort byte, before time.Time, do func(*entry) error) error {
 	return s.inPages(ctx, st, gate.Key(sort), gate.Until(sort, before), func(page []*entry) error {
-		failure := each(len(page), func(i int) error {
+		failure := parallel.Try(atOnce, len(page), func(i int) error {
 			page[i].err = do(page[i])
 			return page[i].err
 		})

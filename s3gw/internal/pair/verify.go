@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/parallel"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store"
@@ -70,7 +71,7 @@ func (v *verification) run(ctx context.Context) (err error) {
 			return err
 		}
 		if v.compared, after = v.compared+int64(len(page)), next; v.deep {
-			err = each(len(page), func(i int) error { return v.compareContent(ctx, page[i]) })
+			err = parallel.Try(atOnce, len(page), func(i int) error { return v.compareContent(ctx, page[i]) })
 		}
 		if err == nil && after == nil {
 			err = v.conclude(ctx)

@@ -14,12 +14,12 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"golang.org/x/sync/errgroup"
 
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/backup"
 	"ashlar/daemon/meta/journal"
+	"ashlar/internal/parallel"
 	"ashlar/placement/topology"
 	"ashlar/tools/internal/ui"
 )
@@ -33,17 +33,13 @@ const (
 // eachShard runs do for n shards in parallel, and returns the first error. A shard that fails does
 // not stop the others, whose work the next run then keeps.
 func eachShard(ctx context.Context, n int, do func(i int) error) error {
-	var g errgroup.Group
-	g.SetLimit(min(max(2*runtime.GOMAXPROCS(0), 4), shardsAtOnceMax))
-	for i := range n {
-		g.Go(func() error {
-			if ctx.Err() != nil {
-				return context.Cause(ctx)
-			}
-			return do(i)
-		})
-	}
-	return g.Wait()
+	limit := min(max(2*runtime.GOMAXPROCS(0), 4), shardsAtOnceMax)
+	return parallel.Try(limit, n, func(i int) error {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		return do(i)
+	})
 }
 
 // rows counts the rows of a shard, and shows them to see. Changes that follow damage are applied too.
