@@ -61,8 +61,8 @@ func TestOneSeatWritesLittle(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.wholeMax = wholeBytesMax
-	const seats = 40
-	for n := range seats {
+	const positions = 40
+	for n := range positions {
 		next.Epoch++
 		g := &next.Groups[n*1600]
 		g.Fills = []topology.Fill{{Position: 3, From: g.Disks[3], Since: next.Epoch}}
@@ -71,8 +71,8 @@ func TestOneSeatWritesLittle(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	each := c.changed / seats
-	t.Logf("the map has %d bytes; %d changes of one seat wrote %d bytes each", len(c.encoded), seats, each)
+	each := c.changed / positions
+	t.Logf("the map has %d bytes; %d changes of one seat wrote %d bytes each", len(c.encoded), positions, each)
 	if each == 0 || each > 5000 || c.changeRev == 0 {
 		t.Error("want at most 5000 bytes")
 	}

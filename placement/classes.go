@@ -35,9 +35,9 @@ func (s *service) SetClass(ctx context.Context, req *wire.SetClassRequest) (*wir
 	}
 	return atLeader(ctx, s, op, wire.Maintenance_SetClass_FullMethodName, req, &req.Forwarded, forwardPlanTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
 		if err := sched.requireRelease(op); err != nil {
-			return hostOrder(0, err)
+			return hostCommandReply(0, err)
 		}
-		return hostOrder(sched.obeyOperator(ctx, change.Name, "the storage class gets "+change.String(), func(m *state.Machine) error {
+		return hostCommandReply(sched.obeyOperator(ctx, change.Name, "the storage class gets "+change.String(), func(m *state.Machine) error {
 			return m.SetClass(change, func(next *topology.Map) error { return groupsFit(next, 1) })
 		}))
 	})
@@ -48,7 +48,7 @@ func (s *service) SetMedium(ctx context.Context, req *wire.SetMediumRequest) (*w
 	const op = "placement: set medium"
 	return atLeader(ctx, s, op, wire.Maintenance_SetMedium_FullMethodName, req, &req.Forwarded, forwardTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
 		if err := sched.requireRelease(op); err != nil {
-			return hostOrder(0, err)
+			return hostCommandReply(0, err)
 		}
 		disks := wire.Numbers[topology.DiskNum](req.GetDisks())
 		medium := topology.Medium(min(req.GetMedium(), 255))
@@ -56,7 +56,7 @@ func (s *service) SetMedium(ctx context.Context, req *wire.SetMediumRequest) (*w
 		if medium == topology.MediumAny {
 			text = fmt.Sprintf("the medium of %d disks is what their hosts report", len(disks))
 		}
-		return hostOrder(sched.obeyOperator(ctx, "", text, func(m *state.Machine) error { return m.SetMedium(disks, medium, req.GetAcceptLess()) }))
+		return hostCommandReply(sched.obeyOperator(ctx, "", text, func(m *state.Machine) error { return m.SetMedium(disks, medium, req.GetAcceptLess()) }))
 	})
 }
 
@@ -66,6 +66,6 @@ func (s *service) SetSettings(ctx context.Context, req *wire.SetSettingsRequest)
 		c := state.SettingsChange{
 			BucketShards: int(req.GetBucketShards()), DownAfter: time.Duration(req.GetDownAfterNanos()), OutAfter: time.Duration(req.GetOutAfterNanos()),
 		}
-		return hostOrder(sched.obeyOperator(ctx, "", "settings are changed: "+c.String(), func(m *state.Machine) error { return m.SetSettings(c) }))
+		return hostCommandReply(sched.obeyOperator(ctx, "", "settings are changed: "+c.String(), func(m *state.Machine) error { return m.SetSettings(c) }))
 	})
 }

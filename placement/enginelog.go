@@ -93,8 +93,8 @@ const ifOnlyMember = "If it is the only member, rename the directory, start the 
 
 // isDamage is false for errors of the operating system, and for a store that another process has locked.
 func isDamage(err error) bool {
-	var refused syscall.Errno
-	return !errors.As(err, &refused) && !errors.Is(err, bolterrors.ErrTimeout)
+	var errno syscall.Errno
+	return !errors.As(err, &errno) && !errors.Is(err, bolterrors.ErrTimeout)
 }
 
 func damaged(cfg *Config, words string) error {

@@ -71,7 +71,7 @@ func (m *Member) nameInUse(ctx context.Context, invitation *pki.Invitation, name
 
 // certifyServer signs a request for each role. Only a member receives the CA's key.
 func (m *Member) certifyServer(name string, requests map[string][]byte, member bool) (map[string]*wire.CertificateReply, error) {
-	authority, err := m.authority()
+	ca, err := m.ca()
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +80,7 @@ func (m *Member) certifyServer(name string, requests map[string][]byte, member b
 		if role == wire.RolePlacement && !member {
 			continue
 		}
-		if replies[string(role)], err = m.certify(authority, role, name, requests[string(role)]); err != nil {
+		if replies[string(role)], err = m.certify(ca, role, name, requests[string(role)]); err != nil {
 			return nil, err
 		}
 	}

@@ -35,7 +35,7 @@ const (
 	// waitLogEvery is how often a member says what it waits for.
 	waitLogEvery = 10 * time.Second
 	// refusedWithin bounds how long a start waits for a refusal.
-	refusedWithin = 3 * time.Second
+	rejectedWithin = 3 * time.Second
 	// enterTimeout bounds the change of the quorum by which a member joins.
 	enterTimeout = 5 * time.Second
 )
@@ -43,7 +43,7 @@ const (
 // orRefused returns the member, unless the others refuse it: that is known soon if
 // there is a quorum.
 func (m *Member) orRefused(ctx context.Context) (*Member, error) {
-	timer := time.NewTimer(refusedWithin)
+	timer := time.NewTimer(rejectedWithin)
 	defer timer.Stop()
 	select {
 	case <-m.settled:
@@ -98,7 +98,7 @@ func (m *Member) admission() ([]*wire.QuorumMember, error) {
 			m.wg.Go(func() { m.ask(ctx, name, heard) })
 		}
 	}
-	others, blank, answered := map[string]standing{}, map[string]bool{}, map[string]bool{}
+	others, blank, responded := map[string]standing{}, map[string]bool{}, map[string]bool{}
 	// A member that continues alone is a quorum, however many others are blank.
 	established := m.cfg.JoinOnly
 	seemsNew := sync.OnceFunc(func() { close(m.waiting) })
@@ -118,12 +118,12 @@ func (m *Member) admission() ([]*wire.QuorumMember, error) {
 				blank[s.name] = true
 			}
 			if s.blank || s.may {
-				answered[s.name] = true
+				responded[s.name] = true
 			}
 			established = established || s.established
 			if s.may && (established || !neverWas(len(m.cfg.Peers), len(blank))) {
 				members, err := m.join(ctx, s.name)
-				if err == nil || refusal(err) {
+				if err == nil || isRejection(err) {
 					return members, err
 				}
 				others[s.name] = standing{name: s.name, wait: message(err)}
@@ -135,7 +135,7 @@ func (m *Member) admission() ([]*wire.QuorumMember, error) {
 			seemsNew()
 		}
 		// One that has not answered may be a member that continues alone, and is still starting.
-		waited := len(answered) == len(m.cfg.Peers)-1 || time.Since(began) >= birthPause
+		waited := len(responded) == len(m.cfg.Peers)-1 || time.Since(began) >= birthPause
 		isNew := neverWas(len(m.cfg.Peers), len(blank)) || !anyState(others) && len(blank) >= len(m.cfg.Peers)/2
 		if waited && isNew && !established {
 			return nil, m.cfg.New.checkSize()
@@ -198,8 +198,8 @@ func (m *Member) askOnce(ctx context.Context, name string, connect bool) standin
 	}
 	reply, err := rpc.Join(ctx, &wire.JoinRequest{Name: m.cfg.Name, Peer: m.cfg.peer(m.cfg.Name)}, grpc.WaitForReady(connect))
 	switch {
-	case refusal(err):
-		s.err = m.refused(err)
+	case isRejection(err):
+		s.err = m.rejectionError(err)
 	case status.Code(err) == codes.Unimplemented:
 		return firstRelease(ctx, s, rpc)
 	case err != nil: // silent
@@ -236,8 +236,8 @@ func (m *Member) join(ctx context.Context, by string) ([]*wire.QuorumMember, err
 	}
 	reply, err := rpc.Join(ctx, &wire.JoinRequest{Name: m.cfg.Name, Peer: m.cfg.peer(m.cfg.Name), Enter: true})
 	switch {
-	case refusal(err):
-		return nil, m.refused(err)
+	case isRejection(err):
+		return nil, m.rejectionError(err)
 	case err != nil:
 		return nil, err
 	case len(reply.GetMembers()) == 0:
@@ -247,13 +247,13 @@ func (m *Member) join(ctx context.Context, by string) ([]*wire.QuorumMember, err
 	return reply.GetMembers(), nil
 }
 
-func refusal(err error) bool {
+func isRejection(err error) bool {
 	return err != nil && wire.Kind(err) == ashlar.Denied
 }
 
 // message is what a member said, without the words of the transport.
 func message(err error) string { return status.Convert(err).Message() }
 
-func (m *Member) refused(err error) error {
+func (m *Member) rejectionError(err error) error {
 	return ashlar.E("placement: start", m.cfg.Name, ashlar.Denied, fmt.Errorf("there is no state in %s, and %s", m.cfg.Dir, message(err)))
 }

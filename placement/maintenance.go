@@ -99,7 +99,7 @@ func membersOn(m *topology.Map, hosts []string, rpc map[string]string) (members 
 
 // hostOrder makes a response of the outcome of a command. A rejection is no error of the call,
 // so that it cannot be taken for a missing permission.
-func hostOrder(epoch ashlar.Epoch, err error) (*wire.HostOrderReply, error) {
+func hostCommandReply(epoch ashlar.Epoch, err error) (*wire.HostOrderReply, error) {
 	if e := (*ashlar.Error)(nil); errors.As(err, &e) && e.Kind == ashlar.Denied && e.Err != nil {
 		return &wire.HostOrderReply{Rejected: e.Err.Error()}, nil
 	}
@@ -114,10 +114,10 @@ func (s *service) Maintain(ctx context.Context, req *wire.MaintainRequest) (*wir
 		if d != 0 {
 			text = fmt.Sprintf("maintenance begins, for %v", d)
 			if err := sched.requireMembers(op, topology.Level3); err != nil {
-				return hostOrder(0, err)
+				return hostCommandReply(0, err)
 			}
 		}
-		return hostOrder(sched.obeyOperator(ctx, strings.Join(req.GetHosts(), ","), text, func(m *state.Machine) error {
+		return hostCommandReply(sched.obeyOperator(ctx, strings.Join(req.GetHosts(), ","), text, func(m *state.Machine) error {
 			return m.Maintain(time.Now(), req.GetHosts(), d)
 		}))
 	})
@@ -129,14 +129,14 @@ func (s *service) DeclareLost(ctx context.Context, req *wire.DeclareLostRequest)
 	return atLeader(ctx, s, op, wire.Maintenance_DeclareLost_FullMethodName, req, &req.Forwarded, forwardPlanTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
 		v, err := sched.current(op)
 		if err != nil {
-			return hostOrder(0, err)
+			return hostCommandReply(0, err)
 		}
 		st := health.Judge(v.m, v.facts)
 		if !req.GetAcceptDataLoss() && (st.Worst.Unreadable > 0 || st.Worst.NoMajority > 0 || st.UnreadableStripes > 0) {
 			return &wire.HostOrderReply{Rejected: "some data is unreadable now and cannot be rebuilt from the hosts that are up (see `ashlar status`): " +
 				"bring hosts back, or pass --accept-data-loss"}, nil
 		}
-		return hostOrder(sched.obeyOperator(ctx, strings.Join(req.GetHosts(), ","), "declared lost", func(m *state.Machine) error {
+		return hostCommandReply(sched.obeyOperator(ctx, strings.Join(req.GetHosts(), ","), "declared lost", func(m *state.Machine) error {
 			return m.DeclareLost(time.Now(), req.GetHosts())
 		}))
 	})
@@ -146,6 +146,6 @@ func (s *service) DeclareLost(ctx context.Context, req *wire.DeclareLostRequest)
 func (s *service) SetOutAfter(ctx context.Context, req *wire.SetOutAfterRequest) (*wire.HostOrderReply, error) {
 	return atLeader(ctx, s, "placement: set out-after", wire.Maintenance_SetOutAfter_FullMethodName, req, &req.Forwarded, forwardTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
 		d := time.Duration(req.GetDurationNanos())
-		return hostOrder(sched.obeyOperator(ctx, "", fmt.Sprintf("hosts are marked out after %v", d), func(m *state.Machine) error { return m.SetOutAfter(d) }))
+		return hostCommandReply(sched.obeyOperator(ctx, "", fmt.Sprintf("hosts are marked out after %v", d), func(m *state.Machine) error { return m.SetOutAfter(d) }))
 	})
 }

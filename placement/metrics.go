@@ -23,10 +23,10 @@ var (
 
 // What the leader says of the cluster. It is what `ashlar status` prints.
 var (
-	verdictDesc    = metrics.Gauge("ashlar_verdict", "1 for the current health status, 0 for the others.", "verdict")
+	statusDesc     = metrics.Gauge("ashlar_verdict", "1 for the current health status, 0 for the others.", "verdict")
 	healthDesc     = metrics.Gauge("ashlar_health", "1 for each health code that is raised, with the disk, host, zone or member that it is about.", "code", "severity", "subject")
 	survivesDesc   = metrics.Gauge("ashlar_survives_disks", "How many more disks can be lost, any of them, with everything readable; -1 if something is not readable now.")
-	wholeDesc      = metrics.Gauge("ashlar_survives_disks_whole", "What ashlar_survives_disks is when nothing is missing.")
+	intactDesc     = metrics.Gauge("ashlar_survives_disks_whole", "What ashlar_survives_disks is when nothing is missing.")
 	hostsDesc      = metrics.Gauge("ashlar_survives_hosts", "How many more hosts can be lost, any of them, with everything readable; -1 if something is not readable now.")
 	zonesDesc      = metrics.Gauge("ashlar_survives_zones", "How many more zones can be lost, any of them, with everything readable; -1 if something is not readable now.")
 	groupsDesc     = metrics.Gauge("ashlar_redundancy_groups", "Placement groups by the number of further pieces that their stripes can lose; -1 if some are unreadable.", "left")
@@ -59,7 +59,7 @@ type collector struct{ m *Member }
 
 // Describe implements prometheus.Collector.
 func (collector) Describe(ch chan<- *prometheus.Desc) {
-	metrics.Describe(ch, leadsDesc, hasLeaderDesc, epochDesc, storeDesc, storeMaxDesc, verdictDesc, healthDesc, survivesDesc, wholeDesc,
+	metrics.Describe(ch, leadsDesc, hasLeaderDesc, epochDesc, storeDesc, storeMaxDesc, statusDesc, healthDesc, survivesDesc, intactDesc,
 		hostsDesc, zonesDesc, groupsDesc, unreadableDesc, repairDesc, shardsDesc, hostDesc, diskDesc, movesDesc, movesRateDesc,
 		storedDesc, usableDesc, writableDesc, againDesc, scrubDesc, classStoredDesc, classUsableDesc, classWritableDesc, classSurvivesDesc)
 }
@@ -87,7 +87,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 // collect tells of the cluster as it was judged.
 func collect(ch chan<- prometheus.Metric, m *topology.Map, f health.Facts, st *health.Status) {
 	for _, v := range []health.Verdict{health.Healthy, health.Repairing, health.IsNearFull, health.Degraded, health.IsFull, health.AtRisk, health.Unavailable} {
-		verdictDesc.SendIf(ch, st.Verdict == v, string(v))
+		statusDesc.SendIf(ch, st.Verdict == v, string(v))
 	}
 	raised := map[[3]string]bool{} // a host may have several devices that it refuses
 	for _, c := range st.Codes {
@@ -151,14 +151,14 @@ func redundancy(ch chan<- prometheus.Metric, m *topology.Map, st *health.Status)
 	survivesDesc.Send(ch, float64(st.PiecesSurviveDisks))
 	hostsDesc.Send(ch, float64(st.Reads.Hosts))
 	zonesDesc.Send(ch, float64(st.Reads.Zones))
-	whole := ashlar.PiecesMax
+	intact := ashlar.PiecesMax
 	for t := range m.TableCount() {
 		for _, code := range m.Table(t).Codes() {
-			whole = min(whole, int(code.M))
+			intact = min(intact, int(code.M))
 		}
 	}
-	wholeDesc.Send(ch, float64(whole))
-	for left := -1; left <= whole; left++ {
+	intactDesc.Send(ch, float64(intact))
+	for left := -1; left <= intact; left++ {
 		groupsDesc.Send(ch, float64(st.GroupsByLosses[left]), strconv.Itoa(left))
 	}
 	w := st.Worst

@@ -52,11 +52,11 @@ func TestMetrics(t *testing.T) {
 	}
 	t.Cleanup(release)
 	cfg.Metrics, cfg.Version, cfg.TLSDir = addr, "1.2.3", t.TempDir()
-	authority, err := pki.NewAuthority("test", time.Now())
+	ca, err := pki.NewAuthority("test", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	files, err := authority.Issue(wire.RolePlacement, "p1", time.Now(), pki.Life)
+	files, err := ca.Issue(wire.RolePlacement, "p1", time.Now(), pki.Life)
 	if err == nil {
 		err = files.Save(cfg.TLSDir, false)
 	}
@@ -70,7 +70,7 @@ func TestMetrics(t *testing.T) {
 	facts.Now, facts.Check.Counted = time.Now(), time.Now()
 	facts.Stored = []health.Stored{{Code: table.Settings.Large, Stripes: 1, Bytes: 77}}
 	s.verdict.Lock()
-	s.verdict.judged.Store(&judged{view: view{table, facts}, status: health.Judge(table, facts)})
+	s.verdict.last.Store(&judged{view: view{table, facts}, status: health.Judge(table, facts)})
 	s.verdict.until = time.Now().Add(time.Hour)
 	s.verdict.Unlock()
 
@@ -92,7 +92,7 @@ func TestMetrics(t *testing.T) {
 		`ashlar_redundancy_groups{left="2"} 1`, `ashlar_disk_up{disk="b2/d02",host="b2",zone="b"} 0`, `ashlar_disk_up{disk="b2/d01",host="b2",zone="b"} 1`,
 		`ashlar_health{code="DISK_FAILED",severity="warning",subject="b2/d02"} 1`, `ashlar_health{code="DEVICE_REFUSED",severity="warning",subject="b3"} 1`,
 		`ashlar_class_stored_bytes{class="STANDARD",code="2+2"} 77`, `ashlar_class_survives{class="STANDARD",domain="disk"} 1`,
-		`ashlar_metadata_shards{state="whole"} 1`, fmt.Sprintf(`ashlar_certificate_end_timestamp_seconds{certificate="authority"} %v`, float64(authority.Certificate().NotAfter.Unix())),
+		`ashlar_metadata_shards{state="whole"} 1`, fmt.Sprintf(`ashlar_certificate_end_timestamp_seconds{certificate="authority"} %v`, float64(ca.Certificate().NotAfter.Unix())),
 		fmt.Sprintf(`ashlar_certificate_end_timestamp_seconds{certificate="service"} %v`, float64(m.cfg.identity.Certificate().NotAfter.Unix())),
 	} {
 		if !strings.Contains(body, want+"\n") {

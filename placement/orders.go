@@ -155,7 +155,7 @@ func (s *service) RemoveHost(ctx context.Context, req *wire.RemoveHostRequest) (
 		if r := req.GetRevoke(); r != nil {
 			return sched.revoke(ctx, r)
 		}
-		reply, err := hostOrder(sched.obeyOperator(ctx, req.GetName(), "the host is removed", func(m *state.Machine) error { return m.RemoveHost(req.GetName()) }))
+		reply, err := hostCommandReply(sched.obeyOperator(ctx, req.GetName(), "the host is removed", func(m *state.Machine) error { return m.RemoveHost(req.GetName()) }))
 		return &wire.RemoveHostReply{Epoch: reply.GetEpoch(), Refused: reply.GetRejected()}, err
 	})
 }

@@ -12,11 +12,11 @@ func (s *service) BeginPartitionMoves(ctx context.Context, req *wire.BeginPartit
 	const op = "placement: begin partition moves"
 	return atLeader(ctx, s, op, wire.Maintenance_BeginPartitionMoves_FullMethodName, req, &req.Forwarded, forwardTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
 		if m := sched.view.Load().m; m.PartitionsMoved {
-			return hostOrder(m.Epoch, nil)
+			return hostCommandReply(m.Epoch, nil)
 		}
 		if err := sched.requireRelease(op); err != nil {
-			return hostOrder(0, err)
+			return hostCommandReply(0, err)
 		}
-		return hostOrder(sched.obeyOperator(ctx, "", "the first bucket partition splits or moves: versions 1 and 2 can no longer run", (*state.Machine).BeginPartitionMoves))
+		return hostCommandReply(sched.obeyOperator(ctx, "", "the first bucket partition splits or moves: versions 1 and 2 can no longer run", (*state.Machine).BeginPartitionMoves))
 	})
 }

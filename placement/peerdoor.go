@@ -107,7 +107,7 @@ func (d *peerDoor) run() {
 }
 
 // takesClear reports whether members may still come without TLS.
-func (d *peerDoor) takesClear() bool {
+func (d *peerDoor) acceptsUnencrypted() bool {
 	if !d.identity.Required() {
 		return true
 	}
@@ -122,11 +122,11 @@ func (d *peerDoor) takesClear() bool {
 }
 
 // peerSpeaks bounds the wait for the first byte.
-const peerSpeaks = 10 * time.Second
+const firstByteTimeout = 10 * time.Second
 
 func (d *peerDoor) pass(from net.Conn) {
 	defer d.hold(from)()
-	_ = from.SetReadDeadline(time.Now().Add(peerSpeaks)) // a connection that is gone says so itself
+	_ = from.SetReadDeadline(time.Now().Add(firstByteTimeout)) // a connection that is gone says so itself
 	begun := bufio.NewReaderSize(from, 16)
 	first, err := begun.Peek(1)
 	if err != nil {
@@ -134,7 +134,7 @@ func (d *peerDoor) pass(from net.Conn) {
 	}
 	_ = from.SetReadDeadline(time.Time{})
 	secure := wire.IsTLS(first[0])
-	if !secure && !d.takesClear() {
+	if !secure && !d.acceptsUnencrypted() {
 		return
 	}
 	port := d.engine.Peers[0].Addr().String()

@@ -17,7 +17,7 @@ func (s *service) RecoverShard(ctx context.Context, req *wire.RecoverShardReques
 	const op = "placement: recover shard"
 	return atLeader(ctx, s, op, wire.Maintenance_RecoverShard_FullMethodName, req, &req.Forwarded, forwardMapTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
 		if req.GetUnfinished() != nil {
-			return hostOrder(sched.recordUnfinished(ctx, op, req))
+			return hostCommandReply(sched.recordUnfinished(ctx, op, req))
 		}
 		shard := ashlar.ShardID(req.GetShard())
 		run, err := wire.ID(req.GetRun())
@@ -25,7 +25,7 @@ func (s *service) RecoverShard(ctx context.Context, req *wire.RecoverShardReques
 			return nil, ashlar.E(op, "", ashlar.Invalid, errors.New("the recovery has no id"))
 		}
 		if err := sched.requireMembers(op, topology.Level3); err != nil {
-			return hostOrder(0, err)
+			return hostCommandReply(0, err)
 		}
 		text, do := "is being recovered from the data disks", func(m *state.Machine) error { return m.ImportShard(time.Now(), shard, run) }
 		if survivor := ashlar.ReplicaID(req.GetSurvivor()); survivor != 0 && req.GetSurvivorHost() != 0 {
@@ -36,7 +36,7 @@ func (s *service) RecoverShard(ctx context.Context, req *wire.RecoverShardReques
 		} else if req.GetImported() {
 			text, do = "is recovered", func(m *state.Machine) error { return m.Imported(shard, run) }
 		}
-		return hostOrder(sched.obeyOperator(ctx, "", fmt.Sprintf("metadata shard %d %s", shard, text), func(m *state.Machine) error {
+		return hostCommandReply(sched.obeyOperator(ctx, "", fmt.Sprintf("metadata shard %d %s", shard, text), func(m *state.Machine) error {
 			err := do(m)
 			if err == nil && req.GetBlind() {
 				m.AbandonNothing(shard)
@@ -68,6 +68,6 @@ func (s *service) AdoptMap(ctx context.Context, req *wire.AdoptMapRequest) (*wir
 			return nil, err
 		}
 		text := fmt.Sprintf("the quorum continues with the recovered cluster map of epoch %d", saved.Epoch)
-		return hostOrder(sched.obeyOperator(ctx, "", text, func(m *state.Machine) error { return m.Adopt(time.Now(), saved) }))
+		return hostCommandReply(sched.obeyOperator(ctx, "", text, func(m *state.Machine) error { return m.Adopt(time.Now(), saved) }))
 	})
 }

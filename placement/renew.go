@@ -59,7 +59,7 @@ func (s *service) Renew(ctx context.Context, _ *wire.RenewRequest) (*wire.Certif
 	if state == nil {
 		return nil, wire.Refuse(ashlar.Denied, "a certificate is renewed over TLS only")
 	}
-	authority, err := s.m.authority()
+	ca, err := s.m.ca()
 	if err != nil {
 		return nil, wire.Status(err)
 	}
@@ -67,8 +67,8 @@ func (s *service) Renew(ctx context.Context, _ *wire.RenewRequest) (*wire.Certif
 	if err := s.m.mayRenew(cert, wire.ForRenewal(state) && now.After(cert.NotAfter), now); err != nil {
 		return nil, wire.Status(err)
 	}
-	text, err := authority.Renew(cert, now)
-	return &wire.CertificateReply{Certificate: text, Authorities: authority.Certificates()}, wire.Status(err)
+	text, err := ca.Renew(cert, now)
+	return &wire.CertificateReply{Certificate: text, Authorities: ca.Certificates()}, wire.Status(err)
 }
 
 // mayRenew rejects a revoked certificate, and one that expired too long ago. A member with an

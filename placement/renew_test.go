@@ -20,16 +20,16 @@ import (
 const day = 24 * time.Hour
 
 // oldAuthority is a CA that was created three years ago.
-func oldAuthority(t *testing.T) (issue func(role wire.Role, name string, age time.Duration) string) {
+func oldCA(t *testing.T) (issue func(role wire.Role, name string, age time.Duration) string) {
 	t.Helper()
-	authority, err := pki.NewAuthority("test", time.Now().Add(-3*365*day))
+	ca, err := pki.NewAuthority("test", time.Now().Add(-3*365*day))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return func(role wire.Role, name string, age time.Duration) string {
 		t.Helper()
 		dir := t.TempDir()
-		files, err := authority.Issue(role, name, time.Now().Add(-age), pki.Life)
+		files, err := ca.Issue(role, name, time.Now().Add(-age), pki.Life)
 		if err == nil {
 			err = files.Save(dir, false)
 		}
@@ -82,7 +82,7 @@ func renew(t *testing.T, c *client.Client) (reply *wire.CertificateReply, err er
 
 func TestClusterStartsAfterItsCertificatesExpired(t *testing.T) {
 	t.Parallel()
-	issue := oldAuthority(t)
+	issue := oldCA(t)
 	q := startAged(t, 3, issue, 400*day)
 	for _, role := range []wire.Role{wire.RoleStorage, wire.RoleGateway, wire.RoleOperator} {
 		id := renewable(t, issue(role, "x", 430*day))
@@ -100,7 +100,7 @@ func TestClusterStartsAfterItsCertificatesExpired(t *testing.T) {
 
 func TestExpiredCertificateOnlyRenews(t *testing.T) {
 	t.Parallel()
-	issue := oldAuthority(t)
+	issue := oldCA(t)
 	q := startAged(t, 1, issue, 0)
 	id := renewable(t, issue(wire.RoleOperator, "admin", pki.Life+10*day))
 	conn, err := grpc.NewClient("passthrough:///"+q.addrs()[0], grpc.WithTransportCredentials(id.RenewalCredentials()), grpc.WithNoProxy())
@@ -129,7 +129,7 @@ func TestRemovedHostLosesAccess(t *testing.T) {
 		t.Skip("takes over a second")
 	}
 	t.Parallel()
-	issue := oldAuthority(t)
+	issue := oldCA(t)
 	q := startAged(t, 3, issue, 0)
 	operator := q.secureClient(identify(t, issue(wire.RoleOperator, "admin", 0), ""))
 	go operator.Run(t.Context())
@@ -186,11 +186,11 @@ func TestRemovedHostLosesAccess(t *testing.T) {
 	}
 	lockedOut("the certificate of the removed host", id)
 
-	authority, err := pki.OpenAuthority(q.configs[0].TLSDir)
+	ca, err := pki.OpenAuthority(q.configs[0].TLSDir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	token, next := pki.NewToken(authority.Certificate(), wire.RoleStorage), t.TempDir()
+	token, next := pki.NewToken(ca.Certificate(), wire.RoleStorage), t.TempDir()
 	if err := token.Offer(q.configs[0].TLSDir, time.Now().Add(time.Hour)); err != nil {
 		t.Fatal(err)
 	}
@@ -205,7 +205,7 @@ func TestRemovedHostLosesAccess(t *testing.T) {
 	eventually(t, "a new host of that name gets the status", func() bool { _, err := successor.Status(t.Context()); return err == nil })
 
 	// A member with an outdated map could have renewed it after the removal.
-	late, err := authority.Renew(id.Certificate(), time.Now())
+	late, err := ca.Renew(id.Certificate(), time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -219,7 +219,7 @@ func TestRemovedHostLosesAccess(t *testing.T) {
 
 func TestRevoke(t *testing.T) {
 	t.Parallel()
-	issue := oldAuthority(t)
+	issue := oldCA(t)
 	q := startAged(t, 1, issue, 0)
 	operator := q.secureClient(identify(t, issue(wire.RoleOperator, "s1", 0), ""))
 	go operator.Run(t.Context())

@@ -26,7 +26,7 @@ func (q *quorum) lose(i int) {
 }
 
 // refused demands that the member does not start, and says what helps.
-func (q *quorum) refused(i int, words ...string) {
+func (q *quorum) wantRejected(i int, words ...string) {
 	q.t.Helper()
 	m, err := placement.Start(context.Background(), q.configs[i])
 	if err == nil {
@@ -120,7 +120,7 @@ func TestLostDirectory(t *testing.T) {
 	q.kill(lost)
 	q.lose(lost)
 	for range 2 {
-		q.refused(lost, "ashlar member replace "+name, q.configs[lost].Dir)
+		q.wantRejected(lost, "ashlar member replace "+name, q.configs[lost].Dir)
 	}
 	join(q, 2)
 
@@ -169,7 +169,7 @@ func TestLostDirectoryAndOneBehind(t *testing.T) {
 	q.kill(lead, lost)
 	q.lose(lost)
 	q.start(behind)
-	q.refused(lost)
+	q.wantRejected(lost)
 	if m := q.members[behind].Map(); m == nil || len(m.Hosts) != 1 || q.members[behind].Leads() {
 		t.Errorf("the member that was behind: leads %v, %+v", q.members[behind].Leads(), m)
 	}

@@ -30,7 +30,7 @@ func TestQuorumGrowsAndShrinks(t *testing.T) {
 	q.start(0)
 	await(t, q.members[0].Ready(), "p1 is ready")
 	c := q.client(q.addrs()[0])
-	q.refused(1, "ashlar member add")
+	q.wantRejected(1, "ashlar member add")
 	for i, cfg := range q.configs[1:] {
 		for range 2 {
 			if err := c.AddMember(ctx, cfg.Name, cfg.Peers[cfg.Name], cfg.RPC[cfg.Name]); err != nil {
@@ -69,7 +69,7 @@ func TestQuorumGrowsAndShrinks(t *testing.T) {
 	}
 	q.lose(0)
 	q.configs[0].JoinOnly = true
-	q.refused(0, "join-only")
+	q.wantRejected(0, "join-only")
 	for _, name := range []string{"p1", "p3"} {
 		eventually(t, name+" is removed", func() bool { return c.RemoveMember(ctx, name) == nil })
 	}

@@ -64,7 +64,7 @@ func (m *Member) secure() []grpc.ServerOption {
 	return m.cfg.identity.ServerOptions(allRules())
 }
 
-func (m *Member) authority() (*pki.Authority, error) {
+func (m *Member) ca() (*pki.Authority, error) {
 	if m.cfg.identity == nil {
 		return nil, ashlar.E("placement: certificates", m.cfg.Name, ashlar.Denied, errors.New("this member has no certificates: run `ashlar cert init` and set tls-dir in placement.toml"))
 	}
@@ -78,7 +78,7 @@ func (s *service) Enroll(ctx context.Context, req *wire.EnrollRequest) (*wire.Ce
 	if state == nil {
 		return nil, wire.Refuse(ashlar.Denied, "a certificate is given over TLS only")
 	}
-	authority, err := s.m.authority()
+	ca, err := s.m.ca()
 	if err != nil {
 		return nil, wire.Status(err)
 	}
@@ -87,7 +87,7 @@ func (s *service) Enroll(ctx context.Context, req *wire.EnrollRequest) (*wire.Ce
 	if err != nil {
 		return nil, wire.Status(err)
 	}
-	reply, err := s.m.certify(authority, role, req.GetName(), req.GetRequest())
+	reply, err := s.m.certify(ca, role, req.GetName(), req.GetRequest())
 	if err == nil {
 		err = pki.Use(s.m.cfg.TLSDir, key)
 	}
@@ -99,7 +99,7 @@ func (s *service) Enroll(ctx context.Context, req *wire.EnrollRequest) (*wire.Ce
 }
 
 // certify signs the certificate request of a newcomer. A placement member gets the CA's key too.
-func (m *Member) certify(authority *pki.Authority, role wire.Role, name string, request []byte) (*wire.CertificateReply, error) {
+func (m *Member) certify(ca *pki.Authority, role wire.Role, name string, request []byte) (*wire.CertificateReply, error) {
 	asked, err := x509.ParseCertificateRequest(request)
 	if err == nil {
 		err = asked.CheckSignature()
@@ -107,10 +107,10 @@ func (m *Member) certify(authority *pki.Authority, role wire.Role, name string, 
 	if err != nil {
 		return nil, ashlar.E("placement: enroll", name, ashlar.Invalid, err)
 	}
-	reply := &wire.CertificateReply{Authorities: authority.Certificates()}
-	reply.Certificate, err = authority.Enroll(asked.PublicKey, role, name, m.revokedUntil(role, name), time.Now())
+	reply := &wire.CertificateReply{Authorities: ca.Certificates()}
+	reply.Certificate, err = ca.Enroll(asked.PublicKey, role, name, m.revokedUntil(role, name), time.Now())
 	if err == nil && role == wire.RolePlacement {
-		reply.AuthorityKey, err = authority.Key()
+		reply.AuthorityKey, err = ca.Key()
 	}
 	return reply, err
 }
@@ -118,11 +118,11 @@ func (m *Member) certify(authority *pki.Authority, role wire.Role, name string, 
 // keepCertificate renews the member's own certificate: it has the authority's key.
 func (m *Member) keepCertificate() {
 	m.cfg.identity.Keep(m.ctx, func(context.Context) (*wire.CertificateReply, error) {
-		authority, err := m.authority()
+		ca, err := m.ca()
 		if err != nil {
 			return nil, err
 		}
-		cert, err := authority.Sign(m.cfg.identity.Certificate().PublicKey, wire.RolePlacement, m.cfg.identity.Self().Name, time.Now(), pki.Life)
-		return &wire.CertificateReply{Certificate: cert, Authorities: authority.Certificates()}, err
+		cert, err := ca.Sign(m.cfg.identity.Certificate().PublicKey, wire.RolePlacement, m.cfg.identity.Self().Name, time.Now(), pki.Life)
+		return &wire.CertificateReply{Certificate: cert, Authorities: ca.Certificates()}, err
 	})
 }

@@ -20,14 +20,14 @@ import (
 // directory of another service.
 func certify(t *testing.T, q *quorum) (issue func(role wire.Role, name string) string) {
 	t.Helper()
-	authority, err := pki.NewAuthority("test", time.Now())
+	ca, err := pki.NewAuthority("test", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
 	issue = func(role wire.Role, name string) string {
 		at := filepath.Join(dir, string(role)+"-"+name)
-		files, err := authority.Issue(role, name, time.Now(), pki.Life)
+		files, err := ca.Issue(role, name, time.Now(), pki.Life)
 		if err == nil {
 			err = files.Save(at, false)
 		}
@@ -69,7 +69,7 @@ func (q *quorum) restart(i int) {
 }
 
 // refusesClear looks whether a port of the member hangs up on whoever has no certificate.
-func refusesClear(t *testing.T, addr string) {
+func wantUnencryptedRejected(t *testing.T, addr string) {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {
@@ -121,8 +121,8 @@ func TestMoveOver(t *testing.T) {
 		eventually(t, "all members are reached by TLS", q.allSecure)
 	}
 	for _, cfg := range q.configs {
-		refusesClear(t, cfg.RPC[cfg.Name])
-		refusesClear(t, strings.TrimPrefix(cfg.Peers[cfg.Name], "http://"))
+		wantUnencryptedRejected(t, cfg.RPC[cfg.Name])
+		wantUnencryptedRejected(t, strings.TrimPrefix(cfg.Peers[cfg.Name], "http://"))
 	}
 }
 
@@ -141,7 +141,7 @@ func TestAllAtOnce(t *testing.T) {
 	}
 	eventually(t, "all members are reached by TLS", q.allSecure)
 	for _, cfg := range q.configs {
-		refusesClear(t, strings.TrimPrefix(cfg.Peers[cfg.Name], "http://"))
+		wantUnencryptedRejected(t, strings.TrimPrefix(cfg.Peers[cfg.Name], "http://"))
 	}
 	gateway := q.secureClient(identify(t, issue(wire.RoleGateway, "g1"), wire.TLSRequire))
 	eventually(t, "a gateway is told of the hosts, for its console", func() bool {
@@ -177,13 +177,13 @@ func TestJoinWithToken(t *testing.T) {
 	q.start(0)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	authority, err := pki.OpenAuthority(dir)
+	ca, err := pki.OpenAuthority(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	offer := func(role wire.Role, life time.Duration) pki.Token {
 		t.Helper()
-		token := pki.NewToken(authority.Certificate(), role)
+		token := pki.NewToken(ca.Certificate(), role)
 		if err := token.Offer(dir, time.Now().Add(life)); err != nil {
 			t.Fatal(err)
 		}

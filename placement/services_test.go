@@ -39,11 +39,11 @@ func TestServices(t *testing.T) {
 	older(t, follower, "127.0.0.1")
 	older(t, follower, "127.0.0.2")
 
-	authority, err := pki.OpenAuthority(q.configs[0].TLSDir)
+	ca, err := pki.OpenAuthority(q.configs[0].TLSDir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	files, err := authority.Issue(wire.RoleGateway, "g1", time.Now().Add(-pki.Life*7/10), pki.Life)
+	files, err := ca.Issue(wire.RoleGateway, "g1", time.Now().Add(-pki.Life*7/10), pki.Life)
 	dir := t.TempDir()
 	if err == nil {
 		err = files.Save(dir, false)

@@ -36,7 +36,7 @@ func (m *Member) tend() {
 		if err := m.takePart(); err != nil && m.ctx.Err() == nil {
 			m.log.Debug("the member does not vote yet", "error", err)
 		}
-		if err := m.makeRoom(); err != nil && m.ctx.Err() == nil {
+		if err := m.reclaimSpace(); err != nil && m.ctx.Err() == nil {
 			m.log.Warn("no space could be freed in the member's store", "error", err)
 		}
 		ashlar.Sleep(m.ctx, tendEvery)
@@ -45,7 +45,7 @@ func (m *Member) tend() {
 
 // makeRoom ends what keeps the engine from writing, and rewrites the file if most
 // of it is free.
-func (m *Member) makeRoom() error {
+func (m *Member) reclaimSpace() error {
 	ctx, cancel := context.WithTimeout(m.ctx, spaceTimeout)
 	defer cancel()
 	full := slices.DeleteFunc(slices.Clone(m.etcd.Server.Alarms()), func(a *etcdserverpb.AlarmMember) bool {

@@ -16,7 +16,7 @@ import (
 
 // verdictShare is the part of the time that a leader may spend on judging the cluster: half
 // a second each time with 65,536 groups, and everybody may ask.
-const verdictShare = 4
+const statusShare = 4
 
 // In a large cluster, those who only display the status get the last one at once, while the next
 // is computed. The leader renews it unasked when the map has changed, and at renewAge. Nobody gets
@@ -36,7 +36,7 @@ func isLarge(m *topology.Map) bool {
 type verdict struct {
 	sync.Mutex // held while the next is computed
 	until      time.Time
-	judged     atomic.Pointer[judged]
+	last       atomic.Pointer[judged]
 	next       singleflight.Group
 }
 
@@ -53,7 +53,7 @@ func (s *scheduler) judge() (*judged, error) {
 	defer s.verdict.Unlock()
 	now := time.Now()
 	if now.Before(s.verdict.until) {
-		return s.verdict.judged.Load(), nil
+		return s.verdict.last.Load(), nil
 	}
 	j := &judged{view: s.viewAt(now)}
 	j.status = s.m.worded(health.Judge(j.m, j.facts))
@@ -62,8 +62,8 @@ func (s *scheduler) judge() (*judged, error) {
 		return nil, err
 	}
 	end := time.Now()
-	s.verdict.judged.Store(j)
-	s.verdict.until = end.Add((verdictShare - 1) * end.Sub(now))
+	s.verdict.last.Store(j)
+	s.verdict.until = end.Add((statusShare - 1) * end.Sub(now))
 	return j, nil
 }
 
@@ -88,12 +88,12 @@ func (s *scheduler) viewAt(now time.Time) view {
 }
 
 // recent returns the last status where that is allowed, and starts to compute the next.
-func (v *verdict) recent(judge func() (*judged, error)) (*judged, error) {
-	last := v.judged.Load()
+func (v *verdict) recent(evaluate func() (*judged, error)) (*judged, error) {
+	last := v.last.Load()
 	if last == nil || !isLarge(last.m) || time.Since(last.facts.Now) > servedAgeMax {
-		return judge()
+		return evaluate()
 	}
-	v.next.DoChan("", func() (any, error) { return judge() })
+	v.next.DoChan("", func() (any, error) { return evaluate() })
 	st, changed := last.status.WithoutRemovalAdvice()
 	if !changed {
 		return last, nil
@@ -103,11 +103,11 @@ func (v *verdict) recent(judge func() (*judged, error)) (*judged, error) {
 }
 
 // renewFor waits for d, and meanwhile keeps the status of a large cluster recent.
-func (v *verdict) renewFor(ctx context.Context, d time.Duration, current func() *topology.Map, judge func() (*judged, error)) error {
+func (v *verdict) renewFor(ctx context.Context, d time.Duration, current func() *topology.Map, evaluate func() (*judged, error)) error {
 	end := time.Now().Add(d)
 	for isLarge(current()) && time.Until(end) > time.Second {
-		if last := v.judged.Load(); last == nil || last.m.Epoch != current().Epoch || time.Since(last.facts.Now) >= renewAge {
-			_, _ = judge() // whoever asks for the status is told
+		if last := v.last.Load(); last == nil || last.m.Epoch != current().Epoch || time.Since(last.facts.Now) >= renewAge {
+			_, _ = evaluate() // whoever asks for the status is told
 		}
 		if err := ashlar.Sleep(ctx, ashlar.PollPause(ctx, time.Second)); err != nil {
 			return err

@@ -37,18 +37,18 @@ func TestRecentStatus(t *testing.T) {
 				}
 				var v verdict
 				var computed atomic.Int64
-				judge := func() (*judged, error) {
+				evaluate := func() (*judged, error) {
 					computed.Add(1)
 					j := result(c.epoch)
 					time.Sleep(c.takes)
-					v.judged.Store(j)
+					v.last.Store(j)
 					return j, nil
 				}
 				last := result(1)
-				v.judged.Store(last)
+				v.last.Store(last)
 				time.Sleep(c.age)
 				began := time.Now()
-				got, err := v.recent(judge)
+				got, err := v.recent(evaluate)
 				if err != nil || time.Since(began) != c.waits || (got != last) != c.getsTheNext {
 					t.Fatalf("after %v: the next result %t, %v", time.Since(began), got != last, err)
 				}
@@ -64,10 +64,10 @@ func TestRecentStatus(t *testing.T) {
 				if age := time.Duration(st.AgeSeconds) * time.Second; age != c.age+c.waits || !strings.Contains(text.String(), "seconds ago") {
 					t.Errorf("the age is %v in\n%s", age, &text)
 				}
-				if _, err := v.recent(judge); err != nil {
+				if _, err := v.recent(evaluate); err != nil {
 					t.Error(err)
 				}
-				if time.Sleep(2 * c.takes); computed.Load() != 1 || v.judged.Load() == last {
+				if time.Sleep(2 * c.takes); computed.Load() != 1 || v.last.Load() == last {
 					t.Errorf("two requests began %d computations", computed.Load())
 				}
 			})
@@ -86,8 +86,8 @@ func TestALargeClustersStatusIsRenewedUnasked(t *testing.T) {
 			}
 			err := v.renewFor(t.Context(), 30*time.Second, current, func() (*judged, error) {
 				got = append(got, int(time.Since(began).Seconds()))
-				v.judged.Store(&judged{view: view{current(), health.Facts{Now: time.Now()}}})
-				return v.judged.Load(), nil
+				v.last.Store(&judged{view: view{current(), health.Facts{Now: time.Now()}}})
+				return v.last.Load(), nil
 			})
 			if err != nil || !slices.Equal(got, want) || time.Since(began) != 30*time.Second {
 				t.Errorf("%d disks: computed at %v of %v: %v", disks, got, time.Since(began), err)
@@ -106,7 +106,7 @@ func TestACachedStatusAdvisesNoRemoval(t *testing.T) {
 		last.status.Codes = slices.Clone(codes)
 		last.reply, _ = encodeStatus(last.status)
 		var v verdict
-		v.judged.Store(last)
+		v.last.Store(last)
 		for range 2 { // without an age, and with one
 			got, err := v.recent(func() (*judged, error) { return last, nil })
 			if err != nil {

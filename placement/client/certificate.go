@@ -30,14 +30,14 @@ func (c *Client) Renew(ctx context.Context) (*wire.CertificateReply, error) {
 		return nil, err
 	}
 	defer renewal.Close()
-	return order(ctx, renewal, "placement: renew", member.Renew, &wire.RenewRequest{})
+	return command(ctx, renewal, "placement: renew", member.Renew, &wire.RenewRequest{})
 }
 
 // Revoke invalidates the certificates of a role and name that were issued until now. It returns
 // the epoch of the map that says so.
 func (c *Client) Revoke(ctx context.Context, role wire.Role, name string) (ashlar.Epoch, error) {
 	const op = "placement: revoke"
-	reply, err := order(ctx, c, op, member.RemoveHost, &wire.RemoveHostRequest{Revoke: &wire.Revocation{Role: string(role), Name: name}})
+	reply, err := command(ctx, c, op, member.RemoveHost, &wire.RemoveHostRequest{Revoke: &wire.Revocation{Role: string(role), Name: name}})
 	if err == nil && !reply.GetRevoked() {
 		err = ashlar.E(op, name, ashlar.Unavailable, errors.New("a placement member is of an older release: upgrade all members first"))
 	}

@@ -22,13 +22,13 @@ func (c *Client) SetClass(ctx context.Context, change ClassChange) (ashlar.Epoch
 	if err != nil {
 		return 0, ashlar.E(op, change.Name, ashlar.Invalid, err)
 	}
-	return hostOrder(ctx, c, op, member.SetClass, &wire.SetClassRequest{Change: b})
+	return hostCommand(ctx, c, op, member.SetClass, &wire.SetClassRequest{Change: b})
 }
 
 // SetMedium overrules the medium that hosts report for disks. MediumAny ends that.
 func (c *Client) SetMedium(ctx context.Context, disks []topology.DiskNum, medium topology.Medium, acceptLess bool) (ashlar.Epoch, error) {
 	req := &wire.SetMediumRequest{Medium: uint32(medium), AcceptLess: acceptLess, Disks: wire.Numbers[uint32](disks)}
-	return hostOrder(ctx, c, "placement: set medium", member.SetMedium, req)
+	return hostCommand(ctx, c, "placement: set medium", member.SetMedium, req)
 }
 
 // SetSettings changes settings of a formed cluster.
@@ -36,5 +36,5 @@ func (c *Client) SetSettings(ctx context.Context, change state.SettingsChange) (
 	req := &wire.SetSettingsRequest{
 		BucketShards: uint32(min(uint64(change.BucketShards), math.MaxUint32)), DownAfterNanos: int64(change.DownAfter), OutAfterNanos: int64(change.OutAfter),
 	}
-	return hostOrder(ctx, c, "placement: set settings", member.SetSettings, req)
+	return hostCommand(ctx, c, "placement: set settings", member.SetSettings, req)
 }

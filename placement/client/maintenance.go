@@ -13,29 +13,29 @@ import (
 // OkToStop says whether hosts can be stopped together now.
 func (c *Client) OkToStop(ctx context.Context, hosts []string) (s plan.Stop, err error) {
 	const op = "placement: ok to stop"
-	reply, err := order(ctx, c, op, member.OkToStop, &wire.OkToStopRequest{Hosts: hosts})
+	reply, err := command(ctx, c, op, member.OkToStop, &wire.OkToStopRequest{Hosts: hosts})
 	return decode[plan.Stop](op, reply.GetStop(), err)
 }
 
 // Maintain keeps hosts and their disks from being marked out for a duration from now. Zero
 // ends that.
 func (c *Client) Maintain(ctx context.Context, hosts []string, d time.Duration) (ashlar.Epoch, error) {
-	return hostOrder(ctx, c, "placement: maintenance", member.Maintain, &wire.MaintainRequest{Hosts: hosts, DurationNanos: int64(d)})
+	return hostCommand(ctx, c, "placement: maintenance", member.Maintain, &wire.MaintainRequest{Hosts: hosts, DurationNanos: int64(d)})
 }
 
 // DeclareLost marks hosts that are down out at once. It is Denied if one is up, and without
 // acceptDataLoss also if data is unreadable. Asking again is safe.
 func (c *Client) DeclareLost(ctx context.Context, hosts []string, acceptDataLoss bool) (ashlar.Epoch, error) {
-	return hostOrder(ctx, c, "placement: declare lost", member.DeclareLost, &wire.DeclareLostRequest{Hosts: hosts, AcceptDataLoss: acceptDataLoss})
+	return hostCommand(ctx, c, "placement: declare lost", member.DeclareLost, &wire.DeclareLostRequest{Hosts: hosts, AcceptDataLoss: acceptDataLoss})
 }
 
 // SetOutAfter sets how long a host may be down before it is marked out.
 func (c *Client) SetOutAfter(ctx context.Context, d time.Duration) (ashlar.Epoch, error) {
-	return hostOrder(ctx, c, "placement: set out-after", member.SetOutAfter, &wire.SetOutAfterRequest{DurationNanos: int64(d)})
+	return hostCommand(ctx, c, "placement: set out-after", member.SetOutAfter, &wire.SetOutAfterRequest{DurationNanos: int64(d)})
 }
 
-func hostOrder[Req any](ctx context.Context, c *Client, op string, call method[Req, *wire.HostOrderReply], req Req) (ashlar.Epoch, error) {
-	reply, err := order(ctx, c, op, call, req)
+func hostCommand[Req any](ctx context.Context, c *Client, op string, call method[Req, *wire.HostOrderReply], req Req) (ashlar.Epoch, error) {
+	reply, err := command(ctx, c, op, call, req)
 	if err == nil && reply.GetRejected() != "" {
 		err = ashlar.E(op, "", ashlar.Denied, errors.New(reply.GetRejected()))
 	}

@@ -115,7 +115,7 @@ func toMembers(states []*wire.MemberState) (all []Member) {
 
 // Members lists the members of the quorum.
 func (c *Client) Members(ctx context.Context) ([]Member, error) {
-	reply, err := order(ctx, c, "placement: members", member.Members, &wire.MembersRequest{})
+	reply, err := command(ctx, c, "placement: members", member.Members, &wire.MembersRequest{})
 	members := toMembers(reply.GetMembers())
 	for _, m := range members { // a member cannot remove itself, so the others must be known
 		err = errors.Join(err, c.meet([]string{m.RPC}))
@@ -126,7 +126,7 @@ func (c *Client) Members(ctx context.Context) ([]Member, error) {
 // AddMember lets a member without state join under a new name. Asking again is safe. Errors:
 // Invalid, Exists (the name or an address is in use), Denied, Unavailable.
 func (c *Client) AddMember(ctx context.Context, name, peer, rpc string) error {
-	_, err := order(ctx, c, "placement: add member", member.AddMember, &wire.AddMemberRequest{Name: name, Peer: peer, Rpc: rpc})
+	_, err := command(ctx, c, "placement: add member", member.AddMember, &wire.AddMemberRequest{Name: name, Peer: peer, Rpc: rpc})
 	return err
 }
 
@@ -134,6 +134,6 @@ func (c *Client) AddMember(ctx context.Context, name, peer, rpc string) error {
 // Asking again is safe. Errors: Invalid (there is no such member), Denied (no majority would be
 // left running), Unavailable.
 func (c *Client) RemoveMember(ctx context.Context, name string) error {
-	_, err := order(ctx, c, "placement: remove member", member.RemoveMember, &wire.RemoveMemberRequest{Name: name})
+	_, err := command(ctx, c, "placement: remove member", member.RemoveMember, &wire.RemoveMemberRequest{Name: name})
 	return err
 }

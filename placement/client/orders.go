@@ -18,7 +18,7 @@ import (
 
 // order asks the leader through any member, with time for a plan. What a member answers is
 // meant for people as it is.
-func order[Req, T any](ctx context.Context, c *Client, op string, call method[Req, T], req Req) (T, error) {
+func command[Req, T any](ctx context.Context, c *Client, op string, call method[Req, T], req Req) (T, error) {
 	reply, _, err := hedgeWithin(ctx, c, op, 0, mapTimeout, mapHedgeAfter, call, req)
 	if e := (*ashlar.Error)(nil); errors.As(err, &e) && e.Err != nil {
 		said := status.Convert(e.Err)
@@ -33,7 +33,7 @@ func order[Req, T any](ctx context.Context, c *Client, op string, call method[Re
 // Plan says what would move if the data were spread evenly over all disks.
 func (c *Client) Plan(ctx context.Context) (p plan.Plan, err error) {
 	const op = "placement: plan"
-	reply, err := order(ctx, c, op, member.Plan, &wire.PlanRequest{})
+	reply, err := command(ctx, c, op, member.Plan, &wire.PlanRequest{})
 	return decode[plan.Plan](op, reply.GetPlan(), err)
 }
 
@@ -41,7 +41,7 @@ func (c *Client) Plan(ctx context.Context) (p plan.Plan, err error) {
 // Asking again is safe. A plan that the cluster does not give any more is Stale.
 func (c *Client) Apply(ctx context.Context, id string) (ashlar.Epoch, error) {
 	const op = "placement: apply"
-	reply, err := order(ctx, c, op, member.Apply, &wire.ApplyRequest{Id: id})
+	reply, err := command(ctx, c, op, member.Apply, &wire.ApplyRequest{Id: id})
 	if err == nil && reply.GetStale() != "" {
 		err = ashlar.E(op, id, ashlar.Stale, errors.New(reply.GetStale()))
 	}
@@ -75,14 +75,14 @@ func (c *Client) Spread(ctx context.Context) (p plan.Plan, err error) {
 // says why. With acceptLess it goes on if the cluster survives less afterwards.
 func (c *Client) Drain(ctx context.Context, disks []topology.DiskNum, acceptLess bool) (d plan.Drain, epoch ashlar.Epoch, err error) {
 	const op = "placement: drain"
-	reply, err := order(ctx, c, op, member.Drain, &wire.DrainRequest{Disks: wire.Numbers[uint32](disks), AcceptLess: acceptLess})
+	reply, err := command(ctx, c, op, member.Drain, &wire.DrainRequest{Disks: wire.Numbers[uint32](disks), AcceptLess: acceptLess})
 	d, err = decode[plan.Drain](op, reply.GetDrain(), err)
 	return d, ashlar.Epoch(reply.GetEpoch()), err
 }
 
 // CancelDrain lets disks keep the seats that they still have, and take others.
 func (c *Client) CancelDrain(ctx context.Context, disks []topology.DiskNum) (ashlar.Epoch, error) {
-	reply, err := order(ctx, c, "placement: drain", member.Drain, &wire.DrainRequest{Disks: wire.Numbers[uint32](disks), Cancel: true})
+	reply, err := command(ctx, c, "placement: drain", member.Drain, &wire.DrainRequest{Disks: wire.Numbers[uint32](disks), Cancel: true})
 	return ashlar.Epoch(reply.GetEpoch()), err
 }
 
@@ -90,7 +90,7 @@ func (c *Client) CancelDrain(ctx context.Context, disks []topology.DiskNum) (ash
 // again. One that is still needed is Denied, with what to do. Asking again is safe.
 func (c *Client) RemoveHost(ctx context.Context, name string) (ashlar.Epoch, error) {
 	const op = "placement: remove host"
-	reply, err := order(ctx, c, op, member.RemoveHost, &wire.RemoveHostRequest{Name: name})
+	reply, err := command(ctx, c, op, member.RemoveHost, &wire.RemoveHostRequest{Name: name})
 	if err == nil && reply.GetRefused() != "" {
 		err = ashlar.E(op, name, ashlar.Denied, errors.New(reply.GetRefused()))
 	}
@@ -100,7 +100,7 @@ func (c *Client) RemoveHost(ctx context.Context, name string) (ashlar.Epoch, err
 // Moves says what is on its way to other disks, and which disks may be pulled.
 func (c *Client) Moves(ctx context.Context) (m plan.Moves, err error) {
 	const op = "placement: moves"
-	reply, err := order(ctx, c, op, member.Moves, &wire.MovesRequest{})
+	reply, err := command(ctx, c, op, member.Moves, &wire.MovesRequest{})
 	return decode[plan.Moves](op, reply.GetMoves(), err)
 }
 
@@ -116,7 +116,7 @@ func (c *Client) SetMoveBytes(ctx context.Context, bytes uint64) (ashlar.Epoch, 
 }
 
 func (c *Client) setMoves(ctx context.Context, req *wire.SetMovesRequest) (ashlar.Epoch, error) {
-	reply, err := order(ctx, c, "placement: set moves", member.SetMoves, req)
+	reply, err := command(ctx, c, "placement: set moves", member.SetMoves, req)
 	return ashlar.Epoch(reply.GetEpoch()), err
 }
 

@@ -43,11 +43,11 @@ func (c *Client) ClearUnfinished(ctx context.Context, u topology.Unfinished) (as
 }
 
 func (c *Client) recoverShard(ctx context.Context, req *wire.RecoverShardRequest) (ashlar.Epoch, error) {
-	return hostOrder(ctx, c, "placement: recover shard", member.RecoverShard, req)
+	return hostCommand(ctx, c, "placement: recover shard", member.RecoverShard, req)
 }
 
 // Adopt makes an empty quorum continue with the map of a cluster whose shards are intact. A
 // quorum with other hosts is Denied. Asking again is safe.
 func (c *Client) Adopt(ctx context.Context, saved *topology.Map) (ashlar.Epoch, error) {
-	return hostOrder(ctx, c, "placement: adopt map", member.AdoptMap, &wire.AdoptMapRequest{Map: wire.FromMap(saved)})
+	return hostCommand(ctx, c, "placement: adopt map", member.AdoptMap, &wire.AdoptMapRequest{Map: wire.FromMap(saved)})
 }

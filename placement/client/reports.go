@@ -27,6 +27,6 @@ func (c *Client) ReportSite(report func() health.SiteReport) { c.site.Store(&rep
 // BackedUp records that a backup was completed now. BACKUP_OLD is raised if no other follows
 // within maxAge.
 func (c *Client) BackedUp(ctx context.Context, maxAge time.Duration) error {
-	_, err := order(ctx, c, "placement: record backup", member.BackedUp, &wire.BackedUpRequest{MaxAgeNanos: int64(maxAge)})
+	_, err := command(ctx, c, "placement: record backup", member.BackedUp, &wire.BackedUpRequest{MaxAgeNanos: int64(maxAge)})
 	return err
 }

@@ -16,12 +16,12 @@ func (c *Client) AddShards(ctx context.Context, total int) (ashlar.Epoch, error)
 	if total < 1 || total > topology.ShardsMax {
 		return 0, ashlar.E(op, "", ashlar.Invalid, fmt.Errorf("%d shards: want 1 to %d", total, topology.ShardsMax))
 	}
-	return hostOrder(ctx, c, op, member.AddShards, &wire.AddShardsRequest{Total: uint32(total)})
+	return hostCommand(ctx, c, op, member.AddShards, &wire.AddShardsRequest{Total: uint32(total)})
 }
 
 // BeginPartitionMoves must succeed before the first bucket partition splits or moves. Asking again
 // is safe. Errors: Denied, Unavailable.
 func (c *Client) BeginPartitionMoves(ctx context.Context) error {
-	_, err := hostOrder(ctx, c, "placement: begin partition moves", member.BeginPartitionMoves, &wire.BeginPartitionMovesRequest{})
+	_, err := hostCommand(ctx, c, "placement: begin partition moves", member.BeginPartitionMoves, &wire.BeginPartitionMovesRequest{})
 	return err
 }

@@ -8,12 +8,12 @@ import (
 
 // authorityNotice is how long before its end an authority is to be replaced: that takes an
 // operator.
-const authorityNotice = 365 * 24 * time.Hour
+const caNotice = 365 * 24 * time.Hour
 
 // late reports whether a certificate should have been renewed. Services do that before two
 // thirds of its life are over.
 func (t Term) late(now time.Time) bool {
-	return !t.Until.IsZero() && !now.IsZero() && t.Until.Sub(now) < min(t.Until.Sub(t.From)/3, authorityNotice)
+	return !t.Until.IsZero() && !now.IsZero() && t.Until.Sub(now) < min(t.Until.Sub(t.From)/3, caNotice)
 }
 
 // certificates raises those that end before long, and should have been renewed.

@@ -84,21 +84,21 @@ func (st *Status) judgeClasses(m *topology.Map, f Facts, reads []Survival) {
 			c.Reads = c.Reads.Worst(*f.RepairSurvives)
 		}
 		for _, t := range slices.Compact([]uint8{class.Table, class.SmallTable}) {
-			usable, room := st.Capacity.UsableBytes, standard
+			usable, space := st.Capacity.UsableBytes, standard
 			if t > 0 {
 				r := newRooms(m.View(int(t)), f)
 				usable = r.usable()
-				room = r.room(usable)
+				space = r.room(usable)
 			}
 			if t == class.Table {
-				c.UsableBytes, c.Room = usable, room
+				c.UsableBytes, c.Room = usable, space
 			} else {
-				c.SmallRoom = room
+				c.SmallRoom = space
 			}
-			if room != nil && m.TableCount() > 1 {
-				room.Class = class.Name
-				if room.alarming() > st.Room.alarming() {
-					st.Room = room
+			if space != nil && m.TableCount() > 1 {
+				space.Class = class.Name
+				if space.alarming() > st.Room.alarming() {
+					st.Room = space
 				}
 			}
 			c.addCodes(m, t, f.Stored)

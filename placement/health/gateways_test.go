@@ -56,11 +56,11 @@ func TestGatewayAndBackupCodes(t *testing.T) {
 		for _, c := range st.Codes {
 			got = append(got, c.Code+" "+string(c.Severity())+" "+c.Summary)
 		}
-		verdict := Healthy
+		want := Healthy
 		if name == "problem" {
-			verdict = Degraded
+			want = Degraded
 		}
-		if strings.Join(got, "\n") != test.want || st.Verdict != verdict {
+		if strings.Join(got, "\n") != test.want || st.Verdict != want {
 			t.Errorf("%s: %s %q, want %q", name, st.Verdict, got, test.want)
 		}
 		if b, err := json.Marshal(st); err != nil || strings.Contains(string(b), "digest") {

@@ -23,11 +23,11 @@ func Potential(m *topology.Map, f Facts) (usableBytes uint64, reads Survival) {
 	}
 	empty := Facts{Heard: f.Heard, Disks: map[topology.DiskNum]DiskFacts{}}
 	for n, d := range f.Disks {
-		room := d.Room
-		if room.SegmentBytes > 0 {
-			room.Segments = uint32(m.Disks[n].Bytes / room.SegmentBytes)
+		space := d.Room
+		if space.SegmentBytes > 0 {
+			space.Segments = uint32(m.Disks[n].Bytes / space.SegmentBytes)
 		}
-		empty.Disks[n] = DiskFacts{Room: room}
+		empty.Disks[n] = DiskFacts{Room: space}
 	}
 	c, _ := capacity(m, empty, newSeats(m))
 	return c.UsableBytes, count(m, empty).reads

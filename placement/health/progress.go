@@ -126,10 +126,10 @@ func (t *seats) progress(m *topology.Map, f Facts) *Progress {
 			*names = append(*names, name)
 		}
 	}
-	seat := t.seatBytes(m, f)
+	perPosition := t.positionBytes(m, f)
 	empty := uint64(max(0, t.filling-f.Moves.Returned))
-	all := (empty + uint64(f.Moves.Filled)) * seat
-	p.BytesLeft = min(all-min(p.BytesDone, all), empty*seat)
+	all := (empty + uint64(f.Moves.Filled)) * perPosition
+	p.BytesLeft = min(all-min(p.BytesDone, all), empty*perPosition)
 	p.Stalled, p.remedy = stalled(m, f, p)
 	p.FullTarget = fullTarget(m, f)
 	if p.Stalled == "" && p.FullTarget == "" {
@@ -148,7 +148,7 @@ func (p *Progress) estimate() int64 {
 }
 
 // seatBytes is about what a disk holds for one seat.
-func (t *seats) seatBytes(m *topology.Map, f Facts) uint64 {
+func (t *seats) positionBytes(m *topology.Map, f Facts) uint64 {
 	var bytes, full uint64
 	for i := range m.Disks {
 		if m.Live(topology.DiskNum(i)) {

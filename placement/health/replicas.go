@@ -10,7 +10,7 @@ import (
 
 // unavailableShards raises the shards that serve nothing, with the remedy that fits the cause.
 func (r *raiser) unavailableShards() {
-	var lost, rolledBack, leaderless, hosts, away, recovering, comparing, damaged []string
+	var lost, rolledBack, leaderless, hosts, offline, recovering, comparing, damaged []string
 	var cause string
 	survivors := false
 	for i := range r.m.Shards {
@@ -34,7 +34,7 @@ func (r *raiser) unavailableShards() {
 		case len(s.current) > s.voters/2:
 			leaderless = append(leaderless, fmt.Sprint(i))
 		default:
-			away = append(away, fmt.Sprint(i))
+			offline = append(offline, fmt.Sprint(i))
 		}
 	}
 	if n := len(damaged); n > 0 {
@@ -47,8 +47,8 @@ func (r *raiser) unavailableShards() {
 		}
 	}
 	var next []string
-	if len(away) > 0 {
-		next = append(next, "bring the hosts below back, or if they are destroyed run `ashlar recover shard "+away[0]+"`")
+	if len(offline) > 0 {
+		next = append(next, "bring the hosts below back, or if they are destroyed run `ashlar recover shard "+offline[0]+"`")
 	}
 	if len(recovering) > 0 {
 		next = append(next, "shard "+list(recovering)+" is being recovered: if that was interrupted, run `ashlar recover` again")

@@ -101,12 +101,12 @@ func (h History) Trend(st Status, now time.Time) Trend {
 		return t
 	}
 	t.Samples = append(t.Samples, st.sample(now.UTC().Truncate(time.Second)))
-	room := st.Room
+	space := st.Room
 	if len(st.Classes) > 0 && st.Classes[0].Room != nil { // the samples are those of STANDARD
-		room = st.Classes[0].Room
+		space = st.Classes[0].Room
 	}
-	left := room.IntactBytes() + room.ReclaimableBytes
-	if t.Full = room.GroupsFull > 0 || left == 0; !t.Full {
+	left := space.IntactBytes() + space.ReclaimableBytes
+	if t.Full = space.GroupsFull > 0 || left == 0; !t.Full {
 		t.forecast(left)
 	}
 	return t

@@ -20,10 +20,10 @@ func Even(m *topology.Map) Evenness {
 }
 
 func evenTable(m *topology.Map) (e Evenness) {
-	seats, all, capacity := make([]int, len(m.Disks)), 0, uint64(0)
+	positions, all, capacity := make([]int, len(m.Disks)), 0, uint64(0)
 	for _, g := range m.Groups {
 		for _, n := range g.Disks {
-			seats[n]++
+			positions[n]++
 			all++
 		}
 	}
@@ -36,7 +36,7 @@ func evenTable(m *topology.Map) (e Evenness) {
 	}
 	perByte := float64(all) / float64(capacity)
 	for i, d := range disks {
-		load := float64(seats[d.Num]) / float64(d.Weight) / perByte
+		load := float64(positions[d.Num]) / float64(d.Weight) / perByte
 		e.Fullest = max(e.Fullest, load)
 		if i == 0 || load < e.Emptiest {
 			e.Emptiest = load

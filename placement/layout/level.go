@@ -122,26 +122,26 @@ func (l *load) slack() float64 { return max(1, l.target/100) }
 // level moves seats from disks above their target to disks below it, as long as
 // one of the two is out of its slack. To fill a new disk of a large cluster others
 // have to go below their target, by no more than their slack.
-func (p *reseat) level() {
+func (p *reassigner) level() {
 	all := slices.Collect(maps.Values(p.leaf))
 	for p.levelOnce(all) { // each move brings two disks nearer to one another: it ends
 	}
 }
 
-func (p *reseat) levelOnce(all []*node) (moved bool) {
+func (p *reassigner) levelOnce(all []*node) (moved bool) {
 	slices.SortFunc(all, func(a, b *node) int {
-		return cmp.Or(cmp.Compare(p.load[a].over(), p.load[b].over()), cmp.Compare(a.key, b.key))
+		return cmp.Or(cmp.Compare(p.load[a].excess(), p.load[b].excess()), cmp.Compare(a.key, b.key))
 	})
 	for i, to := range all {
 		if to.disk.Closed {
 			continue
 		}
-		for hi := len(all) - 1; hi > i && p.load[to].over() <= -0.5; hi-- {
+		for hi := len(all) - 1; hi > i && p.load[to].excess() <= -0.5; hi-- {
 			from := all[hi]
 			if from.up.up.up != to.up.up.up && !p.uneven(from.up.up.up, to.up.up.up) {
 				continue
 			}
-			for !to.disk.Closed && p.worthwhile(p.load[from], p.load[to]) && p.give(from, to) {
+			for !to.disk.Closed && p.worthwhile(p.load[from], p.load[to]) && p.moveOne(from, to) {
 				moved = true
 			}
 		}
@@ -150,25 +150,25 @@ func (p *reseat) levelOnce(all []*node) (moved bool) {
 }
 
 // worthwhile reports whether a seat should go from one disk to another.
-func (p *reseat) worthwhile(from, to *load) bool {
-	if -to.over() > to.slack() && from.over()-1 >= -from.slack() {
+func (p *reassigner) worthwhile(from, to *load) bool {
+	if -to.excess() > to.slack() && from.excess()-1 >= -from.slack() {
 		return true
 	}
-	return from.over() >= 0.5 && to.over() <= -0.5 && (from.over() > from.slack() || -to.over() > to.slack())
+	return from.excess() >= 0.5 && to.excess() <= -0.5 && (from.excess() > from.slack() || -to.excess() > to.slack())
 }
 
 // uneven reports whether a zone has too much and another one too little.
-func (p *reseat) uneven(from, to *node) bool {
-	return p.load[from].over() > p.load[from].slack() && -p.load[to].over() > p.load[to].slack()
+func (p *reassigner) uneven(from, to *node) bool {
+	return p.load[from].excess() > p.load[from].slack() && -p.load[to].excess() > p.load[to].slack()
 }
 
 // give moves one seat between two disks, in the first group that breaches no more
 // with it. It reports whether there was one.
-func (p *reseat) give(from, to *node) bool {
+func (p *reassigner) moveOne(from, to *node) bool {
 	for _, g := range p.load[from].groups {
 		row := p.table[g]
 		if i := slices.Index(row, from.disk.Num); !p.pinned(ashlar.GroupID(g), i) && p.fits(row, i, from, to) {
-			p.put(g, i, to)
+			p.assign(g, i, to)
 			return true
 		}
 	}
@@ -176,7 +176,7 @@ func (p *reseat) give(from, to *node) bool {
 }
 
 // fits reports whether a disk can take a seat from another one without a new breach.
-func (p *reseat) fits(row []topology.DiskNum, i int, from, to *node) bool {
+func (p *reassigner) fits(row []topology.DiskNum, i int, from, to *node) bool {
 	if slices.Contains(row, to.disk.Num) {
 		return false
 	}

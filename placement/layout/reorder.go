@@ -9,7 +9,7 @@ import (
 
 // reorder restores the order of zones in a group. That takes two changes or more at once,
 // so moving one seat at a time does not find it.
-func (p *reseat) reorder(g int) {
+func (p *reassigner) reorder(g int) {
 	row := p.table[g]
 	leaves := make([]*node, len(row))
 	for i, d := range row {
@@ -59,7 +59,7 @@ func (p *reseat) reorder(g int) {
 	}
 	for i, d := range next {
 		if row[i] != d {
-			p.put(g, i, p.leaf[d])
+			p.assign(g, i, p.leaf[d])
 		}
 	}
 }
@@ -69,7 +69,7 @@ func zoneOf(leaf *node) *node { return leaf.up.up.up }
 // zoneOrder returns a zone for each position, so that the zones keep their number of pieces
 // and alternate, and few positions leave the zone that holds their data. It is nil if a
 // pinned position would have to.
-func (p *reseat) zoneOrder(g int, leaves []*node) []*node {
+func (p *reassigner) zoneOrder(g int, leaves []*node) []*node {
 	left := make([]*node, len(leaves))
 	for i, l := range leaves {
 		left[i] = zoneOf(l)
@@ -111,7 +111,7 @@ func (p *reseat) zoneOrder(g int, leaves []*node) []*node {
 
 // unused returns a disk of the same host in the place of one that gives up another position
 // of the group, if there is one: that disk would hold two pieces of a stripe during the move.
-func (p *reseat) unused(g int, leaf *node, row []topology.DiskNum) *node {
+func (p *reassigner) unused(g int, leaf *node, row []topology.DiskNum) *node {
 	if !slices.Contains(p.old[g], leaf.disk.Num) {
 		return leaf
 	}

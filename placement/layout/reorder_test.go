@@ -18,7 +18,7 @@ func TestZoneThatReturnsRestoresTheOrder(t *testing.T) {
 	} {
 		m := uniform(c.zones, 1, c.hosts, c.disks).build(c.code, 7, equal)
 		form(t, m)
-		mend := func(state topology.HostState) []Change {
+		repair := func(state topology.HostState) []Change {
 			for i := range m.Hosts {
 				if m.Hosts[i].Zone == m.Hosts[0].Zone {
 					m.Hosts[i].State = state
@@ -35,12 +35,12 @@ func TestZoneThatReturnsRestoresTheOrder(t *testing.T) {
 			apply(t, m, changes)
 			return changes
 		}
-		mend(topology.HostOut)
-		mend(topology.HostUp)
+		repair(topology.HostOut)
+		repair(topology.HostUp)
 		if bad := Check(m); len(bad) > 0 {
 			t.Errorf("%+v: %d breaches, the first: %v", c, len(bad), bad[0])
 		}
-		if again := mend(topology.HostUp); len(again) > 0 {
+		if again := repair(topology.HostUp); len(again) > 0 {
 			t.Errorf("%+v: %d more changes", c, len(again))
 		}
 	}

@@ -31,7 +31,7 @@ func Vacate(disks []Disk, table [][]topology.DiskNum) ([]Change, error) {
 // VacateExcept is Vacate but for the pinned seats, and those that only closed disks
 // could take: these stay where they are.
 func VacateExcept(disks []Disk, table [][]topology.DiskNum, pinned Pinned) ([]Change, error) {
-	p, err := newReseat(disks, table, pinned)
+	p, err := newReassigner(disks, table, pinned)
 	if err != nil {
 		return nil, err
 	}
@@ -42,7 +42,7 @@ func VacateExcept(disks []Disk, table [][]topology.DiskNum, pinned Pinned) ([]Ch
 // MendExcept returns the changes of VacateExcept and those that bring groups back to the
 // zone rule, whatever the load.
 func MendExcept(disks []Disk, table [][]topology.DiskNum, pinned Pinned) ([]Change, error) {
-	p, err := newReseat(disks, table, pinned)
+	p, err := newReassigner(disks, table, pinned)
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +62,7 @@ func Rebalance(disks []Disk, table [][]topology.DiskNum) ([]Change, error) {
 
 // RebalanceExcept is Rebalance but for the seats that VacateExcept leaves alone.
 func RebalanceExcept(disks []Disk, table [][]topology.DiskNum, pinned Pinned) ([]Change, error) {
-	p, err := newReseat(disks, table, pinned)
+	p, err := newReassigner(disks, table, pinned)
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +78,7 @@ func RebalanceExcept(disks []Disk, table [][]topology.DiskNum, pinned Pinned) ([
 
 // reseat changes a group table one seat at a time. Positions keep their order, for
 // a position is a piece: to move it costs bytes.
-type reseat struct {
+type reassigner struct {
 	judge
 	root   *node
 	old    [][]topology.DiskNum
@@ -90,12 +90,12 @@ type reseat struct {
 // load is what a node holds and what it should hold, in seats. Closed disks do not count
 // for what is above them: it says where there is room.
 type load struct {
-	seats  int
-	target float64
-	groups []int // of a leaf: the groups that have a seat on it
+	positions int
+	target    float64
+	groups    []int // of a leaf: the groups that have a seat on it
 }
 
-func (l *load) over() float64 { return float64(l.seats) - l.target }
+func (l *load) excess() float64 { return float64(l.positions) - l.target }
 
 // zoneRule holds the caps of one zone, by its number of pieces in a group.
 type zoneRule struct {
@@ -104,7 +104,7 @@ type zoneRule struct {
 	rack []map[*node]int
 }
 
-func newReseat(disks []Disk, table [][]topology.DiskNum, pinned Pinned) (*reseat, error) {
+func newReassigner(disks []Disk, table [][]topology.DiskNum, pinned Pinned) (*reassigner, error) {
 	const op = "placement: reseat"
 	if len(table) == 0 {
 		return nil, ashlar.E(op, "", ashlar.Invalid, fmt.Errorf("there is no group table"))
@@ -119,12 +119,12 @@ func newReseat(disks []Disk, table [][]topology.DiskNum, pinned Pinned) (*reseat
 		pinned = func(ashlar.GroupID, int) bool { return false }
 	}
 	root := grow(disks)
-	p := &reseat{
+	p := &reassigner{
 		judge: newJudge(root, width), root: root, old: table, table: make([][]topology.DiskNum, len(table)),
 		load: map[*node]*load{}, pinned: pinned,
 	}
 	p.root.walk(func(n *node) { p.load[n] = &load{} })
-	p.expect(p.root, map[int]float64{width: float64(len(table))})
+	p.setTargets(p.root, map[int]float64{width: float64(len(table))})
 	p.root.walk(func(l *node) { // in a fixed order, for the sums are rounded
 		for n := l.up; n != nil && l.disk != nil && l.disk.Closed; n = n.up {
 			p.load[n].target -= p.load[l].target
@@ -152,7 +152,7 @@ func newZoneRule(zone *node, most, width int) *zoneRule {
 }
 
 // expect sets the targets below n, which holds so many pieces of so many groups.
-func (p *reseat) expect(n *node, groups map[int]float64) {
+func (p *reassigner) setTargets(n *node, groups map[int]float64) {
 	counts := slices.Sorted(maps.Keys(groups)) // a fixed order, for the sums are rounded
 	for _, pieces := range counts {
 		p.load[n].target += float64(pieces) * groups[pieces]
@@ -168,19 +168,19 @@ func (p *reseat) expect(n *node, groups map[int]float64) {
 			of[whole(x)] += many * (1 - part(x))
 			of[whole(x)+1] += many * part(x)
 		}
-		p.expect(kid, of)
+		p.setTargets(kid, of)
 	}
 }
 
 // count notes that a leaf got a seat of a group, or lost one.
-func (p *reseat) count(g int, leaf *node, by int) {
+func (p *reassigner) count(g int, leaf *node, by int) {
 	if leaf == nil {
 		return
 	}
 	l := p.load[leaf]
-	l.seats += by
+	l.positions += by
 	for n := leaf.up; n != nil && !leaf.disk.Closed; n = n.up {
-		p.load[n].seats += by
+		p.load[n].positions += by
 	}
 	if by > 0 {
 		l.groups = append(l.groups, g)
@@ -190,7 +190,7 @@ func (p *reseat) count(g int, leaf *node, by int) {
 }
 
 // put gives a seat to a disk.
-func (p *reseat) put(g, position int, to *node) {
+func (p *reassigner) assign(g, position int, to *node) {
 	p.count(g, p.leaf[p.table[g][position]], -1)
 	p.table[g][position] = to.disk.Num
 	p.count(g, to, 1)
@@ -202,17 +202,17 @@ func (p *reseat) put(g, position int, to *node) {
 }
 
 // close takes a disk that has become full out of what the nodes above it count.
-func (p *reseat) close(leaf *node) {
+func (p *reassigner) close(leaf *node) {
 	leaf.disk.Closed, leaf.open = true, 0
 	for n := leaf.up; n != nil; n = n.up {
 		n.open--
-		p.load[n].seats -= p.load[leaf].seats
+		p.load[n].positions -= p.load[leaf].positions
 		p.load[n].target -= p.load[leaf].target
 	}
 }
 
 // vacate fills the seats of disks that are gone.
-func (p *reseat) vacate() {
+func (p *reassigner) vacate() {
 	for g, row := range p.table {
 		var filled []int
 		for i, d := range row {
@@ -220,7 +220,7 @@ func (p *reseat) vacate() {
 				continue
 			}
 			if to, _ := p.successor(g, i); to != nil {
-				p.put(g, i, to)
+				p.assign(g, i, to)
 				filled = append(filled, i)
 			}
 		}
@@ -230,7 +230,7 @@ func (p *reseat) vacate() {
 
 // swap exchanges the disks of seats that were filled one after the other where the
 // group's order is better for it.
-func (p *reseat) swap(row []topology.DiskNum, filled []int) {
+func (p *reassigner) swap(row []topology.DiskNum, filled []int) {
 	for n, i := range filled {
 		for _, j := range filled[:n] {
 			have := p.breaches(row)
@@ -244,7 +244,7 @@ func (p *reseat) swap(row []topology.DiskNum, filled []int) {
 
 // spread moves pieces of groups that breach the zone rule, as long as that helps. It tries
 // only the positions that are likely to.
-func (p *reseat) spread() {
+func (p *reassigner) spread() {
 	for g := range p.table {
 		p.spreadGroup(g, p.likelyHelps)
 	}
@@ -253,7 +253,7 @@ func (p *reseat) spread() {
 // spreadRest tries every position of the groups that still have too many pieces in one place,
 // and reports whether any moved. It is the last step, because it is slower than spread and
 // levelling removes most of these violations with moves that are needed anyway.
-func (p *reseat) spreadRest() (moved bool) {
+func (p *reassigner) spreadRest() (moved bool) {
 	for g, row := range p.table {
 		if have := p.breaches(row); have >= costRack {
 			p.spreadGroup(g, func([]topology.DiskNum, int, int) bool { return true })
@@ -264,7 +264,7 @@ func (p *reseat) spreadRest() (moved bool) {
 }
 
 // spreadGroup makes the best move among the positions that try accepts, until none helps.
-func (p *reseat) spreadGroup(g int, try func(row []topology.DiskNum, position, have int) bool) {
+func (p *reassigner) spreadGroup(g int, try func(row []topology.DiskNum, position, have int) bool) {
 	row := p.table[g]
 	for have := p.breaches(row); have > 0; {
 		best, at, cost := (*node)(nil), 0, have
@@ -279,7 +279,7 @@ func (p *reseat) spreadGroup(g int, try func(row []topology.DiskNum, position, h
 		if best == nil {
 			break
 		}
-		p.put(g, at, best)
+		p.assign(g, at, best)
 		have = cost
 	}
 	p.reorder(g)
@@ -288,7 +288,7 @@ func (p *reseat) spreadGroup(g int, try func(row []topology.DiskNum, position, h
 // likelyHelps reports whether a row, whose violations cost have, is no worse without a position.
 // That misses some useful moves: with one piece fewer in its zone the caps may be lower, so that
 // the row looks worse until the piece has its new disk.
-func (p *reseat) likelyHelps(row []topology.DiskNum, position, have int) bool {
+func (p *reassigner) likelyHelps(row []topology.DiskNum, position, have int) bool {
 	disk := row[position]
 	row[position] = noDisk
 	without := p.breaches(row) - costTwice
@@ -298,7 +298,7 @@ func (p *reseat) likelyHelps(row []topology.DiskNum, position, have int) bool {
 
 // successor returns the best disk for a seat, whoever has it now, and what the
 // group breaches with it.
-func (p *reseat) successor(g, position int) (*node, int) {
+func (p *reassigner) successor(g, position int) (*node, int) {
 	row := slices.Clone(p.table[g])
 	before := row[position]
 	row[position] = noDisk
@@ -324,7 +324,7 @@ const noDisk = ^topology.DiskNum(0)
 
 // inZone returns the emptiest disk of a zone that the group does not use, in the
 // rack and on the host that the caps favour.
-func (p *reseat) inZone(g int, zone *node, row []topology.DiskNum) *node {
+func (p *reassigner) inZone(g int, zone *node, row []topology.DiskNum) *node {
 	var at, openAt [ashlar.PiecesMax]*node
 	in, open := at[:0], openAt[:0]
 	for _, d := range row {
@@ -345,9 +345,9 @@ func (p *reseat) inZone(g int, zone *node, row []topology.DiskNum) *node {
 			if usedOf(open, k) >= k.open {
 				continue // none of its disks takes a piece
 			}
-			over := k.level == levelRack && used >= rule.rack[pieces][k] || k.level == levelHost && used >= rule.host[pieces]
-			if best == nil || bestOver && !over || over == bestOver && p.emptier(g, k, best) {
-				best, bestOver = k, over
+			excess := k.level == levelRack && used >= rule.rack[pieces][k] || k.level == levelHost && used >= rule.host[pieces]
+			if best == nil || bestOver && !excess || excess == bestOver && p.emptier(g, k, best) {
+				best, bestOver = k, excess
 			}
 		}
 		if best == nil {
@@ -373,13 +373,13 @@ func usedOf(leaves []*node, n *node) (used int) {
 
 // emptier reports whether a holds less of its target than b; the draw decides
 // between equals.
-func (p *reseat) emptier(g int, a, b *node) bool {
-	x, y := float64(p.load[a].seats)/p.load[a].target, float64(p.load[b].seats)/p.load[b].target
+func (p *reassigner) emptier(g int, a, b *node) bool {
+	x, y := float64(p.load[a].positions)/p.load[a].target, float64(p.load[b].positions)/p.load[b].target
 	return x < y || x == y && a.luck(g) > b.luck(g)
 }
 
 // changes compares the tables.
-func (p *reseat) changes() (all []Change) {
+func (p *reassigner) changes() (all []Change) {
 	for g, row := range p.table {
 		for i, d := range row {
 			if was := p.old[g][i]; was != d {

@@ -25,15 +25,15 @@ func tableOf(m *topology.Map) [][]topology.DiskNum {
 func apply(t *testing.T, m *topology.Map, changes []Change) {
 	t.Helper()
 	for _, c := range changes {
-		seat := &m.Groups[c.Group].Disks[c.Position]
-		if *seat != c.From || c.From == c.To {
-			t.Fatalf("change %+v of a seat that %d has", c, *seat)
+		disk := &m.Groups[c.Group].Disks[c.Position]
+		if *disk != c.From || c.From == c.To {
+			t.Fatalf("change %+v of a seat that %d has", c, *disk)
 		}
-		*seat = c.To
+		*disk = c.To
 	}
 }
 
-func seatsOf(m *topology.Map) []int {
+func positionsOf(m *topology.Map) []int {
 	n := make([]int, len(m.Disks))
 	for _, g := range m.Groups {
 		for _, d := range g.Disks {
@@ -60,7 +60,7 @@ func TestLostDiskMovesItsSeatsAlone(t *testing.T) {
 	m := uniform(3, 3, 3, 4).build(ashlar.Code{K: 8, M: 4}, 12, equal)
 	form(t, m)
 	for _, lost := range []int{5, 6, 40, 41, 71} {
-		want := seatsOf(m)[lost]
+		want := positionsOf(m)[lost]
 		m.Disks[lost].State = topology.DiskOut
 		changes, err := Vacate(Disks(m), tableOf(m))
 		if err != nil {
@@ -73,22 +73,22 @@ func TestLostDiskMovesItsSeatsAlone(t *testing.T) {
 		if v := Check(m); len(v) > 0 {
 			t.Fatalf("disk %d: %d breaches, first: %v", lost, len(v), v[0])
 		}
-		if n := seatsOf(m)[lost]; n != 0 {
+		if n := positionsOf(m)[lost]; n != 0 {
 			t.Errorf("disk %d keeps %d seats", lost, n)
 		}
 	}
 	// Zones keep their pieces, so that the disks left in a zone share those of the lost ones.
-	per, in, seats := seatsOf(m), map[string]int{}, map[string]int{}
+	per, in, positions := positionsOf(m), map[string]int{}, map[string]int{}
 	for i, d := range m.Disks {
 		if d.State != topology.DiskOut {
 			zone := m.Zone(topology.DiskNum(i))
 			in[zone]++
-			seats[zone] += per[i]
+			positions[zone] += per[i]
 		}
 	}
 	for i, d := range m.Disks {
 		zone := m.Zone(topology.DiskNum(i))
-		if mean := float64(seats[zone]) / float64(in[zone]); d.State != topology.DiskOut && float64(per[i]) > 1.05*mean {
+		if mean := float64(positions[zone]) / float64(in[zone]); d.State != topology.DiskOut && float64(per[i]) > 1.05*mean {
 			t.Errorf("disk %d has %d seats, the mean of its zone is %.1f", i, per[i], mean)
 		}
 	}
@@ -176,7 +176,7 @@ func TestGrowth(t *testing.T) {
 				t.Errorf("%d breaches, first: %v", len(v), v[0])
 			}
 			least := 0
-			for _, n := range seatsOf(m)[before:] {
+			for _, n := range positionsOf(m)[before:] {
 				least += n
 			}
 			t.Logf("%d changes, %d seats on new disks", len(changes), least)
@@ -251,7 +251,7 @@ func TestClosedDisksTakeNothing(t *testing.T) {
 	m := uniform(3, 3, 3, 6).build(ashlar.Code{K: 8, M: 4}, 11, equal)
 	form(t, m)
 	closed := func(d Disk) bool { return d.Num%5 == 1 || d.Host == 4 || d.Rack == "r2" && d.Zone == "z2" }
-	had := seatsOf(m)
+	had := positionsOf(m)
 	m.Disks[0].State, m.Disks[70].State = topology.DiskOut, topology.DiskOut
 	add(m, "z0", "r1", 6, 4<<30)
 	disks := Disks(m)
@@ -265,7 +265,7 @@ func TestClosedDisksTakeNothing(t *testing.T) {
 		}
 		after := m.Clone()
 		apply(t, after, changes)
-		have := seatsOf(after)
+		have := positionsOf(after)
 		if have[0]+have[70] > 0 {
 			t.Errorf("%s: %d seats are on lost disks", name, have[0]+have[70])
 		}
@@ -316,7 +316,7 @@ func TestPlannedSize(t *testing.T) {
 	m := uniform(3, 5, 5, 100).build(ashlar.Code{K: 8, M: 4}, 14, func(i int) uint64 { return uint64(16+4*(i%2)) << 40 })
 	form(t, m)
 	m.Disks[17].State = topology.DiskOut
-	lost := seatsOf(m)[17]
+	lost := positionsOf(m)[17]
 	begin := time.Now()
 	changes, err := Vacate(Disks(m), tableOf(m))
 	if err != nil || len(changes) != lost {
@@ -331,7 +331,7 @@ func TestPlannedSize(t *testing.T) {
 	}
 	apply(t, m, changes)
 	least := 0
-	for _, n := range seatsOf(m)[7500:] {
+	for _, n := range positionsOf(m)[7500:] {
 		least += n
 	}
 	worst, _, _ := fullness(m)

@@ -55,7 +55,7 @@ func twins(disks int, table [][]topology.DiskNum) (all []twin) {
 
 // scatter gives other disks to the positions that twins share. All leave their disks' load before
 // any is placed: otherwise each group would get the disks that the one before it left.
-func (p *reseat) scatter() {
+func (p *reassigner) scatter() {
 	var leaving []Change
 	for _, t := range twins(len(p.leaf), p.old) {
 		if len(leaving) >= scatterMax {
@@ -73,7 +73,7 @@ func (p *reseat) scatter() {
 		to, cost := p.successor(g, c.Position)
 		p.count(g, p.leaf[c.From], 1)
 		if to != nil && cost <= p.breaches(p.table[g]) && !slices.Contains(p.old[g], to.disk.Num) {
-			p.put(g, c.Position, to)
+			p.assign(g, c.Position, to)
 		}
 	}
 }

@@ -17,7 +17,7 @@ func Widen(disks []Disk, table [][]topology.DiskNum, width int) ([][]topology.Di
 		for g, row := range table {
 			wider[g] = append(slices.Clip(row), noDisk)
 		}
-		p, err := newReseat(disks, wider, func(_ ashlar.GroupID, position int) bool { return position < last })
+		p, err := newReassigner(disks, wider, func(_ ashlar.GroupID, position int) bool { return position < last })
 		if err != nil {
 			return nil, err
 		}

@@ -39,8 +39,8 @@ import (
 
 // How long certificates are good.
 const (
-	Life          = 90 * 24 * time.Hour
-	authorityLife = 30 * 365 * 24 * time.Hour
+	Life   = 90 * 24 * time.Hour
+	caLife = 30 * 365 * 24 * time.Hour
 	// earlier is by how much clocks may be apart.
 	earlier = wire.Backdate
 )
@@ -58,7 +58,7 @@ func NewAuthority(cluster string, now time.Time) (*Authority, error) {
 	if err != nil {
 		return nil, err
 	}
-	return selfSign(key, cluster, pkix.Name{}, now.Add(-earlier), now.Add(authorityLife))
+	return selfSign(key, cluster, pkix.Name{}, now.Add(-earlier), now.Add(caLife))
 }
 
 func selfSign(key *ecdsa.PrivateKey, cluster string, subject pkix.Name, from, until time.Time) (*Authority, error) {

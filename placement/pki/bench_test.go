@@ -15,12 +15,12 @@ import (
 // BenchmarkBytes sends pieces over one connection as hosts do, in the clear and by TLS; cpu-s/GB
 // counts both ends.
 func BenchmarkBytes(b *testing.B) {
-	authority, err := NewAuthority("c", time.Now())
+	ca, err := NewAuthority("c", time.Now())
 	if err != nil {
 		b.Fatal(err)
 	}
 	dir := b.TempDir()
-	files, err := authority.Issue(wire.RoleStorage, "b1", time.Now(), Life)
+	files, err := ca.Issue(wire.RoleStorage, "b1", time.Now(), Life)
 	if err == nil {
 		err = files.Save(dir, false)
 	}

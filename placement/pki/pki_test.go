@@ -19,7 +19,7 @@ import (
 	"ashlar/placement/wire"
 )
 
-func authority(t *testing.T, cluster string) *Authority {
+func ca(t *testing.T, cluster string) *Authority {
 	t.Helper()
 	a, err := NewAuthority(cluster, time.Now())
 	if err != nil {
@@ -93,7 +93,7 @@ func ask(id *wire.Identity, addr, path string) (*http.Response, string, error) {
 }
 
 func TestRoles(t *testing.T) {
-	a := authority(t, "My cluster")
+	a := ca(t, "My cluster")
 	addr := serve(t, identity(t, files(t, a, wire.RoleStorage, time.Now(), Life), ""))
 	for _, test := range []struct {
 		role   wire.Role
@@ -114,7 +114,7 @@ func TestRoles(t *testing.T) {
 }
 
 func TestSessionsResume(t *testing.T) {
-	a := authority(t, "c")
+	a := ca(t, "c")
 	addr := serve(t, identity(t, files(t, a, wire.RoleStorage, time.Now(), Life), ""))
 	client := identity(t, files(t, a, wire.RoleStorage, time.Now(), Life), "")
 	for i := range 3 {
@@ -131,14 +131,14 @@ func TestSessionsResume(t *testing.T) {
 // TestMixed: while a cluster is moved over, everybody reaches everybody but for those
 // that require TLS and those that do not know it.
 func TestMixed(t *testing.T) {
-	a := authority(t, "c")
+	a := ca(t, "c")
 	dir := files(t, a, wire.RoleStorage, time.Now(), Life)
 	modes := map[string]*wire.Identity{"clear": nil, wire.TLSPrefer: identity(t, dir, wire.TLSPrefer), wire.TLSRequire: identity(t, dir, wire.TLSRequire)}
 	for server, at := range modes {
 		addr := serve(t, at)
 		for client, by := range modes {
 			_, _, err := ask(by, addr, "/put")
-			if refused := server != wire.TLSPrefer && client != wire.TLSPrefer && server != client; refused != (err != nil) {
+			if rejected := server != wire.TLSPrefer && client != wire.TLSPrefer && server != client; rejected != (err != nil) {
 				t.Errorf("%s calls %s: %v", client, server, err)
 			}
 			if client == wire.TLSRequire && server == "clear" && !strings.Contains(err.Error(), "set tls-dir there too") {
@@ -149,14 +149,14 @@ func TestMixed(t *testing.T) {
 }
 
 func TestRefusals(t *testing.T) {
-	a := authority(t, "c")
+	a := ca(t, "c")
 	storage := identity(t, files(t, a, wire.RoleStorage, time.Now(), Life), "")
 	addr := serve(t, storage)
-	if _, _, err := ask(identity(t, files(t, authority(t, "other"), wire.RoleStorage, time.Now(), Life), ""), addr, "/put"); err == nil || !strings.Contains(err.Error(), "not from this cluster's CA") {
+	if _, _, err := ask(identity(t, files(t, ca(t, "other"), wire.RoleStorage, time.Now(), Life), ""), addr, "/put"); err == nil || !strings.Contains(err.Error(), "not from this cluster's CA") {
 		t.Errorf("another cluster's: %v", err)
 	}
 	// One who believes the server still has a certificate that the server does not believe.
-	stranger := files(t, authority(t, "c"), wire.RoleStorage, time.Now(), Life)
+	stranger := files(t, ca(t, "c"), wire.RoleStorage, time.Now(), Life)
 	known, err := os.ReadFile(filepath.Join(stranger, wire.AuthorityFile))
 	if err == nil {
 		err = os.WriteFile(filepath.Join(stranger, wire.AuthorityFile), append(known, a.Certificates()...), 0o600)
@@ -200,7 +200,7 @@ func TestRefusals(t *testing.T) {
 
 func TestKeepRenewsInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		id := identity(t, files(t, authority(t, "c"), wire.RoleStorage, time.Now(), 6*time.Second), "")
+		id := identity(t, files(t, ca(t, "c"), wire.RoleStorage, time.Now(), 6*time.Second), "")
 		first := id.Certificate()
 		ctx, cancel := context.WithCancel(t.Context())
 		id.Keep(ctx, func(context.Context) (*wire.CertificateReply, error) {
@@ -219,7 +219,7 @@ func TestKeep(t *testing.T) {
 		t.Skip("waits for a certificate to expire")
 	}
 	t.Parallel()
-	a := authority(t, "c")
+	a := ca(t, "c")
 	id := identity(t, files(t, a, wire.RoleStorage, time.Now(), 6*time.Second), "")
 	addr := serve(t, id)
 	first := id.Certificate()
@@ -252,7 +252,7 @@ func TestKeep(t *testing.T) {
 }
 
 func TestTokens(t *testing.T) {
-	a := authority(t, "c")
+	a := ca(t, "c")
 	token := NewToken(a.Certificate(), wire.RoleGateway)
 	read, err := ParseToken(" " + token.String() + "\n")
 	if err != nil || read != token {
@@ -266,7 +266,7 @@ func TestTokens(t *testing.T) {
 }
 
 func TestAuthorityFiles(t *testing.T) {
-	a := authority(t, "main")
+	a := ca(t, "main")
 	dir := files(t, a, wire.RolePlacement, time.Now(), Life)
 	read, err := OpenAuthority(dir)
 	if err != nil || read.Cluster() != "main" {
@@ -290,7 +290,7 @@ func TestAuthorityFiles(t *testing.T) {
 
 // TestStreams: what is written in pieces of any size arrives, in both directions at once.
 func TestStreams(t *testing.T) {
-	a := authority(t, "c")
+	a := ca(t, "c")
 	id := identity(t, files(t, a, wire.RoleStorage, time.Now(), Life), "")
 	raw, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -35,8 +35,8 @@ type Token struct {
 const tokenPrefix = "ashlar1."
 
 // NewToken makes a token for the cluster of an authority.
-func NewToken(authority *x509.Certificate, role wire.Role) Token {
-	t := Token{Role: role, Authority: wire.Fingerprint(authority)}
+func NewToken(ca *x509.Certificate, role wire.Role) Token {
+	t := Token{Role: role, Authority: wire.Fingerprint(ca)}
 	rand.Read(t.Secret[:])
 	return t
 }
@@ -86,11 +86,11 @@ func (t Token) TLS(now time.Time) (*tls.Config, error) {
 }
 
 func (t Token) verify(state tls.ConnectionState) error {
-	for _, authority := range state.PeerCertificates[1:] {
-		if wire.Fingerprint(authority) != t.Authority {
+	for _, ca := range state.PeerCertificates[1:] {
+		if wire.Fingerprint(ca) != t.Authority {
 			continue
 		}
-		who, err := wire.Verify(state.PeerCertificates[0], []*x509.Certificate{authority}, time.Now())
+		who, err := wire.Verify(state.PeerCertificates[0], []*x509.Certificate{ca}, time.Now())
 		if err == nil && who.Role != wire.RolePlacement {
 			err = fmt.Errorf("it is %s: name the address of a placement member", who)
 		}

@@ -31,18 +31,18 @@ func cost(m *topology.Map, f health.Facts, changes []layout.Change) Cost {
 	c := Cost{Seats: len(changes), BudgetBytes: Budget(m)}
 	has, all := Positions(m), 0
 	var used uint64
-	for n, seats := range has {
-		if seats > 0 {
+	for n, positions := range has {
+		if positions > 0 {
 			used += f.Disks[topology.DiskNum(n)].UsedBytes
-			all += seats
+			all += positions
 		}
 	}
-	perSeat := used / uint64(max(all, 1))
+	perPosition := used / uint64(max(all, 1))
 	size := func(n topology.DiskNum) uint64 { // of a seat of the disk
 		if d, ok := f.Disks[n]; ok && d.UsedBytes > 0 && has[n] > 0 {
 			return d.UsedBytes / uint64(has[n])
 		}
-		return perSeat
+		return perPosition
 	}
 	gets, zoneGets := map[topology.DiskNum]int{}, map[string]int{}
 	traffic := NewTraffic(m)

@@ -42,7 +42,7 @@ func Moving(m *topology.Map, f health.Facts) Moves {
 		Epoch: m.Epoch, Paused: m.Settings.MovesPaused, BudgetBytes: Budget(m), BudgetIsDefault: m.Settings.MoveBytes == 0,
 		Drained: []Rest{},
 	}
-	seats, fills := Positions(m), make([]int, len(m.Disks))
+	positions, fills := Positions(m), make([]int, len(m.Disks))
 	for g := range m.Groups {
 		for _, from := range m.Groups[g].Fills {
 			r.Filling++
@@ -54,7 +54,7 @@ func Moving(m *topology.Map, f health.Facts) Moves {
 		if !d.Drain {
 			continue
 		}
-		rest := Rest{Disk: d.Name, Num: topology.DiskNum(i), Seats: seats[i], Fills: fills[i]}
+		rest := Rest{Disk: d.Name, Num: topology.DiskNum(i), Seats: positions[i], Fills: fills[i]}
 		if there := f.Disks[rest.Num].Displaced; there.Known && m.Live(rest.Num) {
 			rest.DisplacedBytes = &there.Bytes
 		}

@@ -179,11 +179,11 @@ func zones(m, after *topology.Map) []Zone {
 }
 
 func shares(m *topology.Map) map[string]Share {
-	seats := Positions(m)
+	positions := Positions(m)
 	hosts := map[ashlar.HostID]bool{}
 	all := map[string]Share{}
 	for i := range m.Disks {
-		if seats[i] == 0 {
+		if positions[i] == 0 {
 			continue
 		}
 		d := &m.Disks[i]
@@ -201,13 +201,13 @@ func shares(m *topology.Map) map[string]Share {
 
 // Positions counts the seats of each disk.
 func Positions(m *topology.Map) []int {
-	seats := make([]int, len(m.Disks))
+	positions := make([]int, len(m.Disks))
 	for g := range m.Groups {
 		for _, n := range m.Groups[g].Disks {
-			seats[n]++
+			positions[n]++
 		}
 	}
-	return seats
+	return positions
 }
 
 // fuller is by how much the load of one zone exceeds that of another before it counts.
@@ -215,25 +215,25 @@ const fuller = 1.05
 
 // limits returns the zones that have the most seats for their size, nil if all are alike.
 func limits(m *topology.Map) (fullest []string) {
-	seats, bytes := map[string]int{}, map[string]uint64{}
+	positions, bytes := map[string]int{}, map[string]uint64{}
 	for i, n := range Positions(m) {
 		if n > 0 {
 			zone := m.Zone(topology.DiskNum(i))
-			seats[zone] += n
+			positions[zone] += n
 			bytes[zone] += m.Disks[i].Bytes
 		}
 	}
-	load := func(zone string) float64 { return float64(seats[zone]) / float64(max(bytes[zone], 1)) }
+	load := func(zone string) float64 { return float64(positions[zone]) / float64(max(bytes[zone], 1)) }
 	most := 0.0
-	for zone := range seats {
+	for zone := range positions {
 		most = max(most, load(zone))
 	}
-	for zone := range seats {
+	for zone := range positions {
 		if fuller*load(zone) >= most {
 			fullest = append(fullest, zone)
 		}
 	}
-	if len(fullest) == len(seats) {
+	if len(fullest) == len(positions) {
 		return nil
 	}
 	slices.Sort(fullest)

@@ -47,10 +47,10 @@ func addHost(m *topology.Map, zone string) {
 }
 
 // filled says that each seat has so many bytes.
-func filled(m *topology.Map, perSeat uint64) health.Facts {
+func filled(m *topology.Map, perPosition uint64) health.Facts {
 	f := health.Facts{Heard: true, Disks: map[topology.DiskNum]health.DiskFacts{}}
-	for n, seats := range Positions(m) {
-		f.Disks[topology.DiskNum(n)] = health.DiskFacts{UsedBytes: uint64(seats) * perSeat}
+	for n, positions := range Positions(m) {
+		f.Disks[topology.DiskNum(n)] = health.DiskFacts{UsedBytes: uint64(positions) * perPosition}
 	}
 	return f
 }
@@ -134,11 +134,11 @@ func disksOf(m *topology.Map, host int) (all []topology.DiskNum) {
 
 func TestDrain(t *testing.T) {
 	for _, c := range []struct {
-		name    string
-		hosts   []int
-		perSeat uint64
-		refused string
-		less    bool
+		name        string
+		hosts       []int
+		perPosition uint64
+		rejection   string
+		less        bool
 	}{
 		{"a host of four", []int{4, 4, 4}, 1 << 30, "", false},
 		{"the only one of its zone", []int{1, 1, 1}, 1 << 30, "", true},
@@ -149,15 +149,15 @@ func TestDrain(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			m := cluster(t, 512, wide, c.hosts...)
 			disks := disksOf(m, 0)
-			d := Empty(m, filled(m, c.perSeat), disks)
-			if d.Less != c.less || (d.Refused == "") != (c.refused == "") || !strings.Contains(d.Refused, c.refused) {
+			d := Empty(m, filled(m, c.perPosition), disks)
+			if d.Less != c.less || (d.Refused == "") != (c.rejection == "") || !strings.Contains(d.Refused, c.rejection) {
 				t.Fatalf("%+v", d)
 			}
 			has := 0
 			for _, n := range disks {
 				has += Positions(m)[n]
 			}
-			if d.Refused == "" && (d.Seats != has || d.Bytes != uint64(has)*c.perSeat || d.Seconds == 0) {
+			if d.Refused == "" && (d.Seats != has || d.Bytes != uint64(has)*c.perPosition || d.Seconds == 0) {
 				t.Errorf("%d seats with %d bytes move in %.0f s, the host has %d", d.Seats, d.Bytes, d.Seconds, has)
 			}
 		})

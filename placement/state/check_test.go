@@ -50,7 +50,7 @@ func TestRebuildEndsOnlyAfterTheDataCheck(t *testing.T) {
 	if r := c.request(); r != nil || c.s.Facts().Check.Pending {
 		t.Fatalf("nothing has failed, and %+v is requested", r)
 	}
-	has, _ := c.seats(1, 1)
+	has, _ := c.positions(1, 1)
 	c.fail(1, 1, true)
 	c.pass(12 * time.Second)
 	c.fill(0, 1, 2, 3, 4, 5)
@@ -112,7 +112,7 @@ func TestASilentHostStopsCounting(t *testing.T) {
 	hb.RepairPieces, hb.RepairSurvives, hb.Unreadable, hb.UnreadableObjects = 7, &health.Survival{Disks: 1}, 1, []string{"b/k"}
 	c.pass(time.Second)
 	c.checked(health.Check{})
-	c.away[2] = true
+	c.offline[2] = true
 	c.pass(5 * time.Second)
 	f := c.s.Facts()
 	if c.m().Hosts[2].State != topology.HostDown || f.RepairPieces != 0 || f.Unreadable != 0 || f.UnreadableObjects != nil {
@@ -150,7 +150,7 @@ func TestWarningsOfASilentHostEnd(t *testing.T) {
 	if c.pass(time.Second); warnings() != 3 {
 		t.Fatalf("%d warnings while its host is up", warnings())
 	}
-	c.away[2] = true
+	c.offline[2] = true
 	if c.pass(5 * time.Second); warnings() != 0 {
 		t.Fatalf("%d warnings while its host is down", warnings())
 	}

@@ -313,8 +313,8 @@ func formerCodes(was, to topology.Table, epoch ashlar.Epoch) []topology.Former {
 func (s *Machine) longestPiece(m *topology.Map, disks []layout.Disk) uint64 {
 	longest := uint64(pieceBytesMax)
 	for _, d := range disks {
-		if room := s.reports[m.Disks[d.Num].ID].Room; room.SegmentBytes > 0 {
-			longest = min(longest, room.PieceBytes())
+		if space := s.reports[m.Disks[d.Num].ID].Room; space.SegmentBytes > 0 {
+			longest = min(longest, space.PieceBytes())
 		}
 	}
 	return longest

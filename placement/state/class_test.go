@@ -163,7 +163,7 @@ func TestClassStaysOnItsMedium(t *testing.T) {
 	c.fail(1, 1, true)
 	c.pass(15 * time.Second)
 	for _, d := range [][2]int{{0, 0}, {1, 1}} {
-		if has, _ := c.seats(d[0], d[1]); has > 0 {
+		if has, _ := c.positions(d[0], d[1]); has > 0 {
 			t.Errorf("failed disk %v keeps %d positions", d, has)
 		}
 	}
@@ -180,7 +180,7 @@ func TestClassWithoutSpareDiskDoesNotHoldUpOthers(t *testing.T) {
 	c.pass(15 * time.Second)
 	c.wantMedium(1, topology.MediumSSD)
 	st := health.Judge(c.m(), c.s.Facts())
-	if has, from := c.seats(0, 0); has != c.m().TableLen() || from == 0 || !strings.Contains(c.s.seats.why, "class FAST (ssd)") || st.Verdict != health.Degraded {
+	if has, from := c.positions(0, 0); has != c.m().TableLen() || from == 0 || !strings.Contains(c.s.seats.why, "class FAST (ssd)") || st.Verdict != health.Degraded {
 		t.Errorf("%s: the disk has %d positions, and %d are rebuilt: %s", st.Verdict, has, from, c.s.seats.why)
 	}
 }
@@ -189,7 +189,7 @@ func TestOnlyAPlanMovesAClassToItsMedium(t *testing.T) {
 	c := newMixedCrew(t)
 	c.must(c.setClass(ClassChange{Name: topology.Standard, Medium: new(topology.MediumHDD)}))
 	was := c.m()
-	has, _ := c.seats(1, 1)
+	has, _ := c.positions(1, 1)
 	c.drain(1, 1, true)
 	if moved := changed(was, c.m()); moved != has || !strings.Contains(c.code(health.LayoutBroken), "wants hdd") {
 		t.Errorf("a drain of %d positions moves %d; %q", has, moved, c.code(health.LayoutBroken))

@@ -12,7 +12,7 @@ import (
 func TestCancelStopsTheDrain(t *testing.T) {
 	c := newCrew(t)
 	before := c.m()
-	has, _ := c.seats(1, 1)
+	has, _ := c.positions(1, 1)
 	c.drain(1, 1, true)
 	c.fill(1)
 	c.beats[1].Moves.Filled = c.beats[1].Moves.Filled[:2]
@@ -28,13 +28,13 @@ func TestCancelStopsTheDrain(t *testing.T) {
 
 func TestCancelWhileTheDiskIsOffline(t *testing.T) {
 	c := newCrew(t)
-	has, _ := c.seats(1, 1)
+	has, _ := c.positions(1, 1)
 	c.drain(1, 1, true)
-	c.away[1] = true
+	c.offline[1] = true
 	c.pass(5 * time.Second)
 	c.drain(1, 1, false)
 	c.want("offline", 1, 1, 0, has)
-	c.away[1] = false
+	c.offline[1] = false
 	c.pass(time.Second)
 	c.want("back", 1, 1, has, 0)
 }
@@ -44,15 +44,15 @@ func TestRebuildLeavesFreeSpace(t *testing.T) {
 	const position = 1 << 40 / 100 * 8 // disks with 10 or 11 are 80 or 88 % full
 	for h := range c.beats {
 		for d := range c.beats[h].Disks {
-			has, _ := c.seats(h, d)
+			has, _ := c.positions(h, d)
 			c.beats[h].Disks[d].Used = uint64(has) * position
 		}
 	}
-	c.away[0] = true
+	c.offline[0] = true
 	c.pass(3 * time.Minute) // several attempts
 	for h := 1; h < len(c.beats); h++ {
 		for d := range 3 {
-			if has, _ := c.seats(h, d); has > 11 {
+			if has, _ := c.positions(h, d); has > 11 {
 				t.Errorf("disk %d of host %d is to hold %d positions, 11 fit", d, h, has)
 			}
 		}

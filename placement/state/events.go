@@ -29,8 +29,8 @@ const (
 
 // job is a disk whose pieces go to others because it is gone or is to be emptied.
 type job struct {
-	lost  bool
-	seats int
+	lost      bool
+	positions int
 	// at and bytes are when it began and how far the count was; zero if that was under
 	// another leader.
 	at    time.Time
@@ -76,11 +76,11 @@ func (s *Machine) tell(was, m *topology.Map, now time.Time) {
 		case from[n] == 0:
 			delete(s.progress.jobs, n)
 			s.ended(m, n, j, now)
-		case j.seats == 0 && !j.at.IsZero():
+		case j.positions == 0 && !j.at.IsZero():
 			s.begun(m, n, j, from[n])
 		}
 		if known && from[n] > 0 {
-			j.seats = max(j.seats, from[n])
+			j.positions = max(j.positions, from[n])
 			s.progress.jobs[n] = j
 		}
 	}
@@ -92,21 +92,21 @@ func (s *Machine) tellDisks(was, m *topology.Map) {
 		before, d := was.Disks[i].State, &m.Disks[i]
 		switch r := s.reports[d.ID]; {
 		case before == topology.DiskUp && d.State != topology.DiskUp:
-			fields := []any{"disk", d.Name, "cause", r.Reason, "groups", seatsOf(m, topology.DiskNum(i)), "bytes", r.Used}
+			fields := []any{"disk", d.Name, "cause", r.Reason, "groups", positionsOf(m, topology.DiskNum(i)), "bytes", r.Used}
 			if r.Smart.Serial != "" {
 				fields = append(fields, "serial", r.Smart.Serial)
 			}
 			s.event(true, health.DiskFailed, "a disk failed; reads go to other pieces", fields...)
 		case before != topology.DiskUp && d.State == topology.DiskUp:
 			n := topology.DiskNum(i) // it gets the seats back that are not filled yet
-			s.event(false, DiskBack, "a disk is back", "disk", d.Name, "groups", seatsOf(m, n)+fillsOf(m, n))
+			s.event(false, DiskBack, "a disk is back", "disk", d.Name, "groups", positionsOf(m, n)+fillsOf(m, n))
 		}
 	}
 }
 
-func (s *Machine) begun(m *topology.Map, n topology.DiskNum, j job, seats int) {
+func (s *Machine) begun(m *topology.Map, n topology.DiskNum, j job, positions int) {
 	d := &m.Disks[n]
-	fields := []any{"disk", d.Name, "groups", seats, "bytes", s.reports[d.ID].Used}
+	fields := []any{"disk", d.Name, "groups", positions, "bytes", s.reports[d.ID].Used}
 	if j.lost {
 		s.event(true, RepairBegun, "a disk is marked out; its pieces are being rebuilt on other disks", fields...)
 		return
@@ -117,10 +117,10 @@ func (s *Machine) begun(m *topology.Map, n topology.DiskNum, j job, seats int) {
 // ended tells that a disk has no pieces left that others lack. Bytes are all that were
 // brought to their disks in that time.
 func (s *Machine) ended(m *topology.Map, n topology.DiskNum, j job, now time.Time) {
-	if m.Live(n) && !m.Disks[n].Drain && seatsOf(m, n) > 0 {
+	if m.Live(n) && !m.Disks[n].Drain && positionsOf(m, n) > 0 {
 		return // it is back and has them itself
 	}
-	fields := []any{"disk", m.Disks[n].Name, "groups", j.seats}
+	fields := []any{"disk", m.Disks[n].Name, "groups", j.positions}
 	if took := now.Sub(j.at); !j.at.IsZero() {
 		bytes := s.progress.bytes - j.bytes
 		fields = append(fields, "bytes", bytes, "took", took.Round(time.Second), "bytes_per_second", uint64(float64(bytes)/max(took.Seconds(), 1)))
@@ -141,11 +141,11 @@ func fillsOf(m *topology.Map, n topology.DiskNum) (fills int) {
 	return fills
 }
 
-func seatsOf(m *topology.Map, n topology.DiskNum) (seats int) {
+func positionsOf(m *topology.Map, n topology.DiskNum) (positions int) {
 	for g := range m.Groups {
 		for _, d := range m.Groups[g].Disks {
-			seats += one(d == n)
+			positions += one(d == n)
 		}
 	}
-	return seats
+	return positions
 }

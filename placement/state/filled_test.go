@@ -31,7 +31,7 @@ func (c *crew) drain(h, d int, on bool) {
 func TestFillEndsOnlyAfterComparison(t *testing.T) {
 	c := newCrew(t)
 	c.compare(0, 1, 2, 3, 4, 5)
-	has, _ := c.seats(1, 1)
+	has, _ := c.positions(1, 1)
 	c.drain(1, 1, true)
 	c.fill(1)
 	c.compare(1)

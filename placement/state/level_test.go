@@ -39,12 +39,12 @@ func TestFeatureLevelIsTheLowest(t *testing.T) {
 		t.Fatalf("the map that admits a host of version 2 has level %d: %v", c.m().Level, err)
 	}
 	c.s.Written()
-	c.away[0] = true
+	c.offline[0] = true
 	c.s = New(c.cfg, c.s.Current(), c.now)
 	want(20*time.Second, topology.Level2, "under a new leader, while the older host is offline")
 	want(2*time.Minute, topology.Level4, "when it is marked out")
 	restart(0, current)
-	c.away[0] = false
+	c.offline[0] = false
 
 	since := c.m().LevelSince
 	others = topology.Level3
@@ -64,8 +64,8 @@ func TestFeatureLevelIsTheLowest(t *testing.T) {
 	for i := range dropped.Hosts {
 		dropped.Hosts[i].Level = 0
 	}
-	c.s, c.away[1] = New(c.cfg, dropped, c.now), true
+	c.s, c.offline[1] = New(c.cfg, dropped, c.now), true
 	want(20*time.Second, topology.Level3, "after a leader of version 3, while a host is offline")
-	c.away[1] = false
+	c.offline[1] = false
 	want(time.Second, topology.Level4, "when it is back")
 }

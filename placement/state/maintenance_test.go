@@ -42,7 +42,7 @@ func TestMaintenanceHoldsOffTheRebuild(t *testing.T) {
 	c := newCrew(t)
 	before := c.m()
 	c.must(c.s.Maintain(c.now, []string{"a", "b", "d"}, 5*time.Minute))
-	c.away[0], c.away[3] = true, true // a whole zone
+	c.offline[0], c.offline[3] = true, true // a whole zone
 	c.fail(1, 0, true)
 	c.pass(2 * time.Minute)
 	c.s = New(c.cfg, c.m(), c.now)
@@ -53,7 +53,7 @@ func TestMaintenanceHoldsOffTheRebuild(t *testing.T) {
 	}
 	c.pass(15 * time.Second)
 	c.wantStates("after it", topology.HostOut, "a", "d")
-	if has, _ := c.seats(1, 0); has != 0 || c.m().Format() != topology.FormatMoves {
+	if has, _ := c.positions(1, 0); has != 0 || c.m().Format() != topology.FormatMoves {
 		t.Errorf("the failed disk has %d positions, the map has format %d", has, c.m().Format())
 	}
 	if err := c.s.Maintain(c.now, []string{"a"}, time.Hour); !ashlar.Is(err, ashlar.Denied) {
@@ -67,7 +67,7 @@ func TestMaintenanceHoldsOffTheRebuild(t *testing.T) {
 func TestEndingAMaintenanceStartsTheRebuild(t *testing.T) {
 	c := newCrew(t)
 	c.must(c.s.Maintain(c.now, []string{"a"}, time.Hour))
-	c.away[0] = true
+	c.offline[0] = true
 	c.pass(2 * time.Minute)
 	c.must(c.s.Maintain(c.now, []string{"a"}, 0))
 	c.pass(time.Second)
@@ -80,14 +80,14 @@ func TestOutAfterCanBeChanged(t *testing.T) {
 		t.Errorf("less than down-after: %v", err)
 	}
 	c.must(c.s.SetOutAfter(10 * time.Second))
-	c.away[0] = true
+	c.offline[0] = true
 	c.pass(15 * time.Second)
 	c.wantStates("after 15 s", topology.HostOut, "a")
 }
 
 func TestDeclaringAZoneLost(t *testing.T) {
 	c := newCrew(t)
-	c.away[0], c.away[3] = true, true
+	c.offline[0], c.offline[3] = true, true
 	c.pass(4 * time.Second)
 	down := c.code(health.ZoneDown)
 	c.pass(3 * time.Minute)
@@ -98,7 +98,7 @@ func TestDeclaringAZoneLost(t *testing.T) {
 	c.wantStates("after a rejected command", topology.HostDown, "a")
 	c.must(c.s.DeclareLost(c.now, []string{"a", "d"}))
 	c.pass(time.Second)
-	if has, from := c.seats(0, 0); has != 0 || from == 0 {
+	if has, from := c.positions(0, 0); has != 0 || from == 0 {
 		t.Errorf("a disk of the zone has %d positions, and %d are rebuilt", has, from)
 	}
 	if now := c.code(health.ZoneDown); now != down || down == "" {
@@ -121,7 +121,7 @@ func TestReplicaOfALostHostIsReplacedDuringAPartition(t *testing.T) {
 	}
 	c.beats[sh.Replicas[0].Host-1].Shards = []ShardReport{report}
 	lost := sh.Replicas[2]
-	c.away[int(lost.Host)-1], c.away[others[0]], c.away[others[1]] = true, true, true
+	c.offline[int(lost.Host)-1], c.offline[others[0]], c.offline[others[1]] = true, true, true
 	c.pass(5 * time.Second)
 	c.must(c.s.DeclareLost(c.now, []string{c.m().Host(lost.Host).Name}))
 	c.pass(time.Second)
@@ -132,7 +132,7 @@ func TestReplicaOfALostHostIsReplacedDuringAPartition(t *testing.T) {
 
 func TestDrainedHostsAreNoPartition(t *testing.T) {
 	c := newCrew(t)
-	c.away[0], c.away[3] = true, true
+	c.offline[0], c.offline[3] = true, true
 	c.pass(5 * time.Second)
 	for d := range 3 {
 		c.drain(0, d, true)

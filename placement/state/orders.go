@@ -22,7 +22,7 @@ func (s *Machine) Drain(disks []topology.DiskNum, on bool) error {
 			return ashlar.E("placement: drain", fmt.Sprint("disk ", n), ashlar.NotFound, nil)
 		}
 	}
-	if who := s.mixed(); on && who != "" {
+	if who := s.olderService(); on && who != "" {
 		return older("placement: drain", who)
 	}
 	if !on && s.awaitsRecovery() {
@@ -45,7 +45,7 @@ func (s *Machine) Drain(disks []topology.DiskNum, on bool) error {
 // the seats has moved since, and changes nothing then.
 func (s *Machine) Give(changes []layout.Change) error {
 	const op = "placement: apply"
-	if who := s.mixed(); who != "" {
+	if who := s.olderService(); who != "" {
 		return older(op, who)
 	}
 	if s.awaitsRecovery() {
@@ -58,7 +58,7 @@ func (s *Machine) Give(changes []layout.Change) error {
 			return ashlar.E(op, fmt.Sprintf("group %d", c.Group), ashlar.Stale, fmt.Errorf("the cluster has changed since the plan was made: make a new one"))
 		}
 	}
-	s.give(changes)
+	s.reassign(changes)
 	return nil
 }
 
@@ -97,11 +97,11 @@ func (s *Machine) RemoveHost(name string) error {
 // needed says why a host has to stay in the map, and what helps; empty if it may go.
 func (s *Machine) needed(h *topology.Host) string {
 	m := s.Map()
-	seats, fills, replicas := 0, 0, 0
+	positions, fills, replicas := 0, 0, 0
 	on := func(n topology.DiskNum) int { return one(m.Disks[n].Host == h.ID) }
 	for g := range m.Groups {
 		for _, n := range m.Groups[g].Disks {
-			seats += on(n)
+			positions += on(n)
 		}
 		for _, f := range m.Groups[g].Fills {
 			fills += on(f.From)
@@ -113,8 +113,8 @@ func (s *Machine) needed(h *topology.Host) string {
 	switch {
 	case h.State == topology.HostUp:
 		return fmt.Sprintf("it is online: drain it with `ashlar host drain %s`, then stop its daemon", h.Name)
-	case seats > 0:
-		return fmt.Sprintf("its disks have positions in placement groups (%d): they move to other disks when it is marked out", seats)
+	case positions > 0:
+		return fmt.Sprintf("its disks have positions in placement groups (%d): they move to other disks when it is marked out", positions)
 	case fills > 0:
 		return fmt.Sprintf("positions that its disks had lack data (%d): wait until `ashlar moves` shows none", fills)
 	case replicas > 0:

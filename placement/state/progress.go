@@ -31,8 +31,8 @@ type progress struct {
 	seen    *topology.Map
 	// seats are being filled; since the first of them was given away, filled others were,
 	// and began is how far bytes were then.
-	seats, filled int
-	began         uint64
+	positions, filled int
+	began             uint64
 	// returned seats are being filled, but had nearly everything from the start.
 	returned map[health.Filled]bool
 	last     time.Time // when a byte or a seat was last done
@@ -94,18 +94,18 @@ func (s *Machine) watch(now time.Time) {
 // follow counts the seats that are being filled, and those that were.
 func (p *progress) follow(m *topology.Map, now time.Time) {
 	p.rebuilt = 0
-	seats, returned := 0, map[health.Filled]bool{}
+	positions, returned := 0, map[health.Filled]bool{}
 	for g := range m.Groups {
 		for _, f := range m.Groups[g].Fills {
-			seats++
+			positions++
 			p.rebuilt += one(!m.Live(f.From))
 			key := health.Filled{Group: ashlar.GroupID(g), Position: f.Position, Since: f.Since}
-			if p.returned[key] || p.gaveBack(m, g, f) {
+			if p.returned[key] || p.wasReturned(m, g, f) {
 				returned[key] = true
 			}
 		}
 	}
-	if p.seats == 0 && seats > 0 {
+	if p.positions == 0 && positions > 0 {
 		p.filled, p.began, p.last = 0, p.bytes, now
 		p.samples = []sample{{now, p.bytes}}
 	}
@@ -119,11 +119,11 @@ func (p *progress) follow(m *topology.Map, now time.Time) {
 			}
 		}
 	}
-	p.seats, p.returned = seats, returned
+	p.positions, p.returned = positions, returned
 }
 
 // gaveBack reports whether a seat went back to the disk that it was being filled from.
-func (p *progress) gaveBack(m *topology.Map, g int, f topology.Fill) bool {
+func (p *progress) wasReturned(m *topology.Map, g int, f topology.Fill) bool {
 	if p.seen == nil || len(p.seen.Groups) != len(m.Groups) {
 		return false
 	}
@@ -147,10 +147,10 @@ func (p *progress) rate(now time.Time) uint64 {
 func (s *Machine) moveFacts() health.MoveFacts {
 	p := &s.progress
 	f := health.MoveFacts{Older: s.olderThanMoves()}
-	if s.seats.homeless > 0 {
+	if s.seats.unplaced > 0 {
 		f.NoDisk = s.seats.why
 	}
-	if p.seats == 0 {
+	if p.positions == 0 {
 		return f
 	}
 	f.Bytes, f.Filled, f.Returned = p.bytes-p.began, p.filled, len(p.returned)
@@ -166,7 +166,7 @@ func (s *Machine) moveFacts() health.MoveFacts {
 // olderThanMoves names who keeps seats from moving because it is of an older release; of a
 // host that was not heard yet nobody knows that.
 func (s *Machine) olderThanMoves() string {
-	who := s.mixed()
+	who := s.olderService()
 	for _, h := range s.Map().Hosts {
 		if h.Name == who && s.heard[h.ID] == nil {
 			return ""

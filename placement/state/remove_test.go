@@ -17,18 +17,18 @@ func TestHostIsRemoved(t *testing.T) {
 		return !slices.ContainsFunc(c.m().Shards[0].Replicas, func(r topology.Replica) bool { return c.m().Host(r.Host).Name == hb.Name })
 	})
 	name, id := c.beats[lost].Name, c.s.hostNamed(c.beats[lost].Name).ID
-	refused := func(why string) {
+	wantRejected := func(why string) {
 		t.Helper()
 		if err := c.s.RemoveHost(name); !ashlar.Is(err, ashlar.Denied) || !strings.Contains(err.Error(), why) {
 			t.Fatalf("%v, want %q in it", err, why)
 		}
 	}
-	refused("it is online")
-	c.away[lost] = true
+	wantRejected("it is online")
+	c.offline[lost] = true
 	c.pass(10 * time.Second)
-	refused("positions in placement groups")
+	wantRejected("positions in placement groups")
 	c.pass(100 * time.Second)
-	refused("lack data")
+	wantRejected("lack data")
 	c.fill(slices.DeleteFunc([]int{0, 1, 2, 3, 4, 5}, func(h int) bool { return h == lost })...)
 	c.pass(time.Second)
 	for range 2 { // the second time there is nothing to do
@@ -60,7 +60,7 @@ func TestWhatComesBackAfterRemoval(t *testing.T) {
 	c.beats = append(c.beats, spare)
 	c.pass(time.Second)
 	id := c.s.hostNamed("g").ID
-	c.away[6] = true
+	c.offline[6] = true
 	c.pass(10 * time.Second)
 	if err := c.s.RemoveHost("g"); err != nil {
 		t.Fatal(err)

@@ -40,7 +40,7 @@ type seats struct {
 	failedSince map[ashlar.DiskID]time.Time
 	older       []string // members of the quorum that know no moving seats
 	// without successor were so many seats at the last attempt, and why.
-	homeless int
+	unplaced int
 	why      string
 	tried    time.Time
 	// returned: a host or disk that was given up is back, and groups may lie closer than
@@ -57,19 +57,19 @@ func (s *Machine) tendSeats(now time.Time) {
 	if !s.Map().Formed() {
 		return
 	}
-	s.giveUpDisks(now)
-	if s.mixed() != "" {
+	s.markFailedDisksOut(now)
+	if s.olderService() != "" {
 		return
 	}
 	s.endFills()
 	s.closeGaps()
-	s.giveBack()
+	s.returnPositions()
 	s.vacate(now)
-	s.mend(now)
+	s.restoreZoneRule(now)
 }
 
 // mixed says who is of a release that knows no moving seats; empty: nobody.
-func (s *Machine) mixed() string {
+func (s *Machine) olderService() string {
 	if len(s.seats.older) > 0 {
 		return fmt.Sprintf("%s of the placement quorum", s.seats.older[0])
 	}
@@ -86,7 +86,7 @@ const indexingMax = time.Hour
 
 // giveUpDisks ends the grace of disks that failed on hosts that are up. Where most disks
 // of a host failed the cause is likely one that they share, and they get that of a host.
-func (s *Machine) giveUpDisks(now time.Time) {
+func (s *Machine) markFailedDisksOut(now time.Time) {
 	all, failed := map[ashlar.HostID]int{}, map[ashlar.HostID]int{}
 	for _, d := range s.Map().Disks {
 		all[d.Host]++
@@ -124,13 +124,13 @@ func Gone(m *topology.Map, n topology.DiskNum) bool {
 
 // giveBack returns positions that are not filled yet to their previous disks, if these were
 // marked out and are back, or if the new disks are to be emptied themselves.
-func (s *Machine) giveBack() {
+func (s *Machine) returnPositions() {
 	for g := range s.Map().Groups {
 		for i := range s.Map().Groups[g].Fills {
 			m := s.Map()
 			f := m.Groups[g].Fills[i]
 			if (f.Lost || m.Disks[m.Groups[g].Disks[f.Position]].Drain) && m.Live(f.From) && !m.Disks[f.From].Drain {
-				s.reverse(g, i)
+				s.reverseFill(g, i)
 			}
 		}
 	}
@@ -138,7 +138,7 @@ func (s *Machine) giveBack() {
 
 // reverse turns fill i of a group round: the previous disk has the position again, and gets
 // what was written to the other one meanwhile.
-func (s *Machine) reverse(g, i int) {
+func (s *Machine) reverseFill(g, i int) {
 	f := s.Map().Groups[g].Fills[i]
 	if slices.Contains(s.Map().Groups[g].Disks, f.From) {
 		return // it has another position of the group by now
@@ -158,7 +158,7 @@ func (s *Machine) stopDrain(disks map[topology.DiskNum]bool) {
 			switch f := s.Map().Groups[g].Fills[i]; {
 			case !disks[f.From]:
 			case s.Map().Live(f.From):
-				s.reverse(g, i)
+				s.reverseFill(g, i)
 			case !f.Lost:
 				s.edit().Groups[g].Fills[i].Lost = true
 			}
@@ -170,28 +170,28 @@ func (s *Machine) stopDrain(disks map[topology.DiskNum]bool) {
 func (s *Machine) vacate(now time.Time) {
 	m := s.Map()
 	leaving := make([]bool, len(m.Disks))
-	some := false
+	anyLeaving := false
 	for i := range m.Disks {
 		leaving[i] = m.Disks[i].Drain || Gone(m, topology.DiskNum(i))
-		some = some || leaving[i]
+		anyLeaving = anyLeaving || leaving[i]
 	}
-	if !some {
-		s.seats.homeless = 0
+	if !anyLeaving {
+		s.seats.unplaced = 0
 		return
 	}
-	homeless := 0
+	unplaced := 0
 	for g := range m.Groups {
 		for i, n := range m.Groups[g].Disks {
-			homeless += one(leaving[n] && !s.pinned(ashlar.GroupID(g), i))
+			unplaced += one(leaving[n] && !s.pinned(ashlar.GroupID(g), i))
 		}
 	}
-	if homeless == 0 || s.seats.homeless > 0 && now.Sub(s.seats.tried) < replanAfter {
+	if unplaced == 0 || s.seats.unplaced > 0 && now.Sub(s.seats.tried) < replanAfter {
 		return
 	}
 	s.seats.tried = now
 	changes, err := Vacate(m, s.Places(), s.pinned)
-	s.give(changes)
-	s.seats.homeless, s.seats.why = homeless-len(changes), "no other disk is up, outside their group, and has the free space"
+	s.reassign(changes)
+	s.seats.unplaced, s.seats.why = unplaced-len(changes), "no other disk is up, outside their group, and has the free space"
 	if err != nil {
 		s.seats.why = Reason(err)
 	}
@@ -199,14 +199,14 @@ func (s *Machine) vacate(now time.Time) {
 
 // mend brings groups back to the zone rule that had to leave it while a host was out. What
 // is new in the cluster waits for a plan.
-func (s *Machine) mend(now time.Time) {
+func (s *Machine) restoreZoneRule(now time.Time) {
 	m := s.Map()
 	if !s.seats.returned || m.Filling() || now.Sub(s.seats.tried) < replanAfter {
 		return
 	}
 	s.seats.returned, s.seats.tried = false, now
 	changes, _ := eachTable(m, s.Places(), s.pinned, placesOf, layout.MendExcept) // vacate reports a table with too few disks
-	s.give(changes)
+	s.reassign(changes)
 }
 
 // pinned reports whether a seat must stay where it is: it is being filled, and its disk is
@@ -264,7 +264,7 @@ func Table(m *topology.Map) [][]topology.DiskNum {
 }
 
 // give hands seats to other disks.
-func (s *Machine) give(changes []layout.Change) {
+func (s *Machine) reassign(changes []layout.Change) {
 	if len(changes) == 0 {
 		return
 	}
@@ -285,15 +285,15 @@ func (s *Machine) give(changes []layout.Change) {
 
 // endFills takes out the seats of which those who know say that they are filled.
 func (s *Machine) endFills() {
-	said := map[health.Filled][]ashlar.HostID{}
+	reporters := map[health.Filled][]ashlar.HostID{}
 	for _, h := range s.Map().Hosts {
 		if mem := s.heard[h.ID]; h.State == topology.HostUp && mem != nil && mem.moves != nil {
 			for _, f := range mem.moves.Filled {
-				said[f] = append(said[f], h.ID)
+				reporters[f] = append(reporters[f], h.ID)
 			}
 		}
 	}
-	for f, hosts := range said {
+	for f, hosts := range reporters {
 		if int(f.Group) >= len(s.Map().Groups) {
 			continue
 		}

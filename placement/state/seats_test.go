@@ -13,16 +13,16 @@ import (
 
 // crew is a cluster of six hosts with three disks each in three zones, and what they say.
 type crew struct {
-	t     *testing.T
-	cfg   Config
-	s     *Machine
-	now   time.Time
-	beats []Heartbeat
-	away  map[int]bool
+	t       *testing.T
+	cfg     Config
+	s       *Machine
+	now     time.Time
+	beats   []Heartbeat
+	offline map[int]bool
 }
 
 func newCrew(t *testing.T) *crew {
-	c := &crew{t: t, now: time.Unix(2e9, 0), away: map[int]bool{}, cfg: Config{
+	c := &crew{t: t, now: time.Unix(2e9, 0), offline: map[int]bool{}, cfg: Config{
 		Cluster: ashlar.ClusterID{1}, Shards: 1, ExpectHosts: 6, ExpectDisks: 18,
 		Settings: topology.Settings{
 			Large: ashlar.Code{K: 4, M: 2}, Small: ashlar.Code{K: 1, M: 2}, GroupBits: 5, DownAfter: 3 * time.Second, OutAfter: 100 * time.Second,
@@ -52,7 +52,7 @@ func (c *crew) pass(d time.Duration) {
 	for end := c.now.Add(d); c.now.Before(end); {
 		c.now = c.now.Add(500 * time.Millisecond)
 		for h, hb := range c.beats {
-			if c.away[h] {
+			if c.offline[h] {
 				continue
 			}
 			if _, err := c.s.Heartbeat(c.now, hb); err != nil {
@@ -69,7 +69,7 @@ func (c *crew) pass(d time.Duration) {
 func (c *crew) fail(h, d int, failed bool) { c.beats[h].Disks[d].Failed = failed }
 
 // seats counts those of a disk, and those that are being filled from it.
-func (c *crew) seats(h, d int) (has, from int) {
+func (c *crew) positions(h, d int) (has, from int) {
 	_, n := c.m().DiskByID(ashlar.DiskID{byte(h + 1), byte(d)})
 	for _, g := range c.m().Groups {
 		has += one(slices.Contains(g.Disks, n))
@@ -82,7 +82,7 @@ func (c *crew) seats(h, d int) (has, from int) {
 
 func (c *crew) want(when string, h, d, has, from int) {
 	c.t.Helper()
-	if gotHas, gotFrom := c.seats(h, d); gotHas != has || gotFrom != from {
+	if gotHas, gotFrom := c.positions(h, d); gotHas != has || gotFrom != from {
 		c.t.Fatalf("%s: disk %d of host %d has %d seats and fills %d, want %d and %d", when, d, h, gotHas, gotFrom, has, from)
 	}
 }
@@ -114,7 +114,7 @@ func changed(was, is *topology.Map) (n int) {
 func TestDeadDiskGivesItsSeatsAway(t *testing.T) {
 	c := newCrew(t)
 	before := c.m()
-	has, _ := c.seats(0, 0)
+	has, _ := c.positions(0, 0)
 	c.fail(0, 0, true)
 	c.pass(9 * time.Second)
 	c.want("within its grace", 0, 0, has, 0)
@@ -144,7 +144,7 @@ func TestDeadDiskGivesItsSeatsAway(t *testing.T) {
 	c.want("when it is gone again", 0, 0, 0, has)
 	c.fill(0, 1, 2, 3, 4)
 	c.pass(time.Second)
-	if _, from := c.seats(0, 0); from == 0 {
+	if _, from := c.positions(0, 0); from == 0 {
 		t.Error("the seats count as filled although one host has not said so")
 	}
 	c.fill(0, 1, 2, 3, 4, 5)
@@ -158,7 +158,7 @@ func TestDeadDiskGivesItsSeatsAway(t *testing.T) {
 // TestDrainedDiskIsCopied empties a disk that lives: its host alone knows when it is done.
 func TestDrainedDiskIsCopied(t *testing.T) {
 	c := newCrew(t)
-	has, _ := c.seats(1, 1)
+	has, _ := c.positions(1, 1)
 	_, n := c.m().DiskByID(ashlar.DiskID{2, 1})
 	if err := c.s.Drain([]topology.DiskNum{n}, true); err != nil {
 		t.Fatal(err)
@@ -184,7 +184,7 @@ func TestSuccessorDies(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.pass(time.Second)
-	_, from := c.seats(0, 0)
+	_, from := c.positions(0, 0)
 	var to topology.DiskNum
 	for _, g := range c.m().Groups {
 		for _, f := range g.Fills {
@@ -194,10 +194,10 @@ func TestSuccessorDies(t *testing.T) {
 	id := c.m().Disks[to].ID
 	c.fail(int(id[0])-1, int(id[1]), true)
 	c.pass(14 * time.Second)
-	if _, still := c.seats(0, 0); still != from {
+	if _, still := c.positions(0, 0); still != from {
 		t.Errorf("%d seats are filled from the drained disk, %d were before the successor died", still, from)
 	}
-	if has, _ := c.seats(int(id[0])-1, int(id[1])); has != 0 {
+	if has, _ := c.positions(int(id[0])-1, int(id[1])); has != 0 {
 		t.Errorf("the dead successor has %d seats", has)
 	}
 }
@@ -214,7 +214,7 @@ func TestNothingMovesWithoutReason(t *testing.T) {
 	t.Run("a zone is cut off", func(t *testing.T) {
 		c := newCrew(t)
 		before := c.m()
-		c.away[0], c.away[3] = true, true
+		c.offline[0], c.offline[3] = true, true
 		c.pass(10 * time.Minute)
 		still(t, c, before)
 	})
@@ -226,7 +226,7 @@ func TestNothingMovesWithoutReason(t *testing.T) {
 		c.pass(90 * time.Second)
 		still(t, c, before)
 		c.pass(15 * time.Second)
-		c.want("after the grace of a host", 2, 0, 0, first(c.seats(2, 0)))
+		c.want("after the grace of a host", 2, 0, 0, first(c.positions(2, 0)))
 		if n := changed(before, c.m()); n == 0 {
 			t.Error("they never got successors")
 		}
@@ -262,10 +262,10 @@ func first(_, from int) int { return from }
 // TestHostThatIsOutGivesItsSeatsAway loses one host of six for good.
 func TestHostThatIsOutGivesItsSeatsAway(t *testing.T) {
 	c := newCrew(t)
-	c.away[4] = true
+	c.offline[4] = true
 	c.pass(106 * time.Second)
 	for d := range 3 {
-		if has, from := c.seats(4, d); has != 0 || from == 0 {
+		if has, from := c.positions(4, d); has != 0 || from == 0 {
 			t.Errorf("disk %d of the lost host has %d seats and fills %d", d, has, from)
 		}
 	}
@@ -274,12 +274,12 @@ func TestHostThatIsOutGivesItsSeatsAway(t *testing.T) {
 	if bad := layout.Check(c.m()); len(bad) > 0 {
 		t.Errorf("five hosts break the rule of five hosts: %v", bad)
 	}
-	c.away[4] = false // back, when nobody waits for it any more
+	c.offline[4] = false // back, when nobody waits for it any more
 	for range 3 {
 		c.pass(12 * time.Second)
 		c.fill(0, 1, 2, 3, 4, 5)
 	}
-	if has, _ := c.seats(4, 0); has == 0 || len(layout.Check(c.m())) > 0 {
+	if has, _ := c.positions(4, 0); has == 0 || len(layout.Check(c.m())) > 0 {
 		t.Errorf("the groups lie closer than six hosts allow: its first disk has %d seats, %v", has, layout.Check(c.m()))
 	}
 	for g, group := range c.m().Groups {
@@ -305,7 +305,7 @@ func TestDiskIsReplaced(t *testing.T) {
 	if c.m().Host(was.Host) != nil {
 		t.Errorf("the dead disk is still one of host %v", was.Host)
 	}
-	if has, from := c.seats(0, 0); has != 0 || from == 0 {
+	if has, from := c.positions(0, 0); has != 0 || from == 0 {
 		t.Errorf("the dead disk has %d seats and fills %d", has, from)
 	}
 	c.beats[0].Disks = append(c.beats[0].Disks[1:], old)

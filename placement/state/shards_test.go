@@ -73,7 +73,7 @@ func (r *shardRig) settle() {
 	r.run(time.Second)
 }
 
-func (r *shardRig) want(verdict health.Verdict, state string, codes ...string) health.Status {
+func (r *shardRig) want(status health.Verdict, state string, codes ...string) health.Status {
 	r.t.Helper()
 	st := health.Judge(r.s.Current(), r.s.Facts())
 	var got []string
@@ -82,8 +82,8 @@ func (r *shardRig) want(verdict health.Verdict, state string, codes ...string) h
 			got = append(got, c.Code)
 		}
 	}
-	if sh := health.Shards(r.s.Current(), r.s.Facts())[0]; st.Verdict != verdict || sh.State != state || !slices.Equal(got, codes) {
-		r.t.Fatalf("%s, %+v, %+v; want %s, %s, %v", st.Verdict, sh, st.Codes, verdict, state, codes)
+	if sh := health.Shards(r.s.Current(), r.s.Facts())[0]; st.Verdict != status || sh.State != state || !slices.Equal(got, codes) {
+		r.t.Fatalf("%s, %+v, %+v; want %s, %s, %v", st.Verdict, sh, st.Codes, status, state, codes)
 	}
 	return st
 }

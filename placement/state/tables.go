@@ -12,7 +12,7 @@ import (
 )
 
 // reseatFunc finds changes for one table, like layout.VacateExcept.
-type reseatFunc func([]layout.Disk, [][]topology.DiskNum, layout.Pinned) ([]layout.Change, error)
+type reassignFunc func([]layout.Disk, [][]topology.DiskNum, layout.Pinned) ([]layout.Change, error)
 
 // Vacate returns the changes that take all tables off disks that are not among places. A table
 // that fails does not hold up the others: their changes come with the error.
@@ -60,11 +60,11 @@ func placesOf(m *topology.Map, t int, places []layout.Disk) (all []layout.Disk) 
 }
 
 func eachTable(m *topology.Map, places []layout.Disk, pinned layout.Pinned,
-	choose func(*topology.Map, int, []layout.Disk) []layout.Disk, reseat reseatFunc) (all []layout.Change, failure error) {
+	choose func(*topology.Map, int, []layout.Disk) []layout.Disk, reassign reassignFunc) (all []layout.Change, failure error) {
 	places = slices.Clone(places)
 	for t := range m.TableCount() {
 		first := ashlar.GroupID(t * m.TableLen())
-		changes, err := reseat(choose(m, t, places), Table(m.View(t)), func(g ashlar.GroupID, position int) bool { return pinned(first+g, position) })
+		changes, err := reassign(choose(m, t, places), Table(m.View(t)), func(g ashlar.GroupID, position int) bool { return pinned(first+g, position) })
 		if err != nil && len(m.Tables) > 0 {
 			err = ashlar.E("placement: reseat", "", ashlar.KindOf(err), errors.New(describe(m.Table(t))+": "+Reason(err)))
 		}

@@ -63,7 +63,7 @@ type listener struct {
 }
 
 func (l *listener) run() {
-	room := make(chan struct{}, handshakesMax)
+	handshakes := make(chan struct{}, handshakesMax)
 	for {
 		raw, err := l.Listener.Accept()
 		if err != nil {
@@ -74,9 +74,9 @@ func (l *listener) run() {
 			l.end(err)
 			return
 		}
-		room <- struct{}{}
+		handshakes <- struct{}{}
 		go func() { // ends within handshakeMax, or when the listener is closed
-			defer func() { <-room }()
+			defer func() { <-handshakes }()
 			conn, err := l.begin(raw)
 			if err != nil {
 				return

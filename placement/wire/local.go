@@ -106,7 +106,7 @@ func (id *Identity) ListenLocal(addr string, self LocalHost, log *slog.Logger) (
 	if err != nil {
 		return nil, err
 	}
-	logged := &rate.Sometimes{Interval: refusalEvery}
+	logged := &rate.Sometimes{Interval: rejectionLogEvery}
 	return newListener(ln, func(raw net.Conn) (net.Conn, error) {
 		conn := newLocalConn(raw)
 		err := id.acceptLocal(conn, self)

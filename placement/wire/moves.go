@@ -17,10 +17,10 @@ func fromFills(fills []topology.Fill) []*Fill {
 }
 
 // toFills checks that seats and disks exist.
-func toFills(w []*Fill, seats, disks int) ([]topology.Fill, error) {
+func toFills(w []*Fill, positions, disks int) ([]topology.Fill, error) {
 	var out []topology.Fill
 	for _, f := range w {
-		if int(f.GetPosition()) >= seats || int(f.GetFrom()) >= disks {
+		if int(f.GetPosition()) >= positions || int(f.GetFrom()) >= disks {
 			return nil, fmt.Errorf("position %d is filled from disk %d: there is no such position or disk", f.GetPosition(), f.GetFrom())
 		}
 		out = append(out, topology.Fill{

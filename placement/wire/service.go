@@ -11,19 +11,19 @@ import (
 
 // Terms are the times in which the certificate and the authority that signed it are good.
 // They wait for no disk: renewed files are in them once a connection or Keep has looked.
-func (id *Identity) Terms() (certificate, authority health.Term) {
+func (id *Identity) Terms() (certificate, ca health.Term) {
 	if id == nil {
-		return certificate, authority
+		return certificate, ca
 	}
 	h := id.held.Load()
 	if c := h.signer; c != nil {
-		authority = health.Term{From: c.NotBefore, Until: c.NotAfter}
+		ca = health.Term{From: c.NotBefore, Until: c.NotAfter}
 	}
-	return health.Term{From: h.pair.Leaf.NotBefore, Until: h.pair.Leaf.NotAfter}, authority
+	return health.Term{From: h.pair.Leaf.NotBefore, Until: h.pair.Leaf.NotAfter}, ca
 }
 
 // Ends says when the certificate and the authority that signed it end, as Terms does.
-func (id *Identity) Ends() (certificate, authority time.Time) {
+func (id *Identity) Ends() (certificate, ca time.Time) {
 	c, a := id.Terms()
 	return c.Until, a.Until
 }

@@ -21,16 +21,16 @@ import (
 
 // Bounds of a connection's beginning.
 const (
-	sessionsMax   = 1024 // servers whose sessions are resumed
-	handshakeMax  = 10 * time.Second
-	refusalEvery  = 10 * time.Second // a refused connection is logged at most so often
-	lostAfter     = 5 * time.Second  // without an acknowledgement a connection is gone
-	tlsHandshake  = 0x16             // the first byte of a connection with TLS
-	handshakesMax = 1024             // at once
+	sessionsMax       = 1024 // servers whose sessions are resumed
+	handshakeMax      = 10 * time.Second
+	rejectionLogEvery = 10 * time.Second // a refused connection is logged at most so often
+	lostAfter         = 5 * time.Second  // without an acknowledgement a connection is gone
+	tlsHandshake      = 0x16             // the first byte of a connection with TLS
+	handshakesMax     = 1024             // at once
 )
 
 // errClear is a peer that does not know TLS.
-var errClear = errors.New("it does not use TLS: set tls-dir there too, or follow docs/tasks/security.md to enable TLS in a running cluster")
+var errNoTLS = errors.New("it does not use TLS: set tls-dir there too, or follow docs/tasks/security.md to enable TLS in a running cluster")
 
 // serverConfig is one for the whole life of the identity: sessions are resumed by its keys.
 func (id *Identity) serverConfig() *tls.Config {
@@ -95,26 +95,26 @@ func (id *Identity) accept(raw net.Conn) (conn net.Conn, state *tls.ConnectionSt
 		if id.mixed {
 			return begun, nil, nil
 		}
-		return nil, nil, id.refused(raw, errors.New("it does not use TLS, which this service requires: set tls-dir there"))
+		return nil, nil, id.logRejection(raw, errors.New("it does not use TLS, which this service requires: set tls-dir there"))
 	}
 	secure := tls.Server(begun, id.server)
 	if err := secure.Handshake(); err != nil {
-		return nil, nil, id.refused(raw, err)
+		return nil, nil, id.logRejection(raw, err)
 	}
 	now := secure.ConnectionState()
 	accepted := &secureConn{Conn: secure, below: begun}
 	if !id.Renews || !ForRenewal(&now) {
 		if err := id.peers.add(accepted, now.PeerCertificates[0]); err != nil {
-			return nil, nil, id.refused(raw, err)
+			return nil, nil, id.logRejection(raw, err)
 		}
 	}
 	return accepted, &now, nil
 }
 
-func (id *Identity) refused(conn net.Conn, err error) error {
+func (id *Identity) logRejection(conn net.Conn, err error) error {
 	id.mu.Lock()
 	now := id.now()
-	say := now.Sub(id.mu.told) >= refusalEvery
+	say := now.Sub(id.mu.told) >= rejectionLogEvery
 	if say {
 		id.mu.told = now
 	}
@@ -143,18 +143,18 @@ func (id *Identity) begin(ctx context.Context, raw net.Conn, addr string, config
 		}
 	}
 	raw.Close()
-	if !speaksClear(err) {
+	if !lacksTLS(err) {
 		return nil, nil, fmt.Errorf("%s: %w", addr, err)
 	}
 	if !id.mixed {
-		return nil, nil, fmt.Errorf("%s: %w", addr, errClear)
+		return nil, nil, fmt.Errorf("%s: %w", addr, errNoTLS)
 	}
 	plain, err := (&net.Dialer{Control: quicklyLost}).DialContext(ctx, "tcp", raw.RemoteAddr().String())
 	return plain, nil, err
 }
 
 // speaksClear reports whether a handshake failed because the server does not know TLS.
-func speaksClear(err error) bool {
+func lacksTLS(err error) bool {
 	record := tls.RecordHeaderError{}
 	return errors.As(err, &record) || errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
@@ -254,4 +254,4 @@ func KeySum(cert *x509.Certificate) [sha256.Size]byte {
 func IsTLS(first byte) bool { return first == tlsHandshake }
 
 // Fingerprint is the checksum by which a token names an authority.
-func Fingerprint(authority *x509.Certificate) [sha256.Size]byte { return sha256.Sum256(authority.Raw) }
+func Fingerprint(ca *x509.Certificate) [sha256.Size]byte { return sha256.Sum256(ca.Raw) }

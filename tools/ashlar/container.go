@@ -90,14 +90,14 @@ a second line says why, and the check still passes.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), healthTimeout)
 			defer cancel()
-			verdict, err := containerHealth(ctx)
+			status, err := containerHealth(ctx)
 			if err != nil {
 				return exit.With(exit.Failed, err) // Docker reserves the other exit codes
 			}
 			if problem := setup.ContainerProvisionProblem(); problem != "" {
-				return say(cmd, "%s\n%s\n", verdict, problem)
+				return say(cmd, "%s\n%s\n", status, problem)
 			}
-			return say(cmd, "%s\n", verdict)
+			return say(cmd, "%s\n", status)
 		},
 	}
 }

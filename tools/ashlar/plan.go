@@ -76,11 +76,11 @@ The budget is 32MiB a second for each disk of a host, unless you set another.`,
 	}
 	cmd.AddCommand(movesPauseCommand("pause", "Pause data movement; rebuilds continue", true),
 		movesPauseCommand("resume", "Resume data movement", false), movesBudgetCommand())
-	return movesOrder(cmd, func(context.Context, *placement.Client) error { return nil })
+	return changingMoves(cmd, func(context.Context, *placement.Client) error { return nil })
 }
 
 func movesPauseCommand(verb, short string, paused bool) *cobra.Command {
-	return movesOrder(&cobra.Command{Use: verb, Short: short, Args: cobra.NoArgs}, func(ctx context.Context, c *placement.Client) error {
+	return changingMoves(&cobra.Command{Use: verb, Short: short, Args: cobra.NoArgs}, func(ctx context.Context, c *placement.Client) error {
 		_, err := c.PauseMoves(ctx, paused)
 		return err
 	})
@@ -99,7 +99,7 @@ func movesBudgetCommand() *cobra.Command {
 			return exit.With(exit.Usage, sizeFlag{&bytes}.Set(args[0]))
 		},
 	}
-	return movesOrder(cmd, func(ctx context.Context, c *placement.Client) error {
+	return changingMoves(cmd, func(ctx context.Context, c *placement.Client) error {
 		_, err := c.SetMoveBytes(ctx, uint64(bytes))
 		if ashlar.Is(err, ashlar.Invalid) {
 			return exit.With(exit.Usage, err)
@@ -109,7 +109,7 @@ func movesBudgetCommand() *cobra.Command {
 }
 
 // movesOrder makes a command of an order, which then shows how it stands.
-func movesOrder(cmd *cobra.Command, do func(context.Context, *placement.Client) error) *cobra.Command {
+func changingMoves(cmd *cobra.Command, do func(context.Context, *placement.Client) error) *cobra.Command {
 	return onQuorum(addJSON(cmd), func(ctx context.Context, q *connect.Quorum, _ []string) error {
 		if err := do(ctx, q.Client); err != nil {
 			return err

@@ -123,10 +123,10 @@ func unreadable(report *recovery.Report) error {
 }
 
 func recoveryError(cmd *cobra.Command, err error) error {
-	switch refusal := recovery.Refusal(""); {
+	switch rejection := recovery.Refusal(""); {
 	case errors.Is(err, recovery.ErrDryRun):
 		_, err = fmt.Fprintln(cmd.ErrOrStderr(), "Dry run: nothing was changed.")
-	case errors.As(err, &refusal):
+	case errors.As(err, &rejection):
 		return exit.With(exit.Rejected, err)
 	}
 	return err

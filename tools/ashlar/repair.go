@@ -50,7 +50,7 @@ The first word of the report is one of these:
 		}
 		b, r, err := awaitCount(cmd, args)
 		if err == nil {
-			err = printAnswer(cmd, r, b)
+			err = printResponse(cmd, r, b)
 		}
 		switch {
 		case err != nil || !check || r.Verdict == operate.StripesWhole:

@@ -163,15 +163,15 @@ func readToken(ctx context.Context, path string, in *bufio.Reader, out io.Writer
 // prompt returns one line, which is empty at the end of the input.
 func prompt(ctx context.Context, in *bufio.Reader, out io.Writer, question string) (string, error) {
 	fmt.Fprint(out, question)
-	answer := make(chan string, 1)
+	typed := make(chan string, 1)
 	go func() { // ends with the process, if nothing is typed
 		line, _ := in.ReadString('\n')
-		answer <- strings.TrimSpace(line)
+		typed <- strings.TrimSpace(line)
 	}()
 	select {
 	case <-ctx.Done():
 		return "", ctx.Err()
-	case line := <-answer:
+	case line := <-typed:
 		return line, nil
 	}
 }

@@ -84,7 +84,7 @@ func onFormed(cmd *cobra.Command, run quorumFunc) *cobra.Command {
 
 // asking makes cmd put a question of package operate, and print the response. What arguments
 // makes of the command's arguments goes with the question; nil takes them as they are.
-func asking(cmd *cobra.Command, question string, answer rendered, arguments func([]string) ([]string, error)) *cobra.Command {
+func asking(cmd *cobra.Command, question string, response rendered, arguments func([]string) ([]string, error)) *cobra.Command {
 	addTargetFlags(addJSON(cmd))
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if arguments != nil {
@@ -92,19 +92,19 @@ func asking(cmd *cobra.Command, question string, answer rendered, arguments func
 				return err
 			}
 		}
-		b, err := targetOf(cmd).Ask(cmd.Context(), answer, question, args...)
+		b, err := targetOf(cmd).Ask(cmd.Context(), response, question, args...)
 		if err != nil {
 			return err
 		}
-		return printAnswer(cmd, answer, b)
+		return printResponse(cmd, response, b)
 	}
 	return cmd
 }
 
 // printAnswer is render for a response whose JSON is passed on as it came.
-func printAnswer(cmd *cobra.Command, answer rendered, raw []byte) error {
+func printResponse(cmd *cobra.Command, response rendered, raw []byte) error {
 	if wantsJSON(cmd) {
 		return say(cmd, "%s\n", raw)
 	}
-	return answer.Render(cmd.OutOrStdout())
+	return response.Render(cmd.OutOrStdout())
 }

@@ -14,11 +14,11 @@ import (
 )
 
 func TestAnswerWithoutEndIsAnError(t *testing.T) {
-	answers := []string{`{"type":"building","slots":1}`, `{"type":"working"}`, `{"type":"object","key":"k"}`, `{"type":"end","matches":0}`}
+	responses := []string{`{"type":"building","slots":1}`, `{"type":"working"}`, `{"type":"object","key":"k"}`, `{"type":"end","matches":0}`}
 	var asked atomic.Int32
 	gateway := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/x-ndjson")
-		fmt.Fprintln(w, answers[asked.Add(1)-1])
+		fmt.Fprintln(w, responses[asked.Add(1)-1])
 	}))
 	defer gateway.Close()
 	var types []string

@@ -148,7 +148,7 @@ func (r *Verification) limit(f found, o Stripe, refers, known bool) {
 }
 
 // judge sets the verdict.
-func (r *Verification) judge() {
+func (r *Verification) setStatus() {
 	if r.Part {
 		r.Codes, r.Lacking, r.Incomplete = nil, 0, nil
 	}

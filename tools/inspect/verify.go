@@ -127,7 +127,7 @@ func Verify(ctx context.Context, devices []string, opt VerifyOptions) (*Verifica
 		}
 	}
 	v.result.Seconds = time.Since(began).Seconds()
-	v.result.judge()
+	v.result.setStatus()
 	return v.result, nil
 }
 
@@ -209,7 +209,7 @@ func (v *verifier) look(ctx context.Context, again [][16]byte, needed []bool) er
 				again, needed = append(again, f.stripe), append(needed, f.needed())
 			}
 		})
-		if err := v.judge(ctx, settled, owners); err != nil {
+		if err := v.countLacking(ctx, settled, owners); err != nil {
 			return err
 		}
 		if len(again) > 0 {
@@ -224,7 +224,7 @@ func (v *verifier) look(ctx context.Context, again [][16]byte, needed []bool) er
 }
 
 // judge counts stripes that lack something, those apart that nothing refers to.
-func (v *verifier) judge(ctx context.Context, all []found, owners map[[16]byte]Stripe) error {
+func (v *verifier) countLacking(ctx context.Context, all []found, owners map[[16]byte]Stripe) error {
 	var needed []found
 	for _, f := range all {
 		if f.needed() {

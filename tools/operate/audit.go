@@ -46,7 +46,7 @@ func (req *KeyringRequest) record() (r audit.Record) {
 
 // audited runs a command that writes metadata directly. A change of a bucket commits with its
 // record. The others take many transactions, and do not begin before their start is recorded.
-func audited[T any](ctx context.Context, c *Cluster, r audit.Record, run func(context.Context) (T, error)) (answer T, err error) {
+func audited[T any](ctx context.Context, c *Cluster, r audit.Record, run func(context.Context) (T, error)) (response T, err error) {
 	if r.Action == "" {
 		return run(ctx)
 	}
@@ -56,21 +56,21 @@ func audited[T any](ctx context.Context, c *Cluster, r audit.Record, run func(co
 	if r.Bucket == "" {
 		r.Time, r.Result, changing = time.Now(), audit.Started, ctx
 		if err := c.record(ctx, &r); err != nil {
-			return answer, fmt.Errorf("nothing was changed, because the audit log cannot be written: %w", err)
+			return response, fmt.Errorf("nothing was changed, because the audit log cannot be written: %w", err)
 		}
 	}
-	answer, err = run(changing)
-	if last, _ := change.End(resultOf(answer, err)); last != nil {
+	response, err = run(changing)
+	if last, _ := change.End(resultOf(response, err)); last != nil {
 		if unwritten := c.record(context.WithoutCancel(ctx), last); err == nil && unwritten != nil {
 			err = fmt.Errorf("the command has ended, but its result is missing from the audit log: %w", unwritten)
 		}
 	}
-	return answer, err
+	return response, err
 }
 
-func resultOf(answer any, err error) string {
-	partitions, _ := answer.(*Partitions)
-	keys, _ := answer.(*KeyringReport)
+func resultOf(response any, err error) string {
+	partitions, _ := response.(*Partitions)
+	keys, _ := response.(*KeyringReport)
 	switch {
 	case err != nil:
 		return "Failed"

@@ -24,13 +24,13 @@ func (c *Cluster) refers(ctx context.Context, list string) ([]bool, error) {
 		return nil, err
 	}
 	refs := store.NewReferences(c.Meta)
-	answer := make([]bool, len(all))
+	referenced := make([]bool, len(all))
 	for i, o := range all {
 		told, err := refs.Refers(ctx, o.Bucket, string(o.Key), []ashlar.Extent{{Write: ashlar.StripeID(o.Stripe).Write(), Part: o.Part}})
 		if err != nil {
 			return nil, err
 		}
-		answer[i] = told[0]
+		referenced[i] = told[0]
 	}
-	return answer, nil
+	return referenced, nil
 }

@@ -93,7 +93,7 @@ func (c *Cluster) repairs(ctx context.Context, args []string) (r *Repairs, err e
 		}
 	}
 	slices.Sort(r.Away)
-	r.judge()
+	r.setStatus()
 	return r, nil
 }
 
@@ -123,7 +123,7 @@ func (c *Cluster) countNow(ctx context.Context, m *topology.Map, id ashlar.ID) (
 	return nil, fmt.Errorf("no host counts the stripes: %w", last)
 }
 
-func (r *Repairs) judge() {
+func (r *Repairs) setStatus() {
 	switch c := r.Count; {
 	case c == nil:
 	case c.Lost+c.Unknown > 0:
@@ -214,8 +214,8 @@ func (r *Repairs) renderCount(w *ui.Table, c *wire.Count) {
 	}
 	w.Line("\nOBJECT\tPIECES THERE\tSTRIPE\tMORE MAY BE ON")
 	for _, o := range c.Objects {
-		away := cmp.Or(strings.Join(o.Away, ", "), "no disk that is known to be offline")
-		w.Line("%s\t%d of %s\t%s\t%s", cmp.Or(o.Object, "not known"), o.Pieces, o.Code, o.Stripe, away)
+		offline := cmp.Or(strings.Join(o.Away, ", "), "no disk that is known to be offline")
+		w.Line("%s\t%d of %s\t%s\t%s", cmp.Or(o.Object, "not known"), o.Pieces, o.Code, o.Stripe, offline)
 	}
 	w.Line("")
 }

@@ -13,32 +13,32 @@ import (
 )
 
 // door is an address that a service listens on, and the key that says so.
-type door struct{ key, addr string }
+type listener struct{ key, addr string }
 
-func doorsOf(cfg any) []door {
+func listenersOf(cfg any) []listener {
 	switch c := cfg.(type) {
 	case *placement.Config:
-		peer, rpc := door{"listen-peer", c.ListenPeer}, door{"listen-rpc", c.ListenRPC}
+		peer, rpc := listener{"listen-peer", c.ListenPeer}, listener{"listen-rpc", c.ListenRPC}
 		if u, err := url.Parse(c.Peers[c.Name]); err == nil && peer.addr == "" {
-			peer = door{"peers", u.Host}
+			peer = listener{"peers", u.Host}
 		}
 		if rpc.addr == "" {
-			rpc = door{"rpc", c.RPC[c.Name]}
+			rpc = listener{"rpc", c.RPC[c.Name]}
 		}
-		return []door{peer, rpc, {"metrics", c.Metrics}}
+		return []listener{peer, rpc, {"metrics", c.Metrics}}
 	case *daemon.Config:
-		return []door{{"listen", c.Listen}, {"listen-rpc", c.ListenRPC}, {"metrics", c.Metrics}}
+		return []listener{{"listen", c.Listen}, {"listen-rpc", c.ListenRPC}, {"metrics", c.Metrics}}
 	case *s3gw.Config:
-		return []door{{"listen", c.Listen}, {"tls-listen", c.TLSListen}, {"metrics-listen", c.MetricsListen}, {"console", c.Console}}
+		return []listener{{"listen", c.Listen}, {"tls-listen", c.TLSListen}, {"metrics-listen", c.MetricsListen}, {"console", c.Console}}
 	}
 	return nil
 }
 
 // checkDoors refuses what the kernel would: an address without a port, and one port for two.
-func checkDoors(doors []door) error {
+func checkListeners(listeners []listener) error {
 	var wrong []error
-	taken := map[int][]door{}
-	for _, d := range doors {
+	taken := map[int][]listener{}
+	for _, d := range listeners {
 		if d.addr == "" {
 			continue
 		}
@@ -57,7 +57,7 @@ func checkDoors(doors []door) error {
 				break
 			}
 		}
-		taken[port] = append(taken[port], door{d.key, host})
+		taken[port] = append(taken[port], listener{d.key, host})
 	}
 	return errors.Join(wrong...)
 }

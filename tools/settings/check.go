@@ -40,14 +40,14 @@ func Check(path string) (service string, remarks []string, err error) {
 	return service, remarks, err
 }
 
-func check[T any](path, service string, judge func(*T) error) ([]string, error) {
+func check[T any](path, service string, validate func(*T) error) ([]string, error) {
 	var cfg T
 	f, err := Read(path, &cfg)
 	if err != nil {
 		return nil, err
 	}
 	remarks := append(f.Remarks(&cfg), unreadable(path, service, &cfg)...)
-	return remarks, errors.Join(f.Explain(errors.Join(judge(&cfg), checkDoors(doorsOf(&cfg)))), f.Ineffective(&cfg))
+	return remarks, errors.Join(f.Explain(errors.Join(validate(&cfg), checkListeners(listenersOf(&cfg)))), f.Ineffective(&cfg))
 }
 
 // Existing returns the files of services that a directory has.
@@ -121,7 +121,7 @@ func (f *File) Remarks(cfg any) (remarks []string) {
 		remarks = append(remarks, place+fmt.Sprintf(text, args...))
 	}
 	say := func(key, text string) { sayOn(f.line(key), "%s %s", key, text) }
-	for key := range spans(reflect.TypeOf(cfg)) {
+	for key := range durationKeys(reflect.TypeOf(cfg)) {
 		if f.bare(key) {
 			say(key, "is counted in nanoseconds: write it in quotes with a unit, such as \"15s\"")
 		}

@@ -42,7 +42,7 @@ func valueAt(v reflect.Value, path []string) string {
 				return valueAt(value, path[1:])
 			}
 		}
-	case span(v.Type()):
+	case isDuration(v.Type()):
 		return "'" + time.Duration(v.Int()).String() + "'"
 	case v.Kind() == reflect.Struct:
 		return fmt.Sprintf("'%v'", v)

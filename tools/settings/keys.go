@@ -49,18 +49,18 @@ func table(t reflect.Type) bool {
 }
 
 // span reports whether a value is a span of time.
-func span(t reflect.Type) bool {
+func isDuration(t reflect.Type) bool {
 	return t.Kind() == reflect.Int64 && reflect.PointerTo(t).Implements(textual)
 }
 
 // spans returns the keys of a file, also in its tables, that are spans of time.
-func spans(config reflect.Type) map[string]bool {
+func durationKeys(config reflect.Type) map[string]bool {
 	all := map[string]bool{}
 	for key, t := range fields(config) {
-		if span(element(t)) {
+		if isDuration(element(t)) {
 			all[key] = true
 		}
-		maps.Copy(all, spans(t))
+		maps.Copy(all, durationKeys(t))
 	}
 	return all
 }
@@ -138,7 +138,7 @@ func wants(key string, t reflect.Type) string {
 	switch {
 	case t == reflect.TypeFor[ashlar.Code]():
 		return `a code in quotes, such as "8+4"`
-	case span(t):
+	case isDuration(t):
 		return `a quoted duration, such as "30s", "5m" or "7d"`
 	case reflect.PointerTo(t).Implements(textual):
 		return ""

@@ -68,7 +68,7 @@ func TestManualHasTheDefaults(t *testing.T) {
 	for i, f := range reflect.VisibleFields(given.Type()) {
 		if value := reflect.ValueOf(host).Field(i); given.Field(i).IsZero() && !value.IsZero() && f.Name != "Rack" {
 			daemonWant[f.Tag.Get("toml")] = value.Interface()
-			if span(f.Type) {
+			if isDuration(f.Type) {
 				daemonWant[f.Tag.Get("toml")] = time.Duration(value.Int())
 			}
 		}
@@ -117,7 +117,7 @@ func newClusterDefaults(t *testing.T) map[string]any {
 			continue
 		}
 		value := source(t, "placement/config.go", `(?m)c\.`+f.Name+` = cmp\.Or\(c\.`+f.Name+`, (.*)\)$`)
-		if span(f.Type) {
+		if isDuration(f.Type) {
 			value = time.Duration(value.(int64))
 		}
 		want["new-cluster."+f.Tag.Get("toml")] = value

@@ -62,7 +62,7 @@ func plainValue(key string, t reflect.Type, value string) string {
 		return ""
 	}
 	switch zero := reflect.Zero(element(t)); {
-	case span(zero.Type()):
+	case isDuration(zero.Type()):
 		if d, err := ui.ParseDuration(value); err == nil && strings.ContainsAny(value, "dw") {
 			return strconv.Quote(d.String())
 		}

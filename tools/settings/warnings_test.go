@@ -12,11 +12,11 @@ import (
 
 func TestWarnings(t *testing.T) {
 	then, expired := time.Now().AddDate(-1, 0, 0), t.TempDir()
-	authority, err := pki.NewAuthority("test", then)
+	ca, err := pki.NewAuthority("test", then)
 	if err != nil {
 		t.Fatal(err)
 	}
-	files, err := authority.Issue(wire.RoleStorage, "a1", then, pki.Life)
+	files, err := ca.Issue(wire.RoleStorage, "a1", then, pki.Life)
 	if err == nil {
 		err = files.Save(expired, false)
 	}

@@ -85,14 +85,14 @@ func Placement(c Cluster, used float64, rates Rates) (*Report, error) {
 	}
 	r := &Report{Hosts: len(m.Hosts), Disks: len(m.Disks), Groups: len(m.Groups), MapBytes: proto.Size(wire.FromMap(m))}
 	r.Table = state(m, time.Since(began))
-	if r.SeatBytes, err = seatBytes(m); err != nil {
+	if r.SeatBytes, err = positionChangeBytes(m); err != nil {
 		return nil, err
 	}
-	perSeat := int64(used * float64(capacity(m)) / float64(len(m.Groups)*len(m.Groups[0].Disks)))
+	perPosition := int64(used * float64(capacity(m)) / float64(len(m.Groups)*len(m.Groups[0].Disks)))
 	for _, e := range events {
 		after := m.Clone()
 		e.do(after, &c)
-		change, err := play(e.what, m, after, perSeat, rates)
+		change, err := play(e.what, m, after, perPosition, rates)
 		if err != nil {
 			return nil, err
 		}
@@ -102,7 +102,7 @@ func Placement(c Cluster, used float64, rates Rates) (*Report, error) {
 }
 
 // seatBytes is the size of the change of one seat in the middle of the table.
-func seatBytes(m *topology.Map) (int, error) {
+func positionChangeBytes(m *topology.Map) (int, error) {
 	after := m.Clone()
 	after.Epoch++
 	g := &after.Groups[len(after.Groups)/2]
@@ -141,7 +141,7 @@ var events = []struct {
 }
 
 // play plans for the disks of a map and gives the seats away.
-func play(what string, before, m *topology.Map, perSeat int64, rates Rates) (*Change, error) {
+func play(what string, before, m *topology.Map, perPosition int64, rates Rates) (*Change, error) {
 	table := make([][]topology.DiskNum, len(m.Groups))
 	for g := range m.Groups {
 		table[g] = m.Groups[g].Disks
@@ -156,13 +156,13 @@ func play(what string, before, m *topology.Map, perSeat int64, rates Rates) (*Ch
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}
 	planned := time.Since(began)
-	c := &Change{What: what, Moved: len(moves), Bytes: int64(len(moves)) * perSeat}
+	c := &Change{What: what, Moved: len(moves), Bytes: int64(len(moves)) * perPosition}
 	t := plan.NewTraffic(m)
 	for _, move := range moves {
 		if lost(m, move.From) || int(move.To) >= len(before.Disks) {
 			c.Least++
 		}
-		t.Add(move, uint64(perSeat))
+		t.Add(move, uint64(perPosition))
 	}
 	for _, move := range moves {
 		m.Groups[move.Group].Disks[move.Position] = move.To

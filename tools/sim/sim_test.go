@@ -76,10 +76,10 @@ func TestOneDiskAmongMany(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const seats = 8192 * 12 / 1800
+	const positions = 8192 * 12 / 1800
 	for _, got := range r.Changes {
-		if got.What == "a disk is added" && (got.Moved < seats-2 || got.Moved > seats+2 || got.Breaches > 0) {
-			t.Errorf("%+v: want about %d seats", got, seats)
+		if got.What == "a disk is added" && (got.Moved < positions-2 || got.Moved > positions+2 || got.Breaches > 0) {
+			t.Errorf("%+v: want about %d seats", got, positions)
 		}
 	}
 }

@@ -121,13 +121,13 @@ func (b *bucket) checkVersioning(ctx context.Context) error {
 	case err != nil, status == store.VersioningEnabled:
 		return err
 	case status == store.VersioningSuspended:
-		return refuse("the versioning of bucket %s is suspended, so an undo could destroy content: enable it first with %s", b.name, b.enableCommand())
+		return reject("the versioning of bucket %s is suspended, so an undo could destroy content: enable it first with %s", b.name, b.enableCommand())
 	}
 	return b.keepsNoVersions()
 }
 
 func (b *bucket) keepsNoVersions() error {
-	return refuse("bucket %s keeps no versions, so what was deleted or overwritten in it cannot be brought back: %s keeps them from now on", b.name, b.enableCommand())
+	return reject("bucket %s keeps no versions, so what was deleted or overwritten in it cannot be brought back: %s keeps them from now on", b.name, b.enableCommand())
 }
 
 // nextSecond returns a time that follows every write so far, by the gateway's clock.

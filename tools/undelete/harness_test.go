@@ -58,7 +58,7 @@ type world struct {
 	store  *store.Store
 	hour   atomic.Int64
 	// refuse sees the requests to g1; a status other than 0 is answered in its place.
-	refuse atomic.Pointer[func(*http.Request) int]
+	reject atomic.Pointer[func(*http.Request) int]
 }
 
 func newWorld(t *testing.T, versioning store.Versioning) *world {
@@ -92,8 +92,8 @@ func (w *world) gateway(name string) *bucket {
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: ln.Addr().String()})
 	proxy.Transport = transport
 	server := httptest.NewServer(http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
-		if refuse := w.refuse.Load(); refuse != nil && name == "g1" {
-			if status := (*refuse)(r); status != 0 {
+		if reject := w.reject.Load(); reject != nil && name == "g1" {
+			if status := (*reject)(r); status != 0 {
 				out.WriteHeader(status)
 				return
 			}

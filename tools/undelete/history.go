@@ -32,7 +32,7 @@ func readHistory(ctx context.Context, b *bucket, req changes.Request) (history, 
 	h := history{}
 	err := feed.Read(ctx, b.client, b.name, req, func(error) {}, func(kind string, text []byte) error {
 		if kind == changes.Gap {
-			return refuse("the history of bucket %s does not cover all the time since %s: choose a later --since, or leave out --actor and --gateway",
+			return reject("the history of bucket %s does not cover all the time since %s: choose a later --since, or leave out --actor and --gateway",
 				b.name, req.Since.Format(time.RFC3339))
 		}
 		var l changes.Line
@@ -45,12 +45,12 @@ func readHistory(ctx context.Context, b *bucket, req changes.Request) (history, 
 			}
 		}
 		if len(h) > historyVersionsMax {
-			return refuse("more than %d versions match: run the command for several longer prefixes", historyVersionsMax)
+			return reject("more than %d versions match: run the command for several longer prefixes", historyVersionsMax)
 		}
 		return nil
 	})
 	if feed.NotRecorded(err) {
-		err = refuse("the changes of bucket %s are not recorded: leave out --actor and --gateway (`ashlar changes %[1]s --start` records them from now on)", b.name)
+		err = reject("the changes of bucket %s are not recorded: leave out --actor and --gateway (`ashlar changes %[1]s --start` records them from now on)", b.name)
 	}
 	return h, err
 }

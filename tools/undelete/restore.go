@@ -146,7 +146,7 @@ func (r *restore) prepare(ctx context.Context) error {
 		err = r.source.checkVersioning(ctx)
 	default:
 		if status, _, err = r.destination.versioning(ctx); err == nil && status != store.VersioningEnabled {
-			err = refuse("the versioning of bucket %s is not enabled, so a restore into it could not be undone: enable it with %s", r.Into, r.destination.enableCommand())
+			err = reject("the versioning of bucket %s is not enabled, so a restore into it could not be undone: enable it with %s", r.Into, r.destination.enableCommand())
 		}
 	}
 	if err != nil {
@@ -157,7 +157,7 @@ func (r *restore) prepare(ctx context.Context) error {
 		return err
 	}
 	if r.To.After(now) {
-		return refuse("%s is in the future, as the gateway's clock shows %s: check the time zone", r.To.Format(time.RFC3339),
+		return reject("%s is in the future, as the gateway's clock shows %s: check the time zone", r.To.Format(time.RFC3339),
 			now.Add(-time.Second).In(r.To.Location()).Format(time.RFC3339))
 	}
 	if r.summary.Until = now; !r.Until.IsZero() && r.Until.Before(now) {
@@ -182,7 +182,7 @@ func (r *restore) evaluateGuards() error {
 	if r.summary.Warnings = sentences(r.guards.warnings); len(r.guards.objections) == 0 {
 		return nil
 	}
-	return refuse("%s; or continue with --accept-risks", strings.Join(sentences(r.guards.objections), "; "))
+	return reject("%s; or continue with --accept-risks", strings.Join(sentences(r.guards.objections), "; "))
 }
 
 // announce tells the caller the plan, and the time that undoes it.

@@ -152,6 +152,6 @@ func selection(ctx context.Context, b *bucket, req changes.Request) (func(*versi
 	return func(v *version) bool { return !v.LastModified.Before(since) && v.LastModified.Before(req.Until) }, nil
 }
 
-func refuse(format string, args ...any) error {
+func reject(format string, args ...any) error {
 	return fmt.Errorf("%s; %w", fmt.Sprintf(format, args...), ErrRefused)
 }

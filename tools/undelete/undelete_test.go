@@ -101,7 +101,7 @@ func TestWritersWin(t *testing.T) {
 			w.put(w.g1, key, string(content))
 		}
 	}
-	w.refuse.Store(new(func(r *http.Request) int {
+	w.reject.Store(new(func(r *http.Request) int {
 		if key := strings.TrimPrefix(r.URL.Path, "/bucket/"); r.Method == "PUT" || r.Method == "DELETE" && r.URL.Query().Has("versionId") {
 			w.put(w.g2, key, keys[key][2])
 		}
@@ -126,7 +126,7 @@ func TestNullMarkerThatBecomesContent(t *testing.T) {
 	w.hour.Store(1)
 	w.put(w.g1, "k", deleted)
 	versioning(store.VersioningEnabled)
-	w.refuse.Store(new(func(r *http.Request) int {
+	w.reject.Store(new(func(r *http.Request) int {
 		if r.Method == "DELETE" {
 			versioning(store.VersioningSuspended)
 			w.put(w.g2, "k", "c")
@@ -145,7 +145,7 @@ func TestOneKeyFailsAlone(t *testing.T) {
 		w.put(w.g1, key, deleted)
 	}
 	var asked atomic.Bool
-	w.refuse.Store(new(func(r *http.Request) int {
+	w.reject.Store(new(func(r *http.Request) int {
 		if r.URL.Path == "/bucket/busy" && asked.Swap(true) {
 			return 0
 		}
@@ -181,20 +181,20 @@ func TestByActorAndGateway(t *testing.T) {
 
 func TestRefusals(t *testing.T) {
 	o := hourOne(false)
-	refused := func(w *world, words string) {
+	wantRejected := func(w *world, words string) {
 		t.Helper()
 		if err := run(t.Context(), w.g1, o, nil); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), words) {
 			t.Errorf("%v, want %q", err, words)
 		}
 	}
-	refused(newWorld(t, ""), "keeps no versions")
-	refused(newWorld(t, store.VersioningSuspended), "suspended")
+	wantRejected(newWorld(t, ""), "keeps no versions")
+	wantRejected(newWorld(t, store.VersioningSuspended), "suspended")
 	w := newWorld(t, store.VersioningEnabled)
 	o.Changes.Actor = "root"
-	refused(w, "not recorded")
+	wantRejected(w, "not recorded")
 	w.hour.Store(2)
 	w.must(feed.Start(t.Context(), w.g1.client, "bucket", 24*time.Hour, 1000))
-	refused(w, "does not cover")
+	wantRejected(w, "does not cover")
 }
 
 // The version at which a page ends is deleted before the next page is read.

@@ -45,18 +45,18 @@ func (o Options) Init(out io.Writer, operator string) error {
 		return exit.Errorf(exit.Rejected, "%s has a certificate already: rename it, or name another directory with --operator-dir", operator)
 	}
 	now := time.Now()
-	authority, err := pki.NewAuthority(s.Cluster, now)
+	ca, err := pki.NewAuthority(s.Cluster, now)
 	if err != nil {
 		return err
 	}
-	files, err := authority.Issue(wire.RolePlacement, s.Name, now, pki.Life)
+	files, err := ca.Issue(wire.RolePlacement, s.Name, now, pki.Life)
 	if err != nil {
 		return err
 	}
 	if err := s.keep(out, files, wire.RolePlacement, false); err != nil {
 		return err
 	}
-	if files, err = authority.Issue(wire.RoleOperator, "admin", now, pki.Life); err != nil {
+	if files, err = ca.Issue(wire.RoleOperator, "admin", now, pki.Life); err != nil {
 		return err
 	}
 	return service{TLSDir: operator}.keep(out, files, wire.RoleOperator, false)
@@ -72,12 +72,12 @@ func (o Options) Token(out, notes io.Writer, join, role string, life time.Durati
 	if err != nil {
 		return err
 	}
-	authority, err := pki.OpenAuthority(s.TLSDir)
+	ca, err := pki.OpenAuthority(s.TLSDir)
 	if err != nil {
 		return err
 	}
 	now := time.Now()
-	token := pki.NewToken(authority.Certificate(), r)
+	token := pki.NewToken(ca.Certificate(), r)
 	if err := errors.Join(pki.Forget(s.TLSDir, now), token.Offer(s.TLSDir, now.Add(life)), fileaccess.Own(s.TLSDir, places[wire.RolePlacement].user)); err != nil {
 		return err
 	}

@@ -138,12 +138,12 @@ func (t Target) status(ctx context.Context, ask func(*placement.Client, context.
 
 // Ask puts a question of package operate, and decodes the response into answer. It also returns
 // the JSON itself, which has the fields of a newer dev cluster too.
-func (t Target) Ask(ctx context.Context, answer any, question string, args ...string) ([]byte, error) {
+func (t Target) Ask(ctx context.Context, response any, question string, args ...string) ([]byte, error) {
 	b, err := t.ask(ctx, question, args)
 	if err != nil {
 		return nil, err
 	}
-	return b, json.Unmarshal(b, answer)
+	return b, json.Unmarshal(b, response)
 }
 
 func (t Target) ask(ctx context.Context, question string, args []string) ([]byte, error) {

@@ -66,7 +66,7 @@ func (c *Claim) All(ctx context.Context, paths []string, allBlank bool) error {
 	if q.Close(); err != nil {
 		return err
 	}
-	refused := 0
+	rejected := 0
 	places, _ := diskmgr.Places(c.Config.Disks)
 	last := LastNumber(c.Config.Name, m, diskmgr.Names(ctx, places, m.Cluster))
 	for _, path := range paths {
@@ -79,21 +79,21 @@ func (c *Claim) All(ctx context.Context, paths []string, allBlank bool) error {
 		}
 		name := fmt.Sprintf("%s/d%02d", c.Config.Name, last+1)
 		disk, err := c.claim(ctx, m, path, name)
-		var refusal *diskmgr.Refusal
+		var rejection *diskmgr.Refusal
 		switch {
 		case err == nil:
 			last++
 			fmt.Fprintf(c.Out, "claimed  %s as %s\n", path, name)
 			err = disk.Close()
-		case errors.As(err, &refusal) && allBlank:
-			fmt.Fprintf(c.Out, "left     %s: %s\n", path, refusal.Why)
+		case errors.As(err, &rejection) && allBlank:
+			fmt.Fprintf(c.Out, "left     %s: %s\n", path, rejection.Why)
 			err = nil
 		case allBlank && ashlar.Is(err, ashlar.Busy):
 			fmt.Fprintf(c.Out, "left     %s: it is in use\n", path)
 			err = nil
-		case errors.As(err, &refusal), ashlar.Is(err, ashlar.Denied):
+		case errors.As(err, &rejection), ashlar.Is(err, ashlar.Denied):
 			fmt.Fprintf(c.Out, "rejected %s: %v\n", path, err)
-			refused++
+			rejected++
 			err = nil
 		}
 		if ashlar.Is(err, ashlar.Invalid) {
@@ -102,8 +102,8 @@ func (c *Claim) All(ctx context.Context, paths []string, allBlank bool) error {
 			return err
 		}
 	}
-	if refused > 0 {
-		return exit.Errorf(exit.Rejected, "%d of %d devices were rejected; nothing was written to them", refused, len(paths))
+	if rejected > 0 {
+		return exit.Errorf(exit.Rejected, "%d of %d devices were rejected; nothing was written to them", rejected, len(paths))
 	}
 	if c.restart {
 		fmt.Fprintf(c.Out, "Next:  %s && ashlar plan\n", restartDaemon)

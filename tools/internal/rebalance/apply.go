@@ -71,22 +71,22 @@ func (a Applied) Render(w io.Writer) (err error) {
 // filledSince counts the positions that are still being filled of those that were given away in
 // an epoch. They are taken from the first map that it sees.
 func filledSince(epoch ashlar.Epoch) func(*topology.Map) int {
-	type seat struct{ group, position int }
-	var seats []seat
+	type groupPosition struct{ group, position int }
+	var positions []groupPosition
 	groups := 0
 	return func(m *topology.Map) (left int) {
 		if groups == 0 {
 			for g := range m.Groups {
 				for _, f := range m.Groups[g].Fills {
 					if f.Since == epoch {
-						seats = append(seats, seat{g, int(f.Position)})
+						positions = append(positions, groupPosition{g, int(f.Position)})
 					}
 				}
 			}
 			groups = m.TableLen()
 		}
 		halves := m.TableLen() / groups // their number may double meanwhile
-		for _, s := range seats {
+		for _, s := range positions {
 			if slices.ContainsFunc(m.Groups[s.group*halves:(s.group+1)*halves], func(g topology.Group) bool { return g.Fill(s.position) != nil }) {
 				left++
 			}

@@ -58,7 +58,7 @@ func (r Drain) Run(ctx context.Context, q *connect.Quorum, out io.Writer, bar *u
 		return nil, err
 	}
 	if fmt.Fprint(out, picture(d.Drain)); d.Epoch == 0 {
-		return d, exit.With(exit.Rejected, d.refusal())
+		return d, exit.With(exit.Rejected, d.rejection())
 	}
 	if d.Safe, err = awaitEmpty(ctx, q.Client, d.Epoch, disks, r.Wait, bar); err == nil && d.Safe {
 		err = sameDisks(disks, func() ([]topology.DiskNum, error) {
@@ -84,7 +84,7 @@ func (r Drain) Run(ctx context.Context, q *connect.Quorum, out io.Writer, bar *u
 }
 
 // refusal says why the order was not carried out, and what helps.
-func (d *Drained) refusal() error {
+func (d *Drained) rejection() error {
 	if d.Refused != "" {
 		return fmt.Errorf("%s is not drained: %s; add disks or free space first", d.Name, d.Refused)
 	}

@@ -62,11 +62,11 @@ func TestMetadataStaysOnHosts(t *testing.T) {
 
 func TestRefusedDrainSaysWhy(t *testing.T) {
 	d := Drained{Name: "b1", Drain: plan.Drain{Less: true}}
-	if s := d.refusal().Error(); !strings.Contains(s, "--accept-less-redundancy") {
+	if s := d.rejection().Error(); !strings.Contains(s, "--accept-less-redundancy") {
 		t.Error(s)
 	}
 	d.Refused = "they are full"
-	if s := d.refusal().Error(); !strings.Contains(s, "they are full") || strings.Contains(s, "--accept") {
+	if s := d.rejection().Error(); !strings.Contains(s, "they are full") || strings.Contains(s, "--accept") {
 		t.Error(s)
 	}
 	d.Drain = plan.Drain{

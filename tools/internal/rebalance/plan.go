@@ -112,9 +112,9 @@ func renderLimits(out io.Writer, zones []string) (err error) {
 	return err
 }
 
-func renderFilling(out io.Writer, seats int) {
-	if seats > 0 {
-		fmt.Fprintf(out, "  %d positions that were reassigned earlier stay where they are. Plan again when `ashlar moves` shows none.\n", seats)
+func renderFilling(out io.Writer, positions int) {
+	if positions > 0 {
+		fmt.Fprintf(out, "  %d positions that were reassigned earlier stay where they are. Plan again when `ashlar moves` shows none.\n", positions)
 	}
 }
 

@@ -14,13 +14,13 @@ func TestPermissionsChangeOnlyAfterAsking(t *testing.T) {
 	dir := filepath.Dir(drives.Resolve(t.TempDir()))
 	for name, c := range map[string]struct {
 		proposed      bool
-		answer        error
+		confirmErr    error
 		asked, opened int
 	}{"in the proposal": {true, nil, 0, 1}, "a continued run": {false, nil, 1, 1}, "declined": {false, errors.New("no"), 1, 0}} {
 		var out strings.Builder
 		asked, opened := 0, 0
 		r := &run{
-			out: &out, opt: Options{Confirm: func() error { asked++; return c.answer }},
+			out: &out, opt: Options{Confirm: func() error { asked++; return c.confirmErr }},
 			record: &record{Patterns: []string{dir, t.TempDir()}, Unclaimed: []disk{{Path: diskmgr.FileOf(dir)}}, TLSKeyFile: "/key"},
 			Machine: &Machine{
 				AccessCommands: func(user, path string) []string { return []string{"open " + path + " to " + user} },
@@ -32,7 +32,7 @@ func TestPermissionsChangeOnlyAfterAsking(t *testing.T) {
 		}
 		err := r.grantAccess(t.Context())
 		want := "Permissions   open " + dir + " to ashlar\nPermissions   open /key to ashlar-gateway\n"
-		if err != c.answer || asked != c.asked || opened != c.opened || out.String() != want {
+		if err != c.confirmErr || asked != c.asked || opened != c.opened || out.String() != want {
 			t.Errorf("%s: %v, asked %d, opened %d\n%s", name, err, asked, opened, &out)
 		}
 	}

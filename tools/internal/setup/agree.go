@@ -127,7 +127,7 @@ func (r *run) agreeFirst(ctx context.Context) (err error) {
 	if err := r.confirm(); err != nil {
 		return err
 	}
-	return r.createAuthority(keys)
+	return r.createCA(keys)
 }
 
 func (r *run) chooseFirstAddress(servers int) error {
@@ -144,17 +144,17 @@ func (r *run) chooseFirstAddress(servers int) error {
 }
 
 // createAuthority records the CA, the certificates and the keys that writeFiles will write.
-func (r *run) createAuthority(keys secrets) error {
+func (r *run) createCA(keys secrets) error {
 	rec, now := r.record, time.Now()
-	authority, err := pki.NewAuthority(rec.Plan.Cluster, now)
+	ca, err := pki.NewAuthority(rec.Plan.Cluster, now)
 	if err != nil {
 		return err
 	}
-	fingerprint := wire.Fingerprint(authority.Certificate())
+	fingerprint := wire.Fingerprint(ca.Certificate())
 	rec.Authority, rec.RootAccessKey = fingerprint[:], keys.RootAccessKey
 	rec.Unwritten = &credentials{Secrets: keys, Certificates: map[wire.Role]pki.Files{}}
 	for _, role := range wire.Roles {
-		if rec.Unwritten.Certificates[role], err = authority.Issue(role, rec.Name, now, pki.Life); err != nil {
+		if rec.Unwritten.Certificates[role], err = ca.Issue(role, rec.Name, now, pki.Life); err != nil {
 			return err
 		}
 	}

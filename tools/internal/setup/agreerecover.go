@@ -227,7 +227,7 @@ func (r *run) agreeToRebuild(ctx context.Context, disks []diskmgr.Found, gateway
 	if err := r.confirm(); err != nil {
 		return err
 	}
-	return r.createAuthority(keys)
+	return r.createCA(keys)
 }
 
 func (r *run) readJournal(ctx context.Context, ring *keyring.Ring) error {
@@ -241,7 +241,7 @@ func (r *run) readJournal(ctx context.Context, ring *keyring.Ring) error {
 		return checkStopped(m)
 	}
 	err := r.rebuild.Prepare(ctx)
-	if refusal := recovery.Refusal(""); err != nil && found == nil && !errors.As(err, &refusal) && ctx.Err() == nil {
+	if rejection := recovery.Refusal(""); err != nil && found == nil && !errors.As(err, &rejection) && ctx.Err() == nil {
 		return denied("%w\nNothing was changed. Was this one of several servers? %s", err, severalServers)
 	} else if err != nil {
 		return err

@@ -123,16 +123,16 @@ type container struct {
 	servers []*http.Server
 	unready atomic.Pointer[error] // why the start is not complete
 
-	supervisor *supervisor
-	identity   *wire.Identity
-	standing   atomic.Pointer[standing]
-	orders     chan order
+	supervisor   *supervisor
+	identity     *wire.Identity
+	standing     atomic.Pointer[standing]
+	instructions chan instruction
 
 	// lastAsked is the time of the start, or of the last request of a command; see containerpause.go.
 	lastAsked atomic.Pointer[time.Time]
 
 	// Only in a cluster:
-	authority   *pki.Authority
+	ca          *pki.Authority
 	established atomic.Bool // the volume belongs to a cluster
 	// These are placement.ContinueAlone and askPeers, except in the model of the orders.
 	continueMember func(context.Context, placement.Config) (*topology.Map, error)
@@ -220,10 +220,10 @@ func (o *Container) Serve(ctx context.Context) error {
 	err := o.with(ctx, func(ctx context.Context, c *container) error {
 		if c.env.cluster != nil {
 			return inTurn(ctx, c.serveProbes, c.preparePeer, c.issueCertificates, c.configure, c.servePeers,
-				c.untilOrder(c.awaitRelease, c.awaitMove, c.startPeer, c.awaitGateway, c.createBuckets, c.serve))
+				c.untilInstruction(c.awaitRelease, c.awaitMove, c.startPeer, c.awaitGateway, c.createBuckets, c.serve))
 		}
 		return inTurn(ctx, c.serveProbes, c.checkFirstProvision, c.prepare, c.configure, c.serveCommands,
-			c.untilOrder(c.awaitRelease, c.start, c.awaitGateway, c.createBuckets, c.serve))
+			c.untilInstruction(c.awaitRelease, c.start, c.awaitGateway, c.createBuckets, c.serve))
 	})
 	if errors.Is(err, errRestart) && ctx.Err() == nil {
 		return restartProcess()
@@ -463,7 +463,7 @@ func (c *container) serve(ctx context.Context) error {
 func (c *container) backUp(ctx context.Context) error {
 	for dir := c.state("backup"); ctx.Err() == nil; _ = ashlar.Sleep(ctx, time.Hour) {
 		if !c.record.Member { // three copies are enough
-			if _, err := c.authority.Revive(c.config(operatorDir), time.Now()); err != nil {
+			if _, err := c.ca.Revive(c.config(operatorDir), time.Now()); err != nil {
 				c.say("The certificate for commands was not renewed: %v", err)
 			}
 		} else if backupDue(dir, time.Now()) {

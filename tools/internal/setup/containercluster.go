@@ -145,7 +145,7 @@ func (c *container) addBlankDevices(found []diskmgr.Found) {
 
 // issueCertificates runs at every start, so none has expired however long the container was off.
 func (c *container) issueCertificates(context.Context) (err error) {
-	if c.authority, err = pki.DeriveAuthority(c.record.Plan.Cluster, c.env.cluster.secret, c.env.cluster.peers[0]); err != nil {
+	if c.ca, err = pki.DeriveAuthority(c.record.Plan.Cluster, c.env.cluster.secret, c.env.cluster.peers[0]); err != nil {
 		return err
 	}
 	dirs := map[wire.Role]string{wire.RoleOperator: c.config(operatorDir)}
@@ -155,7 +155,7 @@ func (c *container) issueCertificates(context.Context) (err error) {
 		}
 	}
 	for role, dir := range dirs {
-		files, err := c.authority.Issue(role, c.record.Name, time.Now(), pki.Life)
+		files, err := c.ca.Issue(role, c.record.Name, time.Now(), pki.Life)
 		if err == nil {
 			err = files.Save(dir, true)
 		}

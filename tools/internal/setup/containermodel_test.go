@@ -131,7 +131,7 @@ func (w *model) peers() (all []string) {
 func (w *model) newContainer(n *modelNode) *container {
 	env, err := peerEnvironment("PEERS="+strings.Join(w.peers(), ","), "NAME="+hostName(n.peer))
 	w.must(err)
-	c := &container{env: env, orders: make(chan order, 1), run: run{out: io.Discard, Machine: &Machine{ConfigDir: n.dir, StateDir: n.dir, Ports: usualPorts}}}
+	c := &container{env: env, instructions: make(chan instruction, 1), run: run{out: io.Discard, Machine: &Machine{ConfigDir: n.dir, StateDir: n.dir, Ports: usualPorts}}}
 	c.Start = func(_ context.Context, service string) error { n.runs[service] = true; return nil }
 	c.askOthers = func(context.Context, string) (all []peerState) {
 		for _, other := range w.nodes {
@@ -261,7 +261,7 @@ func (w *model) tick() {
 	}
 	for _, n := range w.nodes {
 		if n.c != nil {
-			w.mayOrder(n, n.c.endAbandonedPause)
+			w.mayInstruct(n, n.c.endAbandonedPause)
 		}
 	}
 }
@@ -272,7 +272,7 @@ type killer struct{}
 func (killer) Write([]byte) (int, error) { panic(killer{}) }
 
 // obey is untilOrder.
-func (w *model) obey(n *modelNode, c *container, o order) {
+func (w *model) obey(n *modelNode, c *container, o instruction) {
 	if n.c != c {
 		return
 	}
@@ -298,26 +298,26 @@ func (w *model) delay(r *rand.Rand, most time.Duration) time.Duration {
 	return time.Millisecond + time.Duration(r.Int64N(int64(most)))
 }
 
-func (w *model) deliver(n *modelNode, path string, o *order, result *standing) error {
+func (w *model) deliver(n *modelNode, path string, o *instruction, result *standing) error {
 	if n.c == nil {
 		return errModelOffline
 	}
 	body, err := json.Marshal(o)
 	response := httptest.NewRecorder()
-	w.mayOrder(n, func() { n.c.serveOrders(response, httptest.NewRequest("POST", path, bytes.NewReader(body))) })
+	w.mayInstruct(n, func() { n.c.serveInstructions(response, httptest.NewRequest("POST", path, bytes.NewReader(body))) })
 	return errors.Join(err, json.Unmarshal(response.Body.Bytes(), result))
 }
 
 // mayOrder lets the container obey the order that f gives it, if any.
-func (w *model) mayOrder(n *modelNode, f func()) {
+func (w *model) mayInstruct(n *modelNode, f func()) {
 	c := n.c
-	taken := len(c.orders) > 0
+	taken := len(c.instructions) > 0
 	f()
-	if !taken && len(c.orders) > 0 {
+	if !taken && len(c.instructions) > 0 {
 		stopping := w.delay(w.rand, time.Second)
 		w.tasks.Go(func() {
 			time.Sleep(stopping)
-			w.locked(func() { w.obey(n, c, <-c.orders) })
+			w.locked(func() { w.obey(n, c, <-c.instructions) })
 		})
 	}
 }
@@ -344,7 +344,7 @@ func (w *model) command(steps int) *modelCommand {
 	c.ctx, c.kill = context.WithTimeout(w.t.Context(), 3*time.Minute) // an operator's patience
 	c.Running = &Running{run: run{out: io.Discard, Machine: &Machine{}}, members: w.peers()[:clusterMembers], peers: w.peers()}
 	c.onQuorum = func(f func(quorum) error) error { return f(c) }
-	c.call = func(_ context.Context, peer, path string, o *order, result *standing) error {
+	c.call = func(_ context.Context, peer, path string, o *instruction, result *standing) error {
 		return c.step(peer, func() error { return w.deliver(w.nodes[slices.Index(w.peers(), peer)], path, o, result) })
 	}
 	c.command = func(context.Context, ...string) error { return c.backUp() }

@@ -36,20 +36,20 @@ import (
 // keeps the container, and the command in it, alive. An order names the process that the command has
 // examined, and is never stored, so neither a restart nor a snapshot can repeat it.
 const (
-	orderPause    = "pause"
-	orderHold     = "hold"
-	orderEmpty    = "empty"
-	orderRelease  = "release"
-	orderContinue = "continue"
+	instructionPause    = "pause"
+	instructionHold     = "hold"
+	instructionEmpty    = "empty"
+	instructionRelease  = "release"
+	instructionContinue = "continue"
 
-	loopback     = "127.0.0.1"
-	standingPath = "/standing"
-	orderPath    = "/order"
+	loopback        = "127.0.0.1"
+	standingPath    = "/standing"
+	instructionPath = "/order"
 	// orderBytesMax holds the names of all peers.
-	orderBytesMax = 64 * ashlar.KiB
+	instructionBytesMax = 64 * ashlar.KiB
 )
 
-type order struct {
+type instruction struct {
 	Do      string `json:"do"`
 	Process string `json:"process"`
 	// These are those of the hold.
@@ -120,27 +120,27 @@ func (c *container) updateStanding(change func(*standing)) {
 }
 
 // orderRules keep a gateway's or a daemon's certificate from stopping the store and replacing its quorum.
-var orderRules = wire.Rules{standingPath: {wire.RoleOperator}, orderPath: {wire.RoleOperator}}
+var instructionRules = wire.Rules{standingPath: {wire.RoleOperator}, instructionPath: {wire.RoleOperator}}
 
 // serveOrders responds with the container's standing, and takes the first order for this process.
-func (c *container) serveOrders(w http.ResponseWriter, r *http.Request) {
-	if err := orderRules.Check(r.URL.Path, wire.StateOf(r.Context())); err != nil {
+func (c *container) serveInstructions(w http.ResponseWriter, r *http.Request) {
+	if err := instructionRules.Check(r.URL.Path, wire.StateOf(r.Context())); err != nil {
 		http.Error(w, err.Error(), http.StatusForbidden)
 		return
 	}
 	c.lastAsked.Store(new(time.Now()))
 	now := c.standing.Load()
-	var o order
-	if r.URL.Path == orderPath && json.NewDecoder(io.LimitReader(r.Body, orderBytesMax)).Decode(&o) == nil && o.Process == now.Process {
+	var o instruction
+	if r.URL.Path == instructionPath && json.NewDecoder(io.LimitReader(r.Body, instructionBytesMax)).Decode(&o) == nil && o.Process == now.Process {
 		c.take(o)
 	}
 	_ = json.NewEncoder(w).Encode(now) // the caller asks again
 }
 
 // take reports false if another order is waiting.
-func (c *container) take(o order) bool {
+func (c *container) take(o instruction) bool {
 	select {
-	case c.orders <- o:
+	case c.instructions <- o:
 		return true
 	default:
 		return false
@@ -149,7 +149,7 @@ func (c *container) take(o order) bool {
 
 // serveCommands lets the commands inside a single container send it orders. It serves objects without that.
 func (c *container) serveCommands(context.Context) error {
-	if err := c.listenForPeers(hostPort(loopback, statePort), c.serveOrders); err != nil {
+	if err := c.listenForPeers(hostPort(loopback, statePort), c.serveInstructions); err != nil {
 		c.say("Warning: `ashlar container restore` cannot run while this container does: %v", err)
 	}
 	return nil
@@ -167,14 +167,14 @@ func restartProcess() error {
 }
 
 // untilOrder runs the steps of a start. If an order interrupts them, it returns errRestart.
-func (c *container) untilOrder(steps ...func(context.Context) error) func(context.Context) error {
+func (c *container) untilInstruction(steps ...func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		running, interrupt := context.WithCancel(ctx)
-		taken := make(chan order, 1)
+		taken := make(chan instruction, 1)
 		go func() { // ends with running
 			defer close(taken)
 			select {
-			case o := <-c.orders:
+			case o := <-c.instructions:
 				taken <- o
 				interrupt()
 			case <-running.Done():
@@ -182,8 +182,8 @@ func (c *container) untilOrder(steps ...func(context.Context) error) func(contex
 		}()
 		err := inTurn(running, steps...)
 		interrupt()
-		o, ordered := <-taken
-		if !ordered || ctx.Err() != nil {
+		o, instructed := <-taken
+		if !instructed || ctx.Err() != nil {
 			return err
 		}
 		c.unready.Store(&errRestart)
@@ -196,15 +196,15 @@ func (c *container) untilOrder(steps ...func(context.Context) error) func(contex
 }
 
 // obey runs while the services are stopped.
-func (c *container) obey(ctx context.Context, o order) error {
+func (c *container) obey(ctx context.Context, o instruction) error {
 	state := c.record.Container
 	switch held := state.Hold != nil; {
-	case o.Do == orderPause || o.Do == orderHold:
+	case o.Do == instructionPause || o.Do == instructionHold:
 		c.say("The services stop for the restore of a backup.")
 		state.Resumed = time.Time{}
 		begun := held && state.Hold.Begun
-		state.Hold = &hold{Restore: o.Restore, Peers: o.Peers, Disks: o.Disks, Undo: o.Undo, Paused: o.Do == orderPause && !begun, Begun: begun}
-	case o.Do == orderEmpty && held && !state.Hold.Paused:
+		state.Hold = &hold{Restore: o.Restore, Peers: o.Peers, Disks: o.Disks, Undo: o.Undo, Paused: o.Do == instructionPause && !begun, Begun: begun}
+	case o.Do == instructionEmpty && held && !state.Hold.Paused:
 		state.Hold.Begun = true
 		if err := c.save(); err != nil {
 			return err
@@ -213,7 +213,7 @@ func (c *container) obey(ctx context.Context, o order) error {
 			return err
 		}
 		state.Hold.Emptied, state.QuorumAt, state.RestoredHosts = true, nil, len(state.Hold.Peers)
-	case o.Do == orderRelease && held:
+	case o.Do == instructionRelease && held:
 		if state.Hold.Paused {
 			state.Resumed = time.Now().UTC()
 		}
@@ -222,7 +222,7 @@ func (c *container) obey(ctx context.Context, o order) error {
 				return err
 			}
 		}
-	case o.Do == orderContinue && !held && c.env.cluster != nil:
+	case o.Do == instructionContinue && !held && c.env.cluster != nil:
 		// Another command may have rebuilt a member since this one looked, and that can be ahead by now.
 		if rebuilt, err := c.anotherHasMember(ctx); err != nil {
 			return err

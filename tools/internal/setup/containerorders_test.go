@@ -61,24 +61,24 @@ func TestOrdersNeedAllContainersOfOneCluster(t *testing.T) {
 }
 
 func TestOrderIsForOneProcess(t *testing.T) {
-	c := &container{orders: make(chan order, 1)}
+	c := &container{instructions: make(chan instruction, 1)}
 	c.standing.Store(&standing{Process: "new"})
 	for _, process := range []string{"", "old", "new", "new"} {
-		c.serveOrders(httptest.NewRecorder(), httptest.NewRequest("POST", orderPath, strings.NewReader(`{"do": "hold", "process": "`+process+`"}`)))
-		if taken := len(c.orders) == 1; taken != (process == "new") {
+		c.serveInstructions(httptest.NewRecorder(), httptest.NewRequest("POST", instructionPath, strings.NewReader(`{"do": "hold", "process": "`+process+`"}`)))
+		if taken := len(c.instructions) == 1; taken != (process == "new") {
 			t.Errorf("an order for %q was taken: %v", process, taken)
 		}
 	}
 }
 
 func TestOnlyAnOperatorSendsOrders(t *testing.T) {
-	authority, err := pki.DeriveAuthority("main", strings.Repeat("s", clusterSecretMin), "a.test")
+	ca, err := pki.DeriveAuthority("main", strings.Repeat("s", clusterSecretMin), "a.test")
 	if err != nil {
 		t.Fatal(err)
 	}
 	identity := func(role wire.Role) *wire.Identity {
 		dir := t.TempDir()
-		files, err := authority.Issue(role, "a", time.Now(), pki.Life)
+		files, err := ca.Issue(role, "a", time.Now(), pki.Life)
 		if err := errors.Join(err, files.Save(dir, true)); err != nil {
 			t.Fatal(err)
 		}
@@ -92,9 +92,9 @@ func TestOnlyAnOperatorSendsOrders(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &container{orders: make(chan order, 1)}
+	c := &container{instructions: make(chan instruction, 1)}
 	c.standing.Store(&standing{Process: "p"})
-	c.serveHTTP(identity(daemonService.role).Listen(ln), c.serveOrders)
+	c.serveHTTP(identity(daemonService.role).Listen(ln), c.serveInstructions)
 	defer c.servers[0].Close()
 	for _, role := range []wire.Role{wire.RoleGateway, wire.RoleStorage, wire.RolePlacement, wire.RoleOperator} {
 		id := identity(role)
@@ -105,12 +105,12 @@ func TestOnlyAnOperatorSendsOrders(t *testing.T) {
 			}
 			return id.Client(ctx, conn, addr, daemonService.role)
 		}}}
-		resp, err := client.Post("http://"+ln.Addr().String()+orderPath, "", strings.NewReader(`{"do": "hold", "process": "p"}`))
+		resp, err := client.Post("http://"+ln.Addr().String()+instructionPath, "", strings.NewReader(`{"do": "hold", "process": "p"}`))
 		if err != nil {
 			t.Fatal(err)
 		}
 		resp.Body.Close()
-		if taken := len(c.orders) == 1; taken != (role == wire.RoleOperator) {
+		if taken := len(c.instructions) == 1; taken != (role == wire.RoleOperator) {
 			t.Fatalf("an order of the role %s was taken: %v, with %s", role, taken, resp.Status)
 		}
 	}
@@ -126,8 +126,8 @@ func TestOnlyAHeldContainerSetsItsQuorumAside(t *testing.T) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	for i, do := range []string{orderEmpty, orderHold, orderRelease, orderEmpty, orderHold, orderEmpty, orderHold} {
-		if err := c.obey(t.Context(), order{Do: do}); err != nil {
+	for i, do := range []string{instructionEmpty, instructionHold, instructionRelease, instructionEmpty, instructionHold, instructionEmpty, instructionHold} {
+		if err := c.obey(t.Context(), instruction{Do: do}); err != nil {
 			t.Fatal(err)
 		}
 		kept, _ := filepath.Glob(dir + ".before-*")

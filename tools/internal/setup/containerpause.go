@@ -37,7 +37,7 @@ func (r *Running) renewPause(ctx context.Context, peers []string) (stop func()) 
 // endAbandonedPause releases a paused container whose lease has ended.
 func (c *container) endAbandonedPause() {
 	held := c.record.Container.Hold
-	if held != nil && held.Paused && time.Since(*c.lastAsked.Load()) > pauseLease && c.take(order{Do: orderRelease}) {
+	if held != nil && held.Paused && time.Since(*c.lastAsked.Load()) > pauseLease && c.take(instruction{Do: instructionRelease}) {
 		c.say("S3 starts again, because `ashlar container restore` was interrupted. It has changed nothing in this container.")
 	}
 }

@@ -118,8 +118,8 @@ func (c *container) servePeers(ctx context.Context) error {
 	c.claimStop(false)
 	c.established.Store(c.record.Plan.ID != ashlar.ClusterID{})
 	return c.listenForPeers(anyAddress(statePort), func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == standingPath || r.URL.Path == orderPath {
-			c.serveOrders(w, r)
+		if r.URL.Path == standingPath || r.URL.Path == instructionPath {
+			c.serveInstructions(w, r)
 			return
 		}
 		state := peerState{New: !c.established.Load(), Ready: c.ready(r.Context()) == nil, Leaving: isLocked(c.leavingLock())}
@@ -135,7 +135,7 @@ func (c *container) servePeers(ctx context.Context) error {
 }
 
 func (c *container) listenForPeers(address string, handler http.HandlerFunc) (err error) {
-	c.orders = make(chan order, 1)
+	c.instructions = make(chan instruction, 1)
 	c.noteStanding()
 	if c.identity, err = wire.OpenIdentity(c.tlsDir(daemonService), "", daemonService.role, nil); err != nil {
 		return err
@@ -154,7 +154,7 @@ func askPeer(ctx context.Context, id *wire.Identity, peer, reach string) (state 
 }
 
 // callPeer opens a new connection, so it uses the present DNS record. It posts the order, if there is one.
-func callPeer(ctx context.Context, id *wire.Identity, peer, path string, o *order, result any) error {
+func callPeer(ctx context.Context, id *wire.Identity, peer, path string, o *instruction, result any) error {
 	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(_ context.Context, network, addr string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 		if err != nil {
@@ -175,7 +175,7 @@ func callPeer(ctx context.Context, id *wire.Identity, peer, path string, o *orde
 	if err != nil {
 		return err
 	}
-	return errors.Join(json.NewDecoder(io.LimitReader(resp.Body, orderBytesMax)).Decode(result), resp.Body.Close())
+	return errors.Join(json.NewDecoder(io.LimitReader(resp.Body, instructionBytesMax)).Decode(result), resp.Body.Close())
 }
 
 // askPeers returns the states of all other containers.

@@ -91,7 +91,7 @@ func (c *container) agreeToRecover(ctx context.Context) error {
 		First: true, Member: true, Name: c.opt.Name, Address: c.opt.Address, Zone: "main", Patterns: c.opt.Disks, Listen: defaultListen, Container: state,
 	}
 	c.record.Members = []client.Member{c.self()}
-	if err := c.createAuthority(keys); err != nil {
+	if err := c.createCA(keys); err != nil {
 		return err
 	}
 	return c.save()

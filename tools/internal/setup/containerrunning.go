@@ -22,7 +22,7 @@ import (
 
 const (
 	// orderTimeout bounds a container's stop and start.
-	orderTimeout = 10 * time.Minute
+	instructionTimeout = 10 * time.Minute
 	// shardPatience is how long a shard without a leader may be electing one, and shardsSettled how
 	// long all must serve before a recovery counts as needless.
 	shardPatience = 45 * time.Second
@@ -43,7 +43,7 @@ type Running struct {
 	run
 	command func(ctx context.Context, args ...string) error
 	// call is callPeer with the operator's certificate, and onQuorum is withQuorum.
-	call     func(ctx context.Context, peer, path string, o *order, result *standing) error
+	call     func(ctx context.Context, peer, path string, o *instruction, result *standing) error
 	onQuorum func(func(quorum) error) error
 	// members and peers are the DNS names of the environment.
 	members, peers []string
@@ -67,7 +67,7 @@ func (o *Container) Running() (*Running, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the container has not started yet: %w", err)
 	}
-	r.call = func(ctx context.Context, peer, path string, o *order, result *standing) error {
+	r.call = func(ctx context.Context, peer, path string, o *instruction, result *standing) error {
 		return callPeer(ctx, identity, peer, path, o, result)
 	}
 	r.onQuorum = func(f func(quorum) error) error {
@@ -146,12 +146,12 @@ func (r *Running) askAll(ctx context.Context, peers []string) []standing {
 }
 
 // ask sends an order, if there is one.
-func (r *Running) ask(ctx context.Context, peer string, o *order) (s standing) {
+func (r *Running) ask(ctx context.Context, peer string, o *instruction) (s standing) {
 	ctx, cancel := context.WithTimeout(ctx, 5*peerTimeout)
 	defer cancel()
 	path := standingPath
 	if o != nil {
-		path = orderPath
+		path = instructionPath
 	}
 	err := r.call(ctx, peer, path, o, &s)
 	if s.peer, s.err = peer, err; err == nil && s.Process == "" {
@@ -180,13 +180,13 @@ func checkResponding(all []standing) (cluster ashlar.ClusterID, err error) {
 
 // send returns when the containers have started again, and updates their standings. Obeyed tells
 // that from a restart for another reason.
-func (r *Running) send(ctx context.Context, to []standing, o order, obeyed func(standing) bool) error {
+func (r *Running) send(ctx context.Context, to []standing, o instruction, obeyed func(standing) bool) error {
 	all, ctx := errgroup.WithContext(ctx)
 	for i, before := range to {
 		o := o
 		o.Process = before.Process
 		all.Go(func() error {
-			err := await(ctx, orderTimeout, before.peer, func() error {
+			err := await(ctx, instructionTimeout, before.peer, func() error {
 				if to[i] = r.ask(ctx, before.peer, &o); to[i].err == nil && to[i].Process == before.Process {
 					return errors.New("its services have not stopped")
 				}
@@ -205,7 +205,7 @@ func (r *Running) send(ctx context.Context, to []standing, o order, obeyed func(
 func (r *Running) release(ctx context.Context, held []standing) error {
 	for _, members := range []bool{false, true} {
 		some := slices.DeleteFunc(slices.Clone(held), func(c standing) bool { return slices.Contains(r.members, c.peer) != members })
-		if err := r.send(ctx, some, order{Do: orderRelease}, func(c standing) bool { return c.Hold == nil }); err != nil {
+		if err := r.send(ctx, some, instruction{Do: instructionRelease}, func(c standing) bool { return c.Hold == nil }); err != nil {
 			return err
 		}
 	}
@@ -264,7 +264,7 @@ func (r *Running) restore(ctx context.Context, info backup.Info, steps RestoreSt
 	if err := steps.Confirm(question); err != nil {
 		return err
 	}
-	o := order{Restore: ashlar.NewID(), Peers: peers, Disks: found.disksInUse(), Undo: undo}
+	o := instruction{Restore: ashlar.NewID(), Peers: peers, Disks: found.disksInUse(), Undo: undo}
 	if undo {
 		defer r.renewPause(ctx, peers)()
 		if err := r.backUpPaused(ctx, all, o); err != nil {
@@ -273,13 +273,13 @@ func (r *Running) restore(ctx context.Context, info backup.Info, steps RestoreSt
 	}
 
 	r.say("Stopping the services of %s.", ui.Count(len(all), "container"))
-	o.Do = orderHold
+	o.Do = instructionHold
 	holds := func(c standing) bool { return c.Hold != nil && c.Hold.Restore == o.Restore && !c.Hold.Paused }
 	if err := r.stop(ctx, all, o, holds); err != nil {
 		return err
 	}
 	r.say("Starting an empty placement quorum.")
-	if err := r.send(ctx, all, order{Do: orderEmpty}, func(c standing) bool { return holds(c) && c.Hold.Emptied }); err != nil {
+	if err := r.send(ctx, all, instruction{Do: instructionEmpty}, func(c standing) bool { return holds(c) && c.Hold.Emptied }); err != nil {
 		return err
 	}
 	return steps.Restore(ctx, func() error {
@@ -289,7 +289,7 @@ func (r *Running) restore(ctx context.Context, info backup.Info, steps RestoreSt
 }
 
 // stop sends a pause or a hold, in the reverse order of release.
-func (r *Running) stop(ctx context.Context, all []standing, o order, obeyed func(standing) bool) error {
+func (r *Running) stop(ctx context.Context, all []standing, o instruction, obeyed func(standing) bool) error {
 	for _, some := range [][]standing{all[:len(r.members)], all[len(r.members):]} {
 		if err := r.send(ctx, some, o, obeyed); err != nil {
 			return fmt.Errorf("%w. `ashlar container recover` cancels the restore", err)
@@ -300,9 +300,9 @@ func (r *Running) stop(ctx context.Context, all []standing, o order, obeyed func
 
 // backUpPaused writes the backup that undoes a restore. The gateways stop first, because neither the
 // journal nor a recovery returns a write that it lacks.
-func (r *Running) backUpPaused(ctx context.Context, all []standing, o order) error {
+func (r *Running) backUpPaused(ctx context.Context, all []standing, o instruction) error {
 	r.say("Stopping S3, and backing up the present state.")
-	o.Do = orderPause
+	o.Do = instructionPause
 	if err := r.stop(ctx, all, o, func(c standing) bool { return c.Hold != nil && c.Hold.Restore == o.Restore }); err != nil {
 		return err
 	}
@@ -377,7 +377,7 @@ func (r *Running) continueQuorum(ctx context.Context, all []standing, acceptLoss
 		r.say("Loss: %s.", loss)
 	}
 	r.say("The placement quorum continues from %s, and the other two members are rebuilt.", hostName(from.peer))
-	return r.send(ctx, []standing{*from}, order{Do: orderContinue}, func(c standing) bool { return c.Member })
+	return r.send(ctx, []standing{*from}, instruction{Do: instructionContinue}, func(c standing) bool { return c.Member })
 }
 
 // survivor returns the member that must continue alone, or nil if there are enough for a quorum.

@@ -21,13 +21,13 @@ import (
 	"ashlar/placement/topology"
 )
 
-var orderSeeds = flag.Uint64("order-seeds", 25, "seeds for each kind of interruption of the containers' orders")
+var instructionSeeds = flag.Uint64("order-seeds", 25, "seeds for each kind of interruption of the containers' orders")
 
 const never = -1
 
 // forSeeds gives each seed a cluster of three or four containers.
 func forSeeds(t *testing.T, f func(*testing.T, *model, *rand.Rand)) {
-	seeds := *orderSeeds
+	seeds := *instructionSeeds
 	if testing.Short() {
 		seeds = min(seeds, 3)
 	}
@@ -95,14 +95,14 @@ func TestOrdersOfARestoreKilledInThePause(t *testing.T) {
 
 func TestPausedContainerWatchesItsLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &container{orders: make(chan order, 1), run: run{out: io.Discard}}
+		c := &container{instructions: make(chan instruction, 1), run: run{out: io.Discard}}
 		c.record = &record{Container: &containerState{Hold: &hold{Paused: true}}}
 		began := time.Now()
 		c.lastAsked.Store(&began)
 		ctx, cancel := context.WithTimeout(t.Context(), 2*pauseLease)
 		defer cancel()
 		go func() { _ = c.awaitRelease(ctx) }() // ends with ctx
-		if o := <-c.orders; o.Do != orderRelease || time.Since(began) < pauseLease {
+		if o := <-c.instructions; o.Do != instructionRelease || time.Since(began) < pauseLease {
 			t.Errorf("the order %q after %v", o.Do, time.Since(began))
 		}
 	})
@@ -114,7 +114,7 @@ func TestOrdersAfterASlowBackup(t *testing.T) {
 		c, cutOff, peer := w.command(never), r.IntN(2) == 0, w.nodes[r.IntN(len(w.nodes))].peer
 		var unreachable atomic.Bool
 		call := c.call
-		c.call = func(ctx context.Context, to, path string, o *order, result *standing) error {
+		c.call = func(ctx context.Context, to, path string, o *instruction, result *standing) error {
 			if to == peer && unreachable.Load() {
 				return errModelOffline
 			}
@@ -219,7 +219,7 @@ func TestOrdersAfterLostVolumes(t *testing.T) {
 func TestLateOrderDoesNotSplitTheQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newModel(t, 1, "a", "b", "c")
-		w.locked(func() { w.obey(w.nodes[0], w.nodes[0].c, order{Do: orderContinue}) })
+		w.locked(func() { w.obey(w.nodes[0], w.nodes[0].c, instruction{Do: instructionContinue}) })
 		w.checkServes()
 	})
 }

@@ -95,7 +95,7 @@ func (r *run) checkState(remedy string) error {
 }
 
 // checkSameAnswers rejects flags that a repeated run would have to ignore.
-func (r *run) checkSameAnswers() error {
+func (r *run) checkSameOptions() error {
 	o, rec := r.opt, r.record
 	if o.Join != "" {
 		t, err := parseToken(o.Join)

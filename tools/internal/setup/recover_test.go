@@ -124,7 +124,7 @@ func TestRecoverOneServer(t *testing.T) {
 	check(t, blockdev.Create(s.files[2], 64*ashlar.MiB, true))
 	s.rejects(t, Options{}, "ashlar setup --recover --keyring FILE")
 	_, err := s.run(t, Options{Recover: true, Keyring: wrongKeyring(t)})
-	if refusal := recovery.Refusal(""); !errors.As(err, &refusal) || !isEmpty(s.ConfigDir) || !isEmpty(s.StateDir) {
+	if rejection := recovery.Refusal(""); !errors.As(err, &rejection) || !isEmpty(s.ConfigDir) || !isEmpty(s.StateDir) {
 		t.Fatalf("a wrong keyring: %v", err)
 	}
 	recovering := Options{Recover: true, Keyring: filepath.Join(saved, keyringFile)}
@@ -292,9 +292,9 @@ func TestStartOverAndHTTPSLater(t *testing.T) {
 	var readable []string
 	s.CheckVisible = func(string) error { return nil }
 	s.LetGatewayRead = func(path string) error { readable = append(readable, path); return nil }
-	authority, err := pki.NewAuthority("web", time.Now())
+	ca, err := pki.NewAuthority("web", time.Now())
 	check(t, err)
-	files, err := authority.Issue(wire.RoleGateway, "s3", time.Now(), pki.Life)
+	files, err := ca.Issue(wire.RoleGateway, "s3", time.Now(), pki.Life)
 	dir := t.TempDir()
 	check(t, errors.Join(err, files.Save(dir, false)))
 	busy := httptest.NewServer(nil)

@@ -161,7 +161,7 @@ func (r *run) decide(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := r.checkSameAnswers(); err != nil {
+	if err := r.checkSameOptions(); err != nil {
 		return err
 	}
 	return r.agreeToMove()

@@ -94,7 +94,7 @@ func (r *run) invite(p plan, gateway s3gw.Config, servers int) (string, error) {
 	keys.RootSecret, errs[0] = textfile.Secret(gateway.RootSecretFile)
 	keys.Keyring, errs[1] = textfile.Read(gateway.KeyringFile)
 	dir, now := r.tlsDir(placementService), time.Now()
-	authority, err := pki.OpenAuthority(dir)
+	ca, err := pki.OpenAuthority(dir)
 	if err := errors.Join(err, errs[0], errs[1]); err != nil {
 		return "", err
 	}
@@ -103,7 +103,7 @@ func (r *run) invite(p plan, gateway s3gw.Config, servers int) (string, error) {
 		return "", err
 	}
 	p.GatewayKeys, p.Keys = r.addedGatewayKeys(), ring.Keys()
-	t := token{pki.NewToken(authority.Certificate(), ""), r.self().RPC}
+	t := token{pki.NewToken(ca.Certificate(), ""), r.self().RPC}
 	invitation := pki.Invitation{Until: now.Add(tokenLife), Servers: servers, Members: p.Members}
 	plain, err := json.Marshal(keys)
 	invitation.Plan, errs[0] = json.Marshal(p)
