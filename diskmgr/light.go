@@ -10,7 +10,7 @@ import (
 	"ashlar/diskmgr/probe"
 )
 
-// Light is the locate LED of a slot in an enclosure. It works after the drive was pulled.
+// Light is the locate LED of a drive bay in an enclosure. It works after the drive was pulled.
 type Light struct{ file string }
 
 // LightOf finds the light of a drive in the sysfs below root. It goes by the serial number
@@ -53,7 +53,7 @@ func (l Light) Set(on bool) error {
 	if err := os.WriteFile(l.file, []byte(want), 0o644); err != nil {
 		return err
 	}
-	// The kernel reports success whatever the enclosure answers; a read asks the enclosure.
+	// The kernel reports success whatever the enclosure responds; a read asks the enclosure.
 	got, err := os.ReadFile(l.file)
 	if err == nil && strings.TrimSpace(string(got)) != want {
 		err = errors.New("the enclosure ignored the request")

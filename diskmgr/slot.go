@@ -7,8 +7,7 @@ import (
 	"ashlar/diskmgr/probe"
 )
 
-// SlotOf returns the slot of the enclosure that a device is in, empty if the enclosure
-// does not say.
+// SlotOf returns the drive bay that a device is in, or "" if the enclosure does not report it.
 func SlotOf(path string) string {
 	real, err := filepath.EvalSymlinks(path)
 	if err != nil {

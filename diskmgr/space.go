@@ -49,7 +49,7 @@ type Space struct {
 	reserve      *os.File
 	reserved     int64
 	segmentBytes int64
-	kept         int64 // of the reserve, for the next opening; 0 during this one
+	kept         int64 // the part of the reserve that is kept for the next opening; 0 during this one
 	failed       time.Time
 }
 

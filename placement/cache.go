@@ -9,8 +9,8 @@ import (
 	"ashlar/placement/wire"
 )
 
-// Maps before the newest are kept so that a watcher that has one of them is sent what
-// changed since, but no more than these.
+// Earlier maps are kept up to these limits, so that a watcher that has one of them is sent only what
+// has changed since.
 const (
 	pastMax      = 64
 	pastBytesMax = 32 << 20
@@ -22,8 +22,8 @@ type cache struct {
 	m        *topology.Map
 	now      edition
 	past     []edition                  // the latest last
-	made     map[uint64]*wire.MapChange // from the edition with that sum to now
-	whole    func() *wire.Map           // now, for those who take no changes
+	made     map[uint64]*wire.MapChange // the change from the edition with that checksum to now
+	whole    func() *wire.Map           // the full map, for watchers that do not understand changes
 	changed  chan struct{}              // closed when m changes
 	identity *wire.Identity             // enforces the revocations of each map; set before the first
 }
@@ -71,8 +71,9 @@ func (c *cache) get() (*topology.Map, <-chan struct{}) {
 	return c.m, c.changed
 }
 
-// since returns the newest map, and what makes it out of the one with the sum, or all of it
-// if that one is not known. It is made once for all watchers.
+// since returns the newest map, and the change that leads to it from the map with that checksum. If
+// that map is not kept, the change contains the full map. Each change is computed once for all
+// watchers.
 func (c *cache) since(sum uint64) (change *wire.MapChange, now edition) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -102,7 +103,7 @@ func (c *cache) all() *wire.Map {
 	return whole()
 }
 
-// held is closed when there is a map.
+// held returns a channel that is closed once there is a map.
 func (c *cache) held() <-chan struct{} {
 	m, changed := c.get()
 	if m == nil {

@@ -11,24 +11,24 @@ import (
 	"ashlar/placement/wire"
 )
 
-// A large map is not written again for every change. keyMap keeps one, and keyChange says
-// what makes the newest of it, until the changes that were written amount to a whole map:
-// then keyMap gets the newest, and keyChange goes.
+// A large map is not written again for every change. keyMap holds a base map, and keyChange the
+// difference between that and the newest map. Once the changes that were written add up to the
+// size of a full map, keyMap gets the newest map and keyChange is deleted.
 //
-// Members of the first release know keyMap only. One of them must not lead on a map that is
-// not the newest, so keyScheduler begins with changesPrefix for as long as there is a
-// keyChange: they cannot read that claim and make none. Changes are written while all
-// members are known to understand them; when an older one is back, or a new leader does not
-// know yet, the whole map is written. So it is when nothing changed for a while.
+// Members of the first release know only keyMap, and must not lead on an outdated map. So the
+// value of keyScheduler begins with changesPrefix for as long as there is a keyChange: they cannot
+// parse that claim, and make none of their own. Changes are written only while all members are
+// known to understand them. The full map is written when an older member is back, when a new
+// leader does not know the members' releases yet, and when nothing has changed for a while.
 const (
 	changesPrefix = "changes "
-	// wholeBytesMax is the size up to which maps are written whole.
+	// wholeBytesMax is the size up to which maps are always written in full.
 	wholeBytesMax = 256 << 10
 	quiet         = 10 * time.Minute
 )
 
-// newest returns the newest map as of one of the keys, which are read in their order. The
-// value of keyMap is kept in whole.
+// newest returns the newest map after reading kv. The caller passes the keys in their order, and whole
+// keeps the value of keyMap between the calls.
 func newest(kv *mvccpb.KeyValue, whole *[]byte) ([]byte, error) {
 	if string(kv.Key) == keyMap {
 		*whole = kv.Value

@@ -44,9 +44,9 @@ func claimOf(t *testing.T, m *Member, term uint64) (*claim, *topology.Map) {
 	return c, have
 }
 
-// TestOneSeatWritesLittle changes one seat after the other at the planned size, counts what
-// the store is given, and reads it back as every kind of member would.
-func TestOneSeatWritesLittle(t *testing.T) {
+// TestOnePositionWritesLittle changes one position after the other at the planned size, counts the
+// bytes that the store is given, and reads them back as every kind of member would.
+func TestOnePositionWritesLittle(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes over a second")
 	}
@@ -84,7 +84,7 @@ func TestOneSeatWritesLittle(t *testing.T) {
 		time.Sleep(10 * time.Millisecond)
 	}
 
-	// A member of the first release cannot claim it: it would lead on the map of before.
+	// A member of the first release cannot claim it: it would lead on the previous map.
 	text, err := m.cli.Get(ctx, keyScheduler)
 	if err != nil {
 		t.Fatal(err)
@@ -94,7 +94,7 @@ func TestOneSeatWritesLittle(t *testing.T) {
 		t.Errorf("the first release reads the claim %q as term %d", text.Kvs[0].Value, other)
 	}
 
-	// The next scheduler has everything, and writes the whole map for older members.
+	// The next scheduler has everything, and writes the full map for older members.
 	c, have := claimOf(t, m, term+2)
 	if have.Epoch != next.Epoch || len(have.Groups[1600].Fills) != 1 {
 		t.Fatalf("the next scheduler begins at epoch %d, not %d", have.Epoch, next.Epoch)
@@ -114,7 +114,7 @@ func TestOneSeatWritesLittle(t *testing.T) {
 	}
 }
 
-// TestChangesAddUp: the map is written whole again when its changes amount to one.
+// TestChangesAddUp: the map is written in full again when its changes amount to one.
 func TestChangesAddUp(t *testing.T) {
 	t.Parallel()
 	cfg := alone(t)

@@ -13,7 +13,8 @@ import (
 	"ashlar/placement/wire"
 )
 
-// groupsFit rejects a map whose groups would be too large to keep if there were so many times as many.
+// groupsFit rejects a map that would be too large to store if its number of placement groups were
+// multiplied by the factor.
 func groupsFit(m *topology.Map, times int) error {
 	bytes := 0
 	for t := range m.TableCount() {

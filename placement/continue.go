@@ -61,7 +61,7 @@ func ContinueAlone(ctx context.Context, cfg Config) (_ *topology.Map, err error)
 	return m.Map(), nil
 }
 
-// giveBack hands the files that root created in dir to the user of the service.
+// giveBack hands the files that root has created in dir to the service's user.
 func giveBack(owner fs.FileInfo, dir string) error {
 	st, ok := owner.Sys().(*syscall.Stat_t)
 	if !ok || dir == "" || os.Geteuid() != 0 || st.Uid == 0 {

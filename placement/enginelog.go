@@ -17,15 +17,14 @@ import (
 	"ashlar"
 )
 
-// engineEnd is what happens when the engine gives up by itself. It does so by
-// panics and by ending the process; most of the time because its directory is
-// damaged, or an older copy of itself.
+// engineEnd handles the fatal errors of the engine (the embedded etcd), which would panic or end the
+// process. The usual cause is a directory that is damaged, or restored from an older copy.
 type engineEnd struct {
 	log *slog.Logger
 	cfg *Config
 }
 
-// errEngineEnd carries the engine's last words up the stack of its start.
+// errEngineEnd carries the engine's fatal message up the stack of the goroutine that starts it.
 type errEngineEnd struct{ words string }
 
 // OnWrite implements zapcore.CheckWriteHook. It does not return.
@@ -50,8 +49,8 @@ func (e *engineEnd) OnWrite(entry *zapcore.CheckedEntry, fields []zapcore.Field)
 	os.Exit(1)
 }
 
-// inStart reports whether the caller is the goroutine that starts the engine. Others of the
-// engine run before that has returned, and nobody could recover their panics.
+// inStart reports whether the caller is the goroutine that starts the engine. The engine's other
+// goroutines already run during the start, and nobody could recover their panics.
 func inStart() bool {
 	var stack [256]uintptr
 	frames := runtime.CallersFrames(stack[:runtime.Callers(1, stack[:])])
@@ -63,7 +62,7 @@ func inStart() bool {
 	}
 }
 
-// begun ends the start: it turns the engine's last words into an error.
+// begun ends the start, and turns the engine's fatal message into an error.
 func (e *engineEnd) begun(err *error) {
 	switch r := recover().(type) {
 	case nil:
@@ -74,7 +73,7 @@ func (e *engineEnd) begun(err *error) {
 	}
 }
 
-// failedStart begins the only kind of defect that does not show that there are other members.
+// failedStart is the prefix of the only kind of defect that does not prove that there are other members.
 const failedStart = "the engine cannot start: "
 
 // defective records that the next start must rebuild the member, if there are others.
@@ -104,15 +103,14 @@ func damaged(cfg *Config, words string) error {
 	return ashlar.E("placement: run", cfg.Name, ashlar.Corrupt, fmt.Errorf("%s: %s is damaged or an older copy of itself. If the other members run, rename it, run `ashlar member replace %s` and start the member again. %s", words, engineDir(cfg), cfg.Name, ifOnlyMember))
 }
 
-// removed is what the others tell a member that the quorum does not have any more.
+// removed is the engine's message when the other members say that this one is no longer in the quorum.
 const removed = "the member has been permanently removed from the cluster"
 
-// atBirth is what every new member says until its first snapshot.
+// atBirth is a harmless message that the engine of every new member logs until its first snapshot.
 const atBirth = "failed to update storage version"
 
-// zapToSlog passes the engine's messages on, one level lower than it thinks:
-// its warnings are of the kind "a peer is slow" and resolve themselves. What it
-// complains of while it is being stopped is of no interest.
+// zapToSlog passes the engine's messages on, one level lower: its warnings are of the kind "a peer is
+// slow" and resolve themselves. Its complaints while it is being stopped are of no interest.
 type zapToSlog struct {
 	ctx     context.Context // the member's life
 	log     *slog.Logger

@@ -100,8 +100,8 @@ func TestFullStoreOpens(t *testing.T) {
 	}
 }
 
-// TestUpgradedMemberIsProtected: members of the first release published nothing
-// that says that they took part. Once upgraded they did.
+// TestUpgradedMemberIsProtected: members of the first release published no record that they took part
+// in the quorum. They do once they are upgraded.
 func TestUpgradedMemberIsProtected(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes some seconds")

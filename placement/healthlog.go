@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	// healthEvery is how often the leader looks for health codes that are new or gone. Only
-	// what two looks in a row agree on is told: much is over within seconds.
+	// healthEvery is how often the leader looks for health codes that have begun or ended. It logs
+	// only what two checks in a row agree on, because much is over within seconds.
 	healthEvery = 5 * time.Second
-	// healthShare is the part of the time that the leader spends on it at most.
+	// healthShare bounds the part of its time that the leader spends on these checks.
 	healthShare = 20
 	// healthEnded is the event of a code that is not raised any more.
 	healthEnded = "HEALTH_ENDED"
@@ -26,19 +26,20 @@ const (
 // subject is what a health code is raised for.
 type subject struct{ code, name string }
 
-// raised remembers which health codes the log has told.
+// raised remembers which health codes were logged.
 type raised struct {
 	told map[subject]health.Severity
-	// before is what the last look saw.
+	// before is what the last check saw.
 	before map[subject]bool
 }
 
-// look compares the codes of now with what was told. A code that became graver begins anew.
+// look compares the current health codes with those that were logged. A code that has become more
+// severe counts as new.
 func (r *raised) look(codes []health.Code) (begun []health.Code, ended []subject) {
 	now := map[subject]bool{}
 	for _, c := range codes {
 		s := subject{c.Code, c.Subject}
-		if now[s] || c.Code == health.DiskFailed { // told when it happens, with more
+		if now[s] || c.Code == health.DiskFailed { // logged when it happens, with more details
 			continue
 		}
 		now[s] = true
@@ -73,7 +74,7 @@ func (s *scheduler) tellHealth(ctx context.Context) {
 		j, err := s.judge()
 		took = time.Since(begin)
 		if err != nil {
-			continue // whoever asks for the status is told
+			continue // a caller of Status gets the error
 		}
 		begun, ended := r.look(j.status.Codes)
 		for _, c := range begun {
@@ -88,7 +89,7 @@ func (s *scheduler) tellHealth(ctx context.Context) {
 	}
 }
 
-// fieldsOf says by their kind what a code is about.
+// fieldsOf returns the log fields that name the subject of a health code.
 func fieldsOf(m *topology.Map, s subject) []any {
 	fields := []any{"code", s.code}
 	if s.name == "" {

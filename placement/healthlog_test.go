@@ -30,7 +30,7 @@ func TestCodesAreToldOnce(t *testing.T) {
 		{[]health.Code{grave}, "[HOST_OUT] [HOST_DOWN]"},
 		{[]health.Code{note}, "[] []"},
 		{nil, "[] []"},
-		{[]health.Code{note}, "[] []"}, // it was away for one look only
+		{[]health.Code{note}, "[] []"}, // it was missing in one check only
 		{nil, "[] []"},
 		{[]health.Code{{Code: health.DiskFailed, Subject: "b1/d01"}}, "[] [HOST_OUT]"},
 		{[]health.Code{{Code: health.DiskFailed, Subject: "b1/d01"}}, "[] []"},

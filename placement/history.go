@@ -17,12 +17,13 @@ import (
 	"ashlar/placement/wire"
 )
 
-// The leader keeps a little of the past beside the map: the last events, and how full the
-// cluster was. It is one key, which members of the first release neither read nor touch; what
-// happens while one of them leads is missing.
+// The leader keeps a short history beside the map: the latest events, and how full the cluster was.
+// It is one key, which members of the first release neither read nor change. What happens while one
+// of them leads is missing.
 //
-// Nothing depends on it. It is written some seconds late, and a leader that dies takes these
-// with it; health codes are told of by the next one, who knows which the quorum was told.
+// Nothing depends on the history. It is written a few seconds late, so a leader that dies loses its
+// last events. The next leader adds the health codes among those, because the history says which
+// ones were already recorded.
 const keyHistory = "ashlar-history" // a health.History as JSON
 
 // past is the history as the leader has it.
@@ -33,7 +34,7 @@ type past struct {
 	changed bool
 }
 
-// open goes on with what the last leader kept.
+// open continues with the history that the last leader stored.
 func (p *past) open(h health.History) {
 	p.History, p.codes = h, raised{told: map[subject]health.Severity{}, before: map[subject]bool{}}
 	for _, e := range h.Raised {
@@ -66,7 +67,7 @@ func (p *past) look(now time.Time, st *health.Status) {
 		if took := now.Sub(p.forget(s)); took > 0 {
 			e.Text += fmt.Sprintf(" after %v", took.Round(time.Second))
 		}
-		// A host that is down, and then given up, is not back.
+		// A host that was down and is now marked out has not come back.
 		if i := slices.IndexFunc(begun, func(c health.Code) bool { return s.name != "" && c.Subject == s.name }); i >= 0 {
 			e.Text += ": " + begun[i].Code + " takes its place"
 		}
@@ -103,13 +104,12 @@ func (p *past) news() []byte {
 	p.changed = false
 	b, err := json.Marshal(p.History)
 	if err != nil {
-		return nil // it has nothing that JSON has not
+		return nil // it has only types that JSON can encode
 	}
 	return b
 }
 
-// keepHistory writes what is new. What cannot be written is tried again with the next look at
-// the health codes.
+// keepHistory writes what is new. A failed write is repeated with the next check of the health codes.
 func (s *scheduler) keepHistory(ctx context.Context) {
 	b := s.past.news()
 	if b == nil {
@@ -139,8 +139,8 @@ func (c *claim) history(ctx context.Context) (h health.History, err error) {
 	return h, nil
 }
 
-// putHistory stores the history of the scheduler of a term, if none came after it. It does not
-// need the claim, so that maps and orders do not wait for it.
+// putHistory stores the history of the scheduler of a term, unless a later one has taken over. It does
+// not need the claim, so that maps and commands do not wait for it.
 func putHistory(ctx context.Context, cli *clientv3.Client, term uint64, value []byte) error {
 	const op = "placement: write history"
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
@@ -170,8 +170,7 @@ func putHistory(ctx context.Context, cli *clientv3.Client, term uint64, value []
 	return nil
 }
 
-// History answers from the store, which every member has: without a leader from what this
-// member knows.
+// History responds from the store, which every member has. Without a leader it returns this member's copy.
 func (s *service) History(ctx context.Context, _ *wire.HistoryRequest) (*wire.HistoryReply, error) {
 	const op = "placement: history"
 	if s.m.engine() == nil {
@@ -194,7 +193,7 @@ func (s *service) History(ctx context.Context, _ *wire.HistoryRequest) (*wire.Hi
 	return reply, nil
 }
 
-// eventOf puts what the log has in fields into a sentence.
+// eventOf turns the fields of a log record into a sentence.
 func eventOf(e state.Event, now time.Time) health.Event {
 	out := health.Event{At: now, Code: e.Code, Severity: health.Notice}
 	if e.Bad {

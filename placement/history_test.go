@@ -26,9 +26,8 @@ func told(h health.History) (all []string) {
 	return all
 }
 
-// TestNextLeaderGoesOn: it does not tell again what is raised, and tells what ended while
-// nobody led.
-func TestNextLeaderGoesOn(t *testing.T) {
+// TestNextLeaderContinues: it does not record again what is raised, and records what ended while nobody led.
+func TestNextLeaderContinues(t *testing.T) {
 	down, slow, skew := health.Code{Code: health.HostDown, Subject: "b1"}, health.Code{Code: health.HostSlow, Subject: "b2"}, health.Code{Code: health.ClockSkew, Subject: "b3"}
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	look := func(p *past, codes ...health.Code) {
@@ -67,8 +66,8 @@ func TestNextLeaderGoesOn(t *testing.T) {
 	}
 }
 
-// TestHistoryOutlivesMembers asks a quorum of one before and after a restart. Orders that
-// change nothing are no events.
+// TestHistoryOutlivesMembers asks a quorum of one before and after a restart. Commands that change
+// nothing are no events.
 func TestHistoryOutlivesMembers(t *testing.T) {
 	t.Parallel()
 	cfg := alone(t)

@@ -71,7 +71,7 @@ func (m *Member) nameInUse(ctx context.Context, invitation *pki.Invitation, name
 
 // certifyServer signs a request for each role. Only a member receives the CA's key.
 func (m *Member) certifyServer(name string, requests map[string][]byte, member bool) (map[string]*wire.CertificateReply, error) {
-	ca, err := m.ca()
+	ca, err := m.openCA()
 	if err != nil {
 		return nil, err
 	}

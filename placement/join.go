@@ -17,16 +17,15 @@ import (
 	"ashlar/placement/wire"
 )
 
-// A member whose directory is empty must not simply start. If it took part
-// before, it has forgotten what it acknowledged and for whom it voted: together
-// with a member that was behind it would make the quorum forget maps, and ids
-// would be given out again. So it asks the others first:
+// A member whose directory is empty must not simply start. If it took part before, it has forgotten
+// what it acknowledged and for whom it voted. Together with a member that is behind, it would make
+// the quorum forget maps, and ids would be given out again. So it asks the others first:
 //
-//	all others are blank too         a new quorum: it starts
-//	a majority is, the rest silent   the same, after birthPause
-//	they have a map and know it      refused: `ashlar member replace`
-//	they have a map, it is new       it joins: receives everything, then votes
-//	anything else                    it waits, and says for what
+//	all others are blank too              a new quorum: it starts
+//	a majority is blank, the rest silent  the same, after birthPause
+//	they have a map and know this member  rejected: `ashlar member replace`
+//	they have a map, this member is new   it joins: receives everything, then votes
+//	anything else                         it waits, and logs for what
 const (
 	askEvery   = 100 * time.Millisecond
 	askTimeout = 500 * time.Millisecond
@@ -34,14 +33,13 @@ const (
 	birthPause = 4 * time.Second
 	// waitLogEvery is how often a member says what it waits for.
 	waitLogEvery = 10 * time.Second
-	// refusedWithin bounds how long a start waits for a refusal.
+	// rejectedWithin bounds how long a start waits for a rejection.
 	rejectedWithin = 3 * time.Second
 	// enterTimeout bounds the change of the quorum by which a member joins.
 	enterTimeout = 5 * time.Second
 )
 
-// orRefused returns the member, unless the others refuse it: that is known soon if
-// there is a quorum.
+// orRefused returns the member, unless the others reject it. If there is a quorum, that is known soon.
 func (m *Member) orRefused(ctx context.Context) (*Member, error) {
 	timer := time.NewTimer(rejectedWithin)
 	defer timer.Stop()
@@ -67,13 +65,13 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// standing is what another member last said to one without state.
+// standing is another member's last response to a member without state.
 type standing struct {
 	name  string
 	blank bool
 	may   bool   // there is a quorum, which may be joined
-	wait  string // what keeps it from saying
-	err   error  // a refusal
+	wait  string // why it cannot decide yet
+	err   error  // a rejection
 	// established: it has the map of a cluster with hosts.
 	established bool
 }
@@ -134,7 +132,7 @@ func (m *Member) admission() ([]*wire.QuorumMember, error) {
 		if len(others) == len(m.cfg.Peers)-1 && !anyState(others) {
 			seemsNew()
 		}
-		// One that has not answered may be a member that continues alone, and is still starting.
+		// One that has not responded may be a member that continues alone, and is still starting.
 		waited := len(responded) == len(m.cfg.Peers)-1 || time.Since(began) >= birthPause
 		isNew := neverWas(len(m.cfg.Peers), len(blank)) || !anyState(others) && len(blank) >= len(m.cfg.Peers)/2
 		if waited && isNew && !established {
@@ -147,9 +145,9 @@ func (m *Member) admission() ([]*wire.QuorumMember, error) {
 	}
 }
 
-// neverWas reports whether there was no quorum yet when this member started, if so
-// many others were blank since: a majority would have had state, and of them only
-// this one may have lost it. They may have begun meanwhile.
+// neverWas reports whether no quorum existed when this member started, given how many others were
+// blank since. A majority would have had state, and among those only this member may have lost it. The
+// others may have formed a quorum meanwhile.
 func neverWas(members, blank int) bool { return blank > members-(members/2+1) }
 
 func anyState(others map[string]standing) bool {
@@ -176,7 +174,7 @@ func describe(others map[string]standing) string {
 	return strings.Join(parts, "; ")
 }
 
-// ask tells what a member says, again and again until ctx ends.
+// ask keeps asking a member, and passes on each response, until ctx ends.
 func (m *Member) ask(ctx context.Context, name string, heard chan<- standing) {
 	for first := true; ctx.Err() == nil; first = false {
 		select {
@@ -226,7 +224,7 @@ func firstRelease(ctx context.Context, s standing, rpc wire.PlacementClient) sta
 	return s
 }
 
-// join makes this member one that does not vote yet.
+// join adds this member to the quorum as a learner, which does not vote yet.
 func (m *Member) join(ctx context.Context, by string) ([]*wire.QuorumMember, error) {
 	ctx, cancel := context.WithTimeout(ctx, enterTimeout)
 	defer cancel()
@@ -251,7 +249,7 @@ func isRejection(err error) bool {
 	return err != nil && wire.Kind(err) == ashlar.Denied
 }
 
-// message is what a member said, without the words of the transport.
+// message returns a member's error message without gRPC's prefix.
 func message(err error) string { return status.Convert(err).Message() }
 
 func (m *Member) rejectionError(err error) error {

@@ -76,8 +76,8 @@ func (s *service) OkToStop(ctx context.Context, req *wire.OkToStopRequest) (*wir
 	})
 }
 
-// membersOn returns the placement members that share a name or an address with one of the
-// hosts. A loopback address says nothing: a whole cluster may run there.
+// membersOn returns the placement members that share a name or an address with one of the hosts. A
+// loopback address says nothing: an entire cluster may run there.
 func membersOn(m *topology.Map, hosts []string, rpc map[string]string) (members []string) {
 	machine := func(addr string) string {
 		host, _, _ := net.SplitHostPort(addr)
@@ -97,8 +97,8 @@ func membersOn(m *topology.Map, hosts []string, rpc map[string]string) (members 
 	return members
 }
 
-// hostOrder makes a response of the outcome of a command. A rejection is no error of the call,
-// so that it cannot be taken for a missing permission.
+// hostCommandReply turns the outcome of a command into a response. A rejection is no error of the
+// call, so that it cannot be mistaken for a missing permission.
 func hostCommandReply(epoch ashlar.Epoch, err error) (*wire.HostOrderReply, error) {
 	if e := (*ashlar.Error)(nil); errors.As(err, &e) && e.Kind == ashlar.Denied && e.Err != nil {
 		return &wire.HostOrderReply{Rejected: e.Err.Error()}, nil

@@ -15,11 +15,11 @@ import (
 	"ashlar/placement/wire"
 )
 
-// runsTimeout bounds the question whether a member runs.
+// runsTimeout bounds the call that finds out whether a member runs.
 const runsTimeout = time.Second
 
-// Join tells a member without state whether it may take part, and takes it in.
-// Every member can: the change goes through the quorum, whoever leads it.
+// Join tells a member without state whether it may take part, and adds it to the quorum. Every member
+// can do that: the change goes through the quorum, whoever leads it.
 func (s *service) Join(ctx context.Context, req *wire.JoinRequest) (*wire.JoinReply, error) {
 	m, name := s.m, req.GetName()
 	wait := func(format string, args ...any) (*wire.JoinReply, error) {
@@ -58,8 +58,8 @@ func (m *Member) established() bool {
 	return held != nil && len(held.Hosts) > 0
 }
 
-// mayJoin refuses a member that the quorum does not have, and one that took part
-// before: it published its address then.
+// mayJoin rejects a member that the quorum does not have, and one that took part before, which shows
+// in its published address.
 func (m *Member) mayJoin(name string) error {
 	if !m.has(name) {
 		return wire.Refuse(ashlar.Denied, "the quorum has no member %q, it has %s. `ashlar member add` adds one", name, strings.Join(m.names(), ", "))
@@ -79,8 +79,8 @@ func (m *Member) barrier(ctx context.Context) error {
 	return err
 }
 
-// takeIn makes the member one that receives everything and does not vote. Whoever
-// had its name never started, or ran the first release and is gone.
+// takeIn adds the member as a learner, which receives everything and does not vote. An earlier member
+// of that name never started, or ran the first release and is gone.
 func (m *Member) takeIn(ctx context.Context, name, peer string) error {
 	m.changes.Lock()
 	defer m.changes.Unlock()
@@ -143,8 +143,8 @@ func (m *Member) quorumMembers(name, peer string) []*wire.QuorumMember {
 	return all
 }
 
-// takePart lets a member that joined vote as soon as it has caught up, and tells
-// the others where it is if it moved with its directory.
+// takePart promotes this member from a learner to a voter as soon as it has caught up. If it has moved
+// with its directory, it also tells the others its new address.
 func (m *Member) takePart() error {
 	self := m.etcd.Server.Cluster().Member(m.etcd.Server.MemberID())
 	if self == nil || m.Leader() == "" {

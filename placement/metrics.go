@@ -12,7 +12,7 @@ import (
 	"ashlar/systemd/metrics"
 )
 
-// What every member says of itself.
+// The metrics that every member exports about itself.
 var (
 	leadsDesc     = metrics.Gauge("ashlar_placement_leads", "1 on the member that leads the quorum, else 0.", "member")
 	hasLeaderDesc = metrics.Gauge("ashlar_placement_has_leader", "1 while the member follows a leader, or leads, else 0.", "member")
@@ -21,7 +21,7 @@ var (
 	storeMaxDesc  = metrics.Gauge("ashlar_placement_store_max_bytes", "Size at which the store rejects writes.", "member")
 )
 
-// What the leader says of the cluster. It is what `ashlar status` prints.
+// The metrics that the leader exports about the cluster. They are what `ashlar status` prints.
 var (
 	statusDesc     = metrics.Gauge("ashlar_verdict", "1 for the current health status, 0 for the others.", "verdict")
 	healthDesc     = metrics.Gauge("ashlar_health", "1 for each health code that is raised, with the disk, host, zone or member that it is about.", "code", "severity", "subject")
@@ -44,7 +44,7 @@ var (
 	scrubDesc      = metrics.Gauge("ashlar_scrub_oldest_seconds", "Age of the oldest byte that no scrub has verified since it was stored.")
 )
 
-// What the leader says of each storage class.
+// The metrics that the leader exports about each storage class.
 var (
 	classStoredDesc   = metrics.Gauge("ashlar_class_stored_bytes", "User bytes of a storage class by erasure code, as of the last complete data check.", "class", "code")
 	classUsableDesc   = metrics.Gauge("ashlar_class_usable_bytes", "Usable capacity of the disks of a storage class, in user bytes.", "class")
@@ -52,7 +52,7 @@ var (
 	classSurvivesDesc = metrics.Gauge("ashlar_class_survives", "How many more disks, hosts or zones can be lost with a storage class readable; -1 if something is not readable now.", "class", "domain")
 )
 
-// Collector tells what the member knows of itself and, if it leads, of the cluster.
+// Collector exports the member's metrics and, if it leads, those of the cluster.
 func (m *Member) Collector() prometheus.Collector { return collector{m} }
 
 type collector struct{ m *Member }
@@ -84,12 +84,12 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// collect tells of the cluster as it was judged.
+// collect exports the metrics of the cluster's health status.
 func collect(ch chan<- prometheus.Metric, m *topology.Map, f health.Facts, st *health.Status) {
 	for _, v := range []health.Verdict{health.Healthy, health.Repairing, health.IsNearFull, health.Degraded, health.IsFull, health.AtRisk, health.Unavailable} {
 		statusDesc.SendIf(ch, st.Verdict == v, string(v))
 	}
-	raised := map[[3]string]bool{} // a host may have several devices that it refuses
+	raised := map[[3]string]bool{} // a host may have several devices that it rejects
 	for _, c := range st.Codes {
 		if l := [3]string{c.Code, string(c.Severity()), c.Subject}; !raised[l] {
 			raised[l] = true
@@ -146,7 +146,7 @@ func collectClass(ch chan<- prometheus.Metric, c health.ClassStatus) {
 	classSurvivesDesc.Send(ch, float64(c.Reads.Zones), c.Name, "zone")
 }
 
-// redundancy tells what is left of it.
+// redundancy exports how many failures the cluster still tolerates.
 func redundancy(ch chan<- prometheus.Metric, m *topology.Map, st *health.Status) {
 	survivesDesc.Send(ch, float64(st.PiecesSurviveDisks))
 	hostsDesc.Send(ch, float64(st.Reads.Hosts))
@@ -167,7 +167,7 @@ func redundancy(ch chan<- prometheus.Metric, m *topology.Map, st *health.Status)
 	shardsDesc.Send(ch, float64(w.NoMajority), "unavailable")
 }
 
-// serveMetrics answers on cfg.Metrics until the member has ended.
+// serveMetrics listens on cfg.Metrics until the member has ended.
 func (m *Member) serveMetrics() error {
 	if m.cfg.Metrics == "" {
 		return nil

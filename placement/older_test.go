@@ -6,9 +6,9 @@ import (
 	"ashlar/placement/topology"
 )
 
-// TestOlderMemberGetsWholeMaps: members of this version write what changed; when one of the
-// first release is back, which may lead next, the store has a whole map within a moment.
-func TestOlderMemberGetsWholeMaps(t *testing.T) {
+// TestOlderMemberGetsFullMaps: members of this version write what changed; when one of the first
+// release is back, which may lead next, the store has a full map within a moment.
+func TestOlderMemberGetsFullMaps(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for seconds")
 	}

@@ -26,7 +26,7 @@ type peer struct {
 	conn *grpc.ClientConn
 }
 
-// peer returns the calls of another member.
+// peer returns a client of another member.
 func (m *Member) peer(name string) (wire.PlacementClient, error) {
 	conn, err := m.peerConn(name)
 	if err != nil {
@@ -73,8 +73,8 @@ func (p *peers) close() {
 	p.conns = nil
 }
 
-// rpcAddr is where a member takes calls: it publishes that in the quorum, for it
-// may have been replaced by one at another address. The first release did not.
+// rpcAddr is where a member accepts calls. Each member publishes that in the quorum, because it may
+// have been replaced by one at another address. The first release did not.
 func (m *Member) rpcAddr(name string) string {
 	if member := m.member(name); member != nil && len(member.ClientURLs) > 0 {
 		if u, err := url.Parse(member.ClientURLs[0]); err == nil && u.Host != "" {

@@ -53,13 +53,13 @@ func (m *Member) countDays() {
 	}
 }
 
-// Renew certifies the key and the name that the caller has shown.
+// Renew renews the certificate that the caller has presented, for the same key and name.
 func (s *service) Renew(ctx context.Context, _ *wire.RenewRequest) (*wire.CertificateReply, error) {
 	state := wire.Caller(ctx)
 	if state == nil {
 		return nil, wire.Refuse(ashlar.Denied, "a certificate is renewed over TLS only")
 	}
-	ca, err := s.m.ca()
+	ca, err := s.m.openCA()
 	if err != nil {
 		return nil, wire.Status(err)
 	}

@@ -25,7 +25,7 @@ func (q *quorum) lose(i int) {
 	}
 }
 
-// refused demands that the member does not start, and says what helps.
+// wantRejected requires that the member does not start, and names the remedy.
 func (q *quorum) wantRejected(i int, words ...string) {
 	q.t.Helper()
 	m, err := placement.Start(context.Background(), q.configs[i])
@@ -96,9 +96,9 @@ func join(q *quorum, n int) ashlar.HostID {
 	return h.c.HostID()
 }
 
-// TestLostDirectory: a member that lost its directory is refused while the others
-// run; one command lets it begin anew, here at another address. After that the
-// quorum holds without one of those who know everything from before.
+// TestLostDirectory: a member that lost its directory is rejected while the others run. One command
+// lets it start again empty, here at another address. After that the quorum works without one of the
+// two members that have the earlier history.
 func TestLostDirectory(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes some seconds")

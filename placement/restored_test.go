@@ -278,7 +278,11 @@ func TestTornCopy(t *testing.T) {
 				check(t, err)
 				lateStore, err := os.ReadFile(filepath.Join(late[0], store))
 				check(t, err)
-				q.restore(map[bool]map[int]string{false: early, true: late}[c.late])
+				if c.late {
+					q.restore(late)
+				} else {
+					q.restore(early)
+				}
 				check(t, os.WriteFile(filepath.Join(q.configs[0].Dir, store), c.tear(earlyStore, lateStore), 0o600))
 				q.start(0)
 				if members == 1 && !c.opens {
@@ -317,7 +321,7 @@ func runMember(text string) {
 func (q *quorum) rebuildsInAProcess(i int) {
 	q.t.Helper()
 	cfg := q.configs[i]
-	cfg.Log, cfg.New.Small = nil, ashlar.Code{K: 1, M: 2} // a code that is not set has no text
+	cfg.Log, cfg.New.Small = nil, ashlar.Code{K: 1, M: 2} // an erasure code that is not set cannot be encoded
 	text, err := json.Marshal(cfg)
 	check(q.t, err)
 	for range 2 {

@@ -6,8 +6,8 @@ import (
 	"ashlar/placement/wire"
 )
 
-// TestEveryCallHasRoles: a call that the rules do not name would be refused to everybody as
-// soon as a cluster has certificates.
+// TestEveryCallHasRoles: a call that the rules do not name would be rejected for everybody as soon as
+// a cluster has certificates.
 func TestEveryCallHasRoles(t *testing.T) {
 	calls := map[string]bool{}
 	for _, m := range wire.Placement_ServiceDesc.Methods {

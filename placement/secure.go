@@ -14,8 +14,8 @@ import (
 	"ashlar/placement/wire"
 )
 
-// rules say whose certificate opens which call. Members pass calls on to their leader, so
-// they may make all of them.
+// rules list the roles that may make each call. Members forward calls to their leader, so they may
+// make all of them.
 var rules = func() wire.Rules {
 	r := wire.Rules{
 		"Heartbeat": {wire.RoleStorage, wire.RolePlacement},
@@ -49,7 +49,7 @@ func allRules() wire.Rules {
 	return all
 }
 
-// secure returns what makes the gRPC server keep the rules.
+// secure returns the options that make the gRPC server enforce the rules.
 func (m *Member) secure() []grpc.ServerOption {
 	if m.cfg.identity != nil {
 		m.cfg.identity.Renews = true
@@ -64,21 +64,21 @@ func (m *Member) secure() []grpc.ServerOption {
 	return m.cfg.identity.ServerOptions(allRules())
 }
 
-func (m *Member) ca() (*pki.Authority, error) {
+func (m *Member) openCA() (*pki.Authority, error) {
 	if m.cfg.identity == nil {
 		return nil, ashlar.E("placement: certificates", m.cfg.Name, ashlar.Denied, errors.New("this member has no certificates: run `ashlar cert init` and set tls-dir in placement.toml"))
 	}
 	return pki.OpenAuthority(m.cfg.TLSDir)
 }
 
-// Enroll gives nothing to whoever comes second with a token. It needs no quorum: the first
-// members of a cluster get their certificates by it.
+// Enroll exchanges a token for a certificate, once. It needs no quorum, because the first members of a
+// cluster get their certificates this way.
 func (s *service) Enroll(ctx context.Context, req *wire.EnrollRequest) (*wire.CertificateReply, error) {
 	state := wire.Caller(ctx)
 	if state == nil {
 		return nil, wire.Refuse(ashlar.Denied, "a certificate is given over TLS only")
 	}
-	ca, err := s.m.ca()
+	ca, err := s.m.openCA()
 	if err != nil {
 		return nil, wire.Status(err)
 	}
@@ -115,10 +115,10 @@ func (m *Member) certify(ca *pki.Authority, role wire.Role, name string, request
 	return reply, err
 }
 
-// keepCertificate renews the member's own certificate: it has the authority's key.
+// keepCertificate renews the member's own certificate: it has the CA's key.
 func (m *Member) keepCertificate() {
 	m.cfg.identity.Keep(m.ctx, func(context.Context) (*wire.CertificateReply, error) {
-		ca, err := m.ca()
+		ca, err := m.openCA()
 		if err != nil {
 			return nil, err
 		}

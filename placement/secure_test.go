@@ -68,7 +68,7 @@ func (q *quorum) restart(i int) {
 	await(q.t, q.members[i].Ready(), q.members[i].Name()+" is ready")
 }
 
-// refusesClear looks whether a port of the member hangs up on whoever has no certificate.
+// wantUnencryptedRejected requires that a port of the member closes a connection without TLS.
 func wantUnencryptedRejected(t *testing.T, addr string) {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
@@ -94,8 +94,8 @@ func wantUnencryptedRejected(t *testing.T, addr string) {
 	}
 }
 
-// TestMoveOver: a quorum that speaks in the clear gets certificates, one member after the
-// other, and at the end requires them. It has a majority all the time.
+// TestMoveOver: a quorum without TLS gets certificates, one member after the other, and in the end
+// requires them. It has a majority all the time.
 func TestMoveOver(t *testing.T) {
 	if testing.Short() {
 		t.Skip("restarts all members of a quorum twice")
@@ -126,8 +126,8 @@ func TestMoveOver(t *testing.T) {
 	}
 }
 
-// TestAllAtOnce: members that are stopped in the clear and started with TLS required find one
-// another, and take nothing in the clear when they have.
+// TestAllAtOnce: members that ran without TLS and restart with TLS required find one another, and then
+// accept no unencrypted connection.
 func TestAllAtOnce(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for seconds")

@@ -12,8 +12,8 @@ import (
 	"ashlar/systemd/metrics"
 )
 
-// watchers are the services that follow the map through this member and send no heartbeats:
-// gateways, and who is of an older release and does not say what it is.
+// watchers are the services that follow the map through this member and send no heartbeats: gateways,
+// and services of an older release that do not report their role.
 type watchers struct {
 	sync.Mutex
 	all []*wire.Service
@@ -72,7 +72,7 @@ func hostOnly(addr string) string {
 	return addr
 }
 
-// self is what the member says of itself.
+// self is what the member reports about itself.
 func (m *Member) self() health.Service {
 	s := health.Service{Role: string(wire.RolePlacement), Name: m.cfg.Name, Version: metrics.Release(m.cfg.Version), MapFormat: topology.FormatClasses, Level: topology.CurrentLevel()}
 	s.Certificate, s.Authority = m.cfg.identity.Terms()
@@ -80,8 +80,8 @@ func (m *Member) self() health.Service {
 	return s
 }
 
-// services adds the members that answer and the gateways to the hosts. An older service that
-// watches from the address of an older host is taken for that host.
+// services adds the members that respond and the gateways to the hosts. An older service that watches
+// from the address of an older host is taken for that host.
 func (s *scheduler) services(hosts []health.Service, m *topology.Map) []health.Service {
 	older := map[string]bool{}
 	for _, h := range hosts {

@@ -14,20 +14,19 @@ import (
 	"ashlar"
 )
 
-// The store of a member holds one map, and those that were written since the
-// last compaction. Its file never shrinks by itself, and when it reaches
-// its quota the engine refuses every write until somebody compacts,
-// defragments and disarms. Nobody else can: there is no client port.
+// The store of a member holds one map, and those that were written since the last compaction. Its file
+// never shrinks by itself, and when it reaches its quota the engine rejects every write until somebody
+// compacts it, defragments it and disarms the alarm. The member must do that itself, because there is
+// no client port.
 const (
 	tendEvery    = time.Second // how often a member looks
 	spaceTimeout = time.Minute // compaction and defragmentation of a full store
-	// defragmentShare of the quota is the size from which a file that is mostly free
-	// is written anew: large enough that maps of the usual size never get there.
+	// defragmentShare of the quota is the size from which a file that is mostly free is rewritten:
+	// large enough that maps of the usual size never get there.
 	defragmentShare = 16
 )
 
-// tend keeps the member's store small and its part in the quorum right, until it
-// stops.
+// tend keeps the member's store small and its entry in the quorum up to date, until the member stops.
 func (m *Member) tend() {
 	for m.ctx.Err() == nil {
 		if err := m.readOwnRoster(m.ctx); err != nil && m.ctx.Err() == nil {
@@ -43,8 +42,7 @@ func (m *Member) tend() {
 	}
 }
 
-// makeRoom ends what keeps the engine from writing, and rewrites the file if most
-// of it is free.
+// reclaimSpace clears the engine's alarm about a full store, and rewrites the file if most of it is free.
 func (m *Member) reclaimSpace() error {
 	ctx, cancel := context.WithTimeout(m.ctx, spaceTimeout)
 	defer cancel()

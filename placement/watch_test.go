@@ -25,8 +25,8 @@ func newerMap(t *testing.T, w wire.Placement_WatchClient) *wire.WatchReply {
 	}
 }
 
-// TestWatchersGetChanges: one that understands them gets little when little changes, also
-// if it comes back; one of the first release gets whole maps.
+// TestWatchersGetChanges: one that understands them gets little when little changes, also if it comes
+// back; one of the first release gets full maps.
 func TestWatchersGetChanges(t *testing.T) {
 	t.Parallel()
 	m := lead(t, alone(t))

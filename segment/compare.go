@@ -1,21 +1,25 @@
 package segment
 
-// A snapshot can set the index back, or the device. The anchor's run shows that only if the log was
-// opened in between. Within a run, the mark of a segment is its generation, which grows whenever the
-// segment is opened or freed. So Open compares the generations in the index with those on the device.
-// If either is the older one, the index is rebuilt, before anything is written to the device.
+// Detecting a device or an index that was restored from a snapshot.
 //
-// Reading every header would take a hard disk ten minutes. A few segments are enough, because a header
-// keeps a later generation for ever, and the first change that one side lacks is in a known place.
+// A snapshot can set back the index without the device, or the reverse. The anchor counts the
+// openings of the log, so it shows that only if the log was opened between the two states. Within
+// one run, the evidence is each segment's generation, which grows whenever the segment is opened or
+// freed. So Open compares the generations in the index with those in the headers on the device. If
+// either side is older, the index is rebuilt before anything is written to the device.
+//
+// Reading every header would take a hard disk ten minutes. A few segments (the suspects) are enough,
+// because a generation never decreases, and the first change that one side lacks is in a known place.
 //
 // If the index is older, the first header that it lacks is that of
 //   - a segment that was opened: one of the next on the free list; or
 //   - a segment that was freed: it holds no current piece once the open segments are replayed, because
-//     all records until then went to those. Only undo frees another one, the newest.
+//     all records until then went to those. Only undo (undo.go) frees another one, the newest.
 //
 // If the device is older, it lacks records of
 //   - a segment that is still open: type lost reports pieces, and a lost delete causes a rebuild;
-//   - a segment that was sealed since: then also those of the one with the greatest sequence number; or
+//   - a segment that was sealed since: then it also lacks records of the segment with the greatest
+//     sequence number; or
 //   - a segment with copies by compaction, which keep their numbers. Either the index still has the
 //     originals, or their segment was freed, and is now on the free list, open or the newest.
 
@@ -34,13 +38,14 @@ var (
 // and the compactor's, may have taken two without writing to them.
 const nextFree = 2*(WritersMax+1) + 1
 
-// holdings is what the sweep has found in one segment.
+// holdings is what the sweep of the index at Open has found in one segment.
 type holdings struct {
-	pieces bool // current ones
-	copies bool // of records that another segment still has
+	pieces bool // it has current pieces
+	copies bool // it has copies of records that another segment still has
 }
 
-// compare fails if the device and the index differ in segment i by more than a crash explains.
+// compare returns errIndexOlder or errDeviceOlder if the device and the index differ in segment i by
+// more than a crash explains. device is what the segment's headers and footer say.
 func (r *recovery) compare(i int, device verdict) error {
 	s := &r.log.table[i]
 	generation := s.generation.Load()
@@ -61,7 +66,7 @@ func (r *recovery) compare(i int, device verdict) error {
 		older = earlier || device.state != segSealed
 	case segFree:
 		older = device.state == segSealed || device.state == segOpen && earlier
-	case segOpen: // the index learns of an opening first
+	case segOpen: // the index records an opening before the header is written
 		older = earlier && (device.state == segSealed || device.state == segOpen)
 	}
 	if !older {
@@ -78,7 +83,8 @@ func (r *recovery) compare(i int, device verdict) error {
 	return errDeviceOlder
 }
 
-// compareSuspects compares the segments that are not open. Its table is the index's, after the sweep.
+// compareSuspects compares the suspects that recovery has not replayed. It must run after the sweep,
+// while the table of segments still has the index's values.
 func (r *recovery) compareSuspects() error {
 	for _, i := range r.suspects() {
 		if r.replayed[i] {
@@ -95,7 +101,7 @@ func (r *recovery) compareSuspects() error {
 	return nil
 }
 
-// suspects returns, in ascending order, the segments in which a snapshot shows.
+// suspects returns, in ascending order, the segments in which a restored snapshot would show.
 func (r *recovery) suspects() []int {
 	l := r.log
 	var suspects, sealed, freed, unused []int

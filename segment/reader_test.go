@@ -57,7 +57,7 @@ func (d *damagedDisk) next(key uint8, bytes int) *Record {
 	return crashRecord(key, d.version, bytes)
 }
 
-// work appends and deletes; the device may refuse.
+// work appends and deletes; the device may fail.
 func (d *damagedDisk) work() {
 	for range 5 + d.rng.IntN(60) {
 		r := d.next(uint8(d.rng.IntN(readerKeys)), 1+d.rng.IntN(20_000))

@@ -86,7 +86,7 @@ func (w *writer) inReserve(r *request) bool {
 	return free == 0 || free < compactReserve && r.rec != nil && !firstHalf
 }
 
-// reject answers a request for which no segment could be opened, unless the shared writer may have space.
+// reject fails a request for which no segment could be opened, unless the shared writer may have space.
 func (w *writer) reject(r *request, err error) {
 	l := w.log
 	if !l.mayShare(r.rec == nil, r.urgent, r.bytes) || w == l.shared() || !ashlar.Is(err, ashlar.Full) {
@@ -226,7 +226,7 @@ func (c *compactor) sealDead(ctx context.Context) (bool, error) {
 			continue
 		}
 		s := &l.table[i]
-		// In this order: a batch counts as live only when it is no longer under way.
+		// In this order: a batch counts as live only when it is no longer in flight.
 		end, settled := int64(s.end.Load()), w.aloft.Load() == 0
 		if settled && end-l.packed(s) > l.segBytes/4 {
 			return true, c.seal(ctx, w)

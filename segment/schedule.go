@@ -8,8 +8,9 @@ import (
 	"ashlar/segment/internal/sched"
 )
 
-// turns lets the batches of a writer wait for a rotating disk. Callers of all classes share a
-// writer and are served in order, so a batch has the class of the most important one that waits.
+// turns makes the batches of a writer wait for the scheduler of a rotating disk. Callers of all
+// classes share a writer and are served in order, so a batch has the class of the most important one
+// that waits.
 type turns struct {
 	mu      sync.Mutex
 	callers [ashlar.IOScrub + 1]int

@@ -41,7 +41,9 @@ func (c *compactor) undo(ctx context.Context) (bool, error) {
 	var failure error
 	for _, i := range sealed {
 		if i != newest && copies.records.Load() > 0 && ctx.Err() == nil && !isClosed(l.closing) {
-			failure = cmp.Or(failure, c.restore(ctx, i, newest))
+			if err := c.restore(ctx, i, newest); failure == nil {
+				failure = err // the other segments are still tried
+			}
 		}
 	}
 	if n := copies.records.Load(); n > 0 {
@@ -52,7 +54,7 @@ func (c *compactor) undo(ctx context.Context) (bool, error) {
 	return true, c.free(ctx, newest)
 }
 
-// restore makes the intact records of segment i current whose copies in segment newest are.
+// restore points the index back at the intact records of segment i that have a current copy in segment newest.
 func (c *compactor) restore(ctx context.Context, i, newest int) error {
 	l := c.log
 	entries, err := l.entries(ctx, i)
@@ -67,7 +69,9 @@ func (c *compactor) restore(ctx context.Context, i, newest int) error {
 	flush := func() error {
 		reqs, err := c.read(ctx, group)
 		for _, r := range reqs {
-			err = cmp.Or(err, c.reinstate(r.from, newest))
+			if failed := c.reinstate(r.from, newest); err == nil {
+				err = failed // the other records are still reinstated
+			}
 		}
 		group = nil
 		return err
@@ -111,7 +115,14 @@ func (c *compactor) reinstate(original *row, i int) error {
 	b := l.index.db.NewBatch()
 	defer b.Close()
 	var key [oldRowBytes]byte
-	if err = cmp.Or(b.Delete(original.oldRow(key[:]), nil), setOld(b, &cur), set(b, original)); err == nil {
+	err = b.Delete(original.oldRow(key[:]), nil)
+	if err == nil {
+		err = setOld(b, &cur)
+	}
+	if err == nil {
+		err = set(b, original)
+	}
+	if err == nil {
 		err = b.Commit(pebble.NoSync) // free syncs before it changes the device
 	}
 	if err != nil {

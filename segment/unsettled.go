@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// unsettled holds the deletes that returned an error and may still take effect: the device has
-// their tombstone, or had it when the log was fenced. Nobody may count on such a key.
+// unsettled holds the deletes that returned an error and may still take effect: the device has their
+// tombstone, or had it when the log was fenced. Such a key must not be reported as stored.
 type unsettled struct {
 	used atomic.Bool // deletes is not empty
 	mu   sync.Mutex

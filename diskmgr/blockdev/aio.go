@@ -10,16 +10,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// aioDepth is how many reads of one device are under way at once; others go the way of
-// pread.
+// aioDepth is how many reads of one device are in flight at once. Further reads use pread.
 const aioDepth = 128
 
-// aio is the engine whose reads no thread waits for. io_submit(2) begins them, and an
-// eventfd in Go's network poller says that some have ended. Writes and flushes are those of
-// pread.
+// aio is the engine whose reads block no thread. io_submit(2) begins them, and an eventfd in Go's
+// network poller says that some have ended. Writes and flushes use the pread engine.
 //
-// The reaper is a goroutine that waits for the eventfd. It ends when close was called and the
-// device has answered everything.
+// The reaper is a goroutine that waits for the eventfd. It ends when close was called and the device
+// has completed every read.
 type aio struct {
 	pread
 	queue queue
@@ -32,7 +30,7 @@ type aio struct {
 		closing bool
 	}
 	slots  [aioDepth]aioSlot
-	events [aioDepth]aioEvent // the reaper's
+	events [aioDepth]aioEvent // used only by the reaper
 	ended  chan struct{}      // closed by the reaper
 }
 
@@ -77,10 +75,10 @@ func (e *aio) reaper(conn syscall.RawConn) {
 	})
 }
 
-// idleLocked reports whether the engine is closed and nothing is under way.
+// idleLocked reports whether the engine is closed and nothing is in flight.
 func (e *aio) idleLocked() bool { return e.mu.closing && len(e.mu.free) == aioDepth }
 
-// reap answers the callers whose reads have ended.
+// reap wakes the callers whose reads have ended.
 func (e *aio) reap() {
 	for {
 		n, err := e.queue.reap(0, e.events[:])
@@ -88,7 +86,7 @@ func (e *aio) reap() {
 			e.slots[ev.user].done <- ev.result
 		}
 		if err == nil && n < aioDepth {
-			return // what ends from here on is another event
+			return // a read that ends from here on signals the eventfd again
 		}
 	}
 }
@@ -110,8 +108,8 @@ func (e *aio) readAt(p []byte, off int64) (int, error) {
 	return n + rest, err
 }
 
-// once makes one read. A read that the kernel does not begin, for want of room or because
-// the file system cannot, is one of no bytes.
+// once makes one read. It returns no bytes if the kernel does not start the read, because its queue is
+// full or the file system does not support that.
 func (e *aio) once(s *aioSlot, i uint8, p []byte, off int64) (int, error) {
 	s.p = p
 	s.control = aioControl{user: uint64(i), op: aioRead, addr: uint64(uintptr(unsafe.Pointer(unsafe.SliceData(p)))),
@@ -175,7 +173,7 @@ func (e *aio) close() {
 	defer timer.Stop()
 	select {
 	case <-e.ended:
-	case <-timer.C: // a hung device: the reaper ends when it answers
+	case <-timer.C: // a hung device: the reaper ends when it responds
 	}
 }
 

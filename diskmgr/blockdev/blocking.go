@@ -23,7 +23,7 @@ const quickCall = 50 * time.Microsecond
 
 // blocking makes system calls of one kind that may wait for one device.
 type blocking struct {
-	quick atomic.Bool // the last call was
+	quick atomic.Bool // the last call took less than quickCall
 }
 
 // call hands Go's processor to another thread first, unless the last call was quick. In an

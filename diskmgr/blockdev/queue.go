@@ -6,9 +6,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// queue is an io_context_t of Linux AIO, the older of the kernel's two asynchronous
-// interfaces; zero is none. The thread that submits can go its way, and any thread can wait:
-// an io_uring would finish the I/O in the one that submitted it.
+// queue is an io_context_t of Linux AIO, the older of the kernel's two asynchronous interfaces; zero
+// is none. The thread that submits can continue with other work, and any thread can wait: an io_uring
+// would finish the I/O in the one that submitted it.
 type queue uintptr
 
 // newQueue fails with EAGAIN when the machine's fs.aio-max-nr is used up.
@@ -19,7 +19,7 @@ func newQueue(depth int) (q queue, err error) {
 	return q, nil
 }
 
-// submit returns how many were begun, from the first on.
+// submit returns how many of the requests the kernel has started, counted from the first.
 func (q queue) submit(list []*aioControl) (int, error) {
 	n, _, errno := unix.Syscall(unix.SYS_IO_SUBMIT, uintptr(q), uintptr(len(list)), uintptr(unsafe.Pointer(unsafe.SliceData(list))))
 	if errno != 0 {
@@ -28,7 +28,8 @@ func (q queue) submit(list []*aioControl) (int, error) {
 	return int(n), nil
 }
 
-// reap takes in what has ended, at least that many. It waits for none if that is zero.
+// reap collects the completed requests, and waits until there are at least that many. With zero it
+// does not wait.
 func (q queue) reap(atLeast int, into []aioEvent) (int, error) {
 	if atLeast > 0 {
 		var wait blocking // a new one always hands the processor over
@@ -43,10 +44,10 @@ func (q queue) reap(atLeast int, into []aioEvent) (int, error) {
 	return int(n), nil
 }
 
-// destroy returns when nothing of the queue is under way any more.
+// destroy returns when no request of the queue is in flight any more.
 func (q queue) destroy() { _, _, _ = unix.Syscall(unix.SYS_IO_DESTROY, uintptr(q), 0, 0) }
 
-// What a control does.
+// The operations and flags of an aioControl.
 const (
 	aioRead  = 0 // IOCB_CMD_PREAD
 	aioWrite = 1 // IOCB_CMD_PWRITE
@@ -65,7 +66,7 @@ type aioControl struct {
 	length uint64
 	off    int64
 	_      uint64
-	tells  uint32 // aioTells: event is the descriptor of an eventfd that is told of the end
+	tells  uint32 // with aioTells, event is the descriptor of an eventfd that the kernel signals on completion
 	event  uint32
 }
 

@@ -5,15 +5,15 @@ import "time"
 // timeOctaves are the binary logarithms of the bounds of Times, in microseconds.
 var timeOctaves = [...]int{8, 10, 12, 14, 16, 18, 20, 22, 24}
 
-// Times is how long the I/O of one kind took that ended well since the disk was opened.
+// Times is a histogram of the durations of the successful I/O of one kind since the disk was opened.
 type Times struct {
 	Count uint64
 	Sum   time.Duration
-	// AtMost says how many took at most so long: from 256 µs to 17 s.
+	// AtMost counts the requests that took at most each bound, from 256 µs to 17 s.
 	AtMost map[time.Duration]uint64
 }
 
-// Times returns those of one kind of I/O.
+// Times returns the histogram of one kind of I/O.
 func (m *Machine) Times(op Op) Times {
 	h := &m.total[op]
 	t := Times{Count: h.count, Sum: h.sum, AtMost: map[time.Duration]uint64{}}

@@ -18,8 +18,8 @@ import (
 	"ashlar/placement/wire"
 )
 
-// Renew gets the certificate that the caller has with a later end. It uses connections of its
-// own, which an expired certificate may make too.
+// Renew obtains the caller's certificate with a later expiry. It uses connections of its own, which an
+// expired certificate may make too.
 func (c *Client) Renew(ctx context.Context) (*wire.CertificateReply, error) {
 	cfg := Config{Log: c.log, Identity: c.identity}
 	for _, m := range c.members() {
@@ -44,8 +44,8 @@ func (c *Client) Revoke(ctx context.Context, role wire.Role, name string) (ashla
 	return ashlar.Epoch(reply.GetEpoch()), err
 }
 
-// Join gets the files of a new server with a token, from the placement member at addr. The
-// key is made here and stays here. What the member refuses is of kind Denied.
+// Join gets the files of a new server with a token, from the placement member at addr. The key is made
+// here and stays here. A rejection by the member has kind Denied.
 func Join(ctx context.Context, addr string, token pki.Token, name string) (files pki.Files, err error) {
 	const op = "placement: join cluster"
 	fail := func(kind ashlar.Kind, err error) (pki.Files, error) {
@@ -63,7 +63,7 @@ func Join(ctx context.Context, addr string, token pki.Token, name string) (files
 	reply, err := wire.NewPlacementClient(member).Enroll(ctx, &wire.EnrollRequest{Name: name, Request: request})
 	switch kind := wire.Kind(err); {
 	case err == nil:
-	case kind == ashlar.Unavailable && ctx.Err() == nil: // the handshake was well, but for the token
+	case kind == ashlar.Unavailable && ctx.Err() == nil: // the handshake failed only because of the token
 		return fail(ashlar.Denied, errors.New("the member rejected the token: it is unknown, used or expired. Create a new one with `ashlar cert token`"))
 	default:
 		return fail(kind, errors.New(status.Convert(err).Message()))

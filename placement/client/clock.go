@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// skewMax is how far this machine's clock may be from that of a placement member. S3
-	// refuses requests that are signed 15 minutes off.
+	// skewMax is how far this machine's clock may be from that of a placement member. S3 rejects
+	// requests that are signed 15 minutes off.
 	skewMax       = 10 * time.Second
 	skewLoggedMin = 10 * time.Minute
 )

@@ -62,7 +62,7 @@ func (c *Client) meet(addrs []string) error {
 	return nil
 }
 
-// learnMembers takes the addresses that a member has announced.
+// learnMembers adds the addresses that a member has announced.
 func (c *Client) learnMembers(addrs []string) {
 	if last := c.announced.Swap(&addrs); last != nil && slices.Equal(*last, addrs) {
 		return

@@ -11,7 +11,7 @@ import (
 	"ashlar/placement/wire"
 )
 
-// changing sends a whole map, then a change of it, then one of another map.
+// changing sends a full map, then a change of it, then one of another map.
 type changing struct {
 	fake
 	asked chan *wire.WatchRequest
@@ -37,7 +37,7 @@ func (f *changing) Watch(req *wire.WatchRequest, s wire.Placement_WatchServer) e
 	return nil
 }
 
-// TestChangeThatDoesNotFit: the client asks for a whole map and goes on.
+// TestChangeThatDoesNotFit: the client asks for a full map and continues.
 func TestChangeThatDoesNotFit(t *testing.T) {
 	f := &changing{asked: make(chan *wire.WatchRequest, 9)}
 	c := newClient(t, serve(t, f))

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// The advice to give up a disk or a host.
+// The remedies that tell an operator to remove a disk or a host.
 const (
 	safeToPull = "; safe to pull."
 	removeHost = "ashlar host remove "

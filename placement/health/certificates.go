@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// authorityNotice is how long before its end an authority is to be replaced: that takes an
+// caNotice is how long before its expiry the CA should be replaced. It is long, because that needs an
 // operator.
 const caNotice = 365 * 24 * time.Hour
 
@@ -16,10 +16,10 @@ func (t Term) late(now time.Time) bool {
 	return !t.Until.IsZero() && !now.IsZero() && t.Until.Sub(now) < min(t.Until.Sub(t.From)/3, caNotice)
 }
 
-// certificates raises those that end before long, and should have been renewed.
+// certificates raises the certificates that expire soon and should have been renewed.
 func (r *raiser) certificates() {
 	var late []Service
-	var ends time.Time // the authority that ends first, of those that are late
+	var ends time.Time // the earliest expiry among the CAs that are late
 	for _, s := range r.f.Services {
 		if s.Certificate.late(r.f.Now) {
 			late = append(late, s)

@@ -37,8 +37,7 @@ func certificateCases() map[string]func(*testing.T) (*topology.Map, Facts) {
 	}
 }
 
-// TestLate: a certificate is late when a third of its life is left, an authority also a year
-// before its end.
+// TestLate: a certificate is late when a third of its life is left, a CA also a year before its expiry.
 func TestLate(t *testing.T) {
 	for _, test := range []struct {
 		life, left time.Duration

@@ -38,7 +38,7 @@ type CheckRequest struct {
 	Filled []Filled
 }
 
-// CheckFacts is how the data check stands.
+// CheckFacts is the state of the data check.
 type CheckFacts struct {
 	// Pending: something failed, and no complete check has begun since.
 	Pending bool

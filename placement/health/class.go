@@ -74,8 +74,8 @@ func (d DiskRoom) PieceBytes() uint64 {
 	return (d.SegmentBytes - min(d.SegmentBytes, recordHead)) / (recordSums + 1) * recordSums
 }
 
-// judgeClasses fills in Classes from what each table survives. Room, which is that of STANDARD so
-// far, becomes that of a table that is full or nearly full, and fuller.
+// judgeClasses fills in Classes from what each table survives. Status.Room is the free space of
+// STANDARD so far. It is replaced by that of another table if that is full or nearly full, and fuller.
 func (st *Status) judgeClasses(m *topology.Map, f Facts, reads []Survival) {
 	standard := st.Room
 	for _, class := range m.Classes() {
@@ -107,7 +107,7 @@ func (st *Status) judgeClasses(m *topology.Map, f Facts, reads []Survival) {
 	}
 }
 
-// alarming orders rooms by how urgently they need action; 0 needs none.
+// alarming ranks the free space of a table by how urgently it needs action; 0 needs none.
 func (r *Room) alarming() int {
 	switch {
 	case r != nil && r.GroupsFull > 0, r.tooSmall():
@@ -118,7 +118,7 @@ func (r *Room) alarming() int {
 	return 0
 }
 
-// inClass names the class of the room in a message, if there are several.
+// inClass names the class that Status.Room is about, for a message, if there are several.
 func (r *Room) inClass() string {
 	if r.Class == "" {
 		return ""
@@ -152,7 +152,7 @@ func (c ClassStatus) FormerCodes() string {
 	return strings.Join(names, ", ")
 }
 
-// classLines has one for each class, unless there is only STANDARD with its current codes.
+// classLines returns a line for each class, unless there is only STANDARD with its current codes.
 func (st Status) classLines() (lines []Line) {
 	for _, c := range st.Classes {
 		former := c.FormerCodes()

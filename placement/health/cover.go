@@ -11,8 +11,8 @@ type pieceSet uint32
 
 func (p pieceSet) len() int { return bits.OnesCount32(uint32(p)) }
 
-// cover says which pieces are lost with each of some things. A piece that is on its way
-// from one disk to another is lost with either.
+// cover lists, for each failure domain, the pieces that are lost with it. A piece that is moving from
+// one disk to another is lost with either.
 type cover[K comparable] struct {
 	of   []K
 	sets []pieceSet
@@ -39,8 +39,9 @@ func most(sets []pieceSet, left int) int {
 	return len(sets)
 }
 
-// exceed reports whether n of the sets, greatest first, and what is lost already have more
-// than left pieces together. Only where pieces are in two sets is there anything to search.
+// exceed reports whether n of the sets, together with the pieces that are already lost, can have more
+// than left pieces. The sets are sorted, the largest first. It has to search only where a piece is in
+// two sets.
 func exceed(sets []pieceSet, lost pieceSet, n, left int) bool {
 	if lost.len() > left {
 		return true

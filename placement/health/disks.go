@@ -9,7 +9,7 @@ import (
 	"ashlar/placement/topology"
 )
 
-// disks raises what single disks suffer from.
+// disks raises the health codes of single disks.
 func (r *raiser) disks() {
 	r.failed()
 	full := 0
@@ -80,7 +80,7 @@ func (r *raiser) unused() {
 	}
 }
 
-// failed raises the disks that failed and are missed.
+// failed raises the failed disks whose pieces are still needed.
 func (r *raiser) failed() {
 	failed := 0
 	for i, d := range r.m.Disks {
@@ -107,7 +107,7 @@ func (r *raiser) failed() {
 	r.more(DiskFailed, failed, "disk")
 }
 
-// afterFailure is the next step for a failed disk that is missed.
+// afterFailure is the remedy for a failed disk whose pieces are still needed.
 func (r *raiser) afterFailure(i int) string {
 	d := &r.m.Disks[i]
 	switch h := r.m.Host(d.Host); {
@@ -128,8 +128,8 @@ func (r *raiser) whyFailed(i int) string {
 	return "its daemon fenced it"
 }
 
-// leaving tells of the disks that somebody may pull, now or when they are empty. Of those on
-// a host that is away its own line tells.
+// leaving raises the disks that may be pulled, now or once they are empty. Disks of an offline host
+// are left to the health code of that host.
 func (r *raiser) leaving() {
 	replace, draining := 0, 0
 	for i, d := range r.m.Disks {
@@ -186,12 +186,12 @@ func (r *raiser) replace(i int, why string) {
 	r.note()
 }
 
-// safe reports whether what is away may stay away.
+// safe reports whether the cluster can do without everything that is offline.
 func (r *raiser) safe() bool {
 	return r.st.Verdict != Unavailable && r.st.Verdict != AtRisk && r.f.Accounted()
 }
 
-// inTheWay says what a disk that is to be emptied still has.
+// inTheWay says what a disk that is being drained still holds.
 func (r *raiser) inTheWay(i int) string {
 	left := r.f.Disks[topology.DiskNum(i)].Displaced
 	switch n := r.seats.has[i] + r.seats.from[i]; {

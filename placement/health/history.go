@@ -23,12 +23,12 @@ const OrderCode = "ORDER"
 
 // History is what the quorum keeps of the past. Fields are only ever added.
 type History struct {
-	// Events are the last ones, in the order in which they were noticed: that of their times is
-	// another one where a clock was set.
+	// Events are the latest ones, in the order in which they were noticed. Their times may be out of
+	// order if a clock was set.
 	Events []Event `json:"events"`
-	// Raised are the health codes that were told of and are not over, without their texts.
+	// Raised are the health codes that were reported as events and are not over, without their texts.
 	Raised []Event `json:"raised,omitempty"`
-	// Samples say how full the cluster was, by time: the longer ago, the fewer.
+	// Samples say how full the cluster was, ordered by time. Older ones are further apart.
 	Samples []Sample `json:"samples"`
 	Backups Backups  `json:"backups,omitzero"`
 }

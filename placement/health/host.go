@@ -12,17 +12,17 @@ const (
 	// stateDirPercent in use of the volume of a host's state directory raises
 	// STATE_DIR_NEARFULL.
 	stateDirPercent = 85
-	// skewMax is how far a clock may be from the others. S3 refuses requests from 15
-	// minutes on; a clock that is kept by NTP is right within milliseconds, and what is
-	// heard may be some seconds old.
+	// skewMax is how far a clock may be from the others. S3 rejects requests from 15 minutes on; a
+	// clock that is kept by NTP is right within milliseconds, and a host's report may be some seconds
+	// old.
 	skewMax = 10 * time.Second
 )
 
-// Volume is where a host keeps its own files. No new metadata is taken below Reserve free
-// bytes. The host did not say if Size is zero.
+// Volume is where a host keeps its own files. No new metadata is accepted below Reserve free bytes.
+// Size is zero if the host has not reported it.
 type Volume struct{ Size, Free, Reserve uint64 }
 
-// Full reports whether new metadata is refused.
+// Full reports whether new metadata is rejected.
 func (v Volume) Full() bool { return v.Free < v.Reserve }
 
 func (v Volume) near() bool {
@@ -84,7 +84,7 @@ func (r *raiser) maintenance() {
 	}
 }
 
-// slow raises hosts that do not answer their peers in time.
+// slow raises hosts that do not respond to their peers in time.
 func (r *raiser) slow() {
 	slow := slices.DeleteFunc(slices.Clone(r.f.Hosts), func(h HostFacts) bool { return !h.Lags })
 	each(r, HostSlow, slow, func(h HostFacts) {

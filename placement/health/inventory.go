@@ -27,18 +27,18 @@ type Host struct {
 type Disk struct {
 	Name string        `json:"disk"`
 	ID   ashlar.DiskID `json:"id"`
-	// Code is the gravest health code that the disk has, or its host; empty: all is well.
-	// Why says more where there is more to say.
+	// Code is the most severe health code of the disk or its host, and empty if both are healthy. Why
+	// adds details, if there are any.
 	Code   string          `json:"code,omitempty"`
 	Why    string          `json:"why,omitempty"`
-	Since  time.Time       `json:"since"` // it has been up, failed or out
+	Since  time.Time       `json:"since"` // since when it has been up, failed or out
 	Drive  Drive           `json:"drive"`
 	Medium topology.Medium `json:"medium,omitempty"`
-	// Bytes fit the disk. How many are in use is known if its host was heard.
+	// Bytes is the disk's capacity. The bytes in use are known only if its host has reported.
 	Bytes     uint64 `json:"bytes"`
 	Heard     bool   `json:"heard"`
 	UsedBytes uint64 `json:"used_bytes"`
-	// Groups have a seat on the disk, or still need it.
+	// Groups counts the placement groups that have a position on the disk, or still need it.
 	Groups int `json:"groups"`
 	// Smart is nil if the disk was not asked lately, Scrubbed zero if no pass has ended.
 	Smart    *DiskSmart `json:"smart,omitempty"`
@@ -48,7 +48,7 @@ type Disk struct {
 // Drive says which device a disk is, for whoever has to find it. Each may be empty.
 type Drive struct {
 	Serial string `json:"serial,omitempty"`
-	Slot   string `json:"slot,omitempty"` // in its enclosure
+	Slot   string `json:"slot,omitempty"` // the drive bay in its enclosure
 	Path   string `json:"path,omitempty"` // on its host
 	// Medium is what the disk was claimed as.
 	Medium topology.Medium `json:"-"`
@@ -103,7 +103,7 @@ func (t *seats) disk(m *topology.Map, f Facts, i int) Disk {
 	return one
 }
 
-// code returns the gravest code of a disk.
+// code returns the most severe code of a disk.
 func (t *seats) code(m *topology.Map, f Facts, i int) string {
 	d, facts, free := &m.Disks[i], f.Disks[topology.DiskNum(i)], m.Laid() && t.free(i)
 	switch h := m.Host(d.Host); {
@@ -135,7 +135,7 @@ func (t *seats) code(m *topology.Map, f Facts, i int) string {
 	return ""
 }
 
-// Severity returns that of the disk's code, empty if all is well.
+// Severity returns that of the disk's health code, and is empty for a healthy disk.
 func (d Disk) Severity() Severity {
 	switch d.Code {
 	case "":

@@ -12,8 +12,8 @@ import (
 	"ashlar/placement/topology"
 )
 
-// sameCodes holds the list of disks against the status: a disk that has a code there has
-// that one or a graver one, and what its code says is raised.
+// sameCodes compares the list of disks with the status: a disk with a health code in the status has
+// that code or a more severe one in the list, and each code in the list is raised.
 func sameCodes(t *testing.T, hosts []Host, st Status) {
 	t.Helper()
 	disks := 0
@@ -82,7 +82,7 @@ func TestHostsAreInOrder(t *testing.T) {
 	}
 }
 
-// TestHostsWithoutFacts: of a map alone the states are known, and that is all.
+// TestHostsWithoutFacts: a map alone gives the states, and nothing else.
 func TestHostsWithoutFacts(t *testing.T) {
 	m := cluster(t, 2, 2, 2, ashlar.Code{K: 2, M: 1})
 	m.Hosts[0].State, m.Hosts[0].Since = topology.HostDown, noon.Add(time.Hour)

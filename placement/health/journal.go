@@ -10,7 +10,8 @@ import (
 // JournalLagMax is how far the metadata journal on the data disks may be behind a shard.
 const JournalLagMax = 5 * time.Second
 
-// HostsWithoutQuorum is in the summary of Forming while a recovery from the journal would be too much.
+// HostsWithoutQuorum is part of the summary of Forming while only the quorum is lost, so that no
+// recovery from the journal is needed.
 const HostsWithoutQuorum = "the quorum is empty, but hosts of an existing cluster are running: run `ashlar recover quorum`"
 
 // Indexing begins the reason of a disk that is offline only until its index is rebuilt. A recovery waits for it.
@@ -19,7 +20,7 @@ const Indexing = "its index is being rebuilt"
 // JournalState says whether a shard could be recovered from the data disks.
 type JournalState uint8
 
-// The numbers travel: append only.
+// The numbers are sent between services, so only append.
 const (
 	JournalUnknown  JournalState = iota // the shard has no leader, or one of an older release
 	JournalWaiting                      // it begins when no host runs an older release

@@ -6,14 +6,14 @@ import (
 	"ashlar"
 )
 
-// Moves is what a host says of pieces that belong on other disks.
+// Moves is a host's report about pieces that belong on other disks.
 type Moves struct {
-	// Done bytes of pieces were brought to their seats since the host started, Left are
-	// those that it knows to be left.
+	// Done counts the bytes that the host has brought to their positions since it started, and Left
+	// those that it knows to remain.
 	Done, Left uint64
-	// Stalled says why it does not go on; empty if it does.
+	// Stalled says why the moves make no progress; empty if they do.
 	Stalled string
-	// Filled seats are complete as far as the host can tell.
+	// Filled positions are complete as far as the host can tell.
 	Filled []Filled
 	// Compares is false for an older release, which compares only positions whose previous
 	// disk is lost, and lists them in Filled.
@@ -24,41 +24,40 @@ type Moves struct {
 	ComparedAt ashlar.Epoch
 }
 
-// MoveFacts is what a leader saw of seats that are being filled. All but Older and NoDisk
-// is zero if there are none.
+// MoveFacts is what the leader has seen of positions that are being filled. All fields but Older and
+// NoDisk are zero if there are none.
 type MoveFacts struct {
-	// Bytes were brought to their seats and Filled seats got everything since the first of
-	// them was given away, or since this leader listens.
+	// Bytes were moved, and Filled positions were completed, since the first position was reassigned
+	// or since this leader took over.
 	Bytes  uint64
 	Filled int
-	// Returned seats are back on a disk that has nearly everything.
+	// Returned positions are back on a disk that has nearly everything.
 	Returned int
-	// Rate is the bytes in a second over the last minutes, Idle the time since something
-	// was last done.
+	// Rate is in bytes per second, over the last minutes. Idle is the time since the last progress.
 	Rate uint64
 	Idle time.Duration
-	// Stalled hosts say why they do not go on.
+	// Stalled lists the hosts that make no progress, each with its reason.
 	Stalled []Stalled
-	// Older names who is of a release that knows no moving seats: nothing moves then.
+	// Older names a host or member whose release cannot reassign positions. Nothing moves while there is one.
 	Older string
-	// NoDisk says why some seats find no disk; empty if all do.
+	// NoDisk says why some positions find no disk; empty if all do.
 	NoDisk string
 }
 
-// Stalled is what a host says keeps it from moving pieces.
+// Stalled is a host's reason for not moving pieces.
 type Stalled struct{ Host, Why string }
 
-// Displaced is what a host knows of pieces on a disk that belong on others and are not
-// there: they may lie on this disk alone.
+// Displaced is a host's report of the pieces on a disk that belong on other disks and are missing
+// there. This disk may have their only copy.
 type Displaced struct {
 	Known bool
 	Bytes uint64
 }
 
-// Filled names a seat that was filled.
+// Filled names a position that was filled.
 type Filled struct {
 	Group    ashlar.GroupID
 	Position uint8
-	// Since is the epoch in which the seat got its disk.
+	// Since is the epoch in which the position got its disk.
 	Since ashlar.Epoch
 }

@@ -10,8 +10,8 @@ import (
 	"ashlar/placement/topology"
 )
 
-// vacate gives the seats of disks to others, as the quorum does. Those are still being
-// filled if fill is true.
+// vacate gives the positions of disks to others, as the quorum does. Those are still being filled if
+// fill is true.
 func vacate(t *testing.T, m *topology.Map, fill bool, from ...topology.DiskNum) {
 	var rows [][]topology.DiskNum
 	for _, g := range m.Groups {
@@ -150,7 +150,7 @@ func moveCases() map[string]func(*testing.T) (*topology.Map, Facts) {
 			f.Moves.Idle = time.Hour
 			return m, f
 		},
-		"moves-drain-leftover": func(t *testing.T) (*topology.Map, Facts) { // stored while its seat was away
+		"moves-drain-leftover": func(t *testing.T) (*topology.Map, Facts) { // stored while another disk had its position
 			m, f := begin(t)
 			drain(m, &f, Displaced{Known: true, Bytes: 3 << 20})
 			vacate(t, m, false, 4)
@@ -179,7 +179,11 @@ func TestDeadTargetOfAMoveIsNotCalledRebuilt(t *testing.T) {
 	m, f := cluster(t, 3, 2, 4, ashlar.Code{K: 4, M: 2}), facts("p2")
 	m.Disks[1].State = topology.DiskOut
 	vacate(t, m, false, 1)
-	for gap, want := range map[bool]string{true: DiskFailed, false: DiskReplace} {
+	for _, gap := range []bool{true, false} {
+		want := DiskReplace
+		if gap {
+			want = DiskFailed
+		}
 		m.Groups[0].Fills = []topology.Fill{{From: 2, Gap: gap}}
 		var got []string
 		for _, c := range Judge(m, f).Codes {

@@ -2,8 +2,8 @@ package health
 
 import "ashlar/placement/topology"
 
-// Potential is what a cluster can store and survive once everything that may come back is
-// back and every seat is filled: what a plan compares. It raises no codes.
+// Potential returns what a cluster can store and survive once everything that may return is online and
+// every position is filled. Plans compare that. It raises no health codes.
 func Potential(m *topology.Map, f Facts) (usableBytes uint64, reads Survival) {
 	m = m.Clone()
 	for i := range m.Hosts {

@@ -9,30 +9,29 @@ import (
 	"ashlar/placement/topology"
 )
 
-// stalledAfter is the time without a byte or a seat after which there must be a reason.
-// Hosts ask for the pieces of a disk that is gone some 40 s after it went.
+// stalledAfter is how long moves may make no progress before they count as stalled. Hosts start to ask
+// for the pieces of a lost disk about 40 s after its loss.
 const stalledAfter = 2 * time.Minute
 
 // stalledByFullAfter is that time when a host reports failures and a target is full.
 const stalledByFullAfter = 10 * time.Second
 
-// Progress is how the pieces get on that are on their way to other disks. Fields are only
-// ever added.
+// Progress describes the rebuilds and moves that are running. Fields are only ever added.
 type Progress struct {
-	// Rebuilding names the disks that are away and whose pieces are made again on others,
-	// Moving those whose pieces are copied. A host that was given up stands for its disks.
+	// Rebuilding names the offline disks whose pieces are rebuilt on others, and Moving those whose
+	// pieces are copied. A host that is marked out stands for its disks.
 	Rebuilding []string `json:"rebuilding,omitempty"`
 	Moving     []string `json:"moving,omitempty"`
-	// Seats of groups do not have everything yet.
+	// Seats counts the positions that still lack pieces.
 	Seats int `json:"seats"`
-	// BytesDone were brought to their disks so far, as seen by the leader of now. BytesLeft
-	// is estimated from what the other disks hold, SecondsLeft from the rate of the last
-	// minutes; both are 0 if they are not known.
+	// BytesDone were brought to their disks so far, as seen by the current leader. BytesLeft is
+	// estimated from what the other disks hold, SecondsLeft from the rate of the last minutes; both
+	// are 0 if they are not known.
 	BytesDone      uint64 `json:"bytes_done"`
 	BytesLeft      uint64 `json:"bytes_left"`
 	BytesPerSecond uint64 `json:"bytes_per_second"`
 	SecondsLeft    int64  `json:"seconds_left"`
-	// Stalled says why it does not go on; empty if it does.
+	// Stalled says why there is no progress; empty if there is.
 	Stalled string `json:"stalled,omitempty"`
 	// FullTarget names a disk that is being filled and has no free space, so that the end
 	// cannot be predicted.
@@ -41,13 +40,15 @@ type Progress struct {
 	remedy string // of Stalled
 }
 
-// seats says what the group table wants of each disk.
+// seats counts the positions of the group table, by disk and by state.
 type seats struct {
-	// has counts the seats of a disk, from those that are filled from it.
+	// For each disk, has counts its own positions, and from the positions of other disks that are
+	// being filled from it.
 	has, from []int
-	// filling seats lack pieces. waiting ones are on a disk that they should leave.
+	// filling counts the positions that lack pieces, and waiting those on a disk that they should leave.
 	filling, waiting int
-	// gaps lack what a move's target had received when it was lost. The map does not name that disk.
+	// gaps counts the positions that lack what a move's target had received when it was lost. The map
+	// does not name that disk.
 	gaps int
 }
 
@@ -68,18 +69,16 @@ func newSeats(m *topology.Map) *seats {
 	return t
 }
 
-// gone reports whether a disk is given up.
+// gone reports whether a disk or its host is marked out, or its host was removed.
 func gone(m *topology.Map, n topology.DiskNum) bool {
 	h := m.Host(m.Disks[n].Host)
 	return m.Disks[n].State == topology.DiskOut || h == nil || h.State == topology.HostOut
 }
 
-// free reports whether nobody needs the disk: no group has it, and no other disk is given
-// what it had.
+// free reports whether nobody needs the disk: it has no position, and none is being filled from it.
 func (t *seats) free(i int) bool { return t.has[i] == 0 && t.from[i] == 0 }
 
-// missed reports whether something has no other place than a host that is away: a seat, or
-// a replica of a metadata shard.
+// missed reports whether a host that is offline still has a position, or a replica of a metadata shard.
 func (t *seats) missed(m *topology.Map, h topology.Host) bool {
 	if h.State == topology.HostUp {
 		return false
@@ -94,7 +93,7 @@ func (t *seats) missed(m *topology.Map, h topology.Host) bool {
 	})
 }
 
-// replaced reports whether all that a host had is elsewhere.
+// replaced reports whether a host is marked out, and all its data is on other hosts.
 func (t *seats) replaced(m *topology.Map, h topology.Host) bool {
 	for i, d := range m.Disks {
 		if d.Host == h.ID && t.from[i] > 0 {
@@ -104,7 +103,7 @@ func (t *seats) replaced(m *topology.Map, h topology.Host) bool {
 	return h.State == topology.HostOut && !t.missed(m, h)
 }
 
-// progress returns nil if no seat is being filled.
+// progress returns nil if no position is being filled.
 func (t *seats) progress(m *topology.Map, f Facts) *Progress {
 	if t.filling == 0 {
 		return nil
@@ -147,7 +146,7 @@ func (p *Progress) estimate() int64 {
 	return max(1, int64(p.BytesLeft/p.BytesPerSecond))
 }
 
-// seatBytes is about what a disk holds for one seat.
+// positionBytes estimates what a disk holds for one position.
 func (t *seats) positionBytes(m *topology.Map, f Facts) uint64 {
 	var bytes, full uint64
 	for i := range m.Disks {
@@ -170,7 +169,7 @@ func fullTarget(m *topology.Map, f Facts) string {
 	return ""
 }
 
-// stalled says why seats are not filled, and what helps.
+// stalled says why the positions are not being filled, and the remedy.
 func stalled(m *topology.Map, f Facts, p *Progress) (why, remedy string) {
 	switch {
 	case f.Moves.Older != "":
@@ -211,7 +210,7 @@ func stalled(m *topology.Map, f Facts, p *Progress) (why, remedy string) {
 	return "no progress for " + span(int64(f.Moves.Idle/time.Second)), "journalctl -u ashlar-daemon on the hosts"
 }
 
-// moves raises what keeps seats from being filled, or from finding a disk.
+// moves raises what keeps positions from being filled, or from finding a disk.
 func (r *raiser) moves() {
 	p, f := r.st.Moves, r.f.Moves
 	if r.seats.waiting > 0 && f.NoDisk != "" {
@@ -230,7 +229,7 @@ func (r *raiser) moves() {
 	}
 }
 
-// label is the word for what goes on.
+// label is the word for the kind of work in progress.
 func (p *Progress) label() string {
 	if len(p.Rebuilding) > 0 {
 		return "Rebuilding"
@@ -238,7 +237,7 @@ func (p *Progress) label() string {
 	return "Moving"
 }
 
-// String is the line for people.
+// String is the line that the status prints.
 func (p *Progress) String() string {
 	var b strings.Builder
 	switch {
@@ -269,5 +268,5 @@ func (p *Progress) String() string {
 	return b.String()
 }
 
-// few names up to three.
+// few lists up to three names.
 func few(names []string) string { return listUpTo(3, names) }

@@ -93,7 +93,7 @@ func (r *raiser) unavailableShards() {
 		"%s without a majority: their keys are neither read nor written.", plural(r.st.Worst.NoMajority, "metadata shard"))
 }
 
-// replicas raises what the replicas of metadata shards suffer from.
+// replicas raises the health codes of the replicas of metadata shards.
 func (r *raiser) replicas() {
 	lost, moving, few, wanted := 0, 0, 0, replicasWanted(r.m)
 	var lagging []string // the host of each

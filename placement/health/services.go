@@ -10,15 +10,15 @@ import (
 	"ashlar/placement/topology"
 )
 
-// Service is what a service of the cluster says of itself.
+// Service is what a service of the cluster reports about itself.
 type Service struct {
 	// Role is that of its certificate, if it had one: placement, storage or gateway. It is
 	// empty for one of an older release that does not say, whose Name is its address.
 	Role, Name string
 	// Version of the build; empty from an older release.
 	Version string
-	// Certificate is the one that it shows to others, Authority the one that signed it. Both
-	// are zero in the clear.
+	// Certificate is the validity of the service's certificate, and Authority that of the CA which
+	// signed it. Both are zero without TLS.
 	Certificate, Authority Term
 	// TLSOptional is set by tls-mode = "prefer".
 	TLSOptional bool
@@ -45,7 +45,7 @@ func (s Service) FeatureLevel() topology.Level {
 	return topology.Level1
 }
 
-// Term is the time in which a certificate is good.
+// Term is the time in which a certificate is valid.
 type Term struct{ From, Until time.Time }
 
 // Version says which services run a build.

@@ -12,8 +12,8 @@ const testDay = 24 * time.Hour
 
 var testCode = ashlar.Code{K: 4, M: 2}
 
-// served gives the hosts, members and gateways of a cluster a version and certificates that
-// were made a month ago; it is noon.
+// served gives the hosts, members and gateways of a cluster a version, and certificates that were
+// issued a month before noon.
 func served(m *topology.Map, version string) Facts {
 	f := facts("p2")
 	f.Now = noon

@@ -6,13 +6,13 @@ import (
 	"ashlar/placement/topology"
 )
 
-// Severity says how much a code matters to those who are served.
+// Severity says how much a health code matters to clients.
 type Severity string
 
 // The severities.
 const (
-	Critical Severity = "critical" // something is refused or cannot be read now
-	Warning  Severity = "warning"  // something is missing, or will be refused soon
+	Critical Severity = "critical" // something is rejected or cannot be read now
+	Warning  Severity = "warning"  // something is missing, or will be rejected soon
 	Notice   Severity = "notice"   // worth knowing, nothing to repair
 )
 
@@ -30,8 +30,8 @@ func (c Code) Severity() Severity {
 	return Warning
 }
 
-// Counted says of each disk of the map whether the status counts it. A disk that its host
-// does not have any more, and that nobody needs, is not there, nor is one whose host was removed.
+// Counted reports for each disk of the map whether the status counts it. It leaves out a disk that its
+// host no longer has and that nobody needs, and one whose host was removed.
 func Counted(m *topology.Map, f Facts) []bool {
 	t, all := newSeats(m), make([]bool, len(m.Disks))
 	for i := range m.Disks {

@@ -9,9 +9,9 @@ import (
 	"ashlar/placement/topology"
 )
 
-// What fails together although the map has it apart: hosts on one machine, and a disk on the volume
-// of its host's metadata. Only configuration tells that hosts share a machine. A dev cluster
-// deliberately runs all of its hosts on one, and containers hide theirs.
+// Some things fail together although the map lists them separately: hosts on one machine, and a disk
+// on the volume of its host's metadata. Only configuration tells that hosts share a machine. A dev
+// cluster deliberately runs all of its hosts on one, and containers hide theirs.
 
 // machine is a physical machine with the online hosts that run on it.
 type machine struct {

@@ -10,13 +10,13 @@ import (
 )
 
 const (
-	// sampleEvery is the least time between two samples, samplesMax are kept.
+	// sampleEvery is the least time between two samples. At most samplesMax are kept.
 	sampleEvery = time.Hour
 	samplesMax  = 300
 	// shownSpan is how far back they are shown.
 	shownSpan = 365 * day
-	// A forecast is made of the last trendSpan, and of trendSpanMin at least. It reaches
-	// trendReach times as far as what it is made of.
+	// A forecast is based on the last trendSpan, and needs at least trendSpanMin. It looks trendReach
+	// times as far ahead as the period that it is based on.
 	trendSpan    = 30 * day
 	trendSpanMin = 7 * day
 	trendReach   = 10
@@ -31,8 +31,8 @@ type Sample struct {
 	UsableBytes uint64    `json:"usable_bytes"`
 }
 
-// Measure adds a sample if there is none of the last hour, and reports whether it did. Each
-// drives out one at most, so that a clock that is wrong for a while does little harm.
+// Measure adds a sample if there is none from the last hour, and reports whether it did. A new sample
+// displaces at most one old one, so that a clock that is wrong for a while does little harm.
 func (h *History) Measure(now time.Time, st *Status) bool {
 	now = now.UTC().Truncate(time.Second)
 	if !st.measured() || slices.ContainsFunc(h.Samples, func(s Sample) bool { return s.At.Sub(now).Abs() < sampleEvery }) {
@@ -47,15 +47,15 @@ func (h *History) Measure(now time.Time, st *Status) bool {
 	return true
 }
 
-// measured reports whether it is known how much is stored and fits: disks that are missing may
-// never have told this leader.
+// measured reports whether the used space and the capacity are known. Offline disks may never have
+// reported to this leader.
 func (st *Status) measured() bool { return st.Room != nil && st.Worst.Missing == 0 }
 
 func (st *Status) sample(now time.Time) Sample {
 	return Sample{now, st.Capacity.StoredBytes, st.Capacity.UsableBytes}
 }
 
-// shown reports whether a sample is neither too old to be shown nor of a time to come.
+// shown reports whether a sample is neither too old to be shown nor in the future.
 func (s Sample) shown(now time.Time) bool { return !s.At.After(now) && now.Sub(s.At) <= shownSpan }
 
 // leastMissed chooses the sample to forget: one that is not shown, or the one whose gap would
@@ -76,20 +76,19 @@ func leastMissed(all []Sample, now time.Time) int {
 
 // Trend is how full the cluster was, is, and will be. Fields are only ever added.
 type Trend struct {
-	// Samples end with the one of now, unless disks are missing.
+	// Samples end with the current one, unless disks are missing.
 	Samples []Sample `json:"samples"`
-	// Full: some PUTs are refused now.
+	// Full: some PUTs are rejected now.
 	Full bool `json:"full"`
 	// GrowthBytesPerDay is the mean of the last TrendDays; both are 0 if what is stored did not
 	// grow steadily, or is not known for long enough.
 	GrowthBytesPerDay uint64 `json:"growth_bytes_per_day"`
 	TrendDays         int    `json:"trend_days"`
-	// FullInDays is when nothing more can be written if it goes on like that; 0 if that is too
-	// far away to say.
+	// FullInDays is when the cluster will be full at this rate; 0 if that is too far ahead to predict.
 	FullInDays int `json:"full_in_days"`
 }
 
-// Trend joins what is known of the past with a status of now.
+// Trend combines the samples with the current status.
 func (h History) Trend(st Status, now time.Time) Trend {
 	t := Trend{Samples: []Sample{}}
 	for _, s := range h.Samples {
@@ -112,8 +111,8 @@ func (h History) Trend(st Status, now time.Time) Trend {
 	return t
 }
 
-// forecast looks at how what is stored grew, and how long the bytes that are left last. One
-// large upload is no trend: each half of the time has to have its share.
+// forecast computes how fast the stored bytes grew, and how long the free space will last. One large
+// upload is no trend: each half of the period must have its share of the growth.
 func (t *Trend) forecast(left uint64) {
 	last := t.Samples[len(t.Samples)-1]
 	first := t.Samples[slices.IndexFunc(t.Samples, func(s Sample) bool { return last.At.Sub(s.At) <= trendSpan })]
@@ -133,7 +132,7 @@ func (t *Trend) forecast(left uint64) {
 	}
 }
 
-// storedAt is a straight line between the samples around a time.
+// storedAt interpolates linearly between the samples around a time.
 func (t *Trend) storedAt(at time.Time) uint64 {
 	i := slices.IndexFunc(t.Samples, func(s Sample) bool { return !s.At.Before(at) })
 	after := t.Samples[i]
@@ -175,7 +174,7 @@ func (t Trend) Some(n int) (some []Sample) {
 	return some
 }
 
-// Percent is how much of what fits was stored.
+// Percent is the share of the capacity that was in use.
 func (s Sample) Percent() uint64 {
 	if s.UsableBytes == 0 {
 		return 0

@@ -2,8 +2,8 @@ package layout
 
 import "ashlar/placement/topology"
 
-// Evenness is how the seats of the group table lie on the disks that are not given up,
-// each measured by its size: 1 is the mean.
+// Evenness says how evenly the positions of the group table are spread over the disks that are not
+// marked out. It is the load of a disk relative to its size, and 1 is the mean.
 type Evenness struct {
 	Fullest  float64 `json:"fullest"`
 	Emptiest float64 `json:"emptiest"`

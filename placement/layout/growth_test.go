@@ -76,7 +76,7 @@ func TestOnePlanLeavesNoViolation(t *testing.T) {
 
 // Five pieces on four hosts may lie two to a host, and four pieces only one to a host. So a group
 // with three and two pieces on two hosts looks worse while one of them has no disk.
-func TestPlanMendsAGroupThatLooksWorseHalfway(t *testing.T) {
+func TestPlanRepairsAGroupThatLooksWorseHalfway(t *testing.T) {
 	m := shape{{{3}, {3}}}.build(ashlar.Code{K: 3, M: 2}, 0, equal)
 	form(t, m)
 	add(m, "z0", "r2", 3, equal(0))

@@ -9,8 +9,8 @@ import (
 	"ashlar/placement/topology"
 )
 
-// What a breach of the zone rule costs, by its place in the rule. A worse one
-// outweighs all lesser ones that a group can have.
+// The cost of violating each part of the zone rule. One worse violation outweighs all the lesser ones
+// that a group can have.
 const (
 	costOrder = 1
 	costRack  = 100 * costOrder
@@ -19,13 +19,13 @@ const (
 	costTwice = 100 * costZone
 )
 
-// judge weighs single rows of a table, thousands of times a second.
+// judge computes the cost of single rows of a table. It is called thousands of times a second.
 type judge struct {
 	leaf  map[topology.DiskNum]*node // the disks that may hold pieces
 	rules map[*node]*zoneRule
 }
 
-// newJudge knows the rules for groups with width pieces.
+// newJudge prepares the caps of the zone rule for groups with width pieces.
 func newJudge(root *node, width int) judge {
 	p := judge{leaf: map[topology.DiskNum]*node{}, rules: map[*node]*zoneRule{}}
 	root.walk(func(n *node) {
@@ -39,7 +39,7 @@ func newJudge(root *node, width int) judge {
 	return p
 }
 
-// breaches weighs what a group breaches; Check says in words what that is.
+// breaches returns the cost of a row's violations of the zone rule, or 0. Check describes them in words.
 func (p *judge) breaches(row []topology.DiskNum) (cost int) {
 	var at [ashlar.PiecesMax]*node
 	for i, d := range row {
@@ -115,16 +115,16 @@ func usedBefore(leaves []*node, zone *node) (n int) {
 	return n
 }
 
-// slack is how far a disk may be from its target without a move that levels it:
-// moves cost bytes.
+// slack is how far a disk may be from its target before level corrects that. Moves are not free, so
+// small differences stay.
 func (l *load) slack() float64 { return max(1, l.target/100) }
 
-// level moves seats from disks above their target to disks below it, as long as
-// one of the two is out of its slack. To fill a new disk of a large cluster others
-// have to go below their target, by no more than their slack.
+// level moves positions from disks above their target to disks below it, as long as one of the two is
+// outside its slack. To fill a new disk of a large cluster, others have to go below their target, by
+// no more than their slack.
 func (p *reassigner) level() {
 	all := slices.Collect(maps.Values(p.leaf))
-	for p.levelOnce(all) { // each move brings two disks nearer to one another: it ends
+	for p.levelOnce(all) { // it ends, because each move brings the loads of two disks closer
 	}
 }
 
@@ -149,7 +149,7 @@ func (p *reassigner) levelOnce(all []*node) (moved bool) {
 	return moved
 }
 
-// worthwhile reports whether a seat should go from one disk to another.
+// worthwhile reports whether a position should go from one disk to another.
 func (p *reassigner) worthwhile(from, to *load) bool {
 	if -to.excess() > to.slack() && from.excess()-1 >= -from.slack() {
 		return true
@@ -162,8 +162,8 @@ func (p *reassigner) uneven(from, to *node) bool {
 	return p.load[from].excess() > p.load[from].slack() && -p.load[to].excess() > p.load[to].slack()
 }
 
-// give moves one seat between two disks, in the first group that breaches no more
-// with it. It reports whether there was one.
+// moveOne moves one position between two disks, in the first group where that adds no violation. It
+// reports whether there was such a group.
 func (p *reassigner) moveOne(from, to *node) bool {
 	for _, g := range p.load[from].groups {
 		row := p.table[g]
@@ -175,12 +175,12 @@ func (p *reassigner) moveOne(from, to *node) bool {
 	return false
 }
 
-// fits reports whether a disk can take a seat from another one without a new breach.
+// fits reports whether a disk can take position i from another disk without a new violation.
 func (p *reassigner) fits(row []topology.DiskNum, i int, from, to *node) bool {
 	if slices.Contains(row, to.disk.Num) {
 		return false
 	}
-	if zone := to.up.up.up; from.up.up.up == zone { // the zone keeps its pieces, the group its order
+	if zone := to.up.up.up; from.up.up.up == zone { // the zone keeps its number of pieces, and the group its order
 		pieces, host, rack := 0, 0, 0
 		for j, d := range row {
 			l := p.leaf[d]

@@ -7,8 +7,8 @@ import (
 	"ashlar/placement/topology"
 )
 
-// reorder restores the order of zones in a group. That takes two changes or more at once,
-// so moving one seat at a time does not find it.
+// reorder restores the order of zones in a group. That takes two changes or more at once, so moving
+// one position at a time does not find it.
 func (p *reassigner) reorder(g int) {
 	row := p.table[g]
 	leaves := make([]*node, len(row))
@@ -109,8 +109,9 @@ func (p *reassigner) zoneOrder(g int, leaves []*node) []*node {
 	return zones
 }
 
-// unused returns a disk of the same host in the place of one that gives up another position
-// of the group, if there is one: that disk would hold two pieces of a stripe during the move.
+// unused returns leaf, unless that disk is losing another position of the group and its host has an
+// unused disk. It then returns that one, because leaf would hold two pieces of a stripe during the
+// move.
 func (p *reassigner) unused(g int, leaf *node, row []topology.DiskNum) *node {
 	if !slices.Contains(p.old[g], leaf.disk.Num) {
 		return leaf

@@ -46,8 +46,8 @@ func TestZoneThatReturnsRestoresTheOrder(t *testing.T) {
 	}
 }
 
-// TestPlanMendsTheOrder starts from groups that break no other rule.
-func TestPlanMendsTheOrder(t *testing.T) {
+// TestPlanRestoresTheOrder starts from groups that break no other rule.
+func TestPlanRestoresTheOrder(t *testing.T) {
 	for _, disks := range []int{2, 3} {
 		m := uniform(3, 1, 1, disks).build(ashlar.Code{K: 4, M: 2}, 5, equal)
 		form(t, m)

@@ -1,17 +1,17 @@
-// Package pki makes the certificates by which the services of a cluster know one another.
+// Package pki makes the certificates by which the services of a cluster authenticate one another.
 //
-// A cluster has one authority. Its key lies on the placement members alone, which sign
-// with it; everybody else has its certificate:
+// A cluster has one certificate authority (CA). Only the placement members have its key, and sign
+// with it. Every service has its certificate:
 //
-//	ca.crt    the authority, or several while one takes the place of another
+//	ca.crt    the CA's certificate, or several while one CA replaces another
 //	ca.key    its key, on placement members only, mode 0600
 //	tls.crt   who this service is: ashlar://CLUSTER/ROLE/NAME
 //	tls.key   its key, which never leaves the server
 //	days      on placement members: the last days on which it ran; see GraceDays
 //
-// A certificate is good for 90 days and is renewed after half of them by a call that shows
-// it. The first one is given for a token, which is used once; see Token. What a certificate
-// is believed for is said by package wire, which does all talking.
+// A certificate is valid for 90 days. After half of them it is renewed, by a call that presents it.
+// A server gets its first certificate for a token, which is used once; see Token. Package wire
+// makes all connections, and decides what a certificate permits.
 package pki
 
 import (
@@ -37,11 +37,11 @@ import (
 	"ashlar/placement/wire"
 )
 
-// How long certificates are good.
+// How long certificates are valid.
 const (
 	Life   = 90 * 24 * time.Hour
 	caLife = 30 * 365 * 24 * time.Hour
-	// earlier is by how much clocks may be apart.
+	// earlier is how far a certificate is backdated, because clocks differ.
 	earlier = wire.Backdate
 )
 
@@ -52,7 +52,7 @@ type Authority struct {
 	all  []byte // ca.crt
 }
 
-// NewAuthority makes the authority of a cluster.
+// NewAuthority makes the CA of a cluster.
 func NewAuthority(cluster string, now time.Time) (*Authority, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -79,7 +79,7 @@ func selfSign(key *ecdsa.PrivateKey, cluster string, subject pkix.Name, from, un
 	return &Authority{cert: cert, key: key, all: encode("CERTIFICATE", der)}, err
 }
 
-// OpenAuthority reads the authority that a directory has the key of.
+// OpenAuthority reads the CA from a directory that has its key.
 func OpenAuthority(dir string) (*Authority, error) {
 	path := filepath.Join(dir, wire.AuthorityKeyFile)
 	fail := func(err error) (*Authority, error) {
@@ -123,8 +123,8 @@ func (a *Authority) Certificates() []byte { return a.all }
 // Key is ca.key.
 func (a *Authority) Key() ([]byte, error) { return keyText(a.key) }
 
-// Signed reports whether a certificate is of this authority, and not of one before it: whoever
-// stole a key must not get a certificate of the new one for it.
+// Signed reports whether this CA signed a certificate, and not one that it has replaced. Whoever stole
+// a key must not get a certificate of the new CA for it.
 func (a *Authority) Signed(cert *x509.Certificate) bool {
 	return cert.CheckSignatureFrom(a.cert) == nil
 }
@@ -137,7 +137,7 @@ func (a *Authority) Cluster() string {
 	return ""
 }
 
-// label makes of a cluster's name, which is for people, one that a URL can have.
+// label converts a cluster's display name into one that a URL can have.
 func label(cluster string) string {
 	return strings.Trim(strings.Map(func(r rune) rune {
 		if r < 0x80 && (unicode.IsLetter(r) || unicode.IsDigit(r)) {
@@ -147,7 +147,7 @@ func label(cluster string) string {
 	}, cluster), "-")
 }
 
-// Certificate is that of the authority itself.
+// Certificate is that of the CA itself.
 func (a *Authority) Certificate() *x509.Certificate { return a.cert }
 
 // Sign certifies that a public key belongs to a service, in PEM.

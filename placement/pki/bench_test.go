@@ -12,7 +12,7 @@ import (
 	"ashlar/placement/wire"
 )
 
-// BenchmarkBytes sends pieces over one connection as hosts do, in the clear and by TLS; cpu-s/GB
+// BenchmarkBytes sends pieces over one connection as hosts do, unencrypted and with TLS; cpu-s/GB
 // counts both ends.
 func BenchmarkBytes(b *testing.B) {
 	ca, err := NewAuthority("c", time.Now())

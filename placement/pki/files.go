@@ -17,7 +17,7 @@ type Files struct {
 	Authorities, AuthorityKey, Certificate, Key []byte
 }
 
-// Issue makes the files of a service where the authority's key is.
+// Issue makes the files of a service, on a machine that has the CA's key.
 func (a *Authority) Issue(role wire.Role, name string, now time.Time, life time.Duration) (Files, error) {
 	key, text, err := NewKey()
 	if err != nil {
@@ -33,8 +33,8 @@ func (a *Authority) Issue(role wire.Role, name string, now time.Time, life time.
 	return f, err
 }
 
-// Save writes the files into a directory, which is made if it is missing. One that has a
-// certificate already is refused with kind Exists, unless replace is set.
+// Save writes the files into a directory, which is made if it is missing. One that has a certificate
+// already is rejected with kind Exists, unless replace is set.
 func (f Files) Save(dir string, replace bool) error {
 	const op = "pki: save"
 	if _, err := os.Stat(filepath.Join(dir, wire.CertificateFile)); !replace && !errors.Is(err, fs.ErrNotExist) {

@@ -43,7 +43,7 @@ func checkEcho(t *testing.T, conn net.Conn) {
 }
 
 func TestUnixSocketNeedsCertificates(t *testing.T) {
-	ours, theirs := ca(t, "ours"), ca(t, "theirs")
+	ours, theirs := newTestCA(t, "ours"), newTestCA(t, "theirs")
 	as := func(a *Authority, role wire.Role, mode string) *wire.Identity {
 		return identity(t, files(t, a, role, time.Now(), Life), mode)
 	}
@@ -73,7 +73,7 @@ func TestUnixSocketNeedsCertificates(t *testing.T) {
 }
 
 func TestRevocationClosesTheUnixSocket(t *testing.T) {
-	a := ca(t, "ours")
+	a := newTestCA(t, "ours")
 	daemon := identity(t, files(t, a, wire.RoleStorage, time.Now(), Life), "")
 	gateway := identity(t, files(t, a, wire.RoleGateway, time.Now(), Life), "")
 	addr := echoLocally(t, daemon)

@@ -19,7 +19,7 @@ import (
 	"ashlar/placement/wire"
 )
 
-func ca(t *testing.T, cluster string) *Authority {
+func newTestCA(t *testing.T, cluster string) *Authority {
 	t.Helper()
 	a, err := NewAuthority(cluster, time.Now())
 	if err != nil {
@@ -51,7 +51,7 @@ func identity(t *testing.T, dir, mode string) *wire.Identity {
 	return id
 }
 
-// serve answers HTTP calls: "put" is for hosts, "read" also for gateways.
+// serve serves HTTP calls: "put" is for hosts, "read" also for gateways.
 func serve(t *testing.T, id *wire.Identity) (addr string) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -93,7 +93,7 @@ func ask(id *wire.Identity, addr, path string) (*http.Response, string, error) {
 }
 
 func TestRoles(t *testing.T) {
-	a := ca(t, "My cluster")
+	a := newTestCA(t, "My cluster")
 	addr := serve(t, identity(t, files(t, a, wire.RoleStorage, time.Now(), Life), ""))
 	for _, test := range []struct {
 		role   wire.Role
@@ -114,7 +114,7 @@ func TestRoles(t *testing.T) {
 }
 
 func TestSessionsResume(t *testing.T) {
-	a := ca(t, "c")
+	a := newTestCA(t, "c")
 	addr := serve(t, identity(t, files(t, a, wire.RoleStorage, time.Now(), Life), ""))
 	client := identity(t, files(t, a, wire.RoleStorage, time.Now(), Life), "")
 	for i := range 3 {
@@ -128,10 +128,10 @@ func TestSessionsResume(t *testing.T) {
 	}
 }
 
-// TestMixed: while a cluster is moved over, everybody reaches everybody but for those
-// that require TLS and those that do not know it.
+// TestMixed: while a cluster is switched to TLS, everybody reaches everybody but for those that
+// require TLS and those that do not know it.
 func TestMixed(t *testing.T) {
-	a := ca(t, "c")
+	a := newTestCA(t, "c")
 	dir := files(t, a, wire.RoleStorage, time.Now(), Life)
 	modes := map[string]*wire.Identity{"clear": nil, wire.TLSPrefer: identity(t, dir, wire.TLSPrefer), wire.TLSRequire: identity(t, dir, wire.TLSRequire)}
 	for server, at := range modes {
@@ -148,15 +148,15 @@ func TestMixed(t *testing.T) {
 	}
 }
 
-func TestRefusals(t *testing.T) {
-	a := ca(t, "c")
+func TestRejections(t *testing.T) {
+	a := newTestCA(t, "c")
 	storage := identity(t, files(t, a, wire.RoleStorage, time.Now(), Life), "")
 	addr := serve(t, storage)
-	if _, _, err := ask(identity(t, files(t, ca(t, "other"), wire.RoleStorage, time.Now(), Life), ""), addr, "/put"); err == nil || !strings.Contains(err.Error(), "not from this cluster's CA") {
+	if _, _, err := ask(identity(t, files(t, newTestCA(t, "other"), wire.RoleStorage, time.Now(), Life), ""), addr, "/put"); err == nil || !strings.Contains(err.Error(), "not from this cluster's CA") {
 		t.Errorf("another cluster's: %v", err)
 	}
-	// One who believes the server still has a certificate that the server does not believe.
-	stranger := files(t, ca(t, "c"), wire.RoleStorage, time.Now(), Life)
+	// A client that trusts the server still has a certificate that the server does not trust.
+	stranger := files(t, newTestCA(t, "c"), wire.RoleStorage, time.Now(), Life)
 	known, err := os.ReadFile(filepath.Join(stranger, wire.AuthorityFile))
 	if err == nil {
 		err = os.WriteFile(filepath.Join(stranger, wire.AuthorityFile), append(known, a.Certificates()...), 0o600)
@@ -200,7 +200,7 @@ func TestRefusals(t *testing.T) {
 
 func TestKeepRenewsInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		id := identity(t, files(t, ca(t, "c"), wire.RoleStorage, time.Now(), 6*time.Second), "")
+		id := identity(t, files(t, newTestCA(t, "c"), wire.RoleStorage, time.Now(), 6*time.Second), "")
 		first := id.Certificate()
 		ctx, cancel := context.WithCancel(t.Context())
 		id.Keep(ctx, func(context.Context) (*wire.CertificateReply, error) {
@@ -213,13 +213,13 @@ func TestKeepRenewsInTime(t *testing.T) {
 	})
 }
 
-// TestKeep: a certificate is renewed, taken without a restart, and fits its key.
+// TestKeep: a certificate is renewed, used without a restart, and fits its key.
 func TestKeep(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for a certificate to expire")
 	}
 	t.Parallel()
-	a := ca(t, "c")
+	a := newTestCA(t, "c")
 	id := identity(t, files(t, a, wire.RoleStorage, time.Now(), 6*time.Second), "")
 	addr := serve(t, id)
 	first := id.Certificate()
@@ -252,7 +252,7 @@ func TestKeep(t *testing.T) {
 }
 
 func TestTokens(t *testing.T) {
-	a := ca(t, "c")
+	a := newTestCA(t, "c")
 	token := NewToken(a.Certificate(), wire.RoleGateway)
 	read, err := ParseToken(" " + token.String() + "\n")
 	if err != nil || read != token {
@@ -266,7 +266,7 @@ func TestTokens(t *testing.T) {
 }
 
 func TestAuthorityFiles(t *testing.T) {
-	a := ca(t, "main")
+	a := newTestCA(t, "main")
 	dir := files(t, a, wire.RolePlacement, time.Now(), Life)
 	read, err := OpenAuthority(dir)
 	if err != nil || read.Cluster() != "main" {
@@ -290,7 +290,7 @@ func TestAuthorityFiles(t *testing.T) {
 
 // TestStreams: what is written in pieces of any size arrives, in both directions at once.
 func TestStreams(t *testing.T) {
-	a := ca(t, "c")
+	a := newTestCA(t, "c")
 	id := identity(t, files(t, a, wire.RoleStorage, time.Now(), Life), "")
 	raw, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

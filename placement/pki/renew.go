@@ -11,8 +11,8 @@ import (
 	"ashlar/placement/wire"
 )
 
-// Renew signs the successor of a certificate, in PEM. It has the same key, subject and time of
-// first issue, so a revocation covers both. A certificate of another authority is Denied.
+// Renew signs the successor of a certificate, in PEM. It has the same key, subject and time of first
+// issue, so a revocation covers both. A certificate of another CA is Denied.
 func (a *Authority) Renew(cert *x509.Certificate, now time.Time) ([]byte, error) {
 	who, err := wire.SubjectOf(cert)
 	if err == nil && !a.Signed(cert) {
@@ -47,9 +47,9 @@ func ReadCertificate(dir string) (*x509.Certificate, error) {
 	return certs[0], nil
 }
 
-// Revive renews the certificate in a directory if it is not valid now, without the network.
-// That includes one from the future, which a member signs while its clock is wrong. It reports
-// whether it renewed. A clock from before the authority's creation changes nothing.
+// Revive renews the certificate in a directory if it is not valid now, without the network. That
+// includes one from the future, which a member signs while its clock is wrong. It reports whether it
+// renewed. A clock from before the CA's creation changes nothing.
 func (a *Authority) Revive(dir string, now time.Time) (bool, error) {
 	cert, err := ReadCertificate(dir)
 	if err != nil || now.Before(a.cert.NotBefore) || !now.Before(cert.NotBefore) && !now.After(cert.NotAfter) {
@@ -62,7 +62,7 @@ func (a *Authority) Revive(dir string, now time.Time) (bool, error) {
 	return err == nil, err
 }
 
-// ReviveMember is Revive for a placement member, with the authority in its own directory.
+// ReviveMember is Revive for a placement member, with the CA in its own directory.
 func ReviveMember(dir string, now time.Time) (bool, error) {
 	cert, err := ReadCertificate(dir)
 	if err != nil {

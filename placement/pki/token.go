@@ -22,10 +22,10 @@ import (
 	"ashlar/placement/wire"
 )
 
-// Token lets a new server get a certificate, once. It carries the checksum of the
-// authority, by which the new server knows the cluster, and a secret. The placement member
-// on whose machine it was made keeps only the checksum of a public key that is made of the
-// secret: the new server shows that it has the key, and what is stored or sent lets nobody join.
+// Token lets a new server get a certificate, once. It carries a secret, and the CA's fingerprint, by
+// which the new server recognizes the cluster. A key pair is derived from the secret. The placement
+// member on whose machine the token was made stores only the checksum of the public key, and the new
+// server proves that it has the private one. So nothing that is stored or sent lets anybody else join.
 type Token struct {
 	Role      wire.Role
 	Authority [sha256.Size]byte
@@ -34,7 +34,7 @@ type Token struct {
 
 const tokenPrefix = "ashlar1."
 
-// NewToken makes a token for the cluster of an authority.
+// NewToken makes a token for the cluster of a CA.
 func NewToken(ca *x509.Certificate, role wire.Role) Token {
 	t := Token{Role: role, Authority: wire.Fingerprint(ca)}
 	rand.Read(t.Secret[:])
@@ -69,8 +69,8 @@ func (t Token) Key() ([sha256.Size]byte, error) {
 	return sha256.Sum256(der), err
 }
 
-// TLS is that of a client that joins with the token: the server must be a placement member
-// whose authority the token names.
+// TLS returns the configuration of a client that joins with the token. The server must be a placement
+// member of the CA that the token names.
 func (t Token) TLS(now time.Time) (*tls.Config, error) {
 	name := pkix.Name{CommonName: "joiner"}
 	template := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: name, NotBefore: now.Add(-time.Hour), NotAfter: now.Add(time.Hour)}
@@ -99,15 +99,15 @@ func (t Token) verify(state tls.ConnectionState) error {
 	return errors.New("it belongs to another cluster than the token, or is no placement member")
 }
 
-// tokensDir is where a placement member finds the tokens that were made on its machine: one
-// file for each that was not used, named by the checksum of the key, with role and end.
+// tokensDir is where a placement member finds the tokens that were made on its machine: one file for
+// each that was not used, named by the checksum of the key, with its role and expiry.
 const tokensDir = "tokens"
 
 func tokenFile(dir string, key [sha256.Size]byte) string {
 	return filepath.Join(dir, tokensDir, hex.EncodeToString(key[:]))
 }
 
-// Offer makes a token good until then, for the member whose identity is in dir.
+// Offer makes a token valid until then, for the member whose identity is in dir.
 func (t Token) Offer(dir string, until time.Time) error {
 	key, err := t.Key()
 	if err != nil {
@@ -136,7 +136,7 @@ func Offered(dir string, key [sha256.Size]byte, now time.Time) (wire.Role, error
 
 var errToken = errors.New("the token is not known, was used, or is too old: make a new one with `ashlar cert token`")
 
-// Use ends a token. Of several who try only one succeeds.
+// Use consumes a token. If several callers try at once, only one succeeds.
 func Use(dir string, key [sha256.Size]byte) error {
 	err := ashlar.RemoveFile(tokenFile(dir, key))
 	if errors.Is(err, fs.ErrNotExist) {

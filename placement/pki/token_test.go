@@ -13,7 +13,7 @@ import (
 
 // Configuration management makes and uses the tokens of many servers at once.
 func TestConcurrentTokensStayValid(t *testing.T) {
-	dir, a, now := t.TempDir(), ca(t, "test"), time.Now()
+	dir, a, now := t.TempDir(), newTestCA(t, "test"), time.Now()
 	var wg sync.WaitGroup
 	for range 8 {
 		wg.Go(func() {
@@ -38,7 +38,7 @@ func TestConcurrentTokensStayValid(t *testing.T) {
 
 func TestForgetIgnoresOtherFiles(t *testing.T) {
 	dir, now := t.TempDir(), time.Now()
-	token := NewToken(ca(t, "test").Certificate(), wire.RoleStorage)
+	token := NewToken(newTestCA(t, "test").Certificate(), wire.RoleStorage)
 	key, err := token.Key()
 	path := tokenFile(dir, key)
 	if err := errors.Join(err, token.Offer(dir, now), os.Rename(path, path+".new")); err != nil {

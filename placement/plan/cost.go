@@ -8,17 +8,16 @@ import (
 	"ashlar/placement/topology"
 )
 
-// Cost is what it takes to fill the seats of other disks.
+// Cost is the data that moves when positions get other disks, and how long that takes.
 type Cost struct {
 	Seats int `json:"seats"`
-	// Bytes move in all, BetweenZones those of them that leave their zone.
+	// Bytes is the total, and BetweenZones the part that leaves its zone.
 	Bytes        uint64 `json:"bytes"`
 	BetweenZones uint64 `json:"bytes_between_zones"`
-	// Least are the fewest with which the disks could get the same load.
+	// Least is the fewest bytes that would have to move to give the disks the same load.
 	Least             uint64 `json:"least_bytes"`
 	LeastBetweenZones uint64 `json:"least_bytes_between_zones"`
-	// BudgetBytes may be spent in a second by the host that is done last; Seconds is the time
-	// that takes.
+	// BudgetBytes is the budget per second of the host that finishes last, and Seconds the time that it needs.
 	BudgetBytes uint64  `json:"budget_bytes"`
 	Seconds     float64 `json:"seconds"`
 }
@@ -38,7 +37,7 @@ func cost(m *topology.Map, f health.Facts, changes []layout.Change) Cost {
 		}
 	}
 	perPosition := used / uint64(max(all, 1))
-	size := func(n topology.DiskNum) uint64 { // of a seat of the disk
+	size := func(n topology.DiskNum) uint64 { // of one position on the disk
 		if d, ok := f.Disks[n]; ok && d.UsedBytes > 0 && has[n] > 0 {
 			return d.UsedBytes / uint64(has[n])
 		}
@@ -74,7 +73,7 @@ func positive[K comparable](counts map[K]int) (sum uint64) {
 	return sum
 }
 
-// Budget is what every host may spend in a second at least.
+// Budget returns the lowest budget of any host, in bytes per second.
 func Budget(m *topology.Map) uint64 {
 	least := uint64(0)
 	for _, h := range m.Hosts {

@@ -10,24 +10,24 @@ import (
 	"ashlar/placement/topology"
 )
 
-// Drain is what it means to empty disks. Fields are only ever added.
+// Drain describes the effect of emptying disks. Fields are only ever added.
 type Drain struct {
 	Disks    []string `json:"disks"`
 	Survives Change   `json:"survives"`
 	Cost
-	// UsableBytes are now and after it.
+	// UsableBytes is the capacity before and after the drain.
 	UsableBytes Usable `json:"usable_bytes"`
 	// Fullest is the disk that will be the fullest of the others, and how full.
 	Fullest        string `json:"fullest_disk,omitempty"`
 	FullestPercent int    `json:"fullest_percent"`
-	// Refused says why the other disks cannot take it; empty if they can.
+	// Refused says why the other disks cannot take the data; empty if they can.
 	Refused string `json:"refused,omitempty"`
-	// Less: the cluster survives less afterwards.
+	// Less: the cluster tolerates fewer failures afterwards.
 	Less bool `json:"less_redundancy"`
 }
 
-// Empty judges what happens if the seats of some disks go to others. It starts from the table
-// as it will be when the disks that are leaving already have given their seats away.
+// Empty evaluates what happens if the positions of some disks go to others. It starts from the table
+// as it will be once the disks that are already leaving have lost their positions.
 func Empty(m *topology.Map, f health.Facts, disks []topology.DiskNum) Drain {
 	var d Drain
 	leaves := set(m, disks)
@@ -62,7 +62,7 @@ func Empty(m *topology.Map, f health.Facts, disks []topology.DiskNum) Drain {
 	return d
 }
 
-// vacate finds other disks for the seats of those that leave. A seat that is still being
+// vacate finds other disks for the positions of those that leave. A position that is still being
 // filled counts too: it moves when that is done.
 func vacate(m *topology.Map, f health.Facts, leaves func(topology.DiskNum) bool) ([]layout.Change, error) {
 	return state.Vacate(m, places(m, f), func(g ashlar.GroupID, position int) bool {
@@ -70,7 +70,7 @@ func vacate(m *topology.Map, f health.Facts, leaves func(topology.DiskNum) bool)
 	})
 }
 
-// settled returns the map after the changes that are due anyway, but for those of some disks.
+// settled returns the map after the changes that are due anyway, except those of some disks.
 func settled(m *topology.Map, f health.Facts, except []bool) *topology.Map {
 	changes, _ := vacate(m, f, func(n topology.DiskNum) bool { return !except[n] }) // a table with too few disks stays as it is
 	if len(changes) == 0 {
@@ -85,7 +85,7 @@ func settled(m *topology.Map, f health.Facts, except []bool) *topology.Map {
 	return after
 }
 
-// fullest finds the disk with the least room once it has what the others give it.
+// fullest finds the disk with the least free space after the changes.
 func (d *Drain) fullest(m *topology.Map, f health.Facts, changes []layout.Change) {
 	usage := state.Project(m, func(n topology.DiskNum) uint64 { return f.Disks[n].UsedBytes })
 	used := usage.Bytes

@@ -7,10 +7,10 @@ import (
 	"ashlar/placement/topology"
 )
 
-// Moves is what is on its way to other disks. Fields are only ever added.
+// Moves describes the data that is moving to other disks. Fields are only ever added.
 type Moves struct {
 	Epoch ashlar.Epoch `json:"epoch"`
-	// Filling seats have a new disk that lacks pieces.
+	// Filling counts the positions whose new disk still lacks pieces.
 	Filling int  `json:"seats_being_filled"`
 	Paused  bool `json:"paused"`
 	// BudgetBytes may be read and written by each host in a second.
@@ -18,15 +18,15 @@ type Moves struct {
 	BudgetIsDefault bool   `json:"budget_is_default"`
 	// Progress is that of the status; nil if nothing moves.
 	Progress *health.Progress `json:"progress,omitempty"`
-	// Drained are the disks that are to be empty.
+	// Drained are the disks that are being drained.
 	Drained []Rest `json:"drained"`
 }
 
-// Rest is what a disk still has that is to be empty.
+// Rest is what a disk that is being drained still holds.
 type Rest struct {
 	Disk string           `json:"disk"`
 	Num  topology.DiskNum `json:"number"`
-	// Seats are its own, Fills are those of other disks that are filled from it.
+	// Seats counts its own positions, and Fills those of other disks that are being filled from it.
 	Seats int `json:"seats"`
 	Fills int `json:"seats_filled_from_it"`
 	// DisplacedBytes lie on it and belong on other disks that do not have them. Nil: its
@@ -36,7 +36,7 @@ type Rest struct {
 	Safe bool `json:"safe_to_pull"`
 }
 
-// Moving sums up what a map and the hosts say of moves, but for the progress.
+// Moving summarizes what a map and the hosts report about moves, without the progress.
 func Moving(m *topology.Map, f health.Facts) Moves {
 	r := Moves{
 		Epoch: m.Epoch, Paused: m.Settings.MovesPaused, BudgetBytes: Budget(m), BudgetIsDefault: m.Settings.MoveBytes == 0,
@@ -58,7 +58,7 @@ func Moving(m *topology.Map, f health.Facts) Moves {
 		if there := f.Disks[rest.Num].Displaced; there.Known && m.Live(rest.Num) {
 			rest.DisplacedBytes = &there.Bytes
 		}
-		// Nobody reads from a disk that is given up: others have made what it had.
+		// Nobody reads from a disk that is marked out: its pieces are rebuilt on others.
 		empty := rest.DisplacedBytes != nil && *rest.DisplacedBytes == 0 || state.Gone(m, rest.Num) && f.Accounted()
 		rest.Safe = rest.Seats == 0 && rest.Fills == 0 && empty && !awaitsRecovery(f)
 		r.Drained = append(r.Drained, rest)

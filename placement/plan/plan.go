@@ -1,18 +1,18 @@
-// Package plan says what an order about seats would do, before it is carried out: what
-// moves, how long that takes, and what the cluster can store and survive afterwards.
+// Package plan predicts the effect of a rebalance or a drain before it is carried out: what moves,
+// how long that takes, and what the cluster can store and survive afterwards.
 //
-// It is pure. The leader calls it with the map and the facts that it shows to everybody,
-// never on the goroutine of the scheduler, for a large table takes seconds:
+// It is pure. The leader calls it with the map and the facts that it publishes, and never on the
+// scheduler's goroutine, because a large table takes seconds:
 //
 //	map, facts ──► Make  ──► Plan  (even out over all disks)  ──► Machine.Give
 //	           └─► Empty ──► Drain (empty some of the disks)  ──► Machine.Drain
 //
-// Nothing is stored of a plan. Its ID is a hash of the seats that change, and the same
-// cluster gives the same plan again: whoever applies one makes it anew and compares.
+// A plan is not stored. Its ID is a hash of the positions that change, and the same cluster gives
+// the same plan again. So whoever applies a plan computes it again and compares the IDs.
 //
-// What a cluster survives and can store is judged by package health, as if every disk that
-// is not given up were there, empty, and every seat filled: so the two sides of a plan
-// differ only in what it does. Bytes are estimated: a disk's seats count alike.
+// Package health evaluates what a cluster survives and can store, as if every disk that is not
+// marked out were online and empty, and every position filled. So the states before and after a
+// plan differ only in what it does. Bytes are estimates: all positions of a disk count the same.
 package plan
 
 import (
@@ -35,15 +35,15 @@ type Plan struct {
 	ID    string       `json:"id"`
 	Epoch ashlar.Epoch `json:"epoch"`
 	Zones []Zone       `json:"zones"`
-	// UsableBytes and Survives are now and after it.
+	// UsableBytes and Survives have the values before and after the plan.
 	UsableBytes Usable `json:"usable_bytes"`
 	Survives    Change `json:"survives"`
 	Cost
 	// Limits are the zones whose disks fill first, after the plan; none if they all fill alike.
 	Limits []string `json:"limiting_zones,omitempty"`
-	// Nothing: the cluster can neither store nor survive more with it.
+	// Nothing: the plan adds neither capacity nor failure tolerance.
 	Nothing bool `json:"buys_nothing"`
-	// Filling seats stay where they are: they were given away lately.
+	// Filling counts the positions that stay where they are, because they are still being filled.
 	Filling int `json:"seats_being_filled"`
 	// Twins are the placement groups that share their disks with their other half, now and after it.
 	Twins      int `json:"twin_groups,omitempty"`
@@ -52,19 +52,19 @@ type Plan struct {
 	Changes []layout.Change `json:"-"`
 }
 
-// Usable is how many bytes of users fit.
+// Usable is the capacity for user data, in bytes.
 type Usable struct {
 	Now   uint64 `json:"now"`
 	After uint64 `json:"after"`
 }
 
-// Change is what the cluster survives, once all seats are filled.
+// Change is what the cluster survives before and after, once all positions are filled.
 type Change struct {
 	Now   health.Survival `json:"now"`
 	After health.Survival `json:"after"`
 }
 
-// Less reports whether it is less afterwards.
+// Less reports whether the cluster tolerates fewer failures afterwards.
 func (c Change) Less() bool { return c.Now.Worst(c.After) != c.Now }
 
 // Zone is what holds data in a zone, now and after the plan.
@@ -74,7 +74,7 @@ type Zone struct {
 	After Share  `json:"after"`
 }
 
-// Share counts hosts and disks that have seats, and the bytes of these disks.
+// Share counts hosts and disks that have positions, and the bytes of these disks.
 type Share struct {
 	Hosts    int    `json:"hosts"`
 	Disks    int    `json:"disks"`
@@ -113,7 +113,7 @@ func places(m *topology.Map, f health.Facts) []layout.Disk {
 	return state.Places(m, func(n topology.DiskNum) uint64 { return f.Disks[n].UsedBytes })
 }
 
-// ID names changes by what they are; it is empty for none.
+// ID returns a hash of the changes; it is empty for none.
 func ID(changes []layout.Change) string {
 	if len(changes) == 0 {
 		return ""
@@ -131,8 +131,8 @@ func ID(changes []layout.Change) string {
 
 const idBytes = 4
 
-// Applied returns the epoch in which the plan with an ID was carried out, 0 if none of the
-// seats that are being filled tells of it.
+// Applied returns the epoch in which the plan with an ID was carried out. It is 0 if the positions
+// that are being filled show no such plan.
 func Applied(m *topology.Map, id string) ashlar.Epoch {
 	by := map[ashlar.Epoch][]layout.Change{}
 	for g := range m.Groups {
@@ -199,7 +199,7 @@ func shares(m *topology.Map) map[string]Share {
 	return all
 }
 
-// Positions counts the seats of each disk.
+// Positions counts the positions of each disk.
 func Positions(m *topology.Map) []int {
 	positions := make([]int, len(m.Disks))
 	for g := range m.Groups {
@@ -213,7 +213,7 @@ func Positions(m *topology.Map) []int {
 // fuller is by how much the load of one zone exceeds that of another before it counts.
 const fuller = 1.05
 
-// limits returns the zones that have the most seats for their size, nil if all are alike.
+// limits returns the zones that have the most positions for their size, nil if all are alike.
 func limits(m *topology.Map) (fullest []string) {
 	positions, bytes := map[string]int{}, map[string]uint64{}
 	for i, n := range Positions(m) {
@@ -240,5 +240,5 @@ func limits(m *topology.Map) (fullest []string) {
 	return fullest
 }
 
-// seconds is a time for machines.
+// seconds converts a duration for JSON.
 func seconds(d time.Duration) float64 { return d.Round(time.Second).Seconds() }

@@ -46,7 +46,7 @@ func addHost(m *topology.Map, zone string) {
 	}
 }
 
-// filled says that each seat has so many bytes.
+// filled says that each position has so many bytes.
 func filled(m *topology.Map, perPosition uint64) health.Facts {
 	f := health.Facts{Heard: true, Disks: map[topology.DiskNum]health.DiskFacts{}}
 	for n, positions := range Positions(m) {

@@ -34,7 +34,7 @@ type Rates struct {
 	Budget func(ashlar.HostID) uint64
 }
 
-// Limit is what takes longest.
+// Limit names the bottleneck.
 type Limit struct {
 	What string
 	Host ashlar.HostID

@@ -18,8 +18,8 @@ import (
 // not HEALTHY and no disk is safe to pull. A position whose previous disk is gone is filled
 // only once a check has seen every piece on it.
 //
-// A gateway can commit a row after that check has read its shard, for pieces that a restore took
-// away. So a second check follows a restore, when no such commit can be in flight any more. The
+// A gateway can commit a row after that check has read its shard, for pieces that a restore has
+// removed. So a second check follows a restore, when no such commit can be in flight any more. The
 // health status does not wait for it: most restarts of a single server count as a possible restore.
 //
 // Until both have ended, and while a check finds unreadable stripes, the map has CheckDue. The hosts
@@ -49,12 +49,12 @@ type check struct {
 	// the epoch that it has to begin with.
 	secondAt time.Time
 	second   ashlar.Epoch
-	// bound is the worst that hosts had queued for repair when they went silent. It stands
-	// until a check has queued those pieces elsewhere.
+	// bound is the lowest failure tolerance among the stripes that hosts had queued for repair when
+	// they went silent. It applies until a check has queued those pieces elsewhere.
 	bound   *health.Survival
 	awaited []health.Filled
 	held    time.Time // since when awaited positions wait for the rest of a rebuild
-	older   bool      // a host that is up reports no check
+	older   bool      // a host that is up runs a release without the check
 	// looked is the map in which unreadable placement groups were last looked for.
 	looked *topology.Map
 	// began names the last check whose codes were noted. counted is when that was, or a class changed.
@@ -154,7 +154,7 @@ func unreadable(m *topology.Map, g *topology.Group, codes []ashlar.Code) bool {
 	return false
 }
 
-// hearCheck takes in a host's report, and returns the check that it is to run, if any.
+// hearCheck records a host's report, and returns the check that the host is to run, if any.
 func (s *Machine) hearCheck(mem *heard, hb Heartbeat) *health.CheckRequest {
 	c := &s.check
 	mem.checks, mem.stripes = hb.Check != nil, hb.UnreadableIDs
@@ -191,8 +191,8 @@ func (s *Machine) hearCheck(mem *heard, hb Heartbeat) *health.CheckRequest {
 	return nil
 }
 
-// outrankCheck takes the first result that this machine hears. If the quorum was restored from a snapshot,
-// it uses epochs again, and a check from before would pass for the one that it needs.
+// outrankCheck handles the first result that this machine receives. If the quorum was restored from a
+// snapshot, it reuses epochs, and a check from before could be mistaken for the one that it needs.
 func (s *Machine) outrankCheck(began ashlar.Epoch) {
 	needed := s.check.after != 0 && began >= s.check.after
 	if !needed && began < s.nextEpoch() || began >= s.nextEpoch()+forgottenMax {

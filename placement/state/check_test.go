@@ -256,7 +256,7 @@ func TestDataThatHasDoubledIsCountedAgain(t *testing.T) {
 	}
 }
 
-// A gateway can commit the row of a write that a restore took away after the check has read its shard.
+// A gateway can commit the row of a write that a restore has removed after the check has read its shard.
 func TestRowsThatArriveAfterTheCheckOfARestoreAreChecked(t *testing.T) {
 	newLeader := func(c *crew) { c.s = New(c.cfg, c.s.Current(), c.now) }
 	for name, restore := range map[string]func(*crew){

@@ -1,6 +1,6 @@
 package state
 
-// What operators tell the machine about storage classes; topology/class.go has the design.
+// The operator's commands about storage classes. topology/class.go has the design.
 
 import (
 	"cmp"

@@ -20,9 +20,9 @@ func stepped(t time.Time, step time.Duration) time.Time {
 	return t
 }
 
-// TestClockIsSet: a host goes down, and a minute later somebody sets the leader's
-// clock, or a member with another clock takes over. The host gets its grace, no
-// less and no more, and hosts lost together are still seen to be.
+// TestClockIsSet: a host goes down, and a minute later somebody sets the leader's clock, or a member
+// with another clock takes over. The host gets its grace period, no less and no more, and hosts lost
+// together are still seen to be.
 func TestClockIsSet(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {

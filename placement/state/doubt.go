@@ -7,17 +7,17 @@ import (
 
 // A disk in doubt.
 //
-// The log of a disk only moves on. Each heartbeat says how far it is, and when a disk or
-// its host goes, the map keeps the last word. A disk that comes back with less was set back
-// in time: a snapshot was restored, or it lost what it had said was flushed. What it lacks
-// nobody knows, so it counts as holding nothing until every piece that belongs on it was
-// asked for (daemon/rollcall); what was missing then is on the repair lists, and counted
-// there.
+// The log of a disk only grows. Each heartbeat reports its position, and when a disk or its host
+// goes offline, the map keeps the last reported one. A disk that returns with a lower position has
+// gone back in time: a snapshot was restored, or it lost writes that it had reported as flushed.
+// Nobody knows what it lacks. So it counts as empty until the consistency check (daemon/rollcall)
+// has asked for every piece that belongs on it. By then the missing pieces are in the repair
+// queues, and are counted there.
 //
-// A new leader has not heard the last word. It cannot tell a disk that comes back from an
-// old copy of it, so it has the rows compared with the disks.
+// A new leader has not received the last report. It cannot tell a disk that returns from an old
+// copy of that disk, so it requests a data check.
 
-// remember writes down how far the logs of a host's disks were when it went.
+// remember records in the map how far the logs of a host's disks were when it went offline.
 func (s *Machine) remember(host ashlar.HostID) {
 	for i := range s.Map().Disks {
 		if d := s.Map().Disks[i]; d.Host == host && s.reports[d.ID].Sequence > d.Sequence {
@@ -26,7 +26,7 @@ func (s *Machine) remember(host ashlar.HostID) {
 	}
 }
 
-// compare holds the report of a disk against what is known of it.
+// compare compares a disk's report with what is known of its log.
 func (s *Machine) compare(i int, r Disk) {
 	d := s.Map().Disks[i]
 	known := max(d.Sequence, s.reports[r.ID].Sequence)
@@ -54,8 +54,7 @@ func (s *Machine) checkRestore() {
 	s.needBothChecks()
 }
 
-// trust ends the doubt about disks when every host that is up has asked for what
-// belongs on them.
+// trust ends the doubt about disks once every host that is up has finished its consistency check of them.
 func (s *Machine) trust() {
 	for i := range s.Map().Disks {
 		d := s.Map().Disks[i]
@@ -66,7 +65,7 @@ func (s *Machine) trust() {
 	}
 }
 
-// asked reports whether no host that is up owes a question about an epoch.
+// asked reports whether every host that is up has finished the consistency check for an epoch.
 func (s *Machine) asked(epoch ashlar.Epoch) bool {
 	for _, h := range s.Map().Hosts {
 		if h.State != topology.HostUp {

@@ -7,14 +7,14 @@ import (
 	"ashlar/placement/topology"
 )
 
-// Event is something that happened to a disk and that the log of the leader tells. It is
-// told once the map with it is in the quorum.
+// Event is something that happened to a disk. The leader logs it once the quorum has stored the map
+// with that change.
 type Event struct {
 	Code string
 	Text string
-	// Fields are names and values in turn.
+	// Fields are alternating names and values.
 	Fields []any
-	// Bad news want somebody's attention.
+	// Bad is set for an event that needs attention.
 	Bad bool
 }
 
@@ -27,11 +27,11 @@ const (
 	DrainDone   = "DRAIN_DONE"
 )
 
-// job is a disk whose pieces go to others because it is gone or is to be emptied.
+// job is the rebuild or the drain of one disk.
 type job struct {
 	lost      bool
 	positions int
-	// at and bytes are when it began and how far the count was; zero if that was under
+	// at and bytes are the time and the count of moved bytes when it began; zero if that was under
 	// another leader.
 	at    time.Time
 	bytes uint64
@@ -48,8 +48,7 @@ func (s *Machine) event(bad bool, code, text string, fields ...any) {
 	s.progress.events = append(s.progress.events, Event{Code: code, Text: text, Fields: fields, Bad: bad})
 }
 
-// tell compares two maps that were written one after the other. Was is nil for a machine
-// that has just taken over.
+// tell derives events from two consecutive maps. Was is nil for a machine that has just taken over.
 func (s *Machine) tell(was, m *topology.Map, now time.Time) {
 	if was != nil {
 		s.tellDisks(was, m)
@@ -86,7 +85,7 @@ func (s *Machine) tell(was, m *topology.Map, now time.Time) {
 	}
 }
 
-// tellDisks tells of disks that failed or are back.
+// tellDisks adds the events of disks that have failed or are back.
 func (s *Machine) tellDisks(was, m *topology.Map) {
 	for i := range min(len(was.Disks), len(m.Disks)) {
 		before, d := was.Disks[i].State, &m.Disks[i]
@@ -98,7 +97,7 @@ func (s *Machine) tellDisks(was, m *topology.Map) {
 			}
 			s.event(true, health.DiskFailed, "a disk failed; reads go to other pieces", fields...)
 		case before != topology.DiskUp && d.State == topology.DiskUp:
-			n := topology.DiskNum(i) // it gets the seats back that are not filled yet
+			n := topology.DiskNum(i) // it gets the positions back that are not filled yet
 			s.event(false, DiskBack, "a disk is back", "disk", d.Name, "groups", positionsOf(m, n)+fillsOf(m, n))
 		}
 	}
@@ -114,8 +113,8 @@ func (s *Machine) begun(m *topology.Map, n topology.DiskNum, j job, positions in
 	s.event(false, DrainBegun, "a disk is being emptied", fields...)
 }
 
-// ended tells that a disk has no pieces left that others lack. Bytes are all that were
-// brought to their disks in that time.
+// ended adds the event that a disk has no pieces left that others lack. Its bytes are all that were
+// moved in the cluster during that time.
 func (s *Machine) ended(m *topology.Map, n topology.DiskNum, j job, now time.Time) {
 	if m.Live(n) && !m.Disks[n].Drain && positionsOf(m, n) > 0 {
 		return // it is back and has them itself

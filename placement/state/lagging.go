@@ -5,9 +5,9 @@ import (
 	"ashlar/placement/topology"
 )
 
-// lagging returns the hosts that answer the quorum but not their peers in time. Whoever says
-// that of half of the others is the one whose link is bad; else two must say it of a host,
-// where there are as many.
+// lagging returns the hosts that respond to the quorum, but not to their peers in time. A host that
+// reports half of the others as slow has a bad link itself. Otherwise two hosts must report a host, if
+// there are that many.
 func (s *Machine) lagging() map[ashlar.HostID]bool {
 	up := 0
 	for _, h := range s.Map().Hosts {

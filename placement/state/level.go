@@ -17,7 +17,7 @@ type levels struct {
 	rose     time.Time // when lowest last rose
 }
 
-// HearLevel takes in the lowest feature level of the placement members and gateways. Unless every
+// HearLevel records the lowest feature level of the placement members and gateways. Unless every
 // member has reported its own (complete), the level of the cluster does not rise.
 func (s *Machine) HearLevel(now time.Time, lowest topology.Level, complete bool) {
 	if lowest > s.levels.lowest {

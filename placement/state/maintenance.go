@@ -8,7 +8,7 @@ import (
 	"ashlar/placement/topology"
 )
 
-// What operators tell the machine about hosts that are down, or will be.
+// The operator's commands about hosts that are down, or will be.
 
 // MaintenanceMax bounds a maintenance, and the time before a host is marked out.
 const MaintenanceMax = 30 * 24 * time.Hour

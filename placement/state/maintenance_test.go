@@ -42,7 +42,7 @@ func TestMaintenanceHoldsOffTheRebuild(t *testing.T) {
 	c := newCrew(t)
 	before := c.m()
 	c.must(c.s.Maintain(c.now, []string{"a", "b", "d"}, 5*time.Minute))
-	c.offline[0], c.offline[3] = true, true // a whole zone
+	c.offline[0], c.offline[3] = true, true // an entire zone
 	c.fail(1, 0, true)
 	c.pass(2 * time.Minute)
 	c.s = New(c.cfg, c.m(), c.now)

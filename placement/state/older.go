@@ -52,7 +52,7 @@ func (s *Machine) mayMoveData(now time.Time) bool {
 	return !s.awaitsRecovery() && (s.compared.done || now.Sub(s.compared.since) >= compareMax)
 }
 
-// hearJournalMap takes in what the leader of shard 0 says of the map on the data disks.
+// hearJournalMap records what the leader of shard 0 reports about the map on the data disks.
 func (s *Machine) hearJournalMap(now time.Time, mem *heard, j health.Journal) {
 	if s.written == nil {
 		return

@@ -6,10 +6,10 @@ import (
 	"ashlar/placement/topology"
 )
 
-// A map is written whole, and sent to every host and gateway. Changes that can
-// wait therefore share one when many come: some are written at once, after that
-// as many as these bounds allow. A network that makes hundreds of hosts flap for
-// hours then costs no more than this.
+// Each map is written to the quorum and sent to every host and gateway, so the rate of maps is
+// limited. A few are written at once. After that, changes that can wait share one map, at the pace
+// that these constants allow. That bounds the cost of a network that makes hundreds of hosts flap for
+// hours.
 const (
 	// mapsAtOnce may be written without a pause.
 	mapsAtOnce = 32
@@ -17,16 +17,16 @@ const (
 	// 5 s with 400 hosts and 7,600 disks.
 	mapBytesPerSecond = 128 << 10
 	mapPauseMax       = 10 * time.Second
-	// changeShare of that pause is enough after a map of which only what changed was
-	// written: everybody still has to read it anew.
+	// changeShare shortens that pause after a map that was written as a change. Some pause remains,
+	// because everybody still has to decode the new map.
 	changeShare = 8
 )
 
-// pace knows how many maps may be written now.
+// pace is a token bucket of the maps that may be written now.
 type pace struct {
 	spare float64
 	at    time.Time     // as of when
-	pause time.Duration // in which one more may be written
+	pause time.Duration // the time that earns one more map
 }
 
 func newPace(now time.Time) pace { return pace{spare: mapsAtOnce, at: now} }
@@ -39,15 +39,14 @@ func (p *pace) pass(now time.Time) {
 }
 
 func (p *pace) wrote(m *topology.Map) {
-	// About what the parts take up when they are encoded.
+	// An estimate of the encoded size.
 	bytes := 100*len(m.Hosts) + 60*len(m.Disks) + 36*len(m.Groups) + 40*len(m.Shards)
 	p.pause = min(time.Duration(bytes)*time.Second/mapBytesPerSecond, mapPauseMax)
 	p.spare = max(0, p.spare-1)
 }
 
-// WroteLittle says that only what changed was written of the last map, so that the next one
-// may come sooner.
+// WroteLittle notes that the last map was written as a change, so that the next one may come sooner.
 func (s *Machine) WroteLittle() { s.pace.pause /= changeShare }
 
-// Hurry makes what is pending due now: somebody waits until it is in the map.
+// Hurry makes the pending changes due now, because a caller waits for them.
 func (s *Machine) Hurry() { s.urgent = s.next != nil }

@@ -73,9 +73,9 @@ func (c *crowdOfHosts) flap(length time.Duration) {
 	}
 }
 
-// TestFlappingHostsShareMaps: at the planned size, hosts that come and go all the
-// time cost a bounded number of maps; a new host still gets its id at once, and
-// when the network is well the map says so.
+// TestFlappingHostsShareMaps: at the planned size, hosts that come and go all the time cost a bounded
+// number of maps; a new host still gets its id at once, and when the network is healthy again the map
+// says so.
 func TestFlappingHostsShareMaps(t *testing.T) {
 	if testing.Short() {
 		t.Skip("computes for seconds")

@@ -8,14 +8,14 @@ import (
 	"ashlar/placement/topology"
 )
 
-// How fast pieces get to other disks.
+// The speed of rebuilds and moves.
 //
-// Each host counts the bytes that it brought to their seats since it started. The machine
-// adds up by how much the counters grew, and notes the sum every few seconds: that gives
-// the rate of the last minutes. A host that starts again counts from nothing, so all that
-// it says then is new. What it had counted before this machine first heard it is not: a new
-// leader counts from its first heartbeat on. How much is left is estimated from the map
-// (placement/health), which every leader has.
+// Each host counts the bytes that it has brought to their positions since it started. The machine
+// adds up the increases of these counters, and samples the sum every few seconds, which gives the
+// rate of the last minutes. A host that restarts counts from zero, so all that it reports then is
+// new. What a host had counted before its first heartbeat to this machine is not: a new leader
+// counts from there. The remaining work is estimated from the map (placement/health), which every
+// leader has.
 
 const (
 	// rateWindow is the time over which the rate is taken.
@@ -23,20 +23,20 @@ const (
 	sampleEvery = 10 * time.Second
 )
 
-// progress is what the machine remembers of it.
+// progress is the machine's record of the moves.
 type progress struct {
 	hosts   map[ashlar.HostID]counter
-	bytes   uint64   // that were brought to their seats since the machine began to listen
+	bytes   uint64   // moved since the machine took over
 	samples []sample // of bytes, the oldest first
 	seen    *topology.Map
-	// seats are being filled; since the first of them was given away, filled others were,
-	// and began is how far bytes were then.
+	// positions are being filled now. filled counts those that were completed since the first was
+	// reassigned, and began is the value of bytes at that time.
 	positions, filled int
 	began             uint64
-	// returned seats are being filled, but had nearly everything from the start.
+	// returned positions are being filled, but had nearly everything from the start.
 	returned map[health.Filled]bool
-	last     time.Time // when a byte or a seat was last done
-	copied   time.Time // when a byte was
+	last     time.Time // when a byte was last moved, or a position filled
+	copied   time.Time // when a byte was last moved
 	rebuilt  int       // of the positions, those whose previous disk is offline
 	jobs     map[topology.DiskNum]job
 	events   []Event
@@ -56,7 +56,7 @@ func newProgress() progress {
 	return progress{hosts: map[ashlar.HostID]counter{}, returned: map[health.Filled]bool{}, jobs: map[topology.DiskNum]job{}}
 }
 
-// hear takes in the counter of a host.
+// hear records a host's counter.
 func (p *progress) hear(now time.Time, id ashlar.HostID, boot ashlar.BootID, moves *health.Moves) {
 	if moves == nil {
 		return
@@ -75,7 +75,7 @@ func (p *progress) hear(now time.Time, id ashlar.HostID, boot ashlar.BootID, mov
 	}
 }
 
-// watch follows the map that is in the quorum, and time.
+// watch updates the record for the stored map and the current time.
 func (s *Machine) watch(now time.Time) {
 	p := &s.progress
 	if m := s.written; m != nil && m != p.seen {
@@ -91,7 +91,7 @@ func (s *Machine) watch(now time.Time) {
 	}
 }
 
-// follow counts the seats that are being filled, and those that were.
+// follow counts the positions that are being filled, and those that were completed.
 func (p *progress) follow(m *topology.Map, now time.Time) {
 	p.rebuilt = 0
 	positions, returned := 0, map[health.Filled]bool{}
@@ -122,7 +122,7 @@ func (p *progress) follow(m *topology.Map, now time.Time) {
 	p.positions, p.returned = positions, returned
 }
 
-// gaveBack reports whether a seat went back to the disk that it was being filled from.
+// wasReturned reports whether a position went back to the disk that it was being filled from.
 func (p *progress) wasReturned(m *topology.Map, g int, f topology.Fill) bool {
 	if p.seen == nil || len(p.seen.Groups) != len(m.Groups) {
 		return false
@@ -143,7 +143,7 @@ func (p *progress) rate(now time.Time) uint64 {
 	return 0
 }
 
-// moveFacts says how the pieces stand that are on their way to other disks.
+// moveFacts returns the progress of the moves, for the status.
 func (s *Machine) moveFacts() health.MoveFacts {
 	p := &s.progress
 	f := health.MoveFacts{Older: s.olderThanMoves()}
@@ -163,8 +163,8 @@ func (s *Machine) moveFacts() health.MoveFacts {
 	return f
 }
 
-// olderThanMoves names who keeps seats from moving because it is of an older release; of a
-// host that was not heard yet nobody knows that.
+// olderThanMoves names a host or member whose older release prevents moves. It leaves out a host that
+// has not reported yet, because its release is unknown.
 func (s *Machine) olderThanMoves() string {
 	who := s.olderService()
 	for _, h := range s.Map().Hosts {

@@ -8,15 +8,15 @@ import (
 	"ashlar/placement/topology"
 )
 
-// A quorum can forget: when it is restored from an older copy of itself. The hosts
-// that run remember the epochs that they saw, their ids and their replicas. What
-// they say keeps all of these from being given out again. What the shards' lists
-// were cannot be told from it, so these are left alone then.
+// A quorum forgets when it is restored from an older copy of itself. The running hosts remember the
+// epochs that they saw, their ids and their replicas, and their heartbeats keep all of these from
+// being given out again. The heartbeats do not show the shards' lists of replicas, so those lists are
+// left alone in that case.
 
 // forgottenMax bounds how far the memory of a host may be ahead.
 const forgottenMax = 1 << 40
 
-// recall makes the epochs and generations go on after the newest that a host has seen.
+// recall makes the epochs and generations continue after the newest that a host has seen.
 func (s *Machine) recall(hb Heartbeat) {
 	if m := s.Map(); hb.Cluster == m.Cluster && hb.Generation > m.Generation {
 		s.edit().Generation, s.urgent = hb.Generation, true

@@ -8,8 +8,8 @@ import (
 	"ashlar/placement/topology"
 )
 
-// TestForgetfulQuorum: the quorum goes on from a map of yesterday. What it gave
-// out since is not given out again: epochs, the id of a host, those of replicas.
+// TestForgetfulQuorum: the quorum continues from yesterday's map. What it gave out since is not given
+// out again: epochs, the id of a host, those of replicas.
 func TestForgetfulQuorum(t *testing.T) {
 	t.Parallel()
 	c := newCrowd(t, 4, 3)

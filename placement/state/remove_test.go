@@ -10,7 +10,7 @@ import (
 	"ashlar/placement/topology"
 )
 
-// TestHostIsRemoved loses a host for good and takes it out of the map, once nobody needs it.
+// TestHostIsRemoved loses a host permanently, and takes it out of the map, once nobody needs it.
 func TestHostIsRemoved(t *testing.T) {
 	c := newCrew(t)
 	lost := slices.IndexFunc(c.beats, func(hb Heartbeat) bool {

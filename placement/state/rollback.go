@@ -49,7 +49,7 @@ func (s *Machine) AcceptRollback(now time.Time, shard ashlar.ShardID, run ashlar
 	var f health.Facts
 	s.shardFacts(&f)
 	switch held := f.Held[shard].State == health.JournalNewer || f.Held[shard].State == health.JournalComparing; {
-	case shard == 0 && s.older: // the operator gives up the map on the disks
+	case shard == 0 && s.older: // the operator abandons the map on the disks
 	case !held && m.Shards[shard].Committed == 0:
 		return nil
 	case !held && !health.RolledBack(m, f, shard):

@@ -55,7 +55,7 @@
 // # Seats of groups
 //
 // A disk that failed is out after a grace, with its host or alone, and its seats go to
-// other disks; seats.go says how a seat is filled and when that is done. Disks that
+// other disks; reassign.go says how a seat is filled and when that is done. Disks that
 // arrive after the cluster was formed get seats by a plan, or when others are out.
 package state
 

@@ -11,7 +11,7 @@ import (
 	"ashlar/placement/topology"
 )
 
-// reseatFunc finds changes for one table, like layout.VacateExcept.
+// reassignFunc finds changes for one table, like layout.VacateExcept.
 type reassignFunc func([]layout.Disk, [][]topology.DiskNum, layout.Pinned) ([]layout.Change, error)
 
 // Vacate returns the changes that take all tables off disks that are not among places. A table

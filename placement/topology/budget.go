@@ -2,12 +2,12 @@ package topology
 
 import "ashlar"
 
-// MoveBytesPerDisk is what a host reads and writes in a second for each of its disks that
-// serves, to make lost pieces again and to bring others to their disks, unless
-// Settings.MoveBytes says otherwise: about a sixth of what a rotating disk can do.
+// MoveBytesPerDisk is a host's default budget for rebuilds and moves: the bytes that it reads and
+// writes in a second for each of its online disks. That is about a sixth of what a rotating disk can
+// do. Settings.MoveBytes overrides it.
 const MoveBytesPerDisk = 32 * ashlar.MiB
 
-// MoveBudget is what a host may spend on that in a second.
+// MoveBudget returns a host's budget for rebuilds and moves, in bytes per second.
 func (m *Map) MoveBudget(host ashlar.HostID) uint64 {
 	if m.Settings.MoveBytes > 0 {
 		return m.Settings.MoveBytes

@@ -28,7 +28,7 @@ const TablesMax = 64
 // Medium is a kind of disk.
 type Medium uint8
 
-// The media. The numbers travel: append only.
+// The media. The numbers are sent between services, so only append.
 const (
 	MediumAny Medium = iota // of a disk: its host has not said
 	MediumSSD

@@ -9,9 +9,9 @@ import (
 // Double gives the map twice as many groups in the epoch. The group of a stripe is the top
 // bits of its id, so group g becomes 2g and 2g+1, on the same disks: no piece moves.
 //
-// Moved stays as it is: whoever has the map of before names the same disks, until one of
-// the two groups gets another. Only Fills count as new, for hosts report seats as filled by
-// the number of the group, which means another group now.
+// Moved stays as it is, because the previous map names the same disks until one of the two groups
+// changes. Only Fills count as new, because hosts report filled positions by the number of the
+// group, and that number means another group now.
 func (m *Map) Double(epoch ashlar.Epoch) {
 	groups := make([]Group, 0, 2*len(m.Groups))
 	for _, g := range m.Groups {

@@ -8,8 +8,7 @@ import (
 	"ashlar"
 )
 
-// TestDoubleMovesNothing: every piece has the seat that it had, for whoever has the map of
-// before, too.
+// TestDoubleMovesNothing: every piece stays on its disk, also for a reader with the previous map.
 func TestDoubleMovesNothing(t *testing.T) {
 	const seed = 3
 	r := rand.New(rand.NewPCG(seed, 0))

@@ -6,7 +6,7 @@ import "strings"
 // has each from before it is first written, and never loses it, so such a release gets no map.
 type StoredFormats uint32
 
-// The stored formats. The numbers travel: append only.
+// The stored formats. The numbers are sent between services, so only append.
 const (
 	// StoresRangeSplits: a bucket's partitions have split by key range, or several at once.
 	StoresRangeSplits StoredFormats = 1 << iota

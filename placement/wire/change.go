@@ -11,7 +11,7 @@ import (
 	"ashlar"
 )
 
-// Sum names the content of an encoded map; it is 0 for none.
+// Sum returns the checksum of an encoded map; it is 0 for none.
 func Sum(encoded []byte) uint64 {
 	if len(encoded) == 0 {
 		return 0
@@ -19,8 +19,8 @@ func Sum(encoded []byte) uint64 {
 	return crc64nvme.Checksum(encoded)
 }
 
-// Change returns what makes the encoded map to out of the encoded map from, none of which
-// may be changed afterwards. Entries of the map that are equal are not part of it.
+// Change returns the difference that turns the encoded map from into the encoded map to. Neither may
+// be modified afterwards. Entries that are equal in both are left out.
 func Change(from, to []byte) *MapChange {
 	c := &MapChange{Sum: Sum(to), Whole: len(from) == 0}
 	if c.Whole {

@@ -53,8 +53,8 @@ func encode(t testing.TB, m *topology.Map) []byte {
 	return b
 }
 
-// TestOneSeatIsSmall says what one changed seat costs each watcher at the planned size.
-func TestOneSeatIsSmall(t *testing.T) {
+// TestOnePositionIsSmall says what one changed position costs each watcher at the planned size.
+func TestOnePositionIsSmall(t *testing.T) {
 	m := planned()
 	before := encode(t, m)
 	m.Epoch++
@@ -114,7 +114,7 @@ func TestChangesMakeTheMap(t *testing.T) {
 	}
 }
 
-func TestChangeOfAnotherMapIsRefused(t *testing.T) {
+func TestChangeOfAnotherMapIsRejected(t *testing.T) {
 	m := sample()
 	before := encode(t, m)
 	m.Epoch++

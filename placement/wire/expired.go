@@ -9,10 +9,9 @@ import (
 	"google.golang.org/grpc/credentials"
 )
 
-// An expired certificate is good for one thing: asking for its renewal. The client names
-// renewalName as the server in its handshake. A placement member then ignores expiry and
-// revocation in the handshake and allows no call but Renew, which checks both and can explain
-// a rejection.
+// An expired certificate can be used for one thing: asking for its renewal. The client names
+// renewalName as the server in its handshake. A placement member then ignores expiry and revocation in
+// the handshake and allows no call but Renew, which checks both and can explain a rejection.
 const renewalName = "renewal.ashlar.internal"
 
 // ForRenewal reports whether a connection was made only to renew a certificate, so that the

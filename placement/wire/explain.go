@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Explain adds to the error of a call what is to be done if certificates are the cause: the
-// other end can only hang up, or say that one is bad. It returns other errors as they are.
+// Explain adds the remedy to the error of a call if certificates are the cause, because the other end
+// can only close the connection or report a bad certificate. It returns other errors as they are.
 func (id *Identity) Explain(err error) error {
 	if err == nil {
 		return nil

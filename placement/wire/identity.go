@@ -30,23 +30,23 @@ const (
 
 // The modes of an identity.
 const (
-	TLSRequire = "require" // nothing is said or heard in the clear
-	TLSPrefer  = "prefer"  // for a cluster that is moved over: both are taken, TLS is tried first
+	TLSRequire = "require" // every connection uses TLS
+	TLSPrefer  = "prefer"  // for a cluster that is being switched to TLS: both are accepted, TLS is tried first
 )
 
-// identityLook is how often handshakes look whether the files have changed.
+// identityLook is how often handshakes check whether the files have changed.
 const identityLook = 5 * time.Second
 
-// Identity is who a service is to the others: its certificate and key, and the authority
-// whose certificates it believes. All methods work on nil, which speaks in the clear.
+// Identity is a service's certificate and key, and the CA whose certificates it trusts. All methods
+// work on nil, which makes unencrypted connections.
 type Identity struct {
 	dir   string
 	mixed bool
 	log   *slog.Logger
 	now   func() time.Time
 
-	// Joiner, if set, knows by the checksum of its public key who has a token. Set it
-	// before the identity is used.
+	// Joiner, if set, reports whether the checksum of a public key is that of a token. Set it before
+	// the identity is used.
 	Joiner func(key [sha256.Size]byte) bool
 
 	// Renews makes the server accept connections for renewals; see ForRenewal. Set it before
@@ -61,11 +61,11 @@ type Identity struct {
 	mu   struct {
 		sync.Mutex
 		looked time.Time
-		told   time.Time // when a refused connection was last logged
+		told   time.Time // when a rejected connection was last logged
 	}
 }
 
-// held is what the files said when they were read last.
+// held is the content of the files when they were last read.
 type held struct {
 	stamps      [3]time.Time
 	pair        tls.Certificate
@@ -74,7 +74,7 @@ type held struct {
 	signer      *x509.Certificate // the one of them that signed the pair; nil if none did
 }
 
-// CheckTLS judges the keys tls-dir and tls-mode of a configuration without reading files.
+// CheckTLS checks the keys tls-dir and tls-mode of a configuration without reading files.
 func CheckTLS(dir, mode string) error {
 	switch {
 	case mode != "" && mode != TLSRequire && mode != TLSPrefer:
@@ -85,9 +85,9 @@ func CheckTLS(dir, mode string) error {
 	return nil
 }
 
-// OpenIdentity reads the identity in a directory, and returns nil if dir is empty. Role is
-// what the certificate must say, or empty for any. Renewed files are taken while it is used. An error has kind
-// Invalid and names the file and the remedy.
+// OpenIdentity reads the identity in a directory, and returns nil if dir is empty. Role is what the
+// certificate must say, or empty for any. Renewed files are picked up while it is in use. An error has
+// kind Invalid and names the file and the remedy.
 func OpenIdentity(dir, mode string, role Role, log *slog.Logger) (*Identity, error) {
 	return openIdentity(dir, mode, role, log, false)
 }
@@ -128,7 +128,7 @@ func (id *Identity) file(name string) string { return filepath.Join(id.dir, name
 // Dir is where the files are.
 func (id *Identity) Dir() string { return id.dir }
 
-// Required reports whether nothing is said in the clear.
+// Required reports whether every connection must use TLS.
 func (id *Identity) Required() bool { return id != nil && !id.mixed }
 
 // Optional reports whether there is a certificate, but connections without one are accepted too.
@@ -146,7 +146,7 @@ func (id *Identity) Valid() (from, until time.Time) {
 	return cert.NotBefore, cert.NotAfter
 }
 
-// current returns what the files say now, or said when they could last be used.
+// current returns the content of the files, or their last usable content.
 func (id *Identity) current() *held {
 	id.mu.Lock()
 	defer id.mu.Unlock()
@@ -216,7 +216,7 @@ func (id *Identity) load() (*held, error) {
 		if h.pair.Leaf.CheckSignatureFrom(c) == nil {
 			h.signer = c
 		}
-		// Who joins knows the authority by its checksum only: it has to see it.
+		// A server that joins knows only the CA's fingerprint, so it must be sent the CA's certificate.
 		if h.self.Role == RolePlacement && bytes.Equal(c.RawSubject, h.pair.Leaf.RawIssuer) {
 			h.pair.Certificate = append(h.pair.Certificate, c.Raw)
 		}
@@ -243,7 +243,7 @@ func ParseCertificates(b []byte) (all []*x509.Certificate, err error) {
 	return all, nil
 }
 
-// usable says why the own certificate would be refused by everybody, nil if it would not.
+// usable says why every peer would reject this service's certificate, or returns nil.
 func (id *Identity) usable(h *held) error { return id.usableAt(h, id.now()) }
 
 func (id *Identity) usableAt(h *held, at time.Time) error {
@@ -254,13 +254,12 @@ func (id *Identity) usableAt(h *held, at time.Time) error {
 	return nil
 }
 
-// verify judges a certificate by the authorities of the own cluster.
+// verify checks a certificate against the CAs of this cluster.
 func (h *held) verify(chain []*x509.Certificate, now time.Time) (Subject, error) {
 	return Verify(chain[0], h.authorities, now)
 }
 
-// Verify judges a certificate and returns whom it names. The error says what is wrong with
-// it and what to do.
+// Verify checks a certificate and returns whom it names. The error says what is wrong with it and what to do.
 func Verify(cert *x509.Certificate, authorities []*x509.Certificate, now time.Time) (Subject, error) {
 	roots := x509.NewCertPool()
 	for _, c := range authorities {

@@ -15,8 +15,8 @@ type (
 	connKey  struct{}
 )
 
-// ConnContext is for http.Server: StateOf finds in the context of a request what the
-// connection's handshake brought.
+// ConnContext is for http.Server. It stores the result of a connection's handshake in the context of
+// its requests, where StateOf finds it.
 func ConnContext(ctx context.Context, conn net.Conn) context.Context {
 	switch c := conn.(type) {
 	case *secureConn:
@@ -28,14 +28,13 @@ func ConnContext(ctx context.Context, conn net.Conn) context.Context {
 	return ctx
 }
 
-// StateOf returns the TLS of the connection that a request came over, nil if it was in the
-// clear.
+// StateOf returns the TLS state of the connection that a request came over, or nil if it is unencrypted.
 func StateOf(ctx context.Context) *tls.ConnectionState {
 	state, _ := ctx.Value(stateKey{}).(*tls.ConnectionState)
 	return state
 }
 
-// Listen makes a listener for HTTP, whose connections have begun when they are accepted.
+// Listen makes a listener for HTTP, whose Accept returns connections after their handshake.
 func (id *Identity) Listen(ln net.Listener) net.Listener {
 	if id == nil {
 		return ln

@@ -131,7 +131,7 @@ func (id *Identity) acceptLocal(c *LocalConn, self LocalHost) (err error) {
 			return err
 		}
 	}
-	_ = c.SetDeadline(time.Now().Add(handshakeMax)) // a connection that is gone says so itself
+	_ = c.SetDeadline(time.Now().Add(handshakeMax)) // on a closed connection the next read fails too
 	if c.state == nil {
 		c.state, err = localGateway, expect(begun, localGo)
 	} else {

@@ -16,7 +16,7 @@ func fromFills(fills []topology.Fill) []*Fill {
 	return out
 }
 
-// toFills checks that seats and disks exist.
+// toFills checks that positions and disks exist.
 func toFills(w []*Fill, positions, disks int) ([]topology.Fill, error) {
 	var out []topology.Fill
 	for _, f := range w {
@@ -31,8 +31,8 @@ func toFills(w []*Fill, positions, disks int) ([]topology.Fill, error) {
 	return out, nil
 }
 
-// FromMoves encodes what a host says of pieces that belong on other disks; never nil, for
-// that is what an older host sends.
+// FromMoves encodes a host's report about moves. The result is never nil, because nil is what an older
+// host sends.
 func FromMoves(m health.Moves) *Moves {
 	return &Moves{
 		BytesDone: m.Done, BytesLeft: m.Left, Stalled: m.Stalled, Filled: fromFilled(m.Filled),
@@ -47,8 +47,7 @@ func fromFilled(all []health.Filled) (w []*Filled) {
 	return w
 }
 
-// ToMoves is the inverse of FromMoves. It returns nil for a host that knows of no seats
-// that move.
+// ToMoves is the inverse of FromMoves. It returns nil for a host whose release cannot reassign positions.
 func ToMoves(w *Moves) *health.Moves {
 	if w == nil {
 		return nil

@@ -17,13 +17,13 @@ import (
 const (
 	renewEvery    = time.Hour // how often it is tried
 	renewTimeout  = 30 * time.Second
-	renewFraction = 100             // a short life is looked at so many times
-	keepEvery     = time.Minute     // how often it is looked whether there is a new one, or has to be
+	renewFraction = 100             // a short-lived certificate is checked so many times in its life
+	keepEvery     = time.Minute     // how often Keep checks whether there is a new certificate, or one is due
 	expiredEvery  = 2 * time.Second // how often it is tried once the certificate has expired
 )
 
-// Keep renews the certificate in time until ctx ends: renew gets a new one. Until it
-// succeeds the old one stays, and the log says for how long.
+// Keep renews the certificate in time, by calling renew, until ctx ends. Until that succeeds the old
+// certificate stays, and the log says for how long.
 func (id *Identity) Keep(ctx context.Context, renew func(context.Context) (*CertificateReply, error)) {
 	if id == nil {
 		return
@@ -60,8 +60,8 @@ func (id *Identity) renew(ctx context.Context, renew func(context.Context) (*Cer
 	return id.Take(reply)
 }
 
-// Take puts a renewed certificate in force. The key stays the same, so that each of the
-// files fits the others at every moment.
+// Take installs a renewed certificate. The key stays the same, so that each of the files fits the
+// others at every moment.
 func (id *Identity) Take(reply *CertificateReply) error {
 	certs, err := ParseCertificates(reply.GetCertificate())
 	if err == nil {

@@ -69,11 +69,11 @@ func SubjectOf(cert *x509.Certificate) (Subject, error) {
 	return Subject{}, fmt.Errorf("the certificate of %q names no role of an Ashlar cluster", cert.Subject.CommonName)
 }
 
-// Rules say which roles may make which call. A call that they do not name is for none.
+// Rules say which roles may make which call. Nobody may make a call that they do not name.
 type Rules map[string][]Role
 
-// Check refuses a caller whose role may not make the call, with kind Denied. State is
-// nil for a connection in the clear, which only a listener that takes those passes on.
+// Check rejects a caller whose role may not make the call, with kind Denied. State is nil for an
+// unencrypted connection, which only a listener that accepts those passes on.
 func (r Rules) Check(call string, state *tls.ConnectionState) error {
 	if state == nil {
 		return nil
@@ -105,8 +105,8 @@ func list(roles []Role) string {
 	return strings.Join(names, " or ")
 }
 
-// callerOf returns who is at the other end. A certificate that the authority did not sign
-// passed the handshake as that of a joiner.
+// callerOf returns who is at the other end. A certificate that the CA did not sign passed the
+// handshake as that of a joiner.
 func callerOf(state *tls.ConnectionState) (Subject, error) {
 	if len(state.PeerCertificates) == 0 {
 		return Subject{}, fmt.Errorf("the caller has no certificate")
@@ -118,7 +118,7 @@ func callerOf(state *tls.ConnectionState) (Subject, error) {
 	return SubjectOf(cert)
 }
 
-// Caller returns the connection that a gRPC call came over, nil if it was in the clear.
+// Caller returns the TLS state of the connection that a gRPC call came over, or nil if it is unencrypted.
 func Caller(ctx context.Context) *tls.ConnectionState {
 	if p, ok := peer.FromContext(ctx); ok {
 		if info, ok := p.AuthInfo.(credentials.TLSInfo); ok {
@@ -139,7 +139,7 @@ func CallerAddr(ctx context.Context) string {
 // method is the last part of a gRPC method's name.
 func method(full string) string { return full[strings.LastIndexByte(full, '/')+1:] }
 
-// guards are the interceptors that keep the rules.
+// guards are the interceptors that enforce the rules.
 func (r Rules) guards() []grpc.ServerOption {
 	return []grpc.ServerOption{
 		grpc.ChainUnaryInterceptor(func(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {

@@ -9,8 +9,8 @@ import (
 	"ashlar/placement/topology"
 )
 
-// Terms are the times in which the certificate and the authority that signed it are good.
-// They wait for no disk: renewed files are in them once a connection or Keep has looked.
+// Terms returns the validity of the certificate and of the CA that signed it. It reads no file, so it
+// shows a renewal only after a connection or Keep has loaded that.
 func (id *Identity) Terms() (certificate, ca health.Term) {
 	if id == nil {
 		return certificate, ca
@@ -22,13 +22,13 @@ func (id *Identity) Terms() (certificate, ca health.Term) {
 	return health.Term{From: h.pair.Leaf.NotBefore, Until: h.pair.Leaf.NotAfter}, ca
 }
 
-// Ends says when the certificate and the authority that signed it end, as Terms does.
+// Ends returns when the certificate and the CA that signed it expire, as Terms does.
 func (id *Identity) Ends() (certificate, ca time.Time) {
 	c, a := id.Terms()
 	return c.Until, a.Until
 }
 
-// FromService encodes what a service says of itself.
+// FromService encodes what a service reports about itself.
 func FromService(s health.Service) *Service {
 	return &Service{Role: s.Role, Name: s.Name, Version: s.Version, Certificate: fromTerm(s.Certificate), Authority: fromTerm(s.Authority), TlsOptional: s.TLSOptional,
 		Gateway: fromGateway(s.Gateway), MapFormat: uint32(s.MapFormat), Level: uint32(s.Level), Machine: s.Machine}

@@ -19,20 +19,20 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 )
 
-// Bounds of a connection's beginning.
+// Limits for setting up a connection.
 const (
 	sessionsMax       = 1024 // servers whose sessions are resumed
 	handshakeMax      = 10 * time.Second
-	rejectionLogEvery = 10 * time.Second // a refused connection is logged at most so often
+	rejectionLogEvery = 10 * time.Second // a rejected connection is logged at most so often
 	lostAfter         = 5 * time.Second  // without an acknowledgement a connection is gone
 	tlsHandshake      = 0x16             // the first byte of a connection with TLS
 	handshakesMax     = 1024             // at once
 )
 
-// errClear is a peer that does not know TLS.
+// errNoTLS is the error for a peer that does not use TLS.
 var errNoTLS = errors.New("it does not use TLS: set tls-dir there too, or follow docs/tasks/security.md to enable TLS in a running cluster")
 
-// serverConfig is one for the whole life of the identity: sessions are resumed by its keys.
+// serverConfig is the same for the life of the identity, because its keys resume the sessions.
 func (id *Identity) serverConfig() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, ClientAuth: tls.RequireAnyClientCert, DynamicRecordSizingDisabled: true,
@@ -61,7 +61,7 @@ func (id *Identity) serverConfig() *tls.Config {
 func (id *Identity) clientConfig(roles []Role) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, ClientSessionCache: id.sessions, DynamicRecordSizingDisabled: true,
-		InsecureSkipVerify: true, // VerifyConnection does it, for roles in the place of names
+		InsecureSkipVerify: true, // VerifyConnection checks the role instead of the name
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			h := id.current()
 			return &h.pair, id.usable(h) // the server would only say that it is bad
@@ -76,9 +76,9 @@ func (id *Identity) clientConfig(roles []Role) *tls.Config {
 	}
 }
 
-// accept begins a connection for the server: state is nil if it is in the clear.
+// accept does the server's handshake. The state is nil for an unencrypted connection.
 func (id *Identity) accept(raw net.Conn) (conn net.Conn, state *tls.ConnectionState, err error) {
-	_ = raw.SetDeadline(time.Now().Add(handshakeMax)) // a connection that is gone says so itself
+	_ = raw.SetDeadline(time.Now().Add(handshakeMax)) // on a closed connection the next read fails too
 	defer func() {
 		if err != nil {
 			raw.Close()
@@ -89,7 +89,7 @@ func (id *Identity) accept(raw net.Conn) (conn net.Conn, state *tls.ConnectionSt
 	begun := &stream{Conn: raw}
 	first, err := begun.first()
 	if err != nil {
-		return nil, nil, err // nobody spoke: a look whether the port is open
+		return nil, nil, err // nothing was sent: a probe of the port
 	}
 	if !IsTLS(first) {
 		if id.mixed {
@@ -125,7 +125,7 @@ func (id *Identity) logRejection(conn net.Conn, err error) error {
 	return err
 }
 
-// begin makes a connection to addr that may be used, of a raw one that it owns.
+// begin does the client's handshake on a raw connection to addr, which it then owns.
 func (id *Identity) begin(ctx context.Context, raw net.Conn, addr string, config *tls.Config) (net.Conn, *tls.ConnectionState, error) {
 	below := &stream{Conn: raw}
 	secure := tls.Client(below, config)
@@ -153,14 +153,14 @@ func (id *Identity) begin(ctx context.Context, raw net.Conn, addr string, config
 	return plain, nil, err
 }
 
-// speaksClear reports whether a handshake failed because the server does not know TLS.
+// lacksTLS reports whether a handshake failed because the server does not use TLS.
 func lacksTLS(err error) bool {
 	record := tls.RecordHeaderError{}
 	return errors.As(err, &record) || errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
-// quicklyLost lets the kernel give a connection up that nobody acknowledges, as gRPC does
-// for those that it makes itself.
+// quicklyLost makes the kernel close a connection whose data is not acknowledged, as gRPC does for its
+// own connections.
 func quicklyLost(_, _ string, c syscall.RawConn) error {
 	var err error
 	if cerr := c.Control(func(fd uintptr) {
@@ -171,7 +171,7 @@ func quicklyLost(_, _ string, c syscall.RawConn) error {
 	return err
 }
 
-// Client begins a connection to a server of one of the roles. The raw connection is its own.
+// Client does the handshake with a server of one of the roles. It takes ownership of the raw connection.
 func (id *Identity) Client(ctx context.Context, raw net.Conn, addr string, roles ...Role) (net.Conn, error) {
 	if _, local := raw.(*LocalConn); local || id == nil {
 		return raw, nil
@@ -188,7 +188,7 @@ func (id *Identity) Credentials(roles ...Role) credentials.TransportCredentials 
 	return &grpcTLS{id: id, roles: roles}
 }
 
-// ServerOptions make a gRPC server keep the rules.
+// ServerOptions make a gRPC server enforce the rules.
 func (id *Identity) ServerOptions(rules Rules) []grpc.ServerOption {
 	if id == nil {
 		return nil
@@ -202,7 +202,7 @@ func (id *Identity) LocalServerOptions(rules Rules) []grpc.ServerOption {
 	return append(rules.guards(), grpc.Creds(&grpcTLS{id: id}))
 }
 
-// grpcTLS lets gRPC make and take connections as the identity does.
+// grpcTLS lets gRPC make and accept connections as the identity does.
 type grpcTLS struct {
 	id      *Identity
 	roles   []Role // of the servers that a client wants
@@ -253,5 +253,5 @@ func KeySum(cert *x509.Certificate) [sha256.Size]byte {
 // IsTLS reports whether a connection that begins with the byte is one with TLS.
 func IsTLS(first byte) bool { return first == tlsHandshake }
 
-// Fingerprint is the checksum by which a token names an authority.
+// Fingerprint is the checksum by which a token names a CA.
 func Fingerprint(ca *x509.Certificate) [sha256.Size]byte { return sha256.Sum256(ca.Raw) }

@@ -166,5 +166,6 @@ func (o *findFlags) print(cmd *cobra.Command, c *signed.Client, bucket string, q
 		}
 		return err
 	})
-	return waited, cmp.Or(err, out.Flush())
+	errFlush := out.Flush() // also after an error, for the matches before it
+	return waited, cmp.Or(err, errFlush)
 }

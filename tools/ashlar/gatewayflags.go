@@ -62,10 +62,10 @@ func (e *endpointFlags) signedClient() (*signed.Client, error) {
 
 const endpointDefault = "http://127.0.0.1:9000"
 
-// bucketTimeout bounds the wait for the next bytes of an answer.
+// bucketTimeout bounds the wait for the next bytes of a response.
 const bucketTimeout = 30 * time.Second
 
-// endpointFlags say where a gateway is and who asks.
+// endpointFlags name a gateway and the caller's access key.
 type endpointFlags struct {
 	url, accessKey, secretKey, region string
 	// cmd is the command with the --endpoint flag, nil if there is none.
@@ -84,7 +84,7 @@ func (e *endpointFlags) add(cmd *cobra.Command) {
 	e.addKeys(cmd)
 }
 
-// addKeys adds the flags that say who asks.
+// addKeys adds the flags for the caller's access key.
 func (e *endpointFlags) addKeys(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&e.accessKey, "access-key", "", "access key (default from ASHLAR_ACCESS_KEY or AWS_ACCESS_KEY_ID)")

@@ -55,7 +55,7 @@ func TestManPagesAndCompletions(t *testing.T) {
 	}
 }
 
-// checkExample reads an example as it is, and with the defaults that stand in its comments.
+// checkExample reads an example as it is, and with the defaults that its comments show.
 func checkExample(t *testing.T, path string) {
 	t.Helper()
 	text, err := os.ReadFile(path)

@@ -233,7 +233,9 @@ func (o *importFlags) run(cmd *cobra.Command, source string) (err error) {
 		defer screen.Unlock()
 		bar.Clear()
 		counts[n.Type]++
-		lost = cmp.Or(lost, o.printNotice(out, n))
+		if err := o.printNotice(out, n); lost == nil {
+			lost = err
+		}
 	}
 	var im *importer.Import
 	o.Confirm = func(removals int64) error {
@@ -306,9 +308,13 @@ func (o *importFlags) printTotals(out io.Writer, im *importer.Import, users *min
 			"bytes": im.Bytes.Load(), "present": im.Present.Load(), "updated": im.Updated.Load(), "failed": failed, "changed": changed, "extra": extra, "iam": users,
 			"acknowledged": counts[importer.Acknowledged], "undo": im.UndoID(), "final": o.Final, "removed": im.Removed.Load(), "free_bytes": im.Target.FreeBytes})
 	}
-	text := importProgress(im, map[bool]string{true: "to copy", false: "copied"}[o.DryRun], began) + "\n"
+	copied, removed := "copied", "removed"
+	if o.DryRun {
+		copied, removed = "to copy", "to remove"
+	}
+	text := importProgress(im, copied, began) + "\n"
 	if n := im.Removed.Load(); n > 0 {
-		text += fmt.Sprintf("%s %s\n", ui.Count(int(n), "version"), map[bool]string{true: "to remove", false: "removed"}[o.DryRun])
+		text += fmt.Sprintf("%s %s\n", ui.Count(int(n), "version"), removed)
 	}
 	if id := im.UndoID(); id != "" {
 		text += "To undo: ashlar import --undo " + id + "\n"

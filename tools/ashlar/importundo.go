@@ -128,7 +128,9 @@ func (o *importFlags) runUndo(cmd *cobra.Command, args []string) error {
 	im := importer.New(o.Options, func(n importer.Notice) {
 		counts[n.Type]++
 		n.ID = "" // an undo accepts no acknowledgements
-		lost = cmp.Or(lost, o.printNotice(out, n))
+		if err := o.printNotice(out, n); lost == nil {
+			lost = err
+		}
 	})
 	err := im.Undo(cmd.Context(), o.undo)
 	if err = cmp.Or(err, lost); err != nil {

@@ -54,7 +54,11 @@ func TestAdviceHasAWordingForContainers(t *testing.T) {
 
 func TestDiskGrowAdvisesForThisMachine(t *testing.T) {
 	defer func(was func() bool) { inContainer = was }(inContainer)
-	for container, want := range map[bool]string{false: "Next:  systemctl restart ashlar-daemon\n", true: "Next:  restart the container\n"} {
+	for _, container := range []bool{false, true} {
+		want := "Next:  systemctl restart ashlar-daemon\n"
+		if container {
+			want = "Next:  restart the container\n"
+		}
 		inContainer = func() bool { return container }
 		dir := t.TempDir()
 		if err := os.WriteFile(filepath.Join(dir, diskmgr.DiskFile), nil, 0o600); err != nil {

@@ -108,7 +108,7 @@ func movesBudgetCommand() *cobra.Command {
 	})
 }
 
-// movesOrder makes a command of an order, which then shows how it stands.
+// changingMoves makes cmd run do, which changes a setting of the moves, and then print their state.
 func changingMoves(cmd *cobra.Command, do func(context.Context, *placement.Client) error) *cobra.Command {
 	return onQuorum(addJSON(cmd), func(ctx context.Context, q *connect.Quorum, _ []string) error {
 		if err := do(ctx, q.Client); err != nil {
@@ -161,7 +161,7 @@ New data goes elsewhere immediately. It is safe to repeat the command.`,
 	})
 }
 
-// groupsReport is the answer of `ashlar placement-groups --json`.
+// groupsReport is the response of `ashlar placement-groups --json`.
 type groupsReport struct {
 	Groups int          `json:"groups"`
 	Disks  int          `json:"disks"`

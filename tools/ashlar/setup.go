@@ -2,7 +2,6 @@ package main
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -94,7 +93,10 @@ installation and erases its disks.`,
 			if err != nil {
 				return exit.ByKind(recoveryError(cmd, err))
 			}
-			return cmp.Or(render(cmd, result), unreadable(result.Recovery))
+			if err := render(cmd, result); err != nil {
+				return err
+			}
+			return unreadable(result.Recovery)
 		},
 	}
 	f := cmd.Flags()

@@ -81,7 +81,10 @@ func TestWhichClusterACommandUses(t *testing.T) {
 		var said bytes.Buffer
 		cmd.SetErr(&said)
 		err = resolveCluster(cmd, nil, func() (*connect.ServiceFiles, error) {
-			return map[bool]*connect.ServiceFiles{true: {}}[c.installed], nil
+			if !c.installed {
+				return nil, nil
+			}
+			return &connect.ServiceFiles{}, nil
 		})
 		if err != nil {
 			said.WriteString(err.Error())

@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Every command that has others refuses a word that is none of them.
-func TestUnknownWordsAreRefused(t *testing.T) {
+// Every command with subcommands rejects a word that is none of them.
+func TestUnknownWordsAreRejected(t *testing.T) {
 	seen := 0
 	var walk func(*cobra.Command)
 	walk = func(c *cobra.Command) {

@@ -14,7 +14,7 @@ import (
 // rendered is a result that can be printed for people.
 type rendered interface{ Render(io.Writer) error }
 
-// group returns a command that only has others.
+// group returns a command that only has subcommands.
 func group(name, short string, commands ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{Use: name, Short: short}
 	cmd.AddCommand(commands...)
@@ -82,8 +82,8 @@ func onFormed(cmd *cobra.Command, run quorumFunc) *cobra.Command {
 	})
 }
 
-// asking makes cmd put a question of package operate, and print the response. What arguments
-// makes of the command's arguments goes with the question; nil takes them as they are.
+// asking makes cmd send a question of package operate, and print the response. arguments converts the
+// command's arguments into those of the question; nil passes them on unchanged.
 func asking(cmd *cobra.Command, question string, response rendered, arguments func([]string) ([]string, error)) *cobra.Command {
 	addTargetFlags(addJSON(cmd))
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
@@ -101,7 +101,7 @@ func asking(cmd *cobra.Command, question string, response rendered, arguments fu
 	return cmd
 }
 
-// printAnswer is render for a response whose JSON is passed on as it came.
+// printResponse is render for a response whose JSON is passed on as it came.
 func printResponse(cmd *cobra.Command, response rendered, raw []byte) error {
 	if wantsJSON(cmd) {
 		return say(cmd, "%s\n", raw)

@@ -94,8 +94,8 @@ func (d Disks) ZoneLost(code ashlar.Code, pieces []int, z Zones) (p float64) {
 // Nines are those of the chance that nothing is lost: 0.999 has three.
 func Nines(loss float64) float64 { return -math.Log10(loss) }
 
-// RepairTime is how long the pieces of a disk take to be made again: grace until it is given
-// up, then its bytes at a rate.
+// RepairTime is how long the pieces of a disk take to be rebuilt: the grace period until it is marked
+// out, and then its bytes at a rate.
 func RepairTime(grace time.Duration, bytes, bytesPerSecond uint64) time.Duration {
 	const longest = 1 << 62 // the conversion of a larger float is undefined
 	return ashlar.SumDurations(grace, time.Duration(min(float64(bytes)/float64(max(bytesPerSecond, 1))*float64(time.Second), longest)))

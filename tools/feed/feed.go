@@ -1,9 +1,8 @@
 // Package feed is the client of a bucket's change feed, as `ashlar changes` uses it.
 //
-// It starts and stops the recording, and reads the lines that s3gw/changes describes.
-// When an answer breaks off it asks again from the last position, so its caller sees one
-// stream across restarts of gateways and elections. A snapshot that breaks off starts
-// again with a new snapshot-begin line.
+// It starts and stops the recording, and reads the lines that s3gw/changes describes. When a response
+// breaks off it asks again from the last position, so its caller sees one stream across restarts of
+// gateways and elections. A snapshot that breaks off starts again with a new snapshot-begin line.
 package feed
 
 import (

@@ -1,9 +1,8 @@
 // Package find is the client of a bucket's search, as `ashlar find` uses it.
 //
-// It starts and stops the index, and reads the lines that s3gw/search describes. It waits
-// for an index that is being built. It asks again only while it has passed on no match,
-// because a second answer is as of another position. An answer without its last line is an
-// error.
+// It starts and stops the index, and reads the lines that s3gw/search describes. It waits for an index
+// that is being built. It asks again only while it has passed on no match, because a second response
+// is as of another position. A response without its last line is an error.
 package find
 
 import (
@@ -35,9 +34,8 @@ func Set(ctx context.Context, c *signed.Client, bucket, action string) error {
 	return c.Do(ctx, http.MethodPost, bucket, url.Values{search.Subresource: {action}})
 }
 
-// Search calls each with the Object lines that meet the conditions, and with the End line.
-// Until the index can answer, it calls each with a Building line several times a second.
-// An error of each ends it.
+// Search calls each with the Object lines that meet the conditions, and with the End line. Until the
+// index is ready, it calls each with a Building line several times a second. An error of each ends it.
 func Search(ctx context.Context, c *signed.Client, bucket string, conditions url.Values, each func(*search.Line) error) error {
 	query := url.Values{search.Subresource: {""}}
 	maps.Copy(query, conditions)
@@ -63,7 +61,7 @@ func Search(ctx context.Context, c *signed.Client, bucket string, conditions url
 	}
 }
 
-// ask reads one answer, and returns the last line that it passed on.
+// ask reads one response, and returns the last line that it passed on.
 func ask(ctx context.Context, c *signed.Client, bucket string, query url.Values, each func(*search.Line) error) (last search.Line, err error) {
 	err = c.Lines(ctx, bucket, query, func(text []byte) error {
 		var l search.Line

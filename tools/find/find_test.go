@@ -13,7 +13,7 @@ import (
 	"ashlar/tools/signed"
 )
 
-func TestAnswerWithoutEndIsAnError(t *testing.T) {
+func TestResponseWithoutEndIsAnError(t *testing.T) {
 	responses := []string{`{"type":"building","slots":1}`, `{"type":"working"}`, `{"type":"object","key":"k"}`, `{"type":"end","matches":0}`}
 	var asked atomic.Int32
 	gateway := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

@@ -11,8 +11,7 @@ const (
 	// runBytes is how much is read at once of a segment that has a footer; a longer record
 	// is read alone.
 	runBytes = 8 << 20
-	// wholeMax bounds the segments without a footer that are in memory at once: they are
-	// read whole.
+	// wholeMax bounds the segments without a footer that are in memory at once: each is read in one piece.
 	wholeMax = 2
 )
 
@@ -154,7 +153,7 @@ func (v *verifier) whole(d *disk, n int) (s Segment, err error) {
 	return s, nil
 }
 
-// unread notes a segment that the device does not give out.
+// unread notes a segment that the device cannot read.
 func (v *verifier) unread(d *disk, n int, err error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

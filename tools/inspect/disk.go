@@ -126,9 +126,9 @@ func (d *disk) places(n int) (s Segment, list []byte, err error) {
 	return s, list, nil
 }
 
-// each calls fn for every record that the log holds, dead ones too. Of those that a footer
-// lists only what is there is filled in. Whole reads a segment that has no footer, skip is
-// told of those that cannot be read.
+// each calls fn for every record that the log holds, dead ones too. A record from a footer has only
+// the fields that footers store. whole reads a segment that has no footer, and skip is called for each
+// segment that cannot be read.
 func (d *disk) each(ctx context.Context, whole func(*disk, int) (Segment, error), skip func(int, error), fn func(*Record)) error {
 	for n := range d.log.Segments {
 		if ctx.Err() != nil {
@@ -153,13 +153,13 @@ func (d *disk) each(ctx context.Context, whole func(*disk, int) (Segment, error)
 	return nil
 }
 
-// changed reports whether a segment was taken for something else since s was read.
+// changed reports whether a segment was reused since s was read.
 func (d *disk) changed(s *Segment) bool {
 	now, _, err := d.places(s.Number)
 	return err == nil && (now.Generation != s.Generation || now.Salt != s.Salt)
 }
 
-// owner reads from its header whose a record is.
+// owner reads from a record's header which object it belongs to.
 func (d *disk) owner(r *Record) (Stripe, bool) {
 	h := make([]byte, min(112+1024, d.log.SegmentBytes-int64(r.Offset)))
 	if _, err := d.log.dev.ReadAt(h, d.log.where(r.Segment)+int64(r.Offset)); err != nil {

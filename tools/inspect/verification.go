@@ -9,7 +9,7 @@ import (
 	"text/tabwriter"
 )
 
-// The verdicts of a Verification, from best to worst.
+// The results of a Verification, from best to worst.
 const (
 	Whole    = "WHOLE"
 	Degraded = "DEGRADED" // pieces are missing or damaged, each stripe can lose one more
@@ -21,7 +21,7 @@ const (
 type Verification struct {
 	Verdict string `json:"verdict"`
 	Disks   int    `json:"disks"`
-	// Part: only what lies on the disks was judged, not what is missing.
+	// Part: only what lies on the disks was checked, not what is missing.
 	Part bool `json:"part"`
 	// Codes counts the stripes by the good pieces that they have.
 	Codes []CodeStripes `json:"codes"`
@@ -44,7 +44,7 @@ type Verification struct {
 	Journal uint64 `json:"stripes_of_journal"`
 	// RowsAsked: it was necessary to ask the metadata what refers to stripes, and it told.
 	RowsAsked bool `json:"rows_asked"`
-	// Pieces are good, Twice are further good copies of pieces, as of a seat that moves.
+	// Pieces are good, Twice are further good copies of pieces, as of a position that is moving.
 	Pieces  uint64 `json:"pieces"`
 	Twice   uint64 `json:"pieces_twice"`
 	Damaged uint64 `json:"pieces_damaged"`
@@ -76,7 +76,7 @@ type Incomplete struct {
 	Missing []int  `json:"missing_pieces"`
 }
 
-// Object is whose a stripe is, as its records say.
+// Object is the owner of a stripe, as its records name it.
 type Object struct {
 	Stripe string `json:"stripe"`
 	Bucket string `json:"bucket_id,omitempty"`
@@ -147,7 +147,7 @@ func (r *Verification) limit(f found, o Stripe, refers, known bool) {
 	}
 }
 
-// judge sets the verdict.
+// setStatus derives the overall result from the counts.
 func (r *Verification) setStatus() {
 	if r.Part {
 		r.Codes, r.Lacking, r.Incomplete = nil, 0, nil

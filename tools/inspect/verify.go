@@ -29,7 +29,7 @@ const (
 	ownersMax = 10_000
 	asksMax   = 32
 	namedMax  = 100
-	// looksMax bounds the looks at stripes that change all the time.
+	// looksMax bounds how often stripes that keep changing are read again.
 	looksMax = 5
 )
 
@@ -49,7 +49,7 @@ type VerifyOptions struct {
 	Progress func(read, segments int)
 }
 
-// Stripe is a stripe and whose it is, as its records say.
+// Stripe is a stripe and its owner, as its records name it.
 type Stripe struct {
 	ID, Bucket [16]byte
 	Key        string
@@ -86,9 +86,9 @@ type verifier struct {
 //
 //	every segment once, for the checksums
 //	the lists of records, for what is not deleted; only then is it known what counts
-//	the lists again, for stripes that lacked something: by now they may be whole, or gone
+//	the lists again, for stripes that lacked something: by now they may be complete, or gone
 //
-// What cannot be read is in the result; an error says that there is none.
+// What cannot be read is in the result; an error means that there is no result.
 func Verify(ctx context.Context, devices []string, opt VerifyOptions) (*Verification, error) {
 	began := time.Now()
 	opt.MemoryBytes = cmp.Or(opt.MemoryBytes, MemoryBytesDefault)
@@ -151,7 +151,7 @@ func (v *verifier) within(ctx context.Context, n, ranges int) error {
 		return err
 	}
 	var again [][16]byte
-	var needed []bool // by again: who owns them is of interest
+	var needed []bool // parallel to again: whether the stripe's owner must be read
 	v.stripes(all, func(f found) {
 		if string(f.stripe[8:]) == journalWrite {
 			v.result.journal(f)
@@ -170,9 +170,9 @@ func (v *verifier) within(ctx context.Context, n, ranges int) error {
 	return v.look(ctx, again, needed)
 }
 
-// look counts the stripes that lacked something at the first look, needed those that can
-// lose no more. What was written or deleted just now is looked at again, for it may be on
-// its way.
+// look counts the stripes that lacked pieces in the first pass; needed marks those that can lose no
+// more. A stripe that was just written or deleted is read again, because that may still be in
+// progress.
 func (v *verifier) look(ctx context.Context, again [][16]byte, needed []bool) error {
 	owners := map[[16]byte]Stripe{}
 	for n := 1; len(again) > 0; n++ {
@@ -223,7 +223,7 @@ func (v *verifier) look(ctx context.Context, again [][16]byte, needed []bool) er
 	return nil
 }
 
-// judge counts stripes that lack something, those apart that nothing refers to.
+// countLacking counts the stripes that lack pieces, and separately those that nothing refers to.
 func (v *verifier) countLacking(ctx context.Context, all []found, owners map[[16]byte]Stripe) error {
 	var needed []found
 	for _, f := range all {

@@ -114,8 +114,8 @@ func (w *wall) verify(opt inspect.VerifyOptions, paths ...string) *inspect.Verif
 	return v
 }
 
-// TestVerify plants one of each kind of damage among stripes that are whole, and looks at
-// the disks in use, then closed, and with memory for a few records.
+// TestVerify plants one of each kind of damage among stripes that are intact, and looks at the disks
+// in use, then closed, and with memory for a few records.
 func TestVerify(t *testing.T) {
 	w := newWall(t)
 	for n := range verifyStripes {

@@ -19,9 +19,9 @@ import (
 // clientHeader finds the headers by which a proxy says who its client is.
 var clientHeader = regexp.MustCompile(`(?i)^(x-forwarded-\w+|x-real-ip|forwarded)$`)
 
-// TestOneRoomKnowsTheClient: who sent a request, and whether by TLS, is read off it in
-// s3gw/peer alone. Elsewhere behind a proxy the answer would be the proxy's.
-func TestOneRoomKnowsTheClient(t *testing.T) {
+// TestOnePackageKnowsTheClient: only s3gw/peer reads from a request who sent it, and whether by TLS.
+// Behind a proxy, any other package would get the proxy's values.
+func TestOnePackageKnowsTheClient(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes over a second")
 	}

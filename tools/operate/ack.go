@@ -9,7 +9,7 @@ import (
 	"ashlar/s3gw/store"
 )
 
-// Acknowledged is the answer to BucketAck: how safe an object is when its PUT is answered.
+// Acknowledged is the response to BucketAck: how durable an object is when its PUT is acknowledged.
 type Acknowledged struct {
 	Bucket string `json:"bucket"`
 	// Ack is all, quorum or fast; Pieces are those of a large and of a small object that
@@ -19,7 +19,7 @@ type Acknowledged struct {
 	Small string `json:"small_pieces"`
 }
 
-// ack changes it if args say so, and tells what holds.
+// ack changes the bucket's setting if args say so, and returns the current one.
 func (c *Cluster) ack(ctx context.Context, args []string) (*Acknowledged, error) {
 	s := store.New(c.Meta, nil, c.Maps, store.Options{})
 	defer s.Close()

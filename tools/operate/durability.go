@@ -41,7 +41,7 @@ const (
 	repairedMin = 10e9
 )
 
-// Assumed are inputs that replace what the cluster says; zero leaves it.
+// Assumed are inputs that replace the cluster's own values; zero replaces nothing.
 type Assumed struct {
 	FailureRate  float64       `json:"failure_rate"`
 	Repair       time.Duration `json:"repair_ns"`
@@ -50,8 +50,8 @@ type Assumed struct {
 	ZoneRepair   time.Duration `json:"zone_repair_ns"`
 }
 
-// Durable is the answer to Durability: how likely objects are to be lost within a year, and
-// what that was computed from. Fields are only ever added.
+// Durable is the response to Durability: how likely objects are to be lost within a year, and what
+// that was computed from. Fields are only ever added.
 type Durable struct {
 	Codes  []DurableCode `json:"codes"`
 	Inputs []Input       `json:"inputs"`
@@ -68,7 +68,7 @@ type DurableCode struct {
 	What  string  `json:"what"`
 	Loss  float64 `json:"loss"`
 	Nines float64 `json:"nines"`
-	// Zones are the pieces in each zone, of the group that stands worst when one is destroyed.
+	// Zones are the pieces in each zone, of the group that is worst off when one is destroyed.
 	Zones     []int   `json:"pieces_by_zone"`
 	ZoneLoss  float64 `json:"zone_loss"`
 	ZoneNines float64 `json:"zone_nines"`
@@ -393,7 +393,7 @@ func join(pieces []int) string {
 
 func percent(share float64) string { return fmt.Sprintf("%.3g %%", share*100) }
 
-// span prints a time with what matters of it.
+// span prints a duration in its most significant units.
 func span(d time.Duration) string {
 	switch {
 	case d >= 48*time.Hour:

@@ -21,7 +21,7 @@ const GarbageEmpty = "gc empty"
 // until that time, nothing that is deleted would have a grace.
 const aheadMax = 5 * time.Second
 
-// Emptied is the answer to GarbageEmpty.
+// Emptied is the response to GarbageEmpty.
 type Emptied struct {
 	// Rows and Bytes are those of the entries that were made due.
 	Rows  int    `json:"rows"`

@@ -16,7 +16,7 @@ import (
 // "split" NUMBER, "split-range" NUMBER, "move" NUMBER SHARD, or "cancel".
 const BucketPartitions = "bucket partitions"
 
-// Partitions is its answer.
+// Partitions is its response.
 type Partitions struct {
 	store.Partitions
 	// Rejected says why a change was not begun, Invalid that its arguments are wrong.

@@ -8,7 +8,7 @@ import (
 	"ashlar/s3gw/store"
 )
 
-// Owned is a stripe and whose it is, as its records say.
+// Owned is a stripe and its owner, as its records name it.
 type Owned struct {
 	Stripe ashlar.ID       `json:"stripe"`
 	Bucket ashlar.BucketID `json:"bucket_id"`

@@ -17,36 +17,36 @@ import (
 	"ashlar/tools/internal/ui"
 )
 
-// The verdicts of a Repairs, from best to worst.
+// The results of a Repairs, from best to worst.
 const (
 	StripesWhole      = "WHOLE"
 	StripesDegraded   = "DEGRADED"
 	StripesAtRisk     = "AT RISK"    // a stripe can lose no further piece
-	StripesUnreadable = "UNREADABLE" // a stripe has fewer pieces on disks that answer than it needs
+	StripesUnreadable = "UNREADABLE" // a stripe has fewer pieces on disks that respond than it needs
 	StripesUncounted  = "NOT COUNTED"
 	StripesIncomplete = "INCOMPLETE" // no stripe that was seen lacks a piece, but some rows could not be read
 )
 
-// Repairs is the answer to RepairReport. Fields are only ever added.
+// Repairs is the response to RepairReport. Fields are only ever added.
 type Repairs struct {
 	Verdict string    `json:"verdict"`
 	At      time.Time `json:"at"`
-	// Count is the last count of all stripes, nil if there was none. While a new one goes on
-	// it has no end, and nothing else is told.
+	// Count is the last count of all stripes, nil if there was none. While a new one runs it has no
+	// end, and the other fields are empty.
 	Count *wire.Count `json:"count"`
 	// Stale: disks or hosts came or went since the count began.
 	Stale bool `json:"count_stale"`
 	// RepairPieces wait on the hosts' repair lists, HostsChecking still ask what is missing.
 	RepairPieces  uint64 `json:"repair_pieces"`
 	HostsChecking int    `json:"hosts_checking"`
-	// SeatsFilling, in GroupsFilling groups, have a new disk that does not have everything yet.
+	// SeatsFilling counts the positions, in GroupsFilling groups, whose new disk still lacks pieces.
 	SeatsFilling  int `json:"seats_filling"`
 	GroupsFilling int `json:"groups_filling"`
 	// Repaired are the last repairs of disks that were gone, the newest last.
 	Repaired []census.Repaired `json:"repaired"`
-	// Scrub says among others how old the oldest byte is that nobody verified.
+	// Scrub includes the age of the oldest byte that nobody has verified.
 	Scrub *health.Scrub `json:"scrub,omitempty"`
-	// Away are the disks that do not answer and were not given up.
+	// Away are the disks that are offline and not marked out.
 	Away []string `json:"disks_away"`
 }
 
@@ -54,7 +54,7 @@ type Repairs struct {
 // far it is.
 func NewCount(id ashlar.ID) []string { return []string{id.String()} }
 
-// repairs tells how repair stands.
+// repairs reports the state of repair.
 func (c *Cluster) repairs(ctx context.Context, args []string) (r *Repairs, err error) {
 	m := c.Maps()
 	r = &Repairs{At: time.Now().UTC(), Verdict: StripesUncounted, Away: []string{}}
@@ -97,7 +97,7 @@ func (c *Cluster) repairs(ctx context.Context, args []string) (r *Repairs, err e
 	return r, nil
 }
 
-// countNow lets the first host that can have everything counted, and tells how far it is.
+// countNow asks the first host that is able to for a count of all stripes, and reports its progress.
 func (c *Cluster) countNow(ctx context.Context, m *topology.Map, id ashlar.ID) (*wire.Count, error) {
 	last := fmt.Errorf("no host is up")
 	for _, h := range m.Hosts {

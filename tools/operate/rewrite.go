@@ -13,9 +13,9 @@ import (
 
 // The questions about storage classes.
 const (
-	RewritePlan   = "rewrite plan"   // the answer is a rewrite.Plan
-	RewriteApply  = "rewrite apply"  // PLAN; the answer is a rewrite.Report
-	RewriteStatus = "rewrite status" // the answer is a rewrite.Report, or null
+	RewritePlan   = "rewrite plan"   // the response is a rewrite.Plan
+	RewriteApply  = "rewrite apply"  // PLAN; the response is a rewrite.Report
+	RewriteStatus = "rewrite status" // the response is a rewrite.Report, or null
 	BucketClass   = "bucket class"   // BUCKET, and a class to change it
 )
 
@@ -34,13 +34,13 @@ func (c *Cluster) rewrite(ctx context.Context, question string, args []string) (
 	return job.Report(ctx)
 }
 
-// DefaultClass is the answer to BucketClass.
+// DefaultClass is the response to BucketClass.
 type DefaultClass struct {
 	Bucket string `json:"bucket"`
 	Class  string `json:"class"`
 }
 
-// class changes it if args say so, and tells what holds.
+// class changes the bucket's storage class if args say so, and returns the current one.
 func (c *Cluster) class(ctx context.Context, args []string) (*DefaultClass, error) {
 	s := store.New(c.Meta, nil, c.Maps, store.Options{})
 	defer s.Close()

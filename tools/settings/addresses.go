@@ -12,7 +12,7 @@ import (
 	"ashlar/s3gw"
 )
 
-// door is an address that a service listens on, and the key that says so.
+// listener is an address that a service listens on, and its configuration key.
 type listener struct{ key, addr string }
 
 func listenersOf(cfg any) []listener {
@@ -34,7 +34,7 @@ func listenersOf(cfg any) []listener {
 	return nil
 }
 
-// checkDoors refuses what the kernel would: an address without a port, and one port for two.
+// checkListeners rejects what the kernel would: an address without a port, and two listeners on one port.
 func checkListeners(listeners []listener) error {
 	var wrong []error
 	taken := map[int][]listener{}

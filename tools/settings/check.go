@@ -22,8 +22,8 @@ import (
 	"ashlar/s3gw/textfile"
 )
 
-// Check reads the file of a service and judges it as the service would, without the
-// network. The remarks are about what is taken, but does nothing or is not wise.
+// Check reads the file of a service and checks it as the service would, without the network. The
+// remarks name settings that are accepted, but have no effect or are unwise.
 func Check(path string) (service string, remarks []string, err error) {
 	service, err = serviceOf(path)
 	if err != nil {
@@ -61,7 +61,7 @@ func Existing(dir string) (files []string) {
 	return files
 }
 
-// serviceOf tells by its name whose file it is, or by the most keys that are known.
+// serviceOf finds the service of a file by the file's name, or else by the number of known keys.
 func serviceOf(path string) (string, error) {
 	for _, s := range services {
 		if filepath.Base(path) == s.name+".toml" {
@@ -99,10 +99,11 @@ func checkGateway(c *s3gw.Config) error {
 	return errors.Join(c.Check(), checkIdentity(c.TLSDir, c.TLSMode, secure.RoleGateway))
 }
 
-// checkIdentity reads the certificate for the other services, if we may: it may be the service's.
+// checkIdentity reads the certificate for internal TLS, if this user may: it may be readable only by
+// the service.
 func checkIdentity(dir, mode string, role secure.Role) error {
 	if secure.CheckTLS(dir, mode) != nil {
-		return nil // was said
+		return nil // already reported
 	}
 	_, err := secure.OpenRenewable(dir, mode, role, nil)
 	if e := (*ashlar.Error)(nil); errors.As(err, &e) && !errors.Is(err, fs.ErrPermission) {
@@ -111,7 +112,7 @@ func checkIdentity(dir, mode string, role secure.Role) error {
 	return nil
 }
 
-// Remarks names what the service takes, but does nothing or is not wise.
+// Remarks names the settings that the service accepts, but that have no effect or are unwise.
 func (f *File) Remarks(cfg any) (remarks []string) {
 	sayOn := func(line int, text string, args ...any) {
 		place := ""

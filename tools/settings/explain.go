@@ -34,7 +34,7 @@ func wrongType(path []string, t reflect.Type, text, message string) error {
 	}
 	want := wants(key, t)
 	if t.Kind() == reflect.Slice && !strings.Contains(message, "cannot decode") {
-		want = "" // one in the list is refused by its type, which says why
+		want = "" // one in the list is rejected by its type, which says why
 	}
 	value := regexp.MustCompile(`^("[^"]*"|'[^']*'|[^\s,\]}#"'\[{]+)`).FindString(text)
 	switch {

@@ -48,12 +48,12 @@ func table(t reflect.Type) bool {
 	return t.Kind() == reflect.Struct && !reflect.PointerTo(t).Implements(textual)
 }
 
-// span reports whether a value is a span of time.
+// isDuration reports whether a type is a duration.
 func isDuration(t reflect.Type) bool {
 	return t.Kind() == reflect.Int64 && reflect.PointerTo(t).Implements(textual)
 }
 
-// spans returns the keys of a file, also in its tables, that are spans of time.
+// durationKeys returns the keys of a file, also in its tables, that are durations.
 func durationKeys(config reflect.Type) map[string]bool {
 	all := map[string]bool{}
 	for key, t := range fields(config) {
@@ -130,7 +130,7 @@ func secret(path []string) bool {
 	return !strings.HasSuffix(last, "-file") && regexp.MustCompile(`secret|password|token|key`).MatchString(last)
 }
 
-// wants says what the value of a type looks like, or "" for a text of a kind of its own.
+// wants describes the form of a type's values. It returns "" for a string with a syntax of its own.
 func wants(key string, t reflect.Type) string {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()

@@ -57,7 +57,7 @@ func manual(t *testing.T) map[string]map[string]string {
 	return tables
 }
 
-// TestManualHasTheDefaults compares each default, and thereby its unit, with the code.
+// TestManualHasTheDefaults compares each default, and thereby its unit, with the source.
 func TestManualHasTheDefaults(t *testing.T) {
 	host := daemon.Config{Name: "a1", Zone: "a", Dir: "d", Listen: "10.0.0.1:1", ListenRPC: "10.0.0.1:2", Placement: []string{"p:1"}, Disks: []string{"auto"}}
 	given := reflect.ValueOf(host)

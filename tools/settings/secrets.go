@@ -11,7 +11,7 @@ import (
 	"ashlar/s3gw/textfile"
 )
 
-// secretMin is the length from which on the root secret is not worth a remark.
+// secretMin is the length below which the root secret gets a remark.
 const secretMin = 16
 
 // secretFile is a file that holds one secret, and the key that names it.
@@ -44,7 +44,8 @@ func secretsOf(c *s3gw.Config) (files []secretFile) {
 	return files
 }
 
-// remark says what is not wise about a file that can be read: it may be the service's.
+// remark says what is unwise about a secret's file, if this user can read it. It may be readable only
+// by the service.
 func (s secretFile) remark() string {
 	secret, err := textfile.Secret(s.path)
 	if errors.Is(err, fs.ErrPermission) {

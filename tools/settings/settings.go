@@ -1,11 +1,11 @@
 // Package settings reads the configuration files of the services and says what is
 // wrong with them: the file, the line, the key, and what is wanted or was perhaps meant.
 //
-// Files are taken as editors save them: with a byte-order mark, in UTF-16, with any line
-// ends. Reading is strict, because a misspelt key must not be silently absent. No message
-// quotes a line or the value of a key that may hold a secret, since messages go to the
-// journal. Read decodes a file; Check also judges it as the service would, and names the
-// keys that have no effect. Nothing here opens a connection or writes a file.
+// Files are accepted as editors save them: with a byte-order mark, in UTF-16, with any line ends.
+// Reading is strict, because a misspelt key must not be silently absent. No message quotes a line or
+// the value of a key that may hold a secret, since messages go to the journal. Read decodes a file;
+// Check also checks it as the service would, and names the keys that have no effect. Nothing here
+// opens a connection or writes a file.
 package settings
 
 import (
@@ -57,8 +57,7 @@ func Read(path string, into any) (*File, error) {
 	return nil, f.at(line, fmt.Errorf("%s: %w", f.keyOn(line), err))
 }
 
-// lineOf finds the line of an error that does not tell: the decoder has it as soon as it
-// is given that line.
+// lineOf finds the line of an error that names none: the decoder fails as soon as it is given that line.
 func (f *File) lineOf(err error, config reflect.Type) int {
 	for i, end := 1, 0; end < len(f.text); i++ {
 		end += len(f.lines()[i-1]) + 1
@@ -88,8 +87,8 @@ func (f *File) at(line int, err error) error {
 	return fmt.Errorf("%s, line %d: %w", f.Path, line, err)
 }
 
-// Explain adds the file, and the line if there is one, to an error of a service that
-// refuses its configuration, and to each of several. Other errors are returned as they are.
+// Explain adds the file, and the line if there is one, to an error of a service that rejects its
+// configuration, and to each of several. Other errors are returned as they are.
 func (f *File) Explain(err error) error {
 	if all, ok := err.(interface{ Unwrap() []error }); ok && errors.Join(all.Unwrap()...).Error() == err.Error() {
 		var each []error

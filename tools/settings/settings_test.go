@@ -116,8 +116,8 @@ func TestAllUnknownKeysAreNamedAtOnce(t *testing.T) {
 	}
 }
 
-// TestCheckJudgesAsTheServiceWould names the line of a value that the service refuses.
-func TestCheckJudgesAsTheServiceWould(t *testing.T) {
+// TestCheckRejectsWhatTheServiceWould names the line of a value that the service rejects.
+func TestCheckRejectsWhatTheServiceWould(t *testing.T) {
 	const member = "name = 'p1'\ndir = '/nonexistent/p1'\ncluster = 'c'\npeers.p1 = 'http://127.0.0.1:1'\nrpc.p1 = '127.0.0.1:2'\n"
 	const gateway = "listen = '127.0.0.1:1'\nplacement = ['p:1']\n"
 	secret := write(t, "secret", "correct horse battery staple")

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// silenceMax bounds the wait for the head of an answer, and for each line.
+	// silenceMax bounds the wait for the headers of a response, and for each line.
 	silenceMax = time.Minute
 	// lineBytesMax bounds a line: one change may delete a hundred versions.
 	lineBytesMax = 16 << 20
@@ -32,7 +32,7 @@ type Client struct {
 	HTTP *http.Client
 }
 
-// Do sends a request whose answer has no content.
+// Do sends a request whose response has no content.
 func (c *Client) Do(ctx context.Context, method, bucket string, query url.Values) error {
 	ctx, cancel := context.WithTimeout(ctx, silenceMax)
 	defer cancel()
@@ -72,8 +72,8 @@ func (c *Client) Send(ctx context.Context, call Call) (*http.Response, error) {
 	return resp, nil
 }
 
-// Lines sends a GET and calls each with every whole line of the answer, newline included.
-// The line is Printable, and valid during the call only.
+// Lines sends a GET and calls each with every complete line of the response, newline included. The
+// line is Printable, and valid during the call only.
 func (c *Client) Lines(ctx context.Context, bucket string, query url.Values, each func([]byte) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

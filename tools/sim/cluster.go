@@ -10,7 +10,7 @@ import (
 	"ashlar/placement/topology"
 )
 
-// Cluster describes a cluster that nobody has to own.
+// Cluster describes a hypothetical cluster.
 type Cluster struct {
 	// Zones, Racks in all, Hosts and Disks are spread as evenly as they can be.
 	Zones, Racks, Hosts, Disks int

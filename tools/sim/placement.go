@@ -1,9 +1,8 @@
-// Package sim asks the planning code of the placement quorum what it would do in a
-// cluster of any size: how even the groups lie, and what moves when disks, hosts and
-// racks come and go. Nothing of it is estimated but the time: bytes by the rates that
-// are given.
+// Package sim asks the planning code of the placement quorum what it would do in a cluster of any
+// size: how evenly the groups are spread, and what moves when disks, hosts and racks come and go. Only
+// the time is an estimate: the bytes divided by the given rates.
 //
-//	Cluster ──► map and table ──► each event: seats that move ──► bytes, time
+//	Cluster ──► map and table ──► each event: positions that move ──► bytes, time
 package sim
 
 import (
@@ -31,13 +30,13 @@ type Rates struct {
 // budgetMax is more than any disk can use.
 const budgetMax = 1 << 40
 
-// Report is the answer for one cluster.
+// Report is the result for one cluster.
 type Report struct {
 	Hosts    int `json:"hosts"`
 	Disks    int `json:"disks"`
 	Groups   int `json:"groups"`
 	MapBytes int `json:"map_bytes"`
-	// SeatBytes are sent to each host and gateway when one seat gets another disk.
+	// SeatBytes are sent to each host and gateway when one position gets another disk.
 	SeatBytes int   `json:"seat_bytes"`
 	Table     State `json:"table"`
 	// Changes all start from the same table.
@@ -56,11 +55,12 @@ type State struct {
 // Change is what one event moves.
 type Change struct {
 	What string `json:"what"`
-	// Moved seats, and the least that could: those of lost disks, or those that the new ones get.
+	// Moved counts the positions that move, and Least the minimum: those of lost disks, or those that
+	// new disks get.
 	Moved int `json:"moved"`
 	Least int `json:"least"`
 	State
-	// Bytes are written, and full strength, or the new balance, is there after Took.
+	// Bytes are written. Full redundancy, or the new balance, is reached after Took.
 	Bytes int64         `json:"bytes"`
 	Took  time.Duration `json:"took_ns"`
 	// Limit is what takes that long: a "disk", or a host's "network", "budget" or "workers".
@@ -101,7 +101,7 @@ func Placement(c Cluster, used float64, rates Rates) (*Report, error) {
 	return r, nil
 }
 
-// seatBytes is the size of the change of one seat in the middle of the table.
+// positionChangeBytes is the encoded size of the change of one position in the middle of the table.
 func positionChangeBytes(m *topology.Map) (int, error) {
 	after := m.Clone()
 	after.Epoch++
@@ -140,7 +140,7 @@ var events = []struct {
 	}},
 }
 
-// play plans for the disks of a map and gives the seats away.
+// play plans for the disks of a map, and reassigns the positions.
 func play(what string, before, m *topology.Map, perPosition int64, rates Rates) (*Change, error) {
 	table := make([][]topology.DiskNum, len(m.Groups))
 	for g := range m.Groups {

@@ -31,7 +31,7 @@ func TestPlacement(t *testing.T) {
 		if c.Moved == 0 || c.Least == 0 || c.Moved < c.Least || c.Breaches > 0 || c.Fullest > 2 {
 			t.Errorf("%+v", c)
 		}
-		// Half of 576 TB lies in 6144 seats.
+		// Half of 576 TB lies in 6144 positions.
 		if want := int64(c.Moved) * 46875000000; c.Bytes != want {
 			t.Errorf("%s: %d bytes, want %d", c.What, c.Bytes, want)
 		}
@@ -48,7 +48,7 @@ func TestPlacement(t *testing.T) {
 	}
 }
 
-func TestRefused(t *testing.T) {
+func TestRejected(t *testing.T) {
 	for name, change := range map[string]func(*Cluster){
 		"no zone": func(c *Cluster) { c.Zones = 0 }, "more racks than hosts": func(c *Cluster) { c.Racks = 13 },
 		"more hosts than disks": func(c *Cluster) { c.Hosts = 97 }, "no size": func(c *Cluster) { c.Sizes = nil },
@@ -66,7 +66,7 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// TestOneDiskAmongMany: the share of a new disk is less than a seat of each other one.
+// TestOneDiskAmongMany: the share of a new disk is less than a position of each other one.
 func TestOneDiskAmongMany(t *testing.T) {
 	if testing.Short() {
 		t.Skip("computes for seconds")

@@ -69,7 +69,7 @@ func (v *version) call(method string) signed.Call {
 	return signed.Call{Method: method, Key: v.Key, Query: url.Values{"versionId": {v.ID}}, Header: http.Header{}}
 }
 
-// do repeats a call while that may help, and decodes the answer into doc unless that is nil.
+// do repeats a call while that may help, and decodes the response into doc unless that is nil.
 func (b *bucket) do(ctx context.Context, call signed.Call, doc any) (http.Header, error) {
 	return b.doWithin(ctx, callTimeout, call, doc)
 }

@@ -57,7 +57,7 @@ type world struct {
 	g1, g2 *bucket
 	store  *store.Store
 	hour   atomic.Int64
-	// refuse sees the requests to g1; a status other than 0 is answered in its place.
+	// reject sees the requests to g1. A status other than 0 is sent in place of g1's response.
 	reject atomic.Pointer[func(*http.Request) int]
 }
 

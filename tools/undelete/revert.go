@@ -11,7 +11,8 @@ import (
 
 var errSame = errors.New("it equals the earlier version already")
 
-// needsCustomerKey judges an error of describe. That of a HEAD has no code.
+// needsCustomerKey reports whether an error of describe means that the version has SSE-C. The error of
+// a HEAD has no error code.
 func needsCustomerKey(err error) bool {
 	e, ok := errors.AsType[*signed.Error](err)
 	return ok && e.Status == http.StatusBadRequest

@@ -62,7 +62,7 @@ func TestHistoriesOfKeys(t *testing.T) {
 
 var large = strings.Repeat("0123456", store.PartBytesMin/7+9)
 
-func TestCopiesAreWholeAndMadeOnce(t *testing.T) {
+func TestCopiesAreIntactAndMadeOnce(t *testing.T) {
 	w := newWorld(t, "")
 	header := []string{"Content-Type", "a/b", "Content-Encoding", "gzip", "X-Amz-Meta-A", "ü", "X-Amz-Tagging", "a%20b=c%2B", "X-Amz-Storage-Class", "STANDARD_IA"}
 	contents := map[string]string{"small": "a", "empty": "", "large": large + "a"}
@@ -179,7 +179,7 @@ func TestByActorAndGateway(t *testing.T) {
 	w.want("over", "a")
 }
 
-func TestRefusals(t *testing.T) {
+func TestRejections(t *testing.T) {
 	o := hourOne(false)
 	wantRejected := func(w *world, words string) {
 		t.Helper()

@@ -1,9 +1,9 @@
 // Package cells copies the data of stored cells and computes its checksums in the same pass.
 //
-// A device delivers cells to memory, not to the CPU's cache, and reading them from there costs
-// more than the CRC-32C does. So they are read once, three cells at a time, which also hides the
-// latency of the CRC instruction. The result for a cell is independent of any seed: it serves
-// both the cell's stored checksum and the checksum of the whole range. Package segment calls it.
+// A device delivers cells to memory, not to the CPU's cache, and reading them from there costs more
+// than the CRC-32C does. So they are read once, three cells at a time, which also hides the latency of
+// the CRC instruction. The result for a cell is independent of any seed: it serves both the cell's
+// stored checksum and the checksum of the entire range. Package segment calls it.
 package cells
 
 import (

@@ -91,8 +91,8 @@ type Request struct {
 // Granted is how many bytes from Off on the caller may transfer now.
 func (r *Request) Granted() int64 { return r.granted }
 
-// Wait returns nil when the request may use the device; the caller then calls Done or Next.
-// It gives up when ctx ends or expired, which may be nil, fires.
+// Wait returns nil when the request may use the device; the caller then calls Done or Next. It fails
+// when ctx ends or expired, which may be nil, fires.
 func (q *Queue) Wait(ctx context.Context, r *Request, expired <-chan time.Time) error {
 	q.Add(r)
 	return q.Await(ctx, r, expired)

@@ -71,7 +71,10 @@ func TestShares(t *testing.T) {
 				wg.Wait()
 				for class, want := range c.percent {
 					// In a deep queue a few background readers do not wait for long enough to earn all of their share.
-					slack := map[bool]int{true: 8, false: 40}[rotating]
+					slack := 40
+					if rotating {
+						slack = 8
+					}
 					if got := int(d.used[class] / time.Second); got < max(want-slack, want/2) || got > want+slack {
 						t.Errorf("%s, rotating %v: %v had %d %% of the disk, want %d", name, rotating, ashlar.IOClass(class), got, want)
 					}

@@ -80,7 +80,10 @@ func (p Printer) Print(ctx context.Context, c *signed.Client, q audit.Query) err
 			}
 			return nil
 		})
-		if err = cmp.Or(out.Flush(), err); !p.Follow || err != nil && (generation == nil || !signed.Transient(err)) {
+		if errFlush := out.Flush(); errFlush != nil {
+			err = errFlush
+		}
+		if !p.Follow || err != nil && (generation == nil || !signed.Transient(err)) {
 			return cmp.Or(ctx.Err(), err, incomplete)
 		}
 		if err != nil && !warned && ctx.Err() == nil {
@@ -157,7 +160,11 @@ func (s *Settings) Render(w io.Writer) error {
 	t := ui.NewTable(w)
 	switch {
 	case s.Requests != nil:
-		t.Line("%s: object requests are %s", s.Of, map[bool]string{true: "recorded", false: "not recorded"}[*s.Requests])
+		state := "not recorded"
+		if *s.Requests {
+			state = "recorded"
+		}
+		t.Line("%s: object requests are %s", s.Of, state)
 		return t.Flush()
 	case s.Bucket == "":
 		t.Line("Bucket\tnone: the newest records are kept in the metadata, and are not locked")

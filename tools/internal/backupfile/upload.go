@@ -58,7 +58,11 @@ func (r Remote) upload(ctx context.Context, destination string, bar *ui.Progress
 	if err != nil {
 		u.pending = nil
 	}
-	if err = cmp.Or(u.Flush(), err); err == nil {
+	// Also after an error: the parts in flight must end before the upload is aborted.
+	if errFlush := u.Flush(); errFlush != nil {
+		err = errFlush
+	}
+	if err == nil {
 		err = u.complete(ctx)
 	}
 	if ended := err == nil || u.object.abort(ctx, u.id) == nil; ended && u.claimed != "" { // otherwise the next command aborts it
@@ -156,7 +160,9 @@ func (u *Upload) Flush() error {
 	if len(u.pending) > 0 {
 		u.send()
 	}
-	return cmp.Or(u.sending.Wait(), u.saving.Wait())
+	errSend := u.sending.Wait()
+	errSave := u.saving.Wait()
+	return cmp.Or(errSend, errSave)
 }
 
 // Write sends each part that p fills in the background.

@@ -63,7 +63,11 @@ func (all Media) Render(w io.Writer) error {
 	t := ui.NewTable(w)
 	t.Line("DISK\tMEDIUM\tSOURCE")
 	for _, d := range all {
-		t.Line("%s\t%s\t%s", d.Disk, d.Medium, map[bool]string{false: "host", true: "operator"}[d.Set])
+		source := "host"
+		if d.Set {
+			source = "operator"
+		}
+		t.Line("%s\t%s\t%s", d.Disk, d.Medium, source)
 	}
 	return t.Flush()
 }

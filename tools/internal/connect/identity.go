@@ -68,7 +68,7 @@ func Configured() (*ServiceFiles, error) {
 }
 
 // OwnIdentity is who commands are to the services: the directory that ASHLAR_TLS_DIR names, the
-// operator's, or that of a service on this machine, which opens the status but no orders. Nil
+// operator's, or that of a service on this machine, which may read the status but change nothing. Nil
 // if there is none.
 func OwnIdentity() (*wire.Identity, error) {
 	cfg, err := Configured()

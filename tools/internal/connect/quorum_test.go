@@ -7,7 +7,7 @@ import (
 	"ashlar/placement/topology"
 )
 
-func TestBackupRefusesAClusterInOneProcess(t *testing.T) {
+func TestBackupRejectsAClusterInOneProcess(t *testing.T) {
 	m := &topology.Map{Hosts: []topology.Host{{Name: "a1", RPC: "127.0.0.1:7001"}}}
 	if err := CheckListening(m); err != nil {
 		t.Error(err)

@@ -136,8 +136,8 @@ func (t Target) status(ctx context.Context, ask func(*placement.Client, context.
 	return s, err
 }
 
-// Ask puts a question of package operate, and decodes the response into answer. It also returns
-// the JSON itself, which has the fields of a newer dev cluster too.
+// Ask puts a question of package operate, and decodes the result into response. It also returns the
+// JSON itself, which has the fields of a newer dev cluster too.
 func (t Target) Ask(ctx context.Context, response any, question string, args ...string) ([]byte, error) {
 	b, err := t.ask(ctx, question, args)
 	if err != nil {

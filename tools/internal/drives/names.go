@@ -9,9 +9,9 @@ import (
 	"ashlar/placement/topology"
 )
 
-// LastNumber returns the highest number among the names of a host's disks: those in the map, and
-// those on labels, whose disks may not have joined yet. A name is never used again, also not that
-// of a disk which is dead or away: people would replace the wrong one.
+// LastNumber returns the highest number among the names of a host's disks: those in the map, and those
+// on labels, whose disks may not have joined yet. A name is never used again, also not that of a disk
+// which is dead or offline: people would replace the wrong one.
 func LastNumber(host string, m *topology.Map, labels []string) (last int) {
 	names := slices.Clone(labels)
 	for _, d := range m.Disks {

@@ -35,7 +35,7 @@ func (c *Claim) Replace(ctx context.Context, name string, devices []string) erro
 	if err := replaceable(m, c.Config.Name, name); err != nil {
 		return exit.With(exit.Rejected, err)
 	}
-	// Who may not have the drive filled learns it before it is claimed.
+	// A caller who may not start the fill learns that before the drive is claimed.
 	if _, err := q.Plan(ctx); ashlar.Is(err, ashlar.Denied) {
 		return exit.With(exit.Rejected, err)
 	}
@@ -78,7 +78,7 @@ func (c *Claim) Replace(ctx context.Context, name string, devices []string) erro
 	return err
 }
 
-// replaceable refuses a name that is no dead disk of the host.
+// replaceable rejects a name that is no dead disk of the host.
 func replaceable(m *topology.Map, host, name string) error {
 	var dead []string
 	for i, d := range m.Disks {

@@ -41,7 +41,8 @@ func Operator(target connect.Target) (ask Ask, end func()) {
 	disconnect := func() {}
 	return func(ctx context.Context, question string, args []string) ([]byte, error) {
 		if target.IsDev() {
-			return target.Ask(ctx, new(any), question, args...)
+			var decoded any // only the JSON itself is needed
+			return target.Ask(ctx, &decoded, question, args...)
 		}
 		if cluster == nil {
 			c, end, err := target.Operate(ctx)

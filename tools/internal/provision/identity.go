@@ -120,17 +120,26 @@ func grantsIn(doc document) grants {
 func (f *File) checkIdentities(from sources) error {
 	names, keys := map[string]int{}, map[string]int{}
 	for name, p := range sorted(f.Policies) {
-		if err := cmp.Or(p.checkName(kindPolicy, name, names), p.check(from)); err != nil {
+		if err := p.checkName(kindPolicy, name, names); err != nil {
+			return err
+		}
+		if err := p.check(from); err != nil {
 			return err
 		}
 	}
 	for name, g := range sorted(f.Groups) {
-		if err := cmp.Or(g.checkName(kindGroup, name, names), g.check()); err != nil {
+		if err := g.checkName(kindGroup, name, names); err != nil {
+			return err
+		}
+		if err := g.check(); err != nil {
 			return err
 		}
 	}
 	for name, u := range sorted(f.Users) {
-		if err := cmp.Or(u.checkName(kindUser, name, names), u.check()); err != nil {
+		if err := u.checkName(kindUser, name, names); err != nil {
+			return err
+		}
+		if err := u.check(); err != nil {
 			return err
 		}
 		if u.Remove {
@@ -143,7 +152,7 @@ func (f *File) checkIdentities(from sources) error {
 			}
 			line := own[k.ID]
 			own[k.ID] = k.line
-			if !k.Remove { // one user may give an id up for another
+			if !k.Remove { // one user may release an id for another
 				line = cmp.Or(line, keys[k.ID])
 				keys[k.ID] = k.line
 			}

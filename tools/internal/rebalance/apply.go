@@ -68,8 +68,8 @@ func (a Applied) Render(w io.Writer) (err error) {
 	return err
 }
 
-// filledSince counts the positions that are still being filled of those that were given away in
-// an epoch. They are taken from the first map that it sees.
+// filledSince counts how many of the positions that were reassigned in an epoch are still being
+// filled. It takes those positions from the first map that it sees.
 func filledSince(epoch ashlar.Epoch) func(*topology.Map) int {
 	type groupPosition struct{ group, position int }
 	var positions []groupPosition

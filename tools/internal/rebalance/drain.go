@@ -83,7 +83,7 @@ func (r Drain) Run(ctx context.Context, q *connect.Quorum, out io.Writer, bar *u
 	return d, err
 }
 
-// refusal says why the order was not carried out, and what helps.
+// rejection says why the drain was not started, and the remedy.
 func (d *Drained) rejection() error {
 	if d.Refused != "" {
 		return fmt.Errorf("%s is not drained: %s; add disks or free space first", d.Name, d.Refused)
@@ -91,7 +91,7 @@ func (d *Drained) rejection() error {
 	return fmt.Errorf("%s is not drained: the cluster would survive less without it; --accept-less-redundancy does it all the same", d.Name)
 }
 
-// picture is what it costs and what is left.
+// picture describes the cost of the drain, and the cluster after it.
 func picture(d plan.Drain) string {
 	var b strings.Builder
 	if d.Seats == 0 {

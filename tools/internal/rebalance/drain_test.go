@@ -60,7 +60,7 @@ func TestMetadataStaysOnHosts(t *testing.T) {
 	}
 }
 
-func TestRefusedDrainSaysWhy(t *testing.T) {
+func TestRejectedDrainSaysWhy(t *testing.T) {
 	d := Drained{Name: "b1", Drain: plan.Drain{Less: true}}
 	if s := d.rejection().Error(); !strings.Contains(s, "--accept-less-redundancy") {
 		t.Error(s)

@@ -20,7 +20,7 @@ func (p *Plan) Check(ctx context.Context) error {
 		return err
 	}
 	defer clear(p.arns)             // the policies do not exist yet
-	released := map[string]string{} // the users who give up access keys, by key id
+	released := map[string]string{} // the users who lose access keys, by key id
 	added := map[Ref]int{}          // how many keys users gain
 	for _, s := range p.Steps {
 		if s.Action == Remove && s.Kind == KindUser {
@@ -48,7 +48,7 @@ func (p *Plan) Check(ctx context.Context) error {
 	return nil
 }
 
-// checkStep returns the response to the step's last request. holder gives up the step's key before it.
+// checkStep returns the response to the step's last request. holder loses the step's key before it.
 func (p *Plan) checkStep(ctx context.Context, s Step, holder string) (result *response, err error) {
 	for _, r := range s.requests {
 		parameters := append([]string{"Operation", r.action}, r.parameters...)

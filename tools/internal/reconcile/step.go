@@ -51,7 +51,7 @@ type Subject struct {
 	Ref
 	// KeyID is set for one of a user's access keys.
 	KeyID string
-	// Field is empty for the whole entity or key.
+	// Field is empty for the entire entity or key.
 	Field string
 }
 

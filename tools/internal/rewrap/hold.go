@@ -25,7 +25,8 @@ type hold struct {
 	keys []keyring.Key
 	say  func(format string, args ...any)
 
-	// turn has capacity 1, and is held during a renewal. That calls other hosts, so those who wait must be able to give up.
+	// turn has capacity 1, and is held during a renewal. That calls other hosts, so those who wait
+	// must be able to stop waiting.
 	turn    chan struct{}
 	renewAt time.Time // zero before the first renewal
 }

@@ -59,7 +59,7 @@ type Usage struct {
 	UnusedSince time.Time `json:"unused_since,omitzero"`
 	// Digest is that of the unused key. Another cluster may have a key of the same name.
 	Digest string `json:"digest,omitempty"`
-	// Abandoned is set if data needs the key, but an operator has given it up.
+	// Abandoned is set if data needs the key, but an operator has declared it lost.
 	Abandoned bool `json:"abandoned,omitempty"`
 
 	resealed bool // this pass has sealed rows with it, and counted them for their previous key

@@ -143,7 +143,7 @@ func (r *run) chooseFirstAddress(servers int) error {
 	return nil
 }
 
-// createAuthority records the CA, the certificates and the keys that writeFiles will write.
+// createCA records the CA, the certificates and the keys that writeFiles will write.
 func (r *run) createCA(keys secrets) error {
 	rec, now := r.record, time.Now()
 	ca, err := pki.NewAuthority(rec.Plan.Cluster, now)

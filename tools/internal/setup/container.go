@@ -134,7 +134,7 @@ type container struct {
 	// Only in a cluster:
 	ca          *pki.Authority
 	established atomic.Bool // the volume belongs to a cluster
-	// These are placement.ContinueAlone and askPeers, except in the model of the orders.
+	// These are placement.ContinueAlone and askPeers, except in the model of the instructions.
 	continueMember func(context.Context, placement.Config) (*topology.Map, error)
 	askOthers      func(ctx context.Context, reach string) []peerState
 }

@@ -1,10 +1,11 @@
 package setup
 
-// A model for the orders of `ashlar container restore` and `recover`, in virtual time.
+// A model for the instructions of `ashlar container restore` and `recover`, in virtual time.
 //
-// The commands, serveOrders, obey, awaitRelease and the volumes' records and directories are the real
-// ones. The model replaces the network and the services: a member's directory names its quorum, and the
-// metadata is the list of acknowledged writes. The cluster simulation runs what those services do.
+// The commands, serveInstructions, obey, awaitRelease and the volumes' records and directories are the
+// real ones. The model replaces the network and the services: a member's directory names its quorum,
+// and the metadata is the list of acknowledged writes. The cluster simulation runs what those services
+// do.
 
 import (
 	"bytes"
@@ -271,7 +272,7 @@ type killer struct{}
 
 func (killer) Write([]byte) (int, error) { panic(killer{}) }
 
-// obey is untilOrder.
+// obey does what untilInstruction does with an instruction.
 func (w *model) obey(n *modelNode, c *container, o instruction) {
 	if n.c != c {
 		return
@@ -308,7 +309,7 @@ func (w *model) deliver(n *modelNode, path string, o *instruction, result *stand
 	return errors.Join(err, json.Unmarshal(response.Body.Bytes(), result))
 }
 
-// mayOrder lets the container obey the order that f gives it, if any.
+// mayInstruct lets the container obey the instruction that f gives it, if any.
 func (w *model) mayInstruct(n *modelNode, f func()) {
 	c := n.c
 	taken := len(c.instructions) > 0

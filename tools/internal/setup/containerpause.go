@@ -1,8 +1,8 @@
 package setup
 
 // A pause is a lease: the command renews it with every request, and a container that gets none
-// releases itself. That replaces its process, so the command's order to hold no longer applies to
-// it, and the restore cannot continue with a backup that lacks the writes since.
+// releases itself. That replaces its process, so the command's instruction to hold no longer applies
+// to it, and the restore cannot continue with a backup that lacks the writes since.
 
 import (
 	"context"
@@ -27,7 +27,7 @@ func (r *Running) renewPause(ctx context.Context, peers []string) (stop func()) 
 	for _, peer := range peers {
 		all.Go(func() {
 			for ashlar.Sleep(ctx, pauseRenewal) == nil {
-				r.ask(ctx, peer, nil) // the next order finds a container whose lease has ended
+				r.ask(ctx, peer, nil) // the next instruction finds a container whose lease has ended
 			}
 		})
 	}

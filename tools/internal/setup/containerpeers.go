@@ -153,7 +153,8 @@ func askPeer(ctx context.Context, id *wire.Identity, peer, reach string) (state 
 	return state
 }
 
-// callPeer opens a new connection, so it uses the present DNS record. It posts the order, if there is one.
+// callPeer opens a new connection, so it uses the present DNS record. It posts the instruction, if
+// there is one.
 func callPeer(ctx context.Context, id *wire.Identity, peer, path string, o *instruction, result any) error {
 	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(_ context.Context, network, addr string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, addr)

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// orderTimeout bounds a container's stop and start.
+	// instructionTimeout bounds a container's stop and start.
 	instructionTimeout = 10 * time.Minute
 	// shardPatience is how long a shard without a leader may be electing one, and shardsSettled how
 	// long all must serve before a recovery counts as needless.
@@ -38,7 +38,7 @@ type quorum interface {
 	Map() *topology.Map
 }
 
-// Running is a store as a command inside one of its running containers sees it; see containerorders.go.
+// Running is a store as a command inside one of its running containers sees it; see containerinstructions.go.
 type Running struct {
 	run
 	command func(ctx context.Context, args ...string) error
@@ -145,7 +145,7 @@ func (r *Running) askAll(ctx context.Context, peers []string) []standing {
 	return all
 }
 
-// ask sends an order, if there is one.
+// ask sends an instruction, if there is one.
 func (r *Running) ask(ctx context.Context, peer string, o *instruction) (s standing) {
 	ctx, cancel := context.WithTimeout(ctx, 5*peerTimeout)
 	defer cancel()

@@ -53,7 +53,7 @@ func finishRestore(t *testing.T, w *model, info backup.Info) {
 	})
 }
 
-func TestOrdersOfAKilledRestore(t *testing.T) {
+func TestInstructionsOfAKilledRestore(t *testing.T) {
 	forSeeds(t, func(t *testing.T, w *model, r *rand.Rand) {
 		for range 1 + r.IntN(3) {
 			_ = w.command(1+r.IntN(170)).restore(w.info, RestoreSteps{}) // killed, or not
@@ -72,7 +72,7 @@ func TestOrdersOfAKilledRestore(t *testing.T) {
 	})
 }
 
-func TestOrdersOfARestoreKilledInThePause(t *testing.T) {
+func TestInstructionsOfARestoreKilledInThePause(t *testing.T) {
 	forSeeds(t, func(t *testing.T, w *model, r *rand.Rand) {
 		c := w.command(never)
 		c.command = func(context.Context, ...string) error { c.kill(); return c.ctx.Err() }
@@ -109,7 +109,7 @@ func TestPausedContainerWatchesItsLease(t *testing.T) {
 }
 
 // The backup outlasts the lease. With some seeds, the renewals do not reach one container.
-func TestOrdersAfterASlowBackup(t *testing.T) {
+func TestInstructionsAfterASlowBackup(t *testing.T) {
 	forSeeds(t, func(t *testing.T, w *model, r *rand.Rand) {
 		c, cutOff, peer := w.command(never), r.IntN(2) == 0, w.nodes[r.IntN(len(w.nodes))].peer
 		var unreachable atomic.Bool
@@ -137,7 +137,7 @@ func TestOrdersAfterASlowBackup(t *testing.T) {
 	})
 }
 
-func TestOrdersAtOnceAndWithCrashes(t *testing.T) {
+func TestInstructionsAtOnceAndWithCrashes(t *testing.T) {
 	forSeeds(t, func(t *testing.T, w *model, r *rand.Rand) {
 		other := w.info
 		other.ID = ashlar.ID{2}
@@ -166,7 +166,7 @@ func TestOrdersAtOnceAndWithCrashes(t *testing.T) {
 	})
 }
 
-func TestOrdersAfterLostVolumes(t *testing.T) {
+func TestInstructionsAfterLostVolumes(t *testing.T) {
 	forSeeds(t, func(t *testing.T, w *model, r *rand.Rand) {
 		order, disksLost := r.Perm(clusterMembers), r.IntN(3)
 		survivor, lost := w.nodes[order[0]], []*modelNode{w.nodes[order[1]], w.nodes[order[2]]}

@@ -53,7 +53,8 @@ func TestReinstalledServerFormsNoClusterOnASpare(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.Close()
-	for want, named := range map[bool][]string{false: nil, true: s.files[1:]} {
+	for _, named := range [][]string{nil, s.files[1:]} {
+		want := named != nil
 		r := &run{Machine: &s.Machine, opt: Options{Disks: named}, out: io.Discard, record: &record{}}
 		if _, err := r.chooseDisks(t.Context(), ashlar.ClusterID(ashlar.NewID())); (err == nil) != want || !want && !strings.Contains(err.Error(), "recovery.md") {
 			t.Errorf("with --disk %v: %v", named, err)

@@ -94,7 +94,7 @@ func (r *run) checkState(remedy string) error {
 	return denied("this server was set up, but its metadata in %s is missing: mount or restore that directory. If it is lost, %s", cfg.Dir, remedy)
 }
 
-// checkSameAnswers rejects flags that a repeated run would have to ignore.
+// checkSameOptions rejects flags that a repeated run would have to ignore.
 func (r *run) checkSameOptions() error {
 	o, rec := r.opt, r.record
 	if o.Join != "" {

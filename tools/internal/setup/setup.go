@@ -26,7 +26,7 @@ import (
 	"ashlar/tools/internal/recovery"
 )
 
-// Options are the answers to all questions. An empty one means its default.
+// Options are the operator's choices. An empty one means its default.
 type Options struct {
 	// Join is the token of a server that is not the first.
 	Join string

@@ -53,7 +53,11 @@ func (r *run) summarize(ctx context.Context) (err error) {
 	if res.Formed {
 		res.Health = res.status.Verdict
 	} else {
-		r.note("The endpoint works when %s joined.", map[bool]string{true: "1 more server has", false: fmt.Sprint(missing, " more servers have")}[missing == 1])
+		servers := fmt.Sprint(missing, " more servers have")
+		if missing == 1 {
+			servers = "1 more server has"
+		}
+		r.note("The endpoint works when %s joined.", servers)
 	}
 	if p.Formed && r.joined {
 		r.note("To move data onto this server's disks, run: ashlar plan")

@@ -1,8 +1,8 @@
 // Package sites is `ashlar site`: it asks a gateway about its pair of sites, and prints the result.
 //
-// The gateways do all the work (s3gw/internal/pair). A command that is interrupted leaves nothing
-// half done: a switch-over that has not happened yet is given up within seconds. What a gateway
-// rejects for safety ends the command with exit.Rejected.
+// The gateways do all the work (s3gw/internal/pair). A command that is interrupted leaves nothing half
+// done: a switch-over that has not happened yet is cancelled within seconds. What a gateway rejects
+// for safety ends the command with exit.Rejected.
 package sites
 
 import (

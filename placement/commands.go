@@ -21,8 +21,8 @@ import (
 // that takes seconds in the largest clusters.
 const forwardPlanTimeout = 25 * time.Second
 
-// atLeader lets do answer where the scheduler runs, or passes the call on to there.
-// Forwarded is the field of req that keeps it from being passed on twice.
+// atLeader runs do if this member has the scheduler, and otherwise forwards the call to the leader.
+// Forwarded is the field of req that keeps it from being forwarded twice.
 func atLeader[Reply any](ctx context.Context, s *service, op, method string, req proto.Message, forwarded *bool, timeout time.Duration,
 	do func(*scheduler) (*Reply, error)) (*Reply, error) {
 	if sched := s.m.sched.Load(); sched != nil {
@@ -46,7 +46,7 @@ func atLeader[Reply any](ctx context.Context, s *service, op, method string, req
 	return reply, nil
 }
 
-// newest returns the map that watchers have already, with what is known beyond it. The view
+// newest returns the map that watchers already have, with the facts that the machine knows. The view
 // of Status follows a moment later.
 func (s *scheduler) newest() *view { return &view{m: s.m.Map(), facts: s.view.Load().facts} }
 
@@ -59,7 +59,7 @@ func (s *scheduler) formed(op string) (*view, error) {
 	return v, nil
 }
 
-// Plan makes a plan on the goroutine of the call: the scheduler goes on meanwhile.
+// Plan makes a plan on the goroutine of the call, so that the scheduler continues meanwhile.
 func (s *service) Plan(ctx context.Context, req *wire.PlanRequest) (*wire.PlanReply, error) {
 	const op = "placement: plan"
 	return atLeader(ctx, s, op, wire.Placement_Plan_FullMethodName, req, &req.Forwarded, forwardPlanTimeout, func(sched *scheduler) (*wire.PlanReply, error) {
@@ -102,7 +102,7 @@ func (s *service) Apply(ctx context.Context, req *wire.ApplyRequest) (*wire.Appl
 	})
 }
 
-// Drain judges the order before the machine gets it.
+// Drain checks whether the drain is safe before the machine gets it.
 func (s *service) Drain(ctx context.Context, req *wire.DrainRequest) (*wire.DrainReply, error) {
 	const op = "placement: drain"
 	return atLeader(ctx, s, op, wire.Placement_Drain_FullMethodName, req, &req.Forwarded, forwardPlanTimeout, func(sched *scheduler) (*wire.DrainReply, error) {
@@ -134,7 +134,7 @@ func (s *service) Drain(ctx context.Context, req *wire.DrainRequest) (*wire.Drai
 	})
 }
 
-// drainEvent tells of an order to drain.
+// drainEvent describes a drain command for the history.
 func drainEvent(m *topology.Map, disks []topology.DiskNum, cancel bool) (subject, text string) {
 	if text = "to be emptied"; cancel {
 		text = "not to be emptied any more"
@@ -149,7 +149,7 @@ func drainEvent(m *topology.Map, disks []topology.DiskNum, cancel bool) (subject
 	return "", fmt.Sprintf("%d disks are %s: %s", len(names), text, strings.Join(names, ", "))
 }
 
-// RemoveHost lets the machine judge the order: all that it needs to know is in the map.
+// RemoveHost lets the machine check the command, because all that it needs to know is in the map.
 func (s *service) RemoveHost(ctx context.Context, req *wire.RemoveHostRequest) (*wire.RemoveHostReply, error) {
 	return atLeader(ctx, s, "placement: remove host", wire.Placement_RemoveHost_FullMethodName, req, &req.Forwarded, forwardTimeout, func(sched *scheduler) (*wire.RemoveHostReply, error) {
 		if r := req.GetRevoke(); r != nil {
@@ -169,10 +169,10 @@ func (s *service) Moves(ctx context.Context, req *wire.MovesRequest) (*wire.Move
 	})
 }
 
-// moveBytesMin is the least that may be set: repairs share it, and have to end.
+// moveBytesMin is the lowest budget that may be set. Repairs share it, and must finish.
 const moveBytesMin = ashlar.MiB
 
-// movesEvent tells of an order about moves.
+// movesEvent describes a command about moves for the history.
 func movesEvent(req *wire.SetMovesRequest) string {
 	var said []string
 	if req.Paused != nil {

@@ -1,5 +1,21 @@
 package layout
 
+// Changing an existing group table.
+//
+// A new table is built from the top of the failure tree (layout.go). An existing one cannot be
+// built again, because nearly all data would move. So it is changed one position at a time, in
+// these steps:
+//
+//  1. vacate gives the positions of disks that are gone to other disks. It comes first, because
+//     those pieces must move in any case.
+//  2. spread repairs violations of the zone rule, and of the order of zones (reorder.go).
+//  3. scatter separates the halves of doubled groups (scatter.go).
+//  4. level evens out the load, without adding a violation (level.go).
+//  5. spreadRest searches more slowly for repairs of the violations that are left.
+//
+// Vacate runs step 1, MendExcept steps 1, 2 and 5, and Rebalance all of them. Each returns the
+// difference between the old and the new table, so a position that changes twice moves once.
+
 import (
 	"fmt"
 	"maps"
@@ -9,27 +25,26 @@ import (
 	"ashlar/placement/topology"
 )
 
-// Change gives one seat of a group to another disk.
+// Change gives one position of a placement group to another disk.
 type Change struct {
 	Group    ashlar.GroupID
 	Position int
 	From, To topology.DiskNum
 }
 
-// Pinned reports whether a seat has to stay as it is, for instance because its disk is
-// still being filled. It stays on a disk that is gone, too.
+// Pinned reports whether a position must stay on its disk, for instance because it is still being
+// filled. That also holds if the disk is gone.
 type Pinned func(group ashlar.GroupID, position int) bool
 
-// Vacate returns the fewest changes after which no seat of the table is on a disk
-// that is not among disks. Each successor keeps the zone rule as well as the
-// disks allow, and those that are emptiest for their weight come first. It fails
-// with kind Invalid if there are fewer disks than pieces.
+// Vacate returns the fewest changes after which every position of the table is on one of disks. Each
+// new disk keeps the zone rule as well as possible, and those that are emptiest for their weight come
+// first. It fails with kind Invalid if there are fewer disks than pieces.
 func Vacate(disks []Disk, table [][]topology.DiskNum) ([]Change, error) {
 	return VacateExcept(disks, table, nil)
 }
 
-// VacateExcept is Vacate but for the pinned seats, and those that only closed disks
-// could take: these stay where they are.
+// VacateExcept is Vacate, but leaves the pinned positions where they are, and those that only closed
+// disks could take.
 func VacateExcept(disks []Disk, table [][]topology.DiskNum, pinned Pinned) ([]Change, error) {
 	p, err := newReassigner(disks, table, pinned)
 	if err != nil {
@@ -39,8 +54,8 @@ func VacateExcept(disks []Disk, table [][]topology.DiskNum, pinned Pinned) ([]Ch
 	return p.changes(), nil
 }
 
-// MendExcept returns the changes of VacateExcept and those that bring groups back to the
-// zone rule, whatever the load.
+// MendExcept returns the changes of VacateExcept, and those that repair violations of the zone rule.
+// It does not even out the load.
 func MendExcept(disks []Disk, table [][]topology.DiskNum, pinned Pinned) ([]Change, error) {
 	p, err := newReassigner(disks, table, pinned)
 	if err != nil {
@@ -52,15 +67,14 @@ func MendExcept(disks []Disk, table [][]topology.DiskNum, pinned Pinned) ([]Chan
 	return p.changes(), nil
 }
 
-// Rebalance returns the changes of Vacate and those that bring the table to the
-// zone rule and to an even load on the disks that there are now: after a disk, a
-// host, a rack or a zone was added, or a weight was changed. It also spreads the halves
-// of doubled groups (scatter.go).
+// Rebalance returns the changes of Vacate, and those that restore the zone rule and an even load on
+// the given disks. That is needed after a disk, host, rack or zone was added, or a weight was changed.
+// It also separates the halves of doubled groups (scatter.go).
 func Rebalance(disks []Disk, table [][]topology.DiskNum) ([]Change, error) {
 	return RebalanceExcept(disks, table, nil)
 }
 
-// RebalanceExcept is Rebalance but for the seats that VacateExcept leaves alone.
+// RebalanceExcept is Rebalance, but leaves alone the positions that VacateExcept does.
 func RebalanceExcept(disks []Disk, table [][]topology.DiskNum, pinned Pinned) ([]Change, error) {
 	p, err := newReassigner(disks, table, pinned)
 	if err != nil {
@@ -76,8 +90,8 @@ func RebalanceExcept(disks []Disk, table [][]topology.DiskNum, pinned Pinned) ([
 	return p.changes(), nil
 }
 
-// reseat changes a group table one seat at a time. Positions keep their order, for
-// a position is a piece: to move it costs bytes.
+// reassigner changes a copy of a group table, one position at a time. It never shuffles a row:
+// position i holds piece i of each stripe, so every changed position moves data.
 type reassigner struct {
 	judge
 	root   *node
@@ -87,19 +101,20 @@ type reassigner struct {
 	pinned Pinned
 }
 
-// load is what a node holds and what it should hold, in seats. Closed disks do not count
-// for what is above them: it says where there is room.
+// load is how many positions a node of the failure tree has, and how many it should have. Closed disks
+// do not count for the nodes above them, so that the load of those shows where there is free space.
 type load struct {
 	positions int
 	target    float64
-	groups    []int // of a leaf: the groups that have a seat on it
+	groups    []int // of a leaf: the groups that have a position on it
 }
 
 func (l *load) excess() float64 { return float64(l.positions) - l.target }
 
-// zoneRule holds the caps of one zone, by its number of pieces in a group.
+// zoneRule holds the caps of one zone. Those of its hosts and racks are indexed by the number of
+// pieces that a group has in the zone.
 type zoneRule struct {
-	most int // pieces of a group in the zone
+	most int // the most pieces that a group may have in the zone
 	host []int
 	rack []map[*node]int
 }
@@ -125,7 +140,7 @@ func newReassigner(disks []Disk, table [][]topology.DiskNum, pinned Pinned) (*re
 	}
 	p.root.walk(func(n *node) { p.load[n] = &load{} })
 	p.setTargets(p.root, map[int]float64{width: float64(len(table))})
-	p.root.walk(func(l *node) { // in a fixed order, for the sums are rounded
+	p.root.walk(func(l *node) { // in a fixed order, because floating-point sums depend on it
 		for n := l.up; n != nil && l.disk != nil && l.disk.Closed; n = n.up {
 			p.load[n].target -= p.load[l].target
 		}
@@ -151,9 +166,10 @@ func newZoneRule(zone *node, most, width int) *zoneRule {
 	return r
 }
 
-// expect sets the targets below n, which holds so many pieces of so many groups.
+// setTargets sets the target loads of n and of the nodes below it. groups maps a number of pieces to
+// the expected number of groups that have so many pieces in n.
 func (p *reassigner) setTargets(n *node, groups map[int]float64) {
-	counts := slices.Sorted(maps.Keys(groups)) // a fixed order, for the sums are rounded
+	counts := slices.Sorted(maps.Keys(groups)) // a fixed order, because floating-point sums depend on it
 	for _, pieces := range counts {
 		p.load[n].target += float64(pieces) * groups[pieces]
 	}
@@ -172,7 +188,7 @@ func (p *reassigner) setTargets(n *node, groups map[int]float64) {
 	}
 }
 
-// count notes that a leaf got a seat of a group, or lost one.
+// count records that a disk has gained (by = 1) or lost (by = -1) a position of group g.
 func (p *reassigner) count(g int, leaf *node, by int) {
 	if leaf == nil {
 		return
@@ -189,7 +205,7 @@ func (p *reassigner) count(g int, leaf *node, by int) {
 	}
 }
 
-// put gives a seat to a disk.
+// assign gives a position to a disk, and closes the disk if no more fit on it.
 func (p *reassigner) assign(g, position int, to *node) {
 	p.count(g, p.leaf[p.table[g][position]], -1)
 	p.table[g][position] = to.disk.Num
@@ -201,7 +217,7 @@ func (p *reassigner) assign(g, position int, to *node) {
 	}
 }
 
-// close takes a disk that has become full out of what the nodes above it count.
+// close marks a full disk as closed, and subtracts its load from the nodes above it.
 func (p *reassigner) close(leaf *node) {
 	leaf.disk.Closed, leaf.open = true, 0
 	for n := leaf.up; n != nil; n = n.up {
@@ -211,7 +227,7 @@ func (p *reassigner) close(leaf *node) {
 	}
 }
 
-// vacate fills the seats of disks that are gone.
+// vacate finds other disks for the positions whose disks are not in the tree.
 func (p *reassigner) vacate() {
 	for g, row := range p.table {
 		var filled []int
@@ -228,8 +244,8 @@ func (p *reassigner) vacate() {
 	}
 }
 
-// swap exchanges the disks of seats that were filled one after the other where the
-// group's order is better for it.
+// swap exchanges the new disks of the positions that vacate has just assigned, where that improves the
+// order of the group's zones. It costs nothing, because they hold no data yet.
 func (p *reassigner) swap(row []topology.DiskNum, filled []int) {
 	for n, i := range filled {
 		for _, j := range filled[:n] {
@@ -242,8 +258,8 @@ func (p *reassigner) swap(row []topology.DiskNum, filled []int) {
 	}
 }
 
-// spread moves pieces of groups that breach the zone rule, as long as that helps. It tries
-// only the positions that are likely to.
+// spread moves positions of groups that violate the zone rule, as long as that helps. It tries only
+// the positions that are likely to.
 func (p *reassigner) spread() {
 	for g := range p.table {
 		p.spreadGroup(g, p.likelyHelps)
@@ -296,8 +312,8 @@ func (p *reassigner) likelyHelps(row []topology.DiskNum, position, have int) boo
 	return without < have || have >= costRack && without/costRack == have/costRack
 }
 
-// successor returns the best disk for a seat, whoever has it now, and what the
-// group breaches with it.
+// successor returns the best other disk for a position, and the cost of the row's violations with it.
+// The disk is nil if there is none.
 func (p *reassigner) successor(g, position int) (*node, int) {
 	row := slices.Clone(p.table[g])
 	before := row[position]
@@ -319,11 +335,11 @@ func (p *reassigner) successor(g, position int) (*node, int) {
 	return best, cost
 }
 
-// noDisk is the number of a seat that nobody has.
+// noDisk marks a position without a disk.
 const noDisk = ^topology.DiskNum(0)
 
-// inZone returns the emptiest disk of a zone that the group does not use, in the
-// rack and on the host that the caps favour.
+// inZone returns the emptiest disk of a zone that the row does not use. It descends from the zone to a
+// rack, a host and a disk, and prefers at each level a child that is below its cap.
 func (p *reassigner) inZone(g int, zone *node, row []topology.DiskNum) *node {
 	var at, openAt [ashlar.PiecesMax]*node
 	in, open := at[:0], openAt[:0]
@@ -339,15 +355,15 @@ func (p *reassigner) inZone(g int, zone *node, row []topology.DiskNum) *node {
 	n := zone
 	for n.level != levelDisk {
 		var best *node
-		bestOver := false
+		bestAtCap := false
 		for _, k := range n.kids {
 			used := usedOf(in, k)
 			if usedOf(open, k) >= k.open {
-				continue // none of its disks takes a piece
+				continue // none of its disks can take a piece
 			}
-			excess := k.level == levelRack && used >= rule.rack[pieces][k] || k.level == levelHost && used >= rule.host[pieces]
-			if best == nil || bestOver && !excess || excess == bestOver && p.emptier(g, k, best) {
-				best, bestOver = k, excess
+			atCap := k.level == levelRack && used >= rule.rack[pieces][k] || k.level == levelHost && used >= rule.host[pieces]
+			if best == nil || bestAtCap && !atCap || atCap == bestAtCap && p.emptier(g, k, best) {
+				best, bestAtCap = k, atCap
 			}
 		}
 		if best == nil {
@@ -358,7 +374,7 @@ func (p *reassigner) inZone(g int, zone *node, row []topology.DiskNum) *node {
 	return n
 }
 
-// usedOf counts the leaves that are below a node, or are it.
+// usedOf counts the leaves that are n or below it.
 func usedOf(leaves []*node, n *node) (used int) {
 	for _, l := range leaves {
 		for l.level > n.level {
@@ -371,14 +387,14 @@ func usedOf(leaves []*node, n *node) (used int) {
 	return used
 }
 
-// emptier reports whether a holds less of its target than b; the draw decides
-// between equals.
+// emptier reports whether a has a smaller share of its target than b. A hash of the group and the node
+// breaks a tie.
 func (p *reassigner) emptier(g int, a, b *node) bool {
 	x, y := float64(p.load[a].positions)/p.load[a].target, float64(p.load[b].positions)/p.load[b].target
 	return x < y || x == y && a.luck(g) > b.luck(g)
 }
 
-// changes compares the tables.
+// changes lists the positions in which the new table differs from the old one.
 func (p *reassigner) changes() (all []Change) {
 	for g, row := range p.table {
 		for i, d := range row {

@@ -20,15 +20,15 @@ import (
 	"ashlar/placement/wire"
 )
 
-// The engine listens with TLS or in the clear, and the others know by the scheme of its URL
-// which. A cluster that is moved over to TLS needs both on one port:
+// The engine listens either with TLS or without, and the other members tell which by the scheme of
+// its URL. A cluster that is being switched to TLS needs both on one port, so a proxy owns that port:
 //
 //	peers ──► peerDoor ──first byte is TLS──► the engine's port on the loopback, with TLS
-//	                   └──in the clear──► the same, by a connection that the door secures
+//	                   └──unencrypted──► the same, over a TLS connection that the proxy makes
 //
-// Each member tells the quorum its URL with https as soon as all members can speak TLS. While
-// one has not, the door takes both, also with tls-mode = "require": members that were all
-// stopped and started with it at once would not find one another otherwise.
+// Each member publishes its URL with https as soon as all members support TLS. Until all have done
+// that, the proxy accepts both, even with tls-mode = "require". Otherwise members that were all
+// restarted with that setting at once would not find one another.
 
 // securePeers sets the engine's TLS: certificates are checked for a name that only those of
 // placement members have.
@@ -48,8 +48,8 @@ func securePeers(e *embed.Config, id *wire.Identity) {
 	}
 }
 
-// peerAddress returns the URL under which the others are to reach this member: known are
-// those that they have.
+// peerAddress returns the URL under which the others should reach this member. known are the URLs that
+// they have now.
 func (m *Member) peerAddress(ctx context.Context, known []string) string {
 	at := m.cfg.Peers[m.cfg.Name]
 	if m.cfg.identity == nil {
@@ -68,7 +68,7 @@ func (m *Member) peerAddress(ctx context.Context, known []string) string {
 	return secure
 }
 
-// peerDoor takes the connections of other members on the port that they know.
+// peerDoor is the proxy that accepts the connections of other members on the port that they know.
 type peerDoor struct {
 	ln       net.Listener
 	engine   *embed.Etcd
@@ -106,7 +106,7 @@ func (d *peerDoor) run() {
 	}
 }
 
-// takesClear reports whether members may still come without TLS.
+// acceptsUnencrypted reports whether members may still connect without TLS.
 func (d *peerDoor) acceptsUnencrypted() bool {
 	if !d.identity.Required() {
 		return true
@@ -121,12 +121,12 @@ func (d *peerDoor) acceptsUnencrypted() bool {
 	return false
 }
 
-// peerSpeaks bounds the wait for the first byte.
+// firstByteTimeout bounds the wait for the first byte of a connection.
 const firstByteTimeout = 10 * time.Second
 
 func (d *peerDoor) pass(from net.Conn) {
 	defer d.hold(from)()
-	_ = from.SetReadDeadline(time.Now().Add(firstByteTimeout)) // a connection that is gone says so itself
+	_ = from.SetReadDeadline(time.Now().Add(firstByteTimeout)) // on a closed connection the read fails too
 	begun := bufio.NewReaderSize(from, 16)
 	first, err := begun.Peek(1)
 	if err != nil {
@@ -149,7 +149,7 @@ func (d *peerDoor) pass(from net.Conn) {
 	there := make(chan struct{})
 	go func() { // ends when either connection is closed
 		defer close(there)
-		_, _ = begun.WriteTo(to) // the engine notices what is torn
+		_, _ = begun.WriteTo(to) // the engine notices a truncated message
 		to.Close()
 		from.Close()
 	}()

@@ -55,8 +55,8 @@ func add(m *topology.Map, zone, rack string, disks int, bytes uint64) {
 	}
 }
 
-// TestLostDiskMovesItsSeatsAlone loses one disk after the other, for good.
-func TestLostDiskMovesItsSeatsAlone(t *testing.T) {
+// TestLostDiskMovesOnlyItsPositions loses one disk after the other, permanently.
+func TestLostDiskMovesOnlyItsPositions(t *testing.T) {
 	m := uniform(3, 3, 3, 4).build(ashlar.Code{K: 8, M: 4}, 12, equal)
 	form(t, m)
 	for _, lost := range []int{5, 6, 40, 41, 71} {
@@ -216,8 +216,8 @@ func TestDrainedAndAdded(t *testing.T) {
 	}
 }
 
-// TestPinnedSeatsStay loses a disk and adds a host while some seats may not change.
-func TestPinnedSeatsStay(t *testing.T) {
+// TestPinnedPositionsStay loses a disk and adds a host while some positions may not change.
+func TestPinnedPositionsStay(t *testing.T) {
 	m := uniform(3, 2, 2, 4).build(ashlar.Code{K: 4, M: 2}, 10, equal)
 	form(t, m)
 	m.Disks[3].State = topology.DiskOut
@@ -285,8 +285,8 @@ func TestClosedDisksTakeNothing(t *testing.T) {
 	}
 }
 
-// TestNobodyTakesASeat leaves it on the lost disk.
-func TestNobodyTakesASeat(t *testing.T) {
+// TestNoDiskTakesAPosition leaves it on the lost disk.
+func TestNoDiskTakesAPosition(t *testing.T) {
 	m := uniform(1, 1, 4, 2).build(ashlar.Code{K: 4, M: 2}, 5, equal)
 	form(t, m)
 	m.Disks[0].State = topology.DiskOut

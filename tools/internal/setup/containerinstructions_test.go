@@ -48,7 +48,7 @@ func TestSurvivor(t *testing.T) {
 	}
 }
 
-func TestOrdersNeedAllContainersOfOneCluster(t *testing.T) {
+func TestInstructionsNeedAllContainersOfOneCluster(t *testing.T) {
 	ours, other := standing{Cluster: ashlar.ClusterID{1}}, standing{Cluster: ashlar.ClusterID{2}}
 	if cluster, err := checkResponding([]standing{{}, ours, {}}); err != nil || cluster != ours.Cluster {
 		t.Errorf("with empty volumes: %v, %v", cluster, err)
@@ -71,7 +71,7 @@ func TestOrderIsForOneProcess(t *testing.T) {
 	}
 }
 
-func TestOnlyAnOperatorSendsOrders(t *testing.T) {
+func TestOnlyAnOperatorSendsInstructions(t *testing.T) {
 	ca, err := pki.DeriveAuthority("main", strings.Repeat("s", clusterSecretMin), "a.test")
 	if err != nil {
 		t.Fatal(err)

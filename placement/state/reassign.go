@@ -11,48 +11,50 @@ import (
 	"ashlar/placement/topology"
 )
 
-// Seats that move.
+// Reassigning positions to other disks.
 //
-// The seat of a piece is given to another disk when its disk is given up, is to be
-// emptied, or when a plan says so. The map then names the disk before (topology.Fill)
-// until the successor has everything:
+// Position i of a placement group names the disk that holds piece i of the group's stripes. It gets
+// another disk when its disk is marked out or drained, or when an operator applies a plan. The map
+// names the new disk at once, so that new writes go there. A topology.Fill keeps the previous disk
+// in the map until the new one has all pieces:
 //
-//	given up ──► successor is filled: what the disk before has is copied, the rest is
-//	    │        made from the other pieces of each stripe
-//	    │                    │ the hosts concerned say that nothing is left
+//	reassigned ──► the new disk is filled: what the previous disk has is copied,
+//	    │          and the rest is rebuilt from the other pieces of each stripe
+//	    │                    │ the hosts report that nothing is left
 //	    │                    ▼
-//	    │        the Fill ends, and the disk before may free its pieces
-//	    └── the disk is back before that: it gets the seat again, and what its successor
-//	        took meanwhile is brought to it
+//	    │          the Fill ends, and the previous disk may free its pieces
+//	    └── a disk that was marked out is back before that: it gets the position again,
+//	        and is filled with what was written to the new disk meanwhile
 //
 // A position is filled when the previous disk, if it is up, has copied what it had, and every
 // host with a disk of the placement group has compared the position with its own stripes.
 // The previous disk alone cannot know: it lacks what was written to a target that died.
 //
-// Hosts and members of a release that knows no moving seats would lose what the map says
-// of them. While there are any, nothing moves, and while something moves such hosts are rejected.
+// Hosts and members of a release without Fills would drop them from the map. So nothing moves while
+// one of those runs, and such hosts are rejected while something moves.
 
-// replanAfter lies between two attempts to find successors where there were none.
+// replanAfter is the pause between two searches for new disks, after one that did not find enough.
 const replanAfter = 10 * time.Second
 
-// seats is what the machine remembers of seats that move.
+// seats is the machine's state for reassigning positions. None of it is in the map.
 type seats struct {
 	failedSince map[ashlar.DiskID]time.Time
-	older       []string // members of the quorum that know no moving seats
-	// without successor were so many seats at the last attempt, and why.
+	older       []string // members of the quorum whose release cannot reassign positions
+	// unplaced is the number of positions that found no new disk at the last attempt. why is the
+	// reason, and tried the time of that attempt.
 	unplaced int
 	why      string
 	tried    time.Time
-	// returned: a host or disk that was given up is back, and groups may lie closer than
-	// they must.
+	// returned is set when a host or disk that was marked out is back. Groups that violate the zone
+	// rule may be repairable again.
 	returned bool
 }
 
-// Older names the members of the quorum that would lose what the map says of seats that
-// move.
+// Older names the members of the quorum whose release would drop the Fills from the map.
 func (s *Machine) Older(members []string) { s.seats.older = members }
 
-// tendSeats looks after the seats of disks that are gone or are to be emptied.
+// tendSeats runs on each tick. It marks failed disks out, ends the Fills that are complete, and then
+// reassigns the positions that need another disk.
 func (s *Machine) tendSeats(now time.Time) {
 	if !s.Map().Formed() {
 		return
@@ -68,7 +70,8 @@ func (s *Machine) tendSeats(now time.Time) {
 	s.restoreZoneRule(now)
 }
 
-// mixed says who is of a release that knows no moving seats; empty: nobody.
+// olderService names a member or an online host that is not known to support reassigned positions. It
+// is empty if there is none.
 func (s *Machine) olderService() string {
 	if len(s.seats.older) > 0 {
 		return fmt.Sprintf("%s of the placement quorum", s.seats.older[0])
@@ -84,8 +87,9 @@ func (s *Machine) olderService() string {
 // indexingMax is twice what a full hard disk takes to rebuild its index.
 const indexingMax = time.Hour
 
-// giveUpDisks ends the grace of disks that failed on hosts that are up. Where most disks
-// of a host failed the cause is likely one that they share, and they get that of a host.
+// markFailedDisksOut marks the failed disks of online hosts out when their grace period has ended. If
+// several disks of a host have failed, and more than half, they probably share a cause such as a
+// controller. They then get the grace period of a host.
 func (s *Machine) markFailedDisksOut(now time.Time) {
 	all, failed := map[ashlar.HostID]int{}, map[ashlar.HostID]int{}
 	for _, d := range s.Map().Disks {
@@ -115,15 +119,15 @@ func (s *Machine) markFailedDisksOut(now time.Time) {
 	}
 }
 
-// Gone reports whether a disk is given up.
+// Gone reports whether a disk or its host is marked out, or its host was removed.
 func Gone(m *topology.Map, n topology.DiskNum) bool {
 	d := &m.Disks[n]
 	h := m.Host(d.Host)
 	return d.State == topology.DiskOut || h == nil || h.State == topology.HostOut
 }
 
-// giveBack returns positions that are not filled yet to their previous disks, if these were
-// marked out and are back, or if the new disks are to be emptied themselves.
+// returnPositions gives positions that are not filled yet back to their previous disks, if those were
+// marked out and are back, or if the new disks are being drained themselves.
 func (s *Machine) returnPositions() {
 	for g := range s.Map().Groups {
 		for i := range s.Map().Groups[g].Fills {
@@ -136,8 +140,8 @@ func (s *Machine) returnPositions() {
 	}
 }
 
-// reverse turns fill i of a group round: the previous disk has the position again, and gets
-// what was written to the other one meanwhile.
+// reverseFill reverses Fill i of group g: the previous disk has the position again, and gets what was
+// written to the other one meanwhile.
 func (s *Machine) reverseFill(g, i int) {
 	f := s.Map().Groups[g].Fills[i]
 	if slices.Contains(s.Map().Groups[g].Disks, f.From) {
@@ -166,7 +170,7 @@ func (s *Machine) stopDrain(disks map[topology.DiskNum]bool) {
 	}
 }
 
-// vacate finds successors for the seats of disks that are given up or to be emptied.
+// vacate finds new disks for the positions of disks that are marked out or being drained.
 func (s *Machine) vacate(now time.Time) {
 	m := s.Map()
 	leaving := make([]bool, len(m.Disks))
@@ -197,8 +201,8 @@ func (s *Machine) vacate(now time.Time) {
 	}
 }
 
-// mend brings groups back to the zone rule that had to leave it while a host was out. What
-// is new in the cluster waits for a plan.
+// restoreZoneRule repairs the groups that had to violate the zone rule while a host or disk was out.
+// It waits until no position is being filled. It does not even out the load: that needs a plan.
 func (s *Machine) restoreZoneRule(now time.Time) {
 	m := s.Map()
 	if !s.seats.returned || m.Filling() || now.Sub(s.seats.tried) < replanAfter {
@@ -209,11 +213,11 @@ func (s *Machine) restoreZoneRule(now time.Time) {
 	s.reassign(changes)
 }
 
-// pinned reports whether a seat must stay where it is: it is being filled, and its disk is
-// not given up.
+// pinned reports whether a position must stay where it is, because it is being filled and its disk is
+// not marked out.
 func (s *Machine) pinned(g ashlar.GroupID, position int) bool { return Pinned(s.Map())(g, position) }
 
-// Pinned tells the seats of a map that must stay where they are.
+// Pinned returns a function that reports which positions of a map must stay where they are.
 func Pinned(m *topology.Map) layout.Pinned {
 	return func(g ashlar.GroupID, position int) bool {
 		group := &m.Groups[g]
@@ -221,11 +225,11 @@ func Pinned(m *topology.Map) layout.Pinned {
 	}
 }
 
-// FullShare of a disk's capacity in use, in percent, is where it takes no more seats.
+// FullShare is the percentage of a disk's capacity in use above which it gets no more positions.
 const FullShare = 90
 
-// Places lists the disks that may have seats. Those that do not answer now, and those
-// that are nearly full, keep what they have and get nothing. No disk gets more than fits.
+// Places lists the disks that may hold positions. Those that are offline or nearly full are closed:
+// they keep what they have and get nothing. No disk gets more than fits.
 func (s *Machine) Places() []layout.Disk {
 	m := s.Map()
 	used := func(n topology.DiskNum) uint64 { return s.reports[m.Disks[n].ID].Used }
@@ -243,7 +247,8 @@ func (s *Machine) Places() []layout.Disk {
 	return all
 }
 
-// Places is the same for a map and the bytes in use on its disks.
+// Places lists the disks of a map that may hold positions, given the bytes in use on each. Unlike
+// Machine.Places, it does not limit how many more fit on a disk.
 func Places(m *topology.Map, used func(topology.DiskNum) uint64) []layout.Disk {
 	all := layout.Disks(m)
 	all = slices.DeleteFunc(all, func(d layout.Disk) bool { return m.Disks[d.Num].Drain })
@@ -263,7 +268,7 @@ func Table(m *topology.Map) [][]topology.DiskNum {
 	return rows
 }
 
-// give hands seats to other disks.
+// reassign applies changes to the map, and starts a Fill for each position.
 func (s *Machine) reassign(changes []layout.Change) {
 	if len(changes) == 0 {
 		return
@@ -274,7 +279,7 @@ func (s *Machine) reassign(changes []layout.Change) {
 		g.Disks[c.Position], g.Moved = c.To, epoch
 		next := topology.Fill{Position: uint8(c.Position), From: c.From, Since: epoch, Lost: Gone(m, c.From)}
 		if f := g.Fill(c.Position); f != nil {
-			// The successor is gone before it had everything: the disk before it had more.
+			// The last target was lost before it was filled. The Fill keeps its source, which has more.
 			f.Since, f.Gap = epoch, true
 			continue
 		}
@@ -283,7 +288,8 @@ func (s *Machine) reassign(changes []layout.Change) {
 	}
 }
 
-// endFills takes out the seats of which those who know say that they are filled.
+// endFills removes the Fills of the positions that the hosts report as complete, once a data check has
+// confirmed that where one is needed.
 func (s *Machine) endFills() {
 	reporters := map[health.Filled][]ashlar.HostID{}
 	for _, h := range s.Map().Hosts {
@@ -322,7 +328,8 @@ func (s *Machine) filled(key health.Filled, f *topology.Fill, hosts []ashlar.Hos
 	})
 }
 
-// closeGaps notes the positions that lack only what their previous disk has.
+// closeGaps clears Fill.Gap once all hosts have compared the position. It then lacks only what its
+// previous disk has.
 func (s *Machine) closeGaps() {
 	for g := range s.Map().Groups {
 		for i, f := range s.Map().Groups[g].Fills {

@@ -11,9 +11,9 @@ import (
 	"ashlar/placement/topology"
 )
 
-// TestOrders gives a quorum of three the orders of operators, through a member that does not
-// lead: a host joins, gets data by a plan, and another one is emptied.
-func TestOrders(t *testing.T) {
+// TestOperatorCommands sends commands to a quorum of three, through a member that does not lead: a
+// host joins and gets data by a plan, and another one is drained.
+func TestOperatorCommands(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes some seconds")
 	}
@@ -99,7 +99,7 @@ func TestOrders(t *testing.T) {
 		return !m.Hosts[0].Maintenance.IsZero() && m.Settings.OutAfter == time.Hour
 	})
 
-	// The quorum remembers the orders, also when the member that had them written is gone.
+	// The quorum remembers the commands, also when the member that had them written is gone.
 	remembers := func() bool {
 		h, err := c.History(ctx)
 		said := []string{p.ID + " is applied", "the disk is to be emptied", "the disk is not to be emptied any more", "moves and rebuilds may use 200.0 MiB/s", "moves are paused"}

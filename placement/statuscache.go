@@ -14,13 +14,14 @@ import (
 	"ashlar/placement/wire"
 )
 
-// verdictShare is the part of the time that a leader may spend on judging the cluster: half
-// a second each time with 65,536 groups, and everybody may ask.
+// The leader spends at most 1/statusShare of its time on computing the status. One computation takes
+// half a second with 65,536 groups, and any client may ask for one.
 const statusShare = 4
 
-// In a large cluster, those who only display the status get the last one at once, while the next
-// is computed. The leader renews it unasked when the map has changed, and at renewAge. Nobody gets
-// one that is older than servedAgeMax.
+// A cluster with more than quickGroupsMax groups or quickDisksMax disks is large. There, a caller that
+// only displays the status gets the last one at once, while the next is computed. The leader also
+// renews it by itself when the map has changed, and at renewAge. No caller gets one that is older than
+// servedAgeMax.
 const (
 	quickGroupsMax = 4096
 	quickDisksMax  = 1000
@@ -32,7 +33,7 @@ func isLarge(m *topology.Map) bool {
 	return len(m.Groups) > quickGroupsMax || len(m.Disks) > quickDisksMax
 }
 
-// verdict is the last judgment of a leader. It is given to all who ask while it is new.
+// verdict caches the leader's last health status. All callers share it until the next one may be computed.
 type verdict struct {
 	sync.Mutex // held while the next is computed
 	until      time.Time
@@ -40,14 +41,14 @@ type verdict struct {
 	next       singleflight.Group
 }
 
-// judged is a status with what it was made from. It is never changed.
+// judged is a health status with the map and the facts that it was computed from. It is never changed.
 type judged struct {
 	view
 	status health.Status
 	reply  *wire.StatusReply
 }
 
-// judge evaluates the cluster as this moment shows it, or lately did.
+// judge computes the health status, or returns the last one if statusShare allows no new one yet.
 func (s *scheduler) judge() (*judged, error) {
 	s.verdict.Lock()
 	defer s.verdict.Unlock()
@@ -67,7 +68,7 @@ func (s *scheduler) judge() (*judged, error) {
 	return j, nil
 }
 
-// worded gives a status the remedies that apply where this member runs.
+// worded rewords the remedies of a status if this member runs in a container.
 func (m *Member) worded(st health.Status) health.Status {
 	if m.cfg.InContainer {
 		return st.InContainers()
@@ -87,7 +88,9 @@ func (s *scheduler) viewAt(now time.Time) view {
 	return v
 }
 
-// recent returns the last status where that is allowed, and starts to compute the next.
+// recent returns a status for display. In a large cluster that is the last one, unless it is too old,
+// and evaluate runs in the background for the next caller. The old status loses its advice to remove a
+// disk or a host, because that may no longer be safe.
 func (v *verdict) recent(evaluate func() (*judged, error)) (*judged, error) {
 	last := v.last.Load()
 	if last == nil || !isLarge(last.m) || time.Since(last.facts.Now) > servedAgeMax {
@@ -107,7 +110,7 @@ func (v *verdict) renewFor(ctx context.Context, d time.Duration, current func() 
 	end := time.Now().Add(d)
 	for isLarge(current()) && time.Until(end) > time.Second {
 		if last := v.last.Load(); last == nil || last.m.Epoch != current().Epoch || time.Since(last.facts.Now) >= renewAge {
-			_, _ = evaluate() // whoever asks for the status is told
+			_, _ = evaluate() // a caller of Status gets the error
 		}
 		if err := ashlar.Sleep(ctx, ashlar.PollPause(ctx, time.Second)); err != nil {
 			return err
@@ -116,7 +119,7 @@ func (v *verdict) renewFor(ctx context.Context, d time.Duration, current func() 
 	return ashlar.Sleep(ctx, time.Until(end))
 }
 
-// aged returns the status with its age, if that is a second or more.
+// aged returns the encoded status, with its age if that is a second or more.
 func (j *judged) aged() (*wire.StatusReply, error) {
 	st := j.status
 	if st.AgeSeconds = int64(time.Since(j.facts.Now) / time.Second); st.AgeSeconds == 0 {

@@ -1,7 +1,6 @@
 package setup
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -24,7 +23,8 @@ import (
 )
 
 // A pod cannot be run once with other arguments, and a variable that asks for a restore could stay
-// set. So `ashlar container restore` and `recover` run inside a container, and send orders to all:
+// set. So `ashlar container restore` and `recover` run inside a container, and send instructions to
+// all:
 //
 //	pause     run no gateway while the command runs, so that a backup has every acknowledged write
 //	hold      run no service until released
@@ -33,8 +33,8 @@ import (
 //	continue  make the member a quorum by itself
 //
 // A container stops its services, changes its volume, and replaces its process with a new one. That
-// keeps the container, and the command in it, alive. An order names the process that the command has
-// examined, and is never stored, so neither a restart nor a snapshot can repeat it.
+// keeps the container, and the command in it, alive. An instruction names the process that the command
+// has examined, and is never stored, so neither a restart nor a snapshot can repeat it.
 const (
 	instructionPause    = "pause"
 	instructionHold     = "hold"
@@ -45,7 +45,7 @@ const (
 	loopback        = "127.0.0.1"
 	standingPath    = "/standing"
 	instructionPath = "/order"
-	// orderBytesMax holds the names of all peers.
+	// instructionBytesMax is enough for the names of all peers.
 	instructionBytesMax = 64 * ashlar.KiB
 )
 
@@ -75,7 +75,7 @@ type hold struct {
 	Begun   bool `json:"begun,omitempty"`
 }
 
-// standing is what a container tells the commands that send orders.
+// standing is what a container tells the commands that send instructions.
 type standing struct {
 	// Process is new at every start.
 	Process string           `json:"process"`
@@ -119,10 +119,11 @@ func (c *container) updateStanding(change func(*standing)) {
 	c.standing.Store(&s)
 }
 
-// orderRules keep a gateway's or a daemon's certificate from stopping the store and replacing its quorum.
+// instructionRules keep a gateway's or a daemon's certificate from stopping the store and replacing
+// its quorum.
 var instructionRules = wire.Rules{standingPath: {wire.RoleOperator}, instructionPath: {wire.RoleOperator}}
 
-// serveOrders responds with the container's standing, and takes the first order for this process.
+// serveInstructions responds with the container's standing, and takes the first instruction for this process.
 func (c *container) serveInstructions(w http.ResponseWriter, r *http.Request) {
 	if err := instructionRules.Check(r.URL.Path, wire.StateOf(r.Context())); err != nil {
 		http.Error(w, err.Error(), http.StatusForbidden)
@@ -137,7 +138,7 @@ func (c *container) serveInstructions(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(now) // the caller asks again
 }
 
-// take reports false if another order is waiting.
+// take reports false if another instruction is waiting.
 func (c *container) take(o instruction) bool {
 	select {
 	case c.instructions <- o:
@@ -147,7 +148,8 @@ func (c *container) take(o instruction) bool {
 	}
 }
 
-// serveCommands lets the commands inside a single container send it orders. It serves objects without that.
+// serveCommands lets the commands inside a single container send it instructions. It serves objects
+// without that.
 func (c *container) serveCommands(context.Context) error {
 	if err := c.listenForPeers(hostPort(loopback, statePort), c.serveInstructions); err != nil {
 		c.say("Warning: `ashlar container restore` cannot run while this container does: %v", err)
@@ -166,7 +168,7 @@ func restartProcess() error {
 	return fmt.Errorf("start the container again: %w", err)
 }
 
-// untilOrder runs the steps of a start. If an order interrupts them, it returns errRestart.
+// untilInstruction runs the steps of a start. If an instruction interrupts them, it returns errRestart.
 func (c *container) untilInstruction(steps ...func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		running, interrupt := context.WithCancel(ctx)
@@ -191,7 +193,10 @@ func (c *container) untilInstruction(steps ...func(context.Context) error) func(
 			return err
 		}
 		c.supervisor.running = nil
-		return cmp.Or(c.obey(ctx, o), errRestart)
+		if err := c.obey(ctx, o); err != nil {
+			return err
+		}
+		return errRestart
 	}
 }
 
@@ -285,7 +290,7 @@ func (c *container) continueAlone(ctx context.Context) error {
 	return err
 }
 
-// awaitRelease keeps a container that is held from running, until the next order.
+// awaitRelease keeps a container that is held from running, until the next instruction.
 func (c *container) awaitRelease(ctx context.Context) (err error) {
 	held := c.record.Container.Hold
 	if held == nil {

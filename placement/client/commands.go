@@ -16,8 +16,8 @@ import (
 	"ashlar/placement/wire"
 )
 
-// order asks the leader through any member, with time for a plan. What a member answers is
-// meant for people as it is.
+// command sends an operator's command to the leader through any member, and allows the time that a
+// plan takes. A member's error message is meant for people, and is passed on unchanged.
 func command[Req, T any](ctx context.Context, c *Client, op string, call method[Req, T], req Req) (T, error) {
 	reply, _, err := hedgeWithin(ctx, c, op, 0, mapTimeout, mapHedgeAfter, call, req)
 	if e := (*ashlar.Error)(nil); errors.As(err, &e) && e.Err != nil {
@@ -37,8 +37,8 @@ func (c *Client) Plan(ctx context.Context) (p plan.Plan, err error) {
 	return decode[plan.Plan](op, reply.GetPlan(), err)
 }
 
-// Apply carries a plan out and returns the epoch in which the seats have their new disks.
-// Asking again is safe. A plan that the cluster does not give any more is Stale.
+// Apply carries a plan out and returns the epoch in which the positions have their new disks. Asking
+// again is safe. It is Stale if the cluster would now make another plan.
 func (c *Client) Apply(ctx context.Context, id string) (ashlar.Epoch, error) {
 	const op = "placement: apply"
 	reply, err := command(ctx, c, op, member.Apply, &wire.ApplyRequest{Id: id})
@@ -48,14 +48,14 @@ func (c *Client) Apply(ctx context.Context, id string) (ashlar.Epoch, error) {
 	return ashlar.Epoch(reply.GetEpoch()), err
 }
 
-// Pauses between plans that the cluster has outgrown, and how often one is made anew.
+// The pauses after a plan has become outdated, and how often Spread plans again.
 const (
 	spreadPause = time.Second
 	spreadTries = 60
 )
 
 // Spread plans and applies the plan. While a repair or somebody else moves data, a plan can be
-// outdated when it is applied: then it is made anew.
+// outdated when it is applied: Spread then plans again.
 func (c *Client) Spread(ctx context.Context) (p plan.Plan, err error) {
 	for range spreadTries {
 		if p, err = c.Plan(ctx); err != nil || p.ID == "" {
@@ -71,8 +71,9 @@ func (c *Client) Spread(ctx context.Context) (p plan.Plan, err error) {
 	return p, err
 }
 
-// Drain gives the seats of disks to others. The epoch is 0 if that was refused: the answer
-// says why. With acceptLess it goes on if the cluster survives less afterwards.
+// Drain gives the positions of disks to other disks. The epoch is 0 if that was rejected, and the
+// response says why. With acceptLess it continues even if the cluster tolerates fewer failures
+// afterwards.
 func (c *Client) Drain(ctx context.Context, disks []topology.DiskNum, acceptLess bool) (d plan.Drain, epoch ashlar.Epoch, err error) {
 	const op = "placement: drain"
 	reply, err := command(ctx, c, op, member.Drain, &wire.DrainRequest{Disks: wire.Numbers[uint32](disks), AcceptLess: acceptLess})
@@ -80,14 +81,14 @@ func (c *Client) Drain(ctx context.Context, disks []topology.DiskNum, acceptLess
 	return d, ashlar.Epoch(reply.GetEpoch()), err
 }
 
-// CancelDrain lets disks keep the seats that they still have, and take others.
+// CancelDrain lets disks keep the positions that they still have, and receive new ones.
 func (c *Client) CancelDrain(ctx context.Context, disks []topology.DiskNum) (ashlar.Epoch, error) {
 	reply, err := command(ctx, c, "placement: drain", member.Drain, &wire.DrainRequest{Disks: wire.Numbers[uint32](disks), Cancel: true})
 	return ashlar.Epoch(reply.GetEpoch()), err
 }
 
-// RemoveHost takes a host that is gone for good out of the map, so that its name may be used
-// again. One that is still needed is Denied, with what to do. Asking again is safe.
+// RemoveHost takes a host that is permanently gone out of the map, so that its name may be used again.
+// One that is still needed is Denied, with what to do. Asking again is safe.
 func (c *Client) RemoveHost(ctx context.Context, name string) (ashlar.Epoch, error) {
 	const op = "placement: remove host"
 	reply, err := command(ctx, c, op, member.RemoveHost, &wire.RemoveHostRequest{Name: name})
@@ -97,14 +98,14 @@ func (c *Client) RemoveHost(ctx context.Context, name string) (ashlar.Epoch, err
 	return ashlar.Epoch(reply.GetEpoch()), err
 }
 
-// Moves says what is on its way to other disks, and which disks may be pulled.
+// Moves reports the data that is moving to other disks, and which disks may be pulled.
 func (c *Client) Moves(ctx context.Context) (m plan.Moves, err error) {
 	const op = "placement: moves"
 	reply, err := command(ctx, c, op, member.Moves, &wire.MovesRequest{})
 	return decode[plan.Moves](op, reply.GetMoves(), err)
 }
 
-// PauseMoves stops the moves of pieces that no stripe lacks, or lets them go on.
+// PauseMoves pauses or resumes the moves of pieces that no stripe lacks.
 func (c *Client) PauseMoves(ctx context.Context, paused bool) (ashlar.Epoch, error) {
 	return c.setMoves(ctx, &wire.SetMovesRequest{Paused: &paused})
 }

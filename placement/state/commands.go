@@ -11,11 +11,11 @@ import (
 	"ashlar/placement/topology"
 )
 
-// What operators tell the machine about seats. Whether an order is wise is judged before
-// (placement/plan); here it is refused only if it cannot be carried out.
+// The operator's commands that reassign positions. Package placement/plan checks beforehand whether a
+// command is safe. Here it is rejected only if it cannot be carried out.
 
-// Drain lets other disks have the seats of these, or ends that: then the disks keep the
-// seats that they still have, and get back those that are not filled yet. Repeating it is no error.
+// Drain starts or cancels the drain of disks. After a cancellation the disks keep the positions that
+// they still have, and get back those that are not filled yet. Repeating it is no error.
 func (s *Machine) Drain(disks []topology.DiskNum, on bool) error {
 	for _, n := range disks {
 		if int(n) >= len(s.Map().Disks) {
@@ -41,8 +41,8 @@ func (s *Machine) Drain(disks []topology.DiskNum, on bool) error {
 	return nil
 }
 
-// Give hands seats to other disks, as planned on the map of an epoch. It is Stale if one of
-// the seats has moved since, and changes nothing then.
+// Give reassigns positions as planned on the map of an epoch. If one of them has moved since, it is
+// Stale and changes nothing.
 func (s *Machine) Give(changes []layout.Change) error {
 	const op = "placement: apply"
 	if who := s.olderService(); who != "" {
@@ -62,15 +62,14 @@ func (s *Machine) Give(changes []layout.Change) error {
 	return nil
 }
 
-// older refuses an order because somebody would not follow it.
+// older rejects a command that a host or member of an older release would not follow.
 func older(op, who string) error {
 	return ashlar.E(op, "", ashlar.Unavailable, fmt.Errorf("%s does not support moving data, or has not reported yet: upgrade it, or retry", who))
 }
 
-// RemoveHost takes a host that is gone for good out of the map and revokes its certificate.
-// Its disks keep their numbers
-// there, without a host, until one of them is found on another. A host that is still needed
-// is Denied. One that is not there is no error: it may have been removed before.
+// RemoveHost takes a host that is permanently gone out of the map and revokes its certificate. Its
+// disks keep their numbers there, without a host, until one of them is found on another. A host that
+// is still needed is Denied. One that is not there is no error: it may have been removed before.
 func (s *Machine) RemoveHost(name string) error {
 	h := s.hostNamed(name)
 	if h == nil {
@@ -94,7 +93,7 @@ func (s *Machine) RemoveHost(name string) error {
 	return nil
 }
 
-// needed says why a host has to stay in the map, and what helps; empty if it may go.
+// needed says why a host must stay in the map, and the remedy; empty if it may go.
 func (s *Machine) needed(h *topology.Host) string {
 	m := s.Map()
 	positions, fills, replicas := 0, 0, 0
@@ -123,8 +122,8 @@ func (s *Machine) needed(h *topology.Host) string {
 	return ""
 }
 
-// SetMoves sets what a host may spend in a second to bring pieces to their disks, 0 for the
-// default, and whether that is paused.
+// SetMoves sets each host's budget for moves in bytes per second, 0 for the default, and whether moves
+// are paused.
 func (s *Machine) SetMoves(bytes uint64, paused bool) {
 	set(s, func(m *topology.Map) *uint64 { return &m.Settings.MoveBytes }, bytes)
 	set(s, func(m *topology.Map) *bool { return &m.Settings.MovesPaused }, paused)

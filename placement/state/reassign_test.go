@@ -11,7 +11,7 @@ import (
 	"ashlar/placement/topology"
 )
 
-// crew is a cluster of six hosts with three disks each in three zones, and what they say.
+// crew is a cluster of six hosts with three disks each in three zones, and their heartbeats.
 type crew struct {
 	t       *testing.T
 	cfg     Config
@@ -68,7 +68,7 @@ func (c *crew) pass(d time.Duration) {
 
 func (c *crew) fail(h, d int, failed bool) { c.beats[h].Disks[d].Failed = failed }
 
-// seats counts those of a disk, and those that are being filled from it.
+// positions counts those of a disk, and those that are being filled from it.
 func (c *crew) positions(h, d int) (has, from int) {
 	_, n := c.m().DiskByID(ashlar.DiskID{byte(h + 1), byte(d)})
 	for _, g := range c.m().Groups {
@@ -87,7 +87,7 @@ func (c *crew) want(when string, h, d, has, from int) {
 	}
 }
 
-// fill lets hosts say that all seats are filled.
+// fill lets hosts report that all positions are filled.
 func (c *crew) fill(hosts ...int) {
 	var all []health.Filled
 	for g := range c.m().Groups {
@@ -109,9 +109,9 @@ func changed(was, is *topology.Map) (n int) {
 	return n
 }
 
-// TestDeadDiskGivesItsSeatsAway follows a disk that fails, comes back, fails again, and
-// comes back when it is too late.
-func TestDeadDiskGivesItsSeatsAway(t *testing.T) {
+// TestDeadDiskLosesItsPositions follows a disk that fails, comes back, fails again, and comes back
+// when it is too late.
+func TestDeadDiskLosesItsPositions(t *testing.T) {
 	c := newCrew(t)
 	before := c.m()
 	has, _ := c.positions(0, 0)
@@ -126,7 +126,7 @@ func TestDeadDiskGivesItsSeatsAway(t *testing.T) {
 	if bad := layout.Check(c.m()); len(bad) > 0 {
 		t.Errorf("the zone rule is broken: %v", bad)
 	}
-	c.s = New(c.cfg, c.m(), c.now) // a new leader goes on
+	c.s = New(c.cfg, c.m(), c.now) // a new leader continues
 	c.pass(4 * time.Second)
 	c.want("under a new leader", 0, 0, 0, has)
 
@@ -259,8 +259,8 @@ func TestNothingMovesWithoutReason(t *testing.T) {
 
 func first(_, from int) int { return from }
 
-// TestHostThatIsOutGivesItsSeatsAway loses one host of six for good.
-func TestHostThatIsOutGivesItsSeatsAway(t *testing.T) {
+// TestHostThatIsOutLosesItsPositions loses one host of six permanently.
+func TestHostThatIsOutLosesItsPositions(t *testing.T) {
 	c := newCrew(t)
 	c.offline[4] = true
 	c.pass(106 * time.Second)
@@ -290,8 +290,8 @@ func TestHostThatIsOutGivesItsSeatsAway(t *testing.T) {
 	}
 }
 
-// TestDiskIsReplaced claims a new disk under the name of a dead one, whose seats have not
-// moved yet, and brings the dead one back.
+// TestDiskIsReplaced claims a new disk under the name of a dead one, whose positions have not moved
+// yet, and brings the dead one back.
 func TestDiskIsReplaced(t *testing.T) {
 	c := newCrew(t)
 	old := c.beats[0].Disks[0]
