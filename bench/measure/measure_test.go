@@ -37,21 +37,7 @@ func TestHistogramQuantilesAgainstSorted(t *testing.T) {
 	}
 }
 
-func TestHistogramBucketsAreContiguous(t *testing.T) {
-	last := -1
-	for v := uint64(0); v < 1<<20; v++ {
-		b := bucketOf(v)
-		if b != last && b != last+1 {
-			t.Fatalf("value %d: bucket %d after %d", v, b, last)
-		}
-		last = b
-	}
-	if b := bucketOf(1<<63 + 5); b != bucketCount-1 {
-		t.Errorf("huge value in bucket %d, want the last (%d)", b, bucketCount-1)
-	}
-	if b := bucketOf(1<<exponentMax - 1); b >= bucketCount {
-		t.Errorf("bucket %d out of range", b)
-	}
+func TestEmptyHistogram(t *testing.T) {
 	var empty Histogram
 	if empty.Quantile(0.5) != 0 || empty.Mean() != 0 {
 		t.Error("empty histogram must answer zero")

@@ -2,11 +2,11 @@ package stripe
 
 import (
 	"math"
-	"math/bits"
 	"sync"
 	"time"
 
 	"ashlar"
+	"ashlar/internal/histogram"
 )
 
 // Bounds of the hedge: how long a read may take before one more disk is asked.
@@ -32,13 +32,8 @@ const (
 // the duration, by size class, in classes of a quarter of a power of two.
 type lateness struct {
 	mu     sync.Mutex
-	class  [3]histogram
+	class  [3]histogram.Histogram[histogram.Coarse]
 	tokens int // in hedgeShare-ths of a hedge
-}
-
-type histogram struct {
-	count [4 * 40]uint32 // by quarter powers of two of microseconds
-	total uint32
 }
 
 func newLateness() *lateness { return &lateness{tokens: hedgeSaved * hedgeShare} }
@@ -53,32 +48,15 @@ func sizeClass(n int) int {
 	return 2
 }
 
-// bucket maps a duration to its class; bound is the upper end of a class.
-func bucket(d time.Duration) int {
-	us := uint64(max(1, d.Microseconds()))
-	exp := bits.Len64(us) - 1
-	quarter := int(us<<2>>exp) & 3
-	return min(4*exp+quarter, 4*40-1)
-}
-
-func bound(b int) time.Duration {
-	exp, quarter := b/4, b%4
-	return time.Duration(uint64(5+quarter)<<exp/4) * time.Microsecond
-}
-
 // seen records a read that succeeded.
 func (l *lateness) seen(n int, d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.tokens = min(l.tokens+1, hedgeSaved*hedgeShare)
 	h := &l.class[sizeClass(n)]
-	h.count[bucket(d)]++
-	if h.total++; h.total >= decayAt {
-		h.total = 0
-		for i := range h.count {
-			h.count[i] /= 2
-			h.total += h.count[i]
-		}
+	h.Add(max(d, time.Microsecond))
+	if h.Count() >= decayAt {
+		h.Halve()
 	}
 }
 
@@ -89,17 +67,10 @@ func (l *lateness) after(n int) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	h := &l.class[sizeClass(n)]
-	if h.total < hedgeSamples {
+	if h.Count() < hedgeSamples {
 		return hedgeStart
 	}
-	left := h.total / 20
-	for b := len(h.count) - 1; b >= 0; b-- {
-		if h.count[b] > left {
-			return min(max(2*bound(b), hedgeMin), hedgeMax)
-		}
-		left -= h.count[b]
-	}
-	return hedgeStart
+	return min(max(2*h.Percentile(95), hedgeMin), hedgeMax)
 }
 
 // spend takes the right to hedge once, if there is one.

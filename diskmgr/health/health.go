@@ -3,6 +3,8 @@ package health
 import (
 	"fmt"
 	"time"
+
+	"ashlar/internal/histogram"
 )
 
 // State is how a disk feels. Higher is worse.
@@ -98,7 +100,7 @@ type Machine struct {
 	readErrors, writeFails []time.Time
 	slow                   [ops]streak
 	windowFrom             time.Time
-	window, total          [ops]histogram
+	window, total          [ops]histogram.Histogram[histogram.Coarse]
 	counters               Counters
 	flight                 flight
 	head                   int64  // where the last read or write ended
@@ -124,7 +126,7 @@ func (m *Machine) State() (State, string, time.Time) { return m.state, m.why, m.
 func (m *Machine) Counters() Counters {
 	c := m.counters
 	for op := range ops {
-		c.P50[op], c.P99[op] = m.total[op].quantile(50), m.total[op].quantile(99)
+		c.P50[op], c.P99[op] = m.total[op].Percentile(50), m.total[op].Percentile(99)
 	}
 	c.InFlight = m.flight.len()
 	return c
@@ -154,8 +156,8 @@ func (m *Machine) End(t Ticket, off int64, bytes int, outcome Outcome, now time.
 			}
 			m.head = off + int64(bytes)
 		}
-		m.window[op].add(now.Sub(began))
-		m.total[op].add(now.Sub(began))
+		m.window[op].Add(now.Sub(began))
+		m.total[op].Add(now.Sub(began))
 		m.failing = m.failing[:0]
 		return
 	}
@@ -242,7 +244,7 @@ func (m *Machine) Tick(now time.Time, peers Latency) {
 	m.readErrors = recent(m.readErrors, now.Add(-m.limits.ErrorWindow))
 	for op := range ops {
 		m.judgeWindow(op, peers[op], now)
-		m.window[op] = histogram{}
+		m.window[op] = histogram.Histogram[histogram.Coarse]{}
 	}
 	if m.state == Suspect && len(m.readErrors) < m.limits.ReadErrorsMax && !m.anySlow() {
 		m.state, m.why, m.since = Good, "", now
@@ -277,10 +279,10 @@ func (m *Machine) anySlow() bool {
 
 func (m *Machine) judgeWindow(op Op, peer time.Duration, now time.Time) {
 	w, s := &m.window[op], &m.slow[op]
-	if w.count < uint64(m.limits.WindowOpsMin) {
+	if w.Count() < uint64(m.limits.WindowOpsMin) {
 		return
 	}
-	p95 := w.quantile(95)
+	p95 := w.Percentile(95)
 	m.counters.P95[op] = p95
 	limit := max(m.limits.SlowFloor, m.baseline[op]*time.Duration(m.limits.SlowBaseline), peer*time.Duration(m.limits.SlowPeers))
 	if p95 <= limit {

@@ -16,15 +16,10 @@ type Times struct {
 // Times returns the histogram of one kind of I/O.
 func (m *Machine) Times(op Op) Times {
 	h := &m.total[op]
-	t := Times{Count: h.count, Sum: h.sum, AtMost: map[time.Duration]uint64{}}
-	var seen uint64
-	next := 0
+	t := Times{Count: h.Count(), Sum: h.Sum(), AtMost: map[time.Duration]uint64{}}
 	for _, octave := range timeOctaves {
-		last := (octave-2)*perOctave + perOctave - 1 // the bucket that ends there
-		for ; next <= last; next++ {
-			seen += uint64(h.buckets[next])
-		}
-		t.AtMost[upper(last)] = seen
+		bound := time.Microsecond << octave
+		t.AtMost[bound] = h.Below(bound)
 	}
 	return t
 }
