@@ -1,7 +1,6 @@
 package keys
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
@@ -13,7 +12,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
@@ -21,14 +19,14 @@ import (
 
 	"ashlar/bench/measure"
 	"ashlar/bench/s3"
+	"ashlar/internal/subprocess"
 )
 
 // cluster is a running `ashlar dev`, with the processes that it started.
 type cluster struct {
-	dir    string
-	cmd    *exec.Cmd
-	ended  chan struct{} // closed when the first process is gone
-	errors *bytes.Buffer // its standard error, to be read then
+	dir     string
+	process *subprocess.Process // the first one
+	errors  *bytes.Buffer       // its standard error, to be read once it has ended
 
 	S3        string `json:"s3"`
 	Admin     string `json:"admin"`
@@ -46,7 +44,7 @@ const goneMax = 30 * time.Second
 // returns when it serves.
 func start(ctx context.Context, o *Options) (*cluster, error) {
 	o.Progress("starting the cluster")
-	c := &cluster{dir: o.clusterDir(), ended: make(chan struct{}), errors: &bytes.Buffer{}}
+	c := &cluster{dir: o.clusterDir(), errors: &bytes.Buffer{}}
 	args := []string{"dev", "--json", "--dir", c.dir, "--s3", "127.0.0.1:0", "--admin", "127.0.0.1:0",
 		"--metadata-cache", metadataCache}
 	if _, err := os.Stat(c.dir); err != nil {
@@ -66,72 +64,46 @@ func start(ctx context.Context, o *Options) (*cluster, error) {
 	if o.Profile != "" {
 		args = append(args, "--cpu-profile", o.Profile)
 	}
-	c.cmd = exec.Command(o.Program, args...)
-	c.cmd.Stderr = c.errors
-	c.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	out, err := c.cmd.StdoutPipe()
-	if err != nil {
-		return nil, err
-	}
-	forked, ready := make(chan error, 1), make(chan error, 1)
-	go func() {
-		// The signal of a parent's death goes with the thread that forked, so this
-		// one stays for as long as the child lives.
-		runtime.LockOSThread()
-		defer runtime.UnlockOSThread()
-		defer close(c.ended)
-		err := c.cmd.Start()
-		forked <- err
-		if err != nil {
-			return
-		}
-		line, err := bufio.NewReader(out).ReadBytes('\n')
-		if err == nil {
-			err = json.Unmarshal(line, c)
-		}
-		ready <- err
-		_ = c.cmd.Wait() // how it ended is told by its standard error
-	}()
-	if err = <-forked; err == nil { // whoever kills it earlier has nothing to kill
-		select {
-		case err = <-ready:
-		case <-ctx.Done():
-			err = ctx.Err()
-		}
-	}
-	if err != nil {
-		c.kill()
+	cmd := exec.Command(o.Program, args...)
+	cmd.Stderr = c.errors
+	if err := c.launch(ctx, cmd); err != nil {
 		return nil, fmt.Errorf("the cluster did not start: %w: %s", err, bytes.TrimSpace(c.errors.Bytes()))
 	}
 	return c, nil
 }
 
+// launch runs the command and reads the addresses and keys that it prints. After an error no
+// process is left.
+func (c *cluster) launch(ctx context.Context, cmd *exec.Cmd) (err error) {
+	if c.process, err = subprocess.Start(cmd, subprocess.Options{ReadyLine: true}); err != nil {
+		return err
+	}
+	line, err := c.process.ReadyLine(ctx)
+	if err == nil {
+		err = json.Unmarshal(line, c)
+	}
+	if err != nil {
+		c.kill()
+	}
+	return err
+}
+
 // stop ends the cluster cleanly, so that it writes its profile.
 func (c *cluster) stop() {
-	if c.cmd.Process == nil {
-		return
-	}
-	_ = c.cmd.Process.Signal(os.Interrupt) // gone already is as good
-	select {
-	case <-c.ended:
-	case <-time.After(goneMax):
-	}
+	_ = c.process.Signal(os.Interrupt) // gone already is as good
+	c.process.EndsWithin(goneMax)
 	c.kill()
 }
 
 // kill sends SIGKILL to every process of the cluster and waits until they are gone.
 func (c *cluster) kill() {
-	if c.cmd.Process == nil {
-		return
-	}
 	all := c.pids()
-	_ = c.cmd.Process.Kill() // gone already is as good
-	<-c.ended
+	c.process.Stop(os.Kill)
 	for end := time.Now().Add(goneMax); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		alive := false
 		for _, pid := range all {
 			// The others die with the first one; it is sure only once they are gone.
-			alive = alive || pid != c.cmd.Process.Pid && running(pid)
+			alive = alive || pid != c.process.PID() && running(pid)
 		}
 		if !alive {
 			return
@@ -151,7 +123,7 @@ func running(pid int) bool {
 
 // pids lists the first process and its children.
 func (c *cluster) pids() []int {
-	pid := c.cmd.Process.Pid
+	pid := c.process.PID()
 	all := []int{pid}
 	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid)) // the pattern is good
 	for _, list := range lists {
@@ -170,12 +142,10 @@ func (c *cluster) pids() []int {
 
 // usage is what all processes have used until now.
 func (c *cluster) usage() (measure.Usage, error) {
-	select {
-	case <-c.ended:
+	if c.process.Ended() {
 		return measure.Usage{}, fmt.Errorf("the cluster ended: %s", bytes.TrimSpace(c.errors.Bytes()))
-	default:
-		return measure.ProcessesUsage(c.pids())
 	}
+	return measure.ProcessesUsage(c.pids())
 }
 
 // metaBytes sums what the metadata stores of all hosts take on disk.

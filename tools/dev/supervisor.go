@@ -1,17 +1,15 @@
 package dev
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"os/exec"
-	"runtime"
 	"sync"
 	"syscall"
 	"time"
+
+	"ashlar/internal/subprocess"
 )
 
 const (
@@ -23,8 +21,7 @@ const (
 // unasked is started again after a pause.
 type supervisor struct {
 	log     *slog.Logger
-	program string      // empty: the one that is running
-	spawn   chan func() // run by the one thread that forks; closed by close
+	program string // empty: the one that is running
 	// enter calls a function where the named child shall live
 	enter func(name string, f func()) error
 	// stopTimeout is how long children may take to end
@@ -35,7 +32,7 @@ type supervisor struct {
 		children map[string]*child
 		closed   bool
 	}
-	wg sync.WaitGroup // one for each running child, one for the forking thread
+	wg sync.WaitGroup // one for each running child
 }
 
 type child struct {
@@ -43,26 +40,15 @@ type child struct {
 	args    []string
 	logPath string
 
-	wanted bool // under supervisor.mu
-	cmd    *exec.Cmd
-	done   chan struct{} // closed when cmd ended
+	wanted  bool                // under supervisor.mu
+	process *subprocess.Process // nil while it is not running
+	done    chan struct{}       // closed when process has ended and is nil again
 }
 
 func newSupervisor(log *slog.Logger, program string) *supervisor {
-	s := &supervisor{log: log, program: program, spawn: make(chan func()), stopTimeout: stopTimeout}
+	s := &supervisor{log: log, program: program, stopTimeout: stopTimeout}
 	s.enter = func(_ string, f func()) error { f(); return nil }
 	s.mu.children = map[string]*child{}
-	s.wg.Add(1)
-	go func() {
-		defer s.wg.Done()
-		// A parent-death signal is sent when the forking thread ends, so one
-		// thread that lives as long as we do forks all children.
-		runtime.LockOSThread()
-		defer runtime.UnlockOSThread() // its end would kill what others have forked on it
-		for f := range s.spawn {
-			f()
-		}
-	}()
 	return s
 }
 
@@ -84,59 +70,49 @@ func (s *supervisor) start(name string) error {
 		return fmt.Errorf("no process %q", name)
 	}
 	c.wanted = true
-	if c.cmd != nil {
+	if c.process != nil {
 		return nil
 	}
 	return s.forkLocked(c)
 }
 
-func (s *supervisor) forkLocked(c *child) error {
-	out, err := os.OpenFile(c.logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	defer out.Close()
+func (s *supervisor) forkLocked(c *child) (err error) {
 	program := s.program
 	if program == "" {
 		if program, err = os.Executable(); err != nil {
 			return err
 		}
 	}
-	cmd := exec.Command(program, c.args...)
-	cmd.Stdout, cmd.Stderr = io.Writer(out), out
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
-	started := make(chan error)
-	s.spawn <- func() {
-		var err error
-		left := s.enter(c.name, func() { err = cmd.Start() })
-		started <- errors.Join(left, err)
-	}
-	if err := <-started; err != nil {
+	process, err := subprocess.Start(exec.Command(program, c.args...), subprocess.Options{
+		Log:   c.logPath,
+		Enter: func(fork func()) error { return s.enter(c.name, fork) },
+	})
+	if err != nil {
 		return err
 	}
-	c.cmd, c.done = cmd, make(chan struct{})
+	c.process, c.done = process, make(chan struct{})
 	s.wg.Add(1)
-	go s.watch(c, cmd, c.done)
+	go s.watch(c, process, c.done)
 	return nil
 }
 
 // watch waits for a child and starts it again if it is still wanted.
-func (s *supervisor) watch(c *child, cmd *exec.Cmd, done chan struct{}) {
+func (s *supervisor) watch(c *child, process *subprocess.Process, done chan struct{}) {
 	defer s.wg.Done()
-	err := cmd.Wait()
-	close(done)
+	err := process.Wait()
 	s.mu.Lock()
-	c.cmd = nil
+	c.process = nil
 	again := c.wanted && !s.mu.closed
 	s.mu.Unlock()
+	close(done)
 	if !again {
 		return
 	}
-	s.log.Warn("process ended; starting it again", "name", c.name, "pid", cmd.Process.Pid, "error", err)
+	s.log.Warn("process ended; starting it again", "name", c.name, "pid", process.PID(), "error", err)
 	time.Sleep(restartPause)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !c.wanted || s.mu.closed || c.cmd != nil {
+	if !c.wanted || s.mu.closed || c.process != nil {
 		return
 	}
 	if err := s.forkLocked(c); err != nil {
@@ -153,12 +129,12 @@ func (s *supervisor) kill(name string) error {
 		return fmt.Errorf("no process %q", name)
 	}
 	c.wanted = false
-	cmd, done := c.cmd, c.done
+	process, done := c.process, c.done
 	s.mu.Unlock()
-	if cmd == nil {
+	if process == nil {
 		return nil
 	}
-	if err := cmd.Process.Kill(); err != nil {
+	if err := process.Signal(os.Kill); err != nil {
 		return err
 	}
 	<-done
@@ -171,8 +147,8 @@ func (s *supervisor) pids() map[string]int {
 	defer s.mu.Unlock()
 	m := map[string]int{}
 	for name, c := range s.mu.children {
-		if c.cmd != nil {
-			m[name] = c.cmd.Process.Pid
+		if c.process != nil {
+			m[name] = c.process.PID()
 		}
 	}
 	return m
@@ -185,19 +161,17 @@ func (s *supervisor) close(groups ...[]string) {
 	s.mu.closed = true
 	s.mu.Unlock()
 	for _, names := range groups {
-		ctx, cancel := context.WithTimeout(context.Background(), s.stopTimeout)
+		deadline := time.Now().Add(s.stopTimeout)
 		for _, name := range names {
 			s.signal(name, syscall.SIGTERM)
 		}
 		for _, name := range names {
-			s.waitOrKill(ctx, name)
+			s.waitOrKill(name, deadline)
 		}
-		cancel()
 	}
 	for name := range s.pids() {
 		s.signal(name, os.Kill)
 	}
-	close(s.spawn)
 	s.wg.Wait()
 }
 
@@ -206,32 +180,25 @@ func (s *supervisor) signal(name string, sig os.Signal) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := s.mu.children[name]
-	if c == nil || c.cmd == nil {
+	if c == nil || c.process == nil {
 		return false
 	}
-	if err := c.cmd.Process.Signal(sig); err != nil {
+	if err := c.process.Signal(sig); err != nil {
 		s.log.Debug("signal", "name", name, "error", err)
 		return false
 	}
 	return true
 }
 
-func (s *supervisor) waitOrKill(ctx context.Context, name string) {
+func (s *supervisor) waitOrKill(name string, deadline time.Time) {
 	s.mu.Lock()
-	c := s.mu.children[name]
-	var done chan struct{}
-	if c != nil && c.cmd != nil {
-		done = c.done
+	var process *subprocess.Process
+	if c := s.mu.children[name]; c != nil {
+		process = c.process
 	}
 	s.mu.Unlock()
-	if done == nil {
-		return
-	}
-	select {
-	case <-done:
-	case <-ctx.Done():
+	if process != nil && !process.EndsWithin(time.Until(deadline)) {
 		s.log.Warn("process did not end in time; killed", "name", name)
-		s.signal(name, os.Kill)
-		<-done
+		process.Stop(os.Kill)
 	}
 }

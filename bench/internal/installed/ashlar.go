@@ -1,7 +1,6 @@
 package installed
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -11,6 +10,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+
+	"ashlar/internal/subprocess"
 )
 
 // ashlarProcesses starts every service as a process.
@@ -74,22 +75,13 @@ func (s *side) ashlar(ctx context.Context, form ...string) error {
 	if s.KMSKey != "" {
 		args = append(args, "--kms-keys", s.KMSKey)
 	}
-	out, in, err := os.Pipe()
+	child, err := s.run(exec.Command(s.program, args...), subprocess.Options{ReadyLine: true})
 	if err != nil {
 		return err
 	}
-	defer out.Close()
-	cmd := exec.Command(s.program, args...)
-	cmd.Stdout = in
-	c, err := s.run(cmd)
-	in.Close()
+	line, err := child.ReadyLine(ctx)
 	if err != nil {
-		return err
-	}
-	defer context.AfterFunc(ctx, func() { out.Close() })()
-	line, err := bufio.NewReader(out).ReadBytes('\n')
-	if err != nil {
-		return c.failure(errors.Join(ctx.Err(), err))
+		return child.Failure(err)
 	}
 	var ready struct {
 		S3       string `json:"s3"`

@@ -123,7 +123,7 @@ func (s *Servers) usageAfter(ctx context.Context, wait time.Duration) (all []mea
 	for _, d := range s.sides {
 		u, err := measure.ProcessesUsage(d.PIDs)
 		if err != nil {
-			return nil, d.children[0].failure(fmt.Errorf("%s has ended: %w", d.Name, err))
+			return nil, d.children[0].Failure(fmt.Errorf("%s has ended: %w", d.Name, err))
 		}
 		all = append(all, u)
 	}

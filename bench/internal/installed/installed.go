@@ -22,6 +22,7 @@ import (
 
 	"ashlar/bench/peers"
 	"ashlar/bench/s3"
+	"ashlar/internal/subprocess"
 )
 
 // Limits for the servers to start and to stop.
@@ -134,7 +135,7 @@ type side struct {
 	peers.Server
 	Options
 	program, dir string
-	children     []*child
+	children     []*subprocess.Process
 	// mounted is a mount point below dir, if there is one.
 	mounted string
 	// stop ends its processes.
@@ -230,14 +231,14 @@ func (s *Servers) All() (all []peers.Server) {
 func (s *Servers) Stop() (err error) {
 	for _, d := range s.sides {
 		for _, c := range d.children {
-			_ = c.cmd.Process.Signal(d.stop) // it may have ended already
+			_ = c.Signal(d.stop) // it may have ended already
 		}
 	}
 	for _, d := range s.sides {
 		for _, c := range d.children {
-			kill := time.AfterFunc(stopMax, func() { _ = c.cmd.Process.Kill() })
-			<-c.ended
-			kill.Stop()
+			if !c.EndsWithin(stopMax) {
+				c.Stop(os.Kill)
+			}
 		}
 		if d.mounted != "" {
 			if err := syscall.Unmount(d.mounted, syscall.MNT_DETACH); err != nil {

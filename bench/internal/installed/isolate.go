@@ -10,6 +10,8 @@ import (
 	"syscall"
 
 	"github.com/vishvananda/netlink"
+
+	"ashlar/internal/subprocess"
 )
 
 const (
@@ -40,17 +42,18 @@ func Isolate() (inside bool, err error) {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(signals)
-	c, err := start(cmd, &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Unshareflags: syscall.CLONE_NEWNS})
+	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Unshareflags: syscall.CLONE_NEWNS}
+	c, err := subprocess.Start(cmd, subprocess.Options{})
 	if err != nil {
 		return false, fmt.Errorf("the servers need a network namespace, so run the command as root: %w", err)
 	}
 	for {
 		select {
 		case s := <-signals:
-			_ = cmd.Process.Signal(s) // it may have ended already
-		case <-c.ended:
-			if !cmd.ProcessState.Success() {
-				return false, fmt.Errorf("the comparison ended with %v", cmd.ProcessState)
+			_ = c.Signal(s) // it may have ended already
+		case <-c.Done():
+			if !c.State().Success() {
+				return false, fmt.Errorf("the comparison ended with %v", c.State())
 			}
 			return false, nil
 		}

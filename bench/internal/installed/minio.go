@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"ashlar/bench/s3"
+	"ashlar/internal/subprocess"
 )
 
 const minioPort = 9101
@@ -59,7 +60,7 @@ func (s *side) minio(ctx context.Context) (err error) {
 	for _, node := range nodes {
 		cmd := exec.Command(s.program, append([]string{"server", "--address", node, "--certs-dir", certs}, drives...)...)
 		cmd.Env = env
-		if _, err := s.run(cmd); err != nil {
+		if _, err := s.run(cmd, subprocess.Options{}); err != nil {
 			return err
 		}
 	}

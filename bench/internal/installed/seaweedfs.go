@@ -8,7 +8,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
+
+	"ashlar/internal/subprocess"
 )
 
 // SeaweedFS's ports, from the first of a run. Each gRPC port is weedGRPC higher.
@@ -79,7 +80,7 @@ func (s *side) seaweedFS(ctx context.Context) error {
 				args = append(args, "-s3.cert.file", cert, "-s3.key.file", key)
 			}
 		}
-		if _, err := s.run(s.weed(append(args, "-ip", address, "-dir", strings.Join(dirs, ","))...)); err != nil {
+		if _, err := s.run(s.weed(append(args, "-ip", address, "-dir", strings.Join(dirs, ","))...), subprocess.Options{}); err != nil {
 			return err
 		}
 		s.internal = append(s.internal, at(weedVolume+n))
@@ -91,12 +92,12 @@ func (s *side) seaweedFS(ctx context.Context) error {
 	shell.Stdin = strings.NewReader("fs.configure -locationPrefix=/buckets/ -fsync -volumeGrowthCount=6 -apply\n")
 	var out strings.Builder
 	shell.Stdout, shell.Stderr = &out, &out
-	c, err := start(shell, &syscall.SysProcAttr{})
+	c, err := subprocess.Start(shell, subprocess.Options{})
 	if err != nil {
 		return err
 	}
-	defer context.AfterFunc(ctx, func() { _ = shell.Process.Kill() })() // it may have ended already
-	if <-c.ended; !shell.ProcessState.Success() || !strings.Contains(out.String(), "fsync") {
+	defer context.AfterFunc(ctx, func() { _ = c.Signal(os.Kill) })() // it may have ended already
+	if !c.State().Success() || !strings.Contains(out.String(), "fsync") {
 		return fmt.Errorf("fs.configure did not turn on flushes; it printed: %s", &out)
 	}
 	return nil

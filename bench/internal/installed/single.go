@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+
+	"ashlar/internal/subprocess"
 )
 
 // singleAshlar runs `ashlar container` in a root directory like that of the image.
@@ -38,7 +40,7 @@ func (s *side) singleAshlar(context.Context) error {
 
 func (s *side) serve(cmd *exec.Cmd, port int) error {
 	s.Endpoints = []string{fmt.Sprint("http://127.0.0.1:", port)}
-	_, err := s.run(cmd)
+	_, err := s.run(cmd, subprocess.Options{})
 	return err
 }
 

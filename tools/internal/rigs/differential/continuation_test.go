@@ -7,31 +7,17 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
-	"syscall"
 	"testing"
 	"time"
 
+	"ashlar/internal/subprocess"
 	"ashlar/tools/dev/devtest"
 	"ashlar/tools/internal/importer"
+	"ashlar/tools/internal/rigs/released"
 )
 
 var older = flag.String("older", "6c558a74", "the release that begins an import: a commit, or the absolute path of a binary")
-
-// olderProgram returns the binary at a path, or builds that of a commit.
-func olderProgram(t *testing.T) string {
-	if _, err := os.Stat(*older); err == nil {
-		return *older
-	}
-	dir := t.TempDir()
-	build := exec.Command("bash", "-o", "pipefail", "-c",
-		`git -C "$(git rev-parse --show-toplevel)" archive "$0" | tar -x -C "$1" && cd "$1" && go build -o ashlar ./tools/ashlar`, *older, dir)
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%s is no file, and cannot be built from the git history: %v\n%s", *older, err, out)
-	}
-	return filepath.Join(dir, "ashlar")
-}
 
 // startCluster runs the site's program on a directory until it is stopped.
 func (s *site) startCluster(dir string) (stop func()) {
@@ -39,9 +25,9 @@ func (s *site) startCluster(dir string) (stop func()) {
 	cmd := exec.Command(s.program, "dev", "--dir", dir, "--s3", s.url[len("http://"):], "--admin-listen", "127.0.0.1:0", "--console-listen", "",
 		"--answers", "minio", "--zones", "1", "--hosts", "1", "--disks", "6", "--members", "1", "--disk-size", "512MiB")
 	cmd.Env = []string{"HOME=" + dir, "ASHLAR_ACCESS_KEY=" + s.root, "ASHLAR_SECRET_KEY=" + secretOf(s.root)}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	must(s.t, cmd.Start())
-	stop = func() { _, _ = cmd.Process.Signal(os.Interrupt), cmd.Wait() }
+	process, err := subprocess.Start(cmd, subprocess.Options{})
+	must(s.t, err)
+	stop = func() { process.Stop(os.Interrupt) }
 	s.t.Cleanup(stop)
 	devtest.Eventually(s.t, 2*time.Minute, s.ready)
 	return stop
@@ -50,7 +36,7 @@ func (s *site) startCluster(dir string) (stop func()) {
 // TestOlderImportIsFinished has the older release begin an import into its own cluster. After an
 // upgrade, the final run must succeed, and both stores must respond alike.
 func TestOlderImportIsFinished(t *testing.T) {
-	program := olderProgram(t)
+	program := released.Program(t, *older)
 	server, drive := startMinIO(t, scannerOff)
 	removed := 0
 	for seed := range uint64(4) {

@@ -14,10 +14,10 @@ import (
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
+	"ashlar/internal/subprocess"
 	"ashlar/tools/dev/devtest"
 )
 
@@ -51,9 +51,9 @@ func startMinIO(t *testing.T, scanner string, variables ...string) (*site, strin
 		scanner, "GOMAXPROCS=1", "GOGC=400",
 		"MINIO_ROOT_USER=" + s.root, "MINIO_ROOT_PASSWORD=" + secretOf(s.root)}
 	server.Env = append(server.Env, variables...)
-	server.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	must(t, server.Start())
-	t.Cleanup(func() { _, _ = server.Process.Kill(), server.Wait() })
+	process, err := subprocess.Start(server, subprocess.Options{})
+	must(t, err)
+	t.Cleanup(func() { process.Stop(os.Kill) })
 	devtest.Eventually(t, 2*time.Minute, s.ready)
 	var info struct{ DeploymentID string }
 	must(t, json.Unmarshal([]byte(s.admin("GET", "info", "")), &info))

@@ -75,7 +75,7 @@ func TestOneServerGrows(t *testing.T) {
 	}
 	verifyDisks(c, code)
 
-	c.stop(syscall.SIGKILL, zone...)
+	c.services.Stop(syscall.SIGKILL, zone...)
 	c.await("a zone offline", func(st *health.Status) bool { return st.Hosts.Up == hosts*2/3 && st.Worst.NoMajority == 0 })
 	client.checkAll(t)
 	for _, size := range []int{1000, 2 * ashlar.MiB} {
@@ -115,7 +115,7 @@ func firstDay(c *cluster) *client {
 	must(t, client.put(t.Context(), "empty", 0, ""))
 	must(t, client.putParts(t.Context(), "parts"))
 	if c.program != current {
-		c.stop(syscall.SIGTERM, "g1", "s1", "p1")
+		c.services.Stop(syscall.SIGTERM, "g1", "s1", "p1")
 		c.program = current
 		c.start("placement", "p1")
 		c.start("daemon", "s1")

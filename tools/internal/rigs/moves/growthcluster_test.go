@@ -11,7 +11,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -38,13 +37,13 @@ func must(t *testing.T, err error) {
 
 // cluster is a set of processes with hand-written configuration files.
 type cluster struct {
-	t       *testing.T
-	keys    dev.Config
-	program string
-	network string // the first three bytes of the addresses
-	members []string
-	devices []string
-	running map[string]*exec.Cmd
+	t        *testing.T
+	keys     dev.Config
+	program  string
+	network  string // the first three bytes of the addresses
+	members  []string
+	devices  []string
+	services *clustertest.Services
 }
 
 func newCluster(t *testing.T) *cluster {
@@ -52,9 +51,10 @@ func newCluster(t *testing.T) *cluster {
 		t.Skip("the disks are loop devices, which need root")
 	}
 	c := &cluster{
-		t: t, keys: clustertest.Config(t), program: devtest.Program(t), running: map[string]*exec.Cmd{},
+		t: t, keys: clustertest.Config(t), program: devtest.Program(t),
 		network: fmt.Sprintf("127.%d.%d.", 1+rand.IntN(254), rand.IntN(256)),
 	}
+	c.services = clustertest.NewServices(t, c.keys.Dir)
 	must(t, os.MkdirAll(c.path("log"), 0o700))
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -79,24 +79,7 @@ func (c *cluster) placement() string {
 
 // start runs a service with the file of its name.
 func (c *cluster) start(service, name string) {
-	log, err := os.OpenFile(c.path("log/"+name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	must(c.t, err)
-	defer log.Close()
-	cmd := exec.Command(c.program, service, "--config", c.path(name+".toml"))
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	must(c.t, cmd.Start())
-	c.running[name] = cmd
-	c.t.Cleanup(func() { c.stop(syscall.SIGKILL, name) })
-}
-
-func (c *cluster) stop(signal os.Signal, names ...string) {
-	for _, name := range names {
-		if cmd := c.running[name]; cmd != nil {
-			cmd.Process.Signal(signal)
-			cmd.Wait()
-			delete(c.running, name)
-		}
-	}
+	c.services.Start(name, exec.Command(c.program, service, "--config", c.path(name+".toml")))
 }
 
 // try runs a command of the operator, and returns what it prints.

@@ -3,7 +3,6 @@
 package upgrade
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
+	"ashlar/internal/subprocess"
 	"ashlar/placement/health"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
@@ -33,37 +33,21 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// release returns the binary at a path, or builds that of a commit.
-func release(t *testing.T, from string) string {
-	if _, err := os.Stat(from); err == nil {
-		return from
-	}
-	dir := t.TempDir()
-	build := exec.Command("bash", "-o", "pipefail", "-c",
-		`git -C "$(git rev-parse --show-toplevel)" archive "$0" | tar -x -C "$1" && cd "$1" && go build -o ashlar ./tools/ashlar`, from, dir)
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%s is no file, and cannot be built from the git history: %v\n%s", from, err, out)
-	}
-	return filepath.Join(dir, "ashlar")
-}
-
 // cluster runs each service of a dev cluster from its configuration file, with a binary of its own.
 type cluster struct {
-	t       *testing.T
-	cfg     dev.Config
-	current string // the binary of this tree
-	url     string
-	members string // their addresses
-	running map[string]*exec.Cmd
+	t        *testing.T
+	cfg      dev.Config
+	current  string // the binary of this tree
+	url      string
+	members  string // their addresses
+	services *clustertest.Services
 }
 
 // newCluster has a release create the cluster, and leaves it stopped.
 func newCluster(t *testing.T, older string, flags ...string) *cluster {
-	c := &cluster{t: t, cfg: clustertest.Config(t), current: devtest.Program(t), running: map[string]*exec.Cmd{}}
+	c := &cluster{t: t, cfg: clustertest.Config(t), current: devtest.Program(t)}
+	c.services = clustertest.NewServices(t, c.cfg.Dir)
 	t.Cleanup(func() {
-		for name := range c.running {
-			c.stop(syscall.SIGKILL, name)
-		}
 		if t.Failed() {
 			devtest.PrintLogs(t, c.cfg.Dir)
 		}
@@ -74,13 +58,11 @@ func newCluster(t *testing.T, older string, flags ...string) *cluster {
 		"--zones", "3", "--hosts", "1", "--disks", "2", "--disk-size", "1GiB", "--members", "3", "--gateways", "1",
 		"--s3", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--console", "")
 	cmd.Args, cmd.Stderr = append(cmd.Args, flags...), t.Output()
-	out, err := cmd.StdoutPipe()
+	forming, err := subprocess.Start(cmd, subprocess.Options{ReadyLine: true})
 	must(t, err)
-	must(t, cmd.Start())
-	c.running["dev"] = cmd
-	_, err = bufio.NewReader(out).ReadString('\n') // it is ready
+	_, err = forming.ReadyLine(ctx)
+	forming.Stop(syscall.SIGTERM)
 	must(t, err)
-	c.stop(syscall.SIGTERM, "dev")
 	var gateway struct {
 		Listen    string
 		Placement []string
@@ -105,29 +87,13 @@ func (c *cluster) command(ctx context.Context, program string, args ...string) *
 
 // restart stops services if they run, and starts them with a binary.
 func (c *cluster) restart(program string, names ...string) {
-	c.stop(syscall.SIGTERM, names...)
+	c.services.Stop(syscall.SIGTERM, names...)
 	for _, name := range names {
 		service, ok := map[byte]string{'p': "placement", 'g': "gateway"}[name[0]]
 		if !ok {
 			service = "daemon"
 		}
-		log, err := os.OpenFile(c.log(name), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-		must(c.t, err)
-		cmd := c.command(context.Background(), program, service, "--config", c.file(name))
-		cmd.Stdout, cmd.Stderr = log, log
-		must(c.t, cmd.Start())
-		c.running[name] = cmd
-		must(c.t, log.Close())
-	}
-}
-
-func (c *cluster) stop(signal os.Signal, names ...string) {
-	for _, name := range names {
-		if cmd := c.running[name]; cmd != nil {
-			cmd.Process.Signal(signal)
-			cmd.Wait()
-			delete(c.running, name)
-		}
+		c.services.Start(name, c.command(context.Background(), program, service, "--config", c.file(name)))
 	}
 }
 

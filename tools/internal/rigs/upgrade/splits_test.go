@@ -17,6 +17,7 @@ import (
 	"ashlar/s3gw/store"
 	"ashlar/tools/dev/devtest"
 	"ashlar/tools/internal/rigs/clustertest"
+	"ashlar/tools/internal/rigs/released"
 )
 
 func TestSplitPartitionsContinueToSplit(t *testing.T) {
@@ -26,7 +27,7 @@ func TestSplitPartitionsContinueToSplit(t *testing.T) {
 }
 
 func continueToSplit(t *testing.T, name string) {
-	older := release(t, name)
+	older := released.Program(t, name)
 	if help, _ := (&cluster{}).command(t.Context(), older, "dev", "--help").Output(); !strings.Contains(string(help), "--partition-size") {
 		t.Skipf("%s splits no partitions", name)
 	}

@@ -24,6 +24,7 @@ import (
 	"ashlar/placement/topology"
 	"ashlar/tools/dev/devtest"
 	"ashlar/tools/internal/rigs/clustertest"
+	"ashlar/tools/internal/rigs/released"
 	"ashlar/tools/operate"
 )
 
@@ -44,7 +45,7 @@ func upgraded(st health.Status) bool {
 func TestUpgradeAndRollback(t *testing.T) {
 	for name := range strings.SplitSeq(*from, ",") {
 		t.Run(filepath.Base(name), func(t *testing.T) {
-			older := release(t, name)
+			older := released.Program(t, name)
 			c := newCluster(t, older)
 			c.restart(older, services...)
 			c.await("the release is healthy", healthy)
@@ -69,7 +70,7 @@ func TestUpgradeAndRollback(t *testing.T) {
 			t.Logf("read %d objects; %d PUTs failed", len(objects), w.failed)
 
 			c.await("the journal is complete", upgraded)
-			c.stop(syscall.SIGKILL, services...)
+			c.services.Stop(syscall.SIGKILL, services...)
 			states, err := filepath.Glob(filepath.Join(c.cfg.Dir, "hosts", "*", "state"))
 			must(t, err)
 			if len(states) != 3 {
