@@ -12,7 +12,11 @@
 //	             `journalctl -x` finds the explanation in ashlar.catalog
 //
 // New returns a handler only for a process whose standard error is the journal.
-// It imports the standard library only and knows no service.
+// The package knows no service.
+//
+// go-systemd recognizes the journal and defines the priorities. Its Send is not used, because
+// it keeps one value for each field: a record that names both its own host and a peer must be
+// found under either.
 package journal
 
 import (
@@ -22,14 +26,15 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net"
-	"os"
 	"regexp"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
+
+	sdjournal "github.com/coreos/go-systemd/v22/journal"
 )
 
 const (
@@ -43,11 +48,10 @@ const (
 	nameBytesMax = 64
 )
 
-// New returns a handler that writes to the journal, or otherwise if standard error is
-// not the journal. Otherwise also takes the records that the journal does not.
+// New returns a handler that writes to the journal, or the handler otherwise if standard
+// error is not the journal. That handler also gets the records that the journal does not accept.
 func New(level slog.Leveler, otherwise slog.Handler) slog.Handler {
-	var st syscall.Stat_t
-	if syscall.Fstat(int(os.Stderr.Fd()), &st) != nil || os.Getenv("JOURNAL_STREAM") != fmt.Sprintf("%d:%d", st.Dev, st.Ino) {
+	if connected, err := sdjournal.StderrIsJournalStream(); err != nil || !connected {
 		return otherwise
 	}
 	h, err := open(Socket, level, otherwise)
@@ -101,7 +105,7 @@ func (o *output) dial() (err error) {
 	return err
 }
 
-// send sends a datagram, once more if the journal's socket was made anew.
+// send sends a datagram, once more if the journal's socket was created again.
 func (o *output) send(fields []byte) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -156,7 +160,7 @@ func (h *handler) Handle(ctx context.Context, r slog.Record) error {
 	one.fields = bytes.Clone(h.fields)
 	r.Attrs(func(a slog.Attr) bool { one.add(h.group, a); return true })
 	one.field("MESSAGE", strings.TrimSpace(message))
-	one.field("PRIORITY", priority(r.Level))
+	one.field("PRIORITY", strconv.Itoa(int(priority(r.Level))))
 	one.field("SYSLOG_IDENTIFIER", "ashlar")
 	if one.event != "" {
 		one.field("MESSAGE_ID", MessageID(one.event))
@@ -167,18 +171,18 @@ func (h *handler) Handle(ctx context.Context, r slog.Record) error {
 	return nil
 }
 
-func priority(l slog.Level) string {
+func priority(l slog.Level) sdjournal.Priority {
 	switch {
 	case l >= slog.LevelError:
-		return "3"
+		return sdjournal.PriErr
 	case l >= slog.LevelWarn:
-		return "4"
+		return sdjournal.PriWarning
 	case l >= LevelNotice:
-		return "5"
+		return sdjournal.PriNotice
 	case l >= slog.LevelInfo:
-		return "6"
+		return sdjournal.PriInfo
 	}
-	return "7"
+	return sdjournal.PriDebug
 }
 
 var (
@@ -202,7 +206,7 @@ func (h *handler) add(group string, a slog.Attr) {
 	if (a.Key == "event" || a.Key == "code" && h.event == "") && group == "" && capitals.MatchString(text) {
 		h.event = text
 	}
-	// Names that begin with _ or a digit are not the sender's to use.
+	// Names that begin with _ or a digit are reserved for the journal.
 	name := strings.TrimLeft(notInNames.ReplaceAllString(strings.ToUpper(group+a.Key), "_"), "_0123456789")
 	if name = name[:min(len(name), nameBytesMax)]; name != "" && name != "MESSAGE" && name != "PRIORITY" {
 		h.field(name, text)

@@ -12,7 +12,11 @@
 //	n.Status("recovering disk 3 of 12")
 //	n.Ready()
 //
-// It imports the standard library only, not even the vocabulary: a service that
+// The messages are those of go-systemd, but its SdNotify does not send them: it has no
+// deadline, so a busy systemd would block the service. It and SdWatchdogEnabled also read the
+// environment themselves, which FromEnv leaves to its caller.
+//
+// The package imports nothing of Ashlar, not even the vocabulary: a service that
 // cannot notify has nobody to tell, so its errors have no kinds.
 package notify
 
@@ -24,6 +28,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/coreos/go-systemd/v22/daemon"
 )
 
 const (
@@ -79,10 +85,10 @@ func invalid(name, value string) error {
 func watchesMe(pid string) bool { return pid == "" || pid == strconv.Itoa(os.Getpid()) }
 
 // Ready says that the service serves. systemd starts what comes after it.
-func (n *Notifier) Ready() error { return n.send("READY=1") }
+func (n *Notifier) Ready() error { return n.send(daemon.SdNotifyReady) }
 
 // Stopping says that the service is on its way down.
-func (n *Notifier) Stopping() error { return n.send("STOPPING=1") }
+func (n *Notifier) Stopping() error { return n.send(daemon.SdNotifyStopping) }
 
 // Extend asks for more time than the unit's for the start or stop that is under way,
 // counted from now. Less than the unit has changes nothing.
@@ -97,7 +103,7 @@ func (n *Notifier) Status(text string) error {
 }
 
 // Alive feeds the watchdog once. Watch does it by itself.
-func (n *Notifier) Alive() error { return n.send("WATCHDOG=1") }
+func (n *Notifier) Alive() error { return n.send(daemon.SdNotifyWatchdog) }
 
 // Interval is how often the watchdog wants to be fed: half of the time after
 // which systemd kills. Zero means that nobody watches.
