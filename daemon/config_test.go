@@ -6,7 +6,7 @@ import (
 	"ashlar"
 )
 
-func TestCacheLeavesRoomForTheLongestPiece(t *testing.T) {
+func TestCacheLeavesSpaceForTheLongestPiece(t *testing.T) {
 	for _, c := range []struct {
 		off                              bool
 		bufferMiB, arrivalsMiB, cacheMiB int64

@@ -26,7 +26,7 @@ func (h told) DescribePiece(context.Context, wire.PieceRange) (wire.Piece, error
 func TestDamagedRecordAsksTheOthers(t *testing.T) {
 	damage := ashlar.E("describe", "", ashlar.Corrupt, errors.New("the first piece"))
 	gone, bad := told{err: ashlar.E("describe", "", ashlar.NotFound, nil)}, told{err: ashlar.E("describe", "", ashlar.Corrupt, nil)}
-	away := told{err: ashlar.E("describe", "", ashlar.Unavailable, nil)}
+	offline := told{err: ashlar.E("describe", "", ashlar.Unavailable, nil)}
 	for name, c := range map[string]struct {
 		second, third told
 		down          bool
@@ -34,7 +34,7 @@ func TestDamagedRecordAsksTheOthers(t *testing.T) {
 		kind          ashlar.Kind
 	}{
 		"another can tell":       {gone, told{key: "k"}, false, "k", 0},
-		"a host does not answer": {bad, away, false, "", ashlar.Unavailable},
+		"a host does not answer": {bad, offline, false, "", ashlar.Unavailable},
 		"a disk is down":         {bad, gone, true, "", ashlar.Unavailable},
 		"none can tell":          {bad, gone, false, "", ashlar.Corrupt},
 	} {

@@ -18,7 +18,7 @@ type restoreSigns struct {
 	// heard is the quorum's last response before the latest heartbeat.
 	heard time.Time
 	// unanswered: the heartbeat before the latest got no response. Until reported, a set-back may not be in the map.
-	unanswered bool
+	noResponse bool
 	reported   time.Time
 	// outage is what beyondTolerance says of looked.
 	looked *topology.Map
@@ -30,7 +30,7 @@ type restoreSigns struct {
 func (s *restoreSigns) beat(heard time.Time, setBack bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.unanswered, s.heard = !heard.IsZero() && heard.Equal(s.heard), heard
+	s.noResponse, s.heard = !heard.IsZero() && heard.Equal(s.heard), heard
 	if setBack {
 		s.reported = time.Now().Add(mapLagMax)
 	}
@@ -41,7 +41,7 @@ func (s *restoreSigns) beat(heard time.Time, setBack bool) {
 func (s *restoreSigns) unseen(m *topology.Map, id ashlar.HostID, boot ashlar.BootID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if self := m.Host(id); self == nil || self.Boot != boot || s.unanswered || time.Now().Before(s.reported) {
+	if self := m.Host(id); self == nil || self.Boot != boot || s.noResponse || time.Now().Before(s.reported) {
 		return true
 	}
 	if m != s.looked {

@@ -39,15 +39,15 @@ func TestHeartbeatsShowThatTheMapMayLackARestore(t *testing.T) {
 		var heard time.Time
 		m, sequences := fourHosts(), setBacks{}
 		for i, step := range []struct {
-			after    time.Duration
-			answered bool // the heartbeat before
-			sequence uint64
-			want     bool
+			after     time.Duration
+			responded bool // the heartbeat before
+			sequence  uint64
+			want      bool
 		}{
 			{0, true, 9, false}, {time.Second, false, 9, true}, {time.Second, true, 9, false},
 			{time.Second, true, 5, true}, {time.Second, true, 5, true}, {time.Second, true, 5, true}, {mapLagMax, true, 5, false},
 		} {
-			if time.Sleep(step.after); step.answered {
+			if time.Sleep(step.after); step.responded {
 				heard = time.Now()
 			}
 			sequences.replay([]placement.Disk{{Sequence: step.sequence}}, heard)

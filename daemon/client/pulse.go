@@ -37,12 +37,12 @@ func (p *pulse) age(now time.Time) {
 	p.bad, p.all, p.at = p.bad*f, p.all*f, now
 }
 
-func (p *pulses) note(id ashlar.HostID, well bool, now time.Time) {
+func (p *pulses) note(id ashlar.HostID, timely bool, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	h := p.hosts[id]
 	if h == nil {
-		if well {
+		if timely {
 			return // most hosts are never late
 		}
 		h = &pulse{at: now}
@@ -50,7 +50,7 @@ func (p *pulses) note(id ashlar.HostID, well bool, now time.Time) {
 	}
 	h.age(now)
 	h.all++
-	if !well {
+	if !timely {
 		h.bad++
 	}
 }
@@ -105,9 +105,9 @@ func (h *Hosts) peer(id ashlar.HostID) wire.Peer {
 	return wire.Peer{
 		Identity: h.identity,
 		Down:     func() bool { return h.Silent(id) },
-		Seen: func(well bool) {
-			h.pulses.note(id, well, time.Now())
-			if !well {
+		Seen: func(timely bool) {
+			h.pulses.note(id, timely, time.Now())
+			if !timely {
 				h.suspect(id)
 			}
 		},

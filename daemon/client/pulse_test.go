@@ -12,8 +12,8 @@ import (
 func TestALaggingHostIsAskedLastAndGetsAnotherChance(t *testing.T) {
 	now := time.Now()
 	p := pulses{hosts: map[ashlar.HostID]*pulse{}}
-	note := func(bad, well int) {
-		for range well {
+	note := func(bad, timely int) {
+		for range timely {
 			p.note(1, true, now)
 		}
 		for range bad {

@@ -31,7 +31,7 @@ type Places struct {
 	Away bool
 }
 
-var errAway = errors.New("a disk that may hold it is not up")
+var errOffline = errors.New("a disk that may hold it is not up")
 
 // Piece returns the places of piece i of a stripe. The map must be formed.
 func Piece(m *topology.Map, s ashlar.StripeID, i int) Places {
@@ -64,7 +64,7 @@ func (p *Places) add(at topology.Seat) {
 func (p Places) Ask(ctx context.Context, ask func(topology.Seat) error) error {
 	var missing, failure error
 	if p.Away {
-		failure = ashlar.E("locate: ask", "", ashlar.Unavailable, errAway)
+		failure = ashlar.E("locate: ask", "", ashlar.Unavailable, errOffline)
 	}
 	told := false
 	try := func(at topology.Seat) bool {

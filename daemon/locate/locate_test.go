@@ -9,14 +9,14 @@ import (
 
 // TestAsk drives one search for a piece through every order of answers that counts.
 func TestAsk(t *testing.T) {
-	seat, before := topology.Seat{Disk: ashlar.DiskID{1}, Live: true}, topology.Seat{Disk: ashlar.DiskID{2}, Live: true}
-	both, only := []topology.Seat{seat, before}, []topology.Seat{seat}
+	current, before := topology.Seat{Disk: ashlar.DiskID{1}, Live: true}, topology.Seat{Disk: ashlar.DiskID{2}, Live: true}
+	both, only := []topology.Seat{current, before}, []topology.Seat{current}
 	no, bad, down := ashlar.NotFound, ashlar.Corrupt, ashlar.Unavailable
 	const yes = ashlar.Internal // stands for no error
 	for name, c := range map[string]struct {
-		places  Places
-		answers []ashlar.Kind // in the order of the questions, all of which must be asked
-		want    ashlar.Kind
+		places    Places
+		responses []ashlar.Kind // in the order of the questions, all of which must be asked
+		want      ashlar.Kind
 	}{
 		"at its seat":                {Places{Live: both}, []ashlar.Kind{yes}, yes},
 		"at the disk before":         {Places{Live: both}, []ashlar.Kind{no, yes}, yes},
@@ -32,13 +32,13 @@ func TestAsk(t *testing.T) {
 		asked := 0
 		err := c.places.Ask(t.Context(), func(topology.Seat) error {
 			asked++
-			if asked > len(c.answers) || c.answers[asked-1] == yes {
+			if asked > len(c.responses) || c.responses[asked-1] == yes {
 				return nil
 			}
-			return ashlar.E("test", "", c.answers[asked-1], nil)
+			return ashlar.E("test", "", c.responses[asked-1], nil)
 		})
-		if asked != len(c.answers) || (err == nil) != (c.want == yes) || err != nil && !ashlar.Is(err, c.want) {
-			t.Errorf("%s: %v after %d questions, want %v after %d", name, err, asked, c.want, len(c.answers))
+		if asked != len(c.responses) || (err == nil) != (c.want == yes) || err != nil && !ashlar.Is(err, c.want) {
+			t.Errorf("%s: %v after %d questions, want %v after %d", name, err, asked, c.want, len(c.responses))
 		}
 	}
 }

@@ -140,7 +140,7 @@ func (f *Finder) begin(id ashlar.StripeID, pieces int) *search {
 	if f.mu.closed || len(f.mu.next) >= sweepMax {
 		return nil
 	}
-	f.makeRoomLocked()
+	f.evictLocked()
 	s := &search{id: id, pieces: pieces, done: make(chan struct{})}
 	f.mu.known[id] = s
 	f.mu.next = append(f.mu.next, s)
@@ -152,7 +152,7 @@ func (f *Finder) begin(id ashlar.StripeID, pieces int) *search {
 }
 
 // makeRoomLocked forgets old results, and some others if that is not enough.
-func (f *Finder) makeRoomLocked() {
+func (f *Finder) evictLocked() {
 	if len(f.mu.known) < searchesMax {
 		return
 	}

@@ -114,24 +114,24 @@ type Mover struct {
 		sync.Mutex
 		logs map[ashlar.DiskID]Log
 		// fresh are those of logs that were not walked through yet.
-		fresh map[ashlar.DiskID]Log
-		todo  map[place]*job
+		unscanned map[ashlar.DiskID]Log
+		todo      map[localGroup]*job
 		// ready holds the seats whose pieces of a disk are all there, and on which disk.
-		ready map[seat]target
-		seen  *topology.Map
-		told  ashlar.Epoch // the newest with which a displaced piece arrived
+		copied      map[localPosition]target
+		seen        *topology.Map
+		storedEpoch ashlar.Epoch // the newest with which a displaced piece arrived
 	}
 }
 
 // place is a group on a local disk, the unit of work.
-type place struct {
+type localGroup struct {
 	disk  ashlar.DiskID
 	group ashlar.GroupID
 }
 
 // seat is a position of a group, as seen from a local disk.
-type seat struct {
-	place
+type localPosition struct {
+	localGroup
 	position uint8
 }
 
@@ -154,9 +154,9 @@ type job struct {
 	// unfinished counts the visits in a row that left something to do.
 	unfinished int
 	left       uint64 // bytes that are not at their seats, as of the last visit
-	why        string // what the last visit failed at
+	failure    string // what the last visit failed at
 	// handed has the damaged pieces that repair has accepted since the last change.
-	handed map[segment.Key]bool
+	repairing map[segment.Key]bool
 }
 
 // New returns a mover without disks.
@@ -164,8 +164,8 @@ func New(cfg Config) *Mover {
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	cfg.Young = cmp.Or(cfg.Young, DefaultYoung)
 	v := &Mover{cfg: cfg, wake: make(chan struct{}, 1)}
-	v.mu.logs, v.mu.fresh = map[ashlar.DiskID]Log{}, map[ashlar.DiskID]Log{}
-	v.mu.todo, v.mu.ready = map[place]*job{}, map[seat]target{}
+	v.mu.logs, v.mu.unscanned = map[ashlar.DiskID]Log{}, map[ashlar.DiskID]Log{}
+	v.mu.todo, v.mu.copied = map[localGroup]*job{}, map[localPosition]target{}
 	return v
 }
 
@@ -173,7 +173,7 @@ func New(cfg Config) *Mover {
 func (v *Mover) Add(id ashlar.DiskID, log Log) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.mu.logs[id], v.mu.fresh[id] = log, log
+	v.mu.logs[id], v.mu.unscanned[id] = log, log
 	loop.Wake(v.wake)
 }
 
@@ -182,9 +182,9 @@ func (v *Mover) Remove(id ashlar.DiskID) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	delete(v.mu.logs, id)
-	delete(v.mu.fresh, id)
-	maps.DeleteFunc(v.mu.todo, func(p place, _ *job) bool { return p.disk == id })
-	maps.DeleteFunc(v.mu.ready, func(s seat, _ target) bool { return s.disk == id })
+	delete(v.mu.unscanned, id)
+	maps.DeleteFunc(v.mu.todo, func(p localGroup, _ *job) bool { return p.disk == id })
+	maps.DeleteFunc(v.mu.copied, func(s localPosition, _ target) bool { return s.disk == id })
 }
 
 // Stored is told of every piece that a local disk took.
@@ -196,8 +196,8 @@ func (v *Mover) Stored(p *wire.Piece) {
 	group, _ := m.Group(p.Stripe)
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.mu.told = max(v.mu.told, p.Epoch)
-	v.reopenLocked(seat{place{p.Disk, group}, p.Index})
+	v.mu.storedEpoch = max(v.mu.storedEpoch, p.Epoch)
+	v.reopenLocked(localPosition{localGroup{p.Disk, group}, p.Index})
 	loop.Wake(v.wake)
 }
 
@@ -215,23 +215,23 @@ func (v *Mover) Seen(disk ashlar.DiskID, i segment.Info) {
 	group, _ := m.Group(i.Stripe)
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if p := (place{disk, group}); v.countsLocked(m) && v.mu.todo[p] == nil { // else it keeps its pause
-		v.visitLocked(p)
+	if p := (localGroup{disk, group}); v.sameGroupsLocked(m) && v.mu.todo[p] == nil { // else it keeps its pause
+		v.scheduleLocked(p)
 		loop.Wake(v.wake)
 	}
 }
 
 // reopenLocked forgets that a position was copied, and makes its place due.
-func (v *Mover) reopenLocked(s seat) {
-	delete(v.mu.ready, s)
-	v.visitLocked(s.place)
-	if j := v.mu.todo[s.place]; j != nil {
+func (v *Mover) reopenLocked(s localPosition) {
+	delete(v.mu.copied, s)
+	v.scheduleLocked(s.localGroup)
+	if j := v.mu.todo[s.localGroup]; j != nil {
 		j.stale |= 1 << s.position
 	}
 }
 
 // visitLocked makes a place due.
-func (v *Mover) visitLocked(p place) {
+func (v *Mover) scheduleLocked(p localGroup) {
 	if v.mu.logs[p.disk] == nil {
 		return
 	}
@@ -253,12 +253,12 @@ func (v *Mover) Moves() health.Moves {
 	}
 	for _, j := range v.mu.todo {
 		r.Left += j.left
-		r.Stalled = max(r.Stalled, j.why)
+		r.Stalled = max(r.Stalled, j.failure)
 	}
-	if !v.countsLocked(m) {
+	if !v.sameGroupsLocked(m) {
 		return r
 	}
-	for s, to := range v.mu.ready {
+	for s, to := range v.mu.copied {
 		if int(s.group) >= len(m.Groups) {
 			continue
 		}
@@ -277,11 +277,11 @@ func (v *Mover) Displaced(id ashlar.DiskID) (bytes uint64, known bool) {
 	m := v.cfg.Maps()
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	known = v.mu.logs[id] != nil && v.mu.fresh[id] == nil && (!drained(m, id) || drained(v.mu.seen, id) && !recovered(v.mu.seen, m))
+	known = v.mu.logs[id] != nil && v.mu.unscanned[id] == nil && (!drained(m, id) || drained(v.mu.seen, id) && !recovered(v.mu.seen, m))
 	for p, j := range v.mu.todo {
 		if p.disk == id {
 			bytes += j.left
-			known = known && !j.busy && j.unfinished > 0 && j.why == ""
+			known = known && !j.busy && j.unfinished > 0 && j.failure == ""
 		}
 	}
 	return bytes, known && (bytes > 0 || !v.drainsLocked(id))
@@ -309,10 +309,10 @@ func (v *Mover) drainsLocked(id ashlar.DiskID) bool {
 }
 
 // behind reports whether a piece was sent here under a newer map than m. It may belong here.
-func (v *Mover) behind(m *topology.Map) bool {
+func (v *Mover) outdated(m *topology.Map) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return m.Epoch < v.mu.told
+	return m.Epoch < v.mu.storedEpoch
 }
 
 // Run works until ctx ends.
@@ -341,20 +341,20 @@ func (v *Mover) Run(ctx context.Context) {
 }
 
 // due takes the places whose time has come.
-func (v *Mover) due(now time.Time) []place {
+func (v *Mover) due(now time.Time) []localGroup {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	var all []place
+	var all []localGroup
 	for p, j := range v.mu.todo {
 		if !j.busy && !now.Before(j.next) {
 			if j.again {
-				j.handed = nil
+				j.repairing = nil
 			}
 			j.busy, j.again, j.stale = true, false, 0
 			all = append(all, p)
 		}
 	}
-	slices.SortFunc(all, func(a, b place) int {
+	slices.SortFunc(all, func(a, b localGroup) int {
 		return cmp.Or(cmp.Compare(a.group, b.group), slices.Compare(a.disk[:], b.disk[:]))
 	})
 	return all
@@ -364,20 +364,20 @@ func (v *Mover) due(now time.Time) []place {
 func (v *Mover) follow(ctx context.Context, m *topology.Map) {
 	v.mu.Lock()
 	was := v.mu.seen
-	if was != nil && was.Epoch == m.Epoch && len(v.mu.fresh) == 0 {
+	if was != nil && was.Epoch == m.Epoch && len(v.mu.unscanned) == 0 {
 		v.mu.Unlock()
 		return
 	}
-	same := v.countsLocked(m) && keepsDisks(was, m)
+	same := v.sameGroupsLocked(m) && keepsDisks(was, m)
 	v.mu.seen = m
 	if !same { // groups are others than before
 		clear(v.mu.todo)
-		clear(v.mu.ready)
-		maps.Copy(v.mu.fresh, v.mu.logs)
+		clear(v.mu.copied)
+		maps.Copy(v.mu.unscanned, v.mu.logs)
 	} else if was.Epoch != m.Epoch {
 		v.compareLocked(was, m)
 	}
-	walk := maps.Clone(v.mu.fresh)
+	walk := maps.Clone(v.mu.unscanned)
 	v.mu.Unlock()
 	for id, log := range walk {
 		v.scan(ctx, m, id, log)
@@ -386,7 +386,7 @@ func (v *Mover) follow(ctx context.Context, m *topology.Map) {
 
 // countsLocked reports whether what is remembered is about the groups of a map. When their
 // number was doubled, each number means another group.
-func (v *Mover) countsLocked(m *topology.Map) bool {
+func (v *Mover) sameGroupsLocked(m *topology.Map) bool {
 	return v.mu.seen != nil && len(v.mu.seen.Groups) == len(m.Groups)
 }
 
@@ -404,20 +404,20 @@ func (v *Mover) compareLocked(was, m *topology.Map) {
 		a, b := &was.Groups[g], &m.Groups[g]
 		for _, f := range b.Fills {
 			if setBack(was, m, b.Disks[f.Position]) {
-				v.reopenLocked(seat{place{m.Disks[f.From].ID, ashlar.GroupID(g)}, f.Position})
+				v.reopenLocked(localPosition{localGroup{m.Disks[f.From].ID, ashlar.GroupID(g)}, f.Position})
 			}
 		}
 		if a.Moved == b.Moved && slices.Equal(a.Fills, b.Fills) {
 			continue
 		}
 		for _, n := range slices.Concat(a.Holders(), b.Holders()) {
-			v.visitLocked(place{m.Disks[n].ID, ashlar.GroupID(g)})
+			v.scheduleLocked(localGroup{m.Disks[n].ID, ashlar.GroupID(g)})
 		}
 	}
 	for p, j := range v.mu.todo {
 		if recovered(was, m) {
-			v.visitLocked(p)
-		} else if j.why != "" {
+			v.scheduleLocked(p)
+		} else if j.failure != "" {
 			j.next = time.Time{}
 		}
 	}
@@ -443,21 +443,21 @@ func (v *Mover) scan(ctx context.Context, m *topology.Map, id ashlar.DiskID, log
 	if err != nil || ctx.Err() != nil || v.mu.logs[id] != log {
 		return // it stays fresh, or is gone
 	}
-	delete(v.mu.fresh, id)
+	delete(v.mu.unscanned, id)
 	for g := range groups {
-		v.visitLocked(place{id, g})
+		v.scheduleLocked(localGroup{id, g})
 	}
 	for g := range m.Groups { // the disk may have nothing of a seat that others wait for
 		for _, f := range m.Groups[g].Fills {
 			if m.Disks[f.From].ID == id {
-				v.visitLocked(place{id, ashlar.GroupID(g)})
+				v.scheduleLocked(localGroup{id, ashlar.GroupID(g)})
 			}
 		}
 	}
 }
 
 // first returns the lowest id that a stripe of a group can have.
-func first(g ashlar.GroupID, bits uint8) (id ashlar.StripeID) {
+func firstStripeID(g ashlar.GroupID, bits uint8) (id ashlar.StripeID) {
 	if bits > 0 {
 		binary.BigEndian.PutUint64(id[:8], uint64(g)<<(64-bits))
 	}

@@ -31,17 +31,17 @@ var code = ashlar.Code{K: 1, M: 2}
 // rig is six hosts of one real log each, every one with its mover, and two groups of
 // three of them.
 type rig struct {
-	t      testing.TB
-	m      *topology.Map
-	logs   [hosts]*segment.Log
-	stores [hosts]*piece.Store
-	movers [hosts]*Mover
-	away   [hosts]bool
-	gone   map[ashlar.StripeID]bool // no row refers to it any more
-	puts   atomic.Int64
-	before func(wire.Piece) // called before a host takes a piece
-	refuse error            // of every put
-	left   []rollcall.Held
+	t       testing.TB
+	m       *topology.Map
+	logs    [hosts]*segment.Log
+	stores  [hosts]*piece.Store
+	movers  [hosts]*Mover
+	offline [hosts]bool
+	gone    map[ashlar.StripeID]bool // no row refers to it any more
+	puts    atomic.Int64
+	before  func(wire.Piece) // called before a host takes a piece
+	reject  error            // of every put
+	left    []rollcall.Held
 }
 
 func newRig(t testing.TB) *rig {
@@ -86,8 +86,8 @@ type seen struct {
 
 func (s seen) PutPiece(ctx context.Context, p *wire.Piece) error {
 	s.r.puts.Add(1)
-	if s.r.refuse != nil {
-		return s.r.refuse
+	if s.r.reject != nil {
+		return s.r.reject
 	}
 	if s.r.before != nil {
 		s.r.before(*p)
@@ -96,7 +96,7 @@ func (s seen) PutPiece(ctx context.Context, p *wire.Piece) error {
 }
 
 func (r *rig) dial(h ashlar.HostID) (wire.Pieces, error) {
-	if r.away[h-1] {
+	if r.offline[h-1] {
 		return nil, errors.New("no answer")
 	}
 	return seen{r.stores[h-1], r, int(h - 1)}, nil
@@ -126,7 +126,7 @@ func (r *rig) move(group, position int, to topology.DiskNum) {
 // work lets every mover do what is due, and the quorum what the hosts say.
 func (r *rig) work() {
 	for i, v := range r.movers {
-		if r.away[i] {
+		if r.offline[i] {
 			continue
 		}
 		v.follow(r.t.Context(), r.m)
@@ -136,7 +136,7 @@ func (r *rig) work() {
 	}
 	var filled []health.Filled
 	for i, v := range r.movers {
-		if !r.away[i] {
+		if !r.offline[i] {
 			filled = append(filled, v.Moves().Filled...)
 		}
 	}
@@ -173,7 +173,7 @@ func (r *rig) put(n uint64, written time.Time) ashlar.StripeID {
 func (r *rig) delete(id ashlar.StripeID) {
 	r.gone[id] = true
 	for i := range code.Pieces() {
-		if b, filling := r.m.Before(id, i); filling && !r.away[b.Host-1] {
+		if b, filling := r.m.Before(id, i); filling && !r.offline[b.Host-1] {
 			r.check(r.logs[b.Host-1].Delete(r.t.Context(), segment.Key{Stripe: id, Piece: uint8(i)}))
 		}
 		r.check(r.logs[r.m.Seat(id, i).Host-1].Delete(r.t.Context(), segment.Key{Stripe: id, Piece: uint8(i)}))
@@ -215,7 +215,7 @@ func (r *rig) stripes(written time.Time) (one ashlar.StripeID) {
 }
 
 // TestSeatMoves copies first, lets the map follow, and frees last.
-func TestSeatMoves(t *testing.T) {
+func TestPositionMoves(t *testing.T) {
 	r := newRig(t)
 	id := r.stripes(time.Now())
 	r.work()
@@ -254,14 +254,14 @@ func TestMapLosesADisk(t *testing.T) {
 
 // TestGroupsDoubleWhileSeatsMove: what is known of a group says nothing of the one that has
 // its number after the groups were doubled.
-func TestGroupsDoubleWhileSeatsMove(t *testing.T) {
+func TestGroupsDoubleWhilePositionsMove(t *testing.T) {
 	r := newRig(t)
 	r.edit(func(m *topology.Map) { m.Groups[1].Disks = slices.Clone(m.Groups[0].Disks) })
 	r.stripes(time.Now())
 	r.work()
 	r.move(0, 0, 4)
 	r.move(1, 0, 4)
-	v, one := r.movers[0], place{r.m.Disks[0].ID, 1}
+	v, one := r.movers[0], localGroup{r.m.Disks[0].ID, 1}
 	v.follow(t.Context(), r.m)
 	v.due(time.Now())
 	v.visit(t.Context(), one)
@@ -316,9 +316,9 @@ func TestDiskThatIsBack(t *testing.T) {
 	r.move(0, 0, 4)
 	r.work()
 	kept := r.m.Clone()
-	r.away[0] = true // it did not see the last map, and frees nothing
+	r.offline[0] = true // it did not see the last map, and frees nothing
 	r.delete(other)
-	r.away[0] = false
+	r.offline[0] = false
 	copied := r.puts.Load()
 	r.boot(0)
 	r.m = kept
@@ -336,7 +336,7 @@ func TestDiskThatIsBack(t *testing.T) {
 }
 
 // TestSeatIsAway keeps a piece until its disk answers, and says what it waits for.
-func TestSeatIsAway(t *testing.T) {
+func TestPositionIsOffline(t *testing.T) {
 	r := newRig(t)
 	id := r.stripes(time.Now())
 	r.move(0, 0, 4)
@@ -368,13 +368,13 @@ func TestSuccessorIsFull(t *testing.T) {
 	r := newRig(t)
 	id := r.stripes(time.Now())
 	r.move(0, 0, 4)
-	r.refuse = ashlar.E("segment: append", "d4", ashlar.Full, nil)
+	r.reject = ashlar.E("segment: append", "d4", ashlar.Full, nil)
 	r.work()
 	r.want("full", id, 0, 0)
 	if got := r.movers[0].Moves(); !strings.Contains(got.Stalled, "full") || got.Left == 0 || got.Done != 0 {
 		t.Errorf("the mover says %+v", got)
 	}
-	r.refuse = nil
+	r.reject = nil
 	r.work()
 	r.work()
 	r.want("in the end", id, 0, 4)
@@ -407,15 +407,15 @@ type walk struct {
 }
 
 func (w *walk) step() {
-	host, whole := w.rand.IntN(hosts), !slices.Contains(w.away[:], true)
+	host, allOnline := w.rand.IntN(hosts), !slices.Contains(w.offline[:], true)
 	switch w.rand.IntN(8) {
 	case 0, 1:
-		if whole {
+		if allOnline {
 			w.live = append(w.live, w.put(w.next, time.Now().Add(-2*time.Hour)))
 			w.next++
 		}
 	case 2:
-		if whole && len(w.live) > 0 {
+		if allOnline && len(w.live) > 0 {
 			i := w.rand.IntN(len(w.live))
 			w.delete(w.live[i])
 			w.dead = append(w.dead, w.live[i])
@@ -427,9 +427,9 @@ func (w *walk) step() {
 			w.move(g, p, to)
 		}
 	case 4:
-		w.away[host] = true
+		w.offline[host] = true
 	case 5:
-		w.away[host] = false
+		w.offline[host] = false
 		w.boot(host)
 	default:
 		w.work()
@@ -451,7 +451,7 @@ func (w *walk) readable() {
 
 // heal brings everybody back, lets the movers end their work, and looks at every disk.
 func (w *walk) heal() {
-	w.away = [hosts]bool{}
+	w.offline = [hosts]bool{}
 	for range 4 {
 		w.edit(func(*topology.Map) {})
 		w.work()

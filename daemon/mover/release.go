@@ -36,12 +36,12 @@ func (r *visit) release(ctx context.Context, p *displaced) error {
 	if !r.log.Has(p.Key) {
 		return nil // deleted with its stripe meanwhile
 	}
-	if listed := r.v.cfg.JournalListed; listed != nil && p.Stripe.IsJournal() && !listed(r.at.disk) {
-		return fmt.Errorf("the metadata journal on %s has not been listed yet", r.name(r.at.disk))
+	if listed := r.mover.cfg.JournalListed; listed != nil && p.Stripe.IsJournal() && !listed(r.at.disk) {
+		return fmt.Errorf("the metadata journal on %s has not been listed yet", r.diskName(r.at.disk))
 	}
-	mark := localCopy{r.at.disk, id(p)}
-	r.v.releasing.Store(mark, nil)
-	defer r.v.releasing.Delete(mark) // the log hides a copy whose failed delete may still take effect
+	mark := localCopy{r.at.disk, pieceID(p)}
+	r.mover.releasing.Store(mark, nil)
+	defer r.mover.releasing.Delete(mark) // the log hides a copy whose failed delete may still take effect
 	if err := r.confirm(ctx, p); err != nil {
 		return err
 	}
@@ -50,15 +50,15 @@ func (r *visit) release(ctx context.Context, p *displaced) error {
 
 // confirm checks that the copy at the position exists now, and that the newest map counts on it.
 func (r *visit) confirm(ctx context.Context, p *displaced) error {
-	has, err := peer.Has(ctx, r.v.cfg.Dial, p.seat, callMax, id(p))
+	has, err := peer.Has(ctx, r.mover.cfg.Dial, p.dest, callMax, pieceID(p))
 	if err != nil {
 		return err
 	}
 	if !has[0] {
-		return fmt.Errorf("%s no longer has a piece that was copied to it", r.name(p.seat.Disk))
+		return fmt.Errorf("%s no longer has a piece that was copied to it", r.diskName(p.dest.Disk))
 	}
-	m := r.v.cfg.Maps()
-	if _, g := m.Group(p.Stripe); g.Moved > r.m.Epoch || m.Seat(p.Stripe, int(p.Piece)) != p.seat || r.v.behind(m) {
+	m := r.mover.cfg.Maps()
+	if _, g := m.Group(p.Stripe); g.Moved > r.m.Epoch || m.Seat(p.Stripe, int(p.Piece)) != p.dest || r.mover.outdated(m) {
 		return errMoved
 	}
 	return nil
@@ -73,12 +73,12 @@ func (r *visit) deleted(ctx context.Context, p *displaced, owner ashlar.Owner) b
 	if _, err := r.log.Describe(ctx, p.Key); !ashlar.Is(err, ashlar.NotFound) {
 		return false
 	}
-	if r.v.cfg.Refers == nil {
+	if r.mover.cfg.Refers == nil {
 		return true
 	}
 	call, cancel := context.WithTimeout(ctx, callMax)
 	defer cancel()
-	refers, err := r.v.cfg.Refers(call, p.Stripe, owner)
+	refers, err := r.mover.cfg.Refers(call, p.Stripe, owner)
 	return err == nil && !refers
 }
 

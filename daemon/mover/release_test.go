@@ -62,7 +62,7 @@ func (r *rig) visit(i int) {
 	v := r.movers[i]
 	v.follow(r.t.Context(), v.cfg.Maps())
 	v.due(time.Now().Add(2 * leftoverPause))
-	v.visit(r.t.Context(), place{r.m.Disks[i].ID, 0})
+	v.visit(r.t.Context(), localGroup{r.m.Disks[i].ID, 0})
 }
 
 // giveBack returns position 0 of group 0 to disk 0, as filled.

@@ -34,39 +34,39 @@ var (
 
 // visit is the work on one place. It belongs to one goroutine.
 type visit struct {
-	v   *Mover
-	m   *topology.Map
-	at  place
-	log Log
+	mover *Mover
+	m     *topology.Map
+	at    localGroup
+	log   Log
 
-	complete bool           // every displaced piece was tried
-	open     map[uint8]bool // positions with pieces that are not at their seats
-	leftover []rollcall.Held
-	err      error // the last thing that failed
+	complete   bool           // every displaced piece was tried
+	incomplete map[uint8]bool // positions with pieces that are not at their seats
+	leftover   []rollcall.Held
+	err        error // the last thing that failed
 	// handed is that of the job.
-	handed map[segment.Key]bool
+	repairing map[segment.Key]bool
 }
 
 // displaced is a piece on a local disk that has its seat elsewhere.
 type displaced struct {
 	segment.Info
-	seat topology.Seat
+	dest topology.Seat
 	// there: the disk of the seat has it. before: the map names this disk as the one before.
-	there, before bool
-	offset        int64 // on the device
+	arrived, onPrevious bool
+	offset              int64 // on the device
 }
 
-func (v *Mover) visit(ctx context.Context, p place) {
+func (v *Mover) visit(ctx context.Context, p localGroup) {
 	v.mu.Lock()
-	log, handed := v.mu.logs[p.disk], map[segment.Key]bool{}
+	log, repairing := v.mu.logs[p.disk], map[segment.Key]bool{}
 	if j := v.mu.todo[p]; j != nil {
-		maps.Copy(handed, j.handed)
+		maps.Copy(repairing, j.repairing)
 	}
 	v.mu.Unlock()
 	if log == nil {
 		return
 	}
-	r := &visit{v: v, m: v.cfg.Maps(), at: p, log: log, open: map[uint8]bool{}, handed: handed}
+	r := &visit{mover: v, m: v.cfg.Maps(), at: p, log: log, incomplete: map[uint8]bool{}, repairing: repairing}
 	if r.m.Settings.MovesPaused {
 		r.err = errPaused
 	} else {
@@ -76,28 +76,28 @@ func (v *Mover) visit(ctx context.Context, p place) {
 		v.cfg.Leftover(ctx, r.leftover)
 	}
 	if ctx.Err() == nil {
-		r.settle()
+		r.finish()
 	}
 }
 
 // settle notes how the visit ended, and when the next one is due.
-func (r *visit) settle() {
-	v := r.v
+func (r *visit) finish() {
+	v := r.mover
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	j := v.mu.todo[r.at]
-	if j == nil || !v.countsLocked(r.m) {
+	if j == nil || !v.sameGroupsLocked(r.m) {
 		return // the disk was taken out, or all begins anew
 	}
-	j.busy, j.why, j.handed = false, "", r.handed
+	j.busy, j.failure, j.repairing = false, "", r.repairing
 	if r.err != nil {
-		j.why = r.err.Error()
+		j.failure = r.err.Error()
 	}
 	if r.complete && int(r.at.group) < len(r.m.Groups) {
 		g := &r.m.Groups[r.at.group]
 		for _, f := range g.Fills {
-			if r.m.Disks[f.From].ID == r.at.disk && !r.open[f.Position] && j.stale&(1<<f.Position) == 0 {
-				v.mu.ready[seat{r.at, f.Position}] = targetOf(g, f.Position)
+			if r.m.Disks[f.From].ID == r.at.disk && !r.incomplete[f.Position] && j.stale&(1<<f.Position) == 0 {
+				v.mu.copied[localPosition{r.at, f.Position}] = targetOf(g, f.Position)
 			}
 		}
 	}
@@ -122,37 +122,37 @@ func (r *visit) run(ctx context.Context) {
 		return
 	}
 	r.sort(all)
-	r.ask(ctx, all)
+	r.findArrived(ctx, all)
 	var left uint64
 	for i := range all {
-		if !all[i].there {
+		if !all[i].arrived {
 			left += uint64(all[i].Bytes)
 		}
 	}
-	r.note(left)
+	r.setLeft(left)
 	for i := range all {
 		if err := r.interrupted(ctx); err != nil {
 			r.err = err
 			return
 		}
 		p := &all[i]
-		if !p.there {
+		if !p.arrived {
 			left -= uint64(p.Bytes)
 		}
-		if err := r.piece(ctx, p); err != nil {
-			r.open[p.Piece], r.err = true, err
-			if !p.there {
+		if err := r.move(ctx, p); err != nil {
+			r.incomplete[p.Piece], r.err = true, err
+			if !p.arrived {
 				left += uint64(p.Bytes)
 			}
 		}
-		r.note(left)
+		r.setLeft(left)
 	}
 	r.complete = true
 }
 
 // interrupted says why the visit must not continue with the map that it began with.
 func (r *visit) interrupted(ctx context.Context) error {
-	switch m := r.v.cfg.Maps(); {
+	switch m := r.mover.cfg.Maps(); {
 	case m.Settings.MovesPaused:
 		return errPaused
 	case len(m.Groups) != len(r.m.Groups) || m.Groups[r.at.group].Moved != r.m.Groups[r.at.group].Moved:
@@ -161,10 +161,10 @@ func (r *visit) interrupted(ctx context.Context) error {
 	return ctx.Err()
 }
 
-func (r *visit) note(left uint64) {
-	r.v.mu.Lock()
-	defer r.v.mu.Unlock()
-	if j := r.v.mu.todo[r.at]; j != nil {
+func (r *visit) setLeft(left uint64) {
+	r.mover.mu.Lock()
+	defer r.mover.mu.Unlock()
+	if j := r.mover.mu.todo[r.at]; j != nil {
 		j.left = left
 	}
 }
@@ -172,7 +172,7 @@ func (r *visit) note(left uint64) {
 // list returns the displaced pieces of the group.
 func (r *visit) list(ctx context.Context) (all []displaced, err error) {
 	bits := r.m.Settings.GroupBits
-	from := first(r.at.group, bits)
+	from := firstStripeID(r.at.group, bits)
 	err = r.log.EachFrom(ctx, from, func(i segment.Info) bool {
 		if group, _ := r.m.Group(i.Stripe); group != r.at.group {
 			return i.Stripe.Group(bits) == from.Group(bits) // the tables share their ranges of ids
@@ -182,7 +182,7 @@ func (r *visit) list(ctx context.Context) (all []displaced, err error) {
 			return true
 		}
 		before, filling := r.m.Before(i.Stripe, int(i.Piece))
-		all = append(all, displaced{Info: i, seat: at, before: filling && before.Disk == r.at.disk})
+		all = append(all, displaced{Info: i, dest: at, onPrevious: filling && before.Disk == r.at.disk})
 		return true
 	})
 	return all, err
@@ -201,61 +201,61 @@ func (r *visit) sort(all []displaced) {
 }
 
 // ask finds out which pieces are at their seats.
-func (r *visit) ask(ctx context.Context, all []displaced) {
+func (r *visit) findArrived(ctx context.Context, all []displaced) {
 	var queries []peer.Query[*displaced]
 	for i := range all {
-		if p := &all[i]; p.seat.Live {
-			queries = append(queries, peer.Query[*displaced]{PieceID: id(p), At: p.seat, For: p})
+		if p := &all[i]; p.dest.Live {
+			queries = append(queries, peer.Query[*displaced]{PieceID: pieceID(p), At: p.dest, For: p})
 		}
 	}
-	peer.Ask(ctx, r.v.cfg.Dial, 1, callMax, queries, func(q peer.Query[*displaced], has bool) { q.For.there = has })
+	peer.Ask(ctx, r.mover.cfg.Dial, 1, callMax, queries, func(q peer.Query[*displaced], has bool) { q.For.arrived = has })
 }
 
-func id(p *displaced) wire.PieceID { return wire.PieceID{Stripe: p.Stripe, Index: p.Piece} }
+func pieceID(p *displaced) wire.PieceID { return wire.PieceID{Stripe: p.Stripe, Index: p.Piece} }
 
 // piece brings one piece to its seat, unless it is there, and frees it here once readers
 // do not count on it. It returns nil when nothing is left to do, or others decide.
-func (r *visit) piece(ctx context.Context, p *displaced) error {
-	if p.seat == (topology.Seat{}) {
+func (r *visit) move(ctx context.Context, p *displaced) error {
+	if p.dest == (topology.Seat{}) {
 		return errNoPosition
 	}
-	if !p.seat.Live {
-		return fmt.Errorf("%s is not up", r.name(p.seat.Disk))
+	if !p.dest.Live {
+		return fmt.Errorf("%s is not up", r.diskName(p.dest.Disk))
 	}
-	own := localCopy{r.at.disk, id(p)}
-	if _, taken := r.v.moving.LoadOrStore(own, true); taken {
+	own := localCopy{r.at.disk, pieceID(p)}
+	if _, taken := r.mover.moving.LoadOrStore(own, true); taken {
 		return errMoved
 	}
-	defer r.v.moving.Delete(own)
+	defer r.mover.moving.Delete(own)
 	switch {
-	case !p.there:
-		wanted, err := r.bring(ctx, p)
+	case !p.arrived:
+		wanted, err := r.copyToDest(ctx, p)
 		if err != nil || !wanted {
 			return err
 		}
-	case !r.checked(p):
-		err := r.check(ctx, p)
+	case !r.verified(p):
+		err := r.verify(ctx, p)
 		if ashlar.Is(err, ashlar.Corrupt) {
-			_, err = r.bring(ctx, p)
+			_, err = r.copyToDest(ctx, p)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	if p.before {
+	if p.onPrevious {
 		return nil
 	}
 	return r.release(ctx, p)
 }
 
 // checked reports whether the pieces of the seat were read back in this run.
-func (r *visit) checked(p *displaced) bool {
-	r.v.mu.Lock()
-	defer r.v.mu.Unlock()
-	return r.v.countsLocked(r.m) && r.v.mu.ready[seat{r.at, p.Piece}] == targetOf(&r.m.Groups[r.at.group], p.Piece)
+func (r *visit) verified(p *displaced) bool {
+	r.mover.mu.Lock()
+	defer r.mover.mu.Unlock()
+	return r.mover.sameGroupsLocked(r.m) && r.mover.mu.copied[localPosition{r.at, p.Piece}] == targetOf(&r.m.Groups[r.at.group], p.Piece)
 }
 
-func (r *visit) name(id ashlar.DiskID) string {
+func (r *visit) diskName(id ashlar.DiskID) string {
 	if d, _ := r.m.DiskByID(id); d != nil {
 		return d.Name
 	}
@@ -266,25 +266,25 @@ func (r *visit) name(id ashlar.DiskID) string {
 // recovery keeps does not: its row may still return, and the disk may be pulled before that. Nor does
 // what may be the last copy of an unreadable version.
 func (r *visit) mayBeOrphan(p *displaced) bool {
-	kept := !p.Stripe.IsJournal() && (r.m.Restore.Unnamed(p.Written, r.v.cfg.Young) || health.KeepsReplaced(r.m))
-	return !kept && time.Since(p.Written) > r.v.cfg.Young
+	kept := !p.Stripe.IsJournal() && (r.m.Restore.Unnamed(p.Written, r.mover.cfg.Young) || health.KeepsReplaced(r.m))
+	return !kept && time.Since(p.Written) > r.mover.cfg.Young
 }
 
 // bring copies a piece to its position and reads it back. It is false if the piece is an orphan, or
 // if it is damaged here and left to repair.
-func (r *visit) bring(ctx context.Context, p *displaced) (wanted bool, err error) {
+func (r *visit) copyToDest(ctx context.Context, p *displaced) (wanted bool, err error) {
 	rec, err := r.log.Describe(ctx, p.Key)
 	old := r.mayBeOrphan(p)
-	held := rollcall.Held{PieceID: id(p), Disk: r.at.disk, Code: p.Code, Bytes: p.StripeBytes, Written: p.Written}
+	held := rollcall.Held{PieceID: pieceID(p), Disk: r.at.disk, Code: p.Code, Bytes: p.StripeBytes, Written: p.Written}
 	if err != nil {
 		if old && ashlar.Is(err, ashlar.Corrupt) { // repair leaves an orphan alone
 			r.leftover = append(r.leftover, held)
 		}
-		return false, r.hand(p, err)
+		return false, r.leaveToRepair(p, err)
 	}
-	if r.v.cfg.Refers != nil {
+	if r.mover.cfg.Refers != nil {
 		call, cancel := context.WithTimeout(ctx, callMax)
-		wanted, err = r.v.cfg.Refers(call, p.Stripe, rec.Owner)
+		wanted, err = r.mover.cfg.Refers(call, p.Stripe, rec.Owner)
 		cancel()
 		if err != nil {
 			return true, err
@@ -294,13 +294,13 @@ func (r *visit) bring(ctx context.Context, p *displaced) (wanted bool, err error
 			return false, nil
 		}
 	}
-	if r.v.cfg.Spend != nil {
-		if err := r.v.cfg.Spend(ctx, int(p.Bytes)); err != nil {
+	if r.mover.cfg.Spend != nil {
+		if err := r.mover.cfg.Spend(ctx, int(p.Bytes)); err != nil {
 			return true, err
 		}
 	}
-	column := r.column(p)
-	lease, err := r.v.cfg.Memory.Lease(ctx, buffer.Size(int(p.Bytes))+buffer.Size(column))
+	column := r.columnSize(p)
+	lease, err := r.mover.cfg.Memory.Lease(ctx, buffer.Size(int(p.Bytes))+buffer.Size(column))
 	if err != nil {
 		return true, err
 	}
@@ -316,26 +316,26 @@ func (r *visit) bring(ctx context.Context, p *displaced) (wanted bool, err error
 	}
 	defer back.Release()
 	if err := r.log.ReadAt(ctx, p.Key, data.B, 0); err != nil {
-		return false, r.hand(p, err)
+		return false, r.leaveToRepair(p, err)
 	}
 	if err := r.put(ctx, p, &rec, data.B, back.B); err != nil {
 		return true, err
 	}
-	r.v.done.Add(uint64(p.Bytes))
+	r.mover.done.Add(uint64(p.Bytes))
 	return true, nil
 }
 
 // put stores the copy, reads it back, and takes it away again if the piece was deleted
 // here meanwhile: then the delete may have been at the seat before the copy.
 func (r *visit) put(ctx context.Context, p *displaced, rec *segment.Record, data, column []byte) error {
-	host, err := r.v.cfg.Dial(p.seat.Host)
+	host, err := r.mover.cfg.Dial(p.dest.Host)
 	if err != nil {
 		return err
 	}
 	call, cancel := context.WithTimeout(ctx, callMax)
 	defer cancel()
 	err = host.PutPiece(call, &wire.Piece{
-		PieceID: id(p), Disk: p.seat.Disk, Epoch: r.m.Epoch, Group: r.at.group, Code: p.Code, StripeBytes: p.StripeBytes,
+		PieceID: pieceID(p), Disk: p.dest.Disk, Epoch: r.m.Epoch, Group: r.at.group, Code: p.Code, StripeBytes: p.StripeBytes,
 		Owner: rec.Owner, Written: rec.Written, Data: data, Sum: ec.Sum(0, data),
 	})
 	if err != nil {
@@ -345,20 +345,20 @@ func (r *visit) put(ctx context.Context, p *displaced, rec *segment.Record, data
 		return err
 	}
 	if r.deleted(ctx, p, rec.Owner) {
-		return host.DeletePiece(call, p.seat.Disk, r.m.Epoch, id(p))
+		return host.DeletePiece(call, p.dest.Disk, r.m.Epoch, pieceID(p))
 	}
 	return nil
 }
 
 // column returns how much of a piece is read back at once: all of it, unless memory is short.
-func (r *visit) column(p *displaced) int {
-	return int(min(int64(p.Bytes), max(columnBytes, r.v.cfg.Memory.Budget()/16)))
+func (r *visit) columnSize(p *displaced) int {
+	return int(min(int64(p.Bytes), max(columnBytes, r.mover.cfg.Memory.Budget()/16)))
 }
 
 // check reads the piece at its seat.
-func (r *visit) check(ctx context.Context, p *displaced) error {
-	column := r.column(p)
-	lease, err := r.v.cfg.Memory.Lease(ctx, buffer.Size(column))
+func (r *visit) verify(ctx context.Context, p *displaced) error {
+	column := r.columnSize(p)
+	lease, err := r.mover.cfg.Memory.Lease(ctx, buffer.Size(column))
 	if err != nil {
 		return err
 	}
@@ -376,12 +376,12 @@ func (r *visit) check(ctx context.Context, p *displaced) error {
 func (r *visit) readBack(ctx context.Context, p *displaced, column, data []byte) error {
 	for off := 0; off < int(p.Bytes); off += len(column) {
 		dst := column[:min(len(column), int(p.Bytes)-off)]
-		at := wire.PieceRange{PieceID: id(p), Disk: p.seat.Disk, Epoch: r.m.Epoch, Off: uint32(off)}
-		if err := peer.Get(ctx, r.v.cfg.Dial, p.seat.Host, callMax, at, dst); err != nil {
+		at := wire.PieceRange{PieceID: pieceID(p), Disk: p.dest.Disk, Epoch: r.m.Epoch, Off: uint32(off)}
+		if err := peer.Get(ctx, r.mover.cfg.Dial, p.dest.Host, callMax, at, dst); err != nil {
 			return err
 		}
 		if data != nil && !bytes.Equal(dst, data[off:off+len(dst)]) {
-			return ashlar.E("mover: read back", p.Key.String(), ashlar.Corrupt, fmt.Errorf("%s has other bytes than it was given", r.name(p.seat.Disk)))
+			return ashlar.E("mover: read back", p.Key.String(), ashlar.Corrupt, fmt.Errorf("%s has other bytes than it was given", r.diskName(p.dest.Disk)))
 		}
 	}
 	return nil
@@ -389,16 +389,16 @@ func (r *visit) readBack(ctx context.Context, p *displaced, column, data []byte)
 
 // hand gives a piece to repair that cannot be had from here. It returns nil once repair has finished
 // with it. Repair drops the piece of a deleted stripe, so queuing it at each visit would never end.
-func (r *visit) hand(p *displaced, cause error) error {
+func (r *visit) leaveToRepair(p *displaced, cause error) error {
 	if !ashlar.Is(cause, ashlar.Corrupt) {
 		return cause
 	}
-	if !r.handed[p.Key] {
-		r.handed[p.Key] = r.v.cfg.Missing == nil || r.v.cfg.Missing(stripe.Missed{
-			PieceID: id(p), Code: p.Code, StripeBytes: p.StripeBytes, Written: p.Written,
+	if !r.repairing[p.Key] {
+		r.repairing[p.Key] = r.mover.cfg.Missing == nil || r.mover.cfg.Missing(stripe.Missed{
+			PieceID: pieceID(p), Code: p.Code, StripeBytes: p.StripeBytes, Written: p.Written,
 		})
 	}
-	if !r.handed[p.Key] || r.v.cfg.Waits != nil && r.v.cfg.Waits(r.at.group, int(p.Piece)) {
+	if !r.repairing[p.Key] || r.mover.cfg.Waits != nil && r.mover.cfg.Waits(r.at.group, int(p.Piece)) {
 		return fmt.Errorf("a piece is damaged here and is being rebuilt: %w", cause)
 	}
 	return nil

@@ -56,12 +56,12 @@ type Finder struct {
 
 	mu      sync.Mutex
 	asked   map[ashlar.WriteID]bool
-	answers map[ashlar.WriteID]Answer
+	results map[ashlar.WriteID]Answer
 }
 
 // New returns a Finder, which answers while Run runs.
 func New(walk Walk, log *slog.Logger) *Finder {
-	return &Finder{walk: walk, log: log, wake: make(chan struct{}, 1), asked: map[ashlar.WriteID]bool{}, answers: map[ashlar.WriteID]Answer{}}
+	return &Finder{walk: walk, log: log, wake: make(chan struct{}, 1), asked: map[ashlar.WriteID]bool{}, results: map[ashlar.WriteID]Answer{}}
 }
 
 // Ask returns the answer of a walk that did not begin before since. If there is none it is false,
@@ -69,7 +69,7 @@ func New(walk Walk, log *slog.Logger) *Finder {
 func (f *Finder) Ask(write ashlar.WriteID, since time.Time) (Answer, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	a, ok := f.answers[write]
+	a, ok := f.results[write]
 	if ok = ok && !a.At.Before(since); !ok {
 		a = Answer{}
 	} else if !a.Refers || time.Since(a.At) < refreshAfter {
@@ -89,14 +89,14 @@ func (f *Finder) Run(ctx context.Context) {
 	last := make([]time.Duration, 3)
 	for range loop.Receive(ctx, f.wake) {
 		began := time.Now()
-		if f.answer(ctx, began) {
+		if f.walkOnce(ctx, began) {
 			last = append(last[1:], time.Since(began))
 		}
 		_ = ashlar.Sleep(ctx, max(restMin, time.Since(began), restFactor*slices.Min(last)))
 	}
 }
 
-func (f *Finder) answer(ctx context.Context, began time.Time) (walked bool) {
+func (f *Finder) walkOnce(ctx context.Context, began time.Time) (walked bool) {
 	f.mu.Lock()
 	writes := f.asked
 	f.asked = map[ashlar.WriteID]bool{}
@@ -115,10 +115,10 @@ func (f *Finder) answer(ctx context.Context, began time.Time) (walked bool) {
 	keep := max(keepMin, 2*restFactor*time.Since(began))
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	maps.DeleteFunc(f.answers, func(_ ashlar.WriteID, a Answer) bool { return began.Sub(a.At) > keep })
+	maps.DeleteFunc(f.results, func(_ ashlar.WriteID, a Answer) bool { return began.Sub(a.At) > keep })
 	for w := range writes {
 		owner, refers := found[w]
-		f.answers[w] = Answer{Owner: owner, Refers: refers, At: began}
+		f.results[w] = Answer{Owner: owner, Refers: refers, At: began}
 	}
 	return true
 }

@@ -11,7 +11,7 @@ import (
 	"ashlar"
 )
 
-func TestAnswers(t *testing.T) {
+func TestResults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		live := map[ashlar.WriteID]ashlar.Owner{1: {Key: "k"}}
 		walks, fail := 0, error(nil)

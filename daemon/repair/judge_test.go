@@ -38,12 +38,12 @@ func TestLostStripesAreToldFromDeletedOnes(t *testing.T) {
 	r := newRig(t)
 	r.write(t, 6)
 	r.referTo(t, func(string) bool { return true })
-	var whole [3][]byte
-	for i := range whole {
+	var intact [3][]byte
+	for i := range intact {
 		r.kill(i)
 		r.devs[i].Revive()
-		whole[i] = make([]byte, r.devs[i].Bytes())
-		if _, err := r.devs[i].ReadAt(whole[i], 0); err != nil {
+		intact[i] = make([]byte, r.devs[i].Bytes())
+		if _, err := r.devs[i].ReadAt(intact[i], 0); err != nil {
 			t.Fatal(err)
 		}
 		r.devs[i].Rot(0, r.devs[i].Bytes(), true)
@@ -67,7 +67,7 @@ func TestLostStripesAreToldFromDeletedOnes(t *testing.T) {
 
 	r.kill(0)
 	r.devs[0].Revive()
-	if _, err := r.devs[0].WriteAt(whole[0], 0); err != nil {
+	if _, err := r.devs[0].WriteAt(intact[0], 0); err != nil {
 		t.Fatal(err)
 	}
 	r.revive(t, 0)

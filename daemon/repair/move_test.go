@@ -37,7 +37,7 @@ func (r *rig) report(i int) (n uint64) {
 
 // TestPiecesThatWillBeBroughtAreNotMadeAgain: the new disk of a seat has nothing, and the
 // one before has it all; then half of that is damaged.
-func TestPiecesThatWillBeBroughtAreNotMadeAgain(t *testing.T) {
+func TestPiecesThatWillBeMovedAreNotRebuilt(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes over a second")
 	}

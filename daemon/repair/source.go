@@ -79,7 +79,7 @@ func (w *work) readSource(r *sourceRead, off int) {
 func (w *work) sources(lo, hi int) ([][]byte, error) {
 	code, have := w.job.missed.Code, 0
 	good := make([][]byte, code.Pieces())
-	var hurt []int
+	var damaged []int
 	free := slices.Clone(w.scratch[:code.K])
 	for next := w.candidates(); len(free) > 0 && len(next) > 0; {
 		reads := make([]sourceRead, min(len(free), len(next)))
@@ -95,7 +95,7 @@ func (w *work) sources(lo, hi int) ([][]byte, error) {
 		free, next = free[len(reads):], next[len(reads):]
 		for _, r := range reads {
 			if r.changed || ashlar.Is(r.err, ashlar.NotFound) {
-				hurt = append(hurt, r.piece)
+				damaged = append(damaged, r.piece)
 			}
 			if r.err != nil {
 				w.bad[r.piece], w.gone[r.piece] = true, ashlar.Is(r.err, ashlar.NotFound)
@@ -110,7 +110,7 @@ func (w *work) sources(lo, hi int) ([][]byte, error) {
 	if w.goneCount() > int(code.M) {
 		return nil, errGone
 	}
-	for _, i := range hurt {
+	for _, i := range damaged {
 		miss := w.job.missed
 		miss.PieceID = w.id(i)
 		w.q.Add(miss)

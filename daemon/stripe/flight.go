@@ -31,7 +31,7 @@ type flight struct {
 	noHandoff bool
 	direct    *directUpload // nil on a host
 	// published is a copy of courses for a direct upload, from before the quorum is told or later.
-	published atomic.Pointer[[]course]
+	published atomic.Pointer[[]pieceState]
 
 	quorum chan error // one value: nil once enough pieces are durable, or why they never will be
 	done   chan struct{}
@@ -39,27 +39,27 @@ type flight struct {
 	cancel context.CancelCauseFunc
 
 	// The rest belongs to the flight's goroutine.
-	m        *topology.Map
-	p        *pieces
-	courses  []course // by piece
-	landings chan landing
-	calls    int // under way
-	told     bool
-	grace    *time.Timer // nil until the stripe is durable
-	errs     []error
-	asked    map[topology.DiskNum]bool // seats and stand-ins; nil until one is needed
-	strays   []stray
+	m       *topology.Map
+	p       *pieces
+	states  []pieceState // by piece
+	results chan putResult
+	calls   int // under way
+	told    bool
+	grace   *time.Timer // nil until the stripe is durable
+	errs    []error
+	asked   map[topology.DiskNum]bool // seats and stand-ins; nil until one is needed
+	strays  []stray
 }
 
 // course is how far one piece is.
-type course struct {
-	on     topology.DiskNum // where it was sent last
-	calls  int              // under way
-	late   bool             // others are there long since
-	full   bool             // the last disk was
-	stored bool
-	home   bool // stored at its own position, not only on a handoff disk
-	held   bool // the flight's own hold on the buffer
+type pieceState struct {
+	on         topology.DiskNum // where it was sent last
+	calls      int              // under way
+	late       bool             // others are there long since
+	full       bool             // the last disk was
+	stored     bool
+	atPosition bool // stored at its own position, not only on a handoff disk
+	held       bool // the flight's own hold on the buffer
 }
 
 // stray is a piece that was sent to another disk than its seat.
@@ -69,7 +69,7 @@ type stray struct {
 }
 
 // landing is the outcome of one call.
-type landing struct {
+type putResult struct {
 	index   int
 	handoff bool
 	err     error
@@ -83,17 +83,17 @@ func (c *Coordinator) launch(m *topology.Map, s ashlar.Stripe, owner ashlar.Owne
 	f := &flight{
 		c: c, m: m, stripe: s, owner: owner, written: time.Now(), need: cmp.Or(u.need, u.req.Ack.Pieces(s.Code)), rec: u.rec, p: p,
 		quorum: make(chan error, 1), done: make(chan struct{}), ctx: ctx, cancel: cancel,
-		courses: make([]course, len(p.bufs)), landings: make(chan landing, len(p.bufs)), noHandoff: u.req.NoHandoff, direct: u.direct,
+		states: make([]pieceState, len(p.bufs)), results: make(chan putResult, len(p.bufs)), noHandoff: u.req.NoHandoff, direct: u.direct,
 	}
 	for i, b := range p.bufs {
 		b.Retain()
-		f.courses[i].held = true
+		f.states[i].held = true
 	}
 	started := c.background(func() {
 		defer stop()
 		defer close(f.done)
 		f.run()
-		if f.direct == nil && f.count(atHome) < len(f.courses) && u.stands() {
+		if f.direct == nil && f.count(atPosition) < len(f.states) && u.stands() {
 			f.report()
 		}
 	})
@@ -108,7 +108,7 @@ func (c *Coordinator) launch(m *topology.Map, s ashlar.Stripe, owner ashlar.Owne
 // run ends when every call has returned.
 func (f *flight) run() {
 	_, group := f.m.Group(f.stripe.ID)
-	for i := range f.courses {
+	for i := range f.states {
 		if at := f.m.Seat(f.stripe.ID, i); !at.Live {
 			err := ashlar.E("stripe: put", at.Disk.String(), ashlar.Unavailable, errNotUp)
 			f.rec.Begin(wire.Step{Kind: wire.StepWrite, Host: at.Host, Disk: at.Disk}).End(err)
@@ -119,9 +119,9 @@ func (f *flight) run() {
 	}
 	var late <-chan time.Time
 	for {
-		f.standIn()
+		f.handOff()
 		if f.direct != nil {
-			f.published.Store(new(slices.Clone(f.courses)))
+			f.published.Store(new(slices.Clone(f.states)))
 		}
 		f.tell()
 		if f.calls == 0 {
@@ -131,12 +131,12 @@ func (f *flight) run() {
 			late = time.After(f.c.cfg.StragglerTimeout) // so many disks work: the others are held up
 		}
 		select {
-		case l := <-f.landings:
-			f.land(l)
+		case l := <-f.results:
+			f.record(l)
 		case <-late:
 			late = nil
-			for i := range f.courses {
-				f.courses[i].late = true
+			for i := range f.states {
+				f.states[i].late = true
 			}
 		}
 	}
@@ -153,49 +153,49 @@ func (f *flight) send(i int, on topology.DiskNum, handoff bool, at func(*topolog
 		StripeBytes: f.stripe.Bytes, Owner: f.owner, Written: f.written, Data: f.p.views[i], Sum: f.p.sums[i],
 	}
 	f.calls++
-	p := &f.courses[i]
+	p := &f.states[i]
 	p.on, p.late, p.calls = on, false, p.calls+1
 	buf := f.p.bufs[i].Retain()
 	f.c.calls.Go(func() { // ends with its call, which has the flight's deadline
 		err := f.put(f.m, piece, at, handoff)
 		buf.Release()
-		f.landings <- landing{i, handoff, err}
+		f.results <- putResult{i, handoff, err}
 	})
 }
 
-func (f *flight) land(l landing) {
+func (f *flight) record(l putResult) {
 	f.calls--
-	p := &f.courses[l.index]
+	p := &f.states[l.index]
 	p.calls--
 	if l.err != nil {
 		f.failed(l.index, l.err)
 		return
 	}
-	p.stored, p.home = true, p.home || !l.handoff
+	p.stored, p.atPosition = true, p.atPosition || !l.handoff
 	f.free(l.index)
 }
 
 func (f *flight) failed(i int, err error) {
 	f.errs = append(f.errs, err)
-	f.courses[i].full = ashlar.Is(err, ashlar.Full)
+	f.states[i].full = ashlar.Is(err, ashlar.Full)
 }
 
 // free gives up the flight's hold on the bytes of a piece.
 func (f *flight) free(i int) {
-	if f.courses[i].held {
-		f.courses[i].held = false
+	if f.states[i].held {
+		f.states[i].held = false
 		f.p.bufs[i].Release()
 	}
 }
 
-func durable(p course) bool  { return p.stored }
-func atHome(p course) bool   { return p.home }
-func expected(p course) bool { return p.stored || p.calls > 0 && !p.late }
-func coming(p course) bool   { return p.stored || p.calls > 0 }
-func lost(p course) bool     { return !coming(p) && !p.full }
+func durable(p pieceState) bool    { return p.stored }
+func atPosition(p pieceState) bool { return p.atPosition }
+func expected(p pieceState) bool   { return p.stored || p.calls > 0 && !p.late }
+func coming(p pieceState) bool     { return p.stored || p.calls > 0 }
+func lost(p pieceState) bool       { return !coming(p) && !p.full }
 
-func (f *flight) count(is func(course) bool) (n int) {
-	for _, p := range f.courses {
+func (f *flight) count(is func(pieceState) bool) (n int) {
+	for _, p := range f.states {
 		if is(p) {
 			n++
 		}
@@ -206,7 +206,7 @@ func (f *flight) count(is func(course) bool) (n int) {
 // tell announces that the stripe is durable, or that it will not be, once. The
 // stragglers then have a while left: they hold memory that others wait for.
 func (f *flight) tell() {
-	n, reachable := len(f.courses), f.count(coming)
+	n, reachable := len(f.states), f.count(coming)
 	switch {
 	case f.told:
 		return
@@ -221,7 +221,7 @@ func (f *flight) tell() {
 		return
 	}
 	f.told = true
-	for i := range f.courses {
+	for i := range f.states {
 		f.free(i)
 	}
 }
@@ -236,8 +236,8 @@ func lossKind(notFull, allowed int) ashlar.Kind {
 
 // report tells of the pieces that are not at their positions.
 func (f *flight) report() {
-	for i, p := range f.courses {
-		if p.home {
+	for i, p := range f.states {
+		if p.atPosition {
 			continue
 		}
 		tell := f.c.cfg.Missed

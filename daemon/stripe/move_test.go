@@ -27,7 +27,7 @@ func (k *cluster) holds(disk int) int {
 
 // TestReadsWhileSeatsMove gives five of twelve seats to empty disks, more than the code
 // could lose, and one of the new disks and one of the others fails besides.
-func TestReadsWhileSeatsMove(t *testing.T) {
+func TestReadsWhilePositionsMove(t *testing.T) {
 	k := newCluster(t, 17)
 	data, small := randomBytes(9_000_000, 1), randomBytes(1000, 2)
 	ext, extSmall := k.write(t, "k", data), k.write(t, "small", small)

@@ -228,7 +228,7 @@ func (d *directUpload) stored(ctx context.Context, flights []*flight) error {
 		for i, p := range *f.published.Load() {
 			piece := wire.ReportedPiece{Stripe: uint32(n), Index: uint8(i), Written: f.written}
 			switch {
-			case p.home:
+			case p.atPosition:
 				continue
 			case p.stored:
 				piece.State = wire.PieceHandedOff

@@ -115,8 +115,8 @@ const (
 	callCount = "count-stripes"
 	callCheck = "check-stripes"
 
-	listAnswerMax  = 64 * ashlar.MiB
-	countAnswerMax = 4 * ashlar.MiB
+	listResponseMax  = 64 * ashlar.MiB
+	countResponseMax = 4 * ashlar.MiB
 	// listedBytesMin and diskListBytesMin are the least that they take.
 	listedBytesMin   = pieceIDBytes + 4
 	diskListBytesMin = 18
@@ -188,20 +188,20 @@ func (h *bytesHandler) count(in *incoming) error {
 
 // ListPieces implements Counter.
 func (b *bytesConn) ListPieces(ctx context.Context, req ListRequest) (lists []DiskList, err error) {
-	answer, err := b.simple(ctx, callList, func(c *codec) { c.listRequest(&req) }, nil, listAnswerMax)
+	response, err := b.simple(ctx, callList, func(c *codec) { c.listRequest(&req) }, nil, listResponseMax)
 	if err == nil {
-		err = decode("wire: "+callList, answer, func(c *codec) { list(c, &lists, diskListBytesMin, c.diskList) })
+		err = decode("wire: "+callList, response, func(c *codec) { list(c, &lists, diskListBytesMin, c.diskList) })
 	}
 	return lists, err
 }
 
 // CountStripes implements Counter.
 func (b *bytesConn) CountStripes(ctx context.Context, req CountRequest) (count Count, err error) {
-	answer, err := b.simple(ctx, callCount, func(c *codec) { c.countRequest(&req) }, nil, countAnswerMax)
+	response, err := b.simple(ctx, callCount, func(c *codec) { c.countRequest(&req) }, nil, countResponseMax)
 	if err != nil {
 		return count, err
 	}
-	if err := json.Unmarshal(answer, &count); err != nil {
+	if err := json.Unmarshal(response, &count); err != nil {
 		return count, ashlar.E("wire: "+callCount, "host="+b.addr, ashlar.Internal, err)
 	}
 	return count, nil

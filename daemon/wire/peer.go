@@ -33,7 +33,7 @@ type Peer struct {
 	Down func() bool
 	// Seen is told of every call that told something of the link: whether it was answered
 	// in time.
-	Seen func(well bool)
+	Seen func(timely bool)
 }
 
 // DialTCP opens a connection to a host through the network.

@@ -23,8 +23,8 @@ func TestStreamsToAHostThatIsDownEnd(t *testing.T) {
 	defer l.Close() // it takes connections and never answers
 	var down atomic.Bool
 	var bad atomic.Int64
-	conn := DialPeer(l.Addr().String(), Peer{Down: down.Load, Seen: func(well bool) {
-		if !well {
+	conn := DialPeer(l.Addr().String(), Peer{Down: down.Load, Seen: func(timely bool) {
+		if !timely {
 			bad.Add(1)
 		}
 	}})
@@ -47,8 +47,8 @@ func TestStreamsToAHostThatIsDownEnd(t *testing.T) {
 
 func TestWaitingForADiskIsNoSlowLink(t *testing.T) {
 	var bad int
-	p := Peer{Seen: func(well bool) {
-		if !well {
+	p := Peer{Seen: func(timely bool) {
+		if !timely {
 			bad++
 		}
 	}}

@@ -241,7 +241,7 @@ func serveReadPiece(ctx context.Context, cfg *BytesConfig, args *codec, result *
 }
 
 // wholeWriteRequest also codes what HTTP carries in headers.
-func (c *codec) wholeWriteRequest(r *WriteRequest) {
+func (c *codec) fullWriteRequest(r *WriteRequest) {
 	c.writeRequest(r)
 	integer(c, &r.Ack)
 	integer(c, &r.TagBytes)
@@ -268,7 +268,7 @@ func (b *bytesConn) writeBrief(ctx context.Context, req WriteRequest, body io.Re
 	if n != req.Bytes {
 		return ext, nil, ashlar.E(op, "", ashlar.Invalid, fmt.Errorf("the body does not have the announced %d bytes", req.Bytes))
 	}
-	result, err := b.piped(ctx, packetWriteStripes, uint64(n), func(c *codec) { c.wholeWriteRequest(&req); c.raw(data.Bytes()) })
+	result, err := b.piped(ctx, packetWriteStripes, uint64(n), func(c *codec) { c.fullWriteRequest(&req); c.raw(data.Bytes()) })
 	switch {
 	case err != nil:
 		return ext, nil, err
@@ -282,7 +282,7 @@ func (b *bytesConn) writeBrief(ctx context.Context, req WriteRequest, body io.Re
 
 func serveWriteStripes(ctx context.Context, cfg *BytesConfig, args *codec, result *packet) error {
 	var req WriteRequest
-	args.wholeWriteRequest(&req)
+	args.fullWriteRequest(&req)
 	data, err := args.payload(callWrite, uint64(req.Bytes))
 	if err != nil {
 		return err

@@ -156,7 +156,7 @@ func (p *pipeClient) receive() {
 func (p *pipeClient) watch(ctx context.Context) {
 	looks := time.NewTicker(lookEvery)
 	defer looks.Stop()
-	for unanswered := time.Duration(0); unanswered < pipeSilenceMax; {
+	for overdue := time.Duration(0); overdue < pipeSilenceMax; {
 		select {
 		case <-ctx.Done():
 			return
@@ -167,13 +167,13 @@ func (p *pipeClient) watch(ctx context.Context) {
 		silent := time.Duration(p.silent.Add(1)-1) * lookEvery // at least
 		p.mu.Lock()
 		waiting := len(p.mu.calls) > 0
-		if unanswered += lookEvery; silent == 0 || !waiting {
-			unanswered = 0
+		if overdue += lookEvery; silent == 0 || !waiting {
+			overdue = 0
 		}
-		p.mu.doubted = unanswered > lookEvery
+		p.mu.doubted = overdue > lookEvery
 		p.mu.Unlock()
 		switch {
-		case unanswered == lookEvery:
+		case overdue == lookEvery:
 			p.out.signal(0, packetPing)
 		case !waiting && silent >= idleMax:
 			return

@@ -17,7 +17,7 @@ import (
 
 // TestDeadHostIsGivenUp: a connection on which nothing is acknowledged ends
 // within seconds, however the other side judges pings.
-func TestDeadHostIsGivenUp(t *testing.T) {
+func TestConnectionToADeadHostEnds(t *testing.T) {
 	t.Parallel()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -81,8 +81,8 @@ func TestAKilledBackupContinues(t *testing.T) {
 			t.Errorf("shard %d is released before the file has it", shard)
 		}
 	}
-	whole, _ := resume(nil)
-	want, _, _ := contents(whole)
+	complete, _ := resume(nil)
+	want, _, _ := contents(complete)
 	var left [2]uint64 // the indexes of the killed backup's states
 	h.release = func(ashlar.ShardID) {}
 	h.index = func(req wire.BackupRequest) uint64 {
@@ -91,12 +91,12 @@ func TestAKilledBackupContinues(t *testing.T) {
 		}
 		return 9
 	}
-	d := newReader(bytes.NewReader(whole))
+	d := newReader(bytes.NewReader(complete))
 	if err := d.head(); err != nil {
 		t.Fatal(err)
 	}
 	for size := int(d.size); ; size += 5 {
-		have, ended, _ := contents(whole[:size])
+		have, ended, _ := contents(complete[:size])
 		if left = [2]uint64{7, 7}; ended[0] && ended[1] {
 			break
 		}
@@ -105,7 +105,7 @@ func TestAKilledBackupContinues(t *testing.T) {
 				left[shard] = 0
 			}
 		}
-		stream, kept := resume(append(whole[:size:size], bytes.Repeat([]byte{0xee}, size%2*len(whole))...))
+		stream, kept := resume(append(complete[:size:size], bytes.Repeat([]byte{0xee}, size%2*len(complete))...))
 		if got, _, _ := contents(stream); kept == 0 || !reflect.DeepEqual(got, want) || h.rows > 6-len(have[0])-len(have[1]) {
 			t.Errorf("after %d bytes, %d were kept and %d rows read: %v", size, kept, h.rows, got)
 		}
@@ -115,9 +115,9 @@ func TestAKilledBackupContinues(t *testing.T) {
 		stream []byte
 		left   [2]uint64
 	}{
-		"a state is gone":     {whole[:d.size+50], [2]uint64{7, 0}},
-		"a state has changed": {whole[:d.size+50], [2]uint64{8, 7}},
-		"complete, but old":   {whole, [2]uint64{}},
+		"a state is gone":     {complete[:d.size+50], [2]uint64{7, 0}},
+		"a state has changed": {complete[:d.size+50], [2]uint64{8, 7}},
+		"complete, but old":   {complete, [2]uint64{}},
 		"another backup":      {other[:d.size+50], [2]uint64{7, 7}},
 	} {
 		left = c.left

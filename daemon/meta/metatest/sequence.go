@@ -25,11 +25,11 @@ func (s *suite) appendsAreNumberedInCommitOrder() {
 		})
 	}
 	wg.Wait()
-	refused := meta.Txn{Conds: []meta.Cond{cond(meta.CondExists, "none")}}
-	refused.Append(log, []byte("refused"))
-	s.wantCondition(s.commit(refused), 0, nil)
+	rejected := meta.Txn{Conds: []meta.Cond{cond(meta.CondExists, "none")}}
+	rejected.Append(log, []byte("refused"))
+	s.wantCondition(s.commit(rejected), 0, nil)
 	s.wantCounter("log", writers*each)
-	s.wantAbsent(string(refused.Puts[0].Key))
+	s.wantAbsent(string(rejected.Puts[0].Key))
 
 	seen, last := map[string]bool{}, uint64(0)
 	for n := range uint64(writers * each) {
@@ -41,6 +41,6 @@ func (s *suite) appendsAreNumberedInCommitOrder() {
 	}
 
 	// A backup of an older replica may hold such a row; a restore puts it without an add.
-	s.mustCommit(meta.Txn{Puts: refused.Puts})
-	s.wantValue(string(refused.Puts[0].Key), "refused")
+	s.mustCommit(meta.Txn{Puts: rejected.Puts})
+	s.wantValue(string(rejected.Puts[0].Key), "refused")
 }

@@ -313,7 +313,7 @@ func (h *Host) committed(ctx context.Context, opts callOptions, r *replica, t *T
 	if !h.synchronous(opts, r) && !t.beginsJournal(opts) || !writesCovered(txn) {
 		return outcome
 	}
-	if _, refused := errors.AsType[*meta.ConditionError](outcome); outcome != nil && !refused {
+	if _, rejected := errors.AsType[*meta.ConditionError](outcome); outcome != nil && !rejected {
 		return outcome
 	}
 	if t == nil {

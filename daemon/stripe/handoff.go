@@ -42,16 +42,16 @@ func canReach(m *topology.Map, s ashlar.Stripe, need int) error {
 
 // standIn sends as many pieces to stand-ins as are needed besides those that are
 // expected to arrive: first those that are nowhere, then late ones.
-func (f *flight) standIn() {
+func (f *flight) handOff() {
 	for _, lateToo := range [2]bool{false, true} {
-		for i := range f.courses {
+		for i := range f.states {
 			if f.noHandoff || f.told || f.ctx.Err() != nil || f.count(expected) >= f.need {
 				return
 			}
-			if expected(f.courses[i]) || coming(f.courses[i]) && !lateToo {
+			if expected(f.states[i]) || coming(f.states[i]) && !lateToo {
 				continue
 			}
-			n, ok := f.next()
+			n, ok := f.nextHandoffDisk()
 			if !ok {
 				return
 			}
@@ -65,16 +65,16 @@ func (f *flight) standIn() {
 // next returns the stand-in to ask next: a live disk that is no seat of the stripe, on a
 // host and in a zone with as few of its pieces as possible. Among equals the stripe's id
 // decides, so that all disks get their share. Disks of another medium come last.
-func (f *flight) next() (best topology.DiskNum, found bool) {
+func (f *flight) nextHandoffDisk() (best topology.DiskNum, found bool) {
 	if f.asked == nil {
 		f.asked = map[topology.DiskNum]bool{}
 		_, g := f.m.Group(f.stripe.ID)
-		for _, n := range g.Disks[:min(len(g.Disks), len(f.courses))] {
+		for _, n := range g.Disks[:min(len(g.Disks), len(f.states))] {
 			f.asked[n] = true
 		}
 	}
 	hosts, zones := map[ashlar.HostID]int{}, map[string]int{}
-	for _, p := range f.courses {
+	for _, p := range f.states {
 		if expected(p) {
 			hosts[f.m.Disks[p.on].Host]++
 			zones[f.m.Zone(p.on)]++
@@ -101,7 +101,7 @@ func (f *flight) next() (best topology.DiskNum, found bool) {
 	if found && f.m.Disks[best].Drain {
 		if emptied := f.m.Emptied(); emptied[best] {
 			maps.Copy(f.asked, emptied)
-			return f.next()
+			return f.nextHandoffDisk()
 		}
 	}
 	return best, found

@@ -25,7 +25,7 @@ func (k *cluster) zone(name string, state topology.HostState) {
 }
 
 // TestWritesGoOnWithoutAZone and what is acknowledged meanwhile survives any disk more.
-func TestWritesGoOnWithoutAZone(t *testing.T) {
+func TestWritesContinueWithoutAZone(t *testing.T) {
 	for _, c := range []struct {
 		code  ashlar.Code
 		disks int
@@ -68,7 +68,7 @@ func TestWritesGoOnWithoutAZone(t *testing.T) {
 }
 
 // TestTooFewDisksInAllAreRefusedAtOnce: no piece shares a disk with another one.
-func TestTooFewDisksInAllAreRefusedAtOnce(t *testing.T) {
+func TestTooFewDisksInAllAreRejectedAtOnce(t *testing.T) {
 	k := newCluster(t, 12)
 	k.zone("z1", topology.HostDown)
 	r := &countingReader{}
@@ -79,7 +79,7 @@ func TestTooFewDisksInAllAreRefusedAtOnce(t *testing.T) {
 
 // TestStandInsForWhatFails: seats and stand-ins that fail, are full, or hang are followed
 // by others, and a failed upload leaves nothing on them.
-func TestStandInsForWhatFails(t *testing.T) {
+func TestHandoffDisksForWhatFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := newCluster(t, 20, func(_ *topology.Settings, c *Config) { c.StragglerTimeout = 50 * time.Millisecond })
 		k.disks[0].set(fault{dead: true})
@@ -116,7 +116,7 @@ func TestStandInsForWhatFails(t *testing.T) {
 }
 
 // TestStandInsAreSpread over hosts and zones, and differ from stripe to stripe.
-func TestStandInsAreSpread(t *testing.T) {
+func TestHandoffDisksAreSpread(t *testing.T) {
 	k := newCluster(t, 24)
 	k.edit(func(m *topology.Map) {
 		for i := range m.Disks { // two disks a host
@@ -127,18 +127,18 @@ func TestStandInsAreSpread(t *testing.T) {
 	})
 	used := map[topology.DiskNum]int{}
 	for i := range 200 {
-		f := &flight{m: k.m.Load(), stripe: ashlar.Stripe{ID: ashlar.StripeID{byte(i), 1}, Code: ashlar.Code{K: 8, M: 4}}, courses: make([]course, 12)}
+		f := &flight{m: k.m.Load(), stripe: ashlar.Stripe{ID: ashlar.StripeID{byte(i), 1}, Code: ashlar.Code{K: 8, M: 4}}, states: make([]pieceState, 12)}
 		for n := range 10 {
-			f.courses[n] = course{on: topology.DiskNum(n), stored: true}
+			f.states[n] = pieceState{on: topology.DiskNum(n), stored: true}
 		} // four in each of two zones, two in z2
 		hosts := map[ashlar.HostID]bool{}
 		for piece := 10; piece < 12; piece++ {
-			n, ok := f.next()
+			n, ok := f.nextHandoffDisk()
 			if !ok || n < 12 || f.m.Disks[n].Drain || hosts[f.m.Disks[n].Host] || piece == 10 && f.m.Zone(n) != "z2" {
 				t.Fatalf("stand-in %d, %v", n, ok)
 			}
 			hosts[f.m.Disks[n].Host] = true
-			f.asked[n], f.courses[piece] = true, course{on: n, stored: true}
+			f.asked[n], f.states[piece] = true, pieceState{on: n, stored: true}
 			used[n]++
 		}
 	}
@@ -176,7 +176,7 @@ func TestEmptiedDisksTakeNoHandoffs(t *testing.T) {
 		m.Disks[n].Drain = !slices.Contains(m.Groups[0].Disks, topology.DiskNum(n))
 	}
 	next := func() (topology.DiskNum, bool) {
-		return (&flight{m: m, courses: make([]course, len(m.Groups[0].Disks))}).next()
+		return (&flight{m: m, states: make([]pieceState, len(m.Groups[0].Disks))}).nextHandoffDisk()
 	}
 	if n, ok := next(); ok {
 		t.Errorf("disk %d is safe to pull, and takes a piece", n)
