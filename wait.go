@@ -32,7 +32,8 @@ type Backoff struct {
 // Pause returns pause number n, counted from 0.
 func (b Backoff) Pause(n int) time.Duration {
 	d := b.Max
-	if n = max(n, 0); b.Min <= b.Max>>n {
+	n = max(n, 0)
+	if b.Min <= b.Max>>n {
 		d = b.Min << n
 	}
 	if b.Jitter && d > 0 {

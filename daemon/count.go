@@ -48,7 +48,7 @@ func (h *Host) tempSpace() error {
 	return nil
 }
 
-// readOwner reads from the record of a piece whose it is.
+// readOwner reads the owner from the record of a piece.
 func (h *Host) readOwner(ctx context.Context, at topology.Seat, id wire.PieceID) (ashlar.Owner, error) {
 	host, err := h.registry.Pieces(at.Host)
 	if err != nil {
@@ -70,7 +70,7 @@ func (h *Host) keepsPiece(ctx context.Context, at topology.Seat, id wire.PieceID
 	return false, err
 }
 
-// newCensus makes what counts the pieces of stripes.
+// newCensus returns this host's part of the data check, which counts the pieces of stripes.
 func (h *Host) newCensus() *census.Census {
 	cfg := census.Config{
 		Maps: h.place.Map, Dial: h.registry.Pieces, Missing: h.forgotten, Store: h.rows, Status: h.place.Status,

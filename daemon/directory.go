@@ -18,7 +18,7 @@ func (d *disks) adaptToDirectory(disk *diskmgr.Disk, opt *segment.Options) {
 		return
 	}
 	opt.Space = disk.Space()
-	if d.cfg.Writers == 0 { // each has two segments that objects cannot count on
+	if d.cfg.Writers == 0 { // each writer reserves two segments, which a small disk would miss
 		opt.Writers = min(opt.Writers, max(1, int(disk.Label().Geometry.Segments()/64)))
 	}
 }
@@ -40,22 +40,25 @@ func (d *disks) noteSibling(s *slot, disk *diskmgr.Disk) {
 	s.shares = other
 }
 
-// openingFile has the owner epoch and the owner under which this host last served a directory.
+// openingFile returns the path of the file that records the owner epoch and the owner under which this host
+// last served a disk in a directory.
 func (d *disks) openingFile(id ashlar.DiskID) string {
 	return filepath.Join(d.cfg.Dir, "opened-"+id.String())
 }
 
 func openingOf(l label.Label) string { return fmt.Sprintf("%d %v\n", l.OwnerEpoch, l.Owner) }
 
-// noteOpening does not stop a disk: deletes must work on a full state volume.
+// noteOpening writes the opening file. A failure is only logged, because deletes must work on a full state
+// volume.
 func (d *disks) noteOpening(l label.Label) {
 	if err := ashlar.WriteFile(d.openingFile(l.Disk), []byte(openingOf(l)), 0o600); err != nil {
 		d.log.Warn("an older copy of this disk may not be recognized", "disk", l.Name, "error", err)
 	}
 }
 
-// rejectOlderCopy finds what is left after a directory was copied, such as the original below a
-// mount point. New pieces would go to one file, and those before would be in the other.
+// rejectOlderCopy fails for a disk that is older than the one this host served last. That happens after a
+// directory was copied, for example with the original below a mount point. If the host served it, new pieces
+// would go to one file while earlier ones are in the other.
 func (d *disks) rejectOlderCopy(l label.Label) error {
 	path := d.openingFile(l.Disk)
 	last, _ := os.ReadFile(path)
@@ -67,8 +70,8 @@ func (d *disks) rejectOlderCopy(l label.Label) error {
 		"it is an older copy of %s: mount or name the directory that was in use last. If that is lost, delete %s to use this copy without the newer pieces", l.Name, path))
 }
 
-// steadyCapacity ignores small changes. That of a directory follows the free space of its file
-// system, and every change is a new cluster map.
+// steadyCapacity returns the capacity to report, and ignores changes below 2 %. The capacity of a directory
+// follows the free space of its file system, and every reported change causes a new cluster map.
 func steadyCapacity(reported uint64, u segment.Usage) uint64 {
 	now := uint64(u.Capacity)
 	if max(now, reported)-min(now, reported) < now/50 && reported >= uint64(u.Used) {

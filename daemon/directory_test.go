@@ -25,7 +25,7 @@ func TestADirectoryThatIsMountedLate(t *testing.T) {
 	id := d.slots[1].id
 	for _, mountPoint := range []bool{true, false} {
 		d = d.again(t)
-		move(t, dir.Path, dir.Path+".away")
+		move(t, dir.Path, dir.Path+".moved")
 		if mountPoint {
 			if err := os.Mkdir(dir.Path, 0o700); err != nil {
 				t.Fatal(err)
@@ -37,7 +37,7 @@ func TestADirectoryThatIsMountedLate(t *testing.T) {
 		if mountPoint && (os.Remove(dir.Path) != nil || !strings.Contains(d.unused()[0], "mount its file system")) {
 			t.Fatalf("the mount point is not empty, or the reason is wrong: %q", d.unused())
 		}
-		move(t, dir.Path+".away", dir.Path)
+		move(t, dir.Path+".moved", dir.Path)
 		took := d.seekNew(t.Context())
 		d.seek(t.Context(), d.slots[1], seekEvery)
 		if r, known := d.slots[1].report(); len(took) > 0 || !known || r.Failed || r.ID != id {

@@ -33,10 +33,10 @@ func TestDamagedRecordAsksTheOthers(t *testing.T) {
 		key           string
 		kind          ashlar.Kind
 	}{
-		"another can tell":       {gone, told{key: "k"}, false, "k", 0},
-		"a host does not answer": {bad, offline, false, "", ashlar.Unavailable},
-		"a disk is down":         {bad, gone, true, "", ashlar.Unavailable},
-		"none can tell":          {bad, gone, false, "", ashlar.Corrupt},
+		"another can tell":        {gone, told{key: "k"}, false, "k", 0},
+		"a host does not respond": {bad, offline, false, "", ashlar.Unavailable},
+		"a disk is down":          {bad, gone, true, "", ashlar.Unavailable},
+		"none can tell":           {bad, gone, false, "", ashlar.Corrupt},
 	} {
 		m := &topology.Map{Epoch: 1, Groups: []topology.Group{{}}}
 		for i := range 3 {

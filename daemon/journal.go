@@ -22,7 +22,8 @@ const flushMax = 2 * time.Second
 // statusMax bounds how long a checkpoint waits for the status.
 const statusMax = 10 * time.Second
 
-// newJournal makes what keeps the metadata on the data disks, and returns what the replicas tell it.
+// newJournal creates the writer of the metadata journal on the data disks. It returns the function that the
+// replicas call when they become leaders.
 func (h *Host) newJournal(pool *buffer.Pool) func(*replica.Tenure) {
 	if h.noJournal {
 		return nil
@@ -43,7 +44,8 @@ func (h *Host) hasSpace(ctx context.Context) bool {
 	return err == nil && (st.Room == nil || st.Room.GroupsFull == 0)
 }
 
-// compared fails while a disk that has returned may still show that a shard lacks rows.
+// compared fails until each disk that has returned has been compared with the shards. Its journal may show that
+// a shard lacks rows.
 func (h *Host) compared(ctx context.Context, m *topology.Map) error {
 	if h.noJournal {
 		return nil
@@ -57,7 +59,8 @@ func (h *Host) journalListed(disk ashlar.DiskID) bool {
 	return h.noJournal || w != nil && w.Listed(disk)
 }
 
-// hostOf returns any host with all its calls.
+// hostOf returns a host by its id. Unlike disksOf, it returns this one with its optional interfaces, such as
+// wire.Counter.
 func (h *Host) hostOf(id ashlar.HostID) (wire.Pieces, error) {
 	if id == h.id {
 		return h, nil
@@ -65,7 +68,8 @@ func (h *Host) hostOf(id ashlar.HostID) (wire.Pieces, error) {
 	return h.registry.Pieces(id)
 }
 
-// startJournal returns the metadata as the trash worker must see it.
+// startJournal runs the journal's writer. It returns the trash worker's view of the metadata, whose scans show
+// only rows that the journal has. Otherwise a recovery could bring back an object whose pieces were freed.
 func (h *Host) startJournal(run context.Context) meta.Store {
 	w := h.journal.Load()
 	if w == nil {
@@ -80,7 +84,8 @@ func (h *Host) reportJournals(shards []placement.Shard) {
 	if w := h.journal.Load(); w != nil && len(shards) > 0 {
 		all, damaged := w.Status(), h.metadata.Load().Damaged()
 		for i := range shards {
-			if shards[i].Journal = all[shards[i].Shard]; damaged {
+			shards[i].Journal = all[shards[i].Shard]
+			if damaged {
 				shards[i].Journal = health.Journal{State: health.JournalStoreDamaged}
 			}
 		}
@@ -96,8 +101,8 @@ func (h *Host) flushJournal(ctx context.Context) {
 	}
 }
 
-// withJournal returns the referee of those who move or free stripes: it knows the journal's too.
-// Nil where nobody knows the rows.
+// withJournal returns the referee for the mover and the orphan search, which also knows the stripes of the
+// journal. It is nil on a host without a referee.
 func (h *Host) withJournal() trash.Referee {
 	if h.referee == nil {
 		return nil

@@ -14,7 +14,7 @@ import (
 	"ashlar/systemd/metrics"
 )
 
-// What a host says of each of its disks. One that failed keeps its last values.
+// The metrics of each disk. One that has failed keeps its last values.
 var (
 	stateDesc     = metrics.Gauge("ashlar_disk_state", "1 for the state that the disk is in: good, suspect, fenced, hung or failed; 0 for the others.", "host", "disk", "state")
 	infoDesc      = metrics.Gauge("ashlar_disk_info", "Always 1; the labels identify the device.", "host", "disk", "device", "serial")
@@ -37,7 +37,7 @@ var (
 	sectorsDesc   = metrics.Gauge("ashlar_disk_bad_sectors", "Reallocated, pending and uncorrectable sectors.", "host", "disk", "kind")
 )
 
-// What a host says of itself.
+// The metrics of the host.
 var (
 	queuedDesc     = metrics.Gauge("ashlar_repair_queue_pieces", "Pieces in the host's repair queue.", "host")
 	repairedDesc   = metrics.Counter("ashlar_repair_repaired_pieces_total", "Pieces that the host rebuilt.", "host")
@@ -58,7 +58,7 @@ var (
 // diskStates are the words of ashlar_disk_state. A disk hangs while an I/O does not end.
 var diskStates = []string{diskhealth.Good.String(), diskhealth.Suspect.String(), diskhealth.Fenced.String(), "hung", diskhealth.Failed.String()}
 
-// Collector tells how the host and its disks are, most of it as the quorum was told last.
+// Collector returns the metrics of the host and its disks. Most come from the last heartbeat.
 func (h *Host) Collector() prometheus.Collector { return collector{h} }
 
 type collector struct{ h *Host }
@@ -75,7 +75,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	h, name := c.h, c.h.cfg.Name
 	told := h.told.Load()
 	if told == nil {
-		return // it starts
+		return // the host has sent no heartbeat yet
 	}
 	now := time.Now()
 	for i := range told.Disks {
@@ -110,7 +110,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// collectDisk tells of a disk as the quorum was told.
+// collectDisk sends the metrics that come from a disk's entry in the heartbeat.
 func collectDisk(ch chan<- prometheus.Metric, host string, d *placement.Disk, now time.Time) {
 	capacityDesc.Send(ch, float64(d.CapacityBytes), host, d.Name)
 	usedDesc.Send(ch, float64(d.UsedBytes), host, d.Name)
@@ -142,7 +142,7 @@ func collectDisk(ch chan<- prometheus.Metric, host string, d *placement.Disk, no
 	}
 }
 
-// collect tells what the disk does.
+// collect sends the state and the I/O counters of the slot's disk.
 func (s *slot) collect(ch chan<- prometheus.Metric, host string) {
 	s.mu.Lock()
 	disk, opened, hung, name, path := s.disk, s.opened, s.hung, s.name, s.path
@@ -178,7 +178,7 @@ func (s *slot) collect(ch chan<- prometheus.Metric, host string) {
 	}
 }
 
-// serveMetrics answers on cfg.Metrics until the host ends.
+// serveMetrics serves the metrics on cfg.Metrics until the host stops.
 func (h *Host) serveMetrics(version string, identity *secure.Identity) error {
 	if h.cfg.Metrics == "" {
 		return nil

@@ -15,7 +15,7 @@ import (
 	"ashlar/segment"
 )
 
-// newMover makes what brings displaced pieces to their disks.
+// newMover returns the mover of this host's disks.
 func (h *Host) newMover(memory *buffer.Share) *mover.Mover {
 	cfg := mover.Config{
 		Maps: h.place.Map, Dial: h.registry.Pieces, Memory: memory, Spend: h.spend, Missing: h.forgotten, Waits: h.repairsWait,
@@ -31,14 +31,14 @@ func (h *Host) newMover(memory *buffer.Share) *mover.Mover {
 	return mover.New(cfg)
 }
 
-// searchLeftovers makes the search that decides about displaced pieces without a row. It
-// frees them on this host only: at their seats another search finds them.
+// searchLeftovers returns the orphan search for displaced pieces without a row. It frees only the copies on
+// this host: the ordinary search finds those that are at their positions.
 func (h *Host) searchLeftovers(orphans orphan.Config) *orphan.Search {
 	orphans.Delete = h.mover.Free
 	return orphan.New(orphans)
 }
 
-// stored tells those who follow the pieces that the disks took.
+// stored tells the consistency check and the mover of a piece that a local disk has stored.
 func (h *Host) stored(p *wire.Piece) {
 	h.roll.Stored(p)
 	h.mover.Stored(p)
@@ -50,7 +50,8 @@ func (h *Host) releasing(disk ashlar.DiskID, id wire.PieceID) bool {
 	return h.mover.Releasing(disk, id)
 }
 
-// repairsWait reports whether repair has pieces to make for a seat, or cannot say.
+// repairsWait reports whether repair has pieces to rebuild for a position. It is also true until repair has
+// started.
 func (h *Host) repairsWait(group ashlar.GroupID, position int) bool {
 	q := h.repairs.Load()
 	return q == nil || q.Waits(group, position)
@@ -85,7 +86,7 @@ func (d *disks) rotate() (all bool) {
 	return all
 }
 
-// spend waits for the budget that repair has as well.
+// spend waits until a piece may be moved. Moves and repair share one budget.
 func (h *Host) spend(ctx context.Context, bytes int) error {
 	q := h.repairs.Load()
 	if q == nil {
@@ -94,7 +95,7 @@ func (h *Host) spend(ctx context.Context, bytes int) error {
 	return q.Spend(ctx, 2*bytes, false) // read here, written there
 }
 
-// moves says how the pieces stand that belong on other disks.
+// moves returns the progress of moves and rebuilds, for the heartbeat.
 func (h *Host) moves() health.Moves {
 	r := h.mover.Moves()
 	r.Filled = append(r.Filled, h.roll.Filled(h.repairsWait)...)

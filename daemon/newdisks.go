@@ -14,11 +14,12 @@ import (
 	"ashlar/diskmgr"
 )
 
-// Disks that come while the host runs: they were claimed here, or come from another host
-// with their data. A disk that the host has had in this run is not new (place.go).
+// How the host finds disks that appear while it runs: those that were claimed here, and those that were moved
+// from another host with their data. A disk that the host has already had in this run is not new; place.go
+// handles its return.
 
-// newEvery is how often new disks are looked for, besides after each plugged device:
-// claiming makes none.
+// newEvery is how often the host looks for new disks. It also looks whenever a device is plugged in, but
+// claiming a disk causes no such event.
 const newEvery = 5 * time.Second
 
 // all returns the slots as they are now.
@@ -47,7 +48,7 @@ func (d *disks) taken(path string) bool {
 	})
 }
 
-// watchNew takes new disks in until ctx ends, and hands over each slot that it made.
+// watchNew puts new disks into service until ctx ends, and calls took with the slot of each.
 func (d *disks) watchNew(ctx context.Context, took func(*slot)) {
 	tick := time.NewTicker(watchEvery)
 	defer tick.Stop()

@@ -72,7 +72,7 @@ func TestDisksThatComeWhileTheHostRuns(t *testing.T) {
 }
 
 // TestBlankDeviceIsNotTheOldDisk puts a blank file in the place of a disk of a test cluster,
-// which claims blank ones: it must not go on under the identity of the one before.
+// which claims blank ones: it must not continue under the identity of the one before.
 func TestBlankDeviceIsNotTheOldDisk(t *testing.T) {
 	d := testDisks(t, 2)
 	if err := openDisks(t.Context(), d); err != nil {

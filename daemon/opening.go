@@ -18,8 +18,8 @@ const indexWait = 5 * time.Second
 type opening struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
-	// all: the start waits for every disk. After a recovery all indexes are lost, and disks that
-	// joined late would count as missing and be rebuilt elsewhere.
+	// all makes the start wait for every disk. After a recovery all indexes are lost, and disks that joined
+	// late would count as missing and be rebuilt elsewhere.
 	all bool
 }
 
@@ -45,7 +45,8 @@ func (d *disks) openAll(ctx context.Context) (errs []error, opened int) {
 	for left := len(d.slots); left > 0; {
 		select {
 		case err := <-results:
-			if left--; err != nil {
+			left--
+			if err != nil {
 				errs = append(errs, err)
 			} else {
 				opened++

@@ -18,7 +18,7 @@ type References interface {
 	namer
 }
 
-// Options.Referee may have any of these, and each enables its own feature.
+// A referee from Options.Referee may implement any of these interfaces. Each enables one feature.
 type (
 	lister interface {
 		// Extents calls fn for every version and part on some shards. It continues past a shard that
@@ -50,7 +50,8 @@ func (h *Host) openReferences(opt Options) {
 	}
 }
 
-// ownerOf is how repair asks whose a stripe without a readable record is.
+// ownerOf returns repair's lookup for the owner of a stripe that has no readable record. Its results are the
+// owner, whether a row refers to the stripe, and whether the rows have been searched yet.
 func (h *Host) ownerOf() func(ashlar.StripeID) (ashlar.Owner, bool, bool) {
 	if h.owners == nil {
 		return nil
@@ -64,14 +65,15 @@ func (h *Host) ownerOf() func(ashlar.StripeID) (ashlar.Owner, bool, bool) {
 	}
 }
 
-// deleting lets repair read the owner of a piece before it goes.
+// deleting lets repair read the owner of a piece before the piece is deleted.
 func (h *Host) deleting(ctx context.Context, disks wire.Pieces, at wire.PieceRange) {
 	if q := h.repairs.Load(); q != nil {
 		q.Deleting(ctx, disks, at)
 	}
 }
 
-// referred is how the search for orphans asks. Where nobody knows, nothing is freed.
+// referred tells the orphan search whether a row refers to a stripe, according to a walk through the rows that
+// began after since. Without a referee, every stripe counts as referenced.
 func (h *Host) referred(id ashlar.StripeID, since time.Time) (refers, looked bool) {
 	if h.owners == nil {
 		return true, true
@@ -83,8 +85,8 @@ func (h *Host) referred(id ashlar.StripeID, since time.Time) (refers, looked boo
 	return a.Refers, looked
 }
 
-// refers returns how repair asks whether a stripe still belongs to an object; nil where
-// nobody knows the rows.
+// refers returns the lookup that tells whether a stripe still belongs to an object, and to which. It is nil on
+// a host without a referee.
 func (h *Host) refers() func(context.Context, ashlar.StripeID, ashlar.Owner) (string, bool, error) {
 	if h.referee == nil {
 		return nil

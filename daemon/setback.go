@@ -7,8 +7,10 @@ import (
 	placement "ashlar/placement/client"
 )
 
-// setBacks makes sure that the quorum sees the sequence of a disk go back, also if that happened
-// while it did not hear this host. It belongs to the goroutine of the heartbeats.
+// setBacks makes sure that the quorum notices when a disk is replaced by an older copy. The quorum recognizes
+// that by a sequence number that decreases between two heartbeats, and it may have missed the higher one. So
+// after a decrease, the host reports the higher number and then the lower one, each until the quorum has
+// responded. It belongs to the goroutine of the heartbeats.
 type setBacks map[ashlar.DiskID]*setBack
 
 type setBack struct {
@@ -17,7 +19,8 @@ type setBack struct {
 	heard  time.Time // the last response before replay[0] was reported
 }
 
-// replay edits a report. Heard is when the quorum last responded to one.
+// replay replaces the sequence numbers in a heartbeat by those that the quorum has yet to hear. Heard is when
+// the quorum last responded to a heartbeat.
 func (s setBacks) replay(disks []placement.Disk, heard time.Time) []placement.Disk {
 	for i := range disks {
 		d := &disks[i]
@@ -36,7 +39,8 @@ func (s setBacks) replay(disks []placement.Disk, heard time.Time) []placement.Di
 		if d.Sequence < b.last && len(b.replay) == 0 {
 			b.replay = []uint64{b.last, d.Sequence}
 		}
-		if b.last = d.Sequence; len(b.replay) > 0 {
+		b.last = d.Sequence
+		if len(b.replay) > 0 {
 			d.Sequence = b.replay[0]
 		}
 	}

@@ -8,8 +8,9 @@ import (
 	diskhealth "ashlar/diskmgr/health"
 )
 
-// resting reports whether a read of a disk's label is left out: with spin-down, unless the
-// disk is gone or has had other requests since the last call. Only the slot's watcher calls it.
+// resting reports whether the periodic read of a disk's label is skipped, so that the disk can spin down. That
+// requires spin-down to be on, the device to exist, and no other request since the last call. Only the slot's
+// watcher calls it.
 func (d *disks) resting(s *slot, disk *diskmgr.Disk) bool {
 	if !d.cfg.SpinDown {
 		return false

@@ -17,10 +17,11 @@ type restoreSigns struct {
 	mu sync.Mutex
 	// heard is the quorum's last response before the latest heartbeat.
 	heard time.Time
-	// unanswered: the heartbeat before the latest got no response. Until reported, a set-back may not be in the map.
+	// noResponse says that the heartbeat before the latest got no response.
 	noResponse bool
-	reported   time.Time
-	// outage is what beyondTolerance says of looked.
+	// reported is the time by which the map shows the last older disk that this host has reported.
+	reported time.Time
+	// outage caches the result of beyondTolerance for the map looked.
 	looked *topology.Map
 	outage bool
 }
@@ -36,8 +37,9 @@ func (s *restoreSigns) beat(heard time.Time, setBack bool) {
 	}
 }
 
-// unseen reports whether the map may lack a restore: it is from before this run of the host or gets no
-// updates, a disk of the host was just set back, or disks are offline that can take a stripe with them.
+// unseen reports whether disks may have been restored from older copies without the map showing it. That is so
+// if the map is from before this run of the host or gets no updates, if a local disk has just gone back in
+// time, or if enough disks are offline to make a stripe unreadable.
 func (s *restoreSigns) unseen(m *topology.Map, id ashlar.HostID, boot ashlar.BootID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -50,7 +50,7 @@ type command struct {
 	Details  map[string]string `json:"details"`
 	Lost     int64             `json:"lost,omitempty"`
 
-	// settled: the record is stored, or left to the leader.
+	// settled says that the record is stored, or left to the leader.
 	settled bool
 }
 
@@ -82,9 +82,10 @@ func (c *command) settle() {
 
 // forward leaves the record to the leader, and tells it who called.
 func (c *command) forward(ctx context.Context) context.Context {
-	if c.settle(); c == nil {
+	if c == nil {
 		return ctx
 	}
+	c.settle()
 	return metadata.AppendToOutgoingContext(ctx, callerHeader, c.Actor, callerHeader, c.Source)
 }
 

@@ -13,9 +13,9 @@ import (
 
 var errRecovered = errors.New("metadata was recovered meanwhile")
 
-// Commit implements meta.Store. After an attempt that may have been applied, only the answer that
-// the shard remembers under the request id is certain: success or a failed condition. Every other
-// error is then Unavailable. A recovery forgets the ids, so no attempt is repeated across one.
+// Commit implements meta.Store. After an attempt that may have been applied, only the outcome that the shard
+// remembers under the request id is certain: success or a failed condition. Every other error is then
+// Unavailable. A recovery forgets the ids, so no attempt is repeated across one.
 func (m *Meta) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
 	const op = "meta: commit"
 	if err := txn.Check(); err != nil {

@@ -13,7 +13,7 @@ import (
 	"ashlar/placement/topology"
 )
 
-// scripted answers each commit with the result of a function.
+// scripted responds to each commit with the result of a function.
 type scripted struct {
 	wire.Shards
 	commit func(context.Context) error

@@ -24,7 +24,7 @@ func (s *Stripes) ReadWith(direct Reader, hosts *Hosts) *Stripes {
 	return s
 }
 
-// openDirect reports whether the direct reader took what is left of the request.
+// openDirect reports whether the direct reader has accepted the rest of the request.
 func (r *resuming) openDirect() bool {
 	if r.s.direct == nil || r.relayed || !r.s.hosts.maps().Supports(topology.Level3) {
 		return false

@@ -35,7 +35,7 @@ const (
 // links are the ports that are being probed.
 type links struct {
 	mu sync.Mutex
-	// down has since when a port does not respond; zero while that is not certain.
+	// down has the time since which a port has not responded. It is zero while the first probes are undecided.
 	down   map[link]time.Time
 	ctx    context.Context // nil while nothing has been probed since the last Close
 	cancel context.CancelFunc
@@ -70,7 +70,7 @@ func isUp(m *topology.Map, id ashlar.HostID) bool {
 	return h != nil && h.State == topology.HostUp
 }
 
-// suspect has a host of another process probed, unless that is under way.
+// suspect starts probes of both ports of a host in another process, unless they are running.
 func (h *Hosts) suspect(id ashlar.HostID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -107,7 +107,7 @@ func (h *Hosts) probeUntilUp(ctx context.Context, at link) {
 		}
 		note(time.Time{})
 	}
-	_ = ashlar.Sleep(ctx, probeEvery) // failures with other causes start no more probes than this
+	_ = ashlar.Sleep(ctx, probeEvery) // limits the rate of probes while calls fail for other reasons
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.down, at)

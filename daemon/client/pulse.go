@@ -11,12 +11,13 @@ import (
 	"ashlar/placement/topology"
 )
 
-// A host can be up for the quorum and useless for others: its link is slow, or cut towards
-// its peers only. Who calls it notices. Such a host is asked last, and since nobody asks it
-// then what was seen is forgotten within half a minute, and it gets another chance.
+// A host can be up for the quorum and still be of no use to this process: its link is slow, or cut only towards
+// its peers. Callers notice that from their failed and late calls, and then ask the host last. It gets few
+// calls from then on, so its record fades within half a minute, and it is tried again.
 const (
+	// halfLife is the time in which a call loses half of its weight.
 	halfLife = 10 * time.Second
-	// lagsFrom bad calls on, if they are most of them, a host lags.
+	// lagsFrom is the least weight of bad calls at which a host lags. They must also be the majority.
 	lagsFrom = 2.0
 )
 
@@ -26,7 +27,7 @@ type pulses struct {
 	hosts map[ashlar.HostID]*pulse
 }
 
-// pulse counts calls; what is older counts less.
+// pulse is the weight of the recent calls to one host, and of those that failed or were late.
 type pulse struct {
 	bad, all float64
 	at       time.Time
@@ -92,15 +93,15 @@ func (h *Hosts) Lagging() []ashlar.HostID {
 	return all
 }
 
-// Silent is asked about a call that stands still. It has the host probed, and reports whether the
-// host is down or cannot be reached.
+// Silent is called while a call to the host makes no progress. It starts a probe, and reports whether the host
+// is down or cannot be reached.
 func (h *Hosts) Silent(id ashlar.HostID) bool {
 	h.suspect(id)
 	known := h.maps().Host(id)
 	return known != nil && known.State != topology.HostUp || h.links.isDown(id, portBytes)
 }
 
-// peer connects the calls to a host with what is known of it.
+// peer returns the callbacks through which a connection reports its calls and learns that its host is down.
 func (h *Hosts) peer(id ashlar.HostID) wire.Peer {
 	return wire.Peer{
 		Identity: h.identity,

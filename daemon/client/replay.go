@@ -10,7 +10,7 @@ import (
 
 const (
 	// keptBytesMax is the longest body that is kept until it is stored: a part of
-	// 16 MiB, with room for what encryption adds.
+	// 16 MiB, with space for what encryption adds.
 	keptBytesMax = 17 * ashlar.MiB
 	// keptBudgetBytes bounds what one Stripes keeps of all bodies together.
 	keptBudgetBytes = 64 * ashlar.MiB
@@ -18,13 +18,13 @@ const (
 	chunkBytes = 256 * ashlar.KiB
 )
 
-// replay is a body that can be given to another host when one fails. It keeps
-// what follows the beginning as it passes. It never waits for memory: a body
-// that finds none, or is too long, goes on without being kept.
+// replay is a request body that can be sent again to another host when one fails. Its beginning is in memory
+// already, and it keeps a copy of the rest while that is read. It never waits for memory: if there is none, or
+// the body is too long, the upload continues without a copy.
 type replay struct {
 	begin []byte
 	rest  io.Reader
-	end   error // of rest; io.EOF if it ended well
+	end   error // of rest; io.EOF if it was complete
 
 	memory *buffer.Share // nil once nothing is kept
 	chunks []*buffer.Buf // all but the last are full
@@ -46,7 +46,8 @@ func (r *replay) again(err error) bool {
 	if r.end != nil && r.end != io.EOF {
 		return false
 	}
-	// Busy in the middle sends away a body that crawls: it would hold the next host's memory too.
+	// A host responds Busy in the middle of a body to drop a very slow sender, which would hold the next host's
+	// memory too.
 	return r.taken == 0 || r.memory != nil && ashlar.KindOf(err) != ashlar.Busy
 }
 
@@ -70,7 +71,7 @@ func (r *replay) Read(p []byte) (n int, err error) {
 	return n, r.end
 }
 
-// keep appends p to the chunks and reports whether there was room.
+// keep appends p to the chunks and reports whether there was memory for it.
 func (r *replay) keep(p []byte) bool {
 	if r.taken+int64(len(r.begin)+len(p)) > keptBytesMax {
 		return false
@@ -98,7 +99,7 @@ func (r *replay) grow() bool {
 	return true
 }
 
-// release gives back what was kept, and ends the keeping.
+// release frees the copy, and stops keeping one.
 func (r *replay) release() {
 	for _, chunk := range r.chunks {
 		chunk.Release()

@@ -1,18 +1,18 @@
 // Package locate knows which disks may hold a piece, and in which order to ask them.
 //
-// A piece belongs at its seat. While the seat's disk is being filled, what is not
-// there yet is on the disk that had the seat before. Whoever reads a piece, or asks
-// whether it is there, asks here for the places and lets Ask go through them:
+// A piece belongs on the disk of its position. While that disk is being filled, a piece that has not arrived
+// yet is on the position's previous disk. Code that reads a piece, or checks that it exists, gets these places
+// from Piece and lets Ask try them:
 //
-//	seat has it                      done
-//	seat fails or does not have it   the disk before
-//	neither has it                   the seat again: it may have been brought meanwhile
+//	the position has it                 done
+//	the position fails or lacks it      ask the previous disk
+//	neither has it                      ask the position again: it may have moved meanwhile
 //
-// A piece is NotFound only if every disk that may hold it has said so. With one of
-// them away it is Unavailable: nobody may conclude from that that it is gone.
+// A piece is NotFound only if every disk that may hold it has said so. If one of them is offline, the piece is
+// Unavailable, so that nobody concludes that it is gone.
 //
-// Where fewer pieces are found like that than a stripe needs, a Finder asks all live
-// disks of the cluster, for all who search in one sweep after another (search.go).
+// If that finds fewer pieces than a stripe needs, a Finder asks all live disks of the cluster. It combines
+// concurrent searches into one sweep at a time (search.go).
 package locate
 
 import (
@@ -27,7 +27,7 @@ import (
 type Places struct {
 	// Live are those that can be asked, the likeliest first.
 	Live []topology.Seat
-	// Away: there is one more, which cannot be asked now.
+	// Away says that another disk may hold the piece, but is offline.
 	Away bool
 }
 
@@ -59,8 +59,8 @@ func (p *Places) add(at topology.Seat) {
 	}
 }
 
-// Ask calls ask with one place after another until it returns nil. Otherwise it
-// returns the first error that says more than NotFound, if there is one.
+// Ask calls ask with one place after another until it returns nil. If none does, Ask returns the first error
+// other than NotFound, or else Unavailable if a place is offline, or else NotFound.
 func (p Places) Ask(ctx context.Context, ask func(topology.Seat) error) error {
 	var missing, failure error
 	if p.Away {

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// askedAgainAfter is how long the result of a search stands, found or not.
+	// askedAgainAfter is how long the result of a search is reused, found or not.
 	askedAgainAfter = 5 * time.Second
 	// hitsKept is how long the places that were found are asked.
 	hitsKept = time.Minute
@@ -23,18 +23,18 @@ const (
 	// one sweep asks for.
 	searchesMax = 10_000
 	sweepMax    = 1000
-	// callsMax bounds the disks that are asked at once, callMax one answer and sweepTime
-	// all of them: a host may be away before the map says so.
+	// callsMax bounds the disks that are asked at once. callMax bounds one call and sweepTime all of them,
+	// because a host may be offline before the map says so.
 	callsMax  = 256
 	callMax   = time.Second
 	sweepTime = 3 * time.Second
-	// sweepGap is the least between two sweeps. They rest as long as they took.
+	// sweepGap is the shortest pause between two sweeps. After a longer sweep, the pause is as long as the
+	// sweep.
 	sweepGap = 20 * time.Millisecond
 )
 
-// Finder finds pieces that are on other disks than the map says: because they were
-// stored there while their seat was away, or because the map is older than they are.
-// It is safe for concurrent use.
+// Finder finds pieces that are not where the map says: they were stored on a handoff disk while their position
+// was offline, or the map is older than they are. It is safe for concurrent use.
 type Finder struct {
 	maps   func() *topology.Map
 	dial   func(ashlar.HostID) (wire.Pieces, error)
@@ -114,8 +114,8 @@ func (s *search) over() bool {
 	}
 }
 
-// Search asks all live disks for the pieces of a stripe and reports whether any has one
-// that is not its own. From then on Piece knows where. Whoever asks again soon gets the same answer.
+// Search asks all live disks for the pieces of a stripe, and reports whether it found one in an unexpected
+// place. Piece then includes those places. A search within askedAgainAfter gets the same result.
 func (f *Finder) Search(ctx context.Context, id ashlar.StripeID, pieces int) bool {
 	s := f.begin(id, pieces)
 	if s == nil {
@@ -151,7 +151,7 @@ func (f *Finder) begin(id ashlar.StripeID, pieces int) *search {
 	return s
 }
 
-// makeRoomLocked forgets old results, and some others if that is not enough.
+// evictLocked forgets old results, and some others if that is not enough.
 func (f *Finder) evictLocked() {
 	if len(f.mu.known) < searchesMax {
 		return
@@ -225,7 +225,7 @@ func (f *Finder) sweep(batch []*search) {
 			return nil
 		})
 	}
-	_ = all.Wait() // a disk that does not answer has nothing for us
+	_ = all.Wait() // a disk that does not respond counts as having nothing
 }
 
 func (f *Finder) ask(ctx context.Context, d *topology.Disk, ids []wire.PieceID) []bool {

@@ -6,7 +6,8 @@ import (
 	"ashlar"
 )
 
-// opVolume marks the error below. It is the only mark that every release sends to the caller.
+// opVolume is the Op by which IsVolumeFull recognizes the error. No other mark reaches the caller from every
+// release.
 const opVolume = "metadata"
 
 // VolumeFull returns the error, of kind Full, of a host whose state directory dir has no space for new rows.

@@ -1,7 +1,7 @@
 package meta
 
-// Guard is a condition of a read: a row exists, or does not. It is checked around the read, not
-// with it, so it must never hold again once it has ceased to.
+// Guard is a condition of a read: a row exists, or does not. It is checked before and after the read, not
+// atomically with it. So a guard that has stopped holding must never hold again.
 type Guard struct {
 	Key    []byte
 	Exists bool

@@ -13,7 +13,7 @@ const appendSuffix = "\xffappend"
 // rows of a sequence are numbered without gaps in commit order, and writers do not
 // contend. A transaction appends to a sequence once at most.
 //
-// It travels as an ordinary add and put. A replica of the first release therefore applies
+// It is sent as an ordinary add and put. A replica of the first release therefore applies
 // the rest of the transaction and counts, but lacks the numbered row: readers see the gap.
 func (t *Txn) Append(counter, value []byte) {
 	t.Adds = append(t.Adds, Add{Key: counter, Delta: 1})

@@ -1,31 +1,31 @@
-// Package mover brings pieces to the disks that have their seats.
+// Package mover moves pieces to the disks on which the cluster map places them.
 //
-// A piece is displaced if it lies on another disk than its seat: the seat was given to
-// another disk, the disk was given up and is back, its seat was away when it was stored,
-// or a backup of an older map was restored. Whatever the cause, the host that has the
-// piece does the same:
+// Each piece belongs to a position in a placement group, and the map assigns each position to a disk. A piece
+// on any other disk is displaced. That happens when the position is assigned to another disk, when a disk that
+// was marked out returns, when the piece was stored on a handoff disk, and when a backup of an older map is
+// restored. Whatever the cause, the host that has the displaced piece takes the same steps:
 //
-//	is it at its seat? ── no ──► do the rows still refer to it? ── yes ──► copy, read back
-//	        │ yes: read it there                  │ no
+//	is it at its position? ── no ──► does a row still refer to it? ── yes ──► copy, read back
+//	        │ yes: verify it there                │ no
 //	        ▼                                     ▼
-//	does the map name this disk as                the search for orphans decides
-//	the one before? ── no ──► delete it here
+//	does the map name this disk as                the orphan search decides
+//	the previous one? ── no ──► delete it here
 //	        │ yes
 //	        ▼
-//	tell the quorum that the seat is filled; the next map lets go of this disk
+//	tell the quorum that the position is filled; the next map no longer names this disk
 //
-// So a piece is freed only after its successor was read, and after a map said so that
-// readers have. Readers with the map of before find it at one of the two disks. release.go
-// says why two hosts with different maps never both delete their copy.
+// So a copy is deleted only after the new one has been verified, and after the map has stopped sending readers
+// to it. A reader with the previous map finds the piece on one of the two disks. release.go explains why two
+// hosts with different maps never both delete their copy.
 //
-// A delete goes to the disk before first and then to the seat. The mover looks after each
-// copy whether its own piece is still there: if not, it deletes the copy. One of the two
-// sees the other.
+// A stripe may be deleted while it moves. The delete goes to the previous disk first, and then to the position.
+// After each copy, the mover checks that its own piece still exists, and deletes the new copy if it does not.
+// So either the delete finds the new copy, or the mover notices the delete.
 //
-// Work is done by group: the pieces of one lie together in the index of a disk. Which
-// groups have displaced pieces is found by a walk through the index when a disk is added, and
-// followed from map to map after that. The data check shows the mover every piece once a day (Seen).
-// Nothing is kept on disk: a restart looks again and goes on with what is left.
+// The unit of work is one placement group on one disk, because its pieces are adjacent in the disk's index. One
+// pass over them is a visit (visit.go). The mover finds the groups with displaced pieces by scanning the index
+// when a disk is added, and then by comparing each map with the last. The data check also shows it every piece
+// once a day (Seen). Nothing is stored: after a restart, the scan finds what is left.
 package mover
 
 import (
@@ -52,7 +52,7 @@ import (
 
 const (
 	pollMap = 250 * time.Millisecond
-	// leftoverPause is the rest of pieces that no row refers to: an upload may still be
+	// leftoverPause is the time until pieces that no row refers to are visited again: their upload may still be
 	// completed.
 	leftoverPause = time.Hour
 	callMax       = 30 * time.Second
@@ -78,7 +78,7 @@ type Config struct {
 	Maps func() *topology.Map
 	// Dial returns the disks of a host, of this one too. It must not block.
 	Dial func(ashlar.HostID) (wire.Pieces, error)
-	// Memory pays for one piece and a column of it at a time.
+	// Memory provides the buffers of a visit: one for a piece, and one for reading it back.
 	Memory *buffer.Share
 	// Spend waits until so many bytes may be moved. Nil: always.
 	Spend func(ctx context.Context, bytes int) error
@@ -86,15 +86,15 @@ type Config struct {
 	Refers func(context.Context, ashlar.StripeID, ashlar.Owner) (bool, error)
 	// JournalListed reports whether pieces of the journal may leave a disk. Nil: always.
 	JournalListed func(ashlar.DiskID) bool
-	// Missing is told of pieces whose copy here cannot be read. False: it was not taken.
+	// Missing queues a piece for repair because the local copy cannot be read. It reports whether repair has
+	// accepted it.
 	Missing func(stripe.Missed) bool
-	// Waits reports whether repair has pieces to make for a seat.
+	// Waits reports whether repair has pieces to rebuild for a position.
 	Waits func(group ashlar.GroupID, position int) bool
 	// Leftover is given pieces that no row refers to, and decides about them. It may not
 	// keep the slice.
 	Leftover func(context.Context, []rollcall.Held)
-	// Young is the age up to which a piece without a row is brought to its seat all the
-	// same. Zero means the default.
+	// Young is the age up to which a piece is moved although no row refers to it. Zero means the default.
 	Young time.Duration
 	Log   *slog.Logger
 }
@@ -103,7 +103,7 @@ type Config struct {
 type Mover struct {
 	cfg  Config
 	wake chan struct{} // of capacity 1
-	done atomic.Uint64 // bytes brought to their seats
+	done atomic.Uint64 // bytes that were moved
 	// releasing holds the local copies that are being deleted.
 	releasing sync.Map // of localCopy
 	// moving holds the local copies that a visit works on. Visits overlap after the groups were
@@ -113,23 +113,24 @@ type Mover struct {
 	mu struct {
 		sync.Mutex
 		logs map[ashlar.DiskID]Log
-		// fresh are those of logs that were not walked through yet.
+		// unscanned has the logs whose index has not been searched for displaced pieces yet.
 		unscanned map[ashlar.DiskID]Log
 		todo      map[localGroup]*job
-		// ready holds the seats whose pieces of a disk are all there, and on which disk.
-		copied      map[localPosition]target
+		// copied has the positions to which all pieces of a local disk have been copied, and their disks.
+		copied map[localPosition]target
+		// seen is the map that todo and copied were last updated for.
 		seen        *topology.Map
-		storedEpoch ashlar.Epoch // the newest with which a displaced piece arrived
+		storedEpoch ashlar.Epoch // the newest epoch under which a displaced piece was stored here
 	}
 }
 
-// place is a group on a local disk, the unit of work.
+// localGroup is a placement group on a local disk, the unit of work.
 type localGroup struct {
 	disk  ashlar.DiskID
 	group ashlar.GroupID
 }
 
-// seat is a position of a group, as seen from a local disk.
+// localPosition is a position in a placement group, for which a local disk may hold pieces.
 type localPosition struct {
 	localGroup
 	position uint8
@@ -144,18 +145,19 @@ type target struct {
 
 func targetOf(g *topology.Group, position uint8) target { return target{g.Disks[position], g.Moved} }
 
-// job is what is known about a place that has displaced pieces, or may have some.
+// job is the state of a localGroup that has displaced pieces, or may have some.
 type job struct {
-	busy  bool
-	again bool // something changed while it was busy
-	// stale has a bit for each position that may have lacked a piece again while it was busy.
+	busy  bool // a visit is in progress
+	again bool // something changed during the visit, so another is due at once
+	// stale has a bit for each position that may have come to lack a piece during the visit. That visit must
+	// not report the position as copied.
 	stale uint64
 	next  time.Time
 	// unfinished counts the visits in a row that left something to do.
 	unfinished int
-	left       uint64 // bytes that are not at their seats, as of the last visit
-	failure    string // what the last visit failed at
-	// handed has the damaged pieces that repair has accepted since the last change.
+	left       uint64 // bytes that are not at their positions, as of the last visit
+	failure    string // the error of the last visit, or empty
+	// repairing has the damaged pieces that repair has accepted since the last change.
 	repairing map[segment.Key]bool
 }
 
@@ -187,7 +189,7 @@ func (v *Mover) Remove(id ashlar.DiskID) {
 	maps.DeleteFunc(v.mu.copied, func(s localPosition, _ target) bool { return s.disk == id })
 }
 
-// Stored is told of every piece that a local disk took.
+// Stored is called for every piece that a local disk has stored. A displaced one makes its group due.
 func (v *Mover) Stored(p *wire.Piece) {
 	m := v.cfg.Maps()
 	if !m.Formed() || m.Seat(p.Stripe, int(p.Index)).Disk == p.Disk {
@@ -221,7 +223,7 @@ func (v *Mover) Seen(disk ashlar.DiskID, i segment.Info) {
 	}
 }
 
-// reopenLocked forgets that a position was copied, and makes its place due.
+// reopenLocked forgets that a position was copied, and makes its group due.
 func (v *Mover) reopenLocked(s localPosition) {
 	delete(v.mu.copied, s)
 	v.scheduleLocked(s.localGroup)
@@ -230,7 +232,7 @@ func (v *Mover) reopenLocked(s localPosition) {
 	}
 }
 
-// visitLocked makes a place due.
+// scheduleLocked makes a group due for a visit now.
 func (v *Mover) scheduleLocked(p localGroup) {
 	if v.mu.logs[p.disk] == nil {
 		return
@@ -242,7 +244,8 @@ func (v *Mover) scheduleLocked(p localGroup) {
 	v.mu.todo[p] = &job{}
 }
 
-// Moves says how it stands, for the heartbeat.
+// Moves returns the progress for the heartbeat. It includes the positions that this host has filled, so that
+// the quorum can remove the previous disks from the map.
 func (v *Mover) Moves() health.Moves {
 	m := v.cfg.Maps()
 	v.mu.Lock()
@@ -271,8 +274,8 @@ func (v *Mover) Moves() health.Moves {
 	return r
 }
 
-// Displaced returns the bytes on a local disk that are not at their seats, and whether
-// that is known: every group of it was looked at.
+// Displaced returns the bytes on a local disk that are not at their positions. Known is true only if every
+// group on the disk has been examined: a drained disk is declared safe to pull on this number.
 func (v *Mover) Displaced(id ashlar.DiskID) (bytes uint64, known bool) {
 	m := v.cfg.Maps()
 	v.mu.Lock()
@@ -308,7 +311,8 @@ func (v *Mover) drainsLocked(id ashlar.DiskID) bool {
 	return slices.ContainsFunc(v.mu.seen.Groups, func(g topology.Group) bool { return slices.Contains(g.Holders(), n) })
 }
 
-// behind reports whether a piece was sent here under a newer map than m. It may belong here.
+// outdated reports whether a piece was stored here under a newer map than m. A piece that m calls displaced may
+// then belong here.
 func (v *Mover) outdated(m *topology.Map) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -340,7 +344,7 @@ func (v *Mover) Run(ctx context.Context) {
 	}
 }
 
-// due takes the places whose time has come.
+// due returns the groups whose next visit is due, and marks them as busy.
 func (v *Mover) due(now time.Time) []localGroup {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -360,7 +364,7 @@ func (v *Mover) due(now time.Time) []localGroup {
 	return all
 }
 
-// follow finds the places that a new map or a new disk makes due.
+// follow schedules the groups that a new map or a new disk makes due.
 func (v *Mover) follow(ctx context.Context, m *topology.Map) {
 	v.mu.Lock()
 	was := v.mu.seen
@@ -370,7 +374,7 @@ func (v *Mover) follow(ctx context.Context, m *topology.Map) {
 	}
 	same := v.sameGroupsLocked(m) && keepsDisks(was, m)
 	v.mu.seen = m
-	if !same { // groups are others than before
+	if !same { // the numbers of groups or disks have changed their meaning
 		clear(v.mu.todo)
 		clear(v.mu.copied)
 		maps.Copy(v.mu.unscanned, v.mu.logs)
@@ -384,8 +388,8 @@ func (v *Mover) follow(ctx context.Context, m *topology.Map) {
 	}
 }
 
-// countsLocked reports whether what is remembered is about the groups of a map. When their
-// number was doubled, each number means another group.
+// sameGroupsLocked reports whether m numbers its groups as todo and copied do. After the groups have been
+// doubled, each number means another group.
 func (v *Mover) sameGroupsLocked(m *topology.Map) bool {
 	return v.mu.seen != nil && len(v.mu.seen.Groups) == len(m.Groups)
 }
@@ -397,8 +401,9 @@ func keepsDisks(was, m *topology.Map) bool {
 		slices.EqualFunc(was.Disks, m.Disks[:len(was.Disks)], func(a, b topology.Disk) bool { return a.ID == b.ID })
 }
 
-// compareLocked makes the groups due whose seats are others than before, and those that
-// waited for a disk. After a recovery, so are those whose pieces had no row.
+// compareLocked schedules the groups whose positions have changed between two maps, and retries those whose
+// last visit failed. After a recovery it schedules every unfinished group, because its pieces may have rows
+// again.
 func (v *Mover) compareLocked(was, m *topology.Map) {
 	for g := range m.Groups {
 		a, b := &was.Groups[g], &m.Groups[g]
@@ -441,13 +446,13 @@ func (v *Mover) scan(ctx context.Context, m *topology.Map, id ashlar.DiskID, log
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if err != nil || ctx.Err() != nil || v.mu.logs[id] != log {
-		return // it stays fresh, or is gone
+		return // the scan is repeated, unless the disk was removed
 	}
 	delete(v.mu.unscanned, id)
 	for g := range groups {
 		v.scheduleLocked(localGroup{id, g})
 	}
-	for g := range m.Groups { // the disk may have nothing of a seat that others wait for
+	for g := range m.Groups { // a position must be reported as filled even if the disk has no piece of it
 		for _, f := range m.Groups[g].Fills {
 			if m.Disks[f.From].ID == id {
 				v.scheduleLocked(localGroup{id, ashlar.GroupID(g)})
@@ -456,7 +461,7 @@ func (v *Mover) scan(ctx context.Context, m *topology.Map, id ashlar.DiskID, log
 	}
 }
 
-// first returns the lowest id that a stripe of a group can have.
+// firstStripeID returns the lowest id that a stripe of a group can have.
 func firstStripeID(g ashlar.GroupID, bits uint8) (id ashlar.StripeID) {
 	if bits > 0 {
 		binary.BigEndian.PutUint64(id[:8], uint64(g)<<(64-bits))

@@ -97,7 +97,7 @@ func (s seen) PutPiece(ctx context.Context, p *wire.Piece) error {
 
 func (r *rig) dial(h ashlar.HostID) (wire.Pieces, error) {
 	if r.offline[h-1] {
-		return nil, errors.New("no answer")
+		return nil, errors.New("no response")
 	}
 	return seen{r.stores[h-1], r, int(h - 1)}, nil
 }
@@ -109,7 +109,7 @@ func (r *rig) edit(f func(*topology.Map)) {
 	r.m = m
 }
 
-// move gives a seat to another disk, as the quorum does.
+// move gives a position to another disk, as the quorum does.
 func (r *rig) move(group, position int, to topology.DiskNum) {
 	r.edit(func(m *topology.Map) {
 		g := &m.Groups[group]
@@ -151,7 +151,7 @@ func (r *rig) work() {
 	})
 }
 
-// put stores a stripe of a group on the disks that have its seats.
+// put stores a stripe of a group on the disks of its positions.
 func (r *rig) put(n uint64, written time.Time) ashlar.StripeID {
 	id := ashlar.NewStripeID(ashlar.BucketID{1}, fmt.Sprint(n), 0, 0, ashlar.WriteID(n))
 	data := []byte(fmt.Sprintf("stripe %04d", n))
@@ -169,7 +169,7 @@ func (r *rig) put(n uint64, written time.Time) ashlar.StripeID {
 	return id
 }
 
-// delete does what a coordinator does: the disk before first, then the seat.
+// delete does what a coordinator does: the previous disk first, then the position.
 func (r *rig) delete(id ashlar.StripeID) {
 	r.gone[id] = true
 	for i := range code.Pieces() {
@@ -214,7 +214,7 @@ func (r *rig) stripes(written time.Time) (one ashlar.StripeID) {
 	return one
 }
 
-// TestSeatMoves copies first, lets the map follow, and frees last.
+// TestPositionMoves copies first, lets the map follow, and frees last.
 func TestPositionMoves(t *testing.T) {
 	r := newRig(t)
 	id := r.stripes(time.Now())
@@ -225,7 +225,7 @@ func TestPositionMoves(t *testing.T) {
 	r.work() // copies, and the quorum hears of it
 	r.want("when it was copied", id, 0, 0, 4)
 	if len(held.Groups[0].Fills) != 1 || len(r.m.Groups[0].Fills) != 0 {
-		t.Fatalf("the seat is not filled: %+v", r.m.Groups[0])
+		t.Fatalf("the position is not filled: %+v", r.m.Groups[0])
 	}
 	copied := r.puts.Load()
 	r.work()
@@ -252,7 +252,7 @@ func TestMapLosesADisk(t *testing.T) {
 	r.want("under the older map", id, 0, 0)
 }
 
-// TestGroupsDoubleWhileSeatsMove: what is known of a group says nothing of the one that has
+// TestGroupsDoubleWhilePositionsMove: what is known of a group says nothing of the one that has
 // its number after the groups were doubled.
 func TestGroupsDoubleWhilePositionsMove(t *testing.T) {
 	r := newRig(t)
@@ -266,7 +266,7 @@ func TestGroupsDoubleWhilePositionsMove(t *testing.T) {
 	v.due(time.Now())
 	v.visit(t.Context(), one)
 	if got := v.Moves().Filled; len(got) != 1 || got[0].Group != 1 {
-		t.Fatalf("one of two seats is filled, the mover says %+v", got)
+		t.Fatalf("one of two positions is filled, the mover says %+v", got)
 	}
 	r.edit(func(m *topology.Map) { m.Double(m.Epoch) }) // group 1 is half of what was group 0
 	if got := v.Moves().Filled; len(got) != 0 {
@@ -286,7 +286,7 @@ func TestGroupsDoubleWhilePositionsMove(t *testing.T) {
 }
 
 // TestDeletedWhileItMoves deletes a piece when its copy is on the way: after the delete was
-// at the seat, and before the copy is.
+// at the position, and before the copy is.
 func TestDeletedWhileItMoves(t *testing.T) {
 	r := newRig(t)
 	id := r.stripes(time.Now())
@@ -304,7 +304,7 @@ func TestDeletedWhileItMoves(t *testing.T) {
 	}
 }
 
-// TestDiskThatIsBack has its seats given to others that were filled without it: what they
+// TestDiskThatIsBack has its positions given to others that were filled without it: what they
 // have is read and freed, and nothing is copied; what was deleted meanwhile stays so.
 func TestDiskThatIsBack(t *testing.T) {
 	r := newRig(t)
@@ -335,14 +335,14 @@ func TestDiskThatIsBack(t *testing.T) {
 	r.want("when the search for orphans has decided", other, 0)
 }
 
-// TestSeatIsAway keeps a piece until its disk answers, and says what it waits for.
+// TestPositionIsOffline keeps a piece until its disk responds, and says what it waits for.
 func TestPositionIsOffline(t *testing.T) {
 	r := newRig(t)
 	id := r.stripes(time.Now())
 	r.move(0, 0, 4)
 	r.edit(func(m *topology.Map) { m.Disks[4].State = topology.DiskFailed })
 	r.work()
-	r.want("its successor is away", id, 0, 0)
+	r.want("its successor is offline", id, 0, 0)
 	if got := r.movers[0].Moves(); got.Stalled != "d4 is not up" || got.Left == 0 || len(got.Filled) != 0 {
 		t.Errorf("the mover says %+v", got)
 	}
@@ -363,7 +363,7 @@ func TestPositionIsOffline(t *testing.T) {
 	}
 }
 
-// TestSuccessorIsFull keeps everything where it is, says why, and goes on when there is room.
+// TestSuccessorIsFull keeps everything where it is, says why, and continues when there is free space.
 func TestSuccessorIsFull(t *testing.T) {
 	r := newRig(t)
 	id := r.stripes(time.Now())
@@ -380,8 +380,8 @@ func TestSuccessorIsFull(t *testing.T) {
 	r.want("in the end", id, 0, 4)
 }
 
-// TestRandomWalk moves seats, deletes, stops and starts hosts in any order. No stripe is
-// ever without a piece where readers look, and in the end each piece is at its seat alone.
+// TestRandomWalk moves positions, deletes, stops and starts hosts in any order. No stripe is
+// ever without a piece where readers look, and in the end each piece is only at its position.
 func TestRandomWalk(t *testing.T) {
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {

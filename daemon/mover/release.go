@@ -12,12 +12,12 @@ import (
 	"ashlar/segment"
 )
 
-// Every delete of the mover.
+// How the mover deletes a local copy.
 //
-// Two hosts with maps of different epochs can each take the other's copy of a piece for the
-// one that stays. So a host first marks its own copy, which hides it from HasPieces, then
-// asks for the other copy, then checks its newest map, and only then deletes. Of two hosts
-// that do this at the same time, at least one sees the other's mark and keeps its copy.
+// Two hosts with maps of different epochs can each conclude that the other's copy of a piece is the one that
+// stays. So a host first marks its own copy, which hides it from HasPieces. It then asks for the other copy,
+// checks its newest map, and only then deletes. Of two hosts that do this at the same time, at least one sees
+// the other's mark and keeps its copy.
 
 // localCopy is a piece on a local disk.
 type localCopy struct {
@@ -64,8 +64,9 @@ func (r *visit) confirm(ctx context.Context, p *displaced) error {
 	return nil
 }
 
-// deleted reports whether a piece was deleted with its stripe while it was copied. A local
-// disk that fails proves nothing, and the new copy may then be the only one.
+// deleted reports whether a piece was deleted with its stripe while it was copied. It requires NotFound from
+// the log and the absence of a row: a failing local disk also lacks the piece, and the new copy may then be the
+// only one.
 func (r *visit) deleted(ctx context.Context, p *displaced, owner ashlar.Owner) bool {
 	if r.log.Has(p.Key) {
 		return false

@@ -22,40 +22,53 @@ import (
 	"ashlar/segment"
 )
 
-// columnBytes is how much of a piece is read back at once, at least.
+// A visit moves the displaced pieces of one placement group on one local disk:
+//
+//  1. It lists them from the disk's index, in the order in which they lie on the device (list, sort).
+//  2. It asks their destinations which have arrived already (findArrived).
+//  3. It copies or verifies each piece, and deletes the local copy unless readers still use it (move).
+//  4. It records which positions are complete, and when the next visit is due (finish).
+//
+// A visit uses one map throughout, and stops if a newer one changes its group. A piece that fails does not
+// stop the others: it only keeps its position from being reported as filled.
+
+// columnBytes is the least that is read at once when a copy is verified, unless the piece is shorter.
 const columnBytes = 512 * ashlar.KiB
 
 var (
 	errPaused = errors.New("moves are paused: `ashlar moves resume`")
 	errMoved  = errors.New("the placement group has changed")
-	// The check gives the group its positions back, and then the piece is moved or freed.
+	// The piece has a position that its group has lost. The data check restores that position, and the piece is
+	// then moved or freed.
 	errNoPosition = errors.New("a piece of a retired erasure code waits for the next data check: `ashlar repair report --now`")
 )
 
-// visit is the work on one place. It belongs to one goroutine.
+// visit is one pass over a localGroup. It belongs to one goroutine.
 type visit struct {
 	mover *Mover
 	m     *topology.Map
 	at    localGroup
 	log   Log
 
-	complete   bool           // every displaced piece was tried
-	incomplete map[uint8]bool // positions with pieces that are not at their seats
-	leftover   []rollcall.Held
-	err        error // the last thing that failed
-	// handed is that of the job.
+	complete   bool            // every displaced piece was tried
+	incomplete map[uint8]bool  // positions of which a piece has failed to move
+	leftover   []rollcall.Held // pieces without a row, for the orphan search
+	err        error           // the last failure
+	// repairing is a copy of job.repairing, which replaces that when the visit ends.
 	repairing map[segment.Key]bool
 }
 
-// displaced is a piece on a local disk that has its seat elsewhere.
+// displaced is a piece on a local disk whose position is on another disk.
 type displaced struct {
 	segment.Info
-	dest topology.Seat
-	// there: the disk of the seat has it. before: the map names this disk as the one before.
+	dest topology.Seat // the disk of its position
+	// arrived says that dest has the piece. onPrevious says that the map names the local disk as the position's
+	// previous one, so that readers still use the local copy.
 	arrived, onPrevious bool
 	offset              int64 // on the device
 }
 
+// visit makes one pass over a group that due has returned.
 func (v *Mover) visit(ctx context.Context, p localGroup) {
 	v.mu.Lock()
 	log, repairing := v.mu.logs[p.disk], map[segment.Key]bool{}
@@ -80,14 +93,15 @@ func (v *Mover) visit(ctx context.Context, p localGroup) {
 	}
 }
 
-// settle notes how the visit ended, and when the next one is due.
+// finish records the result in the group's job, and sets the time of the next visit. It drops the job if
+// nothing is left to do.
 func (r *visit) finish() {
 	v := r.mover
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	j := v.mu.todo[r.at]
 	if j == nil || !v.sameGroupsLocked(r.m) {
-		return // the disk was taken out, or all begins anew
+		return // the disk was removed, or the groups were doubled and are scanned again
 	}
 	j.busy, j.failure, j.repairing = false, "", r.repairing
 	if r.err != nil {
@@ -115,6 +129,7 @@ func (r *visit) finish() {
 	}
 }
 
+// run tries every displaced piece, and keeps the job's count of remaining bytes up to date.
 func (r *visit) run(ctx context.Context) {
 	all, err := r.list(ctx)
 	if err != nil {
@@ -150,7 +165,7 @@ func (r *visit) run(ctx context.Context) {
 	r.complete = true
 }
 
-// interrupted says why the visit must not continue with the map that it began with.
+// interrupted returns an error if the visit must not continue with the map that it began with.
 func (r *visit) interrupted(ctx context.Context) error {
 	switch m := r.mover.cfg.Maps(); {
 	case m.Settings.MovesPaused:
@@ -161,6 +176,7 @@ func (r *visit) interrupted(ctx context.Context) error {
 	return ctx.Err()
 }
 
+// setLeft publishes the bytes that the visit has yet to move.
 func (r *visit) setLeft(left uint64) {
 	r.mover.mu.Lock()
 	defer r.mover.mu.Unlock()
@@ -175,7 +191,7 @@ func (r *visit) list(ctx context.Context) (all []displaced, err error) {
 	from := firstStripeID(r.at.group, bits)
 	err = r.log.EachFrom(ctx, from, func(i segment.Info) bool {
 		if group, _ := r.m.Group(i.Stripe); group != r.at.group {
-			return i.Stripe.Group(bits) == from.Group(bits) // the tables share their ranges of ids
+			return i.Stripe.Group(bits) == from.Group(bits) // skip a stripe of another table: they share their ranges of ids
 		}
 		at := r.m.Seat(i.Stripe, int(i.Piece))
 		if int(i.Piece) >= i.Code.Pieces() || at.Disk == r.at.disk {
@@ -188,7 +204,8 @@ func (r *visit) list(ctx context.Context) (all []displaced, err error) {
 	return all, err
 }
 
-// sort puts pieces in the order in which they lie on the device, if the log can tell.
+// sort puts pieces in the order in which they lie on the device, which saves seeks. Not every Log knows that
+// order.
 func (r *visit) sort(all []displaced) {
 	log, ok := r.log.(interface{ Position(segment.Key) int64 })
 	if !ok {
@@ -200,7 +217,8 @@ func (r *visit) sort(all []displaced) {
 	slices.SortFunc(all, func(a, b displaced) int { return cmp.Compare(a.offset, b.offset) })
 }
 
-// ask finds out which pieces are at their seats.
+// findArrived asks the destinations which pieces they have already. A disk that does not respond counts as
+// having none.
 func (r *visit) findArrived(ctx context.Context, all []displaced) {
 	var queries []peer.Query[*displaced]
 	for i := range all {
@@ -213,8 +231,9 @@ func (r *visit) findArrived(ctx context.Context, all []displaced) {
 
 func pieceID(p *displaced) wire.PieceID { return wire.PieceID{Stripe: p.Stripe, Index: p.Piece} }
 
-// piece brings one piece to its seat, unless it is there, and frees it here once readers
-// do not count on it. It returns nil when nothing is left to do, or others decide.
+// move makes sure that the destination has an intact copy of a piece, and deletes the local one unless readers
+// still use it. It returns nil if the piece needs no further work now, or is left to repair or to the orphan
+// search.
 func (r *visit) move(ctx context.Context, p *displaced) error {
 	if p.dest == (topology.Seat{}) {
 		return errNoPosition
@@ -224,7 +243,7 @@ func (r *visit) move(ctx context.Context, p *displaced) error {
 	}
 	own := localCopy{r.at.disk, pieceID(p)}
 	if _, taken := r.mover.moving.LoadOrStore(own, true); taken {
-		return errMoved
+		return errMoved // an overlapping visit has the piece; see Mover.moving
 	}
 	defer r.mover.moving.Delete(own)
 	switch {
@@ -243,12 +262,13 @@ func (r *visit) move(ctx context.Context, p *displaced) error {
 		}
 	}
 	if p.onPrevious {
-		return nil
+		return nil // a visit under the next map deletes it
 	}
 	return r.release(ctx, p)
 }
 
-// checked reports whether the pieces of the seat were read back in this run.
+// verified reports whether an earlier visit of this process has verified all pieces that the local disk holds
+// for the position, on the same destination.
 func (r *visit) verified(p *displaced) bool {
 	r.mover.mu.Lock()
 	defer r.mover.mu.Unlock()
@@ -262,16 +282,17 @@ func (r *visit) diskName(id ashlar.DiskID) string {
 	return id.String()
 }
 
-// mayBeOrphan reports whether a piece counts as garbage if no row refers to it. What a restore or a
-// recovery keeps does not: its row may still return, and the disk may be pulled before that. Nor does
-// what may be the last copy of an unreadable version.
+// mayBeOrphan reports whether a piece counts as garbage if no row refers to it. Three kinds do not, and are
+// moved like any other. A young piece may belong to an upload. A piece that a restore or a recovery keeps may
+// get its row back, after the disk has been pulled. And while replaced data is kept, a piece may be the last
+// copy of an unreadable version.
 func (r *visit) mayBeOrphan(p *displaced) bool {
 	kept := !p.Stripe.IsJournal() && (r.m.Restore.Unnamed(p.Written, r.mover.cfg.Young) || health.KeepsReplaced(r.m))
 	return !kept && time.Since(p.Written) > r.mover.cfg.Young
 }
 
-// bring copies a piece to its position and reads it back. It is false if the piece is an orphan, or
-// if it is damaged here and left to repair.
+// copyToDest copies a piece to its position and reads it back. Wanted is false if nothing was copied because
+// the piece is an orphan, or because the local copy cannot be read.
 func (r *visit) copyToDest(ctx context.Context, p *displaced) (wanted bool, err error) {
 	rec, err := r.log.Describe(ctx, p.Key)
 	old := r.mayBeOrphan(p)
@@ -325,8 +346,8 @@ func (r *visit) copyToDest(ctx context.Context, p *displaced) (wanted bool, err 
 	return true, nil
 }
 
-// put stores the copy, reads it back, and takes it away again if the piece was deleted
-// here meanwhile: then the delete may have been at the seat before the copy.
+// put stores the copy and reads it back. If the local piece was deleted meanwhile, put deletes the copy too:
+// the stripe's delete may have reached the destination before the copy did.
 func (r *visit) put(ctx context.Context, p *displaced, rec *segment.Record, data, column []byte) error {
 	host, err := r.mover.cfg.Dial(p.dest.Host)
 	if err != nil {
@@ -350,12 +371,12 @@ func (r *visit) put(ctx context.Context, p *displaced, rec *segment.Record, data
 	return nil
 }
 
-// column returns how much of a piece is read back at once: all of it, unless memory is short.
+// columnSize returns how much of a piece is read back at once: all of it, unless memory is short.
 func (r *visit) columnSize(p *displaced) int {
 	return int(min(int64(p.Bytes), max(columnBytes, r.mover.cfg.Memory.Budget()/16)))
 }
 
-// check reads the piece at its seat.
+// verify reads a piece that has arrived earlier, so that its destination checks the checksums.
 func (r *visit) verify(ctx context.Context, p *displaced) error {
 	column := r.columnSize(p)
 	lease, err := r.mover.cfg.Memory.Lease(ctx, buffer.Size(column))
@@ -371,8 +392,8 @@ func (r *visit) verify(ctx context.Context, p *displaced) error {
 	return r.readBack(ctx, p, buf.B, nil)
 }
 
-// readBack reads the piece at its seat column by column, whose disk verifies every byte,
-// and compares it with data if there are any.
+// readBack reads a piece from its destination, whose disk verifies every byte. It reads len(column) bytes at a
+// time, and compares them with data unless that is nil.
 func (r *visit) readBack(ctx context.Context, p *displaced, column, data []byte) error {
 	for off := 0; off < int(p.Bytes); off += len(column) {
 		dst := column[:min(len(column), int(p.Bytes)-off)]
@@ -387,8 +408,9 @@ func (r *visit) readBack(ctx context.Context, p *displaced, column, data []byte)
 	return nil
 }
 
-// hand gives a piece to repair that cannot be had from here. It returns nil once repair has finished
-// with it. Repair drops the piece of a deleted stripe, so queuing it at each visit would never end.
+// leaveToRepair handles a failure to read a local piece. A corrupt piece is queued for repair, which rebuilds
+// it at its position from the other pieces. The result is nil once repair has finished with it. The piece is
+// queued only once: repair drops that of a deleted stripe, so queuing it at each visit would never end.
 func (r *visit) leaveToRepair(p *displaced, cause error) error {
 	if !ashlar.Is(cause, ashlar.Corrupt) {
 		return cause

@@ -1,11 +1,9 @@
-// Package owners finds out whose a stripe is when no record of it can be read.
+// Package owners finds the owner of a stripe that has no readable record.
 //
-// Each piece on a disk names its owner, and the owner's row tells whether the stripe
-// is still wanted. If the last records of a stripe are damaged, nobody can name the
-// owner: the stripe is either left over from a delete, or lost, and these must not be
-// taken for one another. Then all rows are walked through. That is slow in a large
-// cluster, so a walk answers everything that was asked until it began, and happens in
-// the background:
+// Each piece on a disk names its owner, and the owner's row tells whether the stripe is still needed. If the
+// last records of a stripe are damaged, its owner is unknown. The stripe is then either left over from a delete
+// or lost, and only a walk through all rows can tell which. That is slow in a large cluster, so the walk runs
+// in the background, and looks for all stripes that were requested before it began:
 //
 //	Ask ──► not known yet ──► walk through all rows ──► Ask ──► owner, or nobody
 package owners
@@ -24,13 +22,12 @@ import (
 )
 
 const (
-	// askedMax bounds what one walk looks for. Whoever does not fit asks again.
+	// askedMax bounds the writes that one walk looks for. A caller whose write does not fit asks again later.
 	askedMax = 100_000
-	// restMin is the least between two walks, and restFactor how many times as long
-	// as a walk costs the next one waits.
+	// The pause between two walks is at least restMin, and at least restFactor times the cost of a walk.
 	restMin    = time.Second
 	restFactor = 10
-	// keepMin is how long an answer is kept at least.
+	// keepMin is how long a result is kept at least.
 	keepMin = 10 * time.Minute
 	// refreshAfter is the age at which an owner is looked for again: its object may be deleted.
 	refreshAfter = 12 * time.Hour
@@ -48,7 +45,7 @@ type Answer struct {
 	At time.Time
 }
 
-// Finder collects questions and answers them. It is safe for concurrent use.
+// Finder collects the writes to look for, and keeps the results. It is safe for concurrent use.
 type Finder struct {
 	walk Walk
 	log  *slog.Logger
@@ -59,18 +56,19 @@ type Finder struct {
 	results map[ashlar.WriteID]Answer
 }
 
-// New returns a Finder, which answers while Run runs.
+// New returns a Finder, which walks only while Run runs.
 func New(walk Walk, log *slog.Logger) *Finder {
 	return &Finder{walk: walk, log: log, wake: make(chan struct{}, 1), asked: map[ashlar.WriteID]bool{}, results: map[ashlar.WriteID]Answer{}}
 }
 
-// Ask returns the answer of a walk that did not begin before since. If there is none it is false,
+// Ask returns the result of a walk that did not begin before since. If there is none it is false,
 // and the next walk looks for the write.
 func (f *Finder) Ask(write ashlar.WriteID, since time.Time) (Answer, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	a, ok := f.results[write]
-	if ok = ok && !a.At.Before(since); !ok {
+	ok = ok && !a.At.Before(since)
+	if !ok {
 		a = Answer{}
 	} else if !a.Refers || time.Since(a.At) < refreshAfter {
 		return a, true
@@ -85,7 +83,7 @@ func (f *Finder) Ask(write ashlar.WriteID, since time.Time) (Answer, bool) {
 // Run walks when something was asked, until ctx ends.
 func (f *Finder) Run(ctx context.Context) {
 	// The cost is the shortest of the last complete walks: the others may have waited for a
-	// shard, and repair needs its answers soon after an outage.
+	// shard, and repair needs its results soon after an outage.
 	last := make([]time.Duration, 3)
 	for range loop.Receive(ctx, f.wake) {
 		began := time.Now()
@@ -96,6 +94,7 @@ func (f *Finder) Run(ctx context.Context) {
 	}
 }
 
+// walkOnce looks for all requested writes. It reports whether it completed a walk.
 func (f *Finder) walkOnce(ctx context.Context, began time.Time) (walked bool) {
 	f.mu.Lock()
 	writes := f.asked

@@ -37,7 +37,7 @@ func TestResults(t *testing.T) {
 			return f.Ask(w, since)
 		}
 		if _, ok := f.Ask(2, time.Time{}); ok {
-			t.Error("an answer before any walk")
+			t.Error("a result before any walk")
 		}
 		if a, ok := ask(1, time.Time{}); !ok || !a.Refers || a.Owner.Key != "k" {
 			t.Errorf("%+v %v", a, ok)
@@ -47,15 +47,15 @@ func TestResults(t *testing.T) {
 		}
 		before := walks
 		if _, ok := f.Ask(1, time.Time{}); !ok || walks != before {
-			t.Error("an answer was not kept")
+			t.Error("a result was not kept")
 		}
 		delete(live, 1)
 		if a, ok := ask(1, time.Now()); !ok || a.Refers || walks != before+1 {
 			t.Errorf("after the delete: %+v %v, %d walks", a, ok, walks-before)
 		}
-		fail = errors.New("away")
+		fail = errors.New("offline")
 		if _, ok := ask(3, time.Time{}); ok {
-			t.Error("an answer of a walk that failed")
+			t.Error("a result of a walk that failed")
 		}
 		fail = nil
 		if a, ok := ask(3, time.Time{}); !ok || a.Refers {

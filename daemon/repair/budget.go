@@ -7,13 +7,12 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// yield is how many times as much each byte costs while clients read or write through this
-// host.
+// yield is the factor by which the rate of repair drops while clients read or write through this host.
 const yield = 4
 
-// Spend waits until so many bytes may be read or written. Whoever else moves pieces on
-// this host shares the budget with repair: two of them would slow clients twice. Clients go
-// first, unless it is urgent: a stripe can lose no further piece.
+// Spend waits until so many bytes may be read or written. The mover shares this budget with repair, because two
+// budgets would slow clients twice. The rate drops while clients are active, unless the work is urgent: its
+// stripe can lose no further piece.
 func (q *Queue) Spend(ctx context.Context, bytes int, urgent bool) error {
 	if !urgent && q.cfg.Busy != nil && q.cfg.Busy() {
 		bytes *= yield

@@ -10,9 +10,10 @@ import (
 	"ashlar"
 )
 
-// judge decides about a stripe that cannot be rebuilt: the metadata knows whether it was
-// deleted or is lost. From the disks both look the same. Unless it was deleted, all disks
-// are asked for its pieces once: errElsewhere says that some were found.
+// judge decides whether a stripe that cannot be rebuilt was deleted or is lost. Both look the same on the
+// disks, so it finds the stripe's owner and asks the metadata whether a row refers to it. A deleted stripe
+// leaves the queue, and the result is nil. For any other, all disks are searched once: errElsewhere says that
+// pieces were found. If none were, the stripe is recorded as unreadable and stays queued.
 func (w *work) judge(cause error) error {
 	id := w.job.missed.Stripe
 	owner, known := w.owner()
@@ -34,7 +35,7 @@ func (w *work) judge(cause error) error {
 		if cause != errGone {
 			return cause
 		}
-		w.forgetStripe() // nobody is left who could say whose it was
+		w.forgetStripe() // all its pieces are gone, and its owner cannot be found
 		return nil
 	}
 	object, refers, err := w.q.cfg.Refers(w.ctx, id, owner)
@@ -62,7 +63,7 @@ func (w *work) judge(cause error) error {
 const (
 	// uploadMax is the age up to which a stripe without a row is searched for on handoff disks.
 	uploadMax = 24 * time.Hour
-	// commitMax is the age up to which it is kept while its disks do not respond.
+	// commitMax is the age up to which such a stripe stays queued while its disks do not respond.
 	commitMax = time.Minute
 	// lookupPause is how long repairs do without lookups after one has timed out.
 	lookupPause = time.Minute
@@ -74,7 +75,7 @@ func (w *work) unreferenced(cause error) error {
 	if age < uploadMax && w.search() {
 		return errElsewhere
 	}
-	// No row follows a stripe of the journal, which deletes its own at any age.
+	// A stripe of the journal never gets a row, and the journal deletes its stripes at any age.
 	deleted := cause == errGone || w.job.missed.Stripe.IsJournal() && w.goneCount() >= int(w.job.missed.Code.M)
 	if age < commitMax && !deleted {
 		return cause
@@ -83,28 +84,31 @@ func (w *work) unreferenced(cause error) error {
 	return nil
 }
 
-// orphaned reports whether a stripe is too old for an upload, has no row, and is not kept. The orphan
-// search may be deleting it piece by piece, and a repair would bring it back. A rebuild does not pay for
-// the lookup, and no repair waits long for it.
+// orphaned reports whether a stripe is too old for an upload, has no row, and is not kept. The orphan search
+// may be deleting it piece by piece, and a repair would bring it back. The lookup is skipped during a rebuild,
+// which it would slow down, and for a while after one has timed out.
 func (w *work) orphaned() bool {
 	miss := w.job.missed
 	filling := func(i int) bool { _, ok := w.m.Before(miss.Stripe, i); return ok }
 	switch {
-	case w.q.cfg.Refers == nil, miss.Stripe.IsJournal(), miss.Owner == ashlar.Owner{}:
+	case w.q.cfg.Refers == nil, miss.Stripe.IsJournal(), miss.Owner == ashlar.Owner{}: // there is no row to look up
+		return false
 	case miss.Written.IsZero(), time.Since(miss.Written) < uploadMax:
+		return false
 	case !w.m.Restore.Created.IsZero(): // its row may have been lost
-	case slices.ContainsFunc(w.todo, filling):
+		return false
+	case slices.ContainsFunc(w.todo, filling): // a rebuild
+		return false
 	case time.Now().UnixNano() < w.q.noLookupUntil.Load():
-	default:
-		ctx, cancel := context.WithTimeout(w.ctx, lookupMax)
-		defer cancel()
-		_, refers, err := w.q.cfg.Refers(ctx, miss.Stripe, miss.Owner)
-		if ctx.Err() != nil {
-			w.q.noLookupUntil.Store(time.Now().Add(lookupPause).UnixNano())
-		}
-		return err == nil && !refers && !w.kept(ctx, miss.Owner)
+		return false
 	}
-	return false
+	ctx, cancel := context.WithTimeout(w.ctx, lookupMax)
+	defer cancel()
+	_, refers, err := w.q.cfg.Refers(ctx, miss.Stripe, miss.Owner)
+	if ctx.Err() != nil {
+		w.q.noLookupUntil.Store(time.Now().Add(lookupPause).UnixNano())
+	}
+	return err == nil && !refers && !w.kept(ctx, miss.Owner)
 }
 
 // kept reports whether a stripe without a row may be the last copy of an unreadable version.
@@ -112,13 +116,14 @@ func (w *work) kept(ctx context.Context, o ashlar.Owner) bool {
 	return w.q.cfg.MayFree != nil && w.q.cfg.MayFree(ctx, o.Bucket, o.Key) != nil
 }
 
+// search asks all disks for the stripe's pieces, once in each attempt. It reports whether it found some.
 func (w *work) search() bool {
 	first := !w.searched
 	w.searched = true
 	return first && w.q.find.Search(w.ctx, w.job.missed.Stripe, w.job.missed.Code.Pieces())
 }
 
-// owner asks every disk that may hold a piece of the stripe whose it is.
+// owner asks every disk that may hold a piece of the stripe for its owner.
 func (w *work) owner() (ashlar.Owner, bool) {
 	if o := w.job.missed.Owner; o != (ashlar.Owner{}) {
 		return o, true

@@ -59,7 +59,7 @@ func TestLostStripesAreToldFromDeletedOnes(t *testing.T) {
 	if len(want) == 0 {
 		t.Fatal("every object can be read: the test proves nothing")
 	}
-	r.until(t, "the verdict", func(s Stats) bool { return len(s.Objects) == len(want) && s.Survives != nil })
+	r.until(t, "the unreadable objects", func(s Stats) bool { return len(s.Objects) == len(want) && s.Survives != nil })
 	s := r.queue.Load().Stats()
 	if !slices.Equal(s.Objects, want) || s.Unreadable == 0 || s.Gone > 0 || *s.Survives != (health.Survival{Disks: -1, Hosts: -1, Zones: -1}) {
 		t.Errorf("%s cannot be read; told: %+v, survives %+v", strings.Join(want, " "), s, s.Survives)
@@ -132,7 +132,7 @@ func TestStripeWithoutAReadableRecord(t *testing.T) {
 			r.until(t, "an empty queue", func(s Stats) bool { return s.Queued == 0 && s.Gone > 0 && s.Unreadable == 0 })
 			continue
 		}
-		r.until(t, "the verdict", func(s Stats) bool { return s.Unreadable == 1 && slices.Equal(s.Objects, []string{"bucket/k0"}) })
+		r.until(t, "the unreadable objects", func(s Stats) bool { return s.Unreadable == 1 && slices.Equal(s.Objects, []string{"bucket/k0"}) })
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 	"ashlar/segment"
 )
 
-// move gives the seat of disk i to the disk that is in no group.
+// move gives the position of disk i to the disk that is in no group.
 func (r *rig) move(i int) {
 	r.edit(func(m *topology.Map) {
 		g := &m.Groups[0]
@@ -35,8 +35,8 @@ func (r *rig) report(i int) (n uint64) {
 	return n
 }
 
-// TestPiecesThatWillBeBroughtAreNotMadeAgain: the new disk of a seat has nothing, and the
-// one before has it all; then half of that is damaged.
+// TestPiecesThatWillBeMovedAreNotRebuilt: the new disk of a position has nothing, and the previous one has it
+// all; then half of that is damaged.
 func TestPiecesThatWillBeMovedAreNotRebuilt(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes over a second")

@@ -1,6 +1,7 @@
 package repair
 
-// What a report says about a stripe, and what its records say.
+// A stripe is queued with what its reporter knew: erasure code, length and perhaps the owner. This file
+// completes and corrects that from the records of its pieces.
 
 import (
 	"context"
@@ -51,10 +52,10 @@ func (q *Queue) correct(told wire.Piece) {
 	}
 }
 
-// misreported compares the report with the record of a piece that was read, or was too short, and
-// corrects the queue if they differ. Reports of reads have their code and length from a gateway's
-// request. A piece that was computed with wrong ones would be wrong, and pass every checksum.
-// Doubt is why such a report could not be compared yet.
+// misreported compares the report with the record of a piece that was read, or was too short, and corrects the
+// queue if they differ. A report from a read takes its erasure code and length from a gateway's request. A
+// piece that was rebuilt with wrong ones would be wrong, and still pass every checksum. Doubt is the error that
+// has prevented the comparison for such a report.
 func (w *work) misreported() (wrong bool, doubt error) {
 	miss := &w.job.missed
 	for i := range miss.Code.Pieces() {

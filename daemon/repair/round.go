@@ -135,7 +135,8 @@ func (s *schedule) take() (task, bool) {
 			continue
 		}
 		lanes := s.lanes[kind]
-		if lanes[best.target] = lanes[best.target][1:]; len(lanes[best.target]) == 0 {
+		lanes[best.target] = lanes[best.target][1:]
+		if len(lanes[best.target]) == 0 {
 			delete(lanes, best.target)
 		}
 		s.running[kind]++
@@ -153,7 +154,7 @@ func (s *schedule) finish(t task) {
 }
 
 // round repairs stripes until none is left that is due. It returns the number of pieces that left
-// the queue, and the pause that the last look through the queue has earned.
+// the queue, and the pause before the next round, which grows with the time needed to sort the queue.
 func (q *Queue) round(ctx context.Context) (finished int, gap time.Duration) {
 	before := q.finished()
 	s := &schedule{targets: map[ashlar.DiskID]int{}, stripes: map[ashlar.StripeID]bool{}}
@@ -161,7 +162,8 @@ func (q *Queue) round(ctx context.Context) (finished int, gap time.Duration) {
 	var reorder <-chan time.Time
 	load := func() {
 		began := time.Now()
-		if m = q.cfg.Maps(); m.Formed() {
+		m = q.cfg.Maps()
+		if m.Formed() {
 			q.forgetRetired()
 			s.load(q.snapshot(m))
 		} else {
@@ -171,7 +173,8 @@ func (q *Queue) round(ctx context.Context) (finished int, gap time.Duration) {
 		reorder = time.After(ashlar.PollPause(ctx, max(reorderAfter, gap)))
 	}
 	done := make(chan task)
-	for load(); ; {
+	load()
+	for {
 		for ctx.Err() == nil && len(s.stripes) < topology.RebuildWorkers(uint64(q.limit.Burst())) {
 			t, ok := s.take()
 			if !ok {

@@ -1,6 +1,6 @@
 package repair
 
-// How a repair asks disks for pieces and for what they keep about them.
+// How a repair reads pieces and their records from the disks.
 
 import (
 	"errors"
@@ -33,13 +33,13 @@ func (w *work) readAt(i int, at topology.Seat, off int, dst []byte) error {
 	return peer.Get(w.ctx, w.q.cfg.Dial, at.Host, callMax, r, dst)
 }
 
-// describeAt asks what a disk keeps about a piece.
+// describeAt reads the record of a piece from one disk.
 func (w *work) describeAt(i int, at topology.Seat) (wire.Piece, error) {
 	r := wire.PieceRange{PieceID: w.id(i), Disk: at.Disk, Epoch: w.m.Epoch}
 	return peer.Call(w.ctx, w.q.cfg.Dial, at.Host, callMax, wire.Pieces.DescribePiece, r)
 }
 
-// describe asks whoever has a piece what is kept about it.
+// describe reads the record of a piece from any disk that has it.
 func (w *work) describe(i int) (told wire.Piece, err error) {
 	err = w.places(i).Ask(w.ctx, func(at topology.Seat) (err error) {
 		told, err = w.describeAt(i, at)
@@ -48,7 +48,7 @@ func (w *work) describe(i int) (told wire.Piece, err error) {
 	return told, err
 }
 
-// holds is nil if the disk answers that it has the piece, NotFound if that it has not.
+// holds returns nil if the disk has the piece, and NotFound if it responds that it does not.
 func (w *work) holds(i int, at topology.Seat) error {
 	has, err := peer.Has(w.ctx, w.q.cfg.Dial, at, callMax, w.id(i))
 	if err == nil && !has[0] {
@@ -137,9 +137,9 @@ func (w *work) candidates() (list []int) {
 	return list
 }
 
-// owned is what is known of the stripe. Where the report did not know whose it
-// is, because the header that said so is damaged, the sources are asked.
-// A piece without an owner is hard to free, so a source that does not respond is an error at first.
+// owned returns the stripe's report with its owner. The report lacks one if the header that it came from is
+// damaged; the owner is then read from the sources. A piece without an owner is hard to free, so a source that
+// does not respond is an error until the retries have reached their longest pause.
 func (w *work) owned() (miss stripe.Missed, failure error) {
 	miss = w.job.missed
 	for i, used := range w.used {
@@ -161,8 +161,8 @@ func (w *work) owned() (miss stripe.Missed, failure error) {
 	return miss, failure
 }
 
-// stands looks whether all the sources are still there. A delete takes every
-// piece of a stripe at about the same time, so one that is gone is sign enough.
+// stands returns errGone if one of the sources no longer exists. A delete removes all pieces of a stripe at
+// about the same time, so one missing source is sufficient evidence.
 func (w *work) stands() error {
 	m := w.q.cfg.Maps() // a source may have moved since the repair began
 	for i, used := range w.used {
@@ -180,7 +180,7 @@ func (w *work) stands() error {
 	return nil
 }
 
-// goneCount is the number of pieces that no disk has that could.
+// goneCount returns the number of pieces that none of their possible disks has.
 func (w *work) goneCount() (n int) {
 	for _, gone := range w.gone {
 		if gone {

@@ -5,10 +5,9 @@ import (
 	"ashlar/placement/topology"
 )
 
-// waiting counts the pieces on the queue by where they belong. A seat is known to
-// have everything only once nothing of it waits here.
+// waiting counts the queued pieces by position. A position is complete only once none of its pieces is queued.
 type waiting struct {
-	m     *topology.Map // whose groups count is for
+	m     *topology.Map // the map whose group numbers count uses
 	count map[place]int
 }
 
@@ -38,14 +37,15 @@ func (q *Queue) Waits(group ashlar.GroupID, position int) bool {
 	return q.mu.waiting.count[place{group, uint8(position)}] > 0
 }
 
-// add changes the count for one piece, if anybody has asked yet.
+// add changes the count for one piece, unless Waits has never been called.
 func (w *waiting) add(id ashlar.StripeID, index uint8, by int) {
 	if w.count == nil {
 		return
 	}
 	group, _ := w.m.Group(id)
 	at := place{group, index}
-	if w.count[at] += by; w.count[at] == 0 {
+	w.count[at] += by
+	if w.count[at] == 0 {
 		delete(w.count, at)
 	}
 }

@@ -1,6 +1,6 @@
 package repair
 
-// What the worst queued stripe survives.
+// How many further failures the worst queued stripe survives, for the health status.
 //
 // A stripe that is being deleted loses its pieces one by one and looks like one at risk. So
 // the queue reports that no further disk may fail only after the metadata has confirmed that
@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// reconfirmAfter is how long a confirmed risk stands before it is confirmed again.
+	// reconfirmAfter is how long a confirmed risk is valid before it is confirmed again.
 	reconfirmAfter = 10 * time.Second
 	// lookupMax bounds a lookup. One that takes longer counts as a confirmation.
 	lookupMax = 3 * time.Second
@@ -69,8 +69,10 @@ func (q *Queue) weighLocked() (worst *health.Survival) {
 		}
 		s := w.survives
 		if _, unreadable := q.mu.unreadable[id]; w.atRisk() && q.cfg.Refers != nil && !unreadable {
-			some, due = true, due || !now.Before(w.next)
+			some = true
+			due = due || !now.Before(w.next)
 			if !q.mu.risk.confirmed || w.misses > 0 {
+				// Until a row confirms the risk, report that one more disk may fail.
 				s = health.Survival{Disks: 1, Hosts: max(s.Hosts, 0), Zones: max(s.Zones, 0)}
 			}
 		}

@@ -4,10 +4,10 @@ package rollcall
 //
 // The recent ones are remembered, so that the check after an event need not read the indexes.
 //
-// A late one, which has settled before it arrives from a handoff disk or by repair, has missed those
-// checks. Other hosts may have delegated its stripe to this one since, or no piece of the stripe was at
-// its position then. So its stripe is compared once more, unless a rebuild brought it: the data
-// check follows a rebuild.
+// A late piece is one that arrives, from a handoff disk or by repair, after its stripe has settled. The checks
+// have missed it: other hosts may have delegated its stripe to this one since, or no piece of the stripe was at
+// its position then. So its stripe is compared once more. A piece that a rebuild brings is exempt, because a
+// data check follows every rebuild.
 
 import (
 	"context"
@@ -48,7 +48,8 @@ func (r *Roll) compareLate(ctx context.Context, m *topology.Map, now time.Time) 
 	c.compare(ctx, batch)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.mu.late = r.mu.late[len(batch):]; c.failed || len(c.silent) > 0 {
+	r.mu.late = r.mu.late[len(batch):]
+	if c.failed || len(c.silent) > 0 {
 		r.mu.late = append(r.mu.late, batch...)
 	}
 	return true

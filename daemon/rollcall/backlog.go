@@ -95,7 +95,8 @@ func (r *Roll) feedRepair(ctx context.Context) {
 			idle = 0
 		case open:
 			pause := feedBackoff.Pause(idle)
-			if idle++; pause == feedBackoff.Max {
+			idle++
+			if pause == feedBackoff.Max {
 				pause = ashlar.PollPause(ctx, pause)
 			}
 			_ = ashlar.SleepUnless(ctx, pause, r.newBacklog)
@@ -146,14 +147,16 @@ func (r *Roll) advance(ctx context.Context, b *backlog) bool {
 	for n := 0; n < window/2 && len(b.page) > 0 && ctx.Err() == nil; n++ {
 		d := b.page[0]
 		// The owner would cost a seek here. Repair reads it with the data, or before the piece is deleted.
-		if c.report(ctx, d.Held, d.missing, false); c.failed {
+		c.report(ctx, d.Held, d.missing, false)
+		if c.failed {
 			break
 		}
 		b.page, queued = b.page[1:], queued+len(d.missing)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if b.unqueued = max(b.unqueued-queued, 1); len(b.page) == 0 && b.cursor.ended {
+	b.unqueued = max(b.unqueued-queued, 1)
+	if len(b.page) == 0 && b.cursor.ended {
 		b.unqueued, b.page = 0, nil
 	}
 	return !c.failed

@@ -33,7 +33,7 @@ const (
 	callMax  = 15 * time.Second
 	// queryWorkMax bounds the load of one query. A slower call has waited for a host or a link.
 	queryWorkMax = 200 * time.Microsecond
-	// confirmAfter lies between the two queries for a missing piece.
+	// confirmAfter is the pause between the two queries for a missing piece.
 	confirmAfter = 2 * time.Second
 	// describeFor bounds the time for reading the owners of a batch, so that the pieces of a
 	// whole disk are still found quickly.
@@ -345,8 +345,10 @@ func (c *comparison) send(ctx context.Context, queries []*query) []*query {
 	began := time.Now()
 	silent := peer.Ask(ctx, c.r.cfg.Dial, callsMax, callMax, all, func(q peer.Query[*query], has bool) {
 		c.r.asked.Add(1)
-		if q.For.result = absent; has {
+		if has {
 			q.For.result = present
+		} else {
+			q.For.result = absent
 		}
 	})
 	for _, disk := range silent {

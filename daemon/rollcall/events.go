@@ -1,7 +1,8 @@
 package rollcall
 
-// Events. While all hosts run nothing is forgotten: coordinators queue what they missed. After an
-// event every disk gets a pending check, which waits while the disk is offline.
+// Checks after events. An event is a restart of a host, or a change in the state of a host or a disk. Between
+// events no piece goes missing unnoticed, because coordinators queue those that they failed to store. An event
+// can lose that knowledge, so every disk gets a pending check, which waits while the disk is offline.
 
 import (
 	"context"
@@ -16,8 +17,8 @@ const (
 	// lookBack is how long before an event its checks begin. It covers the writes in flight, the
 	// time until the event is seen, and some clock skew.
 	lookBack = 3 * time.Minute
-	// firstTryAfter an event, what has settled is compared. Unless a stripe from before the event
-	// is younger, that completes the check.
+	// firstTryAfter is the time after an event at which the settled stripes are first compared. That completes
+	// the check, unless a stripe from before the event has not settled yet.
 	firstTryAfter = 3 * time.Second
 )
 
@@ -25,7 +26,7 @@ const (
 type pending struct {
 	From  time.Time `json:"from"`
 	Event time.Time `json:"event"`
-	tried bool      // since Event: what is left has to settle
+	tried bool      // the first try since Event is over; the other stripes have yet to settle
 }
 
 // noteEvents schedules checks for what changed since the last map, and reports whether it did.
@@ -145,7 +146,8 @@ func (r *Roll) comparePending(ctx context.Context, m *topology.Map, now time.Tim
 	c := r.newComparison(scope{m: m, settled: now.Add(-r.cfg.Settle), disks: r.pendingLocked(m)})
 	from := now
 	for _, p := range c.disks {
-		if c.required = latest(c.required, p.Event); p.From.Before(from) {
+		c.required = latest(c.required, p.Event)
+		if p.From.Before(from) {
 			from = p.From
 		}
 	}

@@ -1,8 +1,8 @@
 package rollcall
 
-// The safety net for the data check. That needs every metadata shard, and a leader of shard 0 whose
-// release has it. While it is overdue, for whatever reason, each host compares all its stripes
-// once in a Period, and feeds repair, the orphan search and the mover as the data check would.
+// The fallback for the data check, which needs every metadata shard and a leader of shard 0 whose release has
+// it. While the data check is overdue, for whatever reason, each host compares all its stripes once in a
+// Period. It passes its findings to repair, the orphan search and the mover, as the data check would.
 
 import (
 	"context"

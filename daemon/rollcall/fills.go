@@ -167,7 +167,8 @@ func (r *Roll) compareGroup(ctx context.Context, m *topology.Map, g dueGroup, no
 	for _, key := range g.positions {
 		f := r.mu.fills[key]
 		f.compared = !c.failed && !c.unsettled && !c.silentAt(g.id, int(key.Position))
-		if f.retryAt = time.Now().Add(retryPause); b.unqueued > 0 {
+		f.retryAt = time.Now().Add(retryPause)
+		if b.unqueued > 0 {
 			f.backlog = b
 		}
 	}

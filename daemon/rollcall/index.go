@@ -22,7 +22,7 @@ func heldOn(disk ashlar.DiskID, i segment.Info) Held {
 
 func (h *Held) key() segment.Key { return segment.Key{Stripe: h.Stripe, Piece: h.Index} }
 
-// log returns that of a local disk, nil for any other.
+// log returns the log of a local disk, and nil for any other disk.
 func (r *Roll) log(disk ashlar.DiskID) Log {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -45,7 +45,8 @@ func (r *Roll) ListPieces(ctx context.Context, req wire.ListRequest) (all []wire
 			if req.To != (ashlar.StripeID{}) && bytes.Compare(i.Stripe[:], req.To[:]) >= 0 {
 				return false
 			}
-			if l.More = len(l.Pieces) == most; l.More {
+			if len(l.Pieces) == most {
+				l.More = true
 				return false
 			}
 			r.cfg.Seen(id, i)

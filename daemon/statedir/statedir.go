@@ -1,9 +1,9 @@
 // Package statedir watches the volume that a host keeps its own files on: metadata, the
 // indexes of its disks, its lists.
 //
-// A store on a full volume cannot write, and without writing it cannot delete either. So new
-// rows are refused while some room is left, and a ballast file keeps a last piece of it from
-// everything else on the volume: it is given up when the volume is full all the same.
+// A store on a full volume cannot write, and without writing it cannot delete either. Two measures keep deletes
+// working. New rows are rejected while some space is still free. And a ballast file holds a last part of the
+// volume, which is released if something else fills the volume anyway.
 package statedir
 
 import (
@@ -28,7 +28,7 @@ import (
 
 const (
 	every = time.Second
-	// The reserve is a tenth of the volume, at most reserveMax: room to compact what is
+	// The reserve is a tenth of the volume, at most reserveMax: space to compact what is
 	// deleted on a volume of any size.
 	reserveShare, reserveMax = 10, 2 * ashlar.GiB
 	// The ballast is a fiftieth of the volume, at most ballastMax. A small store needs no more
@@ -67,7 +67,7 @@ func Unwatched() *Dir {
 	return d
 }
 
-// Reported returns a Dir whose usage a function tells. Without one it is Unwatched.
+// Reported returns a Dir whose usage comes from a function. Without one it is Unwatched.
 func Reported(usage func() health.Volume) *Dir {
 	if usage == nil {
 		return Unwatched()
@@ -94,7 +94,7 @@ func (d *Dir) Usage() health.Volume {
 	return *d.usage.Load()
 }
 
-// Room returns why no new rows may be stored; nil if they may.
+// Room returns an error of kind Full if the volume has no space for new rows.
 func (d *Dir) Room() error {
 	if u := d.Usage(); u.Full() {
 		return meta.VolumeFull(d.path, fmt.Errorf(
@@ -120,7 +120,7 @@ func (d *Dir) look() error {
 	return d.ballast(u)
 }
 
-// ballast keeps the ballast file while there is room, and removes it when there is none.
+// ballast keeps the ballast file while there is free space, and removes it when there is none.
 func (d *Dir) ballast(u health.Volume) error {
 	want := min(u.Size/ballastShare, ballastMax)
 	path := filepath.Join(d.path, ballastName)

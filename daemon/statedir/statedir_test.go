@@ -11,8 +11,8 @@ import (
 	"ashlar"
 )
 
-// A volume that fills up refuses new rows while deletes still have room, and gives its
-// ballast up when it is full.
+// A volume that fills up rejects new rows while deletes still have space, and releases its ballast when it is
+// full.
 func TestAVolumeFillsUp(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("mounts a tmpfs: run it as root")
@@ -65,6 +65,6 @@ func TestAVolumeFillsUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(ballast); err != nil || d.Room() != nil {
-		t.Errorf("with room again: ballast %v, room %v", err, d.Room())
+		t.Errorf("with free space again: ballast %v, Room %v", err, d.Room())
 	}
 }

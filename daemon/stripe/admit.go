@@ -16,7 +16,7 @@ import (
 const (
 	// turnTime is how long a stream keeps its lease, from window to window, while others wait.
 	turnTime = time.Second
-	// slowBytesPerSecond is the rate below which a consumer is slow, after consumerAway.
+	// slowBytesPerSecond is the rate below which a consumer is slow. It is measured only after consumerAway.
 	slowBytesPerSecond = 2 * ashlar.MiB
 	slowWindowBytes    = DefaultWindowBytes / 4
 	// stalledWait is how long a stream waits behind slow or idle consumers before it is
@@ -42,7 +42,8 @@ func (r *stream) plan(narrow bool) {
 // canNarrow reports whether small windows would save memory.
 func (r *stream) canNarrow() bool { return !r.narrow && r.need > 2*slowWindowBytes }
 
-// plenty reports whether so many bytes can be leased without anybody missing them.
+// plenty reports whether nobody waits for memory, and half of it stays free after so many more bytes are
+// leased.
 func (r *stream) plenty(bytes int64) bool {
 	return !r.share.Contended() && r.share.Used()+bytes <= r.share.Budget()/2
 }

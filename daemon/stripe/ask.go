@@ -17,7 +17,7 @@ import (
 	"ashlar/placement/topology"
 )
 
-// errSlow says that only disks are left that are late too often.
+// errSlow says that a read has skipped a disk, because that is late too often.
 var errSlow = errors.New("its disk is slow")
 
 // askOwn starts the reads of the data pieces that hold the unit.
@@ -79,10 +79,10 @@ func (f *fetch) nearest() int {
 	return max(0, first)
 }
 
-// reading is a read of one piece under way.
+// reading is a read of one piece that is in progress. It may try several disks.
 type reading struct{ now atomic.Pointer[asking] }
 
-// asking is the disk that a reading waits for now, and what is told of it.
+// asking is the disk that a reading waits for now, and the step that traces the call.
 type asking struct {
 	disk ashlar.DiskID
 	tell *wire.Call
@@ -96,11 +96,11 @@ func (r *reading) late(slow *slowness) {
 	}
 }
 
-// start reads columns r of a piece into buf and reports to answers. Slow disks are
-// passed over unless slowToo.
+// start reads columns r of a piece into buf in the background, and sends the result to f.answers. It skips slow
+// disks unless slowToo is set.
 func (f *fetch) start(piece int, at locate.Places, r ec.Range, buf *buffer.Buf, extra, slowToo bool) *reading {
 	f.flights++
-	buf.Retain() // the read's hold; the answer passes it on
+	buf.Retain() // the read's reference, which passes to the receiver of the result
 	ctx, cancel := context.WithTimeout(f.ctx, f.c.cfg.ReadTimeout)
 	a, answers, under := answer{piece: piece, extra: extra, buf: buf}, f.answers, &reading{}
 	f.c.calls.Go(func() { // ends with its calls, which have a deadline together

@@ -42,7 +42,8 @@ func (c *Coordinator) deleteInBatch(ctx context.Context, host wire.Pieces, key b
 	d := queuedDelete{ctx: ctx, id: id, done: make(chan error, 1)}
 	c.batches.mu.Lock()
 	queued, running := c.batches.queued[key]
-	if running = running || c.background(func() { c.sendBatches(host, key) }); running {
+	running = running || c.background(func() { c.sendBatches(host, key) })
+	if running {
 		c.batches.queued[key] = append(queued, d)
 	}
 	c.batches.mu.Unlock()
@@ -92,7 +93,7 @@ func (b *batches) gather(key batchKey) bool {
 	}
 }
 
-// take returns the next batch. A delete whose caller has given up is not sent.
+// take returns the next batch. A delete whose caller no longer waits is not sent.
 func (b *batches) take(key batchKey) []queuedDelete {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -14,18 +14,18 @@ const (
 	// cacheLife is how long a unit is served without asking the disks. Then it is read
 	// again, so that reads still find damage in what is read most.
 	cacheLife = 10 * time.Second
-	// cacheAfter is the number of reads from the disks, within cacheLife, that earn a place.
+	// cacheAfter is the number of reads from the disks, within cacheLife, after which a unit is cached.
 	cacheAfter = 3
 	// cacheUnitsMin bounds the size of one unit: so many must fit.
 	cacheUnitsMin = 8
-	// tallyBytes of the cache's memory come with one tally.
+	// tallyBytes is the memory of the cache for each tally, which sets their number.
 	tallyBytes = ashlar.KiB
 )
 
-// cache keeps copies of units that are read often, as they are stored. Stripes never
-// change, so a copy is never wrong. None is pushed out by another: copies leave when their
-// time is over, and what is read most is the most likely to get their room. So a scan cannot
-// flush the cache, and filling it costs one copy of its size in each cacheLife.
+// cache keeps copies of units that are read often, as they are stored. Stripes never change, so a copy is never
+// wrong. No copy evicts another: each expires after cacheLife, and the unit that is read most is the most
+// likely to get its memory. So a scan cannot flush the cache, and filling it copies at most its size in each
+// cacheLife.
 //
 // A nil cache keeps nothing.
 type cache struct {
@@ -38,14 +38,14 @@ type cache struct {
 		sync.Mutex
 		copies  map[cacheKey]*buffer.Buf
 		ends    []cacheEnd // of all copies, the earliest first
-		tallies []tally    // by hash; a unit takes the place of another
+		tallies []tally    // by hash; a collision restarts the count
 		served  uint64
 		closed  bool
 	}
 }
 
-// cacheKey names a unit under one map: once a disk is known to be gone, a read says what
-// the others still have.
+// cacheKey names a unit under one map. After a disk has failed, reads go to the disks again and so show what is
+// still readable.
 type cacheKey struct {
 	stripe ashlar.Stripe // not only its id: the request says how its bytes are arranged
 	off, n int
@@ -121,7 +121,7 @@ func (c *cache) offer(u unit, epoch ashlar.Epoch, w *window) {
 	c.mu.ends = append(c.mu.ends, cacheEnd{key, c.now().Sub(c.start) + cacheLife})
 }
 
-// count notes a read and reports whether the unit has earned a place.
+// count notes a read and reports whether the unit is read often enough to be cached.
 func (c *cache) count(key cacheKey) bool {
 	hash, now := maphash.Comparable(c.seed, key), c.now().Sub(c.start)
 	c.mu.Lock()
@@ -143,7 +143,7 @@ func (c *cache) expireLocked(now time.Duration) {
 	}
 }
 
-// close lets go of all copies and takes no more.
+// close releases all copies and accepts no more.
 func (c *cache) close() {
 	if c == nil {
 		return

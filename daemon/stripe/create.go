@@ -41,7 +41,8 @@ func checkGrant(op string, g *wire.Grant) error {
 	return nil
 }
 
-// granted returns stripe n of a checked grant, if it has a piece of that index.
+// granted returns stripe n of a checked grant, and its owner. It is Denied if the upload has no such stripe, or
+// the stripe no piece of that index.
 func granted(op string, g *wire.Grant, n uint32, index uint8) (s ashlar.Stripe, _ ashlar.Owner, _ error) {
 	if e := g.Extent; uint64(n)*uint64(e.StripeBytes) < e.Bytes {
 		s = e.Stripe(g.Bucket, g.Key, n)

@@ -7,8 +7,8 @@ import (
 	"ashlar/ec"
 )
 
-// limits bound a unit. Within them it is all that a request needs of a stripe, so that each
-// piece is read once. They are budgets, and do not depend on the load.
+// limits bound the size of a unit. Within them, a unit is all that a request needs of one stripe, so that each
+// piece is read only once. They come from the configured budgets, and do not depend on the load.
 type limits struct {
 	window        int   // bytes of user data; 0 is no limit
 	read, rebuild int64 // bytes of buffers
@@ -85,8 +85,8 @@ func (q *cursor) length(u unit) int {
 	}
 }
 
-// wideLength is length in layout 2. Its rows may exceed the limits: then a unit is some cells,
-// or a part of one.
+// wideLength returns the length of a unit in layout 2. One row of that may exceed the limits: the unit is then
+// some cells, or a part of one.
 func (q *cursor) wideLength(u unit) int {
 	s, k := u.stripe, int(u.stripe.Code.K)
 	layout, height := ec.LayoutOf(s), q.limits.height(s.Code, int(s.Bytes))

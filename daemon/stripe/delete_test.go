@@ -7,7 +7,7 @@ import (
 	"ashlar/placement/topology"
 )
 
-// TestDeleteReachesTheDiskBeforeFirst: and not the seat unless that worked.
+// TestDeleteReachesTheDiskBeforeFirst: and the position only if that worked.
 func TestDeleteReachesTheDiskBeforeFirst(t *testing.T) {
 	k := newCluster(t, 14)
 	data := randomBytes(3_000_000, 1)
@@ -29,13 +29,13 @@ func TestDeleteReachesTheDiskBeforeFirst(t *testing.T) {
 		t.Fatalf("with a dead disk before: %v", err)
 	}
 	if k.holds(12) != 1 {
-		t.Error("the seat was reached although the disk before failed")
+		t.Error("the position was reached although the previous disk failed")
 	}
 	k.edit(func(m *topology.Map) { m.Disks[2].State = topology.DiskFailed })
 	if err := drop(); err != nil {
-		t.Errorf("with a disk before that is away: %v", err)
+		t.Errorf("with a previous disk that is offline: %v", err)
 	}
 	if n := k.stored(); n != 1 || k.holds(2) != 1 {
-		t.Errorf("%d pieces are left, %d on the disk that is away", n, k.holds(2))
+		t.Errorf("%d pieces are left, %d on the disk that is offline", n, k.holds(2))
 	}
 }

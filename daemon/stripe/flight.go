@@ -15,11 +15,11 @@ import (
 	"ashlar/placement/topology"
 )
 
-// flight is one stripe between the first byte sent and the last disk's answer.
+// flight is the write of one stripe, from the first byte sent until the last disk has responded.
 //
-// Each piece goes to its seat. If so many of these are away, fail, or are late that
-// fewer pieces than needed would be durable, others go to stand-ins (standin.go). They
-// are brought to their seats later, by the hosts that hold them.
+// Each piece is sent to its position. If so many positions are offline, fail or are late that too few pieces
+// would be durable, some pieces go to handoff disks (handoff.go). The hosts of those move them to their
+// positions later.
 type flight struct {
 	c       *Coordinator
 	stripe  ashlar.Stripe
@@ -30,7 +30,8 @@ type flight struct {
 
 	noHandoff bool
 	direct    *directUpload // nil on a host
-	// published is a copy of courses for a direct upload, from before the quorum is told or later.
+	// published is a copy of states for the report of a direct upload. It is updated before each send on
+	// quorum.
 	published atomic.Pointer[[]pieceState]
 
 	quorum chan error // one value: nil once enough pieces are durable, or why they never will be
@@ -43,40 +44,40 @@ type flight struct {
 	p       *pieces
 	states  []pieceState // by piece
 	results chan putResult
-	calls   int // under way
-	told    bool
+	calls   int         // under way
+	told    bool        // quorum has its value
 	grace   *time.Timer // nil until the stripe is durable
 	errs    []error
-	asked   map[topology.DiskNum]bool // seats and stand-ins; nil until one is needed
+	asked   map[topology.DiskNum]bool // positions and handoff disks; nil until a handoff is needed
 	strays  []stray
 }
 
-// course is how far one piece is.
+// pieceState is the progress of one piece.
 type pieceState struct {
 	on         topology.DiskNum // where it was sent last
 	calls      int              // under way
-	late       bool             // others are there long since
-	full       bool             // the last disk was
+	late       bool             // StragglerTimeout has passed since k other pieces were stored
+	full       bool             // the last disk that failed was full
 	stored     bool
 	atPosition bool // stored at its own position, not only on a handoff disk
-	held       bool // the flight's own hold on the buffer
+	held       bool // the flight still has its own reference to the buffer
 }
 
-// stray is a piece that was sent to another disk than its seat.
+// stray is a piece that was sent to a handoff disk.
 type stray struct {
 	index uint8
 	at    topology.Seat
 }
 
-// landing is the outcome of one call.
+// putResult is the outcome of one call.
 type putResult struct {
 	index   int
 	handoff bool
 	err     error
 }
 
-// launch sends the pieces to their disks, owned by the coordinator. It keeps
-// its own hold on the buffers.
+// launch starts a flight in a goroutine that the coordinator owns, so that it can outlast its upload. It takes
+// its own references to the buffers.
 func (c *Coordinator) launch(m *topology.Map, s ashlar.Stripe, owner ashlar.Owner, p *pieces, u *upload) (*flight, error) {
 	deadline, stop := context.WithTimeout(c.ctx, c.cfg.PieceTimeout)
 	ctx, cancel := context.WithCancelCause(deadline)
@@ -145,7 +146,8 @@ func (f *flight) run() {
 	}
 }
 
-// send puts a piece on a disk, whose seat under a given map at returns.
+// send stores piece i on a disk in the background. The function at finds that disk in a map, because a stale
+// put is repeated under a newer one.
 func (f *flight) send(i int, on topology.DiskNum, handoff bool, at func(*topology.Map) topology.Seat) {
 	id, _ := f.m.Group(f.stripe.ID)
 	piece := &wire.Piece{
@@ -180,7 +182,7 @@ func (f *flight) failed(i int, err error) {
 	f.states[i].full = ashlar.Is(err, ashlar.Full)
 }
 
-// free gives up the flight's hold on the bytes of a piece.
+// free releases the flight's reference to the bytes of a piece.
 func (f *flight) free(i int) {
 	if f.states[i].held {
 		f.states[i].held = false
@@ -188,6 +190,8 @@ func (f *flight) free(i int) {
 	}
 }
 
+// These classify a piece, for count. A piece is coming if it is stored or being sent, and expected if it is not
+// late either. It is lost if it has failed for another reason than a full disk.
 func durable(p pieceState) bool    { return p.stored }
 func atPosition(p pieceState) bool { return p.atPosition }
 func expected(p pieceState) bool   { return p.stored || p.calls > 0 && !p.late }
@@ -203,8 +207,8 @@ func (f *flight) count(is func(pieceState) bool) (n int) {
 	return n
 }
 
-// tell announces that the stripe is durable, or that it will not be, once. The
-// stragglers then have a while left: they hold memory that others wait for.
+// tell sends the outcome to quorum, once: the stripe is durable, or it never will be. The remaining puts then
+// get only StragglerTimeout, because they hold memory that other uploads wait for.
 func (f *flight) tell() {
 	n, reachable := len(f.states), f.count(coming)
 	switch {
@@ -234,7 +238,7 @@ func lossKind(notFull, allowed int) ashlar.Kind {
 	return ashlar.Unavailable
 }
 
-// report tells of the pieces that are not at their positions.
+// report passes to repair the pieces that are not at their positions.
 func (f *flight) report() {
 	for i, p := range f.states {
 		if p.atPosition {

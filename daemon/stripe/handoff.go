@@ -1,6 +1,6 @@
 package stripe
 
-// Stand-ins take pieces whose seats are away, so that writes go on while a zone is.
+// Handoff disks store the pieces whose positions are offline, so that writes continue even without a zone.
 
 import (
 	"context"
@@ -16,8 +16,8 @@ import (
 	"ashlar/placement/topology"
 )
 
-// canReach refuses a stripe before its body is touched, if the map already says
-// that too few disks are there. Each piece needs one of its own.
+// canReach rejects a stripe before its body is read, if the map already shows that too few disks are online.
+// Each piece needs a disk of its own.
 func canReach(m *topology.Map, s ashlar.Stripe, need int) error {
 	live := 0
 	for i := range s.Code.Pieces() {
@@ -40,8 +40,8 @@ func canReach(m *topology.Map, s ashlar.Stripe, need int) error {
 	return ashlar.E("stripe: write", s.ID.String(), ashlar.Unavailable, fmt.Errorf("%d disks are up, %d needed", live, need))
 }
 
-// standIn sends as many pieces to stand-ins as are needed besides those that are
-// expected to arrive: first those that are nowhere, then late ones.
+// handOff sends pieces to handoff disks until enough are expected to arrive. It takes those that have failed
+// first, and then the late ones.
 func (f *flight) handOff() {
 	for _, lateToo := range [2]bool{false, true} {
 		for i := range f.states {
@@ -62,9 +62,9 @@ func (f *flight) handOff() {
 	}
 }
 
-// next returns the stand-in to ask next: a live disk that is no seat of the stripe, on a
-// host and in a zone with as few of its pieces as possible. Among equals the stripe's id
-// decides, so that all disks get their share. Disks of another medium come last.
+// nextHandoffDisk returns a live disk that has no position of the stripe and has not been tried. It prefers the
+// host, and then the zone, with the fewest pieces of the stripe. Among equals the stripe's id decides, so that
+// all disks get their share. Disks of another medium come after those, and draining disks last.
 func (f *flight) nextHandoffDisk() (best topology.DiskNum, found bool) {
 	if f.asked == nil {
 		f.asked = map[topology.DiskNum]bool{}
@@ -100,7 +100,7 @@ func (f *flight) nextHandoffDisk() (best topology.DiskNum, found bool) {
 	}
 	if found && f.m.Disks[best].Drain {
 		if emptied := f.m.Emptied(); emptied[best] {
-			maps.Copy(f.asked, emptied)
+			maps.Copy(f.asked, emptied) // a disk that is safe to pull must stay empty
 			return f.nextHandoffDisk()
 		}
 	}
@@ -116,6 +116,7 @@ func less(a, b [4]uint64) bool {
 	return false
 }
 
+// order ranks the disks pseudo-randomly, and differently for each stripe.
 func order(s ashlar.StripeID, d ashlar.DiskID) uint64 {
 	var b [len(s) + len(d)]byte
 	copy(b[copy(b[:], s[:]):], d[:])
@@ -130,7 +131,7 @@ func (c *Coordinator) deleteFailed(s ashlar.Stripe, strays []stray, call *deleti
 	}
 }
 
-// deleteStrays takes back what a failed upload has left on stand-ins.
+// deleteStrays deletes what a failed upload has left on handoff disks.
 func (c *Coordinator) deleteStrays(ctx context.Context, id ashlar.StripeID, strays []stray, call *deletion) error {
 	m, err := c.formed("stripe: delete")
 	if err != nil {

@@ -24,7 +24,7 @@ func (k *cluster) zone(name string, state topology.HostState) {
 	})
 }
 
-// TestWritesGoOnWithoutAZone and what is acknowledged meanwhile survives any disk more.
+// TestWritesContinueWithoutAZone and what is acknowledged meanwhile survives any disk more.
 func TestWritesContinueWithoutAZone(t *testing.T) {
 	for _, c := range []struct {
 		code  ashlar.Code
@@ -67,7 +67,7 @@ func TestWritesContinueWithoutAZone(t *testing.T) {
 	}
 }
 
-// TestTooFewDisksInAllAreRefusedAtOnce: no piece shares a disk with another one.
+// TestTooFewDisksInAllAreRejectedAtOnce: no piece shares a disk with another one.
 func TestTooFewDisksInAllAreRejectedAtOnce(t *testing.T) {
 	k := newCluster(t, 12)
 	k.zone("z1", topology.HostDown)
@@ -77,8 +77,8 @@ func TestTooFewDisksInAllAreRejectedAtOnce(t *testing.T) {
 	}
 }
 
-// TestStandInsForWhatFails: seats and stand-ins that fail, are full, or hang are followed
-// by others, and a failed upload leaves nothing on them.
+// TestHandoffDisksForWhatFails: positions and handoff disks that fail, are full, or hang are followed by
+// others, and a failed upload leaves nothing on them.
 func TestHandoffDisksForWhatFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := newCluster(t, 20, func(_ *topology.Settings, c *Config) { c.StragglerTimeout = 50 * time.Millisecond })
@@ -115,7 +115,7 @@ func TestHandoffDisksForWhatFails(t *testing.T) {
 	})
 }
 
-// TestStandInsAreSpread over hosts and zones, and differ from stripe to stripe.
+// TestHandoffDisksAreSpread over hosts and zones, and differ from stripe to stripe.
 func TestHandoffDisksAreSpread(t *testing.T) {
 	k := newCluster(t, 24)
 	k.edit(func(m *topology.Map) {
@@ -135,7 +135,7 @@ func TestHandoffDisksAreSpread(t *testing.T) {
 		for piece := 10; piece < 12; piece++ {
 			n, ok := f.nextHandoffDisk()
 			if !ok || n < 12 || f.m.Disks[n].Drain || hosts[f.m.Disks[n].Host] || piece == 10 && f.m.Zone(n) != "z2" {
-				t.Fatalf("stand-in %d, %v", n, ok)
+				t.Fatalf("handoff disk %d, %v", n, ok)
 			}
 			hosts[f.m.Disks[n].Host] = true
 			f.asked[n], f.states[piece] = true, pieceState{on: n, stored: true}

@@ -50,7 +50,8 @@ func (c *Coordinator) WriteJournal(ctx context.Context, s ashlar.Stripe, owner a
 	u.flights = []*flight{f}
 	err = u.settle(ctx, 0)
 	u.kept = err == nil
-	if close(u.verdict); u.kept {
+	close(u.verdict)
+	if u.kept {
 		c.linger(ctx, f)
 	}
 	return err

@@ -8,7 +8,7 @@ import (
 	"ashlar/placement/topology"
 )
 
-// move gives the seat at a position to another disk, which has nothing yet.
+// move gives a position to another disk, which has nothing yet.
 func (k *cluster) move(position int, to topology.DiskNum) {
 	k.edit(func(m *topology.Map) {
 		g := &m.Groups[0]
@@ -25,7 +25,7 @@ func (k *cluster) holds(disk int) int {
 	return len(d.pieces)
 }
 
-// TestReadsWhileSeatsMove gives five of twelve seats to empty disks, more than the code
+// TestReadsWhilePositionsMove gives five of twelve positions to empty disks, more than the code
 // could lose, and one of the new disks and one of the others fails besides.
 func TestReadsWhilePositionsMove(t *testing.T) {
 	k := newCluster(t, 17)

@@ -28,7 +28,8 @@ import (
 const (
 	// directStripesMax bounds the stripes of a direct write, so that one report holds all pieces.
 	directStripesMax = 2048
-	// directFraction of a stripe is the least that is worth two reports.
+	// A body must exceed 1/directFraction of a stripe. For a shorter one, the two reports cost more than a
+	// direct write saves.
 	directFraction = 64
 	// reportTimeout is what one host has to accept a report, reportHostsMax how many are asked.
 	reportTimeout  = 2 * time.Second
@@ -54,8 +55,8 @@ type Writer struct {
 	c     *Coordinator
 	hosts Hosts
 	pool  *buffer.Pool
-	// admitted holds one stripe for each upload, and has half of the memory. So an upload may wait
-	// for pieces in flight, but never for the client of another.
+	// admitted reserves the memory of one stripe for each upload, up to half of all memory. So an upload may
+	// wait for pieces in flight, but never for the slow client of another upload.
 	admitted *semaphore.Weighted
 	paused   atomic.Pointer[time.Time] // since when
 }
@@ -113,7 +114,8 @@ func (w *Writer) usable(m *topology.Map) bool {
 	up := 0
 	for i := range m.Hosts {
 		if h := &m.Hosts[i]; h.State == topology.HostUp {
-			if up++; w.hosts.Lags(h.ID) {
+			up++
+			if w.hosts.Lags(h.ID) {
 				return false
 			}
 		}
@@ -171,7 +173,8 @@ func (d *directUpload) create(ctx context.Context, at topology.Seat, p *wire.Pie
 	if len(others) == 0 {
 		return err
 	}
-	if piece.Route = wire.RouteToPosition; handoff {
+	piece.Route = wire.RouteToPosition
+	if handoff {
 		piece.Route = wire.RouteToDisk
 	}
 	switch relayed := d.send(ctx, others[int(p.Index)%min(len(others), 2)], piece); {
@@ -184,7 +187,7 @@ func (d *directUpload) create(ctx context.Context, at topology.Seat, p *wire.Pie
 	return err
 }
 
-// send calls CreatePiece, and gives up on a host that cannot be reached.
+// send calls CreatePiece, and cancels the call if the host turns out to be unreachable.
 func (d *directUpload) send(ctx context.Context, to ashlar.HostID, p *wire.NewPiece) error {
 	host, err := d.w.hosts.Creator(to)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 // Ack says how many pieces of a stripe are durable when a write is acknowledged.
 type Ack uint8
 
-// The options. The words of String are stored and travel.
+// The options. The results of String are stored and sent to other hosts.
 const (
 	AckQuorum Ack = iota // the data and half of the parity: Code.Quorum
 	AckAll               // every piece

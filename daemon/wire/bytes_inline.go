@@ -21,7 +21,7 @@ import (
 // piece does. A short request fits the socket's buffer, so nothing has to be read while it is written.
 // It also sends lent bodies, which a host reads to their end before it responds.
 type inline struct {
-	like  *http.Transport // says how to dial
+	like  *http.Transport // only for its dialer and its limit of connections
 	slots chan struct{}   // one token for each exchange under way
 	// windowsHeld is the memory of the windows whose pieces are in use.
 	windowsHeld atomic.Int64
@@ -48,7 +48,7 @@ func newInlineConn(conn net.Conn) *inlineConn {
 	return c
 }
 
-// lent is a long body that inline writes from the caller's memory, without a copy. It is not read.
+// lent is a long body that inline writes straight from the caller's memory. Its Read is never called.
 type lent struct {
 	io.ReadCloser
 	head, data []byte
@@ -127,14 +127,17 @@ func (t *inline) send(req *http.Request, text, rest []byte) (*http.Response, err
 func (t *inline) exchange(c *inlineConn, req *http.Request, text, rest []byte) (resp *http.Response, began bool, err error) {
 	ctx := req.Context()
 	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) }) // a closed connection needs none
-	var unsent error                                                              // a host that rejects a call responds and hangs up without reading the rest
+	// A failed write of the body is not the call's error: a host that rejects a call responds and hangs
+	// up without reading the rest.
+	var unsent error
 	if _, err = c.Write(text); err == nil {
 		if len(rest) > 0 {
 			_, unsent = c.Write(rest)
 		}
 		_, err = c.in.Peek(1)
 	}
-	if began = err == nil; began {
+	began = err == nil
+	if began {
 		resp, err = http.ReadResponse(c.in, req)
 	}
 	if err != nil {
@@ -191,7 +194,8 @@ func (t *inline) closeIdle(age time.Duration) {
 		n++
 	}
 	old := slices.Clone(t.idle[:n])
-	if t.idle = slices.Delete(t.idle, 0, n); len(t.idle) > 0 {
+	t.idle = slices.Delete(t.idle, 0, n)
+	if len(t.idle) > 0 {
 		t.expiry.Reset(idleMax / 2)
 	} else if t.expiry != nil {
 		t.expiry.Stop()

@@ -21,7 +21,8 @@ const (
 	windowMin = 64 * ashlar.KiB
 	// borrowMin is the length from which a saved copy is worth holding a connection.
 	borrowMin = 256 * ashlar.KiB
-	// borrowsMin pieces must fit that limit. Otherwise a few streams would force the others onto the socket.
+	// borrowsMin is how many pieces must fit the limit in windowHeader for any to be borrowed. Otherwise a few
+	// streams would force the others onto the socket.
 	borrowsMin = 24
 	// windowsSpare is the memory that idle windows always leave to other calls: the longest record.
 	windowsSpare = 32 * ashlar.MiB

@@ -35,7 +35,7 @@ type ListedPiece struct {
 
 // CountRequest asks a host to count the pieces that stripes have.
 type CountRequest struct {
-	// ID names the count: the first call begins it, further ones tell how far it is.
+	// ID names the count: the first call begins it, and further ones return its progress.
 	ID ashlar.ID
 	// Parts zero: the host counts the whole cluster, with the help of the others. Else it
 	// counts every stripe whose first Bits bits, modulo Parts, are Part.
@@ -47,11 +47,11 @@ type CountRequest struct {
 type Count struct {
 	ID    ashlar.ID `json:"id"`
 	Began time.Time `json:"began"`
-	Ended time.Time `json:"ended,omitzero"` // zero while it goes on
+	Ended time.Time `json:"ended,omitzero"` // zero while it runs
 	// Done of Ranges ranges of stripes were counted.
 	Done   int `json:"ranges_counted"`
 	Ranges int `json:"ranges"`
-	// Codes counts the stripes by the pieces that are on disks that answer.
+	// Codes counts the stripes by the pieces that are on disks that respond.
 	Codes   []CodeCount `json:"codes"`
 	Stripes uint64      `json:"stripes"`
 	Lacking uint64      `json:"stripes_lacking_pieces"`
@@ -66,12 +66,12 @@ type Count struct {
 	Leftover uint64 `json:"stripes_leftover"`
 	Young    uint64 `json:"stripes_young"`
 	// Pieces counts the different pieces, Displaced those that are on another disk than
-	// their seat only.
+	// that of their position only.
 	Pieces    uint64 `json:"pieces"`
 	Displaced uint64 `json:"pieces_displaced"`
 	// Objects names the first of those with stripes that are at risk, lost or unknown.
 	Objects []CountObject `json:"objects"`
-	// Silent hosts did not answer: what their disks hold counts as missing. Old ones run a
+	// Silent hosts did not respond: what their disks hold counts as missing. Old ones run a
 	// version that cannot list its pieces and were asked for single ones: stripes that are on
 	// such hosts alone were not seen.
 	Silent []string `json:"hosts_silent"`
@@ -99,12 +99,11 @@ type CountObject struct {
 	Object string `json:"object,omitempty"` // bucket/key
 	Code   string `json:"code"`
 	Pieces int    `json:"pieces"`
-	// Away are the disks that may have more pieces of it and do not answer.
+	// Away are the disks that may have more pieces of it and do not respond.
 	Away []string `json:"disks_away"`
 }
 
-// Counter is a host that counts. Hosts of the first version are none: a call to one is
-// Invalid.
+// Counter is a host that takes part in counting pieces. A call to a host of the first release is Invalid.
 type Counter interface {
 	ListPieces(ctx context.Context, req ListRequest) ([]DiskList, error)
 	CountStripes(ctx context.Context, req CountRequest) (Count, error)
@@ -117,7 +116,7 @@ const (
 
 	listResponseMax  = 64 * ashlar.MiB
 	countResponseMax = 4 * ashlar.MiB
-	// listedBytesMin and diskListBytesMin are the least that they take.
+	// listedBytesMin and diskListBytesMin are the shortest encodings of a ListedPiece and a DiskList.
 	listedBytesMin   = pieceIDBytes + 4
 	diskListBytesMin = 18
 )

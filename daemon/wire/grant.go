@@ -29,7 +29,8 @@ func NewGrant(bucket ashlar.BucketID, key string, e ashlar.Extent) *Grant {
 	g := &Grant{Bucket: bucket, Key: key, Extent: e, Began: time.Now()}
 	for {
 		rand.Read(g.Secret[:]) // never fails
-		if g.Extent.Write = g.writeID(); g.Valid() {
+		g.Extent.Write = g.writeID()
+		if g.Valid() {
 			return g
 		}
 	}

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// lookEvery is how often a stream looks whether it still moves; one that stood still for
-	// goneAfter ends if the map has its host down.
+	// lookEvery is how often a stream checks its progress. One that has made none for goneAfter ends if the map
+	// has its host down.
 	lookEvery = time.Second
 	goneAfter = 2 * time.Second
 	// A call lags if it took longer than lagMin and moved less than lagRate bytes a second.
@@ -24,15 +24,15 @@ const (
 
 // Peer is what is known of the host at the other end of a BytesConn. All may be nil.
 type Peer struct {
-	// Identity is shown to the host; nil speaks in the clear.
+	// Identity is shown to the host; with nil the connection is unencrypted.
 	Identity *secure.Identity
 	// Dial opens a connection, on which Identity then does its handshake. Nil is DialTCP.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 
 	// Down reports whether the map has the host down, or it cannot be reached.
 	Down func() bool
-	// Seen is told of every call that told something of the link: whether it was answered
-	// in time.
+	// Seen is called for every call that says something about the link, with whether the host responded in
+	// time.
 	Seen func(timely bool)
 }
 
@@ -56,11 +56,11 @@ func (p Peer) connect(ctx context.Context, addr string) (net.Conn, error) {
 
 func (p Peer) down() bool { return p.Down != nil && p.Down() }
 
-// seen judges a call that took so long for so many bytes.
+// seen reports a call to Seen. It counts as late if it took long, and its size does not explain that.
 func (p Peer) seen(took time.Duration, bytes int64, err error) {
 	lags := took > lagMin && took.Seconds() > float64(bytes)/float64(lagRate)
 	if p.Seen == nil || errors.Is(err, context.Canceled) && !lags {
-		return // the caller wanted it no longer: that says nothing
+		return // a call that its caller has cancelled says nothing about the host
 	}
 	p.Seen(err == nil && !lags)
 }

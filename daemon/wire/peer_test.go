@@ -20,7 +20,7 @@ func TestStreamsToAHostThatIsDownEnd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close() // it takes connections and never answers
+	defer l.Close() // it takes connections and never responds
 	var down atomic.Bool
 	var bad atomic.Int64
 	conn := DialPeer(l.Addr().String(), Peer{Down: down.Load, Seen: func(timely bool) {

@@ -35,7 +35,7 @@ const (
 	pipeQueueBytes = 256 * ashlar.KiB
 )
 
-// packetType travels: append, never reorder.
+// packetType is sent to other hosts: append new values, and never reorder them.
 type packetType uint8
 
 const (
@@ -119,7 +119,7 @@ type outbox struct {
 	mu struct {
 		sync.Mutex
 		queued  []byte
-		writing bool // somebody has the duty to write what is queued, and owns spare
+		writing bool // one goroutine is responsible for writing what is queued, and owns spare
 		closed  bool
 	}
 	drained sync.Cond
@@ -178,7 +178,8 @@ func (o *outbox) run() {
 	}
 }
 
-// write sends what is queued. If more has come meanwhile, it reports so and the duty remains.
+// write sends what is queued. It reports whether more was queued meanwhile; the caller is then still
+// responsible for having that written.
 func (o *outbox) write() (more bool) {
 	o.mu.Lock()
 	batch := o.mu.queued

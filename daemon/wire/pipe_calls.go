@@ -18,8 +18,9 @@ import (
 	secure "ashlar/placement/wire"
 )
 
-// pipeCalls are the calls that a pipe carries, each under the name and the rules of its other way.
-// Serve reads the arguments, which it may not keep, and appends to the result.
+// pipeCalls are the calls that a pipe carries. Each has the name and the access rules of the same call in HTTP
+// or gRPC, which is called its other way here. Serve reads the arguments, which it may not keep, and appends to
+// the result.
 var pipeCalls = [...]struct {
 	name  string
 	rules secure.Rules
@@ -75,7 +76,7 @@ func (r pipedRows) Commit(ctx context.Context, m *shardspb.CommitRequest, opts .
 
 func (r pipedRows) call(ctx context.Context, kind packetType, m, reply proto.Message) (err error) {
 	p := r.pipes.pipe(uint64(proto.Size(m)))
-	if _, headers := metadata.FromOutgoingContext(ctx); p == nil || headers { // a relay's, an import's
+	if _, headers := metadata.FromOutgoingContext(ctx); p == nil || headers { // a pipe cannot carry gRPC's headers, as of a relay or an import
 		return errNoPipe
 	}
 	request := newRequest(ctx)
@@ -240,7 +241,7 @@ func serveReadPiece(ctx context.Context, cfg *BytesConfig, args *codec, result *
 	return reader.ReadPiece(ctx, r, dst)
 }
 
-// wholeWriteRequest also codes what HTTP carries in headers.
+// fullWriteRequest is writeRequest with the fields that HTTP carries in headers.
 func (c *codec) fullWriteRequest(r *WriteRequest) {
 	c.writeRequest(r)
 	integer(c, &r.Ack)
@@ -313,7 +314,7 @@ func serveReadStripes(ctx context.Context, cfg *BytesConfig, args *codec, result
 	return err
 }
 
-// resultReader is a stream that has arrived whole.
+// resultReader is a stream that has arrived completely.
 type resultReader struct {
 	bytes.Reader
 	result *packet // nil once closed

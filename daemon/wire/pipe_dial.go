@@ -35,7 +35,7 @@ type pipeDialer struct {
 	ctx  context.Context // ends the pipe and its goroutines
 	stop context.CancelFunc
 
-	running atomic.Bool // keep is
+	running atomic.Bool // a goroutine runs keep, or its pause has not ended
 	open    atomic.Pointer[pipeClient]
 }
 
@@ -110,12 +110,12 @@ type pipeClient struct {
 	in   *bufio.Reader
 	out  *outbox
 
-	// silent counts the looks of watch since the last packet.
+	// silent counts the ticks of watch since the last packet.
 	silent atomic.Int32
 
 	mu struct {
 		sync.Mutex
-		// calls have no response yet; each channel has capacity 1. A call that was given up stays,
+		// calls have no response yet; each channel has capacity 1. A call that was cancelled stays,
 		// so that their number also bounds the host's work and the outbox. Nil after the end.
 		calls map[uint32]chan *packet
 		last  uint32
@@ -134,7 +134,8 @@ func (p *pipeClient) receive() {
 		p.silent.Store(0)
 		var done chan *packet
 		p.mu.Lock()
-		if p.mu.doubted = false; response.kind() != packetPing {
+		p.mu.doubted = false
+		if response.kind() != packetPing {
 			done = p.mu.calls[response.id()]
 			delete(p.mu.calls, response.id())
 		}
@@ -167,7 +168,8 @@ func (p *pipeClient) watch(ctx context.Context) {
 		silent := time.Duration(p.silent.Add(1)-1) * lookEvery // at least
 		p.mu.Lock()
 		waiting := len(p.mu.calls) > 0
-		if overdue += lookEvery; silent == 0 || !waiting {
+		overdue += lookEvery
+		if silent == 0 || !waiting {
 			overdue = 0
 		}
 		p.mu.doubted = overdue > lookEvery

@@ -11,7 +11,7 @@ var (
 	serving = []secure.Role{secure.RoleStorage, secure.RoleOperator, secure.RoleGateway}
 )
 
-// bytesRules say whose certificate opens which call over HTTP.
+// bytesRules say which roles may make which call over HTTP.
 var bytesRules = secure.Rules{
 	callPut: hosts, callDelete: hosts, callPurge: hosts, callCheck: hosts,
 	callGet: looking, callTell: looking, callHas: looking, callList: looking, callCount: looking,
@@ -20,7 +20,7 @@ var bytesRules = secure.Rules{
 	callPipe: serving, // and each call in it has its own rule
 }
 
-// ShardsRules say whose certificate opens which call of the Shards service.
+// ShardsRules say which roles may make which call of the Shards service.
 var ShardsRules = secure.Rules{
 	"Deliver": hosts, "InstallSnapshot": hosts,
 	"Backup": {secure.RoleOperator},

@@ -8,7 +8,7 @@ import (
 	"ashlar/daemon/wire/shardspb"
 )
 
-// TestEveryCallHasRoles: a call that the rules do not name would be refused to everybody as
+// TestEveryCallHasRoles: a call that the rules do not name would be denied to everybody as
 // soon as a cluster has certificates.
 func TestEveryCallHasRoles(t *testing.T) {
 	for _, m := range shardspb.Shards_ServiceDesc.Methods {

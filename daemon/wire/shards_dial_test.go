@@ -15,8 +15,8 @@ import (
 	"ashlar/daemon/wire"
 )
 
-// TestDeadHostIsGivenUp: a connection on which nothing is acknowledged ends
-// within seconds, however the other side judges pings.
+// TestConnectionToADeadHostEnds: a connection on which nothing is acknowledged ends
+// within seconds, whatever pings the other side allows.
 func TestConnectionToADeadHostEnds(t *testing.T) {
 	t.Parallel()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -40,7 +40,7 @@ func TestConnectionToADeadHostEnds(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	shards.fail = context.Canceled // any answer will do
+	shards.fail = context.Canceled // any response will do
 	conn.Get(within(t, 10*time.Second), 1, []byte("k"))
 	raw, err := dialed.Load().SyscallConn()
 	if err != nil {
@@ -68,7 +68,7 @@ func TestNoProxy(t *testing.T) {
 		}
 		defer conn.Close()
 		if _, err := conn.Get(within(t, 2*time.Second), 1, []byte("k")); err == nil {
-			t.Error("an answer out of nowhere")
+			t.Error("a response out of nowhere")
 		}
 		return
 	}

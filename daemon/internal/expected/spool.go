@@ -24,7 +24,8 @@ type spool struct {
 func (s *spool) size() int64 { return s.written + int64(len(s.tail)) }
 
 func (s *spool) append(b []byte) (err error) {
-	if s.tail = append(s.tail, b...); len(s.tail) < s.memoryMax {
+	s.tail = append(s.tail, b...)
+	if len(s.tail) < s.memoryMax {
 		return nil
 	}
 	if s.space != nil {

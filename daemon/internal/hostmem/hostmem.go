@@ -19,7 +19,7 @@ import (
 
 const (
 	perDisk = 256 * ashlar.MiB
-	// least holds an upload of unknown length with the default stripes.
+	// least is enough for one upload of unknown length with the default stripes.
 	least = 256 * ashlar.MiB
 	most  = 16 * ashlar.GiB
 )

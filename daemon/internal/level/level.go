@@ -65,7 +65,8 @@ func Lacks(h *topology.Host, since topology.Level, err error) bool {
 	return h.Level < since && unknownCall(err)
 }
 
-// unknownCall: with internal TLS, an older release denies a call that it does not know.
+// unknownCall reports whether an error is how an older release rejects a call that it does not know. With
+// internal TLS, that is Denied.
 func unknownCall(err error) bool {
 	return ashlar.Is(err, ashlar.Invalid) || ashlar.Is(err, ashlar.Denied)
 }

@@ -83,7 +83,7 @@ func (t *taking) tellHolders(ctx context.Context, req wire.BackupRequest) {
 }
 
 // write exports the pinned states, and returns the number of rows. While an older release runs, it
-// writes the format that this can restore, one shard after the other.
+// writes the format that the older release can restore, one shard after the other.
 func (t *taking) write(ctx context.Context, w *writer, info Info) (_ uint64, err error) {
 	interleaved := t.m.Supports(topology.Level4)
 	if interleaved {
@@ -100,10 +100,12 @@ func (t *taking) write(ctx context.Context, w *writer, info Info) (_ uint64, err
 // writeRest exports the rows that follow those in the stream, and ends it.
 func (t *taking) writeRest(ctx context.Context, w *writer, written []shardReader, interleaved bool) (uint64, error) {
 	g, ctx := errgroup.WithContext(ctx)
-	if g.SetLimit(1); interleaved {
+	if interleaved {
 		g.SetLimit(parallelism(t.m))
+	} else {
+		g.SetLimit(1)
 	}
-	turn := make(chan struct{}, 1) // no mutex: the destination may be remote
+	turn := make(chan struct{}, 1) // a lock; not a mutex, because a write to a remote destination can hold it for long
 	emit := func(frame []byte, after shardReader) error {
 		turn <- struct{}{}
 		done, err := t.writeFrame(w, frame, after)
@@ -201,7 +203,8 @@ func (t *taking) pinned(shard ashlar.ShardID) meta.Scanner {
 			if err == nil {
 				return reply.Page, nil
 			}
-			if hosts = hosts[1:]; ashlar.Is(err, ashlar.Unavailable) || ashlar.Is(err, ashlar.Busy) {
+			hosts = hosts[1:]
+			if ashlar.Is(err, ashlar.Unavailable) || ashlar.Is(err, ashlar.Busy) {
 				hosts = append(hosts, host)
 			}
 			if len(hosts) == 0 || time.Since(began) > pageMax {

@@ -1,6 +1,7 @@
 package backup
 
-// An unfinished upload cannot be read back. So it stores the position that Resume reads from a file.
+// Resume finds out how far a killed backup came by reading its file. An unfinished upload cannot be read back,
+// so it stores that position separately.
 
 import (
 	"context"
@@ -19,8 +20,9 @@ type Upload interface {
 	Position() []byte
 	// Restart discards what the killed process has written.
 	Restart() error
-	// Mark offers the position after the bytes written so far, and calls the function at once or never.
-	// It returns the size of the stream at the last position that survives a kill.
+	// Mark offers the position after the bytes written so far. If the upload wants to save it, it calls the
+	// function before Mark returns. The result is the size of the stream at the last position that survives a
+	// kill.
 	Mark(position func() ([]byte, error)) (saved int64, err error)
 	// Flush waits until all bytes are stored. No Write follows.
 	Flush() error

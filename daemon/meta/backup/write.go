@@ -17,7 +17,8 @@ func (s Source) pages(shard ashlar.ShardID, fn func([]meta.Row) error) (n uint64
 	size := 0
 	err = s(shard, func(r meta.Row) error {
 		n++
-		if page, size = append(page, r), size+len(r.Key)+len(r.Value); size < importBytes {
+		page, size = append(page, r), size+len(r.Key)+len(r.Value)
+		if size < importBytes {
 			return nil
 		}
 		full := page

@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// Horizon is what a recovery has seen of a shard. The recovery gives up only that.
+// Horizon is what a recovery has seen of a shard. The recovery abandons only that, and no history that
+// appears later.
 type Horizon struct {
 	// Marks say how far each session of the journal and each replica is.
 	Marks []Mark `json:"marks"`

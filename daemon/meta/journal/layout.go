@@ -20,7 +20,8 @@ func SameLayout(a, b *topology.Map) bool {
 	}
 	for t := range a.TableCount() {
 		x, y := a.Table(t), b.Table(t)
-		if x.Former, y.Former = nil, nil; !reflect.DeepEqual(x, y) {
+		x.Former, y.Former = nil, nil
+		if !reflect.DeepEqual(x, y) {
 			return false
 		}
 	}

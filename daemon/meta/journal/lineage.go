@@ -74,7 +74,7 @@ type Handover struct {
 // It is not that of From, because the marks of the new log would then pass for another history.
 func (h Handover) ImportedSession() uint64 { return h.From.Session + SuccessorOffset }
 
-// Skips reports whether a mark belongs to a history that went on from the same point.
+// Skips reports whether a mark belongs to a history that continued from the same point.
 func (h Handover) Skips(m Mark) bool {
 	if m.Session == h.From.Session {
 		return m.Index > h.From.Index && m.Term <= h.From.Term // later terms begin with an empty entry

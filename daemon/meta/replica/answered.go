@@ -9,7 +9,7 @@ import (
 	"ashlar"
 )
 
-// answered reports whether the shard is known to remember the answer to a request id.
+// answered reports whether the shard is known to remember the outcome of a request id.
 func (h *Host) answered(ctx context.Context, opts callOptions, r *replica, id ashlar.RequestID) bool {
 	const op = "meta: commit"
 	// A new leader may not have applied the first attempt yet.

@@ -9,7 +9,7 @@ import (
 	"ashlar"
 )
 
-// Pebble repeats a failed compaction at once and for ever, so a damaged file would occupy a core.
+// Pebble repeats a failed compaction at once and without limit, so a damaged file would occupy a core.
 // The pause doubles with each such failure.
 var compactionBackoff = ashlar.Backoff{Min: time.Second, Max: time.Hour}
 

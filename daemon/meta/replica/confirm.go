@@ -1,8 +1,9 @@
 package replica
 
-// The map can go back in time together with all replicas. So on a host with a journal, a leader serves
-// only when it is confirmed: it has been compared with the data disks, or a confirmed leader has told it
-// the commit index in this run of the host, and it has not been without a leader for long since.
+// The map can be restored from an old copy together with all replicas, and only the journal on the data disks
+// shows that. So on a host with a journal, a leader serves only when it is confirmed. It becomes so when it has
+// been compared with the journal, or when a confirmed leader has told it the commit index in this run of the
+// host. It stops being so when it has been without a leader for long (doubt).
 
 import (
 	"bytes"
@@ -66,8 +67,9 @@ func (h *Host) unconfirmed(r *replica) bool {
 	return h.cfg.Journal != nil && (!r.confirmed.Load() || r.forked())
 }
 
-// doubt is called when a replica has been without a leader for long. The others may have gone on
-// meanwhile, and then back in time. A history that has no journal yet has nothing to compare.
+// doubt withdraws the confirmation of a replica that has been without a leader for long. The others may have
+// committed more meanwhile, and then been restored from old copies. A history that has no journal yet has
+// nothing to compare.
 func (r *replica) doubt() {
 	if r.machine.journal.journaled.Load() != 0 && r.importing.Load().IsZero() {
 		r.confirmed.Store(false)

@@ -15,20 +15,21 @@ import (
 
 // A damaged store.
 //
-// One damaged block costs the replicas of this host, not the host: their shards have others.
-// When Pebble meets the damage, the store fails, all replicas here count as lost, and the
-// placement gives them successors elsewhere. The next start puts the directory aside and
-// begins with an empty one, in which those replicas are marked as lost: they must not be
-// born anew. A replica that has no others is all that there is of its shard: it goes on, and
-// what cannot be read is an error, until a recovery has the store put aside.
+// A damaged block costs the replicas on this host, but the host keeps running, and their shards have other
+// replicas. When Pebble finds the damage, the store fails, all replicas here count as lost, and the placement
+// quorum creates successors on other hosts. The next start renames the directory and begins with an empty one.
+// It marks the old replicas there as lost, so that they do not start again without their state.
+//
+// A store that holds the only replicas of its shards is kept in use instead. Rows that cannot be read are
+// errors, until a recovery has the store put aside.
 
-// The files that say so to the next start: the store is put aside, or stays in use.
+// These files tell the next start of the damage: the store is to be put aside, or stays in use.
 const (
 	damagedMark = "DAMAGED"
 	inUseMark   = "DAMAGED-IN-USE"
 )
 
-// asideSuffix names the directory that a damaged store is kept in, for whoever wants to look.
+// asideSuffix names the directory that a damaged store is kept in, for inspection.
 const asideSuffix = ".damaged"
 
 func (h *Host) files() vfs.FS {
@@ -38,8 +39,8 @@ func (h *Host) files() vfs.FS {
 	return vfs.Default
 }
 
-// ours are the replicas that the map gave this host when it started; alone says that none of
-// their shards has another.
+// ours returns the replicas that the map gave this host when it started. Alone says that each is the only
+// replica of its shard.
 func (h *Host) ours() (ids []ashlar.ReplicaID, alone bool) {
 	if h.cfg.Map == nil {
 		return nil, false
@@ -164,7 +165,7 @@ func (h *Host) loadGone() error {
 }
 
 func (h *Host) openOnce() (*core, error) {
-	h.ctx, h.cancel = context.WithCancel(context.WithoutCancel(cmp.Or(h.cfg.Values, context.Background()))) // a damage may be met at once
+	h.ctx, h.cancel = context.WithCancel(context.WithoutCancel(cmp.Or(h.cfg.Values, context.Background()))) // first: opening the store may already find damage
 	if err := h.openPebble(); err != nil {
 		return nil, err
 	}

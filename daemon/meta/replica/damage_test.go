@@ -76,8 +76,8 @@ func TestDamageOfARunningStore(t *testing.T) {
 	replaceOn2(t, c)
 }
 
-// Rows that no other host has are never taken for absent: a store with the only replica goes
-// on with what can be read, and replicas that were all lost are not born anew.
+// Rows that no other host has never count as absent: a store with the only replica continues with what can be
+// read, and replicas that were all lost do not start again empty.
 func TestDamageNeverMakesRowsAbsent(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for seconds")

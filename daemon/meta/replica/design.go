@@ -11,7 +11,7 @@ package replica
 //     the sender's mark, and a leader sends entries only to a replica whose mark is in its own log and lineage.
 //     Otherwise the shard stops. Only an applied entry reveals another history: the others look like those of a
 //     leader that was cut off.
-//   - A leader gives up keeping its log for the receiver of a snapshot when the log outgrows 1 GiB plus four
+//   - A leader stops keeping its log for the receiver of a snapshot when the log outgrows 1 GiB plus four
 //     times the snapshot.
 //   - Any host passes a call on to a leader that the caller cannot reach. The caller probes the link in the
 //     background, so only the first requests wait.

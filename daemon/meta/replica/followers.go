@@ -85,7 +85,7 @@ func (r *replica) forgetFollowers() {
 	r.followed.Store(nil)
 }
 
-// watchFollowers notes how far the others are.
+// watchFollowers updates which followers lag, and whether a new shard may begin to serve.
 func (c *core) watchFollowers(r *replica) {
 	rc := &r.core
 	commit := rc.node.BasicStatus().GetCommit()

@@ -1,9 +1,9 @@
 package replica
 
-// A majority that consists of a restored replica and one that lags cannot be told from an ordinary
-// one, so it serves. The replica that has the forgotten writes is then a rival: it has committed
-// entries that the leader lacks. Raft must never let the two meet. It would overwrite one, or mix
-// both if they have used the same term.
+// A replica that was restored from an old copy and one that lags form a majority that looks like any other, so
+// it serves. The third replica, which has the forgotten writes, is then a rival: it has committed entries that
+// the leader lacks. Raft must not handle messages between the two. It would overwrite one history, or mix both
+// if they have used the same term.
 //
 // So every message carries the mark of its sender, and is dropped if the lineage shows another
 // history. A leader also sends no entries to a replica before it has found that replica's mark in its
@@ -94,7 +94,7 @@ func (r *replica) mark() journal.Mark {
 	return journal.Mark{Session: r.machine.history.session.Load(), Term: r.core.store.appliedTerm, Index: r.core.store.applied}
 }
 
-// comparison is what a replica has found out about a peer's log in one term of its own.
+// comparison is the result of comparing a peer's log with this replica's. It is valid for one term.
 type comparison struct {
 	term  uint64
 	rival bool
@@ -176,8 +176,8 @@ func (c *core) dismissed(r *replica, by ashlar.ReplicaID) {
 	c.logs = append(c.logs, logTask{r: r, lost: true})
 }
 
-// recordFork tells later leaders of a rival, which may be offline again by then. A leader that has not
-// served yet adds nothing to its log: that would hide a newer journal.
+// recordFork commits the fork row, so that later leaders know of the rival even if it is offline by then. A
+// leader that has not served yet adds nothing to its log: that would hide a newer journal.
 func (c *core) recordFork(r *replica) {
 	t := r.tenure.Load()
 	if t == nil || !t.rival.Load() || t.overruled.Load() || !r.confirmed.Load() || r.machine.history.forked.Load() {

@@ -1,7 +1,8 @@
 package replica
 
-// A shard that is to continue from one replica cannot commit anything yet. So the recovery leaves its
-// horizon beside that replica, and the first session commits it with its lineage.
+// A recovery that continues a shard from one replica must record what it has seen of other histories
+// (journal.Horizon), but the shard cannot commit anything yet. So the recovery stores the horizon beside that
+// replica, and the first session commits it with its lineage.
 
 import (
 	"encoding/binary"
@@ -21,7 +22,9 @@ const (
 
 // keepHorizon responds to wire.BackupHorizon.
 func (h *Host) keepHorizon(request []byte) error {
-	if len(request) < 8 || json.Unmarshal(request[8:], new(journal.Horizon)) != nil {
+	// The request is a replica's id and a horizon, which is decoded here only to check it.
+	var horizon journal.Horizon
+	if len(request) < 8 || json.Unmarshal(request[8:], &horizon) != nil {
 		return ashlar.E(opHorizon, "", ashlar.Invalid, errors.New("the request is malformed"))
 	}
 	if err := h.pin(opHorizon); err != nil {
@@ -52,7 +55,7 @@ func (t *Tenure) Horizon() (*journal.Horizon, error) {
 	return &seen, nil
 }
 
-// DropHorizon follows when the lineage has it.
+// DropHorizon deletes the stored horizon. Call it once the lineage has been committed.
 func (t *Tenure) DropHorizon() error {
 	if err := t.h.pin(opHorizon); err != nil {
 		return err

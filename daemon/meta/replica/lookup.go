@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"cmp"
 	"errors"
 	"io"
 
@@ -29,7 +28,10 @@ func getFiltered(db *pebble.DB, key []byte) ([]byte, io.Closer, error) {
 		return nil, nil, err
 	}
 	if !it.SeekPrefixGE(key) { // the default comparer's prefix is the whole key
-		return nil, nil, cmp.Or(it.Close(), pebble.ErrNotFound)
+		if err := it.Close(); err != nil { // the seek has failed
+			return nil, nil, err
+		}
+		return nil, nil, pebble.ErrNotFound
 	}
 	value, err := it.ValueAndErr()
 	if err != nil {

@@ -9,10 +9,10 @@ import (
 	"ashlar"
 )
 
-// If a majority of a shard is rolled back together, no replica remembers that the others were
-// further. The map does: it has an index that was committed. A replica whose log ends before
-// that never leads. An intact shard loses nothing by this, because every majority of it has a
-// replica with all committed entries.
+// If a majority of a shard's replicas is rolled back together, none of them remembers that the others were
+// further. The map does: it records an index that was committed. A replica whose log ends before that index
+// never leads. An intact shard loses nothing by this, because each of its majorities includes a replica with
+// all committed entries.
 
 func (rc *replicaCore) outdated() bool { return rc.store.last < rc.committed }
 
@@ -23,9 +23,9 @@ func (r *replica) commitKnown() bool {
 	return st.RaftState != raft.StateLeader || st.GetTerm() == r.core.term && r.leading.Load() && st.GetCommit() >= r.core.inherited
 }
 
-// barred reports whether a message would let the replica stand for an election that it must not
-// win. After a start it waits a while for a map that knows of the run before. A leader that is
-// not confirmed tells no follower that it may read.
+// barred reports whether a message must be dropped. A replica that is outdated must not stand for election. Nor
+// must one that has just started, until it has a map that knows of its previous run or returnTicks have passed.
+// And a leader that is not confirmed must not tell a follower that it may read.
 func (c *core) barred(r *replica, m *raftpb.Message) bool {
 	if m.GetType() == raftpb.MsgReadIndex {
 		return c.h.unconfirmed(r) || !r.commitKnown()

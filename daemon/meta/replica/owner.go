@@ -12,7 +12,7 @@ import (
 	"ashlar"
 )
 
-// claimStore rejects the store of another host or format, and notes in any other whose it is.
+// claimStore rejects the store of another host or format, and records this host as the owner of any other.
 //
 // A placement quorum that was restored from a snapshot may give a host that it has forgotten another id.
 // Nothing else in the store depends on the id, so it stays with the host of that name.

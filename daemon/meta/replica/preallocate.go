@@ -40,7 +40,8 @@ func (f *gradualFile) Preallocate(off, length int64) error {
 }
 
 func (f *gradualFile) Write(p []byte) (int, error) {
-	if f.written += int64(len(p)); f.allocated < min(f.written+preallocateStep, f.wanted) {
+	f.written += int64(len(p))
+	if f.allocated < min(f.written+preallocateStep, f.wanted) {
 		to := f.written + 2*preallocateStep
 		_ = f.File.Preallocate(f.allocated, to-f.allocated) // the write reports a full volume
 		f.allocated = to

@@ -1,7 +1,8 @@
 package replica
 
-// What the journal on the data disks (daemon/meta/journal) needs of a leader, and how responses
-// wait for it. A shard with fewer than three voters shows no state before the journal has it.
+// A leader's term (Tenure) is what the journal on the data disks (daemon/meta/journal) needs of a replica. This
+// file also has the rules by which responses wait for that journal. A shard with fewer than three voters shows
+// no state before the journal has it. On other shards, only calls with meta.Options.Journaled wait.
 
 import (
 	"bytes"
@@ -113,11 +114,12 @@ type Tenure struct {
 	end  context.CancelFunc
 	// inherited is the end of the log that it was elected with.
 	inherited uint64
-	// restored: it began after a restore, and no journal of the new history is known.
+	// restored says that the term began after a restore, and that no journal of the new history is known.
 	restored atomic.Bool
-	// rival: it has met a replica of another history. An operator gives that up (overruled), and then has (decided).
+	// rival says that the leader has met a replica of another history (forked.go). overruled is set while an
+	// operator's decision to abandon that history is being committed, and decided afterwards.
 	rival, overruled, decided atomic.Bool
-	// blind: the operator has been shown no other history, and so has abandoned none.
+	// blind says that the operator was shown no other history, and so has abandoned none.
 	blind atomic.Bool
 
 	changes, waiters chan struct{} // of capacity 1
@@ -128,7 +130,7 @@ type Tenure struct {
 	advanced chan struct{} // closed when durable or mode changes; nil while nobody waits
 }
 
-// beginTenure is called before the replica takes calls as the leader.
+// beginTenure is called before the replica accepts calls as the leader.
 func (c *core) beginTenure(r *replica, term, inherited uint64) {
 	if c.h.cfg.Journal == nil {
 		return
@@ -272,8 +274,9 @@ func (t *Tenure) beginsJournal(opts callOptions) bool {
 	return t != nil && t.restored.Load() && t.Durable() == 0 && !opts.imports()
 }
 
-// removes reports whether a transaction only takes something away. Counters and the trash follow that.
-// A call that asks for the journal depends on its order, and is one only if it says so.
+// removes reports whether a transaction only takes something away, so that it may proceed while the journal is
+// full. Updates of counters and new rows in the trash are part of that. A call that asks for the journal
+// depends on the order of its writes, so it is a removal only with Options.Removal.
 func removes(opts callOptions, txn *meta.Txn) bool {
 	adds := func(p meta.Put) bool { return journal.Covers(p.Key) && p.Key[0] != trash.Kind }
 	return opts.Removal || len(txn.Deletes) > 0 && !slices.ContainsFunc(txn.Puts, adds) && !opts.Journaled
@@ -308,7 +311,8 @@ func (h *Host) journaled(ctx context.Context, opts callOptions, r *replica, inde
 	return nil
 }
 
-// committed returns the outcome of a transaction once it may be told. A failed condition shows a row.
+// committed returns the outcome of a transaction, after waiting for the journal if the call must. A failed
+// condition waits too, because it shows a row.
 func (h *Host) committed(ctx context.Context, opts callOptions, r *replica, t *Tenure, txn *meta.Txn, outcome error) error {
 	if !h.synchronous(opts, r) && !t.beginsJournal(opts) || !writesCovered(txn) {
 		return outcome
@@ -325,7 +329,8 @@ func (h *Host) committed(ctx context.Context, opts callOptions, r *replica, t *T
 	return outcome
 }
 
-// shownRow is row, once the journal has what the result shows.
+// shownRow reads a row under the call's guard. If the call must wait for the journal, it returns only when
+// that has the row, or its deletion.
 func (h *Host) shownRow(ctx context.Context, opts callOptions, op string, r *replica, key []byte) (meta.Row, error) {
 	row, err := guarded(h, op, r, opts.Guard, func() (meta.Row, error) { return h.row(op, r, key) })
 	if !h.synchronous(opts, r) || !journal.Covers(key) || err != nil && !ashlar.Is(err, ashlar.NotFound) {
@@ -341,7 +346,7 @@ func (h *Host) shownRow(ctx context.Context, opts callOptions, op string, r *rep
 	return row, err
 }
 
-// shownRows is rows, once the journal has what the result shows.
+// shownRows is shownRow for a scan.
 func (h *Host) shownRows(ctx context.Context, opts callOptions, op string, r *replica, req *meta.ScanRequest) (meta.ScanPage, error) {
 	page, err := guarded(h, op, r, opts.Guard, func() (meta.ScanPage, error) { return h.rows(ctx, op, r, req) })
 	uncovered := len(req.Start) > 0 && !journal.Covers(req.Start) && len(req.End) > 0 && bytes.Compare(req.End, []byte{req.Start[0] + 1}) <= 0

@@ -156,7 +156,8 @@ func (v *View) Since(index uint64) (rows Rows, n int, err error) {
 		}
 		err := w.addSequences(p)
 		keys = slices.Sorted(maps.Keys(w.keys))
-		if n = len(keys); w.keys[string(lineageKey)] {
+		n = len(keys)
+		if w.keys[string(lineageKey)] {
 			n--
 		}
 		return err
@@ -194,7 +195,8 @@ func (w *written) readLog(p *pin, id ashlar.ReplicaID, from, to uint64) error {
 		if err != nil {
 			return err
 		}
-		if from++; len(raw) < 9 {
+		from++
+		if len(raw) < 9 {
 			return errCorrupt("log entry", id)
 		}
 		if raftpb.EntryType(raw[8]) != raftpb.EntryNormal {
