@@ -127,7 +127,7 @@ func (c *call) auditBucket(a *access) {
 	switch {
 	case c.change != nil && a.Name == string(c.bucket):
 		owner := c.foreignOwner(a)
-		audit.Amend(c.ctx, func(r *audit.Record) { r.Owner = owner })
+		c.change.Amend(func(r *audit.Record) { r.Owner = owner })
 	case a.audited && c.s.audit != nil && c.running == 0:
 		c.s.audit.Prepare(c.started)
 	}
@@ -137,7 +137,7 @@ func (c *call) auditBucket(a *access) {
 // the admin API, may have secrets.
 func (c *call) auditDocument() {
 	if c.change != nil && len(c.doc.bytes) > 0 && !c.admin && !strings.HasPrefix(c.route.sub, "x-ashlar-") {
-		audit.Note(c.ctx, "Document", string(c.doc.bytes))
+		c.change.Amend(func(r *audit.Record) { r.Set("Document", string(c.doc.bytes)) })
 	}
 }
 

@@ -202,7 +202,7 @@ func (c *call) recordRequests(bucket, state string) error {
 	}
 	return c.s.backend.ChangeSetting(c.ctx, bucket, settingAudit, func(a store.Access) ([]byte, error) {
 		owner := c.foreignOwner(&access{Access: a})
-		audit.Amend(c.ctx, func(r *audit.Record) { r.Bucket, r.Owner = bucket, owner })
+		c.change.Amend(func(r *audit.Record) { r.Bucket, r.Owner = bucket, owner })
 		return value, nil
 	})
 }

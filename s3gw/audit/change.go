@@ -13,11 +13,26 @@ import (
 	"ashlar/s3gw/store/row"
 )
 
-// Change is a request or command whose record is still to be written.
+// A change is committed together with its record, so that the log misses no change and reports none
+// that did not happen. The steps:
+//
+//  1. Begin creates the Change from what is known of the request.
+//  2. Whoever learns more, such as the id of a new access key, amends the record.
+//  3. Change.Commit adds the record to the first transaction that makes the change take effect.
+//  4. End returns the record if no transaction took it, and the caller writes it before responding.
+//
+// The released methods of the store and the directory have no parameter for a Change, so the context
+// carries it to them. They read it with ChangeOf. If a context loses its Change, step 4 still writes
+// the record, but not atomically.
+
+// Change is a request or command whose record is still to be written. Amend and Commit accept a nil
+// Change, which stands for work that is not audited.
 type Change struct {
-	mu                        sync.Mutex
-	record                    Record
-	started, committed, ended bool
+	mu     sync.Mutex
+	record Record
+	// started and committed say that the log has a record with the result Started, or OK.
+	started, committed bool
+	ended              bool
 }
 
 type changeKey struct{}
@@ -33,13 +48,23 @@ func Without(ctx context.Context) context.Context {
 	return context.WithValue(ctx, changeKey{}, (*Change)(nil))
 }
 
+// ChangeOf returns the change that ctx carries, or nil.
+func ChangeOf(ctx context.Context) *Change {
+	c, _ := ctx.Value(changeKey{}).(*Change)
+	return c
+}
+
 // Amend edits the record of ctx's change, if there is one.
-func Amend(ctx context.Context, edit func(*Record)) {
-	if c, _ := ctx.Value(changeKey{}).(*Change); c != nil {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		edit(&c.record)
+func Amend(ctx context.Context, edit func(*Record)) { ChangeOf(ctx).Amend(edit) }
+
+// Amend edits the record.
+func (c *Change) Amend(edit func(*Record)) {
+	if c == nil {
+		return
 	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	edit(&c.record)
 }
 
 // Note adds a detail to the record of ctx's change, if there is one.
@@ -79,10 +104,14 @@ func (r *Record) Txn() *meta.Txn {
 	return &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{{Key: row.AuditKey(row.AuditPending, id[:]), Value: r.Append(nil)}}}
 }
 
-// Commit is store.Commit. If ctx has a change, its record becomes part of the first transaction
-// that writes a bucket's or an identity's row. It does not modify txn, except for Seen.
+// Commit is Change.Commit for the change of ctx.
 func Commit(ctx context.Context, store meta.Store, shard ashlar.ShardID, txn *meta.Txn) error {
-	c, _ := ctx.Value(changeKey{}).(*Change)
+	return ChangeOf(ctx).Commit(ctx, store, shard, txn)
+}
+
+// Commit is store.Commit, but the record becomes part of the first transaction that writes a bucket's
+// or an identity's row. It does not modify txn, except for Seen.
+func (c *Change) Commit(ctx context.Context, store meta.Store, shard ashlar.ShardID, txn *meta.Txn) error {
 	if c == nil {
 		return store.Commit(ctx, shard, txn)
 	}
@@ -93,7 +122,7 @@ func Commit(ctx context.Context, store meta.Store, shard ashlar.ShardID, txn *me
 	case over:
 	case shard == 0 && (puts(txn, decisive) || slices.ContainsFunc(txn.Deletes, decisive)):
 		if r.revokes() || len(txn.Puts) == 0 && !meta.OptionsFor(ctx, store).Journaled {
-			ctx = meta.WithRemoval(ctx)
+			store = meta.Bind(store, meta.Options{Removal: true})
 		}
 		with := *txn
 		with.Puts = slices.Concat(txn.Puts, r.Txn().Puts)
@@ -110,6 +139,7 @@ func Commit(ctx context.Context, store meta.Store, shard ashlar.ShardID, txn *me
 	return store.Commit(ctx, shard, txn)
 }
 
+// mark sets done if a commit succeeded, and returns its result.
 func (c *Change) mark(done *bool, err error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

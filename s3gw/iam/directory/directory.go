@@ -198,6 +198,8 @@ type change struct {
 	d   *Directory
 	ctx context.Context
 	txn meta.Txn
+
+	options commitOptions
 	// pass says who writes, in a paired cluster. A local change means nothing to the other site.
 	pass  gate.Pass
 	local bool
@@ -236,14 +238,38 @@ func (ch *change) retire(key, counter []byte) {
 	ch.txn.Deletes = append(ch.txn.Deletes, key, counter)
 }
 
-// change decides by fn and commits, until nothing came in between. It forgets what
-// Lookup remembers.
+// commitOptions decide how a transaction is audited and stored.
+type commitOptions struct {
+	// audit is the request whose record is committed with the transaction. It is nil if there is none.
+	audit *audit.Change
+	meta  meta.Options
+}
+
+// forRequest returns the options for a change that a caller of an exported method asks for.
+func forRequest(ctx context.Context) commitOptions { return commitOptions{audit: audit.ChangeOf(ctx)} }
+
+// unaudited are the options for a transaction that is not part of the caller's change.
+var unaudited commitOptions
+
+// asRemoval returns options with which a full store accepts the transaction.
+func (o commitOptions) asRemoval() commitOptions {
+	o.meta.Removal = true
+	return o
+}
+
+// change is changeWith for the change that the caller asks for.
 func (d *Directory) change(ctx context.Context, fn func(*change) error) error {
+	return d.changeWith(ctx, forRequest(ctx), fn)
+}
+
+// changeWith decides by fn and commits, until nothing came in between. It forgets what
+// Lookup remembers.
+func (d *Directory) changeWith(ctx context.Context, options commitOptions, fn func(*change) error) error {
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
 	defer d.cache.clear()
 	for n := range attemptsMax {
-		ch := &change{d: d, ctx: ctx}
+		ch := &change{d: d, ctx: ctx, options: options}
 		if err := fn(ch); err != nil {
 			return err
 		}
@@ -264,7 +290,7 @@ func (d *Directory) change(ctx context.Context, fn func(*change) error) error {
 
 // commit applies the transaction, again under the same id until its outcome is known. After an
 // attempt without one, a failed condition may be the transaction's own effect.
-func (d *Directory) commit(ctx context.Context, txn *meta.Txn) error {
+func (d *Directory) commit(ctx context.Context, options commitOptions, txn *meta.Txn) error {
 	if err := d.record(ctx, txn.Puts); err != nil {
 		return err
 	}
@@ -272,7 +298,7 @@ func (d *Directory) commit(ctx context.Context, txn *meta.Txn) error {
 	txn.ID = ashlar.RequestID(ashlar.NewID())
 	var unknown error
 	for n := 0; ; n++ {
-		err := d.tryCommit(ctx, txn)
+		err := d.tryCommit(ctx, options, txn)
 		if err == nil {
 			return nil
 		}
@@ -286,10 +312,10 @@ func (d *Directory) commit(ctx context.Context, txn *meta.Txn) error {
 	}
 }
 
-func (d *Directory) tryCommit(ctx context.Context, txn *meta.Txn) error {
+func (d *Directory) tryCommit(ctx context.Context, options commitOptions, txn *meta.Txn) error {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
-	return audit.Commit(ctx, d.meta, shard, txn)
+	return options.audit.Commit(ctx, meta.Bind(d.meta, options.meta), shard, txn)
 }
 
 // pause sleeps before attempt n+1; it reports false when ctx ended.

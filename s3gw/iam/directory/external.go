@@ -103,7 +103,7 @@ func (d *Directory) SignOnUser(ctx context.Context, a *iam.Account, c Confirmati
 	}
 	var p *Principal
 	// The sign-in can still be rejected after this commit, so its record is not part of it.
-	err = d.change(audit.Without(ctx), func(ch *change) (err error) {
+	err = d.changeWith(ctx, unaudited, func(ch *change) (err error) {
 		if p, err = ch.externalUser(a, c); err != nil {
 			return err
 		}

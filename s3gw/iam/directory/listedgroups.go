@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"slices"
 
-	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
 )
 
@@ -56,7 +55,7 @@ func (d *Directory) ListedGroupID(ctx context.Context, a *iam.Account, dn string
 
 // SetListedGroupID stores the id of the group that has a distinguished name now.
 func (d *Directory) SetListedGroupID(ctx context.Context, a *iam.Account, dn, id string) error {
-	return d.change(audit.Without(ctx), func(ch *change) error {
+	return d.changeWith(ctx, unaudited, func(ch *change) error {
 		return ch.put(listedGroupRow(a, dn), &ListedGroup{Format: format, Id: id})
 	})
 }

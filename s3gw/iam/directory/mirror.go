@@ -37,7 +37,6 @@ func hasSecret(key []byte) bool { return isSort(key, sortKey) || isSort(key, sor
 
 // commit commits the change. One that both sites must have passes the gate.
 func (ch *change) commit() error {
-	commit := func(txn *meta.Txn) error { return ch.d.commit(ch.ctx, txn) }
 	keys := slices.Clone(ch.txn.Deletes)
 	for _, p := range ch.txn.Puts {
 		keys = append(keys, p.Key)
@@ -52,12 +51,13 @@ func (ch *change) commit() error {
 		}
 	}
 	if ch.local || w.Log == nil && ch.pass == (gate.Pass{}) {
-		return commit(&ch.txn)
+		return ch.d.commit(ch.ctx, ch.options, &ch.txn)
 	}
+	options := ch.options
 	if len(ch.txn.Puts) == 0 && ch.d.paired() { // the log must not keep a full store from removing
-		commit = func(txn *meta.Txn) error { return ch.d.commit(meta.WithRemoval(ch.ctx), txn) }
+		options = options.asRemoval()
 	}
-	return ch.d.gates.Commit(ch.ctx, shard, w, &ch.txn, commit)
+	return ch.d.gates.Commit(ch.ctx, shard, w, &ch.txn, func(txn *meta.Txn) error { return ch.d.commit(ch.ctx, options, txn) })
 }
 
 // RowState is what a site has of a row.
@@ -244,10 +244,10 @@ func (m *Mirror) Put(ctx context.Context, session uint64, states []*RowState) (f
 		}
 	}
 	// A standby that is full must still take a revocation, and most of those write rows.
-	ctx = meta.WithRemoval(ctx)
+	options := forRequest(ctx).asRemoval()
 	for done := 0; done < len(states) && err == nil; {
 		from := done
-		err = m.d.change(ctx, func(ch *change) error {
+		err = m.d.changeWith(ctx, options, func(ch *change) error {
 			ch.pass = gate.Pass{Writer: gate.Primary, Session: session}
 			size := 0
 			for done = from; done < len(states) && len(ch.txn.Puts) < putRowsMax && size < putBytesMax; done++ {

@@ -126,8 +126,8 @@ func (ch *change) tenant(name string) (t *Tenant, err error) {
 }
 
 // alterTenant changes a tenant whose state is latest or an earlier one.
-func (d *Directory) alterTenant(ctx context.Context, name string, latest Tenant_State, fn func(*change, *Tenant) error) (t *Tenant, err error) {
-	err = d.change(ctx, func(ch *change) error {
+func (d *Directory) alterTenant(ctx context.Context, options commitOptions, name string, latest Tenant_State, fn func(*change, *Tenant) error) (t *Tenant, err error) {
+	err = d.changeWith(ctx, options, func(ch *change) error {
 		if t, err = ch.tenant(name); err != nil {
 			return err
 		}
@@ -144,13 +144,13 @@ func (d *Directory) alterTenant(ctx context.Context, name string, latest Tenant_
 
 // LimitTenant lets set change the limits of a tenant. It may run again.
 func (d *Directory) LimitTenant(ctx context.Context, name string, set func(*Tenant) error) (*Tenant, error) {
-	return d.alterTenant(ctx, name, Tenant_SUSPENDED, func(_ *change, t *Tenant) error { return set(t) })
+	return d.alterTenant(ctx, forRequest(ctx), name, Tenant_SUSPENDED, func(_ *change, t *Tenant) error { return set(t) })
 }
 
 // SuspendTenant suspends or resumes a tenant. Both work in a full cluster, where it may have to
 // stop writing or to delete.
 func (d *Directory) SuspendTenant(ctx context.Context, name string, suspend bool) (*Tenant, error) {
-	return d.alterTenant(meta.WithRemoval(ctx), name, Tenant_SUSPENDED, func(_ *change, t *Tenant) error {
+	return d.alterTenant(ctx, forRequest(ctx).asRemoval(), name, Tenant_SUSPENDED, func(_ *change, t *Tenant) error {
 		if t.State = Tenant_ACTIVE; suspend {
 			t.State = Tenant_SUSPENDED
 		}
@@ -164,7 +164,7 @@ func (d *Directory) RotateRootKey(ctx context.Context, name string, overlap time
 	if overlap < 0 || overlap > overlapMax {
 		return nil, "", invalid("The overlap must be between 0 and 90 days.")
 	}
-	t, err = d.alterTenant(ctx, name, Tenant_SUSPENDED, func(ch *change, t *Tenant) (err error) {
+	t, err = d.alterTenant(ctx, forRequest(ctx), name, Tenant_SUSPENDED, func(ch *change, t *Tenant) (err error) {
 		now, earlier := d.clock(), t.RootKeys
 		end := now.Add(overlap).Unix()
 		t.RootKeys = nil
@@ -192,8 +192,8 @@ func (d *Directory) RotateRootKey(ctx context.Context, name string, overlap time
 // DeleteTenant deletes a tenant and its identities, unless checkEmpty returns an error for its
 // canonical id. A call that was interrupted can be repeated.
 func (d *Directory) DeleteTenant(ctx context.Context, name string, checkEmpty func(ctx context.Context, owner string) error) (*Tenant, error) {
-	ctx = meta.WithRemoval(ctx)
-	t, err := d.alterTenant(ctx, name, Tenant_DELETING, func(ch *change, t *Tenant) error {
+	options := forRequest(ctx).asRemoval()
+	t, err := d.alterTenant(ctx, options, name, Tenant_DELETING, func(ch *change, t *Tenant) error {
 		key := row.CreationsKey(t.Id)
 		creations, err := d.row(ch.ctx, key)
 		if err != nil {
@@ -215,11 +215,11 @@ func (d *Directory) DeleteTenant(ctx context.Context, name string, checkEmpty fu
 		return nil, err
 	}
 	for _, sort := range []byte{byte(User), byte(Group), byte(Role), sortPolicy, sortProvider, sortCounter} {
-		if err := d.purge(ctx, t.Account(), under(t.Account(), sort)); err != nil {
+		if err := d.purge(ctx, options, t.Account(), under(t.Account(), sort)); err != nil {
 			return nil, err
 		}
 	}
-	return d.alterTenant(ctx, t.Id, Tenant_DELETING, func(ch *change, t *Tenant) error {
+	return d.alterTenant(ctx, options, t.Id, Tenant_DELETING, func(ch *change, t *Tenant) error {
 		t.State = Tenant_DELETED
 		ch.drop(tenantNameRow(t.Name))
 		return nil
@@ -227,10 +227,10 @@ func (d *Directory) DeleteTenant(ctx context.Context, name string, checkEmpty fu
 }
 
 // purge deletes the rows under a prefix, and the access keys of the users among them.
-func (d *Directory) purge(ctx context.Context, a *iam.Account, prefix []byte) (err error) {
+func (d *Directory) purge(ctx context.Context, options commitOptions, a *iam.Account, prefix []byte) (err error) {
 	for page := (meta.ScanPage{Next: prefix}); page.Next != nil && err == nil; {
 		req := meta.ScanRequest{Start: page.Next, End: row.Successor(prefix), Limit: purgeRows}
-		err = d.change(ctx, func(ch *change) (err error) {
+		err = d.changeWith(ctx, options, func(ch *change) (err error) {
 			page, err = d.scan(ch.ctx, req)
 			for _, r := range page.Rows {
 				if len(ch.txn.Puts) >= purgeKeys {
