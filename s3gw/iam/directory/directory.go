@@ -167,17 +167,7 @@ type record interface {
 
 // get fills m with the row under key. It returns the row's version, 0 if there is none.
 func (d *Directory) get(ctx context.Context, key []byte, m record) (version uint64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
-	defer cancel()
-	r, err := d.meta.Get(ctx, shard, key)
-	noteSource(ctx, key, r)
-	if ashlar.Is(err, ashlar.NotFound) {
-		return 0, nil
-	}
-	if err != nil {
-		return 0, err
-	}
-	return r.Version, decode(&r, m)
+	return d.untrackedReader().get(ctx, key, m)
 }
 
 func decode(r *meta.Row, m record) error {

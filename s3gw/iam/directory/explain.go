@@ -37,7 +37,7 @@ func (d *Directory) Observe(ctx context.Context, a *iam.Account, user string, re
 		}
 		sources = append(sources, more...)
 	}
-	who, err := d.userIdentity(ctx, a, u)
+	who, err := d.untrackedReader().userIdentity(ctx, a, u)
 	if err != nil {
 		return nil, err
 	}

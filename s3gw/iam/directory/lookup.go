@@ -192,9 +192,10 @@ func (c *cache) insertLocked(name string, e *entry, now time.Time) {
 	c.mu.entries[name] = e
 }
 
-// loadKey reads what a permanent key stands for.
-func (d *Directory) loadKey(ctx context.Context, accessKey string) (cred sigv4.Credential, err error) {
-	o, err := d.readOrigin(ctx, accessKey, nil)
+// loadKey reads what a permanent key stands for. Every row that the result depends on must be read
+// through reader.
+func (d *Directory) loadKey(ctx context.Context, reader identityReader, accessKey string) (cred sigv4.Credential, err error) {
+	o, err := reader.readOrigin(ctx, accessKey, nil)
 	if err != nil {
 		return cred, err
 	}
@@ -212,14 +213,9 @@ func (d *Directory) loadKey(ctx context.Context, accessKey string) (cred sigv4.C
 	if err != nil {
 		return cred, err
 	}
-	if from := sourcesOf(ctx); from != nil {
-		for _, end := range []int64{k.ExpiresS, o.external().GetValidUntilS()} {
-			if end != 0 {
-				from.Expire(time.Unix(end, 0))
-			}
-		}
-	}
-	who, err := d.keyIdentity(ctx, o)
+	reader.expireAt(k.ExpiresS)
+	reader.expireAt(o.external().GetValidUntilS())
+	who, err := reader.keyIdentity(ctx, o)
 	if err != nil {
 		return cred, err
 	}
@@ -231,11 +227,11 @@ func (d *Directory) loadKey(ctx context.Context, accessKey string) (cred sigv4.C
 }
 
 // keyIdentity returns whom the key of an origin that is alive acts for.
-func (d *Directory) keyIdentity(ctx context.Context, o *origin) (*iam.Identity, error) {
+func (r identityReader) keyIdentity(ctx context.Context, o *origin) (*iam.Identity, error) {
 	if o.user == nil {
 		return iam.RootOf(o.key.account), nil
 	}
-	who, err := d.userIdentity(ctx, o.key.account, o.user.row)
+	who, err := r.userIdentity(ctx, o.key.account, o.user.row)
 	if err != nil {
 		return nil, err
 	}
@@ -248,27 +244,27 @@ func (d *Directory) keyIdentity(ctx context.Context, o *origin) (*iam.Identity, 
 		who.ServiceAccount = o.key.life.ID != who.MinIOName
 	}
 	if k.Scope != "" {
-		who.Scope = []*policy.Policy{d.texts.parse(k.Scope)}
+		who.Scope = []*policy.Policy{r.texts.parse(k.Scope)}
 	}
 	return who, nil
 }
 
 // userIdentity returns a user with its own policies and those of its groups.
-func (d *Directory) userIdentity(ctx context.Context, a *iam.Account, u *Principal) (*iam.Identity, error) {
+func (r identityReader) userIdentity(ctx context.Context, a *iam.Account, u *Principal) (*iam.Identity, error) {
 	who := &iam.Identity{Kind: iam.User, Account: a, ARN: iam.ARN(a, "user", u.Path, u.Name), Name: u.Name, ID: u.Id,
 		MinIOName: MinIOName(u.Path, u.Name), External: u.External != nil}
 	for _, name := range u.External.GetFormerNames() {
 		who.FormerARNs = append(who.FormerARNs, iam.ARN(a, "user", u.Path, name))
 	}
-	if err := d.empower(ctx, a, u, who); err != nil {
+	if err := r.empower(ctx, a, u, who); err != nil {
 		return nil, err
 	}
 	for _, name := range u.Groups {
 		g := &Principal{}
-		if _, err := d.get(ctx, keyOf(a, byte(Group), name), g); err != nil {
+		if _, err := r.get(ctx, keyOf(a, byte(Group), name), g); err != nil {
 			return nil, err
 		}
-		list, err := d.policiesOf(ctx, a, g)
+		list, err := r.policiesOf(ctx, a, g)
 		if err != nil {
 			return nil, err
 		}
@@ -290,7 +286,8 @@ func (d *Directory) loadSession(ctx context.Context, accessKey, token string) (c
 	if err != nil {
 		return cred, expires, sigv4.ErrInvalidToken
 	}
-	o, err := d.readOrigin(ctx, accessKey, &claims)
+	reader := d.untrackedReader()
+	o, err := reader.readOrigin(ctx, accessKey, &claims)
 	if err != nil {
 		return cred, expires, err
 	}
@@ -298,7 +295,7 @@ func (d *Directory) loadSession(ctx context.Context, accessKey, token string) (c
 		r.Holder, r.Secret = o.name(), keys.SecretKey
 		return cred, expires, r
 	}
-	who, err := d.claimed(ctx, o)
+	who, err := reader.claimed(ctx, o)
 	if err != nil {
 		return cred, expires, err
 	}
@@ -309,25 +306,25 @@ func (d *Directory) loadSession(ctx context.Context, accessKey, token string) (c
 }
 
 // claimed returns whom a session that is alive acts for, as that one is now.
-func (d *Directory) claimed(ctx context.Context, o *origin) (who *iam.Identity, err error) {
+func (r identityReader) claimed(ctx context.Context, o *origin) (who *iam.Identity, err error) {
 	a, claims := o.account, o.claims
 	switch claims.Sort {
 	case session.OfRole:
 		p := o.roles[len(o.roles)-1]
 		who = &iam.Identity{Kind: iam.Session, Account: a, ARN: SessionARN(a, p.Name, claims.Session), Role: iam.ARN(a, "role", p.Path, p.Name), ID: p.Id + ":" + claims.Session}
-		err = d.empower(ctx, a, p, who)
+		err = r.empower(ctx, a, p, who)
 	case session.OfExternal:
-		if who, err = d.userIdentity(ctx, a, o.user.row); err == nil && !claims.Scoped {
-			who.Policies = append(who.Policies, d.texts.parse(ownKeys))
+		if who, err = r.userIdentity(ctx, a, o.user.row); err == nil && !claims.Scoped {
+			who.Policies = append(who.Policies, r.texts.parse(ownKeys))
 		}
 	default:
 		// Such a session is as good as the key that it was made with, and not better.
-		if who, err = d.keyIdentity(ctx, o); err == nil {
+		if who, err = r.keyIdentity(ctx, o); err == nil {
 			who.Plain = true
 		}
 	}
 	if err == nil && claims.Scoped {
-		who.Scope, err = d.documents(ctx, a, claims.Scope, claims.Attached)
+		who.Scope, err = r.documents(ctx, a, claims.Scope, claims.Attached)
 	}
 	return who, err
 }
@@ -338,31 +335,31 @@ func SessionARN(a *iam.Account, role, name string) string {
 }
 
 // empower gives an identity its principal's own policies and its boundary.
-func (d *Directory) empower(ctx context.Context, a *iam.Account, p *Principal, who *iam.Identity) (err error) {
-	if who.Policies, err = d.policiesOf(ctx, a, p); err != nil || p.Boundary == "" {
+func (r identityReader) empower(ctx context.Context, a *iam.Account, p *Principal, who *iam.Identity) (err error) {
+	if who.Policies, err = r.policiesOf(ctx, a, p); err != nil || p.Boundary == "" {
 		return err
 	}
-	bound, err := d.documents(ctx, a, nil, []string{p.Boundary})
+	bound, err := r.documents(ctx, a, nil, []string{p.Boundary})
 	if err == nil {
 		who.Boundary = bound[0]
 	}
 	return err
 }
 
-func (d *Directory) policiesOf(ctx context.Context, a *iam.Account, p *Principal) ([]*policy.Policy, error) {
+func (r identityReader) policiesOf(ctx context.Context, a *iam.Account, p *Principal) ([]*policy.Policy, error) {
 	var inline []string
 	for _, doc := range p.Inline {
 		inline = append(inline, doc.Text)
 	}
-	return d.documents(ctx, a, inline, p.Attached)
+	return r.documents(ctx, a, inline, p.Attached)
 }
 
 // documents reads policies: texts, and managed ones by how they are attached. The list
 // is never nil. A policy that is gone or cannot be read denies everything.
-func (d *Directory) documents(ctx context.Context, a *iam.Account, texts, attached []string) ([]*policy.Policy, error) {
+func (r identityReader) documents(ctx context.Context, a *iam.Account, texts, attached []string) ([]*policy.Policy, error) {
 	list := make([]*policy.Policy, 0, len(texts)+len(attached))
 	for _, text := range texts {
-		list = append(list, d.texts.parse(text))
+		list = append(list, r.texts.parse(text))
 	}
 	for _, name := range attached {
 		text := ""
@@ -370,12 +367,12 @@ func (d *Directory) documents(ctx context.Context, a *iam.Account, texts, attach
 			text = builtin[every]
 		} else {
 			p := &Policy{}
-			if _, err := d.get(ctx, keyOf(a, sortPolicy, name), p); err != nil {
+			if _, err := r.get(ctx, keyOf(a, sortPolicy, name), p); err != nil {
 				return nil, err
 			}
 			text = p.Version(p.Current).GetText()
 		}
-		list = append(list, d.texts.parse(text))
+		list = append(list, r.texts.parse(text))
 	}
 	return list, nil
 }

@@ -132,24 +132,24 @@ func (k *keyState) issued(c *session.Claims) bool {
 }
 
 // readOrigin reads the origin of an access key, or of the session with these claims.
-func (d *Directory) readOrigin(ctx context.Context, accessKey string, claims *session.Claims) (o *origin, err error) {
+func (r identityReader) readOrigin(ctx context.Context, accessKey string, claims *session.Claims) (o *origin, err error) {
 	o = &origin{claims: claims}
 	if claims == nil {
-		err = d.readKey(ctx, o, accessKey)
+		err = r.readKey(ctx, o, accessKey)
 		o.account = o.key.account
 		return o, err
 	}
-	if o.account, err = d.readAccount(ctx, o, claims.Account); err != nil {
+	if o.account, err = r.readAccount(ctx, o, claims.Account); err != nil {
 		return nil, err
 	}
 	switch claims.Sort {
 	case session.OfRoot, session.OfLimitedRoot, session.OfUser:
-		err = d.readKey(ctx, o, claims.Parent)
+		err = r.readKey(ctx, o, claims.Parent)
 	case session.OfExternal:
-		err = d.readUser(ctx, o, o.account, claims.Name, claims.ID)
+		err = r.readUser(ctx, o, o.account, claims.Name, claims.ID)
 	case session.OfRole:
-		if err = d.readChain(ctx, o, claims.Origin); err == nil {
-			err = d.readRole(ctx, o, o.account, claims.Name, claims.ID)
+		if err = r.readChain(ctx, o, claims.Origin); err == nil {
+			err = r.readRole(ctx, o, o.account, claims.Name, claims.ID)
 		}
 	default:
 		err = sigv4.ErrInvalidToken
@@ -158,34 +158,34 @@ func (d *Directory) readOrigin(ctx context.Context, accessKey string, claims *se
 }
 
 // readChain reads what led to the session of a role. A token of an earlier release does not say.
-func (d *Directory) readChain(ctx context.Context, o *origin, from *session.Origin) error {
+func (r identityReader) readChain(ctx context.Context, o *origin, from *session.Origin) error {
 	if from == nil {
 		return nil
 	}
 	if from.Key != nil {
-		if err := d.readKey(ctx, o, from.Key.ID); err != nil {
+		if err := r.readKey(ctx, o, from.Key.ID); err != nil {
 			return err
 		}
-		if err := d.readGroups(ctx, o); err != nil {
+		if err := r.readGroups(ctx, o); err != nil {
 			return err
 		}
 	}
 	if from.Provider != nil {
-		a, err := d.readAccount(ctx, o, d.canonicalOf(from.Provider.Account))
+		a, err := r.readAccount(ctx, o, r.canonicalOf(from.Provider.Account))
 		if err != nil {
 			return err
 		}
 		p := &Provider{}
-		version, err := d.get(ctx, providerKey(a, from.Provider.URL), p)
+		version, err := r.get(ctx, providerKey(a, from.Provider.URL), p)
 		if err != nil {
 			return err
 		}
 		o.providerDeleted = version == 0 || p.CreatedNs != from.Provider.CreatedNs
 	}
 	for _, role := range from.Roles {
-		a, err := d.readAccount(ctx, o, d.canonicalOf(role.Account))
+		a, err := r.readAccount(ctx, o, r.canonicalOf(role.Account))
 		if err == nil {
-			err = d.readRole(ctx, o, a, role.Name, role.ID)
+			err = r.readRole(ctx, o, a, role.Name, role.ID)
 		}
 		if err != nil {
 			return err
@@ -194,8 +194,8 @@ func (d *Directory) readChain(ctx context.Context, o *origin, from *session.Orig
 	return nil
 }
 
-func (d *Directory) canonicalOf(id string) string {
-	if a := d.Static.AccountByID(id); a != nil {
+func (r identityReader) canonicalOf(id string) string {
+	if a := r.configured.AccountByID(id); a != nil {
 		return a.Canonical
 	}
 	if account.IsID(id) {
@@ -205,8 +205,8 @@ func (d *Directory) canonicalOf(id string) string {
 }
 
 // readAccount treats an account that is no longer configured as deleted.
-func (d *Directory) readAccount(ctx context.Context, o *origin, canonical string) (*iam.Account, error) {
-	if a := d.Static.Account(canonical); a != nil {
+func (r identityReader) readAccount(ctx context.Context, o *origin, canonical string) (*iam.Account, error) {
+	if a := r.configured.Account(canonical); a != nil {
 		o.states = append(o.states, Tenant_ACTIVE)
 		return a, nil
 	}
@@ -215,22 +215,22 @@ func (d *Directory) readAccount(ctx context.Context, o *origin, canonical string
 		o.states = append(o.states, Tenant_DELETED)
 		return &iam.Account{ID: canonical, Canonical: canonical}, nil
 	}
-	t, err := d.readTenant(ctx, id)
+	t, err := r.readTenant(ctx, id)
 	o.states, o.rootKeys = append(o.states, t.State), append(o.rootKeys, t.RootKeys...)
 	return t.Account(), err
 }
 
 // readKey reads an access key with its account and user.
-func (d *Directory) readKey(ctx context.Context, o *origin, id string) error {
+func (r identityReader) readKey(ctx context.Context, o *origin, id string) error {
 	o.key = &keyState{life: session.Key{ID: id}}
-	if cred, err := d.Static.Lookup(ctx, id, ""); err == nil {
-		o.key.row, o.key.account, o.key.life.Digest = &AccessKey{Active: true}, d.Static.Account(cred.Account), digestOf(cred.Secret)
+	if cred, err := r.configured.Lookup(ctx, id, ""); err == nil {
+		o.key.row, o.key.account, o.key.life.Digest = &AccessKey{Active: true}, r.configured.Account(cred.Account), digestOf(cred.Secret)
 		return nil
 	}
 	// The key names its user. If that is renamed between the two reads, the key has changed too.
 	for previous := uint64(0); ; {
 		k := &AccessKey{}
-		version, err := d.get(ctx, accessKeyRow(id), k)
+		version, err := r.get(ctx, accessKeyRow(id), k)
 		if err != nil || version == previous {
 			return err
 		}
@@ -239,32 +239,32 @@ func (d *Directory) readKey(ctx context.Context, o *origin, id string) error {
 			return nil
 		}
 		o.key.row, o.key.life.Imported, o.key.life.Deactivations = k, k.importedNs(), k.Deactivations
-		if o.key.account, err = d.readAccount(ctx, o, hex.EncodeToString(k.Account)); err != nil || slices.Contains(o.rootKeys, id) {
+		if o.key.account, err = r.readAccount(ctx, o, hex.EncodeToString(k.Account)); err != nil || slices.Contains(o.rootKeys, id) {
 			return err
 		}
-		if o.key.rootReplaced, err = d.isReplaced(ctx, o.key.account, k.Root); err != nil {
+		if o.key.rootReplaced, err = r.isReplaced(ctx, o.key.account, k.Root); err != nil {
 			return err
 		}
-		if err := d.readUser(ctx, o, o.key.account, k.User, k.UserId); err != nil || o.user.row != nil {
+		if err := r.readUser(ctx, o, o.key.account, k.User, k.UserId); err != nil || o.user.row != nil {
 			return err
 		}
 	}
 }
 
-func (d *Directory) readUser(ctx context.Context, o *origin, a *iam.Account, name, id string) error {
-	p, err := d.readPrincipal(ctx, a, User, name, id)
+func (r identityReader) readUser(ctx context.Context, o *origin, a *iam.Account, name, id string) error {
+	p, err := r.readPrincipal(ctx, a, User, name, id)
 	o.user = &userState{row: p}
 	return err
 }
 
 // readGroups reads whether the key's user is in a disabled group.
-func (d *Directory) readGroups(ctx context.Context, o *origin) error {
+func (r identityReader) readGroups(ctx context.Context, o *origin) error {
 	if o.user == nil {
 		return nil
 	}
 	for _, name := range o.user.row.GetGroups() {
 		g := &Principal{}
-		if _, err := d.get(ctx, keyOf(o.key.account, byte(Group), name), g); err != nil {
+		if _, err := r.get(ctx, keyOf(o.key.account, byte(Group), name), g); err != nil {
 			return err
 		}
 		o.user.inDisabledGroup = o.user.inDisabledGroup || isDisabled(g)
@@ -272,16 +272,16 @@ func (d *Directory) readGroups(ctx context.Context, o *origin) error {
 	return nil
 }
 
-func (d *Directory) readRole(ctx context.Context, o *origin, a *iam.Account, name, id string) error {
-	p, err := d.readPrincipal(ctx, a, Role, name, id)
+func (r identityReader) readRole(ctx context.Context, o *origin, a *iam.Account, name, id string) error {
+	p, err := r.readPrincipal(ctx, a, Role, name, id)
 	o.roles = append(o.roles, p)
 	return err
 }
 
 // readPrincipal returns nil unless the name still belongs to the id.
-func (d *Directory) readPrincipal(ctx context.Context, a *iam.Account, sort Sort, name, id string) (*Principal, error) {
+func (r identityReader) readPrincipal(ctx context.Context, a *iam.Account, sort Sort, name, id string) (*Principal, error) {
 	p := &Principal{}
-	version, err := d.get(ctx, keyOf(a, byte(sort), name), p)
+	version, err := r.get(ctx, keyOf(a, byte(sort), name), p)
 	if err != nil || version == 0 || p.Id != id {
 		return nil, err
 	}

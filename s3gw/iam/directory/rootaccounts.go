@@ -10,9 +10,9 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
-	"time"
 
 	"ashlar"
+	"ashlar/placement/topology"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/sigv4"
@@ -25,10 +25,12 @@ var errRootReplaced = errors.Join(sigv4.ErrUnknownKey, s3.E(s3.AccessDenied,
 // isConfigured is false for the root key of a tenant.
 func (r *RootKey) isConfigured() bool { return r.GetCluster() != "" }
 
-func (d *Directory) clusterID() string {
+func (d *Directory) clusterID() string { return clusterIDOf(d.maps) }
+
+func clusterIDOf(maps func() *topology.Map) string {
 	var id ashlar.ClusterID
-	if d.maps != nil {
-		if m := d.maps(); m != nil {
+	if maps != nil {
+		if m := maps(); m != nil {
 			id = m.Cluster
 		}
 	}
@@ -81,20 +83,18 @@ func (d *Directory) configuredSecret(ctx context.Context, root *RootKey) (secret
 
 // isReplaced reports whether an account no longer has a root key. It is false for nil, and for a key
 // that another cluster configured: a standby has its own, and must serve the applications of its primary.
-func (d *Directory) isReplaced(ctx context.Context, a *iam.Account, root *RootKey) (bool, error) {
+func (r identityReader) isReplaced(ctx context.Context, a *iam.Account, root *RootKey) (bool, error) {
 	if root == nil {
 		return false, nil
 	}
 	if root.isConfigured() {
-		cred, _ := d.Static.Lookup(ctx, root.Id, "") // an unknown key has no account
-		return root.Cluster == d.clusterID() && cred.Account != a.Canonical, nil
+		cred, _ := r.configured.Lookup(ctx, root.Id, "") // an unknown key has no account
+		return root.Cluster == clusterIDOf(r.maps) && cred.Account != a.Canonical, nil
 	}
 	k := &AccessKey{}
-	version, err := d.get(ctx, accessKeyRow(root.Id), k)
-	if from := sourcesOf(ctx); from != nil && k.ExpiresS != 0 {
-		from.Expire(time.Unix(k.ExpiresS, 0))
-	}
-	return version == 0 || k.User != "" || k.ExpiresS != 0 && d.clock().Unix() >= k.ExpiresS, err
+	version, err := r.get(ctx, accessKeyRow(root.Id), k)
+	r.expireAt(k.ExpiresS)
+	return version == 0 || k.User != "" || k.ExpiresS != 0 && r.clock().Unix() >= k.ExpiresS, err
 }
 
 // PredatesRootSecret reports whether a service account of a configured root key got its secret

@@ -31,9 +31,9 @@ func (d *Directory) tenantID(canonical string) string {
 }
 
 // readTenant treats a missing row as a deleted tenant.
-func (d *Directory) readTenant(ctx context.Context, id string) (*Tenant, error) {
+func (r identityReader) readTenant(ctx context.Context, id string) (*Tenant, error) {
 	t := &Tenant{Id: id, State: Tenant_DELETED}
-	_, err := d.get(ctx, tenantRow(id), t)
+	_, err := r.get(ctx, tenantRow(id), t)
 	return t, err
 }
 
@@ -49,7 +49,7 @@ func (d *Directory) Tenant(ctx context.Context, canonical string) (t *Tenant, er
 	if !ok {
 		cached, err = d.cache.get(ctx, d.clock, name, func(ctx context.Context) (loaded sigv4.Credential, _ time.Time, err error) {
 			from := d.unchanged.Begin()
-			if loaded.Holder, err = d.readTenant(context.WithValue(ctx, sourcesKey{}, &from), id); err == nil {
+			if loaded.Holder, err = d.trackingReader(&from).readTenant(ctx, id); err == nil {
 				d.unchanged.Put(name, loaded, from)
 			}
 			return loaded, time.Time{}, err
@@ -69,7 +69,7 @@ func (d *Directory) activeByID(ctx context.Context, id string) (*iam.Account, er
 	if a := d.Static.Account(account.CanonicalOf(id)); a != nil {
 		return a, nil
 	}
-	t, err := d.readTenant(ctx, id)
+	t, err := d.untrackedReader().readTenant(ctx, id)
 	if err != nil || t.State != Tenant_ACTIVE {
 		return nil, err
 	}
