@@ -12,7 +12,6 @@ package journaling
 // So their existence proves nothing: only their log index does, or that they have been deleted.
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,10 +33,11 @@ const (
 	// Version 4 numbers its sessions consecutively.
 	window           = journal.SuccessorOffset
 	successorStripes = 3
-	// A disk has compareCall to respond. comparedMax are asked at a time.
+	// A disk has compareCall to respond. At most comparedMax disks are asked at a time.
 	compareCall = 2 * time.Second
 	comparedMax = 64
-	// After minorityWait, one disk's word that it lacks a stripe has to do: the others may be lost.
+	// A stripe counts as absent when most of its disks lack it. After minorityWait one is enough, because
+	// the others may be lost.
 	minorityWait = 5 * time.Second
 	// The disks are listed for surveyShort if the names have shown no trace, and for surveyLong if
 	// the head does not tell the names. If its checkpoint is not found, or a further restore marker is,
@@ -56,20 +56,22 @@ func (s *session) overridden(old *head) bool {
 	return s.shard().Overridden > known
 }
 
-// errNoCheckpoint holds a shard back whose journal must have gone on, on disks that the map does not name.
+// errNoCheckpoint holds back a shard whose journal must have continued on disks that the map does not name.
 var errNoCheckpoint = errors.New("its checkpoint is on no disk: the disks that have the journal may be missing from daemon.toml")
 
 // compare returns nil when the shard may serve. Last is the newest session that its rows know.
+// It repeats the comparison until that has a result. If the journal is newer, it waits for an operator.
 func (s *session) compare(ctx context.Context, old *head, last uint64) error {
 	restored := old == nil && !s.w.cfg.Maps().Restore.Run.IsZero() && !s.l.Forked() // a backup is meant to be older
-	for began, newer := time.Now(), false; !s.l.Confirmed() && !restored; {
+	began, newer := time.Now(), false
+	for !s.l.Confirmed() && !restored {
 		mapChanged := s.w.cfg.MapChanged()
 		if s.overridden(old) {
 			break
 		}
 		var again <-chan time.Time
 		switch {
-		case newer:
+		case newer: // only an operator's command, which changes the map, ends the wait
 		case s.l.Forked():
 			newer = true
 			s.setState(health.JournalNewer, "")
@@ -80,6 +82,7 @@ func (s *session) compare(ctx context.Context, old *head, last uint64) error {
 			}
 			var err error
 			newer, err = c.run(ctx)
+			// If another leader has begun a session meanwhile, its stripes would pass for a newer journal.
 			if now, failure := lastSession(ctx, s.l.Get, s.l.Shard()); failure != nil || now.id != last {
 				return errors.Join(failure, errors.New("the leadership has ended"))
 			}
@@ -112,12 +115,13 @@ func (s *session) compare(ctx context.Context, old *head, last uint64) error {
 	return nil
 }
 
-// serve ends the comparison.
+// serve ends the comparison, and lets the shard accept requests.
 func (s *session) serve() {
 	s.l.Confirm()
 	var held bool
 	s.l.update(func() {
-		if held = s.l.status.State.Held(); held {
+		held = s.l.status.State.Held()
+		if held {
 			s.l.since = time.Now()
 		}
 	})
@@ -128,7 +132,10 @@ func (s *session) serve() {
 
 func (s *session) setState(state health.JournalState, cause string) {
 	var changed bool
-	s.l.update(func() { changed, s.l.status = s.l.status.State != state, health.Journal{State: state, Error: cause} })
+	s.l.update(func() {
+		changed = s.l.status.State != state
+		s.l.status = health.Journal{State: state, Error: cause}
+	})
 	if changed {
 		s.w.cfg.Changed()
 	}
@@ -142,16 +149,16 @@ func (s *session) reportListing() {
 	})
 }
 
-// comparison is one attempt.
+// comparison is one attempt to find out whether the journal is newer than the rows.
 type comparison struct {
 	w     *Writer
 	shard ashlar.ShardID
-	reach func() (uint64, error)
+	reach func() (uint64, error) // the highest log index that a journal of these rows can have
 	notes notes
 	slow  func() // called if the listing takes long
 	m     *topology.Map
-	old   *head
-	last  uint64
+	old   *head  // nil if the rows have none
+	last  uint64 // the newest session that the rows know
 
 	acceptMinority bool
 	// sawMarker: a disk has a restore marker that the head does not know.
@@ -165,6 +172,7 @@ type holder = peer.Query[struct{}]
 
 // run reports whether the journal is newer than the rows. An error says why that is not known.
 func (c *comparison) run(ctx context.Context) (newer bool, err error) {
+	// First look for a later session under the names that it can have.
 	var successors []ashlar.Stripe
 	for n := range uint64(window) {
 		successors = append(successors, c.changes(c.last+1+n, 0, successorStripes)...)
@@ -176,11 +184,16 @@ func (c *comparison) run(ctx context.Context) (newer bool, err error) {
 	marker := restoreMarker(c.m, c.shard, restores)
 	found := c.find(ctx, append(successors, marker))
 	c.sawMarker = len(found[marker.ID]) > 0
-	if delete(found, marker.ID); len(found) > 0 {
+	delete(found, marker.ID)
+	if len(found) > 0 {
 		return true, nil
 	}
-	// Without a head the last session may be that of a recovered journal, whose indexes do not compare.
-	known, unwritten, limit := position{c.last, math.MaxUint64}, []ashlar.Stripe{successors[0], successors[(window-1)*successorStripes]}, surveyLong
+
+	// The listing below looks for anything after known. At first only a later session counts: without a head,
+	// the last session may be that of a recovered journal, whose log indexes are of another log.
+	known, limit := position{c.last, math.MaxUint64}, surveyLong
+	// A newer journal would have one of these stripes, so enough disks must confirm that they are absent.
+	unwritten := []ashlar.Stripe{successors[0], successors[(window-1)*successorStripes]}
 	var end uint32
 	var reach, index uint64
 	var trimmed bool  // the session may have deleted the stripes that follow the head
@@ -192,16 +205,19 @@ func (c *comparison) run(ctx context.Context) (newer bool, err error) {
 		if c.old.last().Session == c.last {
 			end = c.old.last().End
 		}
-		if end, index = c.tail(ctx, end); index > reach {
+		// Then look for changes of the last session that the rows lack.
+		end, index = c.tail(ctx, end)
+		if index > reach {
 			return true, nil
 		}
 		unwritten = append(unwritten, c.changes(c.last, end, 1)...)
+		// If the head's checkpoint still exists, so do the changes after it, and tail has found their end.
 		switch {
 		case c.old.Checkpoint == nil:
 			known.stripes, trimmed = uint64(end), true
 		case !c.exists(ctx, c.old.Checkpoint):
 			known.stripes, trimmed, limit = uint64(end), true, surveyAll
-			missing = c.missing(ctx)
+			missing = c.checkpointMissing(ctx)
 		case c.old.Consecutive:
 			limit = surveyShort
 		}
@@ -212,6 +228,8 @@ func (c *comparison) run(ctx context.Context) (newer bool, err error) {
 	if c.sawMarker {
 		limit = surveyAll
 	}
+
+	// Last, list the disks. A finding that proves nothing becomes known, and the listing continues.
 	defer time.AfterFunc(health.JournalLagMax, c.slow).Stop()
 	for {
 		newest, err := c.w.survey.after(ctx, c.shard, known, c.responds, limit)
@@ -227,19 +245,22 @@ func (c *comparison) run(ctx context.Context) (newer bool, err error) {
 			return false, err
 		}
 		if !known.before(newest) {
-			return false, cmp.Or(c.witnessed(c.acceptMinority, unwritten...), missing)
+			if err := c.confirmAbsent(c.acceptMinority, unwritten...); err != nil {
+				return false, err
+			}
+			return false, missing
 		}
 		known = newest
 	}
 }
 
-// missing fails if no disk has a piece of the checkpoint, unless the shard had noticed that itself.
-func (c *comparison) missing(ctx context.Context) error {
+// checkpointMissing fails if no disk has a piece of the checkpoint, unless the shard had noticed that itself.
+func (c *comparison) checkpointMissing(ctx context.Context) error {
 	first := c.old.Checkpoint.first()
 	if c.old.Broken || len(c.find(ctx, []ashlar.Stripe{first})) > 0 {
 		return nil
 	}
-	if _, silent := c.witnesses(first); len(silent) > 0 {
+	if _, silent := c.respondents(first); len(silent) > 0 {
 		return fmt.Errorf("no response from disks %v", silent)
 	}
 	return errNoCheckpoint
@@ -256,10 +277,12 @@ func (c *comparison) listedBeyond(ctx context.Context, end uint32, reach uint64)
 	return ok && header.To > reach
 }
 
-// examine reports whether the last session went beyond the rows, given that the survey has seen it
-// at listed stripes and the names only at end.
+// examine reports whether the last session continued beyond the rows. The survey has seen it with listed
+// stripes, but the search by name has stopped at end. Either the stripes between were deleted, which proves
+// a newer journal, or they were on disks that did not respond.
 func (c *comparison) examine(ctx context.Context, end, listed uint32, reach uint64) (newer bool, err error) {
-	// A disk that was silent may have opened since. It is still no witness for the questions that it missed.
+	// A silent disk may have opened since, so all are asked again. A copy of the comparison does that: such a
+	// disk must not count as having responded to the earlier questions.
 	again := *c
 	again.responds = map[ashlar.DiskID]bool{}
 	after, index := again.tail(ctx, listed-min(listed-end, window))
@@ -270,32 +293,34 @@ func (c *comparison) examine(ctx context.Context, end, listed uint32, reach uint
 		end = after
 	}
 	next := c.changes(c.last, end, 1)[0]
-	if !(position{c.last, uint64(end)}).before(c.w.survey.checkpoint(c.shard)) {
-		return false, again.witnessed(c.acceptMinority, next, c.changes(c.last, listed-1, 1)[0])
+	if !(position{c.last, uint64(end)}).before(c.w.survey.checkpoint(c.shard)) { // no later checkpoint has replaced next
+		return false, again.confirmAbsent(c.acceptMinority, next, c.changes(c.last, listed-1, 1)[0])
 	}
-	// The stripe was written before that checkpoint. It is deleted, with the head's checkpoint, only after a later commit.
+	// The stripe next was written before the later checkpoint. It and the head's checkpoint are deleted only
+	// after a commit that the rows lack. So if both are certainly gone, the journal is newer.
 	deleted, checkpoint := []ashlar.Stripe{next}, c.old.Checkpoint
 	if len(again.find(ctx, deleted)) > 0 || checkpoint != nil && again.exists(ctx, checkpoint) {
-		return false, again.witnessed(c.acceptMinority, next)
+		return false, again.confirmAbsent(c.acceptMinority, next)
 	}
 	if checkpoint != nil {
 		deleted = append(deleted, checkpoint.first())
 	}
-	err = again.witnessed(false, deleted...)
+	err = again.confirmAbsent(false, deleted...)
 	return err == nil, err
 }
 
-// witnessed fails if too few disks of a stripe have responded to say that it is absent.
-func (c *comparison) witnessed(acceptMinority bool, stripes ...ashlar.Stripe) error {
+// confirmAbsent fails if too few disks of a stripe have responded to show that it is absent. That takes
+// most of them, or with acceptMinority one.
+func (c *comparison) confirmAbsent(acceptMinority bool, stripes ...ashlar.Stripe) error {
 	for _, st := range stripes {
-		if lack, silent := c.witnesses(st); lack == 0 || lack <= len(silent) && !acceptMinority {
+		if lack, silent := c.respondents(st); lack == 0 || lack <= len(silent) && !acceptMinority {
 			return fmt.Errorf("no response from disks %v", silent)
 		}
 	}
 	return nil
 }
 
-// changes names n stripes of a session.
+// changes returns n stripes of a session's changes, starting at the number from.
 func (c *comparison) changes(session uint64, from, n uint32) (all []ashlar.Stripe) {
 	key, of := journal.Stream{Shard: c.shard, Session: session}.Key(), span{Code: c.m.Settings.JournalCopies()}
 	for i := range n {
@@ -304,7 +329,8 @@ func (c *comparison) changes(session uint64, from, n uint32) (all []ashlar.Strip
 	return all
 }
 
-// tail returns the end of the last session's changes. If that is beyond from, index is their log index.
+// tail returns the number after the last readable stripe of the last session's changes, and its log index.
+// It looks only at the stripes that begin with the number from. Without any, it returns from and 0.
 func (c *comparison) tail(ctx context.Context, from uint32) (end uint32, index uint64) {
 	var tail [][]holder // by number, starting at from
 	for more := true; more; {
@@ -350,9 +376,9 @@ func (x *extent) first() ashlar.Stripe {
 	return x.Extent.Stripe(ashlar.JournalBucket(), x.Stream.Key(), 0)
 }
 
-// exists reports whether most disks have their piece of a checkpoint's first stripe. One that was
-// offline when the checkpoint was deleted still has, and so do handoff disks, which therefore do not
-// count. False proves nothing without witnesses.
+// exists reports whether most disks have their piece of a checkpoint's first stripe. A few pieces are not
+// enough, because a disk that was offline when the checkpoint was deleted still has its own. For the same
+// reason handoff disks do not count. False proves nothing unless confirmAbsent agrees.
 func (c *comparison) exists(ctx context.Context, x *extent) bool {
 	first := x.first()
 	have := 0
@@ -362,12 +388,13 @@ func (c *comparison) exists(ctx context.Context, x *extent) bool {
 			have++
 		}
 	}
-	asked, _ := c.witnesses(first)
+	asked, _ := c.respondents(first)
 	return 2*have > asked
 }
 
-// witnesses counts the disks of a stripe that have responded or are marked out, and names the others.
-func (c *comparison) witnesses(st ashlar.Stripe) (n int, silent []string) {
+// respondents counts the positions of a stripe whose disks have responded or are marked out, and names the
+// disks of the others.
+func (c *comparison) respondents(st ashlar.Stripe) (n int, silent []string) {
 	for i := range st.Code.Pieces() {
 		places := []topology.Seat{c.m.Seat(st.ID, i)}
 		if before, ok := c.m.Before(st.ID, i); ok {
@@ -380,7 +407,8 @@ func (c *comparison) witnesses(st ashlar.Stripe) (n int, silent []string) {
 				continue
 			}
 			if h := c.m.Host(d.Host); h != nil && h.State != topology.HostOut { // a replaced disk has no host
-				n, silent = n-1, append(silent, d.Name)
+				n--
+				silent = append(silent, d.Name)
 				break
 			}
 		}
@@ -409,7 +437,8 @@ func (c *comparison) find(ctx context.Context, stripes []ashlar.Stripe) map[ashl
 	}
 	found := map[ashlar.StripeID][]holder{}
 	silent := peer.Ask(ctx, c.w.cfg.Dial, comparedMax, compareCall, queries, func(q holder, has bool) {
-		if c.responds[q.At.Disk] = true; has {
+		c.responds[q.At.Disk] = true
+		if has {
 			found[q.Stripe] = append(found[q.Stripe], q)
 		}
 	})

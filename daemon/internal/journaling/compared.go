@@ -17,7 +17,8 @@ import (
 	"ashlar/placement/topology"
 )
 
-// comparedRow identifies the periods of service of a host and of its disks that are online.
+// comparedRow returns the row by which a host says that it has compared its disks. The value is a hash of
+// when the host and each online disk came into service, so it stops matching when one of them returns.
 func comparedRow(m *topology.Map, host *topology.Host) meta.Put {
 	sum := sha256.New()
 	fmt.Fprintln(sum, host.Since.UnixMilli())
@@ -52,7 +53,8 @@ func (in *inspection) publish(ctx context.Context, m *topology.Map) error {
 	return in.cfg.Store.Commit(ctx, 0, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{row}})
 }
 
-// Compared fails unless every host that is online has compared what the map shows of it. Older releases compare nothing.
+// Compared fails unless every online host has compared all disks that the map shows online on it.
+// It never fails while a service runs a release before version 5, which compares nothing.
 func Compared(ctx context.Context, store meta.Store, m *topology.Map) error {
 	for _, host := range m.Hosts {
 		if host.State != topology.HostUp || !m.Supports(topology.Level5) {

@@ -31,9 +31,9 @@
 //     which rows have changed, and a snapshot of the store what they are. So followers do nothing, an
 //     idle shard writes nothing, and a new leader continues without a checkpoint.
 //  4. It commits the head every few seconds. That bounds what the next leader has to write again.
-//  5. It writes a checkpoint in the background (chores.go) when the changes are as large as the last
-//     one or 1 MiB, and at least weekly. A shard therefore occupies at most two checkpoints and m+1
-//     copies of as many changes: with 8+4, about eight times the size of its rows.
+//  5. It writes a checkpoint in the background (tasks.go) when the changes have grown to the size of the
+//     last one and to 1 MiB, and at least weekly. A shard therefore occupies at most two checkpoints and
+//     m+1 copies of as many changes: with 8+4, about eight times the size of its rows.
 //  6. It deletes what the checkpoint has replaced, but only after a committed head has listed that as
 //     old. Otherwise the next leader could continue a journal whose beginning is gone. The orphan
 //     search frees what a crash leaves behind.
@@ -86,8 +86,8 @@
 //
 // # Two histories
 //
-// If everything that knows better is offline, the comparison passes, and the shard serves from restored
-// rows. It then has two histories: the forgotten one, and its own. They share no stripe, because session
+// If all disks and replicas with newer changes are offline, the comparison passes, and the shard serves from
+// restored rows. It then has two histories: the forgotten one, and its own. They share no stripe, because session
 // numbers follow the clock and have a random part. The lineage tells them apart: a session between two
 // of its entries, or a log entry after the point at which a session was left, is of another history.
 //

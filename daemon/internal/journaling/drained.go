@@ -1,10 +1,12 @@
 package journaling
 
-// The journal may have been drained to disks that an older configuration does not name. Its
-// checkpoint is then on no disk, unless a device went back in time too and still has a piece. The
-// drained disks give that away. The head names the disks that had the checkpoint, and most of them lack
-// it now, whatever else they hold. Of changes, and in a head of version 4, it names none: a stripe is
-// written to most of its positions, and those are empty.
+// The journal may have been drained to disks that an older configuration does not name, and have continued
+// there. Its checkpoint is then on no known disk, which compare.go notices. But if one device went back in
+// time too, it still has a piece, and hides that. The drained disks show it all the same:
+//
+//   - The head names the disks that had the checkpoint, and most of them lack it now.
+//   - The head names no disks for changes, and one of version 4 none at all. But a stripe is written to
+//     most of its positions, and the disks at those are now entirely empty.
 
 import (
 	"bytes"
@@ -33,9 +35,11 @@ type notes interface {
 	Note(ctx context.Context, value []byte) error
 }
 
-// drained fails if the journal was found drained. Repair soon copies the old pieces to the drained disks,
-// so the finding is kept in the shard's note: the last session, and the disks of the map that responded or
-// had the checkpoint. It stands until another disk has a piece of the checkpoint, or the shard has served.
+// drained fails if the journal has been drained to unknown disks.
+//
+// Repair soon copies the old pieces back to the drained disks, and so erases the evidence. The finding is
+// therefore kept in the shard's note: the last session, and the disks of the map that responded or had the
+// checkpoint. It holds until another disk has a piece of the checkpoint, or the shard has served.
 func (c *comparison) drained(ctx context.Context) error {
 	row, err := c.notes.Get(ctx, c.shard, replica.NoteKey())
 	if err != nil && !ashlar.Is(err, ashlar.NotFound) {
@@ -56,7 +60,7 @@ func (c *comparison) drained(ctx context.Context) error {
 			note = append(note, d.ID[:]...)
 		}
 	}
-	for c.notes.Note(ctx, note) != nil { // another look at the disks may come too late
+	for c.notes.Note(ctx, note) != nil { // retry here: the next comparison may come after that repair
 		if ashlar.Sleep(ctx, pauseMax) != nil {
 			break
 		}
@@ -106,7 +110,7 @@ func (c *comparison) isDrained(ctx context.Context) bool {
 				continue
 			}
 			has := slices.ContainsFunc(found[st.ID], func(h holder) bool { return h.At.Disk == at.Disk })
-			if n == 0 && !has && slices.Contains(c.old.Holders, at.Disk) {
+			if n == 0 && !has && slices.Contains(c.old.Holders, at.Disk) { // stripe 0 is the checkpoint's
 				vacated++
 				continue
 			}
@@ -132,7 +136,7 @@ func (c *comparison) isSettled(st ashlar.Stripe, position int) bool {
 	return d != nil && d.State == topology.DiskUp && d.Doubt == 0 && !filling && c.responds[at.Disk]
 }
 
-// emptyDisks returns none for a host that does not respond.
+// emptyDisks returns the disks of a host that have no piece at all, or none if the host does not respond.
 func (c *comparison) emptyDisks(ctx context.Context, host ashlar.HostID) (empty []ashlar.DiskID) {
 	lists, _ := peer.Call(ctx, c.w.cfg.Counters, host, compareCall, wire.Counter.ListPieces, wire.ListRequest{Max: 1})
 	for _, list := range lists {

@@ -27,13 +27,13 @@ type head struct {
 	Version int `json:"version"`
 	// Run is that of the map's last restore. A head with another one came with a backup.
 	Run ashlar.ID `json:"run"`
-	// Root is the first session since then, or since an operator overrode the journal.
+	// Root is the first session after that restore, or after an operator last overrode the journal.
 	Root uint64 `json:"root"`
 	// Restores is the number of restore markers that the history knows (restores.go). Version 4 drops it.
 	Restores uint32 `json:"restores,omitempty"`
-	// Overridden is that of the shard in the map when the newest session began.
+	// Overridden is the shard's Overridden in the cluster map, as of the beginning of the newest session.
 	Overridden ashlar.Epoch `json:"overridden,omitempty"`
-	// Consecutive: the next session leaves a stripe under one of the next numbers. Version 3 does not.
+	// Consecutive says that the next session will leave a stripe under a predictable number. Version 3 does not.
 	Consecutive bool `json:"consecutive,omitempty"`
 	// Changes follow the checkpoint, up to log index Index. The last span is that of the newest session,
 	// which may have written more. Weight is their cost, to compare with the bytes of a checkpoint.
@@ -45,16 +45,16 @@ type head struct {
 	Map        *extent `json:"map"`
 	// Holders are the disks on which the first stripe of Checkpoint was last seen (drained.go). Version 4 drops them.
 	Holders []ashlar.DiskID `json:"holders,omitempty"`
-	// MapMark is that of Map. Version 4 drops it.
+	// MapMark is the mark of the cluster map in Map (savedmap.go). Version 4 drops it.
 	MapMark topology.Mark `json:"map_mark,omitzero"`
-	// Broken: the checkpoint and the changes do not add up to the shard.
+	// Broken says that the checkpoint and the changes do not add up to the shard, so a checkpoint is due.
 	Broken bool `json:"broken"`
-	// These are to be deleted.
+	// OldChanges and OldExtents are no longer needed. They are deleted once this head is committed.
 	OldChanges []span   `json:"old_changes"`
 	OldExtents []extent `json:"old_extents"`
 }
 
-// span is the stripes of a session's changes from one number on and before another.
+// span is the stripes of a session's changes with the numbers from From up to, but excluding, End.
 type span struct {
 	Session uint64      `json:"session"`
 	From    uint32      `json:"from"`
@@ -113,7 +113,7 @@ func readHead(ctx context.Context, get getter, m *topology.Map, shard ashlar.Sha
 	return h.written(), err
 }
 
-// written returns nil for the head of a history whose first session has only claimed its number.
+// written returns the head, or nil if its history has only claimed a session number and lists no stripes.
 func (h *head) written() *head {
 	if h == nil || len(h.Changes) == 0 {
 		return nil
@@ -121,7 +121,8 @@ func (h *head) written() *head {
 	return h
 }
 
-// upTo returns the head that describes the rows whose newest session is last, or nil.
+// upTo returns the head with which rows whose newest session is last are compared, or nil. If that session
+// has only claimed its number, the result lists it without stripes, so that the disks are searched for them.
 func (h *head) upTo(last uint64) *head {
 	if h == nil || len(h.Changes) > 0 || h.Root != last {
 		return h.written()
@@ -131,6 +132,7 @@ func (h *head) upTo(last uint64) *head {
 	return &claimed
 }
 
+// readHeadRow is like readHead, but also returns a head that lists no stripes.
 func readHeadRow(ctx context.Context, get getter, m *topology.Map, shard ashlar.ShardID) (*head, error) {
 	row, err := get(ctx, shard, headKey)
 	if ashlar.Is(err, ashlar.NotFound) {
@@ -150,7 +152,8 @@ func readHeadRow(ctx context.Context, get getter, m *topology.Map, shard ashlar.
 	return &h, nil
 }
 
-// Needed reports whether the journal needs a stripe, or may. It is linearizable.
+// Needed tells the orphan search whether the journal needs a stripe. In any doubt it does. The head is
+// read linearizably.
 func Needed(ctx context.Context, store meta.Store, m *topology.Map, owner ashlar.Owner) (bool, error) {
 	stream, ok := journal.ParseKey(owner.Key)
 	if !ok || int(stream.Shard) >= len(m.Shards) {
@@ -164,6 +167,7 @@ func Needed(ctx context.Context, store meta.Store, m *topology.Map, owner ashlar
 	return h.needs(stream, owner.Part) || stream.Session < h.Root && !m.Restore.Created.IsZero(), nil
 }
 
+// needs reports whether the head lists a stripe, or that may have been written since the head was committed.
 func (h *head) needs(stream journal.Stream, part uint32) bool {
 	newest := h.last()
 	if !h.usable() || stream.Session > newest.Session {
@@ -178,11 +182,15 @@ func (h *head) needs(stream journal.Stream, part uint32) bool {
 	if stream.Kind == journal.Map {
 		current = h.Map
 	}
-	return current == nil || stream == current.Stream ||
-		stream.Session == newest.Session && (current.Stream.Session < stream.Session || current.Stream.Number < stream.Number)
+	if current == nil || stream == current.Stream {
+		return true
+	}
+	// The newest session may be writing this one to replace the current one.
+	return stream.Session == newest.Session && (current.Stream.Session < stream.Session || current.Stream.Number < stream.Number)
 }
 
-// replace makes a checkpoint of the newest session the current one. Weight is that of the changes before it.
+// replace makes a checkpoint of the newest session the current one, and lists all that precedes it as old.
+// Weight is that of the changes before it.
 func (h *head) replace(c extent, weight uint64) {
 	if h.Checkpoint != nil {
 		h.OldExtents = append(h.OldExtents, *h.Checkpoint)
@@ -191,5 +199,6 @@ func (h *head) replace(c extent, weight uint64) {
 	rest.From = uint32(c.Stream.Number)
 	h.last().End = rest.From
 	h.OldChanges = append(h.OldChanges, h.Changes...)
-	h.Checkpoint, h.Changes, h.Weight, h.Broken = &c, []span{rest}, h.Weight-weight, false
+	h.Checkpoint, h.Changes, h.Broken = &c, []span{rest}, false
+	h.Weight -= weight
 }

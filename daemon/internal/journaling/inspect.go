@@ -29,19 +29,19 @@ const inspectAgain = callMax
 
 var inspectBackoff = ashlar.Backoff{Min: 250 * time.Millisecond, Max: time.Minute}
 
-// service identifies a period in which a disk is online without a break.
-type service struct {
+// onlinePeriod identifies a period in which a disk is online without a break.
+type onlinePeriod struct {
 	disk, host int64
 	doubt      ashlar.Epoch
 }
 
-// serviceOf is false unless the disk is online.
-func serviceOf(m *topology.Map, n topology.DiskNum) (service, bool) {
+// onlinePeriodOf returns the current period of a disk, or false if it is offline.
+func onlinePeriodOf(m *topology.Map, n topology.DiskNum) (onlinePeriod, bool) {
 	if !m.Live(n) {
-		return service{}, false
+		return onlinePeriod{}, false
 	}
 	d := &m.Disks[n]
-	return service{d.Since.UnixNano(), m.Host(d.Host).Since.UnixNano(), d.Doubt}, true
+	return onlinePeriod{d.Since.UnixNano(), m.Host(d.Host).Since.UnixNano(), d.Doubt}, true
 }
 
 // Listed reports whether the journal on a disk of this host has been noted since the disk came into service.
@@ -52,7 +52,7 @@ func (w *Writer) Listed(disk ashlar.DiskID) bool {
 	if d == nil {
 		return false
 	}
-	now, online := serviceOf(m, n)
+	now, online := onlinePeriodOf(m, n)
 	listed, _ := w.inspected.Load(disk)
 	return online && listed == now
 }
@@ -67,10 +67,11 @@ type inspection struct {
 	retired map[ashlar.ReplicaID]time.Time
 }
 
+// traces is what the disks of this host have of one shard's journal.
 type traces struct {
 	sessions map[uint64]listedCopy
 	indexes  map[uint64]uint64 // how far each session is in the log
-	compared time.Time         // for the first time
+	compared time.Time         // when they were first compared; zero if not since the last piece was noted
 }
 
 // inspect runs until ctx ends.
@@ -81,16 +82,24 @@ func (w *Writer) inspect(ctx context.Context) {
 		mapChanged := w.cfg.MapChanged()
 		var again <-chan time.Time
 		if m := w.cfg.Maps(); m.Formed() {
-			err := errors.Join(in.list(ctx, m), in.compareAll(ctx), in.compareRetired(ctx))
+			// Each step runs even if another has failed: one bad disk must not hide what the others show.
+			listErr := in.list(ctx, m)
+			disksErr := in.compareAll(ctx)
+			replicasErr := in.compareRetired(ctx)
+			err := errors.Join(listErr, disksErr, replicasErr)
 			pending := len(in.found)+len(in.retired) > 0
 			if err == nil && !pending {
 				err = in.publish(ctx, m)
 			}
 			if err != nil {
 				w.cfg.Log.Debug("journal: a disk has not been compared with the shards yet", "error", err)
-				again, failures = time.After(ashlar.PollPause(ctx, inspectBackoff.Pause(failures))), failures+1
-			} else if failures = 0; pending {
-				again = time.After(inspectAgain)
+				again = time.After(ashlar.PollPause(ctx, inspectBackoff.Pause(failures)))
+				failures++
+			} else {
+				failures = 0
+				if pending {
+					again = time.After(inspectAgain)
+				}
 			}
 		}
 		select {
@@ -105,12 +114,12 @@ func (w *Writer) inspect(ctx context.Context) {
 
 // list notes the journal on those disks of the host that have come into service.
 func (in *inspection) list(ctx context.Context, m *topology.Map) error {
-	due := map[ashlar.DiskID]service{}
+	due := map[ashlar.DiskID]onlinePeriod{}
 	for n, d := range m.Disks {
 		if d.Host != in.cfg.Self {
 			continue
 		}
-		now, online := serviceOf(m, topology.DiskNum(n))
+		now, online := onlinePeriodOf(m, topology.DiskNum(n))
 		if before, _ := in.listed.Load(d.ID); online && before != now {
 			due[d.ID] = now
 		}
@@ -118,7 +127,10 @@ func (in *inspection) list(ctx context.Context, m *topology.Map) error {
 	ctx = ashlar.WithIOClass(ctx, ashlar.IORepair)
 	seen := map[ashlar.StripeID]bool{}
 	var failure error
-	fail := func(disk ashlar.DiskID, err error) { delete(due, disk); failure = err }
+	fail := func(disk ashlar.DiskID, err error) {
+		delete(due, disk) // so it is not recorded as listed below
+		failure = err
+	}
 	for from := (&ashlar.StripeID{}); from != nil && len(due) > 0; {
 		lists, err := peer.Call(ctx, in.cfg.Counters, in.cfg.Self, time.Minute, wire.Counter.ListPieces, wire.ListRequest{From: *from, Max: surveyPage})
 		if err != nil {
@@ -133,6 +145,7 @@ func (in *inspection) list(ctx context.Context, m *topology.Map) error {
 		}
 		from = nextPage(lists)
 	}
+	// Read the log indexes before the disks count as listed. After that, the mover may remove the pieces.
 	for _, shard := range slices.Sorted(maps.Keys(in.found)) {
 		t := in.found[shard]
 		for session, piece := range t.sessions {
@@ -180,7 +193,8 @@ func (in *inspection) describe(ctx context.Context, m *topology.Map, list wire.D
 		if hasHeader && stream.Kind != journal.Map {
 			piece = listedCopy{positionOf(stream, told.Owner), holder{PieceID: p.PieceID, At: topology.Seat{Host: in.cfg.Self, Disk: list.Disk}}}
 		}
-		if t.compared = (time.Time{}); t.sessions[stream.Session].before(piece.position) {
+		t.compared = time.Time{}
+		if t.sessions[stream.Session].before(piece.position) {
 			t.sessions[stream.Session] = piece
 		}
 	}
@@ -208,7 +222,8 @@ func (in *inspection) compareAll(ctx context.Context) (failure error) {
 	return failure
 }
 
-// compareRetired erases the replaced replicas that have nothing which their shard lacks.
+// compareRetired erases the replaced replicas that have nothing which their shard lacks. Each must pass
+// two comparisons, inspectAgain apart.
 func (in *inspection) compareRetired(ctx context.Context) (failure error) {
 	before := in.retired
 	in.retired = map[ashlar.ReplicaID]time.Time{}
@@ -283,7 +298,8 @@ func (in *inspection) lineage(ctx context.Context, m *topology.Map, shard ashlar
 	return journal.DecodeLineage(row.Value).Completed(last.id), last, nil
 }
 
-// stop commits the row that stops a shard. Part is what has the other history.
+// stop commits the row that stops a shard, unless a session has begun since last was read. Part names what
+// has the other history, for the log.
 func (in *inspection) stop(ctx context.Context, shard ashlar.ShardID, last claimed, part string) error {
 	err := in.cfg.Store.Commit(ctx, shard, &meta.Txn{
 		ID: ashlar.RequestID(ashlar.NewID()), Conds: []meta.Cond{last.unchanged}, Puts: []meta.Put{journal.ForkRow()},

@@ -19,7 +19,7 @@ func TestASessionThatViolatesAnInvariantCommitsNothing(t *testing.T) {
 		"too many old changes":        func(s *session) { s.oldChanges++ },
 	} {
 		var log bytes.Buffer
-		s := &session{id: 8, next: 2, chores: chores{oldChanges: 1}, log: slog.New(slog.NewTextHandler(&log, nil))}
+		s := &session{id: 8, next: 2, tasks: tasks{oldChanges: 1}, log: slog.New(slog.NewTextHandler(&log, nil))}
 		s.head.Changes = []span{{Session: 7, End: 5}}
 		s.head.replace(extent{Stream: journal.Stream{Kind: journal.Checkpoint, Session: 7, Number: 3}}, 0)
 		s.head.Changes = append(s.head.Changes, span{Session: 8, End: 2})

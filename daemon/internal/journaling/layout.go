@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// stripeMin fits the smallest segment as a copy. What is no longer is always copied.
+	// stripeMin is a length that fits the smallest segment as a copy. Stripes up to it are always stored as copies.
 	stripeMin = 16 * ashlar.KiB
 	// The longest stripes of changes and of checkpoints.
 	changeMax = 256 * ashlar.KiB
@@ -20,7 +20,7 @@ const (
 type layout struct {
 	copies      ashlar.Code
 	changeBytes int
-	extent      ashlar.Extent // empty
+	extent      ashlar.Extent // the template of checkpoints and maps, without a length
 }
 
 func layoutOf(set topology.Settings) layout {

@@ -1,8 +1,8 @@
 package journaling
 
-// A host of a release without the journal would take its stripes for orphans. So no journal begins
-// while such a host is up. If one appears later, a trash row that is never due names the write id
-// of all journal stripes: those releases spare what the trash names.
+// A host of a release without the journal would delete its stripes as orphans. So no journal begins
+// while such a host is up. If one appears later, a guard row protects them: a trash entry that names the
+// write id of all journal stripes, and is never due. Those releases spare what the trash names.
 
 import (
 	"context"
@@ -34,7 +34,7 @@ type peers struct {
 }
 
 type releases struct {
-	// ready: every host that is up knows the journal. all: so do the others.
+	// ready says that every host that is up knows the journal, and all that the offline ones do too.
 	ready, all bool
 	// older and silent each name a host that is up, if there is one.
 	older, silent string
@@ -115,7 +115,8 @@ func (w *Writer) watchPeers(ctx context.Context) {
 func (w *Writer) releases(ctx context.Context, m *topology.Map, levels *level.Hosts) releases {
 	of := make([]topology.Level, len(m.Hosts))
 	parallel.Each(probesMax, slices.All(m.Hosts), func(i int, h topology.Host) {
-		if of[i] = topology.CurrentLevel(); h.ID != w.cfg.Self {
+		of[i] = topology.CurrentLevel()
+		if h.ID != w.cfg.Self {
 			of[i] = levels.Of(ctx, &h)
 		}
 	})
@@ -160,12 +161,13 @@ func (w *Writer) guard(ctx context.Context, m *topology.Map, found releases) err
 		return err
 	}
 	txn := &meta.Txn{ID: ashlar.RequestID(ashlar.NewID())}
-	switch exists := err == nil; {
-	case exists == (found.older != ""):
+	exists, wanted := err == nil, found.older != ""
+	switch {
+	case exists == wanted:
 		return nil
 	case exists:
 		txn.Deletes = [][]byte{row.Key}
-	default:
+	default: // it is needed only if a journal has begun
 		h, err := readHead(ctx, w.cfg.Store.Get, m, 0)
 		if err != nil || h == nil && !slices.ContainsFunc(led, (*leader).writes) {
 			return err

@@ -3,7 +3,7 @@ package journaling
 // The history that a restore begins continues no session, so it leaves none of the traces by which the
 // metadata from before it finds a newer journal (compare.go). A placement quorum that goes back in time
 // starts that metadata again. So each such history writes the next restore marker, and a head has the
-// number of markers that it knows.
+// number of markers that it knows. The earlier metadata thus finds one marker more than it knows.
 //
 // A further marker proves nothing: an operator may have abandoned its history, and version 4 drops the
 // number. It only makes the comparison list the disks to the end.

@@ -32,7 +32,8 @@ func (saved savedMap) describe(report *health.Journal, m *topology.Map) {
 	if report.State.Held() {
 		return
 	}
-	if report.MapEpoch = saved.epoch; saved.newerThan(m) {
+	report.MapEpoch = saved.epoch
+	if saved.newerThan(m) {
 		report.State = health.JournalMapNewer
 	}
 }

@@ -44,7 +44,8 @@ var errForked = errors.New("another history of the shard has been found")
 // errAborted ends a session that has violated an invariant. The next one starts from the committed head.
 var errAborted = errors.New("an internal error has ended the session: see the log")
 
-// session writes under one number. Only its goroutine touches it: jobs send what they have to say to done.
+// session writes the journal under one number. Only its goroutine touches it: a background job sends a
+// function to done, which applies its result there.
 //
 // Invariants, beside those of its head. They are checked before each commit, which is what permits deleting:
 //   - The head's last span is this session's, and ends at next: the head lists exactly what was written.
@@ -67,17 +68,18 @@ type session struct {
 
 	// successors are the stripes that show that earlier sessions have ended, until they are written.
 	successors []span
-	// markerDue: it has to write a restore marker. sawMarker: the comparison found one that the head lacks.
+	// markerDue says that the session has yet to write a restore marker, and sawMarker that the comparison
+	// has found one that the head does not know.
 	markerDue, sawMarker bool
 
 	witness witness
-	written time.Time
-	// The head has changed; commitAt is when that is due.
+	written time.Time // when the rows of the last record were read
+	// dirty says that the head has changed since its last commit. The next one is due at commitAt.
 	dirty       bool
 	commitAt    time.Time
-	uncommitted uint64 // weight
+	uncommitted uint64 // the weight of the changes since the last commit
 
-	chores
+	tasks
 }
 
 // run returns when ctx ends, or when the session cannot continue.
@@ -98,7 +100,7 @@ func (s *session) run(ctx context.Context) error {
 		}
 		changes := s.l.Changes()
 		if s.l.Behind(s.head.Index) {
-			changes = nil // one is enough to know
+			changes = nil // a write is due anyway, so further changes need not wake the session
 			wake.at(s.written.Add(writeEvery))
 		}
 		timer.Reset(time.Until(wake.Time))
@@ -143,12 +145,13 @@ func (a *alarm) due(t time.Time) bool {
 	return false
 }
 
-// step does what is due.
+// step does what is due, and returns when the next step is. Awaited says that a response waits for the journal.
 func (s *session) step(ctx context.Context, awaited bool) (alarm, error) {
 	wake := alarm{time.Now().Add(verifyEvery)}
 	if s.l.Forked() {
 		return wake, errForked
 	}
+	// If the shard has gained replicas, responses no longer wait, and the witness would claim too much.
 	if s.header.Witnessed && !s.synchronous() {
 		s.deleteWitness(ctx)
 	}
@@ -162,6 +165,7 @@ func (s *session) step(ctx context.Context, awaited bool) (alarm, error) {
 			return wake, err
 		}
 	}
+	// Changes alone recover nothing, so responses also wait for the first checkpoint and map, up to firstWait.
 	if s.head.Checkpoint != nil && (s.l.Shard() != 0 || s.head.Map != nil) || wake.due(s.began.Add(firstWait)) {
 		s.l.SetDurable(s.head.Index)
 	}
@@ -174,9 +178,10 @@ func (s *session) step(ctx context.Context, awaited bool) (alarm, error) {
 		}
 	}
 	if layoutOf(s.w.cfg.Maps().Settings) == s.layout {
-		s.startChores(ctx, &wake)
+		s.startTasks(ctx, &wake)
 	} else if !s.checkpoint.busy && !s.mapping.busy && !s.trimming.busy {
-		// With the head committed, the next session deletes everything that this one has written.
+		// The erasure codes have changed, and the next session uses the new ones. The head is committed first,
+		// so that it knows all that this session has written, and can delete it.
 		if err := s.commit(ctx); err != nil || !s.dirty {
 			return wake, cmp.Or(err, errNewLayout)
 		}
@@ -186,7 +191,8 @@ func (s *session) step(ctx context.Context, awaited bool) (alarm, error) {
 	return wake, nil
 }
 
-// begin reads the head and claims a number.
+// begin compares the rows with the disks, claims a session number, and prepares the head. It writes no
+// stripe: the next leader would take one with an unclaimed number for a newer journal.
 func (s *session) begin(ctx context.Context) error {
 	last, err := lastSession(ctx, s.l.Get, s.l.Shard())
 	if err != nil {
@@ -197,7 +203,7 @@ func (s *session) begin(ctx context.Context) error {
 	if old != nil {
 		s.l.ContinuesJournal()
 	}
-	if ashlar.Is(err, ashlar.Invalid) {
+	if ashlar.Is(err, ashlar.Invalid) { // a newer release has written the head: serve, and leave its journal alone
 		s.l.SetMode(replica.JournalOff)
 		s.serve()
 	}
@@ -216,12 +222,17 @@ func (s *session) begin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
+	// Choose the number. It leaves out those that the comparison searches for a successor of the last session.
 	m := s.w.cfg.Maps()
-	diverges := old == nil || s.overridden(old)
-	if s.id = max(last.id+1+window, uint64(max(time.Now().UnixNano(), 1))); diverges {
-		s.id = max(s.id, s.w.survey.found(s.l.Shard()).session+1) // it outranks the history that it leaves behind
+	diverges := old == nil || s.overridden(old) // the session begins a history, or abandons a newer one
+	s.id = max(last.id+1+window, uint64(max(time.Now().UnixNano(), 1)))
+	if diverges {
+		s.id = max(s.id, s.w.survey.found(s.l.Shard()).session+1) // a reader must prefer it to the history that it leaves
 	}
 	s.id += uint64(ashlar.NewWriteID()) % sessionSpread
+
+	// Extend the lineage. A recovery abandons only its horizon, and accept-rollback all other histories.
 	var seen *journal.Horizon
 	overridden := s.overridden(stored)
 	if overridden {
@@ -241,27 +252,34 @@ func (s *session) begin(ctx context.Context) error {
 	if seen != nil && len(lineage) > 0 {
 		lineage = seen.Continue(lineage, s.id)
 	}
-	if s.head = (head{Version: headVersion, Run: m.Restore.Run}); old != nil {
+
+	// Continue the stored head, and commit the number with the lineage.
+	s.head = head{Version: headVersion, Run: m.Restore.Run}
+	if old != nil {
 		s.head, s.header.Parent, s.header.ParentEnd = *old, old.last().Session, old.last().End
 	}
-	if s.head.Consecutive = true; diverges {
+	s.head.Consecutive = true
+	if diverges {
 		s.head.Root, s.head.Overridden = s.id, s.shard().Overridden
 	}
 	s.noteRestores(ctx, old == nil)
 	if err := s.claim(ctx, last.unchanged, lineage, diverges); err != nil {
 		return err
 	}
-	if seen != nil {
+	if seen != nil { // only now, because the committed lineage has taken its place
 		if err := s.l.DropHorizon(); err != nil {
 			return err
 		}
 	}
+
 	s.began, s.layout, s.header.Cluster = time.Now(), layoutOf(m.Settings), m.Cluster
 	if old == nil {
 		s.l.SetMode(replica.JournalOn)
 	}
+	// The parent needs a stripe that shows its successor. So does each session after it, which has claimed a
+	// number but committed no head: old rows can end in any of them.
 	for _, h := range lineage {
-		if old != nil && !h.Imported && h.From.Session >= s.header.Parent { // those after the parent have claimed a number, but committed no head
+		if old != nil && !h.Imported && h.From.Session >= s.header.Parent {
 			s.successors = append(s.successors, span{Session: h.From.Session + journal.SuccessorOffset, End: 1, Code: s.layout.copies})
 		}
 	}
@@ -290,7 +308,7 @@ func (s *session) commitRows(ctx context.Context, txn *meta.Txn) error {
 	return s.local.Commit(ctx, s.l.Shard(), txn)
 }
 
-// handOver returns the lineage with this session. Accepted gives up all other histories.
+// handOver returns the lineage with this session added. Accepted abandons all other histories.
 func (s *session) handOver(last uint64, accepted bool) (journal.Lineage, error) {
 	from, at, err := s.l.ReachMark()
 	if s.l.writes() { // the session before had the same leader, so nothing else can have followed it
@@ -377,6 +395,8 @@ func (s *session) writeChanges(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	// The stripes by which old rows notice this session come before its first record, which lets responses
+	// be sent. Otherwise those rows could serve again without a write that was acknowledged.
 	if err := s.writeRestoreMarker(ctx); err != nil {
 		return err
 	}
@@ -384,7 +404,9 @@ func (s *session) writeChanges(ctx context.Context) error {
 		return err
 	}
 	header := s.header
-	header.From, header.To, header.Time = s.head.Index, view.Index, view.Time
+	header.From = s.head.Index
+	header.To = view.Index
+	header.Time = view.Time
 	key := journal.Stream{Shard: s.l.Shard(), Session: s.id}.Key()
 	first, weight := s.next == 0, uint64(0)
 	err = cut(rows, s.layout.changeBytes, header, func(h journal.Header, data []byte) error {
@@ -395,27 +417,32 @@ func (s *session) writeChanges(ctx context.Context) error {
 		h.Seal(owner, data)
 		stripe := s.head.last().extent(s.next).Stripe(owner.Bucket, key, 0)
 		stripe.Bytes = uint32(len(data))
-		s.next, weight = s.next+1, weight+uint64(max(len(data), stripeWeight))
+		s.next++
+		weight += uint64(max(len(data), stripeWeight))
 		return s.store(ctx, stripe, owner, data)
 	})
 	if err != nil {
 		return err
 	}
-	s.head.Index, s.head.last().End, s.head.Weight = view.Index, s.next, s.head.Weight+weight
-	s.written, s.uncommitted = view.Time, s.uncommitted+weight
+	s.head.Index, s.head.last().End = view.Index, s.next
+	s.head.Weight += weight
+	s.uncommitted += weight
+	s.written = view.Time
 	s.touch(first || s.uncommitted >= commitWeight)
 	s.l.SetMode(replica.JournalOn)
-	if s.writeWitness(ctx); s.layoutRecord == recordDue {
+	s.writeWitness(ctx)
+	if s.layoutRecord == recordDue {
 		s.layoutRecord = recordNone
 	}
 	s.l.update(func() {
-		if s.l.since, s.l.cause = view.Time, ""; s.l.Changed() <= view.Index {
+		s.l.since, s.l.cause = view.Time, ""
+		if s.l.Changed() <= view.Index {
 			s.l.since = time.Time{}
 		}
 	})
 	if s.checkpointReady {
 		s.startCheckpoint(ctx, view)
-		view = nil
+		view = nil // the checkpoint closes it
 	}
 	return nil
 }
@@ -435,7 +462,8 @@ func (s *session) writeSuccessors(ctx context.Context) error {
 	return nil
 }
 
-// changes returns the rows that the journal lacks. If the log cannot tell, a new history begins.
+// changes returns the rows that the journal lacks. If the Raft log no longer reaches back to the journal's
+// end, the session continues no other, and a checkpoint is due.
 func (s *session) changes(view *replica.View) (replica.Rows, error) {
 	if s.next == 0 && s.header.Parent == 0 {
 		s.head.Index = view.Index
@@ -443,11 +471,14 @@ func (s *session) changes(view *replica.View) (replica.Rows, error) {
 	rows, n, err := view.Since(s.head.Index)
 	if ashlar.Is(err, ashlar.NotFound) && s.next == 0 {
 		s.log.Warn("journal: writing a new checkpoint", "error", err)
-		s.head.Index, s.head.Broken, s.header.Parent, s.header.ParentEnd = view.Index, true, 0, 0
+		s.head.Index = view.Index
+		s.head.Broken = true
+		s.header.Parent = 0
+		s.header.ParentEnd = 0
 		s.l.update(func() { s.l.unusable = true })
 		rows, _, err = view.Since(view.Index)
 	} else if err == nil && n == 0 && s.head.Checkpoint != nil {
-		s.l.SetDurable(view.Index) // reads need no disk that works
+		s.l.SetDurable(view.Index) // no row has changed, so reads need not wait for a write to the disks
 	}
 	return rows, err
 }
@@ -463,8 +494,11 @@ func (s *session) store(ctx context.Context, stripe ashlar.Stripe, owner ashlar.
 		if s.l.Forked() {
 			return errForked
 		}
-		if s.failed(err); ashlar.Is(err, ashlar.Full) && s.l.Mode() != replica.JournalFull {
-			if !s.header.Witnessed || s.deleteWitness(ctx) { // or repair would restore it from a slow disk
+		s.failed(err)
+		if ashlar.Is(err, ashlar.Full) && s.l.Mode() != replica.JournalFull {
+			// In this mode deletes are acknowledged without the journal, so the witness must be gone first. If
+			// a slow disk kept its copy, repair would restore the others from it.
+			if !s.header.Witnessed || s.deleteWitness(ctx) {
 				s.l.SetMode(replica.JournalFull)
 			}
 		} else if s.witness.left {
@@ -495,7 +529,8 @@ func (s *session) check() error {
 	return s.head.check()
 }
 
-// commit stores the head. It fails only if the session is over.
+// commit stores the head. It returns an error only if the session must end. After any other failure, the
+// head stays dirty, and the commit is repeated later.
 func (s *session) commit(ctx context.Context) error {
 	if err := s.check(); err != nil {
 		s.log.Error("journal: the session ends without a commit", "error", err)
@@ -514,8 +549,10 @@ func (s *session) commit(ctx context.Context) error {
 	if _, fenced := errors.AsType[*meta.ConditionError](err); fenced {
 		return err
 	}
-	if s.commitAt = time.Now().Add(writeEvery); err == nil {
-		s.dirty, s.uncommitted, s.oldChanges, s.oldExtents = false, 0, len(s.head.OldChanges), len(s.head.OldExtents)
+	s.commitAt = time.Now().Add(writeEvery)
+	if err == nil {
+		s.dirty, s.uncommitted = false, 0
+		s.oldChanges, s.oldExtents = len(s.head.OldChanges), len(s.head.OldExtents) // from now on they may be deleted
 		if s.layoutRecord == recordAfterCommit {
 			s.layoutRecord, s.commitAt = recordDue, time.Time{}
 		}
@@ -536,27 +573,33 @@ func (s *session) lagging(now time.Time) {
 func (s *session) failed(err error) {
 	s.lagging(time.Now())
 	var first bool
-	s.l.update(func() { first, s.l.cause = s.l.cause == "", err.Error() })
+	s.l.update(func() {
+		first = s.l.cause == ""
+		s.l.cause = err.Error()
+	})
 	if first && s.next > 0 {
 		s.log.Warn("journal: changes are not written, will retry", "error", err)
 	}
 }
 
+// report publishes the session's state, for the heartbeat and for the trash.
 func (s *session) report() {
 	st := health.Journal{State: health.JournalStarting}
 	if s.head.usable() && (s.l.Shard() != 0 || s.head.Map != nil) {
-		if st.State = health.JournalUnconfirmed; s.verified.confirmed && s.verified.boots == s.seenBoots {
+		st.State = health.JournalUnconfirmed
+		if s.verified.confirmed && s.verified.boots == s.seenBoots {
 			st.State = health.JournalComplete
 		}
 	}
-	for _, c := range []*chore{&s.mapping, &s.checkpoint} {
+	for _, c := range []*task{&s.mapping, &s.checkpoint} {
 		if c.pause() > health.JournalLagMax {
 			st.Error = c.err.Error()
 		}
 	}
 	s.l.update(func() {
 		s.l.status, s.l.unusable, s.l.savedMap = st, !s.head.usable(), s.head.savedMap()
-		if s.l.noSpace = s.l.unusable && ashlar.Is(s.checkpoint.err, ashlar.Full); !s.l.noSpace {
+		s.l.noSpace = s.l.unusable && ashlar.Is(s.checkpoint.err, ashlar.Full)
+		if !s.l.noSpace {
 			s.l.blocked = time.Time{}
 		}
 	})

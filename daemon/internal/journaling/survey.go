@@ -26,7 +26,8 @@ func (p position) before(q position) bool {
 }
 
 // survey lists the disks to find how far the journals go. The shards of a host share it, and each
-// continues where another has stopped. What is written meanwhile is known to the rows that wrote it.
+// continues where another has stopped. It can miss stripes that are written meanwhile. That does no harm,
+// because those come from the rows that are serving now.
 type survey struct {
 	cfg   *Config
 	turn  chan struct{} // of capacity 1: held while listing
@@ -105,7 +106,7 @@ func (v *survey) after(ctx context.Context, shard ashlar.ShardID, known position
 		})
 	}
 	err := g.Wait()
-	if limited.Err() != nil || limit == surveyShort {
+	if limited.Err() != nil || limit == surveyShort { // a short listing may fail: the search by name was conclusive
 		err = ctx.Err()
 	}
 	return v.found(shard), err
@@ -116,7 +117,8 @@ func (v *survey) listingOf(m *topology.Map, host ashlar.HostID, responds map[ash
 	disks, l := map[ashlar.DiskID]bool{}, v.hosts[host]
 	for _, d := range m.Disks {
 		if d.Host == host && responds[d.ID] {
-			if disks[d.ID] = true; l != nil && !l.disks[d.ID] {
+			disks[d.ID] = true
+			if l != nil && !l.disks[d.ID] {
 				l = nil
 			}
 		}
@@ -131,6 +133,7 @@ func (v *survey) listingOf(m *topology.Map, host ashlar.HostID, responds map[ash
 	return l
 }
 
+// page lists the next pieces of a host's disks.
 func (v *survey) page(ctx context.Context, id ashlar.HostID, l *listing) error {
 	lists, err := peer.Call(ctx, v.cfg.Counters, id, callMax, wire.Counter.ListPieces, wire.ListRequest{From: l.from, Max: surveyPage})
 	if err != nil && !ashlar.Is(err, ashlar.Invalid) { // version 1 lists nothing, and has no journal
@@ -145,13 +148,14 @@ func (v *survey) page(ctx context.Context, id ashlar.HostID, l *listing) error {
 		return ctx.Err()
 	}
 	next := nextPage(lists)
-	if l.done = next == nil; !l.done {
+	l.done = next == nil
+	if !l.done {
 		l.from = *next
 	}
 	return nil
 }
 
-// nextPage returns where the listing of a host continues, or nil.
+// nextPage returns where the listing of a host continues, or nil: at the lowest id at which a disk's list was cut.
 func nextPage(lists []wire.DiskList) (next *ashlar.StripeID) {
 	for _, list := range lists {
 		if last := len(list.Pieces) - 1; list.More && (next == nil || bytes.Compare(list.Pieces[last].Stripe[:], next[:]) < 0) {

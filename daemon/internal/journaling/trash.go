@@ -44,14 +44,16 @@ func (j journaled) Scan(ctx context.Context, shard ashlar.ShardID, req meta.Scan
 	if err := l.Await(ctx, index); err != nil {
 		return meta.ScanPage{}, err
 	}
-	if page.Rows = l.freeable(page.Rows); len(page.Rows) == 0 {
+	page.Rows = l.freeable(page.Rows)
+	if len(page.Rows) == 0 {
 		return meta.ScanPage{}, ashlar.E("journal", fmt.Sprintf("shard=%d", shard), ashlar.Busy,
 			errors.New("nothing is freed until the journal has the deletions: see ashlar status"))
 	}
 	return page, nil
 }
 
-// freeable returns the rows of the trash whose pieces may be freed.
+// freeable returns the rows of the trash whose pieces may be freed: those that a usable journal has. It
+// returns all if the shard has no journal, or if that has lacked space for spaceWait.
 func (l *leader) freeable(rows []meta.Row) []meta.Row {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -60,7 +62,7 @@ func (l *leader) freeable(rows []meta.Row) []meta.Row {
 	switch {
 	case mode == replica.JournalOff:
 		return rows
-	case len(journaled) == len(rows) || mode != replica.JournalFull && !l.noSpace:
+	case len(journaled) == len(rows) || mode != replica.JournalFull && !l.noSpace: // nothing waits for space
 	case l.blocked.IsZero():
 		l.blocked = time.Now()
 	case time.Since(l.blocked) > spaceWait:

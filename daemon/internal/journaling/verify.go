@@ -20,9 +20,9 @@ import (
 )
 
 const (
-	// The stripes are looked for at the start of a session, every verifyEvery, when disks have changed or a
-	// host has started, and until a check leaves nothing open. Between two checks lie verifyPause, and verifyRest times
-	// the duration of the first.
+	// The stripes are checked at the start of a session, every verifyEvery, when disks have changed or a host
+	// has started, and until a check leaves nothing open. To bound the load, the pause after a check is
+	// verifyRest times its duration, and at least verifyPause unless a host has started.
 	verifyEvery = 6 * time.Hour
 	verifyPause = 10 * time.Second
 	verifyRest  = 4
@@ -35,8 +35,8 @@ const (
 type verification struct {
 	// confirmed: disks that responded had enough pieces of every stripe.
 	confirmed bool
-	disks     uint64 // their fingerprint when it began
-	boots     uint64 // that of the hosts' runs when the last one that has ended began
+	disks     uint64 // the fingerprint of the disks when the last check began
+	boots     uint64 // the result of boots when the last check that has ended began
 	// The next is due at rested if a host has started, at earliest if the disks have changed, and otherwise at latest.
 	rested, earliest, latest time.Time
 	open                     int // checks in a row that left something open
@@ -45,7 +45,8 @@ type verification struct {
 // fingerprint changes when pieces may have been lost, or their loss may have become known.
 func fingerprint(m *topology.Map) (sum uint64) {
 	for n := range m.Disks {
-		if sum = sum*31 + uint64(m.Disks[n].Doubt); m.Live(topology.DiskNum(n)) {
+		sum = sum*31 + uint64(m.Disks[n].Doubt)
+		if m.Live(topology.DiskNum(n)) {
 			sum += 1 << 40
 		}
 	}
@@ -55,7 +56,8 @@ func fingerprint(m *topology.Map) (sum uint64) {
 	return sum
 }
 
-// boots changes when a host starts. The run before may have been of a release that frees the journal.
+// boots returns a number that changes when a host starts. That needs a check, because the host may have run
+// a release in between that deletes the journal as orphans.
 func boots(m *topology.Map) (sum uint64) {
 	for _, h := range m.Hosts {
 		sum = sum*31 + binary.LittleEndian.Uint64(h.Boot[:])
@@ -73,6 +75,8 @@ func (s *session) verifyAt() time.Time {
 	return s.verified.latest
 }
 
+// startVerify checks in the background that the stripes which the head lists exist. A lost checkpoint or
+// change makes a new checkpoint due, and a lost map a new map.
 func (s *session) startVerify(ctx context.Context) {
 	began, v, runs := time.Now(), &s.verified, s.seenBoots
 	v.disks = s.seenDisks
@@ -103,7 +107,8 @@ func (s *session) startVerify(ctx context.Context) {
 				s.head.Holders = holders
 				s.touch(false)
 			}
-			if s.checkpoint.busy = false; rows.lost {
+			s.checkpoint.busy = false
+			if rows.lost {
 				s.log.Warn("journal: writing a new checkpoint", "reason", "a stripe has too few pieces")
 				s.head.Broken = true
 				s.touch(true)
@@ -150,8 +155,8 @@ func (x *extent) stripes() iter.Seq[ashlar.Stripe] {
 // check looks for pieces where the map says, and hands those that are missing to repair.
 type check struct {
 	w *Writer
-	// A stripe is short if too few of its pieces were found, and lost if the disks that did not respond
-	// cannot have the rest. Open: such a disk is up, or repair has work to do.
+	// short says that too few pieces of a stripe were found, and lost that the disks that did not respond
+	// cannot have the rest. open says that an online disk did not respond, or that repair has work to do.
 	short, lost, open bool
 
 	silent map[ashlar.DiskID]bool // these are not asked again
@@ -159,11 +164,14 @@ type check struct {
 
 func (w *Writer) newCheck() *check { return &check{w: w, silent: map[ashlar.DiskID]bool{}} }
 
+// look checks stripes in batches. It stops at a lost one, because a new checkpoint then replaces them all.
 func (c *check) look(ctx context.Context, all iter.Seq[ashlar.Stripe]) {
 	var some []ashlar.Stripe
 	for s := range all {
-		if some = append(some, s); len(some) == verifyMax {
-			if c.batch(ctx, some); c.lost || ctx.Err() != nil {
+		some = append(some, s)
+		if len(some) == verifyMax {
+			c.batch(ctx, some)
+			if c.lost || ctx.Err() != nil {
 				return
 			}
 			some = some[:0]
@@ -184,7 +192,8 @@ func (c *check) batch(ctx context.Context, stripes []ashlar.Stripe) {
 			before, filling := m.Before(s.ID, i)
 			switch _, there := found[id]; {
 			case there:
-				holder, have = id, have+1
+				holder = id
+				have++
 			case !at.Live || c.silent[at.Disk] || c.silent[before.Disk]:
 				unknown++
 			case !filling: // else a move or a rebuild brings it, and its end causes another check
@@ -192,7 +201,10 @@ func (c *check) batch(ctx context.Context, stripes []ashlar.Stripe) {
 			}
 		}
 		if have < int(s.Code.K) {
-			c.short, c.lost = true, c.lost || have+unknown < int(s.Code.K)
+			c.short = true
+			if have+unknown < int(s.Code.K) {
+				c.lost = true
+			}
 		} else if len(missing) > 0 {
 			c.repair(ctx, m, found[holder], holder, missing)
 		}
@@ -224,7 +236,8 @@ func (c *check) find(ctx context.Context, m *topology.Map, stripes []ashlar.Stri
 	return found
 }
 
-// repair queues pieces. It reads the header of another, because the head lacks the lengths of changes.
+// repair queues missing pieces. It takes the stripe's length from another piece, because the head does not
+// record the lengths of changes.
 func (c *check) repair(ctx context.Context, m *topology.Map, at topology.Seat, other wire.PieceID, missing []uint8) {
 	c.open = true
 	host, err := c.w.cfg.Dial(at.Host)

@@ -10,13 +10,14 @@ import (
 	"ashlar/placement/topology"
 )
 
-// witness is what a session knows of it.
+// witness is what a session knows of the witness stripe.
 type witness struct {
-	// due: responses wait for the journal, and it is written once that has everything up to index.
+	// due says that responses wait for the journal. Those up to the log index in index may not have, so the
+	// witness is written only when the journal has reached that.
 	due     bool
 	index   uint64
 	written bool
-	// left: the last deletion may have left a copy, from which repair would restore the others.
+	// left says that the last deletion may have left a copy, from which repair would restore the others.
 	left bool
 }
 
@@ -49,8 +50,9 @@ func (s *session) writeWitness(ctx context.Context) {
 	v.written = s.w.cfg.Stripes.WriteJournal(ctx, stripe, owner, data, s.w.changes) == nil
 }
 
-// deleteWitness is called before responses cease to wait. A reader needs all copies, so disks that are
-// offline may keep theirs. It reports false if one that is online has not responded in time.
+// deleteWitness is called before responses cease to wait. A recovery trusts the witness only if no disk
+// that it reads lacks its copy, so offline disks may keep theirs. It reports false if an online disk has
+// not responded in time.
 func (s *session) deleteWitness(ctx context.Context) (inTime bool) {
 	s.witness = witness{}
 	ctx, cancel := context.WithTimeout(ctx, callMax)

@@ -23,7 +23,7 @@ import (
 const (
 	// checkpointsMax bounds the checkpoints that one host writes at once.
 	checkpointsMax = 2
-	// memoryBytes bounds the pieces on their way, of changes and of checkpoints each.
+	// memoryBytes bounds the pieces in flight, of changes and of checkpoints each.
 	memoryBytes = 32 * ashlar.MiB
 	callMax     = 10 * time.Second
 	pauseMax    = time.Second
@@ -69,20 +69,20 @@ type Writer struct {
 	begun         chan struct{} // of capacity 1: there is a new leader
 	peers         peers
 	survey        *survey
-	inspected     sync.Map // the service in which each disk of this host was last listed (inspect.go)
+	inspected     sync.Map // the onlinePeriod in which each disk of this host was last listed (inspect.go)
 
 	mu sync.Mutex
 	// A shard can have two: a restored quorum names an old replica again, while its successor still leads.
 	leaders []*leader
 }
 
-// leader is the journal of one shard for one tenure.
+// leader is the journal of one shard for one term of its leader, which can have several sessions.
 type leader struct {
 	*replica.Tenure
 	started bool // belongs to Run
 
 	mu     sync.Mutex
-	status health.Journal // but for the lag
+	status health.Journal // without the lag, which Writer.Status adds
 	cause  string         // why changes are not written
 	since  time.Time      // of the oldest change that the journal lacks; zero if there is none
 	// unusable: the journal needs a checkpoint. noSpace: the disks are too full for that.
@@ -110,7 +110,7 @@ func New(cfg Config) *Writer {
 	}
 }
 
-// Lead is for replica.Config.Journal.
+// Lead starts the journal of a replica that has become the leader. It is for replica.Config.Journal.
 func (w *Writer) Lead(t *replica.Tenure) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -151,7 +151,7 @@ func (w *Writer) Run(ctx context.Context, local meta.Store) {
 	}
 }
 
-// lead runs sessions until the tenure ends.
+// lead runs one session after another until the leader's term ends.
 func (w *Writer) lead(ctx context.Context, local meta.Store, l *leader) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -179,7 +179,8 @@ func (w *Writer) lead(ctx context.Context, local meta.Store, l *leader) {
 	}
 }
 
-// awaitRetry waits before something is tried again, but hardly at all if that is urgent.
+// awaitRetry pauses before another attempt. A new map ends the pause at once, and a waiting response
+// limits it to pauseMax.
 func (w *Writer) awaitRetry(ctx context.Context, l *leader, mapChanged <-chan struct{}, failures int) {
 	least := min(callBackoff.Pause(failures), pauseMax)
 	_ = ashlar.SleepUnless(ctx, least, mapChanged) // the caller looks at ctx
@@ -203,7 +204,8 @@ func (w *Writer) Status() map[ashlar.ShardID]health.Journal {
 				st.Lag = time.Since(l.since)
 			}
 			if st.Lag > health.JournalLagMax {
-				if st.Error = cmp.Or(l.cause, st.Error); st.State == health.JournalComplete {
+				st.Error = cmp.Or(l.cause, st.Error)
+				if st.State == health.JournalComplete {
 					st.State = health.JournalUnconfirmed // a session that cannot write checks nothing
 				}
 			}

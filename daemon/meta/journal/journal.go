@@ -7,8 +7,8 @@
 //	shard-3/SESSION/checkpoint-N   all rows, as they were before stripe N of those changes
 //	map/SESSION/EPOCH              the cluster map, as placement/wire.Map
 //
-// A session is one leadership of one shard. Its number, in hexadecimal, is above that of the
-// session before. It follows the clock, so that no two histories of a shard use the same one. Each
+// A session is one leader's run of writes for one shard. Its number, in hexadecimal, is above that of
+// the session before. It follows the clock, so that no two histories of a shard use the same one. Each
 // stripe names the session that its own continues, and up to which stripe. A reader starts with the
 // newest session and follows these links, so it ignores what a deposed leader or an abandoned history
 // wrote. See also SuccessorOffset.
@@ -17,16 +17,30 @@
 // one extent. A record of changes has every row that the log entries after From and up to To may
 // have written, as it was at To.
 //
+// Package daemon/internal/journaling writes the journal, and explains the order of the steps. Package
+// tools/internal/journalread reads it.
+//
+// # Lineage
+//
+// If all replicas of a shard are restored from old copies while the newer journal is offline, the shard
+// continues from the old rows. It then has two histories. To recognize the other one later, each session
+// adds a Handover to the Lineage, a row of the shard: the session before, the log entry at which that
+// ended, and its own number. A disk or a replica is of another history if it has a session between those
+// two, or more of the earlier one (Handover.Skips). The shard then stops until a recovery joins the two.
+// A recovery abandons only what it has seen, its Horizon.
+//
 // # Witness
 //
 // A shard whose responses wait for the journal keeps one more stripe, shard-3/witness. Its leader
-// deletes it before it responds without the journal: that works on full disks too. So the journal has
-// every acknowledged change if its last record has flag 4 and the witness exists.
+// deletes it before it responds without the journal. That happens when the disks are full, so a delete is
+// the only record that it can leave. The journal therefore has every acknowledged change if its last
+// record has flag 4 and the witness exists.
 //
 // # Restore markers
 //
 // Each history that a restore or a recovery begins adds a stripe without rows to shard-3/restores.
-// They are numbered like changes, and never deleted. A reader ignores them.
+// Their names are predictable, so metadata from before the restore can look for the next one. They are
+// numbered like changes, and never deleted. A reader ignores them.
 //
 // # Stripe
 //
@@ -106,7 +120,7 @@ func ParseKey(key string) (Stream, bool) {
 	if len(words) != 3 {
 		return Stream{}, false
 	}
-	// What does not parse is zero, and then Key gives another text.
+	// A number that does not parse stays zero. Key then differs from the input, which rejects it.
 	shard, _ := strconv.ParseUint(strings.TrimPrefix(words[0], "shard-"), 10, 32)
 	s := Stream{Shard: ashlar.ShardID(shard)}
 	s.Session, _ = strconv.ParseUint(words[1], 16, 64)
@@ -130,7 +144,7 @@ const (
 	flagWitnessed = 4
 )
 
-// Header begins every stripe.
+// Header begins every stripe. The package comment describes its fields.
 type Header struct {
 	First, Last bool
 	Witnessed   bool
@@ -143,6 +157,7 @@ type Header struct {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
+// checksum covers the owner too, so that a stripe that is read under another name fails.
 func checksum(owner ashlar.Owner, stripe []byte) uint32 {
 	name := binary.LittleEndian.AppendUint32([]byte(owner.Key), owner.Part)
 	name = binary.LittleEndian.AppendUint64(name, owner.Offset)
@@ -190,9 +205,14 @@ func Open(owner ashlar.Owner, stripe []byte) (Header, []byte, error) {
 		return Header{}, nil, ashlar.E(op, owner.Key, ashlar.Corrupt, errors.New("a stripe does not match its checksum"))
 	}
 	return Header{
-		First: stripe[1]&flagFirst != 0, Last: stripe[1]&flagLast != 0, Witnessed: stripe[1]&flagWitnessed != 0, Cluster: ashlar.ClusterID(stripe[6:22]),
-		Parent: binary.LittleEndian.Uint64(stripe[22:]), ParentEnd: binary.LittleEndian.Uint32(stripe[30:]),
-		From: binary.LittleEndian.Uint64(stripe[34:]), To: binary.LittleEndian.Uint64(stripe[42:]),
-		Time: time.Unix(0, int64(binary.LittleEndian.Uint64(stripe[50:]))).UTC(),
+		First:     stripe[1]&flagFirst != 0,
+		Last:      stripe[1]&flagLast != 0,
+		Witnessed: stripe[1]&flagWitnessed != 0,
+		Cluster:   ashlar.ClusterID(stripe[6:22]),
+		Parent:    binary.LittleEndian.Uint64(stripe[22:]),
+		ParentEnd: binary.LittleEndian.Uint32(stripe[30:]),
+		From:      binary.LittleEndian.Uint64(stripe[34:]),
+		To:        binary.LittleEndian.Uint64(stripe[42:]),
+		Time:      time.Unix(0, int64(binary.LittleEndian.Uint64(stripe[50:]))).UTC(),
 	}, stripe[HeaderBytes:], nil
 }

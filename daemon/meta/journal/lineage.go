@@ -1,8 +1,6 @@
 package journal
 
-// A shard whose replicas were restored from old copies can continue without anybody noticing, if
-// everything that knows better is offline. It then has two histories. The lineage lets the one that
-// serves recognize the other whenever that appears, on a disk or in a replica.
+// The lineage, by which a shard recognizes another history of itself. See the package comment.
 
 import (
 	"encoding/binary"
@@ -14,9 +12,10 @@ import (
 
 const (
 	// SuccessorOffset is added to the number of a session to name the stripe which shows that it has
-	// had a successor. That stripe holds no record, and has the same bytes in every history.
+	// has had a successor. That stripe holds no record, and has the same bytes in every history. Old
+	// rows cannot know the successor's own number, but can ask the disks for this stripe.
 	SuccessorOffset = 32
-	// lineageMax handovers are kept.
+	// lineageMax is the number of handovers that a lineage keeps.
 	lineageMax = 256
 	// consecutiveMax bounds how many sessions version 4 has numbered consecutively.
 	consecutiveMax = 1 << 20
@@ -63,10 +62,10 @@ type Handover struct {
 	Time time.Time
 	// To is the new session. It is zero from a recovery's import until the first session after that.
 	To uint64
-	// Accepted: an operator has abandoned whatever else followed From.
+	// Accepted says that an operator has abandoned any other history that diverges here.
 	Accepted bool
-	// Imported: a recovery has written the shard into a new log since, or From is in the log of another
-	// history. So the shard's row versions do not compare with From.
+	// Imported says that a recovery has written the shard into a new log since, or that From is in the log
+	// of another history. The shard's row versions then cannot be compared with From.Index.
 	Imported bool
 }
 
@@ -74,10 +73,12 @@ type Handover struct {
 // It is not that of From, because the marks of the new log would then pass for another history.
 func (h Handover) ImportedSession() uint64 { return h.From.Session + SuccessorOffset }
 
-// Skips reports whether a mark belongs to a history that continued from the same point.
+// Skips reports whether a mark belongs to another history that diverged at this handover: it is further in
+// the session that ended here, or has a session between that one and the next.
 func (h Handover) Skips(m Mark) bool {
 	if m.Session == h.From.Session {
-		return m.Index > h.From.Index && m.Term <= h.From.Term // later terms begin with an empty entry
+		// A mark of a later term is no sign of that: each election adds an empty entry before the next session begins.
+		return m.Index > h.From.Index && m.Term <= h.From.Term
 	}
 	return h.From.Session < m.Session && m.Session < h.To && m.Session != h.From.Session+SuccessorOffset
 }
@@ -85,9 +86,11 @@ func (h Handover) Skips(m Mark) bool {
 // Lineage is the latest handovers of a shard's own history, oldest first.
 type Lineage []Handover
 
-// Completed returns the lineage of rows with this newest session. If version 4 has led since an import, the
-// last handover lacks its To. That release takes its first number from the clock and then counts, so a number
-// just below the newest separates its sessions from the forgotten ones. It is rounded, so that replicas agree.
+// Completed returns the lineage with the To of its last handover filled in. Session is the shard's newest.
+//
+// A recovery leaves To zero for the next leader to set, which a leader of version 4 does not do. That
+// release takes its first session number from the clock and then counts up. So a number somewhat below the
+// newest separates its sessions from the forgotten ones. It is rounded, so that replicas agree on it.
 func (l Lineage) Completed(session uint64) Lineage {
 	n := len(l) - 1
 	if n < 0 || l[n].To != 0 || session <= l[n].ImportedSession() {
@@ -107,13 +110,15 @@ func (l Lineage) Fork(m Mark) (Handover, bool) {
 	return Handover{}, false
 }
 
-// Outnumbered returns the index of the first open handover at which another lineage began a session with a
-// higher number, or -1. The shard's clock has then gone back, so Fork misses that history or names a later point.
-// From is the earlier of the two points at which they left their common session.
+// Outnumbered recognizes another history whose sessions have higher numbers than this one's, because the
+// shard's clock went back with its rows. Fork would miss that history, or name a later point.
+//
+// It returns the index of the first open handover from whose session the other lineage continued with a
+// higher number, or -1. From is the earlier of the two points at which they left that common session.
 func (l Lineage) Outnumbered(other Lineage) (at int, from Mark) {
 	for _, theirs := range other {
 		if slices.ContainsFunc(l, func(h Handover) bool { return h.To == theirs.To }) {
-			continue
+			continue // both histories have this session
 		}
 		for i, h := range l {
 			if h.Accepted || h.To == 0 || h.From.Session != theirs.From.Session || h.To > theirs.To {
@@ -144,13 +149,15 @@ func (l Lineage) Row() meta.Put {
 		if h.Imported {
 			flags |= flagImported
 		}
-		b = binary.LittleEndian.AppendUint64(h.From.Append(b), uint64(h.Time.UnixMilli()))
-		b = append(binary.LittleEndian.AppendUint64(b, h.To), flags)
+		b = h.From.Append(b)
+		b = binary.LittleEndian.AppendUint64(b, uint64(h.Time.UnixMilli()))
+		b = binary.LittleEndian.AppendUint64(b, h.To)
+		b = append(b, flags)
 	}
 	return meta.Put{Key: LineageKey(), Value: b}
 }
 
-// DecodeLineage reads the value of that row. One of another version is empty.
+// DecodeLineage is the inverse of Lineage.Row. A value of another version gives an empty lineage.
 func DecodeLineage(b []byte) (l Lineage) {
 	if len(b) == 0 || b[0] != lineageVersion {
 		return nil
@@ -158,8 +165,11 @@ func DecodeLineage(b []byte) (l Lineage) {
 	for b = b[1:]; len(b) >= handoverBytes; b = b[handoverBytes:] {
 		flags := b[handoverBytes-1]
 		l = append(l, Handover{
-			From: DecodeMark(b), Time: time.UnixMilli(int64(binary.LittleEndian.Uint64(b[markBytes:]))).UTC(),
-			To: binary.LittleEndian.Uint64(b[markBytes+8:]), Accepted: flags&flagAccepted != 0, Imported: flags&flagImported != 0,
+			From:     DecodeMark(b),
+			Time:     time.UnixMilli(int64(binary.LittleEndian.Uint64(b[markBytes:]))).UTC(),
+			To:       binary.LittleEndian.Uint64(b[markBytes+8:]),
+			Accepted: flags&flagAccepted != 0,
+			Imported: flags&flagImported != 0,
 		})
 	}
 	return l

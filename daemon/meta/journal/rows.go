@@ -29,9 +29,12 @@ func SessionRow(session uint64) meta.Put {
 func AppendRow(b, key, value []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(len(key)))
 	if value == nil {
-		return append(append(b, 0), key...)
+		b = append(b, 0)
+		return append(b, key...)
 	}
-	return append(append(binary.AppendUvarint(b, uint64(len(value))+1), key...), value...)
+	b = binary.AppendUvarint(b, uint64(len(value))+1)
+	b = append(b, key...)
+	return append(b, value...)
 }
 
 // ReadRow is the inverse of AppendRow. The error is io.EOF after the last row.
@@ -44,7 +47,7 @@ func ReadRow(r *bufio.Reader) (key, value []byte, err error) {
 	if err == nil {
 		valueBytes, err = binary.ReadUvarint(r)
 	}
-	// A row of a sequence has a number after the key of its counter.
+	// The key of a row in a sequence is that of its counter plus eight bytes, so it can exceed the usual limit.
 	if err == nil && (keyBytes == 0 || keyBytes > meta.KeyBytesMax+8 || valueBytes > meta.ValueBytesMax+1) {
 		err = errors.New("a row has an impossible length")
 	}
@@ -56,7 +59,7 @@ func ReadRow(r *bufio.Reader) (key, value []byte, err error) {
 	switch {
 	case err == io.EOF:
 		return nil, nil, ashlar.E("journal: read", "", ashlar.Corrupt, io.ErrUnexpectedEOF)
-	case err != nil && ashlar.KindOf(err) == ashlar.Internal:
+	case err != nil && ashlar.KindOf(err) == ashlar.Internal: // it has no kind, so it comes from the decoding
 		return nil, nil, ashlar.E("journal: read", "", ashlar.Corrupt, err)
 	case err != nil:
 		return nil, nil, err

@@ -1,7 +1,7 @@
 package journalread
 
 // The disks can hold two histories of a shard (see journal.Lineage). Set.Shard reads the one with the
-// newest session. These methods get at the other.
+// newest session. These methods select and read the other.
 
 import (
 	"bufio"
@@ -15,7 +15,7 @@ import (
 	"ashlar/daemon/meta/journal"
 )
 
-// Sessions returns those of a shard that have any piece, oldest first.
+// Sessions returns the sessions of a shard that have any piece, oldest first.
 func (s *Set) Sessions(id ashlar.ShardID) []uint64 {
 	found := map[uint64]bool{}
 	for name := range s.streams {
@@ -39,8 +39,8 @@ func (s *Set) Reach(ctx context.Context, id ashlar.ShardID, session uint64) (ind
 	return index
 }
 
-// Seen is Reach for stripes that may have too few pieces to be read. It is what a host finds that
-// compares these disks with a lineage.
+// Seen is like Reach, but also counts stripes that have too few pieces to be read, if one has the header.
+// A host that compares its disks with the lineage counts those too, so a recovery's horizon must cover them.
 func (s *Set) Seen(ctx context.Context, id ashlar.ShardID, session uint64) (index uint64) {
 	for _, name := range s.names(func(n journal.Stream) bool { return n.Shard == id && n.Session == session }) {
 		for _, at := range slices.Backward(slices.Sorted(maps.Keys(s.streams[name]))) {
@@ -67,7 +67,7 @@ func (st *stripe) index(ctx context.Context) (uint64, bool) {
 	return header.To, err == nil
 }
 
-// Select returns the set of those sessions of a shard that keep selects.
+// Select returns a Set with only those sessions of one shard for which keep is true.
 func (s *Set) Select(id ashlar.ShardID, keep func(session uint64) bool) *Set {
 	some := &Set{streams: map[journal.Stream]stream{}, witnesses: s.witnesses}
 	for name, stripes := range s.streams {
@@ -85,7 +85,8 @@ func (s *Set) Changes(ctx context.Context, id ashlar.ShardID, after uint64) *Sha
 	for _, session := range s.Sessions(id) {
 		for _, r := range w.scan(journal.Stream{Shard: id, Session: session}, 0, math.MaxUint64) {
 			if r.err == nil && r.header.To > after {
-				w.sh.records, w.sh.newest = append(w.sh.records, r), session
+				w.sh.records = append(w.sh.records, r)
+				w.sh.newest = session
 			}
 		}
 	}
@@ -100,7 +101,8 @@ var lineageKey = journal.LineageKey()
 
 func isLineage(key []byte) bool { return bytes.Equal(key, lineageKey) }
 
-// Lineage returns that of the shard's history. It is in each checkpoint, and in the first record of each session.
+// Lineage returns the newest lineage in the shard's journal. Each checkpoint has that row, and so does the
+// first record of each session.
 func (sh *Shard) Lineage() journal.Lineage {
 	for _, r := range slices.Backward(sh.records) {
 		if r.lineage != nil {

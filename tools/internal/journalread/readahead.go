@@ -36,7 +36,9 @@ type stripeRead struct {
 func (a *readAhead) next() *stripeRead {
 	for len(a.stripes) > 0 && len(a.started) < aheadStripes && a.bytes < aheadBytes {
 		r := &stripeRead{stripe: a.stripes[0], done: make(chan struct{})}
-		a.stripes, a.started, a.bytes = a.stripes[1:], append(a.started, r), a.bytes+int64(r.bytes)
+		a.stripes = a.stripes[1:]
+		a.started = append(a.started, r)
+		a.bytes += int64(r.bytes)
 		go func() {
 			defer close(r.done)
 			r.header, r.data, r.err = r.read(a.ctx)
@@ -47,8 +49,9 @@ func (a *readAhead) next() *stripeRead {
 		return nil
 	}
 	r := a.started[0]
-	a.started[0] = nil
-	a.started, a.bytes = a.started[1:], a.bytes-int64(r.bytes)
+	a.started[0] = nil // so that its data can be freed
+	a.started = a.started[1:]
+	a.bytes -= int64(r.bytes)
 	<-r.done
 	return r
 }

@@ -33,15 +33,18 @@ func (s *Set) After(ctx context.Context, id ashlar.ShardID, v Replica) *Shard {
 	sh.replica, sh.base = &v, journal.Stream{Shard: id, Session: session}
 	base := Checkpoint{Index: v.Mark.Index, Written: time.Unix(0, int64(session)).UTC()} // a session is named by its time
 	records := w.scan(sh.base, 0, end)
+	// Leave out the records that the replica has already.
 	for i, r := range slices.Backward(records) {
 		if r.err == nil && r.header.To <= base.Index {
-			base.Written, sh.witnessed, records = r.header.Time, r.header.Witnessed, records[i+1:]
+			base.Written = r.header.Time
+			sh.witnessed = r.header.Witnessed
+			records = records[i+1:]
 			break
 		}
 	}
 	records = append(records, later...)
 	if i := slices.IndexFunc(records, func(r record) bool { return r.err == nil }); i >= 0 && records[i].header.From < base.Index {
-		records[i].header.From = base.Index // the replica has a part of it
+		records[i].header.From = base.Index // the replica has a part of this record, which is no gap
 	}
 	sh.Checkpoints = []Checkpoint{base}
 	sh.follow(records)
@@ -62,7 +65,8 @@ func (s *Set) Remains(ctx context.Context, id ashlar.ShardID) *Shard {
 		return nil
 	}
 	w.sh.Checkpoints = []Checkpoint{{}}
-	if w.sh.follow(records); len(w.sh.records) == 0 || w.newer != nil {
+	w.sh.follow(records)
+	if len(w.sh.records) == 0 || w.newer != nil {
 		return nil
 	}
 	return w.sh

@@ -2,6 +2,7 @@ package journalread
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -17,7 +18,7 @@ import (
 
 // Options say how Rows works.
 type Options struct {
-	// TempDir takes the changes while they are sorted; empty is the system's. They are removed at the end.
+	// TempDir holds the changes while they are sorted; empty is the system's. They are removed at the end.
 	TempDir string
 	// FS holds TempDir; nil is the operating system's.
 	FS vfs.FS
@@ -27,8 +28,8 @@ type Options struct {
 }
 
 // Rows calls fn for every row of the shard in the order of their keys, until fn fails. Fn may keep
-// the rows, which have no version. One of them, of journal.RowKind, makes the next journal of the
-// shard outrank everything on these disks.
+// the rows, which have no version. One of them is the session row. It gives the shard's next session a
+// higher number than any on these disks, so that a later read prefers it.
 func (sh *Shard) Rows(ctx context.Context, opt Options, fn func(meta.Row) error) (err error) {
 	changes := &sorter{fs: cmp.Or(opt.FS, vfs.Default), runBytes: runBytes}
 	changes.dir = changes.fs.PathJoin(cmp.Or(opt.TempDir, os.TempDir()), "journal-"+ashlar.NewID().String())
@@ -51,14 +52,15 @@ func (sh *Shard) Rows(ctx context.Context, opt Options, fn func(meta.Row) error)
 		}
 		return fn(r)
 	}
-	if sh.base.Kind != journal.Checkpoint { // see Set.Changes and Set.After
-		return changes.merge(io.MultiReader(), withoutLineage)
+	if sh.base.Kind != journal.Checkpoint { // there is none to merge with: see Set.Changes and Set.After
+		return changes.merge(bytes.NewReader(nil), withoutLineage)
 	}
 	base := sh.set.extent(ctx, sh.base)
 	defer base.ahead.wait()
 	return changes.merge(base, withoutLineage)
 }
 
+// sort adds the rows of some records to changes, oldest first, and then the session row.
 func (sh *Shard) sort(ctx context.Context, changes *sorter, records []record) error {
 	ahead, rows := &readAhead{ctx: ctx}, bufio.NewReader(nil)
 	defer ahead.wait()

@@ -35,7 +35,7 @@ type Piece struct {
 // last Add it is safe for concurrent use.
 type Set struct {
 	streams map[journal.Stream]stream
-	// witnesses are by the owner's key.
+	// witnesses has the stripes that belong to no stream, by their owner's key.
 	witnesses map[string]Witness
 }
 
@@ -127,7 +127,8 @@ func (s *Set) Maps(ctx context.Context) ([]Map, error) {
 		if err == nil {
 			m.Map, err = wire.ToMap(encoded)
 		}
-		if m.Err = err; err != nil {
+		m.Err = err
+		if err != nil {
 			m.Map = nil
 		}
 		all = append(all, m)
@@ -148,6 +149,7 @@ func (st *stripe) read(ctx context.Context) (journal.Header, []byte, error) {
 	layout, k := ec.NewLayout(st.code, int(st.bytes)), int(st.code.K)
 	good, have := make([][]byte, st.code.Pieces()), 0
 	var failure error
+	// Read k pieces in parallel. Further ones are read one by one, and only in place of those that fail.
 	first := make([]struct {
 		data []byte
 		err  error
@@ -179,10 +181,10 @@ func (st *stripe) read(ctx context.Context) (journal.Header, []byte, error) {
 		if err == nil && len(b) != layout.PieceBytes() {
 			err = errors.New("a piece has the wrong length")
 		}
-		if err == nil && k == 1 { // another copy may be right
+		if err == nil && k == 1 { // verify each copy by itself, because another one may be intact
 			_, _, err = journal.Open(st.owner, b)
 		}
-		if ashlar.Is(err, ashlar.Invalid) && len(b) > 0 {
+		if ashlar.Is(err, ashlar.Invalid) && len(b) > 0 { // a newer format is no damage
 			return journal.Header{}, nil, err
 		}
 		if err != nil {
@@ -230,7 +232,8 @@ type recordReader struct {
 // extent reads a checkpoint or a map.
 func (s *Set) extent(ctx context.Context, name journal.Stream) *recordReader {
 	var stripes []*stripe
-	for all, at := s.streams[name], uint64(0); all[at] != nil && all[at].bytes > 0; at += uint64(all[at].bytes) {
+	all := s.streams[name]
+	for at := uint64(0); all[at] != nil && all[at].bytes > 0; at += uint64(all[at].bytes) {
 		stripes = append(stripes, all[at])
 	}
 	return &recordReader{name: name, ahead: &readAhead{ctx: ctx, stripes: stripes}}
@@ -259,6 +262,8 @@ func (r *recordReader) advance() error {
 	if st.err != nil {
 		return st.err
 	}
-	r.header, r.rest, r.bytes, r.sum = st.header, st.data, r.bytes+uint64(st.bytes), append(r.sum, st.sum[:]...)
+	r.header, r.rest = st.header, st.data
+	r.bytes += uint64(st.bytes)
+	r.sum = append(r.sum, st.sum[:]...)
 	return nil
 }

@@ -115,7 +115,7 @@ func (s *Set) Shard(ctx context.Context, id ashlar.ShardID) (*Shard, error) {
 	return nil, ashlar.E(op, subject, ashlar.Corrupt, fmt.Errorf("no usable checkpoint: %w", cause))
 }
 
-// Digest identifies the bytes from which Rows with SkipGaps makes the rows, as Set.Shard has just read them.
+// Digest identifies the bytes that Set.Shard has read. Shards with the same digest have the same Rows with SkipGaps.
 func (sh *Shard) Digest() []byte {
 	h := sha256.New()
 	fmt.Fprintln(h, sh.Cluster, sh.ID, sh.newest, len(sh.baseSum))
@@ -134,7 +134,8 @@ func (sh *Shard) Check() error {
 		if r.stream.Session < session || r.stream.Session > sh.newest {
 			return fmt.Errorf("invariant violated: the changes of %s are out of order", r.stream.Key())
 		}
-		if session = r.stream.Session; i < sh.Records && r.header.From == index {
+		session = r.stream.Session
+		if i < sh.Records && r.header.From == index {
 			index = r.header.To
 		} else if i < sh.Records || len(sh.Gaps) == 0 {
 			return fmt.Errorf("invariant violated: a gap after log index %d is not reported", index)
@@ -154,9 +155,11 @@ type walk struct {
 	newer error // a stripe has a newer format
 }
 
+// run reports whether it has found a usable checkpoint that the newest history continues. If a history
+// never completed its first checkpoint, the walk falls back to the one before, and sets Superseded.
 func (w *walk) run() bool {
-	var records []record // after the session
-	linked := false      // a newer session continues this one
+	var records []record // of the sessions after the current one
+	linked := false      // a newer session continues the current one
 	for session, end := w.sh.newest, uint64(math.MaxUint64); session != 0 && w.ctx.Err() == nil; {
 		changes := journal.Stream{Shard: w.sh.ID, Session: session}
 		if w.checkpoint(session, end) {
@@ -167,24 +170,27 @@ func (w *walk) run() bool {
 		records = append(own, records...)
 		i := slices.IndexFunc(own, func(r record) bool { return r.err == nil })
 		switch {
-		case i < 0 && (linked || w.trimmed(changes)):
+		case i < 0 && (linked || w.trimmed(changes)): // it has had records, and they are lost
 			return false
 		case i < 0: // it ended before its first record was complete
 			session = w.before(session)
 		case own[i].header.Parent != 0 && own[i].header.Parent < session:
-			session, end, linked = own[i].header.Parent, uint64(own[i].header.ParentEnd), true
-		case w.trimmed(changes):
+			session = own[i].header.Parent
+			end = uint64(own[i].header.ParentEnd)
+			linked = true
+		case w.trimmed(changes): // it began a history and has had a checkpoint, which is lost
 			return false
-		default:
+		default: // it began a history and has no usable checkpoint, so its changes are of no use
 			w.sh.Superseded = own[i].header.Time
-			session, end, linked, records = w.before(session), math.MaxUint64, false, nil
+			session, end = w.before(session), math.MaxUint64
+			linked, records = false, nil
 		}
 	}
 	return false
 }
 
-// trimmed reports whether the first changes of a session are gone, which takes a complete
-// checkpoint. What older sessions have left is then no substitute for that checkpoint.
+// trimmed reports whether the first changes of a session are gone. They are deleted only after a complete
+// checkpoint, and what older sessions have left is no substitute for that.
 func (w *walk) trimmed(changes journal.Stream) bool { return w.sh.set.streams[changes][0] == nil }
 
 // before returns the newest session that is older than one, or 0.
@@ -197,13 +203,15 @@ func (w *walk) before(session uint64) uint64 {
 	return 0
 }
 
+// note remembers a stripe of a newer format, which must not be taken for damage and skipped.
 func (w *walk) note(err error) {
 	if ashlar.Is(err, ashlar.Invalid) {
 		w.newer = err
 	}
 }
 
-// checkpoint looks for the newest usable checkpoint of a session that end of its stripes precede at most.
+// checkpoint makes the newest usable checkpoint of a session the shard's base, and reports whether there is
+// one. It ignores those after end stripes of changes: the next session does not continue them.
 func (w *walk) checkpoint(session, end uint64) bool {
 	for _, name := range w.names {
 		if name.Kind != journal.Checkpoint || name.Session != session || name.Number > end {
@@ -222,12 +230,16 @@ func (w *walk) checkpoint(session, end uint64) bool {
 			}
 		}
 		r.ahead.wait()
-		if c.Index, c.Written, c.Bytes = r.header.To, r.header.Time, r.bytes; c.Err == io.EOF {
+		c.Index, c.Written, c.Bytes = r.header.To, r.header.Time, r.bytes
+		if c.Err == io.EOF {
 			c.Err = nil
 		}
 		w.note(c.Err)
-		if w.sh.Checkpoints = append(w.sh.Checkpoints, c); c.Err == nil {
-			w.sh.base, w.sh.Cluster, w.sh.witnessed = name, r.header.Cluster, r.header.Witnessed
+		w.sh.Checkpoints = append(w.sh.Checkpoints, c)
+		if c.Err == nil {
+			w.sh.base = name
+			w.sh.Cluster = r.header.Cluster
+			w.sh.witnessed = r.header.Witnessed
 			w.sh.baseSum, w.sh.lineage = r.sum, lineage
 			return true
 		}
@@ -249,38 +261,49 @@ func (w *walk) scan(name journal.Stream, from, end uint64) (all []record) {
 	}
 	for _, n := range numbers {
 		if n != next {
-			all, open = append(all, record{err: damaged(name.Key(), "stripes %d to %d are on none of these disks", next, n-1)}), nil
+			all = append(all, record{err: damaged(name.Key(), "stripes %d to %d are on none of these disks", next, n-1)})
+			open = nil
 		}
 		next = n + 1
 		st := ahead.next()
 		header, err := st.header, st.err
-		if w.note(err); err != nil {
-			all, open = append(all, record{err: err}), nil
+		w.note(err)
+		if err != nil {
+			all = append(all, record{err: err})
+			open = nil
 			continue
 		}
 		if header.First {
 			open = &record{stream: name, header: header}
 		}
-		if open == nil {
+		if open == nil { // the rest of a record whose beginning is lost
 			continue
 		}
-		open.stripes, open.sum = append(open.stripes, st.stripe), append(open.sum, st.sum[:]...)
+		open.stripes = append(open.stripes, st.stripe)
+		open.sum = append(open.sum, st.sum[:]...)
 		if open.stripes[0] == stripes[0] {
-			if first = append(first, st.data...); header.Last {
+			first = append(first, st.data...)
+			if header.Last {
 				open.lineage, first = lineageIn(first), nil
 			}
 		}
-		if open.bytes += uint64(stripes[n].bytes); header.Last {
-			all, open = append(all, *open), nil
+		open.bytes += uint64(stripes[n].bytes)
+		if header.Last {
+			all = append(all, *open)
+			open = nil
 		}
 	}
 	return all
 }
 
-// follow finds out how far the records after the checkpoint are complete.
+// follow finds out how far the records after the checkpoint are complete. Only the log indexes decide that:
+// an unreadable record is no gap if the next one begins where the last readable one has ended.
 func (sh *Shard) follow(records []record) {
 	base := sh.Checkpoints[len(sh.Checkpoints)-1]
-	sh.Index, sh.Until, sh.Last, sh.Bytes = base.Index, base.Written, base.Written, base.Bytes
+	sh.Index = base.Index
+	sh.Until = base.Written
+	sh.Last = base.Written
+	sh.Bytes = base.Bytes
 	index := base.Index
 	var damage error
 	for _, r := range records {
@@ -292,9 +315,16 @@ func (sh *Shard) follow(records []record) {
 			missing := damaged(r.stream.Key(), "the changes from log index %d to %d are on none of these disks", index, r.header.From)
 			sh.Gaps = append(sh.Gaps, Gap{After: sh.Last, Before: r.header.Time, Err: cmp.Or(damage, missing)})
 		}
-		index, sh.Last, sh.witnessed, damage = r.header.To, r.header.Time, r.header.Witnessed, nil
-		if sh.records = append(sh.records, r); len(sh.Gaps) == 0 {
-			sh.Index, sh.Until, sh.Records, sh.Bytes = index, sh.Last, len(sh.records), sh.Bytes+r.bytes
+		index = r.header.To
+		sh.Last = r.header.Time
+		sh.witnessed = r.header.Witnessed
+		damage = nil
+		sh.records = append(sh.records, r)
+		if len(sh.Gaps) == 0 {
+			sh.Index = index
+			sh.Until = sh.Last
+			sh.Records = len(sh.records)
+			sh.Bytes += r.bytes
 		}
 	}
 	if damage != nil {

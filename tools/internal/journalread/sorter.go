@@ -52,7 +52,8 @@ type sorter struct {
 // add keeps key and value.
 func (s *sorter) add(key, value []byte) error {
 	s.changes = append(s.changes, change{key, value, len(s.changes)})
-	if s.bytes += changeBytes + len(key) + len(value); s.bytes < s.runBytes {
+	s.bytes += changeBytes + len(key) + len(value)
+	if s.bytes < s.runBytes {
 		return nil
 	}
 	return s.spill()
@@ -83,7 +84,9 @@ func (s *sorter) spill() error {
 	clear(s.changes)
 	err := w.Flush()
 	run := &runReader{r: io.NewSectionReader(s.file, start, s.size-start), dir: s.dir, want: sum.Sum32()}
-	s.runs, s.changes, s.bytes = append(s.runs, run), s.changes[:0], 0
+	s.runs = append(s.runs, run)
+	s.changes = s.changes[:0]
+	s.bytes = 0
 	return err
 }
 
@@ -96,7 +99,8 @@ type runReader struct {
 
 func (r *runReader) Read(p []byte) (int, error) {
 	n, err := r.r.Read(p)
-	if r.sum = crc32.Update(r.sum, crc32.IEEETable, p[:n]); err == io.EOF && r.sum != r.want {
+	r.sum = crc32.Update(r.sum, crc32.IEEETable, p[:n])
+	if err == io.EOF && r.sum != r.want {
 		err = fmt.Errorf("the temporary file in %s is damaged: check its disk, and run the command again", r.dir)
 	}
 	return n, err
@@ -111,7 +115,9 @@ func (s *sorter) close() error {
 
 // merge lays the changes over the sorted rows of base.
 func (s *sorter) merge(base io.Reader, fn func(meta.Row) error) error {
-	var all cursors // before their first rows, which sorts first
+	// The heap has the lowest key on top, and of equal keys the newest change. Each cursor starts with an
+	// empty key and no value, so the loop below first advances them all to their first rows.
+	var all cursors
 	for i, run := range append([]io.Reader{base}, s.runs...) {
 		rows := bufio.NewReaderSize(run, bufferBytes)
 		heap.Push(&all, &cursor{change{order: i}, func() ([]byte, []byte, error) { return journal.ReadRow(rows) }})
@@ -126,14 +132,15 @@ func (s *sorter) merge(base io.Reader, fn func(meta.Row) error) error {
 	}})
 	for last := []byte(nil); len(all) > 0; {
 		c := all[0]
-		if c.value != nil && !bytes.Equal(c.key, last) {
+		if c.value != nil && !bytes.Equal(c.key, last) { // neither deleted nor replaced by a newer change
 			if err := fn(meta.Row{Key: c.key, Value: c.value}); err != nil {
 				return err
 			}
 		}
 		last = c.key
 		var err error
-		switch c.key, c.value, err = c.next(); err {
+		c.key, c.value, err = c.next()
+		switch err {
 		case nil:
 			heap.Fix(&all, 0)
 		case io.EOF:

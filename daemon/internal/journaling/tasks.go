@@ -1,6 +1,6 @@
 package journaling
 
-// What a session does in the background: checkpoints, the map, and deleting what they replace.
+// A session's background tasks: checkpoints, the cluster map, and deleting what those replace.
 
 import (
 	"context"
@@ -17,44 +17,49 @@ import (
 )
 
 const (
-	// A checkpoint is due when the changes weigh as much as the last one, and at least weightMin. A
-	// stripe weighs its bytes, and at least stripeWeight.
+	// A checkpoint is due when the weight of the changes reaches the size of the last one, and at least
+	// weightMin. The weight of a stripe is its length, but at least stripeWeight.
 	stripeWeight = 8 * ashlar.KiB
 	weightMin    = ashlar.MiB
-	// It is also due after so many sessions, which the head lists, and at this age, which ends any
-	// damage that went unnoticed.
+	// It is also due after sessionsMax sessions, because the head lists each, and at checkpointAge, so that
+	// no damage stays unnoticed for longer.
 	sessionsMax   = 64
 	checkpointAge = 7 * 24 * time.Hour
-	// A recovery needs memory and a seek for each stripe, so stripesMax of changes make one due at
-	// stripesAge. The age spares a large shard that writes for every request.
+	// A recovery needs memory and a seek for each stripe, so one is due after stripesMax stripes of changes too.
+	// That waits for stripesAge, or a large shard with a stripe for every request would do little else.
 	stripesMax = 16384
 	stripesAge = 4 * time.Hour
 	// mapEvery is the least time between two maps with the same layout.
 	mapEvery = 2 * time.Second
-	// retryMax bounds the pause after a chore that failed.
+	// retryMax bounds the pause after a task that failed.
 	retryMax = 5 * time.Minute
 	// extentTries is how often a stripe of a checkpoint or a map is tried.
 	extentTries = 4
-	// Each attempt at a checkpoint begins with a stripe of changes, which full disks take from their reserve. After
-	// fullTries, the next one waits until the cluster has space, or the shard has written fullStripes for other reasons.
+	// Each attempt at a checkpoint begins with a stripe of changes, which uses up the reserve of full disks. So
+	// after fullTries failures, the next attempt waits until the cluster has space, or until the shard has
+	// written fullStripes stripes for other reasons.
 	fullTries   = 4
 	fullStripes = 32
 	// deletesMax is the number of stripes of changes that are deleted in one call.
 	deletesMax = 512
 )
 
-var choreBackoff = ashlar.Backoff{Min: time.Second, Max: retryMax}
+var taskBackoff = ashlar.Backoff{Min: time.Second, Max: retryMax}
 
-// chore is a kind of job, of which one runs at a time.
-type chore struct {
+// task is the state of one kind of background work. At most one job of each kind runs at a time.
+type task struct {
 	busy      bool
 	notBefore time.Time
 	failures  int   // in a row
 	err       error // of the last one
 }
 
-func (c *chore) ended(ctx context.Context, err error) {
-	if c.busy, c.err, c.failures = false, err, c.failures+1; err == nil {
+// ended records the outcome of a job, and delays the next one after a failure.
+func (c *task) ended(ctx context.Context, err error) {
+	c.busy, c.err = false, err
+	if err != nil {
+		c.failures++
+	} else {
 		c.failures = 0
 	}
 	pause := c.pause()
@@ -64,23 +69,24 @@ func (c *chore) ended(ctx context.Context, err error) {
 	c.notBefore = time.Now().Add(pause)
 }
 
-func (c *chore) pause() time.Duration {
+func (c *task) pause() time.Duration {
 	if c.failures == 0 {
 		return 0
 	}
-	return choreBackoff.Pause(c.failures - 1)
+	return taskBackoff.Pause(c.failures - 1)
 }
 
-type chores struct {
-	// checkpoint includes verification, whose result would be outdated by a checkpoint beside it.
-	checkpoint, mapping, trimming chore
+// tasks is the part of a session's state that concerns its background work.
+type tasks struct {
+	// Verification runs as the checkpoint task too: a concurrent checkpoint would make its result outdated.
+	checkpoint, mapping, trimming task
 	// checkpointReady: the session holds a token of Writer.checkpoints, and needs a state to write.
 	checkpointReady bool
 	releaseToken    func()
 	lastAttempt     uint32       // the session's next stripe when the last checkpoint began
 	epoch           ashlar.Epoch // of the last map that this session wrote
-	attempted       *extent      // a map that is not complete
-	// So many of the head's old changes and extents are committed as old, and may be deleted.
+	attempted       *extent      // a map whose write has failed, and that may be on the disks in part
+	// The first oldChanges and oldExtents of the head's old ones are listed in a committed head, and may be deleted.
 	oldChanges, oldExtents int
 	verified               verification
 	seenMap                *topology.Map
@@ -89,8 +95,10 @@ type chores struct {
 	layoutRecord           recordState
 }
 
-// A map with another layout is followed by a commit and a record. So a state directory from before it
-// counts as older than the journal, even if shard 0 is idle, and its map does not replace that one.
+// recordState tracks the two steps that follow the write of a map with another layout: a commit of the
+// head, and then a record of changes with the log index of that commit. They make a state directory from
+// before the map count as older than the journal, even if shard 0 is idle. Otherwise its outdated map
+// could replace the new one.
 type recordState uint8
 
 const (
@@ -100,7 +108,7 @@ const (
 )
 
 // start runs a job. What it returns runs on the session's goroutine, unless the session has ended.
-func (s *session) start(ctx context.Context, c *chore, job func() func()) {
+func (s *session) start(ctx context.Context, c *task, job func() func()) {
 	c.busy = true
 	s.jobs.Go(func() {
 		select {
@@ -110,16 +118,19 @@ func (s *session) start(ctx context.Context, c *chore, job func() func()) {
 	})
 }
 
-func (s *session) startChores(ctx context.Context, wake *alarm) {
+// startTasks starts the background work that is due, and sets wake for the rest.
+func (s *session) startTasks(ctx context.Context, wake *alarm) {
 	m, h := s.w.cfg.Maps(), &s.head
 	if m != s.seenMap {
 		before := s.seenDisks
-		if s.seenBoots = boots(m); s.newLayout(m) && s.mapping.err == nil {
-			s.mapping.notBefore = time.Time{}
+		s.seenBoots = boots(m)
+		if s.newLayout(m) && s.mapping.err == nil {
+			s.mapping.notBefore = time.Time{} // a recovery needs this map to find the pieces
 		}
-		if s.seenMap, s.seenDisks = m, fingerprint(m); s.seenDisks != before { // what failed may succeed now
+		s.seenMap, s.seenDisks = m, fingerprint(m)
+		if s.seenDisks != before { // what failed may succeed now
 			soon := time.Now().Add(mapEvery)
-			for _, c := range []*chore{&s.checkpoint, &s.mapping} {
+			for _, c := range []*task{&s.checkpoint, &s.mapping} {
 				if c.notBefore.After(soon) {
 					c.notBefore = soon
 				}
@@ -141,6 +152,7 @@ func (s *session) startChores(ctx context.Context, wake *alarm) {
 	}
 }
 
+// newLayout reports whether the map in the journal is no substitute for m in a recovery.
 func (s *session) newLayout(m *topology.Map) bool {
 	if s.head.Map != nil && s.head.MapMark != m.Mark() {
 		return true
@@ -166,7 +178,8 @@ func (s *session) hasFormerCode() bool {
 	return x.Large != want.Large || x.Small != want.Small || slices.ContainsFunc(s.head.Changes, func(c span) bool { return c.Code != s.layout.copies })
 }
 
-// queueCheckpoint waits for a token, and holds it until the checkpoint has ended.
+// queueCheckpoint waits in the background for one of the host's tokens, and holds it until the checkpoint has
+// ended. The checkpoint itself starts in writeChanges, so that it continues exactly where the changes end.
 func (s *session) queueCheckpoint(ctx context.Context) {
 	s.checkpoint.busy = true
 	needsSpace := ashlar.Is(s.checkpoint.err, ashlar.Full) && s.checkpoint.failures >= fullTries && s.next-s.lastAttempt < fullStripes
@@ -194,12 +207,14 @@ func (s *session) queueCheckpoint(ctx context.Context) {
 	})
 }
 
-// startCheckpoint writes and closes a view, up to which the changes have just been written.
+// startCheckpoint writes all rows of a view, and closes it. The changes must have been written up to that view.
 func (s *session) startCheckpoint(ctx context.Context, view *replica.View) {
 	s.checkpointReady, s.lastAttempt = false, s.next
 	stream := journal.Stream{Kind: journal.Checkpoint, Shard: s.l.Shard(), Session: s.id, Number: uint64(s.next)}
 	header, weight, release := s.header, s.head.Weight, s.releaseToken
-	header.From, header.To, header.Time = view.Index, view.Index, view.Time
+	header.From = view.Index
+	header.To = view.Index
+	header.Time = view.Time
 	s.start(ctx, &s.checkpoint, func() func() {
 		defer release()
 		defer view.Close()
@@ -209,9 +224,10 @@ func (s *session) startCheckpoint(ctx context.Context, view *replica.View) {
 			holders = s.w.holders(ctx, &x)
 		}
 		return func() {
-			if s.checkpoint.ended(ctx, err); err != nil {
+			s.checkpoint.ended(ctx, err)
+			if err != nil {
 				s.log.Warn("journal: a checkpoint failed, will retry", "after", s.checkpoint.pause(), "error", err)
-				s.head.OldExtents = append(s.head.OldExtents, x)
+				s.head.OldExtents = append(s.head.OldExtents, x) // to delete what it has written
 			} else {
 				s.head.replace(x, weight)
 				s.head.Holders, s.verified.latest = holders, s.verified.earliest
@@ -221,11 +237,12 @@ func (s *session) startCheckpoint(ctx context.Context, view *replica.View) {
 	})
 }
 
-// startMap writes a map. Its name is used once: if the write fails it is repeated with the same bytes.
+// startMap writes a cluster map. The name of its stripes depends only on session and epoch. So each attempt
+// at one epoch must write the same bytes, or the pieces of two attempts could be mixed.
 func (s *session) startMap(ctx context.Context, m *topology.Map) {
 	stream := journal.Stream{Kind: journal.Map, Session: s.id, Number: uint64(m.Epoch)}
 	header := s.header
-	header.Time, header.Witnessed = time.Now(), false // each attempt at one epoch must write the same bytes
+	header.Time, header.Witnessed = time.Now(), false // the flag can change between two attempts
 	if old := s.attempted; old != nil && old.Stream == stream {
 		header.Time = old.Written
 	} else if old != nil {
@@ -236,12 +253,14 @@ func (s *session) startMap(ctx context.Context, m *topology.Map) {
 		encoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(wire.FromMap(m))
 		if err == nil {
 			x, err = s.writeExtent(ctx, stream, header, func(b []byte, _ int) ([]byte, error) {
-				b, encoded = append(b, encoded...), nil
+				b = append(b, encoded...)
+				encoded = nil // it is returned only once
 				return b, nil
 			})
 		}
 		return func() {
-			if s.mapping.ended(ctx, err); err != nil {
+			s.mapping.ended(ctx, err)
+			if err != nil {
 				s.attempted = &x
 				return
 			}
@@ -253,7 +272,9 @@ func (s *session) startMap(ctx context.Context, m *topology.Map) {
 			}
 			s.touch(s.head.Map == nil || s.layoutRecord == recordAfterCommit)
 			s.head.MapMark = m.Mark()
-			if s.head.Map, s.writtenMap, s.epoch, s.attempted = &x, m, m.Epoch, nil; !s.newLayout(s.w.cfg.Maps()) {
+			s.head.Map, s.writtenMap = &x, m
+			s.epoch, s.attempted = m.Epoch, nil
+			if !s.newLayout(s.w.cfg.Maps()) {
 				s.mapping.notBefore = time.Now().Add(mapEvery)
 			}
 		}
@@ -262,8 +283,8 @@ func (s *session) startMap(ctx context.Context, m *topology.Map) {
 
 // writeExtent writes a checkpoint or a map. After a failure the extent covers what may be on the disks.
 //
-// The first stripe is written last. A full disk still takes it, from the space that it keeps for changes,
-// and the attempts at an extent that does not fit would use that up.
+// The first stripe is written last. A full disk cannot tell it from a stripe of changes, and would accept
+// it into the reserve for those. Repeated attempts at an extent that does not fit would use that up.
 func (s *session) writeExtent(ctx context.Context, stream journal.Stream, header journal.Header, rows replica.Rows) (extent, error) {
 	x := extent{Stream: stream, Extent: s.layout.extent, Written: header.Time}
 	owner := func(offset uint64) ashlar.Owner {
@@ -282,7 +303,8 @@ func (s *session) writeExtent(ctx context.Context, stream journal.Stream, header
 	err := cut(rows, int(x.Extent.StripeBytes), header, func(h journal.Header, data []byte) error {
 		offset := x.Extent.Bytes
 		h.Seal(owner(offset), data)
-		if x.Extent.Bytes += uint64(len(data)); h.First {
+		x.Extent.Bytes += uint64(len(data))
+		if h.First {
 			first = slices.Clone(data)
 			return nil
 		}
@@ -294,7 +316,8 @@ func (s *session) writeExtent(ctx context.Context, stream journal.Stream, header
 	return x, err
 }
 
-// startTrim deletes what is old, once. Pieces on disks that are offline are left to the orphan search.
+// startTrim deletes what a committed head lists as old. It does not retry: pieces that remain, such as
+// those on offline disks, are left to the orphan search.
 func (s *session) startTrim(ctx context.Context) {
 	changes, extents := slices.Clone(s.head.OldChanges[:s.oldChanges]), slices.Clone(s.head.OldExtents[:s.oldExtents])
 	s.start(ctx, &s.trimming, func() func() {
@@ -310,7 +333,8 @@ func (s *session) startTrim(ctx context.Context) {
 		for _, old := range changes {
 			var some []ashlar.Extent
 			for n := old.From; n < old.End && ctx.Err() == nil; n++ {
-				if some = append(some, old.extent(n)); len(some) == deletesMax || n+1 == old.End {
+				some = append(some, old.extent(n))
+				if len(some) == deletesMax || n+1 == old.End {
 					remove(journal.Stream{Shard: s.l.Shard(), Session: old.Session}, some...)
 					some = nil
 				}
@@ -319,7 +343,8 @@ func (s *session) startTrim(ctx context.Context) {
 		return func() {
 			s.trimming.ended(ctx, nil)
 			s.head.OldChanges, s.head.OldExtents = s.head.OldChanges[len(changes):], s.head.OldExtents[len(extents):]
-			s.oldChanges, s.oldExtents = s.oldChanges-len(changes), s.oldExtents-len(extents)
+			s.oldChanges -= len(changes)
+			s.oldExtents -= len(extents)
 			s.touch(false)
 		}
 	})
