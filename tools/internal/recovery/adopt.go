@@ -28,14 +28,16 @@ func (r *Run) forkFile(m *topology.Map, id ashlar.ShardID, suffix string) string
 	return r.file(fmt.Sprintf("recovered-history-%v-%d.%s", m.Cluster, id, suffix))
 }
 
-// saveReplicas keeps what only the present replicas have. It is called before any shard is changed.
+// saveReplicas saves in WorkDir the rows that only the present replicas have. It must be called before any
+// shard is changed, because that erases those replicas.
 func (r *Run) saveReplicas(f *Findings) error {
 	r.forksSaved = map[ashlar.ShardID]bool{}
 	for _, sh := range f.Shards {
 		if err := r.saveBase(f.Map, sh); err != nil {
 			return err
 		}
-		if r.forksSaved[sh.Shard] = sh.fork != nil; sh.fork != nil {
+		r.forksSaved[sh.Shard] = sh.fork != nil
+		if sh.fork != nil {
 			if err := r.saveFork(f.Map, sh.Shard, sh.fork); err != nil {
 				return err
 			}
@@ -44,6 +46,7 @@ func (r *Run) saveReplicas(f *Findings) error {
 	return nil
 }
 
+// saveFork writes the rows before the fork's own file, because they count only while that exists.
 func (r *Run) saveFork(m *topology.Map, id ashlar.ShardID, k *fork) error {
 	if err := os.MkdirAll(r.WorkDir, 0o700); err != nil {
 		return err
@@ -70,7 +73,7 @@ func writeJSON(path string, value any) error {
 	return ashlar.ReplaceFile(path, 0o600, func(w *os.File) error { return json.NewEncoder(w).Encode(value) })
 }
 
-// savedFork returns nil unless an interrupted run has left one.
+// savedFork returns the fork that this run or an interrupted one has saved, or nil if none can be read.
 func (r *Run) savedFork(m *topology.Map, id ashlar.ShardID) *fork {
 	var k fork
 	if b, err := os.ReadFile(r.forkFile(m, id, "json")); err != nil || json.Unmarshal(b, &k) != nil {
@@ -89,6 +92,7 @@ func (r *Run) savedForks(m *topology.Map) (ids []ashlar.ShardID) {
 	return ids
 }
 
+// savedRows calls fn for the saved rows of a shard's second history. A fork without rows to add has no file.
 func (r *Run) savedRows(m *topology.Map, id ashlar.ShardID, fn func(meta.Row) error) error {
 	if err := readRows(r.forkFile(m, id, "rows"), id, fn); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -110,8 +114,12 @@ func readRows(path string, id ashlar.ShardID, fn func(meta.Row) error) error {
 	}})
 }
 
-// mend makes the shards agree about the buckets, and adds the saved rows.
-func (r *Run) mend(ctx context.Context, rows meta.Store, rep *Report) (err error) {
+// reconcile makes the shards agree about the buckets, and adds the saved rows of second histories.
+//
+// The saved buckets of all shards come first, because an object can be in another shard than its bucket.
+// Then the buckets' partitions are opened, and only then can objects be added. A shard's files are removed
+// after its objects are added, and the cluster map is told last, so an interrupted run repeats the rest.
+func (r *Run) reconcile(ctx context.Context, rows meta.Store, rep *Report) (err error) {
 	m, adopter := r.Place.Map(), store.NewAdopter(rows)
 	ids := r.savedForks(m)
 	for _, id := range ids {
@@ -135,14 +143,15 @@ func (r *Run) mend(ctx context.Context, rows meta.Store, rep *Report) (err error
 		} else if err = os.Remove(file); errors.Is(err, fs.ErrNotExist) {
 			err = nil
 		}
-		if err = errors.Join(err, os.Remove(r.forkFile(m, id, "json"))); err != nil {
+		removeErr := os.Remove(r.forkFile(m, id, "json"))
+		if err = errors.Join(err, removeErr); err != nil {
 			return err
 		}
 	}
 	return r.finish(ctx, m)
 }
 
-// adopt returns the keys of the objects that cannot be added.
+// adopt adds the saved objects of a shard, and returns the keys of those that cannot be added.
 func (r *Run) adopt(ctx context.Context, adopter *store.Adopter, m *topology.Map, id ashlar.ShardID) (rejected []string, err error) {
 	var mu sync.Mutex
 	g, ctx := errgroup.WithContext(ctx)

@@ -36,12 +36,12 @@ func (r *Run) baseFile(m *topology.Map, id ashlar.ShardID, suffix string) string
 	return r.file(fmt.Sprintf("recovered-replica-%v-%d.%s", m.Cluster, id, suffix))
 }
 
-// withBase returns the findings with a base if a replica has more than the journal's intact part.
+// withBase returns e with a replica as its base, if the journal is damaged and a replica has more than its intact part.
 // JournalNewer says that the replicas are known to lack something.
 func (r *Run) withBase(ctx context.Context, f *Findings, set *journalread.Set, e examined, replicas []replica, journalNewer bool) examined {
 	id, damaged := e.shard.Shard, e.shard.journal
 	if e.shard.lacksCheckpoint() {
-		damaged = nil
+		damaged = nil // no part of it is usable, so any replica helps
 	} else if len(damaged.Gaps) == 0 {
 		return e
 	}
@@ -79,7 +79,7 @@ func withRemains(ctx context.Context, set *journalread.Set, e examined) examined
 	return e
 }
 
-// bases returns those of the replicas and the one that an interrupted run has saved, newest first.
+// bases returns the candidates for a base, newest first: the replicas, and one that an interrupted run has saved.
 func (r *Run) bases(ctx context.Context, m *topology.Map, id ashlar.ShardID, replicas []replica) (all []*base) {
 	saved := &base{rows: r.savedBaseRows(m, id), saved: true}
 	if b, err := os.ReadFile(r.baseFile(m, id, "json")); err == nil && json.Unmarshal(b, saved) == nil {
@@ -114,7 +114,9 @@ func (r *Run) saveBase(m *topology.Map, sh Shard) error {
 	if b == nil || b.saved {
 		return nil
 	}
-	if err := errors.Join(os.MkdirAll(r.WorkDir, 0o700), r.removeBase(m, id)); err != nil {
+	// An earlier base is removed first, so that a crash cannot leave its mark with the new rows.
+	dirErr := os.MkdirAll(r.WorkDir, 0o700)
+	if err := errors.Join(dirErr, r.removeBase(m, id)); err != nil {
 		return err
 	}
 	if err := writeRows(r.baseFile(m, id, "rows"), id, b.rows); err != nil {

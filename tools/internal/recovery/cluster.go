@@ -34,12 +34,14 @@ func (r *Run) file(name string) string { return filepath.Join(r.WorkDir, name) }
 // scratch returns an empty directory for sorting.
 func (r *Run) scratch() (Options, error) {
 	dir := r.file(sortDir)
-	return Options{TempDir: dir}, errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o700))
+	removeErr := os.RemoveAll(dir)
+	createErr := os.MkdirAll(dir, 0o700)
+	return Options{TempDir: dir}, errors.Join(removeErr, createErr)
 }
 
 func (r *Run) verified(done, all int) { r.progress(done, all, "%d of %d shards verified") }
 
-// Prepare reads the journal of a whole cluster into WorkDir, and prints the findings and the
+// Prepare reads the journal of the entire cluster into WorkDir, and prints the findings and the
 // plan. It changes neither a disk nor the quorum.
 func (r *Run) Prepare(ctx context.Context) (err error) {
 	defer r.out().Clear()
@@ -53,7 +55,9 @@ func (r *Run) Prepare(ctx context.Context) (err error) {
 		return err
 	}
 	r.say("Verifying the journal.")
-	if err := cmp.Or(f.examineShards(ctx, set, r.verified), r.failed.check()); err != nil {
+	err = f.examineShards(ctx, set, r.verified)
+	hostErr := r.failed.check() // what a failed host did not send has been taken for damage
+	if err := cmp.Or(err, hostErr); err != nil {
 		return err
 	}
 	if f.opt, err = r.scratch(); err != nil {
@@ -61,7 +65,7 @@ func (r *Run) Prepare(ctx context.Context) (err error) {
 	}
 	defer func() {
 		os.RemoveAll(f.opt.TempDir)
-		if _, refused := errors.AsType[Refusal](err); err == nil || refused || r.DryRun || errors.Is(err, syscall.ENOSPC) {
+		if _, rejected := errors.AsType[Refusal](err); err == nil || rejected || r.DryRun || errors.Is(err, syscall.ENOSPC) {
 			os.RemoveAll(r.file(shardsDir)) // otherwise the next run continues with them
 		}
 		if err != nil {
@@ -94,9 +98,9 @@ func (r *Run) Prepare(ctx context.Context) (err error) {
 	case err != nil:
 		return err
 	case len(problems) > 0 && !r.AcceptMissingKeys && r.Keyring == nil:
-		return refuse("nothing was changed, because the cluster has encrypted data and no keyring was found.\nName it with --keyring, or continue with --accept-missing-keys")
+		return reject("nothing was changed, because the cluster has encrypted data and no keyring was found.\nName it with --keyring, or continue with --accept-missing-keys")
 	case len(problems) > 0 && !r.AcceptMissingKeys:
-		return refuse("nothing was changed, because %s.\nIt is wrong or incomplete. Name the cluster's keyring with --keyring, or continue with --accept-missing-keys",
+		return reject("nothing was changed, because %s.\nIt is wrong or incomplete. Name the cluster's keyring with --keyring, or continue with --accept-missing-keys",
 			strings.Join(problems, "; "))
 	case keys.opened > 0:
 		r.say("The keyring opens %d sealed keys.", keys.opened)
@@ -104,6 +108,7 @@ func (r *Run) Prepare(ctx context.Context) (err error) {
 	if r.DryRun {
 		return ErrDryRun
 	}
+	// The second histories are saved before the backup exists, because a later run can continue from that alone.
 	if err := r.saveReplicas(f); err != nil {
 		return err
 	}
@@ -198,6 +203,7 @@ func (r *Run) watchImport(ctx context.Context, read *atomic.Int64, size int64) {
 	}
 }
 
+// counted adds the bytes that are read to n, for the progress bar.
 type counted struct {
 	io.ReadCloser
 	n *atomic.Int64

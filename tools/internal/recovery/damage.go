@@ -16,7 +16,8 @@ import (
 // restartMax bounds the wait for a daemon that starts again.
 const restartMax = 2 * time.Minute
 
-// examineAffected examines the shards that are down, and those that would go with a damaged store.
+// examineAffected examines the shards that are down, and those that would lose all their replicas when a
+// damaged metadata store is set aside. Examining those can show further damaged stores, so it repeats.
 func (r *Run) examineAffected(ctx context.Context, wanted []ashlar.ShardID, down []health.Shard) (*Findings, []string, error) {
 	for {
 		f, plan, err := r.examineRunning(ctx, r.Place.Map(), down)
@@ -35,7 +36,7 @@ func (r *Run) examineAffected(ctx context.Context, wanted []ashlar.ShardID, down
 		}
 		for _, id := range more {
 			if len(wanted) > 0 && !slices.Contains(wanted, id) {
-				return nil, nil, refuse("a damaged metadata store has to be replaced, and shard %d has no replica elsewhere: run `ashlar recover` for all shards", id)
+				return nil, nil, reject("a damaged metadata store has to be replaced, and shard %d has no replica elsewhere: run `ashlar recover` for all shards", id)
 			}
 		}
 		if down, err = r.Place.Shards(ctx); err != nil {
@@ -60,7 +61,8 @@ func (f *Findings) isDamaged(host ashlar.HostID) bool {
 	return slices.ContainsFunc(f.damaged, func(h topology.Host) bool { return h.ID == host })
 }
 
-// discard has hosts start again with an empty metadata store, and waits until they respond.
+// discard makes hosts restart with an empty metadata store, and waits until they respond. Each host keeps
+// its damaged store under another name.
 func (r *Run) discard(ctx context.Context, hosts []topology.Host) error {
 	ctx, cancel := context.WithTimeout(ctx, restartMax)
 	defer cancel()
@@ -71,9 +73,10 @@ func (r *Run) discard(ctx context.Context, hosts []topology.Host) error {
 		r.discarded = append(r.discarded, h.ID)
 		r.say("Restarting the daemon on %s with an empty metadata store.", h.Name)
 		for {
+			// A host rejects the request unless its store is damaged. So a rejection after a restart means success.
 			_, err := r.ask(ctx, h.ID, wire.BackupRequest{Step: wire.BackupDiscard})
 			if now := r.Place.Map().Host(h.ID); ashlar.Is(err, ashlar.Denied) && now != nil && now.Boot != h.Boot {
-				break // its store is not damaged any more
+				break
 			}
 			if ashlar.Sleep(ctx, pollEvery) != nil {
 				return fmt.Errorf("the daemon on %s has not started again: restart it, and run the command again: %w", h.Name, errors.Join(context.Cause(ctx), err))

@@ -21,7 +21,7 @@ const (
 	serversAtOnce  = 256
 )
 
-// server is an address at which Serve may run. It must, if the operator has named it.
+// server is an address at which Serve may run. If the operator has named it, a failure there ends the recovery.
 type server struct {
 	addr  string
 	named bool
@@ -82,7 +82,8 @@ func (d *discovery) ask(parent context.Context, servers []server) error {
 		}
 		d.asked[s.addr] = true
 		g.Go(func() error {
-			if disks[i], failures[i] = d.run.remote(ctx, s.addr); s.named && failures[i] != nil {
+			disks[i], failures[i] = d.run.remote(ctx, s.addr)
+			if s.named && failures[i] != nil {
 				return failures[i]
 			}
 			d.run.progress(int(done.Add(1)), len(servers), "%d of %d addresses asked for their disks")

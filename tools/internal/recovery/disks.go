@@ -64,6 +64,7 @@ func Local(ctx context.Context, patterns []string, progress func(done, all int))
 	return slices.DeleteFunc(found, func(d Disk) bool { return d.ID == ashlar.DiskID{} && !named[d.Where] }), context.Cause(ctx)
 }
 
+// scan lists the journal's pieces on one device.
 func scan(ctx context.Context, path string) Disk {
 	s, err := inspect.Select(ctx, path, func(id [16]byte) bool { return ashlar.StripeID(id).IsJournal() })
 	if err != nil {
@@ -84,7 +85,8 @@ func scan(ctx context.Context, path string) Disk {
 	return d
 }
 
-// unreachable remembers that a host failed, which the journal's reader would take for damage.
+// unreachable remembers that a host has failed during a read. The journal's reader cannot tell that from a
+// lost piece, so the findings are valid only if check returns nil afterwards.
 type unreachable struct {
 	mu  sync.Mutex
 	err error
@@ -116,7 +118,8 @@ func missing(m *topology.Map, found map[ashlar.DiskID]bool) (names []string, gro
 			holders, incomplete := []topology.DiskNum{num}, false
 			for _, f := range g.Fills {
 				if int(f.Position) == i { // the older pieces are still on the previous disk
-					holders, incomplete = append(holders, f.From), f.Gap
+					holders = append(holders, f.From)
+					incomplete = f.Gap
 				}
 			}
 			for _, num := range holders {

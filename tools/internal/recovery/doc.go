@@ -41,11 +41,14 @@
 //     Otherwise the rows are imported into new replicas, which serve nobody until the last row is there.
 //
 // Both procedures end in report.go. The shards may be complete up to different times, so it makes them
-// agree about each bucket. It then runs a data check, which names the objects that cannot be read.
+// agree about each bucket, and adds the rows of a second history. It then runs a data check, which names
+// the objects that cannot be read.
 //
 // # Two histories (fork.go, adopt.go)
 //
 // A shard that has served from restored rows has two histories, and clients were told of writes in both.
+// The forgotten one has the writes between the snapshot and its restore, and the shard's own one those
+// since. The fork is the last point that they have in common.
 //
 //  1. The buckets and object versions that only the shard's own history has are saved in WorkDir. Its
 //     other changes, such as those of users and policies, cannot be merged, and are listed as losses.
@@ -59,12 +62,12 @@
 // The roles of the two histories are swapped if the forgotten journal has lost its checkpoint, or if row
 // versions cannot tell what has changed: when no replica is left, or an import lies in between.
 //
-// # A recovery gives up only what it has seen (horizon.go)
+// # A recovery abandons only what it has seen (horizon.go)
 //
 // An offline disk or replica may have later changes. So the recovered shard's lineage records the
 // furthest point that the recovery saw, and anything beyond it counts as another history, which stops the
 // shard when it appears. A surviving replica stores that point before the cluster map changes, so that
-// an interruption gives up no more. Services of version 4 ignore it, and the findings warn of that.
+// an interruption abandons no more. Services of version 4 ignore it, and the findings warn of that.
 //
 // # Only the quorum is lost (quorum.go)
 //

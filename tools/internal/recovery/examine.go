@@ -79,7 +79,8 @@ type Shard struct {
 	survivor ashlar.ReplicaID
 	fork     *fork // nil unless it has two histories
 	base     *base // nil unless the journal needs the rows of a replica
-	// An imported shard begins with lineage. One that continues from a replica is blind if that has all that was seen.
+	// seen is what the recovery has seen of the shard (horizon.go). A shard that is imported begins with lineage.
+	// blind says that its surviving replica has all that was seen, so that nothing is abandoned.
 	lineage journal.Lineage
 	blind   bool
 	seen    journal.Horizon
@@ -98,10 +99,12 @@ func (sh Shard) lacksCheckpoint() bool { return sh.journal == nil || !sh.journal
 func (f *Findings) check() {
 	for i, sh := range f.Shards {
 		var problem string
-		switch journal := sh.Source == fromJournal; {
+		usesJournal := sh.Source == fromJournal
+		usesReplica := !usesJournal && sh.Source != fromNothing
+		switch {
 		case int(sh.Shard) >= len(f.Map.Shards) || i > 0 && sh.Shard <= f.Shards[i-1].Shard:
 			problem = "is repeated, or not in the cluster map"
-		case journal != (sh.journal != nil) || (sh.survivor != 0) == (journal || sh.Source == fromNothing):
+		case usesJournal != (sh.journal != nil) || usesReplica != (sh.survivor != 0):
 			problem = "would not be recovered from " + sh.Source
 		case sh.Exact && (sh.Damaged || sh.Doubt != ""):
 			problem = "is called exact, but may lack changes"
@@ -128,6 +131,7 @@ func Examine(ctx context.Context, set *journalread.Set, opt Options) (*Findings,
 	return f, err
 }
 
+// examineMap chooses the newest cluster map that can be read, and adds the shards that it lacks.
 func (f *Findings) examineMap(ctx context.Context, set *journalread.Set) error {
 	maps, err := set.Maps(ctx)
 	if err != nil {
@@ -148,6 +152,7 @@ func (f *Findings) examineMap(ctx context.Context, set *journalread.Set) error {
 		"If the cluster never ran a release that writes the journal, only `ashlar restore` can bring it back")
 }
 
+// examineShards examines every shard of the map when no replica is left, so that the journal is the only source.
 func (f *Findings) examineShards(ctx context.Context, set *journalread.Set, progress func(done, all int)) error {
 	var ids []ashlar.ShardID
 	for i := range f.Map.Shards {
@@ -158,15 +163,19 @@ func (f *Findings) examineShards(ctx context.Context, set *journalread.Set, prog
 		return err
 	}
 	for _, e := range all {
-		e = withRemains(ctx, set, f.joinJournals(ctx, set, e)).withIdentities()
+		e = f.joinJournals(ctx, set, e)
+		e = withRemains(ctx, set, e).withIdentities()
 		e.shard.noteHorizon(ctx, set, nil)
 		e.shard.Until = e.shard.completeUntil()
-		f.Shards, f.Warnings, f.Losses = append(f.Shards, e.shard), append(f.Warnings, e.warnings...), append(f.Losses, e.losses...)
+		f.Shards = append(f.Shards, e.shard)
+		f.Warnings = append(f.Warnings, e.warnings...)
+		f.Losses = append(f.Losses, e.losses...)
 	}
 	f.doubtAfter(f.lastWrite)
 	return nil
 }
 
+// examined is the findings about one shard, while its source is being chosen.
 type examined struct {
 	shard            Shard
 	warnings, losses []string
@@ -185,12 +194,13 @@ func (e examined) withIdentities() examined {
 func (f *Findings) examineEach(ctx context.Context, set *journalread.Set, ids []ashlar.ShardID, progress func(done, all int)) ([]examined, error) {
 	all := make([]examined, len(ids))
 	var done atomic.Int64
-	return all, eachShard(ctx, len(ids), func(i int) (err error) {
+	err := eachShard(ctx, len(ids), func(i int) (err error) {
 		e := &all[i]
 		e.shard, e.warnings, e.losses, err = f.examineShard(ctx, set, ids[i])
 		progress(int(done.Add(1)), len(ids))
 		return err
 	})
+	return all, err
 }
 
 func (f *Findings) examineShard(ctx context.Context, set *journalread.Set, id ashlar.ShardID) (sh Shard, warnings, losses []string, err error) {
@@ -229,6 +239,7 @@ func (f *Findings) describe(j *journalread.Shard) (sh Shard, warnings, losses []
 		losses = append(losses, fmt.Sprintf("shard %d: the journal since %s has no usable checkpoint, so the state before that is used", id, stamp(j.Superseded)))
 	}
 	sh = Shard{Shard: id, Source: fromJournal, Index: j.Index, Until: j.Until, Damaged: len(losses) > 0 || f.beyondTolerance, journal: j}
+	// Only in a shard with few replicas do responses wait for the journal, so only its journal can be exact.
 	if few := len(f.Map.Shards[id].Replicas) < topology.ShardReplicas; few && !sh.Damaged {
 		sh.Doubt = f.doubt(j)
 		sh.Exact = sh.Doubt == ""
@@ -250,8 +261,8 @@ func (f *Findings) doubt(j *journalread.Shard) string {
 	return ""
 }
 
-// intact reports whether no disk shows that the deletion of a witness has begun. A deletion can
-// time out after one copy, so only a missing disk of its own position excuses an absent one.
+// intact reports whether a witness exists, and no disk shows that its deletion has begun. A deletion can
+// time out after one copy. So every copy must have been found, unless the disk at its position is missing.
 func (f *Findings) intact(w journalread.Witness) bool {
 	missing := func(at topology.Seat) bool {
 		return slices.ContainsFunc(f.Map.Disks, func(d topology.Disk) bool { return d.ID == at.Disk && slices.Contains(f.DisksMissing, d.Name) })
@@ -265,7 +276,8 @@ func (f *Findings) intact(w journalread.Witness) bool {
 	return len(w.Copies) > 0
 }
 
-// doubtAfter withdraws Exact if the data disks were written well after the end of all journals.
+// doubtAfter withdraws Exact if objects were written a second or more after the end of all journals. A
+// release without the journal may then have served, which leaves the witness in place.
 func (f *Findings) doubtAfter(lastWrite time.Time) {
 	if slices.ContainsFunc(f.Shards, func(sh Shard) bool { return lastWrite.Sub(sh.Until) < time.Second }) {
 		return

@@ -56,8 +56,8 @@ func (r *Run) examineForgotten(ctx context.Context, f *Findings, plan []string) 
 	return f, append(plan, "Give the placement quorum the metadata replicas that no cluster map names."), nil
 }
 
-// awaitOtherStores waits for the daemons to start again if the quorum had forgotten the restore of a
-// backup: they have run with the metadata stores from before it.
+// awaitOtherStores waits for the daemons to restart if the quorum had forgotten the restore of a backup.
+// Until then they run with the metadata stores from before that restore.
 func (r *Run) awaitOtherStores(ctx context.Context, old *topology.Map) error {
 	if r.Place.Map().Restore.Run == old.Restore.Run {
 		return nil

@@ -24,13 +24,13 @@ import (
 	"ashlar/tools/internal/journalread"
 )
 
-// fork is where the two histories part. It is saved, because the replicas that tell are gone when an
-// interrupted recovery is continued.
+// fork is the point at which two histories of a shard have diverged. It is saved in WorkDir, because the
+// replicas that show it are gone when an interrupted recovery is continued.
 type fork struct {
 	At journal.Handover `json:"at"`
 	// Swapped: the shard continues with its own history, and the added rows are of the forgotten one.
 	Swapped bool `json:"swapped,omitempty"`
-	// others are further histories, which are not read.
+	// others says that there are further histories. They are not read, and count as a loss.
 	others bool
 	// own are the replicas that have served, and rivals those of the forgotten history, newest first.
 	own, rivals []replica
@@ -46,10 +46,11 @@ const lostInSwap = "its deletes and other changes are lost, and objects that the
 // rowSource calls fn for rows in the order of their keys, until that fails.
 type rowSource func(fn func(meta.Row) error) error
 
-// findFork returns nil if the replicas and the journal have one history.
+// findFork returns nil if the replicas and the journal have one history. It does not know which replica has
+// served last, so it tries the lineage of each against all other replicas and all sessions on the disks.
 func findFork(ctx context.Context, set *journalread.Set, id ashlar.ShardID, replicas []replica) *fork {
 	for _, own := range replicas {
-		if own.retired { // an operator may have given up what its lineage skips
+		if own.retired { // its lineage may skip a history that an operator has abandoned since
 			continue
 		}
 		open := slices.DeleteFunc(slices.Clone(own.Lineage), func(h journal.Handover) bool { return h.Accepted || h.To == 0 })
@@ -86,6 +87,7 @@ func findFork(ctx context.Context, set *journalread.Set, id ashlar.ShardID, repl
 		}
 		for _, session := range slices.Backward(set.Sessions(id)) {
 			mark := journal.Mark{Session: session}
+			// The log index matters only in a session that the lineage has left, and costs a read.
 			if slices.ContainsFunc(open, func(h journal.Handover) bool { return h.From.Session == session }) {
 				mark.Index = set.Reach(ctx, id, session)
 			}
@@ -106,7 +108,8 @@ func findFork(ctx context.Context, set *journalread.Set, id ashlar.ShardID, repl
 	return nil
 }
 
-// withRivals completes a saved fork. It returns nil if there is none, or if it does not change the shard's source.
+// withRivals adds to a saved fork the replicas of its forgotten history. It returns nil for a nil fork, and
+// for one that does not change the shard's source.
 func (k *fork) withRivals(replicas []replica) *fork {
 	if k == nil || k.Swapped {
 		return nil
@@ -132,11 +135,13 @@ func (f *Findings) joinJournals(ctx context.Context, set *journalread.Set, e exa
 	return k.attach(e)
 }
 
-// forgottenChanges returns what the forgotten journal has written since the fork, and the loss if that is added.
+// forgottenChanges returns what the forgotten journal has written since the fork, and describes what is
+// lost although that is added.
 func (k *fork) forgottenChanges(ctx context.Context, set *journalread.Set, id ashlar.ShardID) (forgotten *journalread.Shard, loss string) {
 	set, from := k.forgotten(set, id), k.At.From
 	since := set.Select(id, func(session uint64) bool { return session >= from.Session }) // earlier ones may have had another log
 	forgotten = since.Changes(ctx, id, from.Index)
+	// If the changes do not reach back to the fork, or are of another log, all rows of that history are used.
 	if j, err := set.Shard(ctx, id); err == nil {
 		trimmed := j.Checkpoints[len(j.Checkpoints)-1].Index > from.Index && j.EndSession() >= from.Session
 		if imported := j.EndSession() > from.Session && j.End() < from.Index; trimmed || imported {
@@ -162,7 +167,8 @@ func (r *Run) examineImported(ctx context.Context, f *Findings, set *journalread
 		return e, nil, err
 	}
 	journalNewer := outrun(ctx, own, id, k.own)
-	e, step := f.newest(r.withBase(ctx, f, own, e, k.own, journalNewer), k.own, journalNewer)
+	e = r.withBase(ctx, f, own, e, k.own, journalNewer)
+	e, step := f.newest(e, k.own, journalNewer)
 	forgotten, loss := k.forgottenChanges(ctx, set, id)
 	k.Swapped, k.added = true, adoptable(f.journalRows(ctx, forgotten))
 	others := slices.SortedStableFunc(slices.Values(slices.Concat(k.rivals, k.retired)), newerFirst)
@@ -179,10 +185,14 @@ func (k *fork) forgotten(set *journalread.Set, id ashlar.ShardID) *journalread.S
 }
 
 // examineFork chooses the source of a shard with two histories, and returns the steps of the plan.
+//
+// Normally the shard continues with the forgotten history, and the rows that its own has written since the
+// fork are added. If the forgotten history cannot serve as a source, the roles are swapped.
 func (r *Run) examineFork(ctx context.Context, f *Findings, set *journalread.Set, id ashlar.ShardID, k *fork) (e examined, plan []string, err error) {
 	if k.At.Imported {
 		return r.examineImported(ctx, f, set, id, k)
 	}
+	// Choose the best source of the forgotten history.
 	set = k.forgotten(set, id)
 	if e.shard, e.warnings, e.losses, err = f.examineShard(ctx, set, id); err != nil {
 		return e, nil, err
@@ -194,6 +204,7 @@ func (r *Run) examineFork(ctx context.Context, f *Findings, set *journalread.Set
 		return e, []string{step}, nil
 	}
 	own, after := k.own[0], k.At.From.Index
+	// A replaced replica may have more of it than that source. The shard cannot continue from such a replica.
 	if len(k.retired) > 0 && max(k.retired[0].Applied.Index, k.retired[0].Pending) > max(after, e.shard.Index) {
 		e = examined{shard: own.source(id), losses: []string{r.addReplica(ctx, id, k, k.retired[0])}}
 		return k.conclude(e, continueFrom(e.shard))
@@ -213,6 +224,7 @@ func (r *Run) examineFork(ctx context.Context, f *Findings, set *journalread.Set
 		}
 		return k.conclude(e, continueFrom(e.shard))
 	}
+	// Compare the two histories without changing anything, to learn what would be added and lost.
 	d := &difference{at: k.At, own: r.replicaRows(ctx, id, own), other: other}
 	if e.shard.survivor == 0 { // rows of the journal have no version
 		d.written = map[string]bool{}
@@ -229,12 +241,14 @@ func (r *Run) examineFork(ctx context.Context, f *Findings, set *journalread.Set
 	if err != nil {
 		return e, nil, fmt.Errorf("the two histories of shard %d cannot be compared: %w", id, err)
 	}
-	if !d.otherChanged && len(d.dropped) == 0 && !e.shard.Damaged { // the other history may have changed a dropped row too
+	// If only the own history has changes, the shard continues with that, and nothing is lost. A dropped row
+	// rules that out, because the comparison cannot tell whether the other history has changed it too.
+	if !d.otherChanged && len(d.dropped) == 0 && !e.shard.Damaged {
 		e = examined{shard: own.source(id)}
 		return k.conclude(e, continueFrom(e.shard))
 	}
 	if d.added > 0 {
-		k.added = (&difference{at: d.at, own: d.own, other: d.other}).compare
+		k.added = (&difference{at: d.at, own: d.own, other: d.other}).compare // a second pass yields the rows
 	}
 	e.losses = append(e.losses, d.losses(id)...)
 	return k.conclude(e, step)
@@ -246,7 +260,8 @@ func (k *fork) attach(e examined) examined {
 	if k.others {
 		e.losses = append(e.losses, fmt.Sprintf("shard %d went back in time more than once, and only two of its histories are used", id))
 	}
-	if e.shard.fork = k; (e.shard.Exact || k.Swapped) && len(e.losses) > 0 {
+	e.shard.fork = k
+	if (e.shard.Exact || k.Swapped) && len(e.losses) > 0 {
 		e.shard.Exact, e.shard.Doubt = false, "changes of its other history"
 	}
 	return e
@@ -261,6 +276,7 @@ func (sh *Shard) completeUntil() time.Time {
 	return sh.Until
 }
 
+// conclude attaches the fork to the findings, and returns the shard's plan, which begins with step.
 func (k *fork) conclude(e examined, step string) (examined, []string, error) {
 	id, plan := e.shard.Shard, []string{step}
 	if k.added != nil {
@@ -275,7 +291,7 @@ func (f *Findings) journalRows(ctx context.Context, j *journalread.Shard) rowSou
 	}
 }
 
-// replicaRows reads the rows that a replica would have as a survivor, which commits its whole log.
+// replicaRows reads the rows that a replica would have as a survivor, which commits its entire log.
 func (r *Run) replicaRows(ctx context.Context, id ashlar.ShardID, v replica) rowSource {
 	if v.Applied.Session == 0 { // an older release offers only what it has applied
 		return r.pinnedRows(ctx, id, v, wire.BackupPinFollower)
@@ -283,7 +299,7 @@ func (r *Run) replicaRows(ctx context.Context, id ashlar.ShardID, v replica) row
 	return r.pinnedRows(ctx, id, v, wire.BackupPinLog)
 }
 
-// pinnedRows reads the state of a replica that a step pins, although its shard does not serve.
+// pinnedRows reads a snapshot of a replica, although its shard does not serve. Pin says which state that is.
 func (r *Run) pinnedRows(ctx context.Context, id ashlar.ShardID, v replica, pin wire.BackupStep) rowSource {
 	return func(fn func(meta.Row) error) error {
 		token := ashlar.RequestID(ashlar.NewID())
@@ -335,7 +351,8 @@ func adoptable(rows rowSource) rowSource {
 	}
 }
 
-// clientRows names the kinds of rows that clients change. The others follow from them, or are statistics.
+// clientRows has the kinds of rows that clients change, each with the words that report a lost change of it.
+// The other kinds follow from these, or are statistics.
 var clientRows = map[byte]string{
 	row.KindBucket: "bucket settings", row.KindObject: "tags and ACLs of objects, and the end of holds and retentions", row.KindManifest: "",
 	row.KindUpload: "unfinished uploads", row.KindPart: "unfinished uploads", row.KindIdentity: "users, policies and access keys",
@@ -355,18 +372,21 @@ type difference struct {
 	at         journal.Handover
 	own, other rowSource
 
+	// otherChanged says that the other history has a change that the own one lacks.
 	otherChanged bool
-	added        int
+	// added counts the own rows that can be added to the other history.
+	added int
 	// dropped are the kinds of own changes that cannot be added.
 	dropped []string
-	// revived objects are older than the fork, and only the other history has them. So are revivedRecords
-	// of users, access keys and buckets.
+	// revived counts the objects that are older than the fork and only in the other history: the own one has
+	// deleted them, and they come back. revivedRecords are such users, access keys and buckets.
 	revived                      int
 	revivedNames, revivedRecords []string
 	// written has the keys of such records in the other history's journal since the fork.
 	written map[string]bool
 
-	// The versions of one object key, by their ids. They lie under other row keys once they are covered.
+	// The versions of one object key, by their ids. They are not compared by row key, because that changes when
+	// a newer version is written.
 	key                        []byte
 	ownVersions, otherVersions map[string]objectVersion
 }
@@ -376,6 +396,7 @@ type objectVersion struct {
 	sinceFork bool
 }
 
+// isDirectory reports whether a row is the record of a bucket, a user, a policy or an access key.
 func isDirectory(key []byte) bool { return key[0] == row.KindIdentity || key[0] == row.KindBucket }
 
 // noteVersion collects the versions of a key. Rows come in the order of their keys.
@@ -387,7 +408,9 @@ func (d *difference) noteVersion(r meta.Row, own bool) {
 	}
 	if key := r.Key[:len(r.Key)-len(suffix)]; !bytes.Equal(key, d.key) {
 		d.compareVersions()
-		d.key, d.ownVersions, d.otherVersions = bytes.Clone(key), map[string]objectVersion{}, map[string]objectVersion{}
+		d.key = bytes.Clone(key)
+		d.ownVersions = map[string]objectVersion{}
+		d.otherVersions = map[string]objectVersion{}
 	}
 	versions := d.otherVersions
 	if own {
@@ -406,7 +429,8 @@ func (d *difference) compareVersions() {
 		switch own, ok := d.ownVersions[id]; {
 		case !ok && d.beforeFork(other.Object) && !(other.NullVersion && hasNull):
 			d.otherChanged = true
-			if d.revived++; d.revived <= namesMax {
+			d.revived++
+			if d.revived <= namesMax {
 				key, _, _ := row.UserKey(d.key)
 				d.revivedNames = append(d.revivedNames, fmt.Sprintf("%q", key))
 			}
@@ -424,7 +448,7 @@ func (d *difference) drop(what string) {
 	}
 }
 
-// compare calls add for the own rows that can be added to the other history.
+// compare calls add for the own rows that can be added to the other history. It walks both in key order.
 func (d *difference) compare(add func(meta.Row) error) error {
 	var failure error
 	next, stop := iter.Pull(func(yield func(meta.Row) bool) {
@@ -447,7 +471,8 @@ func (d *difference) compare(add func(meta.Row) error) error {
 			d.noteVersion(other, false)
 			other, more = next()
 		}
-		if d.noteVersion(own, true); !d.isAdded(own, same) {
+		d.noteVersion(own, true)
+		if !d.isAdded(own, same) {
 			return nil
 		}
 		d.added++
@@ -472,6 +497,7 @@ func object(r meta.Row) *row.Object {
 	return &m
 }
 
+// beforeFork reports whether a version was written before the histories diverged.
 func (d *difference) beforeFork(m *row.Object) bool {
 	return m != nil && m.ModifiedNs/1e6 <= forkTime(d.at).UnixMilli()
 }
@@ -483,6 +509,7 @@ func forkTime(at journal.Handover) time.Time {
 	return at.Time
 }
 
+// onlyOther notes a row that only the other history has.
 func (d *difference) onlyOther(r meta.Row) {
 	if _, ok := clientRow(r.Key); !ok {
 		return
@@ -498,13 +525,14 @@ func (d *difference) onlyOther(r meta.Row) {
 	}
 }
 
-// isAdded looks at an own row. Other has the same key, or is nil.
+// isAdded reports whether an own row is to be added to the other history, and notes it as dropped if it
+// has a change that cannot be. Other is the row with the same key there, or nil.
 func (d *difference) isAdded(own meta.Row, other *meta.Row) bool {
 	what, ok := clientRow(own.Key)
 	switch {
 	case !ok || other != nil && bytes.Equal(own.Value, other.Value):
 		return false
-	case own.Version <= d.at.From.Index:
+	case own.Version <= d.at.From.Index: // unchanged since the fork, so the difference is the other's
 		d.otherChanged = true
 		return false
 	case isAdoptable(own.Key) && other == nil:

@@ -1,6 +1,6 @@
 package recovery
 
-// A recovery gives up only what it has seen. A disk or a replica that was offline may have later changes.
+// A recovery abandons only what it has seen. A disk or a replica that was offline may have later changes.
 // The lineage of the recovered shard makes those another history, which stops the shard when it appears.
 
 import (
@@ -18,12 +18,14 @@ import (
 	"ashlar/tools/internal/journalread"
 )
 
+// horizonOf returns how far each replica of a shard is, and each session on the disks.
 func horizonOf(ctx context.Context, set *journalread.Set, id ashlar.ShardID, replicas []replica) (seen journal.Horizon) {
 	sessions := set.Sessions(id)
 	known := slices.Clone(sessions)
 	for _, v := range replicas {
 		if v.Applied.Session != 0 { // an older release does not say
-			known, seen.Lineages = append(known, v.Applied.Session), append(seen.Lineages, v.Lineage)
+			known = append(known, v.Applied.Session)
+			seen.Lineages = append(seen.Lineages, v.Lineage)
 			seen.Marks = append(seen.Marks, journal.Mark{Session: v.Applied.Session, Term: v.Applied.Term, Index: v.Reach})
 		}
 	}
@@ -44,12 +46,13 @@ func (sh *Shard) noteHorizon(ctx context.Context, set *journalread.Set, replicas
 	}
 	far := sh.seen.Furthest(math.MaxUint64, nil)
 	oneHistory := sh.fork == nil && !slices.ContainsFunc(replicas, func(v replica) bool { return v.Forked })
-	if sh.survivor != 0 {
+	if sh.survivor != 0 { // the replica has a lineage, to which its next session adds the horizon
 		sh.blind = oneHistory && slices.ContainsFunc(replicas, func(v replica) bool {
 			return v.ID == sh.survivor && v.reaches(far.Session, far.Index)
 		})
 		return
 	}
+	// An imported shard gets its lineage among its rows. The last handover has no To: the next session sets that.
 	if far.Session == 0 {
 		return
 	}
@@ -67,7 +70,7 @@ func (sh *Shard) noteHorizon(ctx context.Context, set *journalread.Set, replicas
 }
 
 // continueFromReplica makes a replica the only one of its shard. The cluster map abandons nothing: only
-// the horizon does, which the replica has stored by then. So an interruption gives up no more than was seen.
+// the horizon does, which the replica has stored by then. So an interruption abandons no more than was seen.
 func (r *Run) continueFromReplica(ctx context.Context, sh *Shard, run ashlar.ID, v topology.Replica, listed bool) (ashlar.Epoch, error) {
 	blind := sh.blind
 	if !blind {
@@ -80,10 +83,10 @@ func (r *Run) continueFromReplica(ctx context.Context, sh *Shard, run ashlar.ID,
 		if err != nil && !ashlar.Is(err, ashlar.Invalid) { // an older release keeps no lineage
 			return 0, fmt.Errorf("its %s cannot be prepared: %w", sh.Source, err)
 		}
-		blind = err == nil
+		blind = err == nil // with a stored horizon, the map need not abandon anything
 	}
 	if listed {
-		v.Host = 0
+		v.Host = 0 // ContinueFrom wants the host only of a replica that the map lacks
 	}
 	return r.Place.ContinueFrom(ctx, sh.Shard, run, v, blind)
 }

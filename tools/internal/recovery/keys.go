@@ -30,6 +30,7 @@ func (k *keyCheck) add(other *keyCheck) {
 	}
 }
 
+// see tries the keyring on the sealed key in a row, if that has one.
 func (k *keyCheck) see(ctx context.Context, r meta.Row) {
 	sealed, ok := store.SealedKeyOf(r)
 	if !ok {

@@ -25,7 +25,7 @@ func (r *Run) Quorum(ctx context.Context, daemons []string, fromDisks bool) erro
 		return err
 	}
 	if len(have.Hosts) > 0 {
-		return refuse("the placement quorum has a leader and %d hosts, and needs no recovery", len(have.Hosts))
+		return reject("the placement quorum has a leader and %d hosts, and needs no recovery", len(have.Hosts))
 	}
 	var m *topology.Map
 	switch {
@@ -71,7 +71,7 @@ func (r *Run) newestOfHosts(ctx context.Context, addrs []string) (newest *topolo
 				case err != nil:
 					failures = append(failures, fmt.Errorf("%s: %w", addr, err))
 				case newest != nil && m.Cluster != newest.Cluster:
-					return refuse("the daemon at %s belongs to another cluster than the others", addr)
+					return reject("the daemon at %s belongs to another cluster than the others", addr)
 				case newest == nil || m.Epoch > newest.Epoch:
 					newest = m
 				}

@@ -35,7 +35,7 @@ func pieceName(disk ashlar.DiskID, p *Piece) string {
 	return fmt.Sprintf("%s%v/%v/%d", piecePath, disk, p.Stripe, p.Index)
 }
 
-// Serve offers disks to Remote until ctx ends.
+// Serve offers disks to a recovery on another server until ctx ends.
 func Serve(ctx context.Context, ln net.Listener, identity *secure.Identity, disks []Disk) error {
 	type place struct{ disk, piece int }
 	places := map[string]place{}

@@ -40,6 +40,7 @@ const (
 	stuckMax = time.Minute
 )
 
+// report ends every recovery. It reconciles the shards with each other, and then runs a data check.
 func (r *Run) report(ctx context.Context, f *Findings) (*Report, error) {
 	if _, err := r.Place.Wait(ctx, (*topology.Map).Formed); err != nil {
 		return nil, err
@@ -63,7 +64,7 @@ func (r *Run) report(ctx context.Context, f *Findings) (*Report, error) {
 	}
 	r.say("The metadata is back. Checking the buckets, and comparing the rows with the disks.")
 	c := &operate.Cluster{Maps: r.Place.Map, Meta: client.NewMeta(r.Place.Map, r.Hosts.Shards), Pieces: r.Hosts.Pieces, Status: r.Place.Status}
-	if err := r.mend(ctx, c.Meta, rep); err != nil {
+	if err := r.reconcile(ctx, c.Meta, rep); err != nil {
 		return nil, fmt.Errorf("the metadata is recovered, but the buckets were not checked: %w\nRun the command again to continue", err)
 	}
 	for try := 0; try < checkTries && (!rep.Check.RowsChecked || len(rep.Check.Silent) > 0); try++ {
@@ -83,23 +84,25 @@ func (r *Run) report(ctx context.Context, f *Findings) (*Report, error) {
 	return rep, nil
 }
 
+// check runs one data check, and polls for its result.
 func (r *Run) check(ctx context.Context, c *operate.Cluster) (*wire.Count, error) {
 	args := operate.NewCount(ashlar.NewID())
 	for heard := time.Now(); ; {
-		var answer operate.Repairs
+		var response operate.Repairs
 		b, err := operate.Do(ctx, c, operate.RepairReport, args)
 		if err == nil {
-			err = json.Unmarshal(b, &answer)
+			err = json.Unmarshal(b, &response)
 		}
 		switch {
 		case err != nil && time.Since(heard) > stuckMax:
 			return nil, err
 		case err != nil:
-		case !answer.Count.Ended.IsZero():
-			return answer.Count, nil
+		case !response.Count.Ended.IsZero():
+			return response.Count, nil
 		default:
-			if heard = time.Now(); answer.Count.Done > 0 {
-				r.progress(answer.Count.Done, answer.Count.Ranges, "%d of %d ranges compared")
+			heard = time.Now()
+			if response.Count.Done > 0 {
+				r.progress(response.Count.Done, response.Count.Ranges, "%d of %d ranges compared")
 			}
 		}
 		if ashlar.Sleep(ctx, pollEvery) != nil {

@@ -48,23 +48,26 @@ func addShardsUpTo(m *topology.Map, last ashlar.ShardID) {
 	}
 }
 
-// restoredAt is no earlier than the last restore of a map's cluster.
+// restoredAt returns a time that is no earlier than the last restore of a map's cluster.
 func restoredAt(m *topology.Map) time.Time { return time.UnixMicro(int64(m.Generation)) }
 
-// findNewerMap notes the journal's newest readable map if the quorum needs it.
+// findNewerMap notes the journal's newest readable map if the quorum lacks changes of it. It does so too if
+// a shard was rolled back, because the quorum may have gone back with it.
 func (f *Findings) findNewerMap(ctx context.Context, set *journalread.Set, shardRolledBack bool) error {
 	saved := newestMap(ctx, set)
 	if saved == nil {
 		return ctx.Err()
 	}
-	if first := f.shard(0); first != nil && first.fork != nil { // it has written an old map since
+	// If shard 0 has served from old rows, it has written an old map since, and its forgotten history has the newer one.
+	if first := f.shard(0); first != nil && first.fork != nil {
 		if forgotten := newestMap(ctx, first.fork.forgotten(set, 0)); forgotten != nil && saved.LacksChangesOf(forgotten) {
 			saved = forgotten
 		}
 	}
 	warnings := addShards(ctx, set, saved)
 	if shardRolledBack || f.Map.LacksChangesOf(saved) {
-		f.newerMap, f.Warnings = saved, append(f.Warnings, warnings...)
+		f.newerMap = saved
+		f.Warnings = append(f.Warnings, warnings...)
 	}
 	return ctx.Err()
 }
@@ -90,13 +93,14 @@ const errNoNewerMap = Refusal("the placement quorum is outdated, but these disks
 	"If they are lost, `ashlar shard accept-rollback 0` continues with the quorum's map. If hosts have replicas that it lacks, " +
 	"recover everything from the data disks: see docs/tasks/recovery.md")
 
-// catchUp gives the quorum that map, and waits until the map of this command has it.
+// catchUp gives the quorum the newer map from the disks, and waits until this command sees the result.
 func (r *Run) catchUp(ctx context.Context, m *topology.Map) error {
 	epoch, err := r.Place.Adopt(ctx, m)
 	if ashlar.Is(err, ashlar.Denied) {
 		return Refusal(err.Error())
 	}
-	if r.caughtUp = true; err == nil {
+	r.caughtUp = true
+	if err == nil {
 		_, err = r.Place.Wait(ctx, func(m *topology.Map) bool { return m.Epoch >= epoch })
 	}
 	return err

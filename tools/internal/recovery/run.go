@@ -36,13 +36,13 @@ type Run struct {
 	Cluster string
 	// Keyring is checked against the rows; nil if there is none.
 	Keyring *keyring.Ring
-	// WorkDir takes a copy of the metadata until the recovery is complete, and its findings.
+	// WorkDir holds a copy of the metadata until the recovery is complete, and its findings.
 	WorkDir string
 	// CheckMap, if set, can reject the cluster map that Prepare has found on the disks.
 	CheckMap func(*topology.Map) error
 	// StartHosts is called when the daemons can start.
 	StartHosts func() error
-	// Out takes findings, plan and progress.
+	// Out receives findings, plan and progress.
 	Out io.Writer
 
 	DryRun, AcceptDataLoss, AcceptMissingKeys bool
@@ -52,7 +52,7 @@ type Run struct {
 	// forksSaved are the shards with two histories, of which this run has saved one in WorkDir.
 	forksSaved map[ashlar.ShardID]bool
 	abandoned  []string        // the losses of other, unfinished recoveries
-	discarded  []ashlar.HostID // their metadata stores
+	discarded  []ashlar.HostID // the hosts whose damaged metadata stores this run has set aside
 	failed     unreachable
 	bar        *ui.Progress
 }
@@ -62,7 +62,7 @@ type Refusal string
 
 func (r Refusal) Error() string { return string(r) }
 
-func refuse(format string, args ...any) error { return Refusal(fmt.Sprintf(format, args...)) }
+func reject(format string, args ...any) error { return Refusal(fmt.Sprintf(format, args...)) }
 
 // ErrDryRun ends a Run with DryRun before its first change.
 var ErrDryRun = errors.New("dry run: nothing was changed")
@@ -96,9 +96,9 @@ func (r *Run) Recover(ctx context.Context, shards []ashlar.ShardID) (*Report, er
 	case m.Formed():
 		return r.recoverShards(ctx, shards, last)
 	case len(shards) > 0:
-		return nil, refuse("the cluster is not formed, so no single shard can be recovered: run `ashlar recover`")
+		return nil, reject("the cluster is not formed, so no single shard can be recovered: run `ashlar recover`")
 	case m.Restore.Importing && last == nil:
-		return nil, refuse("the quorum is restoring metadata that is not in %s. Run the interrupted command again on its server. "+
+		return nil, reject("the quorum is restoring metadata that is not in %s. Run the interrupted command again on its server. "+
 			"To start over, stop all services, delete only `etcd` in each placement member's directory, and start the members", r.WorkDir)
 	case m.Restore.Importing:
 		r.say("Continuing the interrupted recovery of cluster %q.", last.Cluster)
@@ -107,7 +107,7 @@ func (r *Run) Recover(ctx context.Context, shards []ashlar.ShardID) (*Report, er
 		}
 		return r.restore(ctx, last)
 	case len(m.Hosts) > 0:
-		return nil, refuse("the quorum is not empty: %d hosts have joined it with other disks. "+
+		return nil, reject("the quorum is not empty: %d hosts have joined it with other disks. "+
 			"Stop all services, delete only `etcd` in each placement member's directory, and start the members", len(m.Hosts))
 	}
 	if r.prepared == nil {
@@ -118,7 +118,7 @@ func (r *Run) Recover(ctx context.Context, shards []ashlar.ShardID) (*Report, er
 			return nil, err
 		}
 	}
-	if err := r.checkNoDaemons(ctx); err != nil { // they take a moment to find a new quorum
+	if err := r.checkNoDaemons(ctx); err != nil { // again, because daemons take a moment to find a new quorum
 		return nil, err
 	}
 	return r.restore(ctx, r.prepared)
@@ -129,7 +129,7 @@ func (r *Run) Recover(ctx context.Context, shards []ashlar.ShardID) (*Report, er
 func (r *Run) checkNoDaemons(ctx context.Context) error {
 	st, err := r.Place.Status(ctx)
 	if err == nil && slices.ContainsFunc(st.Codes, func(c health.Code) bool { return strings.Contains(c.Summary, health.HostsWithoutQuorum) }) {
-		return refuse("nothing was changed, because daemons are still running with their metadata.\n" +
+		return reject("nothing was changed, because daemons are still running with their metadata.\n" +
 			"If only the placement quorum is lost, run `ashlar recover quorum`. To replace their metadata with the journal, stop them first")
 	}
 	return err
@@ -172,6 +172,7 @@ func (r *Run) gather(ctx context.Context) (*Findings, *journalread.Set, error) {
 	if err := found.ask(ctx, servers); err != nil {
 		return nil, nil, err
 	}
+	// The map names further servers, whose disks can have a newer map. So repeat until nothing more is found.
 	for {
 		f, set, err := r.assemble(ctx, found.disks, found.warnings)
 		if err != nil || !r.Discover || len(f.DisksMissing) == 0 {
@@ -210,10 +211,12 @@ func (r *Run) assemble(ctx context.Context, disks []Disk, warnings []string) (*F
 	}
 	set := &journalread.Set{}
 	add(set, ours)
-	if err := errors.Join(f.examineMap(ctx, set), r.failed.check()); err != nil {
+	err = f.examineMap(ctx, set)
+	if err := errors.Join(err, r.failed.check()); err != nil {
 		r.list("Warning", f.Warnings)
 		return nil, nil, err
 	}
+	// A disk without a label may be of any cluster. Its pieces count only if the map has its id.
 	for _, d := range unlabelled {
 		if known, _ := f.Map.DiskByID(d.ID); known != nil {
 			add(set, []Disk{d})
@@ -237,11 +240,13 @@ func (r *Run) choose(disks []Disk) (best ashlar.ClusterID, err error) {
 			problems = append(problems, "\n  "+d.Where+": "+d.Problem)
 		} else if strings.HasPrefix(d.Cluster.String(), r.Cluster) && !seen[d.ID] {
 			seen[d.ID] = d.ID != ashlar.DiskID{}
-			if total++; !d.discovered {
+			total++
+			if !d.discovered {
 				totalNamed++
 				named[d.Cluster]++
 			}
-			if count[d.Cluster]++; count[d.Cluster] > count[best] {
+			count[d.Cluster]++
+			if count[d.Cluster] > count[best] {
 				best = d.Cluster
 			}
 		}
@@ -258,12 +263,13 @@ func (r *Run) choose(disks []Disk) (best ashlar.ClusterID, err error) {
 	for id, n := range count {
 		all = append(all, fmt.Sprintf("%v (%d disks)", id, n))
 	}
-	return best, refuse("the disks belong to different clusters: %s. Choose one with --cluster-id", strings.Join(all, ", "))
+	return best, reject("the disks belong to different clusters: %s. Choose one with --cluster-id", strings.Join(all, ", "))
 }
 
 // readsPerDisk keeps a disk busy. More would only wait there, with their deadlines running.
 const readsPerDisk = 4
 
+// add adds the pieces of some disks to a set, and limits the concurrent reads of each disk.
 func add(set *journalread.Set, disks []Disk) {
 	for _, d := range disks {
 		slots, readNow := make(chan struct{}, readsPerDisk), d.read
@@ -286,13 +292,15 @@ func add(set *journalread.Set, disks []Disk) {
 func (f *Findings) countDisks(disks []Disk) {
 	found := map[ashlar.DiskID]bool{}
 	for _, d := range disks {
-		if found[d.ID] = true; d.LastWrite.After(f.lastWrite) {
+		found[d.ID] = true
+		if d.LastWrite.After(f.lastWrite) {
 			f.lastWrite = d.LastWrite
 		}
 	}
 	var groups int
 	f.DisksFound = len(found)
-	if f.DisksMissing, groups = missing(cmp.Or(f.newerMap, f.Map), found); groups > 0 {
+	f.DisksMissing, groups = missing(cmp.Or(f.newerMap, f.Map), found)
+	if groups > 0 {
 		f.beyondTolerance = true
 		f.Losses = append(f.Losses, fmt.Sprintf("%d placement groups lack more disks than their erasure code tolerates: objects and the newest metadata in them may be lost", groups))
 	}
@@ -311,7 +319,7 @@ func (r *Run) consent(f *Findings, plan ...string) error {
 	}
 	r.say("")
 	if len(f.Losses) > 0 && !r.AcceptDataLoss {
-		return refuse("nothing was changed, because data may be lost: %s\nBring back what is missing, also disks that an old daemon.toml lacks, or continue with --accept-data-loss", f.Losses[0])
+		return reject("nothing was changed, because data may be lost: %s\nBring back what is missing, also disks that an old daemon.toml lacks, or continue with --accept-data-loss", f.Losses[0])
 	}
 	return nil
 }

@@ -44,6 +44,7 @@ func (r *Run) running(ctx context.Context, m *topology.Map) (all []Disk, err err
 	return all, err
 }
 
+// disksOf lists the journal's pieces on the disks of one running host.
 func (r *Run) disksOf(ctx context.Context, h topology.Host) ([]Disk, error) {
 	host, err := r.Hosts.Pieces(h.ID)
 	if err != nil {
@@ -103,6 +104,7 @@ func journalPieces(ctx context.Context, host wire.Counter) (map[ashlar.DiskID][]
 		if err != nil {
 			return nil, err
 		}
+		// The next page begins at the lowest id at which a disk's list was cut. Later pieces are left to that page.
 		more = false
 		for _, l := range lists {
 			if last := len(l.Pieces) - 1; l.More && (!more || slices.Compare(l.Pieces[last].Stripe[:], from[:]) < 0) {

@@ -42,7 +42,8 @@ func eachShard(ctx context.Context, n int, do func(i int) error) error {
 	})
 }
 
-// rows counts the rows of a shard, and shows them to see. Changes that follow damage are applied too.
+// rows returns the rows that a shard is written with. It counts them, and calls see for each. Changes that
+// follow damage are applied too.
 func (f *Findings) rows(ctx context.Context, sh *Shard, see func(meta.Row)) backup.Source {
 	return func(_ ashlar.ShardID, fn func(meta.Row) error) error {
 		sh.Rows = 0
@@ -50,7 +51,8 @@ func (f *Findings) rows(ctx context.Context, sh *Shard, see func(meta.Row)) back
 			if !sh.counts(r) {
 				return fn(r)
 			}
-			if sh.Rows++; sh.Rows%progressRows == 0 && ctx.Err() != nil {
+			sh.Rows++
+			if sh.Rows%progressRows == 0 && ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
 			see(r)
@@ -64,7 +66,8 @@ func (sh *Shard) counts(r meta.Row) bool {
 	return sh.journal != nil && !bytes.Equal(r.Key, journal.LineageKey())
 }
 
-// withLineage returns the rows of a shard's journal, with the lineage and its session in place of their session row.
+// withLineage returns the rows of a shard's journal, and replaces their session row by the lineage and the
+// session row of an imported shard.
 func (sh *Shard) withLineage(rows rowSource) rowSource {
 	return func(fn func(meta.Row) error) error {
 		writeLineage := func() error {
@@ -120,7 +123,8 @@ func (s *shardFiles) path(i int) string { return s.fs().PathJoin(s.dir, s.names[
 func (s *shardFiles) write(ctx context.Context) error {
 	for _, sh := range s.findings.Shards {
 		digest := sha256.New()
-		if digest.Write(sh.lineage.Row().Value); sh.journal != nil {
+		digest.Write(sh.lineage.Row().Value)
+		if sh.journal != nil {
 			digest.Write(sh.journal.Digest())
 		}
 		s.names = append(s.names, fmt.Sprintf("shard-%d-%x", sh.Shard, digest.Sum(nil)))
@@ -132,12 +136,14 @@ func (s *shardFiles) write(ctx context.Context) error {
 	err := eachShard(ctx, len(s.names), func(i int) error {
 		defer s.done.Add(1)
 		see := func(row meta.Row) {
-			if keys[i].see(ctx, row); s.findings.Shards[i].Rows%progressRows == 0 {
+			keys[i].see(ctx, row)
+			if s.findings.Shards[i].Rows%progressRows == 0 {
 				done := s.done.Load()
 				s.bar.Set(done, uint64(len(keys)), "%d rows read, %d of %d shards complete", s.rows.Add(progressRows), done, len(keys))
 			}
 		}
-		if keys[i] = newKeyCheck(s.keys.ring); s.read(ctx, i, see) == nil {
+		keys[i] = newKeyCheck(s.keys.ring)
+		if s.read(ctx, i, see) == nil {
 			s.reused.Add(1)
 			return nil
 		}

@@ -21,7 +21,8 @@ import (
 // electionMax is how long a shard that may still elect a leader is waited for.
 const electionMax = 20 * time.Second
 
-// unavailable returns those of the wanted shards that serve nothing. Without any, all are wanted.
+// unavailable returns those of the wanted shards that serve nothing. If wanted is empty, all are wanted.
+// A recovery erases replicas, so it first waits up to electionMax for shards that may still elect a leader.
 func (r *Run) unavailable(ctx context.Context, wanted []ashlar.ShardID) (down []health.Shard, err error) {
 	for began := time.Now(); ; {
 		shards, err := r.Place.Shards(ctx)
@@ -73,7 +74,7 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 	switch {
 	case err != nil:
 		return nil, err
-	case outdated:
+	case outdated: // the quorum needs recovery even if no shard is down
 	case len(down) == 0 && (!m.Restore.Unfinished.ID.IsZero() || r.hasUnfinished(m)):
 		return r.endUnfinished(ctx, m, last)
 	case len(down) == 0 && r.caughtUp:
@@ -83,7 +84,7 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 		r.say("The metadata has been recovered already.")
 		return r.report(ctx, last)
 	case len(down) == 0:
-		return nil, refuse("nothing needs recovery: the placement quorum has the cluster map, and the shards have a majority of their replicas")
+		return nil, reject("nothing needs recovery: the placement quorum has the cluster map, and the shards have a majority of their replicas")
 	}
 	f, plan, err := r.examineAffected(ctx, wanted, down)
 	if err != nil {
@@ -100,6 +101,7 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 	if r.DryRun {
 		return &Report{Findings: *f}, ErrDryRun
 	}
+	// The first two obstacles change what the shards' sources are, so each is followed by a new examination.
 	if f.newerMap != nil {
 		if err := r.saveReplicas(f); err != nil { // the newer map may have other replicas
 			return nil, err
@@ -120,12 +122,13 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 		if err := r.discard(ctx, f.damaged); err != nil {
 			return nil, err
 		}
-		return r.recoverShards(ctx, wanted, nil) // they have served until now
+		return r.recoverShards(ctx, wanted, nil) // again: the shards in those stores have served until now
 	}
 	if f.opt, err = r.scratch(); err != nil {
 		return nil, err
 	}
 	defer os.RemoveAll(f.opt.TempDir)
+	// Save what only the old replicas have, then name WorkDir in the cluster map, and only then replace them.
 	if err := r.saveReplicas(f); err != nil {
 		return nil, err
 	}
@@ -189,13 +192,13 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 		}
 		replicas, retired = f.withUnlisted(ctx, set, e.shard, replicas, retired)
 		k := findFork(ctx, set, id, slices.Concat(replicas, retired))
-		if k == nil && (!m.Shards[id].Import.IsZero() || r.forksSaved[id]) { // the replicas that told are gone
+		if k == nil && (!m.Shards[id].Import.IsZero() || r.forksSaved[id]) { // the replicas that showed the fork are gone
 			k = r.savedFork(m, id).withRivals(replicas)
 		}
 		steps := make([]string, 1)
 		if k == nil {
 			journalNewer := state.JournalNewer || e.shard.lacksCheckpoint() && outrun(ctx, set, id, replicas)
-			listed, _ := f.newest(e, f.listed(id, replicas), journalNewer)
+			listed, _ := f.newest(e, f.listed(id, replicas), journalNewer)                 // the choice among what the map names
 			e = r.withBase(ctx, f, set, e, slices.Concat(replicas, retired), journalNewer) // an interrupted import has retired them all
 			e, steps[0] = f.newest(e, replicas, journalNewer)
 			if e.shard.survivor != 0 && e.shard.survivor != listed.shard.survivor {
@@ -205,7 +208,8 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 		} else if e, steps, err = r.examineFork(ctx, f, set, id, k); err != nil {
 			return nil, nil, err
 		}
-		plan, e = append(plan, steps...), withRemains(ctx, set, e).withIdentities()
+		plan = append(plan, steps...)
+		e = withRemains(ctx, set, e).withIdentities()
 		e.shard.noteHorizon(ctx, set, slices.Concat(replicas, retired))
 		e.shard.Until = e.shard.completeUntil()
 		sh, warnings, losses := e.shard, e.warnings, e.losses
@@ -219,7 +223,9 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 			losses = append(losses, fmt.Sprintf("shard %d has a replica on %s, which is offline. It may have newer writes. "+
 				"If so, the shard stops when the host returns, until `ashlar recover` has added its objects", id, host))
 		}
-		f.Shards, f.Warnings, f.Losses = append(f.Shards, sh), append(f.Warnings, warnings...), append(f.Losses, losses...)
+		f.Shards = append(f.Shards, sh)
+		f.Warnings = append(f.Warnings, warnings...)
+		f.Losses = append(f.Losses, losses...)
 	}
 	if !r.caughtUp {
 		if err := f.findNewerMap(ctx, set, slices.ContainsFunc(shards, func(sh health.Shard) bool { return sh.JournalNewer })); err != nil {
@@ -255,6 +261,7 @@ func askHost(ctx context.Context, host wire.Shards, req wire.BackupRequest) (wir
 	return backups.Backup(ctx, req)
 }
 
+// recoverShard makes a shard serve again: from its surviving replica, or from rows that it imports into new ones.
 func (r *Run) recoverShard(ctx context.Context, f *Findings, sh *Shard, written *atomic.Uint64) error {
 	// Each run imports into replicas of its own: an earlier one may have read another journal.
 	run := ashlar.NewID()

@@ -16,7 +16,7 @@ import (
 	"ashlar/tools/internal/journalread"
 )
 
-// replica is one that has state.
+// replica is a metadata replica that has state, and how far that is.
 type replica struct {
 	topology.Replica
 	wire.ReplicaPosition
@@ -26,6 +26,7 @@ type replica struct {
 	retired bool
 }
 
+// source returns the findings of a shard that continues from this replica.
 func (v replica) source(id ashlar.ShardID) Shard {
 	return Shard{Shard: id, Source: "replica on " + v.hostName, Index: v.last, survivor: v.ID}
 }
@@ -45,8 +46,8 @@ func newerFirst(a, b replica) int {
 	return cmp.Or(session, cmp.Compare(b.Reach, a.Reach), cmp.Compare(b.last, a.last))
 }
 
-// replicas returns those that have state, newest first, and the offline hosts that have one. It notes
-// the hosts with a damaged store.
+// replicas returns a shard's replicas that have state, newest first, and the offline hosts that have one.
+// It notes the hosts with a damaged store.
 func (f *Findings) replicas(ctx context.Context, ask askFunc, id ashlar.ShardID) (all []replica, offline []string, err error) {
 	m, asked := f.Map, map[ashlar.HostID]bool{}
 	// An unfinished import has no state to keep, but a damaged store would fail the next one too.
@@ -56,7 +57,8 @@ func (f *Findings) replicas(ctx context.Context, ask askFunc, id ashlar.ShardID)
 		if asked[v.Host] || importing && h.State != topology.HostUp {
 			continue
 		}
-		if asked[v.Host] = true; h.State != topology.HostUp {
+		asked[v.Host] = true
+		if h.State != topology.HostUp {
 			offline = append(offline, h.Name)
 			continue
 		}
@@ -78,7 +80,7 @@ func (f *Findings) replicas(ctx context.Context, ask askFunc, id ashlar.ShardID)
 	return all, offline, nil
 }
 
-// retiredReplicas returns those of a shard that were replaced and are not erased yet, newest first.
+// retiredReplicas returns a shard's replicas that the map does not name and that are not erased yet, newest first.
 func (f *Findings) retiredReplicas(ctx context.Context, ask askFunc, id ashlar.ShardID) (all []replica, err error) {
 	for _, h := range f.Map.Hosts {
 		if h.State != topology.HostUp {
@@ -116,20 +118,22 @@ func (f *Findings) newest(e examined, replicas []replica, journalNewer bool) (ex
 		return e, sh.writeStep(", and drop the previous ones.")
 	}
 	best := replicas[0]
-	// Indexes compare only within one history of the shard, and a restored backup begins another.
+	// Indexes compare only within one history of the shard, and a restored backup begins another. Current says
+	// that the journal is of the replicas' history. Only then can it show that the best replica lacks changes.
 	current := !sh.lacksCheckpoint() && (m.Restore.Created.Equal(topology.KeepAll) || !sh.Until.Before(m.Restore.Adopted))
 	hasAll := !current || best.reaches(sh.journal.EndSession(), sh.journal.End())
 	switch j := sh.journal; {
 	case !journalNewer || j == nil:
 	case sh.lacksCheckpoint(): // the journal offers only the history before its newest
 		hasAll = best.Applied.Session > j.EndSession() || best.reaches(j.EndSession(), j.End())
-	default:
+	default: // the replica is known to lack something, so any doubt decides for the journal
 		hasAll = current && hasAll && !sh.Damaged && best.Applied.Session >= j.Newest()
 	}
 	if !hasAll {
 		return e, sh.writeStep(fmt.Sprintf(". The %s is older, and is erased.", best.source(id).Source))
 	}
-	if e = (examined{shard: best.source(id)}); current {
+	e = examined{shard: best.source(id)}
+	if current {
 		e.shard.Until = sh.Until
 	}
 	if journalNewer && sh.lacksCheckpoint() {
@@ -138,7 +142,8 @@ func (f *Findings) newest(e examined, replicas []replica, journalNewer bool) (ex
 	return e, continueFrom(e.shard)
 }
 
-// writeStep is the step of the plan for a shard that is rebuilt. Previous is about its replicas.
+// writeStep is the step of the plan for a shard that is rebuilt. Previous ends the sentence, and says what
+// becomes of its replicas.
 func (sh Shard) writeStep(previous string) string {
 	if sh.base != nil {
 		return fmt.Sprintf("Write shard %d into new replicas, from the rows of its replica on %s and the later changes in the journal.", sh.Shard, sh.base.Host)

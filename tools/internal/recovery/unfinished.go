@@ -57,7 +57,8 @@ func (r *Run) noteAbandoned(f *Findings, maps ...*topology.Map) {
 		loss := fmt.Sprintf("an unfinished recovery has saved buckets and objects of a shard's second history in %s on %s. "+
 			"Unless `ashlar recover` runs again with that --work-dir, those that it has not added may be lost", u.WorkDir, u.Server)
 		if !slices.Contains(f.Losses, loss) {
-			f.Losses, r.abandoned = slices.Insert(f.Losses, 0, loss), append(r.abandoned, loss)
+			f.Losses = slices.Insert(f.Losses, 0, loss)
+			r.abandoned = append(r.abandoned, loss)
 		}
 	}
 }
@@ -71,7 +72,8 @@ func (r *Run) saveUnfinished(m *topology.Map) (u topology.Unfinished, err error)
 	if !slices.ContainsFunc(r.savedForks(m), hasRows) {
 		return u, nil
 	}
-	if u = r.ownUnfinished(m); u.ID.IsZero() {
+	u = r.ownUnfinished(m)
+	if u.ID.IsZero() {
 		u.ID = ashlar.NewID()
 	}
 	if u.Server, err = os.Hostname(); err != nil {
@@ -99,7 +101,8 @@ func (r *Run) markUnfinished(ctx context.Context, m *topology.Map) error {
 	if own.ID.IsZero() {
 		return nil
 	}
-	switch _, err = r.Place.MarkUnfinished(ctx, own); {
+	_, err = r.Place.MarkUnfinished(ctx, own)
+	switch {
 	case ashlar.Is(err, ashlar.Denied):
 		return Refusal(err.Error())
 	case ashlar.Is(err, ashlar.Invalid):
@@ -120,7 +123,8 @@ func (r *Run) clearUnfinished(ctx context.Context, u topology.Unfinished) error 
 	return err
 }
 
-// finish is called when the saved rows are added.
+// finish removes this recovery from the cluster map, once the saved rows are added. Its file goes last, or
+// a repeated run would take the entry in the map for that of another recovery.
 func (r *Run) finish(ctx context.Context, m *topology.Map) error {
 	own := r.ownUnfinished(m)
 	if own.ID.IsZero() {
@@ -133,17 +137,17 @@ func (r *Run) finish(ctx context.Context, m *topology.Map) error {
 }
 
 // endUnfinished ends a recovery that was interrupted when all shards served again. It adds the rows in
-// WorkDir, and gives up those elsewhere if the operator accepts that. Last has its findings, or is nil.
+// WorkDir, and abandons those elsewhere if the operator accepts that. Last has its findings, or is nil.
 func (r *Run) endUnfinished(ctx context.Context, m *topology.Map, last *Findings) (*Report, error) {
 	f := cmp.Or(last, &Findings{ID: m.Restore.Backup, Cluster: m.Name})
 	r.noteAbandoned(f, m)
 	switch _, other := r.otherUnfinished(m); {
 	case other && !r.AcceptDataLoss:
-		return nil, refuse("nothing was changed, because %s.\nIf that directory is gone, continue with --accept-data-loss", f.Losses[0])
+		return nil, reject("nothing was changed, because %s.\nIf that directory is gone, continue with --accept-data-loss", f.Losses[0])
 	case other:
 		r.list("Loss", f.Losses[:1])
 	case m.Restore.Created.IsZero() && len(r.savedForks(m)) > 0 && !r.AcceptDataLoss:
-		return nil, refuse("nothing was changed, because `ashlar gc release` has run since a recovery saved objects in %s, so they may be unreadable.\n"+
+		return nil, reject("nothing was changed, because `ashlar gc release` has run since a recovery saved objects in %s, so they may be unreadable.\n"+
 			"Delete the files recovered-history-* there, or add the objects with --accept-data-loss", r.WorkDir)
 	default:
 		r.say("Continuing the interrupted recovery of cluster %q.", m.Name)

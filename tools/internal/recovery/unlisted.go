@@ -12,12 +12,14 @@ import (
 	"ashlar/tools/internal/journalread"
 )
 
-// withUnlisted moves the unlisted replicas from which a shard may continue to its replicas: those whose
-// id the map has not given out, and a retired one that is newer than every other source.
+// withUnlisted sorts the replicas that the map does not name into sources, which it adds to the listed
+// replicas, and retired ones. A source has an id that the map has not assigned yet, so the map has forgotten
+// it. A replaced replica is a source only if it is newer than every other.
 func (f *Findings) withUnlisted(ctx context.Context, set *journalread.Set, sh Shard, replicas, unlisted []replica) (all, retired []replica) {
 	all = slices.Clone(replicas)
 	for _, v := range unlisted {
-		if v.retired = v.ID < f.Map.NextReplica; v.retired {
+		v.retired = v.ID < f.Map.NextReplica
+		if v.retired {
 			retired = append(retired, v)
 		} else {
 			all = append(all, v)
@@ -41,7 +43,8 @@ func (f *Findings) listed(id ashlar.ShardID, replicas []replica) []replica {
 	return slices.DeleteFunc(slices.Clone(replicas), func(v replica) bool { return !slices.Contains(f.Map.Shards[id].All(), v.Replica) })
 }
 
-// continueShard makes the source of a shard its only replica. If the map lacks that, a host must still have it.
+// continueShard makes the surviving replica of a shard its only one. If the map does not name that replica,
+// the hosts are asked for it again.
 func (r *Run) continueShard(ctx context.Context, f *Findings, sh *Shard, run ashlar.ID) (ashlar.Epoch, error) {
 	for _, v := range f.Map.Shards[sh.Shard].All() {
 		if v.ID == sh.survivor {

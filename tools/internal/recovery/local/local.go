@@ -26,7 +26,7 @@ import (
 	"ashlar/tools/settings"
 )
 
-// WorkDirDefault takes the temporary copy of the metadata on a server.
+// WorkDirDefault holds the temporary copy of the metadata on a server.
 const WorkDirDefault = "/var/lib/ashlar/recover"
 
 // Recovery is a recovery.Run that completes its inputs from this server or from a dev cluster.
@@ -56,7 +56,8 @@ func (r *Recovery) advise(text string) error {
 func (r *Recovery) Metadata(ctx context.Context, shards []ashlar.ShardID) (report *recovery.Report, next string, err error) {
 	do, next := r.inCluster, "ashlar status; ashlar plan if disks have changed hosts"
 	if dir := r.Target.Dir; r.Target.IsDev() {
-		if r.WorkDir = cmp.Or(r.WorkDir, filepath.Join(dir, "recover")); !r.devRuns(ctx) {
+		r.WorkDir = cmp.Or(r.WorkDir, filepath.Join(dir, "recover"))
+		if !r.devRuns(ctx) {
 			do, next = r.inStoppedDev, "start the cluster again with ashlar dev --dir "+dir+" and its other flags"
 		}
 	}

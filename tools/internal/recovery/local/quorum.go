@@ -69,6 +69,7 @@ func checkStopped(ctx context.Context, member placement.Config) (led bool, err e
 	return false, nil
 }
 
+// continueAlone makes a stopped member a quorum by itself.
 func (r *Recovery) continueAlone(ctx context.Context, member placement.Config) error {
 	fmt.Fprintf(r.Out, "Member %s becomes a quorum by itself, with its state in %s.\n", member.Name, member.Dir)
 	fmt.Fprintln(r.Out, "Risk: changes to the cluster map that it had not learned of are lost. Start this member before the others: without it, they could form a second quorum.")
@@ -85,6 +86,7 @@ func (r *Recovery) continueAlone(ctx context.Context, member placement.Config) e
 		member.Name, m.Name, m.Epoch))
 }
 
+// adoptMap gives an empty quorum the cluster map of the daemons, or that on the disks.
 func (r *Recovery) adoptMap(ctx context.Context, fromDisks bool) error {
 	q, err := r.Target.Dial(ctx)
 	if err != nil {
@@ -99,7 +101,8 @@ func (r *Recovery) adoptMap(ctx context.Context, fromDisks bool) error {
 		err = r.ownDisks()
 	} else if len(daemons) == 0 {
 		var cfg daemon.Config
-		if err = readIfThere("daemon", &cfg); cfg.ListenRPC != "" {
+		err = readIfThere("daemon", &cfg)
+		if cfg.ListenRPC != "" {
 			daemons = []string{cfg.ListenRPC}
 		}
 	}
