@@ -34,7 +34,7 @@ type ownerRequest struct {
 	Ordinal uint32
 }
 
-// merge is one host's share of the second step.
+// merge asks a host to compare a share of the ranges with the rows.
 type merge struct {
 	wire.CountRequest
 	// Epoch and GroupBits are those of the coordinator's map.
@@ -43,9 +43,9 @@ type merge struct {
 	Sources   []source
 	// Complete: the sources have all rows.
 	Complete bool
-	// Awaited positions are reported as filled, so nobody else looks for what they lack.
+	// Awaited are the positions that their hosts report as filled. Nobody else looks for what they still lack.
 	Awaited []health.Filled
-	// OneOf is about how many such shares the host gets in this check; 0 if this is all.
+	// OneOf is about how many such shares the host gets in this check, or 0 if it gets only this one.
 	OneOf int `json:",omitempty"`
 	// Silent hosts have made the check incomplete already, and are not waited for again.
 	Silent []string `json:",omitempty"`
@@ -79,6 +79,7 @@ func (c *Census) CheckStripes(_ context.Context, b []byte) ([]byte, error) {
 	return json.Marshal(r)
 }
 
+// serve performs the step that a request names.
 func (c *Census) serve(req request) (r reply, err error) {
 	switch {
 	case c.cfg.Rows == nil:
@@ -101,8 +102,11 @@ func (c *Census) serve(req request) (r reply, err error) {
 	case req.Merge != nil:
 		var t *tally
 		if t, err = c.begin(req.Merge.CountRequest, req.Merge, nil); err == nil {
-			if r.Count = new(t.count()); !r.Count.Ended.IsZero() {
-				r.Found = new(t.findings())
+			count := t.count()
+			r.Count = &count
+			if !count.Ended.IsZero() {
+				found := t.findings()
+				r.Found = &found
 			}
 		}
 	}

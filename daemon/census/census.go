@@ -22,9 +22,9 @@ import (
 )
 
 const (
-	// runsMax bounds the counts that are known, under way or ended.
+	// runsMax bounds the counts that a host remembers, running or ended.
 	runsMax = 64
-	// firstAfter is when a cluster that was never counted is.
+	// firstAfter is the delay after a host's start before it first looks whether a check is due.
 	firstAfter = 10 * time.Minute
 	periodMin  = 10 * time.Second
 	lookEvery  = time.Minute
@@ -32,11 +32,11 @@ const (
 
 // Config is what a count needs of its host.
 type Config struct {
-	// Maps returns the newest map seen, Dial the disks of a host, of this one too.
+	// Maps returns the newest map seen. Dial returns the disks of a host, which may be this one.
 	Maps func() *topology.Map
 	Dial func(ashlar.HostID) (wire.Pieces, error)
-	// Whose names the object that a piece on a disk belongs to, and whether a row refers to
-	// its stripe. Nil: nobody knows.
+	// Whose names the object that a piece on a disk belongs to, and reports whether a row refers to
+	// its stripe. If it is nil, both stay unknown.
 	Whose func(ctx context.Context, at topology.Seat, id wire.PieceID) (object string, refers bool, err error)
 	// Kept reports whether a piece that no row refers to may be the last copy of an unreadable version.
 	// Nil: none is.
@@ -49,18 +49,18 @@ type Config struct {
 	Refers func(context.Context, ashlar.StripeID, ashlar.Owner) (object string, refers bool, err error)
 	// Self returns the id of this host.
 	Self func() ashlar.HostID
-	// TempDir takes temporary files for as long as TempSpace, if set, returns nil.
+	// TempDir holds temporary files for as long as TempSpace, if set, returns nil.
 	TempDir   string
 	TempSpace func() error
-	// Orphans, if set, is given the stripes that no row refers to. It may take its time.
+	// Orphans, if set, is given the stripes that no row refers to. It may block.
 	Orphans func(context.Context, []rollcall.Held)
-	// Missing is told of pieces that are nowhere. It must not block.
+	// Missing queues a piece for repair, and reports false if the queue is full. It must not block.
 	Missing func(stripe.Missed) bool
-	// Store takes the result. Leads reports whether this host is the one that has
-	// everything counted once in a Period.
+	// Store keeps the result. Leads reports whether this host leads shard 0, and so starts a check
+	// once in a Period.
 	Store meta.Store
 	Leads func() bool
-	// Status asks the quorum, whose word on repairs is kept.
+	// Status asks the quorum for the progress of rebuilds, whose durations are recorded.
 	Status func(context.Context) (health.Status, error)
 	// Settle is the age from which a stripe should have all its pieces.
 	Settle, Period time.Duration
@@ -88,7 +88,7 @@ type Census struct {
 	wg sync.WaitGroup // added to under mu, while ctx is set
 }
 
-// run is one count, under way or ended.
+// run is one count, running or ended.
 type run struct {
 	ended time.Time // guarded by Census.mu
 	tally *tally
@@ -104,7 +104,7 @@ func New(cfg Config) *Census {
 	return c
 }
 
-// CountStripes begins a count, or tells how far it is.
+// CountStripes begins a count, or returns its progress if the request is known.
 func (c *Census) CountStripes(_ context.Context, req wire.CountRequest) (wire.Count, error) {
 	t, err := c.begin(req, nil, nil)
 	if err != nil {
@@ -115,8 +115,9 @@ func (c *Census) CountStripes(_ context.Context, req wire.CountRequest) (wire.Co
 
 var errNotRunning = errors.New("the host is starting or ending")
 
-// begin returns the tally of a count, which it starts if it is new. Rows is for a share that
-// merges them, led for a check that this host runs as the leader of shard 0.
+// begin returns the tally of a count, which it starts if the request is new. A request with Parts is a share
+// of another host's count, and any other counts the entire cluster. Rows is set for a share that is compared
+// with the rows, and led for a check that this host runs as the leader of shard 0.
 func (c *Census) begin(req wire.CountRequest, rows *merge, led *health.CheckRequest) (*tally, error) {
 	const op = "census: count"
 	m := c.cfg.Maps()
@@ -137,14 +138,15 @@ func (c *Census) begin(req wire.CountRequest, rows *merge, led *health.CheckRequ
 	if c.mu.ctx == nil {
 		return nil, ashlar.E(op, "", ashlar.Unavailable, errNotRunning)
 	}
-	if r := c.mu.led; led != nil && r != nil && r.ended.IsZero() { // there is one position
+	if r := c.mu.led; led != nil && r != nil && r.ended.IsZero() { // two would overwrite each other's stored position
 		return nil, ashlar.E(op, "", ashlar.Busy, errors.New("a data check is in progress"))
 	}
-	if !c.makeRoomLocked() {
+	if !c.makeSpaceLocked() {
 		return nil, ashlar.E(op, "", ashlar.Busy, errors.New("other counts are under way: try again when they have ended"))
 	}
 	r := &run{tally: newTally(req.ID)}
-	if c.mu.runs[req] = r; led != nil {
+	c.mu.runs[req] = r
+	if led != nil {
 		c.mu.led = r
 	}
 	ctx := c.mu.ctx
@@ -160,16 +162,17 @@ func (c *Census) begin(req wire.CountRequest, rows *merge, led *health.CheckRequ
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if r.ended = time.Now(); ctx.Err() != nil {
+		r.ended = time.Now()
+		if ctx.Err() != nil {
 			delete(c.mu.runs, req)
 		}
 	})
 	return r.tally, nil
 }
 
-// makeRoomLocked forgets the count that ended first if there are many, and reports whether
-// there is room.
-func (c *Census) makeRoomLocked() bool {
+// makeSpaceLocked forgets the count that ended first if runsMax are known, and reports whether another
+// may begin.
+func (c *Census) makeSpaceLocked() bool {
 	if len(c.mu.runs) < runsMax {
 		return true
 	}
@@ -184,7 +187,8 @@ func (c *Census) makeRoomLocked() bool {
 	return !ended.IsZero()
 }
 
-// Run has everything counted once in a Period, and lets others ask, until ctx ends.
+// Run serves the requests of other hosts until ctx ends. While this host leads shard 0, it also starts a
+// check once in a Period.
 func (c *Census) Run(ctx context.Context) {
 	c.mu.Lock()
 	c.mu.ctx = ctx

@@ -36,7 +36,7 @@ type rig struct {
 	row     meta.Row
 }
 
-// member answers as a host does.
+// member responds as a host does.
 type member struct {
 	wire.Pieces
 	*Census
@@ -77,7 +77,7 @@ func (h first) HasPieces(_ context.Context, disk ashlar.DiskID, ids []wire.Piece
 	return has, nil
 }
 
-// gone is a host that the map has up, and that does not answer.
+// gone is a host that the map has up, and that does not respond.
 type gone struct {
 	wire.Pieces
 	wire.Counter
@@ -267,17 +267,17 @@ func hostsThatDoNotCount(t *testing.T) {
 	}
 	r.sort()
 	r.hosts[2] = first{r: r}
-	r.hosts[5] = gone{err: ashlar.E("test", "", ashlar.Unavailable, errors.New("no answer"))}
+	r.hosts[5] = gone{err: ashlar.E("test", "", ashlar.Unavailable, errors.New("no response"))}
 	r.m.Hosts[4].State, r.m.Hosts[2].State = topology.HostUp, topology.HostDown
-	for range runsMax { // what ended makes room
+	for range runsMax { // counts that have ended are forgotten
 		r.count(t, 1)
 	}
 	c := r.count(t, 1)
 	if c.Codes[0].Have[4] != 100 || c.AtRisk != 100 || len(r.missing) != 0 || !slices.Equal(c.Old, []string{"h2"}) || !slices.Equal(c.Silent, []string{"h5"}) {
 		t.Errorf("%+v", c)
 	}
-	if away := c.Objects[0].Away; len(away) != 1 || away[0][:2] != "h3" {
-		t.Errorf("of a stripe whose third host is down, more may be on %v", away)
+	if offline := c.Objects[0].Away; len(offline) != 1 || offline[0][:2] != "h3" {
+		t.Errorf("of a stripe whose third host is down, more may be on %v", offline)
 	}
 }
 

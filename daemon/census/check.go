@@ -1,6 +1,6 @@
 package census
 
-// The coordinator of a check: it has the rows sorted, shares the merge, and stores the result.
+// The coordinator of a check: it has the hosts sort the rows and merge the ranges, and stores the result.
 
 import (
 	"cmp"
@@ -17,8 +17,8 @@ import (
 	"ashlar/placement/topology"
 )
 
-// check compares the rows with the disks, and stores the result. A check that is led has a stored
-// position. One that an operator asks for has none, so that all of it is newer than the command.
+// check compares the rows with the disks, and stores the result. Led is set for an automatic check, which
+// has a stored position. One that an operator asks for has none, so that all of it is newer than the command.
 func (c *Census) check(ctx context.Context, m *topology.Map, id ashlar.ID, led *health.CheckRequest, t *tally) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -29,22 +29,26 @@ func (c *Census) check(ctx context.Context, m *topology.Map, id ashlar.ID, led *
 		k.awaited, k.position = led.Filled, c.loadPosition(ctx, m)
 		saver.Go(func() {
 			if !k.keepPosition(saving) {
-				stop()
+				stop() // the next leader of shard 0 continues the check
 			}
 		})
 	}
 	k.hosts = c.checkers(ctx, c.able(ctx, m, newTally(id))) // each range names the hosts that it has missed
 	k.run(ctx)
 	stopSaving()
-	if saver.Wait(); ctx.Err() != nil {
+	saver.Wait()
+	if ctx.Err() != nil {
 		return
 	}
 	c.violated(t, t.check())
 	p, found := k.position, t.findings()
 	t.add(func(own *wire.Count) { own.RowsChecked, own.RowsError = found.Error == "", found.Error })
 	c.finish(ctx, t, func(ctx context.Context, count wire.Count) error { return c.conclude(ctx, m, p.Epoch, count, found) })
-	continues := led != nil && k.gaveUp && !p.Retried && !p.Found.Overflow
-	if p.After, p.Retried = id, true; !continues || !k.savePosition(ctx) {
+	// After a first incomplete run, the next one repeats only the ranges that failed. That is not enough if
+	// repair has rejected pieces, because those may be in any range.
+	continues := led != nil && k.incomplete && !p.Retried && !p.Found.Overflow
+	p.After, p.Retried = id, true
+	if !continues || !k.savePosition(ctx) {
 		t.kept = 0
 	}
 }
@@ -107,6 +111,8 @@ func (c *Census) conclude(ctx context.Context, m *topology.Map, epoch ashlar.Epo
 	if f.Overflow {
 		r.Error = cmp.Or(r.Error, "more pieces are missing than the repair queues hold")
 	}
+	// A position is confirmed if all rows were compared, its fill began before the oldest part of the check,
+	// and no live stripe lacks its piece there.
 	for g := range m.Groups {
 		for _, fill := range m.Groups[g].Fills {
 			if id := ashlar.GroupID(g); f.Error == "" && fill.Since <= epoch && f.Unfilled[id]&(1<<fill.Position) == 0 {
@@ -140,7 +146,9 @@ type findings struct {
 const namesMax = 10
 
 func (f *findings) add(o findings) {
-	f.Unreadable, f.Overflow, f.Error = f.Unreadable+o.Unreadable, f.Overflow || o.Overflow, cmp.Or(f.Error, o.Error)
+	f.Unreadable += o.Unreadable
+	f.Overflow = f.Overflow || o.Overflow
+	f.Error = cmp.Or(f.Error, o.Error)
 	if len(o.Objects) > 0 {
 		f.Objects = append(f.Objects, o.Objects...)
 		slices.Sort(f.Objects)

@@ -16,18 +16,18 @@ import (
 	"ashlar/placement/topology"
 )
 
-// pollBackoff lies between two requests for the progress of a share.
+// pollBackoff is the pause between two requests for the progress of a share.
 var pollBackoff = ashlar.Backoff{Min: 50 * time.Millisecond, Max: 2 * time.Second}
 
 const (
-	// failuresMax in a row end the wait for a host; its share is counted here.
+	// After failuresMax failed calls in a row, the coordinator counts a host's share itself.
 	failuresMax = 5
 	storeMax    = 30 * time.Second
 )
 
 func filling(g topology.Group) bool { return len(g.Fills) > 0 }
 
-// cluster shares a count without rows among the hosts that can count, and keeps the result.
+// cluster counts from the disks alone, without rows. It divides the work among the hosts, and stores the result.
 func (c *Census) cluster(ctx context.Context, m *topology.Map, req wire.CountRequest, t *tally) {
 	able := c.able(ctx, m, t)
 	t.share(len(able))
@@ -36,7 +36,8 @@ func (c *Census) cluster(ctx context.Context, m *topology.Map, req wire.CountReq
 		part := wire.CountRequest{ID: req.ID, Part: uint32(i), Parts: uint32(len(able)), Bits: m.Settings.GroupBits}
 		wg.Go(func() { c.follow(ctx, h, part, func(p wire.Count) { t.tell(i, p) }) })
 	}
-	if wg.Wait(); ctx.Err() == nil {
+	wg.Wait()
+	if ctx.Err() == nil {
 		c.finish(ctx, t, nil)
 	}
 }
@@ -57,9 +58,9 @@ func (c *Census) finish(ctx context.Context, t *tally, conclude func(context.Con
 	t.add(func(own *wire.Count) { own.Ended = done.Ended })
 }
 
-// able returns the hosts that can count.
+// able returns the online hosts that can list their pieces, and notes the others in the tally.
 func (c *Census) able(ctx context.Context, m *topology.Map, t *tally) (able []ashlar.HostID) {
-	last := ashlar.StripeID(bytes.Repeat([]byte{0xff}, len(ashlar.StripeID{})))
+	last := ashlar.StripeID(bytes.Repeat([]byte{0xff}, len(ashlar.StripeID{}))) // a list from here on costs nothing
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for i := range m.Hosts {
@@ -82,8 +83,8 @@ func (c *Census) able(ctx context.Context, m *topology.Map, t *tally) (able []as
 	return able
 }
 
-// follow lets a host count its share and tells how far it is. If the host goes, the share
-// is counted here.
+// follow asks a host to count its share, and passes its progress to tell. If the host keeps failing, this
+// one counts the share.
 func (c *Census) follow(ctx context.Context, host ashlar.HostID, req wire.CountRequest, tell func(wire.Count)) {
 	failures := 0
 	for range pollBackoff.Attempts(ctx) {
@@ -105,7 +106,7 @@ func (c *Census) follow(ctx context.Context, host ashlar.HostID, req wire.CountR
 	}
 }
 
-// KindCount is the first byte of the keys of this package, on shard 0: alone, it is that of
+// KindCount is the first byte of the keys of this package, in shard 0. That byte alone is the key of
 // the last count. The values are JSON with a version.
 const KindCount = 's'
 
@@ -116,7 +117,7 @@ type countRow struct {
 	Count   wire.Count `json:"count"`
 }
 
-// Last returns the last count of the whole cluster, nil if there was none.
+// Last returns the last count of the entire cluster, or nil if there was none.
 func Last(ctx context.Context, store meta.Store) (*wire.Count, error) {
 	var r countRow
 	found, err := readRow(ctx, store, []byte{KindCount}, &r, &r.Version)
@@ -126,7 +127,7 @@ func Last(ctx context.Context, store meta.Store) (*wire.Count, error) {
 	return &r.Count, nil
 }
 
-// readRow reads a row whose version it checks, false if there is none.
+// readRow decodes a row of shard 0, and reports whether it exists. Version must point to that field of into.
 func readRow(ctx context.Context, store meta.Store, key []byte, into any, version *int) (bool, error) {
 	r, err := store.Get(ctx, 0, key)
 	if ashlar.Is(err, ashlar.NotFound) {

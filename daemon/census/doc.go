@@ -16,8 +16,8 @@
 //
 //  1. Sort (sort.go). For each shard, one host reads the rows and sorts their stripe ids, in temporary
 //     files if necessary. It reads the trash last, because references only move towards it.
-//  2. Divide (ranges.go). The coordinator cuts the stripe ids into ranges, and hands them to the hosts
-//     one at a time. An id begins with its placement group, so few disks have much of one range.
+//  2. Divide (ranges.go). The coordinator cuts the stripe ids into ranges, and gives each host a few at a
+//     time. An id begins with its placement group, so few disks have much of one range.
 //  3. Merge (share.go, page.go, merge.go). A host reads its range from all sorted lists and from the
 //     disks' indexes, page by page, and joins them by stripe. A piece counts wherever it is.
 //  4. Look again. Pieces move and objects are deleted during a check, so a stripe that lacks something is

@@ -23,8 +23,9 @@ func (s *share) holders(ctx context.Context, m *topology.Map, from, to ashlar.St
 	return hosts
 }
 
-// asked returns whether a host is asked for the page that begins at an id: it is among the
-// holders, or pieces may have moved to it since they were found. Nil holders are all hosts.
+// asked returns a function that reports whether a host is asked for the page that begins at from. A host is
+// if it is among the holders, or has a position in that placement group: pieces may have moved to it since
+// the holders were found. If holders is nil, every host is asked.
 func asked(m *topology.Map, from ashlar.StripeID, holders map[ashlar.HostID]bool) func(ashlar.HostID) bool {
 	var disks []topology.DiskNum
 	for g := int(from.Group(m.Settings.GroupBits)); g < len(m.Groups); g += m.TableLen() {

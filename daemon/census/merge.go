@@ -1,6 +1,6 @@
 package census
 
-// The second step of a check: the sorted stripes of the rows join the lists of the disks.
+// The merge step of a check: the sorted stripes of the rows are joined with the lists of the disks.
 
 import (
 	"bytes"
@@ -21,13 +21,13 @@ const (
 	// pageMin and pageMax bound the stripes that a source lists at once.
 	pageMin = 64
 	pageMax = 2 * listMax
-	// answersMax bounds the remembered results of lookups: an upload has many stripes.
-	answersMax = 1 << 16
+	// lookupsMax bounds the remembered results of lookups. They are kept because an upload has many stripes.
+	lookupsMax = 1 << 16
 	// uploadMax is the age up to which a stripe may still get its row.
 	uploadMax = 24 * time.Hour
 )
 
-// row is a stripe that a row refers to, and who knows its owner.
+// row is a stripe that a row refers to, and the sorted list that knows its owner.
 type row struct {
 	expected.Stripe
 	source source
@@ -43,7 +43,7 @@ func (s *share) complete() bool {
 	return s.merge != nil && s.merge.Complete && len(s.failed) == 0
 }
 
-// fetch asks a source, twice if need be. One that fails is not asked again.
+// fetch sends a request to a source, and retries once. A source that fails is not asked again.
 func (s *share) fetch(ctx context.Context, from source, req request) (r reply, ok bool) {
 	s.mu.Lock()
 	failed := s.failed[from]
@@ -62,6 +62,7 @@ func (s *share) fetch(ctx context.Context, from source, req request) (r reply, o
 	return r, err == nil
 }
 
+// drop stops using a source. Its rows are missing from then on, so the share is incomplete.
 func (s *share) drop(from source, err error) {
 	s.mu.Lock()
 	s.failed[from] = true
@@ -74,7 +75,8 @@ func before(id, end ashlar.StripeID) bool {
 	return end == ashlar.StripeID{} || bytes.Compare(id[:], end[:]) < 0
 }
 
-// joinRows adds the rows before an id to what the disks hold.
+// joinRows adds the rows before end to what the disks hold. A live row without any piece gets an entry of
+// its own: that is how a stripe is found that all disks have lost.
 func joinRows(m *topology.Map, all map[ashlar.StripeID]*found, rows []row, end ashlar.StripeID) {
 	for i := range rows {
 		r := &rows[i]
@@ -86,40 +88,42 @@ func joinRows(m *topology.Map, all map[ashlar.StripeID]*found, rows []row, end a
 			f = &found{m: m, ListedPiece: wire.ListedPiece{PieceID: wire.PieceID{Stripe: r.ID}, Code: r.Code, Bytes: r.Bytes}}
 			all[r.ID] = f
 		}
-		if !f.live() {
+		if !f.live() { // a version's reference outweighs that of the trash
 			f.row = r
 		}
 	}
 }
 
-// owner returns whose a stripe with a row is, zero if its source is gone.
+// owner returns the owner of a stripe that has a row, or the zero value if its source has failed.
 func (s *share) owner(ctx context.Context, f *found) ashlar.Owner {
 	if f.owner == nil {
 		r, _ := s.fetch(ctx, f.row.source, request{Owner: &ownerRequest{f.row.Ref, f.row.Ordinal}})
-		if f.owner = r.Owner; f.owner == nil {
+		f.owner = r.Owner
+		if f.owner == nil {
 			f.owner = &ashlar.Owner{}
 		}
 	}
 	return *f.owner
 }
 
-// answer is the result of a lookup.
-type answer struct {
+// lookup is the result of Config.Refers.
+type lookup struct {
 	object string
 	refers bool
 }
 
-// confirm reads the row of a stripe again, for its object may have been deleted since the
-// rows were sorted. A stripe that can still be read is not worth that beyond whoseMax.
+// confirm reads the row of a stripe again, because its object may have been deleted since the rows were
+// sorted. After whoseMax lookups, it does so only for unreadable stripes. If the result is not known, the
+// stripe counts as referred to.
 func (s *share) confirm(ctx context.Context, f *found) (object string, refers, known bool) {
 	readable := bits.OnesCount64(f.pieces) >= int(f.Code.K)
 	s.mu.Lock()
-	a, asked := s.answers[f.Stripe.Write()]
+	a, asked := s.lookups[f.Stripe.Write()]
 	skip := s.lookupFailed || readable && s.whose >= whoseMax
 	s.whose++
 	s.mu.Unlock()
 	switch {
-	case asked && (readable || !a.refers):
+	case asked && (readable || !a.refers): // an unreadable stripe is not reported on the strength of an earlier lookup
 		return a.object, a.refers, true
 	case skip:
 		return "", true, false
@@ -141,15 +145,15 @@ func (s *share) confirm(ctx context.Context, f *found) (object string, refers, k
 		s.tally.fail(fmt.Sprint("an object cannot be looked up: ", err))
 		return "", true, false
 	}
-	if len(s.answers) >= answersMax {
-		clear(s.answers)
+	if len(s.lookups) >= lookupsMax {
+		clear(s.lookups)
 	}
-	s.answers[f.Stripe.Write()] = answer{object, refers}
+	s.lookups[f.Stripe.Write()] = lookup{object, refers}
 	return object, refers, true
 }
 
 // compare notes the positions that are being filled and lack their piece of a live stripe, and
-// gives to repair what nobody else looks for: pieces on handoff disks, and those missing at
+// queues for repair what nobody else looks for: pieces on handoff disks, and those missing at
 // positions that the hosts report as filled.
 func (s *share) compare(ctx context.Context, f *found) {
 	group, _ := f.m.Group(f.Stripe)
@@ -157,7 +161,7 @@ func (s *share) compare(ctx context.Context, f *found) {
 	unfilled := uint64(0)
 	for i := range f.Code.Pieces() {
 		bit := uint64(1) << i
-		if f.seated&bit != 0 {
+		if f.positioned&bit != 0 {
 			continue
 		}
 		if _, filling := f.m.Before(f.Stripe, i); filling {
@@ -173,7 +177,7 @@ func (s *share) compare(ctx context.Context, f *found) {
 	}
 }
 
-// repair queues a piece, with its owner if a row tells.
+// repair queues piece i of a stripe, with its owner if a row names that.
 func (s *share) repair(ctx context.Context, f *found, i int) {
 	if s.c.cfg.Missing == nil {
 		return
@@ -192,14 +196,14 @@ func (s *share) mayBeOrphan(f *found) bool {
 	return f.row == nil && s.complete() && f.m.Restore.Created.IsZero() && time.Since(f.Written) > uploadMax
 }
 
-// orphans hands over the stripes at their positions that no row refers to.
+// orphans gives the orphan search the stripes that no row refers to, and that have a piece at its position.
 func (s *share) orphans(ctx context.Context, all map[ashlar.StripeID]*found) {
 	if !s.sweeps || !s.complete() {
 		return
 	}
 	var held []rollcall.Held
 	for _, f := range all {
-		if f.row == nil && f.seated != 0 {
+		if f.row == nil && f.positioned != 0 {
 			held = append(held, rollcall.Held{PieceID: f.PieceID, Disk: f.at.Disk, Code: f.Code, Bytes: f.Bytes, Written: f.Written})
 		}
 	}
@@ -218,7 +222,8 @@ func (s *share) unnamed(m *topology.Map, all map[ashlar.StripeID]*found) {
 			if f.row != nil || id.IsJournal() || !m.Restore.Unnamed(f.Written, time.Minute) {
 				continue
 			}
-			c.Unnamed, c.UnnamedBytes = c.Unnamed+1, c.UnnamedBytes+uint64(f.Bytes)
+			c.Unnamed++
+			c.UnnamedBytes += uint64(f.Bytes)
 			if len(c.UnnamedStripes) < objectsMax {
 				c.UnnamedStripes = append(c.UnnamedStripes, id.String())
 			}
@@ -226,9 +231,9 @@ func (s *share) unnamed(m *topology.Map, all map[ashlar.StripeID]*found) {
 	})
 }
 
-// sweeps reports whether checks look for orphans under a map. They do not if they are rarer
-// than the configured period. Nor do they after a restore: then each stripe without a row must
-// always go to the same host, which counts it.
+// sweeps reports whether checks look for orphans under a map. They do not if Config.Period is below
+// periodMin, because they are then rarer than configured. Nor do they after a restore: each stripe without
+// a row must then always go to the same host, which counts it.
 func (c *Census) sweeps(m *topology.Map) bool {
 	return c.cfg.Orphans != nil && c.cfg.Period >= periodMin && m.Restore.Created.IsZero()
 }
@@ -255,7 +260,7 @@ func (c *Census) Swept() bool {
 	return c.recent(c.mu.swept)
 }
 
-// SweptAnywhere is Swept, or the same by LastComplete.
+// SweptAnywhere reports whether this host has swept, or a complete check has ended, within about one Period.
 func (c *Census) SweptAnywhere(ctx context.Context) bool {
 	return c.Swept() || c.recent(c.LastComplete(ctx))
 }

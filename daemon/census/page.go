@@ -51,13 +51,13 @@ func (p *page) check() error {
 	return nil
 }
 
-// placed is the list of a disk and where that is.
+// placed is the list of a disk, with the host that has sent it.
 type placed struct {
 	wire.DiskList
 	host ashlar.HostID
 }
 
-// join puts the pieces before an id together by stripe.
+// join groups the pieces before end by stripe.
 func join(m *topology.Map, lists []placed, end ashlar.StripeID) map[ashlar.StripeID]*found {
 	all := map[ashlar.StripeID]*found{}
 	for _, l := range lists {
@@ -75,7 +75,7 @@ func join(m *topology.Map, lists []placed, end ashlar.StripeID) map[ashlar.Strip
 			}
 			f.pieces |= 1 << p.Index
 			if m.Seat(p.Stripe, int(p.Index)).Disk == l.Disk {
-				f.seated |= 1 << p.Index
+				f.positioned |= 1 << p.Index
 				f.mapped |= 1 << p.Index
 			} else if was, ok := m.Before(p.Stripe, int(p.Index)); ok && was.Disk == l.Disk {
 				f.mapped |= 1 << p.Index

@@ -16,18 +16,18 @@ const (
 	// The position is stored after a twentieth of the time that the check has taken, within these bounds.
 	saveMin = 2 * time.Second
 	saveMax = time.Minute
-	// positionFor is how long a position is continued that nobody has stored since.
+	// positionFor is how long after it was last stored a position can be continued.
 	positionFor = time.Hour
-	// positionWait bounds a read or write of it: a check works without.
+	// positionWait bounds a read or write of the position. A check works without one.
 	positionWait = 5 * time.Second
 )
 
-// position is the ranges of a check that no failure has touched, and their sum.
+// position is the stored progress of a check: the ranges that are complete, and the sum of their results.
 type position struct {
 	Version int       `json:"version"`
-	Run     ashlar.ID `json:"run"` // that has stored it
+	Run     ashlar.ID `json:"run"` // the run that has stored it
 	Saved   time.Time `json:"saved"`
-	// After is the last count. Any later one makes the position void, so it is never deleted.
+	// After is the id of the last count that has ended. A later one voids the position, which is never deleted.
 	After ashlar.ID `json:"after"`
 	// Retried: a run has ended incomplete. If the next does too, the check starts over, so that a
 	// lasting failure of one range does not keep the others from being checked.
@@ -65,15 +65,19 @@ func (c *Census) loadPosition(ctx context.Context, m *topology.Map) *position {
 		fresh.After = last.ID
 	}
 	found, _ := readRow(ctx, c.cfg.Store, positionKey(), p, &p.Version)
-	if !found || p.After != fresh.After || time.Since(p.Saved).Abs() > positionFor || p.Epoch > m.Epoch || p.GroupBits != fresh.GroupBits ||
-		!p.Restored.Equal(fresh.Restored) || p.Bits > p.GroupBits || p.Count.Done == 0 || len(p.Done) != 1<<p.Bits/8+1 {
+	switch {
+	case !found || p.After != fresh.After || time.Since(p.Saved).Abs() > positionFor: // it is outdated
+		return fresh
+	case p.Epoch > m.Epoch || p.GroupBits != fresh.GroupBits || !p.Restored.Equal(fresh.Restored): // it does not fit this map
+		return fresh
+	case p.Bits > p.GroupBits || p.Count.Done == 0 || len(p.Done) != 1<<p.Bits/8+1: // it is empty or malformed
 		return fresh
 	}
 	return p
 }
 
-// keepPosition stores the position until ctx ends, or until another leader has stored its own:
-// then it returns false.
+// keepPosition stores the position periodically until ctx ends. It returns false as soon as another leader
+// of shard 0 has stored its own.
 func (k *coordinator) keepPosition(ctx context.Context) bool {
 	for ashlar.Sleep(ctx, min(max(time.Since(k.tally.began)/20, saveMin), saveMax)) == nil {
 		if k.c.cfg.Leads() {

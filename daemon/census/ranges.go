@@ -20,7 +20,7 @@ import (
 const (
 	// rangeStripes is about the size of a range, unless one placement group has more.
 	rangeStripes = 32 * listMax
-	// A range is tried attemptsMin times, and until the whole check has made no progress for as long
+	// A range is tried attemptsMin times, and until the entire check has made no progress for as long
 	// as it has worked, within these bounds. A restarting host is back or offline after patienceMin.
 	attemptsMin = 3
 	patienceMin = 4 * time.Second
@@ -37,11 +37,11 @@ type coordinator struct {
 	tally   *tally
 	sources *sources
 
-	mu       sync.Mutex
-	position *position
-	failed   wire.Count // the sum of the ranges that were given up
-	gaveUp   bool       // the check is incomplete, so nothing is repeated any more
-	progress time.Time
+	mu         sync.Mutex
+	position   *position
+	failed     wire.Count // the sum of the ranges that have failed permanently
+	incomplete bool       // a range has failed permanently, so no other is repeated any more
+	progress   time.Time  // when the last range was completed
 }
 
 // run compares the ranges that the position lacks.
@@ -70,7 +70,8 @@ func (k *coordinator) run(ctx context.Context) {
 	p := k.position
 	k.tally.find(func(f *findings) { f.add(p.Found) })
 	if planned > 0 {
-		k.tally.kept = time.Since(merging) / time.Duration(planned) * time.Duration(planned-(1<<p.Bits-p.Count.Done))
+		completed := planned - (1<<p.Bits - p.Count.Done)
+		k.tally.kept = time.Since(merging) / time.Duration(planned) * time.Duration(completed)
 	}
 	if k.tally.findings().Error != "" || ctx.Err() != nil {
 		return
@@ -98,7 +99,7 @@ func (k *coordinator) plan(rows sorted) <-chan uint32 {
 		p.Done = make([]byte, 1<<p.Bits/8+1)
 	}
 	k.progress = time.Now()
-	k.tally.share(2)
+	k.tally.share(2) // part 0 is the complete ranges, and part 1 the failed ones
 	k.tally.tell(0, p.Count)
 	k.tally.add(func(c *wire.Count) { c.Began, c.Ranges = p.Began, 1<<p.Bits })
 	todo := make(chan uint32, 1<<p.Bits)
@@ -111,7 +112,8 @@ func (k *coordinator) plan(rows sorted) <-chan uint32 {
 	return todo
 }
 
-// compare has a range compared, first by the host with some index, until its result stands.
+// compare has range n compared until its result is final. It starts with the host at an index of k.hosts,
+// and takes the next one for each further attempt.
 func (k *coordinator) compare(ctx context.Context, host int, n uint32) {
 	for attempt := 0; ctx.Err() == nil; attempt++ {
 		sources, rows := k.sources.await(ctx)
@@ -119,11 +121,12 @@ func (k *coordinator) compare(ctx context.Context, host int, n uint32) {
 		req.Sources, req.Complete = sources, rows.Error == ""
 		count, found := k.attempt(ctx, host+attempt, req)
 		found.Error = cmp.Or(rows.Error, found.Error)
-		if count.Lacking+count.Young == 0 { // every piece of every row was seen
+		// If every piece of every row was seen, a silent host matters only if it has a position in the range.
+		if count.Lacking+count.Young == 0 {
 			count.Silent = slices.DeleteFunc(count.Silent, func(name string) bool { return !k.holds(name, n) })
 		}
 		if found.Error != "" {
-			k.sources.doubt()
+			k.sources.doubt() // a lost list may be the cause
 		}
 		pause, again := k.record(n, count, found, attempt+1 >= attemptsMin, !req.Complete)
 		if !again || ashlar.Sleep(ctx, pause) != nil {
@@ -132,8 +135,9 @@ func (k *coordinator) compare(ctx context.Context, host int, n uint32) {
 	}
 }
 
-// request names one range. Hosts remember results by the CountRequest, so each attempt has other
-// Parts: any number from that of the ranges on selects the same one, also in version 3.
+// request returns the request for range n. Hosts remember results by the CountRequest, so each attempt needs
+// another one. It varies Parts: a host counts the ranges Part, Part+Parts and so on, so any value that is at
+// least the number of ranges selects only range n. That holds in version 3 too.
 func (k *coordinator) request(n uint32, attempt int) *merge {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -152,7 +156,7 @@ func (k *coordinator) request(n uint32, attempt int) *merge {
 
 // attempt asks the first online host from an index on. If that fails, this one takes over.
 func (k *coordinator) attempt(ctx context.Context, first int, req *merge) (wire.Count, findings) {
-	for !k.c.online(k.hosts[first%len(k.hosts)]) { // this one is
+	for !k.c.online(k.hosts[first%len(k.hosts)]) { // the loop ends, because this host counts as online
 		first++
 	}
 	ended := func(r reply) bool { return r.Found != nil && r.Count != nil }
@@ -183,7 +187,8 @@ func (k *coordinator) holds(name string, n uint32) bool {
 	return false
 }
 
-// record adds the result of a range, or says that it is to be repeated after a pause.
+// record adds the result of a range, or says that it is to be repeated after a pause. Tried says that it has
+// had attemptsMin attempts, and hopeless that rows are missing, which no repetition changes.
 func (k *coordinator) record(n uint32, count wire.Count, found findings, tried, hopeless bool) (pause time.Duration, again bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -195,7 +200,8 @@ func (k *coordinator) record(n uint32, count wire.Count, found findings, tried, 
 		return 0, false
 	}
 	patience := min(max(k.progress.Sub(k.tally.began), patienceMin), patienceMax)
-	if k.gaveUp = k.gaveUp || hopeless || tried && time.Since(k.progress) >= patience; !k.gaveUp {
+	k.incomplete = k.incomplete || hopeless || tried && time.Since(k.progress) >= patience
+	if !k.incomplete {
 		return min(patience/8, patienceMin), true
 	}
 	k.failed = sum(k.failed, count)
@@ -204,4 +210,5 @@ func (k *coordinator) record(n uint32, count wire.Count, found findings, tried, 
 	return 0, false
 }
 
+// sum adds two counts.
 func sum(a, b wire.Count) wire.Count { return (&tally{own: a, parts: []wire.Count{b}}).count() }

@@ -27,10 +27,11 @@ type listed struct {
 	ended   bool
 }
 
-// rows returns stripes of the rows from one id on. All before end are among them; end is to
-// unless there are more. From must not decrease between calls with one readAhead.
+// rows returns the next stripes that rows refer to, starting at from. The result has all that are before
+// end. End equals to once the range is exhausted. From must not decrease between calls with one readAhead.
 func (s *share) rows(ctx context.Context, ahead *readAhead, from, to ashlar.StripeID) (all []row, end ashlar.StripeID) {
-	if end = to; s.merge == nil || len(s.merge.Sources) == 0 {
+	end = to
+	if s.merge == nil || len(s.merge.Sources) == 0 {
 		return nil, end
 	}
 	sources := s.merge.Sources
@@ -38,7 +39,7 @@ func (s *share) rows(ctx context.Context, ahead *readAhead, from, to ashlar.Stri
 		*ahead = make(readAhead, len(sources))
 	}
 	each := min(max(pageRowsMax/len(sources), pageMin), pageMax)
-	var low []int
+	var low []int // the sources that have less than a page left
 	for i := range *ahead {
 		l := &(*ahead)[i]
 		for len(l.stripes) > 0 && from != (ashlar.StripeID{}) && before(l.stripes[0].ID, from) {
@@ -54,6 +55,7 @@ func (s *share) rows(ctx context.Context, ahead *readAhead, from, to ashlar.Stri
 		for _, st := range page {
 			all = append(all, row{st, sources[i]})
 		}
+		// If a source has more, the page ends at its last stripe: a later one would seem to have no row.
 		if (!l.ended || len(page) < len(l.stripes)) && before(page[len(page)-1].ID, end) {
 			end = page[len(page)-1].ID
 		}
@@ -74,5 +76,6 @@ func (s *share) refill(ctx context.Context, src source, l *listed, from, to ashl
 	if err != nil {
 		s.drop(src, err)
 	}
-	l.stripes, l.ended = append(l.stripes, page...), !r.More || err != nil
+	l.stripes = append(l.stripes, page...)
+	l.ended = !r.More || err != nil
 }

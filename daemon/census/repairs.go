@@ -12,21 +12,20 @@ import (
 	"ashlar/placement/health"
 )
 
-// How fast lost disks are made good decides how durable objects are, so it is measured. The
-// host that leads shard 0 follows what the quorum says of each repair, and keeps the last
-// ones in a row beside that of the count.
+// The speed of a rebuild decides how durable objects are, so it is measured. The host that leads
+// shard 0 follows the progress that the quorum reports, and keeps the last rebuilds in a row of that shard.
 
 const (
 	repairsKept = 20
 	followEvery = 5 * time.Second
 )
 
-// Repaired is a repair that ended: the pieces of disks that were gone are on others.
+// Repaired is a rebuild that has ended: the pieces of the lost disks are on others.
 type Repaired struct {
 	Disks []string  `json:"disks"`
 	Began time.Time `json:"began"`
 	Ended time.Time `json:"ended"`
-	Bytes uint64    `json:"bytes"` // brought to their disks meanwhile
+	Bytes uint64    `json:"bytes"` // rebuilt or moved meanwhile
 }
 
 type repairsRow struct {
@@ -43,10 +42,10 @@ func Repairs(ctx context.Context, store meta.Store) ([]Repaired, error) {
 	return r.Repairs, err
 }
 
-// follower makes repairs of what the quorum says from time to time.
+// follower derives the beginning and the end of each rebuild from the quorum's periodic status.
 type follower struct {
-	under *Repaired // nil: none is under way
-	first uint64    // bytes done when it was seen first
+	under *Repaired // the rebuild in progress, or nil
+	first uint64    // bytes done when it was first seen
 }
 
 // look returns a repair that has ended since the last look.
@@ -59,7 +58,7 @@ func (f *follower) look(now time.Time, p *health.Progress) *Repaired {
 		}
 		return ended
 	}
-	if f.under == nil || p.BytesDone < f.first+f.under.Bytes { // a new leader of the quorum counts anew
+	if f.under == nil || p.BytesDone < f.first+f.under.Bytes { // a new leader of the quorum counts from zero
 		f.under, f.first = &Repaired{Began: now.UTC()}, p.BytesDone
 	}
 	f.under.Ended, f.under.Bytes = now.UTC(), p.BytesDone-f.first
@@ -81,7 +80,7 @@ func (c *Census) followRepairs(ctx context.Context) {
 		}
 		s, err := c.cfg.Status(ctx)
 		if err != nil {
-			continue // the next look tells more
+			continue // the next tick asks again
 		}
 		if ended := f.look(time.Now(), s.Moves); ended != nil {
 			if err := c.keepRepair(ctx, *ended); err != nil {
@@ -102,6 +101,7 @@ func (c *Census) keepRepair(ctx context.Context, ended Repaired) error {
 	return writeRow(ctx, c.cfg.Store, repairsKey(), repairsRow{rowVersion, all[max(0, len(all)-repairsKept):]})
 }
 
+// writeRow stores a value as JSON in shard 0.
 func writeRow(ctx context.Context, store meta.Store, key []byte, row any, conds ...meta.Cond) error {
 	value, err := json.Marshal(row)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"ashlar/placement/health"
 )
 
-// TestFollower looks at two repairs: one whose count a new leader of the quorum begins anew,
+// TestFollower looks at two repairs: one whose count a new leader of the quorum starts from zero,
 // and one that was over before anything was seen of it.
 func TestFollower(t *testing.T) {
 	var f follower

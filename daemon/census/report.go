@@ -20,7 +20,9 @@ const (
 	// repeatFactor times as long as the last one worked.
 	repeatFactor = 4
 	// These generously bound the work of a check. The rest of its time went into timeouts, which are no load.
-	workPerCheck, workPerItem, workPerLookup = time.Second, 100 * time.Microsecond, 2 * time.Millisecond
+	workPerCheck  = time.Second
+	workPerItem   = 100 * time.Microsecond
+	workPerLookup = 2 * time.Millisecond
 )
 
 var repeatBackoff = ashlar.Backoff{Min: 3 * time.Second, Max: 30 * time.Second}
@@ -54,15 +56,16 @@ func (c *Census) Report(wanted *health.CheckRequest) *health.Check {
 	return &r
 }
 
-// lead follows the heartbeats of a leader of shard 0 until ctx ends.
+// lead runs the checks that the placement leader asks for, one at a time, and keeps the stored result
+// loaded for Report. The heartbeats drive it, which reach it only while this host leads shard 0.
 func (c *Census) lead(ctx context.Context) {
 	var (
 		loaded  time.Time
 		running *tally
 		last    health.CheckRequest // what the last check was run for
 		ended   time.Time
-		took    time.Duration
-		repeats int
+		took    time.Duration // the work of the last check, without timeouts
+		repeats int           // checks in a row that had no new cause
 	)
 	for {
 		var wanted *health.CheckRequest
@@ -76,7 +79,8 @@ func (c *Census) lead(ctx context.Context) {
 		case wanted = <-c.beat:
 		case <-done:
 			count := running.count()
-			ended, took = time.Now(), min(time.Since(running.began)-running.kept, running.sorting+workMax(count))
+			ended = time.Now()
+			took = min(time.Since(running.began)-running.kept, running.sorting+workMax(count))
 			if count.Began.Before(running.began) { // it was continued, so it may be too old for the request
 				last = health.CheckRequest{}
 			}
@@ -94,20 +98,25 @@ func (c *Census) lead(ctx context.Context) {
 		if wanted == nil || running != nil || c.cfg.Maps().Epoch < wanted.Epoch {
 			continue
 		}
+		// The pause is at least as long as the last check, so that checks never take more than half the time.
 		again := !ended.IsZero() && covers(last, *wanted)
 		if pause := time.Since(ended); pause < took || again && pause < max(repeatBackoff.Pause(repeats), repeatFactor*took) {
 			continue
 		}
-		if running, _ = c.begin(wire.CountRequest{ID: ashlar.NewID()}, nil, wanted); running == nil {
+		running, _ = c.begin(wire.CountRequest{ID: ashlar.NewID()}, nil, wanted)
+		if running == nil {
 			continue // the next heartbeat tries again
 		}
-		if repeats++; !again {
+		if again {
+			repeats++
+		} else {
 			repeats = 0
 		}
 		last = *wanted
 	}
 }
 
+// workMax bounds the time that a check with this count can have spent working.
 func workMax(c wire.Count) time.Duration {
 	return workPerCheck + time.Duration(c.Stripes+c.Pieces)*workPerItem + time.Duration(c.Lost+c.AtRisk+c.Unknown+c.Leftover)*workPerLookup
 }
@@ -133,7 +142,8 @@ func (c *Census) load(ctx context.Context) bool {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.mu.report = &row.Check; err != nil {
+	c.mu.report = &row.Check
+	if err != nil {
 		c.mu.report = nil
 	}
 	return err == nil

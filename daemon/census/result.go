@@ -5,7 +5,6 @@ package census
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"ashlar"
@@ -24,10 +23,16 @@ type checkRow struct {
 
 func checkKey() []byte { return []byte{KindCount, 'c'} }
 
-// with returns the row after a check. An incomplete one proves nothing by what it did not find.
+// with returns the row after a check that has ended. It keeps the stored unreadable stripes if the check is
+// incomplete or began before they were found, and the stored error if that is of a check that began later.
 func (was checkRow) with(r health.Check, ended time.Time) checkRow {
 	// A time from a clock that was ahead must not outlast the next check.
-	past := func(t time.Time) time.Time { return slices.MinFunc([]time.Time{t, ended}, time.Time.Compare) }
+	past := func(t time.Time) time.Time {
+		if ended.Before(t) {
+			return ended
+		}
+		return t
+	}
 	next := checkRow{Version: rowVersion, LossSeen: past(was.LossSeen)}
 	if r.Unreadable > 0 {
 		next.LossSeen = ended
@@ -37,9 +42,12 @@ func (was checkRow) with(r health.Check, ended time.Time) checkRow {
 		r.Unreadable, r.Objects = was.Check.Unreadable, was.Check.Objects
 	}
 	began := r.Began
-	if r.Error != "" {
+	if r.Error != "" { // epoch, counts and times stay those of the last complete check
 		next.FailedSince = began
-		r.Epoch, r.Stored, r.Began, r.Took = was.Check.Epoch, was.Check.Stored, was.Check.Began, was.Check.Took
+		r.Epoch = was.Check.Epoch
+		r.Stored = was.Check.Stored
+		r.Began = was.Check.Began
+		r.Took = was.Check.Took
 	}
 	if was.FailedSince.After(began) {
 		r.Error, next.FailedSince = was.Check.Error, past(was.FailedSince)
@@ -66,7 +74,7 @@ func (c *Census) storeResult(ctx context.Context, r health.Check, ended time.Tim
 			}
 		}
 		err := writeRow(ctx, c.cfg.Store, checkKey(), was.with(r, ended), unchanged)
-		if !errors.As(err, new(*meta.ConditionError)) || ctx.Err() != nil {
+		if _, changed := errors.AsType[*meta.ConditionError](err); !changed || ctx.Err() != nil {
 			return err
 		}
 	}

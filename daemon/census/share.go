@@ -24,33 +24,33 @@ const (
 	listMax = 1024
 	// holderListMax replaces it once only the hosts of one placement group are asked.
 	holderListMax = 4 * listMax
-	// piecesPerSecond bounds what a host has others list for it.
+	// piecesPerSecond bounds the pieces that are listed for one host's shares, and so the load of a check.
 	piecesPerSecond = 100_000
 	rangesAtOnce    = 4
 	hostsAtOnce     = 32
 	callMax         = 15 * time.Second
-	// confirmAfter lies between looks at stripes that lack something, of which againMax are
-	// remembered: more are not missing by mere chance of the moment. A stripe that changed
-	// between two looks gets another one, looksMax at most.
+	// A stripe that lacks pieces is examined again after confirmAfter. A share remembers at most againMax
+	// for that: more than those cannot all be explained by moves and deletes. A stripe that has changed between
+	// two looks gets another one, up to looksMax in all.
 	confirmAfter = time.Second
 	againMax     = 200_000
 	looksMax     = 7
-	// whoseMax bounds the stripes of which the owner is asked.
+	// whoseMax bounds the lookups of a stripe's owner that one host makes in a check.
 	whoseMax = 10_000
 )
 
-// share is the part of a count that one host makes.
+// share is one host's work on some ranges of a count.
 type share struct {
 	c     *Census
 	tally *tally
 	cut   time.Time // what was written later is young
 
-	mu    sync.Mutex
-	deaf  map[ashlar.HostID]bool // they are not asked again for lists
-	old   map[ashlar.HostID]bool // of these, those that can be asked for single pieces
-	again map[uint64]looked      // by range
-	kept  int                    // in again, ever
-	whose int
+	mu     sync.Mutex
+	silent map[ashlar.HostID]bool // hosts that have failed to list their pieces, and are not asked again
+	old    map[ashlar.HostID]bool // those of them that run version 1, and can be asked for single pieces
+	again  map[uint64]looked      // the stripes to examine again, by range
+	kept   int                    // how many stripes have been put into again
+	whose  int                    // lookups so far
 	// keptTimedOut: a call of Config.Kept has timed out, and every further one would wait as long.
 	keptTimedOut bool
 
@@ -60,35 +60,40 @@ type share struct {
 	sweeps       bool
 	overflow     atomic.Bool
 	failed       map[source]bool           // under mu
-	answers      map[ashlar.WriteID]answer // under mu
+	lookups      map[ashlar.WriteID]lookup // under mu
 	lookupFailed bool                      // under mu
 }
 
-// looked is what there was of stripes that lack something: bit i is piece i.
+// looked has the pieces that the last look found of each incomplete stripe: bit i is piece i.
 type looked map[ashlar.StripeID]uint64
 
 // found is what the disks hold of one stripe: bit i is piece i.
 type found struct {
 	wire.ListedPiece // one of them
 	at               topology.Seat
-	// Mapped pieces are at their position or on its previous disk.
-	pieces, seated, mapped uint64
-	m                      *topology.Map // under which it was listed
-	row                    *row          // nil if none refers to it, or no rows are merged
-	owner                  *ashlar.Owner // nil until it is asked for
+	// pieces are on any disk. positioned ones are on the disk of their position, and mapped ones there or on
+	// the position's previous disk.
+	pieces, positioned, mapped uint64
+	m                          *topology.Map // under which it was listed
+	row                        *row          // nil if none refers to it, or no rows are merged
+	owner                      *ashlar.Owner // nil until it is asked for
 }
 
+// share counts the ranges that a request selects. Rows is nil if they are counted from the disks alone.
 func (c *Census) share(ctx context.Context, m *topology.Map, req wire.CountRequest, rows *merge, t *tally) {
 	s := &share{
 		c: c, merge: rows, tally: t, cut: time.Now().Add(-c.cfg.Settle),
-		deaf: map[ashlar.HostID]bool{}, old: map[ashlar.HostID]bool{}, again: map[uint64]looked{},
+		silent: map[ashlar.HostID]bool{}, old: map[ashlar.HostID]bool{}, again: map[uint64]looked{},
 	}
 	if rows != nil {
-		s.sweeps, s.awaited, s.failed, s.answers = c.sweeps(m), map[ashlar.GroupID]uint64{}, map[source]bool{}, map[ashlar.WriteID]answer{}
+		s.sweeps = c.sweeps(m)
+		s.awaited = map[ashlar.GroupID]uint64{}
+		s.failed = map[source]bool{}
+		s.lookups = map[ashlar.WriteID]lookup{}
 		for _, f := range rows.Awaited {
 			s.awaited[f.Group] |= 1 << f.Position
 		}
-		s.whose = whoseMax - whoseMax/max(rows.OneOf, 1)
+		s.whose = whoseMax - whoseMax/max(rows.OneOf, 1) // this share may use only its part of the lookups
 		for i := range m.Hosts {
 			if slices.Contains(rows.Silent, m.Hosts[i].Name) {
 				s.skip(ctx, &m.Hosts[i], errNotRunning)
@@ -117,12 +122,12 @@ func (c *Census) share(ctx context.Context, m *topology.Map, req wire.CountReque
 	t.add(func(c *wire.Count) { c.Ended = time.Now().UTC() })
 }
 
-// first counts the stripes of a range that are whole, and remembers the others.
+// first is the first look at a range. It counts the intact stripes, and remembers the others for the next look.
 func (s *share) first(ctx context.Context, n uint64, bits uint8) {
 	again := looked{}
 	s.walk(ctx, n, bits, true, func(f *found) {
 		s.mu.Lock()
-		keep := !f.whole() && !(f.Stripe.IsJournal() && s.underway(f)) && (f.row == nil || f.live()) && s.kept < againMax
+		keep := !f.intact() && !(f.Stripe.IsJournal() && s.underway(f)) && (f.row == nil || f.live()) && s.kept < againMax
 		if keep {
 			again[f.Stripe] = f.pieces
 			s.kept++
@@ -135,15 +140,16 @@ func (s *share) first(ctx context.Context, n uint64, bits uint8) {
 	s.end(ctx, n, again)
 }
 
-// next counts those that were remembered. What is gone was deleted, and what changes is on
-// its way: there, or away.
+// next looks again at the stripes that were remembered, and counts those that have stopped changing. One
+// that is gone has been deleted. One that has changed is being written, moved or deleted, and gets another
+// look unless this is the end.
 func (s *share) next(ctx context.Context, n uint64, bits uint8, last looked, end bool) {
 	again := looked{}
 	s.walk(ctx, n, bits, false, func(f *found) {
 		was, ok := last[f.Stripe]
 		switch {
 		case !ok:
-		case f.whole() || f.pieces == was && !s.underway(f):
+		case f.intact() || f.pieces == was && !s.underway(f):
 			s.count(ctx, f)
 		case end && s.underway(f) && !f.live():
 			s.tally.add(func(c *wire.Count) { c.Young++ })
@@ -156,8 +162,8 @@ func (s *share) next(ctx context.Context, n uint64, bits uint8, last looked, end
 	s.end(ctx, n, again)
 }
 
-// underway reports whether missing pieces may be on their way: the stripe is young, and a
-// disk that should have one answers.
+// underway reports whether missing pieces may still be in flight: the stripe is young, and a disk that
+// should have one is online.
 func (s *share) underway(f *found) bool {
 	for i := range f.Code.Pieces() {
 		if f.pieces&(1<<i) == 0 && f.m.Seat(f.Stripe, i).Live {
@@ -167,7 +173,7 @@ func (s *share) underway(f *found) bool {
 	return false
 }
 
-// end notes what is to be looked at again of a range; without that it is done.
+// end remembers the stripes of a range that need another look. Without any, the range is done.
 func (s *share) end(ctx context.Context, n uint64, again looked) {
 	if len(again) == 0 && ctx.Err() == nil {
 		s.tally.add(func(c *wire.Count) { c.Done++ })
@@ -182,12 +188,13 @@ func (s *share) end(ctx context.Context, n uint64, again looked) {
 func bounds(n uint64, bits uint8) (from, to ashlar.StripeID) {
 	if bits > 0 {
 		binary.BigEndian.PutUint64(from[:8], n<<(64-bits))
-		binary.BigEndian.PutUint64(to[:8], (n+1)<<(64-bits)) // zero behind the last
+		binary.BigEndian.PutUint64(to[:8], (n+1)<<(64-bits)) // overflows to zero after the last range
 	}
 	return from, to
 }
 
-// walk calls fn for every stripe of a range.
+// walk calls fn for every stripe of a range, page by page. A page ends where the first of its lists was cut
+// short, so that every stripe in it is seen with all its rows and pieces.
 func (s *share) walk(ctx context.Context, n uint64, bits uint8, first bool, fn func(*found)) {
 	from, to := bounds(n, bits)
 	var holders map[ashlar.HostID]bool
@@ -224,13 +231,14 @@ func (s *share) walk(ctx context.Context, n uint64, bits uint8, first bool, fn f
 		for _, f := range all {
 			fn(f)
 		}
-		if from = p.end; more && holders == nil && bits >= m.Settings.GroupBits {
+		from = p.end
+		if more && holders == nil && bits >= m.Settings.GroupBits {
 			holders = s.holders(ctx, m, from, to)
 		}
 	}
 }
 
-// askOld asks hosts that have no lists for the pieces that should be on their disks.
+// askOld asks the hosts that cannot list their pieces for those that should be on their disks.
 func (s *share) askOld(ctx context.Context, all map[ashlar.StripeID]*found) {
 	s.mu.Lock()
 	old := maps.Clone(s.old)
@@ -249,18 +257,20 @@ func (s *share) askOld(ctx context.Context, all map[ashlar.StripeID]*found) {
 	}
 	peer.Ask(ctx, s.c.cfg.Dial, 1, callMax, queries, func(q peer.Query[*found], has bool) { // one that fails is named already
 		if f, bit := q.For, uint64(1)<<q.Index; has {
-			f.pieces, f.seated, f.mapped = f.pieces|bit, f.seated|bit, f.mapped|bit
+			f.pieces |= bit
+			f.positioned |= bit
+			f.mapped |= bit
 		}
 	})
 }
 
-// list asks the hosts that are up what their disks hold; see asked for holders.
+// list asks the hosts that are up what their disks hold. Holders, if not nil, limits the hosts: see asked.
 func (s *share) list(ctx context.Context, m *topology.Map, req wire.ListRequest, holders map[ashlar.HostID]bool) (all []placed) {
 	wanted := asked(m, req.From, holders)
 	var hosts []*topology.Host
 	s.mu.Lock()
 	for i := range m.Hosts {
-		if h := &m.Hosts[i]; h.State == topology.HostUp && !s.deaf[h.ID] && wanted(h.ID) {
+		if h := &m.Hosts[i]; h.State == topology.HostUp && !s.silent[h.ID] && wanted(h.ID) {
 			hosts = append(hosts, h)
 		}
 	}
@@ -276,14 +286,15 @@ func (s *share) list(ctx context.Context, m *topology.Map, req wire.ListRequest,
 		mu.Lock()
 		defer mu.Unlock()
 		for _, l := range lists {
-			all, pieces = append(all, placed{l, h.ID}), pieces+len(l.Pieces)
+			all = append(all, placed{l, h.ID})
+			pieces += len(l.Pieces)
 		}
 	})
 	_ = s.c.limit.WaitN(ctx, min(pieces, piecesPerSecond)) // whoever called looks at ctx
 	return all
 }
 
-// list asks one host, twice if need be.
+// list asks one host what its disks hold, and retries once.
 func (c *Census) list(ctx context.Context, h *topology.Host, req wire.ListRequest) (lists []wire.DiskList, err error) {
 	for range 2 {
 		lists, err = peer.Call(ctx, c.cfg.Dial, h.ID, callMax, wire.Counter.ListPieces, req)
@@ -300,12 +311,12 @@ func (s *share) skip(ctx context.Context, h *topology.Host, err error) {
 		return
 	}
 	s.mu.Lock()
-	s.deaf[h.ID], s.old[h.ID] = true, level.Lacks(h, topology.Level2, err)
+	s.silent[h.ID], s.old[h.ID] = true, level.Lacks(h, topology.Level2, err)
 	s.mu.Unlock()
 	s.tally.add(func(c *wire.Count) { note(c, h, err) })
 }
 
-// note tells a host that is of a version that does not count from one that is silent.
+// note adds a host that has not listed its pieces to the count: as old if its release cannot, or else as silent.
 func note(c *wire.Count, h *topology.Host, err error) {
 	list := &c.Silent
 	if level.Lacks(h, topology.Level2, err) {
@@ -316,9 +327,10 @@ func note(c *wire.Count, h *topology.Host, err error) {
 	}
 }
 
-func (f *found) whole() bool { return bits.OnesCount64(f.pieces) == f.Code.Pieces() }
+func (f *found) intact() bool { return bits.OnesCount64(f.pieces) == f.Code.Pieces() }
 
-// count adds a stripe.
+// count adds a stripe to the tally, and queues its missing pieces for repair. A lookup is expensive, so it
+// is made only for a stripe that is unreadable or has no piece to spare.
 func (s *share) count(ctx context.Context, f *found) {
 	has, n, k := bits.OnesCount64(f.pieces), f.Code.Pieces(), int(f.Code.K)
 	if f.Stripe.IsJournal() { // it is repaired, but is no part of an object; its writer replaces what is lost
@@ -328,7 +340,7 @@ func (s *share) count(ctx context.Context, f *found) {
 		return
 	}
 	var object string
-	refers, known := true, false
+	refers, known := true, false // known: a lookup has confirmed refers
 	switch {
 	case has == n:
 	case f.row != nil && f.row.Trash:
@@ -337,9 +349,9 @@ func (s *share) count(ctx context.Context, f *found) {
 		refers = !s.mayBeOrphan(f)
 	case f.live():
 		object, refers, known = s.confirm(ctx, f)
-	default:
+	default: // no row was seen, so the owner is taken from a piece
 		object, refers, known = s.ask(ctx, f)
-		refers = refers && (known || !s.complete())
+		refers = refers && (known || !s.complete()) // without a lookup, complete rows decide
 	}
 	if has == 0 && !refers {
 		return // deleted since the rows were read
@@ -352,7 +364,7 @@ func (s *share) count(ctx context.Context, f *found) {
 	}
 	s.tally.add(func(c *wire.Count) {
 		c.Pieces += uint64(has)
-		c.Displaced += uint64(bits.OnesCount64(f.pieces &^ f.seated))
+		c.Displaced += uint64(bits.OnesCount64(f.pieces &^ f.positioned))
 		if !refers {
 			c.Leftover++
 			return
@@ -375,16 +387,18 @@ func (s *share) count(ctx context.Context, f *found) {
 		}
 		if len(c.Objects) < objectsMax {
 			c.Objects = append(c.Objects, wire.CountObject{
-				Stripe: f.Stripe.String(), Object: object, Code: f.Code.String(), Pieces: has, Away: s.away(f),
+				Stripe: f.Stripe.String(), Object: object, Code: f.Code.String(), Pieces: has, Away: s.offlineDisks(f),
 			})
 		}
 	})
-	if has > 0 && has < n && (refers || has > k && f.row == nil || has >= k && s.lastCopy(ctx, f)) { // repair looks an orphan up
+	// A stripe that only seems to be an orphan is queued too: repair looks its row up before it acts.
+	if has > 0 && has < n && (refers || has > k && f.row == nil || has >= k && s.lastCopy(ctx, f)) {
 		s.miss(ctx, f)
 	}
 }
 
-// lastCopy reports whether garbage that repair could complete is kept after a restore of disks.
+// lastCopy reports whether a stripe that no version refers to is worth repairing all the same: after a
+// restore of disks, it may be the last copy of a version that has become unreadable.
 func (s *share) lastCopy(ctx context.Context, f *found) bool {
 	s.mu.Lock()
 	timedOut := s.keptTimedOut
@@ -403,13 +417,14 @@ func (s *share) lastCopy(ctx context.Context, f *found) bool {
 	return kept
 }
 
-// ask finds out whose a stripe is and whether anything refers to it.
+// ask looks up the object of a stripe by the owner in one of its pieces. If that fails, the stripe counts
+// as referred to, and known is false.
 func (s *share) ask(ctx context.Context, f *found) (object string, refers, known bool) {
 	s.mu.Lock()
 	s.whose++
-	much := s.whose > whoseMax
+	tooMany := s.whose > whoseMax
 	s.mu.Unlock()
-	if s.c.cfg.Whose == nil || much {
+	if s.c.cfg.Whose == nil || tooMany {
 		return "", true, false
 	}
 	ctx, cancel := context.WithTimeout(ctx, callMax)
@@ -418,8 +433,8 @@ func (s *share) ask(ctx context.Context, f *found) (object string, refers, known
 	return object, refers || err != nil, err == nil
 }
 
-// away names the disks that do not answer and may have missing pieces of a stripe.
-func (s *share) away(f *found) []string {
+// offlineDisks names the offline disks that may have missing pieces of a stripe.
+func (s *share) offlineDisks(f *found) []string {
 	names := []string{}
 	add := func(at topology.Seat) {
 		if d, _ := f.m.DiskByID(at.Disk); d != nil && !at.Live {
@@ -453,7 +468,7 @@ func (s *share) missing(f *found) (pieces []int) {
 		previous, filling := f.m.Before(f.Stripe, i)
 		at := f.m.Seat(f.Stripe, i)
 		s.mu.Lock()
-		known := at.Live && (!s.deaf[at.Host] || s.old[at.Host]) && (!filling || previous.Live && !s.deaf[previous.Host])
+		known := at.Live && (!s.silent[at.Host] || s.old[at.Host]) && (!filling || previous.Live && !s.silent[previous.Host])
 		s.mu.Unlock()
 		if f.pieces&(1<<i) == 0 && known {
 			pieces = append(pieces, i)

@@ -48,7 +48,7 @@ type table struct {
 	list  *expected.Table // nil until it is sorted, and once it is released
 }
 
-// sortRows begins to sort the stripes of some shards, or tells how far that is.
+// sortRows begins to sort the stripes of some shards, or returns the progress if the list is known.
 func (c *Census) sortRows(id tableID, shards []ashlar.ShardID) (sorted, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -81,7 +81,7 @@ func (c *Census) sortRows(id tableID, shards []ashlar.ShardID) (sorted, error) {
 func (c *Census) keep(ctx context.Context, t *table, shards []ashlar.ShardID) {
 	list := expected.New(c.cfg.TempDir, c.cfg.TempSpace)
 	defer list.Close()
-	var full error
+	var full error // the list cannot take more, for example because TempDir is full
 	began, rows := time.Now(), 0
 	add := func(bucket ashlar.BucketID, key string, extents []ashlar.Extent, trash bool) error {
 		for i := 0; i < len(extents) && full == nil; i++ {
@@ -93,8 +93,8 @@ func (c *Census) keep(ctx context.Context, t *table, shards []ashlar.ShardID) {
 		rows++
 		return add(bucket, key, extents, false)
 	})
-	// The trash is read last: references only move towards it. If it cannot be read, what is
-	// being deleted is looked up stripe by stripe.
+	// The trash is read last, because references only move towards it: one that moves during the scan is seen
+	// twice, and never missed. If the trash cannot be read, what is being deleted is looked up stripe by stripe.
 	for i := 0; i < len(shards) && err == nil; i++ {
 		if trash.Each(ctx, c.cfg.Store, shards[i], func(e trash.Entry) { _ = add(e.Bucket, e.Key, e.Extents, true) }) != nil {
 			break
@@ -104,12 +104,14 @@ func (c *Census) keep(ctx context.Context, t *table, shards []ashlar.ShardID) {
 		full = list.Seal(ctx)
 	}
 	t.mu.Lock()
-	if t.state.Done = true; full != nil {
+	t.state.Done = true
+	if full != nil {
 		err = fmt.Errorf("the stripes cannot be sorted: %w", full)
 	} else {
 		t.list, t.state.Stripes = list, list.Len()
 	}
-	if t.state.Worked = time.Since(began); err != nil {
+	t.state.Worked = time.Since(began)
+	if err != nil {
 		t.state.Error, t.state.Worked = err.Error(), min(t.state.Worked, time.Duration(rows)*workPerItem)
 	}
 	t.mu.Unlock()

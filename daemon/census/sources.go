@@ -1,8 +1,8 @@
 package census
 
-// The coordinator keeps one sorted list of each task's shards available. Every range needs all
-// of them, and sorting one takes longer than the time between two restarts of an upgrade. So once
-// a list is lost, each gets a standby copy on another host.
+// The shards are divided into tasks, and the coordinator keeps a sorted list of each task available. Every
+// range needs all lists, and a sort can take longer than the time between two restarts of an upgrade. So
+// once a list is lost, each gets a standby copy on another host.
 
 import (
 	"cmp"
@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// sortsMax attempts in a row may fail because their host does; two because of the rows.
+	// A sort is tried up to sortsMax times if its hosts fail, but only twice if the rows cannot be read.
 	sortsMax = 6
 	// resortFor is how long a lost list is replaced. Lists of different ages have all rows only
 	// while a partition remembers the shards that it has left, which it does for a day.
@@ -73,7 +73,7 @@ func (c *Census) newSources(ctx context.Context, id ashlar.ID, hosts []ashlar.Ho
 	return s
 }
 
-// maintain sorts one copy of a list, and again whenever it is lost.
+// maintain sorts one copy of a list, and again whenever it is lost. Nth is 0, or 1 for the standby copy.
 func (s *sources) maintain(ctx context.Context, task, nth int, shards []ashlar.ShardID) {
 	for ctx.Err() == nil {
 		l := s.sort(ctx, task, nth, shards)
@@ -90,12 +90,14 @@ func (s *sources) maintain(ctx context.Context, task, nth int, shards []ashlar.S
 	}
 }
 
+// sort has a list sorted, and tries other hosts if that fails. The result has an Error if rows are missing.
 func (s *sources) sort(ctx context.Context, task, nth int, shards []ashlar.ShardID) sortedList {
 	for n, unreadable := 1, 0; ; n++ {
 		l := sortedList{source: s.choose(task, nth, n == sortsMax || unreadable > 0)}
 		req := request{Table: tableID{s.id, l.Task}, Sort: shards}
 		r, err := s.c.await(ctx, l.Host, req, func(r reply) bool { return r.Sorted.Done })
-		switch l.sorted = r.Sorted; {
+		l.sorted = r.Sorted
+		switch {
 		case err != nil:
 			l.Error = err.Error()
 		case l.Error != "":
@@ -111,12 +113,14 @@ func (s *sources) sort(ctx context.Context, task, nth int, shards []ashlar.Shard
 	}
 }
 
-// choose returns a new source on the online host that has been given the fewest. If the cause of
-// a failure may be the other hosts' alone, this one is preferred.
+// choose returns a new source on the online host that has been given the fewest, and has no copy of this
+// list. Here prefers this host, for a failure that may be that of the others alone.
 func (s *sources) choose(task, nth int, here bool) source {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	best, first := s.c.cfg.Self(), (2*task+nth*len(s.lists))*len(s.hosts)/(2*len(s.lists))%len(s.hosts)
+	best := s.c.cfg.Self()
+	// Ties go to the first host from here on, which spreads the tasks evenly and their standby copies.
+	first := (2*task + nth*len(s.lists)) * len(s.hosts) / (2 * len(s.lists)) % len(s.hosts)
 	others := slices.DeleteFunc(slices.Concat(s.hosts[first:], s.hosts[:first]), func(h ashlar.HostID) bool {
 		return !s.c.online(h) || slices.Contains(s.at[task][:], h)
 	})
@@ -161,7 +165,7 @@ func (s *sources) publish(task, nth int, l *sortedList) {
 	s.changed = make(chan struct{})
 }
 
-// doubt has all lists probed.
+// doubt makes hold check at once whether its list still exists.
 func (s *sources) doubt() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -169,7 +173,7 @@ func (s *sources) doubt() {
 	s.doubted = make(chan struct{})
 }
 
-// await returns a list of each task, and their sum, once there is one. Its Error says why rows are missing.
+// await waits until each task has a list, and returns the lists and their sum, whose Error says why rows are missing.
 func (s *sources) await(ctx context.Context) ([]source, sorted) {
 	for {
 		var all []source
@@ -180,11 +184,14 @@ func (s *sources) await(ctx context.Context) ([]source, sorted) {
 			if standby := both[1]; standby != nil && standby.Error == "" && (l == nil || l.Error != "") {
 				l = standby
 			}
-			if sum.Done = l != nil; !sum.Done {
+			sum.Done = l != nil
+			if !sum.Done {
 				break
 			}
 			sum.Worked = max(sum.Worked, l.Worked)
-			if sum.Stripes, sum.Error = sum.Stripes+l.Stripes, cmp.Or(sum.Error, l.Error); l.Stripes > 0 {
+			sum.Stripes += l.Stripes
+			sum.Error = cmp.Or(sum.Error, l.Error)
+			if l.Stripes > 0 {
 				all = append(all, l.source)
 			}
 		}

@@ -15,7 +15,7 @@ import (
 // objectsMax bounds the objects that are named.
 const objectsMax = 100
 
-// tally is a count that grows.
+// tally is a count in progress. It is safe for concurrent use.
 //
 // Invariants of a check that has ended without an error, and so confirms positions and clears warnings:
 //   - Every range of stripe ids was compared: their number is a power of two, and all are done.
@@ -30,7 +30,7 @@ type tally struct {
 	mu    sync.Mutex
 	found findings
 	own   wire.Count
-	parts []wire.Count // of other hosts, as they told last
+	parts []wire.Count // the latest counts of the shares
 }
 
 func newTally(id ashlar.ID) *tally {
@@ -56,7 +56,7 @@ func (t *tally) fail(why string) {
 	t.find(func(f *findings) { f.add(findings{Error: why}) })
 }
 
-// findings may be called once nothing more is found.
+// findings returns what was found. Call it only after the last find: the result shares its maps and slices.
 func (t *tally) findings() findings {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -92,7 +92,7 @@ func (t *tally) share(n int) {
 	t.parts = make([]wire.Count, n)
 }
 
-// tell notes how far a part is.
+// tell records the latest count of a part.
 func (t *tally) tell(part int, p wire.Count) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -105,17 +105,26 @@ func (t *tally) count() wire.Count {
 	defer t.mu.Unlock()
 	sum := t.own
 	sum.Codes, sum.Objects = []wire.CodeCount{}, []wire.CountObject{}
-	sum.Silent, sum.Old = append([]string{}, t.own.Silent...), append([]string{}, t.own.Old...)
+	sum.Silent = append([]string{}, t.own.Silent...)
+	sum.Old = append([]string{}, t.own.Old...)
 	sum.UnnamedStripes = nil
 	addLists(&sum, t.own)
 	for _, p := range t.parts {
-		sum.Done, sum.Ranges = sum.Done+p.Done, sum.Ranges+p.Ranges
-		sum.Stripes, sum.Lacking = sum.Stripes+p.Stripes, sum.Lacking+p.Lacking
-		sum.AtRisk, sum.Lost, sum.Unknown = sum.AtRisk+p.AtRisk, sum.Lost+p.Lost, sum.Unknown+p.Unknown
-		sum.Leftover, sum.Young = sum.Leftover+p.Leftover, sum.Young+p.Young
-		sum.Unnamed, sum.UnnamedBytes = sum.Unnamed+p.Unnamed, sum.UnnamedBytes+p.UnnamedBytes
-		sum.Pieces, sum.Displaced = sum.Pieces+p.Pieces, sum.Displaced+p.Displaced
-		sum.Silent, sum.Old = append(sum.Silent, p.Silent...), append(sum.Old, p.Old...)
+		sum.Done += p.Done
+		sum.Ranges += p.Ranges
+		sum.Stripes += p.Stripes
+		sum.Lacking += p.Lacking
+		sum.AtRisk += p.AtRisk
+		sum.Lost += p.Lost
+		sum.Unknown += p.Unknown
+		sum.Leftover += p.Leftover
+		sum.Young += p.Young
+		sum.Unnamed += p.Unnamed
+		sum.UnnamedBytes += p.UnnamedBytes
+		sum.Pieces += p.Pieces
+		sum.Displaced += p.Displaced
+		sum.Silent = append(sum.Silent, p.Silent...)
+		sum.Old = append(sum.Old, p.Old...)
 		addLists(&sum, p)
 	}
 	for _, names := range []*[]string{&sum.Silent, &sum.Old} {
@@ -142,7 +151,7 @@ func addLists(sum *wire.Count, p wire.Count) {
 	sum.UnnamedStripes = append(sum.UnnamedStripes, p.UnnamedStripes[:min(len(p.UnnamedStripes), objectsMax-len(sum.UnnamedStripes))]...)
 }
 
-// codeOf returns what was counted of a code.
+// codeOf returns the counters of an erasure code, by the number of pieces found. It adds n if the code is new.
 func codeOf(c *wire.Count, code string, n int) []uint64 {
 	i := slices.IndexFunc(c.Codes, func(c wire.CodeCount) bool { return c.Code == code })
 	if i < 0 {
