@@ -15,6 +15,8 @@
 // Keys are opaque bytes ordered bytewise. Rows and counters live in one key
 // space; the callers keep them apart by prefix.
 //
+// A call can also be fenced, or made to wait for the journal: see Options.
+//
 // The engine lives in meta/replica (raft groups over Pebble); metatest holds
 // the suite that every Store must pass.
 package meta
