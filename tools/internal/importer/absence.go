@@ -42,7 +42,8 @@ var forms = map[string]form{
 	"website":           {[]string{"WebsiteConfiguration"}, "website"},
 }
 
-// setting returns a configuration of the bucket, nil if there is none.
+// setting returns a configuration of the bucket on one side, or nil if there is none. A response that
+// proves neither is an error.
 func (b *bucket) setting(ctx context.Context, e *endpoint, name string) ([]byte, error) {
 	if e == b.to && b.absent || e == b.from && b.deleted {
 		return nil, nil
@@ -96,14 +97,15 @@ func (b *bucket) lacksSetting(ctx context.Context, name string, h http.Header, d
 	return false
 }
 
-// isGarage recognizes Garage, which sends no document for a missing setting, by its words for a policy.
+// isGarage recognizes Garage, which sends no document for a missing setting, by its error for the policy.
 func (b *bucket) isGarage(ctx context.Context) bool {
 	_, _, err := b.from.do(ctx, b.call(http.MethodGet, "policy", nil))
 	r, ok := errors.AsType[*rejection](err)
 	return ok && isUnsupported(err) && strings.HasPrefix(r.cause.Message, "Unimplemented action")
 }
 
-// confirmLack fails if the destination has the setting from this source. What is only implied removes nothing.
+// confirmLack is called when a response only implies that the source lacks a setting. That is too little
+// to remove one, so it fails if the destination has the setting from this source.
 func (b *bucket) confirmLack(ctx context.Context, name string) error {
 	notCopied := name == publicBlock || name == "cors" && b.source.minio // the import has chosen these itself
 	if notCopied || !b.brought(name) {

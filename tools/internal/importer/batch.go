@@ -36,7 +36,8 @@ var errSendAlone = errors.New("the bulk write did not store it")
 // batcher collects the small versions of one walk.
 type batcher struct {
 	*bucket
-	// working has an entry for each key that is being worked on. A key gives it up while it waits here.
+	// working has a token for each key that is being worked on, and sending one for each request. A key returns
+	// its token while it waits for its batch, so that other keys can fill that.
 	working, sending chan struct{}
 	memory           *semaphore.Weighted
 
@@ -61,7 +62,7 @@ func (q *batcher) accepts(p *pair) bool {
 	return q != nil && p.Size >= 0 && p.Size <= bulk.DataBytesMax && time.Now().UnixNano() >= q.bulkPausedUntil.Load()
 }
 
-// put stores the data with the call that would do so alone. Its error is errSendAlone.
+// put stores data in a bulk write. C is the call that would store it alone. Every failure is errSendAlone.
 func (q *batcher) put(ctx context.Context, c s3client.Call, data []byte) error {
 	o := bulk.Object{Key: c.Key, Query: c.Query.Encode(), Header: c.Header, Data: data}
 	size := o.Size()
@@ -70,7 +71,7 @@ func (q *batcher) put(ctx context.Context, c s3client.Call, data []byte) error {
 	}
 	<-q.working
 	t, at := q.add(o, size)
-	if at == 0 {
+	if at == 0 { // the first object's goroutine sends the batch
 		q.send(ctx, t)
 	}
 	<-t.done
@@ -82,17 +83,21 @@ func (q *batcher) put(ctx context.Context, c s3client.Call, data []byte) error {
 	return nil
 }
 
+// add adds an object to the open batch, or to a new one if that is full, and returns its index there.
 func (q *batcher) add(o bulk.Object, size int) (t *batch, at int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if t = q.open; t == nil || len(t.objects) == batchObjects || t.bytes+size > bulk.BodyBytesMax {
+	t = q.open
+	if t == nil || len(t.objects) == batchObjects || t.bytes+size > bulk.BodyBytesMax {
 		t = &batch{done: make(chan struct{})}
 	}
-	q.open, t.objects, t.bytes = t, append(t.objects, o), t.bytes+size
+	q.open = t
+	t.objects = append(t.objects, o)
+	t.bytes += size
 	return t, len(t.objects) - 1
 }
 
-// send lets a batch grow until it is its turn.
+// send sends a batch. That stays open to more objects until a request may start.
 func (q *batcher) send(ctx context.Context, t *batch) {
 	defer close(t.done)
 	_ = ashlar.Sleep(ctx, batchWait) // the request fails if ctx has ended

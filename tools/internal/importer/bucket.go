@@ -39,7 +39,8 @@ type bucket struct {
 	unlisted   bool
 	// versioned, deleted and locking describe the source. locking is also set if that is not known.
 	versioned, deleted, locking bool
-	// absent is a destination that a dry run lacks; hasLocks is one with object lock.
+	// absent says that the destination lacks the bucket, which a dry run does not create. hasLocks says that
+	// the bucket there has object lock, or may have.
 	absent, hasLocks bool
 	// masksETags says that the destination's default is SSE-KMS, under which ETags are no digests.
 	masksETags bool
@@ -62,9 +63,13 @@ type bucket struct {
 	clientKeys atomic.Int64
 	// bucketKept is why a final run does not remove a bucket that the source has deleted.
 	bucketKept string
-	// ofClients: the destination has versions of clients or other sources. servesMore: it serves a version
-	// that the source does not. written: the source was written to during a final run.
-	ofClients, servesMore, written atomic.Bool
+	// ofClients says that the destination has versions of clients or of other sources.
+	ofClients atomic.Bool
+	// servesMore says that the destination serves a version that the source does not, or may do so. The
+	// source's policy must not open that.
+	servesMore atomic.Bool
+	// written says that the source was written to during a final run.
+	written atomic.Bool
 }
 
 // blocked is an error that stops the import of a bucket.
@@ -72,7 +77,8 @@ type blocked struct{ error }
 
 func (b blocked) Unwrap() error { return b.error }
 
-// attempt runs a pass and reports its failure. The error is one that ends the run.
+// attempt runs a pass over the bucket, and reports its failure as a notice. It returns an error only if
+// that ends the run.
 func (b *bucket) attempt(ctx context.Context, pass func(context.Context) error) (ok bool, err error) {
 	switch err := pass(ctx); {
 	case ctx.Err() != nil:
@@ -117,7 +123,8 @@ func (b *bucket) checkListings() (list []*listing) {
 	return list
 }
 
-// copy is the first pass that writes. It closes the bucket as far as the source's is closed before it writes.
+// copy is the first pass, and the first step that writes. Before any version, it applies the source's
+// denials and deactivates imported lifecycle rules.
 func (b *bucket) copy(ctx context.Context) error {
 	if b.record.Missing == missingKept {
 		b.notice(Notice{Type: Extra, Bucket: b.name, Reason: "the source has deleted this bucket; it was kept, as you have decided"})
@@ -130,10 +137,16 @@ func (b *bucket) copy(ctx context.Context) error {
 		if err := b.prepareForFiles(ctx); err != nil {
 			return err
 		}
-	} else if err := b.prepare(ctx); err != nil {
-		return err
-	} else if err := errors.Join(b.restrictAccess(ctx), b.reviewRules(ctx)); err != nil {
-		return err
+	} else {
+		if err := b.prepare(ctx); err != nil {
+			return err
+		}
+		// Both protect the versions that are there already, so one runs even if the other fails.
+		accessErr := b.restrictAccess(ctx)
+		rulesErr := b.reviewRules(ctx)
+		if err := errors.Join(accessErr, rulesErr); err != nil {
+			return err
+		}
 	}
 	if b.deleted && !b.opt.Final {
 		return errors.New("the source has deleted this bucket: --final removes what earlier runs brought")
@@ -157,6 +170,7 @@ func (b *bucket) copy(ctx context.Context) error {
 	if err := b.noteDoubt(ctx); err != nil {
 		return err
 	}
+	// The keys of the operator's list come last, so that those which a listing has are copied with their history.
 	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(b.opt.Parallel)
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(b.opt.Keys[b.sourceName]))) {
@@ -165,7 +179,8 @@ func (b *bucket) copy(ctx context.Context) error {
 	return group.Wait()
 }
 
-// complete is the last pass.
+// complete is the last pass. It checks the bucket against other listings, and then installs its settings,
+// or removes it if the source has deleted it.
 func (b *bucket) complete(ctx context.Context) error {
 	if err := b.checkRemoved(ctx); err != nil {
 		return err
@@ -183,7 +198,8 @@ func (b *bucket) complete(ctx context.Context) error {
 			return err
 		}
 	}
-	if b.reportClientKeys(); b.deleted {
+	b.reportClientKeys()
+	if b.deleted {
 		return b.removeBucket(ctx)
 	}
 	return b.completeSettings(ctx)
@@ -207,16 +223,18 @@ func (b *bucket) readVersioning(ctx context.Context) (http.Header, error) {
 	case rootOf(doc) != "VersioningConfiguration" || xml.Unmarshal(doc, new(struct{})) != nil:
 		return nil, b.from.unexpected("the versioning of the bucket " + b.sourceName)
 	}
-	if b.versioning, b.versioned = doc, versioningOf(doc) != ""; !b.deleted {
+	b.versioning, b.versioned = doc, versioningOf(doc) != ""
+	if !b.deleted {
 		b.recognize(ctx, h)
 	}
-	if bytes.Contains(doc, []byte("<Exclude")) {
+	if bytes.Contains(doc, []byte("<Exclude")) { // an extension of MinIO
 		b.source.minio = true
 	}
 	return h, nil
 }
 
-// checkVersioning fails if the source denies a history that it has had. All older versions would seem deleted.
+// checkVersioning fails if the source claims never to have had versioning, although earlier runs found it.
+// All older versions would then seem deleted.
 func (b *bucket) checkVersioning() error {
 	if b.record.Versioned && !b.versioned && !b.deleted {
 		return errors.New("the source says that it never had versioning, but earlier runs found it: check what responds at its URL")
@@ -225,7 +243,8 @@ func (b *bucket) checkVersioning() error {
 	return nil
 }
 
-// prepare creates the bucket with the settings that its versions depend on. The plan may be days old.
+// prepare creates the bucket with the settings that its versions depend on. It first checks that the source
+// is still as planned, because the plan may be days old.
 func (b *bucket) prepare(ctx context.Context) error {
 	if err := b.confirmAtStart(ctx); err != nil {
 		return err
@@ -254,10 +273,12 @@ func (b *bucket) prepare(ctx context.Context) error {
 	return b.copyVersioning(ctx, versioningOf(b.versioning))
 }
 
-// findDestination looks for the bucket at the destination. source has the headers of the source's versioning.
+// findDestination looks for the bucket at the destination. Source has the headers of the source's response
+// to the request for its versioning.
 func (b *bucket) findDestination(ctx context.Context, source http.Header) error {
 	own, _, err := b.to.do(ctx, b.call(http.MethodGet, "versioning", nil))
-	switch b.absent = signed.HasCode(err, "NoSuchBucket"); {
+	b.absent = signed.HasCode(err, "NoSuchBucket")
+	switch {
 	case b.absent:
 		return nil
 	case err != nil:
@@ -277,6 +298,7 @@ func (b *bucket) openDestination(ctx context.Context, source http.Header) error 
 		return nil
 	}
 	create := b.absent
+	// A bucket is created together with its record, so that no interruption leaves one that seems to be a client's.
 	if create {
 		made := b.record
 		made.Created = true

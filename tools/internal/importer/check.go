@@ -41,6 +41,7 @@ func (b *bucket) checkKey(ctx context.Context, k *key) (err error) {
 			return err
 		}
 	}
+	// Import what is missing. The key may keep changing at the source, so both sides are read again each time.
 	for round := 1; m.incomplete(); round++ {
 		_, failure := b.importVersions(ctx, k, &m, false)
 		if failure != nil && !vanished(failure) || b.failed.has(k.name) {
@@ -74,6 +75,7 @@ func (b *bucket) checkKey(ctx context.Context, k *key) (err error) {
 	return nil
 }
 
+// incomplete reports whether a version of the source has no copy.
 func (m *matched) incomplete() bool {
 	return slices.ContainsFunc(m.pairs, func(p pair) bool { return p.copy == nil })
 }
@@ -84,7 +86,8 @@ func (m *matched) differs() bool {
 	return v != nil && !v.foreign()
 }
 
-// refresh reads a key from both sides again.
+// refresh reads a key from both sides again. Known are versions of the source that count even if it no
+// longer lists them.
 func (b *bucket) refresh(ctx context.Context, k *key, known []version) (m matched, err error) {
 	k.source = known
 	if k.copies, err = b.listCopies().only(ctx, k.name); err == nil {
@@ -99,11 +102,13 @@ func (b *bucket) checkCurrent(m *matched, extra []*version) {
 	if v == nil {
 		return
 	}
-	switch ofClient := slices.ContainsFunc(extra, func(v *version) bool { return v.Author == store.AuthorClient }); {
-	case !v.imported() && slices.ContainsFunc(extra, func(v *version) bool { return v.Author == authorOther }) && len(m.pairs) == 0:
+	ofClient := slices.ContainsFunc(extra, func(v *version) bool { return v.Author == store.AuthorClient })
+	ofOtherSource := slices.ContainsFunc(extra, func(v *version) bool { return v.Author == authorOther })
+	switch {
+	case !v.imported() && ofOtherSource && len(m.pairs) == 0: // the key is another source's alone
 	case v.Author == authorOther:
 		b.fail(v, b.conflictWith(v).Error())
-	case !b.opt.Final && ofClient && !v.imported():
+	case !b.opt.Final && ofClient && !v.imported(): // clients' writes fail only the cut-over
 	case len(m.pairs) == 0 && !slices.ContainsFunc(extra, (*version).imported) && ofClient:
 		if b.clientKeys.Add(1) <= clientKeysShown {
 			b.notice(Notice{Type: Failed, Bucket: b.name, Key: v.Key, Version: v.ID, Group: groupClientKeys,

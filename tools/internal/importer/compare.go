@@ -33,6 +33,7 @@ var errReplaced = errors.New("the destination has another null version")
 // The state of a version is its tags and its lock, as request headers in a canonical form. Stores
 // omit both from a response if the key may not read them, so an absence has to be confirmed.
 
+// lockState returns the lock that a response shows, in that form.
 func lockState(response http.Header) (http.Header, error) {
 	h := http.Header{}
 	if response.Get(headerMode) == "" { // MinIO can keep a date without a mode
@@ -74,6 +75,7 @@ func (e *endpoint) subresource(ctx context.Context, get s3client.Call, name stri
 	return err
 }
 
+// addTags reads the tags of the version that get names, and adds them to h.
 func (e *endpoint) addTags(ctx context.Context, get s3client.Call, h http.Header) error {
 	var doc struct {
 		Tags []s3.Tag `xml:"TagSet>Tag"`
@@ -89,8 +91,8 @@ func (e *endpoint) addTags(ctx context.Context, get s3client.Call, h http.Header
 	return err
 }
 
-// sourceState returns the state of a version whose response headers are given. sure asks for its
-// tags whatever the response says.
+// sourceState returns the state of a version of the source, given the headers of a response for it. With
+// sure, it asks for the tags even if the response shows none.
 func (b *bucket) sourceState(ctx context.Context, p *pair, response http.Header, sure bool) (http.Header, error) {
 	b.reportDropped(response)
 	get := b.read(http.MethodGet, p)
@@ -133,6 +135,7 @@ func (b *bucket) readCopy(method string, p *pair) s3client.Call {
 	return s3client.Call{Method: method, Bucket: b.name, Key: p.Key, Query: optional("versionId", p.copyID())}
 }
 
+// copyState returns the state of a version's copy, and the headers of the response.
 func (b *bucket) copyState(ctx context.Context, p *pair) (state, response http.Header, err error) {
 	head := b.readCopy(http.MethodHead, p)
 	if response, _, err = b.to.do(ctx, head); err == nil {
@@ -147,7 +150,7 @@ func (b *bucket) copyState(ctx context.Context, p *pair) (state, response http.H
 	return state, response, err
 }
 
-// mayReadCopies asks once for a bucket whether the destination shows its key the tags and locks.
+// mayReadCopies fails if the destination hides tags or locks from the import's key. It asks once for each bucket.
 func (b *bucket) mayReadCopies(ctx context.Context, get s3client.Call) error {
 	b.askedCopies.Do(func() {
 		for _, ask := range [][2]string{{"tagging", "Tagging"}, {"retention", "Retention"}, {"legal-hold", "LegalHold"}} {
@@ -185,7 +188,7 @@ func (b *bucket) reconcile(ctx context.Context, p *pair) error {
 	if err != nil || sameState(want, has) {
 		return err
 	}
-	updated := p.copy.Author == store.AuthorImport && !keepsRetention(has, want)
+	updated := p.copy.Author == store.AuthorImport && !keepsRetention(has, want) // the prediction of a dry run
 	if !b.opt.DryRun {
 		if p.copy.Author == store.AuthorImport && len(has) > 0 {
 			err = b.keepState(ctx, p.copy, has, want)
@@ -224,10 +227,16 @@ func (b *bucket) updateState(ctx context.Context, p *pair, state http.Header) er
 
 // keepsRetention reports whether the destination would keep its retention instead of the source's.
 func keepsRetention(has, want http.Header) bool {
-	a, _ := s3.LockOf(has, time.Time{}) // lockState has read both
-	b, _ := s3.LockOf(want, time.Time{})
-	return a.Until.After(time.Now()) && (b.Until.Before(a.Until) && (a.Mode == store.Compliance || b.Mode != store.Compliance) ||
-		a.Mode == store.Compliance && b.Mode != store.Compliance)
+	old, _ := s3.LockOf(has, time.Time{}) // lockState has read both
+	next, _ := s3.LockOf(want, time.Time{})
+	if !old.Until.After(time.Now()) {
+		return false
+	}
+	wasCompliance, isCompliance := old.Mode == store.Compliance, next.Mode == store.Compliance
+	if wasCompliance != isCompliance { // compliance mode wins, whatever the dates
+		return wasCompliance
+	}
+	return next.Until.Before(old.Until)
 }
 
 // attributesDigest returns what version.Plain is for an exact copy of a version with these headers.
@@ -249,7 +258,8 @@ func (b *bucket) sameAttributes(source, copied http.Header) bool {
 	want, has := b.attributes(source), b.attributes(copied)
 	for _, h := range []http.Header{want, has} {
 		h.Del(headerEncryption)
-		if h.Del("X-Amz-Storage-Class"); source.Get("Content-Type") == "" {
+		h.Del("X-Amz-Storage-Class")
+		if source.Get("Content-Type") == "" {
 			h.Del("Content-Type")
 		}
 	}

@@ -15,7 +15,7 @@ import (
 // A URL can lead to another store at any moment of a run, and no response says which store sent it.
 // So a run asks again after the question, before it replaces or removes objects, and at its end.
 
-// confirmInterval is how often a run asks at most when it begins another bucket.
+// confirmInterval is the least time between two such checks at the start of a bucket.
 const confirmInterval = time.Second
 
 var errSwapped = errors.New("the source or one of its buckets was replaced during the run: run the import again")
@@ -60,7 +60,8 @@ func (b *bucket) confirmBucket(ctx context.Context) error {
 	return err
 }
 
-// confirmAtStart keeps the settings of another store from a bucket that has waited for its turn.
+// confirmAtStart checks the source before a bucket's settings are copied, which can be long after the plan.
+// Otherwise the bucket could get the settings of another store.
 func (b *bucket) confirmAtStart(ctx context.Context) error {
 	if time.Since(b.source.confirmed) < confirmInterval {
 		return nil
@@ -78,8 +79,8 @@ type confirmedPages struct {
 	count int64
 }
 
-// confirmListings fails unless the bucket has been confirmed since the source's latest listing.
-// So it asks about once for a page. A transfer then checks the ETag that was listed.
+// confirmListings confirms the bucket, unless that has been done since the source's latest page of a listing.
+// So it asks about once for each page. That is enough, because a transfer checks the ETag that was listed.
 func (b *bucket) confirmListings(ctx context.Context) error {
 	needed := b.from.listings.Load()
 	b.confirmed.mu.Lock()

@@ -1,7 +1,6 @@
 package importer
 
 import (
-	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/hex"
@@ -51,9 +50,12 @@ func (b *bucket) read(method string, p *pair) s3client.Call {
 	return c
 }
 
-// write is a request to the destination's route for replicas.
+// write is a request to the destination's route for replicas, which lets it choose a version's id and time.
 func (b *bucket) write(action string, p *pair, h http.Header) s3client.Call {
-	to := cmp.Or(p.target, &target{key: p.Key, mark: b.record.ID, null: p.ID == store.NullVersion, modified: p.LastModified})
+	to := p.target
+	if to == nil {
+		to = &target{key: p.Key, mark: b.record.ID, null: p.ID == store.NullVersion, modified: p.LastModified}
+	}
 	q := url.Values{replicator.Subresource: {action}, replicator.ParameterImport: {""}, replicator.ParameterSource: {to.mark}, "id": {p.id.String()},
 		"modified": {strconv.FormatInt(max(to.modified.UnixNano(), 0), 10)}}
 	if to.null {
@@ -93,7 +95,7 @@ func partsOf(p *pair) (count int) {
 	return count
 }
 
-// headers returns the tags and the lock of a version, if the destination can store it.
+// headers returns the tags and the lock for the copy of a version. It fails if the destination cannot store it.
 func (b *bucket) headers(ctx context.Context, p *pair, source http.Header) (http.Header, error) {
 	if source.Get(headerEncryption) != "" && !b.Target.Encrypts {
 		return nil, errNoKeyring
@@ -113,6 +115,7 @@ func (b *bucket) verifiable(p *pair, source http.Header) bool {
 	return !b.opt.IgnoreETags && etagForm.MatchString(p.ETag) && !strings.HasPrefix(source.Get(headerEncryption), "aws:kms")
 }
 
+// newETag reports that a copy has another ETag than its original.
 func (b *bucket) newETag(p *pair, why string) {
 	b.tell(Changed, p.version, "it has a new ETag, because "+why+"; --verify compares the data")
 }
@@ -184,6 +187,7 @@ func (c *counted) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// copyObject sends a version in one request, or in a bulk write if it is small.
 func (b *bucket) copyObject(ctx context.Context, p *pair) error {
 	get := b.read(http.MethodGet, p)
 	get.Header.Set("X-Amz-Checksum-Mode", "ENABLED")
@@ -206,7 +210,8 @@ func (b *bucket) copyObject(ctx context.Context, p *pair) error {
 		if digest, _ := hex.DecodeString(p.ETag); verifiable {
 			h.Set("Content-Md5", base64.StdEncoding.EncodeToString(digest))
 		}
-		if put = b.write(replicator.ActionPut, p, h); source.ContentLength < 0 || !p.batcher.accepts(p) {
+		put = b.write(replicator.ActionPut, p, h)
+		if source.ContentLength < 0 || !p.batcher.accepts(p) {
 			_, err = b.to.upload(ctx, put, source.Body, p.Size)
 			return err
 		}
@@ -233,7 +238,7 @@ func rangesOf(p *pair) (count int, size int64) {
 	return int(max(1, (p.Size+size-1)/size)), size
 }
 
-// copyRanges sends a version in parts of its own choice.
+// copyRanges sends a version in parts of the import's own choice, which gives it a new ETag.
 func (b *bucket) copyRanges(ctx context.Context, p *pair) error {
 	count, size := rangesOf(p)
 	err := b.copyParts(ctx, p, count, size)
@@ -249,11 +254,14 @@ type part struct {
 	first, size int64
 }
 
-// copyParts sends the source's own parts, which reproduces the ETag, or else ranges of a size.
+// copyParts sends a version in count parts. If size is 0 they are the source's own, which reproduces the
+// ETag. Otherwise they are ranges of that size.
 func (b *bucket) copyParts(ctx context.Context, p *pair, count int, size int64) (err error) {
 	source, _, err := b.from.do(ctx, b.read(http.MethodHead, p))
 	if s := s3client.StatusOf(err); s == http.StatusBadRequest || s == http.StatusForbidden { // only a GET tells why
-		err = cmp.Or(b.probe(ctx, p), err)
+		if probeErr := b.probe(ctx, p); probeErr != nil {
+			err = probeErr
+		}
 	}
 	if err != nil {
 		return err
@@ -303,7 +311,8 @@ func (b *bucket) uploadParts(ctx context.Context, p *pair, attributes http.Heade
 			return retry(groupCtx, func() error { return send(groupCtx, put, i+1, &parts[i]) })
 		})
 	}
-	if err := errors.Join(group.Wait(), ctx.Err()); err != nil {
+	err = group.Wait()
+	if err := errors.Join(err, ctx.Err()); err != nil {
 		return err
 	}
 	complete.Query.Set(replicator.ParameterUpload, upload.ID)
@@ -330,6 +339,7 @@ func partList(parts []part, size int64) ([]byte, error) {
 	return append(doc, "</CompleteMultipartUpload>"...), nil
 }
 
+// copyPart sends one part, and notes in sent which bytes the source has returned for it.
 func (b *bucket) copyPart(ctx context.Context, p *pair, put s3client.Call, number int, size int64, sent *part) error {
 	get := b.read(http.MethodGet, p)
 	if first := int64(number-1) * size; size == 0 {
@@ -340,7 +350,8 @@ func (b *bucket) copyPart(ctx context.Context, p *pair, put s3client.Call, numbe
 	opened := false
 	err := b.transfer(ctx, p, get, func(source *http.Response) error {
 		opened, *sent = true, part{size: source.ContentLength}
-		if _, err := fmt.Sscanf(source.Header.Get("Content-Range"), "bytes %d-", &sent.first); err != nil && number > 1 || sent.size < 0 || sent.size > store.PutBytesMax {
+		_, rangeErr := fmt.Sscanf(source.Header.Get("Content-Range"), "bytes %d-", &sent.first)
+		if rangeErr != nil && number > 1 || sent.size < 0 || sent.size > store.PutBytesMax {
 			return errLayout
 		}
 		h, err := b.to.upload(ctx, put, source.Body, sent.size)
@@ -353,6 +364,7 @@ func (b *bucket) copyPart(ctx context.Context, p *pair, put s3client.Call, numbe
 	return err
 }
 
+// unknownParts reports whether an error says that the source cannot return an object by its parts.
 func unknownParts(err error) bool {
 	s := s3client.StatusOf(err)
 	return s == http.StatusBadRequest || s == http.StatusRequestedRangeNotSatisfiable || s == http.StatusNotImplemented

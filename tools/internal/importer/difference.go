@@ -41,7 +41,7 @@ func newDifferences(acknowledge []string) differences {
 	return d
 }
 
-// identify gives a difference its id, and the type Acknowledged if it is. The failure of a whole
+// identify gives a difference its id, and the type Acknowledged if it is. The failure of an entire
 // bucket gets no id, because it hides the differences in the bucket.
 func (d *differences) identify(n Notice) Notice {
 	if n.Type != Failed && n.Type != Changed && n.Type != Extra || n.Type == Failed && n.Key == "" && n.Item == "" {
@@ -53,7 +53,8 @@ func (d *differences) identify(n Notice) Notice {
 	}
 	matched, given := d.given[n.ID]
 	if given && !matched {
-		d.given[n.ID], d.matched[n.Bucket] = true, append(d.matched[n.Bucket], n.ID)
+		d.given[n.ID] = true
+		d.matched[n.Bucket] = append(d.matched[n.Bucket], n.ID)
 	}
 	if given || d.recorded[n.ID] {
 		n.Type = Acknowledged

@@ -32,7 +32,7 @@ func TestDifferencesAreAcknowledgedOneByOne(t *testing.T) {
 	from.do("PUT", "data|cors", settingWith["cors"]("m1"))
 	to.do("PUT", "data", "")
 	to.do("PUT", "data|cors", settingWith["cors"]("m2"))
-	source, users := answering(from, http.StatusBadRequest, "InvalidRequest", isFor("/data/sse-c")), &unmappable{policies: "read"}
+	source, users := responding(from, http.StatusBadRequest, "InvalidRequest", isFor("/data/sse-c")), &unmappable{policies: "read"}
 	var notes string
 	failures := func(opt Options, want ...string) map[string]string {
 		t.Helper()

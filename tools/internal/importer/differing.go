@@ -33,7 +33,7 @@ func (d *differingKeys) note(k *key) {
 	}
 }
 
-// importDiffering is the first pass over those keys. It reads each from both sides again.
+// importDiffering replaces the walk of the first pass. It reads each differing key from both sides again.
 func (b *bucket) importDiffering(ctx context.Context) error {
 	b.Present.Add(b.differing.equal)
 	group, ctx := errgroup.WithContext(ctx)

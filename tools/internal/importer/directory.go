@@ -19,12 +19,12 @@ import (
 )
 
 // A directory is imported like a bucket without versioning or settings. Each regular file is the
-// null version of its path, and its size and times stand in for the ETag.
+// null version of its path, and its size and times take the place of the ETag.
 
 // futureMax is how far a file's time may be ahead. A gateway accepts a day, by its own clock.
 const futureMax = 12 * time.Hour
 
-// openDirectory makes Options.Directory the source. No link leads a read out of it.
+// openDirectory makes Options.Directory the source. Reads go through an os.Root, so no link leads out of it.
 func (im *Import) openDirectory() (err error) {
 	if len(im.opt.Buckets) != 1 {
 		return errors.New("a directory is imported into one bucket: name it with --bucket")
@@ -80,7 +80,8 @@ func fileVersion(key string, info fs.FileInfo) version {
 	return v
 }
 
-// statFile is lookUp for a directory. A path that ends at a link or cannot be examined is not absent.
+// statFile is lookUp for a directory. It examines each element of the path. One that is a link or cannot
+// be examined is an error, and not an absence that would remove the copy.
 func (b *bucket) statFile(key string) ([]version, error) {
 	if !fs.ValidPath(key) {
 		return nil, nil
@@ -141,7 +142,8 @@ func (b *bucket) prepareForFiles(ctx context.Context) error {
 	if err := b.readOwnRules(ctx); err != nil {
 		return err
 	}
-	if b.hasLocks = has["object-lock"] != nil; bytes.Contains(has["object-lock"], []byte("<DefaultRetention>")) {
+	b.hasLocks = has["object-lock"] != nil
+	if bytes.Contains(has["object-lock"], []byte("<DefaultRetention>")) {
 		b.changed("object-lock", "imported files do not get the default retention")
 	}
 	if isPublic(has["policy"], b.name) {

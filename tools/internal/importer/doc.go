@@ -52,25 +52,27 @@
 //  8. Install the settings (completeSettings), now that the run knows which versions they will reach.
 //     Only a final run activates lifecycle rules. The policy is last, because it may deny the import.
 //
-// A run that is not final takes steps 5, 7 and 8 for one bucket after the other. A dry run makes all
-// its predictions in step 5, where it reads the listings of step 7 too.
+// Steps 5 and 7 each walk the keys of a bucket, and the code calls them its first and its last pass. A run
+// that is not final takes steps 5, 7 and 8 for one bucket after the other. The only versions that it removes
+// are delete markers of lifecycle rules that hide an imported object. A dry run makes all its predictions in
+// step 5, where it reads the listings of step 7 too.
 //
 // A failed key or bucket is reported as a [Notice], and the run continues. Only an error that would
 // repeat for everything, such as a store that is offline, ends it.
 //
 // # Why a removal is safe
 //
-// Absence needs proof. A key is absent only if two listings lack it and a GET returns the error document
-// NoSuchKey. A setting is absent only if the source says so in an S3 document, because a proxy's error
-// page or an empty response proves nothing (absence.go has the exceptions for particular stores).
+// Absence needs proof. A key of an existing bucket is absent only if two listings lack it and a GET returns
+// the error document NoSuchKey. A setting is absent only if the source says so in an S3 document, because a
+// proxy's error page or an empty response proves nothing (absence.go has the exceptions for particular stores).
 //
 // A URL can lead to another store at any moment. So a run identifies the source again after the
 // question, before it replaces or removes objects, and at its end.
 //
 // Before a final run removes or replaces something, it copies it into an undo bucket: first the data,
 // then an entry that describes it. Whatever is gone thus has a complete entry, wherever the run was
-// interrupted. [Import.Undo] applies these entries, and needs no source. Another run does the same for
-// what it replaces if it may be reading another store.
+// interrupted. [Import.Undo] applies these entries, and needs no source. A run that is not final does the
+// same for what it replaces if it may be reading another store, or an outdated copy of the source.
 //
 // # Imports that run at once
 //

@@ -30,6 +30,7 @@ type predicates struct {
 	ObjectSizeLessThan    uint64
 }
 
+// prefix returns the prefix of the rule, which can be in three places. max selects the one that is not empty.
 func (r *sourceRule) prefix() string { return max(r.Prefix, r.Filter.Prefix, r.Filter.And.Prefix) }
 
 // countsAtMinIO reports whether MinIO applies the rule's NewerNoncurrentVersions. It selects that

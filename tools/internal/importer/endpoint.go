@@ -120,7 +120,7 @@ func (e *endpoint) upload(ctx context.Context, c s3client.Call, body io.Reader, 
 	return resp.Header, resp.Body.Close()
 }
 
-// do sends a request until it has a result, and returns the response.
+// do sends a request, retries after transient errors, and returns the headers and the body of the response.
 func (e *endpoint) do(ctx context.Context, c s3client.Call) (h http.Header, doc []byte, err error) {
 	if c.Method == http.MethodPut && c.Body != nil {
 		given := c.Header
@@ -171,7 +171,7 @@ func contentLength(h http.Header) int64 {
 	return n
 }
 
-// discard keeps the connection if little of the body is left.
+// discard closes a response. It reads a short rest of the body, so that the connection can be reused.
 func discard(resp *http.Response) {
 	_, _ = io.CopyN(io.Discard, resp.Body, 4096)
 	resp.Body.Close()

@@ -27,8 +27,8 @@ func (s site) limited(name string, lacks ...string) site {
 	return s.as(key.ID, key.Secret)
 }
 
-// answering replaces the responses to some requests with an error.
-func answering(s site, status int, code string, to func(*http.Response) bool) site {
+// responding replaces the responses to some requests with an error.
+func responding(s site, status int, code string, to func(*http.Response) bool) site {
 	return through(s, func(r *http.Response) error {
 		if to(r) {
 			respond(r, status, "<Error><Code>"+code+"</Code></Error>")
@@ -75,7 +75,7 @@ func TestAPolicyOpensNothingThatTheSourceLacks(t *testing.T) {
 		"an object whose replacement failed": func(from, to site) {
 			from.put("data/a", "public")
 			from.publish(forAll("Allow", "s3:GetObject", ""))
-			wantPredicted(from.t, answering(from, 400, "InvalidRequest", isFor("/data/a")), to, Options{}, "failed data/a", opensMore)
+			wantPredicted(from.t, responding(from, 400, "InvalidRequest", isFor("/data/a")), to, Options{}, "failed data/a", opensMore)
 		},
 		"an object whose removal failed": func(from, to site) {
 			from.do("DELETE", "data/a", "")
@@ -110,7 +110,7 @@ func TestNothingIsCopiedWithoutTheDenials(t *testing.T) {
 	from.publish(deny)
 	wantRun(t, from, to, Options{})
 	from.put("data/new", "new")
-	unreadable := answering(from, 403, "AccessDenied", func(r *http.Response) bool { return asks(r, "policy") })
+	unreadable := responding(from, 403, "AccessDenied", func(r *http.Response) bool { return asks(r, "policy") })
 	wantPredicted(t, unreadable, to.limited("mover"), onlyData, "failed data/: its policy cannot be read, so nothing was copied")
 	if doc := to.read("data|policy"); !strings.Contains(doc, "private/") {
 		t.Error("the policy is", doc)
@@ -129,7 +129,7 @@ func TestALoginPageIsNoPublicAccess(t *testing.T) {
 	from, to := pairOfGateways(t)
 	versionedBucket(from, "a")
 	from.publish(forAll("Allow", "s3:GetObject", ""))
-	login := answering(from, http.StatusFound, "Found", func(r *http.Response) bool { return r.Request.Header.Get("Authorization") == "" })
+	login := responding(from, http.StatusFound, "Found", func(r *http.Response) bool { return r.Request.Header.Get("Authorization") == "" })
 	if wantPredicted(t, login, to, Options{}, "failed data/policy"); to.isPublic("data/a") {
 		t.Error("the object is public")
 	}
@@ -155,7 +155,7 @@ func TestAFinalRunFailsWhatItCannotCompare(t *testing.T) {
 	from.do("PUT", "data", "", "X-Amz-Bucket-Object-Lock-Enabled", "true")
 	from.put("data/a", "a", "X-Amz-Object-Lock-Legal-Hold", "ON", "X-Amz-Tagging", "k=v")
 	wantRun(t, from, to, Options{})
-	wantPredicted(t, answering(from, 404, "NoSuchKey", isFor("/data/a")), to, Options{Final: true}, "failed data/a")
+	wantPredicted(t, responding(from, 404, "NoSuchKey", isFor("/data/a")), to, Options{Final: true}, "failed data/a")
 
 	from.do("PUT", "data/a|legal-hold", "<LegalHold><Status>OFF</Status></LegalHold>")
 	wantPredicted(t, from, to.limited("holds", "s3:GetObjectLegalHold"), onlyData, "failed data/a: the key may not read its legal-hold")

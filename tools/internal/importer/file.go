@@ -88,14 +88,20 @@ func (f *file) readAll() ([]byte, error) {
 
 // sum returns the digest of a range.
 func (f *file) sum(ctx context.Context, h hash.Hash, first, size int64) ([]byte, error) {
-	limit, got, err := size, int64(0), error(nil)
+	limit := size
 	if first+size == f.listed.Size {
 		limit++ // to see the end
 	}
-	for section := io.NewSectionReader(f, first, limit); err == nil; err = cmp.Or(err, ctx.Err()) {
+	section := io.NewSectionReader(f, first, limit)
+	var got int64
+	var err error
+	for err == nil { // in steps, so that the end of ctx interrupts a large file
 		var n int64
 		n, err = io.CopyN(h, section, partBytes)
 		got += n
+		if err == nil {
+			err = ctx.Err()
+		}
 	}
 	return h.Sum(nil), f.checkRead(got, size, err)
 }
@@ -145,7 +151,8 @@ func (b *bucket) copyFile(ctx context.Context, p *pair) error {
 
 func (b *bucket) batchFile(ctx context.Context, p *pair, f *file) error {
 	data, err := f.readAll()
-	if f.Close(); err != nil { // thousands wait for their batches
+	f.Close() // before the wait: thousands of files may be waiting for their batches
+	if err != nil {
 		return err
 	}
 	h := f.attributes()
@@ -156,7 +163,8 @@ func (b *bucket) batchFile(ctx context.Context, p *pair, f *file) error {
 	return err
 }
 
-// sendRange reads the range twice, the second time usually from the page cache. It sets its ETag.
+// sendRange sends a range of a file, and sets its ETag in r. The digest precedes the data, so it reads the
+// range twice, the second time usually from the page cache.
 func (b *bucket) sendRange(ctx context.Context, f *file, put s3client.Call, r *part) error {
 	b.slots <- struct{}{}
 	defer func() { <-b.slots }()
@@ -168,7 +176,9 @@ func (b *bucket) sendRange(ctx context.Context, f *file, put s3client.Call, r *p
 	h, err := b.to.upload(ctx, put, io.NewSectionReader(f, r.first, r.size), r.size)
 	if signed.HasCode(err, "BadDigest") {
 		return errChanged
-	} else if r.etag = h.Get("Etag"); err == nil {
+	}
+	r.etag = h.Get("Etag")
+	if err == nil {
 		b.Bytes.Add(r.size)
 	}
 	return err

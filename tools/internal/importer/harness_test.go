@@ -181,7 +181,10 @@ func (s site) fill() {
 	s.versioning("paused", "Suspended")
 	s.do("PUT", "paused/a", "a null version on top")
 	for _, key := range []string{"a b+c", "100%25", "q?x=1&y#z", "<b>&'\"", "日本語/é", "dir/", "dir/x", "dir-x", "tab\there", "pub/x"} {
-		body := map[bool]string{false: key}[key == "dir/"]
+		body := key
+		if key == "dir/" {
+			body = ""
+		}
 		s.do("PUT", "photos/"+key, body, "Content-Type", "text/x-odd", "Content-Encoding", "gzip", "Cache-Control", "no-cache", "X-Amz-Meta-Who", "ann  and bob")
 	}
 	core := minio.Core{Client: s.minio()}

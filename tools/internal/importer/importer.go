@@ -107,7 +107,8 @@ type Import struct {
 	plan     *importplan.Plan
 	removals removals
 	keeper   keeper
-	// inDoubt says that the plan found a bucket in doubt. All buckets come from the same store.
+	// inDoubt says that the run may be reading another store than earlier ones. If that holds for one bucket
+	// it holds for all, because they come from the same store.
 	inDoubt bool
 	// listed has the destination's names of the selected buckets. extraBuckets are those that only the destination has.
 	listed       map[string]bool
@@ -173,6 +174,7 @@ func (im *Import) Run(ctx context.Context) (err error) {
 	if err := im.importBuckets(ctx, buckets); err != nil {
 		return err
 	}
+	// If the URL has led to another store in between, the run must not pass for a success.
 	if err := im.confirmSource(ctx); err != nil {
 		return err
 	}
@@ -194,7 +196,8 @@ func (im *Import) importBuckets(ctx context.Context, buckets []*bucket) error {
 		} else if ok {
 			_, err = b.attempt(ctx, b.complete)
 		}
-		if b.failed.forget(); err != nil {
+		b.failed.forget()
+		if err != nil {
 			return err
 		}
 		im.Buckets.Add(1)
@@ -211,7 +214,7 @@ func (im *Import) importBuckets(ctx context.Context, buckets []*bucket) error {
 	return nil
 }
 
-// advise says what no comparison can show.
+// advise reports what the comparison of the buckets cannot show.
 func (im *Import) advise(planned []*bucket) {
 	for _, name := range im.extraBuckets {
 		im.notice(Notice{Type: Extra, Bucket: name, Reason: "only the destination has this bucket; it was kept"})
@@ -242,7 +245,8 @@ var errOldGateway = errors.New("does not accept this import: name a gateway of A
 
 func (im *Import) oldGateway() error { return fmt.Errorf("%s %w", im.to.Endpoint, errOldGateway) }
 
-// askTarget describes the destination. A key that may not ask learns of a missing feature when it is used.
+// askTarget asks what the destination supports. If the key may not ask, everything is assumed to work, and
+// a missing feature fails where it is used.
 func (im *Import) askTarget(ctx context.Context, q url.Values) (t replicator.ImportTarget, err error) {
 	c := s3client.Call{Method: http.MethodGet, Query: url.Values{replicator.SubresourceImport: {""}}}
 	maps.Copy(c.Query, q)

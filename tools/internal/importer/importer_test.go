@@ -156,16 +156,16 @@ func TestClientsWritesStay(t *testing.T) {
 		from.do("PUT", bucket+"/a", "newer at the source")
 	}
 	to.do("PUT", "plain/tagged|tagging", "<Tagging><TagSet><Tag><Key>by</Key><Value>client</Value></Tag></TagSet></Tagging>")
-	const refused = "/a: a client has written this key"
-	wantRun(t, from, to, Options{}, "changed plain/tagged", "extra versions/a", "failed plain"+refused, "failed versions"+refused)
+	const rejected = "/a: a client has written this key"
+	wantRun(t, from, to, Options{}, "changed plain/tagged", "extra versions/a", "failed plain"+rejected, "failed versions"+rejected)
 	if a, b := to.do("GET", "plain/a", ""), to.do("GET", "versions/a", ""); a != "the client's" || a != b || !strings.Contains(to.do("GET", "plain/tagged|tagging", ""), "client") {
 		t.Errorf("the destination has %q and %q, or lost the tag", a, b)
 	}
 	to.do("PUT", "plain|lifecycle", strings.Split(tenYears, "<Rule><ID>keep")[0]+"</LifecycleConfiguration>")
-	wantRun(t, from, to, Options{Buckets: []string{"plain"}, Quick: true}, "changed plain/lifecycle: the source has no rules", "failed plain"+refused)
+	wantRun(t, from, to, Options{Buckets: []string{"plain"}, Quick: true}, "changed plain/lifecycle: the source has no rules", "failed plain"+rejected)
 	from.do("PUT", "plain/new", "x")
 	from.do("PUT", "plain/tmp/new", "x")
-	wantRun(t, from, to, Options{Buckets: []string{"plain"}, Quick: true}, "changed plain/lifecycle", "failed plain"+refused, `failed plain/tmp/new: the destination's lifecycle rule "r"`)
+	wantRun(t, from, to, Options{Buckets: []string{"plain"}, Quick: true}, "changed plain/lifecycle", "failed plain"+rejected, `failed plain/tmp/new: the destination's lifecycle rule "r"`)
 	to.wantObjects(map[string]string{"plain/new": "x", "plain/tmp/new": "404"})
 }
 

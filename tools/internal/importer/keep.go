@@ -51,7 +51,7 @@ type undoRecord struct {
 	Undo   int       `json:"undo_format"`
 	Began  time.Time `json:"began"`
 	Until  time.Time `json:"until"`
-	// Of is the run that this one has undone, if it is an undo.
+	// Of names the runs that this one has undone, if it is an undo.
 	Of string `json:"of,omitempty"`
 	// Unfinished is the scope of a final run until it, its repetition or its undo has ended.
 	Unfinished string `json:"unfinished,omitempty"`
@@ -110,7 +110,7 @@ type keeper struct {
 
 func (im *Import) keeps() bool { return !im.opt.DryRun && im.opt.KeepDays != KeepNothing }
 
-// undoBucket returns the name of the run's undo bucket.
+// undoBucket returns the name of the run's undo bucket, which the first call creates.
 func (im *Import) undoBucket(ctx context.Context) (string, error) {
 	k := &im.keeper
 	k.once.Do(func() {
@@ -122,7 +122,8 @@ func (im *Import) undoBucket(ctx context.Context) (string, error) {
 		name := replicator.UndoPrefix + k.id
 		record := undoRecord{Format: recordFormat, Undo: undoFormat, Began: now, Until: k.until, Of: k.of, Unfinished: im.scope(), Repeats: k.repeats}
 		if k.err = im.createBucket(ctx, name, mustJSON(record)); k.err == nil {
-			_, _, k.err = im.to.do(ctx, settingCall(http.MethodGet, name, "policy", nil)) // an older gateway sets none
+			// It must have the policy that closes it to other users. An older gateway sets none.
+			_, _, k.err = im.to.do(ctx, settingCall(http.MethodGet, name, "policy", nil))
 		}
 		if k.err == nil {
 			_, _, k.err = im.to.do(ctx, settingCall(http.MethodPut, name, "lifecycle", fmt.Appendf(nil, undoRules, days)))
@@ -256,6 +257,7 @@ func (b *bucket) keepVersion(ctx context.Context, v *version, successor *store.V
 		replaced := v.storedID()
 		entry.Successor = successor.Above(replaced[:]).String()
 	}
+	// The data is copied first, so that an entry never describes something that cannot be restored.
 	if !v.marker() {
 		if entry.State, _, err = b.copyState(ctx, &pair{version: v, id: v.storedID()}); err != nil {
 			return err
@@ -270,11 +272,12 @@ func (b *bucket) keepVersion(ctx context.Context, v *version, successor *store.V
 	return b.keep(ctx, folderVersions+name, kept{Bucket: b.name, Source: b.record.ID, Version: entry})
 }
 
-// sameOriginal reports whether two ids are those of copies of one version. The gateway may raise the first half.
+// sameOriginal reports whether two ids are those of copies of one version. It compares only their second
+// halves, the hash: the gateway may raise the time in the first.
 func sameOriginal(a, b string) bool { return len(a) == len(b) && a[len(a)/2:] == b[len(b)/2:] }
 
 // isSuccessor reports whether a null version is the one that has replaced v. If only the metadata had
-// changed, both are copies of one version, and only the whole id tells them apart.
+// changed, both are copies of one version, and only the entire id tells them apart.
 func (v *keptVersion) isSuccessor(c *version) bool {
 	return c.StoredID == v.Successor || sameOriginal(c.StoredID, v.Successor) && !sameOriginal(v.StoredID, v.Successor)
 }

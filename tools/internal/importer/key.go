@@ -17,12 +17,14 @@ import (
 
 var errClientKey = errors.New("a client has written this key at the destination, and an import does not replace that")
 
+// fail reports a version that was not imported.
 func (b *bucket) fail(v *version, reason string) {
 	b.failures.Add(1)
 	b.failed.add(v.Key)
 	b.tell(Failed, v, reason)
 }
 
+// tell reports a notice about a version.
 func (b *bucket) tell(kind string, v *version, reason string) {
 	n := Notice{Type: kind, Bucket: b.name, Key: v.Key, Version: v.ID, Reason: reason, Detail: v.state()}
 	if !v.changed.IsZero() { // a file has no version
@@ -35,6 +37,7 @@ func (b *bucket) tell(kind string, v *version, reason string) {
 func (b *bucket) importKey(ctx context.Context, k *key) error {
 	m := match(k)
 	notForeign := func(v *version) bool { return !v.foreign() }
+	// A version that seems deleted may only be missing from this listing, so the key is looked up first.
 	if !k.lookedUp && (slices.ContainsFunc(m.extra, notForeign) || b.opt.Final && k.source == nil) && !b.isAsPlanned(k) {
 		if err := b.lookUp(ctx, k); err != nil {
 			b.servesMore.Store(true)
@@ -42,14 +45,14 @@ func (b *bucket) importKey(ctx context.Context, k *key) error {
 		}
 		m = match(k)
 	}
-	if !b.opt.Final { // whose plan has counted
+	if !b.opt.Final { // a final run has counted in its plan
 		b.tally.count(k, &m)
 	}
 	hasCurrent, err := b.importVersions(ctx, k, &m, true)
 	if err != nil {
 		return err
 	}
-	kept, err := b.sortOut(ctx, k, &m, hasCurrent)
+	kept, err := b.handleExtra(ctx, k, &m, hasCurrent)
 	if err == nil && b.opt.DryRun && hasCurrent {
 		b.checkCurrent(&m, kept)
 		b.access.sample(k)
@@ -57,8 +60,9 @@ func (b *bucket) importKey(ctx context.Context, k *key) error {
 	return err
 }
 
-// importVersions copies the newest version first, so that an older one never appears as current.
-// The first pass also updates the copies that are there, and leaves to the check what changes meanwhile.
+// importVersions copies the missing versions of a key, and reports whether the destination then has the
+// current one. It begins with the newest and stops if that fails, so that an older one never appears as
+// current. The first pass also updates the copies that exist, and leaves a version that vanishes to the check.
 func (b *bucket) importVersions(ctx context.Context, k *key, m *matched, first bool) (hasCurrent bool, err error) {
 	for i := range m.pairs {
 		p := &m.pairs[i]
@@ -96,6 +100,8 @@ func vanished(err error) bool {
 	return errors.Is(err, errChanged) || ok && r.side == "source" && s3client.StatusOf(err) == http.StatusNotFound
 }
 
+// importVersion copies one version, or updates its copy. A null version replaces the earlier one, of which
+// no history remains. So the source is confirmed before that, and the earlier one is kept if need be.
 func (b *bucket) importVersion(ctx context.Context, k *key, m *matched, p *pair) error {
 	old := m.null // what a null version replaces
 	if p.copy != nil {
@@ -103,8 +109,10 @@ func (b *bucket) importVersion(ctx context.Context, k *key, m *matched, p *pair)
 			b.Present.Add(1)
 			return err
 		}
+		// Only the metadata has changed, which gives the same id. The new copy needs a higher one.
 		replaced := p.id
-		old, p.id, p.copy = p.copy, p.id.Above(replaced[:]), nil
+		old, p.copy = p.copy, nil
+		p.id = p.id.Above(replaced[:])
 	}
 	if err := b.keyConflict(k, m, p); err != nil {
 		return err
@@ -146,7 +154,8 @@ func (b *bucket) importVersion(ctx context.Context, k *key, m *matched, p *pair)
 	} else if err != nil {
 		return err
 	}
-	if b.Copied.Add(1); p.unlisted && b.versioned && (p.ID != store.NullVersion || !strings.HasSuffix(p.Key, "/")) { // a folder has no versions
+	b.Copied.Add(1)
+	if p.unlisted && b.versioned && (p.ID != store.NullVersion || !strings.HasSuffix(p.Key, "/")) { // a folder has no versions
 		b.tell(Changed, p.version, "the source does not list this key, so its older versions were not imported")
 	}
 	if b.opt.Final && b.writtenDuringRun(p) && !b.written.Swap(true) {
@@ -161,10 +170,12 @@ func (b *bucket) keepsReplaced(old *version, p *pair) bool {
 	return b.opt.Final || old.imported() && (old.Source == noMark || b.isInDoubt() || p.LastModified.Unix() < old.LastModified.Unix())
 }
 
-// keyConflict says whose version of a key keeps p from being copied.
+// keyConflict fails if the copy of p would replace or cover a client's version, or if another source has the key.
 func (b *bucket) keyConflict(k *key, m *matched, p *pair) error {
-	if p.ID == store.NullVersion && m.null != nil && m.null.Author == store.AuthorClient ||
-		len(k.copies) > 0 && k.copies[0].Author == store.AuthorClient && p.id == m.pairs[0].id && above(p.id, k.copies[0].storedID()) {
+	replacesClient := p.ID == store.NullVersion && m.null != nil && m.null.Author == store.AuthorClient
+	coversClient := len(k.copies) > 0 && k.copies[0].Author == store.AuthorClient &&
+		p.id == m.pairs[0].id && above(p.id, k.copies[0].storedID())
+	if replacesClient || coversClient {
 		return errClientKey
 	}
 	if at := slices.IndexFunc(k.copies, func(v version) bool { return v.Author == authorOther }); at >= 0 {
@@ -173,7 +184,8 @@ func (b *bucket) keyConflict(k *key, m *matched, p *pair) error {
 	return nil
 }
 
-// expectsCurrent reports whether the listings allow the destination to have the source's current version after the copy.
+// expectsCurrent predicts from the listings whether the destination will have the source's current version
+// after the copy.
 func (b *bucket) expectsCurrent(k *key, m *matched) bool {
 	if len(m.pairs) == 0 || m.pairs[0].copy != nil {
 		return true
@@ -187,14 +199,15 @@ func (b *bucket) conflictWith(v *version) error {
 	return fmt.Errorf("%s has brought this key, and an import does not replace that: import into another bucket (--rename, or --bucket for a directory)", b.describeSource(v))
 }
 
-// checkReplace says why an imported null version must stay. No history would keep it. listed says that
-// the listings show the change, so that the plan of a final run has named it.
+// checkReplace fails if an imported null version must not be replaced by p. Listed says that the listings
+// show the change, so that the plan of a final run has named it.
 func (b *bucket) checkReplace(old *version, p *pair, listed bool) error {
-	switch named := b.opt.Final && listed && !b.tally.incomplete.Load() && !b.writtenDuringRun(p); {
+	named := b.opt.Final && listed && !b.tally.incomplete.Load() && !b.writtenDuringRun(p)
+	switch {
 	case old.Author == store.AuthorEdited:
 		return errors.New("it has changed at the source, but a client has changed the tags or lock of its copy: delete that version to import it again")
-	case old.Source != noMark || !old.imported() || named:
-	case b.unknownVersions() >= unknownLikely || !listed: // else only its metadata has changed
+	case old.Source != noMark || !old.imported() || named: // its source is known, or the operator has seen it
+	case b.unknownVersions() >= unknownLikely || !listed: // if it is not listed, only its metadata has changed
 		b.tell(Remove, old, replacesUnknown)
 	default:
 		return errors.New("an older release imported the object that it would replace, perhaps from another source: --final names it, and replaces it if you accept that")
@@ -202,12 +215,13 @@ func (b *bucket) checkReplace(old *version, p *pair, listed bool) error {
 	return nil
 }
 
+// writtenDuringRun reports whether the source got a version after the run began, by the source's clock.
 func (b *bucket) writtenDuringRun(p *pair) bool {
 	began := b.source.began
 	return !began.IsZero() && !p.unlisted && cmp.Or(p.changed, p.LastModified).After(began.Add(time.Second))
 }
 
-// hiddenAtSource is the reason to keep a version that needs no line: the source may have it too.
+// hiddenAtSource is a reason to keep a version that is not reported: the source may have it, and not list it.
 const hiddenAtSource = "hidden"
 
 // whyKept returns why even a final run keeps a version that only the destination has, or "".
@@ -238,9 +252,10 @@ func (k *key) isOwn() bool {
 		(len(k.source) > 0 || slices.ContainsFunc(k.copies, func(v version) bool { return v.imported() }))
 }
 
-// sortOut reports the versions that only the destination has, and returns those that stay. A run
-// that is not final removes only the delete markers of lifecycle rules that hide what the source serves.
-func (b *bucket) sortOut(ctx context.Context, k *key, m *matched, hasCurrent bool) (kept []*version, err error) {
+// handleExtra reports the versions that only the destination has, and returns those that stay. A final run
+// only counts the others, because it removes them later. Any other run removes just the delete markers of
+// lifecycle rules that hide what the source serves.
+func (b *bucket) handleExtra(ctx context.Context, k *key, m *matched, hasCurrent bool) (kept []*version, err error) {
 	if slices.ContainsFunc(k.copies, func(v version) bool { return v.foreign() }) {
 		b.noteOthers(k.name)
 	}
@@ -263,7 +278,8 @@ func (b *bucket) sortOut(ctx context.Context, k *key, m *matched, hasCurrent boo
 		default:
 			reason = "the source has deleted it; --final removes it"
 		}
-		if kept = append(kept, v); !v.marker() && b.access.opensVersions(k.name) {
+		kept = append(kept, v)
+		if !v.marker() && b.access.opensVersions(k.name) {
 			b.servesMore.Store(true)
 		}
 		if v.imported() && len(m.pairs) > 0 && above(v.storedID(), m.pairs[len(m.pairs)-1].id) {

@@ -18,7 +18,8 @@ func ReadKeys(path string) (map[string][]string, error) {
 	keys, number := map[string][]string{}, 0
 	for line := range strings.Lines(string(text)) {
 		number++
-		if line = strings.TrimRight(line, "\r\n"); strings.TrimSpace(line) == "" {
+		line = strings.TrimRight(line, "\r\n")
+		if strings.TrimSpace(line) == "" {
 			continue
 		}
 		if unquoted, err := strconv.Unquote(line); err == nil && line[0] == '"' {

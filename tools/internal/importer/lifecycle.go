@@ -19,21 +19,22 @@ import (
 
 // rules are the lifecycle rules of both sides.
 type rules struct {
-	// want are those of the source that Ashlar can apply, and differences says what that leaves out.
+	// want are the source's rules that Ashlar can apply, and differences says what that leaves out.
 	want        *lifecycle.Config
 	differences []Notice
 	// unreadable is why want is not known.
 	unreadable error
-	// before are the destination's when the run began, and owner says whose they are.
+	// before are the destination's rules when the run began, and owner says whose they are.
 	before *lifecycle.Config
 	owner  owner
 	// threats are those of before that the run cannot suspend, and that the source does not have too.
 	threats []lifecycle.Rule
-	// has is the value of the destination's now.
+	// has is the rulesText of the destination's present rules.
 	has string
 	// reachesOthers says for each rule of want that it covers a key with a version of a client or another source.
 	reachesOthers []atomic.Bool
-	// shifted says that a version which the source has deleted stays above one that the source has.
+	// shifted says that a version which the source has deleted stays above one that the source has. That
+	// one then has more newer versions here, and a rule that counts those would expire it early.
 	shifted atomic.Bool
 }
 
@@ -53,6 +54,7 @@ func parseRules(doc []byte) (*lifecycle.Config, error) {
 
 func ruleItem(id string) string { return fmt.Sprintf("lifecycle rule %q", id) }
 
+// readRules returns the source's rules as far as they are safe here, and a notice for each difference.
 func (b *bucket) readRules(ctx context.Context) (*lifecycle.Config, []Notice, error) {
 	doc, err := b.setting(ctx, b.from, "lifecycle")
 	if err != nil || doc == nil {
@@ -98,7 +100,8 @@ func rulesDocument(c *lifecycle.Config) []byte {
 	return w.B
 }
 
-// rulesText leaves out the ids, which are random for rules that came without one.
+// rulesText returns a form in which rules can be compared. It leaves out the ids, which are random for
+// rules that came without one.
 func rulesText(c *lifecycle.Config) string {
 	if c == nil {
 		return ""
@@ -166,7 +169,8 @@ func (b *bucket) checkExpiry(v *version) error {
 	return nil
 }
 
-// threat finds such a rule. The tags of an object are not known yet, and a file has none.
+// threat returns such a rule. The tags of an object are not known yet, so a rule with tags counts too,
+// except for a file, which has none.
 func (b *bucket) threat(v *version) (id string, found bool) {
 	for i := range b.rules.threats {
 		r, size := &b.rules.threats[i], uint64(v.Size)
@@ -178,10 +182,13 @@ func (b *bucket) threat(v *version) (id string, found bool) {
 	return "", false
 }
 
-// reviewRules removes imported rules, unless a final run installed them and the source is not known to have others.
+// reviewRules reads the rules of both sides, and removes the imported ones from the destination. They stay
+// if the source's cannot be read, or if a final run installed them and the source still has the same.
+// prepareWrites removes those too if the run writes.
 func (b *bucket) reviewRules(ctx context.Context) error {
 	r := &b.rules
-	if r.want, r.differences, r.unreadable = b.readRules(ctx); fatal(r.unreadable) {
+	r.want, r.differences, r.unreadable = b.readRules(ctx)
+	if fatal(r.unreadable) {
 		return r.unreadable
 	}
 	if r.want != nil {
@@ -222,6 +229,7 @@ func (r *rules) noteOthers(key string) {
 	}
 }
 
+// copyRules installs the source's rules at the end of a final run, or reports why they are not active.
 func (b *bucket) copyRules(ctx context.Context) error {
 	r := &b.rules
 	for _, n := range r.differences {
@@ -237,7 +245,7 @@ func (b *bucket) copyRules(ctx context.Context) error {
 	switch want := rulesText(r.want); {
 	case r.unreadable != nil:
 		return r.unreadable
-	case want == r.has && r.owner == deleter:
+	case want == r.has && r.owner == deleter: // neither side has any, so the record forgets them
 		return b.own(ctx, "lifecycle")
 	case want == r.has:
 		for i := range r.reachesOthers {

@@ -85,7 +85,8 @@ type listing struct {
 	after          position
 	ahead          []version
 	ended          bool
-	// earlier is the position after page 2^n, which a listing that runs in a circle returns to.
+	// earlier is the position after the last page whose number is a power of two. A listing that runs in a
+	// circle returns to it.
 	earlier position
 	pages   int
 	// fetched, if set, has the pages that readAhead has requested.
@@ -104,13 +105,17 @@ func (l *listing) readAhead(ctx context.Context, group *errgroup.Group) {
 	reader, fetched := *l, make(chan fetchedPage)
 	l.fetched = fetched
 	group.Go(func() error {
-		for err := error(nil); err == nil && !reader.ended; reader.ahead = nil {
-			_, err = reader.peek(ctx)
+		for !reader.ended {
+			_, err := reader.peek(ctx)
 			select {
 			case fetched <- fetchedPage{reader.ahead, reader.ended, err}:
 			case <-ctx.Done():
 				return nil
 			}
+			if err != nil {
+				break
+			}
+			reader.ahead = nil
 		}
 		return nil
 	})
@@ -122,8 +127,10 @@ type page struct {
 	Entries                                                                               []version `xml:",any"` // versions and markers in their common order
 }
 
+// query returns the request for the next page, and the root element of its response.
 func (l *listing) query() (q url.Values, root string) {
-	switch root = "ListBucketResult"; {
+	root = "ListBucketResult"
+	switch {
 	case l.method.versions():
 		q, root = optional("key-marker", l.after.key, "version-id-marker", l.after.version), "ListVersionsResult"
 		q.Set("versions", "")
@@ -134,7 +141,8 @@ func (l *listing) query() (q url.Values, root string) {
 	default: // the first page, or a store that knows only ListObjects
 		q = optional("list-type", "2", "start-after", l.after.key, "marker", l.after.key)
 	}
-	if q.Set("encoding-type", "url"); l.prefix != "" {
+	q.Set("encoding-type", "url")
+	if l.prefix != "" {
 		q.Set("prefix", l.prefix)
 	}
 	if l.pageSize > 0 {
@@ -143,6 +151,7 @@ func (l *listing) query() (q url.Values, root string) {
 	return q, root
 }
 
+// fetch gets the next page into ahead.
 func (l *listing) fetch(ctx context.Context) (err error) {
 	if l.fetched != nil {
 		select {
@@ -180,7 +189,7 @@ func (l *listing) fetch(ctx context.Context) (err error) {
 		if v.Key == "" {
 			continue
 		}
-		if !l.authors { // only the destination's word counts
+		if !l.authors { // a source may send these fields too, but only the destination's count
 			v.Author, v.Source, v.StoredID = "", "", ""
 		}
 		if l.authors && v.Source == "" {
@@ -189,8 +198,10 @@ func (l *listing) fetch(ctx context.Context) (err error) {
 			v.Author = authorOther
 		}
 		v.Key, v.ETag, v.ID = decoded(v.Key), s3.CleanETag(v.ETag), cmp.Or(v.ID, store.NullVersion)
-		l.ahead, next = append(l.ahead, v), position{key: v.Key, version: v.ID}
+		l.ahead = append(l.ahead, v)
+		next = position{key: v.Key, version: v.ID}
 	}
+	// The listing continues after the last entry, unless its method follows the markers of the response.
 	switch {
 	case l.method == objectsByToken:
 		next.token = p.NextContinuationToken
@@ -203,7 +214,8 @@ func (l *listing) fetch(ctx context.Context) (err error) {
 	if *p.IsTruncated && (next == position{} || next == l.after || next == l.earlier) {
 		return fmt.Errorf("the listing of the %s does not advance after %q", l.side, l.after.key)
 	}
-	if l.pages++; l.pages&(l.pages-1) == 0 {
+	l.pages++
+	if l.pages&(l.pages-1) == 0 {
 		l.earlier = next
 	}
 	l.after, l.ended = next, !*p.IsTruncated
@@ -230,14 +242,16 @@ func (l *listing) take(ctx context.Context, key string) (versions []version, err
 		if err != nil || next != key {
 			return l.order(versions), err
 		}
-		versions, l.ahead = append(versions, l.ahead[0]), l.ahead[1:]
+		versions = append(versions, l.ahead[0])
+		l.ahead = l.ahead[1:]
 	}
 }
 
 // only lists one key. Other keys may come before it where a store lists folder by folder, and
 // between its entries where a store lists delete markers apart from versions.
 func (l *listing) only(ctx context.Context, key string) (versions []version, err error) {
-	for l.prefix, l.pageSize = key, lookUpPage; ; l.ahead, l.pageSize = nil, 0 {
+	l.prefix, l.pageSize = key, lookUpPage
+	for {
 		if _, err := l.peek(ctx); err != nil {
 			return nil, err
 		}
@@ -249,11 +263,12 @@ func (l *listing) only(ctx context.Context, key string) (versions []version, err
 		if len(l.ahead) == 0 || l.ahead[len(l.ahead)-1].Key != key {
 			return l.order(versions), nil
 		}
+		l.ahead, l.pageSize = nil, 0 // the key has many versions, so the next pages are large
 	}
 }
 
 func (l *listing) order(versions []version) []version {
-	if l.authors { // the destination's order is right, also where times are equal
+	if l.authors { // the destination's order is correct, also where times are equal
 		return versions
 	}
 	return ordered(versions)

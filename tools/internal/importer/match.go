@@ -69,10 +69,13 @@ type matched struct {
 	null *version
 }
 
-// match pairs the versions of a key. Ids ascend in the source's order, also where its times are equal.
+// match pairs the versions of a key with their copies, and gives an id to each that has none.
+//
+// The first half of an id is a time, and the second a hash of the original, by which a copy is found. The
+// versions are taken oldest first, so that the ids ascend in the source's order even where its times are equal.
 func match(k *key) (m matched) {
 	m.pairs = make([]pair, len(k.source))
-	free := make(map[[8]byte]*version, len(k.copies))
+	free := make(map[[8]byte]*version, len(k.copies)) // the imported copies, by the hash in their id
 	for i := range k.copies {
 		if c := &k.copies[i]; c.imported() {
 			id := c.storedID()
@@ -80,7 +83,8 @@ func match(k *key) (m matched) {
 		}
 	}
 	taken := make(map[*version]bool, len(k.copies))
-	for i, last := len(k.source)-1, int64(0); i >= 0; i-- {
+	var last int64 // the latest time in the ids so far
+	for i := len(k.source) - 1; i >= 0; i-- {
 		p := pair{version: &k.source[i]}
 		hash := sha256.Sum256(fmt.Append(nil, p.ID, " ", p.ETag, " ", p.LastModified.UnixMilli()))
 		copy(p.id[8:], hash[:])
@@ -88,6 +92,7 @@ func match(k *key) (m matched) {
 		if c == nil || !p.resembles(c) {
 			c = p.inexactCopy(k.copies)
 		}
+		// The copy of a null version counts only if it lies above the older versions. Otherwise it is written again.
 		if c != nil && !taken[c] && (p.ID != store.NullVersion || c.storedID().Time().UnixNano() > last || i == len(k.source)-1) {
 			p.id, p.copy, taken[c] = c.storedID(), c, true
 			last = max(last, p.id.Time().UnixNano())
@@ -99,10 +104,11 @@ func match(k *key) (m matched) {
 	}
 	hasNull := slices.ContainsFunc(k.source, func(v version) bool { return v.ID == store.NullVersion })
 	for i := range k.copies {
-		if c := &k.copies[i]; taken[c] {
-		} else if c.ID == store.NullVersion && hasNull {
+		switch c := &k.copies[i]; {
+		case taken[c]:
+		case c.ID == store.NullVersion && hasNull:
 			m.null = c
-		} else {
+		default:
 			m.extra = append(m.extra, c)
 		}
 	}
@@ -110,12 +116,14 @@ func match(k *key) (m matched) {
 	return m
 }
 
+// resembles reports whether a version of the destination has the kind, size and time of this one.
 func (p *pair) resembles(c *version) bool {
 	return c.marker() == p.marker() && c.Size == p.Size && (c.ID == store.NullVersion) == (p.ID == store.NullVersion) &&
 		(c.LastModified.Unix() == p.LastModified.Unix() || p.unlisted && p.marker())
 }
 
-// inexactCopy finds the copy of a version whose time was, or is now, known less exactly.
+// inexactCopy finds a copy by its ETag. The hash in its id does not match if the version's time came from a
+// listing in one run, and from a HEAD, which has only seconds, in the other.
 func (p *pair) inexactCopy(copies []version) *version {
 	if p.ID != store.NullVersion && !p.unlisted {
 		return nil
@@ -135,9 +143,12 @@ func (m *matched) raise(copies []version) {
 	if missing < 0 {
 		missing = len(m.pairs)
 	}
-	for i, last, next := missing-1, int64(0), len(copies)-1; i >= 0; i-- {
+	var last int64
+	next := len(copies) - 1 // the oldest copy that has not been considered
+	for i := missing - 1; i >= 0; i-- {
 		p := &m.pairs[i]
-		for end := p.LastModified.Truncate(time.Second).Add(time.Second); next >= 0 && copies[next].storedID().Time().Before(end); next-- {
+		end := p.LastModified.Truncate(time.Second).Add(time.Second)
+		for ; next >= 0 && copies[next].storedID().Time().Before(end); next-- {
 			if copies[next].imported() {
 				last = max(last, copies[next].storedID().Time().UnixNano())
 			}
@@ -147,13 +158,14 @@ func (m *matched) raise(copies []version) {
 	}
 }
 
-// mayHide reports whether the source may have a version of the destination below one that only a HEAD has shown.
+// mayHide reports whether the source may still have a version, although no listing shows it. That is so
+// below a current version that only a HEAD has shown.
 func (m *matched) mayHide(v *version) bool {
 	return len(m.pairs) > 0 && m.pairs[0].unlisted && above(m.pairs[0].id, v.storedID())
 }
 
-// covering returns the one of versions, which only the destination has, that makes clients see
-// something else there than at the source. It is nil if they see the same.
+// covering returns the newest of some versions that only the destination has, if that makes clients see
+// something else there than at the source. Otherwise it returns nil.
 func (m *matched) covering(versions []*version) *version {
 	if len(versions) == 0 {
 		return nil

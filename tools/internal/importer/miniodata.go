@@ -18,7 +18,7 @@ import (
 
 const (
 	minioSystem = ".minio.sys"
-	// minioFoldersEnough of MinIO's folders, without an ordinary file among them, identify its data.
+	// The search for an ordinary file ends after minioFoldersEnough of MinIO's folders.
 	minioFoldersEnough = 100
 )
 

@@ -12,7 +12,7 @@ import (
 
 // A run continues a record only if nothing about the source has changed, or if the operator accepts
 // the change. The record keeps the old facts until then, so every run finds the same change.
-// A guard about the whole store names no bucket, so that one code accepts it for all.
+// A guard about the entire store names no bucket, so that one code accepts it for all.
 
 // origin is a bucket of a source. What the source did not reveal is empty.
 type origin struct {
@@ -31,6 +31,7 @@ type origin struct {
 // errStopped says that a guard has reported a bucket, which cannot be planned until the operator decides.
 var errStopped = errors.New("a guard stops the run")
 
+// agree and contradict compare two facts about a source. Both are false if either fact is unknown.
 func agree(a, b string) bool      { return a != "" && a == b }
 func contradict(a, b string) bool { return a != "" && b != "" && a != b }
 
@@ -38,16 +39,17 @@ func (r *record) reachedAt(url string) bool {
 	return r.URL == url || slices.Contains(r.FormerURLs, url)
 }
 
+// recreated reports whether now is another bucket than o, whatever their names.
 func (o origin) recreated(now origin) bool {
 	return contradict(o.BucketCreated, now.BucketCreated) || contradict(o.Identity, now.Identity)
 }
 
-// unchanged reports whether nothing says that now is another source.
+// unchanged reports whether now has the record's URL, and no fact that contradicts it.
 func (r *record) unchanged(now origin) bool {
 	return r.reachedAt(now.URL) && !contradict(r.Deployment, now.Deployment) && !r.recreated(now)
 }
 
-// presume notes the deployment of a record whose bucket the source has.
+// presume notes that the source is probably the deployment of a record, because it has that record's bucket.
 func (s *source) presume(r *record) {
 	if r.Deployment != "" && !slices.Contains(s.presumed, r.Deployment) {
 		s.presumed = append(s.presumed, r.Deployment)
@@ -67,7 +69,7 @@ func (b *bucket) belongsElsewhere(r *record) bool {
 	return len(s.presumed) > 0 && !slices.Contains(s.presumed, r.Deployment)
 }
 
-// resembles reports whether something says that now may be the record's source.
+// resembles reports whether now may be the record's source, by its URL, its deployment or its creation time.
 func (b *bucket) resembles(r *record, now origin) bool {
 	if r.reachedAt(now.URL) {
 		return !slices.Contains(b.source.apart, r.Deployment)
@@ -97,6 +99,7 @@ func (b *bucket) identify(stored records, now origin) error {
 	if len(unchanged) > 0 && b.opt.MovedFrom != "" && slices.ContainsFunc(similar, func(r *record) bool { return r.reachedAt(b.opt.MovedFrom) }) {
 		return errors.New("a run without --moved-from has imported this source into it as a separate one, and the two cannot be joined: leave the option out, or import into another bucket")
 	}
+	// Compare with the best candidates only, so that the operator is not asked about the others.
 	otherDeployment := func(r *record) bool { return !agree(r.Deployment, now.Deployment) }
 	if len(unchanged) > 0 {
 		similar = unchanged
@@ -116,6 +119,7 @@ func (b *bucket) identify(stored records, now origin) error {
 	if undecided {
 		return errStopped
 	}
+	// It is a new source.
 	id := importplan.Digest(now.URL, now.Deployment, now.Bucket, now.BucketCreated, now.Identity)
 	for stored.find(id) >= 0 { // that record began with this source, and another one has continued it
 		id = importplan.Digest(id)
@@ -173,7 +177,7 @@ func keyGuard(r *record, key string) importplan.Guard {
 // compareStore raises the guards for a deployment or a key that no record has, whichever buckets the run selects.
 func (im *Import) compareStore(existing map[string]records) {
 	s, key := &im.source, im.from.AccessKey
-	var own, others []*record
+	var own, others []*record // of this store, and of another deployment at its URL
 	for _, name := range slices.Sorted(maps.Keys(existing)) {
 		for _, r := range existing[name].Sources {
 			if agree(r.BucketCreated, s.created[r.Bucket]) {
@@ -183,7 +187,8 @@ func (im *Import) compareStore(existing map[string]records) {
 			if slices.Contains(r.Apart, s.deployment) {
 				s.apart = append(s.apart, r.Deployment)
 			} else if im.isOfStore(&r) {
-				own, s.apart = append(own, &r), append(s.apart, r.Apart...)
+				own = append(own, &r)
+				s.apart = append(s.apart, r.Apart...)
 			} else if r.reachedAt(im.from.Endpoint) {
 				others = append(others, &r)
 			}
@@ -195,7 +200,8 @@ func (im *Import) compareStore(existing map[string]records) {
 			s.apart = append(s.apart, r.Deployment)
 		}
 	}
-	if s.apart = slices.Compact(slices.Sorted(slices.Values(s.apart))); s.deployment == "" {
+	s.apart = slices.Compact(slices.Sorted(slices.Values(s.apart)))
+	if s.deployment == "" {
 		s.apart = nil
 	}
 	if !slices.ContainsFunc(own, func(r *record) bool { return r.Key == key }) {
@@ -207,7 +213,7 @@ func (im *Import) compareStore(existing map[string]records) {
 	}
 }
 
-// isProven reports whether more than the operator's word says that now is the source that the last run read.
+// isProven reports whether a fact, and not only the operator's word, shows that now is the last run's source.
 func isProven(last, now origin) bool {
 	return last.URL == now.URL && (agree(last.Directory, now.Directory) ||
 		agree(last.Deployment, now.Deployment) || agree(last.BucketCreated, now.BucketCreated) || agree(last.Identity, now.Identity))
@@ -275,7 +281,7 @@ const (
 	unknownForeign  unknownVersions = iota // the record says that they are another source's
 	unknownDoubtful                        // they are removed and replaced only after a guard
 	unknownLikely                          // the record names only this source, so they are also replaced without one
-	unknownOwn                             // and it made the bucket, so their removal needs no guard either
+	unknownOwn                             // it also made the bucket, so their removal needs no guard either
 )
 
 func (b *bucket) unknownVersions() unknownVersions {
@@ -291,7 +297,7 @@ func (b *bucket) unknownVersions() unknownVersions {
 	return unknownOwn
 }
 
-// isOwnMark reports whether the run may continue versions with a mark.
+// isOwnMark reports whether the run may treat versions with a mark as its source's.
 func (b *bucket) isOwnMark(mark string) bool {
 	return mark == b.record.ID || mark == noMark && b.unknownVersions() != unknownForeign
 }

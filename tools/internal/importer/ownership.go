@@ -24,7 +24,7 @@ var (
 	errChangedDuring = errors.New("it was changed at the destination during the run, and was kept")
 )
 
-// settingsRecord is what a source's part of a bucket's record has for acknowledgements, and for an undo of settings.
+// settingsRecord is the part of a record that serves acknowledgements and the undo of settings.
 type settingsRecord struct {
 	// Acknowledged are the ids of the differences that the operator has acknowledged.
 	Acknowledged []string `json:"acknowledged,omitempty"`
@@ -121,8 +121,8 @@ func (b *bucket) sourceOf(name, value string) string {
 	return ""
 }
 
-// review returns the owner of a value. It gives up a setting that somebody has replaced, so that
-// deleting the replacement lets the next run bring the source's again.
+// review returns the owner of a setting's present value, and updates the record. That forgets a setting
+// which somebody has replaced, so that deleting the replacement lets the next run bring the source's again.
 func (b *bucket) review(ctx context.Context, name, value string) (owner, error) {
 	switch o := b.ownerOf(name, value); o {
 	case thisSource:
@@ -163,8 +163,9 @@ func (b *bucket) conflict(name, has, want string) error {
 	return withValues(errOwnSetting, has, want)
 }
 
-// change replaces the value has of a setting by a document, or deletes the setting for nil. It reads
-// the setting once more, because a run can take days.
+// change replaces a setting whose value is has by a document, or deletes it for nil. It reads the setting
+// once more, because a run can take days. The record owns both values during the write, so that the next
+// run recognizes either after an interruption.
 func (b *bucket) change(ctx context.Context, name, has string, doc []byte) error {
 	want, err := valueOf(name, doc)
 	if err != nil || b.opt.DryRun {
@@ -178,6 +179,7 @@ func (b *bucket) change(ctx context.Context, name, has string, doc []byte) error
 	if err := b.own(ctx, name, cmp.Or(has, noValue), cmp.Or(want, noValue)); err != nil {
 		return err
 	}
+	// The record shows the change now, so this is the moment to look for other imports (writes.go).
 	if name == "policy" && !b.access.open && allowsSomething(doc) || name == "lifecycle" && doc != nil {
 		if err := b.checkOtherWrites(ctx); err != nil {
 			return errors.Join(err, b.own(ctx, name, has))

@@ -40,7 +40,7 @@ func (im *Import) newPlan() *importplan.Plan {
 		}}
 }
 
-// planRun is the first phase. It only reads, and returns the buckets that the run can import.
+// planRun is step 1 of a run. It only reads, and returns the buckets that the run can import.
 func (im *Import) planRun(ctx context.Context) (buckets []*bucket, err error) {
 	names, err := im.bucketNames(ctx)
 	if err != nil {
@@ -157,15 +157,16 @@ func (im *Import) readAllRecords(ctx context.Context) (map[string]records, error
 			return nil
 		})
 	}
-	return all, group.Wait()
+	err = group.Wait()
+	return all, err
 }
 
-// isOfStore reports whether a record is of the store that the run reads, as far as no bucket has to be asked.
+// isOfStore reports whether a record is of the store that the run reads, going by deployment and URL alone.
 func (im *Import) isOfStore(r *record) bool {
 	return agree(r.Deployment, im.source.deployment) || r.reachedAt(im.from.Endpoint) && !contradict(r.Deployment, im.source.deployment)
 }
 
-// checkNames rejects names that cannot be meant.
+// checkNames rejects two buckets with one name at the destination, and stops at a --rename that matches none.
 func (im *Import) checkNames(names []string, existing map[string]records) error {
 	sources := map[string]string{}
 	for _, name := range names {
@@ -193,14 +194,15 @@ func (im *Import) unlistedBuckets(listed []string, existing map[string]records) 
 			b := im.newBucket(name, r.Bucket)
 			b.unlisted = true
 			if !isListed && r.Missing != missingKept && !slices.Contains(added, r.Bucket) && b.resembles(&r, b.origin(nil)) && !b.belongsElsewhere(&r) {
-				buckets, added = append(buckets, b), append(added, r.Bucket)
+				buckets = append(buckets, b)
+				added = append(added, r.Bucket)
 			}
 		}
 	}
 	return buckets
 }
 
-// describeBuckets tells the other parts of the run whose the destination's buckets are.
+// describeBuckets notes in the plan which of the destination's buckets are this source's, for the import of identities.
 func (im *Import) describeBuckets(planned []*bucket, existing map[string]records) {
 	own, selected, kept := map[string]bool{}, map[string]bool{}, map[string]bool{}
 	for name, stored := range existing {
@@ -212,7 +214,9 @@ func (im *Import) describeBuckets(planned []*bucket, existing map[string]records
 		}
 	}
 	for _, b := range planned {
-		im.plan.Buckets[b.sourceName], own[b.name], selected[b.name] = b.name, b.absent || b.record.Created && len(b.others) == 0, true
+		im.plan.Buckets[b.sourceName] = b.name
+		own[b.name] = b.absent || b.record.Created && len(b.others) == 0
+		selected[b.name] = true
 	}
 	for _, name := range slices.Sorted(maps.Keys(existing)) {
 		if !own[name] {
@@ -235,7 +239,7 @@ func (im *Import) loadAcknowledgedOfStore(existing map[string]records) {
 	}
 }
 
-// origin describes the source's bucket. versioning has the headers of the response to that request.
+// origin describes the source's bucket. Versioning has the headers of the response to the request for that.
 func (b *bucket) origin(versioning http.Header) origin {
 	return origin{URL: b.from.Endpoint, Deployment: b.source.deployment, Key: b.from.AccessKey, Bucket: b.sourceName,
 		BucketCreated: b.source.created[b.sourceName], Identity: versioning.Get(replicator.IdentityHeader), Directory: b.source.directory}
@@ -262,7 +266,8 @@ func (b *bucket) makePlan(ctx context.Context, existing map[string]records) erro
 	if err := b.identify(stored, b.origin(source)); err != nil {
 		return err
 	}
-	switch known := b.records.base != nil; {
+	known := b.records.base != nil // an earlier run has left a record of this source
+	switch {
 	case !known && b.unlisted:
 		return errStopped
 	case !known && b.deleted:
@@ -321,7 +326,7 @@ func (b *bucket) checkFormerName(existing map[string]records) {
 	}
 }
 
-// passGuards is the second phase. It reports every guard that the operator has not accepted.
+// passGuards is step 2 of a run. It reports every guard that the operator has not accepted.
 func (im *Import) passGuards() error {
 	stopped := im.plan.Stopped()
 	for _, s := range stopped {
@@ -334,7 +339,7 @@ func (im *Import) passGuards() error {
 	return nil
 }
 
-// ask is the third phase.
+// ask is step 3 of a run. It asks the operator if something will be removed or replaced.
 func (im *Import) ask(ctx context.Context) error {
 	count := im.removals.count + im.plan.Removals()
 	if count+im.Replacements.Load() == 0 || im.opt.Confirm == nil || im.opt.DryRun {

@@ -23,7 +23,7 @@ import (
 // policyDelay is how long other gateways may still apply a policy that was replaced.
 const policyDelay = 2 * time.Second
 
-// denyAll stands in for a policy whose denials are not known.
+// denyAll takes the place of a policy whose denials are not known.
 const denyAll = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Principal":"*","Action":"s3:*","Resource":["arn:aws:s3:::%s","arn:aws:s3:::%[1]s/*"]}]}`
 
 // access is the policy of both sides.
@@ -49,22 +49,26 @@ type access struct {
 	readable atomic.Pointer[string]
 }
 
-// restrictAccess takes from the destination's policy what the source's no longer allows.
+// restrictAccess reads both policies, and installs the one under which the run copies: at most the source's
+// denials, unless the destination has the source's policy already.
 func (b *bucket) restrictAccess(ctx context.Context) (err error) {
 	a := &b.access
 	a.bucket = b.name
 	if a.has, err = b.setting(ctx, b.to, "policy"); err != nil {
 		return err
 	}
-	if a.unreadable = b.readPolicy(ctx); fatal(a.unreadable) {
+	a.unreadable = b.readPolicy(ctx)
+	if fatal(a.unreadable) {
 		return a.unreadable
 	}
 	a.opens = openedPrefixes(a.want, b.name)
 	if a.owner, err = b.review(ctx, "policy", string(a.has)); err != nil {
 		return err
 	}
+	// Somebody's deletion of the imported policy is respected, unless the source has none or it was the lock-out.
 	if a.owner == deleter && (a.unreadable == nil && a.want == nil || b.owns("policy", string(b.lockOut()))) {
-		if a.owner, err = nobody, b.own(ctx, "policy"); err != nil {
+		a.owner = nobody
+		if err := b.own(ctx, "policy"); err != nil {
 			return err
 		}
 	}
@@ -79,7 +83,8 @@ func (b *bucket) restrictAccess(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if a.unreadable == nil && !b.opt.DryRun { // a dry run has not lifted it, and tries again
+	// The one chance to lift the default block is over (publicblock.go). A dry run has not used it.
+	if a.unreadable == nil && !b.opt.DryRun {
 		if err := b.own(ctx, publicBlock); err != nil {
 			return err
 		}
@@ -118,13 +123,13 @@ func (b *bucket) checkOthersPolicy(doc []byte) error {
 	return nil
 }
 
-// lockOut returns the policy that stands in for one whose denials are not known.
+// lockOut returns denyAll for this bucket, with an exception for the import's own user.
 func (b *bucket) lockOut() []byte { return exempt(fmt.Appendf(nil, denyAll, b.name), b.Target.UserID) }
 
 // setInterimPolicy installs the policy under which the run copies.
 func (b *bucket) setInterimPolicy(ctx context.Context) error {
 	a := &b.access
-	if a.has != nil && a.source == nil && !b.deleted {
+	if a.has != nil && a.source == nil && !b.deleted { // the source seems to have no policy any more
 		if a.unreadable == nil {
 			a.unreadable = b.confirmRemoval("policy")
 		} else if !signed.HasCode(a.unreadable, "AccessDenied") { // the response proves nothing, so the policy stays
@@ -133,7 +138,9 @@ func (b *bucket) setInterimPolicy(ctx context.Context) error {
 	}
 	// denyAll would lock out an import that does not know its own user, and those who share the bucket.
 	mayLockOut := b.Target.UserID != "" && b.record.Created && len(b.others) == 0
-	interim, stop := a.want, s3client.Transient(a.unreadable) || a.unreadable == errChanged || a.unreadable != nil && !mayLockOut && !b.source.minio
+	// If the source's policy is not known, the run either copies behind denyAll, or stops for this bucket.
+	stop := s3client.Transient(a.unreadable) || a.unreadable == errChanged || a.unreadable != nil && !mayLockOut && !b.source.minio
+	interim := a.want
 	switch {
 	case b.deleted || stop:
 		interim = denials(a.has)
@@ -147,7 +154,8 @@ func (b *bucket) setInterimPolicy(ctx context.Context) error {
 		interim = exempt(interim, b.Target.UserID)
 	}
 	if stop && !bytes.Equal(a.has, interim) {
-		a.unreadable = errors.Join(a.unreadable, b.keepForUndo(ctx, "policy", a.has, interim)) // it is restricted in any case
+		keepErr := b.keepForUndo(ctx, "policy", a.has, interim)
+		a.unreadable = errors.Join(a.unreadable, keepErr) // the policy is restricted even if it cannot be kept
 	} else if !a.open && !bytes.Equal(a.has, interim) && !bytes.Equal(a.has, denials(a.want)) {
 		if err := b.keepForUndo(ctx, "policy", a.has, a.want); err != nil {
 			return err
@@ -174,6 +182,7 @@ func (b *bucket) translate(doc []byte) (out []byte, notes []string, err error) {
 	return minioiam.BucketPolicy(doc, b.name, b.source.minio)
 }
 
+// readPolicy reads and translates the source's policy.
 func (b *bucket) readPolicy(ctx context.Context) error {
 	doc, err := b.setting(ctx, b.from, "policy")
 	if err != nil || doc == nil {
@@ -205,6 +214,7 @@ func (b *bucket) readPolicy(ctx context.Context) error {
 	return nil
 }
 
+// isPublic reports whether a policy is public. One that cannot be parsed counts as public.
 func isPublic(doc []byte, bucket string) bool {
 	if doc == nil {
 		return false
@@ -224,12 +234,14 @@ func (b *bucket) setPolicy(ctx context.Context, doc []byte) error {
 			a.settled = time.Now().Add(policyDelay)
 		}
 	}
-	if a.has = doc; a.public != nil || a.unreadable != nil || isPublic(doc, b.name) {
+	a.has = doc
+	if a.public != nil || a.unreadable != nil || isPublic(doc, b.name) {
 		return nil
 	}
 	return b.restoreBlock(ctx)
 }
 
+// copyPolicy installs the source's policy at the end of a run, or reports why the destination keeps another.
 func (b *bucket) copyPolicy(ctx context.Context) error {
 	a := &b.access
 	switch has := string(a.has); {
@@ -257,7 +269,7 @@ func (b *bucket) installPolicy(ctx context.Context) error {
 	if err := b.confirmPolicy(ctx); err != nil {
 		return errors.Join(err, b.withdrawPolicy(ctx, denials(a.has)))
 	}
-	blocks, held := b.blocksAnonymous(ctx)
+	blocks, held := b.blocksAnonymous(ctx) // held is why the policy's permissions are held back
 	switch {
 	case blocks:
 		a.public = nil
@@ -286,8 +298,8 @@ func (b *bucket) installPolicy(ctx context.Context) error {
 	return b.setPolicy(ctx, a.want)
 }
 
-// withdrawPolicy leaves only denials, even if the policy cannot be kept for an undo. setInterimPolicy
-// has not kept one that equals the source's.
+// withdrawPolicy replaces the policy by rest, which has only denials, even if it cannot be kept for an undo.
+// It keeps only a policy that equals the source's, because setInterimPolicy has kept any other.
 func (b *bucket) withdrawPolicy(ctx context.Context, rest []byte) (err error) {
 	if a := &b.access; a.open && allowsSomething(a.want) {
 		err = b.keepForUndo(ctx, "policy", a.want, rest)
@@ -326,8 +338,8 @@ func (a *access) allows(action, key string) bool {
 	return a.public.Evaluate(&policy.Request{Principal: policy.Principal{Anonymous: true}, Action: action, Resource: "arn:aws:s3:::" + a.bucket + key}) == policy.Allow
 }
 
-// blocksAnonymous tries at the source what its public policy allows. No request for the bucket shows
-// the public access block of an AWS account, or a proxy that demands a signature.
+// blocksAnonymous reports whether the source rejects an anonymous request that its public policy allows.
+// Only such a request reveals the public access block of an AWS account, or a proxy that demands a signature.
 func (b *bucket) blocksAnonymous(ctx context.Context) (bool, error) {
 	a, probe := &b.access, s3client.Call{Method: http.MethodHead, Bucket: b.name}
 	switch key := a.readable.Load(); {
@@ -335,7 +347,7 @@ func (b *bucket) blocksAnonymous(ctx context.Context) (bool, error) {
 		return false, nil
 	case key != nil:
 		probe.Key = *key
-	case a.allows("s3:ListBucket", ""):
+	case a.allows("s3:ListBucket", ""): // the probe asks for the bucket itself
 	case b.source.amazon:
 		return false, errors.New("it is public, and no request can show whether the AWS account blocks public access: set it yourself")
 	default:

@@ -19,7 +19,8 @@ type statement = map[string]any
 func editPolicy(doc []byte, keep func(statement) bool) []byte {
 	var p map[string]any
 	decoder := json.NewDecoder(bytes.NewReader(doc))
-	if decoder.UseNumber(); decoder.Decode(&p) != nil {
+	decoder.UseNumber()
+	if decoder.Decode(&p) != nil {
 		return doc
 	}
 	all, isList := p["Statement"].([]any)
@@ -32,7 +33,8 @@ func editPolicy(doc []byte, keep func(statement) bool) []byte {
 			kept = append(kept, s)
 		}
 	}
-	if p["Statement"] = kept; kept == nil {
+	p["Statement"] = kept
+	if kept == nil {
 		return nil
 	}
 	doc, _ = json.Marshal(p) // it was JSON
@@ -43,6 +45,7 @@ func allowsSomething(doc []byte) bool {
 	return editPolicy(doc, func(s statement) bool { return s["Effect"] != "Deny" }) != nil
 }
 
+// denials returns a policy with only the Deny statements, or nil if there are none.
 func denials(doc []byte) []byte {
 	return editPolicy(doc, func(s statement) bool { return s["Effect"] == "Deny" })
 }

@@ -21,6 +21,7 @@ func (b *bucket) predictCopy(ctx context.Context, p *pair) error {
 	return nil
 }
 
+// probe makes the checks that a copy would, with requests that transfer no more than a byte.
 func (b *bucket) probe(ctx context.Context, p *pair) error {
 	if _, err := s3.ParseKey(p.Key); err != nil {
 		return err
@@ -42,7 +43,8 @@ func (b *bucket) probe(ctx context.Context, p *pair) error {
 		head := b.read(http.MethodHead, p)
 		head.Query.Set("partNumber", strconv.Itoa(parts))
 		h, _, err := b.from.do(ctx, head)
-		if known = err == nil && (parts == 1 || h.Get("Content-Range") != "" || contentLength(h) < p.Size); err != nil && !unknownParts(err) {
+		known = err == nil && (parts == 1 || h.Get("Content-Range") != "" || contentLength(h) < p.Size)
+		if err != nil && !unknownParts(err) {
 			return err
 		}
 	}

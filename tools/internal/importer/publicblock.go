@@ -16,7 +16,7 @@ const publicBlock = "publicAccessBlock"
 var errPublicBlocked = errors.New("it is public, and the destination's public access block forbids that: delete the block to import it")
 
 // expectDefaultBlock gives a record the block that a gateway with AWS's defaults gives a new bucket.
-// So a run that is interrupted right after it has created the bucket can be continued.
+// So a run that is interrupted just after it has created the bucket can be continued.
 func (b *bucket) expectDefaultBlock(r *record) {
 	if b.Target.MinIO || b.Target.UserID == "" {
 		return
@@ -45,7 +45,7 @@ func (b *bucket) ownDefaultBlock(ctx context.Context) error {
 	return b.own(ctx, publicBlock, value)
 }
 
-// liftBlock makes way for a public policy. It returns errPublicBlocked if it may not.
+// liftBlock removes a public access block that would reject a public policy, or returns errPublicBlocked.
 // An undo may also remove the block that a final run has put back.
 func (b *bucket) liftBlock(ctx context.Context, undo bool) error {
 	doc, value, err := b.destinationSetting(ctx, publicBlock)

@@ -21,7 +21,7 @@ import (
 // recordFormat 2 has a part for each source. Older releases leave such a bucket alone.
 const recordFormat = 2
 
-// recordAttempts bounds how often a write of the record yields to other imports.
+// recordAttempts bounds the attempts at writing the record while other imports change it too.
 const recordAttempts = 20
 
 var errReplacedBucket = errors.New("it was deleted at the destination during the import: run the import again")
@@ -46,7 +46,7 @@ type record struct {
 	// and has not yet given it its settings.
 	Created   bool `json:"made_bucket,omitempty"`
 	Restoring bool `json:"restoring,omitempty"`
-	// Versioned says that the source's bucket has had versioning, which cannot be taken back.
+	// Versioned says that the source's bucket has had versioning. A bucket cannot return to having none.
 	Versioned bool `json:"versioned,omitempty"`
 	// Missing is what the operator has decided about a bucket that the source no longer has.
 	Missing missing `json:"missing,omitempty"`
@@ -182,7 +182,8 @@ func (b *bucket) writeRecord(ctx context.Context) (err error) {
 		if at < 0 && s.base != nil {
 			return errReplacedBucket
 		} else if at < 0 {
-			at, next.Sources = len(next.Sources), append(next.Sources, record{})
+			at = len(next.Sources)
+			next.Sources = append(next.Sources, record{})
 			err = json.Unmarshal(mine, &next.Sources[at])
 		} else {
 			next.Sources[at], err = mergeRecord(s.base, mine, next.Sources[at])
@@ -211,15 +212,20 @@ func (b *bucket) writeRecord(ctx context.Context) (err error) {
 
 // mergeRecord applies the changes from base to mine to the record that is stored. base may be nil.
 func mergeRecord(base, mine []byte, stored record) (merged record, err error) {
-	var fields [3]map[string]any
-	for i, doc := range [][]byte{base, mine, mustJSON(stored)} {
+	var baseFields, mineFields, storedFields map[string]any
+	decode := func(doc []byte, into any) {
 		if doc != nil {
-			err = errors.Join(err, json.Unmarshal(doc, &fields[i]))
+			err = errors.Join(err, json.Unmarshal(doc, into))
 		}
 	}
-	return merged, errors.Join(err, json.Unmarshal(mustJSON(mergeFields(fields[0], fields[1], fields[2])), &merged))
+	decode(base, &baseFields)
+	decode(mine, &mineFields)
+	decode(mustJSON(stored), &storedFields)
+	decode(mustJSON(mergeFields(baseFields, mineFields, storedFields)), &merged)
+	return merged, err
 }
 
+// mergeFields is a three-way merge of JSON objects. Where mine differs from base it wins, and elsewhere stored does.
 func mergeFields(base, mine, stored map[string]any) map[string]any {
 	merged := map[string]any{}
 	maps.Copy(merged, stored)
@@ -247,7 +253,7 @@ func (b *bucket) owns(name, value string) bool {
 	return slices.Contains(b.record.Settings[name], digestOf(value))
 }
 
-// own records the values of a setting that are an import's, and no others.
+// own records exactly these values of a setting as this source's. Without any, it forgets the setting.
 func (b *bucket) own(ctx context.Context, name string, values ...string) error {
 	var digests []string
 	for _, value := range values {
@@ -261,7 +267,8 @@ func (b *bucket) own(ctx context.Context, name string, values ...string) error {
 	if b.record.Settings == nil {
 		b.record.Settings = map[string][]string{}
 	}
-	if b.record.Settings[name] = digests; digests == nil {
+	b.record.Settings[name] = digests
+	if digests == nil {
 		delete(b.record.Settings, name)
 	}
 	return b.writeRecord(ctx)

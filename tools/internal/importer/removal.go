@@ -63,6 +63,7 @@ func (b *bucket) planRemovals(ctx context.Context) error {
 	return err
 }
 
+// planKey names the versions of a key that are to go, and adds them to the list of removals.
 func (b *bucket) planKey(ctx context.Context, k *key) error {
 	m := match(k)
 	if slices.ContainsFunc(m.extra, func(v *version) bool { return !v.foreign() }) {
@@ -73,7 +74,8 @@ func (b *bucket) planKey(ctx context.Context, k *key) error {
 	}
 	b.tally.count(k, &m)
 	if old := m.null; old != nil && old.Author == store.AuthorImport {
-		if b.Replacements.Add(1); old.Source == noMark {
+		b.Replacements.Add(1)
+		if old.Source == noMark {
 			b.tell(Remove, old, replacesUnknown)
 			if b.unknownVersions() < unknownLikely {
 				b.tally.unknown.add(old)
@@ -91,7 +93,8 @@ func (b *bucket) planKey(ctx context.Context, k *key) error {
 			continue
 		}
 		b.tell(Remove, v, whyRemoved(v))
-		if b.tally.removals.add(v); v.imported() && v.Source == noMark && b.unknownVersions() != unknownOwn {
+		b.tally.removals.add(v)
+		if v.imported() && v.Source == noMark && b.unknownVersions() != unknownOwn {
 			b.tally.unknown.add(v)
 		}
 		entry.IDs = append(entry.IDs, v.StoredID)
@@ -108,8 +111,8 @@ func (b *bucket) planKey(ctx context.Context, k *key) error {
 	return nil
 }
 
-// lookUpForPlan keeps the plan from naming a version that only a listing has left out. It proves
-// no absence, because removePlanned does.
+// lookUpForPlan keeps the plan from naming a version that only one listing has left out. It saves the
+// request that proves the absence, because removePlanned makes that.
 func (b *bucket) lookUpForPlan(ctx context.Context, k *key) error {
 	if !b.versioned && !b.deleted && b.root == nil && k.source == nil { // a HEAD shows all that such a key has
 		if served, err := b.current(ctx, k.name); err != nil || served == nil {
@@ -178,7 +181,8 @@ func (im *Import) guardRemovals(buckets []*bucket) {
 			im.plan.Stop(importplan.Guard{Bucket: b.name, Subject: t.unknown.digest(), Reason: fmt.Sprintf(
 				"an older release imported %d of the versions to remove, and did not record from which source: check their lines", n)})
 		}
-		if atSource += t.atSource.Load(); t.removals.size() == 0 {
+		atSource += t.atSource.Load()
+		if t.removals.size() == 0 {
 			continue
 		}
 		stale, all = stale+t.stale.Load(), append(all, b.name, t.removals.digest())
@@ -198,7 +202,8 @@ func (im *Import) guardRemovals(buckets []*bucket) {
 
 const checkTheSource = ": check its URL, its drives and the key's permissions"
 
-// noteDoubt records what an ordinary run has found implausible. Its own copies would hide that from the final run.
+// noteDoubt records that a run which is not final has found the source's losses implausible. The final run
+// could not see that any more, because this run's copies make the losses a smaller share.
 func (b *bucket) noteDoubt(ctx context.Context) error {
 	if why := b.tally.implausible(b.name); why != "" && !b.opt.Final && b.record.Doubt == "" {
 		b.record.Doubt = "an earlier run found that " + why
@@ -225,10 +230,12 @@ func (im *Import) remove(ctx context.Context, buckets []*bucket) error {
 		}
 		return ctx.Err() == nil
 	})
-	return errors.Join(group.Wait(), err)
+	waitErr := group.Wait()
+	return errors.Join(waitErr, err)
 }
 
 // checkRemoved fails if the source has deleted versions that the plan has not named, and which therefore stay.
+// Otherwise a final run without failures ends the doubt about the source.
 func (b *bucket) checkRemoved(ctx context.Context) error {
 	if b.tally.removable.Load() > 0 && !b.hasFailedKeys() {
 		b.servesMore.Store(true)
@@ -272,8 +279,8 @@ func (b *bucket) removePlanned(ctx context.Context, entry removal) error {
 	return b.removeVersions(ctx, stale)
 }
 
-// removeVersions removes versions of one key, which are newest first. It begins with the oldest, so that
-// none of them becomes current.
+// removeVersions removes versions of one key, which are given newest first. It begins with the oldest, so
+// that none of them becomes current. A final run keeps each for an undo before it removes it.
 func (b *bucket) removeVersions(ctx context.Context, versions []*version) error {
 	if len(versions) > 0 && !b.deleted {
 		if err := b.beforeWrite(); err != nil {
@@ -342,7 +349,7 @@ func (b *bucket) removeBucket(ctx context.Context) (err error) {
 		if err := b.keepBucket(ctx); err != nil {
 			return err
 		}
-		if b.bucketKept, err = b.whyBucketStays(ctx); err != nil {
+		if b.bucketKept, err = b.whyBucketStays(ctx); err != nil { // again, because the plan may be days old
 			return err
 		}
 	}

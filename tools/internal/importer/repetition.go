@@ -46,7 +46,8 @@ func (k *keeper) undoIDs() []string {
 // UndoID names the run for Undo, with the interrupted runs that it repeats. It is empty if they kept nothing.
 func (im *Import) UndoID() string { return strings.Join(im.keeper.undoIDs(), ",") }
 
-// markFinished keeps later runs from taking these for interrupted. If that fails, the next undo command names one run more.
+// markFinished records that runs have ended, so that no later one repeats them. If that fails, the next
+// run's undo command merely names one run more.
 func (im *Import) markFinished(ctx context.Context, ids []string) {
 	for _, id := range ids {
 		if r, err := im.readUndoRecord(ctx, id); err == nil && r.Unfinished != "" && !im.opt.DryRun {

@@ -98,15 +98,17 @@ func (b *bucket) failSetting(ctx context.Context, name string, err error) error 
 // copyVersioning sets versioning and object lock, which the versions depend on.
 func (b *bucket) copyVersioning(ctx context.Context, want string) error {
 	lock, err := b.setting(ctx, b.to, "object-lock")
-	if b.hasLocks = lock != nil || err != nil; b.deleted {
+	b.hasLocks = lock != nil || err != nil
+	if b.deleted {
 		return nil
 	}
 	if err := b.setVersioning(ctx, want); err != nil {
 		return err
 	}
 	doc, err := b.setting(ctx, b.from, "object-lock")
-	if b.locking = b.versioned && (doc != nil || err != nil); err == nil {
-		if doc == nil && lock != nil {
+	b.locking = b.versioned && (doc != nil || err != nil)
+	if err == nil {
+		if doc == nil && lock != nil { // object lock cannot be disabled, so only an imported default retention goes
 			b.changed("object-lock", "it stays enabled at the destination")
 			if has, _ := valueOf("object-lock", lock); !b.owns("object-lock", has) {
 				return nil
@@ -121,6 +123,7 @@ func (b *bucket) copyVersioning(ctx context.Context, want string) error {
 	return b.failSetting(ctx, "object-lock", err)
 }
 
+// setVersioning gives the destination the source's versioning. It does not suspend it where others may depend on it.
 func (b *bucket) setVersioning(ctx context.Context, want string) error {
 	before, has, err := b.destinationSetting(ctx, "versioning")
 	if err != nil {
@@ -241,7 +244,8 @@ func (b *bucket) withKnownKey(ctx context.Context, doc []byte) ([]byte, error) {
 		if t, err := b.askTarget(ctx, url.Values{replicator.ParameterKMSKey: {e.KeyID}}); err != nil || t.HasKMSKey {
 			return doc, err
 		}
-		if doc = []byte(encryptDoc); b.Target.Encrypts {
+		doc = []byte(encryptDoc)
+		if b.Target.Encrypts {
 			b.changed("encryption", fmt.Sprintf("the default is SSE-S3, because the destination has no KMS key %q: add it, and run the import again", cmp.Or(e.KeyID, "default")))
 		}
 	}
@@ -251,7 +255,8 @@ func (b *bucket) withKnownKey(ctx context.Context, doc []byte) ([]byte, error) {
 	return doc, nil
 }
 
-// allowsEachOrigin asks what MinIO does without a configuration: it allows each origin, unless its operator lists some.
+// allowsEachOrigin reports whether MinIO allows every origin. It does so in a bucket without CORS rules,
+// unless its operator has listed some.
 func (b *bucket) allowsEachOrigin(ctx context.Context) (bool, error) {
 	call := b.call(http.MethodGet, "versioning", nil)
 	call.Header = http.Header{"Origin": {probeOrigin}}
@@ -260,6 +265,7 @@ func (b *bucket) allowsEachOrigin(ctx context.Context) (bool, error) {
 	return allowed == probeOrigin || allowed == "*", err
 }
 
+// copyOpenCORS gives a bucket CORS rules that reproduce that default of MinIO.
 func (b *bucket) copyOpenCORS(ctx context.Context) error {
 	switch open, err := b.allowsEachOrigin(ctx); {
 	case err != nil:
@@ -297,7 +303,7 @@ func openCORS() []byte {
 	return append(doc, "</CORSConfiguration>"...)
 }
 
-// leaveBehind reports what the source has and no import brings.
+// leaveBehind reports a setting that the source has and that is never imported.
 func (b *bucket) leaveBehind(ctx context.Context, name string) error {
 	doc, err := b.setting(ctx, b.from, name)
 	switch {

@@ -28,7 +28,8 @@ type settingsRun struct {
 
 const goneAtSource = "the source no longer has it"
 
-// removable are the settings that a run removes if the source has. For object lock, that is the default retention.
+// removable are the settings that a run removes if the source lacks them. Of object lock, only the default
+// retention is removed.
 var removable = []string{"cors", "encryption", "lifecycle", "object-lock", "policy", "tagging", "website"}
 
 // planSettings names the settings that the run is going to remove. It only reads, and only what
@@ -51,6 +52,7 @@ func (b *bucket) planSettings(ctx context.Context) error {
 	return nil
 }
 
+// isGoneAtSource reports whether the destination has a setting from this source that the source no longer has.
 func (b *bucket) isGoneAtSource(ctx context.Context, name string) (bool, error) {
 	if !slices.Contains(removable, name) || b.deleted && name != "policy" && name != "lifecycle" {
 		return false, nil
@@ -83,7 +85,8 @@ func (b *bucket) confirmRemoval(name string) error {
 	return errChanged
 }
 
-// prepareWrites runs once, before the first version is written or removed.
+// prepareWrites runs once, before the first version is written or removed. After it, no imported rule can
+// expire that version, and no gateway applies an outdated policy to it.
 func (b *bucket) prepareWrites(ctx context.Context) error {
 	if err := b.suspendRules(ctx); err != nil {
 		return err

@@ -10,8 +10,8 @@ import (
 	"ashlar/s3gw/lifecycle"
 )
 
-// An undo puts versions and settings together that never met: restored versions and a newer policy,
-// or restored rules and newer versions. Where that could expose or expire a version, it leaves the
+// An undo can combine versions and settings that never existed together: restored versions and a newer
+// policy, or restored rules and newer versions. Where that could expose or expire a version, it leaves the
 // permissions or the rules out, and says so.
 
 // recordedRunsMax bounds NoCopiesSince. An undo of an earlier run restores no permissions and no rules.
@@ -31,7 +31,8 @@ func (b *bucket) keepForUndo(ctx context.Context, name string, before, after []b
 	return b.writeRecord(ctx)
 }
 
-// prepareRestore runs before an undo restores the first version of the bucket.
+// prepareRestore runs before an undo restores the first version of the bucket. It deactivates imported rules
+// and withdraws imported permissions that could reach the restored versions.
 func (b *bucket) prepareRestore(ctx context.Context) error {
 	_, versioning, err := b.destinationSetting(ctx, "versioning")
 	if err != nil {
@@ -51,7 +52,8 @@ func (b *bucket) prepareRestore(ctx context.Context) error {
 	if a.has, err = b.setting(ctx, b.to, "policy"); err != nil {
 		return err
 	}
-	if a.owner = b.ownerOf("policy", string(a.has)); !b.record.Opened || !allowsSomething(a.has) || a.owner != thisSource {
+	a.owner = b.ownerOf("policy", string(a.has))
+	if !b.record.Opened || !allowsSomething(a.has) || a.owner != thisSource {
 		return nil
 	}
 	b.changed("policy", "only its denials stay, because it was imported after the restored versions were removed, and could open them")
@@ -75,7 +77,7 @@ func (b *bucket) checkRestore(v *keptVersion) error {
 	return nil
 }
 
-// restoreSetting brings back the document before, unless the setting has changed since the run made it after.
+// restoreSetting brings back the document before. It fails if the setting is no longer after, which the run left.
 func (b *bucket) restoreSetting(ctx context.Context, run, name string, before, after []byte) error {
 	doc, has, err := b.destinationSetting(ctx, name)
 	if err != nil {
@@ -103,6 +105,7 @@ func (b *bucket) restoreSetting(ctx context.Context, run, name string, before, a
 	return b.change(ctx, name, has, before)
 }
 
+// restorePolicy brings back a policy, or only its denials if the rest could open newer versions.
 func (b *bucket) restorePolicy(ctx context.Context, run string, doc []byte) error {
 	held := b.checkSameVersions(ctx, run, openedPrefixes(doc, b.name))
 	if held == nil && isPublic(doc, b.name) {
@@ -117,6 +120,7 @@ func (b *bucket) restorePolicy(ctx context.Context, run string, doc []byte) erro
 	return fmt.Errorf("only its denials were restored, because %w. It was %s", held, bytes.TrimSpace(doc))
 }
 
+// restoreRules brings back lifecycle rules, unless they could expire newer versions.
 func (b *bucket) restoreRules(ctx context.Context, run, has string, doc []byte) error {
 	config, err := parseRules(doc)
 	if err != nil {
@@ -133,14 +137,16 @@ func (b *bucket) restoreRules(ctx context.Context, run, has string, doc []byte) 
 	return b.change(ctx, "lifecycle", has, doc)
 }
 
-// checkSameVersions fails if a setting that the run has kept for these key prefixes could apply to versions that it did not apply to.
+// checkSameVersions fails if the keys with these prefixes may have versions that they lacked when the run
+// kept a setting. The restored setting would apply to those too.
 func (b *bucket) checkSameVersions(ctx context.Context, run string, prefixes []string) error {
 	if len(prefixes) > 0 && !slices.Contains(b.record.NoCopiesSince, run) {
 		return errors.New("versions were imported since")
 	}
 	for _, prefix := range prefixes {
 		l := b.listCopies()
-		for l.prefix = prefix; !l.ended; l.ahead = nil {
+		l.prefix = prefix
+		for ; !l.ended; l.ahead = nil {
 			if err := l.fetch(ctx); err != nil {
 				return err
 			}

@@ -72,9 +72,9 @@ func TestNothingIsCopiedUnderThePermissionsOfAnotherSource(t *testing.T) {
 		s.publish(forAll("Allow", "s3:GetObject", ""))
 	}
 	wantRun(t, first, to, Options{})
-	refused := "failed data/: the policy that was imported from " + first.Endpoint
-	wantPredicted(t, second, to, Options{}, refused)
-	someFiles(t, "c").load(to, Options{}, refused)
+	rejected := "failed data/: the policy that was imported from " + first.Endpoint
+	wantPredicted(t, second, to, Options{}, rejected)
+	someFiles(t, "c").load(to, Options{}, rejected)
 	to.wantObjects(map[string]string{"data/b": "404", "data/c": "404"})
 }
 

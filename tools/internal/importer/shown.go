@@ -9,9 +9,10 @@ import (
 	"ashlar/tools/internal/importplan"
 )
 
-// --allow-removals names no versions. So a run that stops at a number of removals notes the codes of those
-// guards, and until a final run has ended, the option accepts no others. The note is a file on this
-// machine, because a stopped run does not write to the destination.
+// --allow-removals gives a number, and names no versions. By itself it would also cover other removals than
+// those that the operator has seen. So a run that stops at such guards notes their codes, and until a final
+// run has ended, the option accepts no others. The note is a file on this machine, because a stopped run
+// does not write to the destination.
 
 func (im *Import) shownFile() string {
 	return filepath.Join(im.opt.ShownDir, importplan.Digest(im.to.Endpoint, im.from.Endpoint))

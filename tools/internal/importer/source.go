@@ -51,7 +51,7 @@ type source struct {
 	deployment, owner string
 	// directory is origin.Directory.
 	directory string
-	// apart are the deployments that the operator has told apart from this one.
+	// apart are the deployments that the operator has declared to be other sources than this one.
 	apart []string
 	// presumed are the deployments in the records of the buckets that the run has recognized.
 	presumed []string
@@ -80,21 +80,27 @@ func (e *endpoint) listBuckets(ctx context.Context, prefix string) (list bucketL
 		for _, b := range page.Buckets {
 			list.created[b.Name] = b.CreationDate
 		}
-		if list.owner = page.Owner; page.Token == "" || page.Token == token {
+		list.owner = page.Owner
+		if page.Token == "" || page.Token == token {
 			return list, nil
 		}
 		token = page.Token
 	}
 }
 
+// survey lists the source's buckets, and finds out what kind of store it is.
 func (s *source) survey(ctx context.Context, from *endpoint) error {
 	list, err := from.listBuckets(ctx, "")
-	s.created, s.owner, s.minio, s.confirmed = list.created, list.owner, list.owner == minioOwner, time.Now()
+	s.created = list.created
+	s.owner = list.owner
+	s.minio = list.owner == minioOwner
+	s.confirmed = time.Now()
 	s.digests = digestsOf(s.created)
 	if r, ok := errors.AsType[*rejection](err); ok {
 		list.header = r.header
 	}
-	if s.observe(list.header); s.minio {
+	s.observe(list.header)
+	if s.minio {
 		s.deployment = from.deployment(ctx)
 	}
 	return err
@@ -161,7 +167,7 @@ func (e *endpoint) listsAllAtMinIO(ctx context.Context) (all bool) {
 	return all
 }
 
-// observe learns from the headers of a response.
+// observe learns the kind of store and its clock from the headers of a response.
 func (s *source) observe(h http.Header) {
 	s.minio = s.minio || strings.HasPrefix(h.Get("Server"), "MinIO")
 	s.amazon = s.amazon || h.Get("Server") == "AmazonS3"
@@ -173,7 +179,8 @@ func (s *source) observe(h http.Header) {
 
 // recognize looks for MinIO's owner in a listing, for a key that may not list buckets.
 func (b *bucket) recognize(ctx context.Context, versioning http.Header) {
-	if b.source.observe(versioning); b.source.minio || len(b.source.created) > 0 || versioning.Get(replicator.NativeHeader) != "" {
+	b.source.observe(versioning)
+	if b.source.minio || len(b.source.created) > 0 || versioning.Get(replicator.NativeHeader) != "" {
 		return
 	}
 	var page struct {
@@ -183,12 +190,14 @@ func (b *bucket) recognize(ctx context.Context, versioning http.Header) {
 	b.source.minio = slices.Contains(page.Owners, minioOwner)
 }
 
-// lookUp asks the source for one key, with a listing of its own and a HEAD. It keeps the versions
-// that k has, because only a version that no view shows may be taken for deleted.
+// lookUp asks the source for one key, with a listing of its own and a HEAD, and completes k.source. It keeps
+// the versions that k has, because a version counts as deleted only if no request shows it.
 func (b *bucket) lookUp(ctx context.Context, k *key) (err error) {
-	if k.lookedUp = true; b.deleted {
+	k.lookedUp = true
+	if b.deleted {
 		return nil
-	} else if b.root != nil {
+	}
+	if b.root != nil {
 		k.source, err = b.statFile(k.name)
 		return err
 	}
@@ -206,11 +215,14 @@ func (b *bucket) lookUp(ctx context.Context, k *key) (err error) {
 		}
 	}
 	served, err := b.current(ctx, k.name)
-	if s := s3client.StatusOf(err); len(k.source) > 0 && (s == http.StatusBadRequest || s == http.StatusForbidden) {
+	status := s3client.StatusOf(err)
+	hasOwnCopy := slices.ContainsFunc(k.copies, func(v version) bool { return !v.foreign() })
+	switch {
+	case len(k.source) > 0 && (status == http.StatusBadRequest || status == http.StatusForbidden):
 		return nil // reading that version fails too, with a reason
-	} else if err == nil && served == nil && len(k.source) == 0 && k.proof != proofLater && slices.ContainsFunc(k.copies, func(v version) bool { return !v.foreign() }) {
+	case err == nil && served == nil && len(k.source) == 0 && k.proof != proofLater && hasOwnCopy:
 		return b.proveAbsent(ctx, k.name)
-	} else if err != nil || served == nil {
+	case err != nil || served == nil:
 		return err
 	}
 	contradicts := func() bool {
@@ -223,6 +235,7 @@ func (b *bucket) lookUp(ctx context.Context, k *key) (err error) {
 			return errPendingDeletion
 		}
 	}
+	// The version that the source serves is the current one, whatever the listing says.
 	switch at := slices.IndexFunc(k.source, func(v version) bool { return v.ID == served.ID }); {
 	case at > 0:
 		k.source = toFront(k.source, at)
@@ -247,7 +260,7 @@ func (b *bucket) proveAbsent(ctx context.Context, name string) error {
 		return nil
 	} else if err == nil {
 		discard(resp)
-		if resp.Header.Get("Etag") == "" && strings.HasSuffix(resp.Header.Get("Content-Type"), "directory") {
+		if resp.Header.Get("Etag") == "" && strings.HasSuffix(resp.Header.Get("Content-Type"), "directory") { // a folder is no object
 			return nil
 		}
 		err = errors.New("it responds to a GET, but not to a HEAD")
@@ -260,14 +273,18 @@ func (b *bucket) current(ctx context.Context, name string) (*version, error) {
 	h, _, err := b.from.do(ctx, s3client.Call{Method: http.MethodHead, Bucket: b.name, Key: name})
 	v := &version{Key: name, ID: store.NullVersion, IsLatest: true, unlisted: true}
 	if r, ok := errors.AsType[*rejection](err); ok && s3client.StatusOf(err) == http.StatusNotFound {
-		if h = r.header; h.Get("X-Amz-Delete-Marker") != "true" || h.Get("X-Amz-Version-Id") == "" || !b.versioned {
+		h = r.header
+		if h.Get("X-Amz-Delete-Marker") != "true" || h.Get("X-Amz-Version-Id") == "" || !b.versioned {
 			return nil, nil
 		}
 		v.XMLName.Local = deleteMarker
 	} else if err != nil {
 		return nil, err
-	} else if v.Size, v.ETag = contentLength(h), s3.CleanETag(h.Get("Etag")); v.ETag == "" { // a store on a file system serves its folders
-		return nil, nil
+	} else {
+		v.Size, v.ETag = contentLength(h), s3.CleanETag(h.Get("Etag"))
+		if v.ETag == "" { // a store on a file system serves its folders
+			return nil, nil
+		}
 	}
 	if id := h.Get("X-Amz-Version-Id"); id != "" && b.versioned {
 		v.ID = id

@@ -148,7 +148,7 @@ func TestOtherStores(t *testing.T) {
 				h, _, err := from.try("PUT", target, body, "Content-Type", "text/x-odd", "X-Amz-Meta-Who", fmt.Sprint(len(body)))
 				return h.Get("X-Amz-Version-Id"), err
 			}
-			for _, bucket := range names { // SeaweedFS answers before it has volumes
+			for _, bucket := range names { // SeaweedFS responds before it has volumes
 				devtest.Eventually(t, 2*time.Minute, func() error { _, err := write(bucket+"/~", "first"); return err })
 			}
 			each(func(target string, _ *rand.Rand) error { _, err := write(target, target); return err })

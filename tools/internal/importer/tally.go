@@ -21,7 +21,8 @@ type removal struct {
 	IDs                 []string
 }
 
-// removals holds what a final run has reported, in a file, so that nothing else is removed.
+// removals lists the versions that the plan of a final run has named, so that nothing else is removed.
+// The list is a temporary file, because it can be too large for memory.
 type removals struct {
 	mu      sync.Mutex
 	count   int64
@@ -41,12 +42,13 @@ func (r *removals) add(entry removal) (err error) {
 		}
 		r.buffer = bufio.NewWriter(r.file)
 		r.encoder = gob.NewEncoder(r.buffer)
-		err = os.Remove(r.file.Name())
+		err = os.Remove(r.file.Name()) // the open file stays usable, and a killed run leaves nothing
 	}
 	r.count += int64(len(entry.IDs))
 	return errors.Join(err, r.encoder.Encode(entry))
 }
 
+// each calls fn for the entries in order, until that returns false.
 func (r *removals) each(fn func(removal) bool) error {
 	if r.file == nil {
 		return nil
@@ -54,12 +56,17 @@ func (r *removals) each(fn func(removal) bool) error {
 	if err := r.buffer.Flush(); err != nil {
 		return err
 	}
-	for decoder := gob.NewDecoder(io.NewSectionReader(r.file, 0, 1<<62)); ; {
+	decoder := gob.NewDecoder(io.NewSectionReader(r.file, 0, 1<<62)) // from the start, to the end
+	for {
 		var entry removal
-		if err := decoder.Decode(&entry); err == io.EOF || err == nil && !fn(entry) {
+		switch err := decoder.Decode(&entry); {
+		case err == io.EOF:
 			return nil
-		} else if err != nil {
+		case err != nil:
 			return err
+		}
+		if !fn(entry) {
+			return nil
 		}
 	}
 }
@@ -113,7 +120,8 @@ type tally struct {
 	removals, unknown versionSet
 	// staying says that the plan leaves a version that the source lacks, and incomplete that it could not read a key.
 	staying, incomplete atomic.Bool
-	// removable counts what the copy has found to remove. The source may have deleted more since the plan.
+	// removable counts what the first pass has found to remove, less what was then removed. It stays positive
+	// if the source has deleted more since the plan.
 	removable atomic.Int64
 }
 

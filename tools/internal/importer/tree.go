@@ -26,7 +26,7 @@ const (
 type tree struct {
 	*bucket
 	window int
-	// again says that another listing reports links and special files.
+	// again says that another listing reports links and special files, so this one does not.
 	again bool
 	path  []*folder // from the directory to the folder that is being listed
 	files int64
@@ -53,7 +53,8 @@ func (t *tree) next(ctx context.Context) (files []version, ended bool, err error
 	case len(f.names) == 0 && f.more:
 		err = t.readWindow(ctx, f)
 	case f.subfolderIsNext():
-		t.path, f.waiting = append(t.path, &folder{prefix: f.prefix + f.waiting[last], more: true}), f.waiting[:last]
+		t.path = append(t.path, &folder{prefix: f.prefix + f.waiting[last], more: true})
+		f.waiting = f.waiting[:last]
 	case len(f.names) > 0:
 		files, err = t.examine(f)
 	default:
@@ -91,7 +92,8 @@ func (f *folder) subfolderIsNext() bool {
 	return len(f.waiting) > 0 && (len(f.names) == 0 || f.waiting[len(f.waiting)-1] < f.names[0])
 }
 
-// failOnce ignores what was deleted since its folder was read.
+// failOnce reports a path that cannot be imported, unless it has been reported, or was deleted since its
+// folder was read.
 func (t *tree) failOnce(key string, err error) {
 	if !errors.Is(err, fs.ErrNotExist) && !t.failed.has(key) {
 		t.fail(&version{Key: key}, err.Error())
@@ -102,17 +104,18 @@ func (im *Import) openFolder(prefix string) (*os.File, error) {
 	return im.root.OpenFile(prefix+".", os.O_RDONLY|syscall.O_DIRECTORY, 0)
 }
 
-// readWindow selects the first names behind f.last.
+// readWindow reads a folder, and keeps in f.names the first window names that sort after f.last.
 func (t *tree) readWindow(ctx context.Context, f *folder) error {
 	dir, err := t.openFolder(f.prefix)
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
-	limit := "" // once names were dropped, the last that was not
+	limit := "" // the last name that is kept, once any was dropped
 	trim := func() {
 		slices.Sort(f.names)
-		if f.names = slices.Compact(f.names); len(f.names) > t.window {
+		f.names = slices.Compact(f.names)
+		if len(f.names) > t.window {
 			f.names, limit = f.names[:t.window], f.names[t.window-1]
 		}
 	}
@@ -126,7 +129,8 @@ func (t *tree) readWindow(ctx context.Context, f *folder) error {
 			if name <= f.last || limit != "" && name > limit {
 				continue
 			}
-			if f.names = append(f.names, name); len(f.names) == 2*t.window {
+			f.names = append(f.names, name)
+			if len(f.names) == 2*t.window {
 				trim()
 			}
 		}
@@ -140,7 +144,7 @@ func (t *tree) readWindow(ctx context.Context, f *folder) error {
 	return nil
 }
 
-// examine takes names up to the next subfolder.
+// examine returns the next files of a folder, up to the point where a subfolder sorts between them.
 func (t *tree) examine(f *folder) (files []version, err error) {
 	dir, err := t.root.OpenRoot(f.prefix + ".")
 	if err != nil {
@@ -170,7 +174,8 @@ func (t *tree) examine(f *folder) (files []version, err error) {
 	return files, nil
 }
 
-// recount checks a finished listing against a traversal that neither sorts nor selects.
+// recount counts the files again, by a traversal that neither sorts nor selects. So a fault of the listing
+// cannot make a final run succeed without some files.
 func (t *tree) recount(ctx context.Context) error {
 	n, err := t.countFiles(ctx, "")
 	if err == nil && n != t.files {
@@ -199,7 +204,8 @@ func (b *bucket) countFiles(ctx context.Context, prefix string) (files int64, er
 				files++
 			} else if e.IsDir() {
 				below, err := b.countFiles(ctx, prefix+e.Name()+"/")
-				if files += below; err != nil {
+				files += below
+				if err != nil {
 					return 0, err
 				}
 			}

@@ -177,8 +177,11 @@ func (im *Import) checkMadeBySelf(ctx context.Context, id string) error {
 			Condition struct{ StringNotEquals map[string][]string }
 		}
 	}
-	if json.Unmarshal(doc, &policy) == nil && len(policy.Statement) > 0 && slices.Index(policy.Statement[0].Condition.StringNotEquals["aws:userid"], im.Target.UserID) == 0 {
-		return nil
+	if json.Unmarshal(doc, &policy) == nil && len(policy.Statement) > 0 {
+		users := policy.Statement[0].Condition.StringNotEquals["aws:userid"]
+		if len(users) > 0 && users[0] == im.Target.UserID {
+			return nil
+		}
 	}
 	return fmt.Errorf("another user made the latest run, and an undo applies whatever that user has kept: if you trust it, give --undo %s", id)
 }
@@ -197,7 +200,7 @@ func (im *Import) Undo(ctx context.Context, names string) (err error) {
 	im.plan, im.keeper.of = im.newPlan(), strings.Join(ids, ",")
 	u := &undo{Import: im, targets: map[[2]string]*undoTarget{}}
 	for _, id := range ids {
-		if !im.opt.DryRun { // the settings that a later run's undo has restored must be checked against these versions too
+		if !im.opt.DryRun { // each run prepares its buckets again, because the last one may have restored rules or a policy
 			clear(u.targets)
 		}
 		u.bucket = replicator.UndoPrefix + id
@@ -209,6 +212,8 @@ func (im *Import) Undo(ctx context.Context, names string) (err error) {
 	return nil
 }
 
+// restoreRun applies the entries of one undo bucket. Buckets precede their versions, and versions their
+// tags. Settings come after those, so that each can be checked against the restored versions.
 func (u *undo) restoreRun(ctx context.Context) error {
 	for _, step := range []struct {
 		folder   string
@@ -229,7 +234,8 @@ func (u *undo) restoreRun(ctx context.Context) error {
 	return u.restoreIdentities(ctx)
 }
 
-// each calls fn with the entries of a folder, and reports its errors. Those of one subfolder come in order.
+// each calls fn with the entries of a folder, and reports its errors. The versions of one key share a
+// subfolder, and come in order, the newest first.
 func (u *undo) each(ctx context.Context, folder string, parallel int, fn func(context.Context, kept) error) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(parallel)
@@ -262,6 +268,7 @@ func (u *undo) each(ctx context.Context, folder string, parallel int, fn func(co
 	return group.Wait()
 }
 
+// apply reads one entry, and calls fn with it.
 func (u *undo) apply(ctx context.Context, name string, fn func(context.Context, kept) error) error {
 	var entry kept
 	_, doc, err := u.to.do(ctx, s3client.Call{Method: http.MethodGet, Bucket: u.bucket, Key: name})
@@ -307,12 +314,15 @@ func (u *undo) target(ctx context.Context, entry kept) (*undoTarget, error) {
 	return t, t.err
 }
 
+// openForUndo reads the bucket's record. It creates a bucket that the run has removed.
 func (b *bucket) openForUndo(ctx context.Context, entry kept) error {
 	b.access.bucket = b.name
 	stored, err := b.readRecords(ctx, b.name)
 	if signed.HasCode(err, "NoSuchBucket") && entry.Record != nil {
 		made := record{ID: entry.Source, origin: entry.Record.origin, Created: true, Restoring: true}
-		stored, b.absent, err = records{Format: recordFormat, Sources: []record{made}}, b.opt.DryRun, nil
+		stored = records{Format: recordFormat, Sources: []record{made}}
+		b.absent = b.opt.DryRun
+		err = nil
 		if !b.opt.DryRun {
 			if err = b.createBucket(ctx, b.name, mustJSON(stored)); err == nil {
 				stored, err = b.readRecords(ctx, b.name)
@@ -323,7 +333,7 @@ func (b *bucket) openForUndo(ctx context.Context, entry kept) error {
 		return errors.New("its bucket was deleted since: if a later run did that, undo that run first")
 	} else if err != nil {
 		return err
-	} else if stored.find(entry.Source) < 0 { // other users may read this one
+	} else if stored.find(entry.Source) < 0 { // it is another bucket, which other users may be able to read
 		return errors.New("another bucket has got the name since, and an undo does not write to it: delete it first")
 	}
 	b.useRecords(stored, entry.Source)
@@ -409,6 +419,8 @@ func (u *undo) restoreVersion(ctx context.Context, entry kept) error {
 	return nil
 }
 
+// prepareForVersions runs once before an undo changes versions of a bucket. It records a doubt, so that the
+// next final run does not remove them again without the operator's acceptance.
 func (b *bucket) prepareForVersions(ctx context.Context) error {
 	encryption, err := b.setting(ctx, b.to, "encryption")
 	if err != nil {
@@ -432,7 +444,7 @@ func (b *bucket) prepareForVersions(ctx context.Context) error {
 func (u *undo) putBack(ctx context.Context, b *bucket, v *keptVersion, id store.VersionID, successor *version) error {
 	to := &target{key: v.Key, null: v.ID == store.NullVersion, modified: v.Modified, mark: v.Mark, state: http.Header{}}
 	maps.Copy(to.state, v.State)
-	replaces := &store.VersionID{} // none
+	replaces := &store.VersionID{} // the zero id lets it replace nothing
 	if successor != nil {
 		if err := b.keepVersion(ctx, successor, &id); err != nil {
 			return err

@@ -198,7 +198,7 @@ func interrupted(t *testing.T, to site, n int64) (context.Context, site) {
 	ctx, cancel := context.WithCancel(t.Context())
 	t.Cleanup(cancel)
 	var changes atomic.Int64
-	var inTurn sync.Mutex // so that no earlier change is still on its way after the interruption
+	var inTurn sync.Mutex // so that no earlier change is still in flight after the interruption
 	return ctx, intercepted(to, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
 		if r.Method == "GET" || r.Method == "HEAD" {
 			next.ServeHTTP(w, r)

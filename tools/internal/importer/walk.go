@@ -75,7 +75,9 @@ func (b *bucket) walk(ctx context.Context, from []*listing, fn func(context.Cont
 		l.readAhead(ctx, group)
 	}
 	group.Go(func() error {
-		var irregular keySet // a store that does not list in byte order may show these again
+		// A store that does not list in byte order can show a key late, after the walk has passed its name. The
+		// keys that were looked up for lack of it are remembered here, so that they are not handled twice.
+		var irregular keySet
 		for last := ""; ctx.Err() == nil; {
 			name, err := nextKey(ctx, all)
 			if err != nil || name == "" {
@@ -86,16 +88,20 @@ func (b *bucket) walk(ctx context.Context, from []*listing, fn func(context.Cont
 				return err
 			}
 			late := name <= last
-			if last = max(last, name); late && irregular.has(name) {
+			last = max(last, name)
+			if late && irregular.has(name) {
 				continue
 			} else if late || !agree || k.source == nil {
 				irregular.add(name)
 			}
 			k.batcher = batcher
-			unfinished <- struct{}{} // first: the keys that wait need working to finish
+			unfinished <- struct{}{} // before working: the keys that wait for a batch need a token of that to finish
 			batcher.working <- struct{}{}
 			group.Go(func() error {
-				defer func() { <-batcher.working; <-unfinished }()
+				defer func() {
+					<-batcher.working
+					<-unfinished
+				}()
 				var err error
 				if late {
 					k.copies, err = b.listCopies().only(ctx, name)
@@ -131,10 +137,12 @@ func ends(ctx context.Context, err error) bool {
 	return ctx.Err() != nil || fatal(err) || errors.As(err, &blocked{})
 }
 
+// listCopies lists the destination's versions, each with its author and the mark of its source.
 func (b *bucket) listCopies() *listing {
 	return &listing{endpoint: b.to, bucket: b.name, authors: true, isOwn: b.isOwnMark, ended: b.absent}
 }
 
+// nextKey returns the lowest key that any listing has next, or "" when all have ended.
 func nextKey(ctx context.Context, listings []*listing) (next string, err error) {
 	for _, l := range listings {
 		name, err := l.peek(ctx)
@@ -148,6 +156,7 @@ func nextKey(ctx context.Context, listings []*listing) (next string, err error) 
 	return next, nil
 }
 
+// takeKey takes a key from all listings, and reports whether those of the source agree about it.
 func takeKey(ctx context.Context, name string, from []*listing, to *listing) (k *key, agree bool, err error) {
 	k, agree = &key{name: name}, true
 	for i, l := range from {

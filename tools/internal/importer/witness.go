@@ -37,7 +37,7 @@ func overlap(a, b []string) bool {
 }
 
 // hasWitness reports whether the source still lists a bucket that the record's store had.
-// An older release recorded none, so the other buckets that it imported stand in.
+// An older release recorded none, so the other buckets that it imported count instead.
 func (s *source) hasWitness(r *record) bool {
 	return overlap(r.Listed, s.digests) || r.Older && r.Listed == nil && s.continuesOlder
 }

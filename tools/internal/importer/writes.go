@@ -9,8 +9,9 @@ import (
 )
 
 // Imports of several sources can write to a bucket at once, and the permissions and lifecycle rules of
-// one must not reach what another has yet to copy. So a run records that it writes and then reads those
-// settings, and a run that installs them records that and then reads who writes. One sees the other.
+// one must not reach what another has yet to copy. There is no lock. A run records that it writes, and then
+// reads those settings. A run that installs them records that, and then reads who writes. So at least one
+// of the two sees the other.
 
 // beginWrites runs before each copy, and records the first one.
 func (b *bucket) beginWrites(ctx context.Context) error {
@@ -19,7 +20,8 @@ func (b *bucket) beginWrites(ctx context.Context) error {
 			b.record.Writes++
 		}
 		b.record.NoCopiesSince, b.hasCopied = nil, true
-		if b.firstCopyErr = b.writeRecord(ctx); b.firstCopyErr == nil && !b.opt.DryRun && len(b.records.stored.Sources) > 1 {
+		b.firstCopyErr = b.writeRecord(ctx)
+		if b.firstCopyErr == nil && !b.opt.DryRun && len(b.records.stored.Sources) > 1 {
 			b.firstCopyErr = b.checkNewSettings(ctx)
 		}
 	})
@@ -48,13 +50,15 @@ func (b *bucket) endWrites(ctx context.Context) error {
 		b.record.Writes++
 	}
 	b.record.Unproven = b.record.Unproven && b.failures.Load() > 0
-	if b.record.Versions = b.tally.objects.Load(); !b.opt.Final {
+	b.record.Versions = b.tally.objects.Load()
+	if !b.opt.Final {
 		b.record.Versions += b.tally.stale.Load()
 	}
 	return b.writeRecord(ctx)
 }
 
-// checkOtherWrites fails if another source may have versions in the bucket that this run has not listed, now or soon.
+// checkOtherWrites fails if another source is copying into the bucket, or has since this run read the
+// records. The bucket may then have versions that this run has not seen.
 func (b *bucket) checkOtherWrites(ctx context.Context) error {
 	stored, err := b.readRecords(ctx, b.name)
 	for _, o := range stored.Sources {

@@ -1,10 +1,18 @@
 // Package importplan is what the parts of an import share: buckets, their settings, and identities.
+// Package importer runs the import, and package minioiam is its Part for identities.
 //
-// A run has four phases. Each part first plans, which only reads. Then all guards are evaluated,
-// then the operator is asked, and only then does any part change the destination.
+// A run has four phases, so that a wrong URL, key or file is noticed while nothing has changed:
 //
-// The operator accepts a guard with its code, a digest of the source and of all that the guard shows.
-// So a code needs no state, and covers nothing that has changed since it was printed.
+//  1. Each part plans, which only reads. It names what it will remove with Plan.Remove. It raises a
+//     Guard, with Plan.Stop or Plan.Choose, for each reason to doubt the source.
+//  2. The run ends if the operator has not accepted every guard (Plan.Stopped). It prints them all.
+//  3. The operator is asked about the removals.
+//  4. Each part changes the destination. It removes only what it has named, and a final run first
+//     saves that with Plan.Keep, for an undo.
+//
+// The operator accepts a guard by repeating the command with the guard's code. That is a digest of the
+// source and of all that the guard shows. So a code needs no state, and covers nothing that has changed
+// since it was printed.
 package importplan
 
 import (
@@ -64,7 +72,7 @@ type Guard struct {
 	Reason string
 	// Subject is what an acceptance covers beyond Reason, such as the names of all that would go.
 	Subject string
-	// Removals, if positive, is the number from which --allow-removals accepts the guard too.
+	// Removals, if positive, lets --allow-removals accept the guard too, with this number or a higher one.
 	Removals int64
 	// IfSame and IfSeparate replace the words with which Choose offers each choice.
 	IfSame, IfSeparate string
@@ -150,7 +158,7 @@ func (p *Plan) Stop(g Guard) (accepted bool) {
 	return false
 }
 
-// Choose is Stop for a source that may or may not be that of earlier runs.
+// Choose is Stop for a source that may or may not be that of earlier runs. It offers a code for each choice.
 func (p *Plan) Choose(g Guard) Choice {
 	same, separate := p.code(g, "same"), p.code(g, "separate")
 	switch isSame, isSeparate := slices.Contains(p.Accept, same), slices.Contains(p.Accept, separate); {
