@@ -22,7 +22,7 @@ const (
 
 // The inline policies that the import sets.
 const (
-	// rootPolicy is for the user that stands for MinIO's root and holds its service accounts.
+	// rootPolicy is for the user that represents MinIO's root and holds its service accounts.
 	rootPolicy = minioapi.RootPolicy
 	// suspendedPolicy denies a user everything while its permissions are incomplete.
 	suspendedPolicy = "minio-suspended"
@@ -117,6 +117,7 @@ func (r *Part) Plan(ctx context.Context, p *importplan.Plan) (err error) {
 	return nil
 }
 
+// plan takes the steps that the package comment lists. A guard ends it early, and r.steps then stays nil.
 func (r *Part) plan(ctx context.Context) error {
 	if err := r.readDestination(ctx); err != nil {
 		return err

@@ -5,7 +5,27 @@
 // Policies keep MinIO's rules (policy.MinIOVersion). Nothing gets more permissions than it had: what
 // cannot be kept allows less or denies more, and a user is suspended while its permissions are incomplete.
 //
-// This package decides what is wanted, and package reconcile gets there.
+// # The steps of a run
+//
+// This package decides what is wanted, and package reconcile makes the changes. Part.Plan only reads:
+//
+//  1. It reads the destination's identities, and finds those with this source's mark (source.go). A guard
+//     stops the run if the source is unclear, or if the file seems to be another store's: the file does
+//     not name its store, so only the secrets of its users can show that.
+//  2. It translates the file into users, groups and policies (plan.go, policy.go), with the buckets'
+//     names here (rename.go).
+//  3. It adopts what an older release imported without a mark, if the secrets prove its source. This
+//     precedes the naming (names.go), so that an entity keeps its name and no second one is created.
+//  4. It builds the wanted state (wanted.go, keys.go). Policies come first, then groups, then users,
+//     because each fails with anything that it refers to: a missing policy may have denied something.
+//  5. It adds what the file no longer has (remove.go). That loses its access at once, but is deleted
+//     only after a final run and the time for its undo, because a deleted secret cannot be restored.
+//
+// Part.Apply then saves what a final run will change (undo.go), and runs the steps of package reconcile.
+// Those revoke access first, and activate a key only when all its user's policies are in place. So an
+// interrupted run leaves nobody with more permissions.
+//
+// # Files
 //
 //	apply.go      the phases of a run          export.go  the file
 //	source.go     what is this source's        marks.go   how that is stored
@@ -88,10 +108,16 @@ func Read(path string) (*Export, error) {
 	if errors.Is(external, fs.ErrNotExist) {
 		external = nil
 	}
-	err = cmp.Or(readFile(archive, "policies", &e.policies), readFile(archive, "users", &e.users),
-		readFile(archive, "groups", &e.groups), readFile(archive, "svcaccts", &e.accounts),
-		readFile(archive, "user_mappings", &e.userPolicies), readFile(archive, "group_mappings", &e.groupPolicies), external)
-	if err != nil {
+	errs := []error{
+		readFile(archive, "policies", &e.policies),
+		readFile(archive, "users", &e.users),
+		readFile(archive, "groups", &e.groups),
+		readFile(archive, "svcaccts", &e.accounts),
+		readFile(archive, "user_mappings", &e.userPolicies),
+		readFile(archive, "group_mappings", &e.groupPolicies),
+		external,
+	}
+	if err := cmp.Or(errs...); err != nil { // the first is enough
 		return nil, fmt.Errorf("%s is not a complete export of `mc admin cluster iam export`: %w", path, err)
 	}
 	return e, nil
@@ -131,7 +157,8 @@ func decodeEntries[T any](r io.Reader) (entries map[string]T, err error) {
 	case first != json.Delim('{'):
 		return nil, errors.New("it is not a JSON object")
 	}
-	for entries = map[string]T{}; d.More(); limited.N = entryBytesMax {
+	entries = map[string]T{}
+	for d.More() {
 		var value T
 		name, err := d.Token()
 		if err == nil {
@@ -144,6 +171,7 @@ func decodeEntries[T any](r io.Reader) (entries map[string]T, err error) {
 		if len(entries) > entriesMax {
 			return nil, fmt.Errorf("it has more than %d entries", entriesMax)
 		}
+		limited.N = entryBytesMax // the limit applies to each entry
 	}
 	if _, err = d.Token(); err == nil {
 		_, err = io.Copy(io.Discard, r) // verifies the checksum

@@ -69,13 +69,14 @@ func (r *Part) wantedKeys(p *planned) (keys []reconcile.Key) {
 				want.From = holder.Name
 			}
 		}
-		switch was, _ := markOf(old); {
-		case holder != nil && deactivatedHere(old):
+		was, _ := markOf(old)
+		switch {
+		case holder != nil && deactivatedHere(old): // an administrator's decision outlasts the import
 			if !k.Inactive {
 				r.report(Changed, keyItem(k.ID), "it stays inactive, as it is at the destination")
 			}
 			k.Inactive = true
-		case p.dormant, r.providers == nil && was.state == keyDormant:
+		case p.dormant, r.providers == nil && was.state == keyDormant: // if the source cannot be asked, it stays dormant
 			state, k.Inactive, p.dormant = keyDormant, true, true
 		case k.Inactive:
 			state = keyDisabled
@@ -108,6 +109,7 @@ func (r *Part) otherKeys(u *reconcile.Entity, wanted []reconcile.Key) (keys []re
 	return keys
 }
 
+// revokeKey deactivates a key of this source, or deletes it once the time for an undo is over.
 func (r *Part) revokeKey(k reconcile.ListedKey) reconcile.Key {
 	m, _ := markOf(k)
 	switch {

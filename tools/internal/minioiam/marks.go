@@ -17,8 +17,8 @@ import (
 
 const (
 	originPrefix = "import"
-	// keyPrefix lets version 4 manage the keys after a rollback. It would delete those of all other
-	// sources, so the keys have originPrefix instead when there are several.
+	// keyPrefix is the one that version 4 knows, so that it can manage the keys after a rollback. It would
+	// delete those of all other sources, so the keys have originPrefix instead when there are several.
 	keyPrefix = "minio"
 )
 

@@ -22,7 +22,7 @@ func (r *Part) name(kind reconcile.Kind) {
 	taken := map[string]bool{}
 	for _, e := range r.account.All(kind) {
 		taken[strings.ToLower(e.Name)] = true
-		// An adopted entity gives way to one that this source has already created in its place.
+		// An entity with this source's mark is preferred to one that was adopted from an older release.
 		if p := r.wants[kind][minioName(e)]; p != nil && r.owned[e.Ref] && (p.has == nil || isOlder(p.has)) {
 			p.has = e
 		}

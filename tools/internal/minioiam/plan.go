@@ -19,7 +19,7 @@ import (
 // planned is a user, group or policy as the export has it.
 type planned struct {
 	name, path string // at the destination
-	// has is what an earlier run of this source brought, and rival is somebody else's of this name.
+	// has is what an earlier run of this source brought, and rival is somebody else's entity of this name.
 	has, rival *reconcile.Entity
 	err        error // why it is incomplete
 
@@ -28,7 +28,7 @@ type planned struct {
 	notes            []string
 	policies, groups []string // names at MinIO, sorted
 	disabled         bool     // of a group
-	root, dormant    bool     // of a user
+	root, dormant    bool     // of a user: it represents MinIO's root; MinIO rejects it, because it uses LDAP
 	inactive         bool     // of a user that is disabled at the source
 	keys             []identity.ImportedKey
 }
@@ -73,7 +73,8 @@ func (r *Part) translate() {
 // attached omits the policies that do not exist, which MinIO ignores too.
 func (e *Export) attached(m mapping) (names []string) {
 	for name := range strings.SplitSeq(m.Policy, ",") {
-		if name = strings.TrimSpace(name); e.policies[name] != nil {
+		name = strings.TrimSpace(name)
+		if e.policies[name] != nil {
 			names = append(names, name)
 		}
 	}
@@ -81,8 +82,8 @@ func (e *Export) attached(m mapping) (names []string) {
 	return slices.Compact(names)
 }
 
-// rootName returns the name of MinIO's root: the source's access key, unless the export has that
-// key. Then an earlier run may know it.
+// rootName returns the name of MinIO's root, or "". The export does not list the root, so a source key
+// that the export lacks is the root's. Otherwise only an earlier run may know the name.
 func (r *Part) rootName() string {
 	if key := r.run.Source.Key; !r.exports(key) {
 		return key
@@ -95,7 +96,7 @@ func (r *Part) rootName() string {
 	return ""
 }
 
-// renamedRootPolicy stands for rootPolicy if buckets are renamed, because it may then be too long for an inline policy.
+// renamedRootPolicy replaces rootPolicy if buckets are renamed, because it may then be too long for an inline policy.
 const renamedRootPolicy = "minio root"
 
 // planRoot returns the user that holds the service accounts of MinIO's root.
@@ -113,6 +114,7 @@ func (r *Part) planRoot() *planned {
 	return &planned{root: true, document: string(minioapi.Document(policy.MinIOVersion)), policies: []string{renamedRootPolicy}}
 }
 
+// planAccounts makes each service account an access key of its parent, or reports why it cannot be one.
 func (r *Part) planAccounts() {
 	users, root := r.wants[kindUser], r.rootName()
 	for id, a := range sorted(r.accounts) {

@@ -55,7 +55,8 @@ func (t *translation) check(statements ...statement) error {
 func (t *translation) checkValues(s statement) error {
 	for operator, keys := range s.Condition {
 		for key, values := range keys {
-			switch key = strings.ToLower(key); {
+			key = strings.ToLower(key)
+			switch {
 			case key == "s3:versionid" && operator != "Null" && slices.ContainsFunc(listOf(values), namesVersion):
 				return errors.New("it names a version id, and imported versions have new ones")
 			case key == "aws:principaltype" && t.ofRoot:
@@ -79,12 +80,16 @@ func namesVersion(value any) bool {
 	return value != "" && value != "null" && value != "*" && value != "?*"
 }
 
-// keep adds a statement that Ashlar accepts and that allows no more than s.
+// keep adds a statement that Ashlar accepts and that allows no more than s. If Ashlar rejects s, an Allow
+// is left out, and a Deny is widened step by step: its conditions, its resources, and last its actions.
 func (t *translation) keep(s statement) {
 	requests := cmp.Or(strings.Join(slices.Sorted(slices.Values(s.Action)), ", "), "s3:*")
-	err := cmp.Or(t.checkValues(s), t.check(s))
+	err := t.checkValues(s)
+	if err == nil {
+		err = t.check(s)
+	}
 	switch {
-	case errors.Is(err, policy.ErrTooLarge): // the whole policy fails
+	case errors.Is(err, policy.ErrTooLarge): // it is kept, so that the entire policy fails
 	case err != nil && s.Effect != "Deny":
 		t.note(requests, "an Allow statement was left out: "+err.Error())
 		return
@@ -219,7 +224,7 @@ func principals(element any) (names list) {
 	return names
 }
 
-// matchesAnonymous reports whether a principal of MinIO matches the empty name. Its ? does.
+// matchesAnonymous reports whether a principal of MinIO matches the empty name. At MinIO, ? matches that too.
 func matchesAnonymous(name string) bool {
 	rest := strings.TrimLeft(name, "*")
 	return rest == "" || rest[0] == '?'

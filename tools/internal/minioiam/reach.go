@@ -78,7 +78,7 @@ func (r *Part) reportOpen(item string, buckets []string) {
 	}
 }
 
-// reportReach names this source's users who reach other buckets, and other sources' users who reach these.
+// reportReach names this source's users who can access other buckets, and other sources' users who can access these.
 func (r *Part) reportReach(ctx context.Context) error {
 	others := newExposure(r.run.Others)
 	for source, p := range sorted(r.wants[kindUser]) {

@@ -1,7 +1,7 @@
 package minioiam
 
-// What the export no longer has goes in three stages. Every run takes its access away. A final run
-// marks it as removed. A run after the time for an undo deletes it: a deleted key could not return.
+// What the export no longer has goes in three stages. Every run revokes its access. A final run marks it
+// as removed. Only a run after the time for an undo deletes it, because a deleted key could not return.
 
 import (
 	"context"
@@ -40,6 +40,7 @@ func (r *Part) leftovers(kind reconcile.Kind) []*reconcile.Entity {
 	})
 }
 
+// declareLeftover marks or deletes an entity that the export lacks. Kept is the reason not to, or "".
 func (r *Part) declareLeftover(e *reconcile.Entity, kept string) reconcile.Declaration {
 	_, until := sourceOf(e)
 	item := e.Kind.Item(minioName(e))
@@ -50,6 +51,8 @@ func (r *Part) declareLeftover(e *reconcile.Entity, kept string) reconcile.Decla
 	return reconcile.Declaration{Name: e.Name, Mark: r.own.entity(r.retire(item, until, kept)), Remark: true}
 }
 
+// planLeftovers adds the entities that the export lacks to the wanted state. One that an administrator has
+// attached something to, or attached to something, is never removed.
 func (r *Part) planLeftovers(ctx context.Context) error {
 	firstUser, firstGroup := len(r.state.Users), len(r.state.Groups)
 	for _, u := range r.leftovers(kindUser) {

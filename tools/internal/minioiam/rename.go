@@ -1,6 +1,6 @@
 package minioiam
 
-// Policies follow their buckets to other names. They give nothing on a bucket that has the old name here.
+// A policy is rewritten for the new names of its buckets. It allows nothing on a bucket that has an old name here.
 
 import (
 	"cmp"
@@ -82,7 +82,8 @@ func keyPatterns(pattern, bucket string) (patterns []string) {
 			if strings.HasPrefix(rest, "*") {
 				next = append(next, rest)
 			}
-			if rest = strings.TrimLeft(rest, "*"); rest != "" && (rest[0] == c || rest[0] == '?') {
+			rest = strings.TrimLeft(rest, "*")
+			if rest != "" && (rest[0] == c || rest[0] == '?') {
 				next = append(next, rest[1:])
 			}
 		}
@@ -96,7 +97,7 @@ func keyPatterns(pattern, bucket string) (patterns []string) {
 }
 
 // follow returns the patterns that match here what one pattern matched at the source. If no list does
-// that exactly, they match less with narrow, and otherwise more.
+// that exactly, they match less if narrow is set, and otherwise more.
 func (n bucketNames) follow(pattern string, narrow bool) (patterns []string, exact bool) {
 	if bucket := bucketPart(pattern); !strings.ContainsAny(bucket, "*?$") {
 		if name := n.of(bucket); n.origins[name] == "" || n.origins[name] == bucket {
@@ -104,6 +105,7 @@ func (n bucketNames) follow(pattern string, narrow bool) (patterns []string, exa
 		}
 		return nil, true // the name is now another bucket's
 	}
+	// The bucket has a wildcard or a variable. The value of a variable is not known, so a match is not certain.
 	loose, certain := anyValue(pattern), !strings.Contains(bucketPart(pattern), "${")
 	inBucket := func(old string) (list []string) {
 		if certain || !narrow {
@@ -113,7 +115,8 @@ func (n bucketNames) follow(pattern string, narrow bool) (patterns []string, exa
 		}
 		return list
 	}
-	exact, overreaches := true, false
+	exact = true
+	overreaches := false // the pattern matches more of a renamed bucket than it did under the old name
 	for old, name := range sorted(n.renamed) {
 		before, after := keyPatterns(loose, old), keyPatterns(n.prefix+loose, name)
 		exact = exact && (certain || len(before) == 0)
@@ -146,8 +149,9 @@ func (t *translation) rename(s statement) (renamed statement, applies bool) {
 		resources = s.NotResource
 	}
 	var followed list
+	narrow := (s.Effect == "Allow") != negated // matching less then allows less, or denies more
 	for _, resource := range resources {
-		patterns, exact := t.names.follow(strings.TrimPrefix(resource, bucketARN), (s.Effect == "Allow") != negated)
+		patterns, exact := t.names.follow(strings.TrimPrefix(resource, bucketARN), narrow)
 		if !exact {
 			t.note(resource, "the pattern cannot follow the renamed buckets exactly, so the statement allows less or denies more")
 		}

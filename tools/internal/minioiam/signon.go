@@ -101,7 +101,7 @@ type oidcSettings struct {
 	Policies         map[string][]string `toml:"policies"`
 }
 
-// planSignOn follows the naming of the policies.
+// planSignOn makes the settings for single sign-on. They name policies, so those must have their names by now.
 func (r *Part) planSignOn() {
 	r.signOnGroups = map[string][]string{}
 	settings := signOnSettings{LDAP: r.ldapSettings(), OIDC: r.oidcSettings()}
@@ -121,13 +121,15 @@ func (r *Part) planSignOn() {
 	text, _ := toml.Marshal(settings) // strings, and lists and tables of them
 	r.SignOn = string(text)
 	for line := range strings.Lines(r.SignOn) {
-		if line = strings.TrimSpace(line); line != "" {
+		line = strings.TrimSpace(line)
+		if line != "" {
 			r.report(Note, "gateway.toml", line)
 		}
 	}
 }
 
-// namesHere translates the policies of a group of people. It fails if one is missing, which may deny something.
+// namesHere returns the names here of the policies of a group of people. It fails if one was not imported,
+// because that may deny something.
 func (r *Part) namesHere(item string, policies []string) (names []string, ok bool) {
 	for _, source := range policies {
 		p := r.wants[kindPolicy][source]
@@ -218,7 +220,8 @@ func (r *Part) oidcProvider(item string, has map[string]string) *oidcSettings {
 	s := &oidcSettings{Issuer: issuer, ClientID: has["client_id"], ClientSecretFile: "/etc/ashlar/oidc.secret",
 		RedirectURL: "https://console.example.com/sign-in/callback", Policies: map[string][]string{}}
 	for scope := range strings.SplitSeq(has["scopes"], ",") {
-		if scope = strings.TrimSpace(scope); scope != "" && scope != "openid" {
+		scope = strings.TrimSpace(scope)
+		if scope != "" && scope != "openid" {
 			s.Scopes = append(s.Scopes, scope)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"ashlar/tools/internal/ui"
 )
 
-// records returns those of each source. A source has several if a run was interrupted while it replaced them.
+// records returns the records of each source. A source has several if a run was interrupted while it replaced them.
 func (r *Part) records() map[string][]record {
 	records := map[string][]record{}
 	for _, kind := range reconcile.Kinds {
@@ -28,7 +28,8 @@ func (r *Part) records() map[string][]record {
 	return records
 }
 
-// sameStore also holds if MinIO could not be asked for its deployment id. checkExport is then the only guard.
+// sameStore reports whether two records have one URL and no different deployments. That also holds if MinIO
+// could not be asked for its deployment id. checkExport is then the only guard.
 func (a record) sameStore(b record) bool {
 	return a.URL == b.URL && (a.Deployment == b.Deployment || a.Deployment == "" || b.Deployment == "")
 }
@@ -104,7 +105,10 @@ func (r *Part) knownSource(records map[string][]record, current record) (source 
 		if at < 0 {
 			continue
 		}
-		return source, known[at].Key == current.Key || r.run.Stop(importplan.Guard{Item: identitiesItem,
+		if known[at].Key == current.Key {
+			return source, true
+		}
+		return source, r.run.Stop(importplan.Guard{Item: identitiesItem,
 			Reason: fmt.Sprintf("earlier runs imported the users with the access key %s, and this one has %s: check that it is a root key of the same store", known[at].Key, current.Key)})
 	}
 	return "", false
@@ -192,7 +196,7 @@ func (r *Part) checkExport(ctx context.Context) (plausible bool, err error) {
 			}
 		}
 	}
-	onePassword := len(strangers) == 1 && gone == 0
+	onePassword := len(strangers) == 1 && gone == 0 // one changed secret is plausible however few users there are
 	if 2*len(strangers) <= users || onePassword {
 		return true, nil
 	}

@@ -44,7 +44,7 @@ type savedKey struct {
 // inlineOf names the inline policy that the export decides.
 var inlineOf = map[reconcile.Kind]string{kindUser: rootPolicy, kindGroup: disabledPolicy}
 
-// keep saves the entities that a final run changes.
+// keep saves the entities that a final run changes, as they are before its first step.
 func (r *Part) keep(ctx context.Context) error {
 	if !r.run.Final {
 		return nil
@@ -154,6 +154,7 @@ func (r *Part) restore(ctx context.Context, document []byte) error {
 	return r.steps.Run(ctx, r.reportProblem)
 }
 
+// planRestore adds a saved entity to the wanted state. What others have attached to it since stays.
 func (r *Part) planRestore(s saved, keptUntil time.Time) {
 	e := r.account.Find(s.Kind, s.Name)
 	if e != nil && isOlder(e) { // the run was interrupted before it took this over, and so changed nothing
@@ -193,6 +194,7 @@ func (r *Part) planRestore(s saved, keptUntil time.Time) {
 	r.state.Users = append(r.state.Users, want)
 }
 
+// restoredKey returns the wanted state of a saved key, or false if the undo must leave it alone.
 func (r *Part) restoredKey(u *reconcile.Entity, k savedKey, keptUntil time.Time) (want reconcile.Key, ok bool) {
 	holder := r.holders[k.ID]
 	var now reconcile.ListedKey

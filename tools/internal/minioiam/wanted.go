@@ -78,7 +78,8 @@ func (r *Part) principal(p *planned) reconcile.Principal {
 	return want
 }
 
-// links returns the names here of a principal's policies or groups. It fails with any of them.
+// links returns the names here of a principal's policies or groups. If one of them has failed, so does the
+// principal, because that one may deny something.
 func (r *Part) links(p *planned, kind reconcile.Kind, sources, has []string) []string {
 	names := r.othersOf(kind, has)
 	if p.has != nil && isOlder(p.has) { // an older release attached those too, and the export has replaced them
