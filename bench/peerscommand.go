@@ -205,7 +205,7 @@ func parseRows(texts []string) (rows []peers.Row, err error) {
 	return rows, nil
 }
 
-// typed is the command as the user gave it.
+// typed returns the command line as the user gave it.
 func typed() string {
 	words := []string{"ashlar"}
 	for _, word := range os.Args[1:] {

@@ -54,10 +54,10 @@ type barFigure struct {
 
 type ratioLine struct {
 	Name   string
-	Ratios []judged
+	Ratios []ratioCell
 }
 
-type judged struct{ Text, Noise, Verdict string }
+type ratioCell struct{ Text, Noise, Verdict string }
 
 // setup says what is known about a server.
 type setup struct {
@@ -67,7 +67,7 @@ type setup struct {
 
 // WritePage writes the comparison as one HTML file that needs no other.
 func (c *Comparison) WritePage(w io.Writer) error {
-	p := page{Comparison: c, Title: c.title(), When: c.Started.Format("2 January 2006, 15:04 MST"), Length: c.length(), Machine: c.machine(), Verdicts: c.verdicts(),
+	p := page{Comparison: c, Title: c.title(), When: c.Started.Format("2 January 2006, 15:04 MST"), Length: c.length(), Machine: c.machine(), Verdicts: c.conclusions(),
 		Remarks: c.remarks()}
 	if len(c.Servers) > 1 {
 		rate, cpu := c.ratioPlot(0), c.ratioPlot(1)
@@ -91,7 +91,7 @@ func (c *Comparison) WritePage(w io.Writer) error {
 	return nil
 }
 
-// length is that of a turn.
+// length returns the duration of a turn.
 func (c *Comparison) length() string {
 	if c.Count > 0 {
 		return fmt.Sprintf("%d operations", c.Count)
@@ -132,9 +132,9 @@ func (c *Comparison) section(row Row) section {
 				line.Figures = append(line.Figures, barFigure{report.Thousands(f.Median), noiseText(f), f.Median / largest[i] * 100})
 			}
 			if r := cell.ratios[i]; r.Median == 0 {
-				ratios.Ratios = append(ratios.Ratios, judged{Text: absent})
+				ratios.Ratios = append(ratios.Ratios, ratioCell{Text: absent})
 			} else {
-				ratios.Ratios = append(ratios.Ratios, judged{fmt.Sprintf("%.2f×", r.Median), noiseText(r), metrics[i].Verdict(r)})
+				ratios.Ratios = append(ratios.Ratios, ratioCell{fmt.Sprintf("%.2f×", r.Median), noiseText(r), metrics[i].Verdict(r)})
 			}
 		}
 		s.Lines = append(s.Lines, line)

@@ -74,7 +74,7 @@ one beside other: faster in 1 of 1 rows.
 	}
 }
 
-func TestPageIsWholeAndEscaped(t *testing.T) {
+func TestPageIsCompleteAndEscaped(t *testing.T) {
 	hostile := `<script>alert("x")</script> & 'y'`
 	c := sample([]string{"Ashlar", hostile}, []float64{1, 2}, small(), Row{Operation: "get", ObjectBytes: 64 << 20, Concurrent: 4})
 	c.Servers[1].About = hostile

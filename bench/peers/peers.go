@@ -1,4 +1,4 @@
-// Package peers compares S3 servers that run already: it loads them in turns with the same
+// Package peers compares S3 servers that are already running: it loads them in turns with the same
 // rows of work, and shows what each does, as a table and as a page with plots.
 //
 // In every round each server runs each row once, one right after the other, and the order
@@ -7,7 +7,7 @@
 // shown with their noise, as package bench/report understands it.
 //
 // A turn is one run of package bench/s3. One that fails, ends early or reads wrong bytes
-// has no figures but says why, and the others go on. A Comparison is saved as one JSON
+// has no figures but says why, and the others continue. A Comparison is saved as one JSON
 // document without any secret, from which the table and the page can be made again.
 //
 // The package neither starts nor stops a server, and it does not know what a server is
@@ -24,7 +24,7 @@ import (
 	"ashlar/bench/report"
 )
 
-// formatVersion is written into every saved comparison; Load refuses others.
+// formatVersion is written into every saved comparison; Load rejects others.
 const formatVersion = 1
 
 // Comparison is what a Run leaves behind.

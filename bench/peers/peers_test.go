@@ -82,7 +82,7 @@ func printed(t *testing.T, c *Comparison) string {
 // readsObject is true after the objects to read were stored.
 func readsObject(r *http.Request) bool { return r.Method == "GET" && r.URL.RawQuery == "" }
 
-func TestOthersGoOnWithoutADeadServer(t *testing.T) {
+func TestOthersContinueWithoutADeadServer(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for a server that does not return")
 	}
@@ -151,7 +151,7 @@ func TestInterruptedComparisonCleansUp(t *testing.T) {
 	}
 }
 
-// TestWhatAServerKeptIsRemovedAtTheEnd: it refuses to delete for as long as its first turn lasts.
+// TestWhatAServerKeptIsRemovedAtTheEnd: it rejects deletes for as long as its first turn lasts.
 func TestWhatAServerKeptIsRemovedAtTheEnd(t *testing.T) {
 	t.Parallel()
 	a := newTestServer(t)

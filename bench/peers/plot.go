@@ -29,7 +29,7 @@ type tick struct {
 	Text string
 }
 
-// line is one server's; the number picks its colour.
+// line is the curve of one server, whose number selects the colour.
 type line struct {
 	Server int
 	Name   string
@@ -101,8 +101,8 @@ func each(row Row, f func(server, round int, r *report.Round)) {
 	}
 }
 
-// seconds returns the middle of each window and the rate in it. A last one that is much
-// shorter than a second says little, and is left out if there are others.
+// seconds returns the middle of each window and the rate in it. A last window that is much shorter than
+// a second is too noisy, and is left out if there are others.
 func seconds(r *report.Round, rate report.Metric) (all []point) {
 	for i, w := range r.Windows {
 		length := min(1, r.Seconds-float64(i))
@@ -115,8 +115,8 @@ func seconds(r *report.Round, rate report.Metric) (all []point) {
 	return all
 }
 
-// latencyPlot has the latency by share of operations. The axis gives each nine the same
-// room, so that the slow few can be seen.
+// latencyPlot has the latency by share of operations. On the axis, 90 %, 99 % and 99.9 % are equally
+// far apart, so that the few slow operations can be seen.
 func (c *Comparison) latencyPlot(row Row) plot {
 	curves := make([][]report.Quantile, len(row.Turns))
 	low, high, last := math.Inf(1), 0.0, 0.0

@@ -51,14 +51,14 @@ func (c *Comparison) ratioPlot(number int) ratioPlot {
 			if f.Median == 0 {
 				continue
 			}
-			verdict := m.Verdict(f)
+			result := m.Verdict(f)
 			octaves = max(octaves, math.Ceil(math.Abs(math.Log2(f.Median))+0.2))
 			noise := f.Noise / 100
 			if math.IsNaN(noise) {
 				noise = 0
 			}
 			p.Marks = append(p.Marks, mark{Server: j, Name: c.Servers[j].Name, Text: fmt.Sprintf("%.2f×", f.Median), Y: y - laneHeight/2,
-				X: f.Median, Low: f.Median * (1 - noise), High: f.Median * (1 + noise), Beyond: verdict == report.Better || verdict == report.Worse})
+				X: f.Median, Low: f.Median * (1 - noise), High: f.Median * (1 + noise), Beyond: result == report.Better || result == report.Worse})
 		}
 		p.Rows = append(p.Rows, tick{(top + y) / 2, row.Name()})
 		y += rowGap

@@ -100,7 +100,7 @@ func Run(ctx context.Context, o Options) (*Comparison, error) {
 	return c, nil
 }
 
-// order is that of the servers in a round: forwards and backwards by turns.
+// order returns the order of the servers in a round: alternately forwards and backwards.
 func order(servers, round int) (all []int) {
 	for j := range servers {
 		all = append(all, j)
@@ -166,7 +166,7 @@ func reason(rep *report.Report, err error) string {
 	return text
 }
 
-// words are for the one who waits.
+// words describes a turn for the progress output.
 func (t Turn) words() string {
 	switch {
 	case t.Failure != "":
@@ -188,7 +188,7 @@ func (c *Comparison) removeAgain(ctx context.Context, left []remains) {
 	}
 }
 
-// memory is that of this machine, zero if the kernel does not say.
+// memory returns the size of this machine's memory, zero if the kernel does not say.
 func memory() int64 {
 	var info syscall.Sysinfo_t
 	if err := syscall.Sysinfo(&info); err != nil {

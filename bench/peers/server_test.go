@@ -11,10 +11,10 @@ import (
 	"testing"
 )
 
-// testServer is as much of S3 as a turn needs. Signatures are judged in the tests of bench/s3.
+// testServer is as much of S3 as a turn needs. Signatures are checked in the tests of bench/s3.
 type testServer struct {
 	*httptest.Server
-	// spoil may answer in place of the server; it says whether it did.
+	// spoil may respond in place of the server; it says whether it did.
 	spoil func(w http.ResponseWriter, r *http.Request) bool
 
 	mu      sync.Mutex

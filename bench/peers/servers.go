@@ -69,7 +69,7 @@ func ReadServers(path string) ([]Server, error) {
 	return file.Server, nil
 }
 
-// wanted says how the value of a key is written.
+// wanted describes the form of a configuration key's value, for an error message.
 func wanted(key toml.Key) string {
 	if len(key) == 0 {
 		return `not written as TOML wants it: KEY = VALUE, texts in quotes`
@@ -90,7 +90,7 @@ func wanted(key toml.Key) string {
 	return last + ": want a quoted string, once"
 }
 
-// checkServers refuses what would fail in every turn, before any of them.
+// checkServers rejects, before the first turn, what would fail in every turn.
 func checkServers(o Options) error {
 	if len(o.Servers) == 0 || len(o.Servers) > ServersMax {
 		return fmt.Errorf("%d servers: want 1 to %d", len(o.Servers), ServersMax)

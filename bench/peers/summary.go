@@ -8,7 +8,7 @@ import (
 	"ashlar/bench/report"
 )
 
-// Name is the row for people.
+// Name returns the title of the row.
 func (r Row) Name() string {
 	clients := "clients"
 	if r.Concurrent == 1 {
@@ -17,7 +17,7 @@ func (r Row) Name() string {
 	return fmt.Sprintf("%s %s, %d %s", strings.ToUpper(r.Operation), report.Size(r.ObjectBytes), r.Concurrent, clients)
 }
 
-// headOf is the name of a metric above its column.
+// headOf returns the heading of a metric's column.
 func headOf(m report.Metric) string { return strings.Replace(m.Name, "server ", "server CPU ", 1) }
 
 // cell is what one server did in one row.
@@ -27,8 +27,9 @@ type cell struct {
 	trouble string
 }
 
-// roundsMin is from how many rounds on a ratio is judged. Two servers that are equal are
-// told apart wrongly in 50 of 100 verdicts with two rounds, 13 with four, 3 with six.
+// roundsMin is the number of rounds that a ratio needs before it is evaluated. Two equal servers
+// wrongly appear different in 50 of 100 comparisons with two rounds, in 13 with four, and in 3 with
+// six.
 const roundsMin = 4
 
 // cells sums the turns of a row up, by server.
@@ -103,8 +104,8 @@ func troubleOf(turns []Turn) string {
 	return strings.Join(all, "; ")
 }
 
-// verdicts says for each other server in how many rows the first one is faster.
-func (c *Comparison) verdicts() (all []string) {
+// conclusions says for each other server in how many rows the first one is faster.
+func (c *Comparison) conclusions() (all []string) {
 	for j := 1; j < len(c.Servers); j++ {
 		count := map[string]int{}
 		for _, row := range c.Rows {
@@ -113,9 +114,9 @@ func (c *Comparison) verdicts() (all []string) {
 			}
 		}
 		var parts []string
-		for _, v := range []struct{ verdict, words string }{{report.Better, "faster in %s"}, {report.Worse, "slower in %s"},
+		for _, v := range []struct{ result, words string }{{report.Better, "faster in %s"}, {report.Worse, "slower in %s"},
 			{report.Same, "the same within the noise in %s"}, {report.Unknown, "not rated in %s, which needs four rounds"}} {
-			if n := count[v.verdict]; n > 0 && len(parts) == 0 {
+			if n := count[v.result]; n > 0 && len(parts) == 0 {
 				parts = append(parts, fmt.Sprintf(v.words, fmt.Sprintf("%d of %d rows", n, len(c.Rows))))
 			} else if n > 0 {
 				parts = append(parts, fmt.Sprintf(v.words, fmt.Sprint(n)))

@@ -36,7 +36,7 @@ func (c *Comparison) Print(w io.Writer) {
 		}
 		fmt.Fprintln(w, strings.TrimRight(b.String(), " "))
 	}
-	for _, text := range c.verdicts() {
+	for _, text := range c.conclusions() {
 		fmt.Fprintln(w, plain(text))
 	}
 	for _, text := range c.remarks() {
@@ -85,7 +85,7 @@ func (c *Comparison) rowLines(row Row) (lines [][]string) {
 	return append(lines, []string{""})
 }
 
-// absent stands where there is no figure.
+// absent is printed in place of a missing figure.
 const absent = "–"
 
 func figureText(f report.Figure) string {
@@ -110,7 +110,7 @@ func noiseText(f report.Figure) string {
 	return " " + f.NoiseText()
 }
 
-// plain takes what a terminal would obey out of the text of users and servers.
+// plain keeps control characters in text from users and servers from reaching the terminal.
 func plain(text string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) {

@@ -8,7 +8,7 @@ import (
 	"ashlar"
 )
 
-// Metric is a figure of a round by which runs are judged.
+// Metric is a figure of a round by which runs are compared.
 type Metric struct {
 	Name   string
 	Of     func(*Round) float64
@@ -27,8 +27,8 @@ var (
 	metrics = []Metric{megabytes, operations, p50, p99, p999, cpuOperation, cpuGigabyte}
 )
 
-// MetricsFor returns what objects of a size are judged by: the rate, the server's CPU time,
-// and the latencies p50 and p99. Small ones are counted, large ones are weighed.
+// MetricsFor returns the metrics for objects of a size: the rate, the server's CPU time,
+// and the latencies p50 and p99. The rate is in operations for small objects, and in bytes for large ones.
 func MetricsFor(objectBytes int64) []Metric {
 	if objectBytes < ashlar.MiB {
 		return []Metric{operations, cpuOperation, p50, p99}
@@ -54,7 +54,7 @@ func FigureOf(rounds []float64) Figure {
 	return f
 }
 
-// NoiseText is the noise for people.
+// NoiseText formats the noise.
 func (f Figure) NoiseText() string {
 	if math.IsNaN(f.Noise) {
 		return "not measured"
@@ -62,7 +62,7 @@ func (f Figure) NoiseText() string {
 	return fmt.Sprintf("±%.1f%%", f.Noise)
 }
 
-// The verdicts on a ratio.
+// The results of Metric.Verdict.
 const (
 	Unknown = "unknown"
 	Same    = "same"
@@ -70,8 +70,8 @@ const (
 	Worse   = "worse"
 )
 
-// Verdict judges a ratio of two runs: a difference counts only beyond the noise. It is in
-// percent of the larger run, so that the ratio the other way round is judged alike.
+// Verdict evaluates a ratio of two runs: a difference counts only beyond the noise. The difference is
+// in percent of the larger run, so that swapping the runs gives the same conclusion.
 func (m Metric) Verdict(ratio Figure) string {
 	difference := math.Abs(ratio.Median-1) / max(ratio.Median, 1) * 100
 	switch {

@@ -7,7 +7,7 @@ import (
 	"os"
 )
 
-// Trust returns Options.TLS for endpoints whose certificates are signed by an authority in a
+// Trust returns Options.TLS for endpoints whose certificates are signed by a certificate authority in a
 // PEM file, or are not checked at all. Without either it is nil: the system's roots.
 func Trust(caFile string, insecure bool) (*tls.Config, error) {
 	if caFile == "" && !insecure {

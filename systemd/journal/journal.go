@@ -40,7 +40,7 @@ import (
 const (
 	// Socket is where the journal listens.
 	Socket = "/run/systemd/journal/socket"
-	// LevelNotice is for what is worth knowing and nothing to repair.
+	// LevelNotice is for events that an operator should know of but need not act on.
 	LevelNotice = slog.LevelInfo + 2
 	// fieldBytesMax bounds one field: a datagram must not be too long.
 	fieldBytesMax = 32 << 10

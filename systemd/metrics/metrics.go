@@ -1,10 +1,10 @@
-// Package metrics serves what a service tells of itself to Prometheus.
+// Package metrics serves the metrics of a service to Prometheus.
 //
-// A service that is given an address for it answers two requests there, over plain
+// A service that is given an address for it serves two requests there, over plain
 // HTTP, to whoever can reach it:
 //
 //	GET /metrics   the values, in the form of Prometheus
-//	GET /healthz   200 if the service is well, else 503
+//	GET /healthz   200 if the service is healthy, else 503
 //
 // Family is for collectors that read what a service has in memory anyway. A
 // request for metrics must wait for no disk and no other machine: they are
@@ -27,14 +27,14 @@ import (
 )
 
 const (
-	// timeout bounds a request with its answer.
+	// timeout bounds a request with its response.
 	timeout = 10 * time.Second
-	// requestsMax bounds those who ask for metrics at once.
+	// requestsMax bounds the concurrent requests for metrics.
 	requestsMax = 4
 )
 
-// Serve answers on ln, which it owns, until end is called. Healthy may be nil: the
-// service is well as long as it answers.
+// Serve serves requests on ln, which it owns, until end is called. Healthy may be nil: the
+// service is then healthy as long as it responds.
 func Serve(ln net.Listener, from prometheus.Gatherer, healthy func() bool, log *slog.Logger) (end func()) {
 	all := promhttp.HandlerFor(from, promhttp.HandlerOpts{MaxRequestsInFlight: requestsMax})
 	srv := &http.Server{
@@ -71,7 +71,7 @@ func Registry(service, version string, of ...prometheus.Collector) *prometheus.R
 	return r
 }
 
-// Revision is that of the source of this program, empty if it is not known.
+// Revision returns the commit from which this program was built, or "" if that is unknown.
 func Revision() string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, s := range info.Settings {
@@ -83,7 +83,7 @@ func Revision() string {
 	return ""
 }
 
-// revisionLen is how much of a revision tells it from others.
+// revisionLen is the length to which a revision is shortened.
 const revisionLen = 12
 
 // Release names a build by its version and its revision, as 1.2+0123456789ab. It is empty
@@ -95,7 +95,7 @@ func Release(version string) string {
 	return version
 }
 
-// Build tells which build a service is.
+// Build exports which build of Ashlar a service runs.
 func Build(service, version string) prometheus.Collector {
 	g := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "ashlar_build_info", Help: "1; the labels say which build runs.",
@@ -105,8 +105,8 @@ func Build(service, version string) prometheus.Collector {
 	return g
 }
 
-// Certificate tells when the certificate ends that a service shows to the others, and when
-// the authority that signed it does. Ends returns both, zero for one that there is not.
+// Certificate exports when a service's internal certificate expires, and when that of its certificate
+// authority does. Ends returns both times, with zero for a certificate that does not exist.
 func Certificate(ends func() (service, authority time.Time)) prometheus.Collector {
 	return certificate(ends)
 }
@@ -147,7 +147,7 @@ func Counter(name, help string, labels ...string) *Family {
 // Histogram returns a family for SendHistogram.
 func Histogram(name, help string, labels ...string) *Family { return Gauge(name, help, labels...) }
 
-// Describe sends what the families are.
+// Describe sends the descriptions of the families.
 func Describe(ch chan<- *prometheus.Desc, all ...*Family) {
 	for _, f := range all {
 		ch <- f.desc
@@ -159,7 +159,7 @@ func (f *Family) Send(ch chan<- prometheus.Metric, v float64, labels ...string) 
 	ch <- prometheus.MustNewConstMetric(f.desc, f.kind, v, labels...)
 }
 
-// SendIf sends 1 if it is so, else 0.
+// SendIf sends 1 for true and 0 for false.
 func (f *Family) SendIf(ch chan<- prometheus.Metric, is bool, labels ...string) {
 	v := 0.0
 	if is {
@@ -168,7 +168,7 @@ func (f *Family) SendIf(ch chan<- prometheus.Metric, is bool, labels ...string) 
 	f.Send(ch, v, labels...)
 }
 
-// SendHistogram sends how many of count observations were at most so large.
+// SendHistogram sends a histogram of count observations, with the number of them at or below each bound.
 func (f *Family) SendHistogram(ch chan<- prometheus.Metric, count uint64, sum float64, atMost map[float64]uint64, labels ...string) {
 	ch <- prometheus.MustNewConstHistogram(f.desc, count, sum, atMost, labels...)
 }

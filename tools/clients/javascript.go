@@ -107,7 +107,7 @@ func (s *suite) checkSDK2() {
 }
 func (s *suite) checkMinioJS() { s.checkNode("minio.mjs") }
 
-// checkBrowser lets a page in Chromium use links and forms.
+// checkBrowser lets a page in Chromium use presigned URLs and forms.
 func (s *suite) checkBrowser() {
 	path, err := exec.LookPath("chromium")
 	if err != nil {

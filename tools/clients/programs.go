@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// checksOf runs a program that drives a client and takes over what it says of each
-// check: "ok NAME" or "FAILED NAME<tab>REASON". Its last line is "finished".
+// checksOf runs a program that drives a client and records the result that it prints for each check:
+// "ok NAME" or "FAILED NAME<tab>REASON". Its last line is "finished".
 func (s *suite) checksOf(environment []string, program string, arguments ...string) {
 	ctx, cancel := context.WithTimeout(s.ctx, 2*commandTimeout)
 	defer cancel()

@@ -34,7 +34,7 @@ type resource struct {
 	// read returns what the provider compares with want, which is what was configured.
 	read func() (any, error)
 	want any
-	// absent is the code by which a bucket may say that it has none.
+	// absent is the error code that a bucket without this resource may return.
 	absent string
 }
 
@@ -153,13 +153,13 @@ func (t *terraform) readBucket() error {
 }
 
 func hasCode(err error, code string) bool {
-	var refusal smithy.APIError
-	return errors.As(err, &refusal) && refusal.ErrorCode() == code
+	var rejection smithy.APIError
+	return errors.As(err, &rejection) && rejection.ErrorCode() == code
 }
 
 var noValue = regexp.MustCompile(`"\w+":null,?`)
 
-// shown writes a value of the SDK: what its pointers point to, and only what is set.
+// shown formats a value of the SDK: what its pointers point to, and only what is set.
 func shown(v any) string {
 	text, err := json.Marshal(v)
 	if err != nil {
@@ -168,7 +168,7 @@ func shown(v any) string {
 	return noValue.ReplaceAllString(string(text), "")
 }
 
-// send makes a step of a request.
+// send returns a step that sends a request.
 func send[In, Out any](t *terraform, call func(context.Context, *In, ...func(*s3.Options)) (*Out, error), in In) func() error {
 	return func() error {
 		_, err := call(t.ctx, &in)
@@ -176,7 +176,7 @@ func send[In, Out any](t *terraform, call func(context.Context, *In, ...func(*s3
 	}
 }
 
-// read makes a step that picks from the answer to a request.
+// read returns a step that sends a request and selects a value from its response.
 func read[In, Out any](t *terraform, call func(context.Context, *In, ...func(*s3.Options)) (*Out, error), in In, pick func(*Out) any) func() (any, error) {
 	return func() (any, error) {
 		out, err := call(t.ctx, &in)

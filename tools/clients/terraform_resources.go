@@ -12,7 +12,7 @@ import (
 
 var bucketTags = []types.Tag{{Key: aws.String("made by"), Value: aws.String("terraform")}}
 
-// policyText refuses old versions of TLS, as many configurations do.
+// policyText rejects old versions of TLS, as many configurations do.
 const policyText = `{"Version":"2012-10-17","Statement":[{"Sid":"tls","Effect":"Deny","Principal":"*","Action":"s3:*",` +
 	`"Resource":["arn:aws:s3:::BUCKET","arn:aws:s3:::BUCKET/*"],"Condition":{"NumericLessThan":{"s3:TlsVersion":"1.2"}}}]}`
 

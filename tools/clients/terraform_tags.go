@@ -38,9 +38,9 @@ func (t *terraform) tags() resource {
 			return t.control(http.MethodPost, path, body, nil)
 		},
 		read: func() (any, error) {
-			var answer tagList
-			err := t.control(http.MethodGet, path, nil, &answer)
-			return answer.Tags, err
+			var response tagList
+			err := t.control(http.MethodGet, path, nil, &response)
+			return response.Tags, err
 		},
 		want:    append(bucketTags[:1:1], added), // the first came with the bucket
 		destroy: func() error { return t.control(http.MethodDelete, path+"?tagKeys=made%20by&tagKeys=stage", nil, nil) },
@@ -48,7 +48,7 @@ func (t *terraform) tags() resource {
 }
 
 // control sends a request to S3 Control, which wants the id of the account.
-func (t *terraform) control(method, path string, body []byte, answer any) error {
+func (t *terraform) control(method, path string, body []byte, response any) error {
 	var identity struct {
 		Account string `xml:"GetCallerIdentityResult>Account"`
 	}
@@ -56,7 +56,7 @@ func (t *terraform) control(method, path string, body []byte, answer any) error 
 	if err := t.signed("sts", http.MethodPost, "/", []byte(form), http.Header{"Content-Type": {"application/x-www-form-urlencoded"}}, &identity); err != nil {
 		return err
 	}
-	return t.signed("s3", method, path, body, http.Header{"X-Amz-Account-Id": {identity.Account}}, answer)
+	return t.signed("s3", method, path, body, http.Header{"X-Amz-Account-Id": {identity.Account}}, response)
 }
 
 // signed sends a request for which there is no client among the modules.

@@ -85,8 +85,8 @@ func (c *Config) add(st *state, hosts []hostSpec, a addition) ([]hostSpec, hostS
 }
 
 // Add starts one more host, named for example b3, or gives a host one more disk, b1/d05, for
-// which it is started again. It returns when the map has it. Its files have so many bytes, 0
-// for as many as the others.
+// which it is started again. It returns when the map has it. The new disks have the given size in
+// bytes, or for 0 that of the others.
 func (c *Cluster) Add(ctx context.Context, name string, diskBytes int64) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -109,7 +109,7 @@ func (c *Cluster) Add(ctx context.Context, name string, diskBytes int64) error {
 	return awaitDisks(ctx, c.place.Wait, spec)
 }
 
-// Add is that of Cluster.
+// Add is Cluster.Add for separate processes.
 func (p *Processes) Add(ctx context.Context, name string, diskBytes int64) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

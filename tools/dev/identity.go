@@ -25,7 +25,7 @@ func identityRoot(dir string) string { return filepath.Join(dir, "tls") }
 const operatorName, collectorName = "operator", "dev"
 
 // OperatorDir is where the dev cluster in a directory has the operator's certificate; empty
-// if its services speak in the clear.
+// if its internal traffic is unencrypted.
 func OperatorDir(dir string) string {
 	at := filepath.Join(identityRoot(dir), operatorName)
 	if _, err := os.Stat(at); err != nil {
@@ -35,8 +35,8 @@ func OperatorDir(dir string) string {
 }
 
 // identityDir returns the directory of a service's certificate, which is made when it is
-// first asked for; empty if the services speak in the clear. Once a cluster has certificates
-// it keeps to them.
+// first asked for; empty if internal traffic is unencrypted. Once a cluster has certificates
+// it always uses them.
 func (c *Config) identityDir(role wire.Role, name string) (string, error) {
 	root := identityRoot(c.Dir)
 	if _, err := os.Stat(root); errors.Is(err, fs.ErrNotExist) && !c.TLSInside {
@@ -70,7 +70,7 @@ func issue(authority *pki.Authority, dir string, role wire.Role, name string) er
 	return files.Save(dir, false)
 }
 
-// operator is who the dev cluster itself is to its services.
+// operator returns the identity with which the dev cluster itself calls its services.
 func (c *Config) operator() (*wire.Identity, error) {
 	dir, err := c.identityDir(wire.RoleOperator, operatorName)
 	if err != nil {

@@ -5,7 +5,7 @@ import "github.com/prometheus/client_golang/prometheus"
 // services collects from the members and hosts that run now.
 type services struct{ c *Cluster }
 
-// Describe implements prometheus.Collector. It says nothing: hosts come and go.
+// Describe implements prometheus.Collector. It sends no descriptions, because the set of hosts changes.
 func (services) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.

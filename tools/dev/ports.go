@@ -15,7 +15,7 @@ var held struct {
 	ports map[int]net.Listener
 }
 
-// hold reports whether a port is ours from here on.
+// hold reserves a port for this process, and reports whether it succeeded.
 func hold(port int) bool {
 	held.Lock()
 	defer held.Unlock()

@@ -23,7 +23,7 @@ import (
 )
 
 // TestPorts starts a cluster whose services demand certificates, and asks every port that they
-// listen on without one: only clients of S3 and browsers get an answer.
+// listen on without one: only clients of S3 and browsers get a response.
 func TestPorts(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
@@ -50,7 +50,7 @@ func TestPorts(t *testing.T) {
 }
 
 // askPorts asks every port of the services without a certificate. Those that are open must
-// answer, and no others. It returns how many there are.
+// respond, and no others. It returns how many there are.
 func askPorts(t *testing.T, p *dev.Processes, open func(name, addr string) bool) (asked int) {
 	t.Helper()
 	for name, pid := range p.PIDs() {

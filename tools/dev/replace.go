@@ -14,7 +14,8 @@ import (
 )
 
 // replaceDisk pulls a dead disk, puts a new file in its place and does what `ashlar disk
-// replace` does on a server. It returns when the new disk serves and has its seats.
+// replace` does on a server. It returns when the new disk serves and has its positions in the placement
+// groups.
 func replaceDisk(ctx context.Context, cfg *Config, place *placeclient.Client, specs []hostSpec, name string) error {
 	_, spec, err := findDisk(specs, name)
 	if err != nil {

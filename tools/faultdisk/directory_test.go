@@ -84,10 +84,10 @@ func TestPowerCutsInADirectory(t *testing.T) {
 			dev.PowerOn()
 			d.must(unix.Mount(d.device, d.dir, kind, 0, ""))
 		}
-		keys, answered, capacity := make([]known, loadKeys), 0, int64(ashlar.GiB)
+		keys, acknowledged, capacity := make([]known, loadKeys), 0, int64(ashlar.GiB)
 		var sum findings
 		for cut := range *flagCuts / 5 {
-			cutDuring(60+rng.IntN(300), func() { answered += load(d.stack, keys, uint64(cut+1)<<32) })
+			cutDuring(60+rng.IntN(300), func() { acknowledged += load(d.stack, keys, uint64(cut+1)<<32) })
 			if cut%2 == 0 {
 				capacity += 9 * ashlar.MiB
 				_, _, err := diskmgr.Directory{Path: d.dir}.Grow(capacity)
@@ -102,7 +102,7 @@ func TestPowerCutsInADirectory(t *testing.T) {
 				t.Fatalf("seed %d, cut %d: %q", *flagSeed, cut, sum.violations)
 			}
 		}
-		t.Logf("%d cuts under load, %d operations acknowledged, %d pieces read back, 0 violations", *flagCuts/5, answered, sum.whole)
+		t.Logf("%d cuts under load, %d operations acknowledged, %d pieces read back, 0 violations", *flagCuts/5, acknowledged, sum.whole)
 		if got, want := d.log.Usage().SegmentsTotal, int(capacity-2*ashlar.MiB)/stackSegmentBytes-1; got != want || sum.whole == 0 {
 			t.Errorf("%d segments, want %d; %d pieces were read", got, want, sum.whole)
 		}

@@ -27,7 +27,7 @@ func TestPositionOutlivesItsReplicas(t *testing.T) {
 	}
 	m := p.Map()
 	for i := range m.Shards[0].Replicas {
-		// An order is refused while a shard is not known to be whole, and is safe to repeat.
+		// A command is rejected while a shard is not known to be intact, and is safe to repeat.
 		devtest.Eventually(t, healBound, func() error {
 			ctx, cancel := context.WithTimeout(t.Context(), orderTimeout)
 			defer cancel()

@@ -79,7 +79,10 @@ func (s *site) readFeed(ctx context.Context, follow bool) error {
 func (s *site) follow(t *testing.T) (stop func()) {
 	devtest.Eventually(t, time.Minute, func() error {
 		s.replay = replay{}
-		return cmp.Or(feed.Start(t.Context(), s.client, Bucket, changes.KeepDefault, changes.KeepChangesDefault), s.readFeed(t.Context(), false))
+		if err := feed.Start(t.Context(), s.client, Bucket, changes.KeepDefault, changes.KeepChangesDefault); err != nil {
+			return err
+		}
+		return s.readFeed(t.Context(), false)
 	})
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup

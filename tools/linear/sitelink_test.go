@@ -15,7 +15,7 @@ const (
 	linkUp     = iota
 	linkBroken // connections end
 	linkSilent // bytes arrive when it is up again
-	linkMute   // requests arrive, answers are lost
+	linkMute   // requests arrive, responses are lost
 )
 
 // siteLink is the way to the gateways of a site, as the other site sees it.
@@ -55,14 +55,14 @@ func (l *siteLink) serve(gateways []string) {
 	}
 }
 
-func (l *siteLink) carry(to io.WriteCloser, from io.Reader, answers bool) {
+func (l *siteLink) carry(to io.WriteCloser, from io.Reader, responses bool) {
 	defer to.Close()
 	for buf := make([]byte, 32<<10); ; {
 		n, err := from.Read(buf)
 		for l.state.Load() == linkSilent {
 			time.Sleep(50 * time.Millisecond)
 		}
-		if state := l.state.Load(); err != nil || state == linkBroken || state == linkMute && answers {
+		if state := l.state.Load(); err != nil || state == linkBroken || state == linkMute && responses {
 			return
 		}
 		if _, err := to.Write(buf[:n]); err != nil {

@@ -1,7 +1,6 @@
 package linear
 
 import (
-	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -35,9 +34,9 @@ type twoSites struct {
 	seed  uint64
 	sites [2]*site
 	// leaderKilled is set at each death of a leader.
-	leaderKilled     atomic.Bool
-	answered, failed atomic.Int64
-	mu               sync.Mutex
+	leaderKilled      atomic.Bool
+	succeeded, failed atomic.Int64
+	mu                sync.Mutex
 	// promised has the versions whose writing (true) or deletion (false) was acknowledged last.
 	promised map[versionName]bool
 }
@@ -96,7 +95,7 @@ func (r *twoSites) write(ctx context.Context, rng *rand.Rand) {
 		done := err == nil && a.status < 300
 		if err != nil || a.status >= 500 {
 			r.failed.Add(1)
-		} else if r.answered.Add(1); !done && query == "" {
+		} else if r.succeeded.Add(1); !done && query == "" {
 			r.t.Errorf("%s %s: %d %s", method, name.key, a.status, a.body)
 		}
 		r.mu.Lock()
@@ -144,11 +143,16 @@ func (r *twoSites) disturb(ctx context.Context, wg *sync.WaitGroup, kills, cuts 
 	})
 }
 
-// settle waits until neither site has anything to send, also in answer to the other.
+// settle waits until neither site has anything to send, also in response to the other.
 func (r *twoSites) settle() {
 	ctx, a, b := r.t.Context(), r.sites[0], r.sites[1]
 	devtest.Eventually(r.t, healBound+*sitesDuration/4, func() error {
-		return cmp.Or(a.upToDate(ctx), b.upToDate(ctx), a.upToDate(ctx), b.upToDate(ctx))
+		for _, s := range []*site{a, b, a, b} {
+			if err := s.upToDate(ctx); err != nil {
+				return err
+			}
+		}
+		return nil
 	})
 }
 
@@ -176,11 +180,11 @@ func (r *twoSites) run(enough func() bool) (feeds, between int) {
 	}
 	r.settle()
 	t.Logf("%d clients: %d requests answered, %d not; %d kills, %d cuts; healthy and up to date %.0f s later",
-		*clients, r.answered.Load(), r.failed.Load(), kills, cuts, time.Since(began).Seconds())
+		*clients, r.succeeded.Load(), r.failed.Load(), kills, cuts, time.Since(began).Seconds())
 	if !enough() || kills == 0 {
 		t.Error("too little has happened")
 	}
-	return r.judge()
+	return r.check()
 }
 
 func differing(a, b map[versionName]listedVersion) (n int) {
@@ -192,7 +196,7 @@ func differing(a, b map[versionName]listedVersion) (n int) {
 	return n
 }
 
-func (r *twoSites) judge() (feeds, between int) {
+func (r *twoSites) check() (feeds, between int) {
 	t := r.t
 	var lists [2]map[versionName]listedVersion
 	for i, s := range r.sites {
@@ -223,7 +227,7 @@ func TestTwoSites(t *testing.T) {
 	t.Parallel()
 	r := startSites(t, nil)
 	end := time.Now().Add(*sitesDuration)
-	feeds, between := r.run(func() bool { return time.Now().After(end) && r.answered.Load() > 300 && r.leaderKilled.Load() })
+	feeds, between := r.run(func() bool { return time.Now().After(end) && r.succeeded.Load() > 300 && r.leaderKilled.Load() })
 	if feeds+between > 0 {
 		t.Errorf("seed %d: %d faults in the feeds, %d between the sites", r.seed, feeds, between)
 	}

@@ -1,7 +1,7 @@
 package main
 
-// The leader of the placement quorum tells of the cluster, and the lead moves: what it says
-// is asked for without the instance. Gateways say some of the same.
+// The leader of the placement quorum exports the metrics of the cluster. The leader changes, so queries
+// for them leave out the label instance. Gateways export some of the same metrics.
 var boards = []board{
 	{name: "cluster", title: "Ashlar / Cluster", panels: []panel{
 		{title: "Health status", kind: "stat", width: 6, name: true, queries: []string{`max without (instance) (ashlar_verdict) == 1`, `{{verdict}}`}},

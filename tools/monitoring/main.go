@@ -1,11 +1,10 @@
 // Command monitoring writes the dashboards that systemd/dashboards holds, as files
 // that Grafana imports.
 //
-// A dashboard is a list of panels, and a panel is a title, a unit and what is
-// asked of Prometheus; see boards.go. Where a panel stands follows from its place
-// in the list. Run `go generate` here after a change.
+// A dashboard is a list of panels, and a panel is a title, a unit and its queries; see boards.go. Where
+// a panel stands follows from its place in the list. Run `go generate` here after a change.
 //
-// The tests of this package hold together what an operator is given: the alerts
+// The tests of this package keep consistent what an operator gets: the alerts
 // in systemd/alerts, the dashboards and the manual name only metrics, labels and
 // health codes that exist, and promtool runs the unit tests of the alerts.
 package main
@@ -51,9 +50,9 @@ type panel struct {
 	width int
 	// queries are PromQL and the name of what it returns, in turn.
 	queries []string
-	// left colours a number of losses that are still survived: red, orange, then green.
+	// left colours the number of further failures that the data would survive: red, orange, then green.
 	left bool
-	// name: the name of what is found is shown, not its value.
+	// name shows the name of each series instead of its value.
 	name bool
 }
 

@@ -134,5 +134,5 @@ func pack(format, arch, version, stage, out string, date time.Time) error {
 	return err
 }
 
-// epoch is how tools are told the time that files get.
+// epoch is the environment variable that tells tools which time to give their files.
 func epoch(date time.Time) string { return "SOURCE_DATE_EPOCH=" + strconv.FormatInt(date.Unix(), 10) }

@@ -1,7 +1,7 @@
-// Package ports finds the TCP ports on which a process listens, and asks them what a stranger
-// gets to hear: one without a certificate, in the clear and by TLS, in HTTP/1.1 and in HTTP/2.
+// Package ports finds the TCP ports on which a process listens, and how each responds to a client
+// without a certificate: unencrypted and with TLS, in HTTP/1.1 and in HTTP/2.
 //
-// It knows no service and no port of theirs. Which of them may answer is for its callers to say:
+// It knows no service and no port of theirs. Which of them may respond is for its callers to say:
 // the tests of clusters on one machine (tools/dev) and on servers with systemd (tools/servers).
 package ports
 
@@ -24,7 +24,7 @@ import (
 	"golang.org/x/net/http2"
 )
 
-// askTime bounds how long a port may take to answer, or to hang up.
+// askTime bounds how long a port may take to respond, or to close the connection.
 const askTime = 2 * time.Second
 
 // Listening returns the addresses on which a process accepts TCP connections. proc is its
@@ -61,7 +61,7 @@ func Listening(proc string) (addrs []netip.AddrPort, err error) {
 	return addrs, nil
 }
 
-// address reads one as the kernel prints it: words in the machine's order, then the port.
+// address parses an address as the kernel prints it: words in the machine's order, then the port.
 func address(text string) (netip.AddrPort, error) {
 	host, port, _ := strings.Cut(text, ":")
 	ip, err := hex.DecodeString(host)
@@ -79,8 +79,8 @@ func address(text string) (netip.AddrPort, error) {
 	return netip.AddrPortFrom(addr.Unmap(), uint16(number)), nil
 }
 
-// Answer returns what a port says to a stranger beyond hanging up, empty if that is nothing.
-// Its connections are made on the caller's thread.
+// Answer returns how a port responds to a client without a certificate, or "" if it only closes the
+// connection. Its connections are made on the caller's thread.
 func Answer(addr netip.AddrPort) (string, error) {
 	request := "GET / HTTP/1.1\r\nHost: " + addr.String() + "\r\nConnection: close\r\n\r\n"
 	var said strings.Builder
@@ -96,7 +96,7 @@ func Answer(addr netip.AddrPort) (string, error) {
 			_ = conn.SetDeadline(time.Now().Add(askTime))
 			if _, err := io.WriteString(conn, begin); err == nil {
 				b, _ := io.ReadAll(conn)
-				if len(b) > 0 && b[0] != 0x15 { // a TLS alert is no answer
+				if len(b) > 0 && b[0] != 0x15 { // a TLS alert is no response
 					fmt.Fprintf(&said, "%.60q ", b)
 				}
 			}

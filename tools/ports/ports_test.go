@@ -33,14 +33,14 @@ func TestPortsOfThisProcess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for text, answers := range map[string]bool{talks.Listener.Addr().String(): true, silent.Addr().String(): false} {
+	for text, responds := range map[string]bool{talks.Listener.Addr().String(): true, silent.Addr().String(): false} {
 		addr := netip.MustParseAddrPort(text)
 		if !slices.Contains(listening, addr) {
 			t.Errorf("%v is not among %v", addr, listening)
 		}
 		said, err := Answer(addr)
-		if err != nil || strings.Contains(said, "404 Not Found") != answers || !answers && said != "" {
-			t.Errorf("%v says %q, answers: %v, %v", addr, said, answers, err)
+		if err != nil || strings.Contains(said, "404 Not Found") != responds || !responds && said != "" {
+			t.Errorf("%v says %q, answers: %v, %v", addr, said, responds, err)
 		}
 	}
 }

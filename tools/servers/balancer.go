@@ -17,7 +17,7 @@ func (c *cluster) certificate() string { return filepath.Join(c.dir, "s3.pem") }
 var balanced = regexp.MustCompile(`(?m)^  server g1 10\.0\.2\.1:9000.*\n`)
 
 // balance puts HAProxy in front of the gateways: the block of the page below what Debian's
-// package has in its file, and a certificate that the reader brings along.
+// package has in its file, and a certificate that the reader of the manual supplies.
 func (c *cluster) balance() error {
 	page, err := blocks(proxiesPage, "HAProxy", "")
 	if err != nil {
@@ -51,8 +51,8 @@ func (c *cluster) balance() error {
 	return os.WriteFile(c.certificate(), pem, 0o644)
 }
 
-// storeThrough stores and reads objects through the balancer, one of them with a key of the
-// client's, which the gateways take only if they believe the balancer that TLS was spoken.
+// storeThrough stores and reads objects through the balancer, one of them with an encryption key of the
+// client's. The gateways accept that only if they trust the balancer's report that the client used TLS.
 func (c *cluster) storeThrough() error {
 	if err := c.store(c.balancer()); err != nil {
 		return err

@@ -51,7 +51,7 @@ func newDisk(dir string) (*disk, error) {
 	return d, err
 }
 
-// die takes all bytes away from under the device: whatever is asked of it fails.
+// die removes the storage behind the device, so that every request to it fails.
 func (d *disk) die() error {
 	if err := os.Truncate(d.file, 0); err != nil {
 		return err

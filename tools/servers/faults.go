@@ -62,8 +62,8 @@ func (c *cluster) hang(ctx context.Context) error {
 	return c.read(c.endpoints()...)
 }
 
-// replace lets a disk of a server die and gives it a new one. The server has no certificate
-// for orders before: without it the new disk must be left alone.
+// replace lets a disk of a server die and gives it a new one. The server has no certificate for
+// commands at first, and without one the new disk must be left alone.
 func (c *cluster) replace(ctx context.Context) error {
 	s := c.servers[1]
 	line := c.manual.replace[1][0]

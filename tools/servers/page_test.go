@@ -64,7 +64,7 @@ func TestPagesHaveWhatIsFollowed(t *testing.T) {
 	}
 }
 
-func TestPortsThatAnswer(t *testing.T) {
+func TestPortsThatRespond(t *testing.T) {
 	text, err := os.ReadFile("../../" + portsPage)
 	if err != nil {
 		t.Fatal(err)

@@ -12,8 +12,8 @@ import (
 	"ashlar/tools/ports"
 )
 
-// strangers asks every port of the services without a certificate. Those of which the page says
-// that they answer must do so, and no others.
+// strangers asks every port of the services without a certificate. Exactly those that the manual lists
+// as responding must respond.
 func (c *cluster) strangers() error {
 	text, err := os.ReadFile(portsPage)
 	if err != nil {
@@ -50,11 +50,11 @@ func (c *cluster) strangers() error {
 	})
 }
 
-var answering = regexp.MustCompile(`(?m)^\| ([0-9, ]+) \|.*\| responds[^|]*\|$`)
+var responding = regexp.MustCompile(`(?m)^\| ([0-9, ]+) \|.*\| responds[^|]*\|$`)
 
-// openPorts are those that answer strangers, by the table of the page.
+// openPorts returns the ports that respond without a certificate, according to the manual's table.
 func openPorts(page string) (open []string) {
-	for _, row := range answering.FindAllStringSubmatch(page, -1) {
+	for _, row := range responding.FindAllStringSubmatch(page, -1) {
 		open = append(open, strings.Split(row[1], ", ")...)
 	}
 	return open

@@ -46,7 +46,7 @@ func rootFS(ctx context.Context, cache string) (string, error) {
 	})
 }
 
-// once makes a folder of the cache, if it is not there: whole, or not at all.
+// once creates a folder of the cache unless it exists. A failure leaves no partial folder.
 func once(folder string, make func(making string) error) error {
 	if _, err := os.Stat(folder); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -84,7 +84,7 @@ func cgroupRoot() (string, error) {
 }
 
 // removeGroup removes the group and those that the servers made in it. Their processes have
-// ended, but the kernel may not have buried them all.
+// ended, but the kernel may not have released them all yet.
 func removeGroup(group string) error {
 	for until := time.Now().Add(10 * time.Second); ; time.Sleep(50 * time.Millisecond) {
 		var groups []string

@@ -77,7 +77,7 @@ func (c *cluster) configure(s *server, service, role string, own []string) error
 }
 
 // join gets a server the certificate of a role, and returns what the command said. The first
-// one makes the authority.
+// one creates the certificate authority.
 func (c *cluster) join(s *server, role string) (string, error) {
 	first := c.servers[0]
 	if s == first && role == "placement" {

@@ -187,7 +187,7 @@ func (c *cluster) takeOver(s *server) error {
 var roles = map[string]string{"placement": "placement", "daemon": "storage", "gateway": "gateway"}
 
 // rolling restarts the services in an order, one server after the other, each after its file was
-// changed. In between the cluster has to be well and the objects there.
+// changed. In between the cluster must be healthy and the objects readable.
 func (c *cluster) rolling(ctx context.Context, order []string, change func(s *server, service string) error) error {
 	for _, service := range order {
 		for _, s := range c.servers {
@@ -212,7 +212,7 @@ func (c *cluster) restartAll(ctx context.Context) error {
 // moveOrder is the order in which a running cluster gets certificates.
 var moveOrder = []string{"placement", "daemon", "gateway"}
 
-// certify gives every service its certificate. It takes connections in the clear too.
+// certify gives every service its certificate. The services still accept unencrypted connections.
 func (c *cluster) certify(ctx context.Context) error {
 	return c.rolling(ctx, moveOrder, func(s *server, service string) error {
 		dir, err := c.joinDir(s, roles[service])
@@ -227,7 +227,7 @@ func (c *cluster) certify(ctx context.Context) error {
 
 const prefer = "tls-mode = \"prefer\"\n"
 
-// demand lets the services take nothing in the clear any more.
+// demand makes the services reject unencrypted connections.
 func (c *cluster) demand(ctx context.Context) error {
 	return c.rolling(ctx, moveOrder, func(s *server, service string) error {
 		return s.change("/etc/ashlar/"+service+".toml", func(text string) (string, error) {

@@ -138,7 +138,7 @@ type side struct {
 	children     []*subprocess.Process
 	// mounted is a mount point below dir, if there is one.
 	mounted string
-	// stop ends its processes.
+	// stop is the signal that ends its processes.
 	stop os.Signal
 	// leftovers, if not nil, returns the files that its processes have created outside dir.
 	leftovers func() []string

@@ -1,5 +1,5 @@
-// Package metricstest judges the metrics of a service: whether they are as
-// Prometheus wants them, and whether the manual has them.
+// Package metricstest checks the metrics of a service: whether they follow Prometheus's conventions,
+// and whether the manual has them.
 //
 // The manual's table for a service stands in docs/reference/metrics.md below a heading.
 // Each row is a metric with its type, its labels and its help text; what Go and

@@ -26,7 +26,7 @@ var admission struct {
 
 // MainOfClusters is Main for tests that start clusters and call Admit. atOnce of them run side by side.
 // The tests named in longest start first, in that order.
-// Their directories are in memory if there is room, unless GOTMPDIR is set.
+// Their directories are in memory if enough is free, unless GOTMPDIR is set.
 func MainOfClusters(m *testing.M, atOnce int, longest ...string) int {
 	err := coalesceTimers() // restarts the program, so nothing may be created before
 	if err == nil {

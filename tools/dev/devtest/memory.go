@@ -9,7 +9,7 @@ import (
 	"ashlar/segment/segmenttest"
 )
 
-// memoryBytesMin has room for the files and processes of two packages.
+// memoryBytesMin is enough for the files and processes of two packages.
 const memoryBytesMin = 12 * ashlar.GiB
 
 // IsCampaign reports whether the command line has a flag of the package's own, such as a duration.
@@ -18,7 +18,7 @@ func IsCampaign() (is bool) {
 	return is
 }
 
-// useMemory puts the directories of t.TempDir on a tmpfs if there is room, because dozens of services
+// useMemory puts the directories of t.TempDir on a tmpfs if enough memory is free, because dozens of services
 // otherwise wait for each other's flushes. Campaigns and measurements stay on the disk.
 func useMemory() (remove func()) {
 	if os.Getenv("GOTMPDIR") == "" && !IsCampaign() {

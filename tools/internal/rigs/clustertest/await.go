@@ -54,7 +54,8 @@ func Raised(s health.Status, code, subject string) bool {
 	return false
 }
 
-// AwaitWhole waits until every piece is at a seat that lives and nothing is being filled.
+// AwaitWhole waits until every piece is at its position, on a disk that works, and no position is being
+// filled.
 func AwaitWhole(t *testing.T, c *dev.Cluster, in *Inspector, objects []Object, when string) {
 	t.Helper()
 	began := time.Now()

@@ -145,10 +145,13 @@ func (in *Inspector) AskDisk(ctx context.Context, host ashlar.HostID, disk ashla
 	if err != nil {
 		return err.Error()
 	}
-	return map[bool]string{true: "yes", false: "no"}[has[0]]
+	if has[0] {
+		return "yes"
+	}
+	return "no"
 }
 
-// SeatsOf counts the seats of the disk that serves under a name.
+// SeatsOf counts the positions in placement groups of the disk that serves under a name.
 func (in *Inspector) SeatsOf(name string) (n int) {
 	m := in.Place.Map()
 	for _, g := range m.Groups {
@@ -170,7 +173,7 @@ func (in *Inspector) DisksOf(t *testing.T, key string) []string {
 	return stripes[0].Disks
 }
 
-// Whole reports the first piece that is not at its seat.
+// Whole reports the first piece that is not at its position.
 func (in *Inspector) Whole(ctx context.Context, objects []Object) error {
 	for _, o := range objects {
 		stripes, err := in.Locate(ctx, o.Key)

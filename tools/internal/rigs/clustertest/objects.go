@@ -41,7 +41,7 @@ func S3Client(t testing.TB, url string, cfg dev.Config) *s3.Client {
 	})
 }
 
-// HTTPStatus returns the HTTP status of a failed request, 0 if none was answered.
+// HTTPStatus returns the HTTP status of a failed request, 0 if there was no response.
 func HTTPStatus(err error) int {
 	var r *awshttp.ResponseError
 	if errors.As(err, &r) {
@@ -50,7 +50,7 @@ func HTTPStatus(err error) int {
 	return 0
 }
 
-// Bounded is a context for one request, and the check that it ended in time.
+// Bounded returns a context for one request, and a function that checks that it ended in time.
 func Bounded(t testing.TB, bound time.Duration, what string) (context.Context, func()) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), bound)
@@ -166,7 +166,7 @@ func open(ctx context.Context, c *s3.Client, key, byteRange string) (*s3.GetObje
 	return c.GetObject(ctx, in)
 }
 
-// Get reads an object whole.
+// Get reads an entire object.
 func Get(ctx context.Context, c *s3.Client, key, byteRange string) ([]byte, error) {
 	out, err := open(ctx, c, key, byteRange)
 	if err != nil {
@@ -200,7 +200,7 @@ func compare(ctx context.Context, c *s3.Client, key, byteRange string, want []by
 	}
 }
 
-// CheckAll reads every object whole and in ranges.
+// CheckAll reads every object, entirely and in ranges.
 func CheckAll(t testing.TB, c *s3.Client, objects []Object, when string) {
 	t.Helper()
 	for _, o := range objects {

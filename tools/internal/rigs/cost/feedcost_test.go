@@ -55,7 +55,7 @@ func startFeedCost(t *testing.T) (*feedCost, *s3.Client) {
 	}
 	cfg := clustertest.Config(t)
 	cfg.Hosts, cfg.Disks, cfg.Members, cfg.DiskBytes, cfg.MetadataCache = 1, 2, 1, 4*ashlar.GiB, 512*ashlar.MiB
-	cfg.MissingAfter = time.Hour // else the roll call of one turn's pieces falls into another turn
+	cfg.MissingAfter = time.Hour // else the consistency check of one turn's pieces falls into another turn
 	cluster := clustertest.StartOne(t, cfg)
 	endpoint := cluster.S3()
 	sdk := clustertest.S3Client(t, endpoint, cfg)
@@ -65,7 +65,7 @@ func startFeedCost(t *testing.T) (*feedCost, *s3.Client) {
 	return c, sdk
 }
 
-// TestFeedCost prints, with -v, what the feed and search cost. It judges the answers, not the
+// TestFeedCost prints, with -v, what the feed and search cost. It checks the responses, not the
 // times. CPU is that of this process: the cluster of `ashlar bench keys`, and the client.
 func TestFeedCost(t *testing.T) {
 	t.Parallel()

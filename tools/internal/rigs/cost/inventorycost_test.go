@@ -15,7 +15,7 @@ import (
 )
 
 // TestInventoryCost prints, with -v, how long a report takes and what a client that overwrites
-// keys meanwhile notices. It judges the number of rows.
+// keys meanwhile notices. It checks the number of rows.
 func TestInventoryCost(t *testing.T) {
 	t.Parallel()
 	c, sdk := startFeedCost(t)

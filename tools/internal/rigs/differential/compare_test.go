@@ -190,7 +190,10 @@ func (w *world) objectProbe(name string) probe {
 	}
 	read := probe{names: "GetObject s3:GetObject", build: on(pick(w, []string{"GET", "GET", "HEAD"}), "", ""), summary: content}
 	bypass := pick(w, [][]string{nil, {"X-Amz-Bypass-Governance-Retention", "true"}})
-	bypassing := map[bool]string{true: " s3:BypassGovernanceRetention"}[bypass != nil]
+	bypassing := ""
+	if bypass != nil {
+		bypassing = " s3:BypassGovernanceRetention"
+	}
 	remove := probe{names: "DeleteObject s3:DeleteObject" + bypassing, build: on("DELETE", "", "", bypass...)}
 	choose := func(list ...probe) probe {
 		if p := pick(w, list); at < 0 || history[at].VersionId != "null" || !strings.HasPrefix(p.names, "DeleteObject") {

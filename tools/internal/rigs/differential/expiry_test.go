@@ -80,7 +80,10 @@ func (c *consolidation) future(s *source, name string) (*site, string) {
 		return c.scanning.do(method, twin+"/"+key, body, append(headers, "X-Minio-Source-Mtime", at.UTC().Format(time.RFC3339))...)
 	}
 	for _, v := range slices.Backward(s.list(name)) {
-		state := map[bool]string{true: "Suspended", false: "Enabled"}[v.VersionId == "null"]
+		state := "Enabled"
+		if v.VersionId == "null" {
+			state = "Suspended"
+		}
 		if v.marker() { // MinIO makes one only above an object
 			setVersioning("Enabled")
 			id := send("PUT", v.Key, "").header.Get("X-Amz-Version-Id")

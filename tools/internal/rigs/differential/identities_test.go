@@ -77,14 +77,17 @@ func jsonOf(v any) string {
 
 // files returns the content of `mc admin cluster iam export`.
 func (m *identities) files() map[string]object {
-	status := map[bool]string{false: "enabled", true: "disabled"}
 	files := map[string]object{"policies": {}, "users": {}, "groups": {}, "svcaccts": {}, "user_mappings": {}, "group_mappings": {}}
 	for name, p := range m.policies {
 		files["policies"][name] = p
 	}
 	for kind, holders := range map[string]map[string]*holder{"user": m.users, "group": m.groups} {
 		for name, h := range holders {
-			files[kind+"s"][name] = object{"secretKey": secretOf(name), "status": status[h.disabled], "members": h.members}
+			status := "enabled"
+			if h.disabled {
+				status = "disabled"
+			}
+			files[kind+"s"][name] = object{"secretKey": secretOf(name), "status": status, "members": h.members}
 			if len(h.policies) > 0 {
 				files[kind+"_mappings"][name] = object{"version": 1, "policy": strings.Join(h.policies, ",")}
 			}
@@ -266,7 +269,10 @@ func (w *world) statements(buckets []string) (list []object) {
 		for range 1 + w.IntN(3) {
 			resources = append(resources, pick(w, buckets)+pick(w, keyPatterns))
 		}
-		effect := map[bool]string{true: "Deny", false: "Allow"}[len(list) > 0 && w.oneIn(3)]
+		effect := "Allow"
+		if len(list) > 0 && w.oneIn(3) {
+			effect = "Deny"
+		}
 		s := rule(effect, strings.Join(some(w, from, 4), " "), strings.Join(resources, " "), condition...)
 		if w.oneIn(10) {
 			s["NotResource"] = s["Resource"]

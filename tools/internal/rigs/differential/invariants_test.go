@@ -37,7 +37,11 @@ func (c *consolidation) check(r *run, owners map[item]string, causes []string) {
 	case r.ok != (len(r.ofType("failed")) == 0):
 		c.faultf("exit code 0 is %v, and %d lines are failures", r.ok, len(r.ofType("failed")))
 	}
-	c.events["runs that end with exit code "+map[bool]string{true: "0", false: "1"}[r.ok]]++
+	exitCode := "1"
+	if r.ok {
+		exitCode = "0"
+	}
+	c.events["runs that end with exit code "+exitCode]++
 	for _, l := range r.ofType("failed") {
 		if l.ID != "" && slices.Contains(r.acknowledge, l.ID) {
 			c.faultf("an acknowledged difference is a failure: %v", l)

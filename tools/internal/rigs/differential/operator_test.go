@@ -77,7 +77,7 @@ type run struct {
 	output
 	// lied and killed say that this has happened.
 	lied, killed bool
-	// denied says that the source has rightly refused to list its buckets.
+	// denied says that the source has rightly rejected a listing of its buckets.
 	denied        bool
 	before, after *state
 }
@@ -353,7 +353,11 @@ func (c *consolidation) execute(r *run) {
 	c.journal = append(c.journal, fmt.Sprintf("import of %s at %s as %s %s, answer %q:\n%v", s.name, s.via.url, s.key, cmd.args, r.answer, r.output))
 	if c.events["runs"]++; r.lied {
 		c.count("wrong responses: " + r.lie)
-		c.count(fmt.Sprint("wrong responses of the ", map[bool]string{false: "source", true: "destination"}[r.lieDestination], " for ", r.classes))
+		side := "source"
+		if r.lieDestination {
+			side = "destination"
+		}
+		c.count(fmt.Sprint("wrong responses of the ", side, " for ", r.classes))
 	}
 	if r.killed {
 		c.count("a run is killed")

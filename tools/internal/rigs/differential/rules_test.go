@@ -49,9 +49,13 @@ func rulesSite(s *site) *identities {
 	m.users["eleven"] = &holder{}
 	for i := range 11 {
 		name := fmt.Sprint("team/", i, " x")
-		m.policies[name] = policyOf(rule("Allow", "s3:GetObject", map[bool]string{true: "secret/*", false: "none"}[i == 9]))
+		resource, groupPolicy := "none", name
+		if i == 9 {
+			resource, groupPolicy = "secret/*", "logs"
+		}
+		m.policies[name] = policyOf(rule("Allow", "s3:GetObject", resource))
 		m.users["eleven"].policies = append(m.users["eleven"].policies, name)
-		m.groups["Group "+fmt.Sprint(i)] = &holder{members: []string{"eleven"}, policies: []string{map[bool]string{true: "logs", false: name}[i == 9]}}
+		m.groups["Group "+fmt.Sprint(i)] = &holder{members: []string{"eleven"}, policies: []string{groupPolicy}}
 	}
 	m.accounts = map[string]*account{"inherits": {"app", object{"Version": "", "Statement": nil}}, "nothing": {"app", policyOf([]object{}...)},
 		"limited": {"app", policyOf(read)}, "of-root": {parent: sourceRoot}, "of-backup": {parent: "svc:backup"}}

@@ -268,7 +268,11 @@ func (w *world) migrate() {
 		for range 24 {
 			w.change()
 		}
-		for range map[bool]int{true: 20, false: 6}[run == 1] {
+		identityChanges := 6
+		if run == 1 {
+			identityChanges = 20
+		}
+		for range identityChanges {
 			w.changeIdentities(run > 1)
 		}
 		export := w.from.export(&w.identities)

@@ -26,23 +26,23 @@ import (
 )
 
 var (
-	verdictDuration = flag.Duration("verdict.duration", 15*time.Second, "how long TestVerdictIsTrue damages disks")
-	verdictSeed     = flag.Uint64("verdict.seed", 0, "seed of TestVerdictIsTrue; 0 chooses one")
+	healthDuration = flag.Duration("verdict.duration", 15*time.Second, "how long TestVerdictIsTrue damages disks")
+	healthSeed     = flag.Uint64("verdict.seed", 0, "seed of TestVerdictIsTrue; 0 chooses one")
 )
 
 const (
-	verdictHosts, verdictDisks = 3, 3 // hosts, disks of each
-	verdictBytes               = 128 * ashlar.MiB
-	firstSegmentAt             = 65536 // in a log
+	healthHosts, healthDisks = 3, 3 // hosts, disks of each
+	healthBytes              = 128 * ashlar.MiB
+	firstSegmentAt           = 65536 // in a log
 	// verdictLag is how long after the last fault the status may be behind the truth.
-	verdictLag = 2 * time.Minute
+	healthLag = 2 * time.Minute
 	// verdictRates: what the manual's lag is made of, shortened.
-	verdictScrub, verdictMissing = 20 * time.Second, 20 * time.Second
+	healthScrub, healthMissing = 20 * time.Second, 20 * time.Second
 )
 
 // verdictRun is a cluster on disks that fail, and a count of their pieces by a program that
 // shares no code with it.
-type verdictRun struct {
+type healthRun struct {
 	*testing.T
 	cfg dev.Config
 	rig *faultdisk.Rig
@@ -51,26 +51,26 @@ type verdictRun struct {
 	rng     *rand.Rand
 	client  *s3.Client
 	objects map[string]clustertest.Object // what was acknowledged last
-	unsure  map[string]bool               // keys with a later write that was not answered
+	unsure  map[string]bool               // keys with a later write that got no response
 	seq     int
 	hosts   sync.Mutex // held while one is down
 	faults  map[string]int
 	asked   int
 }
 
-func newVerdictRun(t *testing.T, seed uint64, scrub, missing time.Duration) *verdictRun {
+func newHealthRun(t *testing.T, seed uint64, scrub, missing time.Duration) *healthRun {
 	cfg := clustertest.Config(t)
-	cfg.Zones, cfg.Hosts, cfg.Disks, cfg.Members, cfg.Profile = verdictHosts, 1, verdictDisks, 1, ashlar.Code{K: 4, M: 2}
+	cfg.Zones, cfg.Hosts, cfg.Disks, cfg.Members, cfg.Profile = healthHosts, 1, healthDisks, 1, ashlar.Code{K: 4, M: 2}
 	cfg.ScrubPeriod, cfg.MissingPeriod = scrub, missing
 	if missing > 0 {
 		cfg.OutAfter = time.Minute // what was lost is made again elsewhere, too
 	}
 	cfg.TrashGrace, cfg.OrphanGrace = 3*time.Second, time.Minute // the disks are small
-	v := &verdictRun{
-		T: t, rig: faultdisk.New(t, faultdisk.Options{Disks: verdictHosts * verdictDisks, Bytes: verdictBytes, Seed: seed}),
+	v := &healthRun{
+		T: t, rig: faultdisk.New(t, faultdisk.Options{Disks: healthHosts * healthDisks, Bytes: healthBytes, Seed: seed}),
 		rng: rand.New(rand.NewPCG(seed, 19)), objects: map[string]clustertest.Object{}, unsure: map[string]bool{}, faults: map[string]int{},
 	}
-	for i := range verdictHosts * verdictDisks {
+	for i := range healthHosts * healthDisks {
 		cfg.Devices = append(cfg.Devices, v.rig.Disk(i).Path())
 	}
 	v.cfg = cfg
@@ -91,7 +91,7 @@ func newVerdictRun(t *testing.T, seed uint64, scrub, missing time.Duration) *ver
 }
 
 // load writes, overwrites and deletes objects until ctx ends, some a second.
-func (v *verdictRun) load(ctx context.Context) {
+func (v *healthRun) load(ctx context.Context) {
 	for ctx.Err() == nil {
 		v.seq++
 		o := clustertest.Object{Key: fmt.Sprint("o", v.rng.IntN(60)), Seq: v.seq}
@@ -112,9 +112,9 @@ func (v *verdictRun) load(ctx context.Context) {
 }
 
 // harm does one random kind of damage and takes back what can be taken back.
-func (v *verdictRun) harm(rng *rand.Rand) string {
-	i := rng.IntN(verdictHosts * verdictDisks)
-	disk, host := v.rig.Disk(i), v.cfg.Layout()[i/verdictDisks].Name
+func (v *healthRun) harm(rng *rand.Rand) string {
+	i := rng.IntN(healthHosts * healthDisks)
+	disk, host := v.rig.Disk(i), v.cfg.Layout()[i/healthDisks].Name
 	some := func(most time.Duration) { time.Sleep(time.Duration(rng.Int64N(int64(most)))) }
 	restart := func(between func()) {
 		v.hosts.Lock()
@@ -159,11 +159,11 @@ func (v *verdictRun) harm(rng *rand.Rand) string {
 		{"read errors", func() { rule(5*time.Second, faultdisk.Rule{Fault: faultdisk.EIO, Ops: faultdisk.Read, Chance: 0.2}) }},
 		{"rot", func() {
 			for range 20 {
-				disk.Rot(2*ashlar.MiB+rng.Int64N(verdictBytes/2), 4096, rng.IntN(2) == 0)
+				disk.Rot(2*ashlar.MiB+rng.Int64N(healthBytes/2), 4096, rng.IntN(2) == 0)
 			}
 		}},
 		{"one-way link", func() {
-			other := v.HostNames()[rng.IntN(verdictHosts)]
+			other := v.HostNames()[rng.IntN(healthHosts)]
 			if other == host {
 				return
 			}
@@ -183,7 +183,7 @@ func (v *verdictRun) harm(rng *rand.Rand) string {
 }
 
 // round damages some disks under load, and heals what does not heal by itself.
-func (v *verdictRun) round(faults int) {
+func (v *healthRun) round(faults int) {
 	ctx, stop := context.WithCancel(v.Context())
 	var all, load sync.WaitGroup
 	var count sync.Mutex
@@ -224,7 +224,7 @@ type truth struct {
 
 // logOf returns a snapshot of a disk's log, and where it begins. The blank segments at its end are
 // left out: they are most of it.
-func (v *verdictRun) logOf(disk int) (*inspect.Log, int64) {
+func (v *healthRun) logOf(disk int) (*inspect.Log, int64) {
 	image := v.rig.Disk(disk).Snapshot()
 	area, from, err := inspect.DataArea(image, image.Size())
 	if err != nil {
@@ -249,7 +249,7 @@ func (v *verdictRun) logOf(disk int) (*inspect.Log, int64) {
 }
 
 // count reads the devices with a program of its own, and the rows of all keys.
-func (v *verdictRun) count() truth {
+func (v *healthRun) count() truth {
 	v.Helper()
 	type piece struct {
 		disk   ashlar.DiskID
@@ -257,7 +257,7 @@ func (v *verdictRun) count() truth {
 		index  uint8
 	}
 	have, seen := map[piece]bool{}, map[piece]string{}
-	for i := range verdictHosts * verdictDisks {
+	for i := range healthHosts * healthDisks {
 		log, _ := v.logOf(i)
 		records, err := log.Pieces()
 		if err != nil {
@@ -309,11 +309,11 @@ func (v *verdictRun) count() truth {
 
 // lies returns in what the status differs from the truth; empty if it does not.
 func (t truth) lies(st health.Status) string {
-	whole := (st.Verdict == health.Healthy || st.Verdict == health.IsNearFull) && st.RepairPieces == 0 && st.HostsChecking == 0
+	intact := (st.Verdict == health.Healthy || st.Verdict == health.IsNearFull) && st.RepairPieces == 0 && st.HostsChecking == 0
 	switch {
 	case int(st.UnreadableStripes) != t.unreadable:
 		return fmt.Sprintf("%d unreadable stripes, not %d", t.unreadable, st.UnreadableStripes)
-	case whole != (t.missing == 0):
+	case intact != (t.missing == 0):
 		return fmt.Sprintf("%d pieces are missing, and it says %s with %d to repair and %d hosts checking: %s", t.missing, st.Verdict,
 			st.RepairPieces, st.HostsChecking, strings.Join(t.which, "; "))
 	case st.Reads.Disks != t.survives:
@@ -323,7 +323,7 @@ func (t truth) lies(st health.Status) string {
 }
 
 // ask compares the status with the truth until both agree, for so long at most.
-func (v *verdictRun) ask(most time.Duration) string {
+func (v *healthRun) ask(most time.Duration) string {
 	v.Helper()
 	for began := time.Now(); ; time.Sleep(time.Second) {
 		before, err := v.Status(v.Context())
@@ -344,8 +344,8 @@ func (v *verdictRun) ask(most time.Duration) string {
 	}
 }
 
-// forget deletes objects that are lost for good, so that the next round begins whole.
-func (v *verdictRun) forget(keys []string) {
+// forget deletes objects that are permanently lost, so that the next round begins with intact data.
+func (v *healthRun) forget(keys []string) {
 	for _, key := range keys {
 		if _, err := v.client.DeleteObject(v.Context(), &s3.DeleteObjectInput{Bucket: aws.String(clustertest.BucketName), Key: &key}); err != nil {
 			v.Errorf("delete %s: %v", key, err)
@@ -360,20 +360,20 @@ func (v *verdictRun) forget(keys []string) {
 //	go test ./tools/internal/rigs/integrity -run TestVerdictIsTrue -verdict.duration 30m -timeout 60m -v
 func TestVerdictIsTrue(t *testing.T) {
 	t.Parallel()
-	seed := *verdictSeed
+	seed := *healthSeed
 	if seed == 0 {
 		seed = rand.Uint64()
 	}
 	t.Logf("seed %d", seed)
-	v := newVerdictRun(t, seed, verdictScrub, verdictMissing)
+	v := newHealthRun(t, seed, healthScrub, healthMissing)
 	wrong := 0
 	for began := time.Now(); ; {
 		v.round(1 + v.rng.IntN(4))
-		if lie := v.ask(verdictLag); lie != "" {
+		if lie := v.ask(healthLag); lie != "" {
 			wrong++
-			t.Errorf("a false verdict %v after the last fault: %s", verdictLag, lie)
+			t.Errorf("a false verdict %v after the last fault: %s", healthLag, lie)
 		}
-		if time.Since(began) > *verdictDuration || t.Failed() {
+		if time.Since(began) > *healthDuration || t.Failed() {
 			break
 		}
 	}
@@ -389,7 +389,7 @@ func TestVerdictIsTrue(t *testing.T) {
 // and the search for missing pieces take their time.
 func TestVerdictFindsALie(t *testing.T) {
 	t.Parallel()
-	v := newVerdictRun(t, 7, 0, 0)
+	v := newHealthRun(t, 7, 0, 0)
 	o := clustertest.Object{Key: "o1", Seq: 1, Body: clustertest.Content(19, "o1", 1, 100_000)}
 	clustertest.PutAll(t, v.client, []clustertest.Object{o})
 	if lie := v.ask(time.Minute); lie != "" {
@@ -403,7 +403,7 @@ func TestVerdictFindsALie(t *testing.T) {
 	if disk < 0 {
 		t.Fatal("no disk has the piece")
 	}
-	for i := range verdictHosts * verdictDisks { // the rig's numbers are not the map's
+	for i := range healthHosts * healthDisks { // the rig's numbers are not the map's
 		log, from := v.logOf(i)
 		if ashlar.DiskID(log.Disk) != v.Placement().Map().Disks[disk].ID {
 			continue

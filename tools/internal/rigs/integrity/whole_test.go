@@ -28,9 +28,9 @@ import (
 
 // stripesHave is what both who count the pieces of stripes say.
 type stripesHave struct {
-	codes                                      string
-	lacking, atRisk, lost, unknown, leftover   uint64
-	pieces, damaged, young, twice, notAnswered uint64
+	codes                                    string
+	lacking, atRisk, lost, unknown, leftover uint64
+	pieces, damaged, young, twice, unchecked uint64
 }
 
 // reported is what a fresh report of the cluster says.
@@ -52,7 +52,7 @@ func reported(t *testing.T, c *dev.Cluster) stripesHave {
 	n := r.Count
 	return stripesHave{
 		codes: fmt.Sprint(n.Codes), lacking: n.Lacking, atRisk: n.AtRisk, lost: n.Lost, unknown: n.Unknown, leftover: n.Leftover,
-		pieces: n.Pieces, young: n.Young, notAnswered: uint64(len(n.Silent) + len(n.Old)),
+		pieces: n.Pieces, young: n.Young, unchecked: uint64(len(n.Silent) + len(n.Old)),
 	}
 }
 
@@ -69,7 +69,7 @@ func verified(t *testing.T, c *dev.Cluster) stripesHave {
 	}
 	return stripesHave{
 		codes: fmt.Sprint(v.Codes), lacking: v.Lacking, atRisk: v.AtRisk, lost: v.Lost, unknown: v.Unknown, leftover: v.Leftover,
-		pieces: v.Pieces, damaged: v.Damaged, twice: v.Twice, notAnswered: uint64(v.UnreadDevices + v.UnreadSegments),
+		pieces: v.Pieces, damaged: v.Damaged, twice: v.Twice, unchecked: uint64(v.UnreadDevices + v.UnreadSegments),
 	}
 }
 
@@ -245,7 +245,7 @@ func TestNoFalseAlarm(t *testing.T) {
 		time.Sleep(time.Until(began.Add(time.Duration(n) * time.Second)))
 		for who, count := range map[string]func(*testing.T, *dev.Cluster) stripesHave{"the report": reported, "the disks": verified} {
 			s := count(t, c)
-			if t.Logf("%s: %+v", who, s); s.lacking+s.atRisk+s.lost+s.unknown+s.damaged+s.notAnswered > 0 {
+			if t.Logf("%s: %+v", who, s); s.lacking+s.atRisk+s.lost+s.unknown+s.damaged+s.unchecked > 0 {
 				t.Errorf("%s: something is missing while nothing is: %+v", who, s)
 			}
 		}

@@ -68,7 +68,7 @@ func busy(t *testing.T, g *s3.Client, old []clustertest.Object, pause time.Durat
 
 // TestClusterGrowsAndShrinks adds a host and a larger disk, spreads the data by a plan, empties
 // a host and removes it, and removes another one that died. No request fails, and in the end
-// every piece is at its seat.
+// every piece is at its position.
 func TestClusterGrowsAndShrinks(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
@@ -132,7 +132,7 @@ func TestClusterGrowsAndShrinks(t *testing.T) {
 
 func mib(n uint64) float64 { return float64(n) / (1 << 20) }
 
-// awaitMoved waits until no seat is being filled, and returns the bytes that were moved, as
+// awaitMoved waits until no position is being filled, and returns the bytes that were moved, as
 // the status said last.
 func awaitMoved(t *testing.T, c *dev.Cluster, since ashlar.Epoch, what string) (bytes uint64) {
 	t.Helper()

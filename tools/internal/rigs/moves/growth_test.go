@@ -128,15 +128,19 @@ func firstDay(c *cluster) *client {
 
 // addMedia makes the last disk of servers 4 to 6 an SSD. A loop device has the medium of the machine.
 func addMedia(c *cluster) {
-	args := map[bool][]string{true: {"disk", "medium", "--set", "ssd"}, false: {"disk", "medium", "--set", "hdd"}}
+	ssds, hdds := []string{"disk", "medium", "--set", "ssd"}, []string{"disk", "medium", "--set", "hdd"}
 	for n, disks := range []int{4, 4, 4, 3, 3, 3} {
 		for d := 1; d <= disks; d++ {
-			ssd := n >= 3 && d == disks
-			args[ssd] = append(args[ssd], fmt.Sprintf("s%d/d%02d", n+1, d))
+			name := fmt.Sprintf("s%d/d%02d", n+1, d)
+			if n >= 3 && d == disks {
+				ssds = append(ssds, name)
+			} else {
+				hdds = append(hdds, name)
+			}
 		}
 	}
-	c.run(args[true]...)
-	c.run(args[false]...)
+	c.run(ssds...)
+	c.run(hdds...)
 }
 
 func splitBucket(c *cluster) {

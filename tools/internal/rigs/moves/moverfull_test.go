@@ -15,7 +15,7 @@ import (
 	"ashlar/tools/internal/rigs/clustertest"
 )
 
-// TestMoverTargetFillsUp lets clients take the room that a drain needs. The drain stalls and
+// TestMoverTargetFillsUp lets clients use the free space that a drain needs. The drain stalls and
 // says why. It ends without a command once they have deleted their objects.
 func TestMoverTargetFillsUp(t *testing.T) {
 	t.Parallel()
@@ -26,10 +26,10 @@ func TestMoverTargetFillsUp(t *testing.T) {
 	g := clustertest.S3Client(t, c.S3(), cfg)
 	clustertest.MakeBucket(t, g)
 	empty := clustertest.AwaitStatus(t, c, func(st health.Status) bool { return st.Verdict == health.Healthy && st.Room != nil })
-	room := int(empty.Room.WritableBytes)
+	writable := int(empty.Room.WritableBytes)
 	const size = 512 << 10 // many objects, so that every disk has its share
 	var objects []clustertest.Object
-	for i := range room * 2 / 5 / size {
+	for i := range writable * 2 / 5 / size {
 		key := fmt.Sprint("kept/", i)
 		objects = append(objects, clustertest.Object{Key: key, Seq: 1, Body: clustertest.Content(70, key, 1, size)})
 	}
@@ -45,7 +45,7 @@ func TestMoverTargetFillsUp(t *testing.T) {
 	if d, epoch, err := c.Placement().Drain(ctx, []topology.DiskNum{source}, false); err != nil || epoch == 0 {
 		t.Fatalf("%+v, %v", d, err)
 	}
-	extra := fill(t, g, 2*room/devparams.StripeBytes, "extra")
+	extra := fill(t, g, 2*writable/devparams.StripeBytes, "extra")
 	pause(false)
 	st := clustertest.AwaitStatus(t, c, func(st health.Status) bool { return st.Moves != nil && strings.Contains(st.Moves.Stalled, "full") })
 	t.Logf("stalled with %d and %d objects: %s", len(objects), len(extra), st.Moves.Stalled)

@@ -17,7 +17,7 @@ import (
 )
 
 // TestMoverIsKilled empties the disks of a host. Daemons are killed ten times meanwhile,
-// and one of the disks dies half way. In the end every piece is at its seat, once.
+// and one of the disks dies half way. In the end every piece is at its position, once.
 func TestMoverIsKilled(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
@@ -78,7 +78,7 @@ func TestMoverIsKilled(t *testing.T) {
 	clustertest.CheckAll(t, g, objects, "in the end")
 }
 
-// filling counts the seats that are being filled.
+// filling counts the positions that are being filled.
 func filling(p *dev.Processes) (n int) {
 	for _, g := range p.Map().Groups {
 		n += len(g.Fills)
@@ -86,7 +86,7 @@ func filling(p *dev.Processes) (n int) {
 	return n
 }
 
-// holds counts the pieces of objects that a disk has, 0 for one that does not answer.
+// holds counts the pieces of objects that a disk has, 0 for one that does not respond.
 func holds(ctx context.Context, in *clustertest.Inspector, m *topology.Map, disk topology.DiskNum, objects []clustertest.Object) (n int, err error) {
 	if !m.Live(disk) {
 		return 0, nil

@@ -34,8 +34,8 @@ const zoneCutRounds = 200
 const roundMin = noticeBound / 3
 
 // TestZoneIsCutOff cuts one zone of three off while clients write and read objects of all
-// sizes. The zone's disks are never given up, so stripes go to others for a while; when the
-// network is back every piece comes to its seat.
+// sizes. The zone's disks are never marked out, so stripes go to handoff disks for a while; when the
+// network is back every piece moves to its position.
 func TestZoneIsCutOff(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {

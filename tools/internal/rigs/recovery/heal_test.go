@@ -58,7 +58,7 @@ func TestDisksDieForGood(t *testing.T) {
 	clustertest.CheckAll(t, g, objects, "in the end")
 }
 
-// TestStatusWhileADiskHeals asks all the time how the cluster is while a disk dies for good.
+// TestStatusWhileADiskHeals polls the health status while a disk fails permanently.
 // It is not HEALTHY before all pieces are on other disks, and then says that the disk may go.
 func TestStatusWhileADiskHeals(t *testing.T) {
 	t.Parallel()

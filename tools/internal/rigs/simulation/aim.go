@@ -110,7 +110,7 @@ func (c *conn) reach(ctx context.Context, outcome error, txn *meta.Txn, at ...Mo
 		return errTimeout
 	}
 	if t.lose {
-		return errRefused
+		return errNoConnection
 	}
 	return nil
 }

@@ -191,7 +191,7 @@ func TestCheckerDoubtsReports(t *testing.T) {
 			})
 			plan := &recovery.Report{Findings: recovery.Findings{Shards: []recovery.Shard{{Damaged: true}}}}
 			w.checkPlan(plan, w.intactJournals())
-			w.believe(plan)
+			w.forgetReportedLosses(plan)
 		})
 		if failed := r.Failure != nil; failed == destroyed || (r.Stopped == unboundedLoss) != destroyed {
 			t.Errorf("journal destroyed: %t, failure: %v, stopped: %q", destroyed, r.Failure, r.Stopped)

@@ -247,8 +247,8 @@ func (w *world) maintenance(c choice) string {
 	})
 }
 
-// giveUp declares hosts lost. They are only offline, and return.
-func (w *world) giveUp(c choice) string {
+// declareOfflineLost declares hosts lost. They are only offline, and return.
+func (w *world) declareOfflineLost(c choice) string {
 	hosts := oneOf(c.Rand, w.chooseHosts(c), w.chooseHosts(c), w.zoneOf(c))
 	acceptLoss := c.IntN(2) == 0
 	w.after(eventPace, func() { w.declareLost(hosts, acceptLoss) })

@@ -35,8 +35,8 @@ func TestDamagedStoreIsReplacedOnlyWithAllItsShards(t *testing.T) {
 			run := &recovery.Run{Place: j.operator, Hosts: j.operatorsHosts, WorkDir: dir, StartHosts: func() error { return nil }, Out: io.Discard}
 			return run.Recover(ctx, shards)
 		}
-		var refusal recovery.Refusal
-		if _, err := command(1); !errors.As(err, &refusal) || !strings.Contains(string(refusal), "shard 0 has no replica elsewhere") || !j.serves() {
+		var rejection recovery.Refusal
+		if _, err := command(1); !errors.As(err, &rejection) || !strings.Contains(string(rejection), "shard 0 has no replica elsewhere") || !j.serves() {
 			t.Errorf("recovery of shard 1 alone: %v; shard 0 serves: %v", err, j.serves())
 			return
 		}

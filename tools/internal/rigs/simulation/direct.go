@@ -89,7 +89,7 @@ type mortal struct {
 
 func (m mortal) call(ctx context.Context, do func(context.Context) error) error {
 	if m.ctx.Err() != nil {
-		return errRefused
+		return errNoConnection
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -97,7 +97,7 @@ func (m mortal) call(ctx context.Context, do func(context.Context) error) error 
 	if err := do(ctx); m.ctx.Err() == nil {
 		return err
 	}
-	return errRefused
+	return errNoConnection
 }
 
 func (m mortal) CreatePiece(ctx context.Context, p *wire.NewPiece) error {

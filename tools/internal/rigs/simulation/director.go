@@ -147,7 +147,7 @@ func (w *world) advance(most time.Duration) {
 	}
 }
 
-// quiet reports whether nothing is likely to happen for a long time. A grace period begins anew
+// quiet reports whether nothing is likely to happen for a long time. A grace period restarts
 // when the leader has slept, so those have to run out first.
 func (w *world) quiet() bool {
 	m, seen := w.operator.Map(), w.checked.Sub(w.disturbed)

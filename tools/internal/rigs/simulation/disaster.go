@@ -89,7 +89,7 @@ func (w *world) recoverShards() (loss bool) {
 	if errors.Is(err, recovery.ErrDryRun) {
 		w.checkPlan(plan, intact)
 	}
-	if errors.Is(err, recovery.ErrDryRun) && w.believe(plan) {
+	if errors.Is(err, recovery.ErrDryRun) && w.forgetReportedLosses(plan) {
 		var report *recovery.Report
 		report, err = command(false)
 		if err != nil && ctx.Err() == nil && strings.Contains(err.Error(), "Run the command again") {
@@ -99,7 +99,7 @@ func (w *world) recoverShards() (loss bool) {
 		if err != nil {
 			report = plan
 		}
-		w.believe(report)
+		w.forgetReportedLosses(report)
 	}
 	w.note("ashlar recover: %v", cmp.Or[any](err, "done"))
 	w.change(func() { w.count("recovery of shards", err) })
@@ -164,8 +164,8 @@ func (w *world) checkPlan(plan *recovery.Report, intact map[ashlar.ShardID]bool)
 
 func unbounded(sh recovery.Shard) bool { return !sh.Exact && (sh.Damaged || sh.Until.IsZero()) }
 
-// believe lets the model forget what a report says may be missing, and nothing else.
-func (w *world) believe(report *recovery.Report) bool {
+// forgetReportedLosses lets the model forget what a report says may be missing, and nothing else.
+func (w *world) forgetReportedLosses(report *recovery.Report) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.watchLocked(strings.Join(report.Losses, "; "))

@@ -49,7 +49,8 @@ type disk struct {
 	replaced  bool      // the operator has claimed another in its place
 	hung      time.Time // since when; zero if it responds
 	late      []*segment.Record
-	// lost has when the simulation took a piece away: whoever verified it just before is not to blame.
+	// lost has the time at which the simulation destroyed each piece. Code that verified the piece just
+	// before is not at fault.
 	lost map[segment.Key]time.Time
 
 	opening *diskLog  // nil unless a daemon is opening it

@@ -66,7 +66,7 @@ var kinds = []struct {
 	{"rotate-keys", 2, (*world).rotateKeys},
 	{"move-shard", 1, (*world).moveShard},
 	{"maintenance", 2, (*world).maintenance},
-	{"declare-lost", 2, (*world).giveUp},
+	{"declare-lost", 2, (*world).declareOfflineLost},
 }
 
 // moveCauses are the kinds that start a move soon. Each scenario has one among its kinds.

@@ -102,7 +102,7 @@ func (w *world) excuseFor(s *snapshot) excuse {
 			w.repeatNumbers()
 		}
 	})
-	return excuse{apply: func() { w.believe(&recovery.Report{Findings: *found}) }}
+	return excuse{apply: func() { w.forgetReportedLosses(&recovery.Report{Findings: *found}) }}
 }
 
 // leavesNoWitness reports whether changes were committed since the snapshot, but the quorum and every

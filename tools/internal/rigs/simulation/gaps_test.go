@@ -113,8 +113,8 @@ func TestOlderReplicaFillsTheGapsOfTheJournal(t *testing.T) {
 
 				loss := test.checkpoint || slices.Max(test.erased) >= inImage
 				if loss {
-					var refusal recovery.Refusal
-					if _, err := h.recoverWith(false); !errors.As(err, &refusal) {
+					var rejection recovery.Refusal
+					if _, err := h.recoverWith(false); !errors.As(err, &rejection) {
 						t.Errorf("without consent: %v", err)
 					}
 				}
@@ -165,8 +165,8 @@ func TestChangesOutlastTheirCheckpoint(t *testing.T) {
 			h.power(one, -1)
 		}
 		h.wait(8 * health.JournalLagMax)
-		var refusal recovery.Refusal
-		if _, err := h.recoverWith(false); !errors.As(err, &refusal) {
+		var rejection recovery.Refusal
+		if _, err := h.recoverWith(false); !errors.As(err, &rejection) {
 			t.Errorf("without consent: %v", err)
 		}
 		if _, err := h.recoverWith(true); err != nil {

@@ -147,7 +147,7 @@ func TestNewerReplicaReturnsLate(t *testing.T) {
 	for name, test := range map[string]struct {
 		meanwhile func(*histories)
 		// noJournal: the third host's disk lacks the newer journal.
-		noJournal, versioned, givenUp bool
+		noJournal, versioned, declaredLost bool
 	}{
 		"idle":             {meanwhile: func(*histories) {}},
 		"only the replica": {meanwhile: func(*histories) {}, noJournal: true},
@@ -160,7 +160,7 @@ func TestNewerReplicaReturnsLate(t *testing.T) {
 				h.write("later", 15)
 			}
 		}},
-		"given up": {meanwhile: func(h *histories) { h.write("later", 3) }, givenUp: true},
+		"given up": {meanwhile: func(h *histories) { h.write("later", 3) }, declaredLost: true},
 		"days": {meanwhile: func(h *histories) {
 			for range garbageNaps {
 				h.nap(napMax)
@@ -204,7 +204,7 @@ func TestNewerReplicaReturnsLate(t *testing.T) {
 				h.restartAll()
 				h.wait(time.Minute)
 				h.requireRolledBack("after a restart")
-				if test.givenUp {
+				if test.declaredLost {
 					maps.DeleteFunc(h.want, func(key, _ string) bool { return strings.HasPrefix(key, "lost") })
 					if err := h.operator.AcceptRollback(h.ctx, 0); err != nil {
 						t.Error(err)
@@ -380,7 +380,7 @@ func TestNewerJournalReturnsLate(t *testing.T) {
 				h.wait(10 * time.Second)
 				h.requireRolledBack("after the return")
 				_, err := h.recoverWith(false)
-				if _, refused := errors.AsType[recovery.Refusal](err); refused && test.loss != "" && strings.Contains(err.Error(), test.loss) {
+				if _, rejected := errors.AsType[recovery.Refusal](err); rejected && test.loss != "" && strings.Contains(err.Error(), test.loss) {
 					_, err = h.recoverWith(true)
 				} else if test.loss != "" {
 					t.Errorf("the loss of %s is not named: %v", test.loss, err)
@@ -398,9 +398,9 @@ func TestNewerJournalReturnsLate(t *testing.T) {
 func TestTwoJournalsWithoutAReplica(t *testing.T) {
 	shape := Shape{Hosts: 1, Zones: 1, Disks: 4, Large: ashlar.Code{K: 1, M: 2}, Small: ashlar.Code{K: 1, M: 2}}
 	for name, test := range map[string]struct {
-		later   int
-		givenUp bool
-	}{"changes": {later: 2}, "checkpoints": {later: 150}, "given up": {later: 2, givenUp: true}} {
+		later        int
+		declaredLost bool
+	}{"changes": {later: 2}, "checkpoints": {later: 150}, "given up": {later: 2, declaredLost: true}} {
 		t.Run(name, func(t *testing.T) {
 			runHistories(t, shape, func(h *histories) {
 				server := h.hosts[0]
@@ -421,7 +421,7 @@ func TestTwoJournalsWithoutAReplica(t *testing.T) {
 				h.write("later", test.later)
 				offline(h.disks[2:], -1)
 				h.wait(10 * time.Second)
-				if test.givenUp {
+				if test.declaredLost {
 					maps.DeleteFunc(h.want, func(key, _ string) bool { return strings.HasPrefix(key, "lost") })
 					if err := h.operator.AcceptRollback(h.ctx, 0); err != nil {
 						t.Error(err)
@@ -429,14 +429,14 @@ func TestTwoJournalsWithoutAReplica(t *testing.T) {
 					h.wait(10 * time.Second)
 				}
 				found, err := recovery.Examine(h.ctx, h.journal(), recovery.Options{FS: vfs.NewMem()})
-				if err != nil || test.givenUp != (len(found.Losses) == 0) || !test.givenUp && found.Shards[0].Exact {
+				if err != nil || test.declaredLost != (len(found.Losses) == 0) || !test.declaredLost && found.Shards[0].Exact {
 					t.Errorf("a full recovery finds %+v: %v", found, err)
 				}
 				h.power(server, 1)
 				h.change(func() { server.eraseState(); h.wipe(server) })
 				h.power(server, -1)
 				h.wait(30 * time.Second)
-				if _, err = h.recoverWith(false); !test.givenUp {
+				if _, err = h.recoverWith(false); !test.declaredLost {
 					if err == nil || !strings.Contains(err.Error(), "second history") {
 						t.Errorf("the other history is not named: %v", err)
 					}

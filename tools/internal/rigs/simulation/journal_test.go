@@ -47,7 +47,7 @@ func runJournal(t *testing.T, shape Shape, do func(*journalRun)) {
 	}
 }
 
-// commit sends a put, a delete, an add and an append, and a transaction that is refused.
+// commit sends a put, a delete, an add and an append, and a transaction that is rejected.
 func (j *journalRun) commit(valueBytes int) error {
 	j.n++
 	txn := &meta.Txn{
@@ -66,8 +66,8 @@ func (j *journalRun) commit(valueBytes int) error {
 	if err := j.rows.Commit(ctx, 0, txn); err != nil {
 		return err
 	}
-	refused := &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Conds: []meta.Cond{{Key: []byte("N"), Kind: meta.CondAbsent}}, Deletes: [][]byte{[]byte("N")}}
-	if err := j.rows.Commit(ctx, 0, refused); !ashlar.Is(err, ashlar.Stale) {
+	rejected := &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Conds: []meta.Cond{{Key: []byte("N"), Kind: meta.CondAbsent}}, Deletes: [][]byte{[]byte("N")}}
+	if err := j.rows.Commit(ctx, 0, rejected); !ashlar.Is(err, ashlar.Stale) {
 		return fmt.Errorf("want a failed condition: %w", err)
 	}
 	return nil

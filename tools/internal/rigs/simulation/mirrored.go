@@ -48,7 +48,7 @@ type mirrorModel struct {
 	changes, writing int
 	// copied is the time up to which the site in memory was last seen to be a complete standby.
 	copied time.Time
-	// returning: the cluster may have gone back as the primary, and has not given up its changes yet.
+	// returning: the cluster may have gone back as the primary, and has not discarded its changes yet.
 	returning bool
 	wentBack  time.Time
 	// unnoticed: one shard may have lost rows while the others went on. No token shows that.
@@ -69,9 +69,9 @@ type subject struct {
 type subjectState struct {
 	value string
 	at    *site
-	// answered is zero while the request is in flight. sure: it succeeded, and nothing may have undone it.
-	answered time.Time
-	sure     bool
+	// responded is zero while the request is in flight. sure: it succeeded, and nothing may have undone it.
+	responded time.Time
+	sure      bool
 }
 
 func (s *subject) String() string {
@@ -83,7 +83,7 @@ func (s *subject) last() *subjectState { return s.states[len(s.states)-1] }
 // since returns the values that a site may have if it has every change from before a time.
 func (s *subject) since(complete time.Time) (values []string) {
 	for _, state := range slices.Backward(s.states) {
-		if values = append(values, state.value); state.sure && state.answered.Before(complete) {
+		if values = append(values, state.value); state.sure && state.responded.Before(complete) {
 			break
 		}
 	}
@@ -93,7 +93,7 @@ func (s *subject) since(complete time.Time) (values []string) {
 func (s *subject) history(began time.Time) string {
 	var all []string
 	for _, state := range s.states[1:] {
-		all = append(all, fmt.Sprintf("%q at the %s (%v, sure: %t)", state.value, state.at.name, state.answered.Sub(began).Round(time.Millisecond), state.sure))
+		all = append(all, fmt.Sprintf("%q at the %s (%v, sure: %t)", state.value, state.at.name, state.responded.Sub(began).Round(time.Millisecond), state.sure))
 	}
 	return strings.Join(all, ", ")
 }
@@ -136,7 +136,7 @@ func (w *world) sitesMayForget(since time.Time) {
 	for _, s := range p.subjects {
 		s.gone = nil
 		for _, state := range s.states {
-			if state.at == p.cluster && !state.answered.Before(p.copied) && (state.answered.After(since) || !s.survivesMerge(state)) {
+			if state.at == p.cluster && !state.responded.Before(p.copied) && (state.responded.After(since) || !s.survivesMerge(state)) {
 				state.sure = false
 			}
 		}
@@ -317,7 +317,7 @@ func (w *world) changeSubject(at *site, name, key, version, value string, send f
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	p.changes, p.writing = p.changes+1, p.writing-1
-	state.answered, state.sure = time.Now(), err == nil && (at == p.memory || w.model.undisturbed(recoveries) && !p.returning)
+	state.responded, state.sure = time.Now(), err == nil && (at == p.memory || w.model.undisturbed(recoveries) && !p.returning)
 	if w.count("mirrored change at the "+at.name, err); creates && err == nil {
 		s := p.subject(name, key, version)
 		s.states = append(s.states, state)
@@ -374,7 +374,7 @@ func (w *world) checkStandby() {
 			return
 		}
 		last, allowed := s.last(), s.since(complete)
-		settled := last.sure && last.answered.Before(complete)
+		settled := last.sure && last.responded.Before(complete)
 		switch delayed := slices.Contains(allowed, absent); {
 		case gone == last && goneAt == at && value != absent:
 			w.failLocked(Mirrored, "%v was deleted, and the %s has it again: %s", s, at.name, s.history(w.began))
@@ -479,7 +479,7 @@ func (w *world) rereadMirrored() {
 }
 
 // repairMirrored has the site in memory send what the status calls unreadable. Only a primary may
-// have lost something for good, or the copy of a deleted bucket. The operator deletes that.
+// have lost something permanently, or the copy of a deleted bucket. The operator deletes that.
 func (w *world) repairMirrored() {
 	lost := slices.DeleteFunc(slices.Clone(w.status.UnreadableObjects), func(name string) bool { return strings.HasPrefix(name, bucket+"/") })
 	p := w.sites

@@ -26,7 +26,7 @@ const (
 // node is an address in the network. world.mu guards it.
 type node struct {
 	name    string
-	serving *process // nil: connections are refused
+	serving *process // nil: connections are rejected
 	dark    int      // the number of events that make it drop all packets
 	hung    int      // the number of events that keep its process from running
 	older   bool     // its heartbeats report the feature level of version 2
@@ -52,8 +52,8 @@ func (w *world) passes(from, to *node, response bool) bool {
 }
 
 var (
-	errRefused = ashlar.E("network", "", ashlar.Unavailable, errors.New("connection refused or reset"))
-	errTimeout = ashlar.E("network", "", ashlar.Unavailable, context.DeadlineExceeded)
+	errNoConnection = ashlar.E("network", "", ashlar.Unavailable, errors.New("connection refused or reset"))
+	errTimeout      = ashlar.E("network", "", ashlar.Unavailable, context.DeadlineExceeded)
 )
 
 // exchange carries a request to a node, runs do there, and carries the response back. A message
@@ -70,7 +70,7 @@ func (w *world) exchange(ctx context.Context, from *process, to *node, do func(*
 	case !arrived:
 		return errTimeout
 	case server == nil || dead:
-		return errRefused
+		return errNoConnection
 	}
 	err := do(server)
 	w.mu.Lock()
@@ -80,7 +80,7 @@ func (w *world) exchange(ctx context.Context, from *process, to *node, do func(*
 		return errTimeout
 	case server.dead || from.dead,
 		to.flaky > 0 && from.at != to && from.at.name != operatorName && w.rand.IntN(3) == 0: // the reply is lost
-		return errRefused
+		return errNoConnection
 	}
 	return err
 }
@@ -121,7 +121,7 @@ func (c *conn) http(ctx context.Context, do func(*daemon.Host) error) error {
 	err := c.rpc(ctx, do)
 	late := time.Since(began) > lagMin
 	if c.peer.Seen != nil && (late || !errors.Is(ctx.Err(), context.Canceled)) {
-		c.peer.Seen(!late && err != errRefused && err != errTimeout)
+		c.peer.Seen(!late && err != errNoConnection && err != errTimeout)
 	}
 	return err
 }
@@ -202,7 +202,7 @@ func (c *conn) stream(ctx context.Context, do func(*daemon.Host) error) error {
 		}
 	}()
 	err := c.rpc(ctx, do)
-	if err == errRefused || err == errTimeout {
+	if err == errNoConnection || err == errTimeout {
 		c.peer.Seen(false)
 	}
 	return err
@@ -291,7 +291,7 @@ func (c *conn) Deliver(ctx context.Context, batch *wire.RaftBatch) error {
 	}
 	w.mu.Unlock()
 	if !passes {
-		return errRefused
+		return errNoConnection
 	}
 	return server.daemon.Deliver(ctx, batch)
 }

@@ -105,11 +105,11 @@ func (c *quorumConn) call(ctx context.Context, do func(wire.PlacementServer, con
 		service, term := w.quorum.service, w.quorum.ctx
 		w.mu.Unlock()
 		if service == nil {
-			return errRefused
+			return errNoConnection
 		}
 		return do(service, term)
 	})
-	if err == errRefused || err == errTimeout {
+	if err == errNoConnection || err == errTimeout {
 		return status.Error(codes.Unavailable, err.Error())
 	}
 	return err

@@ -132,7 +132,7 @@ func (c *contest) record(a access, call int64) {
 	c.history = append(c.history, op)
 }
 
-// seen is what a client believes the key to have.
+// seen is the state of the key as a client has last seen it.
 type seen struct {
 	content, etag string
 	id            store.VersionID

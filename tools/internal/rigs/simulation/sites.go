@@ -267,7 +267,7 @@ func (w *world) sitesBefore(e Event) {
 		w.restorePrimary()
 		w.changeMirrored(r, 4)
 		if switches {
-			_ = w.switchOver() // it may be refused
+			_ = w.switchOver() // it may be rejected
 		}
 		for range 2 {
 			_ = ashlar.Sleep(w.ctx, time.Duration(r.Int64N(int64(2*eventPace))))

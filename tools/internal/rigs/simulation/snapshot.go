@@ -197,8 +197,8 @@ func (w *world) restoreSnapshot(c choice) string {
 		return ""
 	}
 	text := s.parts.String() + " of " + names(s.hosts)
-	if away := w.hideEvidence(c, s); away != "" {
-		text += ", without " + away
+	if hidden := w.hideEvidence(c, s); hidden != "" {
+		text += ", without " + hidden
 	}
 	w.note("%s go back to %v", text, s.taken.Sub(w.began).Round(time.Millisecond))
 	restart := s.parts.has(partsOfDaemon) || c.IntN(2) == 0

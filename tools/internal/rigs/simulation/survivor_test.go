@@ -100,8 +100,8 @@ func TestOldReplicaBesideANewerJournalNeedsConsent(t *testing.T) {
 		if err := os.WriteFile(stale, nil, 0o600); err != nil {
 			t.Error(err)
 		}
-		var refusal recovery.Refusal
-		if _, err := h.recoverWith(false); !errors.As(err, &refusal) || !strings.Contains(err.Error(), "access keys") {
+		var rejection recovery.Refusal
+		if _, err := h.recoverWith(false); !errors.As(err, &rejection) || !strings.Contains(err.Error(), "access keys") {
 			t.Errorf("without consent: %v", err)
 		} else if _, err := h.recoverWith(true); err != nil {
 			t.Error(err)
@@ -162,8 +162,8 @@ func TestOldReplicaBesideASupersededJournalNeedsConsent(t *testing.T) {
 		if j, err := h.journal().Shard(h.ctx, 0); err != nil || j.Superseded.IsZero() {
 			t.Errorf("the journal is not superseded: %v", err)
 		}
-		var refusal recovery.Refusal
-		if _, err := h.recoverWith(false); !errors.As(err, &refusal) {
+		var rejection recovery.Refusal
+		if _, err := h.recoverWith(false); !errors.As(err, &rejection) {
 			t.Errorf("without consent: %v", err)
 		} else if _, err := h.recoverWith(true); err != nil {
 			t.Error(err)

@@ -65,9 +65,9 @@ type adminGateway struct {
 type change struct {
 	action, name string
 	// request is the id in its record, which follows the record after. Objects have none.
-	request        string
-	after          uint64
-	sent, answered time.Time
+	request         string
+	after           uint64
+	sent, responded time.Time
 	// sure: it was acknowledged, and no recovery can have undone it.
 	sure bool
 }
@@ -100,7 +100,7 @@ func (a *administration) mayForget(since time.Time) {
 	a.rewound = a.rewound || lossy
 	for _, c := range a.changes {
 		// The quorum drops a command's record once it was collected, which may be long after the response.
-		c.sure = c.sure && !c.answered.After(since) && !(lossy && c.action == commandAction)
+		c.sure = c.sure && !c.responded.After(since) && !(lossy && c.action == commandAction)
 	}
 }
 
@@ -235,7 +235,7 @@ func (w *world) send(c *change, request func(context.Context) error) error {
 	err := request(ctx)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	c.answered, c.sure = time.Now(), err == nil && w.model.undisturbed(recoveries)
+	c.responded, c.sure = time.Now(), err == nil && w.model.undisturbed(recoveries)
 	if w.count(c.action, err); w.trace != nil {
 		w.trace.Debug("SIMULATION: response", "action", c.action, "name", c.name, "request", c.request, "error", err)
 	}

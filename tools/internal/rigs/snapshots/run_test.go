@@ -57,7 +57,7 @@ func newRun(t *testing.T, c restoreCase, binary, dir string) *run {
 func (r *run) play() {
 	r.prepare()
 	r.writeAcrossImage()
-	r.goOn()
+	r.betweenImageAndRestore()
 	r.restore()
 
 	r.repair()
@@ -95,8 +95,8 @@ func (r *run) writeAcrossImage() {
 	r.must(<-done)
 }
 
-// goOn is what happens between image and restore.
-func (r *run) goOn() {
+// betweenImageAndRestore makes the changes that the image lacks.
+func (r *run) betweenImageAndRestore() {
 	r.awaitStatus("after the image", isServing)
 	bytes := len(r.servers) * ashlar.MiB
 	r.must(r.write(r.drawWrites("between", bytes)))
