@@ -34,13 +34,13 @@ const (
 	healthHosts, healthDisks = 3, 3 // hosts, disks of each
 	healthBytes              = 128 * ashlar.MiB
 	firstSegmentAt           = 65536 // in a log
-	// verdictLag is how long after the last fault the status may be behind the truth.
+	// healthLag is how long after the last fault the status may be behind the truth.
 	healthLag = 2 * time.Minute
 	// verdictRates: what the manual's lag is made of, shortened.
 	healthScrub, healthMissing = 20 * time.Second, 20 * time.Second
 )
 
-// verdictRun is a cluster on disks that fail, and a count of their pieces by a program that
+// healthRun is a cluster on disks that fail, and a count of their pieces by a program that
 // shares no code with it.
 type healthRun struct {
 	*testing.T
