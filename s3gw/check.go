@@ -11,6 +11,7 @@ import (
 	secure "ashlar/placement/wire"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/oidc"
+	"ashlar/s3gw/internal/certfile"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3"
 )
@@ -117,7 +118,7 @@ func (c *Config) checkFiles() error {
 	_, err = c.openKeys()
 	judge(err)
 	if c.TLSCertFile != "" && c.TLSKeyFile != "" {
-		_, err = openCertificate(c.TLSCertFile, c.TLSKeyFile, time.Now, nil)
+		_, err = certfile.Open(c.TLSCertFile, c.TLSKeyFile, time.Now, nil)
 		judge(invalid("tls-cert-file", err))
 	}
 	_, err = replicator.Open(c.Replication)

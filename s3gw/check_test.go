@@ -6,6 +6,9 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"ashlar/s3gw/internal/certfile"
+	"ashlar/s3gw/internal/certfile/certfiletest"
 )
 
 // TestRootSecretAsEditorsSaveIt: clients sign with the text, not with how it was saved.
@@ -35,7 +38,7 @@ func TestRootSecretAsEditorsSaveIt(t *testing.T) {
 func TestCertificateAsEditorsSaveIt(t *testing.T) {
 	dir := t.TempDir()
 	crt, key := filepath.Join(dir, "crt"), filepath.Join(dir, "key")
-	pemPair(t, crt, key, 1)
+	certfiletest.WritePair(t, crt, key, 1)
 	for _, name := range []string{crt, key} {
 		text, err := os.ReadFile(name)
 		if err != nil {
@@ -47,7 +50,7 @@ func TestCertificateAsEditorsSaveIt(t *testing.T) {
 	}
 	t.Setenv("CREDENTIALS_DIRECTORY", dir)
 	for _, keyFile := range []string{key, "credential:key"} {
-		if _, err := openCertificate(crt, keyFile, time.Now, nil); err != nil {
+		if _, err := certfile.Open(crt, keyFile, time.Now, nil); err != nil {
 			t.Error(err)
 		}
 	}

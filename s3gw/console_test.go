@@ -16,6 +16,7 @@ import (
 	"ashlar/daemon/meta/metatest"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/internal/certfile/certfiletest"
 	"ashlar/s3gw/peer"
 )
 
@@ -54,7 +55,7 @@ func TestConsoleByTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	cert, key := filepath.Join(t.TempDir(), "crt"), filepath.Join(t.TempDir(), "key")
-	pemPair(t, cert, key, 1)
+	certfiletest.WritePair(t, cert, key, 1)
 	door, err := Secure(ln, cert, key, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/s3gw/internal/certfile"
 )
 
 // Door is a listener of a gateway, in the clear unless TLS is set.
@@ -19,11 +20,11 @@ type Door struct {
 // Secure returns a door for ln with the certificate of two PEM files, which are
 // read again when they change.
 func Secure(ln net.Listener, certFile, keyFile string, log *slog.Logger) (Door, error) {
-	cert, err := openCertificate(certFile, keyFile, time.Now, log)
+	cert, err := certfile.Open(certFile, keyFile, time.Now, log)
 	if err != nil {
 		return Door{}, err
 	}
-	return Door{ln, cert.config()}, nil
+	return Door{ln, cert.TLSConfig()}, nil
 }
 
 // open opens the listeners; none stays open after an error.

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"ashlar/s3gw/internal/certfile/certfiletest"
 )
 
 // writeCounter counts the writes to the connections that it accepts.
@@ -38,7 +40,7 @@ func TestTLSRecordsLeaveTogether(t *testing.T) {
 	g.do(t, testCall{method: "PUT", target: "/bucket/key", body: body}).want(t, 200, "")
 
 	cert, key := filepath.Join(t.TempDir(), "crt"), filepath.Join(t.TempDir(), "key")
-	pemPair(t, cert, key, 1)
+	certfiletest.WritePair(t, cert, key, 1)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

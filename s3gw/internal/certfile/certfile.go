@@ -1,4 +1,7 @@
-package s3gw
+// Package certfile serves the TLS certificate of a listener from two PEM files. It loads a renewed pair
+// without a restart. If that pair cannot be loaded, for example because only one of its files has been
+// replaced so far, the previous one stays in use.
+package certfile
 
 import (
 	"crypto/tls"
@@ -11,46 +14,45 @@ import (
 	"ashlar/s3gw/textfile"
 )
 
-// certificateLook is how often handshakes look whether the files have changed.
-const certificateLook = 10 * time.Second
+// checkEvery is how often a handshake checks whether the files have changed.
+const checkEvery = 10 * time.Second
 
-// certificate is a certificate and its key in two PEM files. A renewed pair is
-// taken without a restart; one that does not load leaves the old one in force.
-type certificate struct {
+// Certificate is a certificate and its key in two PEM files.
+type Certificate struct {
 	certFile, keyFile string
 	now               func() time.Time
 	log               *slog.Logger
 
 	mu struct {
 		sync.Mutex
-		pair   *tls.Certificate
-		stamps [2]time.Time // of the files that pair was read from
-		looked time.Time
+		pair    *tls.Certificate
+		stamps  [2]time.Time // modification times of the files that pair was read from
+		checked time.Time
 	}
 }
 
-// openCertificate reads the pair; a pair that cannot be used is an error here.
-func openCertificate(certFile, keyFile string, now func() time.Time, log *slog.Logger) (*certificate, error) {
-	c := &certificate{certFile: certFile, keyFile: keyFile, now: now, log: log}
+// Open loads the pair. The error has kind Invalid if it cannot be used.
+func Open(certFile, keyFile string, now func() time.Time, log *slog.Logger) (*Certificate, error) {
+	c := &Certificate{certFile: certFile, keyFile: keyFile, now: now, log: log}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.mu.looked = now()
+	c.mu.checked = now()
 	if err := c.loadLocked(); err != nil {
 		return nil, ashlar.E("s3gw: certificate", certFile, ashlar.Invalid, err)
 	}
 	return c, nil
 }
 
-// config is the TLS of a listener. ALPN offers HTTP/1.1 alone.
-func (c *certificate) config() *tls.Config {
+// TLSConfig returns the configuration for a listener. ALPN offers HTTP/1.1 alone.
+func (c *Certificate) TLSConfig() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}, GetCertificate: c.get}
 }
 
-func (c *certificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+func (c *Certificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if now := c.now(); now.Sub(c.mu.looked) >= certificateLook {
-		c.mu.looked = now
+	if now := c.now(); now.Sub(c.mu.checked) >= checkEvery {
+		c.mu.checked = now
 		if err := c.loadLocked(); err != nil {
 			c.log.Error("the certificate stays the old one", "file", c.certFile, "error", err)
 		}
@@ -58,8 +60,8 @@ func (c *certificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	return c.mu.pair, nil
 }
 
-// loadLocked takes the pair if a file is another than last time.
-func (c *certificate) loadLocked() error {
+// loadLocked loads the pair, unless both files are unchanged.
+func (c *Certificate) loadLocked() error {
 	var stamps [2]time.Time
 	for i, name := range []string{c.certFile, c.keyFile} {
 		place, err := textfile.Path(name)
