@@ -165,7 +165,7 @@ func (c *call) newBody(length int64, ownSums bool) error {
 	if p.Hashed() {
 		b.sha, b.wantSHA = pooledHash(&shaPool), p.SHA256
 	}
-	c.readAhead(length)
+	c.s.gathers.ReadAhead(c.r.Context(), length)
 	b.src = newPacer(c.w, c.r.Body, &c.s.limits, &c.received, c.extendWrite)
 	if p.Chunked() {
 		b.chunks = sigv4.NewChunkReader(b.src, p, length)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"ashlar/s3gw/internal/certfile/certfiletest"
+	"ashlar/s3gw/internal/tlsgather"
 )
 
 // writeCounter counts the writes to the connections that it accepts.
@@ -36,7 +37,7 @@ func (c countedConn) Write(p []byte) (int, error) {
 
 func TestTLSRecordsLeaveTogether(t *testing.T) {
 	const records = 256
-	g, body := start(t).withBucket(t, "bucket"), strings.Repeat("0123456789abcdef", records*tlsRecordBytes/16)+"end"
+	g, body := start(t).withBucket(t, "bucket"), strings.Repeat("0123456789abcdef", records*tlsgather.RecordBytes/16)+"end"
 	g.do(t, testCall{method: "PUT", target: "/bucket/key", body: body}).want(t, 200, "")
 
 	cert, key := filepath.Join(t.TempDir(), "crt"), filepath.Join(t.TempDir(), "key")
@@ -67,7 +68,7 @@ func TestTLSRecordsLeaveTogether(t *testing.T) {
 	if n := writes(); n > records/4 {
 		t.Errorf("%d writes for %d records", n, records)
 	}
-	g.server.gathers.Add(gathersMax) // as if slow clients held all the memory
+	g.server.gathers.InUse.Add(tlsgather.BuffersMax) // as if slow clients held all the memory
 	if n := writes(); n < records {
 		t.Errorf("beyond the limit: %d writes for %d records", n, records)
 	}

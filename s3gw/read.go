@@ -375,7 +375,7 @@ func (a *answerBody) Write(p []byte) (int, error) {
 	for sent < len(p) {
 		begin := time.Now()
 		c.extendWrite(begin)
-		n, err := c.writeBody(p[sent:min(len(p), sent+writeStepBytes)])
+		n, err := c.s.gathers.Write(c.r.Context(), c.w, p[sent:min(len(p), sent+writeStepBytes)])
 		if c.rec != nil {
 			c.sending += time.Since(begin)
 		}

@@ -15,6 +15,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/tlsgather"
 	ring "ashlar/s3gw/keyring"
 	"ashlar/s3gw/ready"
 	"ashlar/systemd/notify"
@@ -110,7 +111,7 @@ func (s *Server) Serve(ctx context.Context, doors ...Door) error {
 		MaxHeaderBytes:    4 * s.limits.HeaderBytes,
 		ErrorLog:          slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 		Protocols:         &protocols,
-		ConnContext:       connContext,
+		ConnContext:       tlsgather.ConnContext,
 
 		DisableGeneralOptionsHandler: true, // it says that all is well
 	}
@@ -118,7 +119,7 @@ func (s *Server) Serve(ctx context.Context, doors ...Door) error {
 	for _, d := range doors {
 		ln := s.proxies.Listen(netutil.LimitListener(d, s.limits.Connections), s.limits.HeaderTimeout)
 		if d.TLS != nil {
-			ln = tls.NewListener(gatherListener{ln}, d.TLS)
+			ln = tls.NewListener(tlsgather.Listener{Listener: ln}, d.TLS)
 		}
 		go func() { done <- srv.Serve(ln) }() // ends by Shutdown or Close below
 	}

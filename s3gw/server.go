@@ -77,6 +77,7 @@ import (
 	"ashlar/s3gw/internal/auditlog"
 	"ashlar/s3gw/internal/pair"
 	"ashlar/s3gw/internal/signon"
+	"ashlar/s3gw/internal/tlsgather"
 	ring "ashlar/s3gw/keyring"
 	"ashlar/s3gw/notify/courier"
 	"ashlar/s3gw/peer"
@@ -301,7 +302,7 @@ type Server struct {
 	disks    ready.Disks
 	stopping atomic.Bool
 	inflight atomic.Int64
-	gathers  atomic.Int64 // writes whose TLS records are gathered now
+	gathers  tlsgather.Budget
 	streams  streamCounts
 	bulks    bulkLimits
 	idSeed   uint64
