@@ -13,6 +13,7 @@ import (
 
 	"ashlar/s3gw/changes"
 	"ashlar/s3gw/iam"
+	"ashlar/s3gw/internal/ratelimit"
 	"ashlar/s3gw/search"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/trace"
@@ -327,31 +328,11 @@ func TestBucketPolicyReachesRunningStreams(t *testing.T) {
 
 func TestOneUserCannotTakeAllStreams(t *testing.T) {
 	w, ann := deniedTown(t)
-	for range streamsMax {
+	for range ratelimit.SharedStreams {
 		w.openStream(t, ann, followFeed)
 	}
 	w.as(t, ann, "GET", "/bucket?"+changes.Subresource, "").want(t, 503, "SlowDown")
 	w.as(t, rootOfHome, "GET", "/bucket?"+changes.Subresource, "").want(t, 200, "")
-
-	var counts streamCounts
-	var opened []streamReader
-	for i, want := range []int{96, 32, 0} {
-		before := len(opened)
-		for user := range 200 {
-			if r := (streamReader{"op", fmt.Sprint(i), fmt.Sprint(user)}); counts.open(r) {
-				opened = append(opened, r)
-			}
-		}
-		if got := len(opened) - before; got != want {
-			t.Errorf("account %d opened %d streams, want %d", i, got, want)
-		}
-	}
-	for _, r := range opened {
-		counts.close(r)
-	}
-	if len(counts.of) != 0 {
-		t.Errorf("left: %v", counts.of)
-	}
 }
 
 func TestACLLetsOnlyTheInitiatorAbort(t *testing.T) {

@@ -5,20 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
-	"sync"
 
+	"ashlar/s3gw/internal/ratelimit"
 	"ashlar/s3gw/s3"
 )
 
-const (
-	// streamsMax is how many responses in lines one gateway gives to anybody at once, for each
-	// operation. As many again are reserved for users who have fewer than streamsAssured, and
-	// no account gets more than half of those.
-	streamsMax     = 64
-	streamsAssured = 4
-	// linesBatchBytes is how much is gathered before it is written.
-	linesBatchBytes = 64 << 10
-)
+// linesBatchBytes is how much is gathered before it is written.
+const linesBatchBytes = 64 << 10
 
 // errStreamOver says that the client has left, or that the gateway is stopping.
 var errStreamOver = errors.New("the response has ended")
@@ -36,11 +29,11 @@ type lines struct {
 // answerLines answers with what write gives. An answer may end early, so its last line must
 // say that it is complete.
 func (c *call) answerLines(write func(*lines) error) error {
-	reader := streamReader{c.route.op, c.who.Account.Canonical, c.payer()}
-	if !c.s.streams.open(reader) {
+	reader := ratelimit.Reader{Operation: c.route.op, Account: c.who.Account.Canonical, User: c.payer()}
+	if !c.s.streams.Open(reader) {
 		return &s3.Error{Code: s3.SlowDown, Message: "This gateway serves as many requests of this kind as it may. Try again, or ask another one.", RetryAfterSeconds: 1}
 	}
-	defer c.s.streams.close(reader)
+	defer c.s.streams.Close(reader)
 	l := &lines{c: c, guard: c.guard()}
 	l.encoder = json.NewEncoder(&l.buf)
 	l.encoder.SetEscapeHTML(false)
@@ -102,46 +95,4 @@ func (l *lines) Flush() error {
 		return errStreamOver
 	}
 	return nil
-}
-
-// streamReader is who reads a stream. Without a user it stands for the whole account, and
-// without an account for everybody.
-type streamReader struct{ op, account, user string }
-
-// streamCounts counts the open streams, so that no user can keep the others from theirs.
-type streamCounts struct {
-	mu sync.Mutex
-	of map[streamReader]int // guarded by mu
-}
-
-func (r streamReader) scopes() [3]streamReader {
-	return [...]streamReader{r, {op: r.op, account: r.account}, {op: r.op}}
-}
-
-// open counts a stream, or reports that there are too many.
-func (s *streamCounts) open(r streamReader) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	scopes := r.scopes()
-	user, account, all := s.of[scopes[0]], s.of[scopes[1]], s.of[scopes[2]]
-	if all >= streamsMax && (user >= streamsAssured || account >= streamsMax*3/2 || all >= streamsMax*2) {
-		return false
-	}
-	if s.of == nil {
-		s.of = map[streamReader]int{}
-	}
-	for _, scope := range scopes {
-		s.of[scope]++
-	}
-	return true
-}
-
-func (s *streamCounts) close(r streamReader) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, scope := range r.scopes() {
-		if s.of[scope]--; s.of[scope] == 0 {
-			delete(s.of, scope)
-		}
-	}
 }

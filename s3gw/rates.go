@@ -5,10 +5,10 @@ import (
 	"math"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"ashlar/s3gw/iam"
+	"ashlar/s3gw/internal/ratelimit"
 	"ashlar/s3gw/s3"
 )
 
@@ -63,125 +63,18 @@ func (r *Rates) check() (wrong []error) {
 	return wrong
 }
 
-const (
-	anonymousUser = "anonymous"
-	// rateBurst is how much of what was not used is saved up.
-	rateBurst = time.Second
-	// metersMax bounds how many users, and how many buckets, are counted at once.
-	metersMax = 16384
-)
+const anonymousUser = "anonymous"
 
-// meter is how far into the future a user or a bucket has used up its rates.
-type meter struct{ requests, bytes time.Time }
-
-func (m *meter) idle(now time.Time) bool { return !m.requests.After(now) && !m.bytes.After(now) }
-
-// limiter counts either users or buckets. Nil has no bounds.
-type limiter struct {
-	every Rate
-	named map[string]Rate
-	mu    struct {
-		sync.Mutex
-		meters map[string]*meter
-	}
-}
-
-func newLimiter(every Rate, named map[string]Rate) *limiter {
+// newLimiter returns nil if nothing is bounded.
+func newLimiter(every Rate, named map[string]Rate) *ratelimit.Limiter {
 	if every == (Rate{}) && len(named) == 0 {
 		return nil
 	}
-	l := &limiter{every: every, named: named}
-	l.mu.meters = map[string]*meter{}
-	return l
-}
-
-func (l *limiter) rateOf(name string) Rate {
-	if r, ok := l.named[name]; ok {
-		return r
+	exceptions := make(map[string]ratelimit.Rate, len(named))
+	for name, rate := range named {
+		exceptions[name] = ratelimit.Rate(rate)
 	}
-	return l.every
-}
-
-// admit counts one request, unless the name has used up its rates: then it returns
-// how long they will be used up.
-func (l *limiter) admit(name string, now time.Time) (wait time.Duration) {
-	if l == nil {
-		return 0
-	}
-	return l.admitAt(name, l.rateOf(name), now)
-}
-
-func (l *limiter) admitAt(name string, rate Rate, now time.Time) (wait time.Duration) {
-	if rate == (Rate{}) {
-		return 0
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	m := l.meterLocked(name, now)
-	if rate.RequestsPerSecond > 0 {
-		wait = m.requests.Sub(now)
-	}
-	if rate.BytesPerSecond > 0 {
-		wait = max(wait, m.bytes.Sub(now))
-	}
-	if wait <= 0 && rate.RequestsPerSecond > 0 {
-		m.requests = used(m.requests, 1/rate.RequestsPerSecond, now)
-	}
-	return max(wait, 0)
-}
-
-// charge counts bytes that are on their way.
-func (l *limiter) charge(name string, bytes int64, now time.Time) {
-	if l == nil || bytes <= 0 {
-		return
-	}
-	rate := l.rateOf(name).BytesPerSecond
-	if rate <= 0 {
-		return
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	m := l.meterLocked(name, now)
-	m.bytes = used(m.bytes, float64(bytes)/rate, now)
-}
-
-// used returns until when a rate is used up after seconds more of it.
-func used(until time.Time, seconds float64, now time.Time) time.Time {
-	if saved := now.Add(-rateBurst); until.Before(saved) {
-		until = saved
-	}
-	return until.Add(time.Duration(min(seconds, rateDebtMax.Seconds()) * float64(time.Second)))
-}
-
-// rateDebtMax is the longest that one body may keep its sender waiting.
-const rateDebtMax = time.Hour
-
-func (l *limiter) meterLocked(name string, now time.Time) *meter {
-	m := l.mu.meters[name]
-	if m != nil {
-		return m
-	}
-	if len(l.mu.meters) >= metersMax {
-		l.forgetLocked(now)
-	}
-	m = &meter{}
-	l.mu.meters[name] = m
-	return m
-}
-
-// forgetLocked makes room: of those who owe nothing, and if all owe, of anybody.
-func (l *limiter) forgetLocked(now time.Time) {
-	for name, m := range l.mu.meters {
-		if m.idle(now) {
-			delete(l.mu.meters, name)
-		}
-	}
-	for name := range l.mu.meters {
-		if len(l.mu.meters) < metersMax {
-			return
-		}
-		delete(l.mu.meters, name)
-	}
+	return ratelimit.New(ratelimit.Rate(every), exceptions)
 }
 
 // payer is the name by which a sender's requests are counted.
@@ -202,7 +95,7 @@ func (c *call) admitUser() error {
 	if err := c.admitAtSite(); err != nil {
 		return err
 	}
-	if err := tooFast(c.s.userRates.admit(c.user, c.s.now())); err != nil {
+	if err := tooFast(c.s.userRates.Admit(c.user, c.s.now())); err != nil {
 		return err
 	}
 	return c.admitAccount(c.who.Account.Canonical)
@@ -212,7 +105,7 @@ func (c *call) admitBucket() error {
 	if c.route != nil && c.route.op == opBulkWrite { // its objects count
 		return nil
 	}
-	if err := tooFast(c.s.bucketRates.admit(string(c.bucket), c.s.now())); err != nil {
+	if err := tooFast(c.s.bucketRates.Admit(string(c.bucket), c.s.now())); err != nil {
 		return err
 	}
 	if err := c.admitOwner(); err != nil {
@@ -226,8 +119,8 @@ func (c *call) admitBucket() error {
 // charge counts bytes of a body for the sender and the bucket of an admitted request.
 func (c *call) charge(bytes int64) {
 	if c.admitted {
-		c.s.userRates.charge(c.user, bytes, c.s.now())
-		c.s.bucketRates.charge(string(c.bucket), bytes, c.s.now())
+		c.s.userRates.Charge(c.user, bytes, c.s.now())
+		c.s.bucketRates.Charge(string(c.bucket), bytes, c.s.now())
 	}
 }
 

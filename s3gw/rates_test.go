@@ -2,7 +2,6 @@ package s3gw
 
 import (
 	"errors"
-	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -165,23 +164,6 @@ func TestPayers(t *testing.T) {
 		if got := (&call{who: who}).payer(); got != want {
 			t.Errorf("%s, want %s", got, want)
 		}
-	}
-}
-
-// TestMetersAreBounded: many names cannot fill the memory, and those that owe are the
-// last to be forgotten.
-func TestMetersAreBounded(t *testing.T) {
-	now := time.Now()
-	l := newLimiter(Rate{RequestsPerSecond: 1}, map[string]Rate{"owes": {BytesPerSecond: 1}})
-	l.charge("owes", 100, now)
-	for i := range 3 * metersMax {
-		l.admit(fmt.Sprint(i), now)
-	}
-	if n := len(l.mu.meters); n > metersMax {
-		t.Errorf("%d meters", n)
-	}
-	if l.admit("owes", now) != 99*time.Second {
-		t.Error("a debt was forgotten although others owed nothing")
 	}
 }
 

@@ -76,6 +76,7 @@ import (
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/internal/auditlog"
 	"ashlar/s3gw/internal/pair"
+	"ashlar/s3gw/internal/ratelimit"
 	"ashlar/s3gw/internal/signon"
 	"ashlar/s3gw/internal/tlsgather"
 	ring "ashlar/s3gw/keyring"
@@ -274,7 +275,7 @@ type Server struct {
 	plainBuckets bool
 	keyring      *ring.Live // nil: nothing compares the keys with the cluster's
 	// userRates and bucketRates are nil without bounds.
-	userRates, bucketRates *limiter
+	userRates, bucketRates *ratelimit.Limiter
 	routes                 routeTable
 	metrics                *counters
 
@@ -303,7 +304,7 @@ type Server struct {
 	stopping atomic.Bool
 	inflight atomic.Int64
 	gathers  tlsgather.Budget
-	streams  streamCounts
+	streams  ratelimit.Streams
 	bulks    bulkLimits
 	idSeed   uint64
 	idNext   atomic.Uint64

@@ -13,6 +13,7 @@ import (
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/internal/ratelimit"
 	"ashlar/s3gw/internal/usage"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
@@ -23,7 +24,7 @@ import (
 type tenancy struct {
 	users *directory.Directory
 	meter *usage.Meter
-	rates limiter
+	rates *ratelimit.Limiter
 }
 
 // newTenancy must be called before the backend is used.
@@ -31,8 +32,7 @@ func newTenancy(users *directory.Directory, backend *store.Store, metrics promet
 	if users == nil || backend == nil {
 		return nil
 	}
-	t := &tenancy{users: users}
-	t.rates.mu.meters = map[string]*meter{}
+	t := &tenancy{users: users, rates: ratelimit.New(ratelimit.Rate{}, nil)}
 	t.meter = usage.New(usage.Config{Runner: backend.Jobs(), SizeOf: backend.SizeOf, Describe: t.describe, ID: t.idOf})
 	backend.SetMeter(t.meter)
 	if metrics != nil {
@@ -86,7 +86,7 @@ func (c *call) admitAccount(canonical string) error {
 	if t.GetRequestsPerSecond() == 0 {
 		return err
 	}
-	return tooFast(c.s.tenants.rates.admitAt(t.Id, Rate{RequestsPerSecond: t.RequestsPerSecond}, c.s.now()))
+	return tooFast(c.s.tenants.rates.AdmitAt(t.Id, ratelimit.Rate{RequestsPerSecond: t.RequestsPerSecond}, c.s.now()))
 }
 
 // admitOwner counts an anonymous request against the account that allows it.

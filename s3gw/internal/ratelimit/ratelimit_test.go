@@ -1,0 +1,46 @@
+package ratelimit
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+// TestMetersAreBounded: many names cannot fill the memory, and those that must wait are the
+// last to be forgotten.
+func TestMetersAreBounded(t *testing.T) {
+	now := time.Now()
+	l := New(Rate{RequestsPerSecond: 1}, map[string]Rate{"waits": {BytesPerSecond: 1}})
+	l.Charge("waits", 100, now)
+	for i := range 3 * metersMax {
+		l.Admit(fmt.Sprint(i), now)
+	}
+	if n := len(l.mu.meters); n > metersMax {
+		t.Errorf("%d meters", n)
+	}
+	if l.Admit("waits", now) != 99*time.Second {
+		t.Error("a name that must wait was forgotten although others were idle")
+	}
+}
+
+func TestStreamsAreReservedForOthers(t *testing.T) {
+	var counts Streams
+	var opened []Reader
+	for i, want := range []int{96, 32, 0} {
+		before := len(opened)
+		for user := range 200 {
+			if r := (Reader{"op", fmt.Sprint(i), fmt.Sprint(user)}); counts.Open(r) {
+				opened = append(opened, r)
+			}
+		}
+		if got := len(opened) - before; got != want {
+			t.Errorf("account %d opened %d streams, want %d", i, got, want)
+		}
+	}
+	for _, r := range opened {
+		counts.Close(r)
+	}
+	if len(counts.open) != 0 {
+		t.Errorf("left: %v", counts.open)
+	}
+}
